@@ -214,29 +214,17 @@ func invalid(format string, args ...any) error {
 	return fmt.Errorf("redlock: %w: %s", ErrInvalid, fmt.Sprintf(format, args...))
 }
 
-// operatorCauses are the errors of a server that last until an operator acts. Before version 7.0, the code of a Redis error may be inside
-// the text.
-var operatorCauses = []struct{ text, advice string }{
-	{"WRONGTYPE", "has other data under the lock's key or its counter's key; delete that data, or rename the lock"},
-	{"NOPERM", "does not give this user the rights that a lock needs; `redlock doctor` names them"},
-	{"The user executing the script can't", "does not give this user the rights that a lock needs; `redlock doctor` names them"},
-	{"WRONGPASS", "does not accept this client's user and password; correct them"},
-	{"NOAUTH", "asks for a password, and this client has none; give it one"},
-	{"the fence counter is not", "has other data under the key of the lock's counter; delete that data"},
+// operatorAdvice has the causes that last until an operator acts.
+var operatorAdvice = map[transport.Cause]string{
+	transport.CauseWrongType:     "has other data under the lock's key or its counter's key; delete that data, or rename the lock",
+	transport.CauseNoRights:      "does not give this user the rights that a lock needs; `redlock doctor` names them",
+	transport.CauseWrongPassword: "does not accept this client's user and password; correct them",
+	transport.CauseNoPassword:    "asks for a password, and this client has none; give it one",
+	transport.CauseBadCounter:    "has other data under the key of the lock's counter; delete that data",
 }
 
 // adviceFor returns what an operator can do about the error of a server. It returns "" if the error may end without an operator.
-func adviceFor(err error) string {
-	if err == nil || !transport.IsAnswer(err) {
-		return ""
-	}
-	for _, cause := range operatorCauses {
-		if strings.Contains(err.Error(), cause.text) {
-			return cause.advice
-		}
-	}
-	return ""
-}
+func adviceFor(err error) string { return operatorAdvice[transport.CauseOf(err)] }
 
 // needsOperator reports whether the error of a master lasts until an operator acts.
 func needsOperator(err error) bool { return adviceFor(err) != "" }

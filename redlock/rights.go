@@ -36,13 +36,13 @@ func (m *MasterHealth) tryRights(ctx context.Context, client redis.UniversalClie
 		{"EVALSHA", checkScript.EvalSha},
 	} {
 		answer, err := run.script(ctx, client, []string{rightsKey}, usesInfo).StringSlice()
-		if redis.HasErrorPrefix(err, "NOPERM") { // the user may not run the command, or not use the key
+		if transport.CauseOf(err) == transport.CauseNoRights { // the user may not run the command, or not use the key
 			if answer, err = run.script(ctx, client, nil, usesInfo).StringSlice(); err == nil {
 				m.addFinding(FindingUntriedRights, "this user may not use the key %q, on which Check tries what locks need", rightsKey)
 			}
 		}
 		switch {
-		case redis.HasErrorPrefix(err, "NOPERM"):
+		case transport.CauseOf(err) == transport.CauseNoRights:
 			missing, reason = append(missing, run.command), err
 		case redis.HasErrorPrefix(err, "NOSCRIPT"): // the user may run EVALSHA, but EVAL could not load the script
 		case err != nil:
@@ -74,14 +74,12 @@ func (m *MasterHealth) tryRights(ctx context.Context, client redis.UniversalClie
 // findRefusal adds the finding for a command that the master refuses in its present state, to any user. It returns err if it has another
 // reason.
 func (m *MasterHealth) findRefusal(err error) error {
-	// The first word of an error is its code. Inside a script, Redis 6.2 puts a - in front of it.
-	code, _, _ := strings.Cut(strings.TrimPrefix(err.Error(), "-"), " ")
-	switch code {
-	case "OOM":
+	switch transport.CauseOfText(err.Error()) {
+	case transport.CauseOutOfMemory:
 		m.addFinding(FindingOutOfMemory, "refuses new locks, since its memory is full: %w", err)
-	case "READONLY", "MASTERDOWN":
+	case transport.CauseReplica:
 		m.addFinding(FindingReplica, replicaText)
-	case "MISCONF", "NOREPLICAS", "BUSY", "CLUSTERDOWN", "TRYAGAIN":
+	case transport.CauseRefusesWrites:
 		m.addFinding(FindingRefusesWrites, "refuses new locks: %w", err)
 	default:
 		return err
