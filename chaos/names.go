@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/quorumlock/quorumlock/internal/spelling"
 )
 
 // oldNames has the names that commands still accept, each after what it names.
@@ -16,18 +18,24 @@ var oldNames = map[string]string{
 }
 
 // CurrentName returns the present name of a scheme, fault or guard. The name may be an old one.
-func CurrentName(what, name string) string { return cmp.Or(oldNames[what+" "+name], name) }
+func CurrentName(what, name string) string {
+	return cmp.Or(oldNames[what+" "+spelling.Fold(name)], name)
+}
 
-// ByName returns the element of all that has the name, which may be an old one. The error lists the names.
+// ByName returns the element of all that has the name, which may be an old one. It ignores case, hyphens and underscores, so callers must
+// continue with the element's own name. The error has the nearest name, and lists all names.
 func ByName[T any](what string, all []T, name string, nameOf func(T) string) (T, error) {
-	name = CurrentName(what, name)
 	if i := slices.IndexFunc(all, func(t T) bool { return nameOf(t) == name }); i >= 0 {
-		return all[i], nil
+		return all[i], nil // the name of a user's lock may differ from another only in its spelling
 	}
+	want := spelling.Fold(CurrentName(what, name))
 	var names []string
 	for _, t := range all {
+		if spelling.Fold(nameOf(t)) == want {
+			return t, nil
+		}
 		names = append(names, nameOf(t))
 	}
 	var zero T
-	return zero, fmt.Errorf("unknown %s %q: want %s", what, name, strings.Join(names, ", "))
+	return zero, fmt.Errorf("unknown %s %q%s: want %s", what, name, spelling.Hint(name, names), strings.Join(names, ", "))
 }

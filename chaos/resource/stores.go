@@ -2,6 +2,7 @@ package resource
 
 import (
 	"context"
+	"fmt"
 	"time"
 
 	"github.com/quorumlock/quorumlock/chaos"
@@ -31,8 +32,11 @@ func (memoryStores) New(_ context.Context, guard chaos.Guard, value int) (chaos.
 // operationTimeout bounds one operation of a store.
 const operationTimeout = 10 * time.Second
 
-// checkGuard returns an error for an unknown guard.
+// checkGuard returns an error for an unknown guard. The stores compare guards exactly, so another spelling would guard nothing.
 func checkGuard(guard chaos.Guard) error {
-	_, err := chaos.GuardByName(string(guard))
+	known, err := chaos.GuardByName(string(guard))
+	if err == nil && known != guard {
+		return fmt.Errorf("unknown guard %q: want %s", guard, known)
+	}
 	return err
 }

@@ -29,7 +29,7 @@ func openMasters(ctx context.Context, w io.Writer, want string, yes bool, in io.
 	if err != nil {
 		return nil, err
 	}
-	fmt.Fprintf(w, "masters: %s: %s\n", kind, reason)
+	fmt.Fprintf(w, "masters: %s\n", reason)
 	err = child.RemoveAbandonedDirs()
 	if kind == docker.Kind {
 		err = errors.Join(err, docker.RemoveAbandoned(ctx))

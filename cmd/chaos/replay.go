@@ -88,5 +88,6 @@ func parse(text string) (chaos.Scheme, sim.Plan, error) {
 		return chaos.Scheme{}, plan, err
 	}
 	scheme, err := schemes.ByName(plan.Scheme)
+	plan.Scheme = scheme.Name
 	return scheme, plan, err
 }

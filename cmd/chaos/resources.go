@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/quorumlock/quorumlock/chaos"
 	"github.com/quorumlock/quorumlock/chaos/live"
 	"github.com/quorumlock/quorumlock/chaos/masters"
 	"github.com/quorumlock/quorumlock/chaos/resource"
@@ -113,11 +114,18 @@ func forReal(r live.Run) bool {
 	return r.Scheme.Name == "redlock" && slices.Contains(onReal, r.Scenario.Name)
 }
 
-// checkResource returns an error if the value of --resource is wrong.
-func checkResource(want string) error {
-	known := []string{"", inMemory, inRedis, inPostgres}
-	if slices.Contains(known, want) || strings.HasPrefix(want, "postgres://") || strings.HasPrefix(want, "postgresql://") {
-		return nil
+// parseResource returns the place or the URL that a value of --resource means.
+func parseResource(want string) (string, error) {
+	const database = "the URL of a database, postgres://user@host/name"
+	switch {
+	case want == "", strings.HasPrefix(want, "postgres://"), strings.HasPrefix(want, "postgresql://"):
+		return want, nil
+	case strings.ContainsAny(want, ":@="): // it may contain a password
+		return "", errors.New("the resource is not " + database)
 	}
-	return fmt.Errorf("unknown resource %q: want one of memory, redis, postgres, or the URL of a database, postgres://user@host/name", want)
+	place, err := chaos.ByName("resource", []string{inMemory, inRedis, inPostgres}, want, func(name string) string { return name })
+	if err != nil {
+		return "", fmt.Errorf("%w, or %s", err, database)
+	}
+	return place, nil
 }

@@ -157,6 +157,9 @@ func readingOrder(r live.Run) int {
 // limit returns how the flags limit the scenarios, or "".
 func (sel selection) limit() string {
 	for _, limit := range [][2]string{{"scenario", sel.scenario}, {"scheme", sel.scheme}, {"guard", sel.guard}, {"resource", sel.resource}} {
+		if strings.Contains(limit[1], "://") {
+			limit[1] = inPostgres // the URL may contain a password
+		}
 		if limit[1] != "" {
 			return fmt.Sprintf("the run was limited to the %s %s", limit[0], limit[1])
 		}
@@ -212,7 +215,7 @@ func play(ctx context.Context, w io.Writer, sel selection) (err error) {
 	if err != nil {
 		return err
 	}
-	if err := checkResource(sel.resource); err != nil {
+	if sel.resource, err = parseResource(sel.resource); err != nil {
 		return err
 	}
 	if err := os.MkdirAll(sel.out, 0o755); err != nil {

@@ -79,8 +79,8 @@ func (h searchFlags) cells() ([]sim.Cell, error) {
 	locks, err1 := choose(schemes.All(), h.scheme, schemes.ByName)
 	faults, err2 := choose(sim.Faults(), h.fault, sim.FaultByName)
 	guards, err3 := choose(chaos.Guards(), h.guard, chaos.GuardByName)
-	_, err4 := choose(chaos.Workloads(), h.workload, chaos.WorkloadByName)
-	return sim.Cells(locks, faults, guards, chaos.Workload(h.workload)), errors.Join(err1, err2, err3, err4)
+	workloads, err4 := choose([]chaos.Workload{""}, h.workload, chaos.WorkloadByName) // "" draws one for each schedule
+	return sim.Cells(locks, faults, guards, workloads[0]), errors.Join(err1, err2, err3, err4)
 }
 
 // budget returns the limits of the search.

@@ -43,7 +43,7 @@ func TestChooseAutoPrefersRedisServerToEmbedded(t *testing.T) {
 	withoutDocker(t)
 	k, reason, err := kinds.Choose(t.Context(), "auto")
 	must(t, err)
-	if k != masters.Process || !strings.HasPrefix(reason, "no Docker engine answers: ") || !strings.Contains(reason, ": redis-server ") {
+	if k != masters.Process || !strings.HasPrefix(reason, "redis-server ") || !strings.HasSuffix(reason, ". Reason: no Docker engine answers") {
 		t.Errorf("chose %v because %q", k, reason)
 	}
 }
@@ -53,8 +53,8 @@ func TestChooseAutoTellsWhatIsMissing(t *testing.T) {
 	withoutDocker(t)
 	k, reason, err := kinds.Choose(t.Context(), "auto")
 	must(t, err)
-	const want = ": no redis-server on PATH: embedded masters (miniredis, in this process)"
-	if k != embedded.Kind || !strings.HasPrefix(reason, "no Docker engine answers: ") || !strings.HasSuffix(reason, want) {
+	const want = "embedded masters (miniredis, in this process). Reason: no Docker engine answers; no redis-server on PATH"
+	if k != embedded.Kind || reason != want {
 		t.Errorf("chose %v because %q", k, reason)
 	}
 }
@@ -63,7 +63,7 @@ func TestChooseRefusesOldServers(t *testing.T) {
 	withServer(t, "Redis server v=6.0.16 sha=00000000:0 malloc=jemalloc-5.2.1 bits=64 build=a3fdef44459b3ad6")
 	k, reason, err := kinds.Choose(t.Context(), "auto")
 	must(t, err)
-	if k != embedded.Kind || !strings.Contains(reason, ": redis-server 6.0.16 at ") {
+	if k != embedded.Kind || !strings.Contains(reason, "; redis-server 6.0.16 at ") {
 		t.Errorf("chose %v because %q", k, reason)
 	}
 	_, _, err = kinds.Choose(t.Context(), "process")
@@ -115,7 +115,7 @@ func TestChooseRefusesUnfitMastersWithoutShowingPasswords(t *testing.T) {
 		return
 	}
 	list := strings.Join(urls, ",")
-	kind, reason, err := kinds.Choose(testenv.Bounded(t), list)
+	kind, reason, err := kinds.Choose(testenv.Bounded(t), `"`+strings.Join(urls, `", "`)+`",`)
 	must(t, err)
 	if kind.String() != "existing" || strings.Contains(reason, masterstest.Password) {
 		t.Errorf("chose %v because %q", kind, reason)
@@ -128,7 +128,6 @@ func TestChooseRefusesUnfitMastersWithoutShowingPasswords(t *testing.T) {
 		strings.Replace(list, masterstest.Password, masterstest.Password+"2", 1),
 		strings.Replace(list, "127.0.0.1:", "127.0.0.1:x", 1),
 		list + ",http://:" + masterstest.Password + "@localhost",
-		list + ",",
 	} {
 		_, _, err := kinds.Choose(testenv.Bounded(t), want)
 		if err == nil {

@@ -1,0 +1,70 @@
+package masterlist
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"net/url"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/quorumlock/quorumlock/internal/spelling"
+	"github.com/quorumlock/quorumlock/redlock"
+)
+
+// address matches what is clearly a master without redis://: a host with a port, or an IP address. A name alone may be a title.
+var address = regexp.MustCompile(`^([\w.-]+:\d+|\d+(\.\d+){3}(:\w+)?|\[[[:xdigit:].]*:[[:xdigit:]:.]+\](:\w+)?)([/?][^@]*)?$`)
+
+func toURLs(entries []string) (urls []string, err error) {
+	for i, entry := range entries {
+		url, err := toURL(entry)
+		if err != nil {
+			if len(entries) > 1 {
+				err = fmt.Errorf("entry %d of %d: %w", i+1, len(entries), err)
+			}
+			return nil, err
+		}
+		urls = append(urls, url)
+	}
+	return urls, nil
+}
+
+func toURL(entry string) (string, error) {
+	switch {
+	case address.MatchString(entry):
+		entry = "redis://" + entry
+	case !strings.ContainsAny(entry, "/@"):
+		return "", errors.New("the text is neither a URL nor host:port; put redis:// before a host, or # before a title or comment")
+	}
+	if _, err := redlock.ParseURL(entry); err != nil {
+		return "", errors.New(strings.TrimPrefix(err.Error(), "redlock: "+redlock.ErrInvalid.Error()+": ") + hint(entry))
+	}
+	return entry, nil
+}
+
+// The words that a hint can name. They do not decide which URLs are valid.
+var (
+	schemes    = []string{"redis", "rediss", "unix"}
+	parameters = strings.Fields(`db protocol client_name skip_verify dial_timeout read_timeout write_timeout
+		max_retries min_retry_backoff max_retry_backoff pool_fifo pool_size pool_timeout min_idle_conns max_idle_conns max_active_conns
+		max_concurrent_dials pipeline_pool_size pipeline_read_buffer_size pipeline_write_buffer_size
+		conn_max_idle_time conn_max_lifetime conn_max_lifetime_jitter idle_timeout max_conn_age`)
+)
+
+// hint names the word that is nearest to an unknown scheme or parameter. It returns "" if there is none.
+func hint(text string) string {
+	u, err := url.Parse(text)
+	if err != nil {
+		return ""
+	}
+	if !slices.Contains(schemes, u.Scheme) {
+		return spelling.Hint(u.Scheme, schemes)
+	}
+	for _, name := range slices.Sorted(maps.Keys(u.Query())) {
+		if !slices.Contains(parameters, name) {
+			return spelling.Hint(name, parameters)
+		}
+	}
+	return ""
+}
