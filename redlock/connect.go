@@ -3,9 +3,6 @@ package redlock
 import (
 	"context"
 	"errors"
-	"net/netip"
-	"net/url"
-	"strings"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -46,45 +43,13 @@ func Connect(ctx context.Context, urls []string, opts ...Option) (*Client, error
 // deadlines of contexts.
 //
 // [Connect] uses ParseURL. Call it yourself, and then [New], to change the options, for example the TLS configuration. Errors match
-// ErrInvalid. They contain no part of the URL, because any part may belong to a password.
+// ErrInvalid. They name the cause, but do not quote the URL, because any part of it may belong to a password.
 func ParseURL(url string) (*redis.Options, error) {
 	o, err := parseURL(url)
 	if err != nil {
 		return nil, invalid("the URL %v", err)
 	}
 	return o, nil
-}
-
-var errURL = errors.New("is not a redis://, rediss:// or unix:// URL with valid parameters; " +
-	"special characters in a password must be percent-encoded, such as %23 for #, %2F for / and %40 for @")
-
-// parseURL is stricter than redis.ParseURL. A special character in a password can make a part of the password look like the host or the
-// path. Errors and logs show those, so parseURL refuses such URLs.
-func parseURL(text string) (*redis.Options, error) {
-	u, err := url.Parse(text)
-	if err != nil || u.Opaque != "" || strings.Contains(text, "#") {
-		return nil, errURL
-	}
-	if _, err := url.ParseQuery(u.RawQuery); err != nil { // redis.ParseURL ignores this error
-		return nil, errURL
-	}
-	// If there is an @ after the host, the password contains / or ?, and only its first part was parsed as the host.
-	if strings.Contains(u.EscapedPath()+u.RawQuery, "@") {
-		return nil, errURL
-	}
-	if host := u.Hostname(); u.Scheme == "unix" && u.Host != "" || strings.Contains(host, ":") && !isIP(host) {
-		return nil, errURL // user:password without a host
-	}
-	o, err := redis.ParseURL(text)
-	if err != nil {
-		return nil, errURL
-	}
-	return forLocking(o), nil
-}
-
-func isIP(host string) bool {
-	_, err := netip.ParseAddr(host)
-	return err == nil
 }
 
 // forLocking changes the defaults of go-redis, which suit a cache better than a lock. It keeps the dial timeout and the pool size of the

@@ -61,6 +61,9 @@ together; 128 plus the number of the signal that ended it.`,
 			case b.duration <= 0 || b.duration > maxBenchDuration:
 				return fmt.Errorf("--duration %v is not between 0 and %v", b.duration, maxBenchDuration)
 			}
+			if err := b.masters.checkTTL(b.ttl); err != nil {
+				return err
+			}
 			return b.run(cmd)
 		},
 	}

@@ -86,6 +86,9 @@ acquired, or a master is unfit; 64 wrong usage.`,
   redlock doctor --json | jq '.masters[] | {node, findings}'`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			if err := masters.checkTTL(ttl); err != nil {
+				return err
+			}
 			c, err := masters.connect(cmd)
 			if err != nil {
 				return err

@@ -26,7 +26,7 @@ func run(args, env []string, stdin io.Reader, stdout, stderr io.Writer) int {
 		Short: "Run a command under a lock on a quorum of Redis masters",
 		Long: `Run a command under a lock on a quorum of independent Redis masters. Show the state of a lock. Check the masters.
 
-A master is a URL: redis://user:password@host:port/db, rediss:// for TLS, unix:///path/of/socket?db=0.
+A master is host:port or a URL: redis://user:password@host:port/db, rediss:// for TLS, unix:///path/of/socket?db=0.
 Name the masters with --node, once for each, or with --nodes-file, or in the environment variable REDLOCK_NODES,
 separated by commas. All clients of a lock must use the same masters. Put passwords into the file or the variable,
 because every user of the machine can read the arguments of a command.`,

@@ -1,12 +1,11 @@
 package main
 
 import (
+	"cmp"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
 	"fmt"
-	"net/url"
-	"os"
 	"slices"
 	"strings"
 	"time"
@@ -14,6 +13,7 @@ import (
 	"github.com/redis/go-redis/v9"
 	"github.com/spf13/cobra"
 
+	"github.com/quorumlock/quorumlock/internal/masterlist"
 	"github.com/quorumlock/quorumlock/quorum"
 	"github.com/quorumlock/quorumlock/redlock"
 )
@@ -35,7 +35,7 @@ type masterFlags struct {
 func (f *masterFlags) addTo(cmd *cobra.Command) {
 	flags := cmd.Flags()
 	flags.StringArrayVar(&f.urls, "node", nil, "the `URL` of a master; repeat it for each master")
-	flags.StringVar(&f.file, "nodes-file", "", "a `FILE` with one URL per line; lines that begin with # are comments")
+	flags.StringVar(&f.file, "nodes-file", "", "a `FILE` with one URL or host:port per line; # begins a comment")
 	flags.StringVar(&f.passwordFile, "password-file", "", "a `FILE` with the password for URLs without one")
 	flags.StringVar(&f.ca, "tls-ca", "", "a PEM `FILE` with the certificate authorities for rediss:// (default those of the system)")
 	flags.StringVar(&f.cert, "tls-cert", "", "a PEM `FILE` with the client certificate for rediss://")
@@ -52,7 +52,7 @@ func (f *masterFlags) addRejoinDelay(cmd *cobra.Command) {
 
 // options returns the go-redis options for each master. Errors contain no part of a URL, since it may belong to a password.
 func (f *masterFlags) options() ([]*redis.Options, error) {
-	urls, source, err := f.readURLs()
+	urls, err := f.readURLs()
 	if err != nil {
 		return nil, err
 	}
@@ -65,10 +65,10 @@ func (f *masterFlags) options() ([]*redis.Options, error) {
 		return nil, err
 	}
 	var all []*redis.Options
-	for i, text := range urls {
+	for _, text := range urls {
 		o, err := redlock.ParseURL(text)
 		if err != nil {
-			return nil, fmt.Errorf("%w (master %d of %d, from %s)", err, i+1, len(urls), source)
+			return nil, err
 		}
 		if o.Password == "" {
 			o.Password = password
@@ -87,37 +87,41 @@ func (f *masterFlags) options() ([]*redis.Options, error) {
 	return all, nil
 }
 
-// readURLs returns the URLs and the name of their source.
-func (f *masterFlags) readURLs() (urls []string, source string, err error) {
-	switch {
+// readURLs returns the URLs from the first source that is given.
+func (f *masterFlags) readURLs() ([]string, error) {
+	switch value := getenv(f.env, nodesVar); {
 	case len(f.urls) > 0:
-		return f.urls, "--node", nil
+		var all []string
+		for i, text := range f.urls {
+			urls, err := parseMasters(fmt.Sprintf("--node (%d of %d)", i+1, len(f.urls)), text, masterlist.ParseLine)
+			if err != nil {
+				return nil, err
+			}
+			all = append(all, urls...)
+		}
+		return all, nil
 	case f.file != "":
-		text, err := os.ReadFile(f.file)
+		text, err := readText("--nodes-file", f.file)
 		if err != nil {
-			return nil, "", err
+			return nil, err
 		}
-		for line := range strings.Lines(string(text)) {
-			if line = strings.TrimSpace(line); line != "" && !strings.HasPrefix(line, "#") {
-				urls = append(urls, line)
-			}
-		}
-		source = f.file
-	default:
-		for _, part := range strings.Split(getenv(f.env, nodesVar), ",") {
-			if part = strings.TrimSpace(part); part != "" {
-				urls = append(urls, part)
-			}
-		}
-		source = nodesVar
+		return parseMasters("--nodes-file "+f.file, text, masterlist.ParseFile)
+	case value != "":
+		return parseMasters(nodesVar, value, masterlist.ParseValue)
 	}
+	return nil, fmt.Errorf("no masters: give --node, --nodes-file or the environment variable %s", nodesVar)
+}
+
+// parseMasters returns at least one URL, or an error that names the source of the text.
+func parseMasters(source, text string, parse func(string) ([]string, error)) ([]string, error) {
+	urls, err := parse(text)
 	switch {
-	case len(urls) > 0:
-		return urls, source, nil
-	case f.file != "":
-		return nil, "", fmt.Errorf("no masters: %s has no URL", f.file)
+	case err != nil:
+		return nil, fmt.Errorf("%s: %w", source, err)
+	case len(urls) == 0:
+		return nil, fmt.Errorf("%s has no URL", source)
 	}
-	return nil, "", fmt.Errorf("no masters: give --node, --nodes-file or the environment variable %s", nodesVar)
+	return urls, nil
 }
 
 // getenv returns the value of a variable. If env has it several times, the last one counts.
@@ -134,13 +138,13 @@ func (f *masterFlags) readPassword() (string, error) {
 	if f.passwordFile == "" {
 		return "", nil
 	}
-	text, err := os.ReadFile(f.passwordFile)
+	text, err := readText("--password-file", f.passwordFile)
 	if err != nil {
 		return "", err
 	}
-	password := strings.TrimRight(string(text), "\r\n")
+	password := strings.TrimRight(text, "\r\n")
 	if password == "" {
-		return "", fmt.Errorf("%s has no password", f.passwordFile)
+		return "", fmt.Errorf("--password-file %s has no password", f.passwordFile)
 	}
 	return password, nil
 }
@@ -152,17 +156,22 @@ func (f *masterFlags) readTLS() (*tls.Config, error) {
 	}
 	config := &tls.Config{MinVersion: tls.VersionTLS12}
 	if f.ca != "" {
-		text, err := os.ReadFile(f.ca)
+		text, err := readText("--tls-ca", f.ca)
 		if err != nil {
 			return nil, err
 		}
 		config.RootCAs = x509.NewCertPool()
-		if !config.RootCAs.AppendCertsFromPEM(text) {
-			return nil, fmt.Errorf("%s has no PEM certificate", f.ca)
+		if !config.RootCAs.AppendCertsFromPEM([]byte(text)) {
+			return nil, fmt.Errorf("--tls-ca %s has no PEM certificate", f.ca)
 		}
 	}
 	if f.cert != "" {
-		pair, err := tls.LoadX509KeyPair(f.cert, f.key)
+		cert, err1 := readText("--tls-cert", f.cert)
+		key, err2 := readText("--tls-key", f.key)
+		if err := cmp.Or(err1, err2); err != nil {
+			return nil, err
+		}
+		pair, err := tls.X509KeyPair([]byte(cert), []byte(key))
 		if err != nil {
 			return nil, fmt.Errorf("--tls-cert %s and --tls-key %s: %w", f.cert, f.key, err)
 		}
@@ -199,13 +208,12 @@ func (f *masterFlags) dial() (c connections, err error) {
 	return c, err
 }
 
-func hasPassword(text string) bool {
-	u, err := url.Parse(text)
-	if err != nil || u.User == nil {
-		return false
-	}
-	_, has := u.User.Password()
-	return has
+func hasPassword(flag string) bool {
+	urls, _ := masterlist.ParseLine(flag)
+	return slices.ContainsFunc(urls, func(url string) bool {
+		o, err := redlock.ParseURL(url)
+		return err == nil && o.Password != ""
+	})
 }
 
 func (c connections) close() {

@@ -19,7 +19,11 @@ func ParseValue(value string) ([]string, error) {
 			entries = append(entries, split(part)...)
 		}
 	}
-	return toURLs(entries)
+	urls, err := toURLs(entries)
+	if err != nil && commaInPassword.MatchString(value) {
+		err = fmt.Errorf("%w; write %%2C for a comma in a password", err)
+	}
+	return urls, err
 }
 
 // ParseLine parses one line. A comma separates only if a master follows it, so a password may contain one.
@@ -46,8 +50,10 @@ var (
 	// The start of a line of a YAML list or an environment file.
 	prefix = regexp.MustCompile(`^([-*]\s+|(export\s+)?REDLOCK_NODES=)`)
 	// The [ of an array, but not that of an IPv6 address.
-	arrayStart = regexp.MustCompile(`^\[([^:]*$|[\s` + quotes + `]|\w+://|[\w.-]+:\d+,)`)
-	word       = regexp.MustCompile(`[^\s,;]+`)
+	arrayStart      = regexp.MustCompile(`^\[([^:]*$|[\s` + quotes + `]|\w+://|[\w.-]+:\d+,)`)
+	commaInPassword = regexp.MustCompile(`://[^/@]*,[^/@]*@`)
+	restOfPassword  = regexp.MustCompile(`^[^/\s]*@`)
+	word            = regexp.MustCompile(`[^\s,;]+`)
 )
 
 // lines returns the lines of a text, without comments and without the syntax of lists.
@@ -87,7 +93,11 @@ func split(line string) (entries []string) {
 	}
 	start := 0
 	for _, at := range word.FindAllStringIndex(line, -1) {
-		if w := strings.Trim(line[at[0]:at[1]], quotes); strings.Contains(w, "://") || address.MatchString(w) {
+		if before := strings.TrimSpace(line[:at[0]]); strings.HasSuffix(before, "://") || strings.HasSuffix(before, "@") {
+			continue // a URL without its host would mean localhost
+		}
+		w := strings.Trim(line[at[0]:at[1]], quotes)
+		if strings.Contains(w, "://") || address.MatchString(w) && !restOfPassword.MatchString(line[at[0]:]) {
 			add(line[start:at[0]])
 			start = at[0]
 		}

@@ -1,0 +1,74 @@
+package main
+
+import (
+	"bytes"
+	"encoding/binary"
+	"fmt"
+	"os"
+	"strings"
+	"time"
+	"unicode"
+	"unicode/utf16"
+	"unicode/utf8"
+
+	"github.com/quorumlock/quorumlock/redlock"
+	"github.com/quorumlock/quorumlock/redlock/transport"
+)
+
+// readText returns the text of the file that a flag names. Programs on Windows write a byte order mark, and some write UTF-16.
+func readText(flag, path string) (string, error) {
+	data, err := os.ReadFile(path)
+	if err != nil {
+		return "", fmt.Errorf("%s: %w", flag, err)
+	}
+	for mark, order := range map[string]binary.ByteOrder{"\xff\xfe": binary.LittleEndian, "\xfe\xff": binary.BigEndian} {
+		if rest, ok := bytes.CutPrefix(data, []byte(mark)); ok && len(rest)%2 == 0 {
+			units := make([]uint16, len(rest)/2)
+			_, err := binary.Decode(rest, order, units)
+			return string(utf16.Decode(units)), err
+		}
+	}
+	return strings.TrimPrefix(string(data), "\ufeff"), nil
+}
+
+// checkTTL checks --ttl. The library checks the same as this function and the following ones, but its errors cannot name a flag.
+func (f *masterFlags) checkTTL(ttl time.Duration) error {
+	return f.checkLease("--ttl", ttl, redlock.MinTTL)
+}
+
+// checkLease checks a flag that sets the length of the lease.
+func (f *masterFlags) checkLease(flag string, d, least time.Duration) error {
+	switch {
+	case d < least || d > redlock.MaxTTL:
+		return fmt.Errorf("%s %v is not between %v and %v", flag, d, least, redlock.MaxTTL)
+	case f.rejoinDelay < 0:
+		return fmt.Errorf("--rejoin-delay %v is negative", f.rejoinDelay)
+	}
+	return checkCovers("--rejoin-delay", f.rejoinDelay, flag, d)
+}
+
+// checkCovers checks a flag that is either 0 or at least as long as the lease.
+func checkCovers(flag string, d time.Duration, leaseFlag string, lease time.Duration) error {
+	if d != 0 && d < lease.Truncate(time.Millisecond) {
+		return fmt.Errorf("%s %v must be at least as long as %s %v", flag, d, leaseFlag, lease)
+	}
+	return nil
+}
+
+func checkKey(key string) error {
+	switch {
+	case key == "" || len(key) > redlock.MaxNameLen:
+		return fmt.Errorf("--key has %d bytes: want 1 to %d", len(key), redlock.MaxNameLen)
+	case strings.HasSuffix(key, transport.CounterSuffix), transport.IsWaitersKey(key):
+		return fmt.Errorf("--key %q is reserved for the counter or the waiters of another lock", key)
+	}
+	return nil
+}
+
+func checkOwner(name string) error {
+	const maxLen = 128 // see redlock.WithOwner
+	if name == "" || len(name) > maxLen || !utf8.ValidString(name) || strings.ContainsFunc(name, func(r rune) bool { return !unicode.IsPrint(r) }) {
+		return fmt.Errorf("--owner %q does not have 1 to %d printable characters", name, maxLen)
+	}
+	return nil
+}

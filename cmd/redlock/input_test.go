@@ -1,0 +1,70 @@
+//go:build unix
+
+package main
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/alicebob/miniredis/v2"
+)
+
+func fileWith(t *testing.T, text string) string {
+	t.Helper()
+	path := filepath.Join(t.TempDir(), "file")
+	must(t, os.WriteFile(path, []byte(text), 0o600))
+	return path
+}
+
+func TestWrongValueNamesItsFlagBeforeAnyConnection(t *testing.T) {
+	master := miniredis.RunT(t)
+	missing := filepath.Join(t.TempDir(), "missing")
+	for command, flags := range map[string][]string{
+		"run --key k FLAG true": {
+			"--ttl=-5s", "--ttl=0", "--ttl=9000h", "--ttl=10", "--min-hold=-1s", "--min-hold=9000h", "--grace=6s", "--wait=-1s",
+			"--limit=-1s", "--limit=1s", "--limit=1m --min-hold=1h", "--rejoin-delay=-1s", "--rejoin-delay=1s", "--rejoin-delay=1m --min-hold=1h",
+			"--key=", "--key=k:fence", "--owner=", "--owner=\x01", "--quorum=2", "--quorum=-1", "--node=", "--node=127.0.0.1:65536",
+			"--nodes-file=" + missing, "--password-file=" + missing, "--password-file=" + fileWith(t, "\ufeff\n"), "--tls-ca=" + missing,
+		},
+		"lead --key k FLAG true": {"--ttl=-5s"},
+		"doctor FLAG":            {"--ttl=-5s", "--rejoin-delay=1s"},
+		"bench FLAG":             {"--ttl=-5s", "--ttl=9000h"},
+	} {
+		for _, flag := range flags {
+			got := execute(envWith(master.Addr()), strings.Fields(strings.Replace(command, "FLAG", flag, 1))...)
+			name, _, _ := strings.Cut(flag, "=")
+			if first := strings.Index(got.stderr, "--"); got.status != exitUsage || strings.Index(got.stderr, name) != first {
+				t.Errorf("%s with %s: %v", command, flag, got)
+			}
+		}
+	}
+	if n := master.TotalConnectionCount(); n > 0 {
+		t.Errorf("%d connections", n)
+	}
+}
+
+func TestRunAcceptsLongLeases(t *testing.T) {
+	c, ok := startMasters(t, 1)
+	if !ok {
+		return
+	}
+	for _, flag := range []string{"--ttl=1000h", "--ttl=8760h", "--min-hold=13h"} {
+		execute(c.env(), "run", "--key="+flag, flag, "true").want(t, 0)
+	}
+}
+
+func TestStatusReadsFilesFromWindows(t *testing.T) {
+	master := miniredis.RunT(t)
+	master.RequireAuth("pä ")
+	nodes := fileWith(t, "\ufeff\""+master.Addr()+"\", # the only one\r\n")
+	for _, password := range []string{"\ufeffpä \r\n", "\xff\xfep\x00\xe4\x00 \x00\r\x00\n\x00", "\xfe\xff\x00p\x00\xe4\x00 "} {
+		execute(nil, "status", "k", "--nodes-file", nodes, "--password-file", fileWith(t, password)).want(t, 0)
+	}
+}
+
+func TestStatusNamesTheWrongLineOfAFile(t *testing.T) {
+	nodes := fileWith(t, "\nAll masters\n")
+	execute(nil, "status", "k", "--nodes-file", nodes).want(t, exitUsage, nodes+": line 2: ", "title")
+}
