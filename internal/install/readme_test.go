@@ -1,0 +1,75 @@
+//go:build unix
+
+package install
+
+import (
+	"database/sql"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/quorumlock/quorumlock/internal/postgres"
+	"github.com/quorumlock/quorumlock/internal/testenv"
+	"github.com/quorumlock/quorumlock/internal/testmasters"
+)
+
+const checkout = "../.."
+
+func TestMain(m *testing.M) { os.Exit(testmasters.Run(m)) }
+
+func TestReadmeProgramCompilesAndReportsARefusedWrite(t *testing.T) {
+	program := filepath.Join(t.TempDir(), "invoice")
+	testenv.NoError(t, os.WriteFile(program+".go", []byte(readmeProgram(t)), 0o644))
+	t.Setenv("PROGRAM", program)
+	run(t, checkout, `go build -ldflags '-s -w' -o "$PROGRAM" "$PROGRAM.go"`)
+
+	if _, err := postgres.Programs(); err != nil {
+		testenv.Missing(t, err.Error())
+		return
+	}
+	server, err := postgres.Start(t.Context())
+	testenv.NoError(t, err)
+	defer server.Close()
+	db, err := sql.Open("postgres", server.URL())
+	testenv.NoError(t, err)
+	defer db.Close()
+	t.Setenv("DATABASE_URL", server.URL())
+	t.Setenv("REDLOCK_NODES", strings.Join(testmasters.URLs(), ","))
+	_, err = db.Exec(`CREATE TABLE invoice (id int, state text, token bigint NOT NULL DEFAULT 0); INSERT INTO invoice VALUES (4711)`)
+	testenv.NoError(t, err)
+
+	for token, want := range map[int64]string{0: "sent", 1 << 53: "open"} {
+		_, err = db.Exec(`UPDATE invoice SET state = 'open', token = $1`, token)
+		testenv.NoError(t, err)
+		said, err := exec.CommandContext(t.Context(), program).CombinedOutput()
+		var state string
+		testenv.NoError(t, db.QueryRow(`SELECT state FROM invoice`).Scan(&state))
+		if state != want || (err == nil) != (want == "sent") {
+			t.Errorf("after token %d the invoice is %s, want %s; the program ended with %v\n%s", token, state, want, err, said)
+		}
+	}
+}
+
+// readmeProgram returns the first block of Go in the README.
+func readmeProgram(t *testing.T) string {
+	t.Helper()
+	page, err := os.ReadFile(checkout + "/README.md")
+	testenv.NoError(t, err)
+	_, rest, _ := strings.Cut(string(page), "```go\n")
+	program, _, _ := strings.Cut(rest, "```")
+	return program
+}
+
+// run runs shell commands in a folder, and returns their output. They must succeed.
+func run(t *testing.T, folder, commands string) string {
+	t.Helper()
+	cmd := exec.CommandContext(t.Context(), "/bin/sh", "-ec", commands)
+	cmd.Dir = folder
+	said, err := cmd.CombinedOutput()
+	if err != nil {
+		t.Fatalf("%s: %v\n%s", commands, err, said)
+	}
+	return strings.TrimSpace(string(said))
+}
