@@ -1,0 +1,123 @@
+//go:build unix && install
+
+package install
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/quorumlock/quorumlock/chaos/report"
+	"github.com/quorumlock/quorumlock/internal/testenv"
+)
+
+const module = "github.com/quorumlock/quorumlock"
+
+func TestGetBuildsTheProgramOfTheReadme(t *testing.T) {
+	publish(t)
+	run(t, project(t, readmeProgram(t)), "go get "+module+"/redlock@main github.com/lib/pq && go build")
+}
+
+// The user gets the pinned version of the root. The tests of the module show whether that version is new enough.
+func TestGetBuildsEachNestedModuleWithItsPin(t *testing.T) {
+	publish(t)
+	files, err := filepath.Glob(checkout + "/redlock/*/go.mod")
+	if len(files) == 0 {
+		t.Fatalf("found no nested module: %v", err)
+	}
+	for _, file := range files {
+		name := filepath.Base(filepath.Dir(file))
+		t.Run(name, func(t *testing.T) {
+			defer advisePin(t)
+			path := module + "/redlock/" + name
+			folder := project(t, fmt.Sprintf("package main\nimport _ %q\nfunc main() {}\n", path))
+			run(t, folder, "go get "+path+"@main && go run .")
+			t.Log(run(t, folder, "go list -m "+module))
+			run(t, folder, "go test -mod=mod "+path)
+		})
+	}
+}
+
+func TestInstallGivesProgramsThatRunInAnEmptyFolder(t *testing.T) {
+	publish(t)
+	bin := t.TempDir()
+	t.Setenv("GOBIN", bin)
+	t.Setenv("PATH", bin+":"+os.Getenv("PATH"))
+
+	t.Run("redlock", func(t *testing.T) {
+		if said := run(t, t.TempDir(), "go install "+module+"/cmd/redlock@main && redlock --version"); !strings.Contains(said, "version v") {
+			t.Errorf("%q has no version", said)
+		}
+	})
+	run(t, t.TempDir(), "go install "+module+"/cmd/chaos@main")
+	t.Run("run", func(t *testing.T) {
+		repeat(t, "chaos run --nodes embedded --scenario gc-pause --scheme redlock --resource memory", "out/partial/results.json")
+	})
+	t.Run("search", func(t *testing.T) {
+		repeat(t, "chaos search --scheme redlock --fault client-pause --out search.json", "search.json")
+	})
+	t.Run("peers", func(t *testing.T) {
+		defer advisePin(t)
+		run(t, t.TempDir(), "go install "+module+"/chaos/peers@main")
+		if _, ok := testenv.RedisServer(t); ok {
+			repeat(t, "chaos run --nodes process --peers redsync --scenario gc-pause --scheme redsync", "out/partial/results.json")
+		}
+	})
+}
+
+// repeat runs a command of the harness in an empty folder, and then each command that its results suggest.
+func repeat(t *testing.T, command, resultsFile string) {
+	t.Helper()
+	folder := t.TempDir()
+	run(t, folder, command)
+	results, err := report.Load(filepath.Join(folder, resultsFile))
+	testenv.NoError(t, err)
+	if len(results.Cells) == 0 {
+		t.Fatalf("%s has no results", command)
+	}
+	for _, cell := range results.Cells {
+		t.Log(cell.Replay)
+		run(t, folder, cell.Replay)
+	}
+}
+
+// publish makes the last commit the branch main of a bare repository, which the go command takes for the public one.
+func publish(t *testing.T) {
+	t.Helper()
+	folder := t.TempDir()
+	source, err := filepath.Abs(checkout)
+	testenv.NoError(t, err)
+	t.Setenv("SOURCE", source)
+	if run(t, source, "git rev-parse --is-shallow-repository") == "true" {
+		t.Log("NOT TESTED: the committed pin, because the clone is shallow. The test pins the last commit instead.")
+		snapshot := t.TempDir()
+		run(t, snapshot, `git -C "$SOURCE" archive HEAD | tar -x
+			git init -b main
+			commit() { git add -A && git -c user.name=test -c user.email=test@example.com commit --no-gpg-sign -m "$1"; }
+			commit snapshot && .ci/pin move && commit pin`)
+		t.Setenv("SOURCE", snapshot)
+	}
+	run(t, folder, `git init --bare -b main && git fetch --tags "$SOURCE" HEAD:refs/heads/main`)
+	t.Setenv("GOPRIVATE", module)
+	t.Setenv("GIT_CONFIG_COUNT", "1")
+	t.Setenv("GIT_CONFIG_KEY_0", "url."+folder+".insteadOf")
+	t.Setenv("GIT_CONFIG_VALUE_0", "https://"+module)
+	t.Setenv("GIT_ALLOW_PROTOCOL", "file")
+}
+
+// project returns the folder of a new module with a program.
+func project(t *testing.T, program string) string {
+	t.Helper()
+	folder := t.TempDir()
+	testenv.NoError(t, os.WriteFile(filepath.Join(folder, "main.go"), []byte(program), 0o644))
+	run(t, folder, "go mod init example.com/service")
+	return folder
+}
+
+func advisePin(t *testing.T) {
+	if t.Failed() {
+		t.Log("If the module works in the checkout, it needs a later version of the root: run make pin, and commit.")
+	}
+}
