@@ -50,7 +50,7 @@ func (r Results) advice() []Advice {
 	}
 }
 
-const notShown = "This run did not test it. make chaos tests everything."
+const notShown = "This run did not test it. A complete run does: chaos run, or make chaos in a checkout."
 
 // sameBreaks compares one master and five without a guard.
 func (r Results) sameBreaks() string {
@@ -129,7 +129,7 @@ func (r Results) lostData() string {
 	return text
 }
 
-const seeComparison = "This run did not test them. See docs/comparison.md."
+const seeComparison = "This run did not test them. To compare them: chaos run --peers all, or make chaos PEERS=all in a checkout."
 
 // database reports what the run measured with the locks of other systems than Redis.
 func (r Results) database() string {

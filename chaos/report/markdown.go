@@ -36,14 +36,15 @@ func (r Results) Markdown(w io.Writer) error {
 
 %s
 %s
-Repeat one: `+"`make chaos SCENARIO=… SCHEME=… GUARD=…`"+`
+Repeat one: `+"`chaos run --scenario … --scheme … --guard …`, or in a checkout `make chaos SCENARIO=… SCHEME=… GUARD=…`"+`
 
 ## Faults in the simulation
 
 %s
 
 %s
-Search again: `+"`make search SCHEME=… FAULT=… GUARD=…`"+`. out/results.json has a command for each break.
+Search again: `+"`chaos search --scheme … --fault … --guard …`, or in a checkout `make search SCHEME=… FAULT=… GUARD=…`"+`.
+out/results.json has a command for each break.
 
 ## This run
 

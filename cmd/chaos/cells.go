@@ -63,9 +63,7 @@ func (sel selection) playAll(ctx context.Context, w io.Writer, pool *masters.Poo
 				r := runs[i]
 				r.Pool = pool
 				all[i] = playUntilReached(ctx, output.part(i), r, fmt.Sprintf("%d/%d", i+1, len(runs)))
-				if option := sel.externalLock(r.Scheme.Name).option; option != "" {
-					all[i].cell.Replay += " " + option
-				}
+				all[i].cell.Replay = sel.command(r)
 				output.end(i)
 				done.Add(1)
 				if all[i].err != nil {
@@ -160,13 +158,25 @@ func nameOf(r live.Run) string {
 	return fmt.Sprintf("%s/%v", r.Scenario.Name, r.Stores)
 }
 
+// command returns the command that repeats a run.
+func (sel selection) command(r live.Run) string {
+	settings := []string{setting("NODES", r.Pool.String()), setting("SCENARIO", r.Scenario.Name), setting("SCHEME", r.Scheme.Name),
+		setting("GUARD", string(r.Guard)), setting("RESOURCE", place(r).String())}
+	if option := sel.externalLock(r.Scheme.Name).option; option != "" {
+		settings = append(settings, option)
+		if sel.peers != "" && sel.peersProgram != "" {
+			settings = append(settings, setting("PEERS_PROGRAM", sel.peersProgram))
+		}
+	}
+	return suggest("run", settings...)
+}
+
 func cellOfRun(r live.Run, result live.Result, expected chaos.Outcome) report.Cell {
 	v := result.Verdict
 	cell := report.Cell{
 		World: report.Live, Scheme: r.Scheme.Name, Fault: nameOf(r), Guard: r.Guard, Workload: string(r.Scenario.Load()),
 		Overlaps: v.Overlaps, Corruptions: v.Corruptions, Repeated: v.Repeated, Refusals: v.Refusals, Others: strings.Join(v.LockFailures(), ", "),
 		Expected: expected, Verdict: v.Outcome,
-		Replay: fmt.Sprintf("make chaos NODES=%v SCENARIO=%s SCHEME=%s GUARD=%s RESOURCE=%v", r.Pool, r.Scenario.Name, r.Scheme.Name, r.Guard, place(r)),
 	}
 	if place(r) != resource.Memory {
 		cell.Resource = place(r).String()

@@ -29,7 +29,7 @@ type externalLock struct {
 	tokens   bool
 	minTTL   time.Duration
 	clusters *cluster.Pool // nil if it uses Redis masters
-	option   string        // of make chaos, that selects it
+	option   string        // the setting that selects it
 	version  string        // of its servers, with their name; "" if they are Redis
 }
 
@@ -53,7 +53,7 @@ func parseLocks(flags []string) (locks []externalLock, err error) {
 			return nil, fmt.Errorf("there are two locks with the name %s: use --lock NAME=COMMAND", name)
 		}
 		scheme := chaos.Scheme{Name: name, About: "the program " + command, Program: command, Masters: mostMasters}
-		option := fmt.Sprintf("LOCK='%s=%s'", name, strings.ReplaceAll(command, "'", `'\''`))
+		option := setting("LOCK", name+"="+command)
 		locks = append(locks, externalLock{Scheme: scheme, like: append(onOneMaster, onFiveMasters...), option: option})
 	}
 	return locks, nil

@@ -56,7 +56,7 @@ func reportCommand() *cobra.Command {
 				return err
 			}
 			if html == "" && r.Meta.Partial != "" {
-				return fmt.Errorf("%s is not from a complete run (%s). The page needs a complete run of make chaos", args[0], r.Meta.Partial)
+				return fmt.Errorf("%s is not from a complete run (%s). The page needs a complete run of %s", args[0], r.Meta.Partial, suggest("run"))
 			}
 			if html == "" {
 				return r.Markdown(cmd.OutOrStdout())

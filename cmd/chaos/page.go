@@ -60,7 +60,7 @@ func machine() *report.Run {
 	return &report.Run{CPU: cpu(), Command: typed(os.Args[1:])}
 }
 
-// typed returns the command without empty flags, which come from make.
+// typed returns the command without empty flags, which come from make, and without URLs, which may contain passwords.
 func typed(args []string) string {
 	words := []string{"chaos"}
 	for i := 0; i < len(args); i++ {
@@ -68,7 +68,11 @@ func typed(args []string) string {
 			i++
 			continue
 		}
-		words = append(words, args[i])
+		word, _, isURL := strings.Cut(args[i], "://")
+		if isURL {
+			word += "://..."
+		}
+		words = append(words, quote(word))
 	}
 	return strings.Join(words, " ")
 }

@@ -9,7 +9,9 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
 	"os/exec"
+	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -29,15 +31,30 @@ type peer struct {
 	Unavailable string `json:"unavailable"` // why they cannot run here
 }
 
+// findPeers returns the program of chaos/peers, from where make or go install puts it.
+func findPeers() (string, error) {
+	chaosProgram, _ := os.Executable()
+	for _, place := range []string{filepath.Join(filepath.Dir(chaosProgram), "peers"), "out/peers", "peers"} {
+		if program, err := exec.LookPath(place); err == nil {
+			return program, nil
+		}
+	}
+	return "", fmt.Errorf("--peers needs the program peers, which is not beside chaos, in out or on PATH: go install %s/chaos/peers@latest", module)
+}
+
 // listPeers returns the wanted locks of a program: all, or names separated by commas. It also returns, and
-// prints, which of them cannot run here.
+// prints, which of them cannot run here. If program is empty, it uses findPeers.
 func listPeers(ctx context.Context, w io.Writer, program, want string) (locks []externalLock, missing []string, err error) {
+	if program == "" {
+		if program, err = findPeers(); err != nil {
+			return nil, nil, err
+		}
+	}
 	out, err := exec.CommandContext(ctx, program, "list").Output()
 	if err != nil {
 		return nil, nil, fmt.Errorf("%s list: %w", program, err)
 	}
-	var names []string
-	systems := map[string]*cluster.Pool{}
+	var peers []peer
 	for lines := json.NewDecoder(bytes.NewReader(out)); ; {
 		var p peer
 		if err := lines.Decode(&p); errors.Is(err, io.EOF) {
@@ -45,10 +62,13 @@ func listPeers(ctx context.Context, w io.Writer, program, want string) (locks []
 		} else if err != nil {
 			return nil, nil, fmt.Errorf("%s list: %w", program, err)
 		}
-		names = append(names, p.Name)
-		if want != "all" && !slices.Contains(strings.Split(want, ","), p.Name) {
-			continue
-		}
+		peers = append(peers, p)
+	}
+	if peers, err = choosePeers(peers, want); err != nil {
+		return nil, nil, err
+	}
+	systems := map[string]*cluster.Pool{}
+	for _, p := range peers {
 		if p.Unavailable != "" && want != "all" {
 			return nil, nil, fmt.Errorf("%s cannot run here: %s", p.Name, p.Unavailable)
 		}
@@ -58,27 +78,38 @@ func listPeers(ctx context.Context, w io.Writer, program, want string) (locks []
 			continue
 		}
 		lock := externalLock{
-			Scheme: chaos.Scheme{Name: p.Name, About: p.About, Program: fmt.Sprintf("'%s' lock %s", program, p.Name), Masters: mostMasters},
+			Scheme: chaos.Scheme{Name: p.Name, About: p.About, Program: fmt.Sprintf("%s lock %s", quote(program), p.Name), Masters: mostMasters},
 			like:   append(onOneMaster, onFiveMasters...),
 			minTTL: time.Duration(p.MinTTL) * time.Millisecond,
-			option: "PEERS=" + p.Name, version: p.Version,
+			option: setting("PEERS", p.Name), version: p.Version,
 		}
 		if p.Servers != "redis" {
 			if systems[p.Servers] == nil {
-				command := fmt.Sprintf("'%s' serve %s", program, p.Servers)
+				command := fmt.Sprintf("%s serve %s", quote(program), p.Servers)
 				systems[p.Servers] = cluster.NewPool(cluster.System{Name: p.Servers, Command: command, Servers: p.Count})
 			}
 			lock.clusters, lock.Masters = systems[p.Servers], p.Count
 		}
 		locks = append(locks, lock)
 	}
-	for _, name := range strings.Split(want, ",") {
-		if want != "all" && !slices.Contains(names, name) {
-			return nil, nil, fmt.Errorf("unknown lock %q: want all, or some of %s", name, strings.Join(names, ", "))
-		}
-	}
 	if len(locks) == 0 {
 		return nil, nil, fmt.Errorf("none of the locks %s can run here", want)
 	}
 	return locks, missing, nil
+}
+
+// choosePeers returns the wanted peers, in the order of all.
+func choosePeers(all []peer, want string) ([]peer, error) {
+	if want == "all" {
+		return all, nil
+	}
+	wanted := map[peer]bool{}
+	for name := range strings.SplitSeq(want, ",") {
+		p, err := chaos.ByName("lock", all, strings.TrimSpace(name), func(p peer) string { return p.Name })
+		if err != nil {
+			return nil, fmt.Errorf("%w, or all", err)
+		}
+		wanted[p] = true
+	}
+	return slices.DeleteFunc(all, func(p peer) bool { return !wanted[p] }), nil
 }

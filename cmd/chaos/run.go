@@ -3,6 +3,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -73,9 +74,9 @@ comparison. It skips the search, because the simulation cannot run a program.`,
 	f.StringVar(&sel.scenario, "scenario", "", "play only this scenario (see chaos list)")
 	f.StringVar(&sel.scheme, "scheme", "", schemeHelp)
 	f.StringVar(&sel.guard, "guard", "", guardHelp)
-	f.StringArrayVar(&sel.locks, "lock", nil, "test your own lock: the COMMAND of a program, or NAME=COMMAND (see docs/harness.md)")
+	f.StringArrayVar(&sel.locks, "lock", nil, "test your own lock: the COMMAND of a program, or NAME=COMMAND (see https://"+module+"/blob/main/docs/harness.md)")
 	f.StringVar(&sel.peers, "peers", "", "test locks of other libraries and systems: all, or names separated by commas")
-	f.StringVar(&sel.peersProgram, "peers-program", filepath.Join("out", "peers"), "the program that has these locks, built from chaos/peers")
+	f.StringVar(&sel.peersProgram, "peers-program", "", "the program that has these locks (default peers beside this program, in out, or on PATH)")
 	f.StringVar(&sel.resource, "resource", "", "the protected resource: memory, redis, postgres, or the URL of a PostgreSQL database (default memory, and for some scenarios all three)")
 	f.BoolVar(&sel.verbose, "verbose", false, "print the events of each run; --scenario implies it")
 	f.BoolVar(&sel.verbose, "tell", false, "")
@@ -330,8 +331,11 @@ func conclude(w io.Writer, results report.Results, stories []report.Story, plann
 	return exitWith(w, results)
 }
 
-// commit returns the commit of the current folder, or "unknown".
+// commit returns the installed version of this program, the commit of the checkout, or "unknown".
 func commit() string {
+	if _, inCheckout := checkout(); version() != "" || !inCheckout {
+		return cmp.Or(version(), "unknown")
+	}
 	hash, err := exec.Command("git", "rev-parse", "--short=12", "HEAD").Output()
 	if err != nil {
 		return "unknown"

@@ -147,11 +147,11 @@ func cellOf(c sim.Cell, f sim.Finding) report.Cell {
 		World: report.Sim, Scheme: c.Scheme.Name, Fault: c.Fault.Name, Guard: c.Guard, Workload: cmp.Or(string(c.Workload), "any"),
 		Runs: f.Runs, Overlaps: f.Overlaps, Corruptions: f.Corruptions, Refusals: f.Refusals,
 		Reached: f.Reached, Available: f.Runs - f.Starved, Expected: c.Expected, Verdict: f.Outcome(),
-		Replay: fmt.Sprintf("make search SCHEME=%s FAULT=%s GUARD=%s", c.Scheme.Name, c.Fault.Name, c.Guard),
+		Replay: suggest("search", setting("SCHEME", c.Scheme.Name), setting("FAULT", c.Fault.Name), setting("GUARD", string(c.Guard))),
 	}
 	if f.Worst != nil {
 		cell.Faults = f.Worst.FaultCount()
-		cell.Seed, cell.Plan, cell.Replay = f.Worst.Seed, f.Worst.String(), f.Worst.Replay()
+		cell.Seed, cell.Plan, cell.Replay = f.Worst.Seed, f.Worst.String(), suggest("replay", setting("PLAN", f.Worst.String()))
 	}
 	return cell
 }

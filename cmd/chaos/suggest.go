@@ -1,0 +1,92 @@
+//go:build unix
+
+package main
+
+import (
+	"os"
+	"path/filepath"
+	"regexp"
+	"runtime/debug"
+	"slices"
+	"strings"
+)
+
+const module = "github.com/quorumlock/quorumlock"
+
+// suggest returns a command that works in the current folder: a call of make in a checkout, and a call of this program elsewhere. The
+// settings come from setting.
+func suggest(subcommand string, settings ...string) string {
+	root, inCheckout := checkout()
+	hasLock := slices.ContainsFunc(settings, func(s string) bool { return strings.HasPrefix(s, "LOCK=") })
+	if inCheckout && (root == "." || !hasLock) { // make would start the user's lock in another folder
+		return withMake(root, subcommand, settings)
+	}
+	words := []string{self(), subcommand}
+	for _, s := range settings {
+		name, value, _ := strings.Cut(s, "=")
+		if name != "PLAN" {
+			words = append(words, "--"+strings.ReplaceAll(strings.ToLower(name), "_", "-"))
+		}
+		words = append(words, value)
+	}
+	return strings.Join(words, " ")
+}
+
+func withMake(root, target string, settings []string) string {
+	words := []string{"make"}
+	if root != "." {
+		words = append(words, "-C", root)
+	}
+	if target == "run" {
+		target = "chaos"
+	}
+	words = append(words, target)
+	for _, s := range settings {
+		if !strings.HasPrefix(s, "PEERS_PROGRAM=") { // make builds it
+			words = append(words, strings.ReplaceAll(s, "$", "$$"))
+		}
+	}
+	return strings.Join(words, " ")
+}
+
+// setting returns a variable of make with its value. The flag has the same name in lower case.
+func setting(name, value string) string { return name + "=" + quote(value) }
+
+var plainWord = regexp.MustCompile(`^[\w+,./:@=-]+$`)
+
+// quote returns a text as one word for a shell.
+func quote(text string) string {
+	if plainWord.MatchString(text) {
+		return text
+	}
+	return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'"
+}
+
+// checkout returns the relative path of the checkout of this project that contains the current folder.
+func checkout() (root string, ok bool) {
+	here, _ := os.Getwd()
+	root = "."
+	for range strings.Count(here, "/") + 1 {
+		if mod, _ := os.ReadFile(filepath.Join(root, "go.mod")); strings.HasPrefix(string(mod), "module "+module+"\n") {
+			return root, true
+		}
+		root = filepath.Join(root, "..")
+	}
+	return "", false
+}
+
+// self returns the command that started this program.
+func self() string {
+	if version() != "" && strings.Contains(os.Args[0], "/go-build") { // go run does not keep its program
+		return "go run " + module + "/cmd/chaos@" + version()
+	}
+	return quote(os.Args[0])
+}
+
+// version returns the version that go install or go run has downloaded, or "" if this program was built in a checkout.
+func version() string {
+	if info, ok := debug.ReadBuildInfo(); ok && info.Main.Sum != "" {
+		return info.Main.Version
+	}
+	return ""
+}
