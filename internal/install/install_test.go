@@ -47,7 +47,7 @@ func TestInstallGivesProgramsThatRunInAnEmptyFolder(t *testing.T) {
 	t.Setenv("PATH", bin+":"+os.Getenv("PATH"))
 
 	t.Run("redlock", func(t *testing.T) {
-		if said := run(t, t.TempDir(), "go install "+module+"/cmd/redlock@main && redlock --version"); !strings.Contains(said, "version v") {
+		if said := run(t, t.TempDir(), "go install "+module+"/cmd/redlock@main && redlock --version"); !strings.Contains(said, "redlock v") {
 			t.Errorf("%q has no version", said)
 		}
 	})
