@@ -45,6 +45,22 @@ func readClock(ctx context.Context, client *redis.Client) (best reading, err err
 	return best, nil
 }
 
+// awaitClock reads a clock that was changed until check accepts a reading, and returns the last error after a few attempts.
+// Valkey 9 shows a change only a millisecond later.
+func awaitClock(ctx context.Context, client *redis.Client, check func(reading) error) error {
+	const attempts = 10
+	for attempt := 1; ; attempt++ {
+		r, err := readClock(ctx, client)
+		if err != nil {
+			return NoEffect("the clock cannot be read after the step: %w", err)
+		}
+		if err := check(r); err == nil || attempt == attempts {
+			return err
+		}
+		time.Sleep(time.Millisecond)
+	}
+}
+
 // clockTolerance is the largest error of a proved step. The host's clock is slewed, and TIME has microseconds.
 const clockTolerance = 10 * time.Millisecond
 
@@ -60,11 +76,11 @@ func proveStep(ctx context.Context, client *redis.Client, d time.Duration, step 
 	if err := step(d); err != nil {
 		return ClockStep{}, err
 	}
-	after, err := readClock(ctx, client)
-	if err != nil {
-		return ClockStep{}, errors.Join(NoEffect("the clock cannot be read after the step: %w", err), step(-d))
-	}
-	s, err := checkStep(before, after, d)
+	var s ClockStep
+	err = awaitClock(ctx, client, func(after reading) (err error) {
+		s, err = checkStep(before, after, d)
+		return err
+	})
 	if err != nil {
 		return s, errors.Join(err, step(-d))
 	}
@@ -88,12 +104,10 @@ func checkStep(before, after reading, d time.Duration) (ClockStep, error) {
 
 // proveRightTime returns an error unless a master's clock shows the time of this machine.
 func proveRightTime(ctx context.Context, client *redis.Client) error {
-	r, err := readClock(ctx, client)
-	if err != nil {
-		return err
-	}
-	if off := r.wall.Sub(r.middle()); off.Abs() > r.roundTrip()/2+clockTolerance {
-		return fmt.Errorf("the clock is off by %v", off)
-	}
-	return nil
+	return awaitClock(ctx, client, func(r reading) error {
+		if off := r.wall.Sub(r.middle()); off.Abs() > r.roundTrip()/2+clockTolerance {
+			return fmt.Errorf("the clock is off by %v", off)
+		}
+		return nil
+	})
 }

@@ -1,8 +1,11 @@
 package masters
 
 import (
+	"context"
 	"testing"
 	"time"
+
+	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/quorumlock/internal/testenv"
 )
@@ -20,6 +23,37 @@ func TestStringOfAClockStepIsOneLine(t *testing.T) {
 	if got, want := s.String(), "TIME 03:04:05.678 -> 03:05:05.679 (moved +60.000 s)"; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
+}
+
+// lateClock replies to TIME in place of a server. It shows a step only at the third reading.
+type lateClock struct {
+	offset time.Duration
+	shown  [3]time.Duration
+}
+
+func (*lateClock) DialHook(next redis.DialHook) redis.DialHook { return next }
+
+func (*lateClock) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.ProcessPipelineHook {
+	return next
+}
+
+func (c *lateClock) ProcessHook(redis.ProcessHook) redis.ProcessHook {
+	return func(_ context.Context, cmd redis.Cmder) error {
+		c.shown = [3]time.Duration{c.shown[1], c.shown[2], c.offset}
+		cmd.(*redis.TimeCmd).SetVal(time.Now().Add(c.shown[0]))
+		return nil
+	}
+}
+
+func TestProveStepWaitsForAClockThatChangesLate(t *testing.T) {
+	var clock lateClock
+	client := redis.NewClient(&redis.Options{Network: "unix", Addr: t.TempDir()}) // never dialed
+	defer client.Close()
+	client.AddHook(&clock)
+	_, err := proveStep(bounded(t), client, time.Hour, func(d time.Duration) error { clock.offset += d; return nil })
+	must(t, err)
+	clock.offset = 0
+	must(t, proveRightTime(bounded(t), client))
 }
 
 func TestCheckStepIgnoresTheTimeThatPassed(t *testing.T) {
