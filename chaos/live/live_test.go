@@ -202,9 +202,8 @@ func TestPlayReportsAFaultThatTheMachineCannotHave(t *testing.T) {
 		return
 	}
 	// A machine with redis-server and no C compiler cannot step a server's clock.
-	path := t.TempDir()
-	must(t, os.Symlink(server, filepath.Join(path, "redis-server")))
-	t.Setenv("PATH", path)
+	t.Setenv(testenv.ServerVar, server)
+	t.Setenv("PATH", t.TempDir())
 	if _, err := exec.LookPath("cc"); err == nil {
 		t.Fatal("there is a compiler after all")
 	}

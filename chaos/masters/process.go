@@ -1,17 +1,21 @@
 package masters
 
 import (
+	"bytes"
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"regexp"
 	"time"
 
 	"github.com/quorumlock/quorumlock/internal/child"
 )
 
-// Process runs each master as a redis-server process, with the redis-server on PATH.
+// Process runs each master as a process of the Redis or Valkey program that REDLOCK_REDIS_SERVER names, or else of the redis-server on PATH.
 var Process Kind = processKind{}
 
 // ProcessForBenchmarks is like Process, but the masters' clocks cannot be changed. That would make each command a bit slower.
@@ -26,7 +30,7 @@ func (processKind) Available(ctx context.Context) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	return "redis-server " + p.version, nil
+	return p.name + " " + p.version, nil
 }
 
 func (k processKind) Prepare(ctx context.Context, dir string, persistence Persistence) (StartFunc, error) {
@@ -45,18 +49,34 @@ func (k processKind) Prepare(ctx context.Context, dir string, persistence Persis
 	return g.start, nil
 }
 
-// program is a redis-server program.
-type program struct{ path, version string }
+// program is a Redis or Valkey server program.
+type program struct{ name, path, version string }
 
-func (p program) String() string { return fmt.Sprintf("redis-server %s at %s", p.version, p.path) }
+func (p program) String() string { return fmt.Sprintf("%s %s at %s", p.name, p.version, p.path) }
 
 var versionPattern = regexp.MustCompile(`\bv=(\d{1,6}\.\d{1,6}\S*)`) // "Redis server v=7.0.15 sha=00000000:0 ..."
 
-// findProgram returns the redis-server on PATH. The error wraps ErrUnsupported.
+// serverVar is the environment variable that names the program.
+const serverVar = "REDLOCK_REDIS_SERVER"
+
+// programPath returns the path of the program. It is absolute, because each master runs in its own folder.
+func programPath() (string, error) {
+	named := os.Getenv(serverVar)
+	path, err := exec.LookPath(cmp.Or(named, "redis-server"))
+	switch {
+	case err == nil:
+		return filepath.Abs(path)
+	case named == "":
+		return "", errors.New("no redis-server on PATH")
+	}
+	return "", fmt.Errorf("%s: %w", serverVar, err)
+}
+
+// findProgram returns the program that the masters run. The error wraps ErrUnsupported.
 func findProgram(ctx context.Context) (program, error) {
-	path, err := exec.LookPath("redis-server")
+	path, err := programPath()
 	if err != nil {
-		return program{}, Unsupported("no redis-server on PATH")
+		return program{}, Unsupported("%w", err)
 	}
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
@@ -68,7 +88,10 @@ func findProgram(ctx context.Context) (program, error) {
 	if match == nil {
 		return program{}, Unsupported("%s --version prints no version", path)
 	}
-	p := program{path: path, version: string(match[1])}
+	p := program{name: "redis-server", path: path, version: string(match[1])}
+	if bytes.HasPrefix(out, []byte("Valkey")) {
+		p.name = "valkey-server"
+	}
 	return p, checkVersion(p, p.version)
 }
 

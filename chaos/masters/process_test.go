@@ -91,10 +91,21 @@ func TestStartReportsTheLogOfAServerThatFails(t *testing.T) {
 	bin := t.TempDir()
 	script := "#!/bin/sh\n[ \"$1\" = --version ] && echo v=7.0.0 && exit\necho no such setting\nexit 1\n"
 	must(t, os.WriteFile(filepath.Join(bin, "redis-server"), []byte(script), 0o700))
-	t.Setenv("PATH", bin+":"+os.Getenv("PATH"))
+	t.Setenv(testenv.ServerVar, filepath.Join(bin, "redis-server"))
 	testenv.LeavesNoGoroutine(t)
 	_, err := masters.Start(bounded(t), masters.Config{Kind: masters.Process, N: 1, Dir: t.TempDir()})
 	mustSay(t, err, "no such setting")
+}
+
+func TestProcessUsesTheProgramThatTheEnvironmentNames(t *testing.T) {
+	t.Chdir(t.TempDir())
+	t.Setenv(testenv.ServerVar, "./my server")
+	_, err := masters.Process.Available(bounded(t))
+	mustSay(t, err, testenv.ServerVar)
+	must(t, os.WriteFile("my server", []byte("#!/bin/sh\necho Valkey server v=9.1.2\n"), 0o700))
+	if about, err := masters.Process.Available(bounded(t)); about != "valkey-server 9.1.2" {
+		t.Errorf("%q, %v", about, err)
+	}
 }
 
 func TestStartReportsATakenPort(t *testing.T) {
@@ -161,9 +172,8 @@ func TestStepClockWithoutACompilerIsUnsupported(t *testing.T) {
 	if !ok {
 		return
 	}
-	bin := t.TempDir()
-	must(t, os.Symlink(path, filepath.Join(bin, "redis-server")))
-	t.Setenv("PATH", bin)
+	t.Setenv(testenv.ServerVar, path)
+	t.Setenv("PATH", t.TempDir())
 	m := start(t, masters.Config{Kind: masters.Process, N: 1, Dir: t.TempDir()})[0]
 	_, err := m.StepClock(bounded(t), time.Minute)
 	mustBe(t, err, masters.ErrUnsupported)

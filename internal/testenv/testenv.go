@@ -15,9 +15,19 @@ import (
 // RequireVar is the environment variable that, set to 1, turns what is missing into a failure.
 const RequireVar = "QUORUMLOCK_REQUIRE"
 
-// RedisServer is the path of redis-server. If ok is false the test has nothing to run on and returns.
+// ServerVar is the environment variable that names a Redis or Valkey program to use in place of redis-server.
+const ServerVar = "REDLOCK_REDIS_SERVER"
+
+// RedisServer is the path of the program in ServerVar, or of redis-server. If ok is false the test has nothing to run on and returns.
 func RedisServer(t testing.TB) (path string, ok bool) {
 	t.Helper()
+	if name := os.Getenv(ServerVar); name != "" {
+		path, err := exec.LookPath(name)
+		if err != nil { // a test that passed on stand-ins would vouch for a server that never ran
+			t.Fatalf("%s: %v", ServerVar, err)
+		}
+		return path, true
+	}
 	return program(t, "redis-server")
 }
 

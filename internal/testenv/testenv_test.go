@@ -43,6 +43,7 @@ var asks = map[string]func(testing.TB) (string, bool){
 }
 
 func TestWhatIsMissingIsLoggedOrFails(t *testing.T) {
+	t.Setenv(ServerVar, "")
 	t.Setenv("PATH", t.TempDir())
 	for _, required := range []string{"", "1"} {
 		t.Setenv(RequireVar, required)
@@ -57,6 +58,7 @@ func TestWhatIsMissingIsLoggedOrFails(t *testing.T) {
 }
 
 func TestWhatIsThereIsFound(t *testing.T) {
+	t.Setenv(ServerVar, "")
 	bin := t.TempDir()
 	t.Setenv("PATH", bin)
 	for name, ask := range asks {
@@ -67,6 +69,14 @@ func TestWhatIsThereIsFound(t *testing.T) {
 		if path, ok, r := watch(t, ask); !ok || path != want || r.said != "" {
 			t.Errorf("%s: %q, %v, said %q", name, path, ok, r.said)
 		}
+	}
+}
+
+func TestRedisServerFailsIfTheNamedProgramIsMissing(t *testing.T) {
+	t.Setenv(RequireVar, "")
+	t.Setenv(ServerVar, "no-such-server")
+	if _, _, r := watch(t, RedisServer); !r.failed || !strings.Contains(r.said, "no-such-server") {
+		t.Errorf("failed %v, said %q", r.failed, r.said)
 	}
 }
 

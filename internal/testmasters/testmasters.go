@@ -47,7 +47,7 @@ func run(m *testing.M) (status int, err error) {
 	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
 	kind := masters.Process
 	if _, err := kind.Available(ctx); err != nil {
-		if os.Getenv(testenv.RequireVar) == "1" {
+		if os.Getenv(testenv.RequireVar) == "1" || os.Getenv(testenv.ServerVar) != "" {
 			return 0, err
 		}
 		fmt.Fprintln(os.Stderr, "NOT TESTED on redis-servers:", err)
