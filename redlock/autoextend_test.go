@@ -152,6 +152,7 @@ func TestReleaseIsSentAfterEveryRepair(t *testing.T) {
 	for round := range 500 {
 		name := fmt.Sprint("lock-", round)
 		l := take(t, client, name)
+		c.awaitAcquire(name, round%5)
 		c.run("DEL "+name, round%5) // which calls for a repair
 		var extending sync.WaitGroup
 		if round%2 == 0 {
@@ -159,6 +160,9 @@ func TestReleaseIsSentAfterEveryRepair(t *testing.T) {
 		} else {
 			watch.Advance(time.Second)
 			l.Extend(context.Background()) // returns before the master without the key has replied, as a rule
+		}
+		if round == 1 { // in the other rounds, the release may come first
+			eventually(t, "the key is repaired", func() bool { return repairs.Load() > 0 })
 		}
 		if round%3 > 0 {
 			extending.Go(func() { l.Extend(context.Background()) })
@@ -169,7 +173,7 @@ func TestReleaseIsSentAfterEveryRepair(t *testing.T) {
 		eventually(t, "all masters have replied to the release", func() bool { return confirmed.Load() == 5*int32(round+1) })
 	}
 	must(t, client.Close())
-	if left := c.locks(); len(left) > 0 || repairs.Load() == 0 {
+	if left := c.locks(); len(left) > 0 {
 		t.Errorf("left behind after %d repairs: %q", repairs.Load(), left)
 	}
 }

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"runtime"
 	"sync"
 	"testing"
 	"time"
@@ -46,7 +45,7 @@ func TestCloseAllowsTheReleaseOfAHeldLock(t *testing.T) {
 func TestCloseLeavesNothingRunning(t *testing.T) {
 	c := startMasters(t, 5)
 	clients := c.warm(c.clients())
-	before := runtime.NumGoroutine()
+	before := testenv.ClientGoroutines()
 	for round := range 10 {
 		client, err := redlock.New(clients, redlock.WithTTL(time.Second), redlock.WithAutoExtend(time.Minute), redlock.WithReentrant())
 		must(t, err)
@@ -68,7 +67,7 @@ func TestCloseLeavesNothingRunning(t *testing.T) {
 			t.Errorf("a closed client returns %v", err)
 		}
 	}
-	testenv.NoMoreGoroutines(t, before)
+	testenv.NoMoreClientGoroutines(t, before)
 	c.awaitFree()
 }
 

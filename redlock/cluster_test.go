@@ -285,7 +285,7 @@ func (c *cluster) connections() (n int) {
 	c.t.Helper()
 	c.each(func(ctx context.Context, master *redis.Client) error {
 		list, err := master.ClientList(ctx).Result()
-		if redis.HasErrorPrefix(err, "ERR") { // an embedded master does not know the command
+		if redis.HasErrorPrefix(err, "unknown subcommand") { // an embedded master does not know the command
 			err = nil
 		}
 		n += strings.Count(list, "\n")

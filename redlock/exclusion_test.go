@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"runtime"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -48,7 +47,7 @@ func TestAcquireExcludesOthersWhileMastersFail(t *testing.T) {
 	}
 	c := start(t, masters.Process, 5, masters.AOFAlways)
 	c.locks() // so that the test has its own connections
-	before := runtime.NumGoroutine()
+	before := testenv.ClientGoroutines()
 	var clients []*redlock.Client
 	for range 4 {
 		client, err := connect(t, c.urls(""))
@@ -100,7 +99,7 @@ func TestAcquireExcludesOthersWhileMastersFail(t *testing.T) {
 		}
 		must(t, client.Close())
 	}
-	testenv.NoMoreGoroutines(t, before)
+	testenv.NoMoreClientGoroutines(t, before)
 }
 
 // releaseUntilConfirmed releases a lock. A quorum may be missing for a moment: one master was killed, and two hang one after the other.
@@ -138,7 +137,7 @@ func TestAcquireNeedsOnlyOneGoroutinePerWaiter(t *testing.T) {
 	connections := c.connections()
 	client := newClient(t, clients)
 	holder := take(t, newClient(t, c.warm(c.clients())), "lock")
-	before := runtime.NumGoroutine()
+	before := testenv.ClientGoroutines()
 	ctx, cancel := context.WithCancel(bounded(t))
 	var running sync.WaitGroup
 	for range waiters {
@@ -149,8 +148,8 @@ func TestAcquireNeedsOnlyOneGoroutinePerWaiter(t *testing.T) {
 		})
 	}
 	eventually(t, "all wait", func() bool { return client.Queued("lock") == waiters-1 })
-	// Beside the waiters: a sender and a subscription for each master, and what go-redis and embedded masters have.
-	if n := runtime.NumGoroutine() - before - waiters; n > 100 {
+	// Beside the waiters: a sender and a subscription for each master, and what go-redis has.
+	if n := testenv.ClientGoroutines() - before - waiters; n > 100 {
 		t.Errorf("%d goroutines beside those that wait", n)
 	}
 	if n := c.connections() - connections; n > 5*6 {
@@ -161,7 +160,7 @@ func TestAcquireNeedsOnlyOneGoroutinePerWaiter(t *testing.T) {
 	drop(t, holder)
 	mustHaveNoQueue(t, client)
 	must(t, client.Close())
-	testenv.NoMoreGoroutines(t, before+10) // those of embedded masters' connections
+	testenv.NoMoreClientGoroutines(t, before)
 }
 
 // A waiter may give up in the moment in which it could try.

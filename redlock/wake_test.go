@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"runtime"
 	"slices"
 	"strings"
 	"testing"
@@ -215,7 +214,7 @@ func TestCloseEndsSubscriptions(t *testing.T) {
 	c := startMasters(t, 5)
 	clients := c.warm(c.clients())
 	for _, waits := range []bool{true, false} { // until Close
-		before := runtime.NumGoroutine()
+		before := testenv.ClientGoroutines()
 		holder, waiter := newClient(t, clients), newClient(t, clients, neverPolls)
 		l := take(t, holder, "lock")
 		next := acquiring(bounded(t), waiter.Acquire, "lock")
@@ -231,7 +230,7 @@ func TestCloseEndsSubscriptions(t *testing.T) {
 			must(t, waiter.Close())
 		}
 		must(t, holder.Close())
-		testenv.NoMoreGoroutines(t, before)
+		testenv.NoMoreClientGoroutines(t, before)
 	}
 }
 
