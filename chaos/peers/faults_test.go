@@ -17,6 +17,7 @@ import (
 )
 
 func TestLockProgramRecoversFromServerFaults(t *testing.T) {
+	t.Parallel()
 	for _, kind := range locks.All() {
 		if kind.Servers == "redis" {
 			continue // the harness starts these servers without this program

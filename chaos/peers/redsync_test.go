@@ -15,6 +15,7 @@ import (
 
 // Two tests of redsync are left out. They need an extension that creates a lock, and a release by another process.
 func TestClientPassesTheTestsOfRedsync(t *testing.T) {
+	t.Parallel()
 	if _, ok := testenv.RedisServer(t); !ok {
 		return
 	}

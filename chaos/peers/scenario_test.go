@@ -18,6 +18,7 @@ import (
 func TestPausedHolderBreaksEveryLockWithALease(t *testing.T) {
 	for _, kind := range locks.All() {
 		t.Run(kind.Name, func(t *testing.T) {
+			t.Parallel()
 			if !hasServers(t, kind) {
 				return
 			}

@@ -20,6 +20,7 @@ import (
 )
 
 func TestRunFindsTheMistakeOfALockProgram(t *testing.T) {
+	t.Parallel()
 	python, hasPython := testenv.PythonRedis(t)
 	_, hasRedis := testenv.RedisServer(t)
 	if !hasPython || !hasRedis {
@@ -29,16 +30,19 @@ func TestRunFindsTheMistakeOfALockProgram(t *testing.T) {
 	for program, want := range map[string]chaos.Outcome{
 		"testdata/careful.py": chaos.Holds, "testdata/careless.py": chaos.Breaks, "examples/redis_py.py": chaos.Holds,
 	} {
-		out := t.TempDir()
-		sel := selection{nodes: "process", scenario: "split-release", scheme: "mine", guard: "no-guard", resource: inMemory, out: out,
-			locks: []string{"mine=" + python + " " + folder + program}}
-		if err := play(testenv.Bounded(t), io.Discard, sel); err != nil {
-			t.Fatal(err)
-		}
-		results, err := report.Load(filepath.Join(out, partialFolder, resultsFile))
-		if err != nil || len(results.Cells) != 1 || results.Cells[0].Verdict != want {
-			t.Errorf("%s, want %s: %+v, %v", program, want, results.Cells, err)
-		}
+		t.Run(program, func(t *testing.T) {
+			t.Parallel()
+			out := t.TempDir()
+			sel := selection{nodes: "process", scenario: "split-release", scheme: "mine", guard: "no-guard", resource: inMemory, out: out,
+				locks: []string{"mine=" + python + " " + folder + program}}
+			if err := play(testenv.Bounded(t), io.Discard, sel); err != nil {
+				t.Fatal(err)
+			}
+			results, err := report.Load(filepath.Join(out, partialFolder, resultsFile))
+			if err != nil || len(results.Cells) != 1 || results.Cells[0].Verdict != want {
+				t.Errorf("want %s: %+v, %v", want, results.Cells, err)
+			}
+		})
 	}
 }
 

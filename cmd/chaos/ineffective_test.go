@@ -16,6 +16,7 @@ import (
 
 // A run whose faults have no effect shows nothing, and says so: it must not say that the locks hold.
 func TestRunIsInconclusiveIfAFaultHasNoEffect(t *testing.T) {
+	t.Parallel()
 	_, servers := testenv.RedisServer(t)
 	if _, compiler := testenv.Compiler(t); !servers || !compiler {
 		return
@@ -26,8 +27,10 @@ func TestRunIsInconclusiveIfAFaultHasNoEffect(t *testing.T) {
 		"delayed-write":        {Name: "proxy-holds-nothing", File: "chaos/proxy/proxy.go", Old: "p.modes[dir] = hold", New: ""},
 		"lost-reply":           {Name: "proxy-loses-no-reply", File: "chaos/proxy/proxy.go", Old: "p.loseReply = true", New: ""},
 	}
+	// Each play would wait for 20 seconds until the proxy holds the write.
+	shortWait := mutants.Mutant{Name: "short-wait", File: "chaos/agent/agent.go", Old: "(c.ctx, replyTimeout)", New: "(c.ctx, time.Second)"}
 	dir := t.TempDir()
-	overlay, err := mutants.Apply("../..", dir, slices.Collect(maps.Values(ineffective))...)
+	overlay, err := mutants.Apply("../..", dir, append(slices.Collect(maps.Values(ineffective)), shortWait)...)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -293,6 +293,7 @@ type writerFunc func([]byte) (int, error)
 func (f writerFunc) Write(p []byte) (int, error) { return f(p) }
 
 func TestRunPlaysTheBreakFirst(t *testing.T) {
+	t.Parallel()
 	var said bytes.Buffer
 	if err := play(t.Context(), &said, selection{nodes: "embedded", scenario: "gc-pause", resource: inMemory, out: t.TempDir()}); err != nil {
 		t.Fatal(err)
