@@ -17,15 +17,19 @@ TIME ?= 0
 MINUTES ?= 15
 CLIENTS ?= 8
 OUT ?= out
-COMPOSE  := $(shell docker compose version >/dev/null 2>&1 && echo docker compose || echo docker-compose)
+SERVERS ?= redis-server
+COMPOSE = .ci/compose
+
+# OUT as one word of the shell.
+out = '$(subst ','\'',$(patsubst ~/%,$(HOME)/%,$(OUT)))'
 
 .DEFAULT_GOAL := help
-.PHONY: help test test-all test-full test-race slow-tests chaos soak search replay results images bench up down
+.PHONY: help test test-all test-full test-race test-servers test-install pin slow-tests chaos-program chaos soak search replay results images bench up down
 
 help: ## list the targets
 	@echo 'make TARGET [NAME=value ...]'
 	@echo
-	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/^([a-z-]+):.*## (.*)/  \1\t\2/' | expand -t 12
+	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/^([a-z-]+):.*## (.*)/  \1\t\2/' | expand -t 16
 	@echo
 	@echo 'chaos takes NODES=auto|docker|process|embedded (or redis://...,redis://...: five existing masters),'
 	@echo 'SCENARIO=, SCHEME=, GUARD=, RESOURCE=memory|redis|postgres and OUT= (the folder for results.json and report.html);'
@@ -34,13 +38,18 @@ help: ## list the targets
 	@echo 'soak takes MINUTES=, NODES=, SCHEME=redlock, GUARD=reads+writes, CLIENTS=8, SEED= and OUT=;'
 	@echo 'search takes SCHEME=, FAULT=, GUARD=, WORKLOAD=, SCHEDULES=, TIME=1h, SEED=, SHARD=i/n and OUT=; replay takes'
 	@echo "PLAN='...', or SCHEME=, FAULT=, GUARD= and SEED=."
+	@echo "test takes PACKAGES='redlock cmd/chaos'; test-servers takes SERVERS='redis-server /opt/bin/valkey-server'."
+	@echo 'Masters that are processes run the program named by REDLOCK_REDIS_SERVER, else redis-server.'
 	@echo 'chaos, test and up use the redis image named by REDLOCK_REDIS_IMAGE, else one made from redis-server, else redis:7.4.'
 
-# The two slowest packages start first. They mostly wait, so three packages run at the same time. `go test` skips nested modules, so
-# each of them has its own run.
-MODULES = $(dir $(wildcard */*/go.mod))
-GOTEST = . .ci/redis-image; go test -p 3 -timeout 30m $(1) ./redlock ./chaos/live ./... && \
-	for module in $(MODULES); do (cd $$module && go test -timeout 30m $(1) ./...) || exit 1; done
+# The folders with tests, of all modules. The slowest start first.
+PACKAGES = chaos/peers cmd/chaos redlock chaos/live chaos/mutants \
+	$(filter-out internal/install/,$(sort $(dir $(shell find * -name testdata -prune -o -name '*_test.go' -print))))
+
+# $(call GOTEST,build flags,test flags,flags of runtests). Without the build, each of the first packages would compile what they share.
+# The compiler and the searches make much short-lived garbage. .ci/run runs vet.
+GOTEST = . .ci/redis-image; export GOGC=$${GOGC:-400}; echo 'building'; go build $(1) ./... && \
+	go run ./internal/runtests $(3) -flags '-vet off -timeout 30m $(1) $(2)' $(PACKAGES)
 
 test: ## run every test, each at a size that finds a regression: what to run before a commit
 	@. .ci/have; $(call GOTEST)
@@ -48,52 +57,66 @@ test: ## run every test, each at a size that finds a regression: what to run bef
 test-all: test test-full test-race ## run everything at full size, too, and under the race detector
 
 test-full: ## run the searches at full size: a million schedules, every scenario on every kind of master
-	@$(call GOTEST,-tags full -run '^TestFull')
+	@$(call GOTEST,-tags full,-run ^TestFull,-stall 10m)
 
 # One goroutine at a time runs in a search in virtual time, and a browser has no Go in it.
 NO_RACES = TestHuntFinds|TestSearchConfirms|TestSchedulesLeave|TestModelReplies|TestTryAcquireGrantsUnique|TestTryAcquireNeedsEach|TestPage
 
 # etcd takes minutes to build for the race detector.
-test-race: MODULES := $(filter-out chaos/peers/,$(MODULES))
+test-race: PACKAGES := $(filter-out chaos/peers%,$(PACKAGES))
 test-race: ## run the tests under the race detector
-	@$(call GOTEST,-race -skip '$(NO_RACES)')
+	@$(call GOTEST,-race,-skip $(NO_RACES))
+
+test-servers: PACKAGES = redlock redlock/fence cmd/redlock chaos/masters
+test-servers: ## run the tests of the lock on each Redis or Valkey program in SERVERS
+	@failed=; for server in $(or $(SERVERS),$(error SERVERS names no program)); do \
+		case $$server in [!/]*/*) server=$$PWD/$$server;; esac; \
+		(export REDLOCK_REDIS_SERVER="$$server"; "$$server" --version || exit; $(call GOTEST,,-count 1 -skip Containers)) || failed="$$failed $$server"; \
+	done; [ -z "$$failed" ] || { echo "FAIL on$$failed"; exit 1; }
+
+test-install: ## install the last commit from outside, as a user does; needs git
+	@go test -count 1 -timeout 30m -tags install -v ./internal/install
+
+pin: ## make the nested modules require the root module as it is on main, or at VERSION=v1.2.3
+	@.ci/pin move $(VERSION)
 
 slow-tests: ## run the tests, and list those that take longer than 2 s
-	@mkdir -p $(OUT) && (. .ci/redis-image; go test -count 1 -json ./... > $(OUT)/tests.json); \
-		go run gotest.tools/gotestsum@v1.13.0 tool slowest --jsonfile $(OUT)/tests.json --threshold 2s
+	@mkdir -p $(out) && (. .ci/redis-image; go test -count 1 -json ./... > $(out)/tests.json); \
+		go run gotest.tools/gotestsum@v1.13.0 tool slowest --jsonfile $(out)/tests.json --threshold 2s
 
-$(OUT)/chaos: FORCE
-	@mkdir -p $(OUT) && go build -o $@ ./cmd/chaos
-FORCE:
+# OUT may contain spaces, so it cannot be part of a prerequisite.
+chaos-program:
+	@mkdir -p $(out) && go build -o $(out)/chaos ./cmd/chaos
+out/chaos: chaos-program
 
 chaos: export LOCK := $(LOCK)
-chaos: $(OUT)/chaos ## search a simulation for failures, play the scenarios on real masters, and write OUT/report.html
-	@$(if $(PEERS),cd chaos/peers && go build -o '$(abspath $(OUT))/peers' .)
-	@. .ci/redis-image; $(OUT)/chaos run --nodes '$(NODES)' --scenario '$(SCENARIO)' --scheme '$(SCHEME)' --guard '$(GUARD)' \
-		--resource '$(RESOURCE)' --lock "$$LOCK" --peers '$(PEERS)' --peers-program '$(OUT)/peers' --out '$(OUT)'
+chaos: chaos-program ## search a simulation for failures, play the scenarios on real masters, and write OUT/report.html
+	@$(if $(PEERS),go build -C chaos/peers -o "$$(CDPATH= cd $(out) && pwd)/peers" .)
+	@. .ci/redis-image; $(out)/chaos run --nodes '$(NODES)' --scenario '$(SCENARIO)' --scheme '$(SCHEME)' --guard '$(GUARD)' \
+		--resource '$(RESOURCE)' --lock "$$LOCK" --peers '$(PEERS)' --peers-program $(out)/peers --out $(out)
 
-soak: $(OUT)/chaos ## run clients on five servers for MINUTES=15 under random faults, and count the damage
-	@. .ci/redis-image; $(OUT)/chaos soak --minutes '$(MINUTES)' --nodes '$(NODES)' --scheme '$(or $(SCHEME),redlock)' \
-		--guard '$(or $(GUARD),reads+writes)' --clients '$(CLIENTS)' --seed '$(SEED)' --out '$(OUT)'
+soak: chaos-program ## run clients on five servers for MINUTES=15 under random faults, and count the damage
+	@. .ci/redis-image; $(out)/chaos soak --minutes '$(MINUTES)' --nodes '$(NODES)' --scheme '$(or $(SCHEME),redlock)' \
+		--guard '$(or $(GUARD),reads+writes)' --clients '$(CLIENTS)' --seed '$(SEED)' --out $(out)
 
-search: $(OUT)/chaos ## only search the simulation
-	@$(OUT)/chaos search --scheme '$(SCHEME)' --fault '$(FAULT)' --guard '$(GUARD)' --workload '$(WORKLOAD)' \
-		--schedules '$(SCHEDULES)' --time '$(TIME)' --seed '$(SEED)' --shard '$(SHARD)' --out '$(OUT)/search.json'
+search: chaos-program ## only search the simulation
+	@$(out)/chaos search --scheme '$(SCHEME)' --fault '$(FAULT)' --guard '$(GUARD)' --workload '$(WORKLOAD)' \
+		--schedules '$(SCHEDULES)' --time '$(TIME)' --seed '$(SEED)' --shard '$(SHARD)' --out $(out)/search.json
 
-replay: $(OUT)/chaos ## repeat a simulated run and print its steps: PLAN='...' as the search prints it
-	@$(OUT)/chaos replay $(if $(PLAN),'$(PLAN)',--scheme '$(SCHEME)' --fault '$(FAULT)' --guard '$(GUARD)' --seed '$(SEED)')
+replay: chaos-program ## repeat a simulated run and print its steps: PLAN='...' as the search prints it
+	@$(out)/chaos replay $(if $(PLAN),'$(PLAN)',--scheme '$(SCHEME)' --fault '$(FAULT)' --guard '$(GUARD)' --seed '$(SEED)')
 
 results: ## write RESULTS.md from the last complete run of make chaos, and docs/comparison.md from that of make chaos PEERS=all
-	@go run ./cmd/chaos report $(OUT)/results.json > RESULTS.md.new && mv RESULTS.md.new RESULTS.md
-	@if [ -e $(OUT)/comparison/results.json ]; then \
-		go run ./cmd/chaos report $(OUT)/comparison/results.json > docs/comparison.md.new && mv docs/comparison.md.new docs/comparison.md; \
+	@go run ./cmd/chaos report $(out)/results.json > RESULTS.md.new && mv RESULTS.md.new RESULTS.md
+	@if [ -e $(out)/comparison/results.json ]; then \
+		go run ./cmd/chaos report $(out)/comparison/results.json > docs/comparison.md.new && mv docs/comparison.md.new docs/comparison.md; \
 	fi
 
 images: ## build the container images quorumlock/redlock and quorumlock/chaos, which contain only these programs
 	@set -e; for program in redlock chaos; do \
-		root=$(OUT)/images/$$program; mkdir -p $$root/out $$root/tmp; chmod 1777 $$root/out $$root/tmp; \
-		CGO_ENABLED=0 GOOS=linux go build -trimpath -ldflags '-s -w' -o $$root/$$program ./cmd/$$program; \
-		tar -C $$root -c . | docker import -c "ENTRYPOINT [\"/$$program\"]" -c 'USER 65532:65532' - quorumlock/$$program; \
+		root=$(out)/images/$$program; mkdir -p "$$root"/out "$$root"/tmp; chmod 1777 "$$root"/out "$$root"/tmp; \
+		CGO_ENABLED=0 GOOS=linux go build -trimpath -ldflags '-s -w' -o "$$root"/$$program ./cmd/$$program; \
+		tar -C "$$root" -c . | docker import -c "ENTRYPOINT [\"/$$program\"]" -c 'USER 65532:65532' - quorumlock/$$program; \
 	done
 
 bench: ## time acquire, release and hand-over beside the bare bound, then compare with redsync and redislock

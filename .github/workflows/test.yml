@@ -4,7 +4,7 @@ on:
   push:
   pull_request:
   schedule:
-    - cron: "0 3 * * 1" # also runs the searches at full size
+    - cron: "0 3 * * 1" # also runs the searches at full size, and the tests on other servers
 
 permissions:
   contents: read
@@ -21,6 +21,17 @@ jobs:
       - run: make test
       - run: make test-full
         if: github.event_name == 'schedule'
+
+  servers:
+    if: github.event_name == 'schedule'
+    runs-on: ubuntu-latest
+    container: golang:1.26-bookworm
+    env:
+      GOFLAGS: -buildvcs=false # the checkout belongs to another user
+    steps:
+      - uses: actions/checkout@v5
+      - run: .ci/unpack-servers out/servers
+      - run: make test-servers SERVERS='out/servers/bin/*'
 
   build:
     strategy:
