@@ -5,7 +5,7 @@ go 1.26.0
 replace github.com/quorumlock/quorumlock => ../..
 
 require (
-	github.com/quorumlock/quorumlock v0.0.0-20261225003353-a873422f559f
+	github.com/quorumlock/quorumlock v0.0.0-20261225004830-1bdf9481d928
 	github.com/go-co-op/gocron/v2 v2.23.2
 	github.com/jonboulle/clockwork v0.5.0
 )
