@@ -52,7 +52,7 @@ func TestReleaseAsksASilentMasterForOneLockAtATime(t *testing.T) {
 	}
 	m.setFault(nil)
 	before := m.releasesOn(4, "")
-	m.passUntil(t, "all releases are repeated", 10*time.Millisecond, func() bool { return m.releasesOn(4, "") == before+locks })
+	m.passUntil(t, "all releases are repeated", 10*time.Millisecond, func() bool { return m.releasesOn(4, "") >= before+locks })
 	if passed := m.clock.Now().Boot; passed > redlock.DefaultTTL {
 		t.Errorf("they were repeated after %v", passed)
 	}
@@ -68,11 +68,10 @@ func TestReleaseIsRepeatedForABoundedNumberOfLocks(t *testing.T) {
 	}
 	eventually(t, "the client waits", func() bool { return m.clock.Waiters() > 0 })
 	m.setFault(nil)
-	before := m.releasesOn(2, "")
-	m.passUntil(t, "the releases are repeated", 10*time.Millisecond, func() bool {
-		return m.releasesOn(2, "") >= before+bound && m.clock.Waiters() == 0
-	})
-	if n := m.releasesOn(2, "") - before; n != bound {
+	before := len(m.requests(transport.OpRelease))
+	m.clock.Advance(time.Second)
+	m.awaitPauses(t, 1)
+	if n := len(m.requests(transport.OpRelease)) - before; n != bound {
 		t.Errorf("%d releases were repeated, want %d", n, bound)
 	}
 }

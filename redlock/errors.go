@@ -56,7 +56,7 @@ var (
 type heldError struct{ value, owner string }
 
 // heldBy returns the error for a key with this value. It caches the last one, because most failed attempts find the same value.
-func (c *Client) heldBy(value string) *heldError {
+func (c *core) heldBy(value string) *heldError {
 	held := c.lastHolder.Load()
 	if held == nil || held.value != value {
 		held = &heldError{value, OwnerOf(value)}

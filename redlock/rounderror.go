@@ -2,6 +2,7 @@ package redlock
 
 import (
 	"context"
+	"time"
 
 	"github.com/hashicorp/go-multierror"
 
@@ -11,7 +12,7 @@ import (
 // reason returns a *NodeError that says why a master did not grant. It returns nil if the master granted.
 func (r *round) reason(master int) error {
 	if why := r.refusal(master); why != nil {
-		return &NodeError{Node: r.lease.client.masters.Name(master), Err: why}
+		return &NodeError{Node: r.core.masters.Name(master), Err: why}
 	}
 	return nil
 }
@@ -24,10 +25,10 @@ func (r *round) refusal(master int) error {
 		return errNotAwaited
 	case v.err != nil:
 		return redact(addAdvice(v.err))
-	case r.rejoinsIn(master) > 0:
-		return &RejoinError{Left: r.rejoinsIn(master)}
+	case v.rejoinsIn > 0:
+		return &RejoinError{Left: time.Duration(v.rejoinsIn) * time.Second}
 	case v.status == transport.Held:
-		return r.lease.client.heldBy(r.holders[master])
+		return r.core.heldBy(v.holder)
 	case v.status == transport.Gone:
 		return errGone
 	case v.status == transport.Ahead:
@@ -42,36 +43,20 @@ func (r *round) newError(kind error) *QuorumError {
 	if op == transport.OpConfirm {
 		op = transport.OpAcquire // callers do not know of the confirm round
 	}
-	e := &QuorumError{Op: op.String(), Name: r.Name, Need: r.lease.settings.need, Won: r.Yes(), kind: kind}
-	e.Owner = r.lease.client.heldBy(r.holder()).owner
+	e := &QuorumError{Op: op.String(), Name: r.Name, Need: r.need, Won: r.Yes(), kind: kind}
+	holder, _ := r.holder()
+	e.Owner = r.core.heldBy(holder).owner
 	e.Errors = &multierror.Error{Errors: make([]error, 0, len(r.votes))}
 	reasons := make([]NodeError, len(r.votes)) // one allocation for all: under contention, attempts fail often
 	for master := range r.votes {
 		if why := r.refusal(master); why != nil {
-			reasons[master] = NodeError{Node: r.lease.client.masters.Name(master), Err: why}
+			reasons[master] = NodeError{Node: r.core.masters.Name(master), Err: why}
 			e.Errors.Errors = append(e.Errors.Errors, &reasons[master])
 		}
 	}
-	e.Unknown = int(r.failed) + r.Pending()
+	e.Unknown = r.failed + r.Pending()
 	e.Lost = len(r.votes) - e.Won - e.Unknown
 	return e
-}
-
-// holder returns the value of the other client that holds most masters, or "" if there is none.
-func (r *round) holder() (most string) {
-	masters := 0
-	for _, value := range r.holders {
-		same := 0
-		for _, other := range r.holders {
-			if other == value && value != "" {
-				same++
-			}
-		}
-		if same > masters {
-			masters, most = same, value
-		}
-	}
-	return most
 }
 
 // acquireError returns the error of a failed acquire or confirm round.
@@ -94,9 +79,9 @@ func (r *round) acquireError(ctx context.Context) error {
 	}
 }
 
-// expired returns the error of a round that took longer than the lease.
-func (r *round) expired() error {
+// fail works like newError for a caller that does not hold mu.
+func (r *round) fail(kind error) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.newError(ErrExpired)
+	return r.newError(kind)
 }

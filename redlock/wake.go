@@ -4,10 +4,10 @@ import (
 	"context"
 	"encoding/hex"
 	"io"
-	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/quorumlock/quorumlock/redlock/internal/leaf"
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
@@ -16,7 +16,7 @@ const subscriptionIdle = 10 * time.Second
 
 // subscriptions are the connections on which the masters wake this client, one per master. The client opens them for its first waiter.
 type subscriptions struct {
-	mu            sync.Mutex
+	mu            leaf.Mutex
 	waiters       int
 	channel       string             // random, for this client only
 	cancel        context.CancelFunc // closes the connections; nil if there are none
@@ -26,18 +26,18 @@ type subscriptions struct {
 // A waitRegistration is the entry of this client in each master's list of clients that wait for a lock.
 type waitRegistration struct {
 	client   *Client
-	queue    *queue
+	name     string
 	settings *settings
 	ticket   string
 }
 
 // registerWaiter opens the subscriptions for the caller at the front of a queue. It returns nil if the masters cannot wake the client.
 // The caller must call renew after each failed attempt.
-func (c *Client) registerWaiter(q *queue, s *settings) *waitRegistration {
+func (c *Client) registerWaiter(name string, s *settings) *waitRegistration {
 	subs := &c.subscriptions
 	subs.mu.Lock()
 	defer subs.mu.Unlock()
-	if len(c.subscribers) == 0 || c.lifetime.Err() != nil {
+	if len(c.subscribers) == 0 || c.core.lifetime.Err() != nil {
 		return nil
 	}
 	if subs.channel == "" {
@@ -53,13 +53,13 @@ func (c *Client) registerWaiter(q *queue, s *settings) *waitRegistration {
 		subs.stopIdleTimer = nil
 	}
 	if subs.cancel == nil {
-		ctx, end := context.WithCancel(c.lifetime)
+		ctx, end := context.WithCancel(c.core.lifetime)
 		subs.cancel = end
 		for _, master := range c.subscribers {
 			master.Subscribe(ctx, subs.channel, c.queues.notify)
 		}
 	}
-	return &waitRegistration{c, q, s, transport.Ticket(s.clock.Now().Wall.UnixMicro(), subs.channel)}
+	return &waitRegistration{c, name, s, transport.Ticket(s.clock.Now().Wall.UnixMicro(), subs.channel)}
 }
 
 // renew adds the client to the lists of all masters on which it is missing. If a release has removed it, it gets its old place back.
@@ -95,10 +95,10 @@ func (subs *subscriptions) closeIdle() {
 func (w *waitRegistration) send(op transport.Op) {
 	c := w.client
 	r := &waitReplies{waitRegistration: w}
-	for range c.masters.Len() {
-		c.beginWork()
+	for range c.core.masters.Len() {
+		c.core.beginWork()
 	}
-	c.masters.Send(&transport.Request{Op: op, Name: w.queue.name, Value: w.ticket, Timeout: w.settings.nodeTimeout}, r)
+	c.core.masters.Send(&transport.Request{Op: op, Name: w.name, Value: w.ticket, Timeout: w.settings.nodeTimeout}, r)
 }
 
 // waitReplies counts the replies to one wait request.
@@ -111,7 +111,7 @@ type waitReplies struct {
 // message will come then, so Receive ends the pause.
 func (r *waitReplies) Receive(_ int, reply transport.Reply) {
 	if reply.Err == nil && reply.Status == transport.Gone && int(r.freeMasters.Add(1)) == r.settings.need {
-		r.client.queues.notify(r.queue.name)
+		r.client.queues.notify(r.name)
 	}
-	r.client.endWork()
+	r.client.core.endWork()
 }

@@ -7,40 +7,23 @@ func All() []Mutant {
 		// Time.
 		{
 			Name: "no-validity-check", About: "a grant counts however long it took",
-			File: "redlock/acquire.go",
-			Old: `	a.token, err = c.chooseToken(ctx, a)
-	if err == nil {
-		switch {
-		case c.lifetime.Err() != nil:
-			err = errClosed
-		case a.activate():
-`,
-			New: `	r.start = s.clock.Now()
-	a.token, err = c.chooseToken(ctx, a)
-	r.start = start
-	if err == nil {
-		switch {
-		case c.lifetime.Err() != nil:
-			err = errClosed
-		case a.activate() || true:
-`,
+			File:   "redlock/grant.go",
+			Old:    `	passed := g.claim.core.since(g.claim.start)`,
+			New:    `	passed := time.Duration(0)`,
 			Caught: "validity",
 		},
 		{
 			Name: "no-validity-check-on-return", About: "validity is checked before the token is confirmed, and not after",
-			File:   "redlock/acquire.go",
-			Old:    `		case a.activate():`,
-			New:    `		case a.activate() || true:`,
+			File:   "redlock/attempt.go",
+			Old:    `	case a.grant.activate(token):`,
+			New:    `	case a.grant.activate(token) || true:`,
 			Caught: "validity",
 		},
 		{
 			Name: "lease-from-the-answer", About: "the lease is counted from the replies, not from before the request",
-			File: "redlock/acquire.go",
-			Old: `	a.token, err = c.chooseToken(ctx, a)
-`,
-			New: `	r.start = s.clock.Now()
-	a.token, err = c.chooseToken(ctx, a)
-`,
+			File:   "redlock/attempt.go",
+			Old:    `	token, err := a.chooseToken(ctx)`,
+			New:    `	c.start = c.core.clock.Now();	token, err := a.chooseToken(ctx)`,
 			Caught: "validity",
 		},
 		{
@@ -59,41 +42,40 @@ func All() []Mutant {
 		},
 		{
 			Name: "no-loss-timer", About: "the lock's context does not end with its lease",
-			File: "redlock/lease.go",
-			Old: `	if !watched {
-		s.expire()
-	}`,
-			New:    `	_ = watched`,
+			File:   "redlock/lease.go",
+			Old:    `	if !watched {`,
+			New:    `	if !watched && false {`,
 			Caught: "validity",
 		},
 		{
 			Name: "loss-timer-for-a-whole-lease", About: "the loss timer runs for a whole lease from when it is set, not for what is left",
 			File:   "redlock/lease.go",
-			Old:    `AfterFunc(remaining, s.expire)`,
+			Old:    `AfterFunc(left, s.expire)`,
 			New:    `AfterFunc(s.settings.validity(s.ttl), s.expire)`,
 			Caught: "validity",
 			Search: "mixed",
 		},
 		{
 			Name: "context-lags", About: "the lock's context ends when its timer has run, not when the lock does",
-			File:   "redlock/lock.go",
-			Old:    `	c.endIfLost()` + "\n" + `	return c.Context.Err()`,
-			New:    `	return c.Context.Err()`,
+			File: "redlock/context.go",
+			Old: `c.endIfLost()
+	return c.Context.Err()`,
+			New:    `return c.Context.Err()`,
 			Caught: "validity",
 		},
 		{
 			Name: "only-one-context-ends", About: "the contexts of re-entrant handles outlive the lock",
 			File:   "redlock/lease.go",
-			Old:    `	for _, l := range s.reentrantHandles {`,
-			New:    `	for _, l := range s.reentrantHandles[:0] {`,
+			Old:    `	contexts := s.contexts`,
+			New:    `	contexts := s.contexts[:min(len(s.contexts), 1)]`,
 			Caught: "validity",
 			Search: "mixed",
 		},
 		{
 			Name: "locks-context-lags", About: "the context of several locks does not end with the first of them",
 			File:   "redlock/all.go",
-			Old:    `		l.attachContext(ls.ctx)`,
-			New:    `		_ = l`,
+			Old:    `l.attach(ls.ctx)`,
+			New:    `_ = l`,
 			Caught: "validity",
 			Search: "mixed",
 		},
@@ -117,23 +99,23 @@ func All() []Mutant {
 		},
 		{
 			Name: "quorum-of-the-reachable", About: "masters that failed do not count among those of which a majority is needed",
-			File:   "redlock/acquire.go",
-			Old:    `	return r.Won(), r.maxCounter, r.countersAgree`,
-			New:    `	return r.Yes() > r.answers()/2, r.maxCounter, r.countersAgree`,
+			File:   "redlock/round.go",
+			Old:    `return r.Won(), r.maxCounter`,
+			New:    `return r.Yes() > r.answers()/2, r.maxCounter`,
 			Caught: "exclusion",
 		},
 		{
 			Name: "waits-for-the-silent", About: "a client that has met a rival waits for silent masters all the same",
-			File:   "redlock/round.go",
-			Old:    `	return r.Op == transport.OpAcquire && r.held > 0`,
-			New:    `	return false && r.held > 0`,
+			File:   "redlock/ballot.go",
+			Old:    `return b.held > 0 &&`,
+			New:    `return false &&`,
 			Caught: "progress",
 		},
 		{
 			Name: "waits-for-the-slowest", About: "an attempt waits for all masters, when the outcome is long known",
-			File:   "redlock/round.go",
-			Old:    `	return r.Won() || r.Lost() &&`,
-			New:    `	return r.Pending() == 0 || false &&`,
+			File:   "redlock/ballot.go",
+			Old:    `return b.Won() || b.Lost() &&`,
+			New:    `return b.Pending() == 0 || false &&`,
 			Caught: "progress",
 		},
 
@@ -147,34 +129,30 @@ func All() []Mutant {
 		},
 		{
 			Name: "no-undo", About: "a failed attempt leaves its keys behind",
-			File:   "redlock/acquire.go",
-			Old:    `	a.rollback(ctx, timeout)`,
-			New:    `	_ = timeout`,
+			File:   "redlock/attempt.go",
+			Old:    `	a.rollback(ctx)`,
+			New:    ``,
 			Caught: "tidiness",
 		},
 		{
 			Name: "undo-of-the-known", About: "a failed attempt is undone only where it is known to have been granted",
-			File:   "redlock/round.go",
-			Old:    `		if v.arrived && v.err == nil && v.status == transport.Held {`,
-			New:    `		if !v.arrived || v.err != nil || v.status != transport.Done {`,
+			File:   "redlock/attempt.go",
+			Old:    `	a.grant.claim.giveUp(0)`,
+			New:    `	masters = granted`,
 			Caught: "tidiness",
 		},
 		{
 			Name: "no-follow-up", About: "a release that a master did not confirm is not repeated",
-			File: "redlock/catchup.go",
-			Old: `	default:
-		for _, master := range missing {
-			s.client.catchUp(master, s)`,
-			New: `	default:
-		for _, master := range missing {
-			_ = master`,
+			File:   "redlock/claim.go",
+			Old:    `c.repeatRelease(missed, false)`,
+			New:    ``,
 			Caught: "tidiness",
 		},
 		{
 			Name: "one-value", About: "all attempts of a client share one value",
-			File:   "redlock/acquire.go",
-			Old:    `	if r.Value, err = newValue(s); err != nil {`,
-			New:    `	if r.Value, err = fmt.Sprintf("%p", c), error(nil); err != nil {`,
+			File:   "redlock/attempt.go",
+			Old:    `	a := new(attempt)`,
+			New:    `	a := new(attempt); value = s.owner`,
 			Caught: "tokens",
 		},
 
@@ -200,9 +178,9 @@ func All() []Mutant {
 		},
 		{
 			Name: "fast-path-on-unequal", About: "the largest counter is the token, without a confirmation, also where they differ",
-			File:   "redlock/acquire.go",
-			Old:    `	case equal && token > 0:`,
-			New:    `	case (equal || true) && token > 0:`,
+			File:   "redlock/attempt.go",
+			Old:    `case equal && top > 0:`,
+			New:    `case (equal || true) && top > 0:`,
 			Caught: "tokens",
 		},
 		{
@@ -214,29 +192,23 @@ func All() []Mutant {
 		},
 		{
 			Name: "token-from-the-clock", About: "the token is the client's own proposal",
-			File: "redlock/acquire.go",
-			Old: `	a.token, err = c.chooseToken(ctx, a)
-`,
-			New: `	a.token, err = c.chooseToken(ctx, a)
-	a.token = r.Token
-`,
+			File:   "redlock/attempt.go",
+			Old:    `	token, err := a.chooseToken(ctx)`,
+			New:    `	token, err := a.chooseToken(ctx); token = a.round.Token`,
 			Caught: "tokens",
 		},
 		{
 			Name: "constant-token", About: "every grant has token 1",
-			File: "redlock/acquire.go",
-			Old: `	a.token, err = c.chooseToken(ctx, a)
-`,
-			New: `	a.token, err = c.chooseToken(ctx, a)
-	a.token = min(a.token, 1)
-`,
+			File:   "redlock/attempt.go",
+			Old:    `	token, err := a.chooseToken(ctx)`,
+			New:    `	token, err := a.chooseToken(ctx); token = min(token, 1)`,
 			Caught: "damage",
 		},
 		{
 			Name: "no-proposal", About: "tokens come from the counters alone: a master's lost memory is enough to repeat one",
-			File:   "redlock/acquire.go",
-			Old:    `	return max(now.Wall.UnixMicro()+c.proposalOffset.Load(), 1)`,
-			New:    `	return 1`,
+			File:   "redlock/proposal.go",
+			Old:    `return max(now.Wall.UnixMicro()+p.offset.Load(), 1)`,
+			New:    `return 1`,
 			Caught: "tokens",
 		},
 		{
@@ -258,37 +230,32 @@ func All() []Mutant {
 		// Masters that have restarted.
 		{
 			Name: "no-rejoin-delay", About: "a master that has restarted counts at once",
-			File:   "redlock/round.go",
-			Old:    `	return max(needed-uptime, 0)`,
-			New:    `	return min(needed, 0)`,
+			File:   "redlock/ballot.go",
+			Old:    `return max(needed-uptime, 0)`,
+			New:    `return min(needed, 0)`,
 			Caught: "exclusion",
 		},
 		{
 			Name: "uptime-remembered", About: "the uptimes are asked for until the first grant, and not with each request",
-			File: "redlock/acquire.go",
-			Old: `	a.token, err = c.chooseToken(ctx, a)
-`,
-			New: `	a.token, err = c.chooseToken(ctx, a)
-	if err == nil {
-		c.settings.rejoinDelay = 0
-	}
-`,
+			File:   "redlock/attempt.go",
+			Old:    `return &a.handle, nil`,
+			New:    `c.settings.rejoinDelay = 0; return &a.handle, nil`,
 			Caught: "exclusion",
 			Search: "rejoin",
 		},
 		{
 			Name: "young-masters-extend", About: "a master that has restarted counts for extensions at once",
-			File:   "redlock/round.go",
-			Old:    `	if !r.Uptime {`,
-			New:    `	if !r.Uptime || r.Op == transport.OpExtend {`,
+			File:   "redlock/claim.go",
+			Old:    `op < transport.OpRepair`,
+			New:    `op < transport.OpExtend`,
 			Caught: "validity",
 			Search: "rejoin-extending",
 		},
 		{
 			Name: "no-repair-after-restart", About: "a master that has restarted empty is not given the key back, and counts again without it",
-			File:   "redlock/extend.go",
-			Old:    `	if left <= 0 {`,
-			New:    `	if true {`,
+			File:   "redlock/claim.go",
+			Old:    `life <= 0`,
+			New:    `true`,
 			Caught: "endurance",
 			Search: "rejoin-restarts",
 		},
@@ -339,51 +306,47 @@ func All() []Mutant {
 		},
 		{
 			Name: "failed-extension-counts", About: "an extension that too few masters answered prolongs the lease",
-			File: "redlock/extend.go",
-			Old: `	r.mu.Lock()
-	err := r.newError(kind)
-`,
-			New: `	if kind == ErrNoQuorum {
-		s.prolong(r)
-	}
-	r.mu.Lock()
-	err := r.newError(kind)
-`,
+			File:   "redlock/extend.go",
+			Old:    `	err := r.fail(kind)`,
+			New:    `	err := r.fail(kind); _ = kind == ErrNoQuorum && e.lease.prolong(r.start, r.TTL)`,
 			Caught: "validity",
 		},
 		{
 			Name: "repaired-count", About: "masters that had lost the key and were given it back count for the quorum of an extension",
-			File:   "redlock/round.go",
-			Old:    `	r.Add(master, reply.Err == nil && reply.Status == transport.Done && !sitsOut)`,
-			New:    `	r.Add(master, reply.Err == nil && (reply.Status == transport.Done || r.Op == transport.OpExtend && reply.Status == transport.Gone) && !sitsOut)`,
+			File: "redlock/round.go",
+			Old:  `	r.count(master, reply, rejoining)`,
+			New: `	if r.Op == transport.OpExtend && reply.Status == transport.Gone {
+		reply.Status = transport.Done
+	}
+	r.count(master, reply, rejoining)`,
 			Caught: "validity",
 		},
 		{
 			Name: "extension-adds-up", About: "an extension adds a lease to the old one's end instead of counting from its own start",
-			File:   "redlock/extend.go",
-			Old:    `		s.start, s.ttl = r.start, r.TTL`,
-			New:    `		s.ttl += r.TTL`,
+			File:   "redlock/lease.go",
+			Old:    `s.start, s.ttl = start, ttl`,
+			New:    `s.ttl += ttl`,
 			Caught: "validity",
 		},
 		{
 			Name: "no-limit", About: "automatic extension goes beyond its limit",
 			File:   "redlock/extend.go",
-			Old:    `s.extend(s.client.lifetime, limit)`,
-			New:    `s.extend(s.client.lifetime, max(limit, clock.Forever))`,
+			Old:    `e.extend(core.lifetime, s.extendLimit)`,
+			New:    `e.extend(core.lifetime, clock.Forever)`,
 			Caught: "validity",
 		},
 		{
 			Name: "no-repair", About: "masters that lost the key are not given it back",
-			File:   "redlock/extend.go",
-			Old:    `	if left <= 0 {`,
-			New:    `	if true {`,
+			File:   "redlock/claim.go",
+			Old:    `life <= 0`,
+			New:    `true`,
 			Caught: "endurance",
 		},
 		{
 			Name: "extends-too-late", About: "the first extension comes in time, the others once a TTL",
 			File:   "redlock/extend.go",
-			Old:    `	pause := s.settings.ttl / 3`,
-			New:    `	pause := s.settings.ttl`,
+			Old:    `pause := s.ttl / 3`,
+			New:    `pause := s.ttl`,
 			Caught: "endurance",
 		},
 		{
@@ -450,11 +413,11 @@ func All() []Mutant {
 		},
 		{
 			Name: "repair-after-release", About: "a lock is repaired that has been released meanwhile",
-			File: "redlock/extend.go",
-			Old: `	defer s.sending.Unlock()
-	if s.err() != nil {`,
-			New: `	defer s.sending.Unlock()
-	if false {`,
+			File: "redlock/claim.go",
+			Old:  `	life = life.Truncate(time.Millisecond)`,
+			New: `	if life = life.Truncate(time.Millisecond); life > 0 && c.released {
+		c.prepare(new(round), transport.OpRepair, c.token, life).sendTo(masters)
+	}`,
 			Caught: "tidiness",
 			Search: "released-while-extended",
 		},

@@ -3,11 +3,11 @@ package transport
 import (
 	"fmt"
 	"os"
-	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/quorumlock/quorumlock/clock"
+	"github.com/quorumlock/quorumlock/redlock/internal/leaf"
 )
 
 // A Master carries out batches of requests. It is a Redis server or a model of one.
@@ -54,7 +54,7 @@ type queue struct {
 	master Master
 	clock  clock.Clock
 
-	mu          sync.Mutex
+	mu          leaf.Mutex
 	waiting     []Call
 	serving     bool // the master has not taken all calls yet
 	batch       []Call
@@ -121,6 +121,7 @@ func (q *queue) Take() (batch []Call, timeout time.Duration) {
 
 // Settle implements [Queue].
 func (q *queue) Settle() {
+	leaf.AssertUnlocked()
 	var took time.Duration
 	if q.batch[0].Reply.Err == nil {
 		took = q.clock.Now().Boot - q.batchStart

@@ -1,0 +1,125 @@
+package redlock
+
+import (
+	"context"
+	"slices"
+
+	"github.com/quorumlock/quorumlock/redlock/transport"
+)
+
+// An attempt tries to get a lock with one value ("Distributed locks with Redis", "The Redlock algorithm"). It ends with a grant or a
+// rollback. No other attempt has its value, so a late release of this one cannot delete the key of the next.
+//
+// It has the memory of the grant and its first handle, so that a lock needs one allocation for all of them.
+type attempt struct {
+	grant  grant
+	handle Lock
+	round  round
+}
+
+func newAttempt(c *Client, parent context.Context, name string, s *settings) (*attempt, error) {
+	value, err := newValue(s)
+	if err != nil {
+		return nil, err
+	}
+	a := new(attempt)
+	g := &a.grant
+	g.lease = lease{name: name, settings: s}
+	g.claim = claim{core: c.core, settings: s, catchUps: c.catchUps, lease: &g.lease, name: name, value: value}
+	g.extender = extender{claim: &g.claim, lease: &g.lease, queues: &c.queues}
+	g.queues = &c.queues
+	a.handle = Lock{grant: g, parent: parent}
+	return a, nil
+}
+
+// ask asks the masters for the lock, and reports whether the round is decided.
+func (a *attempt) ask(ctx context.Context, proposer *proposer) (decided bool) {
+	c := &a.grant.claim
+	r := c.prepare(&a.round, transport.OpAcquire, 0, c.settings.ttl)
+	c.start, r.Token = r.start, proposer.propose(r.start)
+	if c.core.slowest(nil) > r.Timeout/2 {
+		r.Timeout *= 2 // a slow master may have to answer an earlier request first
+	}
+	r.trace()
+	r.send()
+	decided = r.wait(ctx, rule{decided: (*ballot).explained, hurried: (*ballot).contested})
+	r.traceReplies()
+	if won, counter, _ := r.grants(); won && counter != r.Token {
+		proposer.follow(r.Token, counter, c.core.clock.Now())
+	}
+	return decided
+}
+
+// finish returns the lock, or rolls the attempt back and returns why it failed.
+func (a *attempt) finish(ctx context.Context) (*Lock, error) {
+	c := &a.grant.claim
+	a.grant.firstRelease.Request = a.round.Release(false)
+	token, err := a.chooseToken(ctx)
+	switch {
+	case err != nil:
+	case c.core.closed():
+		err = errClosed
+	case a.grant.activate(token):
+		return &a.handle, nil
+	default:
+		err = a.round.fail(ErrExpired)
+	}
+	a.rollback(ctx)
+	if f := c.settings.trace.Refused; f != nil {
+		f(c.name, err)
+	}
+	return nil, err
+}
+
+// chooseToken returns the token, or the reason why the attempt failed. If all counters agree, the token is their value. Otherwise it is the
+// largest counter, once a quorum has confirmed it. docs/tokens.md has the proof.
+func (a *attempt) chooseToken(ctx context.Context) (Token, error) {
+	c, r := &a.grant.claim, &a.round
+	won, top, equal := r.grants()
+	switch {
+	case !won:
+		return 0, r.acquireError(ctx)
+	case equal && top > 0:
+		return top, nil
+	}
+	top = max(top, 1) // 0 if the masters lost their counters between a grant and its repetition
+	for token := Token(0); c.core.since(c.start) < c.settings.validity(c.settings.ttl); {
+		if top <= token || token > 0 && ctx.Err() != nil {
+			return 0, r.acquireError(ctx)
+		}
+		token = top
+		r = c.prepare(new(round), transport.OpConfirm, token, 0)
+		r.trace()
+		r.send()
+		r.wait(ctx, rule{decided: (*ballot).explained})
+		r.traceReplies()
+		if won, top, _ = r.grants(); won {
+			return token, nil
+		}
+	}
+	return 0, r.fail(ErrExpired)
+}
+
+// rollback deletes the keys that the attempt may have left. It waits for the masters that have granted, or until ctx ends.
+func (a *attempt) rollback(ctx context.Context) {
+	b := a.round.snapshot()
+	var masters, granted []int
+	for master, v := range b.votes {
+		if !v.is(transport.Held) {
+			masters = append(masters, master)
+		}
+		if v.is(transport.Done) {
+			granted = append(granted, master)
+		}
+	}
+	a.grant.claim.giveUp(0)
+	r := a.grant.claim.prepareRelease(&a.grant.firstRelease)
+	r.Wake = !b.blocks(b.held) // waiters may have seen the keys on a quorum
+	if b.contested() && b.Pending() > 0 {
+		r.Timeout *= 2 // a slow master answers the acquire request first
+	}
+	r.sendTo(masters)
+	r.wait(ctx, rule{decided: func(b *ballot) bool {
+		return !slices.ContainsFunc(granted, func(master int) bool { return !b.votes[master].arrived })
+	}})
+}

@@ -1,0 +1,86 @@
+package redlock
+
+import (
+	"context"
+	"sync/atomic"
+	"time"
+
+	"github.com/quorumlock/quorumlock/clock"
+	"github.com/quorumlock/quorumlock/redlock/internal/leaf"
+	"github.com/quorumlock/quorumlock/redlock/transport"
+)
+
+// A core has what all parts of a client use: the masters, the clock, and the count of the work for which Close waits. It knows none of
+// these parts.
+type core struct {
+	masters    *transport.Masters
+	clock      clock.Clock
+	lifetime   context.Context           // ends with Close
+	lastHolder atomic.Pointer[heldError] // a cache for heldBy
+
+	work    atomic.Int64 // the number of calls, rounds and background functions that have not ended
+	mu      leaf.Mutex
+	closers []*clock.Signal // of the calls of Close that wait
+}
+
+func (c *core) closed() bool { return c.lifetime.Err() != nil }
+
+func (c *core) since(start clock.Reading) time.Duration { return c.clock.Now().Since(start) }
+
+// beginWork makes Close wait for the matching endWork.
+func (c *core) beginWork() { c.work.Add(1) }
+
+func (c *core) endWork() {
+	if c.work.Add(-1) > 0 || !c.closed() {
+		return
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, signal := range c.closers {
+		signal.Set()
+	}
+	c.closers = nil
+}
+
+// awaitIdle waits until all work has ended, or for the timeout. The lifetime must have ended.
+func (c *core) awaitIdle(timeout time.Duration) {
+	signal := clock.NewSignal(c.clock)
+	c.mu.Lock()
+	busy := c.work.Load() > 0
+	if busy {
+		c.closers = append(c.closers, signal)
+	}
+	c.mu.Unlock()
+	if busy {
+		signal.Wait(context.Background(), timeout)
+	}
+}
+
+// runInBackground runs f in its own goroutine. Close waits for it.
+func (c *core) runInBackground(f func()) {
+	c.beginWork()
+	c.clock.AfterFunc(0, func() {
+		defer c.endWork()
+		f()
+	})
+}
+
+// slowest returns how long the slowest master took to answer its last batch. It leaves out the masters that have voted.
+func (c *core) slowest(votes []vote) (took time.Duration) {
+	for master := range c.masters.Len() {
+		if votes == nil || !votes[master].arrived {
+			took = max(took, c.masters.Latency(master))
+		}
+	}
+	return took
+}
+
+// A timer stops a function that was given to [clock.Clock.AfterFunc]. The zero value is a timer that is not set.
+type timer func() bool
+
+func (t *timer) stop() {
+	if *t != nil {
+		(*t)()
+		*t = nil
+	}
+}

@@ -1,0 +1,71 @@
+package redlock
+
+import (
+	"context"
+	"time"
+
+	"github.com/quorumlock/quorumlock/redlock/internal/leaf"
+)
+
+// A grant is a lock that the masters have granted: its lease, its keys and its extension. All handles of the lock share it. It is released
+// with the last handle, and its lease ends before the release is sent.
+type grant struct {
+	lease    lease
+	claim    claim
+	extender extender
+	queues   *queues
+
+	mu           leaf.Mutex
+	handles      int           // that are not released; see WithReentrant
+	minHold      time.Duration // see WithMinHold
+	releases     int           // that were sent
+	releasing    bool          // the last one has not failed for want of a quorum
+	firstRelease round
+}
+
+// activate starts the lease of an attempt that was granted. It returns false if the lease has already ended.
+func (g *grant) activate(token Token) bool {
+	s := g.claim.settings
+	passed := g.claim.core.since(g.claim.start)
+	if passed >= s.validity(s.ttl) {
+		return false
+	}
+	g.handles, g.minHold = 1, s.minHold
+	g.lease.start, g.lease.ttl = g.claim.start, s.ttl
+	g.claim.setToken(token)
+	if s.trace.Lost != nil {
+		g.lease.watch() // before the next callback, which may block
+	}
+	if s.trace.Granted != nil {
+		s.trace.Granted(g.claim.name, token, passed)
+	}
+	if s.autoExtend {
+		g.extender.extendAfter(s.ttl/3 - passed)
+	}
+	return true
+}
+
+// reenter returns another handle.
+func (g *grant) reenter(parent context.Context) (*Lock, error) {
+	if err := g.lease.err(); err != nil {
+		return nil, err
+	}
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.releases > 0 {
+		return nil, g.releasedError()
+	}
+	g.handles++
+	return &Lock{grant: g, parent: parent}, nil
+}
+
+// cancelMinHold makes the release delete the keys, because the caller did not get the lock. If the lock has other handles, it does nothing.
+func (g *grant) cancelMinHold() {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.handles == 1 {
+		g.minHold = 0
+	}
+}
+
+func (g *grant) releasedError() error { return &lockError{name: g.claim.name, kind: ErrReleased} }

@@ -1,0 +1,19 @@
+//go:build checkmutex
+
+package leaf
+
+import "testing"
+
+func TestMutexPanicsUnderAnotherOne(t *testing.T) {
+	var outer, inner Mutex
+	for name, call := range map[string]func(){"Lock": inner.Lock, "AssertUnlocked": AssertUnlocked} {
+		func() {
+			outer.Lock()
+			defer outer.Unlock()
+			defer func() { recover() }()
+			call()
+			t.Errorf("%s does not panic", name)
+		}()
+		AssertUnlocked()
+	}
+}

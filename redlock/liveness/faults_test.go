@@ -1,0 +1,79 @@
+package liveness
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/quorumlock/quorumlock/redlock"
+)
+
+func TestNothingHangsOrStaysAfterRandomFaults(t *testing.T) { search(t, 200, randomCalls) }
+
+// randomCalls makes random calls under random faults. Each returns when its context ends. After the faults, callers without a deadline get
+// their locks, and all keys are deleted, long before the TTL.
+func randomCalls(w *world) {
+	names := []string{"a", "b"}
+	for range 2 + w.intn(3) {
+		w.newClient(oneOf(w, time.Millisecond, 10*time.Millisecond), redlock.WithTTL(time.Minute), redlock.WithTrace(&redlock.Trace{
+			NodeAnswered: func(redlock.Op, string, int, time.Duration, error) {}, Lost: func(string, error) {},
+		}))
+	}
+	faulty, cancel := context.WithTimeout(w.Context(), time.Second)
+	defer cancel()
+	var callers sync.WaitGroup
+	for _, c := range slices.Repeat(w.clients, 2) {
+		callers.Go(func() {
+			for faulty.Err() == nil {
+				randomCall(w, c, oneOf(w, names...))
+			}
+			l, err := c.Acquire(w.Context(), oneOf(w, names...), redlock.WithMaxWait(15*time.Second))
+			if err != nil {
+				w.Error(err)
+				return
+			}
+			w.granted(l)
+			l.Release(w.Context())
+		})
+	}
+	for faulty.Err() == nil {
+		oneOf(w, w.clients...).setFault(oneOf(w, noFault, noFault, noFault, refuses, silent, losesReply, late), w.intn(5), w.intn(5))
+		time.Sleep(w.upTo(nodeTimeout))
+	}
+	for _, c := range w.clients {
+		c.setFault(noFault)
+	}
+	w.within(12*time.Second, "a waiter", callers.Wait)
+	time.Sleep(maxLateness + 2*time.Second)
+	for _, name := range names {
+		w.mustBeFree(name)
+	}
+}
+
+func randomCall(w *world, c *client, name string) {
+	call := func(what string, f func(context.Context) error) (err error) {
+		timeout := w.upTo(oneOf(w, 5*time.Millisecond, 5*nodeTimeout))
+		ctx, cancel := context.WithTimeout(w.Context(), timeout)
+		defer cancel()
+		w.within(timeout, what, func() { err = f(ctx) })
+		return err
+	}
+	defer time.Sleep(w.upTo(oneOf(w, 0, nodeTimeout)))
+	var l *redlock.Lock
+	if call("Acquire", func(ctx context.Context) (err error) {
+		l, err = oneOf(w, c.Acquire, c.TryAcquire)(ctx, name, redlock.WithNodeTimeout(oneOf(w, nodeTimeout/3, nodeTimeout)))
+		return err
+	}) != nil {
+		return
+	}
+	w.granted(l)
+	var extensions sync.WaitGroup
+	for range w.intn(3) {
+		extensions.Go(func() { call("Extend", l.Extend) })
+		time.Sleep(w.upTo(nodeTimeout))
+	}
+	call("Release", l.Release)
+	w.within(0, "Extend of a released lock", extensions.Wait)
+}

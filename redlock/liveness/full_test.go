@@ -1,0 +1,7 @@
+//go:build full
+
+package liveness
+
+import "testing"
+
+func TestFullNothingHangsOrStaysAfterRandomFaults(t *testing.T) { search(t, 20_000, randomCalls) }

@@ -1,0 +1,85 @@
+package liveness
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/quorumlock/quorumlock/redlock/transport"
+)
+
+// A fault is what a link does to each batch.
+type fault int
+
+const (
+	noFault fault = iota
+	refuses       // the client gets an error at once
+	silent        // no packet arrives
+	losesReply
+	late // the request arrives after the client has given up
+)
+
+const maxLateness = 2 * time.Second
+
+// A link leads from one client to one master.
+type link struct {
+	world   *world
+	master  int
+	latency time.Duration // a packet takes from half of it to all of it
+	fault   fault
+}
+
+func (l *link) Name() string { return fmt.Sprint("master ", l.master) }
+
+func (l *link) Serve(q transport.Queue) {
+	go func() {
+		for batch, timeout := q.Take(); batch != nil; batch, timeout = q.Take() {
+			replies := make(chan []transport.Call, 1)
+			go l.carry(slices.Clone(batch), timeout, replies)
+			select {
+			case answered := <-replies:
+				copy(batch, answered)
+			case <-time.After(timeout):
+				fail(batch, transport.TooLate(timeout))
+			}
+			q.Settle()
+		}
+	}()
+}
+
+func fail(batch []transport.Call, err error) []transport.Call {
+	for i := range batch {
+		batch[i].Reply = transport.Reply{Err: err}
+	}
+	return batch
+}
+
+func (l *link) delay() time.Duration { return l.latency/2 + l.world.upTo(l.latency/2) }
+
+// carry takes a batch to the master, and the replies back.
+func (l *link) carry(batch []transport.Call, timeout time.Duration, replies chan<- []transport.Call) {
+	w := l.world
+	w.mu.Lock()
+	fault := l.fault
+	w.mu.Unlock()
+	time.Sleep(l.delay())
+	switch fault {
+	case refuses:
+		replies <- fail(batch, errors.New("connection refused"))
+		return
+	case silent:
+		return
+	case late:
+		time.Sleep(timeout + w.upTo(maxLateness))
+	}
+	w.mu.Lock()
+	for i := range batch {
+		batch[i].Reply = w.stores[l.master].Run(batch[i].Request, time.Now())
+	}
+	w.mu.Unlock()
+	if fault != losesReply {
+		time.Sleep(l.delay())
+		replies <- batch
+	}
+}

@@ -1,0 +1,162 @@
+package liveness
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/quorumlock/quorumlock/clock"
+	"github.com/quorumlock/quorumlock/internal/testenv"
+	"github.com/quorumlock/quorumlock/redlock"
+	"github.com/quorumlock/quorumlock/redlock/transport"
+	"github.com/quorumlock/quorumlock/redlock/transport/memory"
+)
+
+const (
+	ttl         = 10 * time.Second
+	nodeTimeout = 100 * time.Millisecond
+)
+
+var must = testenv.NoError
+
+// search plays a schedule for each seed. A goroutine that outlives its schedule fails the test.
+func search(t *testing.T, seeds int, play func(w *world)) {
+	t.Parallel()
+	for seed := range seeds {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				w := &world{T: t, start: time.Now(), random: rand.New(rand.NewPCG(uint64(seed), 1)), last: map[string]*redlock.Lock{}}
+				defer w.close()
+				play(w)
+			})
+		})
+		if t.Failed() {
+			return
+		}
+	}
+}
+
+// A world has five masters and some clients.
+type world struct {
+	*testing.T
+	start   time.Time
+	clients []*client
+
+	randomMu sync.Mutex
+	random   *rand.Rand
+
+	mu     sync.Mutex // also guards the links
+	stores [5]memory.Store
+	last   map[string]*redlock.Lock // the last grant of each lock
+}
+
+func (w *world) intn(n int) int {
+	w.randomMu.Lock()
+	defer w.randomMu.Unlock()
+	return w.random.IntN(n)
+}
+
+func (w *world) upTo(d time.Duration) time.Duration { return time.Duration(w.intn(int(d) + 1)) }
+
+func oneOf[T any](w *world, values ...T) T { return values[w.intn(len(values))] }
+
+// Read implements io.Reader, for the clients' random numbers.
+func (w *world) Read(p []byte) (int, error) {
+	for i := range p {
+		p[i] = byte(w.intn(256))
+	}
+	return len(p), nil
+}
+
+// A client is one process. It is its own clock.
+type client struct {
+	*redlock.Client
+	world *world
+	links []*link
+	wrong time.Duration // the error of its wall clock
+}
+
+// newClient returns a client whose packets need up to latency to each master.
+func (w *world) newClient(latency time.Duration, opts ...redlock.Option) *client {
+	c := &client{world: w}
+	var masters []transport.Master
+	for i := range w.stores {
+		l := &link{world: w, master: i, latency: latency/10 + w.upTo(latency*9/10)}
+		c.links, masters = append(c.links, l), append(masters, l)
+	}
+	defaults := []redlock.Option{redlock.WithClock(c), redlock.WithRandom(w), redlock.WithTTL(ttl), redlock.WithNodeTimeout(nodeTimeout)}
+	var err error
+	c.Client, err = redlock.NewOver(masters, append(defaults, opts...)...)
+	must(w, err)
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.clients = append(w.clients, c)
+	return c
+}
+
+func (c *client) Now() clock.Reading {
+	return clock.Reading{Wall: time.Now().Round(0).Add(c.wrong), Boot: time.Since(c.world.start)}
+}
+
+func (*client) AfterFunc(d time.Duration, f func()) func() bool { return time.AfterFunc(d, f).Stop }
+
+func (*client) Sleep(ctx context.Context, d time.Duration) error {
+	select {
+	case <-time.After(min(d, 1000*time.Hour)):
+	case <-ctx.Done():
+	}
+	return ctx.Err()
+}
+
+// setFault sets the fault of some links, or of all if none is named.
+func (c *client) setFault(f fault, masters ...int) {
+	c.world.mu.Lock()
+	defer c.world.mu.Unlock()
+	for i, l := range c.links {
+		if len(masters) == 0 || slices.Contains(masters, i) {
+			l.fault = f
+		}
+	}
+}
+
+// granted checks a new lock against the one before it.
+func (w *world) granted(l *redlock.Lock) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if last := w.last[l.Name()]; last != nil && (last.Err() == nil || last.Token() >= l.Token()) {
+		w.Errorf("%q has token %d after %d, which is valid for %v", l.Name(), l.Token(), last.Token(), last.Remaining())
+	}
+	w.last[l.Name()] = l
+}
+
+// within fails the test if a call takes longer than bound.
+func (w *world) within(bound time.Duration, what string, call func()) {
+	defer time.AfterFunc(bound+1, func() { w.Errorf("%s has not returned after %v", what, bound) }).Stop()
+	call()
+}
+
+// mustBeFree fails the test if a master has the key of a lock.
+func (w *world) mustBeFree(name string) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for i := range w.stores {
+		if value, life, ok := w.stores[i].Get(name, time.Now()); ok {
+			w.Errorf("master %d keeps %q = %q for %v", i, name, value, life)
+		}
+	}
+}
+
+// close closes each client twice at the same time.
+func (w *world) close() {
+	var calls sync.WaitGroup
+	for _, c := range slices.Repeat(w.clients, 2) {
+		calls.Go(func() { w.within(3*nodeTimeout, "Close", func() { c.Close() }) })
+	}
+	calls.Wait()
+	time.Sleep(maxLateness + time.Second)
+}
