@@ -2,6 +2,7 @@ package redlock
 
 import (
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/quorumlock/quorumlock/clock"
@@ -21,7 +22,7 @@ type claim struct {
 
 	mu          leaf.Mutex
 	token       Token         // 0 until the lock is granted
-	released    bool          // the claim is given up
+	released    atomic.Bool   // the claim is given up
 	minHold     time.Duration // for which the released keys stay after start
 	unanswered  []int         // masters at which a request may still arrive and set the key
 	lacking     []int         // masters that did not grant the attempt
@@ -80,7 +81,7 @@ func (c *claim) noteUnanswered(masters []int) {
 			c.unanswered = append(c.unanswered, master)
 		}
 	}
-	released := c.released
+	released := c.released.Load()
 	c.mu.Unlock()
 	if released {
 		c.repeatRelease(masters, true)
@@ -98,7 +99,7 @@ func (c *claim) setToken(token Token) {
 // planRepair repairs the masters that did not grant the lock, once rivals had the time to delete their keys. Otherwise a lock that has only
 // a bare quorum would be lost with one more master. The caller holds mu.
 func (c *claim) planRepair() {
-	if c.token == 0 || len(c.lacking) == 0 || c.released {
+	if c.token == 0 || len(c.lacking) == 0 || c.released.Load() {
 		return
 	}
 	masters := c.lacking
@@ -112,23 +113,19 @@ func (c *claim) repair(masters []int, life time.Duration) {
 	if len(masters) == 0 || life <= 0 || c.lease.err() != nil {
 		return
 	}
-	c.prepare(new(round), transport.OpRepair, c.token, life).sendTo(masters)
-	c.mu.Lock()
-	overtaken := c.released
-	c.mu.Unlock()
-	if overtaken {
-		c.prepareRelease(new(round)).sendTo(masters)
-	}
+	r := c.prepare(new(round), transport.OpRepair, c.token, life)
+	r.Unless = &c.released
+	r.sendTo(masters)
 }
 
 // giveUp must be called before the first release is sent. The keys stay until minHold after the start of the attempt.
 func (c *claim) giveUp(minHold time.Duration) {
 	c.mu.Lock()
-	if c.released {
+	if c.released.Swap(true) {
 		c.mu.Unlock()
 		return
 	}
-	c.released, c.minHold = true, minHold
+	c.minHold = minHold
 	c.repairTimer.stop()
 	unanswered := c.unanswered
 	c.mu.Unlock()

@@ -31,7 +31,7 @@ func TestReleaseReturnsIfItEndsTheRoundOfAnExtension(t *testing.T) {
 	}
 }
 
-func TestReleaseFollowsARepairThatItOvertook(t *testing.T) {
+func TestReleaseWithdrawsARepairThatItOvertakes(t *testing.T) {
 	m := newMemoryMasters(5)
 	l := take(t, m.client(t), "lock")
 	m.put("lock", "", 0, 1)

@@ -415,7 +415,7 @@ func All() []Mutant {
 			Name: "repair-after-release", About: "a lock is repaired that has been released meanwhile",
 			File: "redlock/claim.go",
 			Old:  `	life = life.Truncate(time.Millisecond)`,
-			New: `	if life = life.Truncate(time.Millisecond); life > 0 && c.released {
+			New: `	if life = life.Truncate(time.Millisecond); life > 0 && c.released.Load() {
 		c.prepare(new(round), transport.OpRepair, c.token, life).sendTo(masters)
 	}`,
 			Caught: "tidiness",

@@ -67,6 +67,11 @@ type queue struct {
 // add adds a call. It also removes calls whose deadline has passed. Otherwise the queue of a stalled master would grow without a limit.
 func (q *queue) add(call Call, now time.Duration) {
 	q.mu.Lock()
+	if call.Unless != nil && call.Unless.Load() {
+		q.mu.Unlock()
+		call.receiver.Receive(q.index, Reply{Status: Gone})
+		return
+	}
 	late := 0
 	for late < len(q.waiting) && q.waiting[late].deadline < now {
 		late++
