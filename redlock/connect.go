@@ -55,7 +55,7 @@ func ParseURL(url string) (*redis.Options, error) {
 // forLocking changes the defaults of go-redis, which suit a cache better than a lock. It keeps the dial timeout and the pool size of the
 // URL.
 func forLocking(o *redis.Options) *redis.Options {
-	o.MaxRetries = -1 // a repeated release would find no key, and look like an expired lock
+	o.MaxRetries = -1 // the lock client decides what to send again
 	o.DialerRetries = 1
 	o.ContextTimeoutEnabled = true
 	o.MaintNotificationsConfig = &maintnotifications.Config{Mode: maintnotifications.ModeDisabled}

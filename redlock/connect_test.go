@@ -58,7 +58,7 @@ func TestNewAcceptsEveryKindOfClientForOneServer(t *testing.T) {
 		case 0:
 			clients = append(clients, redis.NewUniversalClient(&redis.UniversalOptions{Addrs: []string{addr}}))
 		case 1:
-			clients = append(clients, redis.NewRing(&redis.RingOptions{Addrs: map[string]string{"only": addr}}))
+			clients = append(clients, struct{ redis.UniversalClient }{redis.NewClient(&redis.Options{Addr: addr})})
 		default: // with little room: the caller may use them for other commands too
 			clients = append(clients, redis.NewClient([]*redis.Options{
 				2: {Addr: addr, PoolSize: 1, MaxActiveConns: 1}, 3: {Addr: addr, Protocol: 2}, 4: {Addr: addr, PoolSize: 1, DB: 7},

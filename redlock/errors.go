@@ -217,7 +217,9 @@ func invalid(format string, args ...any) error {
 // operatorAdvice has the causes that last until an operator acts.
 var operatorAdvice = map[transport.Cause]string{
 	transport.CauseWrongType:     "has other data under the lock's key or its counter's key; delete that data, or rename the lock",
-	transport.CauseNoRights:      "does not give this user the rights that a lock needs; `redlock doctor` names them",
+	transport.CauseNoRights:      "does not give this user the rights that a lock needs",
+	transport.CauseClosed:        "its go-redis client is closed; close that only after the lock client",
+	transport.CauseCrossSlot:     "is a cluster, which never accepts a name with a closing brace and no hash tag; rename the lock",
 	transport.CauseWrongPassword: "does not accept this client's user and password; correct them",
 	transport.CauseNoPassword:    "asks for a password, and this client has none; give it one",
 	transport.CauseBadCounter:    "has other data under the key of the lock's counter; delete that data",
@@ -229,12 +231,25 @@ func adviceFor(err error) string { return operatorAdvice[transport.CauseOf(err)]
 // needsOperator reports whether the error of a master lasts until an operator acts.
 func needsOperator(err error) bool { return adviceFor(err) != "" }
 
-// addAdvice puts the advice in front of a server's error.
-func addAdvice(err error) error {
+// addAdvice puts the advice in front of a master's error for the lock with this name.
+func addAdvice(err error, name string) error {
+	if transport.DeniesKey(err) {
+		counter, waiters := transport.CounterKey(name), transport.WaitersKey(name)
+		return fmt.Errorf("%s: it needs the keys %q, %q and %q; grant them with ACL SETUSER <user> %s %s %s, or use another name: %w",
+			adviceFor(err), name, counter, waiters, keyRule(name), keyRule(counter), keyRule(waiters), err)
+	}
+	if transport.CauseOf(err) == transport.CauseNoRights {
+		return fmt.Errorf("%s; `redlock doctor` names them: %w", adviceFor(err), err)
+	}
 	if advice := adviceFor(err); advice != "" {
 		return fmt.Errorf("%s: %w", advice, err)
 	}
 	return err
+}
+
+// keyRule returns the quoted ACL rule that allows a key. A rule is a pattern, and cannot contain a space.
+func keyRule(key string) string {
+	return "'~" + strings.NewReplacer(`\`, `\\`, "*", `\*`, "?", `\?`, "[", `\[`, " ", "?", "'", "?").Replace(key) + "'"
 }
 
 // redact returns err without secrets in its text.

@@ -24,6 +24,9 @@ func inspect(bound context.Context, name string, client redis.UniversalClient, s
 	ctx, cancel := context.WithTimeout(bound, checkTimeout)
 	defer cancel()
 	m := MasterHealth{Node: name}
+	if single, ok := transport.Unwrap(client).(*redis.Client); ok {
+		client = transport.WithTimeout(single, checkTimeout)
+	}
 
 	before := time.Now()
 	now, refused := client.Time(ctx).Result()

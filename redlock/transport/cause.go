@@ -20,6 +20,8 @@ const (
 	CauseReplica             // the server is a replica
 	CauseOutOfMemory         // maxmemory is reached
 	CauseRefusesWrites       // the server refuses writes for another reason, such as a full disk
+	CauseClosed              // the application has closed the go-redis client
+	CauseCrossSlot           // the keys of the lock are in different hash slots of a cluster
 )
 
 // codes are the words in capitals with which errors begin.
@@ -29,8 +31,9 @@ var codes = map[string]Cause{
 	"NOAUTH":    CauseNoPassword,
 	"WRONGTYPE": CauseWrongType,
 	"READONLY":  CauseReplica, "MASTERDOWN": CauseReplica,
-	"OOM":     CauseOutOfMemory,
-	"MISCONF": CauseRefusesWrites, "NOREPLICAS": CauseRefusesWrites, "BUSY": CauseRefusesWrites,
+	"CROSSSLOT": CauseCrossSlot,
+	"OOM":       CauseOutOfMemory,
+	"MISCONF":   CauseRefusesWrites, "NOREPLICAS": CauseRefusesWrites, "BUSY": CauseRefusesWrites,
 	"CLUSTERDOWN": CauseRefusesWrites, "TRYAGAIN": CauseRefusesWrites,
 }
 
@@ -44,8 +47,11 @@ var phrases = []struct {
 	{"the fence counter is not", CauseBadCounter},
 }
 
-// CauseOf returns the kind of an error that a server sent.
+// CauseOf returns the kind of a master's error.
 func CauseOf(err error) Cause {
+	if errors.Is(err, redis.ErrClosed) {
+		return CauseClosed
+	}
 	var answer redis.Error
 	if err == nil || !errors.As(err, &answer) {
 		return CauseUnknown
@@ -69,4 +75,9 @@ func CauseOfText(text string) Cause {
 		}
 	}
 	return CauseUnknown
+}
+
+// DeniesKey reports whether a server has refused a request because the user may not use one of its keys.
+func DeniesKey(err error) bool {
+	return CauseOf(err) == CauseNoRights && strings.Contains(err.Error(), "access") && strings.Contains(err.Error(), " key")
 }

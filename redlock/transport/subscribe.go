@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"math/rand/v2"
+	"os"
+	"slices"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -24,19 +26,30 @@ const (
 	maxSubscribePause = 2 * time.Second
 )
 
+const (
+	// After pingInterval without a message, a subscription sends a PING. It connects again if a reply takes longer than pingTimeout.
+	pingInterval = 12 * time.Second
+	pingTimeout  = 3 * time.Second
+
+	// refusedPause is the pause of a user who may not subscribe. Only an operator can change that.
+	refusedPause = time.Minute
+)
+
 // Subscribe implements [Subscriber].
 func (r *Redis) Subscribe(ctx context.Context, channel string, notify func(name string)) {
-	client, ok := r.client.(*redis.Client)
-	if !ok {
+	if r.refusal != nil {
 		return
 	}
 	go func() {
 		for pause := minSubscribePause; ctx.Err() == nil; pause = min(2*pause, maxSubscribePause) {
 			began := time.Now()
-			if err := receive(ctx, client, channel, notify); errors.Is(err, redis.ErrClosed) {
+			switch cause := CauseOf(r.receive(ctx, channel, notify)); {
+			case cause == CauseClosed:
+				notify("") // the next attempt of each waiter returns the error
 				return
-			}
-			if time.Since(began) > maxSubscribePause {
+			case cause == CauseNoRights:
+				pause = refusedPause
+			case time.Since(began) > maxSubscribePause:
 				pause = minSubscribePause
 			}
 			select {
@@ -47,13 +60,36 @@ func (r *Redis) Subscribe(ctx context.Context, channel string, notify func(name 
 	}()
 }
 
-// receive calls notify for the messages of one connection, until the connection fails.
-func receive(ctx context.Context, client *redis.Client, channel string, notify func(name string)) error {
+// receive calls notify for the messages of one connection. It returns the error of the connection, or nil if the client has closed it.
+func (r *Redis) receive(ctx context.Context, channel string, notify func(name string)) error {
+	r.mu.Lock()
+	moved := r.moved
+	r.mu.Unlock()
+	client := r.client
+	if r.single != nil {
+		client = WithTimeout(r.single, pingTimeout)
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
 	subscription := client.Subscribe(ctx, channel)
-	defer subscription.Close()
-	defer context.AfterFunc(ctx, func() { subscription.Close() })()
-	for {
-		message, err := subscription.Receive(ctx)
+	go func() {
+		select {
+		case <-moved:
+			cancel()
+		case <-ctx.Done():
+		}
+		subscription.Close()
+	}()
+	for timeout := pingTimeout; ; {
+		message, err := subscription.ReceiveTimeout(ctx, timeout)
+		if timeout == pingInterval && errors.Is(err, os.ErrDeadlineExceeded) {
+			timeout, err = pingTimeout, subscription.Ping(ctx)
+		} else {
+			timeout = pingInterval
+		}
+		if ctx.Err() != nil {
+			return nil
+		}
 		if err != nil {
 			return err
 		}
@@ -63,5 +99,34 @@ func receive(ctx context.Context, client *redis.Client, channel string, notify f
 		case *redis.Message:
 			notify(m.Payload)
 		}
+	}
+}
+
+// resubscribe makes the subscriptions connect again. It returns the server that has answered last.
+func (r *Redis) resubscribe() Server {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	close(r.moved)
+	r.moved = make(chan struct{})
+	return r.server
+}
+
+// maxSeen bounds how many servers of a cluster the client remembers.
+const maxSeen = 1000
+
+// noteServer makes the subscriptions follow the requests to another server. In a cluster, only a new server shows a change.
+func (r *Redis) noteServer(server Server) {
+	r.mu.Lock()
+	first, isNew := r.seen == nil, !slices.Contains(r.seen, server)
+	if isNew {
+		if r.single != nil || len(r.seen) == maxSeen {
+			r.seen = nil
+		}
+		r.seen = append(r.seen, server)
+	}
+	r.server = server
+	r.mu.Unlock()
+	if isNew && !first {
+		r.resubscribe()
 	}
 }

@@ -1,0 +1,227 @@
+package redlock_test
+
+import (
+	"context"
+	"net"
+	"os"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+	"github.com/redis/go-redis/v9/auth"
+
+	"github.com/quorumlock/quorumlock/redlock"
+)
+
+type wrapper struct{ redis.UniversalClient }
+
+func list(clients ...redis.UniversalClient) []redis.UniversalClient { return clients }
+
+type streamedLogin struct{}
+
+func (streamedLogin) Subscribe(auth.CredentialsListener) (auth.Credentials, auth.UnsubscribeFunc, error) {
+	return auth.NewBasicCredentials("default", "any"), func() error { return nil }, nil
+}
+
+// forEachKindOfClient runs a test on two new servers for each way in which the transport uses a client.
+func forEachKindOfClient(t *testing.T, test func(t *testing.T, c *cluster, open func(redis.Options) redis.UniversalClient)) {
+	for name, build := range map[string]func(redis.Options) redis.UniversalClient{
+		"plain":   func(o redis.Options) redis.UniversalClient { return redis.NewClient(&o) },
+		"wrapped": func(o redis.Options) redis.UniversalClient { return wrapper{redis.NewClient(&o)} },
+		"streamed login": func(o redis.Options) redis.UniversalClient {
+			o.StreamingCredentialsProvider = streamedLogin{}
+			return redis.NewClient(&o)
+		},
+		"cluster": func(o redis.Options) redis.UniversalClient {
+			return redis.NewClusterClient(&redis.ClusterOptions{Dialer: o.Dialer, OnConnect: o.OnConnect,
+				ClusterSlots: func(context.Context) ([]redis.ClusterSlot, error) {
+					return []redis.ClusterSlot{{End: 16383, Nodes: []redis.ClusterNode{{Addr: o.Addr}}}}, nil
+				}})
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			if c, ok := startServers(t, 2); ok {
+				test(t, c, func(o redis.Options) redis.UniversalClient {
+					client := build(o)
+					t.Cleanup(func() { client.Close() })
+					return client
+				})
+			}
+		})
+	}
+}
+
+// movingAddress returns options that lead to the first master. After move, new connections lead to the second.
+func movingAddress(c *cluster) (o redis.Options, move func()) {
+	var target atomic.Int32
+	return redis.Options{Addr: c.addrs()[0], Dialer: func(ctx context.Context, network, _ string) (net.Conn, error) {
+		return new(net.Dialer).DialContext(ctx, network, c.addrs()[target.Load()])
+	}}, func() { target.Store(1) }
+}
+
+func mustMention(t *testing.T, err error, text string) {
+	t.Helper()
+	if err == nil || !strings.Contains(err.Error(), text) {
+		t.Errorf("%q is not in the error: %v", text, err)
+	}
+}
+
+func TestNewRefusesUnsafeClients(t *testing.T) {
+	ring := redis.NewRing(&redis.RingOptions{})
+	defer ring.Close()
+	addrs := startMasters(t, 1).addrs()
+	clusterClient := func(random bool) redis.UniversalClient {
+		client := redis.NewClusterClient(&redis.ClusterOptions{Addrs: addrs, RouteRandomly: random})
+		t.Cleanup(func() { client.Close() })
+		return client
+	}
+	type unexported struct{ *wrapper }
+	for text, clients := range map[string][]redis.UniversalClient{
+		"is a redis.Ring": list(ring),
+		"moves a lock":    list(unexported{&wrapper{ring}}),
+		"replicas":        list(clusterClient(true)),
+		"same cluster":    list(wrapper{clusterClient(false)}, clusterClient(false)),
+	} {
+		_, err := redlock.New(clients)
+		mustBe(t, err, redlock.ErrInvalid)
+		mustMention(t, err, text)
+	}
+}
+
+func TestAcquireCountsTheServerOfTheConnectionThatVoted(t *testing.T) {
+	forEachKindOfClient(t, func(t *testing.T, c *cluster, open func(redis.Options) redis.UniversalClient) {
+		o, move := movingAddress(c)
+		moved := open(o)
+		must(t, moved.Ping(bounded(t)).Err())
+		move()
+		_, err := newClient(t, list(c.clients()[0], moved)).TryAcquire(bounded(t), "lock")
+		mustBeOnly(t, err, redlock.ErrNoQuorum)
+	})
+}
+
+func TestClientLeavesADemotedMaster(t *testing.T) {
+	forEachKindOfClient(t, func(t *testing.T, c *cluster, open func(redis.Options) redis.UniversalClient) {
+		subscribed := func(i int) bool { return len(c.direct[i].PubSubChannels(bounded(t), "quorumlock:*").Val()) > 0 }
+		o, move := movingAddress(c)
+		client := newClient(t, list(open(o)))
+		c.set("held", "rival")
+		acquiring(bounded(t), client.Acquire, "held")
+		eventually(t, "the client subscribes", func() bool { return subscribed(0) })
+		move()
+		c.run("REPLICAOF "+strings.Replace(c.addrs()[1], ":", " ", 1), 0)
+		take(t, client, "lock")
+		eventually(t, "the subscription moves", func() bool { return subscribed(1) && !subscribed(0) })
+	})
+}
+
+func TestClientSendsABatchAgainIfItsConnectionBreaks(t *testing.T) {
+	forEachKindOfClient(t, func(t *testing.T, c *cluster, open func(redis.Options) redis.UniversalClient) {
+		proxies, _ := c.proxied()
+		client := newClient(t, list(open(redis.Options{Addr: proxies[0].Addr()})))
+		drop(t, take(t, client, "lock"))
+		proxies[0].LoseReply()
+		l, err := client.TryAcquire(bounded(t), "lock")
+		must(t, err)
+		proxies[0].LoseReply()
+		must(t, l.Release(bounded(t)))
+	})
+}
+
+func TestHandshakeOutlastsItsBatchAndSendsNoLateAcquire(t *testing.T) {
+	forEachKindOfClient(t, func(t *testing.T, c *cluster, open func(redis.Options) redis.UniversalClient) {
+		finish := make(chan struct{})
+		master := open(redis.Options{Addr: c.addrs()[0], OnConnect: func(context.Context, *redis.Conn) error { <-finish; return nil }})
+		client := newClient(t, list(master), redlock.WithNodeTimeout(200*time.Millisecond))
+		_, err := client.TryAcquire(bounded(t), "late")
+		mustBe(t, err, os.ErrDeadlineExceeded)
+		eventually(t, "the next batch connects", func() bool {
+			return c.connections() > 3
+		})
+		close(finish)
+		take(t, client, "lock")
+		if c.counters("late")[0] != 0 {
+			t.Error("the acquire was sent after its deadline")
+		}
+	})
+}
+
+func TestAcquireReturnsIfTheRedisClientIsClosed(t *testing.T) {
+	forEachKindOfClient(t, func(t *testing.T, c *cluster, open func(redis.Options) redis.UniversalClient) {
+		master := open(redis.Options{Addr: c.addrs()[0]})
+		client := newClient(t, list(master))
+		drop(t, take(t, client, "lock"))
+		must(t, master.Close())
+		ctx := bounded(t)
+		_, err := client.Acquire(ctx, "lock")
+		mustBe(t, err, redis.ErrClosed)
+		must(t, ctx.Err())
+	})
+}
+
+// blockingHook blocks the first script call until the test ends.
+type blockingHook struct {
+	end  <-chan struct{}
+	used atomic.Bool
+}
+
+func (*blockingHook) DialHook(next redis.DialHook) redis.DialHook { return next }
+func (*blockingHook) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.ProcessPipelineHook {
+	return next
+}
+func (h *blockingHook) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
+	return func(ctx context.Context, cmd redis.Cmder) error {
+		if cmd.Name() == "evalsha" && !h.used.Swap(true) {
+			<-h.end
+		}
+		return next(ctx, cmd)
+	}
+}
+
+func TestHooksRunAndCannotBlockAMaster(t *testing.T) {
+	forEachKindOfClient(t, func(t *testing.T, c *cluster, open func(redis.Options) redis.UniversalClient) {
+		master, hook := open(redis.Options{Addr: c.addrs()[0]}), &blockingHook{end: t.Context().Done()}
+		master.AddHook(hook)
+		take(t, newClient(t, list(master), redlock.WithNodeTimeout(200*time.Millisecond)), "lock")
+		if !hook.used.Load() {
+			t.Error("the hook did not run")
+		}
+	})
+}
+
+func TestReleaseAfterCloseReturnsItsConnection(t *testing.T) {
+	clients := startMasters(t, 1).clients()
+	client := newClient(t, clients)
+	l := take(t, client, "lock")
+	must(t, client.Close())
+	must(t, l.Release(bounded(t)))
+	eventually(t, "the pool has it", func() bool { s := clients[0].PoolStats(); return s.IdleConns == s.TotalConns })
+}
+
+func TestAcquireNamesWhatKeepsItFromAMaster(t *testing.T) {
+	c, ok := startServers(t, 1)
+	if !ok {
+		return
+	}
+	fails := func(master *redis.Client, text string) {
+		t.Helper()
+		client := newClient(t, list(master), redlock.WithNodeTimeout(200*time.Millisecond))
+		eventually(t, "the error has "+text, func() bool { // on a busy machine, an attempt may time out instead
+			_, err := client.TryAcquire(bounded(t), "job")
+			return err != nil && strings.Contains(err.Error(), text)
+		})
+	}
+	addr := c.addrs()[0]
+	c.run("ACL SETUSER orders on >secret ~order:* +@all")
+	fails(open(t, redis.Options{Addr: addr, Username: "orders", Password: "secret"}), "'~job' '~{job}:fence'")
+
+	small := open(t, redis.Options{Addr: addr, PoolSize: 1})
+	conn := small.Conn()
+	defer conn.Close()
+	must(t, conn.Ping(bounded(t)).Err())
+	fails(small, "enlarge the pool")
+
+	c.run("CONFIG SET maxclients 1")
+	fails(open(t, redis.Options{Addr: addr}), "maxclients")
+}

@@ -1,0 +1,87 @@
+package transport
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"reflect"
+	"slices"
+
+	"github.com/redis/go-redis/v9"
+)
+
+// CheckClient returns an error if a client must not be a master, alone or after the earlier ones. It sends nothing.
+func CheckClient(client redis.UniversalClient, earlier ...redis.UniversalClient) error {
+	for _, inner := range clientsIn(reflect.ValueOf(client), maxWrapping) {
+		switch c := inner.(type) {
+		case *redis.Ring:
+			return errors.New("is a redis.Ring, which moves a lock to another server if one fails; give a redis.Client for each server")
+		case *redis.ClusterClient:
+			if o := c.Options(); o.ReadOnly || o.RouteByLatency || o.RouteRandomly {
+				return errors.New("routes commands to replicas; give a client without ReadOnly, ReplicaOnly, RouteByLatency and RouteRandomly")
+			}
+			for i, other := range earlier {
+				if other, ok := Unwrap(other).(*redis.ClusterClient); ok && sameCluster(c.Options(), other.Options()) {
+					return fmt.Errorf("is the same cluster as master %d; a cluster keeps a lock on one server, so it is one master", i+1)
+				}
+			}
+		}
+	}
+	return nil
+}
+
+func sameCluster(a, b *redis.ClusterOptions) bool {
+	byAddress := a.ClusterSlots == nil && b.ClusterSlots == nil && a.Dialer == nil && b.Dialer == nil
+	return a == b || byAddress && slices.ContainsFunc(a.Addrs, func(addr string) bool { return slices.Contains(b.Addrs, addr) })
+}
+
+// Unwrap returns the client of go-redis inside a wrapper. It returns its argument unless it finds exactly one.
+func Unwrap(client redis.UniversalClient) redis.UniversalClient {
+	if inner := clientsIn(reflect.ValueOf(client), maxWrapping); len(inner) == 1 {
+		return inner[0]
+	}
+	return client
+}
+
+// maxWrapping ends the search in a wrapper that refers to itself.
+const maxWrapping = 24
+
+var clientType = reflect.TypeFor[interface {
+	Process(context.Context, redis.Cmder) error
+}]()
+
+// clientsIn returns the clients of go-redis to which a value may pass commands: the embedded ones, or else those in other fields. It needs
+// reflection, because a wrapper that embeds redis.UniversalClient has no method that shows what it wraps.
+func clientsIn(v reflect.Value, depth int) []redis.UniversalClient {
+	if depth == 0 || !v.IsValid() || v.Kind() == reflect.Pointer && v.IsNil() {
+		return nil
+	}
+	switch v.Type() { // Value.Interface would panic for an unexported field
+	case reflect.TypeFor[*redis.Client]():
+		return []redis.UniversalClient{(*redis.Client)(v.UnsafePointer())}
+	case reflect.TypeFor[*redis.ClusterClient]():
+		return []redis.UniversalClient{(*redis.ClusterClient)(v.UnsafePointer())}
+	case reflect.TypeFor[*redis.Ring]():
+		return []redis.UniversalClient{(*redis.Ring)(v.UnsafePointer())}
+	}
+	var embedded, named []redis.UniversalClient
+	switch v.Kind() {
+	case reflect.Pointer, reflect.Interface:
+		return clientsIn(v.Elem(), depth-1)
+	case reflect.Struct:
+		for field, value := range v.Fields() {
+			if value.Kind() == reflect.Struct && value.CanAddr() {
+				value = value.Addr()
+			}
+			if field.Anonymous {
+				embedded = append(embedded, clientsIn(value, depth-1)...)
+			} else if value.Type().Implements(clientType) {
+				named = append(named, clientsIn(value, depth-1)...)
+			}
+		}
+	}
+	if embedded != nil {
+		return embedded
+	}
+	return named
+}

@@ -1,0 +1,154 @@
+package transport
+
+import (
+	"context"
+	"sync/atomic"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+)
+
+// A connection is one connection from the pool of a *redis.Client. go-redis never replaces it, so all its replies come from one server.
+//
+// Only a copy of a client can have other timeouts, but the copy has no hooks. So a command passes the hooks of the original, and the
+// last hook hands it to the copy.
+type connection struct {
+	noHook
+	hooks   *redis.Conn // of the original; it never connects
+	wire    *redis.Conn // of the copy
+	timeout time.Duration
+	taken   time.Time
+	keep    bool        // for the next batch
+	isNew   atomic.Bool // it was opened for this batch
+	call    scriptCall  // reused
+
+	identified bool
+	server     Server
+}
+
+// takeConnection sets conn for the batch, if the client can lend a connection. It sends nothing.
+func (w *worker) takeConnection() {
+	if c := w.conn; c != nil && c.timeout >= w.timeout && w.lastAttempt.Sub(c.taken) < keepTime {
+		return
+	}
+	w.returnConnection()
+	client, ok := w.client.(*redis.Client)
+	if !ok || client.Options().StreamingCredentialsProvider != nil { // a redis.Conn cannot log in with such a provider
+		return
+	}
+	stats := client.PoolStats()
+	c := &connection{
+		hooks: client.Conn(), wire: client.WithTimeout(handshakeTimeouts * w.timeout).Conn(),
+		timeout: w.timeout, taken: w.lastAttempt, call: scriptCall{late: &w.late},
+		// Half of the pool stays for the application.
+		keep: int(stats.TotalConns)-int(stats.IdleConns)+int(stats.PendingRequests) < poolSize(client)/2,
+	}
+	c.hooks.AddHook(c)
+	c.wire.AddHook(handshakeHook{seen: &c.isNew})
+	w.conn = c
+}
+
+// returnConnection gives the connection back to the pool, which closes it if it has failed.
+func (w *worker) returnConnection() {
+	if w.conn != nil {
+		w.conn.wire.Close()
+		w.conn.hooks.Close()
+		w.conn = nil
+	}
+}
+
+// discard makes the pool close the connection. go-redis has no method for this, but it does so after a command that it cannot encode.
+func (c *connection) discard(ctx context.Context) {
+	c.keep = false
+	c.wire.Process(ctx, once{redis.NewCmd(ctx, "ping", struct{}{})})
+}
+
+func (c *connection) ProcessHook(redis.ProcessHook) redis.ProcessHook {
+	return func(ctx context.Context, cmd redis.Cmder) error {
+		if !c.identified {
+			return c.pipeline(ctx, []redis.Cmder{cmd})
+		}
+		c.call.Cmder = cmd
+		return c.wire.Process(ctx, &c.call)
+	}
+}
+
+func (c *connection) ProcessPipelineHook(redis.ProcessPipelineHook) redis.ProcessPipelineHook {
+	return c.pipeline
+}
+
+// pipeline sends script calls, and asks for the run_id in the same round trip. It returns the first error of the calls.
+func (c *connection) pipeline(ctx context.Context, cmds []redis.Cmder) error {
+	pipe := c.wire.Pipeline()
+	info := pipe.Info(ctx, "server")
+	for _, cmd := range cmds {
+		pipe.Process(ctx, &scriptCall{once{cmd}, c.call.late})
+	}
+	_, err := pipe.Exec(ctx)
+	neverTells := !noConnection(info.Err()) && info.Err() != nil && CauseOf(info.Err()) != CauseRefusesWrites
+	if err != nil && info.Val() == "" && !neverTells {
+		for _, cmd := range cmds {
+			cmd.SetErr(err)
+		}
+		return err
+	}
+	c.identified, c.server = true, serverOf(runIDOf(info.Val()))
+	for _, cmd := range cmds {
+		if err := cmd.Err(); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// WithTimeout returns a copy of a client with the same pool, no hooks, and a timeout for each reply. Its errors name maxclients.
+func WithTimeout(client *redis.Client, timeout time.Duration) *redis.Client {
+	client = client.WithTimeout(timeout)
+	client.AddHook(handshakeHook{seen: new(atomic.Bool)})
+	return client
+}
+
+// A handshakeHook watches HELLO, the first command of a connection. go-redis ignores the error that a full server sends, and would report
+// only that the connection was closed.
+type handshakeHook struct {
+	noHook
+	seen *atomic.Bool
+}
+
+func (h handshakeHook) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
+	return func(ctx context.Context, cmd redis.Cmder) error {
+		if _, ok := cmd.(*scriptCall); ok {
+			return next(ctx, cmd)
+		}
+		err := next(ctx, once{cmd})
+		if cmd.Name() == "hello" {
+			h.seen.Store(true)
+		}
+		if redis.HasErrorPrefix(err, "max number of clients") {
+			return errMaxClients
+		}
+		return err
+	}
+}
+
+// noHook has methods of a redis.Hook that change nothing.
+type noHook struct{}
+
+func (noHook) DialHook(next redis.DialHook) redis.DialHook { return next }
+func (noHook) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.ProcessPipelineHook {
+	return next
+}
+
+func poolSize(client *redis.Client) int {
+	o := client.Options()
+	if o.MaxActiveConns > 0 {
+		return min(o.PoolSize, o.MaxActiveConns)
+	}
+	return o.PoolSize
+}
+
+// poolUsedUp reports whether all connections are in use.
+func poolUsedUp(client *redis.Client) bool {
+	stats := client.PoolStats()
+	return stats.IdleConns == 0 && int(stats.TotalConns) >= poolSize(client)
+}

@@ -1,0 +1,229 @@
+package transport
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+)
+
+var errNotSent = errors.New("not sent")
+
+// exchange sends a batch and sets the replies. If an old connection is broken or leads to a replica, it sends the batch again. The pool may
+// have more such connections, so only the failure of a new one is final.
+func (w *worker) exchange(batch []Call) {
+	refusal := w.refusal
+	if w.abandoned.Load() >= maxAbandoned {
+		refusal = errBlocked
+	}
+	if refusal != nil {
+		fail(batch, refusal)
+		return
+	}
+	for i := range batch {
+		batch[i].Reply = Reply{Err: errNotSent}
+	}
+	var unanswered []int // releases that the server may have carried out
+	var before Server
+	for attempts := 1; ; attempts++ {
+		pooled := attempts > 1 && w.single != nil && attempts <= poolSize(w.single) && w.single.PoolStats().IdleConns > 0
+		w.takeConnection()
+		broken, demoted := w.attempt(batch)
+		retry := attempts == 1
+		if w.conn != nil {
+			retry = !w.conn.isNew.Swap(false) && (retry || pooled)
+			if demoted {
+				w.conn.discard(w.ctx)
+			}
+			if !w.conn.keep {
+				w.returnConnection()
+			}
+		}
+		if !retry || !broken && !demoted || w.late.Load() {
+			break
+		}
+		before = w.resubscribe()
+		for i := range batch {
+			if batch[i].Op == OpRelease && replyLost(batch[i].Reply.Err) {
+				unanswered = append(unanswered, i)
+			}
+		}
+	}
+	for _, i := range unanswered {
+		// The first release may have deleted the key, and another client may have the lock by now. But another server has lost the key.
+		reply := &batch[i].Reply
+		if reply.Err == nil && reply.Status != Done && (w.single == nil || reply.Server == before) {
+			*reply = Reply{Server: reply.Server}
+		}
+	}
+}
+
+// attempt sends a batch once, and reports what is wrong with the connection.
+func (w *worker) attempt(batch []Call) (broken, demoted bool) {
+	kept := w.conn != nil && w.conn.identified
+	if w.conn != nil {
+		w.run([][]Call{batch}, false)
+	} else {
+		w.run(oneByOne(batch), false) // a cluster refuses a script call with the keys of several locks
+	}
+	for i := range batch {
+		if err := batch[i].Reply.Err; err != nil {
+			broken, demoted = broken || isBroken(err) || kept && !IsAnswer(err), demoted || CauseOf(err) == CauseReplica
+		}
+	}
+	return broken, demoted
+}
+
+func oneByOne(batch []Call) [][]Call { return slices.Collect(slices.Chunk(batch, 1)) }
+
+// run runs the script for each part of a batch and sets the replies. It sends the hash of the script, or its text if text is true.
+func (w *worker) run(parts [][]Call, text bool) {
+	cmds := make([]*redis.StringCmd, len(parts))
+	w.args = w.args[:0]
+	for i, part := range parts {
+		begin := len(w.args)
+		w.args = appendScript(w.args, part, text)
+		args := slices.Clip(w.args[begin:])
+		if w.conn == nil {
+			identify(args, text)
+		}
+		cmds[i] = redis.NewStringCmd(w.ctx, args...)
+	}
+	w.send(cmds)
+
+	unknown := len(parts) // the first part that failed because the server has not loaded the script
+	for i, cmd := range cmds {
+		switch err := cmd.Err(); {
+		case err == nil:
+			w.read(cmd.Val(), parts[i])
+		case !text && redis.HasErrorPrefix(err, "NOSCRIPT"):
+			unknown = min(unknown, i)
+		case !noConnection(err) && len(parts[i]) > 1:
+			// The server has refused the script call, perhaps because of one key. So the script has changed nothing, and each request can
+			// be sent alone.
+			w.run(oneByOne(parts[i]), text)
+		default:
+			fail(parts[i], err)
+			if w.conn != nil {
+				w.conn.keep = false
+			}
+		}
+	}
+	if unknown < len(parts) {
+		// Repeat all parts from this one on, so that a release still comes after its acquire.
+		w.run(parts[unknown:], true)
+	}
+}
+
+// read sets the replies from what one script call returned.
+func (w *worker) read(text string, part []Call) {
+	var server Server
+	if w.conn != nil {
+		server = w.conn.server
+	} else {
+		var runID string
+		runID, text, _ = strings.Cut(text, "\n")
+		server = serverOf(runID)
+	}
+	if server != w.lastServer {
+		w.lastServer = server
+		w.noteServer(server)
+	}
+	var kept [maxBatch]bool // a success of an earlier attempt belongs to the server of that attempt
+	for i := range part {
+		kept[i] = part[i].succeeded()
+	}
+	parse(text, part)
+	for i := range part {
+		if !kept[i] {
+			part[i].Reply.Server = server
+		}
+	}
+}
+
+func fail(calls []Call, err error) {
+	for i := range calls {
+		calls[i].set(Reply{Err: explain(err, calls[i].Timeout)})
+	}
+}
+
+// set sets the reply. If the request was sent twice, a success counts, whether it came first or second. If neither was a success, the
+// second reply counts.
+func (c *Call) set(reply Reply) {
+	if !c.succeeded() {
+		c.Reply = reply
+	}
+}
+
+func (c *Call) succeeded() bool { return c.Reply.Err == nil && c.Reply.Status == Done }
+
+// send sends script calls in one round trip. Afterwards each has a value or an error.
+func (w *worker) send(cmds []*redis.StringCmd) {
+	ctx := w.ctx
+	usedUp := w.single != nil && (w.conn == nil || !w.conn.identified) && poolUsedUp(w.single)
+	if usedUp { // end the wait for the pool early, so that the caller gets the reason and not only a timeout
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithCancel(ctx)
+		defer cancel()
+		defer time.AfterFunc(w.left*3/4, cancel).Stop()
+	}
+	var err error
+	if w.conn != nil {
+		err = process(ctx, w.conn.hooks, cmds, func(cmd redis.Cmder) redis.Cmder { return cmd })
+	} else {
+		ctx, cancel := context.WithTimeout(ctx, (1+handshakeTimeouts)*w.timeout)
+		defer cancel()
+		err = process(ctx, w.client, cmds, func(cmd redis.Cmder) redis.Cmder { return &scriptCall{once{cmd}, &w.late} })
+	}
+	for _, cmd := range cmds {
+		if cmd.Err() == nil && cmd.Val() == "" { // the connection failed before this reply
+			cmd.SetErr(err)
+		}
+		if usedUp && errors.Is(cmd.Err(), context.Canceled) {
+			cmd.SetErr(fmt.Errorf("%s: %w", poolAdvice, os.ErrDeadlineExceeded))
+		}
+	}
+}
+
+type processor interface {
+	Process(context.Context, redis.Cmder) error
+	Pipeline() redis.Pipeliner
+}
+
+func process(ctx context.Context, p processor, cmds []*redis.StringCmd, wrap func(redis.Cmder) redis.Cmder) error {
+	if len(cmds) == 1 {
+		return p.Process(ctx, wrap(cmds[0]))
+	}
+	pipe := p.Pipeline()
+	for _, cmd := range cmds {
+		pipe.Process(ctx, wrap(cmd))
+	}
+	_, err := pipe.Exec(ctx)
+	return err
+}
+
+// once is a command that go-redis does not repeat, whatever its options say. A repetition would hide the first error.
+type once struct{ redis.Cmder }
+
+func (once) NoRetry() bool { return true }
+
+// A scriptCall does nothing if go-redis writes it after the deadline, at the end of a long handshake. Otherwise an acquire could come
+// after its release.
+type scriptCall struct {
+	once
+	late *atomic.Bool
+}
+
+func (c *scriptCall) Args() []any {
+	args := c.Cmder.Args()
+	if c.late.Load() && len(args) > 2 {
+		return append([]any{"EVAL", "return ''"}, args[2:]...)
+	}
+	return args
+}
