@@ -4,114 +4,47 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/hashicorp/go-multierror"
 
-	"github.com/quorumlock/quorumlock/quorum"
+	"github.com/quorumlock/quorumlock/redlock/diagnosis"
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// Health is what [Client.Check] found.
-type Health struct {
-	Masters  []MasterHealth // in the order given to [New]
-	Findings []Finding      // warnings about all masters together
-}
-
-// MasterHealth has the version, the settings and the problems of one master. A field is empty if this user may not read it.
-type MasterHealth struct {
-	Node            string        // its address
-	Reachable       bool          // it answered
-	Version         string        // of Redis or Valkey
-	RunID           string        // of this run of the server
-	Role            string        // "master" or "slave"
-	MaxmemoryPolicy string        // any other policy than noeviction may delete locks
-	AppendOnly      string        // "yes" or "no"
-	AppendFsync     string        // "always", "everysec" or "no"
-	ClockOffset     time.Duration // its clock minus the clock of this machine; the error is at most RoundTrip
-	RoundTrip       time.Duration // of the request that measured ClockOffset
-	Uptime          time.Duration // in whole seconds
-	Findings        []Finding     // all problems
-	Errors          []error       // the findings that make it unfit or unavailable
-	Warnings        []string      // the texts of the other findings
-}
-
-const (
-	// checkTimeout is how long a master may take to answer all requests.
-	checkTimeout = 2 * time.Second
-
-	// probeTimeout limits the check whether a master does not answer because of TLS.
-	probeTimeout = 250 * time.Millisecond
-)
-
-// check inspects all masters at the same time.
+// check examines the masters, and judges whether a client with these settings can use them.
 func check(ctx context.Context, servers []*transport.Redis, s *settings) (Health, error) {
 	if ctx == nil {
 		return Health{}, invalid("the context is nil")
 	}
-	health := Health{Masters: make([]MasterHealth, len(servers))}
-	for i, server := range servers {
-		health.Masters[i] = MasterHealth{Node: server.Name()}
-		health.Masters[i].addFinding(FindingNoAnswer, "%w", transport.TooLate(checkTimeout))
+	config := &diagnosis.Config{Quorum: s.need, TTL: s.ttl}
+	if s.rejoinDelay > 0 {
+		config.Rejoining = func(uptime time.Duration) error {
+			if left := rejoinsIn(s.rejoinDelay, uptime); left > 0 {
+				return &RejoinError{Left: left}
+			}
+			return nil
+		}
 	}
-	bound, cancel := context.WithTimeout(ctx, checkTimeout+2*probeTimeout) // a little longer than inspect needs
-	defer cancel()
-	for i, m := range quorum.Ask(bound, len(servers), func(i int, answer func(MasterHealth)) {
-		go func() { answer(inspect(bound, servers[i].Name(), servers[i].Client(), s)) }()
-	}) {
-		health.Masters[i] = m
-	}
+	health := diagnosis.Examine(ctx, servers, config)
 	if ctx.Err() != nil {
 		return health, fmt.Errorf("redlock: check: %w", ctx.Err())
 	}
-	health.findDuplicates()
-	health.findSpares(s.need)
-	for i := range health.Masters {
-		health.Masters[i].summarize()
-	}
-	return health, health.verdict(s.need)
-}
-
-// findDuplicates adds a finding for each server that was given twice, because it has only one vote.
-func (h *Health) findDuplicates() {
-	first := map[string]int{}
-	for i := range h.Masters {
-		m := &h.Masters[i]
-		if m.RunID == "" {
-			continue
-		}
-		if j, ok := first[m.RunID]; ok {
-			m.addFinding(FindingSameServer, "is the same server as %s (master %d)", h.Masters[j].Node, j+1)
-			continue
-		}
-		first[m.RunID] = i
-	}
-}
-
-// findSpares adds a finding if no master may fail, or if one master fewer would tolerate as many failures.
-func (h *Health) findSpares(need int) {
-	n := len(h.Masters)
-	switch {
-	case n == need:
-		h.Findings = append(h.Findings, Finding{FindingNoSpare, fmt.Errorf(
-			"a lock needs %d of %d masters, so the loss of any one stops all locks", need, n)})
-	case n%2 == 0 && need == quorum.Majority(n):
-		h.Findings = append(h.Findings, Finding{FindingEvenNumber, fmt.Errorf(
-			"%d masters tolerate the loss of %d, as %d masters do", n, n-need, n-1)})
-	}
+	return health, verdict(health, s.need)
 }
 
 // verdict returns an error if a master is unfit or too few masters are available.
-func (h *Health) verdict(need int) error {
+func verdict(h Health, need int) error {
 	e := &QuorumError{Op: "check", Need: need, kind: ErrNoQuorum}
 	for _, m := range h.Masters {
 		for _, err := range m.Errors {
 			e.Errors = multierror.Append(e.Errors, &NodeError{Node: m.Node, Err: err})
 		}
 		switch {
-		case m.hasSeverity(Unfit):
+		case slices.ContainsFunc(m.Findings, func(f Finding) bool { return f.Code.Severity() == Unfit }):
 			e.Lost++
-		case m.hasSeverity(Unavailable):
+		case len(m.Errors) > 0:
 			e.Unknown++
 		default:
 			e.Won++

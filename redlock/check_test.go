@@ -2,13 +2,16 @@ package redlock_test
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
+	"net"
 	"slices"
 	"testing"
 	"time"
 
 	"github.com/alicebob/miniredis/v2/server"
+	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/quorumlock/internal/testenv"
 	"github.com/quorumlock/quorumlock/redlock"
@@ -294,4 +297,61 @@ func TestCheckFindsMastersThatRefuseWrites(t *testing.T) {
 		}
 		c.run(test.end)
 	}
+}
+
+func TestCheckFindsSettingsAndRightsThatLocksMiss(t *testing.T) {
+	c, ok := startServers(t, 1)
+	if !ok {
+		return
+	}
+	c.run("CONFIG SET appendonly yes")
+	c.run("CONFIG SET no-appendfsync-on-rewrite yes")
+	for _, test := range []struct {
+		rule, text string
+		want       redlock.FindingCode
+	}{
+		{"", "no-appendfsync-on-rewrite", redlock.FindingNoRewriteSync},
+		{"-select", "+select", redlock.FindingMissingRights},
+		{"resetchannels", "&quorumlock:*", redlock.FindingNoChannels},
+		{"-subscribe", "+subscribe", redlock.FindingNoChannels},
+	} {
+		c.run("ACL SETUSER locks reset on >secret ~* &* +@all " + test.rule)
+		health, _ := check(t, newClient(t, list(open(t, redis.Options{Addr: c.addrs()[0], Username: "locks", Password: "secret", DB: 1}))))
+		found := health.Masters[0].Findings
+		i := slices.Index(codes(found), test.want)
+		if i < 0 {
+			t.Fatalf("with %q: found %v", test.rule, found)
+		}
+		mustMention(t, found[i], test.text)
+	}
+}
+
+func TestCheckWarnsOfAServerWithoutRunID(t *testing.T) {
+	health, err := check(t, newClient(t, clientsOf(t, fakeMaster(t, "redis_version:7.4.0\r\n"))))
+	must(t, err)
+	if found := codes(health.Masters[0].Findings); !slices.Contains(found, redlock.FindingNoRunID) {
+		t.Errorf("found %q", found)
+	}
+}
+
+func TestCheckUsesTheDialerOfTheClient(t *testing.T) {
+	addr := serve(t, func(net.Conn) { t.Error("Check went around the dialer") })
+	for _, config := range []*tls.Config{nil, {}} {
+		_, err := check(t, newClient(t, list(open(t, redis.Options{Addr: addr, TLSConfig: config, DialerRetries: 1,
+			Dialer: func(context.Context, string, string) (net.Conn, error) { return nil, errors.New("the tunnel is down") }}))))
+		mustMention(t, err, "the tunnel is down")
+	}
+}
+
+func TestClusterHasOneVoteAndRefusesSomeNamesAtOnce(t *testing.T) {
+	forEachKindOfClient(t, func(t *testing.T, c *cluster, open func(redis.Options) redis.UniversalClient) {
+		o := redis.Options{Addr: c.addrs()[0]}
+		_, err := check(t, newClient(t, list(open(o), open(o))))
+		mustFind(t, err, redlock.ErrUnfit, redlock.FindingSameServer)
+	})
+	addr := serve(t, replyAlways("-CROSSSLOT Keys in request don't hash to the same slot\r\n"))
+	ctx := bounded(t)
+	_, err := newClient(t, clientsOf(t, addr)).Acquire(ctx, "a}b")
+	mustMention(t, err, "rename the lock")
+	must(t, ctx.Err())
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/redis/go-redis/v9/auth"
 
 	"github.com/quorumlock/quorumlock/redlock"
+	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
 type wrapper struct{ redis.UniversalClient }
@@ -133,12 +134,12 @@ func TestHandshakeOutlastsItsBatchAndSendsNoLateAcquire(t *testing.T) {
 	forEachKindOfClient(t, func(t *testing.T, c *cluster, open func(redis.Options) redis.UniversalClient) {
 		finish := make(chan struct{})
 		master := open(redis.Options{Addr: c.addrs()[0], OnConnect: func(context.Context, *redis.Conn) error { <-finish; return nil }})
-		client := newClient(t, list(master), redlock.WithNodeTimeout(200*time.Millisecond))
+		var settled atomic.Bool
+		client := observed(t, list(master), func(int, *transport.Call) {}, func(int, *transport.Call) { settled.Store(true) },
+			redlock.WithNodeTimeout(200*time.Millisecond))
 		_, err := client.TryAcquire(bounded(t), "late")
 		mustBe(t, err, os.ErrDeadlineExceeded)
-		eventually(t, "the next batch connects", func() bool {
-			return c.connections() > 3
-		})
+		eventually(t, "the batch ends", settled.Load)
 		close(finish)
 		take(t, client, "lock")
 		if c.counters("late")[0] != 0 {

@@ -251,11 +251,3 @@ func addAdvice(err error, name string) error {
 func keyRule(key string) string {
 	return "'~" + strings.NewReplacer(`\`, `\\`, "*", `\*`, "?", `\?`, "[", `\[`, " ", "?", "'", "?").Replace(key) + "'"
 }
-
-// redact returns err without secrets in its text.
-func redact(err error) error {
-	if text := transport.Redact(err.Error()); text != err.Error() {
-		return errors.New(text)
-	}
-	return err
-}

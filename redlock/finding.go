@@ -1,104 +1,68 @@
 package redlock
 
-import (
-	"fmt"
-	"slices"
-)
+import "github.com/quorumlock/quorumlock/redlock/diagnosis"
 
-// A Finding is a problem that [Client.Check] found, of one master or of all masters together. People read its text. Programs must use its
-// code.
-type Finding struct {
-	Code FindingCode
-	Err  error // what is wrong
-}
+// Health is what [Client.Check] found. Masters has a [MasterHealth] for each master, in the order given to [New]. Findings has the warnings
+// about all masters together.
+type Health = diagnosis.Health
 
-func (f Finding) Error() string { return f.Err.Error() }
+// MasterHealth has the version, the settings and the problems of one master. [diagnosis.MasterHealth] describes its fields.
+type MasterHealth = diagnosis.MasterHealth
 
-// Unwrap returns what is wrong.
-func (f Finding) Unwrap() error { return f.Err }
+// A Finding is a problem that [Client.Check] found. It is an error. People read its field Err, and programs must use its field Code.
+type Finding = diagnosis.Finding
 
 // Severity is what a [Finding] means for locks.
-type Severity string
+type Severity = diagnosis.Severity
+
+// A FindingCode says what kind of problem it is. The codes do not change. Its method Severity returns what the problem means for locks.
+type FindingCode = diagnosis.FindingCode
 
 // The severities, the worst first.
 const (
-	Unfit       Severity = "unfit"       // these masters must not be used together until an operator has changed something
-	Unavailable Severity = "unavailable" // this master grants no locks now; the other masters may be enough
-	Warning     Severity = "warning"     // locks work, but an operator should know
+	Unfit       = diagnosis.Unfit       // these masters must not be used together until an operator has changed something
+	Unavailable = diagnosis.Unavailable // this master grants no locks now; the other masters may be enough
+	Warning     = diagnosis.Warning     // locks work, but an operator should know
 )
-
-// A FindingCode says what kind of problem it is. The codes do not change, but the texts may.
-type FindingCode string
 
 // The codes of masters that are unfit.
 const (
-	FindingSameServer    FindingCode = "same-server"    // the same server was given twice
-	FindingReplica       FindingCode = "replica"        // it is a replica
-	FindingOldVersion    FindingCode = "old-version"    // its version is not supported
-	FindingMissingRights FindingCode = "missing-rights" // this user may not run a command that locks need
-	FindingNoScripts     FindingCode = "no-scripts"     // it does not run Lua scripts
+	FindingSameServer    = diagnosis.FindingSameServer    // the same server was given twice
+	FindingReplica       = diagnosis.FindingReplica       // it is a replica
+	FindingOldVersion    = diagnosis.FindingOldVersion    // its version is not supported
+	FindingMissingRights = diagnosis.FindingMissingRights // this user may not run a command that locks need
+	FindingNoScripts     = diagnosis.FindingNoScripts     // it does not run Lua scripts
 )
 
 // The codes of masters that are unavailable.
 const (
-	FindingRefused       FindingCode = "connection-refused" // no server listens at its address
-	FindingUnknownHost   FindingCode = "unknown-host"       // its name has no address
-	FindingNoAnswer      FindingCode = "no-answer"          // it did not answer in time
-	FindingExpectsTLS    FindingCode = "expects-tls"        // the client did not use TLS
-	FindingExpectsNoTLS  FindingCode = "expects-no-tls"     // the client used TLS
-	FindingCertificate   FindingCode = "certificate"        // one side does not accept the other's certificate
-	FindingLogin         FindingCode = "login"              // the user or the password is missing or wrong
-	FindingLoading       FindingCode = "loading"            // it is reading its data
-	FindingUnreachable   FindingCode = "unreachable"        // there is no usable connection, for another reason
-	FindingOutOfMemory   FindingCode = "out-of-memory"      // it refuses writes: maxmemory is reached
-	FindingRefusesWrites FindingCode = "refuses-writes"     // it refuses writes for another reason, such as a full disk
-	FindingRejoining     FindingCode = "rejoining"          // it has restarted, see [WithRejoinDelay]
+	FindingRefused       = diagnosis.FindingRefused       // no server listens at its address
+	FindingUnknownHost   = diagnosis.FindingUnknownHost   // its name has no address
+	FindingNoAnswer      = diagnosis.FindingNoAnswer      // it did not answer in time
+	FindingExpectsTLS    = diagnosis.FindingExpectsTLS    // the client did not use TLS
+	FindingExpectsNoTLS  = diagnosis.FindingExpectsNoTLS  // the client used TLS
+	FindingCertificate   = diagnosis.FindingCertificate   // one side does not accept the other's certificate
+	FindingLogin         = diagnosis.FindingLogin         // the user or the password is missing or wrong
+	FindingLoading       = diagnosis.FindingLoading       // it is reading its data
+	FindingUnreachable   = diagnosis.FindingUnreachable   // there is no usable connection, for another reason
+	FindingOutOfMemory   = diagnosis.FindingOutOfMemory   // it refuses writes: maxmemory is reached
+	FindingRefusesWrites = diagnosis.FindingRefusesWrites // it refuses writes for another reason, such as a full disk
+	FindingRejoining     = diagnosis.FindingRejoining     // it has restarted, see [WithRejoinDelay]
 )
 
 // The codes of warnings.
 const (
-	FindingEviction      FindingCode = "eviction"       // it may delete locks
-	FindingNoPersistence FindingCode = "no-persistence" // it loses its data in a restart
-	FindingLateSync      FindingCode = "late-sync"      // it loses its latest writes in a power loss
-	FindingClock         FindingCode = "clock"          // its clock differs from the clock of this machine
-	FindingRestarted     FindingCode = "restarted"      // it may have lost locks that are still held
-	FindingNoInfo        FindingCode = "no-info"        // this user may not run INFO
-	FindingNoConfig      FindingCode = "no-config"      // this user may not run CONFIG GET
-	FindingUntriedRights FindingCode = "untried-rights" // this user may not use the key on which Check tries the commands
-	FindingNoSpare       FindingCode = "no-spare"       // about all masters: if any master fails, no lock can be acquired
-	FindingEvenNumber    FindingCode = "even-number"    // about all masters: one master fewer would tolerate as many failures
+	FindingEviction      = diagnosis.FindingEviction      // it may delete locks
+	FindingNoPersistence = diagnosis.FindingNoPersistence // it loses its data in a restart
+	FindingLateSync      = diagnosis.FindingLateSync      // it loses its latest writes in a power loss
+	FindingClock         = diagnosis.FindingClock         // its clock differs from the clock of this machine
+	FindingRestarted     = diagnosis.FindingRestarted     // it may have lost locks that are still held
+	FindingNoInfo        = diagnosis.FindingNoInfo        // this user may not run INFO
+	FindingNoConfig      = diagnosis.FindingNoConfig      // this user may not run CONFIG GET
+	FindingUntriedRights = diagnosis.FindingUntriedRights // this user may not use the key on which Check tries the commands
+	FindingNoRewriteSync = diagnosis.FindingNoRewriteSync // it loses its latest writes in a power loss during a rewrite of its file
+	FindingNoRunID       = diagnosis.FindingNoRunID       // it has no run_id, so it has two votes if it is given twice
+	FindingNoChannels    = diagnosis.FindingNoChannels    // this user may not use the channels that wake waiters
+	FindingNoSpare       = diagnosis.FindingNoSpare       // about all masters: if any master fails, no lock can be acquired
+	FindingEvenNumber    = diagnosis.FindingEvenNumber    // about all masters: one master fewer would tolerate as many failures
 )
-
-// Severity returns what a finding of this kind means for locks.
-func (c FindingCode) Severity() Severity {
-	switch c {
-	case FindingSameServer, FindingReplica, FindingOldVersion, FindingMissingRights, FindingNoScripts:
-		return Unfit
-	case FindingRefused, FindingUnknownHost, FindingNoAnswer, FindingExpectsTLS, FindingExpectsNoTLS, FindingCertificate, FindingLogin,
-		FindingLoading, FindingUnreachable, FindingOutOfMemory, FindingRefusesWrites, FindingRejoining:
-		return Unavailable
-	}
-	return Warning
-}
-
-// addFinding adds a finding, unless there is one with the same code.
-func (m *MasterHealth) addFinding(code FindingCode, format string, args ...any) {
-	if !slices.ContainsFunc(m.Findings, func(f Finding) bool { return f.Code == code }) {
-		m.Findings = append(m.Findings, Finding{code, redact(fmt.Errorf(format, args...))})
-	}
-}
-
-func (m *MasterHealth) hasSeverity(severity Severity) bool {
-	return slices.ContainsFunc(m.Findings, func(f Finding) bool { return f.Code.Severity() == severity })
-}
-
-// summarize sets Errors and Warnings from the findings.
-func (m *MasterHealth) summarize() {
-	for _, f := range m.Findings {
-		if f.Code.Severity() == Warning {
-			m.Warnings = append(m.Warnings, f.Error())
-		} else {
-			m.Errors = append(m.Errors, f)
-		}
-	}
-}

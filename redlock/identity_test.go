@@ -64,7 +64,7 @@ func TestAcquireCountsServersThatDoNotTellTheirIdentity(t *testing.T) {
 	cycle(t, c.client(redlock.WithQuorum(3)), "lock")
 }
 
-// The client asks on a new connection, and about once a second.
+// The client asks when it takes a connection from the pool, which is about once a second.
 func TestAcquireSeldomAsksForTheIdentityOfAMaster(t *testing.T) {
 	c, ok := startServers(t, 1)
 	if !ok {

@@ -18,7 +18,8 @@ func TestRedlockImportsOnlyGoRedisAndGoMultierror(t *testing.T) {
 	}
 	const module = "github.com/quorumlock/quorumlock/"
 	allowed := append(imports("github.com/redis/go-redis/v9", "github.com/redis/go-redis/v9/maintnotifications", "github.com/hashicorp/go-multierror"),
-		module+"clock", module+"quorum", module+"redlock", module+"redlock/transport", module+"redlock/fence", module+"redlock/internal/leaf")
+		module+"clock", module+"quorum", module+"redlock", module+"redlock/transport", module+"redlock/fence",
+		module+"redlock/diagnosis", module+"redlock/internal/leaf")
 	found := imports(module+"redlock", module+"redlock/fence")
 	for _, path := range found {
 		if !slices.Contains(allowed, path) {

@@ -24,7 +24,7 @@ func (r *round) refusal(master int) error {
 	case !v.arrived:
 		return errNotAwaited
 	case v.err != nil:
-		return redact(addAdvice(v.err, r.Name))
+		return transport.RedactError(addAdvice(v.err, r.Name))
 	case v.rejoinsIn > 0:
 		return &RejoinError{Left: time.Duration(v.rejoinsIn) * time.Second}
 	case v.status == transport.Held:

@@ -81,3 +81,8 @@ func CauseOfText(text string) Cause {
 func DeniesKey(err error) bool {
 	return CauseOf(err) == CauseNoRights && strings.Contains(err.Error(), "access") && strings.Contains(err.Error(), " key")
 }
+
+// DeniesSelect reports whether a server has refused a connection because the user may not choose a database.
+func DeniesSelect(err error) bool {
+	return CauseOf(err) == CauseNoRights && strings.Contains(err.Error(), "'select'")
+}

@@ -19,7 +19,7 @@ type connection struct {
 	timeout time.Duration
 	taken   time.Time
 	keep    bool        // for the next batch
-	isNew   atomic.Bool // it was opened for this batch
+	isNew   atomic.Bool // it needed a handshake
 	call    scriptCall  // reused
 
 	identified bool

@@ -34,10 +34,11 @@ func (w *worker) exchange(batch []Call) {
 	for attempts := 1; ; attempts++ {
 		pooled := attempts > 1 && w.single != nil && attempts <= poolSize(w.single) && w.single.PoolStats().IdleConns > 0
 		w.takeConnection()
+		kept := w.conn != nil && w.conn.identified // if go-redis has closed it, it begins a handshake as on a new one
 		broken, demoted := w.attempt(batch)
 		retry := attempts == 1
 		if w.conn != nil {
-			retry = !w.conn.isNew.Swap(false) && (retry || pooled)
+			retry = (kept || !w.conn.isNew.Load()) && (retry || pooled)
 			if demoted {
 				w.conn.discard(w.ctx)
 			}
@@ -66,7 +67,6 @@ func (w *worker) exchange(batch []Call) {
 
 // attempt sends a batch once, and reports what is wrong with the connection.
 func (w *worker) attempt(batch []Call) (broken, demoted bool) {
-	kept := w.conn != nil && w.conn.identified
 	if w.conn != nil {
 		w.run([][]Call{batch}, false)
 	} else {
@@ -74,7 +74,7 @@ func (w *worker) attempt(batch []Call) (broken, demoted bool) {
 	}
 	for i := range batch {
 		if err := batch[i].Reply.Err; err != nil {
-			broken, demoted = broken || isBroken(err) || kept && !IsAnswer(err), demoted || CauseOf(err) == CauseReplica
+			broken, demoted = broken || isBroken(err), demoted || CauseOf(err) == CauseReplica
 		}
 	}
 	return broken, demoted

@@ -1,6 +1,7 @@
 package transport
 
 import (
+	"errors"
 	"regexp"
 	"strings"
 )
@@ -9,6 +10,14 @@ var (
 	echoedArguments = regexp.MustCompile(`(?is)(with args beginning with:).*`)
 	userOfURL       = regexp.MustCompile(`(?i)([a-z][a-z0-9+.-]*://)\S*@`)
 )
+
+// RedactError returns err without secrets in its text.
+func RedactError(err error) error {
+	if text := Redact(err.Error()); text != err.Error() {
+		return errors.New(text)
+	}
+	return err
+}
 
 // Redact removes secrets from the text of an error. It removes the user and the password from URLs. If a server does not know a command,
 // its error repeats the arguments. Redact removes these too, because the command may be AUTH.

@@ -80,8 +80,12 @@ func (r *Redis) receive(ctx context.Context, channel string, notify func(name st
 		}
 		subscription.Close()
 	}()
-	for timeout := pingTimeout; ; {
+	for timeout, subscribed := pingTimeout, false; ; {
 		message, err := subscription.ReceiveTimeout(ctx, timeout)
+		if subscribed && CauseOf(err) == CauseNoRights {
+			err = nil // a refused PING also shows that the connection works
+		}
+		subscribed = true
 		if timeout == pingInterval && errors.Is(err, os.ErrDeadlineExceeded) {
 			timeout, err = pingTimeout, subscription.Ping(ctx)
 		} else {

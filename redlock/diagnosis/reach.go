@@ -1,4 +1,4 @@
-package redlock
+package diagnosis
 
 import (
 	"context"
@@ -7,6 +7,9 @@ import (
 	"io"
 	"net"
 	"os"
+	"reflect"
+	"runtime"
+	"strings"
 	"syscall"
 
 	"github.com/redis/go-redis/v9"
@@ -45,7 +48,10 @@ func disconnection(ctx context.Context, client redis.UniversalClient, err error)
 	case errors.As(err, &certificate), errors.As(err, &network) && network.Op == tlsAlert:
 		return FindingCertificate
 	}
-	if !transport.IsAnswer(err) {
+	if _, ok := errors.AsType[tls.RecordHeaderError](err); ok {
+		return FindingExpectsNoTLS
+	}
+	if !transport.IsAnswer(err) && !errors.Is(err, redis.ErrClosed) {
 		if code := tlsMismatch(ctx, client, isTimeout(err)); code != "" {
 			return code
 		}
@@ -59,6 +65,12 @@ func disconnection(ctx context.Context, client redis.UniversalClient, err error)
 func isTimeout(err error) bool {
 	var network net.Error
 	return errors.Is(err, context.DeadlineExceeded) || errors.As(err, &network) && network.Timeout()
+}
+
+// isDefaultDialer reports whether go-redis has made the dialer. Its options do not show this, and functions cannot be compared.
+func isDefaultDialer(dial any) bool {
+	name := runtime.FuncForPC(reflect.ValueOf(dial).Pointer()).Name()
+	return strings.HasPrefix(name, "github.com/redis/go-redis/") && strings.Contains(name, ".NewDialer.")
 }
 
 // tlsAlert is the Op of the net.OpError that crypto/tls returns if the other side has refused the connection.
@@ -77,7 +89,14 @@ func tlsMismatch(ctx context.Context, client redis.UniversalClient, silent bool)
 	}
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
-	conn, err := new(net.Dialer).DialContext(ctx, o.Network, o.Addr)
+	dial := o.Dialer
+	if o.TLSConfig != nil {
+		if !isDefaultDialer(dial) {
+			return "" // the dialer adds TLS itself, and Check must not go around it
+		}
+		dial = new(net.Dialer).DialContext
+	}
+	conn, err := dial(ctx, o.Network, o.Addr)
 	if err != nil {
 		return ""
 	}

@@ -1,4 +1,4 @@
-package redlock
+package diagnosis
 
 import (
 	"context"
@@ -23,8 +23,8 @@ const replicaText = "is a replica, which loses locks that its master has not cop
 
 // tryRights runs a script that uses every command that locks need, with EVAL and with EVALSHA. It adds a finding for missing rights. It
 // returns an error if the master did not run the script for another reason.
-func (m *MasterHealth) tryRights(ctx context.Context, client redis.UniversalClient, s *settings) error {
-	usesInfo := s.rejoinDelay > 0
+func (m *MasterHealth) tryRights(ctx context.Context, client redis.UniversalClient, s *Config) error {
+	usesInfo := s.Rejoining != nil
 	var missing, refusals []string
 	var reason error
 	tried := false
@@ -69,6 +69,30 @@ func (m *MasterHealth) tryRights(ctx context.Context, client redis.UniversalClie
 	m.addFinding(FindingMissingRights, "this user may not run %s, which locks need; \"ACL SETUSER <user> %s\" allows it (%w)",
 		strings.Join(missing, ", "), rule, reason)
 	return nil
+}
+
+// tryChannels adds a finding if this user cannot wake waiters, or cannot be woken. That needs a new connection and is only a warning, so
+// tryChannels gives up when ctx ends.
+func (m *MasterHealth) tryChannels(ctx context.Context, client redis.UniversalClient) {
+	const channel = "quorumlock:check"
+	result := make(chan error, 1)
+	go func() {
+		err := client.Publish(ctx, channel, "").Err()
+		if err == nil {
+			subscription := client.Subscribe(ctx, channel)
+			_, err = subscription.ReceiveTimeout(ctx, checkTimeout)
+			subscription.Close()
+		}
+		result <- err
+	}()
+	select {
+	case <-ctx.Done():
+	case err := <-result:
+		if transport.CauseOf(err) == transport.CauseNoRights {
+			m.addFinding(FindingNoChannels, "this user may not use the channels that wake waiters, so they get a free lock late; "+
+				"\"ACL SETUSER <user> &quorumlock:* +subscribe +publish\" allows it (%w)", err)
+		}
+	}
 }
 
 // findRefusal adds the finding for a command that the master refuses in its present state, to any user. It returns err if it has another

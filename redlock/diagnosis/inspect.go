@@ -1,7 +1,8 @@
-package redlock
+package diagnosis
 
 import (
 	"context"
+	"maps"
 	"strconv"
 	"strings"
 	"time"
@@ -20,24 +21,32 @@ const (
 )
 
 // inspect reads the version and the settings of one master, and tries the commands that locks need.
-func inspect(bound context.Context, name string, client redis.UniversalClient, s *settings) MasterHealth {
+func inspect(bound context.Context, name string, client redis.UniversalClient, s *Config) MasterHealth {
 	ctx, cancel := context.WithTimeout(bound, checkTimeout)
 	defer cancel()
 	m := MasterHealth{Node: name}
-	if single, ok := transport.Unwrap(client).(*redis.Client); ok {
-		client = transport.WithTimeout(single, checkTimeout)
+	client, err := serverBehind(ctx, client)
+	if err != nil {
+		m.findDisconnection(bound, client, err)
+		return m
 	}
 
 	before := time.Now()
 	now, refused := client.Time(ctx).Result()
 	m.RoundTrip = time.Since(before)
-	err := refused
+	if transport.DeniesSelect(refused) {
+		m.Reachable = true
+		m.addFinding(FindingMissingRights, "this user may not run SELECT, which a database other than 0 needs; "+
+			"\"ACL SETUSER <user> +select\" allows it (%w)", refused)
+		return m
+	}
+	err = refused
 	if err == nil {
 		m.ClockOffset = now.Sub(before.Add(m.RoundTrip / 2))
 	} else if transport.IsAnswer(err) {
 		err = nil // other commands may be allowed
 	}
-	for _, question := range []func(context.Context, redis.UniversalClient, *settings) error{m.readInfo, m.readConfig, m.tryRights} {
+	for _, question := range []func(context.Context, redis.UniversalClient, *Config) error{m.readInfo, m.readConfig, m.tryRights} {
 		if err == nil {
 			err = question(ctx, client, s)
 		}
@@ -53,10 +62,29 @@ func inspect(bound context.Context, name string, client redis.UniversalClient, s
 	}
 	m.Reachable = true
 	m.evaluate(s)
+	m.tryChannels(ctx, client)
 	return m
 }
 
-func (m *MasterHealth) readInfo(ctx context.Context, client redis.UniversalClient, _ *settings) error {
+// serverBehind returns a client for one server, with timeouts. In a cluster, all clients choose the same server, so that a cluster that is
+// given twice is found.
+func serverBehind(ctx context.Context, client redis.UniversalClient) (redis.UniversalClient, error) {
+	switch c := transport.Unwrap(client).(type) {
+	case *redis.Client:
+		return transport.WithTimeout(c, checkTimeout), nil
+	case *redis.ClusterClient:
+		server, err := c.MasterForKey(ctx, rightsKey)
+		if err != nil {
+			return client, err
+		}
+		return serverBehind(ctx, server)
+	}
+	return client, nil
+}
+
+func (m *MasterHealth) hasRunID() bool { return strings.Trim(m.RunID, "0") != "" }
+
+func (m *MasterHealth) readInfo(ctx context.Context, client redis.UniversalClient, _ *Config) error {
 	text, err := client.Info(ctx).Result() // all sections, because before 7.0 INFO accepts at most one name
 	if transport.IsAnswer(err) {
 		m.addFinding(FindingNoInfo, "this user may not run INFO, so a server that is given twice is not found, "+
@@ -64,6 +92,9 @@ func (m *MasterHealth) readInfo(ctx context.Context, client redis.UniversalClien
 		return nil
 	}
 	m.parseInfo(text)
+	if !m.hasRunID() {
+		m.addFinding(FindingNoRunID, "its INFO has no run_id, so it has two votes if two addresses lead to it")
+	}
 	if m.Role != "" && m.Role != "master" {
 		m.addFinding(FindingReplica, replicaText)
 	}
@@ -92,16 +123,10 @@ func (m *MasterHealth) parseInfo(info string) {
 	}
 }
 
-func (m *MasterHealth) readConfig(ctx context.Context, client redis.UniversalClient, _ *settings) error {
-	for _, setting := range []struct {
-		name string
-		into *string
-	}{
-		{"maxmemory-policy", &m.MaxmemoryPolicy},
-		{"appendonly", &m.AppendOnly},
-		{"appendfsync", &m.AppendFsync},
-	} {
-		values, err := client.ConfigGet(ctx, setting.name).Result()
+func (m *MasterHealth) readConfig(ctx context.Context, client redis.UniversalClient, s *Config) error {
+	values := map[string]string{}
+	for _, pattern := range []string{"maxmemory-policy", "*append*"} { // before 7.0, CONFIG GET accepts only one
+		found, err := client.ConfigGet(ctx, pattern).Result()
 		if transport.IsAnswer(err) {
 			m.addFinding(FindingNoConfig, "this user may not run CONFIG GET, so settings that lose locks are not found (%w)", err)
 			return nil
@@ -109,13 +134,17 @@ func (m *MasterHealth) readConfig(ctx context.Context, client redis.UniversalCli
 		if err != nil {
 			return err
 		}
-		*setting.into = values[setting.name]
+		maps.Copy(values, found)
+	}
+	m.MaxmemoryPolicy, m.AppendOnly, m.AppendFsync = values["maxmemory-policy"], values["appendonly"], values["appendfsync"]
+	if values["no-appendfsync-on-rewrite"] == "yes" && m.AppendOnly == "yes" && s.Rejoining == nil {
+		m.addFinding(FindingNoRewriteSync, "no-appendfsync-on-rewrite is yes, so a power loss during a rewrite loses its latest locks")
 	}
 	return nil
 }
 
 // evaluate adds findings for the master's version, clock, settings and uptime.
-func (m *MasterHealth) evaluate(s *settings) {
+func (m *MasterHealth) evaluate(s *Config) {
 	if m.Version != "" && versionLess(m.Version, minVersion) {
 		m.addFinding(FindingOldVersion, "its version %s is older than %s", m.Version, minVersion)
 	}
@@ -125,9 +154,9 @@ func (m *MasterHealth) evaluate(s *settings) {
 	if m.MaxmemoryPolicy != "" && m.MaxmemoryPolicy != "noeviction" {
 		m.addFinding(FindingEviction, "maxmemory-policy %s may delete locks", m.MaxmemoryPolicy)
 	}
-	if s.rejoinDelay > 0 {
-		if left := rejoinsIn(s.rejoinDelay, m.Uptime); m.RunID != "" && left > 0 {
-			m.addFinding(FindingRejoining, "%w", &RejoinError{Left: left})
+	if s.Rejoining != nil {
+		if err := s.Rejoining(m.Uptime); m.Version != "" && err != nil {
+			m.addFinding(FindingRejoining, "%w", err)
 		}
 		return // the rejoin delay covers the loss of data in a restart
 	}
@@ -137,7 +166,7 @@ func (m *MasterHealth) evaluate(s *settings) {
 	case m.AppendFsync != "" && m.AppendFsync != "always":
 		m.addFinding(FindingLateSync, "appendfsync is %s, so a power loss loses its latest locks, and other clients can get them", m.AppendFsync)
 	}
-	if m.RunID != "" && m.Uptime < s.ttl {
+	if m.Version != "" && m.Uptime < s.TTL {
 		m.addFinding(FindingRestarted, "it started %v ago, which is less than the TTL: it may have lost locks that are still held", m.Uptime)
 	}
 }

@@ -1,0 +1,103 @@
+// Package diagnosis finds what is wrong with Redis masters. Programs use it through the method Check of a redlock.Client.
+package diagnosis
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/quorumlock/quorumlock/quorum"
+	"github.com/quorumlock/quorumlock/redlock/transport"
+)
+
+// Health is what [Examine] found.
+type Health struct {
+	Masters  []MasterHealth // in the order in which they were given
+	Findings []Finding      // warnings about all masters together
+}
+
+// MasterHealth has the version, the settings and the problems of one master. A field is empty if this user may not read it.
+type MasterHealth struct {
+	Node            string        // its address
+	Reachable       bool          // it answered
+	Version         string        // of Redis or Valkey
+	RunID           string        // of this run of the server
+	Role            string        // "master" or "slave"
+	MaxmemoryPolicy string        // any other policy than noeviction may delete locks
+	AppendOnly      string        // "yes" or "no"
+	AppendFsync     string        // "always", "everysec" or "no"
+	ClockOffset     time.Duration // its clock minus the clock of this machine; the error is at most RoundTrip
+	RoundTrip       time.Duration // of the request that measured ClockOffset
+	Uptime          time.Duration // in whole seconds
+	Findings        []Finding     // all problems
+	Errors          []error       // the findings that make it unfit or unavailable
+	Warnings        []string      // the texts of the other findings
+}
+
+const (
+	// checkTimeout is how long a master may take to answer all requests.
+	checkTimeout = 2 * time.Second
+
+	// probeTimeout limits the check whether a master does not answer because of TLS.
+	probeTimeout = 250 * time.Millisecond
+)
+
+// Config has the settings of the client that the masters must suit.
+type Config struct {
+	Quorum int
+	TTL    time.Duration
+
+	// Rejoining returns an error if the vote of a master with this uptime does not count yet. It is nil without a rejoin delay.
+	Rejoining func(uptime time.Duration) error
+}
+
+// Examine inspects all masters at the same time. A master that has not answered when ctx ends gets [FindingNoAnswer].
+func Examine(ctx context.Context, servers []*transport.Redis, s *Config) Health {
+	health := Health{Masters: make([]MasterHealth, len(servers))}
+	for i, server := range servers {
+		health.Masters[i] = MasterHealth{Node: server.Name()}
+		health.Masters[i].addFinding(FindingNoAnswer, "%w", transport.TooLate(checkTimeout))
+	}
+	bound, cancel := context.WithTimeout(ctx, checkTimeout+2*probeTimeout) // a little longer than inspect needs
+	defer cancel()
+	for i, m := range quorum.Ask(bound, len(servers), func(i int, answer func(MasterHealth)) {
+		go func() { answer(inspect(bound, servers[i].Name(), servers[i].Client(), s)) }()
+	}) {
+		health.Masters[i] = m
+	}
+	health.findDuplicates()
+	health.findSpares(s.Quorum)
+	for i := range health.Masters {
+		health.Masters[i].summarize()
+	}
+	return health
+}
+
+// findDuplicates adds a finding for each server that was given twice, because it has only one vote.
+func (h *Health) findDuplicates() {
+	first := map[string]int{}
+	for i := range h.Masters {
+		m := &h.Masters[i]
+		if !m.hasRunID() {
+			continue
+		}
+		if j, ok := first[m.RunID]; ok {
+			m.addFinding(FindingSameServer, "is the same server as %s (master %d)", h.Masters[j].Node, j+1)
+			continue
+		}
+		first[m.RunID] = i
+	}
+}
+
+// findSpares adds a finding if no master may fail, or if one master fewer would tolerate as many failures.
+func (h *Health) findSpares(need int) {
+	n := len(h.Masters)
+	switch {
+	case n == need:
+		h.Findings = append(h.Findings, Finding{FindingNoSpare, fmt.Errorf(
+			"a lock needs %d of %d masters, so the loss of any one stops all locks", need, n)})
+	case n%2 == 0 && need == quorum.Majority(n):
+		h.Findings = append(h.Findings, Finding{FindingEvenNumber, fmt.Errorf(
+			"%d masters tolerate the loss of %d, as %d masters do", n, n-need, n-1)})
+	}
+}
