@@ -62,7 +62,6 @@ func (r *round) newError(kind error) *QuorumError {
 // acquireError returns the error of a failed acquire or confirm round.
 func (r *round) acquireError(ctx context.Context) error {
 	r.mu.Lock()
-	defer r.mu.Unlock()
 	var kind error
 	switch {
 	case r.held > 0 && !r.unreachable():
@@ -72,11 +71,12 @@ func (r *round) acquireError(ctx context.Context) error {
 	default:
 		kind = ErrNoQuorum
 	}
-	if err := r.newError(kind); ctx.Err() == nil {
-		return err
-	} else {
+	err := r.newError(kind)
+	r.mu.Unlock() // ctx may be that of a lock, which has its own mutex
+	if ctx.Err() != nil {
 		return withLastFailure(contextError(ctx, "acquire", r.Name), err)
 	}
+	return err
 }
 
 // fail works like newError for a caller that does not hold mu.
