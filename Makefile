@@ -44,7 +44,7 @@ help: ## list the targets
 
 # The folders with tests, of all modules. The slowest start first.
 PACKAGES = chaos/peers cmd/chaos redlock chaos/live chaos/mutants \
-	$(filter-out internal/install/,$(sort $(dir $(shell find * -name testdata -prune -o -name '*_test.go' -print))))
+	$(sort $(dir $(shell find * -name testdata -prune -o -name '*_test.go' -print)))
 
 # $(call GOTEST,build flags,test flags,flags of runtests). Without the build, each of the first packages would compile what they share.
 # The compiler and the searches make much short-lived garbage. .ci/run runs vet.
@@ -65,7 +65,7 @@ NO_RACES = TestHuntFinds|TestSearchConfirms|TestSchedulesLeave|TestModelReplies|
 # etcd takes minutes to build for the race detector.
 test-race: PACKAGES := $(filter-out chaos/peers%,$(PACKAGES))
 test-race: ## run the tests under the race detector
-	@$(call GOTEST,-race,-skip $(NO_RACES))
+	@$(call GOTEST,-race -tags checkmutex,-skip $(NO_RACES))
 
 test-servers: PACKAGES = redlock redlock/fence cmd/redlock chaos/masters
 test-servers: ## run the tests of the lock on each Redis or Valkey program in SERVERS

@@ -14,10 +14,11 @@ import (
 type attempt struct {
 	grant  grant
 	handle Lock
-	round  round
+	first  round
+	round  *round // the last one that asked for the lock
 }
 
-func newAttempt(c *Client, parent context.Context, name string, s *settings) (*attempt, error) {
+func newAttempt(c *Client, parent context.Context, name, ticket string, s *settings) (*attempt, error) {
 	value, err := newValue(s)
 	if err != nil {
 		return nil, err
@@ -25,29 +26,35 @@ func newAttempt(c *Client, parent context.Context, name string, s *settings) (*a
 	a := new(attempt)
 	g := &a.grant
 	g.lease = lease{name: name, settings: s}
-	g.claim = claim{core: c.core, settings: s, catchUps: c.catchUps, lease: &g.lease, name: name, value: value}
+	g.claim = claim{core: c.core, settings: s, catchUps: c.catchUps, lease: &g.lease, name: name, value: value, ticket: ticket}
 	g.extender = extender{claim: &g.claim, lease: &g.lease, queues: &c.queues}
 	g.queues = &c.queues
 	a.handle = Lock{grant: g, parent: parent}
 	return a, nil
 }
 
-// ask asks the masters for the lock, and reports whether the round is decided.
-func (a *attempt) ask(ctx context.Context, proposer *proposer) (decided bool) {
-	c := &a.grant.claim
-	r := c.prepare(&a.round, transport.OpAcquire, 0, c.settings.ttl)
-	c.start, r.Token = r.start, proposer.propose(r.start)
+// ask asks the masters for the lock. If it asks again, the lease still counts from the first round, which may have set keys.
+func (a *attempt) ask(ctx context.Context, proposer *proposer) *round {
+	c, r := &a.grant.claim, &a.first
+	if a.round != nil {
+		r = new(round)
+	}
+	c.prepare(r, transport.OpAcquire, 0, c.settings.ttl)
+	if a.round == nil {
+		c.start = r.start
+	}
+	a.round, r.Token = r, proposer.propose(r.start)
 	if c.core.slowest(nil) > r.Timeout/2 {
 		r.Timeout *= 2 // a slow master may have to answer an earlier request first
 	}
 	r.trace()
 	r.send()
-	decided = r.wait(ctx, rule{decided: (*ballot).explained, hurried: (*ballot).contested})
+	r.wait(ctx, untilWonOrTaken)
 	r.traceReplies()
 	if won, counter, _ := r.grants(); won && counter != r.Token {
 		proposer.follow(r.Token, counter, c.core.clock.Now())
 	}
-	return decided
+	return r
 }
 
 // finish returns the lock, or rolls the attempt back and returns why it failed.
@@ -74,7 +81,7 @@ func (a *attempt) finish(ctx context.Context) (*Lock, error) {
 // chooseToken returns the token, or the reason why the attempt failed. If all counters agree, the token is their value. Otherwise it is the
 // largest counter, once a quorum has confirmed it. docs/tokens.md has the proof.
 func (a *attempt) chooseToken(ctx context.Context) (Token, error) {
-	c, r := &a.grant.claim, &a.round
+	c, r := &a.grant.claim, a.round
 	won, top, equal := r.grants()
 	switch {
 	case !won:
@@ -114,6 +121,7 @@ func (a *attempt) rollback(ctx context.Context) {
 	}
 	a.grant.claim.giveUp(0)
 	r := a.grant.claim.prepareRelease(&a.grant.firstRelease)
+	r.Ticket = ""              // the caller keeps its place
 	r.Wake = !b.blocks(b.held) // waiters may have seen the keys on a quorum
 	if b.contested() && b.Pending() > 0 {
 		r.Timeout *= 2 // a slow master answers the acquire request first

@@ -25,6 +25,7 @@ type vote struct {
 	status    transport.Status
 	rejoinsIn int32 // in seconds; 0 if the vote counts
 	holder    string
+	quiet     time.Duration
 	err       error
 	server    transport.Server
 }
@@ -39,7 +40,7 @@ func (v *vote) missed() bool { return v.err != nil && !needsOperator(v.err) }
 
 // count counts one reply. Only the first replies that form a quorum decide the token.
 func (b *ballot) count(master int, reply transport.Reply, rejoinsIn time.Duration) {
-	b.votes[master] = vote{true, reply.Status, int32(rejoinsIn / time.Second), reply.Holder, reply.Err, reply.Server}
+	b.votes[master] = vote{true, reply.Status, int32(rejoinsIn / time.Second), reply.Holder, reply.Quiet, reply.Err, reply.Server}
 	counts := reply.Err == nil && rejoinsIn == 0 // a master that lost its data cannot know whether the lock is free
 	won := b.Won()
 	b.Add(master, counts && reply.Status == transport.Done)
@@ -95,7 +96,7 @@ func (b *ballot) holder() (value string, masters int) {
 	for _, v := range b.votes {
 		same := 0
 		for _, other := range b.votes {
-			if other.is(transport.Held) && other.holder == v.holder {
+			if other.is(transport.Held) && other.holder == v.holder && !transport.IsReservation(v.holder) {
 				same++
 			}
 		}

@@ -18,6 +18,7 @@ type claim struct {
 	catchUps    []catchUp // by master
 	lease       *lease
 	name, value string
+	ticket      string        // with which the caller has waited, or ""
 	start       clock.Reading // of the attempt
 
 	mu          leaf.Mutex
@@ -33,6 +34,9 @@ type claim struct {
 func (c *claim) prepare(r *round, op transport.Op, token Token, ttl time.Duration) *round {
 	r.Op, r.Name, r.Value, r.Token, r.TTL, r.Retention = op, c.name, c.value, token, ttl, c.settings.retention
 	r.Uptime = c.settings.rejoinDelay > 0 && op < transport.OpRepair // the other requests get no votes
+	if op == transport.OpAcquire || op == transport.OpRelease {
+		r.Ticket = c.ticket
+	}
 	r.claim = c
 	r.init(c.core, c.settings)
 	return r

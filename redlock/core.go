@@ -75,6 +75,18 @@ func (c *core) slowest(votes []vote) (took time.Duration) {
 	return took
 }
 
+// reservation returns how long a client may need to take a lock that the masters have handed over to it.
+func (c *core) reservation() time.Duration { return 100*time.Millisecond + 4*c.slowest(nil) }
+
+// leave removes a ticket from the masters' lists. With wake, the masters hand the lock over if it is free. leave does not wait.
+func (c *core) leave(name, ticket string, wake bool, timeout time.Duration) {
+	c.work.Add(int64(c.masters.Len()))
+	c.masters.Send(&transport.Request{Op: transport.OpLeave, Name: name, Value: ticket, Wake: wake, Timeout: timeout}, c)
+}
+
+// Receive implements [transport.Receiver] for requests whose replies do not matter.
+func (c *core) Receive(int, transport.Reply) { c.endWork() }
+
 // A timer stops a function that was given to [clock.Clock.AfterFunc]. The zero value is a timer that is not set.
 type timer func() bool
 

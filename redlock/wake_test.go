@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/redis/go-redis/v9"
 
@@ -17,8 +18,7 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// neverPolls makes a waiter wait until it is woken. (Its backoff is random and at most a year, so it may end during a test. Then the
-// test passes that should fail, never the other way round.)
+// neverPolls makes a waiter wait until it is woken, or for 50 s. Package liveness checks in virtual time how soon a waiter gets the lock.
 var neverPolls = redlock.WithRetry(redlock.MaxTTL, redlock.MaxTTL)
 
 // waiters returns how many clients wait for a lock on each master, and can be woken.
@@ -76,7 +76,7 @@ func TestReleaseWakesTheClientThatHasWaitedLongest(t *testing.T) {
 		}
 		send := func(op transport.Op, since int, channel string) {
 			t.Helper()
-			must(t, ask(t, c, transport.Request{Op: op, Name: "lock", Value: transport.Ticket(int64(since), channel)}).Err)
+			must(t, ask(t, c, transport.Request{Op: op, Name: "lock", Value: transport.Ticket(int64(since), 0, channel)}).Err)
 		}
 		send(transport.OpWait, 3, "third")
 		send(transport.OpWait, 1, "first")
@@ -86,6 +86,9 @@ func TestReleaseWakesTheClientThatHasWaitedLongest(t *testing.T) {
 		for i, want := range []string{"first", "first", "second", "third"} {
 			drop(t, l)
 			message, err := subscription.ReceiveMessage(bounded(t))
+			for err == nil && message.Payload == "lock"+transport.NextSuffix {
+				message, err = subscription.ReceiveMessage(bounded(t))
+			}
 			must(t, err)
 			if message.Channel != want || message.Payload != "lock" {
 				t.Errorf("%v: woke %s with %q, want %s", kind, message.Channel, message.Payload, want)
@@ -113,18 +116,12 @@ func TestReleaseWakesAnotherClientThanOneThatIsStopped(t *testing.T) {
 		_, err := stopped.Receive(ctx)
 		return err
 	})
-	c.set(transport.WaitersKey("lock"), transport.Ticket(1, "stopped")+" ")
+	c.set(transport.WaitersKey("lock"), transport.Ticket(1, time.Millisecond, "stopped")+" ")
 	holder := c.client()
 	l := take(t, holder, "lock")
 	next := acquiring(bounded(t), c.client(neverPolls).Acquire, "lock")
 	c.awaitWaiters("lock", 2)
 	drop(t, l)
-	eventually(t, "the other client is woken", func() bool {
-		if l, err := holder.TryAcquire(bounded(t), "lock"); err == nil { // else the other client may have the lock already
-			drop(t, l)
-		}
-		return len(next) > 0
-	})
 	drop(t, granted(t, next))
 }
 
@@ -194,7 +191,7 @@ func TestAcquirePollsIfItCannotBeWoken(t *testing.T) {
 func TestFailedTryAcquireWakesNoWaiter(t *testing.T) {
 	c := startMasters(t, 5)
 	c.set("lock", "rival", 0, 1, 2)
-	c.set(transport.WaitersKey("lock"), transport.Ticket(1, "channel")+" ", 4)
+	c.set(transport.WaitersKey("lock"), transport.Ticket(1, 0, "channel")+" ", 4)
 	subscription := c.direct[4].Subscribe(bounded(t), "channel")
 	defer subscription.Close()
 	_, err := subscription.Receive(bounded(t))
@@ -261,5 +258,30 @@ func TestReleaseWakesAWaiterWhileAMinorityIsStopped(t *testing.T) {
 			drop(t, granted(t, next))
 			c.resume(0, 1)
 		})
+	}
+}
+
+func TestTryAcquireHasOneWinnerInEachRace(t *testing.T) {
+	c := startMasters(t, 5)
+	var clients []*redlock.Client
+	for range 10 {
+		clients = append(clients, c.client())
+	}
+	for tick := range 20 {
+		var results []<-chan result
+		for _, client := range clients {
+			results = append(results, acquiring(bounded(t), client.TryAcquire, fmt.Sprint("tick ", tick)))
+		}
+		winners := 0
+		for _, r := range results {
+			if err := (<-r).err; err == nil {
+				winners++
+			} else {
+				mustBeOnly(t, err, redlock.ErrHeld)
+			}
+		}
+		if winners != 1 {
+			t.Errorf("tick %d has %d winners", tick, winners)
+		}
 	}
 }

@@ -106,16 +106,16 @@ func All() []Mutant {
 		},
 		{
 			Name: "waits-for-the-silent", About: "a client that has met a rival waits for silent masters all the same",
-			File:   "redlock/ballot.go",
-			Old:    `return b.held > 0 &&`,
+			File:   "redlock/round.go",
+			Old:    `return r.hurried != nil &&`,
 			New:    `return false &&`,
 			Caught: "progress",
 		},
 		{
 			Name: "waits-for-the-slowest", About: "an attempt waits for all masters, when the outcome is long known",
-			File:   "redlock/ballot.go",
-			Old:    `return b.Won() || b.Lost() &&`,
-			New:    `return b.Pending() == 0 || false &&`,
+			File:   "redlock/attempt.go",
+			Old:    `r.wait(ctx, untilWonOrTaken)`,
+			New:    `r.wait(ctx, rule{decided: func(b *ballot) bool { return b.Pending() == 0 }})`,
 			Caught: "progress",
 		},
 
@@ -123,8 +123,8 @@ func All() []Mutant {
 		{
 			Name: "blind-del", About: "a release deletes the key whoever holds it",
 			File:   "redlock/transport/memory/script.go",
-			Old:    `	case held && !ours:`,
-			New:    `	case held && !ours && r.Op != transport.OpRelease:`,
+			Old:    `!leaves && lock.is(r.Value)`,
+			New:    `!leaves`,
 			Caught: "exclusion",
 		},
 		{
@@ -264,8 +264,8 @@ func All() []Mutant {
 		{
 			Name: "set-without-nx", About: "an acquire overwrites another's key",
 			File:   "redlock/transport/memory/script.go",
-			Old:    `	case held && !ours:`,
-			New:    `	case held && !ours && r.Op != transport.OpAcquire:`,
+			Old:    `	if !ours && (held || !creates) {`,
+			New:    `	if !ours && (held || !creates) && r.Op != transport.OpAcquire {`,
 			Caught: "exclusion",
 		},
 		{
@@ -352,11 +352,12 @@ func All() []Mutant {
 		{
 			Name: "extension-steals", About: "an extension prolongs the key whoever holds it, and makes it its own",
 			File: "redlock/transport/memory/script.go",
-			Old:  `	case held && !ours:`,
-			New: `	case held && !ours && r.Op == transport.OpExtend:
+			Old:  `	if !ours && (held || !creates) {`,
+			New: `	if held && !ours && r.Op == transport.OpExtend {
 		s.put(entry{key: r.Name, text: r.Value, expires: expiry(ms, r.TTL.Milliseconds())})
 		return transport.Reply{Token: r.Token}
-	case held && !ours:`,
+	}
+	if !ours && (held || !creates) {`,
 			Caught: "tidiness",
 		},
 		{

@@ -94,7 +94,7 @@ func (c *comparison) batchEqualsSingles(t *rapid.T, seen map[string]bool) {
 	}
 }
 
-// day is the retention for which the script has a short way.
+// day is the longest life of a counter without a leading zero.
 const day = 24 * time.Hour
 
 // states draws commands that make a state, also one that no lock has.

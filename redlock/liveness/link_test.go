@@ -1,6 +1,7 @@
 package liveness
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -28,6 +29,7 @@ type link struct {
 	master  int
 	latency time.Duration // a packet takes from half of it to all of it
 	fault   fault
+	batches int // that the client has sent
 }
 
 func (l *link) Name() string { return fmt.Sprint("master ", l.master) }
@@ -62,6 +64,7 @@ func (l *link) carry(batch []transport.Call, timeout time.Duration, replies chan
 	w := l.world
 	w.mu.Lock()
 	fault := l.fault
+	l.batches++
 	w.mu.Unlock()
 	time.Sleep(l.delay())
 	switch fault {
@@ -82,4 +85,33 @@ func (l *link) carry(batch []transport.Call, timeout time.Duration, replies chan
 		time.Sleep(l.delay())
 		replies <- batch
 	}
+}
+
+// A subscription is the connection on which a master wakes a client.
+type subscription struct {
+	link    *link
+	ctx     context.Context
+	channel string
+	notify  func(string)
+}
+
+func (l *link) Subscribe(ctx context.Context, channel string, notify func(string)) {
+	time.AfterFunc(l.delay(), func() {
+		l.world.mu.Lock()
+		defer l.world.mu.Unlock()
+		l.world.subscriptions = append(l.world.subscriptions, subscription{l, ctx, channel, notify})
+		time.AfterFunc(l.delay(), func() { notify("") })
+	})
+}
+
+// publish sends a message of a master. A link that refuses has lost its subscription. With another fault, only the message is lost.
+func (w *world) publish(master int, channel, message string) (subscribed bool) {
+	for _, s := range w.subscriptions {
+		if s.link.master == master && s.channel == channel && s.ctx.Err() == nil && s.link.fault != refuses {
+			if subscribed = true; s.link.fault == noFault {
+				time.AfterFunc(s.link.delay(), func() { s.notify(message) })
+			}
+		}
+	}
+	return subscribed
 }

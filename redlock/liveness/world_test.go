@@ -31,6 +31,9 @@ func search(t *testing.T, seeds int, play func(w *world)) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				w := &world{T: t, start: time.Now(), random: rand.New(rand.NewPCG(uint64(seed), 1)), last: map[string]*redlock.Lock{}}
+				for i := range w.stores {
+					w.stores[i].Publish = func(channel, message string) bool { return w.publish(i, channel, message) }
+				}
 				defer w.close()
 				play(w)
 			})
@@ -50,9 +53,10 @@ type world struct {
 	randomMu sync.Mutex
 	random   *rand.Rand
 
-	mu     sync.Mutex // also guards the links
-	stores [5]memory.Store
-	last   map[string]*redlock.Lock // the last grant of each lock
+	mu            sync.Mutex // also guards the links
+	subscriptions []subscription
+	stores        [5]memory.Store
+	last          map[string]*redlock.Lock // the last grant of each lock
 }
 
 func (w *world) intn(n int) int {

@@ -53,6 +53,7 @@ type queue struct {
 	index  int
 	master Master
 	clock  clock.Clock
+	time   *masterTime
 
 	mu          leaf.Mutex
 	waiting     []Call
@@ -130,6 +131,12 @@ func (q *queue) Settle() {
 	var took time.Duration
 	if q.batch[0].Reply.Err == nil {
 		took = q.clock.Now().Boot - q.batchStart
+		for i := range q.batch {
+			if shown := q.batch[i].Reply.Time; shown > 0 {
+				q.time.learn(q.index, shown, q.batchStart, q.batchStart+took)
+				break
+			}
+		}
 	}
 	q.latency.Store(int64(took))
 	for i := range q.batch {

@@ -26,11 +26,11 @@ type watch struct {
 // grant is what one attempt to acquire has come to, as the replies of the masters tell. Times are by the client's clock.
 type grant struct {
 	check.LeaseBound
-	name      string
-	limit     time.Duration     // of extension
-	confirmed bool              // its token, or that was tried
-	open      [masterCount]int  // requests that may set the key and have not been answered
-	released  [masterCount]bool // the master has confirmed a release
+	name     string
+	limit    time.Duration     // of extension
+	repeated bool              // it needed another round, to win a contest or to confirm its token
+	open     [masterCount]int  // requests that may set the key and have not been answered
+	released [masterCount]bool // the master has confirmed a release
 }
 
 // round is one request to the masters.
@@ -85,16 +85,17 @@ func (w *watch) round(request *transport.Request) *round {
 // begin notes the first sending of a request.
 func (w *watch) begin(request *transport.Request) *round {
 	r := &round{request: request}
-	if request.Op == transport.OpAcquire {
+	// An attempt that leads a contest asks again with its value.
+	if r.grant = w.grantOf(request.Value); request.Op == transport.OpAcquire && r.grant.Value == "" {
 		r.grant = w.beginAttempt(request)
-	} else {
-		r.grant = w.grantOf(request.Value)
+	} else if request.Op == transport.OpAcquire {
+		r.grant.repeated = true
 	}
 	r.Round = r.grant.Ask(request.Op, masterCount, w.env.Clock, request.TTL-drift(request.TTL))
 	w.rounds = append(w.rounds, r)
 	switch request.Op {
 	case transport.OpConfirm:
-		r.grant.confirmed = true
+		r.grant.repeated = true
 	case transport.OpExtend:
 		w.lookAround(r.grant)
 	}
@@ -180,7 +181,7 @@ func (w *watch) Acquire(ctx context.Context, name string) (chaos.Hold, error) {
 		}
 		return nil, err
 	}
-	if late := w.now() - g.Granted; late > 0 && !g.confirmed {
+	if late := w.now() - g.Granted; late > 0 && !g.repeated {
 		t.violated(progress, "the lock was granted %v after a quorum had", late)
 	}
 	if w.left(g) <= 0 {

@@ -16,8 +16,12 @@ import (
 type Store struct {
 	Started time.Time // when the server started, by its wall clock
 
-	keys []entry // not a map, because a search is faster for a few keys
-	undo undoLog
+	// Publish sends a message, and reports whether a client has subscribed to the channel. If it is nil, none has.
+	Publish func(channel, message string) bool
+
+	hadWaiters bool    // otherwise a release need not search for their list
+	keys       []entry // not a map, because a search is faster for a few keys
+	undo       undoLog
 }
 
 // An entry is a key with its value.

@@ -15,10 +15,21 @@ const MaxCounter = 1 << 53
 // ErrCounter is the error for a counter whose key has other data.
 var ErrCounter = errors.New("ERR the fence counter is not a whole number below 2^53")
 
-// Run carries out one request as scripts/batch.lua does. It leaves out the lists of waiting clients.
+// Run carries out one request as scripts/batch.lua does.
 func (s *Store) Run(r *transport.Request, now time.Time) transport.Reply {
 	ms := now.UnixMilli()
-	reply := s.run(r, now, ms)
+	var reply transport.Reply
+	switch r.Op {
+	case transport.OpWait:
+		reply = s.wait(r.Name, r.Value, ms)
+	case transport.OpRelease, transport.OpLeave:
+		reply = s.release(r, ms)
+	default:
+		reply = s.lock(r, now, ms)
+	}
+	if r.Op == transport.OpAcquire && reply.Err == nil {
+		reply.Time = now.UnixMicro()
+	}
 	if r.Uptime && reply.Err == nil {
 		// Redis also subtracts times in whole seconds, so the uptime is up to one second too long.
 		reply.Uptime = time.Duration(max(now.Unix()-s.Started.Unix(), 0)) * time.Second
@@ -26,27 +37,57 @@ func (s *Store) Run(r *transport.Request, now time.Time) transport.Reply {
 	return reply
 }
 
-func (s *Store) run(r *transport.Request, now time.Time, ms int64) transport.Reply {
+// refusal returns the reply for a key that does not have the client's value.
+func refusal(lock *entry) transport.Reply {
+	switch {
+	case lock == nil:
+		return transport.Reply{Status: transport.Gone}
+	case lock.kind == aList:
+		return transport.Reply{Err: errWrongType}
+	}
+	holder, _, _ := strings.Cut(lock.String(), "\n")
+	return transport.Reply{Status: transport.Held, Holder: holder}
+}
+
+// release carries out release and leave.
+func (s *Store) release(r *transport.Request, ms int64) (reply transport.Reply) {
+	lock, ticket, leaves := s.find(r.Name, ms), r.Ticket, r.Op == transport.OpLeave
+	if leaves {
+		ticket = r.Value
+	}
+	held := lock != nil && lock.kind != aList
+	holds := held && !leaves && lock.is(r.Value)
+	ends := holds || ticket != "" && heir(lock) == ticket && (r.Wake || !leaves)
+	switch {
+	case holds || leaves || held && r.Keep > 0 && lock.is(r.Value+transport.KeptSuffix):
+	case ends:
+		reply = refusal(nil)
+	default:
+		reply = refusal(lock)
+	}
+	if holds && r.Keep > 0 {
+		s.keep(*lock, r, ms)
+	} else if ends {
+		s.remove(r.Name)
+	}
+	woken := s.leave(r.Name, ticket, (ends || leaves && !held) && (r.Wake || r.Keep > 0), r.Keep == 0, ms)
+	if reply.Status == transport.Done {
+		reply.Token = woken
+	}
+	return reply
+}
+
+// lock carries out acquire, confirm, extend and repair.
+func (s *Store) lock(r *transport.Request, now time.Time, ms int64) transport.Reply {
 	lock := s.find(r.Name, ms)
+	if heir := heir(lock); heir != "" && (r.Op != transport.OpAcquire || r.Ticket != "" && r.Ticket <= heir) {
+		lock = nil
+	}
 	held := lock != nil && lock.kind != aList
 	ours := held && lock.is(r.Value)
 	creates := r.Op == transport.OpAcquire || r.Op == transport.OpRepair
-	switch {
-	case held && r.Keep > 0 && lock.is(r.Value+transport.KeptSuffix):
-		return transport.Reply{}
-	case held && !ours:
-		holder, _, _ := strings.Cut(lock.String(), "\n")
-		return transport.Reply{Status: transport.Held, Holder: holder}
-	case lock == nil && !creates:
-		return transport.Reply{Status: transport.Gone}
-	case !held && !creates:
-		return transport.Reply{Err: errWrongType}
-	case r.Op == transport.OpRelease && r.Keep > 0:
-		s.keep(*lock, r, ms)
-		return transport.Reply{}
-	case r.Op == transport.OpRelease:
-		s.remove(r.Name)
-		return transport.Reply{}
+	if !ours && (held || !creates) {
+		return refusal(lock)
 	}
 
 	key := r.Counter()
@@ -61,7 +102,7 @@ func (s *Store) run(r *transport.Request, now time.Time, ms int64) transport.Rep
 		}
 		// If a proposal is an hour ahead of the master's clock, the master uses its own clock instead.
 		proposal := r.Token
-		if proposal-now.Unix()*1e6 >= time.Hour.Microseconds() {
+		if proposal-now.UnixMicro() >= time.Hour.Microseconds() {
 			proposal = now.UnixMicro()
 		}
 		n = max(n+1, proposal)
@@ -144,10 +185,7 @@ func (s *Store) setCounter(key string, n transport.Token, retention time.Duratio
 			next.expires = 0
 		}
 	}
-	next.zero = next.expires != now+usualRetention.Milliseconds()
+	next.zero = next.expires == 0 || next.expires > now+(24*time.Hour).Milliseconds()
 	s.put(next)
 	return nil
 }
-
-// usualRetention is the retention for which the script has a fast path. It stores other counters with a leading zero.
-const usualRetention = 24 * time.Hour

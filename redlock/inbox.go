@@ -1,0 +1,70 @@
+package redlock
+
+import (
+	"context"
+	"time"
+
+	"github.com/quorumlock/quorumlock/clock"
+	"github.com/quorumlock/quorumlock/redlock/internal/leaf"
+)
+
+// An inbox collects the messages about one lock for the caller at the front of its queue. A message counts until the end of the next pause,
+// so none is lost while the caller talks to the masters.
+type inbox struct {
+	core *core
+	need int
+
+	mu     leaf.Mutex
+	calls  int           // the masters that have handed the lock over to this client
+	due    time.Duration // when the caller must look at the lock, on the boot-time clock; clock.Forever if no message asks for that
+	signal *clock.Signal // nil if the caller does not pause
+	reason error         // of the last pause, for the other callers in the queue
+}
+
+// reset empties the inbox for a new caller.
+func (in *inbox) reset() {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	in.calls, in.due, in.reason = 0, clock.Forever, nil
+}
+
+// post ends the pause after a delay. If it is a master's call, and completes a quorum, the pause ends at once.
+func (in *inbox) post(delay time.Duration, call bool) {
+	due := in.core.clock.Now().Boot + delay
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	if call {
+		in.calls++
+	}
+	if in.signal != nil && (due < in.due || in.calls >= in.need) {
+		in.signal.Set()
+	}
+	in.due = min(in.due, due)
+}
+
+// wait pauses for d, until a message is due, ctx ends, or the client is closed. It reports whether a quorum has called.
+func (in *inbox) wait(ctx context.Context, d time.Duration, reason error) (called bool) {
+	signal := clock.NewSignal(in.core.clock)
+	defer signal.Free()
+	start := in.core.clock.Now()
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	in.signal, in.reason = signal, reason
+	for woken := true; woken && in.calls < in.need && !in.core.closed(); {
+		now := in.core.clock.Now()
+		left := min(d-now.Since(start), in.due-now.Boot)
+		in.mu.Unlock()
+		woken = signal.Wait(ctx, left)
+		in.mu.Lock()
+	}
+	called = in.calls >= in.need
+	in.calls, in.due, in.signal = 0, clock.Forever, nil
+	return called
+}
+
+// lastReason returns why the caller at the front had to pause, or nil.
+func (in *inbox) lastReason() error {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	return in.reason
+}

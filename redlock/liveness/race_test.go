@@ -1,0 +1,65 @@
+package liveness
+
+import (
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/quorumlock/quorumlock/redlock"
+)
+
+func TestRaceHasOneWinner(t *testing.T)            { search(t, 400, race) }
+func TestRaceHasAWinnerIfClientsStop(t *testing.T) { search(t, 200, raceWithStops) }
+
+// newClients returns clients for which the same masters are down, at most two.
+func (w *world) newClients(n int, latency time.Duration, opts ...redlock.Option) []*client {
+	down, how := oneOf(w, 0, 0, 1, 2), oneOf(w, refuses, silent)
+	for range n {
+		c := w.newClient(latency, opts...)
+		for master := range down {
+			c.setFault(how, master)
+		}
+	}
+	return w.clients
+}
+
+// compete lets each client ask once, within spread. It returns the number of winners.
+func (w *world) compete(spread time.Duration) int {
+	var winners atomic.Int32
+	var calls sync.WaitGroup
+	for _, c := range w.clients {
+		calls.Go(func() {
+			time.Sleep(w.upTo(spread))
+			if l, err := c.TryAcquire(w.Context(), "lock"); err == nil {
+				w.granted(l)
+				winners.Add(1)
+			}
+		})
+	}
+	w.within(spread+50*nodeTimeout, "TryAcquire", calls.Wait)
+	return int(winners.Load())
+}
+
+// In a race, a round trip may take nearly the node timeout, and some clients come late.
+func race(w *world) {
+	latency := oneOf(w, 100*time.Microsecond, time.Millisecond, 10*time.Millisecond, nodeTimeout*45/100)
+	w.newClients(oneOf(w, 2, 3, 5, 10, 20), latency)
+	if n := w.compete(oneOf(w, 0, latency, 10*latency)); n != 1 {
+		w.Errorf("%d winners among %d clients with a latency of %v", n, len(w.clients), latency)
+	}
+}
+
+// Clients that stop keep their masters. Another client wins, unless too few masters are left.
+func raceWithStops(w *world) {
+	for i := range oneOf(w, 3, 5, 10, 20) {
+		if c := w.newClient(time.Millisecond); i%3 == 0 {
+			time.AfterFunc(w.upTo(4*time.Millisecond), func() { c.setFault(silent) })
+		}
+	}
+	if w.compete(time.Millisecond) == 0 {
+		if _, err := w.newClient(time.Millisecond).TryAcquire(w.Context(), "lock"); err == nil {
+			w.Error("no winner, although a quorum was free")
+		}
+	}
+}

@@ -1,0 +1,101 @@
+package memory
+
+import (
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/quorumlock/quorumlock/redlock/transport"
+)
+
+// listLife is how long the list of waiting clients outlives its last use.
+const listLife = time.Minute
+
+// heir returns the ticket for which a lock is reserved, or "".
+func heir(lock *entry) string {
+	if lock == nil || !transport.IsReservation(lock.text) {
+		return ""
+	}
+	return strings.TrimPrefix(lock.text, transport.ReservedPrefix)
+}
+
+func (s *Store) tickets(name string, now int64) []string {
+	if !s.hadWaiters {
+		return nil
+	}
+	if list := s.find(transport.WaitersKey(name), now); list != nil {
+		return strings.Fields(list.text)
+	}
+	return nil
+}
+
+func (s *Store) setTickets(name string, tickets []string, now int64) {
+	s.hadWaiters = true
+	if len(tickets) == 0 {
+		s.remove(transport.WaitersKey(name))
+		return
+	}
+	s.put(entry{key: transport.WaitersKey(name), text: strings.Join(tickets, " ") + " ", expires: now + listLife.Milliseconds()})
+}
+
+// wait adds a ticket to the list.
+func (s *Store) wait(name, ticket string, now int64) transport.Reply {
+	heir := heir(s.find(name, now))
+	if heir == ticket {
+		return transport.Reply{}
+	}
+	tickets := s.tickets(name, now)
+	place, listed := slices.BinarySearch(tickets, ticket)
+	if !listed {
+		tickets = slices.Insert(tickets, place, ticket)
+	}
+	s.setTickets(name, tickets, now)
+	lock := s.find(name, now)
+	reply := refusal(lock)
+	switch held := reply.Status == transport.Held; {
+	case ticket < heir || !held && place == 0:
+		return transport.Reply{}
+	case heir != "" && place > 0:
+		reply.Quiet = listLife + time.Millisecond
+	case held && lock.expires != 0:
+		reply.Quiet = time.Duration(lock.expires-now+1) * time.Millisecond
+	}
+	return reply
+}
+
+// leave removes a ticket from the list, and hands the lock over. It returns 1 if it has woken a client.
+func (s *Store) leave(name, ticket string, handsOver, free bool, now int64) (woken int64) {
+	tickets := s.tickets(name, now)
+	before, place := len(tickets), slices.Index(tickets, ticket)
+	if place >= 0 {
+		tickets = slices.Delete(tickets, place, place+1)
+	}
+	if handsOver {
+		tickets = s.notify(tickets, name)
+	}
+	if handsOver && len(tickets) > 0 {
+		digits, _, _ := strings.Cut(tickets[0][16:], "-")
+		if life, err := strconv.ParseInt(digits, 10, 64); err == nil && free && s.find(name, now) == nil {
+			s.put(entry{key: name, text: transport.ReservedPrefix + tickets[0], expires: now + life})
+		}
+		tickets, woken = tickets[1:], 1
+	}
+	if woken == 1 || place == 0 {
+		tickets = s.notify(tickets, name+transport.NextSuffix)
+	}
+	if len(tickets) != before {
+		s.setTickets(name, tickets, now)
+	}
+	return woken
+}
+
+// notify sends a message to the first client that is connected. It returns the tickets from that one on.
+func (s *Store) notify(tickets []string, message string) []string {
+	for i, ticket := range tickets {
+		if _, channel, _ := strings.Cut(ticket, "-"); s.Publish != nil && s.Publish(channel, message) {
+			return tickets[i:]
+		}
+	}
+	return nil
+}

@@ -1,0 +1,24 @@
+package transport
+
+import (
+	"fmt"
+	"strings"
+	"time"
+)
+
+// Ticket returns the entry of a client in the list of waiting clients. It has the start of the wait, in microseconds, and the channel on
+// which masters wake the client. The text order of tickets is the order of their starts.
+//
+// A master that wakes the client reserves the lock for it, if the reservation is at least a millisecond. Clients of version 0.2 have none.
+func Ticket(since int64, reservation time.Duration, channel string) string {
+	return fmt.Sprintf("%016d%.0d-%s", max(since, 0), reservation.Milliseconds(), channel)
+}
+
+// ReservedPrefix and a ticket are the value of a key while a master reserves the lock for a waiting client.
+const ReservedPrefix = "reserved for "
+
+// IsReservation reports whether the value of a key is a reservation.
+func IsReservation(value string) bool { return strings.HasPrefix(value, ReservedPrefix) }
+
+// NextSuffix follows the name of a lock in the message to a client that has become the first in the list. No name ends like this.
+const NextSuffix = CounterSuffix

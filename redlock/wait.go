@@ -1,0 +1,174 @@
+package redlock
+
+import (
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/quorumlock/quorumlock/clock"
+	"github.com/quorumlock/quorumlock/redlock/transport"
+)
+
+const (
+	// maxQuiet bounds the time for which a waiter relies on a message. A message may be lost, and an operator may delete a key.
+	maxQuiet = 4 * time.Second
+
+	// maxRejoinPause bounds the extra pause between two attempts while restarted masters do not count.
+	maxRejoinPause = time.Second
+)
+
+// A waiter is the caller at the front of a queue while other clients have the lock. It keeps one ticket in the masters' lists, so no
+// later client passes it twice. It makes an attempt only if the masters call it, or if it has seen that the lock is free.
+type waiter struct {
+	acquisition
+	since   clock.Reading // when the caller came to the front
+	inbox   *inbox
+	ticket  string // "" until the waiter has joined the lists
+	called  bool   // a quorum has taken the ticket from its list, and has reserved the lock
+	retries int    // since the waiter last knew how long to wait
+	reason  error  // why the caller does not have the lock yet
+}
+
+// run returns the lock, or the reason for the wait. If this client has just handed the lock over, it begins at the end of the lists.
+func (w *waiter) run(handedOver bool) (l *Lock, err error) {
+	defer func() { w.leave(l != nil) }()
+	if handedOver && w.timeLeft() > 0 {
+		w.reason = fmt.Errorf("redlock: acquire %q: %w: it has waited longer", w.name, ErrHeld)
+		if !w.client.subscriptions.connected() {
+			w.settings.clock.Sleep(w.ctx, turnPause)
+		}
+		err = w.awaitTurn()
+	}
+	for err == nil {
+		if l, err = w.compete(w.ticket); err == nil {
+			return l, nil
+		}
+		var refusal *QuorumError
+		switch known := errors.As(err, &refusal); {
+		case w.ctx.Err() != nil && errors.Is(err, w.ctx.Err()):
+			if w.reason != nil && !errors.Is(err, ErrHeld) {
+				err = withLastFailure(w.interrupted(), w.reason) // this attempt was too short to find out more
+			}
+			return nil, err
+		case !known:
+			return nil, withLastFailure(err, w.reason)
+		case errors.Is(err, ErrClosed) || refusal.needsOperator() || w.timeLeft() <= 0:
+			return nil, err
+		}
+		w.reason, w.called = err, false
+		if errors.Is(err, ErrHeld) {
+			err = w.awaitTurn()
+		} else {
+			err = w.backOff(min(refusal.rejoinsIn(), maxRejoinPause), clock.Forever)
+		}
+	}
+	return nil, err
+}
+
+// awaitTurn waits until an attempt is worth its cost.
+func (w *waiter) awaitTurn() (err error) {
+	if !w.join() {
+		return w.backOff(0, clock.Forever)
+	}
+	if w.retries++; w.retries > 2 { // the lock looks free, and attempts fail
+		err = w.backOff(0, w.soon())
+	}
+	for wasFree := false; err == nil && !w.called && w.timeLeft() > 0 && w.interrupted() == nil; {
+		b := w.look()
+		free, connected := b.Yes()+b.gone >= b.need, w.client.subscriptions.connected()
+		switch quiet := quietFor(&b); {
+		case b.Won() || b.unreachable() || free && (wasFree || !connected):
+			return nil
+		case free: // no release has woken the client that has waited longer
+			w.client.core.leave(w.name, "", true, w.settings.nodeTimeout)
+			w.pause(w.client.core.reservation())
+		case !taken(&b): // clients compete, or keys are left over
+			err = w.backOff(0, w.soon())
+		case quiet == 0 || !connected:
+			err = w.backOff(0, maxListPause)
+		default:
+			w.retries = 0
+			w.pause(min(quiet, max(maxQuiet, w.settings.retryMax), maxListPause))
+		}
+		wasFree = free
+	}
+	return err
+}
+
+// maxListPause keeps the list of waiting clients alive, which expires after a minute.
+const maxListPause = 50 * time.Second
+
+// soon bounds a backoff while the state of the lock is about to change.
+func (w *waiter) soon() time.Duration { return DefaultRetryMin << min(w.retries, 9) }
+
+// join draws a ticket, unless the waiter has one. It returns false if the masters cannot wake clients.
+func (w *waiter) join() bool {
+	if core := w.client.core; w.ticket == "" {
+		if channel := w.client.subscriptions.open(w.settings.random); channel != "" {
+			w.ticket = transport.Ticket(core.masters.Time(w.since), core.reservation(), channel)
+		}
+	}
+	return w.ticket != ""
+}
+
+// look puts the ticket into the lists that lack it, and returns what the masters say about the lock.
+func (w *waiter) look() ballot {
+	r := &round{Request: transport.Request{Op: transport.OpWait, Name: w.name, Value: w.ticket}}
+	r.init(w.client.core, w.settings)
+	r.send()
+	r.wait(w.ctx, untilWonOrTaken)
+	r.mu.Lock()
+	if taken(&r.ballot) {
+		held := r.newError(ErrHeld)
+		held.Op = transport.OpAcquire.String()
+		w.reason = held
+	}
+	r.mu.Unlock()
+	return r.snapshot()
+}
+
+// quietFor returns how long the lock stays taken unless a message arrives. It returns 0 if the release may come without one.
+func quietFor(b *ballot) time.Duration {
+	holder, masters := b.holder()
+	if masters > 0 && OwnerOf(holder) == "" { // another library has the lock
+		return 0
+	}
+	quiet := clock.Forever
+	for _, v := range b.votes {
+		if v.is(transport.Held) && (v.holder == holder || transport.IsReservation(v.holder)) {
+			quiet = min(quiet, v.quiet)
+		}
+	}
+	return quiet
+}
+
+// backOff pauses for least and a random time. Its bound doubles with each retry ("full jitter").
+func (w *waiter) backOff(least, most time.Duration) error {
+	s := w.settings
+	bound := s.retryMax
+	if w.retries < 32 && s.retryMin < s.retryMax>>w.retries {
+		bound = s.retryMin << w.retries
+	}
+	w.retries++
+	pause, err := randomUpTo(bound, s)
+	if err == nil {
+		w.pause(min(least+pause, most))
+	}
+	return err
+}
+
+// pause waits for d, or for a message.
+func (w *waiter) pause(d time.Duration) {
+	w.called = w.inbox.wait(w.ctx, min(d, w.timeLeft()), w.reason)
+}
+
+// leave removes the ticket from the lists. A waiter that gives up passes its reservation on.
+func (w *waiter) leave(granted bool) {
+	if w.ticket == "" {
+		return
+	}
+	if !granted || !w.called { // otherwise the release removes what is left
+		w.client.core.leave(w.name, w.ticket, !granted, w.settings.nodeTimeout)
+	}
+	w.client.subscriptions.done()
+}
