@@ -33,12 +33,13 @@ func (w *watch) lookLater(g *grant, looks int) {
 }
 
 func (w *watch) lookAt(node int, g *grant) {
+	released := g.released[node] // before the GET, whose reply may arrive after that of a later release
 	value, ok, err := w.env.Redis.Do(context.Background(), node, "GET", g.name)
 	switch {
 	case err != nil || !ok || value != g.Value:
 	case w.trial.search.tidy == noKey:
 		w.trial.violated(tidiness, "master %c keeps the key of a grant that was given up %v ago", 'A'+node, tidyAfter)
-	case g.released[node] && g.open[node] == 0:
+	case released && g.open[node] == 0:
 		w.trial.violated(tidiness, "a key has come back to master %c after its release", 'A'+node)
 	}
 }
