@@ -123,6 +123,7 @@ func (a *attempt) rollback(ctx context.Context) {
 	r := a.grant.claim.prepareRelease(&a.grant.firstRelease)
 	r.Ticket = ""              // the caller keeps its place
 	r.Wake = !b.blocks(b.held) // waiters may have seen the keys on a quorum
+	r.Announce = b.Won()
 	if b.contested() && b.Pending() > 0 {
 		r.Timeout *= 2 // a slow master answers the acquire request first
 	}

@@ -116,7 +116,8 @@ func (c *catchUp) send(batch []*missedRelease) (answered bool) {
 	replies := c.core.masters.Gather(context.Background(), 2*timeout, len(batch), func(i int, to transport.Receiver) {
 		m := batch[i]
 		c.core.masters.SendTo(c.master, &transport.Request{
-			Op: transport.OpRelease, Name: m.name, Value: m.value, Timeout: timeout, Wake: true, Keep: keepUntil(m.holdEnd, c.core.clock.Now()),
+			Op: transport.OpRelease, Name: m.name, Value: m.value, Timeout: timeout, Wake: true, Announce: true,
+			Keep: keepUntil(m.holdEnd, c.core.clock.Now()),
 		}, to)
 	})
 	for i, reply := range replies {

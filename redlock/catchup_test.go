@@ -105,9 +105,20 @@ func TestReleaseIsNotRepeatedIfOnlyAnOperatorCanHelp(t *testing.T) {
 
 func TestAcquireReturnsIfOnlyAnOperatorCanHelp(t *testing.T) {
 	m := newMemoryMasters(5)
-	m.fault = on(wrongType, 0, 1, 2)
+	m.fault = on(serverError("ERR ACL failure in script: no right"), 0, 1, 2)
 	_, err := m.client(t).Acquire(bounded(t), "lock") // the clock stands still: a second attempt would never begin
 	mustBeOnly(t, err, redlock.ErrNoQuorum)
+}
+
+func TestAcquireGivesUpOnOtherDataAfterOneTTL(t *testing.T) {
+	m := newMemoryMasters(5)
+	m.fault = on(wrongType, 0, 1, 2)
+	acquired := acquiring(bounded(t), m.client(t).Acquire, "lock")
+	m.passUntil(t, "Acquire returns", redlock.DefaultRetryMax, func() bool { return len(acquired) > 0 })
+	mustBeOnly(t, (<-acquired).err, redlock.ErrNoQuorum)
+	if took := m.clock.Now().Boot; took < redlock.DefaultTTL {
+		t.Errorf("it gave up after %v", took)
+	}
 }
 
 // A request may arrive long after the client has given it up: after the release that would have deleted its key.

@@ -37,6 +37,7 @@ func (c *claim) prepare(r *round, op transport.Op, token Token, ttl time.Duratio
 	if op == transport.OpAcquire || op == transport.OpRelease {
 		r.Ticket = c.ticket
 	}
+	r.Strict = c.settings.strict && op != transport.OpRelease
 	r.claim = c
 	r.init(c.core, c.settings)
 	return r

@@ -227,7 +227,7 @@ func TestEveryCallReportsAMissingRight(t *testing.T) {
 	client, err := connect(t, c.urls("locks:secret"), withDefaults()...)
 	must(t, err)
 	closeAtEnd(t, client)
-	for _, right := range []string{"time", "pttl", "pexpire", "set", "del", "mget", "evalsha"} {
+	for _, right := range []string{"time", "pexpire", "set", "del", "evalsha"} {
 		t.Run(right, func(t *testing.T) {
 			c := c.in(t)
 			l := take(t, client, "lock")

@@ -15,7 +15,8 @@ import (
 type core struct {
 	masters    *transport.Masters
 	clock      clock.Clock
-	lifetime   context.Context           // ends with Close
+	lifetime   context.Context // ends with Close
+	markers    markers
 	lastHolder atomic.Pointer[heldError] // a cache for heldBy
 
 	work    atomic.Int64 // the number of calls, rounds and background functions that have not ended

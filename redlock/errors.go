@@ -33,17 +33,17 @@ var (
 	// ErrInvalid: a setting or an argument was refused before any command was sent.
 	ErrInvalid = errors.New("invalid")
 
-	// ErrClosed: the client is closed. For one release it also matches ErrInvalid, as it did before.
-	ErrClosed error = formerlyInvalid("the client is closed")
+	// ErrClosed: the client is closed. It also matches ErrInvalid.
+	ErrClosed error = alsoInvalid("the client is closed")
 
-	// ErrUnfit: [Client.Check] found masters that must not be used. For one release it also matches ErrInvalid, as it did before.
-	ErrUnfit error = formerlyInvalid("masters that must not be used")
+	// ErrUnfit: [Client.Check] found masters that must not be used. It also matches ErrInvalid.
+	ErrUnfit error = alsoInvalid("masters that must not be used")
 )
 
-type formerlyInvalid string
+type alsoInvalid string
 
-func (e formerlyInvalid) Error() string        { return string(e) }
-func (e formerlyInvalid) Is(target error) bool { return target == ErrInvalid }
+func (e alsoInvalid) Error() string        { return string(e) }
+func (e alsoInvalid) Is(target error) bool { return target == ErrInvalid }
 
 // The reasons why a single master did not grant. They do not match the errors above, which are about the quorum.
 var (
@@ -180,11 +180,12 @@ func (e *QuorumError) rejoinsIn() time.Duration {
 	return left[missing-1]
 }
 
-// needsOperator reports whether no quorum can grant until an operator has corrected a master.
-func (e *QuorumError) needsOperator() bool {
+// needsOperator reports whether no quorum can grant until an operator has corrected a master. Data of another type under a key
+// counts only if it has lasted, because another program may be about to delete it.
+func (e *QuorumError) needsOperator(lasted bool) bool {
 	refused := 0
 	for _, err := range e.Errors.WrappedErrors() {
-		if needsOperator(err) {
+		if needsOperator(err) && (lasted || transport.CauseOf(err) != transport.CauseWrongType) {
 			refused++
 		}
 	}

@@ -10,10 +10,11 @@ import (
 // A grant is a lock that the masters have granted: its lease, its keys and its extension. All handles of the lock share it. It is released
 // with the last handle, and its lease ends before the release is sent.
 type grant struct {
-	lease    lease
-	claim    claim
-	extender extender
-	queues   *queues
+	lease     lease
+	claim     claim
+	extender  extender
+	queues    *queues
+	grantedAt time.Duration // on the boot-time clock
 
 	mu           leaf.Mutex
 	handles      int           // that are not released; see WithReentrant
@@ -30,7 +31,7 @@ func (g *grant) activate(token Token) bool {
 	if passed >= s.validity(s.ttl) {
 		return false
 	}
-	g.handles, g.minHold = 1, s.minHold
+	g.handles, g.minHold, g.grantedAt = 1, s.minHold, g.claim.start.Boot+passed
 	g.lease.start, g.lease.ttl = g.claim.start, s.ttl
 	g.claim.setToken(token)
 	if s.trace.Lost != nil {

@@ -126,7 +126,6 @@ func TestAcquireRefusesInvalidNames(t *testing.T) {
 	for name, says := range map[string]string{
 		"": "empty", strings.Repeat("x", 513): "513 bytes", strings.Repeat("ä", 257): "514 bytes",
 		"lock:fence": `"lock:fence"`, "{lock}:fence": `"{lock}:fence"`, ":fence": `":fence"`,
-		"{lock}:wait": `"{lock}:wait"`, "a{b}c:wait": `"a{b}c:wait"`,
 	} {
 		for _, err := range eachCall(t, client, t.Context(), name, redlock.WithReentrant()) {
 			mustRefuse(t, err, says)

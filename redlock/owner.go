@@ -52,8 +52,13 @@ func newValue(s *settings) (string, error) {
 // After an early release with [WithMinHold], the owner ends in "(minimum hold)".
 func OwnerOf(value string) string {
 	random, owner, _ := strings.Cut(value, " ")
-	if len(random) != 40 || strings.Trim(random, "0123456789abcdef") != "" || !validOwner(strings.TrimSuffix(owner, transport.KeptSuffix)) {
+	if !isRandomPart(random) || !validOwner(strings.TrimSuffix(owner, transport.KeptSuffix)) {
 		return ""
 	}
 	return owner
+}
+
+// isRandomPart reports whether a text is the first part of a value. A value of version 0.1 has no other part.
+func isRandomPart(text string) bool {
+	return len(text) == 40 && strings.Trim(text, "0123456789abcdef") == ""
 }

@@ -18,10 +18,11 @@ const subscriptionIdle = 10 * time.Second
 
 // subscriptions are the connections on which the masters wake this client, one per master. They are open while there are waiters.
 type subscriptions struct {
-	core    *core
-	queues  *queues
-	masters []transport.Subscriber
-	need    int
+	core     *core
+	queues   *queues
+	masters  []transport.Subscriber
+	need     int
+	followed atomic.Int32
 
 	mu        leaf.Mutex
 	waiters   int
@@ -75,6 +76,25 @@ func (s *subscriptions) receive(message string) {
 		} else {
 			in.post(2*time.Millisecond+2*trip, name != "") // the other masters send theirs within this time
 		}
+	}
+}
+
+// maxFollowed bounds the locks whose own channels a client follows. Each needs a connection to every master.
+const maxFollowed = 16
+
+// follow subscribes to the channel on which the releases of one lock are announced. It returns nil if it follows too many.
+func (s *subscriptions) follow(name string, in *inbox) (unsubscribe func()) {
+	if s.followed.Add(1) > maxFollowed {
+		s.followed.Add(-1)
+		return nil
+	}
+	ctx, cancel := context.WithCancel(s.core.lifetime)
+	for _, master := range s.masters {
+		master.Subscribe(ctx, transport.ReleaseChannel(name), func(string) { in.post(s.core.slowest(nil), false) })
+	}
+	return func() {
+		cancel()
+		s.followed.Add(-1)
 	}
 }
 

@@ -21,12 +21,13 @@ const (
 // later client passes it twice. It makes an attempt only if the masters call it, or if it has seen that the lock is free.
 type waiter struct {
 	acquisition
-	since   clock.Reading // when the caller came to the front
-	inbox   *inbox
-	ticket  string // "" until the waiter has joined the lists
-	called  bool   // a quorum has taken the ticket from its list, and has reserved the lock
-	retries int    // since the waiter last knew how long to wait
-	reason  error  // why the caller does not have the lock yet
+	since       clock.Reading // when the caller came to the front
+	inbox       *inbox
+	ticket      string // "" until the waiter has joined the lists
+	called      bool   // a quorum has taken the ticket from its list, and has reserved the lock
+	retries     int    // since the waiter last knew how long to wait
+	unsubscribe func() // from the lock's own channel; nil if the waiter does not need it
+	reason      error  // why the caller does not have the lock yet
 }
 
 // run returns the lock, or the reason for the wait. If this client has just handed the lock over, it begins at the end of the lists.
@@ -52,7 +53,7 @@ func (w *waiter) run(handedOver bool) (l *Lock, err error) {
 			return nil, err
 		case !known:
 			return nil, withLastFailure(err, w.reason)
-		case errors.Is(err, ErrClosed) || refusal.needsOperator() || w.timeLeft() <= 0:
+		case errors.Is(err, ErrClosed) || refusal.needsOperator(w.waited() >= min(w.settings.ttl, DefaultTTL)) || w.timeLeft() <= 0:
 			return nil, err
 		}
 		w.reason, w.called = err, false
@@ -76,13 +77,17 @@ func (w *waiter) awaitTurn() (err error) {
 	for wasFree := false; err == nil && !w.called && w.timeLeft() > 0 && w.interrupted() == nil; {
 		b := w.look()
 		free, connected := b.Yes()+b.gone >= b.need, w.client.subscriptions.connected()
+		connecting := !connected && w.waited() < w.client.core.reservation()
+		if holder, _ := b.holder(); w.unsubscribe == nil && (isRandomPart(holder) || !connected && !connecting) {
+			w.unsubscribe = w.client.subscriptions.follow(w.name, w.inbox) // the holder or this user's rights are those of version 0.1
+		}
 		switch quiet := quietFor(&b); {
 		case b.Won() || b.unreachable() || free && (wasFree || !connected):
 			return nil
 		case free: // no release has woken the client that has waited longer
 			w.client.core.leave(w.name, "", true, w.settings.nodeTimeout)
 			w.pause(w.client.core.reservation())
-		case !taken(&b): // clients compete, or keys are left over
+		case connecting || !taken(&b): // clients compete, or keys are left over
 			err = w.backOff(0, w.soon())
 		case quiet == 0 || !connected:
 			err = w.backOff(0, maxListPause)
@@ -94,6 +99,8 @@ func (w *waiter) awaitTurn() (err error) {
 	}
 	return err
 }
+
+func (w *waiter) waited() time.Duration { return w.client.core.since(w.since) }
 
 // maxListPause keeps the list of waiting clients alive, which expires after a minute.
 const maxListPause = 50 * time.Second
@@ -169,6 +176,9 @@ func (w *waiter) leave(granted bool) {
 	}
 	if !granted || !w.called { // otherwise the release removes what is left
 		w.client.core.leave(w.name, w.ticket, !granted, w.settings.nodeTimeout)
+	}
+	if w.unsubscribe != nil {
+		w.unsubscribe()
 	}
 	w.client.subscriptions.done()
 }

@@ -15,7 +15,7 @@ const MaxCounter = 1 << 53
 // ErrCounter is the error for a counter whose key has other data.
 var ErrCounter = errors.New("ERR the fence counter is not a whole number below 2^53")
 
-// Run carries out one request as scripts/batch.lua does.
+// Run carries out one request as scripts/batch.lua does. It leaves out what only version 0.1 needs.
 func (s *Store) Run(r *transport.Request, now time.Time) transport.Reply {
 	ms := now.UnixMilli()
 	var reply transport.Reply

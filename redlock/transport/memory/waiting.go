@@ -20,6 +20,7 @@ func heir(lock *entry) string {
 	return strings.TrimPrefix(lock.text, transport.ReservedPrefix)
 }
 
+// tickets returns the list of a lock. The model does not support other data under its key.
 func (s *Store) tickets(name string, now int64) []string {
 	if !s.hadWaiters {
 		return nil

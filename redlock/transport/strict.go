@@ -1,0 +1,21 @@
+package transport
+
+import (
+	"fmt"
+	"hash/crc32"
+	"unique"
+)
+
+// MarkerKey is the key of a master's marker in the strict mode of version 0.1. Its value is "<id> <floor>". No counter is below the floor.
+const MarkerKey = "quorumlock:marker"
+
+// ErrUnmarked is the error of a strict request on a master without a marker.
+var ErrUnmarked error = scriptError("has no marker: it has lost its data, or was never initialized for strict mode")
+
+// SharedCounterKey returns the key of a lock's counter in strict mode. These counters never expire, so all locks share 1,024 of them.
+func SharedCounterKey(name string) string {
+	return fmt.Sprintf("quorumlock:%03x%s", crc32.ChecksumIEEE([]byte(name))%1024, CounterSuffix)
+}
+
+// A Marker is the id of a master's marker. The zero value stands for none.
+type Marker = unique.Handle[string]
