@@ -102,6 +102,8 @@ func newTokens(b tokenBounds, defect tokenDefect) *machine[tokens] {
 			m.add(func(s *tokens) bool { return s.repair(c, i, defect) }, "%s's repair reaches %s", name, at)
 			m.add(func(s *tokens) bool { return s.choose(c, i, j, defect) },
 				"%s chooses its token from the replies of %s and %s", name, at, masterName(j))
+			m.add(func(s *tokens) bool { return s.chooseSmaller(c, i, j) },
+				"%s sends a confirmation of the smaller counter of %s and %s", name, at, masterName(j))
 			m.add(func(s *tokens) bool { return s.retry(c, i) },
 				"%s sends a confirmation of the larger counter of %s", name, at)
 		}
@@ -130,7 +132,7 @@ func (s *tokens) ask(c int, proposal uint8) bool {
 	return true
 }
 
-// acquire runs the client's acquire on a master, as redlock/scripts/acquire.lua does.
+// acquire runs the client's acquire on a master.
 func (s *tokens) acquire(c, i int, lost bool, defect tokenDefect) bool {
 	client, m := &s.clients[c], &s.masters[i]
 	if client.phase == waiting || !m.free() && !m.has(c) {
@@ -146,7 +148,7 @@ func (s *tokens) acquire(c, i int, lost bool, defect tokenDefect) bool {
 	return m.reply(c, client.phase == asking, lost)
 }
 
-// confirm runs the client's confirmation of n on a master, as redlock/scripts/confirm.lua does.
+// confirm runs the client's confirmation of n on a master.
 func (s *tokens) confirm(c, i int, n uint8, lost bool, defect tokenDefect) bool {
 	client, m := &s.clients[c], &s.masters[i]
 	if client.confirmed>>n&1 == 0 || !m.has(c) && defect != confirmIgnoresValue {
@@ -182,6 +184,12 @@ func (s *tokens) choose(c, i, j int, defect tokenDefect) bool {
 		return true
 	}
 	return client.phase == asking && s.beginConfirm(c, max(a, b))
+}
+
+// chooseSmaller is what a client does if the larger counter is the time of a master whose clock is wrong.
+func (s *tokens) chooseSmaller(c, i, j int) bool {
+	n := min(s.masters[i].replies[c], s.masters[j].replies[c])
+	return s.clients[c].phase == asking && n > 0 && s.beginConfirm(c, n)
 }
 
 // retry is what a client does when a master has counted beyond the token that it was to confirm.

@@ -1,0 +1,108 @@
+package model
+
+import (
+	"fmt"
+	"testing"
+)
+
+// The proof of the tokens needs one fact about the master that two quorums share: after its decisive answer for one client, it gives
+// another client only larger counters. This model checks that fact for counters that expire. Clients may propose, confirm and repair any
+// number at any time, so neither their clocks nor those of other masters matter.
+
+func TestTokensStayOrderedIfCountersExpire(t *testing.T) {
+	for tolerance := range int8(3) {
+		for back := range int8(3) {
+			mustHold(t, newExpiry(expiryRules{tolerance: tolerance, back: back, retention: 2*tolerance + back + 1}))
+		}
+	}
+}
+
+func TestExpiringCountersNeedEachRule(t *testing.T) {
+	for about, change := range map[string]func(*expiryRules){
+		"the retention is one tick shorter":                       func(r *expiryRules) { r.retention-- },
+		"a proposal may be far behind the clock":                  func(r *expiryRules) { r.noFloor = true },
+		"it may be far behind if the lock has a counter":          func(r *expiryRules) { r.floorOnlyAtFirst = true },
+		"a counter that is ahead of the clock lives no longer":    func(r *expiryRules) { r.fixedLife = true },
+		"the key outlives the counter, because its TTL is longer": func(r *expiryRules) { r.longTTL = true },
+	} {
+		t.Run(about, func(t *testing.T) {
+			rules := expiryRules{tolerance: 1, back: 1, retention: 4}
+			change(&rules)
+			mustBreak(t, newExpiry(rules))
+		})
+	}
+}
+
+// Times and counters are in ticks, up to lastTick.
+const lastTick = 12
+
+type expiryRules struct {
+	tolerance int8 // S of docs/tokens.md
+	back      int8 // B: how far the clock may be behind the latest time that it has shown
+	retention int8 // R
+
+	noFloor, floorOnlyAtFirst, fixedLife, longTTL bool // wrong variants
+}
+
+// An expiry is one state of the shared master. A gets its decisive answer first, and then B.
+type expiry struct {
+	clock, latest  int8
+	counter, until int8 // 0: there is no counter
+	acquired       bool // the key has the value of the client that has no decisive answer yet
+	a, b           int8 // the decisive answers
+}
+
+func newExpiry(r expiryRules) *machine[expiry] {
+	m := &machine[expiry]{start: expiry{clock: 1, latest: 1}, canonical: func(s expiry) expiry { return s }}
+	m.violation = func(s expiry) string {
+		if s.b != 0 && s.b <= s.a {
+			return fmt.Sprintf("A has token %d, and B has token %d", s.a, s.b)
+		}
+		return ""
+	}
+	m.add(func(s *expiry) bool { return s.tick(r) }, "the clock ticks")
+	m.add(func(s *expiry) bool { s.clock--; return s.clock >= max(s.latest-r.back, 1) }, "the clock steps back")
+	m.add((*expiry).decide, "the client takes the counter as its token")
+	for n := int8(1); n <= lastTick; n++ {
+		m.add(func(s *expiry) bool { return s.acquire(r, n) }, "an acquire proposes %d", n)
+		m.add(func(s *expiry) bool { return s.acquired && s.counter <= n && s.count(r, n) }, "the client confirms %d", n)
+		m.add(func(s *expiry) bool { s.acquired = false; return s.count(r, max(s.counter, n)) }, "an earlier holder repairs with %d", n)
+	}
+	return m
+}
+
+func (s *expiry) tick(r expiryRules) bool {
+	s.clock++
+	s.latest = max(s.latest, s.clock)
+	if s.counter != 0 && s.clock >= s.until {
+		s.counter, s.until, s.acquired = 0, 0, s.acquired && r.longTTL
+	}
+	return s.clock <= lastTick
+}
+
+func (s *expiry) acquire(r expiryRules, proposal int8) bool {
+	hasFloor := !r.noFloor && (s.counter == 0 || !r.floorOnlyAtFirst)
+	if proposal > s.clock+r.tolerance || proposal < s.clock-r.tolerance && hasFloor {
+		proposal = s.clock
+	}
+	s.acquired = true
+	return s.count(r, max(s.counter+1, proposal))
+}
+
+func (s *expiry) count(r expiryRules, n int8) bool {
+	s.counter, s.until = n, max(s.until, s.clock+r.retention)
+	if !r.fixedLife {
+		s.until = max(s.until, n-r.tolerance+r.retention)
+	}
+	return n <= lastTick && s.b == 0
+}
+
+func (s *expiry) decide() bool {
+	answered := s.acquired && s.counter != 0
+	if s.acquired = false; s.a == 0 {
+		s.a = s.counter
+	} else {
+		s.b = s.counter
+	}
+	return answered
+}
