@@ -28,6 +28,7 @@ type BackendMaster interface {
 	PowerLoss() (proof string, err error) // loses what is not on disk, and restarts the master
 	Hang() (proof string, err error)      // the master replies to nothing until Resume, and then to everything
 	Resume() (proof string, err error)
+	SetCounter(redlock.Token) error
 	Evict() (proof string, err error) // evicts the lock's key, and its counter if that expires
 	PauseReplication() (proof string, err error)
 	Failover() (proof string, err error) // kills the master, and its replica takes its place
@@ -71,9 +72,8 @@ type BackendClient interface {
 	LoseReply(master string) (proof string, err error)     // to the client's next request, and the connection with it
 	LostReply(master string) (proof string, err error)     // proves LoseReply
 
-	FreezeClock(wall time.Time) (proof string, err error) // only the wall clock
-	StepClock(d time.Duration) (proof string, err error)  // only the wall clock
-	SetClockRate(rate float64) (proof string, err error)  // of both clocks
+	StepClock(d time.Duration) (proof string, err error) // only the wall clock
+	SetClockRate(rate float64) (proof string, err error) // of both clocks
 }
 
 // A Grant is the result of an acquire.

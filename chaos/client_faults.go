@@ -57,12 +57,6 @@ func (c *Client) ExpectLostReply(master string) {
 	c.fault(Ended, FaultPacket, "has lost a reply of "+master, func(b BackendClient) (string, error) { return b.LostReply(master) })
 }
 
-// FreezeClock stops the client's wall clock at a time.
-func (c *Client) FreezeClock(wall time.Time) {
-	text := "its wall clock stands at " + wall.UTC().Format("15:04:05.000000")
-	c.fault(Began, FaultClock, text, func(b BackendClient) (string, error) { return b.FreezeClock(wall) })
-}
-
 // StepClock steps the client's wall clock.
 func (c *Client) StepClock(d time.Duration) {
 	c.fault(Began, FaultClock, fmt.Sprintf("its wall clock is stepped by %v", d), func(b BackendClient) (string, error) { return b.StepClock(d) })

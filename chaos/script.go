@@ -168,8 +168,18 @@ func (s *Script) Failover(master string) {
 	s.onMaster(master, Began, FaultKill, "is killed, and its replica is promoted", BackendMaster.Failover)
 }
 
-// Counter returns the lock's counter on a master.
-func (s *Script) Counter(master string) redlock.Token { return s.key(master).Counter }
+// SetCounter sets the lock's counter on masters, as an attempt would that reached only them while their clocks were ahead.
+func (s *Script) SetCounter(n redlock.Token, masters ...string) {
+	for _, name := range masters {
+		s.onMaster(name, Began, FaultClock, "its counter is ahead of the others", func(m BackendMaster) (string, error) {
+			if err := m.SetCounter(n); err != nil {
+				return "", err
+			}
+			key, err := m.Key()
+			return fmt.Sprintf("the counter is %d", key.Counter), err
+		})
+	}
+}
 
 func (s *Script) key(master string) (key Key) {
 	s.do(func() error {

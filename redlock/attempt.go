@@ -34,7 +34,7 @@ func newAttempt(c *Client, parent context.Context, name, ticket string, s *setti
 }
 
 // ask asks the masters for the lock. If it asks again, the lease still counts from the first round, which may have set keys.
-func (a *attempt) ask(ctx context.Context, proposer *proposer) *round {
+func (a *attempt) ask(ctx context.Context) *round {
 	c, r := &a.grant.claim, &a.first
 	if a.round != nil {
 		r = new(round)
@@ -43,7 +43,7 @@ func (a *attempt) ask(ctx context.Context, proposer *proposer) *round {
 	if a.round == nil {
 		c.start = r.start
 	}
-	a.round, r.Token = r, proposer.propose(r.start)
+	a.round, r.Token = r, max(c.core.masters.Time(r.start), 1) // above the counters, so that all masters grant the same token
 	if c.core.slowest(nil) > r.Timeout/2 {
 		r.Timeout *= 2 // a slow master may have to answer an earlier request first
 	}
@@ -51,9 +51,6 @@ func (a *attempt) ask(ctx context.Context, proposer *proposer) *round {
 	r.send()
 	r.wait(ctx, untilWonOrTaken)
 	r.traceReplies()
-	if won, counter, _ := r.grants(); won && counter != r.Token {
-		proposer.follow(r.Token, counter, c.core.clock.Now())
-	}
 	return r
 }
 
@@ -78,8 +75,8 @@ func (a *attempt) finish(ctx context.Context) (*Lock, error) {
 	return nil, err
 }
 
-// chooseToken returns the token, or the reason why the attempt failed. If all counters agree, the token is their value. Otherwise it is the
-// largest counter, once a quorum has confirmed it. docs/tokens.md has the proof.
+// chooseToken returns the token, or the reason why the attempt failed. If all counters agree, the token is their value. Otherwise it is one
+// of them, once a quorum has confirmed it. docs/tokens.md has the proof.
 func (a *attempt) chooseToken(ctx context.Context) (Token, error) {
 	c, r := &a.grant.claim, a.round
 	won, top, equal := r.grants()
@@ -88,6 +85,10 @@ func (a *attempt) chooseToken(ctx context.Context) (Token, error) {
 		return 0, r.acquireError(ctx)
 	case equal && top > 0:
 		return top, nil
+	}
+	until := rule{decided: (*ballot).explained}
+	if r.maxCounted > 0 && r.maxCounted < top { // first try to keep the time of a master whose clock is wrong out of the token
+		top, until.hurried = r.maxCounted, func(b *ballot) bool { return b.answers() >= b.need }
 	}
 	top = max(top, 1) // 0 if the masters lost their counters between a grant and its repetition
 	for token := Token(0); c.core.since(c.start) < c.settings.validity(c.settings.ttl); {
@@ -98,7 +99,8 @@ func (a *attempt) chooseToken(ctx context.Context) (Token, error) {
 		r = c.prepare(new(round), transport.OpConfirm, token, 0)
 		r.trace()
 		r.send()
-		r.wait(ctx, rule{decided: (*ballot).explained})
+		r.wait(ctx, until)
+		until.hurried = nil
 		r.traceReplies()
 		if won, top, _ = r.grants(); won {
 			return token, nil

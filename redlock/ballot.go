@@ -17,6 +17,7 @@ type ballot struct {
 	timedOut           bool   // masters that have not replied count as failed
 	countersDiffer     bool   // among the masters of the quorum
 	maxCounter         Token  // the largest counter of the quorum
+	maxCounted         Token  // the same without masters that have replaced the proposal by their own time
 }
 
 // A vote is the part of a master's reply that a ballot needs.
@@ -54,6 +55,9 @@ func (b *ballot) count(master int, reply transport.Reply, rejoinsIn time.Duratio
 	case !won:
 		b.countersDiffer = b.countersDiffer || b.Yes() > 1 && b.maxCounter != reply.Token
 		b.maxCounter = max(b.maxCounter, reply.Token)
+		if reply.Token != reply.Time {
+			b.maxCounted = max(b.maxCounted, reply.Token)
+		}
 	}
 }
 

@@ -59,7 +59,7 @@ func (c *contest) play(try *attempt) (open bool) {
 	claim := &try.grant.claim
 	for asked := 1; ; asked++ {
 		c.rounds++
-		r := try.ask(c.ctx, &c.client.proposer)
+		r := try.ask(c.ctx)
 		if won, _, _ := r.grants(); won {
 			return false
 		}

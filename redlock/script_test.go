@@ -30,8 +30,9 @@ func TestLateRequestShortensNoExpiry(t *testing.T) {
 	c := startMasters(t, 1)
 	send := func(op transport.Op, ttl, retention time.Duration) {
 		t.Helper()
-		reply := ask(t, c, transport.Request{Op: op, Name: "lock", Value: "ours", Token: 7, TTL: ttl, Retention: retention})
-		if reply.Err != nil || reply.Status != transport.Done || reply.Token != 7 {
+		token := redlock.Token(min(op, 1)) // an acquire without a proposal counts from 1
+		reply := ask(t, c, transport.Request{Op: op, Name: "lock", Value: "ours", Token: token, TTL: ttl, Retention: retention})
+		if reply.Err != nil || reply.Status != transport.Done || reply.Token != 1 {
 			t.Errorf("%v: %+v", op, reply)
 		}
 	}
@@ -62,7 +63,7 @@ func TestLateRequestShortensNoExpiry(t *testing.T) {
 	}
 	c.run("FLUSHALL")
 	c.set("lock", "ours") // by hand, without an expiry
-	c.setCounters("lock", 7)
+	c.setCounters("lock", 1)
 	send(transport.OpExtend, long, time.Hour)
 	mustHaveLeft("lock", long)
 }

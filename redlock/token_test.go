@@ -9,6 +9,8 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/quorumlock/quorumlock/chaos/masters"
+	"github.com/quorumlock/quorumlock/chaos/masters/embedded"
 	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/transport"
@@ -39,6 +41,7 @@ func TestTokensIncreaseWhateverHappensToTheLock(t *testing.T) {
 		})
 		must(c.t, client.Close())
 	}
+	c.set("{lock}:fence", late) // above the masters' clocks
 	next(t)
 	for _, event := range []struct {
 		what   string
@@ -85,12 +88,12 @@ func TestTokensIncreaseAfterAllCountersAreLost(t *testing.T) {
 	}
 }
 
-func TestAcquireUsesUpAtMostAnHourOfTokensWithAWrongClock(t *testing.T) {
+func TestTokenIgnoresAClientClockThatIsAhead(t *testing.T) {
 	c := startMasters(t, 5)
 	ahead := clock.NewSkewed(clock.System())
 	ahead.Step(100 * 365 * 24 * time.Hour)
 	l := take(t, c.client(redlock.WithClock(ahead)), "lock")
-	if got := time.UnixMicro(l.Token()); time.Until(got) > time.Hour {
+	if got := time.UnixMicro(l.Token()); time.Until(got) > 0 {
 		t.Errorf("the token stands for %v", got)
 	}
 	drop(t, l)
@@ -151,34 +154,44 @@ func TestAcquireIsRefusedAfterTheLargestToken(t *testing.T) {
 	}
 }
 
-// A client learns from the counters how wrong its clock is. Its first acquisition may need a second round trip for that.
+// A client learns the masters' time from their replies. Only its first acquisition may need a second round trip.
 func TestAcquireNeedsOneRoundTripWithAWrongClock(t *testing.T) {
 	const year = 365 * 24 * time.Hour
-	c := startMasters(t, 5)
-	for _, off := range []time.Duration{20 * time.Second, -20 * time.Second, year, -year} {
-		confirmations := 0
-		wrong := clock.NewSkewed(clock.System())
-		wrong.Step(off)
-		client := c.client(redlock.WithClock(wrong), redlock.WithTrace(&redlock.Trace{RoundStarted: func(op redlock.Op, _ string) {
-			if op == transport.OpConfirm {
-				confirmations++
-			}
-		}}))
-		now := redlock.Token(time.Now().UnixMicro())
-		c.setCounters("first", now, now, now, now, now)
-		drop(t, take(t, client, "first"))
-		confirmations = 0
-		wrong.Step(10 * time.Second) // as if so much time had passed
-		now += (5 * time.Second).Microseconds()
-		for i := range 5 {
-			name := fmt.Sprint(off, i)
-			c.setCounters(name, now-1, now-2, now-3, now-4, now-5) // some masters have missed the last grants
-			drop(t, take(t, client, name))
+	m := newMemoryMasters(5)
+	client := m.client(t)
+	drop(t, take(t, client, "lock"))
+	for _, step := range []time.Duration{time.Second, -time.Hour, year, -2 * year} {
+		m.clock.StepWall(step)
+		m.clock.Advance(time.Second)
+		m.put("{lock}:fence", "1", 0) // a master has missed the last grants
+		l := take(t, client, "lock")
+		sent := m.requests(transport.OpAcquire, transport.OpConfirm)
+		if r := sent[len(sent)-1]; r.Op != transport.OpAcquire || r.Token != m.now().UnixMicro() || l.Token() != r.Token {
+			t.Errorf("after a step of %v: token %d after %v of %d", step, l.Token(), r.Op, r.Token)
 		}
-		if confirmations > 0 {
-			t.Errorf("a clock that is %v off costs %d more round trips", off, confirmations)
-		}
+		drop(t, l)
 	}
+}
+
+func TestConnectLearnsTheTimeOfTheMasters(t *testing.T) {
+	ahead := clock.NewSkewed(clock.System())
+	ahead.Step(transport.Tolerance * 9 / 10) // the masters would accept this time
+	l := take(t, startMasters(t, 3).connect(redlock.WithClock(ahead)), "lock")
+	if by := time.Until(time.UnixMicro(l.Token())); by > 0 {
+		t.Errorf("the token is %v ahead", by)
+	}
+}
+
+func TestTokenIgnoresOneMasterClockThatIsAhead(t *testing.T) {
+	c := start(t, embedded.Kind, 5, masters.NoPersistence)
+	must(t, second(c.masters[0].StepClock(bounded(t), 1000*time.Hour)))
+	client := c.client()
+	confirmed := false
+	trace := redlock.WithTrace(&redlock.Trace{RoundStarted: func(op redlock.Op, _ string) { confirmed = op == transport.OpConfirm }})
+	eventually(t, "a token is right although that master is in its quorum", func() bool {
+		l := take(t, client, fmt.Sprint(time.Now().UnixNano()), trace)
+		return confirmed && time.Until(time.UnixMicro(l.Token())) <= 0
+	})
 }
 
 func TestAcquireKeepsOtherDataUnderTheKeyOfTheCounter(t *testing.T) {

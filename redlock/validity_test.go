@@ -179,3 +179,18 @@ func TestLeaseIsNeverProlongedByAStepOfTheWallClock(t *testing.T) {
 	})
 	mustBe(t, context.Cause(l.Context()), redlock.ErrExpired)
 }
+
+// chrony slows the client's clock down by 1/12, and speeds the masters' clocks up by as much.
+func TestDriftFactorMustCoverTheSlewOfBothClocks(t *testing.T) {
+	for factor, enough := range map[float64]bool{0.08: false, 0.15: false, 0.16: true} {
+		m := newMemoryMasters(5)
+		slow := clock.NewSkewed(m.clock)
+		slow.SetRate(11.0 / 13)
+		l := take(t, m.client(t, redlock.WithClock(slow), redlock.WithDriftFactor(factor)), "lock")
+		m.clock.Advance(redlock.DefaultTTL + time.Millisecond)
+		try(t, t.Context(), m.client(t), "lock")
+		if ended := l.Err() != nil; ended != enough {
+			t.Errorf("factor %v: the lease has ended before the next grant: %v", factor, ended)
+		}
+	}
+}

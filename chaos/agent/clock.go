@@ -20,14 +20,6 @@ func (p *process) stepClock(d time.Duration) reply {
 	return reply{Proof: p.describeOffset()}
 }
 
-func (p *process) freezeClock(wall time.Time) reply {
-	p.clock.Freeze(wall)
-	if now := p.clock.Now().Wall; !now.Equal(wall) {
-		return failed(masters.NoEffect("its wall clock shows %v", now))
-	}
-	return reply{Proof: p.describeOffset()}
-}
-
 // clockOffset returns how far the client's wall clock is ahead of the machine's.
 func (p *process) clockOffset() time.Duration { return time.Until(p.clock.Now().Wall) }
 

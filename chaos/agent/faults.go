@@ -82,10 +82,6 @@ func (c *Client) StepClock(d time.Duration) (proof string, err error) {
 	return c.changeClock(request{Do: doStepClock, Step: d})
 }
 
-func (c *Client) FreezeClock(wall time.Time) (proof string, err error) {
-	return c.changeClock(request{Do: doFreezeClock, Wall: wall})
-}
-
 func (c *Client) SetClockRate(rate float64) (proof string, err error) {
 	return c.changeClock(request{Do: doSetClockRate, Rate: rate})
 }

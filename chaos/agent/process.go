@@ -170,8 +170,6 @@ func (p *process) carryOut(r request) reply {
 		return p.continueStep()
 	case doStepClock:
 		return p.stepClock(r.Step)
-	case doFreezeClock:
-		return p.freezeClock(r.Wall)
 	case doSetClockRate:
 		return p.setClockRate(r.Rate)
 	case doAwaitWrite:

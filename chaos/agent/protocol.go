@@ -27,7 +27,6 @@ type request struct {
 	Base     chaos.Snapshot `json:",omitzero"`  // write, send write: the value that the client has read
 	Value    int            `json:",omitempty"` // write, send write
 	Step     time.Duration  `json:",omitempty"` // step clock
-	Wall     time.Time      `json:",omitzero"`  // freeze clock
 	Rate     float64        `json:",omitempty"` // set clock rate
 	Times    int            `json:",omitempty"` // start workload, benchmark
 	Callers  int            `json:",omitempty"` // benchmark: how many acquire at once, each a lock of its own
@@ -48,7 +47,6 @@ const (
 	doAwaitWrite   action = "await write" // for the result of send write
 	doRelease      action = "release"
 	doStepClock    action = "step clock"
-	doFreezeClock  action = "freeze clock"
 	doSetClockRate action = "set clock rate"
 	doBenchmark    action = "benchmark"
 

@@ -36,6 +36,10 @@ func (m *master) Key() (key chaos.Key, err error) {
 	return key, err
 }
 
+func (m *master) SetCounter(n redlock.Token) error {
+	return m.Client().Set(m.backend.ctx, m.backend.counter(), n, time.Hour).Err()
+}
+
 // lockKeys returns the keys of the lock. Those of a lock program have any name that contains the lock's.
 func (m *master) lockKeys() (keys []string, err error) {
 	b := m.backend

@@ -6,6 +6,7 @@ import (
 	"github.com/quorumlock/quorumlock/chaos"
 	"github.com/quorumlock/quorumlock/chaos/cluster"
 	"github.com/quorumlock/quorumlock/chaos/masters"
+	"github.com/quorumlock/quorumlock/redlock"
 )
 
 // member is a server of a lock that does not use Redis. It implements [chaos.BackendMaster].
@@ -35,6 +36,7 @@ type redisOnly struct{}
 func (redisOnly) Key() (chaos.Key, error) { return chaos.Key{}, errRedisOnly }
 
 func (redisOnly) PowerLoss() (string, error)        { return "", errRedisOnly }
+func (redisOnly) SetCounter(redlock.Token) error    { return errRedisOnly }
 func (redisOnly) Evict() (string, error)            { return "", errRedisOnly }
 func (redisOnly) PauseReplication() (string, error) { return "", errRedisOnly }
 func (redisOnly) Failover() (string, error)         { return "", errRedisOnly }

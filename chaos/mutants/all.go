@@ -206,16 +206,16 @@ func All() []Mutant {
 		},
 		{
 			Name: "no-proposal", About: "tokens come from the counters alone: a master's lost memory is enough to repeat one",
-			File:   "redlock/proposal.go",
-			Old:    `return max(now.Wall.UnixMicro()+p.offset.Load(), 1)`,
-			New:    `return 1`,
+			File:   "redlock/attempt.go",
+			Old:    `max(c.core.masters.Time(r.start), 1)`,
+			New:    `0`,
 			Caught: "tokens",
 		},
 		{
 			Name: "counter-expires-with-the-lock", About: "counters are kept for a lease only",
 			File:   "redlock/transport/memory/script.go",
-			Old:    `r.Retention, ms)`,
-			New:    `r.TTL, ms)`,
+			Old:    `life := r.Retention.`,
+			New:    `life := r.TTL.`,
 			Caught: "tokens",
 		},
 		{

@@ -1,10 +1,6 @@
 package scenarios
 
-import (
-	"time"
-
-	"github.com/quorumlock/quorumlock/chaos"
-)
+import "github.com/quorumlock/quorumlock/chaos"
 
 // Scenarios about tokens and guards.
 
@@ -59,33 +55,30 @@ func lateMark(one, two *chaos.Client) {
 	one.Leave()
 }
 
+// farAhead is a counter above every clock: the year 2096 in microseconds.
+const farAhead = 4e15
+
 var sameLockTwoGrants = chaos.Scenario{
 	Name:   "same-lock-two-grants",
 	Source: "this project: why a master confirms a token only for the present holder (docs/tokens.md)",
-	About:  "client 1 is paused before it confirms its token; its keys expire early; client 2 proposes the same token; client 1 confirms",
+	About:  "client 1 is paused before it confirms its token; its keys expire early; client 2 gets the same token; client 1 confirms",
 	TTL:    lease * 5,
 	Expect: map[string]chaos.Expectation{
 		"redlock": chaos.Everywhere(chaos.Holds),
 	},
 	Play: func(s *chaos.Script) {
-		one, two, three := s.Client(1), s.Client(2), s.Client(3)
-
-		// A client with a fast clock reaches only C, so the counter of C is ahead.
-		three.StepClock(time.Minute)
-		three.Partition("A", "B", "D", "E")
-		three.TryAcquire()
+		one, two := s.Client(1), s.Client(2)
 
 		// Client 1 gets different counters. Its token is the one of C, and it must confirm the token on A and B.
+		s.SetCounter(farAhead, "C", "D")
 		one.Partition("D", "E")
 		one.StopInAcquire(chaos.BeforeConfirm)
-		token := s.Counter("C")
 		for _, master := range []string{"A", "B", "C"} {
 			s.StepClock(master, 2*s.TTL)
 		}
 
-		// Client 2 proposes the token that client 1 is about to confirm.
-		two.Partition("C")
-		two.FreezeClock(time.UnixMicro(int64(token)))
+		// Client 2 gets the same token from D.
+		two.Partition("C", "E")
 		two.Acquire()
 		two.Read()
 		one.Continue()

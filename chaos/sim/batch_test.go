@@ -111,11 +111,14 @@ func states(locks []string) *rapid.Generator[[]string] {
 	})
 }
 
-// requestsNow draws requests whose proposals are not so far ahead that the master's clock bounds them: that differs from call to call.
+// requestsNow draws requests without proposals. The master's clock would replace them, and that differs from call to call.
 func requestsNow(locks []string) *rapid.Generator[transport.Request] {
 	return rapid.Custom(func(t *rapid.T) transport.Request {
 		r := drawLock(t, locks)
 		r.Timeout, r.Token = ample, min(r.Token, inHalfHours(1))
+		if r.Op == transport.OpAcquire {
+			r.Token = 0
+		}
 		if rapid.Bool().Draw(t, "") {
 			r.Retention = day
 		}

@@ -16,7 +16,6 @@ type hostClock struct {
 	offset time.Duration // of the wall clock from the boot-time clock
 	since  time.Duration // the real time at which the rate was set
 	boot   time.Duration // the boot-time clock at that time
-	frozen time.Time     // the time on the frozen wall clock; zero if it runs
 	wall   struct {      // the last reading, because most readings come at the same time
 		since time.Duration // the epoch
 		shown time.Time
@@ -38,9 +37,6 @@ func (c *hostClock) setRate(rate float64) {
 // Now implements clock.Clock.
 func (c *hostClock) Now() clock.Reading {
 	boot := c.elapsed()
-	if !c.frozen.IsZero() {
-		return clock.Reading{Wall: c.frozen, Boot: boot}
-	}
 	if since := boot + c.offset; since != c.wall.since || c.wall.shown.IsZero() {
 		c.wall.since, c.wall.shown = since, epoch.Add(since)
 	}

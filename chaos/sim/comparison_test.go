@@ -144,11 +144,10 @@ const ample = 30 * time.Second // which no reply comes near
 func (c *comparison) request(r transport.Request) (real, model string) {
 	r.Timeout = ample
 	reply := c.script.Ask(c.ctx, 0, r)
-	// The master replaces a proposal that is too far ahead by its own clock, in microseconds. So the reply has the time at which the
-	// master read its clock. The model gets the same time.
-	now, looked := c.now(), time.UnixMicro(reply.Token)
-	if looked.Sub(now).Abs() < time.Hour/4 {
-		now = looked
+	// The master may replace a proposal by its own clock, in microseconds. So the model gets the same time.
+	now := c.now()
+	if reply.Time > 0 {
+		now = time.UnixMicro(reply.Time)
 	}
 	return showReply(reply), showReply(c.model.Run(&r, now))
 }

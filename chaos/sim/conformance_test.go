@@ -196,7 +196,6 @@ func drawLock(t *rapid.T, locks []string) transport.Request {
 	case kind < 5:
 		c.Token = transport.Token(rapid.IntRange(0, 9).Draw(t, ""))
 	case kind < 9:
-		// Some of these are further ahead than the hour that a proposal may be.
 		c.Token = inHalfHours(2*rapid.IntRange(-3, 6).Draw(t, "") + 1)
 	default:
 		c.Token = memory.MaxCounter - 1

@@ -1,21 +1,19 @@
 package sim
 
-import (
-	"strconv"
-	"time"
-)
+import "time"
 
-// lostMemoryAndClock is the only double fault that breaks tokens. A master restarts without its counters, and the next client proposes a
-// token by a clock that has gone back.
+// lostMemoryAndClock is the double fault that breaks tokens. A master restarts without its counters, and its clock has gone back.
 var lostMemoryAndClock = Fault{
 	Name:  "lost-memory-and-clock",
-	About: "a master comes back empty, and a client's wall clock has gone back: together, tokens do not survive them",
-	Uses:  []injection{cuts, stepsClientClock, forgetsAll},
+	About: "a master whose clock was ahead comes back empty, with the right time: together, tokens do not survive them",
+	Uses:  []injection{cuts, stepsMasterClock, forgetsAll},
 	Draw: func(b *planBuilder) {
 		b.separateAll()
-		b.plan.Faults = append(b.plan.Faults, Injection{
-			Client: strconv.Itoa(1 + b.IntN(b.plan.Clients)), Step: 1, Fault: "client-clock", Amount: -time.Hour,
-		})
-		b.add("amnesia", b.master(), 0)
+		master := b.master()
+		b.plan.Faults = append(b.plan.Faults, Injection{Client: "1", Step: 1, Fault: "clock", Master: master, Amount: time.Hour})
+		b.add("clock", master, -time.Hour)
+		restart := b.plan.Faults[len(b.plan.Faults)-1]
+		restart.Fault, restart.Amount = "amnesia", 0
+		b.plan.Faults = append(b.plan.Faults, restart)
 	},
 }

@@ -79,11 +79,6 @@ func (c *scriptClient) LostReply(master string) (proof string, err error) {
 	return fmt.Sprintf("%d connections broke", broke), nil
 }
 
-func (c *scriptClient) FreezeClock(wall time.Time) (string, error) {
-	c.clock.frozen = wall
-	return "", nil
-}
-
 func (c *scriptClient) StepClock(d time.Duration) (string, error) {
 	c.clock.offset += d
 	return "", nil

@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"github.com/quorumlock/quorumlock/chaos"
+	"github.com/quorumlock/quorumlock/redlock"
+	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
 // scriptMaster is a master of a scenario. It implements [chaos.BackendMaster].
@@ -102,4 +104,9 @@ func (m scriptMaster) Evict() (string, error) {
 		return "", fmt.Errorf("%w: it does not have the lock's key", errNoEffect)
 	}
 	return m.loseKeys(m.store.Evict)
+}
+
+func (m scriptMaster) SetCounter(n redlock.Token) error {
+	_, _, err := m.store.Do(m.wall(), "SET", transport.CounterKey(lockName), fmt.Sprint(n))
+	return err
 }

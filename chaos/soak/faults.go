@@ -160,7 +160,7 @@ var masterRestarted = kind{
 	inject: func(r *runner, f Fault) (string, error) { return r.restartMaster(f, true) },
 }
 
-// masterRestartedEmpty affects one master at a time. Tokens would also survive the loss of all data, if every client's clock is
+// masterRestartedEmpty affects one master at a time. Tokens would also survive the loss of all data, if every clock is
 // ahead of the largest token.
 var masterRestartedEmpty = kind{
 	name: "master restarted empty", fault: chaos.FaultDataLoss, ofMaster: true, in: dataLossPhase, weight: 3,
@@ -168,9 +168,9 @@ var masterRestartedEmpty = kind{
 	inject: func(r *runner, f Fault) (string, error) { return r.restartMaster(f, false) },
 }
 
-// masterClockStepped expires locks early. The step is too small to expire token counters, which live for a day.
+// masterClockStepped expires locks early. The step is too small to expire token counters, which live for ten minutes.
 var masterClockStepped = kind{
-	name: "master clock stepped forward", fault: chaos.FaultClock, ofMaster: true, weight: 2,
+	name: "master clock stepped forward", fault: chaos.FaultClock, ofMaster: true, in: clockPhase, weight: 2,
 	plan: func(p planner, f *Fault) {
 		f.Masters, f.For = p.someMasters(1), p.between(p.ttl/5, 4*p.ttl)
 		f.Amount = p.between(p.ttl/2, 3*p.ttl)

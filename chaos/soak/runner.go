@@ -194,9 +194,7 @@ func (r *runner) awaitRecovery() error {
 		}
 	}
 	if ahead := r.tokensAhead(); ahead > 0 {
-		if err := r.restartClients(ahead); err != nil {
-			return err
-		}
+		r.wait(ahead + r.config.TTL) // the last holder may not have used its token
 	}
 	before := r.journal.counts()
 	largest := before.Largest()
@@ -221,23 +219,6 @@ func (r *runner) awaitRecovery() error {
 func (r *runner) tokensAhead() time.Duration {
 	counts := r.journal.counts()
 	return time.Until(time.UnixMicro(int64(counts.Largest())))
-}
-
-// restartClients replaces all clients, after the time has passed every token. A client that has met a counter ahead of its clock keeps
-// its proposals as far ahead until it ends, even if no clock is wrong any more.
-func (r *runner) restartClients(ahead time.Duration) error {
-	for _, c := range r.clients {
-		if err := c.Close(); err != nil {
-			return err
-		}
-	}
-	r.wait(ahead + r.config.TTL) // the last holder may not have used its token
-	for i := range r.clients {
-		if err := r.startClient(i + 1); err != nil {
-			return err
-		}
-	}
-	return nil
 }
 
 // checkCounters returns an error unless the counter of every master is above a token. Schemes without tokens have no counters. If no

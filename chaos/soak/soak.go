@@ -30,7 +30,7 @@ type Config struct {
 	Phase   time.Duration // the length of a phase
 	WarmUp  time.Duration // after this time the harness must not grow
 
-	// KeepClientClocks leaves the clocks of clients alone, so that another program may inject faults into the masters and the
+	// KeepClientClocks leaves all clocks alone, so that another program may inject faults into the masters and the
 	// network at the same time. Even masters that lose their data do no damage then.
 	KeepClientClocks bool
 

@@ -19,6 +19,7 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/masters/masterstest"
 	"github.com/quorumlock/quorumlock/chaos/schemes"
 	"github.com/quorumlock/quorumlock/internal/testenv"
+	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
 var (
@@ -172,7 +173,7 @@ func TestPlanKeepsClientClocks(t *testing.T) {
 		}
 	}
 	for _, k := range kinds() {
-		if want := k.name != clientClockStepped.name; planned[k.name] != want {
+		if want := k.fault != chaos.FaultClock; planned[k.name] != want {
 			t.Errorf("%s: planned %v, want %v", k.name, planned[k.name], want)
 		}
 	}
@@ -241,12 +242,13 @@ func TestAwaitRecoveryAsksAMasterThatFailsAgain(t *testing.T) {
 
 func TestAwaitRecoveryEndsTokensAheadOfTheTime(t *testing.T) {
 	r := startRunner(t)
-	step := 10 * r.config.TTL // longer than the quiet time
-	_, err := r.clients[0].StepClock(step)
-	must(t, err)
-	testenv.Eventually(t, "a token is ahead of the time", func() bool { return r.tokensAhead() > 0 })
-	_, err = r.clients[0].StepClock(-step)
-	must(t, err)
+	testenv.Eventually(t, "a token is ahead of the time", func() bool {
+		ahead := time.Now().Add(10 * r.config.TTL) // longer than the quiet time
+		for _, m := range r.masters {
+			must(t, m.Client().Set(r.ctx, transport.CounterKey(r.config.Pool.Lock()), ahead.UnixMicro(), 0).Err())
+		}
+		return r.tokensAhead() > 0
+	})
 	must(t, r.awaitRecovery())
 	if ahead := r.tokensAhead(); ahead > 0 {
 		t.Errorf("after all faults a token is %v ahead of the time", ahead)

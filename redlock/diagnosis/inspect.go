@@ -16,7 +16,7 @@ const (
 	// minVersion is the oldest supported version of Redis.
 	minVersion = "6.2"
 
-	// maxClockOffset is the offset from which a finding warns. Clocks that differ much make tokens depend on the counters alone.
+	// maxClockOffset is the offset from which a finding warns. Masters whose clocks differ by twice as much cost a second round trip.
 	maxClockOffset = time.Second
 )
 

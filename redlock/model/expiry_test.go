@@ -38,7 +38,7 @@ const lastTick = 12
 
 type expiryRules struct {
 	tolerance int8 // S of docs/tokens.md
-	back      int8 // B: how far the clock may be behind the latest time that it has shown
+	back      int8 // K: how far the clock may be behind the latest time that it has shown
 	retention int8 // R
 
 	noFloor, floorOnlyAtFirst, fixedLife, longTTL bool // wrong variants

@@ -9,6 +9,9 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/internal/leaf"
 )
 
+// Tolerance is how far a proposal may be from the clock of a master. scripts/batch.lua has the same number.
+const Tolerance = 2 * time.Second
+
 // masterTime has the time of the masters, as their replies show it. It carries that time forward with the boot-time clock, so the
 // client's wall clock does not matter.
 type masterTime struct {
@@ -40,4 +43,10 @@ func (m *Masters) Time(now clock.Reading) int64 {
 		return offset + now.Boot.Microseconds()
 	}
 	return now.Wall.UnixMicro()
+}
+
+// SetTime stores that the clock of a master shows at least this time now.
+func (m *Masters) SetTime(master int, shown time.Time) {
+	now := m.clock.Now().Boot
+	m.time.learn(master, shown.UnixMicro(), now, now)
 }

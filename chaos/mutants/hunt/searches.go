@@ -19,7 +19,7 @@ type search struct {
 
 	work     time.Duration // how long clients work under the lock
 	extend   time.Duration // they extend it automatically, up to this limit
-	standing bool          // their wall clocks stand still, and the masters keep their counters for ever
+	counting bool          // they propose no tokens, and the masters keep their counters forever
 	timeout  time.Duration // of a node; 0 = redlock's default for the TTL
 	rejoin   bool          // masters that have restarted do not count for a lease
 	repeats  int           // so many of a client's first requests to acquire are carried out twice by the shared master
@@ -56,13 +56,13 @@ func searches() []search {
 		{name: "few-reached", draw: loseMajority, guard: chaos.NoGuard, exclusive: true},
 		{name: "split", draw: split, guard: chaos.NoGuard, timeout: ttl / 2, exclusive: true, idle: ttl / 2},
 		{name: "split-late", draw: splitAndLate, guard: chaos.NoGuard, exclusive: true},
-		{name: "counters-pause", draw: splitAndPause, guard: chaos.GuardReadsWrites, standing: true, exclusive: true},
-		{name: "counters-vanish", draw: splitAndVanish, guard: chaos.GuardReadsWrites, standing: true},
-		{name: "counters-repeats", draw: meetAndVanish, guard: chaos.GuardReadsWrites, standing: true, repeats: 4},
+		{name: "counters-pause", draw: splitAndPause, guard: chaos.GuardReadsWrites, counting: true, exclusive: true},
+		{name: "counters-vanish", draw: splitAndVanish, guard: chaos.GuardReadsWrites, counting: true},
+		{name: "counters-repeats", draw: meetAndVanish, guard: chaos.GuardReadsWrites, counting: true, repeats: 4},
 		{name: "rejoin", draw: splitAndForget, guard: chaos.NoGuard, work: ttl * 3 / 4, rejoin: true, exclusive: true},
 		{name: "rejoin-extending", draw: splitAndRestart, guard: chaos.NoGuard, work: 8 * ttl, extend: 20 * ttl, rejoin: true, exclusive: true},
 		{name: "rejoin-restarts", draw: forgetTwice, guard: chaos.NoGuard, work: 16 * ttl, extend: 40 * ttl, rejoin: true, lasting: true},
-		{name: "short-retention", draw: idleAmongWrongClocks, guard: chaos.GuardReadsWrites, forget: 2 * ttl, exclusive: true},
+		{name: "short-retention", draw: idle, guard: chaos.GuardReadsWrites, forget: 2 * ttl, exclusive: true},
 		{name: "extending", fault: "no-fault", guard: chaos.NoGuard, work: 2 * ttl, extend: 20 * ttl, exclusive: true, lasting: true, idle: ttl / 4},
 		{name: "extending-to-limit", fault: "no-fault", guard: chaos.GuardReadsWrites, work: 3 * ttl, extend: 2 * ttl, exclusive: true},
 		{name: "extending-pause", fault: "client-pause", guard: chaos.GuardReadsWrites, work: 2 * ttl, extend: 20 * ttl, exclusive: true},
@@ -71,7 +71,7 @@ func searches() []search {
 		{name: "extending-few-reached", draw: loseMajority, guard: chaos.GuardReadsWrites, work: 2 * ttl, extend: 20 * ttl, exclusive: true},
 		{name: "extending-vanish", draw: vanishMany, guard: chaos.GuardReadsWrites, work: 2 * ttl, extend: 20 * ttl},
 		{name: "mixed", draw: mixedFaults, guard: chaos.GuardReadsWrites, mixed: true, exclusive: true, tidy: noReturn},
-		{name: "mixed-vanish", draw: mixedFaultsAndVanish, guard: chaos.GuardReadsWrites, mixed: true, standing: true},
+		{name: "mixed-vanish", draw: mixedFaultsAndVanish, guard: chaos.GuardReadsWrites, mixed: true, counting: true},
 		{name: "released-while-extended", draw: vanishBeforeRelease, guard: chaos.GuardReadsWrites, extend: 20 * ttl, tidy: noReturn},
 		{name: "neighbors", fault: "no-fault", guard: chaos.NoGuard, work: 2 * ttl, extend: 20 * ttl, errors: true, exclusive: true, lasting: true, idle: ttl / 4},
 		{name: "extending-vanish-twice", draw: vanishTwice, guard: chaos.NoGuard, work: 4 * ttl, extend: 20 * ttl, lasting: true},
@@ -226,14 +226,12 @@ func meetAndVanish(d *drawing) {
 	}
 }
 
-// idleAmongWrongClocks has the lock unused for longer than the shortest retention, before a client asks for it whose wall clock
-// is behind.
-func idleAmongWrongClocks(d *drawing) {
+// idle has the lock unused for longer than the shortest retention.
+func idle(d *drawing) {
 	d.plan.Clients = 2
-	d.strike(place{"1", 1}, "client-clock", -1, -d.upTo(time.Hour))
 	at := d.place()
 	at.client = "1"
-	d.strike(at, "pause", -1, 2*ttl+d.upTo(2*ttl))
+	d.strike(at, "pause", -1, 5*time.Second+d.upTo(2*ttl))
 }
 
 // vanishMany has most masters lose the lock.

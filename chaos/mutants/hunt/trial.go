@@ -2,12 +2,10 @@ package main
 
 import (
 	"fmt"
-	"time"
 
 	"github.com/quorumlock/quorumlock/chaos"
 	"github.com/quorumlock/quorumlock/chaos/check"
 	"github.com/quorumlock/quorumlock/chaos/sim"
-	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
@@ -57,8 +55,8 @@ func (t *trial) scheme() chaos.Scheme {
 		opts := []redlock.Option{
 			redlock.WithClock(env.Clock), redlock.WithRandom(env.Random), redlock.WithTTL(env.TTL), redlock.WithOwner("client " + env.Client),
 		}
-		if t.search.standing {
-			opts = append(opts, redlock.WithClock(standing{env.Clock.(simulated)}), redlock.WithFenceRetention(0))
+		if t.search.counting {
+			opts = append(opts, redlock.WithFenceRetention(0))
 		}
 		if t.search.rejoin {
 			opts = append(opts, redlock.WithRejoinDelay(env.TTL))
@@ -82,22 +80,6 @@ func (t *trial) scheme() chaos.Scheme {
 }
 
 const schemeName = "redlock"
-
-// standing is a clock whose wall clock stands at the epoch, so that it proposes no tokens: they come from the masters'
-// counters alone.
-type standing struct{ simulated }
-
-// simulated is what the simulator's clocks are.
-type simulated interface {
-	clock.Clock
-	clock.Waker
-}
-
-func (s standing) Now() clock.Reading {
-	now := s.simulated.Now()
-	now.Wall = time.Unix(0, 0)
-	return now
-}
 
 // judge looks at the history of the trial.
 func (t *trial) judge(o sim.Outcome) {

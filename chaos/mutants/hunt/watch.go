@@ -94,6 +94,10 @@ func (w *watch) begin(request *transport.Request) *round {
 	r.Round = r.grant.Ask(request.Op, masterCount, w.env.Clock, request.TTL-drift(request.TTL))
 	w.rounds = append(w.rounds, r)
 	switch request.Op {
+	case transport.OpAcquire:
+		if w.trial.search.counting || w.trial.search.forget > 0 {
+			request.Token = 0 // so no clock hides a mistake with the counters
+		}
 	case transport.OpConfirm:
 		r.grant.repeated = true
 	case transport.OpExtend:

@@ -100,9 +100,8 @@ func (s *Store) lock(r *transport.Request, now time.Time, ms int64) transport.Re
 		if ours {
 			return transport.Reply{Token: n}
 		}
-		// If a proposal is an hour ahead of the master's clock, the master uses its own clock instead.
 		proposal := r.Token
-		if proposal-now.UnixMicro() >= time.Hour.Microseconds() {
+		if proposal > 0 && max(proposal-now.UnixMicro(), now.UnixMicro()-proposal) > transport.Tolerance.Microseconds() {
 			proposal = now.UnixMicro()
 		}
 		n = max(n+1, proposal)
@@ -120,7 +119,11 @@ func (s *Store) lock(r *transport.Request, now time.Time, ms int64) transport.Re
 	case transport.OpRepair:
 		n = max(n, r.Token)
 	}
-	if err := s.setCounter(key, n, r.Retention, ms); err != nil {
+	life := r.Retention.Milliseconds()
+	if ahead := n - now.UnixMicro() - transport.Tolerance.Microseconds(); ahead > 0 && life > 0 {
+		life += (ahead + 999) / 1000
+	}
+	if err := s.setCounter(key, n, life, ms); err != nil {
 		return transport.Reply{Err: err}
 	}
 	if creates && !ours {
@@ -172,8 +175,8 @@ func (s *Store) Counter(lock string, now time.Time) (transport.Token, error) {
 }
 
 // setCounter sets a counter. It never makes the counter expire earlier. So if clients have different retentions, the longest counts.
-func (s *Store) setCounter(key string, n transport.Token, retention time.Duration, now int64) error {
-	next := entry{key: key, kind: aNumber, number: n, expires: expiry(now, retention.Milliseconds())}
+func (s *Store) setCounter(key string, n transport.Token, life, now int64) error {
+	next := entry{key: key, kind: aNumber, number: n, expires: expiry(now, life)}
 	if old := s.find(key, now); old != nil {
 		if old.kind == aList {
 			return errWrongType

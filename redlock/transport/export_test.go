@@ -1,0 +1,21 @@
+package transport
+
+import "fmt"
+
+// Script is the text of scripts/batch.lua.
+var Script = script
+
+// RunScript sets the replies of a batch from what eval returns for its keys and arguments.
+func RunScript(batch []Call, eval func(keys, args []string) string) {
+	var words []string
+	for _, arg := range appendScript(nil, batch, false)[3:] {
+		if text, ok := arg.(*string); ok {
+			arg = *text
+		}
+		words = append(words, fmt.Sprint(arg))
+	}
+	for i := range batch {
+		batch[i].Reply.Err = errNotSent
+	}
+	parse(eval(words[:2*len(batch)], words[2*len(batch):]), batch)
+}

@@ -1,0 +1,164 @@
+package transport_test
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/quorumlock/quorumlock/clock"
+	"github.com/quorumlock/quorumlock/internal/testenv"
+	"github.com/quorumlock/quorumlock/redlock"
+	"github.com/quorumlock/quorumlock/redlock/transport"
+)
+
+// These tests play random histories of the real client and the real script, under the assumptions of docs/tokens.md. The clocks of clients
+// show anything, counters expire, and any old request may arrive again.
+
+const (
+	day  = 24 * time.Hour
+	year = 365 * day
+
+	// maxStepBack is just below what the default retention allows.
+	maxStepBack = redlock.DefaultFenceRetention - 2*transport.Tolerance - time.Millisecond
+
+	// If counters are lost, the masters' clocks stay within this of each other.
+	maxSpread = 5 * time.Second
+)
+
+var epoch = time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC)
+
+func TestScriptKeepsTokensInOrder(t *testing.T) {
+	violation, grants := searchTokens(t, transport.Script, 400)
+	if violation != "" || grants < 2000 {
+		t.Errorf("after %d grants: %s", grants, violation)
+	}
+}
+
+func TestScriptNeedsEachRuleForTokens(t *testing.T) {
+	for about, change := range map[string][2]string{
+		"a proposal may be far behind":                   {"number < now - tolerance", "false"},
+		"it may be far behind if the lock has a counter": {"number < now - tolerance", "not text and number < now - tolerance"},
+		"a proposal may be far ahead":                    {"number > now + tolerance", "false"},
+		"a counter that is ahead lives no longer":        {"life + math.ceil((new - now - tolerance) / 1000)", "0"},
+		"an acquire does not count":                      {"new = counted + 1", "new = counted"},
+	} {
+		t.Run(about, func(t *testing.T) {
+			violation, grants := searchTokens(t, strings.Replace(transport.Script, change[0], change[1], 1), 2000)
+			if t.Logf("after %d grants: %s", grants, violation); violation == "" {
+				t.Error("the search does not refute it")
+			}
+		})
+	}
+}
+
+func searchTokens(t *testing.T, script string, histories int) (violation string, grants int) {
+	in := newInterpreter(t, script)
+	for seed := range uint64(histories) {
+		h := &history{Rand: rand.New(rand.NewPCG(seed, 0)), interpreter: in, losesCounters: seed%2 == 0}
+		for range 3 {
+			h.masters = append(h.masters, &luaMaster{history: h})
+		}
+		var last redlock.Token
+		for range 20 {
+			for range h.IntN(6) {
+				h.fault()
+			}
+			token, ok := h.useLock(t)
+			if ok && token <= last {
+				return fmt.Sprintf("history %d has token %d after %d", seed, token, last), grants
+			} else if ok {
+				last, grants = token, grants+1
+			}
+		}
+	}
+	return "", grants
+}
+
+// A history has one client at a time, and is the clock of that client. Its timers never fire.
+type history struct {
+	*rand.Rand
+	interpreter    *interpreter
+	masters        []*luaMaster
+	client         *redlock.Client
+	elapsed, wrong time.Duration
+	losesCounters  bool
+}
+
+func (h *history) Now() clock.Reading {
+	return clock.Reading{Wall: epoch.Add(h.elapsed + h.wrong), Boot: h.elapsed}
+}
+
+func (h *history) AfterFunc(time.Duration, func()) func() bool { return func() bool { return true } }
+
+func (h *history) Sleep(_ context.Context, d time.Duration) error {
+	h.elapsed += max(d, 0)
+	return nil
+}
+
+func (h *history) Read(p []byte) (int, error) {
+	for i := range p {
+		p[i] = byte(h.Uint32())
+	}
+	return len(p), nil
+}
+
+func (h *history) oneOf(times ...time.Duration) time.Duration { return times[h.IntN(len(times))] }
+
+func (h *history) fault() {
+	switch m := h.masters[h.IntN(len(h.masters))]; h.IntN(6) {
+	case 0:
+		h.elapsed += h.oneOf(time.Second, time.Minute, redlock.DefaultFenceRetention+time.Millisecond, 2*day)
+	case 1, 2:
+		if len(m.requests) > 0 {
+			m.run(m.requests[h.IntN(len(m.requests))])
+		}
+	case 3:
+		if h.losesCounters {
+			m.offset = h.oneOf(0, time.Second, maxSpread)
+			return
+		}
+		if m.now().After(m.latest) {
+			m.latest = m.now()
+		}
+		m.offset += max(h.oneOf(-maxStepBack, -time.Second, time.Second, time.Hour, year), m.latest.Sub(m.now())-maxStepBack)
+	case 4:
+		if h.losesCounters {
+			m.store.Clear()
+			h.elapsed += 2*transport.Tolerance + maxSpread
+		}
+	case 5:
+		h.client = nil
+	}
+}
+
+// useLock acquires, extends and releases the lock, each without one master.
+func (h *history) useLock(t *testing.T) (token redlock.Token, granted bool) {
+	if h.client == nil {
+		var err error
+		h.client, err = redlock.NewOver([]transport.Master{h.masters[0], h.masters[1], h.masters[2]}, redlock.WithClock(h), redlock.WithRandom(h))
+		testenv.NoError(t, err)
+	}
+	h.wrong = h.oneOf(0, -day, year, -1900*time.Millisecond, 1900*time.Millisecond)
+	cutOff := func() {
+		one := h.IntN(len(h.masters) + 1)
+		for i, m := range h.masters {
+			m.cutOff = i == one
+		}
+	}
+	for _, m := range h.masters {
+		m.store.Do(m.now(), "DEL", "lock")
+	}
+	cutOff()
+	l, err := h.client.TryAcquire(t.Context(), "lock")
+	if err != nil {
+		return 0, false
+	}
+	cutOff()
+	l.Extend(t.Context())
+	cutOff()
+	l.Release(t.Context())
+	return l.Token(), true
+}
