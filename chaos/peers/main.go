@@ -31,7 +31,7 @@ func main() {
 		SilenceErrors: true,
 		SilenceUsage:  true,
 	}
-	root.AddCommand(benchCommand(), listCommand(), lockCommand(), serveCommand())
+	root.AddCommand(benchCommand(), contendCommand(), workerCommand(), listCommand(), lockCommand(), serveCommand())
 	if err := root.ExecuteContext(ctx); err != nil {
 		fmt.Fprintln(os.Stderr, "peers:", err)
 		os.Exit(1)
@@ -51,6 +51,37 @@ func benchCommand() *cobra.Command {
 	cmd.Flags().IntVar(&s.Rounds, "rounds", 5, "how often each contender runs; the tables show medians")
 	cmd.Flags().DurationVar(&s.Interval, "interval", 400*time.Millisecond, "how long a contender runs in each round")
 	return cmd
+}
+
+func contendCommand() *cobra.Command {
+	var s bench.Settings
+	var sizes []int
+	cmd := &cobra.Command{
+		Use:   "contend",
+		Short: "Compare quorumlock with redsync when many processes want one lock",
+		Args:  cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			self, err := os.Executable()
+			if err != nil {
+				return err
+			}
+			return bench.CompareProcesses(cmd.Context(), s, sizes, []string{self, "worker"}, cmd.OutOrStdout())
+		},
+	}
+	cmd.Flags().IntVar(&s.Rounds, "rounds", 3, "how often each library runs")
+	cmd.Flags().DurationVar(&s.Interval, "interval", 2500*time.Millisecond, "how long a library runs in each round")
+	cmd.Flags().IntSliceVar(&sizes, "processes", []int{2, 10, 50}, "the numbers of processes")
+	return cmd
+}
+
+func workerCommand() *cobra.Command {
+	return &cobra.Command{
+		Use:    "worker ADDRESS...",
+		Hidden: true,
+		RunE: func(cmd *cobra.Command, addrs []string) error {
+			return bench.Work(cmd.Context(), addrs, cmd.InOrStdin(), cmd.OutOrStdout())
+		},
+	}
 }
 
 func listCommand() *cobra.Command {
