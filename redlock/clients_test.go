@@ -82,8 +82,7 @@ func TestNewRefusesUnsafeClients(t *testing.T) {
 	for text, clients := range map[string][]redis.UniversalClient{
 		"is a redis.Ring": list(ring),
 		"moves a lock":    list(unexported{&wrapper{ring}}),
-		"replicas":        list(clusterClient(true)),
-		"same cluster":    list(wrapper{clusterClient(false)}, clusterClient(false)),
+		"same cluster":    list(wrapper{clusterClient(true)}, clusterClient(false)),
 	} {
 		_, err := redlock.New(clients)
 		mustBe(t, err, redlock.ErrInvalid)
@@ -225,4 +224,15 @@ func TestAcquireNamesWhatKeepsItFromAMaster(t *testing.T) {
 
 	c.run("CONFIG SET maxclients 1")
 	fails(open(t, redis.Options{Addr: addr}), "maxclients")
+}
+
+func TestNewAcceptsClusterClientThatReadsFromReplicas(t *testing.T) {
+	addrs := startMasters(t, 1).addrs()
+	master := redis.NewClusterClient(&redis.ClusterOptions{Addrs: addrs, ReadOnly: true, RouteByLatency: true, RouteRandomly: true})
+	defer master.Close()
+	client, err := redlock.New([]redis.UniversalClient{master})
+	if err != nil {
+		t.Fatal(err)
+	}
+	client.Close()
 }

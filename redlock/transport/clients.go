@@ -17,9 +17,6 @@ func CheckClient(client redis.UniversalClient, earlier ...redis.UniversalClient)
 		case *redis.Ring:
 			return errors.New("is a redis.Ring, which moves a lock to another server if one fails; give a redis.Client for each server")
 		case *redis.ClusterClient:
-			if o := c.Options(); o.ReadOnly || o.RouteByLatency || o.RouteRandomly {
-				return errors.New("routes commands to replicas; give a client without ReadOnly, ReplicaOnly, RouteByLatency and RouteRandomly")
-			}
 			for i, other := range earlier {
 				if other, ok := Unwrap(other).(*redis.ClusterClient); ok && sameCluster(c.Options(), other.Options()) {
 					return fmt.Errorf("is the same cluster as master %d; a cluster keeps a lock on one server, so it is one master", i+1)
