@@ -25,7 +25,7 @@ func CompareProcesses(ctx context.Context, s Settings, sizes []int, command []st
 	defer func() { err = errors.Join(err, c.close()) }()
 	var all team
 	defer all.close()
-	for range slices.Max(sizes) {
+	for range slices.Max(sizes) + 1 { // one more holds the lock while the others wait
 		if err := all.add(ctx, slices.Concat(command, c.addrs())); err != nil {
 			return err
 		}
@@ -46,7 +46,7 @@ func CompareProcesses(ctx context.Context, s Settings, sizes []int, command []st
 	for _, n := range sizes {
 		if err := c.row(fmt.Sprint(n), 1, []int{0, 2}, func(j job) ([]float64, error) {
 			won, raceErr := c.race(all[:n], j)
-			cost, err := c.wait(ctx, all[:n], j)
+			cost, err := c.wait(ctx, all[n:n+1], all[:n], j)
 			return []float64{won, cost}, errors.Join(raceErr, err)
 		}); err != nil {
 			return err
@@ -116,22 +116,21 @@ func (c contest) race(t team, j job) (percent float64, err error) {
 }
 
 // wait returns the requests per second and waiter while the lock is held. It leaves out the waiters' arrival and departure.
-func (c contest) wait(ctx context.Context, t team, j job) (float64, error) {
-	for _, m := range c.running() {
-		if err := m.Set(ctx, j.Lock, "holder", ttl+2*c.Interval).Err(); err != nil {
-			return 0, err
-		}
+func (c contest) wait(ctx context.Context, holder, t team, j job) (float64, error) {
+	if _, err := holder.run(job{Lock: j.Lock, Redsync: j.Redsync, Once: true}, ttl); err != nil {
+		return 0, err
 	}
+	window := min(2*c.Interval, 4*time.Second) // one period of a quiet waiter
 	done := make(chan error)
 	go func() {
-		_, err := t.run(j, c.Interval*3/2)
+		_, err := t.run(j, window*3/2)
 		done <- err
 	}()
-	time.Sleep(c.Interval * 2 / 5)
+	time.Sleep(window / 4)
 	_, before, beforeErr := c.usage(ctx, j)
-	time.Sleep(c.Interval)
+	time.Sleep(window)
 	_, after, afterErr := c.usage(ctx, j)
-	return (after - before) / c.Interval.Seconds() / float64(len(t)), errors.Join(beforeErr, afterErr, <-done)
+	return (after - before) / window.Seconds() / float64(len(t)), errors.Join(beforeErr, afterErr, <-done)
 }
 
 // usage returns the CPU time of all masters, and the requests to the first master.
