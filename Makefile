@@ -24,7 +24,7 @@ COMPOSE = .ci/compose
 out = '$(subst ','\'',$(patsubst ~/%,$(HOME)/%,$(OUT)))'
 
 .DEFAULT_GOAL := help
-.PHONY: help test test-all test-full test-race test-servers test-install pin slow-tests chaos-program chaos soak search replay results images bench up down
+.PHONY: help test test-all test-full test-race race test-servers test-install pin slow-tests chaos-program chaos soak search replay results images bench up down
 
 help: ## list the targets
 	@echo 'make TARGET [NAME=value ...]'
@@ -67,6 +67,9 @@ test-race: PACKAGES := $(filter-out chaos/peers%,$(PACKAGES))
 test-race: ## run the tests under the race detector
 	@$(call GOTEST,-race -tags checkmutex,-skip $(NO_RACES))
 
+# Deprecated: use test-race.
+race: test-race
+
 test-servers: PACKAGES = redlock redlock/fence cmd/redlock chaos/masters
 test-servers: ## run the tests of the lock on each Redis or Valkey program in SERVERS
 	@failed=; for server in $(or $(SERVERS),$(error SERVERS names no program)); do \
@@ -87,7 +90,7 @@ slow-tests: ## run the tests, and list those that take longer than 2 s
 # OUT may contain spaces, so it cannot be part of a prerequisite.
 chaos-program:
 	@mkdir -p $(out) && go build -o $(out)/chaos ./cmd/chaos
-out/chaos: chaos-program
+%/chaos: chaos-program ;
 
 chaos: export LOCK := $(LOCK)
 chaos: chaos-program ## search a simulation for failures, play the scenarios on real masters, and write OUT/report.html

@@ -17,6 +17,12 @@ var oldNames = map[string]string{
 	"guard all":   string(GuardReadsWrites),
 }
 
+// successors has what the harness plays instead of strict mode. These are not aliases, because their results differ.
+var successors = map[string]string{
+	"scheme redlockstrict": "redlock-rejoin",
+	"scenario crashstrict": "crash-rejoin",
+}
+
 // CurrentName returns the present name of a scheme, fault or guard. The name may be an old one.
 func CurrentName(what, name string) string {
 	return cmp.Or(oldNames[what+" "+spelling.Fold(name)], name)
@@ -37,5 +43,8 @@ func ByName[T any](what string, all []T, name string, nameOf func(T) string) (T,
 		names = append(names, nameOf(t))
 	}
 	var zero T
+	if next, ok := successors[what+" "+want]; ok {
+		return zero, fmt.Errorf("%s %q: the harness does not play strict mode, which is deprecated; use %s", what, name, next)
+	}
 	return zero, fmt.Errorf("unknown %s %q%s: want %s", what, name, spelling.Hint(name, names), strings.Join(names, ", "))
 }

@@ -46,6 +46,11 @@ func (s *Skewed) Freeze(at time.Time) {
 	s.change(func(l *mapping) { l.own.Wall, l.frozen = at.Round(0), true })
 }
 
+// Thaw lets a frozen wall clock continue from the time that it shows.
+func (s *Skewed) Thaw() {
+	s.change(func(l *mapping) { l.frozen = false })
+}
+
 // Now implements Clock.
 func (s *Skewed) Now() Reading {
 	s.mu.Lock()

@@ -21,6 +21,15 @@ func Valid(n, need int) error {
 	return nil
 }
 
+// Intersection returns how many voters two sets of a and b out of n voters have
+// in common at least. A size outside 0 to n counts as the nearest of the two.
+func Intersection(n, a, b int) int {
+	if min(n, a, b) <= 0 {
+		return 0
+	}
+	return max(min(a, n)-n+min(b, n), 0)
+}
+
 // Outcome is the result of the votes so far. Once it is Won or Lost, no further
 // vote changes it.
 type Outcome int

@@ -25,7 +25,7 @@ func (m *Master) ServerProcess() *child.Process { return m.server().process.(log
 func (m *Master) ServerDir() string { return m.server().dir }
 
 // SyncAOF writes the append-only file to disk.
-func (m *Master) SyncAOF() error { return m.server().aof.sync() }
+func (m *Master) SyncAOF() error { return m.server().aof.syncAll(context.Background(), m.client) }
 
 // ReplaceClockFile gives the master a clock file that its running server does not read.
 func (m *Master) ReplaceClockFile() error {

@@ -12,6 +12,7 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/masters"
 	"github.com/quorumlock/quorumlock/chaos/masters/embedded"
 	"github.com/quorumlock/quorumlock/chaos/masters/masterstest"
+	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
 func TestPauseDelaysRequestsUntilResume(t *testing.T) {
@@ -90,6 +91,11 @@ func TestPowerLossKeepsWhatWasOnDisk(t *testing.T) {
 					must(t, m.SyncAOF())
 				}
 				do(t, m, "SET", "new", "1")
+				if persistence == masters.AOFEverysec { // the server delays the write while an fsync runs
+					testenv.Eventually(t, "the write is in the file", func() bool {
+						return strings.Contains(do(t, m, "INFO", "persistence"), "aof_buffer_length:0\r")
+					})
+				}
 				proof := proved(t)(m.PowerLoss(ctx))
 				if got := do(t, m, "EXISTS", "old", "new"); got != kept {
 					t.Errorf("%s keys are left, want %s: %s", got, kept, proof)

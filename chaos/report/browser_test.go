@@ -271,7 +271,7 @@ func TestPageEscapesHostileNames(t *testing.T) {
 	d.World, d.Verdict = "sim", chaos.Breaks
 	r := Results{Meta: Meta{Commit: hostile, Redis: hostile, Nodes: hostile}, Run: &Run{hostile, hostile}, Cells: []Cell{c, d},
 		Measures: []Measures{{Scheme: hostile}}}
-	story := Story{c.Key(), hostile, hostile, chaos.History{{Actor: hostile, Kind: chaos.Began, Fault: hostile, Text: hostile}, {Actor: hostile, Kind: hostile}}}
+	story := Story{c.Key(), hostile, hostile, chaos.History{{Actor: hostile, Kind: chaos.Began, Fault: hostile, Text: hostile}, {Actor: hostile, Kind: hostile}}, ""}
 	other := story
 	other.Key, other.Events = d.Key(), nil
 	tab := open(pageOf(t, r, []Story{story, other}), 390, 844)

@@ -118,7 +118,7 @@ func fixtureOf(scenarioCount, faultCount int) (Results, []Story) {
 				}
 				r.Cells = append(r.Cells, c)
 				stories = append(stories, Story{c.Key(), "Kleppmann, \"Protecting a resource with a lock\"",
-					"1 is stopped between its last check and its write, for longer than its lease", h})
+					"1 is stopped between its last check and its write, for longer than its lease", h, ""})
 			}
 		}
 	}
@@ -133,7 +133,7 @@ func fixtureOf(scenarioCount, faultCount int) (Results, []Story) {
 					Reached: 1400, Available: 1500, Expected: verdict, Verdict: verdict, Replay: "make search SCHEME=" + scheme}
 				if verdict == chaos.Breaks {
 					c.Faults, c.Corruptions, c.Replay = 1, 1, fmt.Sprintf("make replay PLAN='%s client-pause no-guard counter 2x1 4 1@7:pause,913ms'", scheme)
-					stories = append(stories, Story{c.Key(), "", "a client, or two, stop for longer than the lease", gcPause(false)})
+					stories = append(stories, Story{c.Key(), "", "a client, or two, stop for longer than the lease", gcPause(false), ""})
 				}
 				r.Cells = append(r.Cells, c)
 			}

@@ -122,7 +122,7 @@ func (r *Results) Add(other Results) {
 		sum.Refusals += c.Refusals
 		sum.Reached += c.Reached
 		sum.Available += c.Available
-		fewer := c.Faults > 0 && c.Faults < sum.Faults
+		fewer := c.Faults > 0 && (c.Faults < sum.Faults || sum.Faults == 0)
 		if c.Verdict == chaos.Breaks && sum.Verdict != chaos.Breaks || sum.Verdict == chaos.Inconclusive || fewer {
 			sum.Verdict, sum.Seed, sum.Plan, sum.Replay, sum.Faults = c.Verdict, c.Seed, c.Plan, c.Replay, c.Faults
 		}
@@ -133,5 +133,9 @@ func (r *Results) Add(other Results) {
 // Save writes results.json.
 func (r Results) Save(path string) error { return save("the results", path, r) }
 
-// Load reads results.json.
-func Load(path string) (Results, error) { return load[Results]("the results", path) }
+// Load reads the results.json of any release.
+func Load(path string) (Results, error) {
+	r, err := load[Results]("the results", path)
+	r.upgrade()
+	return r, err
+}

@@ -2,6 +2,7 @@ package report
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 
 	"github.com/quorumlock/quorumlock/chaos"
@@ -26,6 +27,7 @@ type Story struct {
 	Source string        `json:"source,omitempty"` // of the scenario
 	About  string        `json:"about,omitempty"`  // one line
 	Events chaos.History `json:"events"`
+	Replay string        `json:"replay"` // the command that repeats the run
 }
 
 // Faults returns a line for each injected fault, with the proof that it took effect.
@@ -38,11 +40,33 @@ func (s Story) Faults() (lines []string) {
 	return lines
 }
 
-// SaveStories writes a file of stories.
-func SaveStories(path string, stories []Story) error { return save("the stories", path, stories) }
+// SaveStories writes a file of stories. It adds the events in words, for other programs.
+func SaveStories(path string, stories []Story) error {
+	type described struct {
+		Story
+		Title    string   `json:"title"`
+		Steps    []string `json:"steps"`
+		Injected []string `json:"injected"`
+	}
+	var all []described
+	for _, s := range stories {
+		d := described{Story: s, Title: fmt.Sprintf("%s, %s, %s", s.Fault, s.Scheme, s.Guard.Label()), Injected: s.Faults()}
+		for _, e := range s.Events {
+			d.Steps = append(d.Steps, fmt.Sprintf("%.3f s: %s", e.At.Seconds(), sentence(e)))
+		}
+		all = append(all, d)
+	}
+	return save("the stories", path, all)
+}
 
-// LoadStories reads a file of stories.
-func LoadStories(path string) ([]Story, error) { return load[[]Story]("the stories", path) }
+// LoadStories reads a file of stories of any release.
+func LoadStories(path string) ([]Story, error) {
+	stories, err := load[[]Story]("the stories", path)
+	for i := range stories {
+		stories[i].upgrade()
+	}
+	return stories, err
+}
 
 // isMaster reports whether an actor is a master. Clients have numbers.
 func isMaster(actor string) bool { return len(actor) == 1 && actor[0] >= 'A' && actor[0] <= 'Z' }

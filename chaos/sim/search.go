@@ -159,3 +159,20 @@ func (r *Runner) searchNeighbors(scheme chaos.Scheme, plan Plan, atLeast int) *P
 	}
 	return nil
 }
+
+// NearbyBreak returns a plan that breaks the lock with the same faults, a few steps later or earlier. It returns nil if it finds none, or
+// if the plan itself breaks the lock.
+func NearbyBreak(scheme chaos.Scheme, plan Plan) *Plan {
+	var r Runner
+	defer r.Close()
+	if r.Run(scheme, plan, nil).severity() > 0 {
+		return nil
+	}
+	plan.Faults = slices.Clone(plan.Faults)
+	for i, f := range plan.Faults {
+		if f.Step > 1 { // the first step is the same in every version
+			plan.Faults[i].Step = min(f.Step, 100) + masterCount // the steps bound the search
+		}
+	}
+	return r.searchNeighbors(scheme, plan, 1)
+}

@@ -140,7 +140,7 @@ func playUntilReached(ctx context.Context, w io.Writer, r live.Run, count string
 	cell := cellOfRun(r, result, expected)
 	cell.Runs = plays
 	conclusion(w, result, expected)
-	return played{cell: cell, story: report.Story{Key: cell.Key(), Source: r.Scenario.Source, About: r.Scenario.About, Events: result.History}}
+	return played{cell: cell, story: report.Story{Key: cell.Key(), Replay: cell.Replay, Source: r.Scenario.Source, About: r.Scenario.About, Events: result.History}}
 }
 
 // place returns the resource of a run, and nameOf the scenario with its resource.

@@ -52,7 +52,8 @@ func storyOf(c sim.Cell, f sim.Finding) (report.Story, bool) {
 		return report.Story{}, false
 	}
 	outcome := sim.Run(c.Scheme, *f.Worst, nil)
-	return report.Story{Key: cellOf(c, f).Key(), About: c.Fault.About, Events: outcome.History}, true
+	cell := cellOf(c, f)
+	return report.Story{Key: cell.Key(), Replay: cell.Replay, About: c.Fault.About, Events: outcome.History}, true
 }
 
 // machine describes the machine and the command of this run.

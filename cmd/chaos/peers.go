@@ -18,6 +18,7 @@ import (
 
 	"github.com/quorumlock/quorumlock/chaos"
 	"github.com/quorumlock/quorumlock/chaos/cluster"
+	"github.com/quorumlock/quorumlock/internal/spelling"
 )
 
 // peer is a lock that the program of chaos/peers has: a line of `peers list`.
@@ -69,7 +70,7 @@ func listPeers(ctx context.Context, w io.Writer, program, want string) (locks []
 	}
 	systems := map[string]*cluster.Pool{}
 	for _, p := range peers {
-		if p.Unavailable != "" && want != "all" {
+		if p.Unavailable != "" && !meansAll(want) {
 			return nil, nil, fmt.Errorf("%s cannot run here: %s", p.Name, p.Unavailable)
 		}
 		if p.Unavailable != "" {
@@ -98,16 +99,18 @@ func listPeers(ctx context.Context, w io.Writer, program, want string) (locks []
 	return locks, missing, nil
 }
 
+func meansAll(peers string) bool { return spelling.Fold(peers) == "all" }
+
 // choosePeers returns the wanted peers, in the order of all.
 func choosePeers(all []peer, want string) ([]peer, error) {
-	if want == "all" {
+	if meansAll(want) {
 		return all, nil
 	}
 	wanted := map[peer]bool{}
 	for name := range strings.SplitSeq(want, ",") {
 		p, err := chaos.ByName("lock", all, strings.TrimSpace(name), func(p peer) string { return p.Name })
 		if err != nil {
-			return nil, fmt.Errorf("%w, or all", err)
+			return nil, fmt.Errorf("%w, or all%s", err, spelling.Hint(name, []string{"all"}))
 		}
 		wanted[p] = true
 	}

@@ -41,7 +41,14 @@ func replayCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return sim.WriteStory(cmd.OutOrStdout(), scheme, plan)
+			if err := sim.WriteStory(cmd.OutOrStdout(), scheme, plan); err != nil || r.plan == "" && r.from == "" {
+				return err
+			}
+			if nearby := sim.NearbyBreak(scheme, plan); nearby != nil {
+				cmd.PrintErrf("If this plan broke the lock in another version, its steps have moved. The same faults break it here: %s\n",
+					suggest("replay", setting("PLAN", nearby.String())))
+			}
+			return nil
 		},
 	}
 	f := cmd.Flags()

@@ -174,7 +174,7 @@ func (sel selection) searches() bool {
 }
 
 // isComparison reports whether the run compares all locks of other libraries and systems.
-func (sel selection) isComparison() bool { return sel.peers == "all" && sel.limit() == "" }
+func (sel selection) isComparison() bool { return meansAll(sel.peers) && sel.limit() == "" }
 
 // partial returns why the selection is not a complete run, or "".
 func (sel selection) partial() string {

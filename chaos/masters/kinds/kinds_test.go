@@ -25,6 +25,7 @@ func withServer(t *testing.T, prints string) {
 	bin := t.TempDir()
 	script := "#!/bin/sh\necho '" + prints + "'\n"
 	must(t, os.WriteFile(filepath.Join(bin, "redis-server"), []byte(script), 0o700))
+	t.Setenv(testenv.ServerVar, "")
 	t.Setenv("PATH", bin)
 	withoutDocker(t)
 }
@@ -49,6 +50,7 @@ func TestChooseAutoPrefersRedisServerToEmbedded(t *testing.T) {
 }
 
 func TestChooseAutoTellsWhatIsMissing(t *testing.T) {
+	t.Setenv(testenv.ServerVar, "")
 	t.Setenv("PATH", t.TempDir())
 	withoutDocker(t)
 	k, reason, err := kinds.Choose(t.Context(), "auto")
@@ -102,6 +104,7 @@ func TestChooseTakesAKindByName(t *testing.T) {
 	if k != embedded.Kind || reason == "" {
 		t.Errorf("chose %v because %q", k, reason)
 	}
+	t.Setenv(testenv.ServerVar, "")
 	t.Setenv("PATH", t.TempDir())
 	_, _, err = kinds.Choose(t.Context(), "process")
 	mustBe(t, err, masters.ErrUnsupported)
