@@ -18,7 +18,7 @@ func check(ctx context.Context, servers []*transport.Redis, s *settings) (Health
 	if ctx == nil {
 		return Health{}, invalid("the context is nil")
 	}
-	config := &diagnosis.Config{Quorum: s.need, TTL: s.ttl}
+	config := &diagnosis.Config{Quorum: s.need, TTL: s.ttl, Strict: s.strict}
 	if s.rejoinDelay > 0 {
 		config.Rejoining = func(uptime time.Duration) error {
 			if left := rejoinsIn(s.rejoinDelay, uptime); left > 0 {

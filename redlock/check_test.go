@@ -239,6 +239,8 @@ func TestCheckWarnsOfSettingsThatLoseLocks(t *testing.T) {
 		{"CONFIG SET appendonly no", "PING", redlock.FindingNoPersistence},
 		{"CONFIG SET appendonly yes appendfsync everysec", "CONFIG SET appendonly no", redlock.FindingLateSync},
 		{"ACL SETUSER default -info", "ACL SETUSER default +@all", redlock.FindingNoInfo},
+		{"ACL SETUSER default -mget", "ACL SETUSER default +@all", redlock.FindingFewRights},
+		{"ACL SETUSER default -pttl", "ACL SETUSER default +@all", redlock.FindingFewRights},
 		{"ACL SETUSER default -config", "ACL SETUSER default +@all", redlock.FindingNoConfig},
 		{"ACL SETUSER default resetkeys ~order*", "ACL SETUSER default allkeys", redlock.FindingUntriedRights},
 	} {

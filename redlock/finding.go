@@ -31,6 +31,7 @@ const (
 	FindingReplica       = diagnosis.FindingReplica       // it is a replica
 	FindingOldVersion    = diagnosis.FindingOldVersion    // its version is not supported
 	FindingMissingRights = diagnosis.FindingMissingRights // this user may not run a command that locks need
+	FindingCopiedMarker  = diagnosis.FindingCopiedMarker  // strict mode: it has the marker of another master
 	FindingNoScripts     = diagnosis.FindingNoScripts     // it does not run Lua scripts
 )
 
@@ -47,6 +48,7 @@ const (
 	FindingUnreachable   = diagnosis.FindingUnreachable   // there is no usable connection, for another reason
 	FindingOutOfMemory   = diagnosis.FindingOutOfMemory   // it refuses writes: maxmemory is reached
 	FindingRefusesWrites = diagnosis.FindingRefusesWrites // it refuses writes for another reason, such as a full disk
+	FindingUnmarked      = diagnosis.FindingUnmarked      // strict mode: it has no marker
 	FindingRejoining     = diagnosis.FindingRejoining     // it has restarted, see [WithRejoinDelay]
 )
 
@@ -63,6 +65,8 @@ const (
 	FindingNoRewriteSync = diagnosis.FindingNoRewriteSync // it loses its latest writes in a power loss during a rewrite of its file
 	FindingNoRunID       = diagnosis.FindingNoRunID       // it has no run_id, so it has two votes if it is given twice
 	FindingNoChannels    = diagnosis.FindingNoChannels    // this user may not use the channels that wake waiters
+	FindingFewRights     = diagnosis.FindingFewRights     // this user may not run MGET or PTTL, so locks need more commands
+	FindingNotStrict     = diagnosis.FindingNotStrict     // it has a marker, and this client does not use strict mode
 	FindingNoSpare       = diagnosis.FindingNoSpare       // about all masters: if any master fails, no lock can be acquired
 	FindingEvenNumber    = diagnosis.FindingEvenNumber    // about all masters: one master fewer would tolerate as many failures
 )

@@ -1,7 +1,9 @@
 package redlock
 
 import (
+	"context"
 	"errors"
+	"time"
 
 	"github.com/quorumlock/quorumlock/redlock/internal/leaf"
 	"github.com/quorumlock/quorumlock/redlock/transport"
@@ -24,6 +26,43 @@ const MarkerKey = transport.MarkerKey
 //
 // Deprecated: Use [WithRejoinDelay] and [RejoinError].
 var ErrUnmarked = transport.ErrUnmarked
+
+// Initialization has the settings of [Client.Initialize].
+//
+// Deprecated: Use [WithRejoinDelay], which needs no initialization.
+type Initialization struct {
+	// LongestTTL is the longest lease of any client of these masters. Initialize waits for this long.
+	LongestTTL time.Duration
+
+	// First is for masters of which no majority has a marker. All of them must answer. Tokens that all masters have lost are then exceeded
+	// only if the masters' clocks are right.
+	First bool
+
+	// Tell receives lines about the progress. It may be nil.
+	Tell func(line string)
+}
+
+// Initialize gives a marker to each master without one, see [WithStrict]. Later tokens are above all earlier ones. It is for operators, who
+// first find out why a master has lost its data. Make the client with [New], because [Connect] needs a quorum of markers.
+//
+// The error matches ErrInvalid, ctx's error, or ErrNoQuorum if a master is left without a marker. The call can be repeated.
+//
+// Deprecated: Use [WithRejoinDelay], which needs no initialization.
+func (c *Client) Initialize(ctx context.Context, how Initialization) error {
+	switch {
+	case ctx == nil:
+		return invalid("the context is nil")
+	case !c.settings.strict || c.servers == nil:
+		return invalid("Initialize needs a client of Redis servers with WithStrict")
+	case how.LongestTTL < MinTTL || how.LongestTTL > MaxTTL:
+		return invalid("the longest TTL %v is not within %v and %v", how.LongestTTL, MinTTL, MaxTTL)
+	case c.core.closed():
+		return errClosed
+	case how.Tell == nil:
+		how.Tell = func(string) {}
+	}
+	return c.initialize(ctx, how)
+}
 
 var errCopiedMarker = errors.New("has the marker of another master: it is the same server, or has a copy of its data")
 

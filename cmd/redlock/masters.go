@@ -30,6 +30,7 @@ type masterFlags struct {
 	key          string
 	quorum       int
 	rejoinDelay  time.Duration
+	strict       bool
 }
 
 func (f *masterFlags) addTo(cmd *cobra.Command) {
@@ -41,6 +42,7 @@ func (f *masterFlags) addTo(cmd *cobra.Command) {
 	flags.StringVar(&f.cert, "tls-cert", "", "a PEM `FILE` with the client certificate for rediss://")
 	flags.StringVar(&f.key, "tls-key", "", "a PEM `FILE` with the key of the client certificate")
 	flags.IntVar(&f.quorum, "quorum", 0, "how many masters must grant a lock, the same for all clients (default a majority)")
+	f.addStrict(cmd)
 	flags.SortFlags = false
 	cmd.MarkFlagsMutuallyExclusive("node", "nodes-file")
 	cmd.MarkFlagsRequiredTogether("tls-cert", "tls-key")
@@ -224,5 +226,5 @@ func (c connections) close() {
 
 // newClient returns a lock client that uses these connections. It does not close them.
 func (f *masterFlags) newClient(c connections, opts ...redlock.Option) (*redlock.Client, error) {
-	return redlock.New(c, append(opts, redlock.WithQuorum(f.quorumOf(len(c))), redlock.WithRejoinDelay(f.rejoinDelay))...)
+	return redlock.New(c, append(f.withStrict(opts), redlock.WithQuorum(f.quorumOf(len(c))), redlock.WithRejoinDelay(f.rejoinDelay))...)
 }

@@ -1,24 +1,20 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"io"
 	"maps"
-	"os"
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
 	"text/tabwriter"
 	"time"
 
-	"github.com/redis/go-redis/v9"
 	"github.com/spf13/cobra"
 
-	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
@@ -26,10 +22,11 @@ import (
 type lockState string
 
 const (
-	stateHeld    lockState = "held"
-	stateFree    lockState = "free"
-	stateSplit   lockState = "split" // only on all of them
-	stateUnknown lockState = "unknown"
+	stateHeld     lockState = "held"
+	stateReserved lockState = "reserved"
+	stateFree     lockState = "free"
+	stateSplit    lockState = "split" // only on all of them
+	stateUnknown  lockState = "unknown"
 )
 
 // masterLock is the state of a lock on one master.
@@ -37,23 +34,28 @@ type masterLock struct {
 	Node    string    `json:"node"`
 	State   lockState `json:"state"`
 	Holder  string    `json:"holder,omitempty"` // the name of its owner, or unknown
-	LeftMS  *int64    `json:"left_ms"`          // null: the lock is free, or the key does not expire
+	LeftMS  *int64    `json:"left_ms"`          // null: the lock is free, the key does not expire, or Error says why
 	Counter uint64    `json:"counter"`          // 0: there is no counter
 	Error   string    `json:"error,omitempty"`
 
-	value string        // of the key; never printed, because anyone who knows it can release the lock
-	left  time.Duration // neverExpires if the key has no expiry
+	value   string        // of the key; never printed, because anyone who knows it can release the lock
+	left    time.Duration // neverExpires if the key has no expiry
+	waiters int
 }
 
 const (
 	unknownHolder = "unknown"
 	neverExpires  = time.Duration(1<<63 - 1)
+	unknownExpiry = time.Duration(-1)
 )
 
 // lockStatus is the state of a lock on all masters.
 type lockStatus struct {
 	Key     string       `json:"key"`
 	State   lockState    `json:"state"`
+	Holder  string       `json:"holder,omitempty"`
+	LeftMS  *int64       `json:"left_ms"` // null unless a quorum has the same value and a known expiry
+	Waiters int          `json:"waiters"`
 	Quorum  int          `json:"quorum"`
 	Masters []masterLock `json:"masters"`
 	Summary string       `json:"summary"`
@@ -69,12 +71,13 @@ func statusCommand(env []string) *cobra.Command {
 
 The lock is
   held     if one client has it on a quorum of masters; the name of a client is host:pid by default
+  reserved if a quorum keeps it for the client that has waited longest, for a moment after a release
   free     if it is free on a quorum: the next client that asks gets it
   split    if neither is true: no client has the lock, and no client can get it until others release their
            keys or the keys expire
   unknown  if too few masters answered
 
-Exit status: 0 if the lock is held, free or split; 69 if it is unknown; 64 for wrong usage.`,
+Exit status: 0 if the lock is held, reserved, free or split; 69 if it is unknown; 64 for wrong usage.`,
 		Example: `  redlock status nightly-report
   redlock status --json nightly-report | jq -r .state`,
 		Args: func(_ *cobra.Command, args []string) error {
@@ -84,7 +87,7 @@ Exit status: 0 if the lock is held, free or split; 69 if it is unknown; 64 for w
 			return nil
 		},
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if args[0] == "" || strings.HasSuffix(args[0], transport.CounterSuffix) {
+			if args[0] == "" || strings.HasSuffix(args[0], transport.CounterSuffix) || masters.strict && args[0] == transport.MarkerKey {
 				return fmt.Errorf("%q is not the name of a lock", args[0])
 			}
 			c, err := masters.connect(cmd)
@@ -94,7 +97,7 @@ Exit status: 0 if the lock is held, free or split; 69 if it is unknown; 64 for w
 			defer c.close()
 			ctx, stop := signalContext()
 			defer stop()
-			s := readStatus(ctx, c, args[0], masters.quorumOf(len(c)))
+			s := masters.readLocks(ctx, c, args[0])[0]
 			if ctx.Err() != nil {
 				return context.Cause(ctx)
 			}
@@ -112,74 +115,14 @@ Exit status: 0 if the lock is held, free or split; 69 if it is unknown; 64 for w
 	return cmd
 }
 
-// answerTimeout is how long a master may take to answer.
-const answerTimeout = 2 * time.Second
-
-// readStatus asks all masters at the same time.
-func readStatus(ctx context.Context, c connections, key string, quorum int) lockStatus {
-	ctx, cancel := context.WithTimeout(ctx, answerTimeout)
-	defer cancel()
-	s := lockStatus{Key: key, Quorum: quorum, Masters: make([]masterLock, len(c))}
-	var wg sync.WaitGroup
-	for i, client := range c {
-		wg.Go(func() { s.Masters[i] = readMaster(ctx, client, key) })
-	}
-	wg.Wait()
-	s.evaluate()
-	return s
-}
-
-func readMaster(ctx context.Context, client redis.UniversalClient, key string) masterLock {
-	m := masterLock{State: stateUnknown}
-	if c, ok := client.(*redis.Client); ok {
-		m.Node = c.Options().Addr
-	}
-	pipe := client.Pipeline()
-	value, left, counter := pipe.Get(ctx, key), pipe.PTTL(ctx, key), pipe.Get(ctx, transport.CounterKey(key))
-	_, err := pipe.Exec(ctx) // err also has errors of the connection, which the commands do not have
-	for _, err := range []error{err, value.Err(), left.Err(), counter.Err()} {
-		if err != nil && !errors.Is(err, redis.Nil) {
-			m.Error = describeAnswer(err)
-			return m
-		}
-	}
-	m.Counter, _ = strconv.ParseUint(counter.Val(), 10, 64)
-	if value.Err() != nil {
-		m.State = stateFree
-		return m
-	}
-	m.State, m.value, m.left = stateHeld, value.Val(), neverExpires
-	if m.Holder = redlock.OwnerOf(m.value); m.Holder == "" {
-		m.Holder = unknownHolder
-	}
-	if left.Val() >= 0 {
-		m.left = left.Val()
-		m.LeftMS = new(m.left.Milliseconds())
-	}
-	return m
-}
-
-// describeAnswer returns the message for a master that answered with an error or not at all.
-func describeAnswer(err error) string {
-	text := transport.Redact(err.Error())
-	switch {
-	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, os.ErrDeadlineExceeded):
-		return fmt.Sprintf("no answer within %v", answerTimeout)
-	case redis.HasErrorPrefix(err, "WRONGTYPE"):
-		return "has other data under the key of the lock or of its counter; delete that data, or rename the lock: " + text
-	case redis.HasErrorPrefix(err, "NOPERM"):
-		return "this user may not run GET and PTTL on the lock's keys; see redlock doctor: " + text
-	}
-	return text
-}
-
 // evaluate sets the state and the summary.
 func (s *lockStatus) evaluate() {
 	byValue := map[string][]masterLock{}
 	free, failed := 0, 0
 	for _, m := range s.Masters {
+		s.Waiters = max(s.Waiters, m.waiters)
 		switch m.State {
-		case stateHeld:
+		case stateHeld, stateReserved:
 			byValue[m.value] = append(byValue[m.value], m)
 		case stateFree:
 			free++
@@ -192,7 +135,7 @@ func (s *lockStatus) evaluate() {
 	var counts []string
 	for _, value := range slices.Sorted(maps.Keys(byValue)) {
 		masters := byValue[value]
-		counts = append(counts, fmt.Sprintf("held by %s on %d", masters[0].holder(), len(masters)))
+		counts = append(counts, fmt.Sprintf("%s on %d", masters[0].claim(), len(masters)))
 		if len(masters) > len(largest) {
 			largest = masters
 		}
@@ -206,9 +149,7 @@ func (s *lockStatus) evaluate() {
 	details := fmt.Sprintf("%s; quorum %d of %d", strings.Join(counts, ", "), s.Quorum, n)
 	switch {
 	case len(largest) >= s.Quorum:
-		s.State = stateHeld
-		s.Summary = fmt.Sprintf("held by %s on %d of %d masters (quorum %d)%s",
-			largest[0].holder(), len(largest), n, s.Quorum, remaining(largest, s.Quorum))
+		s.setHolder(largest)
 	case free >= s.Quorum:
 		s.State = stateFree
 		s.Summary = fmt.Sprintf("free on %d of %d masters (quorum %d)", free, n, s.Quorum)
@@ -222,29 +163,50 @@ func (s *lockStatus) evaluate() {
 		s.State = stateSplit
 		s.Summary = fmt.Sprintf("split: no client has the lock, and no client can get it until keys are released or expire (%s)", details)
 	}
+	if s.Waiters > 0 {
+		s.Summary += fmt.Sprintf("; waiting clients: %d", s.Waiters)
+	}
 	if slices.ContainsFunc(s.Masters, func(m masterLock) bool { return m.Holder == unknownHolder }) {
 		s.Summary += "; an unknown client uses another library, or an older version of this one"
 	}
 }
 
-func (m *masterLock) holder() string {
-	if m.Holder == unknownHolder {
-		return "an unknown client"
+// claim returns the words for a key that is held or reserved.
+func (m *masterLock) claim() string {
+	switch {
+	case m.State == stateReserved:
+		return "reserved for a waiting client"
+	case m.Holder == unknownHolder:
+		return "held by an unknown client"
 	}
-	return m.Holder
+	return "held by " + m.Holder
 }
 
-// remaining returns a text with the time after which fewer than a quorum of these masters have the key.
-func remaining(masters []masterLock, quorum int) string {
+// remaining returns the time after which fewer than a quorum of these masters have the key.
+func remaining(masters []masterLock, quorum int) time.Duration {
 	var left []time.Duration
 	for _, m := range masters {
 		left = append(left, m.left)
 	}
 	slices.Sort(left)
-	if end := left[len(left)-quorum]; end != neverExpires {
-		return fmt.Sprintf(", for another %v unless it is extended", end)
+	return left[len(left)-quorum]
+}
+
+// setHolder sets the state of a lock for which these masters, a quorum, have the same value.
+func (s *lockStatus) setHolder(masters []masterLock) {
+	s.State, s.Holder = masters[0].State, masters[0].Holder
+	s.Summary = fmt.Sprintf("%s on %d of %d masters (quorum %d)", masters[0].claim(), len(masters), len(s.Masters), s.Quorum)
+	switch left := remaining(masters, s.Quorum); left {
+	case unknownExpiry:
+	case neverExpires:
+		s.Summary += ", without an expiry"
+	default:
+		s.LeftMS = new(left.Milliseconds())
+		s.Summary += fmt.Sprintf(", for another %v", left)
+		if s.State == stateHeld {
+			s.Summary += " unless it is extended"
+		}
 	}
-	return ", without an expiry"
 }
 
 func (s *lockStatus) print(w io.Writer, asJSON bool) error {
@@ -254,12 +216,14 @@ func (s *lockStatus) print(w io.Writer, asJSON bool) error {
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(t, "MASTER\tHOLDER\tEXPIRES IN\tCOUNTER")
 	for _, m := range s.Masters {
-		holder, left, counter := m.Holder, "-", "-"
+		holder, left, counter := cmp.Or(m.Holder, "(reserved)"), "-", "-"
 		switch {
 		case m.State == stateFree:
 			holder = "-"
 		case m.State == stateUnknown:
 			holder = "?"
+		case m.left == unknownExpiry:
+			left = "?"
 		case m.left == neverExpires:
 			left = "never"
 		default:

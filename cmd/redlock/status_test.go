@@ -8,6 +8,9 @@ import (
 	"os"
 	"strings"
 	"testing"
+	"time"
+
+	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
 func TestStatusShowsTheStateOfALock(t *testing.T) {
@@ -77,4 +80,15 @@ func TestStatusAnswersDespiteAStalledMaster(t *testing.T) {
 	must(t, err)
 	execute(c.env(), "status", "k").want(t, 0, "free on 2 of 3", "no answer within")
 	must(t, c.masters[0].Resume(bounded(t)))
+}
+
+func TestStatusShowsAReservation(t *testing.T) {
+	c, ok := startMasters(t, 1)
+	if !ok {
+		return
+	}
+	value := transport.ReservedPrefix + transport.Ticket(1, time.Second, "quorumlock:a")
+	must(t, c.masters[0].Client().Set(bounded(t), "k", value, time.Hour).Err())
+	execute(c.env(), "status", "k").want(t, 0, "(reserved)", "k: reserved for a waiting client on 1 of 1")
+	execute(c.env(), "status", "k", "--json").want(t, 0, `"state": "reserved"`)
 }

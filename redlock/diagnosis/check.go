@@ -32,6 +32,11 @@ type MasterHealth struct {
 	Findings        []Finding     // all problems
 	Errors          []error       // the findings that make it unfit or unavailable
 	Warnings        []string      // the texts of the other findings
+
+	// Marker is the id of its marker for strict mode, or "".
+	//
+	// Deprecated: Use RunID to identify a server, and redlock.WithRejoinDelay instead of strict mode.
+	Marker string
 }
 
 const (
@@ -46,6 +51,7 @@ const (
 type Config struct {
 	Quorum int
 	TTL    time.Duration
+	Strict bool // each master needs a marker of its own
 
 	// Rejoining returns an error if the vote of a master with this uptime does not count yet. It is nil without a rejoin delay.
 	Rejoining func(uptime time.Duration) error
@@ -66,6 +72,9 @@ func Examine(ctx context.Context, servers []*transport.Redis, s *Config) Health 
 		health.Masters[i] = m
 	}
 	health.findDuplicates()
+	if s.Strict {
+		health.findCopies()
+	}
 	health.findSpares(s.Quorum)
 	for i := range health.Masters {
 		health.Masters[i].summarize()

@@ -38,6 +38,7 @@ const (
 	FindingReplica       FindingCode = "replica"        // it is a replica
 	FindingOldVersion    FindingCode = "old-version"    // its version is not supported
 	FindingMissingRights FindingCode = "missing-rights" // this user may not run a command that locks need
+	FindingCopiedMarker  FindingCode = "copied-marker"  // strict mode: it has the marker of another master
 	FindingNoScripts     FindingCode = "no-scripts"     // it does not run Lua scripts
 )
 
@@ -54,6 +55,7 @@ const (
 	FindingUnreachable   FindingCode = "unreachable"        // there is no usable connection, for another reason
 	FindingOutOfMemory   FindingCode = "out-of-memory"      // it refuses writes: maxmemory is reached
 	FindingRefusesWrites FindingCode = "refuses-writes"     // it refuses writes for another reason, such as a full disk
+	FindingUnmarked      FindingCode = "unmarked"           // strict mode: it has no marker
 	FindingRejoining     FindingCode = "rejoining"          // it has restarted, see redlock.WithRejoinDelay
 )
 
@@ -70,6 +72,8 @@ const (
 	FindingNoRewriteSync FindingCode = "no-rewrite-sync" // it loses its latest writes in a power loss during a rewrite of its file
 	FindingNoRunID       FindingCode = "no-run-id"       // it has no run_id, so it has two votes if it is given twice
 	FindingNoChannels    FindingCode = "no-channels"     // this user may not use the channels that wake waiters
+	FindingFewRights     FindingCode = "few-rights"      // this user may not run MGET or PTTL, so locks need more commands
+	FindingNotStrict     FindingCode = "not-strict"      // it has a marker, and this client does not use strict mode
 	FindingNoSpare       FindingCode = "no-spare"        // about all masters: if any master fails, no lock can be acquired
 	FindingEvenNumber    FindingCode = "even-number"     // about all masters: one master fewer would tolerate as many failures
 )
@@ -77,10 +81,10 @@ const (
 // Severity returns what a finding of this kind means for locks.
 func (c FindingCode) Severity() Severity {
 	switch c {
-	case FindingSameServer, FindingReplica, FindingOldVersion, FindingMissingRights, FindingNoScripts:
+	case FindingSameServer, FindingReplica, FindingOldVersion, FindingMissingRights, FindingCopiedMarker, FindingNoScripts:
 		return Unfit
 	case FindingRefused, FindingUnknownHost, FindingNoAnswer, FindingExpectsTLS, FindingExpectsNoTLS, FindingCertificate, FindingLogin,
-		FindingLoading, FindingUnreachable, FindingOutOfMemory, FindingRefusesWrites, FindingRejoining:
+		FindingLoading, FindingUnreachable, FindingOutOfMemory, FindingRefusesWrites, FindingUnmarked, FindingRejoining:
 		return Unavailable
 	}
 	return Warning

@@ -25,7 +25,7 @@ const replicaText = "is a replica, which loses locks that its master has not cop
 // returns an error if the master did not run the script for another reason.
 func (m *MasterHealth) tryRights(ctx context.Context, client redis.UniversalClient, s *Config) error {
 	usesInfo := s.Rejoining != nil
-	var missing, refusals []string
+	var missing, useful, refusals []string
 	var reason error
 	tried := false
 	for _, run := range []struct {
@@ -52,14 +52,22 @@ func (m *MasterHealth) tryRights(ctx context.Context, client redis.UniversalClie
 		}
 	}
 	for i := 0; i+1 < len(refusals); i += 2 {
-		if command, err := refusals[i], errors.New(refusals[i+1]); m.findRefusal(err) != nil {
+		switch command, err := refusals[i], errors.New(refusals[i+1]); {
+		case m.findRefusal(err) == nil:
+		case command == "MGET" || command == "PTTL":
+			useful = append(useful, command)
+		default:
 			missing, reason = append(missing, command), err
 		}
+	}
+	if len(useful) > 0 {
+		m.addFinding(FindingFewRights, "this user may not run %s, so locks need more commands; \"ACL SETUSER <user> %s\" allows it",
+			strings.Join(useful, ", "), commandRules(useful))
 	}
 	if len(missing) == 0 {
 		return nil
 	}
-	rule := "+" + strings.ToLower(strings.Join(missing, " +"))
+	rule := commandRules(missing)
 	if !tried { // the script did not run, so any other right may be missing too
 		rule = "+eval +evalsha +get +mget +set +del +pexpire +pttl +time"
 		if usesInfo {
@@ -69,6 +77,10 @@ func (m *MasterHealth) tryRights(ctx context.Context, client redis.UniversalClie
 	m.addFinding(FindingMissingRights, "this user may not run %s, which locks need; \"ACL SETUSER <user> %s\" allows it (%w)",
 		strings.Join(missing, ", "), rule, reason)
 	return nil
+}
+
+func commandRules(commands []string) string {
+	return "+" + strings.ToLower(strings.Join(commands, " +"))
 }
 
 // tryChannels adds a finding if this user cannot wake waiters, or cannot be woken. That needs a new connection and is only a warning, so

@@ -1,0 +1,89 @@
+package main
+
+//lint:file-ignore SA1019 This file is the command line of the deprecated strict mode.
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/quorumlock/quorumlock/redlock"
+)
+
+// addStrict does not mark the flag as deprecated. That would print a line in every run, and cron would mail it.
+func (f *masterFlags) addStrict(cmd *cobra.Command) {
+	if !f.strict { // init is always strict
+		cmd.Flags().BoolVar(&f.strict, "strict", false, "a master without the marker of redlock init does not count (deprecated: lock with --rejoin-delay)")
+	}
+}
+
+func (f *masterFlags) withStrict(opts []redlock.Option) []redlock.Option {
+	if f.strict {
+		return append(opts, redlock.WithStrict())
+	}
+	return opts
+}
+
+func initCommand(env []string) *cobra.Command {
+	masters := masterFlags{env: env, strict: true}
+	var how redlock.Initialization
+	cmd := &cobra.Command{
+		Use:   "init --longest-ttl DURATION [flags]",
+		Short: "Give the masters their markers for --strict (deprecated: use --rejoin-delay)",
+		Long: `Deprecated: use --rejoin-delay, which needs no operator. It covers restarts, but not FLUSHALL.
+
+With --strict, a master counts only if it has a marker. A master that loses its data also loses its marker. init waits
+for the longest lease, and then writes the missing markers. Later tokens are above all earlier ones. You can repeat it.
+
+A majority of the masters must have a marker. Otherwise use --first: all masters must answer, and init reads all their
+counters. Tokens that all masters have lost are then exceeded only if the masters' clocks are right.
+
+Exit status: 0 all masters have their marker; 69 some do not; 64 wrong usage; 128 plus the number of a signal.`,
+		Example: `  redlock init --first --longest-ttl 30s   # for new masters
+  redlock init --longest-ttl 30s           # after a master has lost its data`,
+		Args: cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			c, err := masters.connect(cmd)
+			if err != nil {
+				return err
+			}
+			defer c.close()
+			locks, err := masters.newClient(c)
+			if err != nil {
+				return err
+			}
+			defer locks.Close()
+			ctx, stop := signalContext()
+			defer stop()
+			how.Tell = func(line string) { fmt.Fprintln(cmd.OutOrStdout(), line) }
+			var q *redlock.QuorumError
+			switch err = locks.Initialize(ctx, how); {
+			case err == nil:
+				how.Tell("all masters have their marker")
+			case ctx.Err() != nil:
+				return context.Cause(ctx)
+			case errors.As(err, &q):
+				return exitError{exitNoQuorum, errors.New(describeMarkers(q, len(c), how.First))}
+			}
+			return err
+		},
+	}
+	cmd.Flags().DurationVar(&how.LongestTTL, "longest-ttl", 0, "the longest lease of any client of these masters")
+	cmd.Flags().BoolVar(&how.First, "first", false, "go on even if no majority of the masters has a marker")
+	cmd.MarkFlagRequired("longest-ttl")
+	masters.addTo(cmd)
+	return cmd
+}
+
+// describeMarkers returns the message for masters that have not got their markers.
+func describeMarkers(q *redlock.QuorumError, n int, first bool) string {
+	text := fmt.Sprintf("%d of %d masters have their marker; run it again when this is corrected:", q.Won, n)
+	if majority := n/2 + 1; !first && q.Won < majority {
+		text = fmt.Sprintf("nothing was changed: %d of %d masters have a marker, and %d must; "+
+			"use --first if the masters are new, or if their data cannot be restored:", q.Won, n, majority)
+	}
+	return strings.Join(append([]string{text}, q.Reasons()...), "\n  ")
+}

@@ -1,0 +1,138 @@
+package redlock_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/quorumlock/quorumlock/redlock"
+	"github.com/quorumlock/quorumlock/redlock/transport"
+)
+
+// initialize calls Initialize with a new client. The functions run before its wait.
+func (c *cluster) initialize(first bool, meanwhile ...func()) error {
+	return c.client(redlock.WithStrict()).Initialize(bounded(c.t), redlock.Initialization{
+		LongestTTL: redlock.MinTTL, First: first, Tell: func(string) {
+			for _, f := range meanwhile {
+				f()
+			}
+		}})
+}
+
+func startMarkedServers(t *testing.T) (*cluster, bool) {
+	c, ok := startServers(t, 3)
+	if ok {
+		must(t, c.initialize(true))
+	}
+	return c, ok
+}
+
+func TestStrictModeGivesNoVoteToAFlushedMaster(t *testing.T) {
+	c, ok := startMarkedServers(t)
+	if !ok {
+		return
+	}
+	client := c.connect(redlock.WithStrict())
+	l := take(t, client, "held")
+	c.awaitHeld("held")
+	c.run("FLUSHALL", 0)
+	cycle(t, client, "other")
+	must(t, l.Extend(bounded(t)))
+	health, err := check(t, client)
+	must(t, err)
+	mustBe(t, errors.Join(health.Masters[0].Errors...), redlock.ErrUnmarked)
+	//lint:ignore SA1019 The test is about the deprecated field.
+	if health.Masters[0].Marker != "" || health.Masters[1].Marker == "" {
+		t.Errorf("%+v", health)
+	}
+	c.run("FLUSHALL", 1)
+	for _, err := range []error{
+		c.initialize(false, func() { t.Error("Initialize waits without a majority") }),
+		second(c.client(redlock.WithStrict()).TryAcquire(bounded(t), "held")),
+		second(connect(t, c.urls(""), redlock.WithStrict())),
+		l.Extend(bounded(t)),
+	} {
+		mustBeOnly(t, err, redlock.ErrNoQuorum)
+		mustBe(t, err, redlock.ErrUnmarked)
+	}
+}
+
+func TestStrictModeGivesNoVoteToACopiedMarker(t *testing.T) {
+	c, ok := startMarkedServers(t)
+	if !ok {
+		return
+	}
+	c.set(redlock.MarkerKey, c.get(redlock.MarkerKey)[0], 1)
+	mustFind(t, second(connect(t, c.urls(""), redlock.WithStrict())), redlock.ErrUnfit, redlock.FindingCopiedMarker)
+	c.run("FLUSHALL", 2)
+	for _, err := range []error{c.initialize(false), c.initialize(true), second(c.client(redlock.WithStrict()).TryAcquire(bounded(t), "lock"))} {
+		mustBeOnly(t, err, redlock.ErrNoQuorum)
+		mustMention(t, err, "has the marker of another master")
+	}
+}
+
+func TestTokensIncreaseBeforeDuringAndAfterStrictMode(t *testing.T) {
+	c, ok := startServers(t, 3)
+	if !ok {
+		return
+	}
+	section := criticalSection{last: time.Now().Add(24 * time.Hour).UnixMicro()} // so no clock helps
+	enter := func(opts ...redlock.Option) {
+		l := take(t, c.client(append(opts, redlock.WithQuorum(3))...), "lock")
+		section.enter(t, l)
+		drop(t, l)
+	}
+	c.set(transport.CounterKey("lock"), fmt.Sprint(section.last), 2)
+	c.run("LPUSH garden:fence post")
+	must(t, c.initialize(true))
+	enter(redlock.WithStrict())
+	for master := range 3 {
+		c.run("FLUSHALL", master)
+		must(t, c.initialize(false))
+	}
+	enter(redlock.WithStrict())
+	enter()
+	health, err := check(t, c.client())
+	if err != nil || !slices.Contains(codes(health.Masters[0].Findings), redlock.FindingNotStrict) {
+		t.Errorf("%v: %+v", err, health)
+	}
+}
+
+func TestInitializeMarksOnlyAfterAnUndisturbedWait(t *testing.T) {
+	c, ok := startMarkedServers(t)
+	if !ok {
+		return
+	}
+	before := c.get(redlock.MarkerKey)
+	must(t, c.initialize(true, func() { t.Error("Initialize waits for marked masters") }))
+	c.run("FLUSHALL", 0)
+	ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
+	defer cancel()
+	mustBeOnly(t, c.client(redlock.WithStrict()).Initialize(ctx, redlock.Initialization{LongestTTL: long}), context.DeadlineExceeded)
+	mustBe(t, c.initialize(false, func() { c.run("FLUSHALL", 0) }), redlock.ErrUnmarked)
+	mustBe(t, c.initialize(false, func() { c.set(redlock.MarkerKey, "abc", 0) }), redlock.ErrUnmarked) // another call has begun later
+	mustMention(t, c.initialize(true, func() { c.run("ACL SETUSER default -scan") }), "NOPERM")
+	c.run("ACL SETUSER default +scan")
+	for _, first := range []bool{false, true} {
+		mustBeOnly(t, c.initialize(first, func() { c.run("ACL SETUSER default -eval", 1) }), redlock.ErrNoQuorum)
+		c.run("ACL SETUSER default +eval")
+	}
+	if after := c.get(redlock.MarkerKey); !slices.Equal(after, []string{"abc", before[1], before[2]}) {
+		t.Errorf("the markers %q have become %q", before, after)
+	}
+}
+
+func TestInitializeRefusesBadInput(t *testing.T) {
+	c := startMasters(t, 1)
+	client, how := c.client(redlock.WithStrict()), redlock.Initialization{LongestTTL: redlock.MinTTL, First: true}
+	var none context.Context
+	mustBeOnly(t, client.Initialize(none, how), redlock.ErrInvalid)
+	mustBeOnly(t, client.Initialize(bounded(t), redlock.Initialization{}), redlock.ErrInvalid)
+	mustBeOnly(t, c.client().Initialize(bounded(t), how), redlock.ErrInvalid)
+	must(t, client.Initialize(bounded(t), how))
+	must(t, client.Close())
+	mustBe(t, client.Initialize(bounded(t), how), redlock.ErrClosed)
+}
