@@ -14,11 +14,21 @@ import (
 )
 
 // check examines the masters, and judges whether a client with these settings can use them.
-func check(ctx context.Context, servers []*transport.Redis, s *settings) (Health, error) {
+func check(ctx context.Context, servers []*transport.Redis, s *settings, names []string) (Health, error) {
 	if ctx == nil {
 		return Health{}, invalid("the context is nil")
 	}
 	config := &diagnosis.Config{Quorum: s.need, TTL: s.ttl, Strict: s.strict}
+	for _, name := range names {
+		if err := s.checkName(name); err != nil {
+			return Health{}, err
+		}
+		counter := transport.CounterKey(name)
+		if s.strict {
+			counter = transport.SharedCounterKey(name)
+		}
+		config.Keys = append(config.Keys, name, counter, transport.WaitersKey(name))
+	}
 	if s.rejoinDelay > 0 {
 		config.Rejoining = func(uptime time.Duration) error {
 			if left := rejoinsIn(s.rejoinDelay, uptime); left > 0 {

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"io"
@@ -68,12 +69,14 @@ type report struct {
 func doctorCommand(env []string) *cobra.Command {
 	masters := masterFlags{env: env}
 	var asJSON bool
+	var keys []string
 	var ttl time.Duration
 	cmd := &cobra.Command{
 		Use:   "doctor [flags]",
 		Short: "Check the masters, and say what to correct",
 		Long: `Check the version and the settings of each master, and try the commands that a lock needs. For each problem, say
 what to do. To try the commands, doctor writes a key that belongs to no lock, and deletes it at once.
+With --key, it also checks that this user may use the keys of that lock. It does not change them.
 
 unfit        correct this before you use these masters: the same server given twice, a replica, a server older than
              6.2, a user without the rights that locks need
@@ -89,6 +92,11 @@ acquired, or a master is unfit; 64 wrong usage.`,
 			if err := masters.checkTTL(ttl); err != nil {
 				return err
 			}
+			for _, key := range keys {
+				if err := checkKey(key); err != nil {
+					return err
+				}
+			}
 			c, err := masters.connect(cmd)
 			if err != nil {
 				return err
@@ -101,11 +109,20 @@ acquired, or a master is unfit; 64 wrong usage.`,
 			defer locks.Close()
 			ctx, stop := signalContext()
 			defer stop()
-			health, err := locks.Check(ctx)
+			health, err := locks.CheckLocks(ctx, keys...)
 			if ctx.Err() != nil {
 				return context.Cause(ctx)
 			}
+			if health.Masters == nil { // a name was refused
+				return err
+			}
 			r := newReport(health, err, masters.quorumOf(len(c)))
+			if err == nil && len(keys) == 0 && limitsKeys(ctx, c, health) {
+				if r.status == exitHealthy {
+					r.Summary = "no problem was found"
+				}
+				r.Summary += "; this user may use only some keys, so try the name of your lock with --key NAME"
+			}
 			if err := r.print(cmd.OutOrStdout(), asJSON); err != nil {
 				return exitError{exitInternal, err}
 			}
@@ -117,9 +134,24 @@ acquired, or a master is unfit; 64 wrong usage.`,
 	}
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON")
 	cmd.Flags().DurationVar(&ttl, "ttl", redlock.DefaultTTL, "the longest lease in use")
+	cmd.Flags().StringArrayVar(&keys, "key", nil, "the `NAME` of a lock whose rights to check; can be repeated")
 	masters.addTo(cmd)
 	masters.addRejoinDelay(cmd)
 	return cmd
+}
+
+// limitsKeys reports whether a master denies this user a random key. From Redis 7 on, the question does not appear in ACL LOG.
+func limitsKeys(ctx context.Context, c connections, health redlock.Health) bool {
+	const denied = `if redis.acl_check_cmd then return not redis.acl_check_cmd('SET', ARGV[1], '') end
+return type(redis.pcall('GET', ARGV[1])) == 'table'`
+	ctx, cancel := context.WithTimeout(ctx, answerTimeout)
+	defer cancel()
+	for i, client := range c {
+		if health.Masters[i].Reachable && client.Eval(ctx, denied, nil, rand.Text()).Val() == int64(1) {
+			return true
+		}
+	}
+	return false
 }
 
 // newReport evaluates the result of redlock.Client.Check.

@@ -39,7 +39,7 @@ because every user of the machine can read the arguments of a command.`,
 		SilenceUsage:  true,
 	}
 	root.SetVersionTemplate("redlock {{.Version}}\n")
-	root.AddCommand(runCommand(env), leadCommand(env), statusCommand(env), doctorCommand(env), benchCommand(env), initCommand(env))
+	root.AddCommand(runCommand(env), leadCommand(env), statusCommand(env), listCommand(env), doctorCommand(env), benchCommand(env), initCommand(env))
 	root.SetArgs(args)
 	root.SetIn(stdin)
 	root.SetOut(stdout)

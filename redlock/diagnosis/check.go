@@ -51,7 +51,8 @@ const (
 type Config struct {
 	Quorum int
 	TTL    time.Duration
-	Strict bool // each master needs a marker of its own
+	Strict bool     // each master needs a marker of its own
+	Keys   []string // that the user must be allowed to use
 
 	// Rejoining returns an error if the vote of a master with this uptime does not count yet. It is nil without a rejoin delay.
 	Rejoining func(uptime time.Duration) error

@@ -46,7 +46,7 @@ func inspect(bound context.Context, name string, client redis.UniversalClient, s
 	} else if transport.IsAnswer(err) {
 		err = nil // other commands may be allowed
 	}
-	for _, question := range []func(context.Context, redis.UniversalClient, *Config) error{m.readInfo, m.readConfig, m.tryRights, m.readMarker} {
+	for _, question := range []func(context.Context, redis.UniversalClient, *Config) error{m.readInfo, m.readConfig, m.tryRights, m.tryKeys, m.readMarker} {
 		if err == nil {
 			err = question(ctx, client, s)
 		}

@@ -83,6 +83,22 @@ func commandRules(commands []string) string {
 	return "+" + strings.ToLower(strings.Join(commands, " +"))
 }
 
+// tryKeys adds a finding for keys that this user may not use. A server checks the keys of a script even if the script does not touch them.
+func (m *MasterHealth) tryKeys(ctx context.Context, client redis.UniversalClient, s *Config) error {
+	var denied []string
+	for _, key := range s.Keys {
+		if err := client.Eval(ctx, "return 1", []string{key}).Err(); transport.DeniesKey(err) {
+			denied = append(denied, key)
+		} else if err != nil && !transport.IsAnswer(err) {
+			return err
+		}
+	}
+	if len(denied) > 0 {
+		m.addFinding(FindingMissingRights, "this user may not use the keys %q; \"ACL SETUSER <user> %s\" allows it", denied, transport.KeyRules(denied...))
+	}
+	return nil
+}
+
 // tryChannels adds a finding if this user cannot wake waiters, or cannot be woken. That needs a new connection and is only a warning, so
 // tryChannels gives up when ctx ends.
 func (m *MasterHealth) tryChannels(ctx context.Context, client redis.UniversalClient) {

@@ -1,0 +1,175 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"text/tabwriter"
+	"time"
+
+	"github.com/spf13/cobra"
+)
+
+const maxListLimit = 100_000
+
+// lister has the arguments of list.
+type lister struct {
+	masters masterFlags
+	prefix  string
+	limit   int
+	timeout time.Duration
+}
+
+// lockList is what list prints.
+type lockList struct {
+	Locks    []lockStatus `json:"locks"`
+	Complete bool         `json:"complete"` // a quorum was searched to the end, and the limit was enough
+	Summary  string       `json:"summary"`
+	Masters  []masterScan `json:"masters"`
+	noQuorum bool
+}
+
+func listCommand(env []string) *cobra.Command {
+	l := lister{masters: masterFlags{env: env}}
+	var asJSON bool
+	cmd := &cobra.Command{
+		Use:   "list [flags] [PREFIX]",
+		Short: "Show all locks, with their holders and waiting clients",
+		Long: `Show the locks that are not free, or only those whose names begin with PREFIX. The states are those of redlock status.
+This changes nothing, and shows neither other data nor the locks of other libraries.
+
+list searches each master with SCAN, 1,000 keys at a time, and rests for half of the time. The user needs the right +scan.
+The last line says if --limit or --timeout has ended the search early.
+
+Exit status: 0 if a quorum of masters answered; 69 if not; 64 for wrong usage.`,
+		Example: `  redlock list
+  redlock list --json order: | jq -r '.locks[].key'`,
+		Args: cobra.MaximumNArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			switch l.prefix = strings.Join(args, ""); {
+			case l.limit < 1 || l.limit > maxListLimit:
+				return fmt.Errorf("--limit %d is not between 1 and %d", l.limit, maxListLimit)
+			case l.timeout <= 0:
+				return fmt.Errorf("--timeout %v is not positive", l.timeout)
+			}
+			c, err := l.masters.connect(cmd)
+			if err != nil {
+				return err
+			}
+			defer c.close()
+			ctx, stop := signalContext()
+			defer stop()
+			list := l.list(ctx, c)
+			if ctx.Err() != nil {
+				return context.Cause(ctx)
+			}
+			if err := list.print(cmd.OutOrStdout(), asJSON); err != nil {
+				return exitError{exitInternal, err}
+			}
+			if list.noQuorum {
+				return exitError{status: exitNoQuorum}
+			}
+			return nil
+		},
+	}
+	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON")
+	cmd.Flags().IntVar(&l.limit, "limit", 1000, "the largest number of locks to show")
+	cmd.Flags().DurationVar(&l.timeout, "timeout", time.Minute, "the longest time for the search")
+	l.masters.addTo(cmd)
+	return cmd
+}
+
+// list reads the states after the search, so that they are recent even if the search took long.
+func (l *lister) list(ctx context.Context, c connections) lockList {
+	list := lockList{Locks: []lockStatus{}, Masters: make([]masterScan, len(c))}
+	search, cancel := context.WithTimeout(ctx, l.timeout)
+	defer cancel()
+	var wg sync.WaitGroup
+	for i, client := range c {
+		wg.Go(func() { list.Masters[i] = l.scan(search, client) })
+	}
+	wg.Wait()
+	var names []string
+	for _, m := range list.Masters {
+		names = append(names, m.names...)
+	}
+	slices.Sort(names)
+	for page := range slices.Chunk(slices.Compact(names), pageSize) {
+		if len(list.Locks) > l.limit {
+			break
+		}
+		for _, s := range l.masters.readLocks(ctx, c, page...) {
+			// A page that no master has answered must not look like free locks.
+			unread := !slices.ContainsFunc(s.Masters, func(m masterLock) bool { return m.State != stateUnknown })
+			if s.State != stateFree && slices.ContainsFunc(s.Masters, masterLock.isOurs) || unread && !l.masters.strict {
+				list.Locks = append(list.Locks, s)
+			}
+		}
+	}
+	list.summarize(l.limit, l.masters.quorumOf(len(c)))
+	return list
+}
+
+// isOurs reports whether the key has the value, the expiry and the counter of a lock.
+func (m masterLock) isOurs() bool {
+	return lockValue.MatchString(m.value) && m.left != neverExpires && m.Counter > 0
+}
+
+// summarize applies the limit, and names the reasons why locks may be missing.
+func (list *lockList) summarize(limit, quorum int) {
+	answered, searched := 0, 0
+	var denied, shared bool
+	for _, m := range list.Masters {
+		if m.Error == "" {
+			answered++
+		}
+		if m.Complete {
+			searched++
+		}
+		denied, shared = denied || m.denied, shared || m.shared
+	}
+	list.noQuorum, list.Complete = answered < quorum, searched >= quorum && len(list.Locks) <= limit
+	list.Locks = list.Locks[:min(limit, len(list.Locks))]
+	list.Summary = fmt.Sprintf("locks: %d", len(list.Locks))
+	if list.noQuorum {
+		list.Summary += fmt.Sprintf("; incomplete: %d of %d masters answered (quorum %d)", answered, len(list.Masters), quorum)
+	} else if !list.Complete {
+		list.Summary += "; incomplete: give a prefix, or raise --limit or --timeout"
+	}
+	if denied {
+		list.Summary += "; keys that this user may not read are left out"
+	}
+	if shared {
+		list.Summary += "; locks of strict mode appear only with --strict"
+	}
+}
+
+func (list *lockList) print(w io.Writer, asJSON bool) error {
+	if asJSON {
+		return printJSON(w, list)
+	}
+	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
+	fmt.Fprintln(t, "LOCK\tSTATE\tHOLDER\tEXPIRES IN\tWAITING")
+	for _, s := range list.Locks {
+		name, left := s.Key, "?"
+		if quoted := strconv.Quote(name); quoted != `"`+name+`"` { // a name may have any bytes
+			name = quoted
+		}
+		if s.LeftMS != nil {
+			left = (time.Duration(*s.LeftMS) * time.Millisecond).String()
+		}
+		fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%d\n", name, s.State, cmp.Or(s.Holder, "-"), left, s.Waiters)
+	}
+	for _, m := range list.Masters {
+		if m.Error != "" {
+			fmt.Fprintf(t, "%s: %s\n", m.Node, m.Error)
+		}
+	}
+	fmt.Fprintf(t, "\n%s\n", list.Summary)
+	return t.Flush()
+}

@@ -1,0 +1,109 @@
+//go:build unix
+
+package main
+
+import (
+	"encoding/json"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/quorumlock/quorumlock/redlock"
+	"github.com/quorumlock/quorumlock/redlock/transport"
+)
+
+// hash looks like the value of a lock of version 0.1.
+var hash = strings.Repeat("5a", 20)
+
+func (c *cluster) list(args ...string) (list lockList) {
+	c.t.Helper()
+	got := execute(c.env(), append([]string{"list", "--json"}, args...)...)
+	got.want(c.t, 0)
+	must(c.t, json.Unmarshal([]byte(got.stdout), &list))
+	if strings.Contains(got.stdout, hash) {
+		c.t.Errorf("the output has a value: %v", got)
+	}
+	return list
+}
+
+func (list lockList) want(t *testing.T, names ...string) {
+	t.Helper()
+	if !list.Complete || !slices.EqualFunc(list.Locks, names, func(s lockStatus, name string) bool { return s.Key == name }) {
+		t.Fatalf("want %q: %+v", names, list)
+	}
+}
+
+func TestListShowsLocksAndNoOtherData(t *testing.T) {
+	c, ok := startMasters(t, 3)
+	if !ok {
+		return
+	}
+	c.do("MSET {text}:fence 1 {list}:fence 1 {old}:fence 1 {garden}:fence wood {lasting}:fence 1 lasting " + hash)
+	c.do("SET text private EX 600")
+	c.do("LPUSH list private")
+	for _, key := range []string{"session", "garden", "old"} {
+		c.do("SET " + key + " " + hash + " EX 600")
+	}
+	must(t, c.acquire("released").Release(bounded(t)))
+	names := []string{"a", "b\n*", "c{d}e", "f}", "{g}"}
+	for _, name := range names {
+		c.acquire(name)
+	}
+	c.list().want(t, slices.Insert(names, 4, "old")...)
+
+	waiter, err := redlock.Connect(bounded(t), c.urls(""), redlock.WithTTL(time.Minute))
+	must(t, err)
+	defer waiter.Close()
+	go waiter.Acquire(t.Context(), "a")
+	eventually(t, "list shows the waiter", func() bool { return c.list("a").Locks[0].Waiters == 1 })
+	a := c.list("a")
+	a.want(t, "a")
+	if s := a.Locks[0]; s.State != stateHeld || s.LeftMS == nil || *s.LeftMS <= 0 || !strings.Contains(s.Holder, ":") {
+		t.Errorf("%+v", s)
+	}
+	execute(c.env(), "list").want(t, 0, a.Locks[0].Holder, `"b\n*"`, "locks: 6\n")
+
+	user := envWith(c.urls("locks:secret@")...)
+	c.do("ACL SETUSER locks on >secret ~a ~{a}* +get")
+	execute(user, "list").want(t, exitNoQuorum, "+scan")
+	c.do("ACL SETUSER locks +scan")
+	execute(user, "list").want(t, 0, "locks: 1; keys that this user may not read")
+	c.kill(0)
+	execute(c.env(), "list").want(t, 0, "locks: 6\n", "connection refused")
+	c.kill(1)
+	execute(c.env(), "list").want(t, exitNoQuorum, "incomplete: 1 of 3")
+}
+
+func TestListIsBounded(t *testing.T) {
+	c, ok := startMasters(t, 1)
+	if !ok {
+		return
+	}
+	const fill = `for i = 1, 2500 do redis.call('SET', i, ARGV[1], 'EX', 600) redis.call('SET', '{' .. i .. '}:fence', 1) end return 1`
+	must(t, c.masters[0].Client().Eval(bounded(t), fill, nil, hash).Err())
+	execute(c.env(), "list", "--limit=2500").want(t, 0, "locks: 2500\n")
+	execute(c.env(), "list").want(t, 0, "locks: 1000; incomplete")
+	for _, bound := range []string{"--limit=1", "--timeout=1ns"} {
+		c.do("CONFIG RESETSTAT")
+		execute(c.env(), "list", bound).want(t, 0, "incomplete")
+		if stats := c.masters[0].Client().Info(bounded(t), "commandstats").Val(); !strings.Contains(stats, "cmdstat_scan:calls=1,") {
+			t.Errorf("%s does not end the search: %s", bound, stats)
+		}
+	}
+	execute(c.env(), "list", "--limit=0").want(t, exitUsage, "--limit")
+	execute(c.env(), "list", "--timeout=0").want(t, exitUsage, "--timeout")
+}
+
+func TestListFindsLocksOfStrictMode(t *testing.T) {
+	c, ok := startMasters(t, 3)
+	if !ok {
+		return
+	}
+	execute(c.env(), "init", "--first", "--longest-ttl=10ms").want(t, 0)
+	execute(c.env(), "run", "--strict", "--key=k", longTTL, "--min-hold=5m", "true").want(t, 0)
+	c.do("SET " + transport.SharedCounterKey("session") + " 1")
+	c.do("SET session "+hash+" EX 600", 0)
+	c.list("--strict").want(t, "k")
+	execute(c.env(), "list").want(t, 0, "only with --strict")
+}

@@ -1,0 +1,107 @@
+package main
+
+import (
+	"context"
+	"regexp"
+	"strings"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/quorumlock/quorumlock/clock"
+	"github.com/quorumlock/quorumlock/redlock/transport"
+)
+
+// pageSize is the number of keys for one round trip.
+const pageSize = 1000
+
+// lockValue matches the start of the values that clients and masters give to the key of a lock. That start has at most 41 bytes.
+var lockValue = regexp.MustCompile(`^([0-9a-f]{40}( |$)|` + transport.ReservedPrefix + `\d{16})`)
+
+// A masterScan is the search for locks on one master.
+type masterScan struct {
+	Node     string `json:"node"`
+	Complete bool   `json:"complete"`
+	Error    string `json:"error,omitempty"`
+
+	names  []string
+	denied bool // this user may not read some keys
+	shared bool // it has counters of strict mode
+}
+
+// scan searches one master until it has more names than the limit, or ctx ends. It rests after each page for as long as the page took.
+func (l *lister) scan(ctx context.Context, client redis.UniversalClient) masterScan {
+	s := masterScan{Node: addressOf(client)}
+	for cursor := uint64(0); !s.Complete && len(s.names) <= l.limit; {
+		start := time.Now()
+		var err error
+		if cursor, err = l.scanPage(ctx, client, cursor, &s); err != nil {
+			rights := "+scan +get"
+			if l.masters.strict {
+				rights += " +getrange"
+			}
+			s.Error = describeAnswer(err, rights)
+			break
+		}
+		if s.Complete = cursor == 0; !s.Complete && clock.System().Sleep(ctx, time.Since(start)) != nil {
+			break
+		}
+	}
+	return s
+}
+
+// scanPage finds locks by their counters, so it reads no other data. In strict mode, locks have no counters of their own. There it reads
+// the first bytes of every string.
+func (l *lister) scanPage(ctx context.Context, client redis.UniversalClient, cursor uint64, s *masterScan) (next uint64, err error) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), answerTimeout) // the end of the search is not an error of the master
+	defer cancel()
+	pattern := "*" + transport.CounterSuffix
+	if l.masters.strict {
+		pattern = "*"
+	}
+	keys, next, err := client.ScanType(ctx, cursor, pattern, pageSize, "string").Result()
+	if err != nil {
+		return 0, err
+	}
+	pipe, values := client.Pipeline(), map[string]*redis.StringCmd{}
+	for _, key := range keys {
+		if !l.masters.strict {
+			s.shared = s.shared || sharedCounter.MatchString(key)
+			for _, name := range countedBy(key) {
+				if strings.HasPrefix(name, l.prefix) {
+					values[name] = pipe.Get(ctx, name)
+				}
+			}
+		} else if strings.HasPrefix(key, l.prefix) {
+			values[key] = pipe.GetRange(ctx, key, 0, 40)
+		}
+	}
+	if err := executePipeline(ctx, pipe); err != nil {
+		return 0, err
+	}
+	for name, value := range values {
+		switch err := errorOf(value); {
+		case transport.DeniesKey(err):
+			s.denied = s.denied || !strings.HasPrefix(name, "{") // with braces, it is mostly the second guess of countedBy
+		case err != nil && transport.CauseOf(err) != transport.CauseWrongType:
+			return 0, err
+		case lockValue.MatchString(value.Val()):
+			s.names = append(s.names, name)
+		}
+	}
+	return next, nil
+}
+
+// sharedCounter matches the results of [transport.SharedCounterKey].
+var sharedCounter = regexp.MustCompile(`^quorumlock:[0-9a-f]{3}:fence$`)
+
+// countedBy returns the names of the locks that have this counter. The locks a and {a} have the same one.
+func countedBy(counter string) (names []string) {
+	tagged := strings.TrimSuffix(counter, transport.CounterSuffix)
+	for _, name := range []string{tagged, strings.TrimSuffix(strings.TrimPrefix(tagged, "{"), "}")} {
+		if transport.CounterKey(name) == counter {
+			names = append(names, name)
+		}
+	}
+	return names
+}
