@@ -124,7 +124,7 @@ images: ## build the container images quorumlock/redlock and quorumlock/chaos, w
 
 bench: ## time acquire, release and hand-over beside the bare bound, then compare with redsync and redislock
 	@go test -run '^$$' -bench 'Pair|HandOver|CounterMemory' -benchtime 2s -benchmem ./redlock
-	@cd chaos/peers && go run . bench
+	@cd chaos/peers && go run . bench && go run . contend
 
 up: ## start five masters in Docker on 127.0.0.1:7001-7005
 	@. .ci/redis-image; $(COMPOSE) up -d

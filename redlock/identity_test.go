@@ -6,6 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/redis/go-redis/v9"
+
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
@@ -85,5 +87,17 @@ func TestAcquireSeldomAsksForTheIdentityOfAMaster(t *testing.T) {
 	}
 	if n := asked() - before; n < 2 || n > 10+2*int(time.Since(start).Seconds()) {
 		t.Errorf("asked %d times for 200 locks", n)
+	}
+}
+
+func TestAcquireCountsNoVoteOfAReplicaThatAcceptsWrites(t *testing.T) {
+	c, ok := startServers(t, 2)
+	if !ok {
+		return
+	}
+	c.run("CONFIG SET replica-read-only no", 0)
+	c.run("REPLICAOF "+strings.Replace(c.masters[1].Addr(), ":", " ", 1), 0)
+	for _, clients := range [][]redis.UniversalClient{c.clients(), resending(c.clients())} {
+		mustBeOnly(t, second(newClient(t, clients[:1]).TryAcquire(bounded(t), "lock")), redlock.ErrNoQuorum)
 	}
 }

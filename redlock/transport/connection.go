@@ -2,6 +2,7 @@ package transport
 
 import (
 	"context"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -80,13 +81,17 @@ func (c *connection) ProcessPipelineHook(redis.ProcessPipelineHook) redis.Proces
 // pipeline sends script calls, and asks for the run_id in the same round trip. It returns the first error of the calls.
 func (c *connection) pipeline(ctx context.Context, cmds []redis.Cmder) error {
 	pipe := c.wire.Pipeline()
-	info := pipe.Info(ctx, "server")
+	info, role := pipe.Info(ctx, "server"), pipe.Info(ctx, "replication")
 	for _, cmd := range cmds {
 		pipe.Process(ctx, &scriptCall{once{cmd}, c.call.late})
 	}
 	_, err := pipe.Exec(ctx)
 	neverTells := !noConnection(info.Err()) && info.Err() != nil && CauseOf(info.Err()) != CauseRefusesWrites
-	if err != nil && info.Val() == "" && !neverTells {
+	replica := strings.Contains(role.Val(), "\nrole:slave") // it may accept writes, but its master would not know of them
+	if replica {
+		err = scriptError(replicaText)
+	}
+	if replica || err != nil && info.Val() == "" && !neverTells {
 		for _, cmd := range cmds {
 			cmd.SetErr(err)
 		}
