@@ -243,7 +243,7 @@ func TestAcquireLeavesTheQueueIfACallbackPanics(t *testing.T) {
 // A process in which callers always wait lets others have the lock too, once it has had it for a while.
 func TestReleaseMakesWayForOtherProcesses(t *testing.T) {
 	m := newMemoryMasters(5)
-	client, rival := m.client(t), m.client(t, redlock.WithRetry(1, 1))
+	client, rival := m.client(t), m.client(t, redlock.WithRetry(time.Microsecond, time.Microsecond))
 	l := take(t, client, "lock")
 	m.clock.Advance(100 * time.Millisecond)
 	next := queued(bounded(t), t, client, "lock")
@@ -252,7 +252,7 @@ func TestReleaseMakesWayForOtherProcesses(t *testing.T) {
 	m.awaitPauses(t, 2)
 	drop(t, l)
 	eventually(t, "it makes way", func() bool { return client.Queued("lock") == 0 && m.clock.Waiters() == 2 })
-	m.clock.Advance(time.Nanosecond)
+	m.clock.Advance(time.Microsecond)
 	theirs := granted(t, others)
 	m.clock.Advance(5 * time.Millisecond)
 	drop(t, theirs)

@@ -37,6 +37,7 @@ func (e *elector) lead(ctx context.Context, locks *redlock.Client, name string, 
 			return nil
 		}, opts...)
 		if ctx.Err() != nil || !errors.Is(err, redlock.ErrExpired) && !errors.Is(err, redlock.ErrLost) {
+			logMistake(err)
 			err = errors.Join(ErrNotLeader, err)
 			e.failed.Store(&err)
 			return

@@ -3,6 +3,10 @@ package gocronlock
 
 import (
 	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"sync"
 	"time"
 
 	"github.com/go-co-op/gocron/v2"
@@ -14,37 +18,62 @@ import (
 // scheduler, even if the job takes less time than the clocks of the schedulers differ.
 //
 // every is the shortest time between two runs of a job. The clocks of the schedulers may differ by a quarter of it, and by 15 s at most.
-// Delays of a scheduler count as a part of this difference.
+// Delays of a scheduler count as a part of this difference. NewLocker panics if every is below 16 ms, because no job could run.
 //
 // The lock has the name of the job, so set it with [gocron.WithName]. If a scheduler dies, the lock of its job is free within five eighths
 // of every, and within 38 s at most. gocron cannot end a job whose lock was lost. So a job whose scheduler was paused may run beside the
 // next one.
+//
+// A job without a name has that of its function. Such jobs of one function share a lock: if they start together, one scheduler runs all of
+// them. So give each scheduler its own locker.
 //
 // The options apply to each lock. For example, redlock.WithAutoExtend(time.Hour) lets the next run start beside one that hangs.
 func NewLocker(locks *redlock.Client, every time.Duration, opts ...redlock.Option) gocron.Locker {
 	// A scheduler that is late by a quarter must not start the job again: 1/4 + the wait < the hold. One that is early by a quarter must be
 	// able to start the next run: 3/4 + the wait > the hold.
 	eighth := min(every, time.Minute) / 8
-	return locker{locks, append([]redlock.Option{
+	if 5*eighth < redlock.MinTTL {
+		panic(fmt.Sprintf("gocronlock: a job cannot run every %v; is a unit missing, as in 60*time.Second?", every))
+	}
+	return &locker{locks: locks, eighth: eighth, joinable: map[string]*sharedLock{}, opts: append([]redlock.Option{
 		redlock.WithTTL(5 * eighth),
 		redlock.WithMinHold(5 * eighth),
 		redlock.WithNodeTimeout(eighth), // so that a busy machine does not miss a run
-		redlock.WithMaxWait(eighth),     // because schedulers that ask at the same time may all be refused
+		redlock.WithMaxWait(eighth),     // so that a short outage does not either
 		redlock.WithAutoExtend(redlock.NoLimit),
 	}, opts...)}
 }
 
 type locker struct {
-	locks *redlock.Client
-	opts  []redlock.Option
+	locks  *redlock.Client
+	opts   []redlock.Option
+	eighth time.Duration
+
+	mu       sync.Mutex
+	joinable map[string]*sharedLock
 }
 
-func (l locker) Lock(ctx context.Context, job string) (gocron.Lock, error) {
+func (l *locker) Lock(ctx context.Context, job string) (gocron.Lock, error) {
+	if functionName.MatchString(job) {
+		return l.lockShared(ctx, job)
+	}
+	return l.lock(ctx, job)
+}
+
+func (l *locker) lock(ctx context.Context, job string) (gocron.Lock, error) {
 	held, err := l.locks.Acquire(ctx, job, l.opts...)
 	if err != nil {
+		logMistake(err)
 		return nil, err
 	}
 	return lock{held}, nil
+}
+
+// logMistake logs a wrong option or name. gocron takes each error for the lock of another scheduler, and says nothing.
+func logMistake(err error) {
+	if errors.Is(err, redlock.ErrInvalid) && !errors.Is(err, redlock.ErrClosed) {
+		slog.Error("gocronlock: a job cannot run", "error", err)
+	}
 }
 
 type lock struct{ *redlock.Lock }
