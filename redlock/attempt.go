@@ -16,6 +16,8 @@ type attempt struct {
 	handle Lock
 	first  round
 	round  *round // the last one that asked for the lock
+
+	unconfirmed bool // a quorum granted the lock, but a master failed before it confirmed the token
 }
 
 func newAttempt(c *Client, parent context.Context, name, ticket string, s *settings) (*attempt, error) {
@@ -93,6 +95,8 @@ func (a *attempt) chooseToken(ctx context.Context) (Token, error) {
 	top = max(top, 1) // 0 if the masters lost their counters between a grant and its repetition
 	for token := Token(0); c.core.since(c.start) < c.settings.validity(c.settings.ttl); {
 		if top <= token || token > 0 && ctx.Err() != nil {
+			b := r.snapshot()
+			a.unconfirmed = b.unanswered() > 0 && !b.unreachable() && !taken(&b)
 			return 0, r.acquireError(ctx)
 		}
 		token = top

@@ -107,9 +107,16 @@ func (c *claim) planRepair() {
 	if c.token == 0 || len(c.lacking) == 0 || c.released.Load() {
 		return
 	}
-	masters := c.lacking
 	c.repairTimer.stop()
-	c.repairTimer = c.core.clock.AfterFunc(c.settings.nodeTimeout, func() { c.repair(masters, c.lease.keyLife()) })
+	c.repairTimer = c.core.clock.AfterFunc(c.settings.nodeTimeout, c.repairLacking)
+}
+
+func (c *claim) repairLacking() {
+	c.mu.Lock()
+	masters := c.lacking
+	c.lacking = nil
+	c.mu.Unlock()
+	c.repair(masters, c.lease.keyLife())
 }
 
 // repair sets the key on masters that do not have it. It does not wait.

@@ -41,6 +41,7 @@ func (a *acquisition) compete(ticket string) (*Lock, error) {
 		}
 		open := c.play(try)
 		l, err := try.finish(a.ctx)
+		open = open || try.unconfirmed && c.rounds < maxContestRounds // the rivals may have seen its quorum, and have left
 		if err == nil || !open || a.ctx.Err() != nil && errors.Is(err, a.ctx.Err()) {
 			return l, err
 		}

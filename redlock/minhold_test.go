@@ -147,3 +147,14 @@ func TestErrorNamesTheOwnerOfAMinimumHold(t *testing.T) {
 		t.Errorf("the error does not name the owner: %v", err)
 	}
 }
+
+func TestMinimumHoldReachesTheMastersThatARivalHad(t *testing.T) {
+	m := newMemoryMasters(5)
+	m.put("lock", "rival", 0, 1)
+	l := take(t, m.client(t), "lock", redlock.WithMinHold(time.Minute))
+	m.put("lock", "", 0, 1)
+	drop(t, l)
+	if n := m.held("lock"); n != 5 {
+		t.Errorf("%d masters keep the lock", n)
+	}
+}

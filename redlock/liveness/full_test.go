@@ -13,3 +13,5 @@ func TestFullRaceHasAWinnerIfClientsStop(t *testing.T) { search(t, 10_000, raceW
 func TestFullWaitersTakeTurns(t *testing.T) { search(t, 1000, takeTurns) }
 
 func TestFullWaiterGetsTheLockSoonAfterItIsFree(t *testing.T) { search(t, 10_000, handOver) }
+
+func TestFullRaceHasOneWinnerIfAMasterDies(t *testing.T) { search(t, 20_000, raceWithADeath) }

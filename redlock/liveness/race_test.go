@@ -50,6 +50,19 @@ func race(w *world) {
 	}
 }
 
+func TestRaceHasOneWinnerIfAMasterDies(t *testing.T) { search(t, 300, raceWithADeath) }
+
+func raceWithADeath(w *world) {
+	death := w.upTo(8 * time.Millisecond)
+	for range oneOf(w, 2, 3, 5) {
+		c := w.newClient(time.Millisecond)
+		time.AfterFunc(death, func() { c.setFault(oneOf(w, refuses, silent), 0) })
+	}
+	if n := w.compete(time.Millisecond); n != 1 {
+		w.Errorf("%d winners", n)
+	}
+}
+
 // Clients that stop keep their masters. Another client wins, unless too few masters are left.
 func raceWithStops(w *world) {
 	for i := range oneOf(w, 3, 5, 10, 20) {
