@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 	"syscall"
+	"time"
 
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/transport"
@@ -94,9 +95,17 @@ func describe(err error) string {
 	return strings.Join(append([]string{text}, q.Reasons()...), "\n  ") + "\n  -> redlock doctor says more about the masters"
 }
 
-// printMessage prints a message without secrets, after the name of the command.
+// printMessage prints a message without secrets, after the name of the command. It does not wait long for a pipe that is full.
 func printMessage(w io.Writer, text string) {
-	fmt.Fprintf(w, "redlock: %s\n", transport.Redact(strings.TrimPrefix(text, "redlock: ")))
+	printed := make(chan struct{})
+	go func() {
+		defer close(printed)
+		fmt.Fprintf(w, "redlock: %s\n", transport.Redact(strings.TrimPrefix(text, "redlock: ")))
+	}()
+	select {
+	case <-printed:
+	case <-time.After(2 * time.Second):
+	}
 }
 
 // redactArguments removes from a message the arguments that are URLs with a password. Redact finds only URLs that are well formed.

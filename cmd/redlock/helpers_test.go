@@ -22,6 +22,7 @@ import (
 	"github.com/redis/go-redis/v9/logging"
 
 	"github.com/quorumlock/quorumlock/chaos/masters"
+	"github.com/quorumlock/quorumlock/internal/job"
 	"github.com/quorumlock/quorumlock/internal/testenv"
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/fence"
@@ -59,7 +60,7 @@ func TestMain(m *testing.M) {
 // runTestChild prints each signal that it receives. A polite child ends when it is asked to.
 func runTestChild(polite bool) {
 	received := make(chan os.Signal, 16)
-	signal.Notify(received, append(endSignals, userSignals...)...)
+	signal.Notify(received, append(endSignals, job.UserSignals...)...)
 	fmt.Println("started")
 	for s := range received {
 		fmt.Println("received", s)
@@ -72,7 +73,7 @@ func runTestChild(polite bool) {
 	}
 }
 
-// runWriter prints its term and its process ID. After each SIGCONT it writes to a guarded value on a server, and prints the result.
+// runWriter prints its term, its process ID and that of its keeper. After each SIGCONT it writes to a guarded value on a server, and prints the result.
 func runWriter(server string) {
 	continued := make(chan os.Signal, 1)
 	signal.Notify(continued, syscall.SIGCONT)
@@ -81,7 +82,7 @@ func runWriter(server string) {
 		panic(err)
 	}
 	value := fence.NewRedis(redis.NewClient(&redis.Options{Addr: server}), "value")
-	fmt.Println(term, os.Getpid())
+	fmt.Println(term, os.Getpid(), os.Getppid())
 	for range continued {
 		err := value.Set(context.Background(), term, "written")
 		fmt.Println(err == nil, errors.Is(err, fence.ErrStale))
@@ -227,11 +228,17 @@ type process struct {
 
 func start(t *testing.T, env []string, args ...string) *process {
 	t.Helper()
+	return startWith(t, func(*exec.Cmd) {}, env, args...)
+}
+
+func startWith(t *testing.T, change func(*exec.Cmd), env []string, args ...string) *process {
+	t.Helper()
 	p := &process{t: t, cmd: exec.Command(testBinary(t), args...), lines: make(chan string, 100)}
 	p.cmd.Env = append(env, runAsRedlock+"=1", "GORACE=atexit_sleep_ms=0") // the race detector would delay its end
 	r, w, err := os.Pipe()
 	must(t, err)
 	p.cmd.Stdout, p.cmd.Stderr = w, &p.stderr
+	change(p.cmd)
 	must(t, p.cmd.Start())
 	must(t, w.Close())
 	t.Cleanup(func() { p.cmd.Process.Kill() })

@@ -10,9 +10,9 @@ import (
 
 // A writer is the command of a leader, see runWriter.
 type writer struct {
-	leader *process
-	term   int64
-	pid    int
+	leader      *process
+	term        int64
+	pid, keeper int
 }
 
 // nextWriter waits until p leads.
@@ -20,7 +20,7 @@ func nextWriter(p *process) writer {
 	p.t.Helper()
 	w := writer{leader: p}
 	line, _ := p.next()
-	if _, err := fmt.Sscan(line, &w.term, &w.pid); err != nil {
+	if _, err := fmt.Sscan(line, &w.term, &w.pid, &w.keeper); err != nil {
 		p.t.Fatalf("%q is not the first line of a writer: %v", line, err)
 	}
 	return w
@@ -46,11 +46,13 @@ func TestLeadReplacesALeaderThatIsStopped(t *testing.T) {
 	b := start(t, c.env(), args...)
 
 	a.signal(syscall.SIGSTOP)
+	must(t, syscall.Kill(first.keeper, syscall.SIGSTOP))
 	must(t, syscall.Kill(first.pid, syscall.SIGSTOP))
 	second := nextWriter(b)
 	second.wantWrite(true, false)
 	first.wantWrite(false, true) // it continues before redlock can end it
 
+	must(t, syscall.Kill(first.keeper, syscall.SIGCONT))
 	a.signal(syscall.SIGCONT)
 	eventually(t, "the first leader's command has ended", func() bool { return syscall.Kill(first.pid, 0) == syscall.ESRCH })
 	second.wantWrite(true, false)

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"runtime"
 	"slices"
 	"strings"
 	"syscall"
@@ -114,7 +113,7 @@ func TestRunReportsAMasterThatRefusesTheLock(t *testing.T) {
 	c.do("RPUSH k data")
 	got := execute(c.env(), "run", "--key", "k", "--wait", "200ms", longTTL, "--", "echo", "started")
 	got.want(t, exitNoQuorum, "has other data under the lock's key")
-	if strings.Contains(got.stdout, "started") || strings.Contains(got.stderr, "tries again") {
+	if strings.Contains(got.stdout, "started") {
 		t.Error(got)
 	}
 }
@@ -334,20 +333,6 @@ func TestRunStopsWaitingOnASignal(t *testing.T) {
 	p.waitForOutputEnd()
 	p.wait().want(t, 143, "redlock: ended by a signal: terminated")
 	must(t, l.Release(bounded(t)))
-}
-
-func TestKillingRedlockKillsTheCommand(t *testing.T) {
-	if runtime.GOOS != "linux" {
-		t.Skip("other Unix systems cannot do that")
-	}
-	c, ok := startMasters(t, 3)
-	if !ok {
-		return
-	}
-	p := start(t, c.env(), "run", "--key", "k", longTTL, "--", testBinary(t), "child:stubborn")
-	p.wantLine("started")
-	p.signal(syscall.SIGKILL)
-	p.waitForOutputEnd()
 }
 
 func TestRunReadsMastersFromAFileOrFlags(t *testing.T) {

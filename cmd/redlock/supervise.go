@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -8,10 +9,12 @@ import (
 	"os/exec"
 	"slices"
 	"strings"
+	"sync"
 	"syscall"
 	"time"
 
 	"github.com/quorumlock/quorumlock/clock"
+	"github.com/quorumlock/quorumlock/internal/job"
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
@@ -23,50 +26,65 @@ const (
 // errLost says that the command may have worked without the lock.
 var errLost = errors.New("was lost before the command ended")
 
-// supervise runs the command and returns its exit status. It ends the command before the lease ends. The error says that the command
+// supervise runs the job and returns the command's exit status. It ends the job before the lease ends. The error says that the command
 // could not be started, or that the lock was lost.
-func (r *runner) supervise(l *redlock.Lock, signals <-chan os.Signal) (status int, err error) {
-	lease := newLeaseTimer(l, r.grace)
-	c, err := startCommand(&exec.Cmd{
+func (r *runner) supervise(locks *redlock.Client, l *redlock.Lock, signals <-chan os.Signal) (status int, err error) {
+	end := newDeadline(l, cmp.Or(r.limit, redlock.NoLimit))
+	if end.left() <= 0 { // redlock was paused
+		return 0, exitError{exitLockLost, fmt.Errorf("lock %q %w; it was not started", r.key, errLost)}
+	}
+	j, err := job.Start(job.Spec{KillAfter: end.left(), LeaveDaemons: r.leaveDaemons, Cmd: &exec.Cmd{
 		Path: r.path, Args: r.args, Env: r.environment(l.Token()),
 		Stdin: r.cobra.InOrStdin(), Stdout: r.cobra.OutOrStdout(), Stderr: r.cobra.ErrOrStderr(),
-	})
+	}})
 	if err != nil {
 		return 0, startError(r.args[0], err)
 	}
-	defer c.close()
-
-	lost, nearEnd := l.Context().Done(), lease.nearEnd()
-	var killTime <-chan struct{} // nil until terminate is called
-	terminate := func(reason error) {
-		lost, nearEnd = nil, nil
-		left := lease.killDelay()
-		r.print(fmt.Sprintf("%v\n  the command must end now, and is killed in %v", reason, left.Round(time.Millisecond)))
-		c.terminate()
-		killTime = lease.after(left)
-	}
-	for {
+	for ending := false; ; {
+		wake, stop := context.Background(), func() {}
+		switch left := end.left(); {
+		case ending:
+		case l.Err() == nil && left > r.grace:
+			j.KillAfter(left)
+			wake, stop = clock.WithTimeout(l.Context(), end.clock, left-r.grace)
+		default:
+			ending, left = true, max(min(left, r.grace), 0)
+			j.Signal(syscall.SIGTERM)
+			j.KillAfter(left)
+			r.print(fmt.Sprintf("%v\n  the command must end now, and is killed in %v", r.endReason(end), left.Round(time.Millisecond)))
+		}
 		select {
+		case <-wake.Done():
+		case <-r.extended:
 		case s := <-signals:
 			r.endRequested = r.endRequested || s != syscall.SIGHUP && slices.Contains(endSignals, s)
-			c.forward(s)
-		case <-nearEnd:
-			if nearEnd = lease.nearEnd(); nearEnd == nil {
-				terminate(r.notExtended(lease))
+			j.Signal(s)
+		case <-j.Unkillable:
+			defer r.holdAgain(locks)()
+		case result := <-j.Done:
+			stop()
+			if ending || result.Killed || l.Err() != nil {
+				return 0, r.lostError(result.Status)
 			}
-		case <-lost:
-			terminate(context.Cause(l.Context()))
-		case <-killTime:
-			c.kill()
-			killTime = make(chan struct{}) // never closed, so that kill is not repeated
-		case <-c.done:
-			if killTime == nil && l.Err() == nil {
-				return c.status(), nil
-			}
-			c.kill() // ends processes that the command has started and left running
-			return 0, r.lostError(c.status())
+			return result.Status, nil
 		}
+		stop()
 	}
+}
+
+// holdAgain takes the lock after each loss, so that no other job starts beside one that redlock cannot end.
+func (r *runner) holdAgain(locks *redlock.Client) (stop func()) {
+	ctx, cancel := context.WithCancel(context.Background())
+	var running sync.WaitGroup
+	running.Go(func() {
+		locks.Lead(ctx, r.key, func(ctx context.Context, _ *redlock.Lock) error { <-ctx.Done(); return nil }, redlock.WithMinHold(0))
+	})
+	running.Go(func() {
+		r.print(fmt.Sprintf("cannot end the command: one of its processes belongs to another user, or hangs in the kernel\n"+
+			"  redlock holds lock %q until that process ends, as far as the masters allow\n"+
+			"  -> end it yourself (pstree -p %d); next time, write sudo redlock run ... instead of redlock run ... sudo", r.key, os.Getpid()))
+	})
+	return func() { cancel(); running.Wait() }
 }
 
 // environment returns the environment of the command. It leaves out the masters' URLs, which may contain passwords.
@@ -84,9 +102,12 @@ func (r *runner) lostError(status int) error {
 		r.key, errLost, status)}
 }
 
-// notExtended returns the reason why the lease is about to end.
-func (r *runner) notExtended(lease *leaseTimer) error {
-	if r.limit > 0 && lease.age()+r.ttl/2 >= r.limit {
+// endReason returns why the job must end.
+func (r *runner) endReason(end *deadline) error {
+	if err := end.lock.Err(); err != nil {
+		return err
+	}
+	if end.lease >= end.limit {
 		return fmt.Errorf("lock %q has reached --limit %v", r.key, r.limit)
 	}
 	if err := r.extendFailure.Load(); err != nil {
@@ -95,46 +116,25 @@ func (r *runner) notExtended(lease *leaseTimer) error {
 	return fmt.Errorf("lock %q could not be extended, and its lease is about to end", r.key)
 }
 
-// A leaseTimer says when the command has to end. It uses the clock of the lock, which continues while the machine is suspended.
-type leaseTimer struct {
-	clock clock.Clock
-	lock  *redlock.Lock
-	grace time.Duration
-	start clock.Reading
-
-	read      clock.Reading // when remaining was read
-	remaining time.Duration
+// A deadline is the time at which a job must have ended: the end of the lease, or the limit. Its clock continues while the machine is
+// suspended.
+type deadline struct {
+	clock        clock.Clock
+	lock         *redlock.Lock
+	start        clock.Reading
+	lease, limit time.Duration // since start
 }
 
-func newLeaseTimer(l *redlock.Lock, grace time.Duration) *leaseTimer {
+func newDeadline(l *redlock.Lock, limit time.Duration) *deadline {
 	c := clock.System()
-	now := c.Now()
-	return &leaseTimer{clock: c, lock: l, grace: grace, start: now, read: now, remaining: l.Remaining()}
+	return &deadline{clock: c, lock: l, start: c.Now(), limit: limit}
 }
 
-// nearEnd returns a channel that is closed when only the grace is left of the lease, unless it is extended. It returns nil if only the
-// grace is left now.
-func (t *leaseTimer) nearEnd() <-chan struct{} {
-	now := t.clock.Now()
-	remaining := t.lock.Remaining()
-	if remaining > 0 { // after a loss it is 0, and killDelay uses the last known end of the lease
-		t.read, t.remaining = now, remaining
+// left returns the time until the deadline. After a loss, the last known end of the lease counts.
+func (d *deadline) left() time.Duration {
+	age := d.clock.Now().Since(d.start)
+	if remaining := d.lock.Remaining(); remaining > 0 {
+		d.lease = age + remaining
 	}
-	if remaining <= t.grace {
-		return nil
-	}
-	return t.after(remaining - t.grace)
-}
-
-// killDelay returns how long the command may still run: the grace, but not longer than the lease.
-func (t *leaseTimer) killDelay() time.Duration {
-	return max(min(t.grace, t.remaining-t.clock.Now().Since(t.read)), 0)
-}
-
-func (t *leaseTimer) age() time.Duration { return t.clock.Now().Since(t.start) }
-
-func (t *leaseTimer) after(d time.Duration) <-chan struct{} {
-	c := make(chan struct{})
-	t.clock.AfterFunc(d, func() { close(c) })
-	return c
+	return min(d.lease, d.limit) - age
 }

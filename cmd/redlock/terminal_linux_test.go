@@ -33,7 +33,8 @@ func TestRunLendsTheTerminalToTheCommand(t *testing.T) {
 	}
 	const script = `"$0" run --key k --ttl 10m -- sh -c 'echo ready; read x; echo "got $x"; read x; echo "got $x"; exit 7'
 		echo "status $?"; read x; echo "then $x"
-		"$0" run --key k --ttl 10m -- sh -c 'echo more; read x'; echo "status $?"`
+		"$0" run --key k --ttl 10m -- sh -c 'echo more; read x'; echo "status $?"
+		echo piped | "$0" run --key k --ttl 10m -- sh -c 'cat; read x </dev/tty; echo "asked $x"'`
 	keyboard, terminal := openTerminal(t)
 	cmd := exec.Command("sh", "-c", script, testBinary(t))
 	cmd.Env = append(c.env(), runAsRedlock+"=1")
@@ -57,7 +58,7 @@ func TestRunLendsTheTerminalToTheCommand(t *testing.T) {
 	all := ""
 	for _, step := range []struct{ text, typed string }{
 		{"ready", "\x1aone\n"}, {"got one", "two\n"}, {"got two", ""}, {"status 7", "three\n"}, {"then three", ""},
-		{"more", "\x03"}, {"status 130", ""},
+		{"more", "\x03"}, {"status 130", ""}, {"piped", "four\n"}, {"asked four", ""},
 	} {
 		eventually(t, step.text, func() bool {
 			select {

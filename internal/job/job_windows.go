@@ -1,35 +1,39 @@
-package main
+package job
 
 import (
 	"errors"
 	"os"
-	"os/exec"
+	"sync"
+	"time"
 	"unsafe"
 
 	"golang.org/x/sys/windows"
 )
 
-// userSignals is empty: Windows has no such signals.
-var userSignals []os.Signal
+// UserSignals is empty: Windows has no such signals.
+var UserSignals []os.Signal
 
-// A command is the running command. It is in a job object, so that redlock can end it together with all processes that it has started.
-// Windows ends all of them when redlock ends, even if redlock is killed.
-type command struct {
-	cmd  *exec.Cmd
-	job  windows.Handle
-	done chan struct{} // closed when the command has ended
+// system has a job object. Windows ends all its processes when the command or this process ends, even if this process is killed.
+type system struct {
+	pid    int
+	handle windows.Handle
+	timer  *time.Timer
+
+	mu             sync.Mutex
+	killed, closed bool
 }
 
-func startCommand(cmd *exec.Cmd) (*command, error) {
-	job, err := newJob()
+// Start starts a job.
+func Start(spec Spec) (*Job, error) {
+	job, err := newJobObject()
 	if err != nil {
 		return nil, err
 	}
-	c := &command{cmd: cmd, job: job, done: make(chan struct{})}
+	j, cmd := newJob(), spec.Cmd
 	// The command starts suspended. Otherwise it could start a process before it is in the job.
 	cmd.SysProcAttr = &windows.SysProcAttr{CreationFlags: windows.CREATE_SUSPENDED | windows.CREATE_NEW_PROCESS_GROUP}
 	if err := cmd.Start(); err != nil {
-		c.close()
+		windows.CloseHandle(job)
 		return nil, err
 	}
 	var assigned error
@@ -42,18 +46,24 @@ func startCommand(cmd *exec.Cmd) (*command, error) {
 	if err != nil {
 		cmd.Process.Kill()
 		cmd.Wait()
-		c.close()
+		windows.CloseHandle(job)
 		return nil, err
 	}
+	j.pid, j.handle = cmd.Process.Pid, job
+	j.timer = time.AfterFunc(spec.KillAfter, j.kill)
 	go func() {
-		cmd.Wait() // status reads the result
-		close(c.done)
+		cmd.Wait()
+		j.mu.Lock()
+		defer j.mu.Unlock()
+		j.closed = true
+		windows.CloseHandle(job)
+		j.Done <- Result{Status: cmd.ProcessState.ExitCode(), Killed: j.killed}
 	}()
-	return c, nil
+	return j, nil
 }
 
-// newJob returns a job object whose processes end when its handle is closed.
-func newJob() (windows.Handle, error) {
+// newJobObject returns a job object whose processes end when its handle is closed.
+func newJobObject() (windows.Handle, error) {
 	job, err := windows.CreateJobObject(nil, nil)
 	if err != nil {
 		return 0, err
@@ -92,19 +102,21 @@ func resume(pid uint32) error {
 	return err
 }
 
-// terminate asks the command and all that it has started to end: they get a Ctrl-Break. Programs without a console do not receive it.
-func (c *command) terminate() {
-	windows.GenerateConsoleCtrlEvent(windows.CTRL_BREAK_EVENT, uint32(c.cmd.Process.Pid))
+// Signal asks all processes to end: they get a Ctrl-Break. Programs without a console do not receive it.
+func (j *Job) Signal(os.Signal) {
+	windows.GenerateConsoleCtrlEvent(windows.CTRL_BREAK_EVENT, uint32(j.pid))
 }
 
-// kill ends the command and all that it has started.
-func (c *command) kill() { windows.TerminateJobObject(c.job, exitSignal+uint32(windows.SIGKILL)) }
+// KillAfter replaces the deadline at which all processes are killed.
+func (j *Job) KillAfter(d time.Duration) { j.timer.Reset(d) }
 
-// forward passes on a signal that redlock received. Each of them asks the command to end.
-func (c *command) forward(os.Signal) { c.terminate() }
+func (j *Job) kill() {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	if j.killed = true; !j.closed {
+		windows.TerminateJobObject(j.handle, signalStatus+uint32(windows.SIGKILL))
+	}
+}
 
-// status returns the exit status. It must be called after done is closed.
-func (c *command) status() int { return c.cmd.ProcessState.ExitCode() }
-
-// close ends all processes that the command has left running.
-func (c *command) close() { windows.CloseHandle(c.job) }
+// CollectOrphans does nothing, because Windows has no zombies.
+func CollectOrphans() {}

@@ -1,4 +1,4 @@
-package main
+package job
 
 import (
 	"bufio"
@@ -27,7 +27,10 @@ func TestMain(m *testing.M) {
 }
 
 func TestCommandEndsWithAllItsProcesses(t *testing.T) {
-	for name, end := range map[string]func(*command){"kill": (*command).kill, "close": (*command).close} {
+	for name, end := range map[string]func(*Job){
+		"deadline":           func(j *Job) { j.KillAfter(0) },
+		"end of the command": func(j *Job) { p, _ := os.FindProcess(j.pid); p.Kill() },
+	} {
 		t.Run(name, func(t *testing.T) {
 			r, w, err := os.Pipe()
 			if err != nil {
@@ -37,7 +40,7 @@ func TestCommandEndsWithAllItsProcesses(t *testing.T) {
 			cmd := exec.Command(os.Args[0])
 			cmd.Env = append(os.Environ(), "REDLOCK_TEST_CHILD=parent")
 			cmd.Stdout, cmd.Stderr = w, os.Stderr
-			c, err := startCommand(cmd)
+			c, err := Start(Spec{Cmd: cmd, KillAfter: time.Hour})
 			w.Close()
 			if err != nil {
 				t.Fatal(err)
@@ -47,7 +50,7 @@ func TestCommandEndsWithAllItsProcesses(t *testing.T) {
 				t.Fatalf("read %q, %v", line, err)
 			}
 			end(c)
-			<-c.done
+			<-c.Done
 			if _, err := output.ReadByte(); err != io.EOF { // the last process has closed the pipe
 				t.Error(err)
 			}

@@ -1,0 +1,231 @@
+package main
+
+import (
+	"flag"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/quorumlock/quorumlock/internal/testenv"
+)
+
+// shapes are the ways in which a script can start its work, which is in $0.
+var shapes = map[string]string{
+	"script":     `sh -c "$0"; true`,
+	"pipeline":   `true | sh -c "$0"`,
+	"background": `sh -c "$0" &`,
+	"session":    `setsid sh -c "$0"; true`,
+	"daemon":     `(setsid sh -c "$0" &)`,
+}
+
+// eachShape runs a test for each shape of a job. The work prints its process ID. After SIGTERM, it cleans up until it gets SIGUSR1.
+func eachShape(t *testing.T, flags string, test func(c *cluster, p *process, worker int)) {
+	const work = `trap 'echo cleans up' TERM; trap 'echo clean; exit' USR1; n=$(seq 2000); echo $$; for i in $n; do sleep 0.05; done 2>/dev/null`
+	t.Parallel()
+	var running sync.WaitGroup // they mostly wait, so more of them run than t.Parallel allows
+	for name, script := range shapes {
+		running.Go(func() {
+			t.Run(name, func(t *testing.T) {
+				if c, ok := startMasters(t, 1); ok {
+					p := start(t, c.env(), append(strings.Fields("run --key k "+flags), "sh", "-c", script, work)...)
+					test(c, p, p.nextNumber())
+				}
+			})
+		})
+	}
+	running.Wait()
+}
+
+func (p *process) nextNumber() int {
+	line, _ := p.next()
+	n, err := strconv.Atoi(line)
+	must(p.t, err)
+	return n
+}
+
+func (c *cluster) isHeld() bool { return slices.Contains(c.keys(), "k") }
+
+func (c *cluster) awaitEnd(pid int) {
+	eventually(c.t, "the process ends", func() bool { return syscall.Kill(pid, 0) == syscall.ESRCH })
+}
+
+func TestRunKeepsTheLockUntilTheLastProcessEnds(t *testing.T) {
+	eachShape(t, longTTL, func(c *cluster, p *process, worker int) {
+		p.signal(syscall.SIGTERM)
+		p.wantLine("cleans up")
+		execute(c.env(), "run", "--key", "k", "--wait", "300ms", "true").want(c.t, exitNotGranted)
+		must(c.t, syscall.Kill(worker, syscall.SIGUSR1))
+		p.wantLine("clean")
+		p.wait()
+		c.waitUntilFree("k")
+	})
+}
+
+func TestRunGivesEachProcessTheGrace(t *testing.T) {
+	eachShape(t, "--ttl 9s --grace 4s", func(c *cluster, p *process, worker int) {
+		must(c.t, syscall.Kill(worker, syscall.SIGSTOP))
+		c.do("SET k other")
+		p.wantLine("cleans up")
+		must(c.t, syscall.Kill(worker, syscall.SIGUSR1))
+		p.wantLine("clean")
+		p.wait().want(c.t, exitLockLost)
+	})
+}
+
+func TestKillingRedlockKillsEachProcess(t *testing.T) {
+	eachShape(t, longTTL, func(c *cluster, p *process, worker int) {
+		p.signal(syscall.SIGKILL)
+		c.awaitEnd(worker)
+	})
+}
+
+func TestStoppingRedlockKillsEachProcessWithTheLease(t *testing.T) {
+	eachShape(t, "--ttl 4s", func(c *cluster, p *process, worker int) {
+		p.signal(syscall.SIGSTOP)
+		c.awaitEnd(worker)
+		p.signal(syscall.SIGCONT)
+		p.wait().want(c.t, exitLockLost)
+	})
+}
+
+func TestRunLeavesDaemonsOnRequest(t *testing.T) {
+	c, ok := startMasters(t, 1)
+	if !ok {
+		return
+	}
+	p := start(t, c.env(), "run", "--key", "k", longTTL, "--leave-daemons", "sh", "-c", "setsid sleep 100 2>&- & echo $!")
+	daemon := p.nextNumber()
+	p.wait().want(t, 0)
+	must(t, syscall.Kill(daemon, syscall.SIGKILL))
+}
+
+func TestLeadSurvivesAnErrorPipeThatIsClosedOrFull(t *testing.T) {
+	t.Parallel()
+	for name, spoil := range map[string]func(r, w *os.File){
+		"closed": func(r, _ *os.File) { r.Close() },
+		"full": func(_, w *os.File) {
+			size, _ := unix.FcntlInt(w.Fd(), unix.F_GETPIPE_SZ, 0)
+			w.Write(make([]byte, size))
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			c, ok := startMasters(t, 1)
+			if !ok {
+				return
+			}
+			r, w, err := os.Pipe()
+			must(t, err)
+			defer r.Close()
+			defer w.Close()
+			spoil(r, w)
+			p := startWith(t, func(cmd *exec.Cmd) { cmd.Stderr = w }, c.env(), "lead", "--key", "k", "--ttl", "4s", "sh", "-c", "sleep 100 & echo $!; wait")
+			worker := p.nextNumber()
+			c.do("DEL k")
+			c.awaitEnd(worker)
+			p.nextNumber() // it leads again
+			p.signal(syscall.SIGTERM)
+			p.wait().want(t, 143)
+		})
+	}
+}
+
+func TestRunPassesOnDescriptorsAndIgnoresNoSignal(t *testing.T) {
+	c, ok := startMasters(t, 1)
+	if !ok {
+		return
+	}
+	third := func(cmd *exec.Cmd) { cmd.ExtraFiles = []*os.File{cmd.Stdout.(*os.File)} }
+	p := startWith(t, third, c.env(), "run", "--key", "k", longTTL, "sh", "-c", "grep SigIgn /proc/self/status | tail -c 7 >&3")
+	p.wantLine("000000") // the signals up to 24
+	p.wait().want(t, 0)
+}
+
+// canRun reports whether this user may run a program, which needs the rights of root.
+func canRun(t *testing.T, command ...string) bool {
+	err := exec.Command(command[0], append(command[1:], "true")...).Run()
+	if err != nil {
+		testenv.Missing(t, fmt.Sprintf("%s, with the rights of root: %v", command[0], err))
+	}
+	return err == nil
+}
+
+// under makes another program start redlock.
+func under(command ...string) func(*exec.Cmd) {
+	return func(cmd *exec.Cmd) {
+		cmd.Path, _ = exec.LookPath(command[0])
+		cmd.Args = slices.Concat(command, cmd.Args)
+	}
+}
+
+// Without CAP_KILL, redlock cannot end a process of another user, as if the command used sudo.
+func TestRunHoldsTheLockForAProcessThatItCannotEnd(t *testing.T) {
+	t.Parallel()
+	weak, other := []string{"setpriv", "--bounding-set=-kill", "--inh-caps=-kill"}, []string{"setpriv", "--reuid=65534"}
+	c, ok := startMasters(t, 1)
+	if !ok || !canRun(t, slices.Concat(weak, other)...) {
+		return
+	}
+	p := startWith(t, under(weak...), c.env(),
+		slices.Concat(strings.Fields("run --key k --ttl 4s --limit 4s"), other, []string{"sh", "-c", "echo $$; exec sleep 100"})...)
+	worker := p.nextNumber()
+	c.do("DEL k")
+	eventually(t, "redlock has the lock again", c.isHeld)
+	execute(c.env(), "run", "--key", "k", "--wait", "5s", "true").want(t, exitNotGranted)
+	must(t, syscall.Kill(worker, syscall.SIGKILL))
+	p.wait().want(t, exitLockLost, "cannot end the command", "sudo redlock")
+	c.waitUntilFree("k")
+}
+
+// One orphan comes from the command, and one is redlock's own child from before its start.
+func TestRunCollectsOrphansAsTheFirstProcess(t *testing.T) {
+	container := []string{"unshare", "--pid", "--fork", "--kill-child", "--mount-proc"}
+	c, ok := startMasters(t, 1)
+	if !ok || !canRun(t, container...) {
+		return
+	}
+	const script = `orphan=$(sleep 100 >&- & echo $!); kill $orphan $OTHER; while [ -e /proc/$orphan -o -e /proc/$OTHER ]; do sleep 0.01; done; exit 7`
+	first := under(append(container, "sh", "-c", `sleep 100 & OTHER=$! exec "$@"`, "sh")...)
+	startWith(t, first, c.env(), "run", "--key", "k", longTTL, "sh", "-c", script).wait().want(t, 7)
+}
+
+func TestCronLineRunsOncePerTickAndIsSilent(t *testing.T) {
+	c, ok := startMasters(t, 5)
+	if !ok {
+		return
+	}
+	for tick := range *ticks {
+		runs := filepath.Join(t.TempDir(), "runs")
+		var machines []*process
+		for range 3 {
+			machines = append(machines, start(t, c.env(),
+				"run", "--key", fmt.Sprint("tick ", tick), "--min-hold", "10m", "--skip-if-held", "sh", "-c", `echo run >>"$0"`, runs))
+		}
+		time.Sleep(time.Duration(tick%30) * time.Millisecond) // so that the master dies at each step of a call
+		c.kill(tick % 5)
+		must(t, c.masters[tick%5].Restart(bounded(t)))
+		for _, p := range machines {
+			if got := p.wait(); got != (result{}) {
+				t.Errorf("tick %d: %v", tick, got)
+			}
+		}
+		if text, _ := os.ReadFile(runs); string(text) != "run\n" {
+			t.Errorf("tick %d: %q", tick, text)
+		}
+	}
+	execute(c.env(), "run", "--key", "k", "--skip-if-held", "sh", "-c", "exit 75").want(t, 75)
+	c.kill(0, 1, 2)
+	execute(c.env(), "run", "--key", "k", "--skip-if-held", "true").want(t, exitNoQuorum, "needs 3")
+}
+
+var ticks = flag.Int("ticks", 15, "of TestCronLineRunsOncePerTickAndIsSilent")

@@ -1,0 +1,130 @@
+//go:build unix
+
+package job
+
+import (
+	"encoding/json"
+	"fmt"
+	"os"
+	"os/exec"
+	"os/signal"
+	"strconv"
+	"syscall"
+	"time"
+)
+
+// UserSignals are passed on to the command, which knows what they mean.
+var UserSignals = []os.Signal{syscall.SIGUSR1, syscall.SIGUSR2}
+
+// stopSignals are those with which a terminal stops a process.
+var stopSignals = []os.Signal{syscall.SIGTSTP, syscall.SIGTTIN, syscall.SIGTTOU}
+
+// An order is a message to the keeper. It has a signal, or else a deadline. The first one also says what to do about daemons.
+type order struct {
+	Signal       syscall.Signal
+	KillAfter    time.Duration
+	LeaveDaemons bool
+}
+
+// A report is a message of the keeper. The first one has the command's process ID, or the reason why it did not start. The last one has
+// the result. An empty one between them says that a process cannot be ended.
+type report struct {
+	PID    int
+	Errno  syscall.Errno
+	Result *Result
+}
+
+type system struct{ keeper *os.File }
+
+// Start starts a job. From then on, a terminal cannot stop this process.
+func Start(spec Spec) (*Job, error) {
+	// The keeper inherits its socket under the same number. exec.Cmd.ExtraFiles would replace a descriptor 3 that is meant for the command.
+	sockets, err := syscall.Socketpair(syscall.AF_UNIX, syscall.SOCK_STREAM, 0)
+	if err != nil {
+		return nil, err
+	}
+	syscall.CloseOnExec(sockets[0])
+	syscall.SetNonblock(sockets[0], true)
+	j, cmd := newJob(), spec.Cmd
+	j.keeper = os.NewFile(uintptr(sockets[0]), "keeper")
+	j.send(order{KillAfter: spec.KillAfter, LeaveDaemons: spec.LeaveDaemons})
+	keeper := &exec.Cmd{
+		Path: thisProgram(), Args: append([]string{keeperName, strconv.Itoa(sockets[1]), cmd.Path}, cmd.Args...), Env: cmd.Env,
+		Stdin: cmd.Stdin, Stdout: cmd.Stdout, Stderr: cmd.Stderr,
+		SysProcAttr: &syscall.SysProcAttr{Setpgid: true}, // so that a signal to our group does not end the keeper too
+	}
+	signal.Ignore(stopSignals...)
+	err = keeper.Start()
+	syscall.Close(sockets[1])
+	reports := json.NewDecoder(j.keeper)
+	var started report
+	if err == nil {
+		err = reports.Decode(&started)
+	}
+	if started.PID == 0 {
+		j.keeper.Close()
+		keeper.Wait()
+		if err != nil {
+			return nil, fmt.Errorf("start the keeper: %v", err)
+		}
+		return nil, started.Errno
+	}
+	go func() {
+		result := j.await(reports, started.PID)
+		j.keeper.Close()
+		keeper.Wait()
+		j.Done <- result
+	}()
+	return j, nil
+}
+
+// await returns the keeper's result. If the keeper is killed, await kills the command's process group.
+func (j *Job) await(reports *json.Decoder, group int) Result {
+	for r := (report{}); reports.Decode(&r) == nil; {
+		if r.Result != nil {
+			return *r.Result
+		}
+		j.Unkillable <- struct{}{}
+	}
+	syscall.Kill(-group, syscall.SIGKILL)
+	return Result{Status: signalStatus + int(syscall.SIGKILL)}
+}
+
+// thisProgram returns a path of this program. On Linux, it is valid even after an upgrade has replaced the file.
+func thisProgram() string {
+	const self = "/proc/self/exe"
+	if _, err := os.Stat(self); err == nil {
+		return self
+	}
+	path, err := os.Executable()
+	if err != nil {
+		path, _ = exec.LookPath(os.Args[0])
+	}
+	return path
+}
+
+// Signal sends a signal to all processes. SIGHUP and the user signals mean "read your settings again" to many programs, so only the
+// command gets them while it runs.
+func (j *Job) Signal(s os.Signal) { j.send(order{Signal: s.(syscall.Signal)}) }
+
+// KillAfter replaces the deadline at which all processes are killed.
+func (j *Job) KillAfter(d time.Duration) { j.send(order{KillAfter: d}) }
+
+// send fails only if the keeper has ended, which await notices.
+func (j *Job) send(o order) { json.NewEncoder(j.keeper).Encode(o) }
+
+// CollectOrphans collects all processes that end, if this is the first process of a container. They would stay as zombies otherwise.
+func CollectOrphans() {
+	if os.Getpid() != 1 {
+		return
+	}
+	changed := make(chan os.Signal, 1)
+	signal.Notify(changed, syscall.SIGCHLD)
+	go func() {
+		for ; ; <-changed {
+			for pid := 1; pid > 0; {
+				pid, _ = syscall.Wait4(-1, nil, syscall.WNOHANG, nil)
+			}
+		}
+	}()
+}

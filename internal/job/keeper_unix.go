@@ -1,0 +1,181 @@
+//go:build unix
+
+package job
+
+import (
+	"context"
+	"encoding/json"
+	"os"
+	"os/signal"
+	"slices"
+	"strconv"
+	"syscall"
+	"time"
+
+	"github.com/quorumlock/quorumlock/clock"
+)
+
+// keeperName is the first argument of the keeper. Its socket, the path of the command and the command's arguments follow.
+const keeperName = "redlock-keeper"
+
+const (
+	// pollInterval is how often the keeper looks at what no signal announces.
+	pollInterval = 20 * time.Millisecond
+
+	// killTime is how long killed processes may take to end.
+	killTime = time.Second
+)
+
+// The keeper runs in init, on the main thread. Linux kills the command when the thread that has started it ends.
+func init() {
+	if len(os.Args) > 3 && os.Args[0] == keeperName {
+		socket, _ := strconv.Atoi(os.Args[1])
+		syscall.CloseOnExec(socket)
+		keep(os.NewFile(uintptr(socket), "owner"), os.Args[2], os.Args[3:])
+		syscall.Exit(0)
+	}
+}
+
+// A keeper is the parent of the command. Its owner is the process that has called Start.
+type keeper struct {
+	reports  *json.Encoder
+	terminal *terminal
+	pid      int  // of the command, and of its process group
+	daemons  bool // processes outside that group belong to the job
+
+	result     Result
+	ended      bool // the command has ended, but perhaps not the job
+	killedAt   time.Time
+	unkillable bool
+}
+
+// keep runs a job to its end.
+func keep(socket *os.File, path string, args []string) {
+	var first order
+	decoder := json.NewDecoder(socket)
+	if decoder.Decode(&first) != nil {
+		return
+	}
+	orders := make(chan order, 1)
+	orders <- first
+	go func() {
+		for o := (order{}); decoder.Decode(&o) == nil; {
+			orders <- o
+		}
+		orders <- order{} // the owner is gone, so the deadline is now
+	}()
+	relaySignals()
+	changed := make(chan os.Signal, 1)
+	signal.Notify(changed, append(stopSignals, syscall.SIGCHLD)...) // also keeps the command from ignoring them, as the owner does
+
+	k := &keeper{reports: json.NewEncoder(socket), terminal: openTerminal()}
+	attr := &syscall.SysProcAttr{Setpgid: true, Foreground: k.terminal.isInput()}
+	k.daemons = adoptOrphans(attr) && !first.LeaveDaemons
+	var err error
+	k.pid, err = syscall.ForkExec(path, args, &syscall.ProcAttr{Env: os.Environ(), Files: []uintptr{0, 1, 2}, Sys: attr})
+	signal.Ignore(stopSignals...)
+	k.terminal.lent = attr.Foreground
+	errno, _ := err.(syscall.Errno)
+	k.reports.Encode(report{PID: k.pid, Errno: errno})
+	if err == nil {
+		k.watch(orders, changed)
+	}
+	k.terminal.takeBack()
+	k.reports.Encode(report{Result: &k.result})
+}
+
+// relaySignals passes signals on to the owner, because a command may send them to its parent.
+func relaySignals() {
+	owner, received := os.Getppid(), make(chan os.Signal, 16)
+	for _, s := range append(UserSignals, syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP, syscall.SIGQUIT) {
+		if !signal.Ignored(s) {
+			signal.Notify(received, s)
+		}
+	}
+	go func() {
+		for s := range received {
+			if os.Getppid() == owner {
+				syscall.Kill(owner, s.(syscall.Signal))
+			}
+		}
+	}()
+}
+
+// watch carries out orders until the last process has ended.
+func (k *keeper) watch(orders <-chan order, changed <-chan os.Signal) {
+	system := clock.System() // it continues while the machine is suspended
+	deadline, stop := context.WithCancel(context.Background())
+	defer func() { stop() }()
+	for k.collect() {
+		due, poll := deadline.Done(), (<-chan time.Time)(nil)
+		if k.result.Killed {
+			due = nil
+			k.signal(syscall.SIGKILL) // again, because a process may have started another one meanwhile
+		}
+		if k.terminal.serve(k.pid); k.result.Killed || k.terminal.wanted || k.ended && !k.daemons {
+			poll = time.After(pollInterval)
+		}
+		select {
+		case o := <-orders:
+			if o.Signal != 0 {
+				k.signal(o.Signal)
+				continue
+			}
+			stop()
+			deadline, stop = clock.WithTimeout(context.Background(), system, o.KillAfter)
+		case <-due:
+			k.result.Killed, k.killedAt = true, time.Now()
+		case <-changed:
+		case <-poll:
+		}
+	}
+}
+
+// collect collects the processes that have ended or stopped. It reports whether the job has others.
+func (k *keeper) collect() (running bool) {
+	for {
+		var state syscall.WaitStatus
+		switch pid, err := syscall.Wait4(-1, &state, syscall.WNOHANG|syscall.WUNTRACED, nil); {
+		case pid <= 0 && k.daemons:
+			return err != syscall.ECHILD
+		case pid <= 0:
+			return !k.ended || syscall.Kill(-k.pid, 0) != syscall.ESRCH
+		case state.Stopped():
+			k.terminal.stopped(k.pid, state.StopSignal())
+		case pid == k.pid && !k.ended:
+			if k.ended, k.result.Status = true, state.ExitStatus(); state.Signaled() {
+				k.result.Status = signalStatus + int(state.Signal())
+			}
+			k.terminal.takeBack() // so that Ctrl-C reaches the owner, and through it the other processes
+		}
+	}
+}
+
+// signal sends a signal to each process once. It tells the owner if a process cannot be ended.
+func (k *keeper) signal(s syscall.Signal) {
+	reloads := s == syscall.SIGHUP || slices.Contains(UserSignals, os.Signal(s))
+	if reloads && !k.ended {
+		syscall.Kill(k.pid, s)
+		return
+	}
+	targets, inGroup := []int{}, !k.ended || !k.daemons
+	denied := k.result.Killed && time.Since(k.killedAt) > killTime
+	processes := descendants()
+	for pid, group := range processes {
+		if inGroup = inGroup || group == k.pid; group != k.pid && k.daemons {
+			targets = append(targets, pid)
+		}
+		denied = denied || group == k.pid && syscall.Kill(pid, 0) == syscall.EPERM
+	}
+	if inGroup || len(processes) == 0 { // otherwise another group may have the number by now
+		targets = append(targets, -k.pid)
+	}
+	for _, target := range targets {
+		denied = syscall.Kill(target, s) == syscall.EPERM || denied
+		syscall.Kill(target, syscall.SIGCONT) // a stopped process cannot handle a signal
+	}
+	if denied && !reloads && !k.unkillable {
+		k.unkillable = true
+		k.reports.Encode(report{})
+	}
+}
