@@ -1,0 +1,95 @@
+//go:build unix
+
+package compat
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strconv"
+	"testing"
+
+	"github.com/quorumlock/quorumlock/internal/child"
+	"github.com/quorumlock/quorumlock/internal/testenv"
+)
+
+// A version is testdata/client.go, built with one version of the lock.
+type version struct {
+	name, program string
+	hasStrict     bool
+}
+
+func buildVersion(t *testing.T, name, module string) version {
+	sources := glob(t, "testdata/client.go")
+	_, err := os.Stat(module + "/redlock/strict.go")
+	if err == nil {
+		sources = append(sources, glob(t, "testdata/strict.go")...)
+	}
+	return version{name, build(t, module, sources...) + "/client", err == nil}
+}
+
+// buildReleases builds the releases that are in the history. They get today's dependencies, so that the test needs no network.
+func buildReleases(t *testing.T) (all []version) {
+	for _, folder := range releases(t) {
+		commit, module := lines(t, folder+"/commit")[0], t.TempDir()
+		if err := exec.Command("git", "cat-file", "-e", commit).Run(); err != nil {
+			testenv.Missing(t, fmt.Sprintf("the mixed fleet needs git and a history with commit %s: %v", commit, err))
+			continue
+		}
+		run(t, root, "git", "archive", "-o", module+"/source.tar", commit)
+		run(t, module, "tar", "-xf", "source.tar")
+		run(t, root, "cp", "go.mod", "go.sum", module)
+		all = append(all, buildVersion(t, filepath.Base(folder), module))
+	}
+	return all
+}
+
+// A client is a running version.
+type client struct {
+	name    string
+	process *child.Process
+	input   io.Writer
+	output  *bufio.Scanner
+}
+
+func (v version) start(t *testing.T, flags ...string) *client {
+	cmd := exec.Command(v.program, flags...)
+	cmd.Stderr = os.Stderr
+	input, err := cmd.StdinPipe()
+	must(t, err)
+	output, err := cmd.StdoutPipe()
+	must(t, err)
+	process, err := child.Start(cmd)
+	must(t, err)
+	c := &client{v.name, process, input, bufio.NewScanner(output)}
+	t.Cleanup(c.kill)
+	return c
+}
+
+func (c *client) kill() { c.process.Kill(context.Background()) }
+
+// do runs a command, and returns the token of the client's lock.
+func (c *client) do(command string) (int64, error) {
+	if _, err := fmt.Fprintln(c.input, command); err != nil || !c.output.Scan() {
+		return 0, io.EOF
+	}
+	token, err := strconv.ParseInt(c.output.Text(), 10, 64)
+	if err != nil {
+		return 0, errors.New(c.output.Text())
+	}
+	return token, nil
+}
+
+func (c *client) must(t *testing.T, command string) int64 {
+	t.Helper()
+	token, err := c.do(command)
+	if err != nil {
+		t.Fatalf("%s: %s: %v", c.name, command, err)
+	}
+	return token
+}

@@ -1,0 +1,185 @@
+//go:build unix
+
+package compat
+
+import (
+	"io"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/quorumlock/quorumlock/chaos/masters"
+	"github.com/quorumlock/quorumlock/chaos/masters/masterstest"
+	"github.com/quorumlock/quorumlock/internal/testenv"
+)
+
+func TestMixedFleet(t *testing.T) {
+	if !masterstest.Has(t, masters.Process) {
+		return
+	}
+	old := buildReleases(t)
+	if len(old) == 0 {
+		return
+	}
+	today := buildVersion(t, "today", root)
+	t.Run("keeps the rules", func(t *testing.T) { upgradeUnderFaults(t, startMasters(t, masters.AOFAlways), old, today) })
+	for _, v := range old {
+		t.Run(v.name+" wakes today", func(t *testing.T) { releaseWakes(t, v, today) })
+		t.Run("today wakes "+v.name, func(t *testing.T) { releaseWakes(t, today, v) })
+		if v.hasStrict {
+			t.Run("keeps the rules in strict mode with "+v.name, func(t *testing.T) { upgradeStrictMode(t, v, today) })
+		}
+	}
+}
+
+func releaseWakes(t *testing.T, from, to version) {
+	all := startMasters(t, masters.NoPersistence)
+	holder, waiter := from.start(t), to.start(t, "-retry=1h")
+	first := holder.must(t, "acquire")
+	var second atomic.Int64
+	go func() {
+		token, _ := waiter.do("acquire")
+		second.Store(token)
+	}()
+	for _, m := range all {
+		testenv.Eventually(t, "the waiter subscribes", func() bool { return masterstest.Do(t, m.Client(), "PUBSUB", "CHANNELS") != "" })
+	}
+	// A waiter tries again after it has subscribed, and nothing shows that it has gone to sleep. If this is too short, the test still passes.
+	time.Sleep(200 * time.Millisecond)
+	holder.must(t, "release")
+	testenv.Eventually(t, "the waiter gets a larger token", func() bool { return second.Load() > first })
+}
+
+func upgradeStrictMode(t *testing.T, old, today version) {
+	all := startMasters(t, masters.AOFAlways)
+	old.start(t, "-strict").must(t, "initialize")
+	for _, m := range all { // a floor ahead of the clocks, so that only the counters can keep tokens in order
+		masterstest.Do(t, m.Client(), "EVAL", `return redis.call('SET', KEYS[1], redis.call('GET', KEYS[1]):match('^%x+ ') .. ARGV[1])`,
+			1, "quorumlock:marker", time.Now().Add(time.Hour).UnixMicro())
+	}
+	upgradeUnderFaults(t, all, []version{old}, today, "-strict")
+
+	old.start(t, "-strict").must(t, "acquire")
+	for _, m := range all[:3] {
+		masterstest.Do(t, m.Client(), "FLUSHALL")
+	}
+	_, err := today.start(t, "-strict").do("try")
+	testenv.ErrorContains(t, err, "marker")
+}
+
+// upgradeUnderFaults runs all versions together with these flags, and then only today's version without them.
+func upgradeUnderFaults(t *testing.T, all []*masters.Master, old []version, today version, flags ...string) {
+	const ttl = "-ttl=500ms"
+	flags = append(flags, ttl)
+	versions := append(slices.Clone(old), today)
+	var f fleet
+	defer f.stop()
+	for _, v := range versions {
+		f.add(v.start(t, flags...))
+	}
+	f.awaitGrants(t)
+	for i, v := range versions {
+		master := all[i%len(all)]
+		must(t, master.Kill(t.Context()))
+		holder := v.start(t, flags...)
+		testenv.Eventually(t, v.name+" holds the lock", func() bool { return f.hold(holder) == nil })
+		holder.kill()
+		must(t, master.Restart(t.Context()))
+		f.awaitGrants(t)
+	}
+	f.stop()
+	f.add(today.start(t, ttl))
+	f.add(today.start(t, ttl))
+	f.awaitGrants(t)
+	f.stop()
+	f.check(t)
+}
+
+// A fleet has clients that compete for one lock.
+type fleet struct {
+	clients []*client
+	running sync.WaitGroup
+
+	mu     sync.Mutex
+	grants []grant
+}
+
+// A grant is a time during which a client considered its lock valid, by the clock of the test.
+type grant struct {
+	client   *client
+	token    int64
+	from, to time.Time
+}
+
+func (f *fleet) add(c *client) {
+	f.clients = append(f.clients, c)
+	f.running.Go(func() {
+		for f.hold(c) != io.EOF {
+			c.do("release")                  // the faults may make it fail
+			time.Sleep(5 * time.Millisecond) // other work, because 0.1 does not take turns
+		}
+	})
+}
+
+func (f *fleet) stop() {
+	for _, c := range f.clients {
+		c.kill()
+	}
+	f.running.Wait()
+	f.clients = nil
+}
+
+// hold acquires and extends the lock. It records the grant if the lock is valid after that.
+func (f *fleet) hold(c *client) error {
+	token, err := c.do("acquire")
+	if err != nil {
+		return err
+	}
+	from := time.Now()
+	if _, err := c.do("extend"); err != nil {
+		return err
+	}
+	to := time.Now()
+	if _, err := c.do("check"); err != nil {
+		return err
+	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.grants = append(f.grants, grant{c, token, from, to})
+	return nil
+}
+
+// awaitGrants waits until every client has had the lock five more times.
+func (f *fleet) awaitGrants(t *testing.T) {
+	t.Helper()
+	start := time.Now()
+	for _, c := range f.clients {
+		testenv.Eventually(t, c.name+" gets the lock", func() bool {
+			f.mu.Lock()
+			defer f.mu.Unlock()
+			n := 0
+			for _, g := range f.grants {
+				if g.client == c && g.from.After(start) {
+					n++
+				}
+			}
+			return n >= 5
+		})
+	}
+}
+
+func (f *fleet) check(t *testing.T) {
+	slices.SortFunc(f.grants, func(a, b grant) int { return a.from.Compare(b.from) })
+	for i, b := range f.grants[1:] {
+		a := f.grants[i]
+		if b.from.Before(a.to) {
+			t.Errorf("%s and %s held the lock together", a.client.name, b.client.name)
+		}
+		if b.token <= a.token {
+			t.Errorf("%s got token %d after %s got %d", b.client.name, b.token, a.client.name, a.token)
+		}
+	}
+	t.Logf("%d grants", len(f.grants))
+}

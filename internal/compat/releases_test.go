@@ -1,0 +1,99 @@
+//go:build unix
+
+package compat
+
+import (
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/quorumlock/quorumlock/chaos"
+	"github.com/quorumlock/quorumlock/chaos/masters"
+	"github.com/quorumlock/quorumlock/chaos/masters/masterstest"
+	"github.com/quorumlock/quorumlock/chaos/report"
+	"github.com/quorumlock/quorumlock/chaos/schemes"
+	"github.com/quorumlock/quorumlock/chaos/sim"
+)
+
+func TestExportedNamesKeepTheirTypes(t *testing.T) {
+	onEachRelease(t, func(t *testing.T, folder string) {
+		for _, file := range glob(t, folder+"/names/*.go") {
+			pkg := strings.ReplaceAll(strings.TrimSuffix(filepath.Base(file), ".go"), "-", "/")
+			run(t, filepath.Join(root, pkg), "go", "build", file) // the package may be a module of its own
+		}
+	})
+}
+
+func TestProgramsRunOnTheirKeys(t *testing.T) {
+	onEachRelease(t, func(t *testing.T, folder string) {
+		bin := build(t, root, folder+"/program.go")
+		if masterstest.Has(t, masters.Process) {
+			startMastersWithKeys(t, folder)
+			run(t, bin, "./program")
+		}
+	})
+}
+
+func TestCommandsKeepTheirFlagsAndExitStatuses(t *testing.T) {
+	t.Setenv("PATH", build(t, root, "./cmd/...")+":"+os.Getenv("PATH"))
+	onEachRelease(t, func(t *testing.T, folder string) {
+		run(t, root, append([]string{"make", "-n"}, lines(t, folder+"/targets.txt")...)...)
+		for _, line := range lines(t, folder+"/flags.txt") {
+			run(t, t.TempDir(), append(strings.Fields(line), "--help")...) // the flags are parsed first
+		}
+		if masterstest.Has(t, masters.Process) {
+			startMastersWithKeys(t, folder)
+			run(t, t.TempDir(), "sh", "-ex", folder+"/commands.sh", folder)
+		}
+	})
+}
+
+func startMastersWithKeys(t *testing.T, folder string) {
+	for _, m := range startMasters(t, masters.NoPersistence) {
+		for _, line := range lines(t, folder+"/keys.txt") {
+			var command []any
+			for word := range strings.FieldsSeq(line) {
+				command = append(command, word)
+			}
+			masterstest.Do(t, m.Client(), command...)
+		}
+	}
+}
+
+func TestLoadTranslatesTheFilesOfTheHarness(t *testing.T) {
+	onEachRelease(t, func(t *testing.T, folder string) {
+		for _, file := range glob(t, folder+"/*-stories.json") {
+			results, err := report.Load(strings.TrimSuffix(file, "-stories.json") + ".json")
+			must(t, err)
+			for _, c := range results.Cells {
+				checkCell(t, c)
+			}
+			stories, err := report.LoadStories(file)
+			must(t, err)
+			for _, s := range stories {
+				if !slices.ContainsFunc(results.Cells, func(c report.Cell) bool { return c.Key() == s.Key }) {
+					t.Errorf("the story of %v has no cell", s.Key)
+				}
+				if slices.ContainsFunc(s.Events, func(e chaos.Event) bool { return e.Kind == chaos.Refused && e.Op == "" }) {
+					t.Errorf("the story of %v has a refusal without its operation", s.Key)
+				}
+			}
+		}
+	})
+}
+
+func checkCell(t *testing.T, c report.Cell) {
+	if scheme, _ := schemes.ByName(c.Scheme); scheme.Name != c.Scheme || !slices.Contains(chaos.Guards(), c.Guard) {
+		t.Errorf("%v has an unknown name", c.Key())
+	}
+	if strings.Contains(c.Fault, "redis") != (c.Resource == "redis") {
+		t.Errorf("%v has the resource %q", c.Key(), c.Resource)
+	}
+	if c.World == report.Sim && c.Verdict == chaos.Breaks {
+		if p, err := sim.ParsePlan(c.Plan); p.Scheme != c.Scheme || p.Fault != c.Fault || p.Guard != c.Guard {
+			t.Errorf("%v has the plan %q: %v", c.Key(), c.Plan, err)
+		}
+	}
+}

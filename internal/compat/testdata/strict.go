@@ -1,0 +1,18 @@
+package main
+
+import (
+	"flag"
+
+	"github.com/quorumlock/quorumlock/redlock"
+)
+
+// This file adds strict mode to client.go, in the releases that have it.
+func init() {
+	flag.BoolFunc("strict", "use strict mode", func(string) error {
+		options = append(options, redlock.WithStrict())
+		return nil
+	})
+	commands["initialize"] = func() error {
+		return client.Initialize(ctx, redlock.Initialization{First: true, LongestTTL: redlock.MinTTL})
+	}
+}
