@@ -14,6 +14,7 @@ jobs:
     runs-on: ubuntu-latest
     steps:
       - uses: actions/checkout@v5
+        with: {fetch-depth: 0} # the tests build earlier releases
       - uses: actions/setup-go@v6
         with:
           go-version-file: go.mod
