@@ -236,8 +236,8 @@ func needsOperator(err error) bool { return adviceFor(err) != "" }
 func addAdvice(err error, name string) error {
 	if transport.DeniesKey(err) {
 		counter, waiters := transport.CounterKey(name), transport.WaitersKey(name)
-		return fmt.Errorf("%s: it needs the keys %q, %q and %q; grant them with ACL SETUSER <user> %s %s %s, or use another name: %w",
-			adviceFor(err), name, counter, waiters, keyRule(name), keyRule(counter), keyRule(waiters), err)
+		return fmt.Errorf("%s: it needs the keys %q, %q and %q; grant them with ACL SETUSER <user> %s, or use another name: %w",
+			adviceFor(err), name, counter, waiters, transport.KeyRules(name, counter, waiters), err)
 	}
 	if transport.CauseOf(err) == transport.CauseNoRights {
 		return fmt.Errorf("%s; `redlock doctor` names them: %w", adviceFor(err), err)
@@ -246,9 +246,4 @@ func addAdvice(err error, name string) error {
 		return fmt.Errorf("%s: %w", advice, err)
 	}
 	return err
-}
-
-// keyRule returns the quoted ACL rule that allows a key. A rule is a pattern, and cannot contain a space.
-func keyRule(key string) string {
-	return "'~" + strings.NewReplacer(`\`, `\\`, "*", `\*`, "?", `\?`, "[", `\[`, " ", "?", "'", "?").Replace(key) + "'"
 }

@@ -13,7 +13,7 @@ import (
 )
 
 // oldRights are those that version 0.1 documented.
-const oldRights = "ACL SETUSER old on >secret resetchannels ~lock* ~{lock* &{lock* +eval +evalsha +get +set +del +pexpire +time +subscribe +publish"
+const oldRights = "ACL SETUSER old on >secret resetchannels ~lock ~{lock}:fence &{lock* +eval +evalsha +get +set +del +pexpire +time +subscribe +publish"
 
 func (c *cluster) clientWithOldRights(opts ...redlock.Option) *redlock.Client {
 	c.run(oldRights)

@@ -112,7 +112,7 @@ func (w *waiter) soon() time.Duration { return DefaultRetryMin << min(w.retries,
 func (w *waiter) join() bool {
 	if core := w.client.core; w.ticket == "" {
 		if channel := w.client.subscriptions.open(w.settings.random); channel != "" {
-			w.ticket = transport.Ticket(core.masters.Time(w.since), core.reservation(), channel)
+			w.ticket = transport.ReservingTicket(core.masters.Time(w.since), core.reservation(), channel)
 		}
 	}
 	return w.ticket != ""

@@ -76,7 +76,7 @@ func TestReleaseWakesTheClientThatHasWaitedLongest(t *testing.T) {
 		}
 		send := func(op transport.Op, since int, channel string) {
 			t.Helper()
-			must(t, ask(t, c, transport.Request{Op: op, Name: "lock", Value: transport.Ticket(int64(since), 0, channel)}).Err)
+			must(t, ask(t, c, transport.Request{Op: op, Name: "lock", Value: transport.Ticket(int64(since), channel)}).Err)
 		}
 		send(transport.OpWait, 3, "third")
 		send(transport.OpWait, 1, "first")
@@ -116,7 +116,7 @@ func TestReleaseWakesAnotherClientThanOneThatIsStopped(t *testing.T) {
 		_, err := stopped.Receive(ctx)
 		return err
 	})
-	c.set(transport.WaitersKey("lock"), transport.Ticket(1, time.Millisecond, "stopped")+" ")
+	c.set(transport.WaitersKey("lock"), transport.ReservingTicket(1, time.Millisecond, "stopped")+" ")
 	holder := c.client()
 	l := take(t, holder, "lock")
 	next := acquiring(bounded(t), c.client(neverPolls).Acquire, "lock")
@@ -191,7 +191,7 @@ func TestAcquirePollsIfItCannotBeWoken(t *testing.T) {
 func TestFailedTryAcquireWakesNoWaiter(t *testing.T) {
 	c := startMasters(t, 5)
 	c.set("lock", "rival", 0, 1, 2)
-	c.set(transport.WaitersKey("lock"), transport.Ticket(1, 0, "channel")+" ", 4)
+	c.set(transport.WaitersKey("lock"), transport.Ticket(1, "channel")+" ", 4)
 	subscription := c.direct[4].Subscribe(bounded(t), "channel")
 	defer subscription.Close()
 	_, err := subscription.Receive(bounded(t))

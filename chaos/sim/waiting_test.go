@@ -68,8 +68,8 @@ func handsOverAlike(t *testing.T, c *comparison, batches int) {
 
 func waitingRequests(random *rand.Rand) (requests []transport.Request) {
 	tickets := []string{
-		transport.Ticket(1, time.Hour, "disconnected"), transport.Ticket(2, time.Hour, "first"), transport.Ticket(3, 0, "old"),
-		transport.Ticket(4, time.Hour, "second"), "",
+		transport.ReservingTicket(1, time.Hour, "disconnected"), transport.ReservingTicket(2, time.Hour, "first"), transport.Ticket(3, "old"),
+		transport.ReservingTicket(4, time.Hour, "second"), "",
 	}
 	ops := []transport.Op{
 		transport.OpWait, transport.OpWait, transport.OpWait, transport.OpLeave, transport.OpAcquire, transport.OpAcquire,

@@ -87,7 +87,7 @@ func TestStatusShowsAReservation(t *testing.T) {
 	if !ok {
 		return
 	}
-	value := transport.ReservedPrefix + transport.Ticket(1, time.Second, "quorumlock:a")
+	value := transport.ReservedPrefix + transport.ReservingTicket(1, time.Second, "quorumlock:a")
 	must(t, c.masters[0].Client().Set(bounded(t), "k", value, time.Hour).Err())
 	execute(c.env(), "status", "k").want(t, 0, "(reserved)", "k: reserved for a waiting client on 1 of 1")
 	execute(c.env(), "status", "k", "--json").want(t, 0, `"state": "reserved"`)

@@ -8,9 +8,10 @@ import (
 
 // Ticket returns the entry of a client in the list of waiting clients. It has the start of the wait, in microseconds, and the channel on
 // which masters wake the client. The text order of tickets is the order of their starts.
-//
-// A master that wakes the client reserves the lock for it, if the reservation is at least a millisecond. Clients of version 0.2 have none.
-func Ticket(since int64, reservation time.Duration, channel string) string {
+func Ticket(since int64, channel string) string { return ReservingTicket(since, 0, channel) }
+
+// ReservingTicket returns a [Ticket] for which a master reserves the lock when it wakes the client.
+func ReservingTicket(since int64, reservation time.Duration, channel string) string {
 	return fmt.Sprintf("%016d%.0d-%s", max(since, 0), reservation.Milliseconds(), channel)
 }
 
