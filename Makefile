@@ -59,11 +59,11 @@ test-all: test test-full test-race ## run everything at full size, too, and unde
 test-full: ## run the searches at full size: a million schedules, every scenario on every kind of master
 	@$(call GOTEST,-tags full,-run ^TestFull,-stall 10m)
 
-# One goroutine at a time runs in a search in virtual time, and a browser has no Go in it.
-NO_RACES = TestHuntFinds|TestSearchConfirms|TestSchedulesLeave|TestModelReplies|TestTryAcquireGrantsUnique|TestTryAcquireNeedsEach|TestPage
+# One goroutine at a time runs in a search in virtual time, and a browser has no Go in it. redlock/liveness keeps its smaller searches.
+NO_RACES = TestHuntFinds|TestSearchConfirms|TestSchedulesLeave|TestModelReplies|TestTryAcquireGrantsUnique|TestTryAcquireNeedsEach|TestPage|TestScriptKeeps|TestScriptNeeds|TestRaceHas|TestWaitersTake
 
-# etcd takes minutes to build for the race detector.
-test-race: PACKAGES := $(filter-out chaos/peers%,$(PACKAGES))
+# etcd takes minutes to build for the race detector. Two other packages only build and run programs.
+test-race: PACKAGES := $(filter-out chaos/peers% internal/compat% internal/install%,$(PACKAGES))
 test-race: ## run the tests under the race detector
 	@$(call GOTEST,-race -tags checkmutex,-skip $(NO_RACES))
 

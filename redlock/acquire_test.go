@@ -271,3 +271,12 @@ func TestFailedTryAcquireReturnsWhenItsGrantsAreTakenBack(t *testing.T) {
 		t.Errorf("after %v, the masters have %q", m.clock.Now().Boot, values)
 	}
 }
+
+func TestAcquireTakesAQuorumForOneLock(t *testing.T) {
+	m := newMemoryMasters(5)
+	m.fault = on(errRequestLost, 0)
+	client := m.client(t)
+	mustBeOnly(t, second(client.TryAcquire(t.Context(), "lock", redlock.WithQuorum(5))), redlock.ErrNoQuorum)
+	mustBeOnly(t, second(client.TryAcquire(t.Context(), "lock", redlock.WithQuorum(2))), redlock.ErrInvalid)
+	take(t, client, "lock", redlock.WithQuorum(4))
+}

@@ -75,6 +75,10 @@ func TestAcquireRefusesInvalidOptions(t *testing.T) {
 		"node timeout 50ns":       redlock.WithNodeTimeout(50),
 		"retry 250ns":             redlock.WithRetry(10, 250),
 		"TTL 30ns":                redlock.WithTTL(30),
+		"quorum of 0":             redlock.WithQuorum(0),
+		"quorum of -1":            redlock.WithQuorum(-1),
+		"quorum of 2 out of":      redlock.WithQuorum(2),
+		"quorum of 6 out of":      redlock.WithQuorum(6),
 		"fence retention 19s":     redlock.WithFenceRetention(19 * time.Second),
 		"fence retention 500µs":   redlock.WithFenceRetention(500 * time.Microsecond),
 		"fence retention -1h":     redlock.WithFenceRetention(-time.Hour),
@@ -101,17 +105,13 @@ func TestAcquireRefusesInvalidOptions(t *testing.T) {
 		says string // "" if New accepts it
 		opt  redlock.Option
 	}{
-		{"quorum of 0", redlock.WithQuorum(0)},
-		{"quorum of -1", redlock.WithQuorum(-1)},
-		{"quorum of 2 out of 5", redlock.WithQuorum(2)},
-		{"quorum of 6 out of 5", redlock.WithQuorum(6)},
 		{"clock is nil", redlock.WithClock(nil)},
 		{"clock is nil", redlock.WithClock((*clock.Virtual)(nil))},
 		{"randomness is nil", redlock.WithRandom(nil)},
 		{"randomness is nil", redlock.WithRandom((*strings.Reader)(nil))},
 		{"rejoin delay -1s", redlock.WithRejoinDelay(-time.Second)},
 		{"rejoin delay 9s", redlock.WithRejoinDelay(9 * time.Second)},
-		{"", redlock.WithQuorum(3)}, {"", redlock.WithClock(m.clock)}, {"", redlock.WithRandom(strings.NewReader(""))},
+		{"", redlock.WithClock(m.clock)}, {"", redlock.WithRandom(strings.NewReader(""))},
 	} {
 		if _, err := redlock.NewOver(m.all(), test.opt); test.says == "" {
 			must(t, err)

@@ -2,6 +2,7 @@ package redlock
 
 import (
 	"context"
+	"fmt"
 	"slices"
 
 	"github.com/quorumlock/quorumlock/clock"
@@ -11,7 +12,8 @@ import (
 // The client extends the lease without a limit. The token of l is the leader's term: a later leader has a larger one.
 //
 // If the lock is lost, the context of f ends before another caller can get the lock. Return from f as soon as possible then, because Lead
-// waits for f. Whatever f returns, Lead then waits for the lock again, and runs f again.
+// waits for f. Whatever f returns, Lead then waits for the lock again, and runs f again. An error of f goes to [Trace].LeadFailed,
+// and is a part of the error of Lead if that wait fails.
 //
 // If f returns while it has the lock, Lead releases the lock and returns the error of f, or nil. So return nil when the work is done for
 // good. Return an error to let another process lead. To lead again after an error, call Lead again.
@@ -22,10 +24,28 @@ import (
 // "What is not guaranteed" in the package documentation explains.
 func (c *Client) Lead(ctx context.Context, name string, f func(ctx context.Context, l *Lock) error, opts ...Option) error {
 	opts = append(slices.Clip(opts), WithAutoExtend(NoLimit), WithMaxWait(clock.Forever))
-	for {
-		err, lost := c.do(ctx, name, f, opts)
-		if lost == nil {
-			return err
+	var unreported error // of the last term
+	term := f
+	if f != nil {
+		term = func(ctx context.Context, l *Lock) error {
+			unreported = nil
+			return f(ctx, l)
 		}
+	}
+	s, err := c.settingsFor(ctx, name, opts)
+	if err != nil {
+		return err
+	}
+	for {
+		err, lost := c.do(ctx, name, term, opts)
+		switch {
+		case lost == nil && unreported != nil:
+			return fmt.Errorf("%w; last term: %w", err, unreported)
+		case lost == nil:
+			return err
+		case err != nil && s.trace.LeadFailed != nil:
+			s.trace.LeadFailed(name, err)
+		}
+		unreported = err
 	}
 }

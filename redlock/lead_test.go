@@ -95,3 +95,18 @@ func TestLeadEndsWithItsContext(t *testing.T) {
 	cancel()
 	mustBe(t, <-ended, context.Canceled, redlock.ErrHeld)
 }
+
+func TestLeadReportsTheErrorOfALeaderThatLostItsLock(t *testing.T) {
+	m := newMemoryMasters(1)
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	var traced error
+	err := m.client(t).Lead(ctx, "lock", func(context.Context, *redlock.Lock) error {
+		m.put("lock", "rival", 0)
+		m.clock.Advance(redlock.DefaultTTL)
+		cancel()
+		return errOwn
+	}, redlock.WithTrace(&redlock.Trace{LeadFailed: func(_ string, err error) { traced = err }}))
+	mustBe(t, err, context.Canceled, errOwn)
+	mustBe(t, traced, errOwn)
+}

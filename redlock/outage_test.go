@@ -8,6 +8,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
@@ -106,4 +107,15 @@ func TestClientFailsIfTheRedisClientsAreClosed(t *testing.T) {
 		mustBeOnly(t, err, redlock.ErrNoQuorum)
 		mustBe(t, err, redis.ErrClosed)
 	}
+}
+
+func TestReleaseReportsAnExpiredLeaseThoughItIsSentTwice(t *testing.T) {
+	c := startMasters(t, 1)
+	proxies, clients := c.proxied()
+	frozen := clock.NewSkewed(clock.System())
+	l := take(t, newClient(t, clients, redlock.WithClock(frozen)), "lock")
+	frozen.Step(long)
+	c.run("DEL lock")
+	proxies[0].LoseReply()
+	mustBeOnly(t, l.Release(bounded(t)), redlock.ErrExpired)
 }

@@ -13,7 +13,7 @@ import (
 //
 //	debug  a request and each master's reply, an extension, an attempt that found the lock held
 //	info   a grant, a release
-//	warn   an attempt or an extension that failed, a release with an error, a key that was deleted late
+//	warn   an attempt or an extension that failed, a release with an error, a key that was deleted late, the error of a former leader
 //	error  a lock that was lost
 //
 // Each record has the attribute name. Others are op, node (the master's index), took, token, until, held and err. The log contains no
@@ -38,6 +38,7 @@ func LogTrace(logger *slog.Logger) *Trace {
 					slog.Duration("took", took), errAttr(err))
 			}
 		},
+		LeadFailed: func(name string, err error) { log(slog.LevelWarn, "redlock: former leader failed", name, errAttr(err)) },
 		Granted: func(name string, token Token, took time.Duration) {
 			log(slog.LevelInfo, "redlock: granted", name, slog.Int64("token", token), slog.Duration("took", took))
 		},
@@ -90,6 +91,7 @@ func JoinTraces(traces ...*Trace) *Trace {
 			Lost:         both2(joined.Lost, t.Lost),
 			Released:     both3(joined.Released, t.Released),
 			CleanedUp:    both2(joined.CleanedUp, t.CleanedUp),
+			LeadFailed:   both2(joined.LeadFailed, t.LeadFailed),
 		}
 	}
 	return joined

@@ -61,7 +61,7 @@ func (c *Client) Initialize(ctx context.Context, how Initialization) error {
 	case how.Tell == nil:
 		how.Tell = func(string) {}
 	}
-	return c.initialize(ctx, how)
+	return initializer{c}.initialize(ctx, how)
 }
 
 var errCopiedMarker = errors.New("has the marker of another master: it is the same server, or has a copy of its data")

@@ -32,7 +32,7 @@ type marking struct {
 
 // initialize keeps exclusion, because every lease that a master has lost ends during the wait. It keeps the order of tokens, because a
 // majority of marked masters includes one of each earlier quorum, and their counters never expire.
-func (c *Client) initialize(ctx context.Context, how Initialization) error {
+func (c initializer) initialize(ctx context.Context, how Initialization) error {
 	n := len(c.servers)
 	begun := c.mark(ctx, func(int) []any { return []any{"begin", fmt.Sprintf("%x", rand.Text())} })
 	ids := make([]string, n) // only of masters that have begun before the wait
@@ -72,10 +72,10 @@ func (c *Client) initialize(ctx context.Context, how Initialization) error {
 }
 
 // markTimeout leaves time to connect.
-func (c *Client) markTimeout() time.Duration { return max(c.settings.nodeTimeout, 2*time.Second) }
+func (c initializer) markTimeout() time.Duration { return max(c.settings.nodeTimeout, 2*time.Second) }
 
 // bounded returns a go-redis client whose commands end even if the master stalls.
-func (c *Client) bounded(server *transport.Redis) redis.UniversalClient {
+func (c initializer) bounded(server *transport.Redis) redis.UniversalClient {
 	if single, ok := transport.Unwrap(server.Client()).(*redis.Client); ok {
 		return transport.WithTimeout(single, c.markTimeout())
 	}
@@ -83,7 +83,7 @@ func (c *Client) bounded(server *transport.Redis) redis.UniversalClient {
 }
 
 // mark runs strict.lua on all masters.
-func (c *Client) mark(ctx context.Context, args func(master int) []any) []marking {
+func (c initializer) mark(ctx context.Context, args func(master int) []any) []marking {
 	ctx, cancel := context.WithTimeout(ctx, c.markTimeout())
 	defer cancel()
 	all := slices.Repeat([]marking{{err: transport.TooLate(c.markTimeout())}}, len(c.servers))
@@ -110,7 +110,7 @@ func (c *Client) mark(ctx context.Context, args func(master int) []any) []markin
 }
 
 // floor returns the largest token of the marked masters. It returns an error if another master may have a larger one.
-func (c *Client) floor(ctx context.Context, all []marking, first bool) (floor Token, err error) {
+func (c initializer) floor(ctx context.Context, all []marking, first bool) (floor Token, err error) {
 	need := quorum.Majority(len(all))
 	if first {
 		need = 0
@@ -125,7 +125,7 @@ func (c *Client) floor(ctx context.Context, all []marking, first bool) (floor To
 }
 
 // requireMarkers returns an error if fewer than need masters have a complete marker.
-func (c *Client) requireMarkers(ctx context.Context, all []marking, need int) error {
+func (c initializer) requireMarkers(ctx context.Context, all []marking, need int) error {
 	e := &QuorumError{Op: opMark, Name: MarkerKey, Need: need, kind: ErrNoQuorum}
 	for i, m := range all {
 		if m.err != nil {
@@ -159,3 +159,6 @@ func largestCounter(ctx context.Context, client redis.UniversalClient) (largest 
 		}
 	}
 }
+
+// An initializer writes the markers of a client's masters.
+type initializer struct{ *Client }

@@ -30,4 +30,5 @@ type Trace struct {
 	Lost         func(name string, cause error)                                    // ErrExpired or ErrLost, once for a lock
 	Released     func(name string, held time.Duration, err error)                  // the outcome of a release is known
 	CleanedUp    func(name string, node int)                                       // a master that had missed a release has deleted the key
+	LeadFailed   func(name string, err error)                                      // the function of Client.Lead returned an error after the loss of its lock
 }

@@ -221,6 +221,7 @@ func TestJoinTracesCallsEachTraceInOrder(t *testing.T) {
 func TestJoinTracesJoinsEachCallback(t *testing.T) {
 	full := new(journal).trace()
 	full.Acquiring = func(context.Context, string) func(redlock.Token, error) { return nil }
+	full.LeadFailed = func(string, error) {}
 	for field, f := range reflect.ValueOf(*redlock.JoinTraces(full, full)).Fields() {
 		if f.IsNil() {
 			t.Errorf("%s is not joined", field.Name)

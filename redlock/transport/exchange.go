@@ -51,7 +51,7 @@ func (w *worker) exchange(batch []Call) {
 		}
 		before = w.resubscribe()
 		for i := range batch {
-			if batch[i].Op == OpRelease && replyLost(batch[i].Reply.Err) {
+			if batch[i].Op == OpRelease && !batch[i].Lapsed && replyLost(batch[i].Reply.Err) {
 				unanswered = append(unanswered, i)
 			}
 		}
