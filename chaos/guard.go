@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/quorumlock/quorumlock/redlock"
+	"github.com/quorumlock/quorumlock/redlock/fence"
 )
 
 // A Guard is the check that the protected resource makes on each operation.
@@ -54,49 +55,31 @@ func (g Guard) Label() string {
 // UsesTokens reports whether the guard depends on the order of fencing tokens.
 func (g Guard) UsesTokens() bool { return g == GuardWrites || g == GuardReadsWrites }
 
-// memory is a store in the memory of this process.
+// memory is a store in the memory of this process, for the guards that package fence does not offer.
 type memory struct {
 	guard   Guard
 	present Snapshot
-	mark    redlock.Token // the largest token that the guard has checked; with GuardMark the latest
+	mark    redlock.Token // of the latest read
 }
 
 // NewMemory returns a store in memory with an initial value. It is not safe for concurrent use.
 func NewMemory(guard Guard, value int) Store {
+	if guard.UsesTokens() {
+		return NewFenced(guard, fence.NewValue(value))
+	}
 	return &memory{guard: guard, present: Snapshot{Value: value}}
 }
 
 func (m *memory) Read(token redlock.Token) (Snapshot, error) {
-	switch m.guard {
-	case GuardReadsWrites:
-		if err := m.check(token); err != nil {
-			return Snapshot{}, err
-		}
-	case GuardMark:
-		m.mark = token
-	}
+	m.mark = token
 	return m.present, nil
 }
 
 func (m *memory) Write(token redlock.Token, base Snapshot, value int) error {
-	if m.guard.UsesTokens() {
-		if err := m.check(token); err != nil {
-			return err
-		}
-	}
 	if m.guard == GuardMark && token != m.mark || m.guard == GuardCAS && base.Version != m.present.Version {
 		return StaleError(m.guard, token, base, m.mark, m.present.Version)
 	}
 	m.present = Snapshot{Value: value, Version: m.present.Version + 1}
-	return nil
-}
-
-// check refuses a token that is smaller than the largest one so far.
-func (m *memory) check(token redlock.Token) error {
-	if token < m.mark {
-		return StaleError(m.guard, token, Snapshot{}, m.mark, 0)
-	}
-	m.mark = token
 	return nil
 }
 

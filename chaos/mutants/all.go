@@ -184,6 +184,14 @@ func All() []Mutant {
 			Caught: "tokens",
 		},
 		{
+			Name: "no-second-confirmation", About: "after a refused confirmation, the larger counter is the token without a confirmation",
+			File:   "redlock/attempt.go",
+			Old:    `		token = top`,
+			New:    `		if token > 0 { return top, nil }; token = top`,
+			Caught: "tokens",
+			Search: "counters-lost",
+		},
+		{
 			Name: "no-counting", About: "an acquire does not raise the counter",
 			File:   "redlock/transport/memory/script.go",
 			Old:    `		n = max(n+1, `,
@@ -435,23 +443,23 @@ func All() []Mutant {
 		// The resource.
 		{
 			Name: "guard-backwards", About: "the guard refuses the newer token",
-			File:   "chaos/guard.go",
-			Old:    `	if token < m.mark {`,
-			New:    `	if token > m.mark {`,
+			File:   "redlock/fence/memory.go",
+			Old:    `	if token < g.seen {`,
+			New:    `	if token > g.seen {`,
 			Caught: "refusals",
 		},
 		{
 			Name: "guard-refuses-equal", About: "the guard refuses a holder's second operation",
-			File:   "chaos/guard.go",
-			Old:    `	if token < m.mark {`,
-			New:    `	if token <= m.mark {`,
+			File:   "redlock/fence/memory.go",
+			Old:    `	if token < g.seen {`,
+			New:    `	if token <= g.seen {`,
 			Caught: "refusals",
 		},
 		{
 			Name: "guard-forgets", About: "the guard does not remember what it has seen",
-			File:   "chaos/guard.go",
-			Old:    `	m.mark = token` + "\n	return nil",
-			New:    `	return nil`,
+			File:   "redlock/fence/memory.go",
+			Old:    `	g.seen = token`,
+			New:    ``,
 			Caught: "damage",
 		},
 	}

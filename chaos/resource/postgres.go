@@ -12,6 +12,7 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/masters"
 	"github.com/quorumlock/quorumlock/internal/postgres"
 	"github.com/quorumlock/quorumlock/redlock"
+	"github.com/quorumlock/quorumlock/redlock/fence"
 )
 
 // postgresStores creates stores that are rows of a table in PostgreSQL. The guard is the WHERE clause of an UPDATE: the
@@ -93,41 +94,57 @@ func (s *postgresStores) Close() error {
 // client read before. A statement returns a row if the guard accepts the operation.
 type statements struct{ read, write string }
 
-func (s *postgresStores) statements(guard chaos.Guard) (statements, error) {
+func (s *postgresStores) statements(guard chaos.Guard) statements {
 	const present = ` RETURNING value, version`
 	update := `UPDATE ` + s.table
 	read := `SELECT value, version FROM ` + s.table + ` WHERE id = $1 AND $2::bigint IS NOT NULL`
 	write := update + ` SET value = $3, version = version + 1 WHERE id = $1 AND $2::bigint IS NOT NULL AND $4::bigint IS NOT NULL`
-	fenced := update + ` SET value = $3, version = version + 1, mark = $2 WHERE id = $1 AND mark <= $2 AND $4::bigint IS NOT NULL`
 	switch guard {
-	case chaos.NoGuard:
-		return statements{read, write + present}, nil
-	case chaos.GuardWrites:
-		return statements{read, fenced + present}, nil
-	case chaos.GuardReadsWrites:
-		return statements{update + ` SET mark = $2 WHERE id = $1 AND mark <= $2` + present, fenced + present}, nil
 	case chaos.GuardCAS:
-		return statements{read, write + ` AND version = $4` + present}, nil
+		return statements{read, write + ` AND version = $4` + present}
 	case chaos.GuardMark:
-		return statements{update + ` SET mark = $2 WHERE id = $1` + present, write + ` AND mark = $2` + present}, nil
+		return statements{update + ` SET mark = $2 WHERE id = $1` + present, write + ` AND mark = $2` + present}
 	}
-	return statements{}, checkGuard(guard)
+	return statements{read, write + present}
 }
 
 func (s *postgresStores) New(ctx context.Context, guard chaos.Guard, value int) (chaos.Store, error) {
-	statements, err := s.statements(guard)
-	if err != nil {
+	if err := checkGuard(guard); err != nil {
 		return nil, err
 	}
-	row := postgresStore{stores: s, statements: statements, guard: guard}
-	err = s.db.QueryRowContext(ctx, `INSERT INTO `+s.table+` (value) VALUES ($1) RETURNING id`, value).Scan(&row.id)
+	var id int64
+	err := s.db.QueryRowContext(ctx, `INSERT INTO `+s.table+` (value) VALUES ($1) RETURNING id`, value).Scan(&id)
 	if err != nil {
 		return nil, fmt.Errorf("create a store in PostgreSQL: %w", err)
 	}
-	return row, nil
+	if guard.UsesTokens() {
+		table := fence.SQL{Table: s.table, Key: "id", Mark: "mark", Columns: []string{"value"}}
+		return chaos.NewFenced(guard, fencedRow{s.db, table, id}), nil
+	}
+	return postgresStore{stores: s, statements: s.statements(guard), guard: guard, id: id}, nil
 }
 
-// postgresStore is one row.
+// fencedRow is a number behind the guard for SQL of package fence.
+type fencedRow struct {
+	db    *sql.DB
+	table fence.SQL
+	id    int64
+}
+
+func (r fencedRow) Read(token redlock.Token) (value int, err error) {
+	ctx, cancel := context.WithTimeout(context.Background(), operationTimeout)
+	defer cancel()
+	err = r.table.Get(ctx, r.db, r.id, token, &value)
+	return value, err
+}
+
+func (r fencedRow) Write(token redlock.Token, value int) error {
+	ctx, cancel := context.WithTimeout(context.Background(), operationTimeout)
+	defer cancel()
+	return r.table.Set(ctx, r.db, r.id, token, value)
+}
+
+// postgresStore is one row, behind a guard that package fence does not offer.
 type postgresStore struct {
 	stores *postgresStores
 	statements

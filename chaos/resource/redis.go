@@ -12,6 +12,7 @@ import (
 
 	"github.com/quorumlock/quorumlock/chaos"
 	"github.com/quorumlock/quorumlock/redlock"
+	"github.com/quorumlock/quorumlock/redlock/fence"
 )
 
 var (
@@ -51,6 +52,9 @@ func (s *redisStores) New(ctx context.Context, guard chaos.Guard, value int) (ch
 	if err := s.client.HSet(ctx, key, "value", value, "version", 0, "mark", 0).Err(); err != nil {
 		return nil, fmt.Errorf("create a store in Redis: %w", err)
 	}
+	if guard.UsesTokens() {
+		return chaos.NewFenced(guard, fencedHash{fence.NewRedis(s.client, key)}), nil
+	}
 	return redisStore{s.client, key, guard}, nil
 }
 
@@ -67,6 +71,29 @@ func (s *redisStores) Close() error {
 	return err
 }
 
+// fencedHash is a number behind the guard for Redis of package fence.
+type fencedHash struct{ guard *fence.Redis }
+
+func (h fencedHash) Read(token redlock.Token) (int, error) {
+	ctx, cancel := context.WithTimeout(context.Background(), operationTimeout)
+	defer cancel()
+	text, ok, err := h.guard.Get(ctx, token)
+	switch {
+	case err != nil:
+		return 0, err
+	case !ok:
+		return 0, errors.New("the store in Redis: the value does not exist")
+	}
+	return strconv.Atoi(text)
+}
+
+func (h fencedHash) Write(token redlock.Token, value int) error {
+	ctx, cancel := context.WithTimeout(context.Background(), operationTimeout)
+	defer cancel()
+	return h.guard.Set(ctx, token, strconv.Itoa(value))
+}
+
+// redisStore is one hash, behind a guard that package fence does not offer.
 type redisStore struct {
 	client *redis.Client
 	key    string

@@ -59,6 +59,7 @@ func searches() []search {
 		{name: "counters-pause", draw: splitAndPause, guard: chaos.GuardReadsWrites, counting: true, exclusive: true},
 		{name: "counters-vanish", draw: splitAndVanish, guard: chaos.GuardReadsWrites, counting: true},
 		{name: "counters-repeats", draw: meetAndVanish, guard: chaos.GuardReadsWrites, counting: true, repeats: 4},
+		{name: "counters-lost", draw: loseMany, guard: chaos.GuardReadsWrites, counting: true, exclusive: true},
 		{name: "rejoin", draw: splitAndForget, guard: chaos.NoGuard, work: ttl * 3 / 4, rejoin: true, exclusive: true},
 		{name: "rejoin-extending", draw: splitAndRestart, guard: chaos.NoGuard, work: 8 * ttl, extend: 20 * ttl, rejoin: true, exclusive: true},
 		{name: "rejoin-restarts", draw: forgetTwice, guard: chaos.NoGuard, work: 16 * ttl, extend: 40 * ttl, rejoin: true, lasting: true},
@@ -145,6 +146,14 @@ func loseMajority(d *drawing) {
 		} else {
 			d.strike(at, "lose-request", node, 0)
 		}
+	}
+}
+
+// loseMany loses many requests of a client that is alone. So the counters drift apart, and a confirmation may need a master that is ahead.
+func loseMany(d *drawing) {
+	d.plan.Clients, d.plan.Rounds = 1, 6
+	for range 40 {
+		d.strike(place{"1", 1 + d.IntN(100)}, "lose-request", d.IntN(masterCount), 0)
 	}
 }
 

@@ -1,7 +1,7 @@
 -- Write a guarded value.
 --
 -- KEYS[1]  the value: a hash of value, version (the number of writes) and mark (the last token that the guard has recorded)
--- ARGV[1]  guard: no-guard, writes, reads+writes, cas or mark
+-- ARGV[1]  guard: no-guard, cas or mark
 -- ARGV[2]  the writer's token, decimal, below 2^53
 -- ARGV[3]  the version that the writer has read
 -- ARGV[4]  the value
@@ -10,10 +10,7 @@
 local version, mark = unpack(redis.call('HMGET', KEYS[1], 'version', 'mark'))
 if not version then return redis.error_reply('ERR the value does not exist') end
 local guard = ARGV[1]
-if guard == 'writes' or guard == 'reads+writes' then
-  if tonumber(ARGV[2]) < tonumber(mark) then return {'stale', mark} end
-  redis.call('HSET', KEYS[1], 'mark', ARGV[2])
-elseif guard == 'cas' then
+if guard == 'cas' then
   if ARGV[3] ~= version then return {'stale', version} end
 elseif guard == 'mark' then
   if ARGV[2] ~= mark then return {'stale', mark} end
