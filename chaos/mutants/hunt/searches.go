@@ -151,9 +151,9 @@ func loseMajority(d *drawing) {
 
 // loseMany loses many requests of a client that is alone. So the counters drift apart, and a confirmation may need a master that is ahead.
 func loseMany(d *drawing) {
-	d.plan.Clients, d.plan.Rounds = 1, 6
+	d.plan.Clients, d.plan.Rounds = 1, 12
 	for range 40 {
-		d.strike(place{"1", 1 + d.IntN(100)}, "lose-request", d.IntN(masterCount), 0)
+		d.strike(place{"1", 1 + d.IntN(200)}, "lose-request", d.IntN(masterCount), 0)
 	}
 }
 
