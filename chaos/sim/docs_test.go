@@ -50,8 +50,9 @@ func (h carelessHold) Release(ctx context.Context) error {
 
 var masterFlushed = Fault{
 	Name: "master-flushed", About: "an operator runs FLUSHALL on a master",
-	Uses: []injection{flushes},
-	Draw: func(b *planBuilder) { b.add("flush", b.master(), 0) },
+	OfMaster: true,
+	Uses:     []injection{flushes},
+	Draw:     func(b *planBuilder) { b.add("flush", b.master(), 0) },
 }
 
 var flushes = injection{"flush", chaos.FaultDataLoss, true, noAmount, func(_ *World, _ *client, m *master, _ time.Duration) string {
@@ -90,4 +91,16 @@ func TestSearchBreaksTheExamplesOfThePage(t *testing.T) {
 		t.Fatalf("no break in %d schedules", found.Runs)
 	}
 	t.Log(tell(c, *found.Worst))
+}
+
+func TestHarnessPageListsEveryFolder(t *testing.T) {
+	page, err := os.ReadFile("../../docs/harness.md")
+	must(t, err)
+	entries, err := os.ReadDir("..")
+	must(t, err)
+	for _, e := range entries {
+		if e.IsDir() && e.Name() != "testdata" && !strings.Contains(string(page), "| `"+e.Name()+"` |") {
+			t.Errorf("the table of folders lacks chaos/%s", e.Name())
+		}
+	}
 }
