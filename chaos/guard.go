@@ -36,9 +36,12 @@ const (
 // Guards returns the guards from the weakest to the strongest. The last one needs no lock.
 func Guards() []Guard { return []Guard{NoGuard, GuardWrites, GuardReadsWrites, GuardCAS} }
 
+// AllGuards returns [Guards] and [GuardMark].
+func AllGuards() []Guard { return append(Guards(), GuardMark) }
+
 // GuardByName returns a guard.
 func GuardByName(name string) (Guard, error) {
-	return ByName("guard", append(Guards(), GuardMark), name, func(g Guard) string { return string(g) })
+	return ByName("guard", AllGuards(), name, func(g Guard) string { return string(g) })
 }
 
 // ErrStale means that a guard has refused an operation, because its token or its version is too old.

@@ -44,8 +44,7 @@ func (s Scenario) Load() Workload { return cmp.Or(s.Workload, Counter) }
 
 // Guards returns the guards that the scenario is played with for a scheme.
 func (s Scenario) Guards(scheme string) []Guard {
-	all := append(Guards(), GuardMark)
-	return slices.DeleteFunc(all, func(g Guard) bool {
+	return slices.DeleteFunc(AllGuards(), func(g Guard) bool {
 		_, played := s.Expect[scheme][g]
 		return !played
 	})

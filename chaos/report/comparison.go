@@ -18,17 +18,15 @@ func (r Results) comparison(w io.Writer) error {
 `+"`make results` wrote this page from one run of `make chaos PEERS=all`"+`. Each lock had its own real servers, and the same faults at the same
 steps. [harness.md](harness.md#other-libraries-and-systems) says how to repeat it.
 
-## Which lock for whom
+## What this run shows
 
 %s
-[choosing.md](choosing.md) has the reasons.
+[RESULTS.md](../RESULTS.md) says which lock to take in which case, and [choosing.md](choosing.md) has the reasons.
 
 ## The locks
 
 %s
 ## What breaks without a check, and which check helps?
-
-%s `+"`–`"+`: not played.
 
 %s
 %s
@@ -46,10 +44,15 @@ steps. [harness.md](harness.md#other-libraries-and-systems) says how to repeat i
 %s
 ## This run
 
-%s`, strings.Join(r.systems(), ", "), markdown(r.adviceTable()), markdown(r.locksTable(g)), needsAbout, markdown(checksTable(g)), fewerScenarios,
+%s`, strings.Join(r.systems(), ", "), bullets(r.conclusions()), markdown(r.locksTable(g)), markdownWithLegend(checksTable(g)), fewerScenarios,
 		bullets(append(g.abouts(), g.missing()...)),
 		availabilityAbout, markdown(r.availabilityTable()), costAbout, markdown(r.costTable()), markdown(r.machine()))
 	return err
+}
+
+// conclusions returns the findings that compare the systems.
+func (r Results) conclusions() []string {
+	return slices.DeleteFunc([]string{r.database(), r.available()}, func(text string) bool { return text == seeComparison || text == notShown })
 }
 
 // comparable returns the matrix of the locks, with the scenarios that every system has played.

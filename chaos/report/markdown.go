@@ -4,8 +4,6 @@ import (
 	"fmt"
 	"io"
 	"strings"
-
-	"github.com/quorumlock/quorumlock/chaos"
 )
 
 // Markdown writes RESULTS.md, or docs/comparison.md if the run compared other locks.
@@ -41,8 +39,6 @@ Repeat one: `+"`chaos run --scenario … --scheme … --guard …`, or in a chec
 ## Faults in the simulation
 
 %s
-
-%s
 Search again: `+"`chaos search --scheme … --fault … --guard …`, or in a checkout `make search SCHEME=… FAULT=… GUARD=…`"+`.
 out/results.json has a command for each break.
 
@@ -50,7 +46,7 @@ out/results.json has a command for each break.
 
 %s
 %s`, markdown(r.adviceTable()), fiveAbout, markdown(r.fiveTable()), costAbout, markdown(r.costTable()), availabilityAbout, markdown(r.availabilityTable()),
-		bullets(guardLines()), markdown(live.table()), needsAbout, markdown(sim.needsTable()), markdown(r.machine()), bullets(r.limits()))
+		bullets(live.guardLines()), markdown(live.table()), markdownWithLegend(sim.needsTable()), markdown(r.machine()), bullets(r.limits()))
 	return err
 }
 
@@ -64,9 +60,6 @@ const (
 	availabilityAbout = "The harness killed some of a lock's servers, and then a client tried to acquire the lock. The last column is one measurement of " +
 		"the time without a lock, after the first master or the leader was killed. For a lock on one Redis master, the harness promoted a replica at " +
 		"once. Sentinel and Cluster first need some seconds to notice."
-	needsAbout = "A cell is what the resource must check so that nothing breaks: `nothing`, the token of each write (`writes`), the token of each read and " +
-		"write (`reads+writes`), or the version that a write is based on (`cas`, a conditional update). If a lock has no tokens, only `cas` can help. " +
-		"`breaks`: no check was enough. `?`: inconclusive. `!`: not as expected."
 )
 
 func (r Results) adviceTable() [][]string {
@@ -77,8 +70,8 @@ func (r Results) adviceTable() [][]string {
 	return table
 }
 
-func guardLines() (lines []string) {
-	for _, guard := range append(chaos.Guards(), chaos.GuardMark) {
+func (g grid) guardLines() (lines []string) {
+	for _, guard := range g.guards {
 		lines = append(lines, fmt.Sprintf("`%s`: %s", guard, guardAbout[guard]))
 	}
 	return lines

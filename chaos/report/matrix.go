@@ -36,7 +36,7 @@ func (r Results) grid(world string) grid {
 		g.guards = appendNew(g.guards, c.Guard)
 		g.cells[gridKey{c.Fault, c.Scheme, c.Guard}] = c
 	}
-	order := append(chaos.Guards(), chaos.GuardMark)
+	order := chaos.AllGuards()
 	slices.SortStableFunc(g.guards, func(a, b chaos.Guard) int { return slices.Index(order, a) - slices.Index(order, b) })
 	return g
 }
@@ -205,7 +205,7 @@ func (g grid) missing() (lines []string) {
 func (r Results) limits() []string {
 	live, sim := r.In(Live), r.In(Sim)
 	limits := []string{
-		"✓ means that this run found no failure. It is not a proof. A break is certain, and its command repeats it.",
+		"If a lock holds, this run found no failure. It is not a proof. A break is certain, and its command repeats it.",
 		fmt.Sprintf("The run used one machine with %d CPUs, for %.0f s. ± is half of the range of several measurements: the noise of the machine.",
 			r.Meta.CPUs, r.Meta.DurationS),
 	}

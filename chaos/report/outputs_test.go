@@ -169,3 +169,22 @@ func TestHTMLAcceptsEmptyResults(t *testing.T) {
 		}
 	}
 }
+
+func TestLegendsExplainOnlyWhatIsShown(t *testing.T) {
+	for _, expected := range []chaos.Outcome{chaos.Breaks, chaos.Holds} {
+		r := Results{Cells: []Cell{{World: Sim, Fault: "pause", Scheme: five, Guard: chaos.NoGuard, Verdict: chaos.Breaks, Expected: expected}}}
+		_, page, _ := strings.Cut(printed(t, func(b *bytes.Buffer) error { return HTML(b, r, nil) }), "Legend of the matrix")
+		page, _, _ = strings.Cut(page, "</ul>")
+		for _, text := range []string{
+			page,
+			printed(t, func(b *bytes.Buffer) error { return r.Terminal(b) }),
+			printed(t, func(b *bytes.Buffer) error { return r.Markdown(b) }),
+		} {
+			for term, want := range map[string]bool{"not as expected": expected == chaos.Holds, "inconclusive": false, "✓": false, "mark": false} {
+				if strings.Contains(text, term) != want {
+					t.Errorf("has %q: %v, want %v:\n%s", term, !want, want, text)
+				}
+			}
+		}
+	}
+}

@@ -74,6 +74,18 @@ type worldView struct {
 	Missing          []string // why cells have no result
 }
 
+// Shows reports whether a cell of the matrix has the sign.
+func (v worldView) Shows(sign string) bool {
+	for _, row := range v.Rows {
+		for _, c := range row.Tested {
+			if strings.Contains(c.Letter, sign) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
 // A columnView is a scheme, with the guards that it was tested with.
 type columnView struct {
 	Scheme string

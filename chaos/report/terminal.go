@@ -28,6 +28,7 @@ func (r Results) TerminalAdvice(w io.Writer) error {
 // Terminal prints a matrix for each world: what the resource must check so that nothing breaks. Faults with the same results share a
 // line. If there are many schemes, it prints the main ones.
 func (r Results) Terminal(w io.Writer) error {
+	var cells []string
 	for _, world := range []struct{ name, title string }{
 		{Live, "SCENARIOS on real masters and client processes"},
 		{Sim, "FAULTS in the simulation"},
@@ -37,6 +38,11 @@ func (r Results) Terminal(w io.Writer) error {
 			continue
 		}
 		shown := r.mainSchemes(g)
+		for _, fault := range g.faultsInMemory() {
+			for _, scheme := range shown {
+				cells = append(cells, g.needs(fault, scheme))
+			}
+		}
 		lines := []string{world.title}
 		if len(shown) > mostColumns {
 			lines = append(lines, g.listed(shown)...)
@@ -53,7 +59,7 @@ func (r Results) Terminal(w io.Writer) error {
 			return err
 		}
 	}
-	_, err := fmt.Fprintln(w, strings.Join(append(r.printFindings(), needsLegend...), "\n"))
+	_, err := fmt.Fprintln(w, strings.Join(append(r.printFindings(), legendOf(cells).lines()...), "\n"))
 	return err
 }
 
@@ -120,15 +126,6 @@ func (g grid) grouped(schemes []string) []string {
 		lines = append(lines, hanging("  "+row.Text, strings.Join(row.Names, ", "))...)
 	}
 	return lines
-}
-
-// needsLegend explains the results of needs.
-var needsLegend = []string{
-	"What the resource must check so that nothing breaks:",
-	"  nothing       the lock was enough                  cas      the version that a write is based on; needs no token",
-	"  writes        the token of each write              mark     that no other client has read since",
-	"  reads+writes  the token of each read and write     breaks   no check was enough",
-	"  ?             inconclusive                         !        not as expected",
 }
 
 // needs returns what the resource must check: the weakest guard from which on the scheme held.

@@ -55,11 +55,9 @@ func TestStoresGuardTheirValues(t *testing.T) {
 	})
 }
 
-var everyGuard = append(chaos.Guards(), chaos.GuardMark)
-
 // behavesLikeMemory applies the same operations to a store in memory, whose guards package chaos tests.
 func behavesLikeMemory(t *testing.T, stores resource.Stores) {
-	for _, guard := range everyGuard {
+	for _, guard := range chaos.AllGuards() {
 		refused := 0
 		rapid.Check(t, func(rt *rapid.T) {
 			start := rapid.IntRange(0, 3).Draw(rt, "value")

@@ -109,7 +109,7 @@ func choose[T any](all []T, name string, byName func(string) (T, error)) ([]T, e
 func (sel selection) cells() (runs []live.Run, err error) {
 	all, err1 := choose(scenarios.All(), sel.scenario, scenarios.ByName)
 	locks, err2 := sel.schemes()
-	guards, err3 := choose(append(chaos.Guards(), chaos.GuardMark), sel.guard, chaos.GuardByName)
+	guards, err3 := choose(chaos.AllGuards(), sel.guard, chaos.GuardByName)
 	if err := errors.Join(err1, err2, err3); err != nil {
 		return nil, err
 	}
