@@ -188,3 +188,12 @@ func TestLegendsExplainOnlyWhatIsShown(t *testing.T) {
 		}
 	}
 }
+
+func TestTerminalShowsARunOnAnotherResource(t *testing.T) {
+	c := cell(chaos.Breaks, chaos.Breaks)
+	c.Fault, c.Resource = "gc-pause/redis", "redis"
+	r := Results{Cells: []Cell{c}}
+	if text := printed(t, func(b *bytes.Buffer) error { return r.Terminal(b) }); !strings.Contains(text, c.Fault) {
+		t.Errorf("the matrix has no row:\n%s", text)
+	}
+}

@@ -38,7 +38,7 @@ func (r Results) Terminal(w io.Writer) error {
 			continue
 		}
 		shown := r.mainSchemes(g)
-		for _, fault := range g.faultsInMemory() {
+		for _, fault := range g.mainFaults() {
 			for _, scheme := range shown {
 				cells = append(cells, g.needs(fault, scheme))
 			}
@@ -66,6 +66,14 @@ func (r Results) Terminal(w io.Writer) error {
 // mostColumns is how many schemes fit side by side.
 const mostColumns = 4
 
+// mainFaults returns the faults that a terminal shows: those in memory, or all if the run used only other resources.
+func (g grid) mainFaults() []string {
+	if faults := g.faultsInMemory(); len(faults) > 0 {
+		return faults
+	}
+	return g.faults
+}
+
 // mainSchemes returns the schemes that a terminal shows.
 func (r Results) mainSchemes(g grid) []string {
 	if len(g.schemes) <= mostColumns {
@@ -81,7 +89,7 @@ func (r Results) mainSchemes(g grid) []string {
 func (g grid) listed(schemes []string) (lines []string) {
 	var rows groups
 	results := map[string]groups{}
-	for _, fault := range g.faultsInMemory() {
+	for _, fault := range g.mainFaults() {
 		var needs groups
 		for _, scheme := range schemes {
 			if answer := g.needs(fault, scheme); answer != "" {
@@ -111,7 +119,7 @@ func (g grid) grouped(schemes []string) []string {
 	}
 	lines := []string{strings.TrimRight(head, " ")}
 	var rows groups
-	for _, fault := range g.faultsInMemory() {
+	for _, fault := range g.mainFaults() {
 		outcomes, tried := "", false
 		for _, scheme := range schemes {
 			needs := g.needs(fault, scheme)
