@@ -22,6 +22,8 @@
 //   - redlock.outcome is granted, refused or failed.
 //   - redlock.class is the class of the lock, see [WithClass]. Names of locks are not attributes of metrics, because their number has no limit.
 //
+// Every counter starts at 0: in [New], or with the first call for its class. redlock.stragglers starts with the first request to its master.
+//
 // The client does not wait for all masters. So redlock.node.duration has few replies of slow masters.
 //
 // # Spans
@@ -36,6 +38,7 @@ package otelredlock
 import (
 	"context"
 	"errors"
+	"sync"
 	"time"
 
 	"go.opentelemetry.io/otel/attribute"
@@ -70,7 +73,8 @@ type Option func(*instruments)
 func WithClass(f func(name string) string) Option { return func(i *instruments) { i.class = f } }
 
 type instruments struct {
-	class func(name string) string
+	class  func(name string) string
+	groups sync.Map // has a key for each group whose counters exist
 
 	tracer                                 trace.Tracer
 	acquire, hold, nodes                   metric.Float64Histogram
@@ -118,6 +122,9 @@ func New(meters metric.MeterProvider, tracers trace.TracerProvider, opts ...Opti
 	if err := errors.Join(errs...); err != nil {
 		return nil, err
 	}
+	if i.class == nil {
+		i.startAtZero()
+	}
 	return &redlock.Trace{
 		Acquiring: i.acquiring,
 		Refused: func(name string, err error) {
@@ -133,6 +140,9 @@ func New(meters metric.MeterProvider, tracers trace.TracerProvider, opts ...Opti
 			i.extensions.Add(context.Background(), 1, i.attributes(name, errorType.String(typeOf(err))))
 		},
 		NodeAnswered: func(op redlock.Op, name string, n int, took time.Duration, err error) {
+			if i.isNew(name, n) {
+				i.stragglers.Add(context.Background(), 0, i.attributes(name, node.Int(n)))
+			}
 			i.nodes.Record(context.Background(), took.Seconds(),
 				i.attributes(name, operation.String(op.String()), node.Int(n), outcome.String(outcomeOf(err))))
 		},
@@ -141,6 +151,9 @@ func New(meters metric.MeterProvider, tracers trace.TracerProvider, opts ...Opti
 }
 
 func (i *instruments) acquiring(ctx context.Context, lock string) func(redlock.Token, error) {
+	if i.isNew(lock, noMaster) { // even without classes, because the global provider may have been set after New
+		i.startAtZero(i.classOf(lock)...)
+	}
 	start := time.Now()
 	attrs := append(i.classOf(lock), name.String(lock))
 	ctx, span := i.tracer.Start(ctx, "redlock.acquire", trace.WithSpanKind(trace.SpanKindClient), trace.WithAttributes(attrs...))

@@ -177,6 +177,32 @@ func TestTraceRecordsMetrics(t *testing.T) {
 	}
 }
 
+func TestCountersStartAtZero(t *testing.T) {
+	check := func(s *setup, class string) {
+		got := s.measured(t)
+		for _, series := range []string{
+			"redlock.lost {lock} {error.type=expired", "redlock.lost {lock} {error.type=lost",
+			"redlock.attempt.failures {attempt} {error.type=no_quorum", "redlock.extend.failures {extension} {error.type=no_quorum",
+		} {
+			if n, ok := got[series+class+"}"]; !ok || n != 0 {
+				t.Errorf("%s%s} is not 0: %v", series, class, got)
+			}
+		}
+	}
+	check(newSetup(t), "")
+
+	s := newSetup(t, otelredlock.WithClass(strings.ToUpper))
+	for _, name := range []string{"a", "b"} {
+		_, err := s.client.Acquire(t.Context(), name)
+		must(t, err)
+		check(s, ",redlock.class="+strings.ToUpper(name))
+	}
+	testenv.Eventually(t, "the counter of stragglers is 0", func() bool {
+		n, ok := s.measured(t)["redlock.stragglers {key} {redlock.class=B,redlock.node=2}"]
+		return ok && n == 0
+	})
+}
+
 func TestWithClassAddsAnAttribute(t *testing.T) {
 	s := newSetup(t, otelredlock.WithClass(func(name string) string {
 		class, _, _ := strings.Cut(name, ":")
