@@ -5,16 +5,17 @@
 
 x-master: &master
   image: ${REDLOCK_REDIS_IMAGE:-redis:7.4}
-  command:
-    - redis-server
-    - --appendonly
-    - "yes"
-    - --appendfsync
-    - always
-    - --maxmemory-policy
-    - noeviction
-    - --protected-mode
-    - "no"
+  # CONFIG REWRITE needs a configuration file, and a new volume has none. Redis accepts a pattern that matches no file, and later
+  # writes a file with that very name. So the image needs no shell. Redis 6.2 has no patterns: use `REDLOCK_REDIS_CONFIG= make up`.
+  command: >
+    redis-server ${REDLOCK_REDIS_CONFIG-/data/redis*.conf}
+    --appendonly yes
+    --appendfsync always
+    --no-appendfsync-on-rewrite no
+    --aof-load-truncated no
+    --save ""
+    --maxmemory-policy noeviction
+    --protected-mode no
   restart: unless-stopped
 
 services:
