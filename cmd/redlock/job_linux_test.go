@@ -98,6 +98,39 @@ func TestStoppingRedlockKillsEachProcessWithTheLease(t *testing.T) {
 	})
 }
 
+func TestRunEndsADaemonWhateverHappensToTheKeeper(t *testing.T) {
+	t.Parallel()
+	c, ok := startMasters(t, 1)
+	if !ok {
+		return
+	}
+	for s, status := range map[syscall.Signal]int{syscall.SIGKILL: 137, syscall.SIGSTOP: 143} {
+		p := start(t, c.env(), "run", "--key", "k", longTTL, "sh", "-c",
+			`trap 'echo $PPID' USR1; setsid sh -c 'echo $$; exec sleep 1000' & while :; do sleep 0.05; done 2>&-`)
+		daemon := p.nextNumber()
+		p.signal(syscall.SIGUSR1) // the answer shows that the keeper has reported the start
+		must(t, syscall.Kill(p.nextNumber(), s))
+		if s == syscall.SIGSTOP {
+			p.signal(syscall.SIGTERM)
+		}
+		c.awaitEnd(daemon)
+		p.wait().want(t, status)
+	}
+}
+
+func TestRunFindsADaemonInTheProcOfAnOuterNamespace(t *testing.T) {
+	t.Parallel()
+	container := []string{"unshare", "--pid", "--fork", "--kill-child"}
+	c, ok := startMasters(t, 1)
+	if !ok || !canRun(t, container...) {
+		return
+	}
+	p := startWith(t, under(container...), c.env(), "run", "--key", "k", "--ttl", "4s", "setsid", "sh", "-c", "echo ready; exec sleep 1000")
+	p.wantLine("ready")
+	c.do("SET k other")
+	p.wait().want(t, exitLockLost)
+}
+
 func TestRunLeavesDaemonsOnRequest(t *testing.T) {
 	c, ok := startMasters(t, 1)
 	if !ok {

@@ -34,7 +34,11 @@ type report struct {
 	Result *Result
 }
 
-type system struct{ keeper *os.File }
+type system struct {
+	keeper   *os.File
+	process  *os.Process // of the keeper; nil until it has started
+	inherits bool        // all descendants of this process belong to the job, even without the keeper
+}
 
 // Start starts a job. From then on, a terminal cannot stop this process.
 func Start(spec Spec) (*Job, error) {
@@ -53,8 +57,10 @@ func Start(spec Spec) (*Job, error) {
 		Stdin: cmd.Stdin, Stdout: cmd.Stdout, Stderr: cmd.Stderr,
 		SysProcAttr: &syscall.SysProcAttr{Setpgid: true}, // so that a signal to our group does not end the keeper too
 	}
-	signal.Ignore(stopSignals...)
+	refuseStops()
+	j.inherits = !spec.LeaveDaemons && inheritJob()
 	err = keeper.Start()
+	j.process = keeper.Process
 	syscall.Close(sockets[1])
 	reports := json.NewDecoder(j.keeper)
 	var started report
@@ -78,7 +84,7 @@ func Start(spec Spec) (*Job, error) {
 	return j, nil
 }
 
-// await returns the keeper's result. If the keeper is killed, await kills the command's process group.
+// await returns the keeper's result. If the keeper is killed, await kills the job.
 func (j *Job) await(reports *json.Decoder, group int) Result {
 	for r := (report{}); reports.Decode(&r) == nil; {
 		if r.Result != nil {
@@ -87,6 +93,12 @@ func (j *Job) await(reports *json.Decoder, group int) Result {
 		j.Unkillable <- struct{}{}
 	}
 	syscall.Kill(-group, syscall.SIGKILL)
+	for j.inherits && collectChildren() {
+		for _, p := range descendants() {
+			syscall.Kill(p.pid, syscall.SIGKILL)
+		}
+		time.Sleep(pollInterval)
+	}
 	return Result{Status: signalStatus + int(syscall.SIGKILL)}
 }
 
@@ -111,7 +123,21 @@ func (j *Job) Signal(s os.Signal) { j.send(order{Signal: s.(syscall.Signal)}) }
 func (j *Job) KillAfter(d time.Duration) { j.send(order{KillAfter: d}) }
 
 // send fails only if the keeper has ended, which await notices.
-func (j *Job) send(o order) { json.NewEncoder(j.keeper).Encode(o) }
+func (j *Job) send(o order) {
+	json.NewEncoder(j.keeper).Encode(o)
+	if j.process != nil {
+		j.process.Signal(syscall.SIGCONT) // a stopped keeper would let the job outlive its lock
+	}
+}
+
+// collectChildren collects the children that have ended. It reports whether there are others.
+func collectChildren() (running bool) {
+	for {
+		if pid, err := syscall.Wait4(-1, nil, syscall.WNOHANG, nil); pid <= 0 {
+			return err != syscall.ECHILD
+		}
+	}
+}
 
 // CollectOrphans collects all processes that end, if this is the first process of a container. They would stay as zombies otherwise.
 func CollectOrphans() {
@@ -122,9 +148,7 @@ func CollectOrphans() {
 	signal.Notify(changed, syscall.SIGCHLD)
 	go func() {
 		for ; ; <-changed {
-			for pid := 1; pid > 0; {
-				pid, _ = syscall.Wait4(-1, nil, syscall.WNOHANG, nil)
-			}
+			collectChildren()
 		}
 	}()
 }

@@ -22,6 +22,9 @@ const (
 	// pollInterval is how often the keeper looks at what no signal announces.
 	pollInterval = 20 * time.Millisecond
 
+	// searchInterval is how often the keeper looks for processes that the terminal has stopped. Only their parents get a signal.
+	searchInterval = time.Second
+
 	// killTime is how long killed processes may take to end.
 	killTime = time.Second
 )
@@ -47,6 +50,12 @@ type keeper struct {
 	ended      bool // the command has ended, but perhaps not the job
 	killedAt   time.Time
 	unkillable bool
+}
+
+// A process is a descendant of this one.
+type process struct {
+	pid, group int
+	stopped    bool
 }
 
 // keep runs a job to its end.
@@ -80,7 +89,7 @@ func keep(socket *os.File, path string, args []string) {
 	if err == nil {
 		k.watch(orders, changed)
 	}
-	k.terminal.takeBack()
+	k.terminal.takeBack(k.pid)
 	k.reports.Encode(report{Result: &k.result})
 }
 
@@ -106,6 +115,10 @@ func (k *keeper) watch(orders <-chan order, changed <-chan os.Signal) {
 	system := clock.System() // it continues while the machine is suspended
 	deadline, stop := context.WithCancel(context.Background())
 	defer func() { stop() }()
+	var search <-chan time.Time
+	if k.terminal.fd >= 0 {
+		search = time.Tick(searchInterval)
+	}
 	for k.collect() {
 		due, poll := deadline.Done(), (<-chan time.Time)(nil)
 		if k.result.Killed {
@@ -125,6 +138,8 @@ func (k *keeper) watch(orders <-chan order, changed <-chan os.Signal) {
 			deadline, stop = clock.WithTimeout(context.Background(), system, o.KillAfter)
 		case <-due:
 			k.result.Killed, k.killedAt = true, time.Now()
+		case <-search:
+			k.terminal.findStopped(k.pid)
 		case <-changed:
 		case <-poll:
 		}
@@ -146,7 +161,7 @@ func (k *keeper) collect() (running bool) {
 			if k.ended, k.result.Status = true, state.ExitStatus(); state.Signaled() {
 				k.result.Status = signalStatus + int(state.Signal())
 			}
-			k.terminal.takeBack() // so that Ctrl-C reaches the owner, and through it the other processes
+			k.terminal.takeBack(k.pid) // so that Ctrl-C reaches the owner, and through it the other processes
 		}
 	}
 }
@@ -161,11 +176,11 @@ func (k *keeper) signal(s syscall.Signal) {
 	targets, inGroup := []int{}, !k.ended || !k.daemons
 	denied := k.result.Killed && time.Since(k.killedAt) > killTime
 	processes := descendants()
-	for pid, group := range processes {
-		if inGroup = inGroup || group == k.pid; group != k.pid && k.daemons {
-			targets = append(targets, pid)
+	for _, p := range processes {
+		if inGroup = inGroup || p.group == k.pid; p.group != k.pid && k.daemons {
+			targets = append(targets, p.pid)
 		}
-		denied = denied || group == k.pid && syscall.Kill(pid, 0) == syscall.EPERM
+		denied = denied || p.group == k.pid && syscall.Kill(p.pid, 0) == syscall.EPERM
 	}
 	if inGroup || len(processes) == 0 { // otherwise another group may have the number by now
 		targets = append(targets, -k.pid)

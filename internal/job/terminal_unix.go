@@ -4,6 +4,9 @@ package job
 
 import (
 	"os"
+	"os/signal"
+	"slices"
+	"sync"
 	"syscall"
 
 	"golang.org/x/sys/unix"
@@ -29,14 +32,41 @@ func (t *terminal) ownerHas(fd int) bool {
 	return err == nil && group == t.owner
 }
 
-// isInput reports whether the command needs the terminal from its start.
-func (t *terminal) isInput() bool { return t.ownerHas(syscall.Stdin) }
+// isInput reports whether the command needs the terminal from its start. If its output is a pipe, a pager may need it instead.
+func (t *terminal) isInput() bool {
+	output, err := os.Stdout.Stat()
+	return t.ownerHas(syscall.Stdin) && (err != nil || output.Mode()&os.ModeNamedPipe == 0)
+}
+
+// refuseStops keeps the terminal from stopping the owner. If a shell waits for the owner itself, the rest of its pipeline goes on after
+// Ctrl-Z too. Otherwise the job would block on a pipe, and keep the lock.
+var refuseStops = sync.OnceFunc(func() {
+	signal.Ignore(syscall.SIGTTIN, syscall.SIGTTOU)
+	typed := make(chan os.Signal, 1)
+	signal.Notify(typed, syscall.SIGTSTP)
+	go func() {
+		for range typed {
+			own, _ := unix.Getpgid(0)
+			if parents, _ := unix.Getpgid(os.Getppid()); parents != own {
+				syscall.Kill(0, syscall.SIGCONT)
+			}
+		}
+	}()
+})
 
 // stopped handles a process of a group that a signal has stopped. Ctrl-Z has no effect, because the shell would go on waiting for the owner.
 func (t *terminal) stopped(group int, by syscall.Signal) {
 	t.wanted = t.wanted || by == syscall.SIGTTIN || by == syscall.SIGTTOU
 	if t.lent {
 		syscall.Kill(-group, syscall.SIGCONT)
+	}
+}
+
+// findStopped handles the stopped processes of a group that are not children of the keeper. Their signal is unknown.
+func (t *terminal) findStopped(group int) {
+	if (t.lent || t.ownerHas(t.fd)) && slices.ContainsFunc(descendants(), func(p process) bool { return p.stopped && p.group == group }) {
+		t.wanted = !t.lent
+		t.stopped(group, 0)
 	}
 }
 
@@ -49,10 +79,17 @@ func (t *terminal) serve(group int) {
 	}
 }
 
-// takeBack returns the terminal to the owner, and to the script that it may be a part of.
-func (t *terminal) takeBack() {
-	if t.lent {
-		t.lent = false
-		unix.IoctlSetPointerInt(max(t.fd, syscall.Stdin), unix.TIOCSPGRP, t.owner)
+// takeBack returns the terminal from the job to the owner, and to the script that it may be a part of. If the owner was stopped, its shell
+// has the terminal by now, and would exit without it.
+func (t *terminal) takeBack(group int) {
+	if !t.lent {
+		return
+	}
+	t.lent = false
+	fd := max(t.fd, syscall.Stdin)
+	front, _ := unix.IoctlGetInt(fd, unix.TIOCGPGRP)
+	if front == group || syscall.Kill(-front, 0) == syscall.ESRCH ||
+		slices.ContainsFunc(descendants(), func(p process) bool { return p.group == front }) {
+		unix.IoctlSetPointerInt(fd, unix.TIOCSPGRP, t.owner)
 	}
 }

@@ -1,10 +1,9 @@
 package job
 
 import (
-	"bytes"
-	"fmt"
 	"os"
 	"strconv"
+	"strings"
 	"syscall"
 
 	"golang.org/x/sys/unix"
@@ -16,29 +15,57 @@ func adoptOrphans(child *syscall.SysProcAttr) bool {
 	return unix.Prctl(unix.PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0) == nil
 }
 
-// descendants returns the process group of each descendant of this process.
-func descendants() map[int]int {
-	if self, _ := os.Readlink("/proc/self"); self != strconv.Itoa(os.Getpid()) {
-		return nil // /proc is missing, or has the numbers of another namespace
-	}
-	children, groups := map[int][]int{}, map[int]int{}
+// inheritJob makes this process the parent of the job if the keeper is killed. It refuses if this process has children, as after a
+// script's exec, because it could not tell them from the job.
+func inheritJob() bool {
+	return unix.Waitid(unix.P_ALL, 0, nil, unix.WEXITED|unix.WNOHANG|unix.WNOWAIT, nil) == unix.ECHILD &&
+		unix.Prctl(unix.PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0) == nil
+}
+
+// descendants returns the descendants of this process, or none if /proc is missing.
+func descendants() (found []process) {
+	self := readStatus("self")
+	level := len(self.field("NSpid")) - 1 // above 0 if /proc has the numbers of an outer namespace, as after unshare --pid
+	children := map[int][]status{}
 	entries, _ := os.ReadDir("/proc")
 	for _, entry := range entries {
-		pid, err := strconv.Atoi(entry.Name())
-		if err != nil {
-			continue
-		}
-		// The fields follow the command's name, which is in parentheses and may contain any character (proc(5)).
-		stat, _ := os.ReadFile("/proc/" + entry.Name() + "/stat")
-		var state string
-		var parent, group int
-		if _, err := fmt.Sscan(string(stat[bytes.LastIndexByte(stat, ')')+1:]), &state, &parent, &group); err == nil {
-			children[parent], groups[pid] = append(children[parent], pid), group
+		if _, err := strconv.Atoi(entry.Name()); err == nil {
+			s := readStatus(entry.Name())
+			if parent := s.number("PPid", 0); parent > 0 {
+				children[parent] = append(children[parent], s)
+			}
 		}
 	}
-	found := map[int]int{}
-	for next := children[os.Getpid()]; len(next) > 0; next = append(next[1:], children[next[0]]...) {
-		found[next[0]] = groups[next[0]]
+	for next := children[self.number("Pid", 0)]; len(next) > 0; next = append(next[1:], children[next[0].number("Pid", 0)]...) {
+		pid := next[0].number("Pid", 0)
+		if level > 0 {
+			pid = next[0].number("NSpid", level)
+		}
+		if group, err := unix.Getpgid(pid); pid > 0 && err == nil {
+			found = append(found, process{pid, group, strings.Contains(string(next[0]), "\nState:\tT")})
+		}
 	}
 	return found
+}
+
+// A status is the text of /proc/PID/status (proc(5)). It is empty if the process is gone.
+type status string
+
+func readStatus(pid string) status {
+	text, _ := os.ReadFile("/proc/" + pid + "/status")
+	return status(text)
+}
+
+func (s status) field(name string) []string {
+	_, rest, _ := strings.Cut(string(s), "\n"+name+":")
+	line, _, _ := strings.Cut(rest, "\n")
+	return strings.Fields(line)
+}
+
+// number returns a number of a field, or 0.
+func (s status) number(name string, index int) (n int) {
+	if words := s.field(name); index < len(words) {
+		n, _ = strconv.Atoi(words[index])
+	}
+	return n
 }

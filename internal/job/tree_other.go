@@ -8,4 +8,6 @@ import "syscall"
 
 func adoptOrphans(*syscall.SysProcAttr) bool { return false }
 
-func descendants() map[int]int { return nil }
+func inheritJob() bool { return false }
+
+func descendants() []process { return nil }
