@@ -1,0 +1,158 @@
+// Package redlocktest provides locks for tests, without Redis. It runs the real client on five masters in memory.
+//
+//	locks := redlocktest.New(t)
+//	service := NewService(locks.Client)
+//	locks.Steal("invoice:4711") // another process has this lock now
+//
+// Each method takes effect before it returns, so a test does not need to sleep. Leases also end by themselves: in real time, or in the
+// time of a [testing/synctest] bubble if New is called inside it.
+//
+// The masters are not Redis servers. So Check returns an error that matches redlock.ErrInvalid, and strict mode is not supported.
+package redlocktest
+
+import (
+	"slices"
+	"sync"
+	"testing"
+
+	"github.com/quorumlock/quorumlock/clock"
+	"github.com/quorumlock/quorumlock/quorum"
+	"github.com/quorumlock/quorumlock/redlock"
+	"github.com/quorumlock/quorumlock/redlock/internal/testhook"
+	"github.com/quorumlock/quorumlock/redlock/transport"
+)
+
+// Masters is the number of masters. Their indexes begin at 0.
+const Masters = 5
+
+// Locks is a client together with its masters. It is safe for concurrent use, even inside the function that Do runs.
+type Locks struct {
+	*redlock.Client // for the code under test
+
+	t       testing.TB
+	options []redlock.Option
+	masters [Masters]*master
+	shared
+	clients []*redlock.Client // guarded by mu
+}
+
+// shared has what all masters use. With one mutex, no request sees a change that has reached only some of them.
+type shared struct {
+	mu    sync.Mutex
+	clock clock.Clock
+}
+
+// A testClock hides the type of its clock. Otherwise clock.NewSignal would reuse channels, which must not leave their synctest bubble.
+type testClock struct{ clock.Clock }
+
+// New returns a client on new masters, and closes it when the test ends. An invalid option fails the test. With [redlock.WithClock], the
+// masters use that clock too.
+func New(t testing.TB, opts ...redlock.Option) *Locks {
+	t.Helper()
+	l := &Locks{t: t, options: append([]redlock.Option{redlock.WithClock(testClock{clock.Runtime()})}, opts...)}
+	for i := range l.masters {
+		l.masters[i] = newMaster(&l.shared, i)
+	}
+	l.Client = l.NewClient()
+	l.clock = testhook.Clock(l.Client)
+	return l
+}
+
+// NewClient returns the client of another process, and closes it when the test ends. It has the options of [New], followed by opts.
+func (l *Locks) NewClient(opts ...redlock.Option) *redlock.Client {
+	l.t.Helper()
+	var masters []transport.Master
+	for _, m := range l.masters {
+		masters = append(masters, m)
+	}
+	client, err := redlock.NewOver(masters, slices.Concat(l.options, opts)...)
+	if err != nil {
+		l.t.Fatalf("redlocktest: %v", err)
+	}
+	l.t.Cleanup(func() { client.Close() })
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.clients = append(l.clients, client)
+	return client
+}
+
+// Expire ends the lease of a lock, even if it is extended automatically. The holder's context ends with [redlock.ErrExpired], and the next
+// waiter gets the lock. Expire does nothing to a free lock.
+//
+// In two cases, the holder notices the loss only when it extends or releases the lock: its call to acquire has not returned yet, or its
+// TryAcquire has overtaken a waiter of the same client.
+func (l *Locks) Expire(name string) {
+	l.endLease(name, redlock.ErrExpired, func() {
+		for _, m := range l.masters {
+			m.expire(name)
+		}
+	})
+}
+
+// Steal gives a lock to another process, ahead of all waiters, and returns that process's token. The process keeps the lock until
+// [Locks.Expire]. If the lock had a holder, its context ends as with Expire, but with [redlock.ErrLost].
+func (l *Locks) Steal(name string) (token redlock.Token) {
+	l.endLease(name, redlock.ErrLost, func() {
+		for _, m := range l.masters {
+			token = max(token, m.nextToken(name))
+		}
+		for _, m := range l.masters {
+			m.steal(name, token)
+		}
+	})
+	return token
+}
+
+// Held reports whether a majority of the masters keeps the lock for one holder. Stopped masters count.
+func (l *Locks) Held(name string) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	votes := map[string]int{}
+	for _, m := range l.masters {
+		holder := m.holder(name)
+		if votes[holder]++; holder != "" && votes[holder] >= quorum.Majority(Masters) {
+			return true
+		}
+	}
+	return false
+}
+
+// Stop stops the masters with these indexes, or all if none is given. With three stopped masters, requests fail with
+// [redlock.ErrNoQuorum]. A lock stays valid until its lease ends.
+func (l *Locks) Stop(masters ...int) {
+	l.t.Helper()
+	l.each(masters, (*master).stop)
+}
+
+// Start starts the masters with these indexes again, or all if none is given. They have kept their data.
+func (l *Locks) Start(masters ...int) {
+	l.t.Helper()
+	l.each(masters, (*master).start)
+}
+
+func (l *Locks) each(indexes []int, change func(*master)) {
+	l.t.Helper()
+	for _, i := range indexes {
+		if i < 0 || i >= Masters {
+			l.t.Fatalf("redlocktest: master %d is not between 0 and %d", i, Masters-1)
+		}
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for i, m := range l.masters {
+		if len(indexes) == 0 || slices.Contains(indexes, i) {
+			change(m)
+		}
+	}
+}
+
+// endLease ends the holder's lease before it changes the keys, so that the next holder does not overlap with it.
+func (l *Locks) endLease(name string, kind error, changeKeys func()) {
+	l.mu.Lock()
+	for _, client := range l.clients {
+		announce := testhook.EndLease(client, name, kind)
+		defer announce() // without the mutex, because a trace may use the locks
+	}
+	changeKeys()
+	l.mu.Unlock()
+}
