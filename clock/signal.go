@@ -29,17 +29,14 @@ type Waker interface {
 	Wake(s *Signal)
 }
 
-var signals = sync.Pool{New: func() any {
-	s := &Signal{set: make(chan struct{}, 1), timer: time.NewTimer(time.Hour)}
-	s.timer.Stop()
-	return s
-}}
-
 // NewSignal returns a signal that is not set.
 func NewSignal(c Clock) *Signal {
-	if _, ok := c.(*system); ok {
-		s := signals.Get().(*Signal)
-		s.clock = c
+	if system, ok := c.(*system); ok {
+		s, _ := system.signals.Get().(*Signal)
+		if s == nil {
+			s = &Signal{clock: c, set: make(chan struct{}, 1), timer: time.NewTimer(time.Hour)}
+			s.timer.Stop()
+		}
 		return s
 	}
 	waker, _ := c.(Waker)
@@ -130,5 +127,5 @@ func (s *Signal) Free() {
 	case <-s.set:
 	default:
 	}
-	signals.Put(s)
+	s.clock.(*system).signals.Put(s)
 }

@@ -12,7 +12,8 @@ const checkInterval = 100 * time.Millisecond
 // system waits with the timers of package time. These ignore suspend and steps of the wall clock. So while waits are pending, system
 // regularly compares them with the clocks.
 type system struct {
-	read func() Reading
+	read    func() Reading
+	signals sync.Pool // each clock has its own, because a channel belongs to one bubble of testing/synctest
 
 	mu       sync.Mutex
 	pending  map[*systemTimer]struct{} // waits longer than checkInterval

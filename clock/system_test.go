@@ -239,3 +239,15 @@ func TestStopAndChecksNeverBothEndAWait(t *testing.T) {
 		m.wantIdle(t, advance)
 	})
 }
+
+func TestSignalWorksInOneBubbleAfterAnother(t *testing.T) {
+	for range 3 {
+		synctest.Test(t, func(t *testing.T) {
+			signal := NewSignal(Runtime())
+			defer signal.Free()
+			if signal.Wait(t.Context(), time.Hour) {
+				t.Error("the signal is set")
+			}
+		})
+	}
+}

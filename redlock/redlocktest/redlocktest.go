@@ -42,14 +42,11 @@ type shared struct {
 	clock clock.Clock
 }
 
-// A testClock hides the type of its clock. Otherwise clock.NewSignal would reuse channels, which must not leave their synctest bubble.
-type testClock struct{ clock.Clock }
-
 // New returns a client on new masters, and closes it when the test ends. An invalid option fails the test. With [redlock.WithClock], the
 // masters use that clock too.
 func New(t testing.TB, opts ...redlock.Option) *Locks {
 	t.Helper()
-	l := &Locks{t: t, options: append([]redlock.Option{redlock.WithClock(testClock{clock.Runtime()})}, opts...)}
+	l := &Locks{t: t, options: append([]redlock.Option{redlock.WithClock(clock.Runtime())}, opts...)}
 	for i := range l.masters {
 		l.masters[i] = newMaster(&l.shared, i)
 	}
