@@ -131,7 +131,8 @@ func (a *attempt) rollback(ctx context.Context) {
 	r.Wake = !b.blocks(b.held) // waiters may have seen the keys on a quorum
 	r.Announce = b.Won()
 	if b.contested() && b.Pending() > 0 {
-		r.Timeout *= 2 // a slow master answers the acquire request first
+		r.Wake = r.Wake && (b.Won() || b.timedOut || ctx.Err() != nil) // otherwise the contest goes on
+		r.Timeout *= 2                                                 // a slow master answers the acquire request first
 	}
 	r.sendTo(masters)
 	r.wait(ctx, rule{decided: func(b *ballot) bool {

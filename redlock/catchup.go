@@ -37,6 +37,7 @@ type missedRelease struct {
 	settings    *settings
 	holdEnd     time.Duration // of the minimum hold, on the boot-time clock
 	since       clock.Reading
+	due         time.Duration // the age at which run repeats it again; it doubles after each reply
 
 	// Guarded by catchUp.mu:
 	late      bool // a request that sets the key was not answered, so a reply to the release does not prove that the key stays away
@@ -83,9 +84,10 @@ func (c *catchUp) run(pause time.Duration) {
 		if len(batch) == 0 {
 			return
 		}
+		newest := batch[len(batch)-1]
+		batch = slices.DeleteFunc(batch, func(m *missedRelease) bool { return c.core.since(m.since) < m.due })
 		// A master that is down gets only one release. It may refuse only this one, so another one is first next time.
-		newest, first := batch[len(batch)-1], pass%len(batch)
-		if c.send(batch[first : first+1]) {
+		if first := pass % max(len(batch), 1); len(batch) > 0 && c.send(batch[first:first+1]) {
 			c.send(slices.Delete(batch, first, first+1))
 		}
 		pause = max(newest.settings.nodeTimeout, c.core.since(newest.since))
@@ -125,6 +127,8 @@ func (c *catchUp) send(batch []*missedRelease) (answered bool) {
 			continue
 		}
 		m := batch[i]
+		age := c.core.since(m.since)
+		m.due = age + min(age, maxCatchUpPause)
 		c.mu.Lock()
 		first := !m.confirmed
 		m.confirmed, answered = true, true

@@ -239,3 +239,15 @@ func TestTryAcquireUsesAMasterAsSoonAsItIsBack(t *testing.T) {
 	proxies[0].Redirect(c.masters[0].Addr())
 	drop(t, try(t, bounded(t), client, "lock"))
 }
+
+func TestRepairIsRepeatedWhereARivalHadTheKey(t *testing.T) {
+	m := newMemoryMasters(5)
+	m.put("lock", "rival", 0, 1)
+	take(t, m.client(t), "lock")
+	m.clock.Advance(time.Second)
+	m.put("lock", "", 0, 1)
+	m.clock.Advance(time.Second)
+	if n := m.held("lock"); n != 5 {
+		t.Errorf("%d masters have the lock", n)
+	}
+}

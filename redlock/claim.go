@@ -27,8 +27,12 @@ type claim struct {
 	minHold     time.Duration // for which the released keys stay after start
 	unanswered  []int         // masters at which a request may still arrive and set the key
 	lacking     []int         // masters that did not grant the attempt
+	refusals    int           // of repairs
 	repairTimer timer
 }
+
+// maxRefusedRepairs bounds how often a claim repairs again where a rival had the key. After that, only extensions lead to repairs.
+const maxRefusedRepairs = 4
 
 // prepare prepares a round about the keys.
 func (c *claim) prepare(r *round, op transport.Op, token Token, ttl time.Duration) *round {
@@ -45,11 +49,13 @@ func (c *claim) prepare(r *round, op transport.Op, token Token, ttl time.Duratio
 
 // roundEnded follows up on the masters that did not carry out a request. The votes no longer change. It does not block.
 func (c *claim) roundEnded(r *round) {
-	var missed, refused, gone []int
+	var missed, unanswered, refused, gone []int
 	for master, v := range r.votes {
 		switch {
 		case v.missed():
-			missed = append(missed, master)
+			if missed = append(missed, master); !transport.IsAnswer(v.err) {
+				unanswered = append(unanswered, master)
+			}
 		case v.is(transport.Held):
 			refused = append(refused, master)
 		case v.is(transport.Gone):
@@ -58,7 +64,7 @@ func (c *claim) roundEnded(r *round) {
 	}
 	switch r.Op {
 	case transport.OpAcquire:
-		c.noteUnanswered(missed)
+		c.noteUnanswered(unanswered)
 		if r.Won() {
 			c.mu.Lock()
 			c.lacking = append(missed, refused...)
@@ -66,7 +72,14 @@ func (c *claim) roundEnded(r *round) {
 			c.mu.Unlock()
 		}
 	case transport.OpRepair:
-		c.noteUnanswered(missed)
+		c.noteUnanswered(unanswered)
+		c.mu.Lock()
+		if len(refused) > 0 && c.refusals < maxRefusedRepairs {
+			c.refusals++
+			c.lacking = refused
+			c.planRepair()
+		}
+		c.mu.Unlock()
 	case transport.OpExtend:
 		if r.Won() {
 			c.repair(gone, r.TTL-c.core.since(r.start)) // the lease may not have its new end yet

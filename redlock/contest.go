@@ -79,14 +79,21 @@ func (c *contest) play(try *attempt) (open bool) {
 
 // pause returns the time of a round trip, doubled n times within a bound.
 func (c *contest) pause(n int) time.Duration {
-	trip := max(c.client.core.slowest(nil), 500*time.Microsecond)
-	return min(trip<<min(n, 10), max(4*trip, c.settings.nodeTimeout/4))
+	trip := max(c.client.core.roundTrip(), 500*time.Microsecond)
+	bound := max(16*trip, c.settings.nodeTimeout/4)
+	if c.settings.maxWait > 0 {
+		bound = min(bound, c.timeLeft())
+	}
+	return min(trip<<min(n, 10), max(4*trip, bound))
 }
+
+// overdue reports whether the caller's maximum wait has passed. With a wait of 0, the caller wants one whole contest.
+func (c *contest) overdue() bool { return c.settings.maxWait > 0 && c.timeLeft() <= 0 }
 
 // isOpen reports whether a quorum may still become free. A rival that makes way does so within two node timeouts. After that time, its key
 // belongs to a holder, or to a client that has stopped.
 func (c *contest) isOpen(b *ballot, asked clock.Reading) bool {
-	if b.held == 0 || taken(b) || c.rounds >= maxContestRounds {
+	if b.held == 0 || taken(b) || c.rounds >= maxContestRounds || c.overdue() && c.rounds > 2*maxLeadRounds {
 		return false
 	}
 	if c.seen == nil {

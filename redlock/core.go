@@ -2,10 +2,12 @@ package redlock
 
 import (
 	"context"
+	"slices"
 	"sync/atomic"
 	"time"
 
 	"github.com/quorumlock/quorumlock/clock"
+	"github.com/quorumlock/quorumlock/quorum"
 	"github.com/quorumlock/quorumlock/redlock/internal/leaf"
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
@@ -76,8 +78,20 @@ func (c *core) slowest(votes []vote) (took time.Duration) {
 	return took
 }
 
+// roundTrip returns how long a majority of the masters took to answer their last batches. A slow minority does not count.
+func (c *core) roundTrip() time.Duration {
+	times := make([]time.Duration, 1, 8)
+	for master := range c.masters.Len() {
+		if took := c.masters.Latency(master); took > 0 {
+			times = append(times, took)
+		}
+	}
+	slices.Sort(times)
+	return times[min(quorum.Majority(c.masters.Len()), len(times)-1)]
+}
+
 // reservation returns how long a client may need to take a lock that the masters have handed over to it.
-func (c *core) reservation() time.Duration { return 100*time.Millisecond + 4*c.slowest(nil) }
+func (c *core) reservation() time.Duration { return 100*time.Millisecond + 4*c.roundTrip() }
 
 // leave removes a ticket from the masters' lists. With wake, the masters hand the lock over if it is free. leave does not wait.
 func (c *core) leave(name, ticket string, wake bool, timeout time.Duration) {

@@ -2,6 +2,7 @@ package redlock_test
 
 import (
 	"context"
+	"strings"
 	"testing"
 	"time"
 
@@ -282,5 +283,25 @@ func TestAcquireIsGrantedAfterAnExpiredLockOfTheSameClient(t *testing.T) {
 			return len(next) > 0
 		})
 		drop(t, granted(t, next))
+	}
+}
+
+func TestAcquireReportsNoReasonOfAnotherLock(t *testing.T) {
+	m := newMemoryMasters(1)
+	client := m.client(t)
+	m.put("theirs", "rival", 0)
+	ctx, cancel := context.WithCancel(bounded(t))
+	refused := acquiring(ctx, client.Acquire, "theirs")
+	m.awaitPauses(t, 1)
+	cancel()
+	<-refused
+	l := try(t, t.Context(), client, "lock") // it reuses the queue
+	ctx, cancel = context.WithCancel(bounded(t))
+	next := queued(ctx, t, client, "lock")
+	m.clock.Advance(time.Second) // so the next caller pauses for other processes
+	drop(t, l)
+	cancel()
+	if err := (<-next).err; err == nil || strings.Contains(err.Error(), "theirs") {
+		t.Errorf("Acquire returned %v", err)
 	}
 }

@@ -69,7 +69,7 @@ func (s *subscriptions) open(random io.Reader) (channel string) {
 // receive passes the message of a master on to the waiter.
 func (s *subscriptions) receive(message string) {
 	name, next := strings.CutSuffix(message, transport.NextSuffix)
-	trip := s.core.slowest(nil)
+	trip := s.core.roundTrip()
 	for _, in := range s.queues.inboxes(name) {
 		if next {
 			in.post(s.core.reservation(), false)
@@ -90,7 +90,7 @@ func (s *subscriptions) follow(name string, in *inbox) (unsubscribe func()) {
 	}
 	ctx, cancel := context.WithCancel(s.core.lifetime)
 	for _, master := range s.masters {
-		master.Subscribe(ctx, transport.ReleaseChannel(name), func(string) { in.post(s.core.slowest(nil), false) })
+		master.Subscribe(ctx, transport.ReleaseChannel(name), func(string) { in.post(s.core.roundTrip(), false) })
 	}
 	return func() {
 		cancel()

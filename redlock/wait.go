@@ -40,7 +40,7 @@ func (w *waiter) run(handedOver bool) (l *Lock, err error) {
 		}
 		err = w.awaitTurn()
 	}
-	for err == nil {
+	for lastHeld := time.Duration(0); err == nil; {
 		if l, err = w.compete(w.ticket); err == nil {
 			return l, nil
 		}
@@ -53,12 +53,13 @@ func (w *waiter) run(handedOver bool) (l *Lock, err error) {
 			return nil, err
 		case !known:
 			return nil, withLastFailure(err, w.reason)
-		case errors.Is(err, ErrClosed) || refusal.needsOperator(w.waited() >= min(w.settings.ttl, DefaultTTL)) || w.timeLeft() <= 0:
+		case errors.Is(err, ErrClosed) || refusal.needsOperator(w.waited()-lastHeld >= min(w.settings.ttl, DefaultTTL)) || w.timeLeft() <= 0:
 			return nil, err
 		}
 		w.reason, w.called = err, false
 		if errors.Is(err, ErrHeld) {
 			err = w.awaitTurn()
+			lastHeld = w.waited()
 		} else {
 			err = w.backOff(min(refusal.rejoinsIn(), maxRejoinPause), clock.Forever)
 		}

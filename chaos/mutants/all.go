@@ -147,6 +147,7 @@ func All() []Mutant {
 			Old:    `c.repeatRelease(missed, false)`,
 			New:    ``,
 			Caught: "tidiness",
+			Search: "lost",
 		},
 		{
 			Name: "one-value", About: "all attempts of a client share one value",
@@ -154,6 +155,7 @@ func All() []Mutant {
 			Old:    `	a := new(attempt)`,
 			New:    `	a := new(attempt); value = s.owner`,
 			Caught: "tokens",
+			Search: "mixed",
 		},
 
 		// Tokens.
@@ -182,6 +184,7 @@ func All() []Mutant {
 			Old:    `case equal && top > 0:`,
 			New:    `case (equal || true) && top > 0:`,
 			Caught: "tokens",
+			Search: "counters-lost",
 		},
 		{
 			Name: "no-second-confirmation", About: "after a refused confirmation, the larger counter is the token without a confirmation",
@@ -295,6 +298,7 @@ func All() []Mutant {
 	creates := r.Op != transport.OpConfirm && r.Op != transport.OpRelease
 `,
 			Caught: "tidiness",
+			Search: "mixed",
 		},
 		{
 			Name: "extension-of-nothing", About: "an extension prolongs the holder's lease and not the masters'",
@@ -367,6 +371,7 @@ func All() []Mutant {
 	}
 	if !ours && (held || !creates) {`,
 			Caught: "tidiness",
+			Search: "extending-late",
 		},
 		{
 			Name: "taken-is-no-end", About: "the holder is not told that a majority holds another's value, until its lease runs out",
@@ -400,6 +405,7 @@ func All() []Mutant {
 		q.waiting = append([]Call{call}, q.waiting[:len(q.waiting)-1]...)
 	}`,
 			Caught: "tidiness",
+			Search: "lost",
 		},
 		{
 			Name: "one-fails-all", About: "a request that a master refuses with an error fails the whole batch",
@@ -438,6 +444,7 @@ func All() []Mutant {
 			call.receiver.Receive(q.index, call.Reply)
 		}`,
 			Caught: "tidiness",
+			Search: "lost",
 		},
 
 		// The resource.

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quorumlock/quorumlock/internal/testenv"
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
@@ -75,4 +76,17 @@ func raceWithStops(w *world) {
 			w.Error("no winner, although a quorum was free")
 		}
 	}
+}
+
+// The holder looks like a rival, because one master of its bare quorum is down.
+func TestMaximumWaitEndsAContest(t *testing.T) {
+	search(t, 20, func(w *world) {
+		holder, c := w.newClient(time.Millisecond), w.newClient(time.Millisecond, redlock.WithNodeTimeout(2*time.Second))
+		holder.setFault(refuses, 0, 1)
+		c.setFault(refuses, 2)
+		_, err := holder.Acquire(w.Context(), "lock")
+		must(w, err)
+		w.within(200*time.Millisecond, "Acquire", func() { _, err = c.Acquire(w.Context(), "lock", redlock.WithMaxWait(50*time.Millisecond)) })
+		testenv.ErrorIs(w, err, redlock.ErrHeld)
+	})
 }

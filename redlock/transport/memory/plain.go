@@ -41,7 +41,7 @@ func arity(command string) (least, most int) {
 
 var (
 	errNil       = errors.New("nil")
-	errWrongType = errors.New("WRONGTYPE Operation against a key holding the wrong kind of value")
+	errWrongType = serverError("WRONGTYPE Operation against a key holding the wrong kind of value")
 )
 
 func (s *Store) do(name, key string, args []string, now int64) (string, error) {

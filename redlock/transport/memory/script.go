@@ -1,7 +1,6 @@
 package memory
 
 import (
-	"errors"
 	"strconv"
 	"strings"
 	"time"
@@ -13,7 +12,13 @@ import (
 const MaxCounter = 1 << 53
 
 // ErrCounter is the error for a counter whose key has other data.
-var ErrCounter = errors.New("ERR the fence counter is not a whole number below 2^53")
+var ErrCounter error = serverError("ERR the fence counter is not a whole number below 2^53")
+
+// A serverError is a redis.Error.
+type serverError string
+
+func (e serverError) Error() string { return string(e) }
+func (serverError) RedisError()     {}
 
 // Run carries out one request as scripts/batch.lua does. It leaves out what only version 0.1 needs.
 func (s *Store) Run(r *transport.Request, now time.Time) transport.Reply {
