@@ -2,6 +2,7 @@ package chaos
 
 import (
 	"errors"
+	"strings"
 
 	"github.com/quorumlock/quorumlock/redlock"
 )
@@ -13,9 +14,7 @@ func Reason(err error) string {
 	if !errors.As(err, &quorum) {
 		return err.Error()
 	}
-	short := *quorum
-	short.Errors = nil
-	text := short.Error()
+	text := strings.TrimSuffix(quorum.Error(), ": "+strings.Join(quorum.Reasons(), "; "))
 	var rejoin *redlock.RejoinError
 	if errors.As(err, &rejoin) {
 		text += ": a master " + rejoin.Error()

@@ -180,7 +180,7 @@ func TestAcquireAllFailsWhenALeaseEnds(t *testing.T) {
 				m.clock.Advance(20 * time.Second) // so the lease of a ends before d is granted
 			}
 		}
-		client := m.client(t, redlock.WithTTL(time.Minute), redlock.WithNodeTimeout(time.Minute/2))
+		client := m.client(t, redlock.WithTTL(time.Minute), redlock.WithMasterTimeout(time.Minute/2))
 		_, err := client.AcquireAll(t.Context(), []string{"a", "b", "c", "d"})
 		mustBe(t, err, redlock.ErrExpired)
 		eventually(t, "all locks are free", func() bool { return m.held("a")+m.held("b")+m.held("c")+m.held("d") == 0 })

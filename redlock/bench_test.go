@@ -27,7 +27,7 @@ func BenchmarkPair(b *testing.B) {
 	}
 	clients := benchMasters(b)
 	// A busy machine makes a benchmark slow; it should not make it fail.
-	locks, err := redlock.New(clients, redlock.WithNodeTimeout(5*time.Second))
+	locks, err := redlock.New(clients, redlock.WithMasterTimeout(5*time.Second))
 	must(b, err)
 	for _, callers := range []int{1, 128} {
 		b.Run(fmt.Sprintf("callers=%d", callers), func(b *testing.B) {
@@ -115,7 +115,7 @@ func BenchmarkHandOver(b *testing.B) {
 						over[i] = struct{ transport.Master }{over[i]} // which hides that it can wake
 					}
 				}
-				client, err := redlock.NewOver(over, redlock.WithNodeTimeout(5*time.Second))
+				client, err := redlock.NewOver(over, redlock.WithMasterTimeout(5*time.Second))
 				must(b, err)
 				defer client.Close()
 				locks = append(locks, client)

@@ -62,7 +62,7 @@ func (c *catchUp) add(m missedRelease) {
 	}
 	if len(c.waiting) == 0 {
 		c.byValue = map[string]*missedRelease{}
-		c.core.runInBackground(func() { c.run(m.settings.nodeTimeout) })
+		c.core.runInBackground(func() { c.run(m.settings.masterTimeout) })
 	}
 	c.waiting, c.byValue[m.value] = append(c.waiting, &m), &m
 }
@@ -90,7 +90,7 @@ func (c *catchUp) run(pause time.Duration) {
 		if first := pass % max(len(batch), 1); len(batch) > 0 && c.send(batch[first:first+1]) {
 			c.send(slices.Delete(batch, first, first+1))
 		}
-		pause = max(newest.settings.nodeTimeout, c.core.since(newest.since))
+		pause = max(newest.settings.masterTimeout, c.core.since(newest.since))
 	}
 }
 
@@ -113,7 +113,7 @@ func (c *catchUp) unsettled() []*missedRelease {
 func (c *catchUp) send(batch []*missedRelease) (answered bool) {
 	var timeout time.Duration
 	for _, m := range batch {
-		timeout = max(timeout, m.settings.nodeTimeout)
+		timeout = max(timeout, m.settings.masterTimeout)
 	}
 	replies := c.core.masters.Gather(context.Background(), 2*timeout, len(batch), func(i int, to transport.Receiver) {
 		m := batch[i]

@@ -69,7 +69,7 @@ func TestReleaseIsRepeatedForABoundedNumberOfLocks(t *testing.T) {
 	eventually(t, "the client waits", func() bool { return m.clock.Waiters() > 0 })
 	m.setFault(nil)
 	before := len(m.requests(transport.OpRelease))
-	m.clock.Advance(500 * time.Millisecond) // the node timeout
+	m.clock.Advance(500 * time.Millisecond) // the master timeout
 	m.awaitPauses(t, 1)
 	if n := len(m.requests(transport.OpRelease)) - before; n != bound {
 		t.Errorf("%d releases were repeated, want %d", n, bound)

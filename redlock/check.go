@@ -49,7 +49,7 @@ func verdict(h Health, need int) error {
 	e := &QuorumError{Op: "check", Need: need, kind: ErrNoQuorum}
 	for _, m := range h.Masters {
 		for _, err := range m.Errors {
-			e.Errors = multierror.Append(e.Errors, &NodeError{Node: m.Node, Err: err})
+			e.Errors = multierror.Append(e.Errors, &MasterError{Node: m.Node, Err: err})
 		}
 		switch {
 		case slices.ContainsFunc(m.Findings, func(f Finding) bool { return f.Code.Severity() == Unfit }):

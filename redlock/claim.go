@@ -121,7 +121,7 @@ func (c *claim) planRepair() {
 		return
 	}
 	c.repairTimer.stop()
-	c.repairTimer = c.core.clock.AfterFunc(c.settings.nodeTimeout, c.repairLacking)
+	c.repairTimer = c.core.clock.AfterFunc(c.settings.masterTimeout, c.repairLacking)
 }
 
 func (c *claim) repairLacking() {

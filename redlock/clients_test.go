@@ -135,7 +135,7 @@ func TestHandshakeOutlastsItsBatchAndSendsNoLateAcquire(t *testing.T) {
 		master := open(redis.Options{Addr: c.addrs()[0], OnConnect: func(context.Context, *redis.Conn) error { <-finish; return nil }})
 		var settled atomic.Bool
 		client := observed(t, list(master), func(int, *transport.Call) {}, func(int, *transport.Call) { settled.Store(true) },
-			redlock.WithNodeTimeout(200*time.Millisecond))
+			redlock.WithMasterTimeout(200*time.Millisecond))
 		_, err := client.TryAcquire(bounded(t), "late")
 		mustBe(t, err, os.ErrDeadlineExceeded)
 		eventually(t, "the batch ends", settled.Load)
@@ -183,7 +183,7 @@ func TestHooksRunAndCannotBlockAMaster(t *testing.T) {
 	forEachKindOfClient(t, func(t *testing.T, c *cluster, open func(redis.Options) redis.UniversalClient) {
 		master, hook := open(redis.Options{Addr: c.addrs()[0]}), &blockingHook{end: t.Context().Done()}
 		master.AddHook(hook)
-		take(t, newClient(t, list(master), redlock.WithNodeTimeout(200*time.Millisecond)), "lock")
+		take(t, newClient(t, list(master), redlock.WithMasterTimeout(200*time.Millisecond)), "lock")
 		if !hook.used.Load() {
 			t.Error("the hook did not run")
 		}
@@ -206,7 +206,7 @@ func TestAcquireNamesWhatKeepsItFromAMaster(t *testing.T) {
 	}
 	fails := func(master *redis.Client, text string) {
 		t.Helper()
-		client := newClient(t, list(master), redlock.WithNodeTimeout(200*time.Millisecond))
+		client := newClient(t, list(master), redlock.WithMasterTimeout(200*time.Millisecond))
 		eventually(t, "the error has "+text, func() bool { // on a busy machine, an attempt may time out instead
 			_, err := client.TryAcquire(bounded(t), "job")
 			return err != nil && strings.Contains(err.Error(), text)

@@ -18,7 +18,7 @@ func TestCloseReturnsWhileMastersAreStopped(t *testing.T) {
 	if !ok {
 		return
 	}
-	client := newClient(t, c.warm(c.clients()), redlock.WithNodeTimeout(500*time.Millisecond))
+	client := newClient(t, c.warm(c.clients()), redlock.WithMasterTimeout(500*time.Millisecond))
 	c.set("lock", "rival")
 	waiting := acquiring(bounded(t), client.Acquire, "lock")
 	c.awaitWaiters("lock", 1)

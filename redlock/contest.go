@@ -80,7 +80,7 @@ func (c *contest) play(try *attempt) (open bool) {
 // pause returns the time of a round trip, doubled n times within a bound.
 func (c *contest) pause(n int) time.Duration {
 	trip := max(c.client.core.roundTrip(), 500*time.Microsecond)
-	bound := max(16*trip, c.settings.nodeTimeout/4)
+	bound := max(16*trip, c.settings.masterTimeout/4)
 	if c.settings.maxWait > 0 {
 		bound = min(bound, c.timeLeft())
 	}
@@ -90,7 +90,7 @@ func (c *contest) pause(n int) time.Duration {
 // overdue reports whether the caller's maximum wait has passed. With a wait of 0, the caller wants one whole contest.
 func (c *contest) overdue() bool { return c.settings.maxWait > 0 && c.timeLeft() <= 0 }
 
-// isOpen reports whether a quorum may still become free. A rival that makes way does so within two node timeouts. After that time, its key
+// isOpen reports whether a quorum may still become free. A rival that makes way does so within two master timeouts. After that time, its key
 // belongs to a holder, or to a client that has stopped.
 func (c *contest) isOpen(b *ballot, asked clock.Reading) bool {
 	if b.held == 0 || taken(b) || c.rounds >= maxContestRounds || c.overdue() && c.rounds > 2*maxLeadRounds {
@@ -107,7 +107,7 @@ func (c *contest) isOpen(b *ballot, asked clock.Reading) bool {
 		if _, ok := c.seen[v.holder]; !ok {
 			c.seen[v.holder] = c.settings.clock.Now()
 		}
-		if asked.Since(c.seen[v.holder]) > 2*c.settings.nodeTimeout {
+		if asked.Since(c.seen[v.holder]) > 2*c.settings.masterTimeout {
 			old++
 		} else if !competes(v.holder) {
 			lasting++

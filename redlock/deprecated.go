@@ -1,6 +1,10 @@
 package redlock
 
-import "github.com/quorumlock/quorumlock/redlock/transport"
+import (
+	"time"
+
+	"github.com/quorumlock/quorumlock/redlock/transport"
+)
 
 // The operations that a [Trace] reports.
 //
@@ -17,3 +21,13 @@ const (
 //
 // Deprecated: Remove the case for it. Initialization.Tell reports the progress of an initialization.
 const OpMark Op = 255
+
+// NodeError is the former name of [MasterError].
+//
+// Deprecated: Use [MasterError].
+type NodeError = MasterError
+
+// WithNodeTimeout is the former name of [WithMasterTimeout].
+//
+// Deprecated: Use [WithMasterTimeout].
+func WithNodeTimeout(timeout time.Duration) Option { return WithMasterTimeout(timeout) }

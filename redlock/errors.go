@@ -92,7 +92,9 @@ type QuorumError struct {
 	Unknown int    // masters that failed, do not count yet, or had not answered when the outcome was known
 	Owner   string // of the lock, if another client has it and its name is known: see [WithOwner]
 
-	// Errors has a *NodeError for each master that did not grant.
+	// Errors has a *MasterError for each master that did not grant.
+	//
+	// Deprecated: Use [QuorumError.Masters], which needs no other module.
 	Errors *multierror.Error
 
 	kind error // ErrHeld, ErrNoQuorum, ErrExpired, ErrLost or ErrUnfit
@@ -127,6 +129,16 @@ func (e *QuorumError) Error() string {
 	return b.String()
 }
 
+// Masters returns the error of each master that did not grant.
+func (e *QuorumError) Masters() (all []*MasterError) {
+	for _, err := range e.Errors.WrappedErrors() {
+		if master, ok := err.(*MasterError); ok {
+			all = append(all, master)
+		}
+	}
+	return all
+}
+
 // Reasons returns each reason once, after the names of its masters. It leaves out masters that had not answered when the outcome was
 // known, and masters that only repeat that Owner has the lock.
 func (e *QuorumError) Reasons() []string {
@@ -134,7 +146,7 @@ func (e *QuorumError) Reasons() []string {
 	masters := map[string][]string{} // by reason
 	for _, err := range e.Errors.WrappedErrors() {
 		master, reason := "", err.Error()
-		var node *NodeError
+		var node *MasterError
 		if errors.As(err, &node) {
 			if node.Err == errNotAwaited || e.repeats(node) {
 				continue
@@ -153,7 +165,7 @@ func (e *QuorumError) Reasons() []string {
 }
 
 // repeats reports whether the reason of a master only says that Owner has the lock.
-func (e *QuorumError) repeats(node *NodeError) bool {
+func (e *QuorumError) repeats(node *MasterError) bool {
 	held, ok := node.Err.(*heldError)
 	return ok && (e.kind == ErrHeld || e.kind == ErrLost) && held.owner == e.Owner
 }
@@ -192,22 +204,25 @@ func (e *QuorumError) needsOperator(lasted bool) bool {
 	return refused > e.Won+e.Lost+e.Unknown-e.Need
 }
 
-// A NodeError is the reason why one master did not grant.
-type NodeError struct {
+// A MasterError is the reason why one master did not grant.
+type MasterError struct {
 	Node string // the master's address if it is known, else "master 1" and so on
 	Err  error
 }
 
-func (e *NodeError) Error() string { return e.Node + ": " + e.Err.Error() }
+func (e *MasterError) Error() string { return e.Node + ": " + e.Err.Error() }
+
+// Master returns the name of the master.
+func (e *MasterError) Master() string { return e.Node }
 
 // Refused reports whether the master answered and refused. It returns false if the master failed or did not answer in time.
-func (e *NodeError) Refused() bool {
+func (e *MasterError) Refused() bool {
 	var held *heldError
 	return errors.As(e.Err, &held) || errors.Is(e.Err, errGone) || errors.Is(e.Err, errAhead)
 }
 
 // Unwrap returns the reason.
-func (e *NodeError) Unwrap() error { return e.Err }
+func (e *MasterError) Unwrap() error { return e.Err }
 
 var errClosed = fmt.Errorf("redlock: %w", ErrClosed)
 

@@ -68,12 +68,12 @@ func mustCount(t *testing.T, err error, op, name string) *redlock.QuorumError {
 	if !ok {
 		t.Fatalf("no *QuorumError: %v", err)
 	}
-	if e.Op != op || e.Name != name || e.Need != 3 || e.Won+e.Lost+e.Unknown != 5 || len(e.Errors.WrappedErrors()) != 5-e.Won {
+	if e.Op != op || e.Name != name || e.Need != 3 || e.Won+e.Lost+e.Unknown != 5 || len(e.Masters()) != 5-e.Won {
 		t.Errorf("%s %q: %+v", op, name, e)
 	}
 	for _, reason := range e.Errors.WrappedErrors() {
-		if _, ok := errors.AsType[*redlock.NodeError](reason); !ok || !errors.Is(err, reason) {
-			t.Fatalf("no *NodeError: %v", reason)
+		if _, ok := errors.AsType[*redlock.MasterError](reason); !ok || !errors.Is(err, reason) {
+			t.Fatalf("no *MasterError: %v", reason)
 		}
 	}
 	return e
@@ -114,7 +114,7 @@ func TestTryAcquireReturnsTheKindAndTheCausesOfAFailure(t *testing.T) {
 	} {
 		t.Run(test.masters, func(t *testing.T) {
 			c := c.in(t)
-			client := newClient(t, c.warm(c.clients()), redlock.WithNodeTimeout(500*time.Millisecond))
+			client := newClient(t, c.warm(c.clients()), redlock.WithMasterTimeout(500*time.Millisecond))
 			kinds := strings.Fields(test.masters)
 			for master, kind := range kinds {
 				if cause := causes[kind]; cause.begin != nil {
@@ -135,7 +135,7 @@ func TestTryAcquireReturnsTheKindAndTheCausesOfAFailure(t *testing.T) {
 			}
 			mustBeOnly(t, err, test.want)
 			for _, reason := range mustCount(t, err, "acquire", "lock").Errors.WrappedErrors() {
-				e, _ := errors.AsType[*redlock.NodeError](reason)
+				e, _ := errors.AsType[*redlock.MasterError](reason)
 				master := slices.Index(c.addrs(), e.Node)
 				if master < 0 {
 					t.Fatalf("no master has the address %q", e.Node)

@@ -107,7 +107,7 @@ func TestExtendWithoutAQuorumKeepsTheOldLease(t *testing.T) {
 
 func TestExtendRepairsMastersThatLostTheirData(t *testing.T) {
 	m := newMemoryMasters(5)
-	l := take(t, m.client(t, redlock.WithNodeTimeout(5*time.Second)), "lock")
+	l := take(t, m.client(t, redlock.WithMasterTimeout(5*time.Second)), "lock")
 	m.clock.Advance(time.Second)
 	for _, key := range []string{"lock", "{lock}:fence"} {
 		m.put(key, "", 1, 3)

@@ -17,7 +17,7 @@ import (
 )
 
 const (
-	// long is the TTL of the locks on real masters, and twice the node timeout. No test lives to see the end of either: a key that is
+	// long is the TTL of the locks on real masters, and twice the master timeout. No test lives to see the end of either: a key that is
 	// gone has been deleted, and a call that waits for a silent master returns only when `go test` ends the test.
 	long = 2 * time.Hour
 
@@ -68,7 +68,7 @@ func (noLog) Printf(context.Context, string, ...any) {}
 
 // withDefaults returns the options of a client over real masters. Those that are given come last, and win.
 func withDefaults(opts ...redlock.Option) []redlock.Option {
-	return append([]redlock.Option{redlock.WithTTL(long), redlock.WithNodeTimeout(long / 2)}, opts...)
+	return append([]redlock.Option{redlock.WithTTL(long), redlock.WithMasterTimeout(long / 2)}, opts...)
 }
 
 // newClient returns a client over real masters. It is closed when the test ends.

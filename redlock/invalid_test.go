@@ -56,10 +56,10 @@ func TestAcquireRefusesInvalidOptions(t *testing.T) {
 		"TTL 9ms":                 redlock.WithTTL(9 * time.Millisecond),
 		"TTL 17520h":              redlock.WithTTL(2 * redlock.MaxTTL),
 		"TTL 2562047h":            redlock.WithTTL(math.MaxInt64),
-		"node timeout 0s":         redlock.WithNodeTimeout(0),
-		"node timeout -1s":        redlock.WithNodeTimeout(-time.Second),
-		"node timeout 10s":        redlock.WithNodeTimeout(redlock.DefaultTTL),
-		"node timeout 11s":        redlock.WithNodeTimeout(11 * time.Second),
+		"master timeout 0s":       redlock.WithMasterTimeout(0),
+		"master timeout -1s":      redlock.WithMasterTimeout(-time.Second),
+		"master timeout 10s":      redlock.WithMasterTimeout(redlock.DefaultTTL),
+		"master timeout 11s":      redlock.WithMasterTimeout(11 * time.Second),
 		"drift factor NaN":        redlock.WithDriftFactor(math.NaN()),
 		"drift factor -0.1":       redlock.WithDriftFactor(-0.1),
 		"drift factor 1":          redlock.WithDriftFactor(1),
@@ -72,7 +72,7 @@ func TestAcquireRefusesInvalidOptions(t *testing.T) {
 		"auto-extend limit 0s":    redlock.WithAutoExtend(0),
 		"minimum hold 60ns":       redlock.WithMinHold(60),
 		"maximum wait 30µs":       redlock.WithMaxWait(30_000),
-		"node timeout 50ns":       redlock.WithNodeTimeout(50),
+		"master timeout 50ns":     redlock.WithMasterTimeout(50),
 		"retry 250ns":             redlock.WithRetry(10, 250),
 		"TTL 30ns":                redlock.WithTTL(30),
 		"quorum of 0":             redlock.WithQuorum(0),
@@ -194,7 +194,7 @@ func TestAcquireIsRefusedAfterClose(t *testing.T) {
 	mustHaveSentNothing(t, m)
 }
 
-func TestNodeTimeoutFollowsTheTTLWithinItsBounds(t *testing.T) {
+func TestMasterTimeoutFollowsTheTTLWithinItsBounds(t *testing.T) {
 	for ttl, want := range map[time.Duration]time.Duration{
 		10 * time.Millisecond:  5 * time.Millisecond,
 		100 * time.Millisecond: 5 * time.Millisecond,

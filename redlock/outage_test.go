@@ -44,7 +44,7 @@ func TestReleaseReachesMastersThatWereReplicas(t *testing.T) {
 	if !ok {
 		return
 	}
-	client := newClient(t, c.warm(c.clients()), redlock.WithNodeTimeout(200*time.Millisecond))
+	client := newClient(t, c.warm(c.clients()), redlock.WithMasterTimeout(200*time.Millisecond))
 	l := take(t, client, "lock")
 	c.awaitAcquire("lock")
 	c.run("REPLICAOF 127.0.0.1 1", 0, 1, 2)

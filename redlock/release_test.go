@@ -98,7 +98,7 @@ func TestReleaseMayBeCalledAgainAfterAFailure(t *testing.T) {
 	} {
 		t.Run(what, func(t *testing.T) {
 			c := c.in(t)
-			l := take(t, newClient(t, clients, redlock.WithNodeTimeout(500*time.Millisecond)), "lock")
+			l := take(t, newClient(t, clients, redlock.WithMasterTimeout(500*time.Millisecond)), "lock")
 			c.awaitAcquire("lock")
 			for master := range 3 {
 				fault.begin(master)
@@ -130,7 +130,7 @@ func TestReleaseReachesMastersThatWereStopped(t *testing.T) {
 				if call.Op == transport.OpRelease && call.Reply.Err != nil {
 					missed.Add(1)
 				}
-			}, redlock.WithNodeTimeout(300*time.Millisecond))
+			}, redlock.WithMasterTimeout(300*time.Millisecond))
 			if what == "lock" {
 				l := take(t, client, what)
 				c.awaitAcquire(what)

@@ -33,7 +33,7 @@ func TestCounterLivesForItsRetentionWhateverTheClientClockShows(t *testing.T) {
 		wrong := clock.NewSkewed(clock.System())
 		wrong.Freeze(wall)
 		for name, forever := range map[string]bool{"forever": true, "forever in 0.1": true, "default": false} {
-			drop(t, take(t, c.client(redlock.WithClock(wrong), redlock.WithTTL(2*time.Minute), redlock.WithNodeTimeout(time.Minute)), name))
+			drop(t, take(t, c.client(redlock.WithClock(wrong), redlock.WithTTL(2*time.Minute), redlock.WithMasterTimeout(time.Minute)), name))
 			if left := c.direct[0].PTTL(bounded(t), transport.CounterKey(name)).Val(); forever != (left == -1) || left > 10*time.Minute {
 				t.Errorf("at %v, the counter %q lives for %v", wall, name, left)
 			}
@@ -52,7 +52,7 @@ func BenchmarkCounterMemory(b *testing.B) {
 		must(b, err)
 		return bytes
 	}
-	client := c.client(redlock.WithTTL(redlock.DefaultTTL), redlock.WithNodeTimeout(5*time.Second))
+	client := c.client(redlock.WithTTL(redlock.DefaultTTL), redlock.WithMasterTimeout(5*time.Second))
 	drop(b, take(b, client, "first"))
 	before := used()
 	var names atomic.Int64

@@ -9,10 +9,10 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// reason returns a *NodeError that says why a master did not grant. It returns nil if the master granted.
+// reason returns a *MasterError that says why a master did not grant. It returns nil if the master granted.
 func (r *round) reason(master int) error {
 	if why := r.refusal(master); why != nil {
-		return &NodeError{Node: r.core.masters.Name(master), Err: why}
+		return &MasterError{Node: r.core.masters.Name(master), Err: why}
 	}
 	return nil
 }
@@ -47,10 +47,10 @@ func (r *round) newError(kind error) *QuorumError {
 	holder, _ := r.holder()
 	e.Owner = r.core.heldBy(holder).owner
 	e.Errors = &multierror.Error{Errors: make([]error, 0, len(r.votes))}
-	reasons := make([]NodeError, len(r.votes)) // one allocation for all: under contention, attempts fail often
+	reasons := make([]MasterError, len(r.votes)) // one allocation for all: under contention, attempts fail often
 	for master := range r.votes {
 		if why := r.refusal(master); why != nil {
-			reasons[master] = NodeError{Node: r.core.masters.Name(master), Err: why}
+			reasons[master] = MasterError{Node: r.core.masters.Name(master), Err: why}
 			e.Errors.Errors = append(e.Errors.Errors, &reasons[master])
 		}
 	}

@@ -137,7 +137,7 @@ func TestAcquireCountsAMasterWithAnInvalidReplyAsFailed(t *testing.T) {
 			invalid := serve(t, replyAlways(reply))
 			addrs := c.addrs()
 			addrs[0], addrs[3] = invalid, invalid
-			timeout := redlock.WithNodeTimeout(500 * time.Millisecond) // some replies never end
+			timeout := redlock.WithMasterTimeout(500 * time.Millisecond) // some replies never end
 			l := take(t, newClient(t, clientsOf(t, addrs...), timeout), "lock")
 			eventually(t, "Extend succeeds", func() bool { return l.Extend(bounded(t)) == nil })
 			eventually(t, "Release succeeds", func() bool { return l.Release(bounded(t)) == nil })

@@ -22,7 +22,7 @@ func eachKindOfClient(c *cluster, opts ...redlock.Option) map[string]*redlock.Cl
 	}
 }
 
-// Neither the node timeout nor those of go-redis end before the test does. So a call that waited for the stopped master would not return.
+// Neither the master timeout nor those of go-redis end before the test does. So a call that waited for the stopped master would not return.
 func TestNoCallWaitsForAStoppedMaster(t *testing.T) {
 	c, ok := startServers(t, 5)
 	if !ok {
@@ -93,12 +93,12 @@ func TestNoCallWaitsForASlowMinority(t *testing.T) {
 }
 
 // The timeouts of go-redis do not end before the test does.
-func TestEveryCallGivesUpOnAStoppedQuorumAfterTheNodeTimeout(t *testing.T) {
+func TestEveryCallGivesUpOnAStoppedQuorumAfterTheMasterTimeout(t *testing.T) {
 	c, ok := startServers(t, 5)
 	if !ok {
 		return
 	}
-	clients := eachKindOfClient(c, redlock.WithNodeTimeout(500*time.Millisecond))
+	clients := eachKindOfClient(c, redlock.WithMasterTimeout(500*time.Millisecond))
 	locks := map[string]*redlock.Lock{}
 	for kind, client := range clients {
 		locks[kind] = take(t, client, kind)

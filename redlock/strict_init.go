@@ -64,7 +64,7 @@ func (c initializer) initialize(ctx context.Context, how Initialization) error {
 		if ctx.Err() != nil {
 			return contextError(ctx, opMark, MarkerKey)
 		} else if err != nil {
-			return fmt.Errorf("redlock: read all counters: %w: %w", ErrNoQuorum, &NodeError{server.Name(), transport.RedactError(err)})
+			return fmt.Errorf("redlock: read all counters: %w: %w", ErrNoQuorum, &MasterError{server.Name(), transport.RedactError(err)})
 		}
 		floor = max(floor, largest)
 	}
@@ -72,7 +72,7 @@ func (c initializer) initialize(ctx context.Context, how Initialization) error {
 }
 
 // markTimeout leaves time to connect.
-func (c initializer) markTimeout() time.Duration { return max(c.settings.nodeTimeout, 2*time.Second) }
+func (c initializer) markTimeout() time.Duration { return max(c.settings.masterTimeout, 2*time.Second) }
 
 // bounded returns a go-redis client whose commands end even if the master stalls.
 func (c initializer) bounded(server *transport.Redis) redis.UniversalClient {
@@ -130,7 +130,7 @@ func (c initializer) requireMarkers(ctx context.Context, all []marking, need int
 	for i, m := range all {
 		if m.err != nil {
 			e.Unknown++
-			e.Errors = multierror.Append(e.Errors, &NodeError{c.servers[i].Name(), m.err})
+			e.Errors = multierror.Append(e.Errors, &MasterError{c.servers[i].Name(), m.err})
 		}
 	}
 	if e.Won = len(all) - e.Unknown; e.Won >= need {

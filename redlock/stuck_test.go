@@ -18,7 +18,7 @@ func TestReleaseReturnsIfItEndsTheRoundOfAnExtension(t *testing.T) {
 	m := newMemoryMasters(5)
 	m.delays = make([]time.Duration, 5)
 	client := m.client(t)
-	l := take(t, client, "lock", redlock.WithNodeTimeout(30*time.Millisecond))
+	l := take(t, client, "lock", redlock.WithMasterTimeout(30*time.Millisecond))
 	m.put("lock", "", 0)
 	m.delays[4] = clock.Forever
 	take(t, client, "keeps the master busy")

@@ -198,7 +198,7 @@ func TestAcquireKeepsOtherDataUnderTheKeyOfTheCounter(t *testing.T) {
 	c := startMasters(t, 5)
 	c.run("RPUSH {lock}:fence theirs")
 	for _, retention := range []time.Duration{0, time.Hour, redlock.DefaultFenceRetention} {
-		client := c.client(redlock.WithTTL(time.Minute), redlock.WithNodeTimeout(time.Minute/2), redlock.WithFenceRetention(retention))
+		client := c.client(redlock.WithTTL(time.Minute), redlock.WithMasterTimeout(time.Minute/2), redlock.WithFenceRetention(retention))
 		_, err := client.TryAcquire(bounded(t), "lock")
 		mustBeOnly(t, err, redlock.ErrNoQuorum)
 		must(t, client.Close()) // when every master has replied

@@ -103,7 +103,7 @@ func TestTraceIsCalledForEachEvent(t *testing.T) {
 	m := newMemoryMasters(3)
 	m.before = func(request) { m.clock.Advance(time.Second) }
 	var j journal
-	client := m.client(t, redlock.WithTrace(j.trace()), redlock.WithTTL(time.Minute), redlock.WithNodeTimeout(10*time.Second))
+	client := m.client(t, redlock.WithTrace(j.trace()), redlock.WithTTL(time.Minute), redlock.WithMasterTimeout(10*time.Second))
 	l := take(t, client, "lock")
 	j.mustHave(t, "acquire lock", "acquire lock: master 0, ok: true, after 1s", "acquire lock: master 1, ok: true, after 1s",
 		"acquire lock: master 2, ok: true, after 1s", "lock granted, true, after 1s")

@@ -74,7 +74,7 @@ func TestTryAcquireReturnsNoLockThatHasEnded(t *testing.T) {
 		m := newMemoryMasters(5)
 		m.put("{lock}:fence", late, 0)
 		slow := creepingClock{m.clock, step, new(atomic.Pointer[clock.Reading])}
-		client := m.client(t, redlock.WithClock(slow), redlock.WithNodeTimeout(redlock.DefaultTTL-1))
+		client := m.client(t, redlock.WithClock(slow), redlock.WithMasterTimeout(redlock.DefaultTTL-1))
 		l, err := client.TryAcquire(t.Context(), "lock")
 		if err != nil {
 			refused++
@@ -95,7 +95,7 @@ func TestAutoExtendKeepsItsLimitOnASlowMachine(t *testing.T) {
 	const limit = 15 * time.Second
 	m := newMemoryMasters(5)
 	slow := creepingClock{m.clock, 20 * time.Millisecond, new(atomic.Pointer[clock.Reading])}
-	client := m.client(t, redlock.WithClock(slow), redlock.WithAutoExtend(limit), redlock.WithNodeTimeout(5*time.Second))
+	client := m.client(t, redlock.WithClock(slow), redlock.WithAutoExtend(limit), redlock.WithMasterTimeout(5*time.Second))
 	l := try(t, t.Context(), client, "lock")
 	latest := l.Until().Add(limit - lease)
 	for l.Err() == nil {

@@ -86,7 +86,7 @@ func (w *waiter) awaitTurn() (err error) {
 		case b.Won() || b.unreachable() || free && (wasFree || !connected):
 			return nil
 		case free: // no release has woken the client that has waited longer
-			w.client.core.leave(w.name, "", true, w.settings.nodeTimeout)
+			w.client.core.leave(w.name, "", true, w.settings.masterTimeout)
 			w.pause(w.client.core.reservation())
 		case connecting || !taken(&b): // clients compete, or keys are left over
 			err = w.backOff(0, w.soon())
@@ -176,7 +176,7 @@ func (w *waiter) leave(granted bool) {
 		return
 	}
 	if !granted || !w.called { // otherwise the release removes what is left
-		w.client.core.leave(w.name, w.ticket, !granted, w.settings.nodeTimeout)
+		w.client.core.leave(w.name, w.ticket, !granted, w.settings.masterTimeout)
 	}
 	if w.unsubscribe != nil {
 		w.unsubscribe()

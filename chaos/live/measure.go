@@ -126,7 +126,7 @@ func (b *backend) leaderLast() (all []server, err error) {
 
 // MeasureFailover returns how long no client can get the lock after the death of the leader, or of the first master, until the first
 // grant to a client that keeps trying. A scheme with one master has a replica with all data, which is promoted at once. Real systems
-// need longer, because they must first detect the death: Sentinel by its down-after-milliseconds, Cluster by its node timeout,
+// need longer, because they must first detect the death: Sentinel by its down-after-milliseconds, Cluster by its master timeout,
 // usually seconds. If the servers cannot have replicas the error wraps [masters.ErrUnsupported].
 func MeasureFailover(ctx context.Context, r Run) (took time.Duration, err error) {
 	err = measure(ctx, r, agent.Config{}, func(b *backend, c *agent.Client) error {

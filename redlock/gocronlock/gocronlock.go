@@ -38,8 +38,8 @@ func NewLocker(locks *redlock.Client, every time.Duration, opts ...redlock.Optio
 	return &locker{locks: locks, eighth: eighth, joinable: map[string]*sharedLock{}, opts: append([]redlock.Option{
 		redlock.WithTTL(5 * eighth),
 		redlock.WithMinHold(5 * eighth),
-		redlock.WithNodeTimeout(eighth), // so that a busy machine does not miss a run
-		redlock.WithMaxWait(eighth),     // so that a short outage does not either
+		redlock.WithMasterTimeout(eighth), // so that a busy machine does not miss a run
+		redlock.WithMaxWait(eighth),       // so that a short outage does not either
 		redlock.WithAutoExtend(redlock.NoLimit),
 	}, opts...)}
 }

@@ -40,7 +40,7 @@ func randomCalls(w *world) {
 	}
 	for faulty.Err() == nil {
 		oneOf(w, w.clients...).setFault(oneOf(w, noFault, noFault, noFault, refuses, silent, losesReply, late), w.intn(5), w.intn(5))
-		time.Sleep(w.upTo(nodeTimeout))
+		time.Sleep(w.upTo(masterTimeout))
 	}
 	for _, c := range w.clients {
 		c.setFault(noFault)
@@ -54,16 +54,16 @@ func randomCalls(w *world) {
 
 func randomCall(w *world, c *client, name string) {
 	call := func(what string, f func(context.Context) error) (err error) {
-		timeout := w.upTo(oneOf(w, 5*time.Millisecond, 5*nodeTimeout))
+		timeout := w.upTo(oneOf(w, 5*time.Millisecond, 5*masterTimeout))
 		ctx, cancel := context.WithTimeout(w.Context(), timeout)
 		defer cancel()
 		w.within(timeout, what, func() { err = f(ctx) })
 		return err
 	}
-	defer time.Sleep(w.upTo(oneOf(w, 0, nodeTimeout)))
+	defer time.Sleep(w.upTo(oneOf(w, 0, masterTimeout)))
 	var l *redlock.Lock
 	if call("Acquire", func(ctx context.Context) (err error) {
-		l, err = oneOf(w, c.Acquire, c.TryAcquire)(ctx, name, redlock.WithNodeTimeout(oneOf(w, nodeTimeout/3, nodeTimeout)))
+		l, err = oneOf(w, c.Acquire, c.TryAcquire)(ctx, name, redlock.WithMasterTimeout(oneOf(w, masterTimeout/3, masterTimeout)))
 		return err
 	}) != nil {
 		return
@@ -72,7 +72,7 @@ func randomCall(w *world, c *client, name string) {
 	var extensions sync.WaitGroup
 	for range w.intn(3) {
 		extensions.Go(func() { call("Extend", l.Extend) })
-		time.Sleep(w.upTo(nodeTimeout))
+		time.Sleep(w.upTo(masterTimeout))
 	}
 	call("Release", l.Release)
 	w.within(0, "Extend of a released lock", extensions.Wait)

@@ -38,13 +38,13 @@ func (w *world) compete(spread time.Duration) int {
 			}
 		})
 	}
-	w.within(spread+50*nodeTimeout, "TryAcquire", calls.Wait)
+	w.within(spread+50*masterTimeout, "TryAcquire", calls.Wait)
 	return int(winners.Load())
 }
 
-// In a race, a round trip may take nearly the node timeout, and some clients come late.
+// In a race, a round trip may take nearly the master timeout, and some clients come late.
 func race(w *world) {
-	latency := oneOf(w, 100*time.Microsecond, time.Millisecond, 10*time.Millisecond, nodeTimeout*45/100)
+	latency := oneOf(w, 100*time.Microsecond, time.Millisecond, 10*time.Millisecond, masterTimeout*45/100)
 	w.newClients(oneOf(w, 2, 3, 5, 10, 20), latency)
 	if n := w.compete(oneOf(w, 0, latency, 10*latency)); n != 1 {
 		w.Errorf("%d winners among %d clients with a latency of %v", n, len(w.clients), latency)
@@ -81,7 +81,7 @@ func raceWithStops(w *world) {
 // The holder looks like a rival, because one master of its bare quorum is down.
 func TestMaximumWaitEndsAContest(t *testing.T) {
 	search(t, 20, func(w *world) {
-		holder, c := w.newClient(time.Millisecond), w.newClient(time.Millisecond, redlock.WithNodeTimeout(2*time.Second))
+		holder, c := w.newClient(time.Millisecond), w.newClient(time.Millisecond, redlock.WithMasterTimeout(2*time.Second))
 		holder.setFault(refuses, 0, 1)
 		c.setFault(refuses, 2)
 		_, err := holder.Acquire(w.Context(), "lock")

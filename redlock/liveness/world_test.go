@@ -18,8 +18,8 @@ import (
 )
 
 const (
-	ttl         = 10 * time.Second
-	nodeTimeout = 100 * time.Millisecond
+	ttl           = 10 * time.Second
+	masterTimeout = 100 * time.Millisecond
 )
 
 var must = testenv.NoError
@@ -93,7 +93,7 @@ func (w *world) newClient(latency time.Duration, opts ...redlock.Option) *client
 		l := &link{world: w, master: i, latency: latency/10 + w.upTo(latency*9/10)}
 		c.links, masters = append(c.links, l), append(masters, l)
 	}
-	defaults := []redlock.Option{redlock.WithClock(c), redlock.WithRandom(w), redlock.WithTTL(ttl), redlock.WithNodeTimeout(nodeTimeout)}
+	defaults := []redlock.Option{redlock.WithClock(c), redlock.WithRandom(w), redlock.WithTTL(ttl), redlock.WithMasterTimeout(masterTimeout)}
 	var err error
 	c.Client, err = redlock.NewOver(masters, append(defaults, opts...)...)
 	must(w, err)
@@ -159,7 +159,7 @@ func (w *world) mustBeFree(name string) {
 func (w *world) close() {
 	var calls sync.WaitGroup
 	for _, c := range slices.Repeat(w.clients, 2) {
-		calls.Go(func() { w.within(3*nodeTimeout, "Close", func() { c.Close() }) })
+		calls.Go(func() { w.within(3*masterTimeout, "Close", func() { c.Close() }) })
 	}
 	calls.Wait()
 	time.Sleep(maxLateness + time.Second)

@@ -170,11 +170,9 @@ func (i *instruments) acquiring(ctx context.Context, lock string) func(redlock.T
 		if !errors.As(err, &q) {
 			return
 		}
-		for _, err := range q.Errors.WrappedErrors() {
-			if node := new(redlock.NodeError); errors.As(err, &node) {
-				span.AddEvent("redlock.node.not_granted", trace.WithAttributes(
-					attribute.String("redlock.node.name", node.Node), outcome.String(outcomeOf(node))))
-			}
+		for _, refusal := range q.Masters() {
+			span.AddEvent("redlock.node.not_granted", trace.WithAttributes(
+				attribute.String("redlock.node.name", refusal.Master()), outcome.String(outcomeOf(refusal))))
 		}
 	}
 }
@@ -221,7 +219,7 @@ func outcomeOf(err error) string {
 	if err == nil {
 		return "granted"
 	}
-	if node := new(redlock.NodeError); errors.As(err, &node) && node.Refused() {
+	if node := new(redlock.MasterError); errors.As(err, &node) && node.Refused() {
 		return "refused"
 	}
 	return "failed"

@@ -49,7 +49,7 @@ func newSetup(t *testing.T, opts ...otelredlock.Option) *setup {
 	for range 3 {
 		s.masters = append(s.masters, miniredis.RunT(t))
 	}
-	s.client, err = redlock.New(clientsOf(t, s.masters), redlock.WithTTL(time.Minute), redlock.WithNodeTimeout(5*time.Second), redlock.WithTrace(trace))
+	s.client, err = redlock.New(clientsOf(t, s.masters), redlock.WithTTL(time.Minute), redlock.WithMasterTimeout(5*time.Second), redlock.WithTrace(trace))
 	must(t, err)
 	t.Cleanup(func() { must(t, s.client.Close()) })
 	return s

@@ -32,7 +32,7 @@ func try(t *testing.T, c *redlock.Client, name string, want error, opts ...redlo
 
 func inBothTimes(t *testing.T, test func(*testing.T, *redlocktest.Locks)) {
 	run := func(t *testing.T) {
-		test(t, redlocktest.New(t, redlock.WithTTL(time.Hour), redlock.WithNodeTimeout(time.Minute)))
+		test(t, redlocktest.New(t, redlock.WithTTL(time.Hour), redlock.WithMasterTimeout(time.Minute)))
 	}
 	t.Run("real", run)
 	t.Run("synctest", func(t *testing.T) { synctest.Test(t, run) })

@@ -12,7 +12,7 @@ const (
 	// keepTime is how long a worker keeps a connection. Then the pool gets it back, so that go-redis can check and replace it.
 	keepTime = time.Second
 
-	// handshakeTimeouts is how many node timeouts go-redis may go on after the deadline of a batch. A new connection needs several round
+	// handshakeTimeouts is how many master timeouts go-redis may go on after the deadline of a batch. A new connection needs several round
 	// trips. If it ended with the batch, a distant master would never get one.
 	handshakeTimeouts = 4
 
@@ -38,7 +38,7 @@ type worker struct {
 	// The watchdog reads these, so they do not change while it is set.
 	queue   Queue
 	batch   []Call
-	timeout time.Duration // the longest node timeout of the batch
+	timeout time.Duration // the longest master timeout of the batch
 
 	conn        *connection // nil if the worker keeps none
 	lastServer  Server

@@ -62,7 +62,7 @@ func (t *trial) scheme() chaos.Scheme {
 			opts = append(opts, redlock.WithRejoinDelay(env.TTL))
 		}
 		if t.search.timeout > 0 {
-			opts = append(opts, redlock.WithNodeTimeout(t.search.timeout))
+			opts = append(opts, redlock.WithMasterTimeout(t.search.timeout))
 		}
 		if t.search.extend > 0 {
 			opts = append(opts, redlock.WithAutoExtend(t.search.extend))

@@ -63,8 +63,8 @@ func newContenders(f *fleet) (contenders []contender, closeClients func(), err e
 	far := clients.open(distant)
 
 	quorumlock := func(masters []redis.UniversalClient) *redlock.Client {
-		// The node timeout keeps a busy machine from failing the run. It has no effect on the speed.
-		client, newErr := redlock.New(masters, redlock.WithNodeTimeout(5*time.Second))
+		// The master timeout keeps a busy machine from failing the run. It has no effect on the speed.
+		client, newErr := redlock.New(masters, redlock.WithMasterTimeout(5*time.Second))
 		err = errors.Join(err, newErr)
 		return client
 	}

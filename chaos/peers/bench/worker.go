@@ -35,7 +35,7 @@ func Work(ctx context.Context, addrs []string, in io.Reader, out io.Writer) erro
 	var clients connections
 	masters := clients.open(addrs)
 	defer clients.close()
-	client, err := redlock.New(masters, redlock.WithNodeTimeout(time.Second))
+	client, err := redlock.New(masters, redlock.WithMasterTimeout(time.Second))
 	if err != nil {
 		return err
 	}
