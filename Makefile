@@ -123,7 +123,8 @@ images: ## build the container images quorumlock/redlock and quorumlock/chaos, w
 	done
 
 bench: ## time acquire, release and hand-over beside the bare bound, then compare with redsync and redislock
-	@go test -run '^$$' -bench 'Pair|HandOver|CounterMemory' -benchtime 2s -benchmem ./redlock
+	@go test -run '^$$' -bench 'Pair|CounterMemory' -benchtime 2s -benchmem ./redlock
+	@go test -run '^$$' -bench HandOver -benchtime 50x ./redlock
 	@cd chaos/peers && go run . bench && go run . contend
 
 up: ## start five masters in Docker on 127.0.0.1:7001-7005
