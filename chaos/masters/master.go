@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"net/url"
 	"sync"
 	"time"
@@ -19,6 +20,8 @@ type Master struct {
 	url     url.URL
 	client  *redis.Client
 	backend Backend
+
+	reservation io.Closer // of its port; nil if another user runs it
 
 	mu                 sync.Mutex // held while the state changes
 	up, paused, closed bool
@@ -282,6 +285,9 @@ func (m *Master) Close() error {
 		return nil
 	}
 	m.closed = true
+	if m.reservation != nil {
+		defer m.reservation.Close()
+	}
 	if err := errors.Join(m.closeReplicas(), m.backend.Close(), m.client.Close()); err != nil {
 		return fmt.Errorf("close master %s: %w", m.name, err)
 	}

@@ -35,12 +35,22 @@ func StartOnFreePort(ctx context.Context, name string, newBackend func(addr stri
 			return nil, context.Cause(ctx)
 		}
 		addr := fmt.Sprintf("127.0.0.1:%d", firstPort+rand.IntN(lastPort-firstPort))
-		if err = probePort(addr); err != nil {
+		// The UDP port of the same number keeps the masters of all processes away, while this one starts and while it is down.
+		var reservation net.PacketConn
+		if reservation, err = net.ListenPacket("udp", addr); err != nil {
 			continue
 		}
 		var m *Master
-		if m, err = startAt(ctx, name, addr, newBackend); !errors.Is(err, ErrPortTaken) {
-			return m, err
+		if err = probePort(addr); err == nil {
+			m, err = startAt(ctx, name, addr, newBackend)
+		}
+		if err == nil {
+			m.reservation = reservation
+			return m, nil
+		}
+		reservation.Close()
+		if !errors.Is(err, ErrPortTaken) {
+			return nil, err
 		}
 	}
 	return nil, fmt.Errorf("no free port found: %w", err)

@@ -158,7 +158,7 @@ func (s *server) awaitReady(ctx context.Context) error {
 		return err
 	}
 	dir, err := s.client.ConfigGet(ctx, "dir").Result()
-	if err != nil {
+	if err != nil && !errors.As(err, new(redis.Error)) { // this server would not refuse the command
 		return err
 	}
 	if dir["dir"] != s.dir {
