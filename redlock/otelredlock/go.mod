@@ -6,7 +6,7 @@ replace github.com/quorumlock/quorumlock => ../..
 
 require (
 	github.com/alicebob/miniredis/v2 v2.40.0
-	github.com/quorumlock/quorumlock v0.0.0-20261225023743-888337172833
+	github.com/quorumlock/quorumlock v0.0.0-20261225025605-8d63ab46ac5c
 	github.com/redis/go-redis/v9 v9.23.0
 	go.opentelemetry.io/otel v1.47.0
 	go.opentelemetry.io/otel/metric v1.47.0
