@@ -59,8 +59,8 @@ func checkKey(key string) error {
 	switch {
 	case key == "" || len(key) > redlock.MaxNameLen:
 		return fmt.Errorf("--key has %d bytes: want 1 to %d", len(key), redlock.MaxNameLen)
-	case strings.HasSuffix(key, transport.CounterSuffix), transport.IsWaitersKey(key):
-		return fmt.Errorf("--key %q is reserved for the counter or the waiters of another lock", key)
+	case strings.HasSuffix(key, transport.CounterSuffix):
+		return fmt.Errorf("--key %q is reserved for the counter of another lock", key)
 	}
 	return nil
 }

@@ -354,3 +354,9 @@ func TestRunReadsMastersFromAFileOrFlags(t *testing.T) {
 	c.kill(0)
 	execute(unused, slices.Concat(args, []string{"--quorum", "3", "--wait", "0", "true"})...).want(t, exitNoQuorum, "needs 3")
 }
+
+func TestRunAcceptsAKeyLikeThatOfAListOfWaiters(t *testing.T) {
+	if c, ok := startMasters(t, 1); ok {
+		execute(c.env(), "run", "--key", "{a}:wait", longTTL, "echo", "started").want(t, 0, "started")
+	}
+}
