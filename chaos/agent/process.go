@@ -144,9 +144,10 @@ func (p *process) openScheme() (chaos.Locker, error) {
 	})
 }
 
-// named is a master whose name in errors is that of the scenario.
+// named is a master whose name in errors is that of the scenario. It embeds the concrete type, because an interface would hide
+// the optional methods, such as Subscribe.
 type named struct {
-	transport.Master
+	*transport.Redis
 	name string
 }
 
