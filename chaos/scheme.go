@@ -24,6 +24,9 @@ type Scheme struct {
 	// NoLease means that the lock has no lease: if its holder is paused, no other client gets it.
 	NoLease bool
 
+	// Waits means that the scheme's clients are [Waiter]s.
+	Waits bool
+
 	// SeveralHolders means that the lock is a semaphore or has readers: see [Share].
 	SeveralHolders bool
 
@@ -75,6 +78,12 @@ type RawRedis interface {
 type Locker interface {
 	// Acquire makes one attempt. The error matches redlock.ErrHeld if another client has the lock.
 	Acquire(ctx context.Context, name string) (Hold, error)
+}
+
+// A Waiter is a Locker with its own way to wait for a lock. For other lockers, the harness repeats the attempt.
+type Waiter interface {
+	// Wait waits for the lock, at most for maxWait by the client's clock.
+	Wait(ctx context.Context, name string, maxWait time.Duration) (Hold, error)
 }
 
 // A Hold is a granted lock.

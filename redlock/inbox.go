@@ -48,7 +48,6 @@ func (in *inbox) wait(ctx context.Context, d time.Duration, reason error) (calle
 	defer signal.Free()
 	start := in.core.clock.Now()
 	in.mu.Lock()
-	defer in.mu.Unlock()
 	in.signal, in.reason = signal, reason
 	for woken := true; woken && in.calls < in.need && !in.core.closed(); {
 		now := in.core.clock.Now()
@@ -59,6 +58,7 @@ func (in *inbox) wait(ctx context.Context, d time.Duration, reason error) (calle
 	}
 	called = in.calls >= in.need
 	in.calls, in.due, in.signal = 0, clock.Forever, nil
+	in.mu.Unlock() // not deferred, because a simulated clock ends a crashed client by a panic inside Wait
 	return called
 }
 

@@ -65,7 +65,7 @@ func openPlan(text string) (*Run, error) {
 	if _, err := sim.FaultByName(plan.Fault); err != nil {
 		plan.Fault = "any" // the label is free text, and the page shows the plan in a command for a shell
 	}
-	r := &Run{Plan: plan, Seed: plan.Seed, Command: plan.Replay()}
+	r := &Run{Plan: plan, Seed: plan.Seed, Settings: plan.Settings(), Command: plan.Replay()}
 	longest := plan.Work
 	for _, f := range plan.Faults {
 		longest = max(longest, f.At, f.Amount.Abs())

@@ -14,6 +14,7 @@ type Run struct {
 	Scenario string   // "" for a plan
 	Plan     sim.Plan // of a scenario: only the scheme, masters, guard and workload
 	Seed     uint64   `json:",string"` // a number of JavaScript would lose digits
+	Settings []string // of the plan, which the page passes on unchanged
 	Events   []Event
 	Trace    sim.Trace
 	Outcome  chaos.Outcome

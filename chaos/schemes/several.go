@@ -20,7 +20,7 @@ const Limit = 3
 var redlockSlots = chaos.Scheme{
 	Name:    "redlock-slots",
 	About:   "redlock with WithSlots(3): a majority must grant the same slot",
-	Masters: 5, Validity: lessDrift, SeveralHolders: true,
+	Masters: 5, Validity: lessDrift, Waits: true, SeveralHolders: true,
 	Open: func(env chaos.Env) (chaos.Locker, error) {
 		return openRedlock(env, chaos.Share{Limit: Limit}, redlock.WithSlots(Limit), redlock.WithMasterTimeout(farTimeout(env)))
 	},
@@ -29,7 +29,7 @@ var redlockSlots = chaos.Scheme{
 var redlockShared = chaos.Scheme{
 	Name:    "redlock-shared",
 	About:   "redlock, where clients 1 and 2 write, and the others read with WithShared",
-	Masters: 5, Validity: lessDrift, SeveralHolders: true,
+	Masters: 5, Validity: lessDrift, Waits: true, SeveralHolders: true,
 	Open: func(env chaos.Env) (chaos.Locker, error) {
 		if env.Client == "1" || env.Client == "2" {
 			return openRedlock(env, chaos.Share{})

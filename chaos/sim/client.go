@@ -122,6 +122,7 @@ func (c *client) checkLease() {
 // newClient returns a client that follows the plan. A monitor checks its leases if the scheme promises a validity.
 func (w *World) newClient(number int) *client {
 	c := w.newHost(number)
+	c.Polls = !w.plan.Waits
 	if w.scheme.Validity != nil {
 		c.monitor = &check.LeaseMonitor{Masters: w.scheme.Masters, Clock: &c.clock, Validity: w.scheme.Validity(TTL)}
 	}

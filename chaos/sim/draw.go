@@ -18,7 +18,7 @@ func (c Cell) Draw(seed uint64) Plan {
 // draw returns a random plan without a seed.
 func (c Cell) draw(d randSource) Plan {
 	p := Plan{
-		Scheme: c.Scheme.Name, Fault: c.Fault.Name, Guard: c.Guard, Workload: c.Workload,
+		Scheme: c.Scheme.Name, Fault: c.Fault.Name, Guard: c.Guard, Workload: c.Workload, Waits: c.Scheme.Waits,
 		Clients: 2 + d.IntN(2), Rounds: 1 + d.IntN(2),
 	}
 	if c.Scheme.SeveralHolders {

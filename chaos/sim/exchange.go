@@ -22,9 +22,8 @@ func (x *exchange) sendAgain() {
 	if l.master != nil {
 		to, x.boots = &l.master.host, l.master.boots
 	}
-	if l.cut || l.drops > 0 || l.loseRequest {
+	if l.loses(&l.loseRequest) {
 		l.trace(false, 0)
-		l.loseRequest = false
 		x.giveUpInTime()
 		return
 	}
@@ -87,9 +86,8 @@ func (x *exchange) arrive() {
 		l.breaks, next = false, broken
 		l.broke++
 	}
-	if l.cut || l.drops > 0 || l.loseReply {
+	if l.loses(&l.loseReply) {
 		l.trace(true, 0)
-		l.loseReply = false
 		x.giveUpInTime()
 		return
 	}

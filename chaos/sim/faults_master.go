@@ -80,7 +80,7 @@ var failover = Fault{
 
 // forgetsLatest replaces the master by a replica that has been up for as long.
 var forgetsLatest = injection{"forget", chaos.FaultDataLoss, true, length, func(w *World, _ *client, m *master, d time.Duration) string {
-	m.boots++
+	m.disconnect()
 	m.store.Revert(w.kernel.now - d)
 	return fmt.Sprintf("fails over to its replica, without the writes of the last %v", d)
 }}

@@ -18,11 +18,14 @@ type master struct {
 	down   bool // killed and not restarted yet
 	boots  int  // the number of restarts; packets that were sent before the last one are lost
 	store  memory.Store
+
+	subscriptions []*subscription
 }
 
 // reset makes the master new and empty. Only some faults need the journal.
 func (m *master) reset(journal bool) {
 	m.host, m.offset, m.down, m.boots = host{backlog: m.host.backlog[:0]}, 0, false, 0
+	m.subscriptions, m.store.Publish = m.subscriptions[:0], m.publish
 	m.store.Clear()
 	m.store.Started = longAgo
 	m.store.Journal(nil)
@@ -43,6 +46,15 @@ func (m *master) wall() time.Time { return epoch.Add(m.kernel.now + m.offset) }
 
 // restart ends all connections to the master and resets its uptime.
 func (m *master) restart() {
-	m.boots++
+	m.disconnect()
 	m.store.Started = m.wall()
+}
+
+// disconnect ends all connections to the master.
+func (m *master) disconnect() {
+	m.boots++
+	for _, s := range m.subscriptions {
+		s.disconnect()
+	}
+	m.subscriptions = nil
 }

@@ -175,3 +175,13 @@ func (l *link) delay(extra *time.Duration) time.Duration {
 	*extra = 0
 	return d
 }
+
+// blocked reports whether the link loses all packets.
+func (l *link) blocked() bool { return l.cut || l.drops > 0 }
+
+// loses reports whether the next packet is lost. It resets once, the fault for a single packet.
+func (l *link) loses(once *bool) bool {
+	lost := l.blocked() || *once
+	*once = false
+	return lost
+}

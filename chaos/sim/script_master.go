@@ -33,7 +33,7 @@ func (m scriptMaster) Kill() (string, error) {
 		return "", fmt.Errorf("%w: it is already down", errNoEffect)
 	}
 	m.down = true
-	m.boots++
+	m.disconnect()
 	return fmt.Sprintf("it had %d keys", m.store.Len()), nil
 }
 
@@ -69,7 +69,7 @@ func (m scriptMaster) PauseReplication() (string, error) {
 
 func (m scriptMaster) Failover() (string, error) {
 	return m.loseKeys(func() {
-		m.boots++ // without a restart, because the replica has been up for as long
+		m.disconnect() // without a restart, because the replica has been up for as long
 		if since, paused := m.backend.paused[m.master]; paused {
 			m.store.Revert(since)
 		}

@@ -101,6 +101,7 @@ func (m *master) holders() (all []transport.Reader) {
 		switch readers, shared := transport.ParseReaders(value); {
 		case shared:
 			all = append(all, readers.Entries...)
+		case transport.IsReservation(value): // not a client's key
 		case ok && life == 0:
 			all = append(all, transport.Reader{Value: value, End: m.wall().Add(maxScenarioTime)})
 		case ok:

@@ -22,6 +22,7 @@ type Client struct {
 	Lock     string        // its name
 	TTL      time.Duration // its lease
 	Resource Resource
+	Polls    bool // it repeats single attempts, even if its locker can wait
 }
 
 // Host is the machine or process on which the client runs.
@@ -77,11 +78,19 @@ func (c *Client) Run(ctx context.Context, kind chaos.Workload, times int) (write
 // Acquire tries to take the lock until it succeeds or the timeout has passed. It tries at least once.
 func (c *Client) Acquire(timeout time.Duration) (chaos.Hold, error) {
 	for end := c.Host.Elapsed() + timeout; ; c.Sleep(RetryDelay) {
-		hold, err := c.Locker.Acquire(context.Background(), c.Lock)
+		hold, err := c.ask(end - c.Host.Elapsed())
 		if err == nil || c.Host.Elapsed() >= end {
 			return hold, err
 		}
 	}
+}
+
+// ask calls the locker once. A locker that waits returns early if the client's clock jumps forward, so Acquire may ask again.
+func (c *Client) ask(timeout time.Duration) (chaos.Hold, error) {
+	if waiter, ok := c.Locker.(chaos.Waiter); ok && timeout > 0 && !c.Polls {
+		return waiter.Wait(context.Background(), c.Lock, timeout)
+	}
+	return c.Locker.Acquire(context.Background(), c.Lock)
 }
 
 // Update reads the resource and writes the next value of the workload. A reader reads again instead. A holder without a slot has no value

@@ -27,10 +27,11 @@ function offer(select, values, chosen) {
 const optionOf = (menu, value) => [...$(menu).options].find((option) => option.value === value);
 const mastersOf = (scheme) => +optionOf('scheme', scheme).dataset.masters;
 
-function planOf({Scenario, Plan: p, Seed, Events}) {
+function planOf({Scenario, Plan: p, Seed, Settings, Events}) {
   return {
     scenario: Scenario, scheme: p.Scheme, masters: p.Masters, label: p.Fault, guard: p.Guard, workload: p.Workload,
     clients: p.Clients || Math.max(1, ...Events.map((e) => +e.actor || 0)), rounds: p.Rounds, work: ms(p.Work), seed: Seed,
+    settings: Settings ?? [],
     faults: (p.Faults ?? []).map((f) => ({
       client: f.Client, master: f.Master, kind: f.Fault, length: ms(f.Amount), at: ms(f.At),
       step: f.BeforeWrite ? 'write' : f.At ? '' : String(f.Step), // with a step, the run decides the time
@@ -41,7 +42,7 @@ function planOf({Scenario, Plan: p, Seed, Events}) {
 function textOf(p) {
   const scheme = p.masters === mastersOf(p.scheme) ? p.scheme : `${p.scheme}/${p.masters}`;
   const faults = p.faults.map((f) => `${f.client}@${f.step || f.at + 'ms'}:` + [f.kind, f.master, f.length && f.length + 'ms'].filter(Boolean));
-  return [scheme, p.label, p.guard, p.workload, `${p.clients}x${p.rounds}${p.work ? `x${p.work}ms` : ''}`, p.seed, ...faults].join(' ');
+  return [scheme, p.label, p.guard, p.workload, `${p.clients}x${p.rounds}${p.work ? `x${p.work}ms` : ''}`, p.seed, ...p.settings, ...faults].join(' ');
 }
 
 const planAddress = (text) => '#plan=' + encodeURIComponent(text);

@@ -20,7 +20,7 @@ type serverError string
 func (e serverError) Error() string { return string(e) }
 func (serverError) RedisError()     {}
 
-// Run carries out one request as scripts/batch.lua does. It leaves out what only version 0.1 needs.
+// Run carries out one request as scripts/batch.lua does.
 func (s *Store) Run(r *transport.Request, now time.Time) transport.Reply {
 	ms := now.UnixMilli()
 	var reply transport.Reply
@@ -79,7 +79,7 @@ func (s *Store) release(r *transport.Request, key string, ms int64) (reply trans
 	} else if ends {
 		s.remove(key)
 	}
-	woken := s.leave(r.Name, key, ticket, (ends || leaves && !held) && (r.Wake || r.Keep > 0), r.Keep == 0, ms)
+	woken := s.finish(r, key, ticket, ends || leaves && !held, ms)
 	if reply.Status == transport.Done {
 		reply.Token = woken
 	}

@@ -64,6 +64,16 @@ func (s *Store) wait(name, key, ticket string, now int64) transport.Reply {
 	return reply
 }
 
+// finish removes the ticket of a release or a leave, and hands the lock over if it has ended. It returns 1 if it has woken a client.
+func (s *Store) finish(r *transport.Request, key, ticket string, ended bool, now int64) (woken int64) {
+	announces := ended && r.Wake && r.Keep == 0 && (r.Announce || r.Op == transport.OpLeave)
+	if announces && s.Publish != nil && s.Publish(transport.ReleaseChannel(r.Name), "") {
+		s.leave(r.Name, key, ticket, true, false, now) // a reservation would starve these subscribers, which have no ticket
+		return 1
+	}
+	return s.leave(r.Name, key, ticket, ended && (r.Wake || r.Keep > 0), r.Keep == 0, now)
+}
+
 // leave removes a ticket from the list, and hands the lock over. It returns 1 if it has woken a client.
 func (s *Store) leave(name, key, ticket string, handsOver, free bool, now int64) (woken int64) {
 	tickets := s.tickets(name, now)
