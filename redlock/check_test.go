@@ -82,7 +82,7 @@ func TestCheckRefusesTheSameServerTwice(t *testing.T) {
 
 func TestCheckRefusesAReplica(t *testing.T) {
 	c := startServers(t, 3)
-	c.run("REPLICAOF 127.0.0.1 1", 2)
+	c.run(becomeReplica, 2)
 	health, err := check(t, c.client())
 	mustFind(t, err, redlock.ErrUnfit, redlock.FindingReplica)
 	if m := health.Masters[2]; m.Role != "slave" || len(m.Errors) != 1 {
@@ -231,9 +231,11 @@ func TestCheckWarnsOfSettingsThatLoseLocks(t *testing.T) {
 			c.run(test.end, 3)
 		})
 	}
-	if _, ok := testenv.Compiler(t); !ok {
-		return // no clock can be stepped without one
-	}
+}
+
+func TestCheckWarnsOfWrongClocks(t *testing.T) {
+	testenv.Compiler(t)
+	c := startServers(t, 5)
 	for i, step := range []time.Duration{time.Hour, -time.Hour} {
 		_, err := c.masters[i].StepClock(bounded(t), step)
 		must(t, err)

@@ -13,12 +13,15 @@ import (
 	"github.com/redis/go-redis/v9/maintnotifications"
 
 	"github.com/quorumlock/quorumlock/chaos/masters"
-	"github.com/quorumlock/quorumlock/chaos/masters/embedded"
+	"github.com/quorumlock/quorumlock/chaos/masters/masterstest"
 	"github.com/quorumlock/quorumlock/chaos/proxy"
 	"github.com/quorumlock/quorumlock/internal/testenv"
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
+
+// becomeReplica makes a master the replica of a port on which no server can listen.
+const becomeReplica = "REPLICAOF 127.0.0.1 0"
 
 // A cluster is some masters and, for each, a connection of the test's own.
 type cluster struct {
@@ -30,18 +33,13 @@ type cluster struct {
 // startMasters starts n redis-servers or, where there are none, embedded masters. They end with the test.
 func startMasters(t testing.TB, n int) *cluster {
 	t.Helper()
-	if _, ok := testenv.RedisServer(t); ok {
-		return startServers(t, n)
-	}
-	return start(t, embedded.Kind, n, masters.NoPersistence)
+	return start(t, masterstest.ProcessOrEmbedded(t), n, masters.NoPersistence)
 }
 
 // startServers starts n redis-servers. If this machine cannot run that, the test ends.
 func startServers(t testing.TB, n int) *cluster {
 	t.Helper()
-	if _, ok := testenv.RedisServer(t); !ok {
-		t.SkipNow() // testenv has reported what is missing
-	}
+	testenv.RedisServer(t)
 	return start(t, masters.Process, n, masters.NoPersistence)
 }
 

@@ -101,7 +101,7 @@ func TestConnectFindsWhyAMasterCannotBeReached(t *testing.T) {
 		"rediss://" + encrypted:                   redlock.FindingCertificate,
 		"redis://" + plain:                        redlock.FindingLogin,
 		"redis://:wrong@" + plain:                 redlock.FindingLogin,
-		"redis://127.0.0.1:1":                     redlock.FindingRefused,
+		"redis://" + testnet.UnusedAddr(t):        redlock.FindingRefused,
 		"unix:///no/such/socket":                  redlock.FindingRefused,
 		"redis://no-such-host.invalid":            redlock.FindingUnknownHost,
 		"redis://" + testnet.Serve(t, testnet.ReplyAlways("\x00\xff\r\n")): redlock.FindingUnreachable,

@@ -10,12 +10,14 @@ import (
 	"github.com/ory/dockertest/v3"
 	"github.com/ory/dockertest/v3/docker"
 
-	"github.com/quorumlock/quorumlock/internal/testenv"
+	dockermasters "github.com/quorumlock/quorumlock/chaos/masters/docker"
+	"github.com/quorumlock/quorumlock/chaos/masters/masterstest"
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
 // Of five masters in containers, one hangs and one is killed. Then a third one hangs.
 func TestAcquireNeedsThreeOfFiveContainers(t *testing.T) {
+	masterstest.Need(t, dockermasters.Kind) // dockertest would pull a missing image
 	pool, err := dockertest.NewPool("")
 	must(t, err)
 	pool.MaxWait = time.Minute
@@ -25,18 +27,10 @@ func TestAcquireNeedsThreeOfFiveContainers(t *testing.T) {
 	for range 5 {
 		r, err := pool.RunWithOptions(&dockertest.RunOptions{
 			Repository: repository, Tag: tag,
-			Cmd: strings.Fields("redis-server --appendonly yes --appendfsync always --maxmemory-policy noeviction --protected-mode no"),
-		}, func(c *docker.HostConfig) {
-			for port := range c.PortBindings {
-				for i := range c.PortBindings[port] {
-					c.PortBindings[port][i].HostIP = "127.0.0.1"
-				}
-			}
+			Cmd:          strings.Fields("redis-server --appendonly yes --appendfsync always --maxmemory-policy noeviction --protected-mode no"),
+			PortBindings: map[docker.Port][]docker.PortBinding{"6379/tcp": {{HostIP: "127.0.0.1"}}},
 		})
-		if err != nil {
-			testenv.Missing(t, "no redis container can be started (make test builds an image from redis-server if there is one): "+err.Error())
-			return
-		}
+		must(t, err)
 		r.Expire(600) // should this process not live to do it
 		t.Cleanup(func() { must(t, pool.Purge(r)) })
 		containers = append(containers, r.Container.ID)

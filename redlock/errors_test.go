@@ -36,7 +36,7 @@ var causes = map[string]cause{
 	"held":      commands("SET lock rival", "DEL lock", ""),
 	"NOPERM":    commands("ACL SETUSER default -@scripting", "ACL SETUSER default +@all", "NOPERM"),
 	"OOM":       commands("CONFIG SET maxmemory 1", "CONFIG SET maxmemory 0", "OOM"),
-	"READONLY":  commands("REPLICAOF 127.0.0.1 1", "REPLICAOF NO ONE", "READONLY"),
+	"READONLY":  commands(becomeReplica, "REPLICAOF NO ONE", "READONLY"),
 	"WRONGTYPE": commands("RPUSH lock 1", "DEL lock", "WRONGTYPE"),
 	"MISCONF": {func(c *cluster, master int) {
 		must(c.t, os.Mkdir(c.dump(master), 0o700)) // in the way of the file that is to be saved

@@ -40,9 +40,7 @@ func TestAcquireServesEveryWaiterOfEveryClient(t *testing.T) {
 // Meanwhile masters hang, are killed, and come back with their data.
 func TestAcquireExcludesOthersWhileMastersFail(t *testing.T) {
 	const names, callers = 100, 1000
-	if _, ok := testenv.RedisServer(t); !ok {
-		return
-	}
+	testenv.RedisServer(t)
 	c := start(t, masters.Process, 5, masters.AOFAlways)
 	c.locks() // so that the test has its own connections
 	before := testenv.ClientGoroutines()

@@ -11,6 +11,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/quorumlock/clock"
+	"github.com/quorumlock/quorumlock/internal/testnet"
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
@@ -92,9 +93,9 @@ func TestAcquireRefusesInvalidOptions(t *testing.T) {
 		t.Run(says, func(t *testing.T) {
 			_, err := redlock.NewOver(m.all(), opt)
 			mustRefuse(t, err, says)
-			_, err = redlock.New(clientsOf(t, "127.0.0.1:1"), opt)
+			_, err = redlock.New(clientsOf(t, testnet.UnusedAddr(t)), opt)
 			mustRefuse(t, err, says)
-			_, err = redlock.Connect(t.Context(), []string{"redis://127.0.0.1:1"}, opt)
+			_, err = redlock.Connect(t.Context(), []string{"redis://" + testnet.UnusedAddr(t)}, opt)
 			mustRefuse(t, err, says)
 			for _, err := range eachCall(t, client, t.Context(), "lock", opt) {
 				mustRefuse(t, err, says)
@@ -143,7 +144,7 @@ func TestAcquireRefusesInvalidNames(t *testing.T) {
 }
 
 func TestNewRefusesMissingMasters(t *testing.T) {
-	good := clientsOf(t, "127.0.0.1:1")[0]
+	good := clientsOf(t, testnet.UnusedAddr(t))[0]
 	for _, test := range []struct {
 		masters []redis.UniversalClient
 		says    string
@@ -172,8 +173,8 @@ func TestNilArgumentsAreRefused(t *testing.T) {
 	l := take(t, client, "lock")
 	sent := len(m.requests())
 	var none context.Context
-	_, connected := redlock.Connect(none, []string{"redis://127.0.0.1:1"})
-	_, checked := newClient(t, clientsOf(t, "127.0.0.1:1")).Check(none)
+	_, connected := redlock.Connect(none, []string{"redis://" + testnet.UnusedAddr(t)})
+	_, checked := newClient(t, clientsOf(t, testnet.UnusedAddr(t))).Check(none)
 	for _, err := range append(eachCall(t, client, none, "another lock"), l.Extend(none), l.Release(none), connected, checked) {
 		mustRefuse(t, err, "context is nil")
 	}

@@ -41,7 +41,7 @@ func TestReleaseReachesMastersThatWereReplicas(t *testing.T) {
 	client := newClient(t, c.warm(c.clients()), redlock.WithMasterTimeout(200*time.Millisecond))
 	l := take(t, client, "lock")
 	c.awaitAcquire("lock")
-	c.run("REPLICAOF 127.0.0.1 1", 0, 1, 2)
+	c.run(becomeReplica, 0, 1, 2)
 	mustBeOnly(t, l.Extend(bounded(t)), redlock.ErrNoQuorum)
 	must(t, l.Err())
 	mustBeOnly(t, l.Release(bounded(t)), redlock.ErrNoQuorum)

@@ -67,13 +67,13 @@ func TestConnectRefusesURLsThatMayShowAPassword(t *testing.T) {
 }
 
 func TestConnectHidesPasswordsWithSpecialCharacters(t *testing.T) {
-	c := startMasters(t, 1)
+	c, unused := startMasters(t, 1), testnet.UnusedAddr(t)
 	for _, special := range []string{
 		"", "#", "/", "?", "@", "%", "%zz", ":", "[", "]", " ", "\x00", "\n", `"`, ",", ";", "&", "=", "+", "\\", "é", "//", "?db=1#",
 	} {
 		for _, password := range []string{"4711" + special + "s3cr3t", "s3cr3t" + special + "4711", special + "s3cr3t", "4711" + special} {
 			for _, form := range []string{
-				"redis://user:%s@127.0.0.1:1", "redis://:%s@127.0.0.1:1/15?dial_timeout=1s", "rediss://user:%s@127.0.0.1:1",
+				"redis://user:%s@" + unused, "redis://:%s@" + unused + "/15?dial_timeout=1s", "rediss://user:%s@" + unused,
 				"unix://user:%s@/no/such/socket", "redis://user:%s@" + c.masters[0].Addr(),
 			} {
 				url := fmt.Sprintf(form, password)

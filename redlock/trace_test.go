@@ -15,6 +15,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/quorumlock/quorumlock/internal/testnet"
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
@@ -281,7 +282,7 @@ func TestRedisLogGetsEachFailedConnection(t *testing.T) {
 	var j journal
 	redis.SetLogger(redisLog{j.logger(slog.LevelWarn)})
 	defer redis.SetLogger(noLog{})
-	client := redis.NewClient(&redis.Options{Addr: "127.0.0.1:1", MaxRetries: -1, DialerRetries: 1})
+	client := redis.NewClient(&redis.Options{Addr: testnet.UnusedAddr(t), MaxRetries: -1, DialerRetries: 1})
 	defer client.Close()
 	err := client.Ping(t.Context()).Err()
 	lines := strings.Join(j.next(), "\n")

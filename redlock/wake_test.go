@@ -13,6 +13,7 @@ import (
 
 	"github.com/quorumlock/quorumlock/chaos/masters"
 	"github.com/quorumlock/quorumlock/chaos/masters/embedded"
+	"github.com/quorumlock/quorumlock/chaos/masters/masterstest"
 	"github.com/quorumlock/quorumlock/internal/testenv"
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/transport"
@@ -63,47 +64,49 @@ func TestReleaseWakesAnotherClient(t *testing.T) {
 
 func TestReleaseWakesTheClientThatHasWaitedLongest(t *testing.T) {
 	for _, kind := range []masters.Kind{masters.Process, embedded.Kind} {
-		if _, ok := testenv.RedisServer(t); !ok && kind == masters.Process {
-			continue
-		}
-		c := start(t, kind, 1, masters.NoPersistence)
-		l := take(t, c.client(), "lock")
-		subscription := c.direct[0].Subscribe(bounded(t), "first", "second", "third")
-		defer subscription.Close()
-		for range 3 {
-			_, err := subscription.Receive(bounded(t))
-			must(t, err)
-		}
-		send := func(op transport.Op, since int, channel string) {
-			t.Helper()
-			must(t, ask(t, c, transport.Request{Op: op, Name: "lock", Value: transport.Ticket(int64(since), channel)}).Err)
-		}
-		send(transport.OpWait, 3, "third")
-		send(transport.OpWait, 1, "first")
-		send(transport.OpWait, 2, "second")
-		send(transport.OpWait, 1, "first")        // again: it has one place
-		send(transport.OpWait, 0, "disconnected") // without a subscriber
-		for i, want := range []string{"first", "first", "second", "third"} {
-			drop(t, l)
-			message, err := subscription.ReceiveMessage(bounded(t))
-			for err == nil && message.Payload == "lock"+transport.NextSuffix {
-				message, err = subscription.ReceiveMessage(bounded(t))
-			}
-			must(t, err)
-			if message.Channel != want || message.Payload != "lock" {
-				t.Errorf("%v: woke %s with %q, want %s", kind, message.Channel, message.Payload, want)
-			}
-			l = take(t, c.client(), "lock")
-			if i == 0 { // another client gets the lock first, and this one waits again
-				send(transport.OpWait, 1, want)
-			} else {
-				send(transport.OpLeave, i, want)
-			}
-		}
+		t.Run(kind.String(), func(t *testing.T) { wakesInOrder(t, kind) })
+	}
+}
+
+func wakesInOrder(t *testing.T, kind masters.Kind) {
+	masterstest.Need(t, kind)
+	c := start(t, kind, 1, masters.NoPersistence)
+	l := take(t, c.client(), "lock")
+	subscription := c.direct[0].Subscribe(bounded(t), "first", "second", "third")
+	defer subscription.Close()
+	for range 3 {
+		_, err := subscription.Receive(bounded(t))
+		must(t, err)
+	}
+	send := func(op transport.Op, since int, channel string) {
+		t.Helper()
+		must(t, ask(t, c, transport.Request{Op: op, Name: "lock", Value: transport.Ticket(int64(since), channel)}).Err)
+	}
+	send(transport.OpWait, 3, "third")
+	send(transport.OpWait, 1, "first")
+	send(transport.OpWait, 2, "second")
+	send(transport.OpWait, 1, "first")        // again: it has one place
+	send(transport.OpWait, 0, "disconnected") // without a subscriber
+	for i, want := range []string{"first", "first", "second", "third"} {
 		drop(t, l)
-		if left := c.get(transport.WaitersKey("lock")); left[0] != "" {
-			t.Errorf("left: %q", left)
+		message, err := subscription.ReceiveMessage(bounded(t))
+		for err == nil && message.Payload == "lock"+transport.NextSuffix {
+			message, err = subscription.ReceiveMessage(bounded(t))
 		}
+		must(t, err)
+		if message.Channel != want || message.Payload != "lock" {
+			t.Errorf("%v: woke %s with %q, want %s", kind, message.Channel, message.Payload, want)
+		}
+		l = take(t, c.client(), "lock")
+		if i == 0 { // another client gets the lock first, and this one waits again
+			send(transport.OpWait, 1, want)
+		} else {
+			send(transport.OpLeave, i, want)
+		}
+	}
+	drop(t, l)
+	if left := c.get(transport.WaitersKey("lock")); left[0] != "" {
+		t.Errorf("left: %q", left)
 	}
 }
 
@@ -160,9 +163,10 @@ func TestReleaseWakesAWaiterAfterARestartOfAllMasters(t *testing.T) {
 
 func TestAcquirePollsIfItCannotBeWoken(t *testing.T) {
 	c := startMasters(t, 5)
-	cases := map[string]string{"unknown type of client": ""}
-	if _, ok := testenv.RedisServer(t); ok {
-		cases["no right to publish"], cases["no right to subscribe"] = "ACL SETUSER default -publish", "ACL SETUSER default -subscribe"
+	cases := map[string]string{
+		"unknown type of client": "",
+		"no right to publish":    "ACL SETUSER default -publish",
+		"no right to subscribe":  "ACL SETUSER default -subscribe",
 	}
 	for what, command := range cases {
 		t.Run(what, func(t *testing.T) {
@@ -171,6 +175,7 @@ func TestAcquirePollsIfItCannotBeWoken(t *testing.T) {
 			if command == "" {
 				clients = resending(clients)
 			} else {
+				testenv.RedisServer(t)
 				c.run(command)
 			}
 			l := take(t, c.client(), "lock")

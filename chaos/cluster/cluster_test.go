@@ -150,9 +150,7 @@ func TestLeaderIgnoresStoppedAndKilledServers(t *testing.T) {
 }
 
 func TestStepClockProvesItsEffect(t *testing.T) {
-	if _, ok := testenv.Compiler(t); !ok {
-		return
-	}
+	testenv.Compiler(t)
 	for reply, want := range map[string]error{
 		`{\"time_us\":$(date +%s)000000}`: nil,
 		`{\"time_us\":1}`:                 masters.ErrNoEffect,

@@ -16,9 +16,8 @@ import (
 func onEveryKind(t *testing.T, test func(t *testing.T, c masters.Config)) {
 	for _, kind := range kinds.All() {
 		t.Run(kind.String(), func(t *testing.T) {
-			if masterstest.Has(t, kind) {
-				test(t, masters.Config{Kind: kind, N: 1, Dir: t.TempDir()})
-			}
+			masterstest.Need(t, kind)
+			test(t, masters.Config{Kind: kind, N: 1, Dir: t.TempDir()})
 		})
 	}
 }

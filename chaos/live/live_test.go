@@ -88,9 +88,7 @@ func inParallel(t *testing.T, tests map[string]func(*testing.T)) {
 // This test plays each scenario once, with redlock if possible. The simulation plays all schemes and guards, and so does
 // TestFullPlayEndsAsExpected.
 func TestPlayEndsAsExpected(t *testing.T) {
-	if !masterstest.Has(t, masters.Process) {
-		return
-	}
+	masterstest.Need(t, masters.Process)
 	pool := newPool(t, masters.Process)
 	tests := map[string]func(*testing.T){}
 	for _, scenario := range scenarios.All() {
@@ -113,6 +111,9 @@ func endsAsExpected(t *testing.T, pool *masters.Pool, scenario chaos.Scenario, s
 			t.Errorf("%+v: %v", v, result.Err)
 		}
 		return
+	}
+	if errors.Is(result.Err, masters.ErrUnsupported) {
+		testenv.Compiler(t) // no other lack excuses it
 	}
 	if v.Outcome != want || result.Err != nil || !result.Available && v.Deadlocks == 0 {
 		t.Errorf("want %s: %+v, not reached because of: %v, available afterwards: %v\n%s", want, v, result.Err, result.Available, result.History)
@@ -196,10 +197,7 @@ func TestPlayReportsTheGrantOfAHeldLock(t *testing.T) {
 }
 
 func TestPlayReportsAFaultThatTheMachineCannotHave(t *testing.T) {
-	server, ok := testenv.RedisServer(t)
-	if !ok {
-		return
-	}
+	server := testenv.RedisServer(t)
 	// A machine with redis-server and no C compiler cannot step a server's clock.
 	t.Setenv(testenv.ServerVar, server)
 	t.Setenv("PATH", t.TempDir())
@@ -284,10 +282,7 @@ func TestRunsOnOnePoolReuseItsMasters(t *testing.T) {
 }
 
 func TestPlayOnExistingMastersDeletesOnlyItsOwnKeys(t *testing.T) {
-	urls, ok := masterstest.StartExisting(t)
-	if !ok {
-		return
-	}
+	urls := masterstest.StartExisting(t)
 	p := newPool(t, masters.Existing(urls))
 	first, err := masters.NewClient(urls[0])
 	must(t, err)
@@ -310,24 +305,29 @@ func TestPlayOnExistingMastersDeletesOnlyItsOwnKeys(t *testing.T) {
 }
 
 func TestPlayUsesRealResources(t *testing.T) {
-	m := masterstest.Start(t, masters.Config{Kind: embedded.Kind, N: 1})[0]
-	inRedis, err := resource.Redis(m.URL(m.Addr()), "test")
-	must(t, err)
-	all := []resource.Stores{inRedis}
-	if inPostgres, err := resource.StartPostgres(bounded(t)); errors.Is(err, masters.ErrUnsupported) {
-		testenv.Missing(t, err.Error())
-	} else {
+	t.Run("redis", func(t *testing.T) {
+		m := masterstest.Start(t, masters.Config{Kind: embedded.Kind, N: 1})[0]
+		stores, err := resource.Redis(m.URL(m.Addr()), "test")
 		must(t, err)
-		all = append(all, inPostgres)
-	}
-	pool := newPool(t, embedded.Kind)
-	for _, stores := range all {
-		for guard, want := range map[chaos.Guard]chaos.Outcome{chaos.NoGuard: chaos.Breaks, chaos.GuardReadsWrites: chaos.Holds} {
-			result := playOn(t, stores, pool, "gc-pause", "redlock", guard)
-			if result.Verdict.Outcome != want || result.Err != nil || want == chaos.Holds && result.Verdict.Refusals != 1 {
-				t.Errorf("%v, guard %s: %+v, %v\n%s", stores, guard, result.Verdict, result.Err, result.History)
-			}
+		breaksOnlyWithoutAGuard(t, stores)
+	})
+	t.Run("postgres", func(t *testing.T) {
+		stores, err := resource.StartPostgres(bounded(t))
+		if errors.Is(err, masters.ErrUnsupported) {
+			testenv.Missing(t, err.Error())
 		}
-		must(t, stores.Close())
+		must(t, err)
+		breaksOnlyWithoutAGuard(t, stores)
+	})
+}
+
+func breaksOnlyWithoutAGuard(t *testing.T, stores resource.Stores) {
+	pool := newPool(t, embedded.Kind)
+	for guard, want := range map[chaos.Guard]chaos.Outcome{chaos.NoGuard: chaos.Breaks, chaos.GuardReadsWrites: chaos.Holds} {
+		result := playOn(t, stores, pool, "gc-pause", "redlock", guard)
+		if result.Verdict.Outcome != want || result.Err != nil || want == chaos.Holds && result.Verdict.Refusals != 1 {
+			t.Errorf("%v, guard %s: %+v, %v\n%s", stores, guard, result.Verdict, result.Err, result.History)
+		}
 	}
+	must(t, stores.Close())
 }

@@ -16,10 +16,7 @@ import (
 
 // The probe reads every clock that a program may read, and its forked child does too.
 func TestClockLibraryChangesEveryWallClockAndNoOther(t *testing.T) {
-	cc, ok := testenv.Compiler(t)
-	if !ok {
-		return
-	}
+	cc := testenv.Compiler(t)
 	dir := t.TempDir()
 	probe := filepath.Join(dir, "probe")
 	if out, err := exec.Command(cc, "-o", probe, filepath.Join("testdata", "probe.c")).CombinedOutput(); err != nil {

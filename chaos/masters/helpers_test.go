@@ -16,19 +16,18 @@ var (
 	mustBe     = testenv.ErrorIs
 	mustSay    = testenv.ErrorContains
 
-	onEachKind     = masterstest.OnEachKind
-	onEachMaster   = masterstest.OnEachMaster
-	canChangeClock = masterstest.CanChangeClock
-	start          = masterstest.Start
-	newPool        = masterstest.NewPool
+	onEachKind   = masterstest.OnEachKind
+	onEachMaster = masterstest.OnEachMaster
+	needClock    = masterstest.NeedClock
+	start        = masterstest.Start
+	newPool      = masterstest.NewPool
 )
 
 // onEachClock is onEachMaster for the masters whose clocks this machine can change.
 func onEachClock(t *testing.T, test func(t *testing.T, m *masters.Master)) {
 	onEachKind(t, func(t *testing.T, c masters.Config) {
-		if canChangeClock(t, c.Kind) {
-			test(t, start(t, c)[0])
-		}
+		needClock(t, c.Kind)
+		test(t, start(t, c)[0])
 	})
 }
 

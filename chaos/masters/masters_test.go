@@ -87,9 +87,7 @@ func TestKeysExpireWhileTheMasterIsUpAndWhileItIsDown(t *testing.T) {
 
 func TestStepClockForwardExpiresKeys(t *testing.T) {
 	onEachKind(t, func(t *testing.T, c masters.Config) {
-		if !canChangeClock(t, c.Kind) {
-			return
-		}
+		needClock(t, c.Kind)
 		c.N = 2
 		all := start(t, c)
 		m := all[0]

@@ -25,9 +25,10 @@ func TestReturnMakesMastersAsGoodAsNew(t *testing.T) {
 		p := newPool(t, c.Kind)
 		ctx := bounded(t)
 		all := take(t, p, 3, masters.AOFAlways)
-		if canChangeClock(t, c.Kind) {
+		t.Run("with a stepped clock", func(t *testing.T) {
+			needClock(t, c.Kind)
 			must(t, second(all[0].StepClock(ctx, time.Hour)))
-		}
+		})
 		for _, m := range all {
 			do(t, m, "SET", "lock", "1")
 		}
@@ -65,9 +66,7 @@ func TestReturnDiscardsAMasterThatIsDown(t *testing.T) {
 }
 
 func TestReturnDiscardsAMasterWhoseClockStaysWrong(t *testing.T) {
-	if !masterstest.Has(t, masters.Process) || !canChangeClock(t, masters.Process) {
-		return
-	}
+	needClock(t, masters.Process)
 	p := newPool(t, masters.Process)
 	all := take(t, p, 1, masters.NoPersistence)
 	must(t, second(all[0].StepClock(bounded(t), time.Hour)))

@@ -13,24 +13,18 @@ import (
 	"time"
 
 	"github.com/quorumlock/quorumlock/chaos/masters"
-	"github.com/quorumlock/quorumlock/chaos/masters/masterstest"
 	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
-// startProcess starts one redis-server. If ok is false this machine has none, and the test returns.
-func startProcess(t *testing.T) (m *masters.Master, ok bool) {
+// startProcess starts one redis-server, or skips the test.
+func startProcess(t *testing.T) *masters.Master {
 	t.Helper()
-	if _, ok := testenv.RedisServer(t); !ok {
-		return nil, false
-	}
-	return start(t, masters.Config{Kind: masters.Process, N: 1, Dir: t.TempDir()})[0], true
+	testenv.RedisServer(t)
+	return start(t, masters.Config{Kind: masters.Process, N: 1, Dir: t.TempDir()})[0]
 }
 
 func TestKillAndCloseWaitForTheProcess(t *testing.T) {
-	m, ok := startProcess(t)
-	if !ok {
-		return
-	}
+	m := startProcess(t)
 	first := m.ServerProcess()
 	if group, err := syscall.Getpgid(first.PID()); err != nil || group == syscall.Getpgrp() {
 		t.Errorf("the server is in the process group that gets Ctrl-C: %v", err)
@@ -62,9 +56,7 @@ func TestParentOfMasters(t *testing.T) {
 }
 
 func TestMastersEndWithAKilledParent(t *testing.T) {
-	if _, ok := testenv.RedisServer(t); !ok {
-		return
-	}
+	testenv.RedisServer(t)
 	self, err := os.Executable()
 	must(t, err)
 	parent := exec.CommandContext(bounded(t), self, "-test.run=^TestParentOfMasters$")
@@ -110,16 +102,12 @@ func TestProcessUsesTheProgramThatTheEnvironmentNames(t *testing.T) {
 }
 
 func TestStartReportsATakenPort(t *testing.T) {
-	if m, ok := startProcess(t); ok {
-		mustBe(t, m.StartRival(bounded(t), "B"), masters.ErrPortTaken)
-	}
+	m := startProcess(t)
+	mustBe(t, m.StartRival(bounded(t), "B"), masters.ErrPortTaken)
 }
 
 func TestKillReportsAServerThatHasEndedByItself(t *testing.T) {
-	m, ok := startProcess(t)
-	if !ok {
-		return
-	}
+	m := startProcess(t)
 	must(t, m.ServerProcess().Signal(syscall.SIGTERM))
 	<-m.ServerProcess().Done()
 	mustSay(t, m.Kill(bounded(t)), "ended by itself")
@@ -127,9 +115,7 @@ func TestKillReportsAServerThatHasEndedByItself(t *testing.T) {
 }
 
 func TestMastersOfOneFolderShareTheClockLibrary(t *testing.T) {
-	if !masterstest.Has(t, masters.Process) || !canChangeClock(t, masters.Process) {
-		return
-	}
+	needClock(t, masters.Process)
 	dir := filepath.Join(t.TempDir(), "with space: and colon")
 	must(t, os.Mkdir(dir, 0o700))
 	for range 2 {
@@ -144,10 +130,8 @@ func TestMastersOfOneFolderShareTheClockLibrary(t *testing.T) {
 }
 
 func TestStepClockAppliesToForkedServers(t *testing.T) {
-	m, ok := startProcess(t)
-	if !ok || !canChangeClock(t, masters.Process) {
-		return
-	}
+	needClock(t, masters.Process)
+	m := startProcess(t)
 	must(t, second(m.StepClock(bounded(t), time.Hour)))
 	do(t, m, "SET", "lock", "1", "PX", "600000")
 	do(t, m, "BGSAVE")
@@ -162,10 +146,7 @@ func TestStepClockAppliesToForkedServers(t *testing.T) {
 }
 
 func TestStepClockWithoutACompilerIsUnsupported(t *testing.T) {
-	path, ok := testenv.RedisServer(t)
-	if !ok {
-		return
-	}
+	path := testenv.RedisServer(t)
 	t.Setenv(testenv.ServerVar, path)
 	t.Setenv("PATH", t.TempDir())
 	m := start(t, masters.Config{Kind: masters.Process, N: 1, Dir: t.TempDir()})[0]
@@ -175,10 +156,7 @@ func TestStepClockWithoutACompilerIsUnsupported(t *testing.T) {
 }
 
 func TestStepClockReportsThatTheClockDidNotChange(t *testing.T) {
-	m, ok := startProcess(t)
-	if !ok {
-		return
-	}
+	m := startProcess(t)
 	ctx := bounded(t)
 	must(t, m.Kill(ctx))
 	m.WithoutClockLibrary()

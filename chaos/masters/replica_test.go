@@ -33,9 +33,7 @@ func TestReplicaHasTheKeysFromBeforeItsCut(t *testing.T) {
 }
 
 func TestReturnClosesReplicas(t *testing.T) {
-	if !masterstest.Has(t, masters.Process) {
-		return
-	}
+	masterstest.Need(t, masters.Process)
 	p := newPool(t, masters.Process)
 	all := take(t, p, 1, masters.NoPersistence)
 	r, err := all[0].StartReplica(bounded(t))

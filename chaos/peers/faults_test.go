@@ -24,10 +24,8 @@ func TestLockProgramRecoversFromServerFaults(t *testing.T) {
 		}
 		t.Run(kind.Name, func(t *testing.T) {
 			t.Parallel()
+			needServers(t, kind)
 			c := startCluster(t, kind)
-			if len(c.Servers) == 0 {
-				return
-			}
 			t.Run("clock", func(t *testing.T) { testClock(t, c, kind) })
 			t.Run("pause", func(t *testing.T) { testLeaderFault(t, c, kind, (*cluster.Server).Pause, (*cluster.Server).Resume) })
 			t.Run("kill", func(t *testing.T) { testLeaderFault(t, c, kind, (*cluster.Server).Kill, (*cluster.Server).Restart) })
@@ -38,9 +36,7 @@ func TestLockProgramRecoversFromServerFaults(t *testing.T) {
 
 // testClock steps the clocks of the servers. Only a row in PostgreSQL has a lease that depends on them.
 func testClock(t *testing.T, c *cluster.Cluster, kind locks.Kind) {
-	if _, ok := testenv.Compiler(t); !ok {
-		return
-	}
+	testenv.Compiler(t)
 	one, two := start(t, "lock", kind.Name), start(t, "lock", kind.Name)
 	one.open(t.Name(), 10*time.Minute, addrsOf(c))
 	two.open(t.Name(), 10*time.Minute, addrsOf(c))

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/quorumlock/chaos/peers/locks"
+	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
 func TestListNamesTheVersionOfEachLibrary(t *testing.T) {
@@ -37,19 +38,15 @@ func TestLockProgramExcludesOtherClients(t *testing.T) {
 		}
 		t.Run(kind.Name, func(t *testing.T) {
 			t.Parallel()
+			needServers(t, kind)
 			addrs := systems[kind.Servers]()
-			if len(addrs) == 0 {
-				return
-			}
 			testLock(t, kind.Token, addrs, func() *program { return start(t, "lock", kind.Name) })
 		})
 	}
 	t.Run("example", func(t *testing.T) {
 		t.Parallel()
+		testenv.RedisServer(t)
 		addrs := systems["redis"]()
-		if len(addrs) == 0 {
-			return
-		}
 		example := filepath.Join(t.TempDir(), "example")
 		if out, err := exec.Command("go", "build", "-o", example, "./example").CombinedOutput(); err != nil {
 			t.Fatalf("%v\n%s", err, out)

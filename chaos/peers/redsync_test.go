@@ -16,9 +16,7 @@ import (
 // Two tests of redsync are left out. They need an extension that creates a lock, and a release by another process.
 func TestClientPassesTheTestsOfRedsync(t *testing.T) {
 	t.Parallel()
-	if _, ok := testenv.RedisServer(t); !ok {
-		return
-	}
+	testenv.RedisServer(t)
 	module, err := exec.Command("go", "list", "-m", "-f", "{{.Dir}}", "github.com/go-redsync/redsync/v4").Output()
 	testenv.NoError(t, err)
 	here, err := filepath.Abs("testdata/redsync")

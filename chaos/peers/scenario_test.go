@@ -19,9 +19,7 @@ func TestPausedHolderBreaksEveryLockWithALease(t *testing.T) {
 	for _, kind := range locks.All() {
 		t.Run(kind.Name, func(t *testing.T) {
 			t.Parallel()
-			if !hasServers(t, kind) {
-				return
-			}
+			needServers(t, kind)
 			r := runOf(t, kind)
 			result := play(t, r, "gc-pause", chaos.NoGuard)
 			if r.Scheme.NoLease {

@@ -16,13 +16,10 @@ import (
 	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
-// startServers starts the servers that a lock needs, and returns their addresses. There are none if the machine cannot run them.
+// startServers starts the servers that a lock needs, and returns their addresses.
 func startServers(t *testing.T, kind locks.Kind) (addrs []string) {
 	if kind.Servers != "redis" {
 		return addrsOf(startCluster(t, kind))
-	}
-	if !hasServers(t, kind) {
-		return nil
 	}
 	all, err := masters.Start(t.Context(), masters.Config{Kind: masters.Process, N: 5, Dir: t.TempDir()})
 	must(t, err)
@@ -33,11 +30,8 @@ func startServers(t *testing.T, kind locks.Kind) (addrs []string) {
 	return addrs
 }
 
-// startCluster starts the servers of a lock that does not use Redis. Without such servers on this machine, the cluster is empty.
+// startCluster starts the servers of a lock that does not use Redis.
 func startCluster(t *testing.T, kind locks.Kind) *cluster.Cluster {
-	if !hasServers(t, kind) {
-		return new(cluster.Cluster)
-	}
 	pool := newPool(t, kind)
 	c, err := pool.Take(t.Context())
 	must(t, err)
@@ -47,28 +41,29 @@ func startCluster(t *testing.T, kind locks.Kind) *cluster.Cluster {
 
 func TestVersionNamesTheServer(t *testing.T) {
 	for _, system := range servers.All() {
-		version, err := system.Version()
-		if err != nil {
-			testenv.Missing(t, fmt.Sprintf("%s: %v", system.Name, err))
-		} else if !regexp.MustCompile(`^(etcd|ZooKeeper|PostgreSQL) \d+\.\d+`).MatchString(version) {
-			t.Errorf("%s: %q", system.Name, version)
-		}
+		t.Run(system.Name, func(t *testing.T) {
+			version, err := system.Version()
+			if err != nil {
+				testenv.Missing(t, fmt.Sprintf("%s: %v", system.Name, err))
+			}
+			if !regexp.MustCompile(`^(etcd|ZooKeeper|PostgreSQL) \d+\.\d+`).MatchString(version) {
+				t.Errorf("%s: %q", system.Name, version)
+			}
+		})
 	}
 }
 
-// hasServers reports whether this machine can run the servers of a lock.
-func hasServers(t *testing.T, kind locks.Kind) bool {
+// needServers skips the test unless this machine can run the servers of a lock.
+func needServers(t *testing.T, kind locks.Kind) {
 	if kind.Servers == "redis" {
-		_, ok := testenv.RedisServer(t)
-		return ok
+		testenv.RedisServer(t)
+		return
 	}
 	system, err := servers.ByName(kind.Servers)
 	must(t, err)
 	if _, err := system.Version(); err != nil {
 		testenv.Missing(t, fmt.Sprintf("%s: %v", system.Name, err))
-		return false
 	}
-	return true
 }
 
 func newPool(t *testing.T, kind locks.Kind) *cluster.Pool {

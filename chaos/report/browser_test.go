@@ -51,7 +51,10 @@ func TestMain(m *testing.M) {
 }
 
 func startBrowser(path string) {
-	options := append(chromedp.DefaultExecAllocatorOptions[:], chromedp.ExecPath(path), chromedp.NoSandbox)
+	// Chromium calls its maker's services even with chromedp's defaults. The rule blocks every host, numeric ones too.
+	options := append(chromedp.DefaultExecAllocatorOptions[:], chromedp.ExecPath(path), chromedp.NoSandbox,
+		chromedp.Flag("host-resolver-rules", "MAP * ~NOTFOUND"), chromedp.Flag("no-proxy-server", true),
+		chromedp.Flag("disable-component-update", true))
 	allocator, stop := chromedp.NewExecAllocator(context.Background(), options...)
 	browser.ctx, _ = chromedp.NewContext(allocator)
 	browser.err = chromedp.Do(browser.ctx)
@@ -62,11 +65,8 @@ func startBrowser(path string) {
 }
 
 // browse opens pages in a Chromium.
-func browse(t *testing.T) (open func(path string, width, height int64) *tab, ok bool) {
-	path, ok := testenv.Browser(t)
-	if !ok {
-		return nil, false
-	}
+func browse(t *testing.T) (open func(path string, width, height int64) *tab) {
+	path := testenv.Browser(t)
 	browser.once.Do(func() { startBrowser(path) })
 	if browser.err != nil {
 		t.Fatalf("start %s: %v", path, browser.err)
@@ -82,7 +82,7 @@ func browse(t *testing.T) (open func(path string, width, height int64) *tab, ok 
 		call(t, ctx, cdplog.Enable, struct{}{})
 		tab.do(t, chromedp.EmulateViewport(width, height), chromedp.Navigate(tab.url))
 		return tab
-	}, true
+	}
 }
 
 func call[P, R any](t *testing.T, ctx context.Context, command cdp.Command[P, R], params P) {
@@ -153,10 +153,7 @@ const smallest = `(root => {
 })`
 
 func TestPageIsLegibleOnDesktopAndPhone(t *testing.T) {
-	open, ok := browse(t)
-	if !ok {
-		return
-	}
+	open := browse(t)
 	path := smallPage(t)
 	for _, width := range []int64{1280, 390} {
 		tab := open(path, width, 844)
@@ -180,10 +177,7 @@ func TestPageIsLegibleOnDesktopAndPhone(t *testing.T) {
 }
 
 func TestPageOfManyLocksFitsItsWindow(t *testing.T) {
-	open, ok := browse(t)
-	if !ok {
-		return
-	}
+	open := browse(t)
 	path := pageOf(t, comparison(), nil)
 	for _, width := range []int64{1280, 390} {
 		tab := open(path, width, 844)
@@ -195,10 +189,7 @@ func TestPageOfManyLocksFitsItsWindow(t *testing.T) {
 }
 
 func TestPageShowsTheMainLocksFirstOnAPhone(t *testing.T) {
-	open, ok := browse(t)
-	if !ok {
-		return
-	}
+	open := browse(t)
 	seen := ask[string](t, open(smallPage(t), 390, 844), `[...document.querySelectorAll('#sim .matrix th[scope=colgroup]')]
 		.filter(e => e.getBoundingClientRect().right <= innerWidth).slice(0, 3).map(e => e.textContent).join()`)
 	if seen != "single,redlock-one,redlock" {
@@ -207,10 +198,7 @@ func TestPageShowsTheMainLocksFirstOnAPhone(t *testing.T) {
 }
 
 func TestPageIsDarkOnlyOnAScreen(t *testing.T) {
-	open, ok := browse(t)
-	if !ok {
-		return
-	}
+	open := browse(t)
 	tab := open(pageOf(t, Results{}, nil), 390, 844)
 	for media, white := range map[string]bool{"screen": false, "print": true} {
 		call(t, tab.ctx, emulation.SetEmulatedMedia, emulation.SetEmulatedMediaParams{
@@ -222,10 +210,7 @@ func TestPageIsDarkOnlyOnAScreen(t *testing.T) {
 }
 
 func TestPageFitsPaper(t *testing.T) {
-	open, ok := browse(t)
-	if !ok {
-		return
-	}
+	open := browse(t)
 	const paper = 1031 // what is between the margins of A4 across, in pixels of 1/96 inch
 	tab := open(smallPage(t), paper, 700)
 	call(t, tab.ctx, emulation.SetEmulatedMedia, emulation.SetEmulatedMediaParams{Media: "print"})
@@ -262,10 +247,7 @@ func (tab *tab) silent(t *testing.T) {
 
 // The keyboard is enough, and JavaScript is not needed.
 func TestPageCellOpensItsRun(t *testing.T) {
-	open, ok := browse(t)
-	if !ok {
-		return
-	}
+	open := browse(t)
 	path := smallPage(t)
 	const story = `document.getElementById('live-clock-jump-redlock-no-guard')`
 	for _, scripts := range []bool{true, false} {
@@ -285,10 +267,7 @@ func TestPageCellOpensItsRun(t *testing.T) {
 
 // What a scenario is called, and what a server answers, ends up in the page.
 func TestPageEscapesHostileNames(t *testing.T) {
-	open, ok := browse(t)
-	if !ok {
-		return
-	}
+	open := browse(t)
 	const hostile = `"><img src="http://127.0.0.1:1/x"><script>console.error(1)</script>'{{"` + "`</style></title>\x00\xff"
 	c := Cell{World: "live", Scheme: hostile, Fault: hostile, Guard: hostile, Workload: hostile, Verdict: hostile, Expected: hostile, Replay: hostile}
 	d := c
@@ -308,10 +287,7 @@ func TestPageEscapesHostileNames(t *testing.T) {
 
 // What the other tests rely on: that a page which complains, or asks for more than itself, is heard.
 func TestPageHelpersDetectErrorsAndRequests(t *testing.T) {
-	open, ok := browse(t)
-	if !ok {
-		return
-	}
+	open := browse(t)
 	path := filepath.Join(t.TempDir(), "bad.html")
 	must(t, os.WriteFile(path, []byte(`<script>console.error('no')</script><img src="http://127.0.0.1:1/x"><script>throw 1</script>`), 0o600))
 	tab := open(path, 390, 844)

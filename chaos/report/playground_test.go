@@ -28,18 +28,15 @@ type player struct {
 }
 
 // playing opens the page that save writes. At the end of the test, the page must have had no error and no request.
-func playing(t *testing.T, width int64, save func(string, *play.Engine) error) (p player, ok bool) {
-	open, ok := browse(t)
-	if !ok {
-		return p, false
-	}
+func playing(t *testing.T, width int64, save func(string, *play.Engine) error) player {
+	open := browse(t)
 	engine, err := testEngine()
 	must(t, err)
 	path := filepath.Join(t.TempDir(), "page.html")
 	must(t, save(path, engine))
-	p = player{t, open(path, width, 1100)}
+	p := player{t, open(path, width, 1100)}
 	t.Cleanup(func() { p.silent(t) })
-	return p, true
+	return p
 }
 
 func (p player) value(expression string) string { return ask[string](p.T, p.tab, expression) }
@@ -92,10 +89,7 @@ func (p player) showsReplay() {
 func TestPageBreaksTheLockWhenAPauseIsPulledPastTheLease(t *testing.T) {
 	for width, drag := range map[int64]func(player, [2]float64, [2]float64){1280: player.dragMouse, 390: player.dragFinger} {
 		t.Run(fmt.Sprint(width), func(t *testing.T) {
-			p, ok := playing(t, width, SavePlayground)
-			if !ok {
-				return
-			}
+			p := playing(t, width, SavePlayground)
 			p.sees("outcome", "holds")
 			p.fits(t)
 			grip := p.center(".p-grip")
@@ -116,10 +110,7 @@ func TestPageBreaksTheLockWhenAPauseIsPulledPastTheLease(t *testing.T) {
 }
 
 func TestPagePlaysWithTheKeyboard(t *testing.T) {
-	p, ok := playing(t, 1280, SavePlayground)
-	if !ok {
-		return
-	}
+	p := playing(t, 1280, SavePlayground)
 	p.press(".p-fault", strings.Repeat(kb.ArrowRight, 12), chromedp.KeyModifiers(chromedp.ModifierShift))
 	p.sees("command", "1@write:pause,420ms")
 	p.sees("outcome", "breaks")
@@ -136,10 +127,7 @@ func TestPagePlaysWithTheKeyboard(t *testing.T) {
 }
 
 func TestPageSearchesUntilItFindsABreakOrIsStopped(t *testing.T) {
-	p, ok := playing(t, 1280, SavePlayground)
-	if !ok {
-		return
-	}
+	p := playing(t, 1280, SavePlayground)
 	p.press("#p-search", "\r")
 	p.sees("found", "1 fault, the fewest")
 	p.sees("outcome", "breaks")
@@ -150,10 +138,7 @@ func TestPageSearchesUntilItFindsABreakOrIsStopped(t *testing.T) {
 }
 
 func TestPageExplainsABadAddress(t *testing.T) {
-	p, ok := playing(t, 390, SavePlayground)
-	if !ok {
-		return
-	}
+	p := playing(t, 390, SavePlayground)
 	for address, message := range map[string]string{
 		"#plan=<img src=x>": "<img src=x>", "#plan=" + strings.Repeat("x", 100_000): "more than", "#play=gc-pause,etcd,no-guard": "only the locks of the harness",
 	} {
@@ -172,12 +157,9 @@ func TestPageOpensEachKindOfCellInThePlayground(t *testing.T) {
 	}
 	other := Cell{World: Live, Fault: "gc-pause", Scheme: "etcd", Guard: chaos.NoGuard, Verdict: chaos.Breaks}
 	stories := []Story{{Key: cells[0].Key(), Events: gcPause(true)}, {Key: cells[3].Key(), Events: gcPause(false)}}
-	p, ok := playing(t, 1280, func(path string, e *play.Engine) error {
+	p := playing(t, 1280, func(path string, e *play.Engine) error {
 		return SaveHTML(path, Results{Cells: append(cells, other)}, stories, e)
 	})
-	if !ok {
-		return
-	}
 	for _, c := range cells {
 		p.press(fmt.Sprintf(`a.cell[title^="%s, %s"]`, c.Fault, c.Scheme), "\r")
 		p.showsReplay()

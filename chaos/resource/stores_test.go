@@ -18,6 +18,7 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/resource"
 	"github.com/quorumlock/quorumlock/internal/postgres"
 	"github.com/quorumlock/quorumlock/internal/testenv"
+	"github.com/quorumlock/quorumlock/internal/testnet"
 )
 
 var (
@@ -46,7 +47,6 @@ func TestStoresGuardTheirValues(t *testing.T) {
 	t.Run("postgres", func(t *testing.T) {
 		if _, err := postgres.Programs(); err != nil {
 			testenv.Missing(t, err.Error())
-			return
 		}
 		stores, err := resource.StartPostgres(bounded(t))
 		must(t, err)
@@ -138,7 +138,9 @@ func refusesAnUnknownGuard(t *testing.T, stores resource.Stores) {
 }
 
 func TestOpenPostgresHidesThePassword(t *testing.T) {
-	for _, url := range []string{"postgres://user:secret@127.0.0.1:1/db?connect_timeout=1", "postgres://user:secret@127.0.0.1:port/db", "user=u password=secret bogus"} {
+	for _, url := range []string{
+		"postgres://user:secret@" + testnet.UnusedAddr(t) + "/db?connect_timeout=1", "postgres://user:secret@127.0.0.1:port/db", "user=u password=secret bogus",
+	} {
 		if _, err := resource.OpenPostgres(bounded(t), url); err == nil || strings.Contains(err.Error(), "secret") {
 			t.Errorf("the error is %v", err)
 		}

@@ -16,15 +16,10 @@ import (
 // One call of the script carries out a batch. It must have the same effect as one call for each request, whatever the others are.
 
 func TestBatchEqualsSingleRequestsOnARedisServer(t *testing.T) {
-	if _, ok := testenv.RedisServer(t); !ok {
-		return
-	}
+	testenv.RedisServer(t)
+	testenv.Compiler(t)
 	pair := newComparison(t, masters.Process)
-	if _, ok := testenv.Compiler(t); ok {
-		pair.toEpoch()
-	} else {
-		pair.began = pair.began.Add(epoch.Sub(pair.shown()))
-	}
+	pair.toEpoch()
 	seen := map[string]bool{}
 	unseen := func() (kinds []string) {
 		for _, kind := range []string{

@@ -25,12 +25,8 @@ import (
 // whatever is compared with a clock is nearly half an hour away from it.
 
 func TestModelRepliesLikeARedisServer(t *testing.T) {
-	if _, ok := testenv.RedisServer(t); !ok {
-		return
-	}
-	if _, ok := testenv.Compiler(t); !ok {
-		return // a redis-server's clock cannot be stepped without
-	}
+	testenv.RedisServer(t)
+	testenv.Compiler(t)
 	v := vocabulary{
 		texts: slices.Concat(texts, []string{"007", "+1", "-0", "00"}),
 		wrong: slices.Concat(wrong, [][]string{

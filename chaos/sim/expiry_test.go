@@ -65,9 +65,7 @@ func TestModelKeepsAKeyInTheMillisecondOfItsExpiry(t *testing.T) {
 // A script sees one time from its first command to its last. Its own TIME is not before that, and one asked earlier is
 // not after it: if both are in one millisecond, so is that.
 func TestRedisServerKeepsAKeyInTheMillisecondOfItsExpiry(t *testing.T) {
-	if _, ok := testenv.RedisServer(t); !ok {
-		return
-	}
+	testenv.RedisServer(t)
 	const script = `
 		local now = redis.call('TIME')
 		local ms = now[1] * 1000 + math.floor(now[2] / 1000)

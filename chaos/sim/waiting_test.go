@@ -17,9 +17,10 @@ import (
 // messages as the script does.
 func TestModelHandsOverLikeAServer(t *testing.T) {
 	handsOverAlike(t, newComparison(t, embedded.Kind), 30)
-	if _, ok := testenv.RedisServer(t); ok {
+	t.Run("on redis-server", func(t *testing.T) {
+		testenv.RedisServer(t)
 		handsOverAlike(t, newComparison(t, masters.Process), 500)
-	}
+	})
 }
 
 func handsOverAlike(t *testing.T, c *comparison, batches int) {

@@ -77,10 +77,9 @@ func testConfig(t *testing.T, kind masters.Kind, guard chaos.Guard) Config {
 func onTwoKinds(t *testing.T, test func(t *testing.T, kind masters.Kind)) {
 	for _, kind := range []masters.Kind{embedded.Kind, masters.Process} {
 		t.Run(kind.String(), func(t *testing.T) {
-			if masterstest.Has(t, kind) {
-				t.Parallel()
-				test(t, kind)
-			}
+			masterstest.Need(t, kind)
+			t.Parallel()
+			test(t, kind)
 		})
 	}
 }

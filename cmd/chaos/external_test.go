@@ -20,11 +20,8 @@ import (
 
 func TestRunFindsTheMistakeOfALockProgram(t *testing.T) {
 	t.Parallel()
-	python, hasPython := testenv.PythonRedis(t)
-	_, hasRedis := testenv.RedisServer(t)
-	if !hasPython || !hasRedis {
-		return
-	}
+	python := testenv.PythonRedis(t)
+	testenv.RedisServer(t)
 	folder := "../../chaos/external/"
 	for _, test := range []struct{ program, scenario, want, says string }{
 		{"testdata/careful.py", "split-release", "holds", ""},

@@ -15,10 +15,8 @@ import (
 // A run whose faults have no effect shows nothing, and says so: it must not say that the locks hold.
 func TestRunIsInconclusiveIfAFaultHasNoEffect(t *testing.T) {
 	t.Parallel()
-	_, servers := testenv.RedisServer(t)
-	if _, compiler := testenv.Compiler(t); !servers || !compiler {
-		return
-	}
+	testenv.RedisServer(t)
+	testenv.Compiler(t)
 	overlay, err := mutants.Apply("../..",
 		mutants.Mutant{Name: "proxy-cuts-nothing", Package: "chaos/proxy", Patch: "Cut() {\n...\n- p.cut = true"},
 		mutants.Mutant{Name: "proxy-holds-nothing", Package: "chaos/proxy", Patch: "Hold(dir Direction) {\n...\n- p.modes[dir] = hold"},

@@ -17,9 +17,7 @@ import (
 )
 
 func TestMeasureReturnsAllMeasurements(t *testing.T) {
-	if _, ok := testenv.RedisServer(t); !ok {
-		return
-	}
+	testenv.RedisServer(t)
 	pool := masters.NewPool(masters.Process, t.TempDir())
 	defer pool.Close()
 	for _, name := range []string{"single", "redlock"} {

@@ -108,9 +108,7 @@ type cluster struct {
 // startMasters starts n redis-servers with the recommended settings. If this machine cannot run that, the test ends.
 func startMasters(t *testing.T, n int) *cluster {
 	t.Helper()
-	if _, ok := testenv.RedisServer(t); !ok {
-		t.SkipNow() // testenv has reported what is missing
-	}
+	testenv.RedisServer(t)
 	started, err := masters.Start(bounded(t), masters.Config{Kind: masters.Process, N: n, Dir: t.TempDir(), Persistence: masters.AOFAlways})
 	must(t, err)
 	for _, master := range started {

@@ -119,9 +119,7 @@ func TestRunFindsADaemonInTheProcOfAnOuterNamespace(t *testing.T) {
 	t.Parallel()
 	container := []string{"unshare", "--pid", "--fork", "--kill-child"}
 	c := startMasters(t, 1)
-	if !canRun(t, container...) {
-		return
-	}
+	needRoot(t, container...)
 	p := startWith(t, under(container...), c.env(), "run", "--key", "k", "--ttl", "4s", "setsid", "sh", "-c", "echo ready; exec sleep 1000")
 	p.wantLine("ready")
 	c.do("SET k other")
@@ -172,13 +170,12 @@ func TestRunPassesOnDescriptorsAndIgnoresNoSignal(t *testing.T) {
 	p.wait().want(t, 0)
 }
 
-// canRun reports whether this user may run a program, which needs the rights of root.
-func canRun(t *testing.T, command ...string) bool {
+// needRoot skips the test unless this user may run a program, which needs the rights of root.
+func needRoot(t *testing.T, command ...string) {
 	err := exec.Command(command[0], append(command[1:], "true")...).Run()
 	if err != nil {
 		testenv.Missing(t, fmt.Sprintf("%s, with the rights of root: %v", command[0], err))
 	}
-	return err == nil
 }
 
 // under makes another program start redlock.
@@ -193,9 +190,7 @@ func under(command ...string) func(*exec.Cmd) {
 func TestRunHoldsTheLockForAProcessThatItCannotEnd(t *testing.T) {
 	t.Parallel()
 	weak, other := []string{"setpriv", "--bounding-set=-kill", "--inh-caps=-kill"}, []string{"setpriv", "--reuid=65534"}
-	if !canRun(t, slices.Concat(weak, other)...) {
-		return
-	}
+	needRoot(t, slices.Concat(weak, other)...)
 	for kind, rival := range map[string]string{"--slots=1": "--slots=1", "--slots=2": "--slots=2", "--shared": "--slots=1"} {
 		t.Run(kind, func(t *testing.T) {
 			t.Parallel()
@@ -223,9 +218,7 @@ func TestRunHoldsTheLockForAProcessThatItCannotEnd(t *testing.T) {
 func TestRunCollectsOrphansAsTheFirstProcess(t *testing.T) {
 	container := []string{"unshare", "--pid", "--fork", "--kill-child", "--mount-proc"}
 	c := startMasters(t, 1)
-	if !canRun(t, container...) {
-		return
-	}
+	needRoot(t, container...)
 	const script = `orphan=$(sleep 100 >&- & echo $!); kill $orphan $OTHER; while [ -e /proc/$orphan -o -e /proc/$OTHER ]; do sleep 0.01; done; exit 7`
 	first := under(append(container, "sh", "-c", `sleep 100 & OTHER=$! exec "$@"`, "sh")...)
 	startWith(t, first, c.env(), "run", "--key", "k", longTTL, "sh", "-c", script).wait().want(t, 7)

@@ -33,13 +33,12 @@ func buildVersion(t *testing.T, name, module string) version {
 	return version{name, build(t, module, sources...) + "/client", err == nil}
 }
 
-// buildReleases builds the releases that are in the history. They get today's dependencies, so that the test needs no network.
+// buildReleases builds the releases from the history. They get today's dependencies, so that the test needs no network.
 func buildReleases(t *testing.T) (all []version) {
 	for _, folder := range releases(t) {
 		commit, module := lines(t, folder+"/commit")[0], t.TempDir()
 		if err := exec.Command("git", "cat-file", "-e", commit).Run(); err != nil {
 			testenv.Missing(t, fmt.Sprintf("the mixed fleet needs git and a history with commit %s: %v", commit, err))
-			continue
 		}
 		run(t, root, "git", "archive", "-o", module+"/source.tar", commit)
 		run(t, module, "tar", "-xf", "source.tar")

@@ -19,13 +19,8 @@ import (
 )
 
 func TestMixedFleet(t *testing.T) {
-	if !masterstest.Has(t, masters.Process) {
-		return
-	}
+	masterstest.Need(t, masters.Process)
 	old := buildReleases(t)
-	if len(old) == 0 {
-		return
-	}
 	today := buildVersion(t, "today", root)
 	t.Run("keeps the rules", func(t *testing.T) { upgradeUnderFaults(t, startMasters(t, masters.AOFAlways), old, today) })
 	for _, v := range old {

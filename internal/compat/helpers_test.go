@@ -68,6 +68,7 @@ func run(t *testing.T, dir string, command ...string) {
 // build builds programs with the module in dir, and returns their folder.
 func build(t *testing.T, dir string, sources ...string) string {
 	t.Helper()
+	testenv.Modules(t, dir, sources...)
 	bin := t.TempDir()
 	run(t, dir, append([]string{"go", "build", "-buildvcs=false", "-ldflags=-s -w", "-o", bin}, sources...)...)
 	return bin

@@ -15,13 +15,18 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/report"
 	"github.com/quorumlock/quorumlock/chaos/schemes"
 	"github.com/quorumlock/quorumlock/chaos/sim"
+	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
 func TestExportedNamesKeepTheirTypes(t *testing.T) {
 	onEachRelease(t, func(t *testing.T, folder string) {
 		for _, file := range glob(t, folder+"/names/*.go") {
 			pkg := strings.ReplaceAll(strings.TrimSuffix(filepath.Base(file), ".go"), "-", "/")
-			run(t, filepath.Join(root, pkg), "go", "build", file) // the package may be a module of its own
+			t.Run(pkg, func(t *testing.T) {
+				dir := filepath.Join(root, pkg) // the package may be a module of its own
+				testenv.Modules(t, dir, file)
+				run(t, dir, "go", "build", file)
+			})
 		}
 	})
 }
@@ -29,10 +34,9 @@ func TestExportedNamesKeepTheirTypes(t *testing.T) {
 func TestProgramsRunOnTheirKeys(t *testing.T) {
 	onEachRelease(t, func(t *testing.T, folder string) {
 		bin := build(t, root, folder+"/program.go")
-		if masterstest.Has(t, masters.Process) {
-			startMastersWithKeys(t, folder)
-			run(t, bin, "./program")
-		}
+		masterstest.Need(t, masters.Process)
+		startMastersWithKeys(t, folder)
+		run(t, bin, "./program")
 	})
 }
 
@@ -43,10 +47,9 @@ func TestCommandsKeepTheirFlagsAndExitStatuses(t *testing.T) {
 		for _, line := range lines(t, folder+"/flags.txt") {
 			run(t, t.TempDir(), append(strings.Fields(line), "--help")...) // the flags are parsed first
 		}
-		if masterstest.Has(t, masters.Process) {
-			startMastersWithKeys(t, folder)
-			run(t, t.TempDir(), "sh", "-ex", folder+"/commands.sh", folder)
-		}
+		masterstest.Need(t, masters.Process)
+		startMastersWithKeys(t, folder)
+		run(t, t.TempDir(), "sh", "-ex", folder+"/commands.sh", folder)
 	})
 }
 

@@ -62,9 +62,8 @@ func TestInstallGivesProgramsThatRunInAnEmptyFolder(t *testing.T) {
 	t.Run("peers", func(t *testing.T) {
 		defer advisePin(t)
 		run(t, t.TempDir(), "go install "+module+"/chaos/peers@main")
-		if _, ok := testenv.RedisServer(t); ok {
-			repeat(t, "chaos run --nodes process --peers redsync --scenario gc-pause --scheme redsync", "out/partial/results.json")
-		}
+		testenv.RedisServer(t)
+		repeat(t, "chaos run --nodes process --peers redsync --scenario gc-pause --scheme redsync", "out/partial/results.json")
 	})
 }
 
@@ -92,7 +91,7 @@ func publish(t *testing.T) {
 	testenv.NoError(t, err)
 	t.Setenv("SOURCE", source)
 	if run(t, source, "git rev-parse --is-shallow-repository") == "true" {
-		t.Log("NOT TESTED: the committed pin, because the clone is shallow. The test pins the last commit instead.")
+		t.Run("the committed pin", func(t *testing.T) { t.Skip("NOT TESTED: the clone is shallow, so the test pins the last commit") })
 		snapshot := t.TempDir()
 		run(t, snapshot, `git -C "$SOURCE" archive HEAD | tar -x
 			git init -b main

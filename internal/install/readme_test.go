@@ -27,7 +27,6 @@ func TestReadmeProgramCompilesAndReportsARefusedWrite(t *testing.T) {
 
 	if _, err := postgres.Programs(); err != nil {
 		testenv.Missing(t, err.Error())
-		return
 	}
 	server, err := postgres.Start(t.Context())
 	testenv.NoError(t, err)

@@ -1,75 +1,112 @@
-// Package testenv tells tests what the machine they run on has. With Go alone the whole suite passes: a test that needs
-// more asks here, and does nothing but log what is missing. With QUORUMLOCK_REQUIRE=1 in the environment, as in CI, what
-// is missing is a failure, so that a test cannot go unrun unnoticed.
+// Package testenv tells tests what their machine has, and keeps them on that machine.
+//
+// The whole suite passes with Go alone: a test that needs more asks here, and is skipped if it is missing. If only a part of a test needs
+// a program, that part is a subtest.
 package testenv
 
 import (
 	"fmt"
 	"os"
 	"os/exec"
+	"strings"
 	"testing"
 )
 
-// RequireVar is the environment variable that, set to 1, turns what is missing into a failure.
-const RequireVar = "QUORUMLOCK_REQUIRE"
+// These environment variables control the tests.
+const (
+	RequireVar = "QUORUMLOCK_REQUIRE"   // 1 turns every skip into a failure
+	ServerVar  = "REDLOCK_REDIS_SERVER" // a Redis or Valkey program to use in place of redis-server
+	skipsVar   = "QUORUMLOCK_SKIPS"     // a file that gets the reason of each skip, which go test prints only with -v
+)
 
-// ServerVar is the environment variable that names a Redis or Valkey program to use in place of redis-server.
-const ServerVar = "REDLOCK_REDIS_SERVER"
-
-// RedisServer is the path of the program in ServerVar, or of redis-server. If ok is false the test has nothing to run on and returns.
-func RedisServer(t testing.TB) (path string, ok bool) {
+// RedisServer returns the path of the program in ServerVar or of redis-server, or skips the test.
+func RedisServer(t testing.TB) string {
 	t.Helper()
 	if name := os.Getenv(ServerVar); name != "" {
 		path, err := exec.LookPath(name)
 		if err != nil { // a test that passed on stand-ins would vouch for a server that never ran
 			t.Fatalf("%s: %v", ServerVar, err)
 		}
-		return path, true
+		return path
 	}
-	return program(t, "redis-server")
+	return Program(t, "redis-server")
 }
 
-// Compiler is the path of a C compiler. If ok is false the test has nothing to compile with and returns.
-func Compiler(t testing.TB) (path string, ok bool) {
+// Compiler returns the path of a C compiler, or skips the test.
+func Compiler(t testing.TB) string {
 	t.Helper()
-	return program(t, "cc", "gcc", "clang")
+	return Program(t, "cc", "gcc", "clang")
 }
 
-// Browser is the path of a Chromium. If ok is false the test has nothing to show a page in and returns.
-func Browser(t testing.TB) (path string, ok bool) {
+// Browser returns the path of a Chromium, or skips the test.
+func Browser(t testing.TB) string {
 	t.Helper()
-	return program(t, "chromium", "chromium-browser", "google-chrome")
+	return Program(t, "chromium", "chromium-browser", "google-chrome")
 }
 
-// PythonRedis is the path of a python3 that has redis-py. If ok is false the test has no Python lock to run and returns.
-func PythonRedis(t testing.TB) (path string, ok bool) {
+// PythonRedis returns a python3 that has redis-py, or skips the test.
+func PythonRedis(t testing.TB) string {
 	t.Helper()
-	for _, name := range []string{"python3", "/usr/bin/python3"} { // Debian's package belongs to the second
-		if exec.Command(name, "-c", "import redis").Run() == nil {
-			return name, true
+	return Python(t, "redis")
+}
+
+// Python returns a python3 that has a module, or skips the test.
+func Python(t testing.TB, module string) string {
+	t.Helper()
+	for _, name := range []string{"python3", "/usr/bin/python3"} { // Debian's packages belong to the second
+		if exec.Command(name, "-c", "import "+module).Run() == nil {
+			return name
 		}
 	}
-	Missing(t, "no python3 has the module redis")
-	return "", false
+	Missing(t, "no python3 has the module "+module)
+	return ""
 }
 
-// program is the path of the first of these programs that is on PATH.
-func program(t testing.TB, names ...string) (string, bool) {
+// Program returns the path of the first of these programs that is on PATH, or skips the test.
+func Program(t testing.TB, names ...string) string {
 	t.Helper()
 	for _, name := range names {
 		if path, err := exec.LookPath(name); err == nil {
-			return path, true
+			return path
 		}
 	}
-	Missing(t, fmt.Sprintf("none of %q is on PATH", names))
-	return "", false
+	Missing(t, "no "+strings.Join(names, " or ")+" on PATH")
+	return ""
 }
 
-// Missing says that a test has nothing to run on, and why; it fails the test where that is demanded.
-func Missing(t testing.TB, what string) {
+// Modules skips the test if building these packages in a folder would need a download.
+func Modules(t testing.TB, dir string, packages ...string) {
+	t.Helper()
+	out, _ := exec.Command("go", append([]string{"-C", dir, "list", "-deps"}, packages...)...).CombinedOutput()
+	if strings.Contains(string(out), "GOPROXY=off") { // the build reports other errors
+		Missing(t, "the module cache lacks dependencies, which make test-all downloads")
+	}
+}
+
+// Missing skips a test that has nothing to run on, or fails it if RequireVar is set. go test does not reuse the package's result.
+func Missing(t testing.TB, reason string) {
 	t.Helper()
 	if os.Getenv(RequireVar) == "1" {
-		t.Fatalf("%s, and %s=1 demands it", what, RequireVar)
+		t.Fatalf("%s, and %s=1 demands it", reason, RequireVar)
 	}
-	t.Logf("NOT TESTED: %s (%s=1 makes this a failure)", what, RequireVar)
+	preventCaching(t)
+	if path := os.Getenv(skipsVar); path != "" {
+		file, err := os.OpenFile(path, os.O_WRONLY|os.O_APPEND|os.O_CREATE, 0o600)
+		NoError(t, err)
+		defer file.Close()
+		_, err = fmt.Fprintln(file, reason)
+		NoError(t, err)
+	}
+	t.Skipf("NOT TESTED: %s", reason)
+}
+
+var packageDir, _ = os.Getwd() // before a test changes it
+
+// preventCaching makes the test binary an input of the test. go test deletes the binary after the run, so the inputs never match again.
+// The cache ignores a path that does not begin inside the module, which is also why it does not notice a newly installed program.
+func preventCaching(t testing.TB) {
+	binary, err := os.Executable()
+	NoError(t, err)
+	const maxDepth = 64 // the parent of the root is the root
+	os.Stat(packageDir + strings.Repeat("/..", maxDepth) + binary)
 }

@@ -49,12 +49,19 @@ func ServeOn(t testing.TB, l net.Listener, handle func(conn net.Conn)) {
 	})
 }
 
-// UnusedAddr returns an address at which no server listens.
+// UnusedAddr returns an address at which no server listens. A connection holds the port until the test ends, so the system does not give it
+// to the server of another test.
 func UnusedAddr(t testing.TB) string {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	testenv.NoError(t, err)
-	testenv.NoError(t, l.Close())
+	defer l.Close()
+	client, err := net.Dial("tcp", l.Addr().String())
+	testenv.NoError(t, err)
+	t.Cleanup(func() { client.Close() })
+	server, err := l.Accept()
+	testenv.NoError(t, err)
+	t.Cleanup(func() { server.Close() })
 	return l.Addr().String()
 }
 

@@ -11,7 +11,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/quorumlock/chaos/masters"
-	"github.com/quorumlock/quorumlock/chaos/masters/embedded"
+	"github.com/quorumlock/quorumlock/chaos/masters/masterstest"
 	"github.com/quorumlock/quorumlock/internal/postgres"
 	"github.com/quorumlock/quorumlock/internal/testenv"
 	"github.com/quorumlock/quorumlock/redlock/fence"
@@ -37,10 +37,7 @@ func runTests(m *testing.M) int {
 // startRedis starts a redis-server or, where there is none, an embedded master, and returns its address. It ends with the test.
 func startRedis(t testing.TB) (addr string) {
 	t.Helper()
-	kind := embedded.Kind
-	if _, ok := testenv.RedisServer(t); ok {
-		kind = masters.Process
-	}
+	kind := masterstest.ProcessOrEmbedded(t)
 	all, err := masters.Start(bounded(t), masters.Config{Kind: kind, N: 1, Dir: t.TempDir()})
 	must(t, err)
 	t.Cleanup(func() { must(t, all[0].Close()) })

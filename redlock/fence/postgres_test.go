@@ -18,7 +18,6 @@ func database(t testing.TB) *sql.DB {
 	t.Helper()
 	if _, err := postgres.Programs(); err != nil {
 		testenv.Missing(t, err.Error())
-		t.SkipNow() // testenv has reported what is missing
 	}
 	db, err := sharedDatabase()
 	must(t, err)

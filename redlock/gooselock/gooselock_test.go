@@ -26,7 +26,6 @@ func open(t *testing.T) *sql.DB {
 	t.Helper()
 	if _, err := postgres.Programs(); err != nil {
 		testenv.Missing(t, err.Error())
-		t.SkipNow() // testenv has reported what is missing
 	}
 	server, err := postgres.Start(testenv.Bounded(t))
 	must(t, err)

@@ -3,6 +3,9 @@ package docker
 import (
 	"context"
 	"errors"
+	"fmt"
+	"net/http"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -16,14 +19,14 @@ var (
 	must    = testenv.NoError
 )
 
-// findTestEngine returns the machine's engine. If ok is false there is none, and the test returns.
-func findTestEngine(t *testing.T) (e *engine, ok bool) {
+// findTestEngine returns the machine's engine, or skips the test.
+func findTestEngine(t *testing.T) *engine {
 	t.Helper()
 	e, err := findEngine(bounded(t))
 	if err != nil {
 		testenv.Missing(t, err.Error())
 	}
-	return e, err == nil
+	return e
 }
 
 // wantContainers checks how many containers this test has, in any state.
@@ -42,14 +45,25 @@ func wantContainers(t *testing.T, e *engine, n int, when string) {
 	}
 }
 
-func TestAvailableNamesAnImageThatCannotBePulled(t *testing.T) {
-	if _, ok := findTestEngine(t); !ok {
-		return
+func TestAvailablePullsOnlyIfAllowedAndNamesTheMissingImage(t *testing.T) {
+	var pulled atomic.Bool
+	engine := http.NewServeMux() // has no image
+	engine.HandleFunc("GET /version", func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, `{"ApiVersion": "1.41"}`) })
+	engine.HandleFunc("POST /images/create", func(w http.ResponseWriter, r *http.Request) {
+		pulled.Store(true)
+		http.NotFound(w, r)
+	})
+	serveEngine(t, engine)
+	t.Setenv(imageVar, "none:1")
+	for setting, want := range map[string]bool{"": true, "1": true, "0": false} {
+		t.Setenv(pullVar, setting)
+		_, err := Kind.Available(bounded(t))
+		testenv.ErrorIs(t, err, masters.ErrUnsupported)
+		testenv.ErrorContains(t, err, "none:1")
+		if got := pulled.Swap(false); got != want {
+			t.Errorf("%s=%s: pulled %v, want %v", pullVar, setting, got, want)
+		}
 	}
-	t.Setenv(imageVar, "127.0.0.1:1/none:1") // a registry that does not exist
-	_, err := Kind.Available(bounded(t))
-	testenv.ErrorIs(t, err, masters.ErrUnsupported)
-	testenv.ErrorContains(t, err, "127.0.0.1:1/none:1")
 }
 
 func TestSplitImageAcceptsARegistryWithAPort(t *testing.T) {
@@ -67,10 +81,7 @@ func TestSplitImageAcceptsARegistryWithAPort(t *testing.T) {
 }
 
 func TestEveryServerHasOneContainerUntilItsEnd(t *testing.T) {
-	e, ok := findTestEngine(t)
-	if !ok {
-		return
-	}
+	e := findTestEngine(t)
 	all, err := masters.Start(bounded(t), masters.Config{Kind: Kind, N: 2, Persistence: masters.AOFAlways, Dir: t.TempDir()})
 	must(t, err)
 	wantContainers(t, e, 2, "after the start")
@@ -83,10 +94,7 @@ func TestEveryServerHasOneContainerUntilItsEnd(t *testing.T) {
 }
 
 func TestACanceledStartLeavesNoContainer(t *testing.T) {
-	e, ok := findTestEngine(t)
-	if !ok {
-		return
-	}
+	e := findTestEngine(t)
 	testenv.LeavesNoGoroutine(t)
 	for _, after := range []time.Duration{0, 20 * time.Millisecond, 100 * time.Millisecond} {
 		ctx, cancel := context.WithTimeout(t.Context(), after)

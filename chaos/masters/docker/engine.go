@@ -44,6 +44,7 @@ func (kind) Prepare(ctx context.Context, dir string, persistence masters.Persist
 const (
 	imageVar      = "REDLOCK_REDIS_IMAGE" // the environment variable that names an image
 	officialImage = "redis:7.4"           // the image if the variable is empty
+	pullVar       = "QUORUMLOCK_PULL"     // 0 forbids pulling, as the tests do
 
 	replyTimeout = 30 * time.Second // for one reply of the engine
 	pullTimeout  = 5 * time.Minute
@@ -107,6 +108,9 @@ func (e *engine) pull(ctx context.Context) error {
 	_, err := e.pool.Client.InspectImage(e.image)
 	if !errors.Is(err, docker.ErrNoSuchImage) {
 		return err
+	}
+	if os.Getenv(pullVar) == "0" {
+		return fmt.Errorf("set %s=1 to pull it", pullVar)
 	}
 	ctx, cancel := context.WithTimeout(ctx, pullTimeout)
 	defer cancel()

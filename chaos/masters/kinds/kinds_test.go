@@ -46,10 +46,7 @@ func wantChoice(t *testing.T, flag string, want masters.Kind, pattern string) {
 }
 
 func TestChooseAutoPrefersRedisServerToEmbedded(t *testing.T) {
-	_, ok := testenv.RedisServer(t)
-	if !ok {
-		return
-	}
+	testenv.RedisServer(t)
 	withoutDocker(t)
 	wantChoice(t, "auto", masters.Process, `^redis-server .*\. Reason: no Docker engine answers$`)
 }
@@ -102,10 +99,7 @@ func TestChooseTakesAKindByName(t *testing.T) {
 }
 
 func TestChooseRefusesUnfitMastersWithoutShowingPasswords(t *testing.T) {
-	urls, ok := masterstest.StartExisting(t)
-	if !ok {
-		return
-	}
+	urls := masterstest.StartExisting(t)
 	list := strings.Join(urls, ",")
 	kind, reason, err := kinds.Choose(testenv.Bounded(t), `"`+strings.Join(urls, `", "`)+`",`)
 	must(t, err)

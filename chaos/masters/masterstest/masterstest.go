@@ -23,9 +23,8 @@ func OnEachKind(t *testing.T, test func(t *testing.T, c masters.Config)) {
 			continue
 		}
 		t.Run(kind.String(), func(t *testing.T) {
-			if Has(t, kind) {
-				test(t, masters.Config{Kind: kind, N: 1, Dir: t.TempDir()})
-			}
+			Need(t, kind)
+			test(t, masters.Config{Kind: kind, N: 1, Dir: t.TempDir()})
 		})
 	}
 }
@@ -35,24 +34,38 @@ func OnEachMaster(t *testing.T, test func(t *testing.T, m *masters.Master)) {
 	OnEachKind(t, func(t *testing.T, c masters.Config) { test(t, Start(t, c)[0]) })
 }
 
-// Has reports whether this machine can run masters of a kind. If not, the test has nothing to run on and returns.
-func Has(t testing.TB, kind masters.Kind) bool {
+// Need skips the test unless this machine can run masters of a kind.
+func Need(t testing.TB, kind masters.Kind) {
 	t.Helper()
+	if kind == masters.Process {
+		testenv.RedisServer(t)
+	}
 	if _, err := kind.Available(t.Context()); err != nil {
 		testenv.Missing(t, err.Error())
-		return false
 	}
-	return true
 }
 
-// CanChangeClock reports whether this machine can change the clocks of masters of a kind.
-func CanChangeClock(t testing.TB, kind masters.Kind) bool {
+// NeedClock skips the test unless this machine can run masters of a kind, and change their clocks.
+func NeedClock(t testing.TB, kind masters.Kind) {
 	t.Helper()
-	if kind == embedded.Kind {
-		return true
+	Need(t, kind)
+	if kind != embedded.Kind {
+		testenv.Compiler(t)
 	}
-	_, ok := testenv.Compiler(t)
-	return ok
+}
+
+// ProcessOrEmbedded returns the kind for a test that also works without redis-server. A skipped subtest shows that it ran on stand-ins.
+func ProcessOrEmbedded(t testing.TB) masters.Kind {
+	t.Helper()
+	if _, err := masters.Process.Available(t.Context()); err == nil {
+		return masters.Process
+	}
+	if test, ok := t.(*testing.T); ok {
+		test.Run("on redis-server", func(t *testing.T) { Need(t, masters.Process) })
+	} else {
+		Need(t, masters.Process) // a benchmark of stand-ins would mislead
+	}
+	return embedded.Kind
 }
 
 // Start starts masters that end with the test.
@@ -91,17 +104,14 @@ func Do(t testing.TB, client *redis.Client, command ...any) string {
 const Password = "s3cret"
 
 // StartExisting starts five masters as another user would run them, with a password and a database, and returns their URLs.
-// If ok is false this machine has no redis-server, and the test returns.
-func StartExisting(t testing.TB) (urls []string, ok bool) {
+func StartExisting(t testing.TB) (urls []string) {
 	t.Helper()
-	if !Has(t, masters.Process) {
-		return nil, false
-	}
+	Need(t, masters.Process)
 	for _, m := range Start(t, masters.Config{Kind: masters.Process, N: 5, Dir: t.TempDir()}) {
 		Do(t, m.Client(), "CONFIG", "SET", "requirepass", Password)
 		urls = append(urls, "redis://:"+Password+"@"+m.Addr()+"/3")
 	}
-	return urls, true
+	return urls
 }
 
 // Encode returns a command as Redis reads it from a connection.

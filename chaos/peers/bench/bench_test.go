@@ -15,9 +15,7 @@ import (
 var must = testenv.NoError
 
 func TestPairTakesAndReleasesTheLock(t *testing.T) {
-	if _, ok := testenv.RedisServer(t); !ok {
-		return
-	}
+	testenv.RedisServer(t)
 	f, err := startFleet(t.Context(), 5)
 	must(t, err)
 	defer func() { must(t, f.close()) }()
@@ -64,9 +62,7 @@ func mastersWith(t *testing.T, f *fleet, key string) (n int) {
 }
 
 func TestComparePrintsANumberForEveryMeasurement(t *testing.T) {
-	if _, ok := testenv.RedisServer(t); !ok {
-		return
-	}
+	testenv.RedisServer(t)
 	var out bytes.Buffer
 	s := Settings{Rounds: 1, Interval: time.Millisecond}
 	must(t, Compare(t.Context(), s, &out, io.Discard))

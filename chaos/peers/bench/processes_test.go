@@ -20,9 +20,7 @@ func TestMain(m *testing.M) {
 }
 
 func TestCompareProcessesFindsOneWinnerInEveryRace(t *testing.T) {
-	if _, ok := testenv.RedisServer(t); !ok {
-		return
-	}
+	testenv.RedisServer(t)
 	var out strings.Builder
 	must(t, CompareProcesses(t.Context(), Settings{1, 100 * time.Millisecond}, []int{3}, []string{os.Args[0], "worker"}, &out))
 	t.Log(&out)
