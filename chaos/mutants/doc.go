@@ -13,7 +13,7 @@
 //
 // What it does not show: that other bugs are caught. Only the searches named mixed cancel contexts, enter a lock again,
 // take two locks at once, or have requests repeated. A bug in a Lua script is seeded into redlock/transport/memory, the
-// simulator's model of a master. The conformance tests of package sim check that the model answers as the scripts do on
+// simulator's model of a master. Its conformance test checks that the model answers as the scripts do on
 // a real server. And where two checks guard the same thing, the loss of one is not seen.
 //
 // # Writing a mutant

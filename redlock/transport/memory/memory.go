@@ -1,7 +1,7 @@
 // Package memory is a model of the keys of one Redis master, for simulations and tests. It can carry out the requests of
 // scripts/batch.lua and the few Redis commands that simple locks use.
 //
-// The tests of chaos/sim send the same requests to the model and to a real server, and compare the replies and the keys.
+// Its test sends the same requests to the model and to a real server, and compares replies, messages, keys and lifetimes.
 package memory
 
 import (
@@ -95,6 +95,20 @@ func (s *Store) find(key string, now int64) *entry {
 		}
 	}
 	return nil
+}
+
+// findText is like find, but it does not find data of another type. The script reads keys in this way.
+func (s *Store) findText(key string, now int64) *entry {
+	if e := s.find(key, now); e != nil && e.kind != aList {
+		return e
+	}
+	return nil
+}
+
+// hasOtherType reports whether a key has data that the script must not overwrite.
+func (s *Store) hasOtherType(key string, now int64) bool {
+	e := s.find(key, now)
+	return e != nil && e.kind == aList
 }
 
 func (s *Store) put(e entry) {

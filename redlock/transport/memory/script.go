@@ -26,15 +26,19 @@ func (s *Store) Run(r *transport.Request, now time.Time) transport.Reply {
 	var reply transport.Reply
 	switch {
 	case r.Slots > 0:
-		reply = s.runSlots(r, now)
+		if reply = s.runSlots(r, now); r.AnySlot {
+			reply.Holder, _, _ = strings.Cut(reply.Holder, "\t")
+		}
 	case r.Shared || r.Op >= transport.OpWait && s.hasReaders(r.Name, ms):
 		reply = s.runShared(r, now)
 	case r.Op == transport.OpWait:
 		reply = s.wait(r.Name, r.Name, r.Value, ms)
 	case r.Op == transport.OpRelease || r.Op == transport.OpLeave:
 		reply = s.release(r, r.Name, ms)
+	case r.Strict:
+		reply = s.lockStrictly(r, now)
 	default:
-		reply = s.lock(r, now, ms)
+		reply = s.lock(r, now, s.formerCounter(r.Name, ms))
 	}
 	if r.Op == transport.OpAcquire && reply.Err == nil {
 		reply.Time = now.UnixMicro()
@@ -47,10 +51,12 @@ func (s *Store) Run(r *transport.Request, now time.Time) transport.Reply {
 }
 
 // refusal returns the reply for a key that does not have the client's value.
-func refusal(lock *entry) transport.Reply {
+func refusal(lock *entry, now int64) transport.Reply {
 	switch {
 	case lock == nil:
 		return transport.Reply{Status: transport.Gone}
+	case lock.kind == aList && lock.expires > now:
+		return transport.Reply{Status: transport.Held, Holder: "data of another type"}
 	case lock.kind == aList:
 		return transport.Reply{Err: errWrongType}
 	}
@@ -70,9 +76,9 @@ func (s *Store) release(r *transport.Request, key string, ms int64) (reply trans
 	switch {
 	case holds || leaves || held && r.Keep > 0 && lock.is(r.Value+transport.KeptSuffix):
 	case ends:
-		reply = refusal(nil)
+		reply = refusal(nil, ms)
 	default:
-		reply = refusal(lock)
+		reply = refusal(lock, ms)
 	}
 	if holds && r.Keep > 0 {
 		s.keep(*lock, r, ms)
@@ -86,8 +92,9 @@ func (s *Store) release(r *transport.Request, key string, ms int64) (reply trans
 	return reply
 }
 
-// lock carries out acquire, confirm, extend and repair.
-func (s *Store) lock(r *transport.Request, now time.Time, ms int64) transport.Reply {
+// lock carries out acquire, confirm, extend and repair. The counter is at least floor.
+func (s *Store) lock(r *transport.Request, now time.Time, floor transport.Token) transport.Reply {
+	ms := now.UnixMilli()
 	lock := s.find(r.Name, ms)
 	if heir := heir(lock); heir != "" && (r.Op != transport.OpAcquire || r.Ticket != "" && r.Ticket <= heir) {
 		lock = nil
@@ -96,14 +103,14 @@ func (s *Store) lock(r *transport.Request, now time.Time, ms int64) transport.Re
 	ours := held && lock.is(r.Value)
 	creates := r.Op == transport.OpAcquire || r.Op == transport.OpRepair
 	if !ours && (held || !creates) {
-		return refusal(lock)
+		return refusal(lock, ms)
 	}
 
 	n, err := s.counter(r.Counter(), ms)
 	if err != nil {
 		return transport.Reply{Err: err}
 	}
-	switch r.Op {
+	switch n = max(n, floor); r.Op {
 	case transport.OpAcquire:
 		if ours {
 			return transport.Reply{Token: n}
@@ -120,12 +127,12 @@ func (s *Store) lock(r *transport.Request, now time.Time, ms int64) transport.Re
 	case transport.OpRepair:
 		n = max(n, r.Token)
 	}
-	if err := s.count(r, n, now); err != nil {
-		return transport.Reply{Err: err}
+	if refused, ok := s.count(r, n, now); !ok {
+		return refused
 	}
 	if creates && !ours {
 		if lock != nil && !held {
-			return transport.Reply{Err: errWrongType}
+			return refusal(lock, ms)
 		}
 		s.put(entry{key: r.Name, text: r.Value, expires: expiry(ms, r.TTL.Milliseconds())})
 	}
@@ -141,19 +148,28 @@ func nextCounter(n, proposal transport.Token, now time.Time) transport.Token {
 }
 
 // count sets the counter of a lock. If it is ahead of the clock, its retention begins later.
-func (s *Store) count(r *transport.Request, n transport.Token, now time.Time) error {
+func (s *Store) count(r *transport.Request, n transport.Token, now time.Time) (refused transport.Reply, ok bool) {
+	key, ms := r.Counter(), now.UnixMilli()
 	if n >= MaxCounter {
-		return ErrCounter
+		return transport.Reply{Err: ErrCounter}, false
+	}
+	if s.hasOtherType(key, ms) {
+		return refusal(s.find(key, ms), ms), false
 	}
 	life := r.Retention.Milliseconds()
 	if ahead := n - now.UnixMicro() - transport.Tolerance.Microseconds(); ahead > 0 && life > 0 {
 		life += (ahead + 999) / 1000
 	}
-	return s.setCounter(r.Counter(), n, life, now.UnixMilli())
+	s.setCounter(key, n, life, ms)
+	return refused, true
 }
 
 // keep gives the key of a released lock a value that no request matches. The key expires after r.Keep, but never later than before.
 func (s *Store) keep(lock entry, r *transport.Request, now int64) {
+	if lock.expires == now { // PEXPIRE 0 deletes it
+		s.remove(lock.key)
+		return
+	}
 	expires := expiry(now, r.Keep.Milliseconds())
 	if lock.expires != 0 {
 		expires = min(expires, lock.expires)
@@ -170,7 +186,7 @@ func (s *Store) prolong(key string, ttl time.Duration, now int64) {
 	}
 }
 
-// counter returns the value of a counter. It returns 0 if the key is missing or is a list, as the script does. setCounter refuses a list.
+// counter returns the value of a counter. It returns 0 if the key is missing or is a list, as the script does. count refuses a list.
 func (s *Store) counter(key string, now int64) (transport.Token, error) {
 	e := s.find(key, now)
 	switch {
@@ -192,12 +208,9 @@ func (s *Store) Counter(lock string, now time.Time) (transport.Token, error) {
 }
 
 // setCounter sets a counter. It never makes the counter expire earlier. So if clients have different retentions, the longest counts.
-func (s *Store) setCounter(key string, n transport.Token, life, now int64) error {
+func (s *Store) setCounter(key string, n transport.Token, life, now int64) {
 	next := entry{key: key, kind: aNumber, number: n, expires: expiry(now, life)}
 	if old := s.find(key, now); old != nil {
-		if old.kind == aList {
-			return errWrongType
-		}
 		if next.expires != 0 {
 			next.expires = max(next.expires, old.expires)
 		}
@@ -207,5 +220,4 @@ func (s *Store) setCounter(key string, n transport.Token, life, now int64) error
 	}
 	next.zero = next.expires == 0 || next.expires > now+(24*time.Hour).Milliseconds()
 	s.put(next)
-	return nil
 }

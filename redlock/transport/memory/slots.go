@@ -55,9 +55,13 @@ func (s *Store) runSlots(request *transport.Request, now time.Time) transport.Re
 func (r slotRequest) key(slot int16) string { return transport.SlotKey(r.Name, int(slot)) }
 
 func (r slotRequest) lock(slot int16, now time.Time) transport.Reply {
+	var floor transport.Token
+	if slot == 0 {
+		floor = r.store.formerCounter(r.Name, r.ms)
+	}
 	return r.store.lock(&transport.Request{
 		Op: r.Op, Name: r.key(slot), Value: r.Value, Token: r.Token, TTL: r.TTL, Retention: r.Retention, Ticket: r.Ticket,
-	}, now, r.ms)
+	}, now, floor)
 }
 
 func (r slotRequest) rank(slot int16) rank {
@@ -82,7 +86,7 @@ func (r slotRequest) survey() (*transport.Survey, rank) {
 		if its := r.rank(slot); its < best {
 			survey.Offered, best = slot, its
 		} else if its == taken {
-			holder, _, _ := strings.Cut(refusal(r.store.find(r.key(slot), r.ms)).Holder, "\t")
+			holder, _, _ := strings.Cut(refusal(r.store.find(r.key(slot), r.ms), r.ms).Holder, "\t")
 			survey.Holders[slot] = cmp.Or(holder, "?")
 		}
 	}
@@ -102,7 +106,7 @@ func (r slotRequest) takeAny(now time.Time) transport.Reply {
 	if r.ticket == "" {
 		r.handOver()
 	}
-	reply := refusal(nil)
+	reply := refusal(nil, r.ms)
 	survey, best := r.survey()
 	if best != taken {
 		reply = r.lock(survey.Offered, now)

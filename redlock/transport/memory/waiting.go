@@ -19,15 +19,21 @@ func heir(lock *entry) string {
 	return strings.TrimPrefix(lock.text, transport.ReservedPrefix)
 }
 
-// tickets returns the list of a lock. The model does not support other data under its key.
+// tickets returns the list of a lock.
 func (s *Store) tickets(name string, now int64) []string {
 	if !s.hadWaiters {
 		return nil
 	}
-	if list := s.find(transport.WaitersKey(name), now); list != nil {
+	if list := s.find(transport.WaitersKey(name), now); list != nil && hasTickets(list) {
 		return strings.Fields(list.text)
 	}
 	return nil
+}
+
+// hasTickets reports whether the key of a list has tickets, and not other data.
+func hasTickets(list *entry) bool {
+	digits, _, ok := strings.Cut(list.text, "-")
+	return ok && digits != "" && strings.Trim(digits, "0123456789") == ""
 }
 
 func (s *Store) setTickets(name string, tickets []string, now int64) {
@@ -45,6 +51,12 @@ func (s *Store) wait(name, key, ticket string, now int64) transport.Reply {
 	if heir == ticket {
 		return transport.Reply{}
 	}
+	if list := s.find(transport.WaitersKey(name), now); list != nil && !hasTickets(list) {
+		if passes := list.kind == aList && ticket < heir; passes || s.findText(key, now) == nil {
+			return transport.Reply{}
+		}
+		return refusal(s.find(key, now), now)
+	}
 	tickets := s.tickets(name, now)
 	place, listed := slices.BinarySearch(tickets, ticket)
 	if !listed {
@@ -52,8 +64,8 @@ func (s *Store) wait(name, key, ticket string, now int64) transport.Reply {
 	}
 	s.setTickets(name, tickets, now)
 	lock := s.find(key, now)
-	reply := refusal(lock)
-	switch held := reply.Status == transport.Held; {
+	reply := refusal(lock, now)
+	switch held := lock != nil && lock.kind != aList; {
 	case ticket < heir || !held && place == 0:
 		return transport.Reply{}
 	case heir != "" && place > 0:

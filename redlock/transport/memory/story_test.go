@@ -1,0 +1,239 @@
+//go:build unix && !race
+
+package memory_test
+
+import (
+	"fmt"
+	"iter"
+	"slices"
+	"strings"
+	"time"
+
+	"pgregory.net/rapid"
+
+	"github.com/quorumlock/quorumlock/redlock/transport"
+	"github.com/quorumlock/quorumlock/redlock/transport/memory"
+)
+
+// A step is a batch of requests, a command of another program, or a change of the clock.
+type step struct {
+	batch   []transport.Request
+	command []string
+	elapses time.Duration
+}
+
+func (s step) GoString() string {
+	if s.command != nil {
+		return fmt.Sprintf("%q", s.command)
+	} else if s.batch == nil {
+		return fmt.Sprint("the clock moves by ", s.elapses)
+	}
+	var b strings.Builder
+	for _, r := range s.batch {
+		fmt.Fprintf(&b, "\n  %v %q %+v any=%t value=%q token=%d ttl=%v retention=%v ticket=%q wake=%t announce=%t keep=%v strict=%t",
+			r.Op, r.Name, r.Kind, r.AnySlot, r.Value, r.Token, r.TTL, r.Retention, r.Ticket, r.Wake, r.Announce, r.Keep, r.Strict)
+	}
+	return b.String()
+}
+
+const (
+	ms  = time.Millisecond
+	day = 24 * time.Hour
+)
+
+// words are the parts of stories that depend on the server.
+type words struct {
+	texts   []string   // that other programs store
+	wrong   [][]string // commands that every server refuses
+	times   []time.Duration
+	markers []string // of strict mode
+}
+
+// commonWords leaves out where miniredis differs from Redis: unusual numbers, some texts of errors, the millisecond in which a key
+// expires, and the library bit, which the script needs after strict mode.
+var commonWords = words{
+	texts: []string{
+		"1", "2", "41", "mine", "yours", "", "two\nlines", "a\ttab", "-1", "1.5", "1.0", "1e3", "0x10", "nan", "inf", " 1", "1 ", "1\n", "1\x00",
+		"9007199254740990", "9007199254740991",
+	},
+	wrong: [][]string{
+		{"GET"}, {"GET", "a", "a"}, {"SET", "a"}, {"SETNX", "a"}, {"DEL"}, {"INCR"}, {"INCR", "a", "1"}, {"PEXPIRE", "a"},
+		{"SET", "a", "1", "PX", "soon"}, {"SET", "a", "1", "AT", "1"}, {"PEXPIRE", "a", "soon"}, {"PEXPIRE", "a", ""}, {"PEXPIRE", "a", "1.5"},
+	},
+	times: []time.Duration{77 * ms, 9 * 77 * ms, 30 * 77 * ms, -77 * ms, 77 * time.Second, 77 * time.Hour, -77 * time.Minute},
+}
+
+var redisWords = words{
+	texts: slices.Concat(commonWords.texts, []string{"007", "+1", "-0", "00"}),
+	wrong: slices.Concat(commonWords.wrong, [][]string{
+		{"SET", "a", "1", "PX"}, {"SET", "a", "1", "PX", "0"}, {"SET", "a", "1", "PX", "-1"}, {"SET", "a", "1", "PX", "+60000"}, {"PEXPIRE", "a", "060000"},
+	}),
+	times:   slices.Concat(commonWords.times, []time.Duration{ms, 333 * time.Microsecond, 200 * ms, time.Second, time.Second, 1001 * ms, 2 * time.Second}),
+	markers: []string{"abc 0", "abc 7", "f00 1900000000000000", "not a marker"},
+}
+
+// subscribed has the channels with a subscriber. A client of version 0.1 waits for the lock "old".
+var subscribed = []string{"client0", "client1", "client2", "client3", transport.ReleaseChannel("old")}
+
+// values has the value of each client.
+var values = []string{"mine", "yours", "theirs", "\x00\xff\r"}
+
+// A story has what its steps share. It is narrow, so that its requests meet each other.
+type story struct {
+	words
+	*comparison
+	names   []string
+	clients []int
+	kinds   []transport.Kind // by client
+	ops     []transport.Op
+	foreign bool // other programs use the keys
+	strict  bool // the master may have a marker
+}
+
+// pick draws one of the values. rapid prefers small numbers, so they are scattered. It still shrinks toward the first value.
+func pick[T any](t *rapid.T, values ...T) T {
+	return values[(rapid.Uint64().Draw(t, "")*0x9e3779b97f4a7c15>>32)%uint64(len(values))]
+}
+
+func drawStory(t *rapid.T, w words, c *comparison) story {
+	const acquire, release, wait = transport.OpAcquire, transport.OpRelease, transport.OpWait
+	holding := []transport.Op{acquire, acquire, transport.OpConfirm, transport.OpExtend, transport.OpRepair, release}
+	waiting := []transport.Op{acquire, acquire, release, release, wait, wait, wait, transport.OpLeave}
+	reader := transport.Kind{Shared: true}
+	return story{
+		words: w, comparison: c,
+		names: pick(t, [][]string{
+			{"a"}, {"a"}, {"a"}, {"old"}, {"old"}, {"{shop}:7"}, {"two words", "\x00{\xff}\r\n"}, {"{}x", "half{open"}, {"back}", "a{b}{c}"},
+			{"a", "{a}"}, // these two share a counter
+		}...),
+		kinds: pick(t, [][]transport.Kind{
+			{{}}, {{Slots: 2}}, {{Slots: 3}}, {reader, {}}, {reader, reader, reader, {}}, {reader, {}, {Slots: 3}},
+		}...),
+		clients: pick(t, []int{0, 1, 2, 3}, []int{0, 1, 2, 3}, []int{0, 0, 1}),
+		ops:     pick(t, slices.Concat(holding, waiting), holding, waiting),
+		foreign: pick(t, false, false, true),
+		strict:  w.markers != nil && pick(t, false, false, false, true),
+	}
+}
+
+func (s story) steps() *rapid.Generator[step] {
+	return rapid.Custom(func(t *rapid.T) step {
+		switch what := pick(t, "batch", "batch", "batch", "clock", "clock", "foreign", "foreign", "marker"); {
+		case what == "clock":
+			return step{elapses: pick(t, s.times...)}
+		case what == "foreign" && s.foreign:
+			return step{command: s.command(t)}
+		case what == "marker" && s.strict:
+			return step{command: []string{"SET", transport.MarkerKey, pick(t, s.markers...)}}
+		}
+		strict := s.strict && pick(t, true, false) // a batch comes from one client
+		requests := rapid.Custom(func(t *rapid.T) transport.Request { return s.request(t, strict) })
+		return step{batch: rapid.SliceOfN(requests, 1, pick(t, 12, 3, 1)).Draw(t, "")}
+	})
+}
+
+func (s story) request(t *rapid.T, strict bool) transport.Request {
+	client := pick(t, s.clients...)
+	r := transport.Request{Op: pick(t, s.ops...), Name: pick(t, s.names...), Value: values[client]}
+	if !strict {
+		r.Kind = s.kinds[client%len(s.kinds)]
+	}
+	if r.Slots > 0 {
+		r.Slot = pick[int16](t, 0, 1, 2) % r.Slots
+		r.AnySlot = r.Op == transport.OpWait || r.Op == transport.OpAcquire && pick(t, true, true, false)
+	} else if !r.Shared && client == 3 {
+		r.Value += "\n"
+	}
+	switch ticket := drawTicket(t, client, r.Shared); r.Op {
+	case transport.OpWait, transport.OpLeave:
+		r.Value, r.Wake = ticket, r.Op == transport.OpLeave && pick(t, true, false)
+		return r
+	case transport.OpRelease:
+		r.Ticket, r.Wake, r.Announce = pick(t, "", ticket), pick(t, true, true, false), pick(t, false, true)
+		if !r.Shared {
+			r.Keep = pick(t, 0, 0, 0, 0, 0, 200*ms, 2*time.Second)
+		}
+		return r
+	case transport.OpAcquire:
+		r.Ticket = pick(t, "", ticket)
+	case transport.OpExtend:
+		r.Short = pick(t, false, true)
+	}
+	r.Strict, r.Uptime, r.Token = strict, pick(t, false, false, true), s.token(t, r)
+	r.TTL, r.Retention = pick(t, time.Second, 5*time.Second), pick(t, time.Minute, time.Minute, time.Second, day, day, day+time.Hour)
+	if s.foreign && pick(t, false, false, false, true) {
+		r.Retention = 0
+	}
+	return r
+}
+
+// token draws a number near the counter, near the clock, or at an end of the range.
+func (s story) token(t *rapid.T, r transport.Request) transport.Token {
+	counter, _ := s.model.Counter(transport.SlotKey(r.Name, int(r.Slot)), s.now)
+	const edge = transport.Tolerance
+	near := s.now.Add(pick(t, 0, edge, -edge, edge+time.Microsecond, -edge-time.Microsecond, time.Hour, -time.Hour)).UnixMicro()
+	far := pick[transport.Token](t, 0, 2, 9)
+	if s.foreign {
+		far = pick(t, far, far, memory.MaxCounter-1)
+	}
+	token := min(pick(t, counter, counter, counter-1, counter+1, near, near, far), memory.MaxCounter-1)
+	if r.Shared && r.Op != transport.OpAcquire {
+		return max(token, 1)
+	}
+	return max(token, 0)
+}
+
+func drawTicket(t *rapid.T, client int, reads bool) string {
+	since, channel := epoch.UnixMicro()+pick[int64](t, 0, 0, 0, 1), subscribed[client]
+	switch pick(t, "", "", "", "", "", "disconnected", "other form") {
+	case "disconnected":
+		channel = "absent"
+	case "other form":
+		if !reads {
+			return transport.Ticket(since, channel)
+		}
+		reads = false
+	}
+	if reads {
+		return transport.ReadingTicket(since+pick[int64](t, 0, 1), 200*ms, channel)
+	}
+	return transport.ReservingTicket(since, 200*ms, channel)
+}
+
+func (s story) command(t *rapid.T) []string {
+	name := pick(t, s.names...)
+	lock := transport.SlotKey(name, pick(t, 0, 0, 1))
+	counter := transport.CounterKey(lock)
+	key, text, life := pick(t, lock, lock, counter, counter, transport.WaitersKey(name)), pick(t, s.texts...), pick(t, "1000", "86400000")
+	return pick(t, [][]string{
+		{"DEL", key}, {"DEL", key}, {"GET", key}, {"INCR", lock}, {"SETNX", key, text}, {"setnx", key, text}, {"LPUSH", key, "1"}, {"LPUSH", key, "1"},
+		{"SET", key, text}, {"SET", key, text, "NX"}, {"SET", key, text, "PX", life}, {"set", key, text, "px", life, "nx"},
+		{"PEXPIRE", key, life}, {"PEXPIRE", key, life}, {"PEXPIRE", key, "0"}, {"PEXPIRE", key, "-1"}, pick(t, s.wrong...),
+	}...)
+}
+
+// everyState yields each operation with each holder and each text of the counter. Random stories would miss some of these.
+func everyState(w words) iter.Seq[[]step] {
+	counters := [][]string{{"DEL", transport.CounterKey("a")}}
+	for _, text := range slices.Concat(w.texts, []string{"9007199254740992", "9223372036854775807", "99999999999999999999"}) {
+		counters = append(counters, []string{"SET", transport.CounterKey("a"), text})
+	}
+	kept := transport.Request{Op: transport.OpRelease, Name: "a", Value: "mine", Keep: time.Minute}
+	batches := [][]transport.Request{{kept.Release(false)}, {kept, kept}}
+	for _, op := range []transport.Op{transport.OpAcquire, transport.OpConfirm, transport.OpExtend, transport.OpRepair} {
+		for _, token := range []transport.Token{0, 2, epoch.UnixMicro(), epoch.Add(time.Hour).UnixMicro(), memory.MaxCounter - 1} {
+			batches = append(batches, []transport.Request{{Op: op, Name: "a", Value: "mine", Token: token, TTL: time.Minute, Retention: time.Hour}})
+		}
+	}
+	return func(yield func([]step) bool) {
+		for _, holder := range [][]string{{"DEL", "a"}, {"SET", "a", "mine", "PX", "1000"}, {"SET", "a", "yours", "PX", "1000"}} {
+			for _, counter := range counters {
+				for _, batch := range batches {
+					if !yield([]step{{command: holder}, {command: counter}, {batch: batch}}) {
+						return
+					}
+				}
+			}
+		}
+	}
+}
