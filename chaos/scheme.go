@@ -24,6 +24,9 @@ type Scheme struct {
 	// NoLease means that the lock has no lease: if its holder is paused, no other client gets it.
 	NoLease bool
 
+	// Renews means that the lock extends its own lease, so the work may take longer than one.
+	Renews bool
+
 	// Waits means that the scheme's clients are [Waiter]s.
 	Waits bool
 

@@ -24,6 +24,7 @@ type Verdict struct {
 	DoubleGrants int // grants of a lock that another client held, where the scenario needs a refusal
 	TokenFaults  int // grants with a fencing token that is not unique, or smaller than an earlier one
 	Outcome      chaos.Outcome
+	Unfinished   bool // see Criteria
 }
 
 // Criteria are the rules for the outcome of a run.
@@ -31,13 +32,16 @@ type Criteria struct {
 	Guard   chaos.Guard
 	Reached bool // the run reached the state that it tests; otherwise it is inconclusive
 
+	// Unfinished means that the run was cut short. It can break, but it cannot hold.
+	Unfinished bool
+
 	// Lease is how long the lock of a dead client may stay taken; 0 for any time.
 	Lease time.Duration
 }
 
 // Judge returns the verdict of a run.
 func Judge(h chaos.History, c Criteria) Verdict {
-	var v Verdict
+	v := Verdict{Unfinished: c.Unfinished}
 	holders := make(Holders, 0, 4)
 	written := map[[2]int]bool{} // by slot and value
 	mailed := map[int]bool{}
@@ -65,6 +69,8 @@ func Judge(h chaos.History, c Criteria) Verdict {
 		c.Guard == chaos.NoGuard && v.Overlaps > 0,
 		c.Guard.UsesTokens() && v.TokenFaults > 0:
 		v.Outcome = chaos.Breaks
+	case c.Unfinished:
+		v.Outcome = chaos.Inconclusive
 	default:
 		v.Outcome = chaos.Holds
 	}

@@ -75,7 +75,7 @@ func (m *LeaseMonitor) Replied(r *transport.Request, reply transport.Reply) {
 
 // round returns the round of a request, or nil if the request is not about the last attempt.
 func (m *LeaseMonitor) round(r *transport.Request) *Round {
-	for i := range m.rounds {
+	for i := len(m.rounds) - 1; i >= 0; i-- { // a lock that is extended for hours has many
 		if m.rounds[i].request == r {
 			return &m.rounds[i].Round
 		}

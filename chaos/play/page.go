@@ -25,13 +25,13 @@ const apart = " 1@1:cut,D 1@1:cut,E 2@1:cut,A 2@1:cut,B"
 
 // examples has the runs that a reader can start from. Each one holds until the reader follows its hint. The page opens with the first.
 var examples = []struct{ Name, Plan, Hint string }{
-	{"a client pauses", "redlock any no-guard counter 2x1x80ms 138 1@write:pause,180ms",
+	{"a client pauses", "redlock any no-guard counter 2x1x80ms 138 waits 1@write:pause,180ms",
 		"Client 1 pauses right before its write. Pull the pause longer, past the end of its lease."},
-	{"a write is late", "redlock any no-guard counter 2x1x80ms 138 1@write:late-write,180ms",
+	{"a write is late", "redlock any no-guard counter 2x1x80ms 138 waits 1@write:late-write,180ms",
 		"The network delays the write of client 1. Pull the delay longer, past the end of its lease."},
-	{"a clock jumps", "redlock any no-guard counter 2x1x300ms 138 1@40ms:clock,C,60ms" + apart,
+	{"a clock jumps", "redlock any no-guard counter 2x1x300ms 138 waits 1@40ms:clock,C,60ms" + apart,
 		"The clients share only master C. Pull the step of its clock longer, so that the key expires early."},
-	{"a master restarts empty", "redlock any no-guard counter 2x1x300ms 138 1@700ms:amnesia,C" + apart,
+	{"a master restarts empty", "redlock any no-guard counter 2x1x300ms 138 waits 1@700ms:amnesia,C" + apart,
 		"The clients share only master C. Drag its restart to the left, to just after client 1 gets the lock."},
 }
 

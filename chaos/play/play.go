@@ -20,7 +20,7 @@ import (
 // The bounds of an address, which can come from anywhere.
 const (
 	maxAddress  = 4000
-	maxDuration = time.Hour
+	maxDuration = 30 * 24 * time.Hour
 )
 
 // Open plays the run of an address: #plan=PLAN, or #play=SCENARIO,SCHEME,GUARD.

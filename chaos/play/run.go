@@ -78,6 +78,8 @@ func (r *Run) sentence(scheme chaos.Scheme, v check.Verdict) string {
 		lock, bad, good = "In this run", ", ", ", "
 	}
 	switch {
+	case v.Outcome == chaos.Inconclusive && v.Unfinished:
+		return "The run was cut short while something was still in flight, so it shows nothing."
 	case v.Outcome == chaos.Inconclusive:
 		return "No fault happened while a client wanted the lock."
 	case v.MailedTwice > 0:

@@ -120,7 +120,7 @@ func TestPagePlaysWithTheKeyboard(t *testing.T) {
 	p.press(".p-fault", kb.Delete)
 	p.press("#p-masters", "3")
 	p.press("#p-clients", "3")
-	p.sees("command", "'redlock/3 any no-guard counter 3x1x80ms 138'")
+	p.sees("command", "'redlock/3 any no-guard counter 3x1x80ms 138 waits'")
 	p.press(`[name="lost packets"]`, "\r"+kb.ArrowDown+kb.ArrowRight)
 	p.sees("command", "ms:drop,B,300ms'")
 	p.showsReplay()

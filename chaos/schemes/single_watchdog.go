@@ -14,6 +14,7 @@ var singleWatchdog = chaos.Scheme{
 	Name:    "single-watchdog",
 	About:   "single, extended every TTL/3; its holder gets no signal when that fails",
 	Masters: 1,
+	Renews:  true,
 	Open: func(env chaos.Env) (chaos.Locker, error) {
 		return watchdog{newSingle(env), env}, nil
 	},

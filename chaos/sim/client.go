@@ -50,12 +50,8 @@ func (c *client) step(what string) {
 func (c *client) run() {
 	w := c.world
 	for range w.plan.Rounds {
-		c.asking = true
-		w.record(chaos.Event{Actor: c.name, Kind: chaos.Asked})
-		hold, err := c.Acquire(chaos.MaxWait * TTL)
-		c.asking = false
-		if err != nil {
-			w.record(chaos.Event{Actor: c.name, Kind: chaos.GaveUp})
+		hold := c.acquire()
+		if hold == nil {
 			break
 		}
 		c.inside, c.share = true, chaos.ShareOf(hold)
@@ -80,13 +76,22 @@ func (s simulated) Random(d time.Duration) time.Duration {
 
 // Think works as long as the plan says. Then the client checks its lease, as many clients do.
 func (s simulated) Think(hold chaos.Hold) error {
-	s.clock.Sleep(context.Background(), s.world.plan.Work)
+	s.clock.Sleep(workContext(hold, s.world.plan.Work), s.world.plan.Work)
 	s.stepAndStall("check")
-	if hold.Remaining() <= 0 {
+	trusts := s.world.scheme.Renews && s.world.scheme.Validity == nil // such a watchdog tells its holder nothing
+	if !trusts && hold.Remaining() <= 0 {
 		return redlock.ErrExpired
 	}
 	s.checkLease()
 	return nil
+}
+
+// workContext returns the lock's context for work that may outlast the lease. The work ends with it, as under redlock's Do.
+func workContext(hold chaos.Hold, work time.Duration) context.Context {
+	if h, ok := hold.(interface{ Context() context.Context }); ok && hold.Remaining() < work {
+		return h.Context()
+	}
+	return context.Background()
 }
 
 func (s simulated) Read(token redlock.Token) (found chaos.Snapshot, err error) {

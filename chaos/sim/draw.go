@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"math/bits"
 	"math/rand/v2"
 	"strconv"
 	"time"
@@ -27,8 +28,9 @@ func (c Cell) draw(d randSource) Plan {
 	if all := chaos.Workloads(); p.Workload == "" {
 		p.Workload = all[d.IntN(len(all))]
 	}
-	p.Work = time.Duration(min(d.IntN(4), 1)*d.IntN(200)) * time.Millisecond // without work, two clients seldom overlap
-	c.Fault.Draw(&planBuilder{d, c.Scheme.Masters, &p})
+	b := &planBuilder{d, c.Scheme.Masters, &p}
+	p.Work = b.work(c.Scheme)
+	c.Fault.Draw(b)
 	return p
 }
 
@@ -56,14 +58,66 @@ func (b *planBuilder) add(fault, node string, amount time.Duration) {
 // master returns a master that the scheme uses.
 func (b *planBuilder) master() string { return string(rune('A' + b.IntN(b.masters))) }
 
-// length returns a random duration between one and three leases, in whole milliseconds. Half of them are below one and a half leases,
-// because then the next client has just got the lock.
-func (b *planBuilder) length() time.Duration {
-	most := TTL / 2
-	if b.IntN(2) == 0 {
-		most = 2 * TTL
+// addOnAllMasters adds a fault of each master, all before the same step.
+func (b *planBuilder) addOnAllMasters(fault string, amount time.Duration) {
+	b.add(fault, "A", amount)
+	same := b.plan.Faults[len(b.plan.Faults)-1]
+	for i := 1; i < b.masters; i++ {
+		same.Master = string(rune('A' + i))
+		b.plan.Faults = append(b.plan.Faults, same)
 	}
-	return TTL + time.Duration(b.IntN(int(most/time.Millisecond)))*time.Millisecond
+}
+
+// work returns how long a holder works. Without a fault the work fits into the lease, unless the lock renews it.
+func (b *planBuilder) work(s chaos.Scheme) time.Duration {
+	switch n := b.IntN(8); {
+	case n < 2:
+		return 0
+	case n < 7:
+		return b.upTo(TTL / 2)
+	case s.Renews:
+		return TTL/2 + b.upTo(2*TTL)
+	}
+	return TTL/2 + b.upTo(TTL*2/5)
+}
+
+// longest is the longest delay or step of a clock that the search draws. It outlasts a token counter, which is kept for ten minutes.
+const longest = 15 * time.Minute
+
+// length returns the length of a fault, from a round trip to minutes. Most breaks need a fault that ends while the next holder works. So
+// many lengths are just above the lease, or above the timeout after which a client releases its lock.
+func (b *planBuilder) length() time.Duration {
+	switch b.IntN(8) {
+	case 0, 1, 2:
+		return TTL + b.upTo(TTL/2)
+	case 3, 4:
+		return b.upTo(3 * TTL)
+	case 5:
+		return requestTimeout + b.upTo(TTL/2)
+	}
+	return b.spread(longest)
+}
+
+// lag returns for how long a master has not saved or replicated its writes.
+func (b *planBuilder) lag() time.Duration {
+	switch b.IntN(4) {
+	case 0:
+		return b.upTo(4 * (latency + jitter)) // it can part two commands in a row
+	case 1, 2:
+		return b.upTo(TTL)
+	}
+	return b.spread(longest)
+}
+
+// upTo returns whole milliseconds, at least one.
+func (b *planBuilder) upTo(most time.Duration) time.Duration {
+	return time.Duration(1+b.IntN(int(most.Milliseconds()))) * time.Millisecond
+}
+
+// spread is like upTo, but each order of magnitude is about as likely as any other.
+func (b *planBuilder) spread(most time.Duration) time.Duration {
+	halvings := b.IntN(bits.Len64(uint64(most.Milliseconds())))
+	return b.upTo(most >> halvings)
 }
 
 // separate calls separateAll in half of the plans.

@@ -111,6 +111,7 @@ func (w *World) inject(c *client, index int, before string) {
 	} else {
 		m := w.masters[i.Master[0]-'A']
 		e.Actor, e.Text = m.name, kind.apply(w, c, m, i.Amount)
+		w.obstruct(&m.host, 0) // even a lost packet costs a timeout
 	}
 	switch i.Fault {
 	case cuts.name:

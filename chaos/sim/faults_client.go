@@ -10,7 +10,7 @@ import (
 // Faults of clients.
 
 var clientPause = Fault{
-	Name: "client-pause", About: "a client, or two, stop for longer than the lease",
+	Name: "client-pause", About: "a client, or two, stop for a moment or for minutes",
 	Uses: []injection{pauses},
 	Draw: func(b *planBuilder) {
 		for range 1 + b.IntN(2) {
@@ -21,6 +21,7 @@ var clientPause = Fault{
 
 var pauses = injection{"pause", chaos.FaultPause, false, length, func(w *World, c *client, _ *master, d time.Duration) string {
 	w.kernel.pause(&c.host, d)
+	w.obstruct(&c.host, d)
 	return fmt.Sprintf("is stopped for %v", d)
 }}
 
@@ -57,20 +58,25 @@ var stepsClientClock = injection{"client-clock", chaos.FaultClock, false, step, 
 }}
 
 var clientSlowClock = Fault{
-	Name: "client-slow-clock", About: "a client's clocks run at half speed, and its work takes most of a lease",
+	Name: "client-slow-clock", About: "a client's clocks run up to 33 times too slowly, so its work may outlast the lease",
 	Uses: []injection{slows},
 	Draw: func(b *planBuilder) {
-		b.plan.Work = TTL * 3 / 4
-		b.add("slow", "", TTL)
+		lag := b.spread(32 * TTL)
+		if b.IntN(2) == 0 {
+			lag = b.upTo(4 * TTL) // around the rate at which a watchdog comes too late
+		}
+		takes := TTL + b.upTo(TTL) // for the slow client
+		b.plan.Work = min(TTL*3/4, takes*TTL/(TTL+lag)).Truncate(time.Millisecond)
+		b.add("slow", "", lag)
 	},
 }
 
 var clientDrift = Fault{
-	Name: "client-drift", About: "a client's clocks run slow by half a percent, and its work takes almost a lease",
+	Name: "client-drift", About: "a client's clocks run slow by up to 1 %, and its work takes almost a lease",
 	Uses: []injection{slows},
 	Draw: func(b *planBuilder) {
 		b.plan.Work = TTL*19/20 - time.Duration(b.IntN(20))*time.Millisecond // and what is left is enough to write and release
-		b.add("slow", "", TTL/200)
+		b.add("slow", "", b.upTo(TTL/100))
 	},
 }
 

@@ -18,11 +18,12 @@ var masterHang = Fault{
 
 var hangs = injection{"hang", chaos.FaultPause, true, length, func(w *World, _ *client, m *master, d time.Duration) string {
 	w.kernel.pause(&m.host, d)
+	w.obstruct(&m.host, d)
 	return fmt.Sprintf("hangs for %v", d)
 }}
 
 var masterRestart = Fault{
-	Name: "master-restart", About: "a master is killed and comes back with its data",
+	Name: "master-restart", About: "a master is killed and comes back at once with its data",
 	OfMaster: true,
 	Uses:     []injection{cuts, restarts},
 	Draw: func(b *planBuilder) {
@@ -53,12 +54,12 @@ var forgetsAll = injection{"amnesia", chaos.FaultDataLoss, true, noAmount, func(
 }}
 
 var masterPowerLoss = Fault{
-	Name: "master-power-loss", About: "a master loses power, and with it the last second of writes",
+	Name: "master-power-loss", About: "a master loses power, and with it its latest writes",
 	OfMaster: true,
 	Uses:     []injection{cuts, losesPower},
 	Draw: func(b *planBuilder) {
 		b.separate()
-		b.add("power-loss", b.master(), time.Second)
+		b.add("power-loss", b.master(), b.lag())
 	},
 }
 
@@ -74,7 +75,7 @@ var failover = Fault{
 	Uses:     []injection{cuts, forgetsLatest},
 	Draw: func(b *planBuilder) {
 		b.separate()
-		b.add("forget", b.master(), time.Duration(1+b.IntN(600))*time.Millisecond)
+		b.add("forget", b.master(), b.lag())
 	},
 }
 
@@ -105,8 +106,9 @@ var masterClockBack = Fault{
 	},
 }
 
-var stepsMasterClock = injection{"clock", chaos.FaultClock, true, step, func(_ *World, _ *client, m *master, d time.Duration) string {
+var stepsMasterClock = injection{"clock", chaos.FaultClock, true, step, func(w *World, _ *client, m *master, d time.Duration) string {
 	m.offset += d
+	w.obstruct(&m.host, -d) // after a step back, keys live that much longer
 	return fmt.Sprintf("its wall clock steps by %v", d)
 }}
 

@@ -24,6 +24,10 @@ var latePackets = Fault{
 	Name: "late-packets", About: "requests and replies are held up",
 	Uses: []injection{delaysRequest, delaysReply},
 	Draw: func(b *planBuilder) {
+		if b.IntN(4) == 0 {
+			b.addOnAllMasters("late-reply", b.upTo(TTL/2)) // within the timeouts, so the client gets a lock with little of its lease left
+			return
+		}
 		for range 1 + b.IntN(5) {
 			b.add([]string{"late-request", "late-reply"}[b.IntN(2)], b.master(), b.length())
 		}
@@ -70,6 +74,7 @@ var cuts = injection{"cut", chaos.FaultPartition, true, noAmount, func(w *World,
 var drops = injection{"drop", chaos.FaultPacket, true, length, func(w *World, c *client, m *master, d time.Duration) string {
 	l := w.link(c, m)
 	l.drops++
+	w.obstruct(&m.host, d)
 	w.kernel.after(d, nil, func() { l.drops-- })
 	return fmt.Sprintf("its packets from and to %s are lost for %v", c.name, d)
 }}

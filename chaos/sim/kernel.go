@@ -11,6 +11,7 @@ import (
 type kernel struct {
 	now     time.Duration
 	planned uint64
+	horizon time.Duration // of the last planned packet or call
 	queue   queue
 	spare   []*event   // for reuse
 	parked  []*process // in the order in which they started to wait
@@ -30,7 +31,7 @@ func (k *kernel) reset() {
 	clear(k.queue)
 	k.ready = k.ready[:0]
 	k.queue = k.queue[:0]
-	k.now, k.planned, k.events, k.ran, k.over = 0, 0, 0, false, false
+	k.now, k.horizon, k.planned, k.events, k.ran, k.over = 0, 0, 0, 0, false, false
 }
 
 // close ends the coroutines that wait for reuse.
@@ -57,6 +58,7 @@ type event struct {
 
 // after plans a call.
 func (k *kernel) after(d time.Duration, h *host, do func()) {
+	k.horizon = max(k.horizon, k.at(d))
 	k.plan(d, event{host: h, do: do})
 }
 
@@ -76,6 +78,7 @@ func (k *kernel) plan(d time.Duration, e event) {
 
 // send plans a packet, whose event belongs to an exchange.
 func (k *kernel) send(d time.Duration, packet *event) {
+	k.horizon = max(k.horizon, k.at(d))
 	k.planned++
 	k.queue.push(item{k.at(d), k.planned, packet})
 }
@@ -97,38 +100,54 @@ func (k *kernel) free(e *event) {
 	k.spare = append(k.spare, e)
 }
 
-// run runs events until done returns true, no event is left, or the time reaches the limit. Then it ends all processes.
-func (k *kernel) run(limit time.Duration, done func() bool) {
-	for {
-		if p := k.nextSleeper(); p != nil {
-			if p.until.at > limit {
-				break
-			}
-			k.now = p.until.at
-			p.until = item{}
-			k.carryOut(&event{host: p.host, wake: p, wakes: p.wakes})
-		} else if len(k.queue) > 0 && k.queue[0].at <= limit {
-			next := k.queue.pop()
-			k.now = next.at
-			k.carryOut(next.event)
-			k.free(next.event)
-		} else {
-			break
-		}
-		for i := 0; i < len(k.ready); i++ {
-			next := k.ready[i]
-			k.carryOut(&event{host: next.process.host, wake: next.process, wakes: next.wakes})
-		}
-		k.ready = k.ready[:0]
-		if !k.ran {
-			continue // so no context has ended, and no client has finished
-		}
-		k.ran = false
-		k.wakeEnded()
-		if done() {
-			break
+// maxEvents bounds the cost of a run. Time in which nothing happens is free.
+const maxEvents = 500_000
+
+// run runs events until done returns true, and then until all that was in flight has happened: packets, timed faults, and the ends of pauses.
+// It reports whether it got that far within the time limit and maxEvents. Then it ends all processes.
+func (k *kernel) run(limit time.Duration, done func() bool) (complete bool) {
+	defer k.endAll()
+	for !done() {
+		if !k.advance(limit) {
+			return false
 		}
 	}
+	end := k.horizon // fixed, because a client may send requests in the background forever
+	for k.advance(min(end, limit)) {
+	}
+	return end <= limit && k.events < maxEvents
+}
+
+// advance runs the next event. It returns false if there is none up to the limit.
+func (k *kernel) advance(limit time.Duration) bool {
+	switch p := k.nextSleeper(); {
+	case k.events >= maxEvents:
+		return false
+	case p != nil && p.until.at <= limit:
+		k.now = p.until.at
+		p.until = item{}
+		k.carryOut(&event{host: p.host, wake: p, wakes: p.wakes})
+	case len(k.queue) > 0 && k.queue[0].at <= limit:
+		next := k.queue.pop()
+		k.now = next.at
+		k.carryOut(next.event)
+		k.free(next.event)
+	default:
+		return false
+	}
+	for i := 0; i < len(k.ready); i++ {
+		next := k.ready[i]
+		k.carryOut(&event{host: next.process.host, wake: next.process, wakes: next.wakes})
+	}
+	k.ready = k.ready[:0]
+	if k.ran { // otherwise no context has ended
+		k.ran = false
+		k.wakeEnded()
+	}
+	return true
+}
+
+func (k *kernel) endAll() {
 	k.over = true
 	for len(k.parked) > 0 {
 		k.end(k.parked[0])

@@ -172,6 +172,9 @@ func (c *client) later(f func()) {
 // delay returns how long the next packet takes.
 func (l *link) delay(extra *time.Duration) time.Duration {
 	d := latency + l.distance + time.Duration(l.client.world.random.Uint64N(uint64(jitter))) + *extra
+	if *extra > 0 && l.master != nil {
+		l.client.world.obstruct(&l.master.host, d)
+	}
 	*extra = 0
 	return d
 }

@@ -13,9 +13,9 @@ type Outcome struct {
 	Events  int // of the event loop
 }
 
-func (w *World) outcome() Outcome {
+func (w *World) outcome(complete bool) Outcome {
 	h := w.history
-	criteria := check.Criteria{Guard: w.plan.Guard, Reached: w.faultApplied || len(w.plan.Faults) == 0}
+	criteria := check.Criteria{Guard: w.plan.Guard, Reached: w.faultApplied || len(w.plan.Faults) == 0, Unfinished: !complete}
 	if w.plan.onlyCrashes() {
 		criteria.Lease = maxUnheld
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/quorumlock/quorumlock/chaos"
@@ -34,12 +35,13 @@ func (r *Runner) play(scenario chaos.Scenario, scheme chaos.Scheme, guard chaos.
 		scenario.Play(script)
 		ended = true
 	})
-	b.world.kernel.run(maxScenarioTime, func() bool { return ended })
+	complete := b.world.kernel.run(maxScenarioTime, func() bool { return ended })
 	h, err := record.History(), script.Err()
-	if err == nil && !ended {
+	if err == nil && !complete {
 		err = fmt.Errorf("the scenario takes longer than %v", maxScenarioTime)
 	}
-	return h, check.Judge(h, check.Criteria{Guard: guard, Reached: err == nil}), err
+	unfinished := slices.ContainsFunc(b.clients, (*scriptClient).mayStillWrite)
+	return h, check.Judge(h, check.Criteria{Guard: guard, Reached: err == nil, Unfinished: unfinished}), err
 }
 
 // The bounds of a scenario, in virtual time.
@@ -57,6 +59,7 @@ type backend struct {
 	waiting  *process // the observer, for notify
 	wakes    int
 	paused   map[*master]time.Duration // when the replication of a master was paused
+	clients  []*scriptClient
 }
 
 // errNoEffect is the error of a fault that changed nothing.
@@ -104,6 +107,7 @@ func (b *backend) Leader() (name string, err error) { return b.world.masters[0].
 
 func (b *backend) Client(number int) (chaos.BackendClient, error) {
 	c := &scriptClient{client: b.world.newHost(number), backend: b}
+	b.clients = append(b.clients, c)
 	c.Host = scriptHost{simulated{c.client}, c}
 	redis := &workload.Breakpoints{RawRedis: rawRedis{c.client}, Masters: b.world.scheme.Masters, Pass: c.pass}
 	return c, c.open(chaos.Env{Masters: c.masters(), Redis: redis, TTL: b.scenario.TTL, At: c.pass})

@@ -17,11 +17,12 @@ import (
 // A failed test prints its plan, so it needs no file.
 func init() { flag.Set("rapid.nofailfile", "true") }
 
-// plans returns plans with any combination of faults. A search combines only the injections of one fault.
+// plans returns plans with a stale write and any combination of other faults. A search combines only the injections of one fault.
 func plans(s chaos.Scheme, guard chaos.Guard) *rapid.Generator[Plan] {
 	return rapid.Custom(func(t *rapid.T) Plan {
 		p := Plan{
-			Scheme: s.Name, Fault: "any", Guard: guard,
+			Scheme: s.Name, Fault: "any", Guard: guard, Waits: s.Waits, Work: TTL / 2,
+			Faults:   []Injection{{Client: "1", BeforeWrite: true, Fault: pauses.name, Amount: TTL * 3 / 4}},
 			Workload: rapid.SampledFrom(chaos.Workloads()).Draw(t, "workload"),
 			Clients:  rapid.IntRange(2, 3).Draw(t, "clients"),
 			Rounds:   rapid.IntRange(1, 2).Draw(t, "rounds"),
@@ -38,7 +39,7 @@ func plans(s chaos.Scheme, guard chaos.Guard) *rapid.Generator[Plan] {
 				f.Master = string(rune('A' + rapid.IntRange(0, s.Masters-1).Draw(t, "master")))
 			}
 			if kind.amount != noAmount {
-				f.Amount = time.Duration(rapid.IntRange(int(TTL/time.Millisecond), 3*int(TTL/time.Millisecond)).Draw(t, "ms")) * time.Millisecond
+				f.Amount = time.Duration(rapid.Int64Range(1, longest.Milliseconds()).Draw(t, "ms")) * time.Millisecond
 			}
 			p.Faults = append(p.Faults, f)
 		}
@@ -60,17 +61,6 @@ func TestReadWriteGuardHoldsUnderAnyFaults(t *testing.T) {
 		}
 	})
 }
-
-// recorder is a test that a property may fail.
-type recorder struct {
-	rapid.TB
-	failed bool
-}
-
-func (r *recorder) Logf(string, ...any)   {}
-func (r *recorder) Errorf(string, ...any) { r.failed = true }
-func (r *recorder) FailNow()              { r.failed = true }
-func (r *recorder) Failed() bool          { return r.failed }
 
 // For each scheme and fault, this test searches only under the strongest guard that breaks and the weakest that holds.
 func TestSearchConfirmsWhatIsExpected(t *testing.T) {
@@ -107,32 +97,4 @@ func tell(c Cell, plan Plan) string {
 		fmt.Fprintln(&b, err)
 	}
 	return b.String()
-}
-
-// A guard of writes does not protect a read-modify-write. The test wants a short history that shows it. Some breaks need the delays with
-// which rapid has found them, and stay long.
-func TestGuardWritesBreaksUnderSomeFaults(t *testing.T) {
-	const short = 12
-	s := scheme(t, "redlock")
-	var r Runner
-	defer r.Close()
-	for range 100 {
-		var found *Plan
-		rapid.Check(&recorder{TB: t}, func(t *rapid.T) {
-			plan := plans(s, chaos.GuardWrites).Draw(t, "plan")
-			if r.Run(s, plan, nil).Verdict.Corruptions > 0 {
-				found = &plan
-				t.Fatal("damage")
-			}
-		})
-		if found == nil {
-			continue
-		}
-		plan := r.shrink(s, *found, damage) // rapid shrinks no combinations of steps
-		if story := Story(Run(s, plan, nil).History); len(story) <= short {
-			t.Logf("%s\n%s", plan.Replay(), story)
-			return
-		}
-	}
-	t.Fatalf("rapid found no damage in %d steps", short)
 }

@@ -171,7 +171,15 @@ func (c *scriptClient) DeliverWrite() (chaos.Snapshot, error) {
 		return chaos.Snapshot{}, fmt.Errorf("client %s has sent no write", c.name)
 	}
 	c.backend.Wait(latency)
-	return c.sent()
+	write := c.sent
+	c.sent = nil
+	return write()
+}
+
+// mayStillWrite reports whether the network holds a write of the client, or the client is paused or in its workload.
+func (c *scriptClient) mayStillWrite() bool {
+	works := c.workload != nil && !c.workload.done
+	return c.sent != nil || !c.host.crashed && (works || c.host.paused > 0)
 }
 
 func (c *scriptClient) StartWorkload(kind chaos.Workload, times int, at chaos.Point) (string, error) {

@@ -40,6 +40,9 @@ func WriteStory(w io.Writer, scheme chaos.Scheme, plan Plan) error {
 func describeVerdict(o Outcome, plan Plan) string {
 	v := o.Verdict
 	words := append([]string{string(v.Outcome)}, v.Summary()...)
+	if v.Unfinished {
+		words = append(words, "the run is too long to play to its end")
+	}
 	serial := "the history of the resource is linearizable"
 	if !check.Linearizable(o.History, plan.Workload.Initial(items)) {
 		serial = "the history of the resource is not linearizable"
