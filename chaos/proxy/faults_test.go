@@ -257,3 +257,18 @@ func TestFaultsKeepTheOrderOfBytes(t *testing.T) {
 	}
 	connections.Wait()
 }
+
+func TestLoseReplyPassesHandshakesAndMessages(t *testing.T) {
+	p, l := startServer(t)
+	p.LoseReply()
+	waiter, publisher := dialThrough(t, p, l)
+	for _, command := range []string{"hello", "SUBSCRIBE", "ping"} {
+		mustPass(t, waiter, publisher, masterstest.Encode(command, "3"))
+		mustPass(t, publisher, waiter, "+reply")
+		mustPass(t, publisher, waiter, ">message")
+	}
+	client, server := dialThrough(t, p, l)
+	mustPass(t, client, server, masterstest.Encode("SET", "lock", "1"))
+	send(t, server, "+OK")
+	mustBeReset(t, client)
+}

@@ -3,6 +3,7 @@ package proxy
 import (
 	"errors"
 	"net"
+	"regexp"
 	"sync"
 	"time"
 )
@@ -13,6 +14,16 @@ type link struct {
 	client, server *net.TCPConn // server is nil if the connection was opened during a cut
 	pipes          [2]pipe      // by Direction
 	ended          bool
+	lastRequest    []byte // that was delivered
+}
+
+// upkeep matches the Redis commands that open a connection, keep it alive, or subscribe.
+var upkeep = regexp.MustCompile(`(?i)^\*\d+\r\n\$\d+\r\n(hello|auth|select|client|ping|[ps]?(un)?subscribe)\r\n`)
+
+// isResult reports whether bytes from the server are the result of a client's work: not an error, a handshake or a published message.
+func (l *link) isResult(reply []byte) bool {
+	const isError = '-'
+	return reply[0] != isError && !upkeep.Match(l.lastRequest)
 }
 
 // acceptAll relays every connection until the listener is closed. A temporary failure, such as too many open files, does

@@ -100,7 +100,6 @@ func (p *pipe) awaitChunk() bool {
 
 // deliver applies the current faults to a chunk, and reports whether its bytes were delivered.
 func (p *pipe) deliver(b []byte, to *net.TCPConn) bool {
-	const isError = '-'
 	switch isEnd := b == nil; {
 	case isEnd && to == nil:
 		p.close()
@@ -110,11 +109,14 @@ func (p *pipe) deliver(b []byte, to *net.TCPConn) bool {
 		to.CloseWrite() // the client may still wait for replies, and the server closes after them
 	case isEnd:
 		p.close()
-	case p.dir == Replies && p.proxy.loseReply && b[0] != isError:
+	case p.dir == Replies && p.proxy.loseReply && p.isResult(b):
 		p.proxy.loseReply = false
 		p.proxy.count().Broken++
 		p.reset()
 	default:
+		if p.dir == Requests {
+			p.lastRequest = b
+		}
 		p.proxy.mu.Unlock()
 		defer p.proxy.mu.Lock()
 		_, err := to.Write(b) // the other direction goes on even if this receiver has gone

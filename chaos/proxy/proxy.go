@@ -59,12 +59,15 @@ const (
 	drop
 )
 
-// Traffic counts the bytes of one direction over all connections. The sum is what the proxy has received.
+// Traffic counts the bytes of one direction over all connections.
 type Traffic struct {
 	Passed    int64 // delivered
 	Held      int64 // waiting in the proxy now, because of Hold, Delay or a receiver that does not read
 	Swallowed int64 // lost, because of Drop or Cut or because the connection ended
 }
+
+// Received returns all bytes that the proxy has received.
+func (t Traffic) Received() int64 { return t.Passed + t.Held + t.Swallowed }
 
 // Stats proves that a fault took effect: that a reply was lost, or that a request is held. The proxy counts bytes a moment
 // after it has delivered them, so a caller that has seen the effect may still have to Await the number.
@@ -130,7 +133,7 @@ func (p *Proxy) Cut() { p.change(func() { p.cut = true }) }
 func (p *Proxy) Heal() { p.change(func() { p.cut = false }) }
 
 // LoseReply loses the next reply that is not an error, and resets its connection. The client cannot know whether the server
-// carried out its request.
+// carried out its request. Handshakes and subscriptions pass, because their loss leaves the client in no such doubt.
 func (p *Proxy) LoseReply() { p.change(func() { p.loseReply = true }) }
 
 // Redirect replaces the server by another one, and resets all open connections.
