@@ -50,15 +50,16 @@ type Server interface {
 // Client is the harness's end of a client process. It implements [chaos.BackendClient].
 type Client struct {
 	Config
-	ctx      context.Context // of the run
-	process  *child.Dialog[reply]
-	stderr   *bytes.Buffer           // valid when the process has ended
-	links    map[string]*proxy.Proxy // to the masters
-	urls     map[string]string       // of the masters, through the links
-	resource *proxy.Proxy            // to the protected resource
-	stopped  bool
-	waiting  action // the request that waits at a breakpoint; "" if none does
-	held     bool   // the network holds what the waiting request has sent, or its replies
+	ctx       context.Context // of the run
+	process   *child.Dialog[reply]
+	stderr    *bytes.Buffer           // valid when the process has ended
+	links     map[string]*proxy.Proxy // to the masters
+	urls      map[string]string       // of the masters, through the links
+	resource  *proxy.Proxy            // to the protected resource
+	stopped   bool
+	waiting   action // the request that waits at a breakpoint; "" if none does
+	held      bool   // the network holds what the waiting request has sent, or its replies
+	writeHeld bool   // the network holds a write to the resource
 }
 
 // replyTimeout bounds the wait for each reply, beyond the time that the request itself may take.
@@ -237,6 +238,7 @@ func (c *Client) holdWrite(r request) (proof string, err error) {
 	if err != nil {
 		return "", masters.NoEffect("the network holds no write of client %s: %w", c.Name, err)
 	}
+	c.writeHeld = true
 	return fmt.Sprintf("the network holds %d bytes", s.Requests.Held), nil
 }
 
@@ -244,7 +246,9 @@ func (c *Client) DeliverWrite() (chaos.Snapshot, error) {
 	if c.resource.Stats().Requests.Held == 0 {
 		return chaos.Snapshot{}, masters.NoEffect("the write of client %s has arrived too early", c.Name)
 	}
-	c.resource.Release(proxy.Requests)
+	if err := c.ReleaseWrite(); err != nil {
+		return chaos.Snapshot{}, err
+	}
 	got, err := c.send(request{Do: doAwaitWrite})
 	return got.Found, err
 }

@@ -1,7 +1,9 @@
 package agent
 
 import (
+	"context"
 	"errors"
+	"fmt"
 	"time"
 
 	"github.com/quorumlock/quorumlock/chaos"
@@ -64,8 +66,23 @@ func (c *Client) HoldWrite() (proof string, err error) {
 	return c.holdWrite(request{Do: doContinue})
 }
 
-// ReleaseWrite ends HoldWrite.
-func (c *Client) ReleaseWrite() { c.resource.Release(proxy.Requests) }
+// ReleaseWrite delivers a write that the network holds, and returns when the resource has replied. A verdict must wait for that, even
+// if the client is dead or the run was interrupted.
+func (c *Client) ReleaseWrite() error {
+	before := c.resource.Stats()
+	c.resource.Release(proxy.Requests)
+	if !c.writeHeld {
+		return nil
+	}
+	c.writeHeld = false
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(c.ctx), replyTimeout)
+	defer cancel()
+	replied := func(s proxy.Stats) bool { return s.Replies.Received() > before.Replies.Received() }
+	if _, err := c.resource.Await(ctx, replied); err != nil {
+		return fmt.Errorf("a write of client %s is still in flight: %w", c.Name, err)
+	}
+	return nil
+}
 
 // Benchmark lets callers acquire and release locks of their own, so many times each. It returns the time of each acquire, and
 // of everything.

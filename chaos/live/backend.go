@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 	"time"
@@ -139,6 +140,14 @@ func (b *backend) Leader() (name string, err error) {
 		return "", err
 	}
 	return leader.Name(), nil
+}
+
+// deliverWrites delivers the writes that a scenario has left in the network.
+func (b *backend) deliverWrites() (err error) {
+	for _, number := range slices.Sorted(maps.Keys(b.clients)) {
+		err = errors.Join(err, b.clients[number].ReleaseWrite())
+	}
+	return err
 }
 
 // lockIsAvailable reports whether a new client gets the lock within a few leases, with all faults undone.

@@ -68,7 +68,11 @@ func Play(ctx context.Context, r Run) (result Result, err error) {
 		return Result{History: record.History()}, fmt.Errorf("%s: interrupted: %w", r.Scenario.Name, context.Cause(ctx))
 	}
 
-	result = Result{History: record.History(), Err: script.Err(), Stall: stall}
+	result = Result{Err: script.Err(), Stall: stall}
+	if result.Err == nil {
+		result.Err = b.deliverWrites()
+	}
+	result.History = record.History()
 	result.Verdict = check.Judge(result.History, check.Criteria{Guard: r.Guard, Reached: result.Err == nil})
 	if result.Err == nil {
 		result.Available, err = b.lockIsAvailable()

@@ -331,3 +331,25 @@ func breaksOnlyWithoutAGuard(t *testing.T, stores resource.Stores) {
 	}
 	must(t, stores.Close())
 }
+
+func TestPlayDeliversAHeldWriteBeforeItsVerdict(t *testing.T) {
+	scheme, err := schemes.ByName("single")
+	must(t, err)
+	endsEarly := chaos.Scenario{TTL: time.Minute, Play: func(s *chaos.Script) {
+		one, two := s.Client(1), s.Client(2)
+		one.Acquire()
+		one.Read()
+		one.SendWrite()
+		one.Leave()
+		one.Die()
+		two.Acquire()
+		two.Read()
+		two.Write()
+		two.Leave()
+	}}
+	result, err := live.Play(bounded(t), live.Run{Pool: newPool(t, embedded.Kind), Scenario: endsEarly, Scheme: scheme, Guard: chaos.NoGuard})
+	must(t, err)
+	if result.Verdict.Outcome != chaos.Breaks || result.Verdict.LostUpdates != 1 {
+		t.Errorf("%+v, %v\n%s", result.Verdict, result.Err, result.History)
+	}
+}

@@ -108,7 +108,13 @@ var writeHeld = kind{
 	name: "write held up", fault: chaos.FaultPacket, weight: 3, undoAlways: true, outlivesLease: true,
 	plan:   func(p planner, f *Fault) { f.For = p.between(p.ttl*6/5, 4*p.ttl) },
 	inject: func(r *runner, f Fault) (string, error) { return r.client(f).HoldWrite() },
-	undo:   func(r *runner, f Fault) error { r.client(f).ReleaseWrite(); return nil },
+	undo: func(r *runner, f Fault) error {
+		err := r.client(f).ReleaseWrite()
+		if err != nil { // an interrupted soak ignores errors, and still has a verdict
+			r.journal.count(func(c *Counts) { c.InFlight++ })
+		}
+		return err
+	},
 }
 
 var partition = kind{

@@ -45,6 +45,7 @@ type Counts struct {
 	check.StreamingVerdict
 	Took        time.Duration // since the start
 	Expiries    int           // leases that ended while the holder was stopped or its write was held
+	InFlight    int           // held writes that have not reached the resource after their release
 	Faults      map[string]int
 	Ineffective map[string]int    // faults whose proof failed, which count as none
 	Excluded    map[string]string // faults that these masters cannot have, and why
@@ -62,12 +63,12 @@ func (c Counts) TotalFaults() (n int) {
 // Acquisitions returns how many grants have reached the resource, where a holder reads first.
 func (c Counts) Acquisitions() int { return c.Reads + c.RefusedReads }
 
-// outcome returns the outcome so far. A soak in which no lease ended too early shows nothing.
+// outcome returns the outcome so far. A soak in which no lease ended too early shows nothing, and a write in flight may still do damage.
 func (c Counts) outcome() chaos.Outcome {
 	switch {
 	case c.Damage() > 0:
 		return chaos.Breaks
-	case c.Refusals+c.Expiries == 0:
+	case c.Refusals+c.Expiries == 0, c.InFlight > 0:
 		return chaos.Inconclusive
 	}
 	return chaos.Holds

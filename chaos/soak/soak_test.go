@@ -8,6 +8,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -258,5 +259,30 @@ func TestGrowthReportsWhatExceedsItsLimit(t *testing.T) {
 		if got := test.after.Growth(before); (got != "") != test.grown {
 			t.Errorf("%v after %v: %q", test.after, before, got)
 		}
+	}
+}
+
+func TestInterruptDeliversAHeldWriteBeforeTheVerdict(t *testing.T) {
+	r := startRunner(t, embedded.Kind)
+	f := Fault{Client: 1}
+	_, err := writeHeld.inject(r, f)
+	must(t, err)
+	for _, c := range r.clients {
+		_, err := c.Die() // so that the held write is among the last events
+		must(t, err)
+	}
+	r.fail(context.Canceled)
+	released := r.stopwatch.Elapsed()
+	must(t, writeHeld.undo(r, f))
+	r.journal.mu.Lock()
+	defer r.journal.mu.Unlock()
+	if !slices.ContainsFunc(r.journal.last, func(e chaos.Event) bool { return e.Actor == "1" && e.At >= released }) {
+		t.Errorf("the resource has not seen the write: %v", r.journal.last)
+	}
+}
+
+func TestOutcomeIsInconclusiveWithAWriteInFlight(t *testing.T) {
+	if got := (Counts{Expiries: 1, InFlight: 1}).outcome(); got != chaos.Inconclusive {
+		t.Errorf("the outcome is %s", got)
 	}
 }

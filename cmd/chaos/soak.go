@@ -59,7 +59,7 @@ events and the logs of the masters stay in a folder in OUT/soak.
 Exit status:
   0  the result is as expected
   1  the lock broke where it must hold, or held where it must break, or the harness has grown
-  2  no client outlived its lease, so the soak is inconclusive
+  2  no client outlived its lease, or a write is still in flight, so the soak is inconclusive
   3  the harness failed, or got wrong arguments`,
 		Example: `  chaos soak --minutes 15
   chaos soak --minutes 1 --guard no-guard
@@ -192,6 +192,8 @@ func concludeSoak(w io.Writer, s soak.Config, r soak.Result) error {
 	expected := expectedOfSoak(s.Scheme.Name, s.Guard)
 	verdict := "as expected"
 	switch {
+	case r.Outcome == chaos.Inconclusive && r.InFlight > 0:
+		verdict = "a write is still in flight"
 	case r.Outcome == chaos.Inconclusive:
 		verdict = "no client outlived its lease"
 	case r.Outcome != expected:
