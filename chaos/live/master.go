@@ -46,12 +46,7 @@ func (m *master) lockKeys() (keys []string, err error) {
 	if b.run.Scheme.Program == "" {
 		return []string{b.lock()}, nil
 	}
-	const batch = 1000
-	found := m.Client().Scan(b.ctx, 0, "*"+b.lock()+"*", batch).Iterator()
-	for found.Next(b.ctx) {
-		keys = append(keys, found.Val())
-	}
-	return keys, found.Err()
+	return m.Keys(b.ctx)
 }
 
 // isHeld reports whether a client has the lock. A key of a lock program may be a counter, which does not expire.
@@ -119,11 +114,9 @@ func (m *master) Evict() (proof string, err error) {
 	} else if ttl > 0 {
 		keys = append(keys, b.counter())
 	}
-	var warning string
-	if m.Client().ConfigSet(b.ctx, "maxmemory-policy", policy).Err() == nil { // embedded masters have no such setting
-		if warning, err = m.evictionWarning(); err != nil {
-			return "", err
-		}
+	warning, err := m.WithPolicy(b.ctx, policy, m.evictionWarning)
+	if err != nil && !errors.Is(err, masters.ErrKind) { // embedded masters have no policy, and emulate the eviction
+		return "", err
 	}
 	proof, err = m.Master.Evict(b.ctx, policy, keys...)
 	return warning + proof, err

@@ -19,6 +19,14 @@ func init() { logging.Disable() }
 // NewClient returns a go-redis client for the harness itself: it sends every command once, and keeps the deadline of each
 // context.
 func NewClient(url string) (*redis.Client, error) {
+	o, err := clientOptions(url)
+	if err != nil {
+		return nil, err
+	}
+	return redis.NewClient(o), nil
+}
+
+func clientOptions(url string) (*redis.Options, error) {
 	o, err := redis.ParseURL(url)
 	if err != nil {
 		return nil, errors.New("the URL of a master is invalid") // the error of ParseURL may contain a password
@@ -29,7 +37,7 @@ func NewClient(url string) (*redis.Client, error) {
 	o.MaintNotificationsConfig = &maintnotifications.Config{Mode: maintnotifications.ModeDisabled}
 	// After PoolSize failed dials go-redis fails without dialing, for up to a second. Masters that start refuse many dials.
 	o.PoolSize = 1000
-	return redis.NewClient(o), nil
+	return o, nil
 }
 
 // AwaitReply waits until a master replies to PING. It gives up when ctx ends or when ended returns an error.

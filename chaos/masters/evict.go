@@ -18,6 +18,21 @@ const (
 	headroom     = 1 << 20 // bytes of memory that the server may still use at the start
 )
 
+// WithPolicy calls observe while the master has that maxmemory-policy, and restores the policy whatever happens. observe must inject
+// no fault into this master.
+func (m *Master) WithPolicy(ctx context.Context, policy string, observe func() (string, error)) (string, error) {
+	return m.do("set the eviction policy of", func() (seen string, err error) {
+		s, ok := m.backend.(*redisServer)
+		if !ok {
+			return "", fmt.Errorf("%w: it has no settings", ErrKind)
+		}
+		if err = s.limitMemory(ctx, policy, 0); err == nil {
+			seen, err = observe()
+		}
+		return seen, errors.Join(err, s.limitMemory(context.WithoutCancel(ctx), "noeviction", 0))
+	})
+}
+
 func (s *redisServer) Evict(ctx context.Context, policy string, keys []string) (string, error) {
 	if len(keys) == 0 || policy == "noeviction" {
 		return "", Unsupported("policy %s evicts none of %d keys", policy, len(keys))

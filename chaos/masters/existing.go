@@ -5,16 +5,20 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"net"
 	"net/url"
-	"strings"
 
 	"github.com/redis/go-redis/v9"
+
+	"github.com/quorumlock/quorumlock/chaos/masters/gate"
+	"github.com/quorumlock/quorumlock/redlock"
 )
 
-// existing is the kind of masters that another user runs. The harness only deletes the keys that its own clients have written.
+// existing is the kind of masters that another user runs. Their address and their client lead to a [gate.Gate], so no caller
+// can reach more than the keys of the run.
 type existing struct {
 	urls []string
-	lock string // in the name of every such key
+	lock string // in the name of every key of the run
 }
 
 // Existing returns the kind of the masters with these URLs: redis://user:password@host:port/database. Master A is the first.
@@ -26,7 +30,7 @@ func Existing(urls []string) Kind {
 
 func (e existing) String() string { return "existing" }
 
-// Available connects to the masters, and writes nothing.
+// Available connects to the masters, and returns an error if the lock's client refuses them. It leaves no key.
 func (e existing) Available(ctx context.Context) (string, error) {
 	const needed = 5 // by the schemes
 	if len(e.urls) < needed {
@@ -34,12 +38,22 @@ func (e existing) Available(ctx context.Context) (string, error) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
+	var clients []redis.UniversalClient
 	for i := range e.urls {
 		m, err := e.connect(ctx, Name(i))
 		if err != nil {
 			return "", err
 		}
-		m.client.Close()
+		defer m.Close()
+		clients = append(clients, m.client)
+	}
+	locks, err := redlock.New(clients)
+	if err != nil {
+		return "", err
+	}
+	defer locks.Close()
+	if _, err := locks.Check(ctx); err != nil {
+		return "", err
 	}
 	return fmt.Sprintf("%d masters of another user: the harness injects no faults into them", len(e.urls)), nil
 }
@@ -60,22 +74,31 @@ func (e existing) connect(ctx context.Context, name string) (*Master, error) {
 	if u.Scheme != "redis" {
 		return nil, Unsupported("%s: the harness can only relay redis://", u.Redacted())
 	}
-	client, err := NewClient(e.urls[i])
+	options, err := clientOptions(e.urls[i])
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", u.Redacted(), err)
 	}
-	u.Host = client.Options().Addr // with the default port
-	if err := client.Ping(ctx).Err(); err != nil {
-		return nil, errors.Join(fmt.Errorf("master %s: %w", name, err), client.Close())
+	g, err := gate.Open(ctx, gate.Config{Addr: options.Addr, Database: options.DB, Lock: e.lock})
+	if err != nil {
+		return nil, fmt.Errorf("master %s: %w", name, err)
 	}
-	return &Master{name: name, url: *u, client: client, backend: ownKeys{client: client, lock: e.lock}, external: true, up: true}, nil
+	u.Host = g.Addr()
+	// The options keep the master's own address, which errors show.
+	options.Dialer = func(ctx context.Context, network, _ string) (net.Conn, error) {
+		return new(net.Dialer).DialContext(ctx, network, g.Addr())
+	}
+	client := redis.NewClient(options)
+	if err := client.Ping(ctx).Err(); err != nil {
+		return nil, errors.Join(fmt.Errorf("master %s: %w", name, err), client.Close(), g.Close())
+	}
+	return &Master{name: name, url: *u, client: client, backend: ownKeys{client: client, gate: g}, external: true, up: true}, nil
 }
 
 // ownKeys is the Backend of a master that another user runs. A Master calls only Reset, Close and Log.
 type ownKeys struct {
 	Backend
 	client *redis.Client
-	lock   string
+	gate   *gate.Gate
 }
 
 func (k ownKeys) Log() string { return "" }
@@ -83,34 +106,12 @@ func (k ownKeys) Log() string { return "" }
 func (k ownKeys) Close() error {
 	ctx, cancel := context.WithTimeout(context.Background(), resetTimeout)
 	defer cancel()
-	return k.Reset(ctx)
+	return errors.Join(k.Reset(ctx), k.gate.Close())
 }
 
-// Reset deletes the keys of the harness, and looks for them again to prove it.
 func (k ownKeys) Reset(ctx context.Context) error {
-	keys, err := k.find(ctx)
-	if err == nil && len(keys) > 0 {
-		err = k.client.Del(ctx, keys...).Err()
-	}
-	if err == nil {
-		keys, err = k.find(ctx)
-	}
-	if err == nil && len(keys) > 0 {
-		err = fmt.Errorf("%q still exist", keys)
-	}
-	if err != nil {
+	if err := k.gate.DeleteKeys(ctx, k.client); err != nil {
 		return fmt.Errorf("delete the keys of the harness: %w", err)
 	}
 	return nil
-}
-
-func (k ownKeys) find(ctx context.Context) (keys []string, err error) {
-	const batch = 1000
-	found := k.client.Scan(ctx, 0, "*"+k.lock+"*", batch).Iterator()
-	for found.Next(ctx) {
-		if strings.Contains(found.Val(), k.lock) {
-			keys = append(keys, found.Val())
-		}
-	}
-	return keys, found.Err()
 }

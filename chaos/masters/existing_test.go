@@ -35,8 +35,18 @@ func TestReturnDeletesOnlyTheKeysOfTheHarness(t *testing.T) {
 		t.Errorf("the warning is %q", warning)
 	}
 	all := take(t, p, 1, masters.NoPersistence)
-	do(t, all[0], "SET", "quorumlock-chaos", "of another user")
+	owner, err := masters.NewClient(urls[0])
+	must(t, err)
+	defer owner.Close()
+	masterstest.Do(t, owner, "SET", "quorumlock-chaos", "of another user")
+	byURL, err := masters.NewClient(all[0].URL(all[0].Addr()))
+	must(t, err)
+	defer byURL.Close()
+	mustSay(t, byURL.FlushAll(bounded(t)).Err(), "NOPERM")
+	mustSay(t, all[0].Client().FlushAll(bounded(t)).Err(), "NOPERM")
 	do(t, all[0], "SET", p.Lock()+":fence", "1")
 	must(t, p.Return(all))
-	wantReply(t, all[0], "quorumlock-chaos", "KEYS", "*")
+	if keys := masterstest.Do(t, owner, "KEYS", "*"); keys != "quorumlock-chaos" {
+		t.Errorf("the keys are %q", keys)
+	}
 }

@@ -58,7 +58,7 @@ type Backend interface {
 // Name returns a letter: the first master is "A".
 func (m *Master) Name() string { return m.name }
 
-// Addr returns the master's host:port, which stays the same across Restart.
+// Addr returns the master's host:port, which stays the same across Restart. For an existing master it is that of its gate.
 func (m *Master) Addr() string { return m.url.Host }
 
 // URL returns the URL of the master for a client that reaches it at addr, such as a proxy's address.
@@ -70,6 +70,14 @@ func (m *Master) URL(addr string) string {
 
 // Client returns a client of the harness's own. It sends every command once.
 func (m *Master) Client() *redis.Client { return m.client }
+
+// Keys returns the keys whose names contain [Pool.Lock].
+func (m *Master) Keys(ctx context.Context) ([]string, error) {
+	if own, ok := m.backend.(ownKeys); ok {
+		return own.gate.Keys(ctx, m.client)
+	}
+	return m.client.Keys(ctx, "*"+defaultLock+"*").Result()
+}
 
 // state returns an error unless the master is up and, as asked, paused or not. The caller holds mu.
 func (m *Master) state(op string, paused bool) error {

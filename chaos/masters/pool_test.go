@@ -1,6 +1,7 @@
 package masters_test
 
 import (
+	"context"
 	"io"
 	"net"
 	"os"
@@ -161,4 +162,26 @@ func TestStartEarlyPutsTheMastersIntoThePool(t *testing.T) {
 	if a, b := p.Idle("A"), p.Idle("B"); a != 2 || b != 1 {
 		t.Errorf("%d masters A and %d masters B are idle, want 2 and 1", a, b)
 	}
+}
+
+func TestReturnDiscardsAMasterWithAChangedSetting(t *testing.T) {
+	masterstest.Need(t, masters.Process)
+	p := newPool(t, masters.Process)
+	all := take(t, p, 1, masters.NoPersistence)
+	do(t, all[0], "CONFIG", "SET", "min-replicas-max-lag", "7")
+	must(t, p.Return(all))
+	wantReply(t, take(t, p, 1, masters.NoPersistence)[0], "min-replicas-max-lag 10", "CONFIG", "GET", "min-replicas-max-lag")
+}
+
+func TestWithPolicyRestoresThePolicyAfterAnInterrupt(t *testing.T) {
+	masterstest.Need(t, masters.Process)
+	m := take(t, newPool(t, masters.Process), 1, masters.NoPersistence)[0]
+	ctx, interrupt := context.WithCancel(bounded(t))
+	_, err := m.WithPolicy(ctx, "volatile-ttl", func() (string, error) {
+		wantReply(t, m, "maxmemory-policy volatile-ttl", "CONFIG", "GET", "maxmemory-policy")
+		interrupt()
+		return "", ctx.Err()
+	})
+	mustBe(t, err, context.Canceled)
+	wantReply(t, m, "maxmemory-policy noeviction", "CONFIG", "GET", "maxmemory-policy")
 }

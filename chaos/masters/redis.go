@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"net"
 	"path/filepath"
 	"strings"
@@ -62,6 +63,8 @@ type redisServer struct {
 	group  serverGroup
 	client *redis.Client
 	aof    *aof // with AOFEverysec only
+
+	settings map[string]string // at its start
 }
 
 // args sets everything that a lock depends on, so that no configuration file and no version's default changes a result.
@@ -121,13 +124,14 @@ func (s *redisServer) awaitReady(ctx context.Context) error {
 		}
 		return err
 	}
-	dir, err := s.client.ConfigGet(ctx, "dir").Result()
+	settings, err := s.client.ConfigGet(ctx, "*").Result()
 	if err != nil && !errors.As(err, new(redis.Error)) { // this server would not refuse the command
 		return err
 	}
-	if dir["dir"] != s.Dir {
+	if settings["dir"] != s.Dir {
 		return fmt.Errorf("%w: another server replies at %s", ErrPortTaken, s.addr)
 	}
+	s.settings = settings
 	version, err := info(ctx, s.client, "server", "redis_version")
 	if err != nil {
 		return err
@@ -180,11 +184,21 @@ func (s *redisServer) Reset(ctx context.Context) error {
 		s.client.Do(ctx, "CLIENT", "KILL", "TYPE", "pubsub").Err(),
 		s.client.FlushAll(ctx).Err(),
 		s.client.ScriptFlush(ctx).Err(),
+		s.proveSettings(ctx),
 	)
 	if err != nil || s.aof == nil {
 		return err
 	}
 	return s.aof.syncAll(ctx, s.client)
+}
+
+// proveSettings returns an error if a fault or a lock program has left a setting changed.
+func (s *redisServer) proveSettings(ctx context.Context) error {
+	settings, err := s.client.ConfigGet(ctx, "*").Result()
+	if err == nil && !maps.Equal(settings, s.settings) {
+		return errors.New("its settings have changed")
+	}
+	return err
 }
 
 func (s *redisServer) Close() error {

@@ -140,6 +140,8 @@ func (b *backend) Evict(_ context.Context, policy string, keys []string) (string
 		if strings.HasPrefix(policy, "volatile-") && b.redis.TTL(key) == 0 {
 			return "", masters.NoEffect("key %s has no TTL, so %s keeps it", key, policy)
 		}
+	}
+	for _, key := range keys {
 		b.redis.Del(key)
 	}
 	return "emulated: deleted in place of an eviction by " + policy + ": " + strings.Join(keys, " and "), nil

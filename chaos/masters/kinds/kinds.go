@@ -13,7 +13,6 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/masters/embedded"
 	"github.com/quorumlock/quorumlock/internal/masterlist"
 	"github.com/quorumlock/quorumlock/internal/spelling"
-	"github.com/quorumlock/quorumlock/redlock"
 )
 
 // All returns the kinds that the harness can start, the one nearest to production first.
@@ -81,17 +80,5 @@ func existing(ctx context.Context, list string) (masters.Kind, string, error) {
 	}
 	kind := masters.Existing(urls)
 	reason, err := kind.Available(ctx)
-	if err != nil {
-		return nil, "", err
-	}
-	return kind, reason, checkFitness(ctx, urls)
-}
-
-// checkFitness returns an error if the lock's client refuses to use these masters.
-func checkFitness(ctx context.Context, urls []string) error {
-	client, err := redlock.Connect(ctx, urls)
-	if err != nil {
-		return err
-	}
-	return client.Close()
+	return kind, reason, err
 }

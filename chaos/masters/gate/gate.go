@@ -1,0 +1,151 @@
+// Package gate protects a Redis master that another user runs. A [Gate] is a relay on loopback, and the only part of the harness that
+// connects to the master. It passes on plain questions, and commands whose keys all contain the name of the run's lock. Every other
+// command gets a NOPERM error, also inside a script. The gate remembers the keys, so that deleting them needs no scan.
+//
+// The gate stops mistakes. It is not a sandbox for a script that is written to escape.
+package gate
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"io"
+	"net"
+	"strconv"
+	"sync"
+	"time"
+)
+
+// Config describes a master, and the part of it that belongs to the run.
+type Config struct {
+	Addr     string // host:port
+	Database int
+	Lock     string // in the name of every key of the run, and of no other key
+}
+
+// Gate relays commands to one master. Its methods may be called from any goroutine.
+type Gate struct {
+	config   Config
+	listener net.Listener
+	running  sync.WaitGroup
+
+	mu      sync.Mutex
+	clients map[net.Conn]chan struct{} // the channel is closed when the master has ended the connection too
+	keys    map[string]bool            // that commands have named
+	hashes  map[string]string          // of guarded scripts, by the hashes that clients use
+}
+
+const (
+	dialTimeout  = 5 * time.Second
+	drainTimeout = 2 * time.Second // for the last replies of a master, after its client has gone
+)
+
+// Open starts a gate. It returns an error if the master accepts no connection.
+func Open(ctx context.Context, c Config) (*Gate, error) {
+	g := &Gate{config: c, clients: map[net.Conn]chan struct{}{}, keys: map[string]bool{}, hashes: map[string]string{}}
+	master, err := g.dial(ctx)
+	if err != nil {
+		return nil, err
+	}
+	master.Close()
+	if g.listener, err = net.Listen("tcp", "127.0.0.1:0"); err != nil {
+		return nil, err
+	}
+	g.running.Go(g.acceptAll)
+	return g, nil
+}
+
+// Addr returns the host:port that clients use instead of the master's.
+func (g *Gate) Addr() string { return g.listener.Addr().String() }
+
+// Close ends all connections, and frees the port. It deletes no key.
+func (g *Gate) Close() error {
+	err := g.listener.Close()
+	g.running.Wait()
+	g.disconnect()
+	return err
+}
+
+func (g *Gate) dial(ctx context.Context) (net.Conn, error) {
+	return (&net.Dialer{Timeout: dialTimeout}).DialContext(ctx, "tcp", g.config.Addr)
+}
+
+func (g *Gate) acceptAll() {
+	for {
+		client, err := g.listener.Accept()
+		switch {
+		case err == nil:
+			g.accept(client)
+		case errors.Is(err, net.ErrClosed):
+			return
+		default: // such as too many open files
+			time.Sleep(10 * time.Millisecond)
+		}
+	}
+}
+
+func (g *Gate) accept(client net.Conn) {
+	ended := make(chan struct{})
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.clients[client] = ended
+	go func() {
+		defer close(ended)
+		g.relay(client)
+		g.mu.Lock()
+		defer g.mu.Unlock()
+		delete(g.clients, client)
+	}()
+}
+
+// disconnect ends all connections, and waits until the master has carried out the commands that are on their way.
+func (g *Gate) disconnect() {
+	var all []chan struct{}
+	g.mu.Lock()
+	for client, ended := range g.clients {
+		client.Close()
+		all = append(all, ended)
+	}
+	g.mu.Unlock()
+	for _, ended := range all {
+		<-ended
+	}
+}
+
+// relay serves one connection until both sides have ended it.
+func (g *Gate) relay(client net.Conn) {
+	defer client.Close()
+	master, err := g.dial(context.Background())
+	if err != nil {
+		return
+	}
+	defer master.Close()
+	var replying sync.WaitGroup
+	replying.Go(func() {
+		io.Copy(struct{ io.Writer }{client}, struct{ io.Reader }{master}) // bare connections would splice, with two more open files
+		client.Close()
+		io.Copy(io.Discard, master)
+	})
+	g.forward(client, master)
+	master.(*net.TCPConn).CloseWrite()
+	master.SetReadDeadline(time.Now().Add(drainTimeout))
+	replying.Wait()
+}
+
+// forward passes on commands until a connection fails. It encodes each anew, so that the master reads exactly what was checked.
+func (g *Gate) forward(client, master net.Conn) {
+	f := filter{Gate: g, database: strconv.Itoa(g.config.Database), selected: g.config.Database == 0}
+	for in := bufio.NewReader(client); ; {
+		command, err := readCommand(in)
+		if err != nil {
+			return
+		}
+		if len(command) == 0 {
+			continue
+		}
+		master.SetWriteDeadline(time.Now().Add(dialTimeout))
+		if _, err := master.Write(encode(f.apply(command))); err != nil {
+			return
+		}
+	}
+}

@@ -1,0 +1,76 @@
+package gate
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/redis/go-redis/v9"
+)
+
+// undeclaredSuffix ends the key in which guard.lua lists the keys that scripts have used and not declared.
+const undeclaredSuffix = ":undeclared"
+
+func (g *Gate) listKey() string { return g.config.Lock + undeclaredSuffix }
+
+// Keys returns the keys of the run that exist. The client must be connected to the gate.
+func (g *Gate) Keys(ctx context.Context, client *redis.Client) ([]string, error) {
+	named, err := g.namedKeys(ctx, client)
+	if err != nil {
+		return nil, err
+	}
+	return keysWith(ctx, client, "exists", named)
+}
+
+// DeleteKeys ends all connections, and deletes the keys of the run. The client must be connected to the gate.
+func (g *Gate) DeleteKeys(ctx context.Context, client *redis.Client) error {
+	g.disconnect()
+	named, err := g.namedKeys(ctx, client)
+	if err != nil || len(named) == 0 {
+		return err
+	}
+	if _, err := keysWith(ctx, client, "del", append(named, g.listKey())); err != nil {
+		return err
+	}
+	left, err := keysWith(ctx, client, "del", named) // the proof needs no other right than the locks do
+	if len(left) > 0 {
+		return fmt.Errorf("a client still writes %q", left)
+	}
+	return err
+}
+
+// namedKeys returns all keys that commands and scripts have used, except the list of guard.lua.
+func (g *Gate) namedKeys(ctx context.Context, client *redis.Client) ([]string, error) {
+	undeclared, err := client.Get(ctx, g.listKey()).Result()
+	if err != nil && !errors.Is(err, redis.Nil) {
+		return nil, err
+	}
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	for key := range strings.SplitSeq(undeclared, "\x00") {
+		if g.owns(key) {
+			g.keys[key] = true
+		}
+	}
+	delete(g.keys, g.listKey())
+	return slices.Sorted(maps.Keys(g.keys)), nil
+}
+
+// keysWith sends a command for each key, and returns the keys whose reply is 1.
+func keysWith(ctx context.Context, client *redis.Client, command string, keys []string) (found []string, err error) {
+	pipe := client.Pipeline()
+	var replies []*redis.Cmd
+	for _, key := range keys {
+		replies = append(replies, pipe.Do(ctx, command, key))
+	}
+	_, err = pipe.Exec(ctx)
+	for i, reply := range replies {
+		if reply.Val() == int64(1) {
+			found = append(found, keys[i])
+		}
+	}
+	return found, err
+}
