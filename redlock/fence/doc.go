@@ -15,15 +15,15 @@
 // This is wrong, even though each write carries its token:
 //
 //	SELECT total FROM account WHERE id = 1
-//	UPDATE account SET total = $3, token = $2 WHERE id = $1 AND token <= $2
+//	UPDATE account SET token = $1, total = $2 WHERE id = $3 AND token <= $1
 //
 // Client A (token 33) reads 100 and is paused, and its lease ends. Client B (token 34) reads 100. Client A continues and writes 101. The
 // guard accepts the write, because it has not seen token 34 yet. Client B writes 101 too. Two deposits were made, and one is lost.
 //
 // This is right:
 //
-//	UPDATE account SET token = $2 WHERE id = $1 AND token <= $2 RETURNING total
-//	UPDATE account SET total = $3, token = $2 WHERE id = $1 AND token <= $2
+//	UPDATE account SET token = $1 WHERE id = $2 AND token <= $1 RETURNING total
+//	UPDATE account SET token = $1, total = $2 WHERE id = $3 AND token <= $1
 //
 // Here the read of client B records token 34, so the guard refuses the write of client A. Every read of this package works like this. A
 // client that writes nothing based on what it reads may read without a token, past the guard.

@@ -95,8 +95,8 @@ func ExampleSQL() {
 		fmt.Println("B:", deposit(34, func() {}))
 	}))
 	// Output:
-	// UPDATE account SET token = $2 WHERE id = $1 AND token <= $2 RETURNING total
-	// UPDATE account SET token = $2, total = $3 WHERE id = $1 AND token <= $2
+	// UPDATE account SET token = CASE WHEN id = $1 THEN $2 ELSE token END WHERE id = $1 AND token <= $2 RETURNING total
+	// UPDATE account SET token = CASE WHEN id = $1 THEN $2 ELSE token END, total = $3 WHERE id = $1 AND token <= $2
 	// B: <nil>
 	// A: fence: stale fencing token: 33 is below 34
 }

@@ -16,10 +16,10 @@ import (
 
 var invoices = fence.SQL{Table: "invoice", Key: "id", Mark: "token", Columns: []string{"state", "total"}}
 
-func TestStatementsMatchTheDocumentation(t *testing.T) {
+func TestStatementsTakeTheKeyThenTheTokenThenTheValues(t *testing.T) {
 	for got, want := range map[string]string{
-		invoices.ReadStatement():  "UPDATE invoice SET token = $2 WHERE id = $1 AND token <= $2 RETURNING state, total",
-		invoices.WriteStatement(): "UPDATE invoice SET token = $2, state = $3, total = $4 WHERE id = $1 AND token <= $2",
+		invoices.ReadStatement():  "UPDATE invoice SET token = CASE WHEN id = $1 THEN $2 ELSE token END WHERE id = $1 AND token <= $2 RETURNING state, total",
+		invoices.WriteStatement(): "UPDATE invoice SET token = CASE WHEN id = $1 THEN $2 ELSE token END, state = $3, total = $4 WHERE id = $1 AND token <= $2",
 	} {
 		if got != want {
 			t.Errorf("got  %s\nwant %s", got, want)
