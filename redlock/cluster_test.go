@@ -15,7 +15,6 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/masters"
 	"github.com/quorumlock/quorumlock/chaos/masters/masterstest"
 	"github.com/quorumlock/quorumlock/chaos/proxy"
-	"github.com/quorumlock/quorumlock/internal/testenv"
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
@@ -30,23 +29,21 @@ type cluster struct {
 	direct  []*redis.Client
 }
 
-// startMasters starts n redis-servers or, where there are none, embedded masters. They end with the test.
+// startMasters returns n redis-servers or, where there are none, embedded masters.
 func startMasters(t testing.TB, n int) *cluster {
 	t.Helper()
 	return start(t, masterstest.ProcessOrEmbedded(t), n, masters.NoPersistence)
 }
 
-// startServers starts n redis-servers. If this machine cannot run that, the test ends.
+// startServers returns n redis-servers, or skips the test.
 func startServers(t testing.TB, n int) *cluster {
 	t.Helper()
-	testenv.RedisServer(t)
 	return start(t, masters.Process, n, masters.NoPersistence)
 }
 
 func start(t testing.TB, kind masters.Kind, n int, persistence masters.Persistence) *cluster {
 	t.Helper()
-	all, err := masters.Start(bounded(t), masters.Config{Kind: kind, N: n, Persistence: persistence, Dir: t.TempDir()})
-	must(t, err)
+	all := masterstest.Take(t, kind, n, persistence)
 	c := &cluster{t: t, masters: all}
 	for _, master := range all {
 		client := redis.NewClient(&redis.Options{
@@ -54,7 +51,7 @@ func start(t testing.TB, kind masters.Kind, n int, persistence masters.Persisten
 			MaintNotificationsConfig: &maintnotifications.Config{Mode: maintnotifications.ModeDisabled},
 		})
 		c.direct = append(c.direct, client)
-		t.Cleanup(func() { must(t, errors.Join(client.Close(), master.Close())) })
+		t.Cleanup(func() { must(t, client.Close()) })
 	}
 	return c
 }
@@ -72,15 +69,7 @@ func (c *cluster) addrs() (addrs []string) {
 }
 
 // urls returns a URL for each master. user is empty, or a name with a password.
-func (c *cluster) urls(user string) (urls []string) {
-	if user != "" {
-		user += "@"
-	}
-	for _, addr := range c.addrs() {
-		urls = append(urls, "redis://"+user+addr)
-	}
-	return urls
-}
+func (c *cluster) urls(user string) []string { return masterstest.URLs(c.masters, user) }
 
 // clients returns a go-redis client for each master.
 func (c *cluster) clients() []redis.UniversalClient { return clientsOf(c.t, c.addrs()...) }
@@ -192,10 +181,7 @@ func (c *cluster) each(do func(ctx context.Context, master *redis.Client) error,
 // run has some of the masters run a command, all if none is named. Its words are separated by spaces.
 func (c *cluster) run(command string, which ...int) {
 	c.t.Helper()
-	var words []any
-	for _, word := range strings.Fields(command) {
-		words = append(words, word)
-	}
+	words := masterstest.Words(command)
 	c.each(func(ctx context.Context, master *redis.Client) error { return master.Do(ctx, words...).Err() }, which...)
 }
 

@@ -12,6 +12,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/quorumlock/quorumlock/chaos/masters/masterstest"
 	"github.com/quorumlock/quorumlock/internal/testenv"
 	"github.com/quorumlock/quorumlock/redlock"
 )
@@ -42,7 +43,7 @@ func TestMain(m *testing.M) { os.Exit(runTests(m)) }
 func runTests(m *testing.M) int {
 	redis.SetLogger(noLog{})
 	before := runtime.NumGoroutine()
-	status := m.Run()
+	status := masterstest.Main(m)
 	for start := time.Now(); status == 0 && runtime.NumGoroutine() > before; time.Sleep(time.Millisecond) {
 		if time.Since(start) > time.Minute {
 			stacks := make([]byte, 1<<20)

@@ -13,7 +13,6 @@ import (
 
 	"github.com/quorumlock/quorumlock/chaos/masters"
 	"github.com/quorumlock/quorumlock/chaos/masters/embedded"
-	"github.com/quorumlock/quorumlock/chaos/masters/masterstest"
 	"github.com/quorumlock/quorumlock/internal/testenv"
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/transport"
@@ -69,7 +68,6 @@ func TestReleaseWakesTheClientThatHasWaitedLongest(t *testing.T) {
 }
 
 func wakesInOrder(t *testing.T, kind masters.Kind) {
-	masterstest.Need(t, kind)
 	c := start(t, kind, 1, masters.NoPersistence)
 	l := take(t, c.client(), "lock")
 	subscription := c.direct[0].Subscribe(bounded(t), "first", "second", "third")

@@ -7,6 +7,7 @@ import (
 
 	"github.com/quorumlock/quorumlock/chaos/masters"
 	"github.com/quorumlock/quorumlock/chaos/masters/embedded"
+	"github.com/quorumlock/quorumlock/chaos/masters/kinds/kindstest"
 	"github.com/quorumlock/quorumlock/chaos/masters/masterstest"
 	"github.com/quorumlock/quorumlock/chaos/proxy"
 	"github.com/quorumlock/quorumlock/internal/testenv"
@@ -31,7 +32,7 @@ func startEmbedded(t *testing.T) *masters.Master {
 }
 
 func TestDoReturnsTheRepliesOfRedisAsText(t *testing.T) {
-	masterstest.OnEachKind(t, func(t *testing.T, c masters.Config) {
+	kindstest.OnEachKind(t, func(t *testing.T, c masters.Config) {
 		r := connectTo(t, masterstest.Start(t, c)[0].Addr())
 		for _, step := range []struct {
 			command []string

@@ -20,6 +20,7 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/live"
 	"github.com/quorumlock/quorumlock/chaos/masters"
 	"github.com/quorumlock/quorumlock/chaos/masters/embedded"
+	"github.com/quorumlock/quorumlock/chaos/masters/kinds/kindstest"
 	"github.com/quorumlock/quorumlock/chaos/masters/masterstest"
 	"github.com/quorumlock/quorumlock/chaos/resource"
 	"github.com/quorumlock/quorumlock/chaos/scenarios"
@@ -30,7 +31,7 @@ import (
 var (
 	bounded    = testenv.Bounded
 	must       = testenv.NoError
-	onEachKind = masterstest.OnEachKind
+	onEachKind = kindstest.OnEachKind
 	newPool    = masterstest.NewPool
 )
 

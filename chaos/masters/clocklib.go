@@ -11,6 +11,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"runtime"
+	"sync"
 	"sync/atomic"
 	"syscall"
 	"time"
@@ -44,19 +45,37 @@ func clockLibrary(ctx context.Context, dir string) (path string, err error) {
 	}
 	part.Close()
 	defer os.Remove(part.Name())
-	ctx, cancel := context.WithTimeout(ctx, time.Minute)
-	defer cancel()
-	// The library must work with the C library of any container, so it is not linked to this machine's.
-	cmd := exec.CommandContext(ctx, cc, "-std=c11", "-O2", "-fPIC", "-shared", "-nostdlib", "-o", part.Name(), "-x", "c", "-")
-	cmd.Stdin = bytes.NewReader(clockSource)
-	cmd.Env = append(os.Environ(), "TMPDIR="+dir) // if it is interrupted, its files are removed with the folder
-	if out, err := cmd.CombinedOutput(); err != nil {
-		return "", Unsupported("%s cannot compile the clock library: %w: %s", cc, err, bytes.TrimSpace(out))
+	if err := compileClock(ctx, cc, part.Name()); err != nil {
+		return "", Unsupported("%s cannot compile the clock library: %w", cc, err)
 	}
 	if err := errors.Join(os.Chmod(part.Name(), 0o644), os.Rename(part.Name(), lib)); err != nil {
 		return "", Unsupported("compile the clock library: %w", err)
 	}
 	return lib, nil
+}
+
+// compiledClocks has the bytes of the library, by the path of the compiler.
+var compiledClocks sync.Map
+
+// compileClock writes the library to a file. It copies what this process has compiled before.
+func compileClock(ctx context.Context, cc, path string) error {
+	if library, ok := compiledClocks.Load(cc); ok {
+		return os.WriteFile(path, library.([]byte), 0o644)
+	}
+	ctx, cancel := context.WithTimeout(ctx, time.Minute)
+	defer cancel()
+	// The library must work with the C library of any container, so it is not linked to this machine's.
+	cmd := exec.CommandContext(ctx, cc, "-std=c11", "-O2", "-fPIC", "-shared", "-nostdlib", "-o", path, "-x", "c", "-")
+	cmd.Stdin = bytes.NewReader(clockSource)
+	cmd.Env = append(os.Environ(), "TMPDIR="+filepath.Dir(path)) // if it is interrupted, its files are removed with the folder
+	if out, err := cmd.CombinedOutput(); err != nil {
+		return fmt.Errorf("%w: %s", err, bytes.TrimSpace(out))
+	}
+	library, err := os.ReadFile(path)
+	if err == nil {
+		compiledClocks.Store(cc, library)
+	}
+	return err
 }
 
 func findCompiler() (string, bool) {

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/quorumlock/chaos/masters"
+	"github.com/quorumlock/quorumlock/chaos/masters/kinds/kindstest"
 	"github.com/quorumlock/quorumlock/chaos/masters/masterstest"
 	"github.com/quorumlock/quorumlock/internal/testenv"
 )
@@ -16,8 +17,8 @@ var (
 	mustBe     = testenv.ErrorIs
 	mustSay    = testenv.ErrorContains
 
-	onEachKind   = masterstest.OnEachKind
-	onEachMaster = masterstest.OnEachMaster
+	onEachKind   = kindstest.OnEachKind
+	onEachMaster = kindstest.OnEachMaster
 	needClock    = masterstest.NeedClock
 	start        = masterstest.Start
 	newPool      = masterstest.NewPool

@@ -281,6 +281,14 @@ func (m *Master) Close() error {
 	return nil
 }
 
+// HadFault reports whether the master is a redis-server that was ever killed or paused, or whose clock was stepped.
+func (m *Master) HadFault() bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	s, ok := m.backend.(*redisServer)
+	return ok && s.HadFault
+}
+
 // Log returns what the server has written to its log since it was last started.
 func (m *Master) Log() string {
 	m.mu.Lock()

@@ -16,6 +16,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/quorumlock/chaos/masters"
+	"github.com/quorumlock/quorumlock/chaos/masters/kinds/kindstest"
 	"github.com/quorumlock/quorumlock/chaos/masters/masterstest"
 	"github.com/quorumlock/quorumlock/chaos/proxy"
 )
@@ -86,7 +87,7 @@ func TestDropLosesHeldAndLaterBytesOfOneDirection(t *testing.T) {
 
 // A client that stops waiting for a lost reply must not take the next reply for it.
 func TestDropNeverMixesUpReplies(t *testing.T) {
-	masterstest.OnEachMaster(t, func(t *testing.T, m *masters.Master) {
+	kindstest.OnEachMaster(t, func(t *testing.T, m *masters.Master) {
 		p := startProxy(t, m.Addr())
 		ctx := bounded(t)
 		db := redis.NewClient(&redis.Options{
@@ -144,7 +145,7 @@ func TestHealResetsOnlyConnectionsThatLostBytes(t *testing.T) {
 }
 
 func TestCutHidesTheEndOfTheServer(t *testing.T) {
-	masterstest.OnEachMaster(t, func(t *testing.T, m *masters.Master) {
+	kindstest.OnEachMaster(t, func(t *testing.T, m *masters.Master) {
 		p := startProxy(t, m.Addr())
 		client := dial(t, p.Addr())
 		send(t, client, masterstest.Encode("PING"))

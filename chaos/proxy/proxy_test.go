@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/quorumlock/chaos/masters"
+	"github.com/quorumlock/quorumlock/chaos/masters/kinds/kindstest"
 	"github.com/quorumlock/quorumlock/chaos/masters/masterstest"
 	"github.com/quorumlock/quorumlock/chaos/proxy"
 	"github.com/quorumlock/quorumlock/internal/testenv"
@@ -124,7 +125,7 @@ func TestProxyRelaysBothWays(t *testing.T) {
 }
 
 func TestProxyRelaysCommandsBeforeAndAfterARestart(t *testing.T) {
-	masterstest.OnEachMaster(t, func(t *testing.T, m *masters.Master) {
+	kindstest.OnEachMaster(t, func(t *testing.T, m *masters.Master) {
 		p := startProxy(t, m.Addr())
 		client, err := masters.NewClient(m.URL(p.Addr()))
 		must(t, err)

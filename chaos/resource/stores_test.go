@@ -13,6 +13,7 @@ import (
 	"github.com/quorumlock/quorumlock/chaos"
 	"github.com/quorumlock/quorumlock/chaos/masters"
 	"github.com/quorumlock/quorumlock/chaos/masters/embedded"
+	"github.com/quorumlock/quorumlock/chaos/masters/kinds/kindstest"
 	"github.com/quorumlock/quorumlock/chaos/masters/masterstest"
 	"github.com/quorumlock/quorumlock/chaos/proxy"
 	"github.com/quorumlock/quorumlock/chaos/resource"
@@ -33,7 +34,7 @@ func TestStoresGuardTheirValues(t *testing.T) {
 		t.Run("and refuse an unknown guard", func(t *testing.T) { refusesAnUnknownGuard(t, stores) })
 	}
 	t.Run("redis", func(t *testing.T) {
-		masterstest.OnEachKind(t, func(t *testing.T, c masters.Config) {
+		kindstest.OnEachKind(t, func(t *testing.T, c masters.Config) {
 			m := masterstest.Start(t, c)[0]
 			stores, err := resource.Redis(m.URL(m.Addr()), "test")
 			must(t, err)

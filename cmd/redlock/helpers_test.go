@@ -22,6 +22,7 @@ import (
 	"github.com/redis/go-redis/v9/logging"
 
 	"github.com/quorumlock/quorumlock/chaos/masters"
+	"github.com/quorumlock/quorumlock/chaos/masters/masterstest"
 	"github.com/quorumlock/quorumlock/internal/job"
 	"github.com/quorumlock/quorumlock/internal/testenv"
 	"github.com/quorumlock/quorumlock/redlock"
@@ -57,7 +58,7 @@ func TestMain(m *testing.M) {
 		}
 	}
 	os.Unsetenv(nodesVar) // it would differ from the masters of each test
-	os.Exit(m.Run())
+	os.Exit(masterstest.Main(m))
 }
 
 // runTestChild prints each signal that it receives. A polite child ends when it is asked to.
@@ -105,26 +106,14 @@ type cluster struct {
 	masters []*masters.Master
 }
 
-// startMasters starts n redis-servers with the recommended settings. If this machine cannot run that, the test ends.
+// startMasters returns n redis-servers with the recommended settings, or skips the test.
 func startMasters(t *testing.T, n int) *cluster {
 	t.Helper()
-	testenv.RedisServer(t)
-	started, err := masters.Start(bounded(t), masters.Config{Kind: masters.Process, N: n, Dir: t.TempDir(), Persistence: masters.AOFAlways})
-	must(t, err)
-	for _, master := range started {
-		t.Cleanup(func() { must(t, master.Close()) })
-	}
-	return &cluster{t, started}
+	return &cluster{t, masterstest.Take(t, masters.Process, n, masters.AOFAlways)}
 }
 
 // urls returns the URL of each master, with user in front of the host.
-func (c *cluster) urls(user string) []string {
-	var urls []string
-	for _, master := range c.masters {
-		urls = append(urls, "redis://"+user+master.Addr())
-	}
-	return urls
-}
+func (c *cluster) urls(user string) []string { return masterstest.URLs(c.masters, user) }
 
 // env returns an environment with the masters' URLs.
 func (c *cluster) env() []string { return envWith(c.urls("")...) }
@@ -136,10 +125,7 @@ func envWith(urls ...string) []string {
 // do sends one command to these masters, or to all if none is given.
 func (c *cluster) do(command string, masters ...int) {
 	c.t.Helper()
-	var args []any
-	for _, arg := range strings.Fields(command) {
-		args = append(args, arg)
-	}
+	args := masterstest.Words(command)
 	if len(masters) == 0 {
 		for i := range c.masters {
 			masters = append(masters, i)

@@ -76,7 +76,7 @@ func TestCommandsUseAndShowReaders(t *testing.T) {
 func TestDoctorNamesTheRightsForSlotsAndReaders(t *testing.T) {
 	c := startMasters(t, 1)
 	c.do("ACL SETUSER locks on >secret ~k ~{k}:fence ~{k}:wait ~quorumlock:check:fence &* +@all")
-	env := envWith(c.urls("locks:secret@")...)
+	env := envWith(c.urls("locks:secret")...)
 	execute(env, "doctor", "--key=k").want(t, exitWarning)
 	execute(env, "status", "k").want(t, 0, "k: free")
 	execute(env, "doctor", "--key=k", "--slots=2").want(t, exitCritical, "<user> '~{k}:slot:1' '~{k}:slot:1:fence'")

@@ -61,7 +61,7 @@ func TestListShowsLocksAndNoOtherData(t *testing.T) {
 	}
 	execute(c.env(), "list").want(t, 0, a.Locks[0].Holder, `"b\n*"`, "locks: 6\n")
 
-	user := envWith(c.urls("locks:secret@")...)
+	user := envWith(c.urls("locks:secret")...)
 	c.do("ACL SETUSER locks on >secret ~a ~{a}* +get")
 	execute(user, "list").want(t, exitNoQuorum, "+scan")
 	c.do("ACL SETUSER locks +scan")

@@ -18,7 +18,7 @@ const secret = "s3cr3t"
 func TestOutputContainsNoPassword(t *testing.T) {
 	c := startMasters(t, 3)
 	c.do("ACL SETUSER locker on >" + secret + " ~* &* +@all")
-	good, wrong := envWith(c.urls("locker:"+secret+"@")...), envWith(c.urls("nobody:"+secret+"@")...)
+	good, wrong := envWith(c.urls("locker:"+secret)...), envWith(c.urls("nobody:"+secret)...)
 	file := filepath.Join(t.TempDir(), "password")
 	must(t, os.WriteFile(file, []byte(secret+"\n"), 0o600))
 	printSecrets := []string{"sh", "-c", "env; cat /proc/$$/environ /proc/$PPID/cmdline 2>/dev/null; true"}
@@ -36,9 +36,9 @@ func TestOutputContainsNoPassword(t *testing.T) {
 		return append(append([]string{"run", "--key", "k", longTTL, "--wait", "0"}, args...), printSecrets...)
 	}
 	check(0, good, run()...)
-	check(0, envWith(c.urls("locker@")...), run("--password-file", file)...)
+	check(0, envWith(c.urls("locker")...), run("--password-file", file)...)
 	must(t, os.WriteFile(file, []byte("not "+secret), 0o600))
-	check(exitNoQuorum, envWith(c.urls("locker@")...), run("--password-file", file)...)
+	check(exitNoQuorum, envWith(c.urls("locker")...), run("--password-file", file)...)
 	check(exitNoQuorum, wrong, run()...)
 	check(-1, good, "doctor")
 	check(exitCritical, wrong, "doctor")
@@ -48,7 +48,7 @@ func TestOutputContainsNoPassword(t *testing.T) {
 	check(exitNoQuorum, wrong, "status", "k")
 	check(0, good, "bench", "--count", "1", "--clients", "1", longTTL)
 	check(exitNoQuorum, wrong, "bench", "--count", "1", "--clients", "1", longTTL)
-	got := execute(nil, "status", "k", "--masters", c.urls("locker:" + secret + "@")[0])
+	got := execute(nil, "status", "k", "--masters", c.urls("locker:" + secret)[0])
 	got.want(t, 0, "warning: every user of this machine can read a password")
 
 	// URLs in which the password looks like another part, and texts that are not URLs.
@@ -64,7 +64,7 @@ func TestOutputContainsNoPassword(t *testing.T) {
 	}
 	check(exitUsage, envWith("redis://user:1,s3cr3t@h"), run()...) // a comma separates URLs in the variable
 	for _, before := range []string{"", "1#", "1/", "1?", "1@", "1 ", `1"`, "1\\", "1\t", "1%", "é"} {
-		url := c.urls("locker:" + before + secret + "@")[0]
+		url := c.urls("locker:" + before + secret)[0]
 		check(exitUsage, nil, url)
 		check(exitUsage, nil, "run", "--key", "k", "--wait", url)
 		check(exitUsage, nil, "run", "--key", "k", "--ttl="+url)

@@ -30,7 +30,7 @@ func TestInitLetsMastersCountInStrictMode(t *testing.T) {
 	execute(c.env(), "status", "--strict", "k").want(t, 0, "free on 4 of 5", "has no marker", " 1234567")
 	execute(c.env(), "doctor", "--strict").want(t, exitWarning, "has no marker")
 	c.do("ACL SETUSER locks on >secret ~k +@all")
-	execute(envWith(c.urls("locks:secret@")...), "doctor", "--strict").want(t, exitCritical, "~quorumlock:*")
+	execute(envWith(c.urls("locks:secret")...), "doctor", "--strict").want(t, exitCritical, "~quorumlock:*")
 	c.kill(4)
 	execute(c.env(), "init", short).want(t, exitNoQuorum, "4 of 5 masters have their marker", "connection refused")
 }

@@ -10,14 +10,15 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/quorumlock/quorumlock/chaos/masters"
+	"github.com/quorumlock/quorumlock/chaos/masters/masterstest"
 	"github.com/quorumlock/quorumlock/internal/postgres"
 	"github.com/quorumlock/quorumlock/internal/testenv"
-	"github.com/quorumlock/quorumlock/internal/testmasters"
 )
 
 const checkout = "../.."
 
-func TestMain(m *testing.M) { os.Exit(testmasters.Run(m)) }
+func TestMain(m *testing.M) { os.Exit(masterstest.Main(m)) }
 
 func TestReadmeProgramCompilesAndReportsARefusedWrite(t *testing.T) {
 	program := filepath.Join(t.TempDir(), "invoice")
@@ -35,7 +36,8 @@ func TestReadmeProgramCompilesAndReportsARefusedWrite(t *testing.T) {
 	testenv.NoError(t, err)
 	defer db.Close()
 	t.Setenv("DATABASE_URL", server.URL())
-	t.Setenv("REDLOCK_MASTERS", strings.Join(testmasters.URLs(), ","))
+	all := masterstest.Take(t, masterstest.ProcessOrEmbedded(t), 5, masters.AOFAlways)
+	t.Setenv("REDLOCK_MASTERS", strings.Join(masterstest.URLs(all, ""), ","))
 	_, err = db.Exec(`CREATE TABLE invoice (id int, state text, token bigint NOT NULL DEFAULT 0); INSERT INTO invoice VALUES (4711)`)
 	testenv.NoError(t, err)
 

@@ -18,8 +18,8 @@ import (
 	"github.com/caddyserver/certmagic"
 	"go.uber.org/zap"
 
+	"github.com/quorumlock/quorumlock/chaos/masters/masterstest"
 	"github.com/quorumlock/quorumlock/internal/testenv"
-	"github.com/quorumlock/quorumlock/internal/testmasters"
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/certmagiclock"
 	"github.com/quorumlock/quorumlock/redlock/redlocktest"
@@ -27,7 +27,7 @@ import (
 
 var must = testenv.NoError
 
-func TestMain(m *testing.M) { os.Exit(testmasters.Run(m)) }
+func TestMain(m *testing.M) { os.Exit(masterstest.Main(m)) }
 
 // issuer is a certificate authority that counts its certificates.
 type issuer struct{ issued atomic.Int32 }
@@ -99,7 +99,7 @@ func TestRenewLockLeaseAcquiresALostLockAgain(t *testing.T) {
 }
 
 func ExampleNew() {
-	locks, err := redlock.Connect(context.Background(), testmasters.URLs()) // of your masters
+	locks, err := redlock.Connect(context.Background(), masterstest.ExampleURLs()) // of your masters
 	if err != nil {
 		fmt.Println(err)
 		return

@@ -31,17 +31,13 @@ func runTests(m *testing.M) int {
 		}
 		flag.Set("test.skip", skip)
 	}
-	return m.Run()
+	return masterstest.Main(m)
 }
 
-// startRedis starts a redis-server or, where there is none, an embedded master, and returns its address. It ends with the test.
+// startRedis returns the address of a redis-server or, where there is none, of an embedded master.
 func startRedis(t testing.TB) (addr string) {
 	t.Helper()
-	kind := masterstest.ProcessOrEmbedded(t)
-	all, err := masters.Start(bounded(t), masters.Config{Kind: kind, N: 1, Dir: t.TempDir()})
-	must(t, err)
-	t.Cleanup(func() { must(t, all[0].Close()) })
-	return all[0].Addr()
+	return masterstest.Take(t, masterstest.ProcessOrEmbedded(t), 1, masters.NoPersistence)[0].Addr()
 }
 
 // connect returns a go-redis client of default options.

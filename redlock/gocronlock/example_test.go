@@ -7,14 +7,14 @@ import (
 
 	"github.com/go-co-op/gocron/v2"
 
-	"github.com/quorumlock/quorumlock/internal/testmasters"
+	"github.com/quorumlock/quorumlock/chaos/masters/masterstest"
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/gocronlock"
 )
 
 // Every machine runs this program, and one of them runs the job.
 func ExampleNewLocker() {
-	urls := testmasters.URLs() // of your masters
+	urls := masterstest.ExampleURLs() // of your masters
 	locks, err := redlock.Connect(context.Background(), urls)
 	if err != nil {
 		fmt.Println(err)

@@ -16,10 +16,11 @@ import (
 	"github.com/go-co-op/gocron/v2"
 	"github.com/jonboulle/clockwork"
 
+	"github.com/quorumlock/quorumlock/chaos/masters"
+	"github.com/quorumlock/quorumlock/chaos/masters/masterstest"
 	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/internal/child"
 	"github.com/quorumlock/quorumlock/internal/testenv"
-	"github.com/quorumlock/quorumlock/internal/testmasters"
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/gocronlock"
 )
@@ -43,7 +44,7 @@ func TestMain(m *testing.M) {
 		fmt.Fprintln(os.Stderr, schedule(strings.Split(urls, ",")))
 		os.Exit(1)
 	}
-	os.Exit(testmasters.Run(m))
+	os.Exit(masterstest.Main(m))
 }
 
 // schedule runs a job every second by a clock that is wrong. It prints the tick of each job.
@@ -88,6 +89,7 @@ func (s skewed) Until(t time.Time) time.Duration { return t.Sub(s.Now()) }
 type scheduler struct {
 	offset time.Duration
 	starts chan<- start
+	urls   []string
 }
 
 // start is the start of a job.
@@ -101,7 +103,7 @@ func (s scheduler) run(ctx context.Context) error {
 	ctx, kill := context.WithCancel(ctx)
 	defer kill()
 	cmd := exec.Command(os.Args[0])
-	cmd.Env = append(os.Environ(), mastersVar+"="+strings.Join(testmasters.URLs(), ","), offsetVar+"="+s.offset.String())
+	cmd.Env = append(os.Environ(), mastersVar+"="+strings.Join(s.urls, ","), offsetVar+"="+s.offset.String())
 	cmd.Stderr = os.Stderr
 	out, err := cmd.StdoutPipe()
 	if err != nil {
@@ -125,20 +127,21 @@ func (s scheduler) run(ctx context.Context) error {
 
 // Three schedulers have clocks that are up to 200 ms apart. Some die in the middle of a job, and masters restart one at a time.
 func TestLockerStartsOneJobPerTick(t *testing.T) {
+	all := masterstest.Take(t, masterstest.ProcessOrEmbedded(t), 5, masters.AOFAlways)
 	ctx, end := context.WithCancel(testenv.Bounded(t))
 	starts := make(chan start)
 	var running sync.WaitGroup
 	for _, offset := range []time.Duration{-100 * time.Millisecond, 0, 100 * time.Millisecond} {
 		running.Go(func() {
 			for ctx.Err() == nil {
-				if err := (scheduler{offset, starts}).run(ctx); err != nil {
+				if err := (scheduler{offset, starts, masterstest.URLs(all, "")}).run(ctx); err != nil {
 					t.Error(err)
 					return
 				}
 			}
 		})
 	}
-	running.Go(func() { restartMasters(ctx, t) })
+	running.Go(func() { restartMasters(ctx, t, all) })
 
 	counts := map[int]int{}
 	first, killed := 0, 0
@@ -165,9 +168,9 @@ func TestLockerStartsOneJobPerTick(t *testing.T) {
 }
 
 // restartMasters kills one master after the other, and restarts it with its data.
-func restartMasters(ctx context.Context, t *testing.T) {
+func restartMasters(ctx context.Context, t *testing.T, all []*masters.Master) {
 	for i := 0; ctx.Err() == nil; i++ {
-		m := testmasters.All[i%len(testmasters.All)]
+		m := all[i%len(all)]
 		must(t, m.Kill(context.Background()))
 		time.Sleep(tick / 3)
 		must(t, m.Restart(context.Background()))

@@ -8,8 +8,8 @@ import (
 
 	"github.com/pressly/goose/v3"
 
+	"github.com/quorumlock/quorumlock/chaos/masters/masterstest"
 	"github.com/quorumlock/quorumlock/internal/postgres"
-	"github.com/quorumlock/quorumlock/internal/testmasters"
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/gooselock"
 )
@@ -28,7 +28,7 @@ func ExampleNew() {
 		return
 	}
 	defer db.Close()
-	locks, err := redlock.Connect(ctx, testmasters.URLs()) // of your masters
+	locks, err := redlock.Connect(ctx, masterstest.ExampleURLs()) // of your masters
 	if err != nil {
 		fmt.Println(err)
 		return

@@ -9,9 +9,9 @@ import (
 
 	"github.com/pressly/goose/v3"
 
+	"github.com/quorumlock/quorumlock/chaos/masters/masterstest"
 	"github.com/quorumlock/quorumlock/internal/postgres"
 	"github.com/quorumlock/quorumlock/internal/testenv"
-	"github.com/quorumlock/quorumlock/internal/testmasters"
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/gooselock"
 	"github.com/quorumlock/quorumlock/redlock/redlocktest"
@@ -19,7 +19,7 @@ import (
 
 var must = testenv.NoError
 
-func TestMain(m *testing.M) { os.Exit(testmasters.Run(m)) } // for the example
+func TestMain(m *testing.M) { os.Exit(masterstest.Main(m)) } // for the example
 
 // open returns an empty database. If this machine cannot run that, the test ends.
 func open(t *testing.T) *sql.DB {

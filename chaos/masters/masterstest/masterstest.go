@@ -1,4 +1,4 @@
-// Package masterstest starts masters for tests.
+// Package masterstest gives masters to tests. [Take] lends them from a pool, which is much cheaper than [Start].
 package masterstest
 
 import (
@@ -9,30 +9,9 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/quorumlock/chaos/masters"
-	"github.com/quorumlock/quorumlock/chaos/masters/docker"
 	"github.com/quorumlock/quorumlock/chaos/masters/embedded"
-	"github.com/quorumlock/quorumlock/chaos/masters/kinds"
 	"github.com/quorumlock/quorumlock/internal/testenv"
 )
-
-// OnEachKind runs a test with one master of each kind that this machine has: processes and embedded masters without the race
-// detector, containers with it. So the two runs together cover all kinds, and run nothing twice.
-func OnEachKind(t *testing.T, test func(t *testing.T, c masters.Config)) {
-	for _, kind := range kinds.All() {
-		if raceDetector != (kind == docker.Kind) {
-			continue
-		}
-		t.Run(kind.String(), func(t *testing.T) {
-			Need(t, kind)
-			test(t, masters.Config{Kind: kind, N: 1, Dir: t.TempDir()})
-		})
-	}
-}
-
-// OnEachMaster is OnEachKind with a master that was started, without persistence.
-func OnEachMaster(t *testing.T, test func(t *testing.T, m *masters.Master)) {
-	OnEachKind(t, func(t *testing.T, c masters.Config) { test(t, Start(t, c)[0]) })
-}
 
 // Need skips the test unless this machine can run masters of a kind.
 func Need(t testing.TB, kind masters.Kind) {
@@ -54,21 +33,7 @@ func NeedClock(t testing.TB, kind masters.Kind) {
 	}
 }
 
-// ProcessOrEmbedded returns the kind for a test that also works without redis-server. A skipped subtest shows that it ran on stand-ins.
-func ProcessOrEmbedded(t testing.TB) masters.Kind {
-	t.Helper()
-	if _, err := masters.Process.Available(t.Context()); err == nil {
-		return masters.Process
-	}
-	if test, ok := t.(*testing.T); ok {
-		test.Run("on redis-server", func(t *testing.T) { Need(t, masters.Process) })
-	} else {
-		Need(t, masters.Process) // a benchmark of stand-ins would mislead
-	}
-	return embedded.Kind
-}
-
-// Start starts masters that end with the test.
+// Start starts new masters that end with the test, and checks that the test leaves no goroutine.
 func Start(t testing.TB, c masters.Config) []*masters.Master {
 	t.Helper()
 	testenv.LeavesNoGoroutine(t)
@@ -87,6 +52,25 @@ func NewPool(t testing.TB, kind masters.Kind) *masters.Pool {
 	p := masters.NewPool(kind, t.TempDir())
 	t.Cleanup(func() { testenv.NoError(t, p.Close()) })
 	return p
+}
+
+// URLs returns the URL of each master. user is empty, a name, or a name with a colon and a password.
+func URLs(all []*masters.Master, user string) (urls []string) {
+	if user != "" {
+		user += "@"
+	}
+	for _, m := range all {
+		urls = append(urls, "redis://"+user+m.Addr())
+	}
+	return urls
+}
+
+// Words splits a command at its spaces.
+func Words(command string) (words []any) {
+	for word := range strings.FieldsSeq(command) {
+		words = append(words, word)
+	}
+	return words
 }
 
 // Do sends one command and returns the reply as text, with a space between the elements of an array.

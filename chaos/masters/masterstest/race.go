@@ -1,5 +1,0 @@
-//go:build race
-
-package masterstest
-
-var raceDetector = true
