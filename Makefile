@@ -25,12 +25,12 @@ COMPOSE = .ci/compose
 out = '$(subst ','\'',$(patsubst ~/%,$(HOME)/%,$(OUT)))'
 
 .DEFAULT_GOAL := help
-.PHONY: help test test-all test-full test-race race test-servers test-install pin slow-tests chaos-program chaos soak search replay play results images bench up down
+.PHONY: help test test-all test-outside test-containers test-full test-race race test-servers test-install pin slow-tests chaos-program chaos soak search replay play results images bench up down
 
 help: ## list the targets
 	@echo 'make TARGET [NAME=value ...]'
 	@echo
-	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/^([a-z-]+):.*## (.*)/  \1\t\2/' | expand -t 16
+	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/^([a-z-]+):.*## (.*)/  \1\t\2/' | expand -t 20
 	@echo
 	@echo 'chaos takes NODES=auto|docker|process|embedded (or redis://...,redis://...: five existing masters),'
 	@echo 'SCENARIO=, SCHEME=, GUARD=, RESOURCE=memory|redis|postgres and OUT= (the folder for results.json and report.html);'
@@ -43,31 +43,38 @@ help: ## list the targets
 	@echo "test takes PACKAGES='redlock cmd/chaos'; test-servers takes SERVERS='redis-server /opt/bin/valkey-server'."
 	@echo 'Masters that are processes run the program named by REDLOCK_REDIS_SERVER, else redis-server.'
 	@echo 'chaos, test and up use the redis image named by REDLOCK_REDIS_IMAGE, else one made from redis-server, else redis:7.4.'
+	@echo 'The tests pull it only with QUORUMLOCK_PULL=1.'
 
-# The folders with tests, of all modules. The slowest start first.
-PACKAGES = chaos/peers chaos/report cmd/chaos redlock chaos/live chaos/mutants \
-	$(sort $(dir $(shell find * -name testdata -prune -o -name '*_test.go' -print)))
+# $(call tests-with,text) lists the folders, of all modules, that have a test file with this text.
+tests-with = $(sort $(dir $(shell find * -name testdata -prune -o -name out -prune -o -name '*_test.go' -exec grep -l '$(1)' {} +)))
 
-# $(call GOTEST,build flags,test flags,flags of runtests). Without the build, each of the first packages would compile what they share.
-# The compiler and the searches make much short-lived garbage. Only chaos/report builds the playground. .ci/run runs vet.
-GOTEST = . .ci/redis-image; export GOGC=$${GOGC:-400} QUORUMLOCK_PLAYGROUND=0; echo 'building'; go build $(1) ./... && \
-	go run ./internal/runtests $(3) -flags '-vet off -timeout 30m $(1) $(2)' $(PACKAGES)
+# These build other systems, earlier releases or users' programs, which takes minutes.
+OUTSIDE = chaos/peers/% internal/compat/% internal/install/%
+# The slowest start first.
+PACKAGES = redlock cmd/redlock cmd/chaos chaos/live chaos/report $(filter-out $(OUTSIDE),$(call tests-with,^package))
 
-test: ## run every test, each at a size that finds a regression: what to run before a commit
-	@. .ci/have; $(call GOTEST)
+test: ## test the lock, the commands and the harness, at a size that finds a regression: what to run before a commit
+	@.ci/test '$(PACKAGES)'
 
-test-all: test test-full test-race ## run everything at full size, too, and under the race detector
+test-all: test test-outside test-containers test-full test-race ## run test, test-outside, test-containers, test-full and test-race
 
+test-outside: PACKAGES = $(filter $(OUTSIDE),$(call tests-with,^package))
+test-outside: ## test the peers, earlier releases and the program of the README
+	@for file in redlock/*/go.mod; do go -C "$${file%/*}" list -deps . >/dev/null || exit; done # downloads what internal/compat builds
+	@.ci/test '$(PACKAGES)'
+
+test-containers: PACKAGES = $(call tests-with,kindstest)
+test-containers: ## test the harness on masters in containers
+	@.ci/test '$(PACKAGES)' -tags containers
+
+test-full: PACKAGES = $(call tests-with,^func TestFull)
 test-full: ## run the searches at full size: a million schedules, every scenario on every kind of master
-	@$(call GOTEST,-tags full,-run ^TestFull,-stall 10m)
+	@.ci/test '$(PACKAGES)' -tags full -run ^TestFull -timeout 30m
 
-# One goroutine at a time runs in a search in virtual time, and a browser has no Go in it. redlock/liveness keeps its smaller searches.
-NO_RACES = TestHuntFinds|TestSearchConfirms|TestSchedulesLeave|TestModelReplies|TestTryAcquireGrantsUnique|TestTryAcquireNeedsEach|TestPage|TestScriptKeeps|TestScriptNeeds|TestRaceHas|TestWaitersTake|TestTryAcquireOrders|TestReadWriteGuard|TestRunDependsOnly
-
-# etcd takes minutes to build for the race detector. Two other packages only build and run programs, and a model has one goroutine.
-test-race: PACKAGES := $(filter-out chaos/peers% internal/compat% internal/install% redlock/model%,$(PACKAGES))
+# The mutants run in another program, and a model has one goroutine. Such tests in other packages have the build tag !race.
+test-race: PACKAGES := $(filter-out chaos/mutants/% redlock/model/%,$(PACKAGES))
 test-race: ## run the tests under the race detector
-	@$(call GOTEST,-race -tags checkmutex,-skip $(NO_RACES))
+	@.ci/test '$(PACKAGES)' -race -tags checkmutex -timeout 30m
 
 # Deprecated: use test-race.
 race: test-race
@@ -76,7 +83,7 @@ test-servers: PACKAGES = redlock redlock/fence cmd/redlock chaos/masters
 test-servers: ## run the tests of the lock on each Redis or Valkey program in SERVERS
 	@failed=; for server in $(or $(SERVERS),$(error SERVERS names no program)); do \
 		case $$server in [!/]*/*) server=$$PWD/$$server;; esac; \
-		(export REDLOCK_REDIS_SERVER="$$server"; "$$server" --version || exit; $(call GOTEST,,-count 1 -skip Containers)) || failed="$$failed $$server"; \
+		(export REDLOCK_REDIS_SERVER="$$server"; "$$server" --version || exit; .ci/test '$(PACKAGES)' -skip Containers) || failed="$$failed $$server"; \
 	done; [ -z "$$failed" ] || { echo "FAIL on$$failed"; exit 1; }
 
 test-install: ## install the last commit from outside, as a user does; needs git
@@ -86,7 +93,7 @@ pin: ## make the nested modules require the root module as it is on main, or at 
 	@.ci/pin move $(VERSION)
 
 slow-tests: ## run the tests, and list those that take longer than 2 s
-	@mkdir -p $(out) && (. .ci/redis-image; go test -count 1 -json ./... > $(out)/tests.json); \
+	@mkdir -p $(out) && .ci/test '$(PACKAGES)' -json | grep '^{' > $(out)/tests.json; \
 		go run gotest.tools/gotestsum@v1.13.0 tool slowest --jsonfile $(out)/tests.json --threshold 2s
 
 # OUT may contain spaces, so it cannot be part of a prerequisite.

@@ -4,7 +4,7 @@ on:
   push:
   pull_request:
   schedule:
-    - cron: "0 3 * * 1" # also runs the searches at full size, and the tests on other servers
+    - cron: "0 3 * * 1" # also runs the searches at full size
 
 permissions:
   contents: read
@@ -18,21 +18,34 @@ jobs:
       - uses: actions/setup-go@v6
         with:
           go-version-file: go.mod
-      - run: sudo apt-get update && sudo apt-get install --yes --no-install-recommends redis-server postgresql
-      - run: make test
+      - run: sudo apt-get update && sudo apt-get install --yes --no-install-recommends redis-server postgresql libsqlite3-dev python3-redis
+      - run: make test test-outside test-containers
       - run: make test-full
         if: github.event_name == 'schedule'
 
   servers:
-    if: github.event_name == 'schedule'
+    strategy:
+      fail-fast: false
+      matrix:
+        image: # docs/operations.md lists them too
+          - redis:6.2
+          - redis:7.0
+          - redis:7.2
+          - redis:7.4
+          - redis:8.0
+          - redis:8
+          - valkey/valkey:7.2
+          - valkey/valkey:8
+          - valkey/valkey:9
     runs-on: ubuntu-latest
-    container: golang:1.26-bookworm
-    env:
-      GOFLAGS: -buildvcs=false # the checkout belongs to another user
     steps:
       - uses: actions/checkout@v5
-      - run: .ci/unpack-servers out/servers
-      - run: make test-servers SERVERS='out/servers/bin/*'
+      - uses: actions/setup-go@v6
+        with:
+          go-version-file: go.mod
+      - run: docker pull ${{ matrix.image }}
+      - run: .ci/unpack-image ${{ matrix.image }} "$RUNNER_TEMP/image"
+      - run: make test-servers SERVERS="$RUNNER_TEMP/image/server"
 
   build:
     strategy:

@@ -7,7 +7,6 @@ import (
 )
 
 // Bounded returns a context for one test. It ends shortly before go test ends the test, so a busy machine does not reach its end.
-// Under make test, internal/runtests ends a test that makes no progress much earlier.
 func Bounded(t testing.TB) context.Context {
 	t.Helper()
 	ctx, cancel := context.WithDeadline(context.Background(), deadline(t))
