@@ -212,8 +212,8 @@ func TestCheckWarnsOfSettingsThatLoseLocks(t *testing.T) {
 	}{
 		{"CONFIG SET maxmemory-policy allkeys-lru", "CONFIG SET maxmemory-policy noeviction", redlock.FindingEviction},
 		{"CONFIG SET maxmemory-policy volatile-ttl", "CONFIG SET maxmemory-policy noeviction", redlock.FindingEviction},
-		{"CONFIG SET appendonly no", "PING", redlock.FindingNoPersistence},
-		{"CONFIG SET appendonly yes appendfsync everysec", "CONFIG SET appendonly no", redlock.FindingLateSync},
+		{"CONFIG SET appendonly no", "CONFIG SET appendonly yes", redlock.FindingNoPersistence},
+		{"CONFIG SET appendfsync everysec", "CONFIG SET appendonly no", redlock.FindingLateSync},
 		{"ACL SETUSER default -info", "ACL SETUSER default +@all", redlock.FindingNoInfo},
 		{"ACL SETUSER default -mget", "ACL SETUSER default +@all", redlock.FindingFewRights},
 		{"ACL SETUSER default -pttl", "ACL SETUSER default +@all", redlock.FindingFewRights},

@@ -12,6 +12,8 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/quorumlock/quorumlock/chaos/masters/masterstest"
+	"github.com/quorumlock/quorumlock/internal/testenv"
 	"github.com/quorumlock/quorumlock/internal/testnet"
 	"github.com/quorumlock/quorumlock/redlock"
 )
@@ -77,16 +79,22 @@ func TestNewAcceptsEveryKindOfClientForOneServer(t *testing.T) {
 // encrypt has a master listen for TLS too, and returns the address.
 func encrypt(t *testing.T, c *cluster, master int) string {
 	t.Helper()
+	if masterstest.Do(t, c.masters[master].Client(), "CONFIG", "GET", "tls-port") == "" {
+		testenv.Missing(t, "the server was built without TLS")
+	}
 	cert, key := testnet.Certificate(t)
 	addr := testnet.UnusedAddr(t)
 	_, port, err := net.SplitHostPort(addr)
 	must(t, err)
-	c.run(fmt.Sprintf("CONFIG SET tls-cert-file %[1]s tls-key-file %[2]s tls-ca-cert-file %[1]s tls-auth-clients no tls-port %[3]s",
-		cert, key, port), master)
+	for _, setting := range []string{ // Redis 6.2 takes one at a time
+		"tls-cert-file " + cert, "tls-key-file " + key, "tls-ca-cert-file " + cert, "tls-auth-clients no", "tls-port " + port,
+	} {
+		c.run("CONFIG SET "+setting, master)
+	}
 	return addr
 }
 
-func TestConnectFindsWhyAMasterCannotBeReached(t *testing.T) {
+func TestConnectFindsAWrongUseOfTLS(t *testing.T) {
 	t.Parallel()
 	c := startServers(t, 1)
 	plain, encrypted := c.masters[0].Addr(), encrypt(t, c, 0)
@@ -99,11 +107,22 @@ func TestConnectFindsWhyAMasterCannotBeReached(t *testing.T) {
 		"rediss://" + plain + "?dial_timeout=10s": redlock.FindingExpectsNoTLS,
 		"redis://" + encrypted:                    redlock.FindingExpectsTLS,
 		"rediss://" + encrypted:                   redlock.FindingCertificate,
-		"redis://" + plain:                        redlock.FindingLogin,
-		"redis://:wrong@" + plain:                 redlock.FindingLogin,
-		"redis://" + testnet.UnusedAddr(t):        redlock.FindingRefused,
-		"unix:///no/such/socket":                  redlock.FindingRefused,
-		"redis://no-such-host.invalid":            redlock.FindingUnknownHost,
+	} {
+		_, err := connect(t, []string{url})
+		mustFind(t, err, redlock.ErrNoQuorum, want)
+	}
+}
+
+func TestConnectFindsWhyAMasterCannotBeReached(t *testing.T) {
+	c := startServers(t, 1)
+	plain := c.masters[0].Addr()
+	c.run("CONFIG SET requirepass secret")
+	for url, want := range map[string]redlock.FindingCode{
+		"redis://" + plain:                 redlock.FindingLogin,
+		"redis://:wrong@" + plain:          redlock.FindingLogin,
+		"redis://" + testnet.UnusedAddr(t): redlock.FindingRefused,
+		"unix:///no/such/socket":           redlock.FindingRefused,
+		"redis://no-such-host.invalid":     redlock.FindingUnknownHost, // testenv lets no query out
 		"redis://" + testnet.Serve(t, testnet.ReplyAlways("\x00\xff\r\n")): redlock.FindingUnreachable,
 	} {
 		_, err := connect(t, []string{url})
@@ -130,7 +149,7 @@ func rights(t *testing.T) (rights string) {
 
 func TestLockNeedsOnlyTheRightsInTheManual(t *testing.T) {
 	c := startServers(t, 5)
-	c.run("ACL SETUSER locks reset on >secret ~order* ~{order}* &quorumlock:*" + rights(t))
+	c.run("ACL SETUSER locks reset resetchannels on >secret ~order* ~{order}* &quorumlock:*" + rights(t))
 	holder, waiter := c.connectAs("locks:secret", neverPolls), c.connectAs("locks:secret", neverPolls)
 	l := take(t, holder, "order")
 	must(t, l.Extend(bounded(t)))

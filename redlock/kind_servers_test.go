@@ -21,7 +21,7 @@ func TestAcquireAdmitsSeveralHoldersOnEachServer(t *testing.T) {
 	for name, rules := range map[string]string{"documented rights": "", "without MGET and PTTL": " -mget -pttl"} {
 		t.Run(name, func(t *testing.T) {
 			c := startServers(t, 3)
-			c.run("ACL SETUSER locks reset on >secret ~order:* ~{order:* ~quorumlock:check:fence &quorumlock:*" + rights(t) + rules)
+			c.run("ACL SETUSER locks reset resetchannels on >secret ~order:* ~{order:* ~quorumlock:check:fence &quorumlock:*" + rights(t) + rules)
 			use(t, c, "locks:secret")
 		})
 	}

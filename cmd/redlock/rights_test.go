@@ -2,7 +2,52 @@
 
 package main
 
-import "testing"
+import (
+	"os"
+	"regexp"
+	"strings"
+	"testing"
+)
+
+// A new user has all channels on Redis 6.2, and none on later servers. Every server can imitate both.
+func TestManualMakesAUserThatDoctorAccepts(t *testing.T) {
+	page, err := os.ReadFile("../../docs/operations.md")
+	must(t, err)
+	command := regexp.MustCompile(`(?s)ACL SETUSER locks.*?\n\n`).FindString(string(page))
+	c := startMasters(t, 1)
+	env := envWith(c.urls("locks:PASSWORD")...)
+	eventually(t, "the server has been up for a second", func() bool { return execute(c.env(), doctor...).status == exitHealthy })
+	for _, channels := range []string{"allchannels", "resetchannels"} {
+		c.do("CONFIG SET acl-pubsub-default " + channels)
+		c.do(unquote(command))
+		execute(env, append(doctor, "--key=order:1")...).want(t, exitHealthy, "the masters are fine")
+		execute(env, "run", "--key=order:1", longTTL, "true").want(t, 0)
+		execute(env, "run", "--key=invoice", longTTL, "true").want(t, exitNoQuorum)
+	}
+}
+
+func TestDoctorPrintsCommandsThatGrantTheMissingRights(t *testing.T) {
+	c := startMasters(t, 1)
+	env, args := envWith(c.urls("locks:secret")...), append(doctor, "--key=k")
+	advice := regexp.MustCompile(`ACL SETUSER <user>((?: '?[+~&][^\s",;]+)+)`)
+	eventually(t, "the server has been up for a second", func() bool { return execute(c.env(), doctor...).status == exitHealthy })
+	for _, denied := range []string{"-subscribe", "-publish", "-config", "-info", "-mget -pttl", "-time", "resetkeys ~k ~{k}*", "resetkeys ~quorumlock:*"} {
+		user := "ACL SETUSER locks reset on >secret ~* &* +@all " + denied
+		c.do(user)
+		got := execute(env, args...)
+		commands := advice.FindAllStringSubmatch(got.stdout, -1)
+		if len(commands) == 0 {
+			t.Errorf("no advice for %s: %v", denied, got)
+		}
+		for _, command := range commands {
+			c.do(user + unquote(command[1]))
+			execute(env, args...).want(t, exitHealthy)
+		}
+	}
+}
+
+// unquote removes what only a shell needs.
+var unquote = strings.NewReplacer("'", "", "\\\n", "").Replace
 
 func TestCommandsNeedNeitherMGETNorPTTL(t *testing.T) {
 	c := startMasters(t, 3)

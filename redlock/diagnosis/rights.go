@@ -118,7 +118,7 @@ func (m *MasterHealth) tryChannels(ctx context.Context, client redis.UniversalCl
 	case err := <-result:
 		if transport.CauseOf(err) == transport.CauseNoRights {
 			m.addFinding(FindingNoChannels, "this user may not use the channels that wake waiters, so they get a free lock late; "+
-				"\"ACL SETUSER <user> &quorumlock:* +subscribe +publish\" allows it (%w)", err)
+				"\"ACL SETUSER <user> +subscribe +publish\" allows it, with '&quorumlock:*' unless the user has all channels (%w)", err)
 		}
 	}
 }
