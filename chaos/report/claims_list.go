@@ -40,8 +40,10 @@ func questions() []question {
 			Trials:  []trial{trialOf(inFavor, "live check-before-write redlock no-guard breaks", "A pause between check and write")},
 		}, {
 			ID: "K4", Section: protecting, Says: "No pause is needed: the network can deliver a write a minute late.",
-			Finding: "A late write did the same damage. The harness caused the delay, so this does not show how often it happens.",
-			Trials:  []trial{trialOf(inFavor, "live delayed-write redlock no-guard breaks", "A write arrives after its lease")},
+			Finding: "A late write did the same damage, even with a lock that renews itself. The harness caused the delay, so this does not show how often it happens.",
+			Trials: []trial{
+				trialOf(inFavor, "live delayed-write redlock no-guard breaks", "A write arrives after its lease"),
+				trialOf(inFavor, "sim late-write redlock-watchdog no-guard breaks", "A lock that renews itself, and a write that times out")},
 		}},
 		Antirez: []claim{{
 			ID: "A13", Section: digression, Says: "Much can be done against long pauses of a process, though little against delays in the network.",
@@ -59,10 +61,10 @@ func questions() []question {
 		}},
 		Antirez: []claim{{
 			ID: "A9", Section: delays, Says: "Redlock reads the clock before and after it asks the masters. No delay in between can do harm.",
-			Finding: "Neither a pause nor late packets let a second client in.",
+			Finding: "Neither a pause nor late packets let a second client in. A delay does shorten the lease, so the holder must stop when the rest has passed.",
 			Trials: []trial{
 				trialOf(inFavor, "live pause-in-acquire redlock no-guard holds", "A pause before the client reads its grants"),
-				trialOf(inFavor, "sim late-packets redlock no-guard holds", "Late requests and replies")},
+				trialOf(inFavor, "sim late-packets redlock no-guard holds", "Requests and replies that are up to minutes late")},
 		}, {
 			ID: "A10", Section: digression, Says: "Every lock that expires needs this check of the time.",
 			Finding: "On a single Redis, too, only the client with the check was safe.",
@@ -72,7 +74,7 @@ func questions() []question {
 		}},
 	}, {
 		Text:  "Does a clock that jumps break Redlock?",
-		Right: "both", Answer: "Yes, one jump on one master can, if the holder has only three of the five (Kleppmann). A clock that is corrected slowly does not (antirez).",
+		Right: "mostly Kleppmann", Answer: "Yes, one jump on one master can, if the holder has only three of the five (Kleppmann). A gradual correction (antirez) breaks it, too, at chrony's default limit, unless the client allows for that rate.",
 		Kleppmann: []claim{{
 			ID: "K7", Section: timings, Says: "If the clock of one master jumps ahead, that master frees the lock early, and a second client can get a majority.",
 			Finding: "It happened as he describes it. In his example, each client also reaches only three of the five masters.",
@@ -80,8 +82,11 @@ func questions() []question {
 		}},
 		Antirez: []claim{{
 			ID: "A7", Section: models, Says: "Jumps are avoidable: do not set the clock by hand, and let the time service correct it gradually.",
-			Finding: "A run cannot show whether operators avoid every jump. A gradual correction makes a clock a little slow or fast. At 0.5 % that did no harm. For a faster correction, see A6.",
-			Trials:  []trial{trialOf(inFavor, "live slow-clock-within-drift redlock no-guard holds", "The holder's clock is 0.5 % slow")},
+			Finding: "A run cannot show whether operators avoid every jump. A gradual correction did no harm at 0.5 %. At chrony's default limit of 8.33 %, it broke this client with its default margin. Limit the rate, or raise WithDriftFactor.",
+			Trials: []trial{
+				trialOf(inFavor, "live slow-clock-within-drift redlock no-guard holds", "0.5 % slow, with a margin of 1 %"),
+				trialOf(against, "live slewed-clock redlock no-guard breaks", "8.33 % slow, with a margin of 1 %"),
+				trialOf(control, "live slewed-clock redlock-drift no-guard holds", "8.33 % slow, with a margin of 20 %")},
 		}, {
 			ID: "A8", Section: models, Says: "Kleppmann has a point: Redis and its clients should use the monotonic clock, which cannot be set.",
 			Finding: "That protected the client. But the masters of this run still ended leases by a clock that can be set.",
@@ -107,7 +112,8 @@ func questions() []question {
 			Finding: "That is true when the client gives up enough of its lease as a margin (WithDriftFactor). This client's default of 1 % was too little.",
 			Trials: []trial{
 				trialOf(against, "live slow-clock-ten-percent redlock no-guard breaks", "10 % slow, with a margin of 1 %"),
-				trialOf(inFavor, "live slow-clock-ten-percent redlock-drift no-guard holds", "10 % slow, with a margin of 20 %")},
+				trialOf(control, "live slow-clock-ten-percent redlock-drift no-guard holds", "10 % slow, with a margin of 20 %"),
+				trialOf(inFavor, "live opposite-clocks redlock-drift no-guard holds", "The same, and as if the masters were 10 % fast")},
 		}},
 	}, {
 		Text:  "Does Redlock survive the restart of a master?",
@@ -125,10 +131,12 @@ func questions() []question {
 		}},
 		Antirez: []claim{{
 			ID: "A11", Section: fsync, Says: "There are two remedies: write each change to disk before the reply (fsync), or delay the restart.",
-			Finding: "Both remedies worked, with correct clocks.",
+			Finding: "Both remedies worked, with correct clocks. An fsync once a second was too little. Killing a master does not test whether its disk keeps what it has confirmed.",
 			Trials: []trial{
 				trialOf(inFavor, "live crash-aof redlock no-guard holds", "A master with fsync is killed and restarts"),
-				trialOf(inFavor, "live delayed-restart redlock no-guard holds", "A master restarts empty, after the lease")},
+				trialOf(inFavor, "live delayed-restart redlock no-guard holds", "A master restarts empty, after the lease"),
+				trialOf(inFavor, "sim master-amnesia redlock-rejoin no-guard holds", "Empty restarts at random moments, with a delay"),
+				trialOf(control, "live power-loss-everysec redlock no-guard breaks", "A master with an fsync once a second loses power")},
 		}},
 	}, {
 		Text:  "Does a fencing token protect the data?",
@@ -139,7 +147,9 @@ func questions() []question {
 			Trials: []trial{
 				trialOf(inFavor, "live gc-pause redlock writes holds", "The new holder writes first; writes are checked"),
 				trialOf(against, "live gc-pause-before-write-of-2 redlock writes breaks", "The old holder writes first; writes are checked"),
-				trialOf(control, "live gc-pause-before-write-of-2 redlock reads+writes holds", "The same; reads are checked, too")},
+				trialOf(control, "live gc-pause-before-write-of-2 redlock reads+writes holds", "The same; reads are checked, too"),
+				trialOf(control, "sim client-pause redlock reads+writes holds", "Pauses of up to minutes; reads are checked, too"),
+				trialOf(control, "sim late-write redlock reads+writes holds", "Writes that are up to minutes late; reads are checked, too")},
 		}},
 		Antirez: []claim{{
 			ID: "A5", Section: tokens, Says: "Because of pauses, clients need not reach the resource in the order of their tokens.",

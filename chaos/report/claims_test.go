@@ -58,7 +58,7 @@ func TestClaimsListWhatTheHarnessPlaysAndExpects(t *testing.T) {
 
 func TestJudgeRulesOnAllClaims(t *testing.T) {
 	for want, ids := range map[ruling]string{
-		supported: "K2 K3 K4 K7 K9 K10 K12 K13 A1 A2 A3 A4 A5 A7 A8 A9 A10 A11", partly: "K5 K6 A6", contradicted: "K8", unplayable: "K1 K11", untried: "A12 A13",
+		supported: "K2 K3 K4 K7 K9 K10 K12 K13 A1 A2 A3 A4 A5 A8 A9 A10 A11", partly: "K5 K6 A6 A7", contradicted: "K8", unplayable: "K1 K11", untried: "A12 A13",
 	} {
 		for id := range strings.FieldsSeq(ids) {
 			if q, c := judged(listedRun(), id); c.Ruling != want || c.Finding == "" || q.Answer == "" {

@@ -156,8 +156,35 @@ var slowClockTenPercent = chaos.Scenario{
 		"redlock":       chaos.GuardsHold(),
 		"redlock-drift": {chaos.NoGuard: chaos.Holds},
 	},
-	Play: func(s *chaos.Script) {
-		slowHolder(s, 0.9, func(one *chaos.Client) {
+	Play: beyondDefaultDrift(0.9),
+}
+
+var slewedClock = chaos.Scenario{
+	Name:   "slewed-clock",
+	Source: `antirez, "Is Redlock safe?", "Let's talk about system models": correct clocks gradually`,
+	About:  "the clock of client 1 is 8.33 % slow, as while chrony corrects it at its default limit",
+	TTL:    lease * 5,
+	Expect: map[string]chaos.Expectation{
+		"redlock":       {chaos.NoGuard: chaos.Breaks, chaos.GuardReadsWrites: chaos.Holds},
+		"redlock-drift": {chaos.NoGuard: chaos.Holds},
+	},
+	Play: beyondDefaultDrift(11.0 / 12),
+}
+
+// Only the ratio of the rates matters, so the client's clock takes both errors.
+var oppositeClocks = chaos.Scenario{
+	Name:   "opposite-clocks",
+	Source: slowClockTenPercent.Source,
+	About:  "the clock of client 1 is 18 % slower than those of the masters, as if it were 10 % slow and they were 10 % fast",
+	TTL:    lease * 5,
+	Expect: map[string]chaos.Expectation{"redlock-drift": {chaos.NoGuard: chaos.Holds}},
+	Play:   beyondDefaultDrift(0.9 / 1.1),
+}
+
+// beyondDefaultDrift returns the script for a rate that only the allowance of redlock-drift covers.
+func beyondDefaultDrift(rate float64) func(*chaos.Script) {
+	return func(s *chaos.Script) {
+		slowHolder(s, rate, func(one *chaos.Client) {
 			// A busy machine must not decide the run. It can delay client 1 in the first case, and client 2 in the second.
 			if s.Scheme == "redlock-drift" {
 				one.LeaveOnTime(s.TTL)
@@ -165,5 +192,5 @@ var slowClockTenPercent = chaos.Scenario{
 				one.Check()
 			}
 		})
-	},
+	}
 }

@@ -32,6 +32,8 @@ func All() []chaos.Scenario {
 		slowClock,
 		slowClockTenPercent,
 		slowClockWithinDrift,
+		slewedClock,
+		oppositeClocks,
 		suspend,
 		lostReply,
 		ghostLock,
