@@ -3,7 +3,7 @@
 //
 // One event loop runs everything. A process of a client is a coroutine that returns to the loop whenever it waits, and a client waits only by
 // clock.Clock and in chaos.RawRedis. So nothing is concurrent, and no real time passes. A [Plan], which fits on one line, determines the
-// whole run on any machine.
+// whole run on any machine. The run lasts until nothing is in flight, or it is inconclusive.
 //
 // [SearchAll] plays random plans for a scheme, a fault and a guard until one breaks. Then it removes from the plan whatever the break does
 // not need. [Expected] has the expected result of each search.
