@@ -25,7 +25,7 @@ COMPOSE = .ci/compose
 out = '$(subst ','\'',$(patsubst ~/%,$(HOME)/%,$(OUT)))'
 
 .DEFAULT_GOAL := help
-.PHONY: help test test-all test-outside test-containers test-full test-race race test-servers test-install pin slow-tests chaos-program chaos soak search replay play results images bench up down
+.PHONY: help test test-all test-outside test-containers test-full test-race race test-servers test-install pin slow-tests chaos-program chaos soak properties search replay play results images bench up down
 
 help: ## list the targets
 	@echo 'make TARGET [NAME=value ...]'
@@ -111,6 +111,9 @@ soak: chaos-program ## run clients on five servers for MINUTES=15 under random f
 	@. .ci/redis-image; $(out)/chaos soak --minutes '$(MINUTES)' --nodes '$(NODES)' --scheme '$(or $(SCHEME),redlock)' \
 		--guard '$(or $(GUARD),reads+writes)' --clients '$(CLIENTS)' --seed '$(SEED)' --out $(out)
 
+properties: ## show with random faults that exclusion breaks without fencing and holds with it; SEED= for other faults
+	@SEED='$(SEED)' .ci/properties
+
 search: chaos-program ## only search the simulation
 	@$(out)/chaos search --scheme '$(SCHEME)' --fault '$(FAULT)' --guard '$(GUARD)' --workload '$(WORKLOAD)' \
 		--schedules '$(SCHEDULES)' --time '$(TIME)' --seed '$(SEED)' --shard '$(SHARD)' --out $(out)/search.json
@@ -123,6 +126,7 @@ play: chaos-program ## break a lock by hand in your browser: write OUT/play.html
 
 results: ## write RESULTS.md and docs/claims.md from the last complete run of make chaos, and docs/comparison.md from that of make chaos PEERS=all
 	@go run ./cmd/chaos report $(out)/results.json > RESULTS.md.new && mv RESULTS.md.new RESULTS.md
+	@.ci/properties RESULTS.md README.md
 	@go run ./cmd/chaos report $(out)/results.json --claims > docs/claims.md.new && mv docs/claims.md.new docs/claims.md
 	@if [ -e $(out)/comparison/results.json ]; then \
 		go run ./cmd/chaos report $(out)/comparison/results.json > docs/comparison.md.new && mv docs/comparison.md.new docs/comparison.md; \

@@ -5,7 +5,8 @@
 // report presents the results.
 //
 // A lease can always end while its holder is paused. So the lock saves work, and the fencing token, checked by the resource, protects
-// data. Scenarios show the first under [NoGuard], and the second under [GuardReadsWrites].
+// data. Scenarios show the first under [NoGuard], and the second under [GuardReadsWrites]. Read properties_test.go first: it
+// shows both under random faults.
 //
 // An outcome is about one run. A lock that holds in every scenario may still break elsewhere.
 package chaos

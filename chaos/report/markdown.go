@@ -25,12 +25,14 @@ func (r Results) Markdown(w io.Writer) error {
 	section(r.partial(), "# Results: what ran", r.busy(), bullets(r.scope()))
 	section(!r.partial(), "# Results: which lock?", r.busy(), r.answer(), markdown(r.adviceTable()),
 		"`make results` wrote this page from one run of `make chaos`. [docs/choosing.md](docs/choosing.md) has the reasons for the advice.")
+	section(!r.partial(), "## With and without fencing", propertiesAbout)
 	section(len(r.fiveTable()) > 1, "## What five masters buy", fiveAbout, markdown(r.fiveTable()))
 	section(len(r.Measures) > 0, "## What a lock costs", costAbout, markdown(r.costTable()), availabilityAbout, markdown(r.availabilityTable()))
 	section(len(live.cells) > 0, "## Scenarios "+r.where(), bullets(live.guardLines()), countsAbout, markdown(live.table()),
 		"Repeat one: `chaos run --scenario … --scheme … --guard …`, or in a checkout `make chaos SCENARIO=… SCHEME=… GUARD=…`")
 	section(len(several) > 0, "## "+severalTitle, bullets(several))
 	section(len(sim.cells) > 0, "## Faults in the simulation", markdownWithLegend(sim.needsTable()),
+		"[docs/harness.md](docs/harness.md#what-the-search-draws) has the lengths of the faults and of the work.",
 		"Search again: `chaos search --scheme … --fault … --guard …`, or in a checkout `make search SCHEME=… FAULT=… GUARD=…`.\n"+
 			"The results file has a command for each break.")
 	section(true, "## This run", markdown(r.machine()), bullets(r.limits()))
@@ -38,12 +40,17 @@ func (r Results) Markdown(w io.Writer) error {
 	return err
 }
 
+// propertiesAbout ends with a command, below which make results inserts its output.
+const propertiesAbout = "[Three properties](chaos/properties_test.go) play the same random plans of killed masters, pauses, clock jumps and late packets. " +
+	"They differ only in what the resource checks.\n\n    $ make properties"
+
 // The explanations of the tables, for the page and for RESULTS.md.
 const (
 	countsAbout = "An overlap is a grant while an earlier holder is still at work. Damaged counts the accepted writes that " +
 		"did damage, and refused the operations that the guard stopped. With a guard, an overlap alone is not a break."
 	fiveAbout = "This table compares the same client on one master and on five. The resource checks nothing. The percentages are the share of random " +
 		"schedules in which this fault alone broke the lock, while clients competed for it. They are measured for single faults of a master. " +
+		"Steps of a clock and the age of lost writes range from a millisecond to minutes. " +
 		"The last columns have the fewest independent faults that " +
 		"broke the lock. A client that is cut off from some masters counts as one fault. " +
 		"The fault client-clock-back includes a pause."

@@ -1,0 +1,122 @@
+package chaos_test
+
+// Mutual exclusion breaks without fencing, and holds with it. The real client runs on five simulated masters, and rapid chooses the faults.
+// Run it with `make properties`.
+
+import (
+	"flag"
+	"fmt"
+	"testing"
+	"time"
+
+	"pgregory.net/rapid"
+
+	"github.com/quorumlock/quorumlock/chaos"
+	"github.com/quorumlock/quorumlock/chaos/schemes"
+	"github.com/quorumlock/quorumlock/chaos/sim"
+	"github.com/quorumlock/quorumlock/internal/testenv"
+)
+
+func TestExclusionBreaksWithoutFencing(t *testing.T) {
+	plan := mustBreak(t, chaos.NoGuard)
+	fmt.Print(sim.Story(sim.Run(redlock(t), plan, nil).History))
+}
+
+// The old holder can still write between the read and the write of the new one.
+func TestExclusionBreaksIfOnlyWritesAreFenced(t *testing.T) {
+	mustBreak(t, chaos.GuardWrites)
+}
+
+// Two clients can still hold the lock at once, but the resource serves only the later one.
+func TestExclusionHoldsWithFencing(t *testing.T) {
+	played, refused := 0, 0
+	rapid.Check(t, func(rt *rapid.T) {
+		plan := plans(chaos.GuardReadsWrites).Draw(rt, "plan")
+		v := sim.Run(redlock(t), plan, nil).Verdict
+		if v.Corruptions > 0 || v.Unfinished {
+			rt.Fatal(v.Summary(), plan.Replay())
+		}
+		played++
+		refused += min(v.Refusals, 1)
+	})
+	fmt.Printf("No damage in %d plans. In %d of them, the guard refused a stale client.\n", played, refused)
+	if refused < played/10 {
+		t.Error("too few plans needed the guard, so they show nothing")
+	}
+}
+
+// plans has clients that each take the lock, read a counter, work, and write the next number.
+func plans(guard chaos.Guard) *rapid.Generator[sim.Plan] {
+	return rapid.Custom(func(t *rapid.T) sim.Plan {
+		return sim.Plan{
+			Scheme: "redlock", Waits: true, Fault: "any", Guard: guard, Workload: chaos.Counter, Work: sim.TTL / 2,
+			Clients: rapid.IntRange(2, 3).Draw(t, "clients"),
+			Rounds:  rapid.IntRange(1, 2).Draw(t, "rounds"),
+			Seed:    rapid.Uint64Max(1000).Draw(t, "network"),
+			Faults:  rapid.SliceOfN(faults, 1, 8).Draw(t, "faults"),
+		}
+	})
+}
+
+// faults has pauses, late packets, clock jumps and killed masters.
+var faults = rapid.Custom(func(t *rapid.T) sim.Injection {
+	master := rapid.SampledFrom([]string{"A", "B", "C", "D", "E"}).Draw(t, "master")
+	amount := rapid.OneOf(between(sim.TTL/2, 2*sim.TTL), between(time.Millisecond, 15*time.Minute)).Draw(t, "amount")
+	fault := rapid.SampledFrom([]sim.Injection{
+		{Fault: "pause", Amount: amount},
+		{Fault: "late-write", Amount: amount},
+		{Fault: "amnesia", Master: master}, // killed, and back without its data
+		{Fault: "restart", Master: master}, // killed, and back with it
+		{Fault: "clock", Master: master, Amount: amount},
+		{Fault: "clock", Master: master, Amount: -amount},
+		{Fault: "client-clock", Amount: -amount},
+		{Fault: "late-request", Master: master, Amount: amount},
+		{Fault: "late-reply", Master: master, Amount: amount},
+		{Fault: "hang", Master: master, Amount: amount},
+	}).Draw(t, "kind")
+	fault.Client = rapid.SampledFrom([]string{"1", "2"}).Draw(t, "client")
+	fault.Step = rapid.IntRange(0, 30).Draw(t, "step")
+	fault.BeforeWrite = fault.Step == 0
+	return fault
+})
+
+func between(least, most time.Duration) *rapid.Generator[time.Duration] {
+	milliseconds := rapid.Int64Range(least.Milliseconds(), most.Milliseconds())
+	return rapid.Map(milliseconds, func(n int64) time.Duration { return time.Duration(n) * time.Millisecond })
+}
+
+// mustBreak has rapid find a plan that loses an update, and shrink it.
+func mustBreak(t *testing.T, guard chaos.Guard) sim.Plan {
+	var smallest *sim.Plan
+	rapid.Check(mayFail{t}, func(rt *rapid.T) {
+		plan := plans(guard).Draw(rt, "plan")
+		if sim.Run(redlock(t), plan, nil).Verdict.LostUpdates > 0 {
+			smallest = &plan // rapid plays it last
+			rt.Fatalf("an update is lost")
+		}
+	})
+	if smallest == nil {
+		t.Fatal("no plan lost an update")
+	}
+	fmt.Println("An update is lost:", smallest.Replay())
+	return *smallest
+}
+
+// mayFail keeps the failure of a property from failing the test.
+type mayFail struct{ rapid.TB }
+
+func (mayFail) Errorf(string, ...any) {}
+func (mayFail) Logf(string, ...any)   {}
+
+func redlock(t *testing.T) chaos.Scheme {
+	scheme, err := schemes.ByName("redlock")
+	testenv.NoError(t, err)
+	return scheme
+}
+
+// With one seed, all properties get the same plans. The command line overrides these flags.
+func init() {
+	flag.Set("rapid.seed", "1")
+	flag.Set("rapid.checks", "1000")
+	flag.Set("rapid.nofailfile", "true")
+}
