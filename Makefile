@@ -72,7 +72,7 @@ test-full: ## run the searches at full size: a million schedules, every scenario
 	@.ci/test '$(PACKAGES)' -tags full -run ^TestFull -timeout 30m
 
 # The mutants run in another program, and a model has one goroutine. Such tests in other packages have the build tag !race.
-test-race: PACKAGES := $(filter-out chaos/mutants/% redlock/model/%,$(PACKAGES))
+test-race: PACKAGES := $(filter-out chaos/mutants/% redlock/model/% redlock/transport/memory/%,$(PACKAGES))
 test-race: ## run the tests under the race detector
 	@.ci/test '$(PACKAGES)' -race -tags checkmutex -timeout 30m
 

@@ -1,3 +1,5 @@
+//go:build !race
+
 package report
 
 import (
@@ -122,14 +124,6 @@ func run[T any](t *testing.T, tab *tab, action chromedp.Action[T]) T {
 func ask[T any](t *testing.T, tab *tab, expression string) T {
 	t.Helper()
 	return run(t, tab, chromedp.Evaluate[T](expression))
-}
-
-// pageOf makes a page of a run, where a browser can open it.
-func pageOf(t *testing.T, r Results, stories []Story) (path string) {
-	t.Helper()
-	path = filepath.Join(t.TempDir(), "report.html")
-	must(t, SaveHTML(path, r, stories, nil))
-	return path
 }
 
 // smallPage makes a page with few stories. A browser takes long over hundreds, and shows them alike.

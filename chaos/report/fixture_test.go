@@ -2,7 +2,9 @@ package report
 
 import (
 	"fmt"
+	"path/filepath"
 	"slices"
+	"testing"
 	"time"
 
 	"github.com/quorumlock/quorumlock/chaos"
@@ -202,4 +204,12 @@ func comparison() Results {
 		}
 	}
 	return r
+}
+
+// pageOf makes a page of a run, where a browser can open it.
+func pageOf(t *testing.T, r Results, stories []Story) (path string) {
+	t.Helper()
+	path = filepath.Join(t.TempDir(), "report.html")
+	must(t, SaveHTML(path, r, stories, nil))
+	return path
 }

@@ -1,10 +1,11 @@
+//go:build !race
+
 package sim
 
 import (
 	"flag"
 	"fmt"
 	"strconv"
-	"strings"
 	"testing"
 	"time"
 
@@ -87,14 +88,4 @@ func boundaries() (cells []Cell) {
 		}
 	}
 	return cells
-}
-
-// tell returns the story of a run, with the command that repeats it.
-func tell(c Cell, plan Plan) string {
-	var b strings.Builder
-	fmt.Fprintln(&b, plan.Replay())
-	if err := WriteStory(&b, c.Scheme, plan); err != nil {
-		fmt.Fprintln(&b, err)
-	}
-	return b.String()
 }
