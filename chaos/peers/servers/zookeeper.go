@@ -67,6 +67,7 @@ func runZooKeeper(ctx context.Context, c Config, report func(Event)) error {
 		return err
 	}
 	args := []string{"-Dorg.slf4j.simpleLogger.defaultLogLevel=error", "-cp", zooKeeperJar + ":" + logJar}
+	args = append(args, "-Djdk.net.hosts.file=/etc/hosts") // ZooKeeper looks up this machine's name, and must not ask a name server
 	if !c.Defaults {
 		args = append(args,
 			"-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Xshare:auto", "-Xmx64m", // for a quick start in little memory
