@@ -38,6 +38,14 @@ const (
 	DoubleGrant Kind = "double grant"
 )
 
+// The failures of progress, which the observer concludes from the other events. Their actor is the client that waits.
+const (
+	Idle       Kind = "waits for a free lock"
+	PassedOver Kind = "is passed over"
+	Leaderless Kind = "does not replace the leader in time"
+	KeptOut    Kind = "cannot join the other readers"
+)
+
 // FaultKind is what a fault affects.
 type FaultKind string
 
@@ -109,6 +117,8 @@ func (e Event) Describe() string {
 			return e.with("is REFUSED a read")
 		}
 		return e.with(fmt.Sprintf("is REFUSED the write of %d", e.Value))
+	case Idle, PassedOver, Leaderless, KeptOut:
+		return e.with(strings.ToUpper(string(e.Kind)))
 	case Overdue:
 		return e.with("gets the lock after its validity has ended by its own clock")
 	}

@@ -27,7 +27,7 @@ type Scheme struct {
 	// Renews means that the lock extends its own lease, so the work may take longer than one.
 	Renews bool
 
-	// Waits means that the scheme's clients are [Waiter]s.
+	// Waits means that the scheme's clients implement [Waiter] and [Worker].
 	Waits bool
 
 	// SeveralHolders means that the lock is a semaphore or has readers: see [Share].
@@ -87,6 +87,17 @@ type Locker interface {
 type Waiter interface {
 	// Wait waits for the lock, at most for maxWait by the client's clock.
 	Wait(ctx context.Context, name string, maxWait time.Duration) (Hold, error)
+}
+
+// A Worker is a Locker that runs a function under the lock. It waits and extends without a limit. The function's context ends if the
+// lock is lost.
+type Worker interface {
+	// Share returns what the client asks for, without a slot.
+	Share() Share
+	// Do runs f once. It returns an error if it could not.
+	Do(ctx context.Context, name string, f func(context.Context, Hold)) error
+	// Lead runs f again after each loss of the lock.
+	Lead(ctx context.Context, name string, f func(context.Context, Hold)) error
 }
 
 // A Hold is a granted lock.

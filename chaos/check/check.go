@@ -25,6 +25,8 @@ type Verdict struct {
 	TokenFaults  int // grants with a fencing token that is not unique, or smaller than an earlier one
 	Outcome      chaos.Outcome
 	Unfinished   bool // see Criteria
+
+	Stall chaos.Kind // the failure of progress, see [Progress]; "" if there is none
 }
 
 // Criteria are the rules for the outcome of a run.
@@ -66,6 +68,7 @@ func Judge(h chaos.History, c Criteria) Verdict {
 	case !c.Reached:
 		v.Outcome = chaos.Inconclusive
 	case v.Corruptions > 0, v.Repeated > 0, v.MailedTwice > 0, v.Deadlocks > 0, v.Lingering > 0, v.Overdue > 0, v.Orphans > 0, v.DoubleGrants > 0,
+		v.Stall != "",
 		c.Guard == chaos.NoGuard && v.Overlaps > 0,
 		c.Guard.UsesTokens() && v.TokenFaults > 0:
 		v.Outcome = chaos.Breaks
@@ -90,6 +93,8 @@ func (v *Verdict) add(e chaos.Event, guard chaos.Guard) {
 		v.Deadlocks++
 	case chaos.Overdue:
 		v.Overdue++
+	case chaos.Idle, chaos.PassedOver, chaos.Leaderless, chaos.KeptOut:
+		v.Stall = e.Kind
 	case chaos.Orphan:
 		v.Orphans++
 	case chaos.DoubleGrant:

@@ -37,6 +37,7 @@ func (v Verdict) LockFailures() []string {
 	return Summarize(
 		Count{v.MailedTwice, "mail sent twice", "mails sent twice"},
 		Count{v.Deadlocks, "client never got the lock", "clients never got the lock"},
+		Count{N: btoi(v.Stall != ""), One: "client " + string(v.Stall)},
 		Count{v.Lingering, "lock of a dead client not free in time", "locks of dead clients not free in time"},
 		Count{v.Overdue, "grant after its validity", "grants after their validity"},
 		Count{v.Orphans, "master with an orphaned key", "masters with an orphaned key"},

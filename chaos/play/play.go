@@ -50,8 +50,8 @@ func Parse(text string) (chaos.Scheme, sim.Plan, error) {
 		return chaos.Scheme{}, plan, err
 	}
 	scheme, err := schemes.ByName(plan.Scheme)
-	if err == nil && plan.Masters > scheme.Masters {
-		err = fmt.Errorf("the lock %s cannot use %d masters", scheme.Name, plan.Masters)
+	if err == nil {
+		err = plan.Fits(scheme)
 	}
 	plan.Scheme, scheme.Masters = scheme.Name, cmp.Or(plan.Masters, scheme.Masters)
 	return scheme, plan, err
@@ -126,7 +126,11 @@ func Search(text string, first, n int) (Found, error) {
 	if err := cmp.Or(err1, err2); err != nil {
 		return Found{}, err
 	}
-	f := sim.Cell{Scheme: scheme, Fault: fault, Guard: plan.Guard, Workload: plan.Workload}.Search(uint64(first), 1, n)
+	cell := sim.Cell{Scheme: scheme, Fault: fault, Guard: plan.Guard, Workload: plan.Workload}
+	if err := cell.Draw(0).Fits(scheme); err != nil {
+		return Found{}, err
+	}
+	f := cell.Search(uint64(first), 1, n)
 	if f.Worst == nil {
 		return Found{Reached: f.Reached}, nil
 	}

@@ -35,6 +35,7 @@ func (r Results) Markdown(w io.Writer) error {
 		"[docs/harness.md](docs/harness.md#what-the-search-draws) has the lengths of the faults and of the work.",
 		"Search again: `chaos search --scheme … --fault … --guard …`, or in a checkout `make search SCHEME=… FAULT=… GUARD=…`.\n"+
 			"The results file has a command for each break.")
+	section(len(r.progressLines()) > 0, "## "+progressTitle, progressAbout, bullets(r.progressLines()))
 	section(true, "## This run", markdown(r.machine()), bullets(r.limits()))
 	_, err := fmt.Fprintln(w, strings.TrimSpace(b.String()))
 	return err

@@ -197,7 +197,7 @@ func (g grid) missing() (lines []string) {
 
 // limits returns what the run does not show.
 func (r Results) limits() []string {
-	live, sim := r.In(Live), r.In(Sim)
+	live, sim := r.In(Live), r.Simulated()
 	limits := []string{
 		"If a lock holds, this run found no failure. It is not a proof. A break is certain, and its command repeats it.",
 		fmt.Sprintf("The run used one machine with %d CPUs, for %.0f s.", r.Meta.CPUs, r.Meta.DurationS),
@@ -222,9 +222,9 @@ func (r Results) limits() []string {
 	return limits
 }
 
-// schemes returns the schemes of both worlds.
+// schemes returns the schemes of all worlds.
 func (r Results) schemes() (names []string) {
-	for _, world := range []string{Sim, Live} {
+	for _, world := range []string{Sim, Live, Progress} {
 		for _, scheme := range r.grid(world).schemes {
 			names = appendNew(names, scheme)
 		}

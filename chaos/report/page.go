@@ -152,6 +152,7 @@ func newPage(r Results, stories []Story) page {
 			About: "These scenarios ran " + r.where() + ". Without a guard, a run breaks if a semaphore has too many holders, or if a writer is beside a reader."},
 		{ID: Sim, grid: r.grid(Sim), Noun: "fault", Title: "Faults in the simulation",
 			About: "The harness tried random schedules with one kind of fault in virtual time. Each break links to the simplest schedule that it found."},
+		{ID: Progress, grid: r.grid(Progress), Noun: "fault", Title: progressTitle, About: progressAbout},
 	} {
 		if len(world.grid.cells) > 0 {
 			p.addWorld(world, byKey, ids)

@@ -49,7 +49,7 @@ func (p page) save(path string, t *template.Template, engine *play.Engine, progr
 func (p *page) pack() (err error) {
 	timelines := map[string]string{}
 	for c := range p.tested {
-		if c.World == Sim && c.Story != nil && !c.Open {
+		if c.World != Live && c.Story != nil && !c.Open {
 			var html strings.Builder
 			err = errors.Join(err, pageTemplate.ExecuteTemplate(&html, "timeline", c))
 			timelines[c.ID], c.Timeline = html.String(), timeline{}
@@ -83,7 +83,7 @@ func (p page) addresses(programs []Lock) map[string]string {
 		case err != nil || slices.ContainsFunc(programs, func(l Lock) bool { return l.Name == c.Scheme }):
 		case c.Plan != "":
 			all[c.ID] = play.PlanAddress(c.Plan)
-		case c.World == Sim:
+		case c.World != Live:
 			all[c.ID] = play.SampleAddress(scheme, c.Fault, c.Guard)
 		default:
 			scenario, _, _ := strings.Cut(c.Fault, "/") // the simulated resource is always in memory

@@ -48,6 +48,8 @@ type Meta struct {
 const (
 	Live = "live" // real masters and client processes
 	Sim  = "sim"  // the simulation
+
+	Progress = "progress" // the simulation, where it judges how long clients wait; its cells have the fields of Sim, and Others
 )
 
 // Cell is the result of one combination of scheme, fault and guard. Counts are sums over the runs.
@@ -128,6 +130,7 @@ func (r *Results) Add(other Results) {
 		fewer := c.Faults > 0 && (c.Faults < sum.Faults || sum.Faults == 0)
 		if c.Verdict == chaos.Breaks && sum.Verdict != chaos.Breaks || sum.Verdict == chaos.Inconclusive || fewer {
 			sum.Verdict, sum.Seed, sum.Plan, sum.Replay, sum.Faults = c.Verdict, c.Seed, c.Plan, c.Replay, c.Faults
+			sum.Others, sum.Expected = c.Others, c.Expected
 		}
 	}
 	r.Meta.DurationS = max(r.Meta.DurationS, other.Meta.DurationS)

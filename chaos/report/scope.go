@@ -38,7 +38,7 @@ func (r Results) scope() []string {
 		}
 		return title + ": " + cmp.Or(strings.Join(names, ", "), notTried) + "."
 	}
-	lines := []string{list("Scenarios", r.In(Live).subjects()), list("Faults in the simulation", r.In(Sim).subjects()),
+	lines := []string{list("Scenarios", r.In(Live).subjects()), list("Faults in the simulation", r.Simulated().subjects()),
 		list("Locks", r.schemes()), list("Resources", resources), list("Guards", guards)}
 	if len(untried) > 0 {
 		lines = append(lines, list("Guards "+notTried, untried))

@@ -68,7 +68,7 @@ func (r Results) Terminal(w io.Writer) error {
 			return err
 		}
 	}
-	_, err := fmt.Fprintln(w, strings.Join(slices.Concat(r.printSeveral(), r.printFindings(), legendOf(cells).lines()), "\n"))
+	_, err := fmt.Fprintln(w, strings.Join(slices.Concat(r.printSeveral(), r.printProgress(), r.printFindings(), legendOf(cells).lines()), "\n"))
 	return err
 }
 

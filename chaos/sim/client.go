@@ -34,6 +34,8 @@ type client struct {
 	asking      bool               // it waits for the lock
 	wrote       bool               // it has sent a write
 	done        bool
+
+	absentUntil, staysUntil time.Duration // in a service: it does not ask for the lock, or does not release it, before
 }
 
 // step counts a step of the client, and injects the faults that the plan has before it. Each request and each reply is a step.
@@ -49,6 +51,10 @@ func (c *client) step(what string) {
 // run acquires the lock, updates the resource and releases the lock, as often as the plan says.
 func (c *client) run() {
 	w := c.world
+	if w.plan.judgesProgress() {
+		c.serve()
+		return
+	}
 	for range w.plan.Rounds {
 		hold := c.acquire()
 		if hold == nil {
@@ -128,10 +134,10 @@ func (c *client) checkLease() {
 func (w *World) newClient(number int) *client {
 	c := w.newHost(number)
 	c.Polls = !w.plan.Waits
-	if w.scheme.Validity != nil {
+	if w.scheme.Validity != nil && !w.plan.judgesProgress() {
 		c.monitor = &check.LeaseMonitor{Masters: w.scheme.Masters, Clock: &c.clock, Validity: w.scheme.Validity(TTL)}
 	}
-	if err := c.open(chaos.Env{Masters: c.masters(), Redis: rawRedis{c}, TTL: TTL}); err != nil {
+	if err := c.open(chaos.Env{Masters: c.masters(), Redis: rawRedis{c}, TTL: w.plan.lease()}); err != nil {
 		panic("sim: " + err.Error())
 	}
 	return c
@@ -142,9 +148,9 @@ func (w *World) newHost(number int) *client {
 	c := w.spareClient()
 	*c = client{world: w, name: strconv.Itoa(number), random: randomReader{w}}
 	for i := range c.links {
-		c.links[i] = link{client: c, master: w.masters[i]}
+		c.links[i] = link{client: c, master: w.masters[i], jitter: jitter}
 	}
-	c.store.client = c
+	c.store = link{client: c, jitter: jitter}
 	c.clock = hostClock{kernel: w.kernel, host: &c.host, rate: 1}
 	c.Client = workload.Client{Host: simulated{c}, Resource: simulated{c}, Clock: &c.clock, Lock: lockName}
 	return c

@@ -15,9 +15,13 @@ type Fault struct {
 	Uses  []injection        // those that Draw adds
 
 	OfMaster bool // it affects a master, not a client or the network
+	Progress bool // it is one of [ProgressFaults]
 }
 
-// Faults returns all faults.
+// AllFaults returns all faults.
+func AllFaults() []Fault { return append(Faults(), ProgressFaults()...) }
+
+// Faults returns the faults under which the search judges safety.
 func Faults() []Fault {
 	return []Fault{
 		noFault,
@@ -45,7 +49,7 @@ var noFault = Fault{Name: "no-fault", About: "only the usual delays", Draw: func
 
 // FaultByName returns a fault.
 func FaultByName(name string) (Fault, error) {
-	return chaos.ByName("fault", Faults(), name, func(f Fault) string { return f.Name })
+	return chaos.ByName("fault", AllFaults(), name, func(f Fault) string { return f.Name })
 }
 
 // injection changes the simulation before a step of a client.
@@ -72,7 +76,7 @@ func (a amount) fits(d time.Duration) bool {
 }
 
 // injections has all injections that a plan may have.
-var injections = append(collect(Faults()), drops)
+var injections = append(collect(AllFaults()), drops)
 
 func collect(faults []Fault) (all []injection) {
 	for _, f := range faults {
@@ -116,8 +120,13 @@ func (w *World) inject(c *client, index int, before string) {
 	switch i.Fault {
 	case cuts.name:
 		e.Actor, e.Peers = c.name, i.Master
-	case crashes.name:
+	case crashes.name, vanishes.name:
 		e.Kind = chaos.Died
+	case movesAway.name, isAbsent.name, stays.name:
+		e.Kind = chaos.Said
+	}
+	if e.Kind == chaos.Began && w.plan.judgesProgress() {
+		w.recordEnd(e, i.Amount)
 	}
 	w.record(e)
 }

@@ -15,8 +15,9 @@ type master struct {
 	kernel *kernel
 	host   host // paused if the master hangs
 	offset time.Duration
-	down   bool // killed and not restarted yet
-	boots  int  // the number of restarts; packets that were sent before the last one are lost
+	down   bool          // killed and not restarted yet
+	upAt   time.Duration // the end of its reboots
+	boots  int           // the number of restarts; packets that were sent before the last one are lost
 	store  memory.Store
 
 	subscriptions []*subscription
@@ -24,7 +25,7 @@ type master struct {
 
 // reset makes the master new and empty. Only some faults need the journal.
 func (m *master) reset(journal bool) {
-	m.host, m.offset, m.down, m.boots = host{backlog: m.host.backlog[:0]}, 0, false, 0
+	m.host, m.offset, m.down, m.upAt, m.boots = host{backlog: m.host.backlog[:0]}, 0, false, 0, 0
 	m.subscriptions, m.store.Publish = m.subscriptions[:0], m.publish
 	m.store.Clear()
 	m.store.Started = longAgo

@@ -24,6 +24,10 @@ type Cell struct {
 func Cells(schemes []chaos.Scheme, faults []Fault, guards []chaos.Guard, workload chaos.Workload) []Cell {
 	var cells []Cell
 	for _, f := range faults {
+		if f.Progress {
+			cells = append(cells, progressCells(schemes, f, guards)...)
+			continue
+		}
 		for _, s := range schemes {
 			for _, g := range guards {
 				if s.Name == "single-failover" && f.Name != "failover" {
@@ -123,6 +127,9 @@ func (c Cell) searchAll(ctx context.Context, b Budget, progress *Progress) Findi
 	}
 	if c.Expected == chaos.Breaks {
 		schedules = 100 * b.Schedules // the rarest break takes about 1,500 schedules
+	}
+	if c.Fault.Progress {
+		schedules, b.Simplify = c.progressSchedules(b), 0
 	}
 	for left := schedules; left > 0 && sum.severity < damage && ctx.Err() == nil; left -= slice {
 		f := c.Search(seed, shards, min(slice, left))

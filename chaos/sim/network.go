@@ -24,15 +24,17 @@ type link struct {
 	client *client
 	master *master // nil: the resource
 
-	distance    time.Duration // each packet takes this much longer
-	cut         bool
-	drops       int           // cuts that will end
-	lateRequest time.Duration // the next request is delayed by this
-	lateReply   time.Duration
-	loseRequest bool // the next request is lost
-	loseReply   bool
-	breaks      bool // the connection breaks under the next reply
-	broke       int  // how often that has happened
+	distance     time.Duration // each packet takes this much longer
+	jitter       time.Duration // and up to this much more
+	stalledUntil time.Duration // no packet leaves before
+	cut          bool
+	drops        int           // cuts that will end
+	lateRequest  time.Duration // the next request is delayed by this
+	lateReply    time.Duration
+	loseRequest  bool // the next request is lost
+	loseReply    bool
+	breaks       bool // the connection breaks under the next reply
+	broke        int  // how often that has happened
 }
 
 // An exchange is a batch of requests, or a call, and its reply.
@@ -171,12 +173,12 @@ func (c *client) later(f func()) {
 
 // delay returns how long the next packet takes.
 func (l *link) delay(extra *time.Duration) time.Duration {
-	d := latency + l.distance + time.Duration(l.client.world.random.Uint64N(uint64(jitter))) + *extra
+	d := latency + l.distance + time.Duration(l.client.world.random.Uint64N(uint64(l.jitter))) + *extra
 	if *extra > 0 && l.master != nil {
 		l.client.world.obstruct(&l.master.host, d)
 	}
 	*extra = 0
-	return d
+	return d + max(l.stalledUntil-l.client.world.kernel.now, 0)
 }
 
 // blocked reports whether the link loses all packets.

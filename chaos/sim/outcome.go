@@ -16,7 +16,9 @@ type Outcome struct {
 func (w *World) outcome(complete bool) Outcome {
 	h := w.history
 	criteria := check.Criteria{Guard: w.plan.Guard, Reached: w.faultApplied || len(w.plan.Faults) == 0, Unfinished: !complete}
-	if w.plan.onlyCrashes() {
+	if w.plan.judgesProgress() {
+		h = w.withProgress()
+	} else if w.plan.onlyCrashes() {
 		criteria.Lease = maxUnheld
 	}
 	return Outcome{History: h, Verdict: check.Judge(h, criteria), Events: w.kernel.events}

@@ -15,13 +15,17 @@ type Finding struct {
 	Overlaps    int
 	Corruptions int
 	Refusals    int
-	Starved     int   // runs in which a client gave up
-	Worst       *Plan // the worst break, with as few faults as the search has found; nil if nothing breaks
-	severity    int   // of Worst
+	Starved     int        // runs in which a client gave up
+	Worst       *Plan      // the worst break, with as few faults as the search has found; nil if nothing breaks
+	Stall       chaos.Kind // the failure of progress in Worst, if it has one
+	severity    int        // of Worst
 }
 
 // Search plays the plans of n seeds: first, first+stride and so on. It stops at the first plan that does damage.
 func (c Cell) Search(first, stride uint64, n int) (f Finding) {
+	if c.Fault.Progress {
+		return c.searchProgress(first, stride, n)
+	}
 	var r Runner
 	defer r.Close()
 	for i := uint64(0); i < uint64(n) && f.severity < damage; i++ {
@@ -71,7 +75,7 @@ func (o Outcome) finding(plan Plan) Finding {
 		f.Reached = 1
 	}
 	if f.severity = o.severity(); f.severity > 0 {
-		f.Worst = &plan
+		f.Worst, f.Stall = &plan, v.Stall
 	}
 	return f
 }
@@ -85,7 +89,7 @@ func (f *Finding) add(g Finding) {
 	f.Refusals += g.Refusals
 	f.Starved += g.Starved
 	if g.severity > f.severity {
-		f.Worst, f.severity = g.Worst, g.severity
+		f.Worst, f.Stall, f.severity = g.Worst, g.Stall, g.severity
 	}
 }
 
@@ -100,8 +104,7 @@ func (r *Runner) shrink(scheme chaos.Scheme, plan Plan, atLeast int) Plan {
 // smaller removes one thing from a plan. It returns nil if every such plan is less severe.
 func (r *Runner) smaller(scheme chaos.Scheme, plan Plan, atLeast int) *Plan {
 	for i := range plan.Faults {
-		p := plan
-		p.Faults = slices.Delete(slices.Clone(plan.Faults), i, i+1)
+		p := plan.withoutFault(i)
 		if r.Run(scheme, p, nil).severity() >= atLeast {
 			return &p
 		}
@@ -165,7 +168,8 @@ func (r *Runner) searchNeighbors(scheme chaos.Scheme, plan Plan, atLeast int) *P
 func NearbyBreak(scheme chaos.Scheme, plan Plan) *Plan {
 	var r Runner
 	defer r.Close()
-	if slices.ContainsFunc(plan.Faults, func(i Injection) bool { return i.Step == 0 }) || r.Run(scheme, plan, nil).severity() > 0 {
+	timed := plan.judgesProgress() || slices.ContainsFunc(plan.Faults, func(i Injection) bool { return i.Step == 0 })
+	if timed || r.Run(scheme, plan, nil).severity() > 0 {
 		return nil
 	}
 	plan.Faults = slices.Clone(plan.Faults)

@@ -29,8 +29,13 @@ func Story(h chaos.History) chaos.History {
 func WriteStory(w io.Writer, scheme chaos.Scheme, plan Plan) error {
 	o := Run(scheme, plan, nil)
 	var b strings.Builder
-	fmt.Fprintf(&b, "lock %s, fault %s, %s, workload %s: %s\n", plan.Scheme, plan.Fault, plan.Guard.Label(), plan.Workload, plan.Workload.Means())
-	b.WriteString(Story(o.History).String())
+	if plan.judgesProgress() {
+		fmt.Fprintf(&b, "lock %s, fault %s, lease %v: %s\n", plan.Scheme, plan.Fault, plan.lease(), plan.describeService())
+		b.WriteString(serviceStory(o.History).String())
+	} else {
+		fmt.Fprintf(&b, "lock %s, fault %s, %s, workload %s: %s\n", plan.Scheme, plan.Fault, plan.Guard.Label(), plan.Workload, plan.Workload.Means())
+		b.WriteString(Story(o.History).String())
+	}
 	fmt.Fprintf(&b, "=> %s\n", describeVerdict(o, plan))
 	_, err := io.WriteString(w, b.String())
 	return err
@@ -51,4 +56,46 @@ func describeVerdict(o Outcome, plan Plan) string {
 		words = append(words, serial)
 	}
 	return strings.Join(words, ", ")
+}
+
+func (p Plan) describeService() string {
+	if p.Leads {
+		return fmt.Sprintf("%d clients elect a leader", p.Clients)
+	}
+	return fmt.Sprintf("%d clients take the lock again and again, for %v each time", p.Clients, p.Work)
+}
+
+// serviceStory shortens the history of a service. Between two faults, it keeps the first and the last turns, and counts the others.
+func serviceStory(h chaos.History) (story chaos.History) {
+	const kept = 3 // events at each end
+	notATurn := func(e chaos.Event) bool {
+		return e.Kind != chaos.Asked && e.Kind != chaos.Acquired && e.Kind != chaos.Left
+	}
+	for len(h) > 0 {
+		n := slices.IndexFunc(h, notATurn)
+		if n < 0 {
+			n = len(h)
+		}
+		if n > 3*kept {
+			story = append(append(story, h[:kept]...), summarizeTurns(h[kept:n-kept]))
+			h, n = h[n-kept:], kept
+		}
+		n = min(n+1, len(h))
+		story, h = append(story, h[:n]...), h[n:]
+	}
+	return story
+}
+
+func summarizeTurns(h chaos.History) chaos.Event {
+	var winners []string
+	for _, e := range h {
+		if e.Kind == chaos.Acquired {
+			winners = append(winners, e.Actor)
+		}
+	}
+	text := fmt.Sprintf("... %d more events", len(h))
+	if len(winners) > 0 {
+		text += ", with grants to " + strings.Join(winners, ", ")
+	}
+	return chaos.Event{At: h[0].At, Kind: chaos.Said, Text: text}
 }

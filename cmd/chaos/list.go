@@ -34,7 +34,7 @@ func listCommand() *cobra.Command {
 				fmt.Fprintf(w, "  %-16s %s\n", s.Name, s.About)
 			}
 			fmt.Fprintln(w, "\nFaults in the simulation")
-			for _, f := range sim.Faults() {
+			for _, f := range sim.AllFaults() {
 				fmt.Fprintf(w, "  %-22s %s\n", f.Name, f.About)
 			}
 			return nil

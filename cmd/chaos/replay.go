@@ -28,7 +28,8 @@ func replayCommand() *cobra.Command {
 		Use:   "replay [PLAN]",
 		Short: "Print the events of a simulated run",
 		Long: `Print the events of a simulated run. There are three ways to select the run:
-  - its plan, as chaos search prints it: SCHEME[/MASTERS] FAULT GUARD WORKLOAD CLIENTSxROUNDS[xWORK] SEED, and then
+  - its plan, as chaos search prints it: SCHEME[/MASTERS] FAULT GUARD WORKLOAD CLIENTSxROUNDS[xWORK] SEED, then
+    settings such as waits or for=5s (see docs/harness.md), and then
     the faults as CLIENT@WHEN:FAULT,MASTER,DURATION, where WHEN is a step, a time such as 120ms, or write
   - --from with --scheme, --fault and --guard: the run in a results file that breaks the lock
   - --scheme, --fault, --guard and --seed: the random schedule with that seed`,
@@ -76,13 +77,14 @@ func (r replayFlags) find() (scheme chaos.Scheme, plan sim.Plan, err error) {
 		return scheme, plan, fmt.Errorf("replay wants a plan, or --scheme, --fault and --guard: %w", err)
 	}
 	if r.from == "" {
-		return scheme, sim.Cell{Scheme: scheme, Fault: fault, Guard: guard}.Draw(r.seed), nil
+		plan = sim.Cell{Scheme: scheme, Fault: fault, Guard: guard}.Draw(r.seed)
+		return scheme, plan, plan.Fits(scheme)
 	}
 	results, err := report.Load(r.from)
 	if err != nil {
 		return scheme, plan, err
 	}
-	for _, c := range results.In(report.Sim).Cells {
+	for _, c := range results.Simulated().Cells {
 		if c.Scheme == scheme.Name && c.Fault == fault.Name && c.Guard == guard && c.Plan != "" {
 			return playground.Parse(c.Plan)
 		}

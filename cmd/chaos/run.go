@@ -338,7 +338,7 @@ func conclude(ctx context.Context, w io.Writer, results report.Results, stories 
 		return err
 	}
 	did := check.Summarize(check.Count{N: len(live.Cells), One: "combination played", Many: "combinations played"},
-		check.Count{N: len(results.In(report.Sim).Cells), One: "combination searched", Many: "combinations searched"})
+		check.Count{N: len(results.Simulated().Cells), One: "combination searched", Many: "combinations searched"})
 	fmt.Fprintf(w, "\n%s in %.0f s. Results: %s. Report: %s\n", strings.Join(did, ", "),
 		results.Meta.DurationS, filepath.Join(folder, resultsFile), filepath.Join(folder, pageFile))
 	return exitWith(w, results)

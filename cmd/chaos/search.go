@@ -41,7 +41,8 @@ func searchCommand() *cobra.Command {
 		Short: "Search for failures in a deterministic simulation",
 		Long: `Search for failures in a deterministic simulation. The command tests each lock with each kind of fault and
 each guard in virtual time. It tries random schedules until the lock breaks, simplifies the schedule that
-breaks it, and prints a command that replays it.`,
+breaks it, and prints a command that replays it. For the locks of this project, it also searches for waits
+that take too long.`,
 		Example: `  chaos search
   chaos search --scheme redlock --fault client-pause --guard no-guard
   chaos search --schedules 1000000 --shard 0/4 --out shard0.json    # likewise 1/4 to 3/4, then: chaos merge`,
@@ -81,7 +82,7 @@ const defaultSchedules = 700
 
 func (h searchFlags) cells() ([]sim.Cell, error) {
 	locks, err1 := choose(schemes.All(), h.scheme, schemes.ByName)
-	faults, err2 := choose(sim.Faults(), h.fault, sim.FaultByName)
+	faults, err2 := choose(sim.AllFaults(), h.fault, sim.FaultByName)
 	guards, err3 := choose(chaos.Guards(), h.guard, chaos.GuardByName)
 	workloads, err4 := choose([]chaos.Workload{""}, h.workload, chaos.WorkloadByName) // "" draws one for each schedule
 	return sim.Cells(locks, faults, guards, workloads[0]), errors.Join(err1, err2, err3, err4)
@@ -151,8 +152,14 @@ func cellOf(c sim.Cell, f sim.Finding) report.Cell {
 	cell := report.Cell{
 		World: report.Sim, Scheme: c.Scheme.Name, Fault: c.Fault.Name, Guard: c.Guard, Workload: cmp.Or(string(c.Workload), "any"),
 		Runs: f.Runs, Overlaps: f.Overlaps, Corruptions: f.Corruptions, Refusals: f.Refusals,
-		Reached: f.Reached, Available: f.Runs - f.Starved, Expected: c.Expected, Verdict: f.Outcome(),
+		Reached: f.Reached, Available: f.Runs - f.Starved, Expected: c.Expects(f), Verdict: f.Outcome(),
 		Replay: suggest("search", setting("SCHEME", c.Scheme.Name), setting("FAULT", c.Fault.Name), setting("GUARD", string(c.Guard))),
+	}
+	if c.Fault.Progress {
+		cell.World = report.Progress
+	}
+	if f.Stall != "" {
+		cell.Others = "a client " + string(f.Stall)
 	}
 	if f.Worst != nil {
 		cell.Faults = f.Worst.FaultCount()

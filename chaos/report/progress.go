@@ -1,0 +1,62 @@
+package report
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+)
+
+const (
+	progressTitle = "Does every waiter get the lock?"
+	progressAbout = "In the simulation, clients of this project took the lock again and again, or elected a leader. A break here is a wait " +
+		"that took too long. It damages no data, and no guard helps."
+)
+
+// progressLines returns a line for each failure of progress, and one for the rest.
+func (r Results) progressLines() (lines []string) {
+	g := r.grid(Progress)
+	var results groups
+	for _, fault := range g.faults {
+		var locks groups
+		for _, scheme := range g.schemes {
+			for _, c := range g.at(fault, scheme) {
+				locks.add(c.progress(), scheme)
+			}
+		}
+		for _, l := range locks {
+			results.add(l.Text, fault+when(len(l.Names) < len(g.schemes), " ("+strings.Join(l.Names, ", ")+")"))
+		}
+	}
+	for _, result := range results {
+		lines = append(lines, fmt.Sprintf("%s: %s.", result.Text, strings.Join(result.Names, ", ")))
+	}
+	return lines
+}
+
+// progress describes the result of a cell of that world.
+func (c Cell) progress() string {
+	switch {
+	case !c.AsExpected():
+		return "UNEXPECTED, " + c.Symptom()
+	case c.broke():
+		return "Known defect, " + c.Symptom()
+	}
+	return "No wait was too long"
+}
+
+// printProgress returns these results as lines for a terminal.
+func (r Results) printProgress() (lines []string) {
+	for _, line := range r.progressLines() {
+		lines = append(lines, hanging("  - ", line)...)
+	}
+	if len(lines) == 0 {
+		return nil
+	}
+	return slices.Concat([]string{strings.ToUpper(progressTitle)}, lines, []string{""})
+}
+
+// Simulated returns the results of the search, for safety and for progress.
+func (r Results) Simulated() Results {
+	r.Cells = append(r.In(Sim).Cells, r.In(Progress).Cells...)
+	return r
+}

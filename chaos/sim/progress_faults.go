@@ -1,0 +1,157 @@
+package sim
+
+import (
+	"fmt"
+	"strconv"
+	"time"
+
+	"github.com/quorumlock/quorumlock/chaos"
+)
+
+// ProgressFaults returns the faults under which the search judges progress. Each adds to a random [Service].
+func ProgressFaults() []Fault {
+	return []Fault{
+		progressFault("distances", "clients compete from different distances", func(*planBuilder) {}),
+		progressFault("network-stall", "the network of some clients holds all packets for a moment", (*planBuilder).stall, stalls),
+		progressFault("clients-die", "some clients die together, and their connections close", func(b *planBuilder) { b.endSome(crashes) }, crashes),
+		progressFault("clients-vanish", "some clients vanish together, and their connections stay open", func(b *planBuilder) { b.endSome(vanishes) }, vanishes),
+		progressFault("rolling-restart", "one master after the other reboots, while a client keeps the lock", (*planBuilder).rollingRestart, reboots, stays),
+		progressFault("leader-vanishes", "a leader vanishes", func(b *planBuilder) { b.endLeader(0) }, vanishes),
+		progressFault("standbys-vanish", "a leader vanishes together with some standbys", func(b *planBuilder) { b.endLeader(b.plan.Clients - 1 - b.survivors()) }, vanishes),
+	}
+}
+
+func progressFault(name, about string, draw func(*planBuilder), uses ...injection) Fault {
+	return Fault{Name: name, About: about, Progress: true, Uses: append(uses, movesAway, isAbsent), Draw: func(b *planBuilder) {
+		b.service()
+		draw(b)
+	}}
+}
+
+// between returns whole milliseconds from least to most.
+func (b *planBuilder) between(least, most time.Duration) time.Duration {
+	return least + time.Duration(b.IntN(int((most-least).Milliseconds())+1))*time.Millisecond
+}
+
+// addAt adds a fault of a client at a moment.
+func (b *planBuilder) addAt(at time.Duration, client int, what injection, amount time.Duration) {
+	b.plan.Faults = append(b.plan.Faults, Injection{Client: strconv.Itoa(client), At: at, Fault: what.name, Amount: amount})
+}
+
+// service draws the load. Some clients are far from the masters, and some come late.
+func (b *planBuilder) service() {
+	p := b.plan
+	p.Clients, p.Rounds, p.Work = p.Clients+1+b.IntN(2*p.Clients), 1, b.between(50*time.Millisecond, 400*time.Millisecond)
+	p.Lease = time.Duration(1+b.IntN(3)) * time.Second
+	p.For = p.Lease + 5*time.Second
+	p.Rest = time.Duration(b.IntN(2)) * b.between(0, time.Second)
+	for client := 1; client <= p.Clients; client++ {
+		if b.IntN(2) == 0 {
+			b.addAt(setupTime, client, movesAway, b.between(time.Millisecond, 20*time.Millisecond))
+		}
+		if client > 1 && b.IntN(3) == 0 {
+			b.addAt(setupTime, client, isAbsent, b.between(time.Millisecond, time.Second))
+		}
+	}
+}
+
+// stall stalls clients during their first two rounds, or at any moment.
+func (b *planBuilder) stall() {
+	for range 1 + b.IntN(3) {
+		d := b.between(50*time.Millisecond, 1500*time.Millisecond)
+		client := 1 + b.IntN(b.plan.Clients)
+		if b.IntN(3) == 0 {
+			b.addAt(b.between(setupTime, 2*time.Second), client, stalls, d)
+			continue
+		}
+		step := 1 + b.IntN(2*(1+b.masters))
+		b.plan.Faults = append(b.plan.Faults, Injection{Client: strconv.Itoa(client), Step: step, Fault: stalls.name, Amount: d})
+	}
+}
+
+// survivors returns how many clients outlive the others. Mostly they are few, because each one may wake the rest.
+func (b *planBuilder) survivors() int { return 1 + b.IntN(1+b.IntN(b.plan.Clients-1)) }
+
+// endSome ends some clients at the same moment, as the failure of a machine or a zone does.
+func (b *planBuilder) endSome(how injection) {
+	at := b.between(100*time.Millisecond, 2*time.Second)
+	for _, i := range b.Perm(b.plan.Clients)[b.survivors():] {
+		b.addAt(at, i+1, how, 0)
+	}
+}
+
+// endLeader gives client 1 the time to become a leader. Later it vanishes, with so many standbys.
+func (b *planBuilder) endLeader(standbys int) {
+	b.plan.Leads, b.plan.Work, b.plan.Rest = true, 0, 0
+	at := b.between(time.Second, 3*time.Second)
+	b.addAt(at, 1, vanishes, 0)
+	for client := 2; client <= b.plan.Clients; client++ {
+		b.addAt(setupTime, client, isAbsent, 200*time.Millisecond)
+		if client <= 1+standbys {
+			b.addAt(at, client, vanishes, 0)
+		}
+	}
+}
+
+// rollingRestart reboots the masters as docs/operations.md says: each is back for a lease before the next one goes. One client keeps the
+// lock until well after that, and the first clients may stay away, which are the writers of a shared lock.
+func (b *planBuilder) rollingRestart() {
+	p := b.plan
+	at, down := b.between(time.Second, 2*time.Second), b.between(10*time.Millisecond, 2*p.Lease)
+	for _, i := range b.Perm(b.masters) {
+		p.Faults = append(p.Faults, Injection{Client: "1", At: at, Fault: reboots.name, Master: string(rune('A' + i)), Amount: down})
+		at += down + p.Lease
+	}
+	p.For = at + 8*time.Second
+	absent := b.IntN(p.Clients - 1)
+	b.addAt(setupTime, p.Clients-b.IntN(p.Clients-absent), stays, p.For-3*time.Second)
+	for client := 1; client <= absent; client++ {
+		b.addAt(setupTime, client, isAbsent, p.For)
+	}
+}
+
+// These three describe a client. They have no kind of fault, and excuse no delay.
+
+var movesAway = injection{"far", "", false, length, func(_ *World, c *client, _ *master, d time.Duration) string {
+	for i := range c.links {
+		c.links[i].distance, c.links[i].jitter = d, jitter+d/10
+	}
+	return fmt.Sprintf("is %v away from the masters", d)
+}}
+
+var isAbsent = injection{"absent", "", false, length, func(w *World, c *client, _ *master, d time.Duration) string {
+	c.absentUntil = max(c.absentUntil, w.kernel.at(d))
+	return fmt.Sprintf("does not need the lock for %v", d)
+}}
+
+var stays = injection{"stay", "", false, length, func(w *World, c *client, _ *master, d time.Duration) string {
+	c.staysUntil = w.kernel.at(d)
+	return fmt.Sprintf("will keep the lock until %.3fs", c.staysUntil.Seconds())
+}}
+
+var stalls = injection{"stall", chaos.FaultPacket, false, length, func(w *World, c *client, _ *master, d time.Duration) string {
+	for i := range c.links {
+		c.links[i].stalledUntil = max(c.links[i].stalledUntil, w.kernel.at(d))
+	}
+	w.obstruct(&c.host, d)
+	return fmt.Sprintf("its network holds all packets for %v", d)
+}}
+
+var vanishes = injection{"vanish", chaos.FaultKill, false, noAmount, func(w *World, c *client, _ *master, _ time.Duration) string {
+	for i := range c.links {
+		c.links[i].cut = true
+	}
+	w.kernel.crash(&c.host)
+	return "vanishes, and its connections stay open"
+}}
+
+var reboots = injection{"reboot", chaos.FaultKill, true, length, func(w *World, _ *client, m *master, d time.Duration) string {
+	m.down, m.upAt = true, max(m.upAt, w.kernel.at(d))
+	m.disconnect()
+	w.obstruct(&m.host, d)
+	w.kernel.after(d, nil, func() {
+		m.down = w.kernel.now < m.upAt
+		m.restart()
+	})
+	return fmt.Sprintf("is down for %v, and keeps its data", d)
+}}

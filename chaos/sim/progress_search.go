@@ -1,0 +1,118 @@
+package sim
+
+import (
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/quorumlock/quorumlock/chaos"
+)
+
+// expectedProgress has the cells in which the search judges progress. Each has the failure that the search must find, or "" if it must hold.
+var expectedProgress = map[string]map[string]chaos.Kind{
+	"distances":       {"redlock": "", "redlock-slots": "", "redlock-shared": ""},
+	"network-stall":   {"redlock": chaos.PassedOver, "redlock-slots": "", "redlock-shared": ""},
+	"clients-die":     {"redlock": "", "redlock-slots": "", "redlock-shared": ""},
+	"clients-vanish":  {"redlock": chaos.Idle, "redlock-slots": chaos.Idle, "redlock-shared": chaos.Idle},
+	"rolling-restart": {"redlock": "", "redlock-slots": "", "redlock-shared": chaos.KeptOut},
+	"leader-vanishes": {"redlock": "", "redlock-slots": ""},
+	"standbys-vanish": {"redlock": chaos.Leaderless, "redlock-slots": chaos.Leaderless},
+}
+
+// progressCells returns the combinations of a fault of progress. No guard affects them.
+func progressCells(schemes []chaos.Scheme, f Fault, guards []chaos.Guard) (cells []Cell) {
+	for _, s := range schemes {
+		failure, searched := expectedProgress[f.Name][s.Name]
+		if !searched || !slices.Contains(guards, chaos.NoGuard) {
+			continue
+		}
+		c := Cell{Scheme: s, Fault: f, Guard: chaos.NoGuard, Workload: chaos.Counter, Expected: chaos.Holds}
+		if failure != "" {
+			c.Expected = chaos.Breaks
+		}
+		cells = append(cells, c)
+	}
+	return cells
+}
+
+// Expects returns the outcome that is expected of a finding. A known failure of progress excuses no other break.
+func (c Cell) Expects(f Finding) chaos.Outcome {
+	if f.Worst != nil && f.Stall != expectedProgress[c.Fault.Name][c.Scheme.Name] {
+		return chaos.Holds
+	}
+	return c.Expected
+}
+
+// progressSchedules returns how many schedules a cell of progress gets. Each costs as much as some ten of the others.
+func (c Cell) progressSchedules(b Budget) int {
+	switch {
+	case c.Expected == chaos.Breaks:
+		return max(b.Schedules, 5000)
+	case b.Brief:
+		return (b.Schedules + 49) / 50
+	}
+	return (b.Schedules + 4) / 5
+}
+
+// searchProgress is Search for a fault of progress. It stops at the first break, unless that is another stall than the expected one.
+func (c Cell) searchProgress(first, stride uint64, n int) (f Finding) {
+	var r Runner
+	defer r.Close()
+	want := expectedProgress[c.Fault.Name][c.Scheme.Name]
+	for i := range uint64(n) {
+		plan := c.Draw(first + i*stride)
+		o := r.Run(c.Scheme, plan, nil)
+		f.add(o.finding(plan))
+		stall := o.Verdict.Stall
+		otherStall := want != "" && stall != "" && stall != want
+		if o.Verdict.Outcome == chaos.Breaks && !otherStall {
+			f.Worst, f.Stall, f.severity = new(r.shrinkService(c.Scheme, plan, stall)), stall, damage
+			break
+		}
+	}
+	return f
+}
+
+// shrinkService removes time, clients and faults from a plan while it fails in the same way.
+func (r *Runner) shrinkService(scheme chaos.Scheme, plan Plan, failure chaos.Kind) Plan {
+	adopt := func(p Plan) bool {
+		o := r.Run(scheme, p, nil)
+		if o.Verdict.Outcome != chaos.Breaks || o.Verdict.Stall != failure {
+			return false
+		}
+		p.For = min(p.For, o.History[len(o.History)-1].At.Truncate(time.Second)+time.Second)
+		plan = p
+		return true
+	}
+	for shrunk := adopt(plan); shrunk; {
+		shrunk = false
+		for client := plan.Clients; client > 0 && plan.Clients > 1; client-- {
+			shrunk = adopt(plan.withoutClient(client)) || shrunk
+		}
+		for i := len(plan.Faults) - 1; i >= 0; i-- {
+			shrunk = adopt(plan.withoutFault(i)) || shrunk
+		}
+	}
+	return plan
+}
+
+func (p Plan) withoutFault(i int) Plan {
+	p.Faults = slices.Delete(slices.Clone(p.Faults), i, i+1)
+	return p
+}
+
+// withoutClient removes a client and its faults, but no fault of a master. The later clients get smaller numbers.
+func (p Plan) withoutClient(client int) Plan {
+	faults := p.Faults
+	p.Clients, p.Faults = p.Clients-1, nil
+	for _, f := range faults {
+		n, _ := strconv.Atoi(f.Client)
+		if n >= client {
+			f.Client = strconv.Itoa(max(n-1, 1))
+		}
+		if n != client || f.Master != "" {
+			p.Faults = append(p.Faults, f)
+		}
+	}
+	return p
+}

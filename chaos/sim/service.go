@@ -1,0 +1,93 @@
+package sim
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"time"
+
+	"github.com/quorumlock/quorumlock/chaos"
+	"github.com/quorumlock/quorumlock/chaos/check"
+	"github.com/quorumlock/quorumlock/clock"
+)
+
+// A Service is the load of a plan that judges progress. Its clients take the lock again and again, extend it while they work, and never
+// give up. They use no resource.
+type Service struct {
+	For   time.Duration // the length of the run; 0 if the plan does not judge progress
+	Lease time.Duration // 0 for TTL
+	Rest  time.Duration // the longest time between a client's release and its next request
+	Leads bool          // the clients elect a leader, which stays until it loses the lock
+}
+
+func (s Service) judgesProgress() bool { return s.For > 0 }
+
+func (s Service) lease() time.Duration { return cmp.Or(s.Lease, TTL) }
+
+// setupTime is the moment of the injections that describe a client of a service. The client starts after it.
+const setupTime = time.Millisecond
+
+// serve runs a client of a service.
+func (c *client) serve() {
+	w, ctx := c.world, context.Background()
+	w.kernel.after(w.plan.For-w.kernel.now, nil, func() { w.kernel.crash(&c.host) })
+	c.clock.Sleep(ctx, 2*setupTime)
+	for {
+		c.clock.Sleep(ctx, c.absentUntil-w.kernel.now)
+		if err := c.takeTurn(); err != nil {
+			w.record(chaos.Event{Actor: c.name, Kind: chaos.GaveUp, Text: chaos.Reason(err)})
+			return
+		}
+		c.clock.Sleep(ctx, c.Host.Random(w.plan.Rest+1))
+	}
+}
+
+// takeTurn waits for the lock, works, and releases the lock. A leader goes on until its call fails.
+func (c *client) takeTurn() error {
+	w, worker := c.world, c.Locker.(chaos.Worker)
+	request := chaos.Event{Actor: c.name, Kind: chaos.Asked, Share: worker.Share()}
+	c.asking = true
+	w.record(request)
+	if w.plan.Leads {
+		return worker.Lead(context.Background(), lockName, func(ctx context.Context, hold chaos.Hold) {
+			c.work(ctx, hold, clock.Forever)
+			w.record(request)
+		})
+	}
+	return worker.Do(context.Background(), lockName, func(ctx context.Context, hold chaos.Hold) {
+		c.work(ctx, hold, max(w.plan.Work, c.staysUntil-w.kernel.now))
+	})
+}
+
+// work stays in the critical section for a time, or until the lock is lost.
+func (c *client) work(ctx context.Context, hold chaos.Hold, d time.Duration) {
+	share := chaos.ShareOf(hold)
+	c.world.record(chaos.Event{Actor: c.name, Kind: chaos.Acquired, Token: hold.Token(), Share: share})
+	left := chaos.Event{Actor: c.name, Kind: chaos.Left, Share: share}
+	if c.clock.Sleep(ctx, d) != nil {
+		left.Text = "its lock is lost"
+	}
+	c.world.record(left)
+}
+
+// withProgress returns the history of a service, up to its first failure of progress.
+func (w *World) withProgress() chaos.History {
+	p := check.Progress{TTL: w.plan.lease(), Masters: w.scheme.Masters, Leaders: w.plan.Leads}
+	for _, c := range w.clients {
+		p.RoundTrip = max(p.RoundTrip, 2*(latency+c.links[0].distance+c.links[0].jitter))
+	}
+	return p.UntilFailure(w.history, min(w.plan.For, w.kernel.now))
+}
+
+// recordEnd records the end of a fault that stops a client or a master, because the bounds of progress count from there.
+func (w *World) recordEnd(began chaos.Event, after time.Duration) {
+	w.kernel.after(after, nil, func() {
+		w.record(chaos.Event{Actor: began.Actor, Kind: chaos.Ended, Fault: began.Fault, Text: "is back"})
+	})
+}
+
+// hasProgressBounds reports whether the check of progress knows which delays an injection excuses.
+func hasProgressBounds(name string) bool {
+	known := append(collect(ProgressFaults()), pauses, hangs)
+	return slices.ContainsFunc(known, func(i injection) bool { return i.name == name })
+}

@@ -1,0 +1,72 @@
+package sim
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/quorumlock/quorumlock/chaos"
+	"github.com/quorumlock/quorumlock/redlock"
+)
+
+// Settings returns the words of the plan between its seed and its faults.
+func (p Plan) Settings() (words []string) {
+	add := func(set bool, word string) {
+		if set {
+			words = append(words, word)
+		}
+	}
+	add(p.Waits, "waits")
+	add(p.Leads, "leads")
+	add(p.For > 0, "for="+p.For.String())
+	add(p.Lease > 0, "lease="+p.Lease.String())
+	add(p.Rest > 0, "rest="+p.Rest.String())
+	return words
+}
+
+// parseSetting reads a word of [Plan.Settings].
+func (p *Plan) parseSetting(word string) error {
+	name, value, _ := strings.Cut(word, "=")
+	d, _ := time.ParseDuration(value)
+	inRange := d > 0 && d <= time.Hour
+	switch {
+	case word == "waits":
+		p.Waits = true
+	case word == "leads":
+		p.Leads = true
+	case name == "for" && inRange:
+		p.For = d
+	case name == "lease" && inRange && d >= redlock.MinTTL:
+		p.Lease = d
+	case name == "rest" && inRange:
+		p.Rest = d
+	default:
+		return fmt.Errorf("%q: want a fault (CLIENT@WHEN:FAULT), waits, leads, or for=, lease= (from %v) or rest= with up to 1h", word, redlock.MinTTL)
+	}
+	return nil
+}
+
+// checkSettings returns an error if the settings do not fit each other or the faults.
+func (p Plan) checkSettings() error {
+	if !p.judgesProgress() && (p.Service != Service{} || p.Clients > maxClients) {
+		return fmt.Errorf("leads, lease=, rest= and more than %d clients need for=", maxClients)
+	}
+	for _, f := range p.Faults {
+		if p.judgesProgress() && !hasProgressBounds(f.Fault) {
+			return fmt.Errorf("a plan with for= judges progress, which has no bounds under the fault %s", f.Fault)
+		}
+	}
+	return nil
+}
+
+// Fits returns an error if a scheme cannot play the plan.
+func (p Plan) Fits(scheme chaos.Scheme) error {
+	switch {
+	case p.Masters > scheme.Masters:
+		return fmt.Errorf("the lock %s cannot use %d masters", scheme.Name, p.Masters)
+	case p.judgesProgress() && !scheme.Waits:
+		return errors.New("the lock " + scheme.Name + " has no way to wait, so the simulation cannot judge its progress")
+	}
+	return nil
+}
