@@ -1,3 +1,3 @@
-// Package liveness has only tests. They run many clients of package redlock in virtual time, with their own goroutines, against masters
-// in memory. They search for calls that hang, races without a winner, waiters that sleep or starve, and keys that stay.
+// Package liveness has only tests. They make concurrent calls of package redlock on real goroutines, in virtual time, against masters in
+// memory. They search for calls that hang, data races and keys that stay. Package chaos/sim has the searches that need no concurrency.
 package liveness

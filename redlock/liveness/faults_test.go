@@ -12,6 +12,12 @@ import (
 )
 
 func TestNothingHangsOrStaysAfterRandomFaults(t *testing.T) { search(t, 200, randomCalls) }
+func TestNoHolderConflictsUnderRandomFaults(t *testing.T)   { search(t, 100, randomKinds) }
+
+func randomKinds(w *world) {
+	w.kinds = oneOf(w, []kind{2}, []kind{3}, []kind{reader, reader, writer}, []kind{reader, reader, reader, writer}, []kind{reader, writer, 2, 3})
+	randomCalls(w)
+}
 
 // randomCalls makes random calls under random faults. Each returns when its context ends. After the faults, callers without a deadline get
 // their locks, and all keys are deleted, long before the TTL.
@@ -33,7 +39,7 @@ func randomCalls(w *world) {
 			k := oneOf(w, w.kinds...)
 			l, err := c.Acquire(w.Context(), oneOf(w, names...), k.option(), redlock.WithMaxWait(15*time.Second))
 			if err != nil {
-				w.Error(err)
+				w.Errorf("client %d: %v", c.number, err)
 				return
 			}
 			w.grantedAs(k, l)
@@ -61,7 +67,9 @@ func randomCall(w *world, c *client, name string) {
 		timeout := w.upTo(oneOf(w, 5*time.Millisecond, 5*masterTimeout))
 		ctx, cancel := context.WithTimeout(w.Context(), timeout)
 		defer cancel()
+		w.note("client %d calls %s for %s, with a timeout of %v", c.number, what, name, timeout)
 		w.within(timeout, what, func() { err = f(ctx) })
+		w.note("client %d: %s for %s returns %v", c.number, what, name, err)
 		return err
 	}
 	defer time.Sleep(w.upTo(oneOf(w, 0, masterTimeout)))

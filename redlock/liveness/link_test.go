@@ -11,14 +11,14 @@ import (
 )
 
 // A fault is what a link does to each batch.
-type fault int
+type fault string
 
 const (
-	noFault fault = iota
-	refuses       // the client gets an error at once
-	silent        // no packet arrives
-	losesReply
-	late // the request arrives after the client has given up
+	noFault    fault = "works"
+	refuses    fault = "refuses" // the client gets an error at once
+	silent     fault = "loses all packets"
+	losesReply fault = "loses replies"
+	late       fault = "delays requests" // until the client has given up
 )
 
 const maxLateness = 2 * time.Second
@@ -26,10 +26,10 @@ const maxLateness = 2 * time.Second
 // A link leads from one client to one master.
 type link struct {
 	world   *world
+	client  int
 	master  int
 	latency time.Duration // a packet takes from half of it to all of it
 	fault   fault
-	batches int // that the client has sent
 }
 
 func (l *link) Name() string { return fmt.Sprint("master ", l.master) }
@@ -64,7 +64,6 @@ func (l *link) carry(batch []transport.Call, timeout time.Duration, replies chan
 	w := l.world
 	w.mu.Lock()
 	fault := l.fault
-	l.batches++
 	w.mu.Unlock()
 	time.Sleep(l.delay())
 	switch fault {
@@ -79,6 +78,8 @@ func (l *link) carry(batch []transport.Call, timeout time.Duration, replies chan
 	w.mu.Lock()
 	for i := range batch {
 		batch[i].Reply = w.stores[l.master].Run(batch[i].Request, time.Now())
+		r, reply := batch[i].Request, batch[i].Reply
+		w.note("client %d, master %d: %v %s %q: %v, token %d, holder %q", l.client, l.master, r.Op, r.Name, r.Value, reply.Status, reply.Token, reply.Holder)
 	}
 	w.mu.Unlock()
 	if fault != losesReply {
@@ -108,6 +109,7 @@ func (l *link) Subscribe(ctx context.Context, channel string, notify func(string
 func (w *world) publish(master int, channel, message string) (subscribed bool) {
 	for _, s := range w.subscriptions {
 		if s.link.master == master && s.channel == channel && s.ctx.Err() == nil && s.link.fault != refuses {
+			w.note("client %d, master %d: message %q", s.link.client, master, message)
 			if subscribed = true; s.link.fault == noFault {
 				time.AfterFunc(s.link.delay(), func() { s.notify(message) })
 			}

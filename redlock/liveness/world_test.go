@@ -24,7 +24,8 @@ const (
 
 var must = testenv.NoError
 
-// search plays a schedule for each seed. A goroutine that outlives its schedule fails the test.
+// search plays a schedule for each seed. A goroutine that outlives its schedule fails the test. The seed does not decide the order of
+// goroutines, so a failure may not repeat. It prints its history instead.
 func search(t *testing.T, seeds int, play func(w *world)) {
 	t.Parallel()
 	for seed := range seeds {
@@ -34,6 +35,7 @@ func search(t *testing.T, seeds int, play func(w *world)) {
 				for i := range w.stores {
 					w.stores[i].Publish = func(channel, message string) bool { return w.publish(i, channel, message) }
 				}
+				defer w.printHistory()
 				defer w.close()
 				play(w)
 			})
@@ -47,10 +49,12 @@ func search(t *testing.T, seeds int, play func(w *world)) {
 // A world has five masters and some clients.
 type world struct {
 	*testing.T
-	start      time.Time
-	clients    []*client
-	kinds      []kind // from which random callers choose
-	noMessages bool   // new clients cannot subscribe
+	start   time.Time
+	clients []*client
+	kinds   []kind // from which random callers choose
+
+	historyMu sync.Mutex
+	history   []func() string // formatted only after a failure
 
 	randomMu sync.Mutex
 	random   *rand.Rand
@@ -59,6 +63,32 @@ type world struct {
 	subscriptions []subscription
 	stores        [5]memory.Store
 	last          map[string][]holder // by key: the last grant, and those that were valid at its time
+}
+
+// note adds a line to the history.
+func (w *world) note(format string, args ...any) {
+	at := time.Since(w.start)
+	w.historyMu.Lock()
+	defer w.historyMu.Unlock()
+	w.history = append(w.history, func() string { return fmt.Sprintf("%10.6fs %s", at.Seconds(), fmt.Sprintf(format, args...)) })
+}
+
+// Errorf fails the test, and marks the moment in the history.
+func (w *world) Errorf(format string, args ...any) {
+	w.Helper()
+	w.note("FAILURE: "+format, args...)
+	w.T.Errorf(format, args...)
+}
+
+func (w *world) printHistory() {
+	if !w.Failed() {
+		return
+	}
+	w.historyMu.Lock()
+	defer w.historyMu.Unlock()
+	for _, line := range w.history {
+		fmt.Fprintln(w.Output(), line())
+	}
 }
 
 func (w *world) intn(n int) int {
@@ -82,21 +112,18 @@ func (w *world) Read(p []byte) (int, error) {
 // A client is one process. It is its own clock.
 type client struct {
 	*redlock.Client
-	world *world
-	links []*link
-	wrong time.Duration // the error of its wall clock
+	world  *world
+	number int
+	links  []*link
 }
 
 // newClient returns a client whose packets need up to latency to each master.
 func (w *world) newClient(latency time.Duration, opts ...redlock.Option) *client {
-	c := &client{world: w}
+	c := &client{world: w, number: len(w.clients)}
 	var masters []transport.Master
 	for i := range w.stores {
-		l := &link{world: w, master: i, latency: latency/10 + w.upTo(latency*9/10)}
+		l := &link{world: w, client: c.number, master: i, fault: noFault, latency: latency/10 + w.upTo(latency*9/10)}
 		c.links, masters = append(c.links, l), append(masters, l)
-		if w.noMessages {
-			masters[i] = struct{ transport.Master }{l}
-		}
 	}
 	defaults := []redlock.Option{redlock.WithClock(c), redlock.WithRandom(w), redlock.WithTTL(ttl), redlock.WithMasterTimeout(masterTimeout)}
 	var err error
@@ -109,7 +136,7 @@ func (w *world) newClient(latency time.Duration, opts ...redlock.Option) *client
 }
 
 func (c *client) Now() clock.Reading {
-	return clock.Reading{Wall: time.Now().Round(0).Add(c.wrong), Boot: time.Since(c.world.start)}
+	return clock.Reading{Wall: time.Now().Round(0), Boot: time.Since(c.world.start)}
 }
 
 func (*client) AfterFunc(d time.Duration, f func()) func() bool { return time.AfterFunc(d, f).Stop }
@@ -129,6 +156,7 @@ func (c *client) setFault(f fault, masters ...int) {
 	for i, l := range c.links {
 		if len(masters) == 0 || slices.Contains(masters, i) {
 			l.fault = f
+			c.world.note("client %d, master %d: the link %s", c.number, i, f)
 		}
 	}
 }
@@ -149,8 +177,6 @@ type holder struct {
 	*redlock.Lock
 	kind kind
 }
-
-func (w *world) granted(l *redlock.Lock) { w.grantedAs(writer, l) }
 
 // grantedAs checks a new lock against those before it in its slot.
 func (w *world) grantedAs(k kind, l *redlock.Lock) {

@@ -1,8 +1,6 @@
-package liveness
+package sim_test
 
 import (
-	"sync"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -27,20 +25,20 @@ func (w *world) newClients(n int, latency time.Duration, opts ...redlock.Option)
 
 // compete lets each client ask once, within spread. It returns the number of winners.
 func (w *world) compete(spread time.Duration) int {
-	var winners atomic.Int32
-	var calls sync.WaitGroup
+	var winners int
+	calls := w.newGroup()
 	for _, c := range w.clients {
 		calls.Go(func() {
-			time.Sleep(w.upTo(spread))
+			w.sleep(w.upTo(spread))
 			k := oneOf(w, w.kinds...)
 			if l, err := c.TryAcquire(w.Context(), "lock", k.option()); err == nil {
 				w.grantedAs(k, l)
-				winners.Add(1)
+				winners++
 			}
 		})
 	}
 	w.within(spread+50*masterTimeout, "TryAcquire", calls.Wait)
-	return int(winners.Load())
+	return winners
 }
 
 // In a race, a round trip may take nearly the master timeout, and some clients come late.
@@ -58,7 +56,7 @@ func raceWithADeath(w *world) {
 	death := w.upTo(8 * time.Millisecond)
 	for range oneOf(w, 2, 3, 5) {
 		c := w.newClient(time.Millisecond)
-		time.AfterFunc(death, func() { c.setFault(oneOf(w, refuses, silent), 0) })
+		w.clock.AfterFunc(death, func() { c.setFault(oneOf(w, refuses, silent), 0) })
 	}
 	if n := w.compete(time.Millisecond); n != 1 {
 		w.Errorf("%d winners", n)
@@ -69,7 +67,7 @@ func raceWithADeath(w *world) {
 func raceWithStops(w *world) {
 	for i := range oneOf(w, 3, 5, 10, 20) {
 		if c := w.newClient(time.Millisecond); i%3 == 0 {
-			time.AfterFunc(w.upTo(4*time.Millisecond), func() { c.setFault(silent) })
+			w.clock.AfterFunc(w.upTo(4*time.Millisecond), func() { c.setFault(silent) })
 		}
 	}
 	if w.compete(time.Millisecond) == 0 {
@@ -94,11 +92,11 @@ func TestMaximumWaitEndsAContest(t *testing.T) {
 
 func TestRejoinDelayWorksForOneCall(t *testing.T) {
 	search(t, 1, func(w *world) {
-		for i := range w.stores {
-			w.stores[i].Started = w.start
+		for i := range masters {
+			w.Store(i).Started = w.wall()
 		}
-		_, err := w.newClient(time.Millisecond).Acquire(w.Context(), "lock", redlock.WithRejoinDelay(ttl), redlock.WithRandom(w))
-		if must(w, err); time.Since(w.start) < ttl {
+		_, err := w.newClient(time.Millisecond).Acquire(w.Context(), "lock", redlock.WithRejoinDelay(ttl), redlock.WithRandom(w.Random()))
+		if must(w, err); w.elapsed() < ttl {
 			w.Error("masters that had just started granted the lock")
 		}
 	})

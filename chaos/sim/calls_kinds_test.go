@@ -1,27 +1,20 @@
-package liveness
+package sim_test
 
 import (
 	"context"
-	"sync"
-	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/internal/testenv"
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-func TestRaceHasOneWinnerForEachSlot(t *testing.T)        { search(t, 150, raceForSlots) }
-func TestRaceHasOnlyWinnersAmongReaders(t *testing.T)     { search(t, 100, raceOfReaders) }
-func TestWaitersTakeSlotsInTurn(t *testing.T)             { search(t, 12, shareSlots) }
-func TestWaitersTakeTurnsToReadAndWrite(t *testing.T)     { search(t, 20, readAndWrite) }
-func TestNoHolderConflictsUnderRandomFaults(t *testing.T) { search(t, 100, randomKinds) }
-
-func randomKinds(w *world) {
-	w.kinds = oneOf(w, []kind{2}, []kind{3}, []kind{reader, reader, writer}, []kind{reader, reader, reader, writer}, []kind{reader, writer, 2, 3})
-	randomCalls(w)
-}
+func TestRaceHasOneWinnerForEachSlot(t *testing.T)    { search(t, 150, raceForSlots) }
+func TestRaceHasOnlyWinnersAmongReaders(t *testing.T) { search(t, 100, raceOfReaders) }
+func TestWaitersTakeSlotsInTurn(t *testing.T)         { search(t, 12, shareSlots) }
+func TestWaitersTakeTurnsToReadAndWrite(t *testing.T) { search(t, 20, readAndWrite) }
 
 func raceForSlots(w *world) {
 	slots, latency := oneOf(w, 2, 3, 10), oneOf(w, 100*time.Microsecond, 10*time.Millisecond)
@@ -35,10 +28,10 @@ func raceForSlots(w *world) {
 // In raceOfReaders, failed attempts may have left another counter on each master.
 func raceOfReaders(w *world) {
 	for i := range oneOf(w, 0, 5) {
-		r := transport.Request{Name: "lock", Token: time.Now().UnixMicro() + int64(w.intn(5)), TTL: time.Millisecond}
-		w.stores[i].Run(&r, time.Now())
+		r := transport.Request{Name: "lock", Token: w.wall().UnixMicro() + int64(w.IntN(5)), TTL: time.Millisecond}
+		w.Store(i).Run(&r, w.wall())
 	}
-	time.Sleep(oneOf(w, 5*time.Millisecond, 999500*time.Microsecond))
+	w.sleep(oneOf(w, 5*time.Millisecond, 999500*time.Microsecond))
 	w.kinds = []kind{reader}
 	w.newClients(oneOf(w, 2, 5, 20), time.Millisecond)
 	if n := w.compete(oneOf(w, 0, time.Millisecond, 10*time.Millisecond)); n != len(w.clients) {
@@ -48,8 +41,9 @@ func raceOfReaders(w *world) {
 
 // A load has callers that take the lock again and again.
 type load struct {
-	sync.WaitGroup
-	attempts, grants, held atomic.Int64
+	group
+	attempts, grants int
+	held             time.Duration
 }
 
 // add adds a caller, which must get the lock within bound each time.
@@ -57,12 +51,12 @@ func (ld *load) add(c *client, k kind, until, hold, bound time.Duration) {
 	w, again := c.world, false
 	count := redlock.WithTrace(&redlock.Trace{RoundStarted: func(op redlock.Op, _ string) {
 		if op == transport.OpAcquire && again {
-			ld.attempts.Add(1)
+			ld.attempts++
 		}
 	}})
 	ld.Go(func() {
-		for ; time.Since(w.start) < until; again = true {
-			ctx, cancel := context.WithTimeout(w.Context(), bound)
+		for ; w.elapsed() < until; again = true {
+			ctx, cancel := clock.WithTimeout(w.Context(), w.clock, bound)
 			l, err := c.Acquire(ctx, "lock", k.option(), count)
 			if cancel(); err != nil {
 				w.Errorf("kind %d, after %v: %v", k, bound, err)
@@ -70,10 +64,10 @@ func (ld *load) add(c *client, k kind, until, hold, bound time.Duration) {
 			}
 			w.grantedAs(k, l)
 			d := hold - w.upTo(oneOf(w, 0, hold/2))
-			if ld.held.Add(int64(d)); again {
-				ld.grants.Add(1)
+			if ld.held += d; again {
+				ld.grants++
 			}
-			time.Sleep(d)
+			w.sleep(d)
 			l.Release(w.Context())
 		}
 	})
@@ -82,14 +76,14 @@ func (ld *load) add(c *client, k kind, until, hold, bound time.Duration) {
 // In shareSlots, no caller waits for more than twice the holds of all, and the slots are seldom idle.
 func shareSlots(w *world) {
 	const slots, hold = 3, 20 * time.Millisecond
-	var ld load
+	ld := load{group: w.newGroup()}
 	clients := w.newClients(oneOf(w, 1, 4, 10, 50), 500*time.Microsecond)
 	callers := max(len(clients), oneOf(w, 5, 8))
 	for i := range callers {
 		ld.add(clients[i%len(clients)], slots, 2*time.Second, hold, time.Duration(callers)*2*hold/slots+2*masterTimeout)
 	}
 	ld.Wait()
-	attempts, busy := float64(ld.attempts.Load())/float64(ld.grants.Load()), float64(ld.held.Load())/float64(time.Since(w.start))
+	attempts, busy := float64(ld.attempts)/float64(ld.grants), float64(ld.held)/float64(w.elapsed())
 	if w.Logf("%d callers in %d clients: %.2f attempts per grant, %.2f slots busy", callers, len(clients), attempts, busy); attempts > 2.5 || busy < 2.4 {
 		w.Fail()
 	}
@@ -97,9 +91,9 @@ func shareSlots(w *world) {
 
 // In readAndWrite, the readers overlap all the time. Each client waits for at most a few turns of the writers.
 func readAndWrite(w *world) {
-	var ld load
+	ld := load{group: w.newGroup()}
 	clients := w.newClients(oneOf(w, 1, 3, 13), 500*time.Microsecond)
-	readers, writers := oneOf(w, 1, 10), w.intn(4)
+	readers, writers := oneOf(w, 1, 10), w.IntN(4)
 	for i := range readers + writers {
 		k := reader
 		if i < writers {
@@ -107,20 +101,20 @@ func readAndWrite(w *world) {
 		}
 		ld.add(clients[i%len(clients)], k, time.Second, oneOf(w, time.Millisecond, 20*time.Millisecond), 500*time.Millisecond)
 	}
-	if ld.Wait(); writers == 0 && ld.attempts.Load() > ld.grants.Load() {
-		w.Errorf("readers alone needed %d attempts for %d grants", ld.attempts.Load(), ld.grants.Load())
+	if ld.Wait(); writers == 0 && ld.attempts > ld.grants {
+		w.Errorf("readers alone needed %d attempts for %d grants", ld.attempts, ld.grants)
 	}
 }
 
 // A writer that gets no messages still gets the lock.
 func TestWriterPassesReadersWithoutMessages(t *testing.T) {
 	search(t, 10, func(w *world) {
-		var ld load
+		ld := load{group: w.newGroup()}
 		w.noMessages = true
 		for _, c := range w.newClients(5, time.Millisecond) {
 			ld.add(c, reader, 2*time.Second, 50*time.Millisecond, 2*time.Second)
 		}
-		time.Sleep(time.Second / 2)
+		w.sleep(time.Second / 2)
 		ld.add(w.newClient(time.Millisecond), writer, time.Second/2+1, time.Millisecond, time.Second)
 		ld.Wait()
 	})
@@ -133,15 +127,15 @@ func TestGateIsClosedOnlyWhileTheWriterWaits(t *testing.T) {
 		must(w, err)
 		ctx, giveUp := context.WithCancel(w.Context())
 		defer giveUp()
-		go clients[1].Acquire(ctx, "lock")
+		w.clock.AfterFunc(0, func() { clients[1].Acquire(ctx, "lock") })
 		end, bound := giveUp, 20*time.Millisecond
-		if w.intn(2) == 0 {
+		if w.IntN(2) == 0 {
 			end, bound = func() { clients[1].setFault(silent) }, 2100*time.Millisecond
 		}
-		time.AfterFunc(time.Minute, end)
-		time.Sleep(time.Second)
+		w.clock.AfterFunc(time.Minute, end)
+		w.sleep(time.Second)
 		_, err = clients[2].Acquire(w.Context(), "lock", redlock.WithShared(), redlock.WithMaxWait(2*time.Minute))
-		if late := time.Since(w.start) - time.Minute; err != nil || late < 0 || late > bound {
+		if late := w.elapsed() - time.Minute; err != nil || late < 0 || late > bound {
 			w.Errorf("the reader came in %v after the writer's end: %v", late, err)
 		}
 	})
@@ -151,14 +145,14 @@ func TestGateIsClosedOnlyWhileTheWriterWaits(t *testing.T) {
 func TestReaderWithoutAnAgreeingQuorumClosesTheGate(t *testing.T) {
 	search(t, 20, func(w *world) {
 		w.countAhead(2)
-		var ld load
+		ld := load{group: w.newGroup()}
 		for range 4 {
 			ld.add(w.newClient(time.Millisecond), reader, 3*time.Second, 100*time.Millisecond, 2*time.Second)
 		}
-		time.Sleep(time.Second / 2)
+		w.sleep(time.Second / 2)
 		c := w.newClient(time.Millisecond)
 		c.setFault(oneOf(w, refuses, silent), 4)
-		ld.add(c, reader, time.Since(w.start)+1, time.Millisecond, 2*time.Second)
+		ld.add(c, reader, w.elapsed()+1, time.Millisecond, 2*time.Second)
 		ld.Wait()
 	})
 }
@@ -167,15 +161,15 @@ func TestReaderWithoutAnAgreeingQuorumClosesTheGate(t *testing.T) {
 func TestWaitersOutlastClientsThatStop(t *testing.T) {
 	search(t, 20, func(w *world) {
 		w.kinds = oneOf(w, []kind{3}, []kind{reader, reader, writer})
-		var ld load
+		ld := load{group: w.newGroup()}
 		ctx, cancel := context.WithCancel(w.Context())
 		defer cancel()
 		for i, c := range w.newClients(12, time.Millisecond, redlock.WithTTL(time.Second)) {
 			if k := oneOf(w, w.kinds...); i%2 == 0 {
 				ld.add(c, k, 3*time.Second, 50*time.Millisecond, 10*time.Second)
 			} else {
-				time.AfterFunc(w.upTo(time.Second/2), func() { c.Acquire(ctx, "lock", k.option()) })
-				time.AfterFunc(w.upTo(time.Second), func() { c.setFault(oneOf(w, silent, refuses)) })
+				w.clock.AfterFunc(w.upTo(time.Second/2), func() { c.Acquire(ctx, "lock", k.option()) })
+				w.clock.AfterFunc(w.upTo(time.Second), func() { c.setFault(oneOf(w, silent, refuses)) })
 			}
 		}
 		ld.Wait()
@@ -188,10 +182,10 @@ func TestCallersOfOneClientEnterTogether(t *testing.T) {
 		c, k, maxWait := w.newClient(5*time.Millisecond), oneOf(w, reader, 40), time.Duration(0)
 		l, err := c.Acquire(w.Context(), "lock")
 		if must(w, err); k == reader {
-			time.AfterFunc(time.Second, func() { l.Release(w.Context()) })
+			w.clock.AfterFunc(time.Second, func() { l.Release(w.Context()) })
 			maxWait = time.Second + 60*time.Millisecond
 		}
-		var calls sync.WaitGroup
+		calls := w.newGroup()
 		for range 30 {
 			calls.Go(func() {
 				if _, err := c.Acquire(w.Context(), "lock", k.option(), redlock.WithMaxWait(maxWait)); err != nil {
@@ -213,8 +207,8 @@ func TestReaderOpensTheGateAgainIfAnotherStaysForever(t *testing.T) {
 		must(w, read(w.newClient(time.Millisecond)))
 		cutOff := w.newClient(time.Millisecond)
 		cutOff.setFault(refuses, 4)
-		go read(cutOff)
-		time.Sleep(2 * time.Second)
+		w.clock.AfterFunc(0, func() { read(cutOff) })
+		w.sleep(2 * time.Second)
 		_, err := w.newClient(time.Millisecond).Acquire(w.Context(), "lock", redlock.WithShared(), redlock.WithMaxWait(ttl))
 		must(w, err)
 	})
@@ -223,9 +217,9 @@ func TestReaderOpensTheGateAgainIfAnotherStaysForever(t *testing.T) {
 // countAhead leaves what a failed attempt does on the first n masters.
 func (w *world) countAhead(n int) {
 	for i := range n {
-		w.stores[i].Run(&transport.Request{Name: "lock", Token: time.Now().UnixMicro() + 9, TTL: time.Millisecond}, time.Now())
+		w.Store(i).Run(&transport.Request{Name: "lock", Token: w.wall().UnixMicro() + 9, TTL: time.Millisecond}, w.wall())
 	}
-	time.Sleep(5 * time.Millisecond)
+	w.sleep(5 * time.Millisecond)
 }
 
 func TestAcquireReportsAContextThatEndsDuringARefusal(t *testing.T) {
