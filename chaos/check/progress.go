@@ -19,8 +19,8 @@ type Progress struct {
 }
 
 const (
-	maxPasses = 3                     // of one waiter by one other client
-	turn      = 25 * time.Millisecond // the grants of one client within this time are one pass
+	maxPasses = 5                     // of one waiter
+	turn      = 25 * time.Millisecond // the grants within this time are one pass
 	gateLife  = 2 * time.Second       // for which a writer that is gone keeps readers out
 )
 
@@ -62,8 +62,8 @@ type observer struct {
 type waiter struct {
 	chaos.Event               // its request
 	since       time.Duration // of the request, or of the end of a fault that kept it from a quorum
-	passes      map[string][]time.Duration
-	passedBy    string // the client that has passed it too often
+	passes      int
+	lastPass    time.Duration
 }
 
 func (o *observer) observe(e chaos.Event) {
@@ -72,7 +72,7 @@ func (o *observer) observe(e chaos.Event) {
 	}
 	switch e.Kind {
 	case chaos.Asked:
-		o.waiters = append(o.waiters, &waiter{Event: e, since: e.At, passes: map[string][]time.Duration{}})
+		o.waiters = append(o.waiters, &waiter{Event: e, since: e.At})
 	case chaos.Acquired:
 		if winner := o.removeWaiter(e.Actor); winner != nil {
 			o.countPasses(winner)
@@ -122,13 +122,9 @@ func (o *observer) hasQuorum() bool { return o.Masters-len(o.down) >= quorum.Maj
 func (o *observer) countPasses(winner *waiter) {
 	for _, w := range o.waiters {
 		queued := o.impaired[w.Actor] == 0 && w.since+o.slack() < winner.At
-		passes := w.passes[winner.Actor]
-		sameTurn := len(passes) > 0 && o.now-passes[len(passes)-1] < turn
-		if !queued || sameTurn || w.Reader && winner.Reader {
-			continue
-		}
-		if w.passes[winner.Actor] = append(passes, o.now); len(passes) == maxPasses {
-			w.passedBy = winner.Actor
+		bothRead := w.Reader && winner.Reader
+		if queued && !bothRead && o.now-w.lastPass >= turn {
+			w.passes, w.lastPass = w.passes+1, o.now
 		}
 	}
 }
@@ -168,8 +164,8 @@ func (o *observer) failureBefore(next time.Duration) (first chaos.Event, found b
 		if o.impaired[w.Actor] > 0 || !o.hasQuorum() {
 			continue
 		}
-		if w.passedBy != "" {
-			return w.failure(o.now, chaos.PassedOver, fmt.Sprintf("client %s has got the lock ahead of it at least %d times", w.passedBy, maxPasses+1)), true
+		if w.passes > maxPasses {
+			return w.failure(o.now, chaos.PassedOver, fmt.Sprintf("at least %d later requests have got the lock", w.passes)), true
 		}
 		if w.Reader && o.openToReaders() {
 			exceeds(w, o.onlyReaders, max(o.TTL, gateLife)+o.slack(), chaos.KeptOut, "for %v all masters have answered, and no writer has asked")

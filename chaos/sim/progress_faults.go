@@ -45,9 +45,10 @@ func (b *planBuilder) service() {
 	p.Lease = time.Duration(1+b.IntN(3)) * time.Second
 	p.For = p.Lease + 5*time.Second
 	p.Rest = time.Duration(b.IntN(2)) * b.between(0, time.Second)
+	distant := b.IntN(5) // of four clients
 	for client := 1; client <= p.Clients; client++ {
-		if b.IntN(2) == 0 {
-			b.addAt(setupTime, client, movesAway, b.between(time.Millisecond, 20*time.Millisecond))
+		if b.IntN(4) < distant {
+			b.moveAway(client)
 		}
 		if client > 1 && b.IntN(3) == 0 {
 			b.addAt(setupTime, client, isAbsent, b.between(time.Millisecond, time.Second))
@@ -55,16 +56,23 @@ func (b *planBuilder) service() {
 	}
 }
 
-// stall stalls clients during their first two rounds, or at any moment.
+func (b *planBuilder) moveAway(client int) {
+	b.addAt(setupTime, client, movesAway, b.between(time.Millisecond, 20*time.Millisecond))
+}
+
+// stall stalls clients during their first round, or at any moment. Distant clients stall more often.
 func (b *planBuilder) stall() {
 	for range 1 + b.IntN(3) {
 		d := b.between(50*time.Millisecond, 1500*time.Millisecond)
 		client := 1 + b.IntN(b.plan.Clients)
+		if b.IntN(2) == 0 {
+			b.moveAway(client)
+		}
 		if b.IntN(3) == 0 {
 			b.addAt(b.between(setupTime, 2*time.Second), client, stalls, d)
 			continue
 		}
-		step := 1 + b.IntN(2*(1+b.masters))
+		step := 1 + b.IntN(1+b.masters)
 		b.plan.Faults = append(b.plan.Faults, Injection{Client: strconv.Itoa(client), Step: step, Fault: stalls.name, Amount: d})
 	}
 }

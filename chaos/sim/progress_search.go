@@ -11,8 +11,8 @@ import (
 // expectedProgress has the cells in which the search judges progress. Each has the failure that the search must find, or "" if it must hold.
 var expectedProgress = map[string]map[string]chaos.Kind{
 	"distances":       {"redlock": "", "redlock-slots": "", "redlock-shared": ""},
-	"network-stall":   {"redlock": chaos.PassedOver, "redlock-slots": "", "redlock-shared": ""},
-	"clients-die":     {"redlock": "", "redlock-slots": "", "redlock-shared": ""},
+	"network-stall":   {"redlock": chaos.PassedOver, "redlock-slots": chaos.PassedOver, "redlock-shared": chaos.PassedOver},
+	"clients-die":     {"redlock": chaos.Idle, "redlock-slots": "", "redlock-shared": chaos.Idle},
 	"clients-vanish":  {"redlock": chaos.Idle, "redlock-slots": chaos.Idle, "redlock-shared": chaos.Idle},
 	"rolling-restart": {"redlock": "", "redlock-slots": "", "redlock-shared": chaos.KeptOut},
 	"leader-vanishes": {"redlock": "", "redlock-slots": ""},
