@@ -45,6 +45,7 @@ type page struct {
 	Findings     findings
 	Several      []findingItem
 	SeveralLimit []string
+	Progress     []string
 	Unexpected   []cellView
 	Worlds       []worldView
 	Machine      [][]string
@@ -125,7 +126,7 @@ func newPage(r Results, stories []Story) page {
 	if !r.partial() {
 		p.Answer, p.Advice = r.answer(), r.advice()
 	}
-	p.Dispute = r.dispute()
+	p.Dispute, p.Progress = r.dispute(), r.progressLines()
 	p.Findings, p.Several, p.SeveralLimit = r.findings(), r.severalFindings(), r.severalLimits()
 	for _, name := range r.schemes() {
 		if about := r.about(name); about != "" {

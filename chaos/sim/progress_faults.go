@@ -41,7 +41,12 @@ func (b *planBuilder) addAt(at time.Duration, client int, what injection, amount
 // service draws the load. Some clients are far from the masters, and some come late.
 func (b *planBuilder) service() {
 	p := b.plan
-	p.Clients, p.Rounds, p.Work = p.Clients+1+b.IntN(2*p.Clients), 1, b.between(50*time.Millisecond, 400*time.Millisecond)
+	if b.IntN(2) == 0 {
+		p.Clients = 2 + b.IntN(p.Clients) // among a few, the same rival wins each time
+	} else {
+		p.Clients += 1 + b.IntN(2*p.Clients)
+	}
+	p.Rounds, p.Work = 1, b.between(50*time.Millisecond, 400*time.Millisecond)
 	p.Lease = time.Duration(1+b.IntN(3)) * time.Second
 	p.For = p.Lease + 5*time.Second
 	p.Rest = time.Duration(b.IntN(2)) * b.between(0, time.Second)
@@ -64,7 +69,7 @@ func (b *planBuilder) moveAway(client int) {
 func (b *planBuilder) stall() {
 	for range 1 + b.IntN(3) {
 		d := b.between(50*time.Millisecond, 1500*time.Millisecond)
-		client := 1 + b.IntN(b.plan.Clients)
+		client := 1 + b.IntN(1+b.IntN(b.plan.Clients)) // often one of the few writers of a shared lock
 		if b.IntN(2) == 0 {
 			b.moveAway(client)
 		}
