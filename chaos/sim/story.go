@@ -67,7 +67,7 @@ func (p Plan) describeService() string {
 
 // serviceStory shortens the history of a service. Between two faults, it keeps the first and the last turns, and counts the others.
 func serviceStory(h chaos.History) (story chaos.History) {
-	const kept = 3 // events at each end
+	const kept = 2 // events at each end
 	notATurn := func(e chaos.Event) bool {
 		return e.Kind != chaos.Asked && e.Kind != chaos.Acquired && e.Kind != chaos.Left
 	}
@@ -76,7 +76,7 @@ func serviceStory(h chaos.History) (story chaos.History) {
 		if n < 0 {
 			n = len(h)
 		}
-		if n > 3*kept {
+		if n > 5*kept {
 			story = append(append(story, h[:kept]...), summarizeTurns(h[kept:n-kept]))
 			h, n = h[n-kept:], kept
 		}
