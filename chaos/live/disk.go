@@ -4,14 +4,14 @@ import (
 	"context"
 
 	"github.com/quorumlock/quorumlock/chaos/agent"
-	"github.com/quorumlock/quorumlock/chaos/report"
+	"github.com/quorumlock/quorumlock/chaos/figures"
 )
 
 // MeasureDisk measures the locks per second of a scheme on masters without persistence, and on masters with appendfsync always.
 // The pool must start real Redis servers. The caller should run nothing else meanwhile.
-func MeasureDisk(ctx context.Context, r Run) ([]report.DiskCost, error) {
+func MeasureDisk(ctx context.Context, r Run) ([]figures.DiskCost, error) {
 	const times, repeats = 25, 5
-	costs := []report.DiskCost{{Masters: r.Scheme.Masters, Callers: 1}, {Masters: r.Scheme.Masters, Callers: 16}}
+	costs := []figures.DiskCost{{Masters: r.Scheme.Masters, Callers: 1}, {Masters: r.Scheme.Masters, Callers: 16}}
 	for _, durable := range []bool{false, true} {
 		r.Scenario.Durable = durable
 		err := measure(ctx, r, agent.Config{Direct: true}, func(_ *backend, c *agent.Client) error {
@@ -24,7 +24,7 @@ func MeasureDisk(ctx context.Context, r Run) ([]report.DiskCost, error) {
 					}
 					perSecond = append(perSecond, float64(cost.Callers*times)/total.Seconds())
 				}
-				if sample := report.SampleOf(perSecond[1:]); durable { // the first opens the connections
+				if sample := figures.SampleOf(perSecond[1:]); durable { // the first opens the connections
 					costs[i].Fsync = sample
 				} else {
 					costs[i].Memory = sample

@@ -9,8 +9,8 @@ import (
 
 	"github.com/quorumlock/quorumlock/chaos"
 	"github.com/quorumlock/quorumlock/chaos/agent"
+	"github.com/quorumlock/quorumlock/chaos/figures"
 	"github.com/quorumlock/quorumlock/chaos/masters"
-	"github.com/quorumlock/quorumlock/chaos/report"
 	"github.com/quorumlock/quorumlock/chaos/resource"
 	"github.com/quorumlock/quorumlock/internal/speed"
 )
@@ -19,13 +19,13 @@ import (
 const measuredLease = time.Second
 
 // A Measurement measures the scheme of a run on its servers, and adds the results to m. The rest of the run does not matter.
-type Measurement func(ctx context.Context, r Run, m *report.Measures) error
+type Measurement func(ctx context.Context, r Run, m *figures.Measures) error
 
 func milliseconds(d time.Duration) float64 { return float64(d) / float64(time.Millisecond) }
 
 // MeasureLatency lets one client acquire and release a lock without rivals, with different network delays. The caller should run
 // nothing else meanwhile.
-func MeasureLatency(ctx context.Context, r Run, m *report.Measures) error {
+func MeasureLatency(ctx context.Context, r Run, m *figures.Measures) error {
 	return measure(ctx, r, agent.Config{}, func(_ *backend, c *agent.Client) (err error) {
 		m.Latency = nil
 		for _, with := range []struct {
@@ -46,7 +46,7 @@ func MeasureLatency(ctx context.Context, r Run, m *report.Measures) error {
 			for part := range slices.Chunk(took, with.times/5) {
 				medians = append(medians, milliseconds(speed.Percentile(part, 50)))
 			}
-			m.Latency = append(m.Latency, report.Latency{RoundTripMS: milliseconds(with.roundTrip), AcquireMS: report.SampleOf(medians)})
+			m.Latency = append(m.Latency, figures.Latency{RoundTripMS: milliseconds(with.roundTrip), AcquireMS: figures.SampleOf(medians)})
 			if with.roundTrip == 0 {
 				m.AcquireN, m.AcquireP50MS, m.AcquireP99MS = len(took), milliseconds(speed.Percentile(took, 50)), milliseconds(speed.Percentile(took, 99))
 			}
@@ -57,7 +57,7 @@ func MeasureLatency(ctx context.Context, r Run, m *report.Measures) error {
 
 // MeasureThroughput measures how many locks per second one client acquires and releases for 16 callers, several times.
 // The caller should run nothing else meanwhile.
-func MeasureThroughput(ctx context.Context, r Run, m *report.Measures) error {
+func MeasureThroughput(ctx context.Context, r Run, m *figures.Measures) error {
 	const callers, times, repeats = 16, 15, 5
 	if r.Scheme.Program != "" {
 		return nil // it serves one caller; a process for each would measure the processes
@@ -71,14 +71,14 @@ func MeasureThroughput(ctx context.Context, r Run, m *report.Measures) error {
 			}
 			perSecond = append(perSecond, callers*times/total.Seconds())
 		}
-		m.PairsPerS = report.SampleOf(perSecond[1:]) // the first opens the connections
+		m.PairsPerS = figures.SampleOf(perSecond[1:]) // the first opens the connections
 		return nil
 	})
 }
 
 // MeasureDown measures how many of a client's attempts succeed while none, one, two and three of the scheme's servers are down. A leader
 // dies last, because MeasureFailover measures the time without one. If the servers cannot be killed, m has the first result.
-func MeasureDown(ctx context.Context, r Run, m *report.Measures) (err error) {
+func MeasureDown(ctx context.Context, r Run, m *figures.Measures) (err error) {
 	const most, attempts = 3, 5
 	defer func() {
 		if err != nil && !errors.Is(err, masters.ErrUnsupported) {
@@ -97,7 +97,7 @@ func MeasureDown(ctx context.Context, r Run, m *report.Measures) (err error) {
 					return err
 				}
 			}
-			a := report.Availability{Tried: attempts}
+			a := figures.Availability{Tried: attempts}
 			for range attempts {
 				var grant *chaos.Grant
 				stall := longestStall(func() { grant, err = c.Acquire(0, "") })
@@ -141,7 +141,7 @@ func (b *backend) leaderLast() (all []server, err error) {
 // grant to a client that keeps trying. A scheme with one master has a replica with all data, which is promoted at once. Real systems
 // need longer, because they must first detect the death: Sentinel by its down-after-milliseconds, Cluster by its master timeout,
 // usually seconds. If the servers cannot have replicas the error wraps [masters.ErrUnsupported].
-func MeasureFailover(ctx context.Context, r Run, m *report.Measures) error {
+func MeasureFailover(ctx context.Context, r Run, m *figures.Measures) error {
 	return measure(ctx, r, agent.Config{}, func(b *backend, c *agent.Client) error {
 		leader, err := b.Leader()
 		if err != nil {

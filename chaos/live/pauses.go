@@ -6,12 +6,12 @@ import (
 	"sync"
 	"time"
 
-	"github.com/quorumlock/quorumlock/chaos/report"
+	"github.com/quorumlock/quorumlock/chaos/figures"
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
 // MeasurePauses watches this process for d while it is idle, and then for d while it overloads all CPUs. It ends early with ctx.
-func MeasurePauses(ctx context.Context, d time.Duration) (all []report.Pauses) {
+func MeasurePauses(ctx context.Context, d time.Duration) (all []figures.Pauses) {
 	for _, workers := range []int{0, 8 * runtime.GOMAXPROCS(0)} {
 		working, stop := context.WithCancel(ctx)
 		var load sync.WaitGroup
@@ -28,9 +28,9 @@ func MeasurePauses(ctx context.Context, d time.Duration) (all []report.Pauses) {
 }
 
 // watchPauses sleeps again and again. The time that it wakes up late is a pause.
-func watchPauses(ctx context.Context, d time.Duration, sleep func(time.Duration)) report.Pauses {
+func watchPauses(ctx context.Context, d time.Duration, sleep func(time.Duration)) figures.Pauses {
 	const tick = time.Millisecond
-	p := report.Pauses{Leases: []report.Outlasted{{Lease: 100 * time.Millisecond}, {Lease: time.Second}, {Lease: redlock.DefaultTTL}}}
+	p := figures.Pauses{Leases: []figures.Outlasted{{Lease: 100 * time.Millisecond}, {Lease: time.Second}, {Lease: redlock.DefaultTTL}}}
 	for start := time.Now(); p.Watched < d && ctx.Err() == nil; {
 		sleep(tick)
 		now := time.Since(start)

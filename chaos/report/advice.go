@@ -151,13 +151,13 @@ func (r Results) survives() string {
 // available reports whether a client got the lock while masters were down.
 func (r Results) available() string {
 	ones, fives := r.measuresOf(one), r.measuresOf(five)
-	if ones.down(1).Tried == 0 || fives.down(2).Tried == 0 {
+	if ones.WithDown(1).Tried == 0 || fives.WithDown(2).Tried == 0 {
 		return notShown
 	}
-	text := fmt.Sprintf("Attempts that got the lock: %v with the only Redis master killed, %v with two of five killed", ones.down(1), fives.down(2))
+	text := fmt.Sprintf("Attempts that got the lock: %v with the only Redis master killed, %v with two of five killed", ones.WithDown(1), fives.WithDown(2))
 	for _, l := range r.Locks {
-		if m := r.measuresOf(l.Name); l.Servers == 3 && m.down(1).Tried > 0 {
-			text += fmt.Sprintf(", %v with one of three %s servers killed", m.down(1), r.system(l.Name))
+		if m := r.measuresOf(l.Name); l.Servers == 3 && m.WithDown(1).Tried > 0 {
+			text += fmt.Sprintf(", %v with one of three %s servers killed", m.WithDown(1), r.system(l.Name))
 		}
 	}
 	return text + "."

@@ -3,6 +3,8 @@ package report
 import (
 	"fmt"
 	"slices"
+
+	"github.com/quorumlock/quorumlock/chaos/figures"
 )
 
 // quietStallMS is the longest stall of a machine that has a free CPU.
@@ -15,7 +17,7 @@ func (r Results) busy() (text string) {
 		stalls = append(stalls, m.StallMS)
 	}
 	// One stall changes no median, so most measurements must have had one.
-	if SampleOf(stalls).Median > quietStallMS || slices.ContainsFunc(r.Measures, func(m Measures) bool { return m.Busy }) {
+	if figures.SampleOf(stalls).Median > quietStallMS || slices.ContainsFunc(r.Measures, func(m Measures) bool { return m.Busy }) {
 		text = " The measured times and round trips are distorted or missing, so do not compare locks by them."
 	}
 	lost := 0

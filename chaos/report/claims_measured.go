@@ -10,28 +10,6 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-// Pauses has the pauses of a goroutine that asks to run every millisecond.
-type Pauses struct {
-	Workers int           `json:"workers"` // goroutines that computed and allocated beside it
-	Watched time.Duration `json:"watched_ns"`
-	Longest time.Duration `json:"longest_ns"`
-	Leases  []Outlasted   `json:"leases"`
-}
-
-// Outlasted counts the pauses that were longer than a lease.
-type Outlasted struct {
-	Lease  time.Duration `json:"lease_ns"`
-	Pauses int           `json:"pauses"`
-}
-
-// DiskCost has the locks per second of a scheme, on masters that differ only in whether they write each change to disk.
-type DiskCost struct {
-	Masters int    `json:"masters"`
-	Callers int    `json:"callers"`
-	Memory  Sample `json:"memory_per_s"`
-	Fsync   Sample `json:"fsync_per_s"`
-}
-
 // judgePauses compares the pauses with the default lease. One long pause is evidence, but a short sample without one is not.
 func (r Results) judgePauses(c *claim) {
 	const enough, longer = 10 * time.Minute, "make chaos PAUSES=10m"
@@ -74,10 +52,10 @@ func (r Results) judgeDisk(c *claim) {
 	sides := map[side]int{}
 	var ratios []float64
 	for _, d := range r.Disk {
-		ratio := d.Memory.over(d.Fsync).Median
+		ratio := d.Memory.Over(d.Fsync).Median
 		sides[farAbove(d.Memory, d.Fsync)]++
 		ratios = append(ratios, ratio)
-		c.Table = append(c.Table, []string{fmt.Sprint(d.Masters), fmt.Sprint(d.Callers), d.Memory.format(0, ""), d.Fsync.format(0, ""), fmt.Sprintf("%.1f", ratio)})
+		c.Table = append(c.Table, []string{fmt.Sprint(d.Masters), fmt.Sprint(d.Callers), d.Memory.Text(0, ""), d.Fsync.Text(0, ""), fmt.Sprintf("%.1f", ratio)})
 	}
 	c.Finding = sentences(fmt.Sprintf("Without the disk, the same Redis granted %.1f to %.1f times as many locks per second.", slices.Min(ratios), slices.Max(ratios)),
 		r.weighOthers(sides))
@@ -104,7 +82,7 @@ func (r Results) oneOnDisk() (text string) {
 	for _, a := range r.Disk {
 		for _, b := range r.Disk {
 			if a.Masters == 1 && b.Masters > 1 && a.Callers == 1 && b.Callers == 1 {
-				text = fmt.Sprintf("For one caller, one master with the disk granted %.1f times as many as five without it.", a.Fsync.over(b.Memory).Median)
+				text = fmt.Sprintf("For one caller, one master with the disk granted %.1f times as many as five without it.", a.Fsync.Over(b.Memory).Median)
 			}
 		}
 	}
@@ -119,7 +97,7 @@ func (r Results) weighOthers(sides map[side]int) (text string) {
 		var ratios []string
 		for _, scheme := range []string{"etcd", "zookeeper", "postgres-row"} {
 			if theirs := others.measuresOf(scheme).Latency; i < len(theirs) {
-				ratios = append(ratios, fmt.Sprintf("%s %.1f", others.system(scheme), theirs[i].AcquireMS.over(own.AcquireMS).Median))
+				ratios = append(ratios, fmt.Sprintf("%s %.1f", others.system(scheme), theirs[i].AcquireMS.Over(own.AcquireMS).Median))
 				if i == 0 {
 					sides[farAbove(theirs[i].AcquireMS, own.AcquireMS)]++
 				}
@@ -158,7 +136,7 @@ func (r Results) priceOfFive(c *claim) {
 	c.Table = [][]string{
 		{"the same client", "one master", "five"},
 		{"time to acquire", fmt.Sprintf("%.2f ms", a.AcquireP50MS), fmt.Sprintf("%.2f ms", b.AcquireP50MS)},
-		{"round trips", a.roundTrips(), b.roundTrips()},
-		{"granted with one master down", a.down(1).String(), b.down(1).String()},
+		{"round trips", a.RoundTrips(), b.RoundTrips()},
+		{"granted with one master down", a.WithDown(1).String(), b.WithDown(1).String()},
 	}
 }

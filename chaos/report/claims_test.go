@@ -95,11 +95,11 @@ func TestJudgeFollowsTheMeasurements(t *testing.T) {
 	}
 	disk := func(memory ...Sample) (r Results) {
 		for _, s := range memory {
-			r.Disk = append(r.Disk, DiskCost{Memory: s, Fsync: Sample{100, 10}})
+			r.Disk = append(r.Disk, DiskCost{Memory: s, Fsync: sample(100, 10)})
 		}
 		return r
 	}
-	fast, alike, noisy := Sample{500, 50}, Sample{120, 10}, Sample{500, 450}
+	fast, alike, noisy := sample(500, 50), sample(120, 10), sample(500, 450)
 	stalled := pauses(time.Second, time.Second, 0)
 	stalled.Disk = disk(alike).Disk
 	if _, c := judged(stalled, "A12"); c.Ruling != unsettled {
@@ -144,9 +144,9 @@ func TestDisputeOfAPartialRunHasOnlyQuestionsWithEvidence(t *testing.T) {
 
 func TestJudgeCountsASystemOnDiskThatIsNearlyAsFast(t *testing.T) {
 	took := func(scheme string, ms float64) Measures {
-		return Measures{Scheme: scheme, Latency: []Latency{{0, Sample{ms, 0}}, {1, Sample{ms + 1, 0}}}}
+		return Measures{Scheme: scheme, Latency: []Latency{{RoundTripMS: 0, AcquireMS: sample(ms, 0)}, {RoundTripMS: 1, AcquireMS: sample(ms+1, 0)}}}
 	}
-	r := Results{Disk: []DiskCost{{1, 1, Sample{900, 1}, Sample{360, 1}}, {5, 1, Sample{300, 1}, Sample{100, 1}}}}
+	r := Results{Disk: []DiskCost{{Masters: 1, Callers: 1, Memory: sample(900, 1), Fsync: sample(360, 1)}, {Masters: 5, Callers: 1, Memory: sample(300, 1), Fsync: sample(100, 1)}}}
 	_, c := judged(r, "A12")
 	contains(t, c.Finding+c.Method, "Other systems were not tried.", "1.2 times as many as five")
 	for ms, want := range map[float64]ruling{1.4: partly, 5: supported} {

@@ -83,9 +83,9 @@ func fixtureOf(scenarioCount, faultCount int) (Results, []Story) {
 			Started: time.Date(2026, 12, 1, 8, 0, 0, 0, time.UTC), DurationS: 183},
 		Run: &Run{CPU: "Example CPU @ 2.10GHz", Command: "chaos run --nodes process"},
 		Measures: []Measures{
-			{Scheme: "single", AcquireP50MS: .11, AcquireP99MS: .42, AcquireN: 200, Down: []Availability{{20, 20}, {0, 20}}, FailoverMS: 812,
-				Latency: []Latency{{0, Sample{.11, .01}}, {10, Sample{10.12, .1}}}, PairsPerS: Sample{5000, 500}},
-			{Scheme: "redlock", AcquireP50MS: .34, AcquireP99MS: 1.2, AcquireN: 200, Down: []Availability{{20, 20}, {20, 20}, {20, 20}, {0, 20}}},
+			{Scheme: "single", AcquireP50MS: .11, AcquireP99MS: .42, AcquireN: 200, Down: grantedOf(20, 20, 0), FailoverMS: 812,
+				Latency: []Latency{{RoundTripMS: 0, AcquireMS: sample(.11, .01)}, {RoundTripMS: 10, AcquireMS: sample(10.12, .1)}}, PairsPerS: sample(5000, 500)},
+			{Scheme: "redlock", AcquireP50MS: .34, AcquireP99MS: 1.2, AcquireN: 200, Down: grantedOf(20, 20, 20, 20, 0)},
 		},
 	}
 	scenarios := []string{"gc-pause", "gc-pause-before-write-of-2", "clock-jump", "oversell"}
@@ -164,7 +164,7 @@ func comparison() Results {
 	for _, l := range r.Locks {
 		schemes = append(schemes, l.Name)
 		m := Measures{Scheme: l.Name, AcquireP50MS: acquire[l.Name], FailoverMS: failover[l.Name],
-			Latency: []Latency{{0, Sample{acquire[l.Name], .1}}, {10, Sample{acquire[l.Name] + 20, .2}}}}
+			Latency: []Latency{{RoundTripMS: 0, AcquireMS: sample(acquire[l.Name], .1)}, {RoundTripMS: 10, AcquireMS: sample(acquire[l.Name]+20, .2)}}}
 		for down := range l.Servers + 1 {
 			m.Down = append(m.Down, Availability{Granted: 5, Tried: 5})
 			if 2*down > l.Servers || down == l.Servers {

@@ -114,7 +114,7 @@ func TestAdviceIsComputedFromCells(t *testing.T) {
 		},
 		BreakRates: []BreakRate{{one, "master-amnesia", 41, 100}, {five, "master-amnesia", 3, 1000}},
 		Measures: []Measures{
-			{Scheme: one, Down: []Availability{{5, 5}, {0, 5}}}, {Scheme: five, Down: []Availability{{5, 5}, {5, 5}, {5, 5}, {0, 5}}},
+			{Scheme: one, Down: grantedOf(5, 5, 0)}, {Scheme: five, Down: grantedOf(5, 5, 5, 5, 0)},
 		},
 	}
 	want := []string{
