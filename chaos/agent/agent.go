@@ -266,11 +266,20 @@ func (c *Client) EndFaults() error {
 	return err
 }
 
-// Close ends the process and its proxies.
+// ErrPanic means that a client process has ended with a panic.
+var ErrPanic = errors.New("panic in a client")
+
+// panicked is the exit status that the Go runtime uses.
+const panicked = 2
+
+// Close ends the process and its proxies. It returns ErrPanic even if no step has noticed the panic, so that such a run cannot pass.
 func (c *Client) Close() error {
 	var err error
 	if c.process != nil {
 		err = c.process.Kill(context.WithoutCancel(c.ctx))
+		if err == nil && c.process.State().ExitCode() == panicked {
+			err = c.withStderr(fmt.Errorf("client %s: %w", c.Name, ErrPanic))
+		}
 	}
 	for _, p := range c.proxies() {
 		err = errors.Join(err, p.Close())

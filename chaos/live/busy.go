@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/quorumlock/chaos"
+	"github.com/quorumlock/quorumlock/chaos/agent"
 	"github.com/quorumlock/quorumlock/chaos/external"
 	"github.com/quorumlock/quorumlock/chaos/masters"
 	"github.com/quorumlock/quorumlock/chaos/schemes"
@@ -43,7 +44,7 @@ func PlayUntilReached(ctx context.Context, r Run, missed func(Result)) (result R
 
 // isFinal reports whether more time cannot help.
 func isFinal(err error) bool {
-	return errors.Is(err, masters.ErrUnsupported) || errors.Is(err, external.ErrProgram)
+	return errors.Is(err, masters.ErrUnsupported) || errors.Is(err, external.ErrProgram) || errors.Is(err, agent.ErrPanic)
 }
 
 func (r Run) doubled() Run {
