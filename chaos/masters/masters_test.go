@@ -57,7 +57,9 @@ func TestRestartWithAOFKeepsKeysAndLosesScripts(t *testing.T) {
 		for round := range 3 {
 			do(t, m, "INCR", "counter")
 			do(t, m, "SET", "lease", "1", "PX", "600000")
-			sha := do(t, m, "SCRIPT", "LOAD", "return 1")
+			const script = "return redis.sha1hex(ARGV[1])"
+			sha := do(t, m, "EVAL", script, 0, script) // Redis 6.2 would write SCRIPT LOAD to its file
+			wantReply(t, m, "1", "SCRIPT", "EXISTS", sha)
 			must(t, m.Kill(ctx))
 			must(t, m.Restart(ctx))
 			wantReply(t, m, fmt.Sprint(round+1), "GET", "counter")

@@ -14,9 +14,9 @@ func TestManualMakesAUserThatDoctorAccepts(t *testing.T) {
 	page, err := os.ReadFile("../../docs/operations.md")
 	must(t, err)
 	command := regexp.MustCompile(`(?s)ACL SETUSER locks.*?\n\n`).FindString(string(page))
-	c := startMasters(t, 1)
+	c := startMasters(t, 3)
 	env := envWith(c.urls("locks:PASSWORD")...)
-	eventually(t, "the server has been up for a second", func() bool { return execute(c.env(), doctor...).status == exitHealthy })
+	eventually(t, "the servers have been up for a second", func() bool { return execute(c.env(), doctor...).status == exitHealthy })
 	for _, channels := range []string{"allchannels", "resetchannels"} {
 		c.do("CONFIG SET acl-pubsub-default " + channels)
 		c.do(unquote(command))
@@ -27,10 +27,10 @@ func TestManualMakesAUserThatDoctorAccepts(t *testing.T) {
 }
 
 func TestDoctorPrintsCommandsThatGrantTheMissingRights(t *testing.T) {
-	c := startMasters(t, 1)
+	c := startMasters(t, 3)
 	env, args := envWith(c.urls("locks:secret")...), append(doctor, "--key=k")
 	advice := regexp.MustCompile(`ACL SETUSER <user>((?: '?[+~&][^\s",;]+)+)`)
-	eventually(t, "the server has been up for a second", func() bool { return execute(c.env(), doctor...).status == exitHealthy })
+	eventually(t, "the servers have been up for a second", func() bool { return execute(c.env(), doctor...).status == exitHealthy })
 	for _, denied := range []string{"-subscribe", "-publish", "-config", "-info", "-mget -pttl", "-time", "resetkeys ~k ~{k}*", "resetkeys ~quorumlock:*"} {
 		user := "ACL SETUSER locks reset on >secret ~* &* +@all " + denied
 		c.do(user)
