@@ -4,6 +4,8 @@ import (
 	"errors"
 	"fmt"
 	"time"
+
+	"github.com/quorumlock/quorumlock/redlock"
 )
 
 // A Client is a client of a [Script]. It reads, writes and leaves only if it is in its critical section by its own account. So one
@@ -14,6 +16,8 @@ type Client struct {
 	backend  BackendClient
 	inside   bool
 	released bool          // it has released the lock, and is still in its critical section
+	token    redlock.Token // of its last attempt
+	since    time.Duration // its last grant
 	until    time.Duration // the end of its lease when it was granted; 0 if it does not end
 	found    Snapshot      // its last read or write
 	known    bool          // found is valid
@@ -50,41 +54,6 @@ func (c *Client) AcquireOrGiveUp() (granted bool) {
 		return nil
 	})
 	return granted
-}
-
-// ExpectHeld makes one attempt. The step fails unless the client is refused because another client has the lock.
-func (c *Client) ExpectHeld() {
-	c.expectRefusal(func(grant *Grant) error {
-		if grant.Granted || grant.Quorum {
-			return fmt.Errorf("client %s did not find the lock held: %s", c.name, grant)
-		}
-		return nil
-	})
-}
-
-// ExpectNoQuorum makes one attempt. The step fails unless the client learns within ten leases that too few masters reply.
-func (c *Client) ExpectNoQuorum() {
-	start := c.script.Now()
-	c.expectRefusal(func(grant *Grant) error {
-		if took := grant.At - start; grant.Granted || !grant.Quorum || took > 10*c.script.TTL {
-			return fmt.Errorf("client %s did not find the quorum missing, after %v: %s", c.name, took, grant)
-		}
-		return nil
-	})
-}
-
-// expectRefusal makes one attempt. If the client gets the lock during the lease of another client, the step does not fail. Instead the
-// script ends, and the run breaks.
-func (c *Client) expectRefusal(then func(*Grant) error) {
-	c.acquire(0, func(grant *Grant) error {
-		holder := c.script.holderAt(grant.At, c)
-		if !grant.Granted || holder == nil {
-			return then(grant)
-		}
-		c.saw(Event{Kind: DoubleGrant, Text: fmt.Sprintf("was granted the lock while client %s holds it", holder.name)})
-		c.script.over = true
-		return nil
-	})
 }
 
 func (c *Client) acquire(timeout time.Duration, then func(*Grant) error) {
@@ -300,12 +269,23 @@ func (c *Client) whileInside(step func() error) {
 }
 
 func (c *Client) sawResult(grant *Grant) {
-	if grant.Granted {
-		c.inside, c.released, c.known, c.until = true, false, false, grant.Until
+	s := c.script
+	c.token = grant.Token
+	expired := grant.Until != 0 && grant.Until <= grant.At
+	// Only the algorithm for several masters checks the time inside an acquire. With one master, that check is left to the caller.
+	callerChecks := s.rule || s.program && len(s.masters) == 1
+	switch {
+	case !grant.Granted:
+		c.saw(Event{At: grant.At, Kind: Denied, Text: grant.Why})
+	case expired && callerChecks:
+		c.saw(Event{At: grant.At, Kind: Denied, Text: "it gets a grant, but the lock reports that no time remains"})
+	default:
+		if s.rule {
+			s.leaveEndedLeases(grant.At)
+		}
+		c.inside, c.released, c.known, c.since, c.until = true, false, false, grant.At, grant.Until
 		c.saw(Event{At: grant.At, Kind: Acquired, Token: grant.Token, Until: grant.Until, Share: grant.Share})
-		return
 	}
-	c.saw(Event{At: grant.At, Kind: Denied, Text: grant.Why})
 }
 
 func (c *Client) saw(e Event) {

@@ -14,12 +14,30 @@ func (c *Client) Extend() {
 		grant, err := c.backend.Extend("")
 		switch {
 		case err != nil:
-			return err
+			return fmt.Errorf("%w: %w", ErrNoExtend, err)
 		case !grant.Granted:
 			return fmt.Errorf("%w: %s", ErrNoExtend, grant.Why)
 		}
 		c.until = grant.Until
 		c.saw(Event{Kind: Said, Text: "extends its lease in time"})
+		return nil
+	})
+}
+
+// TryExtend asks for an extension, which may fail. Then the client abandons its work.
+func (c *Client) TryExtend() {
+	c.whileInside(func() error {
+		grant, err := c.backend.Extend("")
+		switch {
+		case err != nil:
+			return err
+		case grant.Granted:
+			c.until = grant.Until
+			c.saw(Event{Kind: Said, Text: fmt.Sprintf("extends its lease until %.3f s", c.until.Seconds())})
+		default:
+			c.inside = false
+			c.saw(Event{At: grant.Began, Kind: Left, Text: "it cannot extend its lease: " + grant.Why})
+		}
 		return nil
 	})
 }

@@ -36,6 +36,8 @@ const (
 
 	// DoubleGrant: a client was granted the lock during another client's lease, where the scenario needs a refusal.
 	DoubleGrant Kind = "double grant"
+	// Blamed: the observer saw a [Mistake] of the lock.
+	Blamed Kind = "mistake"
 )
 
 // The failures of progress, which the observer concludes from the other events. Their actor is the client that waits.
@@ -75,6 +77,8 @@ type Event struct {
 	Fault FaultKind     `json:"fault,omitempty"`    // Began, Ended, Died
 	Peers string        `json:"peers,omitempty"`    // Began: the masters that the fault separates the actor from
 	Text  string        `json:"text,omitempty"`     // details for the reader; no decision depends on it
+
+	Mistake *Mistake `json:"mistake,omitempty"` // Blamed
 
 	Share // Acquired; Read, Wrote and Refused have only the slot
 }

@@ -28,6 +28,13 @@ type Scenario struct {
 	// MinServers is how many servers the lock must have; 0 for any number.
 	MinServers int
 
+	// Rule means that every correct lock holds in the scenario, and that its clients never work beyond their leases. Basic means that the
+	// other scenarios rely on this rule. NeedsTokens means that it applies only to locks with fencing tokens.
+	Rule, Basic, NeedsTokens bool
+
+	// BeyondAlgorithm means that a lock can follow the Redis documentation and still break, even if this project's client holds.
+	BeyondAlgorithm bool
+
 	// Workload is what the clients do to the resource; "" is Counter. Items is the initial stock of the workload Stock.
 	Workload Workload
 	Items    int

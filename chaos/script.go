@@ -19,6 +19,8 @@ type Script struct {
 
 	workload Workload
 	masters  []string // that the scheme uses
+	program  bool     // the lock is a program
+	rule     bool     // see Scenario.Rule
 	backend  Backend
 	record   *Recorder
 	clients  map[int]*Client
@@ -29,7 +31,7 @@ type Script struct {
 // NewScript returns the script of one run.
 func NewScript(backend Backend, record *Recorder, scenario Scenario, scheme Scheme, guard Guard) *Script {
 	s := &Script{
-		TTL: scenario.TTL, Guard: guard, Scheme: scheme.Name,
+		TTL: scenario.TTL, Guard: guard, Scheme: scheme.Name, program: scheme.Program != "", rule: scenario.Rule,
 		workload: scenario.Load(), backend: backend, record: record, clients: map[int]*Client{},
 	}
 	for i := range scheme.Masters {
@@ -64,6 +66,9 @@ func (s *Script) Client(number int) *Client {
 	return c
 }
 
+// NewClient starts the client with the next number.
+func (s *Script) NewClient() *Client { return s.Client(len(s.clients) + 1) }
+
 // Leader returns the server that leads the others, or the first master if the lock needs no leader.
 func (s *Script) Leader() (name string) {
 	s.do(func() (err error) {
@@ -78,13 +83,13 @@ func (s *Script) Leader() (name string) {
 func (s *Script) Split(one, two *Client) (shared string) {
 	middle := len(s.masters) / 2
 	one.Partition(s.masters[middle+1:]...)
-	two.Partition(s.masters[:middle]...)
+	two.Partition(s.masters[:len(s.Minority())]...)
 	return s.masters[middle]
 }
 
 // Note records a note for the reader.
 func (s *Script) Note(format string, args ...any) {
-	if s.err == nil {
+	if s.Running() {
 		s.record.Record(Event{Kind: Said, Text: fmt.Sprintf(format, args...)})
 	}
 }
@@ -209,7 +214,7 @@ func (s *Script) Orphans(since time.Duration) {
 	if !found {
 		s.Note("no master has the lock's key")
 	}
-	if late := s.Now() - since; s.err == nil && late >= s.TTL {
+	if late := s.Now() - since; s.Running() && late >= s.TTL {
 		s.err = fmt.Errorf("the keys may have expired: they were set %v ago", late.Round(time.Millisecond))
 	}
 }
@@ -253,7 +258,7 @@ func (s *Script) holderAt(at time.Duration, c *Client) *Client {
 
 // do runs a step, unless an earlier step has failed.
 func (s *Script) do(step func() error) {
-	if s.err == nil && !s.over {
+	if s.Running() {
 		s.err = step()
 	}
 }

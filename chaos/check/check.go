@@ -22,6 +22,7 @@ type Verdict struct {
 	Overdue      int // grants that reached a client after their validity, by the client's own clock
 	Orphans      int // masters that had a key of the lock that belonged to no client
 	DoubleGrants int // grants of a lock that another client held, where the scenario needs a refusal
+	Mistakes     int // see chaos.Mistake
 	TokenFaults  int // grants with a fencing token that is not unique, or smaller than an earlier one
 	Outcome      chaos.Outcome
 	Unfinished   bool // see Criteria
@@ -68,6 +69,7 @@ func Judge(h chaos.History, c Criteria) Verdict {
 	case !c.Reached:
 		v.Outcome = chaos.Inconclusive
 	case v.Corruptions > 0, v.Repeated > 0, v.MailedTwice > 0, v.Deadlocks > 0, v.Lingering > 0, v.Overdue > 0, v.Orphans > 0, v.DoubleGrants > 0,
+		v.Mistakes > 0,
 		v.Stall != "",
 		c.Guard == chaos.NoGuard && v.Overlaps > 0,
 		c.Guard.UsesTokens() && v.TokenFaults > 0:
@@ -99,6 +101,8 @@ func (v *Verdict) add(e chaos.Event, guard chaos.Guard) {
 		v.Orphans++
 	case chaos.DoubleGrant:
 		v.DoubleGrants++
+	case chaos.Blamed:
+		v.Mistakes++
 	}
 }
 

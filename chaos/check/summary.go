@@ -42,6 +42,7 @@ func (v Verdict) LockFailures() []string {
 		Count{v.Overdue, "grant after its validity", "grants after their validity"},
 		Count{v.Orphans, "master with an orphaned key", "masters with an orphaned key"},
 		Count{v.DoubleGrants, "grant of a lock that was held", "grants of a lock that was held"},
+		Count{v.Mistakes, "mistake of the lock", "mistakes of the lock"},
 		Count{v.TokenFaults, "token not unique or out of order", "tokens not unique or out of order"},
 	)
 }

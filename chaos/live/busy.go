@@ -59,7 +59,11 @@ func (r Run) unlessStalled(result Result) Result {
 	expected := v.Outcome == r.Scenario.Expect[r.Scheme.Name][r.Guard]
 	// These guards must prevent damage under any pause.
 	certain := v.Corruptions > 0 && (r.Guard == chaos.GuardReadsWrites || r.Guard == chaos.GuardCAS)
-	if !expected && !certain && result.Stall > r.harmlessStall() {
+	harmless := r.harmlessStall()
+	if m := result.History.Mistake(); m != nil && m.Liveness {
+		harmless /= 4 // the program's timeouts may be far below its lease
+	}
+	if !expected && !certain && result.Stall > harmless {
 		v.Outcome, result.Err = chaos.Inconclusive, stalled(result.Stall, result.Err)
 	}
 	return result

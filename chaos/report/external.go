@@ -96,7 +96,7 @@ func (r Results) findings() (f findings) {
 		about := sentenceCase(scenario.About) + "."
 		own, shared, systems, held := r.broken(g, scenario)
 		if len(own) > 0 {
-			mistakes = append(mistakes, findingItem{fault, about + " " + own.String() + r.mend(fault, own)})
+			mistakes = append(mistakes, findingItem{fault, about + " " + own.String() + r.mend(g, fault, own)})
 		}
 		switch {
 		case len(shared) == 0:
@@ -139,7 +139,7 @@ func (r Results) broken(g grid, s chaos.Scenario) (own, shared groups, systems [
 		switch {
 		case c.Verdict == chaos.Holds:
 			held = true
-		case external && l.mustHold(s):
+		case external && l.MustHold(s):
 			own.add(c.Symptom(), scheme)
 		case external:
 			shared.add(c.Symptom(), scheme)
@@ -162,9 +162,12 @@ func (r Results) systems() (names []string) {
 	return names
 }
 
-// mustHold reports whether a correct lock holds in the scenario if the resource checks nothing. A lock that is like no scheme is compared
+// MustHold reports whether a correct lock holds in the scenario if the resource checks nothing. A lock that is like no scheme is compared
 // with five masters.
-func (l Lock) mustHold(s chaos.Scenario) bool {
+func (l Lock) MustHold(s chaos.Scenario) bool {
+	if s.Rule || s.BeyondAlgorithm {
+		return s.Rule
+	}
 	like := l.Like
 	if len(like) == 0 {
 		like = []string{five}

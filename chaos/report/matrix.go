@@ -105,6 +105,8 @@ func (c Cell) Symptom() string {
 		return "the run did not reach the state that it tests"
 	case c.Verdict != chaos.Breaks:
 		return "nothing broke"
+	case c.Mistake != nil:
+		return c.Mistake.What
 	case c.Repeated > 0 && c.Workload == string(chaos.Stock):
 		return "items were sold twice"
 	case c.Overlaps > 0 && c.severalHolders():

@@ -1,5 +1,11 @@
 package report
 
+import (
+	"strings"
+
+	"github.com/quorumlock/quorumlock/chaos"
+)
+
 const (
 	mendMajority = "ask all masters at once, each with a timeout far below the lease, and grant the lock only if a majority did"
 	mendSet      = "set the key and its expiry in one command (SET key value NX PX ttl), and grant the lock only if that succeeded"
@@ -11,8 +17,6 @@ var mends = map[string]string{
 	"split-release":    "give each grant a random value, and let one script compare the key with it and delete the key",
 	"late-extend":      "give each grant a random value, let one script compare the key with it and call PEXPIRE, and report an error if they differ",
 	"reviving-extend":  "let an extension fail if the key is missing; the client must then acquire the lock and read again",
-	"lost-reply":       "accept a key that has the attempt's own value, and release on all masters after a failed attempt",
-	"ghost-lock":       "after a failed attempt, send the release to every master, even to one that has not replied",
 	"suspend":          "compute the remaining time at each call, by a clock that goes on during a suspend (CLOCK_BOOTTIME)",
 	"delayed-restart":  "let the client end its lease by its own clock, even if no master replies",
 	"clock-back":       "give the key a relative expiry (PX), and let only the master decide when it has expired",
@@ -27,17 +31,21 @@ var mends = map[string]string{
 	"leader-killed":        mendMajority,
 	"leader-hangs":         mendMajority,
 	"partition-asymmetric": mendMajority,
-	"failover":             mendMajority,
 }
 
 // mend returns a sentence on how to mend the locks that a scenario broke. It has advice only for locks on Redis.
-func (r Results) mend(scenario string, broken groups) string {
+func (r Results) mend(g grid, scenario string, broken groups) string {
+	var advice []string
 	for _, group := range broken {
 		for _, lock := range group.Names {
-			if how, ok := mends[scenario]; ok && r.system(lock) == systemNames[redis] {
-				return " To mend it, " + how + "."
+			how := mends[scenario]
+			if named := g.cells[gridKey{scenario, lock, chaos.NoGuard}].Mistake; named != nil {
+				how = named.Mend
+			}
+			if how != "" && r.system(lock) == systemNames[redis] {
+				advice = appendNew(advice, how)
 			}
 		}
 	}
-	return ""
+	return when(len(advice) > 0, " To mend it, "+strings.Join(advice, "; ")+".")
 }

@@ -77,6 +77,8 @@ type Cell struct {
 	Plan        string        `json:"plan,omitempty"`   // Sim: the run that breaks
 	Replay      string        `json:"replay"`           // the command that repeats the run
 
+	Mistake *chaos.Mistake `json:"mistake,omitempty"` // Live: the mistake that the scenario has named
+
 	StallMS float64 `json:"stall_ms,omitempty"` // Live: the longest stall of the machine during the last run
 	Busy    bool    `json:"busy,omitempty"`     // Live: the cell is inconclusive because of that stall
 }

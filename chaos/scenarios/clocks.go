@@ -96,9 +96,11 @@ var clockBack = chaos.Scenario{
 		for _, master := range s.Majority() {
 			s.StepClock(master, -5*s.TTL)
 		}
+		s.Require(one.InLease(), "the lease of client 1 has ended too early")
 		one.Die()
 		one.WaitForLeaseEnd()
-		two.ExpectHeld()
+		s.Wait(s.TTL / 4) // longer than an allowance for drift
+		two.ExpectHeldUntil(one.Until() + 4*s.TTL)
 		two.AcquireOrGiveUp()
 		two.Read()
 		two.Write()

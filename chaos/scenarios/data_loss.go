@@ -151,10 +151,11 @@ var powerLossEverysec = chaos.Scenario{
 }
 
 var failover = chaos.Scenario{
-	Name:   "failover",
-	Source: `Redis documentation, "Distributed locks with Redis", "Why failover-based implementations are not enough"`,
-	About:  "a master dies before it has copied the lock to its replica, and the replica takes its place",
-	TTL:    lease * 10,
+	Name:            "failover",
+	Source:          `Redis documentation, "Distributed locks with Redis", "Why failover-based implementations are not enough"`,
+	About:           "a master dies before it has copied the lock to its replica, and the replica takes its place",
+	BeyondAlgorithm: true,
+	TTL:             lease * 10,
 	Expect: map[string]chaos.Expectation{
 		// The replica also lacks the token counter. Both holders get the same token.
 		"single-failover": chaos.TokensInsufficient(),

@@ -27,10 +27,11 @@ var delayedWrite = chaos.Scenario{
 }
 
 var lostReply = chaos.Scenario{
-	Name:   "lost-reply",
-	Source: "go-redis #2985: the library repeats a request without a reply",
-	About:  "the connection of client 1 breaks before the grant arrives, and the Redis library sends the request again",
-	TTL:    lease,
+	Name:            "lost-reply",
+	Source:          "go-redis #2985: the library repeats a request without a reply",
+	About:           "the connection of client 1 breaks before the grant arrives, and the Redis library sends the request again",
+	BeyondAlgorithm: true,
+	TTL:             lease,
 	Expect: map[string]chaos.Expectation{
 		// The client finds its own key, and assumes that another client holds the lock.
 		"setnx": chaos.Deadlocks(),
@@ -56,10 +57,12 @@ var lostReply = chaos.Scenario{
 }
 
 var ghostLock = chaos.Scenario{
-	Name:   "ghost-lock",
-	Source: "this project, measured on other lock libraries: a master executes a request after its client gave up",
-	About:  "client 1 finds no quorum while master D hangs; later D executes the request of the client that gave up",
-	TTL:    lease * 2,
+	Name:            "ghost-lock",
+	Source:          "this project, measured on other lock libraries: a master executes a request after its client gave up",
+	About:           "client 1 finds no quorum while a master hangs; later that master executes the request of the client that gave up",
+	MinServers:      3,
+	BeyondAlgorithm: true,
+	TTL:             lease * 2,
 	Expect: map[string]chaos.Expectation{
 		// It releases only the grants that it knows.
 		"redlock-naive": chaos.Everywhere(chaos.Breaks),
@@ -67,11 +70,12 @@ var ghostLock = chaos.Scenario{
 	},
 	Play: func(s *chaos.Script) {
 		one := s.Client(1)
-		s.Hang("D")
-		one.Partition("A", "B")
+		hanging := s.Minority()[0]
+		s.Hang(hanging)
+		one.Partition(s.Masters()[:len(s.Minority())]...)
 		one.ExpectNoQuorum()
 		resumed := s.Now()
-		s.Resume("D")
+		s.Resume(hanging)
 		s.Wait(s.TTL / 2) // shorter than a lease
 		s.Orphans(resumed)
 	},
@@ -91,7 +95,7 @@ var partitionAsymmetric = chaos.Scenario{
 		one.Acquire()
 		one.Read()
 		two.ExpectHeld()
-		one.Heal("D", "E")
+		one.Heal(s.Minority()...)
 		two.ExpectHeld()
 		one.Check()
 		one.Write()

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/quorumlock/chaos"
+	"github.com/quorumlock/quorumlock/chaos/scenarios/rules"
 )
 
 // All returns every scenario.
@@ -61,9 +62,12 @@ func All() []chaos.Scenario {
 	}
 }
 
-// ByName returns a scenario.
+// WithRules returns the scenarios for a user's lock: those of package rules, and then All.
+func WithRules() []chaos.Scenario { return append(rules.All(), All()...) }
+
+// ByName returns a scenario of WithRules.
 func ByName(name string) (chaos.Scenario, error) {
-	return chaos.ByName("scenario", All(), name, func(s chaos.Scenario) string { return s.Name })
+	return chaos.ByName("scenario", WithRules(), name, func(s chaos.Scenario) string { return s.Name })
 }
 
 // lease is short, so that runs do not wait long for its end.

@@ -70,10 +70,11 @@ func lateMark(s *chaos.Script, one, two *chaos.Client) {
 const farAhead = 4e15
 
 var sameLockTwoGrants = chaos.Scenario{
-	Name:   "same-lock-two-grants",
-	Source: "this project: why a master confirms a token only for the present holder (docs/tokens.md)",
-	About:  "client 1 is paused before it confirms its token; its keys expire early; client 2 gets the same token; client 1 confirms",
-	TTL:    lease * 5,
+	Name:       "same-lock-two-grants",
+	Source:     "this project: why a master confirms a token only for the present holder (docs/tokens.md)",
+	About:      "client 1 is paused before it confirms its token; its keys expire early; client 2 gets the same token; client 1 confirms",
+	MinServers: 5,
+	TTL:        lease * 5,
 	Expect: map[string]chaos.Expectation{
 		"redlock": chaos.Everywhere(chaos.Holds),
 	},

@@ -64,7 +64,7 @@ func (sel selection) playAll(ctx context.Context, w io.Writer, pool *masters.Poo
 			defer output.end(i)
 			if playing.Err() == nil {
 				r.Pool = pool
-				all[i], err = playUntilReached(playing, part{&output, i}, r, fmt.Sprintf("%d/%d", i+1, len(runs)), makeRoom)
+				all[i], err = sel.playUntilReached(playing, part{&output, i}, r, fmt.Sprintf("%d/%d", i+1, len(runs)), makeRoom)
 				all[i].cell.Replay = sel.command(r)
 				done.Add(1)
 			}
@@ -113,8 +113,7 @@ func (sel selection) playWhereNeeded(ctx context.Context, w io.Writer, pool *mas
 
 // playUntilReached plays one run, and prints its events. It repeats an inconclusive run. After a stall it first calls makeRoom, which waits until
 // fewer other runs share the machine.
-func playUntilReached(ctx context.Context, w io.Writer, r live.Run, count string, makeRoom func()) (played, error) {
-	expected := r.Scenario.Expect[r.Scheme.Name][r.Guard]
+func (sel selection) playUntilReached(ctx context.Context, w io.Writer, r live.Run, count string, makeRoom func()) (played, error) {
 	fmt.Fprintf(w, "\n[%s] scenario %s, lock %s, %s\n", count, nameOf(r), r.Scheme.Name, r.Guard.Label())
 	fmt.Fprintf(w, "  %s\n  source: %s\n", r.Scenario.About, r.Scenario.Source)
 	tokens := playground.ShortTokens{}
@@ -123,7 +122,7 @@ func playUntilReached(ctx context.Context, w io.Writer, r live.Run, count string
 		fmt.Fprintf(w, "  %s\n", tokens.Shorten(r.Guard.Judged(e).String()))
 	}
 	result, plays, err := live.PlayUntilReached(ctx, r, func(missed live.Result) {
-		conclusion(w, missed, expected)
+		conclusion(w, missed, r.Scenario.Expect[r.Scheme.Name][r.Guard])
 		fmt.Fprintln(w, "     retrying with twice the lease and timeouts")
 		if errors.Is(missed.Err, live.ErrBusy) {
 			makeRoom()
@@ -134,9 +133,8 @@ func playUntilReached(ctx context.Context, w io.Writer, r live.Run, count string
 	}
 	if errors.Is(result.Err, live.ErrBusy) { // its events would read as failures of the lock
 		result.History, result.Verdict = nil, check.Verdict{Outcome: chaos.Inconclusive}
-	} else if errors.Is(result.Err, masters.ErrKind) || r.Scheme.Program != "" && result.Err != nil {
-		expected = chaos.Inconclusive
 	}
+	expected := sel.expected(r, result.Err)
 	cell := cellOfRun(r, result, expected)
 	if n := len(tokens); n > 0 && n <= 5 { // more do not fit a line; the report has them
 		fmt.Fprintf(w, "  tokens: %v\n", tokens)
@@ -181,7 +179,7 @@ func cellOfRun(r live.Run, result live.Result, expected chaos.Outcome) report.Ce
 	cell := report.Cell{
 		World: report.Live, Scheme: r.Scheme.Name, Fault: nameOf(r), Guard: r.Guard, Workload: string(r.Scenario.Load()),
 		Overlaps: v.Overlaps, Corruptions: v.Corruptions, Repeated: v.Repeated, Refusals: v.Refusals, Others: strings.Join(v.LockFailures(), ", "),
-		Expected: expected, Verdict: v.Outcome,
+		Expected: expected, Verdict: v.Outcome, Mistake: result.History.Mistake(),
 	}
 	if r.Scheme.SeveralHolders {
 		cell.Holders = check.MostHolders(result.History)

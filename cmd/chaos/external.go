@@ -4,6 +4,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"maps"
@@ -27,6 +28,7 @@ type externalLock struct {
 	chaos.Scheme
 	like     []string // the first one has as many masters, and is correct
 	tokens   bool
+	own      bool // from --lock: it also plays the rules, and its mistakes decide the exit status
 	minTTL   time.Duration
 	clusters *cluster.Pool // nil if it uses Redis masters
 	option   string        // the setting that selects it
@@ -55,7 +57,7 @@ func parseLocks(flags []string) (locks []externalLock, err error) {
 		}
 		scheme := chaos.Scheme{Name: name, About: "the program " + command, Program: command, Masters: mostMasters}
 		option := setting("LOCK", name+"="+command)
-		locks = append(locks, externalLock{Scheme: scheme, like: append(onOneMaster, onFiveMasters...), option: option})
+		locks = append(locks, externalLock{Scheme: scheme, like: append(onOneMaster, onFiveMasters...), option: option, own: true, tokens: true})
 	}
 	return locks, nil
 }
@@ -118,7 +120,12 @@ func (sel selection) probe(ctx context.Context, w io.Writer, pool *masters.Pool)
 	for i := range sel.external {
 		l := &sel.external[i]
 		var err error
-		if l.Scheme, l.tokens, err = live.Probe(ctx, sel.runOf(pool, l.Scheme)); err != nil {
+		l.Scheme, l.tokens, err = live.Probe(ctx, sel.runOf(pool, l.Scheme))
+		if l.own && errors.Is(err, live.ErrNeverGranted) {
+			fmt.Fprintf(w, "Mistakes of a lock: %s: %v.\nTo mend it, grant the lock if SET key value NX PX ttl_ms succeeded on a majority of the masters.\n",
+				l.Name, live.ErrNeverGranted)
+			return nil, status(unexpected)
+		} else if err != nil {
 			return nil, err
 		}
 		l.like = onOneMaster
@@ -155,7 +162,11 @@ func (l externalLock) description() report.Lock {
 // join adds the lock to a scenario, with the guards that can make a difference. It has no expected outcome.
 func (l externalLock) join(s chaos.Scenario) chaos.Scenario {
 	guards := chaos.Expectation{}
-	if s.AnySystem {
+	if s.Rule {
+		if l.own && l.Masters >= s.MinServers && (l.tokens || !s.NeedsTokens) {
+			guards[chaos.NoGuard] = chaos.Unknown
+		}
+	} else if s.AnySystem {
 		guards[chaos.NoGuard] = chaos.Unknown // even if the lock cannot play it: the report then says why
 	} else if l.clusters != nil {
 		return s
@@ -167,7 +178,51 @@ func (l externalLock) join(s chaos.Scenario) chaos.Scenario {
 			}
 		}
 	}
-	s.Expect = maps.Clone(s.Expect)
-	s.Expect[l.Name] = guards
+	expect := map[string]chaos.Expectation{l.Name: guards}
+	maps.Copy(expect, s.Expect)
+	s.Expect = expect
 	return s
+}
+
+// expected returns the outcome that a run must have, after its last play has ended with err. A user's lock must hold where a correct lock
+// does. Its scenario does not expect that, because a run that holds during a stall may have missed a race, and must be played again.
+func (sel selection) expected(r live.Run, err error) chaos.Outcome {
+	l := sel.externalLock(r.Scheme.Name)
+	mustHold := l.own && r.Guard == chaos.NoGuard && l.description().MustHold(r.Scenario)
+	possible := !errors.Is(err, masters.ErrUnsupported) && !errors.Is(err, chaos.ErrNoExtend)
+	switch {
+	case mustHold && possible:
+		return chaos.Holds
+	case errors.Is(err, live.ErrBusy):
+	case errors.Is(err, masters.ErrKind), r.Scheme.Program != "" && err != nil:
+		return chaos.Inconclusive
+	}
+	return r.Scenario.Expect[r.Scheme.Name][r.Guard]
+}
+
+// playBasicsFirst plays the basic rules one by one, and then the other runs. A lock that breaks a basic rule plays nothing more, because
+// other scenarios would wait in vain, or name the wrong mistake.
+func (sel selection) playBasicsFirst(ctx context.Context, w io.Writer, pool *masters.Pool, runs []live.Run) (cells []report.Cell, stories []report.Story, err error) {
+	ofProgram := func(r live.Run) bool { return r.Scheme.Program != "" }
+	for len(runs) > 0 && runs[0].Scenario.Basic {
+		played, story, err := sel.playAll(ctx, w, pool, runs[:1])
+		cells, stories, runs = append(cells, played...), append(stories, story...), runs[1:]
+		if err != nil {
+			return cells, stories, err
+		}
+		if c := played[0]; c.Verdict == chaos.Breaks && len(runs) > 0 {
+			fmt.Fprintf(w, "lock %s: it breaks in %s, which the other scenarios rely on. Mend that first.\n", c.Scheme, c.Fault)
+			runs = slices.DeleteFunc(slices.Clone(runs), func(r live.Run) bool { return r.Scheme.Name == c.Scheme })
+			if !slices.ContainsFunc(runs, ofProgram) {
+				return cells, stories, nil
+			}
+		}
+	}
+	more, moreStories, err := sel.playWhereNeeded(ctx, w, pool, runs)
+	return append(cells, more...), append(stories, moreStories...), err
+}
+
+// hasMistake reports whether a user's lock broke where it must hold.
+func (sel selection) hasMistake(results report.Results) bool {
+	return slices.ContainsFunc(results.Unexpected(), func(c report.Cell) bool { return c.Verdict == chaos.Breaks && sel.externalLock(c.Scheme).own })
 }

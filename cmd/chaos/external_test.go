@@ -18,37 +18,6 @@ import (
 	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
-func TestRunFindsTheMistakeOfALockProgram(t *testing.T) {
-	t.Parallel()
-	python := testenv.PythonRedis(t)
-	testenv.RedisServer(t)
-	folder := "../../chaos/external/"
-	for _, test := range []struct{ program, scenario, want, says string }{
-		{"testdata/careful.py", "split-release", "holds", ""},
-		{"testdata/careless.py", "split-release", "breaks", "To mend it, give each grant a random value"},
-		{"examples/redis_py.py", "split-release", "holds", ""},
-		{"examples/redis_py.py", "late-extend", "holds", ""},
-		{"testdata/careful.py", "reviving-extend", "holds", ""},
-		{"testdata/mistaken.py Renews", "late-extend", "breaks", "call PEXPIRE"},
-		{"testdata/mistaken.py TakesOver", "late-extend", "breaks", "call PEXPIRE"},
-		{"testdata/mistaken.py Revives", "reviving-extend", "breaks", "fail if the key is missing"},
-		{"testdata/mistaken.py CountsFromReply", "pause-in-acquire", "breaks", "not from the reply"},
-		{"testdata/careless.py", "late-extend", "not possible", "not supported"},
-		{"testdata/mistaken.py IgnoresExtend", "late-extend", "not possible", "sends nothing"},
-		{"testdata/mistaken.py LacksExtend", "late-extend", "not possible", "TypeError"},
-	} {
-		t.Run(test.program+"/"+test.scenario, func(t *testing.T) {
-			t.Parallel()
-			sel := selection{nodes: "process", scenario: test.scenario, scheme: "mine", guard: "no-guard", resource: inMemory, out: t.TempDir(),
-				locks: []string{"mine=" + python + " " + folder + test.program}}
-			said, results := playPart(t, sel)
-			if len(results.Cells) != 1 || results.Cells[0].Outcome() != test.want || !strings.Contains(strings.Join(strings.Fields(said), " "), test.says) {
-				t.Errorf("want %s and %q:\n%s", test.want, test.says, said)
-			}
-		})
-	}
-}
-
 func TestRunNamesTheErrorOfALockProgram(t *testing.T) {
 	for command, want := range map[string]string{
 		"no-such-program":                            "no-such-program",

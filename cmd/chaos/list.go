@@ -11,6 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/quorumlock/quorumlock/chaos"
 	"github.com/quorumlock/quorumlock/chaos/report"
 	"github.com/quorumlock/quorumlock/chaos/scenarios"
 	"github.com/quorumlock/quorumlock/chaos/schemes"
@@ -25,9 +26,8 @@ func listCommand() *cobra.Command {
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			w := cmd.OutOrStdout()
 			fmt.Fprintln(w, "Scenarios")
-			for _, s := range scenarios.All() {
-				names := slices.Sorted(maps.Keys(s.Expect))
-				fmt.Fprintf(w, "  %s\n      %s\n      source: %s\n      locks: %s\n", s.Name, s.About, s.Source, strings.Join(names, ", "))
+			for _, s := range scenarios.WithRules() {
+				fmt.Fprintf(w, "  %s\n      %s\n      source: %s\n      locks: %s\n", s.Name, s.About, s.Source, locksOf(s))
 			}
 			fmt.Fprintln(w, "\nLocks")
 			for _, s := range schemes.All() {
@@ -40,6 +40,21 @@ func listCommand() *cobra.Command {
 			return nil
 		},
 	}
+}
+
+// locksOf says which locks play a scenario.
+func locksOf(s chaos.Scenario) string {
+	if !s.Rule {
+		return strings.Join(slices.Sorted(maps.Keys(s.Expect)), ", ")
+	}
+	text := "your own lock (--lock)"
+	if s.NeedsTokens {
+		text += " with tokens"
+	}
+	if s.MinServers > 0 {
+		text += fmt.Sprintf(" on %d or more masters", s.MinServers)
+	}
+	return text
 }
 
 func reportCommand() *cobra.Command {

@@ -15,12 +15,14 @@ import (
 
 	"github.com/quorumlock/quorumlock/chaos"
 	"github.com/quorumlock/quorumlock/chaos/agent"
+	"github.com/quorumlock/quorumlock/chaos/external/testlock"
 	"github.com/quorumlock/quorumlock/chaos/report"
 	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
 // The client processes are this test binary, once more.
 func TestMain(m *testing.M) {
+	testlock.RunIfAsked()
 	agent.RunClientIfChild()
 	if os.Getenv(programVar) != "" {
 		main()

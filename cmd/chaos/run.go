@@ -8,7 +8,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -55,7 +54,8 @@ prints a matrix, and writes results.json, results-stories.json and report.html t
 results of a limited or interrupted run go to its subfolder partial.
 
 With --lock the command plays the scenarios with your own lock, and with a few of the harness's locks for
-comparison. It skips the search, because the simulation cannot run a program.`,
+comparison. It skips the search, because the simulation cannot run a program. If it finds a mistake of
+your lock, the exit status is 1.`,
 		Example: `  chaos run
   chaos run --scenario gc-pause
   chaos run --nodes process --scenario clock-jump --scheme redlock --guard no-guard
@@ -112,7 +112,7 @@ func choose[T any](all []T, name string, byName func(string) (T, error)) ([]T, e
 
 // cells returns the selected runs, in order.
 func (sel selection) cells() (runs []live.Run, err error) {
-	all, err1 := choose(scenarios.All(), sel.scenario, scenarios.ByName)
+	all, err1 := choose(scenarios.WithRules(), sel.scenario, scenarios.ByName)
 	locks, err2 := sel.schemes()
 	guards, err3 := choose(chaos.AllGuards(), sel.guard, chaos.GuardByName)
 	if err := errors.Join(err1, err2, err3); err != nil {
@@ -138,8 +138,11 @@ func (sel selection) cells() (runs []live.Run, err error) {
 			}
 		}
 	}
+	if len(runs) == 0 && sel.scenario != "" && all[0].Rule {
+		return nil, fmt.Errorf("scenario %s tests only %s, without a guard", sel.scenario, locksOf(all[0]))
+	}
 	if len(runs) == 0 && sel.scenario != "" {
-		return nil, fmt.Errorf("scenario %s does not test this lock with this guard: it tests %s", sel.scenario, strings.Join(slices.Sorted(maps.Keys(all[0].Expect)), ", "))
+		return nil, fmt.Errorf("scenario %s does not test this lock with this guard: it tests %s", sel.scenario, locksOf(all[0]))
 	}
 	return runs, nil
 }
@@ -290,14 +293,14 @@ func play(ctx context.Context, w io.Writer, sel selection) (err error) {
 	}
 	playRuns := sel.playAll
 	if len(sel.external) > 0 {
-		playRuns = sel.playWhereNeeded
+		playRuns = sel.playBasicsFirst
 	}
 	played, runStories, err := playRuns(ctx, w, pool.Pool, runs)
 	results.Cells, stories = append(results.Cells, played...), append(stories, runStories...)
 	if err == nil {
 		err = sel.measureClaims(ctx, w, pool.Pool, &results)
 	}
-	if err != nil || sel.limit() != "" {
+	if err != nil || sel.limit() != "" || sel.hasMistake(results) {
 		return err
 	}
 	if err := sel.useDefaults(); err != nil {

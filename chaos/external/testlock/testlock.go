@@ -1,0 +1,89 @@
+// Package testlock is a lock program for the tests of the harness. It follows the Redis documentation, unless a variant replaces one part.
+package testlock
+
+import (
+	"encoding/json"
+	"fmt"
+	"os"
+	"strconv"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/quorumlock/quorumlock/chaos/external"
+)
+
+const argument = "test-lock"
+
+// Command returns the command that runs this process's program as a lock. The variants are separated by spaces.
+func Command(masters int, variants string) string {
+	return fmt.Sprintf("'%s' %s %d %s", os.Args[0], argument, masters, variants)
+}
+
+// RunIfAsked serves a lock and exits, if Command has started this process. A test must call it first in TestMain.
+func RunIfAsked() {
+	if len(os.Args) < 3 || os.Args[1] != argument {
+		return
+	}
+	masters, err := strconv.Atoi(os.Args[2])
+	if err == nil {
+		err = serve(masters, os.Args[3:])
+	}
+	if err != nil {
+		fmt.Fprintln(os.Stderr, err)
+		os.Exit(1)
+	}
+	os.Exit(0)
+}
+
+func serve(masters int, names []string) error {
+	in, out := json.NewDecoder(os.Stdin), json.NewEncoder(os.Stdout)
+	var open external.Open
+	if err := in.Decode(&open); err != nil {
+		return err
+	}
+	l := newLock(open.Lock, time.Duration(open.TTLMS)*time.Millisecond)
+	for _, url := range open.Servers[:masters] {
+		options, err := redis.ParseURL(url)
+		if err != nil {
+			return err
+		}
+		options.MaxRetries, options.ReadTimeout = -1, l.ttl/8
+		if masters == 1 {
+			options.ReadTimeout = 10 * time.Second // no other master could reply instead
+		}
+		l.masters = append(l.masters, redis.NewClient(options))
+	}
+	for _, name := range names {
+		if variants[name] == nil {
+			return fmt.Errorf("unknown variant %q", name)
+		}
+		variants[name](l)
+	}
+	for request := (struct{ Do string }{}); ; {
+		if err := out.Encode(l.reply(request.Do)); err != nil || !in.More() {
+			return err
+		}
+		if err := in.Decode(&request); err != nil {
+			return err
+		}
+	}
+}
+
+func (l *lock) reply(action string) map[string]any {
+	reply := map[string]any{}
+	switch action {
+	case "acquire":
+		reply["granted"] = l.acquire()
+		reply["token"] = l.token
+	case "remaining":
+		reply["remaining_ms"] = max(0, time.Until(l.until).Milliseconds())
+	case "extend":
+		if !l.extend() {
+			reply["error"] = "the lock is lost"
+		}
+	case "release":
+		l.ask(l.remove)
+	}
+	return reply
+}

@@ -1,0 +1,95 @@
+package testlock
+
+import (
+	"sync"
+
+	"github.com/redis/go-redis/v9"
+)
+
+var variants = map[string]func(*lock){
+	// These are correct.
+	"in-turn":       func(l *lock) { l.inTurn = true },
+	"rounds-up":     func(l *lock) { l.set = l.command("SET", value{}, "NX", "EX", (l.ms()+999)/1000) },
+	"looks-first":   func(l *lock) { l.set = all(l.isFree, l.set) },
+	"no-extend":     func(l *lock) { l.extended = func(votes) bool { return false } },
+	"stored-tokens": storedTokens,
+
+	// These are correct on one master, but not together.
+	"unchecked":   func(l *lock) { l.unchecked = true },
+	"token-after": func(l *lock) { l.set = all(l.set, l.drawToken()) },
+
+	// The others are wrong.
+	"no-nx":           func(l *lock) { l.set = l.overwrite() },
+	"exists-then-set": func(l *lock) { l.set = all(l.isFree, l.overwrite()) },
+	"set-then-verify": func(l *lock) { l.set = all(l.isFree, l.overwrite(), l.isOwn) },
+	"setnx-expire":    func(l *lock) { l.set = all(l.command("SETNX", value{}), l.command("PEXPIRE", l.ms())) },
+	"no-expiry":       func(l *lock) { l.set = l.command("SETNX", value{}) },
+	"ms-as-seconds":   func(l *lock) { l.set = l.command("SET", value{}, "NX", "EX", l.ms()) },
+	"seconds-as-ms":   func(l *lock) { l.set = l.command("SET", value{}, "NX", "PX", l.ms()/1000) },
+	"half-lease":      func(l *lock) { l.set = l.command("SET", value{}, "NX", "PX", l.ms()/2) },
+	"from-reply":      func(l *lock) { l.fromReply = true },
+	"getset":          func(l *lock) { l.useTimestamps(l.isPast("GETSET", timestamp{})) },
+	"deletes-expired": func(l *lock) { l.useTimestamps(all(l.command("DEL"), l.command("SETNX", timestamp{}))) },
+
+	"constant-value": func(l *lock) { l.begin = func() { l.value = "locked" } },
+	"blind-del":      func(l *lock) { l.remove = l.command("DEL") },
+	"get-then-del":   func(l *lock) { l.remove = all(l.isOwn, l.command("DEL")) },
+	"no-release":     func(l *lock) { l.remove = all() },
+	"no-cleanup":     func(l *lock) { l.cleanUp = func() {} },
+	"known-grants":   releaseKnownGrants,
+
+	"blind-extend":    func(l *lock) { l.renew = l.command("PEXPIRE", l.ms()) },
+	"extend-by-set":   func(l *lock) { l.renew = l.command("SET", value{}, "XX", "PX", l.ms()) },
+	"get-then-expire": func(l *lock) { l.renew = all(l.isOwn, l.command("PEXPIRE", l.ms())) },
+	"revives":         func(l *lock) { l.renew = either(l.renew, l.set) },
+	"local-extend":    func(l *lock) { l.renew = all() },
+	"extend-on-any":   func(l *lock) { l.extended = func(v votes) bool { return v.yes > 0 } },
+
+	"small-quorum":      func(l *lock) { l.granted = func(v votes) bool { return v.yes >= v.all/2 } },
+	"quorum-of-replies": func(l *lock) { l.granted = func(v votes) bool { return v.yes > (v.all-v.failed)/2 } },
+	"errors-grant":      func(l *lock) { l.granted = func(v votes) bool { return v.yes+v.failed > v.all/2 } },
+	"needs-all":         func(l *lock) { l.granted = func(v votes) bool { return v.yes == v.all } },
+	"never-grants":      func(l *lock) { l.granted = func(votes) bool { return false } },
+
+	"token-before": func(l *lock) { l.set = all(l.drawToken(), l.set) },
+	"local-token":  func(l *lock) { l.granted = func(v votes) bool { l.token++; return majority(v) } },
+}
+
+func (l *lock) overwrite() step { return l.command("SET", value{}, "PX", l.ms()) }
+
+// useTimestamps stores the end of the lease in a key without an expiry. A client takes over a key whose time is past.
+func (l *lock) useTimestamps(takeOver step) {
+	l.set = either(l.command("SETNX", timestamp{}), all(l.isPast("GET"), takeOver))
+	l.remove, l.cleanUp = l.command("DEL"), func() {}
+}
+
+func (l *lock) counter() string { return l.key + ":counter" }
+
+// drawToken returns a step that increments a master's counter. The largest counter becomes the token.
+func (l *lock) drawToken() step {
+	var mu sync.Mutex
+	return func(m *redis.Client) error {
+		n, err := l.send(m, "INCR", l.counter()).Int64()
+		mu.Lock()
+		defer mu.Unlock()
+		l.token = max(l.token, n)
+		return err
+	}
+}
+
+func storedTokens(l *lock) {
+	l.set = all(l.set, l.drawToken())
+	l.granted = func(v votes) bool { return majority(v) && majority(l.ask(l.ifOwn("SET", l.counter(), l.token))) }
+}
+
+func releaseKnownGrants(l *lock) {
+	var granted sync.Map
+	l.set = all(l.set, func(m *redis.Client) error {
+		granted.Store(m, true)
+		return nil
+	})
+	l.remove = all(func(m *redis.Client) error {
+		_, known := granted.LoadAndDelete(m)
+		return refuseUnless(known)
+	}, l.remove)
+}

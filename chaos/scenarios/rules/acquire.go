@@ -1,0 +1,138 @@
+package rules
+
+import (
+	"slices"
+	"time"
+
+	"github.com/quorumlock/quorumlock/chaos"
+)
+
+var acquireRace = chaos.Scenario{
+	Name:   "acquire-race",
+	Source: oneMaster + ": NX",
+	About:  "without a fault, client 2 asks for the lock between any two round trips of client 1; only one of them may get it",
+	TTL:    2 * time.Second,
+	Play:   func(s *chaos.Script) { race(s, func() {}, checksThenSets) },
+}
+
+var takeoverRace = chaos.Scenario{
+	Name:   "takeover-race",
+	Source: `Redis documentation, "SETNX", "Handling deadlocks"`,
+	About:  "like acquire-race, but the last holder has died, and its lease has ended",
+	TTL:    lease,
+	Play: func(s *chaos.Script) {
+		race(s, func() {
+			holder := s.NewClient()
+			holder.Acquire()
+			holder.Die()
+			s.Wait(s.TTL * 11 / 10)
+		}, racyTakeover)
+	},
+}
+
+// race puts a whole attempt of client 2 at each place inside an attempt of client 1.
+func race(s *chaos.Script, prepare func(), mistake chaos.Mistake) {
+	// After a slow try, a timeout of client 1 may have hidden the mistake.
+	const slow, tries = 40 * time.Millisecond, 3
+	one, two := s.Client(1), s.Client(2)
+	for n := range roundTrips(s) {
+		for range tries {
+			warmUp(one, two)
+			prepare()
+			if !one.Interrupt(chaos.CallAcquire, n) {
+				one.Leave()
+				return
+			}
+			heldAt := s.Now()
+			two.TryAcquire()
+			heldFor := s.Now() - heldAt
+			one.Resume(chaos.CallAcquire)
+			s.BlameIf(both(one, two), mistake)
+			one.Leave()
+			two.Leave()
+			if heldFor < slow {
+				break
+			}
+		}
+	}
+}
+
+var crashInAcquire = chaos.Scenario{
+	Name:   "crash-in-acquire",
+	Source: guarantees + ": deadlock free",
+	About:  "a client dies between any two round trips of its acquire; the lock must be free after a lease",
+	TTL:    lease,
+	Play: func(s *chaos.Script) {
+		one := s.Client(1)
+		for n := range roundTrips(s) {
+			dying := s.NewClient()
+			warmUp(dying)
+			if !dying.Interrupt(chaos.CallAcquire, n+1) {
+				dying.Leave()
+				return
+			}
+			dying.Die()
+			one.TryAcquireFor(5 * s.TTL)
+			s.BlameIf(!one.Inside(), expirySetApart)
+			one.Leave()
+		}
+	},
+}
+
+var slowGrant = chaos.Scenario{
+	Name:   "slow-grant",
+	Source: algorithm + ": the time elapsed",
+	About:  "the masters are far away; the lease of client 1 must not last longer than its keys",
+	TTL:    lease,
+	Play: func(s *chaos.Script) {
+		one := s.Client(1)
+		warmUp(one)
+		// A long distance exceeds a large allowance for drift. A short one fits into a short timeout.
+		for _, distance := range []time.Duration{s.TTL / 60, s.TTL / 30, s.TTL / 10} {
+			one.SetDistance(distance, s.Masters()...)
+			one.TryAcquire()
+			s.BlameIf(outlastsKeys(s, one), ignoresElapsedTime)
+			one.Leave()
+		}
+	},
+}
+
+// outlastsKeys reports whether a majority of the masters will expire the key during the holder's lease. It reads the time after each
+// reply, so a busy machine cannot make a key seem shorter.
+func outlastsKeys(s *chaos.Script, holder *chaos.Client) bool {
+	early := 0
+	for _, master := range s.Masters() {
+		if ttl := s.KeyTTL(master); ttl > 0 && s.Now()+ttl+chaos.Rounding < holder.Until() {
+			early++
+		}
+	}
+	return holder.Inside() && early >= len(s.Majority())
+}
+
+var cleanup = chaos.Scenario{
+	Name:       "cleanup",
+	Source:     algorithm + ": unlock all the instances",
+	About:      "a grant is lost in the network, and later an attempt gets only a minority; no key may stay behind",
+	TTL:        2 * time.Second,
+	MinServers: 3,
+	Play: func(s *chaos.Script) {
+		one := s.Client(1)
+		leavesKey := func(masters ...string) bool {
+			one.TryAcquire()
+			one.Leave()
+			s.Wait(s.TTL / 8) // a release may run in the background
+			return slices.ContainsFunc(masters, func(master string) bool { return s.KeyTTL(master) > 0 })
+		}
+		s.BlameIf(twice(s, func() bool {
+			warmUp(one)
+			s.Wait(s.TTL / 8)
+			one.LoseReply("A")
+			defer one.ExpectLostReply("A")
+			return leavesKey("A")
+		}), skipsLostGrant)
+
+		minority := len(s.Minority())
+		s.Kill(s.Masters()[minority:]...)
+		s.BlameIf(twice(s, func() bool { return leavesKey(s.Masters()[:minority]...) }), leavesKeys)
+	},
+}

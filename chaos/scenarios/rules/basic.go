@@ -1,0 +1,76 @@
+package rules
+
+import (
+	"slices"
+	"time"
+
+	"github.com/quorumlock/quorumlock/chaos"
+)
+
+// The rules that all other scenarios rely on.
+
+var takeTurns = chaos.Scenario{
+	Name:   "take-turns",
+	Source: guarantees + ": mutual exclusion",
+	About:  "without a fault, client 2 must be refused while client 1 holds the lock, and must get it after the release",
+	TTL:    2 * time.Second,
+	Basic:  true,
+	Play: func(s *chaos.Script) {
+		one, two := s.Client(1), s.Client(2)
+		one.Acquire()
+		s.Wait(s.TTL / 20)
+		hasKey := slices.ContainsFunc(s.Masters(), s.HasKey)
+		s.Require(one.InLease(), "the lease of client 1 has ended too early")
+		two.TryAcquire()
+		s.BlameIf(both(one, two) && !hasKey, shortLease)
+		s.BlameIf(both(one, two), grantsHeldLock)
+		two.Leave()
+		two.TryAcquire()
+		s.BlameIf(both(one, two), refusalFreesLock)
+		two.Leave()
+		one.Leave()
+		two.TryAcquireFor(s.TTL / 2)
+		s.BlameIf(!two.Inside(), releasesNothing)
+		two.Leave()
+	},
+}
+
+var leaseEnd = chaos.Scenario{
+	Name:   "lease-end",
+	Source: guarantees + ": deadlock free",
+	About:  "client 1 gets the lock and is stopped; client 2 must get the lock after the lease, and not before",
+	TTL:    1300 * time.Millisecond, // shows a lock that rounds down to seconds
+	Basic:  true,
+	Play: func(s *chaos.Script) {
+		one, two := s.Client(1), s.Client(2)
+		one.Acquire()
+		outwait(s, one, two, shortLease)
+	},
+}
+
+// outwait stops the holder, and lets the next client wait for the lock.
+func outwait(s *chaos.Script, holder, next *chaos.Client, ifEarly chaos.Mistake) {
+	holder.Stop()
+	next.TryAcquireFor(3 * s.TTL)
+	s.BlameIf(both(holder, next), ifEarly)
+	s.BlameIf(!next.Inside(), endlessLease)
+	next.Leave()
+}
+
+var quorumSize = chaos.Scenario{
+	Name:   "quorum-size",
+	Source: algorithm,
+	About:  "a client must get the lock while a minority of the masters is down, and must not get it when one more is down",
+	TTL:    4 * time.Second, // a Redis library may retry for a while
+	Basic:  true,
+	Play: func(s *chaos.Script) {
+		one := s.Client(1)
+		minority := len(s.Minority())
+		s.Kill(s.Masters()[:minority]...)
+		one.TryAcquireFor(s.TTL)
+		s.BlameIf(!one.Inside() && minority > 0, needsAllMasters)
+		one.Leave()
+		s.Kill(s.Masters()[minority])
+		one.ExpectNoQuorum()
+	},
+}

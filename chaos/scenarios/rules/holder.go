@@ -1,0 +1,121 @@
+package rules
+
+import (
+	"time"
+
+	"github.com/quorumlock/quorumlock/chaos"
+)
+
+// The rules for the calls of a holder.
+
+var releaseRace = chaos.Scenario{
+	Name:   "release-race",
+	Source: oneMaster + ": why just DEL is not safe",
+	About:  "any round trip of a release arrives after the lease; it must not change the key of the next holder",
+	TTL:    lease,
+	Play:   func(s *chaos.Script) { arriveLate(s, chaos.CallRelease, warmUp) },
+}
+
+var extendRace = chaos.Scenario{
+	Name:   "extend-race",
+	Source: extending,
+	About:  "any round trip of an extension arrives after the lease; it must not change the key of the next holder",
+	TTL:    lease,
+	Play:   func(s *chaos.Script) { arriveLate(s, chaos.CallExtend, warmUpExtension) },
+}
+
+// warmUpExtension is warmUp with an extension. It proves that the lock has extensions.
+func warmUpExtension(clients ...*chaos.Client) {
+	for _, c := range clients {
+		c.Acquire()
+		c.Extend()
+		c.Leave()
+	}
+}
+
+// arriveLate delays each round trip of a call in turn, until another client has the lock.
+func arriveLate(s *chaos.Script, call chaos.Call, prepare func(...*chaos.Client)) {
+	next := s.Client(1)
+	for n := range roundTrips(s) {
+		late := s.NewClient()
+		prepare(late)
+		late.Acquire()
+		if !late.Interrupt(call, n) {
+			late.Leave()
+			return
+		}
+		late.Stop()
+		awaitExpiry(s)
+		next.Acquire()
+		next.Stop()       // so that it cannot renew its keys
+		s.Wait(s.TTL / 4) // so that a renewal shows
+		keepsKeys(s, func() { late.Resume(call) })
+		late.Die()
+		next.Continue()
+		next.Leave()
+	}
+}
+
+// awaitExpiry waits until no master has a key, even if the lock rounds its lease up.
+func awaitExpiry(s *chaos.Script) {
+	s.Wait(s.TTL)
+	for _, master := range s.Masters() {
+		s.Wait(s.KeyTTL(master) + chaos.Rounding)
+	}
+}
+
+// keepsKeys blames the lock if a step deletes or renews a key. The masters show this even if the client has given up its request.
+func keepsKeys(s *chaos.Script, step func()) {
+	start := s.Now()
+	before := map[string]time.Duration{}
+	for _, master := range s.Masters() {
+		before[master] = s.KeyTTL(master)
+	}
+	step()
+	s.Wait(s.TTL / 20)
+	for _, master := range s.Masters() {
+		if before[master] == 0 {
+			continue
+		}
+		after := s.KeyTTL(master)
+		s.Require(s.Now()+chaos.Rounding < start+before[master], "the lease of the next holder has ended too early")
+		s.BlameIf(after == 0, deletesOtherKey)
+		s.BlameIf(after > before[master], renewsOtherKey)
+	}
+}
+
+var extendedLease = chaos.Scenario{
+	Name:   "extended-lease",
+	Source: extending,
+	About:  "client 1 extends its lease and is stopped; client 2 must get the lock after the new lease, and not before",
+	TTL:    lease,
+	Play: func(s *chaos.Script) {
+		one, two := s.Client(1), s.Client(2)
+		warmUpExtension(one)
+		one.Acquire()
+		s.Wait(s.TTL / 3)
+		one.Extend()
+		s.BlameIf(outlastsKeys(s, one), shortExtension)
+		one.SetDistance(s.TTL/30, s.Masters()...)
+		one.TryExtend()
+		s.BlameIf(outlastsKeys(s, one), shortExtension)
+		outwait(s, one, two, shortExtension)
+	},
+}
+
+var extendWithoutMajority = chaos.Scenario{
+	Name:   "extend-without-majority",
+	Source: extending,
+	About:  "client 1 has the lock; a majority of the masters is killed; an extension must fail",
+	TTL:    2 * time.Second,
+	Play: func(s *chaos.Script) {
+		one := s.Client(1)
+		one.Acquire()
+		one.Extend()
+		s.Kill(s.Masters()[len(s.Minority()):]...)
+		latestEnd := max(one.Until(), s.Now()+s.TTL)
+		s.Wait(s.TTL / 4)
+		one.TryExtend()
+		s.BlameIf(one.Until() > latestEnd+s.TTL/20, extendsWithoutMajority)
+	},
+}

@@ -1,0 +1,110 @@
+package rules
+
+import "github.com/quorumlock/quorumlock/chaos"
+
+const (
+	oneSet   = "set the key and its expiry in one command (SET key value NX PX ttl_ms)"
+	ifOwnKey = "give each grant a random value, and let one script compare the key with it and "
+)
+
+// Mistakes of an acquire.
+var (
+	grantsHeldLock = chaos.Mistake{
+		What: "a client got a lock that another client held",
+		Mend: oneSet + ", and grant the lock only if that succeeded",
+	}
+	checksThenSets = chaos.Mistake{
+		What: "two clients that asked at the same time both got the lock",
+		Mend: "do not check the key in one command and set it in another: " + oneSet,
+	}
+	racyTakeover = chaos.Mistake{
+		What: "two clients both took over an expired lock",
+		Mend: "let the master expire the key, and never delete or overwrite it in an acquire: " + oneSet,
+	}
+	expirySetApart = chaos.Mistake{
+		What:     "the lock stayed taken after a client died in its acquire",
+		Mend:     oneSet,
+		Liveness: true,
+	}
+	needsAllMasters = chaos.Mistake{
+		What:     "no client got the free lock while a minority of the masters was down",
+		Mend:     "ask the other masters even if one fails, with a timeout far below the lease, and grant the lock if a majority did",
+		Liveness: true,
+	}
+)
+
+// Mistakes of a lease.
+var (
+	shortLease = chaos.Mistake{
+		What: "the key was gone while its holder considered the lock valid",
+		Mend: "let the key last for the whole lease (PX takes milliseconds), count the lease from before the request, and report its rest in remaining_ms",
+	}
+	endlessLease = chaos.Mistake{
+		What:     "the lock of a stopped holder was still taken after three leases",
+		Mend:     "let the key expire after ttl_ms (PX and PEXPIRE take milliseconds, EX and EXPIRE seconds), and never renew it in a refused attempt",
+		Liveness: true,
+	}
+	ignoresElapsedTime = chaos.Mistake{
+		What: "after a slow reply, the client's lease lasted longer than its keys",
+		Mend: "count the lease from before the request, not from the reply",
+	}
+)
+
+// Mistakes of a release.
+var (
+	releasesNothing = chaos.Mistake{
+		What:     "the lock stayed taken after its release",
+		Mend:     "delete the key on every master, and compare it with the same value that the acquire has set",
+		Liveness: true,
+	}
+	refusalFreesLock = chaos.Mistake{
+		What: "a refused attempt freed the lock of the holder",
+		Mend: ifOwnKey + "delete the key",
+	}
+	deletesOtherKey = chaos.Mistake{
+		What: "a late request deleted the key of the next holder",
+		Mend: ifOwnKey + "delete the key",
+	}
+	leavesKeys = chaos.Mistake{
+		What:     "a failed attempt left its keys on the masters",
+		Mend:     "send the release to every master after a failed attempt",
+		Liveness: true,
+	}
+	skipsLostGrant = chaos.Mistake{
+		What:     "a key stayed on a master whose reply was lost",
+		Mend:     "send the release to every master, even to one that seems not to have granted the lock",
+		Liveness: true,
+	}
+)
+
+// Mistakes of an extension.
+var (
+	renewsOtherKey = chaos.Mistake{
+		What: "a late request renewed the key of the next holder",
+		Mend: ifOwnKey + "call PEXPIRE",
+	}
+	shortExtension = chaos.Mistake{
+		What: "an extended lease lasted longer than its keys",
+		Mend: "call PEXPIRE with ttl_ms on every master, and count the new lease from before the request",
+	}
+	extendsWithoutMajority = chaos.Mistake{
+		What: "a client extended its lease without a majority of the masters",
+		Mend: "let an extension fail unless more than half of all masters have renewed the key",
+	}
+)
+
+// Mistakes of a token.
+var (
+	tokenRepeats = chaos.Mistake{
+		What: "a grant had no larger token than the grant before it",
+		Mend: "take the token from a counter on the masters, which neither a release nor the end of a lease resets",
+	}
+	tokenDrawnApart = chaos.Mistake{
+		What: "two clients got their tokens in another order than the lock",
+		Mend: "increment the counter in the same script that sets the key",
+	}
+	tokenNotStored = chaos.Mistake{
+		What: "another majority of the masters gave no larger token",
+		Mend: "take the largest counter of a majority, and store it on a majority before you grant the lock",
+	}
+)

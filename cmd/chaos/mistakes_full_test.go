@@ -1,0 +1,28 @@
+//go:build unix && full
+
+package main
+
+import (
+	"slices"
+	"testing"
+)
+
+func TestFullRunNamesTheMistakeOfALock(t *testing.T) {
+	cases := append(slices.Clone(wrongLocks), lockCase{masters: 1, variants: "never-grants", says: "did not get a free lock"})
+	for i := range cases {
+		cases[i].scenario = ""
+	}
+	playLocks(t, 3, unexpected, cases)
+}
+
+func TestFullRunDoesNotBlameACorrectLock(t *testing.T) {
+	playLocks(t, 2, asExpected, []lockCase{
+		{masters: 1, variants: "token-after"},
+		{masters: 1, variants: "rounds-up looks-first unchecked"},
+		{masters: 3, variants: "in-turn"},
+		{masters: 5},
+		{masters: 5, variants: "stored-tokens"},
+	})
+}
+
+func TestFullRunDoesNotBlameRedisPy(t *testing.T) { playLock(t, redisPy(t), "", asExpected, "") }

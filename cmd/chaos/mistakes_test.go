@@ -1,0 +1,124 @@
+//go:build unix
+
+package main
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/quorumlock/quorumlock/chaos/external/testlock"
+	"github.com/quorumlock/quorumlock/internal/testenv"
+)
+
+// A lockCase is a lock of package testlock, with a scenario and what the output must contain.
+type lockCase struct {
+	masters                  int
+	variants, scenario, says string
+}
+
+// wrongLocks has the scenario that catches each lock, and a part of the advice.
+var wrongLocks = []lockCase{
+	{1, "no-nx", "take-turns", "only if that succeeded"},
+	{1, "seconds-as-ms", "take-turns", "last for the whole lease"},
+	{1, "no-release", "take-turns", "delete the key on every master"},
+	{3, "constant-value", "take-turns", "a random value"},
+	{1, "no-expiry", "lease-end", "expire after ttl_ms"},
+	{1, "ms-as-seconds", "lease-end", "EX and EXPIRE seconds"},
+	{1, "half-lease", "lease-end", "last for the whole lease"},
+	{5, "small-quorum", "quorum-size", "more than half of all masters"},
+	{3, "quorum-of-replies", "quorum-size", "not of the masters that replied"},
+	{1, "errors-grant", "quorum-size", "count an error as a refusal"},
+	{3, "needs-all", "quorum-size", "even if one fails"},
+	{1, "exists-then-set", "acquire-race", "do not check the key in one command"},
+	{5, "exists-then-set in-turn", "acquire-race", "do not check the key in one command"},
+	{3, "set-then-verify", "acquire-race", "do not check the key in one command"},
+	{1, "deletes-expired", "takeover-race", "let the master expire the key"},
+	{1, "getset", "split-release", "a random value"},
+	{3, "setnx-expire in-turn", "crash-in-acquire", "its expiry in one command"},
+	{1, "from-reply", "slow-grant", "not from the reply"},
+	{1, "from-reply", "pause-in-acquire", "not from the reply"},
+	{3, "no-cleanup", "cleanup", "after a failed attempt"},
+	{3, "known-grants", "cleanup", "seems not to have granted"},
+	{1, "blind-del no-cleanup", "release-race", "and delete the key"},
+	{3, "get-then-del", "release-race", "and delete the key"},
+	{1, "blind-extend", "late-extend", "call PEXPIRE"},
+	{1, "extend-by-set", "extend-race", "call PEXPIRE"},
+	{3, "get-then-expire", "extend-race", "call PEXPIRE"},
+	{1, "revives", "reviving-extend", "fail if the key is missing"},
+	{1, "local-extend", "extended-lease", "PEXPIRE with ttl_ms"},
+	{3, "extend-on-any", "extend-without-majority", "let an extension fail unless"},
+	{1, "local-token", "token-order", "a counter on the masters"},
+	{1, "token-before", "token-order", "the same script"},
+	{1, "token-after unchecked", "late-token", "the same script"},
+	{3, "token-after", "token-majorities", "store it on a majority"},
+}
+
+func TestRunNamesTheMistakeOfALock(t *testing.T) {
+	t.Parallel()
+	playLocks(t, 8, unexpected, wrongLocks)
+}
+
+func TestRunStopsALockThatBreaksABasicRule(t *testing.T) {
+	t.Parallel()
+	playLocks(t, 1, unexpected, []lockCase{{1, "no-nx", "", "1 combination played"}})
+}
+
+func TestRunDoesNotBlameACorrectLock(t *testing.T) {
+	t.Parallel()
+	playLocks(t, 8, asExpected, []lockCase{
+		{1, "looks-first", "acquire-race", "holds, as expected"},
+		{5, "in-turn", "acquire-race", "holds, as expected"},
+		{1, "unchecked", "pause-in-acquire", "holds, as expected"},
+		{1, "rounds-up", "release-race", "holds, as expected"},
+		{3, "", "partition-asymmetric", "holds, as expected"},
+		{3, "stored-tokens", "token-order", "holds, as expected"},
+		{1, "no-extend", "extend-race", "not possible"},
+	})
+}
+
+func TestRunDoesNotBlameRedisPy(t *testing.T) {
+	t.Parallel()
+	playLock(t, redisPy(t), "pause-in-acquire", asExpected, "holds, as expected")
+}
+
+func redisPy(t *testing.T) string {
+	return testenv.PythonRedis(t) + " ../../chaos/external/examples/redis_py.py"
+}
+
+// playLocks plays several locks at once. They mostly wait for leases, so the number of CPUs is not the limit.
+func playLocks(t *testing.T, atOnce int, want status, cases []lockCase) {
+	var playing sync.WaitGroup
+	slots := make(chan struct{}, atOnce)
+	for _, c := range cases {
+		slots <- struct{}{}
+		playing.Go(func() {
+			defer func() { <-slots }()
+			t.Run(fmt.Sprint(c.masters, " ", c.variants), func(t *testing.T) {
+				playLock(t, testlock.Command(c.masters, c.variants), c.scenario, want, c.says)
+			})
+		})
+	}
+	playing.Wait()
+}
+
+func playLock(t *testing.T, command, scenario string, want status, says string) {
+	t.Helper()
+	testenv.RedisServer(t)
+	var out strings.Builder
+	err := play(t.Context(), &out, selection{
+		nodes: "process", scenario: scenario, scheme: "mine", guard: "no-guard", resource: inMemory, out: t.TempDir(), jobs: 8,
+		locks: []string{"mine=" + command},
+	})
+	got, isStatus := errors.AsType[status](err)
+	if err != nil && !isStatus {
+		t.Fatalf("%v\n%s", err, &out)
+	}
+	text := strings.Join(strings.Fields(out.String()), " ")
+	blamed := strings.Contains(text, "Mistakes of a lock")
+	if got != want || blamed != (want == unexpected) || !strings.Contains(text, says) {
+		t.Errorf("%v, want %v and %q:\n%s", got, want, says, &out)
+	}
+}
