@@ -79,5 +79,6 @@ func (q question) Anchor() string {
 
 // Claims writes docs/claims.md.
 func (r Results) Claims(w io.Writer) error {
-	return plain.Must(plain.New("claims").Funcs(plain.FuncMap{"table": markdown}).Parse(claimsMarkdown)).Execute(w, r.dispute())
+	r = r.escaped(escapeMarkdown)
+	return plain.Must(plain.New("claims").Funcs(plain.FuncMap{"table": markdown, "code": codeSpan}).Parse(claimsMarkdown)).Execute(w, r.dispute())
 }

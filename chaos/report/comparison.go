@@ -104,7 +104,7 @@ func checksTable(g grid) [][]string {
 		for _, scheme := range g.schemes {
 			needs = append(needs, cmp.Or(g.needs(fault, scheme), "–"))
 		}
-		columns.add(strings.Join(needs, "|"), fault)
+		columns.add(strings.Join(needs, "\n"), fault)
 	}
 	table := [][]string{{"lock"}}
 	for _, scheme := range g.schemes {
@@ -112,7 +112,7 @@ func checksTable(g grid) [][]string {
 	}
 	for _, column := range columns {
 		table[0] = append(table[0], strings.Join(column.Names, ", "))
-		for i, needs := range strings.Split(column.Text, "|") {
+		for i, needs := range strings.Split(column.Text, "\n") {
 			table[i+1] = append(table[i+1], needs)
 		}
 	}

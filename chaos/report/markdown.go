@@ -9,6 +9,7 @@ import (
 
 // Markdown writes RESULTS.md, or docs/comparison.md if the run compared other locks.
 func (r Results) Markdown(w io.Writer) error {
+	r = r.escaped(escapeMarkdown)
 	if len(r.Locks) > 0 {
 		return r.comparison(w)
 	}
@@ -103,7 +104,7 @@ func (r Results) machine() [][]string {
 	}
 	if r.Run != nil {
 		table[4][1] = fmt.Sprintf("%d, %s", r.Meta.CPUs, r.Run.CPU)
-		table = append(table, []string{"command", "`" + r.Run.Command + "`"})
+		table = append(table, []string{"command", codeSpan(r.Run.Command)})
 	}
 	return table
 }
@@ -151,7 +152,7 @@ func markdown(table [][]string) string {
 	var b strings.Builder
 	for i, row := range table {
 		for _, cell := range row {
-			b.WriteString("| " + strings.NewReplacer("|", `\|`, "\n", " ").Replace(cell) + " ")
+			b.WriteString("| " + escapePipes(cell) + " ")
 		}
 		b.WriteString("|\n")
 		if i == 0 {

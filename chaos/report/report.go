@@ -27,8 +27,8 @@ type Results struct {
 
 // Run describes the machine and the command, so that a reader can repeat the run.
 type Run struct {
-	CPU     string `json:"cpu"`     // model
-	Command string `json:"command"` // as typed
+	CPU     string `json:"cpu"`                 // model
+	Command string `json:"command" show:"code"` // as typed
 }
 
 // Meta describes the versions and the time of a run.
@@ -71,11 +71,11 @@ type Cell struct {
 	Available   int           `json:"available"`          // runs after which a client could get the lock again
 	Expected    chaos.Outcome `json:"expected"`
 	Verdict     chaos.Outcome `json:"verdict"`
-	Why         string        `json:"why,omitempty"`    // Live: why the cell is inconclusive
-	Faults      int           `json:"faults,omitempty"` // Sim: the fewest independent faults that broke the lock
-	Seed        uint64        `json:"seed"`             // Sim
-	Plan        string        `json:"plan,omitempty"`   // Sim: the run that breaks
-	Replay      string        `json:"replay"`           // the command that repeats the run
+	Why         string        `json:"why,omitempty"`              // Live: why the cell is inconclusive
+	Faults      int           `json:"faults,omitempty"`           // Sim: the fewest independent faults that broke the lock
+	Seed        uint64        `json:"seed"`                       // Sim
+	Plan        string        `json:"plan,omitempty" show:"code"` // Sim: the run that breaks
+	Replay      string        `json:"replay"`                     // the command that repeats the run
 
 	Mistake *chaos.Mistake `json:"mistake,omitempty"` // Live: the mistake that the scenario has named
 

@@ -10,10 +10,11 @@ import (
 
 const lineWidth = 110 // columns
 
-// TerminalAdvice prints the recommendations.
+// TerminalAdvice prints the main result and the recommendations.
 func (r Results) TerminalAdvice(w io.Writer) error {
+	r = r.escaped(oneLine)
 	var b strings.Builder
-	b.WriteString("WHICH LOCK?\n")
+	fmt.Fprintf(&b, "WHICH LOCK?\n%s\n", strings.Join(wrap(r.answer(), lineWidth), "\n"))
 	for _, a := range r.advice() {
 		fmt.Fprintf(&b, "\n%s\n", a.Case)
 		for _, line := range slices.Concat(hanging("  Advice:   ", a.Take), hanging("  This run: ", a.Why)) {
@@ -27,6 +28,7 @@ func (r Results) TerminalAdvice(w io.Writer) error {
 // Terminal prints a matrix for each world: what the resource must check so that nothing breaks. Faults with the same results share a
 // line. If there are many schemes, it prints the main ones.
 func (r Results) Terminal(w io.Writer) error {
+	r = r.escaped(oneLine)
 	if scope := r.scope(); scope != nil {
 		if _, err := fmt.Fprintf(w, "WHAT RAN\n%s\n\n", strings.Join(hanging("  ", strings.Join(scope, " ")), "\n")); err != nil {
 			return err

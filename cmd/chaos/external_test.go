@@ -32,6 +32,17 @@ func TestRunNamesTheErrorOfALockProgram(t *testing.T) {
 	}
 }
 
+func TestOutputReplacesControlCharacters(t *testing.T) {
+	file, err := os.Create(filepath.Join(t.TempDir(), "output"))
+	testenv.NoError(t, err)
+	defer file.Close()
+	_, err = io.WriteString(output{file: file}, inPlace+"a\x1b[2J\r\n")
+	testenv.NoError(t, err)
+	if got, err := os.ReadFile(file.Name()); string(got) != inPlace+"a\ufffd[2J\ufffd\n" {
+		t.Errorf("%q, %v", got, err)
+	}
+}
+
 func TestParseLocksQuotesTheOptionOfALock(t *testing.T) {
 	const flag = `mine=sh -c 'python3 "my lock.py"'`
 	locks, err := parseLocks([]string{flag})

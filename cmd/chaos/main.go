@@ -10,11 +10,13 @@ import (
 	"fmt"
 	"os"
 	"os/signal"
+	"strings"
 	"syscall"
 
 	"github.com/spf13/cobra"
 
 	"github.com/quorumlock/quorumlock/chaos/agent"
+	"github.com/quorumlock/quorumlock/chaos/report"
 )
 
 // The exit statuses. The last one is about the harness, and the others are about the locks.
@@ -67,7 +69,7 @@ Exit status:
 	case errors.As(err, &s):
 		return int(s)
 	}
-	fmt.Fprintln(os.Stderr, "chaos:", err)
+	fmt.Fprintln(os.Stderr, "chaos:", report.Printable(err.Error()))
 	return failed
 }
 
@@ -85,12 +87,17 @@ func watchOutput(ctx context.Context, file *os.File) (context.Context, output) {
 	return ctx, output{file, lost}
 }
 
+// Write replaces control characters, which may come from a lock program or a server. Only the progress bar controls the terminal.
 func (o output) Write(p []byte) (int, error) {
-	n, err := o.file.Write(p)
-	if err != nil {
-		o.lost(err)
+	text, isBar := strings.CutPrefix(string(p), inPlace)
+	if text = report.Printable(text); isBar {
+		text = inPlace + text
 	}
-	return n, err
+	if _, err := o.file.WriteString(text); err != nil {
+		o.lost(err)
+		return 0, err
+	}
+	return len(p), nil
 }
 
 func (o output) Stat() (os.FileInfo, error) { return o.file.Stat() }

@@ -1,0 +1,44 @@
+package report
+
+import (
+	"html"
+	"strings"
+	"testing"
+)
+
+func TestOutputsEscapeOutsideTexts(t *testing.T) {
+	const outside = "<img src=x> [a](b) **bold** `tick` http://x\n# title \x1b[2J\u009b\u202e"
+	plain, _ := fixtureOf(3, 2)
+	for _, r := range []Results{plain, comparison()} {
+		r = r.escaped(func(text string) string { return text + when(text != Live && text != Sim, outside) })
+		for _, output := range []struct {
+			text      string
+			forbidden []string
+		}{
+			{printed(t, r.Markdown) + printed(t, r.Claims), []string{"<img", "[a](", "**bold", "`tick", "http://x", "\n# title", "\x1b"}},
+			{printed(t, r.Terminal) + printed(t, r.TerminalAdvice), []string{"\x1b", "\u009b", "\u202e"}},
+			{pageBody(t, r, nil), []string{"<img src=x"}},
+		} {
+			contains(t, output.text, "bold")
+			for _, part := range output.forbidden {
+				if i := strings.Index(output.text, part); i >= 0 {
+					t.Errorf("%q is in %.200q", part, output.text[max(i-100, 0):])
+				}
+			}
+		}
+		contains(t, r.Cells[0].Scheme, outside) // the outputs have changed only their copies
+	}
+}
+
+func TestEscapeMarkdownKeepsTheText(t *testing.T) {
+	for _, text := range []string{"redis_py", `a\*b &amp; <c>`, "- item", "1. item", "www.example"} {
+		if got := escapeMarkdown(text); got == text || html.UnescapeString(got) != text {
+			t.Errorf("%q became %q", text, got)
+		}
+	}
+}
+
+func TestMarkdownKeepsACommandInItsCodeSpan(t *testing.T) {
+	r := Results{Run: &Run{Command: "chaos `` <b>\n| `"}}
+	contains(t, printed(t, r.Markdown), "| ``` chaos `` <b> \\| ` ``` |")
+}
