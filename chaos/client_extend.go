@@ -12,9 +12,14 @@ var ErrNoExtend = errors.New("the lock does not extend a valid lease on request"
 func (c *Client) Extend() {
 	c.whileInside(func() error {
 		grant, err := c.backend.Extend("")
+		if err == nil && !grant.Granted { // a timeout may have hidden the reply
+			grant, err = c.backend.Extend("")
+		}
 		switch {
 		case err != nil:
 			return fmt.Errorf("%w: %w", ErrNoExtend, err)
+		case !grant.Granted && !c.InLease():
+			return fmt.Errorf("the lease of client %s has ended too early", c.name)
 		case !grant.Granted:
 			return fmt.Errorf("%w: %s", ErrNoExtend, grant.Why)
 		}

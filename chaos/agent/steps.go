@@ -24,15 +24,25 @@ func (c *Client) Interrupt(call chaos.Call, roundTrips int) (held bool, grant *c
 	if err := c.process.Requests.Encode(r); err != nil {
 		return false, nil, c.withStderr(err)
 	}
-	for done := 0; ; done++ {
-		waiting, grant, err := c.awaitRequests(links, r)
+	served := map[*proxy.Proxy]int{} // round trips
+	for done, atOnce := 0, true; ; {
+		waiting, grant, err := c.awaitRequests(links, r, atOnce)
 		if len(waiting) == 0 {
 			deliver(links)
 			return false, grant, err
 		}
-		if done == roundTrips {
+		atOnce = len(waiting) > 1
+		switch late := behind(waiting, served); {
+		case len(late) > 0:
+			waiting = late
+		case done == roundTrips:
 			c.waiting, c.held = r.Do, true
 			return true, nil, nil
+		default:
+			done++
+		}
+		for _, link := range waiting {
+			served[link]++
 		}
 		if err := await.Each(waiting, c.deliverRoundTrip); err != nil {
 			return false, nil, err
@@ -40,9 +50,20 @@ func (c *Client) Interrupt(call chaos.Call, roundTrips int) (held bool, grant *c
 	}
 }
 
-// awaitRequests waits until links hold requests, and returns these links. If the call ends first, it returns the call's result.
-func (c *Client) awaitRequests(links []*proxy.Proxy, r request) ([]*proxy.Proxy, *chaos.Grant, error) {
+// behind returns the links whose requests have missed a round trip of the other links.
+func behind(waiting []*proxy.Proxy, served map[*proxy.Proxy]int) []*proxy.Proxy {
+	most := 0
+	for _, link := range waiting {
+		most = max(most, served[link])
+	}
+	return slices.DeleteFunc(slices.Clone(waiting), func(link *proxy.Proxy) bool { return served[link] == most })
+}
+
+// awaitRequests waits until links hold requests, and returns these links. If the client may ask all masters at once, it waits a moment
+// for the other links. If the call ends first, it returns the call's result.
+func (c *Client) awaitRequests(links []*proxy.Proxy, r request, atOnce bool) ([]*proxy.Proxy, *chaos.Grant, error) {
 	idle := func(link *proxy.Proxy) bool { return link.Stats().Requests.Held == 0 }
+	polls := 10 << c.Doublings // for the other links; much shorter than a usual timeout
 	for {
 		select {
 		case got := <-c.process.Replies:
@@ -57,7 +78,11 @@ func (c *Client) awaitRequests(links []*proxy.Proxy, r request) ([]*proxy.Proxy,
 			return nil, nil, context.Cause(c.ctx)
 		case <-time.After(time.Millisecond):
 		}
-		if waiting := slices.DeleteFunc(slices.Clone(links), idle); len(waiting) > 0 {
+		waiting := slices.DeleteFunc(slices.Clone(links), idle)
+		if len(waiting) == 0 {
+			continue
+		}
+		if polls--; !atOnce || polls == 0 || len(waiting) == len(links) {
 			return waiting, nil, nil
 		}
 	}

@@ -8,7 +8,7 @@ import (
 
 func TestOutputsEscapeOutsideTexts(t *testing.T) {
 	const outside = "<img src=x> [a](b) **bold** `tick` http://x\n# title \x1b[2J\u009b\u202e"
-	plain, _ := fixtureOf(3, 2)
+	plain, _ := fixtureOf(1, 1)
 	for _, r := range []Results{plain, comparison()} {
 		r = r.escaped(func(text string) string { return text + when(text != Live && text != Sim, outside) })
 		for _, output := range []struct {

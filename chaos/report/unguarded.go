@@ -15,8 +15,8 @@ func (r Results) noGuardHelps() string {
 	played, searched := g.unguarded(), r.grid(Sim).unguarded()
 	return sentences(
 		when(mailed, "A check protects only the resource: a paused holder still sent a mail twice."),
-		when(played != "", "No tried check helped "+played+"."),
-		when(searched != "", "In the simulation, no tried check helped "+searched+"."))
+		when(played != "", "No check that was tried helped "+played+"."),
+		when(searched != "", "In the simulation, no check that was tried helped "+searched+"."))
 }
 
 // unguarded lists the locks that no guard helped, each with its faults.
@@ -39,7 +39,7 @@ func (g grid) unguarded() string {
 	return strings.Join(parts, "; ")
 }
 
-// beyondGuards reports whether a lock held with no guard, and broke either with a strong one or out of the resource's sight, as in a deadlock.
+// beyondGuards reports whether a lock never held, and broke either with a strong one or out of the resource's sight, as in a deadlock.
 func beyondGuards(cells []Cell) bool {
 	return !slices.ContainsFunc(cells, Cell.held) && slices.ContainsFunc(cells, func(c Cell) bool {
 		strong := c.Guard == chaos.GuardReadsWrites || c.Guard == chaos.GuardCAS

@@ -106,10 +106,14 @@ func playLocks(t *testing.T, atOnce int, want status, cases []lockCase) {
 
 func playLock(t *testing.T, command, scenario string, want status, says string) {
 	t.Helper()
-	testenv.RedisServer(t)
+	nodes := "embedded"
+	if scenario == "" { // some scenarios need real masters
+		nodes = "process"
+		testenv.RedisServer(t)
+	}
 	var out strings.Builder
 	err := play(t.Context(), &out, selection{
-		nodes: "process", scenario: scenario, scheme: "mine", guard: "no-guard", resource: inMemory, out: t.TempDir(), jobs: 8,
+		nodes: nodes, scenario: scenario, scheme: "mine", guard: "no-guard", resource: inMemory, out: t.TempDir(), jobs: 8,
 		locks: []string{"mine=" + command},
 	})
 	got, isStatus := errors.AsType[status](err)

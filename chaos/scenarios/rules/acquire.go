@@ -36,7 +36,7 @@ func race(s *chaos.Script, prepare func(), mistake chaos.Mistake) {
 	const slow, tries = 40 * time.Millisecond, 3
 	one, two := s.Client(1), s.Client(2)
 	for n := range roundTrips(s) {
-		for range tries {
+		for try := 1; try <= tries; try++ {
 			warmUp(one, two)
 			prepare()
 			if !one.Interrupt(chaos.CallAcquire, n) {
@@ -48,11 +48,13 @@ func race(s *chaos.Script, prepare func(), mistake chaos.Mistake) {
 			heldFor := s.Now() - heldAt
 			one.Resume(chaos.CallAcquire)
 			s.BlameIf(both(one, two), mistake)
+			oneWon := one.Inside()
 			one.Leave()
 			two.Leave()
-			if heldFor < slow {
+			if oneWon || heldFor < slow {
 				break
 			}
+			s.Require(try < tries || heldFor < s.TTL/10, tooSlow)
 		}
 	}
 }

@@ -35,6 +35,8 @@ const (
 // lease is short, because some scenarios wait for its end once for each round trip of a call.
 const lease = 600 * time.Millisecond
 
+const tooSlow = "the attempts of client 2 took too much of the lease"
+
 // roundTrips counts the places at which a call can be interrupted. The caller stops at the first place that the call does not reach.
 func roundTrips(s *chaos.Script) iter.Seq[int] {
 	const most = 64 // five masters in turn, each with a new connection and several commands, need fewer
