@@ -11,13 +11,15 @@ func TestOutputsEscapeOutsideTexts(t *testing.T) {
 	plain, _ := fixtureOf(1, 1)
 	for _, r := range []Results{plain, comparison()} {
 		r = r.escaped(func(text string) string { return text + when(text != Live && text != Sim, outside) })
+		var page strings.Builder
+		must(t, pageTemplate.Execute(&page, newPage(r, nil)))
 		for _, output := range []struct {
 			text      string
 			forbidden []string
 		}{
 			{printed(t, r.Markdown) + printed(t, r.Claims), []string{"<img", "[a](", "**bold", "`tick", "http://x", "\n# title", "\x1b"}},
 			{printed(t, r.Terminal) + printed(t, r.TerminalAdvice), []string{"\x1b", "\u009b", "\u202e"}},
-			{pageBody(t, r, nil), []string{"<img src=x"}},
+			{page.String(), []string{"<img src=x"}},
 		} {
 			contains(t, output.text, "bold")
 			for _, part := range output.forbidden {
