@@ -18,6 +18,10 @@ type Cell struct {
 	Guard    chaos.Guard
 	Workload chaos.Workload // "" for any
 	Expected chaos.Outcome
+
+	// repeats means that the same plans must hold under a weaker guard, so a tenth of them is enough. That is never so for reads+writes,
+	// which also judges the tokens.
+	repeats bool
 }
 
 // Cells returns the combinations to search, with one workload, or with random workloads if it is empty.
@@ -29,12 +33,16 @@ func Cells(schemes []chaos.Scheme, faults []Fault, guards []chaos.Guard, workloa
 			continue
 		}
 		for _, s := range schemes {
+			held := false
 			for _, g := range guards {
 				if s.Name == "single-failover" && f.Name != "failover" {
 					continue // it differs from single only under this fault
 				}
 				if letter(s.Name, f.Name, g) != '-' {
-					cells = append(cells, Cell{s, f, g, workload, Expected(s.Name, f.Name, g)})
+					c := Cell{Scheme: s, Fault: f, Guard: g, Workload: workload, Expected: Expected(s.Name, f.Name, g)}
+					c.repeats = held && g != chaos.GuardReadsWrites
+					held = held || c.Expected == chaos.Holds
+					cells = append(cells, c)
 				}
 			}
 		}
@@ -61,7 +69,7 @@ type Progress struct {
 
 // work estimates the time of a search. A cell that must hold takes all of its schedules, and each master takes time.
 func (c Cell) work() int64 {
-	if c.Expected == chaos.Breaks {
+	if c.Expected == chaos.Breaks || c.repeats {
 		return 1
 	}
 	return int64(2 + 2*c.Scheme.Masters)
@@ -122,7 +130,7 @@ func (c Cell) searchAll(ctx context.Context, b Budget, progress *Progress) Findi
 	seed := b.Seed + uint64(b.Shard)
 	var sum Finding
 	schedules := b.Schedules
-	if b.Brief && c.Scheme.SeveralHolders {
+	if c.repeats || b.Brief && c.Scheme.SeveralHolders {
 		schedules, b.Simplify = (schedules+9)/10, b.Simplify/10
 	}
 	if c.Expected == chaos.Breaks {
