@@ -8,13 +8,13 @@
 //
 //	go test -v ./chaos/mutants
 //
-// What it shows: the properties in hunt, and the schedules that it draws, are strong enough for these bugs; and the
-// client as it is passes as many schedules as each of them was given.
+// What it shows: the properties in hunt, and the schedules that it draws, are strong enough for these bugs; and they find
+// nothing in the client as it is. The searches named tickets-*, slots-* and readers-* call Acquire with subscriptions.
 //
-// What it does not show: that other bugs are caught. Only the searches named mixed cancel contexts, enter a lock again,
-// take two locks at once, or have requests repeated. A bug in a Lua script is seeded into redlock/transport/memory, the
-// simulator's model of a master. Its conformance test checks that the model answers as the scripts do on
-// a real server. And where two checks guard the same thing, the loss of one is not seen.
+// What it does not show: that other bugs are caught. A bug that only costs a few round trips is not. The order of waiters
+// is required only without faults. A bug in a Lua script is seeded into redlock/transport/memory, the simulator's model of
+// a master, whose test compares it with the script on a real server. And where two checks guard the same thing, the loss
+// of one is not seen.
 //
 // # Writing a mutant
 //

@@ -73,7 +73,7 @@ func (x *exchange) arrive() {
 	default:
 		now := m.wall()
 		for i := range x.batch {
-			x.batch[i].Reply = m.store.Run(x.batch[i].Request, now)
+			x.batch[i].Reply = l.run(x.batch[i].Request, now)
 		}
 	}
 	if t := l.client.world.trace; t != nil && l.master != nil {

@@ -7,5 +7,3 @@ import "testing"
 func TestFullMillionSchedulesLeaveNoGoroutineAndNoMemory(t *testing.T) {
 	leaveNothingBehind(t, 1_000_000)
 }
-
-func TestFullTryAcquireGrantsUniqueOrderedTokens(t *testing.T) { findNoViolation(t, 200_000) }

@@ -35,6 +35,8 @@ type link struct {
 	loseReply    bool
 	breaks       bool // the connection breaks under the next reply
 	broke        int  // how often that has happened
+
+	auditor Auditor // may be nil
 }
 
 // An exchange is a batch of requests, or a call, and its reply.

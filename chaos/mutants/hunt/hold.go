@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/quorumlock/quorumlock/chaos"
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
@@ -15,6 +16,32 @@ type hold struct {
 	grant *grant
 	ctx   context.Context // must end with the lock
 	ended bool            // its holder was told that it has ended
+	call  *call           // nil outside a crowd
+}
+
+// begin starts to watch a new lock.
+func (h *hold) begin() *hold {
+	h.grant.returned = true
+	h.watch.trial.holds = append(h.watch.trial.holds, h)
+	h.told(h.Lock.Remaining())
+	h.awaitEnd()
+	return h
+}
+
+func (h *hold) reads() bool { return h.call != nil && h.call.reader }
+
+// Share tells the workload which part of the lock the client has.
+func (h *hold) Share() chaos.Share {
+	if slots := h.watch.trial.search.kind.slots; slots > 1 {
+		return chaos.Share{Limit: int16(slots), Slot: int16(h.Slot())}
+	}
+	return chaos.Share{Reader: h.reads()}
+}
+
+// excludes reports whether two locks must not be valid at the same time.
+func (h *hold) excludes(other *hold) bool {
+	together := h.reads() && other.reads() && h.Token() == other.Token()
+	return other.grant != h.grant && other.Name() == h.Name() && other.Slot() == h.Slot() && !together
 }
 
 // Remaining implements chaos.Hold.
@@ -47,11 +74,17 @@ func (h *hold) told(remaining time.Duration) {
 	if remaining > left {
 		t.violated(validity, "a holder believes in its lock for %v, a quorum has granted %v", remaining, left)
 	}
+	if h.Slot() >= max(t.search.kind.slots, 1) {
+		t.violated(exclusion, "the lock has no slot %d", h.Slot())
+	}
 	if !t.search.exclusive {
 		return
 	}
+	if h.call != nil {
+		h.checkKeys(remaining)
+	}
 	for _, other := range t.holds {
-		if other.grant != h.grant && other.Name() == h.Name() && other.Lock.Remaining() > 0 {
+		if h.excludes(other) && other.Lock.Remaining() > 0 {
 			t.violated(exclusion, "tokens %d and %d are held at one time", other.Token(), h.Token())
 		}
 	}
@@ -90,8 +123,14 @@ func (h *hold) awaitEnd() {
 // Release implements chaos.Hold.
 func (h *hold) Release(ctx context.Context) error {
 	t := h.watch.trial
+	if h.call != nil {
+		h.call.client.noteRelease(h.call)
+	}
 	t.holds = slices.DeleteFunc(t.holds, func(other *hold) bool { return other == h })
 	err := h.Lock.Release(ctx)
+	if err != nil && t.search.calm {
+		t.violated(endurance, "a release without a fault: %v", err)
+	}
 	switch t.search.tidy {
 	case noKey:
 		h.watch.lookLater(h.grant, 1)

@@ -19,14 +19,14 @@ type mixed struct{ *watch }
 func (m mixed) Acquire(ctx context.Context, name string) (chaos.Hold, error) {
 	ctx, cancel := m.maybeCanceled(ctx)
 	defer cancel()
-	before, opts := m.trial.largest, m.options()
+	earlier, opts := len(m.trial.granted), m.options()
 	if m.pick(4) == 0 {
 		all, err := m.client.AcquireAll(ctx, []string{name, otherName}, opts...)
 		if err != nil {
 			return nil, err
 		}
 		m.releaseLater(m.watchHold(all.Lock(otherName), m.lastGrant(otherName), all.Context()))
-		return m.accept(all.Lock(name), before, all.Context()), nil
+		return m.accept(all.Lock(name), earlier, all.Context()), nil
 	}
 	acquire := m.client.TryAcquire
 	if m.pick(3) == 0 {
@@ -36,13 +36,13 @@ func (m mixed) Acquire(ctx context.Context, name string) (chaos.Hold, error) {
 	if err != nil {
 		return nil, err
 	}
-	return m.accept(lock, before, lock.Context()), nil
+	return m.accept(lock, earlier, lock.Context()), nil
 }
 
 // accept watches a new lock, and uses it beside its holder.
-func (m mixed) accept(lock *redlock.Lock, before redlock.Token, ctx context.Context) *hold {
-	m.checkToken(lock.Token(), before)
+func (m mixed) accept(lock *redlock.Lock, earlier int, ctx context.Context) *hold {
 	h := m.watchHold(lock, m.lastGrant(lock.Name()), ctx)
+	m.trial.checkToken(h, earlier)
 	m.use(h)
 	return h
 }

@@ -18,6 +18,7 @@ type search struct {
 	guard chaos.Guard
 
 	work     time.Duration // how long clients work under the lock
+	lease    time.Duration // 0 = that of the simulator
 	extend   time.Duration // they extend it automatically, up to this limit
 	counting bool          // they propose no tokens, and the masters keep their counters forever
 	timeout  time.Duration // of a node; 0 = redlock's default for the TTL
@@ -31,12 +32,16 @@ type search struct {
 	lasting   bool // endurance holds: no master is silent for long, which could be one of a bare majority that granted
 	tidy      tidying
 	idle      time.Duration // bound of progress; 0 = none
+
+	crowdRules
 }
+
+func (s *search) hasCrowd() bool { return s.kind.slots > 0 }
 
 const ttl = sim.TTL
 
 func searches() []search {
-	return []search{
+	return append([]search{
 		{name: "calm", fault: "no-fault", guard: chaos.NoGuard, work: ttl / 4, exclusive: true, tidy: noKey, idle: ttl / 4},
 		{name: "pause", fault: "client-pause", guard: chaos.GuardReadsWrites, exclusive: true},
 		{name: "crash", fault: "client-crash", guard: chaos.NoGuard, exclusive: true, idle: ttl + ttl/4},
@@ -76,22 +81,22 @@ func searches() []search {
 		{name: "released-while-extended", draw: vanishBeforeRelease, guard: chaos.GuardReadsWrites, extend: 20 * ttl, tidy: noReturn},
 		{name: "neighbors", fault: "no-fault", guard: chaos.NoGuard, work: 2 * ttl, extend: 20 * ttl, errors: true, exclusive: true, lasting: true, idle: ttl / 4},
 		{name: "extending-vanish-twice", draw: vanishTwice, guard: chaos.NoGuard, work: 4 * ttl, extend: 20 * ttl, lasting: true},
-	}
+	}, crowds()...)
 }
 
 // plan makes the schedule of a seed.
-func (s search) plan(seed uint64) sim.Plan {
+func (s *search) plan(seed uint64) sim.Plan {
 	p := s.drawn(seed)
 	if s.work > 0 {
 		p.Work = s.work
 	}
-	if s.extend > 0 {
+	if s.extend > 0 && !s.hasCrowd() {
 		p.Rounds = 1 // one is long enough
 	}
 	return p
 }
 
-func (s search) drawn(seed uint64) sim.Plan {
+func (s *search) drawn(seed uint64) sim.Plan {
 	if s.draw == nil {
 		fault, err := sim.FaultByName(s.fault)
 		if err != nil {

@@ -1,7 +1,9 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
+	"time"
 
 	"github.com/quorumlock/quorumlock/chaos"
 	"github.com/quorumlock/quorumlock/chaos/check"
@@ -10,7 +12,7 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-var properties = []string{exclusion, validity, endurance, tokens, damage, refusals, progress, tidiness}
+var properties = []string{exclusion, validity, endurance, tokens, damage, refusals, progress, fairness, economy, tidiness}
 
 const (
 	exclusion = "exclusion"
@@ -20,6 +22,8 @@ const (
 	damage    = "damage"
 	refusals  = "refusals"
 	progress  = "progress"
+	fairness  = "fairness"
+	economy   = "economy"
 	tidiness  = "tidiness"
 )
 
@@ -31,12 +35,22 @@ const (
 
 // A trial is one schedule: what its clients did so far, and the first violation.
 type trial struct {
-	search  search
+	search  *search
 	only    string // the one property to look at; empty: all
+	tells   bool   // it prints each event and each reply
 	found   *violation
-	holds   []*hold       // granted, and not released yet
-	largest redlock.Token // granted so far
-	granted map[redlock.Token]bool
+	holds   []*hold // granted, and not released yet
+	granted []*hold // in the order in which they were returned
+
+	// Of a crowd:
+	lock         string
+	calls        []*call // under way, the oldest first
+	clients      map[string]*watch
+	followed     bool // a client has subscribed as version 0.1 does, so masters need not reserve the lock
+	crashed      *watch
+	keptAt       time.Duration // when a holder last released the lock without a handover
+	blockedUntil time.Duration // by a client that has stopped
+	unusedSince  time.Duration // the lock has had room for its next waiter
 }
 
 type violation struct{ property, what string }
@@ -49,11 +63,11 @@ func (t *trial) violated(property, format string, args ...any) {
 
 // scheme is redlock's client with the settings of the search, and everything that goes in or out of it watched.
 func (t *trial) scheme() chaos.Scheme {
-	t.granted = map[redlock.Token]bool{}
+	t.clients = map[string]*watch{}
 	return chaos.Scheme{Name: schemeName, Masters: masterCount, Open: func(env chaos.Env) (chaos.Locker, error) {
-		w := &watch{trial: t, env: env, direct: transport.NewMasters(env.Masters, env.Clock)}
+		w := &watch{trial: t, env: env, direct: transport.NewMasters(env.Masters, env.Clock), rounds: map[*transport.Request]*round{}}
 		opts := []redlock.Option{
-			redlock.WithClock(env.Clock), redlock.WithRandom(env.Random), redlock.WithTTL(env.TTL), redlock.WithOwner("client " + env.Client),
+			redlock.WithClock(env.Clock), redlock.WithRandom(env.Random), redlock.WithTTL(cmp.Or(t.search.lease, env.TTL)), redlock.WithOwner("client " + env.Client),
 		}
 		if t.search.counting {
 			opts = append(opts, redlock.WithFenceRetention(0))
@@ -72,6 +86,10 @@ func (t *trial) scheme() chaos.Scheme {
 		if t.search.errors {
 			w.askForBroken()
 		}
+		if t.search.hasCrowd() {
+			t.clients[env.Client] = w
+			return &crowd{watch: w}, err
+		}
 		if t.search.mixed {
 			return mixed{w}, err
 		}
@@ -80,6 +98,20 @@ func (t *trial) scheme() chaos.Scheme {
 }
 
 const schemeName = "redlock"
+
+// note gets each event of the simulation.
+func (t *trial) note(e chaos.Event) {
+	if t.tells {
+		fmt.Println(e)
+	}
+	stops := e.Kind == chaos.Died || e.Kind == chaos.Began && e.Fault == chaos.FaultPause
+	if w := t.clients[e.Actor]; w != nil && stops {
+		t.noteStop(w, e.At)
+		if e.Kind == chaos.Died {
+			t.crashed = w
+		}
+	}
+}
 
 // judge looks at the history of the trial.
 func (t *trial) judge(o sim.Outcome) {

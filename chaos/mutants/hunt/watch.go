@@ -2,12 +2,14 @@ package main
 
 import (
 	"context"
+	"fmt"
 	"math"
 	"slices"
 	"time"
 
 	"github.com/quorumlock/quorumlock/chaos"
 	"github.com/quorumlock/quorumlock/chaos/check"
+	"github.com/quorumlock/quorumlock/chaos/sim"
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
@@ -15,12 +17,15 @@ import (
 // watch observes all requests of one client and all replies, and knows from them what the client may rely on. It is its scheme's
 // Locker.
 type watch struct {
-	trial  *trial
-	env    chaos.Env
-	client *redlock.Client
-	direct *transport.Masters // for requests that are not observed
-	grants []*grant           // one for each attempt, in order
-	rounds []*round
+	trial   *trial
+	env     chaos.Env
+	client  *redlock.Client
+	direct  *transport.Masters // for requests that are not observed
+	grants  []*grant           // one for each attempt, in order
+	rounds  map[*transport.Request]*round
+	channel string // in its tickets
+	looks   bool   // its last request has only looked at the lock
+	stopped bool
 }
 
 // grant is what one attempt to acquire has come to, as the replies of the masters tell. Times are by the client's clock.
@@ -28,9 +33,11 @@ type grant struct {
 	check.LeaseBound
 	name     string
 	limit    time.Duration     // of extension
+	returned bool              // to the caller
 	repeated bool              // it needed another round, to win a contest or to confirm its token
 	open     [masterCount]int  // requests that may set the key and have not been answered
 	released [masterCount]bool // the master has confirmed a release
+	counted  map[counted]uint  // a bit for each master that has reported it
 }
 
 // round is one request to the masters.
@@ -54,8 +61,32 @@ func (w *watch) masters() (observed []transport.Master) {
 			func(call *transport.Call) { w.sent(i, call.Request) },
 			func(call *transport.Call) { w.replied(i, call) },
 		))
+		if w.trial.search.hasCrowd() {
+			observed[i] = subscribing{observed[i], master.(transport.Subscriber), w.trial}
+		}
+		if w.trial.search.hasCrowd() || w.trial.search.counting {
+			master.(sim.Peeker).Audit(w.auditor(i))
+		}
 	}
 	return observed
+}
+
+// subscribing is an observed master that sends messages.
+type subscribing struct {
+	transport.Master
+	messages transport.Subscriber
+	trial    *trial
+}
+
+// Subscribe implements transport.Subscriber.
+func (s subscribing) Subscribe(ctx context.Context, channel string, notify func(string)) {
+	if channel == transport.ReleaseChannel(s.trial.lock) {
+		s.trial.followed = true
+		if s.trial.search.calm {
+			s.trial.violated(fairness, "a client follows the channel of version 0.1 without a reason")
+		}
+	}
+	s.messages.Subscribe(ctx, channel, notify)
 }
 
 // sent notes that a master is sent a request.
@@ -63,23 +94,13 @@ func (w *watch) sent(master int, request *transport.Request) {
 	if request.Name == brokenName {
 		return
 	}
-	r := w.round(request)
+	r := w.rounds[request]
 	if r == nil {
 		r = w.begin(request)
 	}
 	if request.Op == transport.OpAcquire || request.Op == transport.OpRepair {
 		r.grant.open[master]++
 	}
-}
-
-// round returns what is known of a request that was sent before.
-func (w *watch) round(request *transport.Request) *round {
-	for _, r := range slices.Backward(w.rounds) {
-		if r.request == request {
-			return r
-		}
-	}
-	return nil
 }
 
 // begin notes the first sending of a request.
@@ -90,9 +111,15 @@ func (w *watch) begin(request *transport.Request) *round {
 		r.grant = w.beginAttempt(request)
 	} else if request.Op == transport.OpAcquire {
 		r.grant.repeated = true
+		if request.AnySlot {
+			w.trial.violated(exclusion, "an attempt chooses its slot twice")
+		}
 	}
 	r.Round = r.grant.Ask(request.Op, masterCount, w.env.Clock, request.TTL-drift(request.TTL))
-	w.rounds = append(w.rounds, r)
+	w.rounds[request] = r
+	if w.trial.search.hasCrowd() {
+		w.noteRound(request, r.grant)
+	}
 	switch request.Op {
 	case transport.OpAcquire:
 		if w.trial.search.counting || w.trial.search.forget > 0 {
@@ -103,7 +130,7 @@ func (w *watch) begin(request *transport.Request) *round {
 	case transport.OpExtend:
 		w.lookAround(r.grant)
 	}
-	if w.trial.search.mixed {
+	if w.trial.search.mixed || w.trial.search.echoes {
 		w.maybeRepeat(request, r.grant)
 	}
 	return r
@@ -136,7 +163,10 @@ const minUptime = 2 * time.Second
 
 // replied notes a master's reply, before the client gets it.
 func (w *watch) replied(master int, call *transport.Call) {
-	r, reply := w.round(call.Request), call.Reply
+	r, reply := w.rounds[call.Request], call.Reply
+	if w.trial.tells {
+		fmt.Printf("%v client %s: %v %q on %c: %v %d %q %v\n", w.now(), w.env.Client, call.Op, call.Value, 'A'+master, reply.Status, reply.Token, reply.Holder, reply.Err)
+	}
 	if r == nil || reply.Err != nil {
 		return
 	}
@@ -144,6 +174,7 @@ func (w *watch) replied(master int, call *transport.Call) {
 	if !w.trial.search.rejoin || reply.Uptime >= minUptime || call.Op == transport.OpRelease {
 		r.Count(reply)
 	}
+	w.noteCounter(master, r.grant, call)
 	switch call.Op {
 	case transport.OpAcquire, transport.OpRepair:
 		r.grant.open[master]--
@@ -172,9 +203,9 @@ func (nobody) Receive(int, transport.Reply) {}
 // Acquire implements chaos.Locker.
 func (w *watch) Acquire(ctx context.Context, name string) (chaos.Hold, error) {
 	t := w.trial
-	before := t.largest
+	earlier := len(t.granted)
 	var opts []redlock.Option
-	if t.search.forget > 0 && before > 0 {
+	if t.search.forget > 0 && earlier > 0 {
 		opts = append(opts, redlock.WithFenceRetention(t.search.forget))
 	}
 	lock, err := w.client.TryAcquire(ctx, name, opts...)
@@ -191,30 +222,12 @@ func (w *watch) Acquire(ctx context.Context, name string) (chaos.Hold, error) {
 	if w.left(g) <= 0 {
 		t.violated(validity, "the lock was granted %v after its validity had ended", -w.left(g))
 	}
-	w.checkToken(lock.Token(), before)
-	return w.watchHold(lock, g, lock.Context()), nil
-}
-
-// checkToken checks the token of a new grant. before is the largest that was granted before the client asked.
-func (w *watch) checkToken(token, before redlock.Token) {
-	t := w.trial
-	switch {
-	case token == 0:
-		t.violated(tokens, "a grant without a token")
-	case t.granted[token]:
-		t.violated(tokens, "token %d was granted twice", token)
-	case token <= before:
-		t.violated(tokens, "token %d was granted after %d had been", token, before)
-	}
-	t.largest = max(t.largest, token)
-	t.granted[token] = true
+	h := w.watchHold(lock, g, lock.Context())
+	t.checkToken(h, earlier)
+	return h, nil
 }
 
 // watchHold watches a lock, and a context that must end with it, until the lock is released.
 func (w *watch) watchHold(lock *redlock.Lock, g *grant, ctx context.Context) *hold {
-	h := &hold{Lock: lock, watch: w, grant: g, ctx: ctx}
-	w.trial.holds = append(w.trial.holds, h)
-	h.told(lock.Remaining())
-	h.awaitEnd()
-	return h
+	return (&hold{Lock: lock, watch: w, grant: g, ctx: ctx}).begin()
 }

@@ -1,0 +1,135 @@
+package main
+
+import (
+	"slices"
+
+	"github.com/quorumlock/quorumlock/chaos/sim"
+	"github.com/quorumlock/quorumlock/redlock/transport"
+)
+
+// An audit holds one request on one master against the steps of the proofs, and against the rules for waiters. A broken step is far
+// more frequent than the two holders that it allows, since the other masters hide it.
+type audit struct {
+	*transport.Request
+	trial         *trial
+	master        int
+	reply         transport.Reply
+	before, after keys
+
+	slot     int
+	old, own entry // of the client in that slot, before and after
+	had, has bool
+	done     bool
+}
+
+func (w *watch) auditor(master int) sim.Auditor {
+	return func(r *transport.Request) func(transport.Reply) {
+		before := w.peek(master, r.Name)
+		return func(reply transport.Reply) {
+			a := audit{Request: r, trial: w.trial, master: master, reply: reply, before: before, after: w.peek(master, r.Name)}
+			a.slot, a.done = slotOf(r, reply), reply.Err == nil && reply.Status == transport.Done
+			if a.slot >= max(w.trial.search.kind.slots, 1) {
+				a.forbid(true, exclusion, "uses a slot that the lock does not have")
+				return
+			}
+			a.old, a.had = a.before.find(a.slot, r.Value)
+			a.own, a.has = a.after.find(a.slot, r.Value)
+			a.checkEntries()
+			a.checkCounters()
+			a.checkAdmission()
+			a.checkHandover()
+			a.checkList()
+		}
+	}
+}
+
+// slotOf returns the slot that a reply is about.
+func slotOf(r *transport.Request, reply transport.Reply) int {
+	if reply.Survey != nil && reply.Survey.Offered >= 0 {
+		return int(reply.Survey.Offered)
+	}
+	return int(r.Slot)
+}
+
+func (a *audit) forbid(happened bool, property, what string) {
+	if happened {
+		a.trial.violated(property, "%v on master %c %s: %q, from %v to %v", a.Op, 'A'+a.master, what, a.Value, a.before, a.after)
+	}
+}
+
+func (a *audit) is(ops ...transport.Op) bool { return slices.Contains(ops, a.Op) }
+
+func (a *audit) admits() bool { return a.has && !a.had }
+
+func (a *audit) checkEntries() {
+	for _, e := range a.before.entries {
+		foreign := e.value != a.Value && !transport.IsReservation(e.value)
+		a.forbid(foreign && !slices.Contains(a.after.entries, e), exclusion, "changes the lock of another client")
+	}
+	creates := a.is(transport.OpAcquire, transport.OpRepair)
+	holds := creates || a.is(transport.OpConfirm, transport.OpExtend)
+	renews := a.admits() || a.done && a.is(transport.OpExtend)
+	a.forbid(a.done && holds && !a.has, exclusion, "is done without the key")
+	a.forbid(a.has && a.own.life < a.old.life || renews && a.own.life < a.TTL, exclusion, "shortens the lease")
+	a.forbid(a.own.life > max(a.old.life, a.TTL), progress, "keeps the key beyond the lease")
+	a.forbid(a.admits() && !creates, tidiness, "creates the key")
+	a.forbid(a.is(transport.OpRelease) && a.has, tidiness, "leaves the key")
+	a.forbid(a.is(transport.OpRelease) && a.done != a.had, validity, "has the wrong answer")
+}
+
+func (a *audit) checkCounters() {
+	for slot, counter := range a.after.counters {
+		a.forbid(counter < a.before.counters[slot], tokens, "lowers a counter")
+	}
+	if !a.done || !a.is(transport.OpAcquire, transport.OpConfirm) {
+		return
+	}
+	counter, token := a.after.counters[a.slot], a.reply.Token
+	if a.is(transport.OpConfirm) {
+		token = a.Token
+	}
+	a.forbid(!a.has, tokens, "gives a token to a client without the key")
+	a.forbid(counter != token || a.Shared && a.own.token != token, tokens, "gives a token that is not the counter")
+	a.forbid(a.admits() && !a.Shared && counter == a.before.counters[a.slot], tokens, "does not count")
+}
+
+func (a *audit) checkAdmission() {
+	if !a.is(transport.OpAcquire) {
+		return
+	}
+	if !a.admits() {
+		offered := a.reply.Survey != nil && a.reply.Survey.Offered >= 0
+		a.forbid(!a.has && (offered || a.after.isFree(a.slot)), progress, "refuses a lock that is free or offered")
+		return
+	}
+	passes := func(ticket string) bool {
+		return ticket != "" && (a.Ticket == "" || ticket < a.Ticket) && !(a.Shared && transport.Reads(ticket))
+	}
+	a.forbid(passes(a.before.heir(a.slot)), fairness, "takes the reservation of an earlier waiter")
+	a.forbid(a.before.gated && slices.ContainsFunc(a.before.tickets, passes), fairness, "passes the gate")
+	a.forbid(a.AnySlot && a.Ticket == "" && len(a.after.tickets) > 0, fairness, "gives a slot to a newcomer while clients wait")
+}
+
+func (a *audit) checkHandover() {
+	t, waiting := a.trial, a.after.tickets
+	for slot := range t.search.kind.slots {
+		handsOver := a.Wake && !t.followed && (a.is(transport.OpLeave) || a.had && slot == a.slot)
+		a.forbid(handsOver && a.after.isFree(slot) && len(waiting) > 0, progress, "hands a free lock to no waiter")
+		if heir := a.after.heir(slot); heir != a.before.heir(slot) && !a.Shared { // the last reader also reserves for a silent writer
+			a.forbid(t.crashed != nil && t.crashed.isTicket(heir), progress, "reserves the lock for a client without a connection")
+		}
+	}
+}
+
+func (a *audit) checkList() {
+	before, after := a.before.tickets, a.after.tickets
+	a.forbid(!slices.IsSorted(after), fairness, "leaves the tickets out of order")
+	a.forbid(a.is(transport.OpLeave) && slices.Contains(after, a.Value), tidiness, "leaves the ticket")
+
+	// A master drops another client's ticket only when it calls the front of the list.
+	own := func(ticket string) bool { return ticket == a.Value || ticket == a.Ticket }
+	staysTaken := a.Slots == 0 && !a.before.isFree(0) && slices.Equal(a.before.entries, a.after.entries)
+	for _, ticket := range before {
+		a.forbid(staysTaken && !own(before[0]) && !own(ticket) && !slices.Contains(after, ticket), fairness, "drops the ticket of another client")
+	}
+}

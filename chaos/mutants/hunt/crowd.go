@@ -1,0 +1,148 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/quorumlock/quorumlock/chaos"
+	"github.com/quorumlock/quorumlock/redlock"
+)
+
+// A kind is the lock that the clients of a crowd want.
+type kind struct {
+	name    string
+	slots   int
+	readers int // of four calls
+}
+
+func (k kind) exclusive() bool { return k.slots == 1 && k.readers == 0 }
+
+// crowd is a client that calls Acquire with subscriptions, for any kind of lock.
+type crowd struct {
+	*watch
+	calls int
+}
+
+// A call is one call of Acquire or TryAcquire.
+type call struct {
+	client   *crowd
+	owner    string // which is part of its values
+	reader   bool
+	tries    bool          // it does not wait
+	began    time.Duration // all clocks of a crowd are right
+	front    time.Duration // when the earlier calls of its client were over
+	limit    time.Duration // of its wait
+	released time.Duration
+	cancel   func()
+
+	passer      *crowd        // the client that got the lock last
+	passedSince time.Duration // when that client began to get it
+	passes      int           // grants to others while it waited
+	requests    int           // rounds that ask for the lock or look at it
+}
+
+// Acquire implements chaos.Locker.
+func (c *crowd) Acquire(ctx context.Context, name string) (chaos.Hold, error) {
+	s := c.trial.search
+	c.trial.lock = name
+	if s.callers > 0 && c.calls == 0 {
+		for range c.pick(1 + s.callers) {
+			c.env.Clock.AfterFunc(c.upTo(ttl/8), func() { c.useOnce(ctx, name) })
+		}
+	}
+	if s.races {
+		c.env.Clock.Sleep(ctx, ttl-c.now()%ttl)
+	} else if !s.eager && c.pick(2) == 0 {
+		c.env.Clock.Sleep(ctx, c.upTo(ttl/4))
+	}
+	h, err := c.acquire(ctx, name)
+	if err != nil {
+		return nil, err
+	}
+	if s.longest > 0 {
+		c.env.Clock.Sleep(ctx, c.upTo(s.longest))
+	}
+	return h, nil
+}
+
+// useOnce is a further caller in the client's process.
+func (c *crowd) useOnce(ctx context.Context, name string) {
+	if h, err := c.acquire(ctx, name); err == nil {
+		c.env.Clock.Sleep(ctx, c.upTo(c.trial.search.longest))
+		h.Release(ctx)
+	}
+}
+
+// newCall draws a call.
+func (c *crowd) newCall() *call {
+	s := c.trial.search
+	c.calls++
+	next := &call{
+		client: c, owner: fmt.Sprintf("call %s.%d", c.env.Client, c.calls), reader: c.pick(4) < s.kind.readers,
+		tries: s.races || s.givesUp && c.pick(6) == 0, began: c.now(), front: c.now(), limit: maxWait,
+	}
+	if s.givesUp && !next.tries && c.pick(3) == 0 {
+		next.limit = c.upTo(ttl / 2)
+	}
+	return next
+}
+
+// maxWait is longer than all holds of a schedule together.
+const maxWait = 100 * ttl
+
+func (c *crowd) acquire(ctx context.Context, name string) (*hold, error) {
+	t, call := c.trial, c.newCall()
+	opts := []redlock.Option{redlock.WithOwner(call.owner), redlock.WithSlots(t.search.kind.slots)}
+	if call.reader {
+		opts = append(opts, redlock.WithShared())
+	}
+	ctx, call.cancel = context.WithCancel(ctx)
+	defer call.cancel()
+	if c.pick(2) == 0 {
+		opts = append(opts, redlock.WithMaxWait(call.limit))
+	} else {
+		defer c.env.Clock.AfterFunc(call.limit, call.cancel)()
+	}
+	acquire, earlier := c.client.Acquire, len(t.granted)
+	if call.tries {
+		acquire = c.client.TryAcquire
+	}
+
+	t.begin(call)
+	lock, err := acquire(ctx, name, opts...)
+	t.end(call, err == nil)
+	c.lookForLeftovers(call)
+	if err != nil {
+		return nil, err
+	}
+	h := &hold{Lock: lock, watch: c.watch, grant: c.lastGrantOf(call), ctx: lock.Context(), call: call}
+	t.checkToken(h, earlier)
+	return h.begin(), nil
+}
+
+// noteRelease is called before the release of a call's lock.
+func (c *crowd) noteRelease(of *call) {
+	of.released = c.now()
+	c.trial.checkUse(of.released)
+	c.advance()
+	c.lookForLeftovers(of)
+	if t := c.trial; t.search.givesUp && len(t.calls) > 0 && c.pick(4) == 0 {
+		next := t.calls[0] // gives up just when the masters call it
+		next.client.env.Clock.AfterFunc(c.upTo(2*time.Millisecond), func() {
+			next.limit = min(next.limit, c.now()-next.began)
+			next.cancel()
+		})
+	}
+}
+
+// lastGrantOf returns the last attempt of a call.
+func (w *watch) lastGrantOf(c *call) *grant {
+	for _, g := range slices.Backward(w.grants) {
+		if redlock.OwnerOf(g.Value) == c.owner {
+			return g
+		}
+	}
+	return new(grant)
+}

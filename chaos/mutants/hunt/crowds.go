@@ -1,0 +1,136 @@
+package main
+
+import (
+	"strconv"
+	"time"
+
+	"github.com/quorumlock/quorumlock/chaos"
+)
+
+// crowdRules are the parts of a search whose clients are a [crowd].
+type crowdRules struct {
+	kind    kind
+	longest time.Duration // each holder works for a random time up to this
+	callers int           // each client has up to so many further callers
+	eager   bool          // a client asks again as soon as it has released the lock
+	givesUp bool          // some callers wait only briefly, or not at all
+	races   bool          // all clients call TryAcquire at the same moment
+	echoes  bool          // the network repeats requests
+
+	calm     bool          // there is no fault
+	fair     bool          // waiters get the lock in their order
+	unused   time.Duration // for how long the lock may have room for its next waiter; 0 = no bound
+	requests int           // how often a call may ask, apart from its looks at each new holder and lease; 0 = no bound
+}
+
+// crowds returns the searches for each kind of lock.
+func crowds() (all []search) {
+	for _, k := range []kind{{"tickets", 1, 0}, {"slots", 2, 0}, {"readers", 1, 3}} {
+		for _, s := range crowdsOf(k) {
+			s.name, s.kind, s.guard = k.name+"-"+s.name, k, chaos.GuardReadsWrites
+			if s.races && k.slots > 1 {
+				s.kind.slots = maxSlots // so each client must find one
+			}
+			all = append(all, s)
+		}
+	}
+	return all
+}
+
+// crowdsOf returns the searches for one kind. With several holders and many calls, a waiter may lose a few contests for a place. Only the
+// audit checks the order there.
+func crowdsOf(k kind) []search {
+	const short, soon = ttl / 4, 2 * moment
+	afterStop := 2*reservation + soon
+	if k.readers > 0 {
+		afterStop += gateLife + 500*time.Millisecond // the last reader reserves the lock for a writer that may be dead
+	}
+	return []search{
+		{name: "calm", draw: clients(5, 2), exclusive: true,
+			crowdRules: crowdRules{longest: short, calm: true, fair: true, unused: soon, requests: 8}},
+		{name: "eager", draw: clients(3, 12), exclusive: true,
+			crowdRules: crowdRules{eager: true, calm: true, fair: k.exclusive(), unused: soon}},
+		{name: "callers", draw: clients(3, 2), exclusive: true,
+			crowdRules: crowdRules{longest: short, callers: 3, calm: true, fair: k.exclusive(), unused: reservation + soon}},
+		{name: "giving-up", draw: clients(5, 2), exclusive: true,
+			crowdRules: crowdRules{longest: short, givesUp: true, calm: true, fair: true, unused: reservation + soon}},
+		{name: "race", draw: clients(4, 1), work: ttl / 2, exclusive: true,
+			crowdRules: crowdRules{races: true, calm: true}},
+		{name: "long", draw: clients(4, 2), extend: 20 * ttl, exclusive: true, lasting: true,
+			crowdRules: crowdRules{longest: 7 * ttl, calm: true, fair: true, unused: soon, requests: 8}},
+		{name: "minority-down", draw: minorityDown, exclusive: true,
+			crowdRules: crowdRules{longest: short, unused: ttl}},
+		{name: "stop", draw: oneStops, exclusive: true,
+			crowdRules: crowdRules{longest: short, unused: afterStop}},
+		{name: "long-crash", draw: oneCrashes, work: 10 * ttl, extend: 20 * ttl, exclusive: true,
+			crowdRules: crowdRules{unused: afterStop}},
+		{name: "lost", draw: loseSome, exclusive: true, tidy: noKey,
+			crowdRules: crowdRules{longest: short, unused: quiet + ttl}},
+		{name: "unreachable", draw: oneIsUnreachable, lease: 5 * quiet, timeout: ttl / 8, exclusive: true,
+			crowdRules: crowdRules{longest: short, unused: 3 * quiet}},
+		{name: "late", draw: crowded(mixedFaults), extend: 20 * ttl, counting: true, exclusive: true,
+			crowdRules: crowdRules{longest: ttl, givesUp: true, echoes: true}},
+		{name: "vanish", draw: crowded(splitAndVanish), extend: 20 * ttl, counting: true,
+			crowdRules: crowdRules{longest: ttl / 2, givesUp: true, echoes: true}},
+		{name: "repair", draw: vanishTwice, work: 4 * ttl, extend: 20 * ttl, lasting: true},
+	}
+}
+
+// clients has up to so many clients, and no fault.
+func clients(most, rounds int) func(*drawing) {
+	return func(d *drawing) { d.plan.Clients, d.plan.Rounds = most-d.IntN(2), rounds }
+}
+
+// crowded has the faults of another search, with more clients than slots.
+func crowded(draw func(*drawing)) func(*drawing) {
+	return func(d *drawing) {
+		d.plan.Clients = 3
+		draw(d)
+		d.plan.Rounds, d.plan.Work = 2, 0
+	}
+}
+
+// minorityDown cuts all clients off from one or two masters.
+func minorityDown(d *drawing) {
+	clients(4, 2)(d)
+	for _, master := range d.Perm(masterCount)[:1+d.IntN(2)] {
+		for client := range d.plan.Clients {
+			d.strike(place{strconv.Itoa(1 + client), 1}, "cut", master, 0)
+		}
+	}
+}
+
+// oneStops has a client stop with its connections open.
+func oneStops(d *drawing) {
+	clients(5, 1)(d)
+	d.strike(d.place(), "pause", -1, quiet+ttl)
+}
+
+// oneCrashes has three clients. A fourth could be a writer that renews the gate of a dead one, and so delays the readers between them.
+func oneCrashes(d *drawing) {
+	d.plan.Clients, d.plan.Rounds = 3, 1
+	d.strike(d.place(), "crash", -1, 0)
+}
+
+// oneIsUnreachable loses all packets of one client for a while, so it may miss the masters' call.
+func oneIsUnreachable(d *drawing) {
+	clients(3, 1)(d)
+	at, length := d.place(), d.upTo(ttl)
+	for master := range masterCount {
+		d.strike(at, "drop", master, length)
+	}
+}
+
+// loseSome loses a few requests, replies and messages.
+func loseSome(d *drawing) {
+	clients(4, 2)(d)
+	at, fault := d.place(), []string{"lose-request", "lose-reply"}[d.IntN(2)]
+	for _, master := range d.Perm(masterCount)[:1+d.IntN(masterCount)] {
+		d.strike(at, fault, master, 0)
+	}
+	if d.IntN(2) == 0 {
+		for i := range d.plan.Faults {
+			d.plan.Faults[i].Step, d.plan.Faults[i].BeforeWrite = 0, true // the release follows
+		}
+	}
+}

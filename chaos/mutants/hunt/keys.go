@@ -1,0 +1,128 @@
+package main
+
+import (
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/quorumlock/quorumlock/chaos/sim"
+	"github.com/quorumlock/quorumlock/redlock"
+	"github.com/quorumlock/quorumlock/redlock/transport"
+)
+
+// An entry is a holder or a reservation, as one master has it.
+type entry struct {
+	slot  int
+	value string
+	life  time.Duration
+	token redlock.Token // of a reader
+}
+
+// keys are the keys of a lock on one master.
+type keys struct {
+	entries  []entry
+	counters [maxSlots]redlock.Token
+	tickets  []string
+	gated    bool // no new reader may pass a waiting writer
+}
+
+const maxSlots = 4
+
+func (w *watch) peek(master int, name string) (k keys) {
+	m := w.env.Masters[master].(sim.Peeker)
+	now := m.Wall().Truncate(time.Millisecond)
+	for slot := range max(w.trial.search.kind.slots, 1) {
+		key := transport.SlotKey(name, slot)
+		value, life := m.Peek(key)
+		readers, shared := transport.ParseReaders(value)
+		if !shared && value != "" {
+			k.entries = append(k.entries, entry{slot: slot, value: value, life: life})
+		}
+		for _, r := range readers.Entries {
+			if !r.End.Before(now) {
+				k.entries = append(k.entries, entry{slot, r.Value, min(r.End.Sub(now), life), readers.Token})
+			}
+		}
+		k.gated = k.gated || readers.Gate.After(now)
+		if digits, _ := m.Peek(transport.CounterKey(key)); digits != "" {
+			k.counters[slot], _ = strconv.ParseInt(digits, 10, 64) // no search with these checks breaks a counter
+		}
+	}
+	list, _ := m.Peek(transport.WaitersKey(name))
+	k.tickets = strings.Fields(list)
+	return k
+}
+
+func (k *keys) find(slot int, value string) (entry, bool) {
+	for _, e := range k.entries {
+		if e.slot == slot && e.value == value {
+			return e, true
+		}
+	}
+	return entry{}, false
+}
+
+func (k *keys) isFree(slot int) bool {
+	return !slices.ContainsFunc(k.entries, func(e entry) bool { return e.slot == slot })
+}
+
+// heir returns the ticket for which a slot is reserved, or "".
+func (k *keys) heir(slot int) string {
+	for _, e := range k.entries {
+		if ticket, ok := strings.CutPrefix(e.value, transport.ReservedPrefix); ok && e.slot == slot {
+			return ticket
+		}
+	}
+	return ""
+}
+
+// checkKeys checks that a quorum keeps a valid lock to its end.
+func (h *hold) checkKeys(remaining time.Duration) {
+	keepers := 0
+	for master := range masterCount {
+		k := h.watch.peek(master, h.Name())
+		if e, ok := k.find(h.Slot(), h.grant.Value); ok && e.life >= remaining && (!h.reads() || e.token == h.Token()) {
+			keepers++
+		}
+	}
+	if keepers < majority {
+		h.watch.trial.violated(exclusion, "%s has %v left, and only %d masters keep its lock for so long", h.call.owner, remaining, keepers)
+	}
+}
+
+// lookForLeftovers checks soon that a call has left nothing on the masters but the lock that it holds.
+func (c *crowd) lookForLeftovers(ended *call) {
+	t := c.trial
+	if !t.search.calm && t.search.tidy != noKey {
+		return
+	}
+	delay, calls := tidyAfter, c.calls
+	if t.search.calm {
+		delay = moment
+	}
+	c.env.Clock.AfterFunc(delay, func() {
+		held := slices.IndexFunc(t.holds, func(h *hold) bool { return h.call == ended })
+		if held < 0 && c.now()-ended.released < delay {
+			return // its release may be under way, and looks again
+		}
+		idle := t.search.calm && t.search.callers == 0 && c.calls == calls && held < 0
+		for master := range masterCount {
+			k := c.peek(master, t.lock)
+			for _, e := range k.entries {
+				holds := held >= 0 && (t.holds[held].Slot() == e.slot || !t.search.calm)
+				if redlock.OwnerOf(e.value) == ended.owner && !holds || idle && c.isTicket(e.value) {
+					t.violated(tidiness, "master %c keeps %q in slot %d after %s", 'A'+master, e.value, e.slot, ended.owner)
+				}
+			}
+			if idle && slices.ContainsFunc(k.tickets, c.isTicket) {
+				t.violated(tidiness, "master %c keeps the ticket of %s", 'A'+master, ended.owner)
+			}
+		}
+	})
+}
+
+// isTicket reports whether a text has a ticket of this client.
+func (w *watch) isTicket(text string) bool {
+	return w.channel != "" && strings.Contains(text, w.channel)
+}

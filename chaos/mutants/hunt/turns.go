@@ -1,0 +1,153 @@
+package main
+
+import (
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/quorumlock/quorumlock/redlock/transport"
+)
+
+// This file holds the calls of a crowd against docs/waiting.md.
+
+const (
+	// moment is the time of a few round trips. Calls that begin within it have no order.
+	moment = 25 * time.Millisecond
+
+	// The times that docs/waiting.md and docs/shared.md promise.
+	turn        = 25 * time.Millisecond
+	reservation = 100*time.Millisecond + moment
+	gateLife    = 2 * time.Second
+	quiet       = 4 * time.Second
+)
+
+// begin notes a new call.
+func (t *trial) begin(c *call) {
+	t.checkUse(c.began)
+	t.calls = append(t.calls, c)
+}
+
+// end checks a call that has returned.
+func (t *trial) end(c *call, granted bool) {
+	now := c.client.now()
+	t.checkUse(now)
+	t.calls = slices.DeleteFunc(t.calls, func(other *call) bool { return other == c })
+	c.client.advance()
+	if granted {
+		t.unusedSince = now
+		for _, other := range t.calls {
+			t.checkOrder(c, other, now)
+		}
+	}
+	if !t.search.calm {
+		return
+	}
+	switch waited := now - c.began; {
+	case waited > c.limit+2*moment:
+		t.violated(progress, "%s returned %v after the end of its wait", c.owner, waited-c.limit)
+	case !granted && !c.tries && waited < c.limit:
+		t.violated(progress, "%s gave up after %v of %v", c.owner, waited, c.limit)
+	case !granted && t.search.races:
+		t.checkWinner(c)
+	case c.requests > t.search.requests+2*c.passes+int(waited/(ttl/4)) && t.search.requests > 0:
+		t.violated(economy, "%s asked %d times in %v, while %d others got the lock", c.owner, c.requests, waited, c.passes)
+	}
+}
+
+// noteRound notes a new round of a client.
+func (w *watch) noteRound(r *transport.Request, g *grant) {
+	if w.looks = r.Op == transport.OpWait; w.looks {
+		_, w.channel, _ = strings.Cut(r.Value, "-")
+	}
+	if r.Op == transport.OpRelease && !r.Wake && g.returned {
+		w.trial.keptAt = w.now()
+	}
+	for _, c := range w.trial.calls {
+		if c.client.watch == w && (r.Op == transport.OpAcquire || r.Op == transport.OpWait) {
+			c.requests++
+		}
+	}
+}
+
+// advance notes that the client's other calls may have reached the front of its queue only now.
+func (c *crowd) advance() {
+	for _, other := range c.trial.calls {
+		if other.client == c {
+			other.front, other.passer = c.now(), nil
+		}
+	}
+}
+
+// hasRoomFor reports whether the holders admit a call.
+func (t *trial) hasRoomFor(c *call) bool {
+	holders := 0
+	for _, h := range t.holds {
+		if together := c.reader && h.reads(); !together && !h.watch.stopped {
+			holders++
+		}
+	}
+	return holders < t.search.kind.slots
+}
+
+// checkUse checks that the lock has not had room for its next waiter for long. It must be called before each change of calls or holds.
+func (t *trial) checkUse(now time.Duration) {
+	var first *call
+	if i := slices.IndexFunc(t.calls, func(c *call) bool { return !c.client.stopped }); i >= 0 {
+		first = t.calls[i]
+	}
+	mayGoFirst := func(c *call) bool { return !c.client.stopped && c.began <= first.front+moment && !t.hasRoomFor(c) }
+	if first == nil || slices.ContainsFunc(t.calls, mayGoFirst) {
+		t.unusedSince = now
+	} else if unused := now - max(t.unusedSince, t.blockedUntil); t.search.unused > 0 && unused > t.search.unused {
+		t.violated(progress, "the lock had room for %s for %v", first.owner, unused)
+	}
+}
+
+// checkOrder checks a grant against a call that still waits.
+func (t *trial) checkOrder(granted, waiting *call, now time.Duration) {
+	if waiting.passes++; waiting.passer != granted.client {
+		waiting.passer, waiting.passedSince = granted.client, now
+	}
+	oneQueue := t.search.kind.exclusive() && granted.client == waiting.client && !granted.tries && !waiting.tries
+	if oneQueue && waiting.began < granted.began {
+		t.violated(fairness, "%s got the lock before %s of the same client", granted.owner, waiting.owner)
+	}
+	inOrder := granted.began <= waiting.front+moment || granted.reader && waiting.reader
+	if !t.search.fair || inOrder || waiting.tries || waiting.client.stopped || waiting.queued() {
+		return
+	}
+	// During a turn, the lock is not reserved between two holds. So a newcomer may get it too.
+	if now-t.keptAt < moment && now-waiting.passedSince < turn+moment {
+		return
+	}
+	waiting.client.env.Clock.AfterFunc(moment, func() { // it may be about to get another slot
+		if slices.Contains(t.calls, waiting) || t.search.kind.slots == 1 {
+			t.violated(fairness, "%s got the lock at %v, before %s, which began %v earlier", granted.owner, now, waiting.owner, granted.began-waiting.began)
+		}
+	})
+}
+
+// queued reports whether a call may wait behind another caller of its client.
+func (c *call) queued() bool {
+	t := c.client.trial
+	return slices.ContainsFunc(t.calls, func(other *call) bool { return other.client == c.client && other != c }) ||
+		slices.ContainsFunc(t.holds, func(h *hold) bool { return h.call.client == c.client })
+}
+
+// checkWinner checks that a call has lost its race to other clients.
+func (t *trial) checkWinner(loser *call) {
+	loser.client.env.Clock.AfterFunc(moment, func() {
+		if t.hasRoomFor(loser) && len(t.calls) == 0 && loser.client.now()-loser.began < t.search.work {
+			t.violated(progress, "%s lost a race, and the lock still has room for it", loser.owner)
+		}
+	})
+}
+
+// noteStop notes that a client has crashed, or is paused for the rest of the others' waits.
+func (t *trial) noteStop(w *watch, now time.Duration) {
+	t.checkUse(now)
+	w.stopped, t.blockedUntil = true, now
+	if !w.looks { // it may have keys, or owe a handover
+		t.blockedUntil += ttl
+	}
+}
