@@ -40,7 +40,7 @@ func connect(t *testing.T, network, addr string) *redis.Client {
 func startRedisServer(t *testing.T) server {
 	program, compiler := testenv.RedisServer(t), testenv.Compiler(t)
 	if runtime.GOOS != "linux" {
-		t.Skip("the clock of a server can only be stopped on Linux")
+		testenv.Missing(t, "the clock of a server can only be stopped on Linux")
 	}
 	dir, err := os.MkdirTemp("", "model") // t.TempDir may be too long for a socket
 	testenv.NoError(t, err)
@@ -68,7 +68,7 @@ func startRedisServer(t *testing.T) server {
 	for range 20 {
 		now, err := s.Time(t.Context()).Result()
 		if testenv.NoError(t, err); !now.Equal(started) {
-			t.Skipf("the clock of %s cannot be stopped", program)
+			testenv.Missing(t, "the clock of "+program+" cannot be stopped")
 		}
 	}
 	return s
