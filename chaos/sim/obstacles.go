@@ -43,7 +43,7 @@ func (c *client) acquire() chaos.Hold {
 		case err == nil:
 			return hold
 		case !w.hasQuorumWithout(c.cutMasters()):
-			c.deny("it is cut off from too many masters")
+			c.deny("it cannot reach a majority of the masters in time")
 			return nil
 		case c.obstructed(since):
 			c.deny("a fault was in the way, so it will ask again")
@@ -68,9 +68,10 @@ func (w *World) hasQuorumWithout(lost masterSet) bool {
 	return lost == 0 || w.scheme.Masters-bits.OnesCount(uint(lost)) >= quorum.Majority(w.scheme.Masters)
 }
 
+// cutMasters returns the masters that the client cannot reach, or only in a round trip of half a lease or more.
 func (c *client) cutMasters() (cut masterSet) {
 	for i := range c.world.scheme.Masters {
-		if c.links[i].cut {
+		if l := &c.links[i]; l.cut || l.distance >= TTL/4 {
 			cut |= 1 << i
 		}
 	}
