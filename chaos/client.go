@@ -64,6 +64,9 @@ func (c *Client) acquire(timeout time.Duration, then func(*Grant) error) {
 			return err
 		}
 		c.sawResult(grant)
+		if timeout > 0 && grant.Granted && !c.inside { // the wait has shown neither a free lock nor a taken one
+			return fmt.Errorf("the lease of client %s has ended too early", c.name)
+		}
 		return then(grant)
 	})
 }
@@ -280,11 +283,11 @@ func (c *Client) sawResult(grant *Grant) {
 	case expired && callerChecks:
 		c.saw(Event{At: grant.At, Kind: Denied, Text: "it gets a grant, but the lock reports that no time remains"})
 	default:
-		if s.rule {
-			s.leaveEndedLeases(grant.At)
-		}
 		c.inside, c.released, c.known, c.since, c.until = true, false, false, grant.At, grant.Until
 		c.saw(Event{At: grant.At, Kind: Acquired, Token: grant.Token, Until: grant.Until, Share: grant.Share})
+		if s.rule {
+			s.leaveEndedLeases()
+		}
 	}
 }
 

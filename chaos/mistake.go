@@ -55,10 +55,15 @@ func (s *Script) Running() bool { return s.err == nil && !s.over }
 // Rounding is the error of times that masters and lock programs state in whole milliseconds.
 const Rounding = 3 * time.Millisecond
 
-// leaveEndedLeases lets every client whose lease had ended at that time leave its critical section.
-func (s *Script) leaveEndedLeases(at time.Duration) {
+// leaveEndedLeases lets every client whose lease had ended before the latest grant leave its critical section. The script may learn of
+// grants in another order, because an interrupted call can succeed without its last requests.
+func (s *Script) leaveEndedLeases() {
+	var latest time.Duration
 	for _, c := range s.clients {
-		if end := max(c.until-Rounding, c.since); c.inside && c.until > 0 && end < at {
+		latest = max(latest, c.since)
+	}
+	for _, c := range s.clients {
+		if end := max(c.until-Rounding, c.since); c.inside && c.until > 0 && end < latest {
 			c.inside = false
 			c.saw(Event{At: end, Kind: Left, Text: "its lease has ended"})
 		}
