@@ -11,6 +11,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"testing"
 
@@ -20,17 +21,21 @@ import (
 
 // A version is testdata/client.go, built with one version of the lock.
 type version struct {
-	name, program string
-	hasStrict     bool
+	name, program       string
+	hasStrict, hasKinds bool
 }
 
 func buildVersion(t *testing.T, name, module string) version {
+	v := version{name: name, hasStrict: name != "0.2", hasKinds: name != "0.1" && name != "0.2"}
 	sources := glob(t, "testdata/client.go")
-	_, err := os.Stat(module + "/redlock/strict.go")
-	if err == nil {
+	if v.hasStrict {
 		sources = append(sources, glob(t, "testdata/strict.go")...)
 	}
-	return version{name, build(t, module, sources...) + "/client", err == nil}
+	if v.hasKinds {
+		sources = append(sources, glob(t, "testdata/kinds.go")...)
+	}
+	v.program = build(t, module, sources...) + "/client"
+	return v
 }
 
 // buildReleases builds the releases from the history. They get today's dependencies, so that the test needs no network.
@@ -51,6 +56,7 @@ func buildReleases(t *testing.T) (all []version) {
 // A client is a running version.
 type client struct {
 	name    string
+	reads   bool
 	process *child.Process
 	input   io.Writer
 	output  *bufio.Scanner
@@ -65,7 +71,7 @@ func (v version) start(t *testing.T, flags ...string) *client {
 	must(t, err)
 	process, err := child.Start(cmd)
 	must(t, err)
-	c := &client{v.name, process, input, bufio.NewScanner(output)}
+	c := &client{v.name, slices.Contains(flags, "-shared"), process, input, bufio.NewScanner(output)}
 	t.Cleanup(c.kill)
 	return c
 }

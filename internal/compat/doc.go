@@ -9,6 +9,6 @@
 //	flags.txt    each command with all its flags
 //	targets.txt  the targets of make
 //	keys.txt     keys in the release's format, which the program and the commands find on the masters; the counters are far
-//	             ahead of every clock, so that a token cannot exceed them by chance
+//	             ahead of every clock, so that a token cannot exceed them by chance; a word may have Go's escapes
 //	*.json       files that the release's harness wrote
 package compat

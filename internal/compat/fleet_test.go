@@ -27,6 +27,11 @@ func TestMixedFleet(t *testing.T) {
 		t.Run(v.name+" wakes today", func(t *testing.T) { releaseWakes(t, v, today) })
 		t.Run("today wakes "+v.name, func(t *testing.T) { releaseWakes(t, today, v) })
 		t.Run(v.name+" waits for readers", func(t *testing.T) { waitsForReaders(t, v) })
+		if v.hasKinds {
+			t.Run("shares slots with "+v.name, func(t *testing.T) { shareLock(t, v, today, "-two-slots") })
+			t.Run("reads with "+v.name, func(t *testing.T) { shareLock(t, v, today, "-shared") })
+			t.Run("waits in one list with "+v.name, func(t *testing.T) { takeTurns(t, v, today, v, today) })
+		}
 		if v.hasStrict {
 			t.Run("keeps the rules in strict mode with "+v.name, func(t *testing.T) { upgradeStrictMode(t, v, today) })
 		}
@@ -127,9 +132,9 @@ type fleet struct {
 
 // A grant is a time during which a client considered its lock valid, by the clock of the test.
 type grant struct {
-	client   *client
-	token    int64
-	from, to time.Time
+	client      *client
+	slot, token int64
+	from, to    time.Time
 }
 
 func (f *fleet) add(c *client) {
@@ -164,9 +169,13 @@ func (f *fleet) hold(c *client) error {
 	if _, err := c.do("check"); err != nil {
 		return err
 	}
+	slot, err := c.do("slot")
+	if err != nil {
+		return err
+	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.grants = append(f.grants, grant{c, token, from, to})
+	f.grants = append(f.grants, grant{c, slot, token, from, to})
 	return nil
 }
 
@@ -191,13 +200,16 @@ func (f *fleet) awaitGrants(t *testing.T) {
 
 func (f *fleet) check(t *testing.T) {
 	slices.SortFunc(f.grants, func(a, b grant) int { return a.from.Compare(b.from) })
-	for i, b := range f.grants[1:] {
-		a := f.grants[i]
-		if b.from.Before(a.to) {
-			t.Errorf("%s and %s held the lock together", a.client.name, b.client.name)
-		}
-		if b.token <= a.token {
-			t.Errorf("%s got token %d after %s got %d", b.client.name, b.token, a.client.name, a.token)
+	for i, b := range f.grants {
+		for _, a := range f.grants[:i] {
+			bothRead, together := a.client.reads && b.client.reads, b.from.Before(a.to)
+			switch {
+			case a.slot != b.slot || bothRead && a.token == b.token:
+			case together:
+				t.Fatalf("%s and %s held the lock together, with the tokens %d and %d", a.client.name, b.client.name, a.token, b.token)
+			case b.token <= a.token:
+				t.Fatalf("%s got token %d after %s got %d", b.client.name, b.token, a.client.name, a.token)
+			}
 		}
 	}
 	t.Logf("%d grants", len(f.grants))

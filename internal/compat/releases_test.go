@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -58,6 +59,8 @@ func startMastersWithKeys(t *testing.T, folder string) {
 		for _, line := range lines(t, folder+"/keys.txt") {
 			var command []any
 			for word := range strings.FieldsSeq(line) {
+				word, err := strconv.Unquote(`"` + word + `"`)
+				must(t, err)
 				command = append(command, word)
 			}
 			masterstest.Do(t, m.Client(), command...)

@@ -19,11 +19,12 @@ import (
 )
 
 var (
-	ctx      = context.Background()
-	options  []redlock.Option
-	client   *redlock.Client
-	lock     *redlock.Lock
-	commands = map[string]func() error{
+	ctx       = context.Background()
+	options   []redlock.Option
+	client    *redlock.Client
+	lock      *redlock.Lock
+	questions = map[string]func() int{"slot": func() int { return 0 }}
+	commands  = map[string]func() error{
 		"acquire": func() (err error) { lock, err = client.Acquire(ctx, "job"); return err },
 		"try":     func() (err error) { lock, err = client.TryAcquire(ctx, "job"); return err },
 		"extend":  func() error { return lock.Extend(ctx) },
@@ -52,6 +53,10 @@ func main() {
 		log.Fatal(err)
 	}
 	for input := bufio.NewScanner(os.Stdin); input.Scan(); {
+		if answer, ok := questions[input.Text()]; ok {
+			fmt.Println(answer())
+			continue
+		}
 		switch err := commands[input.Text()](); {
 		case err != nil:
 			fmt.Printf("%q\n", err)

@@ -1,0 +1,70 @@
+//go:build unix
+
+package compat
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/quorumlock/quorumlock/chaos/masters"
+	"github.com/quorumlock/quorumlock/internal/testenv"
+	"github.com/quorumlock/quorumlock/redlock/transport"
+)
+
+// shareLock lets both versions hold a lock of this kind together. Then they compete with ordinary holders while a master restarts.
+func shareLock(t *testing.T, old, today version, kind string) {
+	all := startMasters(t, masters.AOFAlways)
+	both := []*client{old.start(t, kind), today.start(t, kind)}
+	for _, c := range both {
+		c.must(t, "acquire")
+	}
+	for _, c := range both {
+		c.must(t, "extend")
+		c.must(t, "release")
+	}
+
+	const ttl = "-ttl=1s"
+	var f fleet
+	defer f.stop()
+	for _, v := range []version{old, today} {
+		f.add(v.start(t, ttl, kind))
+		f.add(v.start(t, ttl, kind))
+		f.add(v.start(t, ttl))
+	}
+	f.awaitGrants(t)
+	must(t, all[0].Kill(t.Context()))
+	f.awaitGrants(t)
+	must(t, all[0].Restart(t.Context()))
+	f.awaitGrants(t)
+	f.stop()
+	f.check(t)
+}
+
+// takeTurns lets clients queue up behind a holder. They must enter one list, and each must get the lock.
+func takeTurns(t *testing.T, first version, waiters ...version) {
+	all := startMasters(t, masters.NoPersistence)
+	holder, granted := first.start(t), make(chan *client, len(waiters))
+	last := holder.must(t, "acquire")
+	for i, v := range waiters {
+		c := v.start(t, "-retry=1h")
+		go func() {
+			c.do("acquire")
+			granted <- c
+		}()
+		for _, m := range all {
+			testenv.Eventually(t, v.name+" enters the list", func() bool {
+				return strings.Count(m.Client().Get(t.Context(), transport.WaitersKey("job")).Val(), " ") == i+1
+			})
+		}
+	}
+	for range waiters {
+		holder.must(t, "release")
+		testenv.Eventually(t, "a waiter gets the lock", func() bool { return len(granted) > 0 })
+		holder = <-granted
+		token := holder.must(t, "check")
+		if token <= last {
+			t.Errorf("%s has token %d after %d", holder.name, token, last)
+		}
+		last = token
+	}
+}
