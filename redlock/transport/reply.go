@@ -2,11 +2,9 @@ package transport
 
 import (
 	"errors"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
-	"unique"
 )
 
 var errMalformed = errors.New("unexpected reply of the script")
@@ -39,7 +37,7 @@ func parse(text string, batch []Call) {
 // parseLines reports whether the text has exactly one fitting line for each request.
 func parseLines(text string, batch []Call) (ok bool) {
 	var about footer
-	if slices.ContainsFunc(batch, func(c Call) bool { return lastLine(c.Request) != 0 }) {
+	if footerFor(batch) != "" {
 		if text, about, ok = cutFooter(text); !ok {
 			return false
 		}
@@ -62,9 +60,8 @@ func parseLines(text string, batch []Call) (ok bool) {
 
 // A footer is the last line of a reply. It describes the master.
 type footer struct {
-	time   int64 // in microseconds; 0 if it is not known
+	time   int64 // in microseconds
 	uptime time.Duration
-	marker string
 }
 
 func cutFooter(text string) (lines string, f footer, ok bool) {
@@ -74,8 +71,8 @@ func cutFooter(text string) (lines string, f footer, ok bool) {
 	}
 	seconds, rest, ok1 := cutNumber(text[end+1:])
 	microseconds, rest, ok2 := cutNumber(rest)
-	uptime, marker, ok3 := cutNumber(rest)
-	return text[:end], footer{seconds*1e6 + microseconds, time.Duration(uptime) * time.Second, marker}, ok1 && ok2 && ok3
+	uptime, ok3 := parseNumber(rest)
+	return text[:end], footer{seconds*1e6 + microseconds, time.Duration(uptime) * time.Second}, ok1 && ok2 && ok3
 }
 
 // addTo completes a reply with what its request has asked for.
@@ -89,12 +86,12 @@ func (f *footer) addTo(reply *Reply, r *Request) {
 	if r.Uptime {
 		reply.Uptime = f.uptime
 	}
-	if r.Strict {
-		reply.Marker = unique.Make(f.marker)
-	}
 }
 
 func parseLine(line string, r *Request) (Reply, bool) {
+	if r.Strict && r.Op.hasToken() {
+		return parseStrict(line, r.Op)
+	}
 	if fields, isSurvey := strings.CutPrefix(line, "S"); isSurvey && r.Slots > 0 {
 		return parseSurvey(fields, r)
 	}
@@ -130,8 +127,6 @@ func parseAnswer(text string, op Op) (Reply, bool) {
 	case 'H':
 		quiet, holder, ok := cutNumber(rest)
 		return Reply{Status: Held, Holder: strings.Clone(holder), Quiet: time.Duration(quiet) * time.Millisecond}, ok
-	case 'U':
-		return Reply{Err: ErrUnmarked}, rest == ""
 	}
 	counter, ok := parseNumber(text)
 	return Reply{Status: Done, Token: counter}, ok

@@ -72,7 +72,7 @@ func mixedBatch() []Call {
 	return unsent(Request{}, Request{Op: OpConfirm}, Request{Kind: Kind{Slots: 2}, AnySlot: true}, Request{Op: OpRelease})
 }
 
-const mixedReply = "17\nA18\nS1\trival\t\t19\nH0 rival\n5 6 0 "
+const mixedReply = "17\nA18\nS1\trival\t\t19\nH0 rival\n5 6 0"
 
 // damagedReplies returns mixedReply with one defect each.
 func damagedReplies() (replies []string) {
@@ -80,7 +80,7 @@ func damagedReplies() (replies []string) {
 		{mixedReply, ""}, {"17\n", ""}, {"17", "EOOM\r\n"}, {"17", "17\n17"}, {"17", ""}, {"17", "-17"}, {"17", "+17"}, {"17", "17 "},
 		{"17", "9007199254740992"}, {"17", "A17"}, {"17", "Gone"}, {"17", "S0\t\t17"}, {"A18", "A"},
 		{"S1", "S2"}, {"S1", "S-2"}, {"S1", "S1\t"}, {"\t\t", "\t"}, {"S1\trival\t\t", ""}, {"\t19", "\tS1"},
-		{"H0 rival", "H0"}, {"H0", "Hx"}, {"\n5 6 0 ", ""}, {"5 6 0 ", "5"}, {"5 6 0 ", "5 x 0 "}, {"5 6 0 ", "5 6 0 \n"},
+		{"H0 rival", "H0"}, {"H0", "Hx"}, {"\n5 6 0", ""}, {"5 6 0", "5"}, {"5 6 0", "5 x 0 "}, {"5 6 0", "5 6 0\n"},
 	} {
 		replies = append(replies, strings.Replace(mixedReply, change[0], change[1], 1))
 	}

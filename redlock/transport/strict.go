@@ -3,6 +3,7 @@ package transport
 import (
 	"fmt"
 	"hash/crc32"
+	"strings"
 	"unique"
 )
 
@@ -19,3 +20,17 @@ func SharedCounterKey(name string) string {
 
 // A Marker is the id of a master's marker. The zero value stands for none.
 type Marker = unique.Handle[string]
+
+// parseStrict reads the line for a strict request.
+func parseStrict(line string, op Op) (Reply, bool) {
+	marked, ok := strings.CutPrefix(line, "M")
+	if !ok {
+		return Reply{Err: ErrUnmarked}, line == "U"
+	}
+	id, answer, _ := strings.Cut(marked, " ")
+	reply, ok := parseAnswer(answer, op)
+	if reply.Err == nil {
+		reply.Marker = unique.Make(id)
+	}
+	return reply, ok
+}

@@ -1,5 +1,6 @@
 // Package memory is a model of the keys of one Redis master, for simulations and tests. It can carry out the requests of
-// scripts/batch.lua and the few Redis commands that simple locks use.
+// the script in package transport, and the few Redis commands that simple locks use. Each file of the script has a file here, with the same
+// functions under the same names. The script has the reasons for the rules.
 //
 // Its test sends the same requests to the model and to a real server, and compares replies, messages, keys and lifetimes.
 package memory
@@ -19,9 +20,8 @@ type Store struct {
 	// Publish sends a message, and reports whether a client has subscribed to the channel. If it is nil, none has.
 	Publish func(channel, message string) bool
 
-	hadWaiters bool    // otherwise a release need not search for their list
-	keys       []entry // not a map, because a search is faster for a few keys
-	undo       undoLog
+	keys []entry // not a map, because a search is faster for a few keys
+	undo undoLog
 }
 
 // An entry is a key with its value.
@@ -30,7 +30,7 @@ type entry struct {
 	kind    kind
 	text    string
 	number  int64 // the value of aNumber, or the length of aList
-	zero    bool  // the number has a leading zero: see scripts/batch.lua
+	zero    bool  // the number has a leading zero: see scripts/lock.lua
 	expires int64 // the last millisecond of its life, in Unix time; 0 = never
 }
 
@@ -95,20 +95,6 @@ func (s *Store) find(key string, now int64) *entry {
 		}
 	}
 	return nil
-}
-
-// findText is like find, but it does not find data of another type. The script reads keys in this way.
-func (s *Store) findText(key string, now int64) *entry {
-	if e := s.find(key, now); e != nil && e.kind != aList {
-		return e
-	}
-	return nil
-}
-
-// hasOtherType reports whether a key has data that the script must not overwrite.
-func (s *Store) hasOtherType(key string, now int64) bool {
-	e := s.find(key, now)
-	return e != nil && e.kind == aList
 }
 
 func (s *Store) put(e entry) {

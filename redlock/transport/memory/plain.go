@@ -157,13 +157,6 @@ func (e *entry) String() string {
 	return strconv.FormatInt(e.number, 10)
 }
 
-func (e *entry) is(text string) bool {
-	if e.kind == aText {
-		return e.text == text
-	}
-	return e.String() == text
-}
-
 // integer parses a number like Redis, which refuses forms such as +1 and 007.
 func integer(text string) (int64, error) {
 	n, err := strconv.ParseInt(text, 10, 64)

@@ -5,18 +5,12 @@ import (
 	"math"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// A slotRequest is carried out as scripts/slots.lua does.
-type slotRequest struct {
-	*transport.Request
-	store  *Store
-	ticket string
-	ms     int64
-}
+// slots has the functions of scripts/slots.lua.
+type slots struct{ *request }
 
 // A rank says how well a slot suits a client. The lowest is the best.
 type rank int
@@ -29,116 +23,143 @@ const (
 	taken
 )
 
-func (s *Store) runSlots(request *transport.Request, now time.Time) transport.Reply {
-	r := slotRequest{request, s, request.Ticket, now.UnixMilli()}
-	switch {
-	case r.Op == transport.OpWait:
-		r.ticket = r.Value
-		return r.wait()
-	case r.AnySlot:
-		return r.takeAny(now)
-	case r.Op == transport.OpLeave && r.Wake:
-		r.ticket = r.Value
-		defer r.handOver()
-	}
-	for slot := range r.Slots {
-		if slot != r.Slot && r.rank(slot) < free && r.Op != transport.OpConfirm && r.Op != transport.OpExtend {
-			s.remove(r.key(slot))
-		}
-	}
-	if r.Op > transport.OpRepair {
-		return s.release(request, r.key(r.Slot), r.ms)
-	}
-	return r.lock(r.Slot, now)
+const noSlot int16 = -1
+
+func (r slots) keyOf(slot int16) string { return transport.SlotKey(r.Name, int(slot)) }
+
+func (r slots) on(slot int16) *request {
+	one := *r.request
+	one.key = r.keyOf(slot)
+	one.counterKey = transport.CounterKey(one.key)
+	return &one
 }
 
-func (r slotRequest) key(slot int16) string { return transport.SlotKey(r.Name, int(slot)) }
-
-func (r slotRequest) lock(slot int16, now time.Time) transport.Reply {
-	var floor transport.Token
-	if slot == 0 {
-		floor = r.store.formerCounter(r.Name, r.ms)
-	}
-	return r.store.lock(&transport.Request{
-		Op: r.Op, Name: r.key(slot), Value: r.Value, Token: r.Token, TTL: r.TTL, Retention: r.Retention, Ticket: r.Ticket,
-	}, now, floor)
-}
-
-func (r slotRequest) rank(slot int16) rank {
-	switch lock := r.store.find(r.key(slot), r.ms); {
-	case lock == nil || lock.kind == aList:
+func (r slots) rank(slot int16) rank {
+	one := *r.request
+	switch one.key = r.keyOf(slot); {
+	case one.free():
 		return free
-	case lock.is(r.Value):
+	case one.ours():
 		return owned
-	case r.ticket == "" || r.ticket > heir(lock):
+	case !one.mayTake():
 		return taken
-	case r.ticket == heir(lock):
+	case one.heir() == r.ticket:
 		return reserved
 	}
 	return reservedForLater
 }
 
-// survey offers the best slot, and returns its rank.
-func (r slotRequest) survey() (*transport.Survey, rank) {
-	survey, best := &transport.Survey{Offered: -1, Holders: make([]string, r.Slots)}, taken
+func (r slots) survey() (best int16, holders []string) {
+	best, holders, bestRank := noSlot, make([]string, r.Slots), taken
 	for step := range r.Slots {
 		slot := (r.Slot + step) % r.Slots
-		if its := r.rank(slot); its < best {
-			survey.Offered, best = slot, its
+		if its := r.rank(slot); its < bestRank {
+			best, bestRank = slot, its
 		} else if its == taken {
-			holder, _, _ := strings.Cut(refusal(r.store.find(r.key(slot), r.ms), r.ms).Holder, "\t")
-			survey.Holders[slot] = cmp.Or(holder, "?")
+			holder, _, _ := strings.Cut(r.refusal(r.keyOf(slot)).Holder, "\t")
+			holders[slot] = cmp.Or(holder, "?")
 		}
 	}
-	return survey, best
+	return best, holders
 }
 
-// handOver reserves each free slot for a waiting client.
-func (r slotRequest) handOver() {
+func report(offered int16, holders []string, answer reply) reply {
+	answer.Holder, _, _ = strings.Cut(answer.Holder, "\t")
+	answer.Survey = &transport.Survey{Offered: offered, Holders: holders}
+	return answer
+}
+
+func (r slots) handOverFree() {
 	for slot := range r.Slots {
-		if r.rank(slot) == free {
-			r.store.leave(r.Name, r.key(slot), "", true, true, r.ms)
+		if r.read(r.Waiters()) != nil && r.rank(slot) == free {
+			r.on(slot).handOver(true)
 		}
 	}
 }
 
-func (r slotRequest) takeAny(now time.Time) transport.Reply {
+func (r slots) dropOthers() {
+	for slot := range r.Slots {
+		if slot != r.Slot && r.rank(slot) < free {
+			r.keys.remove(r.keyOf(slot))
+		}
+	}
+}
+
+func (r slots) acquireAny() reply {
 	if r.ticket == "" {
-		r.handOver()
+		r.handOverFree()
 	}
-	reply := refusal(nil, r.ms)
-	survey, best := r.survey()
-	if best != taken {
-		reply = r.lock(survey.Offered, now)
+	best, holders := r.survey()
+	if best == noSlot {
+		return report(best, holders, gone)
 	}
-	reply.Survey = survey
-	return reply
+	return report(best, holders, r.on(best).acquire())
 }
 
-func (r slotRequest) wait() transport.Reply {
-	survey, best := r.survey()
-	if best == reserved {
-		return transport.Reply{Survey: survey}
+func (r slots) acquire() reply {
+	if r.AnySlot {
+		return r.acquireAny()
 	}
-	ahead, _ := slices.BinarySearch(r.store.tickets(r.Name, r.ms), r.ticket)
-	open, soonest, end := 0, r.Slot, int64(math.MaxInt64)
+	r.dropOthers()
+	return r.on(r.Slot).acquire()
+}
+
+func (r slots) confirm() reply { return r.on(r.Slot).confirm() }
+
+func (r slots) extend() reply { return r.on(r.Slot).extend() }
+
+func (r slots) repair() reply {
+	r.dropOthers()
+	return r.on(r.Slot).repair()
+}
+
+func (r slots) release() reply {
+	r.dropOthers()
+	return r.on(r.Slot).release()
+}
+
+func (r slots) waitersAhead() int {
+	ahead, _ := slices.BinarySearch(r.tickets(), r.ticket)
+	return ahead
+}
+
+func (r slots) outlook(isFirst bool) (open int, soonest int16) {
+	soonest, shortest := r.Slot, int64(math.MaxInt64)
 	for slot := range r.Slots {
-		if survey.Holders[slot] == "" {
+		if r.rank(slot) < taken {
 			open++
 			continue
 		}
-		lock := *r.store.find(r.key(slot), r.ms)
-		if ahead > 0 && heir(&lock) != "" {
-			lock.expires = math.MaxInt64 - 1
+		left := r.left(r.keyOf(slot))
+		if unwatched := !isFirst && r.on(slot).heir() != ""; unwatched {
+			left = math.MaxInt64 - 1
 		}
-		if lock.expires < end {
-			soonest, end = slot, lock.expires
+		if left < shortest {
+			soonest, shortest = slot, left
 		}
 	}
+	return open, soonest
+}
+
+func (r slots) wait() reply {
+	best, holders := r.survey()
+	if best != noSlot && r.rank(best) == reserved {
+		return report(best, holders, reply{})
+	}
+	ahead := r.waitersAhead()
+	open, soonest := r.outlook(ahead == 0)
 	if ahead >= open {
-		survey.Offered = -1
+		best = noSlot
 	}
-	reply := r.store.wait(r.Name, r.key(soonest), r.ticket, r.ms)
-	reply.Survey = survey
-	return reply
+	return report(best, holders, r.on(soonest).wait())
+}
+
+func (r slots) leave() reply {
+	if !r.wake {
+		return r.on(r.Slot).leave()
+	}
+	r.dropOthers()
+	answer := r.on(r.Slot).leave()
+	r.handOverFree()
+	return answer
 }

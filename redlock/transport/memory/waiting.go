@@ -8,127 +8,162 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// listLife is how long the list of waiting clients outlives its last use.
 const listLife = time.Minute
 
-// heir returns the ticket for which a lock is reserved, or "".
-func heir(lock *entry) string {
-	if lock == nil || !transport.IsReservation(lock.text) {
-		return ""
-	}
-	return strings.TrimPrefix(lock.text, transport.ReservedPrefix)
+// A waiter has the parts of a ticket.
+type waiter struct {
+	reads       bool
+	reservation time.Duration
+	channel     string
 }
 
-// tickets returns the list of a lock.
-func (s *Store) tickets(name string, now int64) []string {
-	if !s.hadWaiters {
+func parse(ticket string) waiter {
+	_, channel, _ := strings.Cut(ticket, "-")
+	return waiter{transport.Reads(ticket), transport.ReservationOf(ticket), channel}
+}
+
+func (r *request) tickets() []string {
+	list := r.text(r.Waiters())
+	if digits, _, ok := strings.Cut(list, "-"); !ok || digits == "" || strings.Trim(digits, "0123456789") != "" {
 		return nil
 	}
-	if list := s.find(transport.WaitersKey(name), now); list != nil && hasTickets(list) {
-		return strings.Fields(list.text)
+	return strings.Fields(list)
+}
+
+func (r *request) listEntry(list []string) entry {
+	return entry{key: r.Waiters(), text: strings.Join(list, " ") + " ", expires: r.nowMs + listLife.Milliseconds()}
+}
+
+func (r *request) store(list []string) {
+	switch {
+	case slices.Equal(list, r.tickets()):
+	case len(list) == 0:
+		r.keys.remove(r.Waiters())
+	default:
+		r.keys.put(r.listEntry(list))
+	}
+}
+
+func with(list []string, ticket string) (_ []string, isFirst bool) {
+	place, listed := slices.BinarySearch(list, ticket)
+	if !listed {
+		list = slices.Insert(list, place, ticket)
+	}
+	return list, place == 0
+}
+
+func without(list []string, ticket string) (_ []string, wasFirst bool) {
+	place := slices.Index(list, ticket)
+	if place >= 0 {
+		list = slices.Delete(list, place, place+1)
+	}
+	return list, place == 0
+}
+
+func (r *request) notify(list []string, message string) []string {
+	for i, ticket := range list {
+		if r.publish(parse(ticket).channel, message) {
+			return list[i:]
+		}
 	}
 	return nil
 }
 
-// hasTickets reports whether the key of a list has tickets, and not other data.
-func hasTickets(list *entry) bool {
-	digits, _, ok := strings.Cut(list.text, "-")
-	return ok && digits != "" && strings.Trim(digits, "0123456789") == ""
+func (r *request) promote(list []string) { r.store(r.notify(list, r.Name+transport.NextSuffix)) }
+
+func (r *request) heir() string {
+	if ticket, ok := strings.CutPrefix(r.text(r.key), transport.ReservedPrefix); ok {
+		return ticket
+	}
+	return ""
 }
 
-func (s *Store) setTickets(name string, tickets []string, now int64) {
-	s.hadWaiters = true
-	if len(tickets) == 0 {
-		s.remove(transport.WaitersKey(name))
+func (r *request) reserve(ticket string, life time.Duration) {
+	if r.free() {
+		r.set(entry{key: r.key, text: transport.ReservedPrefix + ticket, expires: r.nowMs + life.Milliseconds()}, reply{})
+	}
+}
+
+func (r *request) cancel() bool {
+	return r.ticket != "" && r.heir() == r.ticket && r.delete(r.key, transport.ReservedPrefix+r.ticket)
+}
+
+func (r *request) mayTake() bool { return r.ticket != "" && r.ticket <= r.heir() }
+
+func (r *request) callReaders() {
+	for _, ticket := range r.tickets() {
+		if !transport.Reads(ticket) {
+			break
+		}
+		r.publish(parse(ticket).channel, r.Name)
+	}
+}
+
+func (r *request) withdraw() {
+	if r.ticket == "" {
 		return
 	}
-	s.put(entry{key: transport.WaitersKey(name), text: strings.Join(tickets, " ") + " ", expires: now + listLife.Milliseconds()})
+	if list, wasFirst := without(r.tickets(), r.ticket); wasFirst {
+		r.promote(list)
+	} else {
+		r.store(list)
+	}
 }
 
-// wait adds a ticket to the list.
-func (s *Store) wait(name, key, ticket string, now int64) transport.Reply {
-	heir := heir(s.find(key, now))
-	if heir == ticket {
-		return transport.Reply{}
+func (r *request) handOver(reserves bool) (woken bool) {
+	list, _ := without(r.tickets(), r.ticket)
+	if list = r.notify(list, r.Name); len(list) == 0 {
+		r.store(nil)
+		return false
 	}
-	if list := s.find(transport.WaitersKey(name), now); list != nil && !hasTickets(list) {
-		if passes := list.kind == aList && ticket < heir; passes || s.findText(key, now) == nil {
-			return transport.Reply{}
+	r.promote(list[1:])
+	first := parse(list[0])
+	if reserves && first.reservation > 0 {
+		r.reserve(list[0], first.reservation)
+	}
+	if reserves && first.reads {
+		r.callReaders()
+	}
+	return true
+}
+
+func (r *request) quiet(isFirst bool) time.Duration {
+	if behindHandover := r.heir() != "" && !isFirst; behindHandover {
+		return listLife + time.Millisecond
+	}
+	return time.Duration(r.left(r.key)+1) * time.Millisecond
+}
+
+func (r *request) wait() reply {
+	if r.heir() == r.ticket {
+		return reply{}
+	}
+	list := r.tickets()
+	if otherData := list == nil && r.read(r.Waiters()) != nil; otherData {
+		if r.free() {
+			return reply{}
 		}
-		return refusal(s.find(key, now), now)
+		return r.refusal(r.key)
 	}
-	tickets := s.tickets(name, now)
-	place, listed := slices.BinarySearch(tickets, ticket)
-	if !listed {
-		tickets = slices.Insert(tickets, place, ticket)
+	list, isFirst := with(list, r.ticket)
+	unlisted := failed(r.set(r.listEntry(list), reply{}))
+	if r.free() && isFirst || r.mayTake() {
+		return reply{}
 	}
-	s.setTickets(name, tickets, now)
-	lock := s.find(key, now)
-	reply := refusal(lock, now)
-	switch held := lock != nil && lock.kind != aList; {
-	case ticket < heir || !held && place == 0:
-		return transport.Reply{}
-	case heir != "" && place > 0:
-		reply.Quiet = listLife + time.Millisecond
-	case held && lock.expires != 0:
-		reply.Quiet = time.Duration(lock.expires-now+1) * time.Millisecond
+	refused := r.refusal(r.key)
+	if !r.free() && !unlisted {
+		refused.Quiet = r.quiet(isFirst)
 	}
-	return reply
+	return refused
 }
 
-// finish removes the ticket of a release or a leave, and hands the lock over if it has ended. It returns 1 if it has woken a client.
-func (s *Store) finish(r *transport.Request, key, ticket string, ended bool, now int64) (woken int64) {
-	announces := ended && r.Wake && r.Keep == 0 && (r.Announce || r.Op == transport.OpLeave)
-	if announces && s.Publish != nil && s.Publish(transport.ReleaseChannel(r.Name), "") {
-		s.leave(r.Name, key, ticket, true, false, now) // a reservation would starve these subscribers, which have no ticket
-		return 1
+func (r *request) leave() reply {
+	if r.wake {
+		r.cancel()
 	}
-	return s.leave(r.Name, key, ticket, ended && (r.Wake || r.Keep > 0), r.Keep == 0, now)
-}
-
-// leave removes a ticket from the list, and hands the lock over. It returns 1 if it has woken a client.
-func (s *Store) leave(name, key, ticket string, handsOver, free bool, now int64) (woken int64) {
-	tickets := s.tickets(name, now)
-	before, place := len(tickets), slices.Index(tickets, ticket)
-	if place >= 0 {
-		tickets = slices.Delete(tickets, place, place+1)
+	if r.wake && r.free() {
+		return r.passOn()
 	}
-	if handsOver {
-		tickets = s.notify(tickets, name)
-	}
-	admits := false
-	if handsOver && len(tickets) > 0 {
-		admits = free && transport.Reads(tickets[0])
-		if life := transport.ReservationOf(tickets[0]); life > 0 && free && s.find(key, now) == nil {
-			s.put(entry{key: key, text: transport.ReservedPrefix + tickets[0], expires: now + life.Milliseconds()})
-		}
-		tickets, woken = tickets[1:], 1
-	}
-	if woken == 1 || place == 0 {
-		tickets = s.notify(tickets, name+transport.NextSuffix)
-	}
-	if admits {
-		s.callReaders(name, tickets)
-	}
-	if len(tickets) != before {
-		s.setTickets(name, tickets, now)
-	}
-	return woken
-}
-
-// notify sends a message to the first client that is connected. It returns the tickets from that one on.
-func (s *Store) notify(tickets []string, message string) []string {
-	for i, ticket := range tickets {
-		if _, channel, _ := strings.Cut(ticket, "-"); s.Publish != nil && s.Publish(channel, message) {
-			return tickets[i:]
-		}
-	}
-	return nil
-}
-
-// callReaders wakes the readers before the first writer.
-func (s *Store) callReaders(name string, tickets []string) {
-	for i := 0; i < len(tickets) && transport.Reads(tickets[i]); i++ {
-		s.notify(tickets[i:i+1], name)
-	}
+	r.withdraw()
+	return reply{}
 }

@@ -1,0 +1,188 @@
+package transport
+
+import (
+	"slices"
+	"strconv"
+	"time"
+)
+
+// arguments is a [Request] as scripts/batch.lua takes it.
+type arguments struct {
+	counterKey  string     // if the request has a token
+	waitersKey  string     // if it has none; an acquire keeps it for its release
+	furtherKeys []any      // nil for an ordinary lock
+	action      string     // without the fields that depend on the batch
+	lifetimes   *lifetimes // if the request has a token
+}
+
+// lifetimes has the TTL and the retention of a request, and their texts in milliseconds.
+type lifetimes struct {
+	ttl, retention             time.Duration
+	ttlDigits, retentionDigits string
+}
+
+// noLifetimes is for batches of requests without a TTL.
+var noLifetimes = &lifetimes{}
+
+// prepare sets the arguments of a request, once for all masters.
+func (m *Masters) prepare(r *Request) {
+	if r.action != "" {
+		return
+	}
+	switch {
+	case r.Op == OpAcquire:
+		r.prepareAcquire()
+	case r.Op.hasToken():
+		r.counterKey = CounterKey(r.Name)
+	case r.waitersKey == "":
+		r.waitersKey = WaitersKey(r.Name)
+	}
+	if r.Strict {
+		r.counterKey, r.Retention = SharedCounterKey(r.Name), 0
+	}
+	if r.Op.hasToken() {
+		r.lifetimes = m.lifetimesOf(r)
+	}
+	if r.Kind != (Kind{}) {
+		r.furtherKeys = r.Kind.keys(r.Name)
+	}
+	switch plain := r.Kind == (Kind{}) && r.Ticket == "" && r.Keep == 0 && !r.Strict; {
+	case plain && r.Op == OpAcquire: // the token is enough
+	case plain && r.Op == OpRelease:
+		r.action = r.plainRelease()
+	default:
+		r.action = r.spellOut()
+	}
+}
+
+// prepareAcquire sets both keys and the token as the action, with one allocation.
+func (r *Request) prepareAcquire() {
+	var buffer [2*(512+10) + 20]byte
+	texts := appendSecondKey(buffer[:0], r.Name, waitersSuffix)
+	counter := len(texts)
+	texts = appendSecondKey(texts, r.Name, CounterSuffix)
+	token := len(texts)
+	all := string(strconv.AppendInt(texts, r.Token, 10))
+	r.waitersKey, r.counterKey, r.action = all[:counter], all[counter:token], all[token:]
+}
+
+func (m *Masters) lifetimesOf(r *Request) *lifetimes {
+	l := m.lastLifetimes.Load()
+	if l == nil || l.ttl != r.TTL || l.retention != r.Retention {
+		l = &lifetimes{r.TTL, r.Retention, milliseconds(r.TTL), milliseconds(r.Retention)}
+		m.lastLifetimes.Store(l)
+	}
+	return l
+}
+
+func milliseconds(d time.Duration) string { return strconv.FormatInt(d.Milliseconds(), 10) }
+
+// plainRelease is spellOut without an allocation.
+func (r *Request) plainRelease() string {
+	switch {
+	case !r.Wake:
+		return "release"
+	case r.Announce:
+		return "release wake announce"
+	}
+	return "release wake"
+}
+
+// spellOut returns the action of a request.
+func (r *Request) spellOut() string {
+	text := append(make([]byte, 0, 160), r.Op.String()...)
+	add := func(present bool, field, value string) {
+		if present {
+			text = append(append(append(text, ' '), field...), value...)
+		}
+	}
+	add(r.Op.hasToken(), "", strconv.FormatInt(r.Token, 10))
+	add(r.Ticket != "", "ticket=", r.Ticket)
+	add(r.Wake || r.Keep > 0, "wake", "")
+	add(r.Keep > 0, "keep=", milliseconds(r.Keep))
+	add(r.Slots > 0, "slots=", strconv.Itoa(int(r.Slots)))
+	add(r.Slots > 0, "slot=", strconv.Itoa(int(r.Slot)))
+	add(r.AnySlot, "any_slot", "")
+	add(r.Shared, "reader", "")
+	add(r.Wake && r.Keep == 0 && (r.Announce || r.Op == OpLeave), "announce", "")
+	add(r.Short, "short", "")
+	add(r.Strict && r.Op.hasToken(), "strict", "")
+	return string(text)
+}
+
+// footerFor returns the argument that says what the footer of the reply must have. It is "" if the batch needs no footer.
+func footerFor(batch []Call) any {
+	switch {
+	case slices.ContainsFunc(batch, func(c Call) bool { return c.Uptime }):
+		return "uptime"
+	case slices.ContainsFunc(batch, func(c Call) bool { return c.Op == OpAcquire }):
+		return "time"
+	}
+	return ""
+}
+
+func needsTime(c Call) bool { return c.Op != OpRelease || c.Shared || c.Uptime }
+
+// appendScript appends the command that runs the script for a batch. Strings are passed as pointers, because a string in an interface
+// would need an allocation.
+func appendScript(args []any, batch []Call, text bool) []any {
+	if text {
+		args = append(args, "EVAL", script)
+	} else {
+		args = append(args, "EVALSHA", scriptHash)
+	}
+	count := len(args)
+	args = appendKeys(append(args, nil), batch)
+	args[count] = len(args) - count - 1
+
+	common := commonLifetimes(batch)
+	keysBefore := 2 * len(batch)
+	for i := range batch {
+		r := batch[i].Request
+		args = append(args, &r.Value, r.actionIn(common, keysBefore))
+		keysBefore += len(r.furtherKeys)
+	}
+	if slices.ContainsFunc(batch, needsTime) {
+		args = append(args, &common.ttlDigits, &common.retentionDigits, footerFor(batch))
+	}
+	return args
+}
+
+func appendKeys(args []any, batch []Call) []any {
+	for i := range batch {
+		if r := batch[i].Request; r.Op.hasToken() {
+			args = append(args, &r.Name, &r.counterKey)
+		} else {
+			args = append(args, &r.Name, &r.waitersKey)
+		}
+	}
+	for i := range batch {
+		args = append(args, batch[i].furtherKeys...)
+	}
+	return args
+}
+
+// commonLifetimes returns the lifetimes that the batch names once, for all requests that have them.
+func commonLifetimes(batch []Call) *lifetimes {
+	for i := range batch {
+		if l := batch[i].lifetimes; l != nil {
+			return l
+		}
+	}
+	return noLifetimes
+}
+
+// actionIn returns the action of a request in a batch. keysBefore is the number of keys before its further keys.
+func (r *Request) actionIn(common *lifetimes, keysBefore int) *string {
+	var more string
+	if r.lifetimes != nil && *r.lifetimes != *common {
+		more = " lease=" + r.lifetimes.ttlDigits + " retention=" + r.lifetimes.retentionDigits
+	}
+	if r.furtherKeys != nil {
+		more += " keys=" + strconv.Itoa(keysBefore+1)
+	}
+	if more == "" {
+		return &r.action
+	}
+	return new(r.spellOut() + more)
+}

@@ -1,0 +1,83 @@
+package memory
+
+import (
+	"strings"
+
+	"github.com/quorumlock/quorumlock/redlock/transport"
+)
+
+// A serverError is a redis.Error.
+type serverError string
+
+func (e serverError) Error() string { return string(e) }
+func (serverError) RedisError()     {}
+
+var gone = reply{Status: transport.Gone}
+
+func failed(answer reply) bool { return answer.Err != nil || answer.Status != transport.Done }
+
+// read returns the entry of a key, or nil if the key is missing or has data of another type.
+func (r *request) read(key string) *entry {
+	if e := r.keys.find(key, r.nowMs); e != nil && e.kind != aList {
+		return e
+	}
+	return nil
+}
+
+// text returns the text of a key, or "".
+func (r *request) text(key string) string {
+	if e := r.read(key); e != nil {
+		return e.String()
+	}
+	return ""
+}
+
+func (r *request) free() bool { return r.read(r.key) == nil }
+
+// ours reports whether the key has the client's value.
+func (r *request) ours() bool { return r.value != "" && r.text(r.key) == r.value }
+
+// left works like PTTL for a key that exists.
+func (r *request) left(key string) int64 {
+	if expires := r.read(key).expires; expires != 0 {
+		return expires - r.nowMs
+	}
+	return -1
+}
+
+// refusal returns the reply for a key that does not have the client's value.
+func (r *request) refusal(key string) reply {
+	e := r.keys.find(key, r.nowMs)
+	switch {
+	case e == nil:
+		return gone
+	case e.kind == aList && e.expires > r.nowMs:
+		return reply{Status: transport.Held, Holder: "data of another type"}
+	case e.kind == aList:
+		return reply{Err: errWrongType}
+	}
+	holder, _, _ := strings.Cut(e.String(), "\n")
+	return reply{Status: transport.Held, Holder: holder}
+}
+
+// set writes a key and returns done, unless the key has data of another type.
+func (r *request) set(e entry, done reply) reply {
+	if old := r.keys.find(e.key, r.nowMs); old != nil && old.kind == aList {
+		return r.refusal(e.key)
+	}
+	r.keys.put(e)
+	return done
+}
+
+// delete deletes a key if it has this value, and reports whether it had.
+func (r *request) delete(key, value string) bool {
+	if e := r.read(key); e == nil || e.String() != value {
+		return false
+	}
+	r.keys.remove(key)
+	return true
+}
+
+func (r *request) publish(channel, message string) bool {
+	return r.keys.Publish != nil && r.keys.Publish(channel, message)
+}

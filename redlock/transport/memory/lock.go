@@ -1,0 +1,191 @@
+package memory
+
+import (
+	"strconv"
+	"time"
+
+	"github.com/quorumlock/quorumlock/redlock/transport"
+)
+
+// MaxCounter is above every counter. From this number on, a Lua number loses digits.
+const MaxCounter = 1 << 53
+
+// ErrCounter is the error for a counter whose key has other data.
+var ErrCounter error = serverError("ERR the fence counter is not a whole number below 2^53")
+
+const tolerance = int64(transport.Tolerance / time.Microsecond)
+
+// Counter returns the counter of a lock.
+func (s *Store) Counter(lock string, now time.Time) (transport.Token, error) {
+	return tokenIn(s.find(transport.CounterKey(lock), now.UnixMilli()))
+}
+
+// tokenIn returns the number in a key, or 0 if the key has no text.
+func tokenIn(e *entry) (transport.Token, error) {
+	switch {
+	case e == nil || e.kind == aList:
+		return 0, nil
+	case e.kind == aNumber && 0 <= e.number && e.number < MaxCounter:
+		return e.number, nil
+	}
+	n, err := strconv.ParseUint(e.String(), 10, 53)
+	if err != nil {
+		return 0, ErrCounter
+	}
+	return transport.Token(n), nil
+}
+
+func (r *request) counter() (transport.Token, error) {
+	e := r.read(r.counterKey)
+	if e == nil && !r.Strict {
+		return r.formerCounter(), nil
+	}
+	counted, err := tokenIn(e)
+	return max(r.floor, counted), err
+}
+
+func (r *request) leastCount() transport.Token { return r.now - tolerance }
+
+func (r *request) nextCounter(counted, proposal transport.Token) transport.Token {
+	far := proposal < r.now-tolerance || proposal > r.now+tolerance
+	if far && proposal > 0 {
+		proposal = r.now
+	}
+	return max(counted+1, proposal)
+}
+
+func (r *request) setCounter(counted transport.Token) reply {
+	if counted >= MaxCounter {
+		return reply{Err: ErrCounter}
+	}
+	var left int64
+	if r.read(r.counterKey) != nil {
+		left = r.left(r.counterKey)
+	}
+	stored := entry{key: r.counterKey, kind: aNumber, number: counted, zero: true}
+	if retention := r.Retention.Milliseconds(); left != -1 && retention != 0 {
+		ahead := max(counted-r.now-tolerance, 0)
+		life := max(left, retention+(ahead+999)/1000)
+		stored.expires, stored.zero = r.nowMs+life, life > (24*time.Hour).Milliseconds()
+	}
+	return r.set(stored, reply{Token: counted})
+}
+
+// leased returns the client's key with a new lease.
+func (r *request) leased() entry {
+	return entry{key: r.key, text: r.value, expires: expiry(r.nowMs, r.TTL.Milliseconds())}
+}
+
+// lost returns the reply for a holder whose key is missing.
+func (r *request) lost() reply {
+	if r.heir() != "" {
+		return gone
+	}
+	return r.refusal(r.key)
+}
+
+func (r *request) acquire() reply {
+	if taken := !r.free() && !r.ours() && !r.mayTake(); taken {
+		return r.refusal(r.key)
+	}
+	counted, err := r.counter()
+	if err != nil {
+		return reply{Err: err}
+	}
+	if r.ours() {
+		return reply{Token: counted}
+	}
+	done := r.setCounter(r.nextCounter(counted, r.Token))
+	if failed(done) {
+		return done
+	}
+	return r.set(r.leased(), done)
+}
+
+func (r *request) confirm() reply {
+	if !r.ours() {
+		return r.lost()
+	}
+	counted, err := r.counter()
+	if err != nil {
+		return reply{Err: err}
+	}
+	if counted > r.Token {
+		return reply{Status: transport.Ahead, Token: counted}
+	}
+	return r.setCounter(r.Token)
+}
+
+func (r *request) extend() reply {
+	if !r.ours() {
+		return r.lost()
+	}
+	counted, err := r.counter()
+	if err != nil {
+		return reply{Err: err}
+	}
+	longer := *r.read(r.key)
+	longer.expires = max(longer.expires, r.nowMs+r.TTL.Milliseconds())
+	r.keys.put(longer)
+	return r.setCounter(max(counted, r.Token))
+}
+
+func (r *request) repair() reply {
+	if taken := !r.free() && !r.ours() && r.heir() == ""; taken {
+		return r.refusal(r.key)
+	}
+	counted, err := r.counter()
+	if err != nil {
+		return reply{Err: err}
+	}
+	done := r.setCounter(max(counted, r.Token))
+	if failed(done) || r.ours() {
+		return done
+	}
+	return r.set(r.leased(), done)
+}
+
+// keep reports whether it has ended the client's lock.
+func (r *request) keep() bool {
+	if !r.ours() {
+		return false
+	}
+	life := r.Keep.Milliseconds()
+	if left := r.left(r.key); left >= 0 {
+		life = min(life, left)
+	}
+	if life == 0 {
+		return r.delete(r.key, r.value)
+	}
+	r.keys.put(entry{key: r.key, text: r.value + transport.KeptSuffix, expires: r.nowMs + life})
+	return true
+}
+
+func (r *request) passOn() reply {
+	woken := r.announce()
+	if r.wake {
+		reserves := r.Keep == 0 && !woken
+		woken = r.handOver(reserves) || woken
+	} else {
+		r.withdraw()
+	}
+	if woken {
+		return reply{Token: 1}
+	}
+	return reply{}
+}
+
+func (r *request) release() reply {
+	if r.cancel() {
+		r.passOn()
+		return gone
+	}
+	if r.Keep > 0 && r.keep() || r.Keep == 0 && r.delete(r.key, r.value) {
+		return r.passOn()
+	}
+	r.withdraw()
+	if repeated := r.Keep > 0 && r.text(r.key) == r.value+transport.KeptSuffix; repeated {
+		return reply{}
+	}
+	return r.refusal(r.key)
+}

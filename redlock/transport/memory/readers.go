@@ -1,0 +1,239 @@
+package memory
+
+import (
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/quorumlock/quorumlock/redlock/transport"
+)
+
+const (
+	gateLife          = 2 * time.Second
+	lastTokenLife     = time.Second
+	silentReservation = 500 * time.Millisecond
+)
+
+// readers has the functions of scripts/readers.lua.
+type readers struct{ *request }
+
+// A readerList is the list of a lock, as one client sees it.
+type readerList struct {
+	transport.Readers           // without the client's entry
+	exists            bool      // the key has a list
+	ownEnd            time.Time // zero if the client has no entry
+}
+
+func (l *readerList) hasOwn() bool    { return !l.ownEnd.IsZero() }
+func (l *readerList) hasOthers() bool { return len(l.Entries) > 0 }
+
+func (r readers) time() time.Time { return time.UnixMilli(r.nowMs) }
+
+func (r readers) lastTokenKey() string { return transport.LastSharedKey(r.Name) }
+
+func (r readers) hold() bool { return strings.HasPrefix(r.text(r.key), transport.SharedHolder+"\n") }
+
+func (r readers) unexpired(entries []transport.Reader) []transport.Reader {
+	return slices.DeleteFunc(entries, func(e transport.Reader) bool { return e.End.Before(r.time()) })
+}
+
+func (r readers) readList() (list readerList) {
+	if list.Readers, list.exists = transport.ParseReaders(r.text(r.key)); !list.exists {
+		return readerList{Readers: transport.Readers{Gate: r.time().Add(gateLife)}}
+	}
+	list.Entries = r.unexpired(list.Entries)
+	if own := slices.IndexFunc(list.Entries, func(e transport.Reader) bool { return e.Value == r.value }); own >= 0 {
+		list.ownEnd = list.Entries[own].End
+		list.Entries = slices.Delete(list.Entries, own, own+1)
+	}
+	return list
+}
+
+func (r readers) writeList(list readerList, done reply) reply {
+	if list.hasOwn() {
+		before := 0
+		for before < len(list.Entries) && list.Entries[before].End.After(list.ownEnd) {
+			before++
+		}
+		list.Entries = slices.Insert(list.Entries, before, transport.Reader{Value: r.value, End: list.ownEnd})
+	}
+	return r.set(entry{key: r.key, text: list.String(), expires: list.Entries[0].End.UnixMilli()}, done)
+}
+
+// allowWrites matters here only if the request then fails: the key lives a second longer.
+func (r readers) allowWrites() {
+	all, _ := transport.ParseReaders(r.text(r.key))
+	r.keys.put(entry{key: r.key, text: r.text(r.key), expires: all.Entries[0].End.Add(time.Second).UnixMilli()})
+}
+
+func (r readers) removeEntry(list readerList) reply {
+	list.ownEnd = time.Time{}
+	return r.writeList(list, reply{})
+}
+
+func (r readers) enter(list readerList, token, counted transport.Token) reply {
+	if list.hasOthers() && list.Token != token {
+		if list.hasOwn() {
+			r.removeEntry(list)
+		}
+		return r.refusal(r.key)
+	}
+	list.Token = token
+	if !list.hasOwn() {
+		list.ownEnd = r.time().Add(r.TTL)
+	}
+	done := r.setCounter(counted)
+	if failed(done) {
+		return done
+	}
+	return r.writeList(list, done)
+}
+
+func (r readers) writerBefore(ticket string) string {
+	for _, other := range r.tickets() {
+		if !transport.Reads(other) && (ticket == "" || other < ticket) {
+			return other
+		}
+	}
+	return ""
+}
+
+func (r readers) inTurn(list readerList) bool {
+	if list.exists {
+		return list.Gate.Before(r.time()) || r.writerBefore(r.ticket) == ""
+	}
+	if r.free() || r.mayTake() {
+		return true
+	}
+	return transport.Reads(r.heir()) && r.writerBefore(r.ticket) == ""
+}
+
+func (r readers) closesGate() bool { return r.ticket != "" && !transport.Reads(r.ticket) }
+
+func (r readers) acquire() reply {
+	list := r.readList()
+	if !list.hasOwn() && !r.inTurn(list) {
+		return r.refusal(r.key)
+	}
+	counted, err := r.counter()
+	if err != nil {
+		return reply{Err: err}
+	}
+	token := list.Token
+	if !list.exists && !r.closesGate() {
+		token, _ = tokenIn(r.read(r.lastTokenKey()))
+	}
+	if token != 0 && token == counted {
+		return r.enter(list, token, token)
+	}
+	if list.hasOwn() || list.hasOthers() {
+		return r.refusal(r.key)
+	}
+	token = r.nextCounter(counted, r.Token)
+	return r.enter(list, token, token)
+}
+
+// missing returns the reply for a reader without an entry.
+func (r readers) missing(list readerList) reply {
+	if list.exists {
+		return gone
+	}
+	return r.refusal(r.key)
+}
+
+func (r readers) confirm() reply {
+	list := r.readList()
+	if !list.hasOwn() {
+		return r.missing(list)
+	}
+	counted, err := r.counter()
+	if err != nil {
+		return reply{Err: err}
+	}
+	if counted > r.Token {
+		return reply{Status: transport.Ahead, Token: counted}
+	}
+	return r.enter(list, r.Token, r.Token)
+}
+
+func (r readers) renew(list readerList) reply {
+	counted, err := r.counter()
+	if err != nil {
+		return reply{Err: err}
+	}
+	if counted != r.Token {
+		counted = max(counted, r.Token, r.leastCount())
+	}
+	return r.enter(list, r.Token, counted)
+}
+
+func (r readers) extend() reply {
+	list := r.readList()
+	if !list.hasOwn() {
+		return r.missing(list)
+	}
+	if end := r.time().Add(r.TTL); end.After(list.ownEnd) {
+		list.ownEnd = end
+	}
+	r.allowWrites()
+	return r.renew(list)
+}
+
+func (r readers) repair() reply {
+	list := r.readList()
+	if hasWriter := !r.free() && !list.exists && r.heir() == ""; hasWriter {
+		return r.refusal(r.key)
+	}
+	return r.renew(list)
+}
+
+func (r readers) releaseLast(list readerList) reply {
+	writer := r.writerBefore("")
+	r.keys.remove(r.key)
+	done := r.passOn()
+	r.set(entry{key: r.lastTokenKey(), kind: aNumber, number: list.Token, expires: r.nowMs + lastTokenLife.Milliseconds()}, done)
+	if r.wake && !list.Gate.Before(r.time()) && writer != r.ticket && transport.ReservationOf(writer) > 0 {
+		r.reserve(writer, silentReservation)
+	}
+	return done
+}
+
+func (r readers) release() reply {
+	list := r.readList()
+	switch {
+	case !list.exists:
+		return r.request.release()
+	case !list.hasOwn():
+		return gone
+	case !list.hasOthers():
+		return r.releaseLast(list)
+	}
+	return r.removeEntry(list)
+}
+
+func (r readers) wait() reply {
+	list := r.readList()
+	passesWriter := r.free() && r.writerBefore(r.ticket) != ""
+	mayEnter := r.Shared && r.inTurn(list) && !passesWriter
+	maxQuiet := list.Gate.Sub(r.time()) + time.Millisecond
+	if list.hasOthers() && r.closesGate() {
+		list.Gate, maxQuiet = r.time().Add(gateLife), gateLife/2
+		r.writeList(list, reply{})
+	}
+	answer := r.request.wait()
+	if mayEnter {
+		return reply{}
+	}
+	if list.exists {
+		answer.Quiet = max(0, min(answer.Quiet, maxQuiet))
+	}
+	return answer
+}
+
+func (r readers) leave() reply {
+	answer := r.request.leave()
+	if r.wake && r.hold() {
+		r.callReaders()
+	}
+	return answer
+}
