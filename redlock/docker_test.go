@@ -10,8 +10,8 @@ import (
 	"github.com/ory/dockertest/v3"
 	"github.com/ory/dockertest/v3/docker"
 
-	dockermasters "github.com/quorumlock/quorumlock/chaos/masters/docker"
-	"github.com/quorumlock/quorumlock/chaos/masters/masterstest"
+	dockermasters "github.com/quorumlock/quorumlock/chaos/live/masters/docker"
+	"github.com/quorumlock/quorumlock/chaos/live/masters/masterstest"
 	"github.com/quorumlock/quorumlock/redlock"
 )
 

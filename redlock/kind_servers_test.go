@@ -4,8 +4,8 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/quorumlock/quorumlock/chaos/masters"
-	"github.com/quorumlock/quorumlock/chaos/masters/embedded"
+	"github.com/quorumlock/quorumlock/chaos/live/masters"
+	"github.com/quorumlock/quorumlock/chaos/live/masters/embedded"
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/fence"
 	"github.com/quorumlock/quorumlock/redlock/transport"

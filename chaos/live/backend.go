@@ -10,10 +10,10 @@ import (
 	"time"
 
 	"github.com/quorumlock/quorumlock/chaos"
-	"github.com/quorumlock/quorumlock/chaos/agent"
-	"github.com/quorumlock/quorumlock/chaos/cluster"
-	"github.com/quorumlock/quorumlock/chaos/masters"
-	"github.com/quorumlock/quorumlock/chaos/resource"
+	"github.com/quorumlock/quorumlock/chaos/live/agent"
+	"github.com/quorumlock/quorumlock/chaos/live/cluster"
+	"github.com/quorumlock/quorumlock/chaos/live/masters"
+	"github.com/quorumlock/quorumlock/chaos/live/resource"
 	"github.com/quorumlock/quorumlock/quorum"
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )

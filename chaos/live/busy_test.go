@@ -7,8 +7,8 @@ import (
 
 	"github.com/quorumlock/quorumlock/chaos"
 	"github.com/quorumlock/quorumlock/chaos/check"
-	"github.com/quorumlock/quorumlock/chaos/masters/embedded"
-	"github.com/quorumlock/quorumlock/chaos/masters/masterstest"
+	"github.com/quorumlock/quorumlock/chaos/live/masters/embedded"
+	"github.com/quorumlock/quorumlock/chaos/live/masters/masterstest"
 	"github.com/quorumlock/quorumlock/chaos/schemes"
 	"github.com/quorumlock/quorumlock/internal/testenv"
 )

@@ -3,8 +3,8 @@ package live
 import (
 	"context"
 
-	"github.com/quorumlock/quorumlock/chaos/agent"
-	"github.com/quorumlock/quorumlock/chaos/figures"
+	"github.com/quorumlock/quorumlock/chaos/check/figures"
+	"github.com/quorumlock/quorumlock/chaos/live/agent"
 )
 
 // MeasureDisk measures the locks per second of a scheme on masters without persistence, and on masters with appendfsync always.

@@ -6,9 +6,9 @@ import (
 	"fmt"
 	"testing"
 
-	"github.com/quorumlock/quorumlock/chaos/masters"
-	"github.com/quorumlock/quorumlock/chaos/masters/kinds"
-	"github.com/quorumlock/quorumlock/chaos/masters/masterstest"
+	"github.com/quorumlock/quorumlock/chaos/live/masters"
+	"github.com/quorumlock/quorumlock/chaos/live/masters/kinds"
+	"github.com/quorumlock/quorumlock/chaos/live/masters/masterstest"
 	"github.com/quorumlock/quorumlock/chaos/scenarios"
 )
 

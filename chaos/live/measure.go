@@ -8,10 +8,10 @@ import (
 	"time"
 
 	"github.com/quorumlock/quorumlock/chaos"
-	"github.com/quorumlock/quorumlock/chaos/agent"
-	"github.com/quorumlock/quorumlock/chaos/figures"
-	"github.com/quorumlock/quorumlock/chaos/masters"
-	"github.com/quorumlock/quorumlock/chaos/resource"
+	"github.com/quorumlock/quorumlock/chaos/check/figures"
+	"github.com/quorumlock/quorumlock/chaos/live/agent"
+	"github.com/quorumlock/quorumlock/chaos/live/masters"
+	"github.com/quorumlock/quorumlock/chaos/live/resource"
 	"github.com/quorumlock/quorumlock/internal/speed"
 )
 

@@ -4,10 +4,10 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/quorumlock/quorumlock/chaos/figures"
+	"github.com/quorumlock/quorumlock/chaos/check/figures"
 	"github.com/quorumlock/quorumlock/chaos/live"
-	"github.com/quorumlock/quorumlock/chaos/masters"
-	"github.com/quorumlock/quorumlock/chaos/masters/embedded"
+	"github.com/quorumlock/quorumlock/chaos/live/masters"
+	"github.com/quorumlock/quorumlock/chaos/live/masters/embedded"
 	"github.com/quorumlock/quorumlock/chaos/schemes"
 	"github.com/quorumlock/quorumlock/internal/testenv"
 )

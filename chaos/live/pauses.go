@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/quorumlock/quorumlock/chaos/figures"
+	"github.com/quorumlock/quorumlock/chaos/check/figures"
 	"github.com/quorumlock/quorumlock/redlock"
 )
 

@@ -6,8 +6,8 @@ import (
 	"fmt"
 
 	"github.com/quorumlock/quorumlock/chaos"
-	"github.com/quorumlock/quorumlock/chaos/agent"
 	"github.com/quorumlock/quorumlock/chaos/external"
+	"github.com/quorumlock/quorumlock/chaos/live/agent"
 )
 
 // ErrNeverGranted means that a lock program refused every attempt, and reported no error.

@@ -10,8 +10,8 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/quorumlock/quorumlock/chaos/cluster"
-	"github.com/quorumlock/quorumlock/chaos/masters"
+	"github.com/quorumlock/quorumlock/chaos/live/cluster"
+	"github.com/quorumlock/quorumlock/chaos/live/masters"
 	"github.com/quorumlock/quorumlock/chaos/peers/locks"
 	"github.com/quorumlock/quorumlock/internal/testenv"
 )

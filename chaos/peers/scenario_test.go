@@ -8,7 +8,7 @@ import (
 
 	"github.com/quorumlock/quorumlock/chaos"
 	"github.com/quorumlock/quorumlock/chaos/live"
-	"github.com/quorumlock/quorumlock/chaos/masters"
+	"github.com/quorumlock/quorumlock/chaos/live/masters"
 	"github.com/quorumlock/quorumlock/chaos/peers/locks"
 	"github.com/quorumlock/quorumlock/chaos/scenarios"
 	"github.com/quorumlock/quorumlock/internal/testenv"

@@ -9,8 +9,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/quorumlock/quorumlock/chaos/cluster"
-	"github.com/quorumlock/quorumlock/chaos/masters"
+	"github.com/quorumlock/quorumlock/chaos/live/cluster"
+	"github.com/quorumlock/quorumlock/chaos/live/masters"
 	"github.com/quorumlock/quorumlock/chaos/peers/locks"
 	"github.com/quorumlock/quorumlock/chaos/peers/servers"
 	"github.com/quorumlock/quorumlock/internal/testenv"

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/quorumlock/quorumlock/chaos/figures"
+	"github.com/quorumlock/quorumlock/chaos/check/figures"
 )
 
 // quietStallMS is the longest stall of a machine that has a free CPU.

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/quorumlock/quorumlock/chaos/figures"
+	"github.com/quorumlock/quorumlock/chaos/check/figures"
 )
 
 // The measurements in results.json.

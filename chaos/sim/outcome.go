@@ -3,7 +3,7 @@ package sim
 import (
 	"github.com/quorumlock/quorumlock/chaos"
 	"github.com/quorumlock/quorumlock/chaos/check"
-	"github.com/quorumlock/quorumlock/chaos/workload"
+	"github.com/quorumlock/quorumlock/chaos/scenarios/workload"
 )
 
 // Outcome is the result of a run.

@@ -9,7 +9,7 @@ import (
 
 	"github.com/quorumlock/quorumlock/chaos"
 	"github.com/quorumlock/quorumlock/chaos/check"
-	"github.com/quorumlock/quorumlock/chaos/workload"
+	"github.com/quorumlock/quorumlock/chaos/scenarios/workload"
 )
 
 // Play plays a scenario in virtual time, for a scheme under a guard. It calls each, which may be nil, for every event. The error is that of

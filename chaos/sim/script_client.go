@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/quorumlock/chaos"
-	"github.com/quorumlock/quorumlock/chaos/workload"
+	"github.com/quorumlock/quorumlock/chaos/scenarios/workload"
 )
 
 // scriptClient is a client of a scenario. It implements [chaos.BackendClient]. Each step is a process of the client's host, for which the

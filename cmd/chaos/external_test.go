@@ -13,8 +13,8 @@ import (
 	"testing"
 
 	"github.com/quorumlock/quorumlock/chaos"
-	"github.com/quorumlock/quorumlock/chaos/cluster"
 	"github.com/quorumlock/quorumlock/chaos/external"
+	"github.com/quorumlock/quorumlock/chaos/live/cluster"
 	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 

@@ -18,14 +18,14 @@ func TestRunIsInconclusiveIfAFaultHasNoEffect(t *testing.T) {
 	testenv.RedisServer(t)
 	testenv.Compiler(t)
 	overlay, err := mutants.Apply("../..",
-		mutants.Mutant{Name: "proxy-cuts-nothing", Package: "chaos/proxy", Patch: "Cut() {\n...\n- p.cut = true"},
-		mutants.Mutant{Name: "proxy-holds-nothing", Package: "chaos/proxy", Patch: "Hold(dir Direction) {\n...\n- p.modes[dir] = hold"},
-		mutants.Mutant{Name: "proxy-loses-no-reply", Package: "chaos/proxy", Patch: "LoseReply() {\n...\n- p.loseReply = true"},
+		mutants.Mutant{Name: "proxy-cuts-nothing", Package: "chaos/live/proxy", Patch: "Cut() {\n...\n- p.cut = true"},
+		mutants.Mutant{Name: "proxy-holds-nothing", Package: "chaos/live/proxy", Patch: "Hold(dir Direction) {\n...\n- p.modes[dir] = hold"},
+		mutants.Mutant{Name: "proxy-loses-no-reply", Package: "chaos/live/proxy", Patch: "LoseReply() {\n...\n- p.loseReply = true"},
 		// Each play would wait for 20 seconds until the proxy holds the write.
-		mutants.Mutant{Name: "short-wait", Package: "chaos/agent", Patch: "- (c.ctx, replyTimeout)\n+ (c.ctx, 1e9)\n...\ns.Requests.Held > 0"},
+		mutants.Mutant{Name: "short-wait", Package: "chaos/live/agent", Patch: "- (c.ctx, replyTimeout)\n+ (c.ctx, 1e9)\n...\ns.Requests.Held > 0"},
 	)
 	testenv.NoError(t, err)
-	const library = "../../chaos/masters/clocklib/clocklib.c"
+	const library = "../../chaos/live/masters/clocklib/clocklib.c"
 	source, err := os.ReadFile(library)
 	testenv.NoError(t, err)
 	overlay[library] = strings.Replace(string(source), "int64_t by = ", "int64_t by = 0 * ", 1) // a step adds nothing to the clock

@@ -15,7 +15,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/quorumlock/quorumlock/chaos/agent"
+	"github.com/quorumlock/quorumlock/chaos/live/agent"
 	"github.com/quorumlock/quorumlock/chaos/report"
 )
 

@@ -14,8 +14,8 @@ import (
 	"testing"
 
 	"github.com/quorumlock/quorumlock/chaos"
-	"github.com/quorumlock/quorumlock/chaos/agent"
 	"github.com/quorumlock/quorumlock/chaos/external/testlock"
+	"github.com/quorumlock/quorumlock/chaos/live/agent"
 	"github.com/quorumlock/quorumlock/chaos/report"
 	"github.com/quorumlock/quorumlock/internal/testenv"
 )

@@ -11,9 +11,9 @@ import (
 	"os"
 	"strings"
 
-	"github.com/quorumlock/quorumlock/chaos/masters"
-	"github.com/quorumlock/quorumlock/chaos/masters/docker"
-	"github.com/quorumlock/quorumlock/chaos/masters/kinds"
+	"github.com/quorumlock/quorumlock/chaos/live/masters"
+	"github.com/quorumlock/quorumlock/chaos/live/masters/docker"
+	"github.com/quorumlock/quorumlock/chaos/live/masters/kinds"
 	"github.com/quorumlock/quorumlock/internal/child"
 )
 

@@ -15,7 +15,7 @@ import (
 
 	"github.com/quorumlock/quorumlock/chaos"
 	"github.com/quorumlock/quorumlock/chaos/live"
-	"github.com/quorumlock/quorumlock/chaos/masters"
+	"github.com/quorumlock/quorumlock/chaos/live/masters"
 	"github.com/quorumlock/quorumlock/chaos/report"
 )
 

@@ -17,7 +17,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/quorumlock/chaos"
-	"github.com/quorumlock/quorumlock/chaos/cluster"
+	"github.com/quorumlock/quorumlock/chaos/live/cluster"
 	"github.com/quorumlock/quorumlock/internal/spelling"
 )
 

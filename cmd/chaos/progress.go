@@ -8,7 +8,7 @@ import (
 	"os"
 	"time"
 
-	"github.com/quorumlock/quorumlock/chaos/soak"
+	"github.com/quorumlock/quorumlock/chaos/live/soak"
 )
 
 // startBar shows the progress of a long task until stop is called: in place on a terminal, and as a line every ten seconds elsewhere.

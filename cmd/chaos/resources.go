@@ -12,8 +12,8 @@ import (
 
 	"github.com/quorumlock/quorumlock/chaos"
 	"github.com/quorumlock/quorumlock/chaos/live"
-	"github.com/quorumlock/quorumlock/chaos/masters"
-	"github.com/quorumlock/quorumlock/chaos/resource"
+	"github.com/quorumlock/quorumlock/chaos/live/masters"
+	"github.com/quorumlock/quorumlock/chaos/live/resource"
 )
 
 // The places of the protected resource.

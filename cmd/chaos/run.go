@@ -21,9 +21,9 @@ import (
 	"github.com/quorumlock/quorumlock/chaos"
 	"github.com/quorumlock/quorumlock/chaos/check"
 	"github.com/quorumlock/quorumlock/chaos/live"
-	"github.com/quorumlock/quorumlock/chaos/masters/embedded"
+	"github.com/quorumlock/quorumlock/chaos/live/masters/embedded"
+	"github.com/quorumlock/quorumlock/chaos/live/resource"
 	"github.com/quorumlock/quorumlock/chaos/report"
-	"github.com/quorumlock/quorumlock/chaos/resource"
 	"github.com/quorumlock/quorumlock/chaos/scenarios"
 )
 

@@ -19,9 +19,9 @@ import (
 
 	"github.com/quorumlock/quorumlock/chaos"
 	"github.com/quorumlock/quorumlock/chaos/check"
+	"github.com/quorumlock/quorumlock/chaos/live/soak"
 	"github.com/quorumlock/quorumlock/chaos/schemes"
 	"github.com/quorumlock/quorumlock/chaos/sim"
-	"github.com/quorumlock/quorumlock/chaos/soak"
 )
 
 // soakFlags has the flags of soak.

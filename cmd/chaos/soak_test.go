@@ -12,7 +12,7 @@ import (
 
 	"github.com/quorumlock/quorumlock/chaos"
 	"github.com/quorumlock/quorumlock/chaos/check"
-	"github.com/quorumlock/quorumlock/chaos/soak"
+	"github.com/quorumlock/quorumlock/chaos/live/soak"
 )
 
 func TestExpectedOfSoakFollowsTheSimulation(t *testing.T) {

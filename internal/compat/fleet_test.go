@@ -12,8 +12,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/quorumlock/quorumlock/chaos/masters"
-	"github.com/quorumlock/quorumlock/chaos/masters/masterstest"
+	"github.com/quorumlock/quorumlock/chaos/live/masters"
+	"github.com/quorumlock/quorumlock/chaos/live/masters/masterstest"
 	"github.com/quorumlock/quorumlock/internal/testenv"
 	"github.com/quorumlock/quorumlock/redlock"
 )

@@ -11,8 +11,8 @@ import (
 	"testing"
 
 	"github.com/quorumlock/quorumlock/chaos"
-	"github.com/quorumlock/quorumlock/chaos/masters"
-	"github.com/quorumlock/quorumlock/chaos/masters/masterstest"
+	"github.com/quorumlock/quorumlock/chaos/live/masters"
+	"github.com/quorumlock/quorumlock/chaos/live/masters/masterstest"
 	"github.com/quorumlock/quorumlock/chaos/report"
 	"github.com/quorumlock/quorumlock/chaos/schemes"
 	"github.com/quorumlock/quorumlock/chaos/sim"

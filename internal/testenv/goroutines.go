@@ -24,7 +24,7 @@ func NoMoreGoroutines(t testing.TB, than int) {
 // ClientGoroutines counts the goroutines without those of embedded masters and proxies, which have several for each connection.
 func ClientGoroutines() (n int) {
 	for stack := range strings.SplitSeq(stacks(), "\n\n") {
-		if !strings.Contains(stack, "/alicebob/miniredis/") && !strings.Contains(stack, "/chaos/proxy.") {
+		if !strings.Contains(stack, "/alicebob/miniredis/") && !strings.Contains(stack, "/chaos/live/proxy.") {
 			n++
 		}
 	}

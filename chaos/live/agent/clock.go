@@ -1,0 +1,66 @@
+package agent
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/quorumlock/quorumlock/chaos/live/masters"
+	"github.com/quorumlock/quorumlock/clock"
+)
+
+// Each fault of the client's clock is proved by a comparison with the clock of the machine.
+
+func (p *process) stepClock(d time.Duration) reply {
+	before := p.clockOffset()
+	p.clock.Step(d)
+	moved := p.clockOffset() - before
+	if tolerance := d.Abs() / 10; (moved - d).Abs() > tolerance { // the process may have been stopped between the readings
+		return failed(masters.NoEffect("its wall clock has moved by %v", moved))
+	}
+	return reply{Proof: p.describeOffset()}
+}
+
+// clockOffset returns how far the client's wall clock is ahead of the machine's.
+func (p *process) clockOffset() time.Duration { return time.Until(p.clock.Now().Wall) }
+
+func (p *process) describeOffset() string {
+	offset, direction := p.clockOffset(), "ahead of"
+	if offset < 0 {
+		offset, direction = -offset, "behind"
+	}
+	return fmt.Sprintf("it is %.3f s %s the machine's", offset.Seconds(), direction)
+}
+
+func (p *process) setClockRate(rate float64) reply {
+	if err := p.clock.SetRate(rate); err != nil {
+		return failed(err)
+	}
+	p.clockRate = rate
+	const (
+		measured  = 50 * time.Millisecond // by the machine's clock
+		tolerance = 0.001
+	)
+	machineBefore, ownBefore := p.readClocks()
+	time.Sleep(measured)
+	machineAfter, ownAfter := p.readClocks()
+	machine, own := machineAfter-machineBefore, ownAfter-ownBefore
+	if seen := own.Seconds() / machine.Seconds(); seen < rate-tolerance || seen > rate+tolerance {
+		return failed(masters.NoEffect("in %v its clock went on by %v", machine, own))
+	}
+	return reply{Proof: fmt.Sprintf("in %.1f ms it went on by %.1f ms", machine.Seconds()*1e3, own.Seconds()*1e3)}
+}
+
+// readClocks reads the machine's clock and the client's at nearly the same time. It tries again if the process was
+// interrupted between the readings.
+func (p *process) readClocks() (machine, own time.Duration) {
+	const attempts, fast = 100, 10 * time.Microsecond
+	for range attempts {
+		before := clock.System().Now().Boot
+		own = p.clock.Now().Boot
+		machine = clock.System().Now().Boot
+		if machine-before < fast {
+			break
+		}
+	}
+	return machine, own
+}

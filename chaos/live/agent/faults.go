@@ -1,0 +1,280 @@
+package agent
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"net"
+	"slices"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/quorumlock/quorumlock/chaos"
+	"github.com/quorumlock/quorumlock/chaos/live/masters"
+	"github.com/quorumlock/quorumlock/chaos/live/proxy"
+	"github.com/quorumlock/quorumlock/internal/await"
+)
+
+// Stop stops the process with SIGSTOP, and returns when the kernel has stopped it.
+func (c *Client) Stop() (proof string, err error) {
+	if c.stopped {
+		return "", masters.NoEffect("client %s is already stopped", c.Name)
+	}
+	if err := c.process.Stop(c.ctx); err != nil {
+		return "", fmt.Errorf("stop client %s: %w", c.Name, err)
+	}
+	c.stopped = true
+	return fmt.Sprintf("process %d is stopped", c.process.PID()), nil
+}
+
+// Continue continues a stopped process. If a step waits at a breakpoint, it returns the result of that step.
+func (c *Client) Continue() (*chaos.Grant, error) {
+	if err := c.process.Continue(c.ctx); err != nil {
+		return nil, fmt.Errorf("continue client %s: %w", c.Name, err)
+	}
+	c.stopped = false
+	if c.waiting == "" {
+		return nil, nil
+	}
+	r := request{Do: c.waiting}
+	c.waiting = ""
+	if c.held {
+		c.held = false
+		deliver(slices.Collect(maps.Values(c.links)))
+		got, err := c.receive(r)
+		return got.Grant, err
+	}
+	got, err := c.send(request{Do: doContinue})
+	return got.Grant, err
+}
+
+// Suspend stops the process for a time. A suspended machine would also stop its monotonic clock. Here that clock goes on, so
+// timers that are over fire at once instead of a moment later.
+func (c *Client) Suspend(d time.Duration) (proof string, err error) {
+	stopwatch := StartStopwatch()
+	if _, err := c.Stop(); err != nil {
+		return "", err
+	}
+	select {
+	case <-time.After(d):
+	case <-c.ctx.Done():
+		return "", context.Cause(c.ctx)
+	}
+	if _, err := c.Continue(); err != nil {
+		return "", err
+	}
+	return fmt.Sprintf("emulated by SIGSTOP; its boot-time clock went on by %v", stopwatch.Elapsed().Round(time.Millisecond)), nil
+}
+
+// Die kills the process with SIGKILL.
+func (c *Client) Die() (proof string, err error) {
+	if c.process.Ended() {
+		return "", masters.NoEffect("client %s is already dead", c.Name)
+	}
+	if err := c.process.Kill(c.ctx); err != nil {
+		return "", err
+	}
+	return fmt.Sprintf("process %d has ended: %v", c.process.PID(), c.process.Err()), nil
+}
+
+func (c *Client) StepClock(d time.Duration) (proof string, err error) {
+	return c.changeClock(request{Do: doStepClock, Step: d})
+}
+
+func (c *Client) SetClockRate(rate float64) (proof string, err error) {
+	return c.changeClock(request{Do: doSetClockRate, Rate: rate})
+}
+
+func (c *Client) changeClock(r request) (proof string, err error) {
+	if c.Program != "" {
+		return "", masters.Unsupported("the harness cannot change the clock of a lock program")
+	}
+	got, err := c.send(r)
+	return got.Proof, err
+}
+
+// linksTo returns the proxies between the client and some masters.
+func (c *Client) linksTo(names []string) ([]*proxy.Proxy, error) {
+	var all []*proxy.Proxy
+	for _, name := range names {
+		link, ok := c.links[name]
+		if !ok {
+			return nil, fmt.Errorf("client %s has no master %s", c.Name, name)
+		}
+		all = append(all, link)
+	}
+	return all, nil
+}
+
+// onLinks injects a fault into the links to some masters at once. apply gets a Redis client that uses the link.
+func (c *Client) onLinks(names []string, apply func(link *proxy.Proxy, client *redis.Client) error) error {
+	if _, err := c.linksTo(names); err != nil {
+		return err
+	}
+	err := await.Each(names, func(name string) error {
+		client, err := masters.NewClient(c.urls[name])
+		if err != nil {
+			return err
+		}
+		return errors.Join(apply(c.links[name], client), client.Close())
+	})
+	if err != nil {
+		return fmt.Errorf("the network of client %s: %w", c.Name, err)
+	}
+	return nil
+}
+
+const silence = 100 * time.Millisecond // without a reply to PING, proves that packets are lost
+
+// Partition loses all packets between the client and some masters. The proof is a PING without a reply.
+func (c *Client) Partition(names ...string) (proof string, err error) {
+	if c.NoPing {
+		return c.partitionOthers(names)
+	}
+	err = c.onLinks(names, func(link *proxy.Proxy, client *redis.Client) error {
+		link.Cut()
+		return masters.ProveSilence(c.ctx, client, silence)
+	})
+	return fmt.Sprintf("PING gets no reply within %v", silence), err
+}
+
+// partitionOthers is Partition for servers that do not reply to PING. The proof is a new connection that hangs.
+func (c *Client) partitionOthers(names []string) (proof string, err error) {
+	links, err := c.linksTo(names)
+	if err != nil {
+		return "", err
+	}
+	ctx, cancel := context.WithTimeout(c.ctx, replyTimeout)
+	defer cancel()
+	for _, link := range links {
+		link.Cut()
+		before := link.Stats().Hung // also of earlier partitions
+		conn, err := net.Dial("tcp", link.Addr())
+		if err != nil {
+			return "", err
+		}
+		_, err = link.Await(ctx, func(s proxy.Stats) bool { return s.Hung > before })
+		conn.Close()
+		if err != nil {
+			return "", masters.NoEffect("a new connection does not hang: %w", err)
+		}
+	}
+	return "new connections hang", nil
+}
+
+// Heal ends Partition.
+func (c *Client) Heal(names ...string) (proof string, err error) {
+	links, err := c.linksTo(names)
+	for _, link := range links {
+		link.Heal()
+	}
+	return "", err
+}
+
+// Drop loses the packets of one direction between the client and some masters. The proof is a PING without a reply, whose loss
+// the proxy has counted in that direction.
+func (c *Client) Drop(dir proxy.Direction, names ...string) (proof string, err error) {
+	err = c.onLinks(names, func(link *proxy.Proxy, client *redis.Client) error {
+		before := link.Stats()
+		link.Drop(dir)
+		if err := masters.ProveSilence(c.ctx, client, silence); err != nil {
+			return err
+		}
+		after := link.Stats()
+		if dir == proxy.Replies && after.Requests.Passed == before.Requests.Passed {
+			return masters.NoEffect("no request has reached the master")
+		}
+		if after.Of(dir).Swallowed == before.Of(dir).Swallowed {
+			return masters.NoEffect("no %v were lost", dir)
+		}
+		return nil
+	})
+	return fmt.Sprintf("PING gets no reply within %v, because only %v are lost", silence, dir), err
+}
+
+// EndDrop ends Drop.
+func (c *Client) EndDrop(dir proxy.Direction, names ...string) {
+	links, _ := c.linksTo(names)
+	for _, link := range links {
+		link.Release(dir)
+	}
+}
+
+// DelayAll delays each packet between the client and the servers by d, in both directions. It proves nothing.
+func (c *Client) DelayAll(d time.Duration) {
+	for _, link := range c.links {
+		link.Delay(proxy.Requests, d)
+		link.Delay(proxy.Replies, d)
+	}
+}
+
+// Delay delays each packet between the client and some masters by d, in both directions; 0 ends that. The proof is the time that
+// a PING takes.
+func (c *Client) Delay(d time.Duration, names ...string) (proof string, err error) {
+	times := make(chan time.Duration, len(names))
+	err = c.onLinks(names, func(link *proxy.Proxy, client *redis.Client) error {
+		link.Delay(proxy.Requests, d)
+		link.Delay(proxy.Replies, d)
+		if d == 0 {
+			return nil
+		}
+		ctx, cancel := context.WithTimeout(c.ctx, 10*d+time.Second)
+		defer cancel()
+		client.Ping(ctx) // opens the connection
+		start := time.Now()
+		err := client.Ping(ctx).Err()
+		took := time.Since(start)
+		if err != nil || took < 2*d {
+			return masters.NoEffect("PING took %v: %v", took, err)
+		}
+		times <- took
+		return nil
+	})
+	close(times)
+	shortest := time.Duration(0)
+	for took := range times {
+		if shortest == 0 || took < shortest {
+			shortest = took
+		}
+	}
+	return fmt.Sprintf("PING takes at least %v", shortest.Round(time.Millisecond)), err
+}
+
+// LoseReply loses the reply to the client's next request to a master, and its connection. LostReply proves it.
+func (c *Client) LoseReply(master string) (proof string, err error) {
+	links, err := c.linksTo([]string{master})
+	for _, link := range links {
+		link.LoseReply()
+	}
+	return "", err
+}
+
+func (c *Client) LostReply(master string) (proof string, err error) {
+	links, err := c.linksTo([]string{master})
+	if err != nil {
+		return "", err
+	}
+	s := links[0].Stats()
+	if s.Broken == 0 {
+		return "", masters.NoEffect("no reply of master %s to client %s was lost: %+v", master, c.Name, s)
+	}
+	return fmt.Sprintf("%d connection was reset before the reply", s.Broken), nil
+}
+
+// LoseNextReply is LoseReply, and waits until the reply is lost.
+func (c *Client) LoseNextReply(master string) (proof string, err error) {
+	links, err := c.linksTo([]string{master})
+	if err != nil {
+		return "", err
+	}
+	before := links[0].Stats().Broken
+	links[0].LoseReply()
+	ctx, cancel := context.WithTimeout(c.ctx, replyTimeout)
+	defer cancel()
+	if _, err := links[0].Await(ctx, func(s proxy.Stats) bool { return s.Broken > before }); err != nil {
+		return "", masters.NoEffect("master %s has not replied: %w", master, err)
+	}
+	return "its connection was reset before the reply", nil
+}

@@ -1,0 +1,246 @@
+package agent
+
+import (
+	"context"
+	"crypto/rand"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/quorumlock/quorumlock/chaos"
+	"github.com/quorumlock/quorumlock/chaos/external"
+	"github.com/quorumlock/quorumlock/chaos/live/masters"
+	"github.com/quorumlock/quorumlock/chaos/live/resource"
+	"github.com/quorumlock/quorumlock/chaos/scenarios/workload"
+	"github.com/quorumlock/quorumlock/chaos/schemes"
+	"github.com/quorumlock/quorumlock/clock"
+	"github.com/quorumlock/quorumlock/internal/await"
+	"github.com/quorumlock/quorumlock/redlock"
+	"github.com/quorumlock/quorumlock/redlock/transport"
+)
+
+// childVar is set in the environment of client processes.
+const childVar = "QUORUMLOCK_CHAOS_CLIENT"
+
+// RunClientIfChild runs a client and exits if the harness has started this process as a client. A program that starts clients
+// must call it first in main, and a test first in TestMain.
+func RunClientIfChild() {
+	if os.Getenv(childVar) == "" {
+		return
+	}
+	if err := serve(os.Stdin, os.Stdout); err != nil {
+		exit(err)
+	}
+	os.Exit(0)
+}
+
+// programFailed is the exit status of a client whose lock program has failed.
+const programFailed = 3
+
+// exit ends the client process, and leaves the error on its standard error.
+func exit(err error) {
+	if errors.Is(err, external.ErrProgram) {
+		fmt.Fprintln(os.Stderr, err)
+		os.Exit(programFailed)
+	}
+	fmt.Fprintln(os.Stderr, "client:", err)
+	os.Exit(1)
+}
+
+// process is the state of a client process. It carries out one request at a time. Beside that run the watch of the lease, a
+// write that was sent, and the workload.
+type process struct {
+	workload.Client
+	setup       setup
+	clock       *clock.Skewed
+	clockRate   float64
+	breakpoints *breakpoints
+
+	lease    *lease     // nil while the client has no lock
+	step     chan reply // the result of a request that waits at a breakpoint; nil if none does
+	sent     chan reply // the result of a write that was sent
+	workload *running
+}
+
+// serve carries out requests until in ends.
+func serve(in io.Reader, out io.Writer) error {
+	requests, replies := json.NewDecoder(in), json.NewEncoder(out)
+	var s setup
+	if err := requests.Decode(&s); err != nil {
+		return fmt.Errorf("read the setup: %w", err)
+	}
+	p, err := newProcess(s)
+	if err != nil {
+		return err
+	}
+	if err := replies.Encode(reply{}); err != nil {
+		return fmt.Errorf("reply to the setup: %w", err)
+	}
+	for {
+		var r request
+		if err := requests.Decode(&r); err != nil {
+			if errors.Is(err, io.EOF) {
+				return nil // the harness has ended this client; its lock expires
+			}
+			return fmt.Errorf("read a request: %w", err)
+		}
+		if err := replies.Encode(p.carryOut(r)); err != nil {
+			return fmt.Errorf("write a reply: %w", err)
+		}
+	}
+}
+
+func newProcess(s setup) (*process, error) {
+	p := &process{
+		setup:       s,
+		clock:       clock.NewSkewed(clock.System()),
+		clockRate:   1,
+		breakpoints: newBreakpoints(),
+	}
+	p.Client = workload.Client{
+		Host: p, Clock: p.clock, Lock: s.Lock, TTL: s.TTL, Resource: resource.Client{URL: s.Resource, Name: s.Name},
+	}
+	var err error
+	if s.Program != "" {
+		p.Locker, err = external.Start(s.Program, external.Open{Lock: s.Lock, TTLMS: s.TTL.Milliseconds(), Servers: s.Masters}, exit)
+	} else {
+		p.Locker, err = p.openScheme()
+	}
+	return p, err
+}
+
+// openScheme connects to the masters, and returns a client of the scheme.
+func (p *process) openScheme() (chaos.Locker, error) {
+	s := p.setup
+	scheme, err := schemes.ByName(s.Scheme)
+	if err != nil {
+		return nil, err
+	}
+	var clients []redis.UniversalClient
+	var all []transport.Master
+	for i, url := range s.Masters {
+		client, err := newRedisClient(url)
+		if err != nil {
+			return nil, err
+		}
+		clients = append(clients, client)
+		all = append(all, named{transport.NewRedis(client, i+1), masters.Name(i)})
+	}
+	connect(clients, time.Second<<s.Doublings)
+	return scheme.Open(chaos.Env{
+		Masters:   all,
+		At:        p.breakpoints.pass,
+		Redis:     &workload.Breakpoints{RawRedis: rawRedis(clients), Masters: len(clients), Pass: p.breakpoints.pass},
+		Clock:     p.clock,
+		Random:    rand.Reader,
+		TTL:       s.TTL,
+		Client:    s.Name,
+		Doublings: s.Doublings,
+	})
+}
+
+// named is a master whose name in errors is that of the scenario. It embeds the concrete type, because an interface would hide
+// the optional methods, such as Subscribe.
+type named struct {
+	*transport.Redis
+	name string
+}
+
+func (n named) Name() string { return n.name }
+
+// connect opens a connection to every master that replies, as a client that has run for a while would have.
+func connect(clients []redis.UniversalClient, timeout time.Duration) {
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
+	defer cancel()
+	await.Each(clients, func(c redis.UniversalClient) error { return c.Ping(ctx).Err() }) // a later command reports an error
+}
+
+func (p *process) carryOut(r request) reply {
+	switch r.Do {
+	case doAcquire:
+		return p.runUntil(r.At, func() reply { return reply{Grant: p.acquire(r.Timeout)} })
+	case doContinue:
+		return p.continueStep()
+	case doStepClock:
+		return p.stepClock(r.Step)
+	case doSetClockRate:
+		return p.setClockRate(r.Rate)
+	case doAwaitWrite:
+		if p.sent == nil {
+			return failed(errors.New("no write was sent"))
+		}
+		return <-p.sent
+	case doBenchmark:
+		return p.benchmark(r.Times, max(r.Callers, 1))
+	case doStartWorkload:
+		return p.startWorkload(r)
+	case doAwaitBreak, doCheckWorkload, doEndWorkload, doAwaitWorkload:
+		return p.controlWorkload(r)
+	}
+	if p.lease == nil {
+		return failed(errors.New("the client has no lock"))
+	}
+	switch r.Do {
+	case doCheck:
+		return reply{Remaining: p.lease.hold.Remaining()}
+	case doAwaitLoss:
+		return reply{Lost: p.lease.awaitLoss(r.Timeout)}
+	case doRead:
+		found, err := p.Resource.Read(p.lease.hold.Token())
+		return reply{Found: found}.withError(err)
+	case doWrite:
+		return p.write(p.lease.hold.Token(), r)
+	case doSendWrite:
+		token := p.lease.hold.Token()
+		p.sent = make(chan reply, 1)
+		go func() { p.sent <- p.write(token, r) }()
+		return reply{}
+	case doExtend:
+		return p.runUntil(r.At, func() reply {
+			p.breakpoints.pass(chaos.BeforeExtend)
+			return reply{Grant: p.Extend(p.lease.hold, p.clockRate)}
+		})
+	case doRelease:
+		hold := p.lease.hold
+		p.lease = nil
+		// The masters show whether a late release deletes another client's lock. Its error depends on the scheme.
+		return p.runUntil(r.At, func() reply { hold.Release(context.Background()); return reply{} })
+	}
+	return failed(errors.New("unknown request"))
+}
+
+func (p *process) write(token redlock.Token, r request) reply {
+	found, err := p.Resource.Write(token, r.Base, r.Value)
+	return reply{Found: found}.withError(err)
+}
+
+// runUntil runs a step until it ends or waits at a breakpoint.
+func (p *process) runUntil(at chaos.Point, run func() reply) reply {
+	p.breakpoints.set(at)
+	p.step = make(chan reply, 1)
+	go func(result chan<- reply) { result <- run() }(p.step)
+	select {
+	case <-p.breakpoints.reached:
+		return reply{At: at}
+	case result := <-p.step:
+		p.step = nil
+		p.breakpoints.set("")
+		return result
+	}
+}
+
+// continueStep continues what waits at a breakpoint. It waits for the result of a step, but not for the end of a workload.
+func (p *process) continueStep() reply {
+	p.breakpoints.resume <- struct{}{}
+	if p.step == nil {
+		return reply{}
+	}
+	result := <-p.step
+	p.step = nil
+	return result
+}

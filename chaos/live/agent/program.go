@@ -1,0 +1,89 @@
+package agent
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/quorumlock/quorumlock/chaos"
+	"github.com/quorumlock/quorumlock/chaos/live/masters"
+	"github.com/quorumlock/quorumlock/chaos/live/proxy"
+)
+
+// A lock program has no breakpoints. So the network holds what it sends or receives, and then the client is stopped.
+
+// stopProgram sends a request, and stops the client at a point inside.
+func (c *Client) stopProgram(r request, at chaos.Point) error {
+	var reached func() (bool, error)
+	direction := proxy.Replies
+	switch at {
+	case chaos.FirstAnswer:
+		reached = c.IsGranted
+	case chaos.BeforeExtend, chaos.BeforeDelete:
+		direction = proxy.Requests
+		reached = func() (bool, error) { return true, nil }
+	default:
+		return masters.Unsupported("the harness cannot stop a lock program at the point %s", at)
+	}
+	links := slices.Collect(maps.Values(c.links))
+	for _, link := range links {
+		link.Hold(direction)
+	}
+	if err := c.process.Requests.Encode(r); err != nil {
+		return c.withStderr(err)
+	}
+	if err := c.awaitHeld(links, direction, r, reached); err != nil {
+		return err
+	}
+	c.waiting, c.held = r.Do, true
+	_, err := c.Stop()
+	return err
+}
+
+// awaitHeld returns when the network holds bytes of the program, and reached returns true. Until then it delivers them.
+func (c *Client) awaitHeld(links []*proxy.Proxy, direction proxy.Direction, r request, reached func() (bool, error)) error {
+	tick := time.NewTicker(time.Millisecond)
+	defer tick.Stop()
+	for {
+		select {
+		case got := <-c.process.Replies:
+			deliver(links)
+			if got.Err != nil {
+				return fmt.Errorf("client %s: %s: %w", c.Name, r.Do, got.Err)
+			}
+			if r.Do == doExtend && got.Grant.Granted {
+				return masters.Unsupported("%v: its extend sends nothing to a master", chaos.ErrNoExtend)
+			}
+			return fmt.Errorf("client %s has ended its %s before the network could hold it", c.Name, r.Do)
+		case <-c.process.Done():
+			_, err := c.receive(r)
+			return err
+		case <-c.ctx.Done():
+			return c.ctx.Err()
+		case <-tick.C:
+		}
+		for _, link := range links {
+			if s := link.Stats(); s.Of(direction).Held == 0 {
+				continue
+			}
+			if ok, err := reached(); ok || err != nil {
+				return err
+			}
+			link.Release(direction)
+			_, err := link.Await(c.ctx, func(s proxy.Stats) bool { return s.Of(direction).Held == 0 })
+			link.Hold(direction)
+			if err != nil {
+				return err
+			}
+		}
+	}
+}
+
+// deliver delivers what the network holds.
+func deliver(links []*proxy.Proxy) {
+	for _, link := range links {
+		link.Release(proxy.Requests)
+		link.Release(proxy.Replies)
+	}
+}

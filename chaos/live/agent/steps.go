@@ -1,0 +1,112 @@
+package agent
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/quorumlock/quorumlock/chaos"
+	"github.com/quorumlock/quorumlock/chaos/live/proxy"
+	"github.com/quorumlock/quorumlock/internal/await"
+)
+
+var actionOf = map[chaos.Call]action{chaos.CallAcquire: doAcquire, chaos.CallExtend: doExtend, chaos.CallRelease: doRelease}
+
+// Interrupt implements [chaos.SteppedClient]. Requests that wait in the network together are one round trip.
+func (c *Client) Interrupt(call chaos.Call, roundTrips int) (held bool, grant *chaos.Grant, err error) {
+	r := request{Do: actionOf[call]}
+	links := slices.Collect(maps.Values(c.links))
+	for _, link := range links {
+		link.Hold(proxy.Requests)
+	}
+	if err := c.process.Requests.Encode(r); err != nil {
+		return false, nil, c.withStderr(err)
+	}
+	served := map[*proxy.Proxy]int{} // round trips
+	for done, atOnce := 0, true; ; {
+		waiting, grant, err := c.awaitRequests(links, r, atOnce)
+		if len(waiting) == 0 {
+			deliver(links)
+			return false, grant, err
+		}
+		atOnce = len(waiting) > 1
+		switch late := behind(waiting, served); {
+		case len(late) > 0:
+			waiting = late
+		case done == roundTrips:
+			c.waiting, c.held = r.Do, true
+			return true, nil, nil
+		default:
+			done++
+		}
+		for _, link := range waiting {
+			served[link]++
+		}
+		if err := await.Each(waiting, c.deliverRoundTrip); err != nil {
+			return false, nil, err
+		}
+	}
+}
+
+// behind returns the links whose requests have missed a round trip of the other links.
+func behind(waiting []*proxy.Proxy, served map[*proxy.Proxy]int) []*proxy.Proxy {
+	most := 0
+	for _, link := range waiting {
+		most = max(most, served[link])
+	}
+	return slices.DeleteFunc(slices.Clone(waiting), func(link *proxy.Proxy) bool { return served[link] == most })
+}
+
+// awaitRequests waits until links hold requests, and returns these links. If the client may ask all masters at once, it waits a moment
+// for the other links. If the call ends first, it returns the call's result.
+func (c *Client) awaitRequests(links []*proxy.Proxy, r request, atOnce bool) ([]*proxy.Proxy, *chaos.Grant, error) {
+	idle := func(link *proxy.Proxy) bool { return link.Stats().Requests.Held == 0 }
+	polls := 10 << c.Doublings // for the other links; much shorter than a usual timeout
+	for {
+		select {
+		case got := <-c.process.Replies:
+			if got.Err != nil {
+				return nil, nil, fmt.Errorf("client %s: %s: %w", c.Name, r.Do, got.Err)
+			}
+			return nil, got.Grant, nil
+		case <-c.process.Done():
+			_, err := c.receive(r)
+			return nil, nil, err
+		case <-c.ctx.Done():
+			return nil, nil, context.Cause(c.ctx)
+		case <-time.After(time.Millisecond):
+		}
+		waiting := slices.DeleteFunc(slices.Clone(links), idle)
+		if len(waiting) == 0 {
+			continue
+		}
+		if polls--; !atOnce || polls == 0 || len(waiting) == len(links) {
+			return waiting, nil, nil
+		}
+	}
+}
+
+// deliverRoundTrip delivers the requests that a link holds. Their replies wait until the link holds requests again, so that the client's
+// next request cannot slip through.
+func (c *Client) deliverRoundTrip(link *proxy.Proxy) error {
+	link.Hold(proxy.Replies)
+	link.Release(proxy.Requests)
+	ctx, cancel := context.WithTimeout(c.ctx, c.TTL/4) // a connection that the client has closed may get no reply
+	defer cancel()
+	link.Await(ctx, func(s proxy.Stats) bool { return s.Requests.Held == 0 && s.Replies.Held > 0 })
+	link.Hold(proxy.Requests)
+	link.Release(proxy.Replies)
+	return context.Cause(c.ctx)
+}
+
+// Sent returns how many bytes the client has sent to each server.
+func (c *Client) Sent() map[string]int64 {
+	sent := map[string]int64{}
+	for name, link := range c.links {
+		requests := link.Stats().Requests
+		sent[name] = requests.Passed + requests.Held
+	}
+	return sent
+}

@@ -1,0 +1,78 @@
+package agent
+
+import (
+	"context"
+	"errors"
+	"math/rand/v2"
+	"time"
+
+	"github.com/quorumlock/quorumlock/chaos"
+	"github.com/quorumlock/quorumlock/chaos/scenarios/workload"
+)
+
+// running is a workload that runs beside the requests.
+type running struct {
+	end    context.CancelFunc // ends it after the current iteration
+	done   chan struct{}      // closed at its end, when writes and err are valid
+	writes int                // acknowledged by the resource
+	err    error
+}
+
+func (p *process) startWorkload(r request) reply {
+	p.breakpoints.set(r.At)
+	ctx, end := context.WithCancel(context.Background())
+	w := &running{end: end, done: make(chan struct{})}
+	p.workload = w
+	go func() {
+		defer close(w.done)
+		w.writes, w.err = p.Run(ctx, r.Workload, r.Times)
+	}()
+	return reply{}
+}
+
+// Elapsed implements workload.Host.
+func (p *process) Elapsed() time.Duration { return p.setup.Stopwatch.Elapsed() }
+
+// Random implements workload.Host.
+func (p *process) Random(d time.Duration) time.Duration { return rand.N(d) }
+
+// Think implements workload.Host. The client may wait at a breakpoint before its write.
+func (p *process) Think(chaos.Hold) error {
+	p.Sleep(workload.ThinkTime)
+	p.breakpoints.pass(chaos.BeforeWrite)
+	return nil
+}
+
+// controlWorkload carries out a request about the workload.
+func (p *process) controlWorkload(r request) reply {
+	w := p.workload
+	if w == nil {
+		return failed(errors.New("the client runs no workload"))
+	}
+	switch r.Do {
+	case doAwaitBreak:
+		if r.At != "" {
+			p.breakpoints.set(r.At)
+		}
+		select {
+		case <-p.breakpoints.reached:
+		case <-w.done:
+			if w.err != nil {
+				return failed(w.err)
+			}
+			return failed(errors.New("the workload has ended before the breakpoint"))
+		}
+	case doCheckWorkload:
+		select {
+		case <-w.done:
+			return failed(w.err)
+		default:
+		}
+	case doEndWorkload:
+		w.end()
+	case doAwaitWorkload:
+		<-w.done
+		return reply{Writes: w.writes}.withError(w.err)
+	}
+	return reply{}
+}

@@ -1,0 +1,124 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"sync/atomic"
+	"time"
+
+	"github.com/quorumlock/quorumlock/chaos/live/masters"
+	"github.com/quorumlock/quorumlock/internal/child"
+)
+
+// Server is one server of a [Cluster]. Its methods must not run at the same time.
+type Server struct {
+	*masters.Server
+	system    System
+	args, env []string
+}
+
+// process is a program that runs one server.
+type process struct {
+	*child.Dialog[event]
+	stderr child.Tail
+	leads  atomic.Bool // by its latest report
+}
+
+func (p *process) Log() string { return p.stderr.String() }
+
+// event is a line that the program prints: a report of the server's state, or the reply to a request.
+type event struct {
+	Leader *bool  `json:"leader"`
+	TimeUS int64  `json:"time_us"`
+	Error  string `json:"error"`
+}
+
+func (s *Server) process() *process { return s.Process.(*process) }
+
+// URL returns what a lock program needs to connect to the server at addr, such as a proxy's address.
+func (s *Server) URL(addr string) string { return addr }
+
+// start starts the process, and returns when the server replies to clients.
+func (s *Server) start(ctx context.Context) (err error) {
+	cmd := exec.Command("sh", append([]string{"-c", "exec " + s.system.Command + ` --dir "$0" "$@"`, s.Dir}, s.args...)...)
+	p := new(process)
+	cmd.Env, cmd.Stderr = append(os.Environ(), s.env...), &p.stderr
+	cmd.WaitDelay = time.Second // a child of the program may keep its standard error open
+	p.Dialog, err = child.StartDialog(cmd, func(e event) bool {
+		if e.Leader != nil {
+			p.leads.Store(*e.Leader)
+		}
+		return e.Leader == nil
+	})
+	if err == nil {
+		s.Process = p
+		_, err = s.receive(ctx) // that the server is ready
+	}
+	if err != nil {
+		return fmt.Errorf("start %s %s: %w", s.system.Name, s.Name(), err)
+	}
+	return nil
+}
+
+// receive waits for the next reply. It kills a process that does not reply, so that its standard error is complete.
+func (s *Server) receive(ctx context.Context) (event, error) {
+	ctx, cancel := context.WithTimeout(ctx, serverTimeout)
+	defer cancel()
+	select {
+	case e := <-s.process().Replies:
+		return e, nil
+	case <-s.Process.Done():
+		return event{}, fmt.Errorf("%w: %s", s.Ended(), s.Process.Log())
+	case <-ctx.Done():
+		err := errors.Join(context.Cause(ctx), s.Kill(context.WithoutCancel(ctx)))
+		return event{}, fmt.Errorf("it does not reply: %w: %s", err, s.Process.Log())
+	}
+}
+
+// time returns the wall clock as the server reads it.
+func (s *Server) time(ctx context.Context) (time.Time, error) {
+	if err := s.process().Requests.Encode(map[string]string{"do": "time"}); err != nil {
+		return time.Time{}, err
+	}
+	e, err := s.receive(ctx)
+	if err == nil && e.Error != "" {
+		err = masters.Unsupported("%s", e.Error)
+	}
+	return time.UnixMicro(e.TimeUS), err
+}
+
+func (s *Server) leads() bool { return s.process().leads.Load() && !s.Paused && s.Ended() == nil }
+
+// Restart starts a killed server again, with its data and its wall clock. It returns when the server replies to clients. A server does so
+// only while most servers of its cluster run, so after the death of all of them the caller must restart them at the same time.
+func (s *Server) Restart(ctx context.Context) (err error) {
+	if s.Ended() == nil {
+		return fmt.Errorf("restart %s %s: it is not down", s.system.Name, s.Name())
+	}
+	return s.start(ctx)
+}
+
+// StepClock moves the server's wall clock by d. The proof is the time that the server itself reads.
+func (s *Server) StepClock(ctx context.Context, d time.Duration) (proof string, err error) {
+	before, err := s.time(ctx)
+	if err != nil {
+		return "", err
+	}
+	read := time.Now()
+	if err := s.Server.StepClock(d); err != nil {
+		return "", err
+	}
+	after, err := s.time(ctx)
+	if err != nil {
+		return "", err
+	}
+	moved := after.Sub(before) - time.Since(read)
+	if (moved - d).Abs() > d.Abs()/2 {
+		return "", masters.NoEffect("the clock of %s %s should move by %v and moved by %v", s.system.Name, s.Name(), d, moved)
+	}
+	const layout = "15:04:05.000"
+	return fmt.Sprintf("the server read %s and then %s", before.Format(layout), after.Format(layout)), nil
+}

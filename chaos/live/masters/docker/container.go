@@ -1,0 +1,188 @@
+package docker
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/ory/dockertest/v3"
+	"github.com/ory/dockertest/v3/docker"
+
+	"github.com/quorumlock/quorumlock/chaos/live/masters"
+	"github.com/quorumlock/quorumlock/internal/child"
+)
+
+// ownerLabel is on every container, with the name of the process that started it.
+const ownerLabel = "quorumlock.harness"
+
+const (
+	removeTimeout = time.Minute // including the wait for a free slot
+	cleanTimeout  = 15 * time.Second
+)
+
+// slots limits how many containers start or end at once. An engine that had to remove dozens at once stopped replying, and
+// dozens that start at once are all late.
+var slots = make(chan struct{}, 4)
+
+// acquireSlot waits for a slot. If ctx ends first, the caller goes on without one, and its request fails.
+func acquireSlot(ctx context.Context) (release func()) {
+	select {
+	case slots <- struct{}{}:
+		return func() { <-slots }
+	case <-ctx.Done():
+		return func() {}
+	}
+}
+
+// container is a redis-server in a container. Every start of a master has a new one.
+type container struct {
+	engine *engine
+	id     string
+	done   chan struct{}
+	err    error // how it ended; valid when done is closed
+}
+
+// Run starts a container.
+func (e *engine) Run(ctx context.Context, l masters.Launch) (masters.ServerProcess, error) {
+	name := fmt.Sprintf("quorumlock-%d-%s-%08x", os.Getpid(), l.Master, rand.Uint32())
+	id, err := e.start(ctx, name, l)
+	if err != nil {
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), removeTimeout)
+		defer cancel()
+		return nil, errors.Join(err, e.remove(ctx, name))
+	}
+	c := &container{engine: e, id: id, done: make(chan struct{})}
+	go c.wait()
+	return c, nil
+}
+
+// start returns the ID of a new container. The request to the engine ignores ctx: if it were canceled, the container could
+// exist or not.
+func (e *engine) start(ctx context.Context, name string, l masters.Launch) (id string, err error) {
+	defer acquireSlot(ctx)()
+	if ctx.Err() != nil {
+		return "", context.Cause(ctx)
+	}
+	repository, tag := e.splitImage()
+	options := &dockertest.RunOptions{
+		Name:       name,
+		Repository: repository,
+		Tag:        tag,
+		Entrypoint: []string{"redis-server"}, // not a script of the image
+		Cmd:        l.Args,
+		Env:        l.Env,
+		WorkingDir: l.Dir,
+		User:       fmt.Sprintf("%d:%d", os.Getuid(), os.Getgid()),
+		Labels:     map[string]string{ownerLabel: child.Owner()},
+	}
+	r, err := e.pool.RunWithOptions(options, func(c *docker.HostConfig) {
+		c.NetworkMode = "host"
+		c.Mounts = []docker.HostMount{{Type: "bind", Source: l.Root, Target: l.Root}}
+	})
+	if err != nil {
+		return "", fmt.Errorf("start a container of image %s: %w", e.image, err)
+	}
+	return r.Container.ID, nil
+}
+
+// wait waits for the end of the container.
+func (c *container) wait() {
+	defer close(c.done)
+	status, err := c.engine.slow.WaitContainer(c.id)
+	if err == nil {
+		err = fmt.Errorf("exit status %d", status)
+	}
+	c.err = err
+}
+
+func (c *container) Done() <-chan struct{} { return c.done }
+func (c *container) Err() error            { return c.err }
+
+func (c *container) Kill(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, removeTimeout)
+	defer cancel()
+	if err := c.engine.remove(ctx, c.id); err != nil {
+		return err
+	}
+	select {
+	case <-c.done:
+		return nil
+	case <-ctx.Done():
+		return fmt.Errorf("container %.12s still runs after it was removed: %w", c.id, ctx.Err())
+	}
+}
+
+func (c *container) Stop(context.Context) error { return c.engine.pool.Client.PauseContainer(c.id) }
+
+func (c *container) Continue(context.Context) error {
+	return c.engine.pool.Client.UnpauseContainer(c.id)
+}
+
+func (c *container) Log() string {
+	var text bytes.Buffer
+	err := c.engine.pool.Client.Logs(docker.LogsOptions{
+		Container: c.id, OutputStream: &text, ErrorStream: &text, Stdout: true, Stderr: true, Tail: "20",
+	})
+	if err != nil {
+		fmt.Fprint(&text, err)
+	}
+	return text.String()
+}
+
+// remove ends a container like SIGKILL, and deletes it with its volumes. A container that does not exist is not an error.
+func (e *engine) remove(ctx context.Context, container string) error {
+	defer acquireSlot(ctx)()
+	// An engine sometimes never replies to one of these requests, and replies at once to the next.
+	for {
+		attempt, cancel := context.WithTimeout(ctx, removeTimeout/4)
+		err := e.slow.RemoveContainer(docker.RemoveContainerOptions{ID: container, Force: true, RemoveVolumes: true, Context: attempt})
+		timedOut := attempt.Err() != nil
+		cancel()
+		if _, none := errors.AsType[*docker.NoSuchContainer](err); none || err == nil {
+			return nil
+		}
+		if !timedOut || ctx.Err() != nil {
+			return fmt.Errorf("remove container %.12s: %w", container, err)
+		}
+	}
+}
+
+// RemoveAbandoned removes the containers of harnesses that were killed, because the engine does not end them.
+func RemoveAbandoned(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, cleanTimeout)
+	defer cancel()
+	e, err := connectEngine()
+	if err != nil {
+		return err
+	}
+	all, err := e.containers(ctx)
+	if err != nil {
+		return fmt.Errorf("list the containers of harnesses that were killed: %w", err)
+	}
+	errs := make([]error, len(all))
+	var removing sync.WaitGroup
+	for i, c := range all {
+		if child.HasEnded(c.Labels[ownerLabel]) {
+			removing.Go(func() { errs[i] = e.remove(ctx, c.ID) })
+		}
+	}
+	removing.Wait()
+	errs = slices.DeleteFunc(errs, func(err error) bool { return err == nil })
+	if len(errs) == 0 {
+		return nil
+	}
+	return fmt.Errorf("%d containers of harnesses that were killed: %w", len(errs), errs[0])
+}
+
+// containers lists the containers that any harness has started, in any state.
+func (e *engine) containers(ctx context.Context) ([]docker.APIContainers, error) {
+	return e.slow.ListContainers(docker.ListContainersOptions{
+		All: true, Filters: map[string][]string{"label": {ownerLabel}}, Context: ctx,
+	})
+}

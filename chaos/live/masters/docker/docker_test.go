@@ -1,0 +1,108 @@
+package docker
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/quorumlock/quorumlock/chaos/live/masters"
+	"github.com/quorumlock/quorumlock/internal/child"
+	"github.com/quorumlock/quorumlock/internal/testenv"
+)
+
+var (
+	bounded = testenv.Bounded
+	must    = testenv.NoError
+)
+
+// findTestEngine returns the machine's engine, or skips the test.
+func findTestEngine(t *testing.T) *engine {
+	t.Helper()
+	e, err := findEngine(bounded(t))
+	if err != nil {
+		testenv.Missing(t, err.Error())
+	}
+	return e
+}
+
+// wantContainers checks how many containers this test has, in any state.
+func wantContainers(t *testing.T, e *engine, n int, when string) {
+	t.Helper()
+	all, err := e.containers(bounded(t))
+	must(t, err)
+	var names []string
+	for _, c := range all {
+		if c.Labels[ownerLabel] == child.Owner() {
+			names = append(names, c.Names...)
+		}
+	}
+	if len(names) != n {
+		t.Errorf("%s there are containers %q, want %d", when, names, n)
+	}
+}
+
+func TestAvailablePullsOnlyIfAllowedAndNamesTheMissingImage(t *testing.T) {
+	var pulled atomic.Bool
+	engine := http.NewServeMux() // has no image
+	engine.HandleFunc("GET /version", func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, `{"ApiVersion": "1.41"}`) })
+	engine.HandleFunc("POST /images/create", func(w http.ResponseWriter, r *http.Request) {
+		pulled.Store(true)
+		http.NotFound(w, r)
+	})
+	serveEngine(t, engine)
+	t.Setenv(imageVar, "none:1")
+	for setting, want := range map[string]bool{"": true, "1": true, "0": false} {
+		t.Setenv(pullVar, setting)
+		_, err := Kind.Available(bounded(t))
+		testenv.ErrorIs(t, err, masters.ErrUnsupported)
+		testenv.ErrorContains(t, err, "none:1")
+		if got := pulled.Swap(false); got != want {
+			t.Errorf("%s=%s: pulled %v, want %v", pullVar, setting, got, want)
+		}
+	}
+}
+
+func TestSplitImageAcceptsARegistryWithAPort(t *testing.T) {
+	for image, want := range map[string][2]string{
+		"redis":                    {"redis", "latest"},
+		"redis:7.4":                {"redis", "7.4"},
+		"localhost:5000/redis":     {"localhost:5000/redis", "latest"},
+		"localhost:5000/redis:7.4": {"localhost:5000/redis", "7.4"},
+	} {
+		repository, tag := (&engine{image: image}).splitImage()
+		if repository != want[0] || tag != want[1] {
+			t.Errorf("%s: %s and %s", image, repository, tag)
+		}
+	}
+}
+
+func TestEveryServerHasOneContainerUntilItsEnd(t *testing.T) {
+	e := findTestEngine(t)
+	all, err := masters.Start(bounded(t), masters.Config{Kind: Kind, N: 2, Persistence: masters.AOFAlways, Dir: t.TempDir()})
+	must(t, err)
+	wantContainers(t, e, 2, "after the start")
+	must(t, all[0].Kill(bounded(t)))
+	wantContainers(t, e, 1, "after a kill")
+	must(t, all[0].Restart(bounded(t)))
+	wantContainers(t, e, 2, "after a restart")
+	must(t, errors.Join(all[0].Close(), all[1].Close()))
+	wantContainers(t, e, 0, "after the end")
+}
+
+func TestACanceledStartLeavesNoContainer(t *testing.T) {
+	e := findTestEngine(t)
+	testenv.LeavesNoGoroutine(t)
+	for _, after := range []time.Duration{0, 20 * time.Millisecond, 100 * time.Millisecond} {
+		ctx, cancel := context.WithTimeout(t.Context(), after)
+		all, _ := masters.Start(ctx, masters.Config{Kind: Kind, N: 3, Dir: t.TempDir()})
+		cancel()
+		for _, m := range all { // the start was faster
+			must(t, m.Close())
+		}
+		wantContainers(t, e, 0, "after "+after.String())
+	}
+}

@@ -1,0 +1,168 @@
+// Package embedded runs Redis masters as miniredis in this process, for machines without redis-server.
+//
+// Keys, scripts and TTLs behave as in Redis. Pauses and evictions are emulated. There is no replication, no append-only file,
+// and of INFO only the uptime.
+package embedded
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/alicebob/miniredis/v2"
+	"github.com/alicebob/miniredis/v2/server"
+	"github.com/redis/go-redis/v9"
+
+	"github.com/quorumlock/quorumlock/chaos/live/masters"
+	"github.com/quorumlock/quorumlock/chaos/live/proxy"
+)
+
+// Kind runs each master as a miniredis.
+var Kind masters.Kind = kind{}
+
+// KindWithUptime is Kind, but the masters report from the start that they have been up for that long.
+func KindWithUptime(uptime time.Duration) masters.Kind { return kind{uptime} }
+
+type kind struct{ uptime time.Duration }
+
+func (kind) String() string { return "embedded" }
+
+func (kind) Available(context.Context) (string, error) {
+	return "embedded masters (miniredis, in this process)", nil
+}
+
+func (k kind) Prepare(_ context.Context, _ string, persistence masters.Persistence) (masters.StartFunc, error) {
+	return func(ctx context.Context, name string) (*masters.Master, error) {
+		return masters.StartOnFreePort(ctx, name, func(addr string, client *redis.Client) (masters.Backend, error) {
+			return &backend{addr: addr, client: client, persistence: persistence, uptime: k.uptime}, nil
+		})
+	}, nil
+}
+
+// backend is a miniredis behind a proxy. The proxy has the master's address, and holds its connections during a pause.
+type backend struct {
+	addr        string
+	client      *redis.Client
+	persistence masters.Persistence
+	uptime      time.Duration // to report after the first start
+	clock       wallClock
+	redis       *miniredis.Miniredis // keeps its data while it is down; nil if it has none
+	front       *proxy.Proxy         // nil while the master is down
+}
+
+func (b *backend) Start(ctx context.Context) error {
+	b.clock.setBootTime(b.uptime)
+	if err := b.startRedis(); err != nil {
+		return err
+	}
+	var err error
+	if b.front, err = proxy.Listen(b.addr, b.redis.Addr()); err != nil {
+		b.redis.Close()
+		if errors.Is(err, syscall.EADDRINUSE) {
+			err = fmt.Errorf("%w: %w", masters.ErrPortTaken, err)
+		}
+		return err
+	}
+	b.uptime = 0
+	return masters.AwaitReply(ctx, b.client, b.Ended)
+}
+
+// startRedis starts a miniredis on a port of its own, with the data that it has kept.
+func (b *backend) startRedis() error {
+	if b.redis == nil {
+		b.redis = miniredis.NewMiniRedis()
+		b.clock.start(b.redis)
+	} else {
+		// Its last Close has canceled the context of blocking commands.
+		b.redis.Ctx, b.redis.CtxCancel = context.WithCancel(context.Background())
+	}
+	if err := b.redis.StartAddr("127.0.0.1:0"); err != nil {
+		return err
+	}
+	b.redis.Server().SetPreHook(b.clock.hook(b.redis))
+	return nil
+}
+
+func (b *backend) Ended() error { return nil }
+
+func (b *backend) Kill(context.Context) error {
+	if b.front == nil {
+		return nil
+	}
+	err := b.front.Close()
+	b.front = nil
+	if b.persistence == masters.NoPersistence {
+		b.redis.Close()
+		b.redis = nil
+		return err
+	}
+	// Redis keeps no scripts across a restart.
+	b.redis.Server().Dispatch(server.NewPeer(bufio.NewWriter(io.Discard)), []string{"SCRIPT", "FLUSH"})
+	b.redis.Close()
+	return err
+}
+
+func (b *backend) LosePower(ctx context.Context) (string, error) {
+	if b.persistence == masters.AOFEverysec {
+		return "", fmt.Errorf("%w: it has no file to cut back", masters.ErrKind)
+	}
+	return "emulated", b.Kill(ctx)
+}
+
+func (b *backend) Pause(context.Context) (string, error) {
+	b.front.Hold(proxy.Requests)
+	b.front.Hold(proxy.Replies)
+	return "emulated: its connections are held; ", nil
+}
+
+func (b *backend) Resume(context.Context) error {
+	b.front.Release(proxy.Requests)
+	b.front.Release(proxy.Replies)
+	return nil
+}
+
+func (b *backend) StepClock(d time.Duration) error {
+	b.clock.step(b.redis, d)
+	return nil
+}
+
+// Evict deletes the keys, because miniredis cannot limit its memory.
+func (b *backend) Evict(_ context.Context, policy string, keys []string) (string, error) {
+	for _, key := range keys {
+		if !b.redis.Exists(key) {
+			return "", masters.NoEffect("key %s does not exist", key)
+		}
+		if strings.HasPrefix(policy, "volatile-") && b.redis.TTL(key) == 0 {
+			return "", masters.NoEffect("key %s has no TTL, so %s keeps it", key, policy)
+		}
+	}
+	for _, key := range keys {
+		b.redis.Del(key)
+	}
+	return "emulated: deleted in place of an eviction by " + policy + ": " + strings.Join(keys, " and "), nil
+}
+
+// Reset puts an empty miniredis in the place of this one. Clients see no restart: the uptime goes on.
+func (b *backend) Reset(context.Context) error {
+	b.redis.Close()
+	b.redis = nil
+	b.clock.reset()
+	if err := b.startRedis(); err != nil {
+		return err
+	}
+	b.front.Redirect(b.redis.Addr())
+	return nil
+}
+
+func (b *backend) Log() string { return "" }
+
+func (b *backend) Close() error {
+	err := b.Kill(context.Background())
+	b.redis = nil
+	return err
+}

@@ -1,0 +1,117 @@
+package masters
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"net"
+	"net/url"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/quorumlock/quorumlock/chaos/live/masters/gate"
+	"github.com/quorumlock/quorumlock/redlock"
+)
+
+// existing is the kind of masters that another user runs. Their address and their client lead to a [gate.Gate], so no caller
+// can reach more than the keys of the run.
+type existing struct {
+	urls []string
+	lock string // in the name of every key of the run
+}
+
+// Existing returns the kind of the masters with these URLs: redis://user:password@host:port/database. Master A is the first.
+// No error shows a password.
+func Existing(urls []string) Kind {
+	// No other run and no other user has this name.
+	return existing{urls, fmt.Sprintf("%s-%016x", defaultLock, rand.Uint64())}
+}
+
+func (e existing) String() string { return "existing" }
+
+// Available connects to the masters, and returns an error if the lock's client refuses them. It leaves no key.
+func (e existing) Available(ctx context.Context) (string, error) {
+	const needed = 5 // by the schemes
+	if len(e.urls) < needed {
+		return "", fmt.Errorf("%d masters are given, and the schemes need %d", len(e.urls), needed)
+	}
+	ctx, cancel := context.WithTimeout(ctx, startTimeout)
+	defer cancel()
+	var clients []redis.UniversalClient
+	for i := range e.urls {
+		m, err := e.connect(ctx, Name(i))
+		if err != nil {
+			return "", err
+		}
+		defer m.Close()
+		clients = append(clients, m.client)
+	}
+	locks, err := redlock.New(clients)
+	if err != nil {
+		return "", err
+	}
+	defer locks.Close()
+	if _, err := locks.Check(ctx); err != nil {
+		return "", err
+	}
+	return fmt.Sprintf("%d masters of another user: the harness injects no faults into them", len(e.urls)), nil
+}
+
+func (e existing) Prepare(context.Context, string, Persistence) (StartFunc, error) {
+	return e.connect, nil
+}
+
+func (e existing) connect(ctx context.Context, name string) (*Master, error) {
+	i := int(name[0] - 'A')
+	if i >= len(e.urls) {
+		return nil, fmt.Errorf("only %d masters are given", len(e.urls))
+	}
+	u, err := url.Parse(e.urls[i])
+	if err != nil {
+		return nil, errors.New("the URL of a master is invalid")
+	}
+	if u.Scheme != "redis" {
+		return nil, Unsupported("%s: the harness can only relay redis://", u.Redacted())
+	}
+	options, err := clientOptions(e.urls[i])
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", u.Redacted(), err)
+	}
+	g, err := gate.Open(ctx, gate.Config{Addr: options.Addr, Database: options.DB, Lock: e.lock})
+	if err != nil {
+		return nil, fmt.Errorf("master %s: %w", name, err)
+	}
+	u.Host = g.Addr()
+	// The options keep the master's own address, which errors show.
+	options.Dialer = func(ctx context.Context, network, _ string) (net.Conn, error) {
+		return new(net.Dialer).DialContext(ctx, network, g.Addr())
+	}
+	client := redis.NewClient(options)
+	if err := client.Ping(ctx).Err(); err != nil {
+		return nil, errors.Join(fmt.Errorf("master %s: %w", name, err), client.Close(), g.Close())
+	}
+	return &Master{name: name, url: *u, client: client, backend: ownKeys{client: client, gate: g}, external: true, up: true}, nil
+}
+
+// ownKeys is the Backend of a master that another user runs. A Master calls only Reset, Close and Log.
+type ownKeys struct {
+	Backend
+	client *redis.Client
+	gate   *gate.Gate
+}
+
+func (k ownKeys) Log() string { return "" }
+
+func (k ownKeys) Close() error {
+	ctx, cancel := context.WithTimeout(context.Background(), resetTimeout)
+	defer cancel()
+	return errors.Join(k.Reset(ctx), k.gate.Close())
+}
+
+func (k ownKeys) Reset(ctx context.Context) error {
+	if err := k.gate.DeleteKeys(ctx, k.client); err != nil {
+		return fmt.Errorf("delete the keys of the harness: %w", err)
+	}
+	return nil
+}

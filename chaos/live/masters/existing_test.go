@@ -1,0 +1,52 @@
+package masters_test
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/quorumlock/quorumlock/chaos/live/masters"
+	"github.com/quorumlock/quorumlock/chaos/live/masters/masterstest"
+)
+
+func TestFaultsOfExistingMastersAreUnsupported(t *testing.T) {
+	urls := masterstest.StartExisting(t)
+	ctx := bounded(t)
+	m := take(t, newPool(t, masters.Existing(urls)), 1, masters.NoPersistence)[0]
+	for op, err := range map[string]error{
+		"kill":      m.Kill(ctx),
+		"restart":   m.Restart(ctx),
+		"power":     second(m.PowerLoss(ctx)),
+		"pause":     second(m.Pause(ctx)),
+		"resume":    m.Resume(ctx),
+		"step":      second(m.StepClock(ctx, time.Minute)),
+		"evict":     second(m.Evict(ctx, "allkeys-lru", "lock")),
+		"a replica": second(m.StartReplica(ctx)),
+	} {
+		mustBe(t, err, masters.ErrUnsupported)
+		mustSay(t, err, op)
+	}
+}
+
+func TestReturnDeletesOnlyTheKeysOfTheHarness(t *testing.T) {
+	urls := masterstest.StartExisting(t)
+	p := newPool(t, masters.Existing(urls))
+	if warning := p.Warning(); !strings.Contains(warning, p.Lock()) || strings.Contains(warning, masterstest.Password) {
+		t.Errorf("the warning is %q", warning)
+	}
+	all := take(t, p, 1, masters.NoPersistence)
+	owner, err := masters.NewClient(urls[0])
+	must(t, err)
+	defer owner.Close()
+	masterstest.Do(t, owner, "SET", "quorumlock-chaos", "of another user")
+	byURL, err := masters.NewClient(all[0].URL(all[0].Addr()))
+	must(t, err)
+	defer byURL.Close()
+	mustSay(t, byURL.FlushAll(bounded(t)).Err(), "NOPERM")
+	mustSay(t, all[0].Client().FlushAll(bounded(t)).Err(), "NOPERM")
+	do(t, all[0], "SET", p.Lock()+":fence", "1")
+	must(t, p.Return(all))
+	if keys := masterstest.Do(t, owner, "KEYS", "*"); keys != "quorumlock-chaos" {
+		t.Errorf("the keys are %q", keys)
+	}
+}

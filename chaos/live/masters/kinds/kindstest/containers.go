@@ -1,0 +1,11 @@
+//go:build containers
+
+package kindstest
+
+import (
+	"github.com/quorumlock/quorumlock/chaos/live/masters"
+	"github.com/quorumlock/quorumlock/chaos/live/masters/docker"
+)
+
+// A container takes about a second to start, so these variants have a run of their own: make test-containers.
+func init() { kinds = []masters.Kind{docker.Kind} }

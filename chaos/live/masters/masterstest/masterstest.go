@@ -1,0 +1,109 @@
+// Package masterstest gives masters to tests. [Take] lends them from a pool, which is much cheaper than [Start].
+package masterstest
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/quorumlock/quorumlock/chaos/live/masters"
+	"github.com/quorumlock/quorumlock/chaos/live/masters/embedded"
+	"github.com/quorumlock/quorumlock/internal/testenv"
+)
+
+// Need skips the test unless this machine can run masters of a kind.
+func Need(t testing.TB, kind masters.Kind) {
+	t.Helper()
+	if kind == masters.Process {
+		testenv.RedisServer(t)
+	}
+	if _, err := kind.Available(t.Context()); err != nil {
+		testenv.Missing(t, err.Error())
+	}
+}
+
+// NeedClock skips the test unless this machine can run masters of a kind, and change their clocks.
+func NeedClock(t testing.TB, kind masters.Kind) {
+	t.Helper()
+	Need(t, kind)
+	if kind != embedded.Kind {
+		testenv.Compiler(t)
+	}
+}
+
+// Start starts new masters that end with the test, and checks that the test leaves no goroutine.
+func Start(t testing.TB, c masters.Config) []*masters.Master {
+	t.Helper()
+	testenv.LeavesNoGoroutine(t)
+	all, err := masters.Start(testenv.Bounded(t), c)
+	testenv.NoError(t, err)
+	for _, m := range all {
+		t.Cleanup(func() { testenv.NoError(t, m.Close()) })
+	}
+	return all
+}
+
+// NewPool returns a pool that is closed at the end of the test.
+func NewPool(t testing.TB, kind masters.Kind) *masters.Pool {
+	t.Helper()
+	testenv.LeavesNoGoroutine(t)
+	p := masters.NewPool(kind, t.TempDir())
+	t.Cleanup(func() { testenv.NoError(t, p.Close()) })
+	return p
+}
+
+// URLs returns the URL of each master. user is empty, a name, or a name with a colon and a password.
+func URLs(all []*masters.Master, user string) (urls []string) {
+	if user != "" {
+		user += "@"
+	}
+	for _, m := range all {
+		urls = append(urls, "redis://"+user+m.Addr())
+	}
+	return urls
+}
+
+// Words splits a command at its spaces.
+func Words(command string) (words []any) {
+	for word := range strings.FieldsSeq(command) {
+		words = append(words, word)
+	}
+	return words
+}
+
+// Do sends one command and returns the reply as text, with a space between the elements of an array.
+func Do(t testing.TB, client *redis.Client, command ...any) string {
+	t.Helper()
+	reply, err := client.Do(testenv.Bounded(t), command...).Result()
+	testenv.NoError(t, err)
+	if array, ok := reply.([]any); ok {
+		return strings.TrimSuffix(fmt.Sprintln(array...), "\n")
+	}
+	return fmt.Sprint(reply)
+}
+
+// Password is that of the masters of StartExisting.
+const Password = "s3cret"
+
+// StartExisting starts five masters as another user would run them, with a password and a database, and returns their URLs.
+func StartExisting(t testing.TB) (urls []string) {
+	t.Helper()
+	Need(t, masters.Process)
+	for _, m := range Start(t, masters.Config{Kind: masters.Process, N: 5, Dir: t.TempDir()}) {
+		Do(t, m.Client(), "CONFIG", "SET", "requirepass", Password)
+		urls = append(urls, "redis://:"+Password+"@"+m.Addr()+"/3")
+	}
+	return urls
+}
+
+// Encode returns a command as Redis reads it from a connection.
+func Encode(command ...string) string {
+	var b strings.Builder
+	fmt.Fprintf(&b, "*%d\r\n", len(command))
+	for _, word := range command {
+		fmt.Fprintf(&b, "$%d\r\n%s\r\n", len(word), word)
+	}
+	return b.String()
+}

@@ -1,0 +1,153 @@
+package masters
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"time"
+
+	"github.com/quorumlock/quorumlock/chaos/live/proxy"
+	"github.com/quorumlock/quorumlock/internal/await"
+)
+
+// Replica is a redis-server that copies a master's data through a proxy. It has the methods of a Master, and is named after
+// its master: "A-replica". The master's Close closes it too.
+type Replica struct {
+	*Master
+	source *Master
+	link   *proxy.Proxy
+}
+
+// StartReplica starts a replica of the master, and returns when it has all the data of the master.
+func (m *Master) StartReplica(ctx context.Context) (r *Replica, err error) {
+	_, err = m.do("start a replica of", func() (string, error) {
+		s, ok := m.backend.(*redisServer)
+		if !ok {
+			return "", fmt.Errorf("%w: it has no replication", ErrKind)
+		}
+		r = &Replica{source: m}
+		if err := r.start(ctx, s.group.start); err != nil {
+			return "", errors.Join(err, r.Close())
+		}
+		m.replicas = append(m.replicas, r)
+		return "", nil
+	})
+	return r, err
+}
+
+func (r *Replica) start(ctx context.Context, start StartFunc) (err error) {
+	if r.link, err = proxy.New(r.source.Addr()); err != nil {
+		return err
+	}
+	if r.Master, err = start(ctx, r.source.name+"-replica"); err != nil {
+		return err
+	}
+	host, port, err := net.SplitHostPort(r.link.Addr())
+	if err != nil {
+		return err
+	}
+	if err := r.client.Do(ctx, "REPLICAOF", host, port).Err(); err != nil {
+		return err
+	}
+	return r.awaitSync(ctx)
+}
+
+// closeReplicas closes all replicas of a master. The caller holds its mu.
+func (m *Master) closeReplicas() error {
+	err := await.Each(m.replicas, (*Replica).Close)
+	m.replicas = nil
+	return err
+}
+
+// awaitSync waits until the replica has all the data of the master.
+func (r *Replica) awaitSync(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, startTimeout)
+	defer cancel()
+	tick := time.NewTicker(2 * time.Millisecond)
+	defer tick.Stop()
+	for {
+		link, err := info(ctx, r.client, "replication", "master_link_status")
+		if err != nil {
+			return err
+		}
+		behind, err := r.bytesBehind(ctx)
+		if link == "up" && behind == 0 && err == nil {
+			return nil
+		}
+		select {
+		case <-tick.C:
+		case <-ctx.Done():
+			return fmt.Errorf("the replica of master %s lacks data: %w: link %s, %d bytes behind, %v",
+				r.source.name, context.Cause(ctx), link, behind, err)
+		}
+	}
+}
+
+// bytesBehind returns how much of the master's replication stream the replica has not received.
+func (r *Replica) bytesBehind(ctx context.Context) (int, error) {
+	sent, err1 := infoNumber(ctx, r.source.client, "replication", "master_repl_offset")
+	received, err2 := infoNumber(ctx, r.client, "replication", "slave_repl_offset")
+	return sent - received, errors.Join(err1, err2)
+}
+
+// publish makes the master send something to its replicas: it sends them every published message.
+func (r *Replica) publish(ctx context.Context) error {
+	return r.source.client.Publish(ctx, "quorumlock-replica", ".").Err()
+}
+
+// Cut waits until the replica has all data, and then loses everything that the master sends it, until the replica is closed.
+// The proof is a message that is lost. Another message must arrive before: a master sends nothing to a new replica until the
+// replica has acknowledged its first copy, so an earlier cut would lose nothing.
+func (r *Replica) Cut(ctx context.Context) (proof string, err error) {
+	if err := errors.Join(r.publish(ctx), r.awaitSync(ctx)); err != nil {
+		return "", err
+	}
+	r.link.Cut()
+	lost := r.link.Stats().Replies.Swallowed
+	if err := r.publish(ctx); err != nil {
+		return "", err
+	}
+	ctx, cancel := context.WithTimeout(ctx, startTimeout)
+	defer cancel()
+	if _, err := r.link.Await(ctx, func(s proxy.Stats) bool { return s.Replies.Swallowed > lost }); err != nil {
+		return "", NoEffect("the replica of master %s has lost nothing: %w", r.source.name, err)
+	}
+	behind, err := r.bytesBehind(ctx)
+	if err != nil {
+		return "", err
+	}
+	if behind <= 0 {
+		return "", NoEffect("the replica of master %s is %d bytes behind", r.source.name, behind)
+	}
+	return fmt.Sprintf("the replica is %d bytes behind after a PUBLISH", behind), nil
+}
+
+// Promote makes the replica a master.
+func (r *Replica) Promote(ctx context.Context) (proof string, err error) {
+	err = r.client.Do(ctx, "REPLICAOF", "NO", "ONE").Err()
+	var role string
+	if err == nil {
+		role, err = info(ctx, r.client, "replication", "role")
+	}
+	if err == nil && role != "master" {
+		err = NoEffect("its role is %q", role)
+	}
+	if err != nil {
+		return "", fmt.Errorf("promote the replica of master %s: %w", r.source.name, err)
+	}
+	keys, err := r.client.DBSize(ctx).Result()
+	return fmt.Sprintf("INFO replication: role:master; it has %d keys", keys), err
+}
+
+// Close closes the replica and its proxy.
+func (r *Replica) Close() error {
+	var err error
+	if r.link != nil {
+		err = r.link.Close()
+	}
+	if r.Master != nil {
+		err = errors.Join(err, r.Master.Close())
+	}
+	return err
+}

@@ -1,0 +1,226 @@
+package soak
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/quorumlock/quorumlock/chaos"
+	"github.com/quorumlock/quorumlock/chaos/live/agent"
+	"github.com/quorumlock/quorumlock/chaos/live/masters"
+	"github.com/quorumlock/quorumlock/chaos/live/proxy"
+)
+
+// kind is a kind of fault.
+type kind struct {
+	name     string
+	fault    chaos.FaultKind
+	ofMaster bool
+	in       phase
+	weight   int
+	plan     func(p planner, f *Fault) // sets the details of a fault
+
+	inject func(r *runner, f Fault) (proof string, err error)
+	undo   func(r *runner, f Fault) error // called after f.For; nil if there is nothing to undo
+
+	undoAlways    bool // even if inject has returned an error
+	outlivesLease bool // a client loses its lease while it wants to write
+}
+
+// kinds returns all kinds of faults. Two are missing: a client's clock that is slow for long, because no lease survives it and
+// tokens do not depend on it; and masters that lose only the last second, because the loss of all data is worse.
+func kinds() []kind {
+	return []kind{
+		clientStopped, holderStopped, clientKilled, clientClockStepped, writeHeld, partition, oneWayCut, packetsDelayed, replyLost,
+		masterPaused, masterRestarted, masterRestartedEmpty, masterClockStepped,
+	}
+}
+
+func kindOf(f Fault) kind {
+	all := kinds()
+	return all[slices.IndexFunc(all, func(k kind) bool { return k.name == f.Kind })]
+}
+
+func (r *runner) client(f Fault) *agent.Client { return r.clients[f.Client-1] }
+
+func (r *runner) master(f Fault) *masters.Master {
+	return r.masters[slices.Index(allMasters, f.Masters[0])]
+}
+
+func continueClient(r *runner, f Fault) error {
+	_, err := r.client(f).Continue()
+	return err
+}
+
+var clientStopped = kind{
+	name: "client stopped", fault: chaos.FaultPause, weight: 3,
+	plan:   func(p planner, f *Fault) { f.For = p.between(p.ttl/5, 4*p.ttl) },
+	inject: func(r *runner, f Fault) (string, error) { return r.client(f).Stop() },
+	undo:   continueClient,
+}
+
+// holderStopped stops a client for longer than its lease where that is most dangerous: after its last check of the lock.
+var holderStopped = kind{
+	name: "holder stopped past its lease", fault: chaos.FaultPause, weight: 4, outlivesLease: true,
+	plan: func(p planner, f *Fault) {
+		f.For = p.between(p.ttl*6/5, 4*p.ttl)
+		f.Point = chaos.BeforeWrite
+		if p.IntN(4) == 0 {
+			f.Point = chaos.FirstAnswer
+		}
+	},
+	inject: func(r *runner, f Fault) (string, error) { return r.client(f).StopAt(f.Point) },
+	undo:   continueClient,
+}
+
+var clientKilled = kind{
+	name: "client killed", fault: chaos.FaultKill, weight: 2,
+	plan: func(p planner, f *Fault) { f.For = p.between(0, p.ttl) },
+	inject: func(r *runner, f Fault) (string, error) {
+		if err := r.restartWorkload(f.Client); err != nil { // records what the client would report later
+			return "", err
+		}
+		return r.client(f).Die()
+	},
+	undo: func(r *runner, f Fault) error {
+		if err := r.client(f).Close(); err != nil {
+			return err
+		}
+		return r.startClient(f.Client)
+	},
+}
+
+var clientClockStepped = kind{
+	name: "client clock shifted", fault: chaos.FaultClock, weight: 3, in: clockPhase, undoAlways: true,
+	plan: func(p planner, f *Fault) {
+		f.For = p.between(p.ttl, 6*p.ttl)
+		f.Amount = p.forwardOrBack(p.between(p.ttl/2, 2*p.ttl))
+	},
+	inject: func(r *runner, f Fault) (string, error) { return r.client(f).StepClock(f.Amount) },
+	undo: func(r *runner, f Fault) error {
+		_, err := r.client(f).StepClock(-f.Amount)
+		return err
+	},
+}
+
+var writeHeld = kind{
+	name: "write held up", fault: chaos.FaultPacket, weight: 3, undoAlways: true, outlivesLease: true,
+	plan:   func(p planner, f *Fault) { f.For = p.between(p.ttl*6/5, 4*p.ttl) },
+	inject: func(r *runner, f Fault) (string, error) { return r.client(f).HoldWrite() },
+	undo: func(r *runner, f Fault) error {
+		err := r.client(f).ReleaseWrite()
+		if err != nil { // an interrupted soak ignores errors, and still has a verdict
+			r.journal.count(func(c *Counts) { c.InFlight++ })
+		}
+		return err
+	},
+}
+
+var partition = kind{
+	name: "client cut off", fault: chaos.FaultPartition, weight: 2, undoAlways: true,
+	plan:   func(p planner, f *Fault) { f.Masters, f.For = p.someMasters(5), p.between(p.ttl/5, 4*p.ttl) },
+	inject: func(r *runner, f Fault) (string, error) { return r.client(f).Partition(f.Masters...) },
+	undo:   func(r *runner, f Fault) error { r.client(f).Heal(f.Masters...); return nil },
+}
+
+var oneWayCut = kind{
+	name: "client cut off one way", fault: chaos.FaultPartition, weight: 2, undoAlways: true,
+	plan: func(p planner, f *Fault) {
+		f.Masters, f.For = p.someMasters(3), p.between(p.ttl/5, 4*p.ttl)
+		f.Direction = proxy.Direction(p.IntN(2))
+	},
+	inject: func(r *runner, f Fault) (string, error) { return r.client(f).Drop(f.Direction, f.Masters...) },
+	undo:   func(r *runner, f Fault) error { r.client(f).EndDrop(f.Direction, f.Masters...); return nil },
+}
+
+var packetsDelayed = kind{
+	name: "packets delayed", fault: chaos.FaultPacket, weight: 2, undoAlways: true,
+	plan: func(p planner, f *Fault) {
+		f.Masters, f.For = p.someMasters(5), p.between(p.ttl, 6*p.ttl)
+		f.Amount = p.between(p.ttl/50, maxDelay(p.ttl)) // in each direction
+	},
+	inject: func(r *runner, f Fault) (string, error) { return r.client(f).Delay(f.Amount, f.Masters...) },
+	undo:   func(r *runner, f Fault) error { r.client(f).Delay(0, f.Masters...); return nil },
+}
+
+// maxDelay returns the longest delay of a packet.
+func maxDelay(ttl time.Duration) time.Duration { return ttl / 4 }
+
+var replyLost = kind{
+	name: "reply lost", fault: chaos.FaultPacket, weight: 2,
+	plan:   func(p planner, f *Fault) { f.Masters = p.someMasters(1) },
+	inject: func(r *runner, f Fault) (string, error) { return r.client(f).LoseNextReply(f.Masters[0]) },
+}
+
+var masterPaused = kind{
+	name: "master hangs", fault: chaos.FaultPause, ofMaster: true, weight: 2,
+	plan:   func(p planner, f *Fault) { f.Masters, f.For = p.someMasters(1), p.between(p.ttl/5, 4*p.ttl) },
+	inject: func(r *runner, f Fault) (string, error) { return r.master(f).Pause(r.ctx) },
+	undo:   func(r *runner, f Fault) error { return r.master(f).Resume(r.ctx) },
+}
+
+var masterRestarted = kind{
+	name: "master restarted with its data", fault: chaos.FaultRestart, ofMaster: true, weight: 2,
+	plan:   func(p planner, f *Fault) { f.Masters, f.For = p.oneOf(durable), p.between(0, 2*p.ttl) },
+	inject: func(r *runner, f Fault) (string, error) { return r.restartMaster(f, true) },
+}
+
+// masterRestartedEmpty affects one master at a time. Tokens would also survive the loss of all data, if every clock is
+// ahead of the largest token.
+var masterRestartedEmpty = kind{
+	name: "master restarted empty", fault: chaos.FaultDataLoss, ofMaster: true, in: dataLossPhase, weight: 3,
+	plan:   func(p planner, f *Fault) { f.Masters, f.For = p.oneOf(volatile), p.between(0, 2*p.ttl) },
+	inject: func(r *runner, f Fault) (string, error) { return r.restartMaster(f, false) },
+}
+
+// masterClockStepped expires locks early. The step is too small to expire token counters, which live for ten minutes.
+var masterClockStepped = kind{
+	name: "master clock stepped forward", fault: chaos.FaultClock, ofMaster: true, in: clockPhase, weight: 2,
+	plan: func(p planner, f *Fault) {
+		f.Masters, f.For = p.someMasters(1), p.between(p.ttl/5, 4*p.ttl)
+		f.Amount = p.between(p.ttl/2, 3*p.ttl)
+	},
+	inject: func(r *runner, f Fault) (string, error) {
+		step, err := r.master(f).StepClock(r.ctx, f.Amount)
+		return "Redis " + step.String(), err
+	},
+	undo: func(r *runner, f Fault) error {
+		for r.ctx.Err() == nil {
+			_, err := r.master(f).StepClock(r.ctx, -f.Amount)
+			if !errors.Is(err, masters.ErrNoEffect) { // the proof may fail on a busy machine, and the clock must not stay wrong
+				return err
+			}
+		}
+		return context.Cause(r.ctx)
+	},
+}
+
+// restartMaster kills a master, and restarts it after f.For. A key of its own shows whether the master has kept its data, because
+// clients may write the keys of the lock again at once.
+func (r *runner) restartMaster(f Fault, keepsData bool) (proof string, err error) {
+	m := r.master(f)
+	marker := r.config.Pool.Lock() + ":marker"
+	if err := m.Client().Set(r.ctx, marker, 1, 0).Err(); err != nil {
+		return "", masters.NoEffect("master %s does not reply: %w", m.Name(), err)
+	}
+	if err := m.Kill(r.ctx); err != nil {
+		return "", err
+	}
+	r.wait(f.For)
+	if err := m.Restart(r.ctx); err != nil {
+		return "", err
+	}
+	found, err := m.Client().Exists(r.ctx, marker).Result()
+	if err != nil {
+		return "", masters.NoEffect("master %s does not reply after its restart: %w", m.Name(), err)
+	}
+	proof = "it has lost its data"
+	if found > 0 {
+		proof = "it has kept its data"
+	}
+	if (found > 0) != keepsData {
+		return "", masters.NoEffect("%s", proof)
+	}
+	return proof, nil
+}

@@ -1,0 +1,277 @@
+package soak
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"math"
+	"os"
+	"path/filepath"
+	"strconv"
+	"sync"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+	"golang.org/x/sync/errgroup"
+
+	"github.com/quorumlock/quorumlock/chaos"
+	"github.com/quorumlock/quorumlock/chaos/live/agent"
+	"github.com/quorumlock/quorumlock/chaos/live/masters"
+	"github.com/quorumlock/quorumlock/chaos/live/resource"
+	"github.com/quorumlock/quorumlock/chaos/scenarios/workload"
+	"github.com/quorumlock/quorumlock/redlock"
+	"github.com/quorumlock/quorumlock/redlock/transport"
+)
+
+// runner has the masters, clients and resource of one soak.
+type runner struct {
+	config    Config
+	stopwatch agent.Stopwatch
+	journal   *journal
+	ctx       context.Context         // of the soak
+	fail      context.CancelCauseFunc // ends the soak
+	phase     context.Context         // of the current phase: its end undoes the faults
+	masters   []*masters.Master
+	resource  *resource.Server
+	clients   []*agent.Client // client 1 is the first
+}
+
+// newRunner returns a runner that writes events to w.
+func newRunner(ctx context.Context, c Config, w io.Writer) *runner {
+	ctx, fail := context.WithCancelCause(ctx)
+	stopwatch := agent.StartStopwatch()
+	return &runner{
+		config: c, stopwatch: stopwatch, ctx: ctx, phase: ctx, fail: fail,
+		journal: newJournal(w, c.Guard, stopwatch.Elapsed),
+	}
+}
+
+func (r *runner) start() (err error) {
+	r.masters, err = r.config.Pool.TakeAged(r.ctx, r.config.Scheme.RequiredUptime(r.config.TTL), persistence...)
+	if err != nil {
+		return err
+	}
+	register := chaos.NewRegister(chaos.NewMemory(r.config.Guard, chaos.Counter.Initial(0)), r.journal.record)
+	if r.resource, err = resource.Serve(register); err != nil {
+		return err
+	}
+	r.clients = make([]*agent.Client, r.config.Clients)
+	for i := range r.clients {
+		if err := r.startClient(i + 1); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// startClient starts a client and its workload.
+func (r *runner) startClient(number int) error {
+	c, err := agent.Start(r.ctx, agent.Config{
+		Name:      strconv.Itoa(number),
+		Scheme:    r.config.Scheme.Name,
+		Lock:      r.config.Pool.Lock(),
+		TTL:       r.config.TTL,
+		Stopwatch: r.stopwatch,
+	}, r.masters, r.resource.Addr())
+	if err != nil {
+		return err
+	}
+	r.clients[number-1] = c
+	return startWorkload(c)
+}
+
+// startWorkload starts a workload that counts up until EndWorkload.
+func startWorkload(c *agent.Client) error {
+	_, err := c.StartWorkload(chaos.Counter, math.MaxInt, "")
+	return err
+}
+
+// runPhase injects the faults of a phase, and returns when all are undone.
+func (r *runner) runPhase(number int, length time.Duration) error {
+	phase, cancel := context.WithTimeout(r.ctx, length)
+	defer cancel()
+	r.phase = phase
+	plan := r.config.plan(number)
+	for _, f := range plan {
+		r.journal.record(chaos.Event{Kind: chaos.Said, Text: fmt.Sprintf("planned for phase %d: %v", number, f)})
+	}
+	r.injectAll(plan)
+	return context.Cause(r.ctx)
+}
+
+// injectAll injects faults until the phase ends. Each client has one fault after the other, and so have the masters together.
+func (r *runner) injectAll(plan []Fault) {
+	start := r.stopwatch.Elapsed()
+	queues := make([][]Fault, 1+r.config.Clients)
+	for _, f := range plan {
+		queues[f.Client] = append(queues[f.Client], f)
+	}
+	var injecting sync.WaitGroup
+	for _, queue := range queues {
+		injecting.Go(func() {
+			for _, f := range queue {
+				r.wait(start + f.At - r.stopwatch.Elapsed())
+				if r.phase.Err() != nil {
+					return
+				}
+				if err := r.inject(f); err != nil {
+					r.fail(fmt.Errorf("%v: %w", f, err))
+					return
+				}
+			}
+		})
+	}
+	injecting.Wait()
+}
+
+// inject injects one fault. The error is about the harness: faults that have no effect, or that these masters cannot have, are
+// only counted.
+func (r *runner) inject(f Fault) error {
+	kind := kindOf(f)
+	if _, excluded := r.journal.counts().Excluded[kind.name]; excluded {
+		return nil
+	}
+	event := chaos.Event{Actor: strconv.Itoa(f.Client), Kind: chaos.Began, Fault: kind.fault}
+	if kind.ofMaster {
+		event.Actor = f.Masters[0]
+	}
+	proof, err := kind.inject(r, f)
+	if err == nil {
+		event.Text = f.details() + ": " + proof
+		r.journal.record(event)
+		r.journal.count(func(c *Counts) { c.Faults[kind.name]++ })
+	}
+	if kind.undo != nil && (err == nil || kind.undoAlways) {
+		if err == nil && r.wait(f.For) && kind.outlivesLease {
+			r.journal.count(func(c *Counts) { c.Expiries++ })
+		}
+		err = errors.Join(err, kind.undo(r, f))
+	}
+	switch {
+	case errors.Is(err, masters.ErrUnsupported):
+		r.journal.count(func(c *Counts) { c.Excluded[kind.name] = err.Error() })
+		return nil
+	case errors.Is(err, masters.ErrNoEffect):
+		r.journal.record(chaos.Event{Kind: chaos.Said, Text: kind.name + ": " + err.Error()})
+		r.journal.count(func(c *Counts) { c.Ineffective[kind.name]++ })
+		return nil
+	case err != nil:
+		return err
+	}
+	event.Kind, event.Text = chaos.Ended, kind.name+": is over"
+	r.journal.record(event)
+	return nil
+}
+
+// wait waits for d, or until the phase ends. It reports whether it has waited for d.
+func (r *runner) wait(d time.Duration) bool {
+	select {
+	case <-time.After(d):
+		return true
+	case <-r.phase.Done():
+		return false
+	}
+}
+
+// quietTime is the time without faults between two phases. In it every attempt to acquire that began under a fault ends, because
+// it lasts at most a lease, and every packet arrives.
+func (r *runner) quietTime() time.Duration { return 3*r.config.TTL + 2*maxDelay(r.config.TTL) }
+
+// awaitRecovery waits until a phase has no effect on the next: every client has the chance to acquire, no token is ahead of the time,
+// and every master has counted a grant that is later than all of the phase, so that no master lacks the largest token. A master that
+// does not reply is asked again, because on a busy machine a reply may take many seconds.
+func (r *runner) awaitRecovery() error {
+	r.phase = r.ctx
+	r.wait(r.quietTime())
+	if err := context.Cause(r.ctx); err != nil {
+		return err
+	}
+	for i := range r.clients {
+		if err := r.restartWorkload(i + 1); err != nil {
+			return err
+		}
+	}
+	if ahead := r.tokensAhead(); ahead > 0 {
+		r.wait(ahead + r.config.TTL) // the last holder may not have used its token
+	}
+	before := r.journal.counts()
+	largest := before.Largest()
+	for end := r.stopwatch.Elapsed() + chaos.MaxWait*r.config.TTL; ; r.wait(r.config.TTL / 20) {
+		behind := r.checkCounters(largest)
+		switch now := r.journal.counts(); {
+		case r.ctx.Err() != nil:
+			return context.Cause(r.ctx)
+		case behind == nil && now.Writes > before.Writes:
+			return nil
+		case r.stopwatch.Elapsed() < end:
+		case now.Writes == before.Writes:
+			r.journal.record(chaos.Event{Kind: chaos.GaveUp, Text: "no client gets the lock, although every fault is undone"})
+			return nil
+		default:
+			return fmt.Errorf("a master has not counted the grants of %d leases: %w", chaos.MaxWait, behind)
+		}
+	}
+}
+
+// tokensAhead returns how far the largest token is ahead of the time.
+func (r *runner) tokensAhead() time.Duration {
+	counts := r.journal.counts()
+	return time.Until(time.UnixMicro(int64(counts.Largest())))
+}
+
+// checkCounters returns an error unless the counter of every master is above a token. Schemes without tokens have no counters. If no
+// client's clock is ever stepped, a master may lack the largest token, and it may be down because of another program.
+func (r *runner) checkCounters(token redlock.Token) error {
+	if token == 0 || r.config.KeepClientClocks {
+		return nil
+	}
+	for _, m := range r.masters {
+		counter, err := m.Client().Get(r.ctx, transport.CounterKey(r.config.Pool.Lock())).Int64()
+		if err != nil && !errors.Is(err, redis.Nil) {
+			return fmt.Errorf("master %s: %w", m.Name(), err)
+		}
+		if counter <= token {
+			return fmt.Errorf("master %s: its counter is %d, and the largest token was %d", m.Name(), counter, token)
+		}
+	}
+	return nil
+}
+
+// restartWorkload starts the workload of a client again if the client has given up, and records that.
+func (r *runner) restartWorkload(number int) error {
+	c := r.clients[number-1]
+	err := c.CheckWorkload()
+	if !errors.Is(err, workload.ErrGaveUp) {
+		return err
+	}
+	r.journal.record(chaos.Event{Actor: c.Name, Kind: chaos.GaveUp})
+	return startWorkload(c)
+}
+
+func (r *runner) endWorkloads() error {
+	var ending errgroup.Group
+	for _, c := range r.clients {
+		ending.Go(c.EndWorkload)
+	}
+	return ending.Wait()
+}
+
+// close ends the clients, and returns the masters to the pool. It saves the logs of the servers if keepLogs is set.
+func (r *runner) close(keepLogs bool) error {
+	var errs []error
+	for _, c := range r.clients {
+		if c != nil {
+			errs = append(errs, c.Close())
+		}
+	}
+	if r.resource != nil {
+		errs = append(errs, r.resource.Close())
+	}
+	for _, m := range r.masters {
+		if log := m.Log(); keepLogs && log != "" {
+			errs = append(errs, os.WriteFile(filepath.Join(r.config.Folder, m.Name()+".log"), []byte(log), 0o644))
+		}
+	}
+	return errors.Join(append(errs, r.config.Pool.Return(r.masters))...)
+}
