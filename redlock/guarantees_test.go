@@ -10,7 +10,7 @@ import (
 
 // Each guarantee of the package documentation has a row in docs/guarantees.md, and the tests that the page names exist.
 func TestGuaranteesPageNamesATestForEachGuarantee(t *testing.T) {
-	page := readFile(t, "../docs/guarantees.md")
+	page, _, _ := strings.Cut(readFile(t, "../docs/guarantees.md"), "\n## ")
 	_, section, _ := strings.Cut(readFile(t, "doc.go"), "// # What is guaranteed\n")
 	section, _, _ = strings.Cut(section, "\n// # ")
 	guarantees := regexp.MustCompile(`(?m)^//   - (.*(?:\n//     .*)*)`).FindAllStringSubmatch(section, -1)

@@ -12,7 +12,7 @@ const MaxSlots = 256
 // WithSlots lets up to n callers hold the lock at the same time, like a semaphore. Each gets one of n slots, see [Lock.Slot]. A slot is an
 // ordinary lock with its own tokens. So the resource must keep the largest token of each slot.
 //
-// Slot 0 is the lock without this option. If clients use different values of n, the largest one is the limit. Default 1. docs/slots.md has
+// Slot 0 is the lock without this option. If clients use different values of n, the largest one is the limit. Default 1. docs/several-holders.md has
 // the rules.
 func WithSlots(n int) Option { return Option{set: func(s *settings) { s.slots = n }} }
 
@@ -20,7 +20,7 @@ func WithSlots(n int) Option { return Option{set: func(s *settings) { s.slots = 
 // without this option is a writer, and holds the lock alone. New readers wait behind a writer that waits.
 //
 // A reader cannot become a writer: release the lock first. The client refuses this option with [WithSlots], [WithMinHold] and
-// [Client.Lead]. docs/shared.md has the rules.
+// [Client.Lead]. docs/several-holders.md has the rules.
 func WithShared() Option { return Option{set: func(s *settings) { s.shared = true }} }
 
 // WithExclusive undoes [WithSlots] and [WithShared], for example those of the client. It is the default.

@@ -12,7 +12,7 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-// docs/harness.md has an exact copy of the following code.
+// CONTRIBUTING.md has an exact copy of the following code.
 
 var careless = chaos.Scheme{
 	Name:    "careless",
@@ -62,8 +62,8 @@ var flushes = injection{"flush", chaos.FaultDataLoss, true, noAmount, func(_ *Wo
 
 // End of the copy.
 
-func TestHarnessPageHasTheCodeOfThisTest(t *testing.T) {
-	page, err := os.ReadFile("../../docs/harness.md")
+func TestContributingPageHasTheCodeOfThisTest(t *testing.T) {
+	page, err := os.ReadFile("../../CONTRIBUTING.md")
 	must(t, err)
 	source, err := os.ReadFile("docs_test.go")
 	must(t, err)
@@ -73,7 +73,7 @@ func TestHarnessPageHasTheCodeOfThisTest(t *testing.T) {
 	for n, block := range strings.Split(string(page), "```go\n")[1:] {
 		block, _, _ = strings.Cut(block, "```")
 		if !strings.Contains(string(source), block) {
-			t.Errorf("example %d of docs/harness.md is not what is tested here:\n%s", n+1, block)
+			t.Errorf("example %d of CONTRIBUTING.md is not what is tested here:\n%s", n+1, block)
 		}
 	}
 }
@@ -93,8 +93,8 @@ func TestSearchBreaksTheExamplesOfThePage(t *testing.T) {
 	t.Log(tell(c, *found.Worst))
 }
 
-func TestHarnessPageListsEveryFolder(t *testing.T) {
-	page, err := os.ReadFile("../../docs/harness.md")
+func TestContributingPageListsEveryFolder(t *testing.T) {
+	page, err := os.ReadFile("../../CONTRIBUTING.md")
 	must(t, err)
 	entries, err := os.ReadDir("..")
 	must(t, err)
