@@ -59,12 +59,13 @@ func locksOf(s chaos.Scenario) string {
 
 func reportCommand() *cobra.Command {
 	var html string
-	var claims bool
+	var claims, picture bool
 	cmd := &cobra.Command{
 		Use:   "report RESULTS.JSON",
 		Short: "Print RESULTS.md, docs/claims.md or docs/comparison.md from a results.json, or write the HTML report",
 		Example: `  chaos report out/results.json > RESULTS.md
   chaos report out/results.json --claims > docs/claims.md
+  chaos report out/results.json --picture > docs/timeline.svg
   chaos report out/comparison/results.json > docs/comparison.md
   chaos report out/results.json --html report.html`,
 		Args: cobra.ExactArgs(1),
@@ -72,6 +73,9 @@ func reportCommand() *cobra.Command {
 			r, err := report.Load(args[0])
 			if err != nil {
 				return err
+			}
+			if picture {
+				return printPicture(cmd, args[0])
 			}
 			if html == "" && r.Meta.Partial != "" {
 				return fmt.Errorf("%s is not from a complete run (%s). The page needs a complete run of %s", args[0], r.Meta.Partial, suggest("run"))
@@ -94,6 +98,15 @@ func reportCommand() *cobra.Command {
 	}
 	cmd.Flags().StringVar(&html, "html", "", "write the HTML report to this file instead")
 	cmd.Flags().BoolVar(&claims, "claims", false, "print what the run says about each claim of Kleppmann and antirez instead")
-	cmd.MarkFlagsMutuallyExclusive("html", "claims")
+	cmd.Flags().BoolVar(&picture, "picture", false, "print the timeline of the scenario gc-pause as SVG instead")
+	cmd.MarkFlagsMutuallyExclusive("html", "claims", "picture")
 	return cmd
+}
+
+func printPicture(cmd *cobra.Command, results string) error {
+	stories, err := storiesOf(results)
+	if err != nil {
+		return err
+	}
+	return report.Picture(cmd.OutOrStdout(), stories)
 }
