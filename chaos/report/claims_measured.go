@@ -128,14 +128,17 @@ func farAbove(a, b Sample) side {
 
 // priceOfFive adds what five masters cost and what they buy.
 func (r Results) priceOfFive(c *claim) {
+	if others := r.withOthers(); len(others.measuresOf(one).Latency) > 0 {
+		r = others // the figures of docs/comparison.md
+	}
 	a, b := r.measuresOf(one), r.measuresOf(five)
-	if a.AcquireN == 0 || b.AcquireN == 0 {
+	if len(a.Latency) == 0 || len(b.Latency) == 0 {
 		c.Command = "make chaos"
 		return
 	}
 	c.Table = [][]string{
 		{"the same client", "one master", "five"},
-		{"time to acquire", fmt.Sprintf("%.2f ms", a.AcquireP50MS), fmt.Sprintf("%.2f ms", b.AcquireP50MS)},
+		{"time to acquire", a.Latency[0].AcquireMS.Text(2, " ms"), b.Latency[0].AcquireMS.Text(2, " ms")},
 		{"round trips", a.RoundTrips(), b.RoundTrips()},
 		{"granted with one master down", a.WithDown(1).String(), b.WithDown(1).String()},
 	}

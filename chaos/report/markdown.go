@@ -28,7 +28,7 @@ func (r Results) Markdown(w io.Writer) error {
 		"`make results` wrote this page from one run of `make chaos`. [docs/choosing.md](docs/choosing.md) has the reasons for the advice.")
 	section(!r.partial(), "## With and without fencing", propertiesAbout)
 	section(len(r.fiveTable()) > 1, "## What five masters buy", fiveAbout, markdown(r.fiveTable()))
-	section(len(r.Measures) > 0, "## What a lock costs", costAbout, markdown(r.costTable()), availabilityAbout, markdown(r.availabilityTable()))
+	section(len(r.Measures) > 0, "## What a lock costs", r.costs()...)
 	section(len(live.cells) > 0, "## Scenarios "+r.where(), bullets(live.guardLines()), countsAbout, markdown(live.table()),
 		"Repeat one: `chaos run --scenario … --scheme … --guard …`, or in a checkout `make chaos SCENARIO=… SCHEME=… GUARD=…`")
 	section(len(several) > 0, "## "+severalTitle, bullets(several))
@@ -40,6 +40,16 @@ func (r Results) Markdown(w io.Writer) error {
 	section(true, "## This run", markdown(r.machine()), bullets(r.limits()))
 	_, err := fmt.Fprintln(w, strings.TrimSpace(b.String()))
 	return err
+}
+
+// costs returns the paragraphs about costs. A comparison measures the same locks again, and a figure must not stand twice with two values.
+func (r Results) costs() []string {
+	if r.Comparison != nil && len(r.Comparison.Measures) > 0 {
+		return []string{"The comparison of systems has [the time to acquire](docs/comparison.md#what-does-a-lock-cost), and " +
+			"[the grants while servers are down](docs/comparison.md#who-gets-a-lock-while-servers-are-down).\n" +
+			"`make chaos` writes both for more schemes into report.html."}
+	}
+	return []string{costAbout, markdown(r.costTable()), availabilityAbout, markdown(r.availabilityTable())}
 }
 
 // propertiesAbout ends with a command, below which make results inserts its output.

@@ -221,3 +221,16 @@ func TestAdviceCitesTheComparison(t *testing.T) {
 		t.Error(advice[2].Why)
 	}
 }
+
+func TestMarkdownLeavesTheCostsToTheComparison(t *testing.T) {
+	others := comparison()
+	for _, compared := range []*Results{nil, &others} {
+		var page strings.Builder
+		if err := (Results{Measures: others.Measures, Comparison: compared}).Markdown(&page); err != nil {
+			t.Fatal(err)
+		}
+		if hasCosts := strings.Contains(page.String(), "| round trips to acquire |"); hasCosts != (compared == nil) {
+			t.Errorf("with a comparison: %t, the page has the costs: %t", compared != nil, hasCosts)
+		}
+	}
+}
