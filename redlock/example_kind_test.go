@@ -2,44 +2,58 @@ package redlock_test
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"log"
-	"time"
 
 	"github.com/quorumlock/quorumlock/redlock"
+	"github.com/quorumlock/quorumlock/redlock/redlocktest"
 )
 
 // At most three exports run at once, on all machines together.
 func ExampleWithSlots() {
 	ctx := context.Background()
-	locks, err := redlock.Connect(ctx, []string{"redis://10.0.0.1", "redis://10.0.0.2", "redis://10.0.0.3"})
-	if err != nil {
-		log.Fatal(err)
-	}
+	locks := redlocktest.New(exampleT{}) // in a service: redlock.Connect(ctx, urls)
 	defer locks.Close()
 
-	err = locks.Do(ctx, "export", func(ctx context.Context, l *redlock.Lock) error {
-		log.Printf("exporting in slot %d with token %d", l.Slot(), l.Token()) // the resource keeps the largest token of each slot
-		return nil
-	}, redlock.WithSlots(3), redlock.WithAutoExtend(time.Hour))
-	if err != nil {
-		log.Print(err)
+	var taken [3]bool
+	for range 3 {
+		l, err := locks.Acquire(ctx, "export", redlock.WithSlots(3))
+		if err != nil {
+			log.Fatal(err)
+		}
+		defer l.Release(ctx)
+		taken[l.Slot()] = true // the resource keeps the largest token of each slot
 	}
+	fmt.Println("slots taken:", taken)
+
+	_, err := locks.TryAcquire(ctx, "export", redlock.WithSlots(3))
+	fmt.Println("a fourth holder is refused:", errors.Is(err, redlock.ErrHeld))
+	// Output:
+	// slots taken: [true true true]
+	// a fourth holder is refused: true
 }
 
-// Any number of callers read the catalog at once. A caller without the option waits until all have left.
+// Any number of callers read the catalog at once. A caller without the option gets the lock only after all have left.
 func ExampleWithShared() {
 	ctx := context.Background()
-	locks, err := redlock.Connect(ctx, []string{"redis://10.0.0.1", "redis://10.0.0.2", "redis://10.0.0.3"})
-	if err != nil {
-		log.Fatal(err)
-	}
+	locks := redlocktest.New(exampleT{}) // in a service: redlock.Connect(ctx, urls)
 	defer locks.Close()
 
-	err = locks.Do(ctx, "catalog", func(ctx context.Context, l *redlock.Lock) error {
-		log.Printf("reading with token %d", l.Token()) // a resource that has seen it refuses all earlier writers
-		return nil
-	}, redlock.WithShared())
-	if err != nil {
-		log.Print(err)
+	var tokens []redlock.Token
+	for range 2 {
+		l, err := locks.Acquire(ctx, "catalog", redlock.WithShared())
+		if err != nil {
+			log.Fatal(err)
+		}
+		defer l.Release(ctx)
+		tokens = append(tokens, l.Token()) // a resource that has seen it refuses all earlier writers
 	}
+	fmt.Println("the readers have one token:", tokens[0] == tokens[1])
+
+	_, err := locks.TryAcquire(ctx, "catalog")
+	fmt.Println("a writer is refused:", errors.Is(err, redlock.ErrHeld))
+	// Output:
+	// the readers have one token: true
+	// a writer is refused: true
 }

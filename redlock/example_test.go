@@ -2,31 +2,106 @@ package redlock_test
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"log"
+	"testing"
 	"time"
 
 	"github.com/quorumlock/quorumlock/redlock"
+	"github.com/quorumlock/quorumlock/redlock/redlocktest"
 )
+
+// exampleT stands for the argument of a test, which an example does not have.
+type exampleT struct{ testing.TB }
+
+func (exampleT) Helper()        {}
+func (exampleT) Cleanup(func()) {}
+
+// Do waits for the lock, calls the function, and releases the lock.
+func ExampleClient_Do() {
+	locks := redlocktest.New(exampleT{}) // in a service: redlock.Connect(ctx, urls)
+	defer locks.Close()
+
+	err := locks.Do(context.Background(), "invoice:4711", func(ctx context.Context, l *redlock.Lock) error {
+		// Stop when ctx ends, and send l.Token() with each read and write.
+		fmt.Println("held during the work:", locks.Held("invoice:4711"))
+		return nil
+	})
+	if err != nil {
+		log.Fatal(err)
+	}
+	fmt.Println("held afterwards:", locks.Held("invoice:4711"))
+	// Output:
+	// held during the work: true
+	// held afterwards: false
+}
+
+// A holder can outlive its lease. The next holder has a larger token, so the resource can refuse the first one.
+func ExampleClient_Acquire() {
+	ctx := context.Background()
+	locks := redlocktest.New(exampleT{}) // in a service: redlock.Connect(ctx, urls)
+	defer locks.Close()
+
+	first, err := locks.Acquire(ctx, "invoice:4711")
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer first.Release(ctx)
+
+	locks.Expire("invoice:4711") // as after a long pause
+	fmt.Println("expired:", errors.Is(context.Cause(first.Context()), redlock.ErrExpired))
+
+	second, err := locks.Acquire(ctx, "invoice:4711")
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer second.Release(ctx)
+	fmt.Println("larger token:", second.Token() > first.Token())
+	// Output:
+	// expired: true
+	// larger token: true
+}
+
+// A leader that has lost the lock stops its work. Lead calls the function again when it has the lock back.
+func ExampleClient_Lead() {
+	locks := redlocktest.New(exampleT{}) // in a service: redlock.Connect(ctx, urls)
+	defer locks.Close()
+
+	jobs := []string{"backup", "report"}
+	err := locks.Lead(context.Background(), "scheduler", func(ctx context.Context, _ *redlock.Lock) error {
+		fmt.Println("elected")
+		for ; len(jobs) > 0 && ctx.Err() == nil; jobs = jobs[1:] {
+			fmt.Println("running", jobs[0])
+			if jobs[0] == "backup" {
+				locks.Expire("scheduler") // as after a long pause
+			}
+		}
+		return ctx.Err()
+	})
+	if err != nil {
+		log.Fatal(err)
+	}
+	// Output:
+	// elected
+	// running backup
+	// elected
+	// running report
+}
 
 // A transfer locks both accounts. Another one that goes the other way waits for the same lock first.
 func ExampleClient_AcquireAll() {
 	ctx := context.Background()
-	locks, err := redlock.Connect(ctx, []string{"redis://10.0.0.1", "redis://10.0.0.2", "redis://10.0.0.3"})
-	if err != nil {
-		log.Fatal(err)
-	}
+	locks := redlocktest.New(exampleT{}) // in a service: redlock.Connect(ctx, urls)
 	defer locks.Close()
 
-	waiting, cancel := context.WithTimeout(ctx, 5*time.Second)
-	defer cancel()
-	accounts, err := locks.AcquireAll(waiting, []string{"account:1138", "account:17"}, redlock.WithAutoExtend(time.Minute))
+	accounts, err := locks.AcquireAll(ctx, []string{"account:1138", "account:17"}, redlock.WithAutoExtend(time.Minute))
 	if err != nil {
-		log.Print(err) // none of them is held
-		return
+		log.Fatal(err) // none of them is held
 	}
 	defer accounts.Release(ctx)
-	transfer(accounts.Context(), accounts.Lock("account:1138").Token(), accounts.Lock("account:17").Token())
-}
 
-// transfer has the database refuse either token if it is below the largest that it has seen for that account.
-func transfer(ctx context.Context, from, to redlock.Token) {}
+	// Work under accounts.Context(). Each account has its own token: accounts.Lock("account:17").Token().
+	fmt.Println(locks.Held("account:1138"), locks.Held("account:17"))
+	// Output: true true
+}

@@ -3,45 +3,36 @@ package gooselock_test
 import (
 	"context"
 	"database/sql"
-	"fmt"
-	"testing/fstest"
+	"log"
+	"os"
+	"strings"
 
 	"github.com/pressly/goose/v3"
 
-	"github.com/quorumlock/quorumlock/chaos/live/masters/masterstest"
-	"github.com/quorumlock/quorumlock/internal/postgres"
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/gooselock"
 )
 
+// Every process of a service runs this at its start, and one at a time migrates. It needs your database, its driver and your masters.
 func ExampleNew() {
 	ctx := context.Background()
-	server, err := postgres.Start(ctx) // any PostgreSQL
+	db, err := sql.Open("postgres", os.Getenv("DATABASE_URL"))
 	if err != nil {
-		fmt.Println(err)
-		return
-	}
-	defer server.Close()
-	db, err := sql.Open("postgres", server.URL())
-	if err != nil {
-		fmt.Println(err)
-		return
+		log.Fatal(err)
 	}
 	defer db.Close()
-	locks, err := redlock.Connect(ctx, masterstest.ExampleURLs()) // of your masters
+	locks, err := redlock.Connect(ctx, strings.Split(os.Getenv("REDLOCK_MASTERS"), ","))
 	if err != nil {
-		fmt.Println(err)
-		return
+		log.Fatal(err)
 	}
 	defer locks.Close()
 
-	files := fstest.MapFS{"1_orders.sql": {Data: []byte("-- +goose Up\nCREATE TABLE orders (id BIGINT PRIMARY KEY);\n")}}
-	p, err := goose.NewProvider(goose.DialectPostgres, db, files, goose.WithSessionLocker(gooselock.New(locks, "migrate:orders", db)))
+	locker := gooselock.New(locks, "migrate:orders", db)
+	p, err := goose.NewProvider(goose.DialectPostgres, db, os.DirFS("migrations"), goose.WithSessionLocker(locker))
 	if err != nil {
-		fmt.Println(err)
-		return
+		log.Fatal(err)
 	}
-	done, err := p.Up(ctx)
-	fmt.Println(len(done), "migration,", err)
-	// It prints: 1 migration, <nil>
+	if _, err := p.Up(ctx); err != nil {
+		log.Fatal(err)
+	}
 }

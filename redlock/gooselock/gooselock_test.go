@@ -3,13 +3,11 @@ package gooselock_test
 import (
 	"context"
 	"database/sql"
-	"os"
 	"sync"
 	"testing"
 
 	"github.com/pressly/goose/v3"
 
-	"github.com/quorumlock/quorumlock/chaos/live/masters/masterstest"
 	"github.com/quorumlock/quorumlock/internal/postgres"
 	"github.com/quorumlock/quorumlock/internal/testenv"
 	"github.com/quorumlock/quorumlock/redlock"
@@ -18,8 +16,6 @@ import (
 )
 
 var must = testenv.NoError
-
-func TestMain(m *testing.M) { os.Exit(masterstest.Main(m)) } // for the example
 
 // open returns an empty database. If this machine cannot run that, the test ends.
 func open(t *testing.T) *sql.DB {
