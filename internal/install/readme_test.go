@@ -4,6 +4,7 @@ package install
 
 import (
 	"database/sql"
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -53,14 +54,42 @@ func TestReadmeProgramCompilesAndReportsARefusedWrite(t *testing.T) {
 	}
 }
 
-// readmeProgram returns the first block of Go in the README.
+// aroundReadme provides the names that the code of the README uses.
+const aroundReadme = `package main
+
+import (
+	"context"
+	"database/sql"
+	"log"
+	"os"
+	"strings"
+
+	"github.com/quorumlock/quorumlock/redlock"
+	_ "github.com/lib/pq"
+)
+
+func main() {
+	db, err := sql.Open("postgres", os.Getenv("DATABASE_URL"))
+	if err == nil {
+		err = readme(context.Background(), db, strings.Split(os.Getenv("REDLOCK_MASTERS"), ","))
+	}
+	if err != nil {
+		log.Fatal(err)
+	}
+}
+
+func readme(ctx context.Context, db *sql.DB, urls []string) error {
+%s}
+`
+
+// readmeProgram returns a program that runs the first block of Go in the README.
 func readmeProgram(t *testing.T) string {
 	t.Helper()
 	page, err := os.ReadFile(checkout + "/README.md")
 	testenv.NoError(t, err)
 	_, rest, _ := strings.Cut(string(page), "```go\n")
-	program, _, _ := strings.Cut(rest, "```")
-	return program
+	block, _, _ := strings.Cut(rest, "```")
+	return fmt.Sprintf(aroundReadme, block)
 }
 
 // run runs shell commands in a folder, and returns their output. They must succeed.
