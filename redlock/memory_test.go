@@ -9,10 +9,9 @@ import (
 	"time"
 
 	"github.com/quorumlock/quorumlock/clock"
+	"github.com/quorumlock/quorumlock/internal/fake"
 	"github.com/quorumlock/quorumlock/redlock"
-	"github.com/quorumlock/quorumlock/redlock/internal/fake"
 	"github.com/quorumlock/quorumlock/redlock/transport"
-	"github.com/quorumlock/quorumlock/redlock/transport/memory"
 )
 
 // memoryMasters are the masters of package redlocktest, behind links that record, delay and lose requests. The test moves their clock.
@@ -89,39 +88,24 @@ func (m *memoryMasters) close(t testing.TB, client *redlock.Client) {
 }
 
 func (m *memoryMasters) all() (all []transport.Master) {
-	for i := range m.masters {
-		all = append(all, link{m, i})
+	for i, master := range m.masters {
+		l := link{m, i}
+		all = append(all, &fake.Link{Master: master, Run: l.reply, Route: l.route, Clock: m.clock})
 	}
 	return all
 }
 
-// A link leads to one master. It carries no subscriptions, so waiters poll.
+// A link applies the delays, faults and hooks to one master.
 type link struct {
 	*memoryMasters
 	index int
 }
 
-func (m link) Name() string { return m.masters[m.index].Name() }
-
-func (m link) Serve(q transport.Queue) {
-	if m.delays == nil || m.delays[m.index] == 0 {
-		memory.Serve(q, m.reply)
-		return
+func (m link) route(time.Duration) fake.Trip {
+	if m.delays == nil {
+		return fake.Trip{}
 	}
-	batch, timeout := q.Take()
-	if batch == nil {
-		return
-	}
-	delay := m.delays[m.index]
-	for i := range batch {
-		if batch[i].Reply = m.reply(batch[i].Request); delay > timeout {
-			batch[i].Reply = transport.Reply{Err: errReplyLost}
-		}
-	}
-	m.clock.AfterFunc(min(delay, timeout), func() {
-		q.Settle()
-		m.Serve(q)
-	})
+	return fake.Trip{Back: m.delays[m.index]}
 }
 
 // reply runs a request, unless a fault prevents that.

@@ -2,7 +2,6 @@ package schemes
 
 import (
 	"context"
-	"fmt"
 	"math/rand/v2"
 	"sync"
 	"testing"
@@ -10,9 +9,9 @@ import (
 
 	"github.com/quorumlock/quorumlock/chaos"
 	"github.com/quorumlock/quorumlock/clock"
+	"github.com/quorumlock/quorumlock/internal/fake"
 	"github.com/quorumlock/quorumlock/internal/testenv"
 	"github.com/quorumlock/quorumlock/redlock/transport"
-	"github.com/quorumlock/quorumlock/redlock/transport/memory"
 )
 
 const (
@@ -31,44 +30,35 @@ type masters struct {
 	// An error of before loses the request, and an error of after loses the reply.
 	before, after func(master int, command string) error
 
-	mu     sync.Mutex
-	stores []memory.Store
+	mu    sync.Mutex
+	fakes []*fake.Master
 }
 
 func newMasters(n int, c clock.Clock) *masters {
-	m := &masters{clock: c, stores: make([]memory.Store, n)}
-	for i := range m.stores {
-		m.stores[i].Started = c.Now().Wall.Add(-24 * time.Hour)
+	m := &masters{clock: c}
+	for i := range n {
+		m.fakes = append(m.fakes, fake.New(i+1, &m.mu, func() time.Time { return m.clock.Now().Wall }))
 	}
 	return m
 }
 
 // all returns the masters for clients that use this project's script.
 func (m *masters) all() (all []transport.Master) {
-	for i := range m.stores {
-		all = append(all, master{m, i})
+	for i, master := range m.fakes {
+		all = append(all, &fake.Link{Master: master, Run: func(r *transport.Request) transport.Reply { return m.run(i, r) }})
 	}
 	return all
 }
 
-type master struct {
-	*masters
-	index int
-}
-
-func (m master) Name() string { return fmt.Sprintf("master %d", m.index+1) }
-
-func (m master) Serve(q transport.Queue) {
-	memory.Serve(q, func(r *transport.Request) (reply transport.Reply) {
-		err := m.around(m.index, r.Op.String(), func() error {
-			reply = m.stores[m.index].Run(r, m.clock.Now().Wall)
-			return reply.Err
-		})
-		if err != nil {
-			return transport.Reply{Err: err}
-		}
-		return reply
+func (m *masters) run(master int, r *transport.Request) (reply transport.Reply) {
+	err := m.around(master, r.Op.String(), func() error {
+		reply = m.fakes[master].Run(r)
+		return reply.Err
 	})
+	if err != nil {
+		return transport.Reply{Err: err}
+	}
+	return reply
 }
 
 func (m *masters) Do(ctx context.Context, master int, command ...string) (text string, ok bool, err error) {
@@ -76,7 +66,7 @@ func (m *masters) Do(ctx context.Context, master int, command ...string) (text s
 		return "", false, err
 	}
 	err = m.around(master, command[0], func() error {
-		text, ok, err = m.stores[master].Do(m.clock.Now().Wall, command...)
+		text, ok, err = m.fakes[master].Store(lock).Do(m.clock.Now().Wall, command...)
 		return err
 	})
 	return text, ok && err == nil, err
@@ -101,7 +91,7 @@ func (m *masters) around(master int, command string, do func() error) error {
 func (m *masters) value(master int) string {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	value, _, _ := m.stores[master].Get(lock, m.clock.Now().Wall)
+	value, _, _ := m.fakes[master].Store(lock).Get(lock, m.clock.Now().Wall)
 	return value
 }
 

@@ -60,7 +60,7 @@ func TestSchemesAcquireAndRelease(t *testing.T) {
 		if err := second.Release(s.Context()); err == nil {
 			s.Error("a lock can be released twice")
 		}
-		for i := range s.masters.stores {
+		for i := range s.masters.fakes {
 			if left := s.masters.value(i); left != "" {
 				s.Errorf("master %d still has %q", i, left)
 			}
@@ -238,7 +238,7 @@ func TestReleaseByScriptKeepsAnotherClientsLock(t *testing.T) {
 func TestFailoverRepeatsATokenOfSingle(t *testing.T) {
 	s := newSetup(t, singleFailover)
 	one := s.acquire(s.client())
-	s.masters.stores[0].Clear() // the replica has no copy of the lock
+	s.masters.fakes[0].Clear() // the replica has no copy of the lock
 	two := s.acquire(s.client())
 	if one.Remaining() <= 0 || one.Token() != two.Token() {
 		t.Errorf("want two holders of one token: %v are left of 1, tokens %d and %d", one.Remaining(), one.Token(), two.Token())

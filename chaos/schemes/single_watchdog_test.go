@@ -3,10 +3,11 @@ package schemes
 import (
 	"errors"
 	"runtime"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
-	"github.com/quorumlock/quorumlock/chaos"
 	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/transport"
@@ -118,22 +119,29 @@ func (c *timers) AfterFunc(d time.Duration, f func()) (stop func() bool) {
 }
 
 func TestWatchdogRunsConcurrently(t *testing.T) {
-	s := newSetup(t, singleWatchdog)
-	s.masters.clock = clock.System()
-	ticks := make(chan struct{})
-	s.masters.after = func(_ int, command string) error {
-		if command == transport.OpExtend.String() {
-			select {
-			case ticks <- struct{}{}:
-			default:
+	synctest.Test(t, func(t *testing.T) {
+		s := newSetup(t, singleWatchdog)
+		s.masters.clock = clock.Runtime()
+		var extensions atomic.Int32
+		s.masters.after = func(_ int, command string) error {
+			if command == transport.OpExtend.String() {
+				extensions.Add(1)
+			}
+			return nil
+		}
+		h := s.acquire(s.clientBy(s.masters.clock))
+		const ticks = 6
+		for tick := range ticks {
+			time.Sleep(ttl / 3) // wakes together with the watchdog
+			if left := h.Remaining(); left < ttl/2 || s.masters.value(0) == "" {
+				t.Errorf("at tick %d, %v remain, and the key is %q", tick, left, s.masters.value(0))
 			}
 		}
-		return nil
-	}
-	h := s.acquire(s.clientWith(func(env *chaos.Env) { env.Clock, env.TTL = s.masters.clock, 30*time.Millisecond }))
-	for range 3 {
-		<-ticks
-		h.Remaining()
-	}
-	h.Release(t.Context()) // on a busy machine the lease may have ended
+		synctest.Wait()
+		s.release(h)
+		time.Sleep(ttl)
+		if n := extensions.Load(); n != ticks || s.masters.value(0) != "" {
+			t.Errorf("%d extensions in %d ticks, and after the release the key is %q", n, ticks, s.masters.value(0))
+		}
+	})
 }

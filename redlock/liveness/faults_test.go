@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/quorumlock/quorumlock/redlock"
-	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
 func TestNothingHangsOrStaysAfterRandomFaults(t *testing.T) { search(t, 200, randomCalls) }
@@ -57,7 +56,7 @@ func randomCalls(w *world) {
 	time.Sleep(maxLateness + 2*time.Second)
 	for _, name := range names {
 		for slot := range 3 {
-			w.mustBeFree(transport.SlotKey(name, slot))
+			w.mustBeFree(name, slot)
 		}
 	}
 }

@@ -3,10 +3,10 @@ package liveness
 import (
 	"context"
 	"errors"
-	"fmt"
-	"slices"
 	"time"
 
+	"github.com/quorumlock/quorumlock/clock"
+	"github.com/quorumlock/quorumlock/internal/fake"
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
@@ -25,6 +25,7 @@ const maxLateness = 2 * time.Second
 
 // A link leads from one client to one master.
 type link struct {
+	fake.Link
 	world   *world
 	client  int
 	master  int
@@ -32,88 +33,60 @@ type link struct {
 	fault   fault
 }
 
-func (l *link) Name() string { return fmt.Sprint("master ", l.master) }
-
-func (l *link) Serve(q transport.Queue) {
-	go func() {
-		for batch, timeout := q.Take(); batch != nil; batch, timeout = q.Take() {
-			replies := make(chan []transport.Call, 1)
-			go l.carry(slices.Clone(batch), timeout, replies)
-			select {
-			case answered := <-replies:
-				copy(batch, answered)
-			case <-time.After(timeout):
-				fail(batch, transport.TooLate(timeout))
-			}
-			q.Settle()
-		}
-	}()
+func newLink(c *client, master int, latency time.Duration) *link {
+	l := &link{world: c.world, client: c.number, master: master, fault: noFault, latency: latency}
+	l.Link = fake.Link{Master: c.world.masters[master], Run: l.run, Route: l.route, Clock: c}
+	return l
 }
 
-func fail(batch []transport.Call, err error) []transport.Call {
-	for i := range batch {
-		batch[i].Reply = transport.Reply{Err: err}
-	}
-	return batch
-}
+// Serve takes the batch in another goroutine, as a real connection does.
+func (l *link) Serve(q transport.Queue) { go l.Link.Serve(q) }
 
 func (l *link) delay() time.Duration { return l.latency/2 + l.world.upTo(l.latency/2) }
 
-// carry takes a batch to the master, and the replies back.
-func (l *link) carry(batch []transport.Call, timeout time.Duration, replies chan<- []transport.Call) {
-	w := l.world
-	w.mu.Lock()
-	fault := l.fault
-	w.mu.Unlock()
-	time.Sleep(l.delay())
-	switch fault {
+func (l *link) route(timeout time.Duration) fake.Trip {
+	l.world.mu.Lock()
+	defer l.world.mu.Unlock()
+	trip := fake.Trip{There: l.delay(), Back: l.delay()}
+	switch l.fault {
 	case refuses:
-		replies <- fail(batch, errors.New("connection refused"))
-		return
+		trip.Back, trip.Refusal = 0, errors.New("connection refused")
 	case silent:
-		return
+		trip.There = clock.Forever
+	case losesReply:
+		trip.Back = clock.Forever
 	case late:
-		time.Sleep(timeout + w.upTo(maxLateness))
+		trip.There += timeout + l.world.upTo(maxLateness)
 	}
-	w.mu.Lock()
-	for i := range batch {
-		batch[i].Reply = w.stores[l.master].Run(batch[i].Request, time.Now())
-		r, reply := batch[i].Request, batch[i].Reply
-		w.note("client %d, master %d: %v %s %q: %v, token %d, holder %q", l.client, l.master, r.Op, r.Name, r.Value, reply.Status, reply.Token, reply.Holder)
-	}
-	w.mu.Unlock()
-	if fault != losesReply {
-		time.Sleep(l.delay())
-		replies <- batch
-	}
+	return trip
 }
 
-// A subscription is the connection on which a master wakes a client.
-type subscription struct {
-	link    *link
-	ctx     context.Context
-	channel string
-	notify  func(string)
+func (l *link) run(r *transport.Request) transport.Reply {
+	w := l.world
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	reply := l.Master.Run(r)
+	w.note("client %d, master %d: %v %s %q: %v, token %d, holder %q", l.client, l.master, r.Op, r.Name, r.Value, reply.Status, reply.Token, reply.Holder)
+	return reply
 }
 
 func (l *link) Subscribe(ctx context.Context, channel string, notify func(string)) {
 	time.AfterFunc(l.delay(), func() {
 		l.world.mu.Lock()
 		defer l.world.mu.Unlock()
-		l.world.subscriptions = append(l.world.subscriptions, subscription{l, ctx, channel, notify})
+		l.Master.AddSubscriber(ctx, channel, func(message string) bool { return l.send(message, notify) })
 		time.AfterFunc(l.delay(), func() { notify("") })
 	})
 }
 
-// publish sends a message of a master. A link that refuses has lost its subscription. With another fault, only the message is lost.
-func (w *world) publish(master int, channel, message string) (subscribed bool) {
-	for _, s := range w.subscriptions {
-		if s.link.master == master && s.channel == channel && s.ctx.Err() == nil && s.link.fault != refuses {
-			w.note("client %d, master %d: message %q", s.link.client, master, message)
-			if subscribed = true; s.link.fault == noFault {
-				time.AfterFunc(s.link.delay(), func() { s.notify(message) })
-			}
-		}
+// send carries a message of the master. A link that refuses has lost its subscription. With another fault, only the message is lost.
+func (l *link) send(message string, notify func(string)) (connected bool) {
+	if l.fault == refuses {
+		return false
 	}
-	return subscribed
+	l.world.note("client %d, master %d: message %q", l.client, l.master, message)
+	if l.fault == noFault {
+		time.AfterFunc(l.delay(), func() { notify(message) })
+	}
+	return true
 }

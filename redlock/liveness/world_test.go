@@ -11,10 +11,10 @@ import (
 	"time"
 
 	"github.com/quorumlock/quorumlock/clock"
+	"github.com/quorumlock/quorumlock/internal/fake"
 	"github.com/quorumlock/quorumlock/internal/testenv"
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/transport"
-	"github.com/quorumlock/quorumlock/redlock/transport/memory"
 )
 
 const (
@@ -32,8 +32,8 @@ func search(t *testing.T, seeds int, play func(w *world)) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				w := &world{T: t, start: time.Now(), random: rand.New(rand.NewPCG(uint64(seed), 1)), last: map[string][]holder{}, kinds: []kind{writer}}
-				for i := range w.stores {
-					w.stores[i].Publish = func(channel, message string) bool { return w.publish(i, channel, message) }
+				for i := range w.masters {
+					w.masters[i] = fake.New(i, &w.mu, time.Now)
 				}
 				defer w.printHistory()
 				defer w.close()
@@ -59,10 +59,9 @@ type world struct {
 	randomMu sync.Mutex
 	random   *rand.Rand
 
-	mu            sync.Mutex // also guards the links
-	subscriptions []subscription
-	stores        [5]memory.Store
-	last          map[string][]holder // by key: the last grant, and those that were valid at its time
+	mu      sync.Mutex // also guards the links
+	masters [5]*fake.Master
+	last    map[string][]holder // by key: the last grant, and those that were valid at its time
 }
 
 // note adds a line to the history.
@@ -121,8 +120,8 @@ type client struct {
 func (w *world) newClient(latency time.Duration, opts ...redlock.Option) *client {
 	c := &client{world: w, number: len(w.clients)}
 	var masters []transport.Master
-	for i := range w.stores {
-		l := &link{world: w, client: c.number, master: i, fault: noFault, latency: latency/10 + w.upTo(latency*9/10)}
+	for i := range w.masters {
+		l := newLink(c, i, latency/10+w.upTo(latency*9/10))
 		c.links, masters = append(c.links, l), append(masters, l)
 	}
 	defaults := []redlock.Option{redlock.WithClock(c), redlock.WithRandom(w), redlock.WithTTL(ttl), redlock.WithMasterTimeout(masterTimeout)}
@@ -200,13 +199,14 @@ func (w *world) within(bound time.Duration, what string, call func()) {
 	call()
 }
 
-// mustBeFree fails the test if a master has the key of a lock.
-func (w *world) mustBeFree(name string) {
+// mustBeFree fails the test if a master has the key of a slot of a lock.
+func (w *world) mustBeFree(name string, slot int) {
+	key := transport.SlotKey(name, slot)
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	for i := range w.stores {
-		if value, life, ok := w.stores[i].Get(name, time.Now()); ok {
-			w.Errorf("master %d keeps %q = %q for %v", i, name, value, life)
+	for i := range w.masters {
+		if value, life, ok := w.masters[i].Store(name).Get(key, time.Now()); ok {
+			w.Errorf("master %d keeps %q = %q for %v", i, key, value, life)
 		}
 	}
 }

@@ -17,9 +17,9 @@ import (
 	"time"
 
 	"github.com/quorumlock/quorumlock/clock"
+	"github.com/quorumlock/quorumlock/internal/fake"
 	"github.com/quorumlock/quorumlock/quorum"
 	"github.com/quorumlock/quorumlock/redlock"
-	"github.com/quorumlock/quorumlock/redlock/internal/fake"
 	"github.com/quorumlock/quorumlock/redlock/internal/testhook"
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
