@@ -129,8 +129,7 @@ func (c *Client) Write() {
 }
 
 // WriteIfHeld checks the client's lease, and writes only if the lease has not ended.
-func (c *Client) WriteIfHeld() {
-	held := false
+func (c *Client) WriteIfHeld() (held bool) {
 	c.whileInside(func() error {
 		remaining, err := c.checkLease()
 		held = remaining > 0
@@ -139,6 +138,7 @@ func (c *Client) WriteIfHeld() {
 	if held {
 		c.Write()
 	}
+	return held
 }
 
 // SendMail stands for an action that no guard sees. The observer records a mail with the number that the client would write next.

@@ -131,7 +131,10 @@ func slowHolder(s *chaos.Script, rate float64, leave func(*chaos.Client)) {
 	two.Read()
 	two.Write()
 	leave(one)
-	one.WriteIfHeld()
+	held := one.WriteIfHeld()
+	if outlastsItsKeys := s.Scheme == "redlock" && rate < 0.99; outlastsItsKeys { // it allows for 1 %
+		s.Require(held, "the lease of client 1 has ended too early")
+	}
 	two.Leave()
 	one.Leave()
 }
