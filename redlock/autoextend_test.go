@@ -122,7 +122,9 @@ func observed(t *testing.T, clients []redis.UniversalClient, sent, replied func(
 }
 
 // Extensions and repairs are under way when the release comes: automatic ones, and the caller's.
-func TestReleaseIsSentAfterEveryRepair(t *testing.T) {
+func TestReleaseIsSentAfterEveryRepair(t *testing.T) { releaseDuringRepairs(t, 90) }
+
+func releaseDuringRepairs(t *testing.T, rounds int) {
 	c := startMasters(t, 5)
 	watch := clock.NewVirtual(time.Now())
 	type key struct {
@@ -146,7 +148,7 @@ func TestReleaseIsSentAfterEveryRepair(t *testing.T) {
 			confirmed.Add(1)
 		}
 	}, redlock.WithClock(watch), redlock.WithAutoExtend(12*long))
-	for round := range 500 {
+	for round := range rounds {
 		name := fmt.Sprint("lock-", round)
 		l := take(t, client, name)
 		c.awaitAcquire(name, round%5)

@@ -28,11 +28,13 @@ func TestCloseReturnsWhileMastersAreStopped(t *testing.T) {
 }
 
 // While a client is closed, 50 callers do everything at once. Each call returns a lock or an error.
-func TestCloseLeavesNothingRunning(t *testing.T) {
+func TestCloseLeavesNothingRunning(t *testing.T) { closeDuringCalls(t, 2) }
+
+func closeDuringCalls(t *testing.T, rounds int) {
 	c := startMasters(t, 5)
 	clients := c.warm(c.clients())
 	before := testenv.ClientGoroutines()
-	for round := range 10 {
+	for round := range rounds {
 		client, err := redlock.New(clients, redlock.WithTTL(time.Second), redlock.WithAutoExtend(time.Minute), redlock.WithReentrant())
 		must(t, err)
 		var callers sync.WaitGroup

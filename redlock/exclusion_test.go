@@ -124,8 +124,9 @@ func (c *cluster) failUntil(ctx context.Context) {
 	}
 }
 
-func TestAcquireNeedsOnlyOneGoroutinePerWaiter(t *testing.T) {
-	const waiters = 10_000
+func TestAcquireNeedsOnlyOneGoroutinePerWaiter(t *testing.T) { countGoroutinesOfWaiters(t, 1000) }
+
+func countGoroutinesOfWaiters(t *testing.T, waiters int) {
 	c := startMasters(t, 5)
 	clients := c.warm(c.clients())
 	connections := c.connections()

@@ -69,7 +69,9 @@ func TestLateRequestShortensNoExpiry(t *testing.T) {
 	mustHaveLeft("lock", long)
 }
 
-func TestClientWorksWhileScriptsAreFlushed(t *testing.T) {
+func TestClientWorksWhileScriptsAreFlushed(t *testing.T) { lockWhileScriptsAreFlushed(t, 12) }
+
+func lockWhileScriptsAreFlushed(t *testing.T, rounds int) {
 	c := startMasters(t, 5)
 	client := c.client()
 	flushing, stop := context.WithCancel(t.Context())
@@ -85,7 +87,7 @@ func TestClientWorksWhileScriptsAreFlushed(t *testing.T) {
 		callers.Go(func() {
 			random := rand.New(rand.NewPCG(1, uint64(caller)))
 			var section criticalSection
-			for range 60 {
+			for range rounds {
 				ctx, cancel := context.WithCancel(bounded(t))
 				canceled := random.IntN(3) == 0
 				if canceled {

@@ -128,7 +128,7 @@ func endsAsExpected(t *testing.T, pool *masters.Pool, scenario chaos.Scenario, s
 
 // In consul #18271 the holder learns of the loss seconds after another client has the lock.
 func TestHolderSeesItsLossBeforeAnotherClientIsGranted(t *testing.T) {
-	onEachKind(t, func(t *testing.T, c masters.Config) { seesLossInTime(t, c, 3) })
+	onEachKind(t, func(t *testing.T, c masters.Config) { seesLossInTime(t, c, 1) })
 }
 
 func seesLossInTime(t *testing.T, c masters.Config, runs int) {

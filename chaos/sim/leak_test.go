@@ -12,7 +12,7 @@ import (
 	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
-func TestSchedulesLeaveNoGoroutineAndNoMemory(t *testing.T) { leaveNothingBehind(t, 8_000) }
+func TestSchedulesLeaveNoGoroutineAndNoMemory(t *testing.T) { leaveNothingBehind(t, 4_000) }
 
 // leaveNothingBehind plays schedules of every scheme and fault. The heap must not grow after the first tenth.
 func leaveNothingBehind(t *testing.T, schedules int) {

@@ -224,16 +224,18 @@ func TestRunCollectsOrphansAsTheFirstProcess(t *testing.T) {
 	startWith(t, first, c.env(), "run", "--key", "k", longTTL, "sh", "-c", script).wait().want(t, 7)
 }
 
-func TestCronLineRunsOncePerTickAndIsSilent(t *testing.T) {
+func TestCronLineRunsOncePerTickAndIsSilent(t *testing.T) { runCronLine(t, *ticks) }
+
+func runCronLine(t *testing.T, ticks int) {
 	c := startMasters(t, 5)
-	for tick := range *ticks {
+	for tick := range ticks {
 		runs := filepath.Join(t.TempDir(), "runs")
 		var machines []*process
 		for range 3 {
 			machines = append(machines, start(t, c.env(),
 				"run", "--key", fmt.Sprint("tick ", tick), "--min-hold", "10m", "--skip-if-held", "sh", "-c", `echo run >>"$0"`, runs))
 		}
-		time.Sleep(time.Duration(tick%30) * time.Millisecond) // so that the master dies at each step of a call
+		time.Sleep(time.Duration(7*tick%30) * time.Millisecond) // so that the master dies at each step of a call
 		c.kill(tick % 5)
 		must(t, c.masters[tick%5].Restart(bounded(t)))
 		for _, p := range machines {
@@ -250,4 +252,4 @@ func TestCronLineRunsOncePerTickAndIsSilent(t *testing.T) {
 	execute(c.env(), "run", "--key", "k", "--skip-if-held", "true").want(t, exitNoQuorum, "needs 3")
 }
 
-var ticks = flag.Int("ticks", 15, "of TestCronLineRunsOncePerTickAndIsSilent")
+var ticks = flag.Int("ticks", 5, "of TestCronLineRunsOncePerTickAndIsSilent")

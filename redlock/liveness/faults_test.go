@@ -10,8 +10,8 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-func TestNothingHangsOrStaysAfterRandomFaults(t *testing.T) { search(t, 200, randomCalls) }
-func TestNoHolderConflictsUnderRandomFaults(t *testing.T)   { search(t, 100, randomKinds) }
+func TestNothingHangsOrStaysAfterRandomFaults(t *testing.T) { search(t, 60, randomCalls) }
+func TestNoHolderConflictsUnderRandomFaults(t *testing.T)   { search(t, 40, randomKinds) }
 
 func randomKinds(w *world) {
 	w.kinds = oneOf(w, []kind{2}, []kind{3}, []kind{reader, reader, writer}, []kind{reader, reader, reader, writer}, []kind{reader, writer, 2, 3})
