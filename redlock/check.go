@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/go-multierror"
 
 	"github.com/quorumlock/quorumlock/redlock/diagnosis"
+	"github.com/quorumlock/quorumlock/redlock/internal/vote"
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
@@ -23,22 +24,12 @@ func check(ctx context.Context, servers []*transport.Redis, s *settings, names [
 		if err := s.checkName(name); err != nil {
 			return Health{}, err
 		}
-		counter := transport.CounterKey(name)
-		if s.strict {
-			counter = transport.SharedCounterKey(name)
-		}
-		config.Keys = append(config.Keys, name, counter, transport.WaitersKey(name))
-		for slot := 1; slot < s.slots; slot++ {
-			key := transport.SlotKey(name, slot)
-			config.Keys = append(config.Keys, key, transport.CounterKey(key))
-		}
-		if s.shared {
-			config.Keys = append(config.Keys, transport.LastSharedKey(name))
-		}
+		config.Keys = append(config.Keys, name, s.counterKey(name), transport.WaitersKey(name))
+		config.Keys = append(config.Keys, s.kind.moreKeys(name)...)
 	}
 	if s.rejoinDelay > 0 {
 		config.Rejoining = func(uptime time.Duration) error {
-			if left := rejoinsIn(s.rejoinDelay, uptime); left > 0 {
+			if left := vote.RejoinsIn(s.rejoinDelay, uptime); left > 0 {
 				return &RejoinError{Left: left}
 			}
 			return nil

@@ -179,14 +179,6 @@ func (e *QuorumError) Unwrap() []error {
 	return append([]error{e.kind}, e.Errors.WrappedErrors()...)
 }
 
-// metReaders reports whether readers have the key on a master.
-func (e *QuorumError) metReaders() bool {
-	return slices.ContainsFunc(e.Masters(), func(m *MasterError) bool {
-		held, ok := m.Err.(*heldError)
-		return ok && held.value == transport.SharedHolder
-	})
-}
-
 // rejoinsIn returns the time until enough restarted masters count for a quorum. It returns 0 if these masters are not the reason.
 func (e *QuorumError) rejoinsIn() time.Duration {
 	var left []time.Duration
@@ -261,14 +253,8 @@ func needsOperator(err error) bool { return adviceFor(err) != "" }
 
 // addAdvice puts the advice in front of a master's error for the lock with this name.
 func addAdvice(err error, name string, s *settings) error {
-	if transport.DeniesKey(err) && !s.exclusive() {
-		prefix := strings.TrimSuffix(transport.CounterKey(name), transport.CounterSuffix) + ":"
-		return fmt.Errorf("%s: it needs the key %q and all keys that begin with %q: %w", adviceFor(err), name, prefix, err)
-	}
 	if transport.DeniesKey(err) {
-		counter, waiters := transport.CounterKey(name), transport.WaitersKey(name)
-		return fmt.Errorf("%s: it needs the keys %q, %q and %q; grant them with ACL SETUSER <user> %s, or use another name: %w",
-			adviceFor(err), name, counter, waiters, transport.KeyRules(name, counter, waiters), err)
+		return fmt.Errorf("%s: %s: %w", adviceFor(err), s.kind.adviseKeys(name), err)
 	}
 	if transport.CauseOf(err) == transport.CauseNoRights {
 		return fmt.Errorf("%s; `redlock doctor` names them: %w", adviceFor(err), err)

@@ -1,43 +1,68 @@
 package redlock
 
 import (
+	"context"
 	"time"
 
+	"github.com/quorumlock/quorumlock/redlock/internal/vote"
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// MaxSlots is the limit of [WithSlots]. Each request names the keys of all slots.
-const MaxSlots = 256
+// A kind has all that differs between an ordinary lock (ordinary.go), a lock with slots (slots.go) and a reader (readers.go).
+// Some methods take structs by value, because a pointer would move them to the heap.
+type kind interface {
+	keyRules
+	callRules
+	attemptRules
+	waitRules
+}
 
-// WithSlots lets up to n callers hold the lock at the same time, like a semaphore. Each gets one of n slots, see [Lock.Slot]. A slot is an
-// ordinary lock with its own tokens. So the resource must keep the largest token of each slot.
-//
-// Slot 0 is the lock without this option. If clients use different values of n, the largest one is the limit. Default 1. docs/several-holders.md has
-// the rules.
-func WithSlots(n int) Option { return Option{set: func(s *settings) { s.slots = n }} }
+type keyRules interface {
+	onMasters() transport.Kind     // names the kind in requests
+	moreKeys(name string) []string // returns its keys beyond those of an ordinary lock
+	adviseKeys(name string) string // tells an operator which keys a user needs
+}
 
-// WithShared acquires the lock as a reader. Any number of readers can hold it at the same time, and they have the same token. A caller
-// without this option is a writer, and holds the lock alone. New readers wait behind a writer that waits.
-//
-// A reader cannot become a writer: release the lock first. The client refuses this option with [WithSlots], [WithMinHold] and
-// [Client.Lead]. docs/several-holders.md has the rules.
-func WithShared() Option { return Option{set: func(s *settings) { s.shared = true }} }
+type callRules interface {
+	covers(inner kind) bool                    // reports whether a holder has all that a nested call asks for
+	try(acquisition) (*Lock, error)            // carries out TryAcquire
+	wait(acquisition) (*Lock, error)           // carries out Acquire
+	granted(q *queue, g *grant, ticket string) // updates the queue when the caller at its front has the lock
+}
+
+type attemptRules interface {
+	ask(context.Context, *attempt)                 // runs one round that asks for the lock
+	nextMove(vote.Ballot, vote.Standing) vote.Move // decides on such a round if it is not won
+	chooseToken(*round) vote.Step                  // decides on the last such round
+	adjustRetry(contest, *attempt, retry) retry    // may change what follows a failed attempt
+	confirmEnded(*round)                           // follows up on masters that did not confirm the token
+	repairDelay(*claim) time.Duration              // returns the time until the next repair; the caller holds the claim's mutex
+}
+
+type waitRules interface {
+	yield(*waiter)              // runs before a wait for a lock that is known to be taken
+	needsTicket(*waiter) bool   // reports whether the waiter joins the masters' lists
+	drawTicket(*waiter) string  // returns its entry for these lists
+	adjustLook(*waiter, *round) // may change the round that looks at the lock
+	refused(*waiter)            // runs after each failed contest
+	returnTicket(*waiter)       // removes the ticket of a waiter that has the lock
+}
+
+func (s *settings) chooseKind() kind {
+	switch {
+	case s.shared:
+		return reader{}
+	case s.slots > 1:
+		return slotted{slots: int16(s.slots)}
+	}
+	return ordinary{}
+}
 
 // WithExclusive undoes [WithSlots] and [WithShared], for example those of the client. It is the default.
 func WithExclusive() Option { return Option{set: func(s *settings) { s.slots, s.shared = 1, false }} }
 
-// Slot returns the slot of a lock with [WithSlots], from 0 to n-1. It returns 0 for other locks.
-func (l *Lock) Slot() int { return int(l.grant.claim.kind.Slot) }
-
 // exclusive reports whether the lock has at most one holder.
 func (s *settings) exclusive() bool { return s.slots == 1 && !s.shared }
-
-func (s *settings) kind() transport.Kind {
-	if s.slots > 1 {
-		return transport.Kind{Slots: int16(s.slots)}
-	}
-	return transport.Kind{Shared: s.shared}
-}
 
 func (s *settings) checkKind() error {
 	switch {
@@ -51,13 +76,4 @@ func (s *settings) checkKind() error {
 		return invalid("strict mode has no slots and no shared locks; use a rejoin delay")
 	}
 	return nil
-}
-
-// proposal returns the token that an acquire proposes. It is above the counters, so that all masters grant the same token. Readers propose
-// whole seconds. So the masters agree even if another reader comes first to each of them. A reader that has closed the gate comes alone.
-func (s *settings) proposal(masterTime int64, ticket string) Token {
-	if s.shared && (ticket == "" || transport.Reads(ticket)) {
-		masterTime -= masterTime % time.Second.Microseconds()
-	}
-	return max(masterTime, 1)
 }

@@ -5,33 +5,23 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"strings"
 	"sync"
-	"unicode"
-	"unicode/utf8"
 
-	"github.com/quorumlock/quorumlock/redlock/transport"
+	"github.com/quorumlock/quorumlock/redlock/internal/vote"
 )
 
 // The value of a lock's key identifies an attempt. After the random part, it has the name of the owner, which is only for people:
 //
 //	3f786850e387550fdab836ed7e6dc881de23001b web-3:4242
 
-const maxOwnerLen = 128 // bytes
-
 // defaultOwner returns host:pid.
 var defaultOwner = sync.OnceValue(func() string {
 	host, err := os.Hostname()
-	if owner := fmt.Sprintf("%s:%d", host, os.Getpid()); err == nil && validOwner(owner) {
+	if owner := fmt.Sprintf("%s:%d", host, os.Getpid()); err == nil && vote.ValidOwner(owner) {
 		return owner
 	}
 	return fmt.Sprintf("pid:%d", os.Getpid())
 })
-
-func validOwner(name string) bool {
-	return name != "" && len(name) <= maxOwnerLen && utf8.ValidString(name) &&
-		!strings.ContainsFunc(name, func(r rune) bool { return !unicode.IsPrint(r) })
-}
 
 // randomBytes has buffers for newValue. Without it, each call would allocate one, because io.Reader is an interface.
 var randomBytes = sync.Pool{New: func() any { return new([20]byte) }}
@@ -43,22 +33,11 @@ func newValue(s *settings) (string, error) {
 	if _, err := io.ReadFull(s.random, random[:]); err != nil {
 		return "", fmt.Errorf("redlock: read random bytes for the value: %w", err)
 	}
-	var buffer [2*len(random) + 1 + maxOwnerLen]byte
+	var buffer [2*len(random) + 1 + vote.MaxOwnerLen]byte
 	value := append(hex.AppendEncode(buffer[:0], random[:]), ' ')
 	return string(append(value, s.owner...)), nil
 }
 
 // OwnerOf returns the owner that is part of a lock's value. It returns "" if there is none, for example if another library set the value.
 // After an early release with [WithMinHold], the owner ends in "(minimum hold)".
-func OwnerOf(value string) string {
-	random, owner, _ := strings.Cut(value, " ")
-	if !isRandomPart(random) || !validOwner(strings.TrimSuffix(owner, transport.KeptSuffix)) {
-		return ""
-	}
-	return owner
-}
-
-// isRandomPart reports whether a text is the first part of a value. A value of version 0.1 has no other part.
-func isRandomPart(text string) bool {
-	return len(text) == 40 && strings.Trim(text, "0123456789abcdef") == ""
-}
+func OwnerOf(value string) string { return vote.OwnerOf(value) }

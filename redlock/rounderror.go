@@ -6,8 +6,12 @@ import (
 
 	"github.com/hashicorp/go-multierror"
 
+	"github.com/quorumlock/quorumlock/redlock/internal/vote"
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
+
+// sentinels has the error that each failure matches.
+var sentinels = map[vote.Outcome]error{vote.NoQuorum: ErrNoQuorum, vote.Busy: ErrHeld, vote.Expired: ErrExpired, vote.Lost: ErrLost}
 
 // reason returns a *MasterError that says why a master did not grant. It returns nil if the master granted.
 func (r *round) reason(master int) error {
@@ -18,22 +22,22 @@ func (r *round) reason(master int) error {
 }
 
 func (r *round) refusal(master int) error {
-	switch v := &r.votes[master]; {
-	case !v.arrived && r.timedOut:
+	switch v := &r.Votes[master]; {
+	case v.Answer == vote.Pending && r.TimedOut:
 		return transport.TooLate(r.Timeout)
-	case !v.arrived:
+	case v.Answer == vote.Pending:
 		return errNotAwaited
-	case v.err != nil:
-		return transport.RedactError(addAdvice(v.err, r.Name, r.settings))
-	case v.rejoinsIn > 0:
-		return &RejoinError{Left: time.Duration(v.rejoinsIn) * time.Second}
-	case v.status == transport.Held:
-		return r.core.heldBy(v.holder)
-	case v.stray:
+	case v.Answer == vote.Failed:
+		return transport.RedactError(addAdvice(v.Err, r.Name, r.settings))
+	case v.RejoinSeconds > 0:
+		return &RejoinError{Left: time.Duration(v.RejoinSeconds) * time.Second}
+	case v.Answer == vote.Held:
+		return r.core.heldBy(v.Holder)
+	case v.Stray:
 		return errStray
-	case v.status == transport.Gone:
+	case v.Answer == vote.Gone || v.Answer == vote.Elsewhere:
 		return errGone
-	case v.status == transport.Ahead:
+	case v.Answer == vote.Ahead:
 		return errAhead
 	}
 	return nil
@@ -45,35 +49,26 @@ func (r *round) newError(kind error) *QuorumError {
 	if op == transport.OpConfirm {
 		op = transport.OpAcquire // callers do not know of the confirm round
 	}
-	e := &QuorumError{Op: op.String(), Name: r.Name, Need: r.need, Won: r.Yes(), kind: kind}
-	holder, _ := r.holder()
+	e := &QuorumError{Op: op.String(), Name: r.Name, Need: r.settings.need, Won: r.Yes(), kind: kind}
+	holder, _ := r.Holder()
 	e.Owner = r.core.heldBy(holder).owner
-	e.Errors = &multierror.Error{Errors: make([]error, 0, len(r.votes))}
-	reasons := make([]MasterError, len(r.votes)) // one allocation for all: under contention, attempts fail often
-	for master := range r.votes {
+	e.Errors = &multierror.Error{Errors: make([]error, 0, len(r.Votes))}
+	reasons := make([]MasterError, len(r.Votes)) // one allocation for all: under contention, attempts fail often
+	for master := range r.Votes {
 		if why := r.refusal(master); why != nil {
 			reasons[master] = MasterError{Node: r.core.masters.Name(master), Err: why}
 			e.Errors.Errors = append(e.Errors.Errors, &reasons[master])
 		}
 	}
-	e.Unknown = r.failed + r.Pending()
-	e.Lost = len(r.votes) - e.Won - e.Unknown
+	e.Unknown = r.Unknown()
+	e.Lost = len(r.Votes) - e.Won - e.Unknown
 	return e
 }
 
 // acquireError returns the error of a failed acquire or confirm round.
 func (r *round) acquireError(ctx context.Context) error {
 	r.mu.Lock()
-	var kind error
-	switch {
-	case (r.held > 0 || r.choice != nil && r.gone > 0) && !r.unreachable():
-		kind = ErrHeld
-	case r.gone > 0 && !r.unreachable():
-		kind = ErrExpired
-	default:
-		kind = ErrNoQuorum
-	}
-	err := r.newError(kind)
+	err := r.newError(sentinels[vote.Refusal(&r.Ballot)])
 	r.mu.Unlock() // ctx may be that of a lock, which has its own mutex
 	if ctx.Err() != nil {
 		return withLastFailure(contextError(ctx, "acquire", r.Name), err)

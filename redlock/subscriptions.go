@@ -79,25 +79,6 @@ func (s *subscriptions) receive(message string) {
 	}
 }
 
-// maxFollowed bounds the locks whose own channels a client follows. Each needs a connection to every master.
-const maxFollowed = 16
-
-// follow subscribes to the channel on which the releases of one lock are announced. It returns nil if it follows too many.
-func (s *subscriptions) follow(name string, in *inbox) (unsubscribe func()) {
-	if s.followed.Add(1) > maxFollowed {
-		s.followed.Add(-1)
-		return nil
-	}
-	ctx, cancel := context.WithCancel(s.core.lifetime)
-	for _, master := range s.masters {
-		master.Subscribe(ctx, transport.ReleaseChannel(name), func(string) { in.post(s.core.roundTrip(), false) })
-	}
-	return func() {
-		cancel()
-		s.followed.Add(-1)
-	}
-}
-
 // connected reports whether a waiter can rely on messages.
 func (s *subscriptions) connected() bool {
 	s.mu.Lock()

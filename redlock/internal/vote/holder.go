@@ -1,0 +1,86 @@
+package vote
+
+import (
+	"strings"
+	"time"
+	"unicode"
+	"unicode/utf8"
+
+	"github.com/quorumlock/quorumlock/redlock/transport"
+)
+
+// Holder returns the value of the other client that holds most masters, and their number.
+func (b *Ballot) Holder() (value string, masters int) {
+	for _, v := range b.Votes {
+		same := 0
+		for _, other := range b.Votes {
+			if other.Answer == Held && other.Holder == v.Holder {
+				same++
+			}
+		}
+		if same > masters && !transport.IsReservation(v.Holder) {
+			value, masters = v.Holder, same
+		}
+	}
+	return value, masters
+}
+
+// Taken reports whether a quorum names one holder, or is handing the lock over.
+func (b *Ballot) Taken() bool {
+	if b.held < b.need {
+		return false
+	}
+	_, masters := b.Holder()
+	for _, v := range b.Votes {
+		if transport.IsReservation(v.Holder) {
+			masters++
+		}
+	}
+	return masters >= b.need
+}
+
+// QuietFor returns how long the lock stays taken unless a message arrives, up to limit. It returns 0 if the release may come without one.
+func (b *Ballot) QuietFor(limit time.Duration) time.Duration {
+	holder, masters := b.Holder()
+	if masters > 0 && !wakesWaiters(holder) {
+		return 0
+	}
+	for _, v := range b.Votes {
+		takesLock := v.Holder == holder || transport.IsReservation(v.Holder)
+		if v.Answer == Held && takesLock {
+			limit = min(limit, v.Quiet)
+		}
+	}
+	return limit
+}
+
+// wakesWaiters reports whether the release of a value hands the lock over. That of another library does not.
+func wakesWaiters(value string) bool { return OwnerOf(value) != "" || value == transport.SharedHolder }
+
+// competes reports whether a value may belong to an attempt that makes way for another one.
+func competes(value string) bool {
+	return OwnerOf(value) != "" && !strings.HasSuffix(value, transport.KeptSuffix)
+}
+
+// OwnerOf returns the part of a value after the random one, or "" if the value has another form.
+func OwnerOf(value string) string {
+	random, owner, _ := strings.Cut(value, " ")
+	if !IsRandomPart(random) || !ValidOwner(strings.TrimSuffix(owner, transport.KeptSuffix)) {
+		return ""
+	}
+	return owner
+}
+
+// IsRandomPart reports whether a text is the first part of a value.
+func IsRandomPart(text string) bool {
+	return len(text) == 40 && strings.Trim(text, "0123456789abcdef") == ""
+}
+
+// MaxOwnerLen bounds the name of an owner, in bytes.
+const MaxOwnerLen = 128
+
+// ValidOwner reports whether a name can be part of a value.
+func ValidOwner(name string) bool {
+	return name != "" && len(name) <= MaxOwnerLen && utf8.ValidString(name) &&
+		!strings.ContainsFunc(name, func(r rune) bool { return !unicode.IsPrint(r) })
+}

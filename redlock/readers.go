@@ -1,0 +1,134 @@
+package redlock
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/quorumlock/quorumlock/clock"
+	"github.com/quorumlock/quorumlock/redlock/internal/vote"
+	"github.com/quorumlock/quorumlock/redlock/transport"
+)
+
+// WithShared acquires the lock as a reader. Any number of readers can hold it at the same time, and they have the same token. A caller
+// without this option is a writer, and holds the lock alone. New readers wait behind a writer that waits.
+//
+// A reader cannot become a writer: release the lock first. The client refuses this option with [WithSlots], [WithMinHold] and
+// [Client.Lead]. docs/several-holders.md has the rules.
+func WithShared() Option { return Option{set: func(s *settings) { s.shared = true }} }
+
+const (
+	// maxSplits is how often a reader tries while the masters have different tokens. That may last as long as another reader stays.
+	maxSplits = 8
+
+	// maxReaderRefusals is how often a reader fails in a row before it closes the gate.
+	maxReaderRefusals = 4
+)
+
+// reader is the [kind] of a lock with [WithShared]. A writer has an ordinary lock.
+type reader struct{ several }
+
+func (reader) onMasters() transport.Kind { return transport.Kind{Shared: true} }
+
+func (k reader) covers(inner kind) bool { return inner == k }
+
+func (reader) moreKeys(name string) []string { return []string{transport.LastSharedKey(name)} }
+
+// ask proposes whole seconds. So the masters agree even if another reader comes first to each of them.
+func (reader) ask(ctx context.Context, a *attempt) {
+	r := a.nextRound()
+	comesAlone := r.Ticket != "" && !transport.Reads(r.Ticket) // it has closed the gate
+	if !comesAlone {
+		r.Token = max(r.Token-r.Token%time.Second.Microseconds(), 1)
+	}
+	r.choice = new(vote.TokenChoice)
+	r.run(ctx, untilWonOrTaken)
+}
+
+func (reader) nextMove(b vote.Ballot, s vote.Standing) vote.Move { return vote.NextReaderMove(&b, s) }
+
+func (reader) chooseToken(r *round) vote.Step {
+	choice := r.choice.(*vote.TokenChoice)
+	limit := r.core.masters.Time(r.start) + transport.Tolerance.Microseconds()
+	return decide(r, func(b *vote.Ballot) vote.Step { return choice.ChooseToken(b, limit) })
+}
+
+// adjustRetry pauses longer after each split, because the tokens agree only after all readers have left for a moment.
+func (k reader) adjustRetry(c contest, failed *attempt, next retry) retry {
+	if failed.split {
+		next.wanted = c.splits < maxSplits && !c.overdue()
+		next.jitter = max(c.pause(1), minMasterTimeout) << c.splits
+	}
+	return k.several.adjustRetry(c, failed, next)
+}
+
+// confirmEnded plans repairs, because a master with another token does not count for this reader.
+func (reader) confirmEnded(r *round) { r.claim.noteLacking(r) }
+
+// wait lets a reader follow the one before it in the queue, once.
+func (reader) wait(a acquisition) (*Lock, error) { return a.competeThenQueue("", true) }
+
+// granted passes a reader's ticket on to the readers behind it.
+func (reader) granted(q *queue, g *grant, ticket string) {
+	g.queues.mu.Lock()
+	defer g.queues.mu.Unlock()
+	for transport.Reads(ticket) && q.waiting.Len() > 0 {
+		next := q.waiting.Front().Value.(*caller)
+		if !next.follows {
+			break
+		}
+		q.waiting.Remove(q.waiting.Front())
+		next.ticket = ticket
+		next.signal.Set()
+	}
+	g.queues.advance(q)
+}
+
+// A gate makes a reader wait like a writer if it fails again and again. The masters that it reaches then have different tokens, and agree
+// only after all readers have left. A reader may stay forever, so the waiter keeps new ones out only once, for one TTL.
+type gate struct {
+	closed bool
+	until  time.Duration // since the start of the wait; 0 if the gate was never closed
+}
+
+// refused closes or opens the gate.
+func (k reader) refused(w *waiter) {
+	if w.ticket == "" {
+		return
+	}
+	keptOutByReaders := w.metReaders() && w.refusals >= maxReaderRefusals
+	if keptOutByReaders && w.gate.until == 0 {
+		w.gate.until = w.waited() + w.settings.ttl
+	}
+	closed := w.waited() < w.gate.until
+	if closed == w.gate.closed {
+		return
+	}
+	k.returnTicket(w)
+	w.gate.closed, w.attemptEvery = closed, clock.Forever
+	if closed {
+		w.attemptEvery = time.Second // a master that admits this reader may be back
+	}
+	w.ticket = k.drawTicket(w)
+}
+
+func (k reader) drawTicket(w *waiter) string {
+	if w.gate.closed {
+		return k.ordinary.drawTicket(w)
+	}
+	core := w.client.core
+	return transport.ReadingTicket(core.masters.Time(w.since), core.reservation(), w.channel)
+}
+
+func (reader) adjustLook(w *waiter, r *round) { r.Shared = !w.gate.closed }
+
+// returnTicket wakes the readers that the gate has kept out.
+func (reader) returnTicket(w *waiter) { w.removeTicket(w.gate.closed) }
+
+// metReaders reports whether readers had the key on a master in the last attempt.
+func (w *waiter) metReaders() bool {
+	return w.refusal != nil && slices.ContainsFunc(w.refusal.Masters(), func(m *MasterError) bool {
+		held, ok := m.Err.(*heldError)
+		return ok && held.value == transport.SharedHolder
+	})
+}

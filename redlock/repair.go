@@ -1,0 +1,84 @@
+package redlock
+
+import (
+	"slices"
+	"time"
+
+	"github.com/quorumlock/quorumlock/redlock/internal/vote"
+	"github.com/quorumlock/quorumlock/redlock/transport"
+)
+
+// maxRefusedRepairs bounds how often a claim repairs again where a rival had the key. After that, only extensions lead to repairs.
+const maxRefusedRepairs = 4
+
+// setToken allows repairs. The proof of the tokens needs that none comes before the token is final.
+func (c *claim) setToken(token Token) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.token = token
+	c.planRepair()
+}
+
+// noteLacking plans a repair of the masters that did not grant a round, if a quorum did.
+func (c *claim) noteLacking(r *round) {
+	if !r.Won() {
+		return
+	}
+	answered := slices.Concat(r.Masters(vote.Vote.Refused), r.Masters(vote.Vote.Lacks))
+	lacking := append(r.Masters(missed), answered...)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.lacking, c.contested = lacking, len(answered) > 0
+	c.planRepair()
+}
+
+// repairAgain plans another repair of the masters on which a rival still had the key.
+func (c *claim) repairAgain(refused []int) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if len(refused) > 0 && c.refusals < maxRefusedRepairs {
+		c.refusals++
+		c.lacking = refused
+		c.planRepair()
+	}
+}
+
+// repairAfterExtension repairs the masters that have lost the key, unless another client may have the lock.
+func (c *claim) repairAfterExtension(r *round) {
+	lacking := r.Masters(vote.Vote.Lacks)
+	switch outcome, endsLease := vote.Extension(&r.Ballot); {
+	case outcome == vote.Success:
+		c.repair(lacking, r.TTL-c.core.since(r.start)) // the lease may not have its new end yet
+	case !endsLease:
+		c.repair(lacking, c.lease.keyLife())
+	}
+}
+
+// planRepair repairs the masters that did not grant the lock, once rivals had the time to delete their keys. Otherwise a lock that has only
+// a bare quorum would be lost with one more master. The caller holds mu.
+func (c *claim) planRepair() {
+	if c.token == 0 || len(c.lacking) == 0 || c.released.Load() {
+		return
+	}
+	c.repairTimer.stop()
+	c.repairTimer = c.core.clock.AfterFunc(c.settings.kind.repairDelay(c), c.repairLacking)
+}
+
+func (c *claim) repairLacking() {
+	c.mu.Lock()
+	masters := c.lacking
+	c.lacking = nil
+	c.mu.Unlock()
+	c.repair(masters, c.lease.keyLife())
+}
+
+// repair sets the key on masters that do not have it. It does not wait.
+func (c *claim) repair(masters []int, life time.Duration) {
+	life = life.Truncate(time.Millisecond)
+	if len(masters) == 0 || life <= 0 || c.lease.err() != nil {
+		return
+	}
+	r := c.prepare(new(round), transport.OpRepair, c.token, life)
+	r.Unless = &c.released
+	r.sendTo(masters)
+}

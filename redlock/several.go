@@ -1,0 +1,64 @@
+package redlock
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/quorumlock/quorumlock/redlock/transport"
+)
+
+// several has what slots and readers have in common: callers of one client can hold the lock together. So a holder does not stay at the
+// front of the queue, and the client takes no turns.
+type several struct{ ordinary }
+
+func (several) adviseKeys(name string) string {
+	prefix := strings.TrimSuffix(transport.CounterKey(name), transport.CounterSuffix) + ":"
+	return fmt.Sprintf("it needs the key %q and all keys that begin with %q", name, prefix)
+}
+
+func (several) try(a acquisition) (*Lock, error) { return a.compete("") }
+
+func (several) wait(a acquisition) (*Lock, error) { return a.competeThenQueue("", false) }
+
+// competeThenQueue enters the queue only after a refusal. With follows, the caller may get the ticket of the caller before it.
+func (a *acquisition) competeThenQueue(ticket string, follows bool) (*Lock, error) {
+	l, err := a.compete(ticket)
+	if err == nil {
+		return l, nil
+	}
+	if a.endedByContext(err) || errors.Is(err, ErrClosed) || a.timeLeft() <= 0 {
+		return nil, err
+	}
+	at := a.client.queues.enter(a.ctx, a.name, a.start, a.timeLeft(), follows)
+	if at.ticket != "" {
+		return a.competeThenQueue(at.ticket, false)
+	}
+	at.reason, at.taken, at.pause = err, errors.Is(err, ErrHeld), 0
+	return a.waitAt(at)
+}
+
+func (several) granted(q *queue, g *grant, _ string) { g.queues.leave(q) }
+
+// adjustRetry prefers the list of waiting clients, which has an order. With several holders, a contest may never settle.
+func (several) adjustRetry(c contest, _ *attempt, next retry) retry {
+	if c.queued && c.timeLeft() > 0 {
+		next.wanted = false
+	}
+	return next
+}
+
+// repairDelay is short at first, because a stray key would mislead the next clients.
+func (several) repairDelay(c *claim) time.Duration {
+	if c.contested && c.refusals < maxRefusedRepairs-1 {
+		return min(c.settings.masterTimeout, time.Duration(2*c.refusals)*c.core.roundTrip())
+	}
+	return c.settings.masterTimeout
+}
+
+func (several) yield(*waiter) {}
+
+func (several) needsTicket(*waiter) bool { return true }
+
+func (several) returnTicket(w *waiter) { w.removeTicket(false) }
