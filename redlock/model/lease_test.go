@@ -202,11 +202,16 @@ func (s *lease) extend(c int, r request) bool {
 
 // win ends a round that a majority has granted.
 func (s *lease) win(c int, defect leaseDefect) bool {
-	client, yes := &s.clients[c], 0
-	for _, m := range s.masters {
-		yes += int(m.yes >> c & 1)
+	client := &s.clients[c]
+	var granted masterSet
+	for i, m := range s.masters {
+		granted |= masterSet(m.yes>>c&1) << i
 	}
-	if yes < majority {
+	wins := mayAcquire
+	if client.round.op() == extend {
+		wins = mayExtend
+	}
+	if client.round == 0 || !wins(granted) {
 		return false
 	}
 	client.phase, client.valid = holding, client.round.ttl()-client.age

@@ -1,6 +1,12 @@
 package model
 
-import "testing"
+import (
+	"testing"
+	"time"
+
+	"github.com/quorumlock/quorumlock/redlock/internal/vote"
+	"github.com/quorumlock/quorumlock/redlock/transport"
+)
 
 // At most one client considers the lock valid, although any master may lose all its data at any time, any number of times.
 // The votes of a master do not count until it has been up for the rejoin delay.
@@ -28,8 +34,7 @@ func TestRejoinDelayNeedsEachRule(t *testing.T) {
 }
 
 // newRejoin returns the model of the lease, with masters that lose their data. A master is young until it has been up for
-// the delay, in ticks. The uptime is exact here. A client that trusts an uptime that is a tick too large has a delay that is
-// a tick shorter.
+// the delay, in ticks.
 func newRejoin(b leaseBounds, delay uint8, defect leaseDefect) *machine[lease] {
 	m := newLease(b, defect)
 	for i := range masterCount {
@@ -61,7 +66,14 @@ func (s *lease) readUptime(c, i int) bool {
 
 // counts reports whether the client counts a grant that the master gives it now.
 func (s *lease) counts(c, i int, defect leaseDefect) bool {
-	old := s.masters[i].young == 0
+	op := transport.OpAcquire
+	if s.clients[c].round.op() == extend {
+		op = transport.OpExtend
+	}
+	// Only the rest of the delay matters, so any delay will do. A tick is a second, and the master reports one too many.
+	const delay = time.Minute
+	uptime := delay - time.Duration(s.masters[i].young)*time.Second + time.Second
+	old := !vote.BacksLease(op) || vote.RejoinsIn(delay, uptime) == 0
 	switch defect {
 	case uptimeBeforeVote:
 		return s.masters[i].wasOld>>c&1 == 1

@@ -112,9 +112,26 @@ func (s *sharing) hasMajority(c int, token uint8) bool {
 	return votes >= majority
 }
 
+// mayAccept reports whether the answers that a client counts may give it the token n.
+func (r sharingRules) mayAccept(s *sharing, c int, n uint8) bool {
+	p := pick{n: n}
+	var agreeing masterSet
+	for i, m := range s.masters {
+		p.granted[i] = m.done[c]
+		agreeing |= masterSet(m.done[c]>>n&1) << i
+	}
+	switch confirms := s.clients[c].token; {
+	case confirms != 0:
+		return confirms == n && mayConfirm(agreeing)
+	case r.clients[c] == 'R':
+		return mayRead(p)
+	}
+	return mayAcquire(agreeing)
+}
+
 func (r sharingRules) grant(s *sharing, c int, n uint8) bool {
 	client := &s.clients[c]
-	if client.phase != asking || client.token != 0 && client.token != n || !s.hasMajority(c, n) {
+	if client.phase != asking || !r.mayAccept(s, c, n) {
 		return false
 	}
 	client.phase, client.token = granted, n

@@ -77,21 +77,32 @@ func (m *slotMaster) take(client uint8, slot int) bool {
 	return true
 }
 
-// hasMajority reports whether a client counts a majority of grants for these slots.
-func (s *slots) hasMajority(c, slot, or int) bool {
+// hasMajority reports whether a client counts a majority of grants for any slots.
+func (s *slots) hasMajority(c int) bool {
 	var votes uint8
 	for _, m := range s.masters {
-		votes += (m.counted[slot] | m.counted[or]) >> c & 1
+		votes += (m.counted[0] | m.counted[1]) >> c & 1
 	}
 	return votes >= majority
 }
 
+// mayTake reports whether the grants that a client counts may give it a slot.
+func (s *slots) mayTake(c, slot int) bool {
+	p := pick{n: uint8(slot)}
+	for i, m := range s.masters {
+		for n, clients := range m.counted {
+			p.granted[i] |= (clients >> c & 1) << n
+		}
+	}
+	return mayTakeSlot(p)
+}
+
 func (s slots) violation(defect slotDefect) string {
-	if defect == anySlotCounts && s.hasMajority(0, 0, 1) && s.hasMajority(1, 0, 1) && s.hasMajority(2, 0, 1) {
+	if defect == anySlotCounts && s.hasMajority(0) && s.hasMajority(1) && s.hasMajority(2) {
 		return "A, B and C are all in"
 	}
 	for slot := range slotCount {
-		holds := func(c int) bool { return s.chosen[c]>>slot&1 == 1 && s.hasMajority(c, slot, slot) }
+		holds := func(c int) bool { return s.chosen[c]>>slot&1 == 1 && s.mayTake(c, slot) }
 		for a := range maxClients {
 			if b := (a + 1) % maxClients; holds(a) && holds(b) {
 				return fmt.Sprintf("%s and %s both have slot %d", clientName(a), clientName(b), slot)

@@ -3,6 +3,8 @@ package model
 import (
 	"fmt"
 	"testing"
+
+	"github.com/quorumlock/quorumlock/redlock/internal/vote"
 )
 
 // Two grants have different tokens, and if one was returned before the other was requested, its token is smaller. This holds
@@ -100,8 +102,13 @@ func newTokens(b tokenBounds, defect tokenDefect) *machine[tokens] {
 				}
 			}
 			m.add(func(s *tokens) bool { return s.repair(c, i, defect) }, "%s's repair reaches %s", name, at)
-			m.add(func(s *tokens) bool { return s.choose(c, i, j, defect) },
-				"%s chooses its token from the replies of %s and %s", name, at, masterName(j))
+			for _, pair := range [][2]int{{i, j}, {j, i}} {
+				first, second := masterName(pair[0]), masterName(pair[1])
+				m.add(func(s *tokens) bool { return s.choose(c, pair, false, defect) },
+					"%s decides on the replies of %s and %s", name, first, second)
+				m.add(func(s *tokens) bool { return s.choose(c, pair, true, defect) },
+					"%s decides on the replies of %s, whose clock is wrong, and %s", name, first, second)
+			}
 			m.add(func(s *tokens) bool { return s.chooseSmaller(c, i, j) },
 				"%s sends a confirmation of the smaller counter of %s and %s", name, at, masterName(j))
 			m.add(func(s *tokens) bool { return s.retry(c, i) },
@@ -173,20 +180,24 @@ func (s *tokens) repair(c, i int, defect tokenDefect) bool {
 }
 
 // choose is what a client does with the replies of a majority.
-func (s *tokens) choose(c, i, j int, defect tokenDefect) bool {
-	client, a, b := &s.clients[c], s.masters[i].replies[c], s.masters[j].replies[c]
-	switch {
-	case a == 0 || b == 0:
+func (s *tokens) choose(c int, pair [2]int, wrongClock bool, defect tokenDefect) bool {
+	client, a, b := &s.clients[c], s.masters[pair[0]].replies[c], s.masters[pair[1]].replies[c]
+	if a == 0 || b == 0 {
 		return false
-	case a == b && (client.phase == asking || a == client.token) || defect == noConfirmation:
-		client.phase, client.token = granted, max(a, b)
+	}
+	step := tokenStep(counterPair{[2]uint8{a, b}, client.token, wrongClock})
+	if defect == noConfirmation {
+		step = vote.Step{Action: vote.Accept, Token: int64(max(a, b))}
+	}
+	if step.Action == vote.Accept {
+		client.phase, client.token = granted, uint8(step.Token)
 		s.endRound(c)
 		return true
 	}
-	return client.phase == asking && s.beginConfirm(c, max(a, b))
+	return step.Action == vote.Confirm && s.beginConfirm(c, uint8(step.Token))
 }
 
-// chooseSmaller is what a client does if the larger counter is the time of a master whose clock is wrong.
+// chooseSmaller confirms the smaller counter, whatever package vote says. The proof allows that too.
 func (s *tokens) chooseSmaller(c, i, j int) bool {
 	n := min(s.masters[i].replies[c], s.masters[j].replies[c])
 	return s.clients[c].phase == asking && n > 0 && s.beginConfirm(c, n)

@@ -1,0 +1,154 @@
+package model
+
+import (
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/quorumlock/quorumlock/quorum"
+	"github.com/quorumlock/quorumlock/redlock/internal/vote"
+	"github.com/quorumlock/quorumlock/redlock/transport"
+)
+
+// The clients of the models decide with package vote, as the real client does. A state has only the grants that a client has received. The
+// functions here add every order of these, and every other reply that the other masters may have sent.
+
+// cached calls f once for each argument, because a search asks the same questions millions of times.
+func cached[K comparable, V any](f func(K) V) func(K) V {
+	known := map[K]V{}
+	return func(key K) V {
+		v, ok := known[key]
+		if !ok {
+			v = f(key)
+			known[key] = v
+		}
+		return v
+	}
+}
+
+// offers has the replies that each master may have sent.
+type offers [masterCount][]transport.Reply
+
+// anyArrival reports whether a sequence of replies is accepted. before is its start.
+func (o *offers) anyArrival(accepts func([]vote.Reply) bool, before ...vote.Reply) bool {
+	for master, offered := range o {
+		if slices.ContainsFunc(before, func(r vote.Reply) bool { return r.Master == master }) {
+			continue
+		}
+		replies := []vote.Reply{
+			{Reply: transport.Reply{Status: transport.Held, Holder: "rival"}},
+			{Reply: transport.Reply{Status: transport.Gone}},
+			{Reply: transport.Reply{Err: errors.New("down")}},
+			{Reply: transport.Reply{Status: transport.Done, Token: 1}, RejoinsIn: time.Second},
+		}
+		for _, r := range offered {
+			replies = append(replies, vote.Reply{Reply: r})
+		}
+		for _, r := range replies {
+			r.Master = master
+			if o.anyArrival(accepts, append(before, r)...) {
+				return true
+			}
+		}
+	}
+	return accepts(before)
+}
+
+func count(request transport.Request, choice vote.Choice, replies []vote.Reply) *vote.Ballot {
+	b := vote.NewBallot(&request, quorum.Majority(masterCount), make([]vote.Vote, masterCount))
+	for _, r := range replies {
+		choice.Count(&b, r)
+	}
+	return &b
+}
+
+// A masterSet has bit i for master i.
+type masterSet uint32
+
+// mayWin returns a function that reports whether a client may win a round that only these masters have granted.
+func mayWin(op transport.Op, wins func(*vote.Ballot) bool) func(masterSet) bool {
+	var table [1 << masterCount]bool
+	for granted := range table {
+		var o offers
+		for i := range o {
+			if granted>>i&1 == 1 {
+				o[i] = []transport.Reply{{Token: 1}}
+			}
+		}
+		table[granted] = o.anyArrival(func(replies []vote.Reply) bool {
+			return wins(count(transport.Request{Op: op, Token: 1}, vote.NoChoice{}, replies))
+		})
+	}
+	return func(granted masterSet) bool { return table[granted] }
+}
+
+var (
+	mayAcquire = mayWin(transport.OpAcquire, func(b *vote.Ballot) bool { return vote.ChooseToken(b).Action == vote.Accept })
+	mayConfirm = mayWin(transport.OpConfirm, func(b *vote.Ballot) bool { return vote.AfterConfirm(b).Action == vote.Accept })
+	mayExtend  = mayWin(transport.OpExtend, func(b *vote.Ballot) bool {
+		outcome, _ := vote.Extension(b)
+		return outcome == vote.Success
+	})
+)
+
+// A counterPair has the counters of two masters, in the order of their replies.
+type counterPair struct {
+	counters   [2]uint8
+	confirms   uint8 // the token of the confirmation; 0 for an acquire
+	wrongClock bool  // the first counter is the time of its master
+}
+
+var tokenStep = cached(func(p counterPair) vote.Step {
+	replies := make([]vote.Reply, len(p.counters))
+	for i, n := range p.counters {
+		replies[i].Master, replies[i].Token = i, transport.Token(n)
+		if p.confirms > 0 && n > p.confirms {
+			replies[i].Status = transport.Ahead
+		}
+	}
+	if p.confirms > 0 {
+		return vote.AfterConfirm(count(transport.Request{Op: transport.OpConfirm, Token: transport.Token(p.confirms)}, vote.NoChoice{}, replies))
+	}
+	if p.wrongClock {
+		replies[0].Time = replies[0].Token
+	}
+	return vote.ChooseToken(count(transport.Request{Op: transport.OpAcquire}, vote.NoChoice{}, replies))
+})
+
+// A pick is a slot or a token that a client may take.
+type pick struct {
+	granted [masterCount]uint8 // bit n: the master has granted slot or token n
+	n       uint8
+}
+
+func (p pick) offers(grant func(n int) transport.Reply) *offers {
+	var o offers
+	for i, set := range p.granted {
+		for n := range 8 {
+			if set>>n&1 == 1 {
+				o[i] = append(o[i], grant(n))
+			}
+		}
+	}
+	return &o
+}
+
+var mayTakeSlot = cached(func(p pick) bool {
+	return p.offers(func(n int) transport.Reply {
+		return transport.Reply{Token: 1, Survey: &transport.Survey{Offered: int16(n), Holders: make([]string, slotCount)}}
+	}).anyArrival(func(replies []vote.Reply) bool {
+		var choice vote.SlotChoice
+		b := count(transport.Request{AnySlot: true, Kind: transport.Kind{Slots: slotCount}}, &choice, replies)
+		return vote.ChooseToken(b).Action == vote.Accept && choice.Slot == int16(p.n)
+	})
+})
+
+var mayRead = cached(func(p pick) bool {
+	return p.offers(func(n int) transport.Reply {
+		return transport.Reply{Token: transport.Token(n)}
+	}).anyArrival(func(replies []vote.Reply) bool {
+		var choice vote.TokenChoice
+		step := choice.ChooseToken(count(transport.Request{}, &choice, replies), transport.Token(p.n)+1)
+		return step.Action == vote.Accept && step.Token == transport.Token(p.n)
+	})
+})
