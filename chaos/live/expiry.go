@@ -8,12 +8,14 @@ func (m *master) KeyTTL() (longest time.Duration, err error) {
 	if err != nil {
 		return 0, err
 	}
+	lease := m.backend.run.Scenario.TTL
+	limit := max(3*lease, lease+2*time.Second) // a lock may round up to seconds, and add one
 	for _, key := range keys {
 		ttl, err := m.Client().PTTL(m.backend.ctx, key).Result()
 		if err != nil {
 			return 0, err
 		}
-		if ttl <= 3*m.backend.run.Scenario.TTL {
+		if ttl <= limit {
 			longest = max(longest, ttl)
 		}
 	}

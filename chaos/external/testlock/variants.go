@@ -10,8 +10,10 @@ var variants = map[string]func(*lock){
 	// These are correct.
 	"in-turn":       func(l *lock) { l.inTurn = true },
 	"rounds-up":     func(l *lock) { l.set = l.command("SET", value{}, "NX", "EX", (l.ms()+999)/1000) },
+	"adds-seconds":  func(l *lock) { l.set = l.command("SET", value{}, "NX", "EX", (l.ms()+999)/1000+1) },
 	"looks-first":   func(l *lock) { l.set = all(l.isFree, l.set) },
 	"no-extend":     func(l *lock) { l.extended = func(votes) bool { return false } },
+	"master-time":   masterTime,
 	"stored-tokens": storedTokens,
 
 	// These are correct on one master, but not together.
@@ -61,6 +63,19 @@ func (l *lock) overwrite() step { return l.command("SET", value{}, "PX", l.ms())
 func (l *lock) useTimestamps(takeOver step) {
 	l.set = either(l.command("SETNX", timestamp{}), all(l.isPast("GET"), takeOver))
 	l.remove, l.cleanUp = l.command("DEL"), func() {}
+}
+
+// masterTime stores the end of the lease, by the master's clock, in a second key. Neither key expires.
+func masterTime(l *lock) {
+	const script = `local time = redis.call('TIME')
+		local now = time[1] * 1000 + math.floor(time[2] / 1000)
+		if redis.call('GET', KEYS[1]) and now <= tonumber(redis.call('GET', KEYS[2])) then return 0 end
+		return redis.call('MSET', KEYS[1], ARGV[1], KEYS[2], string.format('%.0f', now + ARGV[2]))`
+	l.set = func(m *redis.Client) error {
+		return l.send(m, "EVAL", script, 2, l.key, l.key+":end", value{}, l.ms()).Err()
+	}
+	l.extended = func(votes) bool { return false }
+	l.renew = all()
 }
 
 func (l *lock) counter() string { return l.key + ":counter" }

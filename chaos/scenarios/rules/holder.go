@@ -1,6 +1,7 @@
 package rules
 
 import (
+	"slices"
 	"time"
 
 	"github.com/quorumlock/quorumlock/chaos"
@@ -35,7 +36,7 @@ func warmUpExtension(clients ...*chaos.Client) {
 
 // arriveLate delays each round trip of a call in turn, until another client has the lock.
 func arriveLate(s *chaos.Script, call chaos.Call, prepare func(...*chaos.Client)) {
-	next := s.Client(1)
+	next, rival := s.Client(1), s.Client(2)
 	for n := range roundTrips(s) {
 		late := s.NewClient()
 		prepare(late)
@@ -49,7 +50,11 @@ func arriveLate(s *chaos.Script, call chaos.Call, prepare func(...*chaos.Client)
 		next.Acquire()
 		next.Stop()       // so that it cannot renew its keys
 		s.Wait(s.TTL / 4) // so that a renewal shows
-		keepsKeys(s, func() { late.Resume(call) })
+		if slices.ContainsFunc(s.Masters(), func(master string) bool { return s.KeyTTL(master) > 0 }) {
+			keepsKeys(s, func() { late.Resume(call) })
+		} else {
+			keepsLock(s, next, rival, func() { late.Resume(call) })
+		}
 		late.Die()
 		next.Continue()
 		next.Leave()
@@ -63,6 +68,8 @@ func awaitExpiry(s *chaos.Script) {
 		s.Wait(s.KeyTTL(master) + chaos.Rounding)
 	}
 }
+
+const endedEarly = "the lease of the next holder has ended too early"
 
 // keepsKeys blames the lock if a step deletes or renews a key. The masters show this even if the client has given up its request.
 func keepsKeys(s *chaos.Script, step func()) {
@@ -78,10 +85,20 @@ func keepsKeys(s *chaos.Script, step func()) {
 			continue
 		}
 		after := s.KeyTTL(master)
-		s.Require(s.Now()+chaos.Rounding < start+before[master], "the lease of the next holder has ended too early")
+		s.Require(s.Now()+chaos.Rounding < start+before[master], endedEarly)
 		s.BlameIf(after == 0, deletesOtherKey)
-		s.BlameIf(after > before[master], renewsOtherKey)
+		shortened := s.Now()+after+s.TTL/10 < start+before[master] // the key may have had more than a lease left
+		s.BlameIf(after > before[master] || shortened, renewsOtherKey)
 	}
+}
+
+// keepsLock blames the lock if another client gets it after a step. It is for a lock whose keys do not expire with the lease.
+func keepsLock(s *chaos.Script, holder, rival *chaos.Client, step func()) {
+	step()
+	s.Wait(s.TTL / 20)
+	rival.TryAcquire()
+	s.BlameIf(both(holder, rival), deletesOtherKey)
+	s.Require(holder.InLease(), endedEarly)
 }
 
 var extendedLease = chaos.Scenario{
