@@ -1,79 +1,29 @@
 package gocronlock_test
 
 import (
-	"bufio"
-	"context"
-	"flag"
-	"fmt"
 	"os"
-	"os/exec"
-	"strconv"
-	"strings"
-	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/go-co-op/gocron/v2"
 	"github.com/jonboulle/clockwork"
 
-	"github.com/quorumlock/quorumlock/chaos/live/masters"
 	"github.com/quorumlock/quorumlock/chaos/live/masters/masterstest"
-	"github.com/quorumlock/quorumlock/clock"
-	"github.com/quorumlock/quorumlock/internal/child"
 	"github.com/quorumlock/quorumlock/internal/testenv"
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/gocronlock"
+	"github.com/quorumlock/quorumlock/redlock/redlocktest"
 )
 
 var must = testenv.NoError
 
-// ticks is how many ticks TestLockerStartsOneJobPerTick counts. For a long run: go test -run PerTick -ticks 300
-var ticks = flag.Int("ticks", 10, "how many ticks to count")
-
 const (
 	tick = time.Second
 	work = 300 * time.Millisecond // of a job
-
-	// These variables make this test binary a scheduler.
-	mastersVar = "GOCRONLOCK_MASTERS"
-	offsetVar  = "GOCRONLOCK_CLOCK_OFFSET"
 )
 
-func TestMain(m *testing.M) {
-	if urls := os.Getenv(mastersVar); urls != "" {
-		fmt.Fprintln(os.Stderr, schedule(strings.Split(urls, ",")))
-		os.Exit(1)
-	}
-	os.Exit(masterstest.Main(m))
-}
-
-// schedule runs a job every second by a clock that is wrong. It prints the tick of each job.
-func schedule(urls []string) error {
-	offset, err := time.ParseDuration(os.Getenv(offsetVar))
-	if err != nil {
-		return err
-	}
-	wrong := clock.NewSkewed(clock.System())
-	wrong.Step(offset)
-	locks, err := redlock.Connect(context.Background(), urls, redlock.WithClock(wrong))
-	if err != nil {
-		return err
-	}
-	s, err := gocron.NewScheduler(gocron.WithClock(skewed{clockwork.NewRealClock(), offset}),
-		gocron.WithDistributedLocker(gocronlock.NewLocker(locks, tick)))
-	if err != nil {
-		return err
-	}
-	job := func() {
-		fmt.Println(wrong.Now().Wall.Round(tick).Unix())
-		time.Sleep(work)
-	}
-	if _, err := s.NewJob(gocron.CronJob("* * * * * *", true), gocron.NewTask(job), gocron.WithName("report")); err != nil {
-		return err
-	}
-	s.Start()
-	select {}
-}
+func TestMain(m *testing.M) { os.Exit(masterstest.Main(m)) }
 
 // skewed is a clock that is wrong by a constant.
 type skewed struct {
@@ -85,95 +35,46 @@ func (s skewed) Now() time.Time                  { return s.Clock.Now().Add(s.of
 func (s skewed) Since(t time.Time) time.Duration { return s.Now().Sub(t) }
 func (s skewed) Until(t time.Time) time.Duration { return t.Sub(s.Now()) }
 
-// scheduler is a process that runs schedule. It is started again after it was killed.
-type scheduler struct {
-	offset time.Duration
-	starts chan<- start
-	urls   []string
-}
-
-// start is the start of a job.
-type start struct {
-	tick int
-	kill func() // kills the scheduler
-}
-
-// run runs the process until it ends.
-func (s scheduler) run(ctx context.Context) error {
-	ctx, kill := context.WithCancel(ctx)
-	defer kill()
-	cmd := exec.Command(os.Args[0])
-	cmd.Env = append(os.Environ(), mastersVar+"="+strings.Join(s.urls, ","), offsetVar+"="+s.offset.String())
-	cmd.Stderr = os.Stderr
-	out, err := cmd.StdoutPipe()
+// startScheduler runs a job every second by a clock that is wrong.
+func startScheduler(locks *redlock.Client, offset time.Duration, started func(tick int)) (gocron.Scheduler, error) {
+	wrong := skewed{clockwork.NewRealClock(), offset}
+	s, err := gocron.NewScheduler(gocron.WithClock(wrong), gocron.WithDistributedLocker(gocronlock.NewLocker(locks, tick)))
 	if err != nil {
-		return err
+		return nil, err
 	}
-	p, err := child.Start(cmd)
-	if err != nil {
-		return err
-	}
-	defer context.AfterFunc(ctx, func() { p.Kill(context.Background()) })()
-	for lines := bufio.NewScanner(out); lines.Scan(); {
-		n, err := strconv.Atoi(lines.Text())
-		if err != nil {
-			return err
-		}
-		s.starts <- start{n, kill}
-	}
-	<-p.Done()
-	return nil
+	_, err = s.NewJob(gocron.CronJob("* * * * * *", true), gocron.NewTask(func() {
+		started(int(wrong.Now().Round(tick).Unix()))
+		time.Sleep(work)
+	}), gocron.WithName("report"))
+	s.Start()
+	return s, err
 }
 
-// Three schedulers have clocks that are up to 200 ms apart. Some die in the middle of a job, and masters restart one at a time.
+// Three schedulers have clocks that are up to 200 ms apart, and masters restart one at a time. full_test.go also kills processes.
 func TestLockerStartsOneJobPerTick(t *testing.T) {
-	all := masterstest.Take(t, masterstest.ProcessOrEmbedded(t), 5, masters.AOFAlways)
-	ctx, end := context.WithCancel(testenv.Bounded(t))
-	starts := make(chan start)
-	var running sync.WaitGroup
-	for _, offset := range []time.Duration{-100 * time.Millisecond, 0, 100 * time.Millisecond} {
-		running.Go(func() {
-			for ctx.Err() == nil {
-				if err := (scheduler{offset, starts, masterstest.URLs(all, "")}).run(ctx); err != nil {
-					t.Error(err)
-					return
-				}
+	synctest.Test(t, func(t *testing.T) {
+		const ticks = 30
+		locks, starts := redlocktest.New(t), make(chan int, 4*ticks)
+		time.Sleep(tick / 2)
+		first := int(time.Now().Unix()) + 1
+		for _, offset := range []time.Duration{-100 * time.Millisecond, 0, 100 * time.Millisecond} {
+			s, err := startScheduler(locks.NewClient(), offset, func(tick int) { starts <- tick })
+			must(t, err)
+			defer s.Shutdown()
+		}
+		for i := range ticks * 3 / 2 {
+			locks.Stop(i % redlocktest.Masters)
+			time.Sleep(tick / 3)
+			locks.Start(i % redlocktest.Masters)
+			time.Sleep(tick / 3)
+		}
+		if len(starts) != ticks {
+			t.Fatalf("%d jobs in %d ticks", len(starts), ticks)
+		}
+		for n := range ticks {
+			if got := <-starts - first; got != n {
+				t.Errorf("job %d started in tick %d", n, got)
 			}
-		})
-	}
-	running.Go(func() { restartMasters(ctx, t, all) })
-
-	counts := map[int]int{}
-	first, killed := 0, 0
-	for last := 0; first == 0 || last <= first+*ticks; {
-		s := <-starts
-		if last = s.tick; first == 0 {
-			first = s.tick
 		}
-		if counts[s.tick]++; s.tick%3 == 0 {
-			time.AfterFunc(work/3, s.kill) // in the middle of its job
-			killed++
-		}
-	}
-	end()
-	go func() { running.Wait(); close(starts) }()
-	for range starts {
-	}
-	for n := first + 1; n <= first+*ticks; n++ { // the schedulers may have started during the first tick
-		if counts[n] != 1 {
-			t.Errorf("tick %d of %d started %d jobs", n-first, *ticks, counts[n])
-		}
-	}
-	t.Logf("%d ticks, %d schedulers killed in the middle of a job", *ticks, killed)
-}
-
-// restartMasters kills one master after the other, and restarts it with its data.
-func restartMasters(ctx context.Context, t *testing.T, all []*masters.Master) {
-	for i := 0; ctx.Err() == nil; i++ {
-		m := all[i%len(all)]
-		must(t, m.Kill(context.Background()))
-		time.Sleep(tick / 3)
-		must(t, m.Restart(context.Background()))
-		time.Sleep(tick / 3)
-	}
+	})
 }

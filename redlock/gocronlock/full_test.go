@@ -1,0 +1,151 @@
+//go:build full
+
+package gocronlock_test
+
+import (
+	"bufio"
+	"context"
+	"flag"
+	"fmt"
+	"os"
+	"os/exec"
+	"strconv"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/quorumlock/quorumlock/chaos/live/masters"
+	"github.com/quorumlock/quorumlock/chaos/live/masters/masterstest"
+	"github.com/quorumlock/quorumlock/clock"
+	"github.com/quorumlock/quorumlock/internal/child"
+	"github.com/quorumlock/quorumlock/internal/testenv"
+	"github.com/quorumlock/quorumlock/redlock"
+)
+
+// ticks is how many ticks TestFullLockerStartsOneJobPerTick counts. For a long run: go test -tags full -run PerTick -ticks 300
+var ticks = flag.Int("ticks", 10, "how many ticks to count")
+
+const (
+	// These variables make this test binary a scheduler.
+	mastersVar = "GOCRONLOCK_MASTERS"
+	offsetVar  = "GOCRONLOCK_CLOCK_OFFSET"
+)
+
+func init() {
+	if urls := os.Getenv(mastersVar); urls != "" {
+		fmt.Fprintln(os.Stderr, schedule(strings.Split(urls, ",")))
+		os.Exit(1)
+	}
+}
+
+// schedule runs a job every second by a clock that is wrong. It prints the tick of each job.
+func schedule(urls []string) error {
+	offset, err := time.ParseDuration(os.Getenv(offsetVar))
+	if err != nil {
+		return err
+	}
+	wrong := clock.NewSkewed(clock.System())
+	wrong.Step(offset)
+	locks, err := redlock.Connect(context.Background(), urls, redlock.WithClock(wrong))
+	if err != nil {
+		return err
+	}
+	if _, err := startScheduler(locks, offset, func(tick int) { fmt.Println(tick) }); err != nil {
+		return err
+	}
+	select {}
+}
+
+// scheduler is a process that runs schedule. It is started again after it was killed.
+type scheduler struct {
+	offset time.Duration
+	starts chan<- start
+	urls   []string
+}
+
+// start is the start of a job.
+type start struct {
+	tick int
+	kill func() // kills the scheduler
+}
+
+// run runs the process until it ends.
+func (s scheduler) run(ctx context.Context) error {
+	ctx, kill := context.WithCancel(ctx)
+	defer kill()
+	cmd := exec.Command(os.Args[0])
+	cmd.Env = append(os.Environ(), mastersVar+"="+strings.Join(s.urls, ","), offsetVar+"="+s.offset.String())
+	cmd.Stderr = os.Stderr
+	out, err := cmd.StdoutPipe()
+	if err != nil {
+		return err
+	}
+	p, err := child.Start(cmd)
+	if err != nil {
+		return err
+	}
+	defer context.AfterFunc(ctx, func() { p.Kill(context.Background()) })()
+	for lines := bufio.NewScanner(out); lines.Scan(); {
+		n, err := strconv.Atoi(lines.Text())
+		if err != nil {
+			return err
+		}
+		s.starts <- start{n, kill}
+	}
+	<-p.Done()
+	return nil
+}
+
+// Three schedulers have clocks that are up to 200 ms apart. Some die in the middle of a job, and masters restart one at a time.
+func TestFullLockerStartsOneJobPerTick(t *testing.T) {
+	all := masterstest.Take(t, masterstest.ProcessOrEmbedded(t), 5, masters.AOFAlways)
+	ctx, end := context.WithCancel(testenv.Bounded(t))
+	starts := make(chan start)
+	var running sync.WaitGroup
+	for _, offset := range []time.Duration{-100 * time.Millisecond, 0, 100 * time.Millisecond} {
+		running.Go(func() {
+			for ctx.Err() == nil {
+				if err := (scheduler{offset, starts, masterstest.URLs(all, "")}).run(ctx); err != nil {
+					t.Error(err)
+					return
+				}
+			}
+		})
+	}
+	running.Go(func() { restartMasters(ctx, t, all) })
+
+	counts := map[int]int{}
+	first, killed := 0, 0
+	for last := 0; first == 0 || last <= first+*ticks; {
+		s := <-starts
+		if last = s.tick; first == 0 {
+			first = s.tick
+		}
+		if counts[s.tick]++; s.tick%3 == 0 {
+			time.AfterFunc(work/3, s.kill) // in the middle of its job
+			killed++
+		}
+	}
+	end()
+	go func() { running.Wait(); close(starts) }()
+	for range starts {
+	}
+	for n := first + 1; n <= first+*ticks; n++ { // the schedulers may have started during the first tick
+		if counts[n] != 1 {
+			t.Errorf("tick %d of %d started %d jobs", n-first, *ticks, counts[n])
+		}
+	}
+	t.Logf("%d ticks, %d schedulers killed in the middle of a job", *ticks, killed)
+}
+
+// restartMasters kills one master after the other, and restarts it with its data.
+func restartMasters(ctx context.Context, t *testing.T, all []*masters.Master) {
+	for i := 0; ctx.Err() == nil; i++ {
+		m := all[i%len(all)]
+		must(t, m.Kill(context.Background()))
+		time.Sleep(tick / 3)
+		must(t, m.Restart(context.Background()))
+		time.Sleep(tick / 3)
+	}
+}
