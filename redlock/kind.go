@@ -35,7 +35,8 @@ type attemptRules interface {
 	nextMove(vote.Ballot, vote.Standing) vote.Move // decides on such a round if it is not won
 	chooseToken(*round) vote.Step                  // decides on the last such round
 	adjustRetry(contest, *attempt, retry) retry    // may change what follows a failed attempt
-	confirmEnded(*round)                           // follows up on masters that did not confirm the token
+	adjustRound(*round)                            // may change a round of a claim before it is sent
+	roundEnded(*round)                             // follows up on such a round; it does not block
 	repairDelay(*claim) time.Duration              // returns the time until the next repair; the caller holds the claim's mutex
 }
 

@@ -49,7 +49,13 @@ func (ordinary) chooseToken(r *round) vote.Step { return decide(r, vote.ChooseTo
 
 func (ordinary) adjustRetry(_ contest, _ *attempt, usual retry) retry { return usual }
 
-func (ordinary) confirmEnded(*round) {}
+func (ordinary) adjustRound(*round) {}
+
+func (ordinary) roundEnded(r *round) {
+	if r.No() > 0 {
+		r.claim.roundEnded(r)
+	}
+}
 
 func (ordinary) repairDelay(c *claim) time.Duration { return c.settings.masterTimeout }
 

@@ -62,8 +62,32 @@ func (k reader) adjustRetry(c contest, failed *attempt, next retry) retry {
 	return k.several.adjustRetry(c, failed, next)
 }
 
-// confirmEnded plans repairs, because a master with another token does not count for this reader.
-func (reader) confirmEnded(r *round) { r.claim.noteLacking(r) }
+func (reader) adjustRound(r *round) {
+	switch {
+	case r.Op == transport.OpAcquire && r.Uptime:
+		r.MinUptime = vote.RejoinsIn(r.settings.rejoinDelay, 0)
+	case r.Op == transport.OpExtend || r.Op == transport.OpRepair:
+		r.choice = vote.NewRenewal(r.Token, r.core.masters.Time(r.start))
+	}
+}
+
+// roundEnded also follows up on masters that do not admit readers with this token: see skip.go.
+func (k reader) roundEnded(r *round) {
+	k.several.roundEnded(r)
+	switch r.Op {
+	case transport.OpConfirm:
+		if r.No() > 0 {
+			r.claim.noteLacking(r)
+		}
+	case transport.OpExtend:
+		r.claim.skip(r)
+	case transport.OpRepair:
+		r.claim.skip(r)
+		r.claim.repairLater(r)
+	case transport.OpSkip:
+		r.claim.reopen(r)
+	}
+}
 
 // wait lets a reader follow the one before it in the queue, once.
 func (reader) wait(a acquisition) (*Lock, error) { return a.competeThenQueue("", true) }

@@ -73,12 +73,16 @@ func (c *claim) repairLacking() {
 }
 
 // repair sets the key on masters that do not have it. It does not wait.
-func (c *claim) repair(masters []int, life time.Duration) {
+func (c *claim) repair(masters []int, life time.Duration) { c.repairBelow(0, masters, life) }
+
+// repairBelow is repair with the bound of a reader's skip, or 0.
+func (c *claim) repairBelow(bound Token, masters []int, life time.Duration) {
 	life = life.Truncate(time.Millisecond)
 	if len(masters) == 0 || life <= 0 || c.lease.err() != nil {
 		return
 	}
 	r := c.prepare(new(round), transport.OpRepair, c.token, life)
 	r.Unless = &c.released
+	r.Bound = bound
 	r.sendTo(masters)
 }

@@ -14,7 +14,7 @@ var expectedProgress = map[string]map[string]chaos.Kind{
 	"network-stall":   {"redlock": chaos.PassedOver, "redlock-slots": chaos.PassedOver, "redlock-shared": chaos.PassedOver},
 	"clients-die":     {"redlock": chaos.Idle, "redlock-slots": "", "redlock-shared": chaos.Idle},
 	"clients-vanish":  {"redlock": chaos.Idle, "redlock-slots": chaos.Idle, "redlock-shared": chaos.Idle},
-	"rolling-restart": {"redlock": "", "redlock-slots": "", "redlock-shared": chaos.KeptOut},
+	"rolling-restart": {"redlock": "", "redlock-slots": "", "redlock-shared": ""},
 	"leader-vanishes": {"redlock": "", "redlock-slots": ""},
 	"standbys-vanish": {"redlock": chaos.Leaderless, "redlock-slots": chaos.Leaderless},
 }

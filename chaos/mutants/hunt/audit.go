@@ -36,6 +36,7 @@ func (w *watch) auditor(master int) sim.Auditor {
 			a.own, a.has = a.after.find(a.slot, r.Value)
 			a.checkEntries()
 			a.checkCounters()
+			a.checkMarks()
 			a.checkAdmission()
 			a.checkHandover()
 			a.checkList()
@@ -64,6 +65,10 @@ func (a *audit) admits() bool { return a.has && !a.had }
 func (a *audit) checkEntries() {
 	for _, e := range a.before.entries {
 		foreign := e.value != a.Value && !transport.IsReservation(e.value)
+		if takenOver := a.Shared && a.is(transport.OpRepair) && 0 < e.token && e.token < max(a.Token, a.Bound); takenOver {
+			a.forbid(!a.done, progress, "leaves a list that no valid lock has")
+			e.token = a.Token
+		}
 		a.forbid(foreign && !slices.Contains(a.after.entries, e), exclusion, "changes the lock of another client")
 	}
 	creates := a.is(transport.OpAcquire, transport.OpRepair)
@@ -89,8 +94,19 @@ func (a *audit) checkCounters() {
 		token = a.Token
 	}
 	a.forbid(!a.has, tokens, "gives a token to a client without the key")
-	a.forbid(counter != token || a.Shared && a.own.token != token, tokens, "gives a token that is not the counter")
+	current := token == counter || a.Shared && token == a.before.marked
+	a.forbid(!current || a.Shared && a.own.token != token, tokens, "gives a token that is not the counter")
 	a.forbid(a.admits() && !a.Shared && counter == a.before.counters[a.slot], tokens, "does not count")
+}
+
+// checkMarks checks that a list of readers opens only if no grant can have a larger token on this master.
+func (a *audit) checkMarks() {
+	token, counter := a.after.marked, a.after.counters[0]
+	wasOpen := token == a.before.marked || token == a.before.counters[0]
+	skipped := a.is(transport.OpRepair) && counter < a.Bound
+	a.forbid(token != 0 && token != counter && !wasOpen && !skipped, tokens, "opens a list below the counter")
+	a.forbid(a.done && skipped && token == 0, progress, "leaves a list closed after a skip")
+	a.forbid(a.done && a.is(transport.OpSkip) && counter < a.Bound, tokens, "can still count a skipped token")
 }
 
 func (a *audit) checkAdmission() {

@@ -25,6 +25,8 @@ type keys struct {
 	counters [maxSlots]redlock.Token
 	tickets  []string
 	gated    bool // no new reader may pass a waiting writer
+
+	marked redlock.Token // the token of the readers, if an entry has a mark
 }
 
 const maxSlots = 4
@@ -42,6 +44,9 @@ func (w *watch) peek(master int, name string) (k keys) {
 		for _, r := range readers.Entries {
 			if !r.End.Before(now) {
 				k.entries = append(k.entries, entry{slot, r.Value, min(r.End.Sub(now), life), readers.Token})
+				if r.Marked {
+					k.marked = readers.Token
+				}
 			}
 		}
 		k.gated = k.gated || readers.Gate.After(now)

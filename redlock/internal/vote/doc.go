@@ -7,5 +7,5 @@
 //   - outcome.go: [Refusal], [Extension] and [Release] give the result of a call
 //   - contest.go: [NextMove] says which client makes way if several have split the votes
 //
-// slots.go and readers.go have what differs for these kinds of locks.
+// slots.go, readers.go and skip.go have what differs for these kinds of locks.
 package vote

@@ -72,9 +72,10 @@ func (v Vote) HasKey() bool { return v.Answer == Granted || v.Stray }
 // MayHaveKey reports whether an acquire may have set a key on the master, or may still do so.
 func (v Vote) MayHaveKey() bool { return v.Answer != Held || v.Stray }
 
-// BacksLease reports whether a lease rests on the replies to an operation. Then each server has one vote, and a rejoining master has none.
+// BacksLease reports whether a lease or its token rests on the replies to an operation. Then each server has one vote, and a rejoining
+// master has none.
 func BacksLease(op transport.Op) bool {
-	return op == transport.OpAcquire || op == transport.OpConfirm || op == transport.OpExtend
+	return op == transport.OpAcquire || op == transport.OpConfirm || op == transport.OpExtend || op == transport.OpSkip
 }
 
 // RejoinsIn returns the time until the vote of a master with this uptime counts after a restart. The uptime is in whole seconds,

@@ -28,10 +28,14 @@ func (s *Store) Run(r *transport.Request, now time.Time) transport.Reply {
 		answer.Time = now.UnixMicro()
 	}
 	if r.Uptime && answer.Err == nil {
-		// Redis also subtracts times in whole seconds, so the uptime is up to one second too long.
-		answer.Uptime = time.Duration(max(now.Unix()-s.Started.Unix(), 0)) * time.Second
+		answer.Uptime = decoded.uptime()
 	}
 	return answer
+}
+
+// uptime is up to one second too long, because Redis also subtracts times in whole seconds.
+func (r *request) uptime() time.Duration {
+	return time.Duration(max(r.nowMs/1000-r.keys.Started.Unix(), 0)) * time.Second
 }
 
 func (s *Store) decode(from *transport.Request, now time.Time) request {
@@ -51,6 +55,8 @@ func (r *request) run() reply {
 	switch {
 	case r.Slots > 0:
 		return carryOut(r.Op, slots{r})
+	case r.Op == transport.OpSkip:
+		return readers{r}.skip()
 	case r.Shared || r.waits() && readers{r}.hold():
 		return carryOut(r.Op, readers{r})
 	case r.Strict && r.counterKey != "":

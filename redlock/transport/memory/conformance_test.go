@@ -90,6 +90,10 @@ func (c *comparison) playEveryState(t *testing.T, w words) {
 		c.begin(t)
 		c.play(steps...)
 	}
+	for steps := range everyList {
+		c.begin(t)
+		c.play(steps...)
+	}
 }
 
 func (c *comparison) must(err error) {

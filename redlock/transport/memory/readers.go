@@ -1,6 +1,7 @@
 package memory
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 	"time"
@@ -9,6 +10,7 @@ import (
 )
 
 const (
+	maxSkip           = 2 * time.Second
 	gateLife          = 2 * time.Second
 	lastTokenLife     = time.Second
 	silentReservation = 500 * time.Millisecond
@@ -21,11 +23,26 @@ type readers struct{ *request }
 type readerList struct {
 	transport.Readers           // without the client's entry
 	exists            bool      // the key has a list
+	marked            bool      // an entry has a mark
 	ownEnd            time.Time // zero if the client has no entry
 }
 
 func (l *readerList) hasOwn() bool    { return !l.ownEnd.IsZero() }
 func (l *readerList) hasOthers() bool { return len(l.Entries) > 0 }
+
+func (l *readerList) admits(token, counted transport.Token) bool {
+	return l.exists && l.Token == token && (l.marked || token == counted)
+}
+
+func (l *readerList) setToken(token transport.Token) {
+	if l.exists && l.Token == token {
+		return
+	}
+	l.exists, l.Token, l.marked = true, token, false
+	for i := range l.Entries {
+		l.Entries[i].Marked = false
+	}
+}
 
 func (r readers) time() time.Time { return time.UnixMilli(r.nowMs) }
 
@@ -42,6 +59,7 @@ func (r readers) readList() (list readerList) {
 		return readerList{Readers: transport.Readers{Gate: r.time().Add(gateLife)}}
 	}
 	list.Entries = r.unexpired(list.Entries)
+	list.marked = slices.ContainsFunc(list.Entries, func(e transport.Reader) bool { return e.Marked })
 	if own := slices.IndexFunc(list.Entries, func(e transport.Reader) bool { return e.Value == r.value }); own >= 0 {
 		list.ownEnd = list.Entries[own].End
 		list.Entries = slices.Delete(list.Entries, own, own+1)
@@ -55,7 +73,7 @@ func (r readers) writeList(list readerList, done reply) reply {
 		for before < len(list.Entries) && list.Entries[before].End.After(list.ownEnd) {
 			before++
 		}
-		list.Entries = slices.Insert(list.Entries, before, transport.Reader{Value: r.value, End: list.ownEnd})
+		list.Entries = slices.Insert(list.Entries, before, transport.Reader{Value: r.value, End: list.ownEnd, Marked: list.marked})
 	}
 	return r.set(entry{key: r.key, text: list.String(), expires: list.Entries[0].End.UnixMilli()}, done)
 }
@@ -71,6 +89,13 @@ func (r readers) removeEntry(list readerList) reply {
 	return r.writeList(list, reply{})
 }
 
+func (r readers) raised(counted, token transport.Token) transport.Token {
+	if counted == token {
+		return counted
+	}
+	return max(counted, token, r.leastCount())
+}
+
 func (r readers) enter(list readerList, token, counted transport.Token) reply {
 	if list.hasOthers() && list.Token != token {
 		if list.hasOwn() {
@@ -78,13 +103,18 @@ func (r readers) enter(list readerList, token, counted transport.Token) reply {
 		}
 		return r.refusal(r.key)
 	}
-	list.Token = token
+	list.setToken(token)
+	onlySkippedTokens := counted < r.Bound
+	list.marked = list.admits(token, counted) || onlySkippedTokens
 	if !list.hasOwn() {
 		list.ownEnd = r.time().Add(r.TTL)
 	}
 	done := r.setCounter(counted)
 	if failed(done) {
 		return done
+	}
+	if list.marked {
+		done.Token = token
 	}
 	return r.writeList(list, done)
 }
@@ -110,7 +140,18 @@ func (r readers) inTurn(list readerList) bool {
 
 func (r readers) closesGate() bool { return r.ticket != "" && !transport.Reads(r.ticket) }
 
+func (r readers) firstToken(counted transport.Token) transport.Token {
+	last, _ := tokenIn(r.read(r.lastTokenKey()))
+	if last == counted && counted >= r.leastCount() && !r.closesGate() {
+		return counted
+	}
+	return r.nextCounter(counted, r.Token)
+}
+
 func (r readers) acquire() reply {
+	if rejoining := r.uptime() < r.MinUptime; rejoining {
+		return gone
+	}
 	list := r.readList()
 	if !list.hasOwn() && !r.inTurn(list) {
 		return r.refusal(r.key)
@@ -119,17 +160,13 @@ func (r readers) acquire() reply {
 	if err != nil {
 		return reply{Err: err}
 	}
-	token := list.Token
-	if !list.exists && !r.closesGate() {
-		token, _ = tokenIn(r.read(r.lastTokenKey()))
-	}
-	if token != 0 && token == counted {
-		return r.enter(list, token, token)
+	if list.admits(list.Token, counted) {
+		return r.enter(list, list.Token, r.raised(counted, list.Token))
 	}
 	if list.hasOwn() || list.hasOthers() {
 		return r.refusal(r.key)
 	}
-	token = r.nextCounter(counted, r.Token)
+	token := r.firstToken(counted)
 	return r.enter(list, token, token)
 }
 
@@ -150,6 +187,9 @@ func (r readers) confirm() reply {
 	if err != nil {
 		return reply{Err: err}
 	}
+	if list.admits(r.Token, counted) {
+		return r.enter(list, r.Token, r.raised(counted, r.Token))
+	}
 	if counted > r.Token {
 		return reply{Status: transport.Ahead, Token: counted}
 	}
@@ -161,10 +201,7 @@ func (r readers) renew(list readerList) reply {
 	if err != nil {
 		return reply{Err: err}
 	}
-	if counted != r.Token {
-		counted = max(counted, r.Token, r.leastCount())
-	}
-	return r.enter(list, r.Token, counted)
+	return r.enter(list, r.Token, r.raised(counted, r.Token))
 }
 
 func (r readers) extend() reply {
@@ -184,7 +221,28 @@ func (r readers) repair() reply {
 	if hasWriter := !r.free() && !list.exists && r.heir() == ""; hasWriter {
 		return r.refusal(r.key)
 	}
+	if list.exists && list.Token < cmp.Or(r.Bound, r.Token) {
+		list.setToken(r.Token)
+	}
 	return r.renew(list)
+}
+
+func (r readers) skip() reply {
+	list := r.readList()
+	if !list.hasOwn() {
+		return r.missing(list)
+	}
+	counted, err := r.counter()
+	if err != nil {
+		return reply{Err: err}
+	}
+	needsCounter := slices.ContainsFunc(list.Entries, func(e transport.Reader) bool { return !e.Marked })
+	if !list.admits(r.Token, counted) || needsCounter || r.Bound > r.now+maxSkip.Microseconds() {
+		return r.refusal(r.key)
+	}
+	list.marked = true
+	r.allowWrites()
+	return r.enter(list, r.Token, max(r.raised(counted, r.Token), r.Bound))
 }
 
 func (r readers) releaseLast(list readerList) reply {

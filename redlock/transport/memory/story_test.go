@@ -32,6 +32,7 @@ func (s step) GoString() string {
 	for _, r := range s.batch {
 		fmt.Fprintf(&b, "\n  %v %q %+v any=%t value=%q token=%d ttl=%v retention=%v ticket=%q wake=%t announce=%t keep=%v strict=%t",
 			r.Op, r.Name, r.Kind, r.AnySlot, r.Value, r.Token, r.TTL, r.Retention, r.Ticket, r.Wake, r.Announce, r.Keep, r.Strict)
+		fmt.Fprintf(&b, " bound=%d min_uptime=%v", r.Bound, r.MinUptime)
 	}
 	return b.String()
 }
@@ -164,7 +165,28 @@ func (s story) request(t *rapid.T, strict bool) transport.Request {
 	if s.foreign && pick(t, false, false, false, true) {
 		r.Retention = 0
 	}
+	if r.Shared {
+		s.varyReader(t, &r)
+	}
 	return r
+}
+
+// varyReader adds what only readers send.
+func (s story) varyReader(t *rapid.T, r *transport.Request) {
+	if r.Op == transport.OpAcquire {
+		if r.Uptime {
+			r.MinUptime = pick(t, 0, 100*365*day)
+		}
+		return
+	}
+	text, _, _ := s.model.Get(r.Name, s.now)
+	if list, ok := transport.ParseReaders(text); ok {
+		r.Token = pick(t, r.Token, list.Token)
+	}
+	r.Op = pick(t, r.Op, r.Op, r.Op, transport.OpSkip)
+	if r.Op == transport.OpSkip || r.Op == transport.OpRepair && pick(t, true, false) {
+		r.Bound = max(r.Token+1, s.token(t, *r))
+	}
 }
 
 // token draws a number near the counter, near the clock, or at an end of the range.
@@ -210,6 +232,33 @@ func (s story) command(t *rapid.T) []string {
 		{"SET", key, text}, {"SET", key, text, "NX"}, {"SET", key, text, "PX", life}, {"set", key, text, "px", life, "nx"},
 		{"PEXPIRE", key, life}, {"PEXPIRE", key, life}, {"PEXPIRE", key, "0"}, {"PEXPIRE", key, "-1"}, pick(t, s.wrong...),
 	}...)
+}
+
+// everyList yields each request of a reader for lists with and without marks, and with counters around the token and the bound.
+func everyList(yield func([]step) bool) {
+	token, end := epoch.UnixMicro(), epoch.Add(time.Second)
+	var requests []transport.Request
+	for _, r := range []transport.Request{
+		{Op: transport.OpAcquire}, {Op: transport.OpConfirm}, {Op: transport.OpExtend}, {Op: transport.OpRepair},
+		{Op: transport.OpRepair, Bound: token + 2}, {Op: transport.OpSkip, Bound: token + 2}, {Op: transport.OpSkip, Bound: token + 2e6 + 1},
+	} {
+		r.Shared, r.Name, r.Value, r.Token, r.TTL, r.Retention = true, "a", "mine", token, time.Minute, time.Hour
+		requests = append(requests, r)
+	}
+	for _, state := range []struct{ token, counter transport.Token }{
+		{token - 1, token - 1}, {token, token}, {token, token + 1}, {token, token + 2}, {token + 1, token + 2}, {token + 2, token + 2}, {token, -1},
+	} {
+		for marks := range 3 {
+			entries := []transport.Reader{{Value: "mine", End: end, Marked: marks == 1}, {Value: "yours", End: end, Marked: marks == 2}}
+			list := step{command: []string{"SET", "a", transport.Readers{Token: state.token, Gate: end, Entries: entries}.String(), "PX", "1000"}}
+			counter := step{command: []string{"SET", transport.CounterKey("a"), fmt.Sprint(state.counter)}}
+			for _, r := range requests {
+				if !yield([]step{list, counter, {batch: []transport.Request{r}}}) {
+					return
+				}
+			}
+		}
+	}
 }
 
 // everyState yields each operation with each holder and each text of the counter. Random stories would miss some of these.
