@@ -82,7 +82,7 @@ func (c *claim) repairBelow(bound Token, masters []int, life time.Duration) {
 		return
 	}
 	r := c.prepare(new(round), transport.OpRepair, c.token, life)
-	r.Unless = &c.released
 	r.Bound = bound
+	r.Unless = &c.released
 	r.sendTo(masters)
 }

@@ -142,10 +142,14 @@ func (a *audit) checkList() {
 	a.forbid(!slices.IsSorted(after), fairness, "leaves the tickets out of order")
 	a.forbid(a.is(transport.OpLeave) && slices.Contains(after, a.Value), tidiness, "leaves the ticket")
 
-	// A master drops another client's ticket only when it calls the front of the list.
+	// A master drops another client's ticket only when it calls the front of the list, or when a writer has not renewed the gate.
 	own := func(ticket string) bool { return ticket == a.Value || ticket == a.Ticket }
 	staysTaken := a.Slots == 0 && !a.before.isFree(0) && slices.Equal(a.before.entries, a.after.entries)
+	takesOverGate := a.is(transport.OpWait) && a.after.gated && !a.trial.search.calm
 	for _, ticket := range before {
+		if silentWriter := !transport.Reads(ticket) && ticket < a.Value; silentWriter && takesOverGate {
+			continue
+		}
 		a.forbid(staysTaken && !own(before[0]) && !own(ticket) && !slices.Contains(after, ticket), fairness, "drops the ticket of another client")
 	}
 }

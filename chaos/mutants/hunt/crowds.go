@@ -106,9 +106,9 @@ func oneStops(d *drawing) {
 	d.strike(d.place(), "pause", -1, quiet+ttl)
 }
 
-// oneCrashes has three clients. A fourth could be a writer that renews the gate of a dead one, and so delays the readers between them.
+// oneCrashes has a client die, whether it waits or holds the lock.
 func oneCrashes(d *drawing) {
-	d.plan.Clients, d.plan.Rounds = 3, 1
+	clients(4, 1)(d)
 	d.strike(d.place(), "crash", -1, 0)
 }
 

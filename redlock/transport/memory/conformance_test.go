@@ -90,6 +90,8 @@ func (c *comparison) playEveryState(t *testing.T, w words) {
 		c.begin(t)
 		c.play(steps...)
 	}
+	c.begin(t)
+	c.play(silentWriter()...)
 	for steps := range everyList {
 		c.begin(t)
 		c.play(steps...)

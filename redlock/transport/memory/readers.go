@@ -12,6 +12,10 @@ import (
 const (
 	maxSkip           = 2 * time.Second
 	gateLife          = 2 * time.Second
+	gateStale         = 1500 * time.Millisecond
+	gateDue           = time.Second
+	gateWatched       = 750 * time.Millisecond
+	gateOverdue       = 400 * time.Millisecond
 	lastTokenLife     = time.Second
 	silentReservation = 500 * time.Millisecond
 )
@@ -269,14 +273,36 @@ func (r readers) release() reply {
 	return r.removeEntry(list)
 }
 
+func (r readers) behindGatedReader() bool {
+	writer := r.writerBefore(r.ticket)
+	return writer != "" && slices.ContainsFunc(r.tickets(), func(other string) bool {
+		return transport.Reads(other) && writer < other && other < r.ticket
+	})
+}
+
+func (r readers) keepGate(list readerList) time.Duration {
+	switch left, watches := list.Gate.Sub(r.time()), r.behindGatedReader(); {
+	case watches && left > gateWatched:
+		return left - gateWatched
+	case watches && left > gateOverdue:
+		return left - gateOverdue
+	case watches:
+		r.dropWriters()
+	case left > gateStale:
+		return left - gateDue
+	}
+	list.Gate = r.time().Add(gateLife)
+	r.writeList(list, reply{})
+	return gateLife - gateDue
+}
+
 func (r readers) wait() reply {
 	list := r.readList()
 	passesWriter := r.free() && r.writerBefore(r.ticket) != ""
 	mayEnter := r.Shared && r.inTurn(list) && !passesWriter
 	maxQuiet := list.Gate.Sub(r.time()) + time.Millisecond
 	if list.hasOthers() && r.closesGate() {
-		list.Gate, maxQuiet = r.time().Add(gateLife), gateLife/2
-		r.writeList(list, reply{})
+		maxQuiet = r.keepGate(list)
 	}
 	answer := r.request.wait()
 	if mayEnter {

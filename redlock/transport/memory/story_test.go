@@ -261,6 +261,21 @@ func everyList(yield func([]step) bool) {
 	}
 }
 
+// silentWriter is a story in which a reader waits between two writers, and only the later one comes back.
+func silentWriter() []step {
+	since, reader := epoch.UnixMicro(), transport.Kind{Shared: true}
+	later := transport.WaitRequest(transport.Kind{}, "a", transport.ReservingTicket(since+2, 200*ms, subscribed[2]))
+	steps := []step{{batch: []transport.Request{
+		{Kind: reader, Name: "a", Value: "mine", Token: since, TTL: time.Minute, Retention: time.Hour},
+		transport.WaitRequest(transport.Kind{}, "a", transport.ReservingTicket(since, 200*ms, subscribed[0])),
+		transport.WaitRequest(reader, "a", transport.ReadingTicket(since+1, 200*ms, subscribed[1])),
+	}}}
+	for range 10 {
+		steps = append(steps, step{elapses: 250 * ms}, step{batch: []transport.Request{later}})
+	}
+	return steps
+}
+
 // everyState yields each operation with each holder and each text of the counter. Random stories would miss some of these.
 func everyState(w words) iter.Seq[[]step] {
 	counters := [][]string{{"DEL", transport.CounterKey("a")}}

@@ -167,3 +167,15 @@ func (r *request) leave() reply {
 	r.withdraw()
 	return reply{}
 }
+
+func (r *request) dropWriters() {
+	var kept []string
+	for _, ticket := range r.tickets() {
+		if ticket >= r.ticket || transport.Reads(ticket) {
+			kept = append(kept, ticket)
+		} else {
+			r.notify([]string{ticket}, r.Name+transport.NextSuffix)
+		}
+	}
+	r.store(kept)
+}
