@@ -34,7 +34,7 @@ func ExampleWithSlots() {
 	// a fourth holder is refused: true
 }
 
-// Any number of callers read the catalog at once. A caller without the option gets the lock only after all have left.
+// Many callers read the catalog at once. A caller without the option gets the lock only after all have left.
 func ExampleWithShared() {
 	ctx := context.Background()
 	locks := redlocktest.New(exampleT{}) // in a service: redlock.Connect(ctx, urls)

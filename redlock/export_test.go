@@ -17,5 +17,12 @@ func (c *Client) Queues() int {
 	return len(c.queues.byName)
 }
 
+// Entries returns how many entries take new readers.
+func (c *Client) Entries() int {
+	c.entries.mu.Lock()
+	defer c.entries.mu.Unlock()
+	return len(c.entries.current)
+}
+
 // ErrNotAwaited is the reason of a master that had not replied when the outcome was known.
 var ErrNotAwaited = errNotAwaited

@@ -31,6 +31,7 @@ type callRules interface {
 }
 
 type attemptRules interface {
+	useValue(*Client, *claim) valueUser            // may replace the value of a new claim
 	ask(context.Context, *attempt)                 // runs one round that asks for the lock
 	nextMove(vote.Ballot, vote.Standing) vote.Move // decides on such a round if it is not won
 	chooseToken(*round) vote.Step                  // decides on the last such round
@@ -70,7 +71,7 @@ func (s *settings) checkKind() error {
 	case s.slots < 1 || s.slots > MaxSlots:
 		return invalid("the number of slots %d is not between 1 and %d", s.slots, MaxSlots)
 	case s.shared && s.slots > 1:
-		return invalid("a shared lock has no slots: it admits any number of readers")
+		return invalid("a shared lock has no slots: it does not count its readers")
 	case s.shared && s.minHold > 0:
 		return invalid("a shared lock has no minimum hold: it would not keep another reader out")
 	case s.strict && !s.exclusive():

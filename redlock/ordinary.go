@@ -41,6 +41,8 @@ func (ordinary) wait(a acquisition) (*Lock, error) {
 // granted keeps the holder at the front of the queue.
 func (ordinary) granted(q *queue, g *grant, ticket string) { g.queues.hold(q, &g.lease, ticket != "") }
 
+func (ordinary) useValue(*Client, *claim) valueUser { return soleUser{} }
+
 func (ordinary) ask(ctx context.Context, a *attempt) { a.nextRound().run(ctx, untilWonOrTaken) }
 
 func (ordinary) nextMove(b vote.Ballot, s vote.Standing) vote.Move { return vote.NextMove(&b, s) }

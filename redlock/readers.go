@@ -10,8 +10,11 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// WithShared acquires the lock as a reader. Any number of readers can hold it at the same time, and they have the same token. A caller
+// WithShared acquires the lock as a reader. Many readers can hold it at the same time, and they have the same token. A caller
 // without this option is a writer, and holds the lock alone. New readers wait behind a writer that waits.
+//
+// Readers of one client with the same owner and TTL share one entry on the masters, however many they are. Each keeps its own lease.
+// The masters' load grows with the requests times the entries, so a lock should not have more than a few hundred entries.
 //
 // A reader cannot become a writer: release the lock first. The client refuses this option with [WithSlots], [WithMinHold] and
 // [Client.Lead]. docs/several-holders.md has the rules.
@@ -37,6 +40,7 @@ func (reader) moreKeys(name string) []string { return []string{transport.LastSha
 // ask proposes whole seconds. So the masters agree even if another reader comes first to each of them.
 func (reader) ask(ctx context.Context, a *attempt) {
 	r := a.nextRound()
+	a.member().beginRound(r)
 	comesAlone := r.Ticket != "" && !transport.Reads(r.Ticket) // it has closed the gate
 	if !comesAlone {
 		r.Token = max(r.Token-r.Token%time.Second.Microseconds(), 1)
@@ -55,6 +59,12 @@ func (reader) chooseToken(r *round) vote.Step {
 
 // adjustRetry pauses longer after each split, because the tokens agree only after all readers have left for a moment.
 func (k reader) adjustRetry(c contest, failed *attempt, next retry) retry {
+	if failed.hinderedByEntry() {
+		failed.member().retireEntry()
+		if c.rounds < vote.MaxContestRounds {
+			return retry{wanted: true}
+		}
+	}
 	if failed.split {
 		next.wanted = c.splits < maxSplits && !c.overdue()
 		next.jitter = max(c.pause(1), minMasterTimeout) << c.splits
@@ -66,6 +76,8 @@ func (reader) adjustRound(r *round) {
 	switch {
 	case r.Op == transport.OpAcquire && r.Uptime:
 		r.MinUptime = vote.RejoinsIn(r.settings.rejoinDelay, 0)
+	case r.Op == transport.OpConfirm: // a master may have missed the acquire, and have the entry from an earlier reader
+		r.TTL = r.settings.ttl
 	case r.Op == transport.OpExtend || r.Op == transport.OpRepair:
 		r.choice = vote.NewRenewal(r.Token, r.core.masters.Time(r.start))
 	}

@@ -18,7 +18,7 @@ func (k kindFlags) check(strict bool) error {
 	case k.slots < 1 || k.slots > redlock.MaxSlots:
 		return fmt.Errorf("--slots %d is not between 1 and %d", k.slots, redlock.MaxSlots)
 	case k.shared && k.slots > 1:
-		return errors.New("--shared admits any number of readers, so it cannot have --slots")
+		return errors.New("--shared does not count its readers, so it cannot have --slots")
 	case strict && (k.shared || k.slots > 1):
 		return errors.New("--strict works with neither --slots nor --shared; use --rejoin-delay")
 	}

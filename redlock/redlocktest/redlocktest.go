@@ -37,7 +37,7 @@ type Locks struct {
 	clock   clock.Clock
 
 	mu      sync.Mutex // guards the masters too
-	clients []testhook.EndLeases
+	clients []testhook.Leases
 }
 
 // New returns a client on new masters, and closes it when the test ends. An invalid option fails the test. With [redlock.WithClock], the
@@ -110,11 +110,19 @@ func (l *Locks) Holders(name string) (n int) {
 	for _, m := range l.masters {
 		for _, h := range m.Holders(name) {
 			if votes[h]++; votes[h] == quorum.Majority(Masters) {
-				n++
+				n += l.holdersWith(name, h.Value)
 			}
 		}
 	}
 	return n
+}
+
+// holdersWith returns for how many holders the masters keep a value. The caller holds mu.
+func (l *Locks) holdersWith(name, value string) (n int) {
+	for _, leases := range l.clients {
+		n += leases.Count(name, value)
+	}
+	return max(n, 1)
 }
 
 // Stop stops the masters with these indexes, or all if none is given. With three stopped masters, requests fail with
@@ -149,8 +157,8 @@ func (l *Locks) each(indexes []int, change func(*fake.Master)) {
 // endLease ends the holder's lease before it changes the keys, so that the next holder does not overlap with it.
 func (l *Locks) endLease(name string, kind error, changeKeys func()) {
 	l.mu.Lock()
-	for _, endLeases := range l.clients {
-		announce := endLeases(name, kind)
+	for _, leases := range l.clients {
+		announce := leases.End(name, kind)
 		defer announce() // without the mutex, because a trace may use the locks
 	}
 	changeKeys()

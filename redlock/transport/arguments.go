@@ -104,6 +104,7 @@ func (r *Request) spellOut() string {
 	add(r.Slots > 0, "slot=", strconv.Itoa(int(r.Slot)))
 	add(r.AnySlot, "any_slot", "")
 	add(r.Shared, "reader", "")
+	add(r.Joins, "joins", "")
 	add(r.Bound > 0, "bound=", strconv.FormatInt(r.Bound, 10))
 	add(r.MinUptime > 0, "min_uptime=", strconv.Itoa(int(r.MinUptime/time.Second)))
 	add(r.Wake && r.Keep == 0 && (r.Announce || r.Op == OpLeave), "announce", "")

@@ -73,10 +73,11 @@ func (a *audit) checkEntries() {
 	}
 	creates := a.is(transport.OpAcquire, transport.OpRepair)
 	holds := creates || a.is(transport.OpConfirm, transport.OpExtend)
-	renews := a.admits() || a.done && a.is(transport.OpExtend)
+	renews := a.admits() || a.done && (a.is(transport.OpExtend) || a.Shared && holds)
 	a.forbid(a.done && holds && !a.has, exclusion, "is done without the key")
 	a.forbid(a.has && a.own.life < a.old.life || renews && a.own.life < a.TTL, exclusion, "shortens the lease")
 	a.forbid(a.own.life > max(a.old.life, a.TTL), progress, "keeps the key beyond the lease")
+	a.forbid(a.admits() && a.Joins, validity, "restores the lost entry of another reader")
 	a.forbid(a.admits() && !creates, tidiness, "creates the key")
 	a.forbid(a.is(transport.OpRelease) && a.has, tidiness, "leaves the key")
 	a.forbid(a.is(transport.OpRelease) && a.done != a.had, validity, "has the wrong answer")
@@ -113,9 +114,9 @@ func (a *audit) checkAdmission() {
 	if !a.is(transport.OpAcquire) {
 		return
 	}
-	if !a.admits() {
+	if joins := a.Shared && a.done; !a.admits() && !joins {
 		offered := a.reply.Survey != nil && a.reply.Survey.Offered >= 0
-		a.forbid(!a.has && (offered || a.after.isFree(a.slot)), progress, "refuses a lock that is free or offered")
+		a.forbid(!a.has && !a.Joins && (offered || a.after.isFree(a.slot)), progress, "refuses a lock that is free or offered")
 		return
 	}
 	passes := func(ticket string) bool {

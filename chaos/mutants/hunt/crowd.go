@@ -22,7 +22,8 @@ func (k kind) exclusive() bool { return k.slots == 1 && k.readers == 0 }
 // crowd is a client that calls Acquire with subscriptions, for any kind of lock.
 type crowd struct {
 	*watch
-	calls int
+	calls   int
+	changed time.Duration // when the last call returned or released
 }
 
 // A call is one call of Acquire or TryAcquire.
@@ -37,6 +38,8 @@ type call struct {
 	released time.Duration
 	cancel   func()
 
+	retention time.Duration // marks its requests if its values have another owner, or 0
+
 	passer      *crowd        // the client that got the lock last
 	passedSince time.Duration // when that client began to get it
 	passes      int           // grants to others while it waited
@@ -49,7 +52,11 @@ func (c *crowd) Acquire(ctx context.Context, name string) (chaos.Hold, error) {
 	c.trial.lock = name
 	if s.callers > 0 && c.calls == 0 {
 		for range c.pick(1 + s.callers) {
-			c.env.Clock.AfterFunc(c.upTo(ttl/8), func() { c.useOnce(ctx, name) })
+			if s.joint {
+				c.env.Clock.AfterFunc(0, func() { c.useJointly(ctx, name) })
+			} else {
+				c.env.Clock.AfterFunc(c.upTo(ttl/8), func() { c.useOnce(ctx, name) })
+			}
 		}
 	}
 	if s.races {
@@ -98,6 +105,9 @@ func (c *crowd) acquire(ctx context.Context, name string) (*hold, error) {
 	if call.reader {
 		opts = append(opts, redlock.WithShared())
 	}
+	if call.reader && t.search.joint {
+		opts = append(opts, c.jointOptions(call)...)
+	}
 	ctx, call.cancel = context.WithCancel(ctx)
 	defer call.cancel()
 	if c.pick(2) == 0 {
@@ -119,6 +129,9 @@ func (c *crowd) acquire(ctx context.Context, name string) (*hold, error) {
 	}
 	h := &hold{Lock: lock, watch: c.watch, grant: c.lastGrantOf(call), ctx: lock.Context(), call: call}
 	t.checkToken(h, earlier)
+	if t.search.joint {
+		h.checkJointToken()
+	}
 	return h.begin(), nil
 }
 
@@ -139,6 +152,9 @@ func (c *crowd) noteRelease(of *call) {
 
 // lastGrantOf returns the last attempt of a call.
 func (w *watch) lastGrantOf(c *call) *grant {
+	if c.retention > 0 {
+		return w.lastAsked[c.retention]
+	}
 	for _, g := range slices.Backward(w.grants) {
 		if redlock.OwnerOf(g.Value) == c.owner {
 			return g

@@ -15,6 +15,7 @@ type crowdRules struct {
 	eager   bool          // a client asks again as soon as it has released the lock
 	givesUp bool          // some callers wait only briefly, or not at all
 	races   bool          // all clients call TryAcquire at the same moment
+	joint   bool          // the readers of a client share their entries
 	echoes  bool          // the network repeats requests
 
 	calm     bool          // there is no fault
@@ -26,7 +27,11 @@ type crowdRules struct {
 // crowds returns the searches for each kind of lock.
 func crowds() (all []search) {
 	for _, k := range []kind{{"tickets", 1, 0}, {"slots", 2, 0}, {"readers", 1, 3}} {
-		for _, s := range crowdsOf(k) {
+		searches := crowdsOf(k)
+		if k.readers > 0 {
+			searches = append(searches, jointCrowds()...)
+		}
+		for _, s := range searches {
 			s.name, s.kind, s.guard = k.name+"-"+s.name, k, chaos.GuardReadsWrites
 			if s.races && k.slots > 1 {
 				s.kind.slots = maxSlots // so each client must find one

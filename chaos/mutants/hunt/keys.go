@@ -106,6 +106,9 @@ func (c *crowd) lookForLeftovers(ended *call) {
 	if t.search.calm {
 		delay = moment
 	}
+	if t.search.joint {
+		c.checkEntries(delay)
+	}
 	c.env.Clock.AfterFunc(delay, func() {
 		held := slices.IndexFunc(t.holds, func(h *hold) bool { return h.call == ended })
 		if held < 0 && c.now()-ended.released < delay {

@@ -66,6 +66,7 @@ func (t *trial) scheme() chaos.Scheme {
 	t.clients = map[string]*watch{}
 	return chaos.Scheme{Name: schemeName, Masters: masterCount, Open: func(env chaos.Env) (chaos.Locker, error) {
 		w := &watch{trial: t, env: env, direct: transport.NewMasters(env.Masters, env.Clock), rounds: map[*transport.Request]*round{}}
+		w.lastAsked = map[time.Duration]*grant{}
 		opts := []redlock.Option{
 			redlock.WithClock(env.Clock), redlock.WithRandom(env.Random), redlock.WithTTL(cmp.Or(t.search.lease, env.TTL)), redlock.WithOwner("client " + env.Client),
 		}

@@ -26,6 +26,8 @@ type watch struct {
 	channel string // in its tickets
 	looks   bool   // its last request has only looked at the lock
 	stopped bool
+
+	lastAsked map[time.Duration]*grant // the last attempt with each retention, see jointOptions
 }
 
 // grant is what one attempt to acquire has come to, as the replies of the masters tell. Times are by the client's clock.
@@ -107,7 +109,7 @@ func (w *watch) sent(master int, request *transport.Request) {
 func (w *watch) begin(request *transport.Request) *round {
 	r := &round{request: request}
 	// An attempt that leads a contest asks again with its value.
-	if r.grant = w.grantOf(request.Value); request.Op == transport.OpAcquire && r.grant.Value == "" {
+	if r.grant = w.grantOf(request); request.Op == transport.OpAcquire && r.grant.Value == "" {
 		r.grant = w.beginAttempt(request)
 	} else if request.Op == transport.OpAcquire {
 		r.grant.repeated = true
@@ -115,10 +117,16 @@ func (w *watch) begin(request *transport.Request) *round {
 			w.trial.violated(exclusion, "an attempt chooses its slot twice")
 		}
 	}
+	if w.trial.search.joint {
+		w.checkJointRequest(request)
+	}
 	r.Round = r.grant.Ask(request.Op, masterCount, w.env.Clock, request.TTL-drift(request.TTL))
 	w.rounds[request] = r
 	if w.trial.search.hasCrowd() {
 		w.noteRound(request, r.grant)
+	}
+	if w.trial.search.joint && w.trial.search.counting {
+		request.Retention = 0 // so no master evicts the counter
 	}
 	switch request.Op {
 	case transport.OpAcquire:
@@ -141,17 +149,20 @@ func (w *watch) beginAttempt(request *transport.Request) *grant {
 	if extend := w.trial.search.extend; extend > 0 {
 		g.limit = w.now() + extend
 	}
-	w.grants = append(w.grants, g)
+	w.grants, w.lastAsked[request.Retention] = append(w.grants, g), g
 	if len(w.grants) <= w.trial.search.repeats {
 		w.repeat(request)
 	}
 	return g
 }
 
-// grantOf returns the last attempt that had the value.
-func (w *watch) grantOf(value string) *grant {
+// grantOf returns the last attempt that had the value of a request.
+func (w *watch) grantOf(r *transport.Request) *grant {
+	if w.trial.search.joint && r.Shared && r.Op != transport.OpRelease {
+		return w.jointGrantOf(r)
+	}
 	for _, g := range slices.Backward(w.grants) {
-		if g.Value == value {
+		if g.Value == r.Value {
 			return g
 		}
 	}

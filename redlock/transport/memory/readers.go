@@ -110,8 +110,8 @@ func (r readers) enter(list readerList, token, counted transport.Token) reply {
 	list.setToken(token)
 	onlySkippedTokens := counted < r.Bound
 	list.marked = list.admits(token, counted) || onlySkippedTokens
-	if !list.hasOwn() {
-		list.ownEnd = r.time().Add(r.TTL)
+	if end := r.time().Add(r.TTL); end.After(list.ownEnd) {
+		list.ownEnd = end
 	}
 	done := r.setCounter(counted)
 	if failed(done) {
@@ -157,8 +157,11 @@ func (r readers) acquire() reply {
 		return gone
 	}
 	list := r.readList()
-	if !list.hasOwn() && !r.inTurn(list) {
+	if !r.inTurn(list) {
 		return r.refusal(r.key)
+	}
+	if r.Joins && !list.hasOwn() {
+		return gone
 	}
 	counted, err := r.counter()
 	if err != nil {
@@ -212,9 +215,6 @@ func (r readers) extend() reply {
 	list := r.readList()
 	if !list.hasOwn() {
 		return r.missing(list)
-	}
-	if end := r.time().Add(r.TTL); end.After(list.ownEnd) {
-		list.ownEnd = end
 	}
 	r.allowWrites()
 	return r.renew(list)

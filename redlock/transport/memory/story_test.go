@@ -156,7 +156,7 @@ func (s story) request(t *rapid.T, strict bool) transport.Request {
 		}
 		return r
 	case transport.OpAcquire:
-		r.Ticket = pick(t, "", ticket)
+		r.Ticket, r.Joins = pick(t, "", ticket), r.Shared && pick(t, false, false, true)
 	case transport.OpExtend:
 		r.Short = pick(t, false, true)
 	}

@@ -1,0 +1,131 @@
+package main
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/quorumlock/quorumlock/redlock"
+	"github.com/quorumlock/quorumlock/redlock/transport"
+)
+
+// jointCrowds returns the searches in which the readers of a client have one owner, and so share their entries.
+func jointCrowds() []search {
+	all := []search{
+		{name: "calm", draw: clients(3, 2), exclusive: true, crowdRules: crowdRules{calm: true, unused: reservation + 2*moment}},
+		{name: "lost", draw: loseSome, exclusive: true, tidy: noKey},
+		{name: "late", draw: crowded(mixedFaults), extend: 20 * ttl, counting: true, exclusive: true,
+			crowdRules: crowdRules{givesUp: true, echoes: true}},
+		{name: "vanish", draw: crowded(mixedFaultsAndVanish), extend: 20 * ttl, counting: true, crowdRules: crowdRules{echoes: true}},
+	}
+	for i := range all {
+		s := &all[i]
+		s.name, s.joint, s.callers, s.longest = "joint-"+s.name, true, 5, ttl/2
+	}
+	return all
+}
+
+// jointOptions gives a reader the owner of its client. Its own retention tells its requests from those of the other readers.
+func (c *crowd) jointOptions(of *call) []redlock.Option {
+	of.retention = time.Hour + time.Duration(c.calls)*time.Millisecond
+	return []redlock.Option{redlock.WithOwner(c.jointOwner()), redlock.WithFenceRetention(of.retention)}
+}
+
+func (w *watch) jointOwner() string { return "readers of " + w.env.Client }
+
+// jointGrantOf returns the last attempt of the reader that has sent a request, if it has that value.
+func (w *watch) jointGrantOf(r *transport.Request) *grant {
+	if g := w.lastAsked[r.Retention]; g != nil && g.Value == r.Value {
+		return g
+	}
+	return new(grant)
+}
+
+// useJointly is a further caller. Half of them come in one burst, and without faults some readers never release.
+func (c *crowd) useJointly(ctx context.Context, name string) {
+	if c.pick(2) == 0 {
+		c.env.Clock.Sleep(ctx, c.upTo(ttl/2))
+	}
+	h, err := c.acquire(ctx, name)
+	if err != nil {
+		return
+	}
+	if t := c.trial; t.search.calm && h.reads() && c.pick(4) == 0 {
+		c.env.Clock.Sleep(ctx, ttl)
+		c.noteRelease(h.call)
+		t.holds = slices.DeleteFunc(t.holds, func(other *hold) bool { return other == h })
+		return
+	}
+	c.env.Clock.Sleep(ctx, c.upTo(c.trial.search.longest))
+	h.Remaining()
+	h.Release(ctx)
+}
+
+// maxEntries is how many entries the holders of a client may have without a fault. A second one begins if a reader comes just when the
+// last holder leaves.
+const maxEntries = 2
+
+// checkEntries checks that a client has few entries, and soon none but those of its holders.
+func (c *crowd) checkEntries(delay time.Duration) {
+	t, changed := c.trial, c.now()
+	if n := len(c.heldValues()); n > maxEntries && t.search.calm {
+		t.violated(economy, "the %s have %d entries", c.jointOwner(), n)
+	}
+	c.changed = changed
+	c.env.Clock.AfterFunc(delay, func() {
+		if c.changed != changed || slices.ContainsFunc(t.calls, func(other *call) bool { return other.client == c }) {
+			return
+		}
+		for master := range masterCount {
+			for _, e := range c.peek(master, t.lock).entries {
+				if redlock.OwnerOf(e.value) == c.jointOwner() && !c.heldValues()[e.value] {
+					t.violated(tidiness, "master %c keeps %q after its last reader", 'A'+master, e.value)
+				}
+			}
+		}
+	})
+}
+
+func (w *watch) heldValues() map[string]bool {
+	values := map[string]bool{}
+	for _, h := range w.trial.holds {
+		if h.watch == w && h.reads() {
+			values[h.grant.Value] = true
+		}
+	}
+	return values
+}
+
+// checkJointRequest holds a new request against the other readers with its value, as the proof does.
+func (w *watch) checkJointRequest(r *transport.Request) {
+	t := w.trial
+	if r.Op == transport.OpConfirm && r.Shared && r.TTL < ttl {
+		t.violated(exclusion, "a confirmation relies on the end that an earlier reader gave the entry")
+	}
+	for _, h := range t.holds {
+		if r.Op == transport.OpRelease && h.grant.Value == r.Value && h.Lock.Remaining() > 0 {
+			t.violated(exclusion, "the client releases the entry of %s", h.call.owner)
+		}
+	}
+	for _, g := range w.grants {
+		// After a pause, the request of an attempt that has expired may follow the release.
+		if r.Op == transport.OpAcquire && g.Value == r.Value && slices.Contains(g.released[:], true) && t.search.calm {
+			t.violated(exclusion, "a reader asks with the released value %q", r.Value)
+		}
+	}
+}
+
+// checkJointToken checks that an entry has one token, and that no reader has asked to confirm a larger one.
+func (h *hold) checkJointToken() {
+	t := h.watch.trial
+	for _, other := range t.granted {
+		if other.grant.Value == h.grant.Value && other.Token() != h.Token() {
+			t.violated(tokens, "one entry has the tokens %d and %d", other.Token(), h.Token())
+		}
+	}
+	for r := range h.watch.rounds {
+		if r.Op == transport.OpConfirm && r.Value == h.grant.Value && r.Token > h.Token() {
+			t.violated(tokens, "an entry has the token %d after the confirmation of a larger one", h.Token())
+		}
+	}
+}

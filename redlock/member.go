@@ -1,0 +1,201 @@
+package redlock
+
+import (
+	"errors"
+
+	"github.com/quorumlock/quorumlock/redlock/internal/vote"
+)
+
+// A valueUser has what depends on whether other claims have the same value. It is a [soleUser], or the [member] of an entry.
+type valueUser interface {
+	permit(vote.Step) vote.Step              // may refuse a step toward the token
+	hold() bool                              // reports whether a claim that was granted may start its lease
+	leave() (mayRelease bool)                // gives the value up; it may be called again
+	postpone(masters []int) bool             // reports whether a later claim repeats the release on these masters
+	rollBack(r *round, acquired vote.Ballot) // sends the release of a failed attempt
+}
+
+// A soleUser is a claim whose value no other claim has.
+type soleUser struct{}
+
+func (soleUser) permit(step vote.Step) vote.Step { return step }
+func (soleUser) hold() bool                      { return true }
+func (soleUser) leave() bool                     { return true }
+func (soleUser) postpone([]int) bool             { return false }
+
+func (soleUser) rollBack(r *round, acquired vote.Ballot) {
+	r.sendTo(acquired.Masters(vote.Vote.MayHaveKey))
+}
+
+// A member is the claim of a reader, from the start of its attempt until its rollback, its release or the end of its TTL.
+type member struct {
+	claim   *claim
+	entries *entries
+	entry   *entry
+
+	// Guarded by entries.mu:
+	holds, left bool
+	overruled   bool // its token did not fit those of the other members
+	expiry      timer
+}
+
+// useValue gives a claim the value of the client's other readers.
+func (reader) useValue(client *Client, c *claim) valueUser {
+	e := client.entries.join(entryKey{c.name, c.settings.owner, c.settings.ttl}, c.value)
+	c.value = e.value
+	return &member{claim: c, entries: &client.entries, entry: e}
+}
+
+// member is for the attempt of a reader.
+func (a *attempt) member() *member { return a.grant.claim.user.(*member) }
+
+// hinderedByEntry reports whether the failed attempt of a reader might have succeeded with an entry of its own.
+func (a *attempt) hinderedByEntry() bool {
+	m := a.member()
+	m.entries.mu.Lock()
+	overruled := m.overruled
+	m.entries.mu.Unlock()
+	b := a.round.snapshot()
+	return overruled || a.round.Joins && b.Free() && !b.Won()
+}
+
+// beginRound completes a round that asks for the lock. Such a round must not bring back an entry that has vanished, or its holders would
+// not notice their loss.
+func (m *member) beginRound(r *round) {
+	m.entries.mu.Lock()
+	defer m.entries.mu.Unlock()
+	r.Joins = m.entry.token.Final()
+	if m.expiry == nil && !m.left {
+		m.expiry = m.claim.core.clock.AfterFunc(r.TTL, m.expire)
+	}
+}
+
+func (m *member) permit(step vote.Step) vote.Step {
+	m.entries.mu.Lock()
+	defer m.entries.mu.Unlock()
+	permitted := m.entry.token.Permit(step)
+	m.overruled = permitted != step
+	return permitted
+}
+
+// hold also makes the entry the current one, because a quorum has it.
+func (m *member) hold() bool {
+	m.entries.mu.Lock()
+	defer m.entries.mu.Unlock()
+	if m.left {
+		return false
+	}
+	m.holds = true
+	m.entry.holders++
+	m.entries.current[m.entry.key] = m.entry
+	return true
+}
+
+func (m *member) leave() bool {
+	m.entries.mu.Lock()
+	m.remove()
+	ended, unanswered := m.entry.members == 0, m.entry.unanswered
+	m.entries.mu.Unlock()
+	if ended {
+		m.claim.repeatRelease(unanswered, true)
+	}
+	return ended
+}
+
+// remove takes the member out of its entry, once. The caller holds entries.mu.
+func (m *member) remove() {
+	if m.left {
+		return
+	}
+	m.left = true
+	m.expiry.stop()
+	m.entry.members--
+	if m.holds {
+		m.entry.holders--
+	}
+	if m.entry.holders == 0 {
+		m.entries.retire(m.entry) // otherwise failing attempts that overlap would put off its release forever
+	}
+}
+
+func (m *member) postpone(masters []int) bool {
+	m.entries.mu.Lock()
+	defer m.entries.mu.Unlock()
+	inUse := m.entry.members > 0
+	if inUse {
+		m.entry.noteUnanswered(masters)
+	}
+	return inUse
+}
+
+// rollBack asks all masters, because a master that has refused a reader may still have its entry.
+func (m *member) rollBack(r *round, _ vote.Ballot) {
+	if m.shared() { // this may stand for the release of a holder
+		r.Wake, r.Announce = true, true
+	}
+	r.send()
+}
+
+func (m *member) shared() bool {
+	m.entries.mu.Lock()
+	defer m.entries.mu.Unlock()
+	return m.entry.shared
+}
+
+// retireEntry keeps new readers from an entry that the masters have lost, or have with another token.
+func (m *member) retireEntry() {
+	m.entries.mu.Lock()
+	defer m.entries.mu.Unlock()
+	m.entries.retire(m.entry)
+}
+
+// expire removes a member that has neither extended nor released for a TTL. Other members may have prolonged the entry beyond that, so
+// the last one releases it.
+func (m *member) expire() {
+	if m.stays() {
+		return
+	}
+	if c := m.claim; c.giveUp(0) && m.shared() && !c.core.closed() {
+		r := c.prepareRelease(new(round))
+		r.Wake, r.Announce = true, true
+		r.send()
+	}
+}
+
+// stays sets the timer again if the member has extended its lease. Otherwise it ensures that the member has no lease, now or later.
+func (m *member) stays() bool {
+	m.entries.mu.Lock()
+	holds := m.holds
+	if !holds { // a callback has blocked the attempt, or has panicked
+		m.remove()
+	}
+	m.entries.mu.Unlock()
+	if !holds {
+		return false
+	}
+	life := m.claim.lease.keyLife()
+	if life <= 0 {
+		m.claim.lease.end(ErrExpired)
+		return false
+	}
+	m.entries.mu.Lock()
+	defer m.entries.mu.Unlock()
+	if !m.left {
+		m.expiry = m.claim.core.clock.AfterFunc(life, m.expire)
+	}
+	return true
+}
+
+// concludeLeave is concludeRelease for a reader whose entry stays on the masters. Only its lease can tell whether it still had the lock.
+func (g *grant) concludeLeave(lapsed bool) (err error) {
+	if lapsed {
+		err = g.lease.err()
+	}
+	if errors.Is(err, ErrReleased) { // the release was the first to notice the end
+		err = &lockError{name: g.claim.name, kind: ErrExpired}
+	}
+	if f := g.claim.settings.trace.Released; f != nil {
+		f(g.claim.name, g.claim.core.since(g.claim.start), err)
+	}
+	return err
+}
