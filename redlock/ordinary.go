@@ -35,7 +35,7 @@ func (ordinary) try(a acquisition) (*Lock, error) {
 
 // wait waits behind the other callers of this client, and then for other clients.
 func (ordinary) wait(a acquisition) (*Lock, error) {
-	return a.waitAt(a.client.queues.enter(a.ctx, a.name, a.start, a.settings.maxWait, false))
+	return a.waitAt(a.client.queues.enter(a.ctx, a.name, a.settings.maxWait, caller{since: a.start, exclusive: true}))
 }
 
 // granted keeps the holder at the front of the queue.

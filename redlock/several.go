@@ -1,6 +1,7 @@
 package redlock
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"strings"
@@ -20,26 +21,30 @@ func (several) adviseKeys(name string) string {
 
 func (several) try(a acquisition) (*Lock, error) { return a.compete("") }
 
-func (several) wait(a acquisition) (*Lock, error) { return a.competeThenQueue("", false) }
-
 // competeThenQueue enters the queue only after a refusal. With follows, the caller may get the ticket of the caller before it.
 func (a *acquisition) competeThenQueue(ticket string, follows bool) (*Lock, error) {
 	l, err := a.compete(ticket)
-	if err == nil {
-		return l, nil
+	if a.endsWith(err) {
+		return l, err
 	}
-	if a.endedByContext(err) || errors.Is(err, ErrClosed) || a.timeLeft() <= 0 {
-		return nil, err
-	}
-	at := a.client.queues.enter(a.ctx, a.name, a.start, a.timeLeft(), follows)
+	at := a.client.queues.enter(a.ctx, a.name, a.timeLeft(), caller{since: a.start, follows: follows})
 	if at.ticket != "" {
 		return a.competeThenQueue(at.ticket, false)
 	}
-	at.reason, at.taken, at.pause = err, errors.Is(err, ErrHeld), 0
-	return a.waitAt(at)
+	return a.waitAt(at.after(err))
 }
 
-func (several) granted(q *queue, g *grant, _ string) { g.queues.leave(q) }
+// endsWith reports whether the result of a contest is that of the call.
+func (a *acquisition) endsWith(err error) bool {
+	return err == nil || a.endedByContext(err) || errors.Is(err, ErrClosed) || a.timeLeft() <= 0
+}
+
+// after returns the place of a caller whose last contest has failed with err. That is nil if the caller has only waited.
+func (at place) after(err error) place {
+	at.reason = cmp.Or(err, at.reason)
+	at.taken, at.pause = errors.Is(at.reason, ErrHeld), 0
+	return at
+}
 
 // adjustRetry prefers the list of waiting clients, which has an order. With several holders, a contest may never settle.
 func (several) adjustRetry(c contest, _ *attempt, next retry) retry {
@@ -60,5 +65,3 @@ func (several) repairDelay(c *claim) time.Duration {
 func (several) yield(*waiter) {}
 
 func (several) needsTicket(*waiter) bool { return true }
-
-func (several) returnTicket(w *waiter) { w.removeTicket(false) }

@@ -8,7 +8,7 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// MaxSlots is the limit of [WithSlots]. Each request names the keys of all slots.
+// MaxSlots is the limit of [WithSlots]. A request for any free slot names the keys of all slots.
 const MaxSlots = 256
 
 // WithSlots lets up to n callers hold the lock at the same time, like a semaphore. Each gets one of n slots, see [Lock.Slot]. A slot is an
@@ -51,11 +51,20 @@ func (k slotted) ask(ctx context.Context, a *attempt) {
 	choice := acceptAnySlot(r)
 	r.run(ctx, untilWonOrTaken)
 	c.kind.Slot = choice.Slot
+	c.survey = r
 }
 
 func (slotted) nextMove(b vote.Ballot, s vote.Standing) vote.Move { return vote.NextSlotMove(&b, s) }
 
 func (slotted) adjustLook(_ *waiter, r *round) { acceptAnySlot(r) }
+
+// adjustRound limits a release to one slot if all masters have granted the chosen one.
+func (slotted) adjustRound(r *round) {
+	r.OnlySlot = r.Op == transport.OpRelease && decide(r.claim.survey, vote.Unanimous)
+}
+
+// returnTicket passes on what is still reserved for the ticket. The waiting clients get the free slots before the next callers ask for them.
+func (slotted) returnTicket(w *waiter) { w.removeTicket(true) }
 
 func acceptAnySlot(r *round) *vote.SlotChoice {
 	choice := new(vote.SlotChoice)

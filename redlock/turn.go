@@ -24,8 +24,8 @@ type turn struct {
 }
 
 // goesOn reports whether a release keeps the lock for this process.
-func (t *turn) goesOn(now time.Duration, callersWait bool) bool {
-	t.released, t.owesWake = now, (callersWait || t.eager) && now-t.start < maxTurn
+func (t *turn) goesOn(now time.Duration, wanted bool) bool {
+	t.released, t.owesWake = now, wanted && now-t.start < maxTurn
 	if !t.owesWake {
 		t.start = now
 	}

@@ -104,6 +104,7 @@ func (w *waiter) awaitTurn() error {
 	}
 	w.retries++
 	if w.retries > 2 { // the lock looks free, and attempts fail
+		w.look() // a call has taken the ticket from the lists, and later clients must not pass during the backoff
 		if err := w.backOff(0, w.soon()); err != nil {
 			return err
 		}

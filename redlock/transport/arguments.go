@@ -8,6 +8,7 @@ import (
 
 // arguments is a [Request] as scripts/batch.lua takes it.
 type arguments struct {
+	key         *string    // of the lock, or of the slot that stands for it
 	counterKey  string     // if the request has a token
 	waitersKey  string     // if it has none; an acquire keeps it for its release
 	furtherKeys []any      // nil for an ordinary lock
@@ -43,10 +44,14 @@ func (m *Masters) prepare(r *Request) {
 	if r.Op.hasToken() {
 		r.lifetimes = m.lifetimesOf(r)
 	}
-	if r.Kind != (Kind{}) {
+	kind := r.kindInScript()
+	if r.key = &r.Name; kind != (Kind{}) {
 		r.furtherKeys = r.Kind.keys(r.Name)
+	} else if r.Slot > 0 {
+		r.key = new(SlotKey(r.Name, int(r.Slot)))
+		r.counterKey = CounterKey(*r.key)
 	}
-	switch plain := r.Kind == (Kind{}) && r.Ticket == "" && r.Keep == 0 && !r.Strict; {
+	switch plain := kind == (Kind{}) && r.Ticket == "" && r.Keep == 0 && !r.Strict; {
 	case plain && r.Op == OpAcquire: // the token is enough
 	case plain && r.Op == OpRelease:
 		r.action = r.plainRelease()
@@ -100,8 +105,9 @@ func (r *Request) spellOut() string {
 	add(r.Ticket != "", "ticket=", r.Ticket)
 	add(r.Wake || r.Keep > 0, "wake", "")
 	add(r.Keep > 0, "keep=", milliseconds(r.Keep))
-	add(r.Slots > 0, "slots=", strconv.Itoa(int(r.Slots)))
-	add(r.Slots > 0, "slot=", strconv.Itoa(int(r.Slot)))
+	kind := r.kindInScript()
+	add(kind.Slots > 0, "slots=", strconv.Itoa(int(kind.Slots)))
+	add(kind.Slots > 0, "slot=", strconv.Itoa(int(kind.Slot)))
 	add(r.AnySlot, "any_slot", "")
 	add(r.Shared, "reader", "")
 	add(r.Joins, "joins", "")
@@ -154,7 +160,7 @@ func appendScript(args []any, batch []Call, text bool) []any {
 func appendKeys(args []any, batch []Call) []any {
 	for i := range batch {
 		if r := batch[i].Request; r.Op.hasToken() {
-			args = append(args, &r.Name, &r.counterKey)
+			args = append(args, r.key, &r.counterKey)
 		} else {
 			args = append(args, &r.Name, &r.waitersKey)
 		}

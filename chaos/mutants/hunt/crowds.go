@@ -42,8 +42,7 @@ func crowds() (all []search) {
 	return all
 }
 
-// crowdsOf returns the searches for one kind. With several holders and many calls, a waiter may lose a few contests for a place. Only the
-// audit checks the order there.
+// crowdsOf returns the searches for one kind.
 func crowdsOf(k kind) []search {
 	const short, soon = ttl / 4, 2 * moment
 	afterStop := 2*reservation + soon
@@ -54,11 +53,11 @@ func crowdsOf(k kind) []search {
 		{name: "calm", draw: clients(5, 2), exclusive: true,
 			crowdRules: crowdRules{longest: short, calm: true, fair: true, unused: soon, requests: 8}},
 		{name: "eager", draw: clients(3, 12), exclusive: true,
-			crowdRules: crowdRules{eager: true, calm: true, fair: k.exclusive(), unused: soon}},
+			crowdRules: crowdRules{eager: true, calm: true, fair: true, unused: soon}},
 		{name: "callers", draw: clients(3, 2), exclusive: true,
-			crowdRules: crowdRules{longest: short, callers: 3, calm: true, fair: k.exclusive(), unused: reservation + soon}},
+			crowdRules: crowdRules{longest: short, callers: 3, calm: true, fair: true, unused: soon}},
 		{name: "giving-up", draw: clients(5, 2), exclusive: true,
-			crowdRules: crowdRules{longest: short, givesUp: true, calm: true, fair: true, unused: reservation + soon}},
+			crowdRules: crowdRules{longest: short, givesUp: true, calm: true, fair: true, unused: soon}},
 		{name: "race", draw: clients(4, 1), work: ttl / 2, exclusive: true,
 			crowdRules: crowdRules{races: true, calm: true}},
 		{name: "long", draw: clients(4, 2), extend: 20 * ttl, exclusive: true, lasting: true,

@@ -62,6 +62,22 @@ func (c *SlotChoice) best(b *Ballot) (best int16) {
 	return best
 }
 
+// OthersFree returns the slots beside the chosen one that a quorum has shown as free. They begin at a random one, as the request does.
+func (c *SlotChoice) OthersFree(b *Ballot) (free []int16) {
+	other := *b
+	other.Votes = slices.Clone(b.Votes)
+	for step := range b.request.Slots {
+		slot := (b.request.Slot + step) % b.request.Slots
+		if c.countSlot(&other, slot); slot != c.Slot && other.Free() {
+			free = append(free, slot)
+		}
+	}
+	return free
+}
+
+// Unanimous reports whether every master has granted the chosen slot. Then the attempt has no key in another one.
+func Unanimous(b *Ballot) bool { return b.Yes() == len(b.Votes) }
+
 // NextSlotMove is [NextMove] for a lock with slots. The first round of an attempt sees all slots, and later ones only the chosen one.
 func NextSlotMove(b *Ballot, s Standing) Move {
 	sawAllSlots := b.request.AnySlot

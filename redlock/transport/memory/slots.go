@@ -78,6 +78,9 @@ func (r slots) handOverFree() {
 }
 
 func (r slots) dropOthers() {
+	if r.OnlySlot { // the script does not get their keys
+		return
+	}
 	for slot := range r.Slots {
 		if slot != r.Slot && r.rank(slot) < free {
 			r.keys.remove(r.keyOf(slot))

@@ -142,6 +142,7 @@ func (s story) request(t *rapid.T, strict bool) transport.Request {
 	if r.Slots > 0 {
 		r.Slot = pick[int16](t, 0, 1, 2) % r.Slots
 		r.AnySlot = r.Op == transport.OpWait || r.Op == transport.OpAcquire && pick(t, true, true, false)
+		r.OnlySlot = !r.AnySlot && r.Op != transport.OpLeave && pick(t, false, true)
 	} else if !r.Shared && client == 3 {
 		r.Value += "\n"
 	}
