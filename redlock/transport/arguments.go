@@ -8,7 +8,7 @@ import (
 
 // arguments is a [Request] as scripts/batch.lua takes it.
 type arguments struct {
-	key         *string    // of the lock, or of the slot that stands for it
+	key         string     // of the lock, or of the slot that stands for it
 	counterKey  string     // if the request has a token
 	waitersKey  string     // if it has none; an acquire keeps it for its release
 	furtherKeys []any      // nil for an ordinary lock
@@ -45,11 +45,11 @@ func (m *Masters) prepare(r *Request) {
 		r.lifetimes = m.lifetimesOf(r)
 	}
 	kind := r.kindInScript()
-	if r.key = &r.Name; kind != (Kind{}) {
+	if r.key = r.Name; kind != (Kind{}) {
 		r.furtherKeys = r.Kind.keys(r.Name)
 	} else if r.Slot > 0 {
-		r.key = new(SlotKey(r.Name, int(r.Slot)))
-		r.counterKey = CounterKey(*r.key)
+		r.key = SlotKey(r.Name, int(r.Slot))
+		r.counterKey = CounterKey(r.key)
 	}
 	switch plain := kind == (Kind{}) && r.Ticket == "" && r.Keep == 0 && !r.Strict; {
 	case plain && r.Op == OpAcquire: // the token is enough
@@ -160,7 +160,7 @@ func appendScript(args []any, batch []Call, text bool) []any {
 func appendKeys(args []any, batch []Call) []any {
 	for i := range batch {
 		if r := batch[i].Request; r.Op.hasToken() {
-			args = append(args, r.key, &r.counterKey)
+			args = append(args, &r.key, &r.counterKey)
 		} else {
 			args = append(args, &r.Name, &r.waitersKey)
 		}
