@@ -113,7 +113,8 @@ func (t *trial) checkOrder(granted, waiting *call, now time.Duration) {
 		t.violated(fairness, "%s got the lock before %s of the same client", granted.owner, waiting.owner)
 	}
 	inOrder := granted.began <= waiting.front+moment || granted.reader && waiting.reader
-	if !t.search.fair || inOrder || waiting.tries || waiting.client.stopped || waiting.queued() {
+	follows := granted.reader && granted.front > granted.began // it may have the ticket of the reader before it in its process
+	if !t.search.fair || inOrder || follows || waiting.tries || waiting.client.stopped || waiting.queued() {
 		return
 	}
 	// During a turn, the lock is not reserved between two holds. So a newcomer may get it too.
