@@ -2,6 +2,8 @@ package redlock
 
 import (
 	"context"
+	"sync/atomic"
+	"time"
 
 	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/redlock/internal/vote"
@@ -26,9 +28,28 @@ func (f *follower) stop() {
 func (w *waiter) followIfNeeded(v *view) {
 	holder, _ := v.Holder()
 	oldHolder := vote.IsRandomPart(holder) // its value has no owner
-	oldRights := !v.connected && !v.connecting
+	if oldHolder {
+		w.client.core.oldClients.expectedUntil.Store(int64(w.settings.clock.Now().Boot + oldClientsStay))
+	}
+	mayNotPublish := v.Taken() && vote.OwnerOf(holder) != "" && v.QuietFor(maxQuiet) == 0
+	oldRights := mayNotPublish && !v.connected
 	if w.follower.unsubscribe == nil && (oldHolder || oldRights) {
-		w.follower.unsubscribe = w.client.subscriptions.follow(w.name, w.inbox)
+		w.follower.unsubscribe = w.client.subscriptions.follow(w.name, w.onRelease())
+	}
+}
+
+// onRelease returns the receiver of the messages on the lock's own channel. A release of version 0.1 hands nothing over, and its client may
+// ask again at once. So the receiver asks for the handover, without a look at the lock before.
+func (w *waiter) onRelease() func(message string) {
+	core, subscriptions, in, name, s := w.client.core, &w.client.subscriptions, w.inbox, w.name, w.settings
+	return func(message string) {
+		switch {
+		case !subscriptions.connected():
+			in.post(core.roundTrip(), false)
+		case message != transport.Announcement:
+			core.leave(name, "", true, s)
+			in.post(core.gap(), false)
+		}
 	}
 }
 
@@ -36,14 +57,14 @@ func (w *waiter) followIfNeeded(v *view) {
 const maxFollowed = 16
 
 // follow subscribes to the channel on which the releases of one lock are announced. It returns nil if it follows too many.
-func (s *subscriptions) follow(name string, in *inbox) (unsubscribe func()) {
+func (s *subscriptions) follow(name string, notify func(message string)) (unsubscribe func()) {
 	if s.followed.Add(1) > maxFollowed {
 		s.followed.Add(-1)
 		return nil
 	}
 	ctx, cancel := context.WithCancel(s.core.lifetime)
 	for _, master := range s.masters {
-		master.Subscribe(ctx, transport.ReleaseChannel(name), func(string) { in.post(s.core.roundTrip(), false) })
+		master.Subscribe(ctx, transport.ReleaseChannel(name), notify)
 	}
 	return func() {
 		cancel()
@@ -54,4 +75,41 @@ func (s *subscriptions) follow(name string, in *inbox) (unsubscribe func()) {
 // mayHaveFollowers reports whether a release must be announced. No client has begun to wait during a very short hold.
 func (g *grant) mayHaveFollowers(now clock.Reading) bool {
 	return g.claim.ticket != "" || now.Boot-g.grantedAt > atOnce
+}
+
+// oldClientsStay is how long a client expects waiters of version 0.1 after it has seen such a holder.
+const oldClientsStay = 10 * time.Second
+
+// oldClients has what a client knows about those of version 0.1.
+type oldClients struct {
+	expectedUntil atomic.Int64 // on the boot-time clock
+	gapUntil      atomic.Int64 // the end of the last gap, on the same clock
+}
+
+// gap returns how long a lock must stay free so that a waiter of version 0.1 can take it.
+func (c *core) gap() time.Duration { return turnPause + 2*c.roundTrip() }
+
+// mustYield reports whether a release leaves a gap if the lock's own channel has a subscriber. That may be any program. So until the client
+// has seen a holder of version 0.1, only the turn in which a second of the masters' time begins ends with a gap.
+func (g *grant) mustYield(now clock.Reading) bool {
+	core := g.claim.core
+	intoSecond := time.Duration(core.masters.Time(now)) * time.Microsecond % time.Second
+	return intoSecond < now.Boot-g.grantedAt+maxTurn || int64(now.Boot) < core.oldClients.expectedUntil.Load()
+}
+
+// handOverLater hands a lock over after a gap, if it is still free.
+func (c *core) handOverLater(name string, s *settings) {
+	gap := c.gap()
+	c.oldClients.gapUntil.Store(int64(c.clock.Now().Boot + gap))
+	c.runInBackground(func() {
+		c.clock.Sleep(c.lifetime, gap)
+		c.leave(name, "", true, s)
+	})
+}
+
+// letOldClientsGo keeps a waiter from ending the gap that its own client has left.
+func (w *waiter) letOldClientsGo() {
+	if left := time.Duration(w.client.core.oldClients.gapUntil.Load()) - w.settings.clock.Now().Boot; left > 0 {
+		w.settings.clock.Sleep(w.ctx, min(left, w.timeLeft()))
+	}
 }

@@ -153,7 +153,7 @@ func (k reader) drawTicket(w *waiter) string {
 		return k.ordinary.drawTicket(w)
 	}
 	core := w.client.core
-	return transport.ReadingTicket(core.masters.Time(w.since), core.reservation(), w.channel)
+	return transport.ReadingTicket(core.masters.Time(w.since), core.reservation()+transport.Grace, w.channel)
 }
 
 func (reader) adjustLook(w *waiter, r *round) { r.Shared = !w.gate.closed }

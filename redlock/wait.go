@@ -48,6 +48,7 @@ func (w *waiter) run(taken bool) (l *Lock, err error) {
 	if taken && w.timeLeft() > 0 {
 		w.reason = cmp.Or(w.reason, fmt.Errorf("redlock: acquire %q: %w: it has waited longer", w.name, ErrHeld))
 		w.settings.kind.yield(w)
+		w.letOldClientsGo()
 		if err := w.awaitTurn(); err != nil {
 			return nil, err
 		}
@@ -174,6 +175,9 @@ func (w *waiter) awaitChange(v *view) error {
 		return w.backOff(0, maxListPause)
 	default:
 		w.retries, w.refusals = 0, 0
+		if quiet == maxListPause { // the masters name no end, as during a handover, but the next holder may vanish
+			quiet = min(quiet, w.settings.ttl)
+		}
 		w.pause(min(quiet, max(maxQuiet, w.settings.retryMax)))
 	}
 	return nil

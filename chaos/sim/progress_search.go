@@ -11,12 +11,12 @@ import (
 // expectedProgress has the cells in which the search judges progress. Each has the failure that the search must find, or "" if it must hold.
 var expectedProgress = map[string]map[string]chaos.Kind{
 	"distances":       {"redlock": "", "redlock-slots": "", "redlock-shared": ""},
-	"network-stall":   {"redlock": chaos.PassedOver, "redlock-slots": chaos.PassedOver, "redlock-shared": chaos.PassedOver},
-	"clients-die":     {"redlock": chaos.Idle, "redlock-slots": "", "redlock-shared": chaos.Idle},
-	"clients-vanish":  {"redlock": chaos.Idle, "redlock-slots": chaos.Idle, "redlock-shared": chaos.Idle},
+	"network-stall":   {"redlock": "", "redlock-slots": "", "redlock-shared": ""},
+	"clients-die":     {"redlock": "", "redlock-slots": "", "redlock-shared": ""},
+	"clients-vanish":  {"redlock": "", "redlock-slots": "", "redlock-shared": ""},
 	"rolling-restart": {"redlock": "", "redlock-slots": "", "redlock-shared": ""},
 	"leader-vanishes": {"redlock": "", "redlock-slots": ""},
-	"standbys-vanish": {"redlock": chaos.Leaderless, "redlock-slots": chaos.Leaderless},
+	"standbys-vanish": {"redlock": "", "redlock-slots": ""},
 }
 
 // progressCells returns the combinations of a fault of progress. No guard affects them.

@@ -87,6 +87,8 @@ func (r *Request) plainRelease() string {
 	switch {
 	case !r.Wake:
 		return "release"
+	case r.Announce && r.Yield:
+		return "release wake announce yield"
 	case r.Announce:
 		return "release wake announce"
 	}
@@ -114,6 +116,7 @@ func (r *Request) spellOut() string {
 	add(r.Bound > 0, "bound=", strconv.FormatInt(r.Bound, 10))
 	add(r.MinUptime > 0, "min_uptime=", strconv.Itoa(int(r.MinUptime/time.Second)))
 	add(r.Wake && r.Keep == 0 && (r.Announce || r.Op == OpLeave), "announce", "")
+	add(r.Yield, "yield", "")
 	add(r.Short, "short", "")
 	add(r.Strict && r.Op.hasToken(), "strict", "")
 	return string(text)

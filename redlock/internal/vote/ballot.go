@@ -19,6 +19,7 @@ type Ballot struct {
 	invalid               int // the masters that have failed or are rejoining
 	counters              counters
 	handedOver            bool
+	yielded               bool
 }
 
 // NewBallot returns an empty ballot. votes is its memory, with one element for each master.
@@ -43,6 +44,7 @@ func (b *Ballot) count(r *Reply, v Vote) {
 	case alreadyWon: // only the first replies that form a quorum decide the token
 	case b.request.Op == transport.OpRelease:
 		b.handedOver = b.handedOver || r.HandedOver()
+		b.yielded = b.yielded || r.Token == transport.Yielded
 	default:
 		b.counters.add(r, b.request.Token)
 	}
@@ -102,3 +104,6 @@ func (b *Ballot) Free() bool { return b.Yes()+b.gone+b.elsewhere >= b.need }
 
 // HandedOver reports whether a release has woken a waiting client.
 func (b *Ballot) HandedOver() bool { return b.handedOver }
+
+// Yielded reports whether a release has left the lock free for a waiter of version 0.1.
+func (b *Ballot) Yielded() bool { return b.yielded }

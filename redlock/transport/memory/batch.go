@@ -52,6 +52,9 @@ func (s *Store) decode(from *transport.Request, now time.Time) request {
 func (r *request) waits() bool { return r.Op == transport.OpWait || r.Op == transport.OpLeave }
 
 func (r *request) run() reply {
+	if r.Slots == 0 && r.waits() {
+		r.skipAbsent()
+	}
 	switch {
 	case r.Slots > 0:
 		return carryOut(r.Op, slots{r})

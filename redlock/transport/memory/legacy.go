@@ -10,7 +10,7 @@ import (
 
 func (r *request) announce() bool {
 	wanted := r.Wake && r.Keep == 0 && (r.Announce || r.Op == transport.OpLeave)
-	return wanted && r.publish(transport.ReleaseChannel(r.Name), "")
+	return wanted && r.publish(transport.ReleaseChannel(r.Name), transport.Announcement) && r.Yield
 }
 
 func (r *request) marker() (id string, floor transport.Token, ok bool) {

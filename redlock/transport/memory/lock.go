@@ -162,14 +162,13 @@ func (r *request) keep() bool {
 }
 
 func (r *request) passOn() reply {
-	woken := r.announce()
-	if r.wake {
-		reserves := r.Keep == 0 && !woken
-		woken = r.handOver(reserves) || woken
-	} else {
+	switch {
+	case r.announce():
+		r.postpone()
+		return reply{Token: transport.Yielded}
+	case !r.wake:
 		r.withdraw()
-	}
-	if woken {
+	case r.handOver(r.Keep == 0):
 		return reply{Token: 1}
 	}
 	return reply{}

@@ -133,10 +133,7 @@ func (r slots) outlook(isFirst bool) (open int, soonest int16) {
 			open++
 			continue
 		}
-		left := r.left(r.keyOf(slot))
-		if unwatched := !isFirst && r.on(slot).heir() != ""; unwatched {
-			left = math.MaxInt64 - 1
-		}
+		left := r.on(slot).nextLook(isFirst).Milliseconds()
 		if left < shortest {
 			soonest, shortest = slot, left
 		}
@@ -144,7 +141,14 @@ func (r slots) outlook(isFirst bool) (open int, soonest int16) {
 	return open, soonest
 }
 
+func (r slots) skipAllAbsent() {
+	for slot := range r.Slots {
+		r.on(slot).skipAbsent()
+	}
+}
+
 func (r slots) wait() reply {
+	r.skipAllAbsent()
 	best, holders := r.survey()
 	if best != noSlot && r.rank(best) == reserved {
 		return report(best, holders, reply{})
@@ -158,6 +162,7 @@ func (r slots) wait() reply {
 }
 
 func (r slots) leave() reply {
+	r.skipAllAbsent()
 	if !r.wake {
 		return r.on(r.Slot).leave()
 	}

@@ -152,6 +152,7 @@ func (s story) request(t *rapid.T, strict bool) transport.Request {
 		return r
 	case transport.OpRelease:
 		r.Ticket, r.Wake, r.Announce = pick(t, "", ticket), pick(t, true, true, false), pick(t, false, true)
+		r.Yield = pick(t, false, true)
 		if !r.Shared {
 			r.Keep = pick(t, 0, 0, 0, 0, 0, 200*ms, 2*time.Second)
 		}
@@ -217,10 +218,11 @@ func drawTicket(t *rapid.T, client int, reads bool) string {
 		}
 		reads = false
 	}
+	reservation := pick(t, transport.Grace+100*ms, transport.Grace+ms, 200*ms)
 	if reads {
-		return transport.ReadingTicket(since+pick[int64](t, 0, 1), 200*ms, channel)
+		return transport.ReadingTicket(since+pick[int64](t, 0, 1), reservation, channel)
 	}
-	return transport.ReservingTicket(since, 200*ms, channel)
+	return transport.ReservingTicket(since, reservation, channel)
 }
 
 func (s story) command(t *rapid.T) []string {

@@ -8,18 +8,29 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-const listLife = time.Minute
+const (
+	listLife       = time.Minute
+	listRenewal    = 5 * time.Second
+	rollCallTicket = "0"
+	rollCallLife   = 150 * time.Millisecond
+	longestQuiet   = 1 << 40 * time.Millisecond
+)
 
 // A waiter has the parts of a ticket.
 type waiter struct {
 	reads       bool
 	reservation time.Duration
+	grace       time.Duration
 	channel     string
 }
 
 func parse(ticket string) waiter {
 	_, channel, _ := strings.Cut(ticket, "-")
-	return waiter{transport.Reads(ticket), transport.ReservationOf(ticket), channel}
+	w := waiter{reads: transport.Reads(ticket), reservation: transport.ReservationOf(ticket), channel: channel}
+	if w.reservation > transport.Grace {
+		w.reservation, w.grace = w.reservation-transport.Grace, transport.Grace
+	}
+	return w
 }
 
 func (r *request) tickets() []string {
@@ -80,6 +91,7 @@ func (r *request) heir() string {
 
 func (r *request) reserve(ticket string, life time.Duration) {
 	if r.free() {
+		life += parse(ticket).grace
 		r.set(entry{key: r.key, text: transport.ReservedPrefix + ticket, expires: r.nowMs + life.Milliseconds()}, reply{})
 	}
 }
@@ -110,6 +122,11 @@ func (r *request) withdraw() {
 	}
 }
 
+func (r *request) postpone() {
+	list, _ := without(r.tickets(), r.ticket)
+	r.promote(list)
+}
+
 func (r *request) handOver(reserves bool) (woken bool) {
 	list, _ := without(r.tickets(), r.ticket)
 	if list = r.notify(list, r.Name); len(list) == 0 {
@@ -127,11 +144,39 @@ func (r *request) handOver(reserves bool) (woken bool) {
 	return true
 }
 
-func (r *request) quiet(isFirst bool) time.Duration {
-	if behindHandover := r.heir() != "" && !isFirst; behindHandover {
-		return listLife + time.Millisecond
+func (r *request) grace() time.Duration {
+	if r.heir() == "" {
+		return 0
 	}
-	return time.Duration(r.left(r.key)+1) * time.Millisecond
+	return parse(r.heir()).grace
+}
+
+func (r *request) rollCall() {
+	for _, ticket := range r.tickets() {
+		r.publish(parse(ticket).channel, "")
+	}
+	r.store(nil)
+	r.reserve(rollCallTicket, rollCallLife)
+}
+
+func (r *request) skipAbsent() {
+	overdue := r.grace() > 0 && r.heir() != r.ticket && r.left(r.key) < r.grace().Milliseconds()
+	if !overdue {
+		return
+	}
+	r.keys.remove(r.key)
+	list := r.tickets()
+	nextIsHere := r.Slots == 0 && !r.Shared && (len(list) == 0 || list[0] == r.ticket)
+	if !nextIsHere {
+		r.rollCall()
+	}
+}
+
+func (r *request) nextLook(isFirst bool) time.Duration {
+	if r.grace() > 0 && !isFirst {
+		return longestQuiet
+	}
+	return time.Duration(r.left(r.key)+1)*time.Millisecond - r.grace()
 }
 
 func (r *request) wait() reply {
@@ -145,14 +190,15 @@ func (r *request) wait() reply {
 		}
 		return r.refusal(r.key)
 	}
+	fresh := slices.Contains(list, r.ticket) && r.left(r.Waiters()) > (listLife-listRenewal).Milliseconds()
 	list, isFirst := with(list, r.ticket)
-	unlisted := failed(r.set(r.listEntry(list), reply{}))
+	unlisted := !fresh && failed(r.set(r.listEntry(list), reply{}))
 	if r.free() && isFirst || r.mayTake() {
 		return reply{}
 	}
 	refused := r.refusal(r.key)
 	if !r.free() && !unlisted {
-		refused.Quiet = r.quiet(isFirst)
+		refused.Quiet = max(r.nextLook(isFirst), 0)
 	}
 	return refused
 }

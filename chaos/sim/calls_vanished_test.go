@@ -1,0 +1,76 @@
+//go:build !race
+
+package sim_test
+
+import (
+	"context"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/quorumlock/quorumlock/redlock"
+)
+
+func TestWaitersSkipThoseThatHaveVanished(t *testing.T) {
+	t.Run("8", func(t *testing.T) { search(t, 60, func(w *world) { skipVanished(w, 8) }) })
+	t.Run("100", func(t *testing.T) { search(t, 6, func(w *world) { skipVanished(w, 100) }) })
+}
+
+// In skipVanished, three waiters survive at any places in the list. The holders release the lock, or vanish too. Each survivor gets the
+// lock within a second after it is free. If a holder exits right after its release, the lease is added once.
+func skipVanished(w *world, vanished int) {
+	const lease, survivors = 3 * time.Second, 3
+	latency, fault := oneOf(w, time.Millisecond, 20*time.Millisecond), oneOf(w, silent, silent, refuses)
+	kinds := oneOf(w, []kind{writer}, []kind{2}, []kind{writer, reader})
+	newClient := func() *client {
+		return w.newClient(latency, redlock.WithTTL(lease), redlock.WithAutoExtend(redlock.NoLimit))
+	}
+	holder := newClient()
+	var locks []*redlock.Lock
+	for range kinds[0] {
+		l, err := holder.Acquire(w.Context(), "lock", kinds[0].option())
+		must(w, err)
+		locks = append(locks, l)
+	}
+
+	var free time.Duration
+	var doomed []*client
+	calls, places := w.newGroup(), [survivors]int{oneOf(w, 0, vanished+1), 1 + w.IntN(vanished), vanished + 2}
+	ctx, cancel := context.WithCancel(w.Context())
+	defer cancel()
+	for place := range vanished + survivors {
+		c, k := newClient(), oneOf(w, kinds...)
+		if slices.Contains(places[:], place) {
+			calls.Go(func() {
+				err := c.Do(ctx, "lock", func(context.Context, *redlock.Lock) error { return nil }, k.option(), redlock.WithMaxWait(time.Minute))
+				if late := w.elapsed() - free; err != nil || late > time.Second {
+					w.Errorf("kinds %v, places %v: the lock was free for %v: %v", kinds, places, late, err)
+				}
+				free = max(free, w.elapsed())
+			})
+		} else {
+			doomed = append(doomed, c)
+			w.clock.AfterFunc(0, func() { c.Acquire(ctx, "lock", k.option()) })
+		}
+		w.sleep(10 * time.Millisecond)
+	}
+	w.sleep(time.Second + w.upTo(lease))
+	for _, c := range doomed {
+		c.setFault(fault)
+	}
+	free = w.elapsed() + lease
+	switch end := oneOf(w, "vanishes", "releases", "exits"); end {
+	case "vanishes":
+		holder.setFault(fault)
+	default:
+		for _, l := range locks {
+			must(w, l.Release(ctx))
+		}
+		if end == "exits" {
+			holder.Close()
+		} else {
+			free = w.elapsed()
+		}
+	}
+	calls.Wait()
+}
