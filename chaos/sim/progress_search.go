@@ -8,64 +8,37 @@ import (
 	"github.com/quorumlock/quorumlock/chaos"
 )
 
-// expectedProgress has the cells in which the search judges progress. Each has the failure that the search must find, or "" if it must hold.
-var expectedProgress = map[string]map[string]chaos.Kind{
-	"distances":       {"redlock": "", "redlock-slots": "", "redlock-shared": ""},
-	"network-stall":   {"redlock": "", "redlock-slots": "", "redlock-shared": ""},
-	"clients-die":     {"redlock": "", "redlock-slots": "", "redlock-shared": ""},
-	"clients-vanish":  {"redlock": "", "redlock-slots": "", "redlock-shared": ""},
-	"rolling-restart": {"redlock": "", "redlock-slots": "", "redlock-shared": ""},
-	"leader-vanishes": {"redlock": "", "redlock-slots": ""},
-	"standbys-vanish": {"redlock": "", "redlock-slots": ""},
-}
-
-// progressCells returns the combinations of a fault of progress. No guard affects them.
+// progressCells returns the combinations of a fault of progress, which must all hold. No guard affects them.
 func progressCells(schemes []chaos.Scheme, f Fault, guards []chaos.Guard) (cells []Cell) {
+	searched := []string{"redlock", "redlock-slots"}
+	if hasLeader := f.Name == "leader-vanishes" || f.Name == "standbys-vanish"; !hasLeader {
+		searched = append(searched, "redlock-shared")
+	}
 	for _, s := range schemes {
-		failure, searched := expectedProgress[f.Name][s.Name]
-		if !searched || !slices.Contains(guards, chaos.NoGuard) {
-			continue
+		if slices.Contains(searched, s.Name) && slices.Contains(guards, chaos.NoGuard) {
+			cells = append(cells, Cell{Scheme: s, Fault: f, Guard: chaos.NoGuard, Workload: chaos.Counter, Expected: chaos.Holds})
 		}
-		c := Cell{Scheme: s, Fault: f, Guard: chaos.NoGuard, Workload: chaos.Counter, Expected: chaos.Holds}
-		if failure != "" {
-			c.Expected = chaos.Breaks
-		}
-		cells = append(cells, c)
 	}
 	return cells
 }
 
-// Expects returns the outcome that is expected of a finding. A known failure of progress excuses no other break.
-func (c Cell) Expects(f Finding) chaos.Outcome {
-	if f.Worst != nil && f.Stall != expectedProgress[c.Fault.Name][c.Scheme.Name] {
-		return chaos.Holds
-	}
-	return c.Expected
-}
-
 // progressSchedules returns how many schedules a cell of progress gets. Each costs as much as some ten of the others.
 func (c Cell) progressSchedules(b Budget) int {
-	switch {
-	case c.Expected == chaos.Breaks:
-		return max(b.Schedules, 5000)
-	case b.Brief:
+	if b.Brief {
 		return (b.Schedules + 49) / 50
 	}
 	return (b.Schedules + 4) / 5
 }
 
-// searchProgress is Search for a fault of progress. It stops at the first break, unless that is another stall than the expected one.
+// searchProgress is Search for a fault of progress. It stops at the first break.
 func (c Cell) searchProgress(first, stride uint64, n int) (f Finding) {
 	var r Runner
 	defer r.Close()
-	want := expectedProgress[c.Fault.Name][c.Scheme.Name]
 	for i := range uint64(n) {
 		plan := c.Draw(first + i*stride)
 		o := r.Run(c.Scheme, plan, nil)
 		f.add(o.finding(plan))
-		stall := o.Verdict.Stall
-		otherStall := want != "" && stall != "" && stall != want
-		if o.Verdict.Outcome == chaos.Breaks && !otherStall {
+		if stall := o.Verdict.Stall; o.Verdict.Outcome == chaos.Breaks {
 			f.Worst, f.Stall, f.severity = new(r.shrinkService(c.Scheme, plan, stall)), stall, damage
 			break
 		}

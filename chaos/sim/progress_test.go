@@ -3,6 +3,9 @@
 package sim
 
 import (
+	"os"
+	"slices"
+	"strings"
 	"testing"
 
 	"github.com/quorumlock/quorumlock/chaos"
@@ -11,26 +14,23 @@ import (
 
 func TestSearchJudgesProgressAsExpected(t *testing.T) {
 	for c, found := range SearchAll(t.Context(), Cells(schemes.All(), ProgressFaults(), chaos.Guards(), ""), Budget{Schedules: 25}, new(Progress)) {
-		if found.Outcome() != c.Expects(found) {
+		if found.Outcome() != chaos.Holds {
 			t.Errorf("%s, %s: %s after %d schedules: %v", c.Fault.Name, c.Scheme.Name, found.Outcome(), found.Runs, found.Worst)
 		}
-		if found.Worst == nil {
-			continue
-		}
-		plan, err := ParsePlan(found.Worst.String())
-		must(t, err)
-		first, again := Run(c.Scheme, *found.Worst, nil), Run(c.Scheme, plan, nil)
-		if again.Verdict.Stall != found.Stall || again.History.String() != first.History.String() {
-			t.Errorf("the replay differs: %s", tell(c, plan))
-		}
-		t.Logf("after %d schedules: %s", found.Runs, tell(c, plan))
 	}
 }
 
-func TestKnownStallExcusesNoOtherBreak(t *testing.T) {
-	for _, c := range Cells(schemes.All(), ProgressFaults(), chaos.Guards(), "") {
-		if c.Expects(Finding{Worst: new(Plan), Overlaps: 1}) != chaos.Holds {
-			t.Errorf("%s, %s: an overlap is expected", c.Fault.Name, c.Scheme.Name)
+// Each of these plans stalls version 0.3. The search needs up to some hundred schedules to draw one like it.
+func TestRunMakesProgressInHardPlans(t *testing.T) {
+	plans, err := os.ReadFile("testdata/progress.txt")
+	must(t, err)
+	for line := range strings.Lines(string(plans)) {
+		plan, err := ParsePlan(strings.TrimSpace(line))
+		must(t, err)
+		all := schemes.All()
+		scheme := all[slices.IndexFunc(all, func(s chaos.Scheme) bool { return s.Name == plan.Scheme })]
+		if v := Run(scheme, plan, nil).Verdict; v.Outcome != chaos.Holds {
+			t.Errorf("%s, %s: %s", v.Outcome, v.Stall, plan.Replay())
 		}
 	}
 }

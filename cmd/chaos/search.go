@@ -152,7 +152,7 @@ func cellOf(c sim.Cell, f sim.Finding) report.Cell {
 	cell := report.Cell{
 		World: report.Sim, Scheme: c.Scheme.Name, Fault: c.Fault.Name, Guard: c.Guard, Workload: cmp.Or(string(c.Workload), "any"),
 		Runs: f.Runs, Overlaps: f.Overlaps, Corruptions: f.Corruptions, Refusals: f.Refusals,
-		Reached: f.Reached, Available: f.Runs - f.Starved, Expected: c.Expects(f), Verdict: f.Outcome(),
+		Reached: f.Reached, Available: f.Runs - f.Starved, Expected: c.Expected, Verdict: f.Outcome(),
 		Replay: suggest("search", setting("SCHEME", c.Scheme.Name), setting("FAULT", c.Fault.Name), setting("GUARD", string(c.Guard))),
 	}
 	if c.Fault.Progress {

@@ -27,6 +27,10 @@ func TestMixedFleet(t *testing.T) {
 		t.Run(v.name+" wakes today", func(t *testing.T) { releaseWakes(t, v, today) })
 		t.Run("today wakes "+v.name, func(t *testing.T) { releaseWakes(t, today, v) })
 		t.Run(v.name+" waits for readers", func(t *testing.T) { waitsForReaders(t, v) })
+		if v.name == "0.1" {
+			t.Run("today gets turns beside 0.1", func(t *testing.T) { getsTurns(t, today, v) })
+			t.Run("0.1 gets turns beside today", func(t *testing.T) { getsTurns(t, v, today, today, today) })
+		}
 		if v.hasKinds {
 			t.Run("shares slots with "+v.name, func(t *testing.T) { shareLock(t, v, today, "-two-slots") })
 			t.Run("reads with "+v.name, func(t *testing.T) { shareLock(t, v, today, "-shared") })

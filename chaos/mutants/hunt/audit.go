@@ -130,7 +130,7 @@ func (a *audit) checkAdmission() {
 func (a *audit) checkHandover() {
 	t, waiting := a.trial, a.after.tickets
 	for slot := range t.search.kind.slots {
-		handsOver := a.Wake && !t.followed && (a.is(transport.OpLeave) || a.had && slot == a.slot)
+		handsOver := a.Wake && (a.is(transport.OpLeave) || a.had && slot == a.slot)
 		a.forbid(handsOver && a.after.isFree(slot) && len(waiting) > 0, progress, "hands a free lock to no waiter")
 		if heir := a.after.heir(slot); heir != a.before.heir(slot) && !a.Shared { // the last reader also reserves for a silent writer
 			a.forbid(t.crashed != nil && t.crashed.isTicket(heir), progress, "reserves the lock for a client without a connection")

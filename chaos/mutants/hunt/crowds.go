@@ -66,6 +66,8 @@ func crowdsOf(k kind) []search {
 			crowdRules: crowdRules{longest: short, unused: ttl}},
 		{name: "stop", draw: oneStops, exclusive: true,
 			crowdRules: crowdRules{longest: short, unused: afterStop}},
+		{name: "many-stop", draw: manyStop, work: ttl, lease: quiet / 2, timeout: ttl / 8, exclusive: true,
+			crowdRules: crowdRules{unused: max(afterStop, 750*time.Millisecond)}},
 		{name: "long-crash", draw: oneCrashes, work: 10 * ttl, extend: 20 * ttl, exclusive: true,
 			crowdRules: crowdRules{unused: afterStop}},
 		{name: "lost", draw: loseSome, exclusive: true, tidy: noKey,
@@ -108,6 +110,15 @@ func minorityDown(d *drawing) {
 func oneStops(d *drawing) {
 	clients(5, 1)(d)
 	d.strike(d.place(), "pause", -1, quiet+ttl)
+}
+
+// manyStop has all clients but two stop during the first hold, with their connections open.
+func manyStop(d *drawing) {
+	d.plan.Clients, d.plan.Rounds = 7, 1
+	for i, client := range d.Perm(d.plan.Clients)[2:] {
+		d.strike(place{client: strconv.Itoa(1 + client)}, "pause", -1, 2*quiet)
+		d.plan.Faults[i].At = ttl / 2
+	}
 }
 
 // oneCrashes has a client die, whether it waits or holds the lock.

@@ -46,7 +46,6 @@ type trial struct {
 	lock         string
 	calls        []*call // under way, the oldest first
 	clients      map[string]*watch
-	followed     bool // a client has subscribed as version 0.1 does, so masters need not reserve the lock
 	crashed      *watch
 	keptAt       time.Duration // when a holder last released the lock without a handover
 	blockedUntil time.Duration // by a client that has stopped

@@ -147,8 +147,8 @@ func (t *trial) checkWinner(loser *call) {
 // noteStop notes that a client has crashed, or is paused for the rest of the others' waits.
 func (t *trial) noteStop(w *watch, now time.Duration) {
 	t.checkUse(now)
-	w.stopped, t.blockedUntil = true, now
+	w.stopped, t.blockedUntil = true, max(t.blockedUntil, now)
 	if !w.looks { // it may have keys, or owe a handover
-		t.blockedUntil += ttl
+		t.blockedUntil = now + max(ttl, t.search.lease)
 	}
 }

@@ -83,10 +83,7 @@ type subscribing struct {
 // Subscribe implements transport.Subscriber.
 func (s subscribing) Subscribe(ctx context.Context, channel string, notify func(string)) {
 	if channel == transport.ReleaseChannel(s.trial.lock) {
-		s.trial.followed = true
-		if s.trial.search.calm {
-			s.trial.violated(fairness, "a client follows the channel of version 0.1 without a reason")
-		}
+		s.trial.violated(fairness, "a client follows the channel of version 0.1 without a reason")
 	}
 	s.messages.Subscribe(ctx, channel, notify)
 }

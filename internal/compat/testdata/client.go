@@ -30,6 +30,7 @@ var (
 		"extend":  func() error { return lock.Extend(ctx) },
 		"check":   func() error { return lock.Err() },
 		"release": func() error { return lock.Release(ctx) },
+		"again":   func() (err error) { lock.Release(ctx); lock, err = client.Acquire(ctx, "job"); return err },
 	}
 )
 

@@ -77,7 +77,3 @@ func (r *request) delete(key, value string) bool {
 	r.keys.remove(key)
 	return true
 }
-
-func (r *request) publish(channel, message string) bool {
-	return r.keys.Publish != nil && r.keys.Publish(channel, message)
-}

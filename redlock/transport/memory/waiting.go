@@ -71,6 +71,10 @@ func without(list []string, ticket string) (_ []string, wasFirst bool) {
 	return list, place == 0
 }
 
+func (r *request) publish(channel, message string) bool {
+	return r.keys.Publish != nil && r.keys.Publish(channel, message)
+}
+
 func (r *request) notify(list []string, message string) []string {
 	for i, ticket := range list {
 		if r.publish(parse(ticket).channel, message) {
@@ -144,7 +148,7 @@ func (r *request) handOver(reserves bool) (woken bool) {
 	return true
 }
 
-func (r *request) grace() time.Duration {
+func (r *request) keyGrace() time.Duration {
 	if r.heir() == "" {
 		return 0
 	}
@@ -160,7 +164,7 @@ func (r *request) rollCall() {
 }
 
 func (r *request) skipAbsent() {
-	overdue := r.grace() > 0 && r.heir() != r.ticket && r.left(r.key) < r.grace().Milliseconds()
+	overdue := r.keyGrace() > 0 && r.heir() != r.ticket && r.left(r.key) < r.keyGrace().Milliseconds()
 	if !overdue {
 		return
 	}
@@ -173,11 +177,13 @@ func (r *request) skipAbsent() {
 }
 
 func (r *request) nextLook(isFirst bool) time.Duration {
-	if r.grace() > 0 && !isFirst {
+	if r.keyGrace() > 0 && !isFirst {
 		return longestQuiet
 	}
-	return time.Duration(r.left(r.key)+1)*time.Millisecond - r.grace()
+	return time.Duration(r.left(r.key)+1)*time.Millisecond - r.keyGrace()
 }
+
+func (r *request) quiet(isFirst bool) time.Duration { return max(r.nextLook(isFirst), 0) }
 
 func (r *request) wait() reply {
 	if r.heir() == r.ticket {
@@ -198,7 +204,7 @@ func (r *request) wait() reply {
 	}
 	refused := r.refusal(r.key)
 	if !r.free() && !unlisted {
-		refused.Quiet = max(r.nextLook(isFirst), 0)
+		refused.Quiet = r.quiet(isFirst)
 	}
 	return refused
 }
