@@ -2,6 +2,7 @@ package redlock
 
 import (
 	"context"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -32,7 +33,8 @@ func (w *waiter) followIfNeeded(v *view) {
 		w.client.core.oldClients.expectedUntil.Store(int64(w.settings.clock.Now().Boot + oldClientsStay))
 	}
 	mayNotPublish := v.Taken() && vote.OwnerOf(holder) != "" && v.QuietFor(maxQuiet) == 0
-	oldRights := mayNotPublish && !v.connected
+	mayNotQueue := slices.ContainsFunc(v.Votes, func(v vote.Vote) bool { return transport.DeniesKey(v.Err) })
+	oldRights := (mayNotPublish || mayNotQueue) && !v.connected
 	if w.follower.unsubscribe == nil && (oldHolder || oldRights) {
 		w.follower.unsubscribe = w.client.subscriptions.follow(w.name, w.onRelease())
 	}
