@@ -1,0 +1,25 @@
+package transport
+
+import (
+	"errors"
+	"testing"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/quorumlock/quorumlock/clock"
+	"github.com/quorumlock/quorumlock/internal/testnet"
+)
+
+func TestRequestFailsIfItIsNotSent(t *testing.T) {
+	client := redis.NewClient(&redis.Options{Addr: testnet.UnusedAddr(t)})
+	defer client.Close()
+	blocked := NewRedis(client, 1)
+	blocked.abandoned.Store(maxAbandoned)
+	masters := NewMasters([]Master{blocked}, clock.System())
+	defer masters.Close()
+	reply := masters.Ask(t.Context(), 0, Request{Op: OpAcquire, Name: "lock", Value: "value", TTL: time.Hour, Timeout: time.Hour})
+	if !errors.Is(reply.Err, errBlocked) {
+		t.Errorf("got %+v, want an error", reply)
+	}
+}
