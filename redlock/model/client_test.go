@@ -85,6 +85,7 @@ func mayWin(op transport.Op, wins func(*vote.Ballot) bool) func(masterSet) bool 
 var (
 	mayAcquire = mayWin(transport.OpAcquire, func(b *vote.Ballot) bool { return vote.ChooseToken(b).Action == vote.Accept })
 	mayConfirm = mayWin(transport.OpConfirm, func(b *vote.Ballot) bool { return vote.AfterConfirm(b).Action == vote.Accept })
+	mayReopen  = mayWin(transport.OpSkip, func(b *vote.Ballot) bool { return vote.Skip{Closed: []int{0}}.Reopens(b) != nil })
 	mayExtend  = mayWin(transport.OpExtend, func(b *vote.Ballot) bool {
 		outcome, _ := vote.Extension(b)
 		return outcome == vote.Success

@@ -8,7 +8,9 @@
 //   - token_test.go: two grants have different tokens, and a later grant has the larger one;
 //   - expiry_test.go: the same on the one master that two quorums share, while counters expire;
 //   - slots_test.go: each slot has at most one holder;
-//   - shared_test.go: no writer is beside a reader, and the tokens of readers are ordered.
+//   - shared_test.go: no writer is beside a reader, and the tokens of readers are ordered;
+//   - skip_test.go: the same, while a reader opens masters that have counted beyond its token;
+//   - aging_test.go: the tokens of readers on one master, while its counter expires or is lost.
 //
 // Each model also has wrong variants of the protocol, which the search must refute. It prints the shortest counterexample:
 //

@@ -25,3 +25,11 @@ func TestFullSharedLockKeepsBothGuarantees(t *testing.T) {
 		}
 	}
 }
+
+func TestFullSkipKeepsBothGuarantees(t *testing.T) {
+	for _, leases := range []bool{true, false} {
+		for clients, counter := range map[string]uint8{"RW": skipBound + 1, "RR": skipBound, "RO": skipBound} {
+			mustHold(t, newSkipping(sharingRules{clients: clients, counter: counter, leases: leases}))
+		}
+	}
+}

@@ -19,6 +19,7 @@ func TestFullModelsFindBugsInVote(t *testing.T) {
 		{"unequal counters are a token", "TestTokensAreUniqueAndOrdered", "token.go", "c.differ = true", ""},
 		{"any slot counts", "TestSlotsHaveOneHolderEach", "slots.go", "r.Survey.Offered != slot ||", ""},
 		{"a reader does not confirm", "TestSharedTokensAreOrdered", "readers.go", "Action: Confirm", "Action: Accept"},
+		{"a minority skips", "TestSkipKeepsBothGuarantees", "skip.go", "!b.Won()", "b.Yes() == 0"},
 		{"the uptime is exact", "TestRejoinDelayKeepsOneHolder", "vote.go", ") + time.Second", ")"},
 	} {
 		t.Run(bug.about, func(t *testing.T) {

@@ -45,7 +45,7 @@ const (
 )
 
 type sharingRules struct {
-	clients string // R for each reader, W for each writer
+	clients string // R for each reader, W for each writer, O for each reader of version 0.3
 	counter uint8  // the search leaves out states in which a master counts beyond this
 	leases  bool   // a client stops counting an answer before its entry expires, as lease_test.go shows
 	defect  sharingDefect
@@ -55,29 +55,40 @@ type sharingRules struct {
 type sharing struct {
 	masters [masterCount]sharingMaster
 	clients [maxClients]tokenClient
+	skipped bool // reader A has won its skip: see skip_test.go
 }
 
 type sharingMaster struct {
 	readers, writer uint8 // bit c: the key has the value of client c
+	marks           uint8 // bit c: the entry of reader c has a mark
+	skips           uint8 // 1: reader A may count an answer "done" to its skip
 	token           uint8 // of the list, or of the last one; 0 = none
 	counter         uint8
 	done            [maxClients]uint8 // bit n: the client may count an answer "done" with token n
 }
 
-func newSharing(r sharingRules) *machine[sharing] {
-	m := &machine[sharing]{violation: r.violation, canonical: sharing.canonical}
-	onMasters := func(do func(*sharing, *sharingMaster) bool, name string, args ...any) {
+func (m *sharingMaster) open() bool { return m.token > 0 && m.token == m.counter || m.marks != 0 }
+
+// onMasters returns a function that adds a step for each master.
+func (r sharingRules) onMasters(m *machine[sharing]) func(do func(*sharing, *sharingMaster) bool, name string, args ...any) {
+	return func(do func(*sharing, *sharingMaster) bool, name string, args ...any) {
 		for i := range masterCount {
 			m.add(func(s *sharing) bool { return do(s, &s.masters[i]) && s.masters[i].counter <= r.counter }, name, append(args, masterName(i))...)
 		}
 	}
+}
+
+func newSharing(r sharingRules) *machine[sharing] {
+	m := &machine[sharing]{violation: r.violation, canonical: sharing.canonical}
+	onMasters := r.onMasters(m)
 	onMasters(func(_ *sharing, m *sharingMaster) bool { m.counter++; return m.readers|m.writer == 0 }, "a failed attempt counts on %s")
 	onMasters(func(_ *sharing, m *sharingMaster) bool { m.token = 0; return m.readers == 0 }, "the last shared token expires on %s")
 	for c, role := range r.clients {
-		name := map[rune]string{'R': "reader ", 'W': "writer "}[role] + clientName(c)
+		name := map[rune]string{'R': "reader ", 'O': "old reader ", 'W': "writer "}[role] + clientName(c)
 		m.add(func(s *sharing) bool { return s.ask(c) }, "%s sends an acquire", name)
 		onMasters(func(s *sharing, m *sharingMaster) bool { return r.acquire(s, m, c) }, "the acquire of %s reaches %s", name)
-		onMasters(func(s *sharing, m *sharingMaster) bool { return r.renew(s, m, c) }, "%s repairs and extends on %s", name)
+		onMasters(func(s *sharing, m *sharingMaster) bool { return r.repair(s, m, c, s.clients[c].token) }, "%s repairs and extends on %s", name)
+		onMasters(func(s *sharing, m *sharingMaster) bool { return m.readers>>c&1 == 1 && r.renew(s, m, c) }, "%s extends on %s", name)
 		onMasters(func(_ *sharing, m *sharingMaster) bool { return r.vanish(m, c) }, "%s vanishes from %s", name)
 		for n := uint8(1); n <= r.counter; n++ {
 			m.add(func(s *sharing) bool { return s.beginConfirm(c, n) }, "%s sends a confirmation of %d", name, n)
@@ -123,7 +134,7 @@ func (r sharingRules) mayAccept(s *sharing, c int, n uint8) bool {
 	switch confirms := s.clients[c].token; {
 	case confirms != 0:
 		return confirms == n && mayConfirm(agreeing)
-	case r.clients[c] == 'R':
+	case r.clients[c] != 'W':
 		return mayRead(p)
 	}
 	return mayAcquire(agreeing)
@@ -154,6 +165,7 @@ func (r sharingRules) acquire(s *sharing, m *sharingMaster, c int) bool {
 		m.counter++
 		m.token = m.counter
 	case m.token > 0 && (m.token == m.counter || r.defect == joinIgnoresCounter):
+	case m.marks != 0 && r.clients[c] == 'R':
 	case m.readers != 0:
 		return false
 	case r.defect == firstReaderDoesNotCount && m.counter > 0:
@@ -174,7 +186,8 @@ func (s *sharing) answer(m *sharingMaster, c int, token uint8) bool {
 
 // enter puts a client with this token into the key, if it fits. A reader leaves a list in which other readers have another token.
 func (r sharingRules) enter(m *sharingMaster, c int, token uint8) bool {
-	m.readers &^= 1 << c
+	staysOpen := m.marks != 0 && (m.token == token || r.defect == marksStay)
+	m.readers, m.marks = m.readers&^(1<<c), m.marks&^(1<<c)
 	switch {
 	case m.writer&^(1<<c) != 0 || m.readers != 0 && (r.clients[c] == 'W' || m.token != token):
 		return false
@@ -184,11 +197,15 @@ func (r sharingRules) enter(m *sharingMaster, c int, token uint8) bool {
 		m.readers, m.token = m.readers|1<<c, token
 	}
 	m.counter = max(m.counter, token)
+	if r.clients[c] == 'R' && (staysOpen || m.open()) {
+		m.marks |= 1 << c
+	}
 	return true
 }
 
 func (r sharingRules) confirm(s *sharing, m *sharingMaster, c int, n uint8) bool {
-	if s.clients[c].confirmed>>n&1 == 0 || (m.readers|m.writer)>>c&1 == 0 || m.counter > n {
+	admitted := r.clients[c] == 'R' && m.token == n && m.open()
+	if s.clients[c].confirmed>>n&1 == 0 || (m.readers|m.writer)>>c&1 == 0 || m.counter > n && !admitted {
 		return false
 	}
 	if r.defect == confirmIgnoresReaders {
@@ -197,7 +214,20 @@ func (r sharingRules) confirm(s *sharing, m *sharingMaster, c int, n uint8) bool
 	return !r.enter(m, c, n) || s.answer(m, c, n)
 }
 
-// renew runs a repair and an extension. The answer counts only while the lock is valid.
+// repair takes over a list whose token is below a bound.
+func (r sharingRules) repair(s *sharing, m *sharingMaster, c int, bound uint8) bool {
+	token := s.clients[c].token
+	takesOver := m.token < bound || r.defect == repairTakesAnyList
+	if r.clients[c] == 'R' && m.readers != 0 && m.token != token && takesOver {
+		m.token = token
+		if r.defect != marksStay {
+			m.marks = 0
+		}
+	}
+	return r.renew(s, m, c)
+}
+
+// renew enters a client whose token is final. The answer counts only while the lock is valid.
 func (r sharingRules) renew(s *sharing, m *sharingMaster, c int) bool {
 	token := s.clients[c].token
 	if (r.defect == extendIgnoresToken && m.readers>>c&1 == 1 || r.enter(m, c, token)) && s.hasMajority(c, token) {
@@ -212,6 +242,7 @@ func (r sharingRules) vanish(m *sharingMaster, c int) bool {
 		m.readers = 0
 	}
 	m.readers, m.writer = m.readers&^(1<<c), m.writer&^(1<<c)
+	m.marks &= m.readers
 	if r.leases {
 		m.done[c] = 0
 	}
@@ -243,7 +274,7 @@ func (r sharingRules) violation(s sharing) string {
 
 func (s sharing) canonical() sharing {
 	s.masters = sorted(s.masters, func(m sharingMaster) uint64 {
-		return packed(m.readers, m.writer, m.token, m.counter, m.done[0], m.done[1], m.done[2])
+		return packed(m.readers, m.writer, m.token, m.counter, m.done[0], m.done[1], m.done[2], m.marks<<1|m.skips)
 	})
 	return s
 }
