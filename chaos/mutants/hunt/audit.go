@@ -98,6 +98,8 @@ func (a *audit) checkCounters() {
 	current := token == counter || a.Shared && token == a.before.marked
 	a.forbid(!current || a.Shared && a.own.token != token, tokens, "gives a token that is not the counter")
 	a.forbid(a.admits() && !a.Shared && counter == a.before.counters[a.slot], tokens, "does not count")
+	old := a.Token > 0 && token < a.reply.Time-transport.Tolerance.Microseconds()
+	a.forbid(old && a.admits() && a.before.marked == 0, tokens, "begins with an old token")
 }
 
 // checkMarks checks that a list of readers opens only if no grant can have a larger token on this master.
@@ -112,6 +114,10 @@ func (a *audit) checkMarks() {
 
 func (a *audit) checkAdmission() {
 	if !a.is(transport.OpAcquire) {
+		return
+	}
+	if rejoining := a.Shared && a.trial.search.rejoin && a.reply.Uptime < minUptime; rejoining {
+		a.forbid(a.done, tokens, "admits a reader before the rejoin delay has passed")
 		return
 	}
 	if joins := a.Shared && a.done; !a.admits() && !joins {

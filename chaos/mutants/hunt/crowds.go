@@ -39,7 +39,8 @@ func crowds() (all []search) {
 			all = append(all, s)
 		}
 	}
-	return all
+	return append(all, search{name: "readers-rejoin", draw: crowded(splitAndForget), guard: chaos.NoGuard, rejoin: true, exclusive: true,
+		crowdRules: crowdRules{kind: kind{name: "readers", slots: 1, readers: 3}, longest: ttl / 2}})
 }
 
 // crowdsOf returns the searches for one kind.

@@ -91,7 +91,7 @@ func (h *hold) checkKeys(remaining time.Duration) {
 			keepers++
 		}
 	}
-	if keepers < majority {
+	if losesData := h.watch.trial.search.rejoin; keepers < majority && !losesData {
 		h.watch.trial.violated(exclusion, "%s has %v left, and only %d masters keep its lock for so long", h.call.owner, remaining, keepers)
 	}
 }
