@@ -45,6 +45,9 @@ func (m Machine) SetLatency(master int, d time.Duration) {
 // Cut lets a link lose all packets.
 func (m Machine) Cut(master int) { m.c.links[master].cut = true }
 
+// Heal undoes Cut.
+func (m Machine) Heal(master int) { m.c.links[master].cut = false }
+
 // Refuse closes the connections of a link, and leads it to a master that is down.
 func (m Machine) Refuse(i int) {
 	l := &m.c.links[i]

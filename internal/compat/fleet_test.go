@@ -34,6 +34,7 @@ func TestMixedFleet(t *testing.T) {
 		if v.hasKinds {
 			t.Run("shares slots with "+v.name, func(t *testing.T) { shareLock(t, v, today, "-two-slots") })
 			t.Run("reads with "+v.name, func(t *testing.T) { shareLock(t, v, today, "-shared") })
+			t.Run("skips tokens beside "+v.name, func(t *testing.T) { skipBeside(t, v, today) })
 			t.Run("waits in one list with "+v.name, func(t *testing.T) { takeTurns(t, v, today, v, today) })
 		}
 		if v.hasStrict {
