@@ -2,7 +2,9 @@ package redlock_test
 
 import (
 	"slices"
+	"strings"
 	"testing"
+	"time"
 
 	"github.com/quorumlock/quorumlock/chaos/live/masters"
 	"github.com/quorumlock/quorumlock/chaos/live/masters/embedded"
@@ -80,6 +82,22 @@ func TestExtendAndReleaseOfSeveralHoldersNeedNoFreeMemory(t *testing.T) {
 		c.run("CONFIG SET maxmemory 0")
 		mustEqual(t, "keys", c.held(name)+c.held(transport.SlotKey(name, 1)), 0)
 	}
+}
+
+func TestSkipNeedsNoFreeMemory(t *testing.T) {
+	c := startServers(t, 3)
+	const oldToken = 1000
+	c.set("a", transport.Readers{Token: oldToken, Gate: time.UnixMilli(0)}.String())
+	c.setCounters("a", oldToken, oldToken, oldToken)
+	l := take(t, c.client(redlock.WithShared()), "a")
+	allOpen := func() bool {
+		must(t, l.Extend(bounded(t)))
+		return !slices.ContainsFunc(c.get("a"), func(list string) bool { return !strings.Contains(list, "\n+") })
+	}
+	eventually(t, "all masters have the reader", allOpen)
+	c.run("CONFIG SET maxmemory 1", 1, 2)
+	c.run("FLUSHALL", 0)
+	eventually(t, "the empty master is open again", allOpen)
 }
 
 func TestGuardRefusesALateWriterAfterAReader(t *testing.T) {
