@@ -1,0 +1,88 @@
+package redlock_test
+
+import (
+	"context"
+	"fmt"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/quorumlock/quorumlock/chaos/live/proxy"
+	"github.com/quorumlock/quorumlock/internal/testenv"
+	"github.com/quorumlock/quorumlock/redlock"
+)
+
+// An overlapHook counts the calls that begin while two others are in flight.
+type overlapHook struct{ flying, overlaps atomic.Int32 }
+
+func (*overlapHook) DialHook(next redis.DialHook) redis.DialHook { return next }
+func (*overlapHook) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.ProcessPipelineHook {
+	return next
+}
+
+func (h *overlapHook) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
+	return func(ctx context.Context, cmd redis.Cmder) error {
+		defer h.flying.Add(-1)
+		if h.flying.Add(1) > 2 && cmd.Name() == "evalsha" {
+			h.overlaps.Add(1)
+		}
+		return next(ctx, cmd)
+	}
+}
+
+// overlapBatches calls try from several goroutines, with new names, until many batches to the first master have overlapped.
+func overlapBatches(t *testing.T, addrs []string, try func(client *redlock.Client, name string)) (first *redis.Client) {
+	var clients []redis.UniversalClient
+	for _, addr := range addrs {
+		far, err := proxy.New(addr)
+		must(t, err)
+		t.Cleanup(func() { far.Close() })
+		far.Delay(proxy.Requests, 10*time.Millisecond)
+		clients = append(clients, open(t, redis.Options{Addr: far.Addr(), PoolSize: 100}))
+	}
+	var hook overlapHook
+	clients[0].AddHook(&hook)
+	client := newClient(t, clients)
+	defer client.Close()
+	var callers sync.WaitGroup
+	defer callers.Wait()
+	var done atomic.Bool
+	defer done.Store(true)
+	for caller := range 12 {
+		callers.Go(func() {
+			for i := 0; !done.Load(); i++ {
+				time.Sleep(time.Duration(caller) * time.Millisecond) // so that the callers do not share one batch
+				try(client, fmt.Sprint(caller, ":", i))
+			}
+		})
+	}
+	testenv.Eventually(t, "batches overlap", func() bool { return hook.overlaps.Load() >= 30 })
+	return clients[0].(*redis.Client)
+}
+
+func TestDoOverlapsBatchesToDistantMastersOnFewConnections(t *testing.T) {
+	c := startServers(t, 3)
+	first := overlapBatches(t, c.addrs(), func(client *redlock.Client, name string) {
+		if err := client.Do(t.Context(), name, func(ctx context.Context, l *redlock.Lock) error { return l.Extend(ctx) }); err != nil {
+			t.Error(err)
+		}
+	})
+	c.awaitFree()
+	const lanes = 8 // each may open a connection while the pool is being filled
+	if n := first.PoolStats().TotalConns; n > 2*lanes {
+		t.Errorf("%d connections", n)
+	}
+	testenv.Eventually(t, "the pool gets all connections back", func() bool { return first.PoolStats().IdleConns == first.PoolStats().TotalConns })
+}
+
+func TestTryAcquireCountsOneVoteForAServerWhileBatchesOverlap(t *testing.T) {
+	addr := startServers(t, 1).addrs()[0]
+	overlapBatches(t, []string{addr, addr}, func(client *redlock.Client, name string) {
+		if _, err := client.TryAcquire(t.Context(), name); err == nil {
+			t.Error("one server is a quorum of two")
+		}
+	})
+}

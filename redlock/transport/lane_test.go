@@ -1,0 +1,151 @@
+package transport
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/quorumlock/quorumlock/clock"
+)
+
+// A line is the way to one server, in virtual time. It checks the order in which requests and replies arrive.
+type line struct {
+	t       *testing.T
+	clock   *clock.Virtual
+	masters *Masters
+	delay   func() time.Duration // of one direction
+	fails   func() bool          // a batch, or the search for a connection
+
+	filled            bool // the pool
+	flying, most      int  // batches
+	sent              Token
+	arrived, answered map[string]Token // the last request of each lock
+	took              map[Token]time.Duration
+}
+
+func newLine(t *testing.T, masters int, roundTrip time.Duration) *line {
+	l := &line{t: t, clock: clock.NewVirtual(time.Time{}), arrived: map[string]Token{}, answered: map[string]Token{}, took: map[Token]time.Duration{}}
+	l.delay, l.fails = func() time.Duration { return roundTrip / 2 }, func() bool { return false }
+	l.masters = NewMasters(slices.Repeat([]Master{l}, masters), l.clock)
+	l.masters.queues[0].lanes = nil
+	l.masters.queues[0].setLanes(slices.Repeat([]Master{l}, maxLanes)...)
+	return l
+}
+
+func (l *line) Name() string           { return "master" }
+func (l *line) connected() bool        { return l.filled && !l.fails() }
+func (l *line) fillPool(time.Duration) { l.filled = true }
+func (l *line) Serve(q Queue)          { l.clock.AfterFunc(time.Microsecond, func() { l.carry(q) }) }
+
+func (l *line) carry(q Queue) {
+	batch, _ := q.Take()
+	if batch == nil {
+		return
+	}
+	l.flying++
+	l.most = max(l.most, l.flying)
+	l.clock.AfterFunc(l.delay(), func() {
+		for _, call := range batch {
+			l.inOrder(l.arrived, call.Request)
+		}
+		if l.fails() {
+			batch[0].Reply.Err = errNotSent
+		}
+		l.clock.AfterFunc(l.delay(), func() {
+			l.flying--
+			q.Settle()
+			l.Serve(q)
+		})
+	})
+}
+
+func (l *line) inOrder(last map[string]Token, r *Request) {
+	if r.Token <= last[r.Name] {
+		l.t.Fatalf("lock %s: request %d comes after %d", r.Name, r.Token, last[r.Name])
+	}
+	last[r.Name] = r.Token
+}
+
+// send numbers a request by its token. It calls then with the reply.
+func (l *line) send(r Request, then func()) {
+	l.sent++
+	r.Token = l.sent
+	start := l.clock.Now()
+	l.masters.SendTo(0, &r, receiverFunc(func(reply Reply) {
+		if _, again := l.took[r.Token]; again {
+			l.t.Fatalf("request %d has two replies", r.Token)
+		}
+		if l.took[r.Token] = l.clock.Now().Since(start); reply.Err == nil {
+			l.inOrder(l.answered, &r)
+		}
+		then()
+	}))
+}
+
+func TestLanesKeepTheOrderOfEachLockAndAnswerEachRequest(t *testing.T) {
+	const seeds = 200
+	overlapped := 0
+	for seed := range uint64(seeds) {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			random, l := rand.New(rand.NewPCG(seed, 0)), newLine(t, 1, 0)
+			upTo := func(d time.Duration) time.Duration { return 1 + time.Duration(random.Int64N(int64(d))) }
+			distance, locks := upTo(20*time.Millisecond), 1+random.IntN(40)
+			l.delay = func() time.Duration { return upTo(distance << (4 * (random.IntN(30) / 29))) }
+			l.fails = func() bool { return random.IntN(40) == 0 }
+			var send func()
+			send = func() {
+				r := Request{Name: fmt.Sprint(random.IntN(locks)), Timeout: upTo(30 * distance), Kind: Kind{Shared: random.IntN(2) == 0}}
+				l.send(r, func() {
+					if random.IntN(4) == 0 {
+						send()
+					}
+				})
+			}
+			for range 200 {
+				for range 1 + 80*(random.IntN(100)/99) { // now and then more than a batch holds
+					send()
+				}
+				l.clock.Advance(upTo(distance / 4))
+			}
+			l.clock.Advance(time.Hour)
+			if q := &l.masters.queues[0]; len(l.took) != int(l.sent) || l.most > maxLanes || q.serving+len(q.inFlight) > 0 {
+				t.Errorf("%d replies to %d requests; %d batches at a time; %d lanes and %v are left", len(l.took), l.sent, l.most, q.serving, q.inFlight)
+			}
+			overlapped += min(l.most/3, 1)
+		})
+	}
+	if overlapped < seeds/2 {
+		t.Errorf("only %d schedules had three batches in flight", overlapped)
+	}
+}
+
+func TestLanesOverlapOnlyWhereItPays(t *testing.T) {
+	const ms = time.Millisecond
+	for about, c := range map[string]struct {
+		masters           int
+		roundTrip, period time.Duration
+		strict, overlaps  bool
+	}{
+		"five distant masters": {5, 30 * ms, 3 * ms, false, true},
+		"one master nearby":    {1, 2 * ms, ms / 7, false, true},
+		"five masters nearby":  {5, 2 * ms, ms / 7, false, false},
+		"rare requests":        {5, 30 * ms, time.Second, false, false},
+		"strict mode":          {5, 30 * ms, 3 * ms, true, false},
+	} {
+		l := newLine(t, c.masters, c.roundTrip)
+		for i := range 300 {
+			l.send(Request{Name: fmt.Sprint(i), Timeout: time.Minute, Strict: c.strict}, func() {})
+			l.clock.Advance(c.period)
+		}
+		if l.filled != c.overlaps || l.most > 1 != c.overlaps {
+			t.Errorf("%s: %d batches at a time; more connections: %v", about, l.most, l.filled)
+		}
+		for request, took := range l.took {
+			if c.overlaps && request > 150 && took > c.roundTrip*115/100 {
+				t.Errorf("%s: request %d took %v", about, request, took)
+			}
+		}
+	}
+}

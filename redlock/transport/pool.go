@@ -1,0 +1,96 @@
+package transport
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+)
+
+// lender returns the client if it can lend a connection, or else nil.
+func (e *endpoint) lender() *redis.Client {
+	client, ok := e.client.(*redis.Client)
+	if !ok || client == nil || client.Options().StreamingCredentialsProvider != nil { // a redis.Conn cannot log in with such a provider
+		return nil
+	}
+	return client
+}
+
+// maxConnections returns how many connections the lanes may use.
+func (e *endpoint) maxConnections() int {
+	client := e.lender()
+	if client == nil {
+		return 1
+	}
+	n := min(maxLanes, poolSize(client)/2)
+	if idle := client.Options().MaxIdleConns; idle > 0 {
+		n = min(n, idle)
+	}
+	return n
+}
+
+// forLanes returns a [pooled] master for each lane.
+func (r *Redis) forLanes() []Master {
+	masters := []Master{r}
+	for len(masters) < r.maxConnections() {
+		masters = append(masters, r.newRedis())
+	}
+	return masters
+}
+
+func (r *Redis) connected() bool {
+	if r.abandoned.Load() > 0 {
+		return false // the server has stalled, and would block this connection too
+	}
+	return r.taken.Load() > 0 || r.single.PoolStats().IdleConns > 0 && hasRoom(r.single)
+}
+
+// fillPool tries at most once per keepTime. The pool hands out its idle connections first, so these get a command too.
+func (e *endpoint) fillPool(timeout time.Duration) {
+	if e.filling.Swap(true) {
+		return
+	}
+	go func() {
+		stats := e.single.PoolStats()
+		if missing := e.maxConnections() - int(stats.TotalConns); missing > 0 {
+			useConnections(e.single, int(stats.IdleConns)+missing, handshakeTimeouts*timeout)
+		}
+		select {
+		case <-time.After(keepTime):
+			e.filling.Store(false)
+		case <-e.closed:
+		}
+	}()
+}
+
+// useConnections sends n commands at the same time. If one fails, the pool only lacks that connection.
+func useConnections(client *redis.Client, n int, timeout time.Duration) {
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
+	defer cancel()
+	var commands sync.WaitGroup
+	for range n {
+		commands.Go(func() { WithTimeout(client, timeout).Time(ctx) })
+	}
+	commands.Wait()
+}
+
+// hasRoom reports whether the lock may keep another connection. Half of the pool stays for the application.
+func hasRoom(client *redis.Client) bool {
+	stats := client.PoolStats()
+	return int(stats.TotalConns)-int(stats.IdleConns)+int(stats.PendingRequests) < poolSize(client)/2
+}
+
+func poolSize(client *redis.Client) int {
+	o := client.Options()
+	if o.MaxActiveConns > 0 {
+		return min(o.PoolSize, o.MaxActiveConns)
+	}
+	return o.PoolSize
+}
+
+// poolUsedUp reports whether all connections are in use.
+func poolUsedUp(client *redis.Client) bool {
+	stats := client.PoolStats()
+	return stats.IdleConns == 0 && int(stats.TotalConns) >= poolSize(client)
+}
