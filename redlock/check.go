@@ -14,15 +14,19 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// check examines the masters, and judges whether a client with these settings can use them.
-func check(ctx context.Context, servers []*transport.Redis, s *settings, names []string) (Health, error) {
-	if ctx == nil {
-		return Health{}, invalid("the context is nil")
+// checkConfig checks the arguments of a check, and returns what the masters must suit.
+func (c *Client) checkConfig(ctx context.Context, names []string) (*diagnosis.Config, error) {
+	if c.servers == nil {
+		return nil, invalid("these masters are not Redis servers")
 	}
+	if ctx == nil {
+		return nil, invalid("the context is nil")
+	}
+	s := c.settings
 	config := &diagnosis.Config{Quorum: s.need, TTL: s.ttl, Strict: s.strict}
 	for _, name := range names {
 		if err := s.checkName(name); err != nil {
-			return Health{}, err
+			return nil, err
 		}
 		config.Keys = append(config.Keys, name, s.counterKey(name), transport.WaitersKey(name))
 		config.Keys = append(config.Keys, s.kind.moreKeys(name)...)
@@ -35,15 +39,21 @@ func check(ctx context.Context, servers []*transport.Redis, s *settings, names [
 			return nil
 		}
 	}
-	health := diagnosis.Examine(ctx, servers, config)
-	if ctx.Err() != nil {
-		return health, fmt.Errorf("redlock: check: %w", ctx.Err())
-	}
-	return health, verdict(health, s.need)
+	return config, nil
 }
 
-// verdict returns an error if a master is unfit or too few masters are available.
-func verdict(h Health, need int) error {
+// learnTime notes the clock of a master, so that even the first proposal does not depend on the wall clock.
+func (c *Client) learnTime(master int, m MasterHealth) {
+	if m.Reachable {
+		c.core.masters.SetTime(master, time.Now().Add(m.ClockOffset-m.RoundTrip/2))
+	}
+}
+
+// verdict returns an error if ctx has ended, a master is unfit, or too few masters are available.
+func verdict(ctx context.Context, h Health, need int) error {
+	if ctx.Err() != nil {
+		return fmt.Errorf("redlock: check: %w", ctx.Err())
+	}
 	e := &QuorumError{Op: "check", Need: need, kind: ErrNoQuorum}
 	for _, m := range h.Masters {
 		for _, err := range m.Errors {

@@ -39,7 +39,7 @@ func check(t *testing.T, client *redlock.Client) (health redlock.Health, err err
 }
 
 // mustFind checks the kind of an error, and the code of its finding.
-func mustFind(t *testing.T, err, kind error, want redlock.FindingCode) {
+func mustFind(t testing.TB, err, kind error, want redlock.FindingCode) {
 	t.Helper()
 	mustBe(t, err, kind)
 	if finding, ok := errors.AsType[redlock.Finding](err); !ok || finding.Code != want {

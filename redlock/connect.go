@@ -9,7 +9,7 @@ import (
 	"github.com/redis/go-redis/v9/maintnotifications"
 )
 
-// Connect returns a client for the masters at the given URLs, see [ParseURL]. It calls [Client.Check] and returns its error, or one that
+// Connect returns a client for the masters at the given URLs, see [ParseURL]. It calls [Client.Start] and returns its error, or one that
 // matches ErrInvalid. It succeeds if only a minority of the masters is unavailable, or if restarted masters do not count yet
 // ([WithRejoinDelay]). Errors do not contain URLs, because these may contain passwords. [Client.Close] closes the connections.
 func Connect(ctx context.Context, urls []string, opts ...Option) (*Client, error) {
@@ -31,7 +31,7 @@ func Connect(ctx context.Context, urls []string, opts ...Option) (*Client, error
 		return nil, err
 	}
 	c.connections = masters
-	if _, err := c.Check(ctx); err != nil && !onlyRejoining(err) {
+	if err := c.Start(ctx); err != nil && !onlyRejoining(err) {
 		c.Close()
 		return nil, err
 	}

@@ -1,5 +1,22 @@
 package redlock
 
+import (
+	"testing"
+	"time"
+)
+
+var realGrace = startGrace
+
+// On a busy machine, any master may miss the grace period. So Start waits for all, unless a test calls UseRealGrace.
+func init() { startGrace = time.Hour }
+
+// UseRealGrace restores the grace period for a test that is not parallel.
+func UseRealGrace(t *testing.T) {
+	before := startGrace
+	startGrace = realGrace
+	t.Cleanup(func() { startGrace = before })
+}
+
 // Queued returns how many acquisitions wait behind the front of a name's queue.
 func (c *Client) Queued(name string) int {
 	c.queues.mu.Lock()

@@ -14,9 +14,9 @@ import (
 //	debug  a request and each master's reply, an extension, an attempt that found the lock held
 //	info   a grant, a release
 //	warn   an attempt or an extension that failed, a release with an error, a key that was deleted late, the error of a former leader
-//	error  a lock that was lost
+//	error  a lock that was lost, a master that turned out unfit
 //
-// Each record has the attribute name. Others are op, node (the master's index), took, token, until, held and err. The log contains no
+// Each record of a lock has the attribute name. Others are op, node (the master's index), took, token, until, held and err. The log contains no
 // secrets, even if an error of a server or a proxy does.
 func LogTrace(logger *slog.Logger) *Trace {
 	if logger == nil {
@@ -67,6 +67,9 @@ func LogTrace(logger *slog.Logger) *Trace {
 			}
 			log(level, "redlock: released", name, slog.Duration("held", held), errAttr(err))
 		},
+		MasterUnfit: func(node int, err error) {
+			logger.LogAttrs(context.Background(), slog.LevelError, "redlock: master unfit", slog.Int("node", node), errAttr(err))
+		},
 		CleanedUp: func(name string, node int) {
 			log(slog.LevelWarn, "redlock: key deleted late", name, slog.Int("node", node))
 		},
@@ -93,6 +96,7 @@ func JoinTraces(traces ...*Trace) *Trace {
 			Released:       both3(joined.Released, t.Released),
 			CleanedUp:      both2(joined.CleanedUp, t.CleanedUp),
 			LeadFailed:     both2(joined.LeadFailed, t.LeadFailed),
+			MasterUnfit:    both2(joined.MasterUnfit, t.MasterUnfit),
 		}
 	}
 	return joined

@@ -3,8 +3,11 @@
 package main
 
 import (
+	"context"
 	"fmt"
+	"net"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -107,6 +110,20 @@ func TestRunRefusesAServerGivenTwice(t *testing.T) {
 	if keys := c.keys(); len(keys) > 0 {
 		t.Errorf("the masters have keys: %q", keys)
 	}
+}
+
+func TestRunWarnsOfAMasterThatTurnsOutUnfit(t *testing.T) {
+	c := startMasters(t, 2)
+	held, answer := context.WithCancel(t.Context())
+	defer answer()
+	alias := testnet.Serve(t, func(conn net.Conn) { <-held.Done(); testnet.RelayTo(c.masters[0].Addr())(conn) })
+	p := startWith(t, func(cmd *exec.Cmd) { cmd.Stderr = cmd.Stdout }, envWith(append(c.urls(""), alias)...),
+		"run", "--key", "k", "--ttl=1m", "--", testBinary(t), "child:polite")
+	p.wantLine("started")
+	answer()
+	p.wantLine("redlock: warning: " + alias + ": is the same server as " + c.masters[0].Addr() + " (master 1)")
+	p.signal(syscall.SIGTERM)
+	p.wait().want(t, 0)
 }
 
 func TestRunReportsACommandThatCannotStart(t *testing.T) {

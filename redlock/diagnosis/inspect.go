@@ -20,50 +20,64 @@ const (
 	maxClockOffset = time.Second
 )
 
-// inspect reads the version and the settings of one master, and tries the commands that locks need.
-func inspect(bound context.Context, name string, client redis.UniversalClient, s *Config) MasterHealth {
+// inspect reads the version and the settings of one master, and tries the commands that locks need. That takes one round trip. A thorough
+// inspection takes more, and finds only more warnings.
+func inspect(bound context.Context, server *transport.Redis, s *Config, thorough bool) MasterHealth {
 	ctx, cancel := context.WithTimeout(bound, checkTimeout)
 	defer cancel()
-	m := MasterHealth{Node: name}
-	client, err := serverBehind(ctx, client)
-	if err != nil {
-		m.findDisconnection(bound, client, err)
-		return m
-	}
-
-	before := time.Now()
-	now, refused := client.Time(ctx).Result()
-	m.RoundTrip = time.Since(before)
-	if transport.DeniesSelect(refused) {
-		m.Reachable = true
-		m.addFinding(FindingMissingRights, "this user may not run SELECT, which a database other than 0 needs; "+
-			"\"ACL SETUSER <user> +select\" allows it (%w)", refused)
-		return m
-	}
-	err = refused
+	m := MasterHealth{Node: server.Name()}
+	client, err := serverBehind(ctx, server.Client())
 	if err == nil {
-		m.ClockOffset = now.Sub(before.Add(m.RoundTrip / 2))
-	} else if transport.IsAnswer(err) {
-		err = nil // other commands may be allowed
+		err = m.read(ask(ctx, server, client, s), s)
 	}
-	for _, question := range []func(context.Context, redis.UniversalClient, *Config) error{m.readInfo, m.readConfig, m.tryRights, m.tryKeys, m.readMarker} {
-		if err == nil {
-			err = question(ctx, client, s)
-		}
-	}
-	if transport.IsAnswer(err) && refused == nil {
-		m.addFinding(FindingNoScripts, "does not run Lua scripts, which locks need: %w", err)
-		err = nil
-	}
-	if err != nil { // there is no connection
-		m = MasterHealth{Node: name}
+	if err != nil {
+		m = MasterHealth{Node: server.Name()}
 		m.findDisconnection(bound, client, err)
 		return m
 	}
 	m.Reachable = true
+	if thorough {
+		m.readClock(askTime(ctx, client))
+	}
 	m.evaluate(s)
-	m.tryChannels(ctx, client)
+	if thorough {
+		m.tryChannels(ctx, client)
+	}
 	return m
+}
+
+// read sets the fields and adds the findings that the replies show. It returns an error if there is no usable connection.
+func (m *MasterHealth) read(r *replies, s *Config) error {
+	m.readClock(r.clock)
+	refused := r.clock.Err()
+	if transport.DeniesSelect(refused) {
+		m.addFinding(FindingMissingRights, "this user may not run SELECT, which a database other than 0 needs; "+
+			"\"ACL SETUSER <user> +select\" allows it (%w)", refused)
+		return nil
+	}
+	if refused != nil && !transport.IsAnswer(refused) { // after an answer, other commands may be allowed
+		return refused
+	}
+	for _, read := range []func(*replies, *Config) error{m.readInfo, m.readConfig, m.readRights, m.readKeys, m.readMarker} {
+		switch err := read(r, s); {
+		case transport.IsAnswer(err) && refused == nil:
+			m.addFinding(FindingNoScripts, "does not run Lua scripts, which locks need: %w", err)
+			return nil
+		case err != nil:
+			return err
+		}
+	}
+	return nil
+}
+
+// readClock keeps an earlier measurement if this one has failed.
+func (m *MasterHealth) readClock(c clockReading) {
+	if c.Err() == nil || m.RoundTrip == 0 {
+		m.RoundTrip = c.received.Sub(c.sent)
+	}
+	if c.Err() == nil {
+		m.ClockOffset = c.Val().Sub(c.sent.Add(m.RoundTrip / 2))
+	}
 }
 
 // serverBehind returns a client for one server, with timeouts. In a cluster, all clients choose the same server, so that a cluster that is
@@ -84,8 +98,8 @@ func serverBehind(ctx context.Context, client redis.UniversalClient) (redis.Univ
 
 func (m *MasterHealth) hasRunID() bool { return strings.Trim(m.RunID, "0") != "" }
 
-func (m *MasterHealth) readInfo(ctx context.Context, client redis.UniversalClient, _ *Config) error {
-	text, err := client.Info(ctx).Result() // all sections, because before 7.0 INFO accepts at most one name
+func (m *MasterHealth) readInfo(r *replies, _ *Config) error {
+	text, err := r.info.Result()
 	if transport.IsAnswer(err) {
 		m.addFinding(FindingNoInfo, "this user may not run INFO, so a server that is given twice is not found, "+
 			"and WithRejoinDelay cannot be used (%w)", err)
@@ -123,10 +137,10 @@ func (m *MasterHealth) parseInfo(info string) {
 	}
 }
 
-func (m *MasterHealth) readConfig(ctx context.Context, client redis.UniversalClient, s *Config) error {
+func (m *MasterHealth) readConfig(r *replies, s *Config) error {
 	values := map[string]string{}
-	for _, pattern := range []string{"maxmemory-policy", "*append*"} { // before 7.0, CONFIG GET accepts only one
-		found, err := client.ConfigGet(ctx, pattern).Result()
+	for _, reply := range r.config {
+		found, err := reply.Result()
 		if transport.IsAnswer(err) {
 			m.addFinding(FindingNoConfig, "this user may not run CONFIG GET, so settings that lose locks are not found (%w)", err)
 			return nil

@@ -21,23 +21,29 @@ const rightsKey = "quorumlock:check" + transport.CounterSuffix
 
 const replicaText = "is a replica, which loses locks that its master has not copied yet"
 
-// tryRights runs a script that uses every command that locks need, with EVAL and with EVALSHA. It adds a finding for missing rights. It
-// returns an error if the master did not run the script for another reason.
-func (m *MasterHealth) tryRights(ctx context.Context, client redis.UniversalClient, s *Config) error {
-	usesInfo := s.Rejoining != nil
+// A rightsTrial has the replies to the script that uses every command that locks need.
+type rightsTrial struct {
+	command             string // that has run the script
+	withKey, withoutKey *redis.Cmd
+}
+
+func tryRights(ctx context.Context, pipe redis.Pipeliner, s *Config) []rightsTrial {
+	keys, usesInfo := []string{rightsKey}, s.Rejoining != nil
+	return []rightsTrial{
+		{"EVAL", checkScript.Eval(ctx, pipe, keys, usesInfo), checkScript.Eval(ctx, pipe, nil, usesInfo)},
+		{"EVALSHA", checkScript.EvalSha(ctx, pipe, keys, usesInfo), checkScript.EvalSha(ctx, pipe, nil, usesInfo)},
+	}
+}
+
+// readRights adds a finding for missing rights. It returns an error if the master did not run the script for another reason.
+func (m *MasterHealth) readRights(r *replies, s *Config) error {
 	var missing, useful, refusals []string
 	var reason error
 	tried := false
-	for _, run := range []struct {
-		command string
-		script  func(context.Context, redis.Scripter, []string, ...any) *redis.Cmd
-	}{
-		{"EVAL", checkScript.Eval},
-		{"EVALSHA", checkScript.EvalSha},
-	} {
-		answer, err := run.script(ctx, client, []string{rightsKey}, usesInfo).StringSlice()
+	for _, run := range r.rights {
+		answer, err := run.withKey.StringSlice()
 		if transport.CauseOf(err) == transport.CauseNoRights { // the user may not run the command, or not use the key
-			if answer, err = run.script(ctx, client, nil, usesInfo).StringSlice(); err == nil {
+			if answer, err = run.withoutKey.StringSlice(); err == nil {
 				m.addFinding(FindingUntriedRights, "this user may not use the key %q, on which Check tries what locks need", rightsKey)
 			}
 		}
@@ -70,7 +76,7 @@ func (m *MasterHealth) tryRights(ctx context.Context, client redis.UniversalClie
 	rule := commandRules(missing)
 	if !tried { // the script did not run, so any other right may be missing too
 		rule = "+eval +evalsha +get +mget +set +del +pexpire +pttl +time"
-		if usesInfo {
+		if s.Rejoining != nil {
 			rule += " +info"
 		}
 	}
@@ -83,11 +89,11 @@ func commandRules(commands []string) string {
 	return "+" + strings.ToLower(strings.Join(commands, " +"))
 }
 
-// tryKeys adds a finding for keys that this user may not use. A server checks the keys of a script even if the script does not touch them.
-func (m *MasterHealth) tryKeys(ctx context.Context, client redis.UniversalClient, s *Config) error {
+// readKeys adds a finding for keys that this user may not use.
+func (m *MasterHealth) readKeys(r *replies, s *Config) error {
 	var denied []string
-	for _, key := range s.Keys {
-		if err := client.Eval(ctx, "return 1", []string{key}).Err(); transport.DeniesKey(err) {
+	for i, key := range s.Keys {
+		if err := r.keys[i].Err(); transport.DeniesKey(err) {
 			denied = append(denied, key)
 		} else if err != nil && !transport.IsAnswer(err) {
 			return err
@@ -116,7 +122,7 @@ func (m *MasterHealth) tryChannels(ctx context.Context, client redis.UniversalCl
 	select {
 	case <-ctx.Done():
 	case err := <-result:
-		if transport.CauseOf(err) == transport.CauseNoRights {
+		if transport.CauseOf(err) == transport.CauseNoRights && !transport.DeniesSelect(err) {
 			m.addFinding(FindingNoChannels, "this user may not use the channels that wake waiters, so they get a free lock late; "+
 				"\"ACL SETUSER <user> +subscribe +publish\" allows it, with '&quorumlock:*' unless the user has all channels (%w)", err)
 		}

@@ -1,12 +1,8 @@
 package diagnosis
 
 import (
-	"context"
 	"regexp"
-	"slices"
 	"strings"
-
-	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
@@ -26,8 +22,8 @@ func MarkerID(value string) string {
 }
 
 // readMarker adds a finding if only one of the client and the master is set up for strict mode.
-func (m *MasterHealth) readMarker(ctx context.Context, client redis.UniversalClient, s *Config) error {
-	reply, err := client.Eval(ctx, markerScript, nil, transport.MarkerKey, s.Strict).StringSlice()
+func (m *MasterHealth) readMarker(r *replies, s *Config) error {
+	reply, err := r.marker.StringSlice()
 	m.Marker = MarkerID(strings.Join(reply, ""))
 	switch {
 	case err != nil && !transport.IsAnswer(err):
@@ -42,15 +38,4 @@ func (m *MasterHealth) readMarker(ctx context.Context, client redis.UniversalCli
 		m.addFinding(FindingUnmarked, "%w", transport.ErrUnmarked)
 	}
 	return nil
-}
-
-// findCopies adds a finding for each master that has the marker of an earlier one.
-func (h *Health) findCopies() {
-	for i := range h.Masters {
-		m := &h.Masters[i]
-		j := slices.IndexFunc(h.Masters[:i], func(other MasterHealth) bool { return other.Marker == m.Marker })
-		if m.Marker != "" && j >= 0 && (!m.hasRunID() || m.RunID != h.Masters[j].RunID) {
-			m.addFinding(FindingCopiedMarker, "has a copy of the data of %s (master %d)", h.Masters[j].Node, j+1)
-		}
-	}
 }

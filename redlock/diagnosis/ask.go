@@ -1,0 +1,62 @@
+package diagnosis
+
+import (
+	"context"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/quorumlock/quorumlock/redlock/transport"
+)
+
+// replies has the replies of one master to the commands of an inspection.
+type replies struct {
+	clock  clockReading
+	info   *redis.StringCmd
+	config []*redis.MapStringStringCmd
+	rights []rightsTrial
+	keys   []*redis.Cmd // for each of Config.Keys
+	marker *redis.Cmd
+}
+
+// A clockReading is a reply to TIME.
+type clockReading struct {
+	*redis.TimeCmd
+	sent, received time.Time
+}
+
+// ask sends all commands of an inspection in one round trip. Afterwards each has a value or an error.
+func ask(ctx context.Context, server *transport.Redis, client redis.UniversalClient, s *Config) *replies {
+	pipe := client.Pipeline()
+	if single, ok := client.(*redis.Client); ok && single.Options().StreamingCredentialsProvider == nil {
+		conn := single.Conn() // pipelines may have their own pool, but the first lock should find this connection
+		defer conn.Close()
+		pipe = conn.Pipeline()
+	}
+	r := &replies{
+		clock: clockReading{TimeCmd: pipe.Time(ctx), sent: time.Now()},
+		// Before 7.0, INFO and CONFIG GET accept at most one name.
+		info:   pipe.Info(ctx),
+		config: []*redis.MapStringStringCmd{pipe.ConfigGet(ctx, "maxmemory-policy"), pipe.ConfigGet(ctx, "*append*")},
+		rights: tryRights(ctx, pipe, s),
+		marker: pipe.Eval(ctx, markerScript, nil, transport.MarkerKey, s.Strict),
+	}
+	for _, key := range s.Keys { // a server checks the keys of a script even if the script does not touch them
+		r.keys = append(r.keys, pipe.Eval(ctx, "return 1", []string{key}))
+	}
+	noteScript := server.ProbeScript(ctx, pipe, rightsKey)
+	cmds, err := pipe.Exec(ctx)
+	r.clock.received = time.Now()
+	if noHandshake := r.clock.Err() == nil && r.clock.Val().IsZero(); noHandshake {
+		for _, cmd := range cmds {
+			cmd.SetErr(err)
+		}
+	}
+	noteScript()
+	return r
+}
+
+// askTime sends TIME alone, so that neither a handshake nor a disk adds to the round trip.
+func askTime(ctx context.Context, client redis.UniversalClient) clockReading {
+	return clockReading{sent: time.Now(), TimeCmd: client.Time(ctx), received: time.Now()}
+}
