@@ -77,6 +77,9 @@ func TestAcquireAllKeepsNoLockIfItFails(t *testing.T) {
 			}
 			return &redlock.Trace{Refused: func(string, error) { cancel() }}
 		}, context.Canceled},
+		"a callback panics for each grant": {func(*memoryMasters, context.CancelFunc) *redlock.Trace {
+			return &redlock.Trace{Granted: func(string, redlock.Token, time.Duration) { panic(errOwn) }}
+		}, errOwn},
 		"a callback panics": {func(*memoryMasters, context.CancelFunc) *redlock.Trace {
 			return &redlock.Trace{RoundStarted: func(op redlock.Op, name string) {
 				if op == transport.OpAcquire && name == "c" {
@@ -105,6 +108,13 @@ func TestAcquireAllKeepsNoLockIfItFails(t *testing.T) {
 			eventually(t, "the other locks are free", func() bool { return m.held("a")+m.held("b")+client.Queues() == 0 })
 		})
 	}
+}
+
+func TestAcquireAllSendsNothingBehindAnotherCallerOfItsClient(t *testing.T) {
+	m, client := clientInMemory(t)
+	take(t, client, "b")
+	mustBe(t, second(client.AcquireAll(t.Context(), []string{"a", "b", "c"}, redlock.WithMaxWait(0))), redlock.ErrHeld)
+	mustHaveSent(t, m, transport.OpAcquire, "b", "a")
 }
 
 func TestAcquireAllNeverWaitsInACircle(t *testing.T) {

@@ -18,7 +18,8 @@ type Op = transport.Op
 // attempt, the client calls only Refused and CleanedUp.
 type Trace struct {
 	// Acquiring is called when a caller begins to acquire a lock, after the client has checked the arguments. If done is not nil, the client
-	// calls it with the token or the error when the call returns. AcquireAll does this for each of its names.
+	// calls it with the token or the error when the call returns. AcquireAll does this once for each name that it asks for. In between, it
+	// may get and release that lock, if it must wait for an earlier name.
 	Acquiring func(ctx context.Context, name string) (done func(token Token, err error))
 
 	RoundStarted   func(op Op, name string)                                            // a request is sent to all masters

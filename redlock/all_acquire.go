@@ -1,0 +1,230 @@
+package redlock
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/quorumlock/quorumlock/redlock/internal/vote"
+)
+
+const (
+	// creditPerName is how many attempts AcquireAll may waste for each of its names, and again for each lock that it keeps. So its load
+	// grows with the number of names, not with its square.
+	creditPerName = 2
+
+	// giveBackTrips is how many round trips another caller of AcquireAll needs to give back the locks that it cannot keep.
+	giveBackTrips = 4
+)
+
+var errEarlierName = errors.New("an earlier name of AcquireAll was refused")
+
+// A setAcquisition is one call of AcquireAll. It tries many names at once, keeps the locks before the first refusal, and gives the
+// others back. Then it waits for the refused name. So it never waits for a name while it has a later one.
+type setAcquisition struct {
+	core     *core
+	settings *settings
+	waiting  *lockContext    // ends with the caller's context, or with a kept lock
+	parent   context.Context // carries the kept locks
+	kept     Locks
+	missing  []part // the names after those of kept
+	credit   int    // how many attempts may still be wasted
+}
+
+// A part is one name of a set.
+type part struct {
+	acquisition
+	lock      *Lock
+	reentered bool
+	refusal   error              // of the last attempt in tryMany
+	traced    bool               // trace.Acquiring was called
+	done      func(Token, error) // its result, or nil
+}
+
+// acquireSet acquires the locks with these sorted names.
+func (c *Client) acquireSet(ctx context.Context, names []string, s *settings) (all *Locks, err error) {
+	set := &setAcquisition{core: c.core, settings: s, parent: context.WithoutCancel(ctx), credit: creditPerName * len(names)}
+	set.waiting = newLockContext(ctx, func() error { return nil })
+	defer set.waiting.cancel(nil)
+	defer func() { // even if a callback panics
+		if all == nil {
+			set.abandon(ctx, err)
+		}
+	}()
+	for _, name := range names {
+		a := acquisition{client: c, ctx: set.waiting, parent: set.parent, name: name, settings: s, queued: true}
+		l, err := a.reenter()
+		if err != nil {
+			return nil, err
+		}
+		set.missing = append(set.missing, part{acquisition: a, lock: l, reentered: l != nil})
+	}
+	for len(set.missing) > 0 {
+		err := set.advance()
+		if lost := set.kept.Err(); lost != nil && (err == nil || ctx.Err() == nil) {
+			name := names[min(len(set.kept.locks), len(names)-1)]
+			return nil, fmt.Errorf("redlock: acquire %q and others: lost while waiting: %w", name, lost)
+		}
+		if err != nil {
+			return nil, err
+		}
+	}
+	all = &Locks{locks: set.kept.locks}
+	all.bind(set.parent)
+	return all, nil
+}
+
+// advance keeps at least one more lock, or fails.
+func (set *setAcquisition) advance() error {
+	n := min(len(set.missing), set.credit)
+	if n > 1 && set.tryMany(set.missing[:n]) {
+		return nil
+	}
+	err := set.missing[0].wait()
+	set.keep()
+	return err
+}
+
+// tryMany makes one attempt for each of the first missing names, until one is refused. It reports whether it has kept all of them.
+func (set *setAcquisition) tryMany(parts []part) bool {
+	before, tried, firstRefused := len(set.kept.locks), 0, len(parts)
+	set.core.overlap(set.settings, len(parts), func(i int, yield func()) {
+		if i > firstRefused {
+			return
+		}
+		tried++
+		ctx, cancel := context.WithCancelCause(set.waiting)
+		defer cancel(nil)
+		call := &overlapContext{ctx, func() {
+			if yield(); i > firstRefused {
+				cancel(errEarlierName)
+			}
+		}}
+		parts[i].try(call, func() { firstRefused = min(firstRefused, i) })
+		set.keep()
+	})
+	kept := len(set.kept.locks) - before
+	if kept >= len(parts) {
+		return true
+	}
+	set.credit -= max(tried-kept, 0)
+	var later []*Lock
+	for i := kept; i < tried; i++ {
+		if p := &parts[i]; p.lock != nil && !p.reentered {
+			later, p.lock = append(later, p.lock), nil
+		}
+	}
+	giveBack(set.waiting, later)
+	return false
+}
+
+// keep keeps the locks before the first name that has none. The context of each carries those before it.
+func (set *setAcquisition) keep() {
+	for len(set.missing) > 0 && set.missing[0].lock != nil {
+		p := &set.missing[0]
+		set.kept.locks, set.missing = append(set.kept.locks, p.lock), set.missing[1:]
+		set.credit += creditPerName
+		p.lock.parent = set.parent
+		set.parent = withGrant(set.parent, p.lock.grant)
+		p.lock.attach(set.waiting)
+		if p.done != nil {
+			p.done(p.lock.Token(), nil)
+		}
+	}
+}
+
+// abandon gives all locks back, and ends the traces of the missing names. err is nil after a panic.
+func (set *setAcquisition) abandon(ctx context.Context, err error) {
+	locks := set.kept.locks
+	for _, p := range set.missing {
+		if p.lock != nil {
+			locks = append(locks, p.lock)
+		}
+	}
+	giveBack(ctx, locks)
+	for _, p := range set.missing {
+		if p.done != nil && err != nil {
+			p.done(0, err)
+		}
+	}
+}
+
+// giveBack releases locks that the caller never got.
+func giveBack(ctx context.Context, locks []*Lock) {
+	for _, l := range locks {
+		l.grant.cancelMinHold()
+	}
+	releaseAll(ctx, locks)
+}
+
+// begin starts an attempt or a wait. It returns an error if the call must end.
+func (p *part) begin() error {
+	p.start = p.settings.clock.Now()
+	if f := p.settings.trace.Acquiring; f != nil && !p.traced {
+		p.traced, p.done = true, f(p.ctx, p.name)
+	}
+	return p.interrupted()
+}
+
+// try makes one attempt, unless that would pass a waiter. It calls refused as soon as it expects no lock.
+func (p *part) try(ctx context.Context, refused func()) {
+	defer func() {
+		if p.lock == nil {
+			refused()
+		}
+	}()
+	p.refusal = nil
+	if p.reentered || p.begin() != nil {
+		return
+	}
+	q, free := p.client.queues.enterIfFree(p.name, p.start, p.settings.exclusive())
+	if !free {
+		return
+	}
+	if q != nil {
+		q.inbox.reset()
+		defer p.settleQueue(q)
+	}
+	try, err := newAttempt(p.client, p.parent, p.name, "", p.settings)
+	if err != nil {
+		return // wait reports it
+	}
+	defer func() {
+		if try.handle.Token() != 0 { // the lock was granted, even if trace.Granted panics
+			p.lock = &try.handle
+		}
+	}()
+	p.settings.kind.ask(ctx, try)
+	if !decide(try.round, (*vote.Ballot).Won) {
+		refused()
+	}
+	if _, err := try.finish(ctx); !errors.Is(err, errEarlierName) {
+		p.refusal = err
+	}
+}
+
+// settleQueue keeps the part at the front of its queue only if it has the lock.
+func (p *part) settleQueue(q *queue) {
+	if p.lock == nil {
+		p.client.queues.leave(q)
+	} else {
+		p.settings.kind.granted(q, p.lock.grant, "")
+	}
+}
+
+// wait acquires the lock as Acquire does.
+func (p *part) wait() (err error) {
+	if p.reentered {
+		return nil
+	}
+	if errors.Is(p.refusal, ErrHeld) { // without the pause, two callers with a short maximum wait could refuse each other
+		p.settings.clock.Sleep(p.ctx, giveBackTrips*p.client.core.roundTrip()-p.settings.maxWait)
+	}
+	if err = p.begin(); err == nil {
+		p.lock, err = p.settings.kind.wait(p.acquisition)
+	}
+	if p.endedByContext(err) && !errors.Is(err, ErrHeld) {
+		return withLastFailure(err, p.refusal)
+	}
+	return err
+}

@@ -1,0 +1,68 @@
+package redlock
+
+import (
+	"context"
+	"iter"
+)
+
+// maxOverlap bounds the calls that overlap, and so their goroutines.
+const maxOverlap = 256
+
+// overlap runs call for 0 to n-1, so that the calls share their round trips. A call that has sent a request yields to the next one, and
+// waits for the replies when it is resumed. It must not wait for another caller, because that one may have yielded.
+//
+// The calls are coroutines, so only one runs at a time. Requests leave in order, callbacks need no mutex, and a panic reaches the caller.
+func (c *core) overlap(s *settings, n int, call func(i int, yield func())) {
+	var running []coroutine
+	defer func() {
+		for _, co := range running { // after a panic, the other calls run to their end
+			defer co.finish()
+		}
+	}()
+	for i := 0; i < n || len(running) > 0; {
+		var co coroutine
+		if i < n && len(running) < c.overlapLimit(s) {
+			co = newCoroutine(i, call)
+			i++
+		} else {
+			co, running = running[0], running[1:]
+		}
+		if _, yielded := co.resume(); yielded {
+			running = append(running, co)
+		}
+	}
+}
+
+// overlapLimit returns how many requests a master can answer in half of its timeout. More could expire in its queue.
+func (c *core) overlapLimit(s *settings) int {
+	batches := 1
+	if trip := c.roundTrip(); trip > 0 {
+		batches = int(min(s.masterTimeout/(2*trip), maxOverlap))
+	}
+	return min(max(batches*s.kind.onMasters().PerBatch(), 1), maxOverlap)
+}
+
+type coroutine struct {
+	resume func() (_ struct{}, yielded bool)
+	finish func()
+}
+
+func newCoroutine(i int, call func(i int, yield func())) (co coroutine) {
+	co.resume, co.finish = iter.Pull(func(yield func(struct{}) bool) {
+		call(i, func() { yield(struct{}{}) })
+	})
+	return co
+}
+
+// An overlapContext is the context of a call that overlaps with others.
+type overlapContext struct {
+	context.Context
+	yield func()
+}
+
+// letOthersSend belongs between a request and the wait for its replies. It does nothing outside of overlap.
+func letOthersSend(ctx context.Context) {
+	if call, ok := ctx.(*overlapContext); ok {
+		call.yield()
+	}
+}
