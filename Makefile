@@ -140,9 +140,9 @@ images: ## build the container images quorumlock/redlock and quorumlock/chaos, w
 		tar -C "$$root" -c . | docker import -c "ENTRYPOINT [\"/$$program\"]" -c 'USER 65532:65532' - quorumlock/$$program; \
 	done
 
-bench: ## compare the speed of the lock with redsync and redislock
-	@go test -run '^$$' -bench CounterMemory -benchtime 2s ./redlock
-	@cd chaos/peers && go run . bench && go run . contend
+bench: ## compare the speed of the lock with redsync, rueidislock and etcd, and print Markdown
+	@mkdir -p $(out) && go build -o $(out)/redlock ./cmd/redlock && go build -C chaos/peers -o "$$(CDPATH= cd $(out) && pwd)/peers" .
+	@$(out)/peers bench --redlock $(out)/redlock && $(out)/peers contend --rounds 1
 
 up: ## start five masters in Docker on 127.0.0.1:7001-7005
 	@. .ci/redis-image; $(COMPOSE) up -d

@@ -31,7 +31,7 @@ func main() {
 		SilenceErrors: true,
 		SilenceUsage:  true,
 	}
-	root.AddCommand(benchCommand(), contendCommand(), workerCommand(), listCommand(), lockCommand(), serveCommand())
+	root.AddCommand(benchCommand(), contendCommand(), workerCommand(), relayCommand(), listCommand(), lockCommand(), serveCommand())
 	if err := root.ExecuteContext(ctx); err != nil {
 		fmt.Fprintln(os.Stderr, "peers:", err)
 		os.Exit(1)
@@ -42,14 +42,18 @@ func benchCommand() *cobra.Command {
 	var s bench.Settings
 	cmd := &cobra.Command{
 		Use:   "bench",
-		Short: "Compare the speed of quorumlock with that of redsync and redislock",
+		Short: "Compare the speed of quorumlock with that of redsync, rueidislock and etcd",
 		Args:  cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
+		RunE: func(cmd *cobra.Command, _ []string) (err error) {
+			if s.Peers, err = os.Executable(); err != nil {
+				return err
+			}
 			return bench.Compare(cmd.Context(), s, cmd.OutOrStdout(), cmd.ErrOrStderr())
 		},
 	}
-	cmd.Flags().IntVar(&s.Rounds, "rounds", 5, "how often each contender runs; the tables show medians")
-	cmd.Flags().DurationVar(&s.Interval, "interval", 400*time.Millisecond, "how long a contender runs in each round")
+	cmd.Flags().IntVar(&s.Rounds, "rounds", 3, "how often each contender runs; the tables show medians")
+	cmd.Flags().DurationVar(&s.Interval, "interval", 500*time.Millisecond, "how long a contender runs in each round")
+	cmd.Flags().StringVar(&s.Redlock, "redlock", "", "the path of the program redlock, to measure its start")
 	return cmd
 }
 
@@ -60,12 +64,11 @@ func contendCommand() *cobra.Command {
 		Use:   "contend",
 		Short: "Compare quorumlock with redsync when many processes want one lock",
 		Args:  cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			self, err := os.Executable()
-			if err != nil {
+		RunE: func(cmd *cobra.Command, _ []string) (err error) {
+			if s.Peers, err = os.Executable(); err != nil {
 				return err
 			}
-			return bench.CompareProcesses(cmd.Context(), s, sizes, []string{self, "worker"}, cmd.OutOrStdout())
+			return bench.CompareProcesses(cmd.Context(), s, sizes, cmd.OutOrStdout())
 		},
 	}
 	cmd.Flags().IntVar(&s.Rounds, "rounds", 3, "how often each library runs")
@@ -80,6 +83,16 @@ func workerCommand() *cobra.Command {
 		Hidden: true,
 		RunE: func(cmd *cobra.Command, addrs []string) error {
 			return bench.Work(cmd.Context(), addrs, cmd.InOrStdin(), cmd.OutOrStdout())
+		},
+	}
+}
+
+func relayCommand() *cobra.Command {
+	return &cobra.Command{
+		Use:    "relay",
+		Hidden: true,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			return bench.Relay(cmd.InOrStdin(), cmd.OutOrStdout())
 		},
 	}
 }
@@ -141,6 +154,7 @@ func serveCommand() *cobra.Command {
 	f.StringVar(&c.Dir, "dir", "", "an existing folder for the data")
 	f.StringVar(&c.Client, "client", "", "the address for clients")
 	f.StringSliceVar(&c.Peers, "peers", nil, "the addresses of all servers of the cluster, for each other")
+	f.StringSliceVar(&c.Advertise, "advertise", nil, "for etcd: the addresses of relays in front of --peers")
 	f.BoolVar(&c.Defaults, "defaults", false, "keep the system's own timeouts and its fsync")
 	f.IntVar(&c.Index, "index", 0, "the position of this server in --peers, from 0")
 	return cmd

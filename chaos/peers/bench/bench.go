@@ -1,4 +1,4 @@
-// Package bench compares the speed of quorumlock with that of redsync and redislock, on redis-servers that it starts itself.
+// Package bench compares the speed of quorumlock with that of redsync, rueidislock and etcd, on servers that it starts itself.
 // docs/speed.md explains what it measures and how.
 package bench
 
@@ -11,52 +11,81 @@ import (
 	"runtime"
 	"time"
 
+	"go.etcd.io/etcd/api/v3/version"
+
+	"github.com/quorumlock/quorumlock/chaos/live/masters"
 	"github.com/quorumlock/quorumlock/chaos/peers/locks"
 )
 
-// Settings say how long a comparison measures.
+// Settings say how long a comparison measures, and which programs it starts.
 type Settings struct {
 	Rounds   int           // how often each contender runs
 	Interval time.Duration // how long a contender runs in each round
+	Peers    string        // the path of the program peers
+	Redlock  string        // the path of the program redlock; if it is empty, its start is not measured
 }
 
-// Compare runs all contenders and prints their results to out. It reports its progress to progress.
+// Compare runs all contenders and prints Markdown to out. It reports its progress to progress.
 func Compare(ctx context.Context, s Settings, out, progress io.Writer) (err error) {
 	if s.Rounds < 1 || s.Interval <= 0 {
 		return errors.New("--rounds and --interval must be positive")
 	}
-	fleet, err := startFleet(ctx, 5)
-	if err != nil {
+	b := &testbed{Settings: s}
+	defer func() { err = errors.Join(err, b.close()) }()
+	if err := b.start(ctx); err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, fleet.close()) }()
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	contenders, err := newContenders(ctx, fleet)
-	if err != nil {
+	if err := b.describe(ctx, out); err != nil {
 		return err
 	}
-	results, err := runRounds(ctx, s, fleet, contenders, progress)
-	if err != nil {
-		return err
+	for _, section := range sections {
+		t := table{{""}}
+		for _, c := range contenders {
+			t[0] = append(t[0], c.name)
+		}
+		for _, c := range section.conditions {
+			fmt.Fprintln(progress, "measuring", c.name)
+			r, err := b.measure(ctx, c)
+			if err != nil {
+				return fmt.Errorf("%s: %w", c.name, err)
+			}
+			t = append(t, c.rows(c, r)...)
+		}
+		t.write(out, section.title)
 	}
-	info, err := fleet.masters[0].Client().InfoMap(ctx, "server").Result()
-	if err != nil {
-		return err
+	t := table{{"operation", "cost"}}
+	for _, measure := range []func(context.Context) (table, error){b.manyNames, b.commandStart, b.slotExtension} {
+		rows, err := measure(ctx)
+		if err != nil {
+			return err
+		}
+		t = append(t, rows...)
 	}
-	fmt.Fprintf(out, "Medians of %d rounds of %v. %d CPUs, %s, redis-server %s%s.\n",
-		s.Rounds, s.Interval, runtime.NumCPU(), runtime.Version(), info["Server"]["redis_version"], libraryVersions())
-	for _, t := range []table{ratioTable(contenders, results), valueTable(contenders, results)} {
-		fmt.Fprintln(out)
-		t.write(out)
-	}
+	t.write(out, "Other operations")
 	return nil
 }
 
-// libraryVersions lists the versions of the compared libraries and of their common Redis client.
-func libraryVersions() (versions string) {
-	for _, library := range []string{"github.com/go-redsync/redsync", "github.com/bsm/redislock", "github.com/redis/go-redis"} {
+// describe prints the versions, and what the relay and the disk of this machine add to a round trip.
+func (b *testbed) describe(ctx context.Context, out io.Writer) error {
+	versions, err := masters.ProcessForBenchmarks.Available(ctx)
+	if err != nil {
+		return err
+	}
+	for _, library := range []string{"github.com/go-redsync/redsync", "github.com/redis/rueidis", "github.com/redis/go-redis"} {
 		versions += ", " + path.Base(locks.Library(library))
 	}
-	return versions
+	at, err := b.use(ctx, zones)
+	if err != nil {
+		return err
+	}
+	master := b.open(at.masters)[middle]
+	took, err := medianTimes(20*b.Rounds,
+		func() error { return master.Ping(ctx).Err() },
+		func() error { return master.Set(ctx, newName(), "", ttl).Err() })
+	if err != nil {
+		return err
+	}
+	fmt.Fprintf(out, "%d rounds of %v on %d CPUs, with %s, %s, etcd %s.\n", b.Rounds, b.Interval, runtime.NumCPU(), runtime.Version(), versions, version.Version)
+	fmt.Fprintf(out, "Over a link of %.1f ms, PING took %.2f ms, and SET with fsync %.2f ms.\n", zones.quorumMS(), took[0], took[1])
+	return nil
 }

@@ -36,14 +36,20 @@ func runEtcd(ctx context.Context, c Config, report func(Event)) error {
 		config.TickMs, config.ElectionMs = 20, 200
 	}
 
+	advertised := c.Advertise
+	if len(advertised) == 0 {
+		advertised = c.Peers
+	}
+	if len(advertised) != len(c.Peers) {
+		return fmt.Errorf("%d addresses are advertised for %d peers", len(advertised), len(c.Peers))
+	}
 	var members []string
-	for i, peer := range c.Peers {
+	for i, peer := range advertised {
 		members = append(members, memberName(i)+"=http://"+peer)
 	}
 	config.InitialCluster = strings.Join(members, ",")
-	peer, client := []url.URL{{Scheme: "http", Host: c.Peers[c.Index]}}, []url.URL{{Scheme: "http", Host: c.Client}}
-	config.ListenPeerUrls, config.AdvertisePeerUrls = peer, peer
-	config.ListenClientUrls, config.AdvertiseClientUrls = client, client
+	config.ListenPeerUrls, config.AdvertisePeerUrls = httpURLs(c.Peers[c.Index]), httpURLs(advertised[c.Index])
+	config.ListenClientUrls, config.AdvertiseClientUrls = httpURLs(c.Client), httpURLs(c.Client)
 
 	member, err := embed.StartEtcd(config)
 	if err != nil {
@@ -60,5 +66,7 @@ func runEtcd(ctx context.Context, c Config, report func(Event)) error {
 	reportLeader(ctx, member.Server.StopNotify(), func() bool { return member.Server.Leader() == member.Server.MemberID() }, report)
 	return nil
 }
+
+func httpURLs(addr string) []url.URL { return []url.URL{{Scheme: "http", Host: addr}} }
 
 func memberName(i int) string { return fmt.Sprintf("member-%d", i) }

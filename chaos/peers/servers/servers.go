@@ -34,6 +34,9 @@ type Config struct {
 	Peers  []string // host:port of each server of the cluster, for the other servers
 	Index  int      // of this server in Peers
 
+	// Advertise has a relay for each of Peers, through which the members of etcd reach each other. It is optional.
+	Advertise []string
+
 	// Defaults keeps the system's own timeouts and its fsync, for measurements. Scenarios need shorter leases than these allow, and take
 	// the power from no server.
 	Defaults bool

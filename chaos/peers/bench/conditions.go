@@ -1,0 +1,80 @@
+package bench
+
+import (
+	"fmt"
+
+	"github.com/quorumlock/quorumlock/internal/speed"
+)
+
+// A condition is a load on a network.
+type condition struct {
+	name    string
+	network network
+	load    load
+	rows    func(condition, results) table
+}
+
+// sections are the tables that compare the contenders. The README has the first one.
+var sections = []struct {
+	title      string
+	conditions []condition
+}{
+	{"Headline", []condition{
+		{"round trips to acquire, p50 / p99: 200 locks/s, quorum 30 ms away", regions, arrivals(200), percentileRows},
+		{"round trips of a hand-over between busy clients, 20 ms away", remote, handOvers(100), medianRows},
+		{"pairs/s: 128 callers, 1 to 2 ms away", zones, nonstop(128), rateRows},
+		{"pairs/s: one caller, 1 to 2 ms away", zones, nonstop(1), rateRows},
+	}},
+	{"Loopback without persistence", []condition{
+		{"pairs/s: 128 callers", loopback, nonstop(128), rateRows},
+		{"pairs/s: one caller", loopback, nonstop(1), rateRows},
+	}},
+}
+
+// results has the samples of each contender that ran, in the order of the rounds.
+type results map[*contender][]float64
+
+// row returns a row with a cell for each contender.
+func (r results) row(name string, cell func(*contender) string) []string {
+	cells := make([]string, len(contenders))
+	for i, c := range contenders {
+		if len(r[c]) > 0 {
+			cells[i] = cell(c)
+		}
+	}
+	return append([]string{name}, cells...)
+}
+
+func percentileRows(of condition, r results) table {
+	trip := of.network.quorumMS()
+	return table{r.row(of.name, func(c *contender) string {
+		return fmt.Sprintf("%.2f / %.2f", median(r[c])/trip, speed.Percentile(r[c], 99)/trip)
+	})}
+}
+
+func medianRows(of condition, r results) table {
+	return table{r.row(of.name, func(c *contender) string { return fmt.Sprintf("%.1f", median(r[c])/of.network.quorumMS()) })}
+}
+
+func rateRows(of condition, r results) table {
+	return table{
+		r.row(of.name, func(c *contender) string { return fmt.Sprintf("%.0f", median(r[c])) }),
+		r.row("… quorumlock's, divided by these", func(c *contender) string {
+			if c.rival == nil {
+				return ""
+			}
+			return fmt.Sprintf("%.2f", ratio(r[c.rival], r[c]))
+		}),
+	}
+}
+
+// ratio divides within each round, and returns the median. So what slows down the machine for a whole round changes no ratio.
+func ratio(dividends, divisors []float64) float64 {
+	var ratios []float64
+	for round, dividend := range dividends {
+		ratios = append(ratios, dividend/divisors[round])
+	}
+	return median(ratios)
+}
+
+func median(values []float64) float64 { return speed.Percentile(values, 50) }

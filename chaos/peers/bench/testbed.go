@@ -1,0 +1,80 @@
+package bench
+
+import (
+	"context"
+	"time"
+
+	"github.com/quorumlock/quorumlock/chaos/live/masters"
+)
+
+// A network has the round trips to the servers, in milliseconds. The leader of etcd is as near as the first master, which is its best case.
+type network struct {
+	masters [fleetSize]float64   // from the client, in rising order
+	members [etcdMembers]float64 // from the leader of etcd, which is the first
+	direct  bool                 // no relay, no persistence, and no etcd
+}
+
+var (
+	zones     = network{masters: [...]float64{1, 1, 1.5, 2, 2}, members: [...]float64{0, 1.5, 2}}
+	regions   = network{masters: [...]float64{1, 1, 30, 30, 70}, members: [...]float64{0, 30, 70}}
+	remote    = network{masters: [...]float64{20, 20, 20, 20, 20}}
+	undelayed = network{}
+	loopback  = network{direct: true}
+)
+
+const (
+	middle       = fleetSize / 2 // the master whose reply completes a quorum
+	startTimeout = time.Minute
+)
+
+func (n network) quorumMS() float64 { return n.masters[middle] }
+
+// endpoints are the addresses that clients connect to.
+type endpoints struct {
+	masters []string
+	etcd    string
+}
+
+// single returns the master for a lock that uses only one. It is as far away as the quorum.
+func (e endpoints) single() []string { return e.masters[middle : middle+1] }
+
+// A testbed has the servers of a comparison, and the relay in front of them.
+type testbed struct {
+	Settings
+	closers
+	durable, volatile fleet
+	relay             relay
+	etcd              etcdCluster
+}
+
+func (b *testbed) start(ctx context.Context) (err error) {
+	if b.durable, err = b.startFleet(ctx, masters.AOFAlways); err != nil {
+		return err
+	}
+	if b.volatile, err = b.startFleet(ctx, masters.NoPersistence); err != nil {
+		return err
+	}
+	if b.relay.program, err = startProgram[string](&b.closers, b.Peers, "relay"); err != nil {
+		return err
+	}
+	return b.startEtcd(ctx)
+}
+
+// use sets the delays of all links.
+func (b *testbed) use(ctx context.Context, n network) (at endpoints, err error) {
+	if n.direct {
+		return endpoints{masters: b.volatile.addrs()}, nil
+	}
+	if at.masters, err = b.relay.links(ctx, b.durable.addrs(), n.masters[:]); err != nil {
+		return at, err
+	}
+	if err := b.etcd.electFirst(ctx); err != nil {
+		return at, err
+	}
+	// A member sends its Raft messages as replies, on connections that the other members open. So its link delays all that it sends.
+	if _, err := b.relay.links(ctx, b.etcd.forMembers, n.members[:]); err != nil {
+		return at, err
+	}
+	at.etcd, err = b.relay.link(ctx, b.etcd.forClients[0], n.masters[0])
+	return at, err
+}

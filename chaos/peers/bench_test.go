@@ -1,0 +1,51 @@
+//go:build unix
+
+package main
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"testing"
+
+	"github.com/quorumlock/quorumlock/internal/testenv"
+)
+
+func TestBenchPrintsEveryMeasurement(t *testing.T) {
+	testenv.RedisServer(t)
+	redlock := filepath.Join(t.TempDir(), "redlock")
+	if out, err := exec.Command("go", "build", "-C", "../..", "-o", redlock, "./cmd/redlock").CombinedOutput(); err != nil {
+		t.Fatalf("%v\n%s", err, out)
+	}
+	// No contender can be faster than one round trip, unless it avoids the relay.
+	const trips = `[1-9]\d*\.\d+`
+	wantOutput(t, []string{"bench", "--rounds=1", "--interval=1ms", "--redlock", redlock},
+		`to acquire.*(\| +`+trips+` / `+trips+` ){6}`,
+		`hand-over.*(\| +`+trips+` ){6}`,
+		`128 callers, .*(\| +\d+ ){6}`,
+		`128 callers +(\| +\d+ ){3}\| +(\| +\d+ ){2}`,
+		`AcquireAll.* `+trips+` round trips`,
+		`silent master.*\d ms`,
+		`slots.* [1-9]\d+ / [1-9]\d+ bytes`)
+}
+
+func TestContendCountsTheAttemptsOfBothLibraries(t *testing.T) {
+	testenv.RedisServer(t)
+	const cells = ` +\| +\d+ / \d+ \| +[\d.]+ \| +[1-9][\d.]+ / [1-9][\d.]+ \|`
+	wantOutput(t, []string{"contend", "--rounds=1", "--interval=500ms", "--processes=3"}, "3, 1ms"+cells, "3, 20ms"+cells)
+}
+
+func wantOutput(t *testing.T, args []string, patterns ...string) {
+	t.Helper()
+	cmd := exec.Command(os.Args[0], args...)
+	cmd.Env, cmd.Stderr = append(cmd.Environ(), programVar+"=1"), t.Output()
+	out, err := cmd.Output()
+	t.Logf("%s", out)
+	must(t, err)
+	for _, pattern := range patterns {
+		if !regexp.MustCompile(pattern).Match(out) {
+			t.Errorf("no line matches %s", pattern)
+		}
+	}
+}
