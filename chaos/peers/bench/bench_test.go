@@ -38,7 +38,7 @@ func TestArriveDoesNotWaitForEarlierCallers(t *testing.T) {
 		<-allArrived
 		held()
 		return nil
-	}, 10000, 0, func(planned time.Duration) bool {
+	}, 800, 0, func(planned time.Duration) bool {
 		if planned > 50*time.Millisecond {
 			close(allArrived)
 			return false
@@ -47,8 +47,8 @@ func TestArriveDoesNotWaitForEarlierCallers(t *testing.T) {
 		return true
 	})
 	must(t, err)
-	if len(waits) != len(plan) || len(plan) < 450 || len(plan) > 550 {
-		t.Errorf("%d samples of %d callers, want about 500", len(waits), len(plan))
+	if len(waits) != len(plan) || len(plan) < 25 || len(plan) > 55 {
+		t.Errorf("%d samples of %d callers, want about 40", len(waits), len(plan))
 	}
 	if longest, last := slices.Max(waits), milliseconds(slices.Max(plan)); longest < last {
 		t.Errorf("the first caller waited %v ms, but the last one arrived after %v ms", longest, last)

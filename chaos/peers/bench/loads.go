@@ -22,6 +22,7 @@ type load struct {
 const (
 	arrivalIntervals = 2 // in a round, because a 99th percentile needs many samples
 	arrivalHold      = 5 * time.Millisecond
+	mostCallers      = 64                     // at a time, or a slow machine would never catch up; the delay of further callers counts
 	waiterSetup      = 150 * time.Millisecond // for a waiter to find the lock held and to subscribe
 )
 
@@ -37,7 +38,7 @@ func nonstop(n int) load {
 
 // arrivals lets callers arrive by chance. Its samples are their times to acquire, in milliseconds.
 func arrivals(perSecond float64) load {
-	return load{clients: 1, callers: 64, run: func(ctx context.Context, clients []locker, interval time.Duration) ([]float64, error) {
+	return load{clients: 1, callers: mostCallers, run: func(ctx context.Context, clients []locker, interval time.Duration) ([]float64, error) {
 		return arrive(clients[0].pair(ctx), perSecond, 0, func(planned time.Duration) bool {
 			return planned < arrivalIntervals*interval && ctx.Err() == nil
 		})
@@ -54,6 +55,7 @@ func arrive(pair speed.Pair, perSecond float64, seed uint64, more func(planned t
 	defer timer.close()
 	var mu sync.Mutex
 	var callers errgroup.Group
+	callers.SetLimit(mostCallers)
 	gaps, start := rand.New(rand.NewPCG(seed, 0)), time.Now()
 	for planned := time.Duration(0); err == nil && more(planned); {
 		arrival := start.Add(planned)
