@@ -171,7 +171,7 @@ func TestTraceIsCalledForEachAcquisitionUnderItsContext(t *testing.T) {
 	}))
 	ctx := context.WithValue(t.Context(), key{}, "me")
 	ls := takeAll(t, ctx, client, "b", "a")
-	j.mustHave(t, "a begins for me", "a granted", "a ends: true, <nil>", "b begins for me", "b granted", "b ends: true, <nil>")
+	j.mustHave(t, "a begins for me", "b begins for me", "a granted", "a ends: true, <nil>", "b granted", "b ends: true, <nil>")
 
 	_, err := client.TryAcquire(ctx, "a")
 	mustBe(t, err, redlock.ErrHeld)

@@ -31,7 +31,7 @@ var harmless = regexp.MustCompile(`(?i)^(` + strings.Join([]string{
 	`"(hello|auth|select|ping|time|info|dbsize|eval|evalsha|script" "load|client" "setinfo)"` + anyWords,
 	`"(get|set|setnx|incr|pexpire|pttl|hget|hmget|hset|hincrby)"` + runKey + anyWords,
 	`"(del|exists|mget)"(` + runKey + `)+`,
-	`"(publish|subscribe)"( "quorumlock:\w*"|` + runKey + `)` + anyWords,
+	`"(publish|subscribe)"( "quorumlock::?\w*"|` + runKey + `)` + anyWords,
 }, "|") + `)$`)
 
 // signsOfWaiting has the commands that show clients waiting in turn.
