@@ -131,9 +131,15 @@ func (m *member) postpone(masters []int) bool {
 // rollBack asks all masters, because a master that has refused a reader may still have its entry.
 func (m *member) rollBack(r *round, _ vote.Ballot) {
 	if m.shared() { // this may stand for the release of a holder
-		r.Wake, r.Announce = true, true
+		r.wakeNext()
 	}
 	r.send()
+}
+
+// wakeNext lets a release hand the lock over. No caller reads its replies, so the check is planned in any case.
+func (r *round) wakeNext() {
+	r.Wake, r.Announce = true, true
+	r.core.watchHandover(r.Name, r.settings)
 }
 
 func (m *member) shared() bool {
@@ -157,7 +163,7 @@ func (m *member) expire() {
 	}
 	if c := m.claim; c.giveUp(0) && m.shared() && !c.core.closed() {
 		r := c.prepareRelease(new(round))
-		r.Wake, r.Announce = true, true
+		r.wakeNext()
 		r.send()
 	}
 }

@@ -74,3 +74,27 @@ func skipVanished(w *world, vanished int) {
 	}
 	calls.Wait()
 }
+
+// Another reader has prolonged the entry, so the client releases it when the lease of the last one ends.
+func TestWaitersSkipThoseThatHaveVanishedBehindAnExpiredReader(t *testing.T) {
+	search(t, 4, func(w *world) {
+		const lease = 2 * time.Second
+		readers := w.newClient(time.Millisecond, redlock.WithShared(), redlock.WithTTL(lease))
+		_, err := readers.Acquire(w.Context(), "lock")
+		must(w, err)
+		w.sleep(lease / 2)
+		must(w, readers.Do(w.Context(), "lock", func(context.Context, *redlock.Lock) error { return nil }))
+		for range 4 {
+			w.newClient(time.Millisecond).waitAndVanish(50 * time.Millisecond)
+		}
+		w.sleep(w.upTo(lease / 3))
+		w.within(lease+time.Second-w.elapsed(), "Acquire", func() { w.newClient(time.Millisecond).takeSlot(1) })
+	})
+}
+
+// waitAndVanish waits for the lock for some time. Then the client is cut off with open connections.
+func (c *client) waitAndVanish(after time.Duration) {
+	c.world.clock.AfterFunc(0, func() { c.Acquire(c.world.Context(), "lock") })
+	c.world.sleep(after)
+	c.setFault(silent)
+}
