@@ -9,7 +9,9 @@ func WaitRequest(kind Kind, name, ticket string) Request {
 }
 
 // LeaveRequest returns the request that removes a ticket from that list. With wake, the master hands the lock over if it is free.
+// It is for all slots, because any of them may be reserved for a client that has vanished.
 func LeaveRequest(kind Kind, name, ticket string, wake bool) Request {
+	kind.OnlySlot = false
 	return Request{Op: OpLeave, Kind: kind, Name: name, Value: ticket, Wake: wake}
 }
 

@@ -1,0 +1,17 @@
+package transport
+
+import (
+	"slices"
+	"testing"
+)
+
+func TestLeaveRequestNamesAllSlots(t *testing.T) {
+	const slots = 3
+	r := LeaveRequest(Kind{Slots: slots, Slot: 1, OnlySlot: true}, "lock", "", false)
+	new(Masters).prepare(&r)
+	for slot := range slots {
+		if !slices.Contains(r.furtherKeys, any(SlotKey("lock", slot))) {
+			t.Errorf("the keys %q lack slot %d", r.furtherKeys, slot)
+		}
+	}
+}
