@@ -6,22 +6,28 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/internal/leaf"
 )
 
-// checkDelay is the time from a handover to its check, which must reach the masters during the grace of the reservation.
-const checkDelay = 350 * time.Millisecond
+const (
+	// checkDelay is the time from a handover to its first check, and between two checks. One of them must reach the masters during the
+	// grace of the reservation.
+	checkDelay = 350 * time.Millisecond
+
+	// watchTime allows two checks, because the grace of a distant waiter begins after the first.
+	watchTime = 2 * checkDelay
+)
 
 // handovers has the locks that this client has just handed over. The next clients in the list may all have vanished, the later ones sleep,
-// and a master has no timers. So this client sends one more request, at which the masters skip the clients that have not come.
+// and a master has no timers. So this client sends further requests, at which the masters skip the clients that have not come.
 type handovers struct {
 	mu     leaf.Mutex
 	byName map[string]*handover
 }
 
 type handover struct {
-	due   time.Duration // of the check for the latest handover, on the boot-time clock
+	due   time.Duration // of the last check for the latest handover, on the boot-time clock
 	timer timer
 }
 
-// watchHandover plans the check. The handovers of a busy lock share their checks.
+// watchHandover plans the checks. The handovers of a busy lock share their checks.
 func (c *core) watchHandover(name string, s *settings) {
 	all := &c.handovers
 	all.mu.Lock()
@@ -32,7 +38,7 @@ func (c *core) watchHandover(name string, s *settings) {
 	if all.byName == nil {
 		all.byName = map[string]*handover{}
 	}
-	due := c.clock.Now().Boot + checkDelay
+	due := c.clock.Now().Boot + watchTime
 	if h := all.byName[name]; h != nil {
 		h.due = due
 		return
@@ -49,7 +55,7 @@ func (c *core) checkHandover(name string, s *settings) {
 	}
 	h := all.byName[name]
 	if left := h.due - c.clock.Now().Boot; left > 0 {
-		h.timer = c.clock.AfterFunc(left, func() { c.checkHandover(name, s) })
+		h.timer = c.clock.AfterFunc(min(left, checkDelay), func() { c.checkHandover(name, s) })
 	} else if delete(all.byName, name); len(all.byName) == 0 {
 		all.byName = nil // a map does not shrink
 	}

@@ -98,3 +98,20 @@ func (c *client) waitAndVanish(after time.Duration) {
 	c.world.sleep(after)
 	c.setFault(silent)
 }
+
+// The reservation of a distant waiter is so long that its grace begins after the first check.
+func TestWaitersSkipDistantOnesThatHaveVanished(t *testing.T) {
+	search(t, 2, func(w *world) {
+		l := w.newClient(time.Millisecond).takeSlot(1)
+		for range 3 {
+			c := w.newClient(time.Millisecond, redlock.WithMasterTimeout(2*masterTimeout))
+			for i := range masters {
+				c.SetLatency(i, 60*time.Millisecond)
+			}
+			c.waitAndVanish(time.Second)
+			defer c.Close() // it may take longer than the world allows
+		}
+		w.clock.AfterFunc(time.Second, func() { l.Release(w.Context()) })
+		w.within(2*time.Second, "Acquire", func() { w.newClient(time.Millisecond).takeSlot(1) })
+	})
+}
