@@ -54,7 +54,7 @@ func atDistances(t *testing.T, urls []string, trips []time.Duration, test func(t
 			}
 			clients = append(clients, open(t, *o))
 		}
-		defer time.Sleep(10 * long) // until the slowest connection has ended
+		defer time.Sleep(10 * long)                                                              // until the slowest connection has ended
 		test(struct{ testing.TB }{t}, newClient(t, clients, redlock.WithClock(clock.Runtime()))) // hides Deadline, which panics in virtual time
 	})
 }

@@ -22,7 +22,7 @@ func (c *client) read(opts ...redlock.Option) *redlock.Lock {
 
 func TestReadersThatNeverExtendOutlastARollingRestart(t *testing.T) {
 	search(t, 5, func(w *world) {
-		lease := redlock.WithTTL(2*time.Second)
+		lease := redlock.WithTTL(2 * time.Second)
 		clients := []*client{w.newClient(time.Millisecond, lease), w.newClient(time.Millisecond, lease)}
 		held := clients[1].read()
 		for master := range masters {
