@@ -5,7 +5,7 @@ go 1.26.0
 replace github.com/quorumlock/quorumlock => ../..
 
 require (
-	github.com/quorumlock/quorumlock v0.0.0-20261225072500-bbd0f7cec99e
+	github.com/quorumlock/quorumlock v0.0.0-20261225131952-43ee24ccfffe
 	github.com/pressly/goose/v3 v3.30.2
 )
 
