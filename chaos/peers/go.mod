@@ -3,12 +3,12 @@ module github.com/quorumlock/quorumlock/chaos/peers
 go 1.26.0
 
 require (
-	github.com/quorumlock/quorumlock v0.0.0-20261226010108-8415a79b7662
+	github.com/quorumlock/quorumlock v0.0.0-20261226042333-be83a503f5a0
 	github.com/bsm/redislock v0.9.4
 	github.com/go-redsync/redsync/v4 v4.18.1
 	github.com/go-zookeeper/zk v1.0.4
 	github.com/jackc/pgx/v5 v5.13.0
-	github.com/redis/go-redis/v9 v9.23.0
+	github.com/redis/go-redis/v9 v9.24.1
 	github.com/redis/rueidis v1.0.80
 	github.com/spf13/cobra v1.10.2
 	go.etcd.io/etcd/api/v3 v3.7.4
