@@ -19,7 +19,8 @@ func TestRedlockImportsOnlyGoRedisAndGoMultierror(t *testing.T) {
 	const module = "github.com/quorumlock/quorumlock/"
 	allowed := append(imports("github.com/redis/go-redis/v9", "github.com/redis/go-redis/v9/maintnotifications", "github.com/hashicorp/go-multierror"),
 		module+"clock", module+"quorum", module+"redlock", module+"redlock/transport", module+"redlock/fence",
-		module+"redlock/diagnosis", module+"redlock/internal/leaf", module+"redlock/internal/testhook", module+"redlock/internal/vote")
+		module+"redlock/diagnosis", module+"redlock/internal/leaf", module+"redlock/internal/testhook", module+"redlock/internal/vote",
+		module+"redlock/internal/carried")
 	found := imports(module+"redlock", module+"redlock/fence")
 	for _, path := range found {
 		if !slices.Contains(allowed, path) {

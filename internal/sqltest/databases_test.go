@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/go-sql-driver/mysql"
 	"github.com/lib/pq"
@@ -17,6 +18,7 @@ import (
 	"github.com/quorumlock/quorumlock/internal/testenv"
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/fence"
+	"github.com/quorumlock/quorumlock/redlock/redlocktest"
 )
 
 var must = testenv.NoError
@@ -124,6 +126,14 @@ func (d database) begin(readOnly bool) *sql.Tx {
 	must(d, err)
 	d.Cleanup(func() { tx.Rollback() })
 	return tx
+}
+
+// sharedLock returns the context and the token of a reader.
+func (d database) sharedLock() (context.Context, redlock.Token) {
+	d.Helper()
+	l, err := redlocktest.New(d.T).NewClient().Acquire(d.ctx, "invoices", redlock.WithShared(), redlock.WithTTL(10*time.Minute))
+	must(d, err)
+	return l.Context(), l.Token()
 }
 
 func (d database) get(on fence.Queryer, id int, token redlock.Token) (state string, err error) {

@@ -33,6 +33,7 @@ var claims = []struct {
 	{"a read that is overtaken sees no later write", overtakenRead},
 	{"an old snapshot lets no stale token pass", oldSnapshot},
 	{"GetForUpdate keeps a later holder waiting", getForUpdate},
+	{"a transaction that may write locks the row", getLocks},
 	{"concurrent holders lose no update", concurrentHolders},
 }
 
@@ -115,18 +116,22 @@ func nullToken(d database) {
 
 // One goroutine has all transactions open, so a reader that waited for another would never end. They read in opposite orders.
 func readersInTransactions(d database) {
+	ctx, token := d.sharedLock()
+	if d.driver == "sqlite3" {
+		d.ctx = ctx
+	}
 	var all []*sql.Tx
 	for i := range readers {
-		d.wantState(d.db, 1, 33, "open")
-		d.wantState(d.db, 2, 33, "open")
-		all = append(all, d.begin(i >= readers/2))
+		d.wantState(d.db, 1, token, "open")
+		d.wantState(d.db, 2, token, "open")
+		all = append(all, d.begin(d.driver == "postgres" || i >= readers/2))
 	}
 	for step := range 2 {
 		for i, tx := range all {
-			d.wantState(tx, 1+(i+step)%2, 33, "open")
+			d.wantState(tx, 1+(i+step)%2, token, "open")
 		}
 	}
-	must(d, d.set(d.db, 1, 34, "sent")) // nor does the next writer wait
+	must(d, d.set(d.db, 1, token+1, "sent")) // nor does the next writer wait
 	for _, tx := range all {
 		must(d, tx.Commit())
 	}
@@ -146,16 +151,18 @@ func firstReaders(d database) {
 }
 
 func staleReader(d database) {
-	d.wantState(d.db, 1, 33, "open")
+	var token redlock.Token
+	d.ctx, token = d.sharedLock()
+	d.wantState(d.db, 1, token, "open")
 	tx, late := d.begin(true), d.begin(true)
-	d.wantState(tx, 1, 33, "open")
-	must(d, d.set(d.db, 1, 34, "sent"))
+	d.wantState(tx, 1, token, "open")
+	must(d, d.set(d.db, 1, token+1, "sent"))
 	if d.snapshots {
-		d.wantState(tx, 1, 33, "open")
+		d.wantState(tx, 1, token, "open")
 		tx = late // has no snapshot yet
 	}
-	state, err := d.get(tx, 1, 33)
-	d.wantStale(err, 33, 34)
+	state, err := d.get(tx, 1, token)
+	d.wantStale(err, token, token+1)
 	if state != "" {
 		d.Errorf("a refused Get has read %q", state)
 	}
@@ -187,7 +194,7 @@ func oldSnapshot(d database) {
 	} {
 		d.exec(fmt.Sprintf(`UPDATE invoice SET token = %d WHERE id = 1`, c.seen))
 		tx := d.begin(false)
-		d.wantState(tx, 1, redlock.Token(c.seen), "open")
+		must(d, tx.QueryRowContext(d.ctx, `SELECT token FROM invoice WHERE id = 1`).Scan(new(int)))
 		d.wantState(d.db, 1, 34, "open")
 		if err := c.operation(tx); !errors.Is(err, fence.ErrStale) && !isConflict(err) {
 			d.Errorf("with token %d in the snapshot: %v", c.seen, err)
@@ -207,6 +214,27 @@ func getForUpdate(d database) {
 	must(d, d.set(tx, 1, 33, "sent"))
 	must(d, tx.Commit())
 	later.Wait()
+}
+
+// The row already has the token, so only the lock keeps a later holder away from the other tables of the transaction.
+func getLocks(d database) {
+	shared, token := d.sharedLock()
+	read := d.guard.Get
+	if d.driver == "mysql" {
+		read = d.guard.GetForUpdate
+	}
+	locks := func(ctx context.Context, token redlock.Token) {
+		d.wantState(d.db, 1, token, "open")
+		tx := d.begin(false)
+		must(d, read(ctx, tx, 1, token, new(string), new(int)))
+		d.wantLocked()
+		must(d, tx.Commit())
+	}
+	locks(d.ctx, token)
+	if d.driver != "sqlite3" {
+		locks(shared, token)
+	}
+	locks(shared, token+1) // the token of another lock
 }
 
 func concurrentHolders(d database) {

@@ -17,7 +17,7 @@ import (
 //	invoices := fence.MySQL{Table: "invoice", Key: "id", Mark: "token", Columns: []string{"state"}}
 type MySQL SQL
 
-// Get is like [SQL.Get].
+// Get is like [SQL.Get], but does not lock a row that already has the token. In a transaction that goes on to write, call GetForUpdate.
 func (m MySQL) Get(ctx context.Context, db Queryer, key any, token redlock.Token, dest ...any) error {
 	r := row{SQL(m), db, key, token}
 	return r.do("read", dest, func() error {
