@@ -24,11 +24,21 @@ func (streamedLogin) Subscribe(auth.CredentialsListener) (auth.Credentials, auth
 	return auth.NewBasicCredentials("default", "any"), func() error { return nil }, nil
 }
 
+// pipelining returns a client whose commands return before their replies.
+func pipelining(inner redis.UniversalClient) redis.UniversalClient {
+	client, err := inner.AsyncAutoPipeline()
+	if err != nil {
+		panic(err)
+	}
+	return client
+}
+
 // forEachKindOfClient runs a test on two new servers for each way in which the transport uses a client.
 func forEachKindOfClient(t *testing.T, test func(t *testing.T, c *cluster, open func(redis.Options) redis.UniversalClient)) {
 	for name, build := range map[string]func(redis.Options) redis.UniversalClient{
-		"plain":   func(o redis.Options) redis.UniversalClient { return redis.NewClient(&o) },
-		"wrapped": func(o redis.Options) redis.UniversalClient { return resendingClient{redis.NewClient(&o)} },
+		"plain":               func(o redis.Options) redis.UniversalClient { return redis.NewClient(&o) },
+		"wrapped":             func(o redis.Options) redis.UniversalClient { return resendingClient{redis.NewClient(&o)} },
+		"automatic pipelines": func(o redis.Options) redis.UniversalClient { return pipelining(redis.NewClient(&o)) },
 		"streamed login": func(o redis.Options) redis.UniversalClient {
 			o.StreamingCredentialsProvider = streamedLogin{}
 			return redis.NewClient(&o)
@@ -44,7 +54,7 @@ func forEachKindOfClient(t *testing.T, test func(t *testing.T, c *cluster, open 
 			c := startServers(t, 2)
 			test(t, c, func(o redis.Options) redis.UniversalClient {
 				client := build(o)
-				t.Cleanup(func() { client.Close() })
+				t.Cleanup(func() { transport.Unwrap(client).Close() })
 				return client
 			})
 		})
@@ -68,11 +78,17 @@ func TestNewRefusesUnsafeClients(t *testing.T) {
 		t.Cleanup(func() { client.Close() })
 		return client
 	}
+	multi, err := redis.NewMultiDBClient(bounded(t), &redis.MultiDBOptions{Clients: []redis.MultiDBClientConfig{{Options: &redis.Options{Addr: addrs[0]}}}})
+	must(t, err)
+	defer multi.Close()
 	type unexported struct{ *resendingClient }
 	for text, clients := range map[string][]redis.UniversalClient{
-		"is a redis.Ring": list(ring),
-		"moves a lock":    list(unexported{&resendingClient{ring}}),
-		"same cluster":    list(resendingClient{clusterClient(true)}, clusterClient(false)),
+		"is a redis.Ring":          list(ring),
+		"moves a lock":             list(unexported{&resendingClient{ring}}),
+		"is a redis.MultiDBClient": list(multi),
+		"may move a lock":          list(unexported{&resendingClient{multi}}),
+		"to another server":        list(pipelining(multi)),
+		"same cluster":             list(resendingClient{clusterClient(true)}, clusterClient(false)),
 	} {
 		_, err := redlock.New(clients)
 		mustBe(t, err, redlock.ErrInvalid)
@@ -84,7 +100,7 @@ func TestAcquireCountsTheServerOfTheConnectionThatVoted(t *testing.T) {
 	forEachKindOfClient(t, func(t *testing.T, c *cluster, open func(redis.Options) redis.UniversalClient) {
 		o, move := movingAddress(c)
 		moved := open(o)
-		must(t, moved.Ping(bounded(t)).Err())
+		must(t, transport.Unwrap(moved).Ping(bounded(t)).Err())
 		move()
 		mustFail(t, newClient(t, list(c.clients()[0], moved)), "lock", redlock.ErrNoQuorum)
 	})
@@ -141,7 +157,7 @@ func TestAcquireReturnsIfTheRedisClientIsClosed(t *testing.T) {
 		master := open(redis.Options{Addr: c.addrs()[0]})
 		client := newClient(t, list(master))
 		drop(t, take(t, client, "lock"))
-		must(t, master.Close())
+		must(t, transport.Unwrap(master).Close())
 		ctx := bounded(t)
 		_, err := client.Acquire(ctx, "lock")
 		mustBe(t, err, redis.ErrClosed)

@@ -14,16 +14,22 @@ type arguments struct {
 	furtherKeys []any      // nil for an ordinary lock
 	action      string     // without the fields that depend on the batch
 	lifetimes   *lifetimes // if the request has a token
+	boxed       boxed
 }
+
+// boxed has the strings of a request in interfaces. Each needs an allocation, so all masters share them.
+type boxed struct{ key, secondKey, value, action any }
+
+var boxedHash any = scriptHash
 
 // lifetimes has the TTL and the retention of a request, and their texts in milliseconds.
 type lifetimes struct {
 	ttl, retention             time.Duration
-	ttlDigits, retentionDigits string
+	ttlDigits, retentionDigits any // strings, see boxed
 }
 
 // noLifetimes is for batches of requests without a TTL.
-var noLifetimes = &lifetimes{}
+var noLifetimes = &lifetimes{ttlDigits: "", retentionDigits: ""}
 
 // prepare sets the arguments of a request, once for all masters.
 func (m *Masters) prepare(r *Request) {
@@ -57,6 +63,11 @@ func (m *Masters) prepare(r *Request) {
 		r.action = r.plainRelease()
 	default:
 		r.action = r.spellOut()
+	}
+	if r.Op.hasToken() {
+		r.boxed = boxed{r.key, r.counterKey, r.Value, r.action}
+	} else {
+		r.boxed = boxed{r.Name, r.waitersKey, r.Value, r.action}
 	}
 }
 
@@ -136,38 +147,32 @@ func footerFor(batch []Call) any {
 
 func needsTime(c Call) bool { return c.Op != OpRelease || c.Shared || c.Uptime }
 
-// appendScript appends the command that runs the script for a batch. Strings are passed as pointers, because a string in an interface
-// would need an allocation.
-func appendScript(args []any, batch []Call, text bool) []any {
+// scriptCommand returns the command that runs the script for a batch. It has the form that go-redis gives to script calls, and shares no
+// memory with other commands, because the application's hooks may read, change and keep it.
+func scriptCommand(batch []Call, text bool) []any {
+	args := append(make([]any, 0, 6+4*len(batch)), "evalsha", boxedHash, nil)
 	if text {
-		args = append(args, "EVAL", script)
-	} else {
-		args = append(args, "EVALSHA", scriptHash)
+		args[0], args[1] = "eval", script
 	}
-	count := len(args)
-	args = appendKeys(append(args, nil), batch)
-	args[count] = len(args) - count - 1
+	args = appendKeys(args, batch)
+	args[2] = len(args) - 3
 
 	common := commonLifetimes(batch)
 	keysBefore := 2 * len(batch)
 	for i := range batch {
 		r := batch[i].Request
-		args = append(args, &r.Value, r.actionIn(common, keysBefore))
+		args = append(args, r.boxed.value, r.actionIn(common, keysBefore))
 		keysBefore += len(r.furtherKeys)
 	}
 	if slices.ContainsFunc(batch, needsTime) {
-		args = append(args, &common.ttlDigits, &common.retentionDigits, footerFor(batch))
+		args = append(args, common.ttlDigits, common.retentionDigits, footerFor(batch))
 	}
 	return args
 }
 
 func appendKeys(args []any, batch []Call) []any {
 	for i := range batch {
-		if r := batch[i].Request; r.Op.hasToken() {
-			args = append(args, &r.key, &r.counterKey)
-		} else {
-			args = append(args, &r.Name, &r.waitersKey)
-		}
+		args = append(args, batch[i].boxed.key, batch[i].boxed.secondKey)
 	}
 	for i := range batch {
 		args = append(args, batch[i].furtherKeys...)
@@ -186,16 +191,16 @@ func commonLifetimes(batch []Call) *lifetimes {
 }
 
 // actionIn returns the action of a request in a batch. keysBefore is the number of keys before its further keys.
-func (r *Request) actionIn(common *lifetimes, keysBefore int) *string {
+func (r *Request) actionIn(common *lifetimes, keysBefore int) any {
 	var more string
 	if r.lifetimes != nil && *r.lifetimes != *common {
-		more = " lease=" + r.lifetimes.ttlDigits + " retention=" + r.lifetimes.retentionDigits
+		more = " lease=" + milliseconds(r.lifetimes.ttl) + " retention=" + milliseconds(r.lifetimes.retention)
 	}
 	if r.furtherKeys != nil {
 		more += " keys=" + strconv.Itoa(keysBefore+1)
 	}
 	if more == "" {
-		return &r.action
+		return r.boxed.action
 	}
-	return new(r.spellOut() + more)
+	return r.spellOut() + more
 }

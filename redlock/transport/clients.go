@@ -14,6 +14,7 @@ import (
 func CheckClient(client redis.UniversalClient, earlier ...redis.UniversalClient) error {
 	for _, inner := range clientsIn(reflect.ValueOf(client), maxWrapping) {
 		switch c := inner.(type) {
+		case *redis.Client:
 		case *redis.Ring:
 			return errors.New("is a redis.Ring, which moves a lock to another server if one fails; give a redis.Client for each server")
 		case *redis.ClusterClient:
@@ -22,6 +23,8 @@ func CheckClient(client redis.UniversalClient, earlier ...redis.UniversalClient)
 					return fmt.Errorf("is the same cluster as master %d; a cluster keeps a lock on one server, so it is one master", i+1)
 				}
 			}
+		default: // a MultiDBClient, or a kind that a later go-redis brings
+			return fmt.Errorf("is a %v, which may move a lock to another server; give a redis.Client for each server", reflect.TypeOf(c).Elem())
 		}
 	}
 	return nil
@@ -53,13 +56,8 @@ func clientsIn(v reflect.Value, depth int) []redis.UniversalClient {
 	if depth == 0 || !v.IsValid() || v.Kind() == reflect.Pointer && v.IsNil() {
 		return nil
 	}
-	switch v.Type() { // Value.Interface would panic for an unexported field
-	case reflect.TypeFor[*redis.Client]():
-		return []redis.UniversalClient{(*redis.Client)(v.UnsafePointer())}
-	case reflect.TypeFor[*redis.ClusterClient]():
-		return []redis.UniversalClient{(*redis.ClusterClient)(v.UnsafePointer())}
-	case reflect.TypeFor[*redis.Ring]():
-		return []redis.UniversalClient{(*redis.Ring)(v.UnsafePointer())}
+	if isClient(v.Type()) { // v.Interface would panic for an unexported field
+		return []redis.UniversalClient{reflect.NewAt(v.Type().Elem(), v.UnsafePointer()).Interface().(redis.UniversalClient)}
 	}
 	var embedded, named []redis.UniversalClient
 	switch v.Kind() {
@@ -81,4 +79,10 @@ func clientsIn(v reflect.Value, depth int) []redis.UniversalClient {
 		return embedded
 	}
 	return named
+}
+
+// isClient reports whether t is a client of go-redis. An AutoPipeliner counts as a wrapper.
+func isClient(t reflect.Type) bool {
+	return t.Kind() == reflect.Pointer && t.Elem().PkgPath() == reflect.TypeFor[redis.Client]().PkgPath() &&
+		t.Implements(reflect.TypeFor[redis.UniversalClient]()) && t != reflect.TypeFor[*redis.AutoPipeliner]()
 }

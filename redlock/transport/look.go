@@ -30,7 +30,7 @@ func fits(batch []Call, call *Call) bool {
 func (w *worker) look(batch []Call) {
 	var to processor = w.client
 	if w.conn != nil {
-		to = w.conn.hooks
+		to = w.conn.wire
 	}
 	pipe := to.Pipeline()
 	texts, lives := make([]*redis.StringCmd, len(batch)), make([]*redis.IntCmd, len(batch))

@@ -10,10 +10,7 @@ import (
 
 // lender returns the client if it can lend a connection, or else nil.
 func (e *endpoint) lender() *redis.Client {
-	client, ok := e.client.(*redis.Client)
-	if !ok || client == nil || client.Options().StreamingCredentialsProvider != nil { // a redis.Conn cannot log in with such a provider
-		return nil
-	}
+	client, _ := e.client.(*redis.Client)
 	return client
 }
 

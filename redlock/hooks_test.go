@@ -1,0 +1,110 @@
+package redlock_test
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/quorumlock/quorumlock/redlock"
+)
+
+// A prefixHook puts "shop:" before each key, and keeps the commands that it has seen.
+type prefixHook struct {
+	mu   sync.Mutex
+	seen map[redis.Cmder]string // with the arguments of that time
+}
+
+func (h *prefixHook) add(cmds ...redis.Cmder) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	for _, cmd := range cmds {
+		var keys []any
+		switch args := cmd.Args(); args[0] {
+		case "eval", "evalsha":
+			keys = args[3 : 3+args[2].(int)]
+		case "get", "pttl":
+			keys = args[1:]
+		}
+		for i, key := range keys {
+			keys[i] = "shop:" + key.(string)
+		}
+		h.seen[cmd] = fmt.Sprint(cmd.Args())
+	}
+}
+
+func (*prefixHook) DialHook(next redis.DialHook) redis.DialHook { return next }
+func (h *prefixHook) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
+	return func(ctx context.Context, cmd redis.Cmder) error { h.add(cmd); return next(ctx, cmd) }
+}
+func (h *prefixHook) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.ProcessPipelineHook {
+	return func(ctx context.Context, cmds []redis.Cmder) error { h.add(cmds...); return next(ctx, cmds) }
+}
+
+func TestHooksMayPrefixKeysAndKeepCommands(t *testing.T) {
+	forEachKindOfClient(t, func(t *testing.T, c *cluster, open func(redis.Options) redis.UniversalClient) {
+		hook := &prefixHook{seen: map[redis.Cmder]string{}}
+		master := open(redis.Options{Addr: c.addrs()[0]})
+		master.AddHook(hook)
+		client, rival := newClient(t, list(master)), newClient(t, list(master))
+		for i, kind := range []redlock.Option{redlock.WithExclusive(), redlock.WithSlots(1), redlock.WithShared()} {
+			name := fmt.Sprint("{lock}", i)
+			l, err := client.Acquire(bounded(t), name, kind)
+			must(t, err)
+			must(t, l.Extend(bounded(t)))
+			mustEqual(t, "keys with one prefix", c.direct[0].Exists(bounded(t), "shop:"+name).Val(), 1)
+			mustFail(t, rival, name, redlock.ErrHeld)
+			status, err := rival.Status(bounded(t), name)
+			must(t, err)
+			mustEqual(t, "the holders that Status finds", len(status.Holders), 1)
+			drop(t, l)
+		}
+		for _, key := range c.direct[0].Keys(bounded(t), "*").Val() {
+			if !strings.HasPrefix(key, "shop:{lock}") {
+				t.Errorf("the master has the key %q", key)
+			}
+		}
+		hook.mu.Lock()
+		defer hook.mu.Unlock()
+		for cmd, args := range hook.seen {
+			mustEqual(t, "a command that the hook has kept", fmt.Sprint(cmd.Args()), args)
+			for _, arg := range cmd.Args() {
+				if _, ok := arg.(*string); ok {
+					t.Fatalf("%s has a pointer as an argument", cmd.Name())
+				}
+			}
+		}
+	})
+}
+
+func TestHooksSeeEachCommandOnceAndInTheTypeOfGoRedis(t *testing.T) {
+	c := startServers(t, 1)
+	hook := &prefixHook{seen: map[redis.Cmder]string{}}
+	master := open(t, redis.Options{Addr: c.addrs()[0]})
+	master.AddHook(hook)
+	c.run("CONFIG RESETSTAT")
+	client := newClient(t, list(master))
+	drop(t, take(t, client, "lock"))
+	must(t, client.Close())
+	stats := c.direct[0].Info(bounded(t), "commandstats").Val()
+	hook.mu.Lock()
+	defer hook.mu.Unlock()
+	counts := map[string]int{}
+	for cmd := range hook.seen {
+		counts[cmd.Name()]++
+		if kind := fmt.Sprintf("%T", cmd); !strings.HasPrefix(kind, "*redis.") || cmd.Name() == "evalsha" && kind != "*redis.Cmd" {
+			t.Errorf("%s is a %s", cmd.Name(), kind)
+		}
+	}
+	for _, name := range []string{"eval", "evalsha"} {
+		if !strings.Contains(stats, fmt.Sprintf("cmdstat_%s:calls=%d,", name, counts[name])) {
+			t.Errorf("the hook has seen %s %d times, and the master has\n%s", name, counts[name], stats)
+		}
+	}
+	if counts["info"] == 0 {
+		t.Error("the hook has not seen INFO")
+	}
+}
