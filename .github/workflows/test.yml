@@ -4,7 +4,7 @@ on:
   push:
   pull_request:
   schedule:
-    - cron: "0 3 * * 1" # also runs the searches at full size
+    - cron: "0 3 * * 1" # also runs the searches at full size, and tries the newest go-redis
 
 permissions:
   contents: read
@@ -22,6 +22,18 @@ jobs:
       - run: make test test-outside test-containers test-playground
       - run: make test-full
         if: github.event_name == 'schedule'
+
+  newest-go-redis: # an importer may use a later version than go.mod names
+    if: github.event_name == 'schedule'
+    runs-on: ubuntu-latest
+    steps:
+      - uses: actions/checkout@v5
+      - uses: actions/setup-go@v6
+        with:
+          go-version-file: go.mod
+      - run: sudo apt-get update && sudo apt-get install --yes --no-install-recommends redis-server
+      - run: go get github.com/redis/go-redis/v9@latest && go mod tidy
+      - run: go test ./redlock ./redlock/transport ./redlock/diagnosis ./cmd/redlock
 
   servers:
     strategy:
