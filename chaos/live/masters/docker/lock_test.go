@@ -1,4 +1,4 @@
-package redlock_test
+package docker
 
 import (
 	"cmp"
@@ -10,19 +10,19 @@ import (
 	"github.com/ory/dockertest/v3"
 	"github.com/ory/dockertest/v3/docker"
 
-	dockermasters "github.com/quorumlock/quorumlock/chaos/live/masters/docker"
 	"github.com/quorumlock/quorumlock/chaos/live/masters/masterstest"
+	"github.com/quorumlock/quorumlock/internal/testenv"
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
 // Of five masters in containers, one hangs and one is killed. Then a third one hangs.
 func TestAcquireNeedsThreeOfFiveContainers(t *testing.T) {
-	masterstest.Need(t, dockermasters.Kind) // dockertest would pull a missing image
+	masterstest.Need(t, Kind) // dockertest would pull a missing image
 	pool, err := dockertest.NewPool("")
 	must(t, err)
 	pool.MaxWait = time.Minute
 	pool.Client.SetTimeout(time.Minute) // an engine that hangs fails the test, and not the run
-	repository, tag, _ := strings.Cut(cmp.Or(os.Getenv("REDLOCK_REDIS_IMAGE"), "redis:7.4"), ":")
+	repository, tag, _ := strings.Cut(cmp.Or(os.Getenv(imageVar), "redis:7.4"), ":")
 	var containers, urls []string
 	for range 5 {
 		r, err := pool.RunWithOptions(&dockertest.RunOptions{
@@ -36,23 +36,25 @@ func TestAcquireNeedsThreeOfFiveContainers(t *testing.T) {
 		containers = append(containers, r.Container.ID)
 		urls = append(urls, "redis://127.0.0.1:"+r.GetPort("6379/tcp"))
 	}
-	must(t, pool.Retry(func() error { // Docker accepts connections before the server behind them does
-		client, err := redlock.Connect(t.Context(), urls, redlock.WithQuorum(5))
-		if err == nil {
-			err = client.Close()
-		}
-		return err
-	}))
-	client, err := connect(t, urls)
-	must(t, err)
-	closeAtEnd(t, client)
+	var client *redlock.Client
+	for _, quorum := range []int{5, 3} { // Docker accepts connections before the server behind them does, so wait for all
+		must(t, pool.Retry(func() (err error) {
+			client, err = redlock.Connect(t.Context(), urls, redlock.WithQuorum(quorum))
+			return err
+		}))
+		defer client.Close()
+	}
 
-	var section criticalSection
+	var last redlock.Token
 	use := func() {
 		t.Helper()
-		l := take(t, client, "lock")
-		section.enter(t, l)
-		drop(t, l)
+		l, err := client.Acquire(bounded(t), "lock")
+		must(t, err)
+		if l.Token() <= last {
+			t.Errorf("token %d after %d", l.Token(), last)
+		}
+		last = l.Token()
+		must(t, l.Release(bounded(t)))
 	}
 	use()
 	must(t, pool.Client.PauseContainer(containers[0]))
@@ -60,7 +62,8 @@ func TestAcquireNeedsThreeOfFiveContainers(t *testing.T) {
 	must(t, pool.Client.KillContainer(docker.KillContainerOptions{ID: containers[1], Signal: docker.SIGKILL}))
 	use()
 	must(t, pool.Client.PauseContainer(containers[2]))
-	mustFail(t, client, "lock", redlock.ErrNoQuorum)
+	_, err = client.TryAcquire(bounded(t), "lock")
+	testenv.ErrorIs(t, err, redlock.ErrNoQuorum)
 	must(t, pool.Client.UnpauseContainer(containers[0]))
 	must(t, pool.Client.UnpauseContainer(containers[2]))
 	use()
