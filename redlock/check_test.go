@@ -47,6 +47,13 @@ func mustFind(t testing.TB, err, kind error, want redlock.FindingCode) {
 	}
 }
 
+func mustHave(t testing.TB, m redlock.MasterHealth, want redlock.FindingCode) {
+	t.Helper()
+	if found := codes(m.Findings); !slices.Contains(found, want) {
+		t.Errorf("found %q, want %q", found, want)
+	}
+}
+
 func TestCheckReportsTheStateOfEachMaster(t *testing.T) {
 	c := startServers(t, 5)
 	c.run("CONFIG SET appendonly yes")
@@ -138,7 +145,8 @@ func TestCheckRefusesAnOldVersion(t *testing.T) {
 func TestCheckAcceptsMastersWithoutInfoAndConfig(t *testing.T) {
 	health, err := check(t, newClient(t, clientsOf(t, fakeMaster(t, ""))))
 	must(t, err)
-	if found := codes(health.Masters[0].Findings); !slices.Equal(found, []redlock.FindingCode{redlock.FindingNoInfo, redlock.FindingNoConfig}) {
+	want := []redlock.FindingCode{redlock.FindingNoInfo, redlock.FindingNoConfig, redlock.FindingNoChannels}
+	if found := codes(health.Masters[0].Findings); !slices.Equal(found, want) {
 		t.Errorf("found %q", found)
 	}
 }
@@ -328,4 +336,12 @@ func TestClusterHasOneVoteAndRefusesSomeNamesAtOnce(t *testing.T) {
 	_, err := newClient(t, clientsOf(t, addr)).Acquire(ctx, "a}b")
 	mustMention(t, err, "rename the lock")
 	must(t, ctx.Err())
+}
+
+func TestCheckFindsAMissingCommandOfAUserWithFewKeys(t *testing.T) {
+	c := startServers(t, 1)
+	c.run("ACL SETUSER locks reset on >secret ~order* +@all -del")
+	_, err := connect(t, c.urls("locks:secret"))
+	mustFind(t, err, redlock.ErrUnfit, redlock.FindingMissingRights)
+	mustMention(t, err, "+del")
 }

@@ -4,24 +4,29 @@
 -- KEYS[1]  a key that belongs to no lock. The script deletes it. If the server refuses DEL, the key expires. If no key is given, the script
 --          uses only commands without keys.
 -- ARGV[1]  1: use INFO too
-local refusals = {}
+-- ARGV[2]  optional, instead of KEYS[1]: that key, for a user who may not use it. A server checks the command before the key, so its error
+--          still shows a command that is renamed or denied.
+local key, refusals = KEYS[1], {}
+if ARGV[2] and type(redis.pcall('GET', ARGV[2])) == 'table' then key = ARGV[2] end
+
 local function use(command, ...)
   local answer = redis.pcall(command, ...)
-  if type(answer) == 'table' and answer.err then
+  local refusal = type(answer) == 'table' and answer.err
+  if refusal and (key == KEYS[1] or refusal:find('Unknown') or refusal:find(' run ')) then
     table.insert(refusals, command)
-    table.insert(refusals, answer.err)
+    table.insert(refusals, refusal)
   end
 end
 
 use('TIME')
 if ARGV[1] == '1' then use('INFO', 'server') end
-if KEYS[1] then
+if key then
   -- SET must come first, as for a new lock. A master whose memory is full refuses SET only if the script has not written before.
-  use('SET', KEYS[1], '', 'PX', 1000)
-  use('GET', KEYS[1])
-  use('MGET', KEYS[1])
-  use('PTTL', KEYS[1])
-  use('PEXPIRE', KEYS[1], 1000)
-  use('DEL', KEYS[1])
+  use('SET', key, '', 'PX', 1000)
+  use('GET', key)
+  use('MGET', key)
+  use('PTTL', key)
+  use('PEXPIRE', key, 1000)
+  use('DEL', key)
 end
 return refusals

@@ -4,6 +4,7 @@ import (
 	"context"
 	_ "embed"
 	"errors"
+	"fmt"
 	"strings"
 
 	"github.com/redis/go-redis/v9"
@@ -33,8 +34,8 @@ func tryRights(ctx context.Context, pipe redis.Pipeliner, s *Config) []rightsTri
 		keys = nil
 	}
 	return []rightsTrial{
-		{"EVAL", checkScript.Eval(ctx, pipe, keys, usesInfo), checkScript.Eval(ctx, pipe, nil, usesInfo)},
-		{"EVALSHA", checkScript.EvalSha(ctx, pipe, keys, usesInfo), checkScript.EvalSha(ctx, pipe, nil, usesInfo)},
+		{"EVAL", checkScript.Eval(ctx, pipe, keys, usesInfo), checkScript.Eval(ctx, pipe, nil, usesInfo, rightsKey)},
+		{"EVALSHA", checkScript.EvalSha(ctx, pipe, keys, usesInfo), checkScript.EvalSha(ctx, pipe, nil, usesInfo, rightsKey)},
 	}
 }
 
@@ -83,8 +84,11 @@ func (m *MasterHealth) readRights(r *replies, s *Config) error {
 			rule += " +info"
 		}
 	}
-	m.addFinding(FindingMissingRights, "this user may not run %s, which locks need; \"ACL SETUSER <user> %s\" allows it (%w)",
-		strings.Join(missing, ", "), rule, reason)
+	advice := fmt.Sprintf("\"ACL SETUSER <user> %s\" allows it", rule)
+	if strings.Contains(reason.Error(), "Unknown") {
+		advice = "remove its rename-command from the server's configuration"
+	}
+	m.addFinding(FindingMissingRights, "this user may not run %s, which locks need; %s (%w)", strings.Join(missing, ", "), advice, reason)
 	return nil
 }
 
@@ -125,7 +129,10 @@ func (m *MasterHealth) tryChannels(ctx context.Context, client redis.UniversalCl
 	select {
 	case <-ctx.Done():
 	case err := <-result:
-		if transport.CauseOf(err) == transport.CauseNoRights && !transport.DeniesSelect(err) {
+		switch {
+		case redis.HasErrorPrefix(err, "unknown command"):
+			m.addFinding(FindingNoChannels, "lacks a command that wakes waiters, so they get a free lock late (%w)", err)
+		case transport.CauseOf(err) == transport.CauseNoRights && !transport.DeniesSelect(err):
 			m.addFinding(FindingNoChannels, "this user may not use the channels that wake waiters, so they get a free lock late; "+
 				"\"ACL SETUSER <user> +subscribe +publish\" allows it, with '&quorumlock:*' unless the user has all channels (%w)", err)
 		}

@@ -1,6 +1,7 @@
 /* Preloaded into redis-server, this library stops its wall clock. The file "clock" in its folder has the time, in microseconds. */
 #include <fcntl.h>
 #include <stdint.h>
+#include <string.h>
 #include <sys/mman.h>
 #include <sys/time.h>
 #include <time.h>
@@ -28,4 +29,10 @@ time_t time(time_t *result)
 	if (result != NULL)
 		*result = seconds;
 	return seconds;
+}
+
+/* Lua compares texts with this function. The reverse order stands for any locale, because the script must not depend on one. */
+int strcoll(const char *a, const char *b)
+{
+	return strcmp(b, a);
 }
