@@ -1,6 +1,7 @@
 package fence
 
 import (
+	"container/list"
 	"context"
 	"sync"
 
@@ -17,7 +18,7 @@ type Guard struct {
 	seen    redlock.Token // the largest
 	running int           // operations
 	current access        // of the running operations
-	queue   []*waiter     // all have the token seen
+	queue   list.List     // of *waiter, all with the token seen; with a slice, a Guard would not be comparable
 }
 
 // Do runs an operation on the resource, a read or a write, and returns its error. It refuses a stale token with [ErrStale], and does not

@@ -1,8 +1,8 @@
 package fence
 
 import (
+	"container/list"
 	"context"
-	"slices"
 
 	"github.com/quorumlock/quorumlock/redlock"
 )
@@ -16,7 +16,8 @@ type access struct {
 // A waiter is an operation in the queue of a Guard.
 type waiter struct {
 	access
-	turn chan error // gets nil when the operation may run, or its refusal
+	turn  chan error    // gets nil when the operation may run, or its refusal
+	place *list.Element // in the queue
 }
 
 // run runs an operation in its turn. The context ends only the wait for that turn.
@@ -43,17 +44,16 @@ func (g *Guard) arrive(a access) (*waiter, error) {
 		return nil, &StaleError{Token: a.token, Seen: g.seen}
 	}
 	if a.token > g.seen {
-		for _, w := range g.queue {
-			w.turn <- &StaleError{Token: w.token, Seen: a.token}
+		for w := g.first(); w != nil; w = g.first() {
+			g.endWait(w, &StaleError{Token: w.token, Seen: a.token})
 		}
-		g.queue = nil
 	}
 	g.seen = a.token
-	if len(g.queue) == 0 && g.start(a) {
+	if g.queue.Len() == 0 && g.start(a) {
 		return nil, nil
 	}
-	w := &waiter{a, make(chan error, 1)}
-	g.queue = append(g.queue, w)
+	w := &waiter{access: a, turn: make(chan error, 1)}
+	w.place = g.queue.PushBack(w)
 	return w, nil
 }
 
@@ -76,11 +76,10 @@ func (g *Guard) wait(ctx context.Context, w *waiter) error {
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	i := slices.Index(g.queue, w)
-	if i < 0 { // its turn came at the same time
+	if len(w.turn) > 0 { // its turn came at the same time
 		return <-w.turn
 	}
-	g.queue = slices.Delete(g.queue, i, i+1)
+	g.queue.Remove(w.place)
 	g.startWaiters()
 	return ctx.Err()
 }
@@ -93,8 +92,20 @@ func (g *Guard) leave() {
 }
 
 func (g *Guard) startWaiters() {
-	for len(g.queue) > 0 && g.start(g.queue[0].access) {
-		g.queue[0].turn <- nil
-		g.queue = g.queue[1:]
+	for w := g.first(); w != nil && g.start(w.access); w = g.first() {
+		g.endWait(w, nil)
 	}
+}
+
+// first returns the first waiter, or nil.
+func (g *Guard) first() *waiter {
+	if g.queue.Len() == 0 {
+		return nil
+	}
+	return g.queue.Front().Value.(*waiter)
+}
+
+func (g *Guard) endWait(w *waiter, err error) {
+	g.queue.Remove(w.place)
+	w.turn <- err
 }
