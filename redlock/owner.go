@@ -5,10 +5,12 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"strings"
 	"sync"
 
 	"github.com/quorumlock/quorumlock/redlock/diagnosis"
 	"github.com/quorumlock/quorumlock/redlock/internal/vote"
+	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
 // The value of a lock's key identifies an attempt. After the random part, it has the name of the owner, which is only for people:
@@ -23,6 +25,16 @@ var defaultOwner = sync.OnceValue(func() string {
 	}
 	return fmt.Sprintf("pid:%d", os.Getpid())
 })
+
+// withoutStateSuffix changes a name that ends like the value of a released or revoked lock. Revoke would take a holder with such a name
+// for one that has finished.
+func withoutStateSuffix(name string) string {
+	if value := " " + name; transport.Unsuffixed(value) == value {
+		return name
+	}
+	open := strings.LastIndexByte(name, '(')
+	return name[:open] + "[" + name[open+1:len(name)-1] + "]"
+}
 
 // randomBytes has buffers for newValue. Without it, each call would allocate one, because io.Reader is an interface.
 var randomBytes = sync.Pool{New: func() any { return new([20]byte) }}

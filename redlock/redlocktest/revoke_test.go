@@ -128,8 +128,22 @@ func TestStatusAndRevokeRefuseBadInput(t *testing.T) {
 	testenv.ErrorIs(t, err, redlock.ErrInvalid)
 	testenv.ErrorIs(t, locks.Revoke(t.Context(), []redlock.Holder{{Owner: "web", Kind: redlock.HolderExclusive}}), redlock.ErrInvalid)
 	testenv.ErrorIs(t, locks.Revoke(t.Context(), nil, redlock.WithShared()), redlock.ErrInvalid)
-	for _, owner := range []string{"web (minimum hold)", "(minimum hold)", "web (revoked)"} {
-		_, err = locks.TryAcquire(t.Context(), "job", redlock.WithOwner(owner))
-		testenv.ErrorIs(t, err, redlock.ErrInvalid)
+}
+
+func TestRevokeDoesNotTakeAnOwnerForAState(t *testing.T) {
+	for owner, shown := range map[string]string{
+		"web (minimum hold)": "web [minimum hold]", "(minimum hold)": "[minimum hold]", "web (a) (revoked)": "web (a) [revoked]", "web (a)": "web (a)",
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			locks := redlocktest.New(t)
+			_, err := locks.TryAcquire(t.Context(), "job", redlock.WithOwner(owner))
+			testenv.NoError(t, err)
+			status, err := locks.Status(t.Context(), "job")
+			testenv.NoError(t, err)
+			if h := status.Holders[0]; h.Owner != shown || h.Finished || h.Revoked {
+				t.Errorf("the owner %q is shown as %v", owner, h)
+			}
+			testenv.ErrorIs(t, locks.Revoke(t.Context(), status.Holders, redlock.WithMaxWait(0)), redlock.ErrHeld)
+		})
 	}
 }
