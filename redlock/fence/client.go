@@ -12,6 +12,7 @@ import (
 	"strconv"
 
 	"github.com/quorumlock/quorumlock/redlock"
+	"github.com/quorumlock/quorumlock/redlock/internal/carried"
 )
 
 type tokenKey struct{}
@@ -31,9 +32,13 @@ func TokenFrom(ctx context.Context) (token redlock.Token, ok bool) {
 	return token, ok
 }
 
-// SetHeader sets the header with the token in a request.
+// SetHeader sets the header with the token in a request. If the request has the context of a shared lock with this token, SetHeader also
+// marks it as that of a reader, see [Handler].
 func SetHeader(req *http.Request, token redlock.Token) {
 	req.Header.Set(Header, strconv.FormatInt(token, 10))
+	if req.Context().Value(carried.SharedToken(token)) != nil {
+		req.Header.Set(sharedHeader, req.Header.Get(Header))
+	}
 }
 
 // A Transport sends each request with the token of its context, see [WithToken], or with the one that [SetHeader] has set. It does not
@@ -48,7 +53,8 @@ func (t *Transport) RoundTrip(req *http.Request) (*http.Response, error) {
 	if token, ok := TokenFrom(req.Context()); ok && len(req.Header.Values(Header)) == 0 {
 		SetHeader(sent, token)
 	}
-	if _, err := parse(sent.Header.Values(Header)); err != nil {
+	token, err := parse(sent.Header.Values(Header))
+	if err != nil {
 		if req.Body != nil {
 			req.Body.Close()
 		}
@@ -57,6 +63,7 @@ func (t *Transport) RoundTrip(req *http.Request) (*http.Response, error) {
 		}
 		return nil, err
 	}
+	SetHeader(sent, token) // the request may have got its context after its header
 	base := t.Base
 	if base == nil {
 		base = http.DefaultTransport

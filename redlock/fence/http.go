@@ -16,11 +16,17 @@ const Header = "Fencing-Token"
 // seenHeader has the largest token in a refusal, and Header the refused one. The response to HEAD has no body that could name them.
 const seenHeader = "Fencing-Token-Seen"
 
+// sharedHeader repeats the token if it is that of a shared lock.
+const sharedHeader = "Fencing-Token-Shared"
+
 // Handler checks the token of each request, and calls next if guards accepts it. This includes GET: a read needs a token too. It answers
 // other requests with [Error].
 //
-// Requests for the same resource take turns as in a [Guard]. GET, HEAD and OPTIONS with the same token run together, so next must not
-// change the resource for these methods. Any other request runs alone. If the context of a request ends while it waits, the status is 503.
+// Requests for the same resource take turns as in a [Guard]. If the context of a request ends while it waits, the status is 503.
+//
+// Each request runs alone, except for GET, HEAD and OPTIONS of readers that share a lock. These run together, so next must not change the
+// resource for them. A reader repeats its token in the header Fencing-Token-Shared. [Transport] and [SetHeader] do so if the request has
+// the context of the shared lock.
 //
 // A request that never ends blocks the others, so give the server a ReadTimeout and a WriteTimeout. The guard does not cover background
 // work that continues after next has returned. So put an [http.TimeoutHandler] around Handler, not inside it.
@@ -38,8 +44,7 @@ func Handler(guards *Guards, resource func(*http.Request) string, next http.Hand
 			return
 		}
 		token, _ := TokenFrom(req.Context())
-		read := req.Method == http.MethodGet || req.Method == http.MethodHead || req.Method == http.MethodOptions
-		err := guards.guard(name).run(req.Context(), access{token, read}, func() error { next.ServeHTTP(w, req); return nil })
+		err := guards.guard(name).run(req.Context(), access{token, onlyReads(req)}, func() error { next.ServeHTTP(w, req); return nil })
 		switch {
 		case errors.Is(err, ErrStale):
 			Error(w, err)
@@ -47,6 +52,13 @@ func Handler(guards *Guards, resource func(*http.Request) string, next http.Hand
 			Error(w, errNoTurn)
 		}
 	}))
+}
+
+// onlyReads reports whether a request with a valid token may run beside others. The method alone does not show that, because many
+// servers change data in a GET.
+func onlyReads(req *http.Request) bool {
+	safe := req.Method == http.MethodGet || req.Method == http.MethodHead || req.Method == http.MethodOptions
+	return safe && req.Header.Get(sharedHeader) == req.Header.Get(Header)
 }
 
 // Require calls next for requests with a token, and answers others with [Error]. next reads the token with [TokenFrom] and passes it to

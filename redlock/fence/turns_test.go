@@ -14,10 +14,12 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/fence"
 )
 
-// Each request takes 10 s. They arrive in this order, at once. A request with "!" is canceled after 1 s.
+// Each request takes 10 s. They arrive in this order, at once. A request with "!" is canceled after 1 s. One with "=" is not
+// from a shared lock.
 func TestHandlerGivesRequestsTheirTurns(t *testing.T) {
 	for claim, c := range map[string]struct{ requests, ends string }{
 		"reads with one token run together":          {"GET:33 HEAD:33 OPTIONS:33 GET:33", "10s 10s 10s 10s"},
+		"an exclusive holder's reads run alone":      {"GET=33 HEAD=33 GET:33 GET=33", "10s 20s 30s 40s"},
 		"other methods run alone":                    {"PUT:33 POST:33 DELETE:33 LOCK:33 GET:33", "10s 20s 30s 40s 50s"},
 		"later reads do not starve a write":          {"GET:33 PUT:33 GET:33 GET:33 PUT:33", "10s 20s 30s 30s 40s"},
 		"first readers of a token wait together":     {"GET:33 GET:34 GET:34 GET:34", "10s 20s 20s 20s"},
@@ -32,7 +34,10 @@ func TestHandlerGivesRequestsTheirTurns(t *testing.T) {
 			var all sync.WaitGroup
 			for i, text := range requests {
 				text, canceled := strings.CutSuffix(text, "!")
-				method, token, _ := strings.Cut(text, ":")
+				method, token, shared := strings.Cut(text, ":")
+				if !shared {
+					method, token, _ = strings.Cut(text, "=")
+				}
 				ctx, cancel := context.WithCancel(t.Context())
 				defer cancel()
 				if canceled {
@@ -40,6 +45,9 @@ func TestHandlerGivesRequestsTheirTurns(t *testing.T) {
 				}
 				req := request(token).WithContext(ctx)
 				req.Method = method
+				if shared {
+					req.Header.Set("Fencing-Token-Shared", token)
+				}
 				all.Go(func() {
 					resp := answer(h, req)
 					if ends[i] = time.Since(start).String(); resp.StatusCode != http.StatusOK {
