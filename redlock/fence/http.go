@@ -64,16 +64,17 @@ func onlyReads(req *http.Request) bool {
 // Require calls next for requests with a token, and answers others with [Error]. next reads the token with [TokenFrom] and passes it to
 // its store, which must check it. If the store returns [ErrStale], next passes that to [Error].
 //
-// Require sets Cache-Control: no-store. If a cache answered a read, the guard would not see its token.
+// Each response has Cache-Control: no-store, whatever next sets or deletes. If a cache answered a read, the guard would not see its token.
 func Require(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
-		w.Header().Set("Cache-Control", "no-store")
+		forbidCaching(w.Header())
+		defer forbidCaching(w.Header()) // next may return without writing
 		token, err := parse(req.Header.Values(Header))
 		if err != nil {
 			Error(w, err)
 			return
 		}
-		next.ServeHTTP(w, req.WithContext(WithToken(req.Context(), token)))
+		next.ServeHTTP(uncached{w}, req.WithContext(WithToken(req.Context(), token)))
 	})
 }
 
@@ -136,7 +137,7 @@ func Error(w http.ResponseWriter, err error) {
 	p.Title = http.StatusText(p.Status)
 	h.Del("Content-Length")
 	h.Set("Content-Type", problemType)
-	h.Set("Cache-Control", "no-store")
+	forbidCaching(h)
 	w.WriteHeader(p.Status)
 	json.NewEncoder(w).Encode(p) // fails only if the client is gone
 }

@@ -9,6 +9,7 @@ import (
 	"net/http/httptest"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/fence"
@@ -235,5 +236,48 @@ func TestRefusedKeepsTheBodyReadable(t *testing.T) {
 	}
 	if err := resp.Body.Close(); err != nil || !body.closed {
 		t.Errorf("closed: %v, %v", body.closed, err)
+	}
+}
+
+func TestNoResponseMayBeCached(t *testing.T) {
+	allow := func(w http.ResponseWriter) {
+		w.Header().Set("Cache-Control", "max-age=60")
+		w.Header().Set("CDN-Cache-Control", "max-age=60")
+	}
+	for name, next := range map[string]http.HandlerFunc{
+		"missing file": http.FileServer(http.Dir(t.TempDir())).ServeHTTP,
+		"no write":     func(w http.ResponseWriter, _ *http.Request) { allow(w) },
+		"write":        func(w http.ResponseWriter, _ *http.Request) { allow(w); io.WriteString(w, "paid") },
+		"copy":         func(w http.ResponseWriter, req *http.Request) { allow(w); io.CopyN(w, req.Body, 4) },
+		"flush":        func(w http.ResponseWriter, _ *http.Request) { allow(w); w.(http.Flusher).Flush() },
+	} {
+		for kind, h := range handlers(next) {
+			if got := answer(h, request("33")).Header; got.Get("Cache-Control") != "no-store" || got.Get("CDN-Cache-Control") != "" {
+				t.Errorf("%s, %s: %v", kind, name, got)
+			}
+		}
+	}
+}
+
+func TestNextCanControlItsConnection(t *testing.T) {
+	server := httptest.NewServer(fence.Require(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		deadlineErr := http.NewResponseController(w).SetWriteDeadline(time.Time{})
+		conn, _, err := w.(http.Hijacker).Hijack()
+		if err := errors.Join(deadlineErr, err); err != nil {
+			t.Error(err)
+			return
+		}
+		defer conn.Close()
+		io.WriteString(conn, "HTTP/1.1 204 No Content\r\n\r\n")
+	})))
+	defer server.Close()
+	req, err := http.NewRequestWithContext(bounded(t), http.MethodGet, server.URL, nil)
+	must(t, err)
+	fence.SetHeader(req, 33)
+	resp, err := server.Client().Do(req)
+	must(t, err)
+	defer resp.Body.Close()
+	if resp.StatusCode != http.StatusNoContent {
+		t.Errorf("got %s", resp.Status)
 	}
 }
