@@ -62,6 +62,7 @@ func TestMariaDB(t *testing.T) {
 	testAll(t,
 		setup{"read committed", "mysql", level + "'READ-COMMITTED'", table, false},
 		setup{"repeatable read", "mysql", level + "'REPEATABLE-READ'", table, true},
+		setup{"lax sql_mode", "mysql", server.DSN() + "?sql_mode=''", table, true},
 		setup{"found rows as text", "mysql", server.DSN() + "?clientFoundRows=true&interpolateParams=true", table, true})
 
 	t.Run("the statements of fence.SQL fail", func(t *testing.T) {

@@ -27,6 +27,9 @@ var claims = []struct {
 	{"a missing row is not a refusal", missingRow},
 	{"a write is not lost if its row comes too late", lateRow},
 	{"a NULL token refuses everything", nullToken},
+	{"a key of several rows is refused", repeatedKey},
+	{"a narrow column lets no stale token pass", narrowColumn},
+	{"a value cannot replace the token", markAmongColumns},
 	{"readers in transactions read together", readersInTransactions},
 	{"the first readers of a token all succeed", firstReaders},
 	{"a stale reader sees no later write", staleReader},
@@ -112,6 +115,56 @@ func nullToken(d database) {
 	_, err := d.get(d.db, 1, 33)
 	testenv.ErrorContains(d, err, "NULL")
 	testenv.ErrorContains(d, d.set(d.db, 1, 33, "sent"), "NULL")
+}
+
+func repeatedKey(d database) {
+	d.exec(`DROP TABLE invoice`)
+	d.exec(`CREATE TABLE invoice (id BIGINT, state TEXT, total BIGINT, token BIGINT)`)
+	d.exec(`INSERT INTO invoice VALUES (1, 'open', 10, 33), (1, 'open', 10, 33), (2, 'open', 20, 0), (2, 'open', 20, 0)`)
+	d.exec(`INSERT INTO invoice VALUES (3, 'open', 30, 0)`)
+	for id := 1; id <= 2; id++ {
+		_, err := d.get(d.db, id, 33)
+		for _, err := range []error{err, d.set(d.db, id, 33, "sent"), d.guard.GetForUpdate(d.ctx, d.db, id, 33, new(string), new(int))} {
+			testenv.ErrorContains(d, err, "2 rows have this key, but the column id must be unique")
+		}
+	}
+	must(d, d.set(d.db, 3, 33, "sent"))
+	d.wantTable("open/10/33 open/10/33 open/20/0 open/20/0 sent/3/33")
+}
+
+func narrowColumn(d database) {
+	const token = 1796131690326815
+	narrow := map[string]map[string]string{ // the types of each database that cannot hold the token, and what the error says
+		"postgres": {"INT": "out of range", "REAL": "must be a BIGINT", "DECIMAL(10)": "overflow", "VARCHAR(10)": "too long"},
+		"mysql":    {"INT": "column", "FLOAT": "must be a BIGINT", "DECIMAL(10)": "column", "VARCHAR(10)": "column"},
+	}[d.driver]
+	for _, kind := range []string{"INT", "REAL", "FLOAT", "DOUBLE PRECISION", "DECIMAL(10)", "VARCHAR(10)"} {
+		cause, isNarrow := narrow[kind]
+		d.exec(`DROP TABLE invoice`)
+		d.exec(`CREATE TABLE invoice (id BIGINT PRIMARY KEY, state TEXT, total BIGINT, token ` + kind + `)`)
+		d.exec(`INSERT INTO invoice VALUES (1, 'open', 10, '0')`)
+		later, stale := d.set(d.db, 1, token+1, "sent"), d.set(d.db, 1, token, "paid")
+		if !isNarrow {
+			must(d, later)
+			d.wantStale(stale, token, token+1)
+			d.wantState(d.db, 1, token+1, "sent")
+			continue
+		}
+		_, err := d.get(d.db, 1, token+1)
+		for _, err := range []error{later, stale, err} {
+			testenv.ErrorContains(d, err, cause)
+		}
+		must(d, d.db.QueryRowContext(d.ctx, `SELECT id FROM invoice WHERE state = 'open'`).Scan(new(int)))
+	}
+}
+
+func markAmongColumns(d database) {
+	table := fence.SQL{Table: "invoice", Key: "id", Mark: "token", Columns: []string{"TOKEN"}}
+	set := table.Set
+	if d.driver == "mysql" {
+		set = fence.MySQL(table).Set
+	}
+	testenv.ErrorIs(d, set(d.ctx, d.db, 1, 33, 0), redlock.ErrInvalid)
 }
 
 // One goroutine has all transactions open, so a reader that waited for another would never end. They read in opposite orders.

@@ -84,8 +84,6 @@ func ExampleSQL() {
 	ctx := context.Background() // l.Context(), which ends with the lease
 
 	table := fence.SQL{Table: "account", Key: "id", Mark: "token", Columns: []string{"total"}}
-	fmt.Println(table.ReadStatement())
-	fmt.Println(table.WriteStatement())
 
 	deposit := func(token redlock.Token, pause func()) error {
 		var total int
@@ -99,8 +97,6 @@ func ExampleSQL() {
 		fmt.Println("B:", deposit(34, func() {}))
 	}))
 	// Output:
-	// UPDATE account SET token = CASE WHEN id = $1 THEN $2 ELSE token END WHERE id = $1 AND token <= $2 RETURNING total
-	// UPDATE account SET token = CASE WHEN id = $1 THEN $2 ELSE token END, total = $3 WHERE id = $1 AND token <= $2
 	// B: <nil>
 	// A: fence: stale fencing token: 33 is below 34
 }

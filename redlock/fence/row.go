@@ -1,10 +1,13 @@
 package fence
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"errors"
 	"fmt"
+	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/quorumlock/quorumlock/redlock"
@@ -27,6 +30,9 @@ func (r row) do(op string, values []any, operation func() error) error {
 	if len(values) != len(s.Columns) {
 		return invalid("%d values for the columns %q", len(values), s.Columns)
 	}
+	if op == "write" && slices.ContainsFunc(s.Columns, func(column string) bool { return strings.EqualFold(column, s.Mark) }) {
+		return invalid("the mark %s is among the columns, so a value would replace the token", s.Mark)
+	}
 	if err := check(r.token); err != nil {
 		return err
 	}
@@ -39,32 +45,58 @@ func (r row) do(op string, values []any, operation func() error) error {
 
 var errNewToken = errors.New("the row has a smaller token")
 
-// read selects the token of the row, and its columns unless dest is nil. It fills dest only if the row has this token. Otherwise it returns
-// a *StaleError or errNewToken. The statement ends with tail, which begins with the placeholder of the key.
-func (r row) read(ctx context.Context, tail string, dest []any) error {
-	s := r.table
-	columns := append([]string{s.Mark}, s.Columns[:len(dest)]...)
-	query := fmt.Sprintf("SELECT %s FROM %s WHERE %s = %s", strings.Join(columns, ", "), s.Table, s.Key, tail)
-	err := r.db.QueryRowContext(ctx, query, r.key).Scan(append([]any{wantToken(r.token)}, dest...)...)
-	if stale, ok := errors.AsType[*StaleError](err); ok {
-		return stale // without the text that Scan adds
-	}
-	return err
+func (r row) narrowMark() error {
+	return fmt.Errorf("the column %s cannot hold the token %d, and must be a BIGINT", r.table.Mark, r.token)
 }
 
-// A wantToken scans the first column, and fails unless it has this token. Scan stops there, so no value of another holder reaches the caller.
-type wantToken redlock.Token
+// read selects the token of the row, and its columns unless dest is nil. It fills dest only if one row has the key, and that row has this
+// token. For another token, it returns a *StaleError or errNewToken. Each SELECT ends with tail, which begins with the placeholder of the key.
+func (r row) read(ctx context.Context, tail string, dest []any) error {
+	s := r.table
+	from := fmt.Sprintf("FROM %s WHERE %s = %s", s.Table, s.Key, tail)
+	columns := append([]string{"(SELECT count(*) " + from + ")", s.Mark}, s.Columns[:len(dest)]...)
+	keys := []any{r.key}
+	if strings.HasPrefix(tail, "?") { // each ? takes its own argument
+		keys = append(keys, r.key)
+	}
+	var refusal error
+	checks := []any{columnCheck{r.checkCount, &refusal}, columnCheck{r.checkMark, &refusal}}
+	err := r.db.QueryRowContext(ctx, "SELECT "+strings.Join(columns, ", ")+" "+from, keys...).Scan(append(checks, dest...)...)
+	return cmp.Or(refusal, err) // without the text that Scan adds
+}
 
-func (want wantToken) Scan(column any) error {
+// A columnCheck scans a column by checking it. Scan stops at a refusal, so no value of another holder reaches the caller.
+type columnCheck struct {
+	check   func(column any) error
+	refusal *error
+}
+
+func (c columnCheck) Scan(column any) error {
+	*c.refusal = c.check(column)
+	return *c.refusal
+}
+
+func (r row) checkCount(column any) error {
+	var count sql.NullInt64
+	if err := count.Scan(column); err != nil || count.Int64 <= 1 {
+		return err
+	}
+	return fmt.Errorf("%d rows have this key, but the column %s must be unique", count.Int64, r.table.Key)
+}
+
+func (r row) checkMark(column any) error {
+	if double, ok := column.(float64); ok { // it holds each token, but Scan would parse its text with an exponent
+		column = strconv.FormatFloat(double, 'f', -1, 64)
+	}
 	var seen sql.NullInt64
 	switch err := seen.Scan(column); {
 	case err != nil:
-		return err
+		return fmt.Errorf("%w: %w", r.narrowMark(), err)
 	case !seen.Valid:
 		return errors.New("the token is NULL")
-	case seen.Int64 > int64(want):
-		return &StaleError{Token: redlock.Token(want), Seen: seen.Int64}
-	case seen.Int64 < int64(want):
+	case seen.Int64 > r.token:
+		return &StaleError{Token: r.token, Seen: seen.Int64}
+	case seen.Int64 < r.token:
 		return errNewToken
 	}
 	return nil

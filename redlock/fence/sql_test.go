@@ -17,9 +17,10 @@ import (
 var invoices = fence.SQL{Table: "invoice", Key: "id", Mark: "token", Columns: []string{"state", "total"}}
 
 func TestStatementsTakeTheKeyThenTheTokenThenTheValues(t *testing.T) {
+	const fit = " AND (SELECT count(*) FROM invoice WHERE id = $1) = 1 AND CAST(COALESCE('16777217', token) AS BIGINT) = 16777217"
 	for got, want := range map[string]string{
-		invoices.ReadStatement():  "UPDATE invoice SET token = CASE WHEN id = $1 THEN $2 ELSE token END WHERE id = $1 AND token <= $2 RETURNING state, total",
-		invoices.WriteStatement(): "UPDATE invoice SET token = CASE WHEN id = $1 THEN $2 ELSE token END, state = $3, total = $4 WHERE id = $1 AND token <= $2",
+		invoices.ReadStatement():  "UPDATE invoice SET token = CASE WHEN id = $1 THEN $2 ELSE token END WHERE id = $1 AND token <= $2" + fit + " RETURNING state, total",
+		invoices.WriteStatement(): "UPDATE invoice SET token = CASE WHEN id = $1 THEN $2 ELSE token END, state = $3, total = $4 WHERE id = $1 AND token <= $2" + fit,
 	} {
 		if got != want {
 			t.Errorf("got  %s\nwant %s", got, want)
