@@ -8,13 +8,21 @@ import (
 
 // arguments is a [Request] as scripts/batch.lua takes it.
 type arguments struct {
-	key         string     // of the lock, or of the slot that stands for it
-	counterKey  string     // if the request has a token
-	waitersKey  string     // if it has none; an acquire keeps it for its release
-	furtherKeys []any      // nil for an ordinary lock
-	action      string     // without the fields that depend on the batch
-	lifetimes   *lifetimes // if the request has a token
-	boxed       boxed
+	key        string     // of the lock, or of the slot that stands for it
+	counterKey string     // if the request has a token
+	waitersKey string     // if it has none; an acquire keeps it for its release
+	kindKeys   *[]any     // nil for an ordinary lock; with a slice, a Request would not be comparable
+	action     string     // without the fields that depend on the batch
+	lifetimes  *lifetimes // if the request has a token
+	boxed      boxed
+}
+
+// furtherKeys returns the keys that the request needs beyond its first two.
+func (a *arguments) furtherKeys() []any {
+	if a.kindKeys == nil {
+		return nil
+	}
+	return *a.kindKeys
 }
 
 // boxed has the strings of a request in interfaces. Each needs an allocation, so all masters share them.
@@ -52,7 +60,7 @@ func (m *Masters) prepare(r *Request) {
 	}
 	kind := r.kindInScript()
 	if r.key = r.Name; kind != (Kind{}) {
-		r.furtherKeys = r.Kind.keys(r.Name)
+		r.kindKeys = new(r.Kind.keys(r.Name))
 	} else if r.Slot > 0 {
 		r.key = SlotKey(r.Name, int(r.Slot))
 		r.counterKey = CounterKey(r.key)
@@ -162,7 +170,7 @@ func scriptCommand(batch []Call, text bool) []any {
 	for i := range batch {
 		r := batch[i].Request
 		args = append(args, r.boxed.value, r.actionIn(common, keysBefore))
-		keysBefore += len(r.furtherKeys)
+		keysBefore += len(r.furtherKeys())
 	}
 	if slices.ContainsFunc(batch, needsTime) {
 		args = append(args, common.ttlDigits, common.retentionDigits, footerFor(batch))
@@ -175,7 +183,7 @@ func appendKeys(args []any, batch []Call) []any {
 		args = append(args, batch[i].boxed.key, batch[i].boxed.secondKey)
 	}
 	for i := range batch {
-		args = append(args, batch[i].furtherKeys...)
+		args = append(args, batch[i].furtherKeys()...)
 	}
 	return args
 }
@@ -196,7 +204,7 @@ func (r *Request) actionIn(common *lifetimes, keysBefore int) any {
 	if r.lifetimes != nil && *r.lifetimes != *common {
 		more = " lease=" + milliseconds(r.lifetimes.ttl) + " retention=" + milliseconds(r.lifetimes.retention)
 	}
-	if r.furtherKeys != nil {
+	if r.kindKeys != nil {
 		more += " keys=" + strconv.Itoa(keysBefore+1)
 	}
 	if more == "" {
