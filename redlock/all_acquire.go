@@ -27,8 +27,9 @@ type setAcquisition struct {
 	waiting  *lockContext    // ends with the caller's context, or with a kept lock
 	parent   context.Context // carries the kept locks
 	kept     Locks
-	missing  []part // the names after those of kept
-	credit   int    // how many attempts may still be wasted
+	granted  []*Lock // those of kept that are not further handles of an outer lock
+	missing  []part  // the names after those of kept
+	credit   int     // how many attempts may still be wasted
 }
 
 // A part is one name of a set.
@@ -69,6 +70,11 @@ func (c *Client) acquireSet(ctx context.Context, names []string, s *settings) (a
 			return nil, err
 		}
 	}
+	if s.minHold > 0 {
+		if err := placeHolds(ctx, set.granted); err != nil {
+			return nil, err
+		}
+	}
 	all = &Locks{locks: set.kept.locks}
 	all.bind(set.parent)
 	return all, nil
@@ -88,14 +94,15 @@ func (set *setAcquisition) advance() error {
 // tryMany makes one attempt for each of the first missing names, until one is refused. It reports whether it has kept all of them.
 func (set *setAcquisition) tryMany(parts []part) bool {
 	before, tried, firstRefused := len(set.kept.locks), 0, len(parts)
-	set.core.overlap(set.settings, set.settings.masterTimeout, len(parts), func(i int, yield func()) {
+	limit := func(int) int { return set.core.overlapLimit(set.settings, set.settings.masterTimeout) }
+	overlapCalls(len(parts), limit, func(i int, yield func()) {
 		if i > firstRefused {
 			return
 		}
 		tried++
 		ctx, cancel := context.WithCancelCause(set.waiting)
 		defer cancel(nil)
-		call := &overlapContext{ctx, func() {
+		call := &overlapContext{Context: ctx, yield: func() {
 			if yield(); i > firstRefused {
 				cancel(errEarlierName)
 			}
@@ -123,6 +130,9 @@ func (set *setAcquisition) keep() {
 	for len(set.missing) > 0 && set.missing[0].lock != nil {
 		p := &set.missing[0]
 		set.kept.locks, set.missing = append(set.kept.locks, p.lock), set.missing[1:]
+		if !p.reentered {
+			set.granted = append(set.granted, p.lock)
+		}
 		set.credit += creditPerName
 		p.lock.parent = set.parent
 		set.parent = withGrant(set.parent, p.lock.grant)

@@ -14,7 +14,8 @@ const (
 	// maxCatchUpPause is the longest pause between two repetitions of a release.
 	maxCatchUpPause = time.Second
 
-	// maxCatchUps bounds the releases that wait for one master. The keys of other locks expire.
+	// maxCatchUps bounds the releases that wait for one master. The keys of other locks expire. A release that no quorum has
+	// answered always waits: the client gets no new locks without a quorum, so the locks in use bound these.
 	maxCatchUps = 1024
 
 	// maxRequestAge is how long a request may be on its way: the maximum segment lifetime of TCP.
@@ -37,6 +38,7 @@ type missedRelease struct {
 	kind        transport.Kind
 	settings    *settings
 	holdEnd     time.Duration // of the minimum hold, on the boot-time clock
+	blocking    bool          // the keys may keep other clients from the lock
 	since       clock.Reading
 	due         time.Duration // the age at which run repeats it again; it doubles after each reply
 
@@ -58,7 +60,7 @@ func (c *catchUp) add(m missedRelease) {
 		known.late = known.late || m.late
 		return
 	}
-	if c.core.closed() || !c.makeRoom() {
+	if c.core.closed() || !c.makeRoom() && !m.blocking {
 		return
 	}
 	if len(c.waiting) == 0 {
@@ -70,7 +72,7 @@ func (c *catchUp) add(m missedRelease) {
 
 // makeRoom reports whether another release can wait. It is more urgent than the oldest one if the master has confirmed that one.
 func (c *catchUp) makeRoom() bool {
-	if len(c.waiting) == maxCatchUps && c.waiting[0].confirmed {
+	if len(c.waiting) >= maxCatchUps && c.waiting[0].confirmed {
 		delete(c.byValue, c.waiting[0].value)
 		c.waiting = slices.Delete(c.waiting, 0, 1)
 	}

@@ -90,7 +90,7 @@ func (c *contest) nextMove(r *round, asked int) vote.Move {
 		Value:         r.Value,
 		AttemptRounds: asked,
 		ContestRounds: c.rounds,
-		Slow:          now.Since(r.claim.start) > c.settings.ttl/4,
+		Slow:          now.Since(r.claim.start) > c.settings.firstLease/4,
 		Overdue:       c.overdue(),
 		Rivals:        c.rivals,
 	})

@@ -1,6 +1,7 @@
 package redlock
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -84,6 +85,13 @@ func (s *lease) noteFailedExtension(err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.extendError = err
+}
+
+// lastFailure returns the error of the last extension if that has failed. Otherwise it returns err.
+func (s *lease) lastFailure(err error) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return cmp.Or(s.extendError, err)
 }
 
 // end ends the lease and all its contexts. Only the first call sets the reason; every call returns it. When any call returns, the contexts

@@ -9,11 +9,12 @@ import (
 // maxOverlap bounds the calls that overlap, and so their goroutines.
 const maxOverlap = 256
 
-// overlap runs call for 0 to n-1, so that the calls share their round trips. A call that has sent a request yields to the next one, and
+// overlapCalls runs call for 0 to n-1, so that the calls share their round trips. A call that has sent a request yields to the next one, and
 // waits for the replies when it is resumed. It must not wait for another caller, because that one may have yielded.
 //
 // The calls are coroutines, so only one runs at a time. Requests leave in order, callbacks need no mutex, and a panic reaches the caller.
-func (c *core) overlap(s *settings, timeout time.Duration, n int, call func(i int, yield func())) {
+// limit returns how many calls may overlap when call i is the next one.
+func overlapCalls(n int, limit func(i int) int, call func(i int, yield func())) {
 	var running []coroutine
 	defer func() {
 		for _, co := range running { // after a panic, the other calls run to their end
@@ -22,7 +23,7 @@ func (c *core) overlap(s *settings, timeout time.Duration, n int, call func(i in
 	}()
 	for i := 0; i < n || len(running) > 0; {
 		var co coroutine
-		if i < n && len(running) < c.overlapLimit(s, timeout) {
+		if i < n && len(running) < limit(i) {
 			co = newCoroutine(i, call)
 			i++
 		} else {
@@ -59,11 +60,22 @@ func newCoroutine(i int, call func(i int, yield func())) (co coroutine) {
 type overlapContext struct {
 	context.Context
 	yield func()
+	alone func(rest func(context.Context) error) // see continueAlone; nil if the call never needs it
 }
 
-// letOthersSend belongs between a request and the wait for its replies. It does nothing outside of overlap.
+// letOthersSend belongs between a request and the wait for its replies. It does nothing outside of overlapCalls.
 func letOthersSend(ctx context.Context) {
 	if call, ok := ctx.(*overlapContext); ok {
 		call.yield()
 	}
+}
+
+// continueAlone runs the rest of a call that pauses or retries, which would delay all other coroutines. Inside of overlapCalls, the rest gets its
+// own goroutine, and its result replaces that of the call. So the call must return the result of continueAlone.
+func continueAlone(ctx context.Context, rest func(context.Context) error) error {
+	if call, ok := ctx.(*overlapContext); ok {
+		call.alone(rest)
+		return nil
+	}
+	return rest(ctx)
 }

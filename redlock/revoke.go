@@ -19,6 +19,9 @@ import (
 // has released it, or until its lease would have ended. So Revoke never allows two holders, and cannot hurry a holder that is paused or dead.
 // A holder that has finished ([Holder.Finished]) loses its minimum hold at once. Any other loses it with its release.
 //
+// If you know that a holder is dead, set its Finished yourself. Revoke then ends its lease and its minimum hold at once. That is your risk:
+// if the holder still works, the next one works beside it. The lease of a reader cannot be ended in this way.
+//
 // Revoke returns nil once a quorum of masters has nothing left of the holders. A waiter may have the lock by then. Otherwise the error
 // matches
 //
