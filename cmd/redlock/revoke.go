@@ -21,6 +21,7 @@ type revoker struct {
 	token         redlock.Token
 	slot          int
 	all, finished bool
+	dead          bool
 	wait          waitLimit
 	cobra         *cobra.Command
 }
@@ -36,6 +37,10 @@ The holder loses the lock at its next extension, and redlock run then ends its c
 until the holder has released it, or until its lease would have ended. The minimum hold of a command that has finished
 ends at once. Never DEL the key instead: the holder would work on beside the next one.
 
+A holder that has died keeps the lock until its lease and its minimum hold have ended. If you know that its process and
+its job have ended, --dead-at-my-risk ends both at once. If you are wrong, two jobs run side by side. The flag does not
+shorten the lease of a reader.
+
 If the lock has several holders, choose with --owner, --token or --slot, or give --all. Give the --token from redlock status
 to be sure of the holder that you have seen there.
 
@@ -46,6 +51,7 @@ Exit status: 0 if the holders are gone, or if none was found. Otherwise:
    75  a revoked holder still blocks the lock after --wait; with --finished, the holder has not finished`,
 		Example: `  redlock revoke nightly-report
   redlock revoke nightly-report --finished    # end a minimum hold, but never a running job
+  redlock revoke nightly-report --token 1796131690326815 --dead-at-my-risk    # its machine is off
   redlock revoke export --slot 2
   redlock revoke catalog --all --wait forever`,
 		Args: oneLock,
@@ -57,6 +63,7 @@ Exit status: 0 if the holders are gone, or if none was found. Otherwise:
 	f.IntVar(&r.slot, "slot", 0, "only the holders of slot `N`")
 	f.BoolVar(&r.all, "all", false, "revoke all holders that match, even if they are several")
 	f.BoolVar(&r.finished, "finished", false, "only holders that have finished, and have left a minimum hold")
+	f.BoolVar(&r.dead, "dead-at-my-risk", false, "end the lease and the minimum hold at once; if the holder still works, two jobs run side by side")
 	f.Var(&r.wait, "wait", "how long to wait until the holders are gone; 0 not to wait, or forever")
 	r.masters.addTo(r.cobra)
 	return r.cobra
@@ -71,6 +78,8 @@ func (r *revoker) run(key string) error {
 		return fmt.Errorf("--token %d is not positive", r.token)
 	case given("owner") && r.owner == "":
 		return errors.New("--owner is empty")
+	case r.dead && r.finished:
+		return errors.New("--dead-at-my-risk cannot have --finished, which never ends a running job")
 	case slot > 0:
 		return fmt.Errorf("%q is the key of a slot; give the lock's name %q with --slot %d", key, name, slot)
 	}
@@ -94,7 +103,10 @@ func (r *revoker) run(key string) error {
 		fmt.Fprintf(out, "%s: nothing to revoke: %v\n", asText(name), status)
 		return nil
 	}
-	announceRevocation(out, name, holders)
+	r.announce(out, name, holders)
+	for i, h := range holders {
+		holders[i].Finished = h.Finished || r.endsAtOnce(h)
+	}
 	switch err := locks.Revoke(ctx, holders, redlock.WithMaxWait(time.Duration(r.wait))); {
 	case ctx.Err() != nil:
 		return context.Cause(ctx)
@@ -102,7 +114,7 @@ func (r *revoker) run(key string) error {
 		return exitError{exitNoQuorum, plainError(err, "the holder may or may not lose the lock; run redlock revoke again when more masters answer")}
 	case errors.Is(err, redlock.ErrHeld):
 		return exitError{exitNotGranted, plainError(err, "do not DEL the key while the holder may still work; "+
-			"if its process and its job have ended for certain, see \"If you cannot wait\" in docs/stuck.md")}
+			"if its process and its job have ended for certain, add --dead-at-my-risk; see \"If you cannot wait\" in docs/stuck.md")}
 	case err != nil:
 		return err
 	}
@@ -143,11 +155,14 @@ func (r *revoker) names(h redlock.Holder) bool {
 	return (r.owner == "" || h.Owner == r.owner) && (r.token == 0 || h.Token == r.token) && (anySlot || h.Slot == r.slot)
 }
 
-// announceRevocation says how long the wait may be.
-func announceRevocation(w io.Writer, name string, holders []redlock.Holder) {
+// endsAtOnce reports whether the operator's word replaces the release of a holder.
+func (r *revoker) endsAtOnce(h redlock.Holder) bool { return r.dead && h.Kind != redlock.HolderReader }
+
+// announce says how long the wait may be.
+func (r *revoker) announce(w io.Writer, name string, holders []redlock.Holder) {
 	for _, h := range holders {
 		fmt.Fprintf(w, "%s: revoking %v, token %s", asText(name), h, formatToken(h.Token))
-		if !h.Finished && leftMS(h.Left) != nil {
+		if !h.Finished && !r.endsAtOnce(h) && leftMS(h.Left) != nil {
 			fmt.Fprintf(w, "; it lets go with its release, or in %s", formatLeft(h.Left))
 		}
 		fmt.Fprintln(w)
