@@ -43,6 +43,7 @@ func (r *runner) supervise(locks *redlock.Client, l *redlock.Lock, signals <-cha
 		l.CancelMinHold()
 		return 0, startError(r.args[0], err)
 	}
+	r.jobStarted = true
 	for ending := false; ; {
 		wake, stop := context.Background(), func() {}
 		switch left := end.left(); {
