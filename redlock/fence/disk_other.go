@@ -12,6 +12,10 @@ import (
 // Windows renames a file through a handle, so two renames of the same name can both succeed. The token could then go back.
 var errPlatform = fmt.Errorf("%w: the guard for files needs Unix", errors.ErrUnsupported)
 
-const openOnlyFolder = os.O_RDONLY
+const openOnlyFolder, openOnlyFile = os.O_RDONLY, os.O_WRONLY
 
-func copyPermissions(*os.File, fs.FileInfo) error { return errPlatform }
+func owner(fs.FileInfo) int          { return -1 }
+func hasOtherNames(fs.FileInfo) bool { return false }
+func touch(string)                   {}
+
+func copyPermissions(*os.File, string, fs.FileMode) error { return errPlatform }

@@ -11,17 +11,39 @@ import (
 // errPlatform is nil where File works.
 var errPlatform error
 
-const openOnlyFolder = os.O_RDONLY | syscall.O_DIRECTORY | syscall.O_NOFOLLOW
+const (
+	openOnlyFolder = os.O_RDONLY | syscall.O_DIRECTORY | syscall.O_NOFOLLOW
+	openOnlyFile   = os.O_WRONLY | syscall.O_NOFOLLOW | syscall.O_NONBLOCK
+)
 
-// copyPermissions gives a file the permissions of another, and its owner and group as far as this process may.
-func copyPermissions(file *os.File, like fs.FileInfo) error {
-	mode := like.Mode().Perm()
-	if like.IsDir() {
-		mode |= like.Mode() & fs.ModeSetgid // new files get the group of the folder
+func stat(info fs.FileInfo) *syscall.Stat_t { return info.Sys().(*syscall.Stat_t) }
+
+func owner(info fs.FileInfo) int { return int(stat(info).Uid) }
+
+func hasOtherNames(info fs.FileInfo) bool { return stat(info).Nlink > 1 }
+
+// copyPermissions gives a file the permissions of another, and its owner and group as far as this process may. It copies only these bits of
+// the mode.
+func copyPermissions(file *os.File, like string, bits fs.FileMode) error {
+	model, err := os.Stat(like)
+	if err != nil {
+		return err
 	}
-	stat := like.Sys().(*syscall.Stat_t)
-	if file.Chown(int(stat.Uid), int(stat.Gid)) != nil && file.Chown(-1, int(stat.Gid)) != nil {
-		mode = mode&^0o070 | mode&0o007<<3 // the file has another group, which must get no more than all users
+	mode, from := model.Mode()&bits, stat(model)
+	if file.Chown(int(from.Uid), int(from.Gid)) != nil {
+		file.Chown(-1, int(from.Gid))
+	}
+	info, err := file.Stat()
+	if err != nil {
+		return err
+	}
+	// With a list, the bits of the group are only a limit for its entries. A folder of the guard can do without the list.
+	hasACL, err := copyACL(file, like, from, stat(info))
+	if err != nil && !info.IsDir() {
+		return err
+	}
+	if err != nil || !hasACL && stat(info).Gid != from.Gid {
+		mode = mode&^0o070 | mode&0o007<<3 // this group must get no more than all users
 	}
 	return file.Chmod(mode)
 }

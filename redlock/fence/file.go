@@ -18,11 +18,13 @@ import (
 // later holder's data when it continues.
 //
 // The guard keeps the largest token in a folder beside the file: .report.csv.fence for report.csv. Move, restore and delete the two
-// together. If the record in that folder is damaged, all operations fail. Each user of the guard, even one that only reads, must be able
-// to write to the folder of the file. The guard trusts all users who can.
+// together. If the record in that folder is damaged, all operations fail. Each operation renews the times of the record, so a cleaner of
+// old files leaves it alone while it is in use. Each user of the guard, even one that only reads, must be able to write to the folder of
+// the file. The guard trusts all users who can. In a sticky folder such as /tmp, the guard is for the owner of the file and for root.
 //
-// The guard follows symbolic links. A write keeps the permissions of the file, and its owner and group if the process may set them. It does
-// not keep hard links, access control lists or extended attributes.
+// The guard follows symbolic links. A write keeps the permissions of the file, and its owner and group if the process may set them. On
+// Linux, it keeps the access control list; on other systems, do not guard a file that has one. It does not keep hard links or other
+// extended attributes.
 //
 // # File systems
 //
@@ -55,6 +57,7 @@ func (f *File) Read(token redlock.Token) ([]byte, error) {
 func (f *File) Open(token redlock.Token) (*os.File, error) {
 	r, err := f.record(token)
 	if err == nil {
+		r.leaveOpen()
 		err = r.admit(token)
 	}
 	if err != nil {

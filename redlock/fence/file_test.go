@@ -13,6 +13,7 @@ import (
 	"syscall"
 	"testing"
 	"testing/iotest"
+	"time"
 
 	"github.com/quorumlock/quorumlock/internal/testenv"
 	"github.com/quorumlock/quorumlock/redlock"
@@ -137,5 +138,24 @@ func TestFileRefusesEveryTokenIfItsRecordIsDamaged(t *testing.T) {
 		testenv.ErrorContains(t, err, "damaged")
 		testenv.ErrorContains(t, file.Write(34, nil), "damaged")
 		wantContents(t, "report", "old")
+	}
+}
+
+func TestRecordInUseLooksNeitherOldNorEmpty(t *testing.T) {
+	file := report(t)
+	must(t, os.Truncate(".report.fence/token/33", 0)) // as earlier releases leave it
+	old := time.Now().AddDate(-1, 0, 0)
+	each := func(do func(path string, info fs.FileInfo)) {
+		must(t, filepath.Walk(".report.fence", func(path string, info fs.FileInfo, err error) error { do(path, info); return err }))
+	}
+	for _, token := range []redlock.Token{33, 34} {
+		each(func(path string, _ fs.FileInfo) { must(t, os.Chtimes(path, old, old)) })
+		_, err := file.Read(token)
+		must(t, err)
+		each(func(path string, info fs.FileInfo) {
+			if info.ModTime().Before(old.AddDate(0, 6, 0)) || !info.IsDir() && info.Size() == 0 {
+				t.Errorf("after token %d, %s has %d bytes of %v", token, path, info.Size(), info.ModTime())
+			}
+		})
 	}
 }

@@ -16,7 +16,7 @@ import (
 
 // A record is the folder in which a File keeps its state:
 //
-//	token/34           an empty file, whose name is the largest token
+//	token/34           a file whose name is the largest token
 //	34.draft-RANDOM    the contents of a write with token 34 that has not ended
 //
 // Each operation raises the token by a rename, which fails if another process was faster. It then deletes the drafts of smaller tokens.
@@ -28,6 +28,7 @@ type record struct {
 	disk   disk
 	file   string // the guarded file, without symbolic links
 	folder string
+	isNew  bool // this operation has found no record
 }
 
 const draftInfix = ".draft-"
@@ -52,12 +53,13 @@ func openRecord(d disk, path string) (record, error) {
 	if err != nil {
 		return record{}, err
 	}
-	r := record{d, file, filepath.Join(filepath.Dir(file), "."+filepath.Base(file)+".fence")}
-	if !r.exists() {
+	r := record{disk: d, file: file, folder: filepath.Join(filepath.Dir(file), "."+filepath.Base(file)+".fence")}
+	if r.isNew = !r.exists(); r.isNew {
 		if err := r.create(); err != nil && !r.exists() { // another process may have been faster
 			return record{}, err
 		}
 	}
+	r.handOver()
 	return r, nil
 }
 
@@ -68,6 +70,9 @@ func (r record) exists() bool {
 
 // create moves a complete token folder into place. That fails if there is one, so a slow process cannot bring the token 0 back.
 func (r record) create() error {
+	if err := r.checkCreator(); err != nil {
+		return err
+	}
 	if err := r.mkdir(r.folder); err != nil && !errors.Is(err, fs.ErrExist) {
 		return err
 	}
@@ -88,14 +93,10 @@ func (r record) create() error {
 
 // mkdir creates a folder for all users who can replace the file, whichever of them comes first.
 func (r record) mkdir(path string) error {
-	parent, err := os.Stat(r.parent())
-	if err != nil {
-		return err
-	}
 	if err := r.disk.Mkdir(path); err != nil {
 		return err
 	}
-	if parent.Mode()&fs.ModeSticky != 0 { // as in /tmp, where users cannot replace each other's files
+	if r.parentIsSticky() { // see handOver
 		return nil
 	}
 	folder, err := r.disk.OpenFile(path, openOnlyFolder, 0)
@@ -103,7 +104,7 @@ func (r record) mkdir(path string) error {
 		return err
 	}
 	defer folder.Close()
-	return copyPermissions(folder, parent)
+	return copyPermissions(folder, r.parent(), fs.ModePerm|fs.ModeSetgid) // new files get the group of the folder
 }
 
 // seen returns the largest token.
@@ -142,11 +143,29 @@ func (r record) admit(token redlock.Token) error {
 	if err := r.raise(token); err != nil {
 		return err
 	}
+	r.refresh(token)
 	// These steps are needed even if another process has raised the token, because it may have been stopped right after that.
 	if err := r.sync(r.tokenFolder()); err != nil {
 		return err
 	}
 	return r.deleteDraftsBelow(token)
+}
+
+// refresh shows cleaners, which delete old or empty files, that the record is in use. A rename alone keeps the times of a file. The
+// operation does not depend on any of this, so errors do not count.
+func (r record) refresh(token redlock.Token) {
+	if file, err := os.OpenFile(r.tokenFile(token), openOnlyFile, 0); err == nil {
+		defer file.Close()
+		if info, err := file.Stat(); err == nil && info.Mode().IsRegular() && !hasOtherNames(info) {
+			copyPermissions(file, r.tokenFolder(), 0o666) // so that each user of the record can refresh it
+			if info.Size() == 0 {
+				file.WriteString("The name of this file is the largest fencing token.\n")
+			}
+		}
+	}
+	for _, path := range []string{r.tokenFile(token), r.tokenFolder(), r.folder} {
+		touch(path)
+	}
 }
 
 // raise makes the token the largest one. It repeats only if another process has raised the token meanwhile.
@@ -177,9 +196,9 @@ func (r record) deleteDraftsBelow(token redlock.Token) error {
 	}
 	for _, name := range names {
 		prefix, _, isDraft := strings.Cut(name, draftInfix)
-		if owner, ok := parseName(prefix); isDraft && ok && owner < token {
+		if writer, ok := parseName(prefix); isDraft && ok && writer < token {
 			// A draft of create can no longer succeed, and its process may still be filling it.
-			if err := r.disk.RemoveAll(filepath.Join(r.folder, name)); err != nil && owner != 0 {
+			if err := r.disk.RemoveAll(filepath.Join(r.folder, name)); err != nil && writer != 0 {
 				return err
 			}
 		}
@@ -198,11 +217,7 @@ func (r record) createDraft(token redlock.Token) (*os.File, error) {
 
 // publish replaces the file with a draft, unless a later holder has deleted the draft.
 func (r record) publish(token redlock.Token, draft *os.File) error {
-	old, err := os.Stat(r.file)
-	if err == nil {
-		err = copyPermissions(draft, old)
-	}
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if err := copyPermissions(draft, r.file, fs.ModePerm); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
 	if err := cmp.Or(r.disk.Sync(draft), draft.Close()); err != nil {
@@ -211,6 +226,7 @@ func (r record) publish(token redlock.Token, draft *os.File) error {
 	if err := r.disk.Rename(draft.Name(), r.file); err != nil {
 		return cmp.Or(r.refuseStale(token), err)
 	}
+	r.handOver()
 	return r.sync(r.parent())
 }
 

@@ -1,0 +1,83 @@
+package fence
+
+import (
+	"cmp"
+	"encoding/binary"
+	"io/fs"
+	"math"
+	"os"
+	"slices"
+	"syscall"
+	"unsafe"
+)
+
+// touch sets the times of a file to now. Unlike os.Chtimes, it needs only the permission to write.
+func touch(path string) {
+	const now = 1<<30 - 1 // UTIME_NOW
+	syscall.UtimesNano(path, []syscall.Timespec{{Nsec: now}, {Nsec: now}})
+}
+
+// Linux keeps an access control list in an attribute: a version of 4 bytes, then the entries, ordered by tag and ID.
+const aclAttribute = "system.posix_acl_access"
+
+type aclEntry struct {
+	Tag, Perm uint16
+	ID        uint32
+}
+
+const (
+	tagOwner = 1 << iota
+	tagNamedUser
+	tagGroup
+	tagNamedGroup
+	tagMask
+	tagOthers
+)
+
+// copyACL gives a file the access control list of another, or none if that has none. The owner and the group of the other file get entries
+// of their own if this file has different ones. copyACL reports whether there is a list.
+func copyACL(file *os.File, like string, from, to *syscall.Stat_t) (copied bool, err error) {
+	data := make([]byte, math.MaxUint16)
+	size, err := syscall.Getxattr(like, aclAttribute, data)
+	if err == syscall.ENODATA || err == syscall.ENOTSUP {
+		return false, setACL(file, nil) // the file may have inherited one from its folder
+	} else if err != nil {
+		return false, &fs.PathError{Op: "read the access control list of", Path: like, Err: err}
+	}
+	version, entries := data[:4], make([]aclEntry, (size-4)/8)
+	if _, err := binary.Decode(data[4:size], binary.LittleEndian, entries); err != nil {
+		return false, err
+	}
+	if from.Uid != to.Uid {
+		entries = slices.DeleteFunc(entries, func(e aclEntry) bool { return e.Tag == tagNamedUser && e.ID == from.Uid })
+		entries = append(entries, aclEntry{tagNamedUser, entries[0].Perm, from.Uid})
+	}
+	if from.Gid != to.Gid {
+		group := &entries[slices.IndexFunc(entries, func(e aclEntry) bool { return e.Tag == tagGroup })]
+		named := aclEntry{tagNamedGroup, group.Perm, from.Gid}
+		group.Perm = uint16(from.Mode & 0o007) // another group must get no more than all users
+		if !slices.ContainsFunc(entries, func(e aclEntry) bool { return e.Tag == named.Tag && e.ID == named.ID }) {
+			entries = append(entries, named)
+		}
+	}
+	slices.SortFunc(entries, func(a, b aclEntry) int { return cmp.Or(cmp.Compare(a.Tag, b.Tag), cmp.Compare(a.ID, b.ID)) })
+	if data, err = binary.Append(version, binary.LittleEndian, entries); err != nil {
+		return false, err
+	}
+	return true, setACL(file, data)
+}
+
+// setACL removes the list if data is empty. It uses the descriptor, because another user may have replaced the name by a link.
+func setACL(file *os.File, data []byte) error {
+	name := []byte(aclAttribute + "\x00")
+	call := uintptr(syscall.SYS_FSETXATTR)
+	if len(data) == 0 {
+		call = syscall.SYS_FREMOVEXATTR
+	}
+	_, _, errno := syscall.Syscall6(call, file.Fd(), uintptr(unsafe.Pointer(&name[0])),
+		uintptr(unsafe.Pointer(unsafe.SliceData(data))), uintptr(len(data)), 0, 0)
+	if errno == 0 || len(data) == 0 && (errno == syscall.ENODATA || errno == syscall.ENOTSUP) {
+		return nil
+	}
+	return &fs.PathError{Op: "set the access control list of", Path: file.Name(), Err: errno}
+}

@@ -1,0 +1,16 @@
+//go:build unix && !linux
+
+package fence
+
+import (
+	"os"
+	"syscall"
+	"time"
+)
+
+func touch(path string) { os.Chtimes(path, time.Now(), time.Now()) }
+
+// copyACL copies nothing, because the standard library has no calls for the lists of these systems.
+func copyACL(*os.File, string, *syscall.Stat_t, *syscall.Stat_t) (copied bool, err error) {
+	return false, nil
+}
