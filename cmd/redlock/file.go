@@ -5,10 +5,13 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"os"
+	"os/exec"
 	"strconv"
 
 	"github.com/spf13/cobra"
 
+	"github.com/quorumlock/quorumlock/internal/job"
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/fence"
 )
@@ -24,17 +27,18 @@ Exit status:
    74  another error of the file, the input or the output
    80  the token is stale: a later holder has used the file`
 
-const fileExample = `  redlock run --key counter -- sh -ec 'n=$(redlock read counter); echo $((n + 1)) | redlock write counter'
-  redlock run --key report -- sh -ec './report.sh > draft.$$; redlock write report.csv < draft.$$; rm draft.$$'`
+const fileExample = `  redlock run --key report -- redlock write report.csv -- ./report.sh
+  redlock run --key counter -- redlock write counter -- sh -ec 'n=$(redlock read counter); echo $((n + 1))'`
 
 func readCommand(env []string) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "read FILE",
 		Short: "Print a file, unless a later holder of the lock has used it",
 		Long:  "Print a file, unless a later holder of the lock has used it. From then on, earlier holders cannot write it." + fileHelp,
+		Args:  cobra.ExactArgs(1),
 	}
-	return onFile(cmd, env, func(file *fence.File, token redlock.Token) error {
-		contents, err := file.Open(token)
+	return onFile(cmd, env, func(args []string, token redlock.Token) error {
+		contents, err := fence.NewFile(args[0]).Open(token)
 		if errors.Is(err, fs.ErrNotExist) {
 			return exitError{exitNoFile, err}
 		} else if err != nil {
@@ -48,24 +52,78 @@ func readCommand(env []string) *cobra.Command {
 
 func writeCommand(env []string) *cobra.Command {
 	cmd := &cobra.Command{
-		Use:   "write FILE",
-		Short: "Replace a file with the input, unless a later holder of the lock has used it",
-		Long: `Replace a file in one step when the input ends, unless a later holder of the lock has used the file. A pipe also
-ends if the program before it fails, so let such a program finish first.` + fileHelp,
+		Use:   "write FILE -- COMMAND [ARGUMENT...]",
+		Short: "Replace a file with the output of a command, unless a later holder of the lock has used it",
+		Long: `Run a command, and replace a file with its output in one step. The file stays as it is if the command does not end
+with status 0, if a signal interrupts the job, or if a later holder of the lock has used the file.
+
+Without a command, redlock writes its input. It cannot see whether the program before a pipe has failed.` + fileHelp + `
+Otherwise that of the command, as in redlock run.`,
+		Args: checkWriteArguments,
 	}
-	return onFile(cmd, env, func(file *fence.File, token redlock.Token) error { return file.WriteFrom(token, cmd.InOrStdin()) })
+	return onFile(cmd, env, func(args []string, token redlock.Token) error {
+		path, command := args[0], args[1:]
+		warn := func(text string) { printMessage(cmd.ErrOrStderr(), "warning: "+text) }
+		if getenv(env, sharedVar) != "" {
+			warn(fmt.Sprintf("write %s: readers under --shared have the same token, so they can overwrite each other\n"+
+				"  -> run a job that writes without --shared", path))
+		}
+		contents := &jobOutput{from: cmd.InOrStdin(), signaled: job.WatchSignals()}
+		if len(command) > 0 {
+			if cmd.ArgsLenAtDash() == 0 {
+				command = command[1:]
+			}
+			p := &producer{cmd: exec.Command(command[0], command[1:]...), jobSignaled: contents.signaled}
+			p.cmd.Env, p.cmd.Stdin, p.cmd.Stderr = env, cmd.InOrStdin(), cmd.ErrOrStderr()
+			defer p.wait()
+			contents.from = p
+		}
+		old, statErr := os.Stat(path)
+		err := fence.NewFile(path).WriteFrom(token, contents)
+		if err == nil && len(command) == 0 && contents.size == 0 && statErr == nil && old.Size() > 0 {
+			warn(fmt.Sprintf("write %[1]s: the input was empty, so the file is empty now\n"+
+				"  -> redlock write %[1]s -- COMMAND keeps the file if the command fails", path))
+		}
+		return err
+	})
 }
 
-// onFile completes a command that uses a guarded file with the token of its job.
-func onFile(cmd *cobra.Command, env []string, use func(*fence.File, redlock.Token) error) *cobra.Command {
-	cmd.Args, cmd.Example = cobra.ExactArgs(1), fileExample
+// checkWriteArguments accepts FILE and FILE -- COMMAND. A first -- lets the name of the file begin with a dash.
+func checkWriteArguments(cmd *cobra.Command, args []string) error {
+	switch dash := cmd.ArgsLenAtDash(); {
+	case len(args) == 1 && dash < 1, len(args) > 1 && dash == 1, len(args) > 2 && dash == 0 && args[1] == "--":
+		return nil
+	}
+	return errors.New("want FILE -- COMMAND")
+}
+
+// A jobOutput is what a process of the job prints. It fails at its end if redlock run has signaled the job meanwhile, because the signal
+// may have cut it short. The signal to this process cannot tell that: it may come after the end.
+type jobOutput struct {
+	from     io.Reader
+	signaled func() bool
+	size     int64
+}
+
+func (o *jobOutput) Read(data []byte) (int, error) {
+	n, err := o.from.Read(data)
+	o.size += int64(n)
+	if err == io.EOF && o.signaled() {
+		err = errors.New("a signal has interrupted the job, so the file was not replaced")
+	}
+	return n, err
+}
+
+// onFile completes a command that uses a guarded file, its first argument, with the token of its job.
+func onFile(cmd *cobra.Command, env []string, use func(args []string, token redlock.Token) error) *cobra.Command {
+	cmd.Example = fileExample
 	cmd.RunE = func(_ *cobra.Command, args []string) error {
 		text := getenv(env, tokenVar)
 		token, err := strconv.ParseInt(text, 10, 64)
 		if err != nil {
 			return fmt.Errorf("%s is %q, which is not a token: call redlock %s from the command of redlock run", tokenVar, text, cmd.Name())
 		}
-		switch err := use(fence.NewFile(args[0]), token); {
+		switch err := use(args, token); {
 		case err == nil, errors.Is(err, redlock.ErrInvalid), errors.As(err, new(exitError)):
 			return err
 		case errors.Is(err, fence.ErrStale):

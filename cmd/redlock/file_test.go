@@ -60,7 +60,7 @@ func TestRunPassesOnTheStatusOfAStaleWrite(t *testing.T) {
 		path := filepath.Join(t.TempDir(), "report")
 		var input io.WriteCloser
 		p := startWith(t, func(cmd *exec.Cmd) { input, _ = cmd.StdinPipe() }, c.env(), "run", "--key", "report", longTTL, "--",
-			"sh", "-ec", `echo first | "$0" write "$1"; "$0" read "$1"; "$0" write "$1"`, testBinary(t), path)
+			"sh", "-ec", `"$0" write "$1" -- echo first; "$0" read "$1"; "$0" write "$1"`, testBinary(t), path)
 		p.wantLine("first")
 		if lost {
 			c.do("DEL report")
@@ -73,5 +73,59 @@ func TestRunPassesOnTheStatusOfAStaleWrite(t *testing.T) {
 			t.Errorf("lost %v: %v", lost, r)
 		}
 		wantFile(t, path, "first\n")
+	}
+}
+
+func TestWritePublishesOnlyAfterStatusZero(t *testing.T) {
+	t.Chdir(t.TempDir())
+	write := func(command ...string) result {
+		return execute(append(os.Environ(), withToken("34")...), append([]string{"write", "report", "--"}, command...)...)
+	}
+	write("sh", "-c", "cat; (echo late) & echo $REDLOCK_TOKEN >&2").want(t, 0, "34")
+	write("sh", "-c", "echo half; exit 5").want(t, 5, "not replaced")
+	write("sh", "-c", "echo half; kill -KILL $$").want(t, exitSignal+int(syscall.SIGKILL))
+	write("./missing").want(t, exitNotFound)
+	write("./report").want(t, exitNotExecutable)
+	write().want(t, exitUsage)
+	execute(withToken("34"), "write", "report", "true").want(t, exitUsage)
+	execute(withToken("33"), "write", "report", "--", "touch", "started").want(t, exitStale)
+	if _, err := os.Stat("started"); err == nil {
+		t.Error("the command has run with a stale token")
+	}
+	wantFile(t, "report", "input\nlate\n")
+	execute(withToken("34"), "write", "--", "-f", "--", "echo", "--").want(t, 0)
+	wantFile(t, "-f", "--\n")
+}
+
+// politeProducer prints half of its output, and ends with status 0 when it is asked to.
+const politeProducer = `trap 'exit 0' TERM; echo half; echo started >&2; while :; do sleep 0.05; done`
+
+func TestWriteKeepsTheFileAfterASignalEvenIfItsCommandSucceeds(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "report")
+	must(t, os.WriteFile(path, []byte("old"), 0o644))
+	p := startWith(t, func(cmd *exec.Cmd) { cmd.Stderr = cmd.Stdout }, append(os.Environ(), withToken("33")...),
+		"write", path, "--", "sh", "-c", politeProducer)
+	p.wantLine("started")
+	p.signal(syscall.SIGTERM)
+	p.wait().want(t, exitSignal+int(syscall.SIGTERM))
+	wantFile(t, path, "old")
+}
+
+func TestWriteWarnsIfItsInputEmptiesAFile(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "report")
+	must(t, os.WriteFile(path, []byte("old"), 0o644))
+	start(t, withToken("33"), "write", path).wait().want(t, 0, "warning", "empty now")
+	if r := start(t, withToken("33"), "write", path).wait(); r != (result{}) {
+		t.Errorf("the file was empty before: %v", r)
+	}
+}
+
+func TestWriteWarnsOnlyUnderASharedLock(t *testing.T) {
+	env, path := append(startMasters(t, 1).env(), sharedVar+"=1"), filepath.Join(t.TempDir(), "report")
+	for flag, warns := range map[string]bool{"--shared": true, "--shared=false": false} {
+		r := start(t, env, "run", "--key", "report", longTTL, flag, "--", testBinary(t), "write", path).wait()
+		if r.status != 0 || strings.Contains(r.stderr, "without --shared") != warns {
+			t.Errorf("%s: %v", flag, r)
+		}
 	}
 }

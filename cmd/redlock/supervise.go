@@ -19,9 +19,10 @@ import (
 )
 
 const (
-	keyVar   = "REDLOCK_KEY"
-	slotVar  = "REDLOCK_SLOT"
-	tokenVar = "REDLOCK_TOKEN"
+	keyVar    = "REDLOCK_KEY"
+	sharedVar = "REDLOCK_SHARED"
+	slotVar   = "REDLOCK_SLOT"
+	tokenVar  = "REDLOCK_TOKEN"
 )
 
 // errLost says that the command may have worked without the lock.
@@ -114,8 +115,11 @@ func (r *runner) warnOfUnkillable() {
 func (r *runner) environment(l *redlock.Lock) []string {
 	env := slices.DeleteFunc(slices.Clone(r.masters.env), func(entry string) bool {
 		name, _, _ := strings.Cut(entry, "=")
-		return name == mastersVar || name == nodesVar || name == keyVar || name == tokenVar || name == slotVar
+		return name == mastersVar || name == nodesVar || name == keyVar || name == tokenVar || name == slotVar || name == sharedVar
 	})
+	if r.kind.shared {
+		env = append(env, sharedVar+"=1")
+	}
 	return append(env, keyVar+"="+r.key, fmt.Sprintf("%s=%d", tokenVar, l.Token()), fmt.Sprintf("%s=%d", slotVar, l.Slot()))
 }
 

@@ -47,6 +47,7 @@ type keeper struct {
 	daemons  bool // processes outside that group belong to the job
 
 	result     Result
+	signals    int  // how many all processes have got
 	ended      bool // the command has ended, but perhaps not the job
 	killedAt   time.Time
 	foreign    bool      // a signal to end did not reach a process
@@ -82,6 +83,7 @@ func keep(socket *os.File, path string, args []string) {
 	k := &keeper{reports: json.NewEncoder(socket), terminal: openTerminal()}
 	attr := &syscall.SysProcAttr{Setpgid: true, Foreground: k.terminal.isInput()}
 	k.daemons = adoptOrphans(attr) && !first.LeaveDaemons
+	showSignals(0)
 	var err error
 	k.pid, err = syscall.ForkExec(path, args, &syscall.ProcAttr{Env: os.Environ(), Files: []uintptr{0, 1, 2}, Sys: attr})
 	signal.Ignore(stopSignals...)
@@ -190,6 +192,8 @@ func (k *keeper) signal(s syscall.Signal) {
 	if inGroup || len(processes) == 0 { // otherwise another group may have the number by now
 		targets = append(targets, -k.pid)
 	}
+	k.signals++
+	showSignals(k.signals) // first, see WatchSignals
 	for _, target := range targets {
 		denied = syscall.Kill(target, s) == syscall.EPERM || denied
 		syscall.Kill(target, syscall.SIGCONT) // a stopped process cannot handle a signal

@@ -11,3 +11,5 @@ func adoptOrphans(*syscall.SysProcAttr) bool { return false }
 func inheritJob() bool { return false }
 
 func descendants() []process { return nil }
+
+func showSignals(int) {}
