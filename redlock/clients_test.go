@@ -2,9 +2,11 @@ package redlock_test
 
 import (
 	"context"
+	"fmt"
 	"net"
 	"os"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -131,6 +133,51 @@ func TestClientSendsABatchAgainIfItsConnectionBreaks(t *testing.T) {
 		must(t, err)
 		proxies[0].LoseReply()
 		must(t, l.Release(bounded(t)))
+	})
+}
+
+// A droppedConn loses what is written to it once its firewall has dropped it.
+type droppedConn struct {
+	net.Conn
+	dropped func() bool
+	writes  *atomic.Int32 // counts the lost script calls
+}
+
+func (c droppedConn) Write(p []byte) (int, error) {
+	if !c.dropped() {
+		return c.Conn.Write(p)
+	}
+	if strings.Contains(string(p), "eval") {
+		c.writes.Add(1)
+	}
+	return len(p), nil
+}
+
+func TestClientDoesNotTryOneDeadConnectionAfterTheOther(t *testing.T) {
+	forEachKindOfClient(t, func(t *testing.T, c *cluster, open func(redis.Options) redis.UniversalClient) {
+		const idle = 8
+		var drops, lost atomic.Int32
+		master := open(redis.Options{Addr: c.addrs()[0], Dialer: func(ctx context.Context, network, addr string) (net.Conn, error) {
+			conn, err := new(net.Dialer).DialContext(ctx, network, addr)
+			before := drops.Load()
+			return droppedConn{conn, func() bool { return drops.Load() > before }, &lost}, err
+		}})
+		client := newClient(t, list(master), redlock.WithMasterTimeout(200*time.Millisecond))
+		take(t, client, "before")
+		var users sync.WaitGroup
+		for range idle {
+			users.Go(func() { transport.Unwrap(master).BLPop(bounded(t), time.Minute, "list") })
+		}
+		eventually(t, "each has a connection", func() bool {
+			return strings.Contains(c.direct[0].Info(bounded(t), "clients").Val(), fmt.Sprint("blocked_clients:", idle))
+		})
+		c.run("RPUSH list" + strings.Repeat(" item", idle))
+		users.Wait()
+		drops.Add(1)
+		take(t, client, "after")
+		if n := lost.Load(); n == 0 || n > idle/2 { // one, unless a busy machine delays the probes
+			t.Errorf("%d batches were sent on dead connections", n)
+		}
 	})
 }
 

@@ -82,7 +82,7 @@ func TestDoOverlapsBatchesToDistantMastersOnFewConnections(t *testing.T) {
 		}
 	})
 	c.awaitFree()
-	const lanes = 8 // each may open a connection while the pool is being filled
+	const lanes = 8 // each may miss the idle connection that it has seen, and open its own
 	if n := first.PoolStats().TotalConns; n > 2*lanes {
 		t.Errorf("%d connections", n)
 	}

@@ -62,6 +62,21 @@ func TestExtendUsesTheLeaseIfMastersAreSlow(t *testing.T) {
 	}
 }
 
+func TestAutoExtendKeepsManyLocksIfMastersAreSlow(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		client, delay := distantMasters(t, 1, redlock.WithShared(), redlock.WithAutoExtend(redlock.NoLimit))
+		var locks []*redlock.Lock
+		for i := range 1000 { // 20 script calls
+			locks = append(locks, try(t, t.Context(), client, fmt.Sprint(i)))
+		}
+		delay.Store(int64(3 * time.Second))
+		time.Sleep(15 * time.Second)
+		for _, l := range locks {
+			must(t, l.Err())
+		}
+	})
+}
+
 func TestExtendGivesUpOnSilentMastersWithTheLease(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		client, delay := distantMasters(t, 3)

@@ -10,6 +10,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/quorumlock/redlock"
+	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
 // A prefixHook puts "shop:" before each key, and keeps the commands that it has seen.
@@ -78,6 +79,22 @@ func TestHooksMayPrefixKeysAndKeepCommands(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestSubscribeNamesALockWithoutThePrefixOfAHook(t *testing.T) {
+	c := startServers(t, 1)
+	client := open(t, redis.Options{Addr: c.addrs()[0]})
+	client.AddHook(&prefixHook{seen: map[redis.Cmder]string{}})
+	master := transport.NewRedis(client, 1)
+	locks, err := redlock.NewOver([]transport.Master{master})
+	must(t, err)
+	defer locks.Close()
+	take(t, locks, "lock")
+	names := make(chan string, 8)
+	master.Subscribe(t.Context(), "channel", func(name string) { names <- name })
+	<-names // the subscription has begun
+	c.run("PUBLISH channel shop:lock")
+	mustEqual(t, "the name", <-names, "lock")
 }
 
 func TestHooksSeeEachCommandOnceAndInTheTypeOfGoRedis(t *testing.T) {

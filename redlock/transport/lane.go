@@ -23,7 +23,7 @@ type lane struct {
 type pooled interface {
 	Master
 	connected() bool                // reports whether it can send without a handshake, which takes longer than the wait for another lane
-	fillPool(timeout time.Duration) // opens connections for all lanes, in the background
+	fillPool(timeout time.Duration) // opens one more connection, in the background
 }
 
 // reserve must come before start. The caller holds mu.
@@ -54,8 +54,12 @@ func (l *lane) Take() (batch []Call, timeout time.Duration) {
 	} else {
 		l.batch, l.flight = batch, l.pace.depart(len(batch), now)
 	}
+	// A long queue leaves its calls little time. If that ended their batches, each would give up a connection that works.
+	crowded := len(l.waiting) > 0 && !l.pace.slow && costOf(batch) >= maxBatch
 	for i := range batch {
-		timeout = max(timeout, batch[i].deadline-now)
+		if timeout = max(timeout, batch[i].deadline-now); crowded {
+			timeout = max(timeout, batch[i].Timeout)
+		}
 		if l.flight.overlaps {
 			l.inFlight[batch[i].Name] = true
 		}
@@ -84,15 +88,11 @@ func (l *lane) Settle() {
 
 	// The locks stay in flight until here, so that their replies keep their order too.
 	l.mu.Lock()
-	l.pace.arrive(l.flight, took, now)
+	l.pace.arrive(l.flight, took)
 	for i := 0; l.flight.overlaps && i < len(l.batch); i++ {
 		delete(l.inFlight, l.batch[i].Name)
 	}
-	busy := l.pace.busy()
 	l.mu.Unlock()
-	if busy {
-		l.master.(pooled).fillPool(l.batch[0].Timeout)
-	}
 	clear(l.batch)
 }
 

@@ -104,7 +104,7 @@ func TestLanesKeepTheOrderOfEachLockAndAnswerEachRequest(t *testing.T) {
 					}
 				})
 			}
-			for range 200 {
+			for range 400 {
 				for range 1 + 80*(random.IntN(100)/99) { // now and then more than a batch holds
 					send()
 				}
@@ -167,8 +167,43 @@ func TestLanesDoNotMistakeAQueueForDistance(t *testing.T) {
 		t.Errorf("an overloaded master nearby got %d batches at a time", l.most)
 	}
 	l.delay = func() time.Duration { return 15*ms + time.Duration(random.Int64N(int64(ms/2))) }
-	if load(); l.most < maxLanes/2 {
+	for range 3 { // until the shorter round trips are forgotten
+		load()
+	}
+	if l.most < maxLanes/2 {
 		t.Errorf("a master that has moved away got %d batches at a time", l.most)
+	}
+}
+
+// A client that starts under overload has never seen a short round trip, and some long ones in a row are alike by chance.
+func TestLanesSeldomOverlapIfOverloadIsAllTheyHaveSeen(t *testing.T) {
+	const ms = time.Millisecond
+	const clients = 50
+	overlapped := 0
+	for seed := range uint64(clients) {
+		random, l := rand.New(rand.NewPCG(seed, 0)), newLine(t, 5, 0)
+		l.delay = func() time.Duration { return 2*ms + time.Duration(random.Int64N(int64(4*ms))) }
+		for i := range 1000 {
+			if i == 200 {
+				l.most = 0
+			}
+			l.send(Request{Name: fmt.Sprint(i), Timeout: time.Minute}, func() {})
+			l.clock.Advance(2 * ms)
+		}
+		overlapped += min(l.most-1, 1)
+	}
+	if overlapped > clients/10 {
+		t.Errorf("%d of %d clients have overlapped their batches", overlapped, clients)
+	}
+}
+
+func TestLanesOpenNoConnectionForOneCallAtATime(t *testing.T) {
+	l := newLine(t, 1, 30*time.Millisecond)
+	var next func()
+	next = func() { l.send(Request{Name: fmt.Sprint(l.sent), Timeout: time.Minute}, next) }
+	next()
+	if l.clock.Advance(5 * time.Second); l.filled {
+		t.Error("the client has opened a connection, although no request waits")
 	}
 }
 

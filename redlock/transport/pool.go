@@ -2,7 +2,6 @@ package transport
 
 import (
 	"context"
-	"sync"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -43,33 +42,22 @@ func (r *Redis) connected() bool {
 	return r.taken.Load() > 0 || r.single.PoolStats().IdleConns > 0 && hasRoom(r.single)
 }
 
-// fillPool tries at most once per keepTime. The pool hands out its idle connections first, so these get a command too.
-func (e *endpoint) fillPool(timeout time.Duration) {
-	if e.filling.Swap(true) {
+// fillPool opens one connection at a time. Its caller has found no idle one. After a failure, it pauses for keepTime.
+func (r *Redis) fillPool(timeout time.Duration) {
+	if r.abandoned.Load() > 0 || !hasRoom(r.single) || r.filling.Swap(true) {
 		return
 	}
 	go func() {
-		stats := e.single.PoolStats()
-		if missing := e.maxConnections() - int(stats.TotalConns); missing > 0 {
-			useConnections(e.single, int(stats.IdleConns)+missing, handshakeTimeouts*timeout)
-		}
-		select {
-		case <-time.After(keepTime):
-			e.filling.Store(false)
-		case <-e.closed:
+		defer r.filling.Store(false)
+		ctx, cancel := context.WithTimeout(context.Background(), handshakeTimeouts*timeout)
+		defer cancel()
+		if noConnection(WithTimeout(r.single, handshakeTimeouts*timeout).Time(ctx).Err()) {
+			select {
+			case <-time.After(keepTime):
+			case <-r.closed:
+			}
 		}
 	}()
-}
-
-// useConnections sends n commands at the same time. If one fails, the pool only lacks that connection.
-func useConnections(client *redis.Client, n int, timeout time.Duration) {
-	ctx, cancel := context.WithTimeout(context.Background(), timeout)
-	defer cancel()
-	var commands sync.WaitGroup
-	for range n {
-		commands.Go(func() { WithTimeout(client, timeout).Time(ctx) })
-	}
-	commands.Wait()
 }
 
 // hasRoom reports whether the lock may keep another connection. Half of the pool stays for the application.

@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -101,7 +102,17 @@ func (r *Redis) receive(ctx context.Context, channel string, notify func(name st
 		case *redis.Subscription:
 			notify("")
 		case *redis.Message:
-			notify(m.Payload)
+			prefix, _ := r.keyPrefix.Load().(string)
+			notify(strings.TrimPrefix(m.Payload, prefix))
+		}
+	}
+}
+
+// notePrefix compares a key before and after the client's hooks. Messages name a lock by the key that the master has got.
+func (e *endpoint) notePrefix(before, after any) {
+	if key, ok := after.(string); ok && key != before {
+		if prefix, ok := strings.CutSuffix(key, before.(string)); ok {
+			e.keyPrefix.Store(prefix)
 		}
 	}
 }
