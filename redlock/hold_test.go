@@ -15,7 +15,7 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-const day = 22 * time.Hour
+const longHold = 5 * time.Minute
 
 // stallingMasters are three masters in a synctest bubble. A test can delay or lose the traffic of one client.
 type stallingMasters struct {
@@ -114,7 +114,7 @@ func TestAttemptWithoutAnswersHoldsOnlyALease(t *testing.T) {
 			m.afterAll(transport.OpAcquire, func() { m.set(fake.Trip{There: clock.Forever}) })
 			ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
 			defer cancel()
-			if call(ctx, m.client(t, true, redlock.WithMinHold(day))) == nil {
+			if call(ctx, m.client(t, true, redlock.WithMinHold(longHold))) == nil {
 				t.Fatal("the call has succeeded")
 			}
 			m.mustHaveHolders(t, "job", 1)
@@ -133,7 +133,7 @@ func TestCallThatIsCanceledAfterItsGrantHoldsNothing(t *testing.T) {
 				ctx, cancel := context.WithCancel(t.Context())
 				defer cancel()
 				m.afterAll(op, cancel)
-				mustBe(t, call(ctx, m.client(t, true, redlock.WithMinHold(day))), context.Canceled)
+				mustBe(t, call(ctx, m.client(t, true, redlock.WithMinHold(longHold))), context.Canceled)
 				time.Sleep(time.Second)
 				m.mustHaveHolders(t, "job", 0)
 			}))
@@ -147,10 +147,10 @@ func TestCallPlacesItsHoldDespiteAStall(t *testing.T) {
 			m := newStallingMasters()
 			m.set(fake.Trip{Back: time.Millisecond})
 			m.afterAll(transport.OpAcquire, func() { m.loseFor(5 * time.Second) })
-			client := m.client(t, true, redlock.WithMinHold(day))
+			client := m.client(t, true, redlock.WithMinHold(longHold))
 			must(t, call(t.Context(), client))
 			must(t, client.Close())
-			time.Sleep(day - time.Minute)
+			time.Sleep(longHold - time.Minute)
 			m.mustHaveHolders(t, "job", 1)
 			time.Sleep(time.Minute)
 			m.mustHaveHolders(t, "job", 0)
@@ -165,7 +165,7 @@ func TestUnconfirmedHoldEndsWhenTheMastersReturn(t *testing.T) {
 			m.set(fake.Trip{Back: time.Millisecond})
 			m.afterAll(transport.OpAcquire, func() { m.set(fake.Trip{Back: clock.Forever}) })
 			time.AfterFunc(2*time.Second, func() { m.loseFor(time.Minute) })
-			client := m.client(t, true, redlock.WithMinHold(day))
+			client := m.client(t, true, redlock.WithMinHold(longHold))
 			if waits {
 				drop(t, take(t, client, "job", redlock.WithMaxWait(2*time.Minute)))
 				return
@@ -189,7 +189,7 @@ func TestAcquireAllPlacesNoHoldWhileItWaits(t *testing.T) {
 			ctx, cancel := context.WithCancel(t.Context())
 			defer cancel()
 			result := make(chan error, 1)
-			go func() { result <- callsWithHold["AcquireAll"](ctx, m.client(t, true, redlock.WithMinHold(day))) }()
+			go func() { result <- callsWithHold["AcquireAll"](ctx, m.client(t, true, redlock.WithMinHold(longHold))) }()
 			time.Sleep(time.Minute)
 			if dies {
 				m.set(fake.Trip{There: clock.Forever})
@@ -200,7 +200,7 @@ func TestAcquireAllPlacesNoHoldWhileItWaits(t *testing.T) {
 			}
 			drop(t, rival)
 			must(t, <-result)
-			time.Sleep(day - 2*time.Minute)
+			time.Sleep(longHold - 2*time.Minute)
 			m.mustHaveHolders(t, "job", 1)
 		})
 	}
