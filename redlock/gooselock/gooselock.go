@@ -2,6 +2,7 @@
 package gooselock
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"errors"
@@ -18,9 +19,11 @@ import (
 // New returns a locker for goose.WithSessionLocker. All processes that migrate a database must use the same name.
 //
 // If the lease cannot be extended, the locker ends the database session when a quarter of the lease is left. Otherwise a second process could
-// run the same migration. For this it needs a second connection of db, the database that is migrated.
+// run the same migration. To interrupt a statement, it needs a second connection of db, the database that is migrated. It finds the session by
+// an application_name of its own, which PgBouncer passes on in transaction mode too. A migration must not change that setting.
 //
-// A process that is paused cannot end its session in time. So let each migration run in a transaction, as goose does by default.
+// A process that is paused cannot end its session in time, and a Go migration without a transaction does not use the session. So let each
+// migration run in a transaction, as goose does by default.
 func New(locks *redlock.Client, name string, db *sql.DB, opts ...redlock.Option) lock.SessionLocker {
 	return &locker{locks: locks, name: name, db: db, opts: append([]redlock.Option{redlock.WithAutoExtend(redlock.NoLimit)}, opts...)}
 }
@@ -30,44 +33,58 @@ type locker struct {
 	name  string
 	db    *sql.DB
 	opts  []redlock.Option
-	held  sync.Map // a *redlock.Lock for each *sql.Conn
+	held  sync.Map // a *migration for each *sql.Conn
+}
+
+// A migration is a session that has the lock.
+type migration struct {
+	*session
+	lock *redlock.Lock
+	stop context.CancelFunc // ends watch
+	lost chan error         // the result of watch
 }
 
 func (s *locker) SessionLock(ctx context.Context, conn *sql.Conn) error {
-	var session int
-	if err := conn.QueryRowContext(ctx, "SELECT pg_backend_pid()").Scan(&session); err != nil {
-		return fmt.Errorf("gooselock: identify the session: %w", err)
-	}
 	l, err := s.locks.Acquire(ctx, s.name, append(slices.Clip(s.opts), redlock.WithExclusive())...)
 	if err != nil {
 		return err
 	}
-	s.held.Store(conn, l)
-	go s.watch(l, session)
+	marked, err := markSession(ctx, conn)
+	if err != nil {
+		l.CancelMinHold()
+		return errors.Join(fmt.Errorf("gooselock: identify the session: %w", err), l.Release(context.WithoutCancel(ctx)))
+	}
+	watching, stop := context.WithCancel(context.Background())
+	m := &migration{marked, l, stop, make(chan error, 1)}
+	s.held.Store(conn, m)
+	go func() { m.lost <- m.watch(watching, s.db) }()
 	return nil
 }
 
 func (s *locker) SessionUnlock(ctx context.Context, conn *sql.Conn) error {
-	l, ok := s.held.LoadAndDelete(conn)
+	held, ok := s.held.LoadAndDelete(conn)
 	if !ok {
 		return errors.New("gooselock: the session has no lock")
 	}
-	return l.(*redlock.Lock).Release(ctx)
+	m := held.(*migration)
+	m.stop()
+	lost := <-m.lost // after this call, the connection may serve the application
+	defer m.unmark(ctx)
+	return errors.Join(lost, m.lock.Release(ctx))
 }
 
-// watch ends the session unless the lock is released before the last quarter of its lease.
-func (s *locker) watch(l *redlock.Lock, session int) {
-	grace := l.Remaining() / 4
-	for l.Remaining() > grace {
+// watch ends the session and returns the reason, unless ctx ends before the last quarter of the lease.
+func (m *migration) watch(ctx context.Context, db *sql.DB) error {
+	l := m.lock
+	for grace := l.Remaining() / 4; l.Remaining() > grace; {
 		select {
+		case <-ctx.Done():
+			return nil
 		case <-l.Context().Done():
 		case <-time.After(l.Remaining() - grace):
 		}
 	}
-	if errors.Is(l.Err(), redlock.ErrReleased) {
-		return
-	}
-	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
-	defer cancel()
-	s.db.ExecContext(ctx, "SELECT pg_terminate_backend($1)", session) // if this fails, the database cannot be reached, or the session has ended
+	reason := cmp.Or(l.Err(), fmt.Errorf("the lease of %q was not extended in time", l.Name()))
+	m.end(db)
+	return fmt.Errorf("gooselock: ended the database session: %w", reason)
 }

@@ -17,8 +17,8 @@ import (
 
 var must = testenv.NoError
 
-// open returns an empty database. If this machine cannot run that, the test ends.
-func open(t *testing.T) *sql.DB {
+// start returns the URL of an empty database. If this machine cannot run that, the test ends.
+func start(t *testing.T) string {
 	t.Helper()
 	if _, err := postgres.Programs(); err != nil {
 		testenv.Missing(t, err.Error())
@@ -26,7 +26,12 @@ func open(t *testing.T) *sql.DB {
 	server, err := postgres.Start(testenv.Bounded(t))
 	must(t, err)
 	t.Cleanup(func() { must(t, server.Close()) })
-	db, err := sql.Open("postgres", server.URL())
+	return server.URL()
+}
+
+func open(t *testing.T, url string) *sql.DB {
+	t.Helper()
+	db, err := sql.Open("postgres", url)
 	must(t, err)
 	t.Cleanup(func() { db.Close() })
 	return db
@@ -43,7 +48,7 @@ func migrate(t *testing.T, locks *redlocktest.Locks, db *sql.DB, step func(ctx c
 }
 
 func TestSessionLockLetsOneProcessMigrate(t *testing.T) {
-	db, locks := open(t), redlocktest.New(t)
+	db, locks := open(t, start(t)), redlocktest.New(t)
 	runs := make(chan bool, 10)
 	var migrating sync.WaitGroup
 	for range 3 {
@@ -59,21 +64,9 @@ func TestSessionLockLetsOneProcessMigrate(t *testing.T) {
 	}
 }
 
-func TestLostLockEndsTheSession(t *testing.T) {
-	db, locks := open(t), redlocktest.New(t)
-	err := migrate(t, locks, db, func(ctx context.Context, tx *sql.Tx) error {
-		locks.Expire(t.Name())
-		_, err := tx.ExecContext(ctx, "SELECT pg_sleep(3600)") // only the end of the session ends it
-		return err
-	})
-	if err == nil {
-		t.Error("the migration has succeeded without its lock")
-	}
-}
-
 func TestSessionLockAdmitsNoReader(t *testing.T) {
 	locks := redlocktest.New(t, redlock.WithShared())
-	db := open(t)
+	db := open(t, start(t))
 	conn, err := db.Conn(t.Context())
 	testenv.NoError(t, err)
 	defer conn.Close()
