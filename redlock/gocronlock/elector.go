@@ -18,24 +18,44 @@ var ErrNotLeader = errors.New("gocronlock: this scheduler is not the leader")
 // maxPause bounds the time between two waits for the lock, if one ends, for example because of redlock.WithMaxWait.
 const maxPause = 8 * time.Second
 
-// NewElector returns an elector for [gocron.WithDistributedElector]. One of the schedulers with the same name runs all jobs, until its process
-// or ctx ends. Then another one follows within the TTL. The elector reports a fault of the masters as [redlock.Client.Lead] does, and
-// outlasts it.
+// An Elector is an elector for [gocron.WithDistributedElector]. One of the schedulers with the same name runs all jobs.
 //
 // When the leader changes, a run may be missed. It may also start twice, if clocks differ. Use [NewLocker] if that must not happen.
-func NewElector(ctx context.Context, locks *redlock.Client, name string, opts ...redlock.Option) gocron.Elector {
-	e := new(elector)
-	go e.lead(ctx, locks, name, append(slices.Clip(opts), redlock.WithExclusive()))
-	return e
-}
-
-type elector struct {
+type Elector struct {
+	ctx    context.Context
+	stop   context.CancelFunc
+	done   chan struct{}                // closed after the last release
 	term   atomic.Pointer[redlock.Lock] // the last one of this process
 	failed atomic.Pointer[error]        // why there will be no other
 }
 
+// StartElector returns an elector that takes part in the election until [Elector.Close], or until ctx ends. If the process of the leader dies,
+// another one follows within the TTL. The elector reports a fault of the masters as [redlock.Client.Lead] does, and outlasts it.
+func StartElector(ctx context.Context, locks *redlock.Client, name string, opts ...redlock.Option) *Elector {
+	e := &Elector{done: make(chan struct{})}
+	e.ctx, e.stop = context.WithCancel(ctx)
+	go e.lead(e.ctx, locks, name, append(slices.Clip(opts), redlock.WithExclusive()))
+	return e
+}
+
+// NewElector is [StartElector] with an interface as its result. Prefer StartElector: without [Elector.Close], a process may exit before it
+// has released the lock, and no job runs until the TTL has passed.
+func NewElector(ctx context.Context, locks *redlock.Client, name string, opts ...redlock.Option) gocron.Elector {
+	return StartElector(ctx, locks, name, opts...)
+}
+
+// Close leaves the election, and waits for the release of the lock, so that another scheduler follows at once. Call it after the scheduler's
+// Shutdown, which waits for the jobs, and before the client's Close. It returns nil: if the release fails, the lock expires.
+func (e *Elector) Close() error {
+	e.stop()
+	<-e.done
+	return nil
+}
+
 // lead ends only with ctx or the client, or because of a wrong option or name.
-func (e *elector) lead(ctx context.Context, locks *redlock.Client, name string, opts []redlock.Option) {
+func (e *Elector) lead(ctx context.Context, locks *redlock.Client, name string, opts []redlock.Option) {
+	defer close(e.done)
+	defer e.stop()
 	for pause := time.Second; ; pause = min(2*pause, maxPause) {
 		err := locks.Lead(ctx, name, func(ctx context.Context, l *redlock.Lock) error {
 			e.term.Store(l)
@@ -55,11 +75,12 @@ func (e *elector) lead(ctx context.Context, locks *redlock.Client, name string, 
 	}
 }
 
-func (e *elector) IsLeader(context.Context) error {
+// IsLeader returns nil if this scheduler is the leader. Otherwise the error matches [ErrNotLeader].
+func (e *Elector) IsLeader(context.Context) error {
 	if err := e.failed.Load(); err != nil {
 		return *err
 	}
-	if l := e.term.Load(); l == nil || l.Err() != nil {
+	if l := e.term.Load(); l == nil || l.Err() != nil || e.ctx.Err() != nil {
 		return ErrNotLeader
 	}
 	return nil

@@ -58,6 +58,30 @@ func TestElectorReplacesALeaderThatEnds(t *testing.T) {
 	stop()
 }
 
+func TestElectorCloseWaitsForTheRelease(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		locks := redlocktest.New(t)
+		for i := range 20 {
+			ctx, cancel := context.WithCancel(t.Context())
+			defer cancel()
+			client := locks.NewClient()
+			leader := gocronlock.StartElector(ctx, client, "leader")
+			synctest.Wait()
+			must(t, leader.IsLeader(ctx))
+			must(t, gocronlock.StartElector(ctx, locks.Client, "other").Close()) // before its first term
+			if i%2 == 0 {
+				cancel()
+				testenv.ErrorIs(t, leader.IsLeader(ctx), gocronlock.ErrNotLeader)
+			}
+			must(t, leader.Close())
+			must(t, client.Close())
+			if locks.Held("leader") {
+				t.Fatal("the lock has stayed")
+			}
+		}
+	})
+}
+
 func TestElectorAndLockerAdmitNoSecondHolder(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, locks := t.Context(), redlocktest.New(t)
