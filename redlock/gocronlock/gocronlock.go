@@ -25,6 +25,11 @@ import (
 // of every, and within 38 s at most. gocron cannot end a job whose lock was lost. So a job whose scheduler was paused may run beside the
 // next one.
 //
+// A job with a steady interval stays on one scheduler, which keeps a second lock with ":turn" after the name. So a [gocron.DurationJob] runs
+// once per interval, even if the schedulers have started at different times. If its interval is not every, a scheduler learns it from its
+// first ticks, and may run the job at two of them too. To avoid that, give the job its own locker with [gocron.WithDistributedJobLocker].
+// A job with random intervals needs [StartElector].
+//
 // A job without a name has that of its function. Such jobs of one function share a lock: if they start together, one scheduler runs all of
 // them. So give each scheduler its own locker.
 //
@@ -36,22 +41,21 @@ func NewLocker(locks *redlock.Client, every time.Duration, opts ...redlock.Optio
 	if 5*eighth < redlock.MinTTL {
 		panic(fmt.Sprintf("gocronlock: a job cannot run every %v; is a unit missing, as in 60*time.Second?", every))
 	}
-	return &locker{locks: locks, eighth: eighth, joinable: map[string]*sharedLock{}, opts: append([]redlock.Option{
-		redlock.WithTTL(5 * eighth),
-		redlock.WithMinHold(5 * eighth),
-		redlock.WithMasterTimeout(eighth), // so that a busy machine does not miss a run
-		redlock.WithMaxWait(eighth),       // so that a short outage does not either
-		redlock.WithAutoExtend(redlock.NoLimit),
-	}, opts...)}
+	return &locker{
+		locks: locks, opts: slices.Clone(opts), every: every, eighth: eighth, created: time.Now(),
+		joinable: map[string]*sharedLock{}, turns: map[string]*turn{},
+	}
 }
 
 type locker struct {
-	locks  *redlock.Client
-	opts   []redlock.Option
-	eighth time.Duration
+	locks         *redlock.Client
+	opts          []redlock.Option
+	every, eighth time.Duration
+	created       time.Time
 
 	mu       sync.Mutex
 	joinable map[string]*sharedLock
+	turns    map[string]*turn
 }
 
 func (l *locker) Lock(ctx context.Context, job string) (gocron.Lock, error) {
@@ -62,7 +66,16 @@ func (l *locker) Lock(ctx context.Context, job string) (gocron.Lock, error) {
 }
 
 func (l *locker) lock(ctx context.Context, job string) (gocron.Lock, error) {
-	held, err := l.locks.Acquire(ctx, job, append(slices.Clip(l.opts), redlock.WithExclusive())...)
+	if err := l.takeTurn(ctx, job); err != nil {
+		return nil, err
+	}
+	held, err := l.locks.Acquire(ctx, job, slices.Concat([]redlock.Option{
+		redlock.WithTTL(5 * l.eighth),
+		redlock.WithMinHold(5 * l.eighth),
+		redlock.WithMasterTimeout(l.eighth), // so that a busy machine does not miss a run
+		redlock.WithMaxWait(l.eighth),       // so that a short outage does not either
+		redlock.WithAutoExtend(redlock.NoLimit),
+	}, l.opts, []redlock.Option{redlock.WithExclusive()})...)
 	if err != nil {
 		logFault(ctx, err)
 		return nil, err
