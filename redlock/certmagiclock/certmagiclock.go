@@ -79,40 +79,56 @@ func (s *storage) acquire(ctx context.Context, name string, opts []redlock.Optio
 
 // Unlock releases the oldest lock of this name. If its caller has lost it, another caller of this process may have a newer one.
 func (s *storage) Unlock(ctx context.Context, name string) error {
-	l := s.oldest(name, true)
-	if l == nil {
-		return fmt.Errorf("certmagiclock: %q is not locked", name)
+	for l := s.oldest(name); l != nil; l = s.oldest(name) {
+		if s.remove(name, l) {
+			return l.Release(ctx)
+		}
 	}
-	return l.Release(ctx)
+	return fmt.Errorf("certmagiclock: %q is not locked", name)
 }
 
 // RenewLockLease acquires the lock again if it was lost. CertMagic then looks again whether another machine has obtained the certificate.
 func (s *storage) RenewLockLease(ctx context.Context, name string, _ time.Duration) error {
-	l := s.oldest(name, false)
-	if l != nil {
-		if err := l.Extend(ctx); err == nil || l.Err() == nil { // after an error, the old lease may continue
-			return err
-		}
+	l := s.oldest(name)
+	if l == nil {
+		return s.Lock(ctx, name)
 	}
-	if err := s.Lock(ctx, name); err != nil {
+	if err := l.Extend(ctx); err == nil || l.Err() == nil { // after an error, the old lease may continue
 		return err
 	}
-	s.oldest(name, l != nil)
-	return nil
+	// The lost lock goes first. Otherwise the Unlock of another caller of this process would take it, and keep the lock that this call waits for.
+	if !s.remove(name, l) {
+		return s.RenewLockLease(ctx, name, 0) // another caller was faster
+	}
+	err := s.Lock(ctx, name)
+	if err != nil { // the caller's Unlock must not take the lock of another caller
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.held[name] = slices.Insert(s.held[name], 0, l)
+	}
+	return err
 }
 
 // oldest returns the oldest lock of a name, or nil.
-func (s *storage) oldest(name string, remove bool) *redlock.Lock {
+func (s *storage) oldest(name string) *redlock.Lock {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if held := s.held[name]; len(held) > 0 {
+		return held[0]
+	}
+	return nil
+}
+
+// remove removes a lock if it is still the oldest one of its name, and reports whether it was.
+func (s *storage) remove(name string, l *redlock.Lock) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	held := s.held[name]
-	if len(held) == 0 {
-		return nil
+	if len(held) == 0 || held[0] != l {
+		return false
 	}
-	if remove {
-		if s.held[name] = held[1:]; len(held) == 1 {
-			delete(s.held, name)
-		}
+	if s.held[name] = held[1:]; len(held) == 1 {
+		delete(s.held, name)
 	}
-	return held[0]
+	return true
 }

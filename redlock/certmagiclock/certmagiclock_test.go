@@ -13,6 +13,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/caddyserver/certmagic"
@@ -96,6 +97,36 @@ func TestRenewLockLeaseAcquiresALostLockAgain(t *testing.T) {
 		t.Error("the lock is not free after Unlock")
 	}
 	must(t, two.Unlock(ctx, "name"))
+}
+
+// Two callers of one process have locked a name, because the first has lost its lock. The storage cannot tell them apart.
+func TestRenewLockLeaseWaitsOnlyForTheOtherCaller(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		locks := redlocktest.New(t)
+		s := certmagiclock.New(nil, locks.Client)
+		renew := func(ctx context.Context) error {
+			return s.(certmagic.LockLeaseRenewer).RenewLockLease(ctx, "name", time.Minute)
+		}
+		must(t, s.Lock(ctx, "name"))
+		locks.Expire("name")
+		must(t, s.Lock(ctx, "name"))
+		for range 2 {
+			short, cancel := context.WithTimeout(ctx, time.Second)
+			testenv.ErrorIs(t, renew(short), context.DeadlineExceeded)
+			cancel()
+		}
+		renewed := make(chan error, 1)
+		go func() { renewed <- renew(ctx) }()
+		synctest.Wait()
+		must(t, s.Unlock(ctx, "name"))
+		must(t, <-renewed)
+		must(t, s.Unlock(ctx, "name"))
+		if synctest.Wait(); locks.Held("name") {
+			t.Error("the lock has stayed after both callers have unlocked it")
+		}
+	})
 }
 
 func ExampleNew() {
