@@ -79,7 +79,7 @@ func (r readers) writeList(list readerList, done reply) reply {
 		}
 		list.Entries = slices.Insert(list.Entries, before, transport.Reader{Value: r.value, End: list.ownEnd, Marked: list.marked})
 	}
-	return r.set(entry{key: r.key, text: list.String(), expires: list.Entries[0].End.UnixMilli()}, done)
+	return r.set(entry{key: r.key, text: list.String(), expires: max(list.Entries[0].End.UnixMilli(), r.nowMs+1)}, done)
 }
 
 // allowWrites matters here only if the request then fails: the key lives a second longer.

@@ -3,6 +3,7 @@
 package memory_test
 
 import (
+	"bytes"
 	"fmt"
 	"os"
 	"os/exec"
@@ -53,6 +54,10 @@ func startRedisServer(t *testing.T) server {
 
 	socket := filepath.Join(dir, "socket")
 	cmd := exec.Command(program, "--port", "0", "--unixsocket", socket, "--save", "")
+	version, err := exec.Command(program, "--version").Output()
+	if testenv.NoError(t, err); !bytes.Contains(version, []byte(" v=6.")) { // Redis 6.2 always has DEBUG
+		cmd.Args = append(cmd.Args, "--enable-debug-command", "yes")
+	}
 	cmd.Dir, cmd.Env = dir, append(os.Environ(), "LD_PRELOAD=./stopped.so")
 	process, err := child.Start(cmd)
 	testenv.NoError(t, err)
@@ -65,6 +70,8 @@ func startRedisServer(t *testing.T) server {
 		return err == nil
 	})
 	s := server{connect(t, "unix", socket), func(now time.Time) { shown.Store(now.UnixMicro()) }}
+	// In the background, Redis 8 deletes a key in the millisecond of its expiry already. Here, that millisecond does not pass.
+	testenv.NoError(t, s.Do(t.Context(), "DEBUG", "SET-ACTIVE-EXPIRE", "0").Err())
 	for range 20 {
 		now, err := s.Time(t.Context()).Result()
 		if testenv.NoError(t, err); !now.Equal(started) {
