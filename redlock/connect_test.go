@@ -1,10 +1,12 @@
 package redlock_test
 
 import (
+	"bytes"
 	"context"
 	"crypto/tls"
 	"fmt"
 	"net"
+	"os/exec"
 	"path/filepath"
 	"strings"
 	"sync"
@@ -12,7 +14,6 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"github.com/quorumlock/quorumlock/chaos/live/masters/masterstest"
 	"github.com/quorumlock/quorumlock/internal/testenv"
 	"github.com/quorumlock/quorumlock/internal/testnet"
 	"github.com/quorumlock/quorumlock/redlock"
@@ -79,7 +80,11 @@ func TestNewAcceptsEveryKindOfClientForOneServer(t *testing.T) {
 // encrypt has a master listen for TLS too, and returns the address.
 func encrypt(t *testing.T, c *cluster, master int) string {
 	t.Helper()
-	if masterstest.Do(t, c.masters[master].Client(), "CONFIG", "GET", "tls-port") == "" {
+	// Since 7.2, a server without TLS has the settings too, and crashes if they are used. So start another one, which ends at once because it
+	// lacks either TLS or a certificate.
+	probe := exec.CommandContext(bounded(t), testenv.RedisServer(t), "--port", "0", "--unixsocket", "socket", "--tls-replication", "yes")
+	probe.Dir = t.TempDir()
+	if out, _ := probe.CombinedOutput(); bytes.Contains(out, []byte("Bad directive")) || bytes.Contains(out, []byte("Failed finding TLS support")) {
 		testenv.Missing(t, "the server was built without TLS")
 	}
 	cert, key := testnet.Certificate(t)
