@@ -23,7 +23,7 @@ func (c *Client) checkConfig(ctx context.Context, names []string) (*diagnosis.Co
 		return nil, invalid("the context is nil")
 	}
 	s := c.settings
-	config := &diagnosis.Config{Quorum: s.need, TTL: s.keyLife, Strict: s.strict}
+	config := &diagnosis.Config{Quorum: s.need, TTL: s.keyLife, Timeout: s.checkTimeout(), Strict: s.strict}
 	for _, name := range names {
 		if err := s.checkName(name); err != nil {
 			return nil, err
@@ -40,6 +40,14 @@ func (c *Client) checkConfig(ctx context.Context, names []string) (*diagnosis.Co
 		}
 	}
 	return config, nil
+}
+
+// checkTimeout returns the master timeout if the user has chosen one.
+func (s *settings) checkTimeout() diagnosis.MasterTimeout {
+	if s.timeout == derived {
+		return 0
+	}
+	return diagnosis.MasterTimeout(s.masterTimeout)
 }
 
 // learnTime notes the clock of a master, so that even the first proposal does not depend on the wall clock.

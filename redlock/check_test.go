@@ -26,7 +26,7 @@ func codes(findings []redlock.Finding) (codes []redlock.FindingCode) {
 	return codes
 }
 
-// check calls Check. It does so again if a master did not reply within two seconds: the machine may be busy.
+// check calls Check. It does so again if a master did not reply in time: the machine may be busy.
 func check(t *testing.T, client *redlock.Client) (health redlock.Health, err error) {
 	t.Helper()
 	eventually(t, "the masters reply in time", func() bool {
@@ -190,8 +190,8 @@ func TestCheckAcceptsTheLossOfAMinority(t *testing.T) {
 
 func TestCheckGivesUpOnSilentMasters(t *testing.T) {
 	t.Parallel()
-	c := startServers(t, 5)
-	clients := []*redlock.Client{newClient(t, c.warm(c.clients())), c.client()} // with connections, and without
+	c, timeout := startServers(t, 5), redlock.WithMasterTimeout(time.Second)
+	clients := []*redlock.Client{newClient(t, c.warm(c.clients()), timeout), c.client(timeout)} // with connections, and without
 	c.pause(0, 1, 2)
 	for _, client := range clients {
 		health, err := client.Check(bounded(t))

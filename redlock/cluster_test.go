@@ -105,7 +105,7 @@ func (c *cluster) connectAs(user string, opts ...redlock.Option) *redlock.Client
 	return client
 }
 
-// connect calls Connect. It does so again if masters did not reply within the two seconds that Connect allows: the machine may be busy.
+// connect calls Connect. It does so again if masters did not reply in time: the machine may be busy.
 func connect(t testing.TB, urls []string, opts ...redlock.Option) (client *redlock.Client, err error) {
 	t.Helper()
 	eventually(t, "the masters reply in time", func() bool {

@@ -3,6 +3,8 @@ package redlock
 import (
 	"testing"
 	"time"
+
+	"github.com/quorumlock/quorumlock/redlock/diagnosis"
 )
 
 var realGrace = startGrace
@@ -26,6 +28,9 @@ func (c *Client) Queued(name string) int {
 	}
 	return 0
 }
+
+// DialTimeout returns that of the first master of a client from Connect.
+func (c *Client) DialTimeout() time.Duration { return diagnosis.DialTimeout(c.connections[0]) }
 
 // Queues returns how many names have a queue.
 func (c *Client) Queues() int {

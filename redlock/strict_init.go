@@ -15,6 +15,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/quorumlock/quorum"
+	"github.com/quorumlock/quorumlock/redlock/diagnosis"
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
@@ -72,7 +73,13 @@ func (c initializer) initialize(ctx context.Context, how Initialization) error {
 }
 
 // markTimeout leaves time to connect.
-func (c initializer) markTimeout() time.Duration { return max(c.settings.masterTimeout, 2*time.Second) }
+func (c initializer) markTimeout() time.Duration {
+	var dial time.Duration
+	for _, server := range c.servers {
+		dial = max(dial, diagnosis.DialTimeout(server.Client()))
+	}
+	return max(dial+max(c.settings.masterTimeout, time.Second), 2*time.Second)
+}
 
 // bounded returns a go-redis client whose commands end even if the master stalls.
 func (c initializer) bounded(server *transport.Redis) redis.UniversalClient {

@@ -9,6 +9,7 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
+	"time"
 	"unicode"
 
 	"github.com/redis/go-redis/v9"
@@ -26,7 +27,7 @@ var (
 
 // parseURL is stricter than redis.ParseURL. A special character in a password can make a part of the password look like the host or the
 // path. Errors and logs show those, so parseURL refuses such URLs.
-func parseURL(text string) (*redis.Options, error) {
+func parseURL(text string, dialTimeout time.Duration) (*redis.Options, error) {
 	u, err := url.Parse(text)
 	if err != nil {
 		return nil, syntaxError(text)
@@ -50,7 +51,7 @@ func parseURL(text string) (*redis.Options, error) {
 	o, err := redis.ParseURL(text)
 	switch {
 	case err == nil:
-		return forLocking(o), nil
+		return forLocking(o, dialTimeout), nil
 	case !strings.Contains(text, "://"):
 		return nil, errScheme
 	}

@@ -207,7 +207,7 @@ func (b *bench) deleteKeys(c connections) {
 	for i := range b.clients {
 		add(b.ownLock(i))
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), answerTimeout)
+	ctx, cancel := context.WithTimeout(context.Background(), answerTimeout(c...))
 	defer cancel()
 	var wg sync.WaitGroup
 	for _, master := range c {

@@ -134,7 +134,7 @@ func (d *doctorFlags) check(ctx context.Context, masters *masterFlags, c connect
 func limitsKeys(ctx context.Context, c connections, health redlock.Health) bool {
 	const denied = `if redis.acl_check_cmd then return not redis.acl_check_cmd('SET', ARGV[1], '') end
 return type(redis.pcall('GET', ARGV[1])) == 'table'`
-	ctx, cancel := context.WithTimeout(ctx, answerTimeout)
+	ctx, cancel := context.WithTimeout(ctx, answerTimeout(c...))
 	defer cancel()
 	for i, client := range c {
 		if health.Masters[i].Reachable && client.Eval(ctx, denied, nil, rand.Text()).Val() == int64(1) {

@@ -18,6 +18,7 @@ import (
 	"github.com/quorumlock/quorumlock/internal/masterlist"
 	"github.com/quorumlock/quorumlock/quorum"
 	"github.com/quorumlock/quorumlock/redlock"
+	"github.com/quorumlock/quorumlock/redlock/diagnosis"
 )
 
 const (
@@ -226,6 +227,15 @@ func (f *masterFlags) quorumOf(n int) int {
 
 // connections has a go-redis client for each master. A client connects when it is first used.
 type connections []redis.UniversalClient
+
+// answerTimeout returns how long these masters may take to accept a connection and to answer.
+func answerTimeout(masters ...redis.UniversalClient) time.Duration {
+	timeout := 2 * time.Second
+	for _, master := range masters {
+		timeout = max(timeout, diagnosis.DialTimeout(master)+time.Second)
+	}
+	return timeout
+}
 
 // connect returns connections to the masters. It warns of a password that every user of the machine can read.
 func (f *masterFlags) connect(cmd *cobra.Command) (connections, error) {

@@ -47,7 +47,7 @@ func (l *lister) scan(ctx context.Context, client redis.UniversalClient) masterS
 			if l.masters.strict {
 				rights += " +getrange"
 			}
-			s.Error = describeAnswer(err, rights)
+			s.Error = describeAnswer(err, rights, answerTimeout(client))
 			break
 		}
 		if s.Complete = cursor == 0; !s.Complete && clock.System().Sleep(ctx, time.Since(start)) != nil {
@@ -60,7 +60,7 @@ func (l *lister) scan(ctx context.Context, client redis.UniversalClient) masterS
 // scanPage finds locks by their counters, so it reads no other data. In strict mode, locks have no counters of their own. There it reads
 // the first bytes of every string.
 func (l *lister) scanPage(ctx context.Context, client redis.UniversalClient, cursor uint64, s *masterScan) (next uint64, err error) {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), answerTimeout) // the end of the search is not an error of the master
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), answerTimeout(client)) // the end of the search is not an error of the master
 	defer cancel()
 	pattern := "*" + transport.CounterSuffix
 	if l.masters.strict {
@@ -145,14 +145,14 @@ func errorOf(cmd redis.Cmder) error {
 func addressOf(client redis.UniversalClient) string { return client.(*redis.Client).Options().Addr }
 
 // describeAnswer returns the message for a master that answered with an error or not at all. The request needs these rights.
-func describeAnswer(err error, rights string) string {
+func describeAnswer(err error, rights string, timeout time.Duration) string {
 	text := transport.Redact(err.Error())
 	if transport.DeniesSelect(err) {
 		rights = "+select"
 	}
 	switch {
 	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, os.ErrDeadlineExceeded):
-		return fmt.Sprintf("no answer within %v", answerTimeout)
+		return fmt.Sprintf("no answer within %v", timeout)
 	case transport.CauseOf(err) == transport.CauseNoRights:
 		return fmt.Sprintf("this user needs ACL SETUSER <user> %s: %s", rights, text)
 	}

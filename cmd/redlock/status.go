@@ -18,9 +18,6 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// answerTimeout is how long a master may take to answer.
-const answerTimeout = 2 * time.Second
-
 func statusCommand(env []string) *cobra.Command {
 	masters := masterFlags{env: env}
 	var asJSON bool
@@ -91,7 +88,8 @@ func (f *masterFlags) connectOperator(cmd *cobra.Command) (_ *redlock.Client, _ 
 	if err != nil {
 		return nil, nil, nil, err
 	}
-	locks, err := f.newClient(c, redlock.WithMasterTimeout(answerTimeout))
+	timeout := answerTimeout(c...)
+	locks, err := f.newClient(c, redlock.WithMasterTimeout(timeout), redlock.WithTTL(max(redlock.DefaultTTL, 2*timeout)))
 	if err != nil {
 		c.close()
 		return nil, nil, nil, err

@@ -50,13 +50,13 @@ func otherShards(ctx context.Context, cluster *redis.ClusterClient, failed *redi
 
 // inspectOtherShards returns the health of the first shard that answers. So one shard that is down does not keep a new client from the rest.
 func inspectOtherShards(bound context.Context, server *transport.Redis, shards []*redis.Client, s Config) (m MasterHealth, answered bool) {
-	ctx, cancel := context.WithTimeout(bound, checkTimeout)
+	ctx, cancel := context.WithTimeout(bound, s.Timeout.visit(server))
 	defer cancel()
 	s.keyless = true
 	for _, m := range quorum.Ask(ctx, len(shards), func(i int, answer func(MasterHealth)) {
 		go func() {
 			m := MasterHealth{Node: server.Name()}
-			m.Reachable = m.read(ask(ctx, server, transport.WithTimeout(shards[i], checkTimeout), &s), &s) == nil
+			m.Reachable = m.read(ask(ctx, server, s.Timeout.limit(shards[i]), &s), &s) == nil
 			answer(m)
 		}()
 	}) {

@@ -24,23 +24,23 @@ const (
 // inspect reads the version and the settings of one master, and tries the commands that locks need. That takes one round trip. A thorough
 // inspection takes more, and finds only more warnings.
 func inspect(bound context.Context, server *transport.Redis, s *Config, thorough bool) MasterHealth {
-	ctx, cancel := context.WithTimeout(bound, checkTimeout)
+	ctx, cancel := context.WithTimeout(bound, s.Timeout.visit(server))
 	defer cancel()
 	probes := quickProbes
 	if thorough {
 		probes = thoroughProbes
 	}
 	servers := make(chan int, 1)
-	go func() { servers <- countServers(ctx, server, probes) }()
+	go func() { servers <- countServers(ctx, server, probes, s.Timeout) }()
 
 	m := MasterHealth{Node: server.Name()}
-	client, err := serverBehind(ctx, server.Client())
+	client, err := serverBehind(ctx, server.Client(), s.Timeout)
 	if err == nil {
 		err = m.read(ask(ctx, server, client, s), s)
 	}
 	if err != nil {
 		m = MasterHealth{Node: server.Name()}
-		m.findDisconnection(bound, client, err)
+		m.findDisconnection(bound, client, err, s.Timeout)
 		if cluster, ok := transport.Unwrap(server.Client()).(*redis.ClusterClient); ok {
 			cluster.ReloadState(bound) // in the background; otherwise the next inspections would miss a failover for a minute
 			if shard, known := client.(*redis.Client); known && s.anyShard {
@@ -66,7 +66,7 @@ func inspect(bound context.Context, server *transport.Redis, s *Config, thorough
 	}
 	m.evaluate(s)
 	if thorough {
-		m.tryChannels(ctx, client)
+		m.tryChannels(ctx, client, s.Timeout)
 	}
 	return m
 }
@@ -110,16 +110,16 @@ func (m *MasterHealth) readClock(c clockReading) {
 
 // serverBehind returns a client for one server, with timeouts. In a cluster, all clients choose the same server, so that a cluster that is
 // given twice is found.
-func serverBehind(ctx context.Context, client redis.UniversalClient) (redis.UniversalClient, error) {
+func serverBehind(ctx context.Context, client redis.UniversalClient, timeout MasterTimeout) (redis.UniversalClient, error) {
 	switch c := transport.Unwrap(client).(type) {
 	case *redis.Client:
-		return transport.WithTimeout(c, checkTimeout), nil
+		return timeout.limit(c), nil
 	case *redis.ClusterClient:
 		server, err := c.MasterForKey(ctx, rightsKey)
 		if err != nil {
 			return client, err
 		}
-		return serverBehind(ctx, server)
+		return serverBehind(ctx, server, timeout)
 	}
 	return client, nil
 }

@@ -26,6 +26,8 @@ type stamp struct {
 
 // A List is a client's list of masters.
 type List struct {
+	Timeout MasterTimeout // for a look
+
 	servers     []*transport.Redis
 	addresses   []uint16
 	unreachable map[int]bool // masters for which a look need not wait

@@ -147,9 +147,9 @@ func (l *List) sample(ctx context.Context) (keys []string) {
 	return slices.Compact(slices.Sorted(slices.Values(keys)))
 }
 
-// askEach returns the results of the masters that answer within checkTimeout. An unreachable one has the zero value.
+// askEach returns the results of the masters that answer in time. An unreachable one has the zero value.
 func askEach[T any](ctx context.Context, l *List, ask func(context.Context, redis.UniversalClient) T) map[int]T {
-	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
+	ctx, cancel := context.WithTimeout(ctx, l.Timeout.bound(l.servers))
 	defer cancel()
 	return maps.Collect(quorum.Ask(ctx, len(l.servers), func(i int, answer func(T)) {
 		if l.unreachable[i] {
@@ -158,7 +158,7 @@ func askEach[T any](ctx context.Context, l *List, ask func(context.Context, redi
 		}
 		client := l.servers[i].Client()
 		if single, ok := transport.Unwrap(client).(*redis.Client); ok {
-			client = transport.WithTimeout(single, checkTimeout)
+			client = l.Timeout.limit(single)
 		}
 		go func() { answer(ask(ctx, client)) }()
 	}))

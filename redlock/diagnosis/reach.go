@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/tls"
 	"errors"
+	"fmt"
 	"io"
 	"net"
 	"os"
@@ -18,14 +19,19 @@ import (
 )
 
 // findDisconnection adds the finding for a master to which there is no connection.
-func (m *MasterHealth) findDisconnection(ctx context.Context, client redis.UniversalClient, err error) {
+func (m *MasterHealth) findDisconnection(ctx context.Context, client redis.UniversalClient, err error, timeout MasterTimeout) {
 	switch code := disconnection(ctx, client, err); code {
 	case FindingExpectsTLS:
 		m.addFinding(code, "expects TLS, which this client does not use for it: its URL must begin with rediss://")
 	case FindingExpectsNoTLS:
 		m.addFinding(code, "does not use TLS on this port, and this client does: its URL must begin with redis://, or have another port")
 	case FindingNoAnswer:
-		m.addFinding(code, "%w", transport.TooLate(checkTimeout))
+		m.addFinding(code, "%w", transport.TooLate(timeout.answer()))
+	case FindingUnknownHost:
+		if isTimeout(err) {
+			err = fmt.Errorf("%w; dial_timeout in its URL can give the look-up more time", err)
+		}
+		m.addFinding(code, "%w", err)
 	default:
 		m.addFinding(code, "%w", err)
 	}

@@ -114,14 +114,14 @@ func (m *MasterHealth) readKeys(r *replies, s *Config) error {
 
 // tryChannels adds a finding if this user cannot wake waiters, or cannot be woken. That needs a new connection and is only a warning, so
 // tryChannels gives up when ctx ends.
-func (m *MasterHealth) tryChannels(ctx context.Context, client redis.UniversalClient) {
+func (m *MasterHealth) tryChannels(ctx context.Context, client redis.UniversalClient, timeout MasterTimeout) {
 	const channel = "quorumlock:check"
 	result := make(chan error, 1)
 	go func() {
 		err := client.Publish(ctx, channel, "").Err()
 		if err == nil {
 			subscription := client.Subscribe(ctx, channel)
-			_, err = subscription.ReceiveTimeout(ctx, checkTimeout)
+			_, err = subscription.ReceiveTimeout(ctx, timeout.answer())
 			subscription.Close()
 		}
 		result <- err

@@ -1,0 +1,61 @@
+package diagnosis
+
+import (
+	"cmp"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/quorumlock/quorumlock/redlock/transport"
+)
+
+const (
+	// defaultTimeout is the time for an answer if the user has chosen no master timeout. The one that follows from the TTL would be too short,
+	// because it protects a lease, and a check has none.
+	defaultTimeout = 2 * time.Second
+
+	// probeTimeout limits the check whether a master does not answer because of TLS.
+	probeTimeout = 250 * time.Millisecond
+)
+
+// A MasterTimeout is the master timeout that the user has chosen, or 0. All time limits of a check follow from it and the dial timeout.
+type MasterTimeout time.Duration
+
+// answer returns how long a master may take for one answer.
+func (t MasterTimeout) answer() time.Duration { return cmp.Or(2*time.Duration(t), defaultTimeout) }
+
+// limit returns a copy of a client that waits so long for each answer, and does not wait again after a timeout.
+func (t MasterTimeout) limit(client *redis.Client) *redis.Client {
+	client = transport.WithTimeout(client, t.answer())
+	client.Options().MaxRetries = 0 // the copy has its own options
+	return client
+}
+
+// visit returns the time to connect to a master, log in and get all answers.
+func (t MasterTimeout) visit(server *transport.Redis) time.Duration {
+	return max(defaultTimeout, DialTimeout(server.Client())+cmp.Or(4*time.Duration(t), defaultTimeout))
+}
+
+// bound is a little longer than the inspections of these masters need, unless go-redis or the application's dialer ignores the context.
+func (t MasterTimeout) bound(servers []*transport.Redis) (longest time.Duration) {
+	for _, server := range servers {
+		longest = max(longest, t.visit(server))
+	}
+	return longest + 2*probeTimeout
+}
+
+// DialTimeout returns the dial timeout that the user has chosen for a client, or 0.
+func DialTimeout(client redis.UniversalClient) time.Duration {
+	var timeout time.Duration
+	var attempts int
+	switch c := transport.Unwrap(client).(type) {
+	case *redis.Client:
+		timeout, attempts = c.Options().DialTimeout, c.Options().DialerRetries
+	case *redis.ClusterClient:
+		timeout, attempts = c.Options().DialTimeout, c.Options().DialerRetries
+	}
+	if defaultOfGoRedis := timeout == 5*time.Second && attempts != 1; defaultOfGoRedis {
+		return 0
+	}
+	return max(timeout, 0)
+}
