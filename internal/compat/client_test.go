@@ -21,12 +21,13 @@ import (
 
 // A version is testdata/client.go, built with one version of the lock.
 type version struct {
-	name, program       string
-	hasStrict, hasKinds bool
+	name, program                    string
+	hasStrict, hasKinds, hasOperator bool
 }
 
 func buildVersion(t *testing.T, name, module string) version {
 	v := version{name: name, hasStrict: name != "0.2", hasKinds: name != "0.1" && name != "0.2"}
+	v.hasOperator = v.hasKinds && name != "0.3"
 	sources := glob(t, "testdata/client.go")
 	if v.hasStrict {
 		sources = append(sources, glob(t, "testdata/strict.go")...)
@@ -34,17 +35,25 @@ func buildVersion(t *testing.T, name, module string) version {
 	if v.hasKinds {
 		sources = append(sources, glob(t, "testdata/kinds.go")...)
 	}
+	if v.hasOperator {
+		sources = append(sources, glob(t, "testdata/operator.go")...)
+	}
 	v.program = build(t, module, sources...) + "/client"
 	return v
+}
+
+func commitOf(t *testing.T, folder string) string {
+	commit := lines(t, folder+"/commit")[0]
+	if err := exec.Command("git", "cat-file", "-e", commit).Run(); err != nil {
+		testenv.Missing(t, fmt.Sprintf("the test needs git and a history with commit %s: %v", commit, err))
+	}
+	return commit
 }
 
 // buildReleases builds the releases from the history. They get today's dependencies, so that the test needs no network.
 func buildReleases(t *testing.T) (all []version) {
 	for _, folder := range releases(t) {
-		commit, module := lines(t, folder+"/commit")[0], t.TempDir()
-		if err := exec.Command("git", "cat-file", "-e", commit).Run(); err != nil {
-			testenv.Missing(t, fmt.Sprintf("the mixed fleet needs git and a history with commit %s: %v", commit, err))
-		}
+		commit, module := commitOf(t, folder), t.TempDir()
 		run(t, root, "git", "archive", "-o", module+"/source.tar", commit)
 		run(t, module, "tar", "-xf", "source.tar")
 		run(t, root, "cp", "go.mod", "go.sum", module)

@@ -4,11 +4,18 @@
 //
 //	commit       where the mixed fleet gets the release's client
 //	names/       one file for each package, with every exported name and its type
+//	shapes/      the same for what a name does not show: each comparable type as the key of a map, each struct without private fields
+//	             as a literal without keys, each method of a value, and an implementation of each interface
 //	program.go   a program that uses what the release documented
+//	sql.go       the same with a database; only 0.3 has one
 //	commands.sh  the same for the commands and their exit statuses
 //	flags.txt    each command with all its flags
 //	targets.txt  the targets of make
 //	keys.txt     keys in the release's format, which the program and the commands find on the masters; the counters are far
 //	             ahead of every clock, so that a token cannot exceed them by chance; a word may have Go's escapes
+//	files/       guarded files with their folders, which the program and the commands find in their working folder
 //	*.json       files that the release's harness wrote
+//
+// A literal without keys cannot fit two releases with different fields, so only the later one has it. No release has one of Trace,
+// MasterHealth and diagnosis.Config, because they grow with every release.
 package compat

@@ -33,13 +33,23 @@ func TestMixedFleet(t *testing.T) {
 			t.Run("today gets turns beside 0.1", func(t *testing.T) { getsTurns(t, today, v) })
 			t.Run("0.1 gets turns beside today", func(t *testing.T) { getsTurns(t, v, today, today, today) })
 		}
+		if v.name == "0.3" { // the only release whose readers cannot skip
+			t.Run("skips tokens beside 0.3", func(t *testing.T) { skipBeside(t, v, today) })
+		}
 		if v.hasKinds {
 			t.Run("shares slots with "+v.name, func(t *testing.T) { shareLock(t, v, today, "-two-slots") })
 			t.Run("reads with "+v.name, func(t *testing.T) { shareLock(t, v, today, "-shared") })
 			t.Run("revokes a slot of "+v.name, func(t *testing.T) { revokeHolder(t, v, "-two-slots") })
 			t.Run("revokes a reader of "+v.name, func(t *testing.T) { revokeHolder(t, v, "-shared") })
-			t.Run("skips tokens beside "+v.name, func(t *testing.T) { skipBeside(t, v, today) })
 			t.Run("waits in one list with "+v.name, func(t *testing.T) { takeTurns(t, v, today, v, today) })
+		}
+		if v.hasOperator {
+			t.Run(v.name+" revokes today", func(t *testing.T) { isRevokedBy(t, v, today) })
+			t.Run(v.name+" revokes a reader of today", func(t *testing.T) { isRevokedBy(t, v, today, "-shared") })
+			t.Run("waits for a shared entry of "+v.name, func(t *testing.T) { shareEntry(t, v, today) })
+			t.Run(v.name+" waits for a shared entry", func(t *testing.T) { shareEntry(t, today, v) })
+			t.Run("takes a file from "+v.name, func(t *testing.T) { shareFile(t, v, today) })
+			t.Run(v.name+" takes a file", func(t *testing.T) { shareFile(t, today, v) })
 		}
 		if v.hasStrict {
 			t.Run("keeps the rules in strict mode with "+v.name, func(t *testing.T) { upgradeStrictMode(t, v, today) })

@@ -68,3 +68,20 @@ func takeTurns(t *testing.T, first version, waiters ...version) {
 		last = token
 	}
 }
+
+// shareEntry lets two readers of one client share an entry. A writer of the other version must wait for the last of them.
+func shareEntry(t *testing.T, reading, writing version) {
+	startMasters(t, masters.NoPersistence)
+	readers, writer := reading.start(t, "-shared"), writing.start(t)
+	token := readers.must(t, "acquire")
+	if second := readers.must(t, "replace"); second != token {
+		t.Errorf("the readers have the tokens %d and %d", token, second)
+	}
+	_, err := writer.do("try")
+	testenv.ErrorContains(t, err, "held")
+	readers.must(t, "extend")
+	readers.must(t, "release")
+	if next := writer.must(t, "acquire"); next <= token {
+		t.Errorf("token %d after %d", next, token)
+	}
+}

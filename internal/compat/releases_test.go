@@ -19,9 +19,14 @@ import (
 	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
-func TestExportedNamesKeepTheirTypes(t *testing.T) {
+func TestExportedNamesKeepTheirTypes(t *testing.T) { compileEach(t, "names") }
+
+func TestExportedTypesKeepTheirShapes(t *testing.T) { compileEach(t, "shapes") }
+
+// compileEach compiles the files in a subfolder of each release. Each file has the name of the package that it uses.
+func compileEach(t *testing.T, subfolder string) {
 	onEachRelease(t, func(t *testing.T, folder string) {
-		for _, file := range glob(t, folder+"/names/*.go") {
+		for _, file := range glob(t, filepath.Join(folder, subfolder, "*.go")) {
 			pkg := strings.ReplaceAll(strings.TrimSuffix(filepath.Base(file), ".go"), "-", "/")
 			t.Run(pkg, func(t *testing.T) {
 				dir := filepath.Join(root, pkg) // the package may be a module of its own
@@ -37,8 +42,18 @@ func TestProgramsRunOnTheirKeys(t *testing.T) {
 		bin := build(t, root, folder+"/program.go")
 		masterstest.Need(t, masters.Process)
 		startMastersWithKeys(t, folder)
-		run(t, bin, "./program")
+		run(t, copyFiles(t, folder), bin+"/program")
 	})
+}
+
+// The root module has no SQL driver, so the program is built in the module that has them.
+func TestSQLProgramKeepsItsRowLocked(t *testing.T) {
+	tags := "-tags="
+	if _, err := os.Stat("/usr/include/sqlite3.h"); err == nil {
+		tags += "libsqlite3" // otherwise the driver compiles its own SQLite
+	}
+	bin := build(t, filepath.Join(root, "internal/sqltest"), tags, glob(t, "testdata/0.3/sql.go")[0])
+	run(t, bin, "./sql")
 }
 
 func TestCommandsKeepTheirFlagsAndExitStatuses(t *testing.T) {
@@ -50,8 +65,17 @@ func TestCommandsKeepTheirFlagsAndExitStatuses(t *testing.T) {
 		}
 		masterstest.Need(t, masters.Process)
 		startMastersWithKeys(t, folder)
-		run(t, t.TempDir(), "sh", "-ex", folder+"/commands.sh", folder)
+		run(t, copyFiles(t, folder), "sh", "-ex", folder+"/commands.sh", folder)
 	})
+}
+
+// copyFiles returns a new folder with the guarded files of a release, if it has any.
+func copyFiles(t *testing.T, folder string) string {
+	dir := t.TempDir()
+	if _, err := os.Stat(folder + "/files"); err == nil {
+		must(t, os.CopyFS(dir, os.DirFS(folder+"/files")))
+	}
+	return dir
 }
 
 func startMastersWithKeys(t *testing.T, folder string) {

@@ -13,7 +13,8 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-// revokeHolder revokes a holder of an earlier release. Its scripts must neither extend nor delete the key.
+// revokeHolder revokes a holder of an earlier release. Its scripts must not extend the key. Only a release that knows
+// revocations may delete it.
 func revokeHolder(t *testing.T, old version, flags ...string) {
 	startMasters(t, masters.NoPersistence)
 	ctx := testenv.Bounded(t)
@@ -36,8 +37,30 @@ func revokeHolder(t *testing.T, old version, flags ...string) {
 			t.Errorf("%s has succeeded after the revocation", command)
 		}
 	}
+	if old.hasOperator {
+		testenv.Eventually(t, "the release frees the lock", func() bool {
+			status, err = operator.Status(ctx, "job")
+			return err == nil && status.State == redlock.StateFree
+		})
+		return
+	}
 	status, err = operator.Status(ctx, "job")
 	if err != nil || len(status.Holders) != 1 || !status.Holders[0].Revoked || status.Holders[0].Left < 5*time.Minute {
 		t.Errorf("the key must stay for the rest of the lease: %v, %v", status, err)
+	}
+}
+
+// isRevokedBy lets an earlier release revoke a holder of today.
+func isRevokedBy(t *testing.T, old, today version, flags ...string) {
+	startMasters(t, masters.NoPersistence)
+	holder, operator := today.start(t, flags...), old.start(t)
+	token := holder.must(t, "acquire")
+	_, err := operator.do("revoke")
+	testenv.ErrorContains(t, err, "is revoked")
+	_, err = holder.do("extend")
+	testenv.ErrorContains(t, err, "revoked by an operator")
+	holder.do("release") // it reports the loss
+	if next := operator.must(t, "acquire"); next <= token {
+		t.Errorf("token %d after %d", next, token)
 	}
 }

@@ -1,0 +1,24 @@
+//go:build unix
+
+package compat
+
+import (
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"testing"
+)
+
+// A module may keep an adapter of an earlier release. Its go mod tidy then looks for each package that the adapter or its tests import.
+func TestPackagesThatAdaptersImportStillExist(t *testing.T) {
+	imports := regexp.MustCompile(`"github.com/quorumlock/quorumlock/(.*)"`)
+	onEachRelease(t, func(t *testing.T, folder string) {
+		search := exec.Command("git", "grep", "-h", "quorumlock/", commitOf(t, folder), "--", "redlock/*lock/*.go")
+		search.Dir = root
+		found, err := search.Output()
+		must(t, err)
+		for _, match := range imports.FindAllStringSubmatch(string(found), -1) {
+			glob(t, filepath.Join(root, match[1], "*.go"))
+		}
+	})
+}
