@@ -108,10 +108,10 @@ func TestConnectFindsAWrongUseOfTLS(t *testing.T) {
 	must(t, client.Close())
 	c.run("CONFIG SET requirepass secret")
 	for url, want := range map[string]redlock.FindingCode{
-		"rediss://" + plain:                       redlock.FindingExpectsNoTLS,
-		"rediss://" + plain + "?dial_timeout=10s": redlock.FindingExpectsNoTLS,
-		"redis://" + encrypted:                    redlock.FindingExpectsTLS,
-		"rediss://" + encrypted:                   redlock.FindingCertificate,
+		"rediss://" + plain:                      redlock.FindingExpectsNoTLS,
+		"rediss://" + plain + "?dial_timeout=2s": redlock.FindingExpectsNoTLS,
+		"redis://" + encrypted:                   redlock.FindingExpectsTLS,
+		"rediss://" + encrypted:                  redlock.FindingCertificate,
 	} {
 		_, err := connect(t, []string{url})
 		mustFind(t, err, redlock.ErrNoQuorum, want)

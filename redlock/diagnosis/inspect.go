@@ -30,8 +30,8 @@ func inspect(bound context.Context, server *transport.Redis, s *Config, thorough
 	if thorough {
 		probes = thoroughProbes
 	}
-	servers := make(chan int, 1)
-	go func() { servers <- countServers(ctx, server, probes, s.Timeout) }()
+	servers := make(chan []string, 1)
+	go func() { servers <- serversAt(ctx, server, probes, s.Timeout) }()
 
 	m := MasterHealth{Node: server.Name()}
 	client, err := serverBehind(ctx, server.Client(), s.Timeout)
@@ -58,7 +58,11 @@ func inspect(bound context.Context, server *transport.Redis, s *Config, thorough
 	if m.clustered && server.FixedAddress() != nil {
 		m.findOtherShards(ctx, client)
 	}
-	if n := <-servers; n > 1 {
+	reached := <-servers
+	if len(reached) == 1 && thorough {
+		m.findMove(ctx, server, client, reached[0])
+	}
+	if n := len(reached); n > 1 {
 		m.addFinding(FindingSeveralServers, "leads to %d or more servers, like a load balancer, so several clients can get the same lock", n)
 	}
 	if thorough {
@@ -132,12 +136,12 @@ func (m *MasterHealth) readInfo(r *replies, _ *Config) error {
 	text, err := r.info.Result()
 	if transport.IsAnswer(err) {
 		m.addFinding(FindingNoInfo, "this user may not run INFO, so a server that is given twice is not found, "+
-			"and WithRejoinDelay cannot be used (%w)", err)
+			"a host name that moves is not followed, and WithRejoinDelay cannot be used (%w)", err)
 		return nil
 	}
 	m.parseInfo(text)
 	if !m.hasRunID() {
-		m.addFinding(FindingNoRunID, "its INFO has no run_id, so it has two votes if two addresses lead to it")
+		m.addFinding(FindingNoRunID, "its INFO has no run_id, so it has two votes if two addresses lead to it, and a host name that moves is not followed")
 	}
 	if m.isReplica() {
 		m.addFinding(FindingReplica, replicaText)

@@ -1,0 +1,87 @@
+package diagnosis
+
+import (
+	"context"
+	"sync/atomic"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/quorumlock/quorumlock/redlock/transport"
+)
+
+const (
+	// A follower asks once per TTL, within these bounds.
+	minFollowPause = time.Second
+	maxFollowPause = 10 * time.Second
+
+	// followIdle is how long a follower goes on after the last request. By default, go-redis closes a connection that was idle for so long.
+	followIdle = 30 * time.Minute
+)
+
+// A follower tells a master where its host name leads. It asks on a connection of its own, so the open connections go on working while
+// look-ups are slow or fail. A maximum age for connections would not allow that.
+type follower struct {
+	server  *transport.Redis
+	config  *Config
+	used    atomic.Bool // since the last question
+	running atomic.Bool
+}
+
+// newFollower returns nil if the master has no name to follow.
+func newFollower(server *transport.Redis, s *Config) *follower {
+	if !server.CanFollow() {
+		return nil
+	}
+	return &follower{server: server, config: s}
+}
+
+// noteUse starts the follower, or keeps it running until lifetime ends.
+func (f *follower) noteUse(lifetime context.Context) {
+	if f == nil {
+		return
+	}
+	if f.used.Store(true); !f.running.Swap(true) {
+		go f.run(lifetime)
+	}
+}
+
+func (f *follower) run(lifetime context.Context) {
+	defer f.running.Store(false)
+	pause := min(max(f.config.TTL, minFollowPause), maxFollowPause)
+	for idle := time.Duration(0); idle <= followIdle; idle += pause {
+		select {
+		case <-time.After(pause):
+		case <-lifetime.Done():
+			return
+		}
+		if f.used.Swap(false) {
+			idle = 0
+		}
+		if f.server.Client().PoolStats().TotalConns == 0 {
+			return // the next connection looks the name up anyway
+		}
+		ctx, cancel := context.WithTimeout(lifetime, f.config.Timeout.visit(f.server))
+		for _, runID := range serversAt(ctx, f.server, 1, f.config.Timeout) {
+			f.server.Follow(runID)
+		}
+		cancel()
+	}
+}
+
+// findMove adds a finding if new connections reach another server than the client's open ones. It asks again, because after a restart
+// between two connections the first server would be gone.
+func (m *MasterHealth) findMove(ctx context.Context, server *transport.Redis, client redis.UniversalClient, reached string) {
+	if !m.hasRunID() || m.RunID == reached {
+		return
+	}
+	var again MasterHealth
+	if again.parseInfo(client.Info(ctx, "server").Val()); again.RunID != m.RunID {
+		return
+	}
+	m.addFinding(FindingMoved, "leads to another server now, and this client still has connections to the former one, "+
+		"so clients that started later may get the same lock")
+	if server.CanFollow() {
+		server.Follow(reached)
+	}
+}
