@@ -72,7 +72,14 @@ func (r *Redis) receive(ctx context.Context, channel string, notify func(name st
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	subscription := client.Subscribe(ctx, channel)
+	subscription := client.Subscribe(ctx)
+	if err := subscription.Subscribe(ctx, channel); err != nil {
+		subscription.Close()
+		return err
+	}
+	// After an error, go-redis would connect again by itself, and Close would have to wait for that. It cannot with a context that has ended.
+	ended, end := context.WithCancel(ctx)
+	end()
 	go func() {
 		select {
 		case <-moved:
@@ -82,13 +89,13 @@ func (r *Redis) receive(ctx context.Context, channel string, notify func(name st
 		subscription.Close()
 	}()
 	for timeout, subscribed := pingTimeout, false; ; {
-		message, err := subscription.ReceiveTimeout(ctx, timeout)
+		message, err := subscription.ReceiveTimeout(ended, timeout)
 		if subscribed && CauseOf(err) == CauseNoRights {
 			err = nil // a refused PING also shows that the connection works
 		}
 		subscribed = true
 		if timeout == pingInterval && errors.Is(err, os.ErrDeadlineExceeded) {
-			timeout, err = pingTimeout, subscription.Ping(ctx)
+			timeout, err = pingTimeout, subscription.Ping(ended)
 		} else {
 			timeout = pingInterval
 		}
