@@ -1,0 +1,161 @@
+package simredis
+
+import (
+	"bytes"
+	"net"
+	"os"
+	"slices"
+	"time"
+)
+
+// A conn is both ends of a connection. Its exported methods are those of the client's end.
+type conn struct {
+	link              *Link
+	requests, replies []packet // on their way
+	dropped           bool
+
+	// The client's end:
+	unread   []byte
+	err      error // follows unread
+	closed   bool
+	deadline time.Time
+	readable chan struct{}
+
+	// The server's end:
+	unparsed []byte
+	resp3    bool
+	channels []string
+	ended    bool
+}
+
+// A packet without data ends its connection.
+type packet struct {
+	due  time.Time
+	data []byte
+}
+
+func (c *conn) Read(p []byte) (int, error) {
+	for {
+		unlock := c.link.server.lock()
+		n := copy(p, c.unread)
+		c.unread = c.unread[n:]
+		err, deadline := c.err, c.deadline
+		unlock()
+		switch {
+		case n > 0:
+			return n, nil
+		case err != nil:
+			return 0, err
+		case deadline.IsZero():
+			<-c.readable
+		case !time.Now().Before(deadline):
+			return 0, &net.OpError{Op: "read", Net: "tcp", Err: os.ErrDeadlineExceeded}
+		default:
+			timer := time.NewTimer(time.Until(deadline))
+			select {
+			case <-c.readable:
+			case <-timer.C:
+			}
+			timer.Stop()
+		}
+	}
+}
+
+func (c *conn) Write(p []byte) (int, error) {
+	defer c.link.server.lock()()
+	if c.err != nil {
+		return 0, c.err
+	}
+	if len(p) > 0 {
+		c.link.lastWrite = time.Now()
+		c.send(&c.requests, bytes.Clone(p), c.link.fault().RequestDelay)
+	}
+	return len(p), nil
+}
+
+func (c *conn) Close() error {
+	defer c.link.server.lock()()
+	if !c.closed {
+		c.closed, c.unread = true, nil
+		c.fail(net.ErrClosed)
+		c.send(&c.requests, nil, c.link.fault().RequestDelay)
+	}
+	return nil
+}
+
+func (c *conn) SetReadDeadline(t time.Time) error {
+	defer c.link.server.lock()()
+	c.deadline = t
+	signal(c.readable)
+	return nil
+}
+
+func (c *conn) SetDeadline(t time.Time) error    { return c.SetReadDeadline(t) }
+func (c *conn) SetWriteDeadline(time.Time) error { return nil }
+func (c *conn) LocalAddr() net.Addr              { return &net.TCPAddr{} }
+func (c *conn) RemoteAddr() net.Addr             { return &net.TCPAddr{} }
+
+// fail ends the client's end.
+func (c *conn) fail(err error) {
+	c.err = err
+	signal(c.readable)
+}
+
+// reset ends the server's end. The client learns of it after the replies that are on their way.
+func (c *conn) reset() {
+	c.ended, c.requests = true, nil
+	c.link.server.conns = slices.DeleteFunc(c.link.server.conns, func(other *conn) bool { return other == c })
+	c.send(&c.replies, nil, 0)
+}
+
+func (c *conn) reply(value any) {
+	c.send(&c.replies, appendReply(nil, value, c.resp3), c.link.fault().ReplyDelay)
+}
+
+func (c *conn) send(way *[]packet, data []byte, extra time.Duration) {
+	if c.dropped {
+		return
+	}
+	due := time.Now().Add(c.link.delay() + extra)
+	*way = append(*way, packet{due, data})
+	c.link.server.network.at(due, c.deliver)
+}
+
+// deliver passes on the packets that are due, in their order.
+func (c *conn) deliver() {
+	if c.dropped {
+		return
+	}
+	fault, now := c.link.fault(), time.Now()
+	for len(c.requests) > 0 && !c.requests[0].due.After(now) && !fault.HoldsRequests && !c.link.server.stalled() && !c.ended {
+		data := c.requests[0].data
+		if c.requests = c.requests[1:]; data == nil {
+			c.reset()
+		} else {
+			c.serve(data)
+		}
+	}
+	for len(c.replies) > 0 && !c.replies[0].due.After(now) && c.err == nil && (!fault.HoldsReplies || c.replies[0].data == nil) {
+		data := c.replies[0].data
+		if c.replies = c.replies[1:]; data == nil {
+			c.fail(errReset)
+			break
+		}
+		c.unread, c.link.lastReply = append(c.unread, data...), now
+		signal(c.readable)
+	}
+}
+
+// serve runs the commands that are complete.
+func (c *conn) serve(data []byte) {
+	var replies []byte
+	c.unparsed = append(c.unparsed, data...)
+	for words, rest := parseCommand(c.unparsed); words != nil; words, rest = parseCommand(rest) {
+		c.unparsed = rest
+		value := c.link.server.run(c, words)
+		replies = appendReply(replies, value, c.resp3)
+	}
+	if replies != nil {
+		c.send(&c.replies, replies, c.link.fault().ReplyDelay)
+	}
+}

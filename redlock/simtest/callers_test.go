@@ -1,0 +1,328 @@
+package simtest
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/quorumlock/quorumlock/redlock"
+)
+
+// calls has what a caller can do.
+var calls = map[string]func(*run, *call){
+	"acquire": func(r *run, c *call) { r.acquire(c, use(c.process.Acquire)) },
+	"try":     func(r *run, c *call) { r.acquire(c, use(c.process.TryAcquire)) },
+	"do":      (*run).do,
+	"lead":    (*run).lead,
+	"all":     (*run).acquireAll,
+	"names":   (*run).lockByName,
+
+	"revoke":        (*run).revoke,
+	"check":         (*run).checkMasters,
+	"bad-input":     (*run).passBadInput,
+	"other-library": (*run).lockWithOtherLibrary,
+}
+
+// start starts the goroutines of a caller.
+func (p *process) start(caller *callerPlan) {
+	perCall := 1
+	if caller.Call == "all" {
+		perCall = len(caller.names())
+	}
+	for names := range slices.Chunk(caller.names(), perCall) {
+		p.run.goroutines.Go(func() {
+			for n, pause := 0, caller.Start; n <= caller.Again && sleep(p.running, pause); n, pause = n+1, caller.Rest {
+				calls[caller.Call](p.run, p.newCall(caller, names))
+			}
+		})
+	}
+}
+
+func withDeadline(ctx context.Context, deadline time.Duration) (context.Context, context.CancelFunc) {
+	if deadline == 0 {
+		return ctx, func() {}
+	}
+	return context.WithTimeout(ctx, deadline)
+}
+
+// held is a *redlock.Lock or a *redlock.Locks.
+type held struct {
+	ctx             context.Context
+	extend, release func(context.Context) error
+	grants          []*grant
+}
+
+func heldLock(l *redlock.Lock, grants []*grant) held {
+	return held{l.Context(), use(l.Extend), use(l.Release), grants}
+}
+
+func (r *run) acquire(c *call, acquire func(context.Context, string, ...redlock.Option) (*redlock.Lock, error)) {
+	ctx, cancel := withDeadline(r.ctx, c.Deadline)
+	defer cancel()
+	r.begin(c)
+	l, err := acquire(ctx, c.names[0], r.options(c)...)
+	if grants := r.finish(c, err, l); err == nil {
+		r.workAndRelease(c, heldLock(l, grants))
+	}
+}
+
+func (r *run) acquireAll(c *call) {
+	ctx, cancel := withDeadline(r.ctx, c.Deadline)
+	defer cancel()
+	r.begin(c)
+	set, err := use(c.process.AcquireAll)(ctx, c.names, r.options(c)...)
+	if err != nil {
+		r.finish(c, err)
+		return
+	}
+	grants := r.finish(c, nil, use(set.Locks)()...)
+	first := use(set.Lock)(c.names[0])
+	consistent := use(set.Remaining)() <= first.Remaining() && (use(set.Err)() == nil) == (set.Remaining() > 0)
+	r.check(lossIsSignaled, consistent, c.names[0], "the set of %v is valid for %v, and its first lock for %v", c, set.Remaining(), first.Remaining())
+	r.workAndRelease(c, held{use(set.Context)(), use(set.Extend), use(set.Release), grants})
+}
+
+func (r *run) lockByName(c *call) {
+	ctx, cancel := withDeadline(r.ctx, c.Deadline)
+	defer cancel()
+	names := use(c.process.Names)(r.options(c)...)
+	r.begin(c)
+	l, err := use(names.Lock)(ctx, c.names[0])
+	if grants := r.finish(c, err, l); err == nil {
+		h := heldLock(l, grants)
+		h.release = func(ctx context.Context) error { return use(names.Unlock)(ctx, c.names[0]) }
+		r.workAndRelease(c, h)
+	}
+}
+
+func (r *run) do(c *call) {
+	ctx, cancel := withDeadline(r.ctx, c.Deadline)
+	defer cancel()
+	ran := false
+	r.begin(c)
+	err := use(c.process.Do)(ctx, c.names[0], func(_ context.Context, l *redlock.Lock) error {
+		ran = true
+		r.work(c, heldLock(l, r.finish(c, nil, l)))
+		return nil
+	}, r.options(c)...)
+	r.afterRelease(c, ran, err)
+}
+
+func (r *run) lead(c *call) {
+	waiting := true
+	r.begin(c)
+	err := use(c.process.Lead)(r.ctx, c.names[0], func(_ context.Context, l *redlock.Lock) error {
+		r.work(c, heldLock(l, r.finish(c, nil, l)))
+		if waiting = l.Err() != nil; waiting {
+			r.begin(c)
+		}
+		return nil
+	}, r.options(c)...)
+	r.afterRelease(c, !waiting, err)
+}
+
+// afterRelease follows a call that releases its lock by itself.
+func (r *run) afterRelease(c *call, granted bool, err error) {
+	if !granted {
+		r.finish(c, err)
+		return
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	c.process.lastCall = r.now()
+	r.expectCleanUp(c)
+}
+
+// work holds locks until the time is over, one of them is lost, or the process ends.
+func (r *run) work(c *call, h held) {
+	working, cancel := context.WithTimeout(h.ctx, c.Hold)
+	defer cancel()
+	defer context.AfterFunc(c.process.running, cancel)()
+	if c.Reenters && c.Many == 0 {
+		r.reenter(c, h.grants[0])
+	}
+	for pause := c.ttl / 3; c.Extends && sleep(working, pause); {
+		if pause = c.ttl / 3; r.extend(c, h) != nil {
+			pause = c.timeout
+		}
+	}
+	<-working.Done()
+	if h.ctx.Err() != nil {
+		sleep(c.process.running, c.Linger)
+	}
+	if c.End == cancelsHold {
+		for _, g := range h.grants {
+			use(g.CancelMinHold)()
+		}
+	}
+	r.stopWork(h.grants)
+}
+
+func (r *run) reenter(c *call, g *grant) {
+	inner, err := c.process.TryAcquire(g.Context(), g.Name(), c.callerPlan.options(c.process.clientPlan)...)
+	if err == nil {
+		r.check(tokensDiffer, inner.Token() == g.Token(), g.Name(), "%v enters its lock again, and has token %d", g, inner.Token())
+		inner.Release(r.ctx)
+	}
+}
+
+func (r *run) extend(c *call, h held) error {
+	ctx, cancel := withDeadline(r.ctx, c.Deadline)
+	defer cancel()
+	var second sync.WaitGroup
+	defer second.Wait()
+	if c.Traced && c.Many == 0 { // two at the same time
+		second.Go(func() { h.extend(ctx) })
+	}
+	began, prompt := r.now(), r.promptBound(h.grants)
+	err := h.extend(ctx)
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	c.process.lastCall = r.now()
+	r.judgeContext(c, "Extend", began, c.Deadline)
+	r.judgeExtension(h.grants, began)
+	r.judgePromptness(c, "Extend", began, prompt, err)
+	return err
+}
+
+func (r *run) workAndRelease(c *call, h held) {
+	r.work(c, h)
+	closed := c.process.running.Err() != nil
+	if c.End == abandons || closed && r.percent(50) {
+		return
+	}
+	parent, deadline := r.ctx, c.Deadline
+	if c.End == releasesSoon {
+		parent, deadline = h.ctx, c.process.trip()/4+time.Microsecond
+	}
+	ctx, cancel := withDeadline(parent, deadline)
+	defer cancel()
+	began, prompt := r.now(), r.promptBound(h.grants)
+	err := h.release(ctx)
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	c.process.lastCall = r.now()
+	r.judgeContext(c, "Release", began, deadline)
+	r.judgePromptness(c, "Release", began, prompt, err)
+	if len(h.grants) == 1 {
+		r.check(callsTimeOut, r.now()-began <= 2*c.timeout+slack(c.timeout), c.names[0], "Release of %v takes %v", c, r.now()-began)
+	}
+	r.expectCleanUp(c)
+}
+
+// revoke revokes one holder or all, possibly long after it has seen them.
+func (r *run) revoke(c *call) {
+	p, name, looked := c.process, c.names[0], r.now()
+	status, _ := use(p.Status)(r.ctx, name, redlock.WithSlots(c.slots()))
+	r.note(name, "%v: the status is %v", c, status)
+	holders := slices.DeleteFunc(status.Holders, func(h redlock.Holder) bool { return !use(h.Revocable)() })
+	if len(holders) > 1 && r.percent(50) {
+		holders = []redlock.Holder{oneOf(r, holders...)}
+	}
+	r.mu.Lock()
+	p.lastCall = r.now()
+	r.judgeSilence(p, "Status", looked, p.timeout(p.TTL))
+	for _, h := range holders {
+		r.revoked[h.Owner] = r.now()
+	}
+	r.mu.Unlock()
+	if len(holders) == 0 || !sleep(p.running, c.Hold) {
+		return
+	}
+	ctx, cancel := withDeadline(r.ctx, c.Deadline)
+	defer cancel()
+	began, wait := r.now(), redlock.NoLimit
+	if c.MaxWait != 0 {
+		wait = max(c.MaxWait, 0)
+	}
+	err := use(p.Revoke)(ctx, holders, redlock.WithMaxWait(wait))
+	r.note(name, "%v: Revoke of %v returns %.200v", c, holders, err)
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	p.lastCall = r.now()
+	r.judgeContext(c, "Revoke", began, c.Deadline)
+	r.judgeRevocation(r.lock(name), holders, looked, err)
+}
+
+// dialTimeout is the default of go-redis.
+const dialTimeout = 5 * time.Second
+
+func (r *run) checkMasters(c *call) {
+	p, began := c.process, r.now()
+	if c.Traced {
+		use(p.CheckLocks)(r.ctx, c.names...)
+	} else {
+		use(p.Check)(r.ctx)
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	p.lastCall = r.now()
+	timeout := cmp.Or(p.Timeout, time.Second)
+	if slices.ContainsFunc(r.plan.Faults, func(f fault) bool { return f.Kind == "cut" || f.Kind == "no-replies" || f.Kind == "vanish" }) {
+		timeout += dialTimeout / 2 // Check waits for a new connection once, and for two answers
+	}
+	r.judgeSilence(p, "Check", began, timeout)
+}
+
+// badName begins the names of calls with bad input.
+const badName = "bad input"
+
+func (r *run) passBadInput(c *call) {
+	p, began := c.process, r.now()
+	option := oneOf(r, redlock.WithTTL(0), redlock.WithSlots(0), redlock.WithQuorum(len(p.links)+1), redlock.WithMinHold(-1), redlock.WithOwner(""))
+	_, optionErr := p.TryAcquire(r.ctx, badName, option)
+	_, nameErr := p.Acquire(r.ctx, badName+oneOf(r, ":fence", strings.Repeat("x", redlock.MaxNameLen)))
+	_, setErr := p.AcquireAll(r.ctx, []string{badName, badName + " 2", oneOf(r, badName, badName+" 3:fence")})
+	_, statusErr := p.Status(r.ctx, badName, redlock.WithShared())
+	for _, err := range []error{optionErr, nameErr, setErr, statusErr, p.Do(r.ctx, badName, nil), p.Revoke(r.ctx, []redlock.Holder{{}})} {
+		refused := errors.Is(err, redlock.ErrInvalid) || errors.Is(err, redlock.ErrClosed)
+		r.check(badInput, refused && r.now() == began, "", "bad input returns %v after %v", err, r.now()-began)
+	}
+}
+
+// lockWithOtherLibrary polls with SET NX, as most libraries do.
+func (r *run) lockWithOtherLibrary(c *call) {
+	const tries, release = 8, "if redis.call('GET', KEYS[1]) == ARGV[1] then return redis.call('DEL', KEYS[1]) end"
+	p, name := c.process, c.names[0]
+	onAll := func(command func(context.Context, redis.UniversalClient) bool) (succeeded int) {
+		results := make(chan bool, len(p.connections))
+		ctx, cancel := context.WithTimeout(p.running, c.timeout)
+		defer cancel()
+		for _, master := range p.connections {
+			go func() { results <- command(ctx, master) }()
+		}
+		for range p.connections {
+			select {
+			case ok := <-results:
+				if ok {
+					succeeded++
+				}
+			case <-ctx.Done():
+			}
+		}
+		return succeeded
+	}
+	for try := 0; try < tries; try++ {
+		value := fmt.Sprintf("other%d=", r.intn(1<<40))
+		granted := onAll(func(ctx context.Context, master redis.UniversalClient) bool {
+			return master.Do(ctx, "SET", name, value, "NX", "PX", c.ttl.Milliseconds()).Err() == nil
+		}) >= p.quorum()
+		if granted {
+			r.note(name, "%v: has %q with another library", c, name)
+			sleep(p.running, min(c.Hold, c.ttl/2))
+		}
+		onAll(func(ctx context.Context, master redis.UniversalClient) bool {
+			return master.Eval(ctx, release, []string{name}, value).Err() == nil
+		})
+		if granted || !sleep(p.running, 50*time.Millisecond+r.upTo(200*time.Millisecond)) {
+			return
+		}
+	}
+}

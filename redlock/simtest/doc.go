@@ -1,0 +1,24 @@
+// Package simtest has only tests. They run the whole client in virtual time: its public calls, real go-redis clients, and masters in memory
+// that run the shipped script (package internal/simredis).
+//
+// The search draws plans of clients, calls, options and faults. Each sentence that package redlock guarantees has a judge that watches
+// every plan. The other tests play one situation each, with bounds that are tighter than the guarantees.
+//
+//	go test ./redlock/simtest                              the plans of the first seeds, and the other tests
+//	go test ./redlock/simtest -run TestSearch -for 10m     plans of further seeds; -from chooses the first
+//	go test ./redlock/simtest -run TestSearch -plan FILE   one plan; -wire adds the commands to its story
+//
+// After a failure, the search removes from the plan what the failure does not need. It prints the story, and writes the plan to a file.
+// Move that file to testdata, and it is a fixed test.
+//
+// A seed decides the plan and the times of the packets. It does not decide the order of goroutines, so a rare failure may need several plays.
+//
+// # Files
+//
+//	plan, draw                  what is played, and how it is drawn
+//	world                       masters, clients and the story
+//	run, faults, callers        how a plan is played
+//	sentences                   the judge of each sentence
+//	safety, progress, always    the judges, for the lists of guarantees
+//	search                      the search, and the plans in testdata
+package simtest

@@ -1,0 +1,144 @@
+package simtest
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/quorumlock/quorumlock/internal/change"
+	"github.com/quorumlock/quorumlock/redlock"
+)
+
+// A tolerance says which guarantees the faults of a plan leave.
+type tolerance struct {
+	exclusion, tokens bool
+	faulty            int  // masters
+	oneList           bool // all clients have the same masters and quorum
+}
+
+func toleranceOf(p *plan) tolerance {
+	shared, oneList := len(p.Masters), true
+	for _, a := range p.Clients {
+		for _, b := range p.Clients {
+			shared = min(shared, change.Overlap(a.setup(), b.setup()))
+			oneList = oneList && slices.Equal(a.setup().Masters, b.setup().Masters) && a.quorum() == b.quorum()
+		}
+	}
+	loseKeys, loseCounters := map[int]bool{}, map[int]bool{}
+	for _, f := range p.Faults {
+		for _, master := range f.Masters {
+			if f.kind().losesData {
+				loseCounters[master] = true
+			}
+			if covered := f.Kind == "restart-empty" && p.Rejoin > 0; f.kind().losesData && !covered {
+				loseKeys[master] = true
+			}
+		}
+	}
+	return tolerance{len(loseKeys) < shared, len(loseCounters) < shared, len(loseCounters), oneList}
+}
+
+func (c *clientPlan) setup() change.Setup {
+	s := change.Setup{Quorum: c.quorum()}
+	for master := range c.Trips {
+		s.Masters = append(s.Masters, fmt.Sprint(master))
+	}
+	slices.Sort(s.Masters)
+	return s
+}
+
+// checkSafety is check for the two lists that also hold with a few faulty masters.
+func (r *run) checkSafety(j *judge, holds bool, lock, format string, args ...any) {
+	if r.tolerance.faulty > 0 && r.tolerance.tokens {
+		j = faultyMasters
+	}
+	r.check(j, holds, lock, format, args...)
+}
+
+// judgeGrant compares a grant with all earlier ones of its slot.
+func (r *run) judgeGrant(l *lock, g *grant) {
+	r.check(slotsHaveOneHolder, g.Slot() < g.call.slots(), l.name, "%v has slot %d of %d", g, g.Slot(), g.call.slots())
+	for _, earlier := range l.grants {
+		if earlier.Slot() != g.Slot() {
+			continue
+		}
+		withReader := g.call.Shared || earlier.call.Shared
+		if r.tolerance.exclusion && (r.tolerance.tokens || !withReader) && g.Err() == nil {
+			r.judgeExclusion(earlier, g)
+		}
+		if r.tolerance.tokens {
+			r.judgeTokens(earlier, g)
+		}
+	}
+}
+
+func (r *run) judgeExclusion(earlier, g *grant) {
+	name, overlap := g.Name(), earlier.Err() == nil
+	switch {
+	case g.call.Shared && earlier.call.Shared:
+		r.checkSafety(readersExcludeWriters, !overlap || g.Token() == earlier.Token(), name, "%v reads beside %v", g, earlier)
+		return
+	case g.call.Shared || earlier.call.Shared:
+		r.checkSafety(readersExcludeWriters, !overlap, name, "%v is beside %v", g, earlier)
+	case g.call.Slots > 1:
+		r.checkSafety(slotsHaveOneHolder, !overlap, name, "%v has the slot of %v", g, earlier)
+	default:
+		r.checkSafety(oneHolder, !overlap, name, "%v is beside %v", g, earlier)
+	}
+	if _, revoked := r.revoked[earlier.call.owner]; revoked {
+		working := !earlier.stopped && r.now() < earlier.until
+		r.checkSafety(revocationWaits, !working, name, "%v begins while %v may work until %v", g, earlier, earlier.until)
+	} else if hold := earlier.call.MinHold; hold > 0 && earlier.keepHold && earlier.began < g.began && !r.stepsClientClock() {
+		r.checkSafety(holdIsKept, r.now() >= earlier.began+hold-slack(hold), name, "%v begins within the hold of %v", g, earlier)
+	}
+}
+
+func (r *run) judgeTokens(earlier, g *grant) {
+	name, ordered := g.Name(), earlier.returned < g.call.requested
+	if g.call.Shared && earlier.call.Shared {
+		if ordered {
+			r.checkSafety(readersTokensRise, earlier.Token() <= g.Token(), name, "%v follows %v", g, earlier)
+		}
+		return
+	}
+	r.checkSafety(tokensDiffer, earlier.Token() != g.Token(), name, "%v has the token of %v", g, earlier.call)
+	if ordered {
+		r.checkSafety(tokensRise, earlier.Token() < g.Token(), name, "%v follows %v", g, earlier)
+	}
+}
+
+// judgeBacking needs no rival: a quorum must have the key for as long as the client considers its lock valid.
+func (r *run) judgeBacking(g *grant, left time.Duration) {
+	if left == 0 || r.tolerance.faulty > 0 {
+		return
+	}
+	backing := 0
+	for master := range g.call.process.links {
+		if r.keyOf(master, g.key(), g.call.owner) >= left {
+			backing++
+		}
+	}
+	r.check(oneHolder, backing >= g.call.process.quorum(), g.Name(), "%v is valid for %v, and only %d masters keep its key that long", g, left, backing)
+}
+
+// judgeRevocation judges a call of Revoke for the holders that Status has shown after a time.
+func (r *run) judgeRevocation(l *lock, holders []redlock.Holder, looked time.Duration, err error) {
+	if err != nil || !r.tolerance.exclusion || !r.tolerance.oneList {
+		r.check(badInput, !isBadInput(err), l.name, "Revoke refuses the holders of Status: %v", err)
+		return
+	}
+	for _, g := range l.grants {
+		named := slices.ContainsFunc(holders, func(h redlock.Holder) bool { return h.Owner == g.call.owner && h.Token == g.Token() })
+		if named && !g.call.OneEntry && g.at < looked {
+			left := g.Remaining()
+			r.checkSafety(revocationWaits, left == 0, l.name, "Revoke has returned, and %v is valid for %v", g, left)
+		}
+	}
+}
+
+func wasRevoked(g *grant) bool { return strings.Contains(g.loss.Error(), "revoked by an operator") }
+
+func (r *run) stepsClientClock() bool {
+	return slices.ContainsFunc(r.plan.Faults, func(f fault) bool { return f.Kind == "client-clock" })
+}

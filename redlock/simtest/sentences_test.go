@@ -1,0 +1,149 @@
+package simtest
+
+import (
+	"go/ast"
+	"go/parser"
+	"go/token"
+	"os"
+	"path/filepath"
+	"reflect"
+	"regexp"
+	"runtime"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+)
+
+// A judge watches one sentence of the package documentation.
+type judge struct {
+	name     string
+	sentence string // its beginning
+	cases    atomic.Int64
+}
+
+var judges []*judge
+
+func newJudge(name, sentence string) *judge {
+	judges = append(judges, &judge{name: name, sentence: sentence})
+	return judges[len(judges)-1]
+}
+
+// In safety_test.go:
+var (
+	oneHolder             = newJudge("one-holder", "At most one client considers a lock valid")
+	slotsHaveOneHolder    = newJudge("slots", "With n slots")
+	readersExcludeWriters = newJudge("readers", "Readers (WithShared) are never beside a writer")
+	holdIsKept            = newJudge("minimum-hold", "No client gets a lock before its minimum hold")
+	revocationWaits       = newJudge("revocation-waits", "A revocation (Client.Revoke) lets no client in")
+	tokensDiffer          = newJudge("tokens-differ", "Two grants of one lock have different tokens")
+	tokensRise            = newJudge("tokens-rise", "If one grant was returned before another was requested")
+	readersTokensRise     = newJudge("readers-tokens", "If both are grants to readers")
+	faultyMasters         = newJudge("faulty-masters", "Both lists also hold")
+)
+
+// In progress_test.go:
+var (
+	freeLockIsGranted         = newJudge("free-lock", "A free lock can be acquired")
+	raceHasWinner             = newJudge("race", "If clients ask for a free lock at the same time")
+	waitersAreServed          = newJudge("passed-over", "No waiter is passed over forever")
+	waitersAreQuiet           = newJudge("load", "A waiter sends almost nothing")
+	vanishedWaitersAreSkipped = newJudge("vanished-waiters", "Waiters that vanish delay the next one")
+	goneHolderFreesLock       = newJudge("gone-holder", "A lock whose holder is gone is free")
+	leaderIsReplaced          = newJudge("leader", "A leader (Client.Lead) that is stopped is replaced")
+	slowMastersDelayNothing   = newJudge("slow-masters", "No call waits for the slower masters")
+	locksSurvive              = newJudge("survival", "A lock that is extended")
+)
+
+// In always_test.go:
+var (
+	callsTimeOut           = newJudge("timeouts", "No call but an extension waits longer")
+	extensionEndsWithLease = newJudge("extension", "An extension waits for slow masters")
+	holdFollowsGrant       = newJudge("hold-follows-grant", "An attempt asks for no minimum hold")
+	waitsEndWithContext    = newJudge("context", "Every wait for a lock, an extension or a release")
+	revocationIsExact      = newJudge("revocation-exact", "A revocation affects only")
+	badInput               = newJudge("bad-input", "Bad input is refused")
+	lossIsSignaled         = newJudge("loss", "The loss of a lock is signaled once")
+	keysAreDeleted         = newJudge("leftover", "A key that a failed attempt or a release leaves")
+	keysExpire             = newJudge("expiry", "Even if it does not, the key expires")
+	goroutinesEnd          = newJudge("close", "Every goroutine ends")
+)
+
+func TestEachGuaranteeHasAJudge(t *testing.T) {
+	text, err := os.ReadFile("../doc.go")
+	must(t, err)
+	_, section, _ := strings.Cut(strings.NewReplacer("[", "", "]", "").Replace(string(text)), "// # What is guaranteed\n")
+	section, _, _ = strings.Cut(section, "\n// # ")
+	unused := slices.Clone(judges)
+	for _, line := range regexp.MustCompile(`(?m)^//   - (.*)`).FindAllStringSubmatch(section, -1) {
+		i := slices.IndexFunc(unused, func(j *judge) bool { return strings.HasPrefix(line[1], j.sentence) })
+		if i < 0 {
+			t.Errorf("no judge for: %s", line[1])
+			continue
+		}
+		unused = slices.Delete(unused, i, i+1)
+	}
+	for _, j := range unused {
+		t.Errorf("doc.go does not guarantee: %s", j.sentence)
+	}
+}
+
+// used has the address of each function of package redlock that a plan has used.
+var used sync.Map
+
+// use notes that a plan uses a function or a method, and returns it.
+func use[F any](f F) F {
+	used.Store(reflect.ValueOf(f).Pointer(), true)
+	return f
+}
+
+// notDrawn has the reason for each function that no plan can use.
+var notDrawn = map[string]string{
+	"Connect":  "it dials real addresses, and then calls New and Start",
+	"ParseURL": "only Connect needs it",
+	"NewOver":  "New calls it",
+}
+
+// checkCoverage fails if the plans so far have left a judge without work, or have not used an exported call or option.
+func checkCoverage(t *testing.T) {
+	for _, j := range judges {
+		if t.Logf("%8d cases: %s", j.cases.Load(), j.name); j.cases.Load() == 0 {
+			t.Errorf("the judge %s had no work", j.name)
+		}
+	}
+	drawn := map[string]bool{}
+	for address := range used.Range {
+		_, name, _ := strings.Cut(runtime.FuncForPC(address.(uintptr)).Name(), "/redlock.")
+		drawn[strings.NewReplacer("(*", "", ")", "", "-fm", "").Replace(name)] = true
+	}
+	for _, name := range exportedCalls(t) {
+		if !drawn[name] && notDrawn[name] == "" {
+			t.Errorf("no plan has used %s", name)
+		}
+	}
+}
+
+// exportedCalls returns the functions of package redlock, and the methods of its clients and locks.
+func exportedCalls(t *testing.T) (names []string) {
+	files, err := filepath.Glob("../*.go")
+	must(t, err)
+	for _, file := range slices.DeleteFunc(files, func(file string) bool { return strings.HasSuffix(file, "_test.go") }) {
+		source, err := parser.ParseFile(token.NewFileSet(), file, nil, parser.SkipObjectResolution)
+		must(t, err)
+		for _, declaration := range source.Decls {
+			f, ok := declaration.(*ast.FuncDecl)
+			if !ok || !f.Name.IsExported() {
+				continue
+			}
+			if f.Recv == nil {
+				names = append(names, f.Name.Name)
+			} else if pointer, ok := f.Recv.List[0].Type.(*ast.StarExpr); ok {
+				if receiver, ok := pointer.X.(*ast.Ident); ok && slices.Contains([]string{"Client", "Lock", "Locks", "Names"}, receiver.Name) {
+					names = append(names, receiver.Name+"."+f.Name.Name)
+				}
+			}
+		}
+	}
+	return names
+}
