@@ -22,7 +22,7 @@ const (
 	maxRequestAge = 2 * time.Minute
 )
 
-// A catchUp repeats releases on one master, in the background. It repeats none for longer than a new key of its lock would live.
+// A catchUp repeats releases on one master, in the background.
 type catchUp struct {
 	core   *core
 	master int
@@ -47,10 +47,11 @@ type missedRelease struct {
 	confirmed bool // the master has answered a repetition
 }
 
-// settled reports whether the client can stop repeating the release.
+// settled reports whether the client can stop repeating the release. A master that answers again at the end of the TTL may set the key only
+// then, so the repetitions go on until that key would expire.
 func (m *missedRelease) settled(now clock.Reading) bool {
 	age := now.Since(m.since)
-	return age > m.settings.keyLife || m.confirmed && (!m.late || age > maxRequestAge)
+	return age > 2*m.settings.keyLife || m.confirmed && (!m.late || age > maxRequestAge)
 }
 
 func (c *catchUp) add(m missedRelease) {
