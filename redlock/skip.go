@@ -36,7 +36,7 @@ func (c *claim) repairLater(r *round) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if planned := len(c.lacking) > 0; !planned && !c.released.Load() {
-		c.repairTimer = c.core.clock.AfterFunc(vote.SkipAge, c.repairLacking)
+		c.repairTimer = c.core.clock.AfterFunc(vote.SkipAge, c.repairUnlessClosed)
 	}
 	masters = append(masters, c.lacking...)
 	slices.Sort(masters)

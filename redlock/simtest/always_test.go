@@ -3,6 +3,7 @@ package simtest
 import (
 	"context"
 	"errors"
+	"regexp"
 	"runtime"
 	"slices"
 	"strings"
@@ -138,8 +139,10 @@ func (r *run) judgeLife(master int, key, value string, life time.Duration) {
 	}
 }
 
-// fewTimeouts is what "a few master timeouts" means.
-const fewTimeouts = 10
+const (
+	fewTimeouts  = 10          // what "a few master timeouts" means
+	checkTimeout = time.Second // the master timeout of a check, unless the client has chosen one
+)
 
 // judgeRemains follows Close: the goroutines of the clients end, and they send nothing more.
 func (r *run) judgeRemains() {
@@ -151,13 +154,12 @@ func (r *run) judgeRemains() {
 	r.mu.Lock()
 	slowExtensions := slices.ContainsFunc(r.processes, func(p *process) bool { return p.slowExtensions })
 	r.mu.Unlock()
-	stacks := make([]byte, 1<<18)
-	for stack := range strings.SplitSeq(string(stacks[:runtime.Stack(stacks, true)]), "\n\n") {
-		frames, _, _ := strings.Cut(stack, "\ncreated by ")
-		ours := strings.Contains(frames, "/redlock.") || strings.Contains(frames, "/redlock/transport.") || strings.Contains(frames, "/redlock/diagnosis.")
-		excepted := slowExtensions && strings.Contains(frames, "/go-redis/") && !strings.Contains(frames, "PubSub")
-		r.check(goroutinesEnd, !ours || excepted, "", "%v after Close, there is still\n%s", few, stack)
-	}
+	r.judgeGoroutines(func(stack string) bool {
+		waitsForExtension := slowExtensions && strings.Contains(stack, "/go-redis/") && !strings.Contains(stack, "PubSub")
+		return waitsForExtension || strings.Contains(stack, "/redlock/diagnosis.")
+	})
+	time.Sleep(fewTimeouts * checkTimeout)
+	r.judgeGoroutines(func(stack string) bool { return slowExtensions && !strings.Contains(stack, "/redlock/diagnosis.") })
 
 	time.Sleep(3 * longestTTL)
 	r.mu.Lock()
@@ -166,8 +168,20 @@ func (r *run) judgeRemains() {
 		usesOtherLibrary := slices.ContainsFunc(r.plan.Callers, func(c callerPlan) bool { return c.Client == p.number && c.Call == "other-library" })
 		for master, l := range p.links {
 			late := l.Traffic().LastWrite.Sub(r.start.Add(max(p.ended, p.lastCall)))
-			quiet := late <= fewTimeouts*p.longestTimeout || usesOtherLibrary || p.slowExtensions
+			quiet := late <= fewTimeouts*p.longestTimeout || usesOtherLibrary || p.slowExtensions || p.checks && late <= fewTimeouts*checkTimeout
 			r.check(goroutinesEnd, quiet, "", "%v writes to master %d %v after Close", p, master, late)
 		}
 	}
 }
+
+// judgeGoroutines finds the goroutines of clients that are not excused.
+func (r *run) judgeGoroutines(excused func(stack string) bool) {
+	stacks := make([]byte, 1<<18)
+	for stack := range strings.SplitSeq(string(stacks[:runtime.Stack(stacks, true)]), "\n\n") {
+		frames, _, _ := strings.Cut(stack, "\ncreated by ")
+		ours := ourFunction.FindAllString(frames, -1)
+		r.check(goroutinesEnd, ours == nil || excused(frames), "", "after Close, a goroutine is still in %v", ours)
+	}
+}
+
+var ourFunction = regexp.MustCompile(`/redlock(/transport|/diagnosis)?\.(\(\*\w+\)\.)?\w+`)

@@ -263,8 +263,8 @@ func (r *run) checkMasters(c *call) {
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	p.lastCall = r.now()
-	timeout := cmp.Or(p.Timeout, time.Second)
+	p.lastCall, p.checks = r.now(), true
+	timeout := cmp.Or(p.Timeout, checkTimeout)
 	if slices.ContainsFunc(r.plan.Faults, func(f fault) bool { return f.Kind == "cut" || f.Kind == "no-replies" || f.Kind == "vanish" }) {
 		timeout += dialTimeout / 2 // Check waits for a new connection once, and for two answers
 	}

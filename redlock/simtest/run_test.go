@@ -62,6 +62,7 @@ type process struct {
 	died           bool          // its last packets were lost
 	lastCall       time.Duration // the end of it
 	slowExtensions bool
+	checks         bool // it has checked its masters
 }
 
 // goRedisOptions has clients that applications may pass.
@@ -137,7 +138,7 @@ func (r *run) setUp() {
 }
 
 func (r *run) newProcess(c *clientPlan) *process {
-	p := &process{clientPlan: c, run: r, ended: never, longestTimeout: c.timeout(c.TTL)}
+	p := &process{clientPlan: c, run: r, ended: never, checks: c.Starts, longestTimeout: c.timeout(c.TTL)}
 	p.client = r.connect(c.Trips, goRedisOptions[c.GoRedis], c.options(&r.plan)...)
 	p.clock.Step(c.Clock.Ahead)
 	must(r, p.clock.SetRate(1+c.Clock.Drift))

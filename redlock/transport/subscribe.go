@@ -32,6 +32,9 @@ const (
 	pingInterval = 12 * time.Second
 	pingTimeout  = 3 * time.Second
 
+	// minHandshakeTimeout lets a client with a very short master timeout subscribe on a busy machine.
+	minHandshakeTimeout = 100 * time.Millisecond
+
 	// refusedPause is the pause of a user who may not subscribe. Only an operator can change that.
 	refusedPause = time.Minute
 )
@@ -68,7 +71,7 @@ func (r *Redis) receive(ctx context.Context, channel string, notify func(name st
 	r.mu.Unlock()
 	client := r.client
 	if r.single != nil {
-		client = WithTimeout(r.single, pingTimeout)
+		client = WithTimeout(r.single, r.handshakeTimeout())
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -113,6 +116,14 @@ func (r *Redis) receive(ctx context.Context, channel string, notify func(name st
 			notify(strings.TrimPrefix(m.Payload, prefix))
 		}
 	}
+}
+
+// handshakeTimeout bounds each reply while a subscription connects. go-redis cannot be interrupted then, not even by Close.
+func (e *endpoint) handshakeTimeout() time.Duration {
+	if timeout := time.Duration(e.lastTimeout.Load()); timeout > 0 {
+		return min(max(handshakeTimeouts*timeout, minHandshakeTimeout), pingTimeout)
+	}
+	return pingTimeout
 }
 
 // notePrefix compares a key before and after the client's hooks. Messages name a lock by the key that the master has got.
