@@ -7,6 +7,7 @@
 //	go test ./redlock/simtest                              the plans of the first seeds, and the other tests
 //	go test ./redlock/simtest -run TestSearch -for 10m     plans of further seeds; -from chooses the first
 //	go test ./redlock/simtest -run TestSearch -plan FILE   one plan; -wire adds the commands to its story
+//	go test ./redlock/simtest -run TestRace -times 100     situations with more seeds; -from and -wire work here too
 //
 // After a failure, the search removes from the plan what the failure does not need. It prints the story, and writes the plan to a file.
 // Move that file to testdata, and it is a fixed test.
@@ -21,4 +22,7 @@
 //	sentences                   the judge of each sentence
 //	safety, progress, always    the judges, for the lists of guarantees
 //	search                      the search, and the plans in testdata
+//	situation                   how the other tests get clients and check grants
+//	races, turns, slots,
+//	readers, sets, masters      these tests
 package simtest

@@ -3,8 +3,60 @@
 package simtest
 
 import (
+	"path"
+	"reflect"
+	"runtime"
 	"testing"
 	"time"
+
+	"github.com/quorumlock/quorumlock/redlock"
 )
 
 func TestFullSearchFindsNoFalseSentence(t *testing.T) { searchFor(t, 10*time.Minute) }
+
+// The list has the situations that differ much from seed to seed.
+func TestFullSituationsHoldWithMoreSeeds(t *testing.T) {
+	defer func(before int) { *times = before }(*times)
+	*times *= 20
+	for _, test := range []func(*testing.T){
+		TestRaceHasOneWinner, TestRaceHasOneWinnerIfAMasterDies, TestRaceHasAWinnerIfClientsStop, TestRaceHasOneWinnerAfterAnEvenSplit,
+		TestRaceHasOneWinnerForEachSlot, TestRaceHasOnlyWinnersAmongReaders, TestMaximumWaitEndsAContest,
+		TestContestedGrantTakesTheMastersThatARivalLeaves, TestWaitersTakeTurns, TestWaiterGetsTheLockSoonAfterItIsFree,
+		TestWaiterIsQuietWhileTheLockIsHeld, TestTurnEndsIfNoCallerComesBack, TestCallersOfOneClientEnterTogether,
+		TestWaitersOutlastClientsThatStop, TestWaitersSkipThoseThatHaveVanished,
+		TestWaitersSkipThoseThatHaveVanishedBehindAnExpiredReader, TestWaitersSkipDistantOnesThatHaveVanished, TestWaitersTakeSlotsInTurn,
+		TestJobsUseAllSlots, TestCallersTakeSlotsThatBecomeFreeTogether, TestBusyClientLeavesASlotToAnother,
+		TestWaitersTakeTurnsToReadAndWrite, TestWaiterWakesIfAllReadersThatItSawHaveFailed, TestWriterPassesReadersWithoutMessages,
+		TestWriterPassesTheOverlappingReadersOfOneClient, TestGateIsClosedOnlyWhileTheWriterWaits,
+		TestReaderPassesADeadWriterButNotTheNextOne, TestReaderWithoutAnAgreeingQuorumClosesTheGate,
+		TestReaderOpensTheGateAgainIfAnotherStaysForever, TestReadersOfOneClientHaveOneEntry,
+		TestReadersThatNeverExtendOutlastARollingRestart, TestReaderThatNeverExtendsOpensTheMastersThatItMissed,
+		TestAcquireAllHasNoLaterLockWhileItWaits, TestAcquireAllPassesNoWaiter, TestAcquireAllHasAWinnerAmongCallersThatDoNotWait,
+		TestAcquireAllOutlastsARivalThatGivesItsLocksBack, TestAcquireAllServesOverlappingSets, TestNothingHangsOrStaysAfterRandomFaults,
+		TestRevokeNeverAllowsTwoHoldersUnderRandomFaults,
+	} {
+		t.Run(path.Ext(runtime.FuncForPC(reflect.ValueOf(test).Pointer()).Name())[1:], test)
+	}
+}
+
+func TestFullAcquireAllSharesRoundTrips(t *testing.T) { shareRoundTrips(t, 100) }
+
+func TestFullWaitersSkipAHundredThatHaveVanished(t *testing.T) {
+	onFive(t, 6, func(s *situation) { s.skipVanished(100) })
+}
+
+func TestFullFiftyWaitersTakeSlotsInTurn(t *testing.T) {
+	onFourToSix(t, 4, func(s *situation) { s.shareSlots(50, 2*second) })
+}
+
+func TestFullJobsUseAllSlots(t *testing.T) {
+	onFive(t, 6, func(s *situation) { s.runJobs(oneOf(s, 1, 1, 2, 5), 40, 5, oneOf(s, 2*ms, 20*ms, 60*ms)) })
+}
+
+func TestFullJobsUseTheLargestNumberOfSlots(t *testing.T) {
+	onFive(t, 1, func(s *situation) { s.runJobs(1, redlock.MaxSlots, 2, 20*ms) })
+}
+
+func TestFullCallersTakeSlotsThatBecomeFreeTogether(t *testing.T) {
+	onFive(t, 10, func(s *situation) { s.freeSlotsTogether(30) })
+}

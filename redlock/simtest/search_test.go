@@ -23,7 +23,7 @@ var (
 	survey    = flag.Bool("survey", false, "go on after a failure, and print only its last line")
 )
 
-const quickSeeds = 220
+const quickSeeds = 220 / slowdown
 
 // mended leaves out the judges whose sentences the client still breaks. -for reports them.
 const mended = "holder$|^(slots|readers|minimum|revocation|tokens|faulty|extension|hold-f|bad|loss|expiry|survival)"
@@ -38,7 +38,9 @@ func TestSearchFindsNoFalseSentence(t *testing.T) {
 		*onlyJudge = mended
 		for seed := *from; seed < *from+quickSeeds && trySeed(t, seed); seed++ {
 		}
-		checkCoverage(t)
+		if slowdown == 1 { // fewer plans cannot draw everything
+			checkCoverage(t)
+		}
 	}
 }
 

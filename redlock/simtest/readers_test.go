@@ -1,0 +1,289 @@
+package simtest
+
+import (
+	"bytes"
+	"context"
+	"net"
+	"strconv"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/quorumlock/quorumlock/redlock"
+	"github.com/quorumlock/quorumlock/redlock/transport"
+)
+
+// read takes the lock as a reader, without a wait.
+func (s *situation) read(c *client, opts ...redlock.Option) *redlock.Lock {
+	s.Helper()
+	l, err := c.TryAcquire(s.ctx, "lock", append(opts, redlock.WithShared())...)
+	must(s, err)
+	s.checkGrant(c, reader, l)
+	return l
+}
+
+// countAhead leaves what a failed attempt does on the first two masters.
+func (s *situation) countAhead() {
+	for master := range 2 {
+		s.count(master, "lock", time.Now().UnixMicro()+9)
+	}
+	time.Sleep(5 * ms)
+}
+
+// The readers overlap all the time. Each client waits for at most a few turns of the writers.
+func TestWaitersTakeTurnsToReadAndWrite(t *testing.T) {
+	onFourToSix(t, 1, func(s *situation) {
+		w, clients := workload{situation: s}, s.clientsOfAQuorum(oneOf(s, 1, 3, 13), ms)
+		readers, writers := oneOf(s, 1, 10), s.intn(4)
+		for i := range readers + writers {
+			k := reader
+			if i < writers {
+				k = writer
+			}
+			w.add(clients[i%len(clients)], k, 600*ms, oneOf(s, 5*ms, 20*ms), 500*ms)
+		}
+		if w.callers.Wait(); writers == 0 && w.attempts.Load() > w.grants.Load() {
+			s.Errorf("readers alone needed %d attempts for %d grants", w.attempts.Load(), w.grants.Load())
+		}
+	})
+}
+
+// Readers and writers ask at the same moment, and all may fail. A waiter that has seen the readers on a quorum must not sleep on while the
+// lock is free. Six masters make that more likely, because three of them block every quorum without being one.
+func TestWaiterWakesIfAllReadersThatItSawHaveFailed(t *testing.T) {
+	const writers, readers = 3, 10
+	onMasters(t, []int{6, 6, 5, 4}, 2, func(s *situation) {
+		clients := s.clientsOfAQuorum(oneOf(s, 2, 3, 4), ms)
+		var calls sync.WaitGroup
+		for i := range writers + readers {
+			k := reader
+			if i < writers {
+				k = writer
+			}
+			calls.Go(func() {
+				ownEntry := redlock.WithOwner(strconv.Itoa(i))
+				l := s.acquire(clients[i%len(clients)], k, ownEntry, redlock.WithMaxWait(20*second))
+				time.Sleep(ms)
+				l.Release(s.ctx)
+			})
+		}
+		s.within(500*ms, "the last call", calls.Wait)
+	})
+}
+
+// A noSubscriptions is a connection that fails if the client subscribes.
+type noSubscriptions struct{ net.Conn }
+
+func (c noSubscriptions) Write(p []byte) (int, error) {
+	if bytes.Contains(p, []byte("\r\nsubscribe\r\n")) {
+		c.Close()
+	}
+	return c.Conn.Write(p)
+}
+
+func TestWriterPassesReadersWithoutMessages(t *testing.T) {
+	onFive(t, 1, func(s *situation) {
+		usual := s.goRedis
+		s.goRedis = func(o *redis.Options) {
+			usual(o)
+			dial := o.Dialer
+			o.Dialer = func(ctx context.Context, network, addr string) (net.Conn, error) {
+				conn, err := dial(ctx, network, addr)
+				if err != nil {
+					return nil, err
+				}
+				return noSubscriptions{conn}, nil
+			}
+		}
+		w, c := workload{situation: s}, s.nearClient()
+		for _, other := range s.clientsOfAQuorum(5, 2*ms) {
+			w.add(other, reader, 1200*ms, 50*ms, 2*second)
+		}
+		time.Sleep(100 * ms)
+		w.add(c, writer, 0, ms, second)
+		w.callers.Wait()
+	})
+}
+
+// The readers never wait, so their attempts go on overlapping after the gate has closed.
+func TestWriterPassesTheOverlappingReadersOfOneClient(t *testing.T) {
+	const hold = 20 * ms
+	onFive(t, 2, func(s *situation) {
+		readers, c := s.clientsWithin(1, 4*ms)[0], s.nearClient()
+		reading, stop := context.WithTimeout(s.ctx, second)
+		var calls sync.WaitGroup
+		defer calls.Wait()
+		defer stop()
+		for range 8 {
+			calls.Go(func() {
+				for reading.Err() == nil {
+					if l, err := readers.TryAcquire(s.ctx, "lock", redlock.WithShared()); err == nil {
+						s.checkGrant(readers, reader, l)
+						time.Sleep(s.upTo(hold))
+						l.Release(s.ctx)
+					}
+				}
+			})
+		}
+		time.Sleep(2 * hold)
+		s.within(hold+usualTimeout, "Acquire", func() { s.acquire(c, writer) })
+	})
+}
+
+func TestGateIsClosedOnlyWhileTheWriterWaits(t *testing.T) {
+	const waits = 2 * usualTTL
+	onFive(t, 2, func(s *situation) {
+		clients := s.clientsOfAQuorum(3, 2*ms, redlock.WithAutoExtend(redlock.NoLimit))
+		s.acquire(clients[0], reader)
+		ctx, giveUp := context.WithCancel(s.ctx)
+		defer giveUp()
+		go clients[1].Acquire(ctx, "lock")
+		end, bound := giveUp, 20*ms
+		if s.percent(50) {
+			end, bound = func() { clients[1].breakLinks(cut) }, 2100*ms
+		}
+		time.AfterFunc(waits-s.now(), end)
+		time.Sleep(second)
+		s.acquire(clients[2], reader, redlock.WithMaxWait(2*waits))
+		if late := s.now() - waits; late < 0 || late > bound {
+			s.Errorf("the reader came in %v after the writer's end; allowed: %v", late, bound)
+		}
+	})
+}
+
+func TestReaderPassesADeadWriterButNotTheNextOne(t *testing.T) {
+	const death = 5 * second
+	onFive(t, 1, func(s *situation) {
+		holder, clients := s.nearClient(), s.clientsWithin(5, 2*ms)
+		s.read(holder, redlock.WithAutoExtend(redlock.NoLimit))
+		var calls sync.WaitGroup
+		for place, k := range []kind{writer, writer, reader, writer, reader} {
+			if place < 2 {
+				time.AfterFunc(death-s.now(), func() { clients[place].breakLinks(cut) })
+			}
+			calls.Go(func() {
+				_, err := clients[place].Acquire(s.ctx, "lock", k.option(), redlock.WithMaxWait(time.Duration(15-place)*second))
+				late := s.now() - death
+				if granted := err == nil; granted != (place == 2) || granted && (late < 0 || late > 2100*ms) {
+					s.Errorf("waiter %d returns %v after the death: %v", place, late, err)
+				}
+			})
+			time.Sleep(50*ms + s.upTo(second/2))
+		}
+		calls.Wait()
+	})
+}
+
+// Two masters have larger counters, and one reader cannot reach a third. The other readers never leave the lock free by themselves.
+func TestReaderWithoutAnAgreeingQuorumClosesTheGate(t *testing.T) {
+	onFive(t, 1, func(s *situation) {
+		w, others, c := workload{situation: s}, s.clientsWithin(4, 2*ms), s.nearClient()
+		s.countAhead()
+		for _, other := range others {
+			w.add(other, reader, 3*second, 100*ms, 2*second)
+		}
+		time.Sleep(second / 2)
+		c.breakLinks(oneOf(s, refusal, cut), 4)
+		w.add(c, reader, 0, ms, 2*second)
+		w.callers.Wait()
+	})
+}
+
+func TestReaderOpensTheGateAgainIfAnotherStaysForever(t *testing.T) {
+	onFive(t, 1, func(s *situation) {
+		clients := s.clientsWithin(3, 2*ms, redlock.WithAutoExtend(redlock.NoLimit))
+		s.countAhead()
+		s.acquire(clients[0], reader)
+		clients[1].breakLinks(refusal, 4)
+		go clients[1].Acquire(s.ctx, "lock", redlock.WithShared())
+		time.Sleep(2 * second)
+		s.acquire(clients[2], reader, redlock.WithMaxWait(usualTTL))
+	})
+}
+
+// The readers come at once or one by one, to a free lock or behind a writer.
+func TestReadersOfOneClientHaveOneEntry(t *testing.T) {
+	const readers = 30
+	onFive(t, 4, func(s *situation) {
+		c, other := s.nearClient(), s.nearClient()
+		contended, spread := s.percent(50), oneOf(s, 0, 5*ms, second/2)
+		if contended {
+			l := s.acquire(other, writer)
+			time.AfterFunc(second, func() { l.Release(s.ctx) })
+		}
+		var rounds atomic.Int64
+		var calls sync.WaitGroup
+		for range readers {
+			calls.Go(func() {
+				time.Sleep(s.upTo(spread))
+				s.acquire(c, reader, onRound(func(redlock.Op) { rounds.Add(1) }))
+			})
+		}
+		calls.Wait()
+		time.Sleep(usualTimeout)
+		for i, master := range s.masters {
+			value, _ := master.Get("lock")
+			if list, _ := transport.ParseReaders(value); len(list.Entries) != 1 {
+				s.Errorf("master %d has %d entries", i, len(list.Entries))
+			}
+		}
+		if !contended && rounds.Load() != readers {
+			s.Errorf("%d readers needed %d rounds", readers, rounds.Load())
+		}
+	})
+}
+
+func TestReadersThatNeverExtendOutlastARollingRestart(t *testing.T) {
+	onFive(t, 1, func(s *situation) {
+		clients := s.clientsWithin(2, 2*ms, redlock.WithTTL(2*second))
+		held := s.read(clients[1])
+		overlap := func() {
+			for i := range 6 {
+				next := s.read(clients[i%2])
+				must(s, held.Release(s.ctx))
+				held = next
+				time.Sleep(second / 2)
+			}
+		}
+		for _, master := range s.masters {
+			start := master.Stop()
+			overlap()
+			start()
+			overlap()
+		}
+	})
+}
+
+func TestReaderThatNeverExtendsOpensTheMastersThatItMissed(t *testing.T) {
+	onFive(t, 2, func(s *situation) {
+		clients := s.clientsWithin(2, 2*ms, redlock.WithTTL(time.Minute))
+		heal := clients[0].breakLinks(cut, 0, 1)
+		s.read(clients[0])
+		time.Sleep(s.upTo(10 * second))
+		s.countAhead()
+		clients[0].links[0].Drop() // the first requests never arrive
+		clients[0].links[1].Drop()
+		heal()
+		time.Sleep(5 * second)
+		clients[1].breakLinks(refusal, 3, 4)
+		s.read(clients[1])
+	})
+}
+
+func TestReadersLeaveAnOldTokenBehind(t *testing.T) {
+	onFive(t, 1, func(s *situation) {
+		c := s.nearClient()
+		for range 20 {
+			oldest := time.Now().Add(-transport.Tolerance).UnixMicro()
+			l := s.read(c)
+			if l.Token() < oldest {
+				s.Errorf("token %d is below %d", l.Token(), oldest)
+			}
+			must(s, l.Release(s.ctx))
+			time.Sleep(second / 4)
+		}
+	})
+}

@@ -1,0 +1,218 @@
+package simtest
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"runtime"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/quorumlock/quorumlock/redlock"
+	"github.com/quorumlock/quorumlock/redlock/transport"
+)
+
+const setTrip = 10 * ms
+
+func numberedNames(n int) (names []string) {
+	for i := range n {
+		names = append(names, fmt.Sprintf("order:%05d", i))
+	}
+	return names
+}
+
+func (s *situation) acquireAll(c *client, names []string, opts ...redlock.Option) *redlock.Locks {
+	s.Helper()
+	all, err := c.AcquireAll(s.ctx, names, opts...)
+	must(s, err)
+	return all
+}
+
+// cycleAll acquires, extends and releases the locks, each within the bound.
+func (s *situation) cycleAll(c *client, names []string, bound time.Duration, opts ...redlock.Option) {
+	var all *redlock.Locks
+	s.within(bound, "AcquireAll", func() { all = s.acquireAll(c, names, opts...) })
+	s.within(bound, "Extend", func() { must(s, all.Extend(all.Context())) })
+	s.within(bound, "Release", func() { must(s, all.Release(all.Locks()[0].Context())) })
+}
+
+func TestAcquireAllSharesRoundTrips(t *testing.T) { shareRoundTrips(t, 12) }
+
+func shareRoundTrips(t *testing.T, names int) {
+	for _, k := range []kind{writer, reader, 3, 16} {
+		for what, fault := range map[string]func(*client){
+			"all up":       func(*client) {},
+			"one silent":   func(c *client) { c.breakLinks(cut, 0) },
+			"two refusing": func(c *client) { c.breakLinks(refusal, 1, 4) },
+		} {
+			t.Run(fmt.Sprint("kind ", k, ", ", what), func(t *testing.T) {
+				onFive(t, 1, func(s *situation) {
+					c := s.clientAt(setTrip)
+					fault(c)
+					s.cycleAll(c, numberedNames(names), 3*setTrip, k.option())
+				})
+			})
+		}
+	}
+}
+
+func TestAcquireAllSendsNoMoreThanSlowMastersAnswerInTime(t *testing.T) {
+	onMasters(t, []int{1}, 1, func(s *situation) {
+		s.cycleAll(s.clientAt(usualTimeout*3/4), numberedNames(10), usualTTL)
+		s.cycleAll(s.clientAt(usualTimeout/4), numberedNames(30), usualTTL, redlock.WithSlots(redlock.MaxSlots))
+	})
+}
+
+func TestAcquireAllBoundsItsGoroutines(t *testing.T) {
+	onMasters(t, []int{1}, 1, func(s *situation) {
+		c := s.clientAt(setTrip)
+		before, most := runtime.NumGoroutine(), 0
+		s.cycleAll(c, numberedNames(600), 6*setTrip, onRound(func(redlock.Op) {
+			s.mu.Lock()
+			defer s.mu.Unlock()
+			most = max(most, runtime.NumGoroutine())
+		}))
+		if most-before > 300 {
+			s.Errorf("%d more goroutines", most-before)
+		}
+	})
+}
+
+func TestAcquireAllHasNoLaterLockWhileItWaits(t *testing.T) {
+	onMasters(t, []int{3}, 1, func(s *situation) {
+		names, taken := numberedNames(100), oneOf(s, 0, 1, 50, 98)
+		rival, c := s.clientAt(setTrip), s.clientAt(setTrip)
+		held := s.acquireAll(rival, names[taken:taken+1])
+		var traced sync.Map // has the sum of the tokens of each name
+		trace := &redlock.Trace{Acquiring: func(_ context.Context, name string) func(redlock.Token, error) {
+			sum := new(atomic.Int64)
+			if _, again := traced.LoadOrStore(name, sum); again {
+				s.Errorf("%q is traced twice", name)
+			}
+			return func(token redlock.Token, _ error) { sum.Add(token) }
+		}}
+		var call sync.WaitGroup
+		call.Go(func() {
+			for _, l := range s.acquireAll(c, names, redlock.WithMinHold(usualTTL), redlock.WithTrace(trace)).Locks() {
+				if sum, ok := traced.Load(l.Name()); !ok || sum.(*atomic.Int64).Load() != l.Token() {
+					s.Errorf("%q has token %d, and the trace has %v", l.Name(), l.Token(), sum)
+				}
+			}
+		})
+		time.Sleep(20 * setTrip)
+		must(s, s.acquireAll(rival, names[taken+1:], redlock.WithMaxWait(0)).Release(s.ctx))
+		must(s, held.Release(s.ctx))
+		s.within(4*setTrip, "AcquireAll", call.Wait)
+	})
+}
+
+func TestAcquireAllMakesFewAttemptsIfItWaitsForEachName(t *testing.T) {
+	onMasters(t, []int{3}, 1, func(s *situation) {
+		names, rival, c := numberedNames(30), s.clientAt(setTrip), s.clientAt(setTrip)
+		for i, l := range s.acquireAll(rival, names).Locks() {
+			time.AfterFunc(time.Duration(i+1)*10*setTrip, func() { l.Release(s.ctx) })
+		}
+		var attempts atomic.Int64
+		s.acquireAll(c, names, onRound(func(op redlock.Op) {
+			if op == transport.OpAcquire {
+				attempts.Add(1)
+			}
+		}))
+		if n := int(attempts.Load()); n > 6*len(names) {
+			s.Errorf("%d attempts for %d names", n, len(names))
+		}
+	})
+}
+
+func TestAcquireAllPassesNoWaiter(t *testing.T) {
+	onFive(t, 4, func(s *situation) {
+		names, c := numberedNames(5), s.clientAt(setTrip)
+		waiter, next := oneOf(s, c, s.clientAt(3*setTrip)), oneOf(s, c, s.clientAt(setTrip))
+		if waiter == c { // it has no ticket, so the masters cannot keep another client out
+			next = c
+		}
+		held := s.acquireAll(c, names)
+		var served atomic.Bool
+		var call sync.WaitGroup
+		call.Go(func() {
+			one := s.acquireAll(waiter, []string{oneOf(s, names...)})
+			served.Store(true)
+			must(s, one.Release(s.ctx))
+		})
+		time.Sleep(second)
+		must(s, held.Release(s.ctx))
+		if held = s.acquireAll(next, names); !served.Load() {
+			s.Error("the waiter was passed over")
+		}
+		must(s, held.Release(s.ctx))
+		call.Wait()
+	})
+}
+
+func TestAcquireAllHasAWinnerAmongCallersThatDoNotWait(t *testing.T) {
+	onFive(t, 4, func(s *situation) {
+		var winners atomic.Int64
+		var calls sync.WaitGroup
+		for _, c := range s.clientsWithin(2+s.intn(3), setTrip, redlock.WithMaxWait(0)) {
+			calls.Go(func() {
+				time.Sleep(s.upTo(setTrip / 4))
+				if _, err := c.AcquireAll(s.ctx, numberedNames(6)); err == nil {
+					winners.Add(1)
+				} else if !errors.Is(err, redlock.ErrHeld) {
+					s.Error(err)
+				}
+			})
+		}
+		if calls.Wait(); winners.Load() != 1 {
+			s.Errorf("%d winners", winners.Load())
+		}
+	})
+}
+
+func TestAcquireAllOutlastsARivalThatGivesItsLocksBack(t *testing.T) {
+	onFive(t, 4, func(s *situation) {
+		holder, rival, c := s.clientAt(setTrip), s.clientAt(4*setTrip), s.clientAt(setTrip)
+		s.acquireAll(holder, []string{"a"})
+		go rival.AcquireAll(s.ctx, []string{"a", "b"}, redlock.WithMaxWait(0))
+		time.Sleep(4*setTrip + s.upTo(setTrip)) // the rival has just got b
+		s.acquireAll(c, []string{"b", "c"}, redlock.WithMaxWait(0))
+	})
+}
+
+// Some callers go name by name, as earlier releases do. A deadlock would last until a lease ends.
+func TestAcquireAllServesOverlappingSets(t *testing.T) {
+	onFive(t, 1, func(s *situation) {
+		kinds, clients := oneOf(s, []kind{writer}, []kind{writer, reader}, []kind{2}), s.clientsWithin(3, setTrip)
+		if s.percent(33) {
+			for _, c := range clients {
+				c.breakLinks(cut, 2)
+			}
+		}
+		var calls sync.WaitGroup
+		for range 6 {
+			c, k, perCall := oneOf(s, clients...), oneOf(s, kinds...), oneOf(s, 1, 12, 12)
+			calls.Go(func() {
+				for range 3 {
+					names := slices.DeleteFunc(numberedNames(12), func(string) bool { return s.percent(50) })
+					s.within(usualTTL/2, "a caller", func() { s.holdInParts(c, k, names, perCall) })
+				}
+			})
+		}
+		calls.Wait()
+	})
+}
+
+// holdInParts acquires so many names with each call, and holds all of them for a moment.
+func (s *situation) holdInParts(c *client, k kind, names []string, perCall int) {
+	for part := range slices.Chunk(names, perCall) {
+		all := s.acquireAll(c, part, k.option())
+		defer all.Release(s.ctx)
+		for _, l := range all.Locks() {
+			s.checkGrant(c, k, l)
+		}
+	}
+	time.Sleep(s.upTo(setTrip))
+}

@@ -1,0 +1,6 @@
+//go:build race
+
+package simtest
+
+// slowdown divides the numbers of seeds, because the race detector makes each one slow.
+const slowdown = 10
