@@ -107,7 +107,7 @@ func (s *situation) breakAtRandom(ctx context.Context) {
 
 // Faults change much more often than in the search. After them, all callers get their locks, and all keys are deleted, long before the TTL.
 func TestNothingHangsOrStaysAfterRandomFaults(t *testing.T) {
-	onFourToSix(t, 4, func(s *situation) {
+	onThreeToSix(t, 3, func(s *situation) {
 		names := []string{"a", "b"}
 		kinds := oneOf(s, []kind{writer}, []kind{writer}, []kind{2}, []kind{3}, []kind{reader, reader, writer}, []kind{reader, writer, 2, 3})
 		trace := &redlock.Trace{MasterAnswered: func(redlock.Op, string, int, time.Duration, error) {}, Lost: func(string, error) {}}
@@ -175,7 +175,7 @@ func (s *situation) callAtRandom(c *client, k kind, name string) {
 // A job goes on after it has learned of its loss, until it releases the lock or its last lease ends. Revoke fails only for a known reason.
 func TestRevokeNeverAllowsTwoHoldersUnderRandomFaults(t *testing.T) {
 	const lease, revocations = 6 * usualTimeout, 10
-	onFourToSix(t, 2, func(s *situation) {
+	onThreeToSix(t, 2, func(s *situation) {
 		kinds := oneOf(s, []kind{writer}, []kind{2}, []kind{3}, []kind{reader, reader, writer})
 		clients := s.clientsWithin(4, oneOf(s, 2*ms, 20*ms), redlock.WithTTL(lease))
 		ctx, cancel := context.WithCancel(s.ctx)

@@ -48,6 +48,11 @@ func onFourToSix(t *testing.T, seeds int, f func(*situation)) {
 	onMasters(t, []int{5, 6, 5, 4}, seeds, f)
 }
 
+// onThreeToSix is for costly situations, because its first seed has the fewest masters.
+func onThreeToSix(t *testing.T, seeds int, f func(*situation)) {
+	onMasters(t, []int{3, 5, 6, 4}, seeds, f)
+}
+
 // onMasters plays a situation once for each seed. The seeds take the numbers of masters in turn.
 func onMasters(t *testing.T, sizes []int, seeds int, f func(*situation)) {
 	for i := range uint64(*times * max(seeds/slowdown, 1)) {

@@ -12,7 +12,7 @@ import (
 const jobTime = 200 * ms
 
 func TestWaitersTakeSlotsInTurn(t *testing.T) {
-	onFourToSix(t, 1, func(s *situation) { s.shareSlots(oneOf(s, 1, 4, 10), second) })
+	onThreeToSix(t, 1, func(s *situation) { s.shareSlots(oneOf(s, 10, 4, 1), second) })
 }
 
 // In shareSlots, no caller waits for more than twice the holds of all, and the slots are seldom idle.
@@ -89,14 +89,14 @@ func (s *situation) freeSlotsTogether(slots int) {
 // A client near the masters always has callers that wait. With a minimum hold, its slots become free by expiry.
 func TestBusyClientLeavesASlotToAnother(t *testing.T) {
 	const slots = 8
-	onMasters(t, []int{3, 5}, 1, func(s *situation) {
+	onThreeToSix(t, 1, func(s *situation) {
 		busy, other := s.nearClient(redlock.WithMinHold(oneOf(s, 0, jobTime))), s.clientsWithin(1, oneOf(s, 2*ms, 20*ms))[0]
 		w := workload{situation: s}
 		for range 3 * slots {
-			w.add(busy, slots, 2*second, jobTime*9/10, 4*jobTime)
+			w.add(busy, slots, 6*jobTime, jobTime*9/10, 4*jobTime)
 		}
-		time.Sleep(s.upTo(second))
-		w.add(other, slots, 2*second, ms, 2*jobTime)
+		time.Sleep(s.upTo(3 * jobTime))
+		w.add(other, slots, s.now()+jobTime/2, ms, 2*jobTime)
 		w.callers.Wait()
 	})
 }

@@ -16,7 +16,7 @@ import (
 // Each client takes the lock again and again, whatever its wall clock shows. None waits for more than twice the turns of all.
 func TestWaitersTakeTurns(t *testing.T) {
 	const trip, turn = ms, 25 * ms
-	onFourToSix(t, 2, func(s *situation) {
+	onThreeToSix(t, 2, func(s *situation) {
 		var attempts, grants atomic.Int64
 		count := onRound(func(op redlock.Op) {
 			if op == transport.OpAcquire && grants.Load() > 0 {
@@ -142,11 +142,11 @@ func TestAcquireReportsAContextThatEndsDuringARefusal(t *testing.T) {
 
 // Holders and waiters stop without a release. The others wait for at most a lease and their turn.
 func TestWaitersOutlastClientsThatStop(t *testing.T) {
-	onFive(t, 1, func(s *situation) {
+	onThreeToSix(t, 1, func(s *situation) {
 		kinds, w := oneOf(s, []kind{3}, []kind{reader, reader, writer}), workload{situation: s}
 		for i, c := range s.clientsOfAQuorum(12, 2*ms, redlock.WithTTL(second)) {
 			if k := oneOf(s, kinds...); i%2 == 0 {
-				w.add(c, k, 2*second, 50*ms, 10*second)
+				w.add(c, k, 2*second, 100*ms, 10*second)
 			} else {
 				time.AfterFunc(s.upTo(second/2), func() { c.Acquire(s.ctx, "lock", k.option()) })
 				time.AfterFunc(s.upTo(second), func() { c.breakLinks(oneOf(s, cut, refusal)) })
