@@ -373,22 +373,23 @@ func (d *drawer) standbys() {
 	d.Length = at + max(holder.TTL, d.Clients[0].TTL) + d.ttl + 4*second
 }
 
-// races has clients that ask at the same moments.
+// races has clients that split the masters: the requests of all reach one master at about the same moment.
 func (d *drawer) races() {
-	const races = 5
-	clients := d.addClients(oneOf(d, 2, 2, 3, 5), false)
-	spread := oneOf(d, 0, d.Clients[0].trip())
-	if d.percent(40) {
+	const races = 10
+	clients := d.addClients(oneOf(d, 2, 2, 2, 3, 5), false)
+	if d.percent(50) {
 		d.kinds = []kind{reader, writer}
 	}
 	for race := range races {
+		master := d.intn(len(d.Masters))
 		for _, client := range clients {
-			start := time.Duration(race)*second + d.between(0, spread)
+			trip := d.Clients[client].Trips[master]
+			start := time.Duration(race+1)*second - trip/2 + d.upTo(trip/10+1)
 			d.addCaller(callerPlan{Client: client, Call: "try", Locks: []string{strconv.Itoa(race)}, Start: start, Hold: d.ttl / 4}, true)
 		}
 	}
 	d.maybeLoseMinority(40)
-	d.Length = races*second + d.ttl
+	d.Length = (races+1)*second + d.ttl
 }
 
 // alone has one client without rivals, and a fault that hits a call.
