@@ -1,5 +1,7 @@
 package vote
 
+import "github.com/quorumlock/quorumlock/redlock/transport"
+
 const (
 	// MaxContestRounds bounds a contest, whatever the rivals do.
 	MaxContestRounds = 64
@@ -64,11 +66,18 @@ func mayBecomeFree(b *Ballot, rivals Rivals) bool {
 		case v.Answer != Held || !v.counts():
 		case rivals.Stays(v.Holder):
 			stayed++
+		case v.Holder == transport.SharedHolder && outnumbersReaders(b):
 		case !competes(v.Holder):
 			notCompeting++
 		}
 	}
 	return stayed < b.held && !b.blocks(b.unanswered()+stayed+notCompeting)
+}
+
+// outnumbersReaders reports whether a writer may have more masters than the readers. A reader with a smaller quorum then takes it for a
+// holder, and gives up. So the writer must not give up too.
+func outnumbersReaders(b *Ballot) bool {
+	return !b.request.Shared && b.Yes()+b.Pending() > b.readers()
 }
 
 // leads reports whether an attempt keeps its masters.

@@ -40,6 +40,16 @@ func (b *Ballot) Taken() bool {
 	return masters >= b.need
 }
 
+// readers returns on how many masters readers have the key.
+func (b *Ballot) readers() (masters int) {
+	for _, v := range b.Votes {
+		if v.Answer == Held && v.Holder == transport.SharedHolder {
+			masters++
+		}
+	}
+	return masters
+}
+
 // QuietFor returns how long the lock stays taken unless a message arrives, up to limit. It returns 0 if the release may come without one.
 func (b *Ballot) QuietFor(limit time.Duration) time.Duration {
 	holder, masters := b.Holder()
