@@ -131,9 +131,14 @@ func (m *member) postpone(masters []int) bool {
 // rollBack asks all masters, because a master that has refused a reader may still have its entry.
 //
 // A waiter sees all readers as one holder. So attempts that all fail can look like a held lock, and each must wake it as a holder would.
+// A caller with a ticket passes a free lock on after its next look instead. Its rollback would wake itself and all other waiting readers.
 func (m *member) rollBack(r *round, acquired vote.Ballot) {
-	wasAdmitted := slices.ContainsFunc(acquired.Votes, vote.Vote.HasKey)
-	if wasAdmitted || m.shared() { // the release of a shared entry may stand for that of a holder
+	switch {
+	case m.shared(): // the release of a shared entry may stand for that of a holder
+		r.wakeNext()
+	case m.claim.ticket != "":
+		r.Wake, r.Announce = false, false
+	case slices.ContainsFunc(acquired.Votes, vote.Vote.HasKey):
 		r.wakeNext()
 	}
 	r.send()

@@ -123,8 +123,9 @@ func (reader) granted(q *queue, g *grant, ticket string) {
 // A gate makes a reader wait like a writer if it fails again and again. The masters that it reaches then have different tokens, and agree
 // only after all readers have left. A reader may stay forever, so the waiter keeps new ones out only once, for one TTL.
 type gate struct {
-	closed bool
-	until  time.Duration // since the start of the wait; 0 if the gate was never closed
+	lockedOut bool // a look cannot tell whether the present readers admit this one, so it waits for their end
+	closed    bool
+	until     time.Duration // since the start of the wait; 0 if the gate was never closed
 }
 
 // refused closes or opens the gate.
@@ -132,20 +133,26 @@ func (k reader) refused(w *waiter) {
 	if w.ticket == "" {
 		return
 	}
-	keptOutByReaders := w.metReaders() && w.refusals >= maxReaderRefusals
-	if keptOutByReaders && w.gate.until == 0 {
-		w.gate.until = w.waited() + w.settings.ttl
+	g := &w.gate
+	g.lockedOut = w.metReaders() && (g.lockedOut || w.refusals >= maxReaderRefusals)
+	if g.lockedOut && g.until == 0 {
+		g.until = w.waited() + w.settings.ttl
 	}
-	closed := w.waited() < w.gate.until
-	if closed == w.gate.closed {
-		return
+	if closed := w.waited() < g.until; closed != g.closed {
+		k.returnTicket(w)
+		g.closed = closed
+		w.ticket = k.drawTicket(w)
 	}
-	k.returnTicket(w)
-	w.gate.closed, w.attemptEvery = closed, clock.Forever
-	if closed {
+	w.attemptEvery = clock.Forever
+	if g.closed || g.lockedOut {
 		w.attemptEvery = time.Second // a master that admits this reader may be back
 	}
-	w.ticket = k.drawTicket(w)
+}
+
+// awaitsReaders reports whether the waiter is locked out by readers that are still there. They may lack a quorum of its masters.
+func (g *gate) awaitsReaders(v *view) bool {
+	holder, _ := v.Holder()
+	return g.lockedOut && holder == transport.SharedHolder
 }
 
 func (k reader) drawTicket(w *waiter) string {
@@ -156,7 +163,7 @@ func (k reader) drawTicket(w *waiter) string {
 	return transport.ReadingTicket(core.masters.Time(w.since), core.reservation()+transport.Grace, w.channel)
 }
 
-func (reader) adjustLook(w *waiter, r *round) { r.Shared = !w.gate.closed }
+func (reader) adjustLook(w *waiter, r *round) { r.Shared = !w.gate.closed && !w.gate.lockedOut }
 
 // returnTicket wakes the readers that the gate has kept out.
 func (reader) returnTicket(w *waiter) { w.removeTicket(w.gate.closed) }

@@ -23,6 +23,9 @@ func (several) try(a acquisition) (*Lock, error) { return a.compete("") }
 // competeThenQueue enters the queue only after a refusal. With follows, the caller may get the ticket of the caller before it.
 func (a *acquisition) competeThenQueue(ticket string, follows bool) (*Lock, error) {
 	l, err := a.compete(ticket)
+	if err != nil && ticket != "" { // its rollback has woken no client, and it may never look at the lock
+		a.client.core.leave(a.name, "", true, a.settings)
+	}
 	if a.endsWith(err) {
 		return l, err
 	}

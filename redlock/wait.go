@@ -146,7 +146,7 @@ func (w *waiter) awaitTurn() error {
 		if w.waited()-began >= w.attemptEvery {
 			break
 		}
-		wasFree = v.Free()
+		wasFree = v.Free() || wasFree && w.settings.slots > 1 // a slot may be reserved again and again for a client that knows fewer
 	}
 	return nil
 }
@@ -192,7 +192,7 @@ func (w *waiter) awaitChange(v *view) error {
 	case v.Free(): // no release has woken the client that has waited longer
 		w.client.core.leave(w.name, "", true, w.settings)
 		w.pause(w.client.core.reservation())
-	case v.connecting || !v.Taken(): // clients compete, or keys are left over
+	case v.connecting || !v.Taken() && !w.gate.awaitsReaders(v): // clients compete, or keys are left over
 		return w.backOff(0, w.soon())
 	case quiet == 0 || !v.connected: // no message will come
 		return w.backOff(0, maxListPause)

@@ -341,7 +341,7 @@ func (r readers) wait() reply {
 	if mayEnter {
 		return reply{}
 	}
-	if list.exists {
+	if list.exists && maxQuiet > 0 {
 		answer.Quiet = max(0, min(answer.Quiet, maxQuiet))
 	}
 	return answer
