@@ -14,6 +14,7 @@ import (
 // without this option is a writer, and holds the lock alone. New readers wait behind a writer that waits.
 //
 // Readers of one client with the same owner and TTL share one entry on the masters, however many they are. Each keeps its own lease.
+// [Client.Status] and [Client.Revoke] treat them as one holder.
 // The masters' load grows with the requests times the entries, so a lock should not have more than a few hundred entries.
 //
 // A reader cannot become a writer: release the lock first. The client refuses this option with [WithSlots], [WithMinHold] and

@@ -13,7 +13,10 @@ import (
 )
 
 // Revoke makes holders let go of their locks, and waits until they are gone. Take them from [Client.Status]: Revoke acts on exactly these
-// grants, and never on a later one, even of the same owner.
+// holders, and never on a later one, even of the same owner.
+//
+// Overlapping readers of one client with the same owner and TTL are one [Holder]. Revoke ends all of them, even one that has joined after
+// Status. To revoke readers one by one, give each its own [WithOwner].
 //
 // A revoked holder cannot extend its lease. Its next extension ends its lock with ErrLost. No other client gets the lock until the holder
 // has released it, or until its lease would have ended. So Revoke never allows two holders, and cannot hurry a holder that is paused or dead.

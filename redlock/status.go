@@ -105,8 +105,10 @@ const (
 )
 
 // A Holder keeps other clients from a lock. It has a quorum if Masters is at least [Status.Quorum], or at least its own quorum if that is
-// smaller, as during a change of the masters. Otherwise it may have one with masters that have failed, or it is part of a split. Readers
-// that share an entry ([WithShared]) are one Holder.
+// smaller, as during a change of the masters. Otherwise it may have one with masters that have failed, or it is part of a split.
+//
+// A Holder of the kind [HolderReader] is an entry ([WithShared]). It stands for all readers of one client with that owner and TTL, for as
+// long as they overlap. That includes readers that come after Status.
 type Holder struct {
 	Kind     HolderKind
 	Owner    string // see [WithOwner]; "" for another program, and for version 0.1
@@ -132,7 +134,7 @@ type HolderKind string
 
 const (
 	HolderExclusive HolderKind = "exclusive"  // a client that has the lock, or a slot, for itself
-	HolderReader    HolderKind = "reader"     // see [WithShared]
+	HolderReader    HolderKind = "reader"     // the readers that share an entry, see [WithShared]
 	HolderForeign   HolderKind = "foreign"    // a string of another program, such as the lock of another library
 	HolderOtherType HolderKind = "other type" // data that is not a string
 )
@@ -153,7 +155,7 @@ func (h Holder) String() string {
 	case text == "":
 		text = "a client of version 0.1"
 	case h.Kind == HolderReader:
-		text = "reader " + text
+		return "reader " + text + h.suffix() + " (with all readers that share its entry)"
 	}
 	if h.Slot > 0 {
 		text += fmt.Sprint(" in slot ", h.Slot)

@@ -179,7 +179,7 @@ func (c *count) summary(s *SlotStatus, largest []sight) (text string) {
 		}
 	}
 	if s.Holder == transport.SharedHolder {
-		text += fmt.Sprintf("; readers: %d", len(s.Holders))
+		text += fmt.Sprintf("; readers: %d (those of one client with the same owner and TTL count as one)", len(s.Holders))
 	}
 	if s.GateClosed {
 		text += "; the gate is closed, so new readers wait"

@@ -60,12 +60,12 @@ func TestCommandsUseAndShowReaders(t *testing.T) {
 	a, b := c.acquire("k", redlock.WithShared(), redlock.WithOwner("a")), c.acquire("k", redlock.WithShared(), redlock.WithOwner("b"))
 	token := fmt.Sprint(a.Token())
 	execute(c.env(), "run", longTTL, "--key=k", "--shared", "sh", "-c", "echo $REDLOCK_TOKEN").want(t, 0, token)
-	execute(c.env(), "status", "k").want(t, 0, "READER", token, "k: held by readers on", "readers: 2\n")
+	execute(c.env(), "status", "k").want(t, 0, "READER", token, "k: held by readers on", "readers: 2 (those of one client", "reader b (with all readers")
 	if s := c.status("k"); s.State != redlock.StateHeld || len(s.Readers) != 2 || s.Readers[1].Holder != "b" || s.Token != a.Token() || s.GateClosed {
 		t.Errorf("%+v", s)
 	}
 	c.do("SET " + transport.LastSharedKey("k") + " " + token + " EX 600")
-	execute(c.env(), "list").want(t, 0, "k     held   readers: 2", "locks: 1\n")
+	execute(c.env(), "list").want(t, 0, "k     held   readers: 2", "count as one", "locks: 1\n")
 	writer := start(t, c.env(), "run", longTTL, "--key=k", "--wait=forever", "true")
 	eventually(t, "the gate closes", func() bool { return c.status("k").GateClosed })
 	must(t, a.Release(bounded(t)))

@@ -200,6 +200,9 @@ func (list *lockList) print(w io.Writer, asJSON bool) error {
 		}
 		fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%d\n", name, s.State, holder, formatLeft(s.left), s.Waiters)
 	}
+	if slices.ContainsFunc(list.Locks, func(s lockStatus) bool { return len(s.Readers) > 0 }) {
+		fmt.Fprintln(t, "readers of one client with the same owner and TTL count as one")
+	}
 	for _, m := range list.Masters {
 		if m.Error != "" {
 			fmt.Fprintf(t, "%s: %s\n", m.Master, escape(m.Error, ""))

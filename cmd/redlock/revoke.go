@@ -32,6 +32,8 @@ func revokeCommand(env []string) *cobra.Command {
 		Use:   "revoke [flags] KEY",
 		Short: "Make the holder of a lock let go, without allowing two holders",
 		Long: `Revoke the holder that has a lock now, and wait until it is gone. A later holder is not affected.
+Overlapping readers of one client with the same owner and TTL are one holder: all of them lose the lock, even one that
+has just joined.
 
 The holder loses the lock at its next extension, and redlock run then ends its command. No other client gets the lock
 until the holder has released it, or until its lease would have ended. The minimum hold of a command that has finished

@@ -34,7 +34,8 @@ The lock is
            keys or the keys expire
   unknown  if too few masters answered
 
-A second table has the readers of a shared lock, or the slots up to the highest one that was used lately.
+A second table has the readers of a shared lock, or the slots up to the highest one that was used lately. One row
+stands for all readers of a client that have the same owner and TTL.
 The time of a grant is an estimate: it is the fencing token, read as a time. redlock revoke ends a lock that is stuck.
 
 Exit status: 0 if the lock is held, reserved, free or split; 69 if it is unknown; 64 for wrong usage.`,

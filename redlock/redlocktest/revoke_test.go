@@ -36,6 +36,36 @@ func holdersOf(t *testing.T, locks *redlocktest.Locks) []redlock.Holder {
 	return status.Holders
 }
 
+func TestRevokeEndsAllReadersOfOneEntryAndNoOther(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		locks := redlocktest.New(t, redlock.WithOwner("web"))
+		service := locks.NewClient(redlock.WithShared(), redlock.WithAutoExtend(time.Hour))
+		read := func(opts ...redlock.Option) *redlock.Lock {
+			l, err := service.TryAcquire(t.Context(), "job", opts...)
+			testenv.NoError(t, err)
+			return l
+		}
+		first := read()
+		shown := holdersOf(t, locks)
+		if text := fmt.Sprint(shown); text != "[reader web (with all readers that share its entry)]" {
+			t.Errorf("Status shows %s", text)
+		}
+		joined := read()
+		others := []*redlock.Lock{
+			read(redlock.WithOwner("batch")), read(redlock.WithTTL(time.Minute)), hold(t, locks, redlock.WithShared(), redlock.WithAutoExtend(time.Hour)),
+		}
+		testenv.NoError(t, first.Release(t.Context()))
+		testenv.NoError(t, locks.Revoke(t.Context(), shown))
+		testenv.ErrorIs(t, joined.Err(), redlock.ErrLost)
+
+		others = append(others, read())
+		testenv.NoError(t, locks.Revoke(t.Context(), shown))
+		for _, l := range others {
+			testenv.NoError(t, l.Extend(t.Context()))
+		}
+	})
+}
+
 func TestStatusShowsAHolderWhileMastersAreDown(t *testing.T) {
 	onEachKind(t, func(t *testing.T, locks *redlocktest.Locks, kind redlock.Option) {
 		time.Sleep(12 * 365 * 24 * time.Hour * 2) // tokens from before 2020 are not taken for times
