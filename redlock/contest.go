@@ -4,16 +4,19 @@ import (
 	"time"
 
 	"github.com/quorumlock/quorumlock/clock"
+	"github.com/quorumlock/quorumlock/redlock/diagnosis"
 	"github.com/quorumlock/quorumlock/redlock/internal/vote"
+	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
 // A contest finds a winner among clients that ask for a free lock at the same time, and split the votes. Each refusal names the value of the
 // rival, and [vote.NextMove] says which client makes way. A client gives up only if the lock is taken, or if no quorum can become free.
 type contest struct {
 	acquisition
-	rounds int
-	splits int     // attempts whose masters did not agree on a token
-	rivals *rivals // nil until a round has failed
+	rounds  int
+	splits  int     // attempts whose masters did not agree on a token
+	rivals  *rivals // nil until a round has failed
+	doubted bool    // it has asked again, although the lock looked taken
 }
 
 // A retry says whether a contest goes on after a failed attempt.
@@ -81,6 +84,10 @@ func (c *contest) nextMove(r *round, asked int) vote.Move {
 	if b.Won() || c.interrupted() != nil {
 		return vote.Finish
 	}
+	if !c.doubted && holderMayLackQuorum(&b) {
+		c.doubted = true
+		return vote.MakeWay
+	}
 	if c.rivals == nil {
 		c.rivals = &rivals{grace: 2 * c.settings.masterTimeout}
 	}
@@ -94,6 +101,16 @@ func (c *contest) nextMove(r *round, asked int) vote.Move {
 		Overdue:       c.overdue(),
 		Rivals:        c.rivals,
 	})
+}
+
+// holderMayLackQuorum reports whether the lock looks taken by a client with a larger quorum, as during a change of the masters. That client
+// may be a rival that gives up because of this attempt's keys.
+func holderMayLackQuorum(b *vote.Ballot) bool {
+	holder, masters := b.Holder()
+	if holder == transport.SharedHolder { // a refusal does not show the quorum of readers
+		return b.Taken() && b.Yes() > 0
+	}
+	return b.Taken() && masters < diagnosis.QuorumOf(holder) && b.Yes()+b.Pending() > 0
 }
 
 func (c *contest) planRetry(failed *attempt, madeWay bool) retry {
