@@ -51,3 +51,12 @@ func TestParsePlanRefusesWrongSettings(t *testing.T) {
 		}
 	}
 }
+
+func TestReaderJoinsAnotherAfterThreeMastersHaveRebooted(t *testing.T) {
+	plan, err := ParsePlan("redlock-shared rolling-restart no-guard counter 4x1x174ms 0 waits for=20s lease=2s " +
+		"1@1.643s:reboot,B,3.775s 1@7.418s:reboot,C,3.775s 1@13.193s:reboot,E,3.775s 4@1ms:stay,35.518s 1@1ms:absent,38.518s 2@1ms:absent,38.518s")
+	must(t, err)
+	if verdict := Run(scheme(t, "redlock-shared"), plan, nil).Verdict; verdict.Outcome != chaos.Holds {
+		t.Errorf("%+v", verdict)
+	}
+}

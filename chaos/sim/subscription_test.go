@@ -4,7 +4,21 @@ import (
 	"cmp"
 	"testing"
 	"time"
+
+	"github.com/quorumlock/quorumlock/chaos"
 )
+
+// inWorld runs a function as a process of a world with one master, and without a plan.
+func inWorld(f func(*World)) {
+	var r Runner
+	defer r.Close()
+	w, returned := r.world(chaos.Scheme{Masters: 1}, Plan{Seed: 1}, nil), false
+	w.kernel.spawn(new(host), 0, func() {
+		f(w)
+		returned = true
+	})
+	w.kernel.run(time.Hour, func() bool { return returned })
+}
 
 func TestFaultsAffectSubscriptions(t *testing.T) {
 	for _, c := range []struct {
@@ -25,7 +39,7 @@ func TestFaultsAffectSubscriptions(t *testing.T) {
 		{reboots, false, "+|+b"},
 	} {
 		subscribed, received := false, ""
-		RunFunc(1, 1, func(w *World) {
+		inWorld(func(w *World) {
 			client, m := w.newHost(1), w.masters[0]
 			sleep := func(d time.Duration) { w.kernel.sleep(t.Context(), d, nil) }
 			client.links[0].Subscribe(t.Context(), "channel", func(message string) { received += cmp.Or(message, "+") })

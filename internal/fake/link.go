@@ -23,7 +23,6 @@ type Link struct {
 // A Trip is the way of one batch. A packet that takes clock.Forever is lost.
 type Trip struct {
 	There, Back time.Duration
-	Refusal     error // if set, the master runs nothing, and this is each reply
 }
 
 func (l *Link) Name() string { return l.Master.Name() }
@@ -44,22 +43,20 @@ func (l *Link) Serve(q transport.Queue) {
 	}
 	if inTime := trip.There <= timeout && trip.Back <= timeout-trip.There; inTime {
 		l.after(trip.There, func() {
-			l.arrive(batch, trip)
+			l.arrive(batch)
 			l.after(trip.Back, settle)
 		})
 		return
 	}
 	late := slices.Clone(batch) // the queue reuses a settled batch
-	l.after(trip.There, func() { l.arrive(late, trip) })
-	fail(batch, transport.TooLate(timeout))
+	l.after(trip.There, func() { l.arrive(late) })
+	for i := range batch {
+		batch[i].Reply = transport.Reply{Err: transport.TooLate(timeout)}
+	}
 	l.after(timeout, settle)
 }
 
-func (l *Link) arrive(batch []transport.Call, trip Trip) {
-	if trip.Refusal != nil {
-		fail(batch, trip.Refusal)
-		return
-	}
+func (l *Link) arrive(batch []transport.Call) {
 	for i := range batch {
 		batch[i].Reply = l.Run(batch[i].Request)
 	}
@@ -72,11 +69,5 @@ func (l *Link) after(d time.Duration, f func()) {
 	case clock.Forever:
 	default:
 		l.Clock.AfterFunc(d, f)
-	}
-}
-
-func fail(batch []transport.Call, err error) {
-	for i := range batch {
-		batch[i].Reply = transport.Reply{Err: err}
 	}
 }
