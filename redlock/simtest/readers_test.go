@@ -134,8 +134,8 @@ func TestWriterPassesTheOverlappingReadersOfOneClient(t *testing.T) {
 }
 
 func TestGateIsClosedOnlyWhileTheWriterWaits(t *testing.T) {
-	const waits = 2 * usualTTL
-	onFive(t, 2, func(s *situation) {
+	const waits = time.Minute
+	onThreeToSix(t, 2, func(s *situation) {
 		clients := s.clientsOfAQuorum(3, 2*ms, redlock.WithAutoExtend(redlock.NoLimit))
 		s.acquire(clients[0], reader)
 		ctx, giveUp := context.WithCancel(s.ctx)
@@ -206,8 +206,8 @@ func TestReaderOpensTheGateAgainIfAnotherStaysForever(t *testing.T) {
 
 // The readers come at once or one by one, to a free lock or behind a writer.
 func TestReadersOfOneClientHaveOneEntry(t *testing.T) {
-	const readers = 30
-	onFive(t, 4, func(s *situation) {
+	const readers = 100
+	onThreeToSix(t, 3, func(s *situation) {
 		c, other := s.nearClient(), s.nearClient()
 		contended, spread := s.percent(50), oneOf(s, 0, 5*ms, second/2)
 		if contended {

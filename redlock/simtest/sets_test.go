@@ -111,7 +111,7 @@ func TestAcquireAllHasNoLaterLockWhileItWaits(t *testing.T) {
 
 func TestAcquireAllMakesFewAttemptsIfItWaitsForEachName(t *testing.T) {
 	onMasters(t, []int{3}, 1, func(s *situation) {
-		names, rival, c := numberedNames(30), s.clientAt(setTrip), s.clientAt(setTrip)
+		names, rival, c := numberedNames(60), s.clientAt(setTrip), s.clientAt(setTrip)
 		for i, l := range s.acquireAll(rival, names).Locks() {
 			time.AfterFunc(time.Duration(i+1)*10*setTrip, func() { l.Release(s.ctx) })
 		}
