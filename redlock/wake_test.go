@@ -18,7 +18,7 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// neverPolls makes a waiter wait until it is woken, or for 50 s. Package liveness checks in virtual time how soon a waiter gets the lock.
+// neverPolls makes a waiter wait until it is woken, or for 50 s. Package simtest checks in virtual time how soon a waiter gets the lock.
 var neverPolls = redlock.WithRetry(redlock.MaxTTL, redlock.MaxTTL)
 
 // waiters returns how many clients wait for a lock on each master, and can be woken.
