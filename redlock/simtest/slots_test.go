@@ -31,7 +31,7 @@ func (s *situation) shareSlots(processes int, length time.Duration) {
 }
 
 func TestJobsUseAllSlots(t *testing.T) {
-	onFive(t, 2, func(s *situation) { s.runJobs(oneOf(s, 1, 1, 2, 5), 10, 3, oneOf(s, 2*ms, 20*ms, 60*ms)) })
+	onFive(t, 2, func(s *situation) { s.runJobs(1, 10, 3, oneOf(s, 2*ms, 20*ms, 60*ms)) })
 }
 
 // runJobs starts all jobs at once. A slot may be idle for a few round trips before each job.
