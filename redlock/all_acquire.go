@@ -176,7 +176,7 @@ func (p *part) begin() error {
 	return p.interrupted()
 }
 
-// try makes one attempt, unless that would pass a waiter. It calls refused as soon as it expects no lock.
+// try makes one attempt, unless that would pass a waiter or end a gap. It calls refused as soon as it expects no lock.
 func (p *part) try(ctx context.Context, refused func()) {
 	defer func() {
 		if p.lock == nil {
@@ -185,6 +185,9 @@ func (p *part) try(ctx context.Context, refused func()) {
 	}()
 	p.refusal = nil
 	if p.reentered || p.begin() != nil {
+		return
+	}
+	if gap, owed := p.client.core.gapLeft(p.name, p.settings, p.start); gap > 0 || owed {
 		return
 	}
 	q, free := p.client.queues.enterIfFree(p.name, p.start, p.settings.exclusive())

@@ -3,16 +3,14 @@ package redlock
 import (
 	"context"
 	"slices"
-	"sync/atomic"
-	"time"
 
 	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/redlock/internal/vote"
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// Clients of version 0.1 have no tickets. They announce and await a release on the lock's own channel. This file lets them take turns with
-// other clients. strict.go has their strict mode.
+// Clients of version 0.1 have no tickets. They announce and await a release on the lock's own channel. polling.go leaves them gaps, and
+// strict.go has their strict mode.
 
 // A follower is a waiter's subscription to the lock's own channel.
 type follower struct {
@@ -29,9 +27,6 @@ func (f *follower) stop() {
 func (w *waiter) followIfNeeded(v *view) {
 	holder, _ := v.Holder()
 	oldHolder := vote.IsRandomPart(holder) // its value has no owner
-	if oldHolder {
-		w.client.core.oldClients.expectedUntil.Store(int64(w.settings.clock.Now().Boot + oldClientsStay))
-	}
 	mayNotPublish := v.Taken() && vote.OwnerOf(holder) != "" && v.QuietFor(maxQuiet) == 0
 	mayNotQueue := slices.ContainsFunc(v.Votes, func(v vote.Vote) bool { return transport.DeniesKey(v.Err) })
 	oldRights := (mayNotPublish || mayNotQueue) && !v.connected
@@ -50,7 +45,7 @@ func (w *waiter) onRelease() func(message string) {
 			in.post(core.roundTrip(), false)
 		case message != transport.Announcement:
 			core.leave(name, "", true, s)
-			in.post(core.gap(), false)
+			in.post(core.shortGap(), false)
 		}
 	}
 }
@@ -77,45 +72,4 @@ func (s *subscriptions) follow(name string, notify func(message string)) (unsubs
 // mayHaveFollowers reports whether a release must be announced. No client has begun to wait during a very short hold.
 func (g *grant) mayHaveFollowers(now clock.Reading) bool {
 	return g.claim.ticket != "" || now.Boot-g.grantedAt > atOnce
-}
-
-// oldClientsStay is how long a client expects waiters of version 0.1 after it has seen such a holder.
-const oldClientsStay = 10 * time.Second
-
-// oldClients has what a client knows about those of version 0.1.
-type oldClients struct {
-	expectedUntil atomic.Int64 // on the boot-time clock
-	gapUntil      atomic.Int64 // the end of the last gap, on the same clock
-}
-
-// gap returns how long a lock must stay free so that a waiter of version 0.1 can take it.
-func (c *core) gap() time.Duration { return turnPause + 2*c.roundTrip() }
-
-// mustYield reports whether a release leaves a gap if the lock's own channel has a subscriber. That may be any program. So until the client
-// has seen a holder of version 0.1, only the turn in which a second of the masters' time begins ends with a gap.
-func (g *grant) mustYield(now clock.Reading) bool {
-	core := g.claim.core
-	intoSecond := time.Duration(core.masters.Time(now)) * time.Microsecond % time.Second
-	return intoSecond < now.Boot-g.grantedAt+maxTurn || int64(now.Boot) < core.oldClients.expectedUntil.Load()
-}
-
-// handOverLater hands a lock over after a gap, if it is still free.
-func (c *core) handOverLater(name string, s *settings) {
-	gap := c.gap()
-	c.oldClients.gapUntil.Store(int64(c.clock.Now().Boot + gap))
-	c.handOverAfter(gap, name, s)
-}
-
-func (c *core) handOverAfter(gap time.Duration, name string, s *settings) {
-	c.runInBackground(func() {
-		c.clock.Sleep(c.lifetime, gap)
-		c.leave(name, "", true, s)
-	})
-}
-
-// letOldClientsGo keeps a waiter from ending the gap that its own client has left.
-func (w *waiter) letOldClientsGo() {
-	if left := time.Duration(w.client.core.oldClients.gapUntil.Load()) - w.settings.clock.Now().Boot; left > 0 {
-		w.settings.clock.Sleep(w.ctx, min(left, w.timeLeft()))
-	}
 }

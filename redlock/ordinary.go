@@ -38,7 +38,13 @@ func (ordinary) wait(a acquisition) (*Lock, error) {
 }
 
 // granted keeps the holder at the front of the queue.
-func (ordinary) granted(q *queue, g *grant, ticket string) { g.queues.hold(q, &g.lease, ticket != "") }
+func (ordinary) granted(q *queue, g *grant, ticket string) {
+	from := fromQueue
+	if ticket != "" {
+		from = fromList
+	}
+	g.queues.hold(q, &g.lease, from)
+}
 
 func (ordinary) useValue(*Client, *claim) valueUser { return soleUser{} }
 
@@ -63,7 +69,7 @@ func (ordinary) repairsAtOnce() bool { return false }
 // yield gives the next client the time to take the lock, if this one cannot rely on messages.
 func (ordinary) yield(w *waiter) {
 	if !w.client.subscriptions.connected() {
-		w.settings.clock.Sleep(w.ctx, turnPause)
+		w.settings.clock.Sleep(w.ctx, minShortGap)
 	}
 }
 

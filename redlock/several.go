@@ -44,7 +44,7 @@ func (a *acquisition) endsWith(err error) bool {
 // after returns the place of a caller whose last contest has failed with err. That is nil if the caller has only waited.
 func (at place) after(err error) place {
 	at.reason = cmp.Or(err, at.reason)
-	at.taken, at.pause = errors.Is(at.reason, ErrHeld), 0
+	at.taken = errors.Is(at.reason, ErrHeld)
 	return at
 }
 

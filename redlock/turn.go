@@ -8,15 +8,12 @@ const (
 
 	// atOnce is the longest time between a release and the next call that continues a turn. The lock is idle for this time.
 	atOnce = 250 * time.Microsecond
-
-	// A process whose callers always wait pauses for turnPause every pauseInterval. This gives a chance to clients without a ticket.
-	turnPause     = 5 * time.Millisecond
-	pauseInterval = 100 * time.Millisecond
 )
 
 // A turn is the time for which this process keeps a lock for its own callers. It ends with a request that wakes the next client.
 type turn struct {
-	start, paused, released time.Duration // on the boot-time clock
+	start, released time.Duration // on the boot-time clock
+	origin          origin
 
 	eager      bool // other clients wait, and after the last release, a caller came back at once
 	owesWake   bool // the last release woke no other client
@@ -32,11 +29,11 @@ func (t *turn) goesOn(now time.Duration, wanted bool) bool {
 	return t.owesWake
 }
 
-// pause returns how long a caller must let other clients go first, after it has waited for another caller.
-func (t *turn) pause(now time.Duration) time.Duration {
-	if now-t.paused < pauseInterval {
-		return 0
-	}
-	t.paused = now
-	return turnPause
-}
+// An origin says how the first caller of a turn has got the lock.
+type origin int8
+
+const (
+	fromTry   origin = iota // without a look at the queue
+	fromQueue               // it has found the lock free
+	fromList                // it has waited with a ticket
+)

@@ -51,11 +51,10 @@ func (w *waiter) run(taken bool) (l *Lock, err error) {
 	if w.reason != nil { // it has waited for another caller
 		w.noteHolder("")
 	}
-	w.awaitForeignGap()
-	if taken && w.timeLeft() > 0 {
+	w.awaitGap(w.since)
+	if (taken || w.ticket != "") && w.timeLeft() > 0 {
 		w.reason = cmp.Or(w.reason, fmt.Errorf("redlock: acquire %q: %w: it has waited longer", w.name, ErrHeld))
 		w.settings.kind.yield(w)
-		w.letOldClientsGo()
 		if err := w.awaitTurn(); err != nil {
 			return nil, err
 		}
@@ -91,7 +90,7 @@ func (w *waiter) noteFailure(err error) error {
 	}
 	w.reason, w.called = err, false
 	w.refusals++
-	w.noteForeignRival()
+	w.noteRivals()
 	w.settings.kind.refused(w)
 	return nil
 }
@@ -128,7 +127,6 @@ func (w *waiter) awaitTurn() error {
 		if err := w.backOff(0, w.soon()); err != nil {
 			return err
 		}
-		w.awaitForeignGap()
 	}
 	began, wasFree := w.waited(), false
 	for !w.called && w.timeLeft() > 0 && w.interrupted() == nil {
@@ -142,7 +140,6 @@ func (w *waiter) awaitTurn() error {
 		if err := w.awaitChange(&v); err != nil {
 			return err
 		}
-		w.awaitForeignGap()
 		if w.waited()-began >= w.attemptEvery {
 			break
 		}
@@ -221,9 +218,10 @@ func (w *waiter) backOff(least, most time.Duration) error {
 	return err
 }
 
-// pause waits for d, or for a message.
+// pause waits for d, or for a message. Then it waits for the end of a gap.
 func (w *waiter) pause(d time.Duration) {
 	w.called = w.inbox.wait(w.ctx, min(d, w.timeLeft()), w.reason)
+	w.awaitGap(w.settings.clock.Now())
 }
 
 // soon bounds a backoff while the state of the lock is about to change.

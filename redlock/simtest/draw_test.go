@@ -327,14 +327,20 @@ func (d *drawer) busy() {
 		if i > 0 && d.percent(60) {
 			c.Start, c.Again, c.Rest = d.between(2*hold, 4*hold), 2, 2*hold
 		}
+		if d.percent(15) {
+			c.MaxWait = hold / 2
+		}
 		d.addCaller(c, true)
+	}
+	if d.percent(25) { // it may come during a gap, and goes on until it is refused
+		d.addCaller(callerPlan{Call: "try", Start: d.between(hold, 4*hold), Again: again, Hold: hold}, true)
 	}
 	switch d.intn(4) {
 	case 0:
 		d.Callers = slices.Insert(d.Callers, 0, callerPlan{Call: "other-library", Locks: []string{"a"}, Hold: hold, Again: d.intn(3)})
 	case 1:
 		for i := range d.Clients {
-			d.Clients[i].OtherLibraries = true
+			d.Clients[i].OtherLibraries = d.percent(80)
 		}
 	}
 	d.maybeLoseMinority(50)

@@ -283,7 +283,7 @@ func (r *run) heldByQuorum(l *lock, c *call) bool {
 	return true
 }
 
-// judgePassing counts for each waiter the turns of callers that came after it.
+// judgePassing counts for each waiter the turns of callers that came after its requests had the time to reach the masters.
 func (r *run) judgePassing(l *lock, g *grant) {
 	const turn = 30 * time.Millisecond
 	l.watch.idleSince = r.now()
@@ -291,21 +291,25 @@ func (r *run) judgePassing(l *lock, g *grant) {
 		if !r.calm(r.now()) {
 			c.passes = 0
 		}
-		passed := c != g.call && g.call.start > c.since && !(c.Shared && g.call.Shared)
+		passed := c != g.call && g.call.start > c.since+r.settleTime() && !(c.Shared && g.call.Shared)
 		if !passed || r.now()-c.lastPass < turn {
 			continue
 		}
 		c.passes, c.lastPass = c.passes+1, r.now()
-		all, own := 0, 0
+		all, own, exclusive := 0, 0, true
 		for _, caller := range r.plan.Callers {
 			if slices.Contains(caller.Locks, l.name) {
-				all += caller.slots()
+				all, exclusive = all+caller.slots(), exclusive && caller.slots() == 1 && !caller.Shared
 				if caller.Client == c.Client {
 					own++
 				}
 			}
 		}
-		r.check(waitersAreServed, c.passes <= 2*all*own+2, l.name, "%v is passed %d times", c, c.passes)
+		allowed := 2*all*own + 2
+		if exclusive && own == 1 { // the waiter has its ticket at once, so only a caller that finds the lock free gets it first
+			allowed = all
+		}
+		r.check(waitersAreServed, c.passes <= allowed, l.name, "%v is passed %d times", c, c.passes)
 	}
 }
 

@@ -84,3 +84,51 @@ func TestAcquireLeavesNoGapsWithoutAnotherLibrary(t *testing.T) {
 		t.Errorf("%d grants in 15 s", ours)
 	}
 }
+
+// While the lock's own channel has a subscriber, each of these long holds may end with a gap.
+func TestReleasePassesNoWaiterInTheGapsForVersion01(t *testing.T) {
+	for name, c := range map[string]struct {
+		acquire func(*redlock.Client, context.Context, string, ...redlock.Option) (*redlock.Lock, error)
+		callers int
+		opts    []redlock.Option
+	}{
+		"one caller":         {(*redlock.Client).Acquire, 1, nil},
+		"two callers":        {(*redlock.Client).Acquire, 2, nil},
+		"TryAcquire":         {(*redlock.Client).TryAcquire, 1, nil},
+		"no wait":            {(*redlock.Client).Acquire, 1, []redlock.Option{redlock.WithMaxWait(0)}},
+		"background release": {(*redlock.Client).Acquire, 1, []redlock.Option{redlock.WithBackgroundRelease()}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				master, watch := fake.New(1, new(sync.Mutex), time.Now), clock.Runtime()
+				ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+				master.Subscribe(ctx, transport.ReleaseChannel("lock"), func(string) {})
+				connect := func() *redlock.Client {
+					client, err := redlock.NewOver([]transport.Master{master}, redlock.WithClock(watch))
+					must(t, err)
+					t.Cleanup(func() { client.Close() })
+					return client
+				}
+				var grants atomic.Int32
+				var workers sync.WaitGroup
+				defer workers.Wait()
+				defer cancel()
+				busy := connect()
+				for range c.callers {
+					workers.Go(func() {
+						for l, err := c.acquire(busy, ctx, "lock", c.opts...); err == nil; l, err = c.acquire(busy, ctx, "lock", c.opts...) {
+							grants.Add(1)
+							time.Sleep(time.Second)
+							l.Release(t.Context())
+						}
+					})
+				}
+				time.Sleep(time.Second / 2)
+				_, err := connect().Acquire(ctx, "lock")
+				if passes := grants.Load() - 1; err != nil || passes > 0 {
+					t.Errorf("the waiter is passed %d times, and gets the error %v", passes, err)
+				}
+			})
+		})
+	}
+}
