@@ -78,7 +78,7 @@ func branchOf(m Master) Master {
 	switch m := m.(type) {
 	case *Redis:
 		branch := m.newRedis()
-		branch.abandoned = new(atomic.Int32)
+		branch.timeouts = new(timeouts)
 		return branch
 	case *observed:
 		return Observe(branchOf(m.Master), m.sent, m.replied)

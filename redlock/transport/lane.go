@@ -54,12 +54,8 @@ func (l *lane) Take() (batch []Call, timeout time.Duration) {
 	} else {
 		l.batch, l.flight = batch, l.pace.depart(len(batch), now)
 	}
-	// A long queue leaves its calls little time. If that ended their batches, each would give up a connection that works.
-	crowded := len(l.waiting) > 0 && !l.pace.slow && costOf(batch) >= maxBatch
 	for i := range batch {
-		if timeout = max(timeout, batch[i].deadline-now); crowded {
-			timeout = max(timeout, batch[i].Timeout)
-		}
+		timeout = max(timeout, batch[i].deadline-now)
 		if l.flight.overlaps {
 			l.inFlight[batch[i].Name] = true
 		}
