@@ -220,7 +220,11 @@ func (r *run) workAndRelease(c *call, h held) {
 // revoke revokes one holder or all, possibly long after it has seen them.
 func (r *run) revoke(c *call) {
 	p, name, looked := c.process, c.names[0], r.now()
-	status, _ := use(p.Status)(r.ctx, name, redlock.WithSlots(c.slots()))
+	var slots optionList // without it, Status looks for them
+	if !c.Traced {
+		add(&slots, redlock.WithSlots, c.slots())
+	}
+	status, _ := use(p.Status)(r.ctx, name, slots...)
 	r.note(name, "%v: the status is %v", c, status)
 	holders := slices.DeleteFunc(status.Holders, func(h redlock.Holder) bool { return !use(h.Revocable)() })
 	if len(holders) > 1 && r.percent(50) {
@@ -264,7 +268,7 @@ func (r *run) checkMasters(c *call) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	p.lastCall, p.checks = r.now(), true
-	timeout := cmp.Or(p.Timeout, checkTimeout)
+	timeout := cmp.Or(p.Timeout, checkTimeout) + p.trip()/2 // a new connection takes a round trip
 	if slices.ContainsFunc(r.plan.Faults, func(f fault) bool { return f.Kind == "cut" || f.Kind == "no-replies" || f.Kind == "vanish" }) {
 		timeout += dialTimeout / 2 // Check waits for a new connection once, and for two answers
 	}

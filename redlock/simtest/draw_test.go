@@ -40,12 +40,12 @@ type shape struct {
 var shapes = slices.Concat(
 	slices.Repeat([]shape{{(*drawer).mixed, 20, 30}, {(*drawer).alone, 0, 20}, {(*drawer).besideAMinority, 0, 70}}, 4),
 	slices.Repeat([]shape{{(*drawer).standbys, 10, 20}, {(*drawer).races, 50, 30}, {(*drawer).busy, 10, 50}, {(*drawer).longHolder, 60, 30}}, 2),
-	[]shape{{(*drawer).revocations, 10, 20}, {(*drawer).crowd, 0, 0}},
+	[]shape{{(*drawer).revocations, 10, 20}, {(*drawer).crowd, 0, 0}, {(*drawer).holderDies, 10, 20}},
 )
 
 func draw(seed uint64) plan {
 	d := &drawer{dice: newDice(^seed), plan: plan{Seed: seed}}
-	d.ttl, d.extras = oneOf(d, second, 2*second, 2*second, 4*second, 10*second, 10*second), oneOf(d, 0, 10, 30)
+	d.ttl, d.extras = oneOf(d, 300*ms, second, 2*second, 2*second, 4*second, 10*second, 10*second, 30*second), oneOf(d, 0, 10, 30)
 	d.kinds = oneOf(d, [][]kind{{writer}, {writer}, {writer}, {writer}, {2}, {3}, {reader}, {reader, writer}, {reader, reader, writer}, {reader, writer, 2, 3}}...)
 	shape := shapes[seed%uint64(len(shapes))]
 	d.drawMasters(shape)
@@ -137,7 +137,7 @@ func (d *drawer) addClients(n int, near bool) (numbers []int) {
 		timeout := c.timeout(c.TTL)
 		trip := oneOf(d, 200*time.Microsecond, ms, ms, 2*ms, timeout/10)
 		if !near && d.percent(25) {
-			trip = oneOf(d, timeout/4, timeout*45/100)
+			trip = oneOf(d, timeout/4, timeout*45/100, timeout*8/10)
 		}
 		for _, name := range setup.Masters {
 			master, _ := strconv.Atoi(name)
@@ -379,6 +379,17 @@ func (d *drawer) standbys() {
 	d.Length = at + max(holder.TTL, d.Clients[0].TTL) + d.ttl + 4*second
 }
 
+// holderDies has one waiter, which nothing wakes.
+func (d *drawer) holderDies() {
+	d.addClients(2, true)
+	call, at := oneOf(d, "lead", "acquire", "do"), d.between(second, 3*second)
+	for client := range 2 {
+		d.addCaller(callerPlan{Client: client, Call: call, Start: time.Duration(client) * 100 * ms, AutoExtend: -1, Hold: never}, true)
+	}
+	d.Faults = []fault{{Kind: oneOf(d, "vanish", "crash"), At: at + second, Clients: []int{0}}}
+	d.Length = at + d.Clients[0].TTL + 4*second
+}
+
 // races has clients that split the masters: the requests of all reach one master at about the same moment.
 func (d *drawer) races() {
 	const races = 10
@@ -405,6 +416,7 @@ func (d *drawer) alone() {
 	d.addCaller(callerPlan{Call: "try", Start: at + ms}, true)
 	for i := range 4 {
 		c := callerPlan{Call: d.anyCall(), Locks: []string{strconv.Itoa(i)}, Start: oneOf(d, d.between(0, at), at, at+ms), Hold: oneOf(d, 0, second, 3*d.ttl)}
+		c.Extends = d.percent(40)
 		d.addCaller(c, d.percent(30))
 	}
 	d.Callers = append(d.Callers, callerPlan{Call: oneOf(d, "check", "revoke"), Locks: []string{"0"}, Start: at + 10*ms})
@@ -462,15 +474,12 @@ func (d *drawer) crowd() {
 	}
 	d.Masters = make([]clockPlan, len(d.setups[0].Masters))
 	d.addClients(1, true)
-	d.Clients[0].Cold = false
+	d.Clients[0].Cold, d.Clients[0].Idle = false, oneOf(d, 0, 12, 12)
 	c := callerPlan{Call: oneOf(d, "all", "all", "acquire"), Locks: []string{"many"}, Many: many, Hold: 18 * second, AutoExtend: -1}
 	if c.Call == "all" && d.percent(50) {
 		c.AutoExtend, c.Extends = 0, true
 	}
 	d.addCaller(c, true)
-	for i := range oneOf(d, 0, 8) { // callers that make the client open more connections
-		d.addCaller(callerPlan{Call: "do", Locks: []string{strconv.Itoa(i)}, Start: second + time.Duration(i)*6*ms, Again: 6}, true)
-	}
 	f := oneOf(d, fault{Kind: "drop"}, fault{Kind: "slow", Amount: 600 * ms}, fault{Kind: oneOf(d, "swallow", "swallow", "stall"), For: 2400 * ms})
 	f.At, f.Clients, f.Masters = d.between(4500*ms, 6500*ms), []int{0}, d.allMasters()
 	d.Faults, d.Length = []fault{f}, 20*second

@@ -41,6 +41,7 @@ type clientPlan struct {
 	OtherLibraries bool          `yaml:",omitempty"`
 	Deprecated     bool          `yaml:",omitempty"` // it sets the timeout with the former name
 	Cold           bool          `yaml:",omitempty"` // it begins without connections
+	Idle           int           `yaml:",omitempty"` // connections that the application has left in each pool
 	Starts         bool          `yaml:",omitempty"` // it calls Start first
 	GoRedis        string        `yaml:",omitempty"` // a key of goRedisOptions
 	Clock          clockPlan     `yaml:",omitempty,flow"`

@@ -31,6 +31,9 @@ func (r *run) untouched(l *lock) bool {
 	if l.watch.used && r.now()-l.watch.lastChange < r.settleTime() || r.sharedWithOtherLibrary() {
 		return false
 	}
+	if slices.ContainsFunc(r.plan.Faults, func(f fault) bool { return (f.Kind == "drop" || f.Kind == "swallow") && f.At <= r.now() }) {
+		return false // a client may not have noticed its dead connections yet
+	}
 	for master, server := range r.masters {
 		for _, key := range []string{l.name, transport.SlotKey(l.name, 1), transport.SlotKey(l.name, 2), transport.WaitersKey(l.name)} {
 			if text, _ := server.Get(key); text != "" && r.sound(master, r.now()) {
@@ -221,7 +224,8 @@ func (r *run) allowedDelay(l *lock, c *call) (time.Duration, *judge) {
 func (r *run) judgeLoad(l *lock, waiters []*call) {
 	const window = 4 * time.Second
 	w := &l.watch
-	counting := w.requests != nil && w.windowStart > w.lastChange
+	contest := 3 * waiters[0].process.longestTimeout // a new call first competes with what may be a rival
+	counting := w.requests != nil && w.windowStart > w.lastChange+contest
 	if counting && r.now()-w.windowStart < window {
 		return
 	}

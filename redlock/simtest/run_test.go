@@ -44,6 +44,7 @@ type run struct {
 // A failure is a sentence that was false.
 type failure struct {
 	judge *judge
+	lock  string // or ""
 	story string
 }
 
@@ -127,6 +128,7 @@ func (r *run) setUp() {
 		if p.Starts {
 			use(p.Start)(r.ctx) // a distant master may miss its time, and is admitted later
 		}
+		p.fillPools()
 		if !p.Cold {
 			must(r, p.warmUp(r.ctx))
 		}
@@ -151,6 +153,14 @@ func (r *run) newProcess(c *clientPlan) *process {
 	return p
 }
 
+func (p *process) fillPools() {
+	var pings sync.WaitGroup
+	for _, connection := range slices.Repeat(p.connections, p.Idle) {
+		pings.Go(func() { connection.Ping(p.run.ctx) })
+	}
+	pings.Wait()
+}
+
 // die ends a process whose last packets do not arrive.
 func (p *process) die(cutOff func(*simredis.Link)) {
 	p.run.mu.Lock()
@@ -171,9 +181,9 @@ func (p *process) close() {
 	p.stop()
 	began := r.now()
 	use(p.Close)()
-	const perMaster = 50 * time.Millisecond
+	const forWorkers = 50 * time.Millisecond
 	took := r.now() - began
-	r.check(goroutinesEnd, took <= 3*p.longestTimeout+time.Duration(len(p.links))*perMaster+slack(took), "", "Close of %v takes %v", p, took)
+	r.check(goroutinesEnd, took <= 3*p.longestTimeout+forWorkers+slack(took), "", "Close of %v takes %v", p, took)
 }
 
 // closeAll closes each client twice at the same time, whatever faults go on.
@@ -195,7 +205,7 @@ func (r *run) check(j *judge, holds bool, lock, format string, args ...any) {
 	defer r.failureMu.Unlock()
 	if r.failure == nil {
 		r.note(lock, "FALSE: "+format, args...)
-		r.failure = &failure{j, r.tell(lock)}
+		r.failure = &failure{j, lock, r.tell(lock)}
 		r.stop()
 	}
 }

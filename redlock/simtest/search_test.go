@@ -16,6 +16,7 @@ import (
 
 var (
 	from      = flag.Uint64("from", 0, "the first seed of the search")
+	seeds     = flag.Uint64("seeds", quickSeeds, "how many seeds to play")
 	duration  = flag.Duration("for", 0, "search for this long")
 	planFile  = flag.String("plan", "", "play only the plan in this `file`")
 	wire      = flag.Bool("wire", false, "add each command to the story")
@@ -23,10 +24,7 @@ var (
 	survey    = flag.Bool("survey", false, "go on after a failure, and print only its last line")
 )
 
-const quickSeeds = 220 / slowdown
-
-// mended leaves out the judges whose sentences the client still breaks. -for reports them.
-const mended = "holder$|^(slots|readers|minimum|revocation|tokens|faulty|extension|hold-f|bad|loss|expiry|survival)"
+const quickSeeds = 230 / slowdown
 
 func TestSearchFindsNoFalseSentence(t *testing.T) {
 	switch {
@@ -35,10 +33,9 @@ func TestSearchFindsNoFalseSentence(t *testing.T) {
 	case *duration > 0:
 		searchFor(t, *duration)
 	default:
-		*onlyJudge = mended
-		for seed := *from; seed < *from+quickSeeds && trySeed(t, seed); seed++ {
+		for seed := *from; seed < *from+*seeds && trySeed(t, seed); seed++ {
 		}
-		if slowdown == 1 { // fewer plans cannot draw everything
+		if enough := slowdown == 1 && *seeds >= quickSeeds; enough && !t.Failed() { // fewer plans cannot draw everything
 			checkCoverage(t)
 		}
 	}
@@ -62,7 +59,7 @@ func trySeed(t *testing.T, seed uint64) bool {
 	if *survey {
 		_, last, _ := strings.Cut(f.story, "FALSE: ")
 		t.Errorf("%s, seed %d: %.200s", f.judge.name, seed, last)
-		return true
+		return flag.Lookup("test.failfast").Value.String() != "true"
 	}
 	p, f = shrink(t, p, f)
 	file := filepath.Join(os.TempDir(), fmt.Sprintf("%s-%d.yaml", f.judge.name, seed))
@@ -103,6 +100,11 @@ func shrink(t *testing.T, p plan, f *failure) (plan, *failure) {
 		p, f = smaller, again
 		return true
 	}
+	for range 3 { // a race may need several plays
+		try(func(p *plan) {
+			p.Callers = slices.DeleteFunc(p.Callers, func(c callerPlan) bool { return !slices.Contains(c.names(), f.lock) })
+		})
+	}
 	for i := len(p.Callers) - 1; i >= 0; i-- {
 		try(func(p *plan) { p.Callers = slices.Delete(p.Callers, i, i+1) })
 	}
@@ -115,7 +117,7 @@ func shrink(t *testing.T, p plan, f *failure) (plan, *failure) {
 	for i := range p.Masters {
 		try(func(p *plan) { p.Masters[i] = clockPlan{} })
 	}
-	for _, name := range strings.Fields("Retry Retention DriftFactor Shared OtherLibraries Deprecated Cold Starts GoRedis Clock") {
+	for _, name := range strings.Fields("Retry Retention DriftFactor Shared OtherLibraries Deprecated Cold Idle Starts GoRedis Clock") {
 		try(func(p *plan) { clearField(p.Clients, name) })
 	}
 	for _, name := range strings.Fields("Again Deadline Linger Extends Reenters End MinHold MaxWait AutoExtend OneEntry Background Traced") {
