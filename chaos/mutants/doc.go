@@ -16,6 +16,12 @@
 // a master, whose test compares it with the script on a real server. And where two checks guard the same thing, the loss
 // of one is not seen.
 //
+// # The judges of the search through the whole client
+//
+// judges.txt has a mutant for each judge of redlock/simtest. The search must find each by itself, and the test prints at which seed:
+//
+//	go test -v -tags full -run EachJudge ./chaos/mutants
+//
 // # Writing a mutant
 //
 // A paragraph of all.txt has the name, the package, the property that catches the mutant, optionally a search, and a patch:

@@ -2,6 +2,45 @@
 
 package mutants_test
 
-import "testing"
+import (
+	"os"
+	"os/exec"
+	"regexp"
+	"testing"
+
+	"github.com/quorumlock/quorumlock/chaos/mutants"
+)
 
 func TestFullHuntFindsNothingInTheClient(t *testing.T) { findNothing(t, build(t), 2500) }
+
+// switchOn is a further file of the search.
+const switchOn = `package simtest
+
+import (
+	"os"
+
+	"github.com/quorumlock/quorumlock/chaos/mutants/active"
+)
+
+func init() { active.Mutant = os.Getenv("MUTANT") }
+`
+
+func TestFullEachJudgeCatchesItsMutant(t *testing.T) {
+	overlay := overlayForJudges(t)
+	overlay[simtest+"/mutant_test.go"] = switchOn
+	binary, err := overlay.BuildTest(t.Context(), simtest, t.TempDir())
+	must(t, err)
+	for _, m := range mutants.ForJudges() {
+		t.Run(m.Caught+"/"+m.Name, func(t *testing.T) {
+			t.Parallel()
+			cmd := exec.CommandContext(t.Context(), binary, "-test.run", "TestSearch", "-test.failfast", "-seeds", "1500", "-survey", "-judge", "^"+m.Caught+"$")
+			cmd.Env, cmd.Dir = append(os.Environ(), "MUTANT="+m.Name), simtest
+			out, _ := cmd.CombinedOutput()
+			found := regexp.MustCompile(m.Caught + `, seed \d+: .*`).Find(out)
+			if found == nil {
+				t.Fatalf("%s: not caught\n%s", m.About, out)
+			}
+			t.Logf("%s", found)
+		})
+	}
+}

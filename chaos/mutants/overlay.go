@@ -81,6 +81,15 @@ func overlayOf(edits []edit) Overlay {
 
 // Build compiles a main package with the overlay. It writes only to dir, and returns the path of the program.
 func (o Overlay) Build(ctx context.Context, pkg, dir string) (program string, err error) {
+	return o.compile(ctx, dir, pkg, "build")
+}
+
+// BuildTest is like Build for the tests of a package.
+func (o Overlay) BuildTest(ctx context.Context, pkg, dir string) (program string, err error) {
+	return o.compile(ctx, dir, pkg, "test", "-c", "-vet", "off")
+}
+
+func (o Overlay) compile(ctx context.Context, dir, pkg string, command ...string) (program string, err error) {
 	files := map[string]string{}
 	for path, text := range o {
 		files[path] = filepath.Join(dir, strconv.Itoa(len(files))+filepath.Base(path))
@@ -91,7 +100,7 @@ func (o Overlay) Build(ctx context.Context, pkg, dir string) (program string, er
 	if err = errors.Join(err, os.WriteFile(overlay, index, 0o644)); err != nil {
 		return "", fmt.Errorf("write the overlay: %w", err)
 	}
-	if out, err := exec.CommandContext(ctx, "go", "build", "-ldflags", "-s -w", "-overlay", overlay, "-o", program, pkg).CombinedOutput(); err != nil {
+	if out, err := exec.CommandContext(ctx, "go", append(command, "-ldflags", "-s -w", "-overlay", overlay, "-o", program, pkg)...).CombinedOutput(); err != nil {
 		return "", fmt.Errorf("build %s with mutants: %w\n%s", pkg, err, out)
 	}
 	return program, nil
