@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 )
 
 // An attempt asks only for a lease, because its client may give up or die before it learns the outcome. A minimum hold that is longer
@@ -14,6 +15,7 @@ const (
 	holdWithheld int32 = iota // no request asks for more than the first lease
 	holdAsked                 // requests ask for the rest of the hold
 	holdPlaced                // a quorum has confirmed such a request
+	holdIsTTL                 // and each extension asks for the length of the hold, see noteExtend
 )
 
 // placesHold reports whether a lock needs an extension before its caller gets it.
@@ -91,6 +93,30 @@ func (e *extender) insistOnHold(ctx context.Context) error {
 		return contextError(ctx, "acquire", c.name)
 	}
 	return errClosed
+}
+
+// noteExtend notes a call of Extend. A caller that has let more than its TTL pass counts on leases as long as the hold. A shorter one would
+// end its work. Other callers keep their TTL, so that their crash does not block the lock for another hold.
+func (e *extender) noteExtend() {
+	c, s := e.claim, e.claim.settings
+	if s.autoExtend || s.keyLife == s.ttl {
+		return
+	}
+	age := c.core.since(c.start)
+	if age-time.Duration(e.lastCall.Swap(int64(age))) > s.ttl {
+		c.hold.Store(holdIsTTL)
+	}
+}
+
+// nextTTL returns the TTL for which the next extension asks.
+func (s *settings) nextTTL(hold int32) time.Duration {
+	switch {
+	case hold == holdIsTTL:
+		return s.keyLife
+	case hold == holdWithheld && s.placesHold():
+		return s.firstLease
+	}
+	return s.ttl
 }
 
 // holdError turns the error of an extension into that of an acquisition.

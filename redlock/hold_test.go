@@ -215,6 +215,36 @@ func TestLeaseThatIsNotExtendedLastsAsLongAsTheHold(t *testing.T) {
 	mustBe(t, l.Err(), redlock.ErrExpired)
 }
 
+func TestExtendAddsTheHoldIfTheCallerExtendsLessOftenThanItsTTL(t *testing.T) {
+	m, l := lockInMemory(t, redlock.WithTTL(time.Second), redlock.WithMinHold(time.Hour))
+	for range 4 {
+		m.clock.Advance(50 * time.Minute)
+		must(t, l.Extend(t.Context()))
+	}
+	m.clock.Advance(time.Second / 2)
+	must(t, l.Extend(t.Context()))
+	m.clock.Advance(59 * time.Minute)
+	must(t, l.Err())
+}
+
+func TestExtendAddsOnlyTheTTLIfTheCallerExtendsInTime(t *testing.T) {
+	m, l := lockInMemory(t, redlock.WithTTL(time.Minute), redlock.WithMinHold(5*time.Minute))
+	for range 12 {
+		m.clock.Advance(time.Minute / 2)
+		must(t, l.Extend(t.Context()))
+	}
+	m.clock.Advance(time.Minute)
+	mustBe(t, l.Err(), redlock.ErrExpired)
+}
+
+func TestHoldIsPlacedEvenIfTheTTLIsShorterThanTheRoundTrips(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newStallingMasters()
+		m.set(fake.Trip{There: 40 * time.Millisecond, Back: 40 * time.Millisecond})
+		must(t, second(m.client(t, true, redlock.WithTTL(100*time.Millisecond), redlock.WithMinHold(longHold)).TryAcquire(t.Context(), "job")))
+	})
+}
+
 func TestHoldWithinTheTTLNeedsOneRoundTrip(t *testing.T) {
 	m, _ := lockInMemory(t, redlock.WithMinHold(redlock.DefaultTTL))
 	mustEqual(t, "requests", len(m.requests()), 1)
