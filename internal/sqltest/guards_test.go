@@ -29,6 +29,7 @@ var claims = []struct {
 	{"a NULL token refuses everything", nullToken},
 	{"a key of several rows is refused", repeatedKey},
 	{"a narrow column lets no stale token pass", narrowColumn},
+	{"a column of text lets no stale token pass", textColumn},
 	{"a value cannot replace the token", markAmongColumns},
 	{"readers in transactions read together", readersInTransactions},
 	{"the first readers of a token all succeed", firstReaders},
@@ -155,6 +156,22 @@ func narrowColumn(d database) {
 			testenv.ErrorContains(d, err, cause)
 		}
 		must(d, d.db.QueryRowContext(d.ctx, `SELECT id FROM invoice WHERE state = 'open'`).Scan(new(int)))
+	}
+}
+
+// As a text, 9 comes after 10.
+func textColumn(d database) {
+	d.exec(`DROP TABLE invoice`)
+	d.exec(`CREATE TABLE invoice (id BIGINT PRIMARY KEY, state TEXT, total BIGINT, token VARCHAR(20))`)
+	d.exec(`INSERT INTO invoice VALUES (1, 'open', 10, '10'), (2, 'open', 20, '9')`)
+	d.wantStale(d.set(d.db, 1, 9, "paid"), 9, 10)
+	d.wantStale(d.guard.GetForUpdate(d.ctx, d.db, 1, 9, new(string), new(int)), 9, 10)
+	must(d, d.set(d.db, 1, 11, "sent"))
+	if err := d.set(d.db, 2, 10, "sent"); d.driver == "mysql" { // it compares a text with a number as numbers
+		must(d, err)
+	} else {
+		testenv.ErrorContains(d, err, "must be a BIGINT")
+		d.wantTable("sent/3/11 open/20/9")
 	}
 }
 

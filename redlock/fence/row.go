@@ -46,7 +46,7 @@ func (r row) do(op string, values []any, operation func() error) error {
 var errNewToken = errors.New("the row has a smaller token")
 
 func (r row) narrowMark() error {
-	return fmt.Errorf("the column %s cannot hold the token %d, and must be a BIGINT", r.table.Mark, r.token)
+	return fmt.Errorf("the column %s cannot hold or compare the token %d, and must be a BIGINT", r.table.Mark, r.token)
 }
 
 // read selects the token of the row, and its columns unless dest is nil. It fills dest only if one row has the key, and that row has this

@@ -17,7 +17,8 @@ import (
 var invoices = fence.SQL{Table: "invoice", Key: "id", Mark: "token", Columns: []string{"state", "total"}}
 
 func TestStatementsTakeTheKeyThenTheTokenThenTheValues(t *testing.T) {
-	const fit = " AND (SELECT count(*) FROM invoice WHERE id = $1) = 1 AND CAST(COALESCE('16777217', token) AS BIGINT) = 16777217"
+	const fit = " AND CAST(token AS BIGINT) <= CAST($2 AS BIGINT) AND (SELECT count(*) FROM invoice WHERE id = $1) = 1" +
+		" AND CAST(COALESCE('16777217', token) AS BIGINT) = 16777217"
 	for got, want := range map[string]string{
 		invoices.ReadStatement():  "UPDATE invoice SET token = CASE WHEN id = $1 THEN $2 ELSE token END WHERE id = $1 AND token <= $2" + fit + " RETURNING state, total",
 		invoices.WriteStatement(): "UPDATE invoice SET token = CASE WHEN id = $1 THEN $2 ELSE token END, state = $3, total = $4 WHERE id = $1 AND token <= $2" + fit,
