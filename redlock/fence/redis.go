@@ -9,6 +9,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/quorumlock/redlock"
+	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
 //go:embed scripts/prelude.lua
@@ -33,11 +34,17 @@ var (
 type Redis struct {
 	client redis.Scripter
 	key    string
+	moves  bool // the client may look for the key on another server
 }
 
-// NewRedis returns the guarded value under a key. It sends nothing. The client may be any go-redis client for a server or a cluster. Do
-// not use a [redis.Ring]: if a shard fails, it looks for the key on another shard, which has not seen the tokens.
-func NewRedis(client redis.Scripter, key string) *Redis { return &Redis{client: client, key: key} }
+// NewRedis returns the guarded value under a key. It sends nothing. The client may be any go-redis client for a server or a cluster.
+//
+// With a [redis.Ring] or a [redis.MultiDBClient], each operation fails with redlock.ErrInvalid. If a server fails, these look for the key
+// on another one, which has not seen the tokens.
+func NewRedis(client redis.Scripter, key string) *Redis {
+	universal, ok := client.(redis.UniversalClient)
+	return &Redis{client: client, key: key, moves: ok && transport.CheckClient(universal) != nil}
+}
 
 // Get returns the value; ok is false if there is none. From then on, the guard refuses smaller tokens. Get fails with [ErrStale],
 // redlock.ErrInvalid or the error of go-redis.
@@ -61,6 +68,10 @@ func (r *Redis) Set(ctx context.Context, token redlock.Token, value string) erro
 func (r *Redis) run(ctx context.Context, op string, script *redis.Script, token redlock.Token, value ...any) ([]any, error) {
 	if err := check(token); err != nil {
 		return nil, err
+	}
+	if r.moves {
+		return nil, invalid("%s %q: a Ring or a MultiDBClient may move the key to a server without its token; "+
+			"give a client for one server or one cluster", op, r.key)
 	}
 	reply, err := script.Run(ctx, r.client, []string{r.key}, append([]any{token}, value...)...).Slice()
 	if err != nil {

@@ -51,6 +51,21 @@ func mustGet(t *testing.T, v *fence.Redis, token redlock.Token, want string) {
 	}
 }
 
+func TestRedisRefusesAClientThatMovesKeys(t *testing.T) {
+	addr := startRedis(t)
+	ring := redis.NewRing(&redis.RingOptions{Addrs: map[string]string{"shard": addr}})
+	defer ring.Close()
+	multi, err := redis.NewMultiDBClient(bounded(t), &redis.MultiDBOptions{Clients: []redis.MultiDBClientConfig{{Options: &redis.Options{Addr: addr}}}})
+	must(t, err)
+	defer multi.Close()
+	for _, client := range []redis.Scripter{ring, multi, struct{ *redis.Ring }{ring}} {
+		v := fence.NewRedis(client, "guarded")
+		mustBe(t, v.Set(bounded(t), 33, "7"), redlock.ErrInvalid)
+		_, _, err := v.Get(bounded(t), 33)
+		mustBe(t, err, redlock.ErrInvalid)
+	}
+}
+
 func TestRedisAcceptsARepeatedOperation(t *testing.T) {
 	client := connectWithRepetition(t, startRedis(t), func() {})
 	v := fence.NewRedis(client, "guarded")
