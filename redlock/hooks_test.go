@@ -6,6 +6,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/redis/go-redis/v9"
 
@@ -79,6 +80,28 @@ func TestHooksMayPrefixKeysAndKeepCommands(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestHooksMayPrefixTheKeysOfChecksRevocationsAndStrictMode(t *testing.T) {
+	for _, strict := range []bool{false, true} {
+		c := startServers(t, 1)
+		c.run("ACL SETUSER shop on >secret +@all &* ~shop:*")
+		master := open(t, redis.Options{Addr: c.addrs()[0], Username: "shop", Password: "secret"})
+		master.AddHook(&prefixHook{seen: map[redis.Cmder]string{}})
+		client := newClient(t, list(master))
+		if strict {
+			client = newClient(t, list(master), redlock.WithStrict())
+			must(t, client.Initialize(bounded(t), redlock.Initialization{LongestTTL: redlock.MinTTL, First: true}))
+		}
+		must(t, client.Start(bounded(t)))
+		must(t, second(client.Check(bounded(t))))
+		drop(t, take(t, client, "lock", redlock.WithMinHold(time.Hour)))
+		status, err := client.Status(bounded(t), "lock")
+		must(t, err)
+		mustEqual(t, "the holders that Status finds", len(status.Holders), 1)
+		must(t, client.Revoke(bounded(t), status.Holders))
+		drop(t, take(t, client, "lock"))
+	}
 }
 
 func TestSubscribeNamesALockWithoutThePrefixOfAHook(t *testing.T) {

@@ -39,7 +39,7 @@ func ask(ctx context.Context, server *transport.Redis, client redis.UniversalCli
 		info:   pipe.Info(ctx),
 		config: []*redis.MapStringStringCmd{pipe.ConfigGet(ctx, "maxmemory-policy"), pipe.ConfigGet(ctx, "*append*")},
 		rights: tryRights(ctx, pipe, s),
-		marker: pipe.Eval(ctx, markerScript, nil, transport.MarkerKey, s.Strict),
+		marker: askMarker(ctx, pipe, s),
 	}
 	for _, key := range s.Keys { // a server checks the keys of a script even if the script does not touch them
 		r.keys = append(r.keys, pipe.Eval(ctx, "return 1", []string{key}))

@@ -1,15 +1,26 @@
 package diagnosis
 
 import (
+	"context"
 	"regexp"
 	"strings"
+
+	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// markerScript reads the key ARGV[1]. Unless ARGV[2] is 1, it asks for the right first, because a denial would appear in ACL LOG.
-const markerScript = `if ARGV[2] ~= '1' and redis.acl_check_cmd and not redis.acl_check_cmd('GET', ARGV[1]) then return {} end
-return {redis.call('GET', ARGV[1]) or ''}`
+// markerScript reads KEYS[1], or else the key ARGV[1]. For the latter, it asks for the right first, because a denial would appear in ACL LOG.
+const markerScript = `if ARGV[1] and redis.acl_check_cmd and not redis.acl_check_cmd('GET', ARGV[1]) then return {} end
+return {redis.call('GET', KEYS[1] or ARGV[1]) or ''}`
+
+// askMarker declares the marker as a key if the client needs it, because a hook may change the keys.
+func askMarker(ctx context.Context, pipe redis.Pipeliner, s *Config) *redis.Cmd {
+	if s.Strict && !s.keyless {
+		return pipe.Eval(ctx, markerScript, []string{transport.MarkerKey})
+	}
+	return pipe.Eval(ctx, markerScript, nil, transport.MarkerKey)
+}
 
 var completeMarker = regexp.MustCompile(`^([[:xdigit:]]+) \d+$`)
 
