@@ -3,6 +3,7 @@ package redlock
 import (
 	"context"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/quorumlock/quorumlock/clock"
@@ -38,7 +39,7 @@ type missedRelease struct {
 	kind        transport.Kind
 	settings    *settings
 	holdEnd     time.Duration // of the minimum hold, on the boot-time clock
-	blocking    bool          // the keys may keep other clients from the lock
+	shortfall   *shortfall    // nil unless the release of a granted lock has had no quorum
 	since       clock.Reading
 	due         time.Duration // the age at which run repeats it again; it doubles after each reply
 
@@ -46,6 +47,12 @@ type missedRelease struct {
 	late      bool // a request that sets the key was not answered, so a reply to the release does not prove that the key stays away
 	confirmed bool // the master has answered a repetition
 }
+
+// A shortfall counts the masters that must still answer a release until a quorum has. All masters' repetitions of the release share it.
+type shortfall struct{ masters atomic.Int32 }
+
+// blocking reports whether the keys may keep other clients from the lock.
+func (m *missedRelease) blocking() bool { return m.shortfall != nil && m.shortfall.masters.Load() > 0 }
 
 // settled reports whether the client can stop repeating the release. A master that answers again at the end of the TTL may set the key only
 // then, so the repetitions go on until that key would expire.
@@ -61,7 +68,7 @@ func (c *catchUp) add(m missedRelease) {
 		known.late = known.late || m.late
 		return
 	}
-	if c.core.closed() || !c.makeRoom() && !m.blocking {
+	if c.core.closed() || !c.makeRoom() && !m.blocking() {
 		return
 	}
 	if len(c.waiting) == 0 {
@@ -98,15 +105,18 @@ func (c *catchUp) run(pause time.Duration) {
 	}
 }
 
-// unsettled removes the releases that are settled, and returns the others. If there are none, run must end.
+// unsettled removes the releases that are settled or beyond the bound, and returns the others. If there are none, run must end.
 func (c *catchUp) unsettled() []*missedRelease {
 	now := c.core.clock.Now()
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	kept := 0
 	c.waiting = slices.DeleteFunc(c.waiting, func(m *missedRelease) bool {
-		done := m.settled(now) || c.core.closed()
+		done := m.settled(now) || c.core.closed() || kept >= maxCatchUps && !m.blocking()
 		if done {
 			delete(c.byValue, m.value)
+		} else {
+			kept++
 		}
 		return done
 	})
@@ -137,6 +147,9 @@ func (c *catchUp) send(batch []*missedRelease) (answered bool) {
 		first := !m.confirmed
 		m.confirmed, answered = true, true
 		c.mu.Unlock()
+		if first && m.shortfall != nil {
+			m.shortfall.masters.Add(-1)
+		}
 		if f := m.settings.trace.CleanedUp; f != nil && first && reply.Err == nil {
 			f(m.name, c.master)
 		}

@@ -78,6 +78,36 @@ func TestReleaseIsRepeatedForABoundedNumberOfLocks(t *testing.T) {
 	mustEqual(t, "repeated releases", len(m.requests(transport.OpRelease))-before, bound)
 }
 
+// Each outage lets releases wait beyond the usual bound. They must not pile up for a master that stays away.
+func TestReleasesThatAQuorumHasConfirmedWaitWithinTheBound(t *testing.T) {
+	const bound = 1024
+	synctest.Test(t, func(t *testing.T) {
+		m := newMemoryMasters(3)
+		m.fault = on(errRequestLost, 2)
+		client := m.client(t, redlock.WithClock(clock.Runtime()), redlock.WithTTL(time.Hour))
+		var locks []*redlock.Lock
+		for i := range bound + 100 {
+			locks = append(locks, take(t, client, fmt.Sprint("lock ", i)))
+		}
+		m.setFault(on(errRequestLost, 1, 2))
+		for _, l := range locks {
+			mustBe(t, l.Release(t.Context()), redlock.ErrNoQuorum)
+		}
+		m.setFault(on(errRequestLost, 2))
+		time.Sleep(10 * time.Second)
+		repeated := map[string]bool{}
+		m.setFault(func(master int, r request) error {
+			if master == 2 && r.Op == transport.OpRelease {
+				repeated[r.Name] = true
+			}
+			return nil
+		})
+		time.Sleep(10 * time.Second)
+		must(t, client.Close())
+		mustEqual(t, "the locks whose release is repeated", len(repeated), bound)
+	})
+}
+
 func TestReleaseIsNotRepeatedIfOnlyAnOperatorCanHelp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for _, refusal := range []serverError{
