@@ -343,8 +343,28 @@ func (d *drawer) busy() {
 			d.Clients[i].OtherLibraries = d.percent(80)
 		}
 	}
-	d.maybeLoseMinority(50)
 	d.Length = time.Duration(2*again)*hold + 10*second
+	if len(d.Masters) == 3 && len(d.setups) == 1 && d.percent(40) {
+		d.splitTime()
+	} else {
+		d.maybeLoseMinority(50)
+	}
+}
+
+// splitTime sets one clock of three back, and stops another master that the first client has never seen. So its time of the masters is
+// behind that of the others.
+func (d *drawer) splitTime() {
+	const later = 7 * second
+	d.Masters = []clockPlan{{Ahead: oneOf(d, -3*second, -time.Hour)}, {}, {}}
+	d.Clients[0].Cold, d.Clients[0].Starts = true, false
+	d.Faults = append(d.Faults, fault{Kind: "restart", At: second / 2, Masters: []int{2}})
+	d.Length += later
+	for i := range d.Callers {
+		d.Callers[i].Start += later
+	}
+	for _, client := range d.allClients()[1:] {
+		d.Callers = append(d.Callers, callerPlan{Client: client, Call: "try", Locks: []string{"early"}})
+	}
 }
 
 // standbys has a holder and many waiters. Some of them vanish together, with the holder or before its release.
@@ -363,6 +383,10 @@ func (d *drawer) standbys() {
 	if d.percent(40) {
 		holder.TTL = max(10*second, d.Clients[0].TTL)
 	}
+	if d.percent(30) { // the last waiter has a shorter TTL than the others
+		last := &d.Clients[len(clients)-1]
+		last.TTL, last.Timeout = second, min(last.timeout(last.TTL), 500*ms)
+	}
 	d.addCaller(holder, true)
 	for range d.Callers[0].slots() - 1 {
 		d.Callers = append(d.Callers, d.Callers[0])
@@ -371,7 +395,7 @@ func (d *drawer) standbys() {
 		d.addCaller(callerPlan{Client: client, Call: call, Start: second + time.Duration(i)*d.between(10*ms, 15*ms), Hold: 100 * ms}, true)
 	}
 	if d.percent(50) { // while they draw their tickets
-		d.Faults = append(d.Faults, fault{Kind: "slow", At: second, For: 200 * ms, Amount: d.Clients[1].timeout(d.ttl) * 6 / 10, Clients: clients[1 : len(clients)-1], Masters: d.allMasters()})
+		d.Faults = append(d.Faults, fault{Kind: "slow", At: second, For: 200 * ms, Amount: d.Clients[1].timeout(d.ttl) * oneOf[time.Duration](d, 6, 9) / 10, Clients: clients[1 : len(clients)-1], Masters: d.allMasters()})
 	} else {
 		d.maybeLoseMinority(30)
 	}
