@@ -79,8 +79,7 @@ func (ordinary) needsTicket(w *waiter) bool {
 }
 
 func (ordinary) drawTicket(w *waiter) string {
-	core := w.client.core
-	return transport.ReservingTicket(core.masters.Time(w.since), core.reservation()+transport.Grace, w.channel)
+	return transport.ReservingTicket(w.place, w.client.core.reservation()+transport.Grace, w.channel)
 }
 
 func (ordinary) adjustLook(*waiter, *round) {}

@@ -160,8 +160,7 @@ func (k reader) drawTicket(w *waiter) string {
 	if w.gate.closed {
 		return k.ordinary.drawTicket(w)
 	}
-	core := w.client.core
-	return transport.ReadingTicket(core.masters.Time(w.since), core.reservation()+transport.Grace, w.channel)
+	return transport.ReadingTicket(w.place, w.client.core.reservation()+transport.Grace, w.channel)
 }
 
 func (reader) adjustLook(w *waiter, r *round) { r.Shared = !w.gate.closed && !w.gate.lockedOut }

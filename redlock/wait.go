@@ -15,6 +15,9 @@ const (
 	// maxQuiet bounds the time for which a waiter relies on a message. A message may be lost, and an operator may delete a key.
 	maxQuiet = 4 * time.Second
 
+	// The TTL of a waiter bounds that time too, because the clients that would wake it may vanish. minQuiet limits the load of a short TTL.
+	minQuiet = 250 * time.Millisecond
+
 	// maxRejoinPause bounds the extra pause between two attempts while restarted masters do not count.
 	maxRejoinPause = time.Second
 
@@ -33,13 +36,16 @@ type waiter struct {
 	inbox        *inbox
 	ticket       string        // "" until the waiter has joined the lists
 	channel      string        // in the ticket
+	place        int64         // the time in the ticket
 	called       bool          // a quorum has taken the ticket from its list, and has reserved the lock
 	retries      int           // since the waiter last knew how long to wait
 	refusals     int           // of attempts in that time
 	refusal      *QuorumError  // of the last attempt, or nil
 	lastHeld     time.Duration // how long it had waited when it last stopped waiting for a holder
+	foundFree    time.Duration // how long it had waited when it last handed a free lock over; 0 if it has not
 	attemptEvery time.Duration // even if the lock looks taken
 	reason       error         // why the caller does not have the lock yet
+	placed       bool          // the masters have seen its ticket
 
 	gate     gate     // see readers.go
 	follower follower // see legacy.go
@@ -143,7 +149,8 @@ func (w *waiter) awaitTurn() error {
 		if w.waited()-began >= w.attemptEvery {
 			break
 		}
-		wasFree = v.Free() || wasFree && w.settings.slots > 1 // a slot may be reserved again and again for a client that knows fewer
+		// A slot may be reserved again and again for a client that knows fewer.
+		wasFree = v.Free() || wasFree && (w.settings.slots > 1 || v.reservedWithoutGrace())
 	}
 	return nil
 }
@@ -169,8 +176,15 @@ func (w *waiter) look() view {
 	r := &round{Request: transport.WaitRequest(w.settings.kind.onMasters(), w.name, w.ticket)}
 	r.init(w.client.core, w.settings)
 	w.settings.kind.adjustLook(w, r)
+	r.LimitReservations(w.reservationLimit())
+	if !w.placed {
+		r.RefuseIfTicketAfter(r.core.masters.Time(r.start) + r.core.reservation().Microseconds())
+	}
 	r.send()
 	r.wait(w.ctx, untilWonOrTaken)
+	if !w.placed && w.moveBehindLaterTickets(r) {
+		return w.look()
+	}
 	r.mu.Lock()
 	if r.Taken() {
 		held := r.newError(ErrHeld)
@@ -188,6 +202,7 @@ func (w *waiter) awaitChange(v *view) error {
 	switch quiet := v.QuietFor(maxListPause); {
 	case v.Free(): // no release has woken the client that has waited longer
 		w.client.core.leave(w.name, "", true, w.settings)
+		w.foundFree = w.waited()
 		w.pause(w.client.core.reservation())
 	case v.connecting || !v.Taken() && !w.gate.awaitsReaders(v): // clients compete, or keys are left over
 		return w.backOff(0, w.soon())
@@ -195,9 +210,7 @@ func (w *waiter) awaitChange(v *view) error {
 		return w.backOff(0, maxListPause)
 	default:
 		w.retries, w.refusals = 0, 0
-		if quiet == maxListPause { // the masters name no end, as during a handover, but the next holder may vanish
-			quiet = min(quiet, w.settings.ttl)
-		}
+		quiet = min(quiet, max(w.settings.ttl, minQuiet))
 		w.pause(min(quiet, max(maxQuiet, w.settings.retryMax)))
 	}
 	return nil
@@ -233,6 +246,7 @@ func (w *waiter) waited() time.Duration { return w.client.core.since(w.since) }
 func (w *waiter) join() bool {
 	if w.ticket == "" && w.settings.kind.needsTicket(w) {
 		if w.channel = w.client.subscriptions.open(w.settings.random); w.channel != "" {
+			w.place = w.client.core.masters.Time(w.since)
 			w.ticket = w.settings.kind.drawTicket(w)
 		}
 	}

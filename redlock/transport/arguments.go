@@ -124,6 +124,8 @@ func (r *Request) spellOut() string {
 	}
 	add(r.Op.hasToken(), "", strconv.FormatInt(r.Token, 10))
 	add(r.Ticket != "", "ticket=", r.Ticket)
+	add(r.Op == OpWait && r.TTL > 0, "limit=", milliseconds(r.TTL))
+	add(r.Op == OpWait && r.Token > 0, "time=", strconv.FormatInt(r.Token, 10))
 	add(r.Wake || r.Keep > 0, "wake", "")
 	add(r.Keep > 0, "keep=", milliseconds(r.Keep))
 	kind := r.kindInScript()

@@ -24,6 +24,12 @@ func ReadingTicket(since int64, reservation time.Duration, channel string) strin
 // timeDigits is the length of the first part of a ticket.
 const timeDigits = 16
 
+// Since returns the start of the wait that a ticket has, or 0.
+func Since(ticket string) int64 {
+	since, _ := strconv.ParseInt(ticket[:min(timeDigits, len(ticket))], 10, 64)
+	return since
+}
+
 // Reads reports whether a ticket is a [ReadingTicket].
 func Reads(ticket string) bool { return len(ticket) > timeDigits && ticket[timeDigits] == '0' }
 

@@ -53,6 +53,9 @@ func (r *request) waits() bool { return r.Op == transport.OpWait || r.Op == tran
 
 func (r *request) run() reply {
 	if r.Slots == 0 && r.waits() {
+		if refusal, found := r.fromTheFuture(); found {
+			return refusal
+		}
 		r.skipAbsent()
 	}
 	switch {

@@ -150,6 +150,11 @@ func (r slots) skipAllAbsent() {
 }
 
 func (r slots) wait() reply {
+	for slot := range r.Slots {
+		if refusal, found := r.on(slot).fromTheFuture(); found {
+			return report(noSlot, slices.Repeat([]string{refusal.Holder}, int(r.Slots)), refusal)
+		}
+	}
 	r.skipAllAbsent()
 	best, holders := r.survey()
 	if best != noSlot && r.rank(best) == reserved {

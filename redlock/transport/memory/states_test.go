@@ -34,7 +34,7 @@ func (s states) noteBatch(batch []transport.Request, replies []transport.Reply) 
 			s[kindOf(r)+" "+r.Op.String()+" "+result]++
 		}
 		s.note(kindOf(r)+" error", reply.Err != nil)
-		if r.TTL > 0 {
+		if r.TTL > 0 && r.Op != transport.OpWait {
 			s.note(r.Op.String()+" error", reply.Err != nil)
 		}
 		s.note("a key of another type", transport.CauseOf(reply.Err) == transport.CauseWrongType)

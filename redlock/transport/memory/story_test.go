@@ -150,6 +150,10 @@ func (s story) request(t *rapid.T, strict bool) transport.Request {
 	switch ticket := drawTicket(t, client, r.Shared); r.Op {
 	case transport.OpWait, transport.OpLeave:
 		r.Value, r.Wake = ticket, r.Op == transport.OpLeave && pick(t, true, false)
+		if r.Op == transport.OpWait {
+			r.LimitReservations(pick(t, 0, ms, 50*ms, time.Second))
+			r.RefuseIfTicketAfter(pick(t, 0, 0, epoch.UnixMicro()-1, epoch.UnixMicro()))
+		}
 		return r
 	case transport.OpLook:
 		return transport.LookRequest(r.Name, pick(t, r.Name, transport.CounterKey(r.Name)))

@@ -148,11 +148,16 @@ func (r *request) handOver(reserves bool) (woken bool) {
 	return true
 }
 
-func (r *request) keyGrace() time.Duration {
-	if r.heir() == "" {
-		return 0
+func (r *request) timeLeft() (forFirst, forOthers time.Duration, hasGrace bool) {
+	w := parse(r.heir())
+	if w.grace == 0 {
+		return 0, 0, false
 	}
-	return parse(r.heir()).grace
+	asked, allowed := time.Duration(r.left(r.key))*time.Millisecond-w.grace, longestQuiet
+	if r.Op == transport.OpWait && r.TTL > 0 {
+		allowed = asked + r.TTL.Truncate(time.Millisecond) - w.reservation
+	}
+	return min(asked, allowed), allowed, true
 }
 
 func (r *request) rollCall() {
@@ -164,7 +169,8 @@ func (r *request) rollCall() {
 }
 
 func (r *request) skipAbsent() {
-	overdue := r.keyGrace() > 0 && r.heir() != r.ticket && r.left(r.key) < r.keyGrace().Milliseconds()
+	left, _, _ := r.timeLeft()
+	overdue := r.heir() != r.ticket && left < 0
 	if !overdue {
 		return
 	}
@@ -177,13 +183,27 @@ func (r *request) skipAbsent() {
 }
 
 func (r *request) nextLook(isFirst bool) time.Duration {
-	if r.keyGrace() > 0 && !isFirst {
-		return longestQuiet
+	left, forOthers, hasGrace := r.timeLeft()
+	if !hasGrace {
+		left = time.Duration(r.left(r.key)) * time.Millisecond
+	} else if !isFirst {
+		left = forOthers
 	}
-	return time.Duration(r.left(r.key)+1)*time.Millisecond - r.keyGrace()
+	return min(left+time.Millisecond, longestQuiet)
 }
 
 func (r *request) quiet(isFirst bool) time.Duration { return max(r.nextLook(isFirst), 0) }
+
+func (r *request) fromTheFuture() (refusal reply, found bool) {
+	if r.Op != transport.OpWait || r.Token == 0 {
+		return reply{}, false
+	}
+	last := r.heir()
+	if list := r.tickets(); len(list) > 0 {
+		last = max(last, list[len(list)-1])
+	}
+	return reply{Status: transport.Held, Holder: transport.ReservedPrefix + last}, transport.Since(last) > r.Token
+}
 
 func (r *request) wait() reply {
 	if r.heir() == r.ticket {
