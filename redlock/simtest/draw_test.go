@@ -372,7 +372,7 @@ func (d *drawer) standbys() {
 	d.ttl = oneOf(d, second, d.ttl, 10*second)
 	clients := d.addClients(3+d.intn(5), true)
 	call, at := oneOf(d, "lead", "lead", "acquire", "do"), d.between(9*second, 12*second)
-	doomed := slices.Clone(clients[1:oneOf(d, 1, 1+d.intn(len(clients)-1), len(clients)-1, len(clients)-1)])
+	doomed := slices.Clone(clients[1:oneOf(d, 1, 1, 1+d.intn(len(clients)-1), len(clients)-1, len(clients)-1)])
 	holder := callerPlan{Call: call, AutoExtend: -1, Hold: at + d.between(0, second)}
 	switch d.intn(4) {
 	case 0, 1:
