@@ -236,7 +236,11 @@ func (r *request) leave() reply {
 	if r.wake && r.free() {
 		return r.passOn()
 	}
-	r.withdraw()
+	if tooLate := r.wake && r.ticket == "" && r.heir() == ""; tooLate {
+		r.postpone()
+	} else {
+		r.withdraw()
+	}
 	return reply{}
 }
 
