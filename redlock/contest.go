@@ -84,16 +84,12 @@ func (c *contest) nextMove(r *round, asked int) vote.Move {
 	if b.Won() || c.interrupted() != nil {
 		return vote.Finish
 	}
-	if !c.doubted && holderMayLackQuorum(&b) {
-		c.doubted = true
-		return vote.MakeWay
-	}
 	if c.rivals == nil {
 		c.rivals = &rivals{grace: 2 * c.settings.masterTimeout}
 	}
 	now := c.settings.clock.Now()
 	c.rivals.asked, c.rivals.answered = r.start, now
-	return c.settings.kind.nextMove(b, vote.Standing{
+	move := c.settings.kind.nextMove(b, vote.Standing{
 		Value:         r.Value,
 		AttemptRounds: asked,
 		ContestRounds: c.rounds,
@@ -101,6 +97,18 @@ func (c *contest) nextMove(r *round, asked int) vote.Move {
 		Overdue:       c.overdue(),
 		Rivals:        c.rivals,
 	})
+	if move == vote.Finish && !c.doubted && (holderMayLackQuorum(&b) || c.mayHaveOutlastedRivals(&b)) {
+		c.doubted = true
+		return vote.MakeWay
+	}
+	return move
+}
+
+// mayHaveOutlastedRivals reports whether a caller is about to give up on a split, in which its own keys may have made the rivals give up.
+// They do so if it has taken longer than their timeouts.
+func (c *contest) mayHaveOutlastedRivals(b *vote.Ballot) bool {
+	lastAttempt := !c.queued || c.settings.maxWait == 0
+	return lastAttempt && b.Yes() > 0 && b.Contested() && !b.Taken() && !b.Free()
 }
 
 // holderMayLackQuorum reports whether the lock looks taken by a client with a larger quorum, as during a change of the masters. That client

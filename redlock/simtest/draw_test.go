@@ -249,7 +249,7 @@ func (d *drawer) addFault(at, length time.Duration, masters []int, kinds ...stri
 	timeout := d.Clients[f.Clients[0]].timeout(d.ttl)
 	switch f.Kind {
 	case "slow", "late":
-		f.Amount = oneOf(d, timeout*6/10, timeout*6/10, timeout*12/10, d.between(timeout, d.ttl))
+		f.Amount = oneOf(d, timeout*6/10, timeout*6/10, timeout*12/10, d.between(timeout, timeout+d.ttl))
 	case "clock-ahead", "clock-back":
 		f.Amount = oneOf(d, 100*ms, 3*second)
 	case "client-clock":
