@@ -73,7 +73,7 @@ type SlotStatus struct {
 	State      State
 	Holders    []Holder       // several if they are readers, or if no holder has a quorum
 	Holder     string         // as in [MasterStatus], if a quorum agrees
-	Token      Token          // 0 unless a quorum agrees
+	Token      Token          // 0 if the masters cannot tell
 	Left       time.Duration  // until fewer than a quorum have the key, unless it is extended; [NoLimit] or [UnknownLeft]
 	GateClosed bool           // a writer waits, so new readers wait too
 	Masters    []MasterStatus // in the order of the client's masters
@@ -113,7 +113,7 @@ type Holder struct {
 	Kind     HolderKind
 	Owner    string // see [WithOwner]; "" for another program, and for version 0.1
 	Slot     int
-	Token    Token         // 0 unless a quorum agrees
+	Token    Token         // 0 if the masters cannot tell; in strict mode, the counter that locks share
 	Left     time.Duration // of its lease or its minimum hold, unless it extends; [NoLimit] or [UnknownLeft]
 	Masters  int           // that have its key
 	Finished bool          // it has released the lock, and only its minimum hold is left
@@ -121,7 +121,8 @@ type Holder struct {
 
 	// Since is an estimate, because masters do not store it. It is the token read as a time, which is usually within 2 s of the grant.
 	// For readers, it is the grant of the first of those that have overlapped. If a counter was ahead of the clocks, the grant was earlier.
-	// Since is zero if the token is unknown or not a time of the past, and in strict mode.
+	// If the token is unknown, the least counter of the holder's masters stands in for it, and the grant may have been earlier too.
+	// Since is zero if that is missing or not a time of the past, and in strict mode.
 	Since time.Time
 
 	lock   string

@@ -74,16 +74,15 @@ func (c *count) lacks(claim []sight) int { return c.quorumOf(claim) - len(claim)
 // setClaim sets the status of a slot on which these masters, a quorum, agree.
 func (c *count) setClaim(s *SlotStatus, masters []sight) {
 	var left []time.Duration
-	var tokens []Token
 	open, quorum := 0, c.quorumOf(masters)
 	for _, m := range masters {
-		left, tokens = append(left, m.Left), append(tokens, m.token)
+		left = append(left, m.Left)
 		if !m.gateClosed {
 			open++
 		}
 	}
 	s.State, s.Holder, s.GateClosed = masters[0].State, masters[0].Holder, open < quorum
-	s.Left, s.Token = quorumLife(left, quorum), agreedToken(tokens, quorum)
+	s.Left, s.Token = quorumLife(left, quorum), tokenOf(masters, quorum)
 }
 
 // quorumLife returns the time after which fewer than a quorum of these keys exist. If they are fewer already, it returns the longest life.
@@ -94,22 +93,35 @@ func quorumLife(lives []time.Duration, quorum int) time.Duration {
 	return lives[len(lives)-quorum]
 }
 
-// agreedToken returns the token that a quorum has, or 0.
-func agreedToken(tokens []Token, quorum int) Token {
+// tokenOf returns the token that one of a holder's masters has noted, or else the one that a quorum has, or 0.
+func tokenOf(masters []sight, quorum int) (token Token) {
 	votes := map[Token]int{}
-	for _, token := range tokens {
-		if votes[token]++; votes[token] == quorum {
-			return token
+	for _, m := range masters {
+		if m.noted {
+			return m.token
+		}
+		if votes[m.token]++; votes[m.token] == quorum {
+			token = m.token
 		}
 	}
-	return 0
+	return token
+}
+
+// leastToken stands in for a token that is not known. An extension raises each counter to the token, so the least one is the nearest.
+func leastToken(masters []sight) (least Token) {
+	for _, m := range masters {
+		if least == 0 || 0 < m.token && m.token < least {
+			least = m.token
+		}
+	}
+	return least
 }
 
 // A tally has what the masters say about one holder.
 type tally struct {
 	Holder
 	lives  []time.Duration
-	tokens []Token
+	sights []sight
 }
 
 // holders returns the holders that have a quorum, may have one, or are part of a split.
@@ -122,14 +134,14 @@ func (c *count) holders(state State) (all []Holder) {
 			t := cmp.Or(tallies[id], &tally{Holder: h})
 			tallies[id], t.Finished, t.Revoked = t, t.Finished || h.Finished, t.Revoked || h.Revoked
 			if !counted[id] {
-				counted[id], t.lives, t.tokens = true, append(t.lives, h.Left), append(t.tokens, m.token)
+				counted[id], t.lives, t.sights = true, append(t.lives, h.Left), append(t.sights, m)
 			}
 		}
 	}
 	for _, id := range slices.Sorted(maps.Keys(tallies)) {
 		t := tallies[id]
-		t.Masters, t.Left, t.Token = len(t.lives), quorumLife(t.lives, t.quorum), agreedToken(t.tokens, t.quorum)
-		t.Since = c.since(t.Token)
+		t.Masters, t.Left, t.Token = len(t.lives), quorumLife(t.lives, t.quorum), tokenOf(t.sights, t.quorum)
+		t.Since = c.since(cmp.Or(t.Token, leastToken(t.sights)))
 		if state == StateSplit || state != StateFree && c.mayHaveQuorum(t) {
 			all = append(all, t.Holder)
 		}

@@ -40,7 +40,7 @@ func (l *look) status(ctx context.Context, findSlots bool) Status {
 	}
 	for slot := range slots {
 		key := transport.SlotKey(l.name, slot)
-		keys = append(keys, key, l.settings.counterKey(key)) // in this order, no holder is seen with the token of an earlier one
+		keys = append(keys, key, l.settings.counterKey(key), transport.TokenKey(key)) // in this order, no holder is seen with the token of an earlier one
 	}
 	l.read(ctx, keys)
 
@@ -125,7 +125,8 @@ type sight struct {
 	MasterStatus
 	claim      string   // equal on masters that agree who has the key
 	holders    []Holder // with the times and the token of this master
-	token      Token
+	token      Token    // that of the readers, the noted one, or else the counter
+	noted      bool     // the token is certain
 	gateClosed bool
 }
 
@@ -175,6 +176,9 @@ func (l *look) sight(master, slot int, now time.Time) sight {
 		s.State, s.claim = StateReserved, seen.Holder
 	} else {
 		s.setHolder(holder, seen.Holder)
+		if token := transport.NotedToken(l.replies[transport.TokenKey(key)][master].Holder, transport.Unsuffixed(seen.Holder)); token > 0 {
+			s.token, s.noted = token, true
+		}
 	}
 	return s
 }

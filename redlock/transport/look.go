@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strconv"
+	"strings"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -17,6 +19,20 @@ import (
 //
 // A server gets plain commands instead of the script. So a user with only the right to GET can look.
 func LookRequest(name, key string) Request { return Request{Op: OpLook, Name: name, Value: key} }
+
+// TokenKey returns the key under which a master notes the token of the holder of a lock or a slot: {name}:fence:token. It exists only if the
+// counter is above that token.
+func TokenKey(key string) string { return CounterKey(key) + ":token" }
+
+// NotedToken returns the token in the text of a [TokenKey], or 0 unless it is that of the holder with this value.
+func NotedToken(text, value string) Token {
+	digits, holder, _ := strings.Cut(text, " ")
+	token, err := strconv.ParseInt(digits, 10, 64)
+	if err != nil || holder != value {
+		return 0
+	}
+	return token
+}
 
 // UnknownLife is the life of a key for a user without the right to PTTL.
 const UnknownLife time.Duration = -1

@@ -1,6 +1,7 @@
 package memory
 
 import (
+	"regexp"
 	"strconv"
 	"strings"
 	"time"
@@ -117,6 +118,21 @@ func (r *request) confirm() reply {
 	return r.setCounter(r.Token)
 }
 
+var tokenNote = regexp.MustCompile(`^\d+ `)
+
+// noteToken returns done. It does nothing if that is a failure.
+func (r *request) noteToken(counted transport.Token, done reply) reply {
+	if counted <= r.Token || r.Strict || failed(done) {
+		return done
+	}
+	key := transport.TokenKey(r.key)
+	if r.read(key) == nil || tokenNote.MatchString(r.text(key)) {
+		life := max(r.left(r.key), r.TTL.Milliseconds())
+		r.set(entry{key: key, text: strconv.FormatInt(r.Token, 10) + " " + r.value, expires: expiry(r.nowMs, life)}, done)
+	}
+	return done
+}
+
 func (r *request) extend() reply {
 	if !r.ours() {
 		return r.lost()
@@ -128,7 +144,7 @@ func (r *request) extend() reply {
 	longer := *r.read(r.key)
 	longer.expires = max(longer.expires, r.nowMs+r.TTL.Milliseconds())
 	r.keys.put(longer)
-	return r.setCounter(max(counted, r.Token))
+	return r.noteToken(counted, r.setCounter(max(counted, r.Token)))
 }
 
 func (r *request) repair() reply {
@@ -140,10 +156,10 @@ func (r *request) repair() reply {
 		return reply{Err: err}
 	}
 	done := r.setCounter(max(counted, r.Token))
-	if failed(done) || r.ours() {
-		return done
+	if !failed(done) && !r.ours() {
+		done = r.set(r.leased(), done)
 	}
-	return r.set(r.leased(), done)
+	return r.noteToken(counted, done)
 }
 
 // keep reports whether it has ended the client's lock.
