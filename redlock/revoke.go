@@ -25,8 +25,8 @@ import (
 // If you know that a holder is dead, set its Finished yourself. Revoke then ends its lease and its minimum hold at once. That is your risk:
 // if the holder still works, the next one works beside it. The lease of a reader cannot be ended in this way.
 //
-// Revoke returns nil once a quorum of masters has nothing left of the holders. A waiter may have the lock by then. Otherwise the error
-// matches
+// Revoke returns nil once a quorum of masters has nothing left of the holders, and their other keys are not part of a split. A waiter may
+// have the lock by then. Otherwise the error matches
 //
 //   - ErrHeld if a holder still blocks the lock after [WithMaxWait], or has a key without an expiry
 //   - ErrNoQuorum if too few masters answered
@@ -41,7 +41,7 @@ func (c *Client) Revoke(ctx context.Context, holders []Holder, opts ...Option) e
 	}
 	var open []*revocation
 	for _, h := range holders {
-		open = append(open, &revocation{holder: h, core: c.core, settings: s.toRevoke(h, c.core.masters.Len()), start: c.core.clock.Now()})
+		open = append(open, &revocation{holder: h, core: c.core, settings: s.toRevoke(h, c.core.masters.Len()), looking: s, start: c.core.clock.Now()})
 	}
 	var failures []error
 	for pause := firstRevokePause; len(open) > 0; pause = min(2*pause, lastRevokePause) {
@@ -110,6 +110,7 @@ type revocation struct {
 	holder   Holder
 	core     *core
 	settings *settings
+	looking  *settings // with the client's own quorum
 	start    clock.Reading
 
 	round         *round
@@ -138,7 +139,7 @@ func (r *revocation) await(ctx context.Context) (ended bool, err error) {
 	if b.Yes() > 0 { // a master has deleted a key, and may have handed the lock over
 		r.core.watchHandover(r.holder.lock, r.settings)
 	}
-	if b.Free() {
+	if b.Free() && !r.splits(ctx, &b) {
 		r.clear, r.failed = r.clear+1, 0
 		return r.clear == clearRounds, nil
 	}
@@ -156,6 +157,19 @@ func (r *revocation) await(ctx context.Context) (ended bool, err error) {
 		return true, r.stillHeld("blocks the lock until it releases it, or until its lease ends")
 	}
 	return false, nil
+}
+
+// splits reports whether the holder has too few keys for the lock, but keeps other clients from a quorum together with other keys.
+func (r *revocation) splits(ctx context.Context, b *vote.Ballot) bool {
+	h := r.holder
+	keysLeft := slices.ContainsFunc(b.Votes, func(v vote.Vote) bool { return v.Answer == vote.Held })
+	if !keysLeft && h.Masters >= h.quorum { // for any other holder, the slower masters may have all its keys
+		return false
+	}
+	s := *r.looking
+	s.slots = h.Slot + 1
+	slot := newLook(r.core, &s, h.lock).status(ctx, false).Slots[h.Slot]
+	return ctx.Err() != nil || slot.State != StateHeld && slices.ContainsFunc(slot.Holders, func(other Holder) bool { return *other.value == *h.value })
 }
 
 func (r *revocation) blocked() bool { return r.clear == 0 }

@@ -13,10 +13,10 @@ import (
 )
 
 // Status looks at a lock. It takes nothing and writes nothing, and waits for each master until the master timeout. The lock may have
-// changed when Status returns, so do not use the result in place of [Client.TryAcquire]. A cluster client that reads from replicas may show
-// an earlier state.
+// changed when Status returns, so do not use the result in place of [Client.TryAcquire]. Its requests have their own queue, so
+// those of locks do not wait for them. A cluster client that reads from replicas may show an earlier state.
 //
-// Masters do not store the number of slots. Status reads the counters of all possible slots to find those in use. [WithSlots] among the
+// Masters do not store the number of slots. Status searches all possible slots to find those in use. [WithSlots] among the
 // options of the call saves that, even with 1. The only other option is [WithMasterTimeout].
 //
 // If the state is [StateUnknown], the error matches ErrNoQuorum, and the status still has what each master has answered. Other errors
@@ -87,7 +87,7 @@ type MasterStatus struct {
 	Holder  string        // as [OwnerOf] returns it; "shared" for readers; "unknown" without an owner; "" unless the state is StateHeld
 	Left    time.Duration // until the key expires; [NoLimit] or [UnknownLeft]
 	Counter Token         // the largest token that the master has counted, or 0
-	Err     error         // why the state or Left is unknown
+	Err     error         // why the state, Left or Counter is unknown
 }
 
 // UnknownLeft is the time that is left of a key that does not exist, or whose expiry the user may not read.
@@ -101,7 +101,7 @@ const (
 	StateHeld     State = "held"     // a quorum has the key of one holder, or of readers with one token
 	StateReserved State = "reserved" // a quorum keeps the lock for the client that has waited longest, for a moment after a release
 	StateSplit    State = "split"    // no client has the lock, and none can get it until keys are released or expire
-	StateUnknown  State = "unknown"  // the state depends on masters that have failed
+	StateUnknown  State = "unknown"  // the state depends on masters that have failed, or have a corrupt counter
 )
 
 // A Holder keeps other clients from a lock. It has a quorum if Masters is at least [Status.Quorum], or at least its own quorum if that is

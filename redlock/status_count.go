@@ -181,6 +181,8 @@ func (c *count) summary(s *SlotStatus, largest []sight) (text string) {
 		text = fmt.Sprintf("unknown: too few masters answered (%s)", c.details())
 		if len(s.Holders) > 0 && s.Holders[0].Kind == HolderOtherType {
 			text = fmt.Sprintf("unknown: the key has data of another type (%s)", c.details())
+		} else if slices.ContainsFunc(s.Masters, hasOtherData) {
+			text = fmt.Sprintf("unknown: too few masters can grant the lock, and some have other data under its key or its counter (%s)", c.details())
 		}
 	case StateSplit:
 		text = fmt.Sprintf("split: no client has the lock, and no client can get it until keys are released or expire (%s)", c.details())
@@ -203,6 +205,11 @@ func (c *count) summary(s *SlotStatus, largest []sight) (text string) {
 		text += "; an unknown client uses another library, or an older version of this one"
 	}
 	return text
+}
+
+func hasOtherData(m MasterStatus) bool {
+	cause := transport.CauseOf(m.Err)
+	return cause == transport.CauseBadCounter || cause == transport.CauseWrongType
 }
 
 // details returns how many masters say what.

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -67,10 +66,19 @@ func (l *look) read(ctx context.Context, keys []string) {
 	requests := make([]transport.Request, len(keys))
 	for i, key := range keys {
 		requests[i] = transport.LookRequest(l.name, key)
+	}
+	for i, replies := range l.ask(ctx, requests...) {
+		l.replies[keys[i]] = replies
+	}
+}
+
+// ask returns the replies by request and master.
+func (l *look) ask(ctx context.Context, requests ...transport.Request) [][]transport.Reply {
+	for i := range requests {
 		requests[i].Timeout = l.settings.masterTimeout
 	}
 	n := len(l.down)
-	replies := l.core.masters.Gather(ctx, l.settings.masterTimeout, len(keys)*n, func(i int, to transport.Receiver) {
+	replies := l.core.masters.Gather(ctx, l.settings.masterTimeout, len(requests)*n, func(i int, to transport.Receiver) {
 		if err := cmp.Or(l.down[i%n], ctx.Err()); err != nil {
 			to.Receive(i%n, transport.Reply{Err: err})
 		} else {
@@ -78,27 +86,42 @@ func (l *look) read(ctx context.Context, keys []string) {
 		}
 	})
 	for i, reply := range replies {
-		l.replies[keys[i/n]] = append(l.replies[keys[i/n]][:i%n], reply)
 		if reply.Err != nil && !transport.IsAnswer(reply.Err) {
 			l.down[i%n] = reply.Err
 		}
 	}
+	return slices.Collect(slices.Chunk(replies, n))
 }
 
-// lastSlot returns the highest slot that has a counter on a master, or 0. A user may have the rights for only some slots. Pages that grow
-// end soon after those, and keep ACL LOG short.
+// lastSlot returns the highest slot that has a key or a counter on a master, or 0. A key without an expiry outlives its counter.
 func (l *look) lastSlot(ctx context.Context) (last int) {
+	answered := 0
+	for _, reply := range l.ask(ctx, transport.LastSlotRequest(l.name, MaxSlots))[0] {
+		if reply.Err == nil {
+			answered, last = answered+1, max(last, int(reply.Token))
+		}
+	}
+	if answered < l.settings.need {
+		return max(last, l.lastReadableSlot(ctx))
+	}
+	return last
+}
+
+// lastReadableSlot is lastSlot for a user who may only run GET, or has the rights for only some slots. Pages that grow end soon after those,
+// and keep ACL LOG short.
+func (l *look) lastReadableSlot(ctx context.Context) (last int) {
 	const growth = 4
 	for from, denied := 1, false; from < MaxSlots && !denied; from *= growth {
-		var counters []string
+		var keys []string
 		for slot := from; slot < min(from*growth, MaxSlots); slot++ {
-			counters = append(counters, transport.CounterKey(transport.SlotKey(l.name, slot)))
+			key := transport.SlotKey(l.name, slot)
+			keys = append(keys, key, transport.CounterKey(key))
 		}
-		l.read(ctx, counters)
-		for i, counter := range counters {
-			replies := l.replies[counter]
+		l.read(ctx, keys)
+		for i, key := range keys {
+			replies := l.replies[key]
 			if slices.ContainsFunc(replies, func(r transport.Reply) bool { return r.Holder != "" }) {
-				last = from + i
+				last = from + i/2
 			}
 			denied = !slices.ContainsFunc(replies, func(r transport.Reply) bool { return r.Err == nil })
 		}
@@ -157,14 +180,19 @@ func (l *look) sight(master, slot int, now time.Time) sight {
 		s.Err = transport.RedactError(addAdvice(err, l.name, l.settings))
 		return s
 	}
-	s.Counter, _ = strconv.ParseInt(counter.Holder, 10, 64)
-	s.Counter = max(s.Counter, 0)
+	if counter.Status != transport.Gone {
+		if s.Counter, s.Err = transport.ParseCounter(counter.Holder); s.Err != nil {
+			s.Err = addAdvice(s.Err, l.name, l.settings)
+		}
+	}
 	if seen.Status == transport.Gone {
-		s.State = StateFree
+		if s.Err == nil { // with a corrupt counter, the master grants nothing
+			s.State = StateFree
+		}
 		return s
 	}
 	if s.State, s.Left = StateHeld, seen.Quiet; s.Left == UnknownLeft {
-		s.Err = errUnknownLeft
+		s.Err = cmp.Or(s.Err, errUnknownLeft)
 	}
 	if seen.Time > 0 {
 		now = time.UnixMicro(seen.Time)

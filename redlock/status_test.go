@@ -1,9 +1,13 @@
 package redlock_test
 
 import (
+	"context"
 	"fmt"
+	"sync"
 	"testing"
 	"time"
+
+	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/transport"
@@ -52,4 +56,51 @@ func TestStatusEstimatesTheAgeOfAHolderWithAnUnknownToken(t *testing.T) {
 	if h := onlyHolder(t, client, "job"); h.Token != 0 || !h.Since.Equal(granted) {
 		t.Errorf("the holder has token %d since %v, want none since %v", h.Token, h.Since, granted)
 	}
+}
+
+// No timeout ends before the test does. So a look that asked the silent shard would not return.
+func TestStatusAsksOnlyTheShardOfTheLock(t *testing.T) {
+	c := startServers(t, 2)
+	client := newClient(t, c.twoShards(c.masters[0].Addr))
+	cycle(t, client, onFirstShard)
+	l := take(t, client, onSecondShard)
+	onlyHolder(t, client, onSecondShard) // go-redis may load its table of commands from any shard
+	c.pause(0)
+	defer c.resume(0)
+	for range 20 {
+		mustEqual(t, "the token", onlyHolder(t, client, onSecondShard).Token, l.Token())
+	}
+}
+
+// A lookStaller is a hook that holds back the pipelines of Status.
+type lookStaller struct {
+	stalled func()
+	resume  chan struct{}
+}
+
+func (lookStaller) DialHook(next redis.DialHook) redis.DialHook          { return next }
+func (lookStaller) ProcessHook(next redis.ProcessHook) redis.ProcessHook { return next }
+
+func (h lookStaller) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.ProcessPipelineHook {
+	return func(ctx context.Context, cmds []redis.Cmder) error {
+		if cmds[0].Name() == "get" {
+			h.stalled()
+			<-h.resume
+		}
+		return next(ctx, cmds)
+	}
+}
+
+func TestAcquireDoesNotWaitForStatus(t *testing.T) {
+	clients := startServers(t, 1).clients()
+	stalled := make(chan struct{})
+	hook := lookStaller{sync.OnceFunc(func() { close(stalled) }), make(chan struct{})}
+	clients[0].AddHook(hook)
+	client := newClient(t, clients)
+	looked := make(chan error)
+	go func() { looked <- second(client.Status(t.Context(), "job")) }()
+	<-stalled
+	cycle(t, client, "job")
+	close(hook.resume)
+	must(t, <-looked)
 }

@@ -47,7 +47,8 @@ func listCommand(env []string) *cobra.Command {
 		Long: `Show the locks that are not free, or only those whose names begin with PREFIX. The states are those of redlock status.
 This changes nothing, and shows neither other data nor the locks of other libraries. Each slot has its own line.
 
-list searches each master with SCAN, 1,000 keys at a time, and rests for half of the time. The user needs the right +scan.
+list searches each master with SCAN, 1,000 keys at a time, and rests for half of the time. It reads the first 41 bytes of each string.
+The user needs the right +scan, and +getrange to see locks whose counter has expired.
 The last line says if --limit or --timeout has ended the search early.
 
 Exit status: 0 if a quorum of masters answered; 69 if not; 64 for wrong usage.`,
@@ -145,20 +146,21 @@ func lookAtAll(ctx context.Context, locks *redlock.Client, keys []string) (all [
 
 func (m masterLock) answered() bool { return m.State != redlock.StateUnknown }
 
-// isTakenLock reports whether a key that the search has found is not free, and has the value, the expiry and the counter of a lock.
+// isTakenLock reports whether a key that the search has found is not free, and has the value of a lock. Without an owner, it also needs
+// an expiry and a counter.
 func (s *lockStatus) isTakenLock() bool {
 	foreign := len(s.Holders) > 0 && !slices.ContainsFunc(s.Holders, func(h holder) bool { return h.source.Revocable() })
 	return s.State != redlock.StateFree && !foreign && slices.ContainsFunc(s.Masters, func(m masterLock) bool {
 		hasKey := m.State == redlock.StateHeld || m.State == redlock.StateReserved
-		mayBeHash := m.left == redlock.NoLimit && m.Holder == unknownHolder
-		return hasKey && m.Counter > 0 && !mayBeHash
+		mayBeHash := m.Holder == unknownHolder && (m.left == redlock.NoLimit || m.Counter == 0)
+		return hasKey && !mayBeHash
 	})
 }
 
 // summarize applies the limit, and names the reasons why locks may be missing.
 func (list *lockList) summarize(limit, quorum int) {
 	answered, searched := 0, 0
-	var denied, shared bool
+	var denied, shared, byCounters bool
 	for _, m := range list.Masters {
 		if m.Error == "" {
 			answered++
@@ -166,7 +168,7 @@ func (list *lockList) summarize(limit, quorum int) {
 		if m.Complete {
 			searched++
 		}
-		denied, shared = denied || m.denied, shared || m.shared
+		denied, shared, byCounters = denied || m.denied, shared || m.shared, byCounters || m.byCounters
 	}
 	list.noQuorum, list.Complete = answered < quorum, searched >= quorum && len(list.Locks) <= limit
 	list.Locks = list.Locks[:min(limit, len(list.Locks))]
@@ -179,8 +181,11 @@ func (list *lockList) summarize(limit, quorum int) {
 	if denied {
 		list.Summary += "; keys that this user may not read are left out"
 	}
+	if byCounters {
+		list.Summary += "; locks whose counter has expired, such as those without an expiry, appear only with ACL SETUSER <user> +getrange"
+	}
 	if shared {
-		list.Summary += "; locks of strict mode appear only with --strict"
+		list.Summary += "; some locks of strict mode appear only with --strict"
 	}
 }
 

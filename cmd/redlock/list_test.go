@@ -66,10 +66,26 @@ func TestListShowsLocksAndNoOtherData(t *testing.T) {
 	execute(user, "list").want(t, exitNoQuorum, "+scan")
 	c.do("ACL SETUSER locks +scan")
 	execute(user, "list").want(t, 0, "locks: 1; keys that this user may not read")
+	execute(user, "list").want(t, 0, "+getrange")
 	c.kill(0)
 	execute(c.env(), "list").want(t, 0, "locks: 6\n", "connection refused")
 	c.kill(1)
 	execute(c.env(), "list").want(t, exitNoQuorum, "incomplete: 1 of 3")
+}
+
+func TestListAndStatusFindKeysThatHaveOutlivedTheirCounters(t *testing.T) {
+	c := startMasters(t, 1)
+	for _, key := range []string{"report", "{export}:slot:2"} {
+		must(t, c.masters[0].Client().Set(bounded(t), key, hash+" web", 0).Err())
+	}
+	for _, key := range []string{"a", "b", "c"} { // other data must not use up the limit
+		c.do("SET " + key + " " + hash)
+	}
+	c.list("--limit=2").want(t, "{export}:slot:2", "report")
+	c.do("ACL SETUSER looks on >secret ~* +get")
+	for _, env := range [][]string{c.env(), envWith(c.urls("looks:secret")...)} {
+		execute(env, "status", "export").want(t, 0, "held slots: 1")
+	}
 }
 
 func TestListIsBounded(t *testing.T) {

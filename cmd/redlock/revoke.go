@@ -46,11 +46,12 @@ shorten the lease of a reader.
 If the lock has several holders, choose with --owner, --token or --slot, or give --all. Give the --token from redlock status
 to be sure of the holder that you have seen there.
 
-Exit status: 0 if the holders are gone, or if none was found. Otherwise:
+Exit status: 0 if the holders are gone, or if none matches. Otherwise:
    64  wrong usage, or several holders; nothing was changed
    65  the key belongs to another library or program; nothing was changed
-   69  too few masters answered; the holder may or may not lose the lock, so run revoke again
-   75  a revoked holder still blocks the lock after --wait; with --finished, the holder has not finished`,
+   69  too few masters answered; the holder may or may not lose the lock, so run revoke again;
+       or the masters cannot tell whether a holder has the --token; nothing was changed
+   75  a revoked holder or a key still blocks the lock after --wait; with --finished, the holder has not finished`,
 		Example: `  redlock revoke nightly-report
   redlock revoke nightly-report --finished    # end a minimum hold, but never a running job
   redlock revoke nightly-report --token 1796131690326815 --dead-at-my-risk    # its machine is off
@@ -120,8 +121,24 @@ func (r *revoker) run(key string) error {
 	case err != nil:
 		return err
 	}
-	fmt.Fprintf(out, "%s: revoked, and gone: the next client can get the lock\n", asText(name))
+	if status, err = lookAt(ctx, locks, name, r.slot); err != nil {
+		return err
+	}
+	fmt.Fprintf(out, "%s: revoked, and gone%s\n", asText(name), outlook(status, holders))
 	return nil
+}
+
+// outlook says what the next client finds where these holders were. Other holders or other keys may be left.
+func outlook(status redlock.Status, gone []redlock.Holder) string {
+	for _, h := range gone {
+		if h.Slot >= len(status.Slots) { // nothing is left of that slot
+			continue
+		}
+		if slot := status.Slots[h.Slot]; slot.State != redlock.StateFree && slot.State != redlock.StateReserved {
+			return "; the lock is now " + slot.Summary
+		}
+	}
+	return ": the next client can get the lock"
 }
 
 // plainError keeps [describe] from taking the error for that of an acquisition.
@@ -133,14 +150,22 @@ func (r *revoker) choose(status redlock.Status) ([]redlock.Holder, error) {
 	holders := slices.DeleteFunc(slices.Clone(named), func(h redlock.Holder) bool { return r.finished && !h.Finished })
 	unknown := slices.IndexFunc(status.Slots, func(s redlock.SlotStatus) bool { return s.State == redlock.StateUnknown })
 	foreign := slices.IndexFunc(named, func(h redlock.Holder) bool { return !h.Revocable() })
+	unsure := slices.IndexFunc(status.Holders, r.mayName)
+	orphan := r.orphan(status)
 	switch {
 	case foreign >= 0:
 		return nil, exitError{exitForeign, fmt.Errorf("the key of lock %q has %v, whose program would not notice a revocation\n"+
 			"  -> stop that program, and only then delete the key; or give your lock another name", status.Name, named[foreign])}
 	case len(holders) == 0 && len(named) > 0:
 		return nil, exitError{exitNotGranted, fmt.Errorf("lock %q: %v has not finished, or has died; nothing was changed", status.Name, named[0])}
+	case len(holders) == 0 && unsure >= 0:
+		return nil, exitError{exitNoQuorum, fmt.Errorf("lock %q: the masters cannot tell whether %v has token %d; nothing was changed\n"+
+			"  -> if redlock status shows the holder that you mean, give --owner instead of --token", status.Name, status.Holders[unsure], r.token)}
 	case len(holders) == 0 && unknown >= 0:
 		return nil, exitError{exitNoQuorum, fmt.Errorf("lock %q is %s\n  -> redlock status names the errors", status.Name, status.Slots[unknown].Summary)}
+	case len(holders) == 0 && orphan >= 0:
+		return nil, exitError{exitNotGranted, fmt.Errorf("lock %q has no holder to revoke, but is %s\n"+
+			"  -> wait until the key expires; if it has no expiry, see docs/stuck.md", status.Name, status.Slots[orphan].Summary)}
 	case len(holders) > 1 && !r.all:
 		var lines []string
 		for _, h := range holders {
@@ -150,6 +175,24 @@ func (r *revoker) choose(status redlock.Status) ([]redlock.Holder, error) {
 			status.Name, len(holders), strings.Join(lines, "\n  "))
 	}
 	return holders, nil
+}
+
+// orphan returns a slot that the flags name and that is taken without a holder, or -1. An example is a list of readers without an expiry.
+func (r *revoker) orphan(status redlock.Status) int {
+	for number, s := range status.Slots {
+		if len(s.Holders) == 0 && (s.State == redlock.StateHeld || s.Left == redlock.NoLimit) && r.names(redlock.Holder{Slot: number}) {
+			return number
+		}
+	}
+	return -1
+}
+
+// mayName reports whether the flags would name a holder if it had the given token, which the masters cannot rule out. In strict mode,
+// other locks raise the counter that stands for the token.
+func (r *revoker) mayName(h redlock.Holder) bool {
+	unsure := h.Token == 0 || r.masters.strict && h.Token > r.token
+	h.Token = r.token
+	return r.token != 0 && h.Revocable() && unsure && r.names(h)
 }
 
 func (r *revoker) names(h redlock.Holder) bool {

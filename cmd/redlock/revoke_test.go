@@ -60,6 +60,35 @@ func TestRevokeChoosesAmongSeveralHolders(t *testing.T) {
 	}
 }
 
+func TestRevokeSucceedsOnASplitOnlyWhenTheKeysAreGone(t *testing.T) {
+	c := startMasters(t, 5)
+	for i, owner := range []string{"a", "a", "b", "b", "c"} {
+		must(t, c.masters[i].Client().Set(bounded(t), "k", strings.Repeat(owner, 40)+" "+owner, time.Hour).Err())
+	}
+	execute(c.env(), "revoke", "k", "--all", "--wait=0").want(t, exitNotGranted, "a is revoked, but", "c is revoked, but")
+	execute(c.env(), "revoke", "k", "--owner=c", "--dead-at-my-risk").want(t, 0, "gone; the lock is now split")
+	execute(c.env(), "revoke", "k", "--all", "--dead-at-my-risk").want(t, 0, "the next client can get the lock")
+	execute(c.env(), "run", "--key=k", longTTL, "--wait=0", "true").want(t, 0)
+}
+
+func TestRevokeDoesNotSucceedWithoutKnowing(t *testing.T) {
+	c := startMasters(t, 3)
+	l := c.acquire("k", redlock.WithOwner("web"))
+	eventually(t, "all masters have granted", func() bool { return len(c.keys()) == 6 })
+	for master := range 3 {
+		c.do(fmt.Sprint("SET {k}:fence ", l.Token()+int64(master+1)), master)
+	}
+	token := fmt.Sprint("--token=", l.Token())
+	execute(c.env(), "revoke", "k", token).want(t, exitNoQuorum, "cannot tell whether web has token")
+	must(t, l.Extend(bounded(t)))
+	execute(c.env(), "revoke", "k", token, "--wait=0").want(t, exitNotGranted, "web is revoked")
+
+	for _, m := range c.masters { // its only reader has expired
+		must(t, m.Client().Set(bounded(t), "readers", "shared\n1 1\n"+hash+" web\t1", 0).Err())
+	}
+	execute(c.env(), "revoke", "readers").want(t, exitNotGranted, "no holder to revoke", "without an expiry")
+}
+
 func TestRevokeChangesNoOtherData(t *testing.T) {
 	c := startMasters(t, 3)
 	for _, command := range []string{"SET k theirs EX 600", "SET k " + hash + " EX 600", "HSET k a 1"} {

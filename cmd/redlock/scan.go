@@ -25,6 +25,9 @@ const pageSize = 1000
 // lockValue matches the start of the values that clients and masters give to the key of a lock. That start has at most 41 bytes.
 var lockValue = regexp.MustCompile(`^([0-9a-f]{40}( |$)|` + transport.ReservedPrefix + `\d{16}|` + transport.SharedHolder + `\n\d+ )`)
 
+// vagueValue matches the values of version 0.1, which look like any SHA-1. Only a counter shows that such a key is a lock.
+var vagueValue = regexp.MustCompile(`^[0-9a-f]{40}$`)
+
 // A masterScan is the search for locks on one master.
 type masterScan struct {
 	Master   string `json:"node"`
@@ -34,6 +37,8 @@ type masterScan struct {
 	names  []string
 	denied bool // this user may not read some keys
 	shared bool // it has counters of strict mode
+
+	byCounters bool // this user may not run GETRANGE
 }
 
 // scan searches one master until it has more names than the limit, or ctx ends. It rests after each page for as long as the page took.
@@ -57,46 +62,70 @@ func (l *lister) scan(ctx context.Context, client redis.UniversalClient) masterS
 	return s
 }
 
-// scanPage finds locks by their counters, so it reads no other data. In strict mode, locks have no counters of their own. There it reads
-// the first bytes of every string.
+// scanPage reads the first bytes of every string, because a key without an expiry outlives its counter. A user who may not do that finds
+// locks by their counters.
 func (l *lister) scanPage(ctx context.Context, client redis.UniversalClient, cursor uint64, s *masterScan) (next uint64, err error) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), answerTimeout(client)) // the end of the search is not an error of the master
 	defer cancel()
-	pattern := "*" + transport.CounterSuffix
-	if l.masters.strict {
-		pattern = "*"
-	}
-	keys, next, err := client.ScanType(ctx, cursor, pattern, pageSize, "string").Result()
+	keys, next, err := client.ScanType(ctx, cursor, "*", pageSize, "string").Result()
 	if err != nil {
 		return 0, err
 	}
+	s.shared = s.shared || !l.masters.strict && slices.ContainsFunc(keys, sharedCounter.MatchString)
+	var counted, others []string
+	for _, key := range keys {
+		if strings.HasSuffix(key, transport.CounterSuffix) {
+			counted = append(counted, countedBy(key)...)
+		} else {
+			others = append(others, key)
+		}
+	}
+	if l.masters.strict {
+		return next, l.find(ctx, client, others, s, lockValue.MatchString)
+	}
+	if !s.byCounters {
+		err = l.find(ctx, client, others, s, func(start string) bool { return lockValue.MatchString(start) && !vagueValue.MatchString(start) })
+		if s.byCounters = deniesRange(err); err != nil && !s.byCounters {
+			return 0, err
+		}
+	}
+	if s.byCounters {
+		return next, l.find(ctx, client, counted, s, lockValue.MatchString)
+	}
+	return next, l.find(ctx, client, counted, s, vagueValue.MatchString)
+}
+
+// deniesRange reports whether a master has refused GETRANGE itself.
+func deniesRange(err error) bool {
+	return transport.CauseOf(err) == transport.CauseNoRights || redis.HasErrorPrefix(err, "unknown command")
+}
+
+// find adds those keys to the result that have the prefix, and whose value matches.
+func (l *lister) find(ctx context.Context, client redis.UniversalClient, keys []string, s *masterScan, matches func(string) bool) error {
 	pipe, values := client.Pipeline(), map[string]*redis.StringCmd{}
 	for _, key := range keys {
-		if !l.masters.strict {
-			s.shared = s.shared || sharedCounter.MatchString(key)
-			for _, name := range countedBy(key) {
-				if lock, _ := slotOf(name); strings.HasPrefix(lock, l.prefix) || strings.HasPrefix(name, l.prefix) {
-					values[name] = pipe.Get(ctx, name)
-				}
-			}
-		} else if strings.HasPrefix(key, l.prefix) {
+		switch lock, _ := slotOf(key); {
+		case !strings.HasPrefix(lock, l.prefix) && !strings.HasPrefix(key, l.prefix):
+		case s.byCounters:
+			values[key] = pipe.Get(ctx, key)
+		default:
 			values[key] = pipe.GetRange(ctx, key, 0, 40)
 		}
 	}
 	if err := transport.Execute(ctx, pipe); err != nil {
-		return 0, err
+		return err
 	}
 	for name, value := range values {
 		switch err := errorOf(value); {
 		case transport.DeniesKey(err):
-			s.denied = s.denied || !strings.HasPrefix(name, "{") // with braces, it is mostly the second guess of countedBy
+			s.denied = s.denied || !strings.HasPrefix(name, "{") // with braces, it is mostly a further key, or the second guess of countedBy
 		case err != nil && transport.CauseOf(err) != transport.CauseWrongType:
-			return 0, err
-		case lockValue.MatchString(value.Val()):
+			return err
+		case matches(value.Val()):
 			s.names = append(s.names, name)
 		}
 	}
-	return next, nil
+	return nil
 }
 
 // sharedCounter matches the results of [transport.SharedCounterKey].

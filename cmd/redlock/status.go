@@ -32,7 +32,7 @@ The lock is
   free     if it is free on a quorum: the next client that asks gets it
   split    if neither is true: no client has the lock, and no client can get it until others release their
            keys or the keys expire
-  unknown  if too few masters answered
+  unknown  if too few masters answered, or if they have other data under the lock's key or its counter
 
 A second table has the readers of a shared lock, or the slots up to the highest one that was used lately. One row
 stands for all readers of a client that have the same owner and TTL.

@@ -21,7 +21,7 @@ type lockStatus struct {
 
 	Lock       string        `json:"lock"` // differs from Key for a slot above 0
 	Slot       int           `json:"slot"`
-	Token      redlock.Token `json:"token,omitempty"` // 0 unless a quorum has the same one
+	Token      redlock.Token `json:"token,omitempty"` // 0 if the masters cannot tell
 	Holders    []holder      `json:"holders,omitempty"`
 	Readers    []holder      `json:"readers,omitempty"` // the holders that are readers with a quorum
 	GateClosed bool          `json:"gate_closed,omitempty"`

@@ -21,11 +21,12 @@ type branches struct {
 type branchKey struct {
 	shard string
 	slow  bool
+	look  bool
 }
 
 // add puts a call into its queue.
 func (b *branches) add(call Call, now time.Duration) {
-	key, q := branchKey{slow: call.Slow}, b.trunk
+	key, q := branchKey{slow: call.Slow, look: call.Op == OpLook}, b.trunk
 	if b.shards != nil {
 		key.shard = b.shards.route(&call)
 	}
@@ -43,7 +44,7 @@ func (b *branches) open(key branchKey) *queue {
 		return q
 	}
 	q := &queue{index: b.trunk.index, clock: b.trunk.clock, time: b.trunk.time, pace: pace{slow: key.slow}, latency: b.trunk.latency}
-	if key.slow {
+	if key.slow || key.look {
 		q.latency = new(atomic.Int64) // other requests must not adapt to these round trips
 	}
 	master := b.trunk.lanes[0].master

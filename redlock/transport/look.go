@@ -37,24 +37,46 @@ func NotedToken(text, value string) Token {
 // UnknownLife is the life of a key for a user without the right to PTTL.
 const UnknownLife time.Duration = -1
 
-// fits reports whether a call may join a batch. A batch has only looks, or none.
-func fits(batch []Call, call *Call) bool {
-	return len(batch) == 0 || (batch[0].Op == OpLook) == (call.Op == OpLook)
+// LastSlotRequest returns the request that searches so many slots. The Token of the reply is the highest slot that has a key or a counter.
+// A server gets a small script, so the user needs the rights of a client, and those for all these slots.
+func LastSlotRequest(name string, slots int) Request {
+	r := Request{Op: OpLook, Name: name, Token: Token(slots)}
+	keys := make([]any, 0, 2*slots)
+	for slot := range slots {
+		key := SlotKey(name, slot)
+		keys = append(keys, key, CounterKey(key))
+	}
+	r.kindKeys = &keys
+	return r
 }
 
-// look carries out a batch of looks in one round trip.
+const lastSlotScript = `local texts = redis.call('MGET', unpack(KEYS))
+for i = #texts, 1, -1 do
+  if texts[i] then return math.floor((i - 1) / 2) end
+end
+return 0`
+
+// ParseCounter returns the number in the text of a counter, or the error that the script has for it.
+func ParseCounter(text string) (Token, error) {
+	counted, err := strconv.ParseUint(text, 10, 53)
+	if err != nil {
+		return 0, scriptError("ERR the fence counter is not a whole number below 2^53")
+	}
+	return Token(counted), nil
+}
+
+// look carries out a batch of looks in one round trip. They have a queue of their own, so a batch has no other requests.
 func (w *worker) look(batch []Call) {
 	var to processor = w.client
 	if w.conn != nil {
 		to = w.conn.wire
 	}
 	pipe := to.Pipeline()
-	texts, lives := make([]*redis.StringCmd, len(batch)), make([]*redis.IntCmd, len(batch))
+	replies := make([]func() Reply, len(batch))
 	for i := range batch {
-		texts[i], lives[i] = pipe.Get(w.ctx, batch[i].Value), redis.NewIntCmd(w.ctx, "pttl", batch[i].Value)
-		pipe.Process(w.ctx, lives[i])
+		replies[i] = w.addLook(pipe, batch[i].Request)
 	}
-	now := pipe.Time(w.ctx)
+	now := w.addTime(pipe, batch[0].Name)
 	if err := Execute(w.ctx, pipe); err != nil {
 		fail(batch, err)
 		if w.conn != nil {
@@ -63,11 +85,35 @@ func (w *worker) look(batch []Call) {
 		return
 	}
 	for i := range batch {
-		batch[i].Reply = seen(texts[i], lives[i])
+		batch[i].Reply = replies[i]()
 		if now.Err() == nil {
 			batch[i].Reply.Time = now.Val().UnixMicro()
 		}
 	}
+}
+
+// addLook adds the commands of a look to a pipeline. Afterwards, the function returns the reply.
+func (w *worker) addLook(pipe redis.Pipeliner, r *Request) func() Reply {
+	if keys := r.furtherKeys(); keys != nil {
+		last := redis.NewIntCmd(w.ctx, append([]any{"eval", lastSlotScript, len(keys)}, keys...)...)
+		last.SetFirstKeyPos(3)
+		pipe.Process(w.ctx, last)
+		return func() Reply { return Reply{Token: last.Val(), Err: last.Err()} }
+	}
+	text, life := pipe.Get(w.ctx, r.Value), redis.NewIntCmd(w.ctx, "pttl", r.Value)
+	pipe.Process(w.ctx, life)
+	return func() Reply { return seen(text, life) }
+}
+
+// addTime asks the server that has a lock for its time. A cluster client would send a plain TIME to any shard.
+func (w *worker) addTime(pipe redis.Pipeliner, name string) *redis.TimeCmd {
+	if w.single != nil {
+		return pipe.Time(w.ctx)
+	}
+	now := redis.NewTimeCmd(w.ctx, "eval", "return redis.call('TIME')", 1, name)
+	now.SetFirstKeyPos(3)
+	pipe.Process(w.ctx, now)
+	return now
 }
 
 // seen returns the reply to a look.

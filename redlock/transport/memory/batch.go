@@ -59,6 +59,8 @@ func (r *request) run() reply {
 		r.skipAbsent()
 	}
 	switch {
+	case r.Op == transport.OpLook && r.Token > 0:
+		return r.lastSlot(int(r.Token))
 	case r.Op == transport.OpLook:
 		return r.look(r.Value)
 	case r.Slots > 0:

@@ -178,6 +178,11 @@ func (g *gate) open() {
 }
 
 func (c *comparison) runBatch(t *transcript, batch []transport.Request) {
+	if i := slices.IndexFunc(batch, func(r transport.Request) bool { return r.Op == transport.OpLook }); i >= 0 && len(batch) > 1 {
+		c.runBatch(t, batch[:max(i, 1)]) // looks have their own queue
+		c.runBatch(t, batch[max(i, 1):])
+		return
+	}
 	replies := c.script.Gather(c.ctx, ample, len(batch), func(i int, to transport.Receiver) {
 		batch[i].Timeout = ample
 		if c.script.SendTo(0, &batch[i], to); i == len(batch)-1 {

@@ -102,3 +102,13 @@ func (r *request) look(key string) reply {
 	}
 	return seen
 }
+
+// lastSlot returns the reply to a [transport.LastSlotRequest].
+func (r *request) lastSlot(slots int) reply {
+	for slot := slots - 1; slot > 0; slot-- {
+		if key := transport.SlotKey(r.Name, slot); r.read(key) != nil || r.read(transport.CounterKey(key)) != nil {
+			return reply{Token: transport.Token(slot), Time: r.now}
+		}
+	}
+	return reply{Time: r.now}
+}

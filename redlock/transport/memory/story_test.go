@@ -156,7 +156,7 @@ func (s story) request(t *rapid.T, strict bool) transport.Request {
 		}
 		return r
 	case transport.OpLook:
-		return transport.LookRequest(r.Name, pick(t, r.Name, transport.CounterKey(r.Name)))
+		return pick(t, transport.LookRequest(r.Name, r.Name), transport.LookRequest(r.Name, transport.CounterKey(r.Name)), transport.LastSlotRequest(r.Name, 3))
 	case transport.OpRevoke:
 		return transport.RevokeRequest(r.Kind, r.Name, r.Value, !r.Shared && pick(t, false, false, false, true))
 	case transport.OpRelease:
