@@ -229,13 +229,13 @@ func (c *cluster) setCounters(name string, counters ...redlock.Token) {
 	}
 }
 
-// locks returns the keys on all masters that are neither counters nor lists of waiters.
+// locks returns the keys on all masters that are not counters, noted tokens or lists of waiters.
 func (c *cluster) locks() (locks []string) {
 	c.t.Helper()
 	c.each(func(ctx context.Context, master *redis.Client) error {
 		keys, err := master.Keys(ctx, "*").Result()
 		for _, key := range keys {
-			if !strings.HasSuffix(key, ":fence") && !strings.HasSuffix(key, ":wait") {
+			if !strings.HasSuffix(key, ":fence") && !strings.HasSuffix(key, ":fence:token") && !strings.HasSuffix(key, ":wait") {
 				locks = append(locks, key)
 			}
 		}

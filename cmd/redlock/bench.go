@@ -202,7 +202,9 @@ func (t *times) print(w io.Writer, title string) {
 // deleteKeys deletes every key that the benchmark may have left. On a master that does not answer, they expire.
 func (b *bench) deleteKeys(c connections) {
 	var keys []string
-	add := func(name string) { keys = append(keys, name, transport.CounterKey(name), transport.WaitersKey(name)) }
+	add := func(name string) {
+		keys = append(keys, name, transport.CounterKey(name), transport.TokenKey(name), transport.WaitersKey(name))
+	}
 	add(b.sharedLock())
 	for i := range b.clients {
 		add(b.ownLock(i))
