@@ -30,8 +30,7 @@ func (c *Client) Start(ctx context.Context) error {
 	if c.core.closed() {
 		return errClosed
 	}
-	admission := &diagnosis.Admission{Config: config, Lifetime: c.core.lifetime, Admitted: c.learnTime, Unfit: c.reportUnfit}
-	health := admission.Start(ctx, c.servers, startGrace)
+	health := c.newAdmission(config).Start(ctx, c.servers, startGrace)
 	err = verdict(ctx, health, c.settings.need, len(c.servers)-c.settings.need)
 	for master, m := range health.Masters {
 		if i := slices.IndexFunc(m.Findings, isUnfit); i >= 0 && !errors.Is(err, ErrUnfit) {
@@ -39,6 +38,17 @@ func (c *Client) Start(ctx context.Context) error {
 		}
 	}
 	return err
+}
+
+func (c *Client) newAdmission(config *diagnosis.Config) *diagnosis.Admission {
+	return &diagnosis.Admission{Config: config, Lifetime: c.core.lifetime, Admitted: c.learnTime, Unfit: c.reportUnfit}
+}
+
+// watchMasters lets the trace of a client without Start learn of masters that turn out unfit.
+func (c *Client) watchMasters() {
+	if config, err := c.checkConfig(c.core.lifetime, nil); err == nil && c.settings.trace.MasterUnfit != nil {
+		c.newAdmission(config).Watch(c.servers)
+	}
 }
 
 func (c *Client) reportUnfit(master int, finding Finding) {

@@ -4,11 +4,13 @@ import (
 	"fmt"
 	"net"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/alicebob/miniredis/v2/server"
+	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/quorumlock/internal/testnet"
 	"github.com/quorumlock/quorumlock/redlock"
@@ -134,5 +136,101 @@ func TestCheckTakesARestartForOneServer(t *testing.T) {
 	must(t, second(check(t, newClient(t, clientsOf(t, s.Addr().String())))))
 	if asked.Load() < 2 {
 		t.Error("Check did not see both runs")
+	}
+}
+
+func TestRunningClientReportsAMasterEachTimeItBecomesUnfit(t *testing.T) {
+	for name, test := range map[string]struct {
+		code         redlock.FindingCode
+		fault, cure  string
+		shards, bare bool
+	}{
+		"replica":        {code: redlock.FindingReplica, fault: becomeReplica, cure: "REPLICAOF NO ONE"},
+		"without Start":  {code: redlock.FindingReplica, fault: becomeReplica, bare: true},
+		"rights":         {code: redlock.FindingMissingRights, fault: "ACL SETUSER default -set"},
+		"scripts":        {code: redlock.FindingMissingRights, fault: "ACL SETUSER default -@scripting"},
+		"rights, shards": {code: redlock.FindingMissingRights, fault: "ACL SETUSER default -@scripting", shards: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			c := startServers(t, 2)
+			masters := clientsOf(t, c.addrs()[0])
+			if test.shards {
+				masters = c.twoShards(c.masters[0].Addr)
+			}
+			reports := make(chan error, 100)
+			client := newClient(t, masters, redlock.WithTrace(&redlock.Trace{MasterUnfit: func(_ int, err error) { reports <- err }}))
+			if !test.bare {
+				must(t, client.Start(bounded(t)))
+			}
+			cycle(t, client, onFirstShard)
+			c.run(test.fault, 0)
+			defer c.run("ACL SETUSER default +@all", 0)
+			mustFail(t, client, onFirstShard, redlock.ErrNoQuorum)
+			eventually(t, "the master is reported", func() bool { return len(reports) > 0 })
+			report := <-reports
+			mustFind(t, report, report, test.code)
+			if test.cure == "" {
+				return
+			}
+			c.run(test.cure, 0)
+			c.run("CONFIG RESETSTAT", 0)
+			eventually(t, "the master is inspected", func() bool {
+				cycle(t, client, onFirstShard)
+				return strings.Contains(c.masters[0].Client().Info(bounded(t), "commandstats").Val(), "config|get:") ||
+					strings.Contains(c.masters[0].Client().Info(bounded(t), "commandstats").Val(), "config:calls=3") // before Redis 7
+			})
+			mustEqual(t, "further reports", len(reports), 0)
+			c.run(test.fault, 0)
+			eventually(t, "the master is reported again", func() bool {
+				mustFail(t, client, onFirstShard, redlock.ErrNoQuorum)
+				return len(reports) > 0
+			})
+		})
+	}
+}
+
+func TestRunningClientReportsAnAddressThatLeadsToAnotherMasterNow(t *testing.T) {
+	c := startServers(t, 3)
+	var target atomic.Int32
+	target.Store(2)
+	addr := testnet.Serve(t, func(conn net.Conn) { testnet.RelayTo(c.addrs()[target.Load()])(conn) })
+	reports := make(chan error, 100)
+	trace := redlock.WithTrace(&redlock.Trace{MasterUnfit: func(_ int, err error) { reports <- err }})
+	client, err := connect(t, append(c.urls("")[:2], "redis://"+addr), withDefaults(trace)...)
+	must(t, err)
+	defer client.Close()
+	target.Store(0)
+	c.run("CLIENT KILL TYPE normal", 2)
+	eventually(t, "the master is reported", func() bool {
+		cycle(t, client, "lock")
+		return len(reports) > 0
+	})
+	report := <-reports
+	mustFind(t, report, report, redlock.FindingSameServer)
+}
+
+func TestClientLeavesTheConnectionsOfARetiredUser(t *testing.T) {
+	for _, unfitAtStart := range []bool{false, true} {
+		c := startServers(t, 1)
+		c.run("ACL SETUSER blue on >secret ~* &* +@all")
+		c.run("ACL SETUSER green on >secret ~* &* +@all")
+		var user atomic.Value
+		user.Store("blue")
+		master := redis.NewClient(&redis.Options{Addr: c.addrs()[0], CredentialsProvider: func() (string, string) {
+			return user.Load().(string), "secret"
+		}})
+		defer master.Close()
+		client := newClient(t, []redis.UniversalClient{master})
+		if unfitAtStart {
+			c.run("ACL SETUSER blue -@scripting")
+			mustFind(t, client.Start(bounded(t)), redlock.ErrUnfit, redlock.FindingMissingRights)
+			user.Store("green")
+			must(t, client.Start(bounded(t)))
+			continue
+		}
+		l := take(t, client, "lock")
+		user.Store("green")
+		c.run("ACL SETUSER blue reset")
+		drop(t, l)
 	}
 }

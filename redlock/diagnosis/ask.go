@@ -28,8 +28,9 @@ type clockReading struct {
 // ask sends all commands of an inspection in one round trip. Afterwards each has a value or an error.
 func ask(ctx context.Context, server *transport.Redis, client redis.UniversalClient, s *Config) *replies {
 	pipe := client.Pipeline()
+	var conn *redis.Conn
 	if single, ok := client.(*redis.Client); ok && single.Options().StreamingCredentialsProvider == nil {
-		conn := single.Conn() // pipelines may have their own pool, but the first lock should find this connection
+		conn = single.Conn() // pipelines may have their own pool, but the first lock should find this connection
 		defer conn.Close()
 		pipe = conn.Pipeline()
 	}
@@ -53,6 +54,9 @@ func ask(ctx context.Context, server *transport.Redis, client redis.UniversalCli
 		}
 	}
 	noteScript()
+	if m := new(MasterHealth); conn != nil && m.read(r, s) == nil && m.find(isUnfit) != nil {
+		transport.Discard(ctx, conn) // the next connection may have another user, or lead to another server
+	}
 	return r
 }
 

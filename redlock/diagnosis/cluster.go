@@ -14,10 +14,7 @@ import (
 const clusterNodeText = "is one node of a Redis Cluster, and has the keys of only some locks; give a server without cluster mode, " +
 	"or pass redlock.New one redis.NewClusterClient for the whole cluster"
 
-// redirects reports whether a node of a cluster has answered that another node has the key.
-func redirects(err error) bool {
-	return redis.HasErrorPrefix(err, "MOVED") || redis.HasErrorPrefix(err, "ASK")
-}
+func isClusterNode(f Finding) bool { return f.Code == FindingClusterNode }
 
 var severalShards = regexp.MustCompile(`\ncluster_size:([2-9]|\d\d)`)
 
@@ -48,8 +45,8 @@ func otherShards(ctx context.Context, cluster *redis.ClusterClient, failed *redi
 	return shards
 }
 
-// inspectOtherShards returns the health of the first shard that answers. So one shard that is down does not keep a new client from the rest.
-func inspectOtherShards(bound context.Context, server *transport.Redis, shards []*redis.Client, s Config) (m MasterHealth, answered bool) {
+// inspectShards returns the health of the first shard that answers. The shards need not have the key of the check.
+func inspectShards(bound context.Context, server *transport.Redis, shards []*redis.Client, s Config) (m MasterHealth, answered bool) {
 	ctx, cancel := context.WithTimeout(bound, s.Timeout.visit(server))
 	defer cancel()
 	s.keyless = true

@@ -38,13 +38,18 @@ func inspect(bound context.Context, server *transport.Redis, s *Config, thorough
 	if err == nil {
 		err = m.read(ask(ctx, server, client, s), s)
 	}
+	if _, follows := transport.Unwrap(server.Client()).(*redis.ClusterClient); follows && m.find(isClusterNode) != nil {
+		keyless := *s // the slot of the check's key is on its way to another shard
+		keyless.keyless, m.Findings = true, nil
+		err = m.read(ask(ctx, server, client, &keyless), &keyless)
+	}
 	if err != nil {
 		m = MasterHealth{Node: server.Name()}
 		m.findDisconnection(bound, client, err, s.Timeout)
 		if cluster, ok := transport.Unwrap(server.Client()).(*redis.ClusterClient); ok {
-			cluster.ReloadState(bound) // in the background; otherwise the next inspections would miss a failover for a minute
-			if shard, known := client.(*redis.Client); known && s.anyShard {
-				if other, answered := inspectOtherShards(bound, server, otherShards(bound, cluster, shard), *s); answered {
+			cluster.ReloadState(bound)                                       // in the background; otherwise the next inspections would miss a failover for a minute
+			if shard, known := client.(*redis.Client); known && s.anyShard { // one shard that is down must not keep a client from the rest
+				if other, answered := inspectShards(bound, server, otherShards(bound, cluster, shard), *s); answered {
 					return other
 				}
 			}
@@ -89,7 +94,7 @@ func (m *MasterHealth) read(r *replies, s *Config) error {
 	}
 	for _, read := range []func(*replies, *Config) error{m.readInfo, m.readConfig, m.readRights, m.readKeys, m.readMarker} {
 		switch err := read(r, s); {
-		case redirects(err):
+		case transport.Redirects(err):
 			m.addFinding(FindingClusterNode, clusterNodeText)
 			return nil
 		case transport.IsAnswer(err) && refused == nil:

@@ -77,6 +77,23 @@ func CauseOfText(text string) Cause {
 	return CauseUnknown
 }
 
+// Redirects reports whether a node of a cluster has answered that another node has the key.
+func Redirects(err error) bool {
+	return redis.HasErrorPrefix(err, "MOVED ") || redis.HasErrorPrefix(err, "ASK ")
+}
+
+// inTransit reports whether a cluster has refused a call because it moves the slot, or chooses another server for it. The call has changed
+// nothing.
+func (e *endpoint) inTransit(err error) bool {
+	return redis.HasErrorPrefix(err, "TRYAGAIN") || redis.HasErrorPrefix(err, "CLUSTERDOWN") || e.single == nil && Redirects(err)
+}
+
+// suggestsUnfit reports whether an error may come from a master that must not be used. Only an inspection can tell.
+func suggestsUnfit(err error) bool {
+	cause := CauseOf(err)
+	return cause == CauseReplica || cause == CauseNoRights || cause == CauseUnknown && !noConnection(err)
+}
+
 // DeniesKey reports whether a server has refused a request because the user may not use one of its keys.
 func DeniesKey(err error) bool {
 	return CauseOf(err) == CauseNoRights && strings.Contains(err.Error(), "access") && strings.Contains(err.Error(), " key")
