@@ -40,26 +40,28 @@ func (f *changeFlags) given(cmd *cobra.Command) bool {
 	return slices.ContainsFunc([]string{"to", "to-file", "to-quorum"}, cmd.Flags().Changed)
 }
 
-// readURLs returns the new masters, which are the present ones if only the quorum changes.
-func (f *changeFlags) readURLs(cmd *cobra.Command, present []string) (all []string, err error) {
+// readList returns the new masters, which are the present ones if only the quorum changes, and the new quorum.
+func (f *changeFlags) readList(cmd *cobra.Command, present []string) (l masterList, err error) {
 	if cmd.Flags().Changed("to-file") {
-		text, err := readText("--to-file", f.file)
-		if err != nil {
-			return nil, err
-		}
-		return parseMasters("--to-file "+f.file, text, masterlist.ParseFile)
+		err = l.addFile("--to-file", f.file)
 	}
 	for _, text := range f.urls {
-		urls, err := parseMasters("--to", text, masterlist.ParseLine)
-		if err != nil {
-			return nil, err
-		}
-		all = append(all, urls...)
+		err = cmp.Or(err, l.add("--to", text, masterlist.ParseLine))
 	}
-	if all == nil {
-		return present, nil
+	if err != nil {
+		return l, err
 	}
-	return all, nil
+	if l.urls == nil {
+		l.urls = present
+	}
+	if f.quorum != 0 && l.quorum != 0 && f.quorum != l.quorum {
+		return l, fmt.Errorf("--to-quorum is %d, but the new list has %s%d", f.quorum, quorumEntry, l.quorum)
+	}
+	l.quorum = cmp.Or(f.quorum, l.quorum, quorum.Majority(len(l.urls)))
+	if err := quorum.Valid(len(l.urls), l.quorum); err != nil {
+		return l, fmt.Errorf("--to-quorum: %w", err)
+	}
+	return l, nil
 }
 
 // A member is a master of the old or the new list.
@@ -121,31 +123,27 @@ func (d *doctorFlags) planChange(ctx context.Context, cmd *cobra.Command) (r rep
 	if d.change.minHold < 0 || d.change.minHold > redlock.MaxTTL {
 		return r, fmt.Errorf("--min-hold %v is not between 0s and %v", d.change.minHold, redlock.MaxTTL)
 	}
-	oldURLs, err := d.masters.readURLs()
+	before, err := d.masters.readList()
 	if err != nil {
 		return r, err
 	}
-	newURLs, err := d.change.readURLs(cmd, oldURLs)
-	if err != nil {
+	d.masters.listedQuorum = before.quorum
+	if before.quorum, err = d.masters.readQuorum(len(before.urls)); err != nil {
 		return r, err
 	}
-	oldQuorum, err := d.masters.readQuorum(len(oldURLs))
+	after, err := d.change.readList(cmd, before.urls)
 	if err != nil {
 		return r, err
-	}
-	newQuorum := cmp.Or(d.change.quorum, quorum.Majority(len(newURLs)))
-	if err := quorum.Valid(len(newURLs), newQuorum); err != nil {
-		return r, fmt.Errorf("--to-quorum: %w", err)
 	}
 	if slices.ContainsFunc(slices.Concat(d.masters.urls, d.change.urls), hasPassword) {
 		printMessage(cmd.ErrOrStderr(), "warning: every user of this machine can read a password in --masters or --to; use --masters-file and --to-file")
 	}
-	from, err := d.examine(ctx, oldURLs, oldQuorum)
+	from, err := d.examine(ctx, before.urls, before.quorum)
 	defer from.close()
 	if err != nil {
 		return r, err
 	}
-	to, err := d.examine(ctx, newURLs, newQuorum)
+	to, err := d.examine(ctx, after.urls, after.quorum)
 	defer to.close()
 	if err != nil {
 		return r, err
@@ -192,9 +190,15 @@ func (d *doctorFlags) newChangeReport(ctx context.Context, from, to examinedList
 	if i := slices.IndexFunc(from.health.Findings, isOtherList); i >= 0 {
 		c.addObstacle("not all clients have the present masters and quorum: %v", from.health.Findings[i])
 	}
+	switch twin, _ := findTwin(ctx, from.connections, from.health, d.counterKeys()); {
+	case twin == nil:
+	case twin.idle < time.Minute:
+		c.addObstacle("not all clients have the present masters: %v", twin)
+	default:
+		c.addNote("%v", twin)
+	}
 	c.noteUnidentified(all, before, after)
-	times := c.measure(ctx, all, d.counterKeys())
-	times.Lease, times.MinHold = d.ttl, d.change.minHold
+	times := c.measure(ctx, all, d.counterKeys(), change.Times{Lease: d.ttl, MinHold: d.change.minHold})
 	c.addSteps(before, change.Plan(before, after), times, all)
 	return c
 }

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quorumlock/quorumlock/internal/masterlist"
 	"github.com/quorumlock/quorumlock/internal/testnet"
 	"github.com/quorumlock/quorumlock/redlock"
 )
@@ -62,7 +63,7 @@ func TestDoctorPrintsTheStepsToOtherMasters(t *testing.T) {
 	c.do("ACL SETUSER locker on >" + secret + " ~* &* +@all -scan")
 	withUser := c.urls("locker:" + secret)
 	got := execute(envWith(withUser[0]), "doctor", "--key", "idle", "--to", strings.Join(withUser[:3], ","))
-	got.want(t, exitWarning, "REDLOCK_MASTERS="+strings.Join(c.urls("locker")[:3], ",")+" REDLOCK_QUORUM=3", "--quorum 2",
+	got.want(t, exitWarning, "REDLOCK_MASTERS=quorum=3,"+strings.Join(c.urls("locker")[:3], ",")+" REDLOCK_QUORUM=3", "--quorum 2",
 		"redlock.WithQuorum(3)", "needs +scan", `"{idle}:fence" is 2`)
 	if strings.Contains(got.stdout+got.stderr, secret) {
 		t.Errorf("doctor prints the password: %v", got)
@@ -104,4 +105,55 @@ func TestRunGoesOnWithoutAReplica(t *testing.T) {
 	}
 	execute(c.env(), "doctor").want(t, exitCritical, "is a replica", "only 2 of 3 masters vote")
 	execute(envWith(c.urls("")[1:]...), "run", "--key", "k", "true").want(t, exitUnfit, "is a replica")
+}
+
+func TestListOfMastersCarriesItsQuorum(t *testing.T) {
+	c := startMasters(t, 3)
+	list := "quorum=3," + strings.Join(c.urls(""), ",")
+	if _, err := masterlist.ParseValue(list); err == nil {
+		t.Error("the parser of earlier releases accepts the list")
+	}
+	file := fileWith(t, "# step 1\nquorum=3\n"+strings.Join(c.urls(""), "\n"))
+	for _, flags := range [][]string{nil, {"--quorum=3"}, {"--masters", list}, {"--masters-file", file}} {
+		execute(envWith(list), append([]string{"doctor"}, flags...)...).want(t, exitWarning, "3 of 3 masters")
+	}
+	execute(c.env(), "doctor", "--to-file", file).want(t, exitWarning, "REDLOCK_MASTERS="+list+" ")
+	execute(envWith(list), "doctor", "--to-quorum=2").want(t, exitWarning, "REDLOCK_MASTERS=redis://", "0 of the masters may be down")
+	execute(append(envWith(list), quorumVar+"=2"), "doctor").want(t, exitUsage, quorumVar, "quorum=3")
+	execute(envWith("quorum=1", c.urls("")[0], c.urls("")[1]), "doctor").want(t, exitUsage, "quorum=1")
+}
+
+func TestWaitCoversTheLocksOnTheMasters(t *testing.T) {
+	c := startMasters(t, 3)
+	urls := c.urls("")
+	c.acquire("lease", redlock.WithTTL(2*time.Hour))
+	if got := planOf(t, urls, urls, "--to-quorum=3"); got.Steps[0].WaitS < 7000 || !strings.Contains(fmt.Sprint(got.Notes), `"lease"`) {
+		t.Errorf("with a long lease: %+v", got)
+	}
+	must(t, c.acquire("daily", redlock.WithTTL(23*time.Hour), redlock.WithMinHold(22*time.Hour)).Release(bounded(t)))
+	c.do(fmt.Sprint("SET {daily}:fence ", time.Now().Add(-2*time.Hour).UnixMicro()))
+	c.do("PERSIST lease")
+	got := planOf(t, urls, urls, "--to-quorum=3")
+	if notes := fmt.Sprint(got.Notes); got.Steps[0].WaitS < 23.9*3600 || !strings.Contains(notes, `"daily"`) || !strings.Contains(notes, "never expires") {
+		t.Errorf("with a long hold: %+v", got)
+	}
+}
+
+func TestDoctorFindsALockInAnotherDatabase(t *testing.T) {
+	c := startMasters(t, 1)
+	other := c.urls("")[0] + "/1"
+	const text = `the lock "k" in database 1`
+	execute(envWith(other), "run", "--key", "k", longTTL, "true").want(t, 0)
+	if got := execute(c.env(), "doctor"); strings.Contains(got.stdout, text) {
+		t.Errorf("with a lock that only the other database has: %v", got)
+	}
+	execute(c.env(), "doctor", "--key", "k").want(t, exitWarning, text)
+	execute(c.env(), "run", "--key", "k", longTTL, "true").want(t, 0)
+	execute(c.env(), "doctor").want(t, exitWarning, text)
+	execute(envWith(other), "doctor").want(t, exitWarning, `the lock "k" in database 0`)
+	execute(envWith(other), "run", "--key", "k", "--ttl=1h", "--min-hold=1h", "true").want(t, 0)
+	execute(c.env(), "doctor", "--to-quorum=1").want(t, exitCritical, text)
+	c.do("ACL SETUSER default -select")
+	defer c.do("ACL SETUSER default +select")
+	execute(c.env(), "doctor", "--key", "k").want(t, exitWarning, "could not search the other databases")
 }

@@ -10,7 +10,9 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/internal/change"
+	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
@@ -27,13 +29,13 @@ func (d *doctorFlags) counterKeys() (keys []string) {
 	return keys
 }
 
-// measure returns the clocks and the counters of the masters that answer. It adds a note for what it cannot read.
-func (c *changeReport) measure(ctx context.Context, all []member, known []string) (t change.Times) {
+// measure adds the clocks, the counters and the locks of the masters that answer to the times. It adds a note for what it cannot read.
+func (c *changeReport) measure(ctx context.Context, all []member, known []string, t change.Times) change.Times {
 	ctx, cancel := context.WithTimeout(ctx, countersTimeout)
 	defer cancel()
 	var silent, unsearched []string
 	var offsets []time.Duration
-	largest := largestCounter{lead: time.Until(time.UnixMicro(0))}
+	largest := extremes{lead: time.Until(time.UnixMicro(0))}
 	for _, m := range all {
 		if !m.health.Reachable {
 			silent = append(silent, m.health.Node)
@@ -45,29 +47,50 @@ func (c *changeReport) measure(ctx context.Context, all []member, known []string
 		}
 	}
 	if len(offsets) > 0 {
-		t = change.Times{Slowest: slices.Min(offsets), Fastest: slices.Max(offsets), Counter: largest.lead}
+		t.Slowest, t.Fastest, t.Counter = slices.Min(offsets), slices.Max(offsets), largest.lead
+	}
+	wait := t.Wait()
+	if lease := largest.lease; lease.life > wait {
+		t.Lease = lease.life.Truncate(time.Second) + time.Second
+		c.addNote("the lock %q has a lease of at least %v, and the waits cover that; give the longest lease of any client as --ttl",
+			lease.key, lease.life.Truncate(time.Second))
+	}
+	if hold := largest.hold; hold.life > wait {
+		t.MinHold = hold.life.Truncate(time.Second) + time.Second
+		c.addNote("the lock %q has a minimum hold of about %v, and the waits cover that; give the longest one of any client as --min-hold",
+			hold.key, hold.life.Round(time.Second))
+	}
+	if largest.lasting != "" {
+		c.addNote("the key of the lock %q never expires, so no wait covers it; see redlock status", largest.lasting)
 	}
 	if ahead := t.Counter - t.Fastest; ahead > transport.Tolerance {
 		c.addNote("the counter %q is %v ahead of all clocks, and the waits cover that", largest.key, ahead.Round(time.Second))
 	}
 	if len(silent) > 0 {
-		c.addNote("the waits do not cover the clocks of %s, which did not answer; if these will be used, run doctor again when they do",
+		c.addNote("the waits do not cover the clocks and the locks of %s, which did not answer; if these will be used, run doctor again when they do",
 			strings.Join(silent, ", "))
 	}
 	if len(unsearched) > 0 {
-		c.addNote("doctor could not search the counters of %s, which needs +scan; the waits assume that no counter, except those of --key, "+
-			"is ahead of the clocks", strings.Join(unsearched, ", "))
+		c.addNote("doctor could not search the counters of %s, which needs +scan; except for --key, the waits assume that no counter "+
+			"is ahead of the clocks, and that no lock outlasts --ttl and --min-hold", strings.Join(unsearched, ", "))
 	}
 	return t
 }
 
-// A largestCounter is the counter that is furthest ahead so far.
-type largestCounter struct {
-	key  string
-	lead time.Duration // over the clock of this machine
+// extremes has what needs the longest wait so far.
+type extremes struct {
+	key         string        // of the counter that is furthest ahead
+	lead        time.Duration // of that counter, over the clock of this machine
+	lease, hold keyLife
+	lasting     string // a lock without an expiry
 }
 
-func (c *largestCounter) search(ctx context.Context, client *redis.Client) error {
+type keyLife struct {
+	key  string
+	life time.Duration
+}
+
+func (c *extremes) search(ctx context.Context, client *redis.Client) error {
 	for cursor := uint64(0); ; {
 		keys, next, err := client.ScanType(ctx, cursor, "*"+transport.CounterSuffix, pageSize, "string").Result()
 		if err := cmp.Or(err, c.read(ctx, client, keys)); err != nil || next == 0 {
@@ -77,21 +100,68 @@ func (c *largestCounter) search(ctx context.Context, client *redis.Client) error
 	}
 }
 
-// read skips the keys that are missing, that have other data, or that belong to another user.
-func (c *largestCounter) read(ctx context.Context, client *redis.Client, keys []string) error {
-	pipe, values := client.Pipeline(), make([]*redis.StringCmd, len(keys))
-	for i, key := range keys {
-		values[i] = pipe.Get(ctx, key)
-	}
-	now := time.Now()
-	if _, err := pipe.Exec(ctx); err != nil && !transport.IsAnswer(err) && err != redis.Nil {
-		return err
-	}
-	for i, value := range values {
-		token, err := strconv.ParseUint(value.Val(), 10, 53)
-		if lead := time.UnixMicro(int64(token)).Sub(now); err == nil && lead > c.lead {
-			c.key, c.lead = keys[i], lead
+func (c *extremes) read(ctx context.Context, client *redis.Client, keys []string) error {
+	uses, err := readUses(ctx, client, keys)
+	for _, u := range uses {
+		if lead := -u.age; u.counted && lead > c.lead {
+			c.key, c.lead = u.counter, lead
+		}
+		longest, life := &c.lease, u.left
+		if u.kept {
+			longest = &c.hold
+			if whole := u.left + u.age; u.counted && u.age > 0 && whole <= redlock.MaxTTL { // the next hold will be as long as this one was
+				life = whole
+			}
+		}
+		if u.left == clock.Forever {
+			c.lasting = u.lock
+		} else if life > longest.life {
+			*longest = keyLife{u.lock, life}
 		}
 	}
-	return nil
+	return err
+}
+
+// A lockUse is what one database has of a lock.
+type lockUse struct {
+	lock, counter string
+	counted       bool
+	age           time.Duration // of the counter's token, on the clock of this machine
+	held          bool          // the lock has a key
+	kept          bool          // for a minimum hold
+	left          time.Duration // of the key's life, or 0 if that is not known
+}
+
+// readUses reads the locks that have these counters. It skips the keys that have other data, or that belong to another user.
+func readUses(ctx context.Context, client *redis.Client, counters []string) (uses []lockUse, err error) {
+	const lasting = -1 // a reply of PTTL
+	type replies struct {
+		counter, value *redis.StringCmd
+		left           *redis.Cmd
+	}
+	var all []replies
+	pipe := client.Pipeline()
+	for _, counter := range counters {
+		token := pipe.Get(ctx, counter)
+		for _, name := range countedBy(counter) {
+			uses = append(uses, lockUse{lock: name, counter: counter})
+			all = append(all, replies{token, pipe.Get(ctx, name), pipe.Do(ctx, "pttl", name)})
+		}
+	}
+	now := time.Now()
+	if err := transport.Execute(ctx, pipe); err != nil {
+		return nil, err
+	}
+	for i, r := range all {
+		u := &uses[i]
+		token, err := strconv.ParseUint(r.counter.Val(), 10, 53)
+		u.counted, u.age = err == nil, now.Sub(time.UnixMicro(int64(token)))
+		u.held, u.kept = r.value.Err() == nil, strings.HasSuffix(r.value.Val(), transport.KeptSuffix)
+		if left, _ := r.left.Int64(); u.held && left == lasting {
+			u.left = clock.Forever
+		} else if u.held {
+			u.left = time.Duration(min(max(left, 0), redlock.MaxTTL.Milliseconds())) * time.Millisecond
+		}
+	}
+	return uses, nil
 }

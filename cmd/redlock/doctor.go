@@ -110,12 +110,20 @@ func (d *doctorFlags) examinePresent(ctx context.Context, cmd *cobra.Command) (r
 	if health.Masters == nil {
 		return r, err
 	}
+	twin, unsearched := findTwin(ctx, c, health, d.counterKeys())
+	if twin != nil {
+		health.Findings = append(health.Findings, redlock.Finding{Code: redlock.FindingOtherList, Err: twin})
+	}
 	r = newReport(health, err, d.masters.quorumOf(len(c)))
-	if err == nil && len(d.keys) == 0 && limitsKeys(ctx, c, health) {
-		if r.status == exitHealthy {
-			r.Summary = "no problem was found"
-		}
+	limited := err == nil && len(d.keys) == 0 && limitsKeys(ctx, c, health)
+	if (limited || unsearched) && r.status == exitHealthy {
+		r.Summary = "no problem was found"
+	}
+	if limited {
 		r.Summary += "; this user may use only some keys, so try the name of your lock with --key NAME"
+	}
+	if err == nil && unsearched {
+		r.Summary += "; doctor could not search the other databases for the same locks, which needs +select and +scan"
 	}
 	return r, nil
 }

@@ -6,6 +6,7 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -40,6 +41,7 @@ type masterFlags struct {
 	ca, cert     string
 	key          string
 	quorum       int
+	listedQuorum int // that the list of the masters names, or 0
 	rejoinDelay  time.Duration
 	strict       bool
 }
@@ -68,10 +70,12 @@ func (f *masterFlags) addRejoinDelay(cmd *cobra.Command) {
 
 // options returns the go-redis options for each master. Errors contain no part of a URL, since it may belong to a password.
 func (f *masterFlags) options() ([]*redis.Options, error) {
-	urls, err := f.readURLs()
+	list, err := f.readList()
 	if err != nil {
 		return nil, err
 	}
+	urls := list.urls
+	f.listedQuorum = list.quorum
 	tlsConfig, err := f.readTLS()
 	if err != nil {
 		return nil, err
@@ -92,7 +96,7 @@ func (f *masterFlags) options() ([]*redis.Options, error) {
 		if o.TLSConfig != nil && tlsConfig != nil {
 			o.TLSConfig.RootCAs, o.TLSConfig.Certificates = tlsConfig.RootCAs, tlsConfig.Certificates
 		}
-		f.renewCredentials(o, urls, password)
+		f.renewCredentials(o, list, password)
 		f.renewTLS(o)
 		all = append(all, o)
 	}
@@ -105,47 +109,66 @@ func (f *masterFlags) options() ([]*redis.Options, error) {
 	return all, nil
 }
 
-// readURLs returns the URLs from the first source that is given.
-func (f *masterFlags) readURLs() ([]string, error) {
-	switch value, old := getenv(f.env, mastersVar), getenv(f.env, nodesVar); {
-	case f.parsed != nil:
-		return f.parsed, nil
-	case len(f.urls) > 0:
-		var all []string
-		for i, text := range f.urls {
-			urls, err := parseMasters(fmt.Sprintf("--masters (%d of %d)", i+1, len(f.urls)), text, masterlist.ParseLine)
-			if err != nil {
-				return nil, err
-			}
-			all = append(all, urls...)
-		}
-		return all, nil
-	case f.file != "":
-		text, err := readText("--masters-file", f.file)
-		if err != nil {
-			return nil, err
-		}
-		return parseMasters("--masters-file "+f.file, text, masterlist.ParseFile)
-	case old != "" && value == "":
-		return parseMasters(nodesVar, old, masterlist.ParseValue)
-	case old != "" && old != value: // an earlier release would use other masters for the same lock
-		return nil, fmt.Errorf("%s and %s differ: set only one of them", mastersVar, nodesVar)
-	case value != "":
-		return parseMasters(mastersVar, value, masterlist.ParseValue)
-	}
-	return nil, fmt.Errorf("no masters: give --masters, --masters-file or the environment variable %s", mastersVar)
+// A masterList is what a flag, a file or a variable says about the masters.
+type masterList struct {
+	urls   []string
+	quorum int // 0 if it names none
 }
 
-// parseMasters returns at least one URL, or an error that names the source of the text.
-func parseMasters(source, text string, parse func(string) ([]string, error)) ([]string, error) {
-	urls, err := parse(text)
+// readList returns the list from the first source that is given.
+func (f *masterFlags) readList() (l masterList, err error) {
+	switch value, old := getenv(f.env, mastersVar), getenv(f.env, nodesVar); {
+	case f.parsed != nil:
+		l.urls = f.parsed
+	case len(f.urls) > 0:
+		for i, text := range f.urls {
+			err = cmp.Or(err, l.add(fmt.Sprintf("--masters (%d of %d)", i+1, len(f.urls)), text, masterlist.ParseLine))
+		}
+	case f.file != "":
+		err = l.addFile("--masters-file", f.file)
+	case old != "" && value == "":
+		err = l.add(nodesVar, old, masterlist.ParseValue)
+	case old != "" && old != value: // an earlier release would use other masters for the same lock
+		err = fmt.Errorf("%s and %s differ: set only one of them", mastersVar, nodesVar)
+	case value != "":
+		err = l.add(mastersVar, value, masterlist.ParseValue)
+	default:
+		err = fmt.Errorf("no masters: give --masters, --masters-file or the environment variable %s", mastersVar)
+	}
+	return l, err
+}
+
+func (l *masterList) addFile(flag, file string) error {
+	text, err := readText(flag, file)
+	if err != nil {
+		return err
+	}
+	return l.add(flag+" "+file, text, masterlist.ParseFile)
+}
+
+// quorumEntry and a number may begin a line of a list. A release that does not know the entry refuses the list, whereas it would ignore an
+// unknown variable, and use a majority.
+const quorumEntry = "quorum="
+
+var quorumInList = regexp.MustCompile(`(?m)^[ \t]*` + quorumEntry + `([1-9]\d{0,3})[ \t]*(,|\r?$)`)
+
+// add adds at least one URL, or returns an error that names the source of the text.
+func (l *masterList) add(source, text string, parse func(string) ([]string, error)) error {
+	for _, entry := range quorumInList.FindAllStringSubmatch(text, -1) {
+		if l.quorum != 0 {
+			return fmt.Errorf("%s has a second quorum", source)
+		}
+		l.quorum, _ = strconv.Atoi(entry[1])
+	}
+	urls, err := parse(quorumInList.ReplaceAllString(text, ""))
 	switch {
 	case err != nil:
-		return nil, fmt.Errorf("%s: %w", source, err)
+		return fmt.Errorf("%s: %w", source, err)
 	case len(urls) == 0:
-		return nil, fmt.Errorf("%s has no URL", source)
+		return fmt.Errorf("%s has no URL", source)
 	}
-	return urls, nil
+	l.urls = append(l.urls, urls...)
+	return nil
 }
 
 // getenv returns the value of a variable. If env has it several times, the last one counts.
@@ -206,12 +229,18 @@ func (f *masterFlags) readTLS() (*tls.Config, error) {
 
 // readQuorum returns how many of n masters must grant a lock.
 func (f *masterFlags) readQuorum(n int) (need int, err error) {
-	source, need := "--quorum", cmp.Or(f.quorum, quorum.Majority(n))
+	source, need, given := "--quorum", cmp.Or(f.quorum, quorum.Majority(n)), f.quorum != 0
 	if text := strings.TrimSpace(getenv(f.env, quorumVar)); f.quorum == 0 && text != "" {
-		source = quorumVar
+		source, given = quorumVar, true
 		if need, err = strconv.Atoi(text); err != nil {
 			return 0, fmt.Errorf("%s is not a whole number", quorumVar)
 		}
+	}
+	if f.listedQuorum != 0 {
+		if given && need != f.listedQuorum {
+			return 0, fmt.Errorf("%s is %d, but the list of the masters has %s%d", source, need, quorumEntry, f.listedQuorum)
+		}
+		source, need = quorumEntry+strconv.Itoa(f.listedQuorum), f.listedQuorum
 	}
 	if err := quorum.Valid(n, need); err != nil {
 		return 0, fmt.Errorf("%s: %w", source, err)

@@ -16,15 +16,15 @@ import (
 // A process may outlive its passwords and certificates. So each new connection reads their files again.
 
 // renewCredentials makes new connections use the present user and password. The list of the masters stays as it is.
-func (f *masterFlags) renewCredentials(o *redis.Options, urls []string, filePassword string) {
+func (f *masterFlags) renewCredentials(o *redis.Options, list masterList, filePassword string) {
 	if f.file == "" && f.passwordFile == "" {
 		return
 	}
-	currentURLs := renewed(urls, f.readURLs, f.file)
+	current := renewed(list, f.readList, f.file)
 	password := renewed(filePassword, f.readPassword, f.passwordFile)
 	first := *o
 	o.CredentialsProvider = func() (string, string) {
-		for _, url := range currentURLs() {
+		for _, url := range current().urls {
 			if now, err := redlock.ParseURL(url); err == nil && now.Addr == first.Addr {
 				return now.Username, cmp.Or(now.Password, password())
 			}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/quorumlock/internal/change"
+	"github.com/quorumlock/quorumlock/quorum"
 )
 
 // changeReport has the steps to other masters.
@@ -100,7 +101,11 @@ func (c *changeReport) print(w io.Writer) {
 	for i, step := range c.Steps {
 		urls := shellWord(strings.Join(step.Masters, ","))
 		fmt.Fprintf(w, "\nStep %d of %d: a quorum of %d of %d masters\n", i+1, len(c.Steps), step.Quorum, len(step.Masters))
-		fmt.Fprintf(w, "  variables  %s=%s %s=%d\n", mastersVar, urls, quorumVar, step.Quorum)
+		list := urls
+		if step.Quorum != quorum.Majority(len(step.Masters)) {
+			list = shellWord(fmt.Sprintf("%s%d,%s", quorumEntry, step.Quorum, strings.Join(step.Masters, ",")))
+		}
+		fmt.Fprintf(w, "  variables  %s=%s %s=%d\n", mastersVar, list, quorumVar, step.Quorum)
 		fmt.Fprintf(w, "  or flags   --masters %s --quorum %d\n", urls, step.Quorum)
 		fmt.Fprintf(w, "  or in Go   redlock.Connect(ctx, %#v, redlock.WithQuorum(%d))\n", step.Masters, step.Quorum)
 		fmt.Fprintf(w, "  meanwhile  %d of the masters may be down\n", step.Down)

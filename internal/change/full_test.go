@@ -20,7 +20,7 @@ import (
 
 func TestMain(m *testing.M) { os.Exit(masterstest.Main(m)) }
 
-var printedStep = regexp.MustCompile(`(?s)REDLOCK_MASTERS=(\S+)\s+REDLOCK_QUORUM=(\d+).*?then wait (\w+)`)
+var printedStep = regexp.MustCompile(`(?s)REDLOCK_MASTERS=(?:quorum=\d+,)?(\S+)\s+REDLOCK_QUORUM=(\d+).*?then wait (\w+)`)
 
 // The operator knows only what doctor prints. The clock of the first master is ahead.
 func TestFullStepsOfDoctorKeepAllLocksOnRealServers(t *testing.T) {

@@ -1,0 +1,113 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"regexp"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/quorumlock/quorumlock/redlock"
+	"github.com/quorumlock/quorumlock/redlock/transport"
+)
+
+// Clients with different databases of the same servers share no key, so they never notice each other. Only a look into both shows them.
+
+const (
+	twinLife     = 25 * time.Hour // covers a daily job; an older counter is left over
+	maxTwinPages = 10             // for one database
+)
+
+// A twin is a lock that is also in use in another database of a master.
+type twin struct {
+	lock, master string
+	ours, theirs int           // the databases
+	idle         time.Duration // since the last grant in theirs, or 0 while it is held
+}
+
+func (t *twin) Error() string {
+	use := "holds"
+	if t.idle > 0 {
+		use = fmt.Sprintf("got, %v ago,", t.idle.Round(time.Second))
+	}
+	return fmt.Sprintf("another client %s the lock %q in database %d of %s, and this client has database %d: both can hold that lock at the same time",
+		use, t.lock, t.theirs, t.master, t.ours)
+}
+
+var databaseInUse = regexp.MustCompile(`(?m)^db(\d+):keys=`)
+
+// findTwin returns the twin that was in use last, or nil. It looks at these counters, or else at those that both databases have. unsearched
+// reports whether a database with keys could not be read.
+func findTwin(ctx context.Context, c connections, health redlock.Health, counters []string) (found *twin, unsearched bool) {
+	for i, master := range c {
+		if !health.Masters[i].Reachable {
+			continue
+		}
+		ctx, cancel := context.WithTimeout(ctx, 2*answerTimeout(master))
+		ours := master.(*redis.Client)
+		for _, match := range databaseInUse.FindAllStringSubmatch(ours.Info(ctx, "keyspace").Val(), -1) {
+			db, _ := strconv.Atoi(match[1])
+			if db == ours.Options().DB {
+				continue
+			}
+			uses, err := usesIn(ctx, ours, db, counters)
+			unsearched = unsearched || err != nil
+			for _, u := range uses {
+				t := &twin{u.lock, health.Masters[i].Node, ours.Options().DB, db, max(u.age, time.Second)}
+				if u.held {
+					t.idle = 0
+				}
+				if t.idle < twinLife && (found == nil || t.idle < found.idle) {
+					found = t
+				}
+			}
+		}
+		cancel()
+	}
+	return found, unsearched
+}
+
+// usesIn reads locks in another database of a server.
+func usesIn(ctx context.Context, ours *redis.Client, db int, counters []string) (uses []lockUse, err error) {
+	o := ours.Options()
+	theirs := redis.NewClient(&redis.Options{
+		Network: o.Network, Addr: o.Addr, Dialer: o.Dialer, DB: db, DialTimeout: o.DialTimeout,
+		Username: o.Username, Password: o.Password, CredentialsProvider: o.CredentialsProvider,
+		MaxRetries: -1, DialerRetries: 1, ContextTimeoutEnabled: true, DisableIdentity: true, MaintNotificationsConfig: o.MaintNotificationsConfig,
+	})
+	defer theirs.Close()
+	if counters == nil {
+		counters, err = commonCounters(ctx, ours, theirs)
+	} else {
+		err = theirs.Time(ctx).Err() // readUses would take a refusal of SELECT for that of a key
+	}
+	if err != nil {
+		return nil, err
+	}
+	uses, err = readUses(ctx, theirs, counters)
+	slices.Reverse(uses) // the lock a is more likely than {a}, which has the same counter
+	return uses, err
+}
+
+// commonCounters returns the counters that both databases have, among the first pages of theirs.
+func commonCounters(ctx context.Context, ours, theirs *redis.Client) (common []string, err error) {
+	for cursor, page := uint64(0), 0; page == 0 || cursor != 0 && page < maxTwinPages; page++ {
+		var keys []string
+		if keys, cursor, err = theirs.ScanType(ctx, cursor, "*"+transport.CounterSuffix, pageSize, "string").Result(); err != nil {
+			return nil, err
+		}
+		uses, err := readUses(ctx, ours, keys)
+		if err != nil {
+			return nil, err
+		}
+		for _, u := range uses {
+			if u.counted {
+				common = append(common, u.counter)
+			}
+		}
+	}
+	return slices.Compact(common), nil
+}
