@@ -33,8 +33,9 @@ type Trace struct {
 	CleanedUp      func(name string, master int)                                       // a master that had missed a release has deleted the key
 	LeadFailed     func(name string, err error)                                        // the function of Client.Lead returned an error after the loss of its lock
 
-	// MasterUnfit is called once for an unfit master without which [Connect] or [Client.Start] has gone on. That master has had no
-	// vote. err is a *[MasterError] with a [Finding]. Only the trace of the client gets this call, not that of a single lock.
+	// MasterUnfit is called once for an unfit master without which [Connect] or [Client.Start] has gone on, and once each time a master
+	// becomes unfit under the running client. err is a *[MasterError] with a [Finding]. Only the trace of the client gets this call, not
+	// that of a single lock.
 	MasterUnfit func(master int, err error)
 
 	// OtherList is called if a master shows a client whose masters or quorum do not fit those of this one, so that both can hold the lock.
