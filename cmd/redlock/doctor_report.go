@@ -96,6 +96,9 @@ func newReport(health redlock.Health, err error, need int) report {
 	case errors.Is(err, redlock.ErrNoQuorum):
 		r.Verdict, r.status = "no quorum", exitCritical
 		r.Summary = fmt.Sprintf("no lock can be acquired: %s, and a lock needs %d", missing, need)
+		if slices.ContainsFunc(r.Masters, masterReport.hasBadKey) {
+			r.Summary = fmt.Sprintf("a lock of --key cannot be acquired: %s for it, and it needs %d", missing, need)
+		}
 	case err != nil:
 		r.Verdict, r.status, r.Survives = "unfit", exitCritical, nil
 		r.Summary = "correct what is unfit before you use these masters"
@@ -115,6 +118,10 @@ func newReport(health redlock.Health, err error, need int) report {
 		r.Verdict, r.Summary = "fine", "the masters are fine"
 	}
 	return r
+}
+
+func (m masterReport) hasBadKey() bool {
+	return slices.ContainsFunc(m.Findings, func(f finding) bool { return f.Code == redlock.FindingBadKey })
 }
 
 // usable returns how many masters vote for a client that starts now.

@@ -72,3 +72,27 @@ func TestStatusShowsAReservation(t *testing.T) {
 	execute(c.env(), "status", "k").want(t, 0, "(reserved)", "k: reserved for a waiting client on 1 of 1")
 	execute(c.env(), "status", "k", "--json").want(t, 0, `"state": "reserved"`)
 }
+
+func TestStatusAndDoctorNameAKeyThatBlocksTheLock(t *testing.T) {
+	c := startMasters(t, 3)
+	for _, bad := range []struct {
+		command, doctor, status string
+		exit                    int
+	}{
+		{"SET {k}:fence wood", `other than a counter under the key "{k}:fence"`, "the key of the lock's counter", exitNoQuorum},
+		{"HSET {k}:fence a 1", `other than a counter under the key "{k}:fence"`, "other data", exitNoQuorum},
+		{"HSET k a 1", `another type under the key "k"`, "another type", exitNoQuorum},
+		{"SET k theirs", `the key "k" without an expiry`, "without an expiry", 0},
+	} {
+		c.do("FLUSHALL")
+		c.do(bad.command, 0)
+		execute(c.env(), "doctor", "--key=k").want(t, exitWarning, bad.doctor)
+		c.do(bad.command, 1, 2)
+		execute(c.env(), "doctor", "--key=k").want(t, exitCritical, bad.doctor, "a lock of --key cannot be acquired")
+		execute(c.env(), "status", "k").want(t, bad.exit, bad.status)
+	}
+	c.do("DEL k")
+	c.do("HSET k a 1")
+	c.do("EXPIRE k 600")
+	execute(c.env(), "doctor", "--key=k").want(t, exitWarning, "until that expires")
+}
