@@ -235,6 +235,7 @@ func (p *part) wait() (err error) {
 	}
 	if err = p.begin(); err == nil {
 		p.lock, err = p.settings.kind.wait(p.acquisition)
+		p.noteRefusal(err)
 	}
 	if p.endedByContext(err) && !errors.Is(err, ErrHeld) {
 		return withLastFailure(err, p.refusal)

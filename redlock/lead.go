@@ -24,11 +24,12 @@ import (
 //
 // While Lead waits, it returns an error if ctx ends, or if the client is closed. It outlasts the faults that an operator can mend, such as a
 // wrong password. Each failed attempt goes to [Trace].Refused. Without that callback, Lead logs a warning to [slog.Default], once a minute.
+// A key that does not expire goes to [Trace].Stuck.
 //
 // A leader that is paused for longer than its lease cannot know that it has a successor. Send the token with each operation, as
 // "What is not guaranteed" in the package documentation explains.
 func (c *Client) Lead(ctx context.Context, name string, f func(ctx context.Context, l *Lock) error, opts ...Option) error {
-	opts = append([]Option{WithAutoExtend(NoLimit), WithMaxWait(clock.Forever), outlastFaults}, opts...)
+	opts = append([]Option{WithAutoExtend(NoLimit), WithMaxWait(clock.Forever), outlastFaults, ignoreAge}, opts...)
 	var unreported error // of the last term
 	term := f
 	if f != nil {
@@ -61,7 +62,10 @@ func (c *Client) Lead(ctx context.Context, name string, f func(ctx context.Conte
 	}
 }
 
-var outlastFaults = Option{set: func(s *settings) { s.outlastsFaults = true }}
+var (
+	outlastFaults = Option{set: func(s *settings) { s.outlastsFaults = true }}
+	ignoreAge     = Option{set: func(s *settings) { s.stuckAfter.age = NoLimit }}
+)
 
 // logFaults returns a trace for one caller, which warns once a minute while the masters fail.
 func logFaults(c clock.Clock) *Trace {

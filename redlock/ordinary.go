@@ -34,7 +34,7 @@ func (ordinary) try(a acquisition) (*Lock, error) {
 
 // wait waits behind the other callers of this client, and then for other clients.
 func (ordinary) wait(a acquisition) (*Lock, error) {
-	return a.waitAt(a.client.queues.enter(a.ctx, a.name, a.settings.maxWait, caller{since: a.start, exclusive: true}))
+	return a.waitAt(a.client.queues.enter(a.ctx, a.name, a.settings.maxWait, caller{since: a.start, settings: a.settings, exclusive: true}))
 }
 
 // granted keeps the holder at the front of the queue.

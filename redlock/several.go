@@ -29,7 +29,7 @@ func (a *acquisition) competeThenQueue(ticket string, follows bool) (*Lock, erro
 	if a.endsWith(err) {
 		return l, err
 	}
-	at := a.client.queues.enter(a.ctx, a.name, a.timeLeft(), caller{since: a.start, follows: follows})
+	at := a.client.queues.enter(a.ctx, a.name, a.timeLeft(), caller{since: a.start, settings: a.settings, follows: follows})
 	if at.ticket != "" {
 		return a.competeThenQueue(at.ticket, false)
 	}

@@ -14,7 +14,7 @@ import (
 //	debug  a request and each master's reply, an extension, an attempt that found the lock held
 //	info   a grant, a release
 //	warn   an attempt or an extension that failed, a release with an error, a key that was deleted late, the error of a former leader
-//	error  a lock that was lost, a master that is unfit, a client with other masters
+//	error  a lock that was lost or is stuck, a master that is unfit, a client with other masters
 //
 // Each record of a lock has the attribute name. Others are op, node (the master's index), took, token, until, held and err. The log contains no
 // secrets, even if an error of a server or a proxy does.
@@ -73,6 +73,9 @@ func LogTrace(logger *slog.Logger) *Trace {
 		OtherList: func(name string, err error) {
 			log(slog.LevelError, "redlock: other list of masters", name, errAttr(err))
 		},
+		Stuck: func(name string, err error) {
+			log(slog.LevelError, "redlock: stuck", name, errAttr(err))
+		},
 		CleanedUp: func(name string, node int) {
 			log(slog.LevelWarn, "redlock: key deleted late", name, slog.Int("node", node))
 		},
@@ -100,6 +103,7 @@ func JoinTraces(traces ...*Trace) *Trace {
 			CleanedUp:      both2(joined.CleanedUp, t.CleanedUp),
 			LeadFailed:     both2(joined.LeadFailed, t.LeadFailed),
 			OtherList:      both2(joined.OtherList, t.OtherList),
+			Stuck:          both2(joined.Stuck, t.Stuck),
 			MasterUnfit:    both2(joined.MasterUnfit, t.MasterUnfit),
 		}
 	}

@@ -20,7 +20,7 @@ func (k slotted) wait(a acquisition) (*Lock, error) {
 		return l, err
 	}
 	for {
-		at := a.client.queues.enter(a.ctx, a.name, a.timeLeft(), caller{since: a.start, slots: k.slots})
+		at := a.client.queues.enter(a.ctx, a.name, a.timeLeft(), caller{since: a.start, settings: a.settings, slots: k.slots})
 		if at.offer != nil {
 			if l, over, err = a.takeOffer(at); over {
 				return l, err

@@ -223,6 +223,7 @@ func TestJoinTracesJoinsEachCallback(t *testing.T) {
 	full := new(journal).trace()
 	full.Acquiring = func(context.Context, string) func(redlock.Token, error) { return nil }
 	full.LeadFailed = func(string, error) {}
+	full.Stuck = func(string, error) {}
 	full.OtherList = func(string, error) {}
 	full.MasterUnfit = func(int, error) {}
 	full.MasterAnswered = func(redlock.Op, string, int, time.Duration, error) {}

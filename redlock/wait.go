@@ -43,6 +43,7 @@ type waiter struct {
 	refusal      *QuorumError  // of the last attempt, or nil
 	lastHeld     time.Duration // how long it had waited when it last stopped waiting for a holder
 	foundFree    time.Duration // how long it had waited when it last handed a free lock over; 0 if it has not
+	nextNote     time.Duration // how long it will have waited when it calls keptOut again
 	attemptEvery time.Duration // even if the lock looks taken
 	reason       error         // why the caller does not have the lock yet
 	placed       bool          // the masters have seen its ticket
@@ -233,6 +234,10 @@ func (w *waiter) backOff(least, most time.Duration) error {
 
 // pause waits for d, or for a message. Then it waits for the end of a gap.
 func (w *waiter) pause(d time.Duration) {
+	if waited := w.waited(); waited >= max(w.nextNote, firstStuckLook) && errors.Is(w.reason, ErrHeld) {
+		w.client.core.keptOut(w.name, w.settings, waited)
+		w.nextNote = w.waited() + stuckLookPause
+	}
 	w.called = w.inbox.wait(w.ctx, min(d, w.timeLeft()), w.reason)
 	w.awaitGap(w.settings.clock.Now())
 }

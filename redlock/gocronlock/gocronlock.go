@@ -34,6 +34,7 @@ import (
 // them. So give each scheduler its own locker.
 //
 // The options apply to each lock. For example, redlock.WithAutoExtend(time.Hour) lets the next run start beside one that hangs.
+// The client reports a lock that would skip every run, see [redlock.WithStuckAfter].
 func NewLocker(locks *redlock.Client, every time.Duration, opts ...redlock.Option) gocron.Locker {
 	// A scheduler that is late by a quarter must not start the job again: 1/4 + the wait < the hold. One that is early by a quarter must be
 	// able to start the next run: 3/4 + the wait > the hold.

@@ -61,6 +61,7 @@ func (l *locker) takeTurn(ctx context.Context, job string) error {
 		held, err := l.locks.Acquire(ctx, job+turnSuffix, slices.Concat([]redlock.Option{redlock.WithMaxWait(3 * l.eighth / 2)}, l.opts, []redlock.Option{
 			redlock.WithTTL(max(l.eighth, redlock.MinTTL)), redlock.WithMasterTimeout(l.eighth / 3),
 			redlock.WithMinHold(0), redlock.WithAutoExtend(redlock.NoLimit), redlock.WithExclusive(),
+			redlock.WithStuckAfter(redlock.NoLimit, 0), // a scheduler may keep the turn for good
 		})...)
 		if errors.Is(err, redlock.ErrHeld) {
 			return err

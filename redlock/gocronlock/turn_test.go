@@ -39,6 +39,30 @@ func runsDuring(d time.Duration, runs chan time.Time) int {
 	return len(runs) - before
 }
 
+func TestLockerReportsAStuckLockButNotAnOldTurn(t *testing.T) {
+	for held, want := range map[string]int{"report": 1, "report:turn": 1, "another job": 0} {
+		synctest.Test(t, func(t *testing.T) {
+			reported := make(chan string, 100)
+			trace := &redlock.Trace{Stuck: func(name string, _ error) { reported <- name }}
+			locks := redlocktest.New(t, redlock.WithTrace(trace), redlock.WithStuckAfter(45*time.Second, 0))
+			_, err := locks.Acquire(t.Context(), held, redlock.WithTTL(redlock.MaxTTL))
+			must(t, err)
+			runs := make(chan time.Time, 100)
+			startMachine(t, locks, time.Minute, gocron.DurationJob(time.Minute), runs)
+			time.Sleep(90 * time.Second)
+			if len(reported) != want || want > 0 && <-reported != held {
+				t.Errorf("%q is held: the first tick has not caused %d reports of it", held, want)
+			}
+			if want == 0 {
+				startMachine(t, locks, time.Minute, gocron.DurationJob(time.Minute), runs)
+				if time.Sleep(5 * time.Minute); len(reported) > 0 {
+					t.Errorf("%q is reported", <-reported)
+				}
+			}
+		})
+	}
+}
+
 func TestLockerRunsADurationJobOncePerInterval(t *testing.T) {
 	for _, c := range []struct {
 		every, interval time.Duration

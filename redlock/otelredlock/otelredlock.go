@@ -10,6 +10,7 @@
 //	redlock.attempt.failures   counter, {attempt}        failed attempts; a call that waits makes many
 //	redlock.hold.duration      histogram, s              from the grant to the end of the release
 //	redlock.lost               counter, {lock}           locks that expired or were taken by another client before their release
+//	redlock.stuck              counter, {report}         reports of a lock that will not end; at most one a minute for each lock
 //	redlock.extend.failures    counter, {extension}      failed extensions
 //	redlock.node.duration      histogram, s              the reply of one master to one request
 //	redlock.stragglers         counter, {key}            keys that were deleted late, on a master that had not replied in time
@@ -79,6 +80,7 @@ type instruments struct {
 	tracer                                 trace.Tracer
 	acquire, hold, nodes                   metric.Float64Histogram
 	attempts, lost, extensions, stragglers metric.Int64Counter
+	stuck                                  metric.Int64Counter
 }
 
 // The bounds of the histograms, in seconds.
@@ -116,6 +118,7 @@ func New(meters metric.MeterProvider, tracers trace.TracerProvider, opts ...Opti
 	i.attempts = counter("redlock.attempt.failures", "{attempt}", "Failed attempts to acquire a lock.")
 	i.hold = histogram("redlock.hold.duration", "Time from the grant of a lock to the end of its release.", callBounds)
 	i.lost = counter("redlock.lost", "{lock}", "Locks that were lost before their release.")
+	i.stuck = counter("redlock.stuck", "{report}", "Reports of a lock that keeps callers out, and will not end by itself.")
 	i.extensions = counter("redlock.extend.failures", "{extension}", "Failed extensions.")
 	i.nodes = histogram("redlock.node.duration", "Time until one master replied to one request.", replyBounds)
 	i.stragglers = counter("redlock.stragglers", "{key}", "Keys that were deleted late, on a master that had not replied in time.")
@@ -136,6 +139,7 @@ func New(meters metric.MeterProvider, tracers trace.TracerProvider, opts ...Opti
 		Lost: func(name string, cause error) {
 			i.lost.Add(context.Background(), 1, i.attributes(name, errorType.String(typeOf(cause))))
 		},
+		Stuck: func(name string, _ error) { i.stuck.Add(context.Background(), 1, i.attributes(name)) },
 		ExtendFailed: func(name string, err error) {
 			i.extensions.Add(context.Background(), 1, i.attributes(name, errorType.String(typeOf(err))))
 		},

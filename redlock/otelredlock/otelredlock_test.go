@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"go.opentelemetry.io/otel/attribute"
@@ -180,6 +181,23 @@ func TestCountersStartAtZero(t *testing.T) {
 	testenv.Eventually(t, "the counter of stragglers is 0", func() bool {
 		n, ok := s.measured(t)["redlock.stragglers {key} {redlock.class=B,redlock.node=2}"]
 		return ok && n == 0
+	})
+}
+
+func TestTraceCountsAStuckLock(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const series = "redlock.stuck {report} {}"
+		s := newSetup(t)
+		if n, ok := s.measured(t)[series]; !ok || n != 0 {
+			t.Error("the counter does not start at 0")
+		}
+		_, err := s.locks.NewClient().Acquire(t.Context(), "a", redlock.WithTTL(redlock.MaxTTL))
+		must(t, err)
+		_, err = s.locks.Acquire(t.Context(), "a", redlock.WithMaxWait(30*time.Second))
+		mustBe(t, err, redlock.ErrHeld)
+		if n := s.measured(t)[series]; n != 1 {
+			t.Errorf("%d reports", n)
+		}
 	})
 }
 

@@ -32,6 +32,7 @@ func (i *instruments) startAtZero(class ...attribute.KeyValue) {
 			counter.Add(context.Background(), 0, metric.WithAttributes(append(class, errorType.String(t))...))
 		}
 	}
+	i.stuck.Add(context.Background(), 0, metric.WithAttributes(class...))
 	start(i.lost, "expired", "lost")
 	start(i.attempts, "held", "no_quorum", "expired", "lost", "_OTHER")
 	start(i.extensions, "no_quorum", "expired", "lost", "released")

@@ -224,6 +224,10 @@ func (r *run) revoke(c *call) {
 	if !c.Traced {
 		add(&slots, redlock.WithSlots, c.slots())
 	}
+	if !c.Traced {
+		r.note(name, "%v: CheckStuck returns %.200v", c, use(p.CheckStuck)(r.ctx, name, use(redlock.WithStuckAfter)(p.TTL, p.TTL)))
+		looked = r.now()
+	}
 	status, _ := use(p.Status)(r.ctx, name, slots...)
 	r.note(name, "%v: the status is %v", c, status)
 	holders := slices.DeleteFunc(status.Holders, func(h redlock.Holder) bool { return !use(h.Revocable)() })

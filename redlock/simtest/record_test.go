@@ -215,6 +215,7 @@ func (r *run) options(c *call) []redlock.Option {
 				}
 			})
 		},
+		Stuck:        func(name string, err error) { r.note(name, "%v: %v", c, err) },
 		ExtendFailed: func(string, error) { locked(func() { c.process.slowExtensions = true }) },
 	}
 	if c.Traced {

@@ -1,0 +1,158 @@
+package redlock_test
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"log/slog"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/quorumlock/quorumlock/redlock"
+	"github.com/quorumlock/quorumlock/redlock/redlocktest"
+	"github.com/quorumlock/quorumlock/redlock/transport"
+)
+
+var goneHolder = strings.Repeat("a", 40) + " web-3:4242"
+
+// stuckReports counts the calls of Trace.Stuck.
+type stuckReports struct {
+	atomic.Int32
+	last atomic.Pointer[error]
+}
+
+func (r *stuckReports) option() redlock.Option {
+	return redlock.WithTrace(&redlock.Trace{Stuck: func(_ string, err error) { r.last.Store(&err); r.Add(1) }})
+}
+
+func (r *stuckReports) want(t *testing.T, n int32, texts ...string) {
+	t.Helper()
+	synctest.Wait()
+	if got := r.Load(); got != n {
+		t.Fatalf("%d reports, want %d", got, n)
+	}
+	for _, text := range texts {
+		mustMention(t, *r.last.Load(), text)
+	}
+}
+
+func (m *memoryMasters) pass(t *testing.T, d time.Duration) {
+	end := m.clock.Now().Boot + d
+	m.passUntil(t, "the time has passed", time.Second, func() bool { return m.clock.Now().Boot >= end })
+}
+
+func doNothing(context.Context, *redlock.Lock) error { return nil }
+
+func TestEachCallReportsAKeyWithoutAnExpiryOnceAMinute(t *testing.T) {
+	once := redlock.WithMaxWait(0)
+	for name, call := range map[string]func(context.Context, *redlock.Client){
+		"Acquire":         func(ctx context.Context, c *redlock.Client) { c.Acquire(ctx, "lock") },
+		"Acquire once":    func(ctx context.Context, c *redlock.Client) { c.Acquire(ctx, "lock", once) },
+		"TryAcquire":      func(ctx context.Context, c *redlock.Client) { c.TryAcquire(ctx, "lock") },
+		"reader":          func(ctx context.Context, c *redlock.Client) { c.Acquire(ctx, "lock", redlock.WithShared()) },
+		"slots":           func(ctx context.Context, c *redlock.Client) { c.Acquire(ctx, "lock", redlock.WithSlots(2)) },
+		"Lead":            func(ctx context.Context, c *redlock.Client) { c.Lead(ctx, "lock", doNothing) },
+		"AcquireAll":      func(ctx context.Context, c *redlock.Client) { c.AcquireAll(ctx, []string{"lock", "z"}) },
+		"AcquireAll once": func(ctx context.Context, c *redlock.Client) { c.AcquireAll(ctx, []string{"lock", "z"}, once) },
+	} {
+		t.Run(name, inBubble(func(t *testing.T) {
+			var reports stuckReports
+			m, client := clientInMemory(t, reports.option())
+			m.put("lock", goneHolder, 0, 1, 2, 3, 4)
+			for _, master := range m.masters {
+				master.Store("lock").Do(m.now(), "SET", transport.SlotKey("lock", 1), goneHolder)
+			}
+			go func() {
+				for call(t.Context(), client); m.clock.Sleep(t.Context(), 2*time.Second) == nil; {
+					call(t.Context(), client)
+				}
+			}()
+			m.pass(t, 4*time.Second)
+			mustEqual(t, "looks during a short wait", len(m.requests(transport.OpLook)), 0)
+			m.pass(t, 10*time.Second)
+			reports.want(t, 1, `lock "lock" is stuck`, "has no expiry on 5 of 5", "web-3:4242")
+			m.pass(t, 70*time.Second)
+			reports.want(t, 2)
+		}))
+	}
+}
+
+func TestWaiterWithoutATraceLogsAStuckLock(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var log bytes.Buffer
+		defer slog.SetDefault(slog.Default())
+		slog.SetDefault(slog.New(slog.NewTextHandler(&log, nil)))
+		m, client := clientInMemory(t)
+		m.put("lock", "theirs", 0, 1, 2)
+		go client.Lead(t.Context(), "lock", doNothing)
+		m.pass(t, 15*time.Second)
+		if strings.Count(log.String(), `level=ERROR msg="redlock: stuck" name=lock`) != 1 {
+			t.Errorf("the log is %q", &log)
+		}
+	})
+}
+
+func TestWaiterReportsAnOldHolderButNotAnOldLeader(t *testing.T) {
+	for name, sameClient := range map[string]bool{"of another client": false, "of the same client": true} {
+		t.Run(name, inBubble(func(t *testing.T) {
+			var waiter, standby stuckReports
+			m, bounds := newMemoryMasters(3), redlock.WithStuckAfter(100*time.Second, 0)
+			holder, client := m.client(t, bounds), m.client(t, bounds)
+			if sameClient {
+				client = holder
+			}
+			take(t, holder, "lock", redlock.WithAutoExtend(redlock.NoLimit), redlock.WithOwner("hangs"))
+			go client.Acquire(t.Context(), "lock", waiter.option())
+			go m.client(t, bounds).Lead(t.Context(), "lock", doNothing, standby.option())
+			m.pass(t, 95*time.Second)
+			waiter.want(t, 0)
+			m.pass(t, 60*time.Second)
+			waiter.want(t, 1, "has been held for about 2m", "hangs has it")
+			standby.want(t, 0)
+		}))
+	}
+}
+
+func TestClientCountsAnAgeThatTheMastersDoNotShow(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var reports stuckReports
+		m, client := clientInMemory(t, reports.option(), redlock.WithStuckAfter(90*time.Second, 0))
+		tick := func(value string) {
+			for _, master := range m.masters {
+				m.mu.Lock()
+				master.Store("lock").Do(m.now(), "SET", "lock", value, "PX", "600000")
+				m.mu.Unlock()
+			}
+			mustFail(t, client, "lock", redlock.ErrHeld)
+			m.pass(t, time.Minute)
+		}
+		for _, value := range []string{"first", "first", "first", "second", "second"} {
+			tick(value)
+		}
+		reports.want(t, 0)
+		tick("second")
+		reports.want(t, 1, "has been held for at least 2m0s", "another library")
+
+		stuck, _ := errors.AsType[*redlock.StuckError](client.CheckStuck(t.Context(), "lock"))
+		if stuck == nil || len(stuck.Undated) != 1 {
+			t.Errorf("one look cannot know the age, and returns %v", stuck)
+		}
+	})
+}
+
+func TestCheckStuckReturnsNilOnlyIfItKnows(t *testing.T) {
+	locks := redlocktest.New(t)
+	must(t, locks.CheckStuck(t.Context(), "lock"))
+	take(t, locks.Client, "lock", redlock.WithTTL(72*time.Hour))
+	mustBeOnly(t, locks.CheckStuck(t.Context(), "lock"), redlock.ErrHeld)
+	for _, opt := range []redlock.Option{redlock.WithTTL(72 * time.Hour), redlock.WithSlots(2), redlock.WithStuckAfter(0, redlock.NoLimit)} {
+		must(t, locks.CheckStuck(t.Context(), "lock", opt))
+	}
+	mustBeOnly(t, locks.CheckStuck(t.Context(), "lock", redlock.WithStuckAfter(-1, 0)), redlock.ErrInvalid)
+	mustMention(t, locks.CheckStuck(t.Context(), "lock", redlock.WithStuckAfter(0, 3600)), "unit")
+	locks.Stop(0, 1, 2)
+	mustBe(t, locks.CheckStuck(t.Context(), "lock", redlock.WithTTL(72*time.Hour)), redlock.ErrNoQuorum)
+}
