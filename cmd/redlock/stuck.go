@@ -1,83 +1,86 @@
 package main
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"os"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
 const (
-	defaultStuckAfter = 24 * time.Hour
-	stuckAfterUsage   = "with --skip-if-held, report a lock that was granted this long ago, or expires this late;\n" +
+	stuckAfterUsage = "report a lock that was granted this long ago, or expires this late;\n" +
 		"0 for only a lock without an expiry. The default is at least twice --ttl, --min-hold\nand --limit"
+	stuckAdvice = "\n  -> redlock status shows more, and redlock revoke ends the lock of a client"
+
+	// settleTime is how long a client that has just won the lock may need to confirm its token.
+	settleTime = 500 * time.Millisecond
 )
 
-// checkSkip returns nil if the run may be skipped in silence. It returns an error if no slot of the lock will end by itself, because every
-// later run would be skipped too.
+// stuckOption returns the bounds of a lock that is not stuck.
+func (r *runner) stuckOption() redlock.Option {
+	bound := max(r.stuckAfter, time.Millisecond)
+	switch {
+	case r.leads:
+		return redlock.WithStuckAfter(redlock.NoLimit, 0)
+	case !r.cobra.Flags().Changed("stuck-after"):
+		bound = max(bound, 2*r.ttl, 2*r.minHold, 2*min(r.limit, redlock.MaxTTL))
+	case r.stuckAfter == 0:
+		bound = redlock.NoLimit
+	}
+	return redlock.WithStuckAfter(bound, bound)
+}
+
+// warnOfStuckLock gets the reports of the client while redlock waits. A run that may be skipped reports at its end.
+func (r *runner) warnOfStuckLock(_ string, err error) {
+	if !r.skipIfHeld {
+		r.print(err.Error() + stuckAdvice + "; redlock goes on waiting")
+	}
+}
+
+// checkSkip returns an error if no slot of the lock will end by itself, because every later run would be skipped too.
 func (r *runner) checkSkip(locks *redlock.Client, signals <-chan os.Signal) error {
 	ctx, stop := contextOf(signals)
 	defer stop()
-	status, _ := locks.Status(ctx, r.key, redlock.WithSlots(r.kind.slots)) // masters that fail now do not make a lock stuck
-	var reasons []string
-	for _, slot := range status.Slots {
-		reason := whyStuck(status, slot, r.stuckBound())
-		if reason == "" {
-			return nil
-		}
-		reasons = append(reasons, reason)
+	err := locks.CheckStuck(ctx, r.key)
+	if r.lacksFacts(err) && clock.System().Sleep(ctx, settleTime) == nil {
+		err = locks.CheckStuck(ctx, r.key)
 	}
-	if len(reasons) == 0 {
-		return nil
-	}
-	return exitError{exitNotGranted, fmt.Errorf("lock %q is stuck, so the command was not started\n  %s\n"+
-		"  -> redlock status shows more, and redlock revoke ends the lock of a client; if this is expected, raise --stuck-after",
-		r.key, strings.Join(reasons, "\n  "))}
-}
-
-// stuckBound returns the longest age, and the longest rest, of a lock that is not stuck.
-func (r *runner) stuckBound() time.Duration {
+	stuck, judged := errors.AsType[*redlock.StuckError](err)
 	switch {
-	case !r.cobra.Flags().Changed("stuck-after"):
-		return max(r.stuckAfter, 2*r.ttl, 2*r.minHold, 2*min(r.limit, redlock.MaxTTL))
-	case r.stuckAfter == 0:
-		return redlock.NoLimit - 1
+	case err == nil:
+		return nil
+	case ctx.Err() != nil:
+		return context.Cause(ctx)
+	case judged && len(stuck.Undated) == 0:
+		return exitError{exitNotGranted, fmt.Errorf("lock %q is stuck, so the command was not started\n  %s%s; if this is expected, raise --stuck-after",
+			r.key, strings.Join(stuck.Reasons, "\n  "), stuckAdvice)}
 	}
-	return r.stuckAfter
+	reason := strings.TrimPrefix(err.Error(), "redlock: ")
+	if judged {
+		reason = strings.Join(stuck.Reasons, "\n  ")
+	}
+	doubt := fmt.Errorf("lock %q is held and may be stuck; the command was not started\n  %s%s", r.key, reason, stuckAdvice)
+	switch asked := r.cobra.Flags().Changed("stuck-after"); {
+	case asked && r.lacksFacts(err):
+		return exitError{exitNotGranted, doubt}
+	case asked || r.lacksFacts(err):
+		r.print("warning: " + doubt.Error())
+	}
+	return nil
 }
 
-// whyStuck returns what keeps a slot beyond the bound, or "".
-func whyStuck(status redlock.Status, slot redlock.SlotStatus, bound time.Duration) string {
-	for _, h := range slot.Holders {
-		if age := status.Time.Sub(h.Since); !h.Since.IsZero() && age > bound && !h.Finished {
-			return fmt.Sprintf("it has been held for about %v, and %v has it", age.Round(time.Second), h)
-		}
+// lacksFacts reports whether a result of CheckStuck is open because of a fault. Masters never show the age of another library's lock, or
+// of one in strict mode. So that is no fault, and must not fail each ordinary skip.
+func (r *runner) lacksFacts(err error) bool {
+	stuck, judged := errors.AsType[*redlock.StuckError](err)
+	if !judged {
+		return err != nil
 	}
-	var lasting []time.Duration
-	usable := 0
-	for _, m := range slot.Masters {
-		if m.Left > bound {
-			lasting = append(lasting, m.Left)
-		} else if m.State != redlock.StateUnknown {
-			usable++
-		}
-	}
-	if len(lasting) == 0 || usable >= status.Quorum {
-		return ""
-	}
-	end := "has no expiry"
-	if first := slices.Min(lasting); first != redlock.NoLimit {
-		end = fmt.Sprint("expires only in ", first.Round(time.Second))
-	}
-	keeper := slot.Summary
-	if len(slot.Holders) == 1 && slot.State == redlock.StateHeld {
-		keeper = fmt.Sprint("it has ", slot.Holders[0])
-		if slot.Holders[0].Revocable() {
-			keeper = fmt.Sprint("it belongs to ", slot.Holders[0])
-		}
-	}
-	return fmt.Sprintf("its key %s on %d of %d masters; %s", end, len(lasting), len(slot.Masters), keeper)
+	return !r.masters.strict && slices.ContainsFunc(stuck.Undated, func(h redlock.Holder) bool { return h.Revocable() && h.Token == 0 })
 }
