@@ -126,6 +126,19 @@ func TestRunFindsADaemonInTheProcOfAnOuterNamespace(t *testing.T) {
 	p.wait().want(t, exitLockLost)
 }
 
+func TestRunNamesADaemonThatKeepsTheLock(t *testing.T) {
+	t.Parallel()
+	c := startMasters(t, 1)
+	for _, args := range [][]string{{"sh", "-c", "setsid sleep 1000 2>&- & echo $!"}, {"--leave-daemons", "sh", "-c", "sleep 1000 2>&- & echo $!"}} {
+		p := startWith(t, mergeOutput, c.env(), append([]string{"run", "--key", "k", longTTL}, args...)...)
+		daemon := p.nextNumber()
+		p.wantLine(fmt.Sprintf("redlock: the command has ended, but has left a daemon or another process running (PID %d)", daemon))
+		p.wantLine(`  redlock holds lock "k" until the last one ends`)
+		must(t, syscall.Kill(daemon, syscall.SIGKILL))
+		p.wait().want(t, 0)
+	}
+}
+
 func TestRunLeavesDaemonsOnRequest(t *testing.T) {
 	c := startMasters(t, 1)
 	p := start(t, c.env(), "run", "--key", "k", longTTL, "--leave-daemons", "sh", "-c", "setsid sleep 100 2>&- & echo $!")

@@ -45,6 +45,8 @@ func (r *runner) supervise(locks *redlock.Client, l *redlock.Lock, signals <-cha
 		return 0, startError(r.args[0], err)
 	}
 	r.jobStarted = true
+	var printing sync.WaitGroup // a full pipe must not delay the deadlines
+	defer printing.Wait()
 	for ending := false; ; {
 		wake, stop := context.Background(), func() {}
 		switch left := end.left(); {
@@ -67,9 +69,11 @@ func (r *runner) supervise(locks *redlock.Client, l *redlock.Lock, signals <-cha
 		case <-j.Foreign:
 			defer r.holdAgain(locks, l)()
 		case <-j.Unkillable:
-			var printing sync.WaitGroup // a full pipe must not delay the deadlines
 			printing.Go(r.warnOfUnkillable)
-			defer printing.Wait()
+		case pids := <-j.Leftovers:
+			if !ending {
+				printing.Go(func() { r.warnOfLeftovers(pids) })
+			}
 		case result := <-j.Done:
 			stop()
 			if ending || result.Killed || l.Err() != nil {
@@ -109,6 +113,17 @@ func (r *runner) warnOfUnkillable() {
 	r.print(fmt.Sprintf("cannot end the command: one of its processes belongs to another user, or hangs in the kernel\n"+
 		"  redlock holds lock %q until that process ends, as far as the masters allow\n"+
 		"  -> end it yourself (pstree -p %d); next time, write sudo redlock run ... instead of redlock run ... sudo", r.key, os.Getpid()))
+}
+
+func (r *runner) warnOfLeftovers(pids []int) {
+	const shown = 8
+	which := ""
+	if len(pids) > 0 {
+		which = " (PID " + strings.Trim(fmt.Sprint(pids[:min(len(pids), shown)]), "[]") + ")"
+	}
+	r.print(fmt.Sprintf("the command has ended, but has left a daemon or another process running%s\n"+
+		"  redlock holds lock %q until the last one ends\n"+
+		"  -> if a process must outlive the lock, start it with setsid, and use --leave-daemons", which, r.key))
 }
 
 // environment returns the environment of the command. It leaves out the masters' URLs, which may contain passwords.

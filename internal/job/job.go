@@ -25,13 +25,14 @@ type Result struct {
 // A Job is a command that was started, with all its processes.
 type Job struct {
 	Done       chan Result   // gets one value, when the last process has ended
+	Leftovers  chan []int    // gets one value if processes outlive the command: their IDs, as far as the system shows them
 	Foreign    chan struct{} // gets one value if a signal to end did not reach a process; another one may relay it, as sudo does
 	Unkillable chan struct{} // gets one value after that, if such a process does not end
 	system
 }
 
 func newJob() *Job {
-	return &Job{Done: make(chan Result, 1), Foreign: make(chan struct{}, 1), Unkillable: make(chan struct{}, 1)}
+	return &Job{Done: make(chan Result, 1), Leftovers: make(chan []int, 1), Foreign: make(chan struct{}, 1), Unkillable: make(chan struct{}, 1)}
 }
 
 const signalStatus = 128

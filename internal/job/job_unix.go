@@ -33,6 +33,8 @@ type report struct {
 	Errno      syscall.Errno
 	Result     *Result
 	Unkillable bool
+	Outlived   bool  // the command has ended, and other processes have not
+	Leftovers  []int // their IDs
 }
 
 type system struct {
@@ -87,13 +89,15 @@ func Start(spec Spec) (*Job, error) {
 
 // await returns the keeper's result. If the keeper is killed, await kills the job.
 func (j *Job) await(reports *json.Decoder, group int) Result {
-	for r := (report{}); reports.Decode(&r) == nil; {
-		if r.Result != nil {
+	for r := (report{}); reports.Decode(&r) == nil; r = (report{}) {
+		switch {
+		case r.Result != nil:
 			return *r.Result
-		}
-		if r.Unkillable {
+		case r.Outlived:
+			j.Leftovers <- r.Leftovers
+		case r.Unkillable:
 			j.Unkillable <- struct{}{}
-		} else {
+		default:
 			j.Foreign <- struct{}{}
 		}
 	}

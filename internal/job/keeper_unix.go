@@ -25,6 +25,9 @@ const (
 	// searchInterval is how often the keeper looks for processes that the terminal has stopped. Only their parents get a signal.
 	searchInterval = time.Second
 
+	// flushTime is how long a process may outlive the command without a report, as one that writes the rest of its output does.
+	flushTime = 250 * time.Millisecond
+
 	// killTime is how long killed processes may take to end.
 	killTime = time.Second
 )
@@ -119,7 +122,7 @@ func (k *keeper) watch(orders <-chan order, changed <-chan os.Signal) {
 	system := clock.System() // it continues while the machine is suspended
 	deadline, stop := context.WithCancel(context.Background())
 	defer func() { stop() }()
-	var search <-chan time.Time
+	var search, flushed <-chan time.Time
 	if k.terminal.fd >= 0 {
 		search = time.Tick(searchInterval)
 	}
@@ -134,6 +137,9 @@ func (k *keeper) watch(orders <-chan order, changed <-chan os.Signal) {
 		} else if k.foreign && !k.unkillable {
 			poll = time.After(killTime / 4)
 		}
+		if k.ended && flushed == nil {
+			flushed = time.After(flushTime)
+		}
 		k.lookForUnkillable()
 		select {
 		case o := <-orders:
@@ -147,6 +153,8 @@ func (k *keeper) watch(orders <-chan order, changed <-chan os.Signal) {
 			k.result.Killed, k.killedAt = true, time.Now()
 		case <-search:
 			k.terminal.findStopped(k.pid)
+		case <-flushed:
+			k.reportLeftovers()
 		case <-changed:
 		case <-poll:
 		}
@@ -171,6 +179,20 @@ func (k *keeper) collect() (running bool) {
 			k.terminal.takeBack(k.pid) // so that Ctrl-C reaches the owner, and through it the other processes
 		}
 	}
+}
+
+// reportLeftovers tells the owner which processes have outlived the command.
+func (k *keeper) reportLeftovers() {
+	if !k.collect() {
+		return
+	}
+	r := report{Outlived: true}
+	for _, p := range descendants() {
+		if k.daemons || p.group == k.pid {
+			r.Leftovers = append(r.Leftovers, p.pid)
+		}
+	}
+	k.reports.Encode(r)
 }
 
 // signal sends a signal to each process once. It tells the owner if a process may survive.
