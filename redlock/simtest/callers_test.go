@@ -273,7 +273,10 @@ func (r *run) checkMasters(c *call) {
 	defer r.mu.Unlock()
 	p.lastCall, p.checks = r.now(), true
 	timeout := cmp.Or(p.Timeout, checkTimeout) + p.trip()/2 // a new connection takes a round trip
-	if slices.ContainsFunc(r.plan.Faults, func(f fault) bool { return !slices.Contains([]string{"stall", "slow", "late", "swallow", "drop"}, f.Kind) }) {
+	hindersDials := func(f fault) bool {
+		return !slices.Contains([]string{"stall", "slow", "late", "swallow", "drop"}, f.Kind)
+	}
+	if slices.ContainsFunc(r.plan.Faults, hindersDials) {
 		timeout += dialTimeout / 2 // Check waits for a new connection once, and for two answers
 	}
 	r.judgeSilence(p, "Check", began, timeout)
