@@ -237,10 +237,9 @@ func (r *request) leave() reply {
 		return r.passOn()
 	}
 	if tooLate := r.wake && r.ticket == "" && r.heir() == ""; tooLate {
-		r.postpone()
-	} else {
-		r.withdraw()
+		r.notify(r.tickets(), r.Name+transport.NextSuffix)
 	}
+	r.withdraw()
 	return reply{}
 }
 
