@@ -176,8 +176,7 @@ func (r *run) judgeRemains() {
 
 // judgeGoroutines finds the goroutines of clients that are not excused.
 func (r *run) judgeGoroutines(excused func(stack string) bool) {
-	stacks := make([]byte, 1<<18)
-	for stack := range strings.SplitSeq(string(stacks[:runtime.Stack(stacks, true)]), "\n\n") {
+	for stack := range strings.SplitSeq(allStacks(), "\n\n") {
 		frames, _, _ := strings.Cut(stack, "\ncreated by ")
 		ours := ourFunction.FindAllString(frames, -1)
 		r.check(goroutinesEnd, ours == nil || excused(frames), "", "after Close, a goroutine is still in %v", ours)
@@ -185,3 +184,12 @@ func (r *run) judgeGoroutines(excused func(stack string) bool) {
 }
 
 var ourFunction = regexp.MustCompile(`/redlock(/transport|/diagnosis)?\.(\(\*\w+\)\.)?\w+`)
+
+func allStacks() string {
+	for size := 1 << 16; ; size *= 4 {
+		stacks := make([]byte, size)
+		if n := runtime.Stack(stacks, true); n < size {
+			return string(stacks[:n])
+		}
+	}
+}
