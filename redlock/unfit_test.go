@@ -234,3 +234,23 @@ func TestClientLeavesTheConnectionsOfARetiredUser(t *testing.T) {
 		drop(t, l)
 	}
 }
+
+func TestRenewedUserKeepsItsConnectionIfAFurtherKeyIsDenied(t *testing.T) {
+	c := startServers(t, 1)
+	c.run("ACL SETUSER narrow on >secret ~lock ~{lock}:fence ~{lock}:wait &* +@all")
+	var logins atomic.Int32
+	master := redis.NewClient(&redis.Options{Addr: c.addrs()[0], CredentialsProvider: func() (string, string) {
+		logins.Add(1)
+		return "narrow", "secret"
+	}})
+	defer master.Close()
+	client := newClient(t, []redis.UniversalClient{master})
+	const looks = 20
+	for range looks {
+		_, err := client.Status(bounded(t), "lock")
+		must(t, err)
+	}
+	if got := logins.Load(); got >= looks {
+		t.Errorf("%d logins for %d calls of Status", got, looks)
+	}
+}
