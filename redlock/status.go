@@ -196,14 +196,19 @@ func (s Status) err() error {
 	if s.State != StateUnknown {
 		return nil
 	}
+	return s.slotErr(s.Slots[0])
+}
+
+// slotErr returns the error of a slot whose state is unknown.
+func (s Status) slotErr(slot SlotStatus) error {
 	var failures []error
-	for _, m := range s.Slots[0].Masters {
+	for _, m := range slot.Masters {
 		if m.State == StateUnknown {
 			failures = append(failures, &MasterError{Node: m.Master, Err: m.Err})
 		}
 	}
 	return &QuorumError{
-		Op: "status", Name: s.Name, Need: s.Quorum, Won: len(s.Slots[0].Masters) - len(failures), Unknown: len(failures),
+		Op: "status", Name: s.Name, Need: s.Quorum, Won: len(slot.Masters) - len(failures), Unknown: len(failures),
 		Errors: &multierror.Error{Errors: failures}, kind: ErrNoQuorum,
 	}
 }

@@ -44,6 +44,7 @@ func (e *StuckError) Unwrap() error { return ErrHeld }
 // one refusal. In other programs the client looks by itself, see [Trace].Stuck.
 //
 // CheckStuck returns nil only if it knows that the lock is not stuck. Otherwise it returns a *[StuckError], or an error of [Client.Status].
+// For a user without the right to PTTL, it judges only the age.
 func (c *Client) CheckStuck(ctx context.Context, name string, opts ...Option) error {
 	s, err := c.settingsFor(ctx, name, opts)
 	if err != nil {
@@ -55,9 +56,14 @@ func (c *Client) CheckStuck(ctx context.Context, name string, opts ...Option) er
 	if ctx.Err() != nil {
 		return contextError(ctx, "status", name)
 	}
-	stuck, err := s.stuckBounds().judge(status, nil), status.err()
-	if stuck == nil || len(stuck.Undated) > 0 && err != nil {
-		return err
+	bounds, known := s.stuckBounds(), status
+	isUnknown := func(slot SlotStatus) bool { return slot.State == StateUnknown }
+	if known.Slots = slices.DeleteFunc(slices.Clone(status.Slots), isUnknown); bounds.judge(known, nil) == nil {
+		return nil
+	}
+	stuck := bounds.judge(status, nil)
+	if i := slices.IndexFunc(status.Slots, isUnknown); i >= 0 && (stuck == nil || len(stuck.Undated) > 0) {
+		return status.slotErr(status.Slots[i])
 	}
 	return stuck
 }

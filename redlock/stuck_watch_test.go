@@ -156,3 +156,15 @@ func TestCheckStuckReturnsNilOnlyIfItKnows(t *testing.T) {
 	locks.Stop(0, 1, 2)
 	mustBe(t, locks.CheckStuck(t.Context(), "lock", redlock.WithTTL(72*time.Hour)), redlock.ErrNoQuorum)
 }
+
+func TestCheckStuckCountsOnNoSlotThatIsUnknown(t *testing.T) {
+	inBubble(func(t *testing.T) {
+		m, client := clientInMemory(t)
+		m.put("lock", goneHolder, 0, 1, 2, 3, 4)
+		for _, master := range m.masters {
+			master.Store("lock").Do(m.now(), "SET", transport.CounterKey(transport.SlotKey("lock", 1)), "text")
+		}
+		mustBe(t, client.CheckStuck(t.Context(), "lock", redlock.WithSlots(2)), redlock.ErrNoQuorum)
+		must(t, client.CheckStuck(t.Context(), "lock", redlock.WithSlots(3)))
+	})(t)
+}
