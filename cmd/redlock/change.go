@@ -190,7 +190,11 @@ func (d *doctorFlags) newChangeReport(ctx context.Context, from, to examinedList
 	if i := slices.IndexFunc(from.health.Findings, isOtherList); i >= 0 {
 		c.addObstacle("not all clients have the present masters and quorum: %v", from.health.Findings[i])
 	}
-	switch twin, _ := findTwin(ctx, from.connections, from.health, d.counterKeys()); {
+	twin, unsearched := findTwin(ctx, from.connections, from.health, d.counterKeys())
+	if unsearched {
+		c.addNote(unsearchedDatabases)
+	}
+	switch {
 	case twin == nil:
 	case twin.idle < time.Minute:
 		c.addObstacle("not all clients have the present masters: %v", twin)

@@ -156,4 +156,5 @@ func TestDoctorFindsALockInAnotherDatabase(t *testing.T) {
 	c.do("ACL SETUSER default -select")
 	defer c.do("ACL SETUSER default +select")
 	execute(c.env(), "doctor", "--key", "k").want(t, exitWarning, "could not search the other databases")
+	execute(c.env(), "doctor", "--to-quorum=1").want(t, exitWarning, "could not search the other databases")
 }

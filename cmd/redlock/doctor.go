@@ -123,7 +123,7 @@ func (d *doctorFlags) examinePresent(ctx context.Context, cmd *cobra.Command) (r
 		r.Summary += "; this user may use only some keys, so try the name of your lock with --key NAME"
 	}
 	if err == nil && unsearched {
-		r.Summary += "; doctor could not search the other databases for the same locks, which needs +select and +scan"
+		r.Summary += "; " + unsearchedDatabases
 	}
 	return r, nil
 }

@@ -21,6 +21,8 @@ const (
 	maxTwinPages = 10             // for one database
 )
 
+const unsearchedDatabases = "doctor could not search the other databases for the same locks, which needs +select and +scan"
+
 // A twin is a lock that is also in use in another database of a master.
 type twin struct {
 	lock, master string
