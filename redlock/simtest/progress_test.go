@@ -245,7 +245,7 @@ func (r *run) judgeLoad(l *lock, waiters []*call) {
 
 // allowedRate returns how many requests per second the client of a waiter may send for the lock.
 func (r *run) allowedRate(l *lock, c *call) float64 {
-	rate := 2.5 // a writer keeps readers out once a second
+	rate := 4.0 // a writer keeps readers out once a second, and once a minute the client looks whether the lock is stuck
 	for _, caller := range r.plan.Callers {
 		if !slices.Contains(caller.Locks, l.name) {
 			continue
