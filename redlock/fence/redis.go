@@ -39,11 +39,21 @@ type Redis struct {
 
 // NewRedis returns the guarded value under a key. It sends nothing. The client may be any go-redis client for a server or a cluster.
 //
-// With a [redis.Ring] or a [redis.MultiDBClient], each operation fails with redlock.ErrInvalid. If a server fails, these look for the key
-// on another one, which has not seen the tokens.
+// With a [redis.Ring] of several shards or a [redis.MultiDBClient], each operation fails with redlock.ErrInvalid. If a server fails, these
+// look for the key on another one, which has not seen the tokens.
 func NewRedis(client redis.Scripter, key string) *Redis {
+	return &Redis{client: client, key: key, moves: movesKeys(client)}
+}
+
+func movesKeys(client redis.Scripter) bool {
 	universal, ok := client.(redis.UniversalClient)
-	return &Redis{client: client, key: key, moves: ok && transport.CheckClient(universal) != nil}
+	if !ok {
+		return false
+	}
+	if ring, ok := transport.Unwrap(universal).(*redis.Ring); ok && ring != nil {
+		return len(ring.Options().Addrs) != 1 || ring.Len() > 1 // Len counts only the shards that are up
+	}
+	return transport.CheckClient(universal) != nil
 }
 
 // Get returns the value; ok is false if there is none. From then on, the guard refuses smaller tokens. Get fails with [ErrStale],

@@ -53,7 +53,7 @@ func mustGet(t *testing.T, v *fence.Redis, token redlock.Token, want string) {
 
 func TestRedisRefusesAClientThatMovesKeys(t *testing.T) {
 	addr := startRedis(t)
-	ring := redis.NewRing(&redis.RingOptions{Addrs: map[string]string{"shard": addr}})
+	ring := redis.NewRing(&redis.RingOptions{Addrs: map[string]string{"one": addr, "two": startRedis(t)}})
 	defer ring.Close()
 	multi, err := redis.NewMultiDBClient(bounded(t), &redis.MultiDBOptions{Clients: []redis.MultiDBClientConfig{{Options: &redis.Options{Addr: addr}}}})
 	must(t, err)
@@ -64,6 +64,14 @@ func TestRedisRefusesAClientThatMovesKeys(t *testing.T) {
 		_, _, err := v.Get(bounded(t), 33)
 		mustBe(t, err, redlock.ErrInvalid)
 	}
+}
+
+func TestRedisAcceptsARingOfOneShard(t *testing.T) {
+	ring := redis.NewRing(&redis.RingOptions{Addrs: map[string]string{"shard": startRedis(t)}})
+	defer ring.Close()
+	v := fence.NewRedis(ring, "guarded")
+	must(t, v.Set(bounded(t), 33, "7"))
+	mustBe(t, v.Set(bounded(t), 32, "6"), fence.ErrStale)
 }
 
 func TestRedisAcceptsARepeatedOperation(t *testing.T) {
