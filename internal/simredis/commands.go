@@ -15,7 +15,7 @@ import (
 const ok = status("OK")
 
 var (
-	errNoScript   = errors.New("NOSCRIPT No matching script. Please use EVAL.")
+	errNoScript   = errors.New("NOSCRIPT No matching script")
 	errNotInteger = errors.New("ERR value is not an integer or out of range")
 	errBadExpiry  = errors.New("ERR invalid expire time in 'set' command")
 )

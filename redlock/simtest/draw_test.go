@@ -64,6 +64,8 @@ func (d *drawer) between(least, most time.Duration) time.Duration {
 
 func (d *drawer) extra() bool { return d.percent(d.extras) }
 
+func (d *drawer) rare() bool { return d.extra() && d.percent(d.extras) }
+
 func listOf(from, to int) (s change.Setup) {
 	for master := from; master < to; master++ {
 		s.Masters = append(s.Masters, strconv.Itoa(master))
@@ -124,7 +126,7 @@ func (d *drawer) drawRules() {
 func (d *drawer) addClients(n int, near bool) (numbers []int) {
 	for range n {
 		setup := d.setups[len(d.Clients)%len(d.setups)]
-		c := clientPlan{TTL: d.ttl, Trips: map[int]time.Duration{}, Starts: d.extra(), Shared: d.extra() && d.extra()}
+		c := clientPlan{TTL: d.ttl, Trips: map[int]time.Duration{}, Starts: d.extra(), Shared: d.rare()}
 		if d.extra() {
 			c.TTL = oneOf(d, second, 3*second, 10*second)
 		}
@@ -163,7 +165,7 @@ func (d *drawer) drawExtras(c *clientPlan) {
 	if d.extra() {
 		c.Clock = clockPlan{oneOf(d, 0, 5*second, -time.Hour, 24*time.Hour), oneOf(d, 0, -0.004, 0.004)}
 	}
-	c.OtherLibraries = d.extra() && d.extra()
+	c.OtherLibraries = d.rare()
 }
 
 // addCaller completes a caller with a kind and further options, and adds it. Unless it is steady, these may end its call or its lock early.
