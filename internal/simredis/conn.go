@@ -150,6 +150,10 @@ func (c *conn) deliver() {
 func (c *conn) serve(data []byte) {
 	var replies []byte
 	c.unparsed = append(c.unparsed, data...)
+	if c.unparsed[0] != '*' { // a check of the masters may try TLS
+		c.reset()
+		return
+	}
 	for words, rest := parseCommand(c.unparsed); words != nil; words, rest = parseCommand(rest) {
 		c.unparsed = rest
 		value := c.link.server.run(c, words)

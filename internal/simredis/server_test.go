@@ -3,6 +3,7 @@ package simredis
 import (
 	"fmt"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -75,4 +76,15 @@ func replies(t *testing.T, o *redis.Options) (lines []string) {
 	receive()
 	testenv.NoError(t, client.Del(ctx, "k").Err())
 	return lines
+}
+
+func TestServerClosesAConnectionThatSendsNoCommand(t *testing.T) {
+	network := NewNetwork(0)
+	defer network.Close()
+	conn, err := network.NewServer().NewLink(0).Dial(t.Context(), "", "")
+	testenv.NoError(t, err)
+	_, err = conn.Write([]byte("\x16\x03\r\n"))
+	testenv.NoError(t, err)
+	_, err = conn.Read(make([]byte, 1))
+	testenv.ErrorIs(t, err, syscall.ECONNRESET)
 }
