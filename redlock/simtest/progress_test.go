@@ -295,7 +295,11 @@ func (r *run) judgePassing(l *lock, g *grant) {
 		if !r.calm(r.now()) {
 			c.passes = 0
 		}
-		passed := c != g.call && g.call.start > c.since+r.settleTime() && !(c.Shared && g.call.Shared)
+		queued := c.since + r.settleTime()
+		if !r.undisturbed(c.since) {
+			queued += 2 * c.timeout // its first attempt may wait for a slow master
+		}
+		passed := c != g.call && g.call.start > queued && !(c.Shared && g.call.Shared)
 		if !passed || r.now()-c.lastPass < turn {
 			continue
 		}
