@@ -2,6 +2,7 @@ package redlock
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"time"
 
@@ -135,7 +136,9 @@ func (k reader) refused(w *waiter) {
 		return
 	}
 	g := &w.gate
-	g.lockedOut = w.metReaders() && (g.lockedOut || w.refusals >= maxReaderRefusals)
+	if errors.Is(w.reason, ErrHeld) || w.metReaders() { // masters that disagree on a token may name no holder
+		g.lockedOut = w.metReaders() && (g.lockedOut || w.refusals >= maxReaderRefusals)
+	}
 	if g.lockedOut && g.until == 0 {
 		g.until = w.waited() + w.settings.ttl
 	}

@@ -115,7 +115,7 @@ func (w *waiter) awaitRetry() error {
 	if w.refusal.needsOperator(false) {
 		return w.backOff(operatorPause, clock.Forever)
 	}
-	if !errors.Is(w.reason, ErrHeld) {
+	if !errors.Is(w.reason, ErrHeld) && !w.gate.lockedOut {
 		return w.backOff(min(w.refusal.rejoinsIn(), maxRejoinPause), clock.Forever)
 	}
 	err := w.awaitTurn()
