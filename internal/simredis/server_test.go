@@ -35,6 +35,7 @@ var commands = []string{
 }
 
 func TestServerRepliesAsRedisDoes(t *testing.T) {
+	testenv.RedisServer(t)
 	addr := masterstest.Start(t, masters.Config{Kind: masters.Process, N: 1, Dir: t.TempDir()})[0].Addr()
 	for _, protocol := range []int{2, 3} {
 		network := NewNetwork(1)
