@@ -69,7 +69,7 @@ func (r *run) leaveEpisode(l *lock, c *call, err error) {
 		return
 	}
 	r.check(freeLockIsGranted, e.granted, l.name, "%v has not got a free lock", c)
-	if len(c.names) == 1 {
+	if len(c.names) == 1 && !c.process.OtherLibraries { // with that option, it may wait for the end of a gap
 		const trips = 12 // a handshake, the script's text, and up to three rounds behind another batch each
 		r.judgePromptness(c, c.Call, c.start, trips*c.process.trip(), err)
 	}
