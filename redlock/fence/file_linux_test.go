@@ -20,7 +20,7 @@ const alice, bob = 12345, 12346
 // sharedFolder changes into a new folder with this mode, and returns the guarded file report in it.
 func sharedFolder(t *testing.T, mode fs.FileMode) *fence.File {
 	if os.Geteuid() != 0 {
-		t.Skip("only root can act as other users")
+		testenv.Missing(t, "only root can act as other users")
 	}
 	t.Chdir(t.TempDir())
 	must(t, os.Chmod(".", mode))
