@@ -76,7 +76,7 @@ func (r *runner) checkSkip(locks *redlock.Client, signals <-chan os.Signal) erro
 }
 
 // lacksFacts reports whether a result of CheckStuck is open because of a fault. Masters never show the age of another library's lock, or
-// of one in strict mode. So that is no fault, and must not fail each ordinary skip.
+// of one in strict mode. That is not a fault, and must not fail each ordinary skip.
 func (r *runner) lacksFacts(err error) bool {
 	stuck, judged := errors.AsType[*redlock.StuckError](err)
 	if !judged {
