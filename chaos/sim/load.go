@@ -88,7 +88,8 @@ func (r *Runner) newJobs(load Load) *jobs {
 	j := &jobs{Load: load, runner: r, idle: load.Clients, next: load.Jobs()}
 	w := r.world(chaos.Scheme{Masters: load.Masters}, plan, j.observe)
 	for _, m := range w.masters[:load.Masters] {
-		if load.Fault.Loses > 0 {
+		if load.Fault.Loses > 0 || load.Fault.Fsync > 0 {
+			m.disk.interval = load.Fault.Fsync
 			m.keepJournal()
 		}
 	}

@@ -10,7 +10,10 @@ import (
 type LoadFault struct {
 	Kind   LoadFaultKind
 	Amount time.Duration // how long it lasts, or how far a clock steps
-	Loses  time.Duration // MasterDown: the age of the oldest write that is lost
+
+	// These make MasterDown a power loss. Set at most one.
+	Fsync time.Duration // the shortest time between two fsyncs of a master that has no other writes than those of this lock
+	Loses time.Duration // for a master that other writes keep busy: the time since its last fsync
 }
 
 // LoadFaultKind says what happens to a random master, or to the holder.
@@ -73,7 +76,9 @@ func (j *jobs) inject() {
 	switch m, holder := w.masters[w.random.IntN(j.Masters)], j.holder(); {
 	case f.Kind == MasterDown:
 		m.kill()
-		if f.Loses > 0 {
+		if f.Fsync > 0 {
+			m.store.Revert(m.disk.unsyncedSince(k.now))
+		} else if f.Loses > 0 {
 			m.store.Revert(k.now - f.Loses)
 		}
 		k.after(f.Amount, nil, m.start)

@@ -19,6 +19,7 @@ type master struct {
 	upAt   time.Duration // the end of its reboots
 	boots  int           // the number of restarts; packets that were sent before the last one are lost
 	store  memory.Store
+	disk   disk
 
 	subscriptions []*subscription
 
@@ -31,7 +32,7 @@ type master struct {
 func (m *master) reset(journal bool) {
 	m.host, m.offset, m.down, m.upAt, m.boots = host{backlog: m.host.backlog[:0]}, 0, false, 0, 0
 	m.subscriptions, m.store.Publish = m.subscriptions[:0], m.publish
-	m.isolated, m.group, m.replication = false, nil, replication{}
+	m.isolated, m.group, m.replication, m.disk = false, nil, replication{}, disk{}
 	m.store.Clear()
 	m.store.Started = longAgo
 	m.store.Journal(nil)
@@ -41,7 +42,10 @@ func (m *master) reset(journal bool) {
 }
 
 func (m *master) keepJournal() {
-	m.store.Journal(func() time.Duration { return m.kernel.now })
+	m.store.Journal(func() time.Duration {
+		m.disk.write(m.kernel.now)
+		return m.kernel.now
+	})
 }
 
 // longAgo is when the masters of a new run have started.
@@ -67,7 +71,7 @@ func (m *master) start() {
 func (m *master) restart() {
 	m.disconnect()
 	m.store.Started = m.wall()
-	m.awaitReplicas()
+	m.awaitFullSync()
 }
 
 // disconnect ends all connections to the master.

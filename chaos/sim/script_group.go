@@ -47,7 +47,7 @@ func (g scriptGroup) AwaitRefusal() (string, error) {
 
 func (g scriptGroup) AwaitReplicas() (string, error) {
 	m := g.first
-	if !g.poll(replicationTick, func() bool { return m.replication.back <= g.backend.Now() }) || m.store.Len() > 0 {
+	if !g.poll(MaxFullSync, func() bool { return m.replication.back <= g.backend.Now() }) || m.store.Len() > 0 {
 		return "", fmt.Errorf("%w: the replicas do not copy an empty master", errNoEffect)
 	}
 	return "they have 0 keys", nil

@@ -18,6 +18,11 @@ const (
 
 	// replicationTick is how often a Redis server looks after its replication: a replica connects, and a master counts its replicas.
 	replicationTick = time.Second
+
+	// MinFullSync and MaxFullSync bound the time for which a restarted master has no replica. The replicas need a full copy, and since
+	// Redis 7 the master waits 5 s before it sends one (repl-diskless-sync-delay). A tick passes before that wait, and another after it.
+	MinFullSync = 5 * time.Second
+	MaxFullSync = MinFullSync + 2*replicationTick
 )
 
 // A group makes master A a [chaos.Sentinel] group. Both replicas have the same lag, and no faults.
@@ -38,6 +43,7 @@ type outage struct {
 type replication struct {
 	lost, back  time.Duration
 	refusesFrom time.Duration // with min-replicas-to-write, the master refuses writes from here until back
+	copied      time.Duration // the end of the full copy after a restart
 }
 
 // startGroup makes master A a Sentinel group, if there are settings.
@@ -81,7 +87,11 @@ func (g *group) beginOutage() {
 	o := &outage{since: k.now, replica: m.store.Clone()}
 	o.replica.Revert(k.now - g.Lag)
 	g.outage = o
-	m.replication = replication{lost: k.now, back: clock.Forever, refusesFrom: k.at(g.MaxLag + g.upTo(replicationTick))}
+	r := &m.replication
+	if refusesFrom := k.at(g.MaxLag + g.upTo(replicationTick)); r.copied <= k.now {
+		r.lost, r.refusesFrom = k.now, refusesFrom
+	}
+	r.back = clock.Forever
 	failover := g.Detection() + MinElection + g.upTo(MaxElection-MinElection)
 	k.after(failover, nil, func() {
 		if g.outage == o {
@@ -96,15 +106,18 @@ func (g *group) endOutage() {
 	now := g.world.kernel.now
 	if now-g.outage.since <= g.Detection() {
 		g.outage = nil
-		g.master().replication.back = now + g.upTo(replicationTick)
+		r := &g.master().replication
+		r.back = max(now+g.upTo(replicationTick), r.copied)
 	}
 }
 
-// awaitReplicas notes that a master has no replica yet, after a restart or a promotion.
-func (m *master) awaitReplicas() {
+// awaitFullSync notes that a master has restarted, and has no replica yet. If the Sentinels have given it up, it never gets one.
+func (m *master) awaitFullSync() {
+	now := m.kernel.now
+	m.replication = replication{lost: now, back: clock.Forever, refusesFrom: now}
 	if m.watched() && m.group.outage == nil {
-		now := m.kernel.now
-		m.replication = replication{lost: now, back: now + m.group.upTo(replicationTick), refusesFrom: now}
+		m.replication.copied = now + MinFullSync + m.group.upTo(MaxFullSync-MinFullSync)
+		m.replication.back = m.replication.copied
 	}
 }
 
@@ -114,7 +127,8 @@ func (g *group) promote() {
 	promoted := &master{name: old.name, kernel: w.kernel, group: g, store: g.outage.replica}
 	promoted.store.Started, promoted.store.Publish = longAgo, promoted.publish
 	w.masters[0], g.outage = promoted, nil
-	promoted.awaitReplicas()
+	now := w.kernel.now // the other replica needs no full copy
+	promoted.replication = replication{lost: now, back: now + g.upTo(replicationTick), refusesFrom: now}
 	w.obstruct(&promoted.host, 0) // the clients have waited for it
 	g.switchClients()
 	w.record(chaos.Event{Actor: old.name, Kind: chaos.Began, Fault: chaos.FaultDataLoss, Text: "is replaced by a replica: " + g.String()})

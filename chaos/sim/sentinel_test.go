@@ -118,3 +118,26 @@ func TestParsePlanReadsTheSettingsOfSentinel(t *testing.T) {
 		}
 	}
 }
+
+// Redis 7.0 with its default settings refuses writes for 5 to 7 s.
+func TestRestartedMasterRefusesWritesUntilItsReplicasHaveACopy(t *testing.T) {
+	for name, fault := range map[string]func(*World, *master){
+		"empty":     func(w *World, m *master) { kills.apply(w, nil, m, time.Millisecond) },
+		"with data": func(_ *World, m *master) { m.restart() },
+		"and hangs": func(w *World, m *master) { m.restart(); hangs.apply(w, nil, m, time.Second) },
+	} {
+		w := groupAt(t, chaos.Sentinel{MaxLag: 10 * time.Second})
+		m := w.masters[0]
+		fault(w, m)
+		for at, refuses := range map[time.Duration]bool{2 * time.Second: true, 4900 * time.Millisecond: true, 7100 * time.Millisecond: false} {
+			w.kernel.after(at, nil, func() {
+				if m.refusesWrites() != refuses {
+					t.Errorf("%s: after %v, the master refuses writes: %v", name, at, !refuses)
+				}
+			})
+		}
+		if w.kernel.run(time.Hour, func() bool { return w.kernel.now > 7*time.Second }); w.kernel.now <= 7*time.Second {
+			t.Errorf("%s: the run ended after %v", name, w.kernel.now)
+		}
+	}
+}
