@@ -1,7 +1,7 @@
 package chaos_test
 
-// Mutual exclusion breaks without fencing, and holds with it. The real client runs on five simulated masters, and rapid chooses the faults.
-// Run it with `make properties`.
+// Mutual exclusion holds within Redlock's assumptions. Beyond them it breaks without fencing, and holds with it. The real client runs on
+// five simulated masters, and rapid chooses the faults. Run it with `make properties`.
 
 import (
 	"flag"
@@ -16,6 +16,28 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/sim"
 	"github.com/quorumlock/quorumlock/internal/testenv"
 )
+
+// No guard helps here, so this property fails for a wrong lock. A test in chaos/mutants shows that for four of them.
+func TestExclusionHoldsWithinRedlocksAssumptions(t *testing.T) {
+	played, grants := 0, 0
+	rapid.Check(t, func(rt *rapid.T) {
+		plan := plansWithinAssumptions.Draw(rt, "plan")
+		run := sim.Run(redlock(t), plan, nil)
+		if v := run.Verdict; v.Overlaps > 0 || v.TokenFaults > 0 || v.Overdue > 0 || v.Unfinished {
+			rt.Fatal(v.Summary(), plan.Replay())
+		}
+		played++
+		for _, e := range run.History {
+			if e.Kind == chaos.Acquired {
+				grants++
+			}
+		}
+	})
+	fmt.Printf("No two holders in %d plans without a guard, and the tokens rose.\n", played)
+	if grants < 2*played {
+		t.Error("too few clients got the lock, so the plans show nothing")
+	}
+}
 
 func TestExclusionBreaksWithoutFencing(t *testing.T) {
 	plan := mustBreak(t, chaos.NoGuard)
@@ -80,6 +102,38 @@ var faults = rapid.Custom(func(t *rapid.T) sim.Injection {
 	return fault
 })
 
+// plansWithinAssumptions has what Redlock assumes: masters keep their data, no clock jumps during a lease, and a holder stops its work
+// when its lease ends. The clocks may show any time, and the network may do anything to the packets of the lock.
+var plansWithinAssumptions = rapid.Custom(func(t *rapid.T) sim.Plan {
+	return sim.Plan{
+		Scheme: "redlock", Waits: true, Fault: "any", Guard: chaos.NoGuard, Workload: chaos.Counter,
+		Clients: 3, Rounds: rapid.IntRange(1, 2).Draw(t, "rounds"),
+		Work:   rapid.SampledFrom([]time.Duration{sim.TTL / 10, sim.TTL / 2, 2 * sim.TTL}).Draw(t, "work"),
+		Seed:   rapid.Uint64Max(1000).Draw(t, "network"),
+		Faults: rapid.SliceOfN(toleratedFaults, 0, 12).Draw(t, "faults"),
+	}
+})
+
+var toleratedFaults = rapid.Custom(func(t *rapid.T) sim.Injection {
+	const start = time.Nanosecond // before the first request
+	master := rapid.SampledFrom([]string{"A", "B", "C", "D", "E"}).Draw(t, "master")
+	amount := between(sim.TTL/2, 4*sim.TTL).Draw(t, "amount")
+	step := rapid.IntRange(1, 30).Draw(t, "step")
+	fault := rapid.SampledFrom([]sim.Injection{
+		{Fault: "drop", Master: master, Amount: amount, At: start}, // a partition
+		{Fault: "clock", Master: master, Amount: 1000 * amount, At: start},
+		{Fault: "client-clock", Amount: 1000 * amount, At: start},
+		{Fault: "drop", Master: master, Amount: amount, Step: step},
+		{Fault: "late-request", Master: master, Amount: amount, Step: step},
+		{Fault: "late-reply", Master: master, Amount: amount, Step: step},
+		{Fault: "hang", Master: master, Amount: amount, Step: step},
+		{Fault: "restart", Master: master, Step: step},
+		{Fault: "crash", Step: step},
+	}).Draw(t, "kind")
+	fault.Client = rapid.SampledFrom([]string{"1", "2", "3"}).Draw(t, "client")
+	return fault
+})
+
 func between(least, most time.Duration) *rapid.Generator[time.Duration] {
 	milliseconds := rapid.Int64Range(least.Milliseconds(), most.Milliseconds())
 	return rapid.Map(milliseconds, func(n int64) time.Duration { return time.Duration(n) * time.Millisecond })
@@ -114,7 +168,7 @@ func redlock(t *testing.T) chaos.Scheme {
 	return scheme
 }
 
-// With one seed, all properties get the same plans. The command line overrides these flags.
+// With one seed, the properties that use plans get the same ones. The command line overrides these flags.
 func init() {
 	flag.Set("rapid.seed", "1")
 	flag.Set("rapid.checks", "1000")

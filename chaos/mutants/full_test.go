@@ -13,21 +13,9 @@ import (
 
 func TestFullHuntFindsNothingInTheClient(t *testing.T) { findNothing(t, build(t), 2500) }
 
-// switchOn is a further file of the search.
-const switchOn = `package simtest
-
-import (
-	"os"
-
-	"github.com/quorumlock/quorumlock/chaos/mutants/active"
-)
-
-func init() { active.Mutant = os.Getenv("MUTANT") }
-`
-
 func TestFullEachJudgeCatchesItsMutant(t *testing.T) {
 	overlay := overlayForJudges(t)
-	overlay[simtest+"/mutant_test.go"] = switchOn
+	overlay[simtest+"/mutant_test.go"] = switchOn("simtest")
 	binary, err := overlay.BuildTest(t.Context(), simtest, t.TempDir())
 	must(t, err)
 	for _, m := range mutants.ForJudges() {
