@@ -2,6 +2,7 @@ package redlock_test
 
 import (
 	"context"
+	"errors"
 	"runtime"
 	"testing"
 	"testing/synctest"
@@ -66,6 +67,9 @@ func TestDoReturnsAnErrorIfTheLockWasLost(t *testing.T) {
 				mustBe(t, err, want)
 				if own != nil {
 					mustBe(t, err, own)
+					mustHaveOutcome(t, err, nil)
+				} else {
+					mustHaveOutcome(t, err, redlock.ErrFinishedLate)
 				}
 			}
 		}
@@ -156,4 +160,60 @@ func TestDoIsGrantedAtOnceAfterABackgroundRelease(t *testing.T) {
 	}
 	must(t, client.Close())
 	c.mustBeFree()
+}
+
+// mustHaveOutcome checks that err matches no other outcome than want, which is ErrNotRun, ErrFinishedLate or nil.
+func mustHaveOutcome(t *testing.T, err, want error) {
+	t.Helper()
+	for _, outcome := range []error{redlock.ErrNotRun, redlock.ErrFinishedLate} {
+		if is := errors.Is(err, outcome); is != (outcome == want) {
+			t.Errorf("%v matches %q: %v", err, outcome, is)
+		}
+	}
+}
+
+func TestDoSaysThatTheFunctionHasNotRun(t *testing.T) {
+	for reason, prepare := range map[error]func(*memoryMasters, *redlock.Client, context.CancelFunc){
+		redlock.ErrHeld:     func(m *memoryMasters, _ *redlock.Client, _ context.CancelFunc) { m.put("lock", "rival", 0, 1, 2) },
+		redlock.ErrNoQuorum: func(m *memoryMasters, _ *redlock.Client, _ context.CancelFunc) { m.fault = on(errRequestLost, 0, 1, 2) },
+		redlock.ErrClosed:   func(_ *memoryMasters, c *redlock.Client, _ context.CancelFunc) { c.Close() },
+		context.Canceled:    func(_ *memoryMasters, _ *redlock.Client, cancel context.CancelFunc) { cancel() },
+		redlock.ErrExpired: func(m *memoryMasters, _ *redlock.Client, _ context.CancelFunc) {
+			m.before = func(request) { m.clock.Advance(100 * time.Millisecond) }
+		},
+	} {
+		m := newMemoryMasters(5)
+		client := m.client(t, redlock.WithMaxWait(0), redlock.WithDriftFactor(0.99))
+		ctx, cancel := context.WithCancel(t.Context())
+		prepare(m, client, cancel)
+		err := client.Do(ctx, "lock", mustNotRun(t))
+		mustBe(t, err, reason)
+		mustHaveOutcome(t, err, redlock.ErrNotRun)
+		cancel()
+	}
+}
+
+// The outer function may have done a part of its work, whatever has become of the inner one.
+func TestDoDoesNotTakeOverTheOutcomeOfAnotherCall(t *testing.T) {
+	m := newMemoryMasters(5)
+	client := m.client(t, redlock.WithMaxWait(0))
+	m.put("taken", "rival", 0, 1, 2)
+	notRun := client.Do(t.Context(), "taken", mustNotRun(t))
+	late := client.Do(t.Context(), "slow", func(_ context.Context, l *redlock.Lock) error { m.clock.Advance(l.Remaining()); return nil })
+	for inner, reason := range map[*error]error{&notRun: redlock.ErrHeld, &late: redlock.ErrExpired} {
+		for _, call := range []func(context.Context, string, func(context.Context, *redlock.Lock) error, ...redlock.Option) error{client.Do, client.Lead} {
+			err := call(t.Context(), "lock", func(context.Context, *redlock.Lock) error { return errors.Join(errOwn, *inner) })
+			mustBe(t, err, errOwn, reason, *inner)
+			mustHaveOutcome(t, err, nil)
+			if _, ok := errors.AsType[*redlock.QuorumError](err); ok != (reason == redlock.ErrHeld) {
+				t.Errorf("%v has a QuorumError: %v", err, ok)
+			}
+
+			group, cancel := context.WithCancelCause(t.Context()) // as errgroup does
+			cancel(*inner)
+			err = call(group, "lock", mustNotRun(t))
+			mustBe(t, err, context.Canceled, reason)
+			mustHaveOutcome(t, err, redlock.ErrNotRun)
+		}
+	}
 }

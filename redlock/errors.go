@@ -40,6 +40,38 @@ var (
 	ErrUnfit error = alsoInvalid("masters that must not be used")
 )
 
+// The errors of [Client.Do] and [Client.Lead] also say what has become of the function. They describe only the function of that call: if it
+// returns the error of an inner Do, the outer error does not take these two over.
+var (
+	// ErrNotRun: the call did not get the lock, and has never called the function. Another call cannot do the work twice.
+	ErrNotRun = errors.New("the function has not run")
+
+	// ErrFinishedLate: the function has returned nil, but the lock had ended before. The work is done, so do not repeat it.
+	ErrFinishedLate = errors.New("the function has finished, but after the lock had ended")
+)
+
+// A notRunError has the text of the reason, which names the acquisition.
+type notRunError struct{ error }
+
+func (e notRunError) Unwrap() []error { return []error{e.error, ErrNotRun} }
+
+// withoutOutcome returns an error that matches all that err does, except for ErrNotRun and ErrFinishedLate. These come from another call,
+// through the function's result or through the cause of a context. Most errors are returned as they are.
+func withoutOutcome(err error) error {
+	if errors.Is(err, ErrNotRun) || errors.Is(err, ErrFinishedLate) {
+		return &otherCallError{err}
+	}
+	return err
+}
+
+// An otherCallError has no Unwrap, because errors.Is would look past it.
+type otherCallError struct{ error }
+
+func (e *otherCallError) As(target any) bool { return errors.As(e.error, target) }
+func (e *otherCallError) Is(target error) bool {
+	return target != ErrNotRun && target != ErrFinishedLate && errors.Is(e.error, target)
+}
+
 type alsoInvalid string
 
 func (e alsoInvalid) Error() string        { return string(e) }

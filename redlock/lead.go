@@ -24,34 +24,29 @@ import (
 //
 // While Lead waits, it returns an error if ctx ends, or if the client is closed. It outlasts the faults that an operator can mend, such as a
 // wrong password. Each failed attempt goes to [Trace].Refused. Without that callback, Lead logs a warning to [slog.Default], once a minute.
-// A key that does not expire goes to [Trace].Stuck.
+// A key that does not expire goes to [Trace].Stuck. The error matches [ErrNotRun] if f has not run in any term.
 //
 // A leader that is paused for longer than its lease cannot know that it has a successor. Send the token with each operation, as
 // "What is not guaranteed" in the package documentation explains.
 func (c *Client) Lead(ctx context.Context, name string, f func(ctx context.Context, l *Lock) error, opts ...Option) error {
 	opts = append([]Option{WithAutoExtend(NoLimit), WithMaxWait(clock.Forever), outlastFaults, ignoreAge}, opts...)
-	var unreported error // of the last term
-	term := f
-	if f != nil {
-		term = func(ctx context.Context, l *Lock) error {
-			unreported = nil
-			return f(ctx, l)
-		}
-	}
 	s, err := c.settingsFor(ctx, name, opts)
 	if err != nil {
-		return err
+		return notRunError{err}
 	}
 	if s.shared {
-		return invalid("lead %q: a shared lock would make every caller a leader", name)
+		return notRunError{invalid("lead %q: a shared lock would make every caller a leader", name)}
 	}
 	if s.trace.Refused == nil {
 		opts = append(opts, WithTrace(JoinTraces(s.trace, logFaults(s.clock))))
 	}
-	for {
-		err, lost := c.do(ctx, name, term, opts)
+	var unreported error // of the last term
+	for first := true; ; first = false {
+		ran, err, lost := c.do(ctx, name, f, opts)
 		switch {
-		case lost == nil && unreported != nil:
+		case !ran && first:
+			return notRunError{err}
+		case !ran && unreported != nil:
 			return fmt.Errorf("%w; last term: %w", err, unreported)
 		case lost == nil:
 			return err

@@ -96,7 +96,20 @@ func TestLeadEndsWithItsContext(t *testing.T) {
 	go func() { ended <- client.Lead(ctx, "lock", mustNotRun(t)) }()
 	m.awaitPauses(t, 1)
 	cancel()
-	mustBe(t, <-ended, context.Canceled, redlock.ErrHeld)
+	mustBe(t, <-ended, context.Canceled, redlock.ErrHeld, redlock.ErrNotRun)
+}
+
+func TestLeadDoesNotSayNotRunAfterATerm(t *testing.T) {
+	for _, own := range []error{nil, errOwn} {
+		m := newMemoryMasters(1)
+		err := m.client(t).Lead(t.Context(), "lock", func(context.Context, *redlock.Lock) error {
+			m.put("lock", "rival", 0)
+			m.clock.Advance(redlock.DefaultTTL / 2)
+			return own
+		}, redlock.WithMaxWait(0))
+		mustBe(t, err, redlock.ErrHeld)
+		mustHaveOutcome(t, err, nil)
+	}
 }
 
 func TestLeadReportsTheErrorOfALeaderThatLostItsLock(t *testing.T) {

@@ -112,6 +112,8 @@ func (r *run) do(c *call) {
 		r.work(c, heldLock(l, r.finish(c, nil, l)))
 		return nil
 	}, r.options(c)...)
+	r.check(lossIsSignaled, errors.Is(err, redlock.ErrNotRun) == !ran && errors.Is(err, redlock.ErrFinishedLate) == (ran && err != nil),
+		c.names[0], "%v returns %v; its function has run: %v", c, err, ran)
 	r.afterRelease(c, ran, err)
 }
 
