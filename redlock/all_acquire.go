@@ -24,9 +24,8 @@ var errEarlierName = errors.New("an earlier name of AcquireAll was refused")
 type setAcquisition struct {
 	core     *core
 	settings *settings
-	waiting  *lockContext    // ends with the caller's context, or with a kept lock
-	parent   context.Context // carries the kept locks
-	kept     Locks
+	waiting  *lockContext // ends with the caller's context, or with a kept lock
+	kept     []*Lock
 	granted  []*Lock // those of kept that are not further handles of an outer lock
 	missing  []part  // the names after those of kept
 	credit   int     // how many attempts may still be wasted
@@ -44,7 +43,8 @@ type part struct {
 
 // acquireSet acquires the locks with these sorted names.
 func (c *Client) acquireSet(ctx context.Context, names []string, s *settings) (all *Locks, err error) {
-	set := &setAcquisition{core: c.core, settings: s, parent: context.WithoutCancel(ctx), credit: creditPerName * len(names)}
+	parent := context.WithoutCancel(ctx)
+	set := &setAcquisition{core: c.core, settings: s, credit: creditPerName * len(names)}
 	set.waiting = newLockContext(ctx, func() error { return nil })
 	defer set.waiting.cancel(nil)
 	defer func() { // even if a callback panics
@@ -53,7 +53,7 @@ func (c *Client) acquireSet(ctx context.Context, names []string, s *settings) (a
 		}
 	}()
 	for _, name := range names {
-		a := acquisition{client: c, ctx: set.waiting, parent: set.parent, name: name, settings: s, queued: true}
+		a := acquisition{client: c, ctx: set.waiting, parent: parent, name: name, settings: s, queued: true}
 		l, err := a.reenter()
 		if err != nil {
 			return nil, err
@@ -62,8 +62,8 @@ func (c *Client) acquireSet(ctx context.Context, names []string, s *settings) (a
 	}
 	for len(set.missing) > 0 {
 		err := set.advance()
-		if lost := set.kept.Err(); lost != nil && (err == nil || ctx.Err() == nil) {
-			name := names[min(len(set.kept.locks), len(names)-1)]
+		if lost := firstError(set.kept); lost != nil && (err == nil || ctx.Err() == nil) {
+			name := names[min(len(set.kept), len(names)-1)]
 			return nil, fmt.Errorf("redlock: acquire %q and others: lost while waiting: %w", name, lost)
 		}
 		if err != nil {
@@ -75,9 +75,7 @@ func (c *Client) acquireSet(ctx context.Context, names []string, s *settings) (a
 			return nil, err
 		}
 	}
-	all = &Locks{locks: set.kept.locks}
-	all.bind(set.parent)
-	return all, nil
+	return newLocks(parent, set.kept), nil
 }
 
 // advance keeps at least one more lock, or fails.
@@ -93,7 +91,7 @@ func (set *setAcquisition) advance() error {
 
 // tryMany makes one attempt for each of the first missing names, until one is refused. It reports whether it has kept all of them.
 func (set *setAcquisition) tryMany(parts []part) bool {
-	before, tried, firstRefused := len(set.kept.locks), 0, len(parts)
+	before, tried, firstRefused := len(set.kept), 0, len(parts)
 	limit := func(int) int { return set.core.overlapLimit(set.settings, set.settings.masterTimeout) }
 	overlapCalls(len(parts), limit, func(i int, yield func()) {
 		if i > firstRefused {
@@ -110,7 +108,7 @@ func (set *setAcquisition) tryMany(parts []part) bool {
 		parts[i].try(call, func() { firstRefused = min(firstRefused, i) })
 		set.keep()
 	})
-	kept := len(set.kept.locks) - before
+	kept := len(set.kept) - before
 	if kept >= len(parts) {
 		return true
 	}
@@ -125,17 +123,15 @@ func (set *setAcquisition) tryMany(parts []part) bool {
 	return false
 }
 
-// keep keeps the locks before the first name that has none. The context of each carries those before it.
+// keep keeps the locks before the first name that has none.
 func (set *setAcquisition) keep() {
 	for len(set.missing) > 0 && set.missing[0].lock != nil {
 		p := &set.missing[0]
-		set.kept.locks, set.missing = append(set.kept.locks, p.lock), set.missing[1:]
+		set.kept, set.missing = append(set.kept, p.lock), set.missing[1:]
 		if !p.reentered {
 			set.granted = append(set.granted, p.lock)
 		}
 		set.credit += creditPerName
-		p.lock.parent = set.parent
-		set.parent = withGrant(set.parent, p.lock.grant)
 		p.lock.attach(set.waiting)
 		if p.done != nil {
 			p.done(p.lock.Token(), nil)
@@ -145,7 +141,7 @@ func (set *setAcquisition) keep() {
 
 // abandon gives all locks back, and ends the traces of the missing names. err is nil after a panic.
 func (set *setAcquisition) abandon(ctx context.Context, err error) {
-	locks := set.kept.locks
+	locks := set.kept
 	for _, p := range set.missing {
 		if p.lock != nil {
 			locks = append(locks, p.lock)

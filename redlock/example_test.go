@@ -101,7 +101,7 @@ func ExampleClient_AcquireAll() {
 	}
 	defer accounts.Release(ctx)
 
-	// Work under accounts.Context(). Each account has its own token: accounts.Lock("account:17").Token().
+	// Work under accounts.Context(). Guard each account with the token of its own lock: accounts.Lock("account:17").Token().
 	fmt.Println(locks.Held("account:1138"), locks.Held("account:17"))
 	// Output: true true
 }

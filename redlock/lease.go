@@ -54,6 +54,15 @@ func (s *lease) until() time.Time {
 	return s.start.Wall.Add(s.settings.validity(s.ttl))
 }
 
+// endsAt returns the end of the lease on both clocks.
+func (s *lease) endsAt() clock.Reading {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.endsAtLocked()
+}
+
+func (s *lease) endsAtLocked() clock.Reading { return s.start.Add(s.settings.validity(s.ttl)) }
+
 // err returns nil while the lease is valid. It reads the clock, because the timer may be late. It calls no trace, because its caller may
 // hold a mutex that the trace needs: the timer does that.
 func (s *lease) err() error {
@@ -74,7 +83,13 @@ func (s *lease) prolong(start clock.Reading, ttl time.Duration) bool {
 		return false
 	}
 	if s.settings.validity(ttl)+start.Since(s.start) > s.settings.validity(s.ttl) { // false if a later extension was faster
+		old := s.endsAtLocked()
 		s.start, s.ttl = start, ttl
+		if old.Since(s.endsAtLocked()) > 0 { // after a step of the wall clock, the new end is later on only one of the clocks
+			for _, ctx := range s.contexts {
+				ctx.shortenings.Add(1)
+			}
+		}
 	}
 	s.extendError = nil
 	return true
