@@ -57,7 +57,33 @@ func newInterpreter() *interpreter {
 			return 1
 		},
 	}))
+	in.rememberMatches()
 	return in
+}
+
+// rememberMatches makes string.match reuse its results. The library compiles the pattern for each call, and all masters parse the same texts.
+func (in *interpreter) rememberMatches() {
+	const limit = 10000
+	library := in.GetGlobal("string").(*lua.LTable)
+	match := library.RawGetString("match").(*lua.LFunction).GFunction
+	known := map[[3]lua.LValue][]lua.LValue{}
+	library.RawSetString("match", in.NewFunction(func(*lua.LState) int {
+		arguments := [3]lua.LValue{in.Get(1), in.Get(2), in.Get(3)}
+		results, found := known[arguments]
+		for _, result := range results {
+			in.Push(result)
+		}
+		if !found {
+			for i := -match(in.LState); i < 0; i++ {
+				results = append(results, in.Get(i))
+			}
+			if len(known) == limit {
+				clear(known)
+			}
+			known[arguments] = results
+		}
+		return len(results)
+	}))
 }
 
 func (in *interpreter) run(s *Server, script *script, keys, args []string) any {
