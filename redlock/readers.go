@@ -71,7 +71,7 @@ func (k reader) adjustRetry(c contest, failed *attempt, next retry) retry {
 		next.wanted = c.splits < maxSplits && !c.overdue()
 		next.jitter = max(c.pause(1), minMasterTimeout) << c.splits
 	}
-	return k.several.adjustRetry(c, failed, next)
+	return k.ordinary.adjustRetry(c, failed, next)
 }
 
 func (reader) adjustRound(r *round) {

@@ -48,14 +48,6 @@ func (at place) after(err error) place {
 	return at
 }
 
-// adjustRetry prefers the list of waiting clients, which has an order. With several holders, a contest may never settle.
-func (several) adjustRetry(c contest, _ *attempt, next retry) retry {
-	if c.queued && c.timeLeft() > 0 {
-		next.wanted = false
-	}
-	return next
-}
-
 // repairsAtOnce is true because a stray key would mislead the next clients.
 func (several) repairsAtOnce() bool { return true }
 
