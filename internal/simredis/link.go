@@ -24,6 +24,7 @@ type Link struct {
 	healed    chan struct{} // closed and replaced when a fault ends
 	requests  map[string]int
 	scripts   int
+	lastDial  time.Time
 	lastWrite time.Time
 	lastReply time.Time
 }
@@ -81,7 +82,7 @@ func (l *Link) connect() (net.Conn, error) {
 		return nil, errRefused
 	}
 	c := &conn{link: l, readable: make(chan struct{}, 1)}
-	l.server.conns = append(l.server.conns, c)
+	l.server.conns, l.lastDial = append(l.server.conns, c), time.Now()
 	return c, nil
 }
 
@@ -120,13 +121,14 @@ func (l *Link) Drop() {
 // Traffic is what has crossed a link.
 type Traffic struct {
 	Scripts   int       // that the server has run
+	LastDial  time.Time // that has succeeded
 	LastWrite time.Time // of the client
 	LastReply time.Time // that has reached the client
 }
 
 func (l *Link) Traffic() Traffic {
 	defer l.server.lock()()
-	return Traffic{l.scripts, l.lastWrite, l.lastReply}
+	return Traffic{l.scripts, l.lastDial, l.lastWrite, l.lastReply}
 }
 
 // Requests returns how many scripts and reads have named a key.

@@ -60,7 +60,7 @@ func (r *run) leaveEpisode(l *lock, c *call, err error) {
 	e := &l.episode
 	interrupted := errors.Is(err, context.DeadlineExceeded) || errors.Is(err, context.Canceled) || c.process.running.Err() != nil
 	e.granted = e.granted || err == nil
-	e.gaveUp = e.gaveUp || err != nil && (interrupted || c.MaxWait > 0 || len(c.names) > 1 || r.stepsClientClock())
+	e.gaveUp = e.gaveUp || err != nil && (interrupted || c.MaxWait > 0 || len(c.names) > 1 || r.stepsClientClock() || r.lateByHandshake(c))
 	if len(l.asking) > 0 || !e.free || e.gaveUp || !r.calm(e.start) {
 		return
 	}
@@ -73,6 +73,17 @@ func (r *run) leaveEpisode(l *lock, c *call, err error) {
 		const trips = 12 // a handshake, the script's text, and up to three rounds behind another batch each
 		r.judgePromptness(c, c.Call, c.start, trips*c.process.trip(), err)
 	}
+}
+
+// lateByHandshake reports whether a call has needed a new connection, which is so distant that the answer takes longer than the timeout.
+func (r *run) lateByHandshake(c *call) bool {
+	const trips = 4 // to dial, for two steps of go-redis, and for the request
+	for master, link := range c.process.links {
+		if link.Traffic().LastDial.Sub(r.start) >= c.start && trips*c.process.Trips[master] > c.timeout {
+			return true
+		}
+	}
+	return false
 }
 
 // promptBound returns how long an extension or a release may take if a quorum of sound masters has the key. Otherwise it returns never.

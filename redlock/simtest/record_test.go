@@ -252,8 +252,17 @@ func ownerOf(value string) string { return use(redlock.OwnerOf)(transport.Unsuff
 // keyOf returns how long a master keeps a key for an owner, or 0.
 func (r *run) keyOf(master int, key, owner string) time.Duration {
 	text, life := r.masters[master].Get(key)
-	if strings.Contains(text, owner) && slices.ContainsFunc(holdersIn(text), func(value string) bool { return ownerOf(value) == owner }) {
+	if !strings.Contains(text, owner) {
+		return 0
+	}
+	list, shared := transport.ParseReaders(text)
+	if !shared && ownerOf(text) == owner {
 		return life
+	}
+	for _, entry := range list.Entries { // the key ends with the first one
+		if ownerOf(entry.Value) == owner {
+			return max(life-list.Entries[0].End.Sub(entry.End), 0)
+		}
 	}
 	return 0
 }
