@@ -7,6 +7,9 @@
 // Each method takes effect before it returns, so a test does not need to sleep. Leases also end by themselves: in real time, or in the
 // time of a [testing/synctest] bubble if New is called inside it.
 //
+// Those methods end the holder's context, so the code under test sends nothing more. They cannot show whether a resource refuses a request
+// that is already on its way. [Explore] does that: it finds a missing or misplaced guard in your own code.
+//
 // The masters are not Redis servers. So Check returns an error that matches redlock.ErrInvalid, and strict mode is not supported.
 package redlocktest
 
@@ -56,6 +59,17 @@ func New(t testing.TB, opts ...redlock.Option) *Locks {
 // NewClient returns the client of another process, and closes it when the test ends. It has the options of [New], followed by opts.
 func (l *Locks) NewClient(opts ...redlock.Option) *redlock.Client {
 	l.t.Helper()
+	client := l.connect(opts...)
+	l.t.Cleanup(func() { client.Close() })
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.clients = append(l.clients, testhook.Watch(client))
+	return client
+}
+
+// connect returns a client that the caller must close.
+func (l *Locks) connect(opts ...redlock.Option) *redlock.Client {
+	l.t.Helper()
 	var masters []transport.Master
 	for _, m := range l.masters {
 		masters = append(masters, m)
@@ -64,10 +78,6 @@ func (l *Locks) NewClient(opts ...redlock.Option) *redlock.Client {
 	if err != nil {
 		l.t.Fatalf("redlocktest: %v", err)
 	}
-	l.t.Cleanup(func() { client.Close() })
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.clients = append(l.clients, testhook.Watch(client))
 	return client
 }
 

@@ -1,0 +1,43 @@
+// Package verdict runs a function that may fail a test, and returns what it has reported.
+package verdict
+
+import (
+	"fmt"
+	"runtime"
+	"testing"
+)
+
+// A Report has the messages of a function, by the method that it has called.
+type Report struct{ Errors, Fatal, Log string }
+
+// Of runs f with a test that only records Errorf, Fatalf and Logf.
+func Of(t testing.TB, f func(t testing.TB)) Report {
+	r := &recorder{TB: t}
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		f(r)
+	}()
+	<-done
+	return r.report
+}
+
+func (r Report) String() string { return r.Log + r.Errors + r.Fatal }
+
+type recorder struct {
+	testing.TB
+	report Report
+}
+
+func (r *recorder) Logf(format string, args ...any) {
+	r.report.Log += fmt.Sprintf(format+"\n", args...)
+}
+
+func (r *recorder) Errorf(format string, args ...any) {
+	r.report.Errors += fmt.Sprintf(format+"\n", args...)
+}
+
+func (r *recorder) Fatalf(format string, args ...any) {
+	r.report.Fatal = fmt.Sprintf(format+"\n", args...)
+	runtime.Goexit()
+}

@@ -1,0 +1,68 @@
+package redlocktest
+
+import (
+	"context"
+	"testing"
+
+	"github.com/quorumlock/quorumlock/clock"
+	"github.com/quorumlock/quorumlock/redlock"
+)
+
+// A Scenario has two calls of the code under test, and the data on which they work.
+type Scenario struct {
+	// A and B build the code under test from the parts of p, call it once, and return its error. They run in goroutines of their own, once
+	// for each schedule. ctx ends with the schedule. If B is nil, A takes its place. Calls with different effects show more.
+	A, B func(ctx context.Context, p *Process) error
+
+	// Reset restores the data before each schedule. It need not reset the tokens, because they grow from one schedule to the next.
+	Reset func() error
+
+	// State returns a copy of the data that the calls change, without tokens, times and generated IDs. Explore compares the results with
+	// [reflect.DeepEqual]. It also calls State between the steps of a call, to find resources that are not wrapped.
+	State func() (any, error)
+
+	// Check, if it is set, judges each schedule in place of the serial orders. It gets the errors of A and B, and returns an error if the
+	// data is wrong. Use it if a call may leave its work half done, or has several critical sections.
+	Check func(a, b error) error
+
+	// Replay is the name of a schedule from a report. Explore plays it first, and plays no other if it is still broken.
+	Replay string
+}
+
+// Explore finds a missing or misplaced guard. It plays two calls against each other, on the real resources of the test and on masters in
+// memory. The options are those of [redlock.New].
+//
+// In a schedule, one call runs up to one of its steps, see [Process]. That step meets one of three faults:
+//
+//   - pause: the process stops until its leases have ended. The step is past every check of the context, so it still arrives.
+//   - late: the process gets a timeout, and goes on. The request arrives anyway.
+//   - unnoticed: the masters lose the keys, as after a jump of their clocks. The process still considers its locks valid.
+//
+// The other call takes some steps before that step arrives. Then both run to their end. Explore plays each fault at each step, against each
+// number of steps of the other call. It also plays these schedules without a fault, under the name overlap.
+//
+// After a schedule, the state must be one that the calls also leave if they run one after the other. A call that has returned nil must
+// count. A call that has failed may count or not, but must not be half done. Otherwise Explore fails the test with the shortest story.
+//
+// Explore also fails the test if it sees no lock, no step or no change. It logs its warnings, and how many schedules it has played and
+// skipped. Only a fault ends a lease, whatever the TTL is, and a minimum hold ends with its release. So a slow machine cannot fail a test.
+func Explore(t testing.TB, s Scenario, opts ...redlock.Option) {
+	t.Helper()
+	if s.A == nil || s.Reset == nil || s.State == nil {
+		t.Fatalf("redlocktest: a Scenario needs A, Reset and State")
+	}
+	opts = append(opts[:len(opts):len(opts)], redlock.WithClock(clock.Runtime()))
+	e := &explorer{Scenario: s, locks: New(t, opts...), knownWaits: map[wait]bool{}}
+	story, err := e.explore()
+	for _, warning := range e.warnings {
+		t.Logf("redlocktest: warning: %s", warning)
+	}
+	switch {
+	case err != nil:
+		t.Fatalf("redlocktest: %v", err)
+	case story != "":
+		t.Errorf("redlocktest: %s", story)
+	default:
+		t.Logf("redlocktest: no schedule is broken: %s", e.counts())
+	}
+}

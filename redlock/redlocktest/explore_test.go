@@ -1,0 +1,390 @@
+package redlocktest_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"regexp"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/quorumlock/quorumlock/internal/verdict"
+	"github.com/quorumlock/quorumlock/redlock"
+	"github.com/quorumlock/quorumlock/redlock/fence"
+	"github.com/quorumlock/quorumlock/redlock/redlocktest"
+)
+
+// A store has numbers by key. It checks each token but noToken.
+type store struct {
+	mu     sync.Mutex
+	values map[string]int
+	marks  map[string]redlock.Token // Reset keeps them
+}
+
+const noToken = 0
+
+func (s *store) do(key string, token redlock.Token, operation func()) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if token != noToken {
+		if token < s.marks[key] {
+			return fence.ErrStale
+		}
+		s.marks[key] = token
+	}
+	operation()
+	return nil
+}
+
+// A service is the code under test. It adds n.
+type service struct {
+	*redlocktest.Process
+	store *store
+	n     int
+}
+
+type section func(ctx context.Context, s service) error
+
+func (s service) get(ctx context.Context, key string, token redlock.Token) (int, error) {
+	var value int
+	err := s.Step(ctx, "GET "+key, func(context.Context) error { return s.store.do(key, token, func() { value = s.store.values[key] }) })
+	if err != nil {
+		return 0, err
+	}
+	return value, nil
+}
+
+func (s service) set(ctx context.Context, key string, token redlock.Token, value int) error {
+	return s.Step(ctx, fmt.Sprint("SET ", key, " ", value), func(context.Context) error {
+		return s.store.do(key, token, func() { s.store.values[key] = value })
+	})
+}
+
+func (s service) add(ctx context.Context, key string, read, write redlock.Token) error {
+	value, err := s.get(ctx, key, read)
+	if err != nil {
+		return err
+	}
+	return s.set(ctx, key, write, value+s.n)
+}
+
+func guarded(opts ...redlock.Option) section {
+	return func(ctx context.Context, s service) error {
+		return s.Client.Do(ctx, "x", func(ctx context.Context, l *redlock.Lock) error { return s.add(ctx, "x", l.Token(), l.Token()) }, opts...)
+	}
+}
+
+func locked(f func(ctx context.Context, s service, token redlock.Token) error) section {
+	return func(ctx context.Context, s service) error {
+		return s.Client.Do(ctx, "x", func(ctx context.Context, l *redlock.Lock) error { return f(ctx, s, l.Token()) })
+	}
+}
+
+var unguarded = locked(func(ctx context.Context, s service, _ redlock.Token) error { return s.add(ctx, "x", noToken, noToken) })
+
+func scenario(a, b section) (redlocktest.Scenario, *store) {
+	data := &store{marks: map[string]redlock.Token{}}
+	return redlocktest.Scenario{
+		A:     func(ctx context.Context, p *redlocktest.Process) error { return a(ctx, service{p, data, 1}) },
+		B:     func(ctx context.Context, p *redlocktest.Process) error { return b(ctx, service{p, data, 2}) },
+		Reset: func() error { return data.do("", noToken, func() { data.values = map[string]int{"x": 100, "y": 100} }) },
+		State: func() (state any, err error) {
+			err = data.do("", noToken, func() { state = maps.Clone(data.values) })
+			return state, err
+		},
+	}, data
+}
+
+func explore(t *testing.T, s redlocktest.Scenario, opts ...redlock.Option) verdict.Report {
+	return verdict.Of(t, func(t testing.TB) { redlocktest.Explore(t, s, opts...) })
+}
+
+func wantPass(t *testing.T, r verdict.Report) {
+	t.Helper()
+	if r.Errors != "" || r.Fatal != "" || !strings.HasPrefix(r.Log, "redlocktest: no schedule is broken") {
+		t.Errorf("want a pass without a warning, got:\n%v", r)
+	}
+}
+
+func wantText(t *testing.T, text string, patterns ...string) {
+	t.Helper()
+	for _, pattern := range patterns {
+		if !regexp.MustCompile(pattern).MatchString(text) {
+			t.Errorf("want %q in:\n%s", pattern, text)
+		}
+	}
+}
+
+// together sets x and y to the same value, in two goroutines. It passes its token for y only if both is set.
+func together(both bool) section {
+	return locked(func(ctx context.Context, s service, token redlock.Token) error {
+		var g errgroup.Group
+		g.Go(func() error { return s.set(ctx, "x", token, s.n) })
+		g.Go(func() error { return s.set(ctx, "y", map[bool]redlock.Token{true: token}[both], s.n) })
+		return g.Wait()
+	})
+}
+
+func TestExplorePassesRightCode(t *testing.T) {
+	for name, call := range map[string]section{
+		"a guard on the read and the write": guarded(),
+		"a minimum hold":                    guarded(redlock.WithMinHold(time.Hour)),
+		"a maximum wait":                    guarded(redlock.WithMaxWait(time.Hour)),
+		"a release in the background":       guarded(redlock.WithBackgroundRelease(), redlock.WithAutoExtend(time.Minute)),
+		"slots and a guard":                 guarded(redlock.WithSlots(2)),
+		"goroutines":                        together(true),
+		"work that outlasts its TTL": func(ctx context.Context, s service) error {
+			return s.Client.Do(ctx, "x", func(ctx context.Context, l *redlock.Lock) error {
+				time.Sleep(redlock.MinTTL)
+				return s.add(ctx, "x", l.Token(), l.Token())
+			}, redlock.WithTTL(redlock.MinTTL))
+		},
+		"a retry after a refusal": func(ctx context.Context, s service) error {
+			for {
+				if err := guarded()(ctx, s); !errors.Is(err, fence.ErrStale) {
+					return err
+				}
+			}
+		},
+		"a nested call": locked(func(ctx context.Context, s service, _ redlock.Token) error {
+			return guarded(redlock.WithReentrant())(ctx, s)
+		}),
+		"a job that skips a taken lock and never releases": func(ctx context.Context, s service) error {
+			l, err := s.Client.TryAcquire(ctx, "x")
+			if errors.Is(err, redlock.ErrHeld) {
+				return nil
+			}
+			return s.add(l.Context(), "x", l.Token(), l.Token())
+		},
+		"polling for the lock": func(ctx context.Context, s service) error {
+			for {
+				if l, err := s.Client.TryAcquire(ctx, "x"); err == nil {
+					defer l.Release(ctx)
+					return s.add(l.Context(), "x", l.Token(), l.Token())
+				}
+			}
+		},
+		"AcquireAll": func(ctx context.Context, s service) error {
+			all, err := s.Client.AcquireAll(ctx, []string{"x", fmt.Sprint(s.n)})
+			if err != nil {
+				return err
+			}
+			defer all.Release(ctx)
+			return s.add(all.Context(), "x", all.Lock("x").Token(), all.Lock("x").Token())
+		},
+		"a call that fails after the other": locked(func(ctx context.Context, s service, token redlock.Token) error {
+			if value, err := s.get(ctx, "x", token); err != nil || value != 100 {
+				return errors.Join(err, errors.New("sold out"))
+			}
+			return s.set(ctx, "x", token, s.n)
+		}),
+	} {
+		t.Run(name, func(t *testing.T) {
+			s, _ := scenario(call, call)
+			wantPass(t, explore(t, s))
+		})
+	}
+}
+
+func TestExploreFindsWrongCode(t *testing.T) {
+	for _, c := range []struct {
+		name, fault string
+		call        section
+	}{
+		{"no guard", "pause", unguarded},
+		{"a guard only on the write", "unnoticed", locked(func(ctx context.Context, s service, token redlock.Token) error {
+			return s.add(ctx, "x", noToken, token)
+		})},
+		{"a guard only on the read", "pause", locked(func(ctx context.Context, s service, token redlock.Token) error {
+			return s.add(ctx, "x", token, noToken)
+		})},
+		{"an ignored refusal", "unnoticed", locked(func(ctx context.Context, s service, token redlock.Token) error {
+			if err := s.add(ctx, "x", token, token); !errors.Is(err, fence.ErrStale) {
+				return err
+			}
+			return nil
+		})},
+		{"a retry after a timeout", "late", locked(func(ctx context.Context, s service, token redlock.Token) error {
+			if err := s.add(ctx, "x", token, token); !errors.Is(err, context.DeadlineExceeded) {
+				return err
+			}
+			return s.add(ctx, "x", token, token)
+		})},
+		{"readers that write", "overlap", guarded(redlock.WithShared())},
+		{"a goroutine without the token", "pause", together(false)},
+		{"a read before the lock", "overlap", func(ctx context.Context, s service) error {
+			value, _ := s.get(ctx, "x", noToken)
+			return s.Client.Do(ctx, "x", func(ctx context.Context, l *redlock.Lock) error { return s.set(ctx, "x", l.Token(), value+s.n) })
+		}},
+		{"work without the lock if it is taken", "overlap", func(ctx context.Context, s service) error {
+			if err := guarded(redlock.WithMaxWait(time.Hour))(ctx, s); !errors.Is(err, redlock.ErrHeld) {
+				return err
+			}
+			return s.add(ctx, "x", noToken, noToken)
+		}},
+		{"a write after the end of the call", "overlap", locked(func(ctx context.Context, s service, token redlock.Token) error {
+			value, err := s.get(ctx, "x", token)
+			if err == nil {
+				go s.set(context.WithoutCancel(ctx), "x", token, value+s.n)
+			}
+			return err
+		})},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			s, _ := scenario(c.call, c.call)
+			wantText(t, explore(t, s).Errors, `Replay: "`+c.fault)
+		})
+	}
+}
+
+func TestExploreTellsTheShortestStoryAndReplaysIt(t *testing.T) {
+	s, _ := scenario(unguarded, unguarded)
+	const story = `
+A acquires "x" -> token1   (lines)
+A GET x   (lines)
+A is PAUSED as it sends its next step, and its lease ends
+    B acquires "x" -> token2   (lines)
+    B GET x   (lines)
+    B SET x 102   (lines)
+    B returns nil
+A wakes up; its step is past every check of the context
+A SET x 101   (lines)
+A returns an error: `
+	lines := regexp.MustCompile(`explore_test.go:\d+( < explore_test.go:\d+)*`)
+	wantText(t, lines.ReplaceAllString(explore(t, s).Errors, "lines"), regexp.QuoteMeta(story), `The state is map\[x:101 y:100\]`, `"pause-A3-B3"`)
+
+	s.Replay = "pause-A3-B3"
+	wantText(t, lines.ReplaceAllString(explore(t, s).Errors, "lines"), regexp.QuoteMeta(story), `\(1 played`)
+
+	s.Replay = "pause-A2-B1"
+	r := explore(t, s)
+	wantText(t, r.Log, "Remove Scenario.Replay")
+	wantText(t, r.Errors, `"pause-A3-B3"`)
+}
+
+func TestExploreJudgesWhatACallObserves(t *testing.T) {
+	move := locked(func(ctx context.Context, s service, token redlock.Token) error {
+		return s.Step(ctx, "MOVE", func(context.Context) error {
+			return s.store.do("x", token, func() { s.store.values["x"]--; s.store.values["y"]++ })
+		})
+	})
+	sum := func(guard bool) section {
+		return func(ctx context.Context, s service) error {
+			return s.Client.Do(ctx, "x", func(ctx context.Context, l *redlock.Lock) error {
+				x, err1 := s.get(ctx, "x", l.Token())
+				y, err2 := s.get(ctx, "y", noToken)
+				if s.Observe(x + y); guard && err2 == nil {
+					_, err2 = s.get(ctx, "x", l.Token())
+				}
+				return errors.Join(err1, err2)
+			}, redlock.WithShared())
+		}
+	}
+	s, _ := scenario(move, sum(true))
+	wantPass(t, explore(t, s))
+	s, _ = scenario(move, sum(false))
+	wantText(t, explore(t, s).Errors, `B observes \[201\]`)
+}
+
+func TestExploreLetsCheckAllowHalfDoneWork(t *testing.T) {
+	both := locked(func(ctx context.Context, s service, token redlock.Token) error {
+		if err := s.add(ctx, "x", token, token); err != nil {
+			return err
+		}
+		return s.add(ctx, "y", token, token)
+	})
+	s, data := scenario(both, both)
+	wantText(t, explore(t, s).Errors, "must not be half done")
+
+	s.Check = func(a, b error) error {
+		if y := data.values["y"]; a == nil && y%2 == 0 || b == nil && y < 102 {
+			return fmt.Errorf("y is %d", y)
+		}
+		return nil
+	}
+	wantPass(t, explore(t, s))
+
+	s.Check = func(a, _ error) error { return a }
+	wantText(t, explore(t, s).Errors, "Check fails: ")
+}
+
+func TestExploreRefusesATestThatCannotFail(t *testing.T) {
+	for want, call := range map[string]section{
+		"no call took a lock": func(ctx context.Context, s service) error { return s.add(ctx, "x", noToken, noToken) },
+		"A took no step": locked(func(_ context.Context, s service, _ redlock.Token) error {
+			return s.store.do("x", noToken, func() { s.store.values["x"]++ })
+		}),
+		"no call took a step after it had its lock": func(ctx context.Context, s service) error {
+			return errors.Join(s.add(ctx, "x", noToken, noToken), locked(func(context.Context, service, redlock.Token) error { return nil })(ctx, s))
+		},
+		"the calls change nothing": locked(func(ctx context.Context, s service, token redlock.Token) error {
+			return s.set(ctx, "x", token, 100)
+		}),
+		"the state is not repeatable": locked(func(ctx context.Context, s service, token redlock.Token) error {
+			return s.set(ctx, "x", token, int(token%1e9))
+		}),
+		"A fails without a fault: no table": func(context.Context, service) error { return errors.New("no table") },
+		"A panics: no table":                func(context.Context, service) error { panic("no table") },
+		"a call takes steps without end": func(ctx context.Context, s service) error {
+			for {
+				if _, err := s.get(ctx, "x", noToken); err != nil {
+					return err
+				}
+			}
+		},
+	} {
+		t.Run(want, func(t *testing.T) {
+			s, _ := scenario(call, call)
+			wantText(t, explore(t, s).Fatal, "nothing was tested: "+want)
+		})
+	}
+	wantText(t, explore(t, redlocktest.Scenario{}).Fatal, "needs A, Reset and State")
+}
+
+func TestExploreWarnsOfAChangeOutsideTheSteps(t *testing.T) {
+	call := locked(func(ctx context.Context, s service, token redlock.Token) error {
+		s.store.do("y", noToken, func() { s.store.values["y"] = 1 })
+		return s.add(ctx, "x", token, token)
+	})
+	s, _ := scenario(call, call)
+	wantText(t, explore(t, s).Log, `warning: A changes the state outside any step, before GET x \(explore_test.go`)
+}
+
+func TestExploreWarnsOfLocksInOppositeOrders(t *testing.T) {
+	call := func(ctx context.Context, s service) error {
+		return s.Client.Do(ctx, fmt.Sprint(s.n), func(ctx context.Context, _ *redlock.Lock) error {
+			return s.Client.Do(ctx, fmt.Sprint(3-s.n), func(ctx context.Context, _ *redlock.Lock) error { return guarded()(ctx, s) })
+		})
+	}
+	s, _ := scenario(call, call)
+	r := explore(t, s)
+	wantText(t, r.Log, "warning: each call can wait for a lock that the other has", "no schedule is broken")
+}
+
+func TestExploreCountsItsSchedules(t *testing.T) {
+	s, _ := scenario(guarded(), guarded())
+	s.B = nil
+	// A has two requests, and B three steps. Each request meets 3 pauses, 3 unnoticed losses, 4 delays, and an overlap that locks B out.
+	wantText(t, explore(t, s).Log, "22 played, 4 skipped")
+}
+
+func TestExplorePassesTheTurnIfAStepWaitsForTheOtherCall(t *testing.T) {
+	var row sync.Mutex // as a transaction locks it
+	call := locked(func(ctx context.Context, s service, _ redlock.Token) error {
+		s.BeforeStep(ctx, "LOCK")
+		row.Lock()
+		defer row.Unlock()
+		s.BeforeStep(context.Background(), "GET")
+		value := s.store.values["x"]
+		s.BeforeStep(context.Background(), "SET")
+		return s.store.do("x", noToken, func() { s.store.values["x"] = value + s.n })
+	})
+	s, _ := scenario(call, call)
+	s.B = nil
+	wantPass(t, explore(t, s))
+}

@@ -1,0 +1,66 @@
+package redlocktest
+
+import (
+	"bytes"
+	"context"
+	"io"
+	"net/http"
+
+	"github.com/quorumlock/quorumlock/redlock/fence"
+)
+
+// Transport returns a transport for which each request is a step. A nil base is [http.DefaultTransport]. The step reads the whole body of
+// the request and of the response, so it cannot carry an endless stream. With the guard, use it as the Base of a [fence.Transport].
+func (p *Process) Transport(base http.RoundTripper) http.RoundTripper {
+	if base == nil {
+		base = http.DefaultTransport
+	}
+	return roundTripper{p, base}
+}
+
+type roundTripper struct {
+	process *Process
+	base    http.RoundTripper
+}
+
+func (t roundTripper) RoundTrip(req *http.Request) (*http.Response, error) {
+	sent := req.Clone(req.Context()) // the caller may change its own while a late request is on its way
+	//lint:ignore SA1019 The timeout of an http.Client closes this channel.
+	sent.Cancel = nil
+	s := &step{what: req.Method + " " + req.URL.RequestURI(), delay: delayRequest}
+	if token := req.Header.Get(fence.Header); token != "" {
+		s.what += " with " + token
+	}
+	if req.Body != nil && req.Body != http.NoBody {
+		body, err := buffer(&sent.Body)
+		if err != nil {
+			return nil, err
+		}
+		s.what += " [" + describe(body) + "]"
+	}
+	if req.Method == http.MethodGet || req.Method == http.MethodHead {
+		s.reads, s.delay = true, delayReply
+	}
+	var resp *http.Response
+	s.send = func(ctx context.Context) (_ string, err error) {
+		if resp, err = t.base.RoundTrip(sent.WithContext(ctx)); err != nil {
+			return "", err
+		}
+		body, err := buffer(&resp.Body)
+		return resp.Status + " " + describe(body), err
+	}
+	if err := t.process.request(req.Context(), s); err != nil {
+		return nil, err
+	}
+	return resp, nil
+}
+
+// buffer reads and closes a body, and replaces it by a copy.
+func buffer(body *io.ReadCloser) (contents []byte, err error) {
+	if *body != nil {
+		contents, err = io.ReadAll(*body)
+		(*body).Close()
+	}
+	*body = io.NopCloser(bytes.NewReader(contents))
+	return contents, err
+}

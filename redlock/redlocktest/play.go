@@ -1,0 +1,243 @@
+package redlocktest
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"runtime/debug"
+	"slices"
+	"sync"
+
+	"github.com/quorumlock/quorumlock/redlock"
+	"github.com/quorumlock/quorumlock/redlock/internal/testhook"
+)
+
+// A play is one run of a schedule, or of a serial order. The goroutine of the test gives the steps their turns, see turns.go.
+type play struct {
+	*explorer
+	schedule schedule
+	serialMode
+	outcome
+
+	reached     bool // the first process has met its fault
+	second      halt // why the second process has stopped before the step with the fault arrived
+	secondSteps int  // how many steps it had taken by then
+	twoFaults   bool // a lease had to end after the fault
+
+	ctx     context.Context // ends with the play
+	changed chan struct{}
+
+	mu             sync.Mutex // also guards the processes
+	processes      []*Process
+	conns          []*conn
+	closers        []func() error
+	story          []*line
+	events         int
+	failure        error // ends the play and the exploration
+	sawGoroutine   bool  // see explorer.concurrent
+	sawAfterReturn bool  // see explorer.outlives
+}
+
+// serialMode has the settings of a serial play.
+type serialMode struct {
+	thorough bool        // wait for all goroutines of a call, even if none has taken a step so far
+	shuffle  *rand.Rand  // chooses among the pending steps of a call
+	watch    *stateWatch // is told about each request
+}
+
+// run resets the data, carries out a script, and stores the outcome. The script runs with mu locked.
+func (p *play) run(script func()) (err error) {
+	if err := p.Reset(); err != nil {
+		return fmt.Errorf("Scenario.Reset: %w", err)
+	}
+	var cancel func()
+	p.ctx, cancel = context.WithCancel(context.Background())
+	p.changed = make(chan struct{}, 1)
+	p.slowest -= p.slowest / 4 // one hiccup must not slow down all later plays
+	p.mu.Lock()
+	script()
+	p.unlocked(cancel)
+	p.end(p.processes...)
+	failure, closers := p.failure, p.closers
+	p.mu.Unlock()
+	for _, closer := range closers {
+		closer()
+	}
+	if failure != nil {
+		return fmt.Errorf("%w\n\n%s", failure, p.tell())
+	}
+	if source := p.straggler.Load(); source != nil {
+		p.warn("a goroutine sent a request long after its call had returned, and Explore refused it (%s). Let the call wait for it.", *source)
+	}
+	if p.state, err = p.State(); err != nil {
+		return fmt.Errorf("Scenario.State: %w", err)
+	}
+	if p.Check != nil && p.calls[0].ran && p.calls[1].ran {
+		p.checked = p.Check(p.calls[0].err, p.calls[1].err)
+	}
+	return nil
+}
+
+func (p *play) unlocked(f func()) {
+	p.mu.Unlock()
+	defer p.mu.Lock()
+	f()
+}
+
+func (p *play) playSerial(roles ...int) {
+	for _, role := range roles {
+		p.finish(p.start(role))
+	}
+}
+
+func (p *play) playFault() {
+	s := p.schedule
+	first := p.start(s.first)
+	at := p.runUpTo(first, s.step)
+	if p.reached = at != nil && at.canMeet(s.fault); !p.reached {
+		p.finish(first)
+		return
+	}
+	lost := first.validGrants()
+	switch {
+	case s.fault == pause:
+		p.say(first, "is PAUSED as it sends its next step, and its lease ends")
+		p.removeKeys(lost)
+	case s.fault == unnoticed:
+		p.say(first, "is slow, and LOSES its lock without noticing, as after a jump of the masters' clocks")
+		p.removeKeys(lost)
+	case s.fault == late && s.meanwhile == 0:
+		p.take(first, at, fateLoseReply)
+		p.say(first, "gets a TIMEOUT, because the reply is lost")
+		p.advance(first, p.turnLimit())
+	case s.fault == late:
+		p.take(first, at, fateDelay)
+		p.say(first, "gets a TIMEOUT, because the network DELAYS that request")
+		p.advance(first, p.turnLimit())
+	}
+	second := p.start(1 - s.first)
+	p.second, p.secondSteps = p.advance(second, s.meanwhile), len(second.taken)
+	if s.fault == pause {
+		p.say(first, "wakes up; its step is past every check of the context")
+		p.wake(first, lost)
+	}
+	network := slices.DeleteFunc(slices.Clone(p.processes), func(q *Process) bool { return q.Client != nil })
+	p.finish(append(network, first, second)...)
+}
+
+// wake lets a paused process notice the end of its leases. It must not do so earlier: package sql would roll back its transactions.
+func (p *play) wake(q *Process, lost []*grant) {
+	p.unlocked(func() {
+		for _, g := range lost {
+			q.leases.End(g.Name, redlock.ErrExpired)()
+		}
+	})
+}
+
+// removeKeys frees locks on the masters. Their holder does not notice.
+func (p *play) removeKeys(grants []*grant) {
+	p.locks.mu.Lock()
+	defer p.locks.mu.Unlock()
+	for _, g := range grants {
+		g.removed = true
+		for _, m := range p.locks.masters {
+			m.ExpireHolder(g.Name, g.Value)
+		}
+	}
+}
+
+// start starts a call.
+func (p *play) start(role int) *Process {
+	call := p.A
+	if role == 1 && p.B != nil {
+		call = p.B
+	}
+	q := &Process{Client: p.locks.connect(), play: p, role: role}
+	q.leases = testhook.Watch(q.Client)
+	testhook.Control(q.Client, controller{q})
+	p.spawn(q, func() error { return call(p.ctx, q) })
+	return q
+}
+
+// sendLater starts a process without a client, which stands for the network. Its only step is the delayed request of another process.
+func (p *play) sendLater(ctx context.Context, from *Process, s *step, cleanUp func()) {
+	network := &Process{play: p, role: from.role}
+	arrival := &step{what: "the delayed request ARRIVES: " + s.what, send: func(context.Context) (string, error) { return s.send(ctx) }}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.spawn(network, func() error {
+		defer cleanUp()
+		return network.request(p.ctx, arrival)
+	})
+}
+
+func (p *play) spawn(q *Process, call func() error) {
+	q.goroutines = map[int]bool{}
+	p.processes = append(p.processes, q)
+	go func() {
+		id := goroutineID()
+		q.update(func() { q.main, q.goroutines[id] = id, true })
+		var err error
+		failure := errors.New("has ended its goroutine, as t.Fatal does; let it return an error")
+		defer func() {
+			if value := recover(); value != nil {
+				failure = fmt.Errorf("panics: %v\n\n%s", value, debug.Stack())
+			}
+			q.update(func() {
+				q.err, q.returned = err, true
+				if failure != nil && p.failure == nil {
+					p.failure = fmt.Errorf("%s %w", roleNames[q.role], failure)
+				}
+			})
+		}()
+		err = call()
+		failure = nil
+	}()
+}
+
+// end stores the results of processes, and frees the locks and the connections that they still have.
+func (p *play) end(processes ...*Process) {
+	var closing sync.WaitGroup
+	for _, q := range processes {
+		if q.ended {
+			continue
+		}
+		q.ended = true
+		for _, s := range q.pending {
+			s.fate <- fateOver
+		}
+		q.pending, q.sorted = nil, 0
+		if q.Client == nil {
+			continue
+		}
+		p.calls[q.role] = result{ran: true, err: q.err, observed: q.observed, declined: q.refused && !q.wrote}
+		p.removeKeys(q.grants)
+		closing.Go(func() { q.Client.Close() })
+		for _, c := range p.conns {
+			if c.process == q {
+				closing.Go(func() { c.Close() })
+			}
+		}
+	}
+	p.unlocked(closing.Wait)
+}
+
+// beforeRequest and afterRequest enclose a request. Inside a transaction, State could wait for it or fail.
+func (p *play) beforeRequest(s *step) {
+	if p.watch != nil {
+		p.watch.compare(fmt.Sprintf("before %s (%s)", shorten(s.what, 80), s.source))
+	}
+}
+
+func (p *play) afterRequest() {
+	if p.watch == nil {
+		return
+	}
+	p.mu.Lock()
+	open := slices.ContainsFunc(p.conns, func(c *conn) bool { return c.inTransaction.Load() })
+	p.mu.Unlock()
+	if !open {
+		p.watch.remember()
+	}
+}

@@ -1,0 +1,204 @@
+package redlocktest
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"sync/atomic"
+	"time"
+)
+
+// A fault is what happens to one step of the first process. Of two stories of equal length, a report prefers the earlier fault.
+type fault int
+
+const (
+	overlap fault = iota // no fault
+	pause
+	late
+	unnoticed
+)
+
+func (f fault) String() string { return [...]string{"overlap", "pause", "late", "unnoticed"}[f] }
+
+// A schedule has a fault at one step of the first process. The second process takes some steps before that one arrives.
+type schedule struct {
+	fault     fault
+	first     int // 0 for A, 1 for B
+	step      int // from 1
+	meanwhile int // 0 only for a late step: it arrives at once, and its reply is lost
+}
+
+func (s schedule) String() string {
+	return fmt.Sprintf("%v-%s%d-%s%d", s.fault, roleNames[s.first], s.step, roleNames[1-s.first], s.meanwhile)
+}
+
+var roleNames = [2]string{"A", "B"}
+
+// An explorer is one call of Explore. Only the goroutine of the test changes its fields, except straggler.
+type explorer struct {
+	Scenario
+	locks *Locks // the masters of all schedules
+
+	// What the calls have shown so far:
+	steps      [2][]*step // of each call, if it runs alone
+	mostSteps  int        // of a call in a serial order
+	serial     []outcome
+	shuffles   uint64 // the seed of the next serial plays with goroutines in a random order
+	concurrent bool   // a step has come from another goroutine than that of its call
+	outlives   bool   // a step has come after the end of its call
+	slowest    time.Duration
+	knownWaits map[wait]bool
+	straggler  atomic.Pointer[string] // the source of a step that came after the end of its process
+
+	played, skipped int
+	broken          []*play
+	warnings        []string
+}
+
+// explore returns the report on a broken schedule, or "" if there is none.
+func (e *explorer) explore() (report string, err error) {
+	if err := e.rehearse(); err != nil {
+		return "", fmt.Errorf("nothing was tested: %w", err)
+	}
+	if e.Replay != "" {
+		if report, err := e.replay(); report != "" || err != nil {
+			return report, err
+		}
+		e.warn("the schedule %q is not broken, so Explore has played all others too. Remove Scenario.Replay.", e.Replay)
+	}
+	for _, s := range e.faults() {
+		if err := e.playFault(s); err != nil {
+			return "", err
+		}
+	}
+	return e.report()
+}
+
+// faults returns each fault at each step that can meet it.
+func (e *explorer) faults() (all []schedule) {
+	for first, steps := range e.steps {
+		if first == 1 && e.B == nil {
+			break
+		}
+		for i, s := range steps {
+			for f := overlap; f <= unnoticed; f++ {
+				if s.canMeet(f) && (f != overlap || i > 0) {
+					all = append(all, schedule{fault: f, first: first, step: i + 1})
+				}
+			}
+		}
+	}
+	return all
+}
+
+func (e *explorer) replay() (report string, err error) {
+	for _, s := range e.faults() {
+		for s.meanwhile = range e.turnLimit() + 1 {
+			if s.String() == e.Replay {
+				if _, err := e.playAndJudge(s); err != nil {
+					return "", err
+				}
+				return e.report()
+			}
+		}
+	}
+	return "", nil
+}
+
+// playFault lets the second process get one step further each time, until it ends or has to wait for the first.
+func (e *explorer) playFault(s schedule) error {
+	if s.fault == late {
+		if _, err := e.playAndJudge(s); err != nil || e.steps[s.first][s.step-1].delay == delayReply {
+			return err
+		}
+	}
+	stalledAt := -1
+	for s.meanwhile = 1; s.meanwhile <= e.turnLimit(); s.meanwhile++ {
+		p, err := e.playAndJudge(s)
+		if err != nil || !p.reached || p.second == ended {
+			return err
+		}
+		if p.second == lockedOut || p.second == stalled && p.secondSteps == stalledAt { // a single stall may be a slow step
+			e.skipped += max(len(e.steps[1-s.first])-s.meanwhile, 0)
+			return nil
+		}
+		if stalledAt = -1; p.second == stalled {
+			stalledAt = p.secondSteps
+		}
+	}
+	return nil
+}
+
+// turnLimit bounds the steps that a process takes in one turn, because it may be polling for the other.
+func (e *explorer) turnLimit() int { return 2*e.mostSteps + 10 }
+
+func (e *explorer) playAndJudge(s schedule) (*play, error) {
+	p, err := e.playSchedule(s)
+	switch {
+	case err != nil:
+		return nil, err
+	case !p.reached || p.twoFaults:
+		e.skipped++
+	default:
+		e.played++
+		if e.verdict(p) != "" {
+			e.broken = append(e.broken, p)
+		}
+	}
+	return p, nil
+}
+
+func (e *explorer) playSchedule(s schedule) (*play, error) {
+	p := &play{explorer: e, schedule: s}
+	if err := p.run(p.playFault); err != nil {
+		return nil, fmt.Errorf("schedule %v: %w", s, err)
+	}
+	return p, nil
+}
+
+// report describes the shortest schedule that breaks a second time. A timeout in the code under test can add a fault to any single play.
+func (e *explorer) report() (string, error) {
+	const candidates, attempts = 10, 3
+	if len(e.broken) == 0 {
+		return "", nil
+	}
+	if err := e.learnSerialOrders(); err != nil { // the calls may have more outcomes than they have shown
+		return "", err
+	}
+	broken := slices.DeleteFunc(e.broken, func(p *play) bool { return e.verdict(p) == "" })
+	e.broken = nil
+	slices.SortStableFunc(broken, func(a, b *play) int {
+		return cmp.Or(cmp.Compare(a.length(), b.length()), cmp.Compare(a.schedule.fault, b.schedule.fault))
+	})
+	for _, first := range broken[:min(len(broken), candidates)] {
+		for range attempts {
+			p, err := e.playSchedule(first.schedule)
+			if err != nil {
+				return "", err
+			}
+			if verdict := e.verdict(p); verdict != "" && !p.twoFaults {
+				return fmt.Sprintf("broken schedules: %d (%s). The shortest:\n\n%s\n%s\nTo play only this schedule, set Replay: %q in the Scenario.",
+					len(broken), e.counts(), p.tell(), verdict, p.schedule), nil
+			}
+		}
+	}
+	if len(broken) > 0 {
+		e.played, e.skipped = e.played-len(broken), e.skipped+len(broken)
+		e.warn("%d schedules were broken once, but not when played again. They count as skipped. The shortest is %v:\n\n%s\n%s",
+			len(broken), broken[0].schedule, broken[0].tell(), e.verdict(broken[0]))
+	}
+	return "", nil
+}
+
+func (e *explorer) counts() string {
+	if e.skipped == 0 {
+		return fmt.Sprintf("%d played, 0 skipped", e.played)
+	}
+	return fmt.Sprintf("%d played, %d skipped because a call had to wait or took other steps", e.played, e.skipped)
+}
+
+func (e *explorer) warn(format string, args ...any) {
+	if text := fmt.Sprintf(format, args...); !slices.Contains(e.warnings, text) {
+		e.warnings = append(e.warnings, text)
+	}
+}
