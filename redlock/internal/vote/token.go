@@ -65,5 +65,5 @@ func AfterConfirm(b *Ballot) Step {
 	}
 }
 
-// WorthRetry reports whether a confirmation may have failed only because a minority of the masters did.
-func WorthRetry(b *Ballot) bool { return b.unanswered() > 0 && !b.Unreachable() && !b.Taken() }
+// WorthRetry reports whether a confirmation may have failed only because a minority of the masters did, or was slow.
+func WorthRetry(b *Ballot) bool { return b.Unknown() > 0 && !b.Unreachable() && !b.Taken() }
