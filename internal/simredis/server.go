@@ -123,6 +123,12 @@ func (s *Server) Get(key string) (value string, life time.Duration) {
 	return e.value, s.life(e)
 }
 
+// LifeUntil returns the life of a key that expires when the server's clock shows t, in true time.
+func (s *Server) LifeUntil(t time.Time) time.Duration {
+	defer s.lock()()
+	return max(s.life(entry{expires: t.UnixMilli()}), 0)
+}
+
 // Do runs a command at once, whatever faults the server has. The reply is nil, an int64, a string, an error or a list of these.
 func (s *Server) Do(words ...string) any {
 	defer s.lock()()

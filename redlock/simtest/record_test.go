@@ -259,9 +259,9 @@ func (r *run) keyOf(master int, key, owner string) time.Duration {
 	if !shared && ownerOf(text) == owner {
 		return life
 	}
-	for _, entry := range list.Entries { // the key ends with the first one
+	for _, entry := range list.Entries { // the latest end is first
 		if ownerOf(entry.Value) == owner {
-			return max(life-list.Entries[0].End.Sub(entry.End), 0)
+			return min(life, r.masters[master].LifeUntil(entry.End))
 		}
 	}
 	return 0
