@@ -39,11 +39,11 @@ help: ## list the targets
 	@echo
 	@echo 'chaos takes NODES=auto|docker|process|embedded (or redis://...,redis://...: 1 to 7 existing masters),'
 	@echo 'SCENARIO=, SCHEME=, GUARD=, RESOURCE=memory|file|redis|postgres and OUT= (the folder for results.json and report.html);'
-	@echo "LOCK='python3 my_lock.py' plays the scenarios with your own lock (docs/harness.md);"
+	@echo "LOCK='python3 my_lock.py' plays the scenarios with your own lock (docs/harness/running.md);"
 	@echo 'PEERS=all, or names separated by commas, plays them with the locks of other libraries and systems;'
 	@echo 'PAUSES=10m measures the pauses of an idle process for that long, and then those of a busy one;'
 	@echo 'odds and chaos take your numbers: LEASE=30s WORK=2s RATE=6/min CLIENTS=4 ROUND_TRIP=2ms LAG=2ms MASTERS=5, the sizes of the'
-	@echo 'faults, and how often they happen, such as PAUSE=1min RESTARTS_PER_YEAR=4 (docs/choosing.md has all);'
+	@echo 'faults, and how often they happen, such as PAUSE=1min RESTARTS_PER_YEAR=4 (docs/guide/choosing.md has all);'
 	@echo 'soak takes MINUTES=, NODES=, SCHEME=redlock, GUARD=reads+writes, CLIENTS=8, SEED= and OUT=;'
 	@echo 'search takes SCHEME=, FAULT=, GUARD=, WORKLOAD=, SCHEDULES=, TIME=1h, SEED=, SHARD=i/n and OUT=; replay takes'
 	@echo "PLAN='...', or SCHEME=, FAULT=, GUARD= and SEED=."
@@ -140,14 +140,14 @@ replay: chaos-program ## repeat a simulated run and print its steps: PLAN='...' 
 play: chaos-program ## break a lock by hand in your browser: write OUT/play.html and open it, at PLAN='...' if given
 	@$(out)/chaos play --out $(out) $(if $(PLAN),'$(PLAN)')
 
-results: ## write RESULTS.md, docs/tables.md, docs/claims.md and docs/timeline.svg from the last complete run of make chaos, and docs/comparison.md from that of make chaos PEERS=all
+results: ## write RESULTS.md, docs/results/tables.md, docs/results/claims.md and docs/results/timeline.svg from the last complete run of make chaos, and docs/results/comparison.md from that of make chaos PEERS=all
 	@go run ./cmd/chaos report $(out)/results.json > RESULTS.md.new && mv RESULTS.md.new RESULTS.md
 	@.ci/properties RESULTS.md README.md
-	@go run ./cmd/chaos report $(out)/results.json --tables > docs/tables.md.new && mv docs/tables.md.new docs/tables.md
-	@go run ./cmd/chaos report $(out)/results.json --claims > docs/claims.md.new && mv docs/claims.md.new docs/claims.md
-	@go run ./cmd/chaos report $(out)/results.json --picture > docs/timeline.svg.new && mv docs/timeline.svg.new docs/timeline.svg
+	@go run ./cmd/chaos report $(out)/results.json --tables > docs/results/tables.md.new && mv docs/results/tables.md.new docs/results/tables.md
+	@go run ./cmd/chaos report $(out)/results.json --claims > docs/results/claims.md.new && mv docs/results/claims.md.new docs/results/claims.md
+	@go run ./cmd/chaos report $(out)/results.json --picture > docs/results/timeline.svg.new && mv docs/results/timeline.svg.new docs/results/timeline.svg
 	@if [ -e $(out)/comparison/results.json ]; then \
-		go run ./cmd/chaos report $(out)/comparison/results.json > docs/comparison.md.new && mv docs/comparison.md.new docs/comparison.md; \
+		go run ./cmd/chaos report $(out)/comparison/results.json > docs/results/comparison.md.new && mv docs/results/comparison.md.new docs/results/comparison.md; \
 	fi
 
 images: ## build the container images quorumlock/redlock and quorumlock/chaos, which contain only these programs

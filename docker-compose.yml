@@ -1,4 +1,4 @@
-# Five independent masters for a lock, on 127.0.0.1:7001-7005. docs/operations.md explains the settings.
+# Five independent masters for a lock, on 127.0.0.1:7001-7005. docs/operate/masters.md explains the settings.
 #
 # Protected mode is off, because Redis would refuse connections through a port that Docker publishes. The ports are open only on the
 # loopback interface. The file works with docker-compose 1.29 and with the compose plugin.

@@ -17,7 +17,7 @@ var (
 
 	codeBlock   = regexp.MustCompile("(?s)```.*?```")
 	localLink   = regexp.MustCompile(`\]\(([^):]+)\)`)
-	mention     = regexp.MustCompile(`\bdocs/[\w-]+\.md(#[\w-]+)?`)
+	mention     = regexp.MustCompile(`\bdocs/[\w/-]+\.md(#[\w-]+)?`)
 	heading     = regexp.MustCompile(`(?m)^#+ (.*)`)
 	punctuation = regexp.MustCompile(`[^\pL\pN _-]`)
 )

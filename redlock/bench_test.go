@@ -10,7 +10,7 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-// BenchmarkPair times an acquisition and its release on five local redis-servers. It is for profiles: docs/speed.md has the comparisons.
+// BenchmarkPair times an acquisition and its release on five local redis-servers. It is for profiles: docs/results/speed.md has the comparisons.
 func BenchmarkPair(b *testing.B) {
 	c := startServers(b, 5)
 	var direct []redis.UniversalClient

@@ -135,12 +135,12 @@ func TestConnectFindsWhyAMasterCannotBeReached(t *testing.T) {
 	}
 }
 
-// rights returns those that docs/operations.md gives to the user of a lock.
+// rights returns those that docs/operate/masters.md gives to the user of a lock.
 func rights(t *testing.T) (rights string) {
 	t.Helper()
-	_, list, ok := strings.Cut(readFile(t, "../docs/operations.md"), "    +eval")
+	_, list, ok := strings.Cut(readFile(t, "../docs/operate/masters.md"), "    +eval")
 	if !ok {
-		t.Fatal("docs/operations.md has no list of rights")
+		t.Fatal("docs/operate/masters.md has no list of rights")
 	}
 	list, _, _ = strings.Cut("+eval"+list, "\n\n")
 	list, _, _ = strings.Cut(strings.ReplaceAll(list, "(and the channels", ""), "&{name}")

@@ -8,9 +8,9 @@ import (
 	"testing"
 )
 
-// Each guarantee of the package documentation has a row in docs/guarantees.md, and the tests that the page names exist.
+// Each guarantee of the package documentation has a row in docs/design/guarantees.md, and the tests that the page names exist.
 func TestGuaranteesPageNamesATestForEachGuarantee(t *testing.T) {
-	page, _, _ := strings.Cut(readFile(t, "../docs/guarantees.md"), "\n## ")
+	page, _, _ := strings.Cut(readFile(t, "../docs/design/guarantees.md"), "\n## ")
 	_, section, _ := strings.Cut(readFile(t, "doc.go"), "// # What is guaranteed\n")
 	section, _, _ = strings.Cut(section, "\n// # ")
 	guarantees := regexp.MustCompile(`(?m)^//   - (.*(?:\n//     .*)*)`).FindAllStringSubmatch(section, -1)
@@ -27,7 +27,7 @@ func TestGuaranteesPageNamesATestForEachGuarantee(t *testing.T) {
 		row, ok := rows[sentence]
 		delete(rows, sentence)
 		if !ok || !names.MatchString(row) {
-			t.Errorf("docs/guarantees.md names no test for: %s", sentence)
+			t.Errorf("docs/design/guarantees.md names no test for: %s", sentence)
 		}
 	}
 	for sentence := range rows {
@@ -35,7 +35,7 @@ func TestGuaranteesPageNamesATestForEachGuarantee(t *testing.T) {
 	}
 	for _, name := range names.FindAllStringSubmatch(page, -1) {
 		if !hasTest(t, filepath.Join("..", name[1]), name[2]) {
-			t.Errorf("docs/guarantees.md names a test that does not exist: %s.%s", name[1], name[2])
+			t.Errorf("docs/design/guarantees.md names a test that does not exist: %s.%s", name[1], name[2])
 		}
 	}
 }

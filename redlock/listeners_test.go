@@ -38,7 +38,7 @@ func TestListenerChangesNoHandover(t *testing.T) {
 
 func TestDocumentedRightsLeaveNothingInTheACLLog(t *testing.T) {
 	c := startServers(t, 1)
-	_, rules, _ := strings.Cut(readFile(t, "../docs/operations.md"), "ACL SETUSER locks")
+	_, rules, _ := strings.Cut(readFile(t, "../docs/operate/masters.md"), "ACL SETUSER locks")
 	rules, _, _ = strings.Cut(rules, "\n\n")
 	c.run("ACL SETUSER locks" + strings.NewReplacer("'", "", "\\\n", "").Replace(rules))
 	holder, waiter := c.connectAs("locks:PASSWORD"), c.connectAs("locks:PASSWORD")

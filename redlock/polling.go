@@ -34,7 +34,7 @@ const (
 
 // WithOtherLibraries says that processes with another Redis lock, such as redsync, use the same locks. The client then leaves them gaps in
 // each lock that has waiters, for up to 40 % of the time. Without it, the client does so only after it has seen such a process hold the
-// lock, which may never happen if the lock is busy. Remove the option when all processes have moved, see docs/migrating.md.
+// lock, which may never happen if the lock is busy. Remove the option when all processes have moved, see docs/guide/migrating.md.
 func WithOtherLibraries() Option { return Option{set: func(s *settings) { s.otherLibraries = true }} }
 
 // polledLocks has the locks that have a gap, or for which the client expects pollers. Its times are on the boot-time clock.

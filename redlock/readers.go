@@ -19,7 +19,7 @@ import (
 // The masters' load grows with the requests times the entries, so a lock should not have more than a few hundred entries.
 //
 // A reader cannot become a writer: release the lock first. The client refuses this option with [WithSlots], [WithMinHold] and
-// [Client.Lead]. docs/several-holders.md has the rules.
+// [Client.Lead]. docs/design/proofs/several-holders.md has the rules.
 func WithShared() Option { return Option{set: func(s *settings) { s.shared = true }} }
 
 const (

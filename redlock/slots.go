@@ -14,7 +14,7 @@ const MaxSlots = 256
 // WithSlots lets up to n callers hold the lock at the same time, like a semaphore. Each gets one of n slots, see [Lock.Slot]. A slot is an
 // ordinary lock with its own tokens. So the resource must keep the largest token of each slot.
 //
-// Slot 0 is the lock without this option. If clients use different values of n, the largest one is the limit. Default 1. docs/several-holders.md has
+// Slot 0 is the lock without this option. If clients use different values of n, the largest one is the limit. Default 1. docs/design/proofs/several-holders.md has
 // the rules.
 func WithSlots(n int) Option { return Option{set: func(s *settings) { s.slots = n }} }
 

@@ -295,9 +295,9 @@ func TestRedisLogGetsEachFailedConnection(t *testing.T) {
 	if err == nil || !strings.HasPrefix(lines, "level=WARN msg=go-redis err=") || !strings.Contains(lines, err.Error()) {
 		t.Errorf("the log has %q after the error %v", lines, err)
 	}
-	_, code, _ := strings.Cut(readFile(t, "../docs/observing.md"), "type redisLog")
+	_, code, _ := strings.Cut(readFile(t, "../docs/operate/observing.md"), "type redisLog")
 	code, _, _ = strings.Cut(code, "```")
 	if code == "" || !strings.Contains(readFile(t, "example_log_test.go"), code) {
-		t.Errorf("docs/observing.md has other code than the example: %s", code)
+		t.Errorf("docs/operate/observing.md has other code than the example: %s", code)
 	}
 }

@@ -39,7 +39,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        image: # docs/operations.md lists them too
+        image: # docs/operate/masters.md lists them too
           - redis:6.2
           - redis:7.0
           - redis:7.2

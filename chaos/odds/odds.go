@@ -5,7 +5,7 @@
 // with automatic extension, reads the resource, works, and writes. It stops working when the lock's context ends, but still writes, as if
 // that write were under way. A cell is the chance that one fault, at a random moment, lets a client in while another one is at work.
 //
-// docs/choosing.md describes the faults and the statistics.
+// docs/guide/choosing.md describes the faults and the statistics.
 package odds
 
 import "time"

@@ -140,7 +140,7 @@ func farAbove(a, b Sample) side {
 // priceOfFive adds what five masters cost and what they buy.
 func (r Results) priceOfFive(c *claim) {
 	if others := r.withOthers(); len(others.measuresOf(one).Latency) > 0 {
-		r = others // the figures of docs/comparison.md
+		r = others // the figures of docs/results/comparison.md
 	}
 	a, b := r.measuresOf(one), r.measuresOf(five)
 	if len(a.Latency) == 0 || len(b.Latency) == 0 {

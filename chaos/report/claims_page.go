@@ -21,7 +21,7 @@ var (
 	_ = template.Must(pageTemplate.New("claims").Parse(claimsHTML))
 )
 
-// A dispute has the answered questions, for the page and for docs/claims.md.
+// A dispute has the answered questions, for the page and for docs/results/claims.md.
 type dispute struct {
 	Questions []question
 	Complete  bool // all questions are shown; otherwise only those that the run has evidence for
@@ -77,7 +77,7 @@ func (q question) Anchor() string {
 	return strings.NewReplacer(" ", "-", "?", "", ",", "").Replace(strings.ToLower(q.Text))
 }
 
-// Claims writes docs/claims.md.
+// Claims writes docs/results/claims.md.
 func (r Results) Claims(w io.Writer) error {
 	r = r.escaped(escapeMarkdown)
 	return plain.Must(plain.New("claims").Funcs(plain.FuncMap{"table": markdown, "code": codeSpan}).Parse(claimsMarkdown)).Execute(w, r.dispute())

@@ -8,18 +8,18 @@ import (
 	"strings"
 )
 
-// comparison writes docs/comparison.md, from a run with locks of other libraries and systems.
+// comparison writes docs/results/comparison.md, from a run with locks of other libraries and systems.
 func (r Results) comparison(w io.Writer) error {
 	g := r.comparable()
 	_, err := fmt.Fprintf(w, `# Locks compared: %s
 
 `+"`make results` wrote this page from one run of `make chaos PEERS=all`"+`. Each lock had its own real servers, and the same faults at the same
-steps. [harness.md](harness.md#other-libraries-and-systems) says how to repeat it.
+steps. [running.md](../harness/running.md#other-libraries-and-systems) says how to repeat it.
 
 ## What this run shows
 
 %s
-[RESULTS.md](../RESULTS.md) says which lock to take in which case, and [choosing.md](choosing.md) has the reasons.
+[RESULTS.md](../../RESULTS.md) says which lock to take in which case, and [choosing.md](../guide/choosing.md) has the reasons.
 
 ## The locks
 

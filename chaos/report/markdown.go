@@ -10,7 +10,7 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/odds"
 )
 
-// Markdown writes RESULTS.md, or docs/comparison.md if the run compared other locks. Results that cannot name a lock, such as a search or
+// Markdown writes RESULTS.md, or docs/results/comparison.md if the run compared other locks. Results that cannot name a lock, such as a search or
 // those of an earlier release, get the full tables instead.
 func (r Results) Markdown(w io.Writer) error {
 	r = r.escaped(escapeMarkdown)
@@ -40,7 +40,7 @@ func (r Results) addShortAnswer(d *document) {
 	d.folded("Advice for other cases: data to protect, a faulty master, Sentinel, other systems", bullets(adviceLines(r.advice()[1:])), etcdAbout)
 	d.section(true, "## With and without fencing", propertiesAbout)
 	d.paragraphs(fmt.Sprintf("`make results` wrote this page from one run of `make chaos`, on %s. What held in this run is not proven. "+
-		"[The full tables](docs/tables.md) have every result, and [choosing.md](docs/choosing.md) has the reasons for the advice.",
+		"[The full tables](docs/results/tables.md) have every result, and [choosing.md](docs/guide/choosing.md) has the reasons for the advice.",
 		r.Meta.Started.UTC().Format(time.DateOnly)))
 }
 
@@ -110,7 +110,7 @@ const (
 		"such as a database, can refuse old tokens: that is *fencing*, or a *guard*. The *harness* causes faults in scripted *scenarios* and in a simulation."
 	setupsAbout  = "*Sentinel* replaces a master by a copy, its *replica*, when it has been silent for *down-after*. An *fsync* saves a master's data to disk."
 	etcdAbout    = "*etcd* is another system with locks, whose servers elect a leader."
-	pictureAbout = "![Client 1 is paused past its lease. Client 2 gets the lock and writes. Client 1 continues, and overwrites that update.](docs/timeline.svg)"
+	pictureAbout = "![Client 1 is paused past its lease. Client 2 gets the lock and writes. Client 1 continues, and overwrites that update.](docs/results/timeline.svg)"
 )
 
 // propertiesAbout ends with a command, below which make results inserts its output.

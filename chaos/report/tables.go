@@ -10,12 +10,12 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/odds"
 )
 
-// Tables writes docs/tables.md, which has every result of a run.
+// Tables writes docs/results/tables.md, which has every result of a run.
 func (r Results) Tables(w io.Writer) error {
 	r = r.escaped(escapeMarkdown)
 	var d document
 	d.section(true, "# The full tables",
-		"`make results` wrote this page from one run of `make chaos`. [RESULTS.md](../RESULTS.md) has the answer in short.", r.busy(), bullets(r.scope()))
+		"`make results` wrote this page from one run of `make chaos`. [RESULTS.md](../../RESULTS.md) has the answer in short.", r.busy(), bullets(r.scope()))
 	r.addTables(&d)
 	return d.writeTo(w)
 }
@@ -38,7 +38,7 @@ func (r Results) addTables(d *document) {
 	}
 	d.section(len(several) > 0, "## "+severalTitle, severalAbout, bullets(several))
 	d.section(len(sim.cells) > 0, "## "+searchTitle, searchAbout, bullets(sim.abouts()), markdownWithLegend(sim.needsTable()),
-		"[harness.md](harness.md#what-the-search-draws) has the lengths of the faults and of the work.",
+		"[running.md](../harness/running.md#what-the-search-draws) has the lengths of the faults and of the work.",
 		"Search again: `chaos search --scheme … --fault … --guard …`, or in a checkout `make search SCHEME=… FAULT=… GUARD=…`.\n"+
 			"The results file has a command for each break.")
 	d.section(len(r.progressLines()) > 0, "## "+progressTitle, progressAbout, bullets(r.grid(Progress).abouts()), sentences(r.progressLines()...))

@@ -71,7 +71,7 @@ const farAhead = 4e15
 
 var sameLockTwoGrants = chaos.Scenario{
 	Name:       "same-lock-two-grants",
-	Source:     "this project: why a master confirms a token only for the present holder (docs/tokens.md)",
+	Source:     "this project: why a master confirms a token only for the present holder (docs/design/proofs/tokens.md)",
 	About:      "client 1 is paused before it confirms its token; its keys expire early; client 2 gets the same token; client 1 confirms",
 	MinServers: 5,
 	TTL:        lease * 5,

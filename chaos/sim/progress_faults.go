@@ -106,7 +106,7 @@ func (b *planBuilder) endLeader(standbys int) {
 	}
 }
 
-// rollingRestart reboots the masters as docs/operations.md says: each is back for a lease before the next one goes. One client keeps the
+// rollingRestart reboots the masters as docs/operate/masters.md says: each is back for a lease before the next one goes. One client keeps the
 // lock until well after that, and the first clients may stay away, which are the writers of a shared lock.
 func (b *planBuilder) rollingRestart() {
 	p := b.plan

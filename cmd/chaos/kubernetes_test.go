@@ -18,7 +18,7 @@ import (
 	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
-// object has the fields that docs/kubernetes uses. Any other field is an error.
+// object has the fields that docs/harness/kubernetes uses. Any other field is an error.
 type object struct {
 	APIVersion string `yaml:"apiVersion"`
 	Kind       string
@@ -86,10 +86,10 @@ type resources struct {
 	Requests, Limits struct{ CPU, Memory, Storage string }
 }
 
-// jobs returns the jobs of a file in docs/kubernetes by their names.
+// jobs returns the jobs of a file in docs/harness/kubernetes by their names.
 func jobs(t *testing.T, file string) map[string]jobSpec {
 	t.Helper()
-	data, err := os.ReadFile(filepath.Join("..", "..", "docs", "kubernetes", file))
+	data, err := os.ReadFile(filepath.Join("..", "..", "docs", "harness", "kubernetes", file))
 	testenv.NoError(t, err)
 	var objects []object
 	if err := yaml.Load(data, &objects, yaml.WithAllDocuments(), yaml.WithKnownFields()); err != nil {

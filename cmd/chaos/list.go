@@ -64,10 +64,10 @@ func reportCommand() *cobra.Command {
 		Use:   "report RESULTS.JSON",
 		Short: "Print RESULTS.md or a page of docs from a results.json, or write the HTML report",
 		Example: `  chaos report out/results.json > RESULTS.md
-  chaos report out/results.json --tables > docs/tables.md
-  chaos report out/results.json --claims > docs/claims.md
-  chaos report out/results.json --picture > docs/timeline.svg
-  chaos report out/comparison/results.json > docs/comparison.md
+  chaos report out/results.json --tables > docs/results/tables.md
+  chaos report out/results.json --claims > docs/results/claims.md
+  chaos report out/results.json --picture > docs/results/timeline.svg
+  chaos report out/comparison/results.json > docs/results/comparison.md
   chaos report out/results.json --html report.html`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {

@@ -69,7 +69,7 @@ your lock, the exit status is 1.`,
 	f.StringVar(&sel.scenario, "scenario", "", "play only this scenario (see chaos list)")
 	f.StringVar(&sel.scheme, "scheme", "", schemeHelp)
 	f.StringVar(&sel.guard, "guard", "", guardHelp)
-	f.StringArrayVar(&sel.locks, "lock", nil, "test your own lock: the COMMAND of a program, or NAME=COMMAND (see https://"+module+"/blob/main/docs/harness.md)")
+	f.StringArrayVar(&sel.locks, "lock", nil, "test your own lock: the COMMAND of a program, or NAME=COMMAND (see https://"+module+"/blob/main/docs/harness/running.md)")
 	f.StringVar(&sel.peers, "peers", "", "test locks of other libraries and systems: all, or names separated by commas")
 	f.StringVar(&sel.peersProgram, "peers-program", "", "the program that has these locks (default peers beside this program, in out, or on PATH)")
 	f.StringVar(&sel.resource, "resource", "", "the protected resource: memory, file, redis, postgres, or the URL of a PostgreSQL database (default memory, and for some scenarios all four)")

@@ -117,7 +117,7 @@ func (r *revoker) run(key string) error {
 		return exitError{exitNoQuorum, plainError(err, "the holder may or may not lose the lock; run redlock revoke again when more masters answer")}
 	case errors.Is(err, redlock.ErrHeld):
 		return exitError{exitNotGranted, plainError(err, "do not DEL the key while the holder may still work; "+
-			"if its process and its job have ended for certain, add --dead-at-my-risk; see \"If you cannot wait\" in docs/stuck.md")}
+			"if its process and its job have ended for certain, add --dead-at-my-risk; see \"If you cannot wait\" in docs/operate/stuck.md")}
 	case err != nil:
 		return err
 	}
@@ -165,7 +165,7 @@ func (r *revoker) choose(status redlock.Status) ([]redlock.Holder, error) {
 		return nil, exitError{exitNoQuorum, fmt.Errorf("lock %q is %s\n  -> redlock status names the errors", status.Name, status.Slots[unknown].Summary)}
 	case len(holders) == 0 && orphan >= 0:
 		return nil, exitError{exitNotGranted, fmt.Errorf("lock %q has no holder to revoke, but is %s\n"+
-			"  -> wait until the key expires; if it has no expiry, see docs/stuck.md", status.Name, status.Slots[orphan].Summary)}
+			"  -> wait until the key expires; if it has no expiry, see docs/operate/stuck.md", status.Name, status.Slots[orphan].Summary)}
 	case len(holders) > 1 && !r.all:
 		var lines []string
 		for _, h := range holders {

@@ -11,7 +11,7 @@ import (
 
 // A new user has all channels on Redis 6.2, and none on later servers. Every server can imitate both.
 func TestManualMakesAUserThatDoctorAccepts(t *testing.T) {
-	page, err := os.ReadFile("../../docs/operations.md")
+	page, err := os.ReadFile("../../docs/operate/masters.md")
 	must(t, err)
 	command := regexp.MustCompile(`(?s)ACL SETUSER locks.*?\n\n`).FindString(string(page))
 	c := startMasters(t, 3)

@@ -37,7 +37,7 @@ func TestExpiringCountersNeedEachRule(t *testing.T) {
 const lastTick = 12
 
 type expiryRules struct {
-	tolerance int8 // S of docs/tokens.md
+	tolerance int8 // S of docs/design/proofs/tokens.md
 	back      int8 // K: how far the clock may be behind the latest time that it has shown
 	retention int8 // R
 

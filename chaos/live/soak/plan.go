@@ -56,7 +56,7 @@ func (f Fault) details() string {
 }
 
 // phase says in which phases a kind of fault happens. Tokens survive any of these faults, and any two at once except one pair: a
-// master that has lost its data, and a clock that is behind the largest token (docs/tokens.md, "If a master loses its counters"). So the
+// master that has lost its data, and a clock that is behind the largest token (docs/design/proofs/tokens.md, "If a master loses its counters"). So the
 // two never happen in the same phase.
 type phase int
 

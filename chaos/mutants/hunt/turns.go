@@ -8,13 +8,13 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// This file holds the calls of a crowd against docs/how-it-works.md.
+// This file holds the calls of a crowd against docs/design/how-it-works.md.
 
 const (
 	// moment is the time of a few round trips. Calls that begin within it have no order.
 	moment = 25 * time.Millisecond
 
-	// The times that docs/how-it-works.md and docs/several-holders.md promise.
+	// The times that docs/design/how-it-works.md and docs/design/proofs/several-holders.md promise.
 	turn        = 25 * time.Millisecond
 	reservation = 100*time.Millisecond + moment
 	gateLife    = 2 * time.Second

@@ -20,7 +20,7 @@ func (c *counters) add(r *Reply, proposal transport.Token) {
 	}
 }
 
-// A Step is what an attempt does next about its token. docs/tokens.md has the proof.
+// A Step is what an attempt does next about its token. docs/design/proofs/tokens.md has the proof.
 type Step struct {
 	Action Action
 	Token  transport.Token
