@@ -18,7 +18,8 @@ type Scenario struct {
 	Reset func() error
 
 	// State returns a copy of the data that the calls change, without tokens, times and generated IDs. Explore compares the results with
-	// [reflect.DeepEqual]. It also calls State between the steps of a call, to find resources that are not wrapped.
+	// [reflect.DeepEqual]. It also calls State between the steps of a call, to find resources that are not wrapped. It ignores an
+	// error there, so State must return its errors, and not fail the test.
 	State func() (any, error)
 
 	// Check, if it is set, judges each schedule in place of the serial orders. It gets the errors of A and B, and returns an error if the
@@ -52,7 +53,7 @@ func Explore(t testing.TB, s Scenario, opts ...redlock.Option) {
 		t.Fatalf("redlocktest: a Scenario needs A, Reset and State")
 	}
 	opts = append(opts[:len(opts):len(opts)], redlock.WithClock(clock.Runtime()))
-	e := &explorer{Scenario: s, locks: New(t, opts...), knownWaits: map[wait]bool{}}
+	e := &explorer{Scenario: s, locks: New(t, opts...), pace: newPace()}
 	story, err := e.explore()
 	for _, warning := range e.warnings {
 		t.Logf("redlocktest: warning: %s", warning)

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -100,8 +101,14 @@ func scenario(a, b section) (redlocktest.Scenario, *store) {
 	}, data
 }
 
-func explore(t *testing.T, s redlocktest.Scenario, opts ...redlock.Option) verdict.Report {
-	return verdict.Of(t, func(t testing.TB) { redlocktest.Explore(t, s, opts...) })
+// explore runs in virtual time, so that a busy machine changes no story and no count.
+func explore(t *testing.T, s redlocktest.Scenario) (r verdict.Report) {
+	synctest.Test(t, func(t *testing.T) { r = exploreInRealTime(t, s) })
+	return r
+}
+
+func exploreInRealTime(t *testing.T, s redlocktest.Scenario) verdict.Report {
+	return verdict.Of(t, func(t testing.TB) { redlocktest.Explore(t, s) })
 }
 
 func wantPass(t *testing.T, r verdict.Report) {
@@ -136,13 +143,19 @@ func TestExplorePassesRightCode(t *testing.T) {
 		"a minimum hold":                    guarded(redlock.WithMinHold(time.Hour)),
 		"a maximum wait":                    guarded(redlock.WithMaxWait(time.Hour)),
 		"a release in the background":       guarded(redlock.WithBackgroundRelease(), redlock.WithAutoExtend(time.Minute)),
-		"slots and a guard":                 guarded(redlock.WithSlots(2)),
 		"goroutines":                        together(true),
 		"work that outlasts its TTL": func(ctx context.Context, s service) error {
 			return s.Client.Do(ctx, "x", func(ctx context.Context, l *redlock.Lock) error {
 				time.Sleep(redlock.MinTTL)
 				return s.add(ctx, "x", l.Token(), l.Token())
 			}, redlock.WithTTL(redlock.MinTTL))
+		},
+		"slots with one atomic step": func(ctx context.Context, s service) error {
+			return s.Client.Do(ctx, "x", func(ctx context.Context, l *redlock.Lock) error {
+				return s.Step(ctx, "ADD", func(context.Context) error {
+					return s.store.do(fmt.Sprint("slot ", l.Slot()), l.Token(), func() { s.store.values["x"] += s.n })
+				})
+			}, redlock.WithSlots(2))
 		},
 		"a retry after a refusal": func(ctx context.Context, s service) error {
 			for {
@@ -216,6 +229,9 @@ func TestExploreFindsWrongCode(t *testing.T) {
 			return s.add(ctx, "x", token, token)
 		})},
 		{"readers that write", "overlap", guarded(redlock.WithShared())},
+		{"slots that share a value", "overlap", func(ctx context.Context, s service) error {
+			return s.Client.Do(ctx, "x", func(ctx context.Context, _ *redlock.Lock) error { return s.add(ctx, "x", noToken, noToken) }, redlock.WithSlots(2))
+		}},
 		{"a goroutine without the token", "pause", together(false)},
 		{"a read before the lock", "overlap", func(ctx context.Context, s service) error {
 			value, _ := s.get(ctx, "x", noToken)
@@ -301,6 +317,7 @@ func TestExploreLetsCheckAllowHalfDoneWork(t *testing.T) {
 	s, data := scenario(both, both)
 	wantText(t, explore(t, s).Errors, "must not be half done")
 
+	clear(data.marks) // each Explore has its own masters
 	s.Check = func(a, b error) error {
 		if y := data.values["y"]; a == nil && y%2 == 0 || b == nil && y < 102 {
 			return fmt.Errorf("y is %d", y)
@@ -309,6 +326,7 @@ func TestExploreLetsCheckAllowHalfDoneWork(t *testing.T) {
 	}
 	wantPass(t, explore(t, s))
 
+	clear(data.marks)
 	s.Check = func(a, _ error) error { return a }
 	wantText(t, explore(t, s).Errors, "Check fails: ")
 }
@@ -374,17 +392,45 @@ func TestExploreCountsItsSchedules(t *testing.T) {
 }
 
 func TestExplorePassesTheTurnIfAStepWaitsForTheOtherCall(t *testing.T) {
-	var row sync.Mutex // as a transaction locks it
+	var row chan struct{} // is full while a transaction has locked the row
 	call := locked(func(ctx context.Context, s service, _ redlock.Token) error {
 		s.BeforeStep(ctx, "LOCK")
-		row.Lock()
-		defer row.Unlock()
+		row <- struct{}{}
+		defer func() { <-row }()
 		s.BeforeStep(context.Background(), "GET")
 		value := s.store.values["x"]
 		s.BeforeStep(context.Background(), "SET")
 		return s.store.do("x", noToken, func() { s.store.values["x"] = value + s.n })
 	})
 	s, _ := scenario(call, call)
-	s.B = nil
+	reset := s.Reset
+	s.Reset = func() error { row = make(chan struct{}, 1); return reset() }
 	wantPass(t, explore(t, s))
+}
+
+func TestExploreSkipsNothingForASlowResource(t *testing.T) {
+	slow := func(readToken bool) section {
+		return locked(func(ctx context.Context, s service, token redlock.Token) error {
+			value, err := s.get(ctx, "x", map[bool]redlock.Token{true: token}[readToken])
+			if err != nil {
+				return err
+			}
+			time.Sleep(30 * time.Second)
+			return s.set(ctx, "x", token, value+s.n)
+		})
+	}
+	s, _ := scenario(slow(true), slow(true))
+	wantText(t, explore(t, s).Log, "no schedule is broken: 44 played, 8 skipped")
+	s, _ = scenario(slow(false), slow(false))
+	wantText(t, explore(t, s).Errors, `broken schedules: 4 \(44 played`)
+}
+
+func TestExploreFailsCallsThatHang(t *testing.T) {
+	hang := func(ctx context.Context, s service) error {
+		s.Client.Acquire(ctx, "x")
+		<-ctx.Done()
+		return ctx.Err()
+	}
+	s, _ := scenario(hang, hang)
+	wantText(t, explore(t, s).Fatal, `no call has moved for 2m0s\s+A acquires "x"`)
 }

@@ -58,7 +58,7 @@ func TestTransportMakesRequestsSteps(t *testing.T) {
 			State: func() (any, error) { return stock.Load(), nil },
 		}
 	}
-	wantPass(t, explore(t, over("/guarded", "/guarded")))
-	wantText(t, explore(t, over("/plain", "/guarded")).Errors,
-		`B GET /plain with token2 -> 200 OK 100 +\(http_test.go`, `A PUT /guarded with token1 \[99\] -> 200 OK`, "The state is 99")
+	wantPass(t, exploreInRealTime(t, over("/guarded", "/guarded")))
+	wantText(t, exploreInRealTime(t, over("/plain", "/guarded")).Errors,
+		`B GET /plain with token2 .*-> 200 OK 100 +\(http_test.go`, `A PUT /guarded with token1 \[99\] .*-> 200 OK`, "The state is 99")
 }

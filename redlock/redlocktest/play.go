@@ -54,7 +54,6 @@ func (p *play) run(script func()) (err error) {
 	var cancel func()
 	p.ctx, cancel = context.WithCancel(context.Background())
 	p.changed = make(chan struct{}, 1)
-	p.slowest -= p.slowest / 4 // one hiccup must not slow down all later plays
 	p.mu.Lock()
 	script()
 	p.unlocked(cancel)
@@ -221,23 +220,4 @@ func (p *play) end(processes ...*Process) {
 		}
 	}
 	p.unlocked(closing.Wait)
-}
-
-// beforeRequest and afterRequest enclose a request. Inside a transaction, State could wait for it or fail.
-func (p *play) beforeRequest(s *step) {
-	if p.watch != nil {
-		p.watch.compare(fmt.Sprintf("before %s (%s)", shorten(s.what, 80), s.source))
-	}
-}
-
-func (p *play) afterRequest() {
-	if p.watch == nil {
-		return
-	}
-	p.mu.Lock()
-	open := slices.ContainsFunc(p.conns, func(c *conn) bool { return c.inTransaction.Load() })
-	p.mu.Unlock()
-	if !open {
-		p.watch.remember()
-	}
 }

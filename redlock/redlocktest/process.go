@@ -127,7 +127,7 @@ func (p *Process) BeforeStep(ctx context.Context, what string) context.Context {
 		cancel()
 		return ctx
 	}
-	p.play.beforeRequest(s)
+	p.play.watch.beforeStep(s)
 	p.update(func() { p.running-- })
 	return p.detach(ctx)
 }
@@ -164,10 +164,10 @@ func (p *Process) request(ctx context.Context, s *step) error {
 		p.play.sendLater(ctx, p, s, cleanUp)
 		return timeoutError{}
 	}
-	p.play.beforeRequest(s)
+	p.play.watch.beforeStep(s)
 	result, err := s.send(ctx)
 	cleanUp()
-	p.play.afterRequest()
+	p.play.watch.remember()
 	p.play.note(s, result, err)
 	if f == fateLoseReply {
 		return timeoutError{}

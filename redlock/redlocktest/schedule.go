@@ -2,10 +2,10 @@ package redlocktest
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"slices"
 	"sync/atomic"
-	"time"
 )
 
 // A fault is what happens to one step of the first process. Of two stories of equal length, a report prefers the earlier fault.
@@ -46,11 +46,11 @@ type explorer struct {
 	shuffles   uint64 // the seed of the next serial plays with goroutines in a random order
 	concurrent bool   // a step has come from another goroutine than that of its call
 	outlives   bool   // a step has come after the end of its call
-	slowest    time.Duration
-	knownWaits map[wait]bool
+	pace       pace
 	straggler  atomic.Pointer[string] // the source of a step that came after the end of its process
 
 	played, skipped int
+	playedFaults    int
 	broken          []*play
 	warnings        []string
 }
@@ -71,7 +71,10 @@ func (e *explorer) explore() (report string, err error) {
 			return "", err
 		}
 	}
-	return e.report()
+	if report, err = e.report(); report == "" && err == nil && e.playedFaults == 0 {
+		err = errors.New("nothing was tested: no schedule has reached its fault, because the calls take other steps each time")
+	}
+	return report, err
 }
 
 // faults returns each fault at each step that can meet it.
@@ -141,6 +144,9 @@ func (e *explorer) playAndJudge(s schedule) (*play, error) {
 		e.skipped++
 	default:
 		e.played++
+		if s.fault != overlap {
+			e.playedFaults++
+		}
 		if e.verdict(p) != "" {
 			e.broken = append(e.broken, p)
 		}

@@ -15,7 +15,6 @@ import (
 // The caller of each function in this file holds play.mu.
 
 const (
-	minSilence = 20 * time.Millisecond
 	stuckAfter = 2 * time.Minute // without any sign of any process
 	maxTurns   = 100             // in which a process reaches the limit of its steps
 )
@@ -29,14 +28,6 @@ const (
 	lockedOut // its next step needs a lock that is taken
 	stalled
 )
-
-// A wait identifies a place at which a process has stalled.
-type wait struct {
-	role      int
-	source    string
-	running   bool // it waits for a reply
-	explained bool // the other process may have locked something
-}
 
 // runUpTo lets a process take the steps before the nth. It returns that step, or nil if the process has none.
 func (p *play) runUpTo(q *Process, n int) *step {
@@ -154,22 +145,24 @@ func (p *play) take(q *Process, s *step, f fate) {
 // settle waits until a process is at its next steps, has returned, or has stalled.
 func (p *play) settle(q *Process) {
 	began := time.Now()
-	for !q.stalled && p.failure == nil {
+	for awaited := false; !q.stalled && p.failure == nil; awaited = true {
 		w, waited := p.waitOf(q), time.Since(began)
 		if q.running == 0 && (len(q.pending) > 0 || q.returned) {
-			p.slowest = max(p.slowest, waited)
+			if awaited {
+				p.pace.note(w.place, waited)
+			}
 			if p.awaitGoroutines(q) {
 				break
 			}
 			began = time.Now()
-		} else if left := p.silence(w) - waited; left > 0 {
+		} else if len(q.pending) == 0 && !p.hasRival(q) { // nothing else could move
+			p.failIfStuck(waited)
+			p.awaitEvent(time.Second)
+		} else if left := p.pace.silence(w) - waited; left > 0 {
 			p.awaitEvent(left)
 		} else {
-			q.stalled = true
-			if p.hasRival(q) {
-				p.knownWaits[w] = true
-				p.sayWait(q)
-			}
+			q.stalled, p.pace.stalls[w] = true, true
+			p.sayWait(q)
 		}
 	}
 	fresh := q.pending[q.sorted:] // goroutines arrive in any order
@@ -185,26 +178,15 @@ func (p *play) hasRival(q *Process) bool {
 }
 
 func (p *play) waitOf(q *Process) wait {
-	w := wait{role: q.role, running: q.running > 0}
+	w := wait{place: place{role: q.role}, running: q.running > 0}
 	if len(q.taken) > 0 {
 		last := q.taken[len(q.taken)-1]
 		w.source, w.running = last.source, w.running || last.acquisition == nil && last.send == nil
 	}
-	w.explained = slices.ContainsFunc(p.processes, func(o *Process) bool { return o != q && !o.ended && o.opaque }) ||
-		slices.ContainsFunc(p.conns, func(c *conn) bool { return c.inTransaction.Load() && (c.process != q || c.lent.Load()) })
+	canBlock := func(o *Process) bool { return !o.ended && (o != q || len(q.pending) > 0) }
+	w.explained = slices.ContainsFunc(p.processes, func(o *Process) bool { return o.opaque && canBlock(o) }) ||
+		slices.ContainsFunc(p.conns, func(c *conn) bool { return c.inTransaction.Load() && (c.lent.Load() || canBlock(c.process)) })
 	return w
-}
-
-// silence returns after how long a process counts as stalled. It follows the speed of the machine, and is longer for a new kind of wait.
-func (p *play) silence(w wait) time.Duration {
-	d := max(minSilence, 3*p.slowest)
-	switch {
-	case p.knownWaits[w]:
-		return d
-	case w.explained && w.running:
-		return 4 * d
-	}
-	return 4*d + time.Second
 }
 
 // awaitGoroutines waits until the goroutines of a process cannot run. It returns false if the process has changed meanwhile.
@@ -219,7 +201,7 @@ func (p *play) awaitGoroutines(q *Process) bool {
 	const limit = 500 * time.Millisecond // a goroutine may never rest
 	events := p.events
 	sleepers := q.returned && len(q.pending) == 0 && (p.thorough || p.outlives) // they may still take a step
-	for began := time.Now(); time.Since(began) < limit+4*p.slowest && events == p.events; p.awaitEvent(200*time.Microsecond + time.Since(began)/4) {
+	for began := time.Now(); time.Since(began) < limit+4*p.pace.mean && events == p.events; p.awaitEvent(200*time.Microsecond + time.Since(began)/4) {
 		var all []goroutine
 		p.unlocked(func() { all = goroutines() })
 		if !anyActive(all, q.goroutines, sleepers) {
@@ -240,12 +222,16 @@ func (p *play) awaitProgress(processes ...*Process) bool {
 		if p.breakDeadlock(waited) {
 			break
 		}
-		if waited > stuckAfter {
-			p.failure = fmt.Errorf("no call has moved for %v", stuckAfter)
-		}
+		p.failIfStuck(waited)
 		p.awaitEvent(time.Millisecond + waited/8)
 	}
 	return p.failure == nil
+}
+
+func (p *play) failIfStuck(waited time.Duration) {
+	if waited > stuckAfter && p.failure == nil {
+		p.failure = fmt.Errorf("no call has moved for %v", stuckAfter)
+	}
 }
 
 // breakDeadlock ends the leases of a process for which another waits in vain, as their TTL would. It reports whether it has done so.
@@ -259,7 +245,7 @@ func (p *play) breakDeadlock(waited time.Duration) bool {
 			continue
 		}
 		certain := keptOut(holder)
-		if !certain && waited < p.silence(wait{role: -1}) {
+		if !certain && waited < p.pace.silence(p.waitOf(holder))+time.Second {
 			continue
 		}
 		if certain {

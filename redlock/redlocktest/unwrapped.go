@@ -1,6 +1,7 @@
 package redlocktest
 
 import (
+	"fmt"
 	"reflect"
 	"sync"
 	"time"
@@ -15,7 +16,7 @@ func (e *explorer) findUnwrapped() error {
 		w := &stateWatch{read: e.State}
 		p := &play{explorer: e, serialMode: serialMode{watch: w}}
 		err := p.run(func() {
-			w.remember()
+			p.unlocked(w.remember)
 			p.playSerial(role)
 			p.unlocked(func() {
 				w.compare("after its last step")
@@ -33,7 +34,7 @@ func (e *explorer) findUnwrapped() error {
 	return nil
 }
 
-// A stateWatch compares the state after each step with the state before the next.
+// A stateWatch compares the state after each step with the state before the next. A nil one does nothing.
 type stateWatch struct {
 	read  func() (any, error)
 	reads sync.WaitGroup
@@ -46,9 +47,18 @@ type stateWatch struct {
 }
 
 func (w *stateWatch) remember() {
+	if w == nil {
+		return
+	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.last, w.known = w.state()
+}
+
+func (w *stateWatch) beforeStep(s *step) {
+	if w != nil {
+		w.compare(fmt.Sprintf("before %s (%s)", shorten(s.what, 80), s.source))
+	}
 }
 
 func (w *stateWatch) compare(where string) {
@@ -63,7 +73,7 @@ func (w *stateWatch) compare(where string) {
 	w.known = false
 }
 
-// state calls State in another goroutine, because it may need a mutex that the call holds.
+// state calls State in another goroutine, because it may need a mutex or a table that the call holds.
 func (w *stateWatch) state() (state any, ok bool) {
 	if w.blocked {
 		return nil, false
