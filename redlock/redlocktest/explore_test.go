@@ -137,6 +137,16 @@ func together(both bool) section {
 	})
 }
 
+// perSlot adds to a value that belongs to its slot.
+func perSlot(guard bool) section {
+	return func(ctx context.Context, s service) error {
+		return s.Client.Do(ctx, "x", func(ctx context.Context, l *redlock.Lock) error {
+			token := map[bool]redlock.Token{true: l.Token()}[guard]
+			return s.add(ctx, fmt.Sprint("slot ", l.Slot()), token, token)
+		}, redlock.WithSlots(100))
+	}
+}
+
 func TestExplorePassesRightCode(t *testing.T) {
 	for name, call := range map[string]section{
 		"a guard on the read and the write": guarded(),
@@ -150,13 +160,7 @@ func TestExplorePassesRightCode(t *testing.T) {
 				return s.add(ctx, "x", l.Token(), l.Token())
 			}, redlock.WithTTL(redlock.MinTTL))
 		},
-		"slots with one atomic step": func(ctx context.Context, s service) error {
-			return s.Client.Do(ctx, "x", func(ctx context.Context, l *redlock.Lock) error {
-				return s.Step(ctx, "ADD", func(context.Context) error {
-					return s.store.do(fmt.Sprint("slot ", l.Slot()), l.Token(), func() { s.store.values["x"] += s.n })
-				})
-			}, redlock.WithSlots(2))
-		},
+		"slots with their own data": perSlot(true),
 		"a retry after a refusal": func(ctx context.Context, s service) error {
 			for {
 				if err := guarded()(ctx, s); !errors.Is(err, fence.ErrStale) {
@@ -229,8 +233,18 @@ func TestExploreFindsWrongCode(t *testing.T) {
 			return s.add(ctx, "x", token, token)
 		})},
 		{"readers that write", "overlap", guarded(redlock.WithShared())},
-		{"slots that share a value", "overlap", func(ctx context.Context, s service) error {
-			return s.Client.Do(ctx, "x", func(ctx context.Context, _ *redlock.Lock) error { return s.add(ctx, "x", noToken, noToken) }, redlock.WithSlots(2))
+		{"slots that share a guard", "overlap", guarded(redlock.WithSlots(2))},
+		{"slots without a guard", "pause", perSlot(false)},
+		{"two locks for one guard", "overlap", func(ctx context.Context, s service) error {
+			return s.Client.Do(ctx, fmt.Sprint(s.n), func(ctx context.Context, l *redlock.Lock) error { return s.add(ctx, "x", l.Token(), l.Token()) })
+		}},
+		{"AcquireAll with the token of another lock", "pause", func(ctx context.Context, s service) error {
+			all, err := s.Client.AcquireAll(ctx, []string{"x", fmt.Sprint(s.n)})
+			if err != nil {
+				return err
+			}
+			defer all.Release(ctx)
+			return s.add(all.Context(), "x", all.Locks()[0].Token(), all.Locks()[0].Token())
 		}},
 		{"a goroutine without the token", "pause", together(false)},
 		{"a read before the lock", "overlap", func(ctx context.Context, s service) error {
@@ -270,7 +284,7 @@ A is PAUSED as it sends its next step, and its lease ends
     B returns nil
 A wakes up; its step is past every check of the context
 A SET x 101   (lines)
-A returns an error: `
+A returns an error: redlock: lock "x": lease expired`
 	lines := regexp.MustCompile(`explore_test.go:\d+( < explore_test.go:\d+)*`)
 	wantText(t, lines.ReplaceAllString(explore(t, s).Errors, "lines"), regexp.QuoteMeta(story), `The state is map\[x:101 y:100\]`, `"pause-A3-B3"`)
 
@@ -342,6 +356,12 @@ func TestExploreRefusesATestThatCannotFail(t *testing.T) {
 		},
 		"the calls change nothing": locked(func(ctx context.Context, s service, token redlock.Token) error {
 			return s.set(ctx, "x", token, 100)
+		}),
+		"no step changes the state": locked(func(ctx context.Context, s service, token redlock.Token) error {
+			if _, err := s.get(ctx, "x", token); err != nil {
+				return err
+			}
+			return s.store.do("x", noToken, func() { s.store.values["x"] += s.n })
 		}),
 		"the state is not repeatable": locked(func(ctx context.Context, s service, token redlock.Token) error {
 			return s.set(ctx, "x", token, int(token%1e9))

@@ -9,8 +9,10 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/quorumlock/quorumlock/internal/fake"
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/internal/testhook"
+	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
 // A play is one run of a schedule, or of a serial order. The goroutine of the test gives the steps their turns, see turns.go.
@@ -27,6 +29,7 @@ type play struct {
 
 	ctx     context.Context // ends with the play
 	changed chan struct{}
+	token   redlock.Token // of the first grant of each lock
 
 	mu             sync.Mutex // also guards the processes
 	processes      []*Process
@@ -41,9 +44,10 @@ type play struct {
 
 // serialMode has the settings of a serial play.
 type serialMode struct {
-	thorough bool        // wait for all goroutines of a call, even if none has taken a step so far
-	shuffle  *rand.Rand  // chooses among the pending steps of a call
-	watch    *stateWatch // is told about each request
+	thorough   bool        // wait for all goroutines of a call, even if none has taken a step so far
+	shuffle    *rand.Rand  // chooses among the pending steps of a call
+	watch      *stateWatch // is told about each request
+	firstSlots [2]int      // for which each call asks first
 }
 
 // run resets the data, carries out a script, and stores the outcome. The script runs with mu locked.
@@ -54,6 +58,7 @@ func (p *play) run(script func()) (err error) {
 	var cancel func()
 	p.ctx, cancel = context.WithCancel(context.Background())
 	p.changed = make(chan struct{}, 1)
+	p.token = max(p.locks.clock.Now().Wall.UnixMicro(), p.lastToken+1)
 	p.mu.Lock()
 	script()
 	p.unlocked(cancel)
@@ -152,7 +157,10 @@ func (p *play) start(role int) *Process {
 	if role == 1 && p.B != nil {
 		call = p.B
 	}
-	q := &Process{Client: p.locks.connect(), play: p, role: role}
+	q := &Process{play: p, role: role}
+	q.Client = p.locks.connect(func(m *fake.Master) transport.Master {
+		return steeredMaster{m, &p.locks.mu, p.token, p.firstSlots[role]}
+	})
 	q.leases = testhook.Watch(q.Client)
 	testhook.Control(q.Client, controller{q})
 	p.spawn(q, func() error { return call(p.ctx, q) })
@@ -212,6 +220,9 @@ func (p *play) end(processes ...*Process) {
 		}
 		p.calls[q.role] = result{ran: true, err: q.err, observed: q.observed, declined: q.refused && !q.wrote}
 		p.removeKeys(q.grants)
+		for _, g := range q.grants {
+			p.lastToken, p.lastSlot = max(p.lastToken, g.Token), max(p.lastSlot, g.Slot)
+		}
 		closing.Go(func() { q.Client.Close() })
 		for _, c := range p.conns {
 			if c.process == q {

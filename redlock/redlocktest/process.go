@@ -167,7 +167,7 @@ func (p *Process) request(ctx context.Context, s *step) error {
 	p.play.watch.beforeStep(s)
 	result, err := s.send(ctx)
 	cleanUp()
-	p.play.watch.remember()
+	p.play.watch.afterStep()
 	p.play.note(s, result, err)
 	if f == fateLoseReply {
 		return timeoutError{}

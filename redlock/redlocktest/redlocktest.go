@@ -59,7 +59,7 @@ func New(t testing.TB, opts ...redlock.Option) *Locks {
 // NewClient returns the client of another process, and closes it when the test ends. It has the options of [New], followed by opts.
 func (l *Locks) NewClient(opts ...redlock.Option) *redlock.Client {
 	l.t.Helper()
-	client := l.connect(opts...)
+	client := l.connect(func(m *fake.Master) transport.Master { return m }, opts...)
 	l.t.Cleanup(func() { client.Close() })
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -68,11 +68,11 @@ func (l *Locks) NewClient(opts ...redlock.Option) *redlock.Client {
 }
 
 // connect returns a client that the caller must close.
-func (l *Locks) connect(opts ...redlock.Option) *redlock.Client {
+func (l *Locks) connect(wrap func(*fake.Master) transport.Master, opts ...redlock.Option) *redlock.Client {
 	l.t.Helper()
 	var masters []transport.Master
 	for _, m := range l.masters {
-		masters = append(masters, m)
+		masters = append(masters, wrap(m))
 	}
 	client, err := redlock.NewOver(masters, slices.Concat(l.options, opts)...)
 	if err != nil {

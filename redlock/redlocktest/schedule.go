@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"slices"
 	"sync/atomic"
+
+	"github.com/quorumlock/quorumlock/redlock"
 )
 
 // A fault is what happens to one step of the first process. Of two stories of equal length, a report prefers the earlier fault.
@@ -47,6 +49,9 @@ type explorer struct {
 	concurrent bool   // a step has come from another goroutine than that of its call
 	outlives   bool   // a step has come after the end of its call
 	pace       pace
+	lastToken  redlock.Token
+	lastSlot   int
+	blind      bool                   // the state changes only outside the steps
 	straggler  atomic.Pointer[string] // the source of a step that came after the end of its process
 
 	played, skipped int
@@ -71,7 +76,11 @@ func (e *explorer) explore() (report string, err error) {
 			return "", err
 		}
 	}
-	if report, err = e.report(); report == "" && err == nil && e.playedFaults == 0 {
+	switch report, err = e.report(); {
+	case report != "" || err != nil:
+	case e.blind:
+		err = errors.New("nothing was tested: no step changes the state, so the writes are not wrapped: " + wrapRemedy)
+	case e.playedFaults == 0:
 		err = errors.New("nothing was tested: no schedule has reached its fault, because the calls take other steps each time")
 	}
 	return report, err
@@ -183,7 +192,7 @@ func (e *explorer) report() (string, error) {
 				return "", err
 			}
 			if verdict := e.verdict(p); verdict != "" && !p.twoFaults {
-				return fmt.Sprintf("broken schedules: %d (%s). The shortest:\n\n%s\n%s\nTo play only this schedule, set Replay: %q in the Scenario.",
+				return fmt.Sprintf("broken schedules: %d (%s). The shortest:\n\n%s\n%s\nTo play this schedule again, set Replay: %q in the Scenario.",
 					len(broken), e.counts(), p.tell(), verdict, p.schedule), nil
 			}
 		}

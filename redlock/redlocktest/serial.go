@@ -87,6 +87,8 @@ func (e *explorer) rehearse() error {
 	return e.findUnwrapped()
 }
 
+const wrapRemedy = "let the code reach its data through Process.OpenDB, Process.Transport or Process.Step"
+
 func (e *explorer) requireLocksAndSteps(plays []*play) error {
 	var locks, requests [2]bool
 	protected := false
@@ -99,27 +101,26 @@ func (e *explorer) requireLocksAndSteps(plays []*play) error {
 			}
 		}
 	}
-	const remedy = "let it reach its data through Process.OpenDB, Process.Transport or Process.Step"
 	if !locks[0] && !locks[1] {
 		return errors.New("no call took a lock: give Process.Client to the code under test")
 	}
 	for role, name := range roleNames {
 		if !requests[role] {
-			return fmt.Errorf("%s took no step: %s", name, remedy)
+			return fmt.Errorf("%s took no step: %s", name, wrapRemedy)
 		}
 		if !locks[role] {
 			e.warn("%s took no lock from Process.Client.", name)
 		}
 	}
 	if !protected {
-		return fmt.Errorf("no call took a step after it had its lock: %s", remedy)
+		return fmt.Errorf("no call took a step after it had its lock: %s", wrapRemedy)
 	}
 	return nil
 }
 
 // learnSerialOrders plays the serial orders until they show no new outcome.
 func (e *explorer) learnSerialOrders() error {
-	const passes, shuffledPasses = 8, 3
+	const passes, shuffledPasses, mostSlots = 8, 3, 6
 	for pass := 1; ; pass++ {
 		known := len(e.serial)
 		if _, err := e.playSerialOrders(serialMode{}); err != nil {
@@ -135,7 +136,16 @@ func (e *explorer) learnSerialOrders() error {
 				"Let Reset restore all data, and let State leave out tokens, times and generated IDs", last.order, first, last)
 		}
 	}
-	if !e.concurrent || e.Check != nil {
+	if e.Check != nil {
+		return nil
+	}
+	slots := min(e.lastSlot+1, mostSlots)
+	for pair := 1; pair < slots*slots; pair++ { // a call may get any slot, and each slot may have its own data
+		if _, err := e.playSerialOrders(serialMode{firstSlots: [2]int{pair / slots, pair % slots}}); err != nil {
+			return err
+		}
+	}
+	if !e.concurrent {
 		return nil
 	}
 	known := len(e.serial)

@@ -2,6 +2,7 @@ package redlocktest
 
 import (
 	"fmt"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -21,11 +22,14 @@ func (p *play) say(q *Process, text string) *line {
 	return p.story[len(p.story)-1]
 }
 
+// leaseLength is a detail of an error that would puzzle the reader, because Explore has replaced the TTL.
+var leaseLength = regexp.MustCompile(`: it was not extended for [\dhms.]+`)
+
 func (p *play) sayReturn(q *Process) {
 	switch {
 	case q.Client == nil:
 	case q.err != nil:
-		p.say(q, "returns an error: "+q.err.Error())
+		p.say(q, "returns an error: "+leaseLength.ReplaceAllString(q.err.Error(), ""))
 	case q.observed != nil:
 		p.say(q, fmt.Sprintf("returns nil, and has observed %+v", q.observed))
 	default:

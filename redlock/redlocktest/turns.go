@@ -72,6 +72,7 @@ func (p *play) advance(q *Process, n int) halt {
 		p.settle(q)
 		s, f := p.next(q)
 		switch {
+		case p.failure != nil:
 		case s != nil && n <= 0:
 			return turnOver
 		case s != nil:

@@ -9,17 +9,18 @@ import (
 
 // findUnwrapped runs each call alone, and warns if the state changes between two of its steps. No fault can reach such a change.
 func (e *explorer) findUnwrapped() error {
+	var outside, inside bool
 	for role, name := range roleNames {
 		if role == 1 && e.B == nil {
 			break
 		}
-		w := &stateWatch{read: e.State}
+		w := &stateWatch{read: e.State, idleSteps: true}
 		p := &play{explorer: e, serialMode: serialMode{watch: w}}
 		err := p.run(func() {
-			p.unlocked(w.remember)
+			p.unlocked(func() { w.last, w.known = w.state() })
 			p.playSerial(role)
 			p.unlocked(func() {
-				w.compare("after its last step")
+				w.look(false, "after its last step")
 				w.reads.Wait()
 			})
 		})
@@ -27,10 +28,11 @@ func (e *explorer) findUnwrapped() error {
 			return err
 		}
 		if w.changed != "" {
-			e.warn("%s changes the state outside any step, %s. A resource is not wrapped, so no fault reaches it. "+
-				"Use Process.OpenDB, Process.Transport or Process.Step for it.", name, w.changed)
+			e.warn("%s changes the state outside any step, %s. No fault reaches a resource that is not wrapped: %s.", name, w.changed, wrapRemedy)
 		}
+		outside, inside = outside || w.changed != "", inside || !w.idleSteps
 	}
+	e.blind = outside && !inside
 	return nil
 }
 
@@ -39,38 +41,41 @@ type stateWatch struct {
 	read  func() (any, error)
 	reads sync.WaitGroup
 
-	mu      sync.Mutex
-	last    any
-	known   bool   // last is the state after the last step
-	blocked bool   // State has had to wait for the call
-	changed string // where the first change was seen
-}
-
-func (w *stateWatch) remember() {
-	if w == nil {
-		return
-	}
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.last, w.known = w.state()
+	mu        sync.Mutex
+	last      any    // the state before or after the latest step
+	known     bool   // State has returned last
+	inStep    bool   // last is from before that step
+	blocked   bool   // State has had to wait for the call
+	changed   string // where the first change outside a step was seen
+	idleSteps bool   // each step has been seen to change nothing
 }
 
 func (w *stateWatch) beforeStep(s *step) {
 	if w != nil {
-		w.compare(fmt.Sprintf("before %s (%s)", shorten(s.what, 80), s.source))
+		w.look(true, fmt.Sprintf("before %s (%s)", shorten(s.what, 80), s.source))
 	}
 }
 
-func (w *stateWatch) compare(where string) {
+// afterStep is not called for a step of BeforeStep, which therefore lasts until the next one.
+func (w *stateWatch) afterStep() {
+	if w != nil {
+		w.look(false, "")
+	}
+}
+
+// look compares the state with the last one.
+func (w *stateWatch) look(stepBegins bool, where string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if !w.known || w.changed != "" {
-		return
-	}
-	if now, ok := w.state(); ok && !reflect.DeepEqual(now, w.last) {
+	now, known := w.state()
+	switch {
+	case w.known && known && reflect.DeepEqual(now, w.last):
+	case w.inStep || where == "" || !w.known || !known:
+		w.idleSteps = false
+	case w.changed == "":
 		w.changed = where
 	}
-	w.known = false
+	w.last, w.known, w.inStep = now, known, stepBegins
 }
 
 // state calls State in another goroutine, because it may need a mutex or a table that the call holds.
