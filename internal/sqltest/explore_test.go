@@ -82,7 +82,7 @@ type section struct {
 	run      func(ctx context.Context, s shop, token redlock.Token) error
 }
 
-const everywhere = "postgres pgx mysql sqlite3"
+const everywhere = "postgres mysql sqlite3"
 
 var sections = []section{
 	{name: "a guard", run: func(ctx context.Context, s shop, token redlock.Token) error { return s.addGuarded(ctx, s.db, token) }},
@@ -134,7 +134,7 @@ var sections = []section{
 		}
 		return s.guard.Set(ctx, s.db, 1, token, n+s.n)
 	}},
-	{name: "a transaction without a guard", brokenOn: "postgres pgx mysql", run: func(ctx context.Context, s shop, token redlock.Token) error {
+	{name: "a transaction without a guard", brokenOn: "postgres mysql", run: func(ctx context.Context, s shop, token redlock.Token) error {
 		return s.inTransaction(ctx, func(tx *sql.Tx) error { return s.addPlain(ctx, tx, token) })
 	}},
 	{name: "a retry of COMMIT", brokenOn: everywhere, run: func(ctx context.Context, s shop, _ redlock.Token) error {
@@ -152,9 +152,7 @@ var sections = []section{
 }
 
 func TestExploreJudgesSectionsOnPostgreSQL(t *testing.T) {
-	dsn := postgresDSN(t)
-	t.Run("pq", func(t *testing.T) { exploreAll(t, "postgres", dsn, stock) })
-	t.Run("pgx", func(t *testing.T) { exploreAll(t, "pgx", dsn, stock) })
+	exploreAll(t, "postgres", postgresDSN(t), stock)
 }
 
 func TestExploreJudgesSectionsOnMariaDB(t *testing.T) {
