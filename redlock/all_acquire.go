@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/quorumlock/quorumlock/redlock/internal/lease"
+	"github.com/quorumlock/quorumlock/redlock/internal/queue"
 	"github.com/quorumlock/quorumlock/redlock/internal/vote"
 )
 
@@ -24,7 +26,7 @@ var errEarlierName = errors.New("an earlier name of AcquireAll was refused")
 type setAcquisition struct {
 	core     *core
 	settings *settings
-	waiting  *lockContext // ends with the caller's context, or with a kept lock
+	waiting  *lease.Context // ends with the caller's context, or with a kept lock
 	kept     []*Lock
 	granted  []*Lock // those of kept that are not further handles of an outer lock
 	missing  []part  // the names after those of kept
@@ -45,8 +47,8 @@ type part struct {
 func (c *Client) acquireSet(ctx context.Context, names []string, s *settings) (all *Locks, err error) {
 	parent := context.WithoutCancel(ctx)
 	set := &setAcquisition{core: c.core, settings: s, credit: creditPerName * len(names)}
-	set.waiting = newLockContext(ctx, func() error { return nil })
-	defer set.waiting.cancel(nil)
+	set.waiting = lease.NewContext(ctx, func() error { return nil })
+	defer set.waiting.Cancel()
 	defer func() { // even if a callback panics
 		if all == nil {
 			set.abandon(ctx, err)
@@ -186,12 +188,12 @@ func (p *part) try(ctx context.Context, refused func()) {
 	if gap, owed := p.client.core.gapLeft(p.name, p.settings, p.start); gap > 0 || owed {
 		return
 	}
-	q, free := p.client.queues.enterIfFree(p.name, p.start, p.settings.exclusive())
+	q, free := p.client.queues.EnterIfFree(p.name, p.start, p.settings.exclusive())
 	if !free {
 		return
 	}
 	if q != nil {
-		q.inbox.reset()
+		q.Inbox.Reset()
 		defer p.settleQueue(q)
 	}
 	try, err := newAttempt(p.client, p.parent, p.name, "", p.settings)
@@ -213,9 +215,9 @@ func (p *part) try(ctx context.Context, refused func()) {
 }
 
 // settleQueue keeps the part at the front of its queue only if it has the lock.
-func (p *part) settleQueue(q *queue) {
+func (p *part) settleQueue(q *queue.Queue) {
 	if p.lock == nil {
-		p.client.queues.leave(q)
+		p.client.queues.Leave(q)
 	} else {
 		p.settings.kind.granted(q, p.lock.grant, "")
 	}

@@ -29,7 +29,7 @@ func (c *Client) checkConfig(ctx context.Context, names []string) (*diagnosis.Co
 			return nil, err
 		}
 		config.Keys = append(config.Keys, name, s.counterKey(name), transport.WaitersKey(name))
-		config.Keys = append(config.Keys, s.kind.moreKeys(name)...)
+		config.Keys = append(config.Keys, s.moreKeys(name)...)
 	}
 	if s.rejoinDelay > 0 {
 		config.Rejoining = func(uptime time.Duration) error {

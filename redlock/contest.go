@@ -85,7 +85,7 @@ func (c *contest) nextMove(r *round, asked int) vote.Move {
 		return vote.Finish
 	}
 	if c.rivals == nil {
-		c.rivals = &rivals{grace: 2 * c.settings.masterTimeout}
+		c.rivals = &rivals{makeWayTime: 2 * c.settings.masterTimeout}
 	}
 	now := c.settings.clock.Now()
 	c.rivals.asked, c.rivals.answered = r.start, now
@@ -145,7 +145,7 @@ func (c *contest) overdue() bool { return c.settings.maxWait > 0 && c.timeLeft()
 
 // rivals has the values of the other clients in a contest.
 type rivals struct {
-	grace           time.Duration // within which a rival makes way; an older key belongs to a holder, or to a client that has stopped
+	makeWayTime     time.Duration // within which a rival makes way; an older key belongs to a holder, or to a client that has stopped
 	asked, answered clock.Reading // the start and the end of the last round
 	firstSeen       map[string]clock.Reading
 }
@@ -158,7 +158,7 @@ func (r *rivals) Stays(value string) bool {
 	if _, seen := r.firstSeen[value]; !seen {
 		r.firstSeen[value] = r.answered
 	}
-	return r.asked.Since(r.firstSeen[value]) > r.grace
+	return r.asked.Since(r.firstSeen[value]) > r.makeWayTime
 }
 
 // untilWonOrTaken is the rule of the rounds that ask whether a client can have the lock.

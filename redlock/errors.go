@@ -9,6 +9,8 @@ import (
 
 	"github.com/hashicorp/go-multierror"
 
+	"github.com/quorumlock/quorumlock/redlock/internal/lease"
+	"github.com/quorumlock/quorumlock/redlock/internal/queue"
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
@@ -16,19 +18,19 @@ import (
 // If a wait for a lock ended with its context, the error matches both.
 var (
 	// ErrHeld: another client has the lock, or is about to get it. Try again later.
-	ErrHeld = errors.New("held by another client")
+	ErrHeld = queue.ErrHeld
 
 	// ErrNoQuorum: too few masters carried out the request.
 	ErrNoQuorum = errors.New("no quorum of masters")
 
 	// ErrExpired: the lease has ended on the client's clock, or too few masters still have the key.
-	ErrExpired = errors.New("lease expired")
+	ErrExpired = lease.ErrExpired
 
 	// ErrLost: another client has the lock on a quorum of masters, or the lock was revoked ([Client.Revoke]).
-	ErrLost = errors.New("lock lost to another client")
+	ErrLost = lease.ErrLost
 
 	// ErrReleased: the lock has been released by its holder.
-	ErrReleased = errors.New("lock already released")
+	ErrReleased = lease.ErrReleased
 
 	// ErrInvalid: a setting or an argument was refused before any command was sent.
 	ErrInvalid = errors.New("invalid")
@@ -76,14 +78,6 @@ type alsoInvalid string
 
 func (e alsoInvalid) Error() string        { return string(e) }
 func (e alsoInvalid) Is(target error) bool { return target == ErrInvalid }
-
-// errRevoked takes the place of ErrLost after a revocation, because no other client has the lock then.
-var errRevoked error = alsoLost("revoked by an operator")
-
-type alsoLost string
-
-func (e alsoLost) Error() string        { return string(e) }
-func (e alsoLost) Is(target error) bool { return target == ErrLost }
 
 // The reasons why a single master did not grant. They do not match the errors above, which are about the quorum.
 var (
@@ -141,7 +135,7 @@ type QuorumError struct {
 	// Deprecated: Use [QuorumError.Masters], which needs no other module.
 	Errors *multierror.Error
 
-	kind error // ErrHeld, ErrNoQuorum, ErrExpired, ErrLost, errRevoked or ErrUnfit
+	kind error // ErrHeld, ErrNoQuorum, ErrExpired, ErrLost, lease.ErrRevoked or ErrUnfit
 }
 
 // Error returns the operation, the votes and the Reasons.
@@ -309,7 +303,7 @@ func needsOperator(err error) bool { return adviceFor(err) != "" }
 // addAdvice puts the advice in front of a master's error for the lock with this name.
 func addAdvice(err error, name string, s *settings) error {
 	if transport.DeniesKey(err) {
-		return fmt.Errorf("%s: %s: %w", adviceFor(err), s.kind.adviseKeys(name), err)
+		return fmt.Errorf("%s: %s: %w", adviceFor(err), s.adviseKeys(name), err)
 	}
 	if transport.CauseOf(err) == transport.CauseNoRights {
 		return fmt.Errorf("%s; `redlock doctor` names them: %w", adviceFor(err), err)

@@ -7,37 +7,26 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/diagnosis"
 )
 
-var realGrace = startGrace
+var realStragglerWait = stragglerWait
 
-// On a busy machine, any master may miss the grace period. So Start waits for all, unless a test calls UseRealGrace.
-func init() { startGrace = time.Hour }
+// On a busy machine, any master may answer later than Start usually waits. So Start waits for all, unless a test calls UseRealStragglerWait.
+func init() { stragglerWait = time.Hour }
 
-// UseRealGrace restores the grace period for a test that is not parallel.
-func UseRealGrace(t *testing.T) {
-	before := startGrace
-	startGrace = realGrace
-	t.Cleanup(func() { startGrace = before })
+// UseRealStragglerWait restores that wait for a test that is not parallel.
+func UseRealStragglerWait(t *testing.T) {
+	before := stragglerWait
+	stragglerWait = realStragglerWait
+	t.Cleanup(func() { stragglerWait = before })
 }
 
 // Queued returns how many acquisitions wait behind the front of a name's queue.
-func (c *Client) Queued(name string) int {
-	c.queues.mu.Lock()
-	defer c.queues.mu.Unlock()
-	if q := c.queues.byName[name]; q != nil {
-		return q.waiting.Len()
-	}
-	return 0
-}
+func (c *Client) Queued(name string) int { return c.queues.Waiting(name) }
 
 // DialTimeout returns that of the first master of a client from Connect.
 func (c *Client) DialTimeout() time.Duration { return diagnosis.DialTimeout(c.connections[0]) }
 
 // Queues returns how many names have a queue.
-func (c *Client) Queues() int {
-	c.queues.mu.Lock()
-	defer c.queues.mu.Unlock()
-	return len(c.queues.byName)
-}
+func (c *Client) Queues() int { return c.queues.Len() }
 
 // Entries returns how many entries take new readers.
 func (c *Client) Entries() int {

@@ -40,7 +40,7 @@ func (e *extender) outwait(ctx context.Context, limit time.Duration, patient boo
 	defer stopRetrying()
 	needed, dropSlow := context.WithCancel(core.lifetime)
 	var outcome atomic.Pointer[error]
-	slow.Slow, slow.Timeout = true, min(e.lease.left(), maxSlowRound)
+	slow.Slow, slow.Timeout = true, min(e.lease.Left(), maxSlowRound)
 	slow.trace()
 	slow.send()
 	core.runInBackground(func() {

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/quorumlock/redlock/internal/leaf"
+	"github.com/quorumlock/quorumlock/redlock/internal/timer"
 )
 
 const (
@@ -24,7 +25,7 @@ type handovers struct {
 
 type handover struct {
 	due   time.Duration // of the last check for the latest handover, on the boot-time clock
-	timer timer
+	timer timer.Timer
 }
 
 // watchHandover plans the checks. The handovers of a busy lock share their checks.
@@ -68,6 +69,6 @@ func (all *handovers) close() {
 	all.mu.Lock()
 	defer all.mu.Unlock()
 	for _, h := range all.byName {
-		h.timer.stop()
+		h.timer.Stop()
 	}
 }

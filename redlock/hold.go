@@ -84,10 +84,10 @@ func (e *extender) insistOnHold(ctx context.Context) error {
 			c.hold.Store(holdPlaced)
 			return nil
 		}
-		if e.lease.err() != nil || awaitsOperator(err) {
-			return holdError(c.name, e.lease.lastFailure(err))
+		if e.lease.Err() != nil || awaitsOperator(err) {
+			return holdError(c.name, e.lease.LastFailure(err))
 		}
-		s.clock.Sleep(ctx, min(s.masterTimeout, s.retryMax, e.lease.left()))
+		s.clock.Sleep(ctx, min(s.masterTimeout, s.retryMax, e.lease.Left()))
 	}
 	if ctx.Err() != nil {
 		return contextError(ctx, "acquire", c.name)

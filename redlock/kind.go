@@ -2,34 +2,24 @@ package redlock
 
 import (
 	"context"
+	"fmt"
+	"strings"
 
+	"github.com/quorumlock/quorumlock/redlock/internal/queue"
 	"github.com/quorumlock/quorumlock/redlock/internal/vote"
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// A kind has all that differs between an ordinary lock (ordinary.go), a lock with slots (slots.go) and a reader (readers.go).
+// A kind has the steps that differ between an ordinary lock, a lock with slots (slots.go) and a reader (readers.go).
 // Some methods take structs by value, because a pointer would move them to the heap.
 type kind interface {
-	keyRules
-	callRules
-	attemptRules
-	waitRules
-}
+	onMasters() transport.Kind // names the kind in requests
 
-type keyRules interface {
-	onMasters() transport.Kind     // names the kind in requests
-	moreKeys(name string) []string // returns its keys beyond those of an ordinary lock
-	adviseKeys(name string) string // tells an operator which keys a user needs
-}
+	// For a call that may wait:
+	wait(acquisition) (*Lock, error)                 // carries it out
+	granted(q *queue.Queue, g *grant, ticket string) // updates the queue when the caller at its front has the lock
 
-type callRules interface {
-	covers(inner kind) bool                    // reports whether a holder has all that a nested call asks for
-	try(acquisition) (*Lock, error)            // carries out TryAcquire
-	wait(acquisition) (*Lock, error)           // carries out Acquire
-	granted(q *queue, g *grant, ticket string) // updates the queue when the caller at its front has the lock
-}
-
-type attemptRules interface {
+	// For an attempt:
 	useValue(*Client, *claim) valueUser            // may replace the value of a new claim
 	ask(context.Context, *attempt)                 // runs one round that asks for the lock
 	nextMove(vote.Ballot, vote.Standing) vote.Move // decides on such a round if it is not won
@@ -37,13 +27,9 @@ type attemptRules interface {
 	adjustRetry(contest, *attempt, retry) retry    // may change what follows a failed attempt
 	adjustRound(*round)                            // may change a round of a claim before it is sent
 	roundEnded(*round)                             // follows up on such a round; it does not block
-	repairsAtOnce() bool                           // reports whether the first repair of a contested grant does not wait for the rivals
-}
 
-type waitRules interface {
-	yield(*waiter)              // runs before a wait for a lock that is known to be taken
-	needsTicket(*waiter) bool   // reports whether the waiter joins the masters' lists
-	drawTicket(*waiter) string  // returns its entry for these lists
+	// For a waiter:
+	drawTicket(*waiter) string  // returns its entry for the masters' lists
 	adjustLook(*waiter, *round) // may change the round that looks at the lock
 	refused(*waiter)            // runs after each failed contest
 	returnTicket(*waiter)       // removes the ticket of a waiter that has the lock
@@ -64,6 +50,33 @@ func WithExclusive() Option { return Option{set: func(s *settings) { s.slots, s.
 
 // exclusive reports whether the lock has at most one holder.
 func (s *settings) exclusive() bool { return s.slots == 1 && !s.shared }
+
+// covers reports whether a holder has all that a nested call asks for.
+func (s *settings) covers(inner *settings) bool {
+	return s.exclusive() || s.slots == inner.slots && s.shared == inner.shared
+}
+
+// moreKeys returns the keys of a lock beyond those of an ordinary one.
+func (s *settings) moreKeys(name string) (keys []string) {
+	if s.shared {
+		return []string{transport.LastSharedKey(name)}
+	}
+	for slot := 1; slot < s.slots; slot++ {
+		key := transport.SlotKey(name, slot)
+		keys = append(keys, key, transport.CounterKey(key))
+	}
+	return keys
+}
+
+// adviseKeys tells an operator which keys a user needs.
+func (s *settings) adviseKeys(name string) string {
+	counter, waiters := transport.CounterKey(name), transport.WaitersKey(name)
+	if !s.exclusive() {
+		return fmt.Sprintf("it needs the key %q and all keys that begin with %q", name, strings.TrimSuffix(counter, transport.CounterSuffix)+":")
+	}
+	return fmt.Sprintf("it needs the keys %q, %q and %q; grant them with ACL SETUSER <user> %s, or use another name",
+		name, counter, waiters, transport.KeyRules(name, counter, waiters))
+}
 
 func (s *settings) checkKind() error {
 	switch {

@@ -1,10 +1,8 @@
 package redlock
 
 import (
-	"context"
 	"slices"
 
-	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/redlock/internal/vote"
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
@@ -31,45 +29,21 @@ func (w *waiter) followIfNeeded(v *view) {
 	mayNotQueue := slices.ContainsFunc(v.Votes, func(v vote.Vote) bool { return transport.DeniesKey(v.Err) })
 	oldRights := (mayNotPublish || mayNotQueue) && !v.connected
 	if w.follower.unsubscribe == nil && (oldHolder || oldRights) {
-		w.follower.unsubscribe = w.client.subscriptions.follow(w.name, w.onRelease())
+		w.follower.unsubscribe = w.client.subscriptions.Follow(w.name, w.onRelease())
 	}
 }
 
 // onRelease returns the receiver of the messages on the lock's own channel. A release of version 0.1 hands nothing over, and its client may
 // ask again at once. So the receiver asks for the handover, without a look at the lock before.
 func (w *waiter) onRelease() func(message string) {
-	core, subscriptions, in, name, s := w.client.core, &w.client.subscriptions, w.inbox, w.name, w.settings
+	core, subscriptions, in, name, s := w.client.core, w.client.subscriptions, w.inbox, w.name, w.settings
 	return func(message string) {
 		switch {
-		case !subscriptions.connected():
-			in.post(core.roundTrip(), false)
+		case !subscriptions.Connected():
+			in.Post(core.roundTrip(), false)
 		case message != transport.Announcement:
 			core.leave(name, "", true, s)
-			in.post(core.shortGap(), false)
+			in.Post(core.shortGap(), false)
 		}
 	}
-}
-
-// maxFollowed bounds the locks whose own channels a client follows. Each needs a connection to every master.
-const maxFollowed = 16
-
-// follow subscribes to the channel on which the releases of one lock are announced. It returns nil if it follows too many.
-func (s *subscriptions) follow(name string, notify func(message string)) (unsubscribe func()) {
-	if s.followed.Add(1) > maxFollowed {
-		s.followed.Add(-1)
-		return nil
-	}
-	ctx, cancel := context.WithCancel(s.core.lifetime)
-	for _, master := range s.masters {
-		master.Subscribe(ctx, transport.ReleaseChannel(name), notify)
-	}
-	return func() {
-		cancel()
-		s.followed.Add(-1)
-	}
-}
-
-// mayHaveFollowers reports whether a release must be announced. No client has begun to wait during a very short hold.
-func (g *grant) mayHaveFollowers(now clock.Reading) bool {
-	return g.claim.ticket != "" || now.Boot-g.grantedAt > atOnce
 }

@@ -3,29 +3,9 @@ package redlock
 import (
 	"slices"
 
+	"github.com/quorumlock/quorumlock/redlock/internal/timer"
 	"github.com/quorumlock/quorumlock/redlock/internal/vote"
 )
-
-// A valueUser has what depends on whether other claims have the same value. It is a [soleUser], or the [member] of an entry.
-type valueUser interface {
-	permit(vote.Step) vote.Step              // may refuse a step toward the token
-	hold() bool                              // reports whether a claim that was granted may start its lease
-	leave() (mayRelease bool)                // gives the value up; it may be called again
-	postpone(masters []int) bool             // reports whether a later claim repeats the release on these masters
-	rollBack(r *round, acquired vote.Ballot) // sends the release of a failed attempt
-}
-
-// A soleUser is a claim whose value no other claim has.
-type soleUser struct{}
-
-func (soleUser) permit(step vote.Step) vote.Step { return step }
-func (soleUser) hold() bool                      { return true }
-func (soleUser) leave() bool                     { return true }
-func (soleUser) postpone([]int) bool             { return false }
-
-func (soleUser) rollBack(r *round, acquired vote.Ballot) {
-	r.sendTo(acquired.Masters(vote.Vote.MayHaveKey))
-}
 
 // A member is the claim of a reader, from the start of its attempt until its rollback, its release or the end of its TTL.
 type member struct {
@@ -36,7 +16,7 @@ type member struct {
 	// Guarded by entries.mu:
 	holds, left bool
 	overruled   bool // its token did not fit those of the other members
-	expiry      timer
+	expiry      timer.Timer
 }
 
 // useValue gives a claim the value of the client's other readers.
@@ -108,7 +88,7 @@ func (m *member) remove() {
 		return
 	}
 	m.left = true
-	m.expiry.stop()
+	m.expiry.Stop()
 	m.entry.members--
 	if m.holds {
 		m.entry.holders--
@@ -187,9 +167,9 @@ func (m *member) stays() bool {
 	if !holds {
 		return false
 	}
-	life := m.claim.lease.keyLife()
+	life := m.claim.lease.KeyLife()
 	if life <= 0 {
-		m.claim.lease.end(ErrExpired)
+		m.claim.lease.End(ErrExpired)
 		return false
 	}
 	m.entries.mu.Lock()

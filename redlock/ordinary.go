@@ -2,8 +2,8 @@ package redlock
 
 import (
 	"context"
-	"fmt"
 
+	"github.com/quorumlock/quorumlock/redlock/internal/queue"
 	"github.com/quorumlock/quorumlock/redlock/internal/vote"
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
@@ -13,37 +13,18 @@ type ordinary struct{}
 
 func (ordinary) onMasters() transport.Kind { return transport.Kind{} }
 
-func (ordinary) covers(kind) bool { return true }
-
-func (ordinary) moreKeys(string) []string { return nil }
-
-func (ordinary) adviseKeys(name string) string {
-	counter, waiters := transport.CounterKey(name), transport.WaitersKey(name)
-	return fmt.Sprintf("it needs the keys %q, %q and %q; grant them with ACL SETUSER <user> %s, or use another name",
-		name, counter, waiters, transport.KeyRules(name, counter, waiters))
-}
-
-// try asks for the lock without a place in the queue.
-func (ordinary) try(a acquisition) (*Lock, error) {
-	l, err := a.compete("")
-	if err == nil {
-		a.client.queues.adopt(&l.grant.lease, a.start)
-	}
-	return l, err
-}
-
 // wait waits behind the other callers of this client, and then for other clients.
 func (ordinary) wait(a acquisition) (*Lock, error) {
-	return a.waitAt(a.client.queues.enter(a.ctx, a.name, a.settings.maxWait, caller{since: a.start, settings: a.settings, exclusive: true}))
+	return a.waitAt(a.enterQueue(a.settings.maxWait, queue.Caller{Exclusive: true}))
 }
 
 // granted keeps the holder at the front of the queue.
-func (ordinary) granted(q *queue, g *grant, ticket string) {
-	from := fromQueue
+func (ordinary) granted(q *queue.Queue, g *grant, ticket string) {
+	from := queue.FromQueue
 	if ticket != "" {
-		from = fromList
+		from = queue.FromList
 	}
-	g.queues.hold(q, &g.lease, from)
+	g.queues.Hold(q, &g.lease, from)
 }
 
 func (ordinary) useValue(*Client, *claim) valueUser { return soleUser{} }
@@ -66,20 +47,6 @@ func (ordinary) roundEnded(r *round) {
 	if r.No() > 0 {
 		r.claim.roundEnded(r)
 	}
-}
-
-func (ordinary) repairsAtOnce() bool { return false }
-
-// yield gives the next client the time to take the lock, if this one cannot rely on messages.
-func (ordinary) yield(w *waiter) {
-	if !w.client.subscriptions.connected() {
-		w.settings.clock.Sleep(w.ctx, minShortGap)
-	}
-}
-
-// needsTicket reports whether masters can wake the waiter, or must keep new readers from passing it.
-func (ordinary) needsTicket(w *waiter) bool {
-	return len(w.client.subscriptions.masters) > 0 || w.metReaders()
 }
 
 func (ordinary) drawTicket(w *waiter) string {

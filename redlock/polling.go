@@ -7,6 +7,7 @@ import (
 
 	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/redlock/internal/leaf"
+	"github.com/quorumlock/quorumlock/redlock/internal/queue"
 	"github.com/quorumlock/quorumlock/redlock/internal/vote"
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
@@ -132,15 +133,15 @@ func (g *grant) leaveGap(r *round) {
 	if r.Keep > 0 || !long && !short {
 		return
 	}
-	from, callersWait := g.queues.endTurn(&g.lease, now)
-	inOrder := from == fromList || g.claim.ticket != ""
+	from, callersWait := g.queues.EndTurn(&g.lease, now)
+	inOrder := from == queue.FromList || g.claim.ticket != ""
 	if long {
 		r.Wake = !inOrder
 		core.beginGap(r.Name, longGap, r.settings)
 		return
 	}
 	// Only the masters know whether a waiter of version 0.1 is there. A lone caller that awaits their reply can still stay back.
-	awaitsReply := from == fromQueue && !callersWait && r.settings.maxWait > 0 && !r.settings.releaseReturnsAtOnce
+	awaitsReply := from == queue.FromQueue && !callersWait && r.settings.maxWait > 0 && !r.settings.releaseReturnsAtOnce
 	r.Wake, r.Announce = true, r.Announce || inOrder || callersWait
 	r.Yield = r.Announce && (inOrder || awaitsReply)
 	if callersWait && (r.Yield || oldVersion) {
@@ -193,7 +194,7 @@ func (w *waiter) awaitGap(now clock.Reading) {
 		w.look() // clients that know of no gap must not pass the waiter meanwhile
 	}
 	for !w.called && core.since(now) < gap && w.timeLeft() > 0 && w.interrupted() == nil {
-		w.called = w.inbox.wait(w.ctx, min(gap-core.since(now), w.timeLeft()), w.reason)
+		w.called = w.inbox.Wait(w.ctx, min(gap-core.since(now), w.timeLeft()), w.reason)
 	}
 	if !w.called && w.interrupted() == nil && (owed || w.timeLeft() <= 0) { // the attempt must not overtake the handover
 		core.leave(w.name, "", true, w.settings)

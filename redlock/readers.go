@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/quorumlock/clock"
+	"github.com/quorumlock/quorumlock/redlock/internal/queue"
 	"github.com/quorumlock/quorumlock/redlock/internal/vote"
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
@@ -31,13 +32,9 @@ const (
 )
 
 // reader is the [kind] of a lock with [WithShared]. A writer has an ordinary lock.
-type reader struct{ several }
+type reader struct{ ordinary }
 
 func (reader) onMasters() transport.Kind { return transport.Kind{Shared: true} }
-
-func (k reader) covers(inner kind) bool { return inner == k }
-
-func (reader) moreKeys(name string) []string { return []string{transport.LastSharedKey(name)} }
 
 // ask proposes whole seconds. So the masters agree even if another reader comes first to each of them.
 func (reader) ask(ctx context.Context, a *attempt) {
@@ -87,7 +84,7 @@ func (reader) adjustRound(r *round) {
 
 // roundEnded also follows up on masters that do not admit readers with this token: see skip.go.
 func (k reader) roundEnded(r *round) {
-	k.several.roundEnded(r)
+	k.ordinary.roundEnded(r)
 	switch r.Op {
 	case transport.OpConfirm:
 		if r.No() > 0 {
@@ -107,20 +104,7 @@ func (k reader) roundEnded(r *round) {
 func (reader) wait(a acquisition) (*Lock, error) { return a.competeThenQueue("", true) }
 
 // granted passes a reader's ticket on to the readers behind it.
-func (reader) granted(q *queue, g *grant, ticket string) {
-	g.queues.mu.Lock()
-	defer g.queues.mu.Unlock()
-	for transport.Reads(ticket) && q.waiting.Len() > 0 {
-		next := q.waiting.Front().Value.(*caller)
-		if !next.follows {
-			break
-		}
-		q.waiting.Remove(q.waiting.Front())
-		next.ticket = ticket
-		next.signal.Set()
-	}
-	g.queues.advance(q)
-}
+func (reader) granted(q *queue.Queue, g *grant, ticket string) { g.queues.PassTicket(q, ticket) }
 
 // A gate makes a reader wait like a writer if it fails again and again. The masters that it reaches then have different tokens, and agree
 // only after all readers have left. A reader may stay forever, so the waiter keeps new ones out only once, for one TTL.

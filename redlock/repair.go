@@ -63,7 +63,7 @@ func (c *claim) repairAfterExtension(r *round) {
 	case outcome == vote.Success:
 		c.repair(lacking, r.TTL-c.core.since(r.start)) // the lease may not have its new end yet
 	case !endsLease:
-		c.repair(lacking, c.lease.keyLife())
+		c.repair(lacking, c.lease.KeyLife())
 	}
 }
 
@@ -73,7 +73,7 @@ func (c *claim) planRepair() {
 	if c.token == 0 || len(c.lacking) == 0 || c.released.Load() {
 		return
 	}
-	c.repairTimer.stop()
+	c.repairTimer.Stop()
 	c.repairTimer = c.core.clock.AfterFunc(c.repairDelay(), c.repairUnlessClosed)
 }
 
@@ -83,7 +83,7 @@ func (c *claim) repairDelay() time.Duration {
 	switch {
 	case !c.contested:
 		return c.settings.masterTimeout
-	case c.settled && c.refusals == 0 && c.settings.kind.repairsAtOnce():
+	case c.settled && c.refusals == 0 && !c.settings.exclusive(): // a stray key would mislead the next slot holders or readers
 		return 0
 	}
 	return min(max(c.core.roundTrip(), time.Millisecond)<<c.refusals, c.settings.masterTimeout)
@@ -103,7 +103,7 @@ func (c *claim) repairLacking() {
 	masters := c.lacking
 	c.lacking = nil
 	c.mu.Unlock()
-	c.repair(masters, c.lease.keyLife())
+	c.repair(masters, c.lease.KeyLife())
 }
 
 // repair sets the key on masters that do not have it. It does not wait.
@@ -112,7 +112,7 @@ func (c *claim) repair(masters []int, life time.Duration) { c.repairBelow(0, mas
 // repairBelow is repair with the bound of a reader's skip, or 0.
 func (c *claim) repairBelow(bound Token, masters []int, life time.Duration) {
 	life = life.Truncate(time.Millisecond)
-	if len(masters) == 0 || life <= 0 || c.lease.err() != nil {
+	if len(masters) == 0 || life <= 0 || c.lease.Err() != nil {
 		return
 	}
 	life = c.lifeWithHold(life, c.core.clock.Now())

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/quorumlock/clock"
+	"github.com/quorumlock/quorumlock/redlock/internal/lease"
 	"github.com/quorumlock/quorumlock/redlock/internal/vote"
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
@@ -179,7 +180,7 @@ func (r *revocation) timeLeft() time.Duration { return r.settings.maxWait - r.co
 func (r *revocation) stillHeld(why string) error {
 	h := r.holder
 	h.Revoked = false
-	return &lockError{name: h.lock, kind: ErrHeld, detail: fmt.Sprintf(": %v is revoked, but %s", h, why)}
+	return &lease.Error{Name: h.lock, Kind: ErrHeld, Detail: fmt.Sprintf(": %v is revoked, but %s", h, why)}
 }
 
 // noQuorum returns the error of the last round. It names only the masters that have failed.

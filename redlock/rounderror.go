@@ -6,6 +6,7 @@ import (
 
 	"github.com/hashicorp/go-multierror"
 
+	"github.com/quorumlock/quorumlock/redlock/internal/lease"
 	"github.com/quorumlock/quorumlock/redlock/internal/vote"
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
@@ -50,7 +51,7 @@ func (r *round) newError(kind error) *QuorumError {
 		op = transport.OpAcquire // callers do not know of the confirm round
 	}
 	if kind == ErrLost && r.Revoked() {
-		kind = errRevoked
+		kind = lease.ErrRevoked
 	}
 	e := &QuorumError{Op: op.String(), Name: r.Name, Need: r.settings.need, Won: r.Yes(), kind: kind}
 	holder, _ := r.Holder()

@@ -3,22 +3,9 @@ package redlock
 import (
 	"cmp"
 	"errors"
-	"fmt"
-	"strings"
 
-	"github.com/quorumlock/quorumlock/redlock/transport"
+	"github.com/quorumlock/quorumlock/redlock/internal/queue"
 )
-
-// several has what slots and readers have in common: callers of one client can hold the lock together. So a holder does not stay at the
-// front of the queue, and the client takes no turns.
-type several struct{ ordinary }
-
-func (several) adviseKeys(name string) string {
-	prefix := strings.TrimSuffix(transport.CounterKey(name), transport.CounterSuffix) + ":"
-	return fmt.Sprintf("it needs the key %q and all keys that begin with %q", name, prefix)
-}
-
-func (several) try(a acquisition) (*Lock, error) { return a.compete("") }
 
 // competeThenQueue enters the queue only after a refusal. With follows, the caller may get the ticket of the caller before it.
 func (a *acquisition) competeThenQueue(ticket string, follows bool) (*Lock, error) {
@@ -29,11 +16,11 @@ func (a *acquisition) competeThenQueue(ticket string, follows bool) (*Lock, erro
 	if a.endsWith(err) {
 		return l, err
 	}
-	at := a.client.queues.enter(a.ctx, a.name, a.timeLeft(), caller{since: a.start, settings: a.settings, follows: follows})
-	if at.ticket != "" {
-		return a.competeThenQueue(at.ticket, false)
+	at := a.enterQueue(a.timeLeft(), queue.Caller{Follows: follows})
+	if at.Ticket != "" {
+		return a.competeThenQueue(at.Ticket, false)
 	}
-	return a.waitAt(at.after(err))
+	return a.waitAt(after(at, err))
 }
 
 // endsWith reports whether the result of a contest is that of the call.
@@ -42,15 +29,8 @@ func (a *acquisition) endsWith(err error) bool {
 }
 
 // after returns the place of a caller whose last contest has failed with err. That is nil if the caller has only waited.
-func (at place) after(err error) place {
-	at.reason = cmp.Or(err, at.reason)
-	at.taken = errors.Is(at.reason, ErrHeld)
+func after(at queue.Place, err error) queue.Place {
+	at.Reason = cmp.Or(err, at.Reason)
+	at.Taken = errors.Is(at.Reason, ErrHeld)
 	return at
 }
-
-// repairsAtOnce is true because a stray key would mislead the next clients.
-func (several) repairsAtOnce() bool { return true }
-
-func (several) yield(*waiter) {}
-
-func (several) needsTicket(*waiter) bool { return true }

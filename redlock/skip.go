@@ -14,7 +14,7 @@ import (
 func (c *claim) skip(after *round) {
 	found := after.choice.(*vote.Renewal)
 	bound := found.SkipTo(&after.Ballot)
-	if bound == 0 || c.lease.err() != nil {
+	if bound == 0 || c.lease.Err() != nil {
 		return
 	}
 	r := c.prepare(new(round), transport.OpSkip, c.token, 0)
@@ -24,7 +24,7 @@ func (c *claim) skip(after *round) {
 
 // reopen repairs the closed masters after a skip.
 func (c *claim) reopen(skip *round) {
-	c.repairBelow(skip.Bound, skip.choice.(vote.Skip).Reopens(&skip.Ballot), c.lease.keyLife())
+	c.repairBelow(skip.Bound, skip.choice.(vote.Skip).Reopens(&skip.Ballot), c.lease.KeyLife())
 }
 
 // repairLater repeats a repair where it has left no open list. New readers need these masters, even if this one never extends.

@@ -23,21 +23,11 @@ func (l *Lock) Slot() int { return int(l.grant.claim.kind.Slot) }
 
 // slotted is the [kind] of a lock with several slots.
 type slotted struct {
-	several
+	ordinary
 	slots int16
 }
 
 func (k slotted) onMasters() transport.Kind { return transport.Kind{Slots: k.slots} }
-
-func (k slotted) covers(inner kind) bool { return inner == k }
-
-func (k slotted) moreKeys(name string) (keys []string) {
-	for slot := 1; slot < int(k.slots); slot++ {
-		key := transport.SlotKey(name, slot)
-		keys = append(keys, key, transport.CounterKey(key))
-	}
-	return keys
-}
 
 // ask chooses the slot in the first round. An attempt never changes it, because a late request for one slot deletes the keys of the others.
 func (k slotted) ask(ctx context.Context, a *attempt) {

@@ -9,9 +9,9 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/diagnosis"
 )
 
-// startGrace is how long Start waits for the other masters after a quorum. Without it, the order of the replies would decide whether
+// stragglerWait is how long Start waits for the other masters after a quorum. Without it, the order of the replies would decide whether
 // Start finds an unfit master. Only tests change it.
-var startGrace = 50 * time.Millisecond
+var stragglerWait = 50 * time.Millisecond
 
 // Start checks the masters in one round trip. Once a quorum is available, it waits only 50 ms for the other masters. [Connect] calls it.
 // After [New] it is optional; call it while the client holds no lock.
@@ -31,7 +31,7 @@ func (c *Client) Start(ctx context.Context) error {
 	if c.core.closed() {
 		return errClosed
 	}
-	health := c.newAdmission(config).Start(ctx, c.servers, startGrace)
+	health := c.newAdmission(config).Start(ctx, c.servers, stragglerWait)
 	err = verdict(ctx, health, c.settings.need, len(c.servers)-c.settings.need)
 	for master, m := range health.Masters {
 		if i := slices.IndexFunc(m.Findings, isUnfit); i >= 0 && !errors.Is(err, ErrUnfit) {

@@ -42,7 +42,7 @@ func (*distantConn) SetWriteDeadline(time.Time) error { return nil }
 
 // atDistances runs a test in virtual time, with the options of Connect and these round trips to the masters.
 func atDistances(t *testing.T, urls []string, trips []time.Duration, test func(testing.TB, *redlock.Client)) {
-	redlock.UseRealGrace(t)
+	redlock.UseRealStragglerWait(t)
 	synctest.Test(t, func(t *testing.T) {
 		var clients []redis.UniversalClient
 		for i, url := range urls {
@@ -121,7 +121,7 @@ func TestStartRefusesASlowAddressThatIsGivenTwice(t *testing.T) {
 
 // connectWithout connects to the first two masters and to addr, which answers only after Connect. A lock named "lock" needs its vote.
 func connectWithout(t *testing.T, c *cluster, addr string, opts ...redlock.Option) *redlock.Client {
-	redlock.UseRealGrace(t)
+	redlock.UseRealStragglerWait(t)
 	var held sync.WaitGroup
 	held.Add(1)
 	defer held.Done()

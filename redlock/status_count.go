@@ -15,34 +15,34 @@ import (
 type count struct {
 	*Status
 	tokensAreTimes bool
-	sights         []sight
+	views          []masterView
 
 	free, failed int
-	claims       [][]sight // the masters that agree who has the key
+	agreements   [][]masterView // the masters that agree who has the key
 }
 
 func (c *count) slotStatus() SlotStatus {
 	s := SlotStatus{Left: UnknownLeft}
-	byClaim := map[string][]sight{}
-	for _, m := range c.sights {
+	byStatement := map[string][]masterView{}
+	for _, m := range c.views {
 		switch s.Masters = append(s.Masters, m.MasterStatus); m.State {
 		case StateFree:
 			c.free++
 		case StateUnknown:
 			c.failed++
 		default:
-			byClaim[m.claim] = append(byClaim[m.claim], m)
+			byStatement[m.statement] = append(byStatement[m.statement], m)
 		}
 	}
-	var largest []sight
-	for _, claim := range slices.Sorted(maps.Keys(byClaim)) {
-		if c.claims = append(c.claims, byClaim[claim]); c.lacks(byClaim[claim]) < c.lacks(largest) {
-			largest = byClaim[claim]
+	var largest []masterView
+	for _, statement := range slices.Sorted(maps.Keys(byStatement)) {
+		if c.agreements = append(c.agreements, byStatement[statement]); c.lacks(byStatement[statement]) < c.lacks(largest) {
+			largest = byStatement[statement]
 		}
 	}
 	switch {
 	case c.lacks(largest) <= 0:
-		c.setClaim(&s, largest)
+		c.setAgreement(&s, largest)
 	case c.free >= c.Quorum:
 		s.State = StateFree
 	case c.lacks(largest) <= c.failed || c.free+c.failed >= c.Quorum:
@@ -57,10 +57,10 @@ func (c *count) slotStatus() SlotStatus {
 	return s
 }
 
-// quorumOf returns how many masters must agree on a claim. A holder with other settings may need fewer than this client.
-func (c *count) quorumOf(claim []sight) int {
+// quorumOf returns how many masters an agreement needs. A holder with other settings may need fewer than this client.
+func (c *count) quorumOf(agreement []masterView) int {
 	quorum := c.Quorum
-	for _, m := range claim {
+	for _, m := range agreement {
 		for _, h := range m.holders {
 			quorum = min(quorum, h.quorum)
 		}
@@ -68,11 +68,11 @@ func (c *count) quorumOf(claim []sight) int {
 	return quorum
 }
 
-// lacks returns how many more masters a claim needs.
-func (c *count) lacks(claim []sight) int { return c.quorumOf(claim) - len(claim) }
+// lacks returns how many more masters an agreement needs.
+func (c *count) lacks(agreement []masterView) int { return c.quorumOf(agreement) - len(agreement) }
 
-// setClaim sets the status of a slot on which these masters, a quorum, agree.
-func (c *count) setClaim(s *SlotStatus, masters []sight) {
+// setAgreement sets the status of a slot on which these masters, a quorum, agree.
+func (c *count) setAgreement(s *SlotStatus, masters []masterView) {
 	var left []time.Duration
 	open, quorum := 0, c.quorumOf(masters)
 	for _, m := range masters {
@@ -94,7 +94,7 @@ func quorumLife(lives []time.Duration, quorum int) time.Duration {
 }
 
 // tokenOf returns the token that one of a holder's masters has noted, or else the one that a quorum has, or 0.
-func tokenOf(masters []sight, quorum int) (token Token) {
+func tokenOf(masters []masterView, quorum int) (token Token) {
 	votes := map[Token]int{}
 	for _, m := range masters {
 		if m.noted {
@@ -108,7 +108,7 @@ func tokenOf(masters []sight, quorum int) (token Token) {
 }
 
 // leastToken stands in for a token that is not known. An extension raises each counter to the token, so the least one is the nearest.
-func leastToken(masters []sight) (least Token) {
+func leastToken(masters []masterView) (least Token) {
 	for _, m := range masters {
 		if least == 0 || 0 < m.token && m.token < least {
 			least = m.token
@@ -120,28 +120,28 @@ func leastToken(masters []sight) (least Token) {
 // A tally has what the masters say about one holder.
 type tally struct {
 	Holder
-	lives  []time.Duration
-	sights []sight
+	lives []time.Duration
+	views []masterView
 }
 
 // holders returns the holders that have a quorum, may have one, or are part of a split.
 func (c *count) holders(state State) (all []Holder) {
 	tallies := map[string]*tally{}
-	for _, m := range c.sights {
+	for _, m := range c.views {
 		counted := map[string]bool{} // a revoked reader of version 0.3 can have two entries
 		for _, h := range m.holders {
 			id := string(h.Kind) + *h.value
 			t := cmp.Or(tallies[id], &tally{Holder: h})
 			tallies[id], t.Finished, t.Revoked = t, t.Finished || h.Finished, t.Revoked || h.Revoked
 			if !counted[id] {
-				counted[id], t.lives, t.sights = true, append(t.lives, h.Left), append(t.sights, m)
+				counted[id], t.lives, t.views = true, append(t.lives, h.Left), append(t.views, m)
 			}
 		}
 	}
 	for _, id := range slices.Sorted(maps.Keys(tallies)) {
 		t := tallies[id]
-		t.Masters, t.Left, t.Token = len(t.lives), quorumLife(t.lives, t.quorum), tokenOf(t.sights, t.quorum)
-		t.Since = c.since(cmp.Or(t.Token, leastToken(t.sights)))
+		t.Masters, t.Left, t.Token = len(t.lives), quorumLife(t.lives, t.quorum), tokenOf(t.views, t.quorum)
+		t.Since = c.since(cmp.Or(t.Token, leastToken(t.views)))
 		if state == StateSplit || state != StateFree && c.mayHaveQuorum(t) {
 			all = append(all, t.Holder)
 		}
@@ -170,8 +170,8 @@ func (c *count) since(token Token) time.Time {
 	}
 }
 
-func (c *count) summary(s *SlotStatus, largest []sight) (text string) {
-	switch n := len(c.sights); s.State {
+func (c *count) summary(s *SlotStatus, largest []masterView) (text string) {
+	switch n := len(c.views); s.State {
 	case StateFree:
 		text = fmt.Sprintf("free on %d of %d masters (quorum %d)", c.free, n, c.Quorum)
 		if len(largest) > 0 {
@@ -187,7 +187,7 @@ func (c *count) summary(s *SlotStatus, largest []sight) (text string) {
 	case StateSplit:
 		text = fmt.Sprintf("split: no client has the lock, and no client can get it until keys are released or expire (%s)", c.details())
 	default:
-		text = fmt.Sprintf("%s on %d of %d masters (quorum %d)%s", describeClaim(s.State, s.Holder), len(largest), n, c.Quorum, s.describeEnd())
+		text = fmt.Sprintf("%s on %d of %d masters (quorum %d)%s", describeAgreement(s.State, s.Holder), len(largest), n, c.Quorum, s.describeEnd())
 		if own := c.quorumOf(largest); own < c.Quorum {
 			text += fmt.Sprintf("; the holder has other masters or another quorum, and needs only %d", own)
 		}
@@ -215,8 +215,8 @@ func hasOtherData(m MasterStatus) bool {
 // details returns how many masters say what.
 func (c *count) details() string {
 	var counts []string
-	for _, masters := range c.claims {
-		counts = append(counts, fmt.Sprintf("%s on %d", describeClaim(masters[0].State, masters[0].Holder), len(masters)))
+	for _, masters := range c.agreements {
+		counts = append(counts, fmt.Sprintf("%s on %d", describeAgreement(masters[0].State, masters[0].Holder), len(masters)))
 	}
 	if c.free > 0 {
 		counts = append(counts, fmt.Sprintf("free on %d", c.free))
@@ -224,10 +224,10 @@ func (c *count) details() string {
 	if c.failed > 0 {
 		counts = append(counts, fmt.Sprintf("errors from %d", c.failed))
 	}
-	return fmt.Sprintf("%s; quorum %d of %d", strings.Join(counts, ", "), c.Quorum, len(c.sights))
+	return fmt.Sprintf("%s; quorum %d of %d", strings.Join(counts, ", "), c.Quorum, len(c.views))
 }
 
-func describeClaim(state State, holder string) string {
+func describeAgreement(state State, holder string) string {
 	switch {
 	case state == StateReserved:
 		return "reserved for a waiting client"

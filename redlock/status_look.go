@@ -50,7 +50,7 @@ func (l *look) status(ctx context.Context, findSlots bool) Status {
 	for slot := range slots {
 		c := count{Status: &s, tokensAreTimes: !l.settings.strict}
 		for master := range l.down {
-			c.sights = append(c.sights, l.sight(master, slot, s.Time))
+			c.views = append(c.views, l.masterView(master, slot, s.Time))
 		}
 		one := c.slotStatus()
 		s.Slots, s.Holders = append(s.Slots, one), append(s.Holders, one.Holders...)
@@ -143,10 +143,10 @@ func (l *look) time() time.Time {
 	return time.UnixMicro(times[len(times)/2])
 }
 
-// A sight is what one master says about a slot.
-type sight struct {
+// A masterView is what one master says about a slot.
+type masterView struct {
 	MasterStatus
-	claim      string   // equal on masters that agree who has the key
+	statement  string   // equal on masters that agree who has the key
 	holders    []Holder // with the times and the token of this master
 	token      Token    // that of the readers, the noted one, or else the counter
 	noted      bool     // the token is certain
@@ -162,11 +162,11 @@ var (
 
 const unknownOwner = "unknown"
 
-// sight reads the replies of one master. now replaces its time if that is missing.
-func (l *look) sight(master, slot int, now time.Time) sight {
+// masterView reads the replies of one master. now replaces its time if that is missing.
+func (l *look) masterView(master, slot int, now time.Time) masterView {
 	key := transport.SlotKey(l.name, slot)
 	seen, counter := l.replies[key][master], l.replies[l.settings.counterKey(key)][master]
-	s := sight{MasterStatus: MasterStatus{Master: l.core.masters.Name(master), State: StateUnknown, Left: UnknownLeft}}
+	s := masterView{MasterStatus: MasterStatus{Master: l.core.masters.Name(master), State: StateUnknown, Left: UnknownLeft}}
 	holder := Holder{Slot: slot, Left: seen.Quiet, lock: l.name, quorum: l.settings.need}
 	if transport.CauseOf(seen.Err) == transport.CauseWrongType {
 		holder.Kind, holder.value = HolderOtherType, new(string)
@@ -201,7 +201,7 @@ func (l *look) sight(master, slot int, now time.Time) sight {
 		s.setReaders(holder, list, now)
 		s.gateClosed = list.Gate.After(now) && writerPattern.MatchString(l.replies[transport.WaitersKey(l.name)][master].Holder)
 	} else if transport.IsReservation(seen.Holder) {
-		s.State, s.claim = StateReserved, seen.Holder
+		s.State, s.statement = StateReserved, seen.Holder
 	} else {
 		s.setHolder(holder, seen.Holder)
 		if token := transport.NotedToken(l.replies[transport.TokenKey(key)][master].Holder, transport.Unsuffixed(seen.Holder)); token > 0 {
@@ -223,7 +223,7 @@ func (l *look) markerError(master int) error {
 	return marker.Err
 }
 
-func (s *sight) setHolder(h Holder, text string) {
+func (s *masterView) setHolder(h Holder, text string) {
 	h.setValue(HolderExclusive, text)
 	oldClient := vote.IsRandomPart(*h.value) && s.Counter > 0 // without a counter, it may be any SHA-1
 	if h.Owner == "" && !oldClient {
@@ -231,12 +231,12 @@ func (s *sight) setHolder(h Holder, text string) {
 	} else {
 		s.token = s.Counter
 	}
-	s.Holder, s.claim, s.holders = cmp.Or(h.Owner, unknownOwner)+h.suffix(), "="+*h.value, []Holder{h}
+	s.Holder, s.statement, s.holders = cmp.Or(h.Owner, unknownOwner)+h.suffix(), "="+*h.value, []Holder{h}
 }
 
-func (s *sight) setReaders(h Holder, list transport.Readers, now time.Time) {
+func (s *masterView) setReaders(h Holder, list transport.Readers, now time.Time) {
 	s.Holder, s.token = transport.SharedHolder, list.Token
-	s.claim = transport.Readers{Token: list.Token}.String() // masters agree on the token, but not on the times
+	s.statement = transport.Readers{Token: list.Token}.String() // masters agree on the token, but not on the times
 	for _, entry := range list.Entries {
 		reader := h
 		reader.setValue(HolderReader, entry.Value)

@@ -64,17 +64,6 @@ func (c *Client) Initialize(ctx context.Context, how Initialization) error {
 	return initializer{c}.initialize(ctx, how)
 }
 
-// needsMarker reports whether only a master with a marker may carry out an operation.
-func (s *settings) needsMarker(op transport.Op) bool { return s.strict && op != transport.OpRelease }
-
-// checkMarkerName refuses a lock that would overwrite the markers.
-func (s *settings) checkMarkerName(name string) error {
-	if s.strict && name == transport.MarkerKey {
-		return invalid("the lock's name %q is the key of the masters' markers", name)
-	}
-	return nil
-}
-
 // counterKey returns the key of a lock's counter.
 func (s *settings) counterKey(name string) string {
 	if s.strict {
@@ -89,13 +78,6 @@ var errCopiedMarker = errors.New("has the marker of another master: it is the sa
 type markers struct {
 	mu      leaf.Mutex
 	shownBy map[transport.Marker]int // -1 after a second master
-}
-
-// screen turns a reply with a copied marker into an error.
-func (m *markers) screen(master int, reply *transport.Reply) {
-	if reply.Marker != (transport.Marker{}) {
-		reply.Err = m.check(master, reply.Marker)
-	}
 }
 
 // check returns an error if another master has shown the marker too.

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/quorumlock/clock"
+	"github.com/quorumlock/quorumlock/redlock/internal/queue"
 	"github.com/quorumlock/quorumlock/redlock/internal/vote"
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
@@ -33,7 +34,7 @@ const (
 type waiter struct {
 	acquisition
 	since        clock.Reading // when the caller came to the front
-	inbox        *inbox
+	inbox        *queue.Inbox
 	ticket       string        // "" until the waiter has joined the lists
 	channel      string        // in the ticket
 	place        int64         // the time in the ticket
@@ -61,7 +62,9 @@ func (w *waiter) run(taken bool) (l *Lock, err error) {
 	w.awaitGap(w.since)
 	if (taken || w.ticket != "") && w.timeLeft() > 0 {
 		w.reason = cmp.Or(w.reason, fmt.Errorf("redlock: acquire %q: %w: it has waited longer", w.name, ErrHeld))
-		w.settings.kind.yield(w)
+		if w.settings.exclusive() && !w.client.subscriptions.Connected() { // the next client needs this time to take the lock
+			w.settings.clock.Sleep(w.ctx, minShortGap)
+		}
 		if err := w.awaitTurn(); err != nil {
 			return nil, err
 		}
@@ -193,7 +196,7 @@ func (w *waiter) look() view {
 		w.reason = held
 	}
 	r.mu.Unlock()
-	v := view{Ballot: r.snapshot(), connected: w.client.subscriptions.connected()}
+	v := view{Ballot: r.snapshot(), connected: w.client.subscriptions.Connected()}
 	v.connecting = !v.connected && w.waited() < w.client.core.reservation()
 	return v
 }
@@ -238,7 +241,7 @@ func (w *waiter) pause(d time.Duration) {
 		w.client.core.keptOut(w.name, w.settings, waited)
 		w.nextNote = w.waited() + stuckLookPause
 	}
-	w.called = w.inbox.wait(w.ctx, min(d, w.timeLeft()), w.reason)
+	w.called = w.inbox.Wait(w.ctx, min(d, w.timeLeft()), w.reason)
 	w.awaitGap(w.settings.clock.Now())
 }
 
@@ -249,13 +252,18 @@ func (w *waiter) waited() time.Duration { return w.client.core.since(w.since) }
 
 // join draws a ticket if the waiter has none, and a ticket is of use. It reports whether the waiter has one.
 func (w *waiter) join() bool {
-	if w.ticket == "" && w.settings.kind.needsTicket(w) {
-		if w.channel = w.client.subscriptions.open(w.settings.random); w.channel != "" {
+	if w.ticket == "" && w.needsTicket() {
+		if w.channel = w.client.subscriptions.Open(w.settings.random); w.channel != "" {
 			w.place = w.client.core.masters.Time(w.since)
 			w.ticket = w.settings.kind.drawTicket(w)
 		}
 	}
 	return w.ticket != ""
+}
+
+// needsTicket reports whether masters can wake the waiter, or must keep new holders from passing it.
+func (w *waiter) needsTicket() bool {
+	return w.client.subscriptions.Possible() || !w.settings.exclusive() || w.metReaders()
 }
 
 // leave ends the wait. A waiter that gives up passes its reservation on.
@@ -269,7 +277,7 @@ func (w *waiter) leave(granted bool) {
 		w.removeTicket(true)
 	}
 	w.follower.stop()
-	w.client.subscriptions.done()
+	w.client.subscriptions.Done()
 }
 
 // removeTicket removes the ticket from the lists. With wake, the masters hand the lock over if it is free.

@@ -108,7 +108,7 @@ func (a *Admission) endReview(master int, m MasterHealth, refused bool) (news *F
 		return nil
 	}
 	if hidden := finding.Code == FindingSeveralServers || finding.Code == FindingOldVersion; hidden && a.started {
-		c.admitted.Store(false) // no request shows these, so only the gate can take the vote
+		c.admitted.Store(false) // no request shows these, so only the admission can take the vote
 		c.ended, c.refusal = time.Now(), finding
 	}
 	if !c.reported {

@@ -76,12 +76,12 @@ func (s *locker) SessionUnlock(ctx context.Context, conn *sql.Conn) error {
 // watch ends the session and returns the reason, unless ctx ends before the last quarter of the lease.
 func (m *migration) watch(ctx context.Context, db *sql.DB) error {
 	l := m.lock
-	for grace := l.Remaining() / 4; l.Remaining() > grace; {
+	for reserve := l.Remaining() / 4; l.Remaining() > reserve; {
 		select {
 		case <-ctx.Done():
 			return nil
 		case <-l.Context().Done():
-		case <-time.After(l.Remaining() - grace):
+		case <-time.After(l.Remaining() - reserve):
 		}
 	}
 	reason := cmp.Or(l.Err(), fmt.Errorf("the lease of %q was not extended in time", l.Name()))

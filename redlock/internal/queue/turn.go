@@ -1,4 +1,4 @@
-package redlock
+package queue
 
 import "time"
 
@@ -6,14 +6,14 @@ const (
 	// maxTurn is how long a process may take a lock again and again before it hands it over. So short holds need no handover each.
 	maxTurn = 25 * time.Millisecond
 
-	// atOnce is the longest time between a release and the next call that continues a turn. The lock is idle for this time.
-	atOnce = 250 * time.Microsecond
+	// AtOnce is the longest time between a release and the next call that continues a turn. The lock is idle for this time.
+	AtOnce = 250 * time.Microsecond
 )
 
 // A turn is the time for which this process keeps a lock for its own callers. It ends with a request that wakes the next client.
 type turn struct {
 	start, released time.Duration // on the boot-time clock
-	origin          origin
+	origin          Origin
 
 	eager      bool // other clients wait, and after the last release, a caller came back at once
 	owesWake   bool // the last release woke no other client
@@ -29,11 +29,11 @@ func (t *turn) goesOn(now time.Duration, wanted bool) bool {
 	return t.owesWake
 }
 
-// An origin says how the first caller of a turn has got the lock.
-type origin int8
+// An Origin says how the first caller of a turn has got the lock.
+type Origin int8
 
 const (
-	fromTry   origin = iota // without a look at the queue
-	fromQueue               // it has found the lock free
-	fromList                // it has waited with a ticket
+	FromTry   Origin = iota // without a look at the queue
+	FromQueue               // it has found the lock free
+	FromList                // it has waited with a ticket
 )

@@ -1,4 +1,4 @@
-package redlock
+package queue
 
 import (
 	"context"
@@ -8,11 +8,10 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/internal/leaf"
 )
 
-// An inbox collects the messages about one lock for the caller at the front of its queue. A message counts until the end of the next pause,
+// An Inbox collects the messages about one lock for the caller at the front of its queue. A message counts until the end of the next pause,
 // so none is lost while the caller talks to the masters.
-type inbox struct {
-	core *core
-	need int
+type Inbox struct {
+	set *Set
 
 	mu     leaf.Mutex
 	calls  int           // the masters that have handed the lock over to this client
@@ -21,49 +20,49 @@ type inbox struct {
 	reason error         // of the last pause, for the other callers in the queue
 }
 
-// reset empties the inbox for a new caller.
-func (in *inbox) reset() {
+// Reset empties the inbox for a new caller.
+func (in *Inbox) Reset() {
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	in.calls, in.due, in.reason = 0, clock.Forever, nil
 }
 
-// post ends the pause after a delay. If it is a master's call, and completes a quorum, the pause ends at once.
-func (in *inbox) post(delay time.Duration, call bool) {
-	due := in.core.clock.Now().Boot + delay
+// Post ends the pause after a delay. If it is a master's call, and completes a quorum, the pause ends at once.
+func (in *Inbox) Post(delay time.Duration, call bool) {
+	due := in.set.clock.Now().Boot + delay
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	if call {
 		in.calls++
 	}
-	if in.signal != nil && (due < in.due || in.calls >= in.need) {
+	if in.signal != nil && (due < in.due || in.calls >= in.set.need) {
 		in.signal.Set()
 	}
 	in.due = min(in.due, due)
 }
 
-// wait pauses for d, until a message is due, ctx ends, or the client is closed. It reports whether a quorum has called.
-func (in *inbox) wait(ctx context.Context, d time.Duration, reason error) (called bool) {
-	signal := clock.NewSignal(in.core.clock)
+// Wait pauses for d, until a message is due, ctx ends, or the client is closed. It reports whether a quorum has called.
+func (in *Inbox) Wait(ctx context.Context, d time.Duration, reason error) (called bool) {
+	signal := clock.NewSignal(in.set.clock)
 	defer signal.Free()
-	start := in.core.clock.Now()
+	start := in.set.clock.Now()
 	in.mu.Lock()
 	in.signal, in.reason = signal, reason
-	for woken := true; woken && in.calls < in.need && !in.core.closed(); {
-		now := in.core.clock.Now()
+	for woken := true; woken && in.calls < in.set.need && !in.set.closed(); {
+		now := in.set.clock.Now()
 		left := min(d-now.Since(start), in.due-now.Boot)
 		in.mu.Unlock()
 		woken = signal.Wait(ctx, left)
 		in.mu.Lock()
 	}
-	called = in.calls >= in.need
+	called = in.calls >= in.set.need
 	in.calls, in.due, in.signal = 0, clock.Forever, nil
 	in.mu.Unlock() // not deferred, because a simulated clock ends a crashed client by a panic inside Wait
 	return called
 }
 
 // lastReason returns why the caller at the front had to pause, or nil.
-func (in *inbox) lastReason() error {
+func (in *Inbox) lastReason() error {
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	return in.reason
