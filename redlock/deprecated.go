@@ -1,8 +1,23 @@
 package redlock
 
 import (
+	"context"
+	"crypto/rand"
+	_ "embed"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
 	"time"
+	"unique"
 
+	"github.com/hashicorp/go-multierror"
+	"github.com/redis/go-redis/v9"
+
+	"github.com/quorumlock/quorumlock/quorum"
+	"github.com/quorumlock/quorumlock/redlock/diagnosis"
+	"github.com/quorumlock/quorumlock/redlock/internal/leaf"
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
@@ -31,3 +46,232 @@ type NodeError = MasterError
 //
 // Deprecated: Use [WithMasterTimeout].
 func WithNodeTimeout(timeout time.Duration) Option { return WithMasterTimeout(timeout) }
+
+// WithStrict gives no vote to a master without a marker. So a master that has lost all its data lets no second client in. It counts again
+// after an operator has run `redlock init`. All clients of the masters must use it.
+//
+// Deprecated: Use [WithRejoinDelay], which needs no operator. It covers restarts, but not FLUSHALL.
+func WithStrict() Option {
+	return Option{clientOnly: "WithStrict", set: func(s *settings) { s.strict = true }}
+}
+
+// MarkerKey is the key of a master's marker.
+//
+// Deprecated: Use [WithRejoinDelay], which stores nothing.
+const MarkerKey = transport.MarkerKey
+
+// ErrUnmarked is the reason of a master without a marker. The call fails with ErrNoQuorum if too few masters are left.
+//
+// Deprecated: Use [WithRejoinDelay] and [RejoinError].
+var ErrUnmarked = transport.ErrUnmarked
+
+// Initialization has the settings of [Client.Initialize].
+//
+// Deprecated: Use [WithRejoinDelay], which needs no initialization.
+type Initialization struct {
+	// LongestTTL is the longest lease of any client of these masters. Initialize waits for this long.
+	LongestTTL time.Duration
+
+	// First is for masters of which no majority has a marker. All of them must answer. Tokens that all masters have lost are then exceeded
+	// only if the masters' clocks are right.
+	First bool
+
+	// Tell receives lines about the progress. It may be nil.
+	Tell func(line string)
+}
+
+// Initialize gives a marker to each master without one, see [WithStrict]. Later tokens are above all earlier ones. It is for operators, who
+// first find out why a master has lost its data. Make the client with [New], because [Connect] needs a quorum of markers.
+//
+// The error matches ErrInvalid, ctx's error, or ErrNoQuorum if a master is left without a marker. The call can be repeated.
+//
+// Deprecated: Use [WithRejoinDelay], which needs no initialization.
+func (c *Client) Initialize(ctx context.Context, how Initialization) error {
+	switch {
+	case ctx == nil:
+		return invalid("the context is nil")
+	case !c.settings.strict || c.servers == nil:
+		return invalid("Initialize needs a client of Redis servers with WithStrict")
+	case how.LongestTTL < MinTTL || how.LongestTTL > MaxTTL:
+		return invalid("the longest TTL %v is not within %v and %v", how.LongestTTL, MinTTL, MaxTTL)
+	case c.core.closed():
+		return errClosed
+	case how.Tell == nil:
+		how.Tell = func(string) {}
+	}
+	return initializer{c}.initialize(ctx, how)
+}
+
+var errCopiedMarker = errors.New("has the marker of another master: it is the same server, or has a copy of its data")
+
+// markers has the master that has shown each marker. If two show the same one, either may be the copy, so neither counts from then on.
+type markers struct {
+	mu      leaf.Mutex
+	shownBy map[transport.Marker]int // -1 after a second master
+}
+
+// check returns an error if another master has shown the marker too.
+func (m *markers) check(master int, marker transport.Marker) error {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.shownBy == nil {
+		m.shownBy = map[transport.Marker]int{}
+	}
+	if first, known := m.shownBy[marker]; known && first != master {
+		m.shownBy[marker] = -1
+		return errCopiedMarker
+	}
+	m.shownBy[marker] = master
+	return nil
+}
+
+//go:embed strict.lua
+var markerScript string
+
+const opMark = "mark"
+
+// A marking is one master's reply to strict.lua.
+type marking struct {
+	id      string
+	largest Token
+	err     error // ErrUnmarked unless the marker is complete
+}
+
+// initialize keeps exclusion, because every lease that a master has lost ends during the wait. It keeps the order of tokens, because a
+// majority of marked masters includes one of each earlier quorum, and their counters never expire.
+func (c initializer) initialize(ctx context.Context, how Initialization) error {
+	n := len(c.servers)
+	begun := c.mark(ctx, func(int) []any { return []any{"begin", fmt.Sprintf("%x", rand.Text())} })
+	ids := make([]string, n) // only of masters that have begun before the wait
+	var names []string
+	for i, m := range begun {
+		if m.err == ErrUnmarked {
+			ids[i], names = m.id, append(names, c.servers[i].Name())
+		}
+	}
+	if len(names) == 0 {
+		return c.requireMarkers(ctx, begun, n)
+	}
+	if _, err := c.floor(ctx, begun, how.First); err != nil {
+		return err
+	}
+	how.Tell(fmt.Sprintf("no marker on %s; waiting for %v, until all locks that were lost there have ended", strings.Join(names, ", "), how.LongestTTL))
+	if c.core.clock.Sleep(ctx, how.LongestTTL) != nil {
+		return contextError(ctx, opMark, MarkerKey)
+	}
+	floor, err := c.floor(ctx, c.mark(ctx, func(int) []any { return []any{"read"} }), how.First)
+	if err != nil {
+		return err
+	}
+	for i, server := range c.servers {
+		if !how.First || ids[i] == "" {
+			continue
+		}
+		largest, err := largestCounter(ctx, c.bounded(server))
+		if ctx.Err() != nil {
+			return contextError(ctx, opMark, MarkerKey)
+		} else if err != nil {
+			return fmt.Errorf("redlock: read all counters: %w: %w", ErrNoQuorum, &MasterError{server.Name(), transport.RedactError(err)})
+		}
+		floor = max(floor, largest)
+	}
+	return c.requireMarkers(ctx, c.mark(ctx, func(i int) []any { return []any{"finish", ids[i], floor} }), n)
+}
+
+// markTimeout leaves time to connect.
+func (c initializer) markTimeout() time.Duration {
+	var dial time.Duration
+	for _, server := range c.servers {
+		dial = max(dial, diagnosis.DialTimeout(server.Client()))
+	}
+	return max(dial+max(c.settings.masterTimeout, time.Second), 2*time.Second)
+}
+
+// bounded returns a go-redis client whose commands end even if the master stalls.
+func (c initializer) bounded(server *transport.Redis) redis.UniversalClient {
+	if single, ok := transport.Unwrap(server.Client()).(*redis.Client); ok {
+		return transport.WithTimeout(single, c.markTimeout())
+	}
+	return server.Client()
+}
+
+// mark runs strict.lua on all masters.
+func (c initializer) mark(ctx context.Context, args func(master int) []any) []marking {
+	ctx, cancel := context.WithTimeout(ctx, c.markTimeout())
+	defer cancel()
+	all := slices.Repeat([]marking{{err: transport.TooLate(c.markTimeout())}}, len(c.servers))
+	for i, cmd := range quorum.Ask(ctx, len(all), func(i int, answer func(*redis.Cmd)) {
+		go func() { answer(c.bounded(c.servers[i]).Eval(ctx, markerScript, []string{MarkerKey}, args(i)...)) }()
+	}) {
+		m := &all[i]
+		if reply, err := cmd.StringSlice(); err != nil {
+			m.err = transport.RedactError(err)
+		} else if len(reply) != 2 {
+			m.err = fmt.Errorf("sent %d values instead of a marker", len(reply))
+		} else if m.id, m.err = reply[0], ErrUnmarked; reply[1] != "0" {
+			m.largest, m.err = strconv.ParseInt(reply[1], 10, 64)
+		}
+	}
+	for range 2 { // the second pass finds the first of two masters with the same marker
+		for i, m := range all {
+			if m.id != "" && c.core.markers.check(i, unique.Make(m.id)) != nil {
+				all[i].err = errCopiedMarker
+			}
+		}
+	}
+	return all
+}
+
+// floor returns the largest token of the marked masters. It returns an error if another master may have a larger one.
+func (c initializer) floor(ctx context.Context, all []marking, first bool) (floor Token, err error) {
+	need := quorum.Majority(len(all))
+	if first {
+		need = 0
+	}
+	for _, m := range all {
+		floor = max(floor, m.largest)
+		if first && m.err != nil && m.err != ErrUnmarked {
+			need = len(all)
+		}
+	}
+	return floor, c.requireMarkers(ctx, all, need)
+}
+
+// requireMarkers returns an error if fewer than need masters have a complete marker.
+func (c initializer) requireMarkers(ctx context.Context, all []marking, need int) error {
+	e := &QuorumError{Op: opMark, Name: MarkerKey, Need: need, kind: ErrNoQuorum}
+	for i, m := range all {
+		if m.err != nil {
+			e.Unknown++
+			e.Errors = multierror.Append(e.Errors, &MasterError{c.servers[i].Name(), m.err})
+		}
+	}
+	if e.Won = len(all) - e.Unknown; e.Won >= need {
+		return nil
+	} else if ctx.Err() != nil {
+		return contextError(ctx, opMark, MarkerKey)
+	}
+	return e
+}
+
+// largestCounter reads all counters of a master, including those that clients have written outside strict mode.
+func largestCounter(ctx context.Context, client redis.UniversalClient) (largest Token, err error) {
+	for cursor := uint64(0); ; {
+		var keys []string
+		var values []any
+		if keys, cursor, err = client.Scan(ctx, cursor, "*"+transport.CounterSuffix, 1000).Result(); len(keys) > 0 {
+			values, err = client.MGet(ctx, keys...).Result()
+		}
+		for _, value := range values {
+			if counter, err := strconv.ParseUint(fmt.Sprint(value), 10, 53); err == nil {
+				largest = max(largest, Token(counter))
+			}
+		}
+		if err != nil || cursor == 0 {
+			return largest, err
+		}
+	}
+}
+
+// An initializer writes the markers of a client's masters.
+type initializer struct{ *Client }

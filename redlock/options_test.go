@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -96,6 +97,10 @@ var optionEffects = map[string]func(x *optionTrial) bool{
 	"WithShared": func(x *optionTrial) bool {
 		return x.asks(redlock.WithShared(), func(r request) bool { return r.Shared })
 	},
+	"WithExclusive": func(x *optionTrial) bool {
+		x.err = x.call(x.ctx, x.client, func(*redlock.Lock) {}, redlock.WithSlots(3), redlock.WithExclusive())
+		return x.err == nil && x.requests(transport.OpAcquire)[0].Slots == 0
+	},
 	"WithDriftFactor": func(x *optionTrial) bool {
 		return x.holding(redlock.WithDriftFactor(0.5), func(l *redlock.Lock) bool { return l.Remaining() < redlock.DefaultTTL/2 })
 	},
@@ -152,9 +157,10 @@ func TestEachOptionHasItsEffectOnEachCall(t *testing.T) {
 			}))
 		}
 	}
-	// A call refuses WithClock. WithRetry shows only in random pauses, which the same code makes for all calls that wait.
+	// A call refuses WithClock. The others show only in long waits, which the same code makes for all calls.
+	elsewhere := []string{"WithClock", "WithRetry", "WithOtherLibraries", "WithStuckAfter"}
 	for _, name := range regexp.MustCompile(`(?m)^func (With\w+)`).FindAllStringSubmatch(readFile(t, "options.go"), -1) {
-		if option := name[1]; optionEffects[option] == nil && option != "WithClock" && option != "WithRetry" {
+		if option := name[1]; optionEffects[option] == nil && !slices.Contains(elsewhere, option) {
 			t.Errorf("the table lacks %s", option)
 		}
 	}

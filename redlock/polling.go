@@ -2,6 +2,7 @@ package redlock
 
 import (
 	"maps"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -32,11 +33,6 @@ const (
 
 	maxPolledLocks = 1024
 )
-
-// WithOtherLibraries says that processes with another Redis lock, such as redsync, use the same locks. The client then leaves them gaps in
-// each lock that has waiters, for up to 40 % of the time. Without it, the client does so only after it has seen such a process hold the
-// lock, which may never happen if the lock is busy. Remove the option when all processes have moved, see docs/guide/migrating.md.
-func WithOtherLibraries() Option { return Option{set: func(s *settings) { s.otherLibraries = true }} }
 
 // polledLocks has the locks that have a gap, or for which the client expects pollers. Its times are on the boot-time clock.
 type polledLocks struct {
@@ -198,5 +194,45 @@ func (w *waiter) awaitGap(now clock.Reading) {
 	}
 	if !w.called && w.interrupted() == nil && (owed || w.timeLeft() <= 0) { // the attempt must not overtake the handover
 		core.leave(w.name, "", true, w.settings)
+	}
+}
+
+// Clients of version 0.1 have no tickets. They announce and await a release on the lock's own channel. They get short gaps.
+
+// A follower is a waiter's subscription to the lock's own channel.
+type follower struct {
+	unsubscribe func() // nil if there is no subscription
+}
+
+func (f *follower) stop() {
+	if f.unsubscribe != nil {
+		f.unsubscribe()
+	}
+}
+
+// followIfNeeded subscribes to the lock's own channel if the holder or this user's rights are those of version 0.1.
+func (w *waiter) followIfNeeded(v *view) {
+	holder, _ := v.Holder()
+	oldHolder := vote.IsRandomPart(holder) // its value has no owner
+	mayNotPublish := v.Taken() && vote.OwnerOf(holder) != "" && v.QuietFor(maxQuiet) == 0
+	mayNotQueue := slices.ContainsFunc(v.Votes, func(v vote.Vote) bool { return transport.DeniesKey(v.Err) })
+	oldRights := (mayNotPublish || mayNotQueue) && !v.connected
+	if w.follower.unsubscribe == nil && (oldHolder || oldRights) {
+		w.follower.unsubscribe = w.client.subscriptions.Follow(w.name, w.onRelease())
+	}
+}
+
+// onRelease returns the receiver of the messages on the lock's own channel. A release of version 0.1 hands nothing over, and its client may
+// ask again at once. So the receiver asks for the handover, without a look at the lock before.
+func (w *waiter) onRelease() func(message string) {
+	core, subscriptions, in, name, s := w.client.core, w.client.subscriptions, w.inbox, w.name, w.settings
+	return func(message string) {
+		switch {
+		case !subscriptions.Connected():
+			in.Post(core.roundTrip(), false)
+		case message != transport.Announcement:
+			core.leave(name, "", true, s)
+			in.Post(core.shortGap(), false)
+		}
 	}
 }

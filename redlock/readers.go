@@ -7,21 +7,12 @@ import (
 	"time"
 
 	"github.com/quorumlock/quorumlock/clock"
+	"github.com/quorumlock/quorumlock/redlock/internal/leaf"
 	"github.com/quorumlock/quorumlock/redlock/internal/queue"
+	"github.com/quorumlock/quorumlock/redlock/internal/timer"
 	"github.com/quorumlock/quorumlock/redlock/internal/vote"
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
-
-// WithShared acquires the lock as a reader. Many readers can hold it at the same time, and they have the same token. A caller
-// without this option is a writer, and holds the lock alone. New readers wait behind a writer that waits.
-//
-// Readers of one client with the same owner and TTL share one entry on the masters, however many they are. Each keeps its own lease.
-// [Client.Status] and [Client.Revoke] treat them as one holder.
-// The masters' load grows with the requests times the entries, so a lock should not have more than a few hundred entries.
-//
-// A reader cannot become a writer: release the lock first. The client refuses this option with [WithSlots], [WithMinHold] and
-// [Client.Lead]. docs/design/proofs/several-holders.md has the rules.
-func WithShared() Option { return Option{set: func(s *settings) { s.shared = true }} }
 
 const (
 	// maxSplits is how often a reader tries while the masters have different tokens. That may last as long as another reader stays.
@@ -82,7 +73,7 @@ func (reader) adjustRound(r *round) {
 	}
 }
 
-// roundEnded also follows up on masters that do not admit readers with this token: see skip.go.
+// roundEnded also follows up on masters that do not admit readers with this token: see [claim.skip].
 func (k reader) roundEnded(r *round) {
 	k.ordinary.roundEnded(r)
 	switch r.Op {
@@ -155,10 +146,292 @@ func (reader) adjustLook(w *waiter, r *round) { r.Shared = !w.gate.closed && !w.
 // returnTicket wakes the readers that the gate has kept out.
 func (reader) returnTicket(w *waiter) { w.removeTicket(w.gate.closed) }
 
-// metReaders reports whether readers had the key on a master in the last attempt.
-func (w *waiter) metReaders() bool {
-	return w.refusal != nil && slices.ContainsFunc(w.refusal.Masters(), func(m *MasterError) bool {
-		held, ok := m.Err.(*heldError)
-		return ok && held.value == transport.SharedHolder
-	})
+// competeThenQueue enters the queue only after a refusal. With follows, the caller may get the ticket of the caller before it.
+func (a *acquisition) competeThenQueue(ticket string, follows bool) (*Lock, error) {
+	l, err := a.compete(ticket)
+	if err != nil && ticket != "" { // its rollback has woken no client, and it may never look at the lock
+		a.client.core.leave(a.name, "", true, a.settings)
+	}
+	if a.endsWith(err) {
+		return l, err
+	}
+	at := a.enterQueue(a.timeLeft(), queue.Caller{Follows: follows})
+	if at.Ticket != "" {
+		return a.competeThenQueue(at.Ticket, false)
+	}
+	return a.waitAt(after(at, err))
+}
+
+// An entry is one line in the masters' lists of readers. Each request rewrites such a list, so overlapping readers of a client share one
+// entry. Each of them is a [member], and sends its own requests with the value of the entry. docs/design/proofs/several-holders.md has the proof.
+type entry struct {
+	key   entryKey
+	value string
+
+	// Guarded by entries.mu:
+	token      vote.EntryToken
+	members    int   // the entry has ended for good once this is 0
+	holders    int   // the members that have got the lock
+	shared     bool  // it has had several members
+	unanswered []int // masters at which a request of a former member may still arrive
+}
+
+// An entryKey has what the members of an entry have in common. With different TTLs, the entry of a crashed reader could outlive its TTL.
+type entryKey struct {
+	name, owner string
+	ttl         time.Duration
+}
+
+// entries has the entries of a client that take new members.
+type entries struct {
+	mu      leaf.Mutex
+	current map[entryKey]*entry
+}
+
+// join adds a member to the current entry. If there is none, it begins one with the unused value.
+func (s *entries) join(key entryKey, unused string) *entry {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	e := s.current[key]
+	if e == nil {
+		e = &entry{key: key, value: unused}
+		s.current[key] = e
+	}
+	e.members++
+	e.shared = e.shared || e.members > 1
+	return e
+}
+
+// retire makes the next reader begin another entry. The caller holds mu.
+func (s *entries) retire(e *entry) {
+	if s.current[e.key] == e {
+		delete(s.current, e.key)
+	}
+}
+
+// noteUnanswered adds masters to unanswered. The caller holds entries.mu.
+func (e *entry) noteUnanswered(masters []int) {
+	for _, master := range masters {
+		if !slices.Contains(e.unanswered, master) {
+			e.unanswered = append(e.unanswered, master)
+		}
+	}
+}
+
+// A member is the claim of a reader, from the start of its attempt until its rollback, its release or the end of its TTL.
+type member struct {
+	claim   *claim
+	entries *entries
+	entry   *entry
+
+	// Guarded by entries.mu:
+	holds, left bool
+	overruled   bool // its token did not fit those of the other members
+	expiry      timer.Timer
+}
+
+// useValue gives a claim the value of the client's other readers.
+func (reader) useValue(client *Client, c *claim) valueUser {
+	e := client.entries.join(entryKey{c.name, c.settings.owner, c.settings.ttl}, c.value)
+	c.value = e.value
+	return &member{claim: c, entries: &client.entries, entry: e}
+}
+
+// member is for the attempt of a reader.
+func (a *attempt) member() *member { return a.grant.claim.user.(*member) }
+
+// hinderedByEntry reports whether the failed attempt of a reader might have succeeded with an entry of its own.
+func (a *attempt) hinderedByEntry() bool {
+	m := a.member()
+	m.entries.mu.Lock()
+	overruled := m.overruled
+	m.entries.mu.Unlock()
+	b := a.round.snapshot()
+	return overruled || a.round.Joins && b.Free() && !b.Won()
+}
+
+// beginRound completes a round that asks for the lock. Such a round must not bring back an entry that has vanished, or its holders would
+// not notice their loss.
+func (m *member) beginRound(r *round) {
+	m.entries.mu.Lock()
+	defer m.entries.mu.Unlock()
+	r.Joins = m.entry.token.Final()
+	if m.expiry == nil && !m.left {
+		m.expiry = m.claim.core.clock.AfterFunc(r.TTL, m.expire)
+	}
+}
+
+func (m *member) permit(step vote.Step) vote.Step {
+	m.entries.mu.Lock()
+	defer m.entries.mu.Unlock()
+	permitted := m.entry.token.Permit(step)
+	m.overruled = permitted != step
+	return permitted
+}
+
+// hold also makes the entry the current one, because a quorum has it.
+func (m *member) hold() bool {
+	m.entries.mu.Lock()
+	defer m.entries.mu.Unlock()
+	if m.left {
+		return false
+	}
+	m.holds = true
+	m.entry.holders++
+	m.entries.current[m.entry.key] = m.entry
+	return true
+}
+
+func (m *member) leave() bool {
+	m.entries.mu.Lock()
+	m.remove()
+	ended, unanswered := m.entry.members == 0, m.entry.unanswered
+	m.entries.mu.Unlock()
+	if ended {
+		m.claim.repeatRelease(unanswered, true)
+	}
+	return ended
+}
+
+// remove takes the member out of its entry, once. The caller holds entries.mu.
+func (m *member) remove() {
+	if m.left {
+		return
+	}
+	m.left = true
+	m.expiry.Stop()
+	m.entry.members--
+	if m.holds {
+		m.entry.holders--
+	}
+	if m.entry.holders == 0 {
+		m.entries.retire(m.entry) // otherwise failing attempts that overlap would put off its release forever
+	}
+}
+
+func (m *member) postpone(masters []int) bool {
+	m.entries.mu.Lock()
+	defer m.entries.mu.Unlock()
+	inUse := m.entry.members > 0
+	if inUse {
+		m.entry.noteUnanswered(masters)
+	}
+	return inUse
+}
+
+// rollBack asks all masters, because a master that has refused a reader may still have its entry.
+//
+// A waiter sees all readers as one holder. So attempts that all fail can look like a held lock, and each must wake it as a holder would.
+// A caller with a ticket passes a free lock on after its next look instead. Its rollback would wake itself and all other waiting readers.
+func (m *member) rollBack(r *round, acquired vote.Ballot) {
+	switch {
+	case m.shared(): // the release of a shared entry may stand for that of a holder
+		r.wakeNext()
+	case m.claim.ticket != "":
+		r.Wake, r.Announce = false, false
+	case slices.ContainsFunc(acquired.Votes, vote.Vote.HasKey):
+		r.wakeNext()
+	}
+	r.send()
+}
+
+// wakeNext lets a release hand the lock over. No caller reads its replies, so the check is planned in any case.
+func (r *round) wakeNext() {
+	r.Wake, r.Announce = true, true
+	r.core.watchHandover(r.Name, r.settings)
+}
+
+func (m *member) shared() bool {
+	m.entries.mu.Lock()
+	defer m.entries.mu.Unlock()
+	return m.entry.shared
+}
+
+// retireEntry keeps new readers from an entry that the masters have lost, or have with another token.
+func (m *member) retireEntry() {
+	m.entries.mu.Lock()
+	defer m.entries.mu.Unlock()
+	m.entries.retire(m.entry)
+}
+
+// expire removes a member that has neither extended nor released for a TTL. Other members may have prolonged the entry beyond that, so
+// the last one releases it.
+func (m *member) expire() {
+	if m.stays() {
+		return
+	}
+	if c := m.claim; c.giveUp(0) && m.shared() && !c.core.closed() {
+		r := c.prepareRelease(new(round))
+		r.wakeNext()
+		r.send()
+	}
+}
+
+// stays sets the timer again if the member has extended its lease. Otherwise it ensures that the member has no lease, now or later.
+func (m *member) stays() bool {
+	m.entries.mu.Lock()
+	holds := m.holds
+	if !holds { // a callback has blocked the attempt, or has panicked
+		m.remove()
+	}
+	m.entries.mu.Unlock()
+	if !holds {
+		return false
+	}
+	life := m.claim.lease.KeyLife()
+	if life <= 0 {
+		m.claim.lease.End(ErrExpired)
+		return false
+	}
+	m.entries.mu.Lock()
+	defer m.entries.mu.Unlock()
+	if !m.left {
+		m.expiry = m.claim.core.clock.AfterFunc(life, m.expire)
+	}
+	return true
+}
+
+// concludeLeave is concludeRelease for a reader whose entry stays on the masters. Only its lease can tell whether it still had the lock.
+func (g *grant) concludeLeave(lapsed bool) error {
+	err := g.lapseError(lapsed)
+	if f := g.claim.settings.trace.Released; f != nil {
+		f(g.claim.name, g.claim.core.since(g.claim.start), err)
+	}
+	return err
+}
+
+// A master that has counted beyond the readers' token is closed to new readers, because a writer may have had that count. The present
+// readers open it again in two rounds. A quorum skips all tokens up to a bound, and a repair reports that to the master.
+
+// skip asks the masters to skip tokens if an extension or a repair has found closed ones. It does not wait.
+func (c *claim) skip(after *round) {
+	found := after.choice.(*vote.Renewal)
+	bound := found.SkipTo(&after.Ballot)
+	if bound == 0 || c.lease.Err() != nil {
+		return
+	}
+	r := c.prepare(new(round), transport.OpSkip, c.token, 0)
+	r.Bound, r.choice = bound, vote.Skip{Closed: found.Closed}
+	r.send()
+}
+
+// reopen repairs the closed masters after a skip.
+func (c *claim) reopen(skip *round) {
+	c.repairBelow(skip.Bound, skip.choice.(vote.Skip).Reopens(&skip.Ballot), c.lease.KeyLife())
+}
+
+// repairLater repeats a repair where it has left no open list. New readers need these masters, even if this one never extends.
+func (c *claim) repairLater(r *round) {
+	masters := slices.Concat(r.choice.(*vote.Renewal).Closed, r.Masters(missed), r.Masters(vote.Vote.Refused))
+	if len(masters) == 0 || c.core.closed() {
+		return
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if planned := len(c.lacking) > 0; !planned && !c.released.Load() {
+		c.repairTimer = c.core.clock.AfterFunc(vote.SkipAge, c.repairUnlessClosed)
+	}
+	masters = append(masters, c.lacking...)
+	slices.Sort(masters)
+	c.lacking = slices.Compact(masters)
 }

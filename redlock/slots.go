@@ -4,19 +4,13 @@ import (
 	"context"
 	"hash/crc32"
 
+	"github.com/quorumlock/quorumlock/redlock/internal/queue"
 	"github.com/quorumlock/quorumlock/redlock/internal/vote"
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
 // MaxSlots is the limit of [WithSlots]. A request for any free slot names the keys of all slots.
 const MaxSlots = 256
-
-// WithSlots lets up to n callers hold the lock at the same time, like a semaphore. Each gets one of n slots, see [Lock.Slot]. A slot is an
-// ordinary lock with its own tokens. So the resource must keep the largest token of each slot.
-//
-// Slot 0 is the lock without this option. If clients use different values of n, the largest one is the limit. Default 1. docs/design/proofs/several-holders.md has
-// the rules.
-func WithSlots(n int) Option { return Option{set: func(s *settings) { s.slots = n }} }
 
 // Slot returns the slot of a lock with [WithSlots], from 0 to n-1. It returns 0 for other locks.
 func (l *Lock) Slot() int { return int(l.grant.claim.kind.Slot) }
@@ -61,3 +55,79 @@ func acceptAnySlot(r *round) *vote.SlotChoice {
 	r.AnySlot, r.choice = true, choice
 	return choice
 }
+
+// Only the caller at the front of a queue waits for a slot on the masters. The replies that grant its slot also show which others are free.
+// It offers each of these to one caller behind it, and these callers ask at the same time.
+
+// maxSurveyed bounds the slots that callers outside the queues ask for at one time. The rest of a burst gets offers, which cost far less.
+const maxSurveyed = 4 * MaxSlots
+
+// wait asks for any slot if it may. Then it waits for the front of the queue, or for an offer.
+func (k slotted) wait(a acquisition) (*Lock, error) {
+	l, over, err := k.askAtOnce(a)
+	if over {
+		return l, err
+	}
+	for {
+		at := a.enterQueue(a.timeLeft(), queue.Caller{Slots: k.slots})
+		if at.Offered {
+			if l, over, err = k.takeOffer(a, at); over {
+				return l, err
+			}
+		}
+		if !at.Offered || at.Queue != nil {
+			return a.waitAt(after(at, err))
+		}
+	}
+}
+
+// askAtOnce asks for any slot, unless that would pass other callers of this client. It reports whether the call is over.
+func (k slotted) askAtOnce(a acquisition) (l *Lock, over bool, err error) {
+	inBurst := a.client.surveyed.Add(int64(k.slots)) > maxSurveyed
+	defer a.client.surveyed.Add(-int64(k.slots))
+	canWait := a.timeLeft() > a.client.core.reservation() // the queue may need that long to reach a free slot
+	if canWait && a.client.queues.MustQueue(a.name, k.slots, inBurst) {
+		return nil, false, nil
+	}
+	l, err = a.compete("")
+	return l, a.endsWith(err), err
+}
+
+// takeOffer asks for the offered slot, and reports whether the call is over. Otherwise a caller at the front stays there.
+func (k slotted) takeOffer(a acquisition, at queue.Place) (l *Lock, over bool, err error) {
+	over = true // even if a callback panics
+	defer func() {
+		if over && at.Queue != nil {
+			a.client.queues.Leave(at.Queue)
+		}
+	}()
+	a.settings = new(*a.settings)
+	a.settings.kind = offeredSlot{k, at.Slot}
+	l, err = a.compete("")
+	return l, a.endsWith(err), err
+}
+
+// granted offers the free slots to the next callers.
+func (k slotted) granted(q *queue.Queue, g *grant, _ string) {
+	survey := g.claim.survey
+	free := decide(survey, survey.choice.(*vote.SlotChoice).OthersFree)
+	g.queues.OfferSlots(q, k.slots, free)
+}
+
+// offeredSlot is the [kind] of an attempt that knows its slot from the start. It competes as for an ordinary lock.
+type offeredSlot struct {
+	slotted
+	slot int16
+}
+
+func (k offeredSlot) onMasters() transport.Kind {
+	return transport.Kind{Slots: k.slots, Slot: k.slot, OnlySlot: true}
+}
+
+func (k offeredSlot) ask(ctx context.Context, a *attempt) { k.ordinary.ask(ctx, a) }
+
+func (k offeredSlot) nextMove(b vote.Ballot, s vote.Standing) vote.Move {
+	return k.ordinary.nextMove(b, s)
+}
+
+func (offeredSlot) adjustRound(*round) {}

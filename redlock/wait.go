@@ -4,10 +4,14 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/quorumlock/quorumlock/clock"
+	"github.com/quorumlock/quorumlock/redlock/internal/leaf"
 	"github.com/quorumlock/quorumlock/redlock/internal/queue"
+	"github.com/quorumlock/quorumlock/redlock/internal/timer"
 	"github.com/quorumlock/quorumlock/redlock/internal/vote"
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
@@ -50,7 +54,7 @@ type waiter struct {
 	placed       bool          // the masters have seen its ticket
 
 	gate     gate     // see readers.go
-	follower follower // see legacy.go
+	follower follower // see polling.go
 }
 
 // run returns the lock, or the reason for the wait. If the client knows that the lock is taken, it begins at the end of the lists.
@@ -282,3 +286,122 @@ func (w *waiter) leave(granted bool) {
 
 // removeTicket removes the ticket from the lists. With wake, the masters hand the lock over if it is free.
 func (w *waiter) removeTicket(wake bool) { w.client.core.leave(w.name, w.ticket, wake, w.settings) }
+
+// metReaders reports whether readers had the key on a master in the last attempt.
+func (w *waiter) metReaders() bool {
+	return w.refusal != nil && slices.ContainsFunc(w.refusal.Masters(), func(m *MasterError) bool {
+		held, ok := m.Err.(*heldError)
+		return ok && held.value == transport.SharedHolder
+	})
+}
+
+// shortReservation is the longest default master timeout, so a client that is still there needs no more. With a roll call, it is less
+// than a second.
+const shortReservation = 500 * time.Millisecond
+
+// reservationLimit returns how long the waiter lets the masters reserve the lock for another client, whatever its ticket asks for. That
+// client may have vanished. If the waiter has just found the lock free, it may have slept for its TTL already.
+func (w *waiter) reservationLimit() time.Duration {
+	if w.foundFree > 0 && w.waited()-w.foundFree < shortReservation+transport.Grace {
+		return shortReservation
+	}
+	return max(w.settings.ttl, shortReservation)
+}
+
+// moveBehindLaterTickets follows the first look. If a master has a ticket from the waiter's future, the two clients disagree on the masters'
+// time. The waiter then draws a ticket behind that one, and reports true.
+func (w *waiter) moveBehindLaterTickets(r *round) bool {
+	ballot, latest := r.snapshot(), int64(0)
+	for _, v := range ballot.Votes {
+		latest = max(latest, transport.Since(reservedFor(v)))
+	}
+	if w.placed = ballot.Quorate(); latest <= r.Token {
+		return false
+	}
+	w.removeTicket(false)
+	w.place, w.placed = latest+1, true
+	w.ticket = w.settings.kind.drawTicket(w)
+	return true
+}
+
+// reservedWithoutGrace reports whether the lock is reserved for a waiter of version 0.3. No roll call follows if that waiter stays away.
+func (v *view) reservedWithoutGrace() bool {
+	return slices.ContainsFunc(v.Votes, func(v vote.Vote) bool {
+		asked := transport.ReservationOf(reservedFor(v))
+		return 0 < asked && asked <= transport.Grace
+	})
+}
+
+// reservedFor returns the ticket for which a master has reserved the lock, or "".
+func reservedFor(v vote.Vote) string {
+	if ticket, ok := strings.CutPrefix(v.Holder, transport.ReservedPrefix); ok {
+		return ticket
+	}
+	return ""
+}
+
+const (
+	// checkDelay is the time from a handover to its first check, and between two checks. One of them must reach the masters during the
+	// grace of the reservation.
+	checkDelay = 350 * time.Millisecond
+
+	// watchTime allows two checks, because the grace of a distant waiter begins after the first.
+	watchTime = 2 * checkDelay
+)
+
+// handovers has the locks that this client has just handed over. The next clients in the list may all have vanished, the later ones sleep,
+// and a master has no timers. So this client sends further requests, at which the masters skip the clients that have not come.
+type handovers struct {
+	mu     leaf.Mutex
+	byName map[string]*handover
+}
+
+type handover struct {
+	due   time.Duration // of the last check for the latest handover, on the boot-time clock
+	timer timer.Timer
+}
+
+// watchHandover plans the checks. The handovers of a busy lock share their checks.
+func (c *core) watchHandover(name string, s *settings) {
+	all := &c.handovers
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	if c.closed() {
+		return
+	}
+	if all.byName == nil {
+		all.byName = map[string]*handover{}
+	}
+	due := c.clock.Now().Boot + watchTime
+	if h := all.byName[name]; h != nil {
+		h.due = due
+		return
+	}
+	all.byName[name] = &handover{due, c.clock.AfterFunc(checkDelay, func() { c.checkHandover(name, s) })}
+}
+
+func (c *core) checkHandover(name string, s *settings) {
+	all := &c.handovers
+	all.mu.Lock()
+	if c.closed() {
+		all.mu.Unlock()
+		return
+	}
+	h := all.byName[name]
+	if left := h.due - c.clock.Now().Boot; left > 0 {
+		h.timer = c.clock.AfterFunc(min(left, checkDelay), func() { c.checkHandover(name, s) })
+	} else if delete(all.byName, name); len(all.byName) == 0 {
+		all.byName = nil // a map does not shrink
+	}
+	all.mu.Unlock()
+	c.leave(name, "", false, s)
+}
+
+// close stops the timers after the client has been closed.
+func (all *handovers) close() {
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	for _, h := range all.byName {
+		h.timer.Stop()
+	}
+}
