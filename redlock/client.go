@@ -195,8 +195,8 @@ func (c *Client) settingsFor(ctx context.Context, name string, opts []Option) (*
 	return c.settings.apply(opts, false, c.core.masters.Len())
 }
 
-// A core has what all parts of a client use: the masters, the clock, and the count of the work for which Close waits. It knows none of
-// these parts.
+// A core has what all parts of a client use: the masters, the clock, and the count of the work for which Close waits. It also has
+// what the client remembers about locks that it does not hold.
 type core struct {
 	masters    *transport.Masters
 	clock      clock.Clock
