@@ -32,3 +32,7 @@ func TestInterruptedSoakWaitsInTurnAndTouchesOnlyItsOwnKeys(t *testing.T) {
 	}()
 	o.awaitWaiters(t)
 }
+
+func TestRunPlaysOnThreeExistingMasters(t *testing.T) {
+	startOwnerOf(t, 3).run(t, "run", "--scenario", "gc-pause", "--scheme", "redlock", "--guard", "reads+writes")
+}

@@ -4,18 +4,16 @@ package main
 
 import (
 	"fmt"
-	"maps"
 	"path/filepath"
-	"slices"
-	"strings"
 
 	"github.com/spf13/cobra"
 
-	"github.com/quorumlock/quorumlock/chaos"
 	"github.com/quorumlock/quorumlock/chaos/report"
 	"github.com/quorumlock/quorumlock/chaos/scenarios"
 	"github.com/quorumlock/quorumlock/chaos/schemes"
 	"github.com/quorumlock/quorumlock/chaos/sim"
+	"github.com/quorumlock/quorumlock/chaos/suite"
+	"github.com/quorumlock/quorumlock/chaos/suite/cmdline"
 )
 
 func listCommand() *cobra.Command {
@@ -27,7 +25,7 @@ func listCommand() *cobra.Command {
 			w := cmd.OutOrStdout()
 			fmt.Fprintln(w, "Scenarios")
 			for _, s := range scenarios.WithRules() {
-				fmt.Fprintf(w, "  %s\n      %s\n      source: %s\n      locks: %s\n", s.Name, s.About, s.Source, locksOf(s))
+				fmt.Fprintf(w, "  %s\n      %s\n      source: %s\n      locks: %s\n", s.Name, s.About, s.Source, suite.LocksOf(s))
 			}
 			fmt.Fprintln(w, "\nLocks")
 			for _, s := range schemes.All() {
@@ -40,21 +38,6 @@ func listCommand() *cobra.Command {
 			return nil
 		},
 	}
-}
-
-// locksOf says which locks play a scenario.
-func locksOf(s chaos.Scenario) string {
-	if !s.Rule {
-		return strings.Join(slices.Sorted(maps.Keys(s.Expect)), ", ")
-	}
-	text := "your own lock (--lock)"
-	if s.NeedsTokens {
-		text += " with tokens"
-	}
-	if s.MinServers > 0 {
-		text += fmt.Sprintf(" on %d or more masters", s.MinServers)
-	}
-	return text
 }
 
 func reportCommand() *cobra.Command {
@@ -79,7 +62,7 @@ func reportCommand() *cobra.Command {
 				return printPicture(cmd, args[0])
 			}
 			if html == "" && r.Meta.Partial != "" {
-				return fmt.Errorf("%s is not from a complete run (%s). The page needs a complete run of %s", args[0], r.Meta.Partial, suggest("run"))
+				return fmt.Errorf("%s is not from a complete run (%s). The page needs a complete run of %s", args[0], r.Meta.Partial, cmdline.Suggest("run"))
 			}
 			if err := addComparison(&r, filepath.Dir(args[0])); err != nil {
 				return err

@@ -17,6 +17,7 @@ import (
 
 	"github.com/quorumlock/quorumlock/chaos/live/agent"
 	"github.com/quorumlock/quorumlock/chaos/report"
+	"github.com/quorumlock/quorumlock/chaos/suite/progress"
 )
 
 // The exit statuses. The last one is about the harness, and the others are about the locks.
@@ -89,9 +90,9 @@ func watchOutput(ctx context.Context, file *os.File) (context.Context, output) {
 
 // Write replaces control characters, which may come from a lock program or a server. Only the progress bar controls the terminal.
 func (o output) Write(p []byte) (int, error) {
-	text, isBar := strings.CutPrefix(string(p), inPlace)
+	text, isBar := strings.CutPrefix(string(p), progress.InPlace)
 	if text = report.Printable(text); isBar {
-		text = inPlace + text
+		text = progress.InPlace + text
 	}
 	if _, err := o.file.WriteString(text); err != nil {
 		o.lost(err)

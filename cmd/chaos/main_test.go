@@ -15,9 +15,12 @@ import (
 	"testing"
 
 	"github.com/quorumlock/quorumlock/chaos"
+	"github.com/quorumlock/quorumlock/chaos/external"
 	"github.com/quorumlock/quorumlock/chaos/external/testlock"
 	"github.com/quorumlock/quorumlock/chaos/live/agent"
 	"github.com/quorumlock/quorumlock/chaos/report"
+	"github.com/quorumlock/quorumlock/chaos/suite"
+	"github.com/quorumlock/quorumlock/chaos/suite/progress"
 	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
@@ -136,13 +139,13 @@ func replay(t *testing.T, args ...string) string {
 }
 
 // playPart plays a limited run, and returns its output and its results.
-func playPart(t *testing.T, sel selection) (string, report.Results) {
+func playPart(t *testing.T, flags runFlags) (string, report.Results) {
 	t.Helper()
 	var said strings.Builder
-	if err := play(testenv.Bounded(t), &said, sel); err != nil {
+	if err := play(testenv.Bounded(t), &said, flags); err != nil {
 		t.Fatalf("%v\n%s", err, &said)
 	}
-	results, err := report.Load(filepath.Join(sel.out, partialFolder, "results.json"))
+	results, err := report.Load(filepath.Join(flags.out, partialFolder, "results.json"))
 	testenv.NoError(t, err)
 	return said.String(), results
 }
@@ -172,7 +175,7 @@ func TestRunPrintsEventsAndWritesResults(t *testing.T) {
 		return string(data)
 	}
 	testenv.NoError(t, os.WriteFile(file("../results.json"), []byte("of a complete run"), 0o644))
-	said, results := playPart(t, selection{nodes: "embedded", scenario: "gc-pause", scheme: "redlock", guard: "none", resource: inMemory, out: out})
+	said, results := playPart(t, runFlags{nodes: "embedded", out: out, Options: suite.Options{Scenario: "gc-pause", Scheme: "redlock", Guard: "none", Resource: "memory"}})
 	contains(t, said, "Kleppmann", "is stopped (SIGSTOP)", "lost update", "breaks, as expected", "breaks alone  gc-pause", "checks were not tried", "WARNING")
 	if len(results.Cells) != 1 || results.Cells[0].Verdict != chaos.Breaks || results.Cells[0].Reached != 1 {
 		t.Fatalf("the results are %+v", results.Cells)
@@ -209,7 +212,7 @@ func TestInterruptedRunKeepsItsResults(t *testing.T) {
 		return said.Write(p)
 	})
 	out := t.TempDir()
-	err := play(ctx, w, selection{nodes: "embedded", scenario: "gc-pause", scheme: "redlock", resource: inMemory, out: out})
+	err := play(ctx, w, runFlags{nodes: "embedded", out: out, Options: suite.Options{Scenario: "gc-pause", Scheme: "redlock", Resource: "memory"}})
 	if !errors.Is(err, context.Canceled) || errors.As(err, new(status)) {
 		t.Errorf("the error is %v", err)
 	}
@@ -247,7 +250,7 @@ func (f writerFunc) Write(p []byte) (int, error) { return f(p) }
 
 func TestRunPlaysTheBreakFirst(t *testing.T) {
 	t.Parallel()
-	said, _ := playPart(t, selection{nodes: "embedded", scenario: "gc-pause", resource: inMemory, out: t.TempDir()})
+	said, _ := playPart(t, runFlags{nodes: "embedded", out: t.TempDir(), Options: suite.Options{Scenario: "gc-pause", Resource: "memory"}})
 	contains(t, said, "[1/14] scenario gc-pause, lock redlock, no guard", "[2/14] scenario gc-pause, lock redlock, guard writes")
 }
 
@@ -257,5 +260,30 @@ func TestExitWithDescribesUnexpectedResults(t *testing.T) {
 	err := exitWith(&said, report.Results{Cells: []report.Cell{c}})
 	if !errors.Is(err, status(unexpected)) || !strings.Contains(said.String(), "two clients held the lock at once") {
 		t.Errorf("%v: %s", err, &said)
+	}
+}
+
+func TestRunNamesTheErrorOfALockProgram(t *testing.T) {
+	for command, want := range map[string]string{
+		"no-such-program":                            "no-such-program",
+		"sh -c 'echo the reason >&2; exit 1'":        "the reason",
+		"sh -c 'read request; echo hello; sleep 60'": "hello",
+	} {
+		flags := runFlags{nodes: "embedded", out: t.TempDir(), Options: suite.Options{Scenario: "gc-pause", Resource: "memory", Locks: []string{"mine=" + command}}}
+		err := play(testenv.Bounded(t), io.Discard, flags)
+		if !errors.Is(err, external.ErrProgram) || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: %v", command, err)
+		}
+	}
+}
+
+func TestOutputReplacesControlCharacters(t *testing.T) {
+	file, err := os.Create(filepath.Join(t.TempDir(), "output"))
+	testenv.NoError(t, err)
+	defer file.Close()
+	_, err = io.WriteString(output{file: file}, progress.InPlace+"a\x1b[2J\r\n")
+	testenv.NoError(t, err)
+	if got, err := os.ReadFile(file.Name()); string(got) != progress.InPlace+"a\ufffd[2J\ufffd\n" {
+		t.Errorf("%q, %v", got, err)
 	}
 }

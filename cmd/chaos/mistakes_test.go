@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/quorumlock/quorumlock/chaos/external/testlock"
+	"github.com/quorumlock/quorumlock/chaos/suite"
 	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
@@ -115,10 +116,7 @@ func playLock(t *testing.T, command, scenario string, want status, says string) 
 		testenv.RedisServer(t)
 	}
 	var out strings.Builder
-	err := play(t.Context(), &out, selection{
-		nodes: nodes, scenario: scenario, scheme: "mine", guard: "no-guard", resource: inMemory, out: t.TempDir(), jobs: 8,
-		locks: []string{"mine=" + command},
-	})
+	err := play(t.Context(), &out, runFlags{nodes: nodes, out: t.TempDir(), Options: suite.Options{Scenario: scenario, Scheme: "mine", Guard: "no-guard", Resource: "memory", Jobs: 8, Locks: []string{"mine=" + command}}})
 	got, isStatus := errors.AsType[status](err)
 	if err != nil && !isStatus {
 		t.Fatalf("%v\n%s", err, &out)

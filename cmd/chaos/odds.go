@@ -6,7 +6,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -14,6 +13,7 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/live"
 	"github.com/quorumlock/quorumlock/chaos/odds"
 	"github.com/quorumlock/quorumlock/chaos/report"
+	"github.com/quorumlock/quorumlock/chaos/suite"
 )
 
 // numberFlags has the texts of the flags for the table, by their names.
@@ -58,7 +58,7 @@ If you say how often faults happen, it also prints the incidents per year, and h
 			return err
 		}
 		var results report.Results
-		if results.Table, err = computeTable(ctx, w, numbers); err != nil {
+		if results.Table, err = suite.ComputeTable(ctx, w, numbers); err != nil {
 			return err
 		}
 		if pauses > 0 {
@@ -74,15 +74,4 @@ func checkPauses(d time.Duration) error {
 		return fmt.Errorf("pauses for %v: want a positive time", d)
 	}
 	return nil
-}
-
-func computeTable(ctx context.Context, w io.Writer, numbers odds.Numbers) (*odds.Table, error) {
-	defer startBar(w, func(took time.Duration) string {
-		return fmt.Sprintf("computing the table, %v so far", took.Round(time.Second))
-	})()
-	table, err := odds.Compute(ctx, numbers)
-	if err != nil {
-		return nil, err
-	}
-	return &table, nil
 }

@@ -45,23 +45,6 @@ func storiesOf(results string) ([]report.Story, error) {
 	return stories, err
 }
 
-// typed returns the command without empty flags, which come from make, and without URLs, which may contain passwords.
-func typed(args []string) string {
-	words := []string{"chaos"}
-	for i := 0; i < len(args); i++ {
-		if strings.HasPrefix(args[i], "--") && i+1 < len(args) && args[i+1] == "" {
-			i++
-			continue
-		}
-		word, _, isURL := strings.Cut(args[i], "://")
-		if isURL {
-			word += "://..."
-		}
-		words = append(words, quote(word))
-	}
-	return strings.Join(words, " ")
-}
-
 // cpu returns the model of the processor, or its architecture.
 func cpu() string {
 	info, _ := os.ReadFile("/proc/cpuinfo") // only Linux has it
@@ -71,4 +54,16 @@ func cpu() string {
 		}
 	}
 	return runtime.GOARCH
+}
+
+// addComparison adds the comparison with other systems that is below the folder of the results, if there is one.
+func addComparison(r *report.Results, folder string) error {
+	comparison, err := report.Load(filepath.Join(folder, comparisonFolder, resultsFile))
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		return nil
+	case err == nil:
+		r.Comparison = &comparison
+	}
+	return err
 }

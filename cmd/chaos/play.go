@@ -17,6 +17,7 @@ import (
 
 	playground "github.com/quorumlock/quorumlock/chaos/play"
 	"github.com/quorumlock/quorumlock/chaos/report"
+	"github.com/quorumlock/quorumlock/chaos/suite/cmdline"
 )
 
 // playgroundVar is the environment variable that, set to 0, leaves the playground out of reports.
@@ -94,14 +95,14 @@ func buildEngine(ctx context.Context) (*playground.Engine, error) {
 
 // source returns the folder with the source of this program: its module's version, the checkout that it was built in, or the present one.
 func source(ctx context.Context) (string, error) {
-	if version() != "" {
-		return playground.Source(ctx, module, version())
+	if cmdline.Version() != "" {
+		return playground.Source(ctx, cmdline.Module, cmdline.Version())
 	}
 	_, file, _, _ := runtime.Caller(0)
 	if _, err := os.Stat(file); err == nil && filepath.IsAbs(file) {
 		return filepath.Join(filepath.Dir(file), "..", ".."), nil
 	}
-	if root, ok := checkout(); ok {
+	if root, ok := cmdline.Checkout(); ok {
 		return root, nil
 	}
 	return "", errors.New("it needs Go, and a checkout or a program from go install")

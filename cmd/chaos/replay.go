@@ -14,6 +14,7 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/report"
 	"github.com/quorumlock/quorumlock/chaos/schemes"
 	"github.com/quorumlock/quorumlock/chaos/sim"
+	"github.com/quorumlock/quorumlock/chaos/suite/cmdline"
 )
 
 // replayFlags select a run: by its plan, by a cell of a results file, or by a cell and a seed.
@@ -48,7 +49,7 @@ func replayCommand() *cobra.Command {
 			}
 			if nearby := sim.NearbyBreak(scheme, plan); nearby != nil {
 				cmd.PrintErrf("If this plan broke the lock in another version, its steps have moved. The same faults break it here: %s\n",
-					suggest("replay", setting("PLAN", nearby.String())))
+					cmdline.Suggest("replay", cmdline.Setting("PLAN", nearby.String())))
 			}
 			return nil
 		},

@@ -22,6 +22,8 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/live/soak"
 	"github.com/quorumlock/quorumlock/chaos/schemes"
 	"github.com/quorumlock/quorumlock/chaos/sim"
+	"github.com/quorumlock/quorumlock/chaos/suite"
+	"github.com/quorumlock/quorumlock/chaos/suite/progress"
 )
 
 // soakFlags has the flags of soak.
@@ -122,7 +124,7 @@ func (s soakFlags) run(ctx context.Context, w io.Writer) (err error) {
 	}
 	defer func() { err = errors.Join(err, pool.close()) }()
 	config.Pool = pool.Pool
-	if config.Scheme, err = onGiven(config.Scheme, pool.Given()); err != nil {
+	if config.Scheme, err = suite.OnGiven(config.Scheme, pool.Given()); err != nil {
 		return err
 	}
 	if err := os.MkdirAll(filepath.Join(s.out, "soak"), 0o755); err != nil {
@@ -135,8 +137,8 @@ func (s soakFlags) run(ctx context.Context, w io.Writer) (err error) {
 		config.Scheme.Name, config.Guard.Label(), config.Clients, config.TTL, config.Seed, config.Length)
 	config.Report = reportSoak(w, config.Length)
 	result, err := soak.Run(ctx, config)
-	if onTerminal(w) {
-		fmt.Fprint(w, inPlace)
+	if progress.OnTerminal(w) {
+		fmt.Fprint(w, progress.InPlace)
 	}
 	if err != nil {
 		fmt.Fprintf(w, "the events so far are in %s\n", config.Folder)
@@ -153,10 +155,10 @@ func (s soakFlags) run(ctx context.Context, w io.Writer) (err error) {
 
 // reportSoak returns a function that prints the counts: in place on a terminal, and once a minute elsewhere.
 func reportSoak(w io.Writer, length time.Duration) func(soak.Counts) {
-	terminal := onTerminal(w)
+	terminal := progress.OnTerminal(w)
 	next := time.Minute
 	return func(c soak.Counts) {
-		begin, end := inPlace, ""
+		begin, end := progress.InPlace, ""
 		if !terminal {
 			if c.Took < next {
 				return

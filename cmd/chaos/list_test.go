@@ -4,28 +4,14 @@ package main
 
 import (
 	"bytes"
-	"io"
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/quorumlock/quorumlock/chaos"
-	"github.com/quorumlock/quorumlock/chaos/live/masters"
-	"github.com/quorumlock/quorumlock/chaos/live/masters/embedded"
 	"github.com/quorumlock/quorumlock/chaos/report"
 	"github.com/quorumlock/quorumlock/internal/testenv"
 )
-
-func TestMeasureClaimsWatchesPausesButNoDiskWithStandIns(t *testing.T) {
-	pool := masters.NewPool(embedded.Kind, t.TempDir())
-	defer pool.Close()
-	var r report.Results
-	testenv.NoError(t, selection{schedules: 1, pauses: time.Millisecond}.measureClaims(t.Context(), io.Discard, pool, &r))
-	if r.Disk != nil || len(r.Pauses) != 2 || r.Pauses[1].Workers == 0 || r.Pauses[1].Watched < time.Millisecond {
-		t.Errorf("%+v", r)
-	}
-}
 
 func TestReportTakesClaimsAboutOtherSystemsFromTheComparison(t *testing.T) {
 	folder := t.TempDir()

@@ -1,6 +1,6 @@
 //go:build unix
 
-package main
+package suite
 
 import (
 	"bytes"
@@ -18,6 +18,7 @@ import (
 
 	"github.com/quorumlock/quorumlock/chaos"
 	"github.com/quorumlock/quorumlock/chaos/live/cluster"
+	"github.com/quorumlock/quorumlock/chaos/suite/cmdline"
 	"github.com/quorumlock/quorumlock/internal/spelling"
 )
 
@@ -41,7 +42,7 @@ func findPeers() (string, error) {
 			return program, nil
 		}
 	}
-	return "", fmt.Errorf("--peers needs the program peers, which is not beside chaos, in out or on PATH: go install %s/chaos/peers@latest", module)
+	return "", fmt.Errorf("--peers needs the program peers, which is not beside chaos, in out or on PATH: go install %s/chaos/peers@latest", cmdline.Module)
 }
 
 // listPeers returns the wanted locks of a program: all, or names separated by commas. It also returns, and
@@ -80,14 +81,14 @@ func listPeers(ctx context.Context, w io.Writer, program, want string) (locks []
 			continue
 		}
 		lock := externalLock{
-			Scheme: chaos.Scheme{Name: p.Name, About: p.About, Program: fmt.Sprintf("%s lock %s", quote(program), p.Name), Masters: mostMasters},
+			Scheme: chaos.Scheme{Name: p.Name, About: p.About, Program: fmt.Sprintf("%s lock %s", cmdline.Quote(program), p.Name), Masters: mostMasters},
 			like:   append(onOneMaster, onFiveMasters...),
 			minTTL: time.Duration(p.MinTTL) * time.Millisecond,
-			option: setting("PEERS", p.Name), version: p.Version, measured: p.Measured,
+			option: cmdline.Setting("PEERS", p.Name), version: p.Version, measured: p.Measured,
 		}
 		if p.Servers != "redis" {
 			if systems[p.Servers] == nil {
-				command := fmt.Sprintf("%s serve %s", quote(program), p.Servers)
+				command := fmt.Sprintf("%s serve %s", cmdline.Quote(program), p.Servers)
 				systems[p.Servers] = cluster.NewPool(cluster.System{Name: p.Servers, Command: command, Servers: p.Count})
 			}
 			lock.clusters, lock.Masters = systems[p.Servers], p.Count

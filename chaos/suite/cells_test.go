@@ -1,6 +1,6 @@
 //go:build unix
 
-package main
+package suite
 
 import (
 	"io"
@@ -32,7 +32,7 @@ func TestPlayWhereNeededPlaysOtherGuardsOnlyWhereALockBroke(t *testing.T) {
 			runs = append(runs, live.Run{Scenario: scenario, Scheme: scheme, Guard: guard})
 		}
 	}
-	cells, stories, err := selection{jobs: 2}.playWhereNeeded(testenv.Bounded(t), io.Discard, pool, runs)
+	cells, stories, err := selection{Options: Options{Jobs: 2}}.playWhereNeeded(testenv.Bounded(t), io.Discard, pool, runs)
 	testenv.NoError(t, err)
 	var played []string
 	for _, c := range cells {
@@ -40,31 +40,5 @@ func TestPlayWhereNeededPlaysOtherGuardsOnlyWhereALockBroke(t *testing.T) {
 	}
 	if want := []string{"no-lock no-guard", "single no-guard", "no-lock writes"}; !slices.Equal(played, want) || len(stories) != len(want) {
 		t.Errorf("played %q, want %q", played, want)
-	}
-}
-
-func TestCellsLeaveOutGuardsThatHaveNothingToShow(t *testing.T) {
-	for _, c := range []struct {
-		sel            selection
-		scenario, lock string
-		want           []chaos.Guard
-	}{
-		{selection{}, "crash-aof", "redlock", []chaos.Guard{chaos.NoGuard, chaos.GuardReadsWrites}},
-		{selection{}, "gc-pause", "redlock", chaos.Guards()},
-		{selection{}, "delayed-restart", "single", chaos.Guards()}, // its tokens break two guards
-		{selection{scenario: "crash-aof"}, "crash-aof", "redlock", chaos.Guards()},
-		{selection{guard: "cas"}, "crash-aof", "redlock", []chaos.Guard{chaos.GuardCAS}},
-	} {
-		runs, err := c.sel.cells()
-		testenv.NoError(t, err)
-		var guards []chaos.Guard
-		for _, r := range runs {
-			if r.Scenario.Name == c.scenario && r.Scheme.Name == c.lock {
-				guards = append(guards, r.Guard)
-			}
-		}
-		if !slices.Equal(guards, c.want) {
-			t.Errorf("%s with %s: guards %v, want %v", c.scenario, c.lock, guards, c.want)
-		}
 	}
 }

@@ -1,6 +1,6 @@
 //go:build unix
 
-package main
+package suite
 
 import (
 	"cmp"
@@ -22,6 +22,7 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/live/masters"
 	"github.com/quorumlock/quorumlock/chaos/report"
 	"github.com/quorumlock/quorumlock/chaos/schemes"
+	"github.com/quorumlock/quorumlock/chaos/suite/cmdline"
 )
 
 // An externalLock is a lock that is a program of its own. It plays the scenarios of the built-in locks that it is compared with.
@@ -57,7 +58,7 @@ func parseLocks(flags []string) (locks []externalLock, err error) {
 			return nil, fmt.Errorf("there are two locks with the name %s: use --lock NAME=COMMAND", name)
 		}
 		scheme := chaos.Scheme{Name: name, About: "the program " + command, Program: command, Masters: mostMasters}
-		option := setting("LOCK", name+"="+command)
+		option := cmdline.Setting("LOCK", name+"="+command)
 		locks = append(locks, externalLock{Scheme: scheme, like: append(onOneMaster, onFiveMasters...), option: option, own: true, tokens: true})
 	}
 	return locks, nil
@@ -74,18 +75,18 @@ var (
 
 // selected returns the selected schemes. A run with external locks has only some of the others, so that the reader finds their columns.
 func (sel selection) selected() ([]chaos.Scheme, error) {
-	if strings.Contains(sel.scheme, "/") {
-		return choose(nil, sel.scheme, schemes.ByName)
+	if strings.Contains(sel.Scheme, "/") {
+		return choose(nil, sel.Scheme, schemes.ByName)
 	}
 	all := schemes.All()
-	if len(sel.external) > 0 && sel.scheme == "" {
+	if len(sel.external) > 0 && sel.Scheme == "" {
 		compared := []string{"no-lock", "single", "redlock-one", "redlock"}
 		all = slices.DeleteFunc(all, func(s chaos.Scheme) bool { return !slices.Contains(compared, s.Name) })
 	}
 	for _, l := range sel.external {
 		all = append(all, l.Scheme)
 	}
-	return choose(all, sel.scheme, func(name string) (chaos.Scheme, error) {
+	return choose(all, sel.Scheme, func(name string) (chaos.Scheme, error) {
 		return chaos.ByName("scheme", all, name, func(s chaos.Scheme) string { return s.Name })
 	})
 }
@@ -132,7 +133,7 @@ func (sel selection) probe(ctx context.Context, w io.Writer, pool *masters.Pool)
 		if l.own && errors.Is(err, live.ErrNeverGranted) {
 			fmt.Fprintf(w, "Mistakes of a lock: %s: %v.\nTo mend it, grant the lock if SET key value NX PX ttl_ms succeeded on a majority of the masters.\n",
 				l.Name, live.ErrNeverGranted)
-			return nil, status(unexpected)
+			return nil, ErrMistake
 		} else if err != nil {
 			return nil, err
 		}

@@ -1,6 +1,6 @@
 //go:build unix
 
-package main
+package suite
 
 import (
 	"fmt"
@@ -17,9 +17,9 @@ import (
 
 // Locks on another number of masters than their own.
 
-// onGiven returns a scheme for so many existing masters, or for the harness's own if given is 0. It uses all of them if it can, unless its
+// OnGiven returns a scheme for so many existing masters, or for the harness's own if given is 0. It uses all of them if it can, unless its
 // name has a number.
-func onGiven(s chaos.Scheme, given int) (chaos.Scheme, error) {
+func OnGiven(s chaos.Scheme, given int) (chaos.Scheme, error) {
 	switch {
 	case given == 0 || s.Program != "": // the probe sizes a program
 	case s.Resizable() && s.Name == s.Base():
@@ -37,9 +37,9 @@ func (sel selection) schemes() (allowed []chaos.Scheme, err error) {
 		return nil, err
 	}
 	for _, s := range all {
-		if s, err := onGiven(s, sel.given); err == nil {
+		if s, err := OnGiven(s, sel.given); err == nil {
 			allowed = append(allowed, s)
-		} else if sel.scheme != "" {
+		} else if sel.Scheme != "" {
 			return nil, err
 		}
 	}
@@ -75,12 +75,12 @@ func (sel selection) printLeftOut(w io.Writer) error {
 	if err != nil {
 		return err
 	}
-	all, err := choose(scenarios.WithRules(), sel.scenario, scenarios.ByName)
+	all, err := choose(scenarios.WithRules(), sel.Scenario, scenarios.ByName)
 	if err != nil {
 		return err
 	}
 	for _, scheme := range locks {
-		scheme, err := onGiven(scheme, sel.given)
+		scheme, err := OnGiven(scheme, sel.given)
 		var unfit []string
 		for _, s := range all {
 			if _, fits := withResized(s, scheme); err == nil && !fits {

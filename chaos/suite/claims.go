@@ -1,15 +1,12 @@
 //go:build unix
 
-package main
+package suite
 
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"io"
-	"io/fs"
-	"path/filepath"
 	"slices"
 	"time"
 
@@ -18,9 +15,11 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/live/masters/embedded"
 	"github.com/quorumlock/quorumlock/chaos/report"
 	"github.com/quorumlock/quorumlock/chaos/schemes"
+	"github.com/quorumlock/quorumlock/chaos/suite/progress"
 )
 
-const defaultPauses = 1500 * time.Millisecond
+// DefaultPauses is how long a complete run measures each kind of pauses.
+const DefaultPauses = 1500 * time.Millisecond
 
 // measureClaims makes the measurements that only the claims need. A partial run measures only pauses, and only on request.
 func (sel selection) measureClaims(ctx context.Context, w io.Writer, pool *masters.Pool, results *report.Results) error {
@@ -28,9 +27,9 @@ func (sel selection) measureClaims(ctx context.Context, w io.Writer, pool *maste
 	if complete {
 		results.Disk = measureDisk(ctx, w, pool)
 	}
-	if complete || sel.pauses > 0 {
-		each := cmp.Or(sel.pauses, defaultPauses)
-		defer startBar(w, func(took time.Duration) string {
+	if complete || sel.Pauses > 0 {
+		each := cmp.Or(sel.Pauses, DefaultPauses)
+		defer progress.Start(w, func(took time.Duration) string {
 			return fmt.Sprintf("measuring pauses, about %v left", max(2*each-took, 0).Round(time.Second))
 		})()
 		results.Pauses = live.MeasurePauses(ctx, each)
@@ -54,16 +53,4 @@ func measureDisk(ctx context.Context, w io.Writer, pool *masters.Pool) (all []re
 		}
 	}
 	return all
-}
-
-// addComparison adds the comparison with other systems that is below the folder of the results, if there is one.
-func addComparison(r *report.Results, folder string) error {
-	comparison, err := report.Load(filepath.Join(folder, comparisonFolder, resultsFile))
-	switch {
-	case errors.Is(err, fs.ErrNotExist):
-		return nil
-	case err == nil:
-		r.Comparison = &comparison
-	}
-	return err
 }

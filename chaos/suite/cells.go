@@ -1,6 +1,6 @@
 //go:build unix
 
-package main
+package suite
 
 import (
 	"bytes"
@@ -25,6 +25,8 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/live/resource"
 	playground "github.com/quorumlock/quorumlock/chaos/play"
 	"github.com/quorumlock/quorumlock/chaos/report"
+	"github.com/quorumlock/quorumlock/chaos/suite/cmdline"
+	"github.com/quorumlock/quorumlock/chaos/suite/progress"
 )
 
 // played is the result of one run.
@@ -39,13 +41,13 @@ func (sel selection) playAll(ctx context.Context, w io.Writer, pool *masters.Poo
 	var done atomic.Int64
 	all := make([]played, len(runs))
 	output := orderedOutput{out: io.Discard, parts: make([]bytes.Buffer, len(runs)), ended: make([]bool, len(runs))}
-	if sel.scenario != "" || sel.verbose {
+	if sel.Scenario != "" || sel.Verbose {
 		output.out = w
 	} else {
-		defer startBar(w, func(took time.Duration) string {
+		defer progress.Start(w, func(took time.Duration) string {
 			n := done.Load()
 			return fmt.Sprintf("scenarios: %d of %d runs, %.1f per second, about %s left",
-				n, len(runs), float64(n)/took.Seconds(), left(took, n, int64(len(runs))))
+				n, len(runs), float64(n)/took.Seconds(), progress.Left(took, n, int64(len(runs))))
 		})()
 	}
 	players, playing := errgroup.WithContext(ctx)
@@ -82,7 +84,7 @@ func (sel selection) playAll(ctx context.Context, w io.Writer, pool *masters.Poo
 
 // parallelRuns returns how many runs may use the masters at the same time.
 func (sel selection) parallelRuns(pool *masters.Pool) int {
-	return min(max(sel.jobs, 1), pool.MaxRuns())
+	return min(max(sel.Jobs, 1), pool.MaxRuns())
 }
 
 // playWhereNeeded plays each scenario with the weakest guard of each lock, and then with the other guards only where a lock broke. This
@@ -163,15 +165,15 @@ func nameOf(r live.Run) string {
 
 // command returns the command that repeats a run.
 func (sel selection) command(r live.Run) string {
-	settings := []string{setting("NODES", r.Pool.String()), setting("SCENARIO", r.Scenario.Name), setting("SCHEME", r.Scheme.Name),
-		setting("GUARD", string(r.Guard)), setting("RESOURCE", place(r).String())}
+	settings := []string{cmdline.Setting("NODES", r.Pool.String()), cmdline.Setting("SCENARIO", r.Scenario.Name), cmdline.Setting("SCHEME", r.Scheme.Name),
+		cmdline.Setting("GUARD", string(r.Guard)), cmdline.Setting("RESOURCE", place(r).String())}
 	if option := sel.externalLock(r.Scheme.Name).option; option != "" {
 		settings = append(settings, option)
-		if sel.peers != "" && sel.peersProgram != "" {
-			settings = append(settings, setting("PEERS_PROGRAM", sel.peersProgram))
+		if sel.Peers != "" && sel.PeersProgram != "" {
+			settings = append(settings, cmdline.Setting("PEERS_PROGRAM", sel.PeersProgram))
 		}
 	}
-	return suggest("run", settings...)
+	return cmdline.Suggest("run", settings...)
 }
 
 func cellOfRun(r live.Run, result live.Result, expected chaos.Outcome) report.Cell {

@@ -1,6 +1,6 @@
 //go:build unix
 
-package main
+package suite
 
 import (
 	"context"
@@ -17,14 +17,15 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/live"
 	"github.com/quorumlock/quorumlock/chaos/live/masters"
 	"github.com/quorumlock/quorumlock/chaos/report"
+	"github.com/quorumlock/quorumlock/chaos/suite/progress"
 )
 
 // measure measures the schemes of runs. It takes all times first, one scheme at a time.
 func measure(ctx context.Context, w io.Writer, runs []live.Run, jobs int) ([]report.Measures, error) {
 	var done atomic.Int64
 	steps := int64(2 * len(runs))
-	defer startBar(w, func(took time.Duration) string {
-		return fmt.Sprintf("measurements: %d of %d, about %s left", done.Load(), steps, left(took, done.Load(), steps))
+	defer progress.Start(w, func(took time.Duration) string {
+		return fmt.Sprintf("measurements: %d of %d, about %s left", done.Load(), steps, progress.Left(took, done.Load(), steps))
 	})()
 	all := make([]report.Measures, len(runs))
 	step := func(i int, measurements ...live.Measurement) error {

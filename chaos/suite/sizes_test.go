@@ -1,6 +1,6 @@
 //go:build unix
 
-package main
+package suite
 
 import (
 	"fmt"
@@ -16,7 +16,7 @@ import (
 // The simulation says what to expect on another number of masters. It must not excuse a break that five masters do not have.
 func TestCellsFitAnyNumberOfExistingMasters(t *testing.T) {
 	for given := 1; given <= chaos.MaxMasters; given++ {
-		sel := selection{given: given, guard: "no-guard"}
+		sel := selection{given: given, Options: Options{Guard: "no-guard"}}
 		runs, err := sel.cells()
 		testenv.NoError(t, err)
 		for _, r := range runs {
@@ -36,8 +36,4 @@ func TestCellsFitAnyNumberOfExistingMasters(t *testing.T) {
 			t.Errorf("%d masters: %d runs, and\n%s", given, len(runs), &said)
 		}
 	}
-}
-
-func TestRunPlaysOnThreeExistingMasters(t *testing.T) {
-	startOwnerOf(t, 3).run(t, "run", "--scenario", "gc-pause", "--scheme", "redlock", "--guard", "reads+writes")
 }

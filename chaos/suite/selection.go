@@ -1,37 +1,25 @@
 //go:build unix
 
-package main
+package suite
 
 import (
 	"errors"
 	"fmt"
-	"io"
 	"maps"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/quorumlock/quorumlock/chaos"
 	"github.com/quorumlock/quorumlock/chaos/live"
 	"github.com/quorumlock/quorumlock/chaos/live/resource"
-	"github.com/quorumlock/quorumlock/chaos/odds"
 	"github.com/quorumlock/quorumlock/chaos/scenarios"
 )
 
-// selection has the flags of run. An empty name means all.
+// selection has the options, and what the suite has found out about the locks and the masters.
 type selection struct {
-	nodes, scenario, scheme, guard, out string
-	resource                            string
-	schedules                           int           // of the search; 0 for no search
-	jobs                                int           // runs at the same time
-	pauses                              time.Duration // how long to measure them; 0 for the default
-	numbers                             odds.Numbers  // of the table
-	verbose, yes                        bool
-	in                                  io.Reader // for the answer of a person
-	locks                               []string  // --lock
-	peers, peersProgram                 string
-	external                            []externalLock
-	given                               int // how many existing masters there are; 0 if the harness starts its own
+	Options
+	external []externalLock
+	given    int // how many existing masters there are; 0 if the harness starts its own
 }
 
 // choose returns the element with a name, or all elements if the name is empty.
@@ -45,9 +33,9 @@ func choose[T any](all []T, name string, byName func(string) (T, error)) ([]T, e
 
 // cells returns the selected runs, in order.
 func (sel selection) cells() (runs []live.Run, err error) {
-	all, err1 := choose(scenarios.WithRules(), sel.scenario, scenarios.ByName)
+	all, err1 := choose(scenarios.WithRules(), sel.Scenario, scenarios.ByName)
 	locks, err2 := sel.schemes()
-	guards, err3 := choose(chaos.AllGuards(), sel.guard, chaos.GuardByName)
+	guards, err3 := choose(chaos.AllGuards(), sel.Guard, chaos.GuardByName)
 	if err := errors.Join(err1, err2, err3); err != nil {
 		return nil, err
 	}
@@ -72,16 +60,16 @@ func (sel selection) cells() (runs []live.Run, err error) {
 			}
 		}
 	}
-	if len(runs) == 0 && sel.scenario != "" && all[0].Rule {
-		return nil, fmt.Errorf("scenario %s tests only %s, without a guard", sel.scenario, locksOf(all[0]))
+	if len(runs) == 0 && sel.Scenario != "" && all[0].Rule {
+		return nil, fmt.Errorf("scenario %s tests only %s, without a guard", sel.Scenario, LocksOf(all[0]))
 	}
-	if len(runs) == 0 && sel.scenario != "" {
+	if len(runs) == 0 && sel.Scenario != "" {
 		for _, scheme := range locks {
 			if _, fits := withResized(all[0], scheme); !fits {
-				return nil, fmt.Errorf("scenario %s is written for another number of masters than %d", sel.scenario, scheme.Masters)
+				return nil, fmt.Errorf("scenario %s is written for another number of masters than %d", sel.Scenario, scheme.Masters)
 			}
 		}
-		return nil, fmt.Errorf("scenario %s does not test this lock with this guard: it tests %s", sel.scenario, locksOf(all[0]))
+		return nil, fmt.Errorf("scenario %s does not test this lock with this guard: it tests %s", sel.Scenario, LocksOf(all[0]))
 	}
 	return runs, nil
 }
@@ -89,7 +77,7 @@ func (sel selection) cells() (runs []live.Run, err error) {
 // leavesOut reports whether a guard has nothing to show, because the lock must hold without it. A run of all scenarios then saves its time.
 // It still plays reads+writes, which also judges the tokens.
 func (sel selection) leavesOut(expected map[chaos.Guard]chaos.Outcome, guard chaos.Guard) bool {
-	wanted := sel.scenario != "" || sel.guard != ""
+	wanted := sel.Scenario != "" || sel.Guard != ""
 	secondary := guard == chaos.GuardWrites || guard == chaos.GuardCAS
 	holdsAnyway := expected[chaos.NoGuard] == chaos.Holds && !slices.Contains(slices.Collect(maps.Values(expected)), chaos.Breaks)
 	return secondary && holdsAnyway && !wanted
@@ -116,7 +104,7 @@ func readingOrder(r live.Run) int {
 
 // limit returns how the flags limit the scenarios, or "".
 func (sel selection) limit() string {
-	for _, limit := range [][2]string{{"scenario", sel.scenario}, {"scheme", sel.scheme}, {"guard", sel.guard}, {"resource", sel.resource}} {
+	for _, limit := range [][2]string{{"scenario", sel.Scenario}, {"scheme", sel.Scheme}, {"guard", sel.Guard}, {"resource", sel.Resource}} {
 		if strings.Contains(limit[1], "://") {
 			limit[1] = inPostgres // the URL may contain a password
 		}
@@ -129,14 +117,14 @@ func (sel selection) limit() string {
 
 // searches reports whether the run begins with a search. The simulation cannot run lock programs.
 func (sel selection) searches() bool {
-	return sel.scenario == "" && sel.schedules > 0 && len(sel.external) == 0
+	return sel.Scenario == "" && sel.Schedules > 0 && len(sel.external) == 0
 }
 
 // hasTable reports whether the run computes the table of package odds.
 func (sel selection) hasTable() bool { return sel.limit() == "" && len(sel.external) == 0 }
 
 // isComparison reports whether the run compares all locks of other libraries and systems.
-func (sel selection) isComparison() bool { return meansAll(sel.peers) && sel.limit() == "" }
+func (sel selection) isComparison() bool { return meansAll(sel.Peers) && sel.limit() == "" }
 
 // partial returns why the selection is not a complete run, or "".
 func (sel selection) partial() string {
@@ -151,4 +139,19 @@ func (sel selection) partial() string {
 		return "the run skipped the search"
 	}
 	return ""
+}
+
+// LocksOf says which locks play a scenario.
+func LocksOf(s chaos.Scenario) string {
+	if !s.Rule {
+		return strings.Join(slices.Sorted(maps.Keys(s.Expect)), ", ")
+	}
+	text := "your own lock (--lock)"
+	if s.NeedsTokens {
+		text += " with tokens"
+	}
+	if s.MinServers > 0 {
+		text += fmt.Sprintf(" on %d or more masters", s.MinServers)
+	}
+	return text
 }

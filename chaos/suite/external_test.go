@@ -1,0 +1,51 @@
+//go:build unix
+
+package suite
+
+import (
+	"os/exec"
+	"slices"
+	"testing"
+
+	"github.com/quorumlock/quorumlock/chaos"
+	"github.com/quorumlock/quorumlock/chaos/live/cluster"
+	"github.com/quorumlock/quorumlock/internal/testenv"
+)
+
+func TestParseLocksQuotesTheOptionOfALock(t *testing.T) {
+	const flag = `mine=sh -c 'python3 "my lock.py"'`
+	locks, err := parseLocks([]string{flag})
+	testenv.NoError(t, err)
+	got, err := exec.CommandContext(t.Context(), "sh", "-c", locks[0].option+`; printf %s "$LOCK"`).Output()
+	if err != nil || string(got) != flag {
+		t.Errorf("%s gives %s, %v", locks[0].option, got, err)
+	}
+}
+
+func TestJoinAddsOnlyGuardsThatALockCanUse(t *testing.T) {
+	onRedis, onOthers := externalLock{like: onFiveMasters}, externalLock{like: onFiveMasters, clusters: new(cluster.Pool)}
+	withTokens := onOthers
+	withTokens.tokens = true
+	for _, test := range []struct {
+		lock      externalLock
+		anySystem bool
+		compared  bool // redlock plays the scenario
+		want      []chaos.Guard
+	}{
+		{onRedis, false, false, nil},
+		{onRedis, false, true, []chaos.Guard{chaos.NoGuard, chaos.GuardCAS}},
+		{onOthers, false, true, nil},
+		{onOthers, true, false, []chaos.Guard{chaos.NoGuard}},
+		{onOthers, true, true, []chaos.Guard{chaos.NoGuard, chaos.GuardCAS}},
+		{withTokens, true, true, chaos.Guards()},
+	} {
+		s := chaos.Scenario{AnySystem: test.anySystem, Expect: map[string]chaos.Expectation{}}
+		if test.compared {
+			s.Expect["redlock"] = chaos.GuardsHold()
+		}
+		test.lock.Name = "mine"
+		if got := test.lock.join(s).Guards("mine"); !slices.Equal(got, test.want) {
+			t.Errorf("%+v: %v", test, got)
+		}
+	}
+}

@@ -1,0 +1,110 @@
+//go:build unix
+
+package suite
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"runtime/debug"
+	"time"
+
+	"github.com/quorumlock/quorumlock/chaos"
+	"github.com/quorumlock/quorumlock/chaos/report"
+	"github.com/quorumlock/quorumlock/chaos/schemes"
+	"github.com/quorumlock/quorumlock/chaos/sim"
+	"github.com/quorumlock/quorumlock/chaos/suite/cmdline"
+	"github.com/quorumlock/quorumlock/chaos/suite/progress"
+)
+
+// A Search selects cells of the simulation, and limits the search in them. An empty name means all.
+type Search struct {
+	Scheme, Fault, Guard, Workload string
+	Shard                          string // i/n
+	Schedules                      int
+	Seed                           uint64
+	Time                           time.Duration // 0 for no limit
+
+	brief bool // see sim.Budget
+}
+
+// Cells returns the selected cells.
+func (s Search) Cells() ([]sim.Cell, error) {
+	locks, err1 := choose(schemes.All(), s.Scheme, schemes.ByName)
+	faults, err2 := choose(sim.AllFaults(), s.Fault, sim.FaultByName)
+	guards, err3 := choose(chaos.Guards(), s.Guard, chaos.GuardByName)
+	workloads, err4 := choose([]chaos.Workload{""}, s.Workload, chaos.WorkloadByName) // "" draws one for each schedule
+	return sim.Cells(locks, faults, guards, workloads[0]), errors.Join(err1, err2, err3, err4)
+}
+
+// Budget returns the limits of the search.
+func (s Search) Budget() (sim.Budget, error) {
+	b := sim.Budget{Schedules: s.Schedules, Simplify: s.Schedules, Seed: s.Seed, Brief: s.brief}
+	if s.Schedules < 1 {
+		return b, fmt.Errorf("%d schedules: want at least 1", s.Schedules)
+	}
+	if _, err := fmt.Sscanf(s.Shard, "%d/%d", &b.Shard, &b.Shards); err != nil || b.Shard < 0 || b.Shard >= b.Shards {
+		return b, fmt.Errorf("shard %q: want i/n with i from 0 to n-1", s.Shard)
+	}
+	return b, nil
+}
+
+// Run searches the cells, and shows its progress. It adds the results to record, with a story for each cell that breaks.
+func (s Search) Run(ctx context.Context, w io.Writer, cells []sim.Cell, record *Record) error {
+	budget, err := s.Budget()
+	if err != nil {
+		return err
+	}
+	if s.Time > 0 {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, s.Time)
+		defer cancel()
+	}
+	// A schedule leaves much garbage. Collecting it less often makes the search faster, and costs some ten megabytes.
+	defer debug.SetGCPercent(debug.SetGCPercent(1000))
+	var state sim.Progress
+	defer progress.Start(w, func(took time.Duration) string {
+		done, all, fault := state.Done.Load(), state.Work.Load(), "all faults"
+		if now := state.Fault.Load(); now != nil {
+			fault = *now
+		}
+		return fmt.Sprintf("searching the simulation: %s, %d schedules so far, about %s left",
+			fault, state.Schedules.Load(), progress.Left(took, done, all))
+	})()
+	searched := 0
+	for cell, found := range sim.SearchAll(ctx, cells, budget, &state) {
+		c := cellOf(cell, found)
+		record.Cells = append(record.Cells, c)
+		searched++
+		if found.Worst != nil {
+			events := sim.Run(cell.Scheme, *found.Worst, nil).History
+			record.Stories = append(record.Stories, report.Story{Key: c.Key(), Replay: c.Replay, About: cell.Fault.About, Events: events})
+		}
+	}
+	if searched < len(cells) {
+		return fmt.Errorf("the search ended early: %w", context.Cause(ctx))
+	}
+	return nil
+}
+
+func cellOf(c sim.Cell, f sim.Finding) report.Cell {
+	cell := report.Cell{
+		World: report.Sim, Scheme: c.Scheme.Name, Fault: c.Fault.Name, Guard: c.Guard, Workload: cmp.Or(string(c.Workload), "any"),
+		Runs: f.Runs, Overlaps: f.Overlaps, Corruptions: f.Corruptions, Refusals: f.Refusals,
+		Reached: f.Reached, Available: f.Runs - f.Starved, Expected: c.Expected, Verdict: f.Outcome(),
+		Replay: cmdline.Suggest("search", cmdline.Setting("SCHEME", c.Scheme.Name), cmdline.Setting("FAULT", c.Fault.Name), cmdline.Setting("GUARD", string(c.Guard))),
+	}
+	if c.Fault.Progress {
+		cell.World = report.Progress
+	}
+	if f.Stall != "" {
+		cell.Others = "a client " + string(f.Stall)
+	}
+	if f.Worst != nil {
+		cell.Faults = f.Worst.FaultCount()
+		cell.Seed, cell.Plan, cell.Replay = f.Worst.Seed, f.Worst.String(), cmdline.Suggest("replay", cmdline.Setting("PLAN", f.Worst.String()))
+	}
+	return cell
+}
