@@ -56,7 +56,7 @@ help: ## list the targets
 tests-with = $(sort $(dir $(shell find * -name testdata -prune -o -name out -prune -o -name '*_test.go' -exec grep -l '$(1)' {} +)))
 
 # These build other systems, their drivers, earlier releases or users' programs, which takes minutes.
-OUTSIDE = chaos/peers/% internal/compat/% internal/install/% internal/sqltest/%
+OUTSIDE = chaos/peers/% docs/shop/% internal/compat/% internal/install/% internal/sqltest/%
 # The slowest start first.
 PACKAGES = redlock cmd/redlock cmd/chaos chaos/live chaos/report $(filter-out $(OUTSIDE),$(call tests-with,^package))
 
@@ -66,7 +66,7 @@ test: ## test the lock, the commands and the harness, at a size that finds a reg
 test-all: test test-outside test-containers test-playground test-full test-race ## run test and the next five
 
 test-outside: PACKAGES = $(filter $(OUTSIDE),$(call tests-with,^package))
-test-outside: ## test the peers, the SQL databases, earlier releases and the program of the README
+test-outside: ## test the peers, the SQL databases, earlier releases, the shop and the program of the README
 	@for file in redlock/*/go.mod; do go -C "$${file%/*}" list -deps . >/dev/null || exit; done # downloads what internal/compat builds
 	@.ci/test '$(PACKAGES)' $(if $(wildcard /usr/include/sqlite3.h),-tags libsqlite3) # otherwise the driver compiles its own SQLite
 

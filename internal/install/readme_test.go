@@ -22,7 +22,7 @@ const checkout = "../.."
 func TestMain(m *testing.M) { os.Exit(masterstest.Main(m)) }
 
 func TestReadmeProgramCompilesAndReportsARefusedWrite(t *testing.T) {
-	program := filepath.Join(t.TempDir(), "invoice")
+	program := filepath.Join(t.TempDir(), "sell")
 	testenv.NoError(t, os.WriteFile(program+".go", []byte(readmeProgram(t)), 0o644))
 	t.Setenv("PROGRAM", program)
 	run(t, checkout, `go build -ldflags '-s -w' -o "$PROGRAM" "$PROGRAM.go"`)
@@ -39,17 +39,17 @@ func TestReadmeProgramCompilesAndReportsARefusedWrite(t *testing.T) {
 	t.Setenv("DATABASE_URL", server.URL())
 	all := masterstest.Take(t, masterstest.ProcessOrEmbedded(t), 5, masters.AOFAlways)
 	t.Setenv("REDLOCK_MASTERS", strings.Join(masterstest.URLs(all, ""), ","))
-	_, err = db.Exec(`CREATE TABLE invoice (id int, state text, token bigint NOT NULL DEFAULT 0); INSERT INTO invoice VALUES (4711)`)
+	_, err = db.Exec(`CREATE TABLE item (name text, stock int, token bigint NOT NULL DEFAULT 0); INSERT INTO item VALUES ('mug')`)
 	testenv.NoError(t, err)
 
-	for token, want := range map[int64]string{0: "sent", 1 << 53: "open"} {
-		_, err = db.Exec(`UPDATE invoice SET state = 'open', token = $1`, token)
+	for token, want := range map[int64]int{0: 9, 1 << 53: 10} {
+		_, err = db.Exec(`UPDATE item SET stock = 10, token = $1`, token)
 		testenv.NoError(t, err)
 		said, err := exec.CommandContext(t.Context(), program).CombinedOutput()
-		var state string
-		testenv.NoError(t, db.QueryRow(`SELECT state FROM invoice`).Scan(&state))
-		if state != want || (err == nil) != (want == "sent") {
-			t.Errorf("after token %d the invoice is %s, want %s; the program ended with %v\n%s", token, state, want, err, said)
+		var stock int
+		testenv.NoError(t, db.QueryRow(`SELECT stock FROM item`).Scan(&stock))
+		if stock != want || (err == nil) != (want == 9) {
+			t.Errorf("after token %d the stock is %d, want %d; the program ended with %v\n%s", token, stock, want, err, said)
 		}
 	}
 }
@@ -65,6 +65,7 @@ import (
 	"strings"
 
 	"github.com/quorumlock/quorumlock/redlock"
+	"github.com/quorumlock/quorumlock/redlock/fence"
 	_ "github.com/lib/pq"
 )
 

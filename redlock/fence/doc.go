@@ -29,6 +29,9 @@
 // Here the read of client B records token 34, so the guard refuses the write of client A. Every read of this package works like this. A
 // client that writes nothing based on what it reads may read without a token, past the guard.
 //
+// A row that is inserted or deleted cannot keep its own token. Guard it through a row that stays, in one transaction: see [Queryer], and
+// https://github.com/quorumlock/quorumlock/blob/main/docs/guide/go.md#inserts-and-deletes.
+//
 // Readers that share a lock have the same token, and every guard lets them read together. [Queryer] says what readers in transactions
 // must do for that.
 //

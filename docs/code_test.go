@@ -1,0 +1,50 @@
+package docs_test
+
+import (
+	"regexp"
+	"strings"
+	"testing"
+)
+
+// explored has the files whose code passes redlocktest.Explore, in make test-outside.
+var explored = []string{"docs/shop/shop.go", "docs/shop/shop_test.go", "internal/sqltest/recipes_test.go"}
+
+var (
+	goBlock     = regexp.MustCompile("(?s)```go\n(.*?)```")
+	commentCode = regexp.MustCompile(`(?m)(^//\t.*\n)+`)
+	indentation = regexp.MustCompile(`(?m)^(//)?\t+`)
+)
+
+func TestRecipesAreTheCodeThatIsTested(t *testing.T) {
+	var tested string
+	for _, file := range explored {
+		tested += indentation.ReplaceAllString(read(t, file), "")
+	}
+	compare := func(page, code string) {
+		if code = strings.TrimSpace(indentation.ReplaceAllString(code, "")); code == "" || !strings.Contains(tested, code) {
+			t.Errorf("%s has code that is in none of %v:\n%s", page, explored, code)
+		}
+	}
+
+	for _, page := range []string{"README.md", "docs/guide/go.md"} {
+		blocks := goBlock.FindAllStringSubmatch(read(t, page), -1)
+		if len(blocks) == 0 {
+			t.Errorf("%s has no code", page)
+		}
+		for _, block := range blocks {
+			compare(page, after(block[1], "defer locks.Close()\n")) // internal/install runs the lines that connect
+		}
+	}
+	compare("redlock/doc.go", after(commentCode.FindString(read(t, "redlock/doc.go")), "...\n"))
+	for statement := range strings.SplitSeq(strings.TrimSpace(commentCode.FindString(after(read(t, "redlock/fence/doc.go"), "This is right:"))), "\n") {
+		compare("redlock/fence/doc.go", statement)
+	}
+}
+
+// after returns what follows the mark, or the whole text if it has none.
+func after(text, mark string) string {
+	if _, rest, found := strings.Cut(text, mark); found {
+		return rest
+	}
+	return text
+}

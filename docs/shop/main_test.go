@@ -1,0 +1,31 @@
+package main
+
+import (
+	"database/sql"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/quorumlock/quorumlock/internal/testenv"
+	"github.com/quorumlock/quorumlock/redlock"
+)
+
+// newDatabase returns the database of a test, and its name for sql.Open.
+func newDatabase(t *testing.T) (*sql.DB, string) {
+	db, dsn, err := createDatabase(t.TempDir())
+	if err != nil && strings.Contains(err.Error(), "CGO_ENABLED=0") {
+		testenv.Missing(t, "the driver of SQLite needs a C compiler")
+	}
+	testenv.NoError(t, err)
+	t.Cleanup(func() { db.Close() })
+	return db, dsn
+}
+
+func TestRunSellsEachMugOnce(t *testing.T) {
+	newDatabase(t) // skips the test if SQLite is missing
+	var out strings.Builder
+	testenv.NoError(t, run(t.Context(), &out, "", redlock.WithTTL(10*time.Minute), redlock.WithMasterTimeout(time.Minute)))
+	if !strings.HasSuffix(out.String(), "5 of 5 mugs are sold, and 0 are left\n") {
+		t.Error(out.String())
+	}
+}

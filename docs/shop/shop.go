@@ -1,0 +1,52 @@
+package main
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"time"
+
+	"github.com/quorumlock/quorumlock/redlock"
+	"github.com/quorumlock/quorumlock/redlock/fence"
+)
+
+const schema = `CREATE TABLE item (name TEXT PRIMARY KEY, stock BIGINT NOT NULL, token BIGINT NOT NULL DEFAULT 0)`
+
+// ErrSoldOut means that the stock is too small for a sale.
+var ErrSoldOut = errors.New("sold out")
+
+// A Shop is one instance of the service. All instances share the masters and the database.
+type Shop struct {
+	Locks *redlock.Client
+	DB    *sql.DB
+}
+
+var items = fence.SQL{Table: "item", Key: "name", Mark: "token", Columns: []string{"stock"}}
+
+// Sell takes n pieces of an item from the stock.
+func (s Shop) Sell(ctx context.Context, item string, n int) error {
+	return s.Locks.Do(ctx, "item:"+item, func(ctx context.Context, l *redlock.Lock) error {
+		var stock int
+		if err := items.Get(ctx, s.DB, item, l.Token(), &stock); err != nil {
+			return err
+		}
+		if stock < n {
+			return ErrSoldOut
+		}
+		return items.Set(ctx, s.DB, item, l.Token(), stock-n)
+	}, redlock.WithMaxWait(5*time.Second))
+}
+
+// Checkout tries a sale up to three times, but only if the last try cannot have sold anything.
+func (s Shop) Checkout(ctx context.Context, item string, n int) (err error) {
+	for range 3 {
+		err = s.Sell(ctx, item, n)
+		if errors.Is(err, redlock.ErrFinishedLate) {
+			return nil // the guard has accepted the write
+		}
+		if !errors.Is(err, redlock.ErrNotRun) && !errors.Is(err, fence.ErrStale) {
+			break
+		}
+	}
+	return err
+}

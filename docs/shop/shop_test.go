@@ -1,0 +1,79 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/quorumlock/quorumlock/redlock"
+	"github.com/quorumlock/quorumlock/redlock/redlocktest"
+)
+
+func TestSellLosesNoUpdate(t *testing.T) {
+	db, dsn := newDatabase(t)
+	sell := func(n int) func(context.Context, *redlocktest.Process) error {
+		return func(ctx context.Context, p *redlocktest.Process) error {
+			return Shop{Locks: p.Client, DB: p.OpenDB("sqlite3", dsn)}.Sell(ctx, "mug", n)
+		}
+	}
+	redlocktest.Explore(t, redlocktest.Scenario{
+		A: sell(1), B: sell(2),
+		Reset: func() error { _, err := db.Exec(`UPDATE item SET stock = 10`); return err },
+		State: func() (stock any, err error) {
+			err = db.QueryRow(`SELECT stock FROM item`).Scan(&stock)
+			return stock, err
+		},
+	})
+}
+
+// sellWithoutGuard holds the lock as Sell does, and passes every test in which no lease ends at the wrong moment.
+func (s Shop) sellWithoutGuard(ctx context.Context, item string, n int) error {
+	return s.Locks.Do(ctx, "item:"+item, func(ctx context.Context, _ *redlock.Lock) error {
+		var stock int
+		if err := s.DB.QueryRowContext(ctx, `SELECT stock FROM item WHERE name = $1`, item).Scan(&stock); err != nil {
+			return err
+		}
+		_, err := s.DB.ExecContext(ctx, `UPDATE item SET stock = $1 WHERE name = $2`, stock-n, item)
+		return err
+	})
+}
+
+func TestSellWithoutGuardLosesAnUpdate(t *testing.T) {
+	report := &expectedFailure{TB: t}
+	redlocktest.Explore(report, twoSales(t, Shop.sellWithoutGuard))
+	if !strings.Contains(report.story, "UPDATE item SET stock") {
+		t.Fatalf("Explore found no lost update: %q", report.story)
+	}
+	t.Log(report.story)
+}
+
+func TestCheckoutSellsNothingTwice(t *testing.T) {
+	redlocktest.Explore(t, twoSales(t, Shop.Checkout))
+}
+
+// twoSales is the scenario of TestSellLosesNoUpdate for another method.
+func twoSales(t *testing.T, method func(Shop, context.Context, string, int) error) redlocktest.Scenario {
+	db, dsn := newDatabase(t)
+	sell := func(n int) func(context.Context, *redlocktest.Process) error {
+		return func(ctx context.Context, p *redlocktest.Process) error {
+			return method(Shop{p.Client, p.OpenDB("sqlite3", dsn)}, ctx, "mug", n)
+		}
+	}
+	return redlocktest.Scenario{
+		A: sell(1), B: sell(3),
+		Reset: func() error { _, err := db.Exec(`UPDATE item SET stock = 10`); return err },
+		State: func() (stock any, err error) {
+			err = db.QueryRow(`SELECT stock FROM item`).Scan(&stock)
+			return stock, err
+		},
+	}
+}
+
+// An expectedFailure keeps the story with which Explore would fail the test.
+type expectedFailure struct {
+	testing.TB
+	story string
+}
+
+func (f *expectedFailure) Errorf(format string, args ...any) { f.story = fmt.Sprintf(format, args...) }
