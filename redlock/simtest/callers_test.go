@@ -279,7 +279,7 @@ func (r *run) checkMasters(c *call) {
 		return !slices.Contains([]string{"stall", "slow", "late", "swallow", "drop"}, f.Kind)
 	}
 	if slices.ContainsFunc(r.plan.Faults, hindersDials) {
-		timeout += dialTimeout / 2 // Check waits for a new connection once, and for two answers
+		timeout += max(dialTimeout/2, timeout) // Check waits for a new connection once, which go-redis may dial again, and for two answers
 	}
 	r.judgeSilence(p, "Check", began, timeout)
 }
