@@ -135,7 +135,8 @@ var stragglerWait = 50 * time.Millisecond
 // From then on, even if Start fails, a master gets no request and has no vote until it has passed the check. The client repeats the check
 // when it has a request for such a master. The client reports an unfit master to [Trace].MasterUnfit, unless Start returns ErrUnfit for it.
 // It checks a master again if that refuses a request as an unfit one would, or shows another run_id.
-// It also follows the host names of the masters to other servers: see docs/operate/changing-masters.md.
+// It also follows the host names of the masters to other servers: see
+// https://github.com/quorumlock/quorumlock/blob/main/docs/operate/changing-masters.md.
 func (c *Client) Start(ctx context.Context) error {
 	config, err := c.checkConfig(ctx, nil)
 	if err != nil {

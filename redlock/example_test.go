@@ -18,6 +18,60 @@ type exampleT struct{ testing.TB }
 func (exampleT) Helper()        {}
 func (exampleT) Cleanup(func()) {}
 
+// A process needs one client. Connect checks the masters, and fails if too few of them are fit for locks.
+func ExampleConnect() {
+	urls := []string{"redis://redis-1", "redis://redis-2", "redis://redis-3", "redis://redis-4", "redis://redis-5"}
+	locks, err := redlock.Connect(context.Background(), urls, redlock.WithTTL(30*time.Second))
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer locks.Close()
+}
+
+// TryAcquire does not wait for the holder.
+func ExampleClient_TryAcquire() {
+	ctx := context.Background()
+	locks := redlocktest.New(exampleT{}) // in a service: redlock.Connect(ctx, urls)
+	defer locks.Close()
+
+	for range 2 {
+		switch l, err := locks.TryAcquire(ctx, "report"); {
+		case errors.Is(err, redlock.ErrHeld):
+			fmt.Println("skipped")
+		case err != nil:
+			log.Fatal(err)
+		default:
+			defer l.Release(ctx)
+			fmt.Println("started")
+		}
+	}
+	// Output:
+	// started
+	// skipped
+}
+
+// Status is for operators and dashboards. The lock may have another holder by the time it returns.
+func ExampleClient_Status() {
+	ctx := context.Background()
+	locks := redlocktest.New(exampleT{}) // in a service: redlock.Connect(ctx, urls)
+	defer locks.Close()
+
+	l, err := locks.Acquire(ctx, "report", redlock.WithOwner("web-3"))
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer l.Release(ctx)
+
+	status, err := locks.Status(ctx, "report")
+	if err != nil {
+		log.Fatal(err)
+	}
+	for _, holder := range status.Holders {
+		fmt.Println(holder.Owner, holder.Token == l.Token())
+	}
+	// Output: web-3 true
+}
+
 // Do waits for the lock, calls the function, and releases the lock.
 func ExampleClient_Do() {
 	locks := redlocktest.New(exampleT{}) // in a service: redlock.Connect(ctx, urls)

@@ -41,7 +41,8 @@ type Trace struct {
 	MasterUnfit func(master int, err error)
 
 	// OtherList is called if a master shows a client whose masters or quorum do not fit those of this one, so that both can hold the lock.
-	// err is a [Finding]. The call comes at most once a minute for a lock, and for at most 16 locks. docs/operate/changing-masters.md says more.
+	// err is a [Finding]. The call comes at most once a minute for a lock, and for at most 16 locks.
+	// https://github.com/quorumlock/quorumlock/blob/main/docs/operate/changing-masters.md says more.
 	OtherList func(name string, err error)
 
 	// Stuck is called if a lock that will not end by itself keeps callers out, see [WithStuckAfter]. err is a *[StuckError]. Without this

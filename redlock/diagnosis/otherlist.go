@@ -41,7 +41,8 @@ func (l List) Search(ctx context.Context, h Health, quorum int, keys []string) *
 	return l.Watch(ctx, quorum, keys, searchLimit)
 }
 
-// Watch returns a finding if a client whose list does not fit has one of the keys. Otherwise it returns nil. docs/operate/changing-masters.md has the signs.
+// Watch returns a finding if a client whose list does not fit has one of the keys. Otherwise it returns nil.
+// https://github.com/quorumlock/quorumlock/blob/main/docs/operate/changing-masters.md has the signs.
 //
 // A key without a telling stamp may be left over, or belong to an attempt that fails. Then no client extends it. So Watch looks at a key
 // that a quorum lacks until it is gone or extended, for at most limit.

@@ -67,5 +67,6 @@
 //   - After a loss of data, acquire the lock once and read with its token. From then on, the guard refuses all earlier holders.
 //
 // If masters lose their counters, new tokens may be too small, and the guard refuses their holders. A token may also repeat; the guard
-// cannot tell its two holders apart. docs/design/proofs/tokens.md says when this can happen.
+// cannot tell its two holders apart.
+// https://github.com/quorumlock/quorumlock/blob/main/docs/design/proofs/tokens.md says when this can happen.
 package fence

@@ -23,7 +23,8 @@
 //
 // A model restates the scripts in redlock/transport/scripts in a few lines. Its clients decide with redlock/internal/vote, as the real
 // client does (client_test.go). TestFullModelsFindBugsInVote plants bugs in that package, and the models must fail. Package
-// chaos/sim runs the real client against a hostile network, and docs/design/proofs/tokens.md has the proofs.
+// chaos/sim runs the real client against a hostile network, and
+// https://github.com/quorumlock/quorumlock/blob/main/docs/design/proofs/tokens.md has the proofs.
 //
 // To add a model, write its state as a struct without pointers, and its steps as functions that change it. The search
 // is in search_test.go.
