@@ -9,7 +9,7 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-// Progress has what the bounds on a wait depend on. docs/harness/running.md gives the reasons for the bounds.
+// Progress has what the bounds on a wait depend on. docs/harness/search.md gives the reasons for the bounds.
 type Progress struct {
 	TTL       time.Duration
 	RoundTrip time.Duration // of the most distant client

@@ -38,7 +38,7 @@ func (r Results) addTables(d *document) {
 	}
 	d.section(len(several) > 0, "## "+severalTitle, severalAbout, bullets(several))
 	d.section(len(sim.cells) > 0, "## "+searchTitle, searchAbout, bullets(sim.abouts()), markdownWithLegend(sim.needsTable()),
-		"[running.md](../harness/running.md#what-the-search-draws) has the lengths of the faults and of the work.",
+		"[search.md](../harness/search.md#what-the-search-draws) has the lengths of the faults and of the work.",
 		"Search again: `chaos search --scheme … --fault … --guard …`, or in a checkout `make search SCHEME=… FAULT=… GUARD=…`.\n"+
 			"The results file has a command for each break.")
 	d.section(len(r.progressLines()) > 0, "## "+progressTitle, progressAbout, bullets(r.grid(Progress).abouts()), sentences(r.progressLines()...))

@@ -12,7 +12,7 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-// CONTRIBUTING.md has an exact copy of the following code.
+// docs/harness/extending.md has an exact copy of the following code.
 
 var careless = chaos.Scheme{
 	Name:    "careless",
@@ -62,8 +62,8 @@ var flushes = injection{"flush", chaos.FaultDataLoss, true, noAmount, func(_ *Wo
 
 // End of the copy.
 
-func TestContributingPageHasTheCodeOfThisTest(t *testing.T) {
-	page, err := os.ReadFile("../../CONTRIBUTING.md")
+func TestExtendingPageHasTheCodeOfThisTest(t *testing.T) {
+	page, err := os.ReadFile("../../docs/harness/extending.md")
 	must(t, err)
 	source, err := os.ReadFile("docs_test.go")
 	must(t, err)
@@ -73,7 +73,7 @@ func TestContributingPageHasTheCodeOfThisTest(t *testing.T) {
 	for n, block := range strings.Split(string(page), "```go\n")[1:] {
 		block, _, _ = strings.Cut(block, "```")
 		if !strings.Contains(string(source), block) {
-			t.Errorf("example %d of CONTRIBUTING.md is not what is tested here:\n%s", n+1, block)
+			t.Errorf("example %d of docs/harness/extending.md is not what is tested here:\n%s", n+1, block)
 		}
 	}
 }
