@@ -21,14 +21,25 @@ func Play(scenario chaos.Scenario, scheme chaos.Scheme, guard chaos.Guard, each 
 }
 
 func (r *Runner) play(scenario chaos.Scenario, scheme chaos.Scheme, guard chaos.Guard, each func(chaos.Event)) (chaos.History, check.Verdict, error) {
+	b := r.newBackend(scenario, scheme, guard)
+	return b.play(b, each)
+}
+
+func (r *Runner) newBackend(scenario chaos.Scenario, scheme chaos.Scheme, guard chaos.Guard) *backend {
 	b := &backend{scenario: scenario, paused: map[*master]time.Duration{}}
 	b.world = r.world(scheme, Plan{Guard: guard, Workload: scenario.Load(), Sentinel: scenario.Sentinel}, nil)
 	for _, m := range b.world.masters {
 		m.keepJournal()
 	}
+	return b
+}
+
+// play plays the scenario. Its steps go to a backend that is b, or wraps it.
+func (b *backend) play(steps chaos.Backend, each func(chaos.Event)) (chaos.History, check.Verdict, error) {
+	scenario, scheme, guard := b.scenario, b.world.scheme, b.world.plan.Guard
 	record := chaos.NewRecorder(b.Now, each)
 	b.world.registers = []*chaos.Register{chaos.NewRegister(chaos.NewMemory(guard, scenario.Load().Initial(scenario.Items)), record.Record)}
-	script := chaos.NewScript(b, record, scenario, scheme, guard)
+	script := chaos.NewScript(steps, record, scenario, scheme, guard)
 
 	ended := false
 	b.world.kernel.spawn(&b.observer, 0, func() {
