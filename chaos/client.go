@@ -16,6 +16,7 @@ type Client struct {
 	backend  BackendClient
 	inside   bool
 	released bool          // it has released the lock, and is still in its critical section
+	granted  bool          // its last attempt
 	token    redlock.Token // of its last attempt
 	since    time.Duration // its last grant
 	until    time.Duration // the end of its lease when it was granted; 0 if it does not end
@@ -273,7 +274,7 @@ func (c *Client) whileInside(step func() error) {
 
 func (c *Client) sawResult(grant *Grant) {
 	s := c.script
-	c.token = grant.Token
+	c.granted, c.token = grant.Granted, grant.Token
 	expired := grant.Until != 0 && grant.Until <= grant.At
 	// Only the algorithm for several masters checks the time inside an acquire. With one master, that check is left to the caller.
 	callerChecks := s.rule || s.program && len(s.masters) == 1

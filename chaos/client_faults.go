@@ -38,6 +38,7 @@ func (c *Client) Die() {
 // Partition loses all packets between the client and some masters.
 func (c *Client) Partition(masters ...string) {
 	if len(masters) > 0 {
+		c.script.silenced = true
 		c.fault(Began, FaultPartition, "is cut off from "+strings.Join(masters, ", "), func(b BackendClient) (string, error) { return b.Partition(masters...) })
 	}
 }

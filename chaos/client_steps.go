@@ -25,6 +25,10 @@ type SteppedClient interface {
 	// Interrupt starts a call and delivers so many round trips. The network then holds the client's requests until Continue. If the
 	// call ends first, held is false, and grant is its result.
 	Interrupt(call Call, roundTrips int) (held bool, grant *Grant, err error)
+
+	// ReleaseLate releases the lock. The first requests of the release arrive so much later, and their connections break at once. If the
+	// release ends before it has sent a request, delayed is false.
+	ReleaseLate(delay time.Duration) (delayed bool, err error)
 }
 
 // An ExpiringMaster is a [BackendMaster] that shows when the lock's key expires.
@@ -72,6 +76,26 @@ func (c *Client) Resume(call Call) {
 		return err
 	})
 }
+
+// LeaveLate is Leave with a release that arrives after a delay. The client does not wait for it, because its connection breaks.
+func (c *Client) LeaveLate(delay time.Duration) {
+	c.whileInside(func() error {
+		stepped, ok := c.backend.(SteppedClient)
+		if !ok {
+			return errRealOnly
+		}
+		c.inside = false
+		c.saw(Event{Kind: Left})
+		delayed, err := stepped.ReleaseLate(delay)
+		if delayed {
+			c.saw(Event{Kind: Said, Text: fmt.Sprintf("its connection breaks, and its release will arrive after %v", delay)})
+		}
+		return err
+	})
+}
+
+// Granted reports whether the lock granted the client's last attempt, even if no time remained.
+func (c *Client) Granted() bool { return c.granted }
 
 // Token returns the token that the client's last attempt was granted, or 0.
 func (c *Client) Token() redlock.Token { return c.token }

@@ -24,6 +24,16 @@ var trustsOwnClock = Mistake{
 	Mend: "give the key a relative expiry (PX), and let only the master decide when it has expired",
 }
 
+// ErrNoReply means that a call of a lock program has not returned.
+var ErrNoReply = errors.New("no reply")
+
+// WaitsForSilentMaster is the mistake of a lock on several masters that has no timeouts, or too long ones.
+var WaitsForSilentMaster = Mistake{
+	What:     "a client waited for a master that did not reply",
+	Mend:     "give every connection and every request a timeout far below the lease, and count a timeout as a refusal",
+	Liveness: true,
+}
+
 // Mistake returns the mistake that a run has found, or nil.
 func (h History) Mistake() *Mistake {
 	for _, e := range h {

@@ -27,6 +27,7 @@ type Script struct {
 	clients  map[int]*Client
 	err      error
 	over     bool // the lock has failed, so the other steps would show nothing
+	silenced bool // a master has hung, or a client was cut off
 }
 
 // NewScript returns the script of one run.
@@ -150,6 +151,7 @@ func (s *Script) PowerLoss(master string) {
 
 // Hang stops a master until Resume. Its connections stay open.
 func (s *Script) Hang(master string) {
+	s.silenced = true
 	s.onMaster(master, Began, FaultPause, "hangs", BackendMaster.Hang)
 }
 
@@ -257,9 +259,13 @@ func (s *Script) holderAt(at time.Duration, c *Client) *Client {
 	return nil
 }
 
-// do runs a step, unless an earlier step has failed.
+// do runs a step, unless an earlier step has failed. Only a lock on one master may wait for a silent master, because it has no other.
 func (s *Script) do(step func() error) {
-	if s.Running() {
-		s.err = step()
+	if !s.Running() {
+		return
+	}
+	if s.err = step(); errors.Is(s.err, ErrNoReply) && s.silenced && len(s.masters) > 1 {
+		s.err = nil
+		s.BlameIf(true, WaitsForSilentMaster)
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/quorumlock/quorumlock/chaos"
 	"github.com/quorumlock/quorumlock/internal/child"
 )
 
@@ -103,20 +104,20 @@ func (p *program) do(r request) (got reply, err error) {
 		}
 		return got, nil
 	case <-time.After(replyTimeout):
-		return got, p.failed(r, "no reply within %v", replyTimeout)
+		return got, p.failed(r, "%w within %v", chaos.ErrNoReply, replyTimeout)
 	}
 }
 
 // failed returns an error with the end of the program's standard error.
 func (p *program) failed(r request, format string, args ...any) error {
-	text := fmt.Sprintf(format, args...)
+	cause := fmt.Errorf(format, args...)
 	select {
 	case <-p.process.Done():
-		text = fmt.Sprintf("it has ended (%v)", p.process.State())
+		cause = fmt.Errorf("it has ended (%v)", p.process.State())
 	case <-time.After(time.Second): // it may be about to end
 	}
 	if last := p.stderr.String(); last != "" {
-		text += "; its standard error ends:\n\t" + strings.ReplaceAll(last, "\n", "\n\t")
+		cause = fmt.Errorf("%w; its standard error ends:\n\t%s", cause, strings.ReplaceAll(last, "\n", "\n\t"))
 	}
-	return fmt.Errorf("%w: %s: %s", ErrProgram, r.Do, text)
+	return fmt.Errorf("%w: %s: %w", ErrProgram, r.Do, cause)
 }

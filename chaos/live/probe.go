@@ -4,18 +4,32 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/quorumlock/quorumlock/chaos"
 	"github.com/quorumlock/quorumlock/chaos/external"
 	"github.com/quorumlock/quorumlock/chaos/live/agent"
+	"github.com/quorumlock/quorumlock/chaos/live/masters"
 )
 
 // ErrNeverGranted means that a lock program refused every attempt, and reported no error.
 var ErrNeverGranted = errors.New("it did not get a free lock")
 
+// ErrOtherMasters means that a lock program does not need a majority of the masters that it uses.
+var ErrOtherMasters = errors.New("it got the lock from some masters, and from others when those were down, so two clients can both get it")
+
 // Probe lets a lock program take a free lock, and release it. It returns the scheme with what that has shown: how many of the masters the
 // lock uses, and whether it has a lease. It also returns whether the lock has fencing tokens.
 func Probe(ctx context.Context, r Run) (scheme chaos.Scheme, tokens bool, err error) {
+	return probe(ctx, r, false)
+}
+
+// ProbeUnknown is Probe for a lock that may use some masters only in place of others.
+func ProbeUnknown(ctx context.Context, r Run) (scheme chaos.Scheme, tokens bool, err error) {
+	return probe(ctx, r, true)
+}
+
+func probe(ctx context.Context, r Run, fallbacks bool) (scheme chaos.Scheme, tokens bool, err error) {
 	scheme = r.Scheme
 	err = measure(ctx, r, agent.Config{}, func(b *backend, c *agent.Client) error {
 		before := c.Sent()
@@ -37,18 +51,73 @@ func Probe(ctx context.Context, r Run) (scheme chaos.Scheme, tokens bool, err er
 		}
 		err = errors.Join(c.Release(""), b.Wait(measuredLease/8)) // a lock may ask the last masters in the background
 		// A scenario that stops one of the masters must stop one of these.
-		scheme.Masters = 0
-		for name, sent := range c.Sent() {
-			if sent > before[name] {
-				scheme.Masters++
-			}
+		used := askedSince(c, before)
+		switch {
+		case err != nil:
+		case len(used) == 0:
+			err = fmt.Errorf("%w: acquire: it sent nothing to the masters", external.ErrProgram)
+		case len(used) < len(b.masters) && fallbacks:
+			used, err = b.withFallbacks(c, used)
 		}
-		if err == nil && scheme.Masters == 0 {
-			return fmt.Errorf("%w: acquire: it sent nothing to the masters", external.ErrProgram)
-		}
+		scheme.Masters = len(used)
 		return err
 	})
 	return scheme, tokens, err
+}
+
+// askedSince returns the masters to which a client has sent something since it had sent so many bytes.
+func askedSince(c *agent.Client, before map[string]int64) (names []string) {
+	for name, sent := range c.Sent() {
+		if sent > before[name] {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
+// withFallbacks adds the masters that a lock asks only if the first ones refuse it, or are down. A program may choose its masters when it
+// starts, so new clients ask, too.
+func (b *backend) withFallbacks(holder *agent.Client, first []string) (all []string, err error) {
+	all = slices.Clone(first)
+	// ask ignores errors, because a program may fail without its masters. A scenario reports that.
+	ask := func(c *agent.Client) (grantedByOthers bool) {
+		before := c.Sent()
+		grant, err := c.Acquire(0, "")
+		others := slices.DeleteFunc(askedSince(c, before), func(name string) bool { return slices.Contains(first, name) })
+		all = slices.Compact(slices.Sorted(slices.Values(append(all, others...))))
+		if err != nil || !grant.Granted {
+			return false
+		}
+		c.Release("")
+		return len(others) > 0
+	}
+	rival, err := b.startClient(4, agent.Config{})
+	if err == nil {
+		_, err = holder.Acquire(b.run.Scenario.TTL, "")
+	}
+	if err != nil {
+		return nil, err
+	}
+	ask(rival)
+	for _, m := range b.masters {
+		if !slices.Contains(first, m.name) {
+			continue
+		}
+		if _, err := m.Kill(); errors.Is(err, masters.ErrUnsupported) {
+			return all, nil // another user runs them
+		} else if err != nil {
+			return nil, err
+		}
+	}
+	found := ask(rival)
+	for number := 5; number <= 6 && !found; number++ {
+		c, err := b.startClient(number, agent.Config{})
+		found = err == nil && ask(c)
+	}
+	if found {
+		return nil, fmt.Errorf("%w: acquire: %w", external.ErrProgram, ErrOtherMasters)
+	}
+	return all, context.Cause(b.ctx)
 }
 
 // checkKeyNames returns an error if a held lock has keys that the harness cannot find. If a second client gets the lock, then the keys

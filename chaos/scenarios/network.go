@@ -92,14 +92,17 @@ var partitionAsymmetric = chaos.Scenario{
 	Play: func(s *chaos.Script) {
 		one, two := s.Client(1), s.Client(2)
 		s.Split(one, two)
-		one.Acquire()
-		one.Read()
-		two.ExpectHeld()
-		one.Heal(s.Minority()...)
-		two.ExpectHeld()
-		one.Check()
-		one.Write()
-		one.Leave()
+		// Each refusal has a lease of its own, because a client may wait for one timeout after the other.
+		for _, healed := range []bool{false, true} {
+			one.Acquire()
+			one.Read()
+			if healed {
+				one.Heal(s.Minority()...)
+			}
+			two.ExpectHeld()
+			one.WriteIfHeld()
+			one.Leave()
+		}
 		work(two)
 	},
 }

@@ -120,7 +120,13 @@ func (sel selection) useDefaults() error {
 	return nil
 }
 
-// probe finds out what the external locks do on servers without faults, and returns the selected runs.
+// probedMistakes says how to mend the mistakes that show before any scenario.
+var probedMistakes = map[error]string{
+	live.ErrNeverGranted: "grant the lock if SET key value NX PX ttl_ms succeeded on a majority of the masters",
+	live.ErrOtherMasters: "let all clients use the same one master, or require grants from more than half of all masters",
+}
+
+// probe finds out what the external locks do with their servers, and returns the selected runs.
 func (sel selection) probe(ctx context.Context, w io.Writer, pool *masters.Pool) ([]live.Run, error) {
 	for i := range sel.external {
 		l := &sel.external[i]
@@ -129,12 +135,18 @@ func (sel selection) probe(ctx context.Context, w io.Writer, pool *masters.Pool)
 			l.Masters = min(l.Masters, cmp.Or(sel.given, mostMasters))
 		}
 		offered := l.Masters
-		l.Scheme, l.tokens, err = live.Probe(ctx, sel.runOf(pool, l.Scheme))
-		if l.own && errors.Is(err, live.ErrNeverGranted) {
-			fmt.Fprintf(w, "Mistakes of a lock: %s: %v.\nTo mend it, grant the lock if SET key value NX PX ttl_ms succeeded on a majority of the masters.\n",
-				l.Name, live.ErrNeverGranted)
-			return nil, ErrMistake
-		} else if err != nil {
+		probe := live.Probe
+		if l.own {
+			probe = live.ProbeUnknown
+		}
+		l.Scheme, l.tokens, err = probe(ctx, sel.runOf(pool, l.Scheme))
+		for mistake, mend := range probedMistakes {
+			if l.own && errors.Is(err, mistake) {
+				fmt.Fprintf(w, "Mistakes of a lock: %s: %v.\nTo mend it, %s.\n", l.Name, mistake, mend)
+				return nil, ErrMistake
+			}
+		}
+		if err != nil {
 			return nil, err
 		}
 		l.like = onOneMaster

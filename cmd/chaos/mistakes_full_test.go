@@ -19,7 +19,7 @@ func TestFullRunDoesNotBlameACorrectLock(t *testing.T) {
 	playLocks(t, 2, asExpected, []lockCase{
 		{masters: 1, variants: "token-after"},
 		{masters: 1, variants: "rounds-up looks-first unchecked"},
-		{masters: 3, variants: "in-turn"},
+		{masters: 5, variants: "in-turn reentrant"},
 		{masters: 5},
 		{masters: 5, variants: "stored-tokens"},
 	})

@@ -30,9 +30,12 @@ type lock struct {
 	set, renew, remove step
 	granted, extended  func(votes) bool
 	begin, cleanUp     func()
-	inTurn             bool // it asks one master after the other
-	fromReply          bool // it counts the lease from the reply
-	unchecked          bool // it returns a grant even after the lease
+	reenters           func() bool // it grants the lock without a request
+	held               bool        // since a grant, until its release
+	firstAnswer        bool        // it asks no further master after a reply
+	inTurn             bool        // it asks one master after the other
+	fromReply          bool        // it counts the lease from the reply
+	unchecked          bool        // it returns a grant even after the lease
 }
 
 // Placeholders in commands for what changes with each attempt.
@@ -47,6 +50,7 @@ func newLock(key string, ttl time.Duration) *lock {
 	l.renew = l.ifOwn("PEXPIRE", key, l.ms())
 	l.remove = l.ifOwn("DEL", key)
 	l.begin = func() { l.value = rand.Text() }
+	l.reenters = func() bool { return false }
 	l.cleanUp = func() { l.ask(l.remove) }
 	return l
 }
@@ -54,12 +58,14 @@ func newLock(key string, ttl time.Duration) *lock {
 func (l *lock) ms() int64 { return l.ttl.Milliseconds() }
 
 func (l *lock) acquire() bool {
+	if l.held && l.reenters() {
+		return true
+	}
 	l.begin()
-	granted := l.lease(l.set, l.granted)
-	if !granted {
+	if l.held = l.lease(l.set, l.granted); !l.held {
 		l.cleanUp()
 	}
-	return granted
+	return l.held
 }
 
 func (l *lock) extend() bool { return l.lease(l.renew, l.extended) }
@@ -80,7 +86,7 @@ func (l *lock) lease(s step, enough func(votes) bool) bool {
 func (l *lock) ask(s step) votes {
 	var yes, failed atomic.Int32
 	var asking sync.WaitGroup
-	for _, master := range l.masters {
+	for i, master := range l.masters {
 		asking.Go(func() {
 			if err := s(master); err == nil {
 				yes.Add(1)
@@ -90,6 +96,9 @@ func (l *lock) ask(s step) votes {
 		})
 		if l.inTurn {
 			asking.Wait()
+		}
+		if l.firstAnswer && int(failed.Load()) == i {
+			return votes{yes: int(yes.Load()), all: 1}
 		}
 	}
 	asking.Wait()

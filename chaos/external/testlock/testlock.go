@@ -83,6 +83,7 @@ func (l *lock) reply(action string) map[string]any {
 			reply["error"] = "the lock is lost"
 		}
 	case "release":
+		l.held = false
 		l.ask(l.remove)
 	}
 	return reply

@@ -2,6 +2,7 @@ package testlock
 
 import (
 	"sync"
+	"time"
 
 	"github.com/redis/go-redis/v9"
 )
@@ -15,6 +16,7 @@ var variants = map[string]func(*lock){
 	"no-extend":     func(l *lock) { l.extended = func(votes) bool { return false } },
 	"master-time":   masterTime,
 	"stored-tokens": storedTokens,
+	"reentrant":     func(l *lock) { l.reenters = func() bool { return time.Now().Before(l.until) } },
 
 	// These are correct on one master, but not together.
 	"unchecked":   func(l *lock) { l.unchecked = true },
@@ -33,12 +35,19 @@ var variants = map[string]func(*lock){
 	"getset":          func(l *lock) { l.useTimestamps(l.isPast("GETSET", timestamp{})) },
 	"deletes-expired": func(l *lock) { l.useTimestamps(all(l.command("DEL"), l.command("SETNX", timestamp{}))) },
 
-	"constant-value": func(l *lock) { l.begin = func() { l.value = "locked" } },
-	"blind-del":      func(l *lock) { l.remove = l.command("DEL") },
-	"get-then-del":   func(l *lock) { l.remove = all(l.isOwn, l.command("DEL")) },
-	"no-release":     func(l *lock) { l.remove = all() },
-	"no-cleanup":     func(l *lock) { l.cleanUp = func() {} },
-	"known-grants":   releaseKnownGrants,
+	"held-flag":      func(l *lock) { l.reenters = func() bool { return true } },
+	"reentry-renews": reentryRenews,
+	"first-answer":   func(l *lock) { l.inTurn, l.firstAnswer = true, true },
+	"first-at-start": firstAtStart,
+	"no-timeouts":    func(l *lock) { l.setTimeout(time.Hour) },
+
+	"value-of-client": func(l *lock) { l.begin(); l.begin = func() {} },
+	"constant-value":  func(l *lock) { l.begin = func() { l.value = "locked" } },
+	"blind-del":       func(l *lock) { l.remove = l.command("DEL") },
+	"get-then-del":    func(l *lock) { l.remove = all(l.isOwn, l.command("DEL")) },
+	"no-release":      func(l *lock) { l.remove = all() },
+	"no-cleanup":      func(l *lock) { l.cleanUp = func() {} },
+	"known-grants":    releaseKnownGrants,
 
 	"blind-extend":    func(l *lock) { l.renew = l.command("PEXPIRE", l.ms()) },
 	"extend-by-set":   func(l *lock) { l.renew = l.command("SET", value{}, "XX", "PX", l.ms()) },
@@ -58,6 +67,25 @@ var variants = map[string]func(*lock){
 }
 
 func (l *lock) overwrite() step { return l.command("SET", value{}, "PX", l.ms()) }
+
+func (l *lock) setTimeout(d time.Duration) {
+	for i, m := range l.masters {
+		l.masters[i] = m.WithTimeout(d)
+	}
+}
+
+// reentryRenews begins a new lease for the holder, and does not tell the masters.
+func reentryRenews(l *lock) {
+	l.reenters = func() bool { return time.Now().Before(l.until) && l.lease(all(), majority) }
+}
+
+// firstAtStart keeps the first master that replies when the program starts.
+func firstAtStart(l *lock) {
+	for len(l.masters) > 1 && l.send(l.masters[0], "PING").Err() != nil {
+		l.masters = l.masters[1:]
+	}
+	l.masters = l.masters[:1]
+}
 
 // useTimestamps stores the end of the lease in a key without an expiry. A client takes over a key whose time is past.
 func (l *lock) useTimestamps(takeOver step) {

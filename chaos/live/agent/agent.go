@@ -142,8 +142,8 @@ func (c *Client) receive(r request) (reply, error) {
 		}
 		return got, nil
 	case <-c.process.Done():
-		if c.process.State().ExitCode() == programFailed {
-			return reply{}, fmt.Errorf("client %s: %w", c.Name, programError(strings.TrimSpace(c.stderr.String())))
+		if status := c.process.State().ExitCode(); status == programFailed || status == programSilent {
+			return reply{}, fmt.Errorf("client %s: %w", c.Name, programError{strings.TrimSpace(c.stderr.String()), status == programSilent})
 		}
 		return reply{}, c.withStderr(fmt.Errorf("client %s has ended by itself during %s: %v", c.Name, r.Do, c.process.Err()))
 	case <-ctx.Done():
@@ -152,10 +152,16 @@ func (c *Client) receive(r request) (reply, error) {
 }
 
 // programError is what a client has written about its lock program. It matches external.ErrProgram.
-type programError string
+type programError struct {
+	text   string
+	silent bool
+}
 
-func (e programError) Error() string        { return string(e) }
-func (e programError) Is(target error) bool { return target == external.ErrProgram }
+func (e programError) Error() string { return e.text }
+
+func (e programError) Is(target error) bool {
+	return target == external.ErrProgram || e.silent && target == chaos.ErrNoReply
+}
 
 // withStderr adds what an ended process wrote to its standard error.
 func (c *Client) withStderr(err error) error {

@@ -39,13 +39,16 @@ func RunClientIfChild() {
 	os.Exit(0)
 }
 
-// programFailed is the exit status of a client whose lock program has failed.
-const programFailed = 3
+// The exit statuses of a client whose lock program has failed, or does not reply.
+const programFailed, programSilent = 3, 4
 
 // exit ends the client process, and leaves the error on its standard error.
 func exit(err error) {
 	if errors.Is(err, external.ErrProgram) {
 		fmt.Fprintln(os.Stderr, err)
+		if errors.Is(err, chaos.ErrNoReply) {
+			os.Exit(programSilent)
+		}
 		os.Exit(programFailed)
 	}
 	fmt.Fprintln(os.Stderr, "client:", err)

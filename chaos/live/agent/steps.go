@@ -54,6 +54,27 @@ func (c *Client) Interrupt(call chaos.Call, roundTrips int) (held bool, grant *c
 	}
 }
 
+// ReleaseLate implements [chaos.SteppedClient].
+func (c *Client) ReleaseLate(delay time.Duration) (delayed bool, err error) {
+	r := request{Do: doRelease}
+	links := slices.Collect(maps.Values(c.links))
+	for _, link := range links {
+		link.Delay(proxy.Requests, delay)
+	}
+	if err := c.process.Requests.Encode(r); err != nil {
+		return false, c.withStderr(err)
+	}
+	waiting, _, err := c.awaitRequests(links, r, false)
+	for _, link := range links {
+		link.Delay(proxy.Requests, 0)
+		link.Strand()
+	}
+	if len(waiting) > 0 {
+		_, err = c.receive(r)
+	}
+	return len(waiting) > 0, err
+}
+
 // behind returns the links whose requests have missed a round trip of the other links.
 func behind(waiting []*proxy.Proxy, served map[*proxy.Proxy]int) []*proxy.Proxy {
 	most := 0

@@ -140,6 +140,18 @@ func (p *Proxy) Heal() { p.change(func() { p.cut = false }) }
 // carried out its request. Handshakes and subscriptions pass, because their loss leaves the client in no such doubt.
 func (p *Proxy) LoseReply() { p.change(func() { p.loseReply = true }) }
 
+// Strand resets the client's end of each connection whose requests are still in the proxy. The server gets them all the same.
+func (p *Proxy) Strand() {
+	p.change(func() {
+		for l := range p.links {
+			if len(l.pipes[Requests].queue) > 0 {
+				l.client.SetLinger(0)
+				l.client.Close()
+			}
+		}
+	})
+}
+
 // Redirect replaces the server by another one, and resets all open connections.
 func (p *Proxy) Redirect(target string) {
 	p.change(func() {

@@ -111,6 +111,38 @@ func outlastsKeys(s *chaos.Script, holder *chaos.Client) bool {
 	return holder.Inside() && early >= len(s.Majority())
 }
 
+var secondAcquire = chaos.Scenario{
+	Name:   "second-acquire",
+	Source: guarantees + ": mutual exclusion",
+	About:  "client 1 asks again after its release, after its lease, and during its lease; it must not rely on a grant that has ended",
+	TTL:    2 * lease,
+	Play: func(s *chaos.Script) {
+		one, two := s.Client(1), s.Client(2)
+		askBeside := func(holder *chaos.Client) {
+			one.TryAcquire()
+			s.Require(holder.InLease(), endedEarly)
+			s.BlameIf(one.Granted(), remembersGrant)
+			holder.Leave()
+		}
+		warmUp(one)
+		two.Acquire()
+		askBeside(two)
+
+		one.Acquire()
+		one.Stop() // so that it cannot renew its keys
+		two.Acquire()
+		one.Continue()
+		askBeside(two)
+
+		// A lock may refuse its own holder. If it is reentrant, the lease must still end before the keys do.
+		three := s.Client(3)
+		three.Acquire()
+		s.Wait(s.TTL / 3)
+		three.TryAcquire()
+		s.BlameIf(three.Granted() && outlastsKeys(s, three), remembersGrant)
+	},
+}
+
 var cleanup = chaos.Scenario{
 	Name:       "cleanup",
 	Source:     algorithm + ": unlock all the instances",

@@ -74,3 +74,23 @@ var quorumSize = chaos.Scenario{
 		one.ExpectNoQuorum()
 	},
 }
+
+var silentMaster = chaos.Scenario{
+	Name:       "silent-master",
+	Source:     algorithm + ": a timeout that is small compared to the lease",
+	About:      "one master hangs, and keeps its connections; a client must get the lock, and release it",
+	TTL:        4 * time.Second, // a lock may have fixed timeouts
+	MinServers: 3,
+	Basic:      true,
+	Play: func(s *chaos.Script) {
+		one := s.Client(1)
+		warmUp(one)
+		s.Hang("A")
+		s.BlameIf(twice(s, func() bool {
+			one.TryAcquire()
+			return !one.Inside()
+		}), chaos.WaitsForSilentMaster)
+		one.Leave()
+		s.Resume("A")
+	},
+}

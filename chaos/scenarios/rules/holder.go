@@ -17,6 +17,26 @@ var releaseRace = chaos.Scenario{
 	Play:   func(s *chaos.Script) { arriveLate(s, chaos.CallRelease, warmUp) },
 }
 
+var ownLateRelease = chaos.Scenario{
+	Name:   "own-late-release",
+	Source: oneMaster + ": the value must be unique across all lock requests",
+	About:  "a release arrives late, when the same client has the lock again; it must not delete the new key",
+	TTL:    time.Second,
+	Play: func(s *chaos.Script) {
+		one := s.Client(1)
+		warmUp(one)
+		one.Acquire()
+		delay := s.TTL * 5 / 2 // a lock may round its lease up
+		arrival := s.Now() + delay
+		one.LeaveLate(delay)
+		s.Wait(arrival - s.TTL/2 - s.Now())
+		one.Acquire()
+		one.Stop() // so that it cannot renew its keys
+		s.Require(s.Now() < arrival, "the release has arrived before the next grant")
+		keepsKeys(s, reusesValue, func() { s.Wait(arrival + s.TTL/10 - s.Now()) })
+	},
+}
+
 var extendRace = chaos.Scenario{
 	Name:   "extend-race",
 	Source: extending,
@@ -51,7 +71,7 @@ func arriveLate(s *chaos.Script, call chaos.Call, prepare func(...*chaos.Client)
 		next.Stop()       // so that it cannot renew its keys
 		s.Wait(s.TTL / 4) // so that a renewal shows
 		if slices.ContainsFunc(s.Masters(), func(master string) bool { return s.KeyTTL(master) > 0 }) {
-			keepsKeys(s, func() { late.Resume(call) })
+			keepsKeys(s, deletesOtherKey, func() { late.Resume(call) })
 		} else {
 			keepsLock(s, next, rival, func() { late.Resume(call) })
 		}
@@ -72,7 +92,7 @@ func awaitExpiry(s *chaos.Script) {
 const endedEarly = "the lease of the next holder has ended too early"
 
 // keepsKeys blames the lock if a step deletes or renews a key. The masters show this even if the client has given up its request.
-func keepsKeys(s *chaos.Script, step func()) {
+func keepsKeys(s *chaos.Script, ifDeleted chaos.Mistake, step func()) {
 	start := s.Now()
 	before := map[string]time.Duration{}
 	for _, master := range s.Masters() {
@@ -86,7 +106,7 @@ func keepsKeys(s *chaos.Script, step func()) {
 		}
 		after := s.KeyTTL(master)
 		s.Require(s.Now()+chaos.Rounding < start+before[master], endedEarly)
-		s.BlameIf(after == 0, deletesOtherKey)
+		s.BlameIf(after == 0, ifDeleted)
 		shortened := s.Now()+after+s.TTL/10 < start+before[master] // the key may have had more than a lease left
 		s.BlameIf(after > before[master] || shortened, renewsOtherKey)
 	}

@@ -21,6 +21,10 @@ var (
 		What: "two clients both took over an expired lock",
 		Mend: "let the master expire the key, and never delete or overwrite it in an acquire: " + oneSet,
 	}
+	remembersGrant = chaos.Mistake{
+		What: "a client granted itself the lock, because it had held the lock before",
+		Mend: "ask the masters in every acquire; a reentrant lock may skip that only until its lease ends, and must keep that end",
+	}
 	expirySetApart = chaos.Mistake{
 		What:     "the lock stayed taken after a client died in its acquire",
 		Mend:     oneSet,
@@ -64,6 +68,10 @@ var (
 	deletesOtherKey = chaos.Mistake{
 		What: "a late request deleted the key of the next holder",
 		Mend: ifOwnKey + "delete the key",
+	}
+	reusesValue = chaos.Mistake{
+		What: "a late release deleted the key of a later grant to the same client",
+		Mend: "draw a new random value for each attempt, not one for each client, and let one script compare the key with it and delete the key",
 	}
 	leavesKeys = chaos.Mistake{
 		What:     "a failed attempt left its keys on the masters",

@@ -12,9 +12,9 @@ import (
 // All returns the scenarios.
 func All() []chaos.Scenario {
 	all := []chaos.Scenario{
-		takeTurns, leaseEnd, quorumSize,
-		acquireRace, takeoverRace, crashInAcquire, slowGrant, cleanup,
-		releaseRace, extendRace, extendedLease, extendWithoutMajority,
+		takeTurns, leaseEnd, quorumSize, silentMaster,
+		acquireRace, takeoverRace, crashInAcquire, slowGrant, cleanup, secondAcquire,
+		releaseRace, ownLateRelease, extendRace, extendedLease, extendWithoutMajority,
 		tokenOrder, tokenMajorities, lateToken,
 	}
 	for i := range all {
