@@ -183,7 +183,11 @@ func measure(ctx context.Context, r Run, config agent.Config, run func(*backend,
 	for tries := 1; ; tries++ {
 		stall := longestStall(func() { err = measureOnce(ctx, r, config, run) })
 		busy := stall > r.harmlessStall()
+		timedOut := errors.Is(err, ErrNeverGranted) && stall > r.harmlessStall()/4 // the program's timeouts may be far below its lease
 		switch {
+		case timedOut && tries == maxPlays:
+			return stalled(stall, nil)
+		case timedOut && ctx.Err() == nil:
 		case err == nil || ctx.Err() != nil || isFinal(err):
 			return err
 		case tries == maxPlays && busy:
