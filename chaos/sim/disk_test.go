@@ -23,7 +23,7 @@ func TestPowerLossKeepsTheGrantOfAQuietMaster(t *testing.T) {
 		{"quiet, after the fsync", LoadFault{Fsync: time.Second}, 20 * ms, false},
 		{"busy", LoadFault{Loses: 500 * ms}, 20 * ms, true},
 	} {
-		jobs := []Job{{0, 0}, {time.Second, 1}, {At: clock.Forever}}
+		jobs := []Job{{}, {At: time.Second, Client: 1}, {At: clock.Forever}}
 		c.fault.Kind, c.fault.Amount = MasterDown, 100*ms
 		o := r.RunLoad(Load{
 			Masters: 1, Guard: chaos.NoGuard, Clients: 2, Work: 10 * time.Second, RoundTrip: ms, Watch: time.Minute,

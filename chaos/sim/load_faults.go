@@ -16,7 +16,7 @@ type LoadFault struct {
 	Loses time.Duration // for a master that other writes keep busy: the time since its last fsync
 }
 
-// LoadFaultKind says what happens to a random master, or to the holder.
+// LoadFaultKind says what happens to a random master, to all masters, or to the holder.
 type LoadFaultKind int
 
 // A fault of the holder does nothing while there is none.
@@ -28,6 +28,8 @@ const (
 	MasterClock
 	HolderPaused
 	HolderDies
+	AllEmptied // MasterEmptied for each master, as soon as the one before it is back
+	AllClocks
 )
 
 // A Moment is the time of a fault.
@@ -71,7 +73,7 @@ func (j *jobs) planFault(reached Anchor) {
 func (j *jobs) inject() {
 	w, k, f := j.world, j.world.kernel, j.Fault
 	j.fault, j.faultAt = injected, k.now
-	k.after(j.Watch, nil, func() { j.over = j.over || !j.outcome.TwoHolders })
+	k.after(j.Watch, nil, func() { j.over = j.over || !j.decided() })
 	asks := &j.workers[0] // it has connections already
 	switch m, holder := w.masters[w.random.IntN(j.Masters)], j.holder(); {
 	case f.Kind == MasterDown:
@@ -88,6 +90,12 @@ func (j *jobs) inject() {
 		isolates.apply(w, w.clients[j.Clients/2-1], m, f.Amount)
 	case f.Kind == MasterClock:
 		stepsMasterClock.apply(w, nil, m, f.Amount)
+	case f.Kind == AllEmptied:
+		j.restartFrom(0)
+	case f.Kind == AllClocks:
+		for _, m := range w.masters[:j.Masters] {
+			stepsMasterClock.apply(w, nil, m, f.Amount)
+		}
 	case f.Kind == HolderPaused && holder != nil:
 		k.pause(&holder.host, f.Amount)
 	case f.Kind == HolderDies && holder != nil:
@@ -96,16 +104,22 @@ func (j *jobs) inject() {
 		asks = &j.workers[1]
 	}
 	if j.timesWait {
-		j.assign(asks)
+		j.assign(asks, 0)
+	}
+}
+
+// restartFrom restarts the masters from the given one on, in turn.
+func (j *jobs) restartFrom(i int) {
+	if w := j.world; i < j.Masters {
+		kills.apply(w, nil, w.masters[i], j.Fault.Amount)
+		w.kernel.after(j.Fault.Amount, nil, func() { j.restartFrom(i + 1) })
 	}
 }
 
 // holder returns a client that is at work, or nil.
 func (j *jobs) holder() *client {
-	for _, c := range j.world.clients {
-		if len(j.holders) > 0 && j.holders[0].Actor == c.name {
-			return c
-		}
+	if len(j.holders) == 0 {
+		return nil
 	}
-	return nil
+	return j.worker(j.holders[0].Actor).client
 }
