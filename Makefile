@@ -22,8 +22,9 @@ SERVERS ?= redis-server
 COMPOSE = .ci/compose
 
 # The numbers of the table count only on make's command line, because an environment may use such names for something else.
-NUMBERS := LEASE WORK RATE CLIENTS ROUND_TRIP LAG MASTERS PAUSE CLOCK_STEP RESTART OUTAGE DOWN_AFTER FSYNC SEED \
-	$(addsuffix _PER_YEAR,RESTARTS POWER_LOSSES DEATHS CUTS CLOCK_JUMPS PARTITION_RESTARTS PAUSES)
+NUMBERS := PRESET DATA GO_ON COST SERVER_COST SHAPE LOSERS NAMES DUPLICATES \
+	LEASE WORK RATE CLIENTS ROUND_TRIP LAG MASTERS PAUSE CLOCK_STEP RESTART OUTAGE DOWN_AFTER FSYNC SEED \
+	$(addsuffix _PER_YEAR,RESTARTS POWER_LOSSES DEATHS CUTS CLOCK_JUMPS PARTITION_RESTARTS PAUSES ROLLING_RESTARTS ALL_CLOCK_JUMPS)
 numbers = $(foreach name,$(NUMBERS),$(if $(filter command,$(origin $(name))),--$(shell echo $(name) | tr A-Z_ a-z-) '$(subst ','\'',$($(name)))'))
 
 # OUT as one word of the shell.
@@ -42,8 +43,9 @@ help: ## list the targets
 	@echo "LOCK='python3 my_lock.py' plays the scenarios with your own lock (docs/harness/running.md);"
 	@echo 'PEERS=all, or names separated by commas, plays them with the locks of other libraries and systems;'
 	@echo 'PAUSES=10m measures the pauses of an idle process for that long, and then those of a busy one;'
-	@echo 'odds and chaos take your numbers: LEASE=30s WORK=2s RATE=6/min CLIENTS=4 ROUND_TRIP=2ms LAG=2ms MASTERS=5, the sizes of the'
-	@echo 'faults, and how often they happen, such as PAUSE=1min RESTARTS_PER_YEAR=4 (docs/guide/choosing.md has all);'
+	@echo 'odds and chaos take PRESET=jobs|cron|leader|records|hot, your answers DATA=no|database|yes|unguarded GO_ON=no|failover|yes|two COST=50,'
+	@echo 'and your numbers, such as LEASE=30s WORK=2s RATE=6/min NAMES=1 CLIENTS=4 PAUSE=1min (docs/guide/choosing.md has all);'
+	@echo 'odds takes SIMULATE=1, which checks the formulas for your numbers in the simulation;'
 	@echo 'soak takes MINUTES=, NODES=, SCHEME=redlock, GUARD=reads+writes, CLIENTS=8, SEED= and OUT=;'
 	@echo 'search takes SCHEME=, FAULT=, GUARD=, WORKLOAD=, SCHEDULES=, TIME=1h, SEED=, SHARD=i/n and OUT=; replay takes'
 	@echo "PLAN='...', or SCHEME=, FAULT=, GUARD= and SEED=."
@@ -117,8 +119,8 @@ chaos: chaos-program ## search a simulation for failures, play the scenarios on 
 	@. .ci/redis-image; $(out)/chaos run --nodes '$(NODES)' --scenario '$(SCENARIO)' --scheme '$(SCHEME)' --guard '$(GUARD)' \
 		--resource '$(RESOURCE)' --lock "$$LOCK" --peers '$(PEERS)' $(if $(PAUSES),--pauses '$(PAUSES)') --peers-program $(out)/peers --out $(out) $(numbers)
 
-odds: chaos-program ## compare one Redis, Sentinel, and three, five and six masters for your numbers, in seconds
-	@$(out)/chaos odds $(numbers) $(if $(PAUSES),--pauses '$(PAUSES)')
+odds: chaos-program ## say which lock to take, for your answers and numbers
+	@$(out)/chaos odds $(numbers) $(if $(PAUSES),--pauses '$(PAUSES)') $(if $(filter-out 0 no false,$(SIMULATE)),--simulate)
 
 spotcheck: chaos-program ## measure five cells of that table on real servers
 	@$(out)/chaos spotcheck

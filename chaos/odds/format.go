@@ -8,9 +8,6 @@ import (
 	"time"
 )
 
-// pending stands for a figure without runs.
-const pending = "…"
-
 // rounded returns a number with so many significant digits.
 func rounded(x float64, digits int) float64 {
 	x, _ = strconv.ParseFloat(strconv.FormatFloat(x, 'e', digits-1, 64), 64)
@@ -64,38 +61,53 @@ func (e Estimate) interval(scale float64) string {
 	return Count(e.Low*scale) + "–" + Count(e.High*scale)
 }
 
-// Text returns the chance for a cell of a table.
-func (c Chance) Text() Text {
-	count := fmt.Sprintf("%d of %d", c.Events, c.Runs)
+// String returns a counted chance with its interval.
+func (c Chance) String() string {
+	if c.isVague() {
+		return fmt.Sprintf("%s %% (%d of %d)", c.text(100), c.Events, c.Runs)
+	}
+	return fmt.Sprintf("%s %% (%s %%, %d of %d)", c.text(100), c.interval(100), c.Events, c.Runs)
+}
+
+// figure returns the result of a formula. A formula cannot promise 0, and the digits of a tiny result mean nothing.
+func figure(x float64) string {
 	switch {
-	case c.Runs == 0:
-		return Text{Main: pending}
-	case c.isVague():
-		return Text{c.text(100) + " %", count, c.Events > 0}
+	case x == 0:
+		return "≈0"
+	case x < 0.001:
+		return "<0.001"
 	}
-	return Text{c.text(100) + " %", c.interval(100) + " %, " + count, true}
+	return Count(x)
 }
 
-func (c Chance) String() string { return c.Text().String() }
-
-// perYear returns incidents that rest on so many runs.
-func (e Estimate) perYear(runs int) Text {
-	if e.Value == 0 {
-		return Text{Main: e.text(1), Detail: fmt.Sprintf("0 of %d", runs)}
+// text returns the double runs for so many faults and names.
+func (r Risk) text(times float64) string {
+	switch x := times * r.DoubleRuns; {
+	case r.Basis == Guarantee:
+		return "never"
+	case r.Basis == Bound && x >= 0.001:
+		return "<" + Count(x)
+	default:
+		return figure(x)
 	}
-	return Text{e.text(1), fmt.Sprintf("%s, %d runs", e.interval(1), runs), true}
-}
-
-func (w Wait) text() Text {
-	if w.Runs == 0 {
-		return Text{Main: pending}
-	}
-	return Text{Main: w.String(), Detail: fmt.Sprintf("longest of %d: %s", w.Runs, roughly(w.Longest))}
 }
 
 func (w Wait) String() string { return roughly(w.Median) }
 
-// roughly returns a measured time with two significant digits.
+// roughly returns a time with two significant digits.
 func roughly(d time.Duration) string {
 	return Duration(seconds(rounded(d.Seconds(), 2)).Round(time.Microsecond))
 }
+
+// often returns a frequency per year.
+func often(perYear float64) string {
+	switch {
+	case rounded(perYear, 2) == 1:
+		return "once a year"
+	case perYear > 1:
+		return Count(perYear) + " times a year"
+	}
+	return "once in " + Count(1/perYear) + " years"
+}
+
+func capital(text string) string { return strings.ToUpper(text[:1]) + text[1:] }

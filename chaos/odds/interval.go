@@ -8,24 +8,27 @@ type tally struct {
 	events, runs int
 }
 
-// chanceOf adds up the strata. The 5 % that the interval may miss are shared among them, so it is valid for any counts. It returns no runs
-// until each stratum has some.
-func chanceOf(strata ...tally) (c Chance) {
+// usualMiss is the probability that an interval misses the true value.
+const usualMiss = 0.05
+
+// sumOf adds up the strata. The probability that the interval may miss is shared among them, so it is valid for any counts.
+func sumOf(miss float64, strata ...tally) (c Chance) {
 	for _, s := range strata {
-		if s.runs == 0 {
-			return Chance{}
-		}
-		low, high := exactInterval(s.events, s.runs, 0.05/float64(len(strata)))
+		low, high := exactInterval(s.events, s.runs, miss/float64(len(strata)))
 		c.Estimate = c.plus(Estimate{float64(s.events) / float64(s.runs), low, high}, s.weight)
 		c.Events += s.events
 		c.Runs += s.runs
 	}
-	c.Estimate = Estimate{min(c.Value, 1), min(c.Low, 1), min(c.High, 1)}
 	return c
 }
 
 // Observed returns the chance of an event in runs that were not weighted, as on real servers.
-func Observed(events, runs int) Chance { return chanceOf(tally{1, events, runs}) }
+func Observed(events, runs int) Chance {
+	if runs == 0 {
+		return Chance{}
+	}
+	return sumOf(usualMiss, tally{1, events, runs})
+}
 
 // Overlaps reports whether two intervals have a value in common.
 func (e Estimate) Overlaps(other Estimate) bool { return e.Low <= other.High && other.Low <= e.High }

@@ -12,7 +12,7 @@ func binomial(k, n int, p float64) float64 {
 func TestIntervalOfNoEventIsTheClosedForm(t *testing.T) {
 	for _, runs := range []int{1, 30, 2000} {
 		c, want := Observed(0, runs), 1-math.Pow(0.025, 1/float64(runs))
-		if c.Low != 0 || math.Abs(c.High-want) > 1e-8 || c.Text().Main[0] != '<' {
+		if c.Low != 0 || math.Abs(c.High-want) > 1e-8 || c.String()[0] != '<' {
 			t.Errorf("0 of %d: %+v, %v, want up to %v", runs, c.Estimate, c, want)
 		}
 	}
@@ -32,7 +32,7 @@ func TestIntervalOfTwoStrataCoversTheChance(t *testing.T) {
 	var intervals [runs + 1][runs + 1]Chance
 	for a := range intervals {
 		for b := range intervals {
-			intervals[a][b] = chanceOf(tally{small, a, runs}, tally{large, b, runs})
+			intervals[a][b] = sumOf(usualMiss, tally{small, a, runs}, tally{large, b, runs})
 		}
 	}
 	for _, p := range [][2]float64{{0.5, 0}, {0.9, 0.01}, {0.02, 0.1}, {0.5, 0.5}, {1, 0.97}} {

@@ -13,8 +13,17 @@ import (
 
 // Numbers has everything on which a figure rests. [Fields] describes each number. In JSON they are one string, their [Numbers.Address].
 type Numbers struct {
+	Data       Data
+	GoOn       GoOn
+	Cost       float64 // of one double run
+	ServerCost float64 // per year
+
+	Shape            Shape
+	Losers           Losers
+	Names            int
+	Duplicates       float64 // the share of the jobs that two clients get
 	Lease, Work      time.Duration
-	Rate             float64 // jobs per second
+	Rate             float64 // jobs per second, of one name
 	Clients, Masters int
 	RoundTrip, Lag   time.Duration
 
@@ -22,6 +31,9 @@ type Numbers struct {
 
 	Seed    uint64
 	PerYear [faultCount]float64 // for each master or client
+
+	hasCost      bool
+	hasFrequency [faultCount]bool
 }
 
 // A Group is a part of a form.
@@ -29,9 +41,10 @@ type Group string
 
 // The groups of the fields.
 const (
-	Main   Group = "main"
-	Sizes  Group = "fault"
-	Yearly Group = "yearly"
+	Questions Group = "questions"
+	Main      Group = "main"
+	Sizes     Group = "fault"
+	Yearly    Group = "yearly"
 )
 
 // A Field is one number: a flag, a variable of make, an input of a form, and a part of an address.
@@ -45,40 +58,51 @@ type Field struct {
 	value value
 }
 
+// Choices returns the words that a field takes, or nil if it takes a number.
+func (f Field) Choices() []Choice {
+	if w, ok := f.value.(word); ok {
+		return w.choices
+	}
+	return nil
+}
+
 // Fields returns all fields.
 func Fields() []Field { return new(Numbers).fields() }
 
 const (
 	day        = 24 * time.Hour
-	maxClients = 200 // each waiting client makes every run slower
 	maxMasters = 7
 )
 
 func (n *Numbers) fields() []Field {
 	const ms = time.Millisecond
 	all := []Field{
+		{"data", dataQuestion, "would two holders damage data", "", Questions, word{(*string)(&n.Data), dataChoices}},
+		{"go-on", goOnQuestion, "must locking go on while a server is down", "", Questions, word{(*string)(&n.GoOn), goOnChoices}},
+		{"cost", costQuestion, "the money that one double run costs", "", Questions, money{&n.Cost, &n.hasCost}},
+		{"shape", "jobs start", "how the jobs start", string(Random), Main, word{(*string)(&n.Shape), shapeChoices}},
+		{"losers", "losers", "what a client does if another has the lock", string(LosersWait), Main, word{(*string)(&n.Losers), losersChoices}},
+		{"names", "names", "how many locks have such jobs", "1", Main, count{&n.Names, 1, 1e9}},
 		{"lease", "lease", "the TTL of the lock; the holder extends it after each third", "30s", Main, duration{&n.Lease, redlock.MinTTL, day}},
 		{"work", "work", "how long a job holds the lock", "2s", Main, duration{&n.Work, 10 * time.Microsecond, day}},
-		{"rate", "jobs", "how often the clients together need this one lock, per s, min, h or day", "6/min", Main, rate{&n.Rate}},
-		{"clients", "clients", "the processes that use the lock", "4", Main, count{&n.Clients, 2, maxClients}},
+		{"rate", "jobs", "how often the clients together need one name, per s, min, h or day", "6/min", Main, rate{&n.Rate}},
+		{"clients", "clients", "the processes that use the lock", "4", Main, count{&n.Clients, 2, 1e6}},
+		{"duplicates", "duplicates", "the share of random jobs that two clients get at once, such as 0.1", "0", Sizes, share{&n.Duplicates}},
 		{"round-trip", "round trip", "from a client to a master and back", "2ms", Main, duration{&n.RoundTrip, 10 * time.Microsecond, 10 * time.Second}},
-		{"lag", "replica's lag", "how far a replica is behind its master", "2ms", Main, duration{&n.Lag, 0, time.Hour}},
-		{"masters", "your masters", "adds a row for this many masters", "5", Main, count{&n.Masters, 1, maxMasters}},
+		{"lag", "replica's lag", "how far a replica is behind its master", "2ms", Sizes, duration{&n.Lag, 0, time.Hour}},
+		{"masters", "your masters", "adds this many masters to the table", "5", Sizes, count{&n.Masters, 1, maxMasters}},
 		{"pause", "pause", "how long a paused client stands still", "1min", Sizes, duration{&n.Pause, ms, time.Hour}},
 		{"clock-step", "clock step", "how far a master's clock jumps ahead", "1min", Sizes, duration{&n.ClockStep, ms, 365 * day}},
 		{"restart", "restart", "how long a master is down in a restart or a power loss", "100ms", Sizes, duration{&n.Restart, ms, time.Hour}},
 		{"outage", "outage", "how long a master stays dead or cut off", "1min", Sizes, duration{&n.Outage, ms, time.Hour}},
 		{"down-after", "down-after", "Sentinel's down-after-milliseconds", "30s", Sizes, duration{&n.DownAfter, 100 * ms, time.Hour}},
 		{"fsync", "fsync", "the time between two fsyncs of a master; 0 for appendfsync always", "1s", Sizes, duration{&n.Fsync, 0, time.Hour}},
-		{"seed", "seed", "another seed plays other runs", "0", Sizes, seed{&n.Seed}},
+		{"server-cost", "server", "the money that one server costs a year", "1000", Sizes, money{&n.ServerCost, nil}},
+		{"seed", "seed", "another seed plays other runs in the simulation", "0", "", seed{&n.Seed}},
 	}
-	for f, c := range columns {
-		each := "master"
-		if Fault(f) == Pause {
-			each = "client"
-		}
-		help := fmt.Sprintf("how often %s, per %s and year", c.event, each)
-		all = append(all, Field{c.plural + "-per-year", strings.ReplaceAll(c.plural, "-", " "), help, "", Yearly, frequency{&n.PerYear[f]}})
+	for f, w := range wordings {
+		all = append(all, Field{w.plural + "-per-year", strings.ReplaceAll(w.plural, "-", " "), fmt.Sprintf("how often %s, per %s", w.event, w.per), "",
+			Yearly, frequency{&n.PerYear[f], &n.hasFrequency[f]}})
 	}
 	return all
 }
@@ -98,13 +122,18 @@ func Defaults() Numbers {
 	return n
 }
 
-// Parse reads the numbers from their texts, by [Field.Key]. A missing or empty text means the default. The error is a [*FieldError].
+// Parse reads the numbers from their texts, by [Field.Key]. A missing or empty text means that of the preset under [PresetKey], or the
+// default. The error is a [*FieldError].
 func Parse(values map[string]string) (Numbers, error) {
+	preset, err := presetValues(values[PresetKey])
+	if err != nil {
+		return Numbers{}, err
+	}
 	var n Numbers
-	var keys []string
+	keys := []string{PresetKey}
 	for _, f := range n.fields() {
 		keys = append(keys, f.Key)
-		text := cmp.Or(strings.TrimSpace(values[f.Key]), f.Default)
+		text := cmp.Or(strings.TrimSpace(values[f.Key]), preset[f.Key], f.Default)
 		if text == "" {
 			continue
 		}
@@ -125,8 +154,8 @@ func Parse(values map[string]string) (Numbers, error) {
 
 const (
 	minTripsPerLease = 10
-	maxLeasesPerJob  = 3000
 	maxLoad          = 0.95
+	maxRate          = 1e6
 )
 
 // check returns an error if the numbers do not fit each other.
@@ -135,20 +164,34 @@ func (n Numbers) check() error {
 	case n.Lease < minTripsPerLease*n.RoundTrip:
 		return refuse("round-trip", "%s is too long for a lease of %s: to acquire and extend in time, the lease must last %d round trips",
 			Duration(n.RoundTrip), Duration(n.Lease), minTripsPerLease)
-	case n.load() > maxLoad:
-		return refuse("rate", "%s is more work than one lock can carry: a job takes %s and a handover two round trips of %s, so the limit is %s. "+
-			"If the jobs use many locks, give the rate of one", rateText(n.Rate), Duration(n.Work), Duration(n.RoundTrip), rateText(maxLoad/n.turn().Seconds()))
+	case n.queues() && n.load() > maxLoad:
+		return refuse("rate", "%s is more work than one lock can carry, on any servers: a job takes %s and a handover two round trips of %s, "+
+			"so the limit is %s. Use a conditional update, which needs no lock, or split the lock, or batch the jobs. If the jobs use many names, "+
+			"give the rate of one", rateText(n.Rate), Duration(n.Work), Duration(n.RoundTrip), rateText(maxLoad/n.turn().Seconds()))
+	case n.Rate > maxRate:
+		return refuse("rate", "is more than %s", rateText(maxRate))
 	case n.DownAfter%time.Millisecond != 0:
 		return refuse("down-after", "Sentinel takes whole milliseconds")
-	case n.Work > maxLeasesPerJob*n.Lease:
-		return refuse("work", "%s lasts more than %d leases of %s, which is too long to simulate: give a longer lease",
-			Duration(n.Work), maxLeasesPerJob, Duration(n.Lease))
 	}
 	return nil
 }
 
+// waits reports whether a client waits for a lock that is taken.
+func (n Numbers) waits() bool { return n.Losers == LosersWait || n.Shape == Leader }
+
+// queues reports whether jobs can pile up.
+func (n Numbers) queues() bool { return n.Losers == LosersWait && n.Shape != Leader }
+
+// hold returns how long a holder has the lock. A leader's term counts as a day.
+func (n Numbers) hold() time.Duration {
+	if n.Shape == Leader {
+		return max(day, 10*n.Lease)
+	}
+	return n.Work
+}
+
 // turn returns the time from one grant to the next while clients wait.
-func (n Numbers) turn() time.Duration { return n.Work + 2*n.RoundTrip }
+func (n Numbers) turn() time.Duration { return n.hold() + 2*n.RoundTrip }
 
 // load returns the share of the time in which the lock is in use.
 func (n Numbers) load() float64 { return n.Rate * n.turn().Seconds() }
@@ -171,9 +214,12 @@ func (n Numbers) Options() []redlock.Option {
 	return []redlock.Option{redlock.WithTTL(n.Lease), redlock.WithAutoExtend(redlock.NoLimit), redlock.WithMasterTimeout(n.masterTimeout())}
 }
 
-// masterTimeout returns the default of [redlock.WithMasterTimeout], unless the round trip needs more.
-func (n Numbers) masterTimeout() time.Duration {
-	return max(min(n.Lease/20, 500*time.Millisecond), 5*time.Millisecond, 4*n.RoundTrip)
+// masterTimeout returns the default, unless the round trip needs more.
+func (n Numbers) masterTimeout() time.Duration { return max(n.defaultTimeout(), 4*n.RoundTrip) }
+
+// defaultTimeout returns the default of [redlock.WithMasterTimeout].
+func (n Numbers) defaultTimeout() time.Duration {
+	return max(min(n.Lease/20, 500*time.Millisecond), 5*time.Millisecond)
 }
 
 // Values returns the texts that [Parse] reads.
@@ -185,11 +231,15 @@ func (n Numbers) Values() map[string]string {
 	return values
 }
 
-// Address returns the numbers as one word that a URL can carry unescaped. It includes the defaults, so it keeps its meaning if they change.
+// optional has the keys that an address leaves out if they have their default, because earlier releases refuse them.
+var optional = []string{"shape", "losers", "names", "duplicates", "server-cost"}
+
+// Address returns the numbers as one word that a URL can carry unescaped. It includes the other defaults, so it keeps its meaning if they
+// change.
 func (n Numbers) Address() string {
 	var pairs []string
 	for _, f := range n.fields() {
-		if text := f.value.String(); text != "" {
+		if text := f.value.String(); text != "" && (text != f.Default || !slices.Contains(optional, f.Key)) {
 			pairs = append(pairs, f.Key+"="+text)
 		}
 	}
@@ -198,18 +248,26 @@ func (n Numbers) Address() string {
 
 // ParseAddress reads the text of [Numbers.Address], or a part of it.
 func ParseAddress(address string) (Numbers, error) {
+	values, err := splitAddress(address)
+	if err != nil {
+		return Numbers{}, err
+	}
+	return Parse(values)
+}
+
+func splitAddress(address string) (map[string]string, error) {
 	values := map[string]string{}
 	for pair := range strings.FieldsFuncSeq(address, func(r rune) bool { return r == ',' }) {
 		key, text, ok := strings.Cut(pair, "=")
 		if !ok {
-			return Numbers{}, refuse("numbers", "%.40q is not NAME=VALUE, such as lease=30s", pair)
+			return nil, refuse("numbers", "%.40q is not NAME=VALUE, such as lease=30s", pair)
 		}
 		if _, twice := values[key]; twice {
-			return Numbers{}, refuse("numbers", "%.40q is given twice", key)
+			return nil, refuse("numbers", "%.40q is given twice", key)
 		}
 		values[key] = text
 	}
-	return Parse(values)
+	return values, nil
 }
 
 // MarshalText implements encoding.TextMarshaler.

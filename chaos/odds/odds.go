@@ -1,16 +1,20 @@
-// Package odds computes the table that compares one Redis, Sentinel, and three, five and six masters for the numbers of a team. The real
-// client plays every run in package sim. The package does no I/O, so it also runs in a browser.
+// Package odds advises a team which lock to take: one Redis, Sentinel, or several masters. The advice follows from three answers, from the
+// guarantees of package redlock, and from formulas for the rest. [Simulate] checks the formulas against the real client in package sim.
+// The package does no I/O, so it also runs in a browser.
 //
-// Jobs for one lock arrive as a Poisson process, each at a random client. A client takes its jobs one after the other. For each it calls Do
-// with automatic extension, reads the resource, works, and writes. It stops working when the lock's context ends, but still writes, as if
-// that write were under way. A cell is the chance that one fault, at a random moment, lets a client in while another one is at work.
-//
-// docs/guide/choosing.md describes the faults and the statistics.
+// A holder extends its lease automatically, and stops working when the lock's context ends. A double run is a job during which another
+// client gets the lock. docs/guide/choosing.md describes the faults and the formulas.
 package odds
 
-import "time"
+import (
+	"slices"
+	"time"
 
-// Table has the figures for some numbers. The same numbers give the same table.
+	"github.com/quorumlock/quorumlock/quorum"
+)
+
+// Table has the figures for some numbers. It is what programs read. The texts and the advice use only the numbers, so a
+// stored table with counted figures gets them too.
 type Table struct {
 	Numbers Numbers  `json:"numbers"`
 	Rows    []Row    `json:"rows"`             // the fewest servers first
@@ -29,27 +33,32 @@ type Row struct {
 	MasterDies Wait       `json:"master_dies"` // for a free lock
 	HolderDies Wait       `json:"holder_dies"`
 	PerYear    *Incidents `json:"per_year,omitempty"`
+
+	maxLag time.Duration // Sentinel with min-replicas-to-write 1: its min-replicas-max-lag
+	rejoin bool          // the clients use redlock.WithRejoinDelay
 }
 
-// A Cell has the chances of one fault at a random moment.
+// A Cell has the figures of one fault at a random moment.
 type Cell struct {
-	Fault      string `json:"fault"`
-	TwoHolders Chance `json:"two_holders"`
-	Damage     Chance `json:"damage"` // a lost update, although the resource checks the token of each read and write
+	Fault      string  `json:"fault"`
+	TwoHolders Chance  `json:"two_holders"` // of one name
+	Damage     Chance  `json:"damage"`      // a lost update, although the resource checks the token of each read and write
+	DoubleRuns float64 `json:"double_runs"` // the mean, over all names
 }
 
-// An Estimate is a value with its 95 % interval. If no run had the event, the value is 0, and only High says something.
+// An Estimate is a value and the range of the true one. A count has its 95 % interval. If the value is 0, only High says something.
 type Estimate struct {
 	Value float64 `json:"value"`
 	Low   float64 `json:"low"`
 	High  float64 `json:"high"`
 }
 
-// A Chance is a probability, and the runs behind it. These sample only the moments of risk, so Value is less than Events / Runs.
+// A Chance is a probability, and what it rests on. Simulated runs sample only the moments of risk, so Value is less than Events / Runs.
 type Chance struct {
 	Estimate
-	Events int `json:"events"`
-	Runs   int `json:"runs"`
+	Events int   `json:"events"`
+	Runs   int   `json:"runs"`
+	Basis  Basis `json:"basis,omitempty"` // "" for a count
 }
 
 // A Wait is the time from a fault to the next grant, for a client that asks at that moment.
@@ -79,12 +88,71 @@ type Point struct {
 	HolderDies Wait          `json:"holder_dies"`
 }
 
-// Cell returns the cell of a fault, which is empty if the row has none.
-func (r Row) Cell(f Fault) Cell {
-	for _, c := range r.Cells {
-		if c.Fault == f.String() {
-			return c
+// SentinelRow is the row of a master with two replicas. Each of the three servers also runs a Sentinel.
+func SentinelRow() Row { return Row{Name: "Sentinel", Masters: 1, Sentinel: true, Servers: 3} }
+
+// MastersRow is the row of 1 to 7 independent masters.
+func MastersRow(n int) Row {
+	names := []string{"one Redis", "two masters", "three masters", "four masters", "five masters", "six masters", "seven masters"}
+	return Row{Name: names[n-1], Masters: n, Servers: n}
+}
+
+// rows returns the rows of the table, with the fewest servers first.
+func (n Numbers) rows() []Row {
+	rows := []Row{SentinelRow()}
+	for masters := 1; masters <= maxMasters; masters++ {
+		if slices.Contains([]int{1, 3, 5, 6, n.Masters}, masters) {
+			rows = append(rows, MastersRow(masters))
 		}
 	}
-	return Cell{}
+	slices.SortStableFunc(rows, func(a, b Row) int { return a.Servers - b.Servers })
+	return rows
+}
+
+func (r Row) quorum() int { return quorum.Majority(r.Masters) }
+
+// mayBeDown returns how many masters the lock can spare.
+func (r Row) mayBeDown() int { return r.Masters - r.quorum() }
+
+// mayBeFaulty returns how many masters may lose data or have a wrong clock, while the guarantees hold.
+func (r Row) mayBeFaulty() int { return 2*r.quorum() - r.Masters - 1 }
+
+// Compute returns the table for numbers that [Parse] has returned.
+func Compute(n Numbers) Table {
+	t := Table{Numbers: n}
+	for _, r := range n.rows() {
+		for f := range faultCount {
+			risk := n.Risk(r, f)
+			r.Cells = append(r.Cells, Cell{f.String(), risk.twoHolders(), n.damage(r, f), float64(n.Names) * risk.DoubleRuns})
+		}
+		r.RoundTrips, r.MasterDies, r.HolderDies = 1, n.afterMasterDies(r), n.afterHolderDies()
+		if n.yearly() {
+			year := n.incidents(r)
+			r.PerYear, t.Series = &year, append(t.Series, n.series(r))
+		}
+		t.Rows = append(t.Rows, r)
+	}
+	return t
+}
+
+// incidents adds up the faults that have a frequency, over all names.
+func (n Numbers) incidents(r Row) (year Incidents) {
+	for _, f := range n.yearlyFaults() {
+		times := n.PerYear[f] * f.targets(n, r) * float64(n.Names)
+		year.Unguarded = year.Unguarded.plus(n.Risk(r, f).twoHolders().Estimate, times)
+		year.Guarded = year.Guarded.plus(n.damage(r, f).Estimate, times)
+	}
+	return year
+}
+
+// series varies the lease. It leaves out the leases that do not fit the other numbers.
+func (n Numbers) series(r Row) Series {
+	s, values := Series{Row: r.Name}, n.Values()
+	for _, lease := range []time.Duration{n.Lease / 10, n.Lease / 3, n.Lease, 3 * n.Lease, 10 * n.Lease} {
+		values["lease"] = lease.Truncate(time.Millisecond).String()
+		if other, err := Parse(values); err == nil {
+			s.Points = append(s.Points, Point{other.Lease, other.incidents(r), other.afterHolderDies()})
+		}
+	}
+	return s
 }

@@ -1,13 +1,16 @@
 package odds
 
 import (
+	"cmp"
 	"math"
 	"math/rand/v2"
+	"slices"
 	"time"
 
 	"github.com/quorumlock/quorumlock/chaos"
 	"github.com/quorumlock/quorumlock/chaos/sim"
 	"github.com/quorumlock/quorumlock/clock"
+	"github.com/quorumlock/quorumlock/redlock"
 )
 
 // A fault at a truly random moment nearly always meets a free lock, or a holder without a rival. So the runs sample only the moments and
@@ -22,60 +25,207 @@ type stratum struct {
 // tripsToGrant bounds the round trips from the start of a turn to its grant: a release, a message, an attempt, and a confirmation.
 const tripsToGrant = 4
 
-// strata returns the strata of a cell. If only the latest writes get lost, the moments soon after a grant have their own.
-func (n Numbers) strata(row Row, f Fault) []stratum {
-	if f == Cut && row.Sentinel && n.Outage > n.DownAfter {
-		return []stratum{n.twoMasters(row)}
+// strata returns the strata of a figure. Those of jobs that several clients get together come on top of those of random jobs.
+func (n Numbers) strata(row Row, f Fault) (all []stratum) {
+	random, together := n.Shape == Random, n.Shape != Random || n.Duplicates > 0
+	if span := n.aftermath(row, f); span > 0 {
+		if random {
+			all = append(all, n.randomAround(row, f, span))
+		}
+		if together {
+			all = append(all, n.togetherAround(row, f, span))
+		}
+		return all
 	}
-	start := -tripsToGrant * n.RoundTrip
-	if young := f.loses(n, row); young > 0 && young < n.Work/4 {
-		return []stratum{n.duringTurn(row, f, start, young), n.duringTurn(row, f, young, n.Work)}
+	ages := []time.Duration{-tripsToGrant * n.RoundTrip, n.hold()}
+	if young := n.young(row, f); young > 0 && young < n.hold()/4 {
+		ages = slices.Insert(ages, 1, young)
 	}
-	return []stratum{n.duringTurn(row, f, start, n.Work)}
+	for i, to := range ages[1:] {
+		if random {
+			all = append(all, n.randomTurn(row, f, ages[i], to))
+		}
+		if together {
+			all = append(all, n.togetherTurn(row, f, ages[i], to))
+		}
+	}
+	return all
+}
+
+// aftermath returns for how long a fault can harm jobs that begin after it. It is 0 if later leases rest on sound masters.
+func (n Numbers) aftermath(row Row, f Fault) time.Duration {
+	down, failover, roll := f.downtime(n), n.DownAfter+sim.MaxElection, time.Duration(row.Masters)*n.Restart
+	switch {
+	case row.Sentinel && down > n.DownAfter && (f == Cut || down < failover):
+		return max(down, failover)
+	case f == RollingRestart && row.Masters > 1 && n.hold() < 10*roll:
+		return roll
+	}
+	return 0
+}
+
+// young returns the age up to which a job is at a special risk, or 0. Those moments get runs of their own.
+func (n Numbers) young(row Row, f Fault) time.Duration {
+	switch {
+	case row.Sentinel && f.downtime(n) > n.DownAfter:
+		return n.Lag + n.RoundTrip
+	case f == PowerLoss:
+		return n.Fsync
+	case !n.waits() && (n.Shape == Cron || n.Duplicates > 0):
+		return seconds(n.model().spread())
+	}
+	return 0
 }
 
 // newLoad returns a run without its jobs and its moment.
 func (n Numbers) newLoad(row Row, f Fault, r *rand.Rand) sim.Load {
 	l := sim.Load{
-		Masters: row.Masters, Options: n.Options(), Guard: chaos.GuardReadsWrites,
-		Clients: n.Clients, Work: n.Work, RoundTrip: n.RoundTrip, Partitioned: f == Partition, Seed: r.Uint64(),
+		Masters: row.Masters, Options: n.Options(), Guard: chaos.GuardReadsWrites, Clients: n.Clients, Work: n.hold(), RoundTrip: n.RoundTrip,
+		Partitioned: f == Partition, Fault: n.newFault(f, r), Watch: n.Lease, MaxEvents: maxEventsPerRun, Seed: r.Uint64(),
 	}
-	l.Fault = f.inSim(n, func(d time.Duration) time.Duration { return between(r, 0, d) })
-	if l.Watch = n.Lease; f != ClockJump { // by then the holder has a new lease from sound masters, or none
-		l.Watch += l.Fault.Amount
+	switch f { // by the end of the watch, the holder has a new lease from sound masters, or none
+	case RollingRestart:
+		l.Watch += time.Duration(row.Masters) * n.Restart
+	case Pause:
+		l.Watch += n.Pause
+	default:
+		l.Watch += f.downtime(n)
+	}
+	if n.Shape == Leader {
+		l.Call = sim.Leads
+	} else if !n.waits() {
+		l.Call = sim.Skips
 	}
 	if row.Sentinel {
-		l.Sentinel = &chaos.Sentinel{DownAfter: n.DownAfter, Lag: n.Lag}
+		l.Sentinel = &chaos.Sentinel{DownAfter: n.DownAfter, Lag: n.Lag, MaxLag: row.maxLag}
+	}
+	if row.rejoin {
+		l.Options = append(l.Options, redlock.WithRejoinDelay(n.Lease))
 	}
 	return l
 }
 
-// duringTurn has the moments between two times after the grant of a typical job, where negative times stand for the wait for that grant.
-// The fault can harm only that job, because later leases rest on sound masters. There is one such span for each job, so the spans cover
-// rate x length of all time.
-//
-// The job needs a rival. In an M/D/1 queue it has to wait with the probability of the load, and such runs take what arrives. Otherwise it
-// is alone unless the next job arrives before it leaves.
-func (n Numbers) duringTurn(row Row, f Fault, from, to time.Duration) stratum {
-	stay, share := tripsToGrant*n.RoundTrip+n.Work, n.Rate*(to-from).Seconds()
-	if f == Pause {
-		stay, share = stay+n.Pause, share/float64(n.Clients) // only a pause of the holder matters
+func (n Numbers) newFault(f Fault, r *rand.Rand) sim.LoadFault {
+	switch f {
+	case PowerLoss:
+		if n.Fsync > 0 && r.Float64() < n.model().diskIsBusy() {
+			return sim.LoadFault{Kind: sim.MasterDown, Amount: n.Restart, Loses: between(r, 0, n.Fsync)}
+		}
+		return sim.LoadFault{Kind: sim.MasterDown, Amount: n.Restart, Fsync: n.Fsync}
+	case Death:
+		return sim.LoadFault{Kind: sim.MasterDown, Amount: n.Outage}
+	case Cut:
+		return sim.LoadFault{Kind: sim.MasterIsolated, Amount: n.Outage}
+	case ClockJump:
+		return sim.LoadFault{Kind: sim.MasterClock, Amount: n.ClockStep}
+	case Pause:
+		return sim.LoadFault{Kind: sim.HolderPaused, Amount: n.Pause}
+	case RollingRestart:
+		return sim.LoadFault{Kind: sim.AllEmptied, Amount: n.Restart}
+	case AllClocksJump:
+		return sim.LoadFault{Kind: sim.AllClocks, Amount: n.ClockStep}
 	}
-	waits := n.load()
-	hasRival := waits + (1-waits)*chanceOfArrival(n.Rate, stay)
-	return stratum{share * hasRival, func(r *rand.Rand) sim.Load {
+	return sim.LoadFault{Kind: sim.MasterEmptied, Amount: n.Restart}
+}
+
+// duringTurn has the moments between two times after the grant of a typical job, where negative times stand for the wait for that grant.
+// There is one such span for each grant, so the spans cover grants x length of all time. jobs returns the arrivals, and the turn of that job.
+func (n Numbers) duringTurn(row Row, f Fault, from, to time.Duration, jobs func(*rand.Rand) (func() sim.Job, int)) stratum {
+	share := n.model().grants * (to - from).Seconds()
+	if f == Pause {
+		share /= float64(n.Clients) // only a pause of the holder matters
+	}
+	return stratum{share, func(r *rand.Rand) sim.Load {
 		l := n.newLoad(row, f, r)
 		if l.At = (sim.Moment{From: sim.Grant, Offset: between(r, from, to)}); l.At.Offset < 0 {
 			l.At = sim.Moment{From: sim.TurnStart, Offset: l.At.Offset - from}
-			l.Watch = min(l.Watch, 2*n.masterTimeout()+stay) // a later grant rests on no reply from before the fault
+			l.Watch = min(l.Watch, 2*n.masterTimeout()+n.stay(f)) // a later grant rests on no reply from before the fault
 		}
-		times := []time.Duration{0, arrivalWithin(r, n.Rate, stay)}
-		if r.Float64()*hasRival < waits {
-			times = n.queue(r)
-			l.At.Turn = len(times) - 1
-		}
-		l.Jobs = (&stream{random: r, rate: n.Rate, clients: n.Clients, given: times}).next
+		l.Jobs, l.At.Turn = jobs(r)
 		return n.shortened(l)
+	}}
+}
+
+// stay returns the longest time from the start of a turn to its end.
+func (n Numbers) stay(f Fault) time.Duration {
+	if f == Pause {
+		return tripsToGrant*n.RoundTrip + n.hold() + n.Pause
+	}
+	return tripsToGrant*n.RoundTrip + n.hold()
+}
+
+// randomTurn has the turns of random jobs that have a rival. In an M/D/1 queue a job has to wait with the probability of the load, and such
+// runs take what arrives. Otherwise it is alone unless the next job arrives before it leaves.
+func (n Numbers) randomTurn(row Row, f Fault, from, to time.Duration) stratum {
+	var waits float64
+	if n.queues() {
+		waits = n.load()
+	}
+	hasRival := waits + (1-waits)*chanceWithin(n.Rate, n.stay(f).Seconds())
+	s := n.duringTurn(row, f, from, to, func(r *rand.Rand) (func() sim.Job, int) {
+		if r.Float64()*hasRival < waits {
+			times := n.queue(r)
+			return n.randomJobs(r, times...), len(times) - 1
+		}
+		return n.randomJobs(r, 0, arrivalWithin(r, n.Rate, n.stay(f))), 0
+	})
+	s.weight *= hasRival
+	return s
+}
+
+// togetherTurn has the turns of jobs that several clients get.
+func (n Numbers) togetherTurn(row Row, f Fault, from, to time.Duration) stratum {
+	s := n.duringTurn(row, f, from, to, func(r *rand.Rand) (func() sim.Job, int) { return n.ticks(r, 0), 0 })
+	if n.Shape == Random {
+		s.weight *= n.Duplicates
+	}
+	return s
+}
+
+// around returns a run whose fault comes at a fixed time. It counts the double runs until the aftermath is over.
+func (n Numbers) around(row Row, f Fault, r *rand.Rand, at, span time.Duration) sim.Load {
+	l := n.newLoad(row, f, r)
+	l.At, l.Watch = sim.Moment{Offset: at}, span+min(n.hold(), n.Lease)
+	return l
+}
+
+// randomAround has the runs with at least two random jobs around the fault.
+func (n Numbers) randomAround(row Row, f Fault, span time.Duration) stratum {
+	const settled = 20 // jobs, after which a queue has forgotten how it began
+	warmUp := time.Duration(float64(n.turn()) * min(1/math.Pow(1-min(n.load(), maxLoad), 2), settled))
+	if !n.queues() {
+		warmUp = min(warmUp, 3*n.turn())
+	}
+	all := warmUp + span + min(n.Work, n.Lease)
+	some, mean := chanceWithin(n.Rate, all.Seconds()), n.Rate*all.Seconds()
+	return stratum{some - mean*math.Exp(-mean), func(r *rand.Rand) sim.Load {
+		first := arrivalWithin(r, n.Rate, all)
+		for r.Float64()*some > chanceWithin(n.Rate, (all-first).Seconds()) { // an early job is more likely to be the first of two
+			first = arrivalWithin(r, n.Rate, all)
+		}
+		l := n.around(row, f, r, warmUp, span)
+		l.Jobs = n.randomJobs(r, first, first+arrivalWithin(r, n.Rate, all-first))
+		return l
+	}}
+}
+
+// togetherAround has the runs in which several clients get a job around the fault.
+func (n Numbers) togetherAround(row Row, f Fault, span time.Duration) stratum {
+	at, starts := n.turn(), n.turn()+span // the time of the fault, and the time in which the first job starts
+	weight := n.Rate * starts.Seconds()
+	switch {
+	case n.Shape == Random:
+		weight = n.model().grants * starts.Seconds() * n.Duplicates
+	case n.Shape == Leader:
+		weight, at, starts = 1, 2*n.Lease+waiterCycle, n.Lease
+	case weight > 1:
+		starts = seconds(1 / n.Rate)
+		weight, at = 1, at+starts
+	}
+	return stratum{weight, func(r *rand.Rand) sim.Load {
+		l := n.around(row, f, r, at, span)
+		l.Jobs = n.ticks(r, between(r, 0, starts))
+		return l
 	}}
 }
 
@@ -86,7 +236,7 @@ const waiterCycle = 5 * time.Second
 // arrivals, and the times around the fault.
 func (n Numbers) shortened(l sim.Load) sim.Load {
 	kept := max(n.Lease, n.Fsync, n.Lag, waiterCycle)
-	if n.Work <= 3*kept {
+	if n.hold() <= 3*kept {
 		return l
 	}
 	fault := l.At.Offset
@@ -94,9 +244,9 @@ func (n Numbers) shortened(l sim.Load) sim.Load {
 		l.At.Offset = 2*kept + fault%kept
 	}
 	cut := fault - l.At.Offset
-	l.Work = min(n.Work-cut, l.At.Offset+l.Watch+kept)
+	l.Work = min(n.hold()-cut, l.At.Offset+l.Watch+kept)
 	ahead := time.Duration(l.At.Turn)
-	start, newStart := ahead*n.turn(), ahead*(n.turn()-n.Work+l.Work)
+	start, newStart := ahead*n.turn(), ahead*(n.turn()-n.hold()+l.Work)
 	scale := func(d, from, to time.Duration) time.Duration {
 		return time.Duration(float64(d) / float64(from) * float64(to))
 	}
@@ -132,78 +282,50 @@ func (n Numbers) queue(r *rand.Rand) []time.Duration {
 	return times
 }
 
-// twoMasters is the cut of a master that the Sentinels replace. Any two jobs on different sides may then meet, so the only condition is that
-// each side has a job.
-func (n Numbers) twoMasters(row Row) stratum {
-	const settled = 20 // jobs, after which a queue has forgotten how it began
-	warmUp := time.Duration(float64(n.turn()) * min(1/math.Pow(1-n.load(), 2), settled))
-	watch := n.Outage + min(n.Work, n.Lease)
-	cutOff := n.Clients / 2
-	rates := [2]float64{n.Rate * float64(cutOff) / float64(n.Clients), n.Rate * float64(n.Clients-cutOff) / float64(n.Clients)}
-	return stratum{chanceOfArrival(rates[0], warmUp+watch) * chanceOfArrival(rates[1], warmUp+watch), func(r *rand.Rand) sim.Load {
-		l := n.newLoad(row, Cut, r)
-		l.At, l.Watch = sim.Moment{Offset: warmUp}, watch
-		side := func(rate float64, first, clients int) *stream {
-			return &stream{random: r, rate: rate, first: first, clients: clients, given: []time.Duration{arrivalWithin(r, rate, warmUp+watch)}}
-		}
-		old := side(rates[0], 0, cutOff)
-		// Until the failover there is one master, so most of those jobs need not be played.
-		old.skipFrom, old.skipTo = warmUp+seconds(settled/rates[0]), warmUp+n.DownAfter-seconds(settled/rates[0])
-		l.Jobs = merge(old.next, side(rates[1], cutOff, n.Clients-cutOff).next)
-		return l
-	}}
-}
-
-// A stream has some given arrivals, and then those of a Poisson process. Each goes to a random one of some clients.
-type stream struct {
-	random           *rand.Rand
-	rate             float64
-	first, clients   int
-	given            []time.Duration
-	skipFrom, skipTo time.Duration
-	last             time.Duration
-}
-
-func (s *stream) next() sim.Job {
-	if len(s.given) > 0 {
-		s.last, s.given = s.given[0], s.given[1:]
-	} else if s.last += seconds(s.random.ExpFloat64() / s.rate); s.skipFrom < s.last && s.last < s.skipTo {
-		s.last += s.skipTo - s.skipFrom
-	}
-	return sim.Job{At: s.last, Client: s.first + s.random.IntN(s.clients)}
-}
-
-// Jobs returns the arrivals from time 0 on, without any condition.
-func (n Numbers) Jobs(r *rand.Rand) func() sim.Job {
-	return (&stream{random: r, rate: n.Rate, clients: n.Clients}).next
-}
-
-func merge(a, b func() sim.Job) func() sim.Job {
-	nextA, nextB := a(), b()
-	return func() (first sim.Job) {
-		if nextA.At <= nextB.At {
-			first, nextA = nextA, a()
+// randomJobs returns some given arrivals, and then those of a Poisson process. Each goes to a random client.
+func (n Numbers) randomJobs(r *rand.Rand, given ...time.Duration) func() sim.Job {
+	var last time.Duration
+	return func() sim.Job {
+		if len(given) > 0 {
+			last, given = given[0], given[1:]
 		} else {
-			first, nextB = nextB, b()
+			last += seconds(r.ExpFloat64() / n.Rate)
 		}
-		return first
+		return sim.Job{At: last, Client: r.IntN(n.Clients)}
 	}
 }
 
-func chanceOfArrival(rate float64, within time.Duration) float64 {
-	return -math.Expm1(-rate * within.Seconds())
+// Jobs returns the arrivals of random jobs from time 0 on, without any condition.
+func (n Numbers) Jobs(r *rand.Rand) func() sim.Job { return n.randomJobs(r) }
+
+// ticks returns the arrivals of a job that several clients get: two for a duplicate, and otherwise all. Only cron repeats it.
+func (n Numbers) ticks(r *rand.Rand, start time.Duration) func() sim.Job {
+	var copies []sim.Job
+	tick, spread := 0, seconds(min(n.model().spread(), 1/n.Rate))
+	return func() (next sim.Job) {
+		if len(copies) == 0 && tick > 0 && n.Shape != Cron {
+			return sim.Job{At: clock.Forever}
+		}
+		if len(copies) == 0 {
+			at, clients := start+seconds(float64(tick)/n.Rate), r.Perm(n.Clients)
+			if tick++; n.Shape == Random {
+				clients = clients[:2]
+			}
+			for i, client := range clients {
+				copies = append(copies, sim.Job{At: at + time.Duration(min(i, 1))*between(r, 0, spread), Client: client, Task: tick})
+			}
+			slices.SortStableFunc(copies, func(a, b sim.Job) int { return cmp.Compare(a.At, b.At) })
+		}
+		next, copies = copies[0], copies[1:]
+		return next
+	}
 }
 
 // arrivalWithin returns the time of the next arrival, given that there is one within d.
 func arrivalWithin(r *rand.Rand, rate float64, d time.Duration) time.Duration {
-	return seconds(-math.Log1p(-r.Float64()*chanceOfArrival(rate, d)) / rate)
+	return seconds(-math.Log1p(-r.Float64()*chanceWithin(rate, d.Seconds())) / rate)
 }
 
 func between(r *rand.Rand, from, to time.Duration) time.Duration {
 	return from + time.Duration(r.Float64()*float64(to-from))
-}
-
-// seconds converts a time. Its limit of decades leaves room for sums.
-func seconds(s float64) time.Duration {
-	return time.Duration(min(s*float64(time.Second), float64(clock.Forever/8)))
 }

@@ -2,177 +2,187 @@ package odds
 
 import (
 	"fmt"
-	"strconv"
+	"slices"
 	"strings"
 	"text/tabwriter"
 )
 
-// A Text is what a cell shows, in a terminal, in Markdown and in a browser.
-type Text struct {
-	Main   string `json:"main"`
-	Detail string `json:"detail,omitempty"` // the interval and the count; in a head, the settings
-	Broke  bool   `json:"broke,omitempty"`  // a run had the event
-}
-
-func (t Text) String() string {
-	if t.Detail == "" {
-		return t.Main
-	}
-	return t.Main + " (" + t.Detail + ")"
-}
-
-// A Grid is a part of the table. Its first column has the names of the rows.
+// A Grid is a table for readers. Its first line has the heads, and its first column the names of the lines.
 type Grid struct {
-	Title string   `json:"title"`
-	Head  []Text   `json:"head"`
-	Rows  [][]Text `json:"rows"`
+	Title string
+	Lines [][]string
+	Notes []string
 }
 
-// Grids returns the chances, and then the costs.
-func (t Table) Grids() []Grid {
-	n := t.Numbers
-	chances := Grid{Title: "Chance of two holders after one fault at a random moment", Head: []Text{{Main: "lock"}}}
-	for _, c := range columns {
-		chances.Head = append(chances.Head, Text{Main: c.name, Detail: c.event + ", " + c.about(n)})
+// A column shows the worst figure of some rows.
+type column struct {
+	head string
+	rows []Row
+}
+
+// columns returns so few that they fit a phone.
+func (n Numbers) columns() []column {
+	all := []column{{"one Redis", []Row{MastersRow(1)}}, {"Sentinel", []Row{SentinelRow()}}, {"3 or 5 masters", []Row{MastersRow(3), MastersRow(5)}}}
+	if !slices.Contains([]int{1, 3, 5}, n.Masters) {
+		all = append(all, column{fmt.Sprint(n.Masters, " masters"), []Row{MastersRow(n.Masters)}})
 	}
-	costs := Grid{Title: "Time without a lock, and costs", Head: []Text{
-		{Main: "lock"},
-		{Main: "master dies", Detail: "median wait, with detection, if it stays dead for " + Duration(n.Outage)},
-		{Main: "holder dies", Detail: "median wait for the next grant"},
-		{Main: "servers"},
-		{Main: "round trips", Detail: "to acquire a free lock"},
-	}}
-	if n.yearly() {
-		costs.Title = "Time without a lock, costs, and incidents per year"
-		costs.Head = append(costs.Head, Text{Main: "no guard", Detail: "two holders, per year"},
-			Text{Main: "guard", Detail: "lost updates per year, if the resource checks the token of each read and write"})
-	}
-	for _, r := range t.Rows {
-		line := []Text{{Main: r.Name}}
-		for f := range faultCount {
-			line = append(line, r.Cell(f).TwoHolders.Text())
+	return all
+}
+
+// per100 returns the double runs of all names in 100 faults, for the worst of some rows and faults.
+func (n Numbers) per100(rows []Row, faults ...Fault) string {
+	worst := Risk{Basis: Guarantee}
+	for _, r := range rows {
+		for _, f := range faults {
+			if risk := n.Risk(r, f); risk.DoubleRuns > worst.DoubleRuns || worst.Basis == Guarantee {
+				worst = risk
+			}
 		}
-		chances.Rows, costs.Rows = append(chances.Rows, line), append(costs.Rows, r.costs(n))
 	}
-	return []Grid{chances, costs}
+	return worst.text(100 * float64(n.Names))
 }
 
-func (r Row) costs(n Numbers) []Text {
-	trips := Text{Main: pending}
-	if r.RoundTrips > 0 {
-		trips.Main = fmt.Sprintf("%.0f", r.RoundTrips)
-	}
-	line := []Text{{Main: r.Name}, r.MasterDies.text(), r.HolderDies.text(), {Main: strconv.Itoa(r.Servers)}, trips}
+// whileDown says what locking does while a server is down for good.
+func (n Numbers) whileDown(r Row) string {
 	switch {
-	case !n.yearly():
-		return line
-	case r.PerYear == nil:
-		return append(line, Text{Main: pending}, Text{Main: pending})
+	case r.Sentinel:
+		return "waits " + roughly(n.failover())
+	case r.mayBeDown() > 0:
+		return "goes on"
 	}
-	return append(line, r.PerYear.Unguarded.perYear(r.PerYear.Runs), r.PerYear.Guarded.perYear(r.PerYear.Runs))
+	return "stops"
 }
 
-// Settings names the numbers that the heads of the columns do not.
+// Grid returns the table that goes with the advice.
+func (t Table) Grid() Grid {
+	n := t.Numbers
+	g := Grid{Title: "Double runs per 100 faults"}
+	add := func(name string, cell func(column) string) {
+		line := []string{name}
+		for _, c := range n.columns() {
+			line = append(line, cell(c))
+		}
+		g.Lines = append(g.Lines, line)
+	}
+	addFaults := func(name string, faults ...Fault) {
+		add(name, func(c column) string { return n.per100(c.rows, faults...) })
+	}
+	add("fault", func(c column) string { return c.head })
+	add("a server is down", func(c column) string { return n.whileDown(c.rows[0]) })
+	addFaults("one loses its locks¹", Restart, PowerLoss, ClockJump)
+	addFaults("all lose their locks²", RollingRestart, AllClocksJump)
+	addFaults("one is cut off³", Cut)
+	addFaults("a client pauses "+Duration(n.Pause), Pause)
+	if n.yearly() {
+		add("two holders in your year", func(c column) string { return n.perYear(c) })
+	}
+	g.Notes = n.notes()
+	return g
+}
+
+// perYear returns the incidents of the worst row of a column.
+func (n Numbers) perYear(c column) string {
+	var worst Estimate
+	for _, r := range c.rows {
+		year := n.incidents(r).Unguarded
+		worst = Estimate{Value: max(worst.Value, year.Value), High: max(worst.High, year.High)}
+	}
+	if worst.High == 0 {
+		return "never"
+	}
+	return figure(worst.Value)
+}
+
+func (n Numbers) notes() []string {
+	of := func(r Row, f Fault) string { return n.per100([]Row{r}, f) }
+	one, three := MastersRow(1), MastersRow(3)
+	return []string{
+		fmt.Sprintf("¹ The worst of an empty restart of %s (%s on one Redis), a power loss (%s), and a clock jump of %s (%s). "+
+			"Three masters in a partition: %s.", Duration(n.Restart), of(one, Restart), of(one, PowerLoss), Duration(n.ClockStep), of(one, ClockJump),
+			of(three, Partition)),
+		"² A quick rolling restart, or a jump of all clocks. On any servers, appendfsync always or WithRejoinDelay makes restarts safe.",
+		fmt.Sprintf("³ For %s, with half of the clients. Sentinel with min-replicas-to-write: %s. If its master dies instead: %s.",
+			Duration(n.Outage), of(n.curedSentinel(), Cut), of(SentinelRow(), Death)),
+		`A double run is a job during which a second client gets the lock. "Never" is guaranteed. The rest comes from formulas, which mostly err high.`,
+	}
+}
+
+// Details returns each fault and each row by itself.
+func (t Table) Details() Grid {
+	n := t.Numbers
+	g := Grid{Title: "Double runs per 100 faults, for each fault", Lines: [][]string{{"fault"}}}
+	for _, w := range wordings {
+		g.Lines = append(g.Lines, []string{w.event})
+	}
+	for _, r := range n.rows() {
+		g.Lines[0] = append(g.Lines[0], r.Name)
+		for f := range faultCount {
+			g.Lines[1+f] = append(g.Lines[1+f], n.per100([]Row{r}, f))
+		}
+	}
+	return g
+}
+
+// Leases returns how the lease changes the incidents of a year. It has no lines without frequencies.
+func (t Table) Leases() Grid {
+	n := t.Numbers
+	if !n.yearly() {
+		return Grid{}
+	}
+	g := Grid{Title: "Two holders in your year, by lease", Lines: [][]string{{"lease"}}}
+	for _, c := range n.columns() {
+		g.Lines[0] = append(g.Lines[0], c.head)
+	}
+	g.Lines[0] = append(g.Lines[0], "a dead holder blocks")
+	for _, p := range n.series(MastersRow(1)).Points {
+		n.Lease = p.Lease
+		line := []string{Duration(p.Lease)}
+		for _, c := range n.columns() {
+			line = append(line, n.perYear(c))
+		}
+		g.Lines = append(g.Lines, append(line, p.HolderDies.String()))
+	}
+	return g
+}
+
+// Settings names the numbers that the grid does not.
 func (t Table) Settings() string {
 	n := t.Numbers
-	text := fmt.Sprintf("Lease %s, jobs of %s, %s, %d clients, round trip %s. Sentinel: down-after %s, replicas %s behind.",
-		Duration(n.Lease), Duration(n.Work), rateText(n.Rate), n.Clients, Duration(n.RoundTrip), Duration(n.DownAfter), Duration(n.Lag))
+	jobs := fmt.Sprintf("jobs of %s, %s", Duration(n.Work), rateText(n.Rate))
+	switch {
+	case n.Shape == Leader:
+		jobs = "a leader"
+	case n.Shape == Cron:
+		jobs += " from cron"
+	case n.Duplicates > 0:
+		jobs += fmt.Sprintf(", %s %% of them twice", Count(100*n.Duplicates))
+	}
+	if n.Names > 1 {
+		jobs += fmt.Sprintf(", for each of %d names", n.Names)
+	}
+	losers := "wait"
+	if !n.waits() {
+		losers = "skip a taken lock"
+	}
+	text := fmt.Sprintf("Lease %s, %s, %d clients that %s, round trip %s. Sentinel: down-after %s, replicas %s behind.",
+		Duration(n.Lease), jobs, n.Clients, losers, Duration(n.RoundTrip), Duration(n.DownAfter), Duration(n.Lag))
 	var faults []string
 	for _, f := range n.yearlyFaults() {
 		faults = append(faults, f.String()+" "+plain(n.PerYear[f]))
 	}
 	if n.yearly() {
-		text += " Faults per year, of each master or client: " + strings.Join(faults, ", ") + "."
+		text += " Faults per year, without the settings of the advice: " + strings.Join(faults, ", ") + "."
 	}
 	return text
 }
 
-// Method says how to read a cell.
-func (t Table) Method() string {
-	return "The real client plays each run in a simulation. Jobs arrive at random, each at a random client. A cell has the chance, its 95 % " +
-		"interval, and the runs with two holders. The runs sample only the moments of risk, and the chance is weighted by how rare these are. " +
-		"A figure with < is only an upper bound, because no or very few runs had two holders. Fewer runs give a higher bound, not a higher risk."
-}
-
-// Text returns the table for a terminal, with the intervals and counts, and a legend.
-func (t Table) Text() string {
+// String returns the title and the lines for a terminal.
+func (g Grid) String() string {
 	var b strings.Builder
-	for i, g := range t.Grids() {
-		if i > 0 {
-			b.WriteString("\n")
-		}
-		b.WriteString(g.text(3) + "\n")
-		for _, head := range g.Head {
-			if head.Detail != "" {
-				fmt.Fprintf(&b, "  %s: %s\n", head.Main, head.Detail)
-			}
-		}
-	}
-	if len(t.Series) > 0 {
-		b.WriteString("\n" + t.leases().text(3))
-	}
-	return b.String()
-}
-
-// leases returns the series as a grid.
-func (t Table) leases() Grid {
-	g := Grid{Title: "Incidents per year without a guard, by lease, and the wait after the holder dies", Head: []Text{{Main: "lease"}}}
-	for _, p := range t.Series[0].Points {
-		g.Rows = append(g.Rows, []Text{{Main: Duration(p.Lease)}})
-	}
-	for _, s := range t.Series {
-		g.Head = append(g.Head, Text{Main: s.Row})
-		for i, p := range s.Points[:min(len(s.Points), len(g.Rows))] {
-			g.Rows[i] = append(g.Rows[i], p.Incidents.Unguarded.perYear(p.Incidents.Runs))
-		}
-	}
-	g.Head = append(g.Head, Text{Main: "wait on " + t.Series[0].Row})
-	for i, p := range t.Series[0].Points {
-		g.Rows[i] = append(g.Rows[i], p.HolderDies.text())
-	}
-	return g
-}
-
-// Brief returns the table for a terminal, with one line for each row.
-func (t Table) Brief() string {
-	grids := t.Grids()
-	return grids[0].text(1) + "\n" + grids[1].text(1)
-}
-
-// text gives each row up to so many lines.
-func (g Grid) text(lines int) string {
-	var b strings.Builder
-	w := tabwriter.NewWriter(&b, 0, 0, min(lines, 2), ' ', 0)
-	write := func(row []Text, lines int) {
-		for line := range lines {
-			var parts []string
-			for _, cell := range row {
-				parts = append(parts, cell.line(line, lines > 1))
-			}
-			if strings.Join(parts, "") != "" {
-				fmt.Fprintln(w, strings.Join(parts, "\t"))
-			}
-		}
-	}
-	write(g.Head, 1)
-	for _, row := range g.Rows {
-		write(row, lines)
+	w := tabwriter.NewWriter(&b, 0, 0, 2, ' ', 0)
+	for _, line := range g.Lines {
+		fmt.Fprintln(w, strings.Join(line, "\t"))
 	}
 	w.Flush()
-	text := g.Title + "\n"
-	for line := range strings.Lines(b.String()) {
-		text += strings.TrimRight(line, " \n") + "\n"
-	}
-	return text
-}
-
-// line returns the main text, or a part of the detail. Without room, it leaves out the spaces of a chance.
-func (t Text) line(i int, hasRoom bool) string {
-	if !hasRoom {
-		return strings.NewReplacer("< ", "<", " %", "%").Replace(t.Main)
-	}
-	if lines := append([]string{t.Main}, strings.Split(t.Detail, ", ")...); i < len(lines) {
-		return lines[i]
-	}
-	return ""
+	return g.Title + "\n" + b.String()
 }

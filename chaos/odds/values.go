@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"regexp"
 	"strconv"
 	"strings"
 	"time"
@@ -24,8 +25,9 @@ type unit struct {
 // units has the longest first.
 var units = []unit{{"day", day}, {"h", time.Hour}, {"min", time.Minute}, {"s", time.Second}, {"ms", time.Millisecond}, {"us", time.Microsecond}}
 
-// spellings has the units for the times that time.ParseDuration refuses, such as 2 hours or 1e3s.
+// spellings has the units of a time. Each may also be a plural.
 var spellings = map[string]time.Duration{
+	"ns": time.Nanosecond, "us": time.Microsecond, "µs": time.Microsecond, "μs": time.Microsecond,
 	"ms": time.Millisecond, "msec": time.Millisecond, "millisecond": time.Millisecond, "s": time.Second, "sec": time.Second, "second": time.Second,
 	"m": time.Minute, "min": time.Minute, "minute": time.Minute, "h": time.Hour, "hr": time.Hour, "hour": time.Hour,
 	"d": day, "day": day, "week": 7 * day, "month": 30 * day, "year": 365 * day,
@@ -33,6 +35,7 @@ var spellings = map[string]time.Duration{
 
 var (
 	errNegative = errors.New("is negative")
+	errNoTime   = errors.New("is not a time, such as 500ms, 30s or 1h 30min")
 	errTooRare  = errors.New("is less than one job a year, the minimum")
 )
 
@@ -50,26 +53,38 @@ func number(text string) (float64, error) {
 	return math.Abs(x), nil // -0 is 0
 }
 
-// parseTime reads a time as Go writes it, or with one of the spellings, which may be a plural.
+// timePart matches a number with its unit. A space may stand between the two, but not inside one.
+var timePart = regexp.MustCompile(`^\s*((?:\d+\.?\d*|\.\d+)(?:e[+-]?\d+)?)\s*(\pL+)`)
+
+// parseTime reads a time of one or more parts, such as 1m30s, 2 hours or 1h 30min.
 func parseTime(text string) (time.Duration, error) {
-	text = strings.ToLower(strings.ReplaceAll(text, " ", ""))
-	if d, err := time.ParseDuration(text); err == nil && d < 0 {
-		return 0, errNegative
-	} else if err == nil {
-		return d, nil
-	}
-	if _, err := number(text); err == nil {
+	text = strings.ToLower(strings.TrimSpace(text))
+	switch x, err := number(text); {
+	case err == nil && x == 0:
+		return 0, nil
+	case err == nil:
 		return 0, fmt.Errorf("has no unit: write %[1]sms, %[1]ss or %[1]smin", text)
-	} else if err == errNegative || strings.Contains(text, ",") {
+	case strings.HasPrefix(text, "-"):
+		return 0, errNegative
+	case strings.Contains(text, ","):
 		return 0, err
 	}
-	digits := strings.TrimRight(text, "abcdefghijklmnopqrstuvwxyz")
-	name := text[len(digits):]
-	if length := cmp.Or(spellings[name], spellings[strings.TrimSuffix(name, "s")]); length > 0 {
-		x, err := number(digits)
-		return time.Duration(min(math.Round(x*float64(length)), 1<<62)), err
+	var sum float64
+	for rest := strings.TrimPrefix(text, "+"); ; {
+		part := timePart.FindStringSubmatch(rest)
+		if part == nil {
+			return 0, errNoTime
+		}
+		x, err := number(part[1])
+		length := cmp.Or(spellings[part[2]], spellings[strings.TrimSuffix(part[2], "s")])
+		if err != nil || length == 0 {
+			return 0, errNoTime
+		}
+		sum += x * float64(length)
+		if rest = rest[len(part[0]):]; rest == "" {
+			return time.Duration(min(math.Round(sum), 1<<62)), nil
+		}
 	}
-	return 0, errors.New("is not a time, such as 500ms, 30s or 2min")
 }
 
 type duration struct {
@@ -170,7 +185,10 @@ func (v seed) set(text string) (err error) {
 
 func (v seed) String() string { return strconv.FormatUint(*v.n, 10) }
 
-type frequency struct{ perYear *float64 }
+type frequency struct {
+	perYear *float64
+	given   *bool
+}
 
 func (v frequency) set(text string) (err error) {
 	const most = 100_000 // every five minutes
@@ -180,12 +198,81 @@ func (v frequency) set(text string) (err error) {
 	if *v.perYear, err = number(text); *v.perYear > most {
 		return fmt.Errorf("is more than %d a year: such faults overlap, and the table has one at a time", most)
 	}
+	*v.given = true
 	return err
 }
 
 func (v frequency) String() string {
-	if *v.perYear == 0 {
+	if !*v.given && *v.perYear == 0 {
 		return ""
 	}
 	return plain(*v.perYear)
+}
+
+// money has any currency.
+type money struct {
+	amount *float64
+	given  *bool // nil if the field has a default
+}
+
+func (v money) set(text string) (err error) {
+	const most = 1e15
+	if *v.amount, err = number(text); *v.amount > most {
+		return fmt.Errorf("is more than %g", most)
+	}
+	if v.given != nil {
+		*v.given = true
+	}
+	return err
+}
+
+func (v money) String() string {
+	if v.given != nil && !*v.given {
+		return ""
+	}
+	return plain(*v.amount)
+}
+
+type share struct{ x *float64 }
+
+func (v share) set(text string) (err error) {
+	text, percent := strings.CutSuffix(text, "%")
+	if *v.x, err = number(text); percent {
+		*v.x /= 100
+	}
+	if *v.x > 1 {
+		return errors.New("is more than all: write 0.1 or 10%")
+	}
+	return err
+}
+
+func (v share) String() string { return plain(*v.x) }
+
+// A Choice is one of the words that a field takes.
+type Choice struct{ Word, About string }
+
+type word struct {
+	text    *string
+	choices []Choice
+}
+
+func (v word) set(text string) error {
+	for _, c := range v.choices {
+		if strings.EqualFold(text, c.Word) {
+			*v.text = c.Word
+			return nil
+		}
+	}
+	return errors.New("is not one of " + Describe(v.choices))
+}
+
+func (v word) String() string { return *v.text }
+
+// Describe lists choices for a message.
+func Describe(choices []Choice) string {
+	var words []string
+	for _, c := range choices {
+		words = append(words, fmt.Sprintf("%s (%s)", c.Word, c.About))
+	}
+	return strings.Join(words, ", ")
 }

@@ -5,17 +5,17 @@ import (
 	"fmt"
 	"net/url"
 	"strings"
-	"time"
 
 	"github.com/quorumlock/quorumlock/chaos/odds"
 )
 
-// A Form has the reader's numbers, or says which of them makes no sense.
+// A Form has the reader's numbers and the advice for them, or says which of them makes no sense.
 type Form struct {
 	Address string            // of the numbers, without "#numbers="
 	Values  map[string]string // of the fields
 	Problem string            // "" if the numbers make sense
 	Key     string            // of the field with the problem, if one field has it
+	Sheet   string            // see [Sheet]; "" if there is a problem
 }
 
 // ReadFields checks the texts of the form's fields.
@@ -47,37 +47,5 @@ func formOf(n odds.Numbers, err error) Form {
 	} else if err != nil {
 		return Form{Problem: err.Error()}
 	}
-	return Form{Address: n.Address(), Values: n.Values()}
-}
-
-// A Calculator computes the table in short turns, so that the page can show it as it fills, and can change the numbers at any time.
-type Calculator struct {
-	numbers odds.Numbers
-	study   *odds.Study
-}
-
-// A Turn is the state of a calculation.
-type Turn struct {
-	Sheet    string // see Sheet
-	Progress float64
-	Done     bool
-}
-
-// Advance computes the table of an address for some time. It continues the last call's work, if that had the same numbers.
-func (c *Calculator) Advance(address string, budget time.Duration) (Turn, error) {
-	n, err := odds.ParseAddress(address)
-	if err != nil {
-		return Turn{}, err
-	}
-	if c.study == nil || n != c.numbers {
-		if c.study != nil {
-			c.study.Close()
-		}
-		c.numbers, c.study = n, odds.NewStudy(n)
-	}
-	start, more := time.Now(), c.study.Step()
-	for more && time.Since(start) < budget {
-		more = c.study.Step()
-	}
-	return Turn{Sheet(c.study.Table()), c.study.Progress(), !more}, nil
+	return Form{Address: n.Address(), Values: n.Values(), Sheet: Sheet(odds.Compute(n))}
 }

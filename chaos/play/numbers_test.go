@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/quorumlock/quorumlock/chaos/odds"
-	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
 func TestReadAddressNamesTheFieldThatMakesNoSense(t *testing.T) {
@@ -30,19 +29,13 @@ func TestReadAddressReturnsTheFieldsOfTheForm(t *testing.T) {
 	}
 }
 
-func TestAdvanceContinuesUntilTheNumbersChange(t *testing.T) {
-	var c Calculator
-	var progress []float64
-	for _, lease := range []string{"30", "30", "30", "7"} {
-		turn, err := c.Advance("restarts-per-year=1,lease="+lease+"s", 0)
-		testenv.NoError(t, err)
-		if turn.Done || !strings.Contains(turn.Sheet, "Lease "+lease+" s") || regexp.MustCompile(`NaN|Inf|%!`).MatchString(turn.Sheet) {
-			t.Errorf("lease %s: %+v", lease, turn)
-		}
-		progress = append(progress, turn.Progress)
+func TestReadFieldsAnswersWithTheAdvice(t *testing.T) {
+	form := ReadFields(map[string]string{"preset": "leader", "go-on": "two", "restarts-per-year": "1"})
+	if !strings.Contains(form.Sheet, "Five masters.") || !strings.Contains(form.Sheet, "Lease 15 s") || regexp.MustCompile(`NaN|Inf|%!`).MatchString(form.Sheet) {
+		t.Errorf("%+v", form)
 	}
-	if progress[0] >= progress[2] || progress[3] >= progress[2] {
-		t.Errorf("progress: %v", progress)
+	if form := ReadFields(map[string]string{"go-on": "maybe"}); form.Sheet != "" || form.Key != "go-on" {
+		t.Errorf("%+v", form)
 	}
 }
 

@@ -66,9 +66,10 @@ func Recorded(t odds.Table) (template.HTML, error) {
 
 // A numbersView is the data of numbers.html.
 type numbersView struct {
-	CSS    template.CSS
-	Groups map[string][]fieldView
-	Sheet  template.HTML
+	CSS     template.CSS
+	Presets []odds.Choice
+	Groups  map[string][]fieldView
+	Sheet   template.HTML
 }
 
 type fieldView struct {
@@ -76,11 +77,13 @@ type fieldView struct {
 	Value string
 }
 
+// newNumbersView starts with the numbers of a recorded table, or with the defaults if that is nil.
 func newNumbersView(recorded *odds.Table) numbersView {
-	v, numbers := numbersView{CSS: template.CSS(read("numbers.css")), Groups: map[string][]fieldView{}}, odds.Defaults()
+	numbers := odds.Defaults()
 	if recorded != nil {
-		v.Sheet, numbers = template.HTML(Sheet(*recorded)), recorded.Numbers
+		numbers = recorded.Numbers
 	}
+	v := numbersView{template.CSS(read("numbers.css")), odds.Presets(), map[string][]fieldView{}, template.HTML(Sheet(odds.Compute(numbers)))}
 	values := numbers.Values()
 	for _, f := range odds.Fields() {
 		v.Groups[string(f.Group)] = append(v.Groups[string(f.Group)], fieldView{f, values[f.Key]})

@@ -8,18 +8,15 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/odds"
 )
 
-// Sheet returns a table as HTML, with its advice and its plots. The report and the browser both use it, so a recorded table looks like a
-// computed one. It does without html/template, which would make the engine megabytes larger.
+// Sheet returns the advice and its table as HTML. The report and the browser both use it, so a recorded sheet looks like a computed one.
+// It does without html/template, which would make the engine megabytes larger.
 func Sheet(t odds.Table) string {
 	var m markup
-	m.table(t.Grids())
-	m.add(`<p class="n-note">%s %s</p>`, t.Settings(), t.Method())
+	advice := t.Advice()
+	m.advice(advice[:1])
+	m.table(t.Grid(), t.Settings())
+	m.advice(advice[1:])
 	m.plots(t)
-	m.add(`<dl class="advice">`)
-	for _, a := range t.Advice() {
-		m.add(`<div><dt>%s</dt><dd>%s</dd><dd class="why">%s</dd></div>`, a.Case, a.Take, a.Why)
-	}
-	m.add(`</dl>`)
 	return m.String()
 }
 
@@ -36,29 +33,28 @@ func (m *markup) add(format string, args ...any) {
 	fmt.Fprintf(m, format, args...)
 }
 
-// table puts the grids side by side. They have the same rows, whose names are in column 0.
-func (m *markup) table(grids []odds.Grid) {
-	m.add(`<div class="scroll" role="region" aria-label="The table" tabindex="0"><table class="n-table"><thead><tr><td rowspan="2">`)
-	for _, g := range grids {
-		m.add(`<th scope="colgroup" colspan="%d">%s`, len(g.Head)-1, g.Title)
+func (m *markup) advice(advice []odds.Advice) {
+	m.add(`<dl class="advice">`)
+	for _, a := range advice {
+		m.add(`<div><dt>%s</dt><dd>%s</dd><dd class="why">%s</dd></div>`, a.Case, a.Take, a.Why)
 	}
-	m.add(`<tr>`)
-	for _, g := range grids {
-		for _, text := range g.Head[1:] {
-			m.add(`<th scope="col">%s <small>%s</small>`, text.Main, text.Detail)
-		}
+	m.add(`</dl>`)
+}
+
+func (m *markup) table(g odds.Grid, settings string) {
+	m.add(`<table class="n-table"><caption>%s <small>%s</small></caption><thead><tr>`, g.Title, settings)
+	for _, head := range g.Lines[0] {
+		m.add(`<th scope="col">%s`, head)
 	}
 	m.add(`<tbody>`)
-	for i, row := range grids[0].Rows {
-		m.add(`<tr><th scope="row">%s <small>%s</small>`, row[0].Main, row[0].Detail)
-		for _, g := range grids {
-			for _, text := range g.Rows[i][1:] {
-				m.add(`<td data-broke="%t">%s`, text.Broke, text.Main)
-				for line := range strings.SplitSeq(text.Detail, ", ") {
-					m.add(` <small>%s</small>`, line)
-				}
-			}
+	for _, line := range g.Lines[1:] {
+		m.add(`<tr><th scope="row">%s`, line[0])
+		for _, text := range line[1:] {
+			m.add(`<td>%s`, text)
 		}
 	}
-	m.add(`</table></div>`)
+	m.add(`</table>`)
+	for _, note := range g.Notes {
+		m.add(`<p class="n-note">%s</p>`, note)
+	}
 }

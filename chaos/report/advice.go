@@ -40,7 +40,7 @@ func (r Results) advice() (all []Advice) {
 	if facts := r.withOthers().database(); facts != seeComparison {
 		all = append(all, Advice{
 			Case: "You run a database with locks",
-			Take: "Use its lock, and run no Redis for one. The resource must still check the token.",
+			Take: "Use its lock, and run no Redis for one. A resource outside that database must still check a token.",
 			Why:  r.fromOthers(facts),
 		})
 	}
@@ -120,24 +120,18 @@ func (r Results) fromOthers(text string) string {
 	return "The comparison of systems, a separate run, showed the following. " + text
 }
 
-// etcdOrThree compares two ways to go on with one of three servers dead.
+// etcdOrThree compares two ways to go on with one of three servers dead. It names no time of ours, because only etcd's was measured.
 func (r Results) etcdOrThree() (a Advice, ok bool) {
-	if r.Table == nil {
-		return a, false
+	a = Advice{
+		Case: "Three etcd members or three masters",
+		Take: "Take etcd if you run it already, and jobs can wait for an election. Three masters need none. A paused holder breaks both.",
+		Why:  "etcd did not run here: make chaos PEERS=all measures its election.",
 	}
-	three, etcd := r.Table.Row(odds.MastersRow(3)), r.withOthers().measuresOf("etcd")
-	split := three.Cell(odds.Partition).TwoHolders
-	a.Case = "Three etcd members or three masters"
-	a.Why = fmt.Sprintf("With one of three masters dead, the next grant came after %v. A restart in a partition gave two holders in %v.",
-		three.MasterDies, split)
-	if etcd.FailoverMS == 0 {
-		a.Take = fmt.Sprintf("Three masters granted %v after one died. etcd did not run here: make chaos PEERS=all measures its election.", three.MasterDies)
-		return a, three.MasterDies.Runs > 0
+	if etcd := r.withOthers().measuresOf("etcd"); etcd.FailoverMS > 0 {
+		a.Why = r.fromOthers(fmt.Sprintf("On loopback and at its defaults, etcd granted %.0f ms after its leader was killed, "+
+			"and %v attempts got the lock with one member dead.", etcd.FailoverMS, etcd.WithDown(1)))
 	}
-	a.Take = fmt.Sprintf("Take etcd if jobs can wait %.0f ms for its election, and three masters if not. A paused holder breaks both.", etcd.FailoverMS)
-	a.Why = sentences(a.Why, r.fromOthers(fmt.Sprintf("On loopback and at its defaults, etcd granted %.0f ms after its leader was killed, "+
-		"and %v attempts got the lock with one member dead.", etcd.FailoverMS, etcd.WithDown(1))))
-	return a, three.MasterDies.Runs > 0
+	return a, r.Table != nil
 }
 
 // available reports whether a client got the lock while masters were down.

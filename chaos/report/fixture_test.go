@@ -74,18 +74,7 @@ var (
 	fixtureGuards = []chaos.Guard{chaos.NoGuard, chaos.GuardWrites, chaos.GuardReadsWrites, "cas"}
 )
 
-// fixtureTable returns a table in which only six masters never have two holders.
-func fixtureTable() *odds.Table {
-	t := &odds.Table{Numbers: odds.Defaults()}
-	for _, row := range []odds.Row{odds.MastersRow(1), odds.SentinelRow(), odds.MastersRow(3), odds.MastersRow(5), odds.MastersRow(6)} {
-		row.RoundTrips, row.MasterDies, row.HolderDies = 1, odds.Wait{Median: 2 * ms, Longest: 3 * ms, Runs: 25}, odds.Wait{Median: 29 * time.Second, Runs: 25}
-		for fault := range odds.Pause + 1 {
-			row.Cells = append(row.Cells, odds.Cell{Fault: fault.String(), TwoHolders: odds.Observed(6-row.Masters, 2000)})
-		}
-		t.Rows = append(t.Rows, row)
-	}
-	return t
-}
+func fixtureTable() *odds.Table { return new(odds.Compute(odds.Defaults())) }
 
 // fixture returns a run of the largest size.
 func fixture() (Results, []Story) { return fixtureOf(33, 20) }

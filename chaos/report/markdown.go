@@ -21,8 +21,8 @@ func (r Results) Markdown(w io.Writer) error {
 	case r.partial():
 		d.section(true, "# Results: what ran", r.busy(), bullets(r.scope()))
 		r.addTables(&d)
-	case r.Table == nil || len(r.Table.Advice()) == 0:
-		d.section(true, "# Results", r.busy(), r.answer(), bullets(adviceLines(r.advice())))
+	case r.Table == nil:
+		d.section(true, "# Results", r.busy(), r.answer(), bullets(adviceLines(r.advice(), false)))
 		r.addTables(&d)
 	default:
 		r.addShortAnswer(&d)
@@ -35,80 +35,24 @@ func (r Results) addShortAnswer(d *document) {
 	t := r.Table
 	d.section(true, "# Which lock should you use?", choiceOf(*t), r.busy())
 	d.section(true, "## No lock is enough alone", r.answer(), pictureAbout, namesAbout)
-	d.section(true, "## The table", markdown(joined(t.Grids())), columnsAbout(t.Grids()), setupsAbout)
-	d.folded("The interval and the count of each chance, from a simulation", markdown(details(t.Grids()[0])), t.Method())
-	d.folded("Advice for other cases: data to protect, a faulty master, Sentinel, other systems", bullets(adviceLines(r.advice()[1:])), etcdAbout)
+	r.addQuestions(d)
 	d.section(true, "## With and without fencing", propertiesAbout)
 	d.paragraphs(fmt.Sprintf("`make results` wrote this page from one run of `make chaos`, on %s. What held in this run is not proven. "+
 		"[The full tables](docs/results/tables.md) have every result, and [choosing.md](docs/guide/choosing.md) has the reasons for the advice.",
 		r.Meta.Started.UTC().Format(time.DateOnly)))
 }
 
-// choiceOf returns the paragraph for a reader who reads nothing else. The table must have advice.
+// choiceOf returns the paragraph for a reader who reads nothing else.
 func choiceOf(t odds.Table) string {
-	const (
-		master = "A *master* is an independent Redis server."
-		guard  = "If a second holder would damage data, the database must also refuse late writes, whichever lock you take."
-		yours  = "That is the answer for the following numbers, and `make odds` gives it for yours."
-	)
-	choice, otherwise, _ := strings.Cut(t.Advice()[0].Take+" ", ". ")
-	return sentences("**"+choice+".**", master, otherwise, guard) + "\n\n" + sentences(yours, t.Settings())
-}
-
-// joined puts the parts of the table side by side, without their details.
-func joined(grids []odds.Grid) [][]string {
-	table := make([][]string, 1+len(grids[0].Rows))
-	for part, g := range grids {
-		for i, row := range append([][]odds.Text{g.Head}, g.Rows...) {
-			for _, text := range row[min(part, 1):] { // each part begins with the names of the rows
-				table[i] = append(table[i], keepTogether.Replace(text.Main))
-			}
-		}
-	}
-	return table
-}
-
-// keepTogether prevents a line break inside a figure.
-var keepTogether = strings.NewReplacer(" %", "\u00a0%", "< ", "<\u00a0")
-
-// details returns a part of the table with the details in place of the figures.
-func details(g odds.Grid) [][]string {
-	table := joined([]odds.Grid{g})
-	for i, row := range g.Rows {
-		for column := 1; column < len(row); column++ {
-			table[1+i][column] = keepTogether.Replace(row[column].Detail)
-		}
-	}
-	return table
-}
-
-// columnsAbout explains the heads of the table.
-func columnsAbout(grids []odds.Grid) string {
-	var lines []string
-	for _, g := range grids {
-		var heads []string
-		for _, head := range g.Head {
-			if head.Detail != "" {
-				heads = append(heads, "*"+head.Main+"*: "+head.Detail+".")
-			}
-		}
-		lines = append(lines, "**"+g.Title+".** "+strings.Join(heads, " "))
-	}
-	return bullets(lines)
-}
-
-func adviceLines(advice []Advice) (lines []string) {
-	for _, a := range advice {
-		lines = append(lines, fmt.Sprintf("**%s.** %s", a.Case, a.Take))
-	}
-	return lines
+	choice, rest, _ := strings.Cut(t.Advice()[0].Take+" ", ". ")
+	return sentences("**"+choice+".**", rest, "A *master* is an independent Redis server.")
 }
 
 const (
 	namesAbout = "A *lock* lets one program, a *client*, work at a time. It ends after its *lease*, so that a dead holder cannot keep it. *Redlock* " +
 		"asks several *masters*, and a majority, the *quorum*, decides. Each holder gets a larger number, its *token*. The protected *resource*, " +
 		"such as a database, can refuse old tokens: that is *fencing*, or a *guard*. The *harness* causes faults in scripted *scenarios* and in a simulation."
-	setupsAbout  = "*Sentinel* replaces a master by a copy, its *replica*, when it has been silent for *down-after*. An *fsync* saves a master's data to disk."
+	setupsAbout  = "*Sentinel* replaces a master by a copy, its *replica*, when it has been silent for *down-after*. With *appendfsync always*, a master saves each write to disk."
 	etcdAbout    = "*etcd* is another system with locks, whose servers elect a leader."
 	pictureAbout = "![Client 1 is paused past its lease. Client 2 gets the lock and writes. Client 1 continues, and overwrites that update.](docs/results/timeline.svg)"
 )

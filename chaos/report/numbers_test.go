@@ -10,6 +10,7 @@ import (
 	"github.com/chromedp/cdproto/emulation"
 	"github.com/chromedp/chromedp"
 
+	"github.com/quorumlock/quorumlock/chaos/odds"
 	"github.com/quorumlock/quorumlock/chaos/play"
 	"github.com/quorumlock/quorumlock/internal/testenv"
 )
@@ -26,10 +27,10 @@ func (p player) shows(selector, text string) {
 func (p player) enter(field, text string) {
 	selector := fmt.Sprintf("#n-form [name=%s]", field)
 	p.value(fmt.Sprintf(`document.querySelector(%q).select(), ''`, selector))
-	p.press(selector, text+"\r")
+	p.press(selector, text)
 }
 
-func TestPageComputesTheTableWhileAFaultIsDragged(t *testing.T) {
+func TestPageAnswersAsTheReaderTypes(t *testing.T) {
 	p := playing(t, 1280, SavePlayground)
 	p.enter("lease", "7s")
 	p.shows("#n-sheet", "Lease 7 s")
@@ -45,13 +46,32 @@ func TestPageComputesTheTableWhileAFaultIsDragged(t *testing.T) {
 	p.shows("#n-status", "previous numbers")
 }
 
+func TestPageGivesTheAdviceOfTheCommandForAPreset(t *testing.T) {
+	p := playing(t, 390, SavePlayground)
+	p.value(`(e => { e.value = 'yes'; e.dispatchEvent(new Event('input', {bubbles: true})); return ''; })(document.querySelector('[name=go-on]'))`)
+	for _, preset := range odds.Presets() {
+		p.value(fmt.Sprintf(`document.querySelector('#n-form button[value=%s]').click(), ''`, preset.Word))
+		n, err := odds.ParseAddress("go-on=yes,preset=" + preset.Word)
+		must(t, err)
+		want := odds.Compute(n)
+		p.shows("#n-sheet", want.Settings())
+		p.shows("#n-sheet", want.Advice()[0].Take)
+		p.shows("[name=lease]", n.Values()["lease"])
+		text := p.value(`document.querySelector('#n-sheet').textContent`)
+		for _, line := range want.Grid().Lines {
+			contains(t, text, strings.Join(line, ""))
+		}
+		p.fits(t)
+	}
+}
+
 func TestPageTakesTheNumbersFromItsAddress(t *testing.T) {
 	r, _ := fixtureOf(2, 0)
 	p := playing(t, 390, func(path string, e *play.Engine) error { return SaveHTML(path, r, nil, e) })
 	p.shows("#n-sheet", r.Table.Settings())
 	p.value(`location.hash = '#numbers=masters=7,pauses-per-year=3'`)
 	p.shows("[name=pauses-per-year]", "3")
-	p.shows(".n-table", "seven masters")
+	p.shows(".n-table", "7 masters")
 	p.shows(".n-plots", "Incidents per year with a guard")
 	p.fits(t)
 
@@ -72,8 +92,8 @@ func TestPageShowsTheRecordedTableWithoutScriptsOrEngine(t *testing.T) {
 		call(t, p.ctx, emulation.SetScriptExecutionDisabled, emulation.SetScriptExecutionDisabledParams{Value: true})
 		p.do(t, chromedp.Reload())
 		text := p.value(`document.querySelector('#numbers').innerText`)
-		contains(t, text, "six masters", "5 of 2000", r.Table.Advice()[0].Take)
-		if strings.Contains(text, "Compute") {
+		contains(t, text, "3 or 5 masters", r.Table.Advice()[0].Take)
+		if strings.Contains(text, "Start from") {
 			t.Errorf("the page shows a form that cannot work:\n%s", text)
 		}
 	}

@@ -1,6 +1,7 @@
 package report
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -10,16 +11,71 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/odds"
 )
 
-// TerminalOdds prints the table with all its details, and then the advice with its reasons. The results must have a table.
+// TerminalOdds prints the advice and its table. The results must have a table.
 func (r Results) TerminalOdds(w io.Writer) error {
 	r = r.escaped(oneLine)
-	lines := slices.Concat(wrap(r.Table.Settings(), lineWidth), []string{"", r.Table.Text()},
-		wrap(sentences(r.Table.Method(), r.measuredPauses()), lineWidth))
-	for _, a := range r.advice() {
-		lines = slices.Concat(lines, []string{"", a.Case}, hanging("  Advice: ", a.Take), hanging("  Why:    ", a.Why))
+	advice := r.Table.Advice()
+	lines := wrap(advice[0].Take, screenWidth)
+	for _, a := range advice[1:] {
+		lines = slices.Concat(lines, []string{"", a.Case}, indented("  ", sentences(a.Take, a.Why), screenWidth))
 	}
-	_, err := fmt.Fprintln(w, strings.Join(lines, "\n"))
+	lines = append(lines, openQuestions(r.Table.Numbers)...)
+	lines = slices.Concat(lines, []string{""}, wrap(sentences(r.Table.Settings(), r.measuredPauses()), screenWidth))
+	if _, err := fmt.Fprintln(w, strings.Join(lines, "\n")); err != nil {
+		return err
+	}
+	return errors.Join(TerminalGrid(w, r.Table.Grid()), TerminalGrid(w, r.Table.Leases()))
+}
+
+// openQuestions returns the answers that the reader can still give.
+func openQuestions(n odds.Numbers) (lines []string) {
+	for _, f := range n.Unanswered() {
+		choices := f.Choices()
+		if choices == nil {
+			choices = []odds.Choice{{Word: "50", About: f.Help}}
+		}
+		for _, c := range choices {
+			lines = append(lines, fmt.Sprintf("  %-16s%s", strings.ToUpper(strings.ReplaceAll(f.Key, "-", "_"))+"="+c.Word, c.About))
+		}
+	}
+	if lines == nil {
+		return nil
+	}
+	return append([]string{"", "Answer with these variables of make, or with flags such as --go-on yes:"}, lines...)
+}
+
+// TerminalGrid prints a grid with its notes, unless it is empty.
+func TerminalGrid(w io.Writer, g odds.Grid) error {
+	if len(g.Lines) == 0 {
+		return nil
+	}
+	text := "\n" + g.String() + when(len(g.Notes) > 0, "\n")
+	for _, note := range g.Notes {
+		text += strings.Join(wrap(note, screenWidth), "\n") + "\n"
+	}
+	_, err := io.WriteString(w, text)
 	return err
+}
+
+// addQuestions adds the three questions and the table, for results that have one.
+func (r Results) addQuestions(d *document) {
+	const questions = 3
+	advice, g := r.advice()[1:], r.Table.Grid()
+	d.section(true, "## Three questions", bullets(adviceLines(advice[:questions], true)))
+	d.section(true, "## "+g.Title, r.Table.Settings()+" For your numbers and answers, start with `make odds PRESET=cron`.", markdown(g.Lines))
+	d.paragraphs(strings.Join(g.Notes, " "), setupsAbout)
+	d.folded("Settings, and other systems", bullets(adviceLines(advice[questions:], false)), etcdAbout)
+}
+
+// asMarkdown keeps the Go code of the advice from being read as emphasis.
+var asMarkdown = strings.NewReplacer("*", `\*`)
+
+func adviceLines(advice []Advice, withReasons bool) (lines []string) {
+	for _, a := range advice {
+		head := a.Case + when(!strings.HasSuffix(a.Case, "?"), ".")
+		lines = append(lines, "**"+head+"** "+asMarkdown.Replace(sentences(a.Take, when(withReasons, a.Why))))
+	}
+	return lines
 }
 
 // measuredPauses returns what the reader can compare with the length of the table's pause, or "".

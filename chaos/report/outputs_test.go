@@ -48,13 +48,13 @@ func TestTerminalSumsUpACompleteRunOnOneScreen(t *testing.T) {
 	if len(lines) > 38 || slices.ContainsFunc(lines, func(line string) bool { return utf8.RuneCountInString(line) > 80 }) {
 		t.Errorf("%d lines, or one of more than 80 columns:\n%s", len(lines), text)
 	}
-	contains(t, sentences(text), r.answer(), r.Table.Settings(), "six masters", r.advice()[0].Take, "1 NOT as expected")
+	contains(t, sentences(text), r.answer(), r.Table.Settings(), "3 or 5 masters", r.advice()[0].Take, "1 NOT as expected")
 }
 
 func TestMarkdownOpensWithTheChoice(t *testing.T) {
 	r, _ := fixture()
 	opening := strings.Split(printed(t, r.Markdown), "\n\n")[1]
-	contains(t, opening, "**Six masters.**", "One Redis will do if")
+	contains(t, opening, "**One Redis if locking may stop", "check the lock's token")
 }
 
 func TestMarkdownHasTheFullTablesIfItCannotNameALock(t *testing.T) {
@@ -198,7 +198,7 @@ func TestMarkdownIsShortAndLeavesTheNamesToTheTables(t *testing.T) {
 	if lines := strings.Count(visible, "\n"); lines > 45 {
 		t.Errorf("%d lines:\n%s", lines, visible)
 	}
-	contains(t, short, "timeline.svg", "| six masters |", "5 of 2000", r.advice()[1].Take, "make properties")
+	contains(t, short, "timeline.svg", "| 3 or 5 masters |", r.advice()[1].Take, "make properties")
 	for _, c := range r.Cells {
 		about, _ := grid{world: c.World}.describe(c.Fault)
 		for name, about := range map[string]string{c.Fault: about, c.Scheme: r.about(c.Scheme)} {

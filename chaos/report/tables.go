@@ -24,9 +24,10 @@ func (r Results) addTables(d *document) {
 	live, sim, several := r.grid(Live), r.grid(Sim), r.severalLines()
 	d.section(!r.partial(), "## The evidence for the advice", markdown(r.adviceTable()), r.noGuardHelps())
 	if t := r.Table; t != nil {
-		d.section(true, "## The table for the numbers of this run", t.Settings(), t.Method(), r.measuredPauses())
-		for _, g := range t.Grids() {
-			d.section(true, "### "+g.Title, markdown(inFull(g)))
+		d.section(true, "## The table for the numbers of this run", t.Settings(), "Formulas give these figures: see [choosing.md](../guide/choosing.md#the-method).",
+			r.measuredPauses())
+		for _, g := range []odds.Grid{t.Details(), t.Leases()} {
+			d.section(len(g.Lines) > 0, "### "+g.Title, markdown(g.Lines))
 		}
 	}
 	d.section(true, "## The locks and the guards", termsAbout, markdown(r.locksTable()), markdown(r.guardsTable()))
@@ -57,21 +58,11 @@ func (r Results) costs() []string {
 }
 
 func (r Results) adviceTable() [][]string {
-	table := [][]string{{"your case", "what this run showed"}}
+	table := [][]string{{"your case", "the reason"}}
 	for _, a := range r.advice() {
-		table = append(table, []string{a.Case, a.Why})
-	}
-	return table
-}
-
-// inFull returns a part of the table with all its details.
-func inFull(g odds.Grid) (table [][]string) {
-	for _, row := range append([][]odds.Text{g.Head}, g.Rows...) {
-		var texts []string
-		for _, text := range row {
-			texts = append(texts, text.String())
+		if a.Why != "" {
+			table = append(table, []string{a.Case, a.Why})
 		}
-		table = append(table, texts)
 	}
 	return table
 }

@@ -23,16 +23,14 @@ func (r Results) Terminal(w io.Writer) error {
 
 // summary returns one screen: the answer, the table, the main advice, and the count of the results.
 func (r Results) summary() []string {
-	const mostAdvice = 2
 	lines := append(wrap(sentences(r.busy(), r.answer()), screenWidth), "")
 	if t := r.Table; t != nil {
-		lines = slices.Concat(lines, wrap(t.Settings(), screenWidth), []string{t.Brief()})
+		lines = slices.Concat(lines, wrap(t.Settings(), screenWidth), []string{t.Grid().String()})
 	}
-	advice := r.advice()
-	for _, a := range advice[:min(len(advice), mostAdvice)] {
-		lines = append(lines, wrap(strings.ToUpper(a.Case)+": "+a.Take, screenWidth)...)
+	if advice := r.advice(); len(advice) > 0 {
+		lines = append(lines, wrap(strings.ToUpper(strings.TrimSuffix(advice[0].Case, "?"))+": "+advice[0].Take, screenWidth)...)
 	}
-	more := when(r.Table != nil, "The report explains the columns, and has their intervals and more advice.")
+	more := when(r.Table != nil, "The report and make odds have the notes of the table, three questions that sharpen the advice, and the settings.")
 	return slices.Concat(lines, []string{""}, wrap(sentences(r.headline(), more), screenWidth))
 }
 

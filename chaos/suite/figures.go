@@ -4,10 +4,8 @@ package suite
 
 import (
 	"context"
-	"fmt"
 	"io"
 	"slices"
-	"time"
 
 	"github.com/quorumlock/quorumlock/chaos"
 	"github.com/quorumlock/quorumlock/chaos/live"
@@ -16,7 +14,6 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/report"
 	"github.com/quorumlock/quorumlock/chaos/schemes"
 	"github.com/quorumlock/quorumlock/chaos/sim"
-	"github.com/quorumlock/quorumlock/chaos/suite/progress"
 )
 
 // addFigures adds what only a run of all scenarios has: the rates of breaks, the table, and the costs of the locks.
@@ -26,9 +23,7 @@ func (sel selection) addFigures(ctx context.Context, w io.Writer, pool *masters.
 	}
 	results.BreakRates = breakRates()
 	if sel.hasTable() {
-		if results.Table, err = ComputeTable(ctx, w, sel.Numbers); err != nil {
-			return err
-		}
+		results.Table = new(odds.Compute(sel.Numbers))
 	}
 	locks, err := sel.schemes()
 	if err != nil {
@@ -40,18 +35,6 @@ func (sel selection) addFigures(ctx context.Context, w io.Writer, pool *masters.
 	}
 	results.Measures, err = measure(ctx, w, runs, sel.parallelRuns(pool))
 	return err
-}
-
-// ComputeTable computes the table of package odds, and shows its progress.
-func ComputeTable(ctx context.Context, w io.Writer, numbers odds.Numbers) (*odds.Table, error) {
-	defer progress.Start(w, func(took time.Duration) string {
-		return fmt.Sprintf("computing the table, %v so far", took.Round(time.Second))
-	})()
-	table, err := odds.Compute(ctx, numbers)
-	if err != nil {
-		return nil, err
-	}
-	return &table, nil
 }
 
 // breakRates fills the field odds of results.json, which only programs read.

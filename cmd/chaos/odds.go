@@ -6,65 +6,81 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"github.com/quorumlock/quorumlock/chaos/live"
 	"github.com/quorumlock/quorumlock/chaos/odds"
 	"github.com/quorumlock/quorumlock/chaos/report"
-	"github.com/quorumlock/quorumlock/chaos/suite"
+	"github.com/quorumlock/quorumlock/chaos/suite/progress"
 )
 
-// numberFlags has the texts of the flags for the table, by their names.
-type numberFlags map[string]*string
+// numberFlags are the flags for the advice and its table.
+type numberFlags struct{ *pflag.FlagSet }
 
 func addNumberFlags(cmd *cobra.Command) numberFlags {
-	flags := numberFlags{}
+	flags := pflag.NewFlagSet("numbers", pflag.ContinueOnError)
+	flags.String(odds.PresetKey, "", "for the advice: typical numbers, which other flags change: "+odds.Describe(odds.Presets()))
 	for _, f := range odds.Fields() {
-		flags[f.Key] = cmd.Flags().String(f.Key, f.Default, "for the table: "+f.Help)
+		help := f.Help
+		if choices := f.Choices(); choices != nil {
+			help += ": " + odds.Describe(choices)
+		}
+		flags.String(f.Key, f.Default, "for the advice: "+help)
 	}
-	return flags
+	cmd.Flags().AddFlagSet(flags)
+	return numberFlags{flags}
 }
 
+// parse reads only the flags that were given, because the defaults of the others would hide a preset.
 func (flags numberFlags) parse() (odds.Numbers, error) {
 	values := map[string]string{}
-	for key, text := range flags {
-		values[key] = *text
-	}
+	flags.VisitAll(func(f *pflag.Flag) {
+		if f.Changed {
+			values[f.Name] = f.Value.String()
+		}
+	})
 	return odds.Parse(values)
 }
 
 func oddsCommand() *cobra.Command {
 	var pauses time.Duration
+	var simulate bool
 	cmd := &cobra.Command{
 		Use:   "odds",
-		Short: "Compare one Redis, Sentinel, and three, five and six masters for your numbers, in seconds",
-		Long: `Print the chance of two holders after each fault, the time without a lock, the costs, and the advice that
-follows from them. The real client plays the runs in a simulation, so the command needs no server.
+		Short: "Say which lock to take, for your answers and numbers",
+		Long: `Print which lock to take, the settings that go with it, and a table of the double runs on one Redis, on Sentinel
+and on several masters. Three questions lead to the advice: --data, --go-on and --cost. The figures come from
+guarantees and formulas, so the command needs no server.
 
-If you say how often faults happen, it also prints the incidents per year, and how they change with the lease.`,
-		Example: `  chaos odds --lease 30s --work 2s --rate 6/min --round-trip 2ms
-  chaos odds --lease 5min --work 1h --rate 1/day --clients 3
+With --simulate, the real client then plays each figure in a simulation. The exit status is 1 if a formula is too low.`,
+		Example: `  chaos odds --preset cron --data no --go-on no
+  chaos odds --lease 30s --work 2s --rate 6/min --names 500 --data yes --go-on yes
+  chaos odds --preset leader --simulate
   chaos odds --restarts-per-year 4 --cuts-per-year 1 --pauses-per-year 0.5`,
 		Args: cobra.NoArgs,
 	}
 	flags := addNumberFlags(cmd)
 	cmd.Flags().DurationVar(&pauses, "pauses", 0, "also measure the pauses of an idle process for this long, and then of one that fills all CPUs")
+	cmd.Flags().BoolVar(&simulate, "simulate", false, "also check each formula against the real client in a simulation, for your numbers")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		ctx, w := cmd.Context(), cmd.OutOrStdout()
 		numbers, err := flags.parse()
 		if err = errors.Join(err, checkPauses(pauses)); err != nil {
 			return err
 		}
-		var results report.Results
-		if results.Table, err = suite.ComputeTable(ctx, w, numbers); err != nil {
-			return err
-		}
+		results := report.Results{Table: new(odds.Compute(numbers))}
 		if pauses > 0 {
 			results.Pauses = live.MeasurePauses(ctx, pauses)
 		}
-		return errors.Join(context.Cause(ctx), results.TerminalOdds(w))
+		if err := errors.Join(context.Cause(ctx), results.TerminalOdds(w)); err != nil || !simulate {
+			return err
+		}
+		return checkFormulas(ctx, w, numbers)
 	}
 	return cmd
 }
@@ -72,6 +88,23 @@ If you say how often faults happen, it also prints the incidents per year, and h
 func checkPauses(d time.Duration) error {
 	if d < 0 {
 		return fmt.Errorf("pauses for %v: want a positive time", d)
+	}
+	return nil
+}
+
+// checkFormulas prints the formulas beside the simulation.
+func checkFormulas(ctx context.Context, w io.Writer, numbers odds.Numbers) error {
+	stop := progress.Start(w, func(took time.Duration) string { return fmt.Sprintf("simulating, %v so far", took.Round(time.Second)) })
+	checks, err := odds.Simulate(ctx, numbers)
+	stop()
+	if err != nil {
+		return err
+	}
+	if err := report.TerminalGrid(w, numbers.Compare(checks)); err != nil {
+		return err
+	}
+	if slices.ContainsFunc(checks, func(c odds.Check) bool { return !c.Agrees }) {
+		return status(unexpected)
 	}
 	return nil
 }

@@ -35,16 +35,43 @@ func TestMakePassesTheNumbersOfItsCommandLineOnly(t *testing.T) {
 		}
 		return string(out)
 	}
-	var variables []string
+	variables := []string{"PRESET=7"}
 	for _, f := range odds.Fields() {
 		variables = append(variables, strings.ToUpper(strings.ReplaceAll(f.Key, "-", "_"))+"=7")
 	}
 	for _, target := range []string{"odds", "chaos"} {
 		given, inherited := dryRun(nil, append(variables, target)...), dryRun(variables, target)
-		for _, f := range odds.Fields() {
+		for _, f := range append(odds.Fields(), odds.Field{Key: odds.PresetKey}) {
 			if flag := "--" + f.Key + " '7'"; !strings.Contains(given, flag) || strings.Contains(inherited, flag) {
 				t.Errorf("make %s, %s:\n%s\n%s", target, flag, given, inherited)
 			}
 		}
+	}
+}
+
+func runOdds(t *testing.T, args string) (string, error) {
+	var out strings.Builder
+	cmd := oddsCommand()
+	cmd.SetArgs(strings.Fields(args))
+	cmd.SetOut(&out)
+	cmd.SilenceUsage, cmd.SilenceErrors = true, true
+	err := cmd.ExecuteContext(t.Context())
+	return strings.Join(strings.Fields(out.String()), " "), err
+}
+
+func TestOddsLetsOnlyGivenFlagsChangeAPreset(t *testing.T) {
+	out, err := runOdds(t, "--preset leader --clients 9 --go-on two")
+	if err != nil || !strings.HasPrefix(out, "Five masters.") || !strings.Contains(out, "Lease 15 s, a leader, 9 clients") {
+		t.Errorf("%v: %s", err, out)
+	}
+}
+
+func TestOddsAdvisesForAbsurdSizesAndRefusesToSimulateThem(t *testing.T) {
+	const absurd = "--clients 200 --rate 450/s --work 1ms --round-trip 0.5ms --lease 1s --outage 1h --pause 1h --restart 1h --down-after 10min"
+	if out, err := runOdds(t, absurd); err != nil || !strings.Contains(out, "Double runs") {
+		t.Errorf("%v: %s", err, out)
+	}
+	if _, err := runOdds(t, absurd+" --simulate"); err == nil || !strings.Contains(err.Error(), "too large to simulate") {
+		t.Errorf("with --simulate: %v", err)
 	}
 }

@@ -59,7 +59,7 @@ func (c Case) Check(ctx context.Context, pool *masters.Pool) (Result, error) {
 		return Result{}, fmt.Errorf("%s, %v: %w", c.Row.Name, c.Fault, err)
 	}
 	n.Restart = cmp.Or(r.Restart, n.Restart) // a busy machine takes longer, and the holder has less time left then
-	cell, err := odds.ComputeCell(ctx, n, c.Row, c.Fault)
+	cell, err := odds.SimulateCell(ctx, n, c.Row, c.Fault)
 	r.Simulated = cell.TwoHolders
 	return r, err
 }

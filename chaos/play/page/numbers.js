@@ -1,73 +1,65 @@
-// The table for the reader's numbers. It has a worker of its own, so a fault can be dragged while the table fills.
+// The advice for the reader's numbers. It has a worker of its own, so it answers while the playground searches.
 
 (() => {
 const $ = (name) => document.getElementById('n-' + name);
 const call = newEngine(), prefix = '#numbers=';
-let version = 0; // of the numbers; it ends the work on older ones
+let version = 0; // of the numbers; only the latest are shown
 
-// complain shows a problem below the fields that have it. The table stays, grayed out.
+// complain shows a problem below the fields that have it. The advice stays, grayed out.
 function complain({Problem, Key}) {
   const field = $('form').elements[Key];
   Object.assign($('error'), {hidden: false, textContent: Problem.length > 400 ? `${Problem.slice(0, 200)} … ${Problem.slice(-200)}` : Problem});
-  $('status').textContent = $('sheet').hasChildNodes() ? 'The table is for the previous numbers.' : '';
+  $('status').textContent = 'The advice is for the previous numbers.';
+  $('sheet').dataset.state = 'stale';
   if (!field) return $('form').lastElementChild.before($('error'));
   field.ariaInvalid = true;
   field.closest('fieldset').after($('error'));
   field.closest('details')?.setAttribute('open', '');
 }
 
-// show replaces the table, and keeps the place to which the reader has scrolled it.
-function show(sheet) {
-  const scroller = () => $('sheet').querySelector('.scroll'), left = scroller()?.scrollLeft ?? 0;
-  $('sheet').innerHTML = sheet;
-  scroller().scrollLeft = left;
-}
-
-// compute fills the table. reading is the engine's call that checks the numbers, and checked gets its reply.
-async function compute(reading, checked) {
+// answer shows the reply of a call that reads the numbers. read gets that reply first.
+async function answer(reading, read) {
   const mine = ++version;
-  $('sheet').dataset.state = 'stale';
-  $('progress').hidden = false;
-  $('progress').removeAttribute('value');
-  $('status').textContent = 'Computing…';
+  const form = await reading.catch((error) => ({Problem: `The advice cannot be computed: ${error.message}.`}));
+  if (mine !== version) return;
   $('copy').textContent = 'Copy the address of these numbers';
-  try {
-    const form = await reading;
-    if (mine !== version) return;
-    $('error').hidden = true;
-    for (const field of $('form').elements) field.ariaInvalid = null;
-    checked(form);
-    if (form.Problem) return complain(form);
-    for (let turn; !turn?.Done;) {
-      turn = await call('advance', form.Address);
-      if (mine !== version) return;
-      show(turn.Sheet);
-      $('sheet').dataset.state = turn.Done ? 'done' : 'filling';
-      $('progress').value = turn.Progress;
-    }
-    $('status').textContent = 'Your browser has computed this table.';
-  } catch (error) {
-    if (mine === version) complain({Problem: `The table cannot be computed: ${error.message}.`});
-  } finally {
-    if (mine === version) $('progress').hidden = true;
-  }
+  $('error').hidden = true;
+  for (const field of $('form').elements) field.ariaInvalid = null;
+  read(form);
+  if (form.Problem) return complain(form);
+  $('status').textContent = '';
+  $('sheet').innerHTML = form.Sheet;
+  $('sheet').dataset.state = 'done';
 }
 
-const readFields = () => call('readFields', JSON.stringify(Object.fromEntries(new FormData($('form')))));
-const remember = (form) => form.Problem || history.replaceState(null, '', prefix + form.Address);
+const fieldsOf = (parent) => [...parent.querySelectorAll('[name]')];
+const valuesOf = (parent) => Object.fromEntries(fieldsOf(parent).map((field) => [field.name, field.value]));
+const readFields = (values = valuesOf($('form'))) => call('readFields', JSON.stringify(values));
+
+function remember(form) {
+  try {
+    if (!form.Problem) history.replaceState(null, '', prefix + form.Address);
+  } catch {} // a browser may limit how often the address changes
+}
+
+function fill({Values}) {
+  for (const field of Values ? fieldsOf($('form')) : []) field.value = Values[field.name] ?? '';
+}
 
 function follow() {
   if (!location.hash.startsWith(prefix)) return;
-  compute(call('readAddress', location.hash.slice(prefix.length)), ({Values}) => {
-    for (const field of Values ? $('form').querySelectorAll('input') : []) field.value = Values[field.name] ?? '';
-  });
+  answer(call('readAddress', location.hash.slice(prefix.length)), fill);
   $('form').closest('section').scrollIntoView();
 }
 
-for (const type of ['change', 'submit']) {
-  $('form').addEventListener(type, (event) => {
-    event.preventDefault();
-    compute(readFields(), remember);
+$('form').addEventListener('input', () => answer(readFields(), remember));
+$('form').addEventListener('submit', (event) => event.preventDefault());
+for (const preset of $('form').querySelectorAll('button[value]')) {
+  preset.addEventListener('click', () => { // a preset keeps the answers to the questions
+    answer(readFields({...valuesOf($('form').querySelector('.n-questions')), preset: preset.value}), (form) => {
+      fill(form);
+      remember(form);
+    });
   });
 }
 $('copy').addEventListener('click', async () => {
@@ -77,6 +69,13 @@ $('copy').addEventListener('click', async () => {
   await copyAddress($('copy'));
 });
 addEventListener('hashchange', follow);
+
+// The engine starts when the form comes into view, so the first key does not wait for it.
+new IntersectionObserver((entries, observer) => {
+  if (!entries.some((entry) => entry.isIntersecting)) return;
+  observer.disconnect();
+  readFields().catch(() => {}); // the next call reports the error
+}).observe($('form'));
 
 $('form').hidden = false;
 follow();

@@ -7,7 +7,6 @@ import (
 	"encoding/json"
 	"runtime/debug"
 	"syscall/js"
-	"time"
 
 	"github.com/quorumlock/quorumlock/chaos/play"
 )
@@ -22,8 +21,6 @@ func main() {
 		err := json.Unmarshal([]byte(args[0].String()), &values)
 		return play.ReadFields(values), err
 	})
-	var calculator play.Calculator
-	offer("advance", func(args []js.Value) (any, error) { return calculator.Advance(args[0].String(), 250*time.Millisecond) })
 	js.Global().Call("started")
 	select {}
 }

@@ -1,0 +1,156 @@
+package odds
+
+import (
+	"math"
+	"time"
+
+	"github.com/quorumlock/quorumlock/chaos/sim"
+)
+
+// failover returns the mean time from the silence of a master to its replacement.
+func (n Numbers) failover() time.Duration { return n.DownAfter + (sim.MinElection+sim.MaxElection)/2 }
+
+// withSentinel has the formulas for a master that a replica may replace. No guarantee covers that.
+func (m model) withSentinel(r Row, f Fault) Risk {
+	down := f.downtime(m.Numbers)
+	if down <= m.DownAfter {
+		x := m.onOneMaster(f)
+		return Risk{Formula, x, x}
+	}
+	var x float64
+	elections := []time.Duration{sim.MinElection, (sim.MinElection + sim.MaxElection) / 2, sim.MaxElection}
+	for _, election := range elections {
+		switch failover := (m.DownAfter + election).Seconds(); {
+		case down.Seconds() < failover && (r.maxLag == 0 || down < r.maxLag+time.Second):
+			x += m.backTooLate(down.Seconds(), failover)
+		case f == Cut:
+			x += m.newSplit(r, failover).doubleRuns()
+		default:
+			x += m.afterLoss(m.behind(), failover)
+		}
+	}
+	x /= float64(len(elections))
+	if f == Cut && m.Shape == Random {
+		return Risk{Formula, x, -math.Expm1(-x)}
+	}
+	return Risk{Formula, x, min(1, x)}
+}
+
+// behind returns the age of the oldest write that a replica lacks.
+func (m model) behind() float64 { return m.Lag.Seconds() + m.trip }
+
+// backTooLate is for a master that returns during the election. It serves the jobs that have piled up, and its successor knows none of them.
+func (m model) backTooLate(down, failover float64) float64 {
+	x := m.exposure(func(at moment) gap { // counted from the failover
+		g := gap{0, min(m.work-at.age, m.beat), m.backoff(0)}
+		if at.age > failover+m.behind() {
+			g.from = max(0, m.lease-at.phase-failover)
+		}
+		return g
+	})
+	if !m.waits() {
+		return x
+	}
+	jobs, lasts := chanceWithin(m.grants, down), m.work/(failover-down)
+	if m.Shape == Random {
+		jobs, lasts = jobs*max(jobs, m.Duplicates), lasts*(1+m.Rate*down)
+	}
+	if down > m.valid-m.beat { // the holder may have lost its lease, and a waiter takes over
+		x = max(x, m.afterLoss(math.Inf(1), 0))
+	}
+	return min(1, x+jobs*min(1, lasts))
+}
+
+// A split is a cut in which the old master keeps half of the clients, and the others get a new master. Its times count from the cut.
+type split struct {
+	model
+	failover float64
+	healed   float64
+	refuses  float64 // from here on, the old master neither grants nor extends
+}
+
+func (m model) newSplit(r Row, failover float64) split {
+	healed := max(m.Outage.Seconds(), failover)
+	s := split{m, failover, healed, healed}
+	if r.maxLag > 0 {
+		s.refuses = min(s.healed, (r.maxLag + time.Second).Seconds()) // a master counts its replicas once a second
+	}
+	return s
+}
+
+func (s split) doubleRuns() float64 {
+	// A key of the moment of the cut blocks a side that its release cannot reach.
+	blocked := max(s.failover, s.lease-min(s.work, s.beat)/2)
+	x := s.holderAtCut() + (1-s.busy())*s.laterJobs(s.failover) + s.busy()*s.laterJobs(blocked)
+	if s.Shape == Random && s.waits() && s.failover < blocked && blocked < s.refuses { // then both sides begin with a backlog
+		_, share := s.cutOff()
+		x += s.busy() * min(share*s.Rate*blocked, 1+(s.refuses-blocked)/s.turn().Seconds()) * chanceWithin(share*s.Rate, blocked)
+	}
+	return x
+}
+
+// lastWork returns until when a holder on the old side can work, if its lease began at that time.
+func (s split) lastWork(start float64) float64 {
+	last := start + s.beat*math.Floor((s.refuses-start)/s.beat) // extension
+	return min(last+s.valid, max(last+s.beat, s.healed+s.masterTimeout().Seconds()))
+}
+
+// holderAtCut returns the double runs of the job that has the lock when the cut begins.
+func (s split) holderAtCut() float64 {
+	clients, share := s.cutOff()
+	wake := s.backoff(s.failover)
+	onOldSide := s.against(s.Clients - clients).exposure(func(at moment) gap {
+		return gap{max(s.failover, s.expiry(at, s.behind())), min(s.work-at.age, s.lastWork(-at.phase)), wake}
+	})
+	onNewSide := s.overJob(func(at moment) float64 {
+		expires := s.lease - at.phase
+		if s.failover < s.valid-at.phase { // the holder goes on with the new master, and its key on the old one expires
+			return s.against(clients).rival(at, gap{expires, min(s.work-at.age, s.refuses), wake})
+		}
+		takenOver := s.Shape != Random && s.waits() && expires < s.refuses // by a waiter on each side
+		if takenOver && min(expires+s.work, s.lastWork(expires)) > s.failover {
+			return 1
+		}
+		return 0
+	})
+	return share*onOldSide + (1-share)*onNewSide
+}
+
+// laterJobs returns the double runs among the jobs that begin during the cut, if the new master grants from start on.
+func (s split) laterJobs(start float64) float64 {
+	end := min(s.refuses+min(s.work, s.valid), s.healed+min(s.work, s.beat)/2) // of the work on the old side
+	if end <= start {
+		return 0
+	}
+	reaching := s.refuses - max(0, start-s.work) // the time in which the old master grants jobs that last until start
+	together := max(0, s.refuses-start)          // the time in which a job that both sides get runs twice
+	if s.waits() {
+		together = reaching
+	}
+	if s.Shape != Random {
+		return s.grants * together
+	}
+	_, share := s.cutOff()
+	oldRate, newRate := share*s.Rate, (1-share)*s.Rate
+	newJobs := newRate / (1 + newRate*s.work) * (end - start)
+	if s.waits() {
+		newJobs = min(newRate*end, 1+(end-start)/s.turn().Seconds())
+	}
+	apart := 2 * share * (1 - share) * float64(s.Clients) / s.rivals // the chance that two clients are on different sides
+	return newJobs*min(1, oldRate*min(reaching, 2*s.work)) + s.grants*s.Duplicates*apart*together
+}
+
+// The range of min-replicas-max-lag that the advice takes. The longest is the default. A replica reports once a second.
+const shortestMaxLag, longestMaxLag = 2 * time.Second, 10 * time.Second
+
+// lastHolder returns how long after min-replicas-max-lag a holder may still work with a master that is cut off.
+func (n Numbers) lastHolder() time.Duration {
+	return (min(n.hold(), n.Lease) + 3*time.Second - 1).Truncate(time.Second)
+}
+
+// curedSentinel returns Sentinel with min-replicas-to-write. If it can, its master stops so early that the holder leaves before the failover.
+func (n Numbers) curedSentinel() Row {
+	r := SentinelRow()
+	r.maxLag = min(max((n.DownAfter-n.lastHolder()).Truncate(time.Second), shortestMaxLag), longestMaxLag)
+	return r
+}

@@ -1,0 +1,154 @@
+package odds
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"runtime"
+	"sync"
+	"sync/atomic"
+
+	"github.com/quorumlock/quorumlock/chaos/sim"
+)
+
+// A Check sets a formula against the real client in the simulation.
+type Check struct {
+	Row   Row
+	Fault Fault
+	Risk  Risk
+
+	TwoHolders Chance // of one name
+	DoubleRuns Chance // the mean, of one name; its events are the runs that had any
+	Agrees     bool   // the runs have not shown that the formula is too low, or that a guarantee fails
+}
+
+// A size bounds the runs of a stratum by events of the simulation rather than by time, so that every machine plays the same runs.
+type size struct{ runs, events int }
+
+var usualSize = size{runs: 2000, events: 120_000}
+
+const (
+	leastRuns   = 3
+	setupEvents = 20   // about what a new world costs
+	rareMiss    = 1e-4 // a check fails by chance with at most this probability
+)
+
+// The limits of a simulation. They bound its time and its memory.
+const (
+	maxClients      = 200
+	maxLeasesPerJob = 3000
+	maxJobsPerRun   = 20_000
+	maxEventsPerRun = 1_000_000
+)
+
+// Simulate checks each figure of the table, using all cores. If the numbers are too large for that, the error is a [*FieldError].
+func Simulate(ctx context.Context, n Numbers) ([]Check, error) {
+	var checks []Check
+	for f := range faultCount {
+		for _, r := range n.rows() {
+			checks = append(checks, Check{Row: r, Fault: f})
+		}
+		if f == Cut {
+			cured := n.curedSentinel()
+			cured.Name += ", min-replicas"
+			checks = append(checks, Check{Row: cured, Fault: f})
+		}
+	}
+	for _, c := range checks {
+		if err := n.checkSize(c.Row, c.Fault); err != nil {
+			return nil, err
+		}
+	}
+	ctx, stop := context.WithCancelCause(ctx)
+	defer stop(nil)
+	var next atomic.Int64
+	var workers sync.WaitGroup
+	for range runtime.GOMAXPROCS(0) {
+		workers.Go(func() {
+			for i := int(next.Add(1) - 1); i < len(checks); i = int(next.Add(1) - 1) {
+				var err error
+				if checks[i], err = SimulateCell(ctx, n, checks[i].Row, checks[i].Fault); err != nil {
+					stop(err)
+				}
+			}
+		})
+	}
+	workers.Wait()
+	return checks, context.Cause(ctx)
+}
+
+// SimulateCell checks one figure.
+func SimulateCell(ctx context.Context, n Numbers, r Row, f Fault) (Check, error) {
+	return n.simulate(ctx, r, f, usualSize)
+}
+
+// checkSize returns an error if the runs of a figure would be too large.
+func (n Numbers) checkSize(r Row, f Fault) error {
+	const tooLarge = "too large to simulate, although the formulas can answer: "
+	switch span := n.aftermath(r, f); {
+	case n.Clients > maxClients:
+		return refuse("clients", tooLarge+"give at most %d", maxClients)
+	case n.Shape != Leader && n.Work > maxLeasesPerJob*n.Lease:
+		return refuse("work", tooLarge+"%s lasts more than %d leases of %s", Duration(n.Work), maxLeasesPerJob, Duration(n.Lease))
+	case n.Shape != Leader && n.Rate*(n.hold()+span).Seconds() > maxJobsPerRun:
+		return refuse("rate", tooLarge+"when %s, one run has %s jobs, and the limit is %d. Give a shorter fault, or fewer jobs",
+			wordings[f].event, Count(n.Rate*(n.hold()+span).Seconds()), maxJobsPerRun)
+	}
+	return nil
+}
+
+func (n Numbers) simulate(ctx context.Context, r Row, f Fault, size size) (Check, error) {
+	if err := n.checkSize(r, f); err != nil {
+		return Check{}, err
+	}
+	var runner sim.Runner
+	defer runner.Close()
+	var broken, doubled []tally
+	damaged := false
+	for _, s := range n.strata(r, f) {
+		t, doubleRuns := tally{weight: s.weight}, 0
+		for events := 0; t.runs < leastRuns || t.runs < size.runs && events < size.events; t.runs++ {
+			if ctx.Err() != nil {
+				return Check{}, context.Cause(ctx)
+			}
+			o := runner.RunLoad(s.draw(rand.New(rand.NewPCG(n.Seed, mix(t.runs)))))
+			if o.Events >= maxEventsPerRun {
+				return Check{}, refuse("numbers", "too large to simulate, although the formulas can answer: when %s, one run has more than %d events. "+
+					"Give a shorter fault, or fewer clients", wordings[f].event, maxEventsPerRun)
+			}
+			events, doubleRuns, damaged = events+o.Events+setupEvents, doubleRuns+o.DoubleRuns, damaged || o.LostUpdate
+			t.events += min(o.DoubleRuns, 1)
+		}
+		broken = append(broken, t)
+		t.weight *= float64(max(doubleRuns, 1)) / float64(max(t.events, 1))
+		doubled = append(doubled, t)
+	}
+	c := Check{Row: r, Fault: f, Risk: n.Risk(r, f), TwoHolders: sumOf(usualMiss, broken...), DoubleRuns: sumOf(usualMiss, doubled...)}
+	c.TwoHolders.Estimate = Estimate{min(c.TwoHolders.Value, 1), min(c.TwoHolders.Low, 1), min(c.TwoHolders.High, 1)}
+	c.Agrees = c.Risk.Allows(sumOf(rareMiss, doubled...).Estimate) && !(damaged && n.damage(r, f).Basis == Guarantee)
+	return c, nil
+}
+
+// mix spreads the numbers of the runs over all bits, because generators with close seeds begin alike.
+func mix(run int) uint64 { return uint64(run+1) * 0x9e3779b97f4a7c15 }
+
+// Compare returns checks as a grid.
+func (n Numbers) Compare(checks []Check) Grid {
+	g := Grid{
+		Title: "Double runs per 100 faults, by the formulas and in the simulation",
+		Lines: [][]string{{"fault", "lock", "formula", "simulation", "runs", "verdict"}},
+		Notes: []string{fmt.Sprintf("The real client plays each run. The runs sample only the moments of risk, and are weighted by how rare these are. "+
+			"With no or few events, the simulation shows the end of its 95 %% interval, which is no proof of safety. A formula is too low if the "+
+			"runs show more than %d times its figure.", Tolerance)},
+	}
+	times := 100 * float64(n.Names)
+	for _, c := range checks {
+		verdict := "ok"
+		if !c.Agrees {
+			verdict = "TOO LOW"
+		}
+		g.Lines = append(g.Lines, []string{c.Fault.String(), c.Row.Name, c.Risk.text(times), c.DoubleRuns.text(times),
+			fmt.Sprintf("%d of %d", c.DoubleRuns.Events, c.DoubleRuns.Runs), verdict})
+	}
+	return g
+}

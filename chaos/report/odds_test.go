@@ -1,0 +1,48 @@
+package report
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+	"unicode/utf8"
+
+	"github.com/quorumlock/quorumlock/chaos/odds"
+)
+
+func TestTerminalOddsShowsTheMeasuredPauses(t *testing.T) {
+	r := Results{Table: fixtureTable(), Pauses: []Pauses{{Watched: time.Minute, Longest: 3 * time.Millisecond}, {Longest: 250 * time.Millisecond}}}
+	contains(t, sentences(printed(t, r.TerminalOdds)), "Lease 30 s", "three masters", "3 ms in an idle process and 250 ms in a busy one")
+}
+
+func TestTerminalOddsFitsTheScreenAndAsksOnlyOpenQuestions(t *testing.T) {
+	for _, preset := range odds.Presets() {
+		n, err := odds.ParseAddress("data=yes,masters=6,restarts-per-year=2,preset=" + preset.Word)
+		must(t, err)
+		text := printed(t, Results{Table: new(odds.Compute(n))}.TerminalOdds)
+		contains(t, text, "GO_ON=no", "COST=", "6 masters", "by lease")
+		for line := range strings.SplitSeq(text, "\n") {
+			if utf8.RuneCountInString(line) > screenWidth || strings.Contains(line, "DATA=") {
+				t.Errorf("%s: %s", preset.Word, line)
+			}
+		}
+	}
+}
+
+func TestLoadKeepsACountedTableAndAdvisesForItsNumbers(t *testing.T) {
+	const stored = `{"meta": {}, "cells": [], "table": {
+		"numbers": "lease=10s,work=2s,rate=6/min,clients=4,round-trip=2ms,lag=2ms,masters=5,pause=1min,clock-step=1min,restart=100ms,outage=1min,down-after=30s,fsync=1s,seed=8",
+		"rows": [{"name": "one Redis", "masters": 1, "servers": 1, "round_trips": 1, "master_dies": {"median_ns": 5, "longest_ns": 6, "runs": 25},
+			"cells": [{"fault": "restart", "two_holders": {"value": 0.03, "low": 0.028, "high": 0.031, "events": 818, "runs": 1904}}]}]}}`
+	path := filepath.Join(t.TempDir(), "results.json")
+	must(t, os.WriteFile(path, []byte(stored), 0o600))
+	r, err := Load(path)
+	must(t, err)
+	if c := r.Table.Rows[0].Cells[0].TwoHolders; c.Events != 818 || c.Basis != "" {
+		t.Errorf("%+v", c)
+	}
+	for _, text := range []string{printed(t, r.TerminalOdds), printed(t, r.Tables)} {
+		contains(t, text, "Lease 10 s", "never")
+	}
+}
