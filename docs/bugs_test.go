@@ -25,10 +25,10 @@ func TestCommandsOfTheBugsPageShowABug(t *testing.T) {
 		`make search SCHEME=(\S+) FAULT=(\S+)`: func(scheme, fault string) bool {
 			return sim.Expected(scheme, fault, chaos.NoGuard) == chaos.Breaks
 		},
-		`go test -v \./(chaos/mutants) -run /\^(\S+)\$`: func(_, name string) bool {
+		`go test -v \./(chaos/mutants) -run Hunt/\^(\S+)\$`: func(_, name string) bool {
 			return slices.ContainsFunc(mutants.All(), func(m mutants.Mutant) bool { return m.Name == name })
 		},
-		`go test \./(redlock/simtest) -run /(\S+)`: func(folder, plan string) bool {
+		`go test \./(redlock/simtest) -run Plans/(\S+)`: func(folder, plan string) bool {
 			_, err := fs.Stat(checkout, path.Join(folder, "testdata", plan+".yaml"))
 			return err == nil
 		},
