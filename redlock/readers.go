@@ -163,7 +163,7 @@ func (a *acquisition) competeThenQueue(ticket string, follows bool) (*Lock, erro
 }
 
 // An entry is one line in the masters' lists of readers. Each request rewrites such a list, so overlapping readers of a client share one
-// entry. Each of them is a [member], and sends its own requests with the value of the entry. docs/design/proofs/several-holders.md has the proof.
+// entry. Each of them is a [member], and sends its own requests with the value of the entry. docs/design/proofs/readers.md has the proof.
 type entry struct {
 	key   entryKey
 	value string

@@ -32,7 +32,7 @@ var crashNoPersistence = chaos.Scenario{
 
 var twoCrashes = chaos.Scenario{
 	Name:       "two-crashes",
-	Source:     `docs/design/guarantees.md, "With faulty masters"`,
+	Source:     `docs/design/proofs/exclusion.md, "With faulty masters"`,
 	About:      "like crash-no-persistence, but two masters that both clients reach restart empty",
 	TTL:        lease * 10,
 	MinServers: 4,

@@ -6,7 +6,7 @@ import "github.com/quorumlock/quorumlock/chaos"
 
 var fourthHolder = chaos.Scenario{
 	Name:   "fourth-holder",
-	Source: `docs/design/proofs/several-holders.md, "Why a majority is not enough"`,
+	Source: `docs/design/proofs/slots.md, "Why a majority is not enough"`,
 	About:  "five clients ask at once for a lock for 3 holders; nothing fails, but each client is nearer to other masters",
 	TTL:    10 * lease, // no client waits for its end
 	Expect: map[string]chaos.Expectation{
@@ -41,7 +41,7 @@ var fourthHolder = chaos.Scenario{
 
 var lateWriter = chaos.Scenario{
 	Name:      "late-writer",
-	Source:    `docs/design/proofs/several-holders.md, "The proof for readers"`,
+	Source:    `docs/design/proofs/readers.md, "The proof for readers"`,
 	About:     "a writer is paused right before its write; its lease ends; two readers share the lock; the writer continues and writes",
 	TTL:       lease,
 	EndsLease: true,

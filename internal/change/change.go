@@ -1,7 +1,7 @@
 // Package change plans the way from one list of masters to another, for clients that go on taking locks.
 //
 // Clients of two neighboring steps run side by side, so all their quorums must share a master. Clients of steps that are further apart share
-// none, so a wait must separate them. docs/operate/changing-masters.md has the proof.
+// none, so a wait must separate them. docs/design/proofs/changes.md has the proof.
 package change
 
 import (

@@ -14,7 +14,7 @@ const (
 	// moment is the time of a few round trips. Calls that begin within it have no order.
 	moment = 25 * time.Millisecond
 
-	// The times that docs/design/how-it-works.md and docs/design/proofs/several-holders.md promise.
+	// The times that docs/design/how-it-works.md promises.
 	turn        = 25 * time.Millisecond
 	reservation = 100*time.Millisecond + moment
 	gateLife    = 2 * time.Second

@@ -16,7 +16,7 @@ const (
 )
 
 // A Renewal is the [Choice] for the extension or the repair of a reader. It counts as usual, and finds the masters that are closed: they
-// admit no new reader with its token. docs/design/proofs/several-holders.md has the proof.
+// admit no new reader with its token. docs/design/proofs/readers.md has the proof.
 type Renewal struct {
 	NoChoice
 	Closed []int // without masters that have counted so far ahead that no skip opens them
