@@ -1,5 +1,5 @@
 // Package bench compares the speed of quorumlock with that of redsync, rueidislock and etcd, on servers that it starts itself.
-// docs/results/speed.md explains what it measures and how.
+// docs/design/measuring.md explains what it measures and how.
 package bench
 
 import (
