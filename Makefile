@@ -144,7 +144,7 @@ play: chaos-program ## break a lock by hand in your browser: write OUT/play.html
 
 results: ## write RESULTS.md, docs/results/tables.md, docs/results/claims.md and docs/results/timeline.svg from the last complete run of make chaos, and docs/results/comparison.md from that of make chaos PEERS=all
 	@go run ./cmd/chaos report $(out)/results.json > RESULTS.md.new && mv RESULTS.md.new RESULTS.md
-	@.ci/properties RESULTS.md README.md
+	@.ci/properties RESULTS.md
 	@go run ./cmd/chaos report $(out)/results.json --tables > docs/results/tables.md.new && mv docs/results/tables.md.new docs/results/tables.md
 	@go run ./cmd/chaos report $(out)/results.json --claims > docs/results/claims.md.new && mv docs/results/claims.md.new docs/results/claims.md
 	@go run ./cmd/chaos report $(out)/results.json --picture > docs/results/timeline.svg.new && mv docs/results/timeline.svg.new docs/results/timeline.svg
