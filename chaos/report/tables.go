@@ -24,7 +24,7 @@ func (r Results) addTables(d *document) {
 	live, sim, several := r.grid(Live), r.grid(Sim), r.severalLines()
 	d.section(!r.partial(), "## The evidence for the advice", markdown(r.adviceTable()), r.noGuardHelps())
 	if t := r.Table; t != nil {
-		d.section(true, "## The table for the numbers of this run", t.Settings(), "Formulas give these figures: see [choosing.md](../guide/choosing.md#the-method).",
+		d.section(true, "## The table for the numbers of this run", t.Settings(), "Formulas give these figures: see [measuring.md](../design/measuring.md#the-odds).",
 			r.measuredPauses())
 		for _, g := range []odds.Grid{t.Details(), t.Leases()} {
 			d.section(len(g.Lines) > 0, "### "+g.Title, markdown(g.Lines))
