@@ -1,4 +1,4 @@
-// Package external runs locks that are programs of their own, in any language. "Your own lock" in docs/harness/running.md has the protocol.
+// Package external runs locks that are programs of their own, in any language. docs/harness/your-lock.md has the protocol.
 package external
 
 import (
