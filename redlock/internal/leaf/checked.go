@@ -2,11 +2,7 @@
 
 package leaf
 
-import (
-	"runtime"
-	"strings"
-	"sync"
-)
+import "sync"
 
 // holders has the goroutines that hold a Mutex.
 var holders sync.Map
@@ -14,7 +10,7 @@ var holders sync.Map
 // A Mutex is the only one that its goroutine holds.
 type Mutex struct {
 	mu     sync.Mutex
-	holder string
+	holder uintptr
 }
 
 // Lock panics if this goroutine holds a Mutex.
@@ -38,10 +34,4 @@ func AssertUnlocked() {
 	if _, holds := holders.Load(goroutine()); holds {
 		panic("leaf: a goroutine holds a mutex where it must not")
 	}
-}
-
-// goroutine returns the number of this goroutine. A stack begins with "goroutine 7 [running]".
-func goroutine() string {
-	var stack [32]byte
-	return strings.Fields(string(stack[:runtime.Stack(stack[:], false)]))[1]
 }

@@ -17,3 +17,19 @@ func TestMutexPanicsUnderAnotherOne(t *testing.T) {
 		AssertUnlocked()
 	}
 }
+
+func TestMutexAllowsAnotherGoroutineToHoldOne(t *testing.T) {
+	var ours, theirs Mutex
+	ours.Lock()
+	defer ours.Unlock()
+	panicked := make(chan any)
+	go func() {
+		defer func() { panicked <- recover() }()
+		AssertUnlocked()
+		theirs.Lock()
+		defer theirs.Unlock()
+	}()
+	if p := <-panicked; p != nil {
+		t.Error(p)
+	}
+}

@@ -1,0 +1,16 @@
+//go:build checkmutex && !amd64
+
+package leaf
+
+import (
+	"runtime"
+	"strconv"
+	"strings"
+)
+
+// goroutine returns the number of this goroutine. A stack begins with "goroutine 7 [running]".
+func goroutine() uintptr {
+	var stack [32]byte
+	n, _ := strconv.ParseUint(strings.Fields(string(stack[:runtime.Stack(stack[:], false)]))[1], 10, 64)
+	return uintptr(n)
+}
