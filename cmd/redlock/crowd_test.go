@@ -24,10 +24,10 @@ import (
 
 const asReader, asWriter = "--shared", "--shared=false"
 
-func TestRunKeepsToItsSlotsUnderFaults(t *testing.T) { runCrowd(t, 7, 3, "--ttl=4s", "--slots=3") }
+func TestRunKeepsToItsSlotsUnderFaults(t *testing.T) { runCrowd(t, 7, 3, "--slots=3") }
 
 func TestRunKeepsWritersAloneUnderFaults(t *testing.T) {
-	runCrowd(t, 7, 1, "--ttl=4s", asReader, asReader, asWriter)
+	runCrowd(t, 7, 1, asReader, asReader, asWriter)
 }
 
 // runHolder locks the file of its slot, so that the kernel notices a second holder. It appends its token, and ends with its input.
@@ -60,20 +60,19 @@ const (
 // A crowd is a number of processes that want one lock.
 type crowd struct {
 	ctx    context.Context // ends after the last process, or if the test fails
-	ttl    string          // the flag
 	env    []string
 	dir    string        // has a file for each slot
 	queued chan struct{} // closed when all processes wait
 
-	mu                     sync.Mutex
-	inside, most, repeated int
+	mu           sync.Mutex
+	inside, most int
 }
 
 // runCrowd starts n processes, which use the flags in turn. It kills two in seven, and stops two of five masters at a time.
-func runCrowd(t *testing.T, n, slots int, ttl string, flags ...string) {
+func runCrowd(t *testing.T, n, slots int, flags ...string) {
 	c := startMasters(t, 5)
 	ctx, cancel := context.WithCancel(bounded(t))
-	all := &crowd{ctx: ctx, ttl: ttl, env: c.env(), dir: t.TempDir(), queued: make(chan struct{})}
+	all := &crowd{ctx: ctx, env: c.env(), dir: t.TempDir(), queued: make(chan struct{})}
 	var blockers []*redlock.Lock
 	for slot := range slots {
 		must(t, os.WriteFile(filepath.Join(all.dir, strconv.Itoa(slot)), nil, 0o600))
@@ -102,54 +101,49 @@ func runCrowd(t *testing.T, n, slots int, ttl string, flags ...string) {
 	for slot := range slots {
 		checkTokens(t, filepath.Join(all.dir, strconv.Itoa(slot)))
 	}
-	t.Logf("%v in %v; at most %d at once; %d stops of two masters; %d runs repeated after a loss",
-		fates, time.Since(began).Round(time.Millisecond), all.most, stops, all.repeated)
+	t.Logf("%v in %v; at most %d at once; %d stops of two masters",
+		fates, time.Since(began).Round(time.Millisecond), all.most, stops)
 }
 
-// run starts the process again if it loses its lock, as it may on a busy machine.
+// run starts a process, and gives it its fate.
 func (all *crowd) run(t *testing.T, flag string, f fate) {
-	for ; ; must(t, all.ctx.Err()) {
-		var input io.WriteCloser
-		p := startWith(t, func(cmd *exec.Cmd) {
-			var err error
-			input, err = cmd.StdinPipe()
-			must(t, err)
-		}, slices.Clip(all.env), "run", "--key=k", all.ttl, "--wait=5m", flag, testBinary(t), "child:holder", all.dir, flag)
-		select {
-		case <-all.queued:
-		case <-all.ctx.Done():
-			return
-		}
-		if f != killedWaiter {
-			if line, ok := p.next(); ok && line != "started" {
-				t.Error(line)
-			} else if ok {
-				all.count(1, 0)
-				time.Sleep(200 * time.Millisecond) // the work
-				all.count(-1, 0)
-			}
-		}
-		if f != finished {
-			p.cmd.Process.Kill()
-			p.wait()
-			return
-		}
-		input.Close()
-		r := p.wait()
-		if r.status != exitLockLost {
-			r.want(t, 0)
-			return
-		}
-		t.Log(r)
-		all.count(0, 1)
+	ttl := "--ttl=30s"
+	if f != finished {
+		ttl = "--ttl=4s" // the others wait for its end
 	}
+	var input io.WriteCloser
+	p := startWith(t, func(cmd *exec.Cmd) {
+		var err error
+		input, err = cmd.StdinPipe()
+		must(t, err)
+	}, slices.Clip(all.env), "run", "--key=k", ttl, "--wait=5m", flag, testBinary(t), "child:holder", all.dir, flag)
+	select {
+	case <-all.queued:
+	case <-all.ctx.Done():
+		return
+	}
+	if f != killedWaiter {
+		if line, ok := p.next(); ok && line != "started" {
+			t.Error(line)
+		} else if ok {
+			all.count(1)
+			time.Sleep(200 * time.Millisecond) // the work
+			all.count(-1)
+		}
+	}
+	if f != finished {
+		p.cmd.Process.Kill()
+		p.wait()
+		return
+	}
+	input.Close()
+	p.wait().want(t, 0)
 }
 
-func (all *crowd) count(entered, repeated int) {
+func (all *crowd) count(entered int) {
 	all.mu.Lock()
 	defer all.mu.Unlock()
 	all.inside += entered
-	all.repeated += repeated
 	all.most = max(all.most, all.inside)
 }
 

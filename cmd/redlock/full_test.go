@@ -5,9 +5,9 @@ package main
 import "testing"
 
 func TestFullRunKeepsToItsSlotsUnderFaults(t *testing.T) {
-	runCrowd(t, 50, 3, "--ttl=10s", "--slots=3")
+	runCrowd(t, 50, 3, "--slots=3")
 }
 
 func TestFullRunKeepsWritersAloneUnderFaults(t *testing.T) {
-	runCrowd(t, 50, 1, "--ttl=10s", asReader, asReader, asReader, asWriter)
+	runCrowd(t, 50, 1, asReader, asReader, asReader, asWriter)
 }

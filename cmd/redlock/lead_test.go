@@ -34,23 +34,16 @@ func (w writer) wantWrite(written, stale bool) {
 	w.leader.wantLine(fmt.Sprint(written, stale))
 }
 
-// wantUnlessLost is want for a lease so short that a busy machine may lose it while the command ends. The message then has the status.
-func (r result) wantUnlessLost(t *testing.T, status int, texts ...string) {
-	t.Helper()
-	if r.status == exitLockLost {
-		status, texts = exitLockLost, append(texts, fmt.Sprintf("with status %d;", status))
-	}
-	r.want(t, status, texts...)
-}
-
 func TestLeadReplacesALeaderThatIsStopped(t *testing.T) {
 	t.Parallel()
 	c := startMasters(t, 5)
-	args := []string{"lead", "--key", "k", "--ttl", "3s", "--", testBinary(t), "child:writer", c.masters[0].Addr()}
-	a := start(t, c.env(), args...)
+	lead := func(ttl string) *process {
+		return start(t, c.env(), "lead", "--key", "k", ttl, "--", testBinary(t), "child:writer", c.masters[0].Addr())
+	}
+	a := lead("--ttl=8s")
 	first := nextWriter(a)
 	first.wantWrite(true, false)
-	b := start(t, c.env(), args...)
+	b := lead("--ttl=1m")
 
 	a.signal(syscall.SIGSTOP)
 	must(t, syscall.Kill(first.keeper, syscall.SIGSTOP))
@@ -64,13 +57,13 @@ func TestLeadReplacesALeaderThatIsStopped(t *testing.T) {
 	eventually(t, "the first leader's command has ended", func() bool { return syscall.Kill(first.pid, 0) == syscall.ESRCH })
 	second.wantWrite(true, false)
 	b.signal(syscall.SIGTERM)
-	b.wait().wantUnlessLost(t, 143)
+	b.wait().want(t, 143)
 	third := nextWriter(a)
 	if first.term >= second.term || second.term >= third.term {
 		t.Errorf("the terms are %d, %d and %d", first.term, second.term, third.term)
 	}
 	a.signal(syscall.SIGTERM)
-	a.wait().wantUnlessLost(t, 143, "was lost before the command ended", "redlock waits until it leads again")
+	a.wait().want(t, 143, "was lost before the command ended", "redlock waits until it leads again")
 }
 
 func TestLeadStartsTheCommandAgainWhenTheMastersAreBack(t *testing.T) {
@@ -107,22 +100,20 @@ func TestLeadEndsOnASignalDuringALoss(t *testing.T) {
 	p.wait().want(t, exitLockLost, `lock "k" was lost before the command ended`)
 
 	c.do("DEL k")
-	p = start(t, c.env(), "lead", "--key", "k", "--ttl", "4s", "--", testBinary(t), "child:stubborn")
+	p = start(t, c.env(), "lead", "--key", "k", "--ttl=9s", "--grace=4s", "--", testBinary(t), "child:stubborn")
 	p.wantLine("started")
 	c.do("SET k other")
 	p.wantLine("received terminated") // redlock has found the loss
 	p.signal(syscall.SIGINT)
-	if got := p.wait(); got.status != exitLockLost && got.status != 130 { // 130 if the command had ended before
-		t.Error(got)
-	}
+	p.wait().want(t, exitLockLost)
 }
 
 func TestLeadOutlastsWrongRightsAndFollowsARenewedPassword(t *testing.T) {
 	t.Parallel()
-	c := startMasters(t, 1)
+	c := startServers(t, 1)
 	c.do("ACL SETUSER leader on >old ~* &* +@all")
 	password := fileWith(t, "old")
-	p := start(t, envWith(c.urls("leader")...), "lead", "--key=k", "--ttl=2s", "--password-file", password, testBinary(t), "child:polite")
+	p := start(t, envWith(c.urls("leader")...), "lead", "--key=k", "--ttl=8s", "--password-file", password, testBinary(t), "child:polite")
 	for _, fault := range []string{"-@scripting", "resetpass >new"} {
 		p.wantLine("started")
 		c.do("ACL SETUSER leader " + fault)
@@ -137,5 +128,5 @@ func TestLeadOutlastsWrongRightsAndFollowsARenewedPassword(t *testing.T) {
 	}
 	p.wantLine("started")
 	p.signal(syscall.SIGINT)
-	p.wait().wantUnlessLost(t, 3, "rights", "password")
+	p.wait().want(t, 3, "rights", "password")
 }
