@@ -168,7 +168,7 @@ func TestTryAcquireSoonReleasesTheMastersThatARivalNeeds(t *testing.T) {
 
 // Each client gets two of the four masters that answer. If it waited for the fifth, it would block the other one.
 func TestAcquireDoesNotBlockAnotherClientWhileAMasterIsStopped(t *testing.T) {
-	c := startServers(t, 5)
+	c := startMasters(t, 5)
 	one, other := newClient(t, c.warm(c.clients())), newClient(t, c.warm(c.clients()))
 	c.pause(4)
 	for i := range 20 {

@@ -13,7 +13,7 @@ import (
 	"github.com/alicebob/miniredis/v2/server"
 	"github.com/redis/go-redis/v9"
 
-	"github.com/quorumlock/quorumlock/internal/testenv"
+	"github.com/quorumlock/quorumlock/chaos/live/masters/masterstest"
 	"github.com/quorumlock/quorumlock/internal/testnet"
 	"github.com/quorumlock/quorumlock/redlock"
 )
@@ -76,7 +76,7 @@ func TestCheckReportsTheStateOfEachMaster(t *testing.T) {
 }
 
 func TestCheckRefusesTheSameServerTwice(t *testing.T) {
-	c := startServers(t, 4)
+	c := startMasters(t, 4)
 	proxies, _ := c.proxied()
 	health, err := check(t, newClient(t, clientsOf(t, append(c.addrs(), proxies[1].Addr())...)))
 	mustFind(t, err, redlock.ErrUnfit, redlock.FindingSameServer)
@@ -165,7 +165,7 @@ func TestConnectAcceptsMastersThatWillRejoin(t *testing.T) {
 }
 
 func TestCheckAcceptsTheLossOfAMinority(t *testing.T) {
-	c := startServers(t, 5)
+	c := startMasters(t, 5)
 	client := c.client()
 	for down := range 6 {
 		if down > 0 {
@@ -190,7 +190,7 @@ func TestCheckAcceptsTheLossOfAMinority(t *testing.T) {
 
 func TestCheckGivesUpOnSilentMasters(t *testing.T) {
 	t.Parallel()
-	c, timeout := startServers(t, 5), redlock.WithMasterTimeout(time.Second)
+	c, timeout := startMasters(t, 5), redlock.WithMasterTimeout(time.Second)
 	clients := []*redlock.Client{newClient(t, c.warm(c.clients()), timeout), c.client(timeout)} // with connections, and without
 	c.pause(0, 1, 2)
 	for _, client := range clients {
@@ -242,8 +242,8 @@ func TestCheckWarnsOfSettingsThatLoseLocks(t *testing.T) {
 }
 
 func TestCheckWarnsOfWrongClocks(t *testing.T) {
-	testenv.Compiler(t)
-	c := startServers(t, 5)
+	masterstest.NeedClock(t, masterstest.ProcessOrEmbedded(t))
+	c := startMasters(t, 5)
 	for i, step := range []time.Duration{time.Hour, -time.Hour} {
 		_, err := c.masters[i].StepClock(bounded(t), step)
 		must(t, err)

@@ -14,6 +14,7 @@ import (
 	"github.com/redis/go-redis/v9"
 	"github.com/redis/go-redis/v9/auth"
 
+	"github.com/quorumlock/quorumlock/internal/testenv"
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
@@ -53,7 +54,7 @@ func forEachKindOfClient(t *testing.T, test func(t *testing.T, c *cluster, open 
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			c := startServers(t, 2)
+			c := startMasters(t, 2)
 			test(t, c, func(o redis.Options) redis.UniversalClient {
 				client := build(o)
 				t.Cleanup(func() { transport.Unwrap(client).Close() })
@@ -109,6 +110,7 @@ func TestAcquireCountsTheServerOfTheConnectionThatVoted(t *testing.T) {
 }
 
 func TestClientLeavesADemotedMaster(t *testing.T) {
+	testenv.RedisServer(t)
 	forEachKindOfClient(t, func(t *testing.T, c *cluster, open func(redis.Options) redis.UniversalClient) {
 		subscribed := func(i int) bool { return len(c.direct[i].PubSubChannels(bounded(t), "quorumlock:*").Val()) > 0 }
 		o, move := movingAddress(c)
@@ -154,6 +156,7 @@ func (c droppedConn) Write(p []byte) (int, error) {
 }
 
 func TestClientDoesNotTryOneDeadConnectionAfterTheOther(t *testing.T) {
+	testenv.RedisServer(t)
 	forEachKindOfClient(t, func(t *testing.T, c *cluster, open func(redis.Options) redis.UniversalClient) {
 		const idle = 8
 		var drops, lost atomic.Int32

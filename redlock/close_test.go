@@ -15,7 +15,7 @@ import (
 )
 
 func TestCloseReturnsWhileMastersAreStopped(t *testing.T) {
-	c := startServers(t, 5)
+	c := startMasters(t, 5)
 	client := newClient(t, c.warm(c.clients()), redlock.WithMasterTimeout(500*time.Millisecond))
 	c.set("lock", "rival")
 	waiting := acquiring(bounded(t), client.Acquire, "lock")

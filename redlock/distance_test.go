@@ -75,7 +75,7 @@ func loadAt(t *testing.T, distance time.Duration, addrs []string, try func(*redl
 }
 
 func TestDoOverlapsBatchesToDistantMastersOnFewConnections(t *testing.T) {
-	c := startServers(t, 3)
+	c := startMasters(t, 3)
 	first := overlapBatches(t, c.addrs(), func(client *redlock.Client, name string) {
 		if err := client.Do(t.Context(), name, func(ctx context.Context, l *redlock.Lock) error { return l.Extend(ctx) }); err != nil {
 			t.Error(err)
@@ -90,7 +90,7 @@ func TestDoOverlapsBatchesToDistantMastersOnFewConnections(t *testing.T) {
 }
 
 func TestTryAcquireCountsOneVoteForAServerWhileBatchesOverlap(t *testing.T) {
-	addr := startServers(t, 1).addrs()[0]
+	addr := startMasters(t, 1).addrs()[0]
 	overlapBatches(t, []string{addr, addr}, func(client *redlock.Client, name string) {
 		if _, err := client.TryAcquire(t.Context(), name); err == nil {
 			t.Error("one server is a quorum of two")

@@ -201,7 +201,7 @@ func TestTryAcquireReturnsTheErrorsOfTheNetworkAndTheServer(t *testing.T) {
 
 // The client's timeout and that of the connection end at about the same time. The error must not depend on which comes first.
 func TestReleaseReportsAConnectionTimeoutAsAMissingReply(t *testing.T) {
-	c := startServers(t, 1)
+	c := startMasters(t, 1)
 	clients := c.warm(c.clients())
 	c.pause(0)
 	defer c.resume(0)

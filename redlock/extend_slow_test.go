@@ -123,7 +123,7 @@ func TestLostSlowRoundDelaysNeitherTheRetryNorOtherLocks(t *testing.T) {
 
 // The pause is longer than the master timeout and the read timeout that follows from it.
 func TestSlowRoundOutlastsTheTimeoutsOfTheConnection(t *testing.T) {
-	c := startServers(t, 1)
+	c := startMasters(t, 1)
 	const timeout = 20 * time.Millisecond
 	var failures atomic.Int32
 	client := c.connect(redlock.WithMasterTimeout(timeout), redlock.WithTrace(&redlock.Trace{ExtendFailed: func(string, error) { failures.Add(1) }}))

@@ -105,7 +105,7 @@ func TestHooksMayPrefixTheKeysOfChecksRevocationsAndStrictMode(t *testing.T) {
 }
 
 func TestSubscribeNamesALockWithoutThePrefixOfAHook(t *testing.T) {
-	c := startServers(t, 1)
+	c := startMasters(t, 1)
 	client := open(t, redis.Options{Addr: c.addrs()[0]})
 	client.AddHook(&prefixHook{seen: map[redis.Cmder]string{}})
 	master := transport.NewRedis(client, 1)

@@ -14,7 +14,7 @@ import (
 
 // Of the masters A, A and B, B is lost: then no quorum is left, however often A grants.
 func TestAcquireCountsOneVoteForAServerThatIsGivenTwice(t *testing.T) {
-	c := startServers(t, 2)
+	c := startMasters(t, 2)
 	proxies, _ := c.proxied()
 	client := newClient(t, clientsOf(t, c.masters[0].Addr(), proxies[0].Addr(), c.masters[1].Addr()))
 	l := take(t, client, "lock")
@@ -27,7 +27,7 @@ func TestAcquireCountsOneVoteForAServerThatIsGivenTwice(t *testing.T) {
 
 // Of the masters A, B and C, the address of B begins to lead to A, and C is lost.
 func TestAcquireCountsOneVoteForAServerBehindTwoAddresses(t *testing.T) {
-	c := startServers(t, 3)
+	c := startMasters(t, 3)
 	proxies, clients := c.proxied()
 	client := newClient(t, clients)
 	l := take(t, client, "lock")

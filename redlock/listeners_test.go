@@ -9,6 +9,7 @@ import (
 
 	"github.com/quorumlock/quorumlock/chaos/live/masters"
 	"github.com/quorumlock/quorumlock/clock"
+	"github.com/quorumlock/quorumlock/internal/testenv"
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
@@ -16,7 +17,7 @@ import (
 func TestListenerChangesNoHandover(t *testing.T) {
 	for _, pattern := range []string{"*", "quorumlock:*", "*:free", ""} {
 		t.Run(pattern, func(t *testing.T) {
-			c, ctx := startServers(t, 1), bounded(t)
+			c, ctx := startMasters(t, 1), bounded(t)
 			listener := c.direct[0].Subscribe(ctx, "quorumlock:live")
 			defer listener.Close()
 			if pattern == "" {
@@ -54,6 +55,7 @@ func TestDocumentedRightsLeaveNothingInTheACLLog(t *testing.T) {
 
 // However short the lease, and so the time between two looks, the writes depend on the time alone.
 func TestLookOfAListedWaiterWritesNothing(t *testing.T) {
+	testenv.RedisServer(t)
 	const waiters = 1200
 	for name, holders := range map[string]struct {
 		option redlock.Option

@@ -20,7 +20,7 @@ const followed = 12 * time.Second
 // withName runs a test in virtual time, with a started client whose only master has a host name. That leads to the first of two servers,
 // until the test calls point. With -1, look-ups fail.
 func withName(t *testing.T, wrap bool, test func(t testing.TB, client *redlock.Client, point func(server int32))) {
-	c := startServers(t, 2)
+	c := startMasters(t, 2)
 	synctest.Test(t, func(t *testing.T) {
 		var target atomic.Int32
 		o, err := redlock.ParseURL("redis://master.test")

@@ -69,7 +69,7 @@ func TestReleaseOfVersion01WakesAWaiter(t *testing.T) {
 }
 
 func TestFirstTokenIsAboveTheCountersOfStrictMode(t *testing.T) {
-	c := startServers(t, 1)
+	c := startServers(t, 1) // the Lua of an embedded master has no bit operations
 	const floor = 1 << 52
 	c.set(transport.MarkerKey, fmt.Sprint("abc ", floor))
 	client := c.client()

@@ -49,7 +49,7 @@ func (c listedClient) mustReport(t *testing.T, text string) {
 }
 
 func TestSecondHolderReportsTheListOfTheFirst(t *testing.T) {
-	c := startServers(t, 7)
+	c := startMasters(t, 7)
 	for name, test := range map[string]struct {
 		first      string
 		quorum     int
@@ -77,7 +77,7 @@ func TestSecondHolderReportsTheListOfTheFirst(t *testing.T) {
 }
 
 func TestCheckTellsListsThatFitFromOthers(t *testing.T) {
-	c := startServers(t, 6)
+	c := startMasters(t, 6)
 	searches := c.direct[0].Eval(bounded(t), "return redis.acl_check_cmd and 1 or 0", nil).Val() == int64(1)
 	for _, test := range []struct {
 		holder, other             string
@@ -109,7 +109,7 @@ func TestCheckTellsListsThatFitFromOthers(t *testing.T) {
 }
 
 func TestHolderReportsAKeyWithoutStampOnlyIfItIsExtended(t *testing.T) {
-	c := startServers(t, 3)
+	c := startMasters(t, 3)
 	value := strings.Repeat("ab", 20) // as version 0.1 writes it
 	c.run("SET left-over "+value+" PX 600", 0)
 	c.run("SET lock "+value+" PX 600000", 0)
@@ -130,7 +130,7 @@ func TestHolderReportsAKeyWithoutStampOnlyIfItIsExtended(t *testing.T) {
 
 // During a change of the masters, the operator's settings may be a step ahead of the holder's, or even two.
 func TestStatusAndRevokeCountAHolderByItsOwnQuorum(t *testing.T) {
-	c := startServers(t, 5)
+	c := startMasters(t, 5)
 	for _, tc := range []struct {
 		letters          string
 		quorum, operator int

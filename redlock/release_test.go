@@ -107,7 +107,7 @@ func TestReleaseMayBeCalledAgainAfterAFailure(t *testing.T) {
 
 // The masters are stopped for so long that the first release is lost on them: that of a lock, or of a failed attempt.
 func TestReleaseReachesMastersThatWereStopped(t *testing.T) {
-	c := startServers(t, 5)
+	c := startMasters(t, 5)
 	clients := c.warm(c.clients())
 	for what, stopped := range map[string][]int{"lock": {3, 4}, "attempt": {0, 1, 2}} {
 		t.Run(what, func(t *testing.T) {

@@ -39,6 +39,7 @@ func serverWithout(t *testing.T, command string) (socket string) {
 }
 
 func TestCheckPassesOnlyIfLocksWorkWithARenamedCommand(t *testing.T) {
+	testenv.RedisServer(t)
 	const needed = "EVAL EVALSHA SELECT TIME GET SET DEL PEXPIRE"
 	for command := range strings.FieldsSeq(needed + " MGET PTTL PUBLISH SUBSCRIBE PING INFO CONFIG SCAN HELLO CLIENT SCRIPT") {
 		t.Run(command, func(t *testing.T) {

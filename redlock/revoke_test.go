@@ -24,7 +24,7 @@ func TestStatusAndRevokeWorkOverEachKindOfClient(t *testing.T) {
 }
 
 func TestRevokedHolderBlamesNoOtherClient(t *testing.T) {
-	client := newClient(t, startServers(t, 1).clients())
+	client := newClient(t, startMasters(t, 1).clients())
 	for name, kind := range map[string]redlock.Option{"writer": redlock.WithExclusive(), "reader": redlock.WithShared()} {
 		l := take(t, client, name, kind)
 		status, err := client.Status(bounded(t), name)

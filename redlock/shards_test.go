@@ -28,7 +28,7 @@ func (c *cluster) twoShards(first func() string) []redis.UniversalClient {
 
 // No timeout ends before the test does. So a lock that waited behind those of the silent shard would not be granted.
 func TestSilentShardStopsNoLockOnAnother(t *testing.T) {
-	c := startServers(t, 2)
+	c := startMasters(t, 2)
 	client := newClient(t, c.twoShards(c.masters[0].Addr))
 	cycle(t, client, onFirstShard)
 	cycle(t, client, onSecondShard)
@@ -50,7 +50,7 @@ func TestSilentShardStopsNoLockOnAnother(t *testing.T) {
 }
 
 func TestLockFollowsTheFailoverOfASilentShard(t *testing.T) {
-	c := startServers(t, 2)
+	c := startMasters(t, 2)
 	var first atomic.Int32
 	client := newClient(t, c.twoShards(func() string { return c.masters[first.Load()].Addr() }), redlock.WithMasterTimeout(100*time.Millisecond))
 	take(t, client, onFirstShard+"before")
@@ -63,7 +63,7 @@ func TestLockFollowsTheFailoverOfASilentShard(t *testing.T) {
 // One of the two shards has the key of the check.
 func TestNewClientStartsWhileAShardIsDown(t *testing.T) {
 	for down, name := range []string{onSecondShard, onFirstShard} {
-		c := startServers(t, 2)
+		c := startMasters(t, 2)
 		c.kill(down)
 		client := newClient(t, c.twoShards(c.masters[0].Addr))
 		must(t, client.Start(bounded(t)))

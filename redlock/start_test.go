@@ -11,6 +11,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/quorumlock/clock"
+	"github.com/quorumlock/quorumlock/internal/testenv"
 	"github.com/quorumlock/quorumlock/internal/testnet"
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/transport"
@@ -94,7 +95,7 @@ func TestStartAndFirstLockNeedFewRoundTripsOfTheQuorum(t *testing.T) {
 }
 
 func TestStartRefusesASecondAddressThatAnswersSoonAfterTheQuorum(t *testing.T) {
-	c := startServers(t, 2)
+	c := startMasters(t, 2)
 	urls := append(c.urls(""), "redis://"+testnet.Serve(t, testnet.RelayTo(c.addrs()[0])))
 	atDistances(t, urls, []time.Duration{0, 0, 20 * time.Millisecond}, func(t testing.TB, client *redlock.Client) {
 		mustFind(t, client.Start(t.Context()), redlock.ErrUnfit, redlock.FindingSameServer)
@@ -113,7 +114,7 @@ func TestStartDoesNotWaitForASilentMasterBecauseAnotherIsUnfit(t *testing.T) {
 }
 
 func TestStartRefusesASlowAddressThatIsGivenTwice(t *testing.T) {
-	urls := startServers(t, 2).urls("")
+	urls := startMasters(t, 2).urls("")
 	atDistances(t, append(urls, urls[0]), []time.Duration{0, 0, time.Second / 2}, func(t testing.TB, client *redlock.Client) {
 		mustFind(t, client.Start(t.Context()), redlock.ErrUnfit, redlock.FindingSameServer)
 	})
@@ -134,6 +135,7 @@ func connectWithout(t *testing.T, c *cluster, addr string, opts ...redlock.Optio
 }
 
 func TestConnectGivesNoVoteToALateMasterThatIsUnfit(t *testing.T) {
+	testenv.RedisServer(t)
 	for _, code := range []redlock.FindingCode{
 		redlock.FindingReplica, redlock.FindingMissingRights, redlock.FindingSameServer, redlock.FindingOldVersion, redlock.FindingCopiedMarker,
 	} {
@@ -172,7 +174,7 @@ func TestConnectGivesNoVoteToALateMasterThatIsUnfit(t *testing.T) {
 }
 
 func TestConnectGivesAVoteToALateMasterThatIsFit(t *testing.T) {
-	c := startServers(t, 3)
+	c := startMasters(t, 3)
 	client := connectWithout(t, c, c.addrs()[2])
 	eventually(t, "the master votes", func() bool { return second(client.TryAcquire(bounded(t), "lock")) == nil })
 }

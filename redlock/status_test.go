@@ -24,7 +24,7 @@ func onlyHolder(t *testing.T, client *redlock.Client, name string) redlock.Holde
 
 // Each master loses the key in turn, and a rival's attempt raises its counter before the holder repairs it.
 func TestStatusKeepsTheTokenAndTheAgeOfARepairedHolder(t *testing.T) {
-	c := startServers(t, 3)
+	c := startMasters(t, 3)
 	client := c.client()
 	l := take(t, client, "job")
 	c.awaitHeld("job")
@@ -45,7 +45,7 @@ func TestStatusKeepsTheTokenAndTheAgeOfARepairedHolder(t *testing.T) {
 
 // Earlier releases do not note the token.
 func TestStatusEstimatesTheAgeOfAHolderWithAnUnknownToken(t *testing.T) {
-	c := startServers(t, 3)
+	c := startMasters(t, 3)
 	client := c.client()
 	take(t, client, "job")
 	c.awaitHeld("job")
@@ -60,7 +60,7 @@ func TestStatusEstimatesTheAgeOfAHolderWithAnUnknownToken(t *testing.T) {
 
 // No timeout ends before the test does. So a look that asked the silent shard would not return.
 func TestStatusAsksOnlyTheShardOfTheLock(t *testing.T) {
-	c := startServers(t, 2)
+	c := startMasters(t, 2)
 	client := newClient(t, c.twoShards(c.masters[0].Addr))
 	cycle(t, client, onFirstShard)
 	l := take(t, client, onSecondShard)
@@ -92,7 +92,7 @@ func (h lookStaller) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.P
 }
 
 func TestAcquireDoesNotWaitForStatus(t *testing.T) {
-	clients := startServers(t, 1).clients()
+	clients := startMasters(t, 1).clients()
 	stalled := make(chan struct{})
 	hook := lookStaller{sync.OnceFunc(func() { close(stalled) }), make(chan struct{})}
 	clients[0].AddHook(hook)

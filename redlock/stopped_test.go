@@ -24,7 +24,7 @@ func eachKindOfClient(c *cluster, opts ...redlock.Option) map[string]*redlock.Cl
 
 // Neither the master timeout nor those of go-redis end before the test does. So a call that waited for the stopped master would not return.
 func TestNoCallWaitsForAStoppedMaster(t *testing.T) {
-	c := startServers(t, 5)
+	c := startMasters(t, 5)
 	clients := eachKindOfClient(c)
 	for _, stopped := range []int{0, 4} {
 		c.pause(stopped)
@@ -88,7 +88,7 @@ func TestNoCallWaitsForASlowMinority(t *testing.T) {
 
 // The timeouts of go-redis do not end before the test does.
 func TestEveryCallGivesUpOnAStoppedQuorumAfterTheMasterTimeout(t *testing.T) {
-	c := startServers(t, 5)
+	c := startMasters(t, 5)
 	clients := eachKindOfClient(c, redlock.WithMasterTimeout(500*time.Millisecond))
 	locks := map[string]*redlock.Lock{}
 	for kind, client := range clients {

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quorumlock/quorumlock/internal/testenv"
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
@@ -22,14 +23,14 @@ func (c *cluster) initialize(first bool, meanwhile ...func()) error {
 		}})
 }
 
-func startMarkedServers(t *testing.T) *cluster {
-	c := startServers(t, 3)
+func startMarkedMasters(t *testing.T) *cluster {
+	c := startMasters(t, 3)
 	must(t, c.initialize(true))
 	return c
 }
 
 func TestStrictModeGivesNoVoteToAFlushedMaster(t *testing.T) {
-	c := startMarkedServers(t)
+	c := startMarkedMasters(t)
 	client := c.connect(redlock.WithStrict())
 	l := take(t, client, "held")
 	c.awaitHeld("held")
@@ -56,7 +57,7 @@ func TestStrictModeGivesNoVoteToAFlushedMaster(t *testing.T) {
 }
 
 func TestStrictModeGivesNoVoteToACopiedMarker(t *testing.T) {
-	c := startMarkedServers(t)
+	c := startMarkedMasters(t)
 	c.set(redlock.MarkerKey, c.get(redlock.MarkerKey)[0], 1)
 	mustFind(t, second(connect(t, c.urls(""), redlock.WithStrict())), redlock.ErrUnfit, redlock.FindingCopiedMarker)
 	c.run("FLUSHALL", 2)
@@ -91,7 +92,8 @@ func TestTokensIncreaseBeforeDuringAndAfterStrictMode(t *testing.T) {
 }
 
 func TestInitializeMarksOnlyAfterAnUndisturbedWait(t *testing.T) {
-	c := startMarkedServers(t)
+	testenv.RedisServer(t)
+	c := startMarkedMasters(t)
 	before := c.get(redlock.MarkerKey)
 	must(t, c.initialize(true, func() { t.Error("Initialize waits for marked masters") }))
 	c.run("FLUSHALL", 0)

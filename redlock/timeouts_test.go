@@ -56,7 +56,7 @@ func TestCheckWaitsTwoMasterTimeoutsForAnAnswer(t *testing.T) {
 }
 
 func TestCheckWaitsForAConnectionAsLongAsTheUserAllows(t *testing.T) {
-	url := startServers(t, 1).urls("")[0]
+	url := startMasters(t, 1).urls("")[0]
 	for _, test := range []struct {
 		parameters   string
 		lookUp, trip time.Duration
@@ -81,7 +81,7 @@ func TestCheckWaitsForAConnectionAsLongAsTheUserAllows(t *testing.T) {
 }
 
 func TestConnectDialsForAsLongAsTheMasterTimeout(t *testing.T) {
-	url := startServers(t, 1).urls("")[0]
+	url := startMasters(t, 1).urls("")[0]
 	for parameters, want := range map[string]time.Duration{"": long / 2, "?dial_timeout=1m": time.Minute} {
 		client, err := connect(t, []string{url + parameters}, withDefaults()...)
 		must(t, err)

@@ -12,6 +12,7 @@ import (
 	"github.com/alicebob/miniredis/v2/server"
 	"github.com/redis/go-redis/v9"
 
+	"github.com/quorumlock/quorumlock/internal/testenv"
 	"github.com/quorumlock/quorumlock/internal/testnet"
 	"github.com/quorumlock/quorumlock/redlock"
 )
@@ -140,6 +141,7 @@ func TestCheckTakesARestartForOneServer(t *testing.T) {
 }
 
 func TestRunningClientReportsAMasterEachTimeItBecomesUnfit(t *testing.T) {
+	testenv.RedisServer(t)
 	for name, test := range map[string]struct {
 		code         redlock.FindingCode
 		fault, cure  string

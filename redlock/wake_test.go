@@ -13,6 +13,7 @@ import (
 
 	"github.com/quorumlock/quorumlock/chaos/live/masters"
 	"github.com/quorumlock/quorumlock/chaos/live/masters/embedded"
+	"github.com/quorumlock/quorumlock/chaos/live/masters/masterstest"
 	"github.com/quorumlock/quorumlock/internal/testenv"
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/transport"
@@ -63,7 +64,9 @@ func TestReleaseWakesAnotherClient(t *testing.T) {
 
 func TestReleaseWakesTheClientThatHasWaitedLongest(t *testing.T) {
 	for _, kind := range []masters.Kind{masters.Process, embedded.Kind} {
-		t.Run(kind.String(), func(t *testing.T) { wakesInOrder(t, kind) })
+		if kind == embedded.Kind || masterstest.HasServer(t) {
+			t.Run(kind.String(), func(t *testing.T) { wakesInOrder(t, kind) })
+		}
 	}
 }
 
@@ -141,7 +144,7 @@ func TestReleaseAlwaysWakesTheWaiter(t *testing.T) {
 }
 
 func TestReleaseWakesAWaiterAfterARestartOfAllMasters(t *testing.T) {
-	c := startServers(t, 5)
+	c := startMasters(t, 5)
 	holder, waiter := c.client(), c.client(neverPolls)
 	take(t, holder, "lock") // which the masters will lose
 	next := acquiring(bounded(t), waiter.Acquire, "lock")
@@ -230,7 +233,7 @@ func TestCloseEndsSubscriptions(t *testing.T) {
 }
 
 func TestReleaseWakesAWaiterWhileAMinorityIsStopped(t *testing.T) {
-	c := startServers(t, 5)
+	c := startMasters(t, 5)
 	for _, when := range []string{"before the waiter subscribes", "after it has subscribed"} {
 		t.Run(when, func(t *testing.T) {
 			c := c.in(t)

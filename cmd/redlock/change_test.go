@@ -27,7 +27,7 @@ func planOf(t *testing.T, from, to []string, flags ...string) *changeReport {
 }
 
 func TestDoctorPrintsTheStepsToOtherMasters(t *testing.T) {
-	c := startMasters(t, 4)
+	c := startServers(t, 4)
 	urls := c.urls("")
 	alias, dead := "redis://"+testnet.Serve(t, testnet.RelayTo(c.masters[0].Addr())), "redis://"+testnet.UnusedAddr(t)
 	const hour = 3600
@@ -98,7 +98,7 @@ func TestCommandsReportAHolderWithOtherMasters(t *testing.T) {
 }
 
 func TestRunGoesOnWithoutAReplica(t *testing.T) {
-	c := startMasters(t, 3)
+	c := startServers(t, 3)
 	c.do("REPLICAOF "+strings.Replace(c.masters[0].Addr(), ":", " ", 1), 2)
 	for _, command := range []string{"run", "lead"} {
 		execute(c.env(), command, "--key", "k", longTTL, "echo", "started").want(t, 0, "started")
@@ -140,7 +140,7 @@ func TestWaitCoversTheLocksOnTheMasters(t *testing.T) {
 }
 
 func TestDoctorFindsALockInAnotherDatabase(t *testing.T) {
-	c := startMasters(t, 1)
+	c := startServers(t, 1)
 	other := c.urls("")[0] + "/1"
 	const text = `the lock "k" in database 1`
 	execute(envWith(other), "run", "--key", "k", longTTL, "true").want(t, 0)

@@ -106,8 +106,14 @@ type cluster struct {
 	masters []*masters.Master
 }
 
-// startMasters returns n redis-servers with the recommended settings, or skips the test.
+// startMasters returns n redis-servers with the recommended settings or, where there are none, embedded masters.
 func startMasters(t *testing.T, n int) *cluster {
+	t.Helper()
+	return &cluster{t, masterstest.Take(t, masterstest.ProcessOrEmbedded(t), n, masters.AOFAlways)}
+}
+
+// startServers is for a test that needs users, settings or replicas. It returns n redis-servers, or skips the test.
+func startServers(t *testing.T, n int) *cluster {
 	t.Helper()
 	return &cluster{t, masterstest.Take(t, masters.Process, n, masters.AOFAlways)}
 }

@@ -74,7 +74,7 @@ func TestCommandsUseAndShowReaders(t *testing.T) {
 }
 
 func TestDoctorNamesTheRightsForSlotsAndReaders(t *testing.T) {
-	c := startMasters(t, 1)
+	c := startServers(t, 1)
 	c.do("ACL SETUSER locks on >secret ~k ~{k}:fence ~{k}:wait ~quorumlock:check:fence &* +@all")
 	env := envWith(c.urls("locks:secret")...)
 	execute(env, "doctor", "--key=k").want(t, exitWarning)

@@ -35,7 +35,7 @@ func (list lockList) want(t *testing.T, names ...string) {
 }
 
 func TestListShowsLocksAndNoOtherData(t *testing.T) {
-	c := startMasters(t, 3)
+	c := startServers(t, 3)
 	c.do("MSET {text}:fence 1 {list}:fence 1 {old}:fence 1 {garden}:fence wood {lasting}:fence 1 lasting " + hash)
 	c.do("SET text private EX 600")
 	c.do("LPUSH list private")
@@ -74,7 +74,7 @@ func TestListShowsLocksAndNoOtherData(t *testing.T) {
 }
 
 func TestListAndStatusFindKeysThatHaveOutlivedTheirCounters(t *testing.T) {
-	c := startMasters(t, 1)
+	c := startServers(t, 1)
 	for _, key := range []string{"report", "{export}:slot:2"} {
 		must(t, c.masters[0].Client().Set(bounded(t), key, hash+" web", 0).Err())
 	}
@@ -89,7 +89,7 @@ func TestListAndStatusFindKeysThatHaveOutlivedTheirCounters(t *testing.T) {
 }
 
 func TestListIsBounded(t *testing.T) {
-	c := startMasters(t, 1)
+	c := startServers(t, 1)
 	const fill = `for i = 1, 2500 do redis.call('SET', i, ARGV[1], 'EX', 600) redis.call('SET', '{' .. i .. '}:fence', 1) end return 1`
 	must(t, c.masters[0].Client().Eval(bounded(t), fill, nil, hash).Err())
 	execute(c.env(), "list", "--limit=2500").want(t, 0, "locks: 2500\n")

@@ -109,7 +109,7 @@ func TestRevokeChangesNoOtherData(t *testing.T) {
 }
 
 func TestRevokeWorksOnFullMastersAndWithFewRights(t *testing.T) {
-	c := startMasters(t, 1)
+	c := startServers(t, 1)
 	c.do("ACL SETUSER old on >secret ~old ~{old}:fence +eval +evalsha +get +set +del +pexpire +time")
 	old := c.acquire("old")
 	execute(envWith(c.urls("old:secret")...), "revoke", "old", "--wait=0").want(t, exitNotGranted)
@@ -165,7 +165,7 @@ func TestRunNamesALockThatWillNotEnd(t *testing.T) {
 }
 
 func TestCommandsPrintNamesAsText(t *testing.T) {
-	c := startMasters(t, 1)
+	c := startServers(t, 1)
 	const name = "a\x1b[2J\r\n\x7f\u009b\u202e\U000e0001b"
 	c.acquire(name)
 	c.do("ACL SETUSER locks on >secret ~other +@all")

@@ -14,7 +14,7 @@ func TestManualMakesAUserThatDoctorAccepts(t *testing.T) {
 	page, err := os.ReadFile("../../docs/operate/masters.md")
 	must(t, err)
 	command := regexp.MustCompile(`(?s)ACL SETUSER locks.*?\n\n`).FindString(string(page))
-	c := startMasters(t, 3)
+	c := startServers(t, 3)
 	env := envWith(c.urls("locks:PASSWORD")...)
 	eventually(t, "the servers have been up for a second", func() bool { return execute(c.env(), doctor...).status == exitHealthy })
 	for _, channels := range []string{"allchannels", "resetchannels"} {
@@ -27,7 +27,7 @@ func TestManualMakesAUserThatDoctorAccepts(t *testing.T) {
 }
 
 func TestDoctorPrintsCommandsThatGrantTheMissingRights(t *testing.T) {
-	c := startMasters(t, 3)
+	c := startServers(t, 3)
 	env, args := envWith(c.urls("locks:secret")...), append(doctor, "--key=k")
 	advice := regexp.MustCompile(`ACL SETUSER <user>((?: '?[+~&][^\s",;]+)+)`)
 	eventually(t, "the servers have been up for a second", func() bool { return execute(c.env(), doctor...).status == exitHealthy })
@@ -50,7 +50,7 @@ func TestDoctorPrintsCommandsThatGrantTheMissingRights(t *testing.T) {
 var unquote = strings.NewReplacer("'", "", "\\\n", "").Replace
 
 func TestCommandsNeedNeitherMGETNorPTTL(t *testing.T) {
-	c := startMasters(t, 3)
+	c := startServers(t, 3)
 	c.do("ACL SETUSER locks on >secret ~* +eval +evalsha +get +set +del +pexpire +time")
 	env := envWith(c.urls("locks:secret")...)
 	execute(env, "doctor").want(t, exitWarning, "locks can be acquired", "+mget +pttl")
@@ -63,7 +63,7 @@ func TestCommandsNeedNeitherMGETNorPTTL(t *testing.T) {
 }
 
 func TestCommandsNameTheRightsForAKey(t *testing.T) {
-	c := startMasters(t, 3)
+	c := startServers(t, 3)
 	c.do("ACL SETUSER locks on >secret ~order:* ~{order:* ~quorumlock:check:fence &* +@all")
 	env := envWith(c.urls("locks:secret")...)
 	const rules = "ACL SETUSER <user> '~invoice' '~{invoice}:fence'"

@@ -295,13 +295,8 @@ func TestRunForwardsSignals(t *testing.T) {
 func TestRunStopsWaitingOnASignal(t *testing.T) {
 	c := startMasters(t, 3)
 	l := c.acquire("k")
-	c.do("CONFIG RESETSTAT")
 	p := start(t, c.env(), "run", "--key", "k", "--wait", "forever", longTTL, "--", "echo", "started")
-	eventually(t, "redlock has tried to acquire the lock", func() bool {
-		stats, err := c.masters[0].Client().Info(bounded(t), "commandstats").Result()
-		must(t, err)
-		return strings.Contains(stats, "cmdstat_evalsha:calls=") && !strings.Contains(stats, "cmdstat_evalsha:calls=1,")
-	})
+	eventually(t, "redlock waits", func() bool { return c.status("k").Waiters == 1 })
 	p.signal(syscall.SIGTERM)
 	p.waitForOutputEnd()
 	p.wait().want(t, 143, "redlock: ended by a signal: terminated")

@@ -16,7 +16,7 @@ import (
 const secret = "s3cr3t"
 
 func TestOutputContainsNoPassword(t *testing.T) {
-	c := startMasters(t, 3)
+	c := startServers(t, 3)
 	c.do("ACL SETUSER locker on >" + secret + " ~* &* +@all")
 	good, wrong := envWith(c.urls("locker:"+secret)...), envWith(c.urls("nobody:"+secret)...)
 	file := filepath.Join(t.TempDir(), "password")
@@ -128,7 +128,7 @@ func startTLSProxy(t *testing.T, addr, cert, key string) string {
 }
 
 func TestNewConnectionReadsRenewedFiles(t *testing.T) {
-	c := startMasters(t, 1)
+	c := startServers(t, 1)
 	c.do("ACL SETUSER locker on >new +@all")
 	oldCert, oldKey := testnet.Certificate(t)
 	cert, key := testnet.Certificate(t)

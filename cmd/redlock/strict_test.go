@@ -9,7 +9,7 @@ import (
 )
 
 func TestInitLetsMastersCountInStrictMode(t *testing.T) {
-	c := startMasters(t, 5)
+	c := startServers(t, 5)
 	const short = "--longest-ttl=10ms"
 	job := []string{"run", "--strict", "--key=k", "--wait=0", "true"}
 	execute(c.env(), "init").want(t, exitUsage, "longest-ttl")

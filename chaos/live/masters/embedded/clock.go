@@ -1,8 +1,6 @@
 package embedded
 
 import (
-	"fmt"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -31,26 +29,21 @@ func (c *wallClock) start(m *miniredis.Miniredis) {
 	m.ClockTTL(true)
 }
 
-// hook returns the function that a miniredis calls before every command, including the commands of scripts. During a script
-// the miniredis is locked, and setting its clock would block forever.
-func (c *wallClock) hook(m *miniredis.Miniredis) server.Hook {
-	return func(peer *server.Peer, command string, args ...string) bool {
-		if peer.Ctx == nil { // true for a connection before its first command, and never for a script
-			c.conns.Store(peer, nil)
-			peer.OnDisconnect(func() { c.conns.Delete(peer) })
-		}
-		if _, isConn := c.conns.Load(peer); isConn {
-			c.mu.Lock()
-			c.set(m)
-			c.mu.Unlock()
-		}
-		if command == "INFO" && len(args) == 1 && strings.EqualFold(args[0], "server") { // miniredis has no such section
-			peer.WriteBulk(fmt.Sprintf("# Server\r\nuptime_in_seconds:%d\r\n", c.current.Load()-c.boot.Load()))
-			return true
-		}
-		return false
+// beforeCommand sets the clock of m, unless the command comes from a script. During a script the miniredis is locked, and
+// setting its clock would block forever.
+func (c *wallClock) beforeCommand(m *miniredis.Miniredis, peer *server.Peer) {
+	if peer.Ctx == nil { // true for a connection before its first command, and never for a script
+		c.conns.Store(peer, nil)
+		peer.OnDisconnect(func() { c.conns.Delete(peer) })
+	}
+	if _, isConn := c.conns.Load(peer); isConn {
+		c.mu.Lock()
+		c.set(m)
+		c.mu.Unlock()
 	}
 }
+
+func (c *wallClock) uptimeSeconds() int64 { return c.current.Load() - c.boot.Load() }
 
 // set sets the clock of m. The caller holds mu.
 func (c *wallClock) set(m *miniredis.Miniredis) {

@@ -1,12 +1,13 @@
 // Package embedded runs Redis masters as miniredis in this process, for machines without redis-server.
 //
 // Keys, scripts and TTLs behave as in Redis. Pauses and evictions are emulated. There is no replication, no append-only file,
-// and of INFO only the uptime.
+// and of INFO only the run_id, the role and the uptime.
 package embedded
 
 import (
 	"bufio"
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"io"
@@ -50,12 +51,14 @@ type backend struct {
 	client      *redis.Client
 	persistence masters.Persistence
 	uptime      time.Duration // to report after the first start
+	runID       string        // a new one for each start
 	clock       wallClock
 	redis       *miniredis.Miniredis // keeps its data while it is down; nil if it has none
 	front       *proxy.Proxy         // nil while the master is down
 }
 
 func (b *backend) Start(ctx context.Context) error {
+	b.runID = rand.Text()
 	b.clock.setBootTime(b.uptime)
 	if err := b.startRedis(); err != nil {
 		return err
@@ -84,8 +87,32 @@ func (b *backend) startRedis() error {
 	if err := b.redis.StartAddr("127.0.0.1:0"); err != nil {
 		return err
 	}
-	b.redis.Server().SetPreHook(b.clock.hook(b.redis))
+	b.redis.Server().SetPreHook(b.hook())
 	return nil
+}
+
+// hook returns the function that the miniredis calls before every command, including the commands of scripts.
+func (b *backend) hook() server.Hook {
+	m, runID := b.redis, b.runID
+	return func(peer *server.Peer, command string, args ...string) (replied bool) {
+		b.clock.beforeCommand(m, peer)
+		if command != "INFO" {
+			return false
+		}
+		const replication = "# Replication\r\nrole:master\r\n"
+		identity := fmt.Sprintf("# Server\r\nrun_id:%s\r\nuptime_in_seconds:%d\r\n", runID, b.clock.uptimeSeconds())
+		switch strings.ToLower(strings.Join(args, " ")) { // miniredis lacks these sections
+		case "":
+			peer.WriteBulk(identity + replication)
+		case "server":
+			peer.WriteBulk(identity)
+		case "replication":
+			peer.WriteBulk(replication)
+		default:
+			return false
+		}
+		return true
+	}
 }
 
 func (b *backend) Ended() error { return nil }

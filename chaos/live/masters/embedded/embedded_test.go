@@ -60,3 +60,19 @@ func TestTTLsRunAtTheRateOfTheClockUnderLoad(t *testing.T) {
 		t.Errorf("the TTL became shorter by %v in %v", gone, passed)
 	}
 }
+
+func TestRunIDChangesWithARestart(t *testing.T) {
+	m := masterstest.Start(t, masters.Config{Kind: embedded.Kind, N: 1, Persistence: masters.AOFAlways})[0]
+	runID := func(section ...string) string {
+		return m.Client().InfoMap(t.Context(), section...).Item("Server", "run_id")
+	}
+	first := runID()
+	if again := runID("server"); first == "" || again != first {
+		t.Errorf("the run_id is %q, and then %q", first, again)
+	}
+	testenv.NoError(t, m.Kill(t.Context()))
+	testenv.NoError(t, m.Restart(t.Context()))
+	if next := runID(); next == "" || next == first {
+		t.Errorf("the run_id is %q, and %q after a restart", first, next)
+	}
+}

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"os"
 	"strconv"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -37,7 +39,7 @@ func runWithPools(m *testing.M) (status int, err error) {
 		return 0, err
 	}
 	best = masters.Process
-	if _, err := best.Available(context.Background()); err != nil {
+	if serverErr() != nil {
 		best = embedded.Kind
 	}
 	processes, standIns := masters.NewPool(masters.Process, dir), masters.NewPool(embedded.Kind, dir)
@@ -46,15 +48,32 @@ func runWithPools(m *testing.M) (status int, err error) {
 	return status, errors.Join(processes.Close(), standIns.Close(), os.RemoveAll(dir))
 }
 
-// ProcessOrEmbedded returns the kind for a test that also works without redis-server. A skipped subtest shows that it ran on stand-ins.
+// ProcessOrEmbedded returns the kind for a test that also works without redis-server.
 func ProcessOrEmbedded(t testing.TB) masters.Kind {
 	t.Helper()
 	test, isTest := t.(*testing.T)
-	if best == masters.Process || !isTest { // a benchmark of stand-ins would mislead
+	if !isTest || HasServer(test) { // a benchmark of stand-ins would mislead
 		return masters.Process
 	}
-	test.Run("on redis-server", func(t *testing.T) { Need(t, masters.Process) })
 	return embedded.Kind
+}
+
+var (
+	serverErr = sync.OnceValue(func() error {
+		_, err := masters.Process.Available(context.Background())
+		return err
+	})
+	lackReported atomic.Bool
+)
+
+// HasServer reports whether this machine can run masters that are processes. If it cannot, the caller must use embedded ones. The first
+// such test of a package gets a skipped subtest, which shows that the package ran on stand-ins.
+func HasServer(t *testing.T) bool {
+	t.Helper()
+	if serverErr() != nil && !lackReported.Swap(true) {
+		t.Run("this package on redis-server", func(t *testing.T) { Need(t, masters.Process) })
+	}
+	return serverErr() == nil
 }
 
 // ExampleURLs returns the URLs of five masters for an example, which cannot be skipped. Without redis-server they are embedded.

@@ -13,8 +13,12 @@ import (
 var kinds = []masters.Kind{masters.Process, embedded.Kind}
 
 // OnEachKind runs a test with the settings of one master: as a process and embedded or, with the build tag containers, in a container.
+// Without redis-server it runs only embedded, as [masterstest.HasServer] reports.
 func OnEachKind(t *testing.T, test func(t *testing.T, c masters.Config)) {
 	for _, kind := range kinds {
+		if kind == masters.Process && !masterstest.HasServer(t) {
+			continue
+		}
 		t.Run(kind.String(), func(t *testing.T) {
 			masterstest.Need(t, kind)
 			test(t, masters.Config{Kind: kind, N: 1, Dir: t.TempDir()})
