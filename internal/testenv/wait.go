@@ -24,15 +24,15 @@ func Eventually(t testing.TB, what string, ok func() bool) {
 }
 
 // poll calls ok until it returns true, and gives up after 45 seconds. A slow attempt counts as 100 ms, so the
-// condition has 450 attempts however busy the machine is.
+// condition has 450 attempts however busy the machine is. The pauses grow, so that a long wait leaves the processors to others.
 func poll(ok func() bool) bool {
-	for left := 45 * time.Second; left > 0; {
+	for waited := time.Duration(0); waited < 45*time.Second; {
 		start := time.Now()
 		if ok() {
 			return true
 		}
-		time.Sleep(time.Millisecond)
-		left -= min(time.Since(start), 100*time.Millisecond)
+		time.Sleep(min(time.Millisecond+waited/20, 20*time.Millisecond))
+		waited += min(time.Since(start), 100*time.Millisecond)
 	}
 	return false
 }
