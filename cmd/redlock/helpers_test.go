@@ -7,6 +7,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"flag"
 	"fmt"
 	"os"
 	"os/exec"
@@ -29,8 +30,10 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/fence"
 )
 
-// longTTL is a flag for a lease that does not end during a test.
-const longTTL = "--ttl=10m"
+const (
+	longTTL  = "--ttl=10m" // a lease that does not end during a test
+	shortTTL = "--ttl=8s"  // a lease whose end a test awaits; on a busy machine, a job may need seconds to start
+)
 
 // runAsRedlock is an environment variable. It makes this test binary run the command, so that tests can send it signals.
 const runAsRedlock = "REDLOCK_TEST_RUN"
@@ -57,7 +60,8 @@ func TestMain(m *testing.M) {
 			signal.Notify(make(chan os.Signal, 1), s)
 		}
 	}
-	os.Unsetenv(nodesVar) // it would differ from the masters of each test
+	os.Unsetenv(nodesVar)          // it would differ from the masters of each test
+	flag.Set("test.parallel", "4") // the tests mostly wait for leases to end
 	os.Exit(masterstest.Main(m))
 }
 

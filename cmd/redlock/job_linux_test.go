@@ -30,8 +30,9 @@ var shapes = map[string]string{
 }
 
 // eachShape runs a test for each shape of a job. The work prints its process ID. After SIGTERM, it cleans up until it gets SIGUSR1.
+// It sleeps in long steps, because each step starts a process.
 func eachShape(t *testing.T, flags string, test func(c *cluster, p *process, worker int)) {
-	const work = `trap 'echo cleans up' TERM; trap 'echo clean; exit' USR1; n=$(seq 2000); echo $$; for i in $n; do sleep 0.05; done 2>/dev/null`
+	const work = `trap 'echo cleans up' TERM; trap 'echo clean; exit' USR1; n=$(seq 400); echo $$; for i in $n; do sleep 0.5; done 2>/dev/null`
 	t.Parallel()
 	var running sync.WaitGroup // they mostly wait, so more of them run than t.Parallel allows
 	for name, script := range shapes {
@@ -72,7 +73,7 @@ func TestRunKeepsTheLockUntilTheLastProcessEnds(t *testing.T) {
 }
 
 func TestRunGivesEachProcessTheGrace(t *testing.T) {
-	eachShape(t, "--ttl 9s --grace 4s", func(c *cluster, p *process, worker int) {
+	eachShape(t, "--ttl 12s --grace 6s", func(c *cluster, p *process, worker int) {
 		must(c.t, syscall.Kill(worker, syscall.SIGSTOP))
 		c.do("SET k other")
 		p.wantLine("cleans up")
@@ -90,7 +91,7 @@ func TestKillingRedlockKillsEachProcess(t *testing.T) {
 }
 
 func TestStoppingRedlockKillsEachProcessWithTheLease(t *testing.T) {
-	eachShape(t, "--ttl 4s", func(c *cluster, p *process, worker int) {
+	eachShape(t, shortTTL, func(c *cluster, p *process, worker int) {
 		p.signal(syscall.SIGSTOP)
 		c.awaitEnd(worker)
 		p.signal(syscall.SIGCONT)
@@ -103,7 +104,7 @@ func TestRunEndsADaemonWhateverHappensToTheKeeper(t *testing.T) {
 	c := startMasters(t, 1)
 	for s, status := range map[syscall.Signal]int{syscall.SIGKILL: 137, syscall.SIGSTOP: 143} {
 		p := start(t, c.env(), "run", "--key", "k", longTTL, "sh", "-c",
-			`trap 'echo $PPID' USR1; setsid sh -c 'echo $$; exec sleep 1000' & while :; do sleep 0.05; done 2>&-`)
+			`trap 'echo $PPID' USR1; setsid sh -c 'echo $$; exec sleep 1000' & while :; do sleep 0.5; done 2>&-`)
 		daemon := p.nextNumber()
 		p.signal(syscall.SIGUSR1) // the answer shows that the keeper has reported the start
 		must(t, syscall.Kill(p.nextNumber(), s))
@@ -120,7 +121,7 @@ func TestRunFindsADaemonInTheProcOfAnOuterNamespace(t *testing.T) {
 	container := []string{"unshare", "--pid", "--fork", "--kill-child"}
 	c := startMasters(t, 1)
 	needRoot(t, container...)
-	p := startWith(t, under(container...), c.env(), "run", "--key", "k", "--ttl", "4s", "setsid", "sh", "-c", "echo ready; exec sleep 1000")
+	p := startWith(t, under(container...), c.env(), "run", "--key", "k", shortTTL, "setsid", "sh", "-c", "echo ready; exec sleep 1000")
 	p.wantLine("ready")
 	c.do("SET k other")
 	p.wait().want(t, exitLockLost)
@@ -164,7 +165,7 @@ func TestLeadSurvivesAnErrorPipeThatIsClosedOrFull(t *testing.T) {
 			defer r.Close()
 			defer w.Close()
 			spoil(r, w)
-			p := startWith(t, func(cmd *exec.Cmd) { cmd.Stderr = w }, c.env(), "lead", "--key", "k", "--ttl", "4s", "sh", "-c", "sleep 100 & echo $!; wait")
+			p := startWith(t, func(cmd *exec.Cmd) { cmd.Stderr = w }, c.env(), "lead", "--key", "k", shortTTL, "sh", "-c", "sleep 100 & echo $!; wait")
 			worker := p.nextNumber()
 			c.do("DEL k")
 			c.awaitEnd(worker)
@@ -209,7 +210,7 @@ func TestRunHoldsTheLockForAProcessThatItCannotEnd(t *testing.T) {
 			t.Parallel()
 			c := startMasters(t, 1)
 			p := startWith(t, under(weak...), c.env(),
-				slices.Concat(strings.Fields("run --key k --ttl 4s --limit 4s "+kind), other, []string{"sh", "-c", "echo $$; exec sleep 100"})...)
+				slices.Concat(strings.Fields("run --key k "+shortTTL+" --limit 8s "+kind), other, []string{"sh", "-c", "echo $$; exec sleep 100"})...)
 			worker := p.nextNumber()
 			c.do("DEL k {k}:slot:1")
 			eventually(t, "redlock has the lock again", func() bool { return c.isHeld() || slices.Contains(c.keys(), "{k}:slot:1") })
@@ -219,7 +220,7 @@ func TestRunHoldsTheLockForAProcessThatItCannotEnd(t *testing.T) {
 			case "--shared":
 				execute(c.env(), "run", "--key=k", longTTL, kind, "true").want(t, 0)
 			}
-			execute(c.env(), "run", "--key=k", rival, "--wait=5s", "true").want(t, exitNotGranted)
+			execute(c.env(), "run", "--key=k", rival, "--wait=9s", "true").want(t, exitNotGranted)
 			must(t, syscall.Kill(worker, syscall.SIGKILL))
 			p.wait().want(t, exitLockLost, "cannot end the command", "sudo redlock")
 			execute(c.env(), "run", "--key=k", longTTL, rival, "true").want(t, 0)

@@ -40,7 +40,7 @@ func TestLeadReplacesALeaderThatIsStopped(t *testing.T) {
 	lead := func(ttl string) *process {
 		return start(t, c.env(), "lead", "--key", "k", ttl, "--", testBinary(t), "child:writer", c.masters[0].Addr())
 	}
-	a := lead("--ttl=8s")
+	a := lead(shortTTL)
 	first := nextWriter(a)
 	first.wantWrite(true, false)
 	b := lead("--ttl=1m")
@@ -69,7 +69,7 @@ func TestLeadReplacesALeaderThatIsStopped(t *testing.T) {
 func TestLeadStartsTheCommandAgainWhenTheMastersAreBack(t *testing.T) {
 	t.Parallel()
 	c := startMasters(t, 5)
-	p := start(t, c.env(), "lead", "--key", "k", "--ttl", "8s", "--", testBinary(t), "child:polite")
+	p := start(t, c.env(), "lead", "--key", "k", shortTTL, "--", testBinary(t), "child:polite")
 	p.wantLine("started")
 	loseQuorum(c)
 	p.wantLine("received terminated")
@@ -100,7 +100,7 @@ func TestLeadEndsOnASignalDuringALoss(t *testing.T) {
 	p.wait().want(t, exitLockLost, `lock "k" was lost before the command ended`)
 
 	c.do("DEL k")
-	p = start(t, c.env(), "lead", "--key", "k", "--ttl=9s", "--grace=4s", "--", testBinary(t), "child:stubborn")
+	p = start(t, c.env(), "lead", "--key", "k", "--ttl=12s", "--grace=6s", "--", testBinary(t), "child:stubborn")
 	p.wantLine("started")
 	c.do("SET k other")
 	p.wantLine("received terminated") // redlock has found the loss
@@ -113,7 +113,7 @@ func TestLeadOutlastsWrongRightsAndFollowsARenewedPassword(t *testing.T) {
 	c := startServers(t, 1)
 	c.do("ACL SETUSER leader on >old ~* &* +@all")
 	password := fileWith(t, "old")
-	p := start(t, envWith(c.urls("leader")...), "lead", "--key=k", "--ttl=8s", "--password-file", password, testBinary(t), "child:polite")
+	p := start(t, envWith(c.urls("leader")...), "lead", "--key=k", shortTTL, "--password-file", password, testBinary(t), "child:polite")
 	for _, fault := range []string{"-@scripting", "resetpass >new"} {
 		p.wantLine("started")
 		c.do("ACL SETUSER leader " + fault)

@@ -17,10 +17,11 @@ import (
 
 // The revoked job is slow to end. Its release then frees the lock before the lease would.
 func TestRevokeEndsAJobBeforeTheNextOneStarts(t *testing.T) {
+	t.Parallel()
 	c := startMasters(t, 5)
 	mayEnd := t.TempDir() + "/go"
-	job := start(t, c.env(), "run", "--key=k", "--ttl=6s", "--grace=3s", "--owner=web", "sh", "-c",
-		fmt.Sprintf(`trap 'echo term; until [ -e %s ]; do sleep 0.02; done; exit' TERM; echo started; while :; do sleep 0.02; done`, mayEnd))
+	job := start(t, c.env(), "run", "--key=k", "--ttl=20s", "--grace=10s", "--owner=web", "sh", "-c",
+		fmt.Sprintf(`trap 'echo term; until [ -e %s ]; do sleep 0.2; done; exit' TERM; echo started; while :; do sleep 0.2; done`, mayEnd))
 	job.wantLine("started")
 	eventually(t, "all masters have granted", func() bool { return len(c.keys()) == 10 })
 	c.kill(4)

@@ -13,7 +13,6 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"time"
 
 	"github.com/quorumlock/quorumlock/internal/testnet"
 )
@@ -211,20 +210,19 @@ func TestRunEndsTheCommandWhenTheLockIsLost(t *testing.T) {
 	t.Parallel()
 	for _, test := range []struct {
 		child  string
-		ttl    time.Duration // long enough for the polite child to end
 		lose   func(*cluster)
 		reason string
 		ending string
 	}{
-		{"child:polite", 8 * time.Second, loseQuorum, "connection refused", "the command ended, with status 0"},
-		{"child:stubborn", 4 * time.Second, loseQuorum, "connection refused", "the command ended, with status 137"},
-		{"child:polite", 8 * time.Second, takeOver, "lock lost to another client", "the command ended, with status 0"},
-		{"child:stubborn", 4 * time.Second, takeOver, "lock lost to another client", "the command ended, with status 137"},
+		{"child:polite", loseQuorum, "connection refused", "the command ended, with status 0"},
+		{"child:stubborn", loseQuorum, "connection refused", "the command ended, with status 137"},
+		{"child:polite", takeOver, "lock lost to another client", "the command ended, with status 0"},
+		{"child:stubborn", takeOver, "lock lost to another client", "the command ended, with status 137"},
 	} {
 		t.Run(test.child+" "+test.reason, func(t *testing.T) {
 			t.Parallel()
 			c := startMasters(t, 5)
-			p := start(t, c.env(), "run", "--key", "k", "--ttl", test.ttl.String(), "--", testBinary(t), test.child)
+			p := start(t, c.env(), "run", "--key", "k", shortTTL, "--", testBinary(t), test.child)
 			p.wantLine("started")
 			test.lose(c)
 			p.wantLine("received terminated")
@@ -237,7 +235,7 @@ func TestRunEndsTheCommandWhenTheLockIsLost(t *testing.T) {
 func TestRunEndsChildProcessesWhenTheLockIsLost(t *testing.T) {
 	t.Parallel()
 	c := startMasters(t, 3)
-	p := start(t, c.env(), "run", "--key", "k", "--ttl", "4s", "--", "sh", "-c", `"$0" child:stubborn & wait`, testBinary(t))
+	p := start(t, c.env(), "run", "--key", "k", shortTTL, "--", "sh", "-c", `"$0" child:stubborn & wait`, testBinary(t))
 	p.wantLine("started")
 	c.do("SET k other")
 	p.waitForOutputEnd()
@@ -247,11 +245,11 @@ func TestRunEndsChildProcessesWhenTheLockIsLost(t *testing.T) {
 func TestRunEndsTheCommandAtItsLimit(t *testing.T) {
 	t.Parallel()
 	c := startMasters(t, 3)
-	p := start(t, c.env(), "run", "--key", "k", "--ttl", "4s", "--limit", "4s", "--", testBinary(t), "child:stubborn")
+	p := start(t, c.env(), "run", "--key", "k", shortTTL, "--limit", "8s", "--", testBinary(t), "child:stubborn")
 	p.wantLine("started")
 	p.wantLine("received terminated")
 	p.waitForOutputEnd()
-	p.wait().want(t, exitLockLost, `lock "k" has reached --limit 4s`, "status 137")
+	p.wait().want(t, exitLockLost, `lock "k" has reached --limit 8s`, "status 137")
 }
 
 func TestRunReportsALossThatTheReleaseFinds(t *testing.T) {

@@ -50,8 +50,8 @@ func TestRunContinuesAChildOfTheCommandThatTheTerminalStops(t *testing.T) {
 // The command stops redlock. The shell reads after the keeper has ended.
 func TestStoppingRedlockLeavesTheTerminalToTheShell(t *testing.T) {
 	converse(t, `set -m; export f="`+t.TempDir()+`/pids"
-		"$0" run --key k --ttl 4s sh -c 'read a b c owner d </proc/$PPID/stat; echo $PPID $owner >"$f"; kill -STOP $owner; exec sleep 100'
-		read keeper owner <"$f"; until [ "$(sleep 0.05; cut -d' ' -f3 /proc/$keeper/stat)" = Z ]; do :; done
+		"$0" run --key k --ttl 8s sh -c 'read a b c owner d </proc/$PPID/stat; echo $PPID $owner >"$f"; kill -STOP $owner; exec sleep 100'
+		read keeper owner <"$f"; until [ "$(sleep 0.5; cut -d' ' -f3 /proc/$keeper/stat)" = Z ]; do :; done
 		echo ready; read x; echo "got $x"; kill -KILL $owner`,
 		[]step{{"ready", "one\n"}, {"got one", ""}})
 }
