@@ -155,7 +155,7 @@ func footerFor(batch []Call) any {
 	return ""
 }
 
-func needsTime(c Call) bool { return c.Op != OpRelease || c.Shared || c.Uptime }
+func needsTime(c Call) bool { return c.Op.hasToken() || c.Shared || c.Uptime }
 
 // scriptCommand returns the command that runs the script for a batch. It has the form that go-redis gives to script calls, and shares no
 // memory with other commands, because the application's hooks may read, change and keep it.

@@ -16,7 +16,8 @@ const poolAdvice = "all connections in the pool of its go-redis client are in us
 
 var errMaxClients = errors.New("max number of clients reached; raise its maxclients, or close other connections")
 
-// explain replaces the error of a context or a connection that timed out by TooLate, and adds advice to the error of a pool.
+// explain replaces the error of a context or a connection that timed out by TooLate, and adds advice to the error of a pool. In an
+// error of the script, it names the file.
 func explain(err error, timeout time.Duration) error {
 	var network *net.OpError
 	switch {
@@ -26,6 +27,8 @@ func explain(err error, timeout time.Duration) error {
 		return fmt.Errorf("%w (%v)", TooLate(timeout), err)
 	case errors.Is(err, redis.ErrPoolTimeout) || errors.Is(err, redis.ErrPoolExhausted):
 		return fmt.Errorf("%s: %w", poolAdvice, err)
+	case IsAnswer(err) && nameFiles(err.Error()) != err.Error():
+		return scriptError(nameFiles(err.Error()))
 	}
 	return err
 }

@@ -121,7 +121,7 @@ func parseAnswer(text string, op Op) (Reply, bool) {
 		counter, ok := parseNumber(rest)
 		return Reply{Status: Ahead, Token: counter}, ok && op == OpConfirm
 	case 'E':
-		return Reply{Err: scriptError(strings.Clone(rest))}, true
+		return Reply{Err: scriptError(nameFiles(strings.Clone(rest)))}, true
 	case 'G':
 		return Reply{Status: Gone}, rest == ""
 	case 'H':

@@ -41,7 +41,7 @@ func ReservationOf(ticket string) time.Duration {
 }
 
 // Grace is the last part of a reservation that is longer than this. The client is overdue then, and a request to wait or to leave ends the
-// reservation. If the key expired instead, a master could not tell that the client has stayed away. scripts/waiting.lua has the same number.
+// reservation. If the key expired instead, a master could not tell that the client has stayed away. scripts/tickets.lua has the same number.
 const Grace = 400 * time.Millisecond
 
 // Announcement is the message of this version on the [ReleaseChannel]. Version 0.1 sends a number or nothing.

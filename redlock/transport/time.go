@@ -9,7 +9,7 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/internal/leaf"
 )
 
-// Tolerance is how far a proposal may be from the clock of a master. scripts/lock.lua has the same number.
+// Tolerance is how far a proposal may be from the clock of a master. scripts/grant.lua has the same number.
 const Tolerance = 2 * time.Second
 
 // masterTime has the time of the masters, as their replies show it. It carries that time forward with the boot-time clock, so the

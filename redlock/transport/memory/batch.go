@@ -8,7 +8,7 @@ import (
 
 type reply = transport.Reply
 
-// A request has the fields that scripts/batch.lua lists. Its methods are the functions of keys.lua, lock.lua, waiting.lua and legacy.lua.
+// A request has the fields that scripts/batch.lua lists. Its methods are the functions of the script for ordinary locks.
 type request struct {
 	*transport.Request
 	keys       *Store

@@ -30,7 +30,7 @@ type entry struct {
 	kind    kind
 	text    string
 	number  int64 // the value of aNumber, or the length of aList
-	zero    bool  // the number has a leading zero: see scripts/lock.lua
+	zero    bool  // the number has a leading zero: see scripts/grant.lua
 	expires int64 // the last millisecond of its life, in Unix time; 0 = never
 }
 
