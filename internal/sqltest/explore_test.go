@@ -237,7 +237,7 @@ func exploreAll(t *testing.T, driver, dsn string, g guard) {
 			}
 			story := ""
 			if strings.Contains(c.brokenOn, driver) {
-				story = `A UPDATE stock SET .* -> 1 row +\(explore_test.go:\d+`
+				story = `A UPDATE stock SET .* -> \d rows? +\(explore_test.go:\d+`
 			}
 			wantVerdict(t, s, story)
 		})

@@ -4,9 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync/atomic"
 	"testing"
 
 	"github.com/quorumlock/quorumlock/redlock"
+	"github.com/quorumlock/quorumlock/redlock/fence"
 	"github.com/quorumlock/quorumlock/redlock/redlocktest"
 )
 
@@ -17,6 +19,42 @@ type exampleTest struct{ testing.TB }
 
 func (exampleTest) Helper()        {}
 func (exampleTest) Cleanup(func()) {}
+
+func (exampleTest) Logf(string, ...any)   { fmt.Println("the test passes") }
+func (exampleTest) Errorf(string, ...any) { fmt.Println("the test fails") }
+
+// The guard is on the write in both runs. Explore finds the lost update of the run that reads without it.
+func ExampleExplore() {
+	for _, guardRead := range []bool{false, true} {
+		var guard fence.Guard
+		var stock atomic.Int64
+		sell := func(ctx context.Context, p *redlocktest.Process) error {
+			return p.Client.Do(ctx, "stock", func(ctx context.Context, l *redlock.Lock) error {
+				var n int64
+				read := func() error { n = stock.Load(); return nil }
+				write := func() error { stock.Store(n - 1); return nil }
+				err := p.Step(ctx, "read", func(context.Context) error {
+					if guardRead {
+						return guard.Do(l.Token(), read)
+					}
+					return read()
+				})
+				if err != nil {
+					return err
+				}
+				return p.Step(ctx, "write", func(context.Context) error { return guard.Do(l.Token(), write) })
+			})
+		}
+		redlocktest.Explore(t, redlocktest.Scenario{
+			A:     sell,
+			Reset: func() error { stock.Store(100); return nil },
+			State: func() (any, error) { return stock.Load(), nil },
+		})
+	}
+	// Output:
+	// the test fails
+	// the test passes
+}
 
 func ExampleLocks_Expire() {
 	locks := redlocktest.New(t)
