@@ -8,6 +8,7 @@ import (
 	"regexp"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -443,6 +444,29 @@ func TestExploreSkipsNothingForASlowResource(t *testing.T) {
 	wantText(t, explore(t, s).Log, "no schedule is broken: 44 played, 8 skipped")
 	s, _ = scenario(slow(false), slow(false))
 	wantText(t, explore(t, s).Errors, `broken schedules: 4 \(44 played`)
+}
+
+func TestExploreLetsACallPollForASlowOne(t *testing.T) {
+	var busy atomic.Bool
+	var polls atomic.Int64
+	call := locked(func(ctx context.Context, s service, token redlock.Token) error {
+		for s.BeforeStep(context.Background(), "TRY"); !busy.CompareAndSwap(false, true); s.BeforeStep(context.Background(), "TRY") {
+			polls.Add(1)
+			time.Sleep(time.Millisecond)
+		}
+		defer busy.Store(false)
+		err := s.add(ctx, "x", token, token)
+		if polls.Load() > 0 && polls.Load() < 4000 { // a hiccup of the machine, once
+			time.Sleep(6 * time.Second)
+		}
+		return err
+	})
+	s, _ := scenario(call, call)
+	s.B = nil
+	wantPass(t, explore(t, s))
+	if polls.Load() < 4000 {
+		t.Errorf("only %d polls", polls.Load())
+	}
 }
 
 func TestExploreFailsCallsThatHang(t *testing.T) {

@@ -16,7 +16,7 @@ import (
 
 const (
 	stuckAfter = 2 * time.Minute // without any sign of any process
-	maxTurns   = 100             // in which a process reaches the limit of its steps
+	maxTurns   = 30              // in which a process reaches the limit of its steps
 )
 
 // A halt is the reason why a process does not take another step.
@@ -48,12 +48,15 @@ func (p *play) runUpTo(q *Process, n int) *step {
 
 // finish runs processes to their end. Each goes as far as it can before the next one has its turn.
 func (p *play) finish(processes ...*Process) {
-	for turns := 0; p.failure == nil; {
+	for turns, began := 0, time.Now(); p.failure == nil; {
 		events := p.events
+		var halts []halt
 		for _, q := range processes {
-			if p.advance(q, max(p.turnLimit(), 100)) == turnOver {
-				turns++
-			}
+			halts = append(halts, p.advance(q, max(p.turnLimit(), 100)))
+		}
+		mayPoll := slices.Contains(halts, stalled) && time.Since(began) < stuckAfter // for a process that is only slow
+		if slices.Contains(halts, turnOver) && !mayPoll {
+			turns++
 		}
 		switch {
 		case !slices.ContainsFunc(processes, func(q *Process) bool { return !q.ended }):
