@@ -11,7 +11,8 @@ import (
 // A Scenario has two calls of the code under test, and the data on which they work.
 type Scenario struct {
 	// A and B build the code under test from the parts of p, call it once, and return its error. They run in goroutines of their own, once
-	// for each schedule. ctx ends with the schedule. If B is nil, A takes its place. Calls with different effects show more.
+	// for each schedule. ctx ends with the schedule. If B is nil, A takes its place. Let both work on the same data.
+	// Calls with different effects show more.
 	A, B func(ctx context.Context, p *Process) error
 
 	// Reset restores the data before each schedule. It need not reset the tokens, because they grow from one schedule to the next.

@@ -169,6 +169,20 @@ func TestExplorePassesRightCode(t *testing.T) {
 				}
 			}
 		},
+		"retries until the lease ends": locked(func(ctx context.Context, s service, token redlock.Token) error {
+			for {
+				if err := s.add(ctx, "x", token, token); !errors.Is(err, fence.ErrStale) {
+					return err
+				}
+			}
+		}),
+		"a wait for the end of the lease": locked(func(ctx context.Context, s service, token redlock.Token) error {
+			err := s.add(ctx, "x", token, token)
+			if errors.Is(err, fence.ErrStale) {
+				<-ctx.Done()
+			}
+			return err
+		}),
 		"a nested call": locked(func(ctx context.Context, s service, _ redlock.Token) error {
 			return guarded(redlock.WithReentrant())(ctx, s)
 		}),
@@ -403,6 +417,15 @@ func TestExploreWarnsOfLocksInOppositeOrders(t *testing.T) {
 	s, _ := scenario(call, call)
 	r := explore(t, s)
 	wantText(t, r.Log, "warning: each call can wait for a lock that the other has", "no schedule is broken")
+}
+
+func TestExploreWarnsOfCallsThatShareNoLock(t *testing.T) {
+	call := func(ctx context.Context, s service) error {
+		name := fmt.Sprint(s.n)
+		return s.Client.Do(ctx, name, func(ctx context.Context, _ *redlock.Lock) error { return s.add(ctx, name, noToken, noToken) })
+	}
+	s, _ := scenario(call, call)
+	wantText(t, explore(t, s).Log, "warning: A and B never take the same lock")
 }
 
 func TestExploreCountsItsSchedules(t *testing.T) {

@@ -91,10 +91,14 @@ const wrapRemedy = "let the code reach its data through Process.OpenDB, Process.
 
 func (e *explorer) requireLocksAndSteps(plays []*play) error {
 	var locks, requests [2]bool
-	protected := false
+	names := [2]map[string]bool{{}, {}}
+	var protected, meet bool
 	for _, p := range plays {
 		for _, q := range p.processes {
 			locks[q.role] = locks[q.role] || len(q.grants) > 0
+			for _, g := range q.grants {
+				names[q.role][g.Name], meet = true, meet || names[1-q.role][g.Name]
+			}
 			for _, s := range q.taken {
 				requests[q.role] = requests[q.role] || s.acquisition == nil
 				protected = protected || s.acquisition == nil && s.afterGrant
@@ -111,6 +115,9 @@ func (e *explorer) requireLocksAndSteps(plays []*play) error {
 		if !locks[role] {
 			e.warn("%s took no lock from Process.Client.", name)
 		}
+	}
+	if locks[0] && locks[1] && !meet {
+		e.warn("A and B never take the same lock. If they do not work on the same data either, a missing guard cannot show.")
 	}
 	if !protected {
 		return fmt.Errorf("no call took a step after it had its lock: %s", wrapRemedy)

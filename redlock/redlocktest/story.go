@@ -55,7 +55,7 @@ func (p *play) note(s *step, result string, err error) {
 
 // tell returns the story. The lines of B are indented, and the tokens are numbered from the smallest.
 func (p *play) tell() string {
-	const maxLines, maxText, maxResult = 200, 500, 200
+	const maxLines, maxText, maxResult = 120, 500, 200
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	var tokens []int64

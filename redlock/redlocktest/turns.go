@@ -52,7 +52,11 @@ func (p *play) finish(processes ...*Process) {
 		events := p.events
 		var halts []halt
 		for _, q := range processes {
-			halts = append(halts, p.advance(q, max(p.turnLimit(), 100)))
+			h := p.advance(q, p.turnLimit())
+			if h == turnOver && !p.noticeLoss(q) {
+				h = p.advance(q, 100)
+			}
+			halts = append(halts, h)
 		}
 		mayPoll := slices.Contains(halts, stalled) && time.Since(began) < stuckAfter // for a process that is only slow
 		if slices.Contains(halts, turnOver) && !mayPoll {
@@ -160,8 +164,11 @@ func (p *play) settle(q *Process) {
 			}
 			began = time.Now()
 		} else if len(q.pending) == 0 && !p.hasRival(q) { // nothing else could move
+			if q.running == 0 && waited > p.pace.silence(w)+time.Second && p.noticeLoss(q) {
+				began = time.Now()
+			}
 			p.failIfStuck(waited)
-			p.awaitEvent(time.Second)
+			p.awaitEvent(time.Second / 4)
 		} else if left := p.pace.silence(w) - waited; left > 0 {
 			p.awaitEvent(left)
 		} else {
@@ -223,13 +230,25 @@ func (p *play) awaitProgress(processes ...*Process) bool {
 		if slices.ContainsFunc(processes, func(q *Process) bool { s, _ := p.next(q); return s != nil }) { // a release is not an event
 			break
 		}
-		if p.breakDeadlock(waited) {
+		if waited > time.Second && slices.ContainsFunc(processes, p.noticeLoss) || p.breakDeadlock(waited) {
 			break
 		}
 		p.failIfStuck(waited)
 		p.awaitEvent(time.Millisecond + waited/8)
 	}
 	return p.failure == nil
+}
+
+// noticeLoss ends the leases whose keys a process has lost, as their TTL would. A call may retry or wait until then. It reports whether
+// the process had such a lease.
+func (p *play) noticeLoss(q *Process) bool {
+	lost := slices.DeleteFunc(q.validGrants(), func(g *grant) bool { return !g.removed })
+	if len(lost) == 0 || q.ended {
+		return false
+	}
+	p.say(q, "reaches the end of its lease")
+	p.wake(q, lost)
+	return true
 }
 
 func (p *play) failIfStuck(waited time.Duration) {
