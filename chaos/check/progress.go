@@ -18,9 +18,9 @@ type Progress struct {
 }
 
 const (
-	maxPasses = 5                     // of one waiter
-	turn      = 25 * time.Millisecond // the grants within this time are one pass
-	gateLife  = 2 * time.Second       // for which a writer that is gone keeps readers out
+	maxPasses    = 5                     // of one waiter
+	turn         = 25 * time.Millisecond // the grants within this time are one pass
+	priorityLife = 2 * time.Second       // for which a writer that is gone keeps readers out
 )
 
 // slack is how long a waiter may need to join the queue, or to find the lock free.
@@ -167,7 +167,7 @@ func (o *observer) failureBefore(next time.Duration) (first chaos.Event, found b
 			return w.failure(o.now, chaos.PassedOver, fmt.Sprintf("at least %d later requests have got the lock", w.passes)), true
 		}
 		if w.Reader && o.openToReaders() {
-			exceeds(w, o.onlyReaders, max(o.TTL, gateLife)+o.slack(), chaos.KeptOut, "for %v all masters have answered, and no writer has asked")
+			exceeds(w, o.onlyReaders, max(o.TTL, priorityLife)+o.slack(), chaos.KeptOut, "for %v all masters have answered, and no writer has asked")
 		}
 		for slot := range max(w.Limit, 1) {
 			if !o.held(slot) {

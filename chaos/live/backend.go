@@ -53,7 +53,7 @@ func newBackend(ctx context.Context, r Run) (b *backend, err error) {
 			return nil, err
 		}
 		for _, s := range b.cluster.Servers {
-			b.servers = append(b.servers, member{Server: s, backend: b})
+			b.servers = append(b.servers, clusterServer{Server: s, backend: b})
 		}
 	default:
 		if b.taken, err = r.Pool.TakeAged(ctx, r.Scheme.RequiredUptime(r.Scenario.TTL), r.masters()...); err != nil {

@@ -20,7 +20,7 @@ import (
 	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
-// The words of a line of MONITOR. The rules do not come from package gate, because they test it.
+// The words of a line of MONITOR. The rules do not come from package filter, because they test it.
 const (
 	anyWords = `( .*)?`
 	runKey   = ` "[^"]*quorumlock-chaos-[0-9a-f]{16}[^"]*"`

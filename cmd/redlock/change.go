@@ -64,27 +64,27 @@ func (f *changeFlags) readList(cmd *cobra.Command, present []string) (l masterLi
 	return l, nil
 }
 
-// A member is a master of the old or the new list.
-type member struct {
+// A listedMaster is a master of the old or the new list.
+type listedMaster struct {
 	url    string // without its password
 	client *redis.Client
 	health redlock.MasterHealth
 }
 
 // sameServer goes by the run_id, because a server may have several addresses.
-func (m member) sameServer(other member) bool {
+func (m listedMaster) sameServer(other listedMaster) bool {
 	return m.health.Node == other.health.Node || m.identified() && m.health.RunID == other.health.RunID
 }
 
-func (m member) identified() bool { return strings.Trim(m.health.RunID, "0") != "" }
+func (m listedMaster) identified() bool { return strings.Trim(m.health.RunID, "0") != "" }
 
 // An examinedList is one of the two lists, with what its check has found.
 type examinedList struct {
 	connections
-	members []member
-	quorum  int
-	health  redlock.Health
-	err     error // of the check
+	listed []listedMaster
+	quorum int
+	health redlock.Health
+	err    error // of the check
 }
 
 // examine checks the masters at these URLs. The caller closes the list.
@@ -99,7 +99,7 @@ func (d *doctorFlags) examine(ctx context.Context, urls []string, need int) (l e
 	}
 	l.quorum = need
 	for i, text := range urls {
-		l.members = append(l.members, member{withoutPassword(text), l.connections[i].(*redis.Client), l.health.Masters[i]})
+		l.listed = append(l.listed, listedMaster{withoutPassword(text), l.connections[i].(*redis.Client), l.health.Masters[i]})
 	}
 	return l, nil
 }
@@ -161,7 +161,7 @@ func isOtherList(f redlock.Finding) bool { return f.Code == redlock.FindingOther
 // newChangeReport plans the change. A server that is in both lists has its new URL from the first step on.
 func (d *doctorFlags) newChangeReport(ctx context.Context, from, to examinedList) *changeReport {
 	c := &changeReport{Steps: []stepReport{}, Obstacles: []string{}, Notes: []string{}}
-	for _, m := range slices.Concat(from.members, to.members) {
+	for _, m := range slices.Concat(from.listed, to.listed) {
 		for _, f := range m.health.Findings {
 			if f.Code.FaultsList() {
 				c.addObstacle("%s %v", m.health.Node, f)
@@ -169,18 +169,18 @@ func (d *doctorFlags) newChangeReport(ctx context.Context, from, to examinedList
 		}
 	}
 	before, after := change.Setup{Quorum: from.quorum}, change.Setup{Quorum: to.quorum}
-	all := slices.Clone(to.members)
-	for _, m := range to.members {
+	all := slices.Clone(to.listed)
+	for _, m := range to.listed {
 		after.Masters = append(after.Masters, m.url)
 	}
-	for _, m := range from.members {
-		switch i := slices.IndexFunc(to.members, m.sameServer); {
+	for _, m := range from.listed {
+		switch i := slices.IndexFunc(to.listed, m.sameServer); {
 		case i < 0:
 			all = append(all, m)
-		case m.client.Options().DB != to.members[i].client.Options().DB:
+		case m.client.Options().DB != to.listed[i].client.Options().DB:
 			c.addObstacle("%s changes its database, and no list can have one server twice: remove it in one change, and add it in another", m.health.Node)
 		default:
-			m = to.members[i]
+			m = to.listed[i]
 		}
 		before.Masters = append(before.Masters, m.url)
 	}

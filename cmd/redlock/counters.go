@@ -30,7 +30,7 @@ func (d *doctorFlags) counterKeys() (keys []string) {
 }
 
 // measure adds the clocks, the counters and the locks of the masters that answer to the times. It adds a note for what it cannot read.
-func (c *changeReport) measure(ctx context.Context, all []member, known []string, t change.Times) change.Times {
+func (c *changeReport) measure(ctx context.Context, all []listedMaster, known []string, t change.Times) change.Times {
 	ctx, cancel := context.WithTimeout(ctx, countersTimeout)
 	defer cancel()
 	var silent, unsearched []string

@@ -93,7 +93,7 @@ func (r *revoker) run(key string) error {
 	defer disconnect()
 	ctx, stop := signalContext()
 	defer stop()
-	status, err := lookAt(ctx, locks, name, r.slot)
+	status, err := readStatus(ctx, locks, name, r.slot)
 	if err != nil {
 		return err
 	}
@@ -121,7 +121,7 @@ func (r *revoker) run(key string) error {
 	case err != nil:
 		return err
 	}
-	if status, err = lookAt(ctx, locks, name, r.slot); err != nil {
+	if status, err = readStatus(ctx, locks, name, r.slot); err != nil {
 		return err
 	}
 	fmt.Fprintf(out, "%s: revoked, and gone%s\n", asText(name), outlook(status, holders))

@@ -54,7 +54,7 @@ Exit status: 0 if the lock is held, reserved, free or split; 69 if it is unknown
 			ctx, stop := signalContext()
 			defer stop()
 			name, slot := slotOf(args[0])
-			status, err := lookAt(ctx, locks, name, slot)
+			status, err := readStatus(ctx, locks, name, slot)
 			if err != nil {
 				return err
 			}
@@ -98,8 +98,8 @@ func (f *masterFlags) connectOperator(cmd *cobra.Command) (_ *redlock.Client, _ 
 	return locks, c, func() { locks.Close(); c.close() }, nil
 }
 
-// lookAt returns the status of a lock up to a slot, or with all slots in use if that is 0. A state that is unknown is not an error.
-func lookAt(ctx context.Context, locks *redlock.Client, name string, slot int) (redlock.Status, error) {
+// readStatus returns the status of a lock up to a slot, or with all slots in use if that is 0. A state that is unknown is not an error.
+func readStatus(ctx context.Context, locks *redlock.Client, name string, slot int) (redlock.Status, error) {
 	var opts []redlock.Option
 	if slot > 0 {
 		opts = append(opts, redlock.WithSlots(slot+1))

@@ -40,7 +40,7 @@ func (c *changeReport) addNote(format string, args ...any) {
 	c.Notes = append(c.Notes, fmt.Sprintf(format, args...))
 }
 
-func (c *changeReport) addSteps(before change.Setup, steps []change.Setup, times change.Times, all []member) {
+func (c *changeReport) addSteps(before change.Setup, steps []change.Setup, times change.Times, all []listedMaster) {
 	c.times = times
 	for i, step := range steps {
 		c.Steps = append(c.Steps, stepReport{step.Masters, step.Quorum, min(before.Spare(), step.Spare()), times.Wait().Seconds()})
@@ -65,7 +65,7 @@ func (c *changeReport) addSteps(before change.Setup, steps []change.Setup, times
 }
 
 // noteUnidentified warns if an added master may be a removed one under another address. Without a run_id, it would have two votes.
-func (c *changeReport) noteUnidentified(all []member, before, after change.Setup) {
+func (c *changeReport) noteUnidentified(all []listedMaster, before, after change.Setup) {
 	added, removed, unknown := false, false, false
 	for _, m := range all {
 		isOld, isNew := slices.Contains(before.Masters, m.url), slices.Contains(after.Masters, m.url)

@@ -12,7 +12,7 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-// unusedHoldPause is the time between two looks at a hold whose release is not confirmed.
+// unusedHoldPause is the time between two reads of a hold whose release is not confirmed.
 const unusedHoldPause = 250 * time.Millisecond
 
 // dropUnusedHold keeps redlock alive while the masters may have the minimum hold of a command that was not started, because the client

@@ -11,11 +11,11 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/quorumlock/chaos"
-	"github.com/quorumlock/quorumlock/chaos/live/masters/gate"
+	"github.com/quorumlock/quorumlock/chaos/live/masters/filter"
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-// existing is the kind of masters that another user runs. Their address and their client lead to a [gate.Gate], so no caller
+// existing is the kind of masters that another user runs. Their address and their client lead to a [filter.Filter], so no caller
 // can reach more than the keys of the run.
 type existing struct {
 	urls []string
@@ -81,27 +81,27 @@ func (e existing) connect(ctx context.Context, name string) (*Master, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", u.Redacted(), err)
 	}
-	g, err := gate.Open(ctx, gate.Config{Addr: options.Addr, Database: options.DB, Lock: e.lock})
+	f, err := filter.Open(ctx, filter.Config{Addr: options.Addr, Database: options.DB, Lock: e.lock})
 	if err != nil {
 		return nil, fmt.Errorf("master %s: %w", name, err)
 	}
-	u.Host = g.Addr()
+	u.Host = f.Addr()
 	// The options keep the master's own address, which errors show.
 	options.Dialer = func(ctx context.Context, network, _ string) (net.Conn, error) {
-		return new(net.Dialer).DialContext(ctx, network, g.Addr())
+		return new(net.Dialer).DialContext(ctx, network, f.Addr())
 	}
 	client := redis.NewClient(options)
 	if err := client.Ping(ctx).Err(); err != nil {
-		return nil, errors.Join(fmt.Errorf("master %s: %w", name, err), client.Close(), g.Close())
+		return nil, errors.Join(fmt.Errorf("master %s: %w", name, err), client.Close(), f.Close())
 	}
-	return &Master{name: name, url: *u, client: client, backend: ownKeys{client: client, gate: g}, external: true, up: true}, nil
+	return &Master{name: name, url: *u, client: client, backend: ownKeys{client: client, filter: f}, external: true, up: true}, nil
 }
 
 // ownKeys is the Backend of a master that another user runs. A Master calls only Reset, Close and Log.
 type ownKeys struct {
 	Backend
 	client *redis.Client
-	gate   *gate.Gate
+	filter *filter.Filter
 }
 
 func (k ownKeys) Log() string { return "" }
@@ -109,11 +109,11 @@ func (k ownKeys) Log() string { return "" }
 func (k ownKeys) Close() error {
 	ctx, cancel := context.WithTimeout(context.Background(), resetTimeout)
 	defer cancel()
-	return errors.Join(k.Reset(ctx), k.gate.Close())
+	return errors.Join(k.Reset(ctx), k.filter.Close())
 }
 
 func (k ownKeys) Reset(ctx context.Context) error {
-	if err := k.gate.DeleteKeys(ctx, k.client); err != nil {
+	if err := k.filter.DeleteKeys(ctx, k.client); err != nil {
 		return fmt.Errorf("delete the keys of the harness: %w", err)
 	}
 	return nil

@@ -58,7 +58,7 @@ type Backend interface {
 // Name returns a letter: the first master is "A".
 func (m *Master) Name() string { return m.name }
 
-// Addr returns the master's host:port, which stays the same across Restart. For an existing master it is that of its gate.
+// Addr returns the master's host:port, which stays the same across Restart. For an existing master it is that of its filter.
 func (m *Master) Addr() string { return m.url.Host }
 
 // URL returns the URL of the master for a client that reaches it at addr, such as a proxy's address.
@@ -74,7 +74,7 @@ func (m *Master) Client() *redis.Client { return m.client }
 // Keys returns the keys whose names contain [Pool.Lock].
 func (m *Master) Keys(ctx context.Context) ([]string, error) {
 	if own, ok := m.backend.(ownKeys); ok {
-		return own.gate.Keys(ctx, m.client)
+		return own.filter.Keys(ctx, m.client)
 	}
 	return m.client.Keys(ctx, "*"+defaultLock+"*").Result()
 }

@@ -129,7 +129,7 @@ func (a *audit) checkAdmission() {
 		return ticket != "" && (a.Ticket == "" || ticket < a.Ticket) && !(a.Shared && transport.Reads(ticket))
 	}
 	a.forbid(passes(a.before.heir(a.slot)), fairness, "takes the reservation of an earlier waiter")
-	a.forbid(a.before.gated && slices.ContainsFunc(a.before.tickets, passes), fairness, "passes the gate")
+	a.forbid(a.before.writerFirst && slices.ContainsFunc(a.before.tickets, passes), fairness, "passes a waiting writer")
 	a.forbid(a.AnySlot && a.Ticket == "" && len(a.after.tickets) > 0, fairness, "gives a slot to a newcomer while clients wait")
 }
 
@@ -149,12 +149,12 @@ func (a *audit) checkList() {
 	a.forbid(!slices.IsSorted(after), fairness, "leaves the tickets out of order")
 	a.forbid(a.is(transport.OpLeave) && slices.Contains(after, a.Value), tidiness, "leaves the ticket")
 
-	// A master drops another client's ticket only when it calls the front of the list, or when a writer has not renewed the gate.
+	// A master drops another client's ticket only when it calls the front of the list, or when a writer has not renewed its priority.
 	own := func(ticket string) bool { return ticket == a.Value || ticket == a.Ticket }
 	staysTaken := a.Slots == 0 && !a.before.isFree(0) && slices.Equal(a.before.entries, a.after.entries)
-	takesOverGate := a.is(transport.OpWait) && a.after.gated && !a.trial.search.calm
+	takesOverPriority := a.is(transport.OpWait) && a.after.writerFirst && !a.trial.search.calm
 	for _, ticket := range before {
-		if silentWriter := !transport.Reads(ticket) && ticket < a.Value; silentWriter && takesOverGate {
+		if silentWriter := !transport.Reads(ticket) && ticket < a.Value; silentWriter && takesOverPriority {
 			continue
 		}
 		a.forbid(staysTaken && !own(before[0]) && !own(ticket) && !slices.Contains(after, ticket), fairness, "drops the ticket of another client")

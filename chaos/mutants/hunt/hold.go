@@ -16,7 +16,7 @@ type hold struct {
 	grant *grant
 	ctx   context.Context // must end with the lock
 	ended bool            // its holder was told that it has ended
-	call  *call           // nil outside a crowd
+	call  *call           // nil in a search without waiters
 }
 
 // begin starts to watch a new lock.
@@ -90,8 +90,8 @@ func (h *hold) told(remaining time.Duration) {
 	}
 }
 
-// lookAround has the holder of a grant look at its lock.
-func (w *watch) lookAround(g *grant) {
+// checkRemaining checks how long the holder of a grant considers its lock valid.
+func (w *watch) checkRemaining(g *grant) {
 	for _, h := range w.trial.holds {
 		if h.grant == g {
 			h.told(h.Lock.Remaining())
@@ -133,9 +133,9 @@ func (h *hold) Release(ctx context.Context) error {
 	}
 	switch t.search.tidy {
 	case noKey:
-		h.watch.lookLater(h.grant, 1)
+		h.watch.checkLater(h.grant, 1)
 	case noReturn:
-		h.watch.lookLater(h.grant, tidyLooks)
+		h.watch.checkLater(h.grant, tidyChecks)
 	}
 	return err
 }

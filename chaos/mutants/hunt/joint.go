@@ -9,14 +9,14 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// jointCrowds returns the searches in which the readers of a client have one owner, and so share their entries.
-func jointCrowds() []search {
+// jointSearches returns the searches in which the readers of a client have one owner, and so share their entries.
+func jointSearches() []search {
 	all := []search{
-		{name: "calm", draw: clients(3, 2), exclusive: true, crowdRules: crowdRules{calm: true, unused: reservation + 2*moment}},
+		{name: "calm", draw: clients(3, 2), exclusive: true, waiterRules: waiterRules{calm: true, unused: reservation + 2*moment}},
 		{name: "lost", draw: loseSome, exclusive: true, tidy: noKey},
-		{name: "late", draw: crowded(mixedFaults), extend: 20 * ttl, counting: true, exclusive: true,
-			crowdRules: crowdRules{givesUp: true, echoes: true}},
-		{name: "vanish", draw: crowded(mixedFaultsAndVanish), extend: 20 * ttl, counting: true, crowdRules: crowdRules{echoes: true}},
+		{name: "late", draw: contended(mixedFaults), extend: 20 * ttl, counting: true, exclusive: true,
+			waiterRules: waiterRules{givesUp: true, echoes: true}},
+		{name: "vanish", draw: contended(mixedFaultsAndVanish), extend: 20 * ttl, counting: true, waiterRules: waiterRules{echoes: true}},
 	}
 	for i := range all {
 		s := &all[i]
@@ -26,7 +26,7 @@ func jointCrowds() []search {
 }
 
 // jointOptions gives a reader the owner of its client. Its own retention tells its requests from those of the other readers.
-func (c *crowd) jointOptions(of *call) []redlock.Option {
+func (c *waiter) jointOptions(of *call) []redlock.Option {
 	of.retention = time.Hour + time.Duration(c.calls)*time.Millisecond
 	return []redlock.Option{redlock.WithOwner(c.jointOwner()), redlock.WithFenceRetention(of.retention)}
 }
@@ -42,7 +42,7 @@ func (w *watch) jointGrantOf(r *transport.Request) *grant {
 }
 
 // useJointly is a further caller. Half of them come in one burst, and without faults some readers never release.
-func (c *crowd) useJointly(ctx context.Context, name string) {
+func (c *waiter) useJointly(ctx context.Context, name string) {
 	if c.pick(2) == 0 {
 		c.env.Clock.Sleep(ctx, c.upTo(ttl/2))
 	}
@@ -66,7 +66,7 @@ func (c *crowd) useJointly(ctx context.Context, name string) {
 const maxEntries = 2
 
 // checkEntries checks that a client has few entries, and soon none but those of its holders.
-func (c *crowd) checkEntries(delay time.Duration) {
+func (c *waiter) checkEntries(delay time.Duration) {
 	t, changed := c.trial, c.now()
 	if n := len(c.heldValues()); n > maxEntries && t.search.calm {
 		t.violated(economy, "the %s have %d entries", c.jointOwner(), n)

@@ -21,10 +21,10 @@ type entry struct {
 
 // keys are the keys of a lock on one master.
 type keys struct {
-	entries  []entry
-	counters [maxSlots]redlock.Token
-	tickets  []string
-	gated    bool // no new reader may pass a waiting writer
+	entries     []entry
+	counters    [maxSlots]redlock.Token
+	tickets     []string
+	writerFirst bool // no new reader may pass a waiting writer
 
 	marked redlock.Token // the token of the readers, if an entry has a mark
 }
@@ -49,7 +49,7 @@ func (w *watch) peek(master int, name string) (k keys) {
 				}
 			}
 		}
-		k.gated = k.gated || readers.Gate.After(now)
+		k.writerFirst = k.writerFirst || readers.Gate.After(now)
 		if digits, _ := m.Peek(transport.CounterKey(key)); digits != "" {
 			k.counters[slot], _ = strconv.ParseInt(digits, 10, 64) // no search with these checks breaks a counter
 		}
@@ -96,8 +96,8 @@ func (h *hold) checkKeys(remaining time.Duration) {
 	}
 }
 
-// lookForLeftovers checks soon that a call has left nothing on the masters but the lock that it holds.
-func (c *crowd) lookForLeftovers(ended *call) {
+// checkLeftovers checks soon that a call has left nothing on the masters but the lock that it holds.
+func (c *waiter) checkLeftovers(ended *call) {
 	t := c.trial
 	if !t.search.calm && t.search.tidy != noKey {
 		return

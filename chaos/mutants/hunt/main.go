@@ -63,7 +63,7 @@ func run() int {
 		})
 	}
 	if len(all) == 0 {
-		fmt.Fprintf(os.Stderr, "hunt: no search %q: searches.go and crowds.go have their names\n", *only)
+		fmt.Fprintf(os.Stderr, "hunt: no search %q: searches.go and waiter_searches.go have their names\n", *only)
 		return 2
 	}
 	if *property != "" && !slices.Contains(properties, *property) {
@@ -76,7 +76,7 @@ func run() int {
 	played := 0
 	for seed := *first; seed-*first < uint64(*schedules); seed++ {
 		for _, s := range all {
-			if s.hasCrowd() && 4*(seed-*first) >= uint64(*schedules) {
+			if s.hasWaiters() && 4*(seed-*first) >= uint64(*schedules) {
 				continue
 			}
 			r := trial{search: &s, only: *property, tells: *tell}

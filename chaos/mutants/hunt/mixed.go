@@ -147,16 +147,16 @@ func mixedFaults(d *drawing) {
 		at := d.place()
 		at.step = 1 + d.IntN(100)
 		if d.IntN(4) == 0 {
-			d.strike(at, "pause", -1, d.upTo(2*ttl))
+			d.inject(at, "pause", -1, d.upTo(2*ttl))
 			continue
 		}
 		fault, late := []string{"late-request", "late-request", "lose-request", "lose-reply", "hang"}[d.IntN(5)], d.upTo(2*ttl)
-		for _, node := range d.Perm(masterCount)[:1+d.IntN(majority)] {
+		for _, master := range d.Perm(masterCount)[:1+d.IntN(majority)] {
 			switch fault {
 			case "late-request", "hang":
-				d.strike(at, fault, node, late)
+				d.inject(at, fault, master, late)
 			default:
-				d.strike(at, fault, node, 0)
+				d.inject(at, fault, master, 0)
 			}
 		}
 	}
@@ -168,8 +168,8 @@ func mixedFaultsAndVanish(d *drawing) {
 	for range 1 + d.IntN(4) {
 		at := d.place()
 		at.step = 1 + d.IntN(100)
-		for _, node := range d.Perm(masterCount)[:1+d.IntN(masterCount)] {
-			d.strike(at, "evict", node, 0)
+		for _, master := range d.Perm(masterCount)[:1+d.IntN(masterCount)] {
+			d.inject(at, "evict", master, 0)
 		}
 	}
 }

@@ -21,7 +21,7 @@ type search struct {
 	lease    time.Duration // 0 = that of the simulator
 	extend   time.Duration // they extend it automatically, up to this limit
 	counting bool          // they propose no tokens, and the masters keep their counters forever
-	timeout  time.Duration // of a node; 0 = redlock's default for the TTL
+	timeout  time.Duration // of a master; 0 = redlock's default for the TTL
 	rejoin   bool          // masters that have restarted do not count for a lease
 	repeats  int           // so many of a client's first requests to acquire are carried out twice by the shared master
 	mixed    bool          // clients use every feature of a lock; see mixed
@@ -34,10 +34,10 @@ type search struct {
 	tidy      tidying
 	idle      time.Duration // bound of progress; 0 = none
 
-	crowdRules
+	waiterRules
 }
 
-func (s *search) hasCrowd() bool { return s.kind.slots > 0 }
+func (s *search) hasWaiters() bool { return s.kind.slots > 0 }
 
 const ttl = sim.TTL
 
@@ -83,7 +83,7 @@ func searches() []search {
 		{name: "revoked", fault: "late-packets", guard: chaos.NoGuard, work: ttl * 3 / 4, extend: 20 * ttl, revokes: true, exclusive: true},
 		{name: "neighbors", fault: "no-fault", guard: chaos.NoGuard, work: 2 * ttl, extend: 20 * ttl, errors: true, exclusive: true, lasting: true, idle: ttl / 4},
 		{name: "extending-vanish-twice", draw: vanishTwice, guard: chaos.NoGuard, work: 4 * ttl, extend: 20 * ttl, lasting: true},
-	}, crowds()...)
+	}, waiterSearches()...)
 }
 
 // plan makes the schedule of a seed.
@@ -92,7 +92,7 @@ func (s *search) plan(seed uint64) sim.Plan {
 	if s.work > 0 {
 		p.Work = s.work
 	}
-	if s.extend > 0 && !s.hasCrowd() {
+	if s.extend > 0 && !s.hasWaiters() {
 		p.Rounds = 1 // one is long enough
 	}
 	return p
@@ -121,7 +121,7 @@ type drawing struct {
 	plan sim.Plan
 }
 
-// place is where a fault strikes: which client, and before which of its steps.
+// place is where a fault is injected: which client, and before which of its steps.
 type place struct {
 	client string
 	step   int
@@ -136,10 +136,10 @@ func (d *drawing) upTo(most time.Duration) time.Duration {
 	return time.Duration(1+d.IntN(int(most/time.Millisecond))) * time.Millisecond
 }
 
-func (d *drawing) strike(at place, fault string, node int, amount time.Duration) {
+func (d *drawing) inject(at place, fault string, master int, amount time.Duration) {
 	i := sim.Injection{Client: at.client, Step: at.step, Fault: fault, Amount: amount}
-	if node >= 0 {
-		i.Master = string(rune('A' + node))
+	if master >= 0 {
+		i.Master = string(rune('A' + master))
 	}
 	d.plan.Faults = append(d.plan.Faults, i)
 }
@@ -147,11 +147,11 @@ func (d *drawing) strike(at place, fault string, node int, amount time.Duration)
 // loseMajority keeps a client's questions from three masters: it loses them, once, or stops the masters for a time.
 func loseMajority(d *drawing) {
 	at, hang := d.place(), d.IntN(2) == 0
-	for _, node := range d.Perm(masterCount)[:majority] {
+	for _, master := range d.Perm(masterCount)[:majority] {
 		if hang {
-			d.strike(at, "hang", node, ttl+d.upTo(ttl))
+			d.inject(at, "hang", master, ttl+d.upTo(ttl))
 		} else {
-			d.strike(at, "lose-request", node, 0)
+			d.inject(at, "lose-request", master, 0)
 		}
 	}
 }
@@ -160,15 +160,15 @@ func loseMajority(d *drawing) {
 func loseMany(d *drawing) {
 	d.plan.Clients, d.plan.Rounds = 1, 12
 	for range 40 {
-		d.strike(place{"1", 1 + d.IntN(200)}, "lose-request", d.IntN(masterCount), 0)
+		d.inject(place{"1", 1 + d.IntN(200)}, "lose-request", d.IntN(masterCount), 0)
 	}
 }
 
 // split lets each client reach a majority of its own, so that two of them may share but one master.
 func split(d *drawing) {
 	for client := 1; client <= d.plan.Clients; client++ {
-		for _, node := range d.Perm(masterCount)[majority:] {
-			d.strike(place{strconv.Itoa(client), 1}, "cut", node, 0)
+		for _, master := range d.Perm(masterCount)[majority:] {
+			d.inject(place{strconv.Itoa(client), 1}, "cut", master, 0)
 		}
 	}
 }
@@ -178,7 +178,7 @@ func splitAndForget(d *drawing) {
 	split(d)
 	d.plan.Rounds = 3
 	for range 1 + d.IntN(2) {
-		d.strike(d.place(), "amnesia", d.IntN(masterCount), 0)
+		d.inject(d.place(), "amnesia", d.IntN(masterCount), 0)
 	}
 }
 
@@ -186,7 +186,7 @@ func splitAndForget(d *drawing) {
 func splitAndRestart(d *drawing) {
 	split(d)
 	for range 1 + d.IntN(3) {
-		d.strike(d.place(), []string{"restart", "amnesia"}[d.IntN(2)], d.IntN(masterCount), 0)
+		d.inject(d.place(), []string{"restart", "amnesia"}[d.IntN(2)], d.IntN(masterCount), 0)
 	}
 }
 
@@ -194,8 +194,8 @@ func splitAndRestart(d *drawing) {
 func splitAndLate(d *drawing) {
 	split(d)
 	at := d.place()
-	for _, node := range d.Perm(masterCount)[:majority] {
-		d.strike(at, "late-request", node, d.upTo(2*ttl))
+	for _, master := range d.Perm(masterCount)[:majority] {
+		d.inject(at, "late-request", master, d.upTo(2*ttl))
 	}
 }
 
@@ -203,7 +203,7 @@ func splitAndLate(d *drawing) {
 func splitAndPause(d *drawing) {
 	split(d)
 	for range 1 + d.IntN(3) {
-		d.strike(d.place(), "pause", -1, ttl+d.upTo(ttl))
+		d.inject(d.place(), "pause", -1, ttl+d.upTo(ttl))
 	}
 }
 
@@ -214,10 +214,10 @@ func splitAndVanish(d *drawing) {
 	d.plan.Clients, d.plan.Rounds = 3, 3
 	for range 1 + d.IntN(4) {
 		at := d.place()
-		for _, node := range d.Perm(masterCount)[:1+d.IntN(masterCount)] {
-			d.strike(at, "evict", node, 0)
+		for _, master := range d.Perm(masterCount)[:1+d.IntN(masterCount)] {
+			d.inject(at, "evict", master, 0)
 		}
-		d.strike(at, "pause", -1, d.upTo(ttl/2))
+		d.inject(at, "pause", -1, d.upTo(ttl/2))
 	}
 }
 
@@ -230,15 +230,15 @@ func meetAndVanish(d *drawing) {
 	d.plan.Clients, d.plan.Rounds = 3, 3
 	for client := 1; client <= d.plan.Clients; client++ {
 		half := d.IntN(2) * (shared + 1)
-		for node := half; node < half+shared; node++ {
-			d.strike(place{strconv.Itoa(client), 1}, "cut", node, 0)
+		for master := half; master < half+shared; master++ {
+			d.inject(place{strconv.Itoa(client), 1}, "cut", master, 0)
 		}
 	}
 	for range 2 + d.IntN(4) {
 		at := d.place()
 		at.step = 2 + d.IntN(12)
-		d.strike(at, "evict", shared, 0)
-		d.strike(at, "pause", -1, ttl/4+d.upTo(ttl/2))
+		d.inject(at, "evict", shared, 0)
+		d.inject(at, "pause", -1, ttl/4+d.upTo(ttl/2))
 	}
 }
 
@@ -247,45 +247,45 @@ func idle(d *drawing) {
 	d.plan.Clients = 2
 	at := d.place()
 	at.client = "1"
-	d.strike(at, "pause", -1, 5*time.Second+d.upTo(2*ttl))
+	d.inject(at, "pause", -1, 5*time.Second+d.upTo(2*ttl))
 }
 
 // vanishMany has most masters lose the lock.
 func vanishMany(d *drawing) {
 	at := d.place()
-	for _, node := range d.Perm(masterCount)[:majority+d.IntN(masterCount-majority+1)] {
-		d.strike(at, "evict", node, 0)
+	for _, master := range d.Perm(masterCount)[:majority+d.IntN(masterCount-majority+1)] {
+		d.inject(at, "evict", master, 0)
 	}
 }
 
 // vanishTwice has a minority of the masters lose the lock, and another minority later, when the first have been given
 // it back. The holder is alone: a rival that gets at a lost key before the repair is not in the wrong.
 func vanishTwice(d *drawing) {
-	d.strikeMinorities("evict", 20) // an extension and its repair are 9 steps
+	d.injectInMinorities("evict", 20) // an extension and its repair are 9 steps
 }
 
 // vanishBeforeRelease has a minority of the masters lose the lock, and its holder release it when an extension is under way.
 func vanishBeforeRelease(d *drawing) {
 	d.plan.Clients = 3                               // the others are still at it when the keys are looked at
 	d.plan.Work = ttl/3 - d.upTo(8*time.Millisecond) // an extension comes after a third of the lease
-	for _, node := range d.Perm(masterCount)[:masterCount/2] {
-		d.strike(place{"1", 7 + d.IntN(2)}, "evict", node, 0)
+	for _, master := range d.Perm(masterCount)[:masterCount/2] {
+		d.inject(place{"1", 7 + d.IntN(2)}, "evict", master, 0)
 	}
 }
 
 // forgetTwice has a minority restart empty, and another minority when the first count again.
 func forgetTwice(d *drawing) {
-	d.strikeMinorities("amnesia", 150) // an extension is 6 steps and comes every 133 ms, and the first sit out for 2 s
+	d.injectInMinorities("amnesia", 150) // an extension is 6 steps and comes every 133 ms, and the first sit out for 2 s
 }
 
-// strikeMinorities has a fault hit two masters, and two others so many steps of the holder later. The holder is alone.
-func (d *drawing) strikeMinorities(fault string, later int) {
+// injectInMinorities has a fault hit two masters, and two others so many steps of the holder later. The holder is alone.
+func (d *drawing) injectInMinorities(fault string, later int) {
 	d.plan.Clients, d.plan.Rounds = 1, 1
 	at := place{"1", 10 + d.IntN(30)}
-	for i, node := range d.Perm(masterCount)[:masterCount-1] {
+	for i, master := range d.Perm(masterCount)[:masterCount-1] {
 		if i == masterCount/2 {
 			at.step += later
 		}
-		d.strike(at, fault, node, 0)
+		d.inject(at, fault, master, 0)
 	}
 }

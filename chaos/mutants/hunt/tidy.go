@@ -16,30 +16,30 @@ const (
 )
 
 const (
-	tidyAfter = sim.TTL / 2 // a release that was lost has been repeated by then, and the key has not expired yet
-	tidyLooks = 8
+	tidyAfter  = sim.TTL / 2 // a release that was lost has been repeated by then, and the key has not expired yet
+	tidyChecks = 8
 )
 
-// lookLater looks, a number of times, for what is left of a grant that was given up.
-func (w *watch) lookLater(g *grant, looks int) {
+// checkLater checks, a number of times, what is left of a grant that was given up.
+func (w *watch) checkLater(g *grant, times int) {
 	w.env.Clock.AfterFunc(tidyAfter, func() {
-		for node := range masterCount {
-			w.lookAt(node, g)
+		for master := range masterCount {
+			w.checkMaster(master, g)
 		}
-		if looks > 1 {
-			w.lookLater(g, looks-1)
+		if times > 1 {
+			w.checkLater(g, times-1)
 		}
 	})
 }
 
-func (w *watch) lookAt(node int, g *grant) {
-	released := g.released[node] // before the GET, whose reply may arrive after that of a later release
-	value, ok, err := w.env.Redis.Do(context.Background(), node, "GET", g.name)
+func (w *watch) checkMaster(master int, g *grant) {
+	released := g.released[master] // before the GET, whose reply may arrive after that of a later release
+	value, ok, err := w.env.Redis.Do(context.Background(), master, "GET", g.name)
 	switch {
 	case err != nil || !ok || value != g.Value:
 	case w.trial.search.tidy == noKey:
-		w.trial.violated(tidiness, "master %c keeps the key of a grant that was given up %v ago", 'A'+node, tidyAfter)
-	case released && g.open[node] == 0:
-		w.trial.violated(tidiness, "a key has come back to master %c after its release", 'A'+node)
+		w.trial.violated(tidiness, "master %c keeps the key of a grant that was given up %v ago", 'A'+master, tidyAfter)
+	case released && g.open[master] == 0:
+		w.trial.violated(tidiness, "a key has come back to master %c after its release", 'A'+master)
 	}
 }

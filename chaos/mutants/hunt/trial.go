@@ -42,7 +42,7 @@ type trial struct {
 	holds   []*hold // granted, and not released yet
 	granted []*hold // in the order in which they were returned
 
-	// Of a crowd:
+	// Of a search with waiters:
 	lock         string
 	calls        []*call // under way, the oldest first
 	clients      map[string]*watch
@@ -86,9 +86,9 @@ func (t *trial) scheme() chaos.Scheme {
 		if t.search.errors {
 			w.askForBroken()
 		}
-		if t.search.hasCrowd() {
+		if t.search.hasWaiters() {
 			t.clients[env.Client] = w
-			return &crowd{watch: w}, err
+			return &waiter{watch: w}, err
 		}
 		if t.search.mixed {
 			return mixed{w}, err

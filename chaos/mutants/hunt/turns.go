@@ -8,17 +8,17 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// This file holds the calls of a crowd against docs/design/how-it-works.md.
+// This file holds the calls of waiters against docs/design/how-it-works.md.
 
 const (
 	// moment is the time of a few round trips. Calls that begin within it have no order.
 	moment = 25 * time.Millisecond
 
 	// The times that docs/design/how-it-works.md promises.
-	turn        = 25 * time.Millisecond
-	reservation = 100*time.Millisecond + moment
-	gateLife    = 2 * time.Second
-	quiet       = 4 * time.Second
+	turn         = 25 * time.Millisecond
+	reservation  = 100*time.Millisecond + moment
+	priorityLife = 2 * time.Second
+	quiet        = 4 * time.Second
 )
 
 // begin notes a new call.
@@ -56,7 +56,7 @@ func (t *trial) end(c *call, granted bool) {
 
 // noteRound notes a new round of a client.
 func (w *watch) noteRound(r *transport.Request, g *grant) {
-	if w.looks = r.Op == transport.OpWait; w.looks {
+	if w.polled = r.Op == transport.OpWait; w.polled {
 		_, w.channel, _ = strings.Cut(r.Value, "-")
 	}
 	if r.Op == transport.OpRelease && !r.Wake && g.returned {
@@ -70,7 +70,7 @@ func (w *watch) noteRound(r *transport.Request, g *grant) {
 }
 
 // advance notes that the client's other calls may have reached the front of its queue only now.
-func (c *crowd) advance() {
+func (c *waiter) advance() {
 	for _, other := range c.trial.calls {
 		if other.client == c {
 			other.front, other.passer = c.now(), nil
@@ -148,7 +148,7 @@ func (t *trial) checkWinner(loser *call) {
 func (t *trial) noteStop(w *watch, now time.Duration) {
 	t.checkUse(now)
 	w.stopped, t.blockedUntil = true, max(t.blockedUntil, now)
-	if !w.looks { // it may have keys, or owe a handover
+	if !w.polled { // it may have keys, or owe a handover
 		t.blockedUntil = now + max(ttl, t.search.lease)
 	}
 }

@@ -24,7 +24,7 @@ type watch struct {
 	grants  []*grant           // one for each attempt, in order
 	rounds  map[*transport.Request]*round
 	channel string // in its tickets
-	looks   bool   // its last request has only looked at the lock
+	polled  bool   // its last request has only polled the lock
 	stopped bool
 
 	lastAsked map[time.Duration]*grant // the last attempt with each retention, see jointOptions
@@ -63,10 +63,10 @@ func (w *watch) masters() (observed []transport.Master) {
 			func(call *transport.Call) { w.sent(i, call.Request) },
 			func(call *transport.Call) { w.replied(i, call) },
 		))
-		if w.trial.search.hasCrowd() {
+		if w.trial.search.hasWaiters() {
 			observed[i] = subscribing{observed[i], master.(transport.Subscriber), w.trial}
 		}
-		if w.trial.search.hasCrowd() || w.trial.search.counting {
+		if w.trial.search.hasWaiters() || w.trial.search.counting {
 			master.(sim.Peeker).Audit(w.auditor(i))
 		}
 	}
@@ -119,7 +119,7 @@ func (w *watch) begin(request *transport.Request) *round {
 	}
 	r.Round = r.grant.Ask(request.Op, majority, w.env.Clock, request.TTL-drift(request.TTL))
 	w.rounds[request] = r
-	if w.trial.search.hasCrowd() {
+	if w.trial.search.hasWaiters() {
 		w.noteRound(request, r.grant)
 	}
 	if w.trial.search.joint && w.trial.search.counting {
@@ -133,7 +133,7 @@ func (w *watch) begin(request *transport.Request) *round {
 	case transport.OpConfirm:
 		r.grant.repeated = true
 	case transport.OpExtend:
-		w.lookAround(r.grant)
+		w.checkRemaining(r.grant)
 	}
 	if w.trial.search.mixed || w.trial.search.echoes {
 		w.maybeRepeat(request, r.grant)
@@ -220,7 +220,7 @@ func (w *watch) Acquire(ctx context.Context, name string) (chaos.Hold, error) {
 	g := w.lastGrant(name)
 	if err != nil {
 		if t.search.tidy == noKey {
-			w.lookLater(g, 1)
+			w.checkLater(g, 1)
 		}
 		return nil, err
 	}

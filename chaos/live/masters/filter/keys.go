@@ -1,4 +1,4 @@
-package gate
+package filter
 
 import (
 	"context"
@@ -14,25 +14,25 @@ import (
 // undeclaredSuffix ends the key in which guard.lua lists the keys that scripts have used and not declared.
 const undeclaredSuffix = ":undeclared"
 
-func (g *Gate) listKey() string { return g.config.Lock + undeclaredSuffix }
+func (f *Filter) listKey() string { return f.config.Lock + undeclaredSuffix }
 
-// Keys returns the keys of the run that exist. The client must be connected to the gate.
-func (g *Gate) Keys(ctx context.Context, client *redis.Client) ([]string, error) {
-	named, err := g.namedKeys(ctx, client)
+// Keys returns the keys of the run that exist. The client must be connected to the filter.
+func (f *Filter) Keys(ctx context.Context, client *redis.Client) ([]string, error) {
+	named, err := f.namedKeys(ctx, client)
 	if err != nil {
 		return nil, err
 	}
 	return keysWith(ctx, client, "exists", named)
 }
 
-// DeleteKeys ends all connections, and deletes the keys of the run. The client must be connected to the gate.
-func (g *Gate) DeleteKeys(ctx context.Context, client *redis.Client) error {
-	g.disconnect()
-	named, err := g.namedKeys(ctx, client)
+// DeleteKeys ends all connections, and deletes the keys of the run. The client must be connected to the filter.
+func (f *Filter) DeleteKeys(ctx context.Context, client *redis.Client) error {
+	f.disconnect()
+	named, err := f.namedKeys(ctx, client)
 	if err != nil || len(named) == 0 {
 		return err
 	}
-	if _, err := keysWith(ctx, client, "del", append(named, g.listKey())); err != nil {
+	if _, err := keysWith(ctx, client, "del", append(named, f.listKey())); err != nil {
 		return err
 	}
 	left, err := keysWith(ctx, client, "del", named) // the proof needs no other right than the locks do
@@ -43,20 +43,20 @@ func (g *Gate) DeleteKeys(ctx context.Context, client *redis.Client) error {
 }
 
 // namedKeys returns all keys that commands and scripts have used, except the list of guard.lua.
-func (g *Gate) namedKeys(ctx context.Context, client *redis.Client) ([]string, error) {
-	undeclared, err := client.Get(ctx, g.listKey()).Result()
+func (f *Filter) namedKeys(ctx context.Context, client *redis.Client) ([]string, error) {
+	undeclared, err := client.Get(ctx, f.listKey()).Result()
 	if err != nil && !errors.Is(err, redis.Nil) {
 		return nil, err
 	}
-	g.mu.Lock()
-	defer g.mu.Unlock()
+	f.mu.Lock()
+	defer f.mu.Unlock()
 	for key := range strings.SplitSeq(undeclared, "\x00") {
-		if g.owns(key) {
-			g.keys[key] = true
+		if f.owns(key) {
+			f.keys[key] = true
 		}
 	}
-	delete(g.keys, g.listKey())
-	return slices.Sorted(maps.Keys(g.keys)), nil
+	delete(f.keys, f.listKey())
+	return slices.Sorted(maps.Keys(f.keys)), nil
 }
 
 // keysWith sends a command for each key, and returns the keys whose reply is 1.

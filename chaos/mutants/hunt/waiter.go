@@ -10,7 +10,7 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-// A kind is the lock that the clients of a crowd want.
+// A kind is the lock that the waiters want.
 type kind struct {
 	name    string
 	slots   int
@@ -19,8 +19,8 @@ type kind struct {
 
 func (k kind) exclusive() bool { return k.slots == 1 && k.readers == 0 }
 
-// crowd is a client that calls Acquire with subscriptions, for any kind of lock.
-type crowd struct {
+// waiter is a client that calls Acquire with subscriptions, for any kind of lock.
+type waiter struct {
 	*watch
 	calls   int
 	changed time.Duration // when the last call returned or released
@@ -28,11 +28,11 @@ type crowd struct {
 
 // A call is one call of Acquire or TryAcquire.
 type call struct {
-	client   *crowd
+	client   *waiter
 	owner    string // which is part of its values
 	reader   bool
 	tries    bool          // it does not wait
-	began    time.Duration // all clocks of a crowd are right
+	began    time.Duration // the clocks of all waiters are right
 	front    time.Duration // when the earlier calls of its client were over
 	limit    time.Duration // of its wait
 	released time.Duration
@@ -40,14 +40,14 @@ type call struct {
 
 	retention time.Duration // marks its requests if its values have another owner, or 0
 
-	passer      *crowd        // the client that got the lock last
+	passer      *waiter       // the client that got the lock last
 	passedSince time.Duration // when that client began to get it
 	passes      int           // grants to others while it waited
-	requests    int           // rounds that ask for the lock or look at it
+	requests    int           // rounds that ask for the lock or poll it
 }
 
 // Acquire implements chaos.Locker.
-func (c *crowd) Acquire(ctx context.Context, name string) (chaos.Hold, error) {
+func (c *waiter) Acquire(ctx context.Context, name string) (chaos.Hold, error) {
 	s := c.trial.search
 	c.trial.lock = name
 	if s.callers > 0 && c.calls == 0 {
@@ -75,7 +75,7 @@ func (c *crowd) Acquire(ctx context.Context, name string) (chaos.Hold, error) {
 }
 
 // useOnce is a further caller in the client's process.
-func (c *crowd) useOnce(ctx context.Context, name string) {
+func (c *waiter) useOnce(ctx context.Context, name string) {
 	if h, err := c.acquire(ctx, name); err == nil {
 		c.env.Clock.Sleep(ctx, c.upTo(c.trial.search.longest))
 		h.Release(ctx)
@@ -83,7 +83,7 @@ func (c *crowd) useOnce(ctx context.Context, name string) {
 }
 
 // newCall draws a call.
-func (c *crowd) newCall() *call {
+func (c *waiter) newCall() *call {
 	s := c.trial.search
 	c.calls++
 	next := &call{
@@ -99,7 +99,7 @@ func (c *crowd) newCall() *call {
 // maxWait is longer than all holds of a schedule together.
 const maxWait = 100 * ttl
 
-func (c *crowd) acquire(ctx context.Context, name string) (*hold, error) {
+func (c *waiter) acquire(ctx context.Context, name string) (*hold, error) {
 	t, call := c.trial, c.newCall()
 	opts := []redlock.Option{redlock.WithOwner(call.owner), redlock.WithSlots(t.search.kind.slots)}
 	if call.reader {
@@ -123,7 +123,7 @@ func (c *crowd) acquire(ctx context.Context, name string) (*hold, error) {
 	t.begin(call)
 	lock, err := acquire(ctx, name, opts...)
 	t.end(call, err == nil)
-	c.lookForLeftovers(call)
+	c.checkLeftovers(call)
 	if err != nil {
 		return nil, err
 	}
@@ -136,11 +136,11 @@ func (c *crowd) acquire(ctx context.Context, name string) (*hold, error) {
 }
 
 // noteRelease is called before the release of a call's lock.
-func (c *crowd) noteRelease(of *call) {
+func (c *waiter) noteRelease(of *call) {
 	of.released = c.now()
 	c.trial.checkUse(of.released)
 	c.advance()
-	c.lookForLeftovers(of)
+	c.checkLeftovers(of)
 	if t := c.trial; t.search.givesUp && len(t.calls) > 0 && c.pick(4) == 0 {
 		next := t.calls[0] // gives up just when the masters call it
 		next.client.env.Clock.AfterFunc(c.upTo(2*time.Millisecond), func() {

@@ -4,7 +4,7 @@ local redis = (function(real, lock)
   local known = {}
   for _, key in ipairs(KEYS) do known[key] = true end
 
-  -- The gate does not see a key whose name the script has made. It reads such names from a list.
+  -- The filter does not see a key whose name the script has made. It reads such names from a list.
   local function remember(key)
     local list = lock .. '$UNDECLARED'
     local names = real.pcall('GET', list) or '\0'

@@ -7,8 +7,8 @@ import (
 	"github.com/quorumlock/quorumlock/chaos"
 )
 
-// crowdRules are the parts of a search whose clients are a [crowd].
-type crowdRules struct {
+// waiterRules are the parts of a search whose clients are each a [waiter].
+type waiterRules struct {
 	kind    kind
 	longest time.Duration // each holder works for a random time up to this
 	callers int           // each client has up to so many further callers
@@ -21,15 +21,15 @@ type crowdRules struct {
 	calm     bool          // there is no fault
 	fair     bool          // waiters get the lock in their order
 	unused   time.Duration // for how long the lock may have room for its next waiter; 0 = no bound
-	requests int           // how often a call may ask, apart from its looks at each new holder and lease; 0 = no bound
+	requests int           // how often a call may ask, apart from its polls of each new holder and lease; 0 = no bound
 }
 
-// crowds returns the searches for each kind of lock.
-func crowds() (all []search) {
+// waiterSearches returns the searches for each kind of lock.
+func waiterSearches() (all []search) {
 	for _, k := range []kind{{"tickets", 1, 0}, {"slots", 2, 0}, {"readers", 1, 3}} {
-		searches := crowdsOf(k)
+		searches := waiterSearchesOf(k)
 		if k.readers > 0 {
-			searches = append(searches, jointCrowds()...)
+			searches = append(searches, jointSearches()...)
 		}
 		for _, s := range searches {
 			s.name, s.kind, s.guard = k.name+"-"+s.name, k, chaos.GuardReadsWrites
@@ -39,46 +39,46 @@ func crowds() (all []search) {
 			all = append(all, s)
 		}
 	}
-	return append(all, search{name: "readers-rejoin", draw: crowded(splitAndForget), guard: chaos.NoGuard, rejoin: true, exclusive: true,
-		crowdRules: crowdRules{kind: kind{name: "readers", slots: 1, readers: 3}, longest: ttl / 2}})
+	return append(all, search{name: "readers-rejoin", draw: contended(splitAndForget), guard: chaos.NoGuard, rejoin: true, exclusive: true,
+		waiterRules: waiterRules{kind: kind{name: "readers", slots: 1, readers: 3}, longest: ttl / 2}})
 }
 
-// crowdsOf returns the searches for one kind.
-func crowdsOf(k kind) []search {
+// waiterSearchesOf returns the searches for one kind.
+func waiterSearchesOf(k kind) []search {
 	const short, soon = ttl / 4, 2 * moment
 	afterStop := 2*reservation + soon
 	if k.readers > 0 {
-		afterStop += gateLife + 500*time.Millisecond // the last reader reserves the lock for a writer that may be dead
+		afterStop += priorityLife + 500*time.Millisecond // the last reader reserves the lock for a writer that may be dead
 	}
 	return []search{
 		{name: "calm", draw: clients(5, 2), exclusive: true,
-			crowdRules: crowdRules{longest: short, calm: true, fair: true, unused: soon, requests: 8}},
+			waiterRules: waiterRules{longest: short, calm: true, fair: true, unused: soon, requests: 8}},
 		{name: "eager", draw: clients(3, 12), exclusive: true,
-			crowdRules: crowdRules{eager: true, calm: true, fair: true, unused: soon}},
+			waiterRules: waiterRules{eager: true, calm: true, fair: true, unused: soon}},
 		{name: "callers", draw: clients(3, 2), exclusive: true,
-			crowdRules: crowdRules{longest: short, callers: 3, calm: true, fair: true, unused: soon}},
+			waiterRules: waiterRules{longest: short, callers: 3, calm: true, fair: true, unused: soon}},
 		{name: "giving-up", draw: clients(5, 2), exclusive: true,
-			crowdRules: crowdRules{longest: short, givesUp: true, calm: true, fair: true, unused: soon}},
+			waiterRules: waiterRules{longest: short, givesUp: true, calm: true, fair: true, unused: soon}},
 		{name: "race", draw: clients(4, 1), work: ttl / 2, exclusive: true,
-			crowdRules: crowdRules{races: true, calm: true}},
+			waiterRules: waiterRules{races: true, calm: true}},
 		{name: "long", draw: clients(4, 2), extend: 20 * ttl, exclusive: true, lasting: true,
-			crowdRules: crowdRules{longest: 7 * ttl, calm: true, fair: true, unused: soon, requests: 8}},
+			waiterRules: waiterRules{longest: 7 * ttl, calm: true, fair: true, unused: soon, requests: 8}},
 		{name: "minority-down", draw: minorityDown, exclusive: true,
-			crowdRules: crowdRules{longest: short, unused: ttl}},
+			waiterRules: waiterRules{longest: short, unused: ttl}},
 		{name: "stop", draw: oneStops, exclusive: true,
-			crowdRules: crowdRules{longest: short, unused: afterStop}},
+			waiterRules: waiterRules{longest: short, unused: afterStop}},
 		{name: "many-stop", draw: manyStop, work: ttl, lease: quiet / 2, timeout: ttl / 8, exclusive: true,
-			crowdRules: crowdRules{unused: max(afterStop, 750*time.Millisecond)}},
+			waiterRules: waiterRules{unused: max(afterStop, 750*time.Millisecond)}},
 		{name: "long-crash", draw: oneCrashes, work: 10 * ttl, extend: 20 * ttl, exclusive: true,
-			crowdRules: crowdRules{unused: afterStop}},
+			waiterRules: waiterRules{unused: afterStop}},
 		{name: "lost", draw: loseSome, exclusive: true, tidy: noKey,
-			crowdRules: crowdRules{longest: short, unused: quiet + ttl}},
+			waiterRules: waiterRules{longest: short, unused: quiet + ttl}},
 		{name: "unreachable", draw: oneIsUnreachable, lease: 5 * quiet, timeout: ttl / 8, exclusive: true,
-			crowdRules: crowdRules{longest: short, unused: 3 * quiet}},
-		{name: "late", draw: crowded(mixedFaults), extend: 20 * ttl, counting: true, exclusive: true,
-			crowdRules: crowdRules{longest: ttl, givesUp: true, echoes: true}},
-		{name: "vanish", draw: crowded(splitAndVanish), extend: 20 * ttl, counting: true,
-			crowdRules: crowdRules{longest: ttl / 2, givesUp: true, echoes: true}},
+			waiterRules: waiterRules{longest: short, unused: 3 * quiet}},
+		{name: "late", draw: contended(mixedFaults), extend: 20 * ttl, counting: true, exclusive: true,
+			waiterRules: waiterRules{longest: ttl, givesUp: true, echoes: true}},
+		{name: "vanish", draw: contended(splitAndVanish), extend: 20 * ttl, counting: true,
+			waiterRules: waiterRules{longest: ttl / 2, givesUp: true, echoes: true}},
 		{name: "repair", draw: vanishTwice, work: 4 * ttl, extend: 20 * ttl, lasting: true},
 	}
 }
@@ -88,8 +88,8 @@ func clients(most, rounds int) func(*drawing) {
 	return func(d *drawing) { d.plan.Clients, d.plan.Rounds = most-d.IntN(2), rounds }
 }
 
-// crowded has the faults of another search, with more clients than slots.
-func crowded(draw func(*drawing)) func(*drawing) {
+// contended has the faults of another search, with more clients than slots.
+func contended(draw func(*drawing)) func(*drawing) {
 	return func(d *drawing) {
 		d.plan.Clients = 3
 		draw(d)
@@ -102,7 +102,7 @@ func minorityDown(d *drawing) {
 	clients(4, 2)(d)
 	for _, master := range d.Perm(masterCount)[:1+d.IntN(2)] {
 		for client := range d.plan.Clients {
-			d.strike(place{strconv.Itoa(1 + client), 1}, "cut", master, 0)
+			d.inject(place{strconv.Itoa(1 + client), 1}, "cut", master, 0)
 		}
 	}
 }
@@ -110,14 +110,14 @@ func minorityDown(d *drawing) {
 // oneStops has a client stop with its connections open.
 func oneStops(d *drawing) {
 	clients(5, 1)(d)
-	d.strike(d.place(), "pause", -1, quiet+ttl)
+	d.inject(d.place(), "pause", -1, quiet+ttl)
 }
 
 // manyStop has all clients but two stop during the first hold, with their connections open.
 func manyStop(d *drawing) {
 	d.plan.Clients, d.plan.Rounds = 7, 1
 	for i, client := range d.Perm(d.plan.Clients)[2:] {
-		d.strike(place{client: strconv.Itoa(1 + client)}, "pause", -1, 2*quiet)
+		d.inject(place{client: strconv.Itoa(1 + client)}, "pause", -1, 2*quiet)
 		d.plan.Faults[i].At = ttl / 2
 	}
 }
@@ -125,7 +125,7 @@ func manyStop(d *drawing) {
 // oneCrashes has a client die, whether it waits or holds the lock.
 func oneCrashes(d *drawing) {
 	clients(4, 1)(d)
-	d.strike(d.place(), "crash", -1, 0)
+	d.inject(d.place(), "crash", -1, 0)
 }
 
 // oneIsUnreachable loses all packets of one client for a while, so it may miss the masters' call.
@@ -133,7 +133,7 @@ func oneIsUnreachable(d *drawing) {
 	clients(3, 1)(d)
 	at, length := d.place(), d.upTo(ttl)
 	for master := range masterCount {
-		d.strike(at, "drop", master, length)
+		d.inject(at, "drop", master, length)
 	}
 }
 
@@ -142,7 +142,7 @@ func loseSome(d *drawing) {
 	clients(4, 2)(d)
 	at, fault := d.place(), []string{"lose-request", "lose-reply"}[d.IntN(2)]
 	for _, master := range d.Perm(masterCount)[:1+d.IntN(masterCount)] {
-		d.strike(at, fault, master, 0)
+		d.inject(at, fault, master, 0)
 	}
 	if d.IntN(2) == 0 {
 		for i := range d.plan.Faults {

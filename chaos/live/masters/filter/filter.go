@@ -1,9 +1,9 @@
-// Package gate protects a Redis master that another user runs. A [Gate] is a relay on loopback, and the only part of the harness that
+// Package filter protects a Redis master that another user runs. A [Filter] is a relay on loopback, and the only part of the harness that
 // connects to the master. It passes on plain questions, and commands whose keys all contain the name of the run's lock. Every other
-// command gets a NOPERM error, also inside a script. The gate remembers the keys, so that deleting them needs no scan.
+// command gets a NOPERM error, also inside a script. The filter remembers the keys, so that deleting them needs no scan.
 //
-// The gate stops mistakes. It is not a sandbox for a script that is written to escape.
-package gate
+// The filter stops mistakes. It is not a sandbox for a script that is written to escape.
+package filter
 
 import (
 	"bufio"
@@ -23,8 +23,8 @@ type Config struct {
 	Lock     string // in the name of every key of the run, and of no other key
 }
 
-// Gate relays commands to one master. Its methods may be called from any goroutine.
-type Gate struct {
+// Filter relays commands to one master. Its methods may be called from any goroutine.
+type Filter struct {
 	config   Config
 	listener net.Listener
 	running  sync.WaitGroup
@@ -40,42 +40,42 @@ const (
 	drainTimeout = 2 * time.Second // for the last replies of a master, after its client has gone
 )
 
-// Open starts a gate. It returns an error if the master accepts no connection.
-func Open(ctx context.Context, c Config) (*Gate, error) {
-	g := &Gate{config: c, clients: map[net.Conn]chan struct{}{}, keys: map[string]bool{}, hashes: map[string]string{}}
-	master, err := g.dial(ctx)
+// Open starts a filter. It returns an error if the master accepts no connection.
+func Open(ctx context.Context, c Config) (*Filter, error) {
+	f := &Filter{config: c, clients: map[net.Conn]chan struct{}{}, keys: map[string]bool{}, hashes: map[string]string{}}
+	master, err := f.dial(ctx)
 	if err != nil {
 		return nil, err
 	}
 	master.Close()
-	if g.listener, err = net.Listen("tcp", "127.0.0.1:0"); err != nil {
+	if f.listener, err = net.Listen("tcp", "127.0.0.1:0"); err != nil {
 		return nil, err
 	}
-	g.running.Go(g.acceptAll)
-	return g, nil
+	f.running.Go(f.acceptAll)
+	return f, nil
 }
 
 // Addr returns the host:port that clients use instead of the master's.
-func (g *Gate) Addr() string { return g.listener.Addr().String() }
+func (f *Filter) Addr() string { return f.listener.Addr().String() }
 
 // Close ends all connections, and frees the port. It deletes no key.
-func (g *Gate) Close() error {
-	err := g.listener.Close()
-	g.running.Wait()
-	g.disconnect()
+func (f *Filter) Close() error {
+	err := f.listener.Close()
+	f.running.Wait()
+	f.disconnect()
 	return err
 }
 
-func (g *Gate) dial(ctx context.Context) (net.Conn, error) {
-	return (&net.Dialer{Timeout: dialTimeout}).DialContext(ctx, "tcp", g.config.Addr)
+func (f *Filter) dial(ctx context.Context) (net.Conn, error) {
+	return (&net.Dialer{Timeout: dialTimeout}).DialContext(ctx, "tcp", f.config.Addr)
 }
 
-func (g *Gate) acceptAll() {
+func (f *Filter) acceptAll() {
 	for {
-		client, err := g.listener.Accept()
+		client, err := f.listener.Accept()
 		switch {
 		case err == nil:
-			g.accept(client)
+			f.accept(client)
 		case errors.Is(err, net.ErrClosed):
 			return
 		default: // such as too many open files
@@ -84,38 +84,38 @@ func (g *Gate) acceptAll() {
 	}
 }
 
-func (g *Gate) accept(client net.Conn) {
+func (f *Filter) accept(client net.Conn) {
 	ended := make(chan struct{})
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	g.clients[client] = ended
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.clients[client] = ended
 	go func() {
 		defer close(ended)
-		g.relay(client)
-		g.mu.Lock()
-		defer g.mu.Unlock()
-		delete(g.clients, client)
+		f.relay(client)
+		f.mu.Lock()
+		defer f.mu.Unlock()
+		delete(f.clients, client)
 	}()
 }
 
 // disconnect ends all connections, and waits until the master has carried out the commands that are on their way.
-func (g *Gate) disconnect() {
+func (f *Filter) disconnect() {
 	var all []chan struct{}
-	g.mu.Lock()
-	for client, ended := range g.clients {
+	f.mu.Lock()
+	for client, ended := range f.clients {
 		client.Close()
 		all = append(all, ended)
 	}
-	g.mu.Unlock()
+	f.mu.Unlock()
 	for _, ended := range all {
 		<-ended
 	}
 }
 
 // relay serves one connection until both sides have ended it.
-func (g *Gate) relay(client net.Conn) {
+func (f *Filter) relay(client net.Conn) {
 	defer client.Close()
-	master, err := g.dial(context.Background())
+	master, err := f.dial(context.Background())
 	if err != nil {
 		return
 	}
@@ -126,15 +126,15 @@ func (g *Gate) relay(client net.Conn) {
 		client.Close()
 		io.Copy(io.Discard, master)
 	})
-	g.forward(client, master)
+	f.forward(client, master)
 	master.(*net.TCPConn).CloseWrite()
 	master.SetReadDeadline(time.Now().Add(drainTimeout))
 	replying.Wait()
 }
 
 // forward passes on commands until a connection fails. It encodes each anew, so that the master reads exactly what was checked.
-func (g *Gate) forward(client, master net.Conn) {
-	f := filter{Gate: g, database: strconv.Itoa(g.config.Database), selected: g.config.Database == 0}
+func (f *Filter) forward(client, master net.Conn) {
+	c := connection{Filter: f, database: strconv.Itoa(f.config.Database), selected: f.config.Database == 0}
 	for in := bufio.NewReader(client); ; {
 		command, err := readCommand(in)
 		if err != nil {
@@ -144,7 +144,7 @@ func (g *Gate) forward(client, master net.Conn) {
 			continue
 		}
 		master.SetWriteDeadline(time.Now().Add(dialTimeout))
-		if _, err := master.Write(encode(f.apply(command))); err != nil {
+		if _, err := master.Write(encode(c.apply(command))); err != nil {
 			return
 		}
 	}

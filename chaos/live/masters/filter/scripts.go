@@ -1,4 +1,4 @@
-package gate
+package filter
 
 import (
 	"cmp"
@@ -28,7 +28,7 @@ const checkKey = "quorumlock:check:fence"
 var errKeyCount = errors.New("ERR the script's number of keys is missing or wrong")
 
 // checkScript checks the declared keys of a script call, and returns the call of the guarded script.
-func (f *filter) checkScript(name string, args []string) ([]string, error) {
+func (c *connection) checkScript(name string, args []string) ([]string, error) {
 	if len(args) < 2 {
 		return nil, errKeyCount
 	}
@@ -39,38 +39,38 @@ func (f *filter) checkScript(name string, args []string) ([]string, error) {
 	}
 	keys := rest[:count]
 	if i := slices.Index(keys, checkKey); i >= 0 {
-		keys[i] = f.config.Lock + ":" + checkKey
+		keys[i] = c.config.Lock + ":" + checkKey
 	}
-	if err := f.admit(keys); err != nil {
+	if err := c.admit(keys); err != nil {
 		return nil, err
 	}
 	if strings.HasPrefix(name, "evalsha") {
-		script = f.guardedHash(script)
+		script = c.guardedHash(script)
 	} else {
-		script = f.guard(script)
+		script = c.guard(script)
 	}
-	return slices.Concat([]string{name, script}, args[1:], []string{f.config.Lock}), nil
+	return slices.Concat([]string{name, script}, args[1:], []string{c.config.Lock}), nil
 }
 
 // guard puts guard.lua before a script.
-func (g *Gate) guard(script string) string {
+func (f *Filter) guard(script string) string {
 	guarded := guardText + script
 	if strings.HasPrefix(script, "#!") { // its flags must stay in the first line
 		guarded = strings.Replace(script, "\n", "\n"+guardText, 1)
 	}
 	hash := redis.NewScript(guarded).Hash()
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	g.hashes[redis.NewScript(script).Hash()] = hash
-	g.hashes[hash] = hash // SCRIPT LOAD returns this one
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.hashes[redis.NewScript(script).Hash()] = hash
+	f.hashes[hash] = hash // SCRIPT LOAD returns this one
 	return guarded
 }
 
-// guardedHash returns the hash of the guarded script. Scripts that have not passed the gate, such as the owner's, do not exist.
-func (g *Gate) guardedHash(hash string) string {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	return cmp.Or(g.hashes[strings.ToLower(hash)], noScript)
+// guardedHash returns the hash of the guarded script. Scripts that have not passed the filter, such as the owner's, do not exist.
+func (f *Filter) guardedHash(hash string) string {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return cmp.Or(f.hashes[strings.ToLower(hash)], noScript)
 }
 
 // replaceArgs replaces each argument of a subcommand.

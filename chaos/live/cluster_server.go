@@ -9,26 +9,26 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-// member is a server of a lock that does not use Redis. It implements [chaos.BackendMaster].
-type member struct {
+// clusterServer is a server of a lock that does not use Redis. It implements [chaos.BackendMaster].
+type clusterServer struct {
 	*cluster.Server
 	redisOnly
 	backend *backend
 }
 
-func (m member) StepClock(d time.Duration) (proof string, err error) {
-	return m.Server.StepClock(m.backend.ctx, d)
+func (s clusterServer) StepClock(d time.Duration) (proof string, err error) {
+	return s.Server.StepClock(s.backend.ctx, d)
 }
 
-func (m member) Kill() (proof string, err error) {
-	return "its process has ended", m.Server.Kill(m.backend.ctx)
+func (s clusterServer) Kill() (proof string, err error) {
+	return "its process has ended", s.Server.Kill(s.backend.ctx)
 }
 
-func (m member) Start() (proof string, err error) { return "", m.Restart(m.backend.ctx) }
-func (m member) Hang() (proof string, err error) {
-	return "its process is stopped", m.Pause(m.backend.ctx)
+func (s clusterServer) Start() (proof string, err error) { return "", s.Restart(s.backend.ctx) }
+func (s clusterServer) Hang() (proof string, err error) {
+	return "its process is stopped", s.Pause(s.backend.ctx)
 }
-func (m member) Resume() (proof string, err error) { return "", m.Server.Resume(m.backend.ctx) }
+func (s clusterServer) Resume() (proof string, err error) { return "", s.Server.Resume(s.backend.ctx) }
 
 // redisOnly has what a scenario can do only with Redis masters.
 type redisOnly struct{}

@@ -1,4 +1,4 @@
-package gate_test
+package filter_test
 
 import (
 	"bufio"
@@ -11,7 +11,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/quorumlock/chaos/live/masters"
-	"github.com/quorumlock/quorumlock/chaos/live/masters/gate"
+	"github.com/quorumlock/quorumlock/chaos/live/masters/filter"
 	"github.com/quorumlock/quorumlock/chaos/live/masters/masterstest"
 	"github.com/quorumlock/quorumlock/internal/testenv"
 )
@@ -21,27 +21,27 @@ var (
 	do   = masterstest.Do
 )
 
-// open starts a master with the key "theirs", and a gate for the lock "ours". The test must leave that key alone, and the gate must
+// open starts a master with the key "theirs", and a filter for the lock "ours". The test must leave that key alone, and the filter must
 // delete all others.
-func open(t *testing.T) (g *gate.Gate, client, owner *redis.Client) {
+func open(t *testing.T) (f *filter.Filter, client, owner *redis.Client) {
 	masterstest.Need(t, masters.Process)
 	m := masterstest.Start(t, masters.Config{Kind: masters.Process, N: 1, Dir: t.TempDir()})[0]
 	owner = m.Client()
 	do(t, owner, "SET", "theirs", "data")
 	ctx := testenv.Bounded(t)
-	g, err := gate.Open(ctx, gate.Config{Addr: m.Addr(), Lock: "ours"})
+	f, err := filter.Open(ctx, filter.Config{Addr: m.Addr(), Lock: "ours"})
 	must(t, err)
-	client, err = masters.NewClient(m.URL(g.Addr()))
+	client, err = masters.NewClient(m.URL(f.Addr()))
 	must(t, err)
 	t.Cleanup(func() {
-		defer g.Close()
+		defer f.Close()
 		defer client.Close()
-		must(t, g.DeleteKeys(ctx, client))
+		must(t, f.DeleteKeys(ctx, client))
 		if keys, value := do(t, owner, "KEYS", "*"), do(t, owner, "GET", "theirs"); keys != "theirs" || value != "data" {
 			t.Errorf("the master has the keys %q, and the owner's value is %q", keys, value)
 		}
 	})
-	return g, client, owner
+	return f, client, owner
 }
 
 // eachWay returns a command as it is, and inside scripts.
@@ -55,7 +55,7 @@ func eachWay(command string) (all [][]any) {
 	return all
 }
 
-func TestGateRefusesWhatIsNotOfTheRun(t *testing.T) {
+func TestFilterRefusesWhatIsNotOfTheRun(t *testing.T) {
 	_, client, _ := open(t)
 	for _, command := range []string{
 		"CONFIG SET maxmemory-policy volatile-ttl", "FLUSHALL", "flushdb", "SCRIPT FLUSH", "CLIENT KILL TYPE normal", "REPLICAOF NO ONE",
@@ -72,22 +72,22 @@ func TestGateRefusesWhatIsNotOfTheRun(t *testing.T) {
 }
 
 func TestKeysFindsWhatCommandsAndScriptsHaveWritten(t *testing.T) {
-	g, client, _ := open(t)
+	f, client, _ := open(t)
 	for way := range eachWay("") {
 		for _, command := range []string{
 			"SET ours theirs", "MSET {ours}:a 1 lock:ours 2", "RENAME ours ours:b", "GET ours:b", "DEL ours:c", "PUBLISH ours:free x", "TIME",
 		} {
 			do(t, client, eachWay(strings.ReplaceAll(command, "ours", fmt.Sprint("ours", way)))[way]...)
 		}
-		keys, err := g.Keys(t.Context(), client)
+		keys, err := f.Keys(t.Context(), client)
 		if want := fmt.Sprintf("[lock:ours%d ours%[1]d:b {ours%[1]d}:a]", way); err != nil || fmt.Sprint(keys) != want {
 			t.Errorf("the keys are %v, want %s: %v", keys, want, err)
 		}
-		must(t, g.DeleteKeys(t.Context(), client))
+		must(t, f.DeleteKeys(t.Context(), client))
 	}
 }
 
-func TestGateRunsOnlyScriptsThatItHasGuarded(t *testing.T) {
+func TestFilterRunsOnlyScriptsThatItHasGuarded(t *testing.T) {
 	_, client, owner := open(t)
 	theirs := do(t, owner, "SCRIPT", "LOAD", "return redis.call('DEL', 'theirs')")
 	if err := client.EvalSha(t.Context(), theirs, nil).Err(); !redis.HasErrorPrefix(err, "NOSCRIPT") {
@@ -101,9 +101,9 @@ func TestGateRunsOnlyScriptsThatItHasGuarded(t *testing.T) {
 	}
 }
 
-func TestGateKeepsRepliesInOrderAndEndsABrokenStream(t *testing.T) {
-	g, _, _ := open(t)
-	conn, err := net.Dial("tcp", g.Addr())
+func TestFilterKeepsRepliesInOrderAndEndsABrokenStream(t *testing.T) {
+	f, _, _ := open(t)
+	conn, err := net.Dial("tcp", f.Addr())
 	must(t, err)
 	defer conn.Close()
 	fmt.Fprint(conn, "SET ours \"a b\"\r\n\r\nFLUSHALL\nEVAL return 9 ours\nSTRLEN 'ours'\n*1\r\n$-5\r\nPING\r\n")
