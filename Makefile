@@ -36,8 +36,12 @@ out = '$(subst ','\'',$(patsubst ~/%,$(HOME)/%,$(OUT)))'
 help: ## list the targets
 	@echo 'make TARGET [NAME=value ...]'
 	@echo
-	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/^([a-z-]+):.*## (.*)/  \1\t\2/' | expand -t 20
-	@echo
+	@list() { for target; do printf '  %-18s%s\n' "$$target" "$$(sed -n "s/^$$target:.*## //p" $(MAKEFILE_LIST))"; done; }; \
+		list chaos odds play properties replay test up down; \
+		printf '\nMore of the harness:\n'; list search soak spotcheck bench; \
+		printf '\nMore tests:\n'; list test-all test-outside test-containers test-playground test-full test-race test-servers test-install slow-tests; \
+		printf '\nFor maintainers:\n'; list results images pin help
+	@printf '\nVariables:\n'
 	@echo 'chaos takes NODES=auto|docker|process|embedded (or redis://...,redis://...: 1 to 7 existing masters),'
 	@echo 'SCENARIO=, SCHEME=, GUARD=, RESOURCE=memory|file|redis|postgres and OUT= (the folder for results.json and report.html);'
 	@echo "LOCK='python3 my_lock.py' plays the scenarios with your own lock (docs/harness/running.md);"
