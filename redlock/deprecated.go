@@ -15,6 +15,7 @@ import (
 	"github.com/hashicorp/go-multierror"
 	"github.com/redis/go-redis/v9"
 
+	"github.com/quorumlock/quorumlock/internal/keyspace"
 	"github.com/quorumlock/quorumlock/quorum"
 	"github.com/quorumlock/quorumlock/redlock/diagnosis"
 	"github.com/quorumlock/quorumlock/redlock/internal/leaf"
@@ -256,10 +257,10 @@ func (c initializer) requireMarkers(ctx context.Context, all []marking, need int
 
 // largestCounter reads all counters of a master, including those that clients have written outside strict mode.
 func largestCounter(ctx context.Context, client redis.UniversalClient) (largest Token, err error) {
-	for cursor := uint64(0); ; {
+	for scan := keyspace.CountersOfAnyType(client); ; {
 		var keys []string
 		var values []any
-		if keys, cursor, err = client.Scan(ctx, cursor, "*"+transport.CounterSuffix, 1000).Result(); len(keys) > 0 {
+		if keys, err = scan.Next(ctx); len(keys) > 0 {
 			values, err = client.MGet(ctx, keys...).Result()
 		}
 		for _, value := range values {
@@ -267,7 +268,7 @@ func largestCounter(ctx context.Context, client redis.UniversalClient) (largest 
 				largest = max(largest, Token(counter))
 			}
 		}
-		if err != nil || cursor == 0 {
+		if err != nil || scan.Done() {
 			return largest, err
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/quorumlock/clock"
+	"github.com/quorumlock/quorumlock/internal/keyspace"
 	"github.com/quorumlock/quorumlock/redlock/internal/leaf"
 	"github.com/quorumlock/quorumlock/redlock/internal/queue"
 	"github.com/quorumlock/quorumlock/redlock/internal/vote"
@@ -95,7 +96,7 @@ func (w *waiter) noteRivals() {
 func (w *waiter) noteHolder(value string) {
 	polled, now := &w.client.core.polled, w.settings.clock.Now().Boot
 	switch {
-	case vote.IsRandomPart(value):
+	case keyspace.IsRandomPart(value):
 		polled.update(w.name, now, func(l *polledLock) { l.oldVersion = now + oldVersionStay })
 	case w.settings.otherLibraries || isOfOtherLibrary(value):
 		polled.update(w.name, now, func(l *polledLock) { l.otherLibrary = now + otherLibraryStay })
@@ -103,7 +104,7 @@ func (w *waiter) noteHolder(value string) {
 }
 
 func isOfOtherLibrary(value string) bool {
-	return value != "" && vote.OwnerOf(value) == "" && value != transport.SharedHolder && !transport.IsReservation(value)
+	return value != "" && keyspace.OwnerOf(value) == "" && value != transport.SharedHolder && !transport.IsReservation(value)
 }
 
 // shortGap returns how long a lock must stay free so that a waiter of version 0.1 can take it.
@@ -213,8 +214,8 @@ func (f *follower) stop() {
 // followIfNeeded subscribes to the lock's own channel if the holder or this user's rights are those of version 0.1.
 func (w *waiter) followIfNeeded(v *view) {
 	holder, _ := v.Holder()
-	oldHolder := vote.IsRandomPart(holder) // its value has no owner
-	mayNotPublish := v.Taken() && vote.OwnerOf(holder) != "" && v.QuietFor(maxQuiet) == 0
+	oldHolder := keyspace.IsRandomPart(holder) // its value has no owner
+	mayNotPublish := v.Taken() && keyspace.OwnerOf(holder) != "" && v.QuietFor(maxQuiet) == 0
 	mayNotQueue := slices.ContainsFunc(v.Votes, func(v vote.Vote) bool { return transport.DeniesKey(v.Err) })
 	oldRights := (mayNotPublish || mayNotQueue) && !v.connected
 	if w.follower.unsubscribe == nil && (oldHolder || oldRights) {

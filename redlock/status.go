@@ -7,15 +7,14 @@ import (
 	"fmt"
 	"maps"
 	"reflect"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/hashicorp/go-multierror"
 
+	"github.com/quorumlock/quorumlock/internal/keyspace"
 	"github.com/quorumlock/quorumlock/redlock/diagnosis"
-	"github.com/quorumlock/quorumlock/redlock/internal/vote"
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
@@ -250,7 +249,7 @@ func (l *look) status(ctx context.Context, findSlots bool) Status {
 
 	s := Status{Name: l.name, Quorum: l.settings.need, Time: l.time()}
 	for _, list := range l.replies[keys[0]] {
-		s.Waiters = max(s.Waiters, len(ticketPattern.FindAllStringIndex(list.Holder, -1)))
+		s.Waiters = max(s.Waiters, keyspace.CountTickets(list.Holder))
 	}
 	for slot := range slots {
 		c := count{Status: &s, tokensAreTimes: !l.settings.strict}
@@ -358,12 +357,7 @@ type masterView struct {
 	gateClosed bool
 }
 
-var (
-	ticketPattern = regexp.MustCompile(`\d{16,}-\S+ `)      // see [transport.Ticket]
-	writerPattern = regexp.MustCompile(`(^| )\d{16}[1-9-]`) // in a reader's ticket, the 17th digit is 0
-
-	errUnknownLeft = errors.New("the expiry is not known: this user needs ACL SETUSER <user> +pttl")
-)
+var errUnknownLeft = errors.New("the expiry is not known: this user needs ACL SETUSER <user> +pttl")
 
 const unknownOwner = "unknown"
 
@@ -404,7 +398,7 @@ func (l *look) masterView(master, slot int, now time.Time) masterView {
 	}
 	if list, shared := transport.ParseReaders(seen.Holder); shared {
 		s.setReaders(holder, list, now)
-		s.gateClosed = list.Gate.After(now) && writerPattern.MatchString(l.replies[transport.WaitersKey(l.name)][master].Holder)
+		s.gateClosed = list.Gate.After(now) && keyspace.HasWriter(l.replies[transport.WaitersKey(l.name)][master].Holder)
 	} else if transport.IsReservation(seen.Holder) {
 		s.State, s.statement = StateReserved, seen.Holder
 	} else {
@@ -430,7 +424,7 @@ func (l *look) markerError(master int) error {
 
 func (s *masterView) setHolder(h Holder, text string) {
 	h.setValue(HolderExclusive, text)
-	oldClient := vote.IsRandomPart(*h.value) && s.Counter > 0 // without a counter, it may be any SHA-1
+	oldClient := keyspace.IsRandomPart(*h.value) && s.Counter > 0 // without a counter, it may be any SHA-1
 	if h.Owner == "" && !oldClient {
 		h.Kind, h.Finished, h.Revoked, h.value = HolderForeign, false, false, &text
 	} else {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/internal/change"
+	"github.com/quorumlock/quorumlock/internal/keyspace"
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
@@ -91,13 +92,13 @@ type keyLife struct {
 }
 
 func (c *extremes) search(ctx context.Context, client *redis.Client) error {
-	for cursor := uint64(0); ; {
-		keys, next, err := client.ScanType(ctx, cursor, "*"+transport.CounterSuffix, pageSize, "string").Result()
-		if err := cmp.Or(err, c.read(ctx, client, keys)); err != nil || next == 0 {
+	for scan := keyspace.Counters(client); !scan.Done(); {
+		keys, err := scan.Next(ctx)
+		if err := cmp.Or(err, c.read(ctx, client, keys)); err != nil {
 			return err
 		}
-		cursor = next
 	}
+	return nil
 }
 
 func (c *extremes) read(ctx context.Context, client *redis.Client, keys []string) error {
@@ -143,7 +144,7 @@ func readUses(ctx context.Context, client *redis.Client, counters []string) (use
 	pipe := client.Pipeline()
 	for _, counter := range counters {
 		token := pipe.Get(ctx, counter)
-		for _, name := range countedBy(counter) {
+		for _, name := range keyspace.CountedBy(counter) {
 			uses = append(uses, lockUse{lock: name, counter: counter})
 			all = append(all, replies{token, pipe.Get(ctx, name), pipe.Do(ctx, "pttl", name)})
 		}

@@ -10,8 +10,8 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/quorumlock/quorumlock/internal/keyspace"
 	"github.com/quorumlock/quorumlock/redlock"
-	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
 // Clients with different databases of the same servers share no key, so they never notice each other. Only a look into both shows them.
@@ -96,9 +96,9 @@ func usesIn(ctx context.Context, ours *redis.Client, db int, counters []string) 
 
 // commonCounters returns the counters that both databases have, among the first pages of theirs.
 func commonCounters(ctx context.Context, ours, theirs *redis.Client) (common []string, err error) {
-	for cursor, page := uint64(0), 0; page == 0 || cursor != 0 && page < maxTwinPages; page++ {
-		var keys []string
-		if keys, cursor, err = theirs.ScanType(ctx, cursor, "*"+transport.CounterSuffix, pageSize, "string").Result(); err != nil {
+	for scan, page := keyspace.Counters(theirs), 0; !scan.Done() && page < maxTwinPages; page++ {
+		keys, err := scan.Next(ctx)
+		if err != nil {
 			return nil, err
 		}
 		uses, err := readUses(ctx, ours, keys)

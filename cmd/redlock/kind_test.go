@@ -82,13 +82,3 @@ func TestDoctorNamesTheRightsForSlotsAndReaders(t *testing.T) {
 	execute(env, "doctor", "--key=k", "--slots=2").want(t, exitCritical, "<user> '~{k}:slot:1' '~{k}:slot:1:fence'")
 	execute(env, "doctor", "--key=k", "--shared").want(t, exitCritical, "<user> '~{k}:fence:shared'")
 }
-
-func TestSlotOfReversesSlotKey(t *testing.T) {
-	for _, name := range []string{"a", "{a}b", "b{a}", "a:slot:1", "{a}:slot:01", "{a}:slot:0", "{a}:slot:256"} {
-		for _, slot := range []int{0, 1, 255} {
-			if gotName, gotSlot := slotOf(transport.SlotKey(name, slot)); gotName != name || gotSlot != slot {
-				t.Errorf("slot %d of %q: got slot %d of %q", slot, name, gotSlot, gotName)
-			}
-		}
-	}
-}

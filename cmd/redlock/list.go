@@ -13,6 +13,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/quorumlock/quorumlock/internal/keyspace"
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
@@ -103,7 +104,7 @@ func (l *lister) list(ctx context.Context, locks *redlock.Client, c connections)
 	for _, m := range list.Masters {
 		names = append(names, m.names...)
 	}
-	slices.SortFunc(names, compareKeys)
+	slices.SortFunc(names, keyspace.Compare)
 	for page := range slices.Chunk(slices.Compact(names), locksAtOnce) {
 		if len(list.Locks) > l.limit {
 			break
@@ -125,7 +126,7 @@ func (l *lister) list(ctx context.Context, locks *redlock.Client, c connections)
 func lookAtAll(ctx context.Context, locks *redlock.Client, keys []string) (all []lockStatus) {
 	slots := map[string]int{} // by lock
 	for _, key := range keys {
-		name, slot := slotOf(key)
+		name, slot := keyspace.SlotOf(key)
 		slots[name] = max(slots[name], slot+1)
 	}
 	statuses := map[string]*redlock.Status{}
@@ -137,7 +138,7 @@ func lookAtAll(ctx context.Context, locks *redlock.Client, keys []string) (all [
 	}
 	wg.Wait()
 	for _, key := range keys {
-		if name, slot := slotOf(key); slot < len(statuses[name].Slots) {
+		if name, slot := keyspace.SlotOf(key); slot < len(statuses[name].Slots) {
 			all = append(all, newSlotStatus(*statuses[name], slot))
 		}
 	}

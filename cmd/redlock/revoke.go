@@ -11,6 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/quorumlock/quorumlock/internal/keyspace"
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
@@ -73,7 +74,7 @@ Exit status: 0 if the holders are gone, or if none matches. Otherwise:
 }
 
 func (r *revoker) run(key string) error {
-	name, slot := slotOf(key)
+	name, slot := keyspace.SlotOf(key)
 	switch given := r.cobra.Flags().Changed; {
 	case r.slot < 0 || r.slot >= redlock.MaxSlots:
 		return fmt.Errorf("--slot %d is not between 0 and %d", r.slot, redlock.MaxSlots-1)

@@ -14,6 +14,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/quorumlock/quorumlock/internal/keyspace"
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
@@ -53,7 +54,7 @@ Exit status: 0 if the lock is held, reserved, free or split; 69 if it is unknown
 			defer disconnect()
 			ctx, stop := signalContext()
 			defer stop()
-			name, slot := slotOf(args[0])
+			name, slot := keyspace.SlotOf(args[0])
 			status, err := readStatus(ctx, locks, name, slot)
 			if err != nil {
 				return err

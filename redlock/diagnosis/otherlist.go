@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/quorumlock/quorumlock/redlock/internal/vote"
+	"github.com/quorumlock/quorumlock/internal/keyspace"
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
@@ -102,7 +102,7 @@ func (l *List) otherList(quorum int, key, value, detail string) *Finding {
 		ownerOf(value), key, other.quorum, other.masters, detail, quorum, len(l.servers), twoHolders)}
 }
 
-func ownerOf(value string) string { return cmp.Or(vote.OwnerOf(value), "another client") }
+func ownerOf(value string) string { return cmp.Or(keyspace.OwnerOf(value), "another client") }
 
 // lacksServerOf reports whether the other list has a server that this one lacks. A server may have several addresses, and a restart changes
 // its run_id. So both must differ, and no master may have started after the grant.

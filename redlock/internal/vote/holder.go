@@ -2,11 +2,9 @@ package vote
 
 import (
 	"slices"
-	"strings"
 	"time"
-	"unicode"
-	"unicode/utf8"
 
+	"github.com/quorumlock/quorumlock/internal/keyspace"
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
@@ -66,11 +64,13 @@ func (b *Ballot) QuietFor(limit time.Duration) time.Duration {
 }
 
 // wakesWaiters reports whether the release of a value hands the lock over. That of another library does not.
-func wakesWaiters(value string) bool { return OwnerOf(value) != "" || value == transport.SharedHolder }
+func wakesWaiters(value string) bool {
+	return keyspace.OwnerOf(value) != "" || value == transport.SharedHolder
+}
 
 // competes reports whether a value may belong to an attempt that makes way for another one.
 func competes(value string) bool {
-	return OwnerOf(value) != "" && transport.Unsuffixed(value) == value
+	return keyspace.OwnerOf(value) != "" && transport.Unsuffixed(value) == value
 }
 
 // Revoked reports whether a master has answered that an operator has revoked the lock of the request.
@@ -78,27 +78,4 @@ func (b *Ballot) Revoked() bool {
 	return slices.ContainsFunc(b.Votes, func(v Vote) bool {
 		return v.Answer == Held && v.Holder == b.request.Value+transport.RevokedSuffix
 	})
-}
-
-// OwnerOf returns the part of a value after the random one, or "" if the value has another form.
-func OwnerOf(value string) string {
-	random, owner, _ := strings.Cut(value, " ")
-	if !IsRandomPart(random) || !ValidOwner(transport.Unsuffixed(owner)) {
-		return ""
-	}
-	return owner
-}
-
-// IsRandomPart reports whether a text is the first part of a value.
-func IsRandomPart(text string) bool {
-	return len(text) == 40 && strings.Trim(text, "0123456789abcdef") == ""
-}
-
-// MaxOwnerLen bounds the name of an owner, in bytes.
-const MaxOwnerLen = 128
-
-// ValidOwner reports whether a name can be part of a value.
-func ValidOwner(name string) bool {
-	return name != "" && len(name) <= MaxOwnerLen && utf8.ValidString(name) &&
-		!strings.ContainsFunc(name, func(r rune) bool { return !unicode.IsPrint(r) })
 }
