@@ -10,8 +10,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/quorumlock/quorumlock/chaos/live/masters"
-	"github.com/quorumlock/quorumlock/chaos/live/spotcheck"
 	"github.com/quorumlock/quorumlock/chaos/odds"
+	"github.com/quorumlock/quorumlock/chaos/odds/spotcheck"
 )
 
 func spotcheckCommand() *cobra.Command {
