@@ -26,10 +26,10 @@ func TestSixthMasterSurvivesTheFaultsThatBreakFive(t *testing.T) {
 		} {
 			const schedules = 200
 			c.Scheme = scheme(t, name)
-			five := c.Search(0, 1, schedules)
+			fiveBreak := breaksWithin(c, schedules)
 			c.Scheme = scheme(t, name+"/6")
-			if six := c.Search(0, 1, schedules); five.Outcome() != chaos.Breaks || six.Outcome() != chaos.Holds {
-				t.Errorf("%s, %s: five: %s, six: %s: %v", name, c.Fault.Name, five.Outcome(), six.Outcome(), six.Worst)
+			if six := c.Search(0, 1, schedules); !fiveBreak || six.Outcome() != chaos.Holds {
+				t.Errorf("%s, %s: five break: %v, six: %s: %v", name, c.Fault.Name, fiveBreak, six.Outcome(), six.Worst)
 			}
 		}
 	}

@@ -7,3 +7,5 @@ import "testing"
 func TestFullMillionSchedulesLeaveNoGoroutineAndNoMemory(t *testing.T) {
 	leaveNothingBehind(t, 1_000_000)
 }
+
+func TestFullSearchConfirmsWhatIsExpected(t *testing.T) { confirm(t, boundaries(), 40) }

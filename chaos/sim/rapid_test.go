@@ -64,8 +64,35 @@ func TestReadWriteGuardHoldsUnderAnyFaults(t *testing.T) {
 }
 
 // For each scheme and fault, this test searches only under the strongest guard that breaks and the weakest that holds.
+// Only the full test shortens each break, because that takes most of the time.
 func TestSearchConfirmsWhatIsExpected(t *testing.T) {
-	for c, f := range SearchAll(t.Context(), boundaries(), Budget{Schedules: 40}, new(Progress)) {
+	const schedules = 40
+	var others []Cell
+	for _, c := range boundaries() {
+		if c.Expected != chaos.Breaks {
+			others = append(others, c)
+		} else if !breaksWithin(c, 100*schedules) {
+			t.Errorf("%s/%s/%s does not break", c.Scheme.Name, c.Fault.Name, c.Guard)
+		}
+	}
+	confirm(t, others, schedules)
+}
+
+// breaksWithin reports whether one of the first schedules of a cell breaks.
+func breaksWithin(c Cell, schedules uint64) bool {
+	var r Runner
+	defer r.Close()
+	for seed := range schedules {
+		if r.Run(c.Scheme, c.Draw(seed), nil).Verdict.Outcome == chaos.Breaks {
+			return true
+		}
+	}
+	return false
+}
+
+// confirm searches the cells, and wants the expected outcome of each.
+func confirm(t *testing.T, cells []Cell, schedules int) {
+	for c, f := range SearchAll(t.Context(), cells, Budget{Schedules: schedules}, new(Progress)) {
 		name := fmt.Sprintf("%s/%s/%s", c.Scheme.Name, c.Fault.Name, c.Guard)
 		switch {
 		case f.Outcome() == c.Expected:
