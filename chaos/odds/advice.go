@@ -18,7 +18,7 @@ const ProtectsData = dataQuestion
 
 // Survival tells the numbers of masters apart. The README has the same words.
 const Survival = "Three masters go on while one is down, and five while two are down. " +
-	"Six also survive one master that loses its data or has a wrong clock."
+	"It takes six to also survive one that loses its data or has a wrong clock."
 
 // Advice returns what to take, then the answer to each of the three questions, and then the settings.
 func (t Table) Advice() []Advice {
