@@ -44,7 +44,7 @@ help: ## list the targets
 	@printf '\nVariables:\n'
 	@echo 'chaos takes NODES=auto|docker|process|embedded (or redis://...,redis://...: 1 to 7 existing masters),'
 	@echo 'SCENARIO=, SCHEME=, GUARD=, RESOURCE=memory|file|redis|postgres and OUT= (the folder for results.json and report.html);'
-	@echo "LOCK='python3 my_lock.py' plays the scenarios with your own lock (docs/harness/running.md);"
+	@echo "LOCK='python3 my_lock.py' plays the scenarios with your own lock (docs/harness/your-lock.md);"
 	@echo 'PEERS=all, or names separated by commas, plays them with the locks of other libraries and systems;'
 	@echo 'PAUSES=10m measures the pauses of an idle process for that long, and then those of a busy one;'
 	@echo 'odds and chaos take PRESET=jobs|cron|leader|records|hot, your answers DATA=no|database|yes|unguarded GO_ON=no|failover|yes|two COST=50,'
