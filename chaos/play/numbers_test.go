@@ -54,13 +54,13 @@ func TestSheetPlotsFiguresAsDotsAndBoundsBelowTheScale(t *testing.T) {
 		y, _ := strconv.ParseFloat(dot[1], 64)
 		heights = append(heights, y)
 	}
-	// The incidents are on a scale from 1 to 10, and the waits on one from 1 to 1000 s.
-	if want := []float64{plotTop, plotBottom, 161.7, 102.4, 43}; !slices.Equal(heights, want) {
+	// The scale is from 1 to 10.
+	if want := []float64{plotTop, plotBottom}; !slices.Equal(heights, want) {
 		t.Errorf("the dots are at %v, want %v", heights, want)
 	}
 	belowScale := regexp.MustCompile(`n-bound" d="M[0-9.]+ ` + strconv.Itoa(plotNone+4) + `l`)
-	if bounds := len(belowScale.FindAllString(sheet, -1)); bounds != 4 || !strings.Contains(sheet, "each such figure is &lt; 10 a year") {
-		t.Errorf("%d bounds are below the scale, or the highest is not named:\n%s", bounds, sheet)
+	if bounds := len(belowScale.FindAllString(sheet, -1)); bounds != 1 || !strings.Contains(sheet, "no guarantee rules one out") {
+		t.Errorf("%d bounds are below the scale, or they are not explained:\n%s", bounds, sheet)
 	}
 	if strings.Contains(sheet, "<img") {
 		t.Errorf("a name is not escaped:\n%s", sheet)

@@ -40,13 +40,13 @@ var examples = []struct{ Name, Plan, Hint string }{
 
 // Section returns the playground as a part of a page that has the report's style. It includes the first run, so the reader does not wait
 // for the engine. cells has an address for the anchor of each cell on that page that the simulation can run.
-// The form for the reader's numbers follows, with a recorded table if that is not nil.
+// The form for the reader's numbers follows. With a recorded table, it comes first.
 func (e *Engine) Section(cells map[string]string, recorded *odds.Table) (template.HTML, error) {
 	first, err := Open(PlanAddress(examples[0].Plan))
 	var b strings.Builder
 	failed := section.Execute(&b, map[string]any{
 		"Examples": examples, "Scenarios": scenarios.All(), "Schemes": schemes.All(), "Faults": sim.Faults(),
-		"First": first, "Cells": cells, "Numbers": newNumbersView(recorded),
+		"Recorded": recorded != nil, "First": first, "Cells": cells, "Numbers": newNumbersView(recorded),
 		"CSS":    template.CSS(read("play.css")),
 		"JS":     template.JS(read("plan.js", "engine.js", "timeline.js", "faults.js", "search.js", "play.js", "numbers.js")),
 		"Worker": template.HTML(e.loader + read("worker.js")),

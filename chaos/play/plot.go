@@ -2,6 +2,7 @@ package play
 
 import (
 	"math"
+	"slices"
 	"time"
 
 	"github.com/quorumlock/quorumlock/chaos/odds"
@@ -17,71 +18,45 @@ const (
 	plotNone = plotBottom + 22
 )
 
-// A quantity is the y axis of a plot.
-type quantity struct {
-	title string
-	of    func(odds.Point) odds.Estimate
-	text  func(float64) string
-}
-
-var (
-	unguarded = quantity{"Incidents per year without a guard", func(p odds.Point) odds.Estimate { return p.Incidents.Unguarded }, odds.Count}
-	guarded   = quantity{"Incidents per year with a guard", func(p odds.Point) odds.Estimate { return p.Incidents.Guarded }, odds.Count}
-	wait      = quantity{"The wait after a holder crashes",
-		func(p odds.Point) odds.Estimate { return odds.Estimate{Value: p.HolderDies.Median.Seconds()} },
-		func(seconds float64) string { return odds.Count(seconds) + " s" }}
-)
-
-// plots shows how the incidents and the wait change with the lease. Both plots of incidents have one scale, so that they can be compared.
-func (m *markup) plots(t odds.Table) {
+// plot shows how the incidents without a guard change with the lease.
+func (m *markup) plot(t odds.Table) {
 	if len(t.Series) == 0 {
 		return
 	}
-	incidents := scaleOf(t.Series, unguarded, guarded)
 	m.add(`<div class="n-plots">`)
-	m.plot(t, unguarded, incidents)
-	m.plot(t, guarded, incidents)
-	m.plot(t, wait, scaleOf(t.Series, wait))
+	m.figure(t, scaleOf(t.Series))
 	m.add(`</div><ul class="legend">`)
 	for i, s := range t.Series {
 		m.add(`<li><i class="key n-row%d"></i>%s`, i, s.Row)
 	}
 	m.add(`</ul>`)
-	if bound := highestBound(t.Series, unguarded, guarded); bound > 0 {
-		m.add(`<p class="n-note">▽ No run had an incident. That is no proof: the runs only show that each such figure is %s a year. `+
-			`Point at a mark for its own bound.</p>`, odds.Estimate{High: bound}.String())
+	if hasBound(t.Series) {
+		m.add(`<p class="n-note">▽ The formulas expect no incident, but no guarantee rules one out.</p>`)
 	}
 }
 
-// estimates returns all that the series have of some quantities.
-func estimates(series []odds.Series, quantities []quantity) (all []odds.Estimate) {
+// estimates returns the figures of all points.
+func estimates(series []odds.Series) (all []odds.Estimate) {
 	for _, s := range series {
 		for _, p := range s.Points {
-			for _, q := range quantities {
-				all = append(all, q.of(p))
-			}
+			all = append(all, p.Incidents.Unguarded)
 		}
 	}
 	return all
 }
 
-// highestBound returns the highest upper bound of the estimates without an event, or 0.
-func highestBound(series []odds.Series, quantities ...quantity) (bound float64) {
-	for _, e := range estimates(series, quantities) {
-		if e.Value == 0 {
-			bound = max(bound, e.High)
-		}
-	}
-	return bound
+// hasBound reports whether a figure has only an upper bound.
+func hasBound(series []odds.Series) bool {
+	return slices.ContainsFunc(estimates(series), func(e odds.Estimate) bool { return e.Value == 0 && e.High > 0 })
 }
 
 // A scale is a logarithmic axis. Its ends are exponents of ten.
 type scale struct{ low, high float64 }
 
 // scaleOf returns the shortest scale between powers of ten that has all values above 0.
-func scaleOf(series []odds.Series, quantities ...quantity) scale {
+func scaleOf(series []odds.Series) scale {
 	low, high := math.Inf(1), math.Inf(-1)
-	for _, e := range estimates(series, quantities) {
+	for _, e := range estimates(series) {
 		if e.Value > 0 {
 			low, high = min(low, math.Floor(math.Log10(e.Value))), max(high, math.Ceil(math.Log10(e.Value)))
 		}
@@ -98,21 +73,22 @@ func (s scale) place(value, from, to float64) float64 {
 	return from + (to-from)*min(max(share, 0), 1)
 }
 
-func (m *markup) plot(t odds.Table, q quantity, up scale) {
+func (m *markup) figure(t odds.Table, up scale) {
+	const title = "Incidents per year without a guard"
 	yours := math.Log10(t.Numbers.Lease.Seconds())
 	across := scale{yours - 1, yours + 1}
 	x := func(lease time.Duration) float64 { return across.place(lease.Seconds(), plotLeft+14, plotRight) }
 	y := func(value float64) float64 { return up.place(value, plotBottom, plotTop) }
 
-	m.add(`<figure><figcaption>%s</figcaption><svg viewBox="0 0 %d %d" role="img" aria-label="%[1]s, for each lease">`, q.title, plotWidth, plotHeight)
+	m.add(`<figure><figcaption>%s</figcaption><svg viewBox="0 0 %d %d" role="img" aria-label="%[1]s, for each lease">`, title, plotWidth, plotHeight)
 	const mostLines = 6
 	for power := up.low; power <= up.high; power += math.Ceil((up.high - up.low) / mostLines) {
 		value := math.Pow(10, power)
 		m.add(`<path class="n-grid" d="M%d %.1fH%d"/><text x="%d" y="%.1f" text-anchor="end">%s</text>`,
-			plotLeft, y(value), plotRight+14, plotLeft-6, y(value)+4, q.text(value))
+			plotLeft, y(value), plotRight+14, plotLeft-6, y(value)+4, odds.Count(value))
 	}
-	if highestBound(t.Series, q) > 0 {
-		m.add(`<text x="%d" y="%d" text-anchor="end">none seen</text>`, plotLeft-4, plotNone+4)
+	if hasBound(t.Series) {
+		m.add(`<text x="%d" y="%d" text-anchor="end">none</text>`, plotLeft-4, plotNone+4)
 	}
 	for _, p := range t.Series[0].Points {
 		m.add(`<text x="%.1f" y="%d" text-anchor="middle">%s</text>`, x(p.Lease), plotNone+22, odds.Duration(p.Lease))
@@ -122,28 +98,28 @@ func (m *markup) plot(t odds.Table, q quantity, up scale) {
 	for i, s := range t.Series {
 		aside := 4 * (float64(i) - float64(len(t.Series)-1)/2) // rows with equal figures would hide each other
 		m.add(`<g class="n-row%d">`, i)
-		m.series(s, q, func(lease time.Duration) float64 { return x(lease) + aside }, y)
+		m.series(s, func(lease time.Duration) float64 { return x(lease) + aside }, y)
 		m.add(`</g>`)
 	}
 	m.add(`</svg></figure>`)
 }
 
 // series draws a dot with its interval for each figure, and a triangle below the scale for each bound. The line joins only the dots.
-func (m *markup) series(s odds.Series, q quantity, x func(time.Duration) float64, y func(float64) float64) {
+func (m *markup) series(s odds.Series, x func(time.Duration) float64, y func(float64) float64) {
 	for i, p := range s.Points {
-		e, lease := q.of(p), odds.Duration(p.Lease)
+		e, lease := p.Incidents.Unguarded, odds.Duration(p.Lease)
 		if e.Value == 0 {
 			if e.High > 0 {
 				m.add(`<path class="n-bound" d="M%.1f %dl4 -7h-8z"><title>%s, lease %s: %s</title></path>`, x(p.Lease), plotNone+4, s.Row, lease, e.String())
 			}
 			continue
 		}
-		if before := s.Points[max(i-1, 0)]; q.of(before).Value > 0 {
-			m.add(`<path d="M%.1f %.1fL%.1f %.1f"/>`, x(before.Lease), y(q.of(before).Value), x(p.Lease), y(e.Value))
+		if before := s.Points[max(i-1, 0)]; before.Incidents.Unguarded.Value > 0 {
+			m.add(`<path d="M%.1f %.1fL%.1f %.1f"/>`, x(before.Lease), y(before.Incidents.Unguarded.Value), x(p.Lease), y(e.Value))
 		}
 		if e.High > 0 {
 			m.add(`<path class="n-interval" d="M%.1f %.1fV%.1f"/>`, x(p.Lease), y(e.Low), y(e.High))
 		}
-		m.add(`<circle cx="%.1f" cy="%.1f" r="3"><title>%s, lease %s: %s</title></circle>`, x(p.Lease), y(e.Value), s.Row, lease, q.text(e.Value))
+		m.add(`<circle cx="%.1f" cy="%.1f" r="3"><title>%s, lease %s: %s</title></circle>`, x(p.Lease), y(e.Value), s.Row, lease, odds.Count(e.Value))
 	}
 }

@@ -16,7 +16,7 @@ func Sheet(t odds.Table) string {
 	m.advice(advice[:1])
 	m.table(t.Grid(), t.Settings())
 	m.advice(advice[1:])
-	m.plots(t)
+	m.plot(t)
 	return m.String()
 }
 

@@ -62,41 +62,6 @@ func when(shown bool, text string) string {
 	return ""
 }
 
-// answer returns the main result of the run.
-func (r Results) answer() string {
-	paused := r.grid(Live).cells[gridKey{"gc-pause", five, chaos.NoGuard}]
-	return sentences(when(paused.broke(), "Two clients can hold the same lock: one long pause is enough."), r.tokenHelps(), r.tokenFails(), r.mailedTwice())
-}
-
-// tokenHelps reports how often five masters broke, and how often a check of the token then helped.
-func (r Results) tokenHelps() string {
-	g := r.grid(Live)
-	var alone, checked tally
-	var again []string
-	for _, fault := range g.inMemory {
-		c := g.cells[gridKey{fault, five, chaos.NoGuard}]
-		alone.add(c)
-		if c.broke() {
-			guarded := g.cells[gridKey{fault, five, chaos.GuardReadsWrites}]
-			checked.add(guarded)
-			if guarded.broke() {
-				again = append(again, fault)
-			}
-		}
-	}
-	return sentences(
-		when(alone.reached > 0, fmt.Sprintf("Redlock on five masters broke in %v scenarios while the resource checked nothing.", alone)),
-		when(checked.reached > 0, fmt.Sprintf("The harness repeated %d of these breaks with the token checked on each read and write, and %d of them held.",
-			checked.reached, checked.reached-checked.broke)),
-		when(len(again) > 0, "The check did not help in "+strings.Join(again, ", ")+"."))
-}
-
-// tokenFails reports the limit of the tokens of five masters.
-func (r Results) tokenFails() string {
-	return when(r.grid(Sim).cells[gridKey{"lost-memory-and-clock", five, chaos.GuardReadsWrites}].broke(),
-		"In the simulation, the tokens that this project adds to Redlock failed when a master lost its data and had a wrong clock.")
-}
-
 // oversold reports whether the scenario oversell sold an item twice. How many it sold twice depends on the speed of the machine.
 func (r Results) oversold() string {
 	g := r.grid(Live)

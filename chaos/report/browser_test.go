@@ -153,7 +153,7 @@ func TestPageIsLegibleOnDesktopAndPhone(t *testing.T) {
 		tab := open(path+"#live-gc-pause-single-no-guard", width, 844)
 		tab.fits(t)
 		for _, part := range []string{
-			".project code", ".n-table td + td", "#cost", "#sim .words", "#sim a.lock", ".run",
+			".project code", ".opening li", ".n-table td + td", "#cost", "#sim .words", "#sim a.lock", ".run",
 			"table.timeline", "table.timeline .bar.lease", "table.timeline .bands i.pause", "table.timeline .chip.damage",
 		} {
 			visible := ask[bool](t, tab, fmt.Sprintf(`(e => {

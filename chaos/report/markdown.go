@@ -22,7 +22,7 @@ func (r Results) Markdown(w io.Writer) error {
 		d.section(true, "# Results: what ran", r.busy(), bullets(r.scope()))
 		r.addTables(&d)
 	case r.Table == nil:
-		d.section(true, "# Results", r.busy(), r.answer(), bullets(adviceLines(r.advice(), false)))
+		d.section(true, "# Results", r.busy(), numbered(r.answer()), r.evidence(), bullets(adviceLines(r.advice(), false)))
 		r.addTables(&d)
 	default:
 		r.addShortAnswer(&d)
@@ -32,17 +32,16 @@ func (r Results) Markdown(w io.Writer) error {
 
 // addShortAnswer adds two screens, for a complete run with a table.
 func (r Results) addShortAnswer(d *document) {
-	t := r.Table
-	d.section(true, "# Which lock should you use?", choiceOf(*t), r.busy())
-	d.section(true, "## No lock is enough alone", r.answer(), pictureAbout, namesAbout)
+	d.section(true, "# Where locks break", r.busy(), "!["+pictureAbout+"](docs/results/timeline.svg)", numbered(r.answer()))
+	d.section(true, "## Which lock should you use?", choiceOf(*r.Table))
 	r.addQuestions(d)
-	d.section(true, "## With and without fencing", propertiesAbout)
+	d.section(true, "## With and without fencing", namesAbout, r.evidence()+" "+propertiesAbout)
 	d.paragraphs(fmt.Sprintf("`make results` wrote this page from one run of `make chaos`, on %s. What held in this run is not proven. "+
 		"[The full tables](docs/results/tables.md) have every result, and [choosing.md](docs/guide/choosing.md) has the reasons for the advice.",
 		r.Meta.Started.UTC().Format(time.DateOnly)))
 }
 
-// choiceOf returns the paragraph for a reader who reads nothing else.
+// choiceOf returns the advice for a reader who answers no question.
 func choiceOf(t odds.Table) string {
 	choice, rest, _ := strings.Cut(t.Advice()[0].Take+" ", ". ")
 	return sentences("**"+choice+".**", rest, "A *master* is an independent Redis server.")
@@ -52,14 +51,13 @@ const (
 	namesAbout = "A *lock* lets one program, a *client*, work at a time. It ends after its *lease*, so that a dead holder cannot keep it. *Redlock* " +
 		"asks several *masters*, and a majority, the *quorum*, decides. Each holder gets a larger number, its *token*. The protected *resource*, " +
 		"such as a database, can refuse old tokens: that is *fencing*, or a *guard*. The *harness* causes faults in scripted *scenarios* and in a simulation."
-	setupsAbout  = "*Sentinel* replaces a master by a copy, its *replica*, when it has been silent for *down-after*. With *appendfsync always*, a master saves each write to disk."
-	etcdAbout    = "*etcd* is another system with locks, whose servers elect a leader."
-	pictureAbout = "![Client 1 is paused past its lease. Client 2 gets the lock and writes. Client 1 continues, and overwrites that update.](docs/results/timeline.svg)"
+	setupsAbout = "*Sentinel* replaces a master by a copy, its *replica*, when it has been silent for *down-after*. With *appendfsync always*, a master saves each write to disk."
+	etcdAbout   = "*etcd* is another system with locks, whose servers elect a leader."
 )
 
 // propertiesAbout ends with a command, below which make results inserts its output.
-const propertiesAbout = "[Three properties](chaos/properties_test.go) play the same random plans of killed masters, pauses, clock jumps and late packets. " +
-	"They differ only in what the resource checks.\n\n    $ make properties"
+const propertiesAbout = "[Four properties](chaos/properties_test.go) show the same with random faults. The first stays within Redlock's assumptions. " +
+	"The others add pauses, clock jumps and lost data, and differ only in what the resource checks.\n\n    $ make properties"
 
 // The explanations of the measurements.
 const (
@@ -138,6 +136,14 @@ func markdown(table [][]string) string {
 		if i == 0 {
 			b.WriteString(strings.Repeat("| --- ", len(row)) + "|\n")
 		}
+	}
+	return b.String()
+}
+
+func numbered(lines []string) string {
+	var b strings.Builder
+	for i, line := range lines {
+		fmt.Fprintf(&b, "%d. %s\n", i+1, line)
 	}
 	return b.String()
 }

@@ -72,7 +72,7 @@ func TestPageTakesTheNumbersFromItsAddress(t *testing.T) {
 	p.value(`location.hash = '#numbers=masters=7,pauses-per-year=3'`)
 	p.shows("[name=pauses-per-year]", "3")
 	p.shows(".n-table", "7 masters")
-	p.shows(".n-plots", "Incidents per year with a guard")
+	p.shows(".n-plots", "Incidents per year without a guard")
 	p.fits(t)
 
 	p.value(`location.hash = '#numbers=outage=<img src=x>'`)

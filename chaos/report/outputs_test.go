@@ -48,13 +48,7 @@ func TestTerminalSumsUpACompleteRunOnOneScreen(t *testing.T) {
 	if len(lines) > 38 || slices.ContainsFunc(lines, func(line string) bool { return utf8.RuneCountInString(line) > 80 }) {
 		t.Errorf("%d lines, or one of more than 80 columns:\n%s", len(lines), text)
 	}
-	contains(t, sentences(text), r.answer(), r.Table.Settings(), "3 or 5 masters", r.advice()[0].Take, "1 NOT as expected")
-}
-
-func TestMarkdownOpensWithTheChoice(t *testing.T) {
-	r, _ := fixture()
-	opening := strings.Split(printed(t, r.Markdown), "\n\n")[1]
-	contains(t, opening, "**One Redis if locking may stop", "check the lock's token")
+	contains(t, sentences(text), sentences(r.answer()...), r.Table.Settings(), "3 or 5 masters", r.advice()[0].Take, "1 NOT as expected")
 }
 
 func TestMarkdownHasTheFullTablesIfItCannotNameALock(t *testing.T) {
@@ -62,7 +56,7 @@ func TestMarkdownHasTheFullTablesIfItCannotNameALock(t *testing.T) {
 	earlier.Table = nil
 	for _, r := range []Results{earlier, earlier.In(Sim)} {
 		_, tables, _ := strings.Cut(printed(t, r.Tables), "\n## ")
-		contains(t, printed(t, r.Markdown), r.answer(), "## "+searchTitle, tables)
+		contains(t, printed(t, r.Markdown), numbered(r.answer()), "## "+searchTitle, tables)
 	}
 }
 

@@ -36,7 +36,9 @@ type page struct {
 	Recorded     template.HTML // the table, on a page without the playground
 	Packed       []byte        // see pack
 	Busy         string
-	Answer       string
+	Answer       []string
+	Picture      template.URL // "" if the run lacks its story
+	Evidence     string
 	Scope        []string   // of a partial run
 	Opening      []cellView // the stories at the top, if the run has one scenario or fault
 	Findings     findings
@@ -57,7 +59,7 @@ type page struct {
 	Machine      [][]string
 	Limits       []string
 
-	TermsAbout, CountsAbout, CostAbout, DownAbout string
+	PictureAbout, TermsAbout, CountsAbout, CostAbout, DownAbout string
 }
 
 func newPage(r Results, stories []Story) page {
@@ -67,9 +69,10 @@ func newPage(r Results, stories []Story) page {
 		Several: r.severalFindings(), SeveralLimit: r.severalLimits(), Progress: r.progressLines(),
 		Cost: r.costTable(), Availability: r.availabilityTable(), Settings: r.settings(),
 		Locks: r.locksTable(), Guards: r.guardsTable(), Headline: r.headline(), Machine: r.machine(), Limits: r.limits(),
-		TermsAbout: termsAbout, CountsAbout: countsAbout, CostAbout: costAbout, DownAbout: availabilityAbout,
+		PictureAbout: pictureAbout, TermsAbout: termsAbout, CountsAbout: countsAbout, CostAbout: costAbout, DownAbout: availabilityAbout,
 	}
 	if !r.partial() {
+		p.Picture, p.Evidence = pictureURL(stories), r.evidence()
 		p.Answer, p.Table, p.Advice, p.Pauses = r.answer(), r.Table, r.adviceBeyondTable(), r.measuredPauses()
 	}
 	byKey := map[Key]*Story{}

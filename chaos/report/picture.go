@@ -1,7 +1,9 @@
 package report
 
 import (
+	"bytes"
 	_ "embed"
+	"encoding/base64"
 	"errors"
 	"fmt"
 	"html/template"
@@ -15,7 +17,7 @@ import (
 //go:embed page/picture.svg.tmpl
 var pictureTemplate string
 
-// Picture writes the SVG of the README: the timeline of the scenario gc-pause on five masters, without a guard.
+// Picture writes the SVG that opens the README and the results: the timeline of the scenario gc-pause on five masters, without a guard.
 func Picture(w io.Writer, stories []Story) error {
 	i := slices.IndexFunc(stories, func(s Story) bool {
 		isPause := s.World == Live && s.Fault == "gc-pause" && s.Scheme == five && s.Guard == chaos.NoGuard
@@ -27,44 +29,59 @@ func Picture(w io.Writer, stories []Story) error {
 	return template.Must(template.New("picture").Parse(pictureTemplate)).Execute(w, newPicture(stories[i].Events))
 }
 
-// A picture is a timeline from left to right. Its events are evenly spaced, because most of them are within milliseconds of each other.
+// pictureURL returns the picture as a source for an image, or "" if the stories lack its run.
+func pictureURL(stories []Story) template.URL {
+	var svg bytes.Buffer
+	if Picture(&svg, stories) != nil {
+		return ""
+	}
+	return template.URL("data:image/svg+xml;base64," + base64.StdEncoding.EncodeToString(svg.Bytes()))
+}
+
+const pictureAbout = "Client 1 is paused past its lease. Client 2 gets the lock and writes. Client 1 continues, and overwrites that update."
+
+// A picture is a timeline from top to bottom, so that it fits a phone. Its events are evenly spaced, because most of them are within
+// milliseconds of each other.
 type picture struct {
-	Width int
-	Bars  []pictureBar
-	Marks []pictureMark
+	Height int
+	Bars   []pictureBar
+	Marks  []pictureMark
 }
 
 type pictureBar struct {
 	lane
-	X, Width int
-	Kind     string
+	Y, Height int
+	Kind      string
 }
 
 type pictureMark struct {
 	lane
-	X          int
+	Y          int
 	Time, Text string
 	AtResource bool // the text stands in the lane of the resource
 	Lost       bool
 }
 
-// A lane has the heights of a client's line and of its texts. The resource is between the two clients.
-type lane struct{ Y, TextY int }
+// A lane has the places of a client's line and of its texts. The resource is between the two clients.
+type lane struct {
+	X, TextX int
+	Anchor   string
+}
 
-var lanes = map[string]lane{"1": {76, 56}, "2": {168, 196}}
+var lanes = map[string]lane{"1": {82, 100, "start"}, "2": {326, 308, "end"}}
 
-func eventX(index int) int { return 115 + 70*index }
+func eventY(index int) int { return 84 + 23*index }
 
 func newPicture(h chaos.History) picture {
 	tokens := play.ShortTokensOf(h)
 	events := slices.DeleteFunc(withLeaseEnds(h), func(e chaos.Event) bool { return caption(e) == "" })
-	p := picture{Width: eventX(len(events)) - 25}
+	p := picture{Height: eventY(len(events)) - 6}
 	for _, s := range slices.Concat(faultSpans(events), staySpans(events)) {
-		p.Bars = append(p.Bars, pictureBar{lanes[s.actor], eventX(s.from), eventX(s.to) - eventX(s.from), s.kind})
+		p.Bars = append(p.Bars, pictureBar{lanes[s.actor], eventY(s.from), eventY(s.to) - eventY(s.from), s.kind})
 	}
 	for i, e := range events {
 		p.Marks = append(p.Marks, pictureMark{
-			lane: lanes[e.Actor], X: eventX(i), Time: fmt.Sprintf("%d ms", (e.At - events[0].At).Milliseconds()),
+			lane: lanes[e.Actor], Y: eventY(i), Time: fmt.Sprintf("%d ms", (e.At - events[0].At).Milliseconds()),
 			Text: tokens.Shorten(caption(e)), AtResource: e.Kind == chaos.Read || e.Kind == chaos.Wrote, Lost: e.Lost,
 		})
 	}

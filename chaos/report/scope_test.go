@@ -115,8 +115,8 @@ func TestOutputsClaimOnlyWhatRan(t *testing.T) {
 		"Every tested lock broke":                  {"* mine no-guard breaks"},
 		"Redlock on five masters broke in":         {"* redlock no-guard !inconclusive"},
 		"of these breaks with the token checked":   {"* redlock no-guard breaks", "* redlock reads+writes !inconclusive"},
-		"adds to Redlock failed":                   {"lost-memory-and-clock redlock reads+writes breaks"},
-		"one long pause is enough":                 {"gc-pause redlock no-guard breaks"},
+		"and lost no update":                       {"* redlock no-guard breaks", "* redlock reads+writes holds"},
+		"One long pause breaks":                    {"gc-pause redlock no-guard breaks"},
 		"broke even with the token":                {"* redlock-slots reads+writes breaks"},
 		"The check did not help in gc-pause":       {"gc-pause redlock reads+writes breaks"},
 		"With Redlock alone, items":                {"oversell redlock no-guard breaks"},
@@ -129,7 +129,7 @@ func TestOutputsClaimOnlyWhatRan(t *testing.T) {
 	seen := map[string]bool{}
 	for seed := range uint64(150) {
 		r := randomRun(seed)
-		text := sentences(r.answer(), fmt.Sprint(r.advice()), printed(t, r.Terminal), printed(t, r.Markdown), printed(t, r.Tables), pageBody(t, r, nil))
+		text := sentences(sentences(r.answer()...), fmt.Sprint(r.advice()), printed(t, r.Terminal), printed(t, r.Markdown), printed(t, r.Tables), pageBody(t, r, nil))
 		for phrase, cells := range support {
 			said := strings.Contains(text, phrase)
 			seen[phrase] = seen[phrase] || said
@@ -142,7 +142,7 @@ func TestOutputsClaimOnlyWhatRan(t *testing.T) {
 				t.Fatalf("seed %d: %q", seed, phrase)
 			}
 		}
-		conclusions := func() string { return fmt.Sprint(r.answer(), r.advice()) }
+		conclusions := func() string { return fmt.Sprint(r.answer(), r.evidence(), r.advice()) }
 		all := conclusions()
 		r.Cells = slices.DeleteFunc(r.Cells, func(c Cell) bool { return c.Verdict == chaos.Inconclusive })
 		if conclusions() != all {

@@ -23,7 +23,7 @@ func (r Results) Terminal(w io.Writer) error {
 
 // summary returns one screen: the answer, the table, the main advice, and the count of the results.
 func (r Results) summary() []string {
-	lines := append(wrap(sentences(r.busy(), r.answer()), screenWidth), "")
+	lines := append(wrap(sentences(r.busy(), sentences(r.answer()...), r.mailedTwice()), screenWidth), "")
 	if t := r.Table; t != nil {
 		lines = slices.Concat(lines, wrap(t.Settings(), screenWidth), []string{t.Grid().String()})
 	}
