@@ -190,8 +190,9 @@ func (w *waiter) awaitGap(now clock.Reading) {
 	if w.ticket == "" && gap > 2*core.shortGap() && gap < w.timeLeft() && w.join() {
 		w.look() // clients that know of no gap must not pass the waiter meanwhile
 	}
-	for !w.called && core.since(now) < gap && w.timeLeft() > 0 && w.interrupted() == nil {
-		w.called = w.inbox.Wait(w.ctx, min(gap-core.since(now), w.timeLeft()), w.reason)
+	for calls := 0; !w.called && core.since(now) < gap && w.timeLeft() > 0 && w.interrupted() == nil; {
+		calls += w.inbox.Wait(w.ctx, min(gap-core.since(now), w.timeLeft()), w.reason) // the masters may call at different times
+		w.called = calls >= w.client.settings.need
 	}
 	if !w.called && w.interrupted() == nil && (owed || w.timeLeft() <= 0) { // the attempt must not overtake the handover
 		core.leave(w.name, "", true, w.settings)

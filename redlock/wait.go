@@ -245,7 +245,7 @@ func (w *waiter) pause(d time.Duration) {
 		w.client.core.keptOut(w.name, w.settings, waited)
 		w.nextNote = w.waited() + stuckLookPause
 	}
-	w.called = w.inbox.Wait(w.ctx, min(d, w.timeLeft()), w.reason)
+	w.called = w.inbox.Wait(w.ctx, min(d, w.timeLeft()), w.reason) >= w.client.settings.need
 	w.awaitGap(w.settings.clock.Now())
 }
 

@@ -41,8 +41,8 @@ func (in *Inbox) Post(delay time.Duration, call bool) {
 	in.due = min(in.due, due)
 }
 
-// Wait pauses for d, until a message is due, ctx ends, or the client is closed. It reports whether a quorum has called.
-func (in *Inbox) Wait(ctx context.Context, d time.Duration, reason error) (called bool) {
+// Wait pauses for d, until a message is due, ctx ends, or the client is closed. It returns how many masters have called.
+func (in *Inbox) Wait(ctx context.Context, d time.Duration, reason error) (calls int) {
 	signal := clock.NewSignal(in.set.clock)
 	defer signal.Free()
 	start := in.set.clock.Now()
@@ -55,10 +55,10 @@ func (in *Inbox) Wait(ctx context.Context, d time.Duration, reason error) (calle
 		woken = signal.Wait(ctx, left)
 		in.mu.Lock()
 	}
-	called = in.calls >= in.set.need
+	calls = in.calls
 	in.calls, in.due, in.signal = 0, clock.Forever, nil
 	in.mu.Unlock() // not deferred, because a simulated clock ends a crashed client by a panic inside Wait
-	return called
+	return calls
 }
 
 // lastReason returns why the caller at the front had to pause, or nil.
