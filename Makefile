@@ -126,7 +126,7 @@ chaos: chaos-program ## search a simulation for failures, play the scenarios on 
 odds: chaos-program ## say which lock to take, for your answers and numbers
 	@$(out)/chaos odds $(numbers) $(if $(PAUSES),--pauses '$(PAUSES)') $(if $(filter-out 0 no false,$(SIMULATE)),--simulate)
 
-spotcheck: chaos-program ## measure five cells of that table on real servers
+spotcheck: chaos-program ## hold eight formulas of that table against real servers
 	@$(out)/chaos spotcheck
 
 soak: chaos-program ## run clients on real servers for MINUTES=15 under random faults, and count the damage

@@ -17,10 +17,10 @@ import (
 func spotcheckCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "spotcheck",
-		Short: "Measure five cells of the table of chaos odds on real servers, in about three minutes",
-		Long: `Run jobs for many locks on redis-server processes, inject faults, and count the locks that had two holders.
-Compare each share with the chance that the simulation gives for the same numbers. The exit status is 1 if
-two intervals do not overlap.`,
+		Short: "Hold eight formulas of chaos odds against real servers, in about four minutes",
+		Long: `Run jobs for many names on redis-server processes, inject faults, and count the names that had two holders.
+Compare each share with the formula for the same numbers. The exit status is 1 if a guarantee fails, or if a
+formula is three times too low or ten times too high.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) (err error) {
 			ctx, w := cmd.Context(), cmd.OutOrStdout()
@@ -30,7 +30,7 @@ two intervals do not overlap.`,
 				return err
 			}
 			defer func() { err = errors.Join(err, pool.close()) }()
-			fmt.Fprintf(w, "numbers: %s\n\n| lock | fault | simulation | real servers | intervals |\n| --- | --- | --- | --- | --- |\n", spotcheck.Address)
+			fmt.Fprintf(w, "numbers: %s\n\n| jobs | lock | fault | formula | real servers | verdict |\n| --- | --- | --- | --- | --- | --- |\n", spotcheck.Address)
 			var verdict error
 			for _, c := range spotcheck.Cases() {
 				r, err := c.Check(ctx, pool.Pool)
@@ -38,15 +38,20 @@ two intervals do not overlap.`,
 				if r.Restart > 0 {
 					fault += ", back after " + odds.Duration(r.Restart)
 				}
+				cell := fmt.Sprintf("| `%s` | %s | %s |", c.Jobs, c.Row.Name, fault)
+				formula := fmt.Sprintf("%s %%", odds.Count(100*r.Formula.Chance))
+				if r.Formula.Basis == odds.Guarantee {
+					formula = "never"
+				}
 				switch {
 				case errors.Is(err, masters.ErrUnsupported):
-					fmt.Fprintf(w, "| %s | %v | | not measured: %s | |\n", c.Row.Name, fault, masters.Reason(err))
+					fmt.Fprintf(w, "%s | not measured: %s | |\n", cell, masters.Reason(err))
 				case err != nil:
 					return err
 				case r.Agrees():
-					fmt.Fprintf(w, "| %s | %v | %v | %v | overlap |\n", c.Row.Name, fault, r.Simulated, r.Real)
+					fmt.Fprintf(w, "%s %s | %v | agree |\n", cell, formula, r.Real)
 				default:
-					fmt.Fprintf(w, "| %s | %v | %v | %v | DO NOT OVERLAP |\n", c.Row.Name, fault, r.Simulated, r.Real)
+					fmt.Fprintf(w, "%s %s | %v | DO NOT AGREE |\n", cell, formula, r.Real)
 					verdict = status(unexpected)
 				}
 			}

@@ -17,7 +17,7 @@ func TestFullCellsAgreeWithRealServers(t *testing.T) {
 	for _, c := range Cases() {
 		r, err := c.Check(t.Context(), pool)
 		if err != nil || !r.Agrees() {
-			t.Errorf("%s, %v: simulated %v, real %v: %v", c.Row.Name, c.Fault, r.Simulated, r.Real, err)
+			t.Errorf("%s, %s, %v: formula %+v, real %v: %v", c.Jobs, c.Row.Name, c.Fault, r.Formula, r.Real, err)
 		}
 	}
 }

@@ -9,51 +9,64 @@ import (
 	"time"
 
 	"github.com/quorumlock/quorumlock/chaos/odds"
+	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-const locks = 200
-
-// A load has the jobs of all locks, and observes who is at work.
+// A load has the jobs of all names, and observes who is at work.
 type load struct {
-	inside [locks]atomic.Int32
-	broken [locks]atomic.Bool
+	inside []atomic.Int32
+	broken []atomic.Bool
 
 	cancel  context.CancelFunc
 	workers sync.WaitGroup
 }
 
 func startLoad(ctx context.Context, n odds.Numbers, clients []*redlock.Client) *load {
-	l := new(load)
+	l := &load{inside: make([]atomic.Int32, n.Names), broken: make([]atomic.Bool, n.Names)}
 	ctx, l.cancel = context.WithCancel(ctx)
-	start := time.Now()
-	for lock := range locks {
-		seed := rand.Uint64()
-		for number, client := range clients {
-			l.workers.Go(func() {
-				// All clients of a lock draw the same arrivals, and each takes its own.
-				for next := n.Jobs(rand.New(rand.NewPCG(seed, 0))); ctx.Err() == nil; {
-					if job := next(); job.Client == number && sleep(ctx, job.At-time.Since(start)) == nil {
-						l.do(ctx, client, lock, n.Work)
-					}
-				}
-			})
-		}
+	if n.Shape == odds.Leader {
+		l.startLeaders(ctx, n, clients)
+	} else {
+		l.workers.Go(func() { l.startJobs(ctx, n, clients) })
 	}
 	return l
 }
 
-func (l *load) do(ctx context.Context, client *redlock.Client, lock int, work time.Duration) {
-	client.Do(ctx, fmt.Sprint("lock-", lock), func(ctx context.Context, _ *redlock.Lock) error {
-		if l.inside[lock].Add(1) > 1 {
-			l.broken[lock].Store(true)
+// startLeaders lets each client lead each name for as long as it can. The names start apart, so that a fault meets each at another
+// moment between two extensions.
+func (l *load) startLeaders(ctx context.Context, n odds.Numbers, clients []*redlock.Client) {
+	for name := range n.Names {
+		delay := rand.N(n.Lease / 3)
+		for _, client := range clients {
+			l.workers.Go(func() {
+				for wait := delay; sleep(ctx, wait) == nil; wait = redlock.DefaultRetryMin {
+					l.do(ctx, client, name, clock.Forever)
+				}
+			})
 		}
-		defer l.inside[lock].Add(-1)
+	}
+}
+
+// startJobs starts jobs at random times, each with a random name at a random client.
+func (l *load) startJobs(ctx context.Context, n odds.Numbers, clients []*redlock.Client) {
+	meanGap := float64(time.Second) / (n.Rate * float64(n.Names))
+	for next := time.Now(); sleep(ctx, time.Until(next)) == nil; next = next.Add(time.Duration(rand.ExpFloat64() * meanGap)) {
+		l.workers.Go(func() { l.do(ctx, clients[rand.IntN(len(clients))], rand.IntN(n.Names), n.Work) })
+	}
+}
+
+func (l *load) do(ctx context.Context, client *redlock.Client, name int, work time.Duration) {
+	client.Do(ctx, fmt.Sprint("lock-", name), func(ctx context.Context, _ *redlock.Lock) error {
+		if l.inside[name].Add(1) > 1 {
+			l.broken[name].Store(true)
+		}
+		defer l.inside[name].Add(-1)
 		return sleep(ctx, work)
 	}) // only the observer counts
 }
 
-// takeBroken returns the number of locks that have had two holders since the last call.
+// takeBroken returns the number of names that have had two holders since the last call.
 func (l *load) takeBroken() (broken int) {
 	for i := range l.broken {
 		if l.broken[i].Swap(false) {

@@ -23,7 +23,9 @@ type testbed struct {
 	masters []*masters.Master
 	clients []*redlock.Client
 	closers []func() error
-	down    time.Duration // of all restarts together
+
+	restarts int
+	down     time.Duration // of all restarts together
 
 	group    *sentinel.Group
 	toMaster *proxy.Proxy // of the clients that stay with the Sentinels
@@ -134,15 +136,25 @@ func (b *testbed) inject(ctx context.Context, fault odds.Fault, i int) (err erro
 		return sleep(ctx, n.Outage-time.Since(start))
 	case odds.ClockJump:
 		_, err = b.masters[i%len(b.masters)].StepClock(ctx, n.ClockStep)
-	default:
-		m := b.masters[i%len(b.masters)]
-		if err = errors.Join(m.Kill(ctx), sleep(ctx, n.Restart-time.Since(start))); err == nil {
-			err = m.Restart(ctx)
+	case odds.RollingRestart:
+		for _, m := range b.masters {
+			err = errors.Join(err, b.restart(ctx, m))
 		}
-		b.down += time.Since(start)
+	default:
+		err = b.restart(ctx, b.masters[i%len(b.masters)])
 	}
 	if err != nil {
 		return err
 	}
 	return sleep(ctx, warmUp)
+}
+
+// restart kills a master, and starts it again without its data.
+func (b *testbed) restart(ctx context.Context, m *masters.Master) error {
+	start := time.Now()
+	defer func() { b.restarts, b.down = b.restarts+1, b.down+time.Since(start) }()
+	if err := errors.Join(m.Kill(ctx), sleep(ctx, b.numbers.Restart-time.Since(start))); err != nil {
+		return err
+	}
+	return m.Restart(ctx)
 }
