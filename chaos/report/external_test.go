@@ -83,34 +83,6 @@ func TestWorstNamesWhereNoCheckHelps(t *testing.T) {
 	}
 }
 
-func TestMarkdownComparesSystems(t *testing.T) {
-	r := comparison()
-	r.Meta.Missing = "consul (no consul on PATH)"
-	text := printed(t, r.Markdown)
-	contains(t, text,
-		"# Locks compared: Redis, etcd, ZooKeeper, PostgreSQL\n",
-		"| redlock | 5 Redis | this project's client on five masters",
-		"| lock | gc-pause, delayed-write | oversell | server-clock-jump | minority-down | majority-down |", // and not what only Redis played
-		"| etcd | reads+writes | reads+writes | not possible | nothing | nothing |",
-		"| etcd | 5 of 5 | 5 of 5 | 0 of 5 | 0 of 5 | 1204 ms |",
-		"| etcd | 2.0 | 2.30 ± 0.10 ms | 22.30 ± 0.20 ms |",
-		"| other servers | etcd 3.7.4, PostgreSQL 15.18 |",
-		"| not compared | consul (no consul on PATH) |",
-	)
-}
-
-func TestComparisonStatesTheSettingsOfTheServers(t *testing.T) {
-	r := comparison()
-	for i := range r.Locks {
-		if r.Locks[i].System == "etcd" {
-			r.Locks[i].Measured = "etcd ran with its defaults."
-		}
-	}
-	for _, text := range []string{printed(t, r.Markdown), pageText(t, r)} {
-		contains(t, text, "etcd ran with its defaults.", "ZooKeeper ran without fsync", "Redis ran without persistence")
-	}
-}
-
 func TestMendsCoverEveryMistakeOfALockProgram(t *testing.T) {
 	needOwnClient := []string{"client-clock-jump", "slow-clock-within-drift", "same-lock-two-grants"}
 	for _, s := range scenarios.All() {

@@ -5,16 +5,10 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 	"unicode/utf8"
 
 	"github.com/quorumlock/quorumlock/chaos/odds"
 )
-
-func TestTerminalOddsShowsTheMeasuredPauses(t *testing.T) {
-	r := Results{Table: fixtureTable(), Pauses: []Pauses{{Watched: time.Minute, Longest: 3 * time.Millisecond}, {Longest: 250 * time.Millisecond}}}
-	contains(t, sentences(printed(t, r.TerminalOdds)), "Lease 30 s", "three masters", "3 ms in an idle process and 250 ms in a busy one")
-}
 
 func TestTerminalOddsFitsTheScreenAndAsksOnlyOpenQuestions(t *testing.T) {
 	for _, preset := range odds.Presets() {

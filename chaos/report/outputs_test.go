@@ -123,32 +123,6 @@ func TestStoryFaultsIncludeTheirProof(t *testing.T) {
 	}
 }
 
-func TestAdviceComparesOtherSystems(t *testing.T) {
-	want := "Unless the resource checked the token, a paused holder damaged the data with etcd, zookeeper, postgres-row. " +
-		"A jump of the servers' clocks did not break zookeeper, postgres-advisory. A jump of the servers' clocks broke postgres-row."
-	if got := comparison().database(); got != want {
-		t.Errorf("%s\nwant\n%s", got, want)
-	}
-}
-
-func TestTablesMarkMissingMeasurements(t *testing.T) {
-	r, _ := fixture()
-	want := [][]string{
-		{"single", "20 of 20", "0 of 20", "–", "–", "detection + 812 ms"},
-		{"redlock", "20 of 20", "20 of 20", "20 of 20", "0 of 20", "not measured"},
-	}
-	if got := r.availabilityTable()[1:]; !reflect.DeepEqual(got, want) {
-		t.Errorf("%q, want %q", got, want)
-	}
-	want = [][]string{
-		{"single", "1.0", "0.11 ± 0.01 ms", "10.12 ± 0.10 ms", "5000 ± 500"},
-		{"redlock", "not measured", "not measured", "not measured", "not measured"},
-	}
-	if got := r.costTable()[1:]; !reflect.DeepEqual(got, want) {
-		t.Errorf("%q, want %q", got, want)
-	}
-}
-
 func TestOutputsPrintNoFigureThatIsTooNoisy(t *testing.T) {
 	noisy, quiet := sample(7.77, 7.4), sample(3, .1)
 	r, _ := fixtureOf(2, 0)
@@ -222,16 +196,6 @@ func TestPageKeepsTheAnchorOfEachRun(t *testing.T) {
 	}
 }
 
-func TestTablesDescribeTheRun(t *testing.T) {
-	r, _ := fixture()
-	r.Cells[0].Fault = "a|b"
-	text := printed(t, r.Tables)
-	contains(t, text,
-		"0123456789ab", "2026-12-01 08:00 UTC", "Example CPU @ 2.10GHz", "`chaos run --nodes process`", "redis-server 7.0.15",
-		"| redlock | 20 of 20 | 20 of 20 | 20 of 20 | 0 of 20 | not measured |", `### a\|b`,
-	)
-}
-
 func TestHTMLAcceptsEmptyResults(t *testing.T) {
 	full, _ := fixture()
 	for _, r := range []Results{{}, {Cells: full.Cells}, {Measures: full.Measures}} {
@@ -253,13 +217,6 @@ func TestLegendsExplainOnlyWhatIsShown(t *testing.T) {
 			}
 		}
 	}
-}
-
-func TestTerminalShowsARunOnAnotherResource(t *testing.T) {
-	c := cell(chaos.Breaks, chaos.Breaks)
-	c.Fault, c.Resource = "gc-pause/redis", "redis"
-	r := Results{Cells: []Cell{c}}
-	contains(t, printed(t, r.Terminal), c.Fault)
 }
 
 func TestTablesLeaveTheCostsToTheComparison(t *testing.T) {

@@ -105,13 +105,6 @@ func TestSummaryListsFailures(t *testing.T) {
 	}
 }
 
-func TestOutputsMarkUnexpectedResults(t *testing.T) {
-	results := Results{Cells: []Cell{cell(chaos.Holds, chaos.Breaks)}}
-	contains(t, printed(t, results.Terminal), "breaks alone!")
-	contains(t, printed(t, results.Tables), "breaks (1 overlap, 2 damaged) EXPECTED holds")
-	contains(t, pageBody(t, results, nil), "redlock <b>(not as expected)</b>")
-}
-
 func TestAddKeepsTheBreakWithTheFewestFaults(t *testing.T) {
 	held, three, one := cell(chaos.Breaks, chaos.Holds), cell(chaos.Breaks, chaos.Breaks), cell(chaos.Breaks, chaos.Breaks)
 	three.Faults, three.Replay = 3, "three"

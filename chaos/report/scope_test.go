@@ -155,13 +155,3 @@ func TestOutputsClaimOnlyWhatRan(t *testing.T) {
 		}
 	}
 }
-
-func TestOutputsOfASearchSayWhatWasNotTried(t *testing.T) {
-	r := Results{Cells: []Cell{{World: Sim, Fault: "client-pause", Scheme: five, Guard: chaos.GuardWrites, Verdict: chaos.Holds}}}
-	for _, text := range []string{printed(t, r.Terminal), printed(t, r.Markdown), pageBody(t, r, nil)} {
-		contains(t, sentences(text), "Scenarios: not tried.", "Guards not tried: no-guard, reads+writes, cas.")
-		if strings.Contains(text, "nightly job") {
-			t.Errorf("a search gives advice:\n%s", text)
-		}
-	}
-}

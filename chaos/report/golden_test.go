@@ -1,0 +1,155 @@
+package report
+
+import (
+	"errors"
+	"flag"
+	"html"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/quorumlock/quorumlock/chaos"
+)
+
+var update = flag.Bool("update", false, "rewrite the golden files in testdata")
+
+const howToUpdate = "If you meant to change the report, run this, and read the changes with git diff:\n\n\tgo test ./chaos/report -run Golden -update"
+
+// An example is a run, and those of its reports that show something which no other example shows.
+type example struct {
+	name    string
+	reports string // names of files
+	run     func() (Results, []Story)
+}
+
+var examples = []example{
+	{"complete", "terminal.txt odds.txt results.md tables.md page.txt timeline.svg", func() (Results, []Story) {
+		r, stories := fixtureOf(3, 1)
+		r.Pauses = []Pauses{{Watched: time.Minute, Longest: 3 * ms}, {Watched: time.Minute, Longest: 250 * ms, Workers: 2}}
+		r.Cells = slices.DeleteFunc(r.Cells, func(c Cell) bool { return c.Scheme != base && c.Scheme != five })
+		return r, stories
+	}},
+	{"answered", "terminal.txt results.md", answered},
+	{"claims", "claims.md", func() (Results, []Story) {
+		r, others := listedRun(), comparison()
+		r.Meta, r.Comparison = others.Meta, &others
+		return r, nil
+	}},
+	{"comparison", "terminal.txt results.md page.txt", func() (Results, []Story) {
+		r := comparison()
+		r.Meta.Missing = "consul (no consul on PATH)"
+		r.Locks[slices.IndexFunc(r.Locks, func(l Lock) bool { return l.System == "etcd" })].Measured = "etcd ran with its defaults."
+		return r, nil
+	}},
+	{"one-scenario", "terminal.txt page.txt", func() (Results, []Story) {
+		r, stories := fixtureOf(1, 0)
+		r.Meta.Partial, r.Table, r.Measures = "the run was limited to the scenario gc-pause", nil, nil
+		r.Cells = r.Cells[:2*len(fixtureGuards)]
+		for i := range stories {
+			stories[i].Events = chaos.History{{Actor: "1", Kind: chaos.Acquired, Token: 1796042077114000}}
+		}
+		return r, stories
+	}},
+	{"search", "terminal.txt results.md page.txt", cells(
+		Cell{World: Sim, Fault: "client-pause", Scheme: five, Guard: chaos.GuardWrites, Verdict: chaos.Holds, Expected: chaos.Holds},
+	)},
+	{"unexpected", "terminal.txt tables.md page.txt", cells(cell(chaos.Holds, chaos.Breaks))},
+	{"other-resource", "terminal.txt tables.md", cells(
+		Cell{World: Live, Fault: "gc-pause/redis", Resource: "redis", Scheme: five, Guard: chaos.NoGuard, Verdict: chaos.Breaks, Expected: chaos.Breaks},
+		Cell{World: Live, Fault: "a|b", Scheme: five, Guard: chaos.NoGuard, Verdict: chaos.Holds, Expected: chaos.Holds},
+	)},
+	{"unguarded", "terminal.txt results.md tables.md page.txt", cells(
+		Cell{World: Live, Fault: "gc-pause", Scheme: base, Guard: chaos.GuardReadsWrites, Verdict: chaos.Breaks},
+		Cell{World: Live, Fault: "gc-pause", Scheme: base, Guard: chaos.GuardCAS, Verdict: chaos.Holds},
+		Cell{World: Live, Fault: "late-extend", Scheme: "blind-del", Guard: chaos.NoGuard, Verdict: chaos.Breaks, Overlaps: 1},
+		Cell{World: Live, Fault: "mail-twice", Scheme: "redlock-watchdog", Guard: chaos.GuardCAS, Verdict: chaos.Breaks},
+		Cell{World: Live, Fault: "setnx-crash", Scheme: "setnx", Guard: chaos.NoGuard, Verdict: chaos.Breaks, Others: "1 client never got the lock"},
+		Cell{World: Sim, Fault: "eviction", Scheme: "redlock-shared", Guard: chaos.GuardReadsWrites, Verdict: chaos.Breaks},
+	)},
+}
+
+func cells(all ...Cell) func() (Results, []Story) {
+	return func() (Results, []Story) { return Results{Cells: all}, nil }
+}
+
+// Each report of an example is a file in testdata, so a reviewer sees how a change reads.
+func TestReportsMatchTheirGoldenFiles(t *testing.T) {
+	stale, err := filepath.Glob("testdata/golden/*/*")
+	must(t, err)
+	for _, e := range examples {
+		r, stories := e.run()
+		reports := map[string]func(io.Writer) error{
+			"terminal.txt": r.Terminal, "odds.txt": r.TerminalOdds, "results.md": r.Markdown, "tables.md": r.Tables, "claims.md": r.Claims,
+			"timeline.svg": func(w io.Writer) error { return Picture(w, stories) },
+			"page.txt": func(w io.Writer) error {
+				_, err := io.WriteString(w, visibleText(t, r, stories))
+				return err
+			},
+		}
+		for name := range strings.FieldsSeq(e.reports) {
+			path := filepath.Join("testdata", "golden", e.name, name+".golden")
+			stale = slices.DeleteFunc(stale, func(other string) bool { return other == path })
+			matchGolden(t, path, printed(t, reports[name]))
+		}
+	}
+	for _, path := range stale {
+		if *update {
+			must(t, os.Remove(path))
+		} else {
+			t.Errorf("no example writes %s", path)
+		}
+	}
+	if t.Failed() {
+		t.Log(howToUpdate)
+	}
+}
+
+var (
+	endOfLine = regexp.MustCompile(`</(p|h\d|li|tr|dt|dd|summary|caption|nav|figure)>`)
+	endOfWord = regexp.MustCompile(`<(/?(td|th|div|text|code|pre)\b|br)[^>]*>`)
+	tag       = regexp.MustCompile(`<[^>]*>`)
+)
+
+// visibleText returns the text of the page, with a line for each paragraph or row. The tests in a browser check the markup.
+func visibleText(t *testing.T, r Results, stories []Story) string {
+	var page, text strings.Builder
+	must(t, pageTemplate.Execute(&page, newPage(r, stories)))
+	_, body, _ := strings.Cut(page.String(), "<body>")
+	body, _, _ = strings.Cut(body, "</main>")
+	for _, part := range endOfLine.Split(body, -1) {
+		part = tag.ReplaceAllString(endOfWord.ReplaceAllString(part, " "), "")
+		if line := strings.Join(strings.Fields(html.UnescapeString(part)), " "); line != "" {
+			text.WriteString(line + "\n")
+		}
+	}
+	return text.String()
+}
+
+// matchGolden reports the first line in which a text differs from a file. With -update, it writes the file instead.
+func matchGolden(t *testing.T, path, text string) {
+	t.Helper()
+	if *update {
+		must(t, errors.Join(os.MkdirAll(filepath.Dir(path), 0o755), os.WriteFile(path, []byte(text), 0o644)))
+		return
+	}
+	golden, err := os.ReadFile(path)
+	if errors.Is(err, fs.ErrNotExist) {
+		t.Errorf("%s is missing", path)
+		return
+	}
+	must(t, err)
+	const end = "(the end)"
+	got, want := append(strings.SplitAfter(text, "\n"), end), append(strings.SplitAfter(string(golden), "\n"), end)
+	for i := range min(len(got), len(want)) {
+		if got[i] != want[i] {
+			t.Errorf("%s:%d:\nthe file has   %q\nthe report has %q", path, i+1, want[i], got[i])
+			return
+		}
+	}
+}
