@@ -42,8 +42,12 @@ function remember(form) {
   } catch {} // a browser may limit how often the address changes
 }
 
+// fill sets the fields, and unfolds those that do not have their default.
 function fill({Values}) {
-  for (const field of Values ? fieldsOf($('form')) : []) field.value = Values[field.name] ?? '';
+  for (const field of Values ? fieldsOf($('form')) : []) {
+    field.value = Values[field.name] ?? '';
+    if (field.value !== field.placeholder) field.closest('details')?.setAttribute('open', '');
+  }
 }
 
 function follow() {
