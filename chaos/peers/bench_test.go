@@ -24,6 +24,7 @@ func TestBenchPrintsEveryMeasurement(t *testing.T) {
 		`to acquire.*(\| +`+trips+` / `+trips+` ){6}`,
 		`hand-over.*(\| +`+trips+` ){6}`,
 		`128 callers, .*(\| +\d+ ){6}`,
+		`32 clients .*(\| +\d+ ){6}`,
 		`128 callers +(\| +\d+ ){3}\| +(\| +\d+ ){2}`,
 		`AcquireAll.* `+trips+` round trips`,
 		`silent master.*\d ms`,

@@ -6,6 +6,7 @@ import (
 	"net"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -28,6 +29,24 @@ func TestRateRowsDivideWithinARound(t *testing.T) {
 func TestPercentileRowsCountRoundTripsOfTheQuorum(t *testing.T) {
 	if got := percentileRows(condition{network: regions}, results{onFive: {30, 60, 45}})[0][1]; got != "1.50 / 2.00" {
 		t.Errorf("got %q", got)
+	}
+}
+
+func TestNonstopGivesEachClientItsOwnCallers(t *testing.T) {
+	var calls [3]atomic.Int64
+	var clients []locker
+	for i := range calls {
+		clients = append(clients, func(context.Context, string) (func() error, error) {
+			calls[i].Add(1)
+			return func() error { return nil }, nil
+		})
+	}
+	_, err := nonstop(len(clients), 2).run(t.Context(), clients, 0)
+	must(t, err)
+	for i := range calls {
+		if n := calls[i].Load(); n != 2 {
+			t.Errorf("client %d has made %d pairs, want one for each of two callers", i, n)
+		}
 	}
 }
 

@@ -26,11 +26,11 @@ const (
 	waiterSetup      = 150 * time.Millisecond // for a waiter to find the lock held and to subscribe
 )
 
-// nonstop lets n callers repeat pairs. Its sample is the pairs per second.
-func nonstop(n int) load {
-	return load{clients: 1, callers: n, run: func(ctx context.Context, clients []locker, interval time.Duration) ([]float64, error) {
-		callers := make(speed.Callers, n)
-		took := callers.Run(speed.AtLeast(1, interval), clients[0].pair(ctx))
+// nonstop lets the callers of each client repeat pairs. Its sample is the pairs per second of all.
+func nonstop(n, callersOfEach int) load {
+	return load{clients: n, callers: callersOfEach, run: func(ctx context.Context, clients []locker, interval time.Duration) ([]float64, error) {
+		callers := make(speed.Callers, n*callersOfEach)
+		took := callers.Run(speed.AtLeast(1, interval), func(caller int, held func()) error { return clients[caller%n].pair(ctx)(caller, held) })
 		sum := callers.Sum()
 		return []float64{float64(len(sum.Acquire)) / took.Seconds()}, sum.Err
 	}}
