@@ -2,16 +2,22 @@ package redlock_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"math/rand/v2"
 	"slices"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/quorumlock/quorumlock/chaos/live/masters"
 	"github.com/quorumlock/quorumlock/chaos/live/proxy"
 	"github.com/quorumlock/quorumlock/clock"
+	"github.com/quorumlock/quorumlock/internal/testenv"
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
@@ -282,4 +288,422 @@ func TestAcquireTakesAQuorumForOneLock(t *testing.T) {
 	mustBeOnly(t, second(client.TryAcquire(t.Context(), "lock", redlock.WithQuorum(5))), redlock.ErrNoQuorum)
 	mustBeOnly(t, second(client.TryAcquire(t.Context(), "lock", redlock.WithQuorum(2))), redlock.ErrInvalid)
 	take(t, client, "lock", redlock.WithQuorum(4))
+}
+
+func TestAcquireServesEveryWaiterOfEveryClient(t *testing.T) {
+	c := startMasters(t, 5)
+	var waiters sync.WaitGroup
+	var section criticalSection
+	for range 4 {
+		client := c.client()
+		for range 25 {
+			waiters.Go(func() {
+				if err := client.Do(bounded(t), "lock", func(_ context.Context, l *redlock.Lock) error {
+					section.enter(t, l)
+					return nil
+				}); err != nil {
+					t.Error(err)
+				}
+			})
+		}
+	}
+	waiters.Wait()
+	mustEqual(t, "holders", section.entered.Load(), 100)
+}
+
+// For three seconds, a thousand callers want one of a hundred locks, again and again. Most of them wait for less than a second.
+// Meanwhile masters hang, are killed, and come back with their data.
+func TestAcquireExcludesOthersWhileMastersFail(t *testing.T) {
+	const names, callers = 100, 1000
+	testenv.RedisServer(t)
+	c := start(t, masters.Process, 5, masters.AOFAlways)
+	c.locks() // so that the test has its own connections
+	before := testenv.ClientGoroutines()
+	var clients []*redlock.Client
+	for range 4 {
+		client, err := connect(t, c.urls(""))
+		must(t, err)
+		clients = append(clients, client)
+	}
+
+	busy, stop := context.WithTimeout(t.Context(), 3*time.Second)
+	defer stop()
+	var running sync.WaitGroup
+	running.Go(func() { c.failUntil(busy) })
+	var sections [names]criticalSection
+	var late atomic.Int32
+	for caller := range callers {
+		running.Go(func() {
+			random := rand.New(rand.NewPCG(uint64(caller), 7))
+			for busy.Err() == nil {
+				wait := time.Duration(random.Int64N(int64(time.Second)))
+				if random.IntN(4) == 0 {
+					wait = time.Minute
+				}
+				number := random.IntN(names)
+				ctx, cancel := context.WithTimeout(context.Background(), wait)
+				l, err := clients[random.IntN(len(clients))].Acquire(ctx, fmt.Sprint("lock ", number))
+				if err == nil {
+					sections[number].enter(t, l)
+					releaseUntilConfirmed(t, l)
+				} else if late.Add(1); ctx.Err() == nil || !errors.Is(err, ctx.Err()) {
+					t.Errorf("%v, and the context's error is %v", err, ctx.Err())
+				}
+				cancel()
+			}
+		})
+	}
+	running.Wait()
+
+	entered := 0
+	for i := range sections {
+		entered += int(sections[i].entered.Load())
+	}
+	t.Logf("%d locks were granted, %d callers gave up", entered, late.Load())
+	if entered == 0 {
+		t.Error("no lock was granted")
+	}
+	c.awaitFree()
+	for _, client := range clients {
+		eventually(t, "no queue lingers", func() bool { return client.Queues() == 0 })
+		must(t, client.Close())
+	}
+	testenv.NoMoreClientGoroutines(t, before)
+}
+
+// releaseUntilConfirmed releases a lock. A quorum may be missing for a moment: one master was killed, and two hang one after the other.
+func releaseUntilConfirmed(t *testing.T, l *redlock.Lock) {
+	for {
+		if err := l.Release(context.Background()); !errors.Is(err, redlock.ErrNoQuorum) {
+			if err != nil {
+				t.Error(err)
+			}
+			return
+		}
+	}
+}
+
+// failUntil makes one master hang and kills another one, again and again, until ctx ends. Then all are back.
+func (c *cluster) failUntil(ctx context.Context) {
+	random := rand.New(rand.NewPCG(9, 9))
+	tick := time.NewTicker(50 * time.Millisecond)
+	defer tick.Stop()
+	for ctx.Err() == nil {
+		two := random.Perm(len(c.masters))
+		c.pause(two[0])
+		c.kill(two[1])
+		<-tick.C
+		c.resume(two[0])
+		c.restart(two[1])
+		<-tick.C
+	}
+}
+
+func TestAcquireNeedsOnlyOneGoroutinePerWaiter(t *testing.T) { countGoroutinesOfWaiters(t, 1000) }
+
+func countGoroutinesOfWaiters(t *testing.T, waiters int) {
+	c := startMasters(t, 5)
+	clients := c.warm(c.clients())
+	connections := c.connections()
+	client := newClient(t, clients)
+	holder := take(t, newClient(t, c.warm(c.clients())), "lock")
+	before := testenv.ClientGoroutines()
+	ctx, cancel := context.WithCancel(bounded(t))
+	var running sync.WaitGroup
+	for range waiters {
+		running.Go(func() {
+			if _, err := client.Acquire(ctx, "lock"); !errors.Is(err, context.Canceled) {
+				t.Errorf("got %v", err)
+			}
+		})
+	}
+	eventually(t, "all wait", func() bool { return client.Queued("lock") == waiters-1 })
+	// Beside the waiters: a sender and a subscription for each master, and what go-redis has.
+	if n := testenv.ClientGoroutines() - before - waiters; n > 100 {
+		t.Errorf("%d goroutines beside those that wait", n)
+	}
+	if n := c.connections() - connections; n > 5*6 {
+		t.Errorf("%d connections for waiters", n)
+	}
+	cancel()
+	running.Wait()
+	drop(t, holder)
+	eventually(t, "no queue lingers", func() bool { return client.Queues() == 0 })
+	must(t, client.Close())
+	testenv.NoMoreClientGoroutines(t, before)
+}
+
+// A waiter may give up in the moment in which it could try.
+func TestAcquireServesWaitersWhileOthersGiveUp(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m, client := clientInMemory(t)
+		var callers sync.WaitGroup
+		var section criticalSection
+		for seed := range 20 {
+			random := rand.New(rand.NewPCG(7, uint64(seed)))
+			callers.Go(func() {
+				for range 200 {
+					ctx, cancel := context.WithCancel(bounded(t))
+					if random.IntN(2) == 0 {
+						go cancel()
+					}
+					acquire := client.Acquire
+					if random.IntN(10) == 0 {
+						acquire = client.TryAcquire
+					}
+					if l, err := acquire(ctx, "lock"); err == nil {
+						section.enter(t, l)
+						l.Release(ctx)
+					} else if !errors.Is(err, context.Canceled) && !errors.Is(err, redlock.ErrHeld) {
+						t.Error(err)
+					}
+					cancel()
+				}
+			})
+		}
+		done := make(chan struct{}, 1)
+		go func() { callers.Wait(); done <- struct{}{} }()
+		// Attempts that meet a TryAcquire, or a release without a waiter, need time.
+		m.passUntil(t, "all callers are done", time.Millisecond, func() bool { return len(done) > 0 })
+		mustHaveNoQueue(t, client)
+	})
+}
+
+func TestTryAcquireRefusesGrantsThatCameTooLate(t *testing.T) {
+	for _, test := range []struct {
+		op       transport.Op
+		took     time.Duration
+		ok       bool
+		counter  string // of one master; late: the token needs a confirmation
+		confirms int    // requests to confirm the token
+	}{
+		{transport.OpAcquire, 0, true, "", 0},
+		{transport.OpAcquire, lease - 1, true, "", 0},
+		{transport.OpAcquire, lease, false, "", 0},
+		{transport.OpAcquire, lease, false, late, 0},
+		{transport.OpAcquire, time.Hour, false, "", 0},
+		{transport.OpAcquire, -time.Hour, true, "", 0}, // the wall clock was set back meanwhile
+		{transport.OpConfirm, lease - 1, true, late, 1},
+		{transport.OpConfirm, lease, false, late, 1},
+	} {
+		m := newMemoryMasters(5)
+		m.put("{lock}:fence", test.counter, 0)
+		m.after = func(r request) {
+			if r.Op == test.op {
+				m.clock.Advance(test.took)
+				m.clock.StepWall(min(test.took, 0))
+			}
+		}
+		l, err := m.client(t).TryAcquire(t.Context(), "lock")
+		if n := len(m.requests(transport.OpConfirm)); n != test.confirms {
+			t.Errorf("%v took %v: %d confirmations, want %d", test.op, test.took, n, test.confirms)
+		}
+		if test.ok {
+			must(t, err)
+			if left := l.Remaining(); left != lease-max(test.took, 0) {
+				t.Errorf("%v took %v, and %v are left", test.op, test.took, left)
+			}
+			continue
+		}
+		mustBe(t, err, redlock.ErrExpired)
+		if released := m.requests(transport.OpRelease); len(released) != 1 || len(released[0].Masters) != 5 || m.held("lock") != 0 {
+			t.Errorf("%v took %v: released %+v, %d masters have the key", test.op, test.took, released, m.held("lock"))
+		}
+	}
+}
+
+// A creepingClock moves on whenever the client looks at it: time passes between any two steps.
+type creepingClock struct {
+	*clock.Virtual
+	step time.Duration
+	last *atomic.Pointer[clock.Reading]
+}
+
+func (c creepingClock) Now() clock.Reading {
+	c.Advance(c.step)
+	now := c.Virtual.Now()
+	c.last.Store(&now)
+	return now
+}
+
+func TestTryAcquireReturnsNoLockThatHasEnded(t *testing.T) {
+	granted, refused := 0, 0
+	for step := 100 * time.Millisecond; step < 12*time.Second; step += 50 * time.Millisecond {
+		m := newMemoryMasters(5)
+		m.put("{lock}:fence", late, 0)
+		slow := creepingClock{m.clock, step, new(atomic.Pointer[clock.Reading])}
+		client := m.client(t, redlock.WithClock(slow), redlock.WithMasterTimeout(redlock.DefaultTTL-1))
+		l, err := client.TryAcquire(t.Context(), "lock")
+		if err != nil {
+			refused++
+			continue
+		}
+		granted++
+		if now := slow.last.Load().Wall; !l.Until().After(now) {
+			t.Errorf("with steps of %v the lease ends at %v, and the clock read %v", step, l.Until(), now)
+		}
+	}
+	if granted == 0 || refused == 0 {
+		t.Errorf("%d were granted and %d refused: the test needs both", granted, refused)
+	}
+}
+
+// Time passes after the client has compared the limit with its clock, and before it sends the extension.
+func TestAutoExtendKeepsItsLimitOnASlowMachine(t *testing.T) {
+	const limit = 15 * time.Second
+	m := newMemoryMasters(5)
+	slow := creepingClock{m.clock, 20 * time.Millisecond, new(atomic.Pointer[clock.Reading])}
+	client := m.client(t, redlock.WithClock(slow), redlock.WithAutoExtend(limit), redlock.WithMasterTimeout(5*time.Second))
+	l := try(t, t.Context(), client, "lock")
+	latest := l.Until().Add(limit - lease)
+	for l.Err() == nil {
+		if l.Until().After(latest) {
+			t.Fatalf("the lease ends at %v, the limit is %v", l.Until(), latest)
+		}
+		m.clock.Advance(100 * time.Millisecond)
+	}
+	if len(m.requests(transport.OpExtend)) == 0 {
+		t.Error("it was not extended")
+	}
+}
+
+func TestAcquireCountsTheLeaseFromItsLastAttempt(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newMemoryMasters(5)
+		m.put("lock", "rival", 0, 1, 2)
+		var attempts []clock.Reading
+		m.after = func(r request) {
+			if r.Op == transport.OpAcquire {
+				attempts = append(attempts, m.clock.Now())
+				m.clock.Advance(3 * time.Second)
+			}
+			if len(attempts) == 8 {
+				m.put("lock", "", 0, 1, 2)
+			}
+		}
+		acquired := acquiring(bounded(t), m.client(t).Acquire, "lock")
+		m.passUntil(t, "Acquire returns", redlock.DefaultRetryMax, func() bool { return len(acquired) > 0 })
+		if until, want := granted(t, acquired).Until(), attempts[len(attempts)-1].Wall.Add(lease); !until.Equal(want) {
+			t.Errorf("the lease ends at %v, want %v", until, want)
+		}
+	})
+}
+
+func TestAcquireGrantsTheSameLeaseToAClientWithAWrongClock(t *testing.T) {
+	c := startMasters(t, 5)
+	var section criticalSection
+	for _, off := range []time.Duration{0, time.Hour, -time.Hour, 24 * 365 * time.Hour, -60 * 24 * 365 * time.Hour, 0} {
+		wrong := clock.NewSkewed(clock.System())
+		wrong.Step(off)
+		l := take(t, c.client(redlock.WithClock(wrong)), "lock")
+		section.enter(t, l)
+		for _, left := range []time.Duration{l.Remaining(), time.Until(l.Until()) - off} {
+			if left <= long/2 || left > long {
+				t.Errorf("a clock that is %v off: %v are left of a TTL of %v", off, left, long)
+			}
+		}
+		must(t, l.Extend(bounded(t)))
+		drop(t, l)
+	}
+}
+
+func TestLeaseIsNeverProlongedByAStepOfTheWallClock(t *testing.T) {
+	m := newMemoryMasters(5)
+	wall := clock.NewSkewed(m.clock)
+	client := m.client(t, redlock.WithClock(wall))
+
+	l := take(t, client, "lock")
+	wall.Step(-time.Hour)
+	mustEqual(t, "time left", l.Remaining(), lease)
+	wall.Step(time.Hour + time.Second)
+	mustEqual(t, "time left", l.Remaining(), lease-time.Second)
+	m.clock.Advance(lease - time.Second)
+	mustBe(t, l.Err(), redlock.ErrExpired)
+
+	l = take(t, client, "another lock")
+	wall.Step(-time.Hour)
+	m.clock.Advance(lease - 1)
+	must(t, l.Context().Err())
+	m.clock.Advance(1)
+	mustBe(t, context.Cause(l.Context()), redlock.ErrExpired)
+
+	l = take(t, client, "third lock")
+	wall.Step(time.Hour)
+	eventually(t, "a step forward beyond the end ends the lock", func() bool {
+		m.clock.Advance(1) // the step is seen when the clock moves on
+		return l.Context().Err() != nil
+	})
+	mustBe(t, context.Cause(l.Context()), redlock.ErrExpired)
+}
+
+// chrony slows the client's clock down by 1/12, and speeds the masters' clocks up by as much.
+func TestDriftFactorMustCoverTheSlewOfBothClocks(t *testing.T) {
+	for factor, enough := range map[float64]bool{0.08: false, 0.15: false, 0.16: true} {
+		m := newMemoryMasters(5)
+		slow := clock.NewSkewed(m.clock)
+		slow.SetRate(11.0 / 13)
+		l := take(t, m.client(t, redlock.WithClock(slow), redlock.WithDriftFactor(factor)), "lock")
+		m.clock.Advance(redlock.DefaultTTL + time.Millisecond)
+		try(t, t.Context(), m.client(t), "lock")
+		if ended := l.Err() != nil; ended != enough {
+			t.Errorf("factor %v: the lease has ended before the next grant: %v", factor, ended)
+		}
+	}
+}
+
+// Requests that are sent at the same time share one call of the script. Each has its own TTL, retention and outcome.
+func TestTryAcquireFailsOnlyForTheRefusedNamesOfABatch(t *testing.T) {
+	const names, rounds = 100, 20
+	c := startServers(t, 5)
+	c.run("ACL SETUSER locks reset on >secret ~good* ~{good* ~list ~{list}* ~text ~{text}* ~quorumlock:check:fence" + rights(t))
+	c.run("RPUSH list theirs")
+	c.set("{text}:fence", "theirs")
+	client := c.connectAs("locks:secret")
+
+	ttl := func(i int) time.Duration { return long * time.Duration(1+i%3) }
+	retention := func(i int) time.Duration { return 8 * long * time.Duration(i%4) }
+	var callers sync.WaitGroup
+	for i := range names {
+		callers.Go(func() {
+			var section criticalSection
+			for round := range rounds {
+				l, err := client.TryAcquire(bounded(t), fmt.Sprint("good", i), redlock.WithTTL(ttl(i)), redlock.WithFenceRetention(retention(i)))
+				if err != nil {
+					t.Error(err)
+					return
+				}
+				section.enter(t, l)
+				if round == rounds-1 {
+					return // and keep the lock
+				}
+				if err := l.Release(bounded(t)); err != nil {
+					t.Error(err)
+				}
+			}
+		})
+	}
+	for _, name := range []string{"list", "text", "forbidden"} {
+		callers.Go(func() {
+			for range rounds {
+				if _, err := client.TryAcquire(bounded(t), name); !errors.Is(err, redlock.ErrNoQuorum) {
+					t.Errorf("%q: %v", name, err)
+				}
+			}
+		})
+	}
+	callers.Wait()
+	must(t, client.Close()) // when every master has replied
+
+	c.each(func(ctx context.Context, master *redis.Client) error {
+		for i := range names {
+			name := fmt.Sprint("good", i)
+			for key, want := range map[string]time.Duration{name: ttl(i), transport.CounterKey(name): retention(i)} {
+				left := master.PTTL(ctx, key).Val()
+				if forever := left == -1; forever != (want == 0) || !forever && (left <= want*3/4 || left > want) {
+					t.Errorf("%s has %v left, want %v", key, left, want)
+				}
+			}
+		}
+		return nil
+	})
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/hashicorp/go-multierror"
 
 	"github.com/quorumlock/quorumlock/redlock/diagnosis"
-	"github.com/quorumlock/quorumlock/redlock/internal/leaf"
+	"github.com/quorumlock/quorumlock/redlock/internal/checked"
 	"github.com/quorumlock/quorumlock/redlock/internal/vote"
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
@@ -319,7 +319,7 @@ const (
 type otherLists struct {
 	list *diagnosis.List // nil if the masters are not Redis servers
 
-	mu        leaf.Mutex
+	mu        checked.Mutex
 	watched   []string
 	sightings map[string]sighting // by lock
 }

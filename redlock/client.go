@@ -13,7 +13,7 @@ import (
 	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/quorum"
 	"github.com/quorumlock/quorumlock/redlock/diagnosis"
-	"github.com/quorumlock/quorumlock/redlock/internal/leaf"
+	"github.com/quorumlock/quorumlock/redlock/internal/checked"
 	"github.com/quorumlock/quorumlock/redlock/internal/queue"
 	"github.com/quorumlock/quorumlock/redlock/internal/vote"
 	"github.com/quorumlock/quorumlock/redlock/transport"
@@ -211,7 +211,7 @@ type core struct {
 	onAcquire  acquireHook               // nil, except in redlocktest.Explore
 
 	work    atomic.Int64 // the number of calls, rounds and background functions that have not ended
-	mu      leaf.Mutex
+	mu      checked.Mutex
 	closers []*clock.Signal // of the calls of Close that wait
 }
 

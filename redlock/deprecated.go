@@ -18,7 +18,7 @@ import (
 	"github.com/quorumlock/quorumlock/internal/keyspace"
 	"github.com/quorumlock/quorumlock/quorum"
 	"github.com/quorumlock/quorumlock/redlock/diagnosis"
-	"github.com/quorumlock/quorumlock/redlock/internal/leaf"
+	"github.com/quorumlock/quorumlock/redlock/internal/checked"
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
@@ -107,7 +107,7 @@ var errCopiedMarker = errors.New("has the marker of another master: it is the sa
 
 // markers has the master that has shown each marker. If two show the same one, either may be the copy, so neither counts from then on.
 type markers struct {
-	mu      leaf.Mutex
+	mu      checked.Mutex
 	shownBy map[transport.Marker]int // -1 after a second master
 }
 

@@ -159,3 +159,123 @@ func ExampleClient_AcquireAll() {
 	fmt.Println(locks.Held("account:1138"), locks.Held("account:17"))
 	// Output: true true
 }
+
+// At most three exports run at once, on all machines together.
+func ExampleWithSlots() {
+	ctx := context.Background()
+	locks := redlocktest.New(exampleT{}) // in a service: redlock.Connect(ctx, urls)
+	defer locks.Close()
+
+	var taken [3]bool
+	for range 3 {
+		l, err := locks.Acquire(ctx, "export", redlock.WithSlots(3))
+		if err != nil {
+			log.Fatal(err)
+		}
+		defer l.Release(ctx)
+		taken[l.Slot()] = true // the resource keeps the largest token of each slot
+	}
+	fmt.Println("slots taken:", taken)
+
+	_, err := locks.TryAcquire(ctx, "export", redlock.WithSlots(3))
+	fmt.Println("a fourth holder is refused:", errors.Is(err, redlock.ErrHeld))
+	// Output:
+	// slots taken: [true true true]
+	// a fourth holder is refused: true
+}
+
+// Many callers read the catalog at once. A caller without the option gets the lock only after all have left.
+func ExampleWithShared() {
+	ctx := context.Background()
+	locks := redlocktest.New(exampleT{}) // in a service: redlock.Connect(ctx, urls)
+	defer locks.Close()
+
+	var tokens []redlock.Token
+	for range 2 {
+		l, err := locks.Acquire(ctx, "catalog", redlock.WithShared())
+		if err != nil {
+			log.Fatal(err)
+		}
+		defer l.Release(ctx)
+		tokens = append(tokens, l.Token()) // a resource that has seen it refuses all earlier writers
+	}
+	fmt.Println("the readers have one token:", tokens[0] == tokens[1])
+
+	_, err := locks.TryAcquire(ctx, "catalog")
+	fmt.Println("a writer is refused:", errors.Is(err, redlock.ErrHeld))
+	// Output:
+	// the readers have one token: true
+	// a writer is refused: true
+}
+
+// One process acquires a lock, and another one releases it when the work is done. The lease must cover all the work. The first process
+// must not use the lock afterwards, because it does not learn of the release.
+func ExampleClient_Revoke_releaseInAnotherProcess() {
+	ctx := context.Background()
+	web := redlocktest.New(exampleT{}) // in a service: redlock.Connect(ctx, urls)
+	defer web.Close()
+	worker := web.NewClient()
+	defer worker.Close()
+
+	l, err := web.Acquire(ctx, "export", redlock.WithTTL(time.Hour))
+	if err != nil {
+		log.Fatal(err)
+	}
+	name, token := l.Name(), l.Token() // send both to the worker
+
+	status, err := worker.Status(ctx, name)
+	if err != nil {
+		log.Fatal(err)
+	}
+	if len(status.Holders) != 1 || status.Holders[0].Token != token {
+		log.Fatal("the lease has ended, or too few masters know its token: ", status)
+	}
+	status.Holders[0].Finished = true // so Revoke does not wait for the lease
+	fmt.Println(worker.Revoke(ctx, status.Holders), web.Held(name))
+	// Output: <nil> false
+}
+
+// A reader waits until no writer has the lock, and the release wakes it. The lock may be taken again by the time that Do returns.
+func ExampleClient_Do_waitUntilFree() {
+	ctx := context.Background()
+	locks := redlocktest.New(exampleT{}) // in a service: redlock.Connect(ctx, urls)
+	defer locks.Close()
+	migration, err := locks.Acquire(ctx, "migration") // usually in another process
+	if err != nil {
+		log.Fatal(err)
+	}
+	go func() {
+		fmt.Println("migrated")
+		migration.Release(ctx)
+	}()
+
+	err = locks.Do(ctx, "migration", func(context.Context, *redlock.Lock) error { return nil }, redlock.WithShared())
+	fmt.Println("free:", err == nil)
+	// Output:
+	// migrated
+	// free: true
+}
+
+// Status shows who leads, and takes no part in the election. Each term has a larger token.
+func ExampleClient_Status_watchTheLeader() {
+	ctx := context.Background()
+	locks := redlocktest.New(exampleT{}) // in a service: redlock.Connect(ctx, urls)
+	defer locks.Close()
+
+	var term redlock.Token
+	look := func() { // in a service: once a second
+		status, err := locks.Status(ctx, "scheduler", redlock.WithSlots(1))
+		if err != nil {
+			fmt.Println("the leader is not known:", err)
+		} else if slot := status.Slots[0]; slot.Token > term {
+			term = slot.Token
+			fmt.Println(slot.Holder, "leads")
+		}
+	}
+	for _, host := range []string{"web-1", "web-2"} {
+		locks.Lead(ctx, "scheduler", func(context.Context, *redlock.Lock) error { look(); look(); return nil }, redlock.WithOwner(host))
+	}
+	// Output:
+	// web-1 leads
+	// web-2 leads
+}

@@ -4,12 +4,19 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"io"
+	"math"
+	"math/rand/v2"
 	"regexp"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/redis/go-redis/v9"
+
+	"github.com/quorumlock/quorumlock/clock"
+	"github.com/quorumlock/quorumlock/internal/testnet"
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
@@ -164,4 +171,331 @@ func TestEachOptionHasItsEffectOnEachCall(t *testing.T) {
 			t.Errorf("the table lacks %s", option)
 		}
 	}
+}
+
+// mustRefuse checks that an error is ErrInvalid, with a text that says what is wrong.
+func mustRefuse(t *testing.T, err error, says string) {
+	t.Helper()
+	mustBeOnly(t, err, redlock.ErrInvalid)
+	if !strings.Contains(err.Error(), says) {
+		t.Errorf("%q does not say %q", err, says)
+	}
+}
+
+func mustHaveSentNothing(t *testing.T, m *memoryMasters) {
+	t.Helper()
+	if sent := m.requests(); len(sent) > 0 {
+		t.Errorf("sent: %+v", sent)
+	}
+}
+
+func mustNotRun(t *testing.T) func(context.Context, *redlock.Lock) error {
+	return func(context.Context, *redlock.Lock) error {
+		t.Error("the function ran")
+		return nil
+	}
+}
+
+// eachCall returns the errors of all methods that acquire one lock.
+func eachCall(t *testing.T, client *redlock.Client, ctx context.Context, name string, opts ...redlock.Option) []error {
+	_, acquired := client.Acquire(ctx, name, opts...)
+	_, tried := client.TryAcquire(ctx, name, opts...)
+	return []error{acquired, tried, client.Do(ctx, name, mustNotRun(t), opts...)}
+}
+
+func TestAcquireRefusesInvalidOptions(t *testing.T) {
+	m := newMemoryMasters(5)
+	client := m.client(t)
+	for says, opt := range map[string]redlock.Option{
+		"Option":                  {},
+		"TTL 0s":                  redlock.WithTTL(0),
+		"TTL -1s":                 redlock.WithTTL(-time.Second),
+		"TTL 500µs is below":      redlock.WithTTL(500 * time.Microsecond),
+		"TTL 9ms":                 redlock.WithTTL(9 * time.Millisecond),
+		"TTL 17520h":              redlock.WithTTL(2 * redlock.MaxTTL),
+		"TTL 2562047h":            redlock.WithTTL(math.MaxInt64),
+		"master timeout 0s":       redlock.WithMasterTimeout(0),
+		"master timeout -1s":      redlock.WithMasterTimeout(-time.Second),
+		"master timeout 10s":      redlock.WithMasterTimeout(redlock.DefaultTTL),
+		"master timeout 11s":      redlock.WithMasterTimeout(11 * time.Second),
+		"drift factor NaN":        redlock.WithDriftFactor(math.NaN()),
+		"drift factor -0.1":       redlock.WithDriftFactor(-0.1),
+		"drift factor 1":          redlock.WithDriftFactor(1),
+		"drift factor +Inf":       redlock.WithDriftFactor(math.Inf(1)),
+		"drift of":                redlock.WithDriftFactor(0.9999),
+		"retry between 0s":        redlock.WithRetry(0, time.Second),
+		"retry between -1ns":      redlock.WithRetry(-1, time.Second),
+		"retry between 2s and 1s": redlock.WithRetry(2*time.Second, time.Second),
+		"auto-extend limit 9s":    redlock.WithAutoExtend(9 * time.Second),
+		"auto-extend limit 0s":    redlock.WithAutoExtend(0),
+		"minimum hold 60ns":       redlock.WithMinHold(60),
+		"maximum wait 30µs":       redlock.WithMaxWait(30_000),
+		"master timeout 50ns":     redlock.WithMasterTimeout(50),
+		"retry 250ns":             redlock.WithRetry(10, 250),
+		"TTL 30ns":                redlock.WithTTL(30),
+		"quorum of 0":             redlock.WithQuorum(0),
+		"quorum of -1":            redlock.WithQuorum(-1),
+		"quorum of 2 out of":      redlock.WithQuorum(2),
+		"quorum of 6 out of":      redlock.WithQuorum(6),
+		"fence retention 19s":     redlock.WithFenceRetention(19 * time.Second),
+		"fence retention 500µs":   redlock.WithFenceRetention(500 * time.Microsecond),
+		"fence retention -1h":     redlock.WithFenceRetention(-time.Hour),
+		"fence retention -1ns":    redlock.WithFenceRetention(-1),
+		"minimum hold -1s":        redlock.WithMinHold(-time.Second),
+		"minimum hold 2562047h":   redlock.WithMinHold(redlock.NoLimit),
+		"maximum wait -1s":        redlock.WithMaxWait(-time.Second),
+		"trace is nil":            redlock.WithTrace(nil),
+		"owner \"\"":              redlock.WithOwner(""),
+	} {
+		t.Run(says, func(t *testing.T) {
+			_, err := redlock.NewOver(m.all(), opt)
+			mustRefuse(t, err, says)
+			_, err = redlock.New(clientsOf(t, testnet.UnusedAddr(t)), opt)
+			mustRefuse(t, err, says)
+			_, err = redlock.Connect(t.Context(), []string{"redis://" + testnet.UnusedAddr(t)}, opt)
+			mustRefuse(t, err, says)
+			for _, err := range eachCall(t, client, t.Context(), "lock", opt) {
+				mustRefuse(t, err, says)
+			}
+		})
+	}
+	for _, test := range []struct {
+		says string // "" if New accepts it
+		opt  redlock.Option
+	}{
+		{"clock is nil", redlock.WithClock(nil)},
+		{"clock is nil", redlock.WithClock((*clock.Virtual)(nil))},
+		{"randomness is nil", redlock.WithRandom(nil)},
+		{"randomness is nil", redlock.WithRandom((*strings.Reader)(nil))},
+		{"rejoin delay -1s", redlock.WithRejoinDelay(-time.Second)},
+		{"rejoin delay 9s", redlock.WithRejoinDelay(9 * time.Second)},
+		{"", redlock.WithClock(m.clock)},
+	} {
+		if _, err := redlock.NewOver(m.all(), test.opt); test.says == "" {
+			must(t, err)
+		} else {
+			mustRefuse(t, err, test.says)
+		}
+		for _, err := range eachCall(t, client, t.Context(), "lock", test.opt) {
+			if test.says == "" || test.says == "clock is nil" {
+				test.says = "belongs to New"
+			}
+			mustRefuse(t, err, test.says)
+		}
+	}
+	mustHaveSentNothing(t, m)
+}
+
+func TestAcquireRefusesInvalidNames(t *testing.T) {
+	m := newMemoryMasters(5)
+	client := m.client(t)
+	for name, says := range map[string]string{
+		"": "empty", strings.Repeat("x", 513): "513 bytes", strings.Repeat("ä", 257): "514 bytes",
+		"lock:fence": `"lock:fence"`, "{lock}:fence": `"{lock}:fence"`, ":fence": `":fence"`,
+	} {
+		for _, err := range eachCall(t, client, t.Context(), name, redlock.WithReentrant()) {
+			mustRefuse(t, err, says)
+		}
+	}
+	mustHaveSentNothing(t, m)
+}
+
+func TestNewRefusesMissingMasters(t *testing.T) {
+	good := clientsOf(t, testnet.UnusedAddr(t))[0]
+	for _, test := range []struct {
+		masters []redis.UniversalClient
+		says    string
+	}{
+		{nil, "no masters"},
+		{[]redis.UniversalClient{}, "no masters"},
+		{[]redis.UniversalClient{good, nil, good}, "master 2 of 3 is nil"},
+		{[]redis.UniversalClient{(*redis.Client)(nil)}, "master 1 of 1 is nil"},
+		{[]redis.UniversalClient{good, (*redis.ClusterClient)(nil)}, "master 2 of 2 is nil"},
+		{[]redis.UniversalClient{good, good, (*redis.Ring)(nil)}, "master 3 of 3 is nil"},
+	} {
+		_, err := redlock.New(test.masters)
+		mustRefuse(t, err, test.says)
+	}
+	_, err := redlock.NewOver(nil)
+	mustRefuse(t, err, "no masters")
+	_, err = redlock.NewOver([]transport.Master{nil})
+	mustRefuse(t, err, "master 1 of 1 is nil")
+	_, err = redlock.Connect(t.Context(), nil)
+	mustRefuse(t, err, "no masters")
+}
+
+func TestNilArgumentsAreRefused(t *testing.T) {
+	m := newMemoryMasters(5)
+	client := m.client(t)
+	l := take(t, client, "lock")
+	sent := len(m.requests())
+	var none context.Context
+	_, connected := redlock.Connect(none, []string{"redis://" + testnet.UnusedAddr(t)})
+	_, checked := newClient(t, clientsOf(t, testnet.UnusedAddr(t))).Check(none)
+	for _, err := range append(eachCall(t, client, none, "another lock"), l.Extend(none), l.Release(none), connected, checked) {
+		mustRefuse(t, err, "context is nil")
+	}
+	mustRefuse(t, client.Do(t.Context(), "another lock", nil), "function")
+	_, err := client.Check(t.Context())
+	mustRefuse(t, err, "not Redis")
+	must(t, l.Err())
+	if more := m.requests()[sent:]; len(more) > 0 {
+		t.Errorf("sent: %+v", more)
+	}
+}
+
+func TestAcquireIsRefusedAfterClose(t *testing.T) {
+	m := newMemoryMasters(5)
+	client := m.client(t)
+	must(t, client.Close())
+	for _, err := range eachCall(t, client, t.Context(), "lock") {
+		mustBe(t, err, redlock.ErrClosed, redlock.ErrInvalid)
+	}
+	must(t, client.Close())
+	mustHaveSentNothing(t, m)
+}
+
+func TestMasterTimeoutFollowsTheTTLWithinItsBounds(t *testing.T) {
+	for ttl, want := range map[time.Duration]time.Duration{
+		10 * time.Millisecond:  5 * time.Millisecond,
+		100 * time.Millisecond: 5 * time.Millisecond,
+		time.Second:            50 * time.Millisecond,
+		10 * time.Second:       500 * time.Millisecond,
+		10 * time.Hour:         500 * time.Millisecond,
+		redlock.MaxTTL:         500 * time.Millisecond,
+	} {
+		m := newMemoryMasters(5)
+		drop(t, take(t, m.client(t), "lock", redlock.WithTTL(ttl), redlock.WithFenceRetention(0)))
+		for _, r := range m.requests() {
+			if r.Timeout != want {
+				t.Errorf("TTL %v: %v with a timeout of %v, want %v", ttl, r.Op, r.Timeout, want)
+			}
+		}
+	}
+}
+
+func TestAcquireAcceptsTheLargestValues(t *testing.T) {
+	m := newMemoryMasters(5)
+	l := take(t, m.client(t, redlock.WithQuorum(5)), strings.Repeat("x", redlock.MaxNameLen), redlock.WithTTL(redlock.MaxTTL),
+		redlock.WithDriftFactor(0), redlock.WithRetry(1, math.MaxInt64), redlock.WithAutoExtend(redlock.NoLimit),
+		redlock.WithFenceRetention(math.MaxInt64))
+	if want := redlock.MaxTTL - 2*time.Millisecond; l.Remaining() != want {
+		t.Errorf("%v are left, want %v", l.Remaining(), want)
+	}
+	drop(t, l)
+}
+
+func TestAcquireCutsTheTTLToWholeMilliseconds(t *testing.T) {
+	m := newMemoryMasters(5)
+	l := take(t, m.client(t), "lock", redlock.WithTTL(time.Second+999*time.Microsecond), redlock.WithDriftFactor(0))
+	if sent, left := m.requests(transport.OpAcquire)[0].TTL, l.Remaining(); sent != time.Second || left != time.Second-2*time.Millisecond {
+		t.Errorf("sent a TTL of %v, %v are left", sent, left)
+	}
+}
+
+func TestAcquireFailsWithoutRandomNumbers(t *testing.T) {
+	m := newMemoryMasters(5)
+	_, err := m.client(t, redlock.WithRandom(strings.NewReader("too short"))).TryAcquire(t.Context(), "lock")
+	mustBe(t, err, io.ErrUnexpectedEOF)
+	mustHaveSentNothing(t, m)
+}
+
+var unusualNames = []string{
+	" ", "a lock with spaces ", "line\nbreak\r\n", "\x00", "zero\x00inside", "schloß", "锁", "🔒", "\xff\xfe",
+	"half \xe2\x82", "%s %d", "*", "?[a-z]", "'\"`$(rm)", "-1", "0", "nil", "EVAL", "a:fence:b", ":fenc", "lock:FENCE",
+	"lock:wait", ":wait", "{}:wait",
+	"{", "}", "{}", "}{", "{{", "}}", "{}{", "{a}", "{a", "a}", "a{b}c", "a{}b", "a{}{b}", "{{a}}", "{a}{b}", "a{b}c}d",
+	strings.Repeat("x", redlock.MaxNameLen), strings.Repeat("{", redlock.MaxNameLen),
+	strings.Repeat("\x00", redlock.MaxNameLen),
+}
+
+func TestAcquireAcceptsUnusualNames(t *testing.T) {
+	c := startMasters(t, 5)
+	client := c.client()
+	for _, name := range unusualNames {
+		l := take(t, client, name)
+		mustEqual(t, "name", l.Name(), name)
+		must(t, l.Extend(bounded(t)))
+		c.awaitHeld(name)
+		mustFail(t, client, name, redlock.ErrHeld)
+		drop(t, l)
+		c.each(func(ctx context.Context, master *redis.Client) error {
+			eventually(t, "only the counter is left", func() bool {
+				return slices.Equal(master.Keys(ctx, "*").Val(), []string{transport.CounterKey(name)})
+			})
+			return master.FlushAll(ctx).Err()
+		})
+	}
+}
+
+func TestAcquireKeepsLocksApartThatShareACounter(t *testing.T) {
+	_, client := clientInMemory(t)
+	var a, tagged criticalSection
+	for range 5 { // both count in {a}:fence
+		first, second := take(t, client, "a"), take(t, client, "{a}")
+		a.enter(t, first)
+		tagged.enter(t, second)
+		must(t, first.Extend(t.Context()))
+		must(t, second.Extend(t.Context()))
+		drop(t, first)
+		drop(t, second)
+	}
+}
+
+func TestCounterKeyKeepsTheTagOfTheLock(t *testing.T) {
+	for name, want := range map[string]string{
+		"lock":     "{lock}:fence",
+		"a:b":      "{a:b}:fence",
+		" ":        "{ }:fence",
+		"{a}":      "{a}:fence",
+		"a{b}c":    "a{b}c:fence",
+		"a{b}{c}":  "a{b}{c}:fence",
+		"{{a}}":    "{{a}}:fence",
+		"{":        "{{}:fence",
+		"{a":       "{{a}:fence",
+		"{}":       "{{}}:fence",       // no tag: there is nothing between the braces
+		"a{}b{c}d": "{a{}b{c}d}:fence", // no tag: Redis looks at the first opening brace alone
+	} {
+		mustEqual(t, name, transport.CounterKey(name), want)
+		if got, want := transport.WaitersKey(name), strings.TrimSuffix(want, "fence")+"wait"; got != want {
+			t.Errorf("%q: got %q, want %q", name, got, want)
+		}
+	}
+}
+
+func TestCounterKeyIsInTheHashSlotOfTheLock(t *testing.T) {
+	random := rand.New(rand.NewPCG(1, 2))
+	names := slices.Clone(unusualNames)
+	for len(names) < 10_000 {
+		var name []byte
+		for range 1 + random.IntN(12) {
+			name = append(name, "{}ab:"[random.IntN(5)])
+		}
+		names = append(names, string(name))
+	}
+	apart := 0
+	for _, name := range names {
+		switch counter := transport.CounterKey(name); {
+		case !strings.HasSuffix(counter, ":fence"):
+			t.Errorf("%q: a lock may have the name %q of the counter", name, counter)
+		case tag(name) == tag(counter):
+		case !strings.Contains(name, "}"), tag(name) != name:
+			t.Errorf("%q and %q are in different slots", name, counter)
+		default:
+			apart++ // a closing brace, and no tag: nothing can be done
+		}
+	}
+	if apart == len(names) {
+		t.Error("no name has its counter in its slot")
+	}
+}
+
+// tag returns the part of a key that decides its slot (Redis cluster specification, "Hash tags").
+func tag(key string) string {
+	if _, rest, ok := strings.Cut(key, "{"); ok {
+		if tag, _, ok := strings.Cut(rest, "}"); ok && tag != "" {
+			return tag
+		}
+	}
+	return key
 }

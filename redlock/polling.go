@@ -8,7 +8,7 @@ import (
 
 	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/internal/keyspace"
-	"github.com/quorumlock/quorumlock/redlock/internal/leaf"
+	"github.com/quorumlock/quorumlock/redlock/internal/checked"
 	"github.com/quorumlock/quorumlock/redlock/internal/queue"
 	"github.com/quorumlock/quorumlock/redlock/internal/vote"
 	"github.com/quorumlock/quorumlock/redlock/transport"
@@ -39,7 +39,7 @@ const (
 type polledLocks struct {
 	until atomic.Int64 // the latest of all, so that other locks need no mutex
 
-	mu     leaf.Mutex
+	mu     checked.Mutex
 	byName map[string]polledLock
 }
 

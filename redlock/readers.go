@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/quorumlock/clock"
-	"github.com/quorumlock/quorumlock/redlock/internal/leaf"
+	"github.com/quorumlock/quorumlock/redlock/internal/checked"
 	"github.com/quorumlock/quorumlock/redlock/internal/queue"
 	"github.com/quorumlock/quorumlock/redlock/internal/timer"
 	"github.com/quorumlock/quorumlock/redlock/internal/vote"
@@ -184,7 +184,7 @@ type entryKey struct {
 
 // entries has the entries of a client that take new members.
 type entries struct {
-	mu      leaf.Mutex
+	mu      checked.Mutex
 	current map[entryKey]*entry
 }
 

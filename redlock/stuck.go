@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/quorumlock/quorumlock/redlock/internal/leaf"
+	"github.com/quorumlock/quorumlock/redlock/internal/checked"
 )
 
 // DefaultStuckAfter is the default of both bounds of [WithStuckAfter].
@@ -156,7 +156,7 @@ const (
 
 // A stuckWatch reports stuck locks. It has no timer: only a caller that waits or is refused causes a look.
 type stuckWatch struct {
-	mu    leaf.Mutex
+	mu    checked.Mutex
 	locks map[string]*refusedLock
 }
 

@@ -1,115 +1,170 @@
 package redlock_test
 
 import (
+	"bytes"
 	"context"
-	"runtime"
+	"errors"
+	"log/slog"
+	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
-	"weak"
 
-	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/redlock"
+	"github.com/quorumlock/quorumlock/redlock/redlocktest"
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// The release finds an expired extension in the queue of a stalled master. That ends the extension's round, which wants a repair.
-func TestReleaseReturnsIfItEndsTheRoundOfAnExtension(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		m := newMemoryMasters(5)
-		m.delays = make([]time.Duration, 5)
-		client := m.client(t)
-		l := take(t, client, "lock", redlock.WithMasterTimeout(30*time.Millisecond))
-		m.put("lock", "", 0)
-		m.delays[4] = clock.Forever
-		take(t, client, "keeps the master busy")
-		m.clock.Advance(time.Millisecond)
-		must(t, l.Extend(bounded(t)))
-		m.clock.Advance(100 * time.Millisecond)
-		drop(t, l)
-		mustEqual(t, "the key after the release", m.get("lock")[0], "")
-	})
+var goneHolder = strings.Repeat("a", 40) + " web-3:4242"
+
+// stuckReports counts the calls of Trace.Stuck.
+type stuckReports struct {
+	atomic.Int32
+	last atomic.Pointer[error]
 }
 
-func TestReleaseWithdrawsARepairThatItOvertakes(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		m, l := lockInMemory(t)
-		m.put("lock", "", 0, 1)
-		m.before = at(transport.OpRepair, func() { drop(t, l) }) // on its way to the first master, and not yet to the second
-		m.delays = []time.Duration{0, 1, 0, 0, 0}                // the second master ends the round of the extension
-		m.clock.Advance(time.Second)
-		must(t, l.Extend(bounded(t)))
-		m.clock.Advance(time.Millisecond)
-		mustBe(t, l.Err(), redlock.ErrReleased)
-		m.mustHave(t, "lock", 0)
-	})
+func (r *stuckReports) option() redlock.Option {
+	return redlock.WithTrace(&redlock.Trace{Stuck: func(_ string, err error) { r.last.Store(&err); r.Add(1) }})
 }
 
-func TestRollbackDeletesAKeyThatArrivesAfterARivalsRelease(t *testing.T) {
-	for _, lateness := range []time.Duration{0, time.Second, 5 * time.Second} {
-		m := newMemoryMasters(5)
-		m.put("lock", "rival", 0, 1, 2, 3, 4)
-		m.fault = only(transport.OpAcquire, on(errRequestLost, 0, 1, 2))
-		mustBe(t, second(m.client(t).TryAcquire(t.Context(), "lock")), redlock.ErrNoQuorum)
-		pass := func(d time.Duration) {
-			for end := m.clock.Now().Boot + d; m.clock.Now().Boot < end; m.awaitPauses(t, 3) {
-				m.clock.Advance(500 * time.Millisecond)
-			}
-		}
-		pass(lateness)
-		m.put("lock", "", 0, 1, 2, 3, 4)
-		m.deliver(m.requests(transport.OpAcquire)[0], 0, 1, 2)
-		pass(2 * time.Second)
-		m.mustHave(t, "lock", 0)
+func (r *stuckReports) want(t *testing.T, n int32, texts ...string) {
+	t.Helper()
+	synctest.Wait()
+	if got := r.Load(); got != n {
+		t.Fatalf("%d reports, want %d", got, n)
+	}
+	for _, text := range texts {
+		mustMention(t, *r.last.Load(), text)
 	}
 }
 
-func TestLockThatIsNeverReleasedFreesItsMemory(t *testing.T) {
-	m, client := clientInMemory(t)
-	take(t, client, "used").Context()
-	locks := []weak.Pointer[redlock.Lock]{
-		weak.Make(take(t, client, "acquired")), weak.Make(try(t, t.Context(), client, "tried")),
-		weak.Make(take(t, client, "extended", redlock.WithAutoExtend(time.Minute))),
-	}
-	m.clock.Advance(2 * time.Minute)
-	mustHaveNoQueue(t, client)
-	clear(m.records) // the test's own pointers to the requests
-	runtime.GC()
-	for _, l := range locks {
-		if l := l.Value(); l != nil {
-			t.Errorf("%q is still in memory", l.Name())
-		}
-	}
+func (m *memoryMasters) pass(t *testing.T, d time.Duration) {
+	end := m.clock.Now().Boot + d
+	m.passUntil(t, "the time has passed", time.Second, func() bool { return m.clock.Now().Boot >= end })
 }
 
-func TestAcquireRefusesToWaitForTheLockOfItsContext(t *testing.T) {
-	client := newMemoryMasters(5).client(t)
-	outer := take(t, client, "lock")
-	inner := try(t, outer.Context(), client, "another lock")
-	ctx, nothing := context.WithoutCancel(inner.Context()), func(context.Context, *redlock.Lock) error { return nil }
-	for _, err := range []error{
-		second(client.Acquire(ctx, "lock")), second(client.AcquireAll(ctx, []string{"a", "lock"})), second(client.Names().Lock(ctx, "lock")),
-		client.Do(ctx, "lock", nothing), client.Lead(ctx, "lock", nothing),
+func doNothing(context.Context, *redlock.Lock) error { return nil }
+
+func TestEachCallReportsAKeyWithoutAnExpiryOnceAMinute(t *testing.T) {
+	once := redlock.WithMaxWait(0)
+	for name, call := range map[string]func(context.Context, *redlock.Client){
+		"Acquire":         func(ctx context.Context, c *redlock.Client) { c.Acquire(ctx, "lock") },
+		"Acquire once":    func(ctx context.Context, c *redlock.Client) { c.Acquire(ctx, "lock", once) },
+		"TryAcquire":      func(ctx context.Context, c *redlock.Client) { c.TryAcquire(ctx, "lock") },
+		"reader":          func(ctx context.Context, c *redlock.Client) { c.Acquire(ctx, "lock", redlock.WithShared()) },
+		"slots":           func(ctx context.Context, c *redlock.Client) { c.Acquire(ctx, "lock", redlock.WithSlots(2)) },
+		"Lead":            func(ctx context.Context, c *redlock.Client) { c.Lead(ctx, "lock", doNothing) },
+		"AcquireAll":      func(ctx context.Context, c *redlock.Client) { c.AcquireAll(ctx, []string{"lock", "z"}) },
+		"AcquireAll once": func(ctx context.Context, c *redlock.Client) { c.AcquireAll(ctx, []string{"lock", "z"}, once) },
 	} {
-		mustBe(t, err, redlock.ErrInvalid, redlock.ErrHeld)
-		mustMention(t, err, "WithReentrant")
+		t.Run(name, inBubble(func(t *testing.T) {
+			var reports stuckReports
+			m, client := clientInMemory(t, reports.option())
+			m.put("lock", goneHolder, 0, 1, 2, 3, 4)
+			for _, master := range m.masters {
+				master.Store("lock").Do(m.now(), "SET", transport.SlotKey("lock", 1), goneHolder)
+			}
+			go func() {
+				for call(t.Context(), client); m.clock.Sleep(t.Context(), 2*time.Second) == nil; {
+					call(t.Context(), client)
+				}
+			}()
+			m.pass(t, 4*time.Second)
+			mustEqual(t, "looks during a short wait", len(m.requests(transport.OpLook)), 0)
+			m.pass(t, 10*time.Second)
+			reports.want(t, 1, `lock "lock" is stuck`, "has no expiry on 5 of 5", "web-3:4242")
+			m.pass(t, 70*time.Second)
+			reports.want(t, 2)
+		}))
 	}
-	drop(t, outer)
-	must(t, client.Do(ctx, "lock", nothing))
 }
 
-func TestCloseReturnsToEveryCallerWhenTheWorkEnds(t *testing.T) {
+func TestWaiterWithoutATraceLogsAStuckLock(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		m := newMemoryMasters(5)
-		m.delays = []time.Duration{4: time.Millisecond}
-		client := m.client(t)
-		take(t, client, "lock")
-		closed := make(chan error, 3)
-		for range cap(closed) {
-			go func() { closed <- client.Close() }()
+		var log bytes.Buffer
+		defer slog.SetDefault(slog.Default())
+		slog.SetDefault(slog.New(slog.NewTextHandler(&log, nil)))
+		m, client := clientInMemory(t)
+		m.put("lock", "theirs", 0, 1, 2)
+		go client.Lead(t.Context(), "lock", doNothing)
+		m.pass(t, 15*time.Second)
+		if strings.Count(log.String(), `level=ERROR msg="redlock: stuck" name=lock`) != 1 {
+			t.Errorf("the log is %q", &log)
 		}
-		m.awaitPauses(t, cap(closed))
-		m.clock.Advance(time.Millisecond)
-		eventually(t, "all calls return", func() bool { return len(closed) == cap(closed) })
 	})
+}
+
+func TestWaiterReportsAnOldHolderButNotAnOldLeader(t *testing.T) {
+	for name, sameClient := range map[string]bool{"of another client": false, "of the same client": true} {
+		t.Run(name, inBubble(func(t *testing.T) {
+			var waiter, standby stuckReports
+			m, bounds := newMemoryMasters(3), redlock.WithStuckAfter(100*time.Second, 0)
+			holder, client := m.client(t, bounds), m.client(t, bounds)
+			if sameClient {
+				client = holder
+			}
+			take(t, holder, "lock", redlock.WithAutoExtend(redlock.NoLimit), redlock.WithOwner("hangs"))
+			go client.Acquire(t.Context(), "lock", waiter.option())
+			go m.client(t, bounds).Lead(t.Context(), "lock", doNothing, standby.option())
+			m.pass(t, 95*time.Second)
+			waiter.want(t, 0)
+			m.pass(t, 60*time.Second)
+			waiter.want(t, 1, "has been held for about 2m", "hangs has it")
+			standby.want(t, 0)
+		}))
+	}
+}
+
+func TestClientCountsAnAgeThatTheMastersDoNotShow(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var reports stuckReports
+		m, client := clientInMemory(t, reports.option(), redlock.WithStuckAfter(90*time.Second, 0))
+		tick := func(value string) {
+			for _, master := range m.masters {
+				m.mu.Lock()
+				master.Store("lock").Do(m.now(), "SET", "lock", value, "PX", "600000")
+				m.mu.Unlock()
+			}
+			mustFail(t, client, "lock", redlock.ErrHeld)
+			m.pass(t, time.Minute)
+		}
+		for _, value := range []string{"first", "first", "first", "second", "second"} {
+			tick(value)
+		}
+		reports.want(t, 0)
+		tick("second")
+		reports.want(t, 1, "has been held for at least 2m0s", "another library")
+
+		stuck, _ := errors.AsType[*redlock.StuckError](client.CheckStuck(t.Context(), "lock"))
+		if stuck == nil || len(stuck.Undated) != 1 {
+			t.Errorf("one look cannot know the age, and returns %v", stuck)
+		}
+	})
+}
+
+func TestCheckStuckReturnsNilOnlyIfItKnows(t *testing.T) {
+	locks := redlocktest.New(t)
+	must(t, locks.CheckStuck(t.Context(), "lock"))
+	take(t, locks.Client, "lock", redlock.WithTTL(72*time.Hour))
+	mustBeOnly(t, locks.CheckStuck(t.Context(), "lock"), redlock.ErrHeld)
+	for _, opt := range []redlock.Option{redlock.WithTTL(72 * time.Hour), redlock.WithSlots(2), redlock.WithStuckAfter(0, redlock.NoLimit)} {
+		must(t, locks.CheckStuck(t.Context(), "lock", opt))
+	}
+	mustBeOnly(t, locks.CheckStuck(t.Context(), "lock", redlock.WithStuckAfter(-1, 0)), redlock.ErrInvalid)
+	mustMention(t, locks.CheckStuck(t.Context(), "lock", redlock.WithStuckAfter(0, 3600)), "unit")
+	locks.Stop(0, 1, 2)
+	mustBe(t, locks.CheckStuck(t.Context(), "lock", redlock.WithTTL(72*time.Hour)), redlock.ErrNoQuorum)
+}
+
+func TestCheckStuckCountsOnNoSlotThatIsUnknown(t *testing.T) {
+	inBubble(func(t *testing.T) {
+		m, client := clientInMemory(t)
+		m.put("lock", goneHolder, 0, 1, 2, 3, 4)
+		for _, master := range m.masters {
+			master.Store("lock").Do(m.now(), "SET", transport.CounterKey(transport.SlotKey("lock", 1)), "text")
+		}
+		mustBe(t, client.CheckStuck(t.Context(), "lock", redlock.WithSlots(2)), redlock.ErrNoQuorum)
+		must(t, client.CheckStuck(t.Context(), "lock", redlock.WithSlots(3)))
+	})(t)
 }

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/quorumlock/clock"
-	"github.com/quorumlock/quorumlock/redlock/internal/leaf"
+	"github.com/quorumlock/quorumlock/redlock/internal/checked"
 	"github.com/quorumlock/quorumlock/redlock/internal/queue"
 	"github.com/quorumlock/quorumlock/redlock/internal/timer"
 	"github.com/quorumlock/quorumlock/redlock/internal/vote"
@@ -352,7 +352,7 @@ const (
 // handovers has the locks that this client has just handed over. The next clients in the list may all have vanished, the later ones sleep,
 // and a master has no timers. So this client sends further requests, at which the masters skip the clients that have not come.
 type handovers struct {
-	mu     leaf.Mutex
+	mu     checked.Mutex
 	byName map[string]*handover
 }
 

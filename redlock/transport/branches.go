@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/quorumlock/quorumlock/redlock/internal/leaf"
+	"github.com/quorumlock/quorumlock/redlock/internal/checked"
 )
 
 // branches has the further queues of one master. They are for requests that would otherwise make others wait, and are made on demand.
@@ -14,7 +14,7 @@ type branches struct {
 	trunk  *queue  // for all other requests
 	shards *shards // nil unless the master is a cluster
 
-	mu    leaf.Mutex
+	mu    checked.Mutex
 	byKey map[branchKey]*queue
 }
 

@@ -3,7 +3,7 @@ package transport
 import (
 	"time"
 
-	"github.com/quorumlock/quorumlock/redlock/internal/leaf"
+	"github.com/quorumlock/quorumlock/redlock/internal/checked"
 )
 
 // maxLanes bounds the batches in flight to one master, and so the connections.
@@ -69,7 +69,7 @@ func (l *lane) Take() (batch []Call, timeout time.Duration) {
 
 // Settle implements [Queue].
 func (l *lane) Settle() {
-	leaf.AssertUnlocked()
+	checked.AssertUnlocked()
 	now := l.clock.Now().Boot
 	var took time.Duration // 0 if the batch has failed
 	if l.batch[0].Reply.Err == nil {

@@ -8,7 +8,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"github.com/quorumlock/quorumlock/redlock/internal/leaf"
+	"github.com/quorumlock/quorumlock/redlock/internal/checked"
 )
 
 // guessedShards is over how many queues the locks are spread until go-redis knows the shards.
@@ -21,7 +21,7 @@ type shards struct {
 	loading atomic.Bool
 	loaded  atomic.Bool // go-redis has the map of the cluster, and answers without a request
 
-	mu      leaf.Mutex
+	mu      checked.Mutex
 	pending map[string]*pendingLock // by name
 }
 

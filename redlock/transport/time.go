@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/quorumlock/clock"
-	"github.com/quorumlock/quorumlock/redlock/internal/leaf"
+	"github.com/quorumlock/quorumlock/redlock/internal/checked"
 )
 
 // Tolerance is how far a proposal may be from the clock of a master. scripts/grant.lua has the same number.
@@ -17,7 +17,7 @@ const Tolerance = 2 * time.Second
 type masterTime struct {
 	median atomic.Int64 // of the offsets
 
-	mu      leaf.Mutex
+	mu      checked.Mutex
 	offsets []int64 // by master: its wall clock minus the boot-time clock, in microseconds; 0 until it has answered
 }
 

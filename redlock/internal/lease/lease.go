@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/quorumlock/clock"
-	"github.com/quorumlock/quorumlock/redlock/internal/leaf"
+	"github.com/quorumlock/quorumlock/redlock/internal/checked"
 	"github.com/quorumlock/quorumlock/redlock/internal/timer"
 )
 
@@ -31,7 +31,7 @@ type Lease struct {
 	Name  string
 	Terms *Terms
 
-	mu          leaf.Mutex
+	mu          checked.Mutex
 	start       clock.Reading // when the client sent the request that set the end of the lease
 	ttl         time.Duration // how long the masters keep the key after start
 	ended       error         // ErrExpired, ErrLost or ErrReleased; set once

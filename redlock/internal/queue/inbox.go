@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/quorumlock/clock"
-	"github.com/quorumlock/quorumlock/redlock/internal/leaf"
+	"github.com/quorumlock/quorumlock/redlock/internal/checked"
 )
 
 // An Inbox collects the messages about one lock for the caller at the front of its queue. A message counts until the end of the next pause,
@@ -13,7 +13,7 @@ import (
 type Inbox struct {
 	set *Set
 
-	mu     leaf.Mutex
+	mu     checked.Mutex
 	calls  int           // the masters that have handed the lock over to this client
 	due    time.Duration // when the caller must look at the lock, on the boot-time clock; clock.Forever if no message asks for that
 	signal *clock.Signal // nil if the caller does not pause

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/quorumlock/clock"
-	"github.com/quorumlock/quorumlock/redlock/internal/leaf"
+	"github.com/quorumlock/quorumlock/redlock/internal/checked"
 	"github.com/quorumlock/quorumlock/redlock/internal/lease"
 	"github.com/quorumlock/quorumlock/redlock/internal/timer"
 )
@@ -36,7 +36,7 @@ type Set struct {
 	lifetime context.Context
 	need     int
 
-	mu         leaf.Mutex // also guards each queue
+	mu         checked.Mutex // also guards each queue
 	byName     map[string]*Queue
 	spare      []*Queue
 	sweepTimer timer.Timer

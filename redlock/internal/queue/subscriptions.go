@@ -9,7 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/quorumlock/quorumlock/redlock/internal/leaf"
+	"github.com/quorumlock/quorumlock/redlock/internal/checked"
 	"github.com/quorumlock/quorumlock/redlock/internal/timer"
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
@@ -23,7 +23,7 @@ type Subscriptions struct {
 	masters  []transport.Subscriber
 	followed atomic.Int32
 
-	mu        leaf.Mutex
+	mu        checked.Mutex
 	waiters   int
 	channel   string             // random, for this client only
 	cancel    context.CancelFunc // closes the connections; nil if there are none

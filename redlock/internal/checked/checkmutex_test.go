@@ -1,6 +1,6 @@
 //go:build checkmutex
 
-package leaf
+package checked
 
 import "testing"
 

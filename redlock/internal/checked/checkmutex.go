@@ -1,6 +1,6 @@
 //go:build checkmutex
 
-package leaf
+package checked
 
 import "sync"
 
@@ -17,7 +17,7 @@ type Mutex struct {
 func (m *Mutex) Lock() {
 	id := goroutine()
 	if _, holds := holders.Swap(id, nil); holds {
-		panic("leaf: a goroutine takes a second mutex")
+		panic("checked: a goroutine takes a second mutex")
 	}
 	m.mu.Lock()
 	m.holder = id
@@ -32,6 +32,6 @@ func (m *Mutex) Unlock() {
 // AssertUnlocked panics if this goroutine holds a Mutex.
 func AssertUnlocked() {
 	if _, holds := holders.Load(goroutine()); holds {
-		panic("leaf: a goroutine holds a mutex where it must not")
+		panic("checked: a goroutine holds a mutex where it must not")
 	}
 }

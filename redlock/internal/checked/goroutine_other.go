@@ -1,6 +1,6 @@
 //go:build checkmutex && !amd64
 
-package leaf
+package checked
 
 import (
 	"runtime"

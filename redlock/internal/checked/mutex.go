@@ -1,8 +1,8 @@
 //go:build !checkmutex
 
-// Package leaf has the mutex of the client. A goroutine that holds one takes no other one, sends no request and delivers no reply. So the
+// Package checked has the mutex of the client. A goroutine that holds one takes no other one, sends no request and delivers no reply. So the
 // mutexes need no order, and cannot deadlock. With the build tag checkmutex, a goroutine that breaks this rule panics.
-package leaf
+package checked
 
 import "sync"
 
