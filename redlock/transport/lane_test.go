@@ -151,6 +151,22 @@ func TestLanesOverlapOnlyWhereItPays(t *testing.T) {
 	}
 }
 
+func TestLanesOverlapAlthoughFsyncMakesShortRoundTripsVary(t *testing.T) {
+	const ms = time.Millisecond
+	random, l := rand.New(rand.NewPCG(1, 0)), newLine(t, 1, 0)
+	l.delay = func() time.Duration { return ms + time.Duration(random.Int64N(int64(ms))) }
+	for i := range 1000 {
+		if i == 500 {
+			l.most = 0
+		}
+		l.send(Request{Name: fmt.Sprint(i), Timeout: time.Minute}, func() {})
+		l.clock.Advance(ms / 7)
+	}
+	if l.most < maxLanes/2 {
+		t.Errorf("the master got %d batches at a time", l.most)
+	}
+}
+
 // If many clients overload the masters, round trips are long too. More batches would add to the load, and so keep the round trips long.
 func TestLanesDoNotMistakeAQueueForDistance(t *testing.T) {
 	const ms = time.Millisecond
