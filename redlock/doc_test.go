@@ -73,7 +73,7 @@ func TestRedlockImportsOnlyGoRedisAndGoMultierror(t *testing.T) {
 	const module = "github.com/quorumlock/quorumlock/"
 	allowed := append(imports("github.com/redis/go-redis/v9", "github.com/redis/go-redis/v9/maintnotifications", "github.com/hashicorp/go-multierror"),
 		module+"clock", module+"quorum", module+"redlock", module+"redlock/transport", module+"redlock/fence",
-		module+"redlock/diagnosis", module+"redlock/internal/leaf", module+"redlock/internal/testhook", module+"redlock/internal/vote",
+		module+"redlock/diagnosis", module+"redlock/internal/checked", module+"redlock/internal/testhook", module+"redlock/internal/vote",
 		module+"redlock/internal/carried", module+"redlock/internal/lease", module+"redlock/internal/queue", module+"redlock/internal/timer",
 		module+"internal/keyspace")
 	found := imports(module+"redlock", module+"redlock/fence")
