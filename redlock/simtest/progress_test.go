@@ -246,7 +246,8 @@ func (r *run) judgeLoad(l *lock, waiters []*call) {
 		for master, link := range c.process.links {
 			way := [2]int{c.process.number, master}
 			w.requests[way] = link.Requests(l.name)
-			if n, counted := before[way]; counting && counted && r.sound(master, r.now()) {
+			cleanUp := 2 * max(c.ttl, c.MinHold) // for so long, a client repeats the releases of attempts that got no answer
+			if n, counted := before[way]; counting && counted && r.sound(master, r.now()-cleanUp) {
 				rate, allowed := float64(w.requests[way]-n)/window.Seconds(), r.allowedRate(l, c)
 				r.check(waitersAreQuiet, rate <= allowed, l.name, "%v sends %.1f requests a second to master %d; allowed: %.1f", c.process, rate, master, allowed)
 			}
