@@ -193,6 +193,13 @@ func TestExplorePassesRightCode(t *testing.T) {
 			}
 			return s.add(l.Context(), "x", l.Token(), l.Token())
 		},
+		"a job that only reads if the lock is taken": func(ctx context.Context, s service) error {
+			err := guarded(redlock.WithMaxWait(0))(ctx, s)
+			if errors.Is(err, redlock.ErrHeld) {
+				_, err = s.get(ctx, "x", noToken)
+			}
+			return err
+		},
 		"polling for the lock": func(ctx context.Context, s service) error {
 			for {
 				if l, err := s.Client.TryAcquire(ctx, "x"); err == nil {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"os"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -105,13 +106,14 @@ func (timeoutError) Is(target error) bool {
 var errOver = fmt.Errorf("redlocktest: the call has ended: %w", context.Canceled)
 
 // Step makes one request a step. Use it in a hook of go-redis, or around an operation on a file or a value in memory. what describes the
-// request in a story. send carries it out, with the context that it gets.
+// request in a story. It counts as a read if it begins with a word such as SELECT, GET or READ. send carries it out, with the context
+// that it gets.
 //
 // Step returns the error of send. If ctx has ended, it returns that error and does not call send. If the step is late, Step returns a
 // timeout, and send may run after that, in another goroutine.
 func (p *Process) Step(ctx context.Context, what string, send func(context.Context) error) error {
 	p.update(func() { p.opaque = true })
-	return p.request(ctx, &step{what: what, delay: delayRequest, send: func(ctx context.Context) (string, error) { return "", send(ctx) }})
+	return p.request(ctx, &step{what: what, reads: onlyReads(what), delay: delayRequest, send: func(ctx context.Context) (string, error) { return "", send(ctx) }})
 }
 
 // BeforeStep is like [Process.Step] for a hook that runs before a request and cannot wrap it, such as a tracer of pgx. The caller must send
@@ -121,7 +123,7 @@ func (p *Process) BeforeStep(ctx context.Context, what string) context.Context {
 		return ctx
 	}
 	p.update(func() { p.opaque = true })
-	s := &step{what: what, reads: isSelect(what)}
+	s := &step{what: what, reads: onlyReads(what)}
 	if p.await(context.Background(), s) == fateOver {
 		ctx, cancel := context.WithCancel(ctx)
 		cancel()
@@ -286,4 +288,15 @@ func (c controller) Granted(g testhook.Grant) {
 			}
 		}
 	})
+}
+
+var (
+	readingWord = regexp.MustCompile(`(?i)^\s*(select|show|read|h?m?get|hgetall|exists|lrange|smembers|zrange)\b`)
+	withClause  = regexp.MustCompile(`(?i)^\s*with\b`)
+	writingWord = regexp.MustCompile(`(?i)\b(insert|update|delete|merge|replace)\b`)
+)
+
+// onlyReads reports whether the text of a statement or a command is that of a read.
+func onlyReads(what string) bool {
+	return readingWord.MatchString(what) || withClause.MatchString(what) && !writingWord.MatchString(what)
 }

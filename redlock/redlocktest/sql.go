@@ -328,7 +328,7 @@ func (s *statement) request(ctx context.Context, args []driver.NamedValue, send 
 		}
 		values = append(values, describe(arg.Value))
 	}
-	st := &step{what: shorten(s.query, 300), reads: isSelect(s.query), delay: delayRequest}
+	st := &step{what: shorten(s.query, 300), reads: onlyReads(s.query), delay: delayRequest}
 	if values != nil {
 		st.what += " [" + strings.Join(values, ", ") + "]"
 	}
@@ -347,9 +347,4 @@ func (s *statement) request(ctx context.Context, args []driver.NamedValue, send 
 		defer prepared.Close()
 		return send(ctx, prepared, args)
 	})
-}
-
-func isSelect(query string) bool {
-	words := strings.Fields(query)
-	return len(words) > 0 && strings.EqualFold(words[0], "SELECT")
 }
