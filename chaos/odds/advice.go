@@ -76,7 +76,7 @@ func (n Numbers) verdict(c choice) string {
 // guessed names the faults that decide the choice and have no frequency, and the keys of their frequencies.
 func (n Numbers) guessed(r Row) (when string, keys []string) {
 	var events []string
-	for _, f := range uncovered {
+	for _, f := range n.uncovered(r) {
 		if w := wordings[f]; !n.hasFrequency[f] && n.Risk(r, f).DoubleRuns > 0 {
 			events, keys = append(events, w.event), append(keys, w.plural+"-per-year")
 		}
@@ -215,7 +215,7 @@ func (n Numbers) clientSettings() string {
 	case n.Shape == Cron && n.waits():
 		text += " Each waiter must check whether the job is done. Otherwise use TryAcquire and WithMinHold, so that the job runs once per tick."
 	case n.Shape == Cron:
-		text += " Add WithMinHold, or a machine that starts late repeats the job."
+		text += " Add WithMinHold, or a machine that starts late repeats the job. A rejoin delay must be at least as long as that hold."
 	case n.Duplicates > 0:
 		text += " Check under the lock whether the job is done, because a duplicate may come after the release."
 	case n.queues() && n.load() > 0.5:

@@ -32,6 +32,10 @@ func TestAdviceFollowsFromTheAnswers(t *testing.T) {
 		// A setting makes restarts safe, however many there are and whatever they cost.
 		{"preset=leader,data=no,go-on=no,cost=1e9,restarts-per-year=500,power-losses-per-year=9,clock-jumps-per-year=0", "One Redis.", []string{"appendfsync always"}, nil},
 		{"preset=leader,data=no,go-on=two,cost=1e6,partition-restarts-per-year=500,clock-jumps-per-year=0", "Five masters.", []string{"WithRejoinDelay"}, nil},
+
+		// No setting does so if each restart is a failover.
+		{"preset=leader,data=no,go-on=failover,restart=20s,down-after=5s,cost=1e9,restarts-per-year=500,power-losses-per-year=0," +
+			"deaths-per-year=0,cuts-per-year=0,clock-jumps-per-year=0", "Three masters.", nil, nil},
 		{"preset=hot,data=no,go-on=two,cost=1e9,clock-jumps-per-year=1", "Six masters.", nil, nil},
 	} {
 		advice := Compute(numbers(t, c.address)).Advice()

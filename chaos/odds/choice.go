@@ -8,8 +8,13 @@ import (
 // The advice takes the fewest servers that go on as the team needs, with the settings that make restarts safe. It takes more servers only
 // if they spare more money than they cost, through the faults that no setting covers.
 
-// uncovered has the faults in which the rows still differ with those settings.
-var uncovered = []Fault{Death, Cut, ClockJump}
+// uncovered returns the faults in which a row still differs from others with those settings. No setting helps if a restart is a failover.
+func (n Numbers) uncovered(r Row) []Fault {
+	if r.Sentinel && n.Restart > n.DownAfter {
+		return []Fault{Death, Cut, ClockJump, Restart, PowerLoss}
+	}
+	return []Fault{Death, Cut, ClockJump}
+}
 
 // A fault without a frequency happens between so many times a year. A server that has it more often needs repair, not company.
 const rarest, commonest = 0.01, 1
@@ -38,7 +43,7 @@ func (n Numbers) price(r Row) float64 {
 
 // doubleRuns returns those of a year that no setting covers, if each fault without a frequency happens so often.
 func (n Numbers) doubleRuns(r Row, guess float64) (sum float64) {
-	for _, f := range uncovered {
+	for _, f := range n.uncovered(r) {
 		perYear := guess
 		if n.hasFrequency[f] {
 			perYear = n.PerYear[f]

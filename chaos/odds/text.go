@@ -100,7 +100,7 @@ func (n Numbers) notes() []string {
 		fmt.Sprintf("¹ The worst of an empty restart of %s (%s on one Redis), a power loss (%s), and a clock jump of %s (%s). "+
 			"Three masters in a partition: %s.", Duration(n.Restart), of(one, Restart), of(one, PowerLoss), Duration(n.ClockStep), of(one, ClockJump),
 			of(three, Partition)),
-		"² A quick rolling restart, or a jump of all clocks. On any servers, appendfsync always or WithRejoinDelay makes restarts safe.",
+		"² A quick rolling restart, or a jump of all clocks. Without a failover, appendfsync always or WithRejoinDelay makes restarts safe.",
 		fmt.Sprintf("³ For %s, with half of the clients. Sentinel with min-replicas-to-write: %s. If its master dies instead: %s.",
 			Duration(n.Outage), of(n.curedSentinel(), Cut), of(SentinelRow(), Death)),
 		`A double run is a job during which a second client gets the lock. "Never" is guaranteed. The rest comes from formulas, which mostly err high.`,
