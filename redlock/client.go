@@ -127,6 +127,8 @@ func (c *Client) TryAcquire(ctx context.Context, name string, opts ...Option) (*
 // Otherwise Do returns the error of f. If the lock was lost before f returned, the error also matches ErrExpired or ErrLost. Then the lock did
 // not protect the end of f's work. If f has returned nil all the same, the error also matches [ErrFinishedLate].
 //
+// If f returns the error of another Do, Do wraps it, so that the ErrNotRun of that call does not cause a repetition of f.
+//
 // Do does not return the error of a failed release, because the work is done. The client repeats the release, or the keys expire.
 //
 // With [WithBackgroundRelease], Do does not wait for the release.
