@@ -112,17 +112,18 @@ func TestPageBreaksTheLockWhenAPauseIsPulledPastTheLease(t *testing.T) {
 	}
 }
 
-func TestPageHasTheHandleOnTheFirstScreenAndFitForAFinger(t *testing.T) {
+func TestPageHasItsPointOnTheFirstScreenAndAHandleFitForAFinger(t *testing.T) {
 	r := everything()
 	r.Cells = slices.DeleteFunc(r.Cells, func(c Cell) bool { return c.Scheme != five })
 	r.Cells = append(r.Cells, Cell{World: Sim, Fault: "lost-memory-and-clock", Scheme: five, Guard: chaos.GuardReadsWrites, Verdict: chaos.Breaks},
 		Cell{World: Live, Fault: "gc-pause", Scheme: five, Guard: chaos.GuardReadsWrites, Verdict: chaos.Holds}) // for the longest answer
-	for _, save := range []func(string, *play.Engine) error{
-		SavePlayground, func(path string, e *play.Engine) error { return SaveHTML(path, r, nil, e) },
+	for first, save := range map[string]func(string, *play.Engine) error{
+		".p-grip":  SavePlayground,
+		".opening": func(path string, e *play.Engine) error { return SaveHTML(path, r, nil, e) },
 	} {
 		p := playing(t, 1440, save)
-		if bottom := ask[float64](t, p.tab, `document.querySelector('.p-grip').getBoundingClientRect().bottom + scrollY`); bottom > 800 {
-			t.Errorf("the handle ends at y = %v, which a window of 1440x900 may hide", bottom)
+		if bottom := ask[float64](t, p.tab, `document.querySelector('`+first+`').getBoundingClientRect().bottom + scrollY`); bottom > 800 {
+			t.Errorf("%s ends at y = %v, which a window of 1440x900 may hide", first, bottom)
 		}
 		contains(t, p.value(`document.querySelector('.project').innerText`), "quorumlock is", "go get github.com/", "go install github.com/")
 		p.do(t, chromedp.EmulateViewport(390, 844), chromedp.Reload())
