@@ -6,7 +6,7 @@ replace github.com/quorumlock/quorumlock => ../..
 
 require (
 	github.com/alicebob/miniredis/v2 v2.40.0
-	github.com/quorumlock/quorumlock v0.0.0-20261226093010-11af6ac58242
+	github.com/quorumlock/quorumlock v0.0.0-20261226101950-7c85105264bd
 	github.com/mattn/go-sqlite3 v1.14.53
 )
 
