@@ -52,21 +52,16 @@ func TestPostgreSQL(t *testing.T) {
 }
 
 func TestMariaDB(t *testing.T) {
-	if _, err := MariaDBProgram(); err != nil {
-		testenv.Missing(t, err.Error())
-	}
-	server, err := StartMariaDB(testenv.Bounded(t))
-	must(t, err)
-	defer server.Close()
-	table, level := fence.MySQL(invoices), server.DSN()+"?tx_isolation="
+	dsn := mariaDSN(t)
+	table, level := fence.MySQL(invoices), dsn+"?tx_isolation="
 	testAll(t,
 		setup{"read committed", "mysql", level + "'READ-COMMITTED'", table, false},
 		setup{"repeatable read", "mysql", level + "'REPEATABLE-READ'", table, true},
-		setup{"lax sql_mode", "mysql", server.DSN() + "?sql_mode=''", table, true},
-		setup{"found rows as text", "mysql", server.DSN() + "?clientFoundRows=true&interpolateParams=true", table, true})
+		setup{"lax sql_mode", "mysql", dsn + "?sql_mode=''", table, true},
+		setup{"found rows as text", "mysql", dsn + "?clientFoundRows=true&interpolateParams=true", table, true})
 
 	t.Run("the statements of fence.SQL fail", func(t *testing.T) {
-		d := open(t, setup{driver: "mysql", dsn: server.DSN(), guard: invoices})
+		d := open(t, setup{driver: "mysql", dsn: dsn, guard: invoices})
 		_, err := d.get(d.db, 1, 33)
 		if err == nil || d.set(d.db, 1, 33, "sent") == nil {
 			t.Error("they pass")
@@ -203,4 +198,15 @@ func isConflict(err error) bool {
 		return e.Number == 1020 // with innodb_snapshot_isolation
 	}
 	return strings.Contains(fmt.Sprint(err), "database is locked") // the type of SQLite's errors exists only with cgo
+}
+
+// mariaDSN starts a server that ends with the test.
+func mariaDSN(t *testing.T) string {
+	if _, err := MariaDBProgram(); err != nil {
+		testenv.Missing(t, err.Error())
+	}
+	server, err := StartMariaDB(testenv.Bounded(t))
+	must(t, err)
+	t.Cleanup(func() { server.Close() })
+	return server.DSN()
 }

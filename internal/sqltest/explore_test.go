@@ -63,15 +63,7 @@ func (s shop) addGuarded(ctx context.Context, on fence.Queryer, token redlock.To
 }
 
 func (s shop) inTransaction(ctx context.Context, f func(*sql.Tx) error) error {
-	tx, err := s.db.BeginTx(ctx, nil)
-	if err != nil {
-		return err
-	}
-	defer tx.Rollback()
-	if err := f(tx); err != nil {
-		return err
-	}
-	return tx.Commit()
+	return unguarded(ctx, s.db, nil, f)
 }
 
 // A section runs under the lock.
@@ -156,13 +148,8 @@ func TestExploreJudgesSectionsOnPostgreSQL(t *testing.T) {
 }
 
 func TestExploreJudgesSectionsOnMariaDB(t *testing.T) {
-	if _, err := MariaDBProgram(); err != nil {
-		testenv.Missing(t, err.Error())
-	}
-	server, err := StartMariaDB(testenv.Bounded(t))
-	must(t, err)
-	defer server.Close()
-	exploreAll(t, "mysql", server.DSN()+"?innodb_lock_wait_timeout=600", fence.MySQL(stock))
+	dsn := mariaDSN(t)
+	exploreAll(t, "mysql", dsn+"?innodb_lock_wait_timeout=600", fence.MySQL(stock))
 }
 
 func TestExploreJudgesSectionsOnSQLite(t *testing.T) {
