@@ -263,29 +263,29 @@ func (c *Client) findBadKeys(ctx context.Context, health *Health, names []string
 		}
 	}
 	for _, name := range names {
-		l := newLook(c.core, &s, name)
-		copy(l.down, down)
-		status := l.status(ctx, false)
+		read := newStatusRead(c.core, &s, name)
+		copy(read.down, down)
+		status := read.status(ctx, false)
 		for i := range health.Masters {
 			if down[i] == nil {
-				addKeyFinding(&health.Masters[i], l, status, i)
+				addKeyFinding(&health.Masters[i], read, status, i)
 			}
 		}
-		down = l.down
+		down = read.down
 	}
 }
 
 // addKeyFinding adds the worst finding about the keys of a lock on one master.
-func addKeyFinding(m *MasterHealth, l *look, status Status, master int) {
-	if err := l.down[master]; err != nil {
-		m.Add(Finding{Code: FindingNoAnswer, Err: fmt.Errorf("did not show the keys of lock %q: %w", l.name, err)})
+func addKeyFinding(m *MasterHealth, read *statusRead, status Status, master int) {
+	if err := read.down[master]; err != nil {
+		m.Add(Finding{Code: FindingNoAnswer, Err: fmt.Errorf("did not show the keys of lock %q: %w", read.name, err)})
 		return
 	}
 	var findings []Finding
 	for number, slot := range status.Slots {
-		key := transport.SlotKey(l.name, number)
-		counter := l.settings.counterKey(key)
-		otherType := transport.CauseOf(l.replies[key][master].Err) == transport.CauseWrongType
+		key := transport.SlotKey(read.name, number)
+		counter := read.settings.counterKey(key)
+		otherType := transport.CauseOf(read.replies[key][master].Err) == transport.CauseWrongType
 		add := func(code FindingCode, format string, args ...any) {
 			findings = append(findings, Finding{Code: code, Err: fmt.Errorf(format, args...)})
 		}
@@ -306,9 +306,9 @@ func addKeyFinding(m *MasterHealth, l *look, status Status, master int) {
 }
 
 const (
-	// sightingLife is how long Check repeats what a lock has found, and how long the trace does not get that lock again.
-	sightingLife = time.Minute
-	maxSightings = 16
+	// findingLife is how long Check repeats what a lock has found, and how long the trace does not get that lock again.
+	findingLife       = time.Minute
+	maxRecentFindings = 16
 
 	// A client watches at most maxWatches keys at a time, and each at most once per watchPause.
 	maxWatches = 4
@@ -319,17 +319,17 @@ const (
 type otherLists struct {
 	list *diagnosis.List // nil if the masters are not Redis servers
 
-	mu        checked.Mutex
-	watched   []string
-	sightings map[string]sighting // by lock
+	mu       checked.Mutex
+	watched  []string
+	findings map[string]recentFinding // by lock
 }
 
-type sighting struct {
+type recentFinding struct {
 	Finding
 	at time.Time
 }
 
-// screen looks at the values of other clients in a reply. It does not block.
+// screen checks the values of other clients in a reply. It does not block.
 func (o *otherLists) screen(r *round, reply *transport.Reply) {
 	if o.list == nil || reply.Holder == "" && reply.Survey == nil {
 		return
@@ -385,16 +385,16 @@ func (o *otherLists) remember(name string, f Finding) bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.forget()
-	if _, known := o.sightings[name]; known || len(o.sightings) == maxSightings {
+	if _, known := o.findings[name]; known || len(o.findings) == maxRecentFindings {
 		return false
 	}
-	o.sightings[name] = sighting{f, time.Now()}
+	o.findings[name] = recentFinding{f, time.Now()}
 	return true
 }
 
-// forget removes the old sightings. The caller holds mu.
+// forget removes the old findings. The caller holds mu.
 func (o *otherLists) forget() {
-	maps.DeleteFunc(o.sightings, func(_ string, s sighting) bool { return time.Since(s.at) > sightingLife })
+	maps.DeleteFunc(o.findings, func(_ string, s recentFinding) bool { return time.Since(s.at) > findingLife })
 }
 
 // recent returns what the client's locks have found lately, or nil.
@@ -402,7 +402,7 @@ func (o *otherLists) recent() *Finding {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.forget()
-	for _, s := range o.sightings {
+	for _, s := range o.findings {
 		return &s.Finding
 	}
 	return nil

@@ -582,13 +582,13 @@ func TestRenewedUserKeepsItsConnectionIfAFurtherKeyIsDenied(t *testing.T) {
 	}})
 	defer master.Close()
 	client := newClient(t, []redis.UniversalClient{master})
-	const looks = 20
-	for range looks {
+	const calls = 20
+	for range calls {
 		_, err := client.Status(bounded(t), "lock")
 		must(t, err)
 	}
-	if got := logins.Load(); got >= looks {
-		t.Errorf("%d logins for %d calls of Status", got, looks)
+	if got := logins.Load(); got >= calls {
+		t.Errorf("%d logins for %d calls of Status", got, calls)
 	}
 }
 

@@ -33,10 +33,10 @@ type Client struct {
 	connections []redis.UniversalClient // made by Connect; Close closes them
 
 	queues        *queue.Set
-	surveyed      atomic.Int64 // see maxSurveyed
+	scannedSlots  atomic.Int64 // see maxScannedSlots
 	entries       entries
 	subscriptions *queue.Subscriptions
-	catchUps      []catchUp // by master
+	retriers      []releaseRetrier // by master
 }
 
 // New returns a client for the given masters. The masters must be independent: none may be a replica of another. All clients of a
@@ -64,7 +64,7 @@ func New(masters []redis.UniversalClient, opts ...Option) (*Client, error) {
 		return nil, err
 	}
 	c.servers = servers
-	c.core.otherLists = otherLists{list: diagnosis.NewList(servers), sightings: map[string]sighting{}}
+	c.core.otherLists = otherLists{list: diagnosis.NewList(servers), findings: map[string]recentFinding{}}
 	c.core.otherLists.list.Timeout = c.settings.checkTimeout()
 	c.watchMasters()
 	return c, nil
@@ -75,13 +75,13 @@ func NewOver(masters []transport.Master, opts ...Option) (*Client, error) {
 	if len(masters) == 0 {
 		return nil, invalid("no masters")
 	}
-	c := &Client{core: new(core), catchUps: make([]catchUp, len(masters))}
+	c := &Client{core: new(core), retriers: make([]releaseRetrier, len(masters))}
 	var subscribers []transport.Subscriber
 	for i, master := range masters {
 		if isNil(master) {
 			return nil, invalid("master %d of %d is nil", i+1, len(masters))
 		}
-		c.catchUps[i] = catchUp{core: c.core, master: i}
+		c.retriers[i] = releaseRetrier{core: c.core, master: i}
 		if s, ok := master.(transport.Subscriber); ok {
 			subscribers = append(subscribers, s)
 		}

@@ -20,7 +20,7 @@ type kind interface {
 	granted(q *queue.Queue, g *grant, ticket string) // updates the queue when the caller at its front has the lock
 
 	// For an attempt:
-	useValue(*Client, *claim) valueUser            // may replace the value of a new claim
+	ownValue(*Client, *claim) valueOwner           // may replace the value of a new claim
 	ask(context.Context, *attempt)                 // runs one round that asks for the lock
 	nextMove(vote.Ballot, vote.Standing) vote.Move // decides on such a round if it is not won
 	chooseToken(*round) vote.Step                  // decides on the last such round
@@ -30,7 +30,7 @@ type kind interface {
 
 	// For a waiter:
 	drawTicket(*waiter) string  // returns its entry for the masters' lists
-	adjustLook(*waiter, *round) // may change the round that looks at the lock
+	adjustPoll(*waiter, *round) // may change the round that polls the lock
 	refused(*waiter)            // runs after each failed contest
 	returnTicket(*waiter)       // removes the ticket of a waiter that has the lock
 }
@@ -108,7 +108,7 @@ func (ordinary) granted(q *queue.Queue, g *grant, ticket string) {
 	g.queues.Hold(q, &g.lease, from)
 }
 
-func (ordinary) useValue(*Client, *claim) valueUser { return soleUser{} }
+func (ordinary) ownValue(*Client, *claim) valueOwner { return soleOwner{} }
 
 func (ordinary) ask(ctx context.Context, a *attempt) { a.nextRound().run(ctx, untilWonOrTaken) }
 
@@ -134,7 +134,7 @@ func (ordinary) drawTicket(w *waiter) string {
 	return transport.ReservingTicket(w.place, w.client.core.reservation()+transport.Grace, w.channel)
 }
 
-func (ordinary) adjustLook(*waiter, *round) {}
+func (ordinary) adjustPoll(*waiter, *round) {}
 
 func (ordinary) refused(*waiter) {}
 

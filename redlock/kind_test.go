@@ -16,11 +16,11 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// severalHolders has the options with which a lock admits two holders.
-var severalHolders = map[string]redlock.Option{"slots": redlock.WithSlots(2), "shared": redlock.WithShared()}
+// multiHolderKinds has the options with which a lock admits two holders.
+var multiHolderKinds = map[string]redlock.Option{"slots": redlock.WithSlots(2), "shared": redlock.WithShared()}
 
-func withSeveralHolders(t *testing.T, test func(*testing.T, *redlocktest.Locks, redlock.Option)) {
-	for name, kind := range severalHolders {
+func withEachMultiHolderKind(t *testing.T, test func(*testing.T, *redlocktest.Locks, redlock.Option)) {
+	for name, kind := range multiHolderKinds {
 		t.Run(name, inBubble(func(t *testing.T) { test(t, redlocktest.New(t), kind) }))
 	}
 }
@@ -33,7 +33,7 @@ func tryWith(t *testing.T, client *redlock.Client, name string, opts ...redlock.
 }
 
 func TestDoExtendsOnlyItsOwnOfSeveralLeases(t *testing.T) {
-	withSeveralHolders(t, func(t *testing.T, locks *redlocktest.Locks, kind redlock.Option) {
+	withEachMultiHolderKind(t, func(t *testing.T, locks *redlocktest.Locks, kind redlock.Option) {
 		other := tryWith(t, locks.Client, "a", kind)
 		must(t, locks.Do(t.Context(), "a", func(ctx context.Context, _ *redlock.Lock) error {
 			mustEqual(t, "holders", locks.Holders("a"), 2)
@@ -47,7 +47,7 @@ func TestDoExtendsOnlyItsOwnOfSeveralLeases(t *testing.T) {
 }
 
 func TestAcquireAllAdmitsSeveralHolders(t *testing.T) {
-	withSeveralHolders(t, func(t *testing.T, locks *redlocktest.Locks, kind redlock.Option) {
+	withEachMultiHolderKind(t, func(t *testing.T, locks *redlocktest.Locks, kind redlock.Option) {
 		first, err := locks.AcquireAll(t.Context(), []string{"a", "b"}, kind)
 		must(t, err)
 		must(t, second(locks.AcquireAll(t.Context(), []string{"b", "a"}, kind)))
@@ -58,7 +58,7 @@ func TestAcquireAllAdmitsSeveralHolders(t *testing.T) {
 }
 
 func TestReentryNeedsTheSameKind(t *testing.T) {
-	withSeveralHolders(t, func(t *testing.T, locks *redlocktest.Locks, kind redlock.Option) {
+	withEachMultiHolderKind(t, func(t *testing.T, locks *redlocktest.Locks, kind redlock.Option) {
 		outer := tryWith(t, locks.Client, "a", kind)
 		inner, err := locks.Acquire(outer.Context(), "a", kind, redlock.WithReentrant())
 		must(t, err)
@@ -115,14 +115,14 @@ func TestCallsRefuseWhatSeveralHoldersCannotHave(t *testing.T) {
 		mustBeOnly(t, second(locks.TryAcquire(ctx, "a", opts...)), redlock.ErrInvalid)
 	}
 	mustBeOnly(t, locks.Lead(ctx, "a", func(context.Context, *redlock.Lock) error { return nil }, shared), redlock.ErrInvalid)
-	for _, kind := range severalHolders {
+	for _, kind := range multiHolderKinds {
 		mustBeOnly(t, second(locks.Names(kind).Lock(ctx, "a")), redlock.ErrInvalid)
 		mustMention(t, second(redlock.New(startMasters(t, 1).clients(), kind, redlock.WithStrict())), "strict mode has no slots")
 	}
 }
 
 func TestAcquireNeedsOneRoundBesideAnotherHolder(t *testing.T) {
-	withSeveralHolders(t, func(t *testing.T, locks *redlocktest.Locks, kind redlock.Option) {
+	withEachMultiHolderKind(t, func(t *testing.T, locks *redlocktest.Locks, kind redlock.Option) {
 		for range 2 {
 			answers := 0
 			tryWith(t, locks.NewClient(), "a", kind, redlock.WithTrace(&redlock.Trace{
@@ -193,7 +193,7 @@ func readThenWrite(t *testing.T, c *cluster, a, b *redlock.Client) {
 
 func TestExtendAndReleaseOfSeveralHoldersNeedNoFreeMemory(t *testing.T) {
 	c := startServers(t, 1)
-	for name, kind := range severalHolders {
+	for name, kind := range multiHolderKinds {
 		client := c.client(kind)
 		held := []*redlock.Lock{take(t, client, name), take(t, client, name)}
 		c.run("CONFIG SET maxmemory 1")

@@ -83,7 +83,7 @@ func (all *polledLocks) update(name string, now time.Duration, change func(*poll
 	}
 }
 
-// noteRivals looks at the holders that have refused the last attempt.
+// noteRivals notes the holders that have refused the last attempt.
 func (w *waiter) noteRivals() {
 	for _, master := range w.refusal.Masters() {
 		if held, ok := master.Err.(*heldError); ok {
@@ -188,7 +188,7 @@ func (w *waiter) awaitGap(now clock.Reading) {
 		return
 	}
 	if w.ticket == "" && gap > 2*core.shortGap() && gap < w.timeLeft() && w.join() {
-		w.look() // clients that know of no gap must not pass the waiter meanwhile
+		w.poll() // clients that know of no gap must not pass the waiter meanwhile
 	}
 	for calls := 0; !w.called && core.since(now) < gap && w.timeLeft() > 0 && w.interrupted() == nil; {
 		calls += w.inbox.Wait(w.ctx, min(gap-core.since(now), w.timeLeft()), w.reason) // the masters may call at different times
@@ -225,7 +225,7 @@ func (w *waiter) followIfNeeded(v *view) {
 }
 
 // onRelease returns the receiver of the messages on the lock's own channel. A release of version 0.1 hands nothing over, and its client may
-// ask again at once. So the receiver asks for the handover, without a look at the lock before.
+// ask again at once. So the receiver asks for the handover, without a poll before.
 func (w *waiter) onRelease() func(message string) {
 	core, subscriptions, in, name, s := w.client.core, w.client.subscriptions, w.inbox, w.name, w.settings
 	return func(message string) {

@@ -30,7 +30,7 @@ func (reader) onMasters() transport.Kind { return transport.Kind{Shared: true} }
 // ask proposes whole seconds. So the masters agree even if another reader comes first to each of them.
 func (reader) ask(ctx context.Context, a *attempt) {
 	r := a.nextRound()
-	a.member().beginRound(r)
+	a.readerRef().beginRound(r)
 	comesAlone := r.Ticket != "" && !transport.Reads(r.Ticket) // it has closed the gate
 	if !comesAlone {
 		r.Token = max(r.Token-r.Token%time.Second.Microseconds(), 1)
@@ -50,7 +50,7 @@ func (reader) chooseToken(r *round) vote.Step {
 // adjustRetry pauses longer after each split, because the tokens agree only after all readers have left for a moment.
 func (k reader) adjustRetry(c contest, failed *attempt, next retry) retry {
 	if failed.hinderedByEntry() {
-		failed.member().retireEntry()
+		failed.readerRef().retireEntry()
 		if c.rounds < vote.MaxContestRounds {
 			return retry{wanted: true}
 		}
@@ -100,7 +100,7 @@ func (reader) granted(q *queue.Queue, g *grant, ticket string) { g.queues.PassTi
 // A gate makes a reader wait like a writer if it fails again and again. The masters that it reaches then have different tokens, and agree
 // only after all readers have left. A reader may stay forever, so the waiter keeps new ones out only once, for one TTL.
 type gate struct {
-	lockedOut bool // a look cannot tell whether the present readers admit this one, so it waits for their end
+	lockedOut bool // a poll cannot tell whether the present readers admit this one, so it waits for their end
 	closed    bool
 	until     time.Duration // since the start of the wait; 0 if the gate was never closed
 }
@@ -141,7 +141,7 @@ func (k reader) drawTicket(w *waiter) string {
 	return transport.ReadingTicket(w.place, w.client.core.reservation()+transport.Grace, w.channel)
 }
 
-func (reader) adjustLook(w *waiter, r *round) { r.Shared = !w.gate.closed && !w.gate.lockedOut }
+func (reader) adjustPoll(w *waiter, r *round) { r.Shared = !w.gate.closed && !w.gate.lockedOut }
 
 // returnTicket wakes the readers that the gate has kept out.
 func (reader) returnTicket(w *waiter) { w.removeTicket(w.gate.closed) }
@@ -149,7 +149,7 @@ func (reader) returnTicket(w *waiter) { w.removeTicket(w.gate.closed) }
 // competeThenQueue enters the queue only after a refusal. With follows, the caller may get the ticket of the caller before it.
 func (a *acquisition) competeThenQueue(ticket string, follows bool) (*Lock, error) {
 	l, err := a.compete(ticket)
-	if err != nil && ticket != "" { // its rollback has woken no client, and it may never look at the lock
+	if err != nil && ticket != "" { // its rollback has woken no client, and it may never poll the lock
 		a.client.core.leave(a.name, "", true, a.settings)
 	}
 	if a.endsWith(err) {
@@ -163,32 +163,32 @@ func (a *acquisition) competeThenQueue(ticket string, follows bool) (*Lock, erro
 }
 
 // An entry is one line in the masters' lists of readers. Each request rewrites such a list, so overlapping readers of a client share one
-// entry. Each of them is a [member], and sends its own requests with the value of the entry. docs/design/proofs/readers.md has the proof.
+// entry. Each has a [readerRef], and sends its own requests with the value of the entry. docs/design/proofs/readers.md has the proof.
 type entry struct {
 	key   entryKey
 	value string
 
 	// Guarded by entries.mu:
 	token      vote.EntryToken
-	members    int   // the entry has ended for good once this is 0
-	holders    int   // the members that have got the lock
-	shared     bool  // it has had several members
-	unanswered []int // masters at which a request of a former member may still arrive
+	refs       int   // the entry has ended for good once this is 0
+	holders    int   // the readers that have got the lock
+	shared     bool  // it has had several readers
+	unanswered []int // masters at which a request of a former reader may still arrive
 }
 
-// An entryKey has what the members of an entry have in common. With different TTLs, the entry of a crashed reader could outlive its TTL.
+// An entryKey has what the readers of an entry have in common. With different TTLs, the entry of a crashed reader could outlive its TTL.
 type entryKey struct {
 	name, owner string
 	ttl         time.Duration
 }
 
-// entries has the entries of a client that take new members.
+// entries has the entries of a client that take new readers.
 type entries struct {
 	mu      checked.Mutex
 	current map[entryKey]*entry
 }
 
-// join adds a member to the current entry. If there is none, it begins one with the unused value.
+// join adds a reader to the current entry. If there is none, it begins one with the unused value.
 func (s *entries) join(key entryKey, unused string) *entry {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -197,8 +197,8 @@ func (s *entries) join(key entryKey, unused string) *entry {
 		e = &entry{key: key, value: unused}
 		s.current[key] = e
 	}
-	e.members++
-	e.shared = e.shared || e.members > 1
+	e.refs++
+	e.shared = e.shared || e.refs > 1
 	return e
 }
 
@@ -218,103 +218,103 @@ func (e *entry) noteUnanswered(masters []int) {
 	}
 }
 
-// A member is the claim of a reader, from the start of its attempt until its rollback, its release or the end of its TTL.
-type member struct {
+// A readerRef is one reader's reference to an entry, from the start of its attempt until its rollback, its release or the end of its TTL.
+type readerRef struct {
 	claim   *claim
 	entries *entries
 	entry   *entry
 
 	// Guarded by entries.mu:
 	holds, left bool
-	overruled   bool // its token did not fit those of the other members
+	overruled   bool // its token did not fit those of the other readers
 	expiry      timer.Timer
 }
 
-// useValue gives a claim the value of the client's other readers.
-func (reader) useValue(client *Client, c *claim) valueUser {
+// ownValue gives a claim the value of the client's other readers.
+func (reader) ownValue(client *Client, c *claim) valueOwner {
 	e := client.entries.join(entryKey{c.name, c.settings.owner, c.settings.ttl}, c.value)
 	c.value = e.value
-	return &member{claim: c, entries: &client.entries, entry: e}
+	return &readerRef{claim: c, entries: &client.entries, entry: e}
 }
 
-// member is for the attempt of a reader.
-func (a *attempt) member() *member { return a.grant.claim.user.(*member) }
+// readerRef is for the attempt of a reader.
+func (a *attempt) readerRef() *readerRef { return a.grant.claim.valueOwner.(*readerRef) }
 
 // hinderedByEntry reports whether the failed attempt of a reader might have succeeded with an entry of its own.
 func (a *attempt) hinderedByEntry() bool {
-	m := a.member()
-	m.entries.mu.Lock()
-	overruled := m.overruled
-	m.entries.mu.Unlock()
+	ref := a.readerRef()
+	ref.entries.mu.Lock()
+	overruled := ref.overruled
+	ref.entries.mu.Unlock()
 	b := a.round.snapshot()
 	return overruled || a.round.Joins && b.Free() && !b.Won()
 }
 
 // beginRound completes a round that asks for the lock. Such a round must not bring back an entry that has vanished, or its holders would
 // not notice their loss.
-func (m *member) beginRound(r *round) {
-	m.entries.mu.Lock()
-	defer m.entries.mu.Unlock()
-	r.Joins = m.entry.token.Final()
-	if m.expiry == nil && !m.left {
-		m.expiry = m.claim.core.clock.AfterFunc(r.TTL, m.expire)
+func (ref *readerRef) beginRound(r *round) {
+	ref.entries.mu.Lock()
+	defer ref.entries.mu.Unlock()
+	r.Joins = ref.entry.token.Final()
+	if ref.expiry == nil && !ref.left {
+		ref.expiry = ref.claim.core.clock.AfterFunc(r.TTL, ref.expire)
 	}
 }
 
-func (m *member) permit(step vote.Step) vote.Step {
-	m.entries.mu.Lock()
-	defer m.entries.mu.Unlock()
-	permitted := m.entry.token.Permit(step)
-	m.overruled = permitted != step
+func (ref *readerRef) permit(step vote.Step) vote.Step {
+	ref.entries.mu.Lock()
+	defer ref.entries.mu.Unlock()
+	permitted := ref.entry.token.Permit(step)
+	ref.overruled = permitted != step
 	return permitted
 }
 
 // hold also makes the entry the current one, because a quorum has it.
-func (m *member) hold() bool {
-	m.entries.mu.Lock()
-	defer m.entries.mu.Unlock()
-	if m.left {
+func (ref *readerRef) hold() bool {
+	ref.entries.mu.Lock()
+	defer ref.entries.mu.Unlock()
+	if ref.left {
 		return false
 	}
-	m.holds = true
-	m.entry.holders++
-	m.entries.current[m.entry.key] = m.entry
+	ref.holds = true
+	ref.entry.holders++
+	ref.entries.current[ref.entry.key] = ref.entry
 	return true
 }
 
-func (m *member) leave() bool {
-	m.entries.mu.Lock()
-	m.remove()
-	ended, unanswered := m.entry.members == 0, m.entry.unanswered
-	m.entries.mu.Unlock()
+func (ref *readerRef) leave() bool {
+	ref.entries.mu.Lock()
+	ref.remove()
+	ended, unanswered := ref.entry.refs == 0, ref.entry.unanswered
+	ref.entries.mu.Unlock()
 	if ended {
-		m.claim.repeatRelease(unanswered, true)
+		ref.claim.repeatRelease(unanswered, true)
 	}
 	return ended
 }
 
-// remove takes the member out of its entry, once. The caller holds entries.mu.
-func (m *member) remove() {
-	if m.left {
+// remove takes the reader out of its entry, once. The caller holds entries.mu.
+func (ref *readerRef) remove() {
+	if ref.left {
 		return
 	}
-	m.left = true
-	m.expiry.Stop()
-	m.entry.members--
-	if m.holds {
-		m.entry.holders--
+	ref.left = true
+	ref.expiry.Stop()
+	ref.entry.refs--
+	if ref.holds {
+		ref.entry.holders--
 	}
-	if m.entry.holders == 0 {
-		m.entries.retire(m.entry) // otherwise failing attempts that overlap would put off its release forever
+	if ref.entry.holders == 0 {
+		ref.entries.retire(ref.entry) // otherwise failing attempts that overlap would put off its release forever
 	}
 }
 
-func (m *member) postpone(masters []int) bool {
-	m.entries.mu.Lock()
-	defer m.entries.mu.Unlock()
-	inUse := m.entry.members > 0
+func (ref *readerRef) postpone(masters []int) bool {
+	ref.entries.mu.Lock()
+	defer ref.entries.mu.Unlock()
+	inUse := ref.entry.refs > 0
 	if inUse {
-		m.entry.noteUnanswered(masters)
+		ref.entry.noteUnanswered(masters)
 	}
 	return inUse
 }
@@ -322,12 +322,12 @@ func (m *member) postpone(masters []int) bool {
 // rollBack asks all masters, because a master that has refused a reader may still have its entry.
 //
 // A waiter sees all readers as one holder. So attempts that all fail can look like a held lock, and each must wake it as a holder would.
-// A caller with a ticket passes a free lock on after its next look instead. Its rollback would wake itself and all other waiting readers.
-func (m *member) rollBack(r *round, acquired vote.Ballot) {
+// A caller with a ticket passes a free lock on after its next poll instead. Its rollback would wake itself and all other waiting readers.
+func (ref *readerRef) rollBack(r *round, acquired vote.Ballot) {
 	switch {
-	case m.shared(): // the release of a shared entry may stand for that of a holder
+	case ref.shared(): // the release of a shared entry may stand for that of a holder
 		r.wakeNext()
-	case m.claim.ticket != "":
+	case ref.claim.ticket != "":
 		r.Wake, r.Announce = false, false
 	case slices.ContainsFunc(acquired.Votes, vote.Vote.HasKey):
 		r.wakeNext()
@@ -341,52 +341,52 @@ func (r *round) wakeNext() {
 	r.core.watchHandover(r.Name, r.settings)
 }
 
-func (m *member) shared() bool {
-	m.entries.mu.Lock()
-	defer m.entries.mu.Unlock()
-	return m.entry.shared
+func (ref *readerRef) shared() bool {
+	ref.entries.mu.Lock()
+	defer ref.entries.mu.Unlock()
+	return ref.entry.shared
 }
 
 // retireEntry keeps new readers from an entry that the masters have lost, or have with another token.
-func (m *member) retireEntry() {
-	m.entries.mu.Lock()
-	defer m.entries.mu.Unlock()
-	m.entries.retire(m.entry)
+func (ref *readerRef) retireEntry() {
+	ref.entries.mu.Lock()
+	defer ref.entries.mu.Unlock()
+	ref.entries.retire(ref.entry)
 }
 
-// expire removes a member that has neither extended nor released for a TTL. Other members may have prolonged the entry beyond that, so
+// expire removes a reader that has neither extended nor released for a TTL. Other readers may have prolonged the entry beyond that, so
 // the last one releases it.
-func (m *member) expire() {
-	if m.stays() {
+func (ref *readerRef) expire() {
+	if ref.stays() {
 		return
 	}
-	if c := m.claim; c.giveUp(0) && m.shared() && !c.core.closed() {
+	if c := ref.claim; c.giveUp(0) && ref.shared() && !c.core.closed() {
 		r := c.prepareRelease(new(round))
 		r.wakeNext()
 		r.send()
 	}
 }
 
-// stays sets the timer again if the member has extended its lease. Otherwise it ensures that the member has no lease, now or later.
-func (m *member) stays() bool {
-	m.entries.mu.Lock()
-	holds := m.holds
+// stays sets the timer again if the reader has extended its lease. Otherwise it ensures that the reader has no lease, now or later.
+func (ref *readerRef) stays() bool {
+	ref.entries.mu.Lock()
+	holds := ref.holds
 	if !holds { // a callback has blocked the attempt, or has panicked
-		m.remove()
+		ref.remove()
 	}
-	m.entries.mu.Unlock()
+	ref.entries.mu.Unlock()
 	if !holds {
 		return false
 	}
-	life := m.claim.lease.KeyLife()
+	life := ref.claim.lease.KeyLife()
 	if life <= 0 {
-		m.claim.lease.End(ErrExpired)
+		ref.claim.lease.End(ErrExpired)
 		return false
 	}
-	m.entries.mu.Lock()
-	defer m.entries.mu.Unlock()
-	if !m.left {
-		m.expiry = m.claim.core.clock.AfterFunc(life, m.expire)
+	ref.entries.mu.Lock()
+	defer ref.entries.mu.Unlock()
+	if !ref.left {
+		ref.expiry = ref.claim.core.clock.AfterFunc(life, ref.expire)
 	}
 	return true
 }

@@ -42,7 +42,7 @@ func (c *Client) Revoke(ctx context.Context, holders []Holder, opts ...Option) e
 	}
 	var open []*revocation
 	for _, h := range holders {
-		open = append(open, &revocation{holder: h, core: c.core, settings: s.toRevoke(h, c.core.masters.Len()), looking: s, start: c.core.clock.Now()})
+		open = append(open, &revocation{holder: h, core: c.core, settings: s.toRevoke(h, c.core.masters.Len()), forStatus: s, start: c.core.clock.Now()})
 	}
 	var failures []error
 	for pause := firstRevokePause; len(open) > 0; pause = min(2*pause, lastRevokePause) {
@@ -108,11 +108,11 @@ const (
 
 // A revocation sends the same request until its holder is gone. So it also reaches masters that were down, or that the holder has repaired.
 type revocation struct {
-	holder   Holder
-	core     *core
-	settings *settings
-	looking  *settings // with the client's own quorum
-	start    clock.Reading
+	holder    Holder
+	core      *core
+	settings  *settings
+	forStatus *settings // with the client's own quorum
+	start     clock.Reading
 
 	round         *round
 	clear, failed int // rounds in a row
@@ -167,9 +167,9 @@ func (r *revocation) splits(ctx context.Context, b *vote.Ballot) bool {
 	if !keysLeft && h.Masters >= h.quorum { // for any other holder, the slower masters may have all its keys
 		return false
 	}
-	s := *r.looking
+	s := *r.forStatus
 	s.slots = h.Slot + 1
-	slot := newLook(r.core, &s, h.lock).status(ctx, false).Slots[h.Slot]
+	slot := newStatusRead(r.core, &s, h.lock).status(ctx, false).Slots[h.Slot]
 	return ctx.Err() != nil || slot.State != StateHeld && slices.ContainsFunc(slot.Holders, func(other Holder) bool { return *other.value == *h.value })
 }
 

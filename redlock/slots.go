@@ -35,16 +35,16 @@ func (k slotted) ask(ctx context.Context, a *attempt) {
 	choice := acceptAnySlot(r)
 	r.run(ctx, untilWonOrTaken)
 	c.kind.Slot = choice.Slot
-	c.survey = r
+	c.slotScan = r
 }
 
 func (slotted) nextMove(b vote.Ballot, s vote.Standing) vote.Move { return vote.NextSlotMove(&b, s) }
 
-func (slotted) adjustLook(_ *waiter, r *round) { acceptAnySlot(r) }
+func (slotted) adjustPoll(_ *waiter, r *round) { acceptAnySlot(r) }
 
 // adjustRound limits a release to one slot if all masters have granted the chosen one.
 func (slotted) adjustRound(r *round) {
-	r.OnlySlot = r.Op == transport.OpRelease && decide(r.claim.survey, vote.Unanimous)
+	r.OnlySlot = r.Op == transport.OpRelease && decide(r.claim.slotScan, vote.Unanimous)
 }
 
 // returnTicket passes on what is still reserved for the ticket. The waiting clients get the free slots before the next callers ask for them.
@@ -59,8 +59,8 @@ func acceptAnySlot(r *round) *vote.SlotChoice {
 // Only the caller at the front of a queue waits for a slot on the masters. The replies that grant its slot also show which others are free.
 // It offers each of these to one caller behind it, and these callers ask at the same time.
 
-// maxSurveyed bounds the slots that callers outside the queues ask for at one time. The rest of a burst gets offers, which cost far less.
-const maxSurveyed = 4 * MaxSlots
+// maxScannedSlots bounds the slots that callers outside the queues ask for at one time. The rest of a burst gets offers, which cost far less.
+const maxScannedSlots = 4 * MaxSlots
 
 // wait asks for any slot if it may. Then it waits for the front of the queue, or for an offer.
 func (k slotted) wait(a acquisition) (*Lock, error) {
@@ -83,8 +83,8 @@ func (k slotted) wait(a acquisition) (*Lock, error) {
 
 // askAtOnce asks for any slot, unless that would pass other callers of this client. It reports whether the call is over.
 func (k slotted) askAtOnce(a acquisition) (l *Lock, over bool, err error) {
-	inBurst := a.client.surveyed.Add(int64(k.slots)) > maxSurveyed
-	defer a.client.surveyed.Add(-int64(k.slots))
+	inBurst := a.client.scannedSlots.Add(int64(k.slots)) > maxScannedSlots
+	defer a.client.scannedSlots.Add(-int64(k.slots))
 	canWait := a.timeLeft() > a.client.core.reservation() // the queue may need that long to reach a free slot
 	if canWait && a.client.queues.MustQueue(a.name, k.slots, inBurst) {
 		return nil, false, nil
@@ -109,8 +109,8 @@ func (k slotted) takeOffer(a acquisition, at queue.Place) (l *Lock, over bool, e
 
 // granted offers the free slots to the next callers.
 func (k slotted) granted(q *queue.Queue, g *grant, _ string) {
-	survey := g.claim.survey
-	free := decide(survey, survey.choice.(*vote.SlotChoice).OthersFree)
+	slotScan := g.claim.slotScan
+	free := decide(slotScan, slotScan.choice.(*vote.SlotChoice).OthersFree)
 	g.queues.OfferSlots(q, k.slots, free)
 }
 

@@ -18,8 +18,8 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// Status looks at a lock. It takes nothing and writes nothing, and waits for each master until the master timeout. The lock may have
-// changed when Status returns, so do not use the result in place of [Client.TryAcquire]. Its requests have their own queue, so
+// Status reads the state of a lock. It takes nothing and writes nothing, and waits for each master until the master timeout. The lock
+// may have changed when Status returns, so do not use the result in place of [Client.TryAcquire]. Its requests have their own queue, so
 // those of locks do not wait for them. A cluster client that reads from replicas may show an earlier state.
 //
 // Masters do not store the number of slots. Status searches all possible slots to find those in use. [WithSlots] among the
@@ -41,8 +41,7 @@ func (c *Client) Status(ctx context.Context, name string, opts ...Option) (Statu
 	}
 	c.core.beginWork()
 	defer c.core.endWork()
-	l := newLook(c.core, s, name)
-	status := l.status(ctx, given.slots == 0 && !s.strict)
+	status := newStatusRead(c.core, s, name).status(ctx, given.slots == 0 && !s.strict)
 	if ctx.Err() != nil {
 		return Status{}, contextError(ctx, "status", name)
 	}
@@ -219,8 +218,8 @@ func (s Status) slotErr(slot SlotStatus) error {
 	}
 }
 
-// A look reads the keys of one lock for [Client.Status], and works out what each master says. A [count] counts that.
-type look struct {
+// A statusRead reads the keys of one lock for [Client.Status], and works out what each master says. A [count] counts that.
+type statusRead struct {
 	core     *core
 	settings *settings
 	name     string
@@ -228,33 +227,33 @@ type look struct {
 	replies  map[string][]transport.Reply // by key and master
 }
 
-func newLook(c *core, s *settings, name string) *look {
-	return &look{core: c, settings: s, name: name, down: make([]error, c.masters.Len()), replies: map[string][]transport.Reply{}}
+func newStatusRead(c *core, s *settings, name string) *statusRead {
+	return &statusRead{core: c, settings: s, name: name, down: make([]error, c.masters.Len()), replies: map[string][]transport.Reply{}}
 }
 
-func (l *look) status(ctx context.Context, findSlots bool) Status {
-	slots := l.settings.slots
+func (r *statusRead) status(ctx context.Context, findSlots bool) Status {
+	slots := r.settings.slots
 	if findSlots {
-		slots = max(slots, l.lastSlot(ctx)+1)
+		slots = max(slots, r.lastSlot(ctx)+1)
 	}
-	keys := []string{transport.WaitersKey(l.name)}
-	if l.settings.strict {
+	keys := []string{transport.WaitersKey(r.name)}
+	if r.settings.strict {
 		keys = append(keys, transport.MarkerKey)
 	}
 	for slot := range slots {
-		key := transport.SlotKey(l.name, slot)
-		keys = append(keys, key, l.settings.counterKey(key), transport.TokenKey(key)) // in this order, no holder is seen with the token of an earlier one
+		key := transport.SlotKey(r.name, slot)
+		keys = append(keys, key, r.settings.counterKey(key), transport.TokenKey(key)) // in this order, no holder is seen with the token of an earlier one
 	}
-	l.read(ctx, keys)
+	r.read(ctx, keys)
 
-	s := Status{Name: l.name, Quorum: l.settings.need, Time: l.time()}
-	for _, list := range l.replies[keys[0]] {
+	s := Status{Name: r.name, Quorum: r.settings.need, Time: r.time()}
+	for _, list := range r.replies[keys[0]] {
 		s.Waiters = max(s.Waiters, keyspace.CountTickets(list.Holder))
 	}
 	for slot := range slots {
-		c := count{Status: &s, tokensAreTimes: !l.settings.strict}
-		for master := range l.down {
-			c.views = append(c.views, l.masterView(master, slot, s.Time))
+		c := count{Status: &s, tokensAreTimes: !r.settings.strict}
+		for master := range r.down {
+			c.views = append(c.views, r.masterView(master, slot, s.Time))
 		}
 		one := c.slotStatus()
 		s.Slots, s.Holders = append(s.Slots, one), append(s.Holders, one.Holders...)
@@ -266,83 +265,83 @@ func (l *look) status(ctx context.Context, findSlots bool) Status {
 }
 
 // read reads keys on all masters, in as few round trips as possible.
-func (l *look) read(ctx context.Context, keys []string) {
+func (r *statusRead) read(ctx context.Context, keys []string) {
 	requests := make([]transport.Request, len(keys))
 	for i, key := range keys {
-		requests[i] = transport.LookRequest(l.name, key)
+		requests[i] = transport.LookRequest(r.name, key)
 	}
-	for i, replies := range l.ask(ctx, requests...) {
-		l.replies[keys[i]] = replies
+	for i, replies := range r.ask(ctx, requests...) {
+		r.replies[keys[i]] = replies
 	}
 }
 
 // ask returns the replies by request and master.
-func (l *look) ask(ctx context.Context, requests ...transport.Request) [][]transport.Reply {
+func (r *statusRead) ask(ctx context.Context, requests ...transport.Request) [][]transport.Reply {
 	for i := range requests {
-		requests[i].Timeout = l.settings.masterTimeout
+		requests[i].Timeout = r.settings.masterTimeout
 	}
-	n := len(l.down)
-	replies := l.core.masters.Gather(ctx, l.settings.masterTimeout, len(requests)*n, func(i int, to transport.Receiver) {
-		if err := cmp.Or(l.down[i%n], ctx.Err()); err != nil {
+	n := len(r.down)
+	replies := r.core.masters.Gather(ctx, r.settings.masterTimeout, len(requests)*n, func(i int, to transport.Receiver) {
+		if err := cmp.Or(r.down[i%n], ctx.Err()); err != nil {
 			to.Receive(i%n, transport.Reply{Err: err})
 		} else {
-			l.core.masters.SendTo(i%n, &requests[i/n], to)
+			r.core.masters.SendTo(i%n, &requests[i/n], to)
 		}
 	})
 	for i, reply := range replies {
 		if reply.Err != nil && !transport.IsAnswer(reply.Err) {
-			l.down[i%n] = reply.Err
+			r.down[i%n] = reply.Err
 		}
 	}
 	return slices.Collect(slices.Chunk(replies, n))
 }
 
 // lastSlot returns the highest slot that has a key or a counter on a master, or 0. A key without an expiry outlives its counter.
-func (l *look) lastSlot(ctx context.Context) (last int) {
+func (r *statusRead) lastSlot(ctx context.Context) (last int) {
 	answered := 0
-	for _, reply := range l.ask(ctx, transport.LastSlotRequest(l.name, MaxSlots))[0] {
+	for _, reply := range r.ask(ctx, transport.LastSlotRequest(r.name, MaxSlots))[0] {
 		if reply.Err == nil {
 			answered, last = answered+1, max(last, int(reply.Token))
 		}
 	}
-	if answered < l.settings.need {
-		return max(last, l.lastReadableSlot(ctx))
+	if answered < r.settings.need {
+		return max(last, r.lastReadableSlot(ctx))
 	}
 	return last
 }
 
 // lastReadableSlot is lastSlot for a user who may only run GET, or has the rights for only some slots. Pages that grow end soon after those,
 // and keep ACL LOG short.
-func (l *look) lastReadableSlot(ctx context.Context) (last int) {
+func (r *statusRead) lastReadableSlot(ctx context.Context) (last int) {
 	const growth = 4
 	for from, denied := 1, false; from < MaxSlots && !denied; from *= growth {
 		var keys []string
 		for slot := from; slot < min(from*growth, MaxSlots); slot++ {
-			key := transport.SlotKey(l.name, slot)
+			key := transport.SlotKey(r.name, slot)
 			keys = append(keys, key, transport.CounterKey(key))
 		}
-		l.read(ctx, keys)
+		r.read(ctx, keys)
 		for i, key := range keys {
-			replies := l.replies[key]
-			if slices.ContainsFunc(replies, func(r transport.Reply) bool { return r.Holder != "" }) {
+			replies := r.replies[key]
+			if slices.ContainsFunc(replies, func(reply transport.Reply) bool { return reply.Holder != "" }) {
 				last = from + i/2
 			}
-			denied = !slices.ContainsFunc(replies, func(r transport.Reply) bool { return r.Err == nil })
+			denied = !slices.ContainsFunc(replies, func(reply transport.Reply) bool { return reply.Err == nil })
 		}
 	}
 	return last
 }
 
 // time returns the median of the masters' clocks. If the user may not read them, the clock of this machine must do.
-func (l *look) time() time.Time {
+func (r *statusRead) time() time.Time {
 	var times []int64
-	for _, reply := range l.replies[l.name] {
+	for _, reply := range r.replies[r.name] {
 		if reply.Time > 0 {
 			times = append(times, reply.Time)
 		}
 	}
 	if slices.Sort(times); len(times) == 0 {
-		return l.core.clock.Now().Wall
+		return r.core.clock.Now().Wall
 	}
 	return time.UnixMicro(times[len(times)/2])
 }
@@ -362,11 +361,11 @@ var errUnknownLeft = errors.New("the expiry is not known: this user needs ACL SE
 const unknownOwner = "unknown"
 
 // masterView reads the replies of one master. now replaces its time if that is missing.
-func (l *look) masterView(master, slot int, now time.Time) masterView {
-	key := transport.SlotKey(l.name, slot)
-	seen, counter := l.replies[key][master], l.replies[l.settings.counterKey(key)][master]
-	s := masterView{MasterStatus: MasterStatus{Master: l.core.masters.Name(master), State: StateUnknown, Left: UnknownLeft}}
-	holder := Holder{Slot: slot, Left: seen.Quiet, lock: l.name, quorum: l.settings.need}
+func (r *statusRead) masterView(master, slot int, now time.Time) masterView {
+	key := transport.SlotKey(r.name, slot)
+	seen, counter := r.replies[key][master], r.replies[r.settings.counterKey(key)][master]
+	s := masterView{MasterStatus: MasterStatus{Master: r.core.masters.Name(master), State: StateUnknown, Left: UnknownLeft}}
+	holder := Holder{Slot: slot, Left: seen.Quiet, lock: r.name, quorum: r.settings.need}
 	if transport.CauseOf(seen.Err) == transport.CauseWrongType {
 		holder.Kind, holder.value = HolderOtherType, new(string)
 		s.holders, s.Left = []Holder{holder}, seen.Quiet
@@ -375,13 +374,13 @@ func (l *look) masterView(master, slot int, now time.Time) masterView {
 			return s
 		}
 	}
-	if err := cmp.Or(seen.Err, counter.Err, l.markerError(master)); err != nil {
-		s.Err = transport.RedactError(addAdvice(err, l.name, l.settings))
+	if err := cmp.Or(seen.Err, counter.Err, r.markerError(master)); err != nil {
+		s.Err = transport.RedactError(addAdvice(err, r.name, r.settings))
 		return s
 	}
 	if counter.Status != transport.Gone {
 		if s.Counter, s.Err = transport.ParseCounter(counter.Holder); s.Err != nil {
-			s.Err = addAdvice(s.Err, l.name, l.settings)
+			s.Err = addAdvice(s.Err, r.name, r.settings)
 		}
 	}
 	if seen.Status == transport.Gone {
@@ -398,12 +397,12 @@ func (l *look) masterView(master, slot int, now time.Time) masterView {
 	}
 	if list, shared := transport.ParseReaders(seen.Holder); shared {
 		s.setReaders(holder, list, now)
-		s.gateClosed = list.Gate.After(now) && keyspace.HasWriter(l.replies[transport.WaitersKey(l.name)][master].Holder)
+		s.gateClosed = list.Gate.After(now) && keyspace.HasWriter(r.replies[transport.WaitersKey(r.name)][master].Holder)
 	} else if transport.IsReservation(seen.Holder) {
 		s.State, s.statement = StateReserved, seen.Holder
 	} else {
 		s.setHolder(holder, seen.Holder)
-		if token := transport.NotedToken(l.replies[transport.TokenKey(key)][master].Holder, transport.Unsuffixed(seen.Holder)); token > 0 {
+		if token := transport.NotedToken(r.replies[transport.TokenKey(key)][master].Holder, transport.Unsuffixed(seen.Holder)); token > 0 {
 			s.token, s.noted = token, true
 		}
 	}
@@ -411,11 +410,11 @@ func (l *look) masterView(master, slot int, now time.Time) masterView {
 }
 
 // markerError returns why a master does not count in strict mode, or nil.
-func (l *look) markerError(master int) error {
-	if !l.settings.strict {
+func (r *statusRead) markerError(master int) error {
+	if !r.settings.strict {
 		return nil
 	}
-	marker := l.replies[transport.MarkerKey][master]
+	marker := r.replies[transport.MarkerKey][master]
 	if marker.Err == nil && diagnosis.MarkerID(marker.Holder) == "" {
 		return fmt.Errorf("%w; see redlock init --help", transport.ErrUnmarked)
 	}

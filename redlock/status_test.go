@@ -58,7 +58,7 @@ func TestStatusEstimatesTheAgeOfAHolderWithAnUnknownToken(t *testing.T) {
 	}
 }
 
-// No timeout ends before the test does. So a look that asked the silent shard would not return.
+// No timeout ends before the test does. So a read that asked the silent shard would not return.
 func TestStatusAsksOnlyTheShardOfTheLock(t *testing.T) {
 	c := startMasters(t, 2)
 	client := newClient(t, c.twoShards(c.masters[0].Addr))
@@ -72,16 +72,16 @@ func TestStatusAsksOnlyTheShardOfTheLock(t *testing.T) {
 	}
 }
 
-// A lookStaller is a hook that holds back the pipelines of Status.
-type lookStaller struct {
+// A statusStaller is a hook that holds back the pipelines of Status.
+type statusStaller struct {
 	stalled func()
 	resume  chan struct{}
 }
 
-func (lookStaller) DialHook(next redis.DialHook) redis.DialHook          { return next }
-func (lookStaller) ProcessHook(next redis.ProcessHook) redis.ProcessHook { return next }
+func (statusStaller) DialHook(next redis.DialHook) redis.DialHook          { return next }
+func (statusStaller) ProcessHook(next redis.ProcessHook) redis.ProcessHook { return next }
 
-func (h lookStaller) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.ProcessPipelineHook {
+func (h statusStaller) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.ProcessPipelineHook {
 	return func(ctx context.Context, cmds []redis.Cmder) error {
 		if cmds[0].Name() == "get" {
 			h.stalled()
@@ -94,13 +94,13 @@ func (h lookStaller) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.P
 func TestAcquireDoesNotWaitForStatus(t *testing.T) {
 	clients := startMasters(t, 1).clients()
 	stalled := make(chan struct{})
-	hook := lookStaller{sync.OnceFunc(func() { close(stalled) }), make(chan struct{})}
+	hook := statusStaller{sync.OnceFunc(func() { close(stalled) }), make(chan struct{})}
 	clients[0].AddHook(hook)
 	client := newClient(t, clients)
-	looked := make(chan error)
-	go func() { looked <- second(client.Status(t.Context(), "job")) }()
+	returned := make(chan error)
+	go func() { returned <- second(client.Status(t.Context(), "job")) }()
 	<-stalled
 	cycle(t, client, "job")
 	close(hook.resume)
-	must(t, <-looked)
+	must(t, <-returned)
 }

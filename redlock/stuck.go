@@ -33,8 +33,8 @@ func (e *StuckError) Error() string {
 // Unwrap returns ErrHeld.
 func (e *StuckError) Unwrap() error { return ErrHeld }
 
-// CheckStuck looks once whether a lock is stuck for a caller with these options, see [WithStuckAfter]. It is for a program that ends after
-// one refusal. In other programs the client looks by itself, see [Trace].Stuck.
+// CheckStuck checks once whether a lock is stuck for a caller with these options, see [WithStuckAfter]. It is for a program that ends after
+// one refusal. In other programs the client checks by itself, see [Trace].Stuck.
 //
 // CheckStuck returns nil only if it knows that the lock is not stuck. Otherwise it returns a *[StuckError], or an error of [Client.Status].
 // For a user without the right to PTTL, it judges only the age.
@@ -45,7 +45,7 @@ func (c *Client) CheckStuck(ctx context.Context, name string, opts ...Option) er
 	}
 	c.core.beginWork()
 	defer c.core.endWork()
-	status := newLook(c.core, s, name).status(ctx, false)
+	status := newStatusRead(c.core, s, name).status(ctx, false)
 	if ctx.Err() != nil {
 		return contextError(ctx, "status", name)
 	}
@@ -146,15 +146,15 @@ func (b stuckBounds) lastsTooLong(slot SlotStatus, quorum int) string {
 }
 
 const (
-	// The client looks at a lock that has kept callers out for firstStuckLook, and then once per stuckLookPause.
-	firstStuckLook = 5 * time.Second
-	stuckLookPause = time.Minute
+	// The client checks a lock that has kept callers out for firstStuckCheck, and then once per stuckCheckPause.
+	firstStuckCheck = 5 * time.Second
+	stuckCheckPause = time.Minute
 
 	// maxRefusedLocks bounds the memory of a client that is refused ever new names.
 	maxRefusedLocks = 1024
 )
 
-// A stuckWatch reports stuck locks. It has no timer: only a caller that waits or is refused causes a look.
+// A stuckWatch reports stuck locks. It has no timer: only a caller that waits or is refused causes a check.
 type stuckWatch struct {
 	mu    checked.Mutex
 	locks map[string]*refusedLock
@@ -162,8 +162,8 @@ type stuckWatch struct {
 
 // A refusedLock has kept a caller out. Its times are on the boot-time clock.
 type refusedLock struct {
-	nextLook  time.Duration
-	firstSeen map[string]time.Duration // the holders of the last look, by value; the masters do not show the age of all
+	nextCheck time.Duration
+	firstSeen map[string]time.Duration // the holders of the last check, by value; the masters do not show the age of all
 }
 
 // noteRefusal notes the error with which a call ends.
@@ -173,7 +173,7 @@ func (a *acquisition) noteRefusal(err error) {
 	}
 }
 
-// keptOut notes that a holder has kept a caller out for so long. It looks at the lock if that is due, and does not wait for the result.
+// keptOut notes that a holder has kept a caller out for so long. It checks the lock if that is due, and does not wait for the result.
 func (c *core) keptOut(name string, s *settings, waited time.Duration) {
 	if c.closed() {
 		return
@@ -183,9 +183,9 @@ func (c *core) keptOut(name string, s *settings, waited time.Duration) {
 		return
 	}
 	c.runInBackground(func() {
-		status := newLook(c, s, name).status(c.lifetime, false)
+		status := newStatusRead(c, s, name).status(c.lifetime, false)
 		stuck := s.stuckBounds().judge(status, c.stuck.seenFor(l, status, c.clock.Now().Boot))
-		if stuck == nil || len(stuck.Undated) > 0 { // a later look will know
+		if stuck == nil || len(stuck.Undated) > 0 { // a later check will know
 			return
 		}
 		report := s.trace.Stuck
@@ -196,17 +196,17 @@ func (c *core) keptOut(name string, s *settings, waited time.Duration) {
 	})
 }
 
-// note returns what is known of a lock, and whether a look is due.
+// note returns what is known of a lock, and whether a check is due.
 func (w *stuckWatch) note(name string, now, waited time.Duration) (l *refusedLock, due bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if l = w.locks[name]; l == nil {
 		w.makeRoom()
-		l = &refusedLock{nextLook: now - waited + firstStuckLook}
+		l = &refusedLock{nextCheck: now - waited + firstStuckCheck}
 		w.locks[name] = l
 	}
-	if due = now >= l.nextLook; due {
-		l.nextLook = now + stuckLookPause
+	if due = now >= l.nextCheck; due {
+		l.nextCheck = now + stuckCheckPause
 	}
 	return l, due
 }

@@ -71,7 +71,7 @@ func TestEachCallReportsAKeyWithoutAnExpiryOnceAMinute(t *testing.T) {
 				}
 			}()
 			m.pass(t, 4*time.Second)
-			mustEqual(t, "looks during a short wait", len(m.requests(transport.OpLook)), 0)
+			mustEqual(t, "checks during a short wait", len(m.requests(transport.OpLook)), 0)
 			m.pass(t, 10*time.Second)
 			reports.want(t, 1, `lock "lock" is stuck`, "has no expiry on 5 of 5", "web-3:4242")
 			m.pass(t, 70*time.Second)
@@ -138,7 +138,7 @@ func TestClientCountsAnAgeThatTheMastersDoNotShow(t *testing.T) {
 
 		stuck, _ := errors.AsType[*redlock.StuckError](client.CheckStuck(t.Context(), "lock"))
 		if stuck == nil || len(stuck.Undated) != 1 {
-			t.Errorf("one look cannot know the age, and returns %v", stuck)
+			t.Errorf("one check cannot know the age, and returns %v", stuck)
 		}
 	})
 }

@@ -48,8 +48,8 @@ type Trace struct {
 	// Stuck is called if a lock that will not end by itself keeps callers out, see [WithStuckAfter]. err is a *[StuckError]. Without this
 	// callback, the client logs an error to [slog.Default].
 	//
-	// The client looks at a lock once a caller has waited for 5 s, or is refused 5 s or more after an earlier one. It looks again at most
-	// once a minute, and reports each time. If the masters do not show the age of a holder, the client counts from its first look.
+	// The client checks a lock once a caller has waited for 5 s, or is refused 5 s or more after an earlier one. It checks again at most
+	// once a minute, and reports each time. If the masters do not show the age of a holder, the client counts from its first check.
 	Stuck func(name string, err error)
 
 	// NodeAnswered is the former name of MasterAnswered. The client calls both. [LogTrace] sets this one, for programs that wrap it.

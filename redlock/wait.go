@@ -137,14 +137,14 @@ func (w *waiter) awaitTurn() error {
 	}
 	w.retries++
 	if w.retries > 2 { // the lock looks free, and attempts fail
-		w.look() // a call has taken the ticket from the lists, and later clients must not pass during the backoff
+		w.poll() // a call has taken the ticket from the lists, and later clients must not pass during the backoff
 		if err := w.backOff(0, w.soon()); err != nil {
 			return err
 		}
 	}
 	began, wasFree := w.waited(), false
 	for !w.called && w.timeLeft() > 0 && w.interrupted() == nil {
-		v := w.look()
+		v := w.poll()
 		holder, _ := v.Holder()
 		w.noteHolder(holder)
 		w.followIfNeeded(&v)
@@ -163,14 +163,14 @@ func (w *waiter) awaitTurn() error {
 	return nil
 }
 
-// A view is what a waiter knows after a look at the lock. The ballot is won if it is the waiter's turn.
+// A view is what a waiter knows after a poll of the lock. The ballot is won if it is the waiter's turn.
 type view struct {
 	vote.Ballot
 	connected  bool // the masters can wake the waiter
 	connecting bool // they cannot, but the subscriptions are still new
 }
 
-// worthAttempt reports whether the waiter should ask for the lock now. wasFree is from the look before.
+// worthAttempt reports whether the waiter should ask for the lock now. wasFree is from the poll before.
 func (v *view) worthAttempt(wasFree bool) bool {
 	if v.Won() || v.Unreachable() {
 		return true
@@ -179,11 +179,11 @@ func (v *view) worthAttempt(wasFree bool) bool {
 	return v.Free() && noCallComes
 }
 
-// look puts the ticket into the lists that lack it, and returns what the masters say about the lock.
-func (w *waiter) look() view {
+// poll puts the ticket into the lists that lack it, and returns what the masters say about the lock.
+func (w *waiter) poll() view {
 	r := &round{Request: transport.WaitRequest(w.settings.kind.onMasters(), w.name, w.ticket)}
 	r.init(w.client.core, w.settings)
-	w.settings.kind.adjustLook(w, r)
+	w.settings.kind.adjustPoll(w, r)
 	r.LimitReservations(w.reservationLimit())
 	if !w.placed {
 		r.RefuseIfTicketAfter(r.core.masters.Time(r.start) + r.core.reservation().Microseconds())
@@ -191,7 +191,7 @@ func (w *waiter) look() view {
 	r.send()
 	r.wait(w.ctx, untilWonOrTaken)
 	if !w.placed && w.moveBehindLaterTickets(r) {
-		return w.look()
+		return w.poll()
 	}
 	r.mu.Lock()
 	if r.Taken() {
@@ -241,9 +241,9 @@ func (w *waiter) backOff(least, most time.Duration) error {
 
 // pause waits for d, or for a message. Then it waits for the end of a gap.
 func (w *waiter) pause(d time.Duration) {
-	if waited := w.waited(); waited >= max(w.nextNote, firstStuckLook) && errors.Is(w.reason, ErrHeld) {
+	if waited := w.waited(); waited >= max(w.nextNote, firstStuckCheck) && errors.Is(w.reason, ErrHeld) {
 		w.client.core.keptOut(w.name, w.settings, waited)
-		w.nextNote = w.waited() + stuckLookPause
+		w.nextNote = w.waited() + stuckCheckPause
 	}
 	w.called = w.inbox.Wait(w.ctx, min(d, w.timeLeft()), w.reason) >= w.client.settings.need
 	w.awaitGap(w.settings.clock.Now())
@@ -308,7 +308,7 @@ func (w *waiter) reservationLimit() time.Duration {
 	return max(w.settings.ttl, shortReservation)
 }
 
-// moveBehindLaterTickets follows the first look. If a master has a ticket from the waiter's future, the two clients disagree on the masters'
+// moveBehindLaterTickets follows the first poll. If a master has a ticket from the waiter's future, the two clients disagree on the masters'
 // time. The waiter then draws a ticket behind that one, and reports true.
 func (w *waiter) moveBehindLaterTickets(r *round) bool {
 	ballot, latest := r.snapshot(), int64(0)

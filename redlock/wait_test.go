@@ -635,8 +635,8 @@ func TestDocumentedRightsLeaveNothingInTheACLLog(t *testing.T) {
 	mustEqual(t, "the log", fmt.Sprint(entries), "[]")
 }
 
-// However short the lease, and so the time between two looks, the writes depend on the time alone.
-func TestLookOfAListedWaiterWritesNothing(t *testing.T) {
+// However short the lease, and so the time between two polls, the writes depend on the time alone.
+func TestPollOfAListedWaiterWritesNothing(t *testing.T) {
 	testenv.RedisServer(t)
 	const waiters = 1200
 	for name, holders := range map[string]struct {

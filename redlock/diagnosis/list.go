@@ -26,11 +26,11 @@ type stamp struct {
 
 // A List is a client's list of masters.
 type List struct {
-	Timeout MasterTimeout // for a look
+	Timeout MasterTimeout // for a read
 
 	servers     []*transport.Redis
 	addresses   []uint16
-	unreachable map[int]bool // masters for which a look need not wait
+	unreachable map[int]bool // masters for which a read need not wait
 }
 
 // NewList returns the list of these masters.

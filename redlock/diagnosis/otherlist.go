@@ -13,18 +13,18 @@ import (
 )
 
 const (
-	// The pause between two looks at a key doubles within these bounds.
-	minLookPause = 50 * time.Millisecond
-	maxLookPause = time.Second
+	// The pause between two reads of a key doubles within these bounds.
+	minReadPause = 50 * time.Millisecond
+	maxReadPause = time.Second
 
-	// minProlongation is far above the error with which a look measures the end of a key.
+	// minProlongation is far above the error with which a read measures the end of a key.
 	minProlongation = 100 * time.Millisecond
 
 	// searchLimit covers the time between two extensions with the default TTL.
 	searchLimit = 4 * time.Second
 )
 
-// Search is [List.Watch] for masters that were just examined. Without keys, it looks at a sample of the locks in use.
+// Search is [List.Watch] for masters that were just examined. Without keys, it reads a sample of the locks in use.
 func (l List) Search(ctx context.Context, h Health, quorum int, keys []string) *Finding {
 	l.unreachable = map[int]bool{}
 	for i, m := range h.Masters {
@@ -44,13 +44,13 @@ func (l List) Search(ctx context.Context, h Health, quorum int, keys []string) *
 // Watch returns a finding if a client whose list does not fit has one of the keys. Otherwise it returns nil.
 // https://github.com/quorumlock/quorumlock/blob/main/docs/operate/changing-masters.md has the signs.
 //
-// A key without a telling stamp may be left over, or belong to an attempt that fails. Then no client extends it. So Watch looks at a key
+// A key without a telling stamp may be left over, or belong to an attempt that fails. Then no client extends it. So Watch reads a key
 // that a quorum lacks until it is gone or extended, for at most limit.
 func (l *List) Watch(ctx context.Context, quorum int, keys []string, limit time.Duration) *Finding {
 	began := time.Now()
 	var strays map[string]*holding
-	for pause := minLookPause; len(keys) > 0; pause = min(2*pause, maxLookPause) {
-		v := l.look(ctx, keys)
+	for pause := minReadPause; len(keys) > 0; pause = min(2*pause, maxReadPause) {
+		v := l.read(ctx, keys)
 		earlier := strays
 		strays, keys = map[string]*holding{}, nil
 		for _, h := range v.holdings {

@@ -20,7 +20,7 @@ func (e *explorer) findUnwrapped() error {
 			p.unlocked(func() { w.last, w.known = w.state() })
 			p.playSerial(role)
 			p.unlocked(func() {
-				w.look(false, "after its last step")
+				w.compare(false, "after its last step")
 				w.reads.Wait()
 			})
 		})
@@ -52,19 +52,19 @@ type stateWatch struct {
 
 func (w *stateWatch) beforeStep(s *step) {
 	if w != nil {
-		w.look(true, fmt.Sprintf("before %s (%s)", shorten(s.what, 80), s.source))
+		w.compare(true, fmt.Sprintf("before %s (%s)", shorten(s.what, 80), s.source))
 	}
 }
 
 // afterStep is not called for a step of BeforeStep, which therefore lasts until the next one.
 func (w *stateWatch) afterStep() {
 	if w != nil {
-		w.look(false, "")
+		w.compare(false, "")
 	}
 }
 
-// look compares the state with the last one.
-func (w *stateWatch) look(stepBegins bool, where string) {
+// compare reads the state, and compares it with the last one.
+func (w *stateWatch) compare(stepBegins bool, where string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	now, known := w.state()

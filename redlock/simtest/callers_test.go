@@ -221,14 +221,14 @@ func (r *run) workAndRelease(c *call, h held) {
 
 // revoke revokes one holder or all, possibly long after it has seen them.
 func (r *run) revoke(c *call) {
-	p, name, looked := c.process, c.names[0], r.now()
+	p, name, readAt := c.process, c.names[0], r.now()
 	var slots optionList // without it, Status looks for them
 	if !c.Traced {
 		add(&slots, redlock.WithSlots, c.slots())
 	}
 	if !c.Traced {
 		r.note(name, "%v: CheckStuck returns %.200v", c, use(p.CheckStuck)(r.ctx, name, use(redlock.WithStuckAfter)(p.TTL, p.TTL)))
-		looked = r.now()
+		readAt = r.now()
 	}
 	status, _ := use(p.Status)(r.ctx, name, slots...)
 	r.note(name, "%v: the status is %v", c, status)
@@ -238,7 +238,7 @@ func (r *run) revoke(c *call) {
 	}
 	r.mu.Lock()
 	p.lastCall = r.now()
-	r.judgeSilence(p, "Status", looked, p.timeout(p.TTL))
+	r.judgeSilence(p, "Status", readAt, p.timeout(p.TTL))
 	for _, h := range holders {
 		r.revoked[h.Owner] = r.now()
 	}
@@ -258,7 +258,7 @@ func (r *run) revoke(c *call) {
 	defer r.mu.Unlock()
 	p.lastCall = r.now()
 	r.judgeContext(c, "Revoke", began, c.Deadline)
-	r.judgeRevocation(r.lock(name), holders, looked, err)
+	r.judgeRevocation(r.lock(name), holders, readAt, err)
 }
 
 // dialTimeout is the default of go-redis.

@@ -257,7 +257,7 @@ func (r *run) judgeLoad(l *lock, waiters []*call) {
 
 // allowedRate returns how many requests per second the client of a waiter may send for the lock.
 func (r *run) allowedRate(l *lock, c *call) float64 {
-	rate := 4.0 // a writer keeps readers out once a second, and once a minute the client looks whether the lock is stuck
+	rate := 4.0 // a writer keeps readers out once a second, and once a minute the client checks whether the lock is stuck
 	for _, caller := range r.plan.Callers {
 		if !slices.Contains(caller.Locks, l.name) {
 			continue
@@ -265,7 +265,7 @@ func (r *run) allowedRate(l *lock, c *call) float64 {
 		if ttl := r.plan.Clients[caller.Client].TTL; caller.Client == c.process.number {
 			rate += 7 / ttl.Seconds() // its own extensions
 		} else {
-			rate += 2 / ttl.Seconds() // a look at the end of each lease
+			rate += 2 / ttl.Seconds() // a poll at the end of each lease
 		}
 		if caller.Call == "revoke" && caller.Client == c.process.number {
 			rate += 8

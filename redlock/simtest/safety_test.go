@@ -123,14 +123,14 @@ func (r *run) judgeBacking(g *grant, left time.Duration) {
 }
 
 // judgeRevocation judges a call of Revoke for the holders that Status has shown after a time.
-func (r *run) judgeRevocation(l *lock, holders []redlock.Holder, looked time.Duration, err error) {
+func (r *run) judgeRevocation(l *lock, holders []redlock.Holder, readAt time.Duration, err error) {
 	if err != nil || !r.tolerance.exclusion || !r.tolerance.oneList {
 		r.check(badInput, !isBadInput(err), l.name, "Revoke refuses the holders of Status: %v", err)
 		return
 	}
 	for _, g := range l.grants {
 		named := slices.ContainsFunc(holders, func(h redlock.Holder) bool { return h.Owner == g.call.owner && h.Token == g.Token() })
-		if named && !g.call.OneEntry && g.at < looked {
+		if named && !g.call.OneEntry && g.at < readAt {
 			left := g.Remaining()
 			r.checkSafety(revocationWaits, left == 0, l.name, "Revoke has returned, and %v is valid for %v", g, left)
 		}

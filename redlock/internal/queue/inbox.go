@@ -15,7 +15,7 @@ type Inbox struct {
 
 	mu     checked.Mutex
 	calls  int           // the masters that have handed the lock over to this client
-	due    time.Duration // when the caller must look at the lock, on the boot-time clock; clock.Forever if no message asks for that
+	due    time.Duration // when the caller must poll the lock, on the boot-time clock; clock.Forever if no message asks for that
 	signal *clock.Signal // nil if the caller does not pause
 	reason error         // of the last pause, for the other callers in the queue
 }

@@ -107,7 +107,7 @@ type Place struct {
 // Enter waits until the caller is at the front of a lock's queue, the timeout passes, ctx ends, or the client is closed. A caller at the
 // front must call Hold or Leave.
 //
-// The holder may be a caller of this client that hangs, and then no waiter looks at the lock. So Enter calls remind when it begins to
+// The holder may be a caller of this client that hangs, and then no waiter polls the lock. So Enter calls remind when it begins to
 // wait, and again after each time that remind returns.
 func (all *Set) Enter(ctx context.Context, name string, timeout time.Duration, as Caller, remind func(waited time.Duration) time.Duration) Place {
 	now := as.Since

@@ -33,7 +33,7 @@ func (t *turn) goesOn(now time.Duration, wanted bool) bool {
 type Origin int8
 
 const (
-	FromTry   Origin = iota // without a look at the queue
+	FromTry   Origin = iota // without a place in the queue
 	FromQueue               // it has found the lock free
 	FromList                // it has waited with a ticket
 )

@@ -7,7 +7,7 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-var errNoSurvey = errors.New("does not support slots")
+var errNoSlotScan = errors.New("does not support slots")
 
 // A SlotChoice is the [Choice] for a request that accepts any slot.
 type SlotChoice struct {
@@ -16,9 +16,9 @@ type SlotChoice struct {
 }
 
 func (c *SlotChoice) Count(b *Ballot, r Reply) {
-	hasSurvey := r.Survey != nil && len(r.Survey.Holders) == int(b.request.Slots)
-	if r.vote().Answer != Failed && !hasSurvey {
-		r.Err = errNoSurvey
+	hasSlotScan := r.Survey != nil && len(r.Survey.Holders) == int(b.request.Slots)
+	if r.vote().Answer != Failed && !hasSlotScan {
+		r.Err = errNoSlotScan
 	}
 	c.replies = append(c.replies, r)
 	if !c.final {

@@ -30,40 +30,40 @@ type holding struct {
 
 func (h *holding) id() string { return h.key + "\n" + h.value }
 
-// lookScript returns the value of a lock, its counter, the time, and the milliseconds until it ends.
-const lookScript = `local function text(key)
+// readScript returns the value of a lock, its counter, the time, and the milliseconds until it ends.
+const readScript = `local function text(key)
   local answer = redis.pcall('GET', key)
   return type(answer) == 'string' and answer or ''
 end
 local time = redis.call('TIME')
 return {text(KEYS[1]), text(KEYS[2]), time[1], time[2], tostring(tonumber(redis.pcall('PTTL', KEYS[1])) or -1)}`
 
-// A glance has the replies of one master.
-type glance struct {
+// masterReplies has the replies of one master.
+type masterReplies struct {
 	info *redis.StringCmd
 	keys []*redis.Cmd
 }
 
-// look reads the keys on all masters at the same time.
-func (l *List) look(ctx context.Context, keys []string) view {
+// read returns what the masters show of the keys. It asks all at the same time.
+func (l *List) read(ctx context.Context, keys []string) view {
 	v := view{answers: map[string]int{}}
-	for master, g := range askEach(ctx, l, func(ctx context.Context, client redis.UniversalClient) (g glance) {
+	for master, replies := range askEach(ctx, l, func(ctx context.Context, client redis.UniversalClient) (replies masterReplies) {
 		pipe := client.Pipeline()
-		g.info = pipe.Info(ctx, "server")
+		replies.info = pipe.Info(ctx, "server")
 		for _, key := range keys {
-			g.keys = append(g.keys, pipe.Eval(ctx, lookScript, []string{key, transport.CounterKey(key)}))
+			replies.keys = append(replies.keys, pipe.Eval(ctx, readScript, []string{key, transport.CounterKey(key)}))
 		}
 		pipe.Exec(ctx) // each command has its own error
-		return g
+		return replies
 	}) {
-		if g.info == nil {
+		if replies.info == nil {
 			continue
 		}
 		var m MasterHealth
-		if m.parseInfo(g.info.Val()); m.hasRunID() && l.servers[master].FixedAddress() != nil {
+		if m.parseInfo(replies.info.Val()); m.hasRunID() && l.servers[master].FixedAddress() != nil {
 			v.runIDs = append(v.runIDs, transport.Hash(m.RunID))
 		}
-		for i, cmd := range g.keys {
+		for i, cmd := range replies.keys {
 			if fields, err := cmd.StringSlice(); err == nil && len(fields) == 5 {
 				v.add(master, m.Uptime, keys[i], fields)
 			}
@@ -72,7 +72,7 @@ func (l *List) look(ctx context.Context, keys []string) view {
 	return v
 }
 
-// add adds a reply to lookScript.
+// add adds a reply to readScript.
 func (v *view) add(master int, uptime time.Duration, key string, fields []string) {
 	number := func(i int) int64 {
 		n, _ := strconv.ParseInt(fields[i], 10, 64)
