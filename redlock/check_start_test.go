@@ -61,7 +61,7 @@ func atDistances(t *testing.T, urls []string, trips []time.Duration, test func(t
 }
 
 func TestStartAndFirstLockNeedFewRoundTripsOfTheQuorum(t *testing.T) {
-	const trip, grace = 100 * time.Millisecond, 50 * time.Millisecond
+	const trip, stragglerWait = 100 * time.Millisecond, 50 * time.Millisecond
 	c := startServers(t, 3)
 	for name, test := range map[string]struct {
 		keys, database string
@@ -70,8 +70,8 @@ func TestStartAndFirstLockNeedFewRoundTripsOfTheQuorum(t *testing.T) {
 		"all answer":    {"~*", "", trip, 3 * trip},
 		"a database":    {"~*", "/3", trip, 4 * trip},
 		"few keys":      {"~*lock ~{lock}*", "/3", trip, 4 * trip},
-		"one is slow":   {"~*", "", 9 * trip, 3*trip + grace},
-		"one is silent": {"~*", "", long, 3*trip + grace},
+		"one is slow":   {"~*", "", 9 * trip, 3*trip + stragglerWait},
+		"one is silent": {"~*", "", long, 3*trip + stragglerWait},
 	} {
 		c.run("ACL SETUSER locks reset on >secret +select " + test.keys + rights(t))
 		c.run("SCRIPT FLUSH")

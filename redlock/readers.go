@@ -18,7 +18,7 @@ const (
 	// maxSplits is how often a reader tries while the masters have different tokens. That may last as long as another reader stays.
 	maxSplits = 8
 
-	// maxReaderRefusals is how often a reader fails in a row before it closes the gate.
+	// maxReaderRefusals is how often a reader fails in a row before it takes writer priority.
 	maxReaderRefusals = 4
 )
 
@@ -31,7 +31,7 @@ func (reader) onMasters() transport.Kind { return transport.Kind{Shared: true} }
 func (reader) ask(ctx context.Context, a *attempt) {
 	r := a.nextRound()
 	a.readerRef().beginRound(r)
-	comesAlone := r.Ticket != "" && !transport.Reads(r.Ticket) // it has closed the gate
+	comesAlone := r.Ticket != "" && !transport.Reads(r.Ticket) // it has writer priority
 	if !comesAlone {
 		r.Token = max(r.Token-r.Token%time.Second.Microseconds(), 1)
 	}
@@ -97,54 +97,54 @@ func (reader) wait(a acquisition) (*Lock, error) { return a.competeThenQueue("",
 // granted passes a reader's ticket on to the readers behind it.
 func (reader) granted(q *queue.Queue, g *grant, ticket string) { g.queues.PassTicket(q, ticket) }
 
-// A gate makes a reader wait like a writer if it fails again and again. The masters that it reaches then have different tokens, and agree
-// only after all readers have left. A reader may stay forever, so the waiter keeps new ones out only once, for one TTL.
-type gate struct {
+// writerPriority lets a reader wait like a writer if it fails again and again. The masters that it reaches then have different tokens, and
+// agree only after all readers have left. A reader may stay forever, so the waiter keeps new ones out only once, for one TTL.
+type writerPriority struct {
 	lockedOut bool // a poll cannot tell whether the present readers admit this one, so it waits for their end
-	closed    bool
-	until     time.Duration // since the start of the wait; 0 if the gate was never closed
+	active    bool
+	until     time.Duration // since the start of the wait; 0 if it was never active
 }
 
-// refused closes or opens the gate.
+// refused begins or ends the writer priority of a reader.
 func (k reader) refused(w *waiter) {
 	if w.ticket == "" {
 		return
 	}
-	g := &w.gate
+	p := &w.priority
 	if errors.Is(w.reason, ErrHeld) || w.metReaders() { // masters that disagree on a token may name no holder
-		g.lockedOut = w.metReaders() && (g.lockedOut || w.refusals >= maxReaderRefusals)
+		p.lockedOut = w.metReaders() && (p.lockedOut || w.refusals >= maxReaderRefusals)
 	}
-	if g.lockedOut && g.until == 0 {
-		g.until = w.waited() + w.settings.ttl
+	if p.lockedOut && p.until == 0 {
+		p.until = w.waited() + w.settings.ttl
 	}
-	if closed := w.waited() < g.until; closed != g.closed {
+	if active := w.waited() < p.until; active != p.active {
 		k.returnTicket(w)
-		g.closed = closed
+		p.active = active
 		w.ticket = k.drawTicket(w)
 	}
 	w.attemptEvery = clock.Forever
-	if g.closed || g.lockedOut {
+	if p.active || p.lockedOut {
 		w.attemptEvery = time.Second // a master that admits this reader may be back
 	}
 }
 
 // awaitsReaders reports whether the waiter is locked out by readers that are still there. They may lack a quorum of its masters.
-func (g *gate) awaitsReaders(v *view) bool {
+func (p *writerPriority) awaitsReaders(v *view) bool {
 	holder, _ := v.Holder()
-	return g.lockedOut && holder == transport.SharedHolder
+	return p.lockedOut && holder == transport.SharedHolder
 }
 
 func (k reader) drawTicket(w *waiter) string {
-	if w.gate.closed {
+	if w.priority.active {
 		return k.ordinary.drawTicket(w)
 	}
 	return transport.ReadingTicket(w.place, w.client.core.reservation()+transport.Grace, w.channel)
 }
 
-func (reader) adjustPoll(w *waiter, r *round) { r.Shared = !w.gate.closed && !w.gate.lockedOut }
+func (reader) adjustPoll(w *waiter, r *round) { r.Shared = !w.priority.active && !w.priority.lockedOut }
 
-// returnTicket wakes the readers that the gate has kept out.
-func (reader) returnTicket(w *waiter) { w.removeTicket(w.gate.closed) }
+// returnTicket wakes the readers that its writer priority has kept out.
+func (reader) returnTicket(w *waiter) { w.removeTicket(w.priority.active) }
 
 // competeThenQueue enters the queue only after a refusal. With follows, the caller may get the ticket of the caller before it.
 func (a *acquisition) competeThenQueue(ticket string, follows bool) (*Lock, error) {

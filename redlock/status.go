@@ -80,7 +80,7 @@ type SlotStatus struct {
 	Holder     string         // as in [MasterStatus], if a quorum agrees
 	Token      Token          // 0 if the masters cannot tell
 	Left       time.Duration  // until fewer than a quorum have the key, unless it is extended; [NoLimit] or [UnknownLeft]
-	GateClosed bool           // a writer waits, so new readers wait too
+	GateClosed bool           // writer priority: a writer waits, so new readers wait too
 	Masters    []MasterStatus // in the order of the client's masters
 	Summary    string         // for people
 }
@@ -349,11 +349,11 @@ func (r *statusRead) time() time.Time {
 // A masterView is what one master says about a slot.
 type masterView struct {
 	MasterStatus
-	statement  string   // equal on masters that agree who has the key
-	holders    []Holder // with the times and the token of this master
-	token      Token    // that of the readers, the noted one, or else the counter
-	noted      bool     // the token is certain
-	gateClosed bool
+	statement   string   // equal on masters that agree who has the key
+	holders     []Holder // with the times and the token of this master
+	token       Token    // that of the readers, the noted one, or else the counter
+	noted       bool     // the token is certain
+	writerFirst bool     // a waiting writer keeps new readers out
 }
 
 var errUnknownLeft = errors.New("the expiry is not known: this user needs ACL SETUSER <user> +pttl")
@@ -397,7 +397,7 @@ func (r *statusRead) masterView(master, slot int, now time.Time) masterView {
 	}
 	if list, shared := transport.ParseReaders(seen.Holder); shared {
 		s.setReaders(holder, list, now)
-		s.gateClosed = list.Gate.After(now) && keyspace.HasWriter(r.replies[transport.WaitersKey(r.name)][master].Holder)
+		s.writerFirst = list.Gate.After(now) && keyspace.HasWriter(r.replies[transport.WaitersKey(r.name)][master].Holder)
 	} else if transport.IsReservation(seen.Holder) {
 		s.State, s.statement = StateReserved, seen.Holder
 	} else {
@@ -517,14 +517,14 @@ func (c *count) lacks(agreement []masterView) int { return c.quorumOf(agreement)
 // setAgreement sets the status of a slot on which these masters, a quorum, agree.
 func (c *count) setAgreement(s *SlotStatus, masters []masterView) {
 	var left []time.Duration
-	open, quorum := 0, c.quorumOf(masters)
+	admitting, quorum := 0, c.quorumOf(masters)
 	for _, m := range masters {
 		left = append(left, m.Left)
-		if !m.gateClosed {
-			open++
+		if !m.writerFirst {
+			admitting++
 		}
 	}
-	s.State, s.Holder, s.GateClosed = masters[0].State, masters[0].Holder, open < quorum
+	s.State, s.Holder, s.GateClosed = masters[0].State, masters[0].Holder, admitting < quorum
 	s.Left, s.Token = quorumLife(left, quorum), tokenOf(masters, quorum)
 }
 

@@ -53,8 +53,8 @@ type waiter struct {
 	reason       error         // why the caller does not have the lock yet
 	placed       bool          // the masters have seen its ticket
 
-	gate     gate     // see readers.go
-	follower follower // see polling.go
+	priority writerPriority // see readers.go
+	follower follower       // see polling.go
 }
 
 // run returns the lock, or the reason for the wait. If the client knows that the lock is taken, it begins at the end of the lists.
@@ -122,7 +122,7 @@ func (w *waiter) awaitRetry() error {
 	if w.refusal.needsOperator(false) {
 		return w.backOff(operatorPause, clock.Forever)
 	}
-	if !errors.Is(w.reason, ErrHeld) && !w.gate.lockedOut {
+	if !errors.Is(w.reason, ErrHeld) && !w.priority.lockedOut {
 		return w.backOff(min(w.refusal.rejoinsIn(), maxRejoinPause), clock.Forever)
 	}
 	err := w.awaitTurn()
@@ -158,7 +158,7 @@ func (w *waiter) awaitTurn() error {
 			break
 		}
 		// A slot may be reserved again and again for a client that knows fewer.
-		wasFree = v.Free() || wasFree && (w.settings.slots > 1 || v.reservedWithoutGrace())
+		wasFree = v.Free() || wasFree && (w.settings.slots > 1 || v.reservedWithoutRollCall())
 	}
 	return nil
 }
@@ -212,7 +212,7 @@ func (w *waiter) awaitChange(v *view) error {
 		w.client.core.leave(w.name, "", true, w.settings)
 		w.foundFree = w.waited()
 		w.pause(w.client.core.reservation())
-	case v.connecting || !v.Taken() && !w.gate.awaitsReaders(v): // clients compete, or keys are left over
+	case v.connecting || !v.Taken() && !w.priority.awaitsReaders(v): // clients compete, or keys are left over
 		return w.backOff(0, w.soon())
 	case quiet == 0 || !v.connected: // no message will come
 		return w.backOff(0, maxListPause)
@@ -324,8 +324,8 @@ func (w *waiter) moveBehindLaterTickets(r *round) bool {
 	return true
 }
 
-// reservedWithoutGrace reports whether the lock is reserved for a waiter of version 0.3. No roll call follows if that waiter stays away.
-func (v *view) reservedWithoutGrace() bool {
+// reservedWithoutRollCall reports whether the lock is reserved for a waiter of version 0.3. No roll call follows if that waiter stays away.
+func (v *view) reservedWithoutRollCall() bool {
 	return slices.ContainsFunc(v.Votes, func(v vote.Vote) bool {
 		asked := transport.ReservationOf(reservedFor(v))
 		return 0 < asked && asked <= transport.Grace
@@ -341,11 +341,11 @@ func reservedFor(v vote.Vote) string {
 }
 
 const (
-	// checkDelay is the time from a handover to its first check, and between two checks. One of them must reach the masters during the
-	// grace of the reservation.
+	// checkDelay is the time from a handover to its first check, and between two checks. One of them must reach the masters while the
+	// reservation is overdue.
 	checkDelay = 350 * time.Millisecond
 
-	// watchTime allows two checks, because the grace of a distant waiter begins after the first.
+	// watchTime allows two checks, because the reservation of a distant waiter is overdue only after the first.
 	watchTime = 2 * checkDelay
 )
 

@@ -67,7 +67,7 @@ func TestCommandsUseAndShowReaders(t *testing.T) {
 	c.do("SET " + transport.LastSharedKey("k") + " " + token + " EX 600")
 	execute(c.env(), "list").want(t, 0, "k     held   readers: 2", "count as one", "locks: 1\n")
 	writer := start(t, c.env(), "run", longTTL, "--key=k", "--wait=forever", "true")
-	eventually(t, "the gate closes", func() bool { return c.status("k").GateClosed })
+	eventually(t, "the writer has priority", func() bool { return c.status("k").GateClosed })
 	must(t, a.Release(bounded(t)))
 	must(t, b.Release(bounded(t)))
 	writer.wait().want(t, 0)

@@ -108,7 +108,7 @@ func TestWriterPassesReadersWithoutMessages(t *testing.T) {
 	})
 }
 
-// The readers never wait, so their attempts go on overlapping after the gate has closed.
+// The readers never wait, so their attempts go on overlapping while the writer has priority.
 func TestWriterPassesTheOverlappingReadersOfOneClient(t *testing.T) {
 	const hold = 20 * ms
 	onFive(t, 2, func(s *situation) {
@@ -133,7 +133,7 @@ func TestWriterPassesTheOverlappingReadersOfOneClient(t *testing.T) {
 	})
 }
 
-func TestGateIsClosedOnlyWhileTheWriterWaits(t *testing.T) {
+func TestWriterHasPriorityOnlyWhileItWaits(t *testing.T) {
 	const waits = time.Minute
 	onThreeToSix(t, 2, func(s *situation) {
 		clients := s.clientsOfAQuorum(3, 2*ms, redlock.WithAutoExtend(redlock.NoLimit))
@@ -178,7 +178,7 @@ func TestReaderPassesADeadWriterButNotTheNextOne(t *testing.T) {
 }
 
 // Two masters have larger counters, and one reader cannot reach a third. The other readers never leave the lock free by themselves.
-func TestReaderWithoutAnAgreeingQuorumClosesTheGate(t *testing.T) {
+func TestReaderWithoutAnAgreeingQuorumTakesPriority(t *testing.T) {
 	onFive(t, 1, func(s *situation) {
 		w, others, c := workload{situation: s}, s.clientsWithin(4, 2*ms), s.nearClient()
 		s.countAhead()
@@ -192,7 +192,7 @@ func TestReaderWithoutAnAgreeingQuorumClosesTheGate(t *testing.T) {
 	})
 }
 
-func TestReaderOpensTheGateAgainIfAnotherStaysForever(t *testing.T) {
+func TestReaderGivesUpItsPriorityIfAnotherStaysForever(t *testing.T) {
 	onFive(t, 1, func(s *situation) {
 		clients := s.clientsWithin(3, 2*ms, redlock.WithAutoExtend(redlock.NoLimit))
 		s.countAhead()

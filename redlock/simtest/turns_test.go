@@ -245,7 +245,7 @@ func TestWaitersSkipThoseThatHaveVanishedBehindAnExpiredReader(t *testing.T) {
 	})
 }
 
-// The reservation of a distant waiter is so long that its grace begins after the first check.
+// The reservation of a distant waiter is so long that it is overdue only after the first check.
 func TestWaitersSkipDistantOnesThatHaveVanished(t *testing.T) {
 	onFive(t, 1, func(s *situation) {
 		doomed := s.addClients(3, func() time.Duration { return 120 * ms }, redlock.WithMasterTimeout(2*usualTimeout))

@@ -47,7 +47,7 @@ const (
 type comparison struct {
 	ctx      context.Context
 	server   server
-	gate     *gate
+	batcher  *batcher
 	script   *transport.Masters
 	messages *redis.PubSub
 	reached  states
@@ -60,8 +60,8 @@ type comparison struct {
 }
 
 func newComparison(t *testing.T, s server) *comparison {
-	c := &comparison{ctx: t.Context(), server: s, gate: &gate{Master: transport.NewRedis(s.Client, 1)}, reached: states{}}
-	c.script = transport.NewMasters([]transport.Master{c.gate}, clock.System())
+	c := &comparison{ctx: t.Context(), server: s, batcher: &batcher{Master: transport.NewRedis(s.Client, 1)}, reached: states{}}
+	c.script = transport.NewMasters([]transport.Master{c.batcher}, clock.System())
 	c.messages = s.Subscribe(c.ctx, append([]string{endChannel}, subscribed...)...)
 	t.Cleanup(func() { c.messages.Close() })
 	for range 1 + len(subscribed) {
@@ -152,29 +152,29 @@ func (c *comparison) play(steps ...step) {
 	}
 }
 
-// A gate holds requests back, so that they go out as one batch.
-type gate struct {
+// A batcher holds requests back, so that they go out as one batch.
+type batcher struct {
 	transport.Master
 	queue   transport.Queue
 	drained chan struct{}
 }
 
-func (g *gate) Serve(q transport.Queue) { g.queue = q }
-func (g *gate) Settle()                 { g.queue.Settle() }
+func (b *batcher) Serve(q transport.Queue) { b.queue = q }
+func (b *batcher) Settle()                 { b.queue.Settle() }
 
-func (g *gate) Take() ([]transport.Call, time.Duration) {
-	batch, timeout := g.queue.Take()
+func (b *batcher) Take() ([]transport.Call, time.Duration) {
+	batch, timeout := b.queue.Take()
 	if batch == nil {
-		close(g.drained)
+		close(b.drained)
 	}
 	return batch, timeout
 }
 
-// open returns when the master has carried out all requests.
-func (g *gate) open() {
-	g.drained = make(chan struct{})
-	g.Master.Serve(g)
-	<-g.drained
+// flush returns when the master has carried out all requests.
+func (b *batcher) flush() {
+	b.drained = make(chan struct{})
+	b.Master.Serve(b)
+	<-b.drained
 }
 
 func (c *comparison) runBatch(t *transcript, batch []transport.Request) {
@@ -186,7 +186,7 @@ func (c *comparison) runBatch(t *transcript, batch []transport.Request) {
 	replies := c.script.Gather(c.ctx, ample, len(batch), func(i int, to transport.Receiver) {
 		batch[i].Timeout = ample
 		if c.script.SendTo(0, &batch[i], to); i == len(batch)-1 {
-			c.gate.open()
+			c.batcher.flush()
 		}
 	})
 	for i, reply := range replies {
