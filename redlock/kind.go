@@ -116,11 +116,7 @@ func (ordinary) nextMove(b vote.Ballot, s vote.Standing) vote.Move { return vote
 
 func (ordinary) chooseToken(r *round) vote.Step { return decide(r, vote.ChooseToken) }
 
-// adjustRetry sends a caller that may wait to the list of waiting clients, which has an order. For a busy lock, a contest may never settle.
-func (ordinary) adjustRetry(c contest, _ *attempt, next retry) retry {
-	next.wanted = next.wanted && !(c.queued && c.timeLeft() > 0)
-	return next
-}
+func (ordinary) adjustRetry(_ contest, _ *attempt, next retry) retry { return next }
 
 func (ordinary) adjustRound(*round) {}
 

@@ -48,18 +48,18 @@ func (reader) chooseToken(r *round) vote.Step {
 }
 
 // adjustRetry pauses longer after each split, because the tokens agree only after all readers have left for a moment.
-func (k reader) adjustRetry(c contest, failed *attempt, next retry) retry {
+func (reader) adjustRetry(c contest, failed *attempt, next retry) retry {
 	if failed.hinderedByEntry() {
 		failed.readerRef().retireEntry()
 		if c.rounds < vote.MaxContestRounds {
-			return retry{wanted: true}
+			return retry{wanted: true, ownCause: true}
 		}
 	}
 	if failed.split {
 		next.wanted = c.splits < maxSplits && !c.overdue()
 		next.jitter = max(c.pause(1), minMasterTimeout) << c.splits
 	}
-	return k.ordinary.adjustRetry(c, failed, next)
+	return next
 }
 
 func (reader) adjustRound(r *round) {
@@ -126,6 +126,14 @@ func (k reader) refused(w *waiter) {
 	if p.active || p.lockedOut {
 		w.attemptEvery = time.Second // a master that admits this reader may be back
 	}
+}
+
+// metReaders reports whether readers had the key on a master in the last attempt.
+func (w *waiter) metReaders() bool {
+	return w.refusal != nil && slices.ContainsFunc(w.refusal.Masters(), func(m *MasterError) bool {
+		held, ok := m.Err.(*heldError)
+		return ok && held.value == transport.SharedHolder
+	})
 }
 
 // awaitsReaders reports whether the waiter is locked out by readers that are still there. They may lack a quorum of its masters.

@@ -287,14 +287,6 @@ func (w *waiter) leave(granted bool) {
 // removeTicket removes the ticket from the lists. With wake, the masters hand the lock over if it is free.
 func (w *waiter) removeTicket(wake bool) { w.client.core.leave(w.name, w.ticket, wake, w.settings) }
 
-// metReaders reports whether readers had the key on a master in the last attempt.
-func (w *waiter) metReaders() bool {
-	return w.refusal != nil && slices.ContainsFunc(w.refusal.Masters(), func(m *MasterError) bool {
-		held, ok := m.Err.(*heldError)
-		return ok && held.value == transport.SharedHolder
-	})
-}
-
 // shortReservation is the longest default master timeout, so a client that is still there needs no more. With a roll call, it is less
 // than a second.
 const shortReservation = 500 * time.Millisecond

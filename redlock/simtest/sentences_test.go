@@ -40,7 +40,7 @@ var (
 	tokensDiffer          = newJudge("tokens-differ", "Two grants of one lock have different tokens")
 	tokensRise            = newJudge("tokens-rise", "If one grant was returned before another was requested")
 	readersTokensRise     = newJudge("readers-tokens", "If both are grants to readers")
-	faultyMasters         = newJudge("faulty-masters", "Both lists also hold")
+	faultyMasters         = newJudge("faulty-masters", "The guarantees on holders, minimum holds, revocations and tokens")
 )
 
 // In progress_test.go:
