@@ -95,7 +95,7 @@ test-race: ## run the tests under the race detector
 # Deprecated: use test-race.
 race: test-race
 
-test-servers: PACKAGES = redlock redlock/fence redlock/transport/memory cmd/redlock chaos/live/masters chaos/live/masters/filter
+test-servers: PACKAGES = redlock redlock/diagnosis redlock/fence redlock/transport/memory cmd/redlock chaos/live/masters chaos/live/masters/filter
 test-servers: ## run the tests of the lock on each Redis or Valkey program in SERVERS
 	@failed=; for server in $(or $(SERVERS),$(error SERVERS names no program)); do \
 		case $$server in [!/]*/*) server=$$PWD/$$server;; esac; \

@@ -10,6 +10,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/quorumlock/quorumlock/chaos/live/masters/masterstest"
 	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/internal/testenv"
 	"github.com/quorumlock/quorumlock/internal/testnet"
@@ -153,7 +154,7 @@ func TestConnectGivesNoVoteToALateMasterThatIsUnfit(t *testing.T) {
 			case redlock.FindingSameServer:
 				addr = c.addrs()[0]
 			case redlock.FindingOldVersion:
-				addr = fakeMaster(t, "redis_version:6.0.16")
+				addr = masterstest.WithInfo(t, "redis_version:6.0.16")
 			case redlock.FindingCopiedMarker:
 				must(t, c.initialize(true))
 				c.set(transport.MarkerKey, c.get(transport.MarkerKey)[0], 2)

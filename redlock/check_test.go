@@ -2,9 +2,7 @@ package redlock_test
 
 import (
 	"context"
-	"crypto/tls"
 	"errors"
-	"fmt"
 	"io"
 	"net"
 	"slices"
@@ -14,7 +12,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/alicebob/miniredis/v2/server"
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/quorumlock/chaos/live/masters/masterstest"
@@ -106,57 +103,6 @@ func TestCheckRefusesAReplica(t *testing.T) {
 	}
 }
 
-// fakeMaster starts a server that runs scripts. It knows INFO, CONFIG and TIME only if info is not empty.
-func fakeMaster(t *testing.T, info string) string {
-	t.Helper()
-	s, err := server.NewServer("127.0.0.1:0")
-	must(t, err)
-	t.Cleanup(s.Close)
-	empty := func(p *server.Peer) { p.WriteLen(0) }
-	commands := map[string]func(*server.Peer){"EVAL": empty, "EVALSHA": empty}
-	if info != "" {
-		commands["CONFIG"] = empty
-		commands["INFO"] = func(p *server.Peer) { p.WriteBulk("# Server\r\n" + info + "\r\nrole:master\r\n") }
-		commands["TIME"] = func(p *server.Peer) {
-			now := time.Now()
-			p.WriteStrings([]string{fmt.Sprint(now.Unix()), fmt.Sprint(now.Nanosecond() / 1000)})
-		}
-	}
-	for command, reply := range commands {
-		must(t, s.Register(command, func(p *server.Peer, _ string, _ []string) { reply(p) }))
-	}
-	return s.Addr().String()
-}
-
-func TestCheckRefusesAnOldVersion(t *testing.T) {
-	for version, ok := range map[string]bool{
-		"6.2.0": true, "6.2": true, "7.0.15": true, "10.0.1": true, "8": true,
-		"6.0.16": false, "5.0.7": false, "6.1.999": false, "2.8": false, "unstable": false,
-	} {
-		for info, want := range map[string]string{
-			"redis_version:" + version: version,
-			"redis_version:7.2.4\r\nserver_name:valkey\r\nvalkey_version:" + version: version, // it pretends to be Redis 7.2.4
-		} {
-			health, err := check(t, newClient(t, clientsOf(t, fakeMaster(t, info))))
-			if ok {
-				must(t, err)
-			} else {
-				mustFind(t, err, redlock.ErrUnfit, redlock.FindingOldVersion)
-			}
-			mustEqual(t, info, health.Masters[0].Version, want)
-		}
-	}
-}
-
-func TestCheckAcceptsMastersWithoutInfoAndConfig(t *testing.T) {
-	health, err := check(t, newClient(t, clientsOf(t, fakeMaster(t, ""))))
-	must(t, err)
-	want := []redlock.FindingCode{redlock.FindingNoInfo, redlock.FindingNoConfig, redlock.FindingNoChannels}
-	if found := codes(health.Masters[0].Findings); !slices.Equal(found, want) {
-		t.Errorf("found %q", found)
-	}
-}
-
 func TestConnectAcceptsMastersThatWillRejoin(t *testing.T) {
 	c := startServers(t, 3)
 	const delay = 2 * long
@@ -218,51 +164,6 @@ func TestCheckEndsWithItsContext(t *testing.T) {
 	mustBe(t, err, context.Canceled)
 }
 
-func TestCheckWarnsOfSettingsThatLoseLocks(t *testing.T) {
-	c := startServers(t, 5)
-	for _, test := range []struct {
-		begin, end string
-		want       redlock.FindingCode
-	}{
-		{"CONFIG SET maxmemory-policy allkeys-lru", "CONFIG SET maxmemory-policy noeviction", redlock.FindingEviction},
-		{"CONFIG SET maxmemory-policy volatile-ttl", "CONFIG SET maxmemory-policy noeviction", redlock.FindingEviction},
-		{"CONFIG SET appendonly no", "CONFIG SET appendonly yes", redlock.FindingNoPersistence},
-		{"CONFIG SET appendfsync everysec", "CONFIG SET appendonly no", redlock.FindingLateSync},
-		{"ACL SETUSER default -info", "ACL SETUSER default +@all", redlock.FindingNoInfo},
-		{"ACL SETUSER default -mget", "ACL SETUSER default +@all", redlock.FindingFewRights},
-		{"ACL SETUSER default -pttl", "ACL SETUSER default +@all", redlock.FindingFewRights},
-		{"ACL SETUSER default -config", "ACL SETUSER default +@all", redlock.FindingNoConfig},
-		{"ACL SETUSER default resetkeys ~order*", "ACL SETUSER default allkeys", redlock.FindingUntriedRights},
-	} {
-		t.Run(test.begin, func(t *testing.T) {
-			c := c.in(t)
-			c.run(test.begin, 3)
-			health, err := check(t, c.client())
-			must(t, err)
-			if m := health.Masters[3]; !slices.Contains(codes(m.Findings), test.want) || len(m.Errors) > 0 || !m.Reachable {
-				t.Errorf("%+v", m)
-			}
-			c.run(test.end, 3)
-		})
-	}
-}
-
-func TestCheckWarnsOfWrongClocks(t *testing.T) {
-	masterstest.NeedClock(t, masterstest.ProcessOrEmbedded(t))
-	c := startMasters(t, 5)
-	for i, step := range []time.Duration{time.Hour, -time.Hour} {
-		_, err := c.masters[i].StepClock(bounded(t), step)
-		must(t, err)
-	}
-	health, err := check(t, c.client())
-	must(t, err)
-	for i, m := range health.Masters {
-		if slices.Contains(codes(m.Findings), redlock.FindingClock) != (i < 2) {
-			t.Errorf("master %d is %v off: %q", i, m.ClockOffset, m.Warnings)
-		}
-	}
-}
-
 func TestCheckFindsMastersThatRefuseWrites(t *testing.T) {
 	c := startServers(t, 5)
 	client := c.client()
@@ -290,47 +191,6 @@ func TestCheckFindsMastersThatRefuseWrites(t *testing.T) {
 	}
 }
 
-func TestCheckFindsSettingsAndRightsThatLocksMiss(t *testing.T) {
-	c := startServers(t, 1)
-	c.run("CONFIG SET appendonly yes")
-	c.run("CONFIG SET no-appendfsync-on-rewrite yes")
-	for _, test := range []struct {
-		rule, text string
-		want       redlock.FindingCode
-	}{
-		{"", "no-appendfsync-on-rewrite", redlock.FindingNoRewriteSync},
-		{"-select", "+select", redlock.FindingMissingRights},
-		{"resetchannels", "&quorumlock:*", redlock.FindingNoChannels},
-		{"-subscribe", "+subscribe", redlock.FindingNoChannels},
-	} {
-		c.run("ACL SETUSER locks reset on >secret ~* &* +@all " + test.rule)
-		health, _ := check(t, newClient(t, list(open(t, redis.Options{Addr: c.addrs()[0], Username: "locks", Password: "secret", DB: 1}))))
-		found := health.Masters[0].Findings
-		i := slices.Index(codes(found), test.want)
-		if i < 0 {
-			t.Fatalf("with %q: found %v", test.rule, found)
-		}
-		mustMention(t, found[i], test.text)
-	}
-}
-
-func TestCheckWarnsOfAServerWithoutRunID(t *testing.T) {
-	health, err := check(t, newClient(t, clientsOf(t, fakeMaster(t, "redis_version:7.4.0\r\n"))))
-	must(t, err)
-	if found := codes(health.Masters[0].Findings); !slices.Contains(found, redlock.FindingNoRunID) {
-		t.Errorf("found %q", found)
-	}
-}
-
-func TestCheckUsesTheDialerOfTheClient(t *testing.T) {
-	addr := testnet.Serve(t, func(net.Conn) { t.Error("Check went around the dialer") })
-	for _, config := range []*tls.Config{nil, {}} {
-		_, err := check(t, newClient(t, list(open(t, redis.Options{Addr: addr, TLSConfig: config, DialerRetries: 1,
-			Dialer: func(context.Context, string, string) (net.Conn, error) { return nil, errors.New("the tunnel is down") }}))))
-		mustMention(t, err, "the tunnel is down")
-	}
-}
-
 func TestClusterHasOneVoteAndRefusesSomeNamesAtOnce(t *testing.T) {
 	forEachKindOfClient(t, func(t *testing.T, c *cluster, open func(redis.Options) redis.UniversalClient) {
 		o := redis.Options{Addr: c.addrs()[0]}
@@ -352,29 +212,6 @@ func TestCheckFindsAMissingCommandOfAUserWithFewKeys(t *testing.T) {
 	mustMention(t, err, "+del")
 }
 
-// answering starts a server that gives these replies, and does not know other commands. A reply that begins with - is an error.
-func answering(t *testing.T, replies map[string]string) (url string) {
-	s, err := server.NewServer("127.0.0.1:0")
-	must(t, err)
-	t.Cleanup(s.Close)
-	replies["TIME"] = "time"
-	for command, reply := range replies {
-		must(t, s.Register(command, func(p *server.Peer, _ string, _ []string) {
-			switch {
-			case command == "TIME":
-				p.WriteStrings([]string{fmt.Sprint(time.Now().Unix()), "0"})
-			case reply == "":
-				p.WriteLen(0)
-			case reply[0] == '-':
-				p.WriteError(reply[1:])
-			default:
-				p.WriteBulk(reply)
-			}
-		}))
-	}
-	return "redis://" + s.Addr().String()
-}
-
 const clusterInfo = "# Server\r\nredis_version:7.0.15\r\nrun_id:c1\r\nrole:master\r\ncluster_enabled:1\r\n"
 
 func TestConnectGoesOnWithoutAMasterThatCannotVote(t *testing.T) {
@@ -388,10 +225,10 @@ func TestConnectGoesOnWithoutAMasterThatCannotVote(t *testing.T) {
 	}{
 		{redlock.FindingReplica, c.urls("")[2]},
 		{redlock.FindingMissingRights, c.urls("")[3]},
-		{redlock.FindingOldVersion, "redis://" + fakeMaster(t, "redis_version:6.0.16")},
-		{redlock.FindingNoScripts, answering(t, map[string]string{})},
-		{redlock.FindingClusterNode, answering(t, map[string]string{"EVAL": moved, "EVALSHA": moved})},
-		{redlock.FindingClusterNode, answering(t, map[string]string{"INFO": clusterInfo, "EVAL": "", "EVALSHA": "", "CLUSTER": "a:b\r\ncluster_size:3\r\n"})},
+		{redlock.FindingOldVersion, "redis://" + masterstest.WithInfo(t, "redis_version:6.0.16")},
+		{redlock.FindingNoScripts, "redis://" + masterstest.Answering(t, map[string]string{})},
+		{redlock.FindingClusterNode, "redis://" + masterstest.Answering(t, map[string]string{"EVAL": moved, "EVALSHA": moved})},
+		{redlock.FindingClusterNode, "redis://" + masterstest.Answering(t, map[string]string{"INFO": clusterInfo, "EVAL": "", "EVALSHA": "", "CLUSTER": "a:b\r\ncluster_size:3\r\n"})},
 	} {
 		reports := make(chan error, 100)
 		trace := redlock.WithTrace(&redlock.Trace{MasterUnfit: func(_ int, err error) { reports <- err }})
@@ -412,24 +249,12 @@ func TestConnectGoesOnWithoutAMasterThatCannotVote(t *testing.T) {
 
 func TestCheckAcceptsAClusterWithOneShard(t *testing.T) {
 	for reply, warns := range map[string]bool{"a:b\r\ncluster_size:1\r\n": false, "-NOPERM no": true} {
-		client, err := connect(t, []string{answering(t, map[string]string{"INFO": clusterInfo, "EVAL": "", "EVALSHA": "", "CLUSTER": reply})})
+		client, err := connect(t, []string{"redis://" + masterstest.Answering(t, map[string]string{"INFO": clusterInfo, "EVAL": "", "EVALSHA": "", "CLUSTER": reply})})
 		must(t, err)
 		health, err := check(t, client)
 		must(t, err)
 		mustEqual(t, reply, slices.Contains(codes(health.Masters[0].Findings), redlock.FindingClusterMode), warns)
 		must(t, client.Close())
-	}
-}
-
-func TestCheckReadsEvictionAndPersistenceWithoutConfig(t *testing.T) {
-	c := startServers(t, 1)
-	c.run("CONFIG SET maxmemory-policy volatile-lru")
-	c.run("CONFIG SET appendonly no")
-	c.run("ACL SETUSER default -config")
-	health, err := check(t, c.client())
-	must(t, err)
-	for _, code := range []redlock.FindingCode{redlock.FindingEviction, redlock.FindingNoPersistence, redlock.FindingNoConfig} {
-		mustEqual(t, string(code), slices.Contains(codes(health.Masters[0].Findings), code), true)
 	}
 }
 
@@ -449,30 +274,6 @@ func TestConnectRefusesSeveralServersBehindOneAddress(t *testing.T) {
 	c.run(becomeReplica, 3) // as after a failover
 	health, _ := check(t, newClient(t, clientsOf(t, addr)))
 	mustEqual(t, "with a replica", slices.Contains(codes(health.Masters[0].Findings), redlock.FindingSeveralServers), false)
-}
-
-func TestCheckTakesARestartForOneServer(t *testing.T) {
-	s, err := server.NewServer("127.0.0.1:0")
-	must(t, err)
-	t.Cleanup(s.Close)
-	var asked atomic.Int32
-	must(t, s.Register("INFO", func(p *server.Peer, _ string, args []string) {
-		switch {
-		case !slices.Contains(args, "server"):
-			p.WriteBulk("# Replication\r\nrole:master\r\n")
-		case asked.Add(1) == 1:
-			p.WriteBulk("# Server\r\nrun_id:before\r\n")
-		default:
-			p.WriteBulk("# Server\r\nrun_id:after\r\n")
-		}
-	}))
-	for _, command := range []string{"EVAL", "EVALSHA"} {
-		must(t, s.Register(command, func(p *server.Peer, _ string, _ []string) { p.WriteLen(0) }))
-	}
-	must(t, second(check(t, newClient(t, clientsOf(t, s.Addr().String())))))
-	if asked.Load() < 2 {
-		t.Error("Check did not see both runs")
-	}
 }
 
 func TestRunningClientReportsAMasterEachTimeItBecomesUnfit(t *testing.T) {

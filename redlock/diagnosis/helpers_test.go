@@ -1,0 +1,70 @@
+package diagnosis_test
+
+import (
+	"os"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/quorumlock/quorumlock/chaos/live/masters"
+	"github.com/quorumlock/quorumlock/chaos/live/masters/masterstest"
+	"github.com/quorumlock/quorumlock/internal/testenv"
+	"github.com/quorumlock/quorumlock/redlock/diagnosis"
+	"github.com/quorumlock/quorumlock/redlock/transport"
+)
+
+func TestMain(m *testing.M) { os.Exit(masterstest.Main(m)) }
+
+// startServer returns a redis-server that has run these commands, or skips the test.
+func startServer(t *testing.T, commands ...string) *masters.Master {
+	t.Helper()
+	m := masterstest.Take(t, masters.Process, 1, masters.NoPersistence)[0]
+	for _, command := range commands {
+		masterstest.Do(t, m.Client(), masterstest.Words(command)...)
+	}
+	return m
+}
+
+// examine returns the health of the master at an address.
+func examine(t *testing.T, addr string) diagnosis.MasterHealth {
+	return examineWith(t, redis.Options{Addr: addr})
+}
+
+// examineWith has timeouts that a busy machine cannot reach.
+func examineWith(t *testing.T, o redis.Options) diagnosis.MasterHealth {
+	o.ReadTimeout = time.Hour
+	client := redis.NewClient(&o)
+	defer client.Close()
+	config := &diagnosis.Config{Quorum: 1, TTL: 2 * time.Hour, Timeout: diagnosis.MasterTimeout(time.Hour)}
+	return diagnosis.Examine(testenv.Bounded(t), []*transport.Redis{transport.NewRedis(client, 1)}, config).Masters[0]
+}
+
+func codes(m diagnosis.MasterHealth) (codes []diagnosis.FindingCode) {
+	for _, f := range m.Findings {
+		codes = append(codes, f.Code)
+	}
+	return codes
+}
+
+// mustFind returns the first finding with this code.
+func mustFind(t *testing.T, m diagnosis.MasterHealth, want diagnosis.FindingCode) diagnosis.Finding {
+	t.Helper()
+	i := slices.Index(codes(m), want)
+	if i < 0 {
+		t.Fatalf("found %v, want %q", m.Findings, want)
+	}
+	return m.Findings[i]
+}
+
+// mustPass checks that locks may use a master, and that it has at least these warnings.
+func mustPass(t *testing.T, m diagnosis.MasterHealth, warnings ...diagnosis.FindingCode) {
+	t.Helper()
+	if len(m.Errors) > 0 || !m.Reachable {
+		t.Errorf("%+v", m)
+	}
+	for _, code := range warnings {
+		mustFind(t, m, code)
+	}
+}

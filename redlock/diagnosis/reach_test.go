@@ -1,0 +1,23 @@
+package diagnosis_test
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"net"
+	"testing"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/quorumlock/quorumlock/internal/testenv"
+	"github.com/quorumlock/quorumlock/internal/testnet"
+)
+
+func TestExamineUsesTheDialerOfTheClient(t *testing.T) {
+	addr := testnet.Serve(t, func(net.Conn) { t.Error("Examine went around the dialer") })
+	for _, config := range []*tls.Config{nil, {}} {
+		m := examineWith(t, redis.Options{Addr: addr, TLSConfig: config, DialerRetries: 1,
+			Dialer: func(context.Context, string, string) (net.Conn, error) { return nil, errors.New("the tunnel is down") }})
+		testenv.ErrorContains(t, errors.Join(m.Errors...), "the tunnel is down")
+	}
+}
