@@ -352,13 +352,9 @@ func TestNewClientStartsWhileAShardIsDown(t *testing.T) {
 
 // A transit is a hook that refuses so many script calls, as a cluster does while it moves their slot.
 type transit struct {
+	idleHook
 	refusal serverError
 	left    atomic.Int32
-}
-
-func (*transit) DialHook(next redis.DialHook) redis.DialHook { return next }
-func (*transit) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.ProcessPipelineHook {
-	return next
 }
 
 func (h *transit) ProcessHook(next redis.ProcessHook) redis.ProcessHook {

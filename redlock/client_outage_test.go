@@ -462,11 +462,9 @@ func TestAcquireIsRefusedIfTheCounterIsInvalid(t *testing.T) {
 }
 
 // An overlapHook counts the calls that begin while two others are in flight.
-type overlapHook struct{ flying, overlaps atomic.Int32 }
-
-func (*overlapHook) DialHook(next redis.DialHook) redis.DialHook { return next }
-func (*overlapHook) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.ProcessPipelineHook {
-	return next
+type overlapHook struct {
+	idleHook
+	flying, overlaps atomic.Int32
 }
 
 func (h *overlapHook) ProcessHook(next redis.ProcessHook) redis.ProcessHook {

@@ -428,14 +428,11 @@ func TestAcquireReturnsIfTheRedisClientIsClosed(t *testing.T) {
 
 // blockingHook blocks the first script call until the test ends.
 type blockingHook struct {
+	idleHook
 	end  <-chan struct{}
 	used atomic.Bool
 }
 
-func (*blockingHook) DialHook(next redis.DialHook) redis.DialHook { return next }
-func (*blockingHook) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.ProcessPipelineHook {
-	return next
-}
 func (h *blockingHook) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
 	return func(ctx context.Context, cmd redis.Cmder) error {
 		if cmd.Name() == "evalsha" && !h.used.Swap(true) {
@@ -602,6 +599,7 @@ func TestCloseEndsAPlannedRepair(t *testing.T) {
 
 // A prefixHook puts "shop:" before each key, and keeps the commands that it has seen.
 type prefixHook struct {
+	idleHook
 	mu   sync.Mutex
 	seen map[redis.Cmder]string // with the arguments of that time
 }
@@ -624,7 +622,6 @@ func (h *prefixHook) add(cmds ...redis.Cmder) {
 	}
 }
 
-func (*prefixHook) DialHook(next redis.DialHook) redis.DialHook { return next }
 func (h *prefixHook) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
 	return func(ctx context.Context, cmd redis.Cmder) error { h.add(cmd); return next(ctx, cmd) }
 }

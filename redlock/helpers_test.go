@@ -65,6 +65,15 @@ type noLog struct{}
 
 func (noLog) Printf(context.Context, string, ...any) {}
 
+// An idleHook is a hook of go-redis that changes nothing. Other hooks embed it.
+type idleHook struct{}
+
+func (idleHook) DialHook(next redis.DialHook) redis.DialHook          { return next }
+func (idleHook) ProcessHook(next redis.ProcessHook) redis.ProcessHook { return next }
+func (idleHook) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.ProcessPipelineHook {
+	return next
+}
+
 // withDefaults returns the options of a client over real masters. Those that are given come last, and win.
 func withDefaults(opts ...redlock.Option) []redlock.Option {
 	return append([]redlock.Option{redlock.WithTTL(long), redlock.WithMasterTimeout(long / 2)}, opts...)

@@ -74,12 +74,10 @@ func TestStatusAsksOnlyTheShardOfTheLock(t *testing.T) {
 
 // A statusStaller is a hook that holds back the pipelines of Status.
 type statusStaller struct {
+	idleHook
 	stalled func()
 	resume  chan struct{}
 }
-
-func (statusStaller) DialHook(next redis.DialHook) redis.DialHook          { return next }
-func (statusStaller) ProcessHook(next redis.ProcessHook) redis.ProcessHook { return next }
 
 func (h statusStaller) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.ProcessPipelineHook {
 	return func(ctx context.Context, cmds []redis.Cmder) error {
@@ -94,7 +92,7 @@ func (h statusStaller) ProcessPipelineHook(next redis.ProcessPipelineHook) redis
 func TestAcquireDoesNotWaitForStatus(t *testing.T) {
 	clients := startMasters(t, 1).clients()
 	stalled := make(chan struct{})
-	hook := statusStaller{sync.OnceFunc(func() { close(stalled) }), make(chan struct{})}
+	hook := statusStaller{idleHook{}, sync.OnceFunc(func() { close(stalled) }), make(chan struct{})}
 	clients[0].AddHook(hook)
 	client := newClient(t, clients)
 	returned := make(chan error)

@@ -39,13 +39,7 @@ type setup struct {
 }
 
 func TestPostgreSQL(t *testing.T) {
-	if _, err := postgres.Programs(); err != nil {
-		testenv.Missing(t, err.Error())
-	}
-	server, err := postgres.Start(testenv.Bounded(t))
-	must(t, err)
-	defer server.Close()
-	level := server.URL() + " default_transaction_isolation="
+	level := postgresDSN(t) + " default_transaction_isolation="
 	testAll(t,
 		setup{"read committed", "postgres", level + "'read committed'", invoices, false},
 		setup{"repeatable read", "postgres", level + "'repeatable read'", invoices, true})
@@ -71,6 +65,20 @@ func TestMariaDB(t *testing.T) {
 }
 
 func TestSQLite(t *testing.T) {
+	testAll(t, setup{"wal", "sqlite3", sqliteDSN(t), invoices, true})
+}
+
+func postgresDSN(t *testing.T) string {
+	if _, err := postgres.Programs(); err != nil {
+		testenv.Missing(t, err.Error())
+	}
+	server, err := postgres.Start(testenv.Bounded(t))
+	must(t, err)
+	t.Cleanup(func() { server.Close() })
+	return server.URL()
+}
+
+func sqliteDSN(t *testing.T) string {
 	dsn := filepath.Join(t.TempDir(), "db") + "?_journal_mode=WAL&_synchronous=OFF&_busy_timeout=600000"
 	db, err := sql.Open("sqlite3", dsn)
 	must(t, err)
@@ -78,7 +86,7 @@ func TestSQLite(t *testing.T) {
 	if err := db.Ping(); err != nil && strings.Contains(err.Error(), "CGO_ENABLED=0") {
 		testenv.Missing(t, "the driver of SQLite needs a C compiler")
 	}
-	testAll(t, setup{"wal", "sqlite3", dsn, invoices, true})
+	return dsn
 }
 
 func testAll(t *testing.T, setups ...setup) {

@@ -4,13 +4,10 @@ import (
 	"context"
 	"database/sql"
 	"errors"
-	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
 
-	"github.com/quorumlock/quorumlock/internal/postgres"
-	"github.com/quorumlock/quorumlock/internal/testenv"
 	"github.com/quorumlock/quorumlock/internal/verdict"
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/fence"
@@ -154,27 +151,6 @@ func TestExploreJudgesSectionsOnMariaDB(t *testing.T) {
 
 func TestExploreJudgesSectionsOnSQLite(t *testing.T) {
 	exploreAll(t, "sqlite3", sqliteDSN(t), stock)
-}
-
-func postgresDSN(t *testing.T) string {
-	if _, err := postgres.Programs(); err != nil {
-		testenv.Missing(t, err.Error())
-	}
-	server, err := postgres.Start(testenv.Bounded(t))
-	must(t, err)
-	t.Cleanup(func() { server.Close() })
-	return server.URL()
-}
-
-func sqliteDSN(t *testing.T) string {
-	dsn := filepath.Join(t.TempDir(), "db") + "?_journal_mode=WAL&_synchronous=OFF&_busy_timeout=600000"
-	db, err := sql.Open("sqlite3", dsn)
-	must(t, err)
-	defer db.Close()
-	if err := db.Ping(); err != nil && strings.Contains(err.Error(), "CGO_ENABLED=0") {
-		testenv.Missing(t, "the driver of SQLite needs a C compiler")
-	}
-	return dsn
 }
 
 // stockScenario creates the table, and returns a scenario without calls.

@@ -4,7 +4,6 @@ import (
 	"context"
 	"database/sql"
 	"fmt"
-	"path/filepath"
 	"strings"
 	"testing"
 
@@ -12,7 +11,6 @@ import (
 	"gorm.io/gorm"
 	"gorm.io/gorm/logger"
 
-	"github.com/quorumlock/quorumlock/internal/postgres"
 	"github.com/quorumlock/quorumlock/internal/testenv"
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/fence"
@@ -140,7 +138,7 @@ func sellAndStore(store func(guard *gorm.DB, mug *itemModel) *gorm.DB) gormWork 
 }
 
 func TestRecipesOfTheDocsPassExplore(t *testing.T) {
-	server := startRecipeServer(t)
+	server := postgresDSN(t)
 	for i, recipe := range recipes {
 		t.Run(recipe.name, func(t *testing.T) {
 			t.Parallel()
@@ -224,16 +222,6 @@ type recipeReport struct {
 
 func (r *recipeReport) Errorf(format string, args ...any) { r.story = fmt.Sprintf(format, args...) }
 
-func startRecipeServer(t *testing.T) (dsn string) {
-	if _, err := postgres.Programs(); err != nil {
-		testenv.Missing(t, err.Error())
-	}
-	server, err := postgres.Start(testenv.Bounded(t))
-	must(t, err)
-	t.Cleanup(func() { server.Close() })
-	return server.URL()
-}
-
 // newRecipeSchema creates and fills the tables in a schema of their own.
 func newRecipeSchema(t *testing.T, server, schema string) (db *sql.DB, dsn string) {
 	dsn = server + " search_path=" + schema
@@ -247,20 +235,17 @@ func newRecipeSchema(t *testing.T, server, schema string) (db *sql.DB, dsn strin
 
 // newRecipeFile creates and fills the tables in SQLite.
 func newRecipeFile(t *testing.T) (db *sql.DB, dsn string) {
-	dsn = filepath.Join(t.TempDir(), "db") + "?_journal_mode=WAL&_synchronous=OFF&_busy_timeout=600000"
+	dsn = sqliteDSN(t)
 	db, err := sql.Open("sqlite3", dsn)
 	must(t, err)
 	t.Cleanup(func() { db.Close() })
 	_, err = db.Exec(strings.Join(recipeSchema, "; ") + "; " + resetRecipes)
-	if err != nil && strings.Contains(err.Error(), "CGO_ENABLED=0") {
-		testenv.Missing(t, "the driver of SQLite needs a C compiler")
-	}
 	must(t, err)
 	return db, dsn
 }
 
 func TestSaveOfGORMTurnsARefusedUpdateIntoAnUpsert(t *testing.T) {
-	db, _ := newRecipeSchema(t, startRecipeServer(t), "save")
+	db, _ := newRecipeSchema(t, postgresDSN(t), "save")
 	must(t, items.Set(t.Context(), db, "mug", 34, 8))
 	orm, err := gormOver(db)
 	must(t, err)
@@ -281,7 +266,7 @@ func TestAPausedTransactionBlocksItsSuccessorsUntilTheServerEndsIt(t *testing.T)
 		impatience, idleLimit string
 	}{
 		"PostgreSQL": {func(t *testing.T) (*sql.DB, guard) {
-			db, _ := newRecipeSchema(t, startRecipeServer(t), "idle")
+			db, _ := newRecipeSchema(t, postgresDSN(t), "idle")
 			return db, items
 		}, `SET LOCAL lock_timeout = '100ms'`, `SET idle_in_transaction_session_timeout = '100ms'`},
 		"MariaDB": {func(t *testing.T) (*sql.DB, guard) {
@@ -322,18 +307,13 @@ func TestAPausedTransactionBlocksItsSuccessorsUntilTheServerEndsIt(t *testing.T)
 }
 
 func newItemsOnMariaDB(t *testing.T) (db *sql.DB, dsn string) {
-	if _, err := MariaDBProgram(); err != nil {
-		testenv.Missing(t, err.Error())
-	}
-	server, err := StartMariaDB(testenv.Bounded(t))
-	must(t, err)
-	t.Cleanup(func() { server.Close() })
-	db, err = sql.Open("mysql", server.DSN())
+	dsn = mariaDSN(t)
+	db, err := sql.Open("mysql", dsn)
 	must(t, err)
 	t.Cleanup(func() { db.Close() })
 	for _, statement := range []string{recipeSchema[0], `INSERT INTO item (name, stock) VALUES ('mug', 10)`} {
 		_, err := db.Exec(statement)
 		must(t, err)
 	}
-	return db, server.DSN()
+	return db, dsn
 }
