@@ -76,9 +76,10 @@ test-outside: ## test the peers, the SQL databases, earlier releases, the shop a
 	@for file in redlock/*/go.mod; do go -C "$${file%/*}" list -deps . >/dev/null || exit; done # downloads what internal/compat builds
 	@.ci/test '$(PACKAGES)' $(if $(wildcard /usr/include/sqlite3.h),-tags libsqlite3) # otherwise the driver compiles its own SQLite
 
+# One package at a time, because Docker 20.10 can deadlock if two containers end at once.
 test-containers: PACKAGES = $(call tests-with,kindstest)
 test-containers: ## test the harness on masters in containers
-	@.ci/test '$(PACKAGES)' -tags containers
+	@.ci/test '$(PACKAGES)' -tags containers -p 1
 
 test-playground: ## compile the simulation to WebAssembly, and test it in a browser
 	@.ci/test chaos/report -tags playground -run ^TestPage

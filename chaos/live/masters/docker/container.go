@@ -22,19 +22,28 @@ import (
 const ownerLabel = "quorumlock.harness"
 
 const (
-	removeTimeout = time.Minute // including the wait for a free slot
-	cleanTimeout  = 15 * time.Second
+	removeTimeout = time.Minute // including the wait for other removals
+	cleanTimeout  = 30 * time.Second
+	maxTurn       = 3 * time.Second // a request that hangs must not keep the others waiting
 )
 
-// slots limits how many containers start or end at once. An engine that had to remove dozens at once stopped replying, and
-// dozens that start at once are all late.
-var slots = make(chan struct{}, 4)
+// A limit bounds how many requests of one sort the engine gets at once.
+type limit chan struct{}
 
-// acquireSlot waits for a slot. If ctx ends first, the caller goes on without one, and its request fails.
-func acquireSlot(ctx context.Context) (release func()) {
+var (
+	starts = make(limit, 4) // dozens of containers that start at once are all late
+
+	// Docker 20.10 can deadlock for good if two containers end at once: https://github.com/moby/moby/issues/46661.
+	removals = make(limit, 1)
+)
+
+// enter waits for the caller's turn. If ctx ends first, the caller goes on without it, and its request fails.
+func (l limit) enter(ctx context.Context) (leave func()) {
 	select {
-	case slots <- struct{}{}:
-		return func() { <-slots }
+	case l <- struct{}{}:
+		leave = sync.OnceFunc(func() { <-l })
+		time.AfterFunc(maxTurn, leave)
+		return leave
 	case <-ctx.Done():
 		return func() {}
 	}
@@ -65,7 +74,7 @@ func (e *engine) Run(ctx context.Context, l masters.Launch) (masters.ServerProce
 // start returns the ID of a new container. The request to the engine ignores ctx: if it were canceled, the container could
 // exist or not.
 func (e *engine) start(ctx context.Context, name string, l masters.Launch) (id string, err error) {
-	defer acquireSlot(ctx)()
+	defer starts.enter(ctx)()
 	if ctx.Err() != nil {
 		return "", context.Cause(ctx)
 	}
@@ -137,7 +146,7 @@ func (c *container) Log() string {
 
 // remove ends a container like SIGKILL, and deletes it with its volumes. A container that does not exist is not an error.
 func (e *engine) remove(ctx context.Context, container string) error {
-	defer acquireSlot(ctx)()
+	defer removals.enter(ctx)()
 	// An engine sometimes never replies to one of these requests, and replies at once to the next.
 	for {
 		attempt, cancel := context.WithTimeout(ctx, removeTimeout/4)

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/quorumlock/chaos/live/masters"
+	"github.com/quorumlock/quorumlock/internal/await"
 	"github.com/quorumlock/quorumlock/internal/child"
 	"github.com/quorumlock/quorumlock/internal/testenv"
 )
@@ -104,5 +105,24 @@ func TestACanceledStartLeavesNoContainer(t *testing.T) {
 			must(t, m.Close())
 		}
 		wantContainers(t, e, 0, "after "+after.String())
+	}
+}
+
+func TestRemoveEndsOneContainerAtATime(t *testing.T) {
+	var ending, overlaps atomic.Int32
+	engine := http.NewServeMux()
+	engine.HandleFunc("DELETE /containers/", func(http.ResponseWriter, *http.Request) {
+		if ending.Add(1) > 1 {
+			overlaps.Add(1)
+		}
+		time.Sleep(10 * time.Millisecond)
+		ending.Add(-1)
+	})
+	serveEngine(t, engine)
+	e, err := connectEngine()
+	must(t, err)
+	must(t, await.Each([]string{"a", "b", "c", "d", "e"}, func(id string) error { return e.remove(bounded(t), id) }))
+	if n := overlaps.Load(); n > 0 {
+		t.Errorf("%d containers ended while another one did", n)
 	}
 }

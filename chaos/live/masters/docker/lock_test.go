@@ -34,7 +34,11 @@ func TestAcquireNeedsThreeOfFiveContainers(t *testing.T) {
 		r.Expire(600) // should this process not live to do it
 		t.Cleanup(func() { must(t, pool.Purge(r)) })
 		containers = append(containers, r.Container.ID)
-		urls = append(urls, "redis://127.0.0.1:"+r.GetPort("6379/tcp"))
+		port := r.GetPort("6379/tcp")
+		if port == "" {
+			t.Fatal("the engine has published no port") // the URL would lead to whatever listens on 6379
+		}
+		urls = append(urls, "redis://127.0.0.1:"+port)
 	}
 	var client *redlock.Client
 	for _, quorum := range []int{5, 3} { // Docker accepts connections before the server behind them does, so wait for all
