@@ -14,9 +14,10 @@ import (
 
 // A load is what the clients of a contender do in one round. It returns at least one sample.
 type load struct {
-	clients int
-	callers int // for whom each client opens connections beforehand
-	run     func(ctx context.Context, clients []locker, interval time.Duration) (samples []float64, err error)
+	clients      int
+	callers      int // for whom each client opens connections beforehand
+	warmUpRounds int // that do not count, because a client may open further connections only under this load
+	run          func(ctx context.Context, clients []locker, interval time.Duration) (samples []float64, err error)
 }
 
 const (
@@ -38,7 +39,7 @@ func nonstop(n, callersOfEach int) load {
 
 // arrivals lets callers arrive by chance. Its samples are their times to acquire, in milliseconds.
 func arrivals(perSecond float64) load {
-	return load{clients: 1, callers: mostCallers, run: func(ctx context.Context, clients []locker, interval time.Duration) ([]float64, error) {
+	return load{clients: 1, callers: mostCallers, warmUpRounds: 1, run: func(ctx context.Context, clients []locker, interval time.Duration) ([]float64, error) {
 		return arrive(clients[0].pair(ctx), perSecond, 0, func(planned time.Duration) bool {
 			return planned < arrivalIntervals*interval && ctx.Err() == nil
 		})

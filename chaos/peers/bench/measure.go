@@ -38,7 +38,7 @@ func (b *testbed) measure(ctx context.Context, of condition) (_ results, err err
 		}
 	}
 	r := results{}
-	for _, c := range slices.Repeat(running, b.Rounds) {
+	for i, c := range slices.Repeat(running, of.load.warmUpRounds+b.Rounds) {
 		time.Sleep(settleTime)
 		runtime.GC() // or this contender would pay for the garbage of the last one
 		limited, cancel := context.WithTimeout(ctx, arrivalIntervals*b.Interval+time.Minute)
@@ -47,7 +47,9 @@ func (b *testbed) measure(ctx context.Context, of condition) (_ results, err err
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", c.name, err)
 		}
-		r[c] = append(r[c], samples...)
+		if round := i / len(running); round >= of.load.warmUpRounds {
+			r[c] = append(r[c], samples...)
+		}
 	}
 	return r, nil
 }
