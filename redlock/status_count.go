@@ -196,7 +196,7 @@ func (c *count) summary(s *SlotStatus, largest []masterView) (text string) {
 		text += fmt.Sprintf("; readers: %d (those of one client with the same owner and TTL count as one)", len(s.Holders))
 	}
 	if s.GateClosed {
-		text += "; the gate is closed, so new readers wait"
+		text += "; a writer has priority, so new readers wait"
 	}
 	if c.Waiters > 0 {
 		text += fmt.Sprintf("; waiting clients: %d", c.Waiters)

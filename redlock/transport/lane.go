@@ -15,15 +15,15 @@ type lane struct {
 	master   Master
 	reserved bool // Take has not returned nil yet
 	batch    []Call
-	flight   flight
+	flight   batchInFlight
 }
 
 // A pooled master is one of several that lead to the same server, each over its own connection. The lanes of a queue have such masters,
 // unless there is only one lane.
 type pooled interface {
 	Master
-	connected() bool                // reports whether it can send without a handshake, which takes longer than the wait for another lane
-	fillPool(timeout time.Duration) // opens one more connection, in the background
+	connected() bool                               // reports whether it can send without a handshake, which takes longer than the wait for another lane
+	fillPool(busyLanes int, timeout time.Duration) // opens one more connection, in the background
 }
 
 // reserve must come before start. The caller holds mu.
@@ -45,14 +45,14 @@ func (l *lane) Take() (batch []Call, timeout time.Duration) {
 	now := l.clock.Now().Boot
 	var expired []Call
 	l.mu.Lock()
-	if l.pace.untilNext(now) <= 0 {
+	if l.pacer.untilNext(now) <= 0 {
 		batch, expired = l.fill(l.batch[:0], now)
 	}
 	if len(batch) == 0 {
 		batch, l.reserved = nil, false
 		l.serving--
 	} else {
-		l.batch, l.flight = batch, l.pace.depart(len(batch), now)
+		l.batch, l.flight = batch, l.pacer.depart(len(batch), now)
 	}
 	for i := range batch {
 		timeout = max(timeout, batch[i].deadline-now)
@@ -84,7 +84,7 @@ func (l *lane) Settle() {
 
 	// The locks stay in flight until here, so that their replies keep their order too.
 	l.mu.Lock()
-	l.pace.arrive(l.flight, took)
+	l.pacer.arrive(l.flight, took)
 	for i := 0; l.flight.overlaps && i < len(l.batch); i++ {
 		delete(l.inFlight, l.batch[i].Name)
 	}

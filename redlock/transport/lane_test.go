@@ -19,11 +19,12 @@ type line struct {
 	delay   func() time.Duration // of one direction
 	fails   func() bool          // a batch, or the search for a connection
 
-	filled            bool // the pool
-	flying, most      int  // batches
-	sent              Token
-	arrived, answered map[string]Token // the last request of each lock
-	took              map[Token]time.Duration
+	filled               bool // the pool
+	flying, most         int  // batches
+	batches, overlapping int  // all that have started, and those that did so beside another
+	sent                 Token
+	arrived, answered    map[string]Token // the last request of each lock
+	took                 map[Token]time.Duration
 }
 
 func newLine(t *testing.T, masters int, roundTrip time.Duration) *line {
@@ -35,16 +36,17 @@ func newLine(t *testing.T, masters int, roundTrip time.Duration) *line {
 	return l
 }
 
-func (l *line) Name() string           { return "master" }
-func (l *line) connected() bool        { return l.filled && !l.fails() }
-func (l *line) fillPool(time.Duration) { l.filled = true }
-func (l *line) Serve(q Queue)          { l.clock.AfterFunc(time.Microsecond, func() { l.carry(q) }) }
+func (l *line) Name() string                { return "master" }
+func (l *line) connected() bool             { return l.filled && !l.fails() }
+func (l *line) fillPool(int, time.Duration) { l.filled = true }
+func (l *line) Serve(q Queue)               { l.clock.AfterFunc(time.Microsecond, func() { l.carry(q) }) }
 
 func (l *line) carry(q Queue) {
 	batch, _ := q.Take()
 	if batch == nil {
 		return
 	}
+	l.batches, l.overlapping = l.batches+1, l.overlapping+min(l.flying, 1)
 	l.flying++
 	l.most = max(l.most, l.flying)
 	l.clock.AfterFunc(l.delay(), func() {
@@ -93,7 +95,8 @@ func TestLanesKeepTheOrderOfEachLockAndAnswerEachRequest(t *testing.T) {
 			random, l := rand.New(rand.NewPCG(seed, 0)), newLine(t, 1, 0)
 			upTo := func(d time.Duration) time.Duration { return 1 + time.Duration(random.Int64N(int64(d))) }
 			distance, locks := upTo(20*time.Millisecond), 1+random.IntN(40)
-			l.delay = func() time.Duration { return distance/2 + upTo(distance/3<<(6*(random.IntN(30)/29))) }
+			jitters := append(slices.Repeat([]time.Duration{distance / 20}, 26), distance/3, distance/3, distance/3, 20*distance)
+			l.delay = func() time.Duration { return distance/2 + upTo(jitters[random.IntN(len(jitters))]) }
 			l.fails = func() bool { return random.IntN(40) == 0 }
 			var send func()
 			send = func() {
@@ -183,33 +186,40 @@ func TestLanesDoNotMistakeAQueueForDistance(t *testing.T) {
 		t.Errorf("an overloaded master nearby got %d batches at a time", l.most)
 	}
 	l.delay = func() time.Duration { return 15*ms + time.Duration(random.Int64N(int64(ms/2))) }
-	for range 3 { // until the shorter round trips are forgotten
-		load()
-	}
-	if l.most < maxLanes/2 {
+	if load(); l.most < maxLanes/2 {
 		t.Errorf("a master that has moved away got %d batches at a time", l.most)
 	}
 }
 
-// A client that starts under overload has never seen a short round trip, and some long ones in a row are alike by chance.
+// A client that starts under overload has never seen a short round trip, and some long ones are alike by chance.
 func TestLanesSeldomOverlapIfOverloadIsAllTheyHaveSeen(t *testing.T) {
 	const ms = time.Millisecond
-	const clients = 50
-	overlapped := 0
-	for seed := range uint64(clients) {
-		random, l := rand.New(rand.NewPCG(seed, 0)), newLine(t, 5, 0)
-		l.delay = func() time.Duration { return 2*ms + time.Duration(random.Int64N(int64(4*ms))) }
-		for i := range 1000 {
-			if i == 200 {
-				l.most = 0
-			}
-			l.send(Request{Name: fmt.Sprint(i), Timeout: time.Minute}, func() {})
-			l.clock.Advance(2 * ms)
-		}
-		overlapped += min(l.most-1, 1)
+	random, l := rand.New(rand.NewPCG(1, 0)), newLine(t, 5, 0)
+	l.delay = func() time.Duration { return 2*ms + time.Duration(random.Int64N(int64(4*ms))) }
+	for i := range 50_000 {
+		l.send(Request{Name: fmt.Sprint(i), Timeout: time.Minute}, func() {})
+		l.clock.Advance(2 * ms)
 	}
-	if overlapped > clients/10 {
-		t.Errorf("%d of %d clients have overlapped their batches", overlapped, clients)
+	if l.overlapping > l.batches/500 {
+		t.Errorf("%d of %d batches have overlapped others", l.overlapping, l.batches)
+	}
+}
+
+func TestLanesOverlapSoonAfterAMasterHasMovedAway(t *testing.T) {
+	const ms = time.Millisecond
+	const roundTrip, period = 30 * ms, 3 * ms
+	l := newLine(t, 5, 2*ms)
+	for i := range 600 {
+		if i == 200 {
+			l.delay = func() time.Duration { return roundTrip / 2 }
+		}
+		l.send(Request{Name: fmt.Sprint(i), Timeout: time.Minute}, func() {})
+		l.clock.Advance(period)
+	}
+	for request, took := range l.took {
+		if settled := time.Duration(request-200)*period > (recentTrips+2)*roundTrip; settled && took > roundTrip*115/100 {
+			t.Errorf("request %d took %v", request, took)
+		}
 	}
 }
 

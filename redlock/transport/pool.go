@@ -42,13 +42,16 @@ func (r *Redis) connected() bool {
 	return r.taken.Load() > 0 || r.single.PoolStats().IdleConns > 0 && hasRoom(r.single)
 }
 
-// fillPool opens one connection at a time. Its caller has found no idle one. After a failure, it pauses for keepTime.
-func (r *Redis) fillPool(timeout time.Duration) {
-	if r.abandoned.Load() > 0 || !hasRoom(r.single) || r.filling.Swap(true) {
+// fillPool opens a connection for a lane that has found no idle one, unless all such lanes will get one. After a failure, the connection
+// counts for keepTime, so that a full server is not asked all the time.
+func (r *Redis) fillPool(busyLanes int, timeout time.Duration) {
+	enough := int(r.opening.Load()) >= r.maxConnections()-busyLanes
+	if enough || r.abandoned.Load() > 0 || !hasRoom(r.single) {
 		return
 	}
+	r.opening.Add(1)
 	go func() {
-		defer r.filling.Store(false)
+		defer r.opening.Add(-1)
 		ctx, cancel := context.WithTimeout(context.Background(), handshakeTimeouts*timeout)
 		defer cancel()
 		if noConnection(WithTimeout(r.single, handshakeTimeouts*timeout).Time(ctx).Err()) {

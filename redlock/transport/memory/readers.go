@@ -11,11 +11,11 @@ import (
 
 const (
 	maxSkip           = 2 * time.Second
-	gateLife          = 2 * time.Second
-	gateStale         = 1500 * time.Millisecond
-	gateDue           = time.Second
-	gateWatched       = 750 * time.Millisecond
-	gateOverdue       = 400 * time.Millisecond
+	priorityLife      = 2 * time.Second
+	priorityStale     = 1500 * time.Millisecond
+	priorityDue       = time.Second
+	priorityWatched   = 750 * time.Millisecond
+	priorityOverdue   = 400 * time.Millisecond
 	lastTokenLife     = time.Second
 	silentReservation = 500 * time.Millisecond
 )
@@ -60,7 +60,7 @@ func (r readers) unexpired(entries []transport.Reader) []transport.Reader {
 
 func (r readers) readList() (list readerList) {
 	if list.Readers, list.exists = transport.ParseReaders(r.text(r.key)); !list.exists {
-		return readerList{Readers: transport.Readers{Gate: r.time().Add(gateLife)}}
+		return readerList{Readers: transport.Readers{Gate: r.time().Add(priorityLife)}}
 	}
 	list.Entries = r.unexpired(list.Entries)
 	list.marked = slices.ContainsFunc(list.Entries, func(e transport.Reader) bool { return e.Marked })
@@ -153,11 +153,11 @@ func (r readers) inTurn(list readerList) bool {
 	return transport.Reads(r.heir()) && r.writerBefore(r.ticket) == ""
 }
 
-func (r readers) closesGate() bool { return r.ticket != "" && !transport.Reads(r.ticket) }
+func (r readers) takesPriority() bool { return r.ticket != "" && !transport.Reads(r.ticket) }
 
 func (r readers) firstToken(counted transport.Token) transport.Token {
 	last, _ := tokenIn(r.read(r.lastTokenKey()))
-	if last == counted && counted >= r.leastCount() && !r.closesGate() {
+	if last == counted && counted >= r.leastCount() && !r.takesPriority() {
 		return counted
 	}
 	return r.nextCounter(counted, r.Token)
@@ -306,27 +306,27 @@ func (r readers) revoke() reply {
 	return gone
 }
 
-func (r readers) behindGatedReader() bool {
+func (r readers) behindBlockedReader() bool {
 	writer := r.writerBefore(r.ticket)
 	return writer != "" && slices.ContainsFunc(r.tickets(), func(other string) bool {
 		return transport.Reads(other) && writer < other && other < r.ticket
 	})
 }
 
-func (r readers) keepGate(list readerList) time.Duration {
-	switch left, watches := list.Gate.Sub(r.time()), r.behindGatedReader(); {
-	case watches && left > gateWatched:
-		return left - gateWatched
-	case watches && left > gateOverdue:
-		return left - gateOverdue
+func (r readers) keepPriority(list readerList) time.Duration {
+	switch left, watches := list.Gate.Sub(r.time()), r.behindBlockedReader(); {
+	case watches && left > priorityWatched:
+		return left - priorityWatched
+	case watches && left > priorityOverdue:
+		return left - priorityOverdue
 	case watches:
 		r.dropWriters()
-	case left > gateStale:
-		return left - gateDue
+	case left > priorityStale:
+		return left - priorityDue
 	}
-	list.Gate = r.time().Add(gateLife)
+	list.Gate = r.time().Add(priorityLife)
 	r.writeList(list, reply{})
-	return gateLife - gateDue
+	return priorityLife - priorityDue
 }
 
 func (r readers) wait() reply {
@@ -334,8 +334,8 @@ func (r readers) wait() reply {
 	passesWriter := r.free() && r.writerBefore(r.ticket) != ""
 	mayEnter := r.Shared && r.inTurn(list) && !passesWriter
 	maxQuiet := list.Gate.Sub(r.time()) + time.Millisecond
-	if list.hasOthers() && r.closesGate() {
-		maxQuiet = r.keepGate(list)
+	if list.hasOthers() && r.takesPriority() {
+		maxQuiet = r.keepPriority(list)
 	}
 	answer := r.request.wait()
 	if mayEnter {

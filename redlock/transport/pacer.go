@@ -8,8 +8,8 @@ import (
 )
 
 // A batch that overlaps others saves its requests the wait for their replies. But more batches are smaller, and each costs the client and
-// the master a fixed time. So there is one rule: batches overlap while round trips are long, and most of them are about as short as the
-// shortest. Distance adds the same time to each round trip. Overload makes them vary, and more batches would add to it.
+// the master a fixed time. So there is one rule: batches overlap while round trips are long, and most recent ones are about as short as
+// the shortest. Distance adds the same time to each round trip. Overload makes them vary, and more batches would add to it.
 const (
 	// A round trip is long if it takes several times the work for a batch. All masters get all requests, so these count once for each.
 	farPerBatch = time.Millisecond
@@ -17,37 +17,39 @@ const (
 
 	minGap = 250 * time.Microsecond // between the starts of two batches, for each master
 
-	minSpread = 2 * time.Millisecond // round trips vary by this much without overload, with the size of the batch and with each fsync
+	// Without overload, round trips still vary with the size of the batch and with each fsync. A needless overlap costs a batch for each
+	// master, so the masters share this allowance.
+	idleSpread = 2 * time.Millisecond
 
-	minTrips, maxTrips = 8, 64 // how many round trips the rule needs, and how many it remembers
+	recentTrips = 16 // few, so that the rule soon follows a master that has moved
 )
 
-// A pace decides when the next batch to a master starts. Its times are Boot readings of the clock.
-type pace struct {
+// A pacer decides when the next batch to a master starts. Its times are Boot readings of the clock.
+type pacer struct {
 	masters, lanes int
 	strict         bool          // locks share counters, so all masters should get all requests in one order
 	slow           bool          // the queue has slow requests, which need no order
 	slowTimeout    time.Duration // the shortest timeout of those that wait
 
-	batches, calls int    // in flight
-	last           flight // that has started
+	batches, calls int           // in flight
+	last           batchInFlight // that has started
 
-	trips    [maxTrips]time.Duration // a ring
-	answered int                     // batches
-	distance time.Duration           // the shortest round trip while batches may overlap, or else 0
+	trips    [recentTrips]time.Duration // a ring
+	answered int                        // batches
+	distance time.Duration              // the shortest round trip while batches may overlap, or else 0
 }
 
-// A flight is a batch on its way.
-type flight struct {
+// A batchInFlight has been sent, and has no reply yet.
+type batchInFlight struct {
 	start    time.Duration
 	calls    int
 	overlaps bool // other batches may start before its reply
 }
 
-func (p *pace) far() bool { return p.distance > 0 && p.lanes > 1 && !p.strict && !p.slow }
+func (p *pacer) far() bool { return p.distance > 0 && p.lanes > 1 && !p.strict && !p.slow }
 
 // untilNext returns the time until a batch may start, or clock.Forever if it must wait for a reply. The lanes are spread over a round trip.
-func (p *pace) untilNext(now time.Duration) time.Duration {
+func (p *pacer) untilNext(now time.Duration) time.Duration {
 	if p.batches == 0 {
 		return 0
 	}
@@ -61,17 +63,17 @@ func (p *pace) untilNext(now time.Duration) time.Duration {
 	return p.last.start + gap - now
 }
 
-func (p *pace) depart(calls int, now time.Duration) flight {
+func (p *pacer) depart(calls int, now time.Duration) batchInFlight {
 	p.batches, p.calls = p.batches+1, p.calls+calls
-	p.last = flight{start: now, calls: calls, overlaps: p.far()}
+	p.last = batchInFlight{start: now, calls: calls, overlaps: p.far()}
 	return p.last
 }
 
-// arrive ends a flight. took is 0 if it has failed, so a master that fails gets one batch at a time.
-func (p *pace) arrive(f flight, took time.Duration) {
+// arrive notes the reply to a batch. took is 0 if the batch has failed, so a master that fails gets one batch at a time.
+func (p *pacer) arrive(f batchInFlight, took time.Duration) {
 	p.distance = 0
 	if took > 0 {
-		p.trips[p.answered%maxTrips] = took
+		p.trips[p.answered%recentTrips] = took
 		p.answered++
 		p.distance = p.measureDistance(took)
 	}
@@ -79,20 +81,20 @@ func (p *pace) arrive(f flight, took time.Duration) {
 }
 
 // measureDistance applies the rule. The last round trip must be one of the short ones, so overload ends the overlap at once.
-func (p *pace) measureDistance(last time.Duration) time.Duration {
+func (p *pacer) measureDistance(last time.Duration) time.Duration {
 	long := time.Duration(p.masters) * (farPerBatch + time.Duration(p.calls)*farPerCall)
-	if last < long || p.answered < minTrips {
+	if last < long {
 		return 0
 	}
-	trips := p.trips[:min(p.answered, maxTrips)]
+	trips := p.trips[:min(p.answered, recentTrips)]
 	shortest, short := slices.Min(trips), 0
-	limit := shortest + max(shortest/4, minSpread)
+	limit := shortest + max(shortest/8, idleSpread/time.Duration(p.masters))
 	for _, trip := range trips {
 		if trip <= limit {
 			short++
 		}
 	}
-	if shortest < time.Duration(p.masters)*farPerBatch || last > limit || short <= len(trips)/2 {
+	if shortest < time.Duration(p.masters)*farPerBatch || last > limit || short <= recentTrips/2 {
 		return 0
 	}
 	return shortest

@@ -1,0 +1,90 @@
+package transport
+
+import (
+	"maps"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/quorumlock/quorumlock/redlock/internal/checked"
+)
+
+// A router chooses the queue of each call to one master. It makes extra queues on demand, for requests that would make others wait.
+type router struct {
+	mainQueue *queue  // for all other requests
+	shards    *shards // nil unless the master is a cluster
+
+	mu          checked.Mutex
+	extraQueues map[queueKey]*queue
+}
+
+type queueKey struct {
+	shard string
+	slow  bool
+	look  bool
+}
+
+// add puts a call into its queue.
+func (r *router) add(call Call, now time.Duration) {
+	key, q := queueKey{slow: call.Slow, look: call.Op == OpLook}, r.mainQueue
+	if r.shards != nil {
+		key.shard = r.shards.route(&call)
+	}
+	if key != (queueKey{}) {
+		q = r.open(key)
+	}
+	q.add(call, now)
+}
+
+// open returns the queue with this key.
+func (r *router) open(key queueKey) *queue {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if q := r.extraQueues[key]; q != nil {
+		return q
+	}
+	main := r.mainQueue
+	q := &queue{index: main.index, clock: main.clock, time: main.time, latency: main.latency}
+	q.pacer = pacer{masters: main.pacer.masters, slow: key.slow}
+	if key.slow || key.look {
+		q.latency = new(atomic.Int64) // other requests must not adapt to these round trips
+	}
+	master := main.lanes[0].master
+	masters := []Master{siblingOf(master)}
+	for key.slow && len(masters) < slowLanes(master) {
+		masters = append(masters, siblingOf(master))
+	}
+	q.setLanes(masters...)
+	if r.extraQueues == nil || len(r.extraQueues) >= maxSeen { // the servers of a cluster come and go; a forgotten queue still sends its calls
+		r.extraQueues = map[queueKey]*queue{}
+	}
+	r.extraQueues[key] = q
+	return q
+}
+
+func (r *router) all() []*queue {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return slices.Collect(maps.Values(r.extraQueues))
+}
+
+// slowLanes returns how many batches of slow requests may be in flight. Half of a pool stays for other requests.
+func slowLanes(m Master) int {
+	if r, ok := m.(*Redis); ok && r.single != nil {
+		return min(maxLanes, poolSize(r.single)/2)
+	}
+	return maxLanes
+}
+
+// siblingOf returns a master that leads to the same server as m, and does not wait for the batches of m.
+func siblingOf(m Master) Master {
+	switch m := m.(type) {
+	case *Redis:
+		sibling := m.newRedis()
+		sibling.timeouts = new(timeouts)
+		return sibling
+	case *observed:
+		return Observe(siblingOf(m.Master), m.sent, m.replied)
+	}
+	return m
+}
