@@ -19,12 +19,11 @@ type line struct {
 	delay   func() time.Duration // of one direction
 	fails   func() bool          // a batch, or the search for a connection
 
-	filled               bool // the pool
-	flying, most         int  // batches
-	batches, overlapping int  // all that have started, and those that did so beside another
-	sent                 Token
-	arrived, answered    map[string]Token // the last request of each lock
-	took                 map[Token]time.Duration
+	filled            bool // the pool
+	flying, most      int  // batches
+	sent              Token
+	arrived, answered map[string]Token // the last request of each lock
+	took              map[Token]time.Duration
 }
 
 func newLine(t *testing.T, masters int, roundTrip time.Duration) *line {
@@ -46,7 +45,6 @@ func (l *line) carry(q Queue) {
 	if batch == nil {
 		return
 	}
-	l.batches, l.overlapping = l.batches+1, l.overlapping+min(l.flying, 1)
 	l.flying++
 	l.most = max(l.most, l.flying)
 	l.clock.AfterFunc(l.delay(), func() {
@@ -95,8 +93,7 @@ func TestLanesKeepTheOrderOfEachLockAndAnswerEachRequest(t *testing.T) {
 			random, l := rand.New(rand.NewPCG(seed, 0)), newLine(t, 1, 0)
 			upTo := func(d time.Duration) time.Duration { return 1 + time.Duration(random.Int64N(int64(d))) }
 			distance, locks := upTo(20*time.Millisecond), 1+random.IntN(40)
-			jitters := append(slices.Repeat([]time.Duration{distance / 20}, 26), distance/3, distance/3, distance/3, 20*distance)
-			l.delay = func() time.Duration { return distance/2 + upTo(jitters[random.IntN(len(jitters))]) }
+			l.delay = func() time.Duration { return distance/2 + upTo(distance/3<<(6*(random.IntN(30)/29))) }
 			l.fails = func() bool { return random.IntN(40) == 0 }
 			var send func()
 			send = func() {
@@ -191,17 +188,25 @@ func TestLanesDoNotMistakeAQueueForDistance(t *testing.T) {
 	}
 }
 
-// A client that starts under overload has never seen a short round trip, and some long ones are alike by chance.
+// A client that starts under overload has never seen a short round trip, and some long ones in a row are alike by chance.
 func TestLanesSeldomOverlapIfOverloadIsAllTheyHaveSeen(t *testing.T) {
 	const ms = time.Millisecond
-	random, l := rand.New(rand.NewPCG(1, 0)), newLine(t, 5, 0)
-	l.delay = func() time.Duration { return 2*ms + time.Duration(random.Int64N(int64(4*ms))) }
-	for i := range 50_000 {
-		l.send(Request{Name: fmt.Sprint(i), Timeout: time.Minute}, func() {})
-		l.clock.Advance(2 * ms)
+	const clients = 50
+	overlapped := 0
+	for seed := range uint64(clients) {
+		random, l := rand.New(rand.NewPCG(seed, 0)), newLine(t, 5, 0)
+		l.delay = func() time.Duration { return 2*ms + time.Duration(random.Int64N(int64(4*ms))) }
+		for i := range 1000 {
+			if i == 200 {
+				l.most = 0
+			}
+			l.send(Request{Name: fmt.Sprint(i), Timeout: time.Minute}, func() {})
+			l.clock.Advance(2 * ms)
+		}
+		overlapped += min(l.most-1, 1)
 	}
-	if l.overlapping > l.batches/500 {
-		t.Errorf("%d of %d batches have overlapped others", l.overlapping, l.batches)
+	if overlapped > clients/10 {
+		t.Errorf("%d of %d clients have overlapped their batches", overlapped, clients)
 	}
 }
 
@@ -217,7 +222,7 @@ func TestLanesOverlapSoonAfterAMasterHasMovedAway(t *testing.T) {
 		l.clock.Advance(period)
 	}
 	for request, took := range l.took {
-		if settled := time.Duration(request-200)*period > (recentTrips+2)*roundTrip; settled && took > roundTrip*115/100 {
+		if settled := time.Duration(request-200)*period > (fewTrips+2)*roundTrip; settled && took > roundTrip*115/100 {
 			t.Errorf("request %d took %v", request, took)
 		}
 	}

@@ -17,11 +17,11 @@ const (
 
 	minGap = 250 * time.Microsecond // between the starts of two batches, for each master
 
-	// Without overload, round trips still vary with the size of the batch and with each fsync. A needless overlap costs a batch for each
-	// master, so the masters share this allowance.
-	idleSpread = 2 * time.Millisecond
+	minSpread = 2 * time.Millisecond // round trips vary by this much without overload, with the size of the batch and with each fsync
 
-	recentTrips = 16 // few, so that the rule soon follows a master that has moved
+	// How many round trips the rule needs, and how many it remembers. The last few are enough if they are very close, so that the rule
+	// soon follows a master that has moved.
+	minTrips, fewTrips, maxTrips = 8, 16, 64
 )
 
 // A pacer decides when the next batch to a master starts. Its times are Boot readings of the clock.
@@ -34,9 +34,8 @@ type pacer struct {
 	batches, calls int           // in flight
 	last           batchInFlight // that has started
 
-	trips    [recentTrips]time.Duration // a ring
-	answered int                        // batches
-	distance time.Duration              // the shortest round trip while batches may overlap, or else 0
+	trips    []time.Duration // the last one at the end
+	distance time.Duration   // the shortest round trip while batches may overlap, or else 0
 }
 
 // A batchInFlight has been sent, and has no reply yet.
@@ -73,8 +72,10 @@ func (p *pacer) depart(calls int, now time.Duration) batchInFlight {
 func (p *pacer) arrive(f batchInFlight, took time.Duration) {
 	p.distance = 0
 	if took > 0 {
-		p.trips[p.answered%recentTrips] = took
-		p.answered++
+		if len(p.trips) == maxTrips {
+			p.trips = slices.Delete(p.trips, 0, 1)
+		}
+		p.trips = append(p.trips, took)
 		p.distance = p.measureDistance(took)
 	}
 	p.batches, p.calls = p.batches-1, p.calls-f.calls
@@ -82,20 +83,30 @@ func (p *pacer) arrive(f batchInFlight, took time.Duration) {
 
 // measureDistance applies the rule. The last round trip must be one of the short ones, so overload ends the overlap at once.
 func (p *pacer) measureDistance(last time.Duration) time.Duration {
-	long := time.Duration(p.masters) * (farPerBatch + time.Duration(p.calls)*farPerCall)
-	if last < long {
+	masters := time.Duration(p.masters)
+	if last < masters*(farPerBatch+time.Duration(p.calls)*farPerCall) || len(p.trips) < minTrips {
 		return 0
 	}
-	trips := p.trips[:min(p.answered, recentTrips)]
-	shortest, short := slices.Min(trips), 0
-	limit := shortest + max(shortest/8, idleSpread/time.Duration(p.masters))
+	isDistance := func(trips []time.Duration, shortest, spread time.Duration) bool {
+		return shortest >= masters*farPerBatch && last <= shortest+spread && mostlyWithin(trips, shortest+spread)
+	}
+	if shortest := slices.Min(p.trips); isDistance(p.trips, shortest, max(shortest/4, minSpread)) {
+		return shortest
+	}
+	few := p.trips[max(len(p.trips)-fewTrips, 0):]
+	if shortest := slices.Min(few); isDistance(few, shortest, shortest/16) {
+		return shortest
+	}
+	return 0
+}
+
+// mostlyWithin reports whether more than half of the round trips are at most the limit.
+func mostlyWithin(trips []time.Duration, limit time.Duration) bool {
+	within := 0
 	for _, trip := range trips {
 		if trip <= limit {
-			short++
+			within++
 		}
 	}
-	if shortest < time.Duration(p.masters)*farPerBatch || last > limit || short <= recentTrips/2 {
-		return 0
-	}
-	return shortest
+	return within > len(trips)/2
 }
