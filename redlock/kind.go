@@ -127,7 +127,7 @@ func (ordinary) roundEnded(r *round) {
 }
 
 func (ordinary) drawTicket(w *waiter) string {
-	return transport.ReservingTicket(w.place, w.client.core.reservation()+transport.Grace, w.channel)
+	return transport.ReservingTicket(w.place, w.client.core.reservation()+transport.OverdueTime, w.channel)
 }
 
 func (ordinary) adjustPoll(*waiter, *round) {}

@@ -146,7 +146,7 @@ func (k reader) drawTicket(w *waiter) string {
 	if w.priority.active {
 		return k.ordinary.drawTicket(w)
 	}
-	return transport.ReadingTicket(w.place, w.client.core.reservation()+transport.Grace, w.channel)
+	return transport.ReadingTicket(w.place, w.client.core.reservation()+transport.OverdueTime, w.channel)
 }
 
 func (reader) adjustPoll(w *waiter, r *round) { r.Shared = !w.priority.active && !w.priority.lockedOut }

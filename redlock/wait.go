@@ -294,7 +294,7 @@ const shortReservation = 500 * time.Millisecond
 // reservationLimit returns how long the waiter lets the masters reserve the lock for another client, whatever its ticket asks for. That
 // client may have vanished. If the waiter has just found the lock free, it may have slept for its TTL already.
 func (w *waiter) reservationLimit() time.Duration {
-	if w.foundFree > 0 && w.waited()-w.foundFree < shortReservation+transport.Grace {
+	if w.foundFree > 0 && w.waited()-w.foundFree < shortReservation+transport.OverdueTime {
 		return shortReservation
 	}
 	return max(w.settings.ttl, shortReservation)
@@ -320,7 +320,7 @@ func (w *waiter) moveBehindLaterTickets(r *round) bool {
 func (v *view) reservedWithoutRollCall() bool {
 	return slices.ContainsFunc(v.Votes, func(v vote.Vote) bool {
 		asked := transport.ReservationOf(reservedFor(v))
-		return 0 < asked && asked <= transport.Grace
+		return 0 < asked && asked <= transport.OverdueTime
 	})
 }
 

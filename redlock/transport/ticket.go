@@ -40,9 +40,12 @@ func ReservationOf(ticket string) time.Duration {
 	return time.Duration(ms) * time.Millisecond
 }
 
-// Grace is the last part of a reservation that is longer than this. The client is overdue then, and a request to wait or to leave ends the
-// reservation. If the key expired instead, a master could not tell that the client has stayed away. scripts/tickets.lua has the same number.
-const Grace = 400 * time.Millisecond
+// OverdueTime is the last part of a reservation that is longer than this. The client is overdue then, and a request to wait or to leave ends
+// the reservation. If the key expired instead, a master could not tell that the client has stayed away. scripts/tickets.lua has the same number.
+const OverdueTime = 400 * time.Millisecond
+
+// Deprecated: use [OverdueTime].
+const Grace = OverdueTime
 
 // Announcement is the message of this version on the [ReleaseChannel]. Version 0.1 sends a number or nothing.
 const Announcement = "released"

@@ -227,7 +227,7 @@ func drawTicket(t *rapid.T, client int, reads bool) string {
 		}
 		reads = false
 	}
-	reservation := pick(t, transport.Grace+100*ms, transport.Grace+ms, 200*ms)
+	reservation := pick(t, transport.OverdueTime+100*ms, transport.OverdueTime+ms, 200*ms)
 	if reads {
 		return transport.ReadingTicket(since+pick[int64](t, 0, 1), reservation, channel)
 	}

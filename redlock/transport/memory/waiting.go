@@ -20,15 +20,15 @@ const (
 type waiter struct {
 	reads       bool
 	reservation time.Duration
-	grace       time.Duration
+	overdueTime time.Duration
 	channel     string
 }
 
 func parse(ticket string) waiter {
 	_, channel, _ := strings.Cut(ticket, "-")
 	w := waiter{reads: transport.Reads(ticket), reservation: transport.ReservationOf(ticket), channel: channel}
-	if w.reservation > transport.Grace {
-		w.reservation, w.grace = w.reservation-transport.Grace, transport.Grace
+	if w.reservation > transport.OverdueTime {
+		w.reservation, w.overdueTime = w.reservation-transport.OverdueTime, transport.OverdueTime
 	}
 	return w
 }
@@ -95,7 +95,7 @@ func (r *request) heir() string {
 
 func (r *request) reserve(ticket string, life time.Duration) {
 	if r.free() {
-		life += parse(ticket).grace
+		life += parse(ticket).overdueTime
 		r.set(entry{key: r.key, text: transport.ReservedPrefix + ticket, expires: r.nowMs + life.Milliseconds()}, reply{})
 	}
 }
@@ -148,12 +148,12 @@ func (r *request) handOver(reserves bool) (woken bool) {
 	return true
 }
 
-func (r *request) timeLeft() (forFirst, forOthers time.Duration, hasGrace bool) {
+func (r *request) timeLeft() (forFirst, forOthers time.Duration, mayBeOverdue bool) {
 	w := parse(r.heir())
-	if w.grace == 0 {
+	if w.overdueTime == 0 {
 		return 0, 0, false
 	}
-	asked, allowed := time.Duration(r.left(r.key))*time.Millisecond-w.grace, longestQuiet
+	asked, allowed := time.Duration(r.left(r.key))*time.Millisecond-w.overdueTime, longestQuiet
 	if r.Op == transport.OpWait && r.TTL > 0 {
 		allowed = asked + r.TTL.Truncate(time.Millisecond) - w.reservation
 	}
@@ -183,8 +183,8 @@ func (r *request) skipAbsent() {
 }
 
 func (r *request) nextLook(isFirst bool) time.Duration {
-	left, forOthers, hasGrace := r.timeLeft()
-	if !hasGrace {
+	left, forOthers, mayBeOverdue := r.timeLeft()
+	if !mayBeOverdue {
 		left = time.Duration(r.left(r.key)) * time.Millisecond
 	} else if !isFirst {
 		left = forOthers

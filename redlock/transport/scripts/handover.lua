@@ -65,7 +65,7 @@ if has.release or has.leave or has.revoke or has.slots or has.readers and has.wa
     local list, first, waiter, sent = notify(without(tickets(r), r.ticket), r.name)
     promote(r, first and list:sub(#first + 2) or '')
     if not first then return false end
-    if reserves and sent and waiter.reservation then reserve(r, first, waiter.reservation + waiter.grace) end
+    if reserves and sent and waiter.reservation then reserve(r, first, waiter.reservation + waiter.overdue_time) end
     if reserves and waiter.reads then call_readers(r) end
     return true
   end

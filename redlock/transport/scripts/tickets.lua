@@ -17,13 +17,13 @@ local function precedes(a, b)
   return (a:byte(place) or -1) < (b:byte(place) or -1)
 end
 
--- parse reads a ticket, '<since, in 16 digits><reader><reservation>-<channel>'. ticket.go describes it, and has the same grace.
+-- parse reads a ticket, '<since, in 16 digits><reader><reservation>-<channel>'. ticket.go describes it, and has the same constant.
 local function parse(ticket)
-  local GRACE = 400 -- the last part of a reservation
+  local OVERDUE_TIME = 400 -- the last part of a reservation
   local reader, reservation, channel = ticket:match('^(0?)(%d*)%-(.+)', 17)
   local life = channel and reservation ~= '' and reservation + 0
-  local grace = life and life > GRACE and GRACE or 0
-  return {reads = reader == '0', reservation = life and life - grace, grace = grace, channel = channel}
+  local overdue_time = life and life > OVERDUE_TIME and OVERDUE_TIME or 0
+  return {reads = reader == '0', reservation = life and life - overdue_time, overdue_time = overdue_time, channel = channel}
 end
 
 -- tickets returns the list. It is empty if its key has other data.
