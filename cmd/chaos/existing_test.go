@@ -18,6 +18,7 @@ func TestRunWaitsInTurnAndTouchesOnlyItsOwnKeys(t *testing.T) {
 	o.awaitWaiters(t)
 }
 
+// The soak is inconclusive if the interrupt comes before a client has outlived its lease.
 func TestInterruptedSoakWaitsInTurnAndTouchesOnlyItsOwnKeys(t *testing.T) {
 	o := startOwner(t)
 	flags := soakFlags{minutes: 60, nodes: o.nodes, yes: true, scheme: "redlock", guard: "reads+writes", clients: 2, seed: 1, out: t.TempDir()}

@@ -129,13 +129,13 @@ func (o *owner) awaitWaiters(t *testing.T) {
 	}
 }
 
-// run runs a command on the owner's masters. A busy machine may leave it inconclusive.
+// run runs a command on the owner's masters.
 func (o *owner) run(t *testing.T, args ...string) {
 	t.Helper()
 	cmd := exec.CommandContext(t.Context(), os.Args[0], append(args, "--nodes", o.nodes, "--yes", "--out", t.TempDir())...)
 	cmd.Env = append(os.Environ(), programVar+"=1")
 	cmd.Stdout, cmd.Stderr = t.Output(), t.Output()
-	if err := cmd.Run(); err != nil && cmd.ProcessState.ExitCode() != inconclusive {
+	if err := cmd.Run(); err != nil {
 		t.Fatalf("chaos %v: %v", args, err)
 	}
 }

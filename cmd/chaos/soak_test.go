@@ -66,6 +66,7 @@ func TestReportSoakPrintsALineEachMinute(t *testing.T) {
 	}
 }
 
+// In so short a soak, it is chance whether a client outlives its lease. If none does, the soak is inconclusive.
 func TestSoakWithoutDamageLeavesNothing(t *testing.T) {
 	folder := t.TempDir()
 	args := []string{"soak", "--nodes", "embedded", "--minutes", "0.1", "--clients", "3", "--seed", "1", "--out", folder}
