@@ -64,7 +64,7 @@ tests-with = $(sort $(dir $(shell find * -name testdata -prune -o -name out -pru
 # These build other systems, their drivers, earlier releases or users' programs, which takes minutes.
 OUTSIDE = chaos/peers/% docs/shop/% internal/compat/% internal/install/% internal/sqltest/%
 # The slowest start first.
-PACKAGES = redlock cmd/redlock cmd/chaos chaos/live chaos/report $(filter-out $(OUTSIDE),$(call tests-with,^package))
+PACKAGES = redlock cmd/redlock cmd/chaos chaos/live redlock/simtest chaos/mutants $(filter-out $(OUTSIDE),$(call tests-with,^package))
 
 test: ## test the lock, the commands and the harness, at a size that finds a regression: what to run before a commit
 	@.ci/test '$(PACKAGES)'
@@ -81,7 +81,7 @@ test-containers: PACKAGES = $(call tests-with,kindstest)
 test-containers: ## test the harness on masters in containers
 	@.ci/test '$(PACKAGES)' -tags containers -p 1
 
-test-playground: ## compile the simulation to WebAssembly, and test it in a browser
+test-playground: ## test the report in a browser, with the simulation compiled to WebAssembly
 	@.ci/test chaos/report -tags playground -run ^TestPage
 
 test-full: PACKAGES = $(call tests-with,^func TestFull)

@@ -1,4 +1,4 @@
-//go:build !race
+//go:build (playground || full) && !race
 
 package report
 

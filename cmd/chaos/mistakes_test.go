@@ -5,6 +5,7 @@ package main
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -65,9 +66,16 @@ var wrongLocks = []lockCase{
 	{3, "token-after", "token-majorities", "store it on a majority"},
 }
 
+// This test plays one lock for each scenario. TestFullRunNamesTheMistakeOfALock plays all.
 func TestRunNamesTheMistakeOfALock(t *testing.T) {
 	t.Parallel()
-	playLocks(t, 8, unexpected, wrongLocks)
+	var cases []lockCase
+	for _, c := range wrongLocks {
+		if !slices.ContainsFunc(cases, func(other lockCase) bool { return other.scenario == c.scenario }) {
+			cases = append(cases, c)
+		}
+	}
+	playLocks(t, 8, unexpected, cases)
 }
 
 func TestRunStopsALockThatBreaksABasicRule(t *testing.T) {
