@@ -91,8 +91,7 @@ func inParallel(t *testing.T, tests map[string]func(*testing.T)) {
 // This test plays each scenario once, with redlock if possible. The simulation plays all schemes and guards, and so does
 // TestFullPlayEndsAsExpected.
 func TestPlayEndsAsExpected(t *testing.T) {
-	masterstest.Need(t, masters.Process)
-	pool := newPool(t, masters.Process)
+	pool := newPool(t, masterstest.ProcessOrEmbedded(t))
 	tests := map[string]func(*testing.T){}
 	for _, scenario := range scenarios.All() {
 		scheme := "redlock"
@@ -285,7 +284,7 @@ func TestRunsOnOnePoolReuseItsMasters(t *testing.T) {
 }
 
 func TestPlayOnExistingMastersDeletesOnlyItsOwnKeys(t *testing.T) {
-	urls := masterstest.StartExisting(t, 5)
+	urls := masterstest.StartExistingOf(t, masterstest.ProcessOrEmbedded(t), 5)
 	p := newPool(t, masters.Existing(urls))
 	first, err := masters.NewClient(urls[0])
 	must(t, err)

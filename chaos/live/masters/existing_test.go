@@ -10,7 +10,7 @@ import (
 )
 
 func TestFaultsOfExistingMastersAreUnsupported(t *testing.T) {
-	urls := masterstest.StartExisting(t, 5)
+	urls := masterstest.StartExistingOf(t, masterstest.ProcessOrEmbedded(t), 5)
 	ctx := bounded(t)
 	m := take(t, newPool(t, masters.Existing(urls)), 1, masters.NoPersistence)[0]
 	for op, err := range map[string]error{
@@ -29,7 +29,7 @@ func TestFaultsOfExistingMastersAreUnsupported(t *testing.T) {
 }
 
 func TestReturnDeletesOnlyTheKeysOfTheHarness(t *testing.T) {
-	urls := masterstest.StartExisting(t, 5)
+	urls := masterstest.StartExistingOf(t, masterstest.ProcessOrEmbedded(t), 5)
 	p := newPool(t, masters.Existing(urls))
 	if warning := p.Warning(); !strings.Contains(warning, p.Lock()) || strings.Contains(warning, masterstest.Password) {
 		t.Errorf("the warning is %q", warning)

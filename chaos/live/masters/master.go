@@ -71,6 +71,19 @@ func (m *Master) URL(addr string) string {
 // Client returns a client of the harness's own. It sends every command once.
 func (m *Master) Client() *redis.Client { return m.client }
 
+// RequireLogin gives a user a password and all rights, for a test. Afterwards an embedded master refuses every connection without a login,
+// including those of [Master.Client].
+func (m *Master) RequireLogin(ctx context.Context, user, password string) error {
+	if b, ok := m.backend.(interface{ RequireLogin(user, password string) }); ok {
+		b.RequireLogin(user, password)
+		return nil
+	}
+	if user == "default" {
+		return m.client.ConfigSet(ctx, "requirepass", password).Err()
+	}
+	return m.client.ACLSetUser(ctx, user, "on", ">"+password, "~*", "&*", "+@all").Err()
+}
+
 // Keys returns the keys whose names contain [Pool.Lock].
 func (m *Master) Keys(ctx context.Context) ([]string, error) {
 	if own, ok := m.backend.(ownKeys); ok {

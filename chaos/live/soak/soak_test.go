@@ -74,11 +74,13 @@ func testConfig(t *testing.T, kind masters.Kind, guard chaos.Guard) Config {
 	}
 }
 
-// onTwoKinds runs a test on embedded masters and on processes, in parallel.
+// onTwoKinds runs a test on embedded masters and on processes, in parallel. Without redis-server it runs only embedded.
 func onTwoKinds(t *testing.T, test func(t *testing.T, kind masters.Kind)) {
 	for _, kind := range []masters.Kind{embedded.Kind, masters.Process} {
+		if kind == masters.Process && !masterstest.HasServer(t) {
+			continue
+		}
 		t.Run(kind.String(), func(t *testing.T) {
-			masterstest.Need(t, kind)
 			t.Parallel()
 			test(t, kind)
 		})

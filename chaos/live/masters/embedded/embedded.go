@@ -117,6 +117,9 @@ func (b *backend) hook() server.Hook {
 
 func (b *backend) Ended() error { return nil }
 
+// RequireLogin serves [masters.Master.RequireLogin]. miniredis has passwords, but no rights.
+func (b *backend) RequireLogin(user, password string) { b.redis.RequireUserAuth(user, password) }
+
 func (b *backend) Kill(context.Context) error {
 	if b.front == nil {
 		return nil

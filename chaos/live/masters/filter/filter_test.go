@@ -24,8 +24,7 @@ var (
 // open starts a master with the key "theirs", and a filter for the lock "ours". The test must leave that key alone, and the filter must
 // delete all others.
 func open(t *testing.T) (f *filter.Filter, client, owner *redis.Client) {
-	masterstest.Need(t, masters.Process)
-	m := masterstest.Start(t, masters.Config{Kind: masters.Process, N: 1, Dir: t.TempDir()})[0]
+	m := masterstest.Start(t, masters.Config{Kind: masterstest.ProcessOrEmbedded(t), N: 1, Dir: t.TempDir()})[0]
 	owner = m.Client()
 	do(t, owner, "SET", "theirs", "data")
 	ctx := testenv.Bounded(t)

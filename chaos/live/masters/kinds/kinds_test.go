@@ -99,7 +99,7 @@ func TestChooseTakesAKindByName(t *testing.T) {
 }
 
 func TestChooseRefusesUnfitMastersWithoutShowingPasswords(t *testing.T) {
-	urls := masterstest.StartExisting(t, 5)
+	urls := masterstest.StartExistingOf(t, masterstest.ProcessOrEmbedded(t), 5)
 	list := strings.Join(urls, ",")
 	kind, reason, err := kinds.Choose(testenv.Bounded(t), `"`+strings.Join(urls, `", "`)+`",`)
 	must(t, err)

@@ -87,12 +87,27 @@ func Do(t testing.TB, client *redis.Client, command ...any) string {
 // Password is that of the masters of StartExisting.
 const Password = "s3cret"
 
-// StartExisting starts n masters as another user would run them, with a password and a database, and returns their URLs.
+// RequireLogin gives a user a password and all rights on each master.
+func RequireLogin(t testing.TB, all []*masters.Master, user, password string) {
+	t.Helper()
+	for _, m := range all {
+		testenv.NoError(t, m.RequireLogin(testenv.Bounded(t), user, password))
+	}
+}
+
+// StartExisting is StartExistingOf for a test that needs redis-server.
 func StartExisting(t testing.TB, n int) (urls []string) {
 	t.Helper()
-	Need(t, masters.Process)
-	for _, m := range Start(t, masters.Config{Kind: masters.Process, N: n, Dir: t.TempDir()}) {
-		Do(t, m.Client(), "CONFIG", "SET", "requirepass", Password)
+	return StartExistingOf(t, masters.Process, n)
+}
+
+// StartExistingOf starts n masters as another user would run them, with a password and a database, and returns their URLs.
+func StartExistingOf(t testing.TB, kind masters.Kind, n int) (urls []string) {
+	t.Helper()
+	Need(t, kind)
+	all := Start(t, masters.Config{Kind: kind, N: n, Dir: t.TempDir()})
+	RequireLogin(t, all, "default", Password)
+	for _, m := range all {
 		urls = append(urls, "redis://:"+Password+"@"+m.Addr()+"/3")
 	}
 	return urls
