@@ -15,6 +15,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/quorumlock/chaos/live/masters"
+	"github.com/quorumlock/quorumlock/chaos/live/masters/masterstest"
 	"github.com/quorumlock/quorumlock/chaos/live/proxy"
 	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/internal/testenv"
@@ -315,8 +316,7 @@ func TestAcquireServesEveryWaiterOfEveryClient(t *testing.T) {
 // Meanwhile masters hang, are killed, and come back with their data.
 func TestAcquireExcludesOthersWhileMastersFail(t *testing.T) {
 	const names, callers = 100, 1000
-	testenv.RedisServer(t)
-	c := start(t, masters.Process, 5, masters.AOFAlways)
+	c := start(t, masterstest.ProcessOrEmbedded(t), 5, masters.AOFAlways)
 	c.locks() // so that the test has its own connections
 	before := testenv.ClientGoroutines()
 	var clients []*redlock.Client

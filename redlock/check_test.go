@@ -104,7 +104,7 @@ func TestCheckRefusesAReplica(t *testing.T) {
 }
 
 func TestConnectAcceptsMastersThatWillRejoin(t *testing.T) {
-	c := startServers(t, 3)
+	c := startServers(t, 3) // Check ignores the uptime of a master that reports no version
 	const delay = 2 * long
 	health, err := check(t, c.connect(redlock.WithRejoinDelay(delay)))
 	mustFind(t, err, redlock.ErrNoQuorum, redlock.FindingRejoining)
@@ -328,17 +328,17 @@ func TestRunningClientReportsAMasterEachTimeItBecomesUnfit(t *testing.T) {
 }
 
 func TestRunningClientReportsAnAddressThatLeadsToAnotherMasterNow(t *testing.T) {
-	c := startServers(t, 3)
+	c := startMasters(t, 3)
 	var target atomic.Int32
 	target.Store(2)
-	addr := testnet.Serve(t, func(conn net.Conn) { testnet.RelayTo(c.addrs()[target.Load()])(conn) })
+	third := startRelay(t, func() string { return c.addrs()[target.Load()] })
 	reports := make(chan error, 100)
 	trace := redlock.WithTrace(&redlock.Trace{MasterUnfit: func(_ int, err error) { reports <- err }})
-	client, err := connect(t, append(c.urls("")[:2], "redis://"+addr), withDefaults(trace)...)
+	client, err := connect(t, append(c.urls("")[:2], "redis://"+third.addr), withDefaults(trace)...)
 	must(t, err)
 	defer client.Close()
 	target.Store(0)
-	c.run("CLIENT KILL TYPE normal", 2)
+	third.disconnect()
 	eventually(t, "the master is reported", func() bool {
 		cycle(t, client, "lock")
 		return len(reports) > 0

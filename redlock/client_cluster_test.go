@@ -367,7 +367,7 @@ func (h *transit) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
 }
 
 func TestRequestsWaitWhileAClusterMovesTheirSlot(t *testing.T) {
-	c := startServers(t, 2)
+	c := startMasters(t, 2)
 	for _, refusal := range []serverError{"TRYAGAIN Multiple keys request during rehashing of slot", "CLUSTERDOWN The cluster is down", "ASK 3300 a:1"} {
 		masters, hook := c.twoShards(c.masters[0].Addr), &transit{refusal: refusal}
 		masters[0].AddHook(hook)

@@ -7,7 +7,6 @@ import (
 	"math/rand/v2"
 	"net"
 	"os"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -25,18 +24,22 @@ import (
 )
 
 func TestClientUsesANewConnectionIfAServerHasClosedTheOldOne(t *testing.T) {
-	c := startServers(t, 5)
-	client := newClient(t, c.warm(c.clients()))
+	c := startMasters(t, 5)
+	var relays []*relay
+	var addrs []string
+	for _, master := range c.masters {
+		r := startRelay(t, master.Addr)
+		relays, addrs = append(relays, r), append(addrs, r.addr)
+	}
+	client := newClient(t, c.warm(clientsOf(t, addrs...)))
 	disconnect := func() {
 		t.Helper()
-		c.each(func(ctx context.Context, master *redis.Client) error {
-			eventually(t, "only the test is connected", func() bool { // a connection that is being made escapes the first time
-				must(t, master.Do(ctx, "CLIENT", "KILL", "TYPE", "NORMAL", "SKIPME", "YES").Err())
-				list, err := master.ClientList(ctx).Result()
-				return err == nil && strings.Count(list, "\n") == 1
+		for _, r := range relays {
+			eventually(t, "no client is connected", func() bool { // a connection that is being made escapes the first time
+				r.disconnect()
+				return r.connections() == 0
 			})
-			return nil
-		})
+		}
 	}
 	disconnect()
 	l := try(t, bounded(t), client, "lock")

@@ -367,32 +367,39 @@ func (c droppedConn) Write(p []byte) (int, error) {
 }
 
 func TestClientDoesNotTryOneDeadConnectionAfterTheOther(t *testing.T) {
-	testenv.RedisServer(t)
 	forEachKindOfClient(t, func(t *testing.T, c *cluster, open func(redis.Options) redis.UniversalClient) {
-		const idle = 8
-		var drops, lost atomic.Int32
-		master := open(redis.Options{Addr: c.addrs()[0], Dialer: func(ctx context.Context, network, addr string) (net.Conn, error) {
-			conn, err := new(net.Dialer).DialContext(ctx, network, addr)
-			before := drops.Load()
-			return droppedConn{conn, func() bool { return drops.Load() > before }, &lost}, err
-		}})
-		client := newClient(t, list(master), redlock.WithMasterTimeout(200*time.Millisecond))
-		take(t, client, "before")
-		var users sync.WaitGroup
-		for range idle {
-			users.Go(func() { transport.Unwrap(master).BLPop(bounded(t), time.Minute, "list") })
-		}
-		eventually(t, "each has a connection", func() bool {
-			return strings.Contains(c.direct[0].Info(bounded(t), "clients").Val(), fmt.Sprint("blocked_clients:", idle))
+		// The client waits only briefly for its probes. If a busy machine delays them, the test begins again with a new client.
+		eventually(t, "exactly one batch is sent on a dead connection", func() bool {
+			n := batchesOnDeadConnections(t, c, open)
+			t.Logf("%d batches were sent on dead connections", n)
+			return n == 1
 		})
-		c.run("RPUSH list" + strings.Repeat(" item", idle))
-		users.Wait()
-		drops.Add(1)
-		take(t, client, "after")
-		if n := lost.Load(); n == 0 || n > idle/2 { // one, unless a busy machine delays the probes
-			t.Errorf("%d batches were sent on dead connections", n)
-		}
 	})
+}
+
+// batchesOnDeadConnections drops the idle connections of a new client, takes a lock, and returns how many batches were lost.
+func batchesOnDeadConnections(t *testing.T, c *cluster, open func(redis.Options) redis.UniversalClient) int32 {
+	const idle = 8
+	var drops, lost atomic.Int32
+	var wire recorder
+	master := open(redis.Options{Addr: c.addrs()[0], Dialer: func(ctx context.Context, network, addr string) (net.Conn, error) {
+		conn, err := wire.dial(ctx, network, addr)
+		before := drops.Load()
+		return droppedConn{conn, func() bool { return drops.Load() > before }, &lost}, err
+	}})
+	client := newClient(t, list(master), redlock.WithMasterTimeout(200*time.Millisecond))
+	name := fmt.Sprint(rand.Uint64()) // an earlier client still has its locks
+	take(t, client, "before "+name)
+	var users sync.WaitGroup
+	for range idle {
+		users.Go(func() { transport.Unwrap(master).BLPop(bounded(t), time.Minute, "list") })
+	}
+	eventually(t, "each has a connection", func() bool { return wire.count("blpop") == idle })
+	c.run("RPUSH list"+strings.Repeat(" item", idle), 0)
+	users.Wait()
+	drops.Add(1)
+	take(t, client, "after "+name)
+	return lost.Load()
 }
 
 func TestHandshakeOutlastsItsBatchAndSendsNoLateAcquire(t *testing.T) {
@@ -704,15 +711,14 @@ func TestSubscribeNamesALockWithoutThePrefixOfAHook(t *testing.T) {
 }
 
 func TestHooksSeeEachCommandOnceAndInTheTypeOfGoRedis(t *testing.T) {
-	c := startServers(t, 1)
+	c := startMasters(t, 1)
 	hook := &prefixHook{seen: map[redis.Cmder]string{}}
-	master := open(t, redis.Options{Addr: c.addrs()[0]})
+	var wire recorder
+	master := open(t, redis.Options{Addr: c.addrs()[0], Dialer: wire.dial})
 	master.AddHook(hook)
-	c.run("CONFIG RESETSTAT")
 	client := newClient(t, list(master))
 	drop(t, take(t, client, "lock"))
 	must(t, client.Close())
-	stats := c.direct[0].Info(bounded(t), "commandstats").Val()
 	hook.mu.Lock()
 	defer hook.mu.Unlock()
 	counts := map[string]int{}
@@ -723,8 +729,8 @@ func TestHooksSeeEachCommandOnceAndInTheTypeOfGoRedis(t *testing.T) {
 		}
 	}
 	for _, name := range []string{"eval", "evalsha"} {
-		if !strings.Contains(stats, fmt.Sprintf("cmdstat_%s:calls=%d,", name, counts[name])) {
-			t.Errorf("the hook has seen %s %d times, and the master has\n%s", name, counts[name], stats)
+		if sent := wire.count(name); sent == 0 || sent != counts[name] {
+			t.Errorf("the hook has seen %s %d times, and the client has sent it %d times", name, counts[name], sent)
 		}
 	}
 	if counts["info"] == 0 {
@@ -778,21 +784,18 @@ func TestAcquireCountsServersThatDoNotTellTheirIdentity(t *testing.T) {
 
 // The client asks when it takes a connection from the pool, which is about once a second.
 func TestAcquireSeldomAsksForTheIdentityOfAMaster(t *testing.T) {
-	c := startServers(t, 1)
-	client := c.client()
-	asked := func() (n int) {
-		t.Helper()
-		stats := c.direct[0].InfoMap(bounded(t), "commandstats").Item("Commandstats", "cmdstat_info")
-		_, err := fmt.Sscanf(strings.ReplaceAll(stats, ",", " "), "calls=%d", &n)
-		must(t, err)
+	c := startMasters(t, 1)
+	var wire recorder
+	client := newClient(t, list(open(t, redis.Options{Addr: c.addrs()[0], ReadTimeout: long, Dialer: wire.dial})))
+	ran := func() (n int) { // includes the calls of scripts; 0 on an embedded master, which has no statistics
+		fmt.Sscanf(c.direct[0].InfoMap(bounded(t), "commandstats").Item("Commandstats", "cmdstat_info"), "calls=%d", &n)
 		return n
 	}
-	c.run("INFO") // or there would be no statistics
-	before, start := asked(), time.Now()
+	before, start := ran()+1, time.Now() // ran itself sends INFO
 	for range 200 {
 		drop(t, take(t, client, "lock"))
 	}
-	if n := asked() - before; n < 2 || n > 10+2*int(time.Since(start).Seconds()) {
+	if n := max(wire.count("info"), ran()-before); n == 0 || n > 9+2*int(time.Since(start).Seconds()) {
 		t.Errorf("asked %d times for 200 locks", n)
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"net"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -17,6 +18,7 @@ import (
 	"github.com/alicebob/miniredis/v2"
 	"github.com/redis/go-redis/v9"
 
+	"github.com/quorumlock/quorumlock/chaos/live/masters/masterstest"
 	"github.com/quorumlock/quorumlock/internal/testenv"
 	"github.com/quorumlock/quorumlock/internal/testnet"
 	"github.com/quorumlock/quorumlock/redlock"
@@ -122,9 +124,9 @@ func TestConnectFindsAWrongUseOfTLS(t *testing.T) {
 }
 
 func TestConnectFindsWhyAMasterCannotBeReached(t *testing.T) {
-	c := startServers(t, 1)
+	c := startMasters(t, 1)
 	plain := c.masters[0].Addr()
-	c.run("CONFIG SET requirepass secret")
+	masterstest.RequireLogin(t, c.masters, "default", "secret")
 	for url, want := range map[string]redlock.FindingCode{
 		"redis://" + plain:                 redlock.FindingLogin,
 		"redis://:wrong@" + plain:          redlock.FindingLogin,
@@ -237,8 +239,8 @@ func TestEveryCallReportsAMissingRight(t *testing.T) {
 }
 
 func TestAcquireReturnsIfTheMastersRefuseThePassword(t *testing.T) {
-	c := startServers(t, 3)
-	c.run("CONFIG SET requirepass secret")
+	c := startMasters(t, 3)
+	masterstest.RequireLogin(t, c.masters, "default", "secret")
 	for password, advice := range map[string]string{"": "this client has none; give it one", "wrong": "user and password; correct them"} {
 		var clients []redis.UniversalClient
 		for _, addr := range c.addrs() {
@@ -251,19 +253,26 @@ func TestAcquireReturnsIfTheMastersRefuseThePassword(t *testing.T) {
 }
 
 func TestConnectClosesItsConnections(t *testing.T) {
-	c := startServers(t, 5)
-	before := c.connections()
-	client := c.connect()
+	var relays []*relay
+	var urls []string
+	for _, master := range startMasters(t, 5).masters {
+		r := startRelay(t, master.Addr)
+		relays, urls = append(relays, r), append(urls, "redis://"+r.addr)
+	}
+	allClosed := func() bool { return !slices.ContainsFunc(relays, func(r *relay) bool { return r.connections() > 0 }) }
+	client, err := connect(t, urls, withDefaults()...)
+	must(t, err)
+	closeAtEnd(t, client)
 	drop(t, take(t, client, "lock"))
-	if c.connections() <= before {
+	if allClosed() {
 		t.Error("no connections were made")
 	}
 	must(t, client.Close())
 	must(t, client.Close())
-	eventually(t, "the connections are closed", func() bool { return c.connections() == before })
-	_, err := connect(t, append(c.urls(""), c.urls("")[0])) // is refused after it has connected
+	eventually(t, "the connections are closed", allClosed)
+	_, err = connect(t, append(urls, urls[0])) // is refused after it has connected
 	mustBe(t, err, redlock.ErrUnfit)
-	eventually(t, "the connections are closed", func() bool { return c.connections() == before })
+	eventually(t, "the connections are closed", allClosed)
 }
 
 // secrets are parts of each password in these tests. One has only digits, since a port or the number of a database cannot have others.
