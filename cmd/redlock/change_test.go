@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quorumlock/quorumlock/chaos/live/masters/masterstest"
 	"github.com/quorumlock/quorumlock/internal/masterlist"
 	"github.com/quorumlock/quorumlock/internal/testnet"
 	"github.com/quorumlock/quorumlock/redlock"
@@ -27,7 +28,7 @@ func planOf(t *testing.T, from, to []string, flags ...string) *changeReport {
 }
 
 func TestDoctorPrintsTheStepsToOtherMasters(t *testing.T) {
-	c := startServers(t, 4)
+	c := startMasters(t, 4)
 	urls := c.urls("")
 	alias, dead := "redis://"+testnet.Serve(t, testnet.RelayTo(c.masters[0].Addr())), "redis://"+testnet.UnusedAddr(t)
 	const hour = 3600
@@ -60,11 +61,11 @@ func TestDoctorPrintsTheStepsToOtherMasters(t *testing.T) {
 	if got := planOf(t, urls[:1], urls[:3]); got.Steps[0].WaitS < 23*hour {
 		t.Errorf("with a counter that is ahead: %+v", got)
 	}
-	c.do("ACL SETUSER locker on >" + secret + " ~* &* +@all -scan")
+	masterstest.RequireLogin(t, c.masters, "locker", secret)
 	withUser := c.urls("locker:" + secret)
 	got := execute(envWith(withUser[0]), "doctor", "--key", "idle", "--to", strings.Join(withUser[:3], ","))
 	got.want(t, exitWarning, "REDLOCK_MASTERS=quorum=3,"+strings.Join(c.urls("locker")[:3], ",")+" REDLOCK_QUORUM=3", "--quorum 2",
-		"redlock.WithQuorum(3)", "needs +scan", `"{idle}:fence" is 2`)
+		"redlock.WithQuorum(3)", `"{idle}:fence" is 2`)
 	if strings.Contains(got.stdout+got.stderr, secret) {
 		t.Errorf("doctor prints the password: %v", got)
 	}

@@ -35,7 +35,7 @@ func (list lockList) want(t *testing.T, names ...string) {
 }
 
 func TestListShowsLocksAndNoOtherData(t *testing.T) {
-	c := startServers(t, 3)
+	c := startMasters(t, 3)
 	c.do("MSET {text}:fence 1 {list}:fence 1 {old}:fence 1 {garden}:fence wood {lasting}:fence 1 lasting " + hash)
 	c.do("SET text private EX 600")
 	c.do("LPUSH list private")
@@ -61,12 +61,6 @@ func TestListShowsLocksAndNoOtherData(t *testing.T) {
 	}
 	execute(c.env(), "list").want(t, 0, a.Locks[0].Holder, `"b\n*"`, "locks: 6\n")
 
-	user := envWith(c.urls("locks:secret")...)
-	c.do("ACL SETUSER locks on >secret ~a ~{a}* +get")
-	execute(user, "list").want(t, exitNoQuorum, "+scan")
-	c.do("ACL SETUSER locks +scan")
-	execute(user, "list").want(t, 0, "locks: 1; keys that this user may not read")
-	execute(user, "list").want(t, 0, "+getrange")
 	c.kill(0)
 	execute(c.env(), "list").want(t, 0, "locks: 6\n", "connection refused")
 	c.kill(1)

@@ -3,10 +3,12 @@
 package main
 
 import (
+	"fmt"
 	"os"
 	"regexp"
 	"strings"
 	"testing"
+	"time"
 )
 
 // A new user has all channels on Redis 6.2, and none on later servers. Every server can imitate both.
@@ -76,4 +78,27 @@ func TestCommandsNameTheRightsForAKey(t *testing.T) {
 	execute(env, "doctor", "--key=").want(t, exitUsage, "--key")
 	execute(env, "status", "invoice").want(t, exitNoQuorum, `"invoice"`, rules)
 	execute(env, "run", "--key=invoice", "true").want(t, exitNoQuorum, `"invoice"`, rules)
+
+	execute(c.env(), "init", "--first", "--longest-ttl=10ms").want(t, 0)
+	c.do("ACL SETUSER locks resetkeys ~k")
+	execute(env, "doctor", "--strict").want(t, exitCritical, "~quorumlock:*") // the keys of strict mode
+}
+
+func TestCommandsNameTheRightsToSearchForLocks(t *testing.T) {
+	c := startServers(t, 3)
+	urls := c.urls("locks:" + secret)
+	c.do(fmt.Sprint("SET {idle}:fence ", time.Now().Add(24*time.Hour).UnixMicro()), 0)
+	c.do("ACL SETUSER locks on >" + secret + " ~* &* +@all -scan")
+	got := execute(envWith(urls[0]), "doctor", "--key", "idle", "--to", strings.Join(urls, ","))
+	got.want(t, exitWarning, "needs +scan", `"{idle}:fence" is 2`)
+	if strings.Contains(got.stdout+got.stderr, secret) {
+		t.Errorf("doctor prints the password: %v", got)
+	}
+
+	c.acquire("a")
+	c.acquire("b")
+	c.do("ACL SETUSER locks reset on >" + secret + " ~a ~{a}* +get")
+	execute(envWith(urls...), "list").want(t, exitNoQuorum, "+scan")
+	c.do("ACL SETUSER locks +scan")
+	execute(envWith(urls...), "list").want(t, 0, "locks: 1; keys that this user may not read", "+getrange")
 }

@@ -10,14 +10,16 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/quorumlock/quorumlock/chaos/live/masters/masterstest"
+	"github.com/quorumlock/quorumlock/chaos/live/proxy"
 	"github.com/quorumlock/quorumlock/internal/testnet"
 )
 
 const secret = "s3cr3t"
 
 func TestOutputContainsNoPassword(t *testing.T) {
-	c := startServers(t, 3)
-	c.do("ACL SETUSER locker on >" + secret + " ~* &* +@all")
+	c := startMasters(t, 3)
+	masterstest.RequireLogin(t, c.masters, "locker", secret)
 	good, wrong := envWith(c.urls("locker:"+secret)...), envWith(c.urls("nobody:"+secret)...)
 	file := filepath.Join(t.TempDir(), "password")
 	must(t, os.WriteFile(file, []byte(secret+"\n"), 0o600))
@@ -128,11 +130,14 @@ func startTLSProxy(t *testing.T, addr, cert, key string) string {
 }
 
 func TestNewConnectionReadsRenewedFiles(t *testing.T) {
-	c := startServers(t, 1)
-	c.do("ACL SETUSER locker on >new +@all")
+	c := startMasters(t, 1)
+	masterstest.RequireLogin(t, c.masters, "locker", "new")
+	link, err := proxy.New(c.masters[0].Addr())
+	must(t, err)
+	defer link.Close()
 	oldCert, oldKey := testnet.Certificate(t)
 	cert, key := testnet.Certificate(t)
-	addr := startTLSProxy(t, c.masters[0].Addr(), cert, key)
+	addr := startTLSProxy(t, link.Addr(), cert, key)
 	flags := masterFlags{file: fileWith(t, "rediss://locker:old@"+addr), ca: oldCert, cert: oldCert, key: oldKey}
 	clients, err := flags.dial()
 	must(t, err)
@@ -147,6 +152,6 @@ func TestNewConnectionReadsRenewedFiles(t *testing.T) {
 
 	must(t, os.Remove(oldKey))
 	must(t, os.WriteFile(flags.file, nil, 0o600))
-	c.do("CLIENT KILL USER locker")
+	link.Redirect(c.masters[0].Addr()) // ends the open connections
 	eventually(t, "the last good files count", func() bool { return clients[0].Ping(bounded(t)).Err() == nil })
 }

@@ -9,7 +9,7 @@ import (
 )
 
 func TestInitLetsMastersCountInStrictMode(t *testing.T) {
-	c := startServers(t, 5)
+	c := startMasters(t, 5)
 	const short = "--longest-ttl=10ms"
 	job := []string{"run", "--strict", "--key=k", "--wait=0", "true"}
 	execute(c.env(), "init").want(t, exitUsage, "longest-ttl")
@@ -29,8 +29,6 @@ func TestInitLetsMastersCountInStrictMode(t *testing.T) {
 	c.do("FLUSHALL", 0)
 	execute(c.env(), "status", "--strict", "k").want(t, 0, "free on 4 of 5", "has no marker", " 1234567")
 	execute(c.env(), "doctor", "--strict").want(t, exitWarning, "has no marker")
-	c.do("ACL SETUSER locks on >secret ~k +@all")
-	execute(envWith(c.urls("locks:secret")...), "doctor", "--strict").want(t, exitCritical, "~quorumlock:*")
 	c.kill(4)
 	execute(c.env(), "init", short).want(t, exitNoQuorum, "4 of 5 masters have their marker", "connection refused")
 }
