@@ -42,11 +42,14 @@ func (r *Redis) connected() bool {
 	return r.taken.Load() > 0 || r.single.PoolStats().IdleConns > 0 && hasRoom(r.single)
 }
 
-// fillPool opens a connection for a lane that has found no idle one, unless all such lanes will get one. After a failure, the connection
-// counts for keepTime, so that a full server is not asked all the time.
+// fillPool opens a connection for a lane that has found no idle one, unless all such lanes will get one. After a failure, it tries only
+// once in keepTime, because the server may be full.
 func (r *Redis) fillPool(busyLanes int, timeout time.Duration) {
-	enough := int(r.opening.Load()) >= r.maxConnections()-busyLanes
-	if enough || r.abandoned.Load() > 0 || !hasRoom(r.single) {
+	wanted := min(r.maxConnections()-busyLanes, room(r.single))
+	if r.openingFailed.Load() {
+		wanted = min(wanted, 1)
+	}
+	if int(r.opening.Load()) >= wanted || r.abandoned.Load() > 0 {
 		return
 	}
 	r.opening.Add(1)
@@ -54,7 +57,8 @@ func (r *Redis) fillPool(busyLanes int, timeout time.Duration) {
 		defer r.opening.Add(-1)
 		ctx, cancel := context.WithTimeout(context.Background(), handshakeTimeouts*timeout)
 		defer cancel()
-		if noConnection(WithTimeout(r.single, handshakeTimeouts*timeout).Time(ctx).Err()) {
+		failed := noConnection(WithTimeout(r.single, handshakeTimeouts*timeout).Time(ctx).Err())
+		if r.openingFailed.Store(failed); failed {
 			select {
 			case <-time.After(keepTime):
 			case <-r.closed:
@@ -63,11 +67,13 @@ func (r *Redis) fillPool(busyLanes int, timeout time.Duration) {
 	}()
 }
 
-// hasRoom reports whether the lock may keep another connection. Half of the pool stays for the application.
-func hasRoom(client *redis.Client) bool {
+// room returns how many more connections the lock may keep. Half of the pool stays for the application.
+func room(client *redis.Client) int {
 	stats := client.PoolStats()
-	return int(stats.TotalConns)-int(stats.IdleConns)+int(stats.PendingRequests) < poolSize(client)/2
+	return poolSize(client)/2 - (int(stats.TotalConns) - int(stats.IdleConns) + int(stats.PendingRequests))
 }
+
+func hasRoom(client *redis.Client) bool { return room(client) > 0 }
 
 func poolSize(client *redis.Client) int {
 	o := client.Options()
