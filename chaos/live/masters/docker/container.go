@@ -24,7 +24,7 @@ const ownerLabel = "quorumlock.harness"
 const (
 	removeTimeout = time.Minute // including the wait for other removals
 	cleanTimeout  = 30 * time.Second
-	maxTurn       = 3 * time.Second // a request that hangs must not keep the others waiting
+	maxTurn       = 3 * time.Second // a removal that hangs must not keep the others waiting
 )
 
 // A limit bounds how many requests of one sort the engine gets at once.
@@ -41,9 +41,7 @@ var (
 func (l limit) enter(ctx context.Context) (leave func()) {
 	select {
 	case l <- struct{}{}:
-		leave = sync.OnceFunc(func() { <-l })
-		time.AfterFunc(maxTurn, leave)
-		return leave
+		return sync.OnceFunc(func() { <-l })
 	case <-ctx.Done():
 		return func() {}
 	}
@@ -146,13 +144,15 @@ func (c *container) Log() string {
 
 // remove ends a container like SIGKILL, and deletes it with its volumes. A container that does not exist is not an error.
 func (e *engine) remove(ctx context.Context, container string) error {
-	defer removals.enter(ctx)()
 	// An engine sometimes never replies to one of these requests, and replies at once to the next.
 	for {
+		leave := removals.enter(ctx)
+		time.AfterFunc(maxTurn, leave)
 		attempt, cancel := context.WithTimeout(ctx, removeTimeout/4)
 		err := e.slow.RemoveContainer(docker.RemoveContainerOptions{ID: container, Force: true, RemoveVolumes: true, Context: attempt})
 		timedOut := attempt.Err() != nil
 		cancel()
+		leave()
 		if _, none := errors.AsType[*docker.NoSuchContainer](err); none || err == nil {
 			return nil
 		}
