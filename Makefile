@@ -64,7 +64,7 @@ tests-with = $(sort $(dir $(shell find * -name testdata -prune -o -name out -pru
 # These build other systems, their drivers, earlier releases or users' programs, which takes minutes.
 OUTSIDE = chaos/peers/% docs/shop/% internal/compat/% internal/install/% internal/sqltest/%
 # The slowest start first.
-PACKAGES = redlock cmd/redlock cmd/chaos chaos/live redlock/simtest chaos/mutants $(filter-out $(OUTSIDE),$(call tests-with,^package))
+PACKAGES = redlock cmd/redlock cmd/chaos chaos/live redlock/simtest/ chaos/mutants/ $(filter-out $(OUTSIDE),$(call tests-with,^package))
 
 test: ## test the lock, the commands and the harness, at a size that finds a regression: what to run before a commit
 	@.ci/test '$(PACKAGES)'
