@@ -252,6 +252,16 @@ func TestRunEndsTheCommandAtItsLimit(t *testing.T) {
 	p.wait().want(t, exitLockLost, `lock "k" has reached --limit 8s`, "status 137")
 }
 
+func TestRunSuspectsNoSecondCommandIfItsOwnHasEndedInTime(t *testing.T) {
+	t.Parallel()
+	c := startMasters(t, 3)
+	r := execute(c.env(), "run", "--key", "k", "--ttl=12s", "--limit=12s", "--grace=6s", "--", "sleep", "60")
+	r.want(t, exitLockLost, `lock "k" could not be kept; the command has ended within the lease, with status 143`)
+	if strings.Contains(r.stderr, "another command") {
+		t.Error(r)
+	}
+}
+
 func TestRunReportsALossThatTheReleaseFinds(t *testing.T) {
 	c := startMasters(t, 3)
 	for _, lose := range []string{"SET k other", "DEL k"} {

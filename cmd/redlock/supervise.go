@@ -25,7 +25,7 @@ const (
 	tokenVar  = "REDLOCK_TOKEN"
 )
 
-// errLost says that the command may have worked without the lock.
+// errLost says that the lock did not last as long as the command needed it.
 var errLost = errors.New("was lost before the command ended")
 
 // supervise runs the job and returns the command's exit status. It ends the job before the lease ends. The error says that the command
@@ -76,8 +76,11 @@ func (r *runner) supervise(locks *redlock.Client, l *redlock.Lock, signals <-cha
 			}
 		case result := <-j.Done:
 			stop()
-			if ending || result.Killed || l.Err() != nil {
+			if l.Err() != nil {
 				return 0, r.lostError(result.Status)
+			}
+			if ending || result.Killed {
+				return 0, exitError{exitAfterLoss(result.Status), endedError{r.key, result.Status}}
 			}
 			return result.Status, nil
 		}
@@ -140,13 +143,29 @@ func (r *runner) environment(l *redlock.Lock) []string {
 
 // lostError returns the error for a command that ended after its lock.
 func (r *runner) lostError(status int) error {
-	exit := exitLockLost
-	if status == exitStale { // it says more: a guard has refused the command
-		exit = exitStale
-	}
-	return exitError{exit, fmt.Errorf("lock %q %w, with status %d; another command may have run at the same time",
+	return exitError{exitAfterLoss(status), fmt.Errorf("lock %q %w, with status %d; another command may have run at the same time",
 		r.key, errLost, status)}
 }
+
+// exitAfterLoss returns the exit status for a command that could not keep its lock, and has ended with this status.
+func exitAfterLoss(status int) int {
+	if status == exitStale { // it says more: a guard has refused the command
+		return exitStale
+	}
+	return exitLockLost
+}
+
+// An endedError says that redlock could not keep the lock, and has ended the command within the lease. It matches errLost.
+type endedError struct {
+	key    string
+	status int
+}
+
+func (e endedError) Error() string {
+	return fmt.Sprintf("lock %q could not be kept; the command has ended within the lease, with status %d", e.key, e.status)
+}
+
+func (endedError) Is(target error) bool { return target == errLost }
 
 // endReason returns why the job must end.
 func (r *runner) endReason(end *deadline) error {
