@@ -50,7 +50,7 @@ var (
 	// The start of a line of a YAML list or an environment file.
 	prefix = regexp.MustCompile(`^([-*]\s+|(export\s+)?REDLOCK_(MASTERS|NODES)=)`)
 	// The [ of an array, but not that of an IPv6 address.
-	arrayStart      = regexp.MustCompile(`^\[([^:]*$|[\s` + quotes + `]|\w+://|[\w.-]+:\d+,)`)
+	arrayStart      = regexp.MustCompile(`^\[([^:]*$|[\s` + quotes + `]|\w+://|[\w.-]+:\d+[,\s\]])`)
 	commaInPassword = regexp.MustCompile(`://[^/@]*,[^/@]*@`)
 	restOfPassword  = regexp.MustCompile(`^[^/\s]*@`)
 	word            = regexp.MustCompile(`[^\s,;]+`)

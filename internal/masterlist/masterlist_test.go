@@ -10,7 +10,7 @@ func TestParseAcceptsListsAsPeopleWriteThem(t *testing.T) {
 	want := []string{"redis://a:1", "redis://[::1]:2"}
 	for _, form := range []string{
 		"A\nB", "A\r\nB\r\n", "A\rB", "A,B", "A, B,", "A,\nB", "A;B", "A B", "\tA\tB ", "\ufeffA\u00a0B\u200b",
-		`"A","B"`, `"A,B"`, "'A'\n“B”", `["A", "B"]`, "[A, B]", "[\n \"A\",\n \"B\"\n]", "- A\n- B",
+		`"A","B"`, `"A,B"`, "'A'\n“B”", `["A", "B"]`, "[A, B]", "[A B]", "[\n \"A\",\n \"B\"\n]", "- A\n- B",
 		`export REDLOCK_MASTERS="A,B"`, "REDLOCK_NODES=A,B",
 		"# masters, c:3\n\nA # ask ops@example.com, not c:3\n#redis://:x@c\nB, #last", "A // first\nB",
 	} {
