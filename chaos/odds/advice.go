@@ -149,7 +149,7 @@ func (n Numbers) aboutCost(c choice) Advice {
 	case spared <= 0:
 		a.Take = "Whatever it costs, more servers do not help."
 	case !n.hasCost:
-		a.Take = fmt.Sprintf("More servers pay only if one costs more than %s, with a server at %s a year.", Count(extra/spared), plain(n.ServerCost))
+		a.Take = fmt.Sprintf("More servers pay only if a double run costs more than %s, with a server at %s a year.", Count(extra/spared), plain(n.ServerCost))
 	case c.breakEven > 0:
 		a.Take = fmt.Sprintf("At %s, more servers may pay. That depends on %s.", plain(n.Cost), strings.Join(keys, " and "))
 	case c.row.Name != least.Name:
