@@ -256,7 +256,7 @@ func TestRunSuspectsNoSecondCommandIfItsOwnHasEndedInTime(t *testing.T) {
 	t.Parallel()
 	c := startMasters(t, 3)
 	r := execute(c.env(), "run", "--key", "k", "--ttl=12s", "--limit=12s", "--grace=6s", "--", "sleep", "60")
-	r.want(t, exitLockLost, `lock "k" could not be kept; the command has ended within the lease, with status 143`)
+	r.want(t, exitLockLost, `lock "k" could not be kept, but was still valid when the command ended, with status 143`)
 	if strings.Contains(r.stderr, "another command") {
 		t.Error(r)
 	}

@@ -162,7 +162,7 @@ type endedError struct {
 }
 
 func (e endedError) Error() string {
-	return fmt.Sprintf("lock %q could not be kept; the command has ended within the lease, with status %d", e.key, e.status)
+	return fmt.Sprintf("lock %q could not be kept, but was still valid when the command ended, with status %d", e.key, e.status)
 }
 
 func (endedError) Is(target error) bool { return target == errLost }
