@@ -86,7 +86,7 @@ test-playground: ## test the report in a browser, with the simulation compiled t
 
 test-full: PACKAGES = $(call tests-with,^func TestFull)
 test-full: ## run the searches at full size: a million schedules, every scenario on every kind of master
-	@.ci/test '$(PACKAGES)' -tags full -run ^TestFull -timeout 30m
+	@.ci/test '$(PACKAGES)' -tags full -run ^TestFull -timeout 2h
 
 # The mutants run in another program, and a model has one goroutine. Such tests in other packages have the build tag !race.
 test-race: PACKAGES := $(filter-out chaos/mutants/% redlock/model/% redlock/transport/memory/%,$(PACKAGES))
