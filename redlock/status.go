@@ -348,7 +348,7 @@ func (r *statusRead) time() time.Time {
 // A masterView is what one master says about a slot.
 type masterView struct {
 	MasterStatus
-	statement   string   // equal on masters that agree who has the key
+	statement   string   // equal on masters that report the same holder
 	holders     []Holder // with the times and the token of this master
 	token       Token    // that of the readers, the noted one, or else the counter
 	noted       bool     // the token is certain

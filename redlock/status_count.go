@@ -18,7 +18,7 @@ type count struct {
 	views          []masterView
 
 	free, failed int
-	agreements   [][]masterView // the masters that agree who has the key
+	agreements   [][]masterView // groups of masters that report the same holder
 }
 
 func (c *count) slotStatus() SlotStatus {
