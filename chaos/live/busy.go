@@ -63,13 +63,22 @@ func (r Run) unlessStalled(result Result) Result {
 	// These guards must prevent damage under any pause.
 	certain := v.Corruptions > 0 && (r.Guard == chaos.GuardReadsWrites || r.Guard == chaos.GuardCAS)
 	harmless := r.harmlessStall()
-	if m := result.History.Mistake(); m != nil && m.Liveness {
-		harmless /= 4 // the program's timeouts may be far below its lease
+	if r.dependsOnTimeouts(result.History.Mistake()) {
+		harmless = agent.ShortTimeout(r.Scenario.TTL)
 	}
 	if !expected && !certain && result.Stall > harmless {
 		v.Outcome, result.Err = chaos.Inconclusive, stalled(result.Stall, result.Err)
 	}
 	return result
+}
+
+// dependsOnTimeouts reports whether one timeout of a lock program can explain what a run has found. A timeout can hide any mistake from a
+// rule, and can make a correct lock seem stuck.
+func (r Run) dependsOnTimeouts(found *chaos.Mistake) bool {
+	if found == nil {
+		return r.Scenario.Rule
+	}
+	return found.Liveness
 }
 
 // harmlessStall returns a quarter of the time that a client waits for a reply. A round trip wakes four processes in turn: the proxy, the

@@ -28,12 +28,14 @@ func TestPlayUntilReachedWaitsLongerForSlowMasters(t *testing.T) {
 }
 
 func TestStallExcusesOnlyWhatItCanCause(t *testing.T) {
-	const long, short = 150 * time.Millisecond, time.Millisecond
+	const long, medium, short = 150 * time.Millisecond, 50 * time.Millisecond, time.Millisecond
 	held, damaged := check.Verdict{Outcome: chaos.Holds}, check.Verdict{Outcome: chaos.Breaks, Corruptions: 1}
 	r := Run{Scheme: chaos.Scheme{Name: "lock"}, Guard: chaos.NoGuard,
 		Scenario: chaos.Scenario{TTL: 400 * time.Millisecond, Expect: map[string]chaos.Expectation{"lock": chaos.Everywhere(chaos.Holds)}}}
 	guarded, program := r, r
 	guarded.Guard, program.Scheme = chaos.GuardReadsWrites, chaos.Scheme{Name: "mine", Program: "mine"}
+	rule := program
+	rule.Scenario.Rule = true
 	for name, test := range map[string]struct {
 		run     Run
 		verdict check.Verdict
@@ -46,6 +48,9 @@ func TestStallExcusesOnlyWhatItCanCause(t *testing.T) {
 		"long timeouts":        {r.doubled().doubled(), damaged, long, false},
 		"damage under a guard": {guarded, damaged, long, false},
 		"no expectation":       {program, held, long, true},
+		"far below the lease":  {program, held, medium, false},
+		"a hidden mistake":     {rule, held, medium, true},
+		"a rule that holds":    {rule, held, short, false},
 	} {
 		got := test.run.unlessStalled(Result{Verdict: test.verdict, Stall: test.stall})
 		if errors.Is(got.Err, ErrBusy) != test.excused || (got.Verdict.Outcome == chaos.Inconclusive) != test.excused {

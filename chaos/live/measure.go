@@ -183,7 +183,7 @@ func measure(ctx context.Context, r Run, config agent.Config, run func(*backend,
 	for tries := 1; ; tries++ {
 		stall := longestStall(func() { err = measureOnce(ctx, r, config, run) })
 		busy := stall > r.harmlessStall()
-		timedOut := errors.Is(err, ErrNeverGranted) && stall > r.harmlessStall()/4 // the program's timeouts may be far below its lease
+		timedOut := errors.Is(err, ErrNeverGranted) && stall > agent.ShortTimeout(r.Scenario.TTL)
 		switch {
 		case timedOut && tries == maxPlays:
 			return stalled(stall, nil)

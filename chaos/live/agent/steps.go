@@ -16,6 +16,9 @@ import (
 // ErrBusy means that the harness was too slow to play a step.
 var ErrBusy = errors.New("the machine was too busy")
 
+// ShortTimeout returns the shortest timeout that the harness expects of a lock program. It is far below the lease.
+func ShortTimeout(ttl time.Duration) time.Duration { return ttl / 16 }
+
 var actionOf = map[chaos.Call]action{chaos.CallAcquire: doAcquire, chaos.CallExtend: doExtend, chaos.CallRelease: doRelease}
 
 // Interrupt implements [chaos.SteppedClient]. Requests that wait in the network together are one round trip.
@@ -92,7 +95,6 @@ func behind(waiting []*proxy.Proxy, served map[*proxy.Proxy]int) []*proxy.Proxy 
 func (c *Client) awaitRequests(links []*proxy.Proxy, r request, atOnce bool) ([]*proxy.Proxy, *chaos.Grant, error) {
 	idle := func(link *proxy.Proxy) bool { return link.Stats().Requests.Held == 0 }
 	moment := 10 * time.Millisecond << c.Doublings
-	shortTimeout := c.TTL / 16
 	for lastIdle := time.Now(); ; {
 		select {
 		case got := <-c.process.Replies:
@@ -111,7 +113,7 @@ func (c *Client) awaitRequests(links []*proxy.Proxy, r request, atOnce bool) ([]
 		switch waited := time.Since(lastIdle); {
 		case len(waiting) == 0:
 			lastIdle = time.Now()
-		case waited > shortTimeout:
+		case waited > ShortTimeout(c.TTL):
 			return nil, nil, fmt.Errorf("%w: a request of client %s waited for up to %v", ErrBusy, c.Name, waited.Round(time.Millisecond))
 		case !atOnce || waited >= moment || len(waiting) == len(links):
 			return waiting, nil, nil
