@@ -2,14 +2,7 @@
 
 package main
 
-import (
-	"context"
-	"errors"
-	"io"
-	"testing"
-
-	"github.com/quorumlock/quorumlock/internal/testenv"
-)
+import "testing"
 
 func TestRunWaitsInTurnAndTouchesOnlyItsOwnKeys(t *testing.T) {
 	o := startOwner(t)
@@ -18,20 +11,9 @@ func TestRunWaitsInTurnAndTouchesOnlyItsOwnKeys(t *testing.T) {
 	o.awaitWaiters(t)
 }
 
-// The soak is inconclusive if the interrupt comes before a client has outlived its lease.
 func TestInterruptedSoakWaitsInTurnAndTouchesOnlyItsOwnKeys(t *testing.T) {
 	o := startOwner(t)
-	flags := soakFlags{minutes: 60, nodes: o.nodes, yes: true, scheme: "redlock", guard: "reads+writes", clients: 2, seed: 1, out: t.TempDir()}
-	ctx, interrupt := context.WithCancel(testenv.Bounded(t))
-	ended := make(chan error, 1)
-	go func() { ended <- flags.run(ctx, io.Discard) }()
-	defer func() {
-		interrupt()
-		if err := <-ended; err != nil && !errors.Is(err, status(inconclusive)) && !errors.Is(err, context.Canceled) {
-			t.Error(err)
-		}
-	}()
-	o.awaitWaiters(t)
+	soakUntilALeaseIsOutlived(t, o.nodes, func() { o.awaitWaiters(t) })
 }
 
 func TestRunPlaysOnThreeExistingMasters(t *testing.T) {

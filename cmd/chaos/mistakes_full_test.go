@@ -7,8 +7,6 @@ import (
 	"testing"
 )
 
-func TestFullRunNamesTheMistakeOfALock(t *testing.T) { playLocks(t, 8, unexpected, wrongLocks) }
-
 func TestFullRunOfAllScenariosNamesTheMistakeOfALock(t *testing.T) {
 	cases := append(slices.Clone(wrongLocks), lockCase{masters: 1, variants: "never-grants", says: "did not get a free lock"})
 	for i := range cases {

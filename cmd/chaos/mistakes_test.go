@@ -5,7 +5,6 @@ package main
 import (
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -66,16 +65,9 @@ var wrongLocks = []lockCase{
 	{3, "token-after", "token-majorities", "store it on a majority"},
 }
 
-// This test plays one lock for each scenario. TestFullRunNamesTheMistakeOfALock plays all.
 func TestRunNamesTheMistakeOfALock(t *testing.T) {
 	t.Parallel()
-	var cases []lockCase
-	for _, c := range wrongLocks {
-		if !slices.ContainsFunc(cases, func(other lockCase) bool { return other.scenario == c.scenario }) {
-			cases = append(cases, c)
-		}
-	}
-	playLocks(t, 8, unexpected, cases)
+	playLocks(t, 8, unexpected, wrongLocks)
 }
 
 func TestRunStopsALockThatBreaksABasicRule(t *testing.T) {

@@ -4,8 +4,11 @@ package main
 
 import (
 	"bytes"
+	"context"
 	"errors"
+	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -13,6 +16,7 @@ import (
 	"github.com/quorumlock/quorumlock/chaos"
 	"github.com/quorumlock/quorumlock/chaos/check"
 	"github.com/quorumlock/quorumlock/chaos/live/soak"
+	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
 func TestExpectedOfSoakFollowsTheSimulation(t *testing.T) {
@@ -66,14 +70,33 @@ func TestReportSoakPrintsALineEachMinute(t *testing.T) {
 	}
 }
 
-// In so short a soak, it is chance whether a client outlives its lease. If none does, the soak is inconclusive.
 func TestSoakWithoutDamageLeavesNothing(t *testing.T) {
-	folder := t.TempDir()
-	args := []string{"soak", "--nodes", "embedded", "--minutes", "0.1", "--clients", "3", "--seed", "1", "--out", folder}
-	if got := run(args); got != asExpected && got != inconclusive {
-		t.Errorf("exit status %d", got)
-	}
+	t.Parallel()
+	folder := soakUntilALeaseIsOutlived(t, "embedded", func() {})
 	if left, err := filepath.Glob(filepath.Join(folder, "soak", "*")); len(left) > 0 || err != nil {
 		t.Errorf("left behind: %v, %v", left, err)
 	}
+}
+
+// soakUntilALeaseIsOutlived runs a soak that must hold. It interrupts the soak when a holder has outlived its lease and await has
+// returned. An earlier interrupt would make the soak inconclusive.
+func soakUntilALeaseIsOutlived(t *testing.T, nodes string, await func()) (folder string) {
+	const seed = 202398 // it stops both clients past their leases in the first second
+	flags := soakFlags{minutes: 60, nodes: nodes, yes: true, scheme: "redlock", guard: "reads+writes", clients: 2, seed: seed, out: t.TempDir()}
+	ctx, interrupt := context.WithCancel(testenv.Bounded(t))
+	ended := make(chan error, 1)
+	go func() { ended <- flags.run(ctx, t.Output()) }()
+	defer func() {
+		interrupt()
+		testenv.NoError(t, <-ended)
+	}()
+	testenv.Eventually(t, "a holder outlives its lease", func() bool {
+		files, _ := filepath.Glob(filepath.Join(flags.out, "soak", "*", soak.EventsFile))
+		return slices.ContainsFunc(files, func(file string) bool {
+			events, _ := os.ReadFile(file)
+			return bytes.Contains(events, []byte("past its lease: is over"))
+		})
+	})
+	await()
+	return flags.out
 }

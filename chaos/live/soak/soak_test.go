@@ -115,6 +115,17 @@ func TestRunFindsTheDamageWithoutAGuard(t *testing.T) {
 	})
 }
 
+func TestRunEndsByItself(t *testing.T) {
+	t.Parallel()
+	c := testConfig(t, embedded.Kind, chaos.GuardReadsWrites)
+	c.Clients, c.Length, c.Report = 2, 2*time.Second, func(Counts) {}
+	r, err := Run(bounded(t), c)
+	must(t, errors.Join(err, c.Pool.Close()))
+	if r.Interrupted || r.Writes == 0 || r.Damage() > 0 {
+		t.Errorf("%+v", r)
+	}
+}
+
 func TestPlanDependsOnTheSeedAlone(t *testing.T) {
 	c := Config{Scheme: chaos.Scheme{Masters: 5}, Clients: 8, TTL: time.Second, Phase: time.Minute, Seed: 1}
 	first := fmt.Sprint(c.plan(0), c.plan(1))
