@@ -33,35 +33,40 @@ func (m *machine[S]) add(do func(*S) bool, name string, args ...any) {
 // search visits all states that the machine can reach, breadth first, until one breaks a guarantee. It returns the number
 // of states visited and the shortest counterexample, one line for each step, or nil if there is none.
 func (m *machine[S]) search() (states int, counterexample []string) {
-	type visit struct {
-		state    S
-		from, by int32 // the visit before, and the step that led from there
-	}
-	visits := []visit{{state: m.start}}
 	seen := map[S]struct{}{m.canonical(m.start): {}}
-	var next S // outside of the loop, so that it is allocated once
-	for i := 0; i < len(visits); i++ {
-		if broken := m.violation(visits[i].state); broken != "" {
-			lines := []string{broken}
-			for at := i; at != 0; at = int(visits[at].from) {
-				lines = append(lines, m.steps[visits[at].by].name)
-			}
-			slices.Reverse(lines)
-			return len(visits), lines
+	visits := []visit{{}}
+	queue := []S{m.start} // the states of the visits from i on
+	var next S            // outside of the loop, so that it is allocated once
+	for i := 0; i < len(visits); i, queue = i+1, queue[1:] {
+		state := queue[0]
+		if broken := m.violation(state); broken != "" {
+			return len(visits), append(m.path(visits, i), broken)
 		}
 		for by, step := range m.steps {
-			next = visits[i].state
-			if !step.do(&next) || next == visits[i].state {
+			next = state
+			if !step.do(&next) || next == state {
 				continue
 			}
 			key := m.canonical(next)
 			if _, known := seen[key]; !known {
 				seen[key] = struct{}{}
-				visits = append(visits, visit{next, int32(i), int32(by)})
+				visits, queue = append(visits, visit{int32(i), int32(by)}), append(queue, next)
 			}
 		}
 	}
 	return len(visits), nil
+}
+
+// A visit has the index of the visit before, and of the step that led from there.
+type visit struct{ from, by int32 }
+
+// path returns the names of the steps that lead to a visit.
+func (m *machine[S]) path(visits []visit, to int) (names []string) {
+	for at := to; at != 0; at = int(visits[at].from) {
+		names = append(names, m.steps[visits[at].by].name)
+	}
+	slices.Reverse(names)
+	return names
 }
 
 // mustHold fails the test if the machine can break a guarantee.
