@@ -113,13 +113,16 @@ func TestRaceHasOnlyWinnersAmongReaders(t *testing.T) {
 
 // The holder looks like a rival, because one master of its bare quorum is down.
 func TestMaximumWaitEndsAContest(t *testing.T) {
+	// An overdue contest has up to 14 rounds. Each asks, releases, and pauses for up to eight round trips. Without the maximum wait, the
+	// contest would last for two master timeouts.
+	const maxWait, lastTry = 50 * ms, 14 * 10 * 2 * ms
 	onFive(t, 3, func(s *situation) {
 		holder, c := s.nearClient(), s.nearClient(redlock.WithMasterTimeout(2*second))
 		holder.breakLinks(refusal, 0, 1)
 		c.breakLinks(refusal, 2)
 		s.acquire(holder, writer)
-		s.within(200*ms, "Acquire", func() {
-			_, err := c.Acquire(s.ctx, "lock", redlock.WithMaxWait(50*ms))
+		s.within(maxWait+lastTry, "Acquire", func() {
+			_, err := c.Acquire(s.ctx, "lock", redlock.WithMaxWait(maxWait))
 			testenv.ErrorIs(s, err, redlock.ErrHeld)
 		})
 	})
