@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"reflect"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/hashicorp/go-multierror"
@@ -447,7 +446,7 @@ func (s *masterView) setReaders(h Holder, list transport.Readers, now time.Time)
 func (h *Holder) setValue(kind HolderKind, text string) {
 	value := transport.Unsuffixed(text)
 	h.Kind, h.value, h.Owner = kind, &value, OwnerOf(value)
-	h.Finished, h.Revoked = strings.HasSuffix(text, transport.KeptSuffix), strings.HasSuffix(text, transport.RevokedSuffix)
+	h.Finished, h.Revoked = keyspace.IsKept(text), keyspace.IsRevoked(text)
 	if own := diagnosis.QuorumOf(value); own > 0 {
 		h.quorum = min(h.quorum, own)
 	}

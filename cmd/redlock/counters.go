@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -102,67 +101,23 @@ func (c *extremes) search(ctx context.Context, client *redis.Client) error {
 }
 
 func (c *extremes) read(ctx context.Context, client *redis.Client, keys []string) error {
-	uses, err := readUses(ctx, client, keys)
+	uses, err := keyspace.ReadUses(ctx, client, keys)
 	for _, u := range uses {
-		if lead := -u.age; u.counted && lead > c.lead {
-			c.key, c.lead = u.counter, lead
+		if lead := -u.Age; u.Counted && lead > c.lead {
+			c.key, c.lead = u.Counter, lead
 		}
-		longest, life := &c.lease, u.left
-		if u.kept {
+		longest, life := &c.lease, u.Left
+		if u.Kept {
 			longest = &c.hold
-			if whole := u.left + u.age; u.counted && u.age > 0 && whole <= redlock.MaxTTL { // the next hold will be as long as this one was
+			if whole := u.Left + u.Age; u.Counted && u.Age > 0 && whole <= redlock.MaxTTL { // the next hold will be as long as this one was
 				life = whole
 			}
 		}
-		if u.left == clock.Forever {
-			c.lasting = u.lock
+		if u.Left == clock.Forever {
+			c.lasting = u.Lock
 		} else if life > longest.life {
-			*longest = keyLife{u.lock, life}
+			*longest = keyLife{u.Lock, life}
 		}
 	}
 	return err
-}
-
-// A lockUse is what one database has of a lock.
-type lockUse struct {
-	lock, counter string
-	counted       bool
-	age           time.Duration // of the counter's token, on the clock of this machine
-	held          bool          // the lock has a key
-	kept          bool          // for a minimum hold
-	left          time.Duration // of the key's life, or 0 if that is not known
-}
-
-// readUses reads the locks that have these counters. It skips the keys that have other data, or that belong to another user.
-func readUses(ctx context.Context, client *redis.Client, counters []string) (uses []lockUse, err error) {
-	const lasting = -1 // a reply of PTTL
-	type replies struct {
-		counter, value *redis.StringCmd
-		left           *redis.Cmd
-	}
-	var all []replies
-	pipe := client.Pipeline()
-	for _, counter := range counters {
-		token := pipe.Get(ctx, counter)
-		for _, name := range keyspace.CountedBy(counter) {
-			uses = append(uses, lockUse{lock: name, counter: counter})
-			all = append(all, replies{token, pipe.Get(ctx, name), pipe.Do(ctx, "pttl", name)})
-		}
-	}
-	now := time.Now()
-	if err := transport.Execute(ctx, pipe); err != nil {
-		return nil, err
-	}
-	for i, r := range all {
-		u := &uses[i]
-		token, err := strconv.ParseUint(r.counter.Val(), 10, 53)
-		u.counted, u.age = err == nil, now.Sub(time.UnixMicro(int64(token)))
-		u.held, u.kept = r.value.Err() == nil, strings.HasSuffix(r.value.Val(), transport.KeptSuffix)
-		if left, _ := r.left.Int64(); u.held && left == lasting {
-			u.left = clock.Forever
-		} else if u.held {
-			u.left = time.Duration(min(max(left, 0), redlock.MaxTTL.Milliseconds())) * time.Millisecond
-		}
-	}
-	return uses, nil
 }

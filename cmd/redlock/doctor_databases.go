@@ -58,8 +58,8 @@ func findTwin(ctx context.Context, c connections, health redlock.Health, counter
 			uses, err := usesIn(ctx, ours, db, counters)
 			unsearched = unsearched || err != nil
 			for _, u := range uses {
-				t := &twin{u.lock, health.Masters[i].Node, ours.Options().DB, db, max(u.age, time.Second)}
-				if u.held {
+				t := &twin{u.Lock, health.Masters[i].Node, ours.Options().DB, db, max(u.Age, time.Second)}
+				if u.Held {
 					t.idle = 0
 				}
 				if t.idle < twinLife && (found == nil || t.idle < found.idle) {
@@ -73,7 +73,7 @@ func findTwin(ctx context.Context, c connections, health redlock.Health, counter
 }
 
 // usesIn reads locks in another database of a server.
-func usesIn(ctx context.Context, ours *redis.Client, db int, counters []string) (uses []lockUse, err error) {
+func usesIn(ctx context.Context, ours *redis.Client, db int, counters []string) (uses []keyspace.Use, err error) {
 	o := ours.Options()
 	theirs := redis.NewClient(&redis.Options{
 		Network: o.Network, Addr: o.Addr, Dialer: o.Dialer, DB: db, DialTimeout: o.DialTimeout,
@@ -82,34 +82,14 @@ func usesIn(ctx context.Context, ours *redis.Client, db int, counters []string) 
 	})
 	defer theirs.Close()
 	if counters == nil {
-		counters, err = commonCounters(ctx, ours, theirs)
+		counters, err = keyspace.CommonCounters(ctx, ours, theirs, maxTwinPages)
 	} else {
-		err = theirs.Time(ctx).Err() // readUses would take a refusal of SELECT for that of a key
+		err = theirs.Time(ctx).Err() // ReadUses would take a refusal of SELECT for that of a key
 	}
 	if err != nil {
 		return nil, err
 	}
-	uses, err = readUses(ctx, theirs, counters)
+	uses, err = keyspace.ReadUses(ctx, theirs, counters)
 	slices.Reverse(uses) // the lock a is more likely than {a}, which has the same counter
 	return uses, err
-}
-
-// commonCounters returns the counters that both databases have, among the first pages of theirs.
-func commonCounters(ctx context.Context, ours, theirs *redis.Client) (common []string, err error) {
-	for scan, page := keyspace.Counters(theirs), 0; !scan.Done() && page < maxTwinPages; page++ {
-		keys, err := scan.Next(ctx)
-		if err != nil {
-			return nil, err
-		}
-		uses, err := readUses(ctx, ours, keys)
-		if err != nil {
-			return nil, err
-		}
-		for _, u := range uses {
-			if u.counted {
-				common = append(common, u.counter)
-			}
-		}
-	}
-	return slices.Compact(common), nil
 }

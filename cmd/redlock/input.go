@@ -11,8 +11,8 @@ import (
 	"unicode/utf16"
 	"unicode/utf8"
 
+	"github.com/quorumlock/quorumlock/internal/keyspace"
 	"github.com/quorumlock/quorumlock/redlock"
-	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
 // readText returns the text of the file that a flag names. Programs on Windows write a byte order mark, and some write UTF-16.
@@ -59,7 +59,7 @@ func checkKey(key string) error {
 	switch {
 	case key == "" || len(key) > redlock.MaxNameLen:
 		return fmt.Errorf("--key has %d bytes: want 1 to %d", len(key), redlock.MaxNameLen)
-	case strings.HasSuffix(key, transport.CounterSuffix):
+	case keyspace.IsCounter(key):
 		return fmt.Errorf("--key %q is reserved for the counter of another lock", key)
 	}
 	return nil

@@ -102,7 +102,7 @@ func (l *lister) list(ctx context.Context, locks *redlock.Client, c connections)
 	wg.Wait()
 	var names []string
 	for _, m := range list.Masters {
-		names = append(names, m.names...)
+		names = append(names, m.locks.Found...)
 	}
 	slices.SortFunc(names, keyspace.Compare)
 	for page := range slices.Chunk(slices.Compact(names), locksAtOnce) {
@@ -169,7 +169,7 @@ func (list *lockList) summarize(limit, quorum int) {
 		if m.Complete {
 			searched++
 		}
-		denied, shared, byCounters = denied || m.denied, shared || m.shared, byCounters || m.byCounters
+		denied, shared, byCounters = denied || m.locks.Denied, shared || m.locks.SharedCounters, byCounters || m.locks.ByCounters
 	}
 	list.noQuorum, list.Complete = answered < quorum, searched >= quorum && len(list.Locks) <= limit
 	list.Locks = list.Locks[:min(limit, len(list.Locks))]

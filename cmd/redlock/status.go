@@ -44,7 +44,7 @@ Exit status: 0 if the lock is held, reserved, free or split; 69 if it is unknown
   redlock status --json nightly-report | jq -r .state`,
 		Args: oneLock,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if args[0] == "" || strings.HasSuffix(args[0], transport.CounterSuffix) || masters.strict && args[0] == transport.MarkerKey {
+			if args[0] == "" || keyspace.IsCounter(args[0]) || masters.strict && args[0] == transport.MarkerKey {
 				return fmt.Errorf("%q is not the name of a lock", args[0])
 			}
 			locks, _, disconnect, err := masters.connectOperator(cmd)

@@ -17,6 +17,9 @@ const maxSlots = 256
 
 var sharedCounter = regexp.MustCompile(`^quorumlock:[0-9a-f]{3}:fence$`)
 
+// IsCounter reports whether a key is named like a counter. No lock can have such a name.
+func IsCounter(key string) bool { return strings.HasSuffix(key, transport.CounterSuffix) }
+
 // IsSharedCounter reports whether a key is a result of [transport.SharedCounterKey].
 func IsSharedCounter(key string) bool { return sharedCounter.MatchString(key) }
 

@@ -24,6 +24,12 @@ func IsRandomPart(text string) bool {
 	return len(text) == 40 && strings.Trim(text, "0123456789abcdef") == ""
 }
 
+// IsKept reports whether a value is that of a holder that has finished, and whose key stays for its minimum hold.
+func IsKept(value string) bool { return strings.HasSuffix(value, transport.KeptSuffix) }
+
+// IsRevoked reports whether a value is that of a revoked holder.
+func IsRevoked(value string) bool { return strings.HasSuffix(value, transport.RevokedSuffix) }
+
 // MaxOwnerLen bounds the name of an owner, in bytes.
 const MaxOwnerLen = 128
 
@@ -33,10 +39,10 @@ func ValidOwner(name string) bool {
 		!strings.ContainsFunc(name, func(r rune) bool { return !unicode.IsPrint(r) })
 }
 
-// StartLen is how many bytes of a value [StartsAsLock] needs.
-const StartLen = 41
+// startLen is how many bytes of a value startsAsLock needs.
+const startLen = 41
 
 var lockStart = regexp.MustCompile(`^([0-9a-f]{40}( |$)|` + transport.ReservedPrefix + `\d{16}|` + transport.SharedHolder + `\n\d+ )`)
 
-// StartsAsLock reports whether a text starts as the values do that clients and masters give to the key of a lock.
-func StartsAsLock(text string) bool { return lockStart.MatchString(text) }
+// startsAsLock reports whether a text starts as the values do that clients and masters give to the key of a lock.
+func startsAsLock(text string) bool { return lockStart.MatchString(text) }

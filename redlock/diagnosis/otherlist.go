@@ -5,11 +5,9 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/quorumlock/quorumlock/internal/keyspace"
-	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
 const (
@@ -114,7 +112,7 @@ func (l *List) lacksServerOf(other stamp, v view, h *holding) bool {
 
 // isStray reports whether a quorum has answered without the value. That cannot happen to a holder whose list fits.
 func (h *holding) isStray(v view, quorum int) bool {
-	mayBeExtended := !strings.HasSuffix(h.value, transport.KeptSuffix)
+	mayBeExtended := !keyspace.IsKept(h.value)
 	return mayBeExtended && v.answers[h.key]-len(h.ends) >= quorum
 }
 

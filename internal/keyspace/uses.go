@@ -1,0 +1,80 @@
+package keyspace
+
+import (
+	"context"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/quorumlock/quorumlock/clock"
+	"github.com/quorumlock/quorumlock/redlock/transport"
+)
+
+// maxTTL is redlock.MaxTTL.
+const maxTTL = 365 * 24 * time.Hour
+
+// A Use is what one database has of a lock.
+type Use struct {
+	Lock, Counter string        // the keys
+	Counted       bool          // the counter has a token
+	Age           time.Duration // of that token, on the clock of this machine
+	Held          bool          // the lock has a key
+	Kept          bool          // for a minimum hold
+	Left          time.Duration // of the key's life, or 0 if that is not known
+}
+
+// ReadUses reads the locks that have these counters. It skips the keys that have other data, or that belong to another user.
+func ReadUses(ctx context.Context, client *redis.Client, counters []string) (uses []Use, err error) {
+	const lasting = -1 // a reply of PTTL
+	type replies struct {
+		counter, value *redis.StringCmd
+		left           *redis.Cmd
+	}
+	var all []replies
+	pipe := client.Pipeline()
+	for _, counter := range counters {
+		token := pipe.Get(ctx, counter)
+		for _, name := range CountedBy(counter) {
+			uses = append(uses, Use{Lock: name, Counter: counter})
+			all = append(all, replies{token, pipe.Get(ctx, name), pipe.Do(ctx, "pttl", name)})
+		}
+	}
+	now := time.Now()
+	if err := transport.Execute(ctx, pipe); err != nil {
+		return nil, err
+	}
+	for i, r := range all {
+		u := &uses[i]
+		token, err := strconv.ParseUint(r.counter.Val(), 10, 53)
+		u.Counted, u.Age = err == nil, now.Sub(time.UnixMicro(int64(token)))
+		u.Held, u.Kept = r.value.Err() == nil, IsKept(r.value.Val())
+		if left, _ := r.left.Int64(); u.Held && left == lasting {
+			u.Left = clock.Forever
+		} else if u.Held {
+			u.Left = time.Duration(min(max(left, 0), maxTTL.Milliseconds())) * time.Millisecond
+		}
+	}
+	return uses, nil
+}
+
+// CommonCounters returns the counters that two databases have, among the first pages of theirs.
+func CommonCounters(ctx context.Context, ours, theirs *redis.Client, maxPages int) (common []string, err error) {
+	for scan, page := Counters(theirs), 0; !scan.Done() && page < maxPages; page++ {
+		keys, err := scan.Next(ctx)
+		if err != nil {
+			return nil, err
+		}
+		uses, err := ReadUses(ctx, ours, keys)
+		if err != nil {
+			return nil, err
+		}
+		for _, u := range uses {
+			if u.Counted {
+				common = append(common, u.Counter)
+			}
+		}
+	}
+	return slices.Compact(common), nil
+}
