@@ -21,7 +21,6 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/check"
 	"github.com/quorumlock/quorumlock/chaos/live/soak"
 	"github.com/quorumlock/quorumlock/chaos/schemes"
-	"github.com/quorumlock/quorumlock/chaos/sim"
 	"github.com/quorumlock/quorumlock/chaos/suite"
 	"github.com/quorumlock/quorumlock/chaos/suite/progress"
 )
@@ -195,7 +194,7 @@ func concludeSoak(w io.Writer, s soak.Config, r soak.Result) error {
 	if r.Interrupted {
 		fmt.Fprintf(w, "interrupted after %v\n", r.Took.Round(time.Second))
 	}
-	expected := expectedOfSoak(s.Scheme.Base(), s.Guard)
+	expected := suite.ExpectedOfSoak(s.Scheme.Base(), s.Guard)
 	verdict := "as expected"
 	switch {
 	case r.Outcome == chaos.Inconclusive && r.InFlight > 0:
@@ -240,20 +239,4 @@ func printSoakFaults(w io.Writer, c soak.Counts) {
 	for _, name := range slices.Sorted(maps.Keys(c.Excluded)) {
 		fmt.Fprintf(w, "not supported by these masters: %s: %s\n", name, c.Excluded[name])
 	}
-}
-
-// soakedIn has the faults of a soak, by their names in the simulation.
-var soakedIn = []string{
-	"client-pause", "client-crash", "client-clock-back", "late-write", "late-packets", "lost-packets",
-	"master-hang", "master-restart", "master-amnesia", "master-clock-forward",
-}
-
-// expectedOfSoak returns chaos.Breaks if the scheme breaks in the simulation with one of the faults of a soak.
-func expectedOfSoak(scheme string, guard chaos.Guard) chaos.Outcome {
-	for _, fault := range soakedIn {
-		if sim.Expected(scheme, fault, guard) == chaos.Breaks {
-			return chaos.Breaks
-		}
-	}
-	return chaos.Holds
 }

@@ -19,18 +19,6 @@ import (
 	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
-func TestExpectedOfSoakFollowsTheSimulation(t *testing.T) {
-	for guard, want := range map[chaos.Guard]chaos.Outcome{
-		chaos.NoGuard: chaos.Breaks, chaos.GuardWrites: chaos.Breaks, chaos.GuardReadsWrites: chaos.Holds, chaos.GuardCAS: chaos.Holds,
-	} {
-		for _, scheme := range []string{"redlock", "redlock-watchdog"} {
-			if got := expectedOfSoak(scheme, guard); got != want {
-				t.Errorf("%s under guard %s: %s, want %s", scheme, guard, got, want)
-			}
-		}
-	}
-}
-
 func TestConcludeSoakReturnsTheStatusOfTheVerdict(t *testing.T) {
 	damaged := soak.Counts{StreamingVerdict: check.StreamingVerdict{Verdict: check.Verdict{Corruptions: 1, LostUpdates: 1}}}
 	for _, test := range []struct {
