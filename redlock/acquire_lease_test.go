@@ -1,0 +1,195 @@
+package redlock_test
+
+import (
+	"context"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/quorumlock/quorumlock/clock"
+	"github.com/quorumlock/quorumlock/redlock"
+	"github.com/quorumlock/quorumlock/redlock/transport"
+)
+
+func TestTryAcquireRefusesGrantsThatCameTooLate(t *testing.T) {
+	for _, test := range []struct {
+		op       transport.Op
+		took     time.Duration
+		ok       bool
+		counter  string // of one master; late: the token needs a confirmation
+		confirms int    // requests to confirm the token
+	}{
+		{transport.OpAcquire, 0, true, "", 0},
+		{transport.OpAcquire, lease - 1, true, "", 0},
+		{transport.OpAcquire, lease, false, "", 0},
+		{transport.OpAcquire, lease, false, late, 0},
+		{transport.OpAcquire, time.Hour, false, "", 0},
+		{transport.OpAcquire, -time.Hour, true, "", 0}, // the wall clock was set back meanwhile
+		{transport.OpConfirm, lease - 1, true, late, 1},
+		{transport.OpConfirm, lease, false, late, 1},
+	} {
+		m := newMemoryMasters(5)
+		m.put("{lock}:fence", test.counter, 0)
+		m.after = func(r request) {
+			if r.Op == test.op {
+				m.clock.Advance(test.took)
+				m.clock.StepWall(min(test.took, 0))
+			}
+		}
+		l, err := m.client(t).TryAcquire(t.Context(), "lock")
+		if n := len(m.requests(transport.OpConfirm)); n != test.confirms {
+			t.Errorf("%v took %v: %d confirmations, want %d", test.op, test.took, n, test.confirms)
+		}
+		if test.ok {
+			must(t, err)
+			if left := l.Remaining(); left != lease-max(test.took, 0) {
+				t.Errorf("%v took %v, and %v are left", test.op, test.took, left)
+			}
+			continue
+		}
+		mustBe(t, err, redlock.ErrExpired)
+		if released := m.requests(transport.OpRelease); len(released) != 1 || len(released[0].Masters) != 5 || m.held("lock") != 0 {
+			t.Errorf("%v took %v: released %+v, %d masters have the key", test.op, test.took, released, m.held("lock"))
+		}
+	}
+}
+
+// A creepingClock moves on whenever the client looks at it: time passes between any two steps.
+type creepingClock struct {
+	*clock.Virtual
+	step time.Duration
+	last *atomic.Pointer[clock.Reading]
+}
+
+func (c creepingClock) Now() clock.Reading {
+	c.Advance(c.step)
+	now := c.Virtual.Now()
+	c.last.Store(&now)
+	return now
+}
+
+func TestTryAcquireReturnsNoLockThatHasEnded(t *testing.T) {
+	granted, refused := 0, 0
+	for step := 100 * time.Millisecond; step < 12*time.Second; step += 50 * time.Millisecond {
+		m := newMemoryMasters(5)
+		m.put("{lock}:fence", late, 0)
+		slow := creepingClock{m.clock, step, new(atomic.Pointer[clock.Reading])}
+		client := m.client(t, redlock.WithClock(slow), redlock.WithMasterTimeout(redlock.DefaultTTL-1))
+		l, err := client.TryAcquire(t.Context(), "lock")
+		if err != nil {
+			refused++
+			continue
+		}
+		granted++
+		if now := slow.last.Load().Wall; !l.Until().After(now) {
+			t.Errorf("with steps of %v the lease ends at %v, and the clock read %v", step, l.Until(), now)
+		}
+	}
+	if granted == 0 || refused == 0 {
+		t.Errorf("%d were granted and %d refused: the test needs both", granted, refused)
+	}
+}
+
+// Time passes after the client has compared the limit with its clock, and before it sends the extension.
+func TestAutoExtendKeepsItsLimitOnASlowMachine(t *testing.T) {
+	const limit = 15 * time.Second
+	m := newMemoryMasters(5)
+	slow := creepingClock{m.clock, 20 * time.Millisecond, new(atomic.Pointer[clock.Reading])}
+	client := m.client(t, redlock.WithClock(slow), redlock.WithAutoExtend(limit), redlock.WithMasterTimeout(5*time.Second))
+	l := try(t, t.Context(), client, "lock")
+	latest := l.Until().Add(limit - lease)
+	for l.Err() == nil {
+		if l.Until().After(latest) {
+			t.Fatalf("the lease ends at %v, the limit is %v", l.Until(), latest)
+		}
+		m.clock.Advance(100 * time.Millisecond)
+	}
+	if len(m.requests(transport.OpExtend)) == 0 {
+		t.Error("it was not extended")
+	}
+}
+
+func TestAcquireCountsTheLeaseFromItsLastAttempt(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newMemoryMasters(5)
+		m.put("lock", "rival", 0, 1, 2)
+		var attempts []clock.Reading
+		m.after = func(r request) {
+			if r.Op == transport.OpAcquire {
+				attempts = append(attempts, m.clock.Now())
+				m.clock.Advance(3 * time.Second)
+			}
+			if len(attempts) == 8 {
+				m.put("lock", "", 0, 1, 2)
+			}
+		}
+		acquired := acquiring(bounded(t), m.client(t).Acquire, "lock")
+		m.passUntil(t, "Acquire returns", redlock.DefaultRetryMax, func() bool { return len(acquired) > 0 })
+		if until, want := granted(t, acquired).Until(), attempts[len(attempts)-1].Wall.Add(lease); !until.Equal(want) {
+			t.Errorf("the lease ends at %v, want %v", until, want)
+		}
+	})
+}
+
+func TestAcquireGrantsTheSameLeaseToAClientWithAWrongClock(t *testing.T) {
+	c := startMasters(t, 5)
+	var section criticalSection
+	for _, off := range []time.Duration{0, time.Hour, -time.Hour, 24 * 365 * time.Hour, -60 * 24 * 365 * time.Hour, 0} {
+		wrong := clock.NewSkewed(clock.System())
+		wrong.Step(off)
+		l := take(t, c.client(redlock.WithClock(wrong)), "lock")
+		section.enter(t, l)
+		for _, left := range []time.Duration{l.Remaining(), time.Until(l.Until()) - off} {
+			if left <= long/2 || left > long {
+				t.Errorf("a clock that is %v off: %v are left of a TTL of %v", off, left, long)
+			}
+		}
+		must(t, l.Extend(bounded(t)))
+		drop(t, l)
+	}
+}
+
+func TestLeaseIsNeverProlongedByAStepOfTheWallClock(t *testing.T) {
+	m := newMemoryMasters(5)
+	wall := clock.NewSkewed(m.clock)
+	client := m.client(t, redlock.WithClock(wall))
+
+	l := take(t, client, "lock")
+	wall.Step(-time.Hour)
+	mustEqual(t, "time left", l.Remaining(), lease)
+	wall.Step(time.Hour + time.Second)
+	mustEqual(t, "time left", l.Remaining(), lease-time.Second)
+	m.clock.Advance(lease - time.Second)
+	mustBe(t, l.Err(), redlock.ErrExpired)
+
+	l = take(t, client, "another lock")
+	wall.Step(-time.Hour)
+	m.clock.Advance(lease - 1)
+	must(t, l.Context().Err())
+	m.clock.Advance(1)
+	mustBe(t, context.Cause(l.Context()), redlock.ErrExpired)
+
+	l = take(t, client, "third lock")
+	wall.Step(time.Hour)
+	eventually(t, "a step forward beyond the end ends the lock", func() bool {
+		m.clock.Advance(1) // the step is seen when the clock moves on
+		return l.Context().Err() != nil
+	})
+	mustBe(t, context.Cause(l.Context()), redlock.ErrExpired)
+}
+
+// chrony slows the client's clock down by 1/12, and speeds the masters' clocks up by as much.
+func TestDriftFactorMustCoverTheSlewOfBothClocks(t *testing.T) {
+	for factor, enough := range map[float64]bool{0.08: false, 0.15: false, 0.16: true} {
+		m := newMemoryMasters(5)
+		slow := clock.NewSkewed(m.clock)
+		slow.SetRate(11.0 / 13)
+		l := take(t, m.client(t, redlock.WithClock(slow), redlock.WithDriftFactor(factor)), "lock")
+		m.clock.Advance(redlock.DefaultTTL + time.Millisecond)
+		try(t, t.Context(), m.client(t), "lock")
+		if ended := l.Err() != nil; ended != enough {
+			t.Errorf("factor %v: the lease has ended before the next grant: %v", factor, ended)
+		}
+	}
+}

@@ -1,0 +1,247 @@
+package redlock_test
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"net"
+	"os"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+	"github.com/redis/go-redis/v9/auth"
+
+	"github.com/quorumlock/quorumlock/internal/testenv"
+	"github.com/quorumlock/quorumlock/redlock"
+	"github.com/quorumlock/quorumlock/redlock/transport"
+)
+
+func list(clients ...redis.UniversalClient) []redis.UniversalClient { return clients }
+
+type streamedLogin struct{}
+
+func (streamedLogin) Subscribe(auth.CredentialsListener) (auth.Credentials, auth.UnsubscribeFunc, error) {
+	return auth.NewBasicCredentials("default", "any"), func() error { return nil }, nil
+}
+
+// pipelining returns a client whose commands return before their replies.
+func pipelining(inner redis.UniversalClient) redis.UniversalClient {
+	client, err := inner.AsyncAutoPipeline()
+	if err != nil {
+		panic(err)
+	}
+	return client
+}
+
+// forEachKindOfClient runs a test on two new servers for each way in which the transport uses a client.
+func forEachKindOfClient(t *testing.T, test func(t *testing.T, c *cluster, open func(redis.Options) redis.UniversalClient)) {
+	for name, build := range map[string]func(redis.Options) redis.UniversalClient{
+		"plain":               func(o redis.Options) redis.UniversalClient { return redis.NewClient(&o) },
+		"wrapped":             func(o redis.Options) redis.UniversalClient { return resendingClient{redis.NewClient(&o)} },
+		"automatic pipelines": func(o redis.Options) redis.UniversalClient { return pipelining(redis.NewClient(&o)) },
+		"streamed login": func(o redis.Options) redis.UniversalClient {
+			o.StreamingCredentialsProvider = streamedLogin{}
+			return redis.NewClient(&o)
+		},
+		"cluster": func(o redis.Options) redis.UniversalClient {
+			return redis.NewClusterClient(&redis.ClusterOptions{Dialer: o.Dialer, OnConnect: o.OnConnect,
+				ClusterSlots: func(context.Context) ([]redis.ClusterSlot, error) {
+					return []redis.ClusterSlot{{End: 16383, Nodes: []redis.ClusterNode{{Addr: o.Addr}}}}, nil
+				}})
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			c := startMasters(t, 2)
+			test(t, c, func(o redis.Options) redis.UniversalClient {
+				client := build(o)
+				t.Cleanup(func() { transport.Unwrap(client).Close() })
+				return client
+			})
+		})
+	}
+}
+
+// movingAddress returns options that lead to the first master. After move, new connections lead to the second.
+func movingAddress(c *cluster) (o redis.Options, move func()) {
+	var target atomic.Int32
+	return redis.Options{Addr: c.addrs()[0], Dialer: func(ctx context.Context, network, _ string) (net.Conn, error) {
+		return new(net.Dialer).DialContext(ctx, network, c.addrs()[target.Load()])
+	}}, func() { target.Store(1) }
+}
+
+func TestNewRefusesUnsafeClients(t *testing.T) {
+	ring := redis.NewRing(&redis.RingOptions{})
+	defer ring.Close()
+	addrs := startMasters(t, 1).addrs()
+	clusterClient := func(random bool) redis.UniversalClient {
+		client := redis.NewClusterClient(&redis.ClusterOptions{Addrs: addrs, RouteRandomly: random})
+		t.Cleanup(func() { client.Close() })
+		return client
+	}
+	multi, err := redis.NewMultiDBClient(bounded(t), &redis.MultiDBOptions{Clients: []redis.MultiDBClientConfig{{Options: &redis.Options{Addr: addrs[0]}}}})
+	must(t, err)
+	defer multi.Close()
+	type unexported struct{ *resendingClient }
+	for text, clients := range map[string][]redis.UniversalClient{
+		"is a redis.Ring":          list(ring),
+		"moves a lock":             list(unexported{&resendingClient{ring}}),
+		"is a redis.MultiDBClient": list(multi),
+		"may move a lock":          list(unexported{&resendingClient{multi}}),
+		"to another server":        list(pipelining(multi)),
+		"same cluster":             list(resendingClient{clusterClient(true)}, clusterClient(false)),
+	} {
+		_, err := redlock.New(clients)
+		mustBe(t, err, redlock.ErrInvalid)
+		mustMention(t, err, text)
+	}
+}
+
+func TestClientLeavesADemotedMaster(t *testing.T) {
+	testenv.RedisServer(t)
+	forEachKindOfClient(t, func(t *testing.T, c *cluster, open func(redis.Options) redis.UniversalClient) {
+		subscribed := func(i int) bool { return len(c.direct[i].PubSubChannels(bounded(t), "quorumlock:*").Val()) > 0 }
+		o, move := movingAddress(c)
+		client := newClient(t, list(open(o)))
+		c.set("held", "rival")
+		acquiring(bounded(t), client.Acquire, "held")
+		eventually(t, "the client subscribes", func() bool { return subscribed(0) })
+		move()
+		c.run("REPLICAOF "+strings.Replace(c.addrs()[1], ":", " ", 1), 0)
+		take(t, client, "lock")
+		eventually(t, "the subscription moves", func() bool { return subscribed(1) && !subscribed(0) })
+	})
+}
+
+func TestClientSendsABatchAgainIfItsConnectionBreaks(t *testing.T) {
+	forEachKindOfClient(t, func(t *testing.T, c *cluster, open func(redis.Options) redis.UniversalClient) {
+		proxies, _ := c.proxied()
+		client := newClient(t, list(open(redis.Options{Addr: proxies[0].Addr()})))
+		drop(t, take(t, client, "lock"))
+		proxies[0].LoseReply()
+		l, err := client.TryAcquire(bounded(t), "lock")
+		must(t, err)
+		proxies[0].LoseReply()
+		must(t, l.Release(bounded(t)))
+	})
+}
+
+// A droppedConn loses what is written to it once its firewall has dropped it.
+type droppedConn struct {
+	net.Conn
+	dropped func() bool
+	writes  *atomic.Int32 // counts the lost script calls
+}
+
+func (c droppedConn) Write(p []byte) (int, error) {
+	if !c.dropped() {
+		return c.Conn.Write(p)
+	}
+	if strings.Contains(string(p), "eval") {
+		c.writes.Add(1)
+	}
+	return len(p), nil
+}
+
+func TestClientDoesNotTryOneDeadConnectionAfterTheOther(t *testing.T) {
+	forEachKindOfClient(t, func(t *testing.T, c *cluster, open func(redis.Options) redis.UniversalClient) {
+		// The client waits only briefly for its probes. If a busy machine delays them, the test begins again with a new client.
+		eventually(t, "exactly one batch is sent on a dead connection", func() bool {
+			n := batchesOnDeadConnections(t, c, open)
+			t.Logf("%d batches were sent on dead connections", n)
+			return n == 1
+		})
+	})
+}
+
+// batchesOnDeadConnections drops the idle connections of a new client, takes a lock, and returns how many batches were lost.
+func batchesOnDeadConnections(t *testing.T, c *cluster, open func(redis.Options) redis.UniversalClient) int32 {
+	const idle = 8
+	var drops, lost atomic.Int32
+	var wire recorder
+	master := open(redis.Options{Addr: c.addrs()[0], Dialer: func(ctx context.Context, network, addr string) (net.Conn, error) {
+		conn, err := wire.dial(ctx, network, addr)
+		before := drops.Load()
+		return droppedConn{conn, func() bool { return drops.Load() > before }, &lost}, err
+	}})
+	client := newClient(t, list(master), redlock.WithMasterTimeout(200*time.Millisecond))
+	name := fmt.Sprint(rand.Uint64()) // an earlier client still has its locks
+	take(t, client, "before "+name)
+	var users sync.WaitGroup
+	for range idle {
+		users.Go(func() { transport.Unwrap(master).BLPop(bounded(t), time.Minute, "list") })
+	}
+	eventually(t, "each has a connection", func() bool { return wire.count("blpop") == idle })
+	c.run("RPUSH list"+strings.Repeat(" item", idle), 0)
+	users.Wait()
+	drops.Add(1)
+	take(t, client, "after "+name)
+	return lost.Load()
+}
+
+func TestHandshakeOutlastsItsBatchAndSendsNoLateAcquire(t *testing.T) {
+	forEachKindOfClient(t, func(t *testing.T, c *cluster, open func(redis.Options) redis.UniversalClient) {
+		finish := make(chan struct{})
+		master := open(redis.Options{Addr: c.addrs()[0], OnConnect: func(context.Context, *redis.Conn) error { <-finish; return nil }})
+		var settled atomic.Bool
+		client := observed(t, list(master), func(int, *transport.Call) {}, func(int, *transport.Call) { settled.Store(true) },
+			redlock.WithMasterTimeout(200*time.Millisecond))
+		_, err := client.TryAcquire(bounded(t), "late")
+		mustBe(t, err, os.ErrDeadlineExceeded)
+		eventually(t, "the batch ends", settled.Load)
+		close(finish)
+		take(t, client, "lock")
+		if c.counters("late")[0] != 0 {
+			t.Error("the acquire was sent after its deadline")
+		}
+	})
+}
+
+func TestAcquireReturnsIfTheRedisClientIsClosed(t *testing.T) {
+	forEachKindOfClient(t, func(t *testing.T, c *cluster, open func(redis.Options) redis.UniversalClient) {
+		master := open(redis.Options{Addr: c.addrs()[0]})
+		client := newClient(t, list(master))
+		drop(t, take(t, client, "lock"))
+		must(t, transport.Unwrap(master).Close())
+		ctx := bounded(t)
+		_, err := client.Acquire(ctx, "lock")
+		mustBe(t, err, redis.ErrClosed)
+		must(t, ctx.Err())
+	})
+}
+
+func TestAcquireNamesWhatKeepsItFromAMaster(t *testing.T) {
+	c := startServers(t, 1)
+	fails := func(master *redis.Client, text string) {
+		t.Helper()
+		client := newClient(t, list(master), redlock.WithMasterTimeout(200*time.Millisecond))
+		eventually(t, "the error has "+text, func() bool { // on a busy machine, an attempt may time out instead
+			_, err := client.TryAcquire(bounded(t), "job")
+			return err != nil && strings.Contains(err.Error(), text)
+		})
+	}
+	addr := c.addrs()[0]
+	c.run("ACL SETUSER orders on >secret ~order:* +@all")
+	fails(open(t, redis.Options{Addr: addr, Username: "orders", Password: "secret"}), "'~job' '~{job}:fence'")
+
+	small := open(t, redis.Options{Addr: addr, PoolSize: 1})
+	conn := small.Conn()
+	defer conn.Close()
+	must(t, conn.Ping(bounded(t)).Err())
+	fails(small, "enlarge the pool")
+
+	c.run("CONFIG SET maxclients 1")
+	fails(open(t, redis.Options{Addr: addr}), "maxclients")
+}
+
+func TestNewAcceptsClusterClientThatReadsFromReplicas(t *testing.T) {
+	addrs := startMasters(t, 1).addrs()
+	master := redis.NewClusterClient(&redis.ClusterOptions{Addrs: addrs, ReadOnly: true, RouteByLatency: true, RouteRandomly: true})
+	defer master.Close()
+	client, err := redlock.New([]redis.UniversalClient{master})
+	must(t, err)
+	client.Close()
+}

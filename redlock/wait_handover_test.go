@@ -1,0 +1,338 @@
+package redlock_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/quorumlock/quorumlock/chaos/live/masters"
+	"github.com/quorumlock/quorumlock/chaos/live/masters/embedded"
+	"github.com/quorumlock/quorumlock/chaos/live/masters/masterstest"
+	"github.com/quorumlock/quorumlock/clock"
+	"github.com/quorumlock/quorumlock/internal/testenv"
+	"github.com/quorumlock/quorumlock/redlock"
+	"github.com/quorumlock/quorumlock/redlock/transport"
+)
+
+// neverPolls makes a waiter wait until it is woken, or for 50 s. Package simtest checks in virtual time how soon a waiter gets the lock.
+var neverPolls = redlock.WithRetry(redlock.MaxTTL, redlock.MaxTTL)
+
+// waiters returns how many clients wait for a lock on each master, and can be woken.
+func (c *cluster) waiters(name string) (n []int64) {
+	c.t.Helper()
+	c.each(func(ctx context.Context, master *redis.Client) error {
+		tickets, err := master.Get(ctx, transport.WaitersKey(name)).Result()
+		if errors.Is(err, redis.Nil) {
+			err = nil
+		}
+		subscribed := int64(0)
+		for _, ticket := range strings.Fields(tickets) {
+			_, channel, _ := strings.Cut(ticket, "-")
+			subscribed += master.PubSubNumSub(ctx, channel).Val()[channel]
+		}
+		n = append(n, subscribed)
+		return err
+	})
+	return n
+}
+
+// awaitWaiters waits until n clients wait for the lock on every master.
+func (c *cluster) awaitWaiters(name string, n int64) {
+	c.t.Helper()
+	eventually(c.t, fmt.Sprintf("%d clients wait", n), func() bool {
+		return slices.Equal(c.waiters(name), slices.Repeat([]int64{n}, len(c.masters)))
+	})
+}
+
+func TestReleaseWakesAnotherClient(t *testing.T) {
+	c := startMasters(t, 5)
+	holder, waiter := c.client(), c.client(neverPolls)
+	for _, name := range []string{"lock", "{order}:4711", "a}b", "with\nnewline"} {
+		l := take(t, holder, name)
+		next := acquiring(bounded(t), waiter.Acquire, name)
+		c.awaitWaiters(name, 1)
+		drop(t, l)
+		drop(t, granted(t, next))
+		c.awaitWaiters(name, 0)
+	}
+}
+
+func TestReleaseWakesTheClientThatHasWaitedLongest(t *testing.T) {
+	for _, kind := range []masters.Kind{masters.Process, embedded.Kind} {
+		if kind == embedded.Kind || masterstest.HasServer(t) {
+			t.Run(kind.String(), func(t *testing.T) { wakesInOrder(t, kind) })
+		}
+	}
+}
+
+func wakesInOrder(t *testing.T, kind masters.Kind) {
+	c := start(t, kind, 1, masters.NoPersistence)
+	l := take(t, c.client(), "lock")
+	subscription := c.direct[0].Subscribe(bounded(t), "first", "second", "third")
+	defer subscription.Close()
+	for range 3 {
+		_, err := subscription.Receive(bounded(t))
+		must(t, err)
+	}
+	send := func(op transport.Op, since int, channel string) {
+		t.Helper()
+		must(t, ask(t, c, transport.Request{Op: op, Name: "lock", Value: transport.Ticket(int64(since), channel)}).Err)
+	}
+	send(transport.OpWait, 3, "third")
+	send(transport.OpWait, 1, "first")
+	send(transport.OpWait, 2, "second")
+	send(transport.OpWait, 1, "first")        // again: it has one place
+	send(transport.OpWait, 0, "disconnected") // without a subscriber
+	for i, want := range []string{"first", "first", "second", "third"} {
+		drop(t, l)
+		message, err := subscription.ReceiveMessage(bounded(t))
+		for err == nil && message.Payload == "lock"+transport.NextSuffix {
+			message, err = subscription.ReceiveMessage(bounded(t))
+		}
+		must(t, err)
+		if message.Channel != want || message.Payload != "lock" {
+			t.Errorf("%v: woke %s with %q, want %s", kind, message.Channel, message.Payload, want)
+		}
+		l = take(t, c.client(), "lock")
+		if i == 0 { // another client gets the lock first, and this one waits again
+			send(transport.OpWait, 1, want)
+		} else {
+			send(transport.OpLeave, i, want)
+		}
+	}
+	drop(t, l)
+	if left := c.get(transport.WaitersKey("lock")); left[0] != "" {
+		t.Errorf("left: %q", left)
+	}
+}
+
+// A stopped client keeps its connections, and so its place in the lists.
+func TestReleaseWakesAnotherClientThanOneThatIsStopped(t *testing.T) {
+	c := startMasters(t, 5)
+	c.each(func(ctx context.Context, master *redis.Client) error {
+		stopped := master.Subscribe(ctx, "stopped")
+		t.Cleanup(func() { stopped.Close() })
+		_, err := stopped.Receive(ctx)
+		return err
+	})
+	c.set(transport.WaitersKey("lock"), transport.ReservingTicket(1, time.Millisecond, "stopped")+" ")
+	holder := c.client()
+	l := take(t, holder, "lock")
+	next := acquiring(bounded(t), c.client(neverPolls).Acquire, "lock")
+	c.awaitWaiters("lock", 2)
+	drop(t, l)
+	drop(t, granted(t, next))
+}
+
+// The release comes before the waiter has subscribed, while it does, or after.
+func TestReleaseAlwaysWakesTheWaiter(t *testing.T) {
+	c := startMasters(t, 5)
+	holder, waiter := c.client(neverPolls), c.client(neverPolls)
+	l := take(t, holder, "lock")
+	for range 100 {
+		next := acquiring(bounded(t), waiter.Acquire, "lock")
+		drop(t, l)
+		l = granted(t, next)
+		holder, waiter = waiter, holder
+	}
+	drop(t, l)
+}
+
+func TestReleaseWakesAWaiterAfterARestartOfAllMasters(t *testing.T) {
+	c := startMasters(t, 5)
+	holder, waiter := c.client(), c.client(neverPolls)
+	take(t, holder, "lock") // which the masters will lose
+	next := acquiring(bounded(t), waiter.Acquire, "lock")
+	c.awaitWaiters("lock", 1)
+	c.kill(0, 1, 2, 3, 4)
+	c.restart(0, 1, 2, 3, 4)
+	drop(t, granted(t, next)) // since the waiter tries again when it has subscribed again
+
+	l := take(t, holder, "another lock")
+	next = acquiring(bounded(t), waiter.Acquire, "another lock")
+	eventually(t, "a quorum can wake the waiter", func() bool { // a request may fail on a connection from before the restart
+		return len(slices.DeleteFunc(c.waiters("another lock"), func(n int64) bool { return n == 0 })) >= 3
+	})
+	drop(t, l)
+	drop(t, granted(t, next))
+}
+
+func TestAcquirePollsIfItCannotBeWoken(t *testing.T) {
+	c := startMasters(t, 5)
+	cases := map[string]string{
+		"unknown type of client": "",
+		"no right to publish":    "ACL SETUSER default -publish",
+		"no right to subscribe":  "ACL SETUSER default -subscribe",
+	}
+	for what, command := range cases {
+		t.Run(what, func(t *testing.T) {
+			c := c.in(t)
+			clients := c.clients()
+			if command == "" {
+				clients = resending(clients)
+			} else {
+				testenv.RedisServer(t)
+				c.run(command)
+			}
+			l := take(t, c.client(), "lock")
+			next := acquiring(bounded(t), newClient(t, clients).Acquire, "lock")
+			drop(t, l)
+			drop(t, granted(t, next))
+			if command != "" {
+				c.run("ACL SETUSER default +@all")
+			}
+		})
+	}
+}
+
+// If a holder has a bare quorum, two waiters would otherwise wake each other until it releases the lock.
+func TestFailedTryAcquireWakesNoWaiter(t *testing.T) {
+	c := startMasters(t, 5)
+	c.set("lock", "rival", 0, 1, 2)
+	c.set(transport.WaitersKey("lock"), transport.Ticket(1, "channel")+" ", 4)
+	subscription := c.direct[4].Subscribe(bounded(t), "channel")
+	defer subscription.Close()
+	_, err := subscription.Receive(bounded(t))
+	must(t, err)
+	_, err = c.client().TryAcquire(bounded(t), "lock")
+	mustBe(t, err, redlock.ErrHeld)
+	eventually(t, "its grants are taken back", func() bool { return c.held("lock") == 3 })
+	must(t, c.direct[4].Publish(bounded(t), "channel", "the first message").Err())
+	message, err := subscription.ReceiveMessage(bounded(t))
+	must(t, err)
+	mustEqual(t, "message", message.Payload, "the first message")
+}
+
+func TestCloseEndsSubscriptions(t *testing.T) {
+	c := startMasters(t, 5)
+	clients := c.warm(c.clients())
+	for _, waits := range []bool{true, false} { // until Close
+		before := testenv.ClientGoroutines()
+		holder, waiter := newClient(t, clients), newClient(t, clients, neverPolls)
+		l := take(t, holder, "lock")
+		next := acquiring(bounded(t), waiter.Acquire, "lock")
+		c.awaitWaiters("lock", 1)
+		if waits {
+			must(t, waiter.Close())
+			mustBe(t, (<-next).err, redlock.ErrClosed, redlock.ErrHeld)
+			c.awaitWaiters("lock", 0)
+			drop(t, l)
+		} else {
+			drop(t, l)
+			drop(t, granted(t, next))
+			must(t, waiter.Close())
+		}
+		must(t, holder.Close())
+		testenv.NoMoreClientGoroutines(t, before)
+	}
+}
+
+func TestReleaseWakesAWaiterWhileAMinorityIsStopped(t *testing.T) {
+	c := startMasters(t, 5)
+	for _, when := range []string{"before the waiter subscribes", "after it has subscribed"} {
+		t.Run(when, func(t *testing.T) {
+			c := c.in(t)
+			holder := newClient(t, c.warm(c.clients()))
+			waiter := newClient(t, c.warm(c.clients()), neverPolls)
+			l := take(t, holder, when)
+			c.awaitAcquire(when)
+			if when == "before the waiter subscribes" {
+				c.pause(0, 1)
+			}
+			next := acquiring(bounded(t), waiter.Acquire, when)
+			eventually(t, "the client waits", func() bool {
+				return c.direct[4].Exists(bounded(t), transport.WaitersKey(when)).Val() == 1
+			})
+			if when == "after it has subscribed" {
+				c.awaitWaiters(when, 1)
+				c.pause(0, 1)
+			}
+			drop(t, l)
+			drop(t, granted(t, next))
+			c.resume(0, 1)
+		})
+	}
+}
+
+func TestListenerChangesNoHandover(t *testing.T) {
+	for _, pattern := range []string{"*", "quorumlock:*", "*:free", ""} {
+		t.Run(pattern, func(t *testing.T) {
+			c, ctx := startMasters(t, 1), bounded(t)
+			listener := c.direct[0].Subscribe(ctx, "quorumlock:live")
+			defer listener.Close()
+			if pattern == "" {
+				must(t, listener.Subscribe(ctx, transport.ReleaseChannel("lock")))
+			} else {
+				must(t, listener.PSubscribe(ctx, pattern))
+			}
+			for range 2 {
+				must(t, second(listener.Receive(ctx)))
+			}
+			dead, live := transport.ReservingTicket(1, long, "quorumlock:dead"), transport.ReservingTicket(2, long, "quorumlock:live")
+			c.set("lock", "ours")
+			c.set(transport.WaitersKey("lock"), dead+" "+live+" ")
+			must(t, ask(t, c, transport.Request{Op: transport.OpRelease, Name: "lock", Value: "ours", Wake: true, Announce: true, Yield: pattern != ""}).Err)
+			mustEqual(t, "the key", c.get("lock")[0], transport.ReservedPrefix+live)
+		})
+	}
+}
+
+func TestDocumentedRightsLeaveNothingInTheACLLog(t *testing.T) {
+	c := startServers(t, 1)
+	_, rules, _ := strings.Cut(readFile(t, "../docs/operate/masters.md"), "ACL SETUSER locks")
+	rules, _, _ = strings.Cut(rules, "\n\n")
+	c.run("ACL SETUSER locks" + strings.NewReplacer("'", "", "\\\n", "").Replace(rules))
+	holder, waiter := c.connectAs("locks:PASSWORD"), c.connectAs("locks:PASSWORD")
+	l := take(t, holder, "order:1")
+	next := acquiring(bounded(t), waiter.Acquire, "order:1")
+	c.awaitWaiters("order:1", 1)
+	drop(t, l)
+	drop(t, granted(t, next))
+	entries, err := c.direct[0].Do(bounded(t), "ACL", "LOG").Slice()
+	must(t, err)
+	mustEqual(t, "the log", fmt.Sprint(entries), "[]")
+}
+
+// However short the lease, and so the time between two polls, the writes depend on the time alone.
+func TestPollOfAListedWaiterWritesNothing(t *testing.T) {
+	testenv.RedisServer(t)
+	const waiters = 1200
+	for name, holders := range map[string]struct {
+		option redlock.Option
+		slots  int16
+	}{"ordinary": {redlock.WithSlots(1), 0}, "slots": {redlock.WithSlots(2), 2}, "readers": {redlock.WithShared(), 0}} {
+		t.Run(name, func(t *testing.T) {
+			c := start(t, masters.Process, 1, masters.AOFAlways)
+			for range max(holders.slots, 1) {
+				take(t, c.client(), "lock", holders.option)
+			}
+			var tickets []string
+			for i := range waiters {
+				tickets = append(tickets, transport.ReservingTicket(int64(i), time.Second, fmt.Sprintf("quorumlock:%016x", i)))
+			}
+			must(t, c.direct[0].Set(bounded(t), transport.WaitersKey("lock"), strings.Join(tickets, " ")+" ", time.Minute).Err())
+			size := func() int {
+				n, err := strconv.Atoi(c.direct[0].InfoMap(bounded(t), "persistence").Item("Persistence", "aof_current_size"))
+				must(t, err)
+				return n
+			}
+			master := transport.NewMasters([]transport.Master{transport.NewRedis(c.clients()[0], 1)}, clock.System())
+			before, began := size(), time.Now()
+			for i := 0; i < waiters; i += 10 {
+				r := transport.WaitRequest(transport.Kind{Slots: holders.slots}, "lock", tickets[i])
+				r.Timeout, r.AnySlot = long, holders.slots > 0
+				must(t, master.Ask(bounded(t), 0, r).Err)
+			}
+			if written, took := size()-before, time.Since(began); float64(written) > 600*(1+took.Seconds()) {
+				t.Errorf("%d bytes in %v", written, took)
+			}
+		})
+	}
+}
