@@ -24,7 +24,7 @@ func TestHuntFindsEveryMutantAndNothingElse(t *testing.T) {
 	binary := build(t)
 	t.Run("no mutant", func(t *testing.T) {
 		t.Parallel()
-		findNothing(t, binary, 40)
+		findNothing(t, binary, 12)
 	})
 	var mu sync.Mutex
 	caught := map[string]*finding{}

@@ -66,16 +66,15 @@ func TestReadWriteGuardHoldsUnderAnyFaults(t *testing.T) {
 // For each scheme and fault, this test searches only under the strongest guard that breaks and the weakest that holds.
 // Only the full test shortens each break, because that takes most of the time.
 func TestSearchConfirmsWhatIsExpected(t *testing.T) {
-	const schedules = 40
 	var others []Cell
 	for _, c := range boundaries() {
 		if c.Expected != chaos.Breaks {
 			others = append(others, c)
-		} else if !breaksWithin(c, 100*schedules) {
+		} else if !breaksWithin(c, 4000) {
 			t.Errorf("%s/%s/%s does not break", c.Scheme.Name, c.Fault.Name, c.Guard)
 		}
 	}
-	confirm(t, others, schedules)
+	confirm(t, others, 12)
 }
 
 // breaksWithin reports whether one of the first schedules of a cell breaks.

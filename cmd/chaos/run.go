@@ -13,6 +13,7 @@ import (
 	"path/filepath"
 	"runtime"
 	"strings"
+	"sync"
 
 	"github.com/spf13/cobra"
 
@@ -157,7 +158,7 @@ func conclude(ctx context.Context, w io.Writer, results report.Results, stories 
 }
 
 // commit returns the installed version of this program, the commit of the checkout, or "unknown".
-func commit() string {
+var commit = sync.OnceValue(func() string {
 	if _, inCheckout := cmdline.Checkout(); cmdline.Version() != "" || !inCheckout {
 		return cmp.Or(cmdline.Version(), "unknown")
 	}
@@ -170,4 +171,4 @@ func commit() string {
 		name += "+changes"
 	}
 	return name
-}
+})

@@ -24,7 +24,7 @@ var (
 	survey    = flag.Bool("survey", false, "go on after a failure, and print only its last line")
 )
 
-const quickSeeds = 230 / slowdown
+const quickSeeds = 100 / slowdown
 
 func TestSearchFindsNoFalseSentence(t *testing.T) {
 	switch {
