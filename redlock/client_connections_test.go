@@ -48,7 +48,7 @@ func forEachKindOfClient(t *testing.T, test func(t *testing.T, c *cluster, open 
 			return redis.NewClient(&o)
 		},
 		"cluster": func(o redis.Options) redis.UniversalClient {
-			return redis.NewClusterClient(&redis.ClusterOptions{Dialer: o.Dialer, OnConnect: o.OnConnect,
+			return redis.NewClusterClient(&redis.ClusterOptions{Dialer: o.Dialer, OnConnect: o.OnConnect, PoolSize: 10, // the default is 5 for each CPU
 				ClusterSlots: func(context.Context) ([]redis.ClusterSlot, error) {
 					return []redis.ClusterSlot{{End: 16383, Nodes: []redis.ClusterNode{{Addr: o.Addr}}}}, nil
 				}})
