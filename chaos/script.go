@@ -204,6 +204,21 @@ func (s *Script) key(master string) (key Key) {
 // HasKey reports whether a master has the lock's key.
 func (s *Script) HasKey(master string) bool { return s.key(master).Held }
 
+// AwaitKey waits until these masters have the holder's key, because a client returns as soon as a quorum has it. The step fails after a
+// quarter of a lease. It does nothing for a lock program whose key shows on no master.
+func (s *Script) AwaitKey(masters ...string) {
+	if !slices.ContainsFunc(s.masters, s.HasKey) {
+		return
+	}
+	end := s.Now() + s.TTL/4
+	for _, master := range masters {
+		for !s.HasKey(master) && s.Running() {
+			s.Require(s.Now() < end, "the holder's key has not reached master "+master)
+			s.Wait(s.TTL / 100)
+		}
+	}
+}
+
 // Orphans looks for the lock's key on every master. The script must call it when no client has the lock or asks for it. Then each key is
 // an orphan, which keeps the lock from other clients. The keys were set at since or later, and must not have expired yet.
 func (s *Script) Orphans(since time.Duration) {

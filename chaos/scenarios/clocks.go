@@ -94,6 +94,7 @@ var clockBack = chaos.Scenario{
 		one.Acquire()
 		one.Read()
 		one.Write()
+		s.AwaitKey(s.Majority()...) // a step prolongs only a key that has arrived
 		for _, master := range s.Majority() {
 			s.StepClock(master, -5*s.TTL)
 		}

@@ -262,6 +262,22 @@ func TestFailedStepMakesARunInconclusive(t *testing.T) {
 	}
 }
 
+// The holder has a quorum without master A, as on a busy machine. So the steps prolong only two keys, and client 2 may get the lock.
+func TestClockBackBlamesNoLockWhoseKeyIsLate(t *testing.T) {
+	scenario, err := scenarios.ByName("clock-back")
+	must(t, err)
+	redlock, err := schemes.ByName("redlock")
+	must(t, err)
+	play := scenario.Play
+	scenario.Play = func(s *chaos.Script) {
+		s.Client(1).Partition("A")
+		play(s)
+	}
+	if h, verdict, err := sim.Play(scenario, redlock, chaos.NoGuard, nil); err == nil || verdict.Outcome != chaos.Inconclusive {
+		t.Errorf("%+v, %v\n%s", verdict, err, h)
+	}
+}
+
 // It is a break under every guard, and not a failed step.
 func TestGrantOfAHeldLockBreaksARun(t *testing.T) {
 	grantsAll, err := schemes.ByName("no-lock")
