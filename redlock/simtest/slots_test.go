@@ -45,11 +45,11 @@ func (s *situation) runJobs(processes, slots, jobsPerSlot int, trip time.Duratio
 			l.Release(s.ctx)
 		})
 	}
-	trips := time.Duration(4)
-	if processes > 1 { // they compete for the free slots
-		trips = 12
+	trips, longestRow := time.Duration(4), jobsPerSlot
+	if processes > 1 { // they compete for the free slots, so one slot may get a job more than the average
+		trips, longestRow = 12, jobsPerSlot+1
 	}
-	s.within(time.Duration(jobsPerSlot)*(jobTime+trips*trip+5*ms), "the last job", jobs.Wait)
+	s.within(time.Duration(longestRow)*(jobTime+trips*trip+5*ms), "the last job", jobs.Wait)
 	s.Logf("%d jobs of %d clients on %d slots, round trips of up to %v: %v", slots*jobsPerSlot, processes, slots, trip, s.now())
 }
 
