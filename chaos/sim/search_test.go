@@ -34,7 +34,7 @@ func TestRunDependsOnlyOnItsPlan(t *testing.T) {
 		before := runtime.GOMAXPROCS(procs)
 		for _, s := range schemes.All() {
 			for _, f := range Faults() {
-				for seed := range uint64(2) {
+				for seed := range uint64(5) {
 					plan := Cell{Scheme: s, Fault: f, Guard: chaos.GuardWrites}.Draw(seed)
 					got := Run(s, plan, nil).History.String()
 					want, ok := first[plan.String()]

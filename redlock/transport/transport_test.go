@@ -33,7 +33,7 @@ func TestCounterKeyKeepsTheTagOfTheLock(t *testing.T) {
 
 func TestCounterKeyIsInTheHashSlotOfTheLock(t *testing.T) {
 	random := rand.New(rand.NewPCG(1, 2))
-	names := []string{" ", "a\r\nb", "\x00", "\xff\xfe", "замок"}
+	names := []string{" ", "a\r\nb", "\x00", "\xff\xfe", "замок", "a:fence:b", "lock:wait", "{}:wait", strings.Repeat("{", 1000)}
 	for len(names) < 10_000 {
 		var name []byte
 		for range 1 + random.IntN(12) {

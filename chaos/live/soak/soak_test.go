@@ -121,7 +121,7 @@ func TestRunEndsByItself(t *testing.T) {
 	c.Clients, c.Length, c.Report = 2, 2*time.Second, func(Counts) {}
 	r, err := Run(bounded(t), c)
 	must(t, errors.Join(err, c.Pool.Close()))
-	if r.Interrupted || r.Writes == 0 || r.Damage() > 0 {
+	if r.Interrupted || r.Took < c.Length/2 || r.Corruptions > 0 {
 		t.Errorf("%+v", r)
 	}
 }
