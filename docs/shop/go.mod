@@ -6,7 +6,7 @@ replace github.com/quorumlock/quorumlock => ../..
 
 require (
 	github.com/alicebob/miniredis/v2 v2.40.0
-	github.com/quorumlock/quorumlock v0.0.0-20261226144825-5fcdbeede2f4
+	github.com/quorumlock/quorumlock v0.0.0-20261226172437-72e3be56b3db
 	github.com/mattn/go-sqlite3 v1.14.53
 )
 

@@ -5,7 +5,7 @@ go 1.26.0
 replace github.com/quorumlock/quorumlock => ../..
 
 require (
-	github.com/quorumlock/quorumlock v0.0.0-20261226144825-5fcdbeede2f4
+	github.com/quorumlock/quorumlock v0.0.0-20261226172437-72e3be56b3db
 	github.com/pressly/goose/v3 v3.30.2
 )
 
