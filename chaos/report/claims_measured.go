@@ -62,7 +62,8 @@ func (r Results) judgeDisk(c *claim) {
 	}
 	c.Finding = "The measurements of the disk were too noisy for a figure."
 	if len(ratios) > 0 {
-		c.Finding = fmt.Sprintf("Without the disk, the same Redis granted %.1f to %.1f times as many locks per second.", slices.Min(ratios), slices.Max(ratios))
+		bounds := slices.Compact([]string{ratioText(slices.Min(ratios)), ratioText(slices.Max(ratios))})
+		c.Finding = fmt.Sprintf("Without the disk, the same Redis granted %s times as many locks per second.", strings.Join(bounds, " to "))
 	}
 	c.Finding = sentences(c.Finding, r.weighOthers(sides))
 	c.Ruling = weigh(sides)

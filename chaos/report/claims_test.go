@@ -142,6 +142,11 @@ func TestDisputeOfAPartialRunHasOnlyQuestionsWithEvidence(t *testing.T) {
 	}
 }
 
+func TestJudgeNamesOneRatioOfTheDiskOnce(t *testing.T) {
+	_, c := judged(Results{Disk: []DiskCost{{Masters: 1, Callers: 1, Memory: sample(900, 1), Fsync: sample(360, 1)}}}, "A12")
+	contains(t, c.Finding, "granted 2.5 times as many")
+}
+
 func TestJudgeCountsASystemOnDiskThatIsNearlyAsFast(t *testing.T) {
 	took := func(scheme string, ms float64) Measures {
 		return Measures{Scheme: scheme, Latency: []Latency{{RoundTripMS: 0, AcquireMS: sample(ms, 0)}, {RoundTripMS: 1, AcquireMS: sample(ms+1, 0)}}}
