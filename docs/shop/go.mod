@@ -6,7 +6,7 @@ replace github.com/quorumlock/quorumlock => ../..
 
 require (
 	github.com/alicebob/miniredis/v2 v2.40.0
-	github.com/quorumlock/quorumlock v0.0.0-20261226172437-72e3be56b3db
+	github.com/quorumlock/quorumlock v0.0.0-20261226175750-832a8dbc83ab
 	github.com/mattn/go-sqlite3 v1.14.53
 )
 
