@@ -9,8 +9,9 @@ import (
 // monotonic clock to the last result. It repeats the call after checkInterval. It also repeats it when the offset between the wall clock and
 // the monotonic clock changes, which happens during suspend.
 type bootClock struct {
-	start time.Time
-	last  atomic.Pointer[bootReading]
+	start    time.Time
+	bootTime func() (time.Duration, bool)
+	last     atomic.Pointer[bootReading]
 }
 
 type bootReading struct {
@@ -27,25 +28,39 @@ func (c *bootClock) now() Reading {
 	at := now.Sub(c.start)
 	last := c.last.Load()
 	if last == nil || at-last.at > checkInterval || (wallOffset(now, at)-last.wallOffset).Abs() > tolerance {
-		last = c.measure()
-		c.last.Store(last)
+		last = c.store(c.measure())
 	}
 	return Reading{Wall: now.Round(0), Boot: at + last.bootOffset}
 }
 
-// measure reads all clocks. If the process was paused between two readings, Boot would be too large and would later go back. So measure then
-// reads them again.
+// measure reads all clocks. A pause of the process can make bootOffset too small, and never too large. After a long pause, measure reads the
+// clocks again.
 func (c *bootClock) measure() (r *bootReading) {
 	for range 10 {
 		now := time.Now()
 		at := now.Sub(c.start)
-		boot, _ := bootTime()
-		r = &bootReading{at, boot - at, wallOffset(now, at)}
-		if time.Since(now) < tolerance {
+		boot, _ := c.bootTime()
+		after := time.Since(c.start)
+		r = &bootReading{at, boot - after, wallOffset(now, at)}
+		if after-at < tolerance {
 			break
 		}
 	}
 	return r
+}
+
+// store makes r the last reading, with the largest bootOffset so far. The true offset never falls. If this one did, Boot would fall behind
+// the timers of package time, and a wait would end before its time.
+func (c *bootClock) store(r *bootReading) *bootReading {
+	for {
+		last := c.last.Load()
+		if last != nil {
+			r.bootOffset = max(r.bootOffset, last.bootOffset)
+		}
+		if c.last.CompareAndSwap(last, r) {
+			return r
+		}
+	}
 }
 
 func wallOffset(now time.Time, at time.Duration) time.Duration {

@@ -65,7 +65,7 @@ func System() Clock {
 	if _, ok := bootTime(); !ok {
 		return Runtime()
 	}
-	return newSystem((&bootClock{start: time.Now()}).now)
+	return newSystem((&bootClock{start: time.Now(), bootTime: bootTime}).now)
 }
 
 // Runtime returns a clock that uses only package time. Boot is the monotonic clock of Go, which stops during suspend on most systems. Use
