@@ -2,58 +2,26 @@ package redlock_test
 
 import (
 	"context"
-	"fmt"
-	"math/rand/v2"
 	"net"
 	"os"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/redis/go-redis/v9"
-	"github.com/redis/go-redis/v9/auth"
 
 	"github.com/quorumlock/quorumlock/internal/testenv"
+	"github.com/quorumlock/quorumlock/internal/testenv/goredis"
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
 func list(clients ...redis.UniversalClient) []redis.UniversalClient { return clients }
 
-type streamedLogin struct{}
-
-func (streamedLogin) Subscribe(auth.CredentialsListener) (auth.Credentials, auth.UnsubscribeFunc, error) {
-	return auth.NewBasicCredentials("default", "any"), func() error { return nil }, nil
-}
-
-// pipelining returns a client whose commands return before their replies.
-func pipelining(inner redis.UniversalClient) redis.UniversalClient {
-	client, err := inner.AsyncAutoPipeline()
-	if err != nil {
-		panic(err)
-	}
-	return client
-}
-
-// forEachKindOfClient runs a test on two new servers for each way in which the transport uses a client.
+// forEachKindOfClient runs a test on two new servers for each kind of client.
 func forEachKindOfClient(t *testing.T, test func(t *testing.T, c *cluster, open func(redis.Options) redis.UniversalClient)) {
-	for name, build := range map[string]func(redis.Options) redis.UniversalClient{
-		"plain":               func(o redis.Options) redis.UniversalClient { return redis.NewClient(&o) },
-		"wrapped":             func(o redis.Options) redis.UniversalClient { return resendingClient{redis.NewClient(&o)} },
-		"automatic pipelines": func(o redis.Options) redis.UniversalClient { return pipelining(redis.NewClient(&o)) },
-		"streamed login": func(o redis.Options) redis.UniversalClient {
-			o.StreamingCredentialsProvider = streamedLogin{}
-			return redis.NewClient(&o)
-		},
-		"cluster": func(o redis.Options) redis.UniversalClient {
-			return redis.NewClusterClient(&redis.ClusterOptions{Dialer: o.Dialer, OnConnect: o.OnConnect, PoolSize: 10, // the default is 5 for each CPU
-				ClusterSlots: func(context.Context) ([]redis.ClusterSlot, error) {
-					return []redis.ClusterSlot{{End: 16383, Nodes: []redis.ClusterNode{{Addr: o.Addr}}}}, nil
-				}})
-		},
-	} {
+	for name, build := range goredis.Kinds {
 		t.Run(name, func(t *testing.T) {
 			c := startMasters(t, 2)
 			test(t, c, func(o redis.Options) redis.UniversalClient {
@@ -91,7 +59,7 @@ func TestNewRefusesUnsafeClients(t *testing.T) {
 		"moves a lock":             list(unexported{&resendingClient{ring}}),
 		"is a redis.MultiDBClient": list(multi),
 		"may move a lock":          list(unexported{&resendingClient{multi}}),
-		"to another server":        list(pipelining(multi)),
+		"to another server":        list(goredis.Pipelining(multi)),
 		"same cluster":             list(resendingClient{clusterClient(true)}, clusterClient(false)),
 	} {
 		_, err := redlock.New(clients)
@@ -127,59 +95,6 @@ func TestClientSendsABatchAgainIfItsConnectionBreaks(t *testing.T) {
 		proxies[0].LoseReply()
 		must(t, l.Release(bounded(t)))
 	})
-}
-
-// A droppedConn loses what is written to it once its firewall has dropped it.
-type droppedConn struct {
-	net.Conn
-	dropped func() bool
-	writes  *atomic.Int32 // counts the lost script calls
-}
-
-func (c droppedConn) Write(p []byte) (int, error) {
-	if !c.dropped() {
-		return c.Conn.Write(p)
-	}
-	if strings.Contains(string(p), "eval") {
-		c.writes.Add(1)
-	}
-	return len(p), nil
-}
-
-func TestClientDoesNotTryOneDeadConnectionAfterTheOther(t *testing.T) {
-	forEachKindOfClient(t, func(t *testing.T, c *cluster, open func(redis.Options) redis.UniversalClient) {
-		// The client waits only briefly for its probes. If a busy machine delays them, the test begins again with a new client.
-		eventually(t, "exactly one batch is sent on a dead connection", func() bool {
-			n := batchesOnDeadConnections(t, c, open)
-			t.Logf("%d batches were sent on dead connections", n)
-			return n == 1
-		})
-	})
-}
-
-// batchesOnDeadConnections drops the idle connections of a new client, takes a lock, and returns how many batches were lost.
-func batchesOnDeadConnections(t *testing.T, c *cluster, open func(redis.Options) redis.UniversalClient) int32 {
-	const idle = 8
-	var drops, lost atomic.Int32
-	var wire recorder
-	master := open(redis.Options{Addr: c.addrs()[0], Dialer: func(ctx context.Context, network, addr string) (net.Conn, error) {
-		conn, err := wire.dial(ctx, network, addr)
-		before := drops.Load()
-		return droppedConn{conn, func() bool { return drops.Load() > before }, &lost}, err
-	}})
-	client := newClient(t, list(master), redlock.WithMasterTimeout(200*time.Millisecond))
-	name := fmt.Sprint(rand.Uint64()) // an earlier client still has its locks
-	take(t, client, "before "+name)
-	var users sync.WaitGroup
-	for range idle {
-		users.Go(func() { transport.Unwrap(master).BLPop(bounded(t), time.Minute, "list") })
-	}
-	eventually(t, "each has a connection", func() bool { return wire.count("blpop") == idle })
-	c.run("RPUSH list"+strings.Repeat(" item", idle), 0)
-	users.Wait()
-	drops.Add(1)
-	take(t, client, "after "+name)
-	return lost.Load()
 }
 
 func TestHandshakeOutlastsItsBatchAndSendsNoLateAcquire(t *testing.T) {
