@@ -2,12 +2,14 @@ package redlock_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
@@ -344,4 +346,24 @@ func TestMaximumWaitDoesNotEndTheWork(t *testing.T) {
 		m.clock.Advance(5 * time.Second)
 		return ctx.Err()
 	}, redlock.WithMaxWait(time.Second)))
+}
+
+// Only one master answers, and it has another client's key. The context ends during the first attempt, or during a later one.
+func TestAcquireBlamesTheSilentMastersIfItsContextEndsDuringARound(t *testing.T) {
+	for _, wait := range []time.Duration{100 * time.Millisecond, 3 * time.Second, 3200 * time.Millisecond} {
+		t.Run(wait.String(), inBubble(func(t *testing.T) {
+			m, client := clientInMemory(t)
+			m.put("lock", "another client", 0)
+			m.delays = []time.Duration{0, time.Minute, time.Minute, time.Minute, time.Minute}
+			ctx, cancel := clock.WithTimeout(t.Context(), m.clock, wait)
+			defer cancel()
+			ended := acquiring(ctx, client.Acquire, "lock")
+			m.passUntil(t, "the call returns", time.Millisecond, func() bool { return len(ended) > 0 })
+			err := (<-ended).err
+			mustBe(t, err, context.DeadlineExceeded)
+			if !errors.Is(err, redlock.ErrNoQuorum) || errors.Is(err, redlock.ErrHeld) {
+				t.Errorf("got %v, want no quorum", err)
+			}
+		}))
+	}
 }

@@ -11,10 +11,10 @@ const (
 	Success
 )
 
-// Refusal returns why an acquire or a confirmation has failed.
+// Refusal returns why an acquire or a confirmation has failed. Fewer masters than a quorum say nothing about the lock.
 func Refusal(b *Ballot) Outcome {
 	switch {
-	case b.Unreachable():
+	case !b.Quorate():
 		return NoQuorum
 	case b.held > 0 || b.elsewhere > 0:
 		return Busy

@@ -122,9 +122,9 @@ func TestReleaseCountsMissingKeysOnlyIfRepeated(t *testing.T) {
 	})
 }
 
-func TestRefusalBlamesARivalOnlyIfAQuorumIsReachable(t *testing.T) {
+func TestRefusalBlamesARivalOnlyIfAQuorumHasAnswered(t *testing.T) {
 	check(t, func(w string) Outcome { return Refusal(plain(transport.OpConfirm, w)) },
-		map[string]Outcome{"d5 g0 h1": Busy, "d5 g0 g0": Expired, "h1 e0 e0 y5": NoQuorum})
+		map[string]Outcome{"d5 g0 h1": Busy, "d5 g0 g0": Expired, "h1 e0 e0 y5": NoQuorum, "h1 h1": NoQuorum, "d5 g0": NoQuorum})
 }
 
 type stopped string
