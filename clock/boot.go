@@ -20,7 +20,7 @@ type bootReading struct {
 	wallOffset time.Duration // from the monotonic clock to the wall clock
 }
 
-// tolerance bounds the error of the offsets.
+// tolerance is the error of the offsets that needs no new measurement.
 const tolerance = time.Millisecond
 
 func (c *bootClock) now() Reading {
@@ -49,8 +49,8 @@ func (c *bootClock) measure() (r *bootReading) {
 	return r
 }
 
-// store makes r the last reading, with the largest bootOffset so far. The true offset never falls. If this one did, Boot would fall behind
-// the timers of package time, and a wait would end before its time.
+// store makes r the last reading, with the largest bootOffset so far. The true offset never falls. A smaller offset would put Boot
+// behind the timers of package time, and a wait would end before its time.
 func (c *bootClock) store(r *bootReading) *bootReading {
 	for {
 		last := c.last.Load()

@@ -23,6 +23,7 @@
 //     its lease for this drift.
 //   - A process may be paused between its look at the clock and its next write, by the garbage collector or by SIGSTOP. No clock can prevent
 //     this, but fencing tokens can (Kleppmann, "How to do distributed locking").
+//   - On the clock of this machine, the limit of [Signal.Wait] ignores suspend and steps of the wall clock. Do not measure a lease with it.
 //   - Only Linux has CLOCK_BOOTTIME. On other systems, the second reading is the monotonic clock of Go, and only the wall clock shows suspend.
 //
 // # Clocks for tests
