@@ -6,7 +6,7 @@ replace github.com/quorumlock/quorumlock => ../..
 
 require (
 	github.com/alicebob/miniredis/v2 v2.40.0
-	github.com/quorumlock/quorumlock v0.0.0-20261226192533-48076c713e6c
+	github.com/quorumlock/quorumlock v0.0.0-20261226193040-3c1253a55d54
 	github.com/go-sql-driver/mysql v1.11.0
 	github.com/jackc/pgx/v5 v5.13.0
 	github.com/lib/pq v1.12.3
