@@ -1,13 +1,8 @@
 package report
 
 import (
-	"errors"
-	"flag"
 	"html"
 	"io"
-	"io/fs"
-	"os"
-	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -15,11 +10,8 @@ import (
 	"time"
 
 	"github.com/quorumlock/quorumlock/chaos"
+	"github.com/quorumlock/quorumlock/internal/testenv/golden"
 )
-
-var update = flag.Bool("update", false, "rewrite the golden files in testdata")
-
-const howToUpdate = "If you meant to change the report, run this, and read the changes with git diff:\n\n\tgo test ./chaos/report -run Golden -update"
 
 // An example is a run, and those of its reports that show something which no other example shows.
 type example struct {
@@ -78,10 +70,8 @@ func cells(all ...Cell) func() (Results, []Story) {
 	return func() (Results, []Story) { return Results{Cells: all}, nil }
 }
 
-// Each report of an example is a file in testdata, so a reviewer sees how a change reads.
 func TestReportsMatchTheirGoldenFiles(t *testing.T) {
-	stale, err := filepath.Glob("testdata/golden/*/*")
-	must(t, err)
+	texts := map[string]string{}
 	for _, e := range examples {
 		r, stories := e.run()
 		reports := map[string]func(io.Writer) error{
@@ -93,21 +83,10 @@ func TestReportsMatchTheirGoldenFiles(t *testing.T) {
 			},
 		}
 		for name := range strings.FieldsSeq(e.reports) {
-			path := filepath.Join("testdata", "golden", e.name, name+".golden")
-			stale = slices.DeleteFunc(stale, func(other string) bool { return other == path })
-			matchGolden(t, path, printed(t, reports[name]))
+			texts[e.name+"/"+name] = printed(t, reports[name])
 		}
 	}
-	for _, path := range stale {
-		if *update {
-			must(t, os.Remove(path))
-		} else {
-			t.Errorf("no example writes %s", path)
-		}
-	}
-	if t.Failed() {
-		t.Log(howToUpdate)
-	}
+	golden.Match(t, texts)
 }
 
 var (
@@ -129,27 +108,4 @@ func visibleText(t *testing.T, r Results, stories []Story) string {
 		}
 	}
 	return text.String()
-}
-
-// matchGolden reports the first line in which a text differs from a file. With -update, it writes the file instead.
-func matchGolden(t *testing.T, path, text string) {
-	t.Helper()
-	if *update {
-		must(t, errors.Join(os.MkdirAll(filepath.Dir(path), 0o755), os.WriteFile(path, []byte(text), 0o644)))
-		return
-	}
-	golden, err := os.ReadFile(path)
-	if errors.Is(err, fs.ErrNotExist) {
-		t.Errorf("%s is missing", path)
-		return
-	}
-	must(t, err)
-	const end = "(the end)"
-	got, want := append(strings.SplitAfter(text, "\n"), end), append(strings.SplitAfter(string(golden), "\n"), end)
-	for i := range min(len(got), len(want)) {
-		if got[i] != want[i] {
-			t.Errorf("%s:%d:\nthe file has   %q\nthe report has %q", path, i+1, want[i], got[i])
-			return
-		}
-	}
 }

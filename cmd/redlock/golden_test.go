@@ -1,0 +1,111 @@
+//go:build unix
+
+package main
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"math/rand/v2"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/quorumlock/quorumlock/internal/testenv/golden"
+	"github.com/quorumlock/quorumlock/redlock"
+	"github.com/quorumlock/quorumlock/redlock/redlocktest"
+)
+
+// A printer is the report of a command.
+type printer interface {
+	print(w io.Writer, asJSON bool) error
+}
+
+func TestReportsMatchTheirGoldenFiles(t *testing.T) {
+	reports := map[string]printer{}
+	addDoctorExamples(reports)
+	synctest.Test(t, func(t *testing.T) { addLockExamples(t, reports) })
+
+	texts := map[string]string{}
+	for name, r := range reports {
+		var text strings.Builder
+		must(t, r.print(&text, strings.HasSuffix(name, ".json")))
+		texts[name] = text.String()
+	}
+	golden.Match(t, texts)
+}
+
+func addDoctorExamples(reports map[string]printer) {
+	var health redlock.Health
+	for i := range 3 {
+		health.Masters = append(health.Masters, redlock.MasterHealth{
+			Node: fmt.Sprintf("10.0.0.%d:6379", i+1), Reachable: true, Version: "7.4.1", RunID: fmt.Sprint("run ", i+1), Role: "master",
+			MaxmemoryPolicy: "noeviction", AppendOnly: "yes", AppendFsync: "always",
+			ClockOffset: 2 * time.Millisecond, RoundTrip: 450 * time.Microsecond, Uptime: 36 * time.Hour,
+		})
+	}
+	add := func(name string, err error) { reports["doctor/"+name] = new(newReport(health, err, 2)) }
+	find := func(master int, code redlock.FindingCode, text string) {
+		health.Masters[master].Add(redlock.Finding{Code: code, Err: errors.New(text)})
+	}
+	stop := func(master int) {
+		health.Masters[master] = redlock.MasterHealth{Node: health.Masters[master].Node}
+		find(master, redlock.FindingRefused, "connection refused")
+	}
+	add("fine.txt", nil)
+
+	health.Masters[0].MaxmemoryPolicy = "allkeys-lru"
+	find(0, redlock.FindingEviction, "maxmemory-policy allkeys-lru may delete locks")
+	stop(1)
+	add("warnings.txt", nil)
+	add("warnings.json", nil)
+
+	health.Masters[2].Role = "slave"
+	find(2, redlock.FindingReplica, "is a replica")
+	add("unfit.txt", redlock.ErrUnfit)
+
+	stop(2)
+	add("no-quorum.txt", redlock.ErrNoQuorum)
+}
+
+// addLockExamples must run in virtual time, so that tokens and times are always the same.
+func addLockExamples(t *testing.T, reports map[string]printer) {
+	time.Sleep(time.Until(time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC)))
+	random := rand.NewChaCha8([32]byte{}) // chooses the slots
+	locks := redlocktest.New(t, redlock.WithTTL(time.Minute), redlock.WithRandom(random))
+	take := func(owner, name string, opts ...redlock.Option) {
+		_, err := locks.NewClient(redlock.WithOwner(owner)).TryAcquire(t.Context(), name, opts...)
+		must(t, err)
+		time.Sleep(5 * time.Second)
+	}
+	take("web-1:100", "held")
+	take("web-1:101", "readers", redlock.WithShared())
+	take("web-2:102", "readers", redlock.WithShared())
+	take("web-1:103", "slots", redlock.WithSlots(2))
+	take("web-2:104", "slots", redlock.WithSlots(2))
+	locks.Stop(4)
+
+	status := func(name string) printer {
+		all, err := readStatus(t.Context(), locks.Client, name, 0)
+		must(t, err)
+		for _, slot := range all.Slots {
+			for i, h := range slot.Holders {
+				slot.Holders[i].Since = h.Since.UTC()
+			}
+		}
+		s := newSlotStatus(all, 0)
+		s.addSlots(all)
+		return &s
+	}
+	for _, name := range []string{"free", "held", "readers", "slots"} {
+		reports["status/"+name+".txt"] = status(name)
+	}
+	reports["status/held.json"] = status("held")
+	list := &lockList{Locks: lookAtAll(t.Context(), locks.Client, []string{"held", "readers"}), Masters: []masterScan{{Master: "master 1", Complete: true}}}
+	list.summarize(10, 1)
+	reports["list/locks.txt"] = list
+
+	locks.Stop(2, 3)
+	reports["status/unknown.txt"] = status("held")
+}
