@@ -177,13 +177,20 @@ func MeasureFailover(ctx context.Context, r Run, m *figures.Measures) error {
 	})
 }
 
-// measure runs a measurement with one client. If the measurement fails, it tries again like PlayUntilReached.
-func measure(ctx context.Context, r Run, config agent.Config, run func(*backend, *agent.Client) error) (err error) {
-	r.Guard, r.Scenario = chaos.NoGuard, chaos.Scenario{Name: "measure", TTL: measuredLease, Durable: r.Scenario.Durable, Sentinel: r.Scenario.Sentinel}
+// measure runs a measurement with one client.
+func measure(ctx context.Context, r Run, config agent.Config, run func(*backend, *agent.Client) error) error {
+	r.Scenario = chaos.Scenario{Name: "measure", TTL: measuredLease, Durable: r.Scenario.Durable, Sentinel: r.Scenario.Sentinel}
+	return measureUntilReached(ctx, r, config, run)
+}
+
+// measureUntilReached runs a measurement with the settings of the run's scenario. It tries again like PlayUntilReached.
+func measureUntilReached(ctx context.Context, r Run, config agent.Config, run func(*backend, *agent.Client) error) (err error) {
+	r.Guard = chaos.NoGuard
 	for tries := 1; ; tries++ {
 		stall := longestStall(func() { err = measureOnce(ctx, r, config, run) })
 		busy := stall > r.harmlessStall()
-		timedOut := errors.Is(err, ErrNeverGranted) && stall > agent.ShortTimeout(r.Scenario.TTL)
+		dependsOnTimeouts := errors.Is(err, ErrNeverGranted) || err == nil && r.Scenario.Rule
+		timedOut := dependsOnTimeouts && stall > agent.ShortTimeout(r.Scenario.TTL)
 		switch {
 		case timedOut && tries == maxPlays:
 			return stalled(stall, nil)

@@ -21,17 +21,20 @@ var ErrOtherMasters = errors.New("it got the lock from some masters, and from ot
 // Probe lets a lock program take a free lock, and release it. It returns the scheme with what that has shown: how many of the masters the
 // lock uses, and whether it has a lease. It also returns whether the lock has fencing tokens.
 func Probe(ctx context.Context, r Run) (scheme chaos.Scheme, tokens bool, err error) {
-	return probe(ctx, r, false)
+	r.Scenario = chaos.Scenario{Name: "probe", TTL: measuredLease}
+	return probe(ctx, r)
 }
 
-// ProbeUnknown is Probe for a lock that may use some masters only in place of others.
+// ProbeUnknown is Probe for a lock that may use some masters only in place of others. As in a rule, one timeout can hide that mistake.
+// The timeouts of most programs grow with the lease, so this probe has a long one.
 func ProbeUnknown(ctx context.Context, r Run) (scheme chaos.Scheme, tokens bool, err error) {
-	return probe(ctx, r, true)
+	r.Scenario = chaos.Scenario{Name: "probe", TTL: 8 * measuredLease, Rule: true}
+	return probe(ctx, r)
 }
 
-func probe(ctx context.Context, r Run, fallbacks bool) (scheme chaos.Scheme, tokens bool, err error) {
+func probe(ctx context.Context, r Run) (scheme chaos.Scheme, tokens bool, err error) {
 	scheme = r.Scheme
-	err = measure(ctx, r, agent.Config{}, func(b *backend, c *agent.Client) error {
+	err = measureUntilReached(ctx, r, agent.Config{}, func(b *backend, c *agent.Client) error {
 		before := c.Sent()
 		grant, err := c.Acquire(10*measuredLease, "") // its first connections may be slow
 		switch {
@@ -56,7 +59,7 @@ func probe(ctx context.Context, r Run, fallbacks bool) (scheme chaos.Scheme, tok
 		case err != nil:
 		case len(used) == 0:
 			err = fmt.Errorf("%w: acquire: it sent nothing to the masters", external.ErrProgram)
-		case len(used) < len(b.masters) && fallbacks:
+		case len(used) < len(b.masters) && r.Scenario.Rule:
 			used, err = b.withFallbacks(c, used)
 		}
 		scheme.Masters = len(used)
@@ -93,7 +96,7 @@ func (b *backend) withFallbacks(holder *agent.Client, first []string) (all []str
 	}
 	rival, err := b.startClient(4, agent.Config{})
 	if err == nil {
-		_, err = holder.Acquire(b.run.Scenario.TTL, "")
+		_, err = holder.Acquire(measuredLease, "") // if the release has left the keys, these refuse the rival
 	}
 	if err != nil {
 		return nil, err

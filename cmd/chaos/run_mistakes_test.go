@@ -34,6 +34,7 @@ var wrongLocks = []lockCase{
 	{1, "errors-grant", "quorum-size", "count an error as a refusal"},
 	{3, "needs-all", "quorum-size", "even if one fails"},
 	{3, "first-answer", "take-turns", "the same one master"},
+	{3, "first-answer slow-start", "take-turns", "the same one master"},
 	{3, "first-at-start", "take-turns", "the same one master"},
 	{3, "no-timeouts", "silent-master", "a timeout far below the lease"},
 	{1, "held-flag", "second-acquire", "only until its lease ends"},

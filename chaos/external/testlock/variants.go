@@ -1,6 +1,7 @@
 package testlock
 
 import (
+	"errors"
 	"sync"
 	"time"
 
@@ -14,6 +15,7 @@ var variants = map[string]func(*lock){
 	"adds-seconds":  func(l *lock) { l.set = l.command("SET", value{}, "NX", "EX", (l.ms()+999)/1000+1) },
 	"looks-first":   func(l *lock) { l.set = all(l.isFree, l.set) },
 	"no-extend":     func(l *lock) { l.extended = func(votes) bool { return false } },
+	"slow-start":    slowStart,
 	"master-time":   masterTime,
 	"stored-tokens": storedTokens,
 	"reentrant":     func(l *lock) { l.reenters = func() bool { return time.Now().Before(l.until) } },
@@ -77,6 +79,20 @@ func (l *lock) setTimeout(d time.Duration) {
 // reentryRenews begins a new lease for the holder, and does not tell the masters.
 func reentryRenews(l *lock) {
 	l.reenters = func() bool { return time.Now().Before(l.until) && l.lease(all(), majority) }
+}
+
+// slowStart lets the first attempt wait 300 ms for each master, as on a busy machine. With a short lease, that is a timeout.
+func slowStart(l *lock) {
+	var slow sync.Map
+	l.set = all(func(m *redis.Client) error {
+		if _, asked := slow.LoadOrStore(m, true); asked {
+			return nil
+		}
+		if err := l.send(m, "BLPOP", "no list", 0.3).Err(); !errors.Is(err, redis.Nil) {
+			return err
+		}
+		return nil
+	}, l.set)
 }
 
 // firstAtStart keeps the first master that replies when the program starts.
