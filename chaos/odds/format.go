@@ -14,12 +14,17 @@ func rounded(x float64, digits int) float64 {
 	return x
 }
 
-// Count returns a number with two significant digits, and a very small one with an exponent.
+// Count returns a number with two significant digits, and without a long row of zeros.
 func Count(x float64) string {
-	if x = rounded(x, 2); x == 0 || x >= 0.001 {
+	switch x = rounded(x, 2); {
+	case x == 0 || x >= 0.001 && x < 1e6:
 		return plain(x)
+	case x >= 1e6 && x < 1e9:
+		return plain(x/1e6) + " million"
+	case x >= 1e9 && x < 1e12:
+		return plain(x/1e9) + " billion"
 	}
-	return strings.Replace(strconv.FormatFloat(x, 'e', -1, 64), "e-0", "e-", 1)
+	return strings.NewReplacer("e-0", "e-", "e+", "e").Replace(strconv.FormatFloat(x, 'e', -1, 64))
 }
 
 // Duration returns a time with three significant digits.
