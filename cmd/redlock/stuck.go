@@ -16,7 +16,8 @@ import (
 const (
 	stuckAfterUsage = "report a lock that was granted this long ago, or expires this late;\n" +
 		"0 for only a lock without an expiry. The default is at least twice --ttl, --min-hold\nand --limit"
-	stuckAdvice = "\n  -> redlock status shows more, and redlock revoke ends the lock of a client"
+	stuckAdvice    = "\n  -> redlock status shows more; redlock revoke ends the lock of a client, and says what to do about any other key"
+	longLockAdvice = "\n  -> if the key has an expiry and a job may take so long, raise --stuck-after"
 
 	// settleTime is how long a client that has just won the lock may need to confirm its token.
 	settleTime = 500 * time.Millisecond
@@ -58,8 +59,8 @@ func (r *runner) checkSkip(locks *redlock.Client, signals <-chan os.Signal) erro
 	case ctx.Err() != nil:
 		return context.Cause(ctx)
 	case judged && len(stuck.Undated) == 0:
-		return exitError{exitNotGranted, fmt.Errorf("lock %q is stuck, so the command was not started\n  %s%s; if this is expected, raise --stuck-after",
-			r.key, strings.Join(stuck.Reasons, "\n  "), stuckAdvice)}
+		return exitError{exitNotGranted, fmt.Errorf("lock %q is stuck, so the command was not started\n  %s%s%s",
+			r.key, strings.Join(stuck.Reasons, "\n  "), stuckAdvice, longLockAdvice)}
 	}
 	reason := strings.TrimPrefix(err.Error(), "redlock: ")
 	if judged {
