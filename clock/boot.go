@@ -28,25 +28,26 @@ func (c *bootClock) now() Reading {
 	at := now.Sub(c.start)
 	last := c.last.Load()
 	if last == nil || at-last.at > checkInterval || (wallOffset(now, at)-last.wallOffset).Abs() > tolerance {
-		last = c.store(c.measure())
+		now, last = c.measure() // Boot is then the result of the call, so the first readings of two clocks agree
+		at, last = last.at, c.store(last)
 	}
 	return Reading{Wall: now.Round(0), Boot: at + last.bootOffset}
 }
 
-// measure reads all clocks. A pause of the process can make bootOffset too small, and never too large. After a long pause, measure reads the
-// clocks again.
-func (c *bootClock) measure() (r *bootReading) {
+// measure reads all clocks, and returns the time at which it has ended. A pause of the process can make bootOffset too small, and never too
+// large. After a long pause, measure reads the clocks again.
+func (c *bootClock) measure() (end time.Time, r *bootReading) {
 	for range 10 {
-		now := time.Now()
-		at := now.Sub(c.start)
+		begin := time.Now()
 		boot, _ := c.bootTime()
-		after := time.Since(c.start)
-		r = &bootReading{at, boot - after, wallOffset(now, at)}
-		if after-at < tolerance {
+		end = time.Now()
+		at := end.Sub(c.start)
+		r = &bootReading{at, boot - at, wallOffset(begin, begin.Sub(c.start))}
+		if end.Sub(begin) < tolerance {
 			break
 		}
 	}
-	return r
+	return end, r
 }
 
 // store makes r the last reading, with the largest bootOffset so far. The true offset never falls. A smaller offset would put Boot

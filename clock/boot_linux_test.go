@@ -26,3 +26,14 @@ func TestBootMatchesTheUptimeOfTheMachine(t *testing.T) {
 		t.Errorf("boot = %v, so the machine was started in %d", now.Boot, year)
 	}
 }
+
+func TestBootNeverGoesBackFromOneSystemClockToTheNext(t *testing.T) {
+	last := clock.System().Now()
+	for range 100_000 {
+		now := clock.System().Now()
+		if now.Boot < last.Boot {
+			t.Fatalf("it went back by %v", last.Boot-now.Boot)
+		}
+		last = now
+	}
+}

@@ -29,8 +29,8 @@ func TestBootKeepsUpWithTheTimersInSpiteOfPauses(t *testing.T) {
 			for _, suspend := range suspends {
 				sum += suspend
 				time.Sleep(2 * checkInterval)
-				at := time.Since(began)
-				leads, suspended = append(leads, c.now().Boot-at), append(suspended, sum)
+				now := c.now()
+				leads, suspended = append(leads, now.Boot-now.Wall.Sub(began)), append(suspended, sum)
 			}
 		})
 		for i, lead := range leads {
@@ -42,4 +42,23 @@ func TestBootKeepsUpWithTheTimersInSpiteOfPauses(t *testing.T) {
 			}
 		}
 	})
+}
+
+// Each call of System returns another clock, and processes compare their readings.
+func TestFirstReadingOfAClockIsExactInSpiteOfPauses(t *testing.T) {
+	for _, pause := range []time.Duration{time.Microsecond, tolerance / 3, time.Second} {
+		synctest.Test(t, func(t *testing.T) {
+			began := time.Now()
+			var exact time.Duration
+			c := &bootClock{start: began, bootTime: func() (time.Duration, bool) {
+				time.Sleep(pause)
+				defer time.Sleep(pause)
+				exact = time.Hour + time.Since(began)
+				return exact, true
+			}}
+			if got := c.now().Boot; got != exact {
+				t.Errorf("with pauses of %v, Boot is off by %v", pause, got-exact)
+			}
+		})
+	}
 }
