@@ -38,7 +38,14 @@ func (p *pipe) run(from, to *net.TCPConn) {
 	p.proxy.mu.Lock()
 	defer p.proxy.mu.Unlock()
 	for p.awaitChunk() {
-		p.remove(p.deliver(p.queue[0].bytes, to))
+		b := p.queue[0].bytes
+		passes := p.applyFaults(b, to)
+		p.remove(passes)
+		if passes {
+			p.proxy.mu.Unlock()
+			to.Write(b) // the other direction goes on even if this receiver has gone
+			p.proxy.mu.Lock()
+		}
 	}
 	for range len(p.queue) {
 		p.remove(false)
@@ -107,8 +114,8 @@ func (p *pipe) awaitChunk() bool {
 	return false
 }
 
-// deliver applies the current faults to a chunk, and reports whether its bytes were delivered.
-func (p *pipe) deliver(b []byte, to *net.TCPConn) bool {
+// applyFaults applies the current faults to a chunk, and reports whether its bytes pass.
+func (p *pipe) applyFaults(b []byte, to *net.TCPConn) (passes bool) {
 	switch isEnd := b == nil; {
 	case isEnd && to == nil:
 		p.close()
@@ -126,16 +133,13 @@ func (p *pipe) deliver(b []byte, to *net.TCPConn) bool {
 		if p.dir == Requests {
 			p.lastRequest = b
 		}
-		p.proxy.mu.Unlock()
-		defer p.proxy.mu.Lock()
-		_, err := to.Write(b) // the other direction goes on even if this receiver has gone
-		return err == nil
+		return true
 	}
 	return false
 }
 
-// remove removes the first chunk, which has been delivered or lost.
-func (p *pipe) remove(delivered bool) {
+// remove removes the first chunk, which passes or is lost.
+func (p *pipe) remove(passes bool) {
 	n := len(p.queue[0].bytes)
 	p.queue[0] = chunk{}
 	p.queue = p.queue[1:]
@@ -143,7 +147,7 @@ func (p *pipe) remove(delivered bool) {
 	p.changed.Broadcast()
 	t := p.proxy.count().Of(p.dir)
 	t.Held -= int64(n)
-	if delivered {
+	if passes {
 		t.Passed += int64(n)
 	} else {
 		t.Swallowed += int64(n)

@@ -62,7 +62,7 @@ const (
 
 // Traffic counts the bytes of one direction over all connections.
 type Traffic struct {
-	Passed    int64 // delivered
+	Passed    int64 // sent on, even if the receiver has gone
 	Held      int64 // waiting in the proxy now, because of Hold, Delay or a receiver that does not read
 	Swallowed int64 // lost, because of Drop or Cut or because the connection ended
 }
@@ -70,8 +70,8 @@ type Traffic struct {
 // Received returns all bytes that the proxy has received.
 func (t Traffic) Received() int64 { return t.Passed + t.Held + t.Swallowed }
 
-// Stats proves that a fault took effect: that a reply was lost, or that a request is held. The proxy counts bytes a moment
-// after it has delivered them, so a caller that has seen the effect may still have to Await the number.
+// Stats proves that a fault took effect: that a reply was lost, or that a request is held. The proxy counts bytes as passed
+// just before it sends them, so bytes that have arrived never count as held.
 type Stats struct {
 	Requests, Replies Traffic
 	Accepted          int // connections that the client has opened

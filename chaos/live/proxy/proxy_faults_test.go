@@ -273,3 +273,15 @@ func TestLoseReplyPassesHandshakesAndMessages(t *testing.T) {
 	send(t, server, "+OK")
 	mustBeReset(t, client)
 }
+
+// Otherwise an earlier request would pass as the proof that the next one is held.
+func TestStatsCountBytesBeforeTheReceiverHasThem(t *testing.T) {
+	inEachDirection(t, func(t *testing.T, p *proxy.Proxy, dir proxy.Direction, from, to net.Conn) {
+		for sent := int64(1); sent <= 1000; sent++ {
+			mustPass(t, from, to, "x")
+			if s := p.Stats(); *s.Of(dir) != (proxy.Traffic{Passed: sent}) {
+				t.Fatalf("the receiver has %d bytes: %+v", sent, *s.Of(dir))
+			}
+		}
+	})
+}
