@@ -44,6 +44,9 @@ type Resource interface {
 const (
 	RetryDelay = 20 * time.Millisecond // between two attempts; the longest delay is twice as long
 	ThinkTime  = 2 * time.Millisecond  // for hosts without a think time of their own; the longest is twice as long
+
+	// shortestWait is the least time left for which a client waits. Package redlock refuses a wait of some microseconds as invalid.
+	shortestWait = time.Millisecond
 )
 
 var (
@@ -87,7 +90,7 @@ func (c *Client) Acquire(timeout time.Duration) (chaos.Hold, error) {
 
 // ask calls the locker once. A locker that waits returns early if the client's clock jumps forward, so Acquire may ask again.
 func (c *Client) ask(timeout time.Duration) (chaos.Hold, error) {
-	if waiter, ok := c.Locker.(chaos.Waiter); ok && timeout > 0 && !c.Polls {
+	if waiter, ok := c.Locker.(chaos.Waiter); ok && timeout >= shortestWait && !c.Polls {
 		return waiter.Wait(context.Background(), c.Lock, timeout)
 	}
 	return c.Locker.Acquire(context.Background(), c.Lock)

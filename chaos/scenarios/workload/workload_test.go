@@ -57,3 +57,25 @@ func TestRunGivesUpAfterMaxWaitLeases(t *testing.T) {
 		}
 	})
 }
+
+// heldLock is never free. Its wait ends a moment before the caller's timeout, as it can if the client has another clock.
+type heldLock struct{ *fake }
+
+func (l heldLock) Wait(ctx context.Context, _ string, maxWait time.Duration) (chaos.Hold, error) {
+	if maxWait < 100*time.Microsecond {
+		l.clock.Sleep(ctx, maxWait) // even this takes time
+		return nil, redlock.ErrInvalid
+	}
+	l.clock.Sleep(ctx, maxWait-RetryDelay-time.Microsecond)
+	return nil, l.held
+}
+
+func TestAcquireKeepsTheReasonIfAlmostNoTimeIsLeft(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := &fake{held: redlock.ErrHeld, clock: clock.Runtime()}
+		c := Client{Host: f, Clock: f.clock, Locker: heldLock{f}}
+		if _, err := c.Acquire(time.Second); !errors.Is(err, redlock.ErrHeld) {
+			t.Error(err)
+		}
+	})
+}
