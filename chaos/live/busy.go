@@ -90,6 +90,12 @@ func (r Run) harmlessStall() time.Duration {
 	return schemes.MasterTimeout(r.Scenario.TTL, r.doublings) / 4
 }
 
+// timedOut reports whether an attempt has used up its time. Many short stalls can cause that, and so can one of the client alone. The
+// harness does not know the timeouts of a lock program.
+func (r Run) timedOut(attempt *chaos.Grant) bool {
+	return r.Scheme.Program == "" && attempt.At-attempt.Began >= schemes.MasterTimeout(r.Scenario.TTL, r.doublings)
+}
+
 // stalled adds ErrBusy to the error of a step, which may be nil.
 func stalled(stall time.Duration, step error) error {
 	err := fmt.Errorf("%w: it stalled for %v", ErrBusy, stall.Round(time.Millisecond))

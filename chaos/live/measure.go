@@ -104,14 +104,17 @@ func MeasureDown(ctx context.Context, r Run, m *figures.Measures) (err error) {
 				if err != nil {
 					return err
 				}
-				if !grant.Granted && len(servers)-killed >= r.Scheme.Quorum() && stall > b.run.harmlessStall() {
-					return stalled(stall, nil)
-				}
-				if grant.Granted {
+				switch quorumIsUp := len(servers)-killed >= r.Scheme.Quorum(); {
+				case grant.Granted:
 					a.Granted++
-					if err := c.Release(""); err != nil {
-						return err
-					}
+					err = c.Release("")
+				case quorumIsUp && stall > b.run.harmlessStall():
+					err = stalled(stall, nil)
+				case quorumIsUp && b.run.timedOut(grant):
+					err = fmt.Errorf("the masters that are up were too slow: %s", grant.Why)
+				}
+				if err != nil {
+					return err
 				}
 			}
 			m.Down = append(m.Down, a)

@@ -3,11 +3,14 @@ package live_test
 import (
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/quorumlock/quorumlock/chaos/check/figures"
 	"github.com/quorumlock/quorumlock/chaos/live"
 	"github.com/quorumlock/quorumlock/chaos/live/masters"
 	"github.com/quorumlock/quorumlock/chaos/live/masters/embedded"
+	"github.com/quorumlock/quorumlock/chaos/live/masters/masterstest"
+	"github.com/quorumlock/quorumlock/chaos/live/proxy"
 	"github.com/quorumlock/quorumlock/chaos/schemes"
 	"github.com/quorumlock/quorumlock/internal/testenv"
 )
@@ -31,4 +34,19 @@ func TestMeasureFindsHowManyMastersASchemeCanLoseAndForHowLong(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestMeasureDownDoesNotCountASlowMasterAsDown(t *testing.T) {
+	master := masterstest.Start(t, masters.Config{Kind: embedded.Kind, N: 1})[0]
+	link, err := proxy.New(master.Addr())
+	must(t, err)
+	t.Cleanup(func() { must(t, link.Close()) })
+	scheme, err := schemes.ByName("redlock-one")
+	must(t, err)
+	r, m := live.Run{Pool: newPool(t, masters.Existing([]string{master.URL(link.Addr())})), Scheme: scheme}, new(figures.Measures)
+	link.Delay(proxy.Replies, schemes.MasterTimeout(time.Second, 0)*11/10)
+	testenv.ErrorIs(t, live.MeasureDown(bounded(t), r, m), masters.ErrUnsupported) // it cannot kill an existing master
+	if want := []figures.Availability{{Granted: 5, Tried: 5}}; !slices.Equal(m.Down, want) {
+		t.Errorf("%v, want %v", m.Down, want)
+	}
 }
