@@ -126,7 +126,8 @@ func (c *Client) onLinks(names []string, apply func(link *proxy.Proxy, client *r
 	return nil
 }
 
-const silence = 100 * time.Millisecond // without a reply to PING, proves that packets are lost
+// silence returns the time without a reply to PING that proves that packets are lost.
+func (c *Client) silence() time.Duration { return 100 * time.Millisecond << c.Doublings }
 
 // Partition loses all packets between the client and some masters. The proof is a PING without a reply.
 func (c *Client) Partition(names ...string) (proof string, err error) {
@@ -135,9 +136,9 @@ func (c *Client) Partition(names ...string) (proof string, err error) {
 	}
 	err = c.onLinks(names, func(link *proxy.Proxy, client *redis.Client) error {
 		link.Cut()
-		return masters.ProveSilence(c.ctx, client, silence)
+		return masters.ProveSilence(c.ctx, client, c.silence())
 	})
-	return fmt.Sprintf("PING gets no reply within %v", silence), err
+	return fmt.Sprintf("PING gets no reply within %v", c.silence()), err
 }
 
 // partitionOthers is Partition for servers that do not reply to PING. The proof is a new connection that hangs.
@@ -179,7 +180,7 @@ func (c *Client) Drop(dir proxy.Direction, names ...string) (proof string, err e
 	err = c.onLinks(names, func(link *proxy.Proxy, client *redis.Client) error {
 		before := link.Stats()
 		link.Drop(dir)
-		if err := masters.ProveSilence(c.ctx, client, silence); err != nil {
+		if err := masters.ProveSilence(c.ctx, client, c.silence()); err != nil {
 			return err
 		}
 		after := link.Stats()
@@ -191,7 +192,7 @@ func (c *Client) Drop(dir proxy.Direction, names ...string) (proof string, err e
 		}
 		return nil
 	})
-	return fmt.Sprintf("PING gets no reply within %v, because only %v are lost", silence, dir), err
+	return fmt.Sprintf("PING gets no reply within %v, because only %v are lost", c.silence(), dir), err
 }
 
 // EndDrop ends Drop.
@@ -220,7 +221,7 @@ func (c *Client) Delay(d time.Duration, names ...string) (proof string, err erro
 		if d == 0 {
 			return nil
 		}
-		ctx, cancel := context.WithTimeout(c.ctx, 10*d+time.Second)
+		ctx, cancel := context.WithTimeout(c.ctx, 10*d+time.Second<<c.Doublings)
 		defer cancel()
 		client.Ping(ctx) // opens the connection
 		start := time.Now()
