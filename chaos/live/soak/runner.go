@@ -72,6 +72,7 @@ func (r *runner) startClient(number int) error {
 		Scheme:    r.config.Scheme.Name,
 		Lock:      r.config.Pool.Lock(),
 		TTL:       r.config.TTL,
+		Doublings: r.config.doublings,
 		Stopwatch: r.stopwatch,
 	}, r.masters, r.resource.Addr())
 	if err != nil {

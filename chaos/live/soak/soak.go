@@ -38,6 +38,8 @@ type Config struct {
 	Folder string
 	// Report is called every second with the counts so far.
 	Report func(Counts)
+
+	doublings int // see chaos.Env
 }
 
 // Counts has what a soak has counted so far.

@@ -57,14 +57,15 @@ func testConfig(t *testing.T, kind masters.Kind, guard chaos.Guard) Config {
 	t.Helper()
 	scheme, err := schemes.ByName("redlock")
 	must(t, err)
+	const ttl = 300 * time.Millisecond << doublings
 	c := Config{
 		Pool: masters.NewPool(kind, t.TempDir()), Scheme: scheme, Guard: guard, Clients: 4,
-		Length: 24 * time.Hour, TTL: 300 * time.Millisecond, Phase: 3 * time.Second, Folder: t.TempDir(),
+		Length: 24 * time.Hour, TTL: ttl, Phase: 10 * ttl, Folder: t.TempDir(), doublings: doublings,
 	}
 	for ; ; c.Seed++ {
 		soon := 0
 		for _, f := range c.plan(0) {
-			if f.At < time.Second && f.Point == chaos.BeforeWrite {
+			if f.At < c.Phase/3 && f.Point == chaos.BeforeWrite {
 				soon++
 			}
 		}
@@ -118,7 +119,7 @@ func TestRunFindsTheDamageWithoutAGuard(t *testing.T) {
 func TestRunEndsByItself(t *testing.T) {
 	t.Parallel()
 	c := testConfig(t, embedded.Kind, chaos.GuardReadsWrites)
-	c.Clients, c.Length, c.Report = 2, 2*time.Second, func(Counts) {}
+	c.Clients, c.Length, c.Report = 2, c.Phase*2/3, func(Counts) {}
 	r, err := Run(bounded(t), c)
 	must(t, errors.Join(err, c.Pool.Close()))
 	if r.Interrupted || r.Took < c.Length/2 || r.Corruptions > 0 {

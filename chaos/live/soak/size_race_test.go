@@ -1,0 +1,6 @@
+//go:build race
+
+package soak
+
+// With the race detector, a round trip to embedded masters takes up to 300 ms on a busy machine.
+const doublings = 2
