@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/quorumlock/quorumlock/chaos/live/masters"
-	"github.com/quorumlock/quorumlock/clock"
 )
 
 // Each fault of the client's clock is proved by a comparison with the clock of the machine.
@@ -55,9 +54,9 @@ func (p *process) setClockRate(rate float64) reply {
 func (p *process) readClocks() (machine, own time.Duration) {
 	const attempts, fast = 100, 10 * time.Microsecond
 	for range attempts {
-		before := clock.System().Now().Boot
+		before := p.Elapsed()
 		own = p.clock.Now().Boot
-		machine = clock.System().Now().Boot
+		machine = p.Elapsed()
 		if machine-before < fast {
 			break
 		}
