@@ -28,7 +28,7 @@ func (c *bootClock) now() Reading {
 	at := now.Sub(c.start)
 	last := c.last.Load()
 	if last == nil || at-last.at > checkInterval || (wallOffset(now, at)-last.wallOffset).Abs() > tolerance {
-		now, last = c.measure() // Boot is then the result of the call, so the first readings of two clocks agree
+		now, last = c.measure() // so the first reading of a clock is exact
 		at, last = last.at, c.store(last)
 	}
 	return Reading{Wall: now.Round(0), Boot: at + last.bootOffset}

@@ -20,7 +20,7 @@ func StartStopwatch() Stopwatch {
 	return Stopwatch{Boot: now.Boot, Wall: now.Wall}
 }
 
-// Elapsed returns the time since the start.
+// Elapsed returns the time since the start. It uses a new clock, because only the first reading of a clock is exact.
 func (s Stopwatch) Elapsed() time.Duration {
 	now := clock.System().Now()
 	if runtime.GOOS == "linux" {
