@@ -5,7 +5,7 @@ go 1.26.0
 replace github.com/quorumlock/quorumlock => ../..
 
 require (
-	github.com/quorumlock/quorumlock v0.0.0-20261226202914-2900821ce68b
+	github.com/quorumlock/quorumlock v0.0.0-20261227000201-a4a314c0b2a5
 	github.com/pressly/goose/v3 v3.30.2
 )
 
