@@ -36,6 +36,7 @@ func TestMain(m *testing.M) {
 }
 
 func TestRunReturnsStatusThreeForWrongArguments(t *testing.T) {
+	t.Chdir(t.TempDir()) // some commands create the default folder for results before they fail
 	file := filepath.Join(t.TempDir(), "file")
 	testenv.NoError(t, os.WriteFile(file, nil, 0o644))
 	for _, args := range [][]string{
