@@ -115,7 +115,7 @@ slow-tests: ## run the tests, and list those that take longer than 2 s
 
 # OUT may contain spaces, so it cannot be part of a prerequisite.
 chaos-program:
-	@mkdir -p $(out) && go build -o $(out)/chaos ./cmd/chaos
+	@mkdir -p $(out) && GOGC=$${GOGC:-400} .ci/progress 'Compiling the harness' go build -o $(out)/chaos ./cmd/chaos
 %/chaos: chaos-program ;
 
 chaos: export LOCK := $(LOCK)
