@@ -62,7 +62,7 @@ help: ## list the targets
 tests-with = $(sort $(dir $(shell find * -name testdata -prune -o -name out -prune -o -name '*_test.go' -exec grep -l '$(1)' {} +)))
 
 # These build other systems, their drivers, earlier releases or users' programs, which takes minutes.
-OUTSIDE = chaos/peers/% docs/shop/% internal/compat/% internal/install/% internal/sqltest/%
+OUTSIDE = chaos/peers/% docs/shop/% internal/apicompat/% internal/compat/% internal/install/% internal/sqltest/%
 # The slowest start first.
 PACKAGES = redlock cmd/redlock cmd/chaos chaos/live redlock/simtest/ chaos/mutants/ $(filter-out $(OUTSIDE),$(call tests-with,^package))
 
@@ -73,7 +73,7 @@ test-all: test test-outside test-containers test-playground test-full test-race 
 
 test-outside: PACKAGES = $(filter $(OUTSIDE),$(call tests-with,^package))
 test-outside: ## test the peers, the SQL databases, earlier releases, the shop and the program of the README
-	@for file in redlock/*/go.mod; do go -C "$${file%/*}" list -deps . >/dev/null || exit; done # downloads what internal/compat builds
+	@for file in */*/go.mod; do go -C "$${file%/*}" list -deps ./... >/dev/null || exit; done # downloads what internal/apicompat reads
 	@.ci/test '$(PACKAGES)' $(if $(wildcard /usr/include/sqlite3.h),-tags libsqlite3) # otherwise the driver compiles its own SQLite
 
 # One package at a time, because Docker 20.10 can deadlock if two containers end at once.

@@ -1,11 +1,9 @@
 // Package compat tests that programs, commands and data of earlier releases work with this version.
+// The module internal/apicompat tests the exported names and their types.
 //
 // Each release has a folder in testdata. To add a release, add a folder with these files. Never edit them to make a test pass.
 //
-//	commit       where the mixed fleet gets the release's client
-//	names/       one file for each package, with every exported name and its type
-//	shapes/      the same for what a name does not show: each comparable type as the key of a map, each struct without private fields
-//	             as a literal without keys, each method of a value, and an implementation of each interface
+//	commit       where the mixed fleet gets the release's client, and internal/apicompat its API
 //	program.go   a program that uses what the release documented
 //	sql.go       the same with a database; only 0.3 has one
 //	commands.sh  the same for the commands and their exit statuses
@@ -14,8 +12,5 @@
 //	keys.txt     keys in the release's format, which the program and the commands find on the masters; the counters are far
 //	             ahead of every clock, so that a token cannot exceed them by chance; a word may have Go's escapes
 //	files/       guarded files with their folders, which the program and the commands find in their working folder
-//	*.json       files that the release's harness wrote
-//
-// A literal without keys cannot fit two releases with different fields, so only the later one has it. No release has one of Trace,
-// MasterHealth and diagnosis.Config, because they grow with every release.
+//	*.json       files that the release's harness wrote; of a long list, enough elements to have each field
 package compat

@@ -3,6 +3,8 @@
 package compat
 
 import (
+	"encoding/json"
+	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -16,26 +18,7 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/report"
 	"github.com/quorumlock/quorumlock/chaos/schemes"
 	"github.com/quorumlock/quorumlock/chaos/sim"
-	"github.com/quorumlock/quorumlock/internal/testenv"
 )
-
-func TestExportedNamesKeepTheirTypes(t *testing.T) { compileEach(t, "names") }
-
-func TestExportedTypesKeepTheirShapes(t *testing.T) { compileEach(t, "shapes") }
-
-// compileEach compiles the files in a subfolder of each release. Each file has the name of the package that it uses.
-func compileEach(t *testing.T, subfolder string) {
-	onEachRelease(t, func(t *testing.T, folder string) {
-		for _, file := range glob(t, filepath.Join(folder, subfolder, "*.go")) {
-			pkg := strings.ReplaceAll(strings.TrimSuffix(filepath.Base(file), ".go"), "-", "/")
-			t.Run(pkg, func(t *testing.T) {
-				dir := filepath.Join(root, pkg) // the package may be a module of its own
-				testenv.Modules(t, dir, file)
-				run(t, dir, "go", "build", file)
-			})
-		}
-	})
-}
 
 func TestProgramsRunOnTheirKeys(t *testing.T) {
 	onEachRelease(t, func(t *testing.T, folder string) {
@@ -126,4 +109,48 @@ func checkCell(t *testing.T, c report.Cell) {
 			t.Errorf("%v has the plan %q: %v", c.Key(), c.Plan, err)
 		}
 	}
+}
+
+// apidiff ignores struct tags, so only a stored file shows that a field of the JSON has kept its name.
+func TestSaveKeepsTheFieldsOfStoredResults(t *testing.T) {
+	onEachRelease(t, func(t *testing.T, folder string) {
+		for _, file := range glob(t, folder+"/*-stories.json") {
+			stored, saved := strings.TrimSuffix(file, "-stories.json")+".json", t.TempDir()+"/results.json"
+			results, err := report.Load(stored)
+			must(t, err)
+			must(t, results.Save(saved))
+			got := jsonFields(t, saved)
+			for field := range jsonFields(t, stored) {
+				if !got[field] {
+					t.Errorf("%s has lost %s", filepath.Base(stored), field)
+				}
+			}
+		}
+	})
+}
+
+// jsonFields returns the path and the type of each value in a file, such as ".cells.runs (float64)".
+func jsonFields(t *testing.T, file string) map[string]bool {
+	data, err := os.ReadFile(file)
+	must(t, err)
+	var whole any
+	must(t, json.Unmarshal(data, &whole))
+	fields := map[string]bool{}
+	var visit func(path string, value any)
+	visit = func(path string, value any) {
+		switch value := value.(type) {
+		case map[string]any:
+			for name, field := range value {
+				visit(path+"."+name, field)
+			}
+		case []any:
+			for _, element := range value {
+				visit(path, element)
+			}
+		default:
+			fields[fmt.Sprintf("%s (%T)", path, value)] = true
+		}
+	}
+	visit("", whole)
+	return fields
 }

@@ -1,0 +1,12 @@
+module github.com/quorumlock/quorumlock/internal/apicompat
+
+go 1.26.0
+
+replace github.com/quorumlock/quorumlock => ../..
+
+require (
+	github.com/quorumlock/quorumlock v0.0.0-20261227000201-a4a314c0b2a5
+	golang.org/x/exp v0.0.0-20261211212107-2c960c75c82f
+)
+
+require golang.org/x/tools v0.54.0 // indirect
