@@ -20,7 +20,7 @@ import (
 
 // findDisconnection adds the finding for a master to which there is no connection.
 func (m *MasterHealth) findDisconnection(ctx context.Context, client redis.UniversalClient, err error, timeout MasterTimeout) {
-	switch code := disconnection(ctx, client, err); code {
+	switch code := disconnection(ctx, client, err, timeout); code {
 	case FindingExpectsTLS:
 		m.addFinding(code, "expects TLS, which this client does not use for it: its URL must begin with rediss://")
 	case FindingExpectsNoTLS:
@@ -38,7 +38,7 @@ func (m *MasterHealth) findDisconnection(ctx context.Context, client redis.Unive
 }
 
 // disconnection returns the reason why there is no connection to a master.
-func disconnection(ctx context.Context, client redis.UniversalClient, err error) FindingCode {
+func disconnection(ctx context.Context, client redis.UniversalClient, err error, timeout MasterTimeout) FindingCode {
 	var dns *net.DNSError
 	var certificate *tls.CertificateVerificationError
 	var network *net.OpError
@@ -58,7 +58,7 @@ func disconnection(ctx context.Context, client redis.UniversalClient, err error)
 		return FindingExpectsNoTLS
 	}
 	if !transport.IsAnswer(err) && !errors.Is(err, redis.ErrClosed) {
-		if code := tlsMismatch(ctx, client, isTimeout(err)); code != "" {
+		if code := tlsMismatch(ctx, client, isTimeout(err), timeout); code != "" {
 			return code
 		}
 	}
@@ -84,7 +84,7 @@ const tlsAlert = "remote error"
 
 // tlsMismatch returns a code if only one side uses TLS. The errors of such connections do not show this, so tlsMismatch makes a
 // connection of its own. It returns "" if both sides agree, or if that is not known.
-func tlsMismatch(ctx context.Context, client redis.UniversalClient, silent bool) FindingCode {
+func tlsMismatch(ctx context.Context, client redis.UniversalClient, silent bool, timeout MasterTimeout) FindingCode {
 	single, ok := client.(*redis.Client)
 	if !ok {
 		return ""
@@ -93,7 +93,7 @@ func tlsMismatch(ctx context.Context, client redis.UniversalClient, silent bool)
 	if silent && o.TLSConfig == nil {
 		return "" // a server that expects TLS does not time out: it refuses the client at once
 	}
-	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	ctx, cancel := context.WithTimeout(ctx, timeout.probe())
 	defer cancel()
 	dial := o.Dialer
 	if o.TLSConfig != nil {

@@ -14,7 +14,7 @@ const (
 	// because it protects a lease, and a check has none.
 	defaultTimeout = 2 * time.Second
 
-	// probeTimeout limits the check whether a master does not answer because of TLS.
+	// probeTimeout is the least time for the check whether a master does not answer because of TLS.
 	probeTimeout = 250 * time.Millisecond
 )
 
@@ -23,6 +23,9 @@ type MasterTimeout time.Duration
 
 // answer returns how long a master may take for one answer.
 func (t MasterTimeout) answer() time.Duration { return cmp.Or(2*time.Duration(t), defaultTimeout) }
+
+// probe returns the time for the check whether only one side uses TLS. A distant master needs more than probeTimeout for a handshake.
+func (t MasterTimeout) probe() time.Duration { return max(time.Duration(t), probeTimeout) }
 
 // limit returns a copy of a client that waits so long for each answer, and does not wait again after a timeout.
 func (t MasterTimeout) limit(client *redis.Client) *redis.Client {
