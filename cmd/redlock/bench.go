@@ -92,7 +92,7 @@ func (b *bench) run(cmd *cobra.Command) error {
 			return err
 		}
 		defer c.close()
-		if clients[i], err = b.masters.newClient(c, redlock.WithTTL(b.ttl), redlock.WithFenceRetention(2*b.ttl)); err != nil {
+		if clients[i], err = b.masters.newClient(c, append(leaseOptions(b.ttl), redlock.WithFenceRetention(2*b.ttl))...); err != nil {
 			return err
 		}
 		defer clients[i].Close()

@@ -73,6 +73,7 @@ func TestDoctorPrintsTheStepsToOtherMasters(t *testing.T) {
 }
 
 func TestCommandsReportAHolderWithOtherMasters(t *testing.T) {
+	t.Parallel()
 	c := startMasters(t, 3)
 	locks, err := redlock.Connect(bounded(t), c.urls("")[:1], redlock.WithTTL(time.Hour), redlock.WithMasterTimeout(time.Minute))
 	must(t, err)
@@ -82,14 +83,13 @@ func TestCommandsReportAHolderWithOtherMasters(t *testing.T) {
 	const text = "with a quorum of 1 of 1 masters"
 	execute(c.env(), "doctor", "--key", "k").want(t, exitWarning, text)
 	execute(c.env(), "doctor", "--key", "k", "--to-quorum", "3").want(t, exitCritical, text, "do not begin")
-	eventually(t, "the first master passes the check of run in time", func() bool {
-		return strings.Contains(execute(c.env(), "run", "--key", "k", longTTL, "true").stderr, text)
-	})
+	// The third master is down, so that run cannot go on without the first one.
+	needsFirst := envWith(append(c.urls("")[:2], testnet.UnusedAddr(t))...)
+	warned := start(t, needsFirst, "run", "--key", "k", longTTL, "--wait", "0", "true")
 
 	fitting := append(c.env(), quorumVar+"=3")
-	eventually(t, "run waits for the holder", func() bool {
-		return execute(fitting, "run", "--key", "k", longTTL, "--wait", "0", "true").status == exitNotGranted
-	})
+	execute(fitting, "run", "--key", "k", longTTL, "--wait", "0", "true").want(t, exitNotGranted)
+	warned.wait().want(t, exitNotGranted, text)
 	if got := execute(fitting, "doctor", "--key", "k"); strings.Contains(got.stdout, text) {
 		t.Errorf("with a quorum that fits: %v", got)
 	}

@@ -130,7 +130,7 @@ func (d *doctorFlags) examinePresent(ctx context.Context, cmd *cobra.Command) (r
 
 // check returns no masters if the library has refused an option or a name.
 func (d *doctorFlags) check(ctx context.Context, masters *masterFlags, c connections) (redlock.Health, error) {
-	locks, err := masters.newClient(c, d.kind.option(), redlock.WithTTL(d.ttl), redlock.WithFenceRetention(0))
+	locks, err := masters.newClient(c, append(leaseOptions(d.ttl), d.kind.option(), redlock.WithFenceRetention(0))...)
 	if err != nil {
 		return redlock.Health{}, err
 	}

@@ -15,6 +15,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -40,6 +41,7 @@ const runAsRedlock = "REDLOCK_TEST_RUN"
 
 func TestMain(m *testing.M) {
 	logging.Disable()
+	leaseOptions = withLongTimeout
 	if len(os.Args) > 1 {
 		switch os.Args[1] {
 		case "child:polite":
@@ -60,9 +62,19 @@ func TestMain(m *testing.M) {
 			signal.Notify(make(chan os.Signal, 1), s)
 		}
 	}
-	os.Unsetenv(nodesVar)          // it would differ from the masters of each test
-	flag.Set("test.parallel", "4") // the tests mostly wait for leases to end
+	os.Unsetenv(nodesVar)           // it would differ from the masters of each test
+	flag.Set("test.parallel", "16") // the tests mostly wait for leases to end
 	os.Exit(masterstest.Main(m))
+}
+
+// withLongTimeout replaces leaseOptions. The usual master timeout is at most 500 ms, which one write to a busy disk can take. It stays for
+// the tests of short leases, which give their own --ttl below a minute.
+func withLongTimeout(ttl time.Duration) []redlock.Option {
+	opts := []redlock.Option{redlock.WithTTL(ttl)}
+	if ttl == redlock.DefaultTTL || ttl >= time.Minute {
+		opts = append(opts, redlock.WithMasterTimeout(redlock.DefaultTTL/2))
+	}
+	return opts
 }
 
 // runTestChild prints each signal that it receives. A polite child ends when it is asked to.
@@ -106,24 +118,34 @@ func testBinary(t *testing.T) string {
 
 // A cluster is a set of masters.
 type cluster struct {
-	t       *testing.T
-	masters []*masters.Master
+	t          *testing.T
+	masters    []*masters.Master
+	unanswered atomic.Int64 // requests for the locks of acquire
 }
 
 // startMasters returns n redis-servers with the recommended settings or, where there are none, embedded masters.
 func startMasters(t *testing.T, n int) *cluster {
 	t.Helper()
-	return &cluster{t, masterstest.Take(t, masterstest.ProcessOrEmbedded(t), n, masters.AOFAlways)}
+	return &cluster{t: t, masters: masterstest.Take(t, masterstest.ProcessOrEmbedded(t), n, masters.AOFAlways)}
 }
 
 // startServers is for a test that needs users, settings or replicas. It returns n redis-servers, or skips the test.
 func startServers(t *testing.T, n int) *cluster {
 	t.Helper()
-	return &cluster{t, masterstest.Take(t, masters.Process, n, masters.AOFAlways)}
+	return &cluster{t: t, masters: masterstest.Take(t, masters.Process, n, masters.AOFAlways)}
 }
 
-// urls returns the URL of each master, with user in front of the host.
-func (c *cluster) urls(user string) []string { return masterstest.URLs(c.masters, user) }
+// settle waits until every master has answered the requests for the locks of acquire. Their calls return at a quorum.
+func (c *cluster) settle() {
+	c.t.Helper()
+	eventually(c.t, "all masters have answered", func() bool { return c.unanswered.Load() == 0 })
+}
+
+// urls returns the URL of each master, with user in front of the host. A command that gets them meets no request of the test under way.
+func (c *cluster) urls(user string) []string {
+	c.settle()
+	return masterstest.URLs(c.masters, user)
+}
 
 // env returns an environment with the masters' URLs.
 func (c *cluster) env() []string { return envWith(c.urls("")...) }
@@ -135,6 +157,7 @@ func envWith(urls ...string) []string {
 // do sends one command to these masters, or to all if none is given.
 func (c *cluster) do(command string, masters ...int) {
 	c.t.Helper()
+	c.settle()
 	args := masterstest.Words(command)
 	if len(masters) == 0 {
 		for i := range c.masters {
@@ -157,6 +180,16 @@ func (c *cluster) keys() (all []string) {
 	return all
 }
 
+// waitUntilHeld waits until all masters have the lock of a process, whose command starts as soon as a quorum has it.
+func (c *cluster) waitUntilHeld(name string) {
+	c.t.Helper()
+	eventually(c.t, "all masters have the lock", func() bool {
+		return !slices.ContainsFunc(c.masters, func(m *masters.Master) bool {
+			return m.Client().Exists(bounded(c.t), name).Val() == 0
+		})
+	})
+}
+
 func (c *cluster) waitUntilFree(name string) {
 	c.t.Helper()
 	eventually(c.t, "no master has the lock", func() bool {
@@ -173,14 +206,21 @@ func (c *cluster) kill(masters ...int) {
 	}
 }
 
-// acquire holds a lock until the test ends.
+// acquire holds a lock until the test ends. It returns when every master has answered.
 func (c *cluster) acquire(name string, opts ...redlock.Option) *redlock.Lock {
 	c.t.Helper()
-	locks, err := redlock.Connect(bounded(c.t), c.urls(""), redlock.WithTTL(10*time.Minute))
+	clients, err := (&masterFlags{urls: c.urls("")}).dial() // redlock.Connect would leave out a master that is late for its check
+	must(c.t, err)
+	c.t.Cleanup(clients.close)
+	locks, err := redlock.New(clients, redlock.WithTTL(10*time.Minute), redlock.WithMasterTimeout(time.Minute), redlock.WithTrace(&redlock.Trace{
+		RoundStarted:   func(redlock.Op, string) { c.unanswered.Add(int64(len(clients))) },
+		MasterAnswered: func(redlock.Op, string, int, time.Duration, error) { c.unanswered.Add(-1) },
+	}))
 	must(c.t, err)
 	c.t.Cleanup(func() { locks.Close() })
 	l, err := locks.Acquire(bounded(c.t), name, opts...)
 	must(c.t, err)
+	c.settle()
 	return l
 }
 

@@ -110,23 +110,24 @@ func TestLeadEndsOnASignalDuringALoss(t *testing.T) {
 
 func TestLeadOutlastsWrongRightsAndFollowsARenewedPassword(t *testing.T) {
 	t.Parallel()
-	c := startServers(t, 1)
-	c.do("ACL SETUSER leader on >old ~* &* +@all")
-	password := fileWith(t, "old")
-	p := start(t, envWith(c.urls("leader")...), "lead", "--key=k", shortTTL, "--password-file", password, testBinary(t), "child:polite")
-	for _, fault := range []string{"-@scripting", "resetpass >new"} {
-		p.wantLine("started")
-		c.do("ACL SETUSER leader " + fault)
-		c.do("CLIENT KILL USER leader")
-		p.wantLine("received terminated")
-		c.do("ACL LOG RESET")
-		eventually(t, "it is refused again", func() bool { return len(c.masters[0].Client().ACLLog(bounded(t), 1).Val()) > 0 })
-		c.do("ACL SETUSER leader +@all")
-		if fault != "-@scripting" {
-			must(t, os.WriteFile(password, []byte("new"), 0o600))
-		}
+	for reason, test := range map[string]struct{ fault, password string }{"rights": {"-@scripting", "old"}, "password": {"resetpass >new", "new"}} {
+		t.Run(reason, func(t *testing.T) {
+			t.Parallel()
+			c := startServers(t, 1)
+			c.do("ACL SETUSER leader on >old ~* &* +@all")
+			password := fileWith(t, "old")
+			p := start(t, envWith(c.urls("leader")...), "lead", "--key=k", shortTTL, "--password-file", password, testBinary(t), "child:polite")
+			p.wantLine("started")
+			c.do("ACL SETUSER leader " + test.fault)
+			c.do("CLIENT KILL USER leader")
+			p.wantLine("received terminated")
+			c.do("ACL LOG RESET")
+			eventually(t, "it is refused again", func() bool { return len(c.masters[0].Client().ACLLog(bounded(t), 1).Val()) > 0 })
+			c.do("ACL SETUSER leader +@all")
+			must(t, os.WriteFile(password, []byte(test.password), 0o600))
+			p.wantLine("started")
+			p.signal(syscall.SIGINT)
+			p.wait().want(t, 3, reason)
+		})
 	}
-	p.wantLine("started")
-	p.signal(syscall.SIGINT)
-	p.wait().want(t, 3, "rights", "password")
 }

@@ -49,7 +49,7 @@ func TestListShowsLocksAndNoOtherData(t *testing.T) {
 	}
 	c.list().want(t, slices.Insert(names, 4, "old")...)
 
-	waiter, err := redlock.Connect(bounded(t), c.urls(""), redlock.WithTTL(time.Minute))
+	waiter, err := redlock.Connect(bounded(t), c.urls(""), withLongTimeout(time.Minute)...)
 	must(t, err)
 	defer waiter.Close()
 	go waiter.Acquire(t.Context(), "a")

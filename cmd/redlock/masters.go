@@ -297,6 +297,10 @@ func (c connections) close() {
 	}
 }
 
+// leaseOptions returns the options for leases of this length. Only tests change it: they add a master timeout that a busy machine
+// cannot reach.
+var leaseOptions = func(ttl time.Duration) []redlock.Option { return []redlock.Option{redlock.WithTTL(ttl)} }
+
 // newClient returns a lock client that uses these connections. It does not close them.
 func (f *masterFlags) newClient(c connections, opts ...redlock.Option) (*redlock.Client, error) {
 	return redlock.New(c, append(f.withStrict(opts), redlock.WithQuorum(f.quorumOf(len(c))), redlock.WithRejoinDelay(f.rejoinDelay))...)

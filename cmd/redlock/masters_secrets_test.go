@@ -95,22 +95,15 @@ func TestCommandsConnectWithTLS(t *testing.T) {
 	cert, key := testnet.Certificate(t)
 	var urls []string
 	for _, master := range c.masters {
-		urls = append(urls, "rediss://"+startTLSProxy(t, master.Addr(), cert, key))
+		urls = append(urls, "rediss://"+startTLSProxy(t, master.Addr(), cert, key)+"?dial_timeout=1m") // for a busy machine
 	}
 	env := envWith(urls...)
-	inTime := func(args ...string) (r result) { // on a busy machine, the handshakes can take longer than a command waits
-		eventually(t, "the masters reply in time", func() bool {
-			r = execute(env, args...)
-			return !strings.Contains(r.stdout+r.stderr, "no answer within")
-		})
-		return r
-	}
 	args := []string{"run", "--key", "k", longTTL, "--wait", "0", "--tls-ca", cert, "--tls-cert", cert, "--tls-key", key, "echo", "started"}
-	inTime(args...).want(t, 0, "started")
-	inTime(append([]string{"status", "k"}, args[6:12]...)...).want(t, 0, "free on 3 of 3")
-	inTime("run", "--key", "k", longTTL, "--wait", "0", "echo", "started").want(t, exitNoQuorum, "certificate")
-	inTime("doctor").want(t, exitCritical, "certificate", "-> check --tls-ca")
-	inTime("doctor", "--tls-ca", cert).want(t, exitCritical, "certificate") // the client certificate is missing
+	execute(env, args...).want(t, 0, "started")
+	execute(env, append([]string{"status", "k"}, args[6:12]...)...).want(t, 0, "free on 3 of 3")
+	execute(env, "run", "--key", "k", longTTL, "--wait", "0", "echo", "started").want(t, exitNoQuorum, "certificate")
+	execute(env, "doctor").want(t, exitCritical, "certificate", "-> check --tls-ca")
+	execute(env, "doctor", "--tls-ca", cert).want(t, exitCritical, "certificate") // the client certificate is missing
 	execute(c.env(), args...).want(t, exitUsage, "need a rediss:// URL")
 }
 

@@ -23,7 +23,7 @@ func TestRevokeEndsAJobBeforeTheNextOneStarts(t *testing.T) {
 	job := start(t, c.env(), "run", "--key=k", "--ttl=20s", "--grace=10s", "--owner=web", "sh", "-c",
 		fmt.Sprintf(`trap 'echo term; until [ -e %s ]; do sleep 0.2; done; exit' TERM; echo started; while :; do sleep 0.2; done`, mayEnd))
 	job.wantLine("started")
-	eventually(t, "all masters have granted", func() bool { return len(c.keys()) == 10 })
+	c.waitUntilHeld("k")
 	c.kill(4)
 	execute(c.env(), "revoke", "k", "--finished").want(t, exitNotGranted, "web has not finished")
 	execute(c.env(), "revoke", "k", "--token=7").want(t, 0, "nothing to revoke")
@@ -75,7 +75,6 @@ func TestRevokeSucceedsOnASplitOnlyWhenTheKeysAreGone(t *testing.T) {
 func TestRevokeDoesNotSucceedWithoutKnowing(t *testing.T) {
 	c := startMasters(t, 3)
 	l := c.acquire("k", redlock.WithOwner("web"))
-	eventually(t, "all masters have granted", func() bool { return len(c.keys()) == 6 })
 	for master := range 3 {
 		c.do(fmt.Sprint("SET {k}:fence ", l.Token()+int64(master+1)), master)
 	}

@@ -78,6 +78,7 @@ func TestRunKeepsTheLockForItsMinimumHold(t *testing.T) {
 }
 
 func TestRunStartsNothingWithoutAQuorum(t *testing.T) {
+	t.Parallel()
 	c := startMasters(t, 5)
 	c.kill(0, 1)
 	execute(c.env(), "run", "--key", "k", longTTL, "--", "echo", "started").want(t, 0, "started")

@@ -27,7 +27,6 @@ func TestStatusShowsTheStateOfALock(t *testing.T) {
 	}
 	status(0, redlock.StateFree, "k: free on 5 of 5 masters (quorum 3)")
 	l := c.acquire("k")
-	eventually(t, "all masters have granted", func() bool { return len(c.keys()) == 10 })
 	host, err := os.Hostname()
 	must(t, err)
 	owner := fmt.Sprintf("%s:%d", host, os.Getpid())
@@ -58,6 +57,7 @@ func TestStatusShowsTheStateOfALock(t *testing.T) {
 }
 
 func TestStatusAnswersDespiteAStalledMaster(t *testing.T) {
+	t.Parallel()
 	c := startMasters(t, 3)
 	_, err := c.masters[0].Pause(bounded(t))
 	must(t, err)
@@ -74,6 +74,7 @@ func TestStatusShowsAReservation(t *testing.T) {
 }
 
 func TestStatusAndDoctorNameAKeyThatBlocksTheLock(t *testing.T) {
+	t.Parallel()
 	c := startMasters(t, 3)
 	for _, bad := range []struct {
 		command, doctor, status string
