@@ -312,21 +312,22 @@ func TestAcquireServesEveryWaiterOfEveryClient(t *testing.T) {
 	mustEqual(t, "holders", section.entered.Load(), 100)
 }
 
-// For three seconds, a thousand callers want one of a hundred locks, again and again. Most of them wait for less than a second.
+// For some time, a thousand callers want one of a hundred locks, again and again. Most of them wait for less than a second.
 // Meanwhile masters hang, are killed, and come back with their data.
-func TestAcquireExcludesOthersWhileMastersFail(t *testing.T) {
+func TestAcquireExcludesOthersWhileMastersFail(t *testing.T) { acquireWhileMastersFail(t, time.Second) }
+
+func acquireWhileMastersFail(t *testing.T, duration time.Duration) {
 	const names, callers = 100, 1000
 	c := start(t, masterstest.ProcessOrEmbedded(t), 5, masters.AOFAlways)
 	c.locks() // so that the test has its own connections
 	before := testenv.ClientGoroutines()
 	var clients []*redlock.Client
 	for range 4 {
-		client, err := connect(t, c.urls(""))
-		must(t, err)
-		clients = append(clients, client)
+		// The client does not repeat every release that a master has missed, so some keys must expire.
+		clients = append(clients, c.connect(redlock.WithTTL(redlock.DefaultTTL), redlock.WithMasterTimeout(redlock.DefaultTTL/2)))
 	}
 
-	busy, stop := context.WithTimeout(t.Context(), 3*time.Second)
+	busy, stop := context.WithTimeout(t.Context(), duration)
 	defer stop()
 	var running sync.WaitGroup
 	running.Go(func() { c.failUntil(busy) })
@@ -422,7 +423,7 @@ func countGoroutinesOfWaiters(t *testing.T, waiters int) {
 	if n := testenv.ClientGoroutines() - before - waiters; n > 100 {
 		t.Errorf("%d goroutines beside those that wait", n)
 	}
-	if n := c.connections() - connections; n > 5*6 {
+	if n := c.meanwhile().connections() - connections; n > 5*6 {
 		t.Errorf("%d connections for waiters", n)
 	}
 	cancel()

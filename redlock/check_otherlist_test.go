@@ -28,9 +28,8 @@ func (c *cluster) listed(letters string, quorum int, opts ...redlock.Option) lis
 	}
 	reports := make(chan error, 100)
 	trace := &redlock.Trace{OtherList: func(_ string, err error) { reports <- err }}
-	client, err := connect(c.t, urls, withDefaults(append(opts, redlock.WithQuorum(quorum), redlock.WithTrace(trace))...)...)
+	client, err := connect(c.t, urls, append(opts, redlock.WithQuorum(quorum), redlock.WithTrace(trace))...)
 	must(c.t, err)
-	closeAtEnd(c.t, client)
 	return listedClient{client, reports}
 }
 
@@ -109,6 +108,7 @@ func TestCheckTellsListsThatFitFromOthers(t *testing.T) {
 }
 
 func TestHolderReportsAKeyWithoutStampOnlyIfItIsExtended(t *testing.T) {
+	t.Parallel()
 	c := startMasters(t, 3)
 	value := strings.Repeat("ab", 20) // as version 0.1 writes it
 	c.run("SET left-over "+value+" PX 600", 0)

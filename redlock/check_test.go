@@ -29,18 +29,6 @@ func codes(findings []redlock.Finding) (codes []redlock.FindingCode) {
 	return codes
 }
 
-// check calls Check. It does so again if a master did not reply in time: the machine may be busy.
-func check(t *testing.T, client *redlock.Client) (health redlock.Health, err error) {
-	t.Helper()
-	eventually(t, "the masters reply in time", func() bool {
-		health, err = client.Check(bounded(t))
-		return !slices.ContainsFunc(health.Masters, func(m redlock.MasterHealth) bool {
-			return slices.Contains(codes(m.Findings), redlock.FindingNoAnswer)
-		})
-	})
-	return health, err
-}
-
 // mustFind checks the kind of an error, and the code of its finding.
 func mustFind(t testing.TB, err, kind error, want redlock.FindingCode) {
 	t.Helper()
@@ -60,7 +48,7 @@ func mustHave(t testing.TB, m redlock.MasterHealth, want redlock.FindingCode) {
 func TestCheckReportsTheStateOfEachMaster(t *testing.T) {
 	c := startServers(t, 5)
 	c.run("CONFIG SET appendonly yes")
-	health, err := check(t, c.client())
+	health, err := c.client().Check(bounded(t))
 	must(t, err)
 	if len(health.Masters) != 5 {
 		t.Fatalf("%d masters", len(health.Masters))
@@ -81,7 +69,7 @@ func TestCheckReportsTheStateOfEachMaster(t *testing.T) {
 func TestCheckRefusesTheSameServerTwice(t *testing.T) {
 	c := startMasters(t, 4)
 	proxies, _ := c.proxied()
-	health, err := check(t, newClient(t, clientsOf(t, append(c.addrs(), proxies[1].Addr())...)))
+	health, err := newClient(t, clientsOf(t, append(c.addrs(), proxies[1].Addr())...)).Check(bounded(t))
 	mustFind(t, err, redlock.ErrUnfit, redlock.FindingSameServer)
 	if len(health.Masters[4].Errors) != 1 || len(health.Masters[1].Errors) != 0 {
 		t.Errorf("%+v", health.Masters)
@@ -93,7 +81,7 @@ func TestCheckRefusesTheSameServerTwice(t *testing.T) {
 func TestCheckRefusesAReplica(t *testing.T) {
 	c := startServers(t, 3)
 	c.run(becomeReplica, 2)
-	health, err := check(t, c.client())
+	health, err := c.client().Check(bounded(t))
 	mustFind(t, err, redlock.ErrUnfit, redlock.FindingReplica)
 	if m := health.Masters[2]; m.Role != "slave" || len(m.Errors) != 1 {
 		t.Errorf("%+v", m)
@@ -106,7 +94,7 @@ func TestCheckRefusesAReplica(t *testing.T) {
 func TestConnectAcceptsMastersThatWillRejoin(t *testing.T) {
 	c := startServers(t, 3) // Check ignores the uptime of a master that reports no version
 	const delay = 2 * long
-	health, err := check(t, c.connect(redlock.WithRejoinDelay(delay)))
+	health, err := c.connect(redlock.WithRejoinDelay(delay)).Check(bounded(t))
 	mustFind(t, err, redlock.ErrNoQuorum, redlock.FindingRejoining)
 	if rejoin, ok := errors.AsType[*redlock.RejoinError](err); !ok || rejoin.Left < delay/2 || rejoin.Left > delay+2*time.Second {
 		t.Errorf("%v, %+v", err, health)
@@ -123,7 +111,7 @@ func TestCheckAcceptsTheLossOfAMinority(t *testing.T) {
 		if down > 0 {
 			c.kill(down - 1)
 		}
-		health, err := check(t, client)
+		health, err := client.Check(bounded(t))
 		for i, m := range health.Masters {
 			if m.Reachable != (i >= down) || (len(m.Errors) > 0) != (i < down) {
 				t.Errorf("%d are down; master %d: %+v", down, i, m)
@@ -141,20 +129,23 @@ func TestCheckAcceptsTheLossOfAMinority(t *testing.T) {
 }
 
 func TestCheckGivesUpOnSilentMasters(t *testing.T) {
-	t.Parallel()
-	c, timeout := startMasters(t, 5), redlock.WithMasterTimeout(time.Second)
-	clients := []*redlock.Client{newClient(t, c.warm(c.clients()), timeout), c.client(timeout)} // with connections, and without
-	c.pause(0, 1, 2)
-	for _, client := range clients {
-		health, err := client.Check(bounded(t))
-		mustBeOnly(t, err, redlock.ErrNoQuorum)
-		for i, m := range health.Masters {
-			if m.Reachable != (i > 2) {
-				t.Errorf("master %d: %+v", i, m)
+	addrs, timeout := startMasters(t, 5).addrs(), redlock.WithMasterTimeout(time.Second)
+	inVirtualTime(t, func(t *testing.T, n *virtualNetwork) {
+		connected := n.clients(addrs...)
+		for _, master := range connected {
+			must(t, master.Ping(t.Context()).Err())
+		}
+		n.stall(addrs[:3]...)
+		for _, masters := range [][]redis.UniversalClient{connected, n.clients(addrs...)} {
+			health, err := n.client(masters, timeout).Check(t.Context())
+			mustBeOnly(t, err, redlock.ErrNoQuorum)
+			for i, m := range health.Masters {
+				if m.Reachable != (i > 2) {
+					t.Errorf("master %d: %+v", i, m)
+				}
 			}
 		}
-	}
-	c.resume(0, 1, 2)
+	})
 }
 
 func TestCheckEndsWithItsContext(t *testing.T) {
@@ -176,7 +167,7 @@ func TestCheckFindsMastersThatRefuseWrites(t *testing.T) {
 	} {
 		for refusing := range c.masters {
 			c.run(test.begin, refusing)
-			health, err := check(t, client)
+			health, err := client.Check(bounded(t))
 			if m := health.Masters[refusing]; !slices.Contains(codes(m.Findings), test.want) || !m.Reachable {
 				t.Errorf("%s: %+v", test.begin, m)
 			}
@@ -194,7 +185,7 @@ func TestCheckFindsMastersThatRefuseWrites(t *testing.T) {
 func TestClusterHasOneVoteAndRefusesSomeNamesAtOnce(t *testing.T) {
 	forEachKindOfClient(t, func(t *testing.T, c *cluster, open func(redis.Options) redis.UniversalClient) {
 		o := redis.Options{Addr: c.addrs()[0]}
-		_, err := check(t, newClient(t, list(open(o), open(o))))
+		_, err := newClient(t, list(open(o), open(o))).Check(bounded(t))
 		mustFind(t, err, redlock.ErrUnfit, redlock.FindingSameServer)
 	})
 	addr := testnet.Serve(t, testnet.ReplyAlways("-CROSSSLOT Keys in request don't hash to the same slot\r\n"))
@@ -232,13 +223,13 @@ func TestConnectGoesOnWithoutAMasterThatCannotVote(t *testing.T) {
 	} {
 		reports := make(chan error, 100)
 		trace := redlock.WithTrace(&redlock.Trace{MasterUnfit: func(_ int, err error) { reports <- err }})
-		client, err := connect(t, append(c.urls("")[:2], test.url), withDefaults(trace)...)
+		client, err := connect(t, append(c.urls("")[:2], test.url), trace)
 		must(t, err)
 		cycle(t, client, "lock")
 		mustEqual(t, "reports", len(reports), 1)
 		report := <-reports
 		mustFind(t, report, report, test.code)
-		mustFind(t, second(check(t, client)), redlock.ErrUnfit, test.code)
+		mustFind(t, second(client.Check(bounded(t))), redlock.ErrUnfit, test.code)
 		must(t, client.Close())
 
 		mustFind(t, second(connect(t, []string{c.urls("")[0], test.url})), redlock.ErrUnfit, test.code)
@@ -251,7 +242,7 @@ func TestCheckAcceptsAClusterWithOneShard(t *testing.T) {
 	for reply, warns := range map[string]bool{"a:b\r\ncluster_size:1\r\n": false, "-NOPERM no": true} {
 		client, err := connect(t, []string{"redis://" + masterstest.Answering(t, map[string]string{"INFO": clusterInfo, "EVAL": "", "EVALSHA": "", "CLUSTER": reply})})
 		must(t, err)
-		health, err := check(t, client)
+		health, err := client.Check(bounded(t))
 		must(t, err)
 		mustEqual(t, reply, slices.Contains(codes(health.Masters[0].Findings), redlock.FindingClusterMode), warns)
 		must(t, client.Close())
@@ -269,14 +260,15 @@ func TestConnectRefusesSeveralServersBehindOneAddress(t *testing.T) {
 	addr := balancer(t, c.addrs()[2:]...)
 	mustFind(t, second(connect(t, []string{"redis://" + addr})), redlock.ErrUnfit, redlock.FindingSeveralServers)
 	mustFind(t, second(connect(t, append(c.urls("")[:2], "redis://"+addr))), redlock.ErrUnfit, redlock.FindingSeveralServers)
-	mustFind(t, second(check(t, newClient(t, clientsOf(t, addr)))), redlock.ErrUnfit, redlock.FindingSeveralServers)
+	mustFind(t, second(newClient(t, clientsOf(t, addr)).Check(bounded(t))), redlock.ErrUnfit, redlock.FindingSeveralServers)
 
 	c.run(becomeReplica, 3) // as after a failover
-	health, _ := check(t, newClient(t, clientsOf(t, addr)))
+	health, _ := newClient(t, clientsOf(t, addr)).Check(bounded(t))
 	mustEqual(t, "with a replica", slices.Contains(codes(health.Masters[0].Findings), redlock.FindingSeveralServers), false)
 }
 
 func TestRunningClientReportsAMasterEachTimeItBecomesUnfit(t *testing.T) {
+	t.Parallel()
 	testenv.RedisServer(t)
 	for name, test := range map[string]struct {
 		code         redlock.FindingCode
@@ -334,7 +326,7 @@ func TestRunningClientReportsAnAddressThatLeadsToAnotherMasterNow(t *testing.T) 
 	third := startRelay(t, func() string { return c.addrs()[target.Load()] })
 	reports := make(chan error, 100)
 	trace := redlock.WithTrace(&redlock.Trace{MasterUnfit: func(_ int, err error) { reports <- err }})
-	client, err := connect(t, append(c.urls("")[:2], "redis://"+third.addr), withDefaults(trace)...)
+	client, err := connect(t, append(c.urls("")[:2], "redis://"+third.addr), trace)
 	must(t, err)
 	defer client.Close()
 	target.Store(0)
@@ -462,9 +454,8 @@ func TestCheckWaitsForAConnectionAsLongAsTheUserAllows(t *testing.T) {
 func TestConnectDialsForAsLongAsTheMasterTimeout(t *testing.T) {
 	url := startMasters(t, 1).urls("")[0]
 	for parameters, want := range map[string]time.Duration{"": long / 2, "?dial_timeout=1m": time.Minute} {
-		client, err := connect(t, []string{url + parameters}, withDefaults()...)
+		client, err := connect(t, []string{url + parameters})
 		must(t, err)
-		closeAtEnd(t, client)
 		mustEqual(t, "the dial timeout", client.DialTimeout(), want)
 	}
 }

@@ -48,7 +48,7 @@ func TestCheckPassesOnlyIfLocksWorkWithARenamedCommand(t *testing.T) {
 				o, err := redlock.ParseURL("unix://" + user + socket + "?db=1")
 				must(t, err)
 				client := newClient(t, list(open(t, *o)))
-				health, err := check(t, client)
+				health, err := client.Check(bounded(t))
 				if slices.Contains(strings.Fields(needed), command) {
 					mustMention(t, err, "nknown")
 					continue

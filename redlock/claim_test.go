@@ -7,7 +7,6 @@ import (
 	"net"
 	"runtime"
 	"slices"
-	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -220,33 +219,32 @@ var rejections = map[string]string{
 // The limit is ten tries a second, after some that follow each other faster. go-redis repeats each try of a request.
 func TestClientPausesBeforeItConnectsAgainToAMasterThatRejectsIt(t *testing.T) {
 	for what, reply := range rejections {
+		addr := testnet.Serve(t, func(conn net.Conn) {
+			if reply != "" {
+				conn.Read(make([]byte, 1024))
+				io.WriteString(conn, reply)
+			}
+		})
 		for _, subscribes := range []bool{false, true} {
-			t.Run(fmt.Sprintf("%s, subscribes: %v", what, subscribes), func(t *testing.T) {
-				t.Parallel()
-				var connections atomic.Int64
-				master := transport.NewRedis(clientsOf(t, testnet.Serve(t, func(conn net.Conn) {
-					connections.Add(1)
-					if reply != "" {
-						conn.Read(make([]byte, 1024))
-						io.WriteString(conn, reply)
-					}
-				}))[0], 1)
+			inVirtualTime(t, func(t *testing.T, n *virtualNetwork) {
+				n.trip = 100 * time.Microsecond // so that time passes even for a client that does not pause
+				o := redis.Options{Addr: addr, Dialer: n.dial, MaintNotificationsConfig: n.options(addr).MaintNotificationsConfig}
+				master := transport.NewRedis(open(t, o), 1)
 				start, first, perSecond := time.Now(), 50.0, 50.0
 				if subscribes {
 					first, perSecond = 30, 10
-					ctx, end := context.WithCancel(t.Context())
-					master.Subscribe(ctx, "channel", func(string) { t.Error("it was woken") })
+					master.Subscribe(t.Context(), "channel", func(string) { t.Error("it was woken") })
 					time.Sleep(time.Second)
-					end()
 				}
-				queue := transport.NewMasters([]transport.Master{master}, clock.System())
+				queue := transport.NewMasters([]transport.Master{master}, clock.Runtime())
+				defer queue.Close()
 				for !subscribes && time.Since(start) < time.Second/2 {
-					if reply := queue.Ask(bounded(t), 0, transport.Request{Name: "lock", Value: "v", TTL: long, Timeout: long}); reply.Err == nil {
-						t.Errorf("got a reply: %+v", reply)
+					if reply := queue.Ask(t.Context(), 0, transport.Request{Name: "lock", Value: "v", TTL: long, Timeout: long}); reply.Err == nil {
+						t.Errorf("%s: got a reply: %+v", what, reply)
 					}
 				}
-				if n, most := connections.Load(), int64(first+perSecond*time.Since(start).Seconds()); n < 1 || n > most {
-					t.Errorf("%d connections in %v, want 1 to %d", n, time.Since(start), most)
+				if got, most := n.dials.Load(), int64(first+perSecond*time.Since(start).Seconds()); got < 1 || got > most {
+					t.Errorf("%s, subscribes: %v: %d connections in %v, want 1 to %d", what, subscribes, got, time.Since(start), most)
 				}
 			})
 		}

@@ -26,6 +26,7 @@ func TestReleaseAfterCloseDeletesTheKeyAndReturnsItsConnection(t *testing.T) {
 }
 
 func TestCloseReturnsWhileMastersAreStopped(t *testing.T) {
+	t.Parallel()
 	c := startMasters(t, 5)
 	client := newClient(t, c.warm(c.clients()), redlock.WithMasterTimeout(500*time.Millisecond))
 	c.set("lock", "rival")

@@ -2,9 +2,7 @@ package redlock_test
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -26,10 +24,14 @@ import (
 const becomeReplica = "REPLICAOF 127.0.0.1 0"
 
 // A cluster is some masters and, for each, a connection of the test's own.
+//
+// A call of the client returns at a quorum, while its requests to the other masters are still under way. So the methods that read or change
+// masters first wait for these requests.
 type cluster struct {
 	t       testing.TB
 	masters []*masters.Master
 	direct  []*redis.Client
+	busy    bool // see meanwhile
 }
 
 // startMasters returns n redis-servers or, where there are none, embedded masters.
@@ -51,6 +53,7 @@ func start(t testing.TB, kind masters.Kind, n int, persistence masters.Persisten
 	for _, master := range all {
 		client := redis.NewClient(&redis.Options{
 			Addr:                     master.Addr(),
+			ReadTimeout:              long,
 			MaintNotificationsConfig: &maintnotifications.Config{Mode: maintnotifications.ModeDisabled},
 		})
 		c.direct = append(c.direct, client)
@@ -62,6 +65,22 @@ func start(t testing.TB, kind masters.Kind, n int, persistence masters.Persisten
 // in returns the same cluster for a subtest.
 func (c *cluster) in(t testing.TB) *cluster {
 	return &cluster{t: t, masters: c.masters, direct: c.direct}
+}
+
+// meanwhile returns the same cluster for commands that are meant to meet a call or a request under way. They do not wait for it.
+func (c *cluster) meanwhile() *cluster {
+	return &cluster{t: c.t, masters: c.masters, direct: c.direct, busy: true}
+}
+
+// settle waits until no client of the test has a call or a request under way. Only a timer starts the next one: an automatic extension, or
+// the repair of a master that did not grant a lock.
+func (c *cluster) settle() {
+	c.t.Helper()
+	for client, test := range openClients.Range {
+		if test == topLevelName(c.t) {
+			eventually(c.t, "the clients have nothing under way", client.(*redlock.Client).Settled)
+		}
+	}
 }
 
 func (c *cluster) addrs() (addrs []string) {
@@ -80,7 +99,7 @@ func (c *cluster) clients() []redis.UniversalClient { return clientsOf(c.t, c.ad
 // clientsOf returns a go-redis client for each address. Left alone, it waits for a reply until the test ends.
 func clientsOf(t testing.TB, addrs ...string) (clients []redis.UniversalClient) {
 	for _, addr := range addrs {
-		clients = append(clients, open(t, redis.Options{Addr: addr, ReadTimeout: long}))
+		clients = append(clients, open(t, redis.Options{Addr: addr, ReadTimeout: long, DialerRetryTimeout: time.Millisecond}))
 	}
 	return clients
 }
@@ -102,19 +121,18 @@ func (c *cluster) connect(opts ...redlock.Option) *redlock.Client { return c.con
 
 func (c *cluster) connectAs(user string, opts ...redlock.Option) *redlock.Client {
 	c.t.Helper()
-	client, err := connect(c.t, c.urls(user), withDefaults(opts...)...)
+	client, err := connect(c.t, c.urls(user), opts...)
 	must(c.t, err)
-	closeAtEnd(c.t, client)
 	return client
 }
 
-// connect calls Connect. It does so again if masters did not reply in time: the machine may be busy.
-func connect(t testing.TB, urls []string, opts ...redlock.Option) (client *redlock.Client, err error) {
+// connect calls Connect with the options of withDefaults. The client is closed when the test ends.
+func connect(t testing.TB, urls []string, opts ...redlock.Option) (*redlock.Client, error) {
 	t.Helper()
-	eventually(t, "the masters reply in time", func() bool {
-		client, err = redlock.Connect(bounded(t), urls, opts...)
-		return !errors.Is(err, os.ErrDeadlineExceeded)
-	})
+	client, err := redlock.Connect(bounded(t), urls, withDefaults(opts...)...)
+	if err == nil {
+		closeAtEnd(t, client)
+	}
 	return client, err
 }
 
@@ -137,8 +155,7 @@ func (c *cluster) warm(clients []redis.UniversalClient) []redis.UniversalClient 
 	c.t.Helper()
 	client := newClient(c.t, clients)
 	drop(c.t, take(c.t, client, "warm"))
-	c.awaitAcquire("warm")
-	must(c.t, client.Close())
+	must(c.t, client.Close()) // when every master has replied
 	return clients
 }
 
@@ -174,6 +191,9 @@ func (c *cluster) restart(which ...int) {
 // each calls do for some of the masters, for all if none is named.
 func (c *cluster) each(do func(ctx context.Context, master *redis.Client) error, which ...int) {
 	c.t.Helper()
+	if !c.busy {
+		c.settle()
+	}
 	for i, master := range c.direct {
 		if len(which) == 0 || slices.Contains(which, i) {
 			must(c.t, do(bounded(c.t), master))
@@ -251,7 +271,7 @@ func (c *cluster) locks() (locks []string) {
 func (c *cluster) awaitAcquire(name string, which ...int) {
 	c.t.Helper()
 	counter := transport.CounterKey(name)
-	c.each(func(ctx context.Context, master *redis.Client) error {
+	c.meanwhile().each(func(ctx context.Context, master *redis.Client) error {
 		eventually(c.t, "the master runs the acquire", func() bool { return master.Exists(ctx, counter).Val() == 1 })
 		return nil
 	}, which...)
@@ -260,7 +280,7 @@ func (c *cluster) awaitAcquire(name string, which ...int) {
 // awaitHeld waits until all masters have the key.
 func (c *cluster) awaitHeld(name string) {
 	c.t.Helper()
-	eventually(c.t, "all masters have the key", func() bool { return c.held(name) == len(c.masters) })
+	eventually(c.t, "all masters have the key", func() bool { return c.meanwhile().held(name) == len(c.masters) })
 }
 
 // awaitFree waits until no master has the key of a lock.

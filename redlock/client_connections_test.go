@@ -11,6 +11,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/internal/testenv"
 	"github.com/quorumlock/quorumlock/internal/testenv/goredis"
 	"github.com/quorumlock/quorumlock/redlock"
@@ -41,7 +42,12 @@ func movingAddress(c *cluster) (o redis.Options, move func()) {
 	}}, func() { target.Store(1) }
 }
 
+// stoppedClock leaves a master timeout to the connection. However busy the machine is, no request expires in its queue, and no call gives
+// up before its batch has failed.
+func stoppedClock() redlock.Option { return redlock.WithClock(clock.NewVirtual(time.Now())) }
+
 func TestNewRefusesUnsafeClients(t *testing.T) {
+	t.Parallel()
 	ring := redis.NewRing(&redis.RingOptions{})
 	defer ring.Close()
 	addrs := startMasters(t, 1).addrs()
@@ -78,7 +84,7 @@ func TestClientLeavesADemotedMaster(t *testing.T) {
 		acquiring(bounded(t), client.Acquire, "held")
 		eventually(t, "the client subscribes", func() bool { return subscribed(0) })
 		move()
-		c.run("REPLICAOF "+strings.Replace(c.addrs()[1], ":", " ", 1), 0)
+		c.meanwhile().run("REPLICAOF "+strings.Replace(c.addrs()[1], ":", " ", 1), 0)
 		take(t, client, "lock")
 		eventually(t, "the subscription moves", func() bool { return subscribed(1) && !subscribed(0) })
 	})
@@ -103,8 +109,8 @@ func TestHandshakeOutlastsItsBatchAndSendsNoLateAcquire(t *testing.T) {
 		master := open(redis.Options{Addr: c.addrs()[0], OnConnect: func(context.Context, *redis.Conn) error { <-finish; return nil }})
 		var settled atomic.Bool
 		client := observed(t, list(master), func(int, *transport.Call) {}, func(int, *transport.Call) { settled.Store(true) },
-			redlock.WithMasterTimeout(200*time.Millisecond))
-		_, err := client.TryAcquire(bounded(t), "late")
+			stoppedClock())
+		_, err := client.TryAcquire(bounded(t), "late", redlock.WithMasterTimeout(50*time.Millisecond))
 		mustBe(t, err, os.ErrDeadlineExceeded)
 		eventually(t, "the batch ends", settled.Load)
 		close(finish)
@@ -130,15 +136,12 @@ func TestAcquireReturnsIfTheRedisClientIsClosed(t *testing.T) {
 
 func TestAcquireNamesWhatKeepsItFromAMaster(t *testing.T) {
 	c := startServers(t, 1)
-	fails := func(master *redis.Client, text string) {
-		t.Helper()
-		client := newClient(t, list(master), redlock.WithMasterTimeout(200*time.Millisecond))
-		eventually(t, "the error has "+text, func() bool { // on a busy machine, an attempt may time out instead
-			_, err := client.TryAcquire(bounded(t), "job")
-			return err != nil && strings.Contains(err.Error(), text)
-		})
-	}
 	addr := c.addrs()[0]
+	fails := func(master *redis.Client, text string, opts ...redlock.Option) {
+		t.Helper()
+		mustMention(t, second(newClient(t, list(master), opts...).TryAcquire(bounded(t), "job")), text)
+	}
+
 	c.run("ACL SETUSER orders on >secret ~order:* +@all")
 	fails(open(t, redis.Options{Addr: addr, Username: "orders", Password: "secret"}), "'~job' '~{job}:fence'")
 
@@ -146,7 +149,7 @@ func TestAcquireNamesWhatKeepsItFromAMaster(t *testing.T) {
 	conn := small.Conn()
 	defer conn.Close()
 	must(t, conn.Ping(bounded(t)).Err())
-	fails(small, "enlarge the pool")
+	fails(small, "enlarge the pool", redlock.WithMasterTimeout(200*time.Millisecond), stoppedClock())
 
 	c.run("CONFIG SET maxclients 1")
 	fails(open(t, redis.Options{Addr: addr}), "maxclients")

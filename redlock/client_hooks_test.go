@@ -32,6 +32,7 @@ func (h *blockingHook) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
 }
 
 func TestHooksRunAndCannotBlockAMaster(t *testing.T) {
+	t.Parallel()
 	forEachKindOfClient(t, func(t *testing.T, c *cluster, open func(redis.Options) redis.UniversalClient) {
 		master, hook := open(redis.Options{Addr: c.addrs()[0]}), &blockingHook{end: t.Context().Done()}
 		master.AddHook(hook)

@@ -15,9 +15,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"github.com/quorumlock/quorumlock/chaos/live/proxy"
 	"github.com/quorumlock/quorumlock/clock"
-	"github.com/quorumlock/quorumlock/internal/testenv"
 	"github.com/quorumlock/quorumlock/internal/testnet"
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/transport"
@@ -52,8 +50,9 @@ func TestClientUsesANewConnectionIfAServerHasClosedTheOldOne(t *testing.T) {
 }
 
 func TestReleaseReachesMastersThatWereReplicas(t *testing.T) {
+	t.Parallel()
 	c := startServers(t, 5)
-	client := newClient(t, c.warm(c.clients()), redlock.WithMasterTimeout(200*time.Millisecond))
+	client := newClient(t, c.warm(c.clients()))
 	l := take(t, client, "lock")
 	c.awaitAcquire("lock")
 	c.run(becomeReplica, 0, 1, 2)
@@ -125,12 +124,12 @@ func TestReleaseReportsAnExpiredLeaseThoughItIsSentTwice(t *testing.T) {
 }
 
 // eachKindOfClient returns a lock client for each kind of go-redis client that a caller may have.
-func eachKindOfClient(c *cluster, opts ...redlock.Option) map[string]*redlock.Client {
+func eachKindOfClient(c *cluster) map[string]*redlock.Client {
 	c.t.Helper()
 	return map[string]*redlock.Client{
-		"redis.Client":    c.client(opts...),
-		"an unknown type": newClient(c.t, resending(c.clients()), opts...),
-		"Connect":         c.connect(opts...),
+		"redis.Client":    c.client(),
+		"an unknown type": newClient(c.t, resending(c.clients())),
+		"Connect":         c.connect(),
 	}
 }
 
@@ -163,11 +162,11 @@ func TestNoCallWaitsForASlowMinority(t *testing.T) {
 		},
 		"a master has paused its clients": func(c *cluster, _ []redis.UniversalClient) func() {
 			c.run("CLIENT PAUSE 100000000 WRITE", 0)
-			return func() { c.run("CLIENT UNPAUSE", 0) }
+			return func() { c.meanwhile().run("CLIENT UNPAUSE", 0) }
 		},
 		"two masters accept no more connections": func(c *cluster, _ []redis.UniversalClient) func() {
 			c.run("CONFIG SET maxclients 1", 0, 1)
-			return func() { c.run("CONFIG SET maxclients 100", 0, 1) }
+			return func() { c.meanwhile().run("CONFIG SET maxclients 100", 0, 1) }
 		},
 		"two connection pools are exhausted": func(c *cluster, clients []redis.UniversalClient) func() {
 			for _, i := range []int{0, 4} {
@@ -178,7 +177,7 @@ func TestNoCallWaitsForASlowMinority(t *testing.T) {
 				})
 				clients[i] = client
 			}
-			return func() { c.run("RPUSH queue value", 0, 4) }
+			return func() { c.meanwhile().run("RPUSH queue value", 0, 4) }
 		},
 		"a server accepts connections and is silent": func(c *cluster, clients []redis.UniversalClient) func() {
 			silent, err := net.Listen("tcp", "127.0.0.1:0") // its backlog accepts them
@@ -200,16 +199,18 @@ func TestNoCallWaitsForASlowMinority(t *testing.T) {
 
 // The timeouts of go-redis do not end before the test does.
 func TestEveryCallGivesUpOnAStoppedQuorumAfterTheMasterTimeout(t *testing.T) {
+	t.Parallel()
 	c := startMasters(t, 5)
-	clients := eachKindOfClient(c, redlock.WithMasterTimeout(500*time.Millisecond))
+	clients := eachKindOfClient(c)
+	timeout := redlock.WithMasterTimeout(100 * time.Millisecond)
 	locks := map[string]*redlock.Lock{}
 	for kind, client := range clients {
-		locks[kind] = take(t, client, kind)
-		c.awaitAcquire(kind)
+		locks[kind] = take(t, client, kind, timeout)
 	}
+	c.settle()
 	c.pause(0, 1, 2)
 	for kind, client := range clients {
-		_, err := client.TryAcquire(bounded(t), "another lock")
+		_, err := client.TryAcquire(bounded(t), "another lock", timeout)
 		mustCount(t, err, "acquire", "another lock")
 		extended, released := locks[kind].Extend(bounded(t)), locks[kind].Release(bounded(t))
 		mustCount(t, extended, "extend", kind)
@@ -419,11 +420,11 @@ func TestAcquireCountsAMasterWithAnInvalidReplyAsFailed(t *testing.T) {
 			invalid := testnet.Serve(t, testnet.ReplyAlways(reply))
 			addrs := c.addrs()
 			addrs[0], addrs[3] = invalid, invalid
-			timeout := redlock.WithMasterTimeout(500 * time.Millisecond) // some replies never end
-			l := take(t, newClient(t, clientsOf(t, addrs...), timeout), "lock")
-			eventually(t, "Extend succeeds", func() bool { return l.Extend(bounded(t)) == nil })
-			eventually(t, "Release succeeds", func() bool { return l.Release(bounded(t)) == nil })
+			clients := clientsOf(t, addrs...)
+			cycle(t, newClient(t, clients), "lock")
+			must(t, errors.Join(clients[0].Close(), clients[3].Close())) // some replies never end
 			addrs[4] = invalid
+			timeout := redlock.WithMasterTimeout(50 * time.Millisecond) // a master that misses it only adds to the failures
 			mustFail(t, newClient(t, clientsOf(t, addrs...), timeout), "lock", redlock.ErrNoQuorum)
 			c.awaitFree()
 		})
@@ -480,66 +481,53 @@ func (h *overlapHook) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
 	}
 }
 
-// overlapBatches calls try from several goroutines, with new names, until many batches to the first master have overlapped.
-// The client sends one batch at a time while a busy machine adds much to the distance. So the distance grows until that part is small.
-func overlapBatches(t *testing.T, addrs []string, try func(client *redlock.Client, name string)) *redis.Client {
-	for distance := 10 * time.Millisecond; distance < 2*time.Second; distance *= 2 {
-		if first, overlapped := loadAt(t, distance, addrs, try); overlapped {
-			return first
+// overlapBatches calls try from several goroutines, with new names, until many batches to the first of these distant masters have
+// overlapped. It checks that they need few connections.
+func overlapBatches(t *testing.T, addrs []string, try func(client *redlock.Client, name string)) {
+	inVirtualTime(t, func(t *testing.T, n *virtualNetwork) {
+		n.trip = 10 * time.Millisecond
+		clients := n.clients(addrs...)
+		var hook overlapHook
+		clients[0].AddHook(&hook)
+		client := n.client(clients)
+		enough := func() bool { return hook.overlaps.Load() >= 30 }
+		end := time.Now().Add(50 * n.trip)
+		var callers sync.WaitGroup
+		for caller := range 12 {
+			callers.Go(func() {
+				for i := 0; !enough() && time.Now().Before(end); i++ {
+					time.Sleep(time.Duration(caller) * n.trip / 10) // so that the callers do not share one batch
+					try(client, fmt.Sprint(caller, ":", i))
+				}
+			})
 		}
-	}
-	t.Fatal("batches did not overlap at any distance")
-	return nil
-}
-
-// loadAt plays the load of overlapBatches with a new client, for at most 50 round trips.
-func loadAt(t *testing.T, distance time.Duration, addrs []string, try func(*redlock.Client, string)) (first *redis.Client, overlapped bool) {
-	var clients []redis.UniversalClient
-	for _, addr := range addrs {
-		far, err := proxy.New(addr)
-		must(t, err)
-		t.Cleanup(func() { far.Close() })
-		far.Delay(proxy.Requests, distance)
-		clients = append(clients, open(t, redis.Options{Addr: far.Addr(), PoolSize: 100}))
-	}
-	var hook overlapHook
-	clients[0].AddHook(&hook)
-	client := newClient(t, clients)
-	defer client.Close()
-	enough := func() bool { return hook.overlaps.Load() >= 30 }
-	end := time.Now().Add(50 * distance)
-	var callers sync.WaitGroup
-	for caller := range 12 {
-		callers.Go(func() {
-			for i := 0; !enough() && time.Now().Before(end); i++ {
-				time.Sleep(time.Duration(caller) * distance / 10) // so that the callers do not share one batch
-				try(client, fmt.Sprint(caller, ":", i))
-			}
-		})
-	}
-	callers.Wait()
-	return clients[0].(*redis.Client), enough()
+		callers.Wait()
+		if !enough() {
+			t.Errorf("only %d batches have overlapped", hook.overlaps.Load())
+		}
+		must(t, client.Close())
+		time.Sleep(time.Minute)
+		const lanes = 8 // each may miss the idle connection that it has seen, and open its own
+		if pool := clients[0].PoolStats(); pool.TotalConns > 2*lanes || pool.IdleConns != pool.TotalConns {
+			t.Errorf("the pool has %d connections, and got %d back", pool.TotalConns, pool.IdleConns)
+		}
+	})
 }
 
 func TestDoOverlapsBatchesToDistantMastersOnFewConnections(t *testing.T) {
 	c := startMasters(t, 3)
-	first := overlapBatches(t, c.addrs(), func(client *redlock.Client, name string) {
-		if err := client.Do(t.Context(), name, func(ctx context.Context, l *redlock.Lock) error { return l.Extend(ctx) }); err != nil {
+	overlapBatches(t, c.addrs(), func(client *redlock.Client, name string) {
+		if err := client.Do(context.Background(), name, func(ctx context.Context, l *redlock.Lock) error { return l.Extend(ctx) }); err != nil {
 			t.Error(err)
 		}
 	})
 	c.awaitFree()
-	const lanes = 8 // each may miss the idle connection that it has seen, and open its own
-	if n := first.PoolStats().TotalConns; n > 2*lanes {
-		t.Errorf("%d connections", n)
-	}
-	testenv.Eventually(t, "the pool gets all connections back", func() bool { return first.PoolStats().IdleConns == first.PoolStats().TotalConns })
 }
 
 func TestTryAcquireCountsOneVoteForAServerWhileBatchesOverlap(t *testing.T) {
 	addr := startMasters(t, 1).addrs()[0]
 	overlapBatches(t, []string{addr, addr}, func(client *redlock.Client, name string) {
-		if _, err := client.TryAcquire(t.Context(), name); err == nil {
+		if _, err := client.TryAcquire(context.Background(), name); err == nil {
 			t.Error("one server is a quorum of two")
 		}
 	})

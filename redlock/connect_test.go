@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/tls"
 	"fmt"
+	"io"
 	"log/slog"
 	"net"
 	"os/exec"
@@ -43,7 +44,7 @@ func TestConnectReachesMastersThroughTLSAndUnixSockets(t *testing.T) {
 			urls[i] = "unix://" + path
 		}
 	}
-	client, err := connect(t, urls, withDefaults()...)
+	client, err := connect(t, urls)
 	must(t, err)
 	cycle(t, client, "lock")
 	c.awaitFree()
@@ -67,7 +68,7 @@ func TestNewAcceptsEveryKindOfClientForOneServer(t *testing.T) {
 		t.Cleanup(func() { clients[i].Close() })
 	}
 	client := newClient(t, clients, redlock.WithQuorum(5))
-	_, err := check(t, client)
+	_, err := client.Check(bounded(t))
 	must(t, err)
 	var callers sync.WaitGroup
 	for i := range 20 {
@@ -114,11 +115,11 @@ func TestConnectFindsAWrongUseOfTLS(t *testing.T) {
 	c.run("CONFIG SET requirepass secret")
 	for url, want := range map[string]redlock.FindingCode{
 		"rediss://" + plain:                      redlock.FindingExpectsNoTLS,
-		"rediss://" + plain + "?dial_timeout=2s": redlock.FindingExpectsNoTLS,
+		"rediss://" + plain + "?dial_timeout=1s": redlock.FindingExpectsNoTLS,
 		"redis://" + encrypted:                   redlock.FindingExpectsTLS,
 		"rediss://" + encrypted:                  redlock.FindingCertificate,
 	} {
-		_, err := connect(t, []string{url})
+		_, err := connect(t, []string{url}, redlock.WithMasterTimeout(2*time.Second)) // the server never answers the handshake
 		mustFind(t, err, redlock.ErrNoQuorum, want)
 	}
 }
@@ -127,13 +128,17 @@ func TestConnectFindsWhyAMasterCannotBeReached(t *testing.T) {
 	c := startMasters(t, 1)
 	plain := c.masters[0].Addr()
 	masterstest.RequireLogin(t, c.masters, "default", "secret")
+	garbage := testnet.Serve(t, func(conn net.Conn) { // also for the client that tries TLS
+		io.WriteString(conn, strings.Repeat("\x00\xff\r\n", 10))
+		io.Copy(io.Discard, conn)
+	})
 	for url, want := range map[string]redlock.FindingCode{
 		"redis://" + plain:                 redlock.FindingLogin,
 		"redis://:wrong@" + plain:          redlock.FindingLogin,
 		"redis://" + testnet.UnusedAddr(t): redlock.FindingRefused,
 		"unix:///no/such/socket":           redlock.FindingRefused,
 		"redis://no-such-host.invalid":     redlock.FindingUnknownHost, // testenv lets no query out
-		"redis://" + testnet.Serve(t, testnet.ReplyAlways("\x00\xff\r\n")): redlock.FindingUnreachable,
+		"redis://" + garbage:               redlock.FindingUnreachable,
 	} {
 		_, err := connect(t, []string{url})
 		mustFind(t, err, redlock.ErrNoQuorum, want)
@@ -190,7 +195,7 @@ func TestConnectNamesTheMissingRights(t *testing.T) {
 		{rules: "-pexpire -pttl", command: "PEXPIRE", advice: "+pexpire"},
 		{rules: "-time", command: "TIME", advice: "+time"},
 		{rules: "-time resetkeys ~order*", command: "TIME", advice: "+time"},
-		{rules: "-info", command: "INFO", advice: "+info", opts: []redlock.Option{redlock.WithRejoinDelay(redlock.DefaultTTL)}},
+		{rules: "-info", command: "INFO", advice: "+info", opts: []redlock.Option{redlock.WithRejoinDelay(long)}},
 	} {
 		t.Run(test.rules, func(t *testing.T) {
 			c := c.in(t)
@@ -260,9 +265,8 @@ func TestConnectClosesItsConnections(t *testing.T) {
 		relays, urls = append(relays, r), append(urls, "redis://"+r.addr)
 	}
 	allClosed := func() bool { return !slices.ContainsFunc(relays, func(r *relay) bool { return r.connections() > 0 }) }
-	client, err := connect(t, urls, withDefaults()...)
+	client, err := connect(t, urls)
 	must(t, err)
-	closeAtEnd(t, client)
 	drop(t, take(t, client, "lock"))
 	if allClosed() {
 		t.Error("no connections were made")

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/internal/testenv"
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/transport"
@@ -37,7 +38,7 @@ func TestStrictModeGivesNoVoteToAFlushedMaster(t *testing.T) {
 	c.run("FLUSHALL", 0)
 	cycle(t, client, "other")
 	must(t, l.Extend(bounded(t)))
-	health, err := check(t, client)
+	health, err := client.Check(bounded(t))
 	must(t, err)
 	mustBe(t, errors.Join(health.Masters[0].Errors...), redlock.ErrUnmarked)
 	//lint:ignore SA1019 The test is about the deprecated field.
@@ -85,7 +86,7 @@ func TestTokensIncreaseBeforeDuringAndAfterStrictMode(t *testing.T) {
 	}
 	enter(redlock.WithStrict())
 	enter()
-	health, err := check(t, c.client())
+	health, err := c.client().Check(bounded(t))
 	if err != nil || !slices.Contains(codes(health.Masters[0].Findings), redlock.FindingNotStrict) {
 		t.Errorf("%v: %+v", err, health)
 	}
@@ -97,9 +98,11 @@ func TestInitializeMarksOnlyAfterAnUndisturbedWait(t *testing.T) {
 	before := c.get(redlock.MarkerKey)
 	must(t, c.initialize(true, func() { t.Error("Initialize waits for marked masters") }))
 	c.run("FLUSHALL", 0)
-	ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
+	watch := clock.NewVirtual(epoch)
+	ctx, cancel := clock.WithTimeout(t.Context(), watch, time.Second)
 	defer cancel()
-	mustBeOnly(t, c.client(redlock.WithStrict()).Initialize(ctx, redlock.Initialization{LongestTTL: long}), context.DeadlineExceeded)
+	endsInTheWait := redlock.Initialization{LongestTTL: long, Tell: func(string) { watch.Advance(time.Second) }}
+	mustBeOnly(t, c.client(redlock.WithStrict()).Initialize(ctx, endsInTheWait), context.DeadlineExceeded)
 	mustBe(t, c.initialize(false, func() { c.run("FLUSHALL", 0) }), redlock.ErrUnmarked)
 	mustBe(t, c.initialize(false, func() { c.set(redlock.MarkerKey, "abc", 0) }), redlock.ErrUnmarked) // another call has begun later
 	mustMention(t, c.initialize(true, func() { c.run("ACL SETUSER default -scan") }), "NOPERM")

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -49,7 +50,7 @@ var causes = map[string]cause{
 		must(c.t, c.direct[master].ConfigSet(bounded(c.t), "save", "").Err())
 		must(c.t, os.Remove(c.dump(master)))
 	}, "MISCONF"},
-	"hung":    {func(c *cluster, master int) { c.pause(master) }, func(c *cluster, master int) { c.resume(master) }, ""},
+	"hung":    {}, // the network loses its replies
 	"refused": {func(c *cluster, master int) { c.kill(master) }, func(c *cluster, master int) { c.restart(master) }, ""},
 }
 
@@ -112,23 +113,29 @@ func TestTryAcquireReturnsTheKindAndTheCausesOfAFailure(t *testing.T) {
 	} {
 		t.Run(test.masters, func(t *testing.T) {
 			c := c.in(t)
-			client := newClient(t, c.warm(c.clients()), redlock.WithMasterTimeout(500*time.Millisecond))
 			kinds := strings.Fields(test.masters)
+			var hung []string
 			for master, kind := range kinds {
 				if cause := causes[kind]; cause.begin != nil {
 					cause.begin(c, master)
 					t.Cleanup(func() { cause.end(c, master) })
 				}
+				if kind == "hung" {
+					hung = append(hung, c.addrs()[master])
+				}
 			}
-			var l *redlock.Lock
+
 			var err error
-			eventually(t, "no other master is too slow", func() bool { // as one may be on a busy machine
-				l, err = client.TryAcquire(bounded(t), "lock")
-				return kindOf(err) == test.want || !errors.Is(err, os.ErrDeadlineExceeded)
+			inVirtualTime(t, func(t *testing.T, n *virtualNetwork) {
+				n.stall(hung...)
+				var l *redlock.Lock
+				l, err = n.client(n.clients(c.addrs()...), redlock.WithMasterTimeout(500*time.Millisecond)).TryAcquire(t.Context(), "lock")
+				if err == nil {
+					drop(t, l)
+				}
 			})
 			if test.want == nil {
 				must(t, err)
-				drop(t, l)
 				return
 			}
 			mustBeOnly(t, err, test.want)
@@ -138,7 +145,7 @@ func TestTryAcquireReturnsTheKindAndTheCausesOfAFailure(t *testing.T) {
 				if master < 0 {
 					t.Fatalf("no master has the address %q", e.Node)
 				}
-				if errors.Is(e, redlock.ErrNotAwaited) || errors.Is(e, os.ErrDeadlineExceeded) {
+				if errors.Is(e, redlock.ErrNotAwaited) || kinds[master] == "hung" && errors.Is(e, os.ErrDeadlineExceeded) {
 					continue
 				}
 				if kind := kinds[master]; kind == "free" || e.Refused() != (kind == "held") || !strings.Contains(e.Error(), causes[kind].code) {
@@ -155,18 +162,20 @@ func TestAcquireReturnsWhyItsLastAttemptFailed(t *testing.T) {
 		redlock.ErrNoQuorum: func(m *memoryMasters) { m.fault = on(errRequestLost, 0, 1, 2) },
 		redlock.ErrExpired:  func(m *memoryMasters) { m.after = func(request) { m.clock.Advance(time.Hour) } },
 	} {
-		m := newMemoryMasters(5)
-		begin(m)
-		client := m.client(t)
-		ctx, cancel := context.WithTimeout(t.Context(), 20*time.Millisecond)
-		defer cancel()
-		_, err := client.Acquire(ctx, "lock") // waits by a clock that stands still
-		mustBe(t, err, context.DeadlineExceeded, want)
-		mustCount(t, err, "acquire", "lock")
+		synctest.Test(t, func(t *testing.T) {
+			m := newMemoryMasters(5)
+			begin(m)
+			client := m.client(t)
+			ctx, cancel := context.WithTimeout(t.Context(), 20*time.Millisecond)
+			defer cancel()
+			_, err := client.Acquire(ctx, "lock") // waits by a clock that stands still
+			mustBe(t, err, context.DeadlineExceeded, want)
+			mustCount(t, err, "acquire", "lock")
 
-		ctx, cancel = context.WithCancel(t.Context())
-		_, err = client.Acquire(ctx, "lock", redlock.WithTrace(&redlock.Trace{Refused: func(string, error) { cancel() }}))
-		mustBe(t, err, context.Canceled, want)
+			ctx, cancel = context.WithCancel(t.Context())
+			_, err = client.Acquire(ctx, "lock", redlock.WithTrace(&redlock.Trace{Refused: func(string, error) { cancel() }}))
+			mustBe(t, err, context.Canceled, want)
+		})
 	}
 }
 

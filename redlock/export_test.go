@@ -19,6 +19,19 @@ func UseRealStragglerWait(t *testing.T) {
 	t.Cleanup(func() { stragglerWait = before })
 }
 
+// Settled reports whether the client has no call and no request under way. It ignores the repetitions of releases, which may go on for
+// minutes, and only delete the client's own keys.
+func (c *Client) Settled() bool {
+	repeating := int64(0)
+	for i := range c.retriers {
+		r := &c.retriers[i]
+		r.mu.Lock()
+		repeating += int64(min(len(r.waiting), 1))
+		r.mu.Unlock()
+	}
+	return c.core.work.Load() == repeating
+}
+
 // Queued returns how many acquisitions wait behind the front of a name's queue.
 func (c *Client) Queued(name string) int { return c.queues.Waiting(name) }
 

@@ -286,7 +286,7 @@ func releaseDuringRepairs(t *testing.T, rounds int) {
 		name := fmt.Sprint("lock-", round)
 		l := take(t, client, name)
 		c.awaitAcquire(name, round%5)
-		c.run("DEL "+name, round%5) // which calls for a repair
+		c.meanwhile().run("DEL "+name, round%5) // which calls for a repair
 		var extending sync.WaitGroup
 		if round%2 == 0 {
 			extending.Go(func() { watch.Advance(long / 3) })
@@ -420,10 +420,11 @@ func TestSlowRoundOutlastsTheTimeoutsOfTheConnection(t *testing.T) {
 	c := startMasters(t, 1)
 	const timeout = 20 * time.Millisecond
 	var failures atomic.Int32
-	client := c.connect(redlock.WithMasterTimeout(timeout), redlock.WithTrace(&redlock.Trace{ExtendFailed: func(string, error) { failures.Add(1) }}))
-	l := take(t, client, "lock")
+	client := c.connect(redlock.WithTrace(&redlock.Trace{ExtendFailed: func(string, error) { failures.Add(1) }}))
+	l := take(t, client, "lock", redlock.WithMasterTimeout(timeout))
 	until := l.Until()
 	c.pause(0)
+	time.Sleep(time.Millisecond) // a full lease needs no extension
 	mustBeOnly(t, l.Extend(bounded(t)), redlock.ErrNoQuorum)
 	time.Sleep(10 * timeout)
 	c.resume(0)

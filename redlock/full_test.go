@@ -14,6 +14,10 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
+func TestFullAcquireExcludesOthersWhileMastersFail(t *testing.T) {
+	acquireWhileMastersFail(t, 10*time.Second)
+}
+
 func TestFullCloseLeavesNothingRunning(t *testing.T) { closeDuringCalls(t, 20) }
 
 func TestFullAcquireNeedsOnlyOneGoroutinePerWaiter(t *testing.T) { countGoroutinesOfWaiters(t, 10_000) }

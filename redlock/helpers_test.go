@@ -3,10 +3,12 @@ package redlock_test
 import (
 	"context"
 	"errors"
+	"flag"
 	"fmt"
 	"os"
 	"runtime"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -48,6 +50,7 @@ func TestMain(m *testing.M) { os.Exit(runTests(m)) }
 // runTests runs all tests. It fails if goroutines that they started outlive them.
 func runTests(m *testing.M) int {
 	redis.SetLogger(noLog{})
+	flag.Set("test.parallel", "8") // the parallel tests mostly wait
 	before := runtime.NumGoroutine()
 	status := masterstest.Main(m)
 	for start := time.Now(); status == 0 && runtime.NumGoroutine() > before; time.Sleep(time.Millisecond) {
@@ -89,12 +92,23 @@ func newClient(t testing.TB, clients []redis.UniversalClient, opts ...redlock.Op
 }
 
 // closeAtEnd closes a client when the test ends. If the test has failed, a master may be stopped, and Close would wait for it.
+// Until then, the test waits for the client before it touches a master, see cluster.settle.
 func closeAtEnd(t testing.TB, client *redlock.Client) {
+	openClients.Store(client, topLevelName(t))
 	t.Cleanup(func() {
+		openClients.Delete(client)
 		if !t.Failed() {
 			must(t, client.Close())
 		}
 	})
+}
+
+// openClients has the name of the top-level test for each client over real masters.
+var openClients sync.Map
+
+func topLevelName(t testing.TB) string {
+	name, _, _ := strings.Cut(t.Name(), "/")
+	return name
 }
 
 // take acquires a lock.

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/quorumlock/quorumlock/chaos/live/proxy"
@@ -287,60 +288,62 @@ func TestReleaseReturnsAnErrorIfTheLeaseHasEnded(t *testing.T) {
 }
 
 func TestReleaseMayBeCalledAgainAfterAFailure(t *testing.T) {
-	c := startMasters(t, 5)
-	proxies, clients := c.proxied()
-	for what, fault := range map[string]struct{ begin, end func(master int) }{
-		"the replies are lost": {
-			func(master int) { proxies[master].Drop(proxy.Replies) }, func(master int) { proxies[master].Release(proxy.Replies) },
-		},
-		"masters are killed": {func(master int) { c.kill(master) }, func(master int) { c.restart(master) }},
-	} {
-		t.Run(what, func(t *testing.T) {
-			c := c.in(t)
-			l := take(t, newClient(t, clients, redlock.WithMasterTimeout(500*time.Millisecond)), "lock")
-			c.awaitAcquire("lock")
-			for master := range 3 {
-				fault.begin(master)
-			}
-			mustBeOnly(t, l.Release(bounded(t)), redlock.ErrNoQuorum)
-			mustBe(t, l.Err(), redlock.ErrReleased)
-			for master := range 3 {
-				fault.end(master)
-			}
-			eventually(t, "a later Release succeeds", func() bool { return l.Release(bounded(t)) == nil })
-			mustBe(t, l.Release(bounded(t)), redlock.ErrReleased)
-			c.awaitFree()
-		})
+	release := func(t *testing.T, l *redlock.Lock, beginFault, endFault func()) {
+		beginFault()
+		mustBeOnly(t, l.Release(bounded(t)), redlock.ErrNoQuorum)
+		mustBe(t, l.Err(), redlock.ErrReleased)
+		endFault()
+		drop(t, l)
+		mustBe(t, l.Release(bounded(t)), redlock.ErrReleased)
 	}
+	t.Run("the replies are lost", func(t *testing.T) {
+		c := startMasters(t, 5)
+		inVirtualTime(t, func(t *testing.T, n *virtualNetwork) {
+			l := take(t, n.client(n.clients(c.addrs()...), redlock.WithMasterTimeout(time.Second)), "lock")
+			synctest.Wait()
+			release(t, l, func() { n.stall(c.addrs()[:3]...) }, func() { n.stall(); time.Sleep(time.Millisecond) })
+		})
+		c.mustBeFree()
+	})
+	t.Run("masters are killed", func(t *testing.T) {
+		c := startMasters(t, 5)
+		l := take(t, c.connect(), "lock")
+		c.settle()
+		release(t, l, func() { c.kill(0, 1, 2) }, func() { c.restart(0, 1, 2) })
+		c.awaitFree()
+	})
 }
 
 // The masters are stopped for so long that the first release is lost on them: that of a lock, or of a failed attempt.
 func TestReleaseReachesMastersThatWereStopped(t *testing.T) {
 	c := startMasters(t, 5)
-	clients := c.warm(c.clients())
-	for what, stopped := range map[string][]int{"lock": {3, 4}, "attempt": {0, 1, 2}} {
-		t.Run(what, func(t *testing.T) {
-			c := c.in(t)
+	addrs := c.addrs()
+	for what, stopped := range map[string][]string{"lock": addrs[3:], "attempt": addrs[:3]} {
+		inVirtualTime(t, func(t *testing.T, n *virtualNetwork) {
 			var missed atomic.Int32
-			client := observed(t, clients, func(int, *transport.Call) {}, func(_ int, call *transport.Call) {
+			client := observed(t, n.clients(addrs...), func(int, *transport.Call) {}, func(_ int, call *transport.Call) {
 				if call.Op == transport.OpRelease && call.Reply.Err != nil {
 					missed.Add(1)
 				}
-			}, redlock.WithMasterTimeout(300*time.Millisecond))
+			}, redlock.WithMasterTimeout(300*time.Millisecond), redlock.WithClock(clock.Runtime()))
+			cycle(t, client, "warm")
+			synctest.Wait()
+
+			n.stall(stopped...) // the acquire arrives, but its timeout closes the connection, and no new one gets through its handshake
 			if what == "lock" {
-				l := take(t, client, what)
-				c.awaitAcquire(what)
-				c.pause(stopped...)
-				l.Release(bounded(t))
+				drop(t, take(t, client, what))
 			} else {
-				c.pause(stopped...)
 				mustFail(t, client, what, redlock.ErrNoQuorum)
 			}
-			eventually(t, "the stopped masters miss the release", func() bool { return int(missed.Load()) >= len(stopped) })
-			c.resume(stopped...)
-			c.awaitAcquire(what)
-			c.awaitFree()
+			time.Sleep(3 * time.Second)
+			if int(missed.Load()) < len(stopped) {
+				t.Errorf("%s: the stopped masters have missed %d releases", what, missed.Load())
+			}
+			n.stall()
+			time.Sleep(10 * time.Second)
 		})
+		c.awaitAcquire(what)
+		c.mustBeFree()
 	}
 }
 

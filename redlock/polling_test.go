@@ -186,8 +186,8 @@ func TestReleaseOfVersion01WakesAWaiter(t *testing.T) {
 	c.set("lock", strings.Repeat("a", 40))
 	next := acquiring(bounded(t), c.client(neverPolls).Acquire, "lock")
 	c.awaitOldSubscriber("lock")
-	c.run("DEL lock")
-	c.run("PUBLISH {lock}:free 1")
+	c.meanwhile().run("DEL lock")
+	c.meanwhile().run("PUBLISH {lock}:free 1")
 	eventually(t, "it is woken", func() bool { return len(next) > 0 })
 	drop(t, granted(t, next))
 }
@@ -221,7 +221,7 @@ func TestAcquireWaitsUntilOtherDataIsGone(t *testing.T) {
 		c.run(expiry)
 		drop(t, take(t, c.client(), "lock", redlock.WithTrace(&redlock.Trace{Refused: func(_ string, err error) {
 			mustBeOnly(t, err, want)
-			c.run("DEL lock")
+			c.meanwhile().run("DEL lock")
 		}})))
 	}
 }

@@ -40,6 +40,7 @@ func TestStatusKeepsTheTokenAndTheAgeOfARepairedHolder(t *testing.T) {
 	}
 	drop(t, l)
 	next := take(t, client, "job")
+	c.settle()
 	mustEqual(t, "the token of the next holder", onlyHolder(t, client, "job").Token, next.Token())
 }
 

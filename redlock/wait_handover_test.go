@@ -27,7 +27,7 @@ var neverPolls = redlock.WithRetry(redlock.MaxTTL, redlock.MaxTTL)
 // waiters returns how many clients wait for a lock on each master, and can be woken.
 func (c *cluster) waiters(name string) (n []int64) {
 	c.t.Helper()
-	c.each(func(ctx context.Context, master *redis.Client) error {
+	c.meanwhile().each(func(ctx context.Context, master *redis.Client) error {
 		tickets, err := master.Get(ctx, transport.WaitersKey(name)).Result()
 		if errors.Is(err, redis.Nil) {
 			err = nil

@@ -3,12 +3,20 @@ package redlock_test
 import (
 	"bytes"
 	"context"
+	"errors"
 	"net"
 	"regexp"
 	"sync"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
+	"time"
 
+	"github.com/redis/go-redis/v9"
+
+	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/internal/testnet"
+	"github.com/quorumlock/quorumlock/redlock"
 )
 
 // A relay passes connections on to a master. It counts and closes them, which an embedded master cannot.
@@ -82,4 +90,79 @@ func (c recordedConn) Write(p []byte) (int, error) {
 	c.sent.Write(p)
 	c.mu.Unlock()
 	return c.Conn.Write(p)
+}
+
+// A virtualNetwork connects the clients in a synctest bubble to real servers. Virtual time stands still while a server works, so only a
+// stalled server misses a timeout, however busy the machine is. A client must not wait for a lock, because its subscription would stop
+// the time. It must not wait for a connection of its pool either, because go-redis would reuse that timer outside the bubble.
+type virtualNetwork struct {
+	t       *testing.T
+	trip    time.Duration // of each exchange
+	dials   atomic.Int64
+	stalled sync.Map // of addresses
+}
+
+// inVirtualTime runs a test in a synctest bubble. The test prepares its masters before, and reads them afterward.
+func inVirtualTime(t *testing.T, test func(*testing.T, *virtualNetwork)) {
+	synctest.Test(t, func(t *testing.T) {
+		t.Cleanup(func() { time.Sleep(10 * long) }) // until all connections have ended
+		test(t, &virtualNetwork{t: t})
+	})
+}
+
+// stall loses the replies of these servers, and ends the stall of all others.
+func (n *virtualNetwork) stall(addrs ...string) {
+	n.stalled.Clear()
+	for _, addr := range addrs {
+		n.stalled.Store(addr, nil)
+	}
+}
+
+// options returns those that Connect would use for a server.
+func (n *virtualNetwork) options(addr string) redis.Options {
+	o, err := redlock.ParseURL("redis://" + addr)
+	must(n.t, err)
+	o.Dialer = n.dial
+	return *o
+}
+
+// clients returns a go-redis client for each address.
+func (n *virtualNetwork) clients(addrs ...string) (clients []redis.UniversalClient) {
+	for _, addr := range addrs {
+		clients = append(clients, open(n.t, n.options(addr)))
+	}
+	return clients
+}
+
+// client returns a lock client on the clock of the bubble.
+func (n *virtualNetwork) client(masters []redis.UniversalClient, opts ...redlock.Option) *redlock.Client {
+	return newClient(n.t, masters, append(opts, redlock.WithClock(clock.Runtime()))...)
+}
+
+func (n *virtualNetwork) dial(_ context.Context, network, addr string) (net.Conn, error) {
+	n.dials.Add(1)
+	server, err := net.Dial(network, addr)
+	if err != nil {
+		return nil, err
+	}
+	silent, _ := net.Pipe()
+	stalled := func() bool { _, is := n.stalled.Load(addr); return is }
+	return &virtualConn{silent, &distantConn{Conn: server, trip: n.trip}, stalled}, nil
+}
+
+// A virtualConn reads from a silent pipe while its server is stalled. Only that pipe has the deadlines, which are in virtual time.
+type virtualConn struct {
+	net.Conn
+	server  net.Conn
+	stalled func() bool
+}
+
+func (c *virtualConn) Write(data []byte) (int, error) { return c.server.Write(data) }
+func (c *virtualConn) Close() error                   { return errors.Join(c.Conn.Close(), c.server.Close()) }
+
+func (c *virtualConn) Read(data []byte) (int, error) {
+	if c.stalled() {
+		return c.Conn.Read(data)
+	}
+	return c.server.Read(data)
 }
