@@ -7,6 +7,7 @@ import (
 	"maps"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/quorumlock/quorumlock/chaos"
@@ -182,6 +183,19 @@ func (b *backend) lockIsAvailable() (bool, error) {
 	}
 	grant, err := c.Acquire(3*b.run.Scenario.TTL, "")
 	return err == nil && grant.Granted, err
+}
+
+// logs returns the last lines of each master's log. Earlier lines are about the runs that had the master before.
+func (b *backend) logs() string {
+	const last = 20
+	var all strings.Builder
+	for _, m := range b.masters {
+		if log := strings.TrimSpace(m.Log()); log != "" {
+			lines := strings.Split(log, "\n")
+			fmt.Fprintf(&all, "The log of master %s ends:\n\t%s\n", m.Name(), strings.Join(lines[max(0, len(lines)-last):], "\n\t"))
+		}
+	}
+	return all.String()
 }
 
 func (b *backend) close() error {

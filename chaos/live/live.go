@@ -2,6 +2,7 @@
 package live
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -36,6 +37,7 @@ type Result struct {
 	Err       error         // the step that failed; the run then shows nothing
 	Available bool          // a client could get the lock after the run
 	Stall     time.Duration // the longest time that the harness waited for a CPU
+	Logs      string        // the last lines of each master's log, if the outcome is not the expected one
 }
 
 // Play plays a run, ends its clients and returns its masters to the pool. The error is about the harness itself: a master that
@@ -76,6 +78,9 @@ func Play(ctx context.Context, r Run) (result Result, err error) {
 	}
 	result.History = record.History()
 	result.Verdict = check.Judge(result.History, check.Criteria{Guard: r.Guard, Reached: result.Err == nil})
+	if result.Verdict.Outcome != cmp.Or(r.Scenario.Expect[r.Scheme.Name][r.Guard], chaos.Holds) {
+		result.Logs = b.logs()
+	}
 	if result.Err == nil {
 		result.Available, err = b.lockIsAvailable()
 	}

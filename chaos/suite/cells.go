@@ -33,7 +33,16 @@ import (
 type played struct {
 	cell  report.Cell
 	story report.Story
+	log   string // see [Record]
 }
+
+// runKey identifies a run.
+type runKey struct {
+	scenario, lock string
+	guard          chaos.Guard
+}
+
+func keyOf(r live.Run) runKey { return runKey{nameOf(r), r.Scheme.Name, r.Guard} }
 
 // playAll plays several runs at a time, and returns the cells and their stories in the order of the runs. It prints the events of the runs
 // in the same order, or else its progress. It stops at the first error of the harness.
@@ -41,7 +50,7 @@ func (sel selection) playAll(ctx context.Context, w io.Writer, pool *masters.Poo
 	var done atomic.Int64
 	all := make([]played, len(runs))
 	output := orderedOutput{out: io.Discard, parts: make([]bytes.Buffer, len(runs)), ended: make([]bool, len(runs))}
-	if sel.Scenario != "" || sel.Verbose {
+	if sel.printsEvents() {
 		output.out = w
 	} else {
 		defer progress.Start(w, func(took time.Duration) string {
@@ -66,7 +75,10 @@ func (sel selection) playAll(ctx context.Context, w io.Writer, pool *masters.Poo
 			defer output.end(i)
 			if playing.Err() == nil {
 				r.Pool = pool
-				all[i], err = sel.playUntilReached(playing, part{&output, i}, r, fmt.Sprintf("%d/%d", i+1, len(runs)), makeRoom)
+				var isPlayed bool
+				if all[i], isPlayed = sel.opened[keyOf(r)]; !isPlayed {
+					all[i], err = sel.playUntilReached(playing, part{&output, i}, r, fmt.Sprintf("%d/%d", i+1, len(runs)), makeRoom)
+				}
 				all[i].cell.Replay = sel.command(r)
 				done.Add(1)
 			}
@@ -77,6 +89,9 @@ func (sel selection) playAll(ctx context.Context, w io.Writer, pool *masters.Poo
 	for _, p := range all {
 		if p.cell.Runs > 0 {
 			cells, stories = append(cells, p.cell), append(stories, p.story)
+		}
+		if p.log != "" && sel.logs != nil {
+			sel.logs[p.cell.Key()] = p.log
 		}
 	}
 	return cells, stories, cmp.Or(err, context.Cause(ctx))
@@ -123,7 +138,9 @@ func (sel selection) playUntilReached(ctx context.Context, w io.Writer, r live.R
 		tokens.Add(e.Token)
 		fmt.Fprintf(w, "  %s\n", tokens.Shorten(r.Guard.Judged(e).String()))
 	}
+	var log strings.Builder
 	result, plays, err := live.PlayUntilReached(ctx, r, func(missed live.Result) {
+		logPlay(&log, missed, r.Scenario.Expect[r.Scheme.Name][r.Guard])
 		conclusion(w, missed, r.Scenario.Expect[r.Scheme.Name][r.Guard])
 		fmt.Fprintln(w, "     retrying with twice the lease and timeouts")
 		if errors.Is(missed.Err, live.ErrBusy) {
@@ -133,10 +150,11 @@ func (sel selection) playUntilReached(ctx context.Context, w io.Writer, r live.R
 	if err != nil {
 		return played{}, err
 	}
+	expected := sel.expected(r, result.Err)
+	logPlay(&log, result, expected)
 	if errors.Is(result.Err, live.ErrBusy) { // its events would read as failures of the lock
 		result.History, result.Verdict = nil, check.Verdict{Outcome: chaos.Inconclusive}
 	}
-	expected := sel.expected(r, result.Err)
 	cell := cellOfRun(r, result, expected)
 	if n := len(tokens); n > 0 && n <= 5 { // more do not fit a line; the report has them
 		fmt.Fprintf(w, "  tokens: %v\n", tokens)
@@ -145,7 +163,15 @@ func (sel selection) playUntilReached(ctx context.Context, w io.Writer, r live.R
 		cell.Runs = 1 // the report calls it not possible, even after a stall
 	}
 	conclusion(w, result, expected)
-	return played{cell: cell, story: report.Story{Key: cell.Key(), Replay: cell.Replay, Source: r.Scenario.Source, About: r.Scenario.About, Events: result.History}}, nil
+	story := report.Story{Key: cell.Key(), Replay: cell.Replay, Source: r.Scenario.Source, About: r.Scenario.About, Events: result.History}
+	return played{cell, story, log.String()}, nil
+}
+
+// logPlay writes all that is known about one play of a run.
+func logPlay(w io.Writer, result live.Result, expected chaos.Outcome) {
+	fmt.Fprintf(w, "A play, with a longest stall of %v:\n%v", result.Stall.Round(time.Microsecond), result.History)
+	conclusion(w, result, expected)
+	fmt.Fprintln(w, result.Logs)
 }
 
 // place returns the resource of a run, and nameOf the scenario with its resource.

@@ -5,6 +5,7 @@ package suite
 import (
 	"io"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -12,6 +13,8 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/live"
 	"github.com/quorumlock/quorumlock/chaos/live/masters"
 	"github.com/quorumlock/quorumlock/chaos/live/masters/embedded"
+	"github.com/quorumlock/quorumlock/chaos/live/masters/masterstest"
+	"github.com/quorumlock/quorumlock/chaos/report"
 	"github.com/quorumlock/quorumlock/chaos/schemes"
 	"github.com/quorumlock/quorumlock/internal/testenv"
 )
@@ -40,5 +43,26 @@ func TestPlayWhereNeededPlaysOtherGuardsOnlyWhereALockBroke(t *testing.T) {
 	}
 	if want := []string{"no-lock no-guard", "single no-guard", "no-lock writes"}; !slices.Equal(played, want) || len(stories) != len(want) {
 		t.Errorf("played %q, want %q", played, want)
+	}
+}
+
+func TestPlayAllLogsEveryPlayWithTheLogsOfTheMasters(t *testing.T) {
+	masterstest.Need(t, masters.Process)
+	pool := masters.NewPool(masters.Process, t.TempDir())
+	defer pool.Close()
+	scheme, err := schemes.ByName("single")
+	testenv.NoError(t, err)
+	scenario := chaos.Scenario{Name: "fails", TTL: time.Minute, Play: func(s *chaos.Script) {
+		s.Client(1).Acquire()
+		s.Client(2).WaitForLeaseEnd() // it has no lease
+	}}
+	sel := selection{logs: map[report.Key]string{}}
+	cells, _, err := sel.playAll(testenv.Bounded(t), io.Discard, pool, []live.Run{{Scenario: scenario, Scheme: scheme, Guard: chaos.NoGuard}})
+	testenv.NoError(t, err)
+	log := sel.logs[cells[0].Key()]
+	for _, part := range []string{"longest stall", "requests the lock", "=> inconclusive", "The log of master A ends"} {
+		if n := strings.Count(log, part); n != cells[0].Runs || n < 2 {
+			t.Errorf("the log of %d plays has %q %d times:\n%s", cells[0].Runs, part, n, log)
+		}
 	}
 }

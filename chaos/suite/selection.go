@@ -12,6 +12,7 @@ import (
 	"github.com/quorumlock/quorumlock/chaos"
 	"github.com/quorumlock/quorumlock/chaos/live"
 	"github.com/quorumlock/quorumlock/chaos/live/resource"
+	"github.com/quorumlock/quorumlock/chaos/report"
 	"github.com/quorumlock/quorumlock/chaos/scenarios"
 )
 
@@ -20,7 +21,13 @@ type selection struct {
 	Options
 	external []externalLock
 	given    int // how many existing masters there are; 0 if the harness starts its own
+
+	opened map[runKey]played     // the runs that the opening has played
+	logs   map[report.Key]string // see [Record]; playAll fills it unless it is nil
 }
+
+// printsEvents reports whether the run prints the events of each scenario.
+func (sel selection) printsEvents() bool { return sel.Scenario != "" || sel.Verbose }
 
 // choose returns the element with a name, or all elements if the name is empty.
 func choose[T any](all []T, name string, byName func(string) (T, error)) ([]T, error) {

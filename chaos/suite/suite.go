@@ -37,6 +37,7 @@ type Options struct {
 type Record struct {
 	report.Results
 	Stories []report.Story
+	Logs    map[report.Key]string // of the cells on real masters: the events, the stall and the outcome of every play, repeated ones too
 }
 
 // ErrMistake means that a user's lock has a mistake that shows before any scenario. [Suite.Prepare] has printed how to mend it.
@@ -76,7 +77,7 @@ func Choose(ctx context.Context, w io.Writer, options Options) (_ *Suite, err er
 	return s, nil
 }
 
-// Prepare fits the runs to the masters of a pool, and probes the lock programs.
+// Prepare fits the runs to the masters of a pool, plays and prints Kleppmann's pause, and probes the lock programs.
 func (s *Suite) Prepare(ctx context.Context, w io.Writer, pool *masters.Pool) (err error) {
 	s.pool = pool
 	if s.sel.given = pool.Given(); s.sel.given > 0 {
@@ -87,6 +88,9 @@ func (s *Suite) Prepare(ctx context.Context, w io.Writer, pool *masters.Pool) (e
 	if err := s.sel.printLeftOut(w); err != nil {
 		return err
 	}
+	if err := s.playOpening(ctx, w); err != nil {
+		return err
+	}
 	if len(s.sel.external) > 0 {
 		s.runs, err = s.sel.probe(ctx, w, pool)
 	}
@@ -95,6 +99,10 @@ func (s *Suite) Prepare(ctx context.Context, w io.Writer, pool *masters.Pool) (e
 
 // Play searches the simulation, plays the scenarios, and measures the locks. It adds the results to record, even if it returns an error.
 func (s *Suite) Play(ctx context.Context, w io.Writer, record *Record) (err error) {
+	if record.Logs == nil {
+		record.Logs = map[report.Key]string{}
+	}
+	s.sel.logs = record.Logs
 	sel := s.sel
 	record.Meta.Missing = strings.Join(s.missing, ", ")
 	for _, l := range sel.external {

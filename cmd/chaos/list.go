@@ -80,7 +80,7 @@ func reportCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return saveReport(cmd.Context(), html, r, stories)
+			return saveReport(cmd.Context(), cmd.ErrOrStderr(), html, r, stories, func() {})
 		},
 	}
 	cmd.Flags().StringVar(&html, "html", "", "write the HTML report to this file instead")

@@ -5,6 +5,8 @@ package main
 import (
 	"context"
 	"errors"
+	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -23,12 +25,37 @@ const (
 	comparisonFolder = "comparison" // for those of a comparison with all other locks
 )
 
-// saveAll writes the files of a run.
-func saveAll(ctx context.Context, folder string, r report.Results, stories []report.Story) error {
-	return errors.Join(
-		r.Save(filepath.Join(folder, resultsFile)),
-		report.SaveStories(storiesBeside(filepath.Join(folder, resultsFile)), stories),
-		saveReport(ctx, filepath.Join(folder, pageFile), r, stories))
+// saveResults writes the files of a run that are for programs.
+func saveResults(folder string, r report.Results, stories []report.Story) error {
+	path := filepath.Join(folder, resultsFile)
+	return errors.Join(r.Save(path), report.SaveStories(storiesBeside(path), stories))
+}
+
+// saveReport writes report.html and calls announce. Only then does it compile the playground, which takes a minute the first time, and
+// replace the page. The build needs all cores, so no scenario may run beside it.
+func saveReport(ctx context.Context, w io.Writer, path string, r report.Results, stories []report.Story, announce func()) error {
+	if os.Getenv(playgroundVar) == "0" || ctx.Err() != nil {
+		err := report.SaveHTML(path, r, stories, nil)
+		if err == nil {
+			announce()
+		}
+		return err
+	}
+	if err := report.SaveHTMLBeforePlayground(path, r, stories); err != nil {
+		return err
+	}
+	announce()
+	fmt.Fprintln(w, "You can open the report now. Compiling its playground, which takes about a minute the first time.")
+	engine, err := buildEngine(ctx, w)
+	if err != nil {
+		fmt.Fprintln(os.Stderr, "The report has no playground:", err)
+		return report.SaveHTML(path, r, stories, nil)
+	}
+	if err := report.SaveHTML(path, r, stories, engine); err != nil {
+		return err
+	}
+	fmt.Fprintf(w, "The playground is in the report now. Reload %s\n", path)
+	return nil
 }
 
 // storiesBeside returns the path of the stories for a results file.

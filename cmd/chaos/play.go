@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"net/url"
 	"os"
 	"os/exec"
@@ -18,6 +19,7 @@ import (
 	playground "github.com/quorumlock/quorumlock/chaos/play"
 	"github.com/quorumlock/quorumlock/chaos/report"
 	"github.com/quorumlock/quorumlock/chaos/suite/cmdline"
+	"github.com/quorumlock/quorumlock/chaos/suite/progress"
 )
 
 // playgroundVar is the environment variable that, set to 0, leaves the playground out of reports.
@@ -44,7 +46,7 @@ whether the lock holds. The command needs Go, which compiles the simulation for 
 			if err != nil {
 				return err
 			}
-			engine, err := buildEngine(cmd.Context())
+			engine, err := buildEngine(cmd.Context(), cmd.OutOrStdout())
 			if err != nil {
 				return fmt.Errorf("build the playground: %w", err)
 			}
@@ -72,24 +74,15 @@ func openBrowser(address string) {
 	}
 }
 
-// saveReport writes report.html, with the playground if it can be built. The build needs all cores, so no scenario may run beside it.
-func saveReport(ctx context.Context, path string, r report.Results, stories []report.Story) (err error) {
-	var engine *playground.Engine
-	if os.Getenv(playgroundVar) != "0" {
-		if engine, err = buildEngine(ctx); err != nil {
-			fmt.Fprintln(os.Stderr, "The report has no playground:", err)
-		}
-	}
-	return report.SaveHTML(path, r, stories, engine)
-}
-
-func buildEngine(ctx context.Context) (*playground.Engine, error) {
+// buildEngine compiles the playground, and shows that it is doing so.
+func buildEngine(ctx context.Context, w io.Writer) (*playground.Engine, error) {
+	defer progress.Start(w, func(took time.Duration) string {
+		return fmt.Sprintf("compiling the playground: %v so far", took.Round(time.Second))
+	})()
 	root, err := source(ctx)
 	if err != nil {
 		return nil, err
 	}
-	slow := time.AfterFunc(8*time.Second, func() { fmt.Fprintln(os.Stderr, "Compiling the playground. The first time takes about a minute.") })
-	defer slow.Stop()
 	return playground.Build(ctx, root)
 }
 

@@ -3,6 +3,7 @@
 package main
 
 import (
+	"io"
 	"os"
 	"path/filepath"
 	"strings"
@@ -31,7 +32,7 @@ func TestReportWithoutGoSaysHowToGetThePlayground(t *testing.T) {
 	t.Setenv(playgroundVar, "")
 	t.Setenv("PATH", "")
 	path := filepath.Join(t.TempDir(), pageFile)
-	testenv.NoError(t, saveReport(t.Context(), path, report.Results{}, nil))
+	testenv.NoError(t, saveReport(t.Context(), io.Discard, path, report.Results{}, nil, func() {}))
 	page, err := os.ReadFile(path)
 	testenv.NoError(t, err)
 	contains(t, string(page), "make play")

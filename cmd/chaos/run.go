@@ -22,6 +22,7 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/report"
 	"github.com/quorumlock/quorumlock/chaos/suite"
 	"github.com/quorumlock/quorumlock/chaos/suite/cmdline"
+	"github.com/quorumlock/quorumlock/cmd/chaos/internal/heartbeat"
 )
 
 // runFlags has the flags of run.
@@ -43,7 +44,8 @@ command skips the search.
 
 The harness plays each scenario with each of its locks and guards, on new masters and client processes. It
 prints a summary, and writes results.json, results-stories.json and report.html to the folder --out. The
-results of a limited or interrupted run go to its subfolder partial.
+results of a limited or interrupted run go to its subfolder partial, and the logs of unexpected results to
+its subfolder unexpected.
 
 With --lock the command plays the scenarios with your own lock, and with a few of the harness's locks for
 comparison. It skips the search, because the simulation cannot run a program. If it finds a mistake of
@@ -100,7 +102,9 @@ const (
 )
 
 // play carries out the selected runs.
-func play(ctx context.Context, w io.Writer, flags runFlags) (err error) {
+func play(ctx context.Context, out io.Writer, flags runFlags) (err error) {
+	w := heartbeat.Start(out, "preparing the masters (Docker may have to download their image)")
+	defer w.Stop()
 	runs, err := suite.Choose(ctx, w, flags.Options)
 	if err != nil {
 		return err
@@ -113,7 +117,12 @@ func play(ctx context.Context, w io.Writer, flags runFlags) (err error) {
 	if err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, pool.close()) }()
+	defer func() {
+		w.Begin("stopping the masters")
+		err = errors.Join(err, pool.close())
+	}()
+	record := suite.Record{Results: report.Results{Meta: meta(), Run: &report.Run{CPU: cpu(), Command: cmdline.Typed(os.Args[1:])}}}
+	w.Begin("starting the servers")
 	if pool.kind == embedded.Kind {
 		fmt.Fprintln(w, "WARNING: no real redis-server. The masters are stand-ins in this process. Install redis-server for real results.")
 	}
@@ -122,39 +131,46 @@ func play(ctx context.Context, w io.Writer, flags runFlags) (err error) {
 	} else if err != nil {
 		return err
 	}
-	record := suite.Record{Results: report.Results{Meta: meta(), Run: &report.Run{CPU: cpu(), Command: cmdline.Typed(os.Args[1:])}}}
 	record.Meta.Nodes = pool.kind.String()
 	if record.Meta.Redis, err = pool.kind.Available(ctx); err != nil {
 		return err
 	}
+	w.Begin("testing the locks")
 	err = runs.Play(ctx, w, &record)
-	return conclude(ctx, w, record.Results, record.Stories, runs.Planned(), flags.out, err)
+	return conclude(ctx, w, record, runs.Planned(), flags.out, err)
 }
 
-// conclude prints the matrix, saves the results, and returns the exit status.
-func conclude(ctx context.Context, w io.Writer, results report.Results, stories []report.Story, planned int, folder string, err error) error {
-	live := results.In(report.Live)
+// conclude prints the matrix, saves the results, and returns the exit status. stopped is the error that has ended the run early, or nil.
+func conclude(ctx context.Context, w io.Writer, record suite.Record, planned int, out string, stopped error) (err error) {
+	results, folder := record.Results, out
+	played := len(results.In(report.Live).Cells)
 	switch {
 	case results.Meta.Partial != "":
-		folder = filepath.Join(folder, partialFolder)
+		folder = filepath.Join(out, partialFolder)
 	case len(results.Locks) > 0:
-		folder = filepath.Join(folder, comparisonFolder)
+		folder = filepath.Join(out, comparisonFolder)
 	}
-	if len(results.Cells) > 0 {
+	page := filepath.Join(folder, pageFile)
+	if err = stopped; len(results.Cells) > 0 {
 		err = errors.Join(err, addComparison(&results, folder))
 		fmt.Fprintln(w)
-		err = errors.Join(err, results.Terminal(w))
-		err = errors.Join(err, os.MkdirAll(folder, 0o755), saveAll(ctx, folder, results, stories))
+		err = errors.Join(err, results.Terminal(w), keepUnexpected(w, out, record), saveResults(folder, results, record.Stories))
 	}
 	if err != nil {
-		fmt.Fprintf(w, "\nthe harness stopped after %d of %d runs\n", len(live.Cells), planned)
+		if len(results.Cells) > 0 {
+			err = errors.Join(err, report.SaveHTML(page, results, record.Stories, nil))
+		}
+		fmt.Fprintf(w, "\nthe harness stopped after %d of %d runs\n", played, planned)
 		return err
 	}
-	did := check.Summarize(check.Count{N: len(live.Cells), One: "combination played", Many: "combinations played"},
+	did := check.Summarize(check.Count{N: played, One: "combination played", Many: "combinations played"},
 		check.Count{N: len(results.Simulated().Cells), One: "combination searched", Many: "combinations searched"})
-	fmt.Fprintf(w, "\n%s in %.0f s.\nResults: %s. Report: %s\n", strings.Join(did, ", "),
-		results.Meta.DurationS, filepath.Join(folder, resultsFile), filepath.Join(folder, pageFile))
-	return exitWith(w, results)
+	var exit error
+	err = saveReport(ctx, w, page, results, record.Stories, func() {
+		fmt.Fprintf(w, "\n%s in %.0f s.\nResults: %s. Report: %s\n", strings.Join(did, ", "), results.Meta.DurationS, filepath.Join(folder, resultsFile), page)
+		exit = exitWith(w, results)
+	})
+	return cmp.Or(err, exit)
 }
 
 // commit returns the installed version of this program, the commit of the checkout, or "unknown".

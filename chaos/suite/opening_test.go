@@ -1,0 +1,96 @@
+//go:build unix
+
+package suite
+
+import (
+	"io"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/quorumlock/quorumlock/chaos/live/masters"
+	"github.com/quorumlock/quorumlock/chaos/live/masters/embedded"
+	"github.com/quorumlock/quorumlock/internal/testenv"
+)
+
+func TestPreparePlaysKleppmannsPauseOnce(t *testing.T) {
+	ctx := testenv.Bounded(t)
+	pool := masters.NewPool(embedded.Kind, t.TempDir())
+	defer pool.Close()
+	s, err := Choose(ctx, io.Discard, Options{})
+	testenv.NoError(t, err)
+	var out strings.Builder
+	testenv.NoError(t, s.Prepare(ctx, &out, pool))
+	const want = `
+Kleppmann's pause, played now with Redlock on 5 stand-ins for Redis.
+Two clients each take the lock, read a counter in a store, and write it back plus 1.
+
+Without a guard, the store accepts every write:
+client 1 gets the lock
+client 1 reads 0
+client 1 is paused, as by a long garbage collection
+client 1 is still paused, and its lock expires
+client 2 gets the lock
+client 2 reads 0
+client 2 writes 1
+client 1 wakes up, and goes on as if it had the lock
+client 1 writes 1, over the other client's update
+  => LOST UPDATE: the store accepted 2 writes, but the counter is 1.
+
+With a guard, each lock comes with a rising number, its token, and the store refuses old tokens:
+client 1 gets the lock, with token 1
+client 1 reads 0
+client 1 is paused, as by a long garbage collection
+client 1 is still paused, and its lock expires
+client 2 gets the lock, with token 2
+client 2 reads 0
+client 2 writes 1
+client 1 wakes up, and goes on as if it had the lock
+client 1 is REFUSED by the store, because token 1 is old
+  => No update is lost: the store accepted 1 write, and the counter is 1.
+
+The other locks and faults follow.
+
+`
+	if got := regexp.MustCompile(` +\d+\.\d\d s  `).ReplaceAllString(out.String(), ""); got != want {
+		t.Errorf("the opening is\n%s", &out)
+	}
+
+	testenv.NoError(t, pool.Close()) // another play would fail
+	cells, _, err := s.sel.playAll(ctx, io.Discard, pool, s.openingRuns())
+	if err != nil || len(cells) != 2 || cells[0].Corruptions != 1 || cells[1].Refusals != 1 || cells[0].Replay == "" {
+		t.Errorf("the cells of the opening are %+v, %v", cells, err)
+	}
+}
+
+func TestOpeningPlaysOnlyWhatIsSelected(t *testing.T) {
+	for _, test := range []struct {
+		options Options
+		given   int
+		want    string // the lock, or "" for no opening
+	}{
+		{want: "redlock"},
+		{given: 3, want: "redlock/3"},
+		{options: Options{Scheme: "redlock"}, want: "redlock"},
+		{options: Options{Scheme: "redlock/7"}, want: "redlock/7"},
+		{options: Options{Resource: "memory"}, want: "redlock"},
+		{options: Options{Scheme: "single"}},
+		{options: Options{Scenario: "gc-pause"}},
+		{options: Options{Guard: "cas"}},
+		{options: Options{Resource: "file"}},
+		{options: Options{Locks: []string{"mine=true"}}},
+	} {
+		s, err := Choose(t.Context(), io.Discard, test.options)
+		testenv.NoError(t, err)
+		s.sel.given = test.given
+		s.runs, err = s.sel.cells()
+		testenv.NoError(t, err)
+		got := ""
+		if runs := s.openingRuns(); runs != nil {
+			got = runs[0].Scheme.Name
+		}
+		if got != test.want {
+			t.Errorf("%+v on %d given masters opens with %q, want %q", test.options, test.given, got, test.want)
+		}
+	}
+}
