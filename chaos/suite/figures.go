@@ -17,7 +17,7 @@ import (
 )
 
 // addFigures adds what only a run of all scenarios has: the rates of breaks, the table, and the costs of the locks.
-func (sel selection) addFigures(ctx context.Context, w io.Writer, pool *masters.Pool, results *report.Results) (err error) {
+func (sel selection) addFigures(ctx context.Context, w io.Writer, pool *masters.Pool, results *report.Results, down live.Measurement) (err error) {
 	if err := sel.useDefaults(); err != nil {
 		return err
 	}
@@ -25,16 +25,21 @@ func (sel selection) addFigures(ctx context.Context, w io.Writer, pool *masters.
 	if sel.hasTable() {
 		results.Table = new(odds.Compute(sel.Numbers))
 	}
-	locks, err := sel.schemes()
+	runs, err := sel.measuredRuns(pool)
 	if err != nil {
 		return err
 	}
-	var runs []live.Run
+	results.Measures, err = measure(ctx, w, runs, sel.parallelRuns(pool), down)
+	return err
+}
+
+// measuredRuns returns a run for each scheme to measure.
+func (sel selection) measuredRuns(pool *masters.Pool) (runs []live.Run, err error) {
+	locks, err := sel.schemes()
 	for _, scheme := range measured(locks) {
 		runs = append(runs, sel.runOf(pool, scheme))
 	}
-	results.Measures, err = measure(ctx, w, runs, sel.parallelRuns(pool))
-	return err
+	return runs, err
 }
 
 // breakRates fills the field odds of results.json, which only programs read.

@@ -8,20 +8,22 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/errgroup"
 
 	"github.com/quorumlock/quorumlock/chaos"
+	"github.com/quorumlock/quorumlock/chaos/check/figures"
 	"github.com/quorumlock/quorumlock/chaos/live"
 	"github.com/quorumlock/quorumlock/chaos/live/masters"
 	"github.com/quorumlock/quorumlock/chaos/report"
 	"github.com/quorumlock/quorumlock/chaos/suite/progress"
 )
 
-// measure measures the schemes of runs. It takes all times first, one scheme at a time.
-func measure(ctx context.Context, w io.Writer, runs []live.Run, jobs int) ([]report.Measures, error) {
+// measure measures the schemes of runs. It takes all times first, one scheme at a time. down is [live.MeasureDown], or has its results.
+func measure(ctx context.Context, w io.Writer, runs []live.Run, jobs int, down live.Measurement) ([]report.Measures, error) {
 	var done atomic.Int64
 	steps := int64(2 * len(runs))
 	defer progress.Start(w, func(took time.Duration) string {
@@ -48,9 +50,28 @@ func measure(ctx context.Context, w io.Writer, runs []live.Run, jobs int) ([]rep
 	var measuring errgroup.Group
 	measuring.SetLimit(jobs)
 	for i := range runs {
-		measuring.Go(func() error { return step(i, live.MeasureDown, live.MeasureFailover) })
+		measuring.Go(func() error { return step(i, down, live.MeasureFailover) })
 	}
 	return all, measuring.Wait()
+}
+
+// startMeasureDown makes the measurements of [live.MeasureDown] in the background, one at a time. They take no times, and mostly wait for
+// dead masters, so they can run beside the scenarios. The returned measurement has their results. The caller must call wait before it uses
+// that measurement or closes the pool.
+func startMeasureDown(ctx context.Context, runs []live.Run) (results live.Measurement, wait func()) {
+	found, errs := map[string][]figures.Availability{}, map[string]error{}
+	var measuring sync.WaitGroup
+	measuring.Go(func() {
+		for _, r := range runs {
+			var m report.Measures
+			errs[r.Scheme.Name] = live.MeasureDown(ctx, r, &m)
+			found[r.Scheme.Name] = m.Down
+		}
+	})
+	return func(_ context.Context, r live.Run, m *report.Measures) error {
+		m.Down = found[r.Scheme.Name]
+		return errs[r.Scheme.Name]
+	}, measuring.Wait
 }
 
 // unlessOptional returns nil if the run can go on without a measurement, because the servers do not support it, or because a lock program

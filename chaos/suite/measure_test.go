@@ -23,7 +23,10 @@ func TestMeasureReturnsAllMeasurements(t *testing.T) {
 	for _, name := range []string{"single", "redlock"} {
 		scheme, err := schemes.ByName(name)
 		testenv.NoError(t, err)
-		all, err := measure(t.Context(), io.Discard, []live.Run{{Pool: pool, Scheme: scheme}}, 1)
+		runs := []live.Run{{Pool: pool, Scheme: scheme}}
+		down, wait := startMeasureDown(t.Context(), runs)
+		wait()
+		all, err := measure(t.Context(), io.Discard, runs, 1, down)
 		testenv.NoError(t, err)
 		m := all[0]
 		if m.AcquireN == 0 || len(m.Latency) != 3 || m.Latency[2].AcquireMS.Median < 10 || m.PairsPerS.Median <= 0 ||
@@ -41,12 +44,12 @@ func TestMeasureGoesOnIfALockProgramFails(t *testing.T) {
 	defer pool.Close()
 	broken := live.Run{Pool: pool, Scheme: chaos.Scheme{Name: "mine", Program: "false", Masters: 1}}
 	var said bytes.Buffer
-	all, err := measure(t.Context(), &said, []live.Run{broken}, 1)
+	all, err := measure(t.Context(), &said, []live.Run{broken}, 1, live.MeasureDown)
 	if err != nil || len(all) != 1 || !strings.Contains(said.String(), "measure mine") {
 		t.Errorf("%+v, %v: %s", all, err, &said)
 	}
 	broken.Scheme.Program, broken.Scheme.Name = "", "no-such-lock"
-	if _, err := measure(t.Context(), &said, []live.Run{broken}, 1); err == nil {
+	if _, err := measure(t.Context(), &said, []live.Run{broken}, 1, live.MeasureDown); err == nil {
 		t.Error("no error for a built-in lock")
 	}
 }

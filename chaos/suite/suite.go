@@ -124,14 +124,15 @@ func (s *Suite) Play(ctx context.Context, w io.Writer, record *Record) (err erro
 	}
 	var places openStores
 	defer func() { err = errors.Join(err, places.close()) }()
-	if err := s.playScenarios(ctx, w, &places, record); err != nil {
+	down, err := s.playScenariosAndMeasureDown(ctx, w, &places, record)
+	if err != nil {
 		return err
 	}
 	sentinels.wait() // the next measurements need an idle machine
 	if err := sel.measureClaims(ctx, w, s.pool, &record.Results); err != nil || sel.limit() != "" || sel.hasMistake(record.Results) {
 		return err
 	}
-	err = sel.addFigures(ctx, w, s.pool, &record.Results)
+	err = sel.addFigures(ctx, w, s.pool, &record.Results, down)
 	sentinels.addTo(w, record.Measures)
 	return err
 }
@@ -146,6 +147,26 @@ func (s *Suite) search(ctx context.Context, w io.Writer, record *Record) error {
 	ready := live.StartEarly(ctx, s.pool, s.runs)
 	err = search.Run(ctx, w, cells, record)
 	return errors.Join(err, ready())
+}
+
+// playScenariosAndMeasureDown plays the scenarios. It returns the measurement with dead masters, which it has made meanwhile if it can. It
+// cannot if only one run may use the masters at a time, or if other systems must first restart with their default settings.
+func (s *Suite) playScenariosAndMeasureDown(ctx context.Context, w io.Writer, places *openStores, record *Record) (live.Measurement, error) {
+	if s.sel.limit() != "" || len(s.sel.external) > 0 || s.sel.parallelRuns(s.pool) == 1 {
+		return live.MeasureDown, s.playScenarios(ctx, w, places, record)
+	}
+	runs, err := s.sel.measuredRuns(s.pool)
+	if err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	down, wait := startMeasureDown(ctx, runs)
+	if err = s.playScenarios(ctx, w, places, record); err != nil {
+		cancel()
+	}
+	wait()
+	return down, err
 }
 
 // playScenarios opens the places of the resource, and plays the runs there.

@@ -24,6 +24,7 @@ type aof struct {
 	stop func() // ends the watch
 
 	mu    sync.Mutex
+	path  string    // the file at the last sync; finding it at every tick would take too much of the CPU
 	sizes []aofSize // by time; the first is certainly on disk
 }
 
@@ -58,7 +59,7 @@ func (a *aof) sync() error {
 		return err
 	}
 	a.mu.Lock()
-	a.sizes = []aofSize{{time.Now(), stat.Size()}}
+	a.path, a.sizes = f.Name(), []aofSize{{time.Now(), stat.Size()}}
 	a.mu.Unlock()
 	return f.Sync()
 }
@@ -105,12 +106,13 @@ func (a *aof) unwatch() {
 }
 
 func (a *aof) recordSize(now time.Time) {
-	stat, err := os.Stat(a.file())
-	if err != nil {
-		return // the next tick tries again
-	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
+	stat, err := os.Stat(a.path)
+	if err != nil {
+		a.path = a.file() // the server has rewritten the file; the next tick tries the new one
+		return
+	}
 	if a.sizes[len(a.sizes)-1].bytes != stat.Size() {
 		a.sizes = append(a.sizes, aofSize{now, stat.Size()})
 	}
