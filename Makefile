@@ -121,7 +121,7 @@ chaos-program:
 chaos: export LOCK := $(LOCK)
 chaos: chaos-program ## search a simulation for failures, play the scenarios on real masters, and write OUT/report.html
 	@$(if $(PEERS),GOGC=$${GOGC:-400} .ci/progress 'Compiling the other locks' go build -C chaos/peers -o "$$(CDPATH= cd $(out) && pwd)/peers" .)
-	@. .ci/redis-image; $(out)/chaos run --nodes '$(NODES)' --scenario '$(SCENARIO)' --scheme '$(SCHEME)' --guard '$(GUARD)' \
+	@case '$(NODES)' in [Dd]*) . .ci/redis-image;; esac; $(out)/chaos run --nodes '$(NODES)' --scenario '$(SCENARIO)' --scheme '$(SCHEME)' --guard '$(GUARD)' \
 		--resource '$(RESOURCE)' --lock "$$LOCK" --peers '$(PEERS)' $(if $(PAUSES),--pauses '$(PAUSES)') --peers-program $(out)/peers --out $(out) $(numbers)
 
 odds: chaos-program ## say which lock to take, for your answers and numbers

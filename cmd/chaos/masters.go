@@ -15,6 +15,7 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/live/masters/docker"
 	"github.com/quorumlock/quorumlock/chaos/live/masters/kinds"
 	"github.com/quorumlock/quorumlock/internal/child"
+	"github.com/quorumlock/quorumlock/internal/spelling"
 )
 
 // chosenMasters is the pool of masters for a run, and the folder in which they work.
@@ -50,6 +51,18 @@ func openMasters(ctx context.Context, w io.Writer, want string, yes bool, in io.
 		}
 	}
 	return m, nil
+}
+
+// preferProcesses returns the value of --nodes for the scenarios. They start and kill masters some hundred times, and a container takes
+// twenty times as long to start as a process. So auto means process if this machine has the program, unless the user has named an image.
+func preferProcesses(ctx context.Context, want string) string {
+	if isAuto := want == "" || spelling.Fold(want) == "auto"; !isAuto || os.Getenv("REDLOCK_REDIS_IMAGE") != "" {
+		return want
+	}
+	if _, err := masters.Process.Available(ctx); err != nil {
+		return want
+	}
+	return masters.Process.String()
 }
 
 func (m *chosenMasters) close() error { return errors.Join(m.Pool.Close(), os.RemoveAll(m.dir)) }

@@ -113,7 +113,7 @@ func play(ctx context.Context, out io.Writer, flags runFlags) (err error) {
 	if err := os.MkdirAll(flags.out, 0o755); err != nil {
 		return fmt.Errorf("create the folder for the results: %w", err)
 	}
-	pool, err := openMasters(ctx, w, flags.nodes, flags.yes, flags.in)
+	pool, err := openMasters(ctx, w, preferProcesses(ctx, flags.nodes), flags.yes, flags.in)
 	if err != nil {
 		return err
 	}
