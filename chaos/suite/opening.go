@@ -49,6 +49,7 @@ func (s *Suite) playOpening(ctx context.Context, w io.Writer) error {
 		if err != nil {
 			return err
 		}
+		p.cell.Replay = s.sel.command(r)
 		s.sel.opened[keyOf(r)] = p
 		if p.cell.Verdict == chaos.Inconclusive {
 			fmt.Fprintf(w, "\nThe run with %s did not reach its end, so it shows nothing. The results will say why.\n", r.Guard.Label())
@@ -58,6 +59,15 @@ func (s *Suite) playOpening(ctx context.Context, w io.Writer) error {
 	}
 	fmt.Fprint(w, "\nThe other locks and faults follow.\n\n")
 	return nil
+}
+
+// addOpening adds the results of the opening to the record of a run that ends before its scenarios.
+func (s *Suite) addOpening(record *Record) {
+	for _, r := range s.openingRuns() {
+		p := s.sel.opened[keyOf(r)]
+		record.Cells, record.Stories = append(record.Cells, p.cell), append(record.Stories, p.story)
+		record.Logs[p.cell.Key()] = p.log
+	}
 }
 
 func (s *Suite) describeMasters(n int) string {

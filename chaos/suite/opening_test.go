@@ -3,8 +3,10 @@
 package suite
 
 import (
+	"context"
 	"io"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -17,7 +19,7 @@ func TestPreparePlaysKleppmannsPauseOnce(t *testing.T) {
 	ctx := testenv.Bounded(t)
 	pool := masters.NewPool(embedded.Kind, t.TempDir())
 	defer pool.Close()
-	s, err := Choose(ctx, io.Discard, Options{})
+	s, err := Choose(ctx, io.Discard, Options{Schedules: 1})
 	testenv.NoError(t, err)
 	var out strings.Builder
 	testenv.NoError(t, s.Prepare(ctx, &out, pool))
@@ -60,6 +62,13 @@ The other locks and faults follow.
 	cells, _, err := s.sel.playAll(ctx, io.Discard, pool, s.openingRuns())
 	if err != nil || len(cells) != 2 || cells[0].Corruptions != 1 || cells[1].Refusals != 1 || cells[0].Replay == "" {
 		t.Errorf("the cells of the opening are %+v, %v", cells, err)
+	}
+
+	interrupted, interrupt := context.WithCancel(ctx)
+	interrupt()
+	var record Record
+	if err := s.Play(interrupted, io.Discard, &record); err == nil || !slices.Equal(record.Cells, cells) || len(record.Logs) != 2 {
+		t.Errorf("a run that is interrupted in its search keeps %+v, %v", record.Cells, err)
 	}
 }
 

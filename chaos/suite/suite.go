@@ -119,6 +119,7 @@ func (s *Suite) Play(ctx context.Context, w io.Writer, record *Record) (err erro
 	defer sentinels.stop()
 	if sel.searches() {
 		if err := s.search(ctx, w, record); err != nil {
+			s.addOpening(record)
 			return err
 		}
 	}
