@@ -29,7 +29,7 @@ func (c *Client) CheckLocks(ctx context.Context, names ...string) (Health, error
 	if err != nil {
 		return Health{}, err
 	}
-	health := diagnosis.Examine(ctx, c.servers, config)
+	health := diagnosis.Examine(ctx, redisServers(c), config)
 	for i, m := range health.Masters {
 		c.learnTime(i, m)
 	}
@@ -145,7 +145,7 @@ func (c *Client) Start(ctx context.Context) error {
 	if c.core.closed() {
 		return errClosed
 	}
-	health := c.newAdmission(config).Start(ctx, c.servers, stragglerWait)
+	health := newAdmission(c, config).Start(ctx, redisServers(c), stragglerWait)
 	err = verdict(ctx, health, c.settings.need, len(c.servers)-c.settings.need)
 	for master, m := range health.Masters {
 		if i := slices.IndexFunc(m.Findings, isUnfit); i >= 0 && !errors.Is(err, ErrUnfit) {
@@ -155,14 +155,14 @@ func (c *Client) Start(ctx context.Context) error {
 	return err
 }
 
-func (c *Client) newAdmission(config *diagnosis.Config) *diagnosis.Admission {
+func newAdmission(c *Client, config *diagnosis.Config) *diagnosis.Admission {
 	return &diagnosis.Admission{Config: config, Lifetime: c.core.lifetime, Admitted: c.learnTime, Unfit: c.reportUnfit}
 }
 
 // watchMasters lets the trace of a client without Start learn of masters that turn out unfit.
 func (c *Client) watchMasters() {
 	if config, err := c.checkConfig(c.core.lifetime, nil); err == nil && c.settings.trace.MasterUnfit != nil {
-		c.newAdmission(config).Watch(c.servers)
+		newAdmission(c, config).Watch(redisServers(c))
 	}
 }
 
@@ -315,9 +315,18 @@ const (
 	watchPause = time.Second
 )
 
+// A masterList is a *[diagnosis.List]. The interface keeps go-redis out of the types of a [Client].
+type masterList interface {
+	Stamp(random *[20]byte, quorum int)
+	Fits(quorum int, value string) bool
+	Misfit(quorum int, key, value string) *Finding
+	Watch(ctx context.Context, quorum int, keys []string, limit time.Duration) *Finding
+	Search(ctx context.Context, h Health, quorum int, keys []string) *Finding
+}
+
 // otherLists finds clients whose masters or quorum do not fit those of this one. It sends nothing unless a master refuses a holder.
 type otherLists struct {
-	list *diagnosis.List // nil if the masters are not Redis servers
+	list masterList // nil if the masters are not Redis servers
 
 	mu       checked.Mutex
 	watched  []string

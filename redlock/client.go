@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -26,11 +27,15 @@ type Token = int64
 
 // A Client acquires locks on a quorum of masters. It is safe for concurrent use. A process needs only one.
 type Client struct {
-	core        *core
-	stop        context.CancelFunc // ends the lifetime of the core
-	settings    *settings
-	servers     []*transport.Redis      // for Check; nil if the masters are not Redis servers
-	connections []redis.UniversalClient // made by Connect; Close closes them
+	core     *core
+	stop     context.CancelFunc // ends the lifetime of the core
+	settings *settings
+
+	// No field or method of a Client may lead to a go-redis client by its type. Otherwise the compiler
+	// generates wrappers for go-redis's 650 commands in every package that uses a Client, which takes
+	// seconds each time. So these two fields are interfaces, and redisServers is not a method.
+	servers     []transport.Master // those that New has made; nil if the masters are not Redis servers
+	connections []io.Closer        // the go-redis clients that Connect has made
 
 	queues        *queue.Set
 	scannedSlots  atomic.Int64 // see maxScannedSlots
@@ -47,8 +52,7 @@ type Client struct {
 //
 // New sends nothing; [Client.Start] and [Client.Check] do. The caller closes the go-redis clients. Errors match ErrInvalid.
 func New(masters []redis.UniversalClient, opts ...Option) (*Client, error) {
-	var servers []*transport.Redis
-	var all []transport.Master
+	var servers []transport.Master
 	for i, client := range masters {
 		if isNil(client) {
 			return nil, invalid("master %d of %d is nil", i+1, len(masters))
@@ -56,18 +60,27 @@ func New(masters []redis.UniversalClient, opts ...Option) (*Client, error) {
 		if err := transport.CheckClient(client, masters[:i]...); err != nil {
 			return nil, invalid("master %d of %d %v", i+1, len(masters), err)
 		}
-		server := transport.NewRedis(client, i+1)
-		servers, all = append(servers, server), append(all, server)
+		servers = append(servers, transport.NewRedis(client, i+1))
 	}
-	c, err := NewOver(all, opts...)
+	c, err := NewOver(servers, opts...)
 	if err != nil {
 		return nil, err
 	}
 	c.servers = servers
-	c.core.otherLists = otherLists{list: diagnosis.NewList(servers), findings: map[string]recentFinding{}}
-	c.core.otherLists.list.Timeout = c.settings.checkTimeout()
+	list := diagnosis.NewList(redisServers(c))
+	list.Timeout = c.settings.checkTimeout()
+	c.core.otherLists = otherLists{list: list, findings: map[string]recentFinding{}}
 	c.watchMasters()
 	return c, nil
+}
+
+// redisServers returns the masters of a client that [New] has made.
+func redisServers(c *Client) []*transport.Redis {
+	servers := make([]*transport.Redis, len(c.servers))
+	for i, server := range c.servers {
+		servers[i] = server.(*transport.Redis)
+	}
+	return servers
 }
 
 // NewOver returns a client for masters of any kind, such as those of a simulation. Errors match ErrInvalid.

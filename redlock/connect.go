@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"math"
 	"net/netip"
 	"net/url"
@@ -35,20 +36,22 @@ func Connect(ctx context.Context, urls []string, opts ...Option) (*Client, error
 		dialTimeout = max(dialTimeout, s.masterTimeout)
 	}
 	var masters []redis.UniversalClient
+	var connections []io.Closer
 	for i, url := range urls {
 		o, err := parseURL(url, dialTimeout)
 		if err != nil {
-			closeAll(masters)
+			closeAll(connections)
 			return nil, invalid("URL %d of %d %v", i+1, len(urls), err)
 		}
-		masters = append(masters, redis.NewClient(o))
+		client := redis.NewClient(o)
+		masters, connections = append(masters, client), append(connections, client)
 	}
 	c, err := New(masters, opts...)
 	if err != nil {
-		closeAll(masters)
+		closeAll(connections)
 		return nil, err
 	}
-	c.connections = masters
+	c.connections = connections
 	if err := c.Start(ctx); err != nil && !onlyRejoining(err) {
 		c.Close()
 		return nil, err
@@ -89,7 +92,7 @@ func forLocking(o *redis.Options, dialTimeout time.Duration) *redis.Options {
 	return o
 }
 
-func closeAll(clients []redis.UniversalClient) error {
+func closeAll(clients []io.Closer) error {
 	var err error
 	for _, c := range clients {
 		if e := c.Close(); e != nil && !errors.Is(e, redis.ErrClosed) {

@@ -100,7 +100,7 @@ func (c *Client) Initialize(ctx context.Context, how Initialization) error {
 	case how.Tell == nil:
 		how.Tell = func(string) {}
 	}
-	return initializer{c}.initialize(ctx, how)
+	return initializer{c, redisServers(c)}.initialize(ctx, how)
 }
 
 var errCopiedMarker = errors.New("has the marker of another master: it is the same server, or has a copy of its data")
@@ -275,4 +275,7 @@ func largestCounter(ctx context.Context, client redis.UniversalClient) (largest 
 }
 
 // An initializer writes the markers of a client's masters.
-type initializer struct{ *Client }
+type initializer struct {
+	*Client
+	servers []*transport.Redis
+}

@@ -36,7 +36,9 @@ func (c *Client) Settled() bool {
 func (c *Client) Queued(name string) int { return c.queues.Waiting(name) }
 
 // DialTimeout returns that of the first master of a client from Connect.
-func (c *Client) DialTimeout() time.Duration { return diagnosis.DialTimeout(c.connections[0]) }
+func (c *Client) DialTimeout() time.Duration {
+	return diagnosis.DialTimeout(redisServers(c)[0].Client())
+}
 
 // Queues returns how many names have a queue.
 func (c *Client) Queues() int { return c.queues.Len() }

@@ -19,7 +19,7 @@ func isClusterNode(f Finding) bool { return f.Code == FindingClusterNode }
 var severalShards = regexp.MustCompile(`\ncluster_size:([2-9]|\d\d)`)
 
 // findOtherShards is for the one node that has the key of the check. A cluster with a single shard works like a plain server.
-func (m *MasterHealth) findOtherShards(ctx context.Context, client redis.UniversalClient) {
+func findOtherShards(ctx context.Context, m *MasterHealth, client redis.UniversalClient) {
 	switch info, err := client.ClusterInfo(ctx).Result(); {
 	case severalShards.MatchString(info):
 		m.addFinding(FindingClusterNode, clusterNodeText)
@@ -47,13 +47,13 @@ func otherShards(ctx context.Context, cluster *redis.ClusterClient, failed *redi
 
 // inspectShards returns the health of the first shard that answers. The shards need not have the key of the check.
 func inspectShards(bound context.Context, server *transport.Redis, shards []*redis.Client, s Config) (m MasterHealth, answered bool) {
-	ctx, cancel := context.WithTimeout(bound, s.Timeout.visit(server))
+	ctx, cancel := context.WithTimeout(bound, visitTimeout(server, s.Timeout))
 	defer cancel()
 	s.keyless = true
 	for _, m := range quorum.Ask(ctx, len(shards), func(i int, answer func(MasterHealth)) {
 		go func() {
 			m := MasterHealth{Node: server.Name()}
-			m.Reachable = m.read(ask(ctx, server, s.Timeout.limit(shards[i]), &s), &s) == nil
+			m.Reachable = m.read(ask(ctx, server, limited(shards[i], s.Timeout), &s), &s) == nil
 			answer(m)
 		}()
 	}) {

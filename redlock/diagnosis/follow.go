@@ -61,7 +61,7 @@ func (f *follower) run(lifetime context.Context) {
 		if f.server.Client().PoolStats().TotalConns == 0 {
 			return // the next connection looks the name up anyway
 		}
-		ctx, cancel := context.WithTimeout(lifetime, f.config.Timeout.visit(f.server))
+		ctx, cancel := context.WithTimeout(lifetime, visitTimeout(f.server, f.config.Timeout))
 		for _, runID := range serversAt(ctx, f.server, 1, f.config.Timeout) {
 			f.server.Follow(runID)
 		}
@@ -71,7 +71,7 @@ func (f *follower) run(lifetime context.Context) {
 
 // findMove adds a finding if new connections reach another server than the client's open ones. It asks again, because after a restart
 // between two connections the first server would be gone.
-func (m *MasterHealth) findMove(ctx context.Context, server *transport.Redis, client redis.UniversalClient, reached string) {
+func findMove(ctx context.Context, m *MasterHealth, server *transport.Redis, client redis.UniversalClient, reached string) {
 	if !m.hasRunID() || m.RunID == reached {
 		return
 	}

@@ -24,7 +24,7 @@ const (
 // inspect reads the version and the settings of one master, and tries the commands that locks need. That takes one round trip. A thorough
 // inspection takes more, and finds only more warnings.
 func inspect(bound context.Context, server *transport.Redis, s *Config, thorough bool) MasterHealth {
-	ctx, cancel := context.WithTimeout(bound, s.Timeout.visit(server))
+	ctx, cancel := context.WithTimeout(bound, visitTimeout(server, s.Timeout))
 	defer cancel()
 	probes := quickProbes
 	if thorough {
@@ -45,7 +45,7 @@ func inspect(bound context.Context, server *transport.Redis, s *Config, thorough
 	}
 	if err != nil {
 		m = MasterHealth{Node: server.Name()}
-		m.findDisconnection(bound, client, err, s.Timeout)
+		findDisconnection(bound, &m, client, err, s.Timeout)
 		if cluster, ok := transport.Unwrap(server.Client()).(*redis.ClusterClient); ok {
 			cluster.ReloadState(bound)                                       // in the background; otherwise the next inspections would miss a failover for a minute
 			if shard, known := client.(*redis.Client); known && s.anyShard { // one shard that is down must not keep a client from the rest
@@ -61,11 +61,11 @@ func inspect(bound context.Context, server *transport.Redis, s *Config, thorough
 		server.NoteRunID(m.RunID)
 	}
 	if m.clustered && server.FixedAddress() != nil {
-		m.findOtherShards(ctx, client)
+		findOtherShards(ctx, &m, client)
 	}
 	reached := <-servers
 	if len(reached) == 1 && thorough {
-		m.findMove(ctx, server, client, reached[0])
+		findMove(ctx, &m, server, client, reached[0])
 	}
 	if n := len(reached); n > 1 {
 		m.addFinding(FindingSeveralServers, "leads to %d or more servers, like a load balancer, so several clients can get the same lock", n)
@@ -75,7 +75,7 @@ func inspect(bound context.Context, server *transport.Redis, s *Config, thorough
 	}
 	m.evaluate(s)
 	if thorough {
-		m.tryChannels(ctx, client, s.Timeout)
+		tryChannels(ctx, &m, client, s.Timeout)
 	}
 	return m
 }
@@ -122,7 +122,7 @@ func (m *MasterHealth) readClock(c clockReading) {
 func serverBehind(ctx context.Context, client redis.UniversalClient, timeout MasterTimeout) (redis.UniversalClient, error) {
 	switch c := transport.Unwrap(client).(type) {
 	case *redis.Client:
-		return timeout.limit(c), nil
+		return limited(c, timeout), nil
 	case *redis.ClusterClient:
 		server, err := c.MasterForKey(ctx, rightsKey)
 		if err != nil {

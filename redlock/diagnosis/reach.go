@@ -19,7 +19,7 @@ import (
 )
 
 // findDisconnection adds the finding for a master to which there is no connection.
-func (m *MasterHealth) findDisconnection(ctx context.Context, client redis.UniversalClient, err error, timeout MasterTimeout) {
+func findDisconnection(ctx context.Context, m *MasterHealth, client redis.UniversalClient, err error, timeout MasterTimeout) {
 	switch code := disconnection(ctx, client, err, timeout); code {
 	case FindingExpectsTLS:
 		m.addFinding(code, "expects TLS, which this client does not use for it: its URL must begin with rediss://")

@@ -149,7 +149,7 @@ func (l *List) sample(ctx context.Context) (keys []string) {
 
 // askEach returns the results of the masters that answer in time. An unreachable one has the zero value.
 func askEach[T any](ctx context.Context, l *List, ask func(context.Context, redis.UniversalClient) T) map[int]T {
-	ctx, cancel := context.WithTimeout(ctx, l.Timeout.bound(l.servers))
+	ctx, cancel := context.WithTimeout(ctx, inspectionsTimeout(l.servers, l.Timeout))
 	defer cancel()
 	return maps.Collect(quorum.Ask(ctx, len(l.servers), func(i int, answer func(T)) {
 		if l.unreachable[i] {
@@ -158,7 +158,7 @@ func askEach[T any](ctx context.Context, l *List, ask func(context.Context, redi
 		}
 		client := l.servers[i].Client()
 		if single, ok := transport.Unwrap(client).(*redis.Client); ok {
-			client = l.Timeout.limit(single)
+			client = limited(single, l.Timeout)
 		}
 		go func() { answer(ask(ctx, client)) }()
 	}))

@@ -78,7 +78,7 @@ func (a *Admission) inspectFor(server *transport.Redis, refused *string) (m Mast
 	if !ok || refused == nil {
 		return inspect(a.Lifetime, server, a.Config, false)
 	}
-	ctx, cancel := context.WithTimeout(a.Lifetime, a.Config.Timeout.visit(server))
+	ctx, cancel := context.WithTimeout(a.Lifetime, visitTimeout(server, a.Config.Timeout))
 	defer cancel()
 	if shard, err := cluster.MasterForKey(ctx, *refused); err == nil {
 		m, _ = inspectShards(ctx, server, []*redis.Client{shard}, *a.Config)

@@ -114,7 +114,7 @@ func (m *MasterHealth) readKeys(r *replies, s *Config) error {
 
 // tryChannels adds a finding if this user cannot wake waiters, or cannot be woken. That needs a new connection and is only a warning, so
 // tryChannels gives up when ctx ends.
-func (m *MasterHealth) tryChannels(ctx context.Context, client redis.UniversalClient, timeout MasterTimeout) {
+func tryChannels(ctx context.Context, m *MasterHealth, client redis.UniversalClient, timeout MasterTimeout) {
 	const channel = "quorumlock:check"
 	result := make(chan error, 1)
 	go func() {

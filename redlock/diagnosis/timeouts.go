@@ -27,22 +27,24 @@ func (t MasterTimeout) answer() time.Duration { return cmp.Or(2*time.Duration(t)
 // probe returns the time for the check whether only one side uses TLS. A distant master needs more than probeTimeout for a handshake.
 func (t MasterTimeout) probe() time.Duration { return max(time.Duration(t), probeTimeout) }
 
-// limit returns a copy of a client that waits so long for each answer, and does not wait again after a timeout.
-func (t MasterTimeout) limit(client *redis.Client) *redis.Client {
+// limited returns a copy of a client that waits t.answer() for each answer, and does not wait again
+// after a timeout.
+func limited(client *redis.Client, t MasterTimeout) *redis.Client {
 	client = transport.WithTimeout(client, t.answer())
 	client.Options().MaxRetries = 0 // the copy has its own options
 	return client
 }
 
-// visit returns the time to connect to a master, log in and get all answers.
-func (t MasterTimeout) visit(server *transport.Redis) time.Duration {
+// visitTimeout returns the time to connect to a master, log in and get all answers.
+func visitTimeout(server *transport.Redis, t MasterTimeout) time.Duration {
 	return max(defaultTimeout, DialTimeout(server.Client())+cmp.Or(4*time.Duration(t), defaultTimeout))
 }
 
-// bound is a little longer than the inspections of these masters need, unless go-redis or the application's dialer ignores the context.
-func (t MasterTimeout) bound(servers []*transport.Redis) (longest time.Duration) {
+// inspectionsTimeout is a little longer than the inspections of these masters need, unless go-redis
+// or the application's dialer ignores the context.
+func inspectionsTimeout(servers []*transport.Redis, t MasterTimeout) (longest time.Duration) {
 	for _, server := range servers {
-		longest = max(longest, t.visit(server))
+		longest = max(longest, visitTimeout(server, t))
 	}
 	return longest + 2*probeTimeout
 }

@@ -17,7 +17,8 @@ const guessedShards = 64
 // shards names the shard of each lock in a cluster. Each shard has its own queue, so a silent one delays only its own locks. The name only
 // chooses the queue: go-redis finds the server by itself.
 type shards struct {
-	cluster *redis.ClusterClient
+	addressFor func(name string) (string, error) // asks go-redis for the server of a lock
+
 	loading atomic.Bool
 	loaded  atomic.Bool // go-redis has the map of the cluster, and answers without a request
 
@@ -35,7 +36,14 @@ type pendingLock struct {
 func shardsOf(m Master) *shards {
 	if r, ok := m.(*Redis); ok && r.refusal == nil {
 		if cluster, ok := Unwrap(r.client).(*redis.ClusterClient); ok {
-			return &shards{cluster: cluster, pending: map[string]*pendingLock{}}
+			addressFor := func(name string) (string, error) {
+				server, err := cluster.MasterForKey(context.Background(), name)
+				if err != nil {
+					return "", err
+				}
+				return server.Options().Addr, nil
+			}
+			return &shards{addressFor: addressFor, pending: map[string]*pendingLock{}}
 		}
 	}
 	return nil
@@ -62,12 +70,12 @@ func (s *shards) route(call *Call) string {
 // find returns the address of a lock's server, or a guess. It does not block.
 func (s *shards) find(name string) string {
 	if s.loaded.Load() {
-		if server, err := s.cluster.MasterForKey(context.Background(), name); err == nil {
-			return server.Options().Addr
+		if address, err := s.addressFor(name); err == nil {
+			return address
 		}
 	} else if !s.loading.Swap(true) {
 		go func() {
-			_, err := s.cluster.MasterForKey(context.Background(), name)
+			_, err := s.addressFor(name)
 			s.loaded.Store(err == nil)
 			s.loading.Store(err == nil)
 		}()
