@@ -1,4 +1,4 @@
-package diagnosis
+package diagnosis_test
 
 import (
 	"encoding/hex"
@@ -6,22 +6,23 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/quorumlock/quorumlock/redlock/diagnosis"
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
 // listOf returns a list with one master for each letter. Nothing connects to them.
-func listOf(t *testing.T, letters string) *List {
+func listOf(t *testing.T, letters string) *diagnosis.List {
 	var servers []*transport.Redis
 	for i, letter := range letters {
 		client := redis.NewClient(&redis.Options{Addr: string(letter) + ".invalid:6379"})
 		t.Cleanup(func() { client.Close() })
 		servers = append(servers, transport.NewRedis(client, i+1))
 	}
-	return NewList(servers)
+	return diagnosis.NewList(servers)
 }
 
-func valueOf(l *List, quorum int) string {
-	var random [stampAt + stampSize]byte
+func valueOf(l *diagnosis.List, quorum int) string {
+	var random [20]byte
 	l.Stamp(&random, quorum)
 	return hex.EncodeToString(random[:]) + " owner"
 }
@@ -54,7 +55,7 @@ func TestQuorumOfReadsOnlyValuesWithAStamp(t *testing.T) {
 		"0123456789abcdef0123456789abcdef01234567": 0,
 		"a value of another library":               0,
 	} {
-		if got := QuorumOf(value); got != want {
+		if got := diagnosis.QuorumOf(value); got != want {
 			t.Errorf("%q: got %d, want %d", value, got, want)
 		}
 	}

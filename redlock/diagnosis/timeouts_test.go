@@ -1,10 +1,12 @@
-package diagnosis
+package diagnosis_test
 
 import (
 	"testing"
 	"time"
 
 	"github.com/redis/go-redis/v9"
+
+	"github.com/quorumlock/quorumlock/redlock/diagnosis"
 )
 
 func TestDialTimeoutIsOnlyOneThatTheUserHasChosen(t *testing.T) {
@@ -14,7 +16,7 @@ func TestDialTimeoutIsOnlyOneThatTheUserHasChosen(t *testing.T) {
 		5 * time.Second: {DialTimeout: 5 * time.Second, DialerRetries: 1}, // as Connect sets it
 	} {
 		client := redis.NewClient(options)
-		if got := DialTimeout(client); got != want {
+		if got := diagnosis.DialTimeout(client); got != want {
 			t.Errorf("got %v, want %v", got, want)
 		}
 		client.Close()

@@ -10,7 +10,6 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"github.com/quorumlock/quorumlock/chaos"
 	"github.com/quorumlock/quorumlock/chaos/live/masters/filter"
 	"github.com/quorumlock/quorumlock/redlock"
 )
@@ -29,12 +28,16 @@ func Existing(urls []string) Kind {
 	return existing{urls, fmt.Sprintf("%s-%016x", defaultLock, rand.Uint64())}
 }
 
+// maxExisting is chaos.MaxMasters. If this package imported chaos, the tests of package fence would
+// compile it, and each package that uses it, a second time.
+const maxExisting = 7
+
 func (e existing) String() string { return "existing" }
 
 // Available connects to the masters, and returns an error if the lock's client refuses them. It leaves no key.
 func (e existing) Available(ctx context.Context) (string, error) {
-	if len(e.urls) > chaos.MaxMasters {
-		return "", fmt.Errorf("%d masters are given, and the harness plays 1 to %d", len(e.urls), chaos.MaxMasters)
+	if len(e.urls) > maxExisting {
+		return "", fmt.Errorf("%d masters are given, and the harness plays 1 to %d", len(e.urls), maxExisting)
 	}
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()

@@ -1,13 +1,22 @@
 package masters_test
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/quorumlock/quorumlock/chaos"
 	"github.com/quorumlock/quorumlock/chaos/live/masters"
 	"github.com/quorumlock/quorumlock/chaos/live/masters/masterstest"
 )
+
+func TestAvailableRefusesMoreExistingMastersThanARunCanHave(t *testing.T) {
+	_, err := masters.Existing(make([]string, chaos.MaxMasters+1)).Available(t.Context())
+	if want := fmt.Sprintf("plays 1 to %d", chaos.MaxMasters); err == nil || !strings.HasSuffix(err.Error(), want) {
+		t.Errorf("got %v, want an error that ends in %q", err, want)
+	}
+}
 
 func TestFaultsOfExistingMastersAreUnsupported(t *testing.T) {
 	urls := masterstest.StartExistingOf(t, masterstest.ProcessOrEmbedded(t), 5)

@@ -1,4 +1,4 @@
-package transport_test
+package redlock_test
 
 import (
 	"context"
@@ -30,7 +30,7 @@ func TestErrorOfTheScriptNamesFileAndLine(t *testing.T) {
 		{"run.lua", "for i, r in ", true},
 		{"identify.lua", "local role = ", true},
 	} {
-		source, err := os.ReadFile("scripts/" + c.file)
+		source, err := os.ReadFile("transport/scripts/" + c.file)
 		testenv.NoError(t, err)
 		before, _, _ := strings.Cut(string(source), c.line)
 		want := fmt.Sprintf("%s:%d", c.file, 1+strings.Count(before, "\n"))
