@@ -30,17 +30,19 @@ numbers = $(foreach name,$(NUMBERS),$(if $(filter command,$(origin $(name))),--$
 # OUT as one word of the shell.
 out = '$(subst ','\'',$(patsubst ~/%,$(HOME)/%,$(OUT)))'
 
+# $(call describe,targets) is a command that prints each target with the comment behind it.
+describe = for target in $(1); do printf '  %-18s%s\n' "$$target" "$$(sed -n "s/^$$target:.*\#\# //p" $(MAKEFILE_LIST))"; done
+
 .DEFAULT_GOAL := help
-.PHONY: help test test-all test-outside test-containers test-playground test-full test-race race test-servers test-install pin slow-tests chaos-program chaos odds spotcheck soak properties search replay play results images bench up down
+.PHONY: help test test-all test-long test-outside test-containers test-playground test-full test-race race test-servers test-install pin slow-tests chaos-program chaos odds spotcheck soak properties search replay play results images bench up down
 
 help: ## list the targets
 	@echo 'make TARGET [NAME=value ...]'
 	@echo
-	@list() { for target; do printf '  %-18s%s\n' "$$target" "$$(sed -n "s/^$$target:.*## //p" $(MAKEFILE_LIST))"; done; }; \
-		list chaos odds play properties replay test up down; \
-		printf '\nMore of the harness:\n'; list search soak spotcheck bench; \
-		printf '\nMore tests:\n'; list test-all test-outside test-containers test-playground test-full test-race test-servers test-install slow-tests; \
-		printf '\nFor maintainers:\n'; list results images pin help
+	@$(call describe,chaos odds play properties replay test up down)
+	@printf '\nMore of the harness:\n'; $(call describe,search soak spotcheck bench)
+	@printf '\nMore tests:\n'; $(call describe,test-all test-long test-outside test-containers test-playground test-full test-race test-servers test-install slow-tests)
+	@printf '\nFor maintainers:\n'; $(call describe,results images pin help)
 	@printf '\nVariables:\n'
 	@echo 'chaos takes NODES=auto|docker|process|embedded (or redis://...,redis://...: 1 to 7 existing masters),'
 	@echo 'SCENARIO=, SCHEME=, GUARD=, RESOURCE=memory|file|redis|postgres and OUT= (the folder for results.json and report.html);'
@@ -61,37 +63,53 @@ help: ## list the targets
 # $(call tests-with,text) lists the folders, of all modules, that have a test file with this text.
 tests-with = $(sort $(dir $(shell find * -name testdata -prune -o -name out -prune -o -name '*_test.go' -exec grep -l '$(1)' {} +)))
 
+TESTED := $(call tests-with,^package)
 # These build other systems, their drivers, earlier releases or users' programs, which takes minutes.
 OUTSIDE = chaos/peers/% docs/shop/% internal/apicompat/% internal/compat/% internal/install/% internal/sqltest/%
+# These test the harness itself, on real servers or with mutants, or are adapters with large dependencies.
+LONG = chaos/live/% chaos/mutants/% chaos/odds/spotcheck/% chaos/suite/% $(addsuffix %,$(dir $(wildcard redlock/*/go.mod)))
 # The slowest start first.
-PACKAGES = redlock cmd/redlock cmd/chaos chaos/live redlock/simtest/ chaos/mutants/ $(filter-out $(OUTSIDE),$(call tests-with,^package))
+PACKAGES = cmd/redlock/ redlock/ cmd/chaos/ redlock/simtest/ redlock/model/ $(filter-out $(OUTSIDE) $(LONG),$(TESTED))
 
-test: ## test the lock, the commands and the harness, at a size that finds a regression: what to run before a commit
-	@.ci/test '$(PACKAGES)'
+TEST = .ci/progress 'Compiling and running the tests' .ci/test
 
-test-all: test test-outside test-containers test-playground test-full test-race ## run test and the next five
+# PACKAGES on the command line chooses all tests of these packages, including the long ones.
+test: ## test the lock, the guards, the properties, the search and both commands: what to run before a commit
+ifeq ($(origin PACKAGES),file)
+	@$(TEST) '$(PACKAGES)' -short
+	@echo 'All tests that ran have passed. Left out, and part of make test-all:'
+	@$(call describe,test-long test-outside test-containers test-playground test-full test-race)
+else
+	@$(TEST) '$(PACKAGES)'
+endif
 
-test-outside: PACKAGES = $(filter $(OUTSIDE),$(call tests-with,^package))
+test-all: test test-long test-outside test-containers test-playground test-full test-race ## run test and the next six
+
+test-long: PACKAGES = $(call tests-with,testenv.Long) $(filter $(LONG),$(TESTED))
+test-long: ## test the harness on real servers, its mutants, and the adapters
+	@$(TEST) '$(PACKAGES)'
+
+test-outside: PACKAGES = $(filter $(OUTSIDE),$(TESTED))
 test-outside: ## test the peers, the SQL databases, earlier releases, the shop and the program of the README
 	@for file in */*/go.mod; do go -C "$${file%/*}" list -deps ./... >/dev/null || exit; done # downloads what internal/apicompat reads
-	@.ci/test '$(PACKAGES)' $(if $(wildcard /usr/include/sqlite3.h),-tags libsqlite3) # otherwise the driver compiles its own SQLite
+	@$(TEST) '$(PACKAGES)' $(if $(wildcard /usr/include/sqlite3.h),-tags libsqlite3) # otherwise the driver compiles its own SQLite
 
 # One package at a time, because Docker 20.10 can deadlock if two containers end at once.
 test-containers: PACKAGES = $(call tests-with,kindstest)
 test-containers: ## test the harness on masters in containers
-	@.ci/test '$(PACKAGES)' -tags containers -p 1
+	@$(TEST) '$(PACKAGES)' -tags containers -p 1
 
 test-playground: ## test the report in a browser, with the simulation compiled to WebAssembly
 	@.ci/test chaos/report -tags playground -run ^TestPage
 
 test-full: PACKAGES = $(call tests-with,^func TestFull)
 test-full: ## run the searches at full size: a million schedules, every scenario on every kind of master
-	@.ci/test '$(PACKAGES)' -tags full -run ^TestFull -timeout 2h
+	@$(TEST) '$(PACKAGES)' -tags full -run ^TestFull -timeout 2h
 
 # The mutants run in another program, and a model has one goroutine. Such tests in other packages have the build tag !race.
-test-race: PACKAGES := $(filter-out chaos/mutants/% redlock/model/% redlock/transport/memory/%,$(PACKAGES))
+test-race: PACKAGES := $(filter-out chaos/mutants/% redlock/model/% redlock/transport/memory/%,$(PACKAGES) $(filter $(LONG),$(TESTED)))
 test-race: ## run the tests under the race detector
-	@.ci/test '$(PACKAGES)' -race -tags checkmutex -timeout 30m
+	@$(TEST) '$(PACKAGES)' -race -tags checkmutex -timeout 30m
 
 # Deprecated: use test-race.
 race: test-race
@@ -100,7 +118,7 @@ test-servers: PACKAGES = redlock redlock/diagnosis redlock/fence redlock/transpo
 test-servers: ## run the tests of the lock on each Redis or Valkey program in SERVERS
 	@failed=; for server in $(or $(SERVERS),$(error SERVERS names no program)); do \
 		case $$server in [!/]*/*) server=$$PWD/$$server;; esac; \
-		(export REDLOCK_REDIS_SERVER="$$server"; "$$server" --version || exit; .ci/test '$(PACKAGES)' -skip Containers) || failed="$$failed $$server"; \
+		(export REDLOCK_REDIS_SERVER="$$server"; "$$server" --version || exit; $(TEST) '$(PACKAGES)' -skip Containers) || failed="$$failed $$server"; \
 	done; [ -z "$$failed" ] || { echo "FAIL on$$failed"; exit 1; }
 
 test-install: ## install the last commit from outside, as a user does; needs git

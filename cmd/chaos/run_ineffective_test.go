@@ -14,6 +14,7 @@ import (
 
 // A run whose faults have no effect shows nothing, and says so: it must not say that the locks hold.
 func TestRunIsInconclusiveIfAFaultHasNoEffect(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	testenv.RedisServer(t)
 	testenv.Compiler(t)

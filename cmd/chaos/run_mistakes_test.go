@@ -67,6 +67,7 @@ var wrongLocks = []lockCase{
 }
 
 func TestRunNamesTheMistakeOfALock(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	playLocks(t, 8, unexpected, wrongLocks)
 }
@@ -77,6 +78,7 @@ func TestRunStopsALockThatBreaksABasicRule(t *testing.T) {
 }
 
 func TestRunDoesNotBlameACorrectLock(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	playLocks(t, 8, asExpected, []lockCase{
 		{1, "looks-first", "acquire-race", "holds, as expected"},
@@ -94,6 +96,7 @@ func TestRunDoesNotBlameACorrectLock(t *testing.T) {
 }
 
 func TestRunDoesNotBlameRedisPy(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	playLock(t, redisPy(t), "pause-in-acquire", asExpected, "holds, as expected")
 }

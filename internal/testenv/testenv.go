@@ -83,6 +83,15 @@ func Modules(t testing.TB, dir string, packages ...string) {
 	}
 }
 
+// Long marks a test that needs many seconds. make test leaves it out by the flag -short, and make
+// test-long runs it.
+func Long(t testing.TB) {
+	t.Helper()
+	if testing.Short() {
+		t.Skip("a long test, which make test-long runs")
+	}
+}
+
 // Missing skips a test that has nothing to run on, or fails it if RequireVar is set. go test does not reuse the package's result.
 func Missing(t testing.TB, reason string) {
 	t.Helper()
