@@ -76,7 +76,7 @@ TEST = .ci/progress 'Compiling and running the tests' .ci/test
 # PACKAGES on the command line chooses all tests of these packages, including the long ones.
 test: ## test the lock, the guards, the properties, the search and both commands: what to run before a commit
 ifeq ($(origin PACKAGES),file)
-	@$(TEST) '$(PACKAGES)' -short
+	@QUORUMLOCK_QUICK=1 $(TEST) '$(PACKAGES)'
 	@echo 'All tests that ran have passed. Left out, and part of make test-all:'
 	@$(call describe,test-long test-outside test-containers test-playground test-full test-race)
 else
