@@ -48,10 +48,10 @@ var recipes = []struct {
 		return changeOneRow(ctx, db, `UPDATE account SET token = $1, total = $2 WHERE id = $3 AND token <= $1`, l.Token(), total+n, 1)
 	})},
 
-	{"a guarded insert", "postgres", false, inTransaction(guarded, book)},
-	{"an insert in a plain transaction", "postgres", true, inTransaction(unguarded, book)},
-	{"a guarded delete", "postgres", false, inTransaction(guarded, cancelUnlessLast)},
-	{"a delete in a plain transaction", "postgres", true, inTransaction(unguarded, cancelUnlessLast)},
+	{"a guarded insert", "postgres", false, guardedTransaction(book)},
+	{"an insert in a plain transaction", "postgres", true, plainTransaction(book)},
+	{"a guarded delete", "postgres", false, guardedTransaction(cancelUnlessLast)},
+	{"a delete in a plain transaction", "postgres", true, plainTransaction(cancelUnlessLast)},
 
 	{"a token for each row", "sqlite3", false, func(ctx context.Context, p *redlocktest.Process, db *sql.DB, n int) error {
 		return moveStock(ctx, p.Client, db, map[string]int{"cup": -n, "mug": n})
@@ -74,9 +74,15 @@ var recipes = []struct {
 	{"Save of GORM", "postgres", true, withGORM(sellAndStore(func(guard *gorm.DB, mug *itemModel) *gorm.DB { return guard.Save(mug) }))},
 }
 
-func inTransaction(begin func(context.Context, *sql.DB, *redlock.Lock, func(*sql.Tx) error) error, work func(context.Context, *sql.Tx, int) error) recipeCall {
+func guardedTransaction(work func(context.Context, *sql.Tx, int) error) recipeCall {
+	return func(ctx context.Context, p *redlocktest.Process, db *sql.DB, n int) error {
+		return withItem(ctx, p.Client, db, "mug", func(ctx context.Context, tx *sql.Tx) error { return work(ctx, tx, n) })
+	}
+}
+
+func plainTransaction(work func(context.Context, *sql.Tx, int) error) recipeCall {
 	return underLock(func(ctx context.Context, db *sql.DB, l *redlock.Lock, n int) error {
-		return begin(ctx, db, l, func(tx *sql.Tx) error { return work(ctx, tx, n) })
+		return unguarded(ctx, db, l, func(tx *sql.Tx) error { return work(ctx, tx, n) })
 	})
 }
 
@@ -192,7 +198,7 @@ func TestRecipeForMySQLPassesExplore(t *testing.T) {
 	})
 }
 
-const resetRecipes = `DELETE FROM item; DELETE FROM fence; DELETE FROM booking; DELETE FROM account;
+const resetRecipes = `DELETE FROM item; DELETE FROM lock_tokens; DELETE FROM booking; DELETE FROM account;
 	INSERT INTO item (name, stock) VALUES ('mug', 10), ('cup', 10), ('slot 0', 10), ('slot 1', 10);
 	INSERT INTO booking VALUES ('aisle', '1'), ('middle', '2');
 	INSERT INTO account (id, total) VALUES (1, 100)`

@@ -17,7 +17,7 @@ import (
 
 var recipeSchema = []string{
 	`CREATE TABLE item (name VARCHAR(99) PRIMARY KEY, stock BIGINT NOT NULL, token BIGINT NOT NULL DEFAULT 0)`,
-	`CREATE TABLE fence (name TEXT PRIMARY KEY, token BIGINT NOT NULL DEFAULT 0)`,
+	tokens.CreateStatement(),
 	`CREATE TABLE booking (seat TEXT NOT NULL, guest TEXT NOT NULL)`,
 	`CREATE TABLE account (id BIGINT PRIMARY KEY, total BIGINT NOT NULL, token BIGINT NOT NULL DEFAULT 0)`,
 }
@@ -60,24 +60,23 @@ func changeOneRow(ctx context.Context, db *sql.DB, statement string, args ...any
 
 var items = fence.SQL{Table: "item", Key: "name", Mark: "token", Columns: []string{"stock"}}
 
-var fences = fence.SQL{Table: "fence", Key: "name", Mark: "token", Columns: []string{"name"}}
+var tokens = fence.PostgresTable("lock_tokens") // or MySQLTable, or SQLiteTable
 
-func guarded(ctx context.Context, db *sql.DB, l *redlock.Lock, work func(*sql.Tx) error) error {
-	if _, err := db.ExecContext(ctx, `INSERT INTO fence (name) VALUES ($1) ON CONFLICT DO NOTHING`, l.Name()); err != nil {
-		return err
-	}
-	tx, err := db.BeginTx(ctx, nil)
-	if err != nil {
-		return err
-	}
-	defer tx.Rollback()
-	if err := fences.GetForUpdate(ctx, tx, l.Name(), l.Token(), new(string)); err != nil {
-		return err
-	}
-	if err := work(tx); err != nil { // any SELECT, INSERT, UPDATE or DELETE
-		return err
-	}
-	return tx.Commit()
+func withItem(ctx context.Context, locks *redlock.Client, db *sql.DB, item string, work func(context.Context, *sql.Tx) error) error {
+	return locks.Do(ctx, "item:"+item, func(ctx context.Context, _ *redlock.Lock) error {
+		tx, err := db.BeginTx(ctx, nil)
+		if err != nil {
+			return err
+		}
+		defer tx.Rollback()
+		if err := tokens.Guard(ctx, tx); err != nil { // fence.ErrStale if a later holder has been here
+			return err
+		}
+		if err := work(ctx, tx); err != nil { // any SELECT, INSERT, UPDATE or DELETE
+			return err
+		}
+		return tx.Commit()
+	})
 }
 
 // readInSnapshot has the steps of fence.ExampleSQL_Get.

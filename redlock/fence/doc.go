@@ -2,8 +2,10 @@
 //
 // A lock can end while its holder is paused. The holder then continues, and may overwrite the work of the next holder. The resource
 // prevents this if it remembers the largest token that it has seen, and refuses smaller ones (Kleppmann, "Making the lock safe with
-// fencing"). There are five kinds of guards:
+// fencing"). There are six kinds of guards:
 //
+//   - [Table] protects any transaction in PostgreSQL, MySQL, MariaDB or SQLite, with one call at its start. Begin with this one if
+//     your data is in such a database.
 //   - [Value] protects a value in memory. [Guard] and [Guards] protect anything else in this process.
 //   - [Redis] protects a value on a Redis server or cluster.
 //   - [SQL] protects the rows of a table in PostgreSQL or SQLite, and [MySQL] those in MySQL or MariaDB.
@@ -29,11 +31,12 @@
 // Here the read of client B records token 34, so the guard refuses the write of client A. Every read of this package works like this. A
 // client that writes nothing based on what it reads may read without a token, past the guard.
 //
-// A row that is inserted or deleted cannot keep its own token. Guard it through a row that stays, in one transaction: see [Queryer], and
-// https://github.com/quorumlock/quorumlock/blob/main/docs/guide/go.md#inserts-and-deletes.
+// A row that is inserted or deleted cannot keep its own token. Guard its transaction with a [Table].
 //
-// Readers that share a lock have the same token, and every guard lets them read together. [Queryer] says what readers in transactions
-// must do for that.
+// A read from a cache or from a replica bypasses every guard, because it may miss the last write of the previous holder.
+//
+// Readers that share a lock have the same token, and every guard but Table lets them read together. [Queryer] says what readers in
+// transactions must do for that.
 //
 // # What is guaranteed
 //
@@ -62,7 +65,7 @@
 // A guard loses the largest token if its process ends, a backup is restored, a replica that lags is promoted, or the key, row or
 // folder is deleted. It then accepts every token until the next holder comes. To limit this risk:
 //
-//   - Store the token with the value, and keep it as long as the value. SQL, Redis and File do this. Use a guard in memory only for data
+//   - Store the token with the value, and keep it as long as the value. Table, SQL, Redis and File do this. Use a guard in memory only for data
 //     in the same memory.
 //   - After a loss of data, acquire the lock once and read with its token. From then on, the guard refuses all earlier holders.
 //

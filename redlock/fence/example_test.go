@@ -226,3 +226,40 @@ func ExampleHandler() {
 	// B: <nil>
 	// A: fence: stale fencing token: 33 is below 34
 }
+
+// One call guards every statement of a transaction. The lock comes from the context, so the function
+// that has the transaction need not know the lock.
+func ExampleTable() {
+	var (
+		locks *redlock.Client // from redlock.Connect
+		db    *sql.DB         // has the table of tokens.CreateStatement()
+	)
+	tokens := fence.PostgresTable("lock_tokens")
+
+	err := locks.Do(context.Background(), "seat:12A", func(ctx context.Context, _ *redlock.Lock) error {
+		tx, err := db.BeginTx(ctx, nil)
+		if err != nil {
+			return err
+		}
+		defer tx.Rollback()
+		if err := tokens.Guard(ctx, tx); err != nil {
+			return err
+		}
+		const book = `INSERT INTO booking SELECT '12A', 'Ada' WHERE NOT EXISTS (SELECT 1 FROM booking WHERE seat = '12A')`
+		if _, err := tx.ExecContext(ctx, book); err != nil {
+			return err
+		}
+		return tx.Commit()
+	})
+	if errors.Is(err, fence.ErrStale) {
+		fmt.Println("a later holder has been there, so this one has changed nothing")
+	}
+}
+
+func ExampleTable_CreateStatement() {
+	fmt.Println(fence.PostgresTable("lock_tokens").CreateStatement())
+	fmt.Println(fence.MySQLTable("lock_tokens").CreateStatement())
+	// Output:
+	// CREATE TABLE IF NOT EXISTS lock_tokens (name TEXT PRIMARY KEY, token BIGINT NOT NULL)
+	// CREATE TABLE IF NOT EXISTS lock_tokens (name VARBINARY(255) PRIMARY KEY, token BIGINT NOT NULL, uses BIGINT NOT NULL) ENGINE=InnoDB
+}

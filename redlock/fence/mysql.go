@@ -27,7 +27,7 @@ func (m MySQL) Get(ctx context.Context, db Queryer, key any, token redlock.Token
 	})
 }
 
-// GetForUpdate is like [SQL.GetForUpdate].
+// GetForUpdate is like [SQL.GetForUpdate]. It guards the other rows of a transaction only if no SELECT has come before it, see [Queryer].
 func (m MySQL) GetForUpdate(ctx context.Context, db Queryer, key any, token redlock.Token, dest ...any) error {
 	r := row{SQL(m), db, key, token}
 	return r.do("read", dest, func() error { return r.raise(ctx, dest) })

@@ -1,0 +1,127 @@
+package fence
+
+import (
+	"context"
+	"database/sql"
+	"fmt"
+)
+
+// A Table guards whole transactions. It is one table in your database, with a row for each lock that
+// has the largest token of that lock. Your own tables and statements do not change.
+//
+//	var tokens = fence.PostgresTable("lock_tokens")
+//
+// Create the table once with [Table.CreateStatement], and call [Table.Guard] at the start of each
+// transaction. Never delete a row while an earlier holder of its lock may still be alive. Clients with
+// different masters need different tables, because their tokens cannot be compared.
+//
+// The name of the table becomes part of the statements without quotes, so it may have a schema, and must
+// never come from user input. A Table is safe for concurrent use.
+type Table struct {
+	name    string
+	dialect *dialect
+}
+
+// PostgresTable returns the table with this name in PostgreSQL. It sends nothing.
+func PostgresTable(name string) Table { return Table{name, &postgres} }
+
+// MySQLTable returns the table with this name in MySQL or MariaDB. It sends nothing.
+func MySQLTable(name string) Table { return Table{name, &mysql} }
+
+// SQLiteTable returns the table with this name in SQLite 3.35 or later. It sends nothing.
+func SQLiteTable(name string) Table { return Table{name, &sqlite} }
+
+// CreateStatement returns the statement that creates the table unless it exists. Run it at the start
+// of your program, or copy it into a migration.
+func (t Table) CreateStatement() string {
+	if t.dialect == nil {
+		return ""
+	}
+	return fmt.Sprintf(t.dialect.create, t.name)
+}
+
+// A Tx is an open transaction: a *[sql.Tx], a *sqlx.Tx, the tx.Statement.ConnPool of GORM, or an *ent.Tx
+// that was generated with the feature sql/execquery. For a transaction of native pgx, see [GuardPgx].
+//
+// The value must also have a method Commit. That is how [Table.Guard] tells a transaction from a
+// pool of connections, on which it would protect nothing.
+type Tx interface {
+	QueryContext(ctx context.Context, query string, args ...any) (*sql.Rows, error)
+}
+
+// Guard protects a transaction with the locks that ctx carries. Call it once, before any other
+// statement of the transaction, and roll back if it returns an error. The order is: acquire the lock,
+// begin, Guard, read, write, commit, release.
+//
+// Guard stores the token of each lock in its row, unless a later holder has stored a larger one. The
+// row then stays locked until the transaction ends, so a later holder's Guard waits, and sees all that
+// this transaction has written. A rollback takes the token back. So if a later transaction writes
+// what an earlier one has read, guard both, and commit both.
+//
+// The context of [redlock.Client.Do], [redlock.Lock.Context] or [redlock.Locks.Context] carries its
+// locks and those of the calls around it, and so does every context that is derived from it. Without
+// names, Guard uses all of these locks. It takes their rows in one fixed order, so two calls of Guard
+// cannot deadlock. Name the locks if the context also carries one that does not protect this data. For
+// example, all transactions of a leader would otherwise wait for each other at the row of the leader's lock.
+//
+// Each slot of a lock has its own row. Readers use the row of the writers, so their transactions run
+// one at a time, and cannot be READ ONLY. For readers that must run together, see [Queryer].
+//
+// On MySQL and MariaDB, no SELECT may come before Guard, even one of a middleware. Under their default
+// isolation level, REPEATABLE READ, the first SELECT fixes what all later ones see. The transaction would
+// miss what the previous holder has committed since, and could overwrite it without an error.
+//
+// A holder that is paused in its transaction blocks all later holders, even after its lease. Let the
+// server end its session, with idle_in_transaction_session_timeout in PostgreSQL, or
+// idle_transaction_timeout in MariaDB.
+//
+// The error matches [ErrStale] if a later holder has been there. It matches redlock.ErrInvalid if ctx
+// carries no lock or lacks a named one, or if tx is not a transaction. Any other error is that of the
+// driver, or says how to create the table. Above READ COMMITTED, PostgreSQL may report a serialization
+// failure (40001) instead of ErrStale.
+func (t Table) Guard(ctx context.Context, tx Tx, names ...string) error {
+	if _, ok := tx.(interface{ Commit() error }); !ok {
+		return notTransaction(tx)
+	}
+	return t.guard(ctx, names, func(statement string, args ...any) ([]pair, error) {
+		result, err := tx.QueryContext(ctx, statement, args...)
+		if err != nil {
+			return nil, err
+		}
+		defer result.Close()
+		return readPairs(result)
+	})
+}
+
+// GuardPgx is [Table.Guard] for a pgx.Tx of native pgx. Go infers R, which is pgx.Rows.
+func GuardPgx[R PgxRows](ctx context.Context, table Table, tx PgxTx[R], names ...string) error {
+	if _, ok := tx.(interface{ Commit(context.Context) error }); !ok {
+		return notTransaction(tx)
+	}
+	return table.guard(ctx, names, func(statement string, args ...any) ([]pair, error) {
+		result, err := tx.Query(ctx, statement, args...)
+		if err != nil {
+			return nil, err
+		}
+		defer result.Close()
+		return readPairs(result)
+	})
+}
+
+// PgxTx is the part of pgx.Tx that [GuardPgx] uses, so that this package need not import pgx. Like a
+// [Tx], the value must also have a method Commit.
+type PgxTx[R PgxRows] interface {
+	Query(ctx context.Context, query string, args ...any) (R, error)
+}
+
+// PgxRows is the part of pgx.Rows that [GuardPgx] uses.
+type PgxRows interface {
+	Next() bool
+	Scan(dest ...any) error
+	Err() error
+	Close()
+}
+
+func notTransaction(tx any) error {
+	return invalid("a %T is not a transaction, because it has no method Commit; begin a transaction, and guard that", tx)
+}

@@ -1,0 +1,140 @@
+package fence_test
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"strings"
+	"testing"
+
+	"github.com/quorumlock/quorumlock/internal/testenv"
+	"github.com/quorumlock/quorumlock/redlock"
+	"github.com/quorumlock/quorumlock/redlock/fence"
+	"github.com/quorumlock/quorumlock/redlock/redlocktest"
+)
+
+// The tests on real databases are in internal/sqltest.
+
+var lockTokens = fence.PostgresTable("lock_tokens")
+
+// A fakePgxTx accepts each token, and records the rows in the order in which they were asked for.
+type fakePgxTx struct {
+	rows   []string
+	tokens map[string]redlock.Token
+}
+
+func (tx *fakePgxTx) Commit(context.Context) error { return nil }
+
+func (tx *fakePgxTx) Query(_ context.Context, _ string, args ...any) (*oneRow, error) {
+	row := &oneRow{name: args[0].(string), token: args[1].(redlock.Token)}
+	tx.rows, tx.tokens[row.name] = append(tx.rows, row.name), row.token
+	return row, nil
+}
+
+type oneRow struct {
+	name  string
+	token redlock.Token
+	read  bool
+}
+
+func (r *oneRow) Next() bool { return !r.read }
+func (r *oneRow) Err() error { return nil }
+func (r *oneRow) Close()     {}
+
+func (r *oneRow) Scan(dest ...any) error {
+	*dest[0].(*string), *dest[1].(*any), r.read = r.name, r.token, true
+	return nil
+}
+
+// wantRows checks the rows that a guard takes, and their order. It returns their tokens.
+func wantRows(t *testing.T, ctx context.Context, want string, names ...string) map[string]redlock.Token {
+	t.Helper()
+	tx := &fakePgxTx{tokens: map[string]redlock.Token{}}
+	testenv.NoError(t, fence.GuardPgx(ctx, lockTokens, tx, names...))
+	if got := strings.Join(tx.rows, ","); got != want {
+		t.Errorf("the guard has taken the rows %q, want %q", got, want)
+	}
+	return tx.tokens
+}
+
+func acquire(t *testing.T, ctx context.Context, client *redlock.Client, name string, opts ...redlock.Option) *redlock.Lock {
+	t.Helper()
+	l, err := client.Acquire(ctx, name, append(opts, redlock.WithTTL(redlock.MaxTTL))...)
+	testenv.NoError(t, err)
+	return l
+}
+
+func TestTableTakesTheLocksOfAllCallsAroundItInOneOrder(t *testing.T) {
+	locks := redlocktest.New(t)
+	outer := acquire(t, t.Context(), locks.NewClient(), "m")
+	all, err := locks.AcquireAll(outer.Context(), []string{"z", "a"}, redlock.WithTTL(redlock.MaxTTL))
+	testenv.NoError(t, err)
+	inner := acquire(t, all.Context(), locks.Client, "b", redlock.WithShared())
+	again := acquire(t, inner.Context(), locks.Client, "a", redlock.WithReentrant())
+	ctx := context.WithoutCancel(again.Context())
+
+	tokens := wantRows(t, ctx, "a,b,m,z")
+	for _, l := range []*redlock.Lock{outer, inner, all.Lock("a"), all.Lock("z")} {
+		if tokens[l.Name()] != l.Token() {
+			t.Errorf("row %s has the token %d, want %d", l.Name(), tokens[l.Name()], l.Token())
+		}
+	}
+	wantRows(t, ctx, "b,z", "z", "b", "z")
+	wantRows(t, outer.Context(), "m")
+}
+
+func TestTableUsesTheTokenOfALockThatWasAcquiredAgain(t *testing.T) {
+	locks := redlocktest.New(t)
+	lost := acquire(t, t.Context(), locks.Client, "a")
+	locks.Expire("a")
+	current := acquire(t, context.WithoutCancel(lost.Context()), locks.Client, "a")
+	if got := wantRows(t, current.Context(), "a")["a"]; got != current.Token() {
+		t.Errorf("got the token %d, want %d", got, current.Token())
+	}
+}
+
+func TestTableHasARowForEachSlot(t *testing.T) {
+	locks := redlocktest.New(t)
+	for range 2 {
+		l := acquire(t, t.Context(), locks.Client, "export", redlock.WithSlots(2))
+		wantRows(t, l.Context(), []string{"export", "{export}:slot:1"}[l.Slot()], "export")
+	}
+}
+
+// Users have stored these names, so the expectations must never change.
+func TestTableKeepsTheNamesOfItsRows(t *testing.T) {
+	locks := redlocktest.New(t)
+	for name, row := range map[string]string{
+		"Größe 1 ":               "Größe 1 ",
+		strings.Repeat("a", 255): strings.Repeat("a", 255),
+		strings.Repeat("a", 256): "sha256:02d7160d77e18c6447be80c2e355c7ed4388545271702c50253b0914c65ce5fe",
+		"a\x00":                  "sha256:ffe9aaeaa2a2d5048174df0b80599ef0197ec024c4b051bc9860cff58ef7f9f3",
+		"a\xff":                  "sha256:8dd06b5ab6b594257e41b7d8dd440a4062eddc67fdab5c13b4dc300176896f6e",
+		"sha256:":                "sha256:9fd714ce6f63c3b320c944b70e80a5d105fd2f3e2d30ae2fa81370e223f50d07",
+	} {
+		wantRows(t, acquire(t, t.Context(), locks.Client, name).Context(), row)
+	}
+}
+
+func TestTableSendsNothingIfItCouldNotProtect(t *testing.T) {
+	locked := acquire(t, t.Context(), redlocktest.New(t).Client, "a").Context()
+	var tx *sql.Tx // nil, so that a statement would panic
+	type pgxPool struct{ fence.PgxTx[*oneRow] }
+	for _, test := range []struct {
+		err  error
+		want string
+	}{
+		{lockTokens.Guard(t.Context(), tx), "carries no lock"},
+		{lockTokens.Guard(locked, tx, "a", "b"), `does not carry the lock "b"`},
+		{lockTokens.Guard(locked, new(sql.DB)), "*sql.DB is not a transaction"},
+		{lockTokens.Guard(locked, new(sql.Conn)), "*sql.Conn is not a transaction"},
+		{lockTokens.Guard(locked, nil), "is not a transaction"},
+		{fence.GuardPgx(locked, lockTokens, pgxPool{}), "is not a transaction"},
+		{fence.Table{}.Guard(locked, tx), "needs a name"},
+		{fence.MySQLTable("").Guard(locked, tx), "needs a name"},
+	} {
+		if !errors.Is(test.err, redlock.ErrInvalid) || !strings.Contains(test.err.Error(), test.want) {
+			t.Errorf("got %v, want ErrInvalid with %q", test.err, test.want)
+		}
+	}
+}
