@@ -134,12 +134,12 @@ slow-tests: ## run the tests, and list those that take longer than 2 s
 
 # OUT may contain spaces, so it cannot be part of a prerequisite.
 chaos-program:
-	@mkdir -p $(out) && GOGC=$${GOGC:-400} .ci/progress 'Compiling the harness' go build -o $(out)/chaos ./cmd/chaos
+	@mkdir -p $(out) && . .ci/go-flags && .ci/progress 'Compiling the harness' go build -o $(out)/chaos ./cmd/chaos
 %/chaos: chaos-program ;
 
 chaos: export LOCK := $(LOCK)
 chaos: chaos-program ## search a simulation for failures, play the scenarios on real masters, and write OUT/report.html
-	@$(if $(PEERS),GOGC=$${GOGC:-400} .ci/progress 'Compiling the other locks' go build -C chaos/peers -o "$$(CDPATH= cd $(out) && pwd)/peers" .)
+	@$(if $(PEERS),. .ci/go-flags && .ci/progress 'Compiling the other locks' go build -C chaos/peers -o "$$(CDPATH= cd $(out) && pwd)/peers" .)
 	@case '$(NODES)' in [Dd]*) . .ci/redis-image;; esac; $(out)/chaos run --nodes '$(NODES)' --scenario '$(SCENARIO)' --scheme '$(SCHEME)' --guard '$(GUARD)' \
 		--resource '$(RESOURCE)' --lock "$$LOCK" --peers '$(PEERS)' $(if $(PAUSES),--pauses '$(PAUSES)') --peers-program $(out)/peers --out $(out) $(numbers)
 
@@ -166,14 +166,14 @@ replay: chaos-program ## repeat a simulated run and print its steps: PLAN='...' 
 play: chaos-program ## break a lock by hand in your browser: write OUT/play.html and open it, at PLAN='...' if given
 	@$(out)/chaos play --out $(out) $(if $(PLAN),'$(PLAN)')
 
-results: ## write RESULTS.md, docs/results/tables.md, docs/results/claims.md and docs/results/timeline.svg from the last complete run of make chaos, and docs/results/comparison.md from that of make chaos PEERS=all
-	@go run ./cmd/chaos report $(out)/results.json > RESULTS.md.new && mv RESULTS.md.new RESULTS.md
+results: chaos-program ## write RESULTS.md, docs/results/tables.md, docs/results/claims.md and docs/results/timeline.svg from the last complete run of make chaos, and docs/results/comparison.md from that of make chaos PEERS=all
+	@$(out)/chaos report $(out)/results.json > RESULTS.md.new && mv RESULTS.md.new RESULTS.md
 	@.ci/properties RESULTS.md
-	@go run ./cmd/chaos report $(out)/results.json --tables > docs/results/tables.md.new && mv docs/results/tables.md.new docs/results/tables.md
-	@go run ./cmd/chaos report $(out)/results.json --claims > docs/results/claims.md.new && mv docs/results/claims.md.new docs/results/claims.md
-	@go run ./cmd/chaos report $(out)/results.json --picture > docs/results/timeline.svg.new && mv docs/results/timeline.svg.new docs/results/timeline.svg
+	@$(out)/chaos report $(out)/results.json --tables > docs/results/tables.md.new && mv docs/results/tables.md.new docs/results/tables.md
+	@$(out)/chaos report $(out)/results.json --claims > docs/results/claims.md.new && mv docs/results/claims.md.new docs/results/claims.md
+	@$(out)/chaos report $(out)/results.json --picture > docs/results/timeline.svg.new && mv docs/results/timeline.svg.new docs/results/timeline.svg
 	@if [ -e $(out)/comparison/results.json ]; then \
-		go run ./cmd/chaos report $(out)/comparison/results.json > docs/results/comparison.md.new && mv docs/results/comparison.md.new docs/results/comparison.md; \
+		$(out)/chaos report $(out)/comparison/results.json > docs/results/comparison.md.new && mv docs/results/comparison.md.new docs/results/comparison.md; \
 	fi
 
 images: ## build the container images quorumlock/redlock and quorumlock/chaos, which contain only these programs
