@@ -4,7 +4,7 @@ on:
   push:
   pull_request:
   schedule:
-    - cron: "0 3 * * 1" # also runs the searches at full size, and tries the newest go-redis
+    - cron: "0 3 * * 1" # also runs the searches at full size, and tries the newest Go and go-redis
 
 permissions:
   contents: read
@@ -34,6 +34,18 @@ jobs:
       - run: sudo apt-get update && sudo apt-get install --yes --no-install-recommends redis-server
       - run: go get github.com/redis/go-redis/v9@latest && go mod tidy
       - run: go test ./redlock ./redlock/transport ./redlock/diagnosis ./cmd/redlock
+
+  newest-go: # a release of Go can add interfaces that drivers use, and that redlocktest must pass on
+    if: github.event_name == 'schedule'
+    runs-on: ubuntu-latest
+    steps:
+      - uses: actions/checkout@v5
+        with: {fetch-depth: 0}
+      - uses: actions/setup-go@v6
+        with: {go-version: stable, check-latest: true}
+      - run: sudo apt-get update && sudo apt-get install --yes --no-install-recommends redis-server postgresql libsqlite3-dev mariadb-server-core lua-check python3-redis
+      - run: make test
+      - run: go -C internal/sqltest test -tags libsqlite3 ./...
 
   servers:
     strategy:

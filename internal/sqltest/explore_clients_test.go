@@ -6,17 +6,19 @@ import (
 	"errors"
 	"fmt"
 	"strconv"
+	"strings"
 	"testing"
 
 	"github.com/alicebob/miniredis/v2"
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
-	_ "github.com/jackc/pgx/v5/stdlib"
+	"github.com/jackc/pgx/v5/stdlib"
 	"github.com/redis/go-redis/v9"
 	gormpostgres "gorm.io/driver/postgres"
 	"gorm.io/gorm"
 	"gorm.io/gorm/logger"
 
+	"github.com/quorumlock/quorumlock/internal/verdict"
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/fence"
 	"github.com/quorumlock/quorumlock/redlock/redlocktest"
@@ -24,13 +26,34 @@ import (
 
 // This file shows how to give other clients to redlocktest.Explore. Each test explores a read-modify-write with and without the guard.
 
-// A pgxSteps makes each query of native pgx a step, including BEGIN and COMMIT.
+// A pgxSteps makes each request of native pgx a step: Exec, Query and QueryRow, including BEGIN and
+// COMMIT, SendBatch and CopyFrom. No tracer sees the requests of Conn.PgConn; wrap them in Process.Step.
 type pgxSteps struct{ *redlocktest.Process }
 
 func (p pgxSteps) TraceQueryStart(ctx context.Context, _ *pgx.Conn, q pgx.TraceQueryStartData) context.Context {
-	return p.BeforeStep(ctx, q.SQL)
+	if len(q.Args) == 0 {
+		return p.BeforeStep(ctx, q.SQL)
+	}
+	return p.BeforeStep(ctx, fmt.Sprint(q.SQL, " ", q.Args))
 }
-func (pgxSteps) TraceQueryEnd(context.Context, *pgx.Conn, pgx.TraceQueryEndData) {}
+
+func (p pgxSteps) TraceBatchStart(ctx context.Context, _ *pgx.Conn, b pgx.TraceBatchStartData) context.Context {
+	var statements []string
+	for _, q := range b.Batch.QueuedQueries {
+		statements = append(statements, q.SQL)
+	}
+	return p.BeforeStep(ctx, strings.Join(statements, ";\n"))
+}
+
+func (p pgxSteps) TraceCopyFromStart(ctx context.Context, _ *pgx.Conn, c pgx.TraceCopyFromStartData) context.Context {
+	return p.BeforeStep(ctx, "COPY "+c.TableName.Sanitize())
+}
+
+// pgx uses a Start method only if the tracer also has these.
+func (pgxSteps) TraceQueryEnd(context.Context, *pgx.Conn, pgx.TraceQueryEndData)       {}
+func (pgxSteps) TraceBatchQuery(context.Context, *pgx.Conn, pgx.TraceBatchQueryData)   {}
+func (pgxSteps) TraceBatchEnd(context.Context, *pgx.Conn, pgx.TraceBatchEndData)       {}
+func (pgxSteps) TraceCopyFromEnd(context.Context, *pgx.Conn, pgx.TraceCopyFromEndData) {}
 
 func TestExploreWorksWithNativePgx(t *testing.T) {
 	dsn := postgresDSN(t)
@@ -63,6 +86,56 @@ func TestExploreWorksWithNativePgx(t *testing.T) {
 			})
 		}
 		wantVerdict(t, s, story)
+	}
+}
+
+// sql.Conn.Raw needs the driver's own connection, so this test gives package sql a tracer in place of Process.OpenDB.
+func TestExploreSeesEachWayOfPgxToWrite(t *testing.T) {
+	dsn := postgresDSN(t)
+	const insert = `INSERT INTO line VALUES (1)`
+	for story, write := range map[string]func(context.Context, *pgx.Conn) error{
+		"A INSERT INTO line": func(ctx context.Context, c *pgx.Conn) error {
+			return c.QueryRow(ctx, insert+" RETURNING n").Scan(nil)
+		},
+		"A SELECT 1; INSERT INTO line": func(ctx context.Context, c *pgx.Conn) error {
+			var batch pgx.Batch
+			batch.Queue("SELECT 1")
+			batch.Queue(insert)
+			return c.SendBatch(ctx, &batch).Close()
+		},
+		`A COPY "line"`: func(ctx context.Context, c *pgx.Conn) error {
+			_, err := c.CopyFrom(ctx, pgx.Identifier{"line"}, []string{"n"}, pgx.CopyFromRows([][]any{{1}}))
+			return err
+		},
+		`changes the state outside any step, after SELECT count`: func(ctx context.Context, c *pgx.Conn) error { return c.PgConn().Exec(ctx, insert).Close() },
+	} {
+		s := lineScenario(t, dsn)
+		s.A = func(ctx context.Context, p *redlocktest.Process) error {
+			config, err := pgx.ParseConfig(dsn)
+			if err != nil {
+				return err
+			}
+			config.Tracer = pgxSteps{p}
+			db := stdlib.OpenDB(*config)
+			defer db.Close()
+			conn, err := db.Conn(ctx)
+			if err != nil {
+				return err
+			}
+			defer conn.Close()
+
+			return p.Client.Do(ctx, "line", func(ctx context.Context, _ *redlock.Lock) error {
+				var lines int
+				if err := conn.QueryRowContext(ctx, `SELECT count(*) FROM line`).Scan(&lines); err != nil || lines > 0 {
+					return err
+				}
+				return conn.Raw(func(c any) error { return write(ctx, c.(*stdlib.Conn).Conn()) })
+			})
+		}
+		r := verdict.Of(t, func(t testing.TB) { redlocktest.Explore(t, s) })
+		if failed := r.Errors+r.Fatal != ""; !failed || !strings.Contains(r.String(), story) {
+			t.Errorf("want a failure with %q, got:\n%v", story, r)
+		}
 	}
 }
 

@@ -2,6 +2,8 @@ package redlocktest
 
 import (
 	"context"
+	"fmt"
+	"strings"
 	"testing"
 
 	"github.com/quorumlock/quorumlock/clock"
@@ -19,7 +21,7 @@ type Scenario struct {
 	Reset func() error
 
 	// State returns a copy of the data that the calls change, without tokens, times and generated IDs. Explore compares the results with
-	// [reflect.DeepEqual]. It also calls State between the steps of a call, to find resources that are not wrapped. It ignores an
+	// [reflect.DeepEqual]. It also calls State between the steps of a call, to see what they change. It ignores an
 	// error there, so State must return its errors, and not fail the test.
 	State func() (any, error)
 
@@ -46,6 +48,9 @@ type Scenario struct {
 // After a schedule, the state must be one that the calls also leave if they run one after the other. A call that has returned nil must
 // count. A call that has failed may count or not, but must not be half done. Otherwise Explore fails the test with the shortest story.
 //
+// Explore stops soon after the first broken schedule. It also stops when it has used half of the time until the test's deadline, and
+// then passes with a warning that says what it has covered.
+//
 // Explore also fails the test if it sees no lock, no step or no change. It logs its warnings, and how many schedules it has played and
 // skipped. Only a fault ends a lease, whatever the TTL is, and a minimum hold ends with its release. So a slow machine cannot fail a test.
 func Explore(t testing.TB, s Scenario, opts ...redlock.Option) {
@@ -54,12 +59,15 @@ func Explore(t testing.TB, s Scenario, opts ...redlock.Option) {
 		t.Fatalf("redlocktest: a Scenario needs A, Reset and State")
 	}
 	opts = append(opts[:len(opts):len(opts)], redlock.WithClock(clock.Runtime()))
-	e := &explorer{Scenario: s, locks: New(t, opts...), pace: newPace()}
+	e := &explorer{Scenario: s, locks: New(t, opts...), pace: newPace(), stopAt: stopTime(t), progress: map[schedule]progress{}}
+	e.reader.read = s.State
 	story, err := e.explore()
 	for _, warning := range e.warnings {
 		t.Logf("redlocktest: warning: %s", warning)
 	}
 	switch {
+	case err != nil && strings.Contains(err.Error(), fmt.Sprintf("%T", new(conn))):
+		t.Fatalf("redlocktest: %v\n\n%s", err, rawRemedy)
 	case err != nil:
 		t.Fatalf("redlocktest: %v", err)
 	case story != "":

@@ -39,7 +39,7 @@ func (t roundTripper) RoundTrip(req *http.Request) (*http.Response, error) {
 		s.what += " [" + describe(body) + "]"
 	}
 	if req.Method == http.MethodGet || req.Method == http.MethodHead {
-		s.reads, s.delay = true, delayReply
+		s.effect = seemsToRead
 	}
 	var resp *http.Response
 	s.send = func(ctx context.Context) (_ string, err error) {

@@ -22,10 +22,8 @@ type play struct {
 	serialMode
 	outcome
 
-	reached     bool // the first process has met its fault
-	second      halt // why the second process has stopped before the step with the fault arrived
-	secondSteps int  // how many steps it had taken by then
-	twoFaults   bool // a lease had to end after the fault
+	progress
+	twoFaults bool // a lease had to end after the fault
 
 	ctx     context.Context // ends with the play
 	changed chan struct{}
@@ -71,6 +69,7 @@ func (p *play) run(script func()) (err error) {
 	if failure != nil {
 		return fmt.Errorf("%w\n\n%s", failure, p.tell())
 	}
+	p.reader.reads.Wait()
 	if source := p.straggler.Load(); source != nil {
 		p.warn("a goroutine sent a request long after its call had returned, and Explore refused it (%s). Let the call wait for it.", *source)
 	}
@@ -170,7 +169,8 @@ func (p *play) start(role int) *Process {
 // sendLater starts a process without a client, which stands for the network. Its only step is the delayed request of another process.
 func (p *play) sendLater(ctx context.Context, from *Process, s *step, cleanUp func()) {
 	network := &Process{play: p, role: from.role}
-	arrival := &step{what: "the delayed request ARRIVES: " + s.what, send: func(context.Context) (string, error) { return s.send(ctx) }}
+	arrival := &step{what: s.what, send: func(context.Context) (string, error) { return s.send(ctx) }}
+	arrival.delayed = s
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.spawn(network, func() error {
@@ -218,7 +218,7 @@ func (p *play) end(processes ...*Process) {
 		if q.Client == nil {
 			continue
 		}
-		p.calls[q.role] = result{ran: true, err: q.err, observed: q.observed, declined: q.refused && !q.wrote}
+		p.calls[q.role] = result{ran: true, err: q.err, observed: q.observed, declined: q.refused && !q.mustCount}
 		p.removeKeys(q.grants)
 		for _, g := range q.grants {
 			p.lastToken, p.lastSlot = max(p.lastToken, g.Token), max(p.lastSlot, g.Slot)

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"os"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -32,13 +31,15 @@ type Process struct {
 	running    int          // the requests that wait for a reply, including those that open a connection
 	taken      []*step
 	grants     []*grant
+	missed     []string // the locks of the refusal
 	observed   []any
 	err        error
 	returned   bool
 	stalled    bool // it has been silent for so long that it seems to wait for the other process
 	ended      bool // it has returned, and has no step left
 	refused    bool // it has asked for a lock while the other process had it
-	wrote      bool // since then
+	sentWrite  bool // since then, it has taken a step whose text is that of a write
+	mustCount  bool // since then, it has changed the state or got that lock
 	opaque     bool // it has used a client whose transactions Explore cannot see
 }
 
@@ -52,7 +53,7 @@ type delay int
 
 const (
 	delayNothing delay = iota
-	delayReply         // it makes no difference when the request arrives: it only reads, or its transaction is rolled back
+	delayReply         // it makes no difference when the request arrives: its transaction is rolled back
 	delayRequest
 )
 
@@ -71,11 +72,16 @@ type step struct {
 	what        string
 	source      string // the lines of the code under test
 	acquisition *testhook.Acquisition
-	reads       bool
+	guard       string // the function of package fence that has sent it, if any
+	delayed     *step  // the late step of another process that this one delivers, if any
+	effect      effect
 	delay       delay
 	send        func(context.Context) (result string, err error)
 	abandon     func() (cleanUp func()) // is called if the step is late; cleanUp runs after the request has arrived
 	fate        chan fate
+
+	inTransaction bool // no other connection sees its effect before COMMIT
+	openEnded     bool // Explore does not see its end, so it lasts until the next step
 
 	// Set when the step gets its turn:
 	line                  *line
@@ -106,24 +112,26 @@ func (timeoutError) Is(target error) bool {
 var errOver = fmt.Errorf("redlocktest: the call has ended: %w", context.Canceled)
 
 // Step makes one request a step. Use it in a hook of go-redis, or around an operation on a file or a value in memory. what describes the
-// request in a story. It counts as a read if it begins with a word such as SELECT, GET or READ. send carries it out, with the context
-// that it gets.
+// request in a story. send carries it out, with the context that it gets.
 //
 // Step returns the error of send. If ctx has ended, it returns that error and does not call send. If the step is late, Step returns a
 // timeout, and send may run after that, in another goroutine.
 func (p *Process) Step(ctx context.Context, what string, send func(context.Context) error) error {
 	p.update(func() { p.opaque = true })
-	return p.request(ctx, &step{what: what, reads: onlyReads(what), delay: delayRequest, send: func(ctx context.Context) (string, error) { return "", send(ctx) }})
+	return p.request(ctx, &step{what: what, effect: effectOf(what), delay: delayRequest, send: func(ctx context.Context) (string, error) { return "", send(ctx) }})
 }
 
 // BeforeStep is like [Process.Step] for a hook that runs before a request and cannot wrap it, such as a tracer of pgx. The caller must send
 // the request with the context that BeforeStep returns. Such a step is never late.
+//
+// Explore cannot see the end of such a step, so it relies on what: if the state changes after a read,
+// such as a SELECT, it reports a request that the hook has missed.
 func (p *Process) BeforeStep(ctx context.Context, what string) context.Context {
 	if ctx.Err() != nil || ctx.Value(insideStep{p}) != nil {
 		return ctx
 	}
 	p.update(func() { p.opaque = true })
-	s := &step{what: what, reads: onlyReads(what)}
+	s := &step{what: what, effect: effectOf(what), openEnded: true}
 	if p.await(context.Background(), s) == fateOver {
 		ctx, cancel := context.WithCancel(ctx)
 		cancel()
@@ -169,7 +177,7 @@ func (p *Process) request(ctx context.Context, s *step) error {
 	p.play.watch.beforeStep(s)
 	result, err := s.send(ctx)
 	cleanUp()
-	p.play.watch.afterStep()
+	p.play.watch.afterStep(s)
 	p.play.note(s, result, err)
 	if f == fateLoseReply {
 		return timeoutError{}
@@ -179,7 +187,7 @@ func (p *Process) request(ctx context.Context, s *step) error {
 
 // await waits for the turn of a step, or for the end of ctx. If the step gets its turn, it counts as running.
 func (p *Process) await(ctx context.Context, s *step) fate {
-	s.source, s.fate = source(), make(chan fate, 1)
+	s.source, s.guard, s.fate = source(), callingGuard(), make(chan fate, 1)
 	id := goroutineID()
 	p.update(func() {
 		if p.ended {
@@ -273,7 +281,9 @@ func (c controller) Acquiring(ctx context.Context, a testhook.Acquisition) (give
 		if f != fateOver {
 			c.running--
 		}
-		c.refused = c.refused || f != fateSend
+		if f != fateSend {
+			c.refused, c.missed = true, append(c.missed, a.Names...)
+		}
 	})
 	return f == fateGiveUp
 }
@@ -281,6 +291,7 @@ func (c controller) Acquiring(ctx context.Context, a testhook.Acquisition) (give
 func (c controller) Granted(g testhook.Grant) {
 	c.update(func() {
 		c.grants = append(c.grants, &grant{Grant: g})
+		c.mustCount = c.mustCount || slices.Contains(c.missed, g.Name)
 		for _, s := range slices.Backward(c.taken) {
 			if s.acquisition != nil && slices.Contains(s.acquisition.Names, g.Name) {
 				s.line.result = strings.TrimSpace(fmt.Sprint(s.line.result, " ", g.Token))
@@ -288,15 +299,4 @@ func (c controller) Granted(g testhook.Grant) {
 			}
 		}
 	})
-}
-
-var (
-	readingWord = regexp.MustCompile(`(?i)^\s*(select|show|read|h?m?get|hgetall|exists|lrange|smembers|zrange)\b`)
-	withClause  = regexp.MustCompile(`(?i)^\s*with\b`)
-	writingWord = regexp.MustCompile(`(?i)\b(insert|update|delete|merge|replace)\b`)
-)
-
-// onlyReads reports whether the text of a statement or a command is that of a read.
-func onlyReads(what string) bool {
-	return readingWord.MatchString(what) || withClause.MatchString(what) && !writingWord.MatchString(what)
 }

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"reflect"
+	"slices"
 	"strings"
 )
 
@@ -29,6 +30,21 @@ type column struct {
 	length, precision, scale           int64
 	nullable                           bool
 	hasLength, hasNullable, hasDecimal bool
+}
+
+// ownMethods are methods of the rows of lib/pq and go-sqlite3 that package sql never calls.
+var ownMethods = []string{"Result", "Tag", "DeclTypes"}
+
+// canCopy reports whether a copy has every method of a driver's rows. A further method may belong to
+// an interface of a later Go, such as driver.RowsColumnScanner. The caller then gets the driver's own
+// rows, and the story does without their values.
+func canCopy(from driver.Rows) bool {
+	for method := range reflect.TypeOf(from).Methods() {
+		if _, ok := reflect.TypeFor[*rows]().MethodByName(method.Name); !ok && !slices.Contains(ownMethods, method.Name) {
+			return false
+		}
+	}
+	return true
 }
 
 // readRows reads and closes the rows of a driver.
@@ -137,7 +153,7 @@ func (r *rows) String() string {
 	const shown = 3
 	all := r.sets[0].values
 	if r.err != nil {
-		return "error: " + r.err.Error()
+		return errorPrefix + r.err.Error()
 	}
 	var texts []string
 	for _, row := range all[:min(len(all), shown)] {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"sync/atomic"
+	"time"
 
 	"github.com/quorumlock/quorumlock/redlock"
 )
@@ -39,7 +40,9 @@ var roleNames = [2]string{"A", "B"}
 // An explorer is one call of Explore. Only the goroutine of the test changes its fields, except straggler.
 type explorer struct {
 	Scenario
-	locks *Locks // the masters of all schedules
+	locks  *Locks // the masters of all schedules
+	reader stateReader
+	stopAt time.Time // zero if the test has no deadline
 
 	// What the calls have shown so far:
 	steps      [2][]*step // of each call, if it runs alone
@@ -57,7 +60,17 @@ type explorer struct {
 	played, skipped int
 	playedFaults    int
 	broken          []*play
+	progress        map[schedule]progress // of each schedule that has been tried
+	stepsSinceBreak int
+	stopped         bool // before the last schedule
 	warnings        []string
+}
+
+// A progress tells how far the processes of a schedule have got before the step with the fault arrived.
+type progress struct {
+	reached     bool // the first process has met its fault
+	second      halt // why the second process has stopped
+	secondSteps int  // how many steps it had taken by then
 }
 
 // explore returns the report on a broken schedule, or "" if there is none.
@@ -71,19 +84,28 @@ func (e *explorer) explore() (report string, err error) {
 		}
 		e.warn("the schedule %q is not broken, so Explore has played all others too. Remove Scenario.Replay.", e.Replay)
 	}
-	for _, s := range e.faults() {
-		if err := e.playFault(s); err != nil {
+	for again := true; again; {
+		if err := e.playAll(); err != nil {
 			return "", err
 		}
+		// If no schedule breaks a second time, a search that has stopped for their sake must go on.
+		again, e.stepsSinceBreak = e.stepsSinceBreak > stepsAfterBreak, 0
+		if report, err = e.report(); report != "" || err != nil {
+			return report, err
+		}
+		e.stopped = e.stopped && !again
 	}
-	switch report, err = e.report(); {
-	case report != "" || err != nil:
+	switch {
 	case e.blind:
 		err = errors.New("nothing was tested: no step changes the state, so the writes are not wrapped: " + wrapRemedy)
 	case e.playedFaults == 0:
 		err = errors.New("nothing was tested: no schedule has reached its fault, because the calls take other steps each time")
+	case e.stopped:
+		met, all := e.coverage()
+		e.warn("Explore has stopped early, because it has used half of the time until the test's deadline. It has played %d of %d "+
+			"faults at a step, each against at least one number of steps of the other call. To play all schedules, raise go test -timeout.", met, all)
 	}
-	return report, err
+	return "", err
 }
 
 // faults returns each fault at each step that can meet it.
@@ -120,13 +142,13 @@ func (e *explorer) replay() (report string, err error) {
 // playFault lets the second process get one step further each time, until it ends or has to wait for the first.
 func (e *explorer) playFault(s schedule) error {
 	if s.fault == late {
-		if _, err := e.playAndJudge(s); err != nil || e.steps[s.first][s.step-1].delay == delayReply {
+		if _, err := e.playOnce(s); err != nil || e.stepOf(s).delay == delayReply {
 			return err
 		}
 	}
 	stalledAt := -1
 	for s.meanwhile = 1; s.meanwhile <= e.turnLimit(); s.meanwhile++ {
-		p, err := e.playAndJudge(s)
+		p, err := e.playOnce(s)
 		if err != nil || !p.reached || p.second == ended {
 			return err
 		}
@@ -143,6 +165,25 @@ func (e *explorer) playFault(s schedule) error {
 
 // turnLimit bounds the steps that a process takes in one turn, because it may be polling for the other.
 func (e *explorer) turnLimit() int { return 2*e.mostSteps + 10 }
+
+// playOnce plays a schedule, unless it has been played or Explore must stop.
+func (e *explorer) playOnce(s schedule) (progress, error) {
+	if known, ok := e.progress[s]; ok {
+		return known, nil
+	}
+	if e.stopped = e.stopped || e.mustStop(); e.stopped {
+		return progress{}, nil
+	}
+	p, err := e.playAndJudge(s)
+	if err != nil {
+		return progress{}, err
+	}
+	if len(e.broken) > 0 {
+		e.stepsSinceBreak += p.length()
+	}
+	e.progress[s] = p.progress
+	return p.progress, nil
+}
 
 func (e *explorer) playAndJudge(s schedule) (*play, error) {
 	p, err := e.playSchedule(s)
@@ -206,10 +247,14 @@ func (e *explorer) report() (string, error) {
 }
 
 func (e *explorer) counts() string {
-	if e.skipped == 0 {
-		return fmt.Sprintf("%d played, 0 skipped", e.played)
+	text := fmt.Sprintf("%d played, %d skipped", e.played, e.skipped)
+	if e.skipped > 0 {
+		text += " because a call had to wait or took other steps"
 	}
-	return fmt.Sprintf("%d played, %d skipped because a call had to wait or took other steps", e.played, e.skipped)
+	if e.stopped {
+		text += ", the others not tried"
+	}
+	return text
 }
 
 func (e *explorer) warn(format string, args ...any) {

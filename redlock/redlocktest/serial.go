@@ -23,7 +23,7 @@ type result struct {
 	ran      bool
 	err      error
 	observed []any
-	declined bool // another process had the lock, and the call has returned without a write
+	declined bool // another process had the lock, and the call has returned without a change
 }
 
 func (r result) succeeded() bool { return r.ran && r.err == nil }

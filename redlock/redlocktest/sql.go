@@ -1,14 +1,10 @@
 package redlocktest
 
 import (
-	"bytes"
 	"context"
 	"database/sql"
 	"database/sql/driver"
-	"errors"
-	"fmt"
-	"slices"
-	"strings"
+	"io"
 	"sync"
 	"sync/atomic"
 )
@@ -16,7 +12,11 @@ import (
 // OpenDB is like [sql.Open], but each statement, BEGIN and COMMIT is a step. An error of Open is returned by each use of the database.
 // Explore closes the database after the call. GORM and other packages that take a *[sql.DB] work with it.
 //
-// Each process has its own connections, so SQLite needs a file. [sql.Conn.Raw] does not reach the connection of the driver.
+// Each process has its own connections, so SQLite needs a file.
+//
+// [sql.Conn.Raw] passes the wrapper of the connection, because package sql knows no other. Code that
+// needs the driver's own type there must open its database itself, with a hook that calls
+// [Process.Step] or [Process.BeforeStep].
 func (p *Process) OpenDB(driverName, dataSourceName string) *sql.DB {
 	c := &connector{process: p, name: dataSourceName}
 	plain, err := sql.Open(driverName, dataSourceName)
@@ -24,54 +24,54 @@ func (p *Process) OpenDB(driverName, dataSourceName string) *sql.DB {
 		c.driver = plain.Driver()
 		plain.Close()
 	}
+	if d, ok := c.driver.(driver.DriverContext); ok {
+		c.inner, c.err = d.OpenConnector(dataSourceName)
+	}
+	if closer, ok := c.inner.(io.Closer); ok && c.err == nil { // a late request may outlast the database
+		defer p.update(func() { p.play.closers = append(p.play.closers, closer.Close) })
+	}
 	db := sql.OpenDB(c)
 	p.update(func() { p.play.closers = append(p.play.closers, db.Close) })
 	return db
 }
 
+const rawRemedy = "On a database of Process.OpenDB, sql.Conn.Raw cannot pass the connection of the driver. " +
+	"Open the database yourself, with a hook that calls Process.BeforeStep, such as a tracer of pgx."
+
 type connector struct {
 	process *Process
 	driver  driver.Driver
+	inner   driver.Connector // nil if the driver has none
 	name    string
 	err     error
 }
 
 func (c *connector) Driver() driver.Driver { return c.driver }
 
-func (c *connector) Connect(context.Context) (driver.Conn, error) {
+func (c *connector) open(ctx context.Context) (driver.Conn, error) {
+	if c.inner != nil {
+		return c.inner.Connect(ctx)
+	}
+	return c.driver.Open(c.name)
+}
+
+func (c *connector) Connect(ctx context.Context) (driver.Conn, error) {
 	if c.err != nil {
 		return nil, c.err
 	}
 	p := c.process
 	defer p.busy()()
-	opened, err := c.driver.Open(c.name)
+	inner, err := c.open(p.detach(ctx))
 	if err != nil {
 		return nil, err
 	}
-	inner, ok := opened.(contextConn)
-	if !ok {
-		opened.Close()
-		return nil, fmt.Errorf("redlocktest: %T lacks BeginTx or PrepareContext", opened)
-	}
-	wrapped := &conn{process: p, inner: inner}
+	wrapped, ok := &conn{process: p, inner: inner}, false
 	p.update(func() { p.play.conns, ok = append(p.play.conns, wrapped), !p.ended })
 	if !ok {
 		wrapped.Close()
 		return nil, errOver
 	}
-	return wrapped, nil
-}
-
-type contextConn interface {
-	driver.Conn
-	driver.ConnBeginTx
-	driver.ConnPrepareContext
-}
-
-type contextStmt interface {
-	driver.Stmt
-	driver.StmtExecContext
-	driver.StmtQueryContext
+	return wrapped.forPackageSQL(), nil
 }
 
 // A conn is a connection whose requests are steps. A timeout breaks it, as it does with real drivers.
@@ -81,9 +81,9 @@ type conn struct {
 	inTransaction atomic.Bool
 
 	mu     sync.Mutex // is held during each call of the driver
-	inner  contextConn
+	inner  driver.Conn
 	tx     driver.Tx
-	stmts  []driver.Stmt // that are open
+	stmts  []*statement // that are open
 	closed bool
 }
 
@@ -133,9 +133,9 @@ func (c *conn) Close() error {
 func (c *conn) close() {
 	c.use(func() error {
 		c.closed = true
-		c.endTransaction(driver.Tx.Rollback)
+		c.rollBack()
 		for _, s := range c.stmts {
-			s.Close()
+			s.prepared.Close()
 		}
 		return c.inner.Close()
 	})
@@ -159,6 +159,15 @@ func (c *conn) ResetSession(ctx context.Context) error {
 	})
 }
 
+func (c *conn) Ping(ctx context.Context) error {
+	return c.own(func() error {
+		if p, ok := c.inner.(driver.Pinger); ok {
+			return p.Ping(c.process.detach(ctx))
+		}
+		return nil
+	})
+}
+
 func (c *conn) CheckNamedValue(v *driver.NamedValue) error {
 	if checker, ok := c.inner.(driver.NamedValueChecker); ok {
 		return checker.CheckNamedValue(v)
@@ -169,8 +178,8 @@ func (c *conn) CheckNamedValue(v *driver.NamedValue) error {
 func (c *conn) Begin() (driver.Tx, error) { return c.BeginTx(context.Background(), driver.TxOptions{}) }
 
 func (c *conn) BeginTx(ctx context.Context, opts driver.TxOptions) (driver.Tx, error) {
-	err := c.request(ctx, &step{what: "BEGIN", reads: true}, func(ctx context.Context) (string, error) {
-		tx, err := c.inner.BeginTx(ctx, opts)
+	err := c.request(ctx, &step{what: "BEGIN", effect: seemsToRead, inTransaction: true}, func(ctx context.Context) (string, error) {
+		tx, err := begin(ctx, c.inner, opts)
 		if err == nil {
 			c.tx = tx
 			c.inTransaction.Store(true)
@@ -193,17 +202,25 @@ func (c *conn) endTransaction(end func(driver.Tx) error) error {
 	return end(tx)
 }
 
+// rollBack ends an open COPY first, because the connection takes no statement during one. The caller holds mu.
+func (c *conn) rollBack() error {
+	for _, s := range c.stmts {
+		if s.copies {
+			s.prepared.Close()
+		}
+	}
+	return c.endTransaction(driver.Tx.Rollback)
+}
+
 type transaction struct{ *conn }
 
 func (t transaction) Commit() error {
-	s := &step{what: "COMMIT", reads: true, delay: delayRequest} // its statements have counted as writes
+	s := &step{what: "COMMIT", effect: commits, delay: delayRequest}
 	return t.request(context.Background(), s, func(context.Context) (string, error) { return "", t.endTransaction(driver.Tx.Commit) })
 }
 
 // Rollback is not a step. It changes no data, and package sql also calls it in the background when a context ends.
-func (t transaction) Rollback() error {
-	return t.own(func() error { return t.endTransaction(driver.Tx.Rollback) })
-}
+func (t transaction) Rollback() error { return t.own(t.rollBack) }
 
 func (c *conn) Prepare(query string) (driver.Stmt, error) {
 	return c.PrepareContext(context.Background(), query)
@@ -211,140 +228,55 @@ func (c *conn) Prepare(query string) (driver.Stmt, error) {
 
 func (c *conn) PrepareContext(ctx context.Context, query string) (driver.Stmt, error) {
 	s := &statement{conn: c, query: query}
+	s.copies = c.inTransaction.Load() && copyFromClient.MatchString(leadingComments.ReplaceAllString(query, ""))
 	err := c.own(func() (err error) {
-		if s.prepared, err = c.prepare(c.process.detach(ctx), query); err == nil {
-			c.stmts = append(c.stmts, s.prepared)
+		if s.prepared, err = prepare(c.process.detach(ctx), c.inner, query); err == nil {
+			c.stmts = append(c.stmts, s)
 		}
 		return err
 	})
 	if err != nil {
 		return nil, err
 	}
-	return s, nil
-}
-
-func (c *conn) prepare(ctx context.Context, query string) (contextStmt, error) {
-	prepared, err := c.inner.PrepareContext(ctx, query)
-	if err != nil {
-		return nil, err
-	}
-	s, ok := prepared.(contextStmt)
-	if !ok {
-		prepared.Close()
-		return nil, fmt.Errorf("redlocktest: %T lacks ExecContext or QueryContext", prepared)
+	if converter, ok := s.prepared.(columnConverter); ok {
+		return convertingStatement{s, converter}, nil
 	}
 	return s, nil
 }
 
-func (c *conn) ExecContext(ctx context.Context, query string, args []driver.NamedValue) (driver.Result, error) {
-	return (&statement{conn: c, query: query}).ExecContext(ctx, args)
-}
-
-func (c *conn) QueryContext(ctx context.Context, query string, args []driver.NamedValue) (driver.Rows, error) {
-	return (&statement{conn: c, query: query}).QueryContext(ctx, args)
-}
-
-type statement struct {
-	conn     *conn
-	query    string
-	prepared contextStmt // nil if the caller has not prepared the statement
-}
-
-func (s *statement) NumInput() int { return s.prepared.NumInput() }
-
-func (s *statement) Close() error {
-	c := s.conn
-	return c.own(func() error {
-		c.stmts = slices.DeleteFunc(c.stmts, func(open driver.Stmt) bool { return open == s.prepared })
-		return s.prepared.Close()
-	})
-}
-
-func (s *statement) CheckNamedValue(v *driver.NamedValue) error {
-	if checker, ok := s.prepared.(driver.NamedValueChecker); ok {
-		return checker.CheckNamedValue(v)
+// forPackageSQL adds ExecContext and QueryContext only if the driver can do without a prepared
+// statement, because package sql converts the arguments differently if it finds these methods.
+func (c *conn) forPackageSQL() driver.Conn {
+	switch executes, queries := executesDirectly(c.inner), queriesDirectly(c.inner); {
+	case executes && queries:
+		return struct {
+			*conn
+			execer
+			queryer
+		}{c, execer{c}, queryer{c}}
+	case executes:
+		return struct {
+			*conn
+			execer
+		}{c, execer{c}}
+	case queries:
+		return struct {
+			*conn
+			queryer
+		}{c, queryer{c}}
 	}
-	return s.conn.CheckNamedValue(v)
+	return c
 }
 
-// Exec and Query complete driver.Stmt. Package sql calls the methods with a context.
-func (*statement) Exec([]driver.Value) (driver.Result, error) { return nil, errors.ErrUnsupported }
-func (*statement) Query([]driver.Value) (driver.Rows, error)  { return nil, errors.ErrUnsupported }
+type (
+	execer  struct{ on *conn }
+	queryer struct{ on *conn }
+)
 
-func (s *statement) ExecContext(ctx context.Context, args []driver.NamedValue) (driver.Result, error) {
-	var result driver.Result
-	err := s.request(ctx, args, func(ctx context.Context, prepared contextStmt, args []driver.NamedValue) (_ string, err error) {
-		if prepared != nil {
-			result, err = prepared.ExecContext(ctx, args)
-		} else if direct, ok := s.conn.inner.(driver.ExecerContext); ok {
-			result, err = direct.ExecContext(ctx, s.query, args)
-		} else {
-			err = driver.ErrSkip
-		}
-		if err != nil {
-			return "", err
-		}
-		if n, err := result.RowsAffected(); err == nil {
-			return countRows(n), nil
-		}
-		return "", nil
-	})
-	if err != nil {
-		return nil, err
-	}
-	return result, nil
+func (e execer) ExecContext(ctx context.Context, query string, args []driver.NamedValue) (driver.Result, error) {
+	return (&statement{conn: e.on, query: query}).ExecContext(ctx, args)
 }
 
-func (s *statement) QueryContext(ctx context.Context, args []driver.NamedValue) (driver.Rows, error) {
-	var result *rows
-	err := s.request(ctx, args, func(ctx context.Context, prepared contextStmt, args []driver.NamedValue) (_ string, err error) {
-		var open driver.Rows
-		if prepared != nil {
-			open, err = prepared.QueryContext(ctx, args)
-		} else if direct, ok := s.conn.inner.(driver.QueryerContext); ok {
-			open, err = direct.QueryContext(ctx, s.query, args)
-		} else {
-			err = driver.ErrSkip
-		}
-		if err != nil {
-			return "", err
-		}
-		result = readRows(open)
-		return result.String(), nil
-	})
-	if err != nil {
-		return nil, err
-	}
-	return result, nil
-}
-
-// request makes the statement one step, even if the driver wants it prepared first.
-func (s *statement) request(ctx context.Context, args []driver.NamedValue, send func(context.Context, contextStmt, []driver.NamedValue) (string, error)) error {
-	args = slices.Clone(args) // the caller may change its own while a late request is on its way
-	var values []string
-	for i, arg := range args {
-		if b, ok := arg.Value.([]byte); ok {
-			args[i].Value = bytes.Clone(b)
-		}
-		values = append(values, describe(arg.Value))
-	}
-	st := &step{what: shorten(s.query, 300), reads: onlyReads(s.query), delay: delayRequest}
-	if values != nil {
-		st.what += " [" + strings.Join(values, ", ") + "]"
-	}
-	if st.reads || s.conn.inTransaction.Load() {
-		st.delay = delayReply
-	}
-	return s.conn.request(ctx, st, func(ctx context.Context) (string, error) {
-		result, err := send(ctx, s.prepared, args)
-		if !errors.Is(err, driver.ErrSkip) {
-			return result, err
-		}
-		prepared, err := s.conn.prepare(ctx, s.query)
-		if err != nil {
-			return "", err
-		}
-		defer prepared.Close()
-		return send(ctx, prepared, args)
-	})
+func (q queryer) QueryContext(ctx context.Context, query string, args []driver.NamedValue) (driver.Rows, error) {
+	return (&statement{conn: q.on, query: query}).QueryContext(ctx, args)
 }

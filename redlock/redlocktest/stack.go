@@ -41,6 +41,29 @@ func source() string {
 	return strings.Join(code[:min(len(code), most)], " < ")
 }
 
+// runsCallback matches the parts of package fence that pass on the requests of other code.
+var runsCallback = regexp.MustCompile(`^fence\.(Guards?\.|Handler|Require|Transport)`)
+
+// callingGuard returns the function of package fence in which its caller runs, such as
+// "fence.SQL.Set", or "" if there is none.
+func callingGuard() (name string) {
+	pcs := make([]uintptr, 128)
+	frames := runtime.CallersFrames(pcs[:runtime.Callers(2, pcs)])
+	for more := true; more; {
+		var f runtime.Frame
+		f, more = frames.Next()
+		if strings.HasPrefix(f.Function, lockPackage+"/fence.") {
+			name = strings.TrimPrefix(f.Function, lockPackage+"/")
+		} else if name != "" && !isLibrary(f) {
+			break
+		}
+	}
+	if name = strings.NewReplacer("(*", "", ")", "", "[...]", "").Replace(name); runsCallback.MatchString(name) {
+		return ""
+	}
+	return name
+}
+
 var lockPackage = reflect.TypeFor[redlock.Client]().PkgPath()
 
 // standardFolder has the sources of the standard library. It is empty with -trimpath.

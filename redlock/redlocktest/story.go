@@ -14,6 +14,7 @@ type line struct {
 	role                 int
 	text, result, source string
 	waits                bool
+	step                 *step // nil for a fault, a return or another event
 }
 
 // say adds a line to the story. The caller holds mu, as for sayReturn and sayWait.
@@ -43,10 +44,12 @@ func (p *play) sayWait(q *Process) {
 	}
 }
 
+const errorPrefix = "error: "
+
 // note adds the result of a step to its line.
 func (p *play) note(s *step, result string, err error) {
 	if err != nil {
-		result = "error: " + err.Error()
+		result = errorPrefix + err.Error()
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -55,7 +58,7 @@ func (p *play) note(s *step, result string, err error) {
 
 // tell returns the story. The lines of B are indented, and the tokens are numbered from the smallest.
 func (p *play) tell() string {
-	const maxLines, maxText, maxResult = 120, 500, 200
+	const maxResult = 200
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	var tokens []int64
@@ -71,8 +74,18 @@ func (p *play) tell() string {
 	}
 	names := strings.NewReplacer(pairs...)
 	var story strings.Builder
-	for _, l := range p.story[:min(len(p.story), maxLines)] {
-		fmt.Fprintf(&story, "%*s %s", 1+4*l.role, roleNames[l.role], shorten(names.Replace(l.text), maxText))
+	left := 0 // lines that are left out since the last one
+	for i, shown := range p.shownLines() {
+		if !shown {
+			left++
+			continue
+		}
+		if left > 0 {
+			fmt.Fprintf(&story, "  ... steps that only read or repeat: %d\n", left)
+		}
+		left = 0
+		l := p.story[i]
+		fmt.Fprintf(&story, "%*s %s", 1+4*l.role, roleNames[l.role], l.briefText(names))
 		if l.waits {
 			story.WriteString(" -> has to wait")
 		}
@@ -84,15 +97,49 @@ func (p *play) tell() string {
 		}
 		story.WriteString("\n")
 	}
-	if len(p.story) > maxLines {
-		fmt.Fprintf(&story, "and %d more lines\n", len(p.story)-maxLines)
-	}
 	return story.String()
+}
+
+func (l *line) briefText(tokens *strings.Replacer) string {
+	const maxText = 500
+	switch text := tokens.Replace(l.text); {
+	case l.step == nil:
+		return shorten(text, maxText)
+	case l.step.delayed != nil:
+		return "the delayed request ARRIVES: " + brief(text, l.step.delayed.guard)
+	default:
+		return brief(text, l.step.guard)
+	}
+}
+
+// shownLines reports for each line whether the story shows it. Of similar reads and of identical other
+// steps, a long story shows only the first and the last. It always shows the fault, the steps next to
+// it, and each different write, because any of them may be the one that collides.
+func (p *play) shownLines() []bool {
+	const shortStory = 40
+	shown := make([]bool, len(p.story))
+	isEvent := func(i int) bool {
+		return i < 0 || i == len(p.story) || p.story[i].step == nil || p.story[i].step.delayed != nil
+	}
+	last := map[line]int{}
+	for i, l := range p.story {
+		kind := line{role: l.role, text: l.text, result: l.result, waits: l.waits}
+		if l.step != nil && l.step.effect >= seemsToRead && !strings.HasPrefix(l.result, errorPrefix) {
+			kind.text, kind.result = shape(l.text), ""
+		}
+		_, repeated := last[kind]
+		last[kind] = i
+		shown[i] = len(p.story) <= shortStory || !repeated || isEvent(i-1) || isEvent(i) || isEvent(i+1)
+	}
+	for _, i := range last {
+		shown[i] = true
+	}
+	return shown
 }
 
 // shorten returns a text as one line of at most n characters and an ellipsis.
 func shorten(text string, n int) string {
-	text = strings.Join(strings.Fields(text), " ")
+	text = oneLine(text)
 	if utf8.RuneCountInString(text) <= n {
 		return text
 	}

@@ -82,6 +82,8 @@ func (p *play) advance(q *Process, n int) halt {
 		case p.failure != nil:
 		case s != nil && n <= 0:
 			return turnOver
+		case s != nil && (q.refused || f == fateGiveUp) && !q.mustCount && p.Check == nil:
+			p.takeAndWatch(q, s, f)
 		case s != nil:
 			p.take(q, s, f)
 		case len(q.pending) > 0:
@@ -138,13 +140,13 @@ func (p *play) take(q *Process, s *step, f fate) {
 	q.unqueue(s)
 	s.holdsLock, s.afterGrant = len(q.validGrants()) > 0, len(q.grants) > 0
 	s.line = p.say(q, s.what)
+	s.line.step = s
 	if q.Client != nil {
 		s.line.source = s.source
 	}
 	if f == fateGiveUp {
 		s.line.result = "the lock is taken"
 	}
-	q.wrote = q.wrote || q.refused && s.acquisition == nil && !s.reads
 	q.taken, q.running, q.stalled = append(q.taken, s), q.running+1, false
 	p.events++
 	s.fate <- f
@@ -192,7 +194,7 @@ func (p *play) waitOf(q *Process) wait {
 	w := wait{place: place{role: q.role}, running: q.running > 0}
 	if len(q.taken) > 0 {
 		last := q.taken[len(q.taken)-1]
-		w.source, w.running = last.source, w.running || last.acquisition == nil && last.send == nil
+		w.source, w.running = last.source, w.running || last.openEnded
 	}
 	canBlock := func(o *Process) bool { return !o.ended && (o != q || len(q.pending) > 0) }
 	w.explained = slices.ContainsFunc(p.processes, func(o *Process) bool { return o.opaque && canBlock(o) }) ||

@@ -1,6 +1,7 @@
 package redlocktest
 
 import (
+	"cmp"
 	"fmt"
 	"reflect"
 	"sync"
@@ -14,13 +15,13 @@ func (e *explorer) findUnwrapped() error {
 		if role == 1 && e.B == nil {
 			break
 		}
-		w := &stateWatch{read: e.State, idleSteps: true}
+		w := &stateWatch{stateReader: stateReader{read: e.State}, concurrent: e.concurrent, idleSteps: true}
 		p := &play{explorer: e, serialMode: serialMode{watch: w}}
 		err := p.run(func() {
 			p.unlocked(func() { w.last, w.known = w.state() })
 			p.playSerial(role)
 			p.unlocked(func() {
-				w.compare(false, "after its last step")
+				w.compare(nil, "after its last step")
 				w.reads.Wait()
 			})
 		})
@@ -38,48 +39,60 @@ func (e *explorer) findUnwrapped() error {
 
 // A stateWatch compares the state after each step with the state before the next. A nil one does nothing.
 type stateWatch struct {
-	read  func() (any, error)
-	reads sync.WaitGroup
+	stateReader
+	concurrent bool // the call has goroutines, so an open-ended step may outlast the start of the next
 
 	mu        sync.Mutex
 	last      any    // the state before or after the latest step
 	known     bool   // State has returned last
-	inStep    bool   // last is from before that step
-	blocked   bool   // State has had to wait for the call
+	current   *step  // last is from before this step, if there is one
 	changed   string // where the first change outside a step was seen
 	idleSteps bool   // each step has been seen to change nothing
 }
 
 func (w *stateWatch) beforeStep(s *step) {
 	if w != nil {
-		w.compare(true, fmt.Sprintf("before %s (%s)", shorten(s.what, 80), s.source))
+		w.compare(s, fmt.Sprintf("before %s (%s)", brief(s.what, s.guard), s.source))
 	}
 }
 
-// afterStep is not called for a step of BeforeStep, which therefore lasts until the next one.
-func (w *stateWatch) afterStep() {
-	if w != nil {
-		w.compare(false, "")
+func (w *stateWatch) afterStep(s *step) {
+	if w != nil && !s.openEnded {
+		w.compare(nil, "")
 	}
 }
 
-// compare reads the state, and compares it with the last one.
-func (w *stateWatch) compare(stepBegins bool, where string) {
+// compare reads the state, and compares it with the last one. next is the step that begins, if one does.
+func (w *stateWatch) compare(next *step, where string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	now, known := w.state()
-	switch {
+	switch s := w.current; {
 	case w.known && known && reflect.DeepEqual(now, w.last):
-	case w.inStep || where == "" || !w.known || !known:
+	case where == "" || !w.known || !known:
 		w.idleSteps = false
-	case w.changed == "":
-		w.changed = where
+	case s == nil:
+		w.changed = cmp.Or(w.changed, where)
+	case w.concurrent || !s.openEnded || s.effect <= commits:
+		w.idleSteps = false
+	case s.effect == onlyReads:
+		w.changed = cmp.Or(w.changed, fmt.Sprintf("after %s (%s), which only reads", brief(s.what, s.guard), s.source))
+	default:
+		w.idleSteps = false
+		w.changed = cmp.Or(w.changed, fmt.Sprintf("unless %s (%s) writes", brief(s.what, s.guard), s.source))
 	}
-	w.last, w.known, w.inStep = now, known, stepBegins
+	w.last, w.known, w.current = now, known, next
+}
+
+// A stateReader reads the state while a call runs.
+type stateReader struct {
+	read    func() (any, error)
+	reads   sync.WaitGroup
+	blocked bool // State has had to wait for a call
 }
 
 // state calls State in another goroutine, because it may need a mutex or a table that the call holds.
-func (w *stateWatch) state() (state any, ok bool) {
+func (w *stateReader) state() (state any, ok bool) {
 	if w.blocked {
 		return nil, false
 	}

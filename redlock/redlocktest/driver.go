@@ -1,0 +1,95 @@
+package redlocktest
+
+//lint:file-ignore SA1019 Package sql falls back on the deprecated methods of a driver, so its wrapper must too.
+
+import (
+	"context"
+	"database/sql"
+	"database/sql/driver"
+	"errors"
+)
+
+// The functions of this file call a driver as package sql does: by the method with a context if the
+// driver has it, and otherwise by the older method.
+
+func begin(ctx context.Context, c driver.Conn, opts driver.TxOptions) (driver.Tx, error) {
+	if c, ok := c.(driver.ConnBeginTx); ok {
+		return c.BeginTx(ctx, opts)
+	}
+	if opts.ReadOnly || opts.Isolation != driver.IsolationLevel(sql.LevelDefault) {
+		return nil, errors.New("redlocktest: the driver supports no options for a transaction")
+	}
+	return c.Begin()
+}
+
+func prepare(ctx context.Context, c driver.Conn, text string) (driver.Stmt, error) {
+	if c, ok := c.(driver.ConnPrepareContext); ok {
+		return c.PrepareContext(ctx, text)
+	}
+	return c.Prepare(text)
+}
+
+// executesDirectly reports whether execute can work without a prepared statement.
+func executesDirectly(c driver.Conn) bool {
+	switch c.(type) {
+	case driver.ExecerContext, driver.Execer:
+		return true
+	}
+	return false
+}
+
+// queriesDirectly reports whether query can work without a prepared statement.
+func queriesDirectly(c driver.Conn) bool {
+	switch c.(type) {
+	case driver.QueryerContext, driver.Queryer:
+		return true
+	}
+	return false
+}
+
+// execute runs the prepared statement, or the text if prepared is nil.
+func execute(ctx context.Context, c driver.Conn, prepared driver.Stmt, text string, args []driver.NamedValue) (driver.Result, error) {
+	if s, ok := prepared.(driver.StmtExecContext); ok {
+		return s.ExecContext(ctx, args)
+	}
+	if c, ok := c.(driver.ExecerContext); ok && prepared == nil {
+		return c.ExecContext(ctx, text, args)
+	}
+	values, err := positional(args)
+	switch {
+	case err != nil:
+		return nil, err
+	case prepared != nil:
+		return prepared.Exec(values)
+	}
+	return c.(driver.Execer).Exec(text, values)
+}
+
+// query is like execute for a statement that returns rows.
+func query(ctx context.Context, c driver.Conn, prepared driver.Stmt, text string, args []driver.NamedValue) (driver.Rows, error) {
+	if s, ok := prepared.(driver.StmtQueryContext); ok {
+		return s.QueryContext(ctx, args)
+	}
+	if c, ok := c.(driver.QueryerContext); ok && prepared == nil {
+		return c.QueryContext(ctx, text, args)
+	}
+	values, err := positional(args)
+	switch {
+	case err != nil:
+		return nil, err
+	case prepared != nil:
+		return prepared.Query(values)
+	}
+	return c.(driver.Queryer).Query(text, values)
+}
+
+func positional(args []driver.NamedValue) ([]driver.Value, error) {
+	values := make([]driver.Value, len(args))
+	for i, arg := range args {
+		if arg.Name != "" {
+			return nil, errors.New("redlocktest: the driver supports no named arguments")
+		}
+		values[i] = arg.Value
+	}
+	return values, nil
+}

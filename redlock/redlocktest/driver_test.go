@@ -1,0 +1,143 @@
+package redlocktest_test
+
+import (
+	"bytes"
+	"context"
+	"database/sql"
+	"database/sql/driver"
+	"errors"
+	"go/build"
+	"io"
+	"os"
+	"path/filepath"
+	"regexp"
+	"runtime/debug"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"github.com/quorumlock/quorumlock/redlock"
+	"github.com/quorumlock/quorumlock/redlock/redlocktest"
+)
+
+// An oldDriver has no method with a context, except Ping. Its database is one number, which Exec sets
+// and Query returns.
+type oldDriver struct{}
+
+var (
+	oldNumber atomic.Int64
+	errPinged = errors.New("pinged")
+)
+
+func init() { sql.Register("old", oldDriver{}) }
+
+func (d oldDriver) Open(string) (driver.Conn, error)  { return d, nil }
+func (oldDriver) Prepare(string) (driver.Stmt, error) { return oldStatement{}, nil }
+func (d oldDriver) Begin() (driver.Tx, error)         { return d, nil }
+func (oldDriver) Ping(context.Context) error          { return errPinged }
+func (oldDriver) Close() error                        { return nil }
+func (oldDriver) Commit() error                       { return nil }
+func (oldDriver) Rollback() error                     { return nil }
+
+type oldStatement struct{}
+
+// An amount is an argument that only the driver's converter accepts.
+type amount struct{ n int64 }
+
+func (oldStatement) Close() error                                { return nil }
+func (oldStatement) NumInput() int                               { return -1 }
+func (s oldStatement) ColumnConverter(int) driver.ValueConverter { return s }
+func (oldStatement) ConvertValue(v any) (driver.Value, error)    { return v.(amount).n, nil }
+func (oldStatement) Query([]driver.Value) (driver.Rows, error)   { return new(futureRows), nil }
+
+func (oldStatement) Exec(args []driver.Value) (driver.Result, error) {
+	oldNumber.Store(args[0].(int64))
+	return driver.ResultNoRows, nil
+}
+
+// futureRows have a method that a later package sql may call. Their second column tells whether
+// package sql itself has fetched the row.
+type futureRows struct{ done bool }
+
+func (*futureRows) Columns() []string { return []string{"n", "unwrapped"} }
+func (*futureRows) Close() error      { return nil }
+func (*futureRows) FutureMethod()     {}
+
+func (r *futureRows) Next(dest []driver.Value) error {
+	if r.done {
+		return io.EOF
+	}
+	dest[1] = bytes.Contains(debug.Stack(), []byte("database/sql.(*Rows).Next"))
+	dest[0], r.done = oldNumber.Load(), true
+	return nil
+}
+
+func onOldDriver(f func(context.Context, *sql.DB) error) redlocktest.Scenario {
+	return redlocktest.Scenario{
+		A: func(ctx context.Context, p *redlocktest.Process) error {
+			db := p.OpenDB("old", "")
+			return p.Client.Do(ctx, "n", func(ctx context.Context, _ *redlock.Lock) error { return f(ctx, db) })
+		},
+		Reset: func() error { oldNumber.Store(100); return nil },
+		State: func() (any, error) { return oldNumber.Load(), nil },
+	}
+}
+
+func TestOpenDBDoesAllThatTheDriverDoes(t *testing.T) {
+	r := explore(t, onOldDriver(func(ctx context.Context, db *sql.DB) error {
+		if err := db.Ping(); !errors.Is(err, errPinged) {
+			t.Errorf("Ping has not reached the driver: %v", err)
+		}
+		tx, err := db.Begin()
+		if err != nil {
+			return err
+		}
+		defer tx.Rollback()
+		var n int64
+		var unwrapped bool
+		if err := tx.QueryRow("SELECT n").Scan(&n, &unwrapped); err != nil {
+			return err
+		}
+		if !unwrapped {
+			t.Error("package sql has got a copy, which lacks a method of the driver's rows")
+		}
+		if _, err := tx.Exec("UPDATE n", amount{n + 1}); err != nil {
+			return err
+		}
+		return tx.Commit()
+	}))
+	wantText(t, r.String(), `A UPDATE n \[101\]`, `B UPDATE n \[101\]`, "The state is 101")
+}
+
+func TestExploreExplainsWhyRawFails(t *testing.T) {
+	r := explore(t, onOldDriver(func(ctx context.Context, db *sql.DB) error {
+		conn, err := db.Conn(ctx)
+		if err != nil {
+			return err
+		}
+		return conn.Raw(func(c any) error { return c.(oldDriver).Commit() })
+	}))
+	wantText(t, r.Fatal, "sql.Conn.Raw cannot pass the connection of the driver. Open the database yourself")
+}
+
+// A new release of Go may add an optional interface, which the wrapper of a connection or a statement
+// must then pass on. Rows and results need no change, because the caller can get the driver's own.
+func TestOpenDBKnowsEveryInterfaceOfPackageDriver(t *testing.T) {
+	known := strings.Fields(`Driver DriverContext Connector Tx Result ColumnConverter NamedValueChecker
+		Conn ConnBeginTx ConnPrepareContext Pinger Execer ExecerContext Queryer QueryerContext SessionResetter Validator
+		Stmt StmtExecContext StmtQueryContext`)
+	source, err := os.ReadFile(filepath.Join(build.Default.GOROOT, "src/database/sql/driver/driver.go"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	declared := regexp.MustCompile(`(?m)^type ([A-Z]\w*) interface`).FindAllStringSubmatch(string(source), -1)
+	if len(declared) < len(known) {
+		t.Errorf("found only %d interfaces", len(declared))
+	}
+	for _, d := range declared {
+		if name := d[1]; !slices.Contains(known, name) && !strings.HasPrefix(name, "Rows") {
+			t.Errorf("OpenDB does not know driver.%s", name)
+		}
+	}
+}

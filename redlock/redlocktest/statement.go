@@ -1,0 +1,135 @@
+package redlocktest
+
+import (
+	"bytes"
+	"context"
+	"database/sql/driver"
+	"errors"
+	"regexp"
+	"slices"
+	"strings"
+)
+
+type statement struct {
+	conn     *conn
+	query    string
+	prepared driver.Stmt // nil if the caller has not prepared the statement
+	copies   bool        // it is a COPY of lib/pq, which takes its rows through Exec
+}
+
+var copyFromClient = regexp.MustCompile(`(?is)^\s*copy\b.*\bfrom\s+stdin\b`)
+
+// A convertingStatement is a statement whose driver converts the arguments by column.
+type convertingStatement struct {
+	*statement
+	columnConverter
+}
+
+// columnConverter is the deprecated interface of that name in package driver. Package sql still uses it.
+type columnConverter interface {
+	ColumnConverter(index int) driver.ValueConverter
+}
+
+func (s *statement) NumInput() int { return s.prepared.NumInput() }
+
+func (s *statement) Close() error {
+	c := s.conn
+	return c.own(func() error {
+		c.stmts = slices.DeleteFunc(c.stmts, func(open *statement) bool { return open == s })
+		return s.prepared.Close()
+	})
+}
+
+func (s *statement) CheckNamedValue(v *driver.NamedValue) error {
+	if checker, ok := s.prepared.(driver.NamedValueChecker); ok {
+		return checker.CheckNamedValue(v)
+	}
+	return s.conn.CheckNamedValue(v)
+}
+
+// Exec and Query complete driver.Stmt. Package sql calls the methods with a context.
+func (*statement) Exec([]driver.Value) (driver.Result, error) { return nil, errors.ErrUnsupported }
+func (*statement) Query([]driver.Value) (driver.Rows, error)  { return nil, errors.ErrUnsupported }
+
+func (s *statement) ExecContext(ctx context.Context, args []driver.NamedValue) (driver.Result, error) {
+	var result driver.Result
+	send := func(ctx context.Context, prepared driver.Stmt, args []driver.NamedValue) (_ string, err error) {
+		if result, err = execute(ctx, s.conn.inner, prepared, s.query, args); err != nil || result == nil {
+			return "", err
+		}
+		if n, err := result.RowsAffected(); err == nil {
+			return countRows(n), nil
+		}
+		return "", nil
+	}
+	var err error
+	if s.copies && len(args) > 0 { // only the end of a COPY is a step, however many rows it has
+		err = s.conn.own(func() error { _, err := send(ctx, s.prepared, args); return err })
+	} else {
+		err = s.request(ctx, new(step), args, send)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return result, nil
+}
+
+func (s *statement) QueryContext(ctx context.Context, args []driver.NamedValue) (driver.Rows, error) {
+	var result driver.Rows
+	st := new(step)
+	err := s.request(ctx, st, args, func(ctx context.Context, prepared driver.Stmt, args []driver.NamedValue) (string, error) {
+		open, err := query(ctx, s.conn.inner, prepared, s.query, args)
+		if err != nil {
+			return "", err
+		}
+		if callerReads := !s.conn.lent.Load(); callerReads && !canCopy(open) {
+			s.conn.process.update(func() { st.openEnded = true })
+			result = open
+			return "", nil
+		}
+		copied := readRows(open)
+		result = copied
+		return copied.String(), nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	return result, nil
+}
+
+// request makes the statement the step st, even if the driver wants it prepared first.
+func (s *statement) request(ctx context.Context, st *step, args []driver.NamedValue,
+	send func(context.Context, driver.Stmt, []driver.NamedValue) (string, error)) error {
+	args = slices.Clone(args) // the caller may change its own while a late request is on its way
+	var values []string
+	for i, arg := range args {
+		if b, ok := arg.Value.([]byte); ok {
+			args[i].Value = bytes.Clone(b)
+		}
+		values = append(values, describe(arg.Value))
+	}
+	st.what, st.effect, st.delay = s.query, effectOf(s.query), delayRequest
+	if values != nil {
+		st.what += " [" + strings.Join(values, ", ") + "]"
+	}
+	if st.inTransaction = s.conn.inTransaction.Load(); st.inTransaction {
+		st.delay = delayReply
+	}
+	return s.conn.request(ctx, st, func(ctx context.Context) (string, error) {
+		result, err := send(ctx, s.prepared, args)
+		if !errors.Is(err, driver.ErrSkip) {
+			return result, err
+		}
+		prepared, err := prepare(ctx, s.conn.inner, s.query)
+		if err != nil {
+			return "", err
+		}
+		result, err = send(ctx, prepared, args)
+		if st.openEnded { // the rows need their statement
+			s.conn.stmts = append(s.conn.stmts, &statement{prepared: prepared})
+		} else {
+			prepared.Close()
+		}
+		return result, err
+	})
+}
