@@ -27,20 +27,11 @@ func SaveHTML(path string, r Results, stories []Story, engine *play.Engine) erro
 	return newPage(r, stories).save(path, "page", engine, r.Locks)
 }
 
-// SaveHTMLBeforePlayground writes a report.html without the playground, which tells its reader that the playground follows. The caller
-// replaces it with [SaveHTML]. A browser always finds one of the two pages complete.
-func SaveHTMLBeforePlayground(path string, r Results, stories []Story) error {
-	p := newPage(r, stories)
-	p.Compiling = true
-	return p.save(path, "page", nil, r.Locks)
-}
-
 // page is the data of the template.
 type page struct {
 	CSS          template.CSS
 	JS           template.JS
 	Playground   template.HTML // "" if it was not built
-	Compiling    bool          // a page with the playground will replace this one
 	Table        *odds.Table   // nil if the run has none
 	Recorded     template.HTML // the table, on a page without the playground
 	Packed       []byte        // see pack

@@ -34,22 +34,18 @@ func saveResults(folder string, r report.Results, stories []report.Story) error 
 // saveReport writes report.html and calls announce. Only then does it compile the playground, which takes a minute the first time, and
 // replace the page. The build needs all cores, so no scenario may run beside it.
 func saveReport(ctx context.Context, w io.Writer, path string, r report.Results, stories []report.Story, announce func()) error {
-	if os.Getenv(playgroundVar) == "0" || ctx.Err() != nil {
-		err := report.SaveHTML(path, r, stories, nil)
-		if err == nil {
-			announce()
-		}
-		return err
-	}
-	if err := report.SaveHTMLBeforePlayground(path, r, stories); err != nil {
+	if err := report.SaveHTML(path, r, stories, nil); err != nil {
 		return err
 	}
 	announce()
+	if os.Getenv(playgroundVar) == "0" || ctx.Err() != nil {
+		return nil
+	}
 	fmt.Fprintln(w, "You can open the report now. Compiling its playground, which takes about a minute the first time.")
 	engine, err := buildEngine(ctx, w)
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "The report has no playground:", err)
-		return report.SaveHTML(path, r, stories, nil)
+		return nil
 	}
 	if err := report.SaveHTML(path, r, stories, engine); err != nil {
 		return err
