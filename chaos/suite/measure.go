@@ -55,9 +55,9 @@ func measure(ctx context.Context, w io.Writer, runs []live.Run, jobs int, down l
 	return all, measuring.Wait()
 }
 
-// startMeasureDown makes the measurements of [live.MeasureDown] in the background, one at a time. They take no times, and mostly wait for
-// dead masters, so they can run beside the scenarios. The returned measurement has their results. The caller must call wait before it uses
-// that measurement or closes the pool.
+// startMeasureDown makes the measurements of [live.MeasureDown] in the background, one at a time. They mostly wait for dead masters, so
+// they can run beside the scenarios. The returned measurement has their results. It repeats one that has failed, because the scenarios may
+// have made the masters too slow. The caller must call wait before it uses that measurement or closes the pool.
 func startMeasureDown(ctx context.Context, runs []live.Run) (results live.Measurement, wait func()) {
 	found, errs := map[string][]figures.Availability{}, map[string]error{}
 	var measuring sync.WaitGroup
@@ -68,9 +68,12 @@ func startMeasureDown(ctx context.Context, runs []live.Run) (results live.Measur
 			found[r.Scheme.Name] = m.Down
 		}
 	})
-	return func(_ context.Context, r live.Run, m *report.Measures) error {
+	return func(ctx context.Context, r live.Run, m *report.Measures) error {
+		if errs[r.Scheme.Name] != nil {
+			return live.MeasureDown(ctx, r, m)
+		}
 		m.Down = found[r.Scheme.Name]
-		return errs[r.Scheme.Name]
+		return nil
 	}, measuring.Wait
 }
 
