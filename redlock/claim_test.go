@@ -228,7 +228,7 @@ func TestClientPausesBeforeItConnectsAgainToAMasterThatRejectsIt(t *testing.T) {
 		for _, subscribes := range []bool{false, true} {
 			inVirtualTime(t, func(t *testing.T, n *virtualNetwork) {
 				n.trip = 100 * time.Microsecond // so that time passes even for a client that does not pause
-				o := redis.Options{Addr: addr, Dialer: n.dial, MaintNotificationsConfig: n.options(addr).MaintNotificationsConfig}
+				o := redis.Options{Addr: addr, Dialer: n.dial, PoolSize: n.options(addr).PoolSize, MaintNotificationsConfig: n.options(addr).MaintNotificationsConfig}
 				master := transport.NewRedis(open(t, o), 1)
 				start, first, perSecond := time.Now(), 50.0, 50.0
 				if subscribes {

@@ -57,7 +57,6 @@ func TestStatusShowsTheStateOfALock(t *testing.T) {
 }
 
 func TestStatusAnswersDespiteAStalledMaster(t *testing.T) {
-	t.Parallel()
 	c := startMasters(t, 3)
 	_, err := c.masters[0].Pause(bounded(t))
 	must(t, err)
@@ -74,7 +73,6 @@ func TestStatusShowsAReservation(t *testing.T) {
 }
 
 func TestStatusAndDoctorNameAKeyThatBlocksTheLock(t *testing.T) {
-	t.Parallel()
 	c := startMasters(t, 3)
 	for _, bad := range []struct {
 		command, doctor, status string
