@@ -57,7 +57,7 @@ help: ## list the targets
 	@echo "PLAN='...', or SCHEME=, FAULT=, GUARD= and SEED=."
 	@echo "test takes PACKAGES='redlock cmd/chaos'; test-servers takes SERVERS='redis-server /opt/bin/valkey-server'."
 	@echo 'Masters that are processes run the program named by REDLOCK_REDIS_SERVER, else redis-server.'
-	@echo 'chaos, test and up use the redis image named by REDLOCK_REDIS_IMAGE, else one made from redis-server, else redis:7.4.'
+	@echo 'Masters in containers run the redis image named by REDLOCK_REDIS_IMAGE, else one made from redis-server, else redis:7.4.'
 	@echo 'The tests pull it only with QUORUMLOCK_PULL=1.'
 
 # $(call tests-with,text) lists the folders, of all modules, that have a test file with this text.
@@ -128,6 +128,7 @@ test-install: ## install the last commit from outside, as a user does; needs git
 pin: ## make the nested modules require the root module as it is on main, or at VERSION=v1.2.3
 	@.ci/pin move $(VERSION)
 
+slow-tests: PACKAGES += $(filter $(LONG),$(TESTED))
 slow-tests: ## run the tests, and list those that take longer than 2 s
 	@mkdir -p $(out) && .ci/test '$(PACKAGES)' -json | grep '^{' > $(out)/tests.json; \
 		go run gotest.tools/gotestsum@v1.13.0 tool slowest --jsonfile $(out)/tests.json --threshold 2s
