@@ -91,7 +91,7 @@ func TestTablePassesExploreOnMariaDB(t *testing.T) {
 	t.Parallel()
 	dsn := mariaDSN(t) + "?innodb_lock_wait_timeout=600&innodb_snapshot_isolation=OFF"
 	tokens := fence.MySQLTable("lock_tokens")
-	exploreAdder(t, "mysql", dsn, tokens, adder.inOneTransaction, "")
+	exploreAdder(t, "mysql", dsn, tokens, adder.inTwoTransactions, "")
 
 	// The result of that SELECT is not used, but it fixes the snapshot.
 	t.Run("but not after a SELECT", func(t *testing.T) {

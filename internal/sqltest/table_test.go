@@ -30,6 +30,7 @@ func TestTableOnMariaDB(t *testing.T) {
 	testTable(t, fence.MySQLTable("lock_tokens"),
 		setup{name: "read committed", driver: "mysql", dsn: dsn + "?tx_isolation='READ-COMMITTED'"},
 		setup{name: "repeatable read", driver: "mysql", dsn: dsn + "?innodb_snapshot_isolation=OFF"},
+		setup{name: "serializable", driver: "mysql", dsn: dsn + "?tx_isolation='SERIALIZABLE'&innodb_snapshot_isolation=OFF"},
 		setup{name: "lax sql_mode", driver: "mysql", dsn: dsn + "?sql_mode=''&innodb_snapshot_isolation=OFF"},
 		setup{name: "found rows as text", driver: "mysql", dsn: dsn + "?clientFoundRows=true&interpolateParams=true&innodb_snapshot_isolation=OFF"})
 

@@ -12,8 +12,12 @@ import (
 //	var tokens = fence.PostgresTable("lock_tokens")
 //
 // Create the table once with [Table.CreateStatement], and call [Table.Guard] at the start of each
-// transaction. Never delete a row while an earlier holder of its lock may still be alive. Clients with
-// different masters need different tables, because their tokens cannot be compared.
+// transaction. Clients with different masters need different tables, because their tokens cannot be
+// compared.
+//
+// The table gains a row for each name. A token is about the time of its grant in microseconds since 1970,
+// so you can delete old rows by their token. The guard accepts any token for a lock without a row, so
+// choose an age that no paused process can outlast, such as 30 days.
 //
 // The name of the table becomes part of the statements without quotes, so it may have a schema, and must
 // never come from user input. A Table is safe for concurrent use.
@@ -60,9 +64,14 @@ type Tx interface {
 //
 // The context of [redlock.Client.Do], [redlock.Lock.Context] or [redlock.Locks.Context] carries its
 // locks and those of the calls around it, and so does every context that is derived from it. Without
-// names, Guard uses all of these locks. It takes their rows in one fixed order, so two calls of Guard
-// cannot deadlock. Name the locks if the context also carries one that does not protect this data. For
-// example, all transactions of a leader would otherwise wait for each other at the row of the leader's lock.
+// names, Guard uses all of these locks. It takes their rows in one fixed order, so that transactions
+// with overlapping sets of locks do not deadlock. Name the locks that protect this transaction if the
+// context also carries one of these:
+//
+//   - The lock of a leader. Otherwise all transactions of the leader wait for each other at its row.
+//   - A lock whose guarded transaction is still open in the calling function. Otherwise this second
+//     transaction waits for the first, which waits for it.
+//   - A lock that was released, or that belongs to other masters. Otherwise its token can be refused.
 //
 // Each slot of a lock has its own row. Readers use the row of the writers, so their transactions run
 // one at a time, and cannot be READ ONLY. For readers that must run together, see [Queryer].
@@ -73,12 +82,13 @@ type Tx interface {
 //
 // A holder that is paused in its transaction blocks all later holders, even after its lease. Let the
 // server end its session, with idle_in_transaction_session_timeout in PostgreSQL, or
-// idle_transaction_timeout in MariaDB.
+// idle_transaction_timeout in MariaDB. SQLite waits only if the connection has a busy timeout.
 //
 // The error matches [ErrStale] if a later holder has been there. It matches redlock.ErrInvalid if ctx
 // carries no lock or lacks a named one, or if tx is not a transaction. Any other error is that of the
-// driver, or says how to create the table. Above READ COMMITTED, PostgreSQL may report a serialization
-// failure (40001) instead of ErrStale.
+// driver, or says how to create the table. If Guard has waited for another transaction, the database may
+// report a conflict (SQLSTATE 40001) even to the latest holder, mainly PostgreSQL above READ COMMITTED.
+// Then repeat the transaction, as after any conflict.
 func (t Table) Guard(ctx context.Context, tx Tx, names ...string) error {
 	if _, ok := tx.(interface{ Commit() error }); !ok {
 		return notTransaction(tx)

@@ -56,7 +56,7 @@ func locksByRow(ctx context.Context, names []string) (map[string]carried.Lock, e
 		found[name] = false
 	}
 	locks := map[string]carried.Lock{}
-	// An inner lock replaces an outer one of the same name, which has ended before it was acquired again.
+	// An inner lock replaces an outer one of the same name, as when a caller acquires a lost lock again.
 	for _, lock := range slices.Backward(carried.Locks(ctx)) {
 		if _, named := found[lock.Name]; named || len(names) == 0 {
 			locks[rowName(lock)], found[lock.Name] = lock, true
@@ -136,7 +136,7 @@ func (t Table) explain(op string, err error) error {
 	}
 	remedy := ""
 	if _, wrong := errors.AsType[wrongTable](err); wrong || t.dialect.blamesTable(err) {
-		remedy = "; drop or rename the table if it exists, and run: " + t.CreateStatement()
+		remedy = "; the table must be as this statement creates it: " + t.CreateStatement()
 	}
 	return fmt.Errorf("fence: %s the %s table %s: %w%s", op, t.dialect.name, t.name, err, remedy)
 }
