@@ -4,9 +4,11 @@ import (
 	"context"
 	"database/sql"
 	"errors"
+	"fmt"
 	"testing"
 
 	"github.com/quorumlock/quorumlock/redlock"
+	"github.com/quorumlock/quorumlock/redlock/fence"
 	"github.com/quorumlock/quorumlock/redlock/redlocktest"
 )
 
@@ -105,4 +107,38 @@ func TestExploreDelaysASelectThatWrites(t *testing.T) {
 		})
 	}
 	wantVerdict(t, s, `the delayed request ARRIVES: SELECT add_line\(\)`)
+}
+
+// The call has 100 statements, most of them from the guard of its many locks. It reads before the guard.
+func TestExploreTellsAShortStoryOfALongTransaction(t *testing.T) {
+	dsn, tokens := postgresDSN(t), fence.PostgresTable("tokens")
+	s := stockScenario(t, "postgres", dsn)
+	admin, err := sql.Open("postgres", dsn)
+	must(t, err)
+	defer admin.Close()
+	_, err = admin.Exec(tokens.CreateStatement())
+	must(t, err)
+	var names []string
+	for i := range 96 {
+		names = append(names, fmt.Sprint("item:", i))
+	}
+	s.A = func(ctx context.Context, p *redlocktest.Process) error {
+		code := shop{db: p.OpenDB("postgres", dsn)}
+		n, err := code.read(ctx, code.db)
+		if err != nil {
+			return err
+		}
+		all, err := p.Client.AcquireAll(ctx, names)
+		if err != nil {
+			return err
+		}
+		defer all.Release(ctx)
+		return code.inTransaction(all.Context(), func(tx *sql.Tx) error {
+			if err := tokens.Guard(all.Context(), tx); err != nil {
+				return err
+			}
+			return code.write(all.Context(), tx, n+1)
+		})
+	}
+	wantVerdict(t, s, `^(.*\n){1,20}.*INSERT INTO tokens \.\.\. \(fence.Table.Guard\) \[item:0, token\d\](.*\n){1,30}.*UPDATE stock SET(.*\n){1,15}The state is`)
 }

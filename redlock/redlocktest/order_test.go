@@ -53,7 +53,7 @@ func withCheck(call section, mostPlays int) redlocktest.Scenario {
 
 func TestExploreReportsALongSectionSoonAndShowsItsWrites(t *testing.T) {
 	r := explore(t, withCheck(padded(100, false, false), 100))
-	wantText(t, r.String(), "the others not tried", `(?s)A GET x .*LOSES.*B SET x 101.*A SET x 101.*A returns nil`, "steps that only read or repeat: 50")
+	wantText(t, r.String(), "the others not tried", `(?s)A GET x .*LOSES.*B SET x 101.*A SET x 101.*A returns nil`, "steps that only read, guard or repeat: 50")
 	if lines := strings.Count(r.Errors, "\n"); lines > 40 {
 		t.Errorf("the story has %d lines:\n%v", lines, r)
 	}

@@ -257,18 +257,20 @@ func (p *Process) validGrants() []*grant {
 	return slices.DeleteFunc(slices.Clone(p.grants), func(g *grant) bool { return !g.Valid() })
 }
 
+// shownLocks is how many locks of one acquisition a story names, with their tokens.
+const shownLocks = 4
+
 // A controller makes the acquisitions of a process steps.
 type controller struct{ *Process }
 
 func (c controller) Acquiring(ctx context.Context, a testhook.Acquisition) (giveUp bool) {
-	const shown = 4
 	var names []string
-	for _, name := range a.Names[:min(len(a.Names), shown)] {
+	for _, name := range a.Names[:min(len(a.Names), shownLocks)] {
 		names = append(names, strconv.Quote(name))
 	}
 	what := "acquires " + strings.Join(names, ", ")
-	if len(a.Names) > shown {
-		what += fmt.Sprintf(" and %d more", len(a.Names)-shown)
+	if len(a.Names) > shownLocks {
+		what += fmt.Sprintf(" and %d more", len(a.Names)-shownLocks)
 	}
 	switch {
 	case a.Shared:
@@ -294,7 +296,9 @@ func (c controller) Granted(g testhook.Grant) {
 		c.mustCount = c.mustCount || slices.Contains(c.missed, g.Name)
 		for _, s := range slices.Backward(c.taken) {
 			if s.acquisition != nil && slices.Contains(s.acquisition.Names, g.Name) {
-				s.line.result = strings.TrimSpace(fmt.Sprint(s.line.result, " ", g.Token))
+				if slices.Index(s.acquisition.Names, g.Name) < shownLocks {
+					s.line.result = strings.TrimSpace(fmt.Sprint(s.line.result, " ", g.Token))
+				}
 				break
 			}
 		}

@@ -81,7 +81,7 @@ func (p *play) tell() string {
 			continue
 		}
 		if left > 0 {
-			fmt.Fprintf(&story, "  ... steps that only read or repeat: %d\n", left)
+			fmt.Fprintf(&story, "  ... steps that only read, guard or repeat: %d\n", left)
 		}
 		left = 0
 		l := p.story[i]
@@ -124,7 +124,7 @@ func (p *play) shownLines() []bool {
 	last := map[line]int{}
 	for i, l := range p.story {
 		kind := line{role: l.role, text: l.text, result: l.result, waits: l.waits}
-		if l.step != nil && l.step.effect >= seemsToRead && !strings.HasPrefix(l.result, errorPrefix) {
+		if l.step != nil && l.step.changesNoData() && !strings.HasPrefix(l.result, errorPrefix) {
 			kind.text, kind.result = shape(l.text), ""
 		}
 		_, repeated := last[kind]
@@ -135,6 +135,11 @@ func (p *play) shownLines() []bool {
 		shown[i] = true
 	}
 	return shown
+}
+
+// changesNoData reports whether a step is a read, or belongs to a guard that has its own table of tokens.
+func (s *step) changesNoData() bool {
+	return s.effect >= seemsToRead || s.guard == "fence.Table.Guard" || s.guard == "fence.GuardPgx"
 }
 
 // shorten returns a text as one line of at most n characters and an ellipsis.
