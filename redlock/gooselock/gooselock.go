@@ -18,12 +18,15 @@ import (
 
 // New returns a locker for goose.WithSessionLocker. All processes that migrate a database must use the same name.
 //
-// If the lease cannot be extended, the locker ends the database session when a quarter of the lease is left. Otherwise a second process could
-// run the same migration. To interrupt a statement, it needs a second connection of db, the database that is migrated. It finds the session by
-// an application_name of its own, which PgBouncer passes on in transaction mode too. A migration must not change that setting.
+// The locker cannot stop a Go migration without a transaction, because goose does not run it in the session. It also refuses other databases
+// than PostgreSQL. In both cases, call the provider inside [redlock.Client.Do] instead, with the context that Do passes.
 //
-// A process that is paused cannot end its session in time, and a Go migration without a transaction does not use the session. So let each
-// migration run in a transaction, as goose does by default.
+// If the lease cannot be extended, the locker ends the database session when a quarter of the lease is left. Otherwise a second process could
+// run the same migration. To interrupt a statement, it needs a second connection of db, the database that is migrated. Without one, the
+// statement runs to its end, and may commit if goose records no version in the same transaction. The locker finds the session by an
+// application_name of its own, which PgBouncer passes on in transaction mode too. A migration must not change that setting.
+//
+// A process that is paused cannot end its session in time. So let each migration run in a transaction, as goose does by default.
 func New(locks *redlock.Client, name string, db *sql.DB, opts ...redlock.Option) lock.SessionLocker {
 	return &locker{locks: locks, name: name, db: db, opts: append([]redlock.Option{redlock.WithAutoExtend(redlock.NoLimit)}, opts...)}
 }
@@ -52,7 +55,7 @@ func (s *locker) SessionLock(ctx context.Context, conn *sql.Conn) error {
 	marked, err := markSession(ctx, conn)
 	if err != nil {
 		l.CancelMinHold()
-		return errors.Join(fmt.Errorf("gooselock: identify the session: %w", err), l.Release(context.WithoutCancel(ctx)))
+		return errors.Join(fmt.Errorf("gooselock: identify the PostgreSQL session: %w", err), l.Release(context.WithoutCancel(ctx)))
 	}
 	watching, stop := context.WithCancel(context.Background())
 	m := &migration{marked, l, stop, make(chan error, 1)}

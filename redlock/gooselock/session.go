@@ -40,24 +40,24 @@ func (s *session) unmark(ctx context.Context) {
 	s.conn.ExecContext(ctx, "SET application_name = "+s.original)
 }
 
-// end closes the connection, so that its transaction cannot commit and no other can begin. That must wait for the present statement, which
+// end ends the session, so that its transaction cannot commit and no other can begin. That must wait for the present statement, which
 // end interrupts through db.
 func (s *session) end(db *sql.DB) {
-	open, closed := context.WithCancel(context.Background())
+	busy, idle := context.WithCancel(context.Background())
 	var closing sync.WaitGroup
 	defer closing.Wait()
 	closing.Go(func() {
-		defer closed()
+		defer idle()
 		s.conn.Raw(func(conn any) error {
-			conn.(driver.Conn).Close() // database/sql would first let the transaction commit
-			closed()
+			idle()
+			terminate(conn.(driver.Conn)) // database/sql would first let the transaction commit
 			return driver.ErrBadConn
 		})
 	})
-	for suspect := ""; open.Err() == nil; {
-		suspect = s.interrupt(open, db, suspect)
+	for suspect := ""; busy.Err() == nil; {
+		suspect = s.interrupt(busy, db, suspect)
 		select {
-		case <-open.Done():
+		case <-busy.Done():
 		case <-time.After(endPause):
 		}
 	}

@@ -1,0 +1,81 @@
+package gooselock
+
+import (
+	"context"
+	"database/sql/driver"
+	"errors"
+	"net"
+	"reflect"
+	"strings"
+	"time"
+)
+
+const (
+	terminateTimeout = 10 * time.Second
+	poolCloseDelay   = time.Second // for a pool that closes a connection in the background
+)
+
+// terminate ends the session of a connection. The caller must keep database/sql from using the connection meanwhile.
+//
+// It asks the server, because that works through every driver and wrapper. The driver's Close does not: on top of a pool such as pgxpool, it
+// lends the session to the application, or closes it in another goroutine, while goose still uses it.
+func terminate(conn driver.Conn) {
+	ctx, cancel := context.WithTimeout(context.Background(), terminateTimeout)
+	defer cancel()
+	// The new transaction keeps a pooler from changing the process. If the server refuses to end the session, that transaction has failed, and
+	// so does each later statement of the migration.
+	if execute(ctx, conn, "ROLLBACK; BEGIN READ ONLY") == nil {
+		execute(ctx, conn, "SET LOCAL ROLE NONE; SELECT pg_terminate_backend(pg_backend_pid()); SELECT 1/0")
+		return
+	}
+	// The connection is broken, or accepts no statement because the migration is reading rows. No pool reuses such a connection.
+	if socket := pgxSocket(conn); socket != nil {
+		socket.Close()
+		return
+	}
+	conn.Close()
+	time.Sleep(poolCloseDelay)
+}
+
+// execute runs statements that have no parameters.
+func execute(ctx context.Context, conn driver.Conn, statements string) error {
+	if execer, ok := conn.(driver.ExecerContext); ok {
+		if _, err := execer.ExecContext(ctx, statements, nil); !errors.Is(err, driver.ErrSkip) {
+			return err
+		}
+	}
+	for statement := range strings.SplitSeq(statements, "; ") { // a prepared statement is a single one
+		prepared, err := conn.Prepare(statement)
+		if err != nil {
+			return err
+		}
+		//lint:ignore SA1019 every driver has this method
+		_, err = prepared.Exec(nil)
+		prepared.Close()
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// pgxSocket returns conn.Conn().PgConn().Conn(), or nil for another driver. It uses reflection, so that other programs need not link pgx.
+func pgxSocket(conn driver.Conn) net.Conn {
+	// The names are constants, because a variable would keep the linker from dropping any unused method of the program.
+	value := callGetter(reflect.ValueOf(conn).MethodByName("Conn"))
+	value = callGetter(reflect.ValueOf(value).MethodByName("PgConn"))
+	if pgConn, ok := value.(interface{ Conn() net.Conn }); ok {
+		return pgConn.Conn()
+	}
+	return nil
+}
+
+// callGetter returns the only result of a method without parameters. Otherwise it returns a value that has no methods.
+func callGetter(method reflect.Value) any {
+	if method.IsValid() && method.Type().NumIn() == 0 && method.Type().NumOut() == 1 {
+		if result := method.Call(nil)[0].Interface(); result != nil {
+			return result
+		}
+	}
+	return struct{}{}
+}
