@@ -17,9 +17,12 @@ import (
 
 // New returns a storage that keeps its data in another one, and has the locks of a client. The client extends each lock until its Unlock, so a
 // lock ends within a TTL if its process dies. The options apply to each lock.
+//
+// The result looks like data to fmt, log/slog, encoding/json and zap. So a password that data hides stays out of CertMagic's log. The result
+// has the methods String, MarshalLogObject, MarshalLogArray and Close only if data has them.
 func New(data certmagic.Storage, locks *redlock.Client, opts ...redlock.Option) certmagic.Storage {
 	opts = append([]redlock.Option{redlock.WithAutoExtend(redlock.NoLimit)}, opts...)
-	return &storage{Storage: data, locks: locks, opts: opts, held: map[string][]*redlock.Lock{}}
+	return withOptionalMethods(&storage{Storage: data, locks: locks, opts: opts, held: map[string][]*redlock.Lock{}})
 }
 
 type storage struct {

@@ -1,0 +1,87 @@
+package certmagiclock_test
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"io"
+	"log/slog"
+	"strings"
+	"testing"
+
+	"github.com/caddyserver/certmagic"
+	"go.uber.org/zap"
+	"go.uber.org/zap/zapcore"
+
+	"github.com/quorumlock/quorumlock/redlock/certmagiclock"
+)
+
+// A bucket is a storage with a password. Each of the types below hides the password in one way.
+type bucket struct {
+	certmagic.Storage `json:"-"`
+	Password          string
+}
+
+type (
+	byString   struct{ bucket }
+	byGoString struct{ bucket }
+	byFormat   struct{ bucket }
+	byLogValue struct{ bucket }
+	byJSON     struct{ bucket }
+	byText     struct{ bucket }
+	byObject   struct{ bucket }
+	byArray    struct{ bucket }
+	closable   struct{ bucket }
+	byAll      struct{ byString }
+)
+
+func (byString) String() string                               { return "hidden" }
+func (byGoString) GoString() string                           { return "hidden" }
+func (byFormat) Format(f fmt.State, _ rune)                   { io.WriteString(f, "hidden") }
+func (byLogValue) LogValue() slog.Value                       { return slog.StringValue("hidden") }
+func (byJSON) MarshalJSON() ([]byte, error)                   { return []byte(`"hidden"`), nil }
+func (byText) MarshalText() ([]byte, error)                   { return []byte("hidden"), nil }
+func (byObject) MarshalLogObject(zapcore.ObjectEncoder) error { return nil }
+func (byArray) MarshalLogArray(zapcore.ArrayEncoder) error    { return nil }
+func (closable) Close() error                                 { return nil }
+func (byAll) MarshalLogObject(zapcore.ObjectEncoder) error    { return nil }
+func (byAll) MarshalLogArray(zapcore.ArrayEncoder) error      { return nil }
+func (byAll) Close() error                                    { return nil }
+
+func is[Interface any](v any) bool { _, ok := v.(Interface); return ok }
+
+// appearance returns all the ways in which a program may print a storage, and its optional interfaces.
+func appearance(t *testing.T, s certmagic.Storage) string {
+	var out bytes.Buffer
+	for _, verb := range []string{"%v", "%+v", "%#v", "%s", "%q", "%12.3v"} {
+		fmt.Fprintf(&out, verb+"\n", s)
+	}
+	must(t, json.NewEncoder(&out).Encode(s))
+	for _, handler := range []slog.Handler{slog.NewTextHandler(&out, nil), slog.NewJSONHandler(&out, nil)} {
+		var record slog.Record
+		record.Add("storage", s)
+		must(t, handler.Handle(t.Context(), record))
+	}
+	core := zapcore.NewCore(zapcore.NewJSONEncoder(zapcore.EncoderConfig{}), zapcore.AddSync(&out), zap.InfoLevel)
+	zap.New(core).Info("", zap.Any("storage", s), zap.Reflect("fields", s))
+	fmt.Fprintln(&out, is[fmt.Stringer](s), is[zapcore.ObjectMarshaler](s), is[zapcore.ArrayMarshaler](s), is[io.Closer](s))
+	return out.String()
+}
+
+func TestNewLooksLikeTheInnerStorage(t *testing.T) {
+	b := bucket{Password: "example-password"}
+	for _, inner := range []certmagic.Storage{
+		b, &b, &byString{b}, byGoString{b}, byFormat{b}, byLogValue{b}, byJSON{b}, byText{b}, byObject{b}, byArray{b}, closable{b},
+		byAll{byString{b}}, &certmagic.FileStorage{Path: "certificates"},
+	} {
+		t.Run(strings.TrimPrefix(fmt.Sprintf("%T", inner), "certmagiclock_test."), func(t *testing.T) {
+			wrapped := certmagiclock.New(inner, nil)
+			if got, want := appearance(t, wrapped), appearance(t, inner); got != want {
+				t.Errorf("got:\n%s\nwant:\n%s", got, want)
+			}
+			if !is[certmagic.TryLocker](wrapped) || !is[certmagic.LockLeaseRenewer](wrapped) {
+				t.Error("the storage lacks a method of its locks")
+			}
+		})
+	}
+}
