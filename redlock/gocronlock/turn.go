@@ -5,6 +5,7 @@ import (
 	"errors"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/quorumlock/quorumlock/redlock"
@@ -13,15 +14,24 @@ import (
 // turnSuffix follows the name of a job in the name of its turn.
 const turnSuffix = ":turn"
 
-// A turn keeps a job with a steady interval on one scheduler. A gocron.DurationJob counts from the start of its scheduler, so the ticks of
-// several schedulers are spread over the whole interval. A hold that long would lose runs if a scheduler dies, or if an interval is shorter.
+// A turn keeps a job on one scheduler. The schedulers may ask for one run at very different times: a gocron.DurationJob counts from the start
+// of its scheduler, and a run may wait in gocron's queue. A hold that long would lose runs if a scheduler dies, or if an interval is shorter.
 // So the turn is a second lock with a short lease, which the scheduler extends until its next tick is overdue.
 type turn struct {
+	*locker
+	job          string
+	apart        atomic.Bool // the scheduler with the turn did not start the job near the last tick of this one, so await does not wait for it
+	firstRefusal sync.Once   // of the job's own lock
+
 	mu       sync.Mutex
 	tick     time.Time     // the last one
 	interval time.Duration // before that tick
-	lock     *redlock.Lock // the last one of this scheduler
-	overdue  *time.Timer   // releases the lock
+	ended    time.Time     // the end of the last run, or the last tick if that is later
+	rest     time.Duration // from ended to the last tick: the interval of gocron.WithIntervalFromCompletion
+	delayed  bool          // the last tick may have waited in gocron's queue
+	longest  time.Duration // of the intervals, and at least every
+	held     *redlock.Lock // the turn, if this scheduler has it
+	run      *redlock.Lock // the job's own lock, of the last run on this scheduler
 }
 
 // turnOf returns the turn of a job. It ends with ctx, which gocron cancels if the job is removed or its scheduler stops.
@@ -29,48 +39,136 @@ func (l *locker) turnOf(ctx context.Context, job string) *turn {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.turns[job] == nil {
-		t := &turn{tick: l.created}
-		l.turns[job] = t
+		l.turns[job] = &turn{locker: l, job: job, tick: l.created, ended: l.created}
 		context.AfterFunc(ctx, func() {
 			l.mu.Lock()
+			defer l.mu.Unlock()
 			delete(l.turns, job)
-			l.mu.Unlock()
-			t.mu.Lock()
-			defer t.mu.Unlock()
-			if t.lock != nil && t.overdue.Stop() {
-				t.lock.Release(context.Background())
-			}
 		})
 	}
 	return l.turns[job]
 }
 
-// takeTurn returns an error if this tick belongs to another scheduler. A tick out of step, such as that of RunNow, needs no turn.
-func (l *locker) takeTurn(ctx context.Context, job string) error {
-	now, t := time.Now(), l.turnOf(ctx, job)
+// recordTick reports whether a tick needs the turn. A tick out of step, such as that of RunNow, does not, unless gocron's queue explains it.
+func (t *turn) recordTick(due time.Time) (needsTurn bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	interval := now.Sub(t.tick)
-	steady := interval > 5*l.eighth && min((interval-l.every).Abs(), (interval-t.interval).Abs()) < l.eighth
-	t.tick, t.interval = now, interval
-	if !steady {
+	inStep := func(d, previous time.Duration) bool {
+		return d > 5*t.eighth && min((d-t.every).Abs(), (d-previous).Abs()) < t.eighth
+	}
+	now := time.Now()
+	interval, rest, delayed := now.Sub(t.tick), now.Sub(t.ended), now.Sub(due) >= t.eighth/2
+	needsTurn = inStep(interval, t.interval) || inStep(rest, t.rest) || delayed || t.delayed
+	if first := t.longest == 0; first {
+		t.longest = t.every // the time since the locker was created says nothing about a job that runs once
+	} else {
+		t.longest = max(t.longest, interval)
+	}
+	t.tick, t.ended, t.interval, t.rest, t.delayed = now, now, interval, rest, delayed
+	return needsTurn
+}
+
+// await takes the turn, or returns an error if this tick belongs to another scheduler.
+//
+// That scheduler may just have died, so await outlasts its lease. But the wait blocks one of gocron's runners. So it ends as soon as the job
+// has started elsewhere, and it counts from the time when the run was due, so that the waits of a queue do not add up.
+func (t *turn) await(ctx context.Context, due time.Time) error {
+	deadline := due.Add(3 * t.eighth / 2) // with the wait for the job's own lock and a quarter, this is below the hold
+	for pause := t.eighth / 128; ; pause = min(2*pause, t.eighth/4) {
+		err := t.take(ctx, t.locks.TryAcquire, t.eighth/2)
+		if isOutage(err) {
+			err = t.take(ctx, t.locks.Acquire, max(0, time.Until(deadline)))
+		}
+		if !errors.Is(err, redlock.ErrHeld) {
+			return nil // after a fault, the job's own lock decides, and reports it
+		}
+		status, _ := t.locks.Status(ctx, t.job, redlock.WithSlots(1), redlock.WithMasterTimeout(t.eighth/8))
+		if started := status.State == redlock.StateHeld; started || t.apart.Load() || time.Until(deadline) <= 0 {
+			t.apart.Store(!started)
+			return err
+		}
+		select {
+		case <-time.After(min(pause, time.Until(deadline))):
+		case <-ctx.Done():
+			return err
+		}
+	}
+}
+
+// An acquireFunc is the client's Acquire or TryAcquire.
+type acquireFunc func(context.Context, string, ...redlock.Option) (*redlock.Lock, error)
+
+// take takes the turn, unless this scheduler has it already.
+func (t *turn) take(ctx context.Context, acquire acquireFunc, maxWait time.Duration) error {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if isValid(t.held) {
 		return nil
 	}
-	if t.lock == nil || t.lock.Err() != nil || !t.overdue.Stop() {
-		// The wait outlasts the lease of a scheduler that has died. With the wait for the job's own lock and a quarter, it is below the hold.
-		held, err := l.locks.Acquire(ctx, job+turnSuffix, slices.Concat([]redlock.Option{redlock.WithMaxWait(3 * l.eighth / 2)}, l.opts, []redlock.Option{
-			redlock.WithTTL(max(l.eighth, redlock.MinTTL)), redlock.WithMasterTimeout(l.eighth / 3),
-			redlock.WithMinHold(0), redlock.WithAutoExtend(redlock.NoLimit), redlock.WithExclusive(),
-			redlock.WithStuckAfter(redlock.NoLimit, 0), // a scheduler may keep the turn for good
-		})...)
-		if errors.Is(err, redlock.ErrHeld) {
-			return err
-		} else if err != nil {
-			return nil // the job's own lock decides, and reports a fault
-		}
-		t.lock = held
+	held, err := acquire(ctx, t.job+turnSuffix, slices.Concat([]redlock.Option{redlock.WithMaxWait(maxWait)}, t.opts, []redlock.Option{
+		redlock.WithTTL(max(t.eighth, redlock.MinTTL)), redlock.WithMasterTimeout(t.eighth / 3),
+		redlock.WithMinHold(0), redlock.WithAutoExtend(redlock.NoLimit), redlock.WithExclusive(),
+		redlock.WithStuckAfter(redlock.NoLimit, 0), // a scheduler may keep the turn for good
+	})...)
+	if err == nil {
+		t.held = held
+		go t.keep(ctx, held)
 	}
-	held := t.lock
-	t.overdue = time.AfterFunc(time.Until(now.Add(interval+l.eighth)), func() { held.Release(context.Background()) })
-	return nil
+	return err
 }
+
+// keep releases the turn when the next tick is overdue, or when ctx ends.
+func (t *turn) keep(ctx context.Context, held *redlock.Lock) {
+	defer held.Release(context.WithoutCancel(ctx))
+	for left := t.leftOrDrop(held); left > 0; left = t.leftOrDrop(held) {
+		select {
+		case <-time.After(left):
+		case <-held.Context().Done():
+			return
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// leftOrDrop returns how long the scheduler keeps the turn at least. If no time is left, the next tick must take the turn again.
+func (t *turn) leftOrDrop(held *redlock.Lock) time.Duration {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if isValid(t.run) {
+		return t.eighth
+	}
+	left := time.Until(t.ended.Add(t.longest + t.eighth))
+	if left <= 0 && t.held == held {
+		t.held = nil
+	}
+	return left
+}
+
+func (t *turn) recordStart(run *redlock.Lock) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.run = run
+}
+
+func (t *turn) recordEnd() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.ended = time.Now()
+}
+
+// isHeld reports whether this scheduler has the turn.
+func (t *turn) isHeld() bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return isValid(t.held)
+}
+
+// isRunning reports whether this scheduler has the job's own lock.
+func (t *turn) isRunning() bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return isValid(t.run)
+}
+
+func isValid(l *redlock.Lock) bool { return l != nil && l.Err() == nil }

@@ -22,15 +22,15 @@ type sharedLock struct {
 }
 
 // lockShared lets a job join the lock of another one with the same name, or begins a new lock.
-func (l *locker) lockShared(ctx context.Context, name string) (gocron.Lock, error) {
+func (l *locker) lockShared(ctx context.Context, name string, due time.Time) (gocron.Lock, error) {
 	l.mu.Lock()
 	s := l.joinable[name]
 	if s != nil && slices.Contains(s.jobs, ctx) {
 		l.mu.Unlock()
-		return l.lock(ctx, name) // another run of the same job
+		return l.lock(ctx, name, due) // another run of the same job
 	}
 	if s == nil {
-		s = &sharedLock{acquire: sync.OnceValues(func() (gocron.Lock, error) { return l.lock(ctx, name) })}
+		s = &sharedLock{acquire: sync.OnceValues(func() (gocron.Lock, error) { return l.lock(ctx, name, due) })}
 		s.users.Add(1)
 		l.joinable[name] = s
 		time.AfterFunc(l.eighth, func() {

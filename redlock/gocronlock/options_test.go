@@ -1,0 +1,162 @@
+package gocronlock_test
+
+import (
+	"fmt"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/go-co-op/gocron/v2"
+
+	"github.com/quorumlock/quorumlock/redlock/gocronlock"
+	"github.com/quorumlock/quorumlock/redlock/redlocktest"
+)
+
+// A fleet is three schedulers with the same jobs and options. They start a third of a period apart.
+type fleet struct {
+	schedule  gocron.JobDefinition
+	jobs      int
+	work      time.Duration // of the first job; all others are short
+	scheduler []gocron.SchedulerOption
+	job       []gocron.JobOption
+	elector   bool
+}
+
+const period, periods = time.Minute, 12
+
+// run returns the times at which each job has started.
+func (f fleet) run(t *testing.T) (starts [][]time.Duration) {
+	var mu sync.Mutex
+	locks, begin := redlocktest.New(t), time.Now()
+	starts = make([][]time.Duration, f.jobs)
+	var schedulers []gocron.Scheduler
+	time.Sleep(time.Second)
+	for range 3 {
+		distributed := gocron.WithDistributedLocker(gocronlock.NewLocker(locks.NewClient(), period))
+		if f.elector {
+			elector := gocronlock.StartElector(t.Context(), locks.NewClient(), "leader")
+			defer elector.Close()
+			synctest.Wait()
+			distributed = gocron.WithDistributedElector(elector)
+		}
+		s, err := gocron.NewScheduler(append(f.scheduler, distributed, gocron.WithLocation(time.UTC), gocron.WithStopTimeout(time.Hour))...)
+		must(t, err)
+		for job := range f.jobs {
+			_, err := s.NewJob(f.schedule, gocron.NewTask(func() {
+				mu.Lock()
+				starts[job] = append(starts[job], time.Since(begin))
+				mu.Unlock()
+				if job == 0 {
+					time.Sleep(f.work)
+				}
+			}), append(f.job, gocron.WithName(fmt.Sprint("job:", job)))...)
+			must(t, err)
+		}
+		s.Start()
+		schedulers = append(schedulers, s)
+		time.Sleep(period/3 - time.Second)
+	}
+	time.Sleep(time.Until(begin.Add((periods+1)*period - time.Second)))
+	var stopping sync.WaitGroup
+	for _, s := range schedulers {
+		stopping.Go(func() { s.Shutdown() })
+	}
+	stopping.Wait()
+	return starts
+}
+
+// schedules returns each type of job with one tick in each period, from the second period on. synctest begins on 2000-01-01.
+func schedules() map[string]gocron.JobDefinition {
+	var dates []time.Time
+	var clock []gocron.AtTime
+	for n := range uint(periods) {
+		dates = append(dates, time.Date(2000, 1, 1, 0, int(n+1), 0, 0, time.UTC))
+		clock = append(clock, gocron.NewAtTime(0, n+1, 0))
+	}
+	at := gocron.NewAtTimes(clock[0], clock[1:]...)
+	return map[string]gocron.JobDefinition{
+		"cron":     gocron.CronJob("* * * * *", false),
+		"duration": gocron.DurationJob(period),
+		"daily":    gocron.DailyJob(1, at),
+		"weekly":   gocron.WeeklyJob(1, gocron.NewWeekdays(time.Saturday), at),
+		"monthly":  gocron.MonthlyJob(1, gocron.NewDaysOfTheMonth(1), at),
+		"one time": gocron.OneTimeJob(gocron.OneTimeJobStartDateTimes(dates...)),
+	}
+}
+
+func TestLockerStartsOneRunPerTickWithEachOption(t *testing.T) {
+	limit := func(n uint, mode gocron.LimitMode) []gocron.SchedulerOption {
+		return []gocron.SchedulerOption{gocron.WithLimitConcurrentJobs(n, mode)}
+	}
+	singleton := func(mode gocron.LimitMode) []gocron.JobOption {
+		return []gocron.JobOption{gocron.WithSingletonMode(mode)}
+	}
+	const long = 3 * period / 4 // longer than the hold
+	for option, f := range map[string]fleet{
+		"none":                     {jobs: 2, work: long},
+		"limit 1, wait":            {jobs: 8, scheduler: limit(1, gocron.LimitModeWait)},
+		"limit 1, wait, long job":  {jobs: 8, work: long, scheduler: limit(1, gocron.LimitModeWait)},
+		"limit 2, wait, long job":  {jobs: 8, work: long, scheduler: limit(2, gocron.LimitModeWait)},
+		"limit 1, reschedule":      {jobs: 1, work: long, scheduler: limit(1, gocron.LimitModeReschedule)},
+		"limit 3, reschedule":      {jobs: 3, work: long, scheduler: limit(3, gocron.LimitModeReschedule)},
+		"singleton, wait":          {jobs: 2, work: long, job: singleton(gocron.LimitModeWait)},
+		"singleton, reschedule":    {jobs: 2, work: long, job: singleton(gocron.LimitModeReschedule)},
+		"singleton, limit 1, wait": {jobs: 4, work: long, job: singleton(gocron.LimitModeWait), scheduler: limit(1, gocron.LimitModeWait)},
+	} {
+		for kind, schedule := range schedules() {
+			t.Run(option+"/"+kind, func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) {
+					f.schedule = schedule
+					for job, starts := range f.run(t) {
+						exact := len(starts) == periods
+						for n, start := range starts {
+							exact = exact && int(start/period) == n+1
+						}
+						if !exact {
+							t.Errorf("job %d started at %v", job, starts)
+						}
+					}
+				})
+			})
+		}
+	}
+}
+
+func TestLockerKeepsTheIntervalFromCompletion(t *testing.T) {
+	for _, work := range []time.Duration{0, period / 10, period / 3, 3 * period / 2} {
+		for _, limit := range [][]gocron.SchedulerOption{nil, {gocron.WithLimitConcurrentJobs(1, gocron.LimitModeWait)}} {
+			synctest.Test(t, func(t *testing.T) {
+				f := fleet{schedule: gocron.DurationJob(period), jobs: 1, work: work, scheduler: limit}
+				f.job = []gocron.JobOption{gocron.WithIntervalFromCompletion()}
+				starts := f.run(t)[0]
+				exact := len(starts) >= int(periods*period/(period+work))
+				for n := 1; n < len(starts); n++ {
+					exact = exact && starts[n]-starts[n-1] == period+work
+				}
+				if !exact {
+					t.Errorf("a job of %v started at %v", work, starts)
+				}
+			})
+		}
+	}
+}
+
+// These are the cases for which NewLocker names the elector.
+func TestElectorRunsWhatALockerCannot(t *testing.T) {
+	for option, c := range map[string]struct {
+		fleet
+		least, most int
+	}{
+		"random intervals": {fleet{schedule: gocron.DurationRandomJob(period, 2*period)}, periods / 2, periods},
+		"limited runs":     {fleet{schedule: gocron.DurationJob(period), job: []gocron.JobOption{gocron.WithLimitedRuns(2)}}, 2, 2},
+		"a start at once":  {fleet{schedule: gocron.OneTimeJob(gocron.OneTimeJobStartImmediately())}, 1, 1},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			c.jobs, c.elector = 1, true
+			if starts := c.run(t)[0]; len(starts) < c.least || len(starts) > c.most {
+				t.Errorf("%s: the job started at %v", option, starts)
+			}
+		})
+	}
+}
