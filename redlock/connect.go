@@ -1,7 +1,9 @@
 package redlock
 
 import (
+	"cmp"
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"io"
@@ -16,32 +18,39 @@ import (
 
 	"github.com/redis/go-redis/v9"
 	"github.com/redis/go-redis/v9/maintnotifications"
+
+	"github.com/quorumlock/quorumlock/internal/dial"
 )
 
-// minDialTimeout is for URLs without dial_timeout.
-const minDialTimeout = time.Second
+// serialDialTimeout lets the dialer of go-redis reach the third IP address of a host name. That dialer tries one address after the other,
+// and gives each at least 2 s.
+const serialDialTimeout = 5 * time.Second
 
 // Connect returns a client for the masters at the given URLs, see [ParseURL]. It calls [Client.Start] and returns its error, or one that
 // matches ErrInvalid. It succeeds if a quorum of the masters is fit and available, or if restarted masters do not count yet
 // ([WithRejoinDelay]). Errors do not contain URLs, because these may contain passwords. [Client.Close] closes the connections.
 //
 // The time to connect to a master, with the look-up of its name, is the dial_timeout of its URL. The default is the master timeout, and at
-// least 1 s.
+// least 1 s. If a name has several IP addresses, a silent one delays the next by at most 250 ms.
 func Connect(ctx context.Context, urls []string, opts ...Option) (*Client, error) {
 	if ctx == nil {
 		return nil, invalid("the context is nil")
 	}
-	dialTimeout := minDialTimeout
+	dialTimeout := dial.DefaultTimeout
 	if s, err := defaults().apply(opts, true, len(urls)); err == nil { // New returns the error
 		dialTimeout = max(dialTimeout, s.masterTimeout)
 	}
 	var masters []redis.UniversalClient
 	var connections []io.Closer
 	for i, url := range urls {
-		o, err := parseURL(url, dialTimeout)
+		o, err := parseURL(url)
 		if err != nil {
 			closeAll(connections)
 			return nil, invalid("URL %d of %d %v", i+1, len(urls), err)
+		}
+		o.DialTimeout = cmp.Or(o.DialTimeout, dialTimeout)
+		if dial.HasName(o.Network, o.Addr) {
+			o.Dialer = dial.Dialer{Timeout: o.DialTimeout, TLS: func() *tls.Config { return o.TLSConfig }}.Dial
 		}
 		client := redis.NewClient(o)
 		masters, connections = append(masters, client), append(connections, client)
@@ -61,29 +70,31 @@ func Connect(ctx context.Context, urls []string, opts ...Option) (*Client, error
 
 // ParseURL returns the options of a go-redis client for the master at a redis://, rediss:// or unix:// URL. It parses the URL like
 // [redis.ParseURL]. Then it sets the options that a lock needs: go-redis must dial only once, must not repeat commands, and must keep the
-// deadlines of contexts. The dial timeout is 1 s, unless the URL has dial_timeout.
+// deadlines of contexts. Unless the URL has dial_timeout, the dial timeout is 1 s for an IP address or a socket. It is 5 s for a host
+// name, so that go-redis gets past a silent IP address.
 //
-// [Connect] uses ParseURL. Call it yourself, and then [New], to change the options, for example the TLS configuration. Errors match
-// ErrInvalid. They name the cause, but do not quote the URL, because any part of it may belong to a password.
+// [Connect] parses its URLs in the same way. Call ParseURL, and then [New], to change the options, for example the TLS configuration.
+// Errors match ErrInvalid. They name the cause, but do not quote the URL, because any part of it may belong to a password.
 func ParseURL(url string) (*redis.Options, error) {
-	o, err := parseURL(url, minDialTimeout)
+	o, err := parseURL(url)
 	if err != nil {
 		return nil, invalid("the URL %v", err)
 	}
+	// The options get no dialer, because that would miss the TLSConfig which the caller sets in a copy of them.
+	if dial.HasName(o.Network, o.Addr) {
+		o.DialTimeout = cmp.Or(o.DialTimeout, serialDialTimeout)
+	}
+	o.DialTimeout = cmp.Or(o.DialTimeout, dial.DefaultTimeout)
 	return o, nil
 }
 
-// forLocking changes the defaults of go-redis, which suit a cache better than a lock. It keeps the dial timeout and the pool size of the
-// URL.
-func forLocking(o *redis.Options, dialTimeout time.Duration) *redis.Options {
+// forLocking changes the defaults of go-redis, which suit a cache better than a lock. It keeps the pool size of the URL.
+func forLocking(o *redis.Options) *redis.Options {
 	o.MaxRetries = -1 // the lock client decides what to send again
 	o.DialerRetries = 1
 	o.ContextTimeoutEnabled = true
 	o.MaintNotificationsConfig = &maintnotifications.Config{Mode: maintnotifications.ModeDisabled}
 	o.DisableIdentity = true // saves a round trip for each connection
-	if o.DialTimeout == 0 {
-		o.DialTimeout = dialTimeout
-	}
 	if o.PoolSize == 0 {
 		// The client needs only one connection. But after PoolSize failures to connect, go-redis waits up to a second before it
 		// tries again, even if the master is back.
@@ -114,7 +125,7 @@ var (
 
 // parseURL is stricter than redis.ParseURL. A special character in a password can make a part of the password look like the host or the
 // path. Errors and logs show those, so parseURL refuses such URLs.
-func parseURL(text string, dialTimeout time.Duration) (*redis.Options, error) {
+func parseURL(text string) (*redis.Options, error) {
 	u, err := url.Parse(text)
 	if err != nil {
 		return nil, syntaxError(text)
@@ -138,7 +149,7 @@ func parseURL(text string, dialTimeout time.Duration) (*redis.Options, error) {
 	o, err := redis.ParseURL(text)
 	switch {
 	case err == nil:
-		return forLocking(o, dialTimeout), nil
+		return forLocking(o), nil
 	case !strings.Contains(text, "://"):
 		return nil, errScheme
 	}
