@@ -229,25 +229,26 @@ const (
 
 // The codes of warnings.
 const (
-	FindingEviction      = diagnosis.FindingEviction      // it may delete locks
-	FindingNoPersistence = diagnosis.FindingNoPersistence // it loses its data in a restart
-	FindingLateSync      = diagnosis.FindingLateSync      // it loses its latest writes in a power loss
-	FindingClock         = diagnosis.FindingClock         // its clock differs from the clock of this machine
-	FindingRestarted     = diagnosis.FindingRestarted     // it may have lost locks that are still held
-	FindingNoInfo        = diagnosis.FindingNoInfo        // this user may not run INFO
-	FindingNoConfig      = diagnosis.FindingNoConfig      // this user may not run CONFIG GET
-	FindingUntriedRights = diagnosis.FindingUntriedRights // this user may not use the key on which Check tries the commands
-	FindingNoRewriteSync = diagnosis.FindingNoRewriteSync // it loses its latest writes in a power loss during a rewrite of its file
-	FindingNoRunID       = diagnosis.FindingNoRunID       // it has no run_id, so it has two votes if it is given twice
-	FindingNoChannels    = diagnosis.FindingNoChannels    // this user may not use the channels that wake waiters
-	FindingFewRights     = diagnosis.FindingFewRights     // this user may not run MGET or PTTL, so locks need more commands
-	FindingNotStrict     = diagnosis.FindingNotStrict     // it has a marker, and this client does not use strict mode
-	FindingClusterMode   = diagnosis.FindingClusterMode   // it is a node of a cluster that may have several shards
-	FindingMoved         = diagnosis.FindingMoved         // its address leads to another server than the open connections of this client
-	FindingOtherType     = diagnosis.FindingOtherType     // the key of a checked lock has data of another type that expires
-	FindingNoSpare       = diagnosis.FindingNoSpare       // about all masters: if any master fails, no lock can be acquired
-	FindingOtherList     = diagnosis.FindingOtherList     // about all masters: a client with other masters or another quorum can get the same lock
-	FindingEvenNumber    = diagnosis.FindingEvenNumber    // never reported: an even number of masters survives a faulty one
+	FindingEviction       = diagnosis.FindingEviction       // it may delete locks
+	FindingNoPersistence  = diagnosis.FindingNoPersistence  // it loses its data in a restart
+	FindingLateSync       = diagnosis.FindingLateSync       // it loses its latest writes in a power loss
+	FindingClock          = diagnosis.FindingClock          // its clock differs from the clock of this machine
+	FindingRestarted      = diagnosis.FindingRestarted      // it may have lost locks that are still held
+	FindingNoInfo         = diagnosis.FindingNoInfo         // this user may not run INFO
+	FindingNoConfig       = diagnosis.FindingNoConfig       // this user may not run CONFIG GET
+	FindingUntriedRights  = diagnosis.FindingUntriedRights  // this user may not use the key on which Check tries the commands
+	FindingUntriedAddress = diagnosis.FindingUntriedAddress // Check could not find out whether its address leads to several servers
+	FindingNoRewriteSync  = diagnosis.FindingNoRewriteSync  // it loses its latest writes in a power loss during a rewrite of its file
+	FindingNoRunID        = diagnosis.FindingNoRunID        // it has no run_id, so it has two votes if it is given twice
+	FindingNoChannels     = diagnosis.FindingNoChannels     // this user may not use the channels that wake waiters
+	FindingFewRights      = diagnosis.FindingFewRights      // this user may not run MGET or PTTL, so locks need more commands
+	FindingNotStrict      = diagnosis.FindingNotStrict      // it has a marker, and this client does not use strict mode
+	FindingClusterMode    = diagnosis.FindingClusterMode    // it is a node of a cluster that may have several shards
+	FindingMoved          = diagnosis.FindingMoved          // its address leads to another server than the open connections of this client
+	FindingOtherType      = diagnosis.FindingOtherType      // the key of a checked lock has data of another type that expires
+	FindingNoSpare        = diagnosis.FindingNoSpare        // about all masters: if any master fails, no lock can be acquired
+	FindingOtherList      = diagnosis.FindingOtherList      // about all masters: a client with other masters or another quorum can get the same lock
+	FindingEvenNumber     = diagnosis.FindingEvenNumber     // never reported: an even number of masters survives a faulty one
 )
 
 // findBadKeys adds a finding for each usable master on which a key keeps clients from one of these locks until an operator acts.

@@ -33,7 +33,25 @@ func newFollower(server *transport.Redis, s *Config) *follower {
 	if !server.CanFollow() {
 		return nil
 	}
+	prepareFollowing(server, s.Timeout)
 	return &follower{server: server, config: s}
+}
+
+// prepareFollowing lets a master look its name up whenever a connection shows an unexpected server.
+func prepareFollowing(server *transport.Redis, timeout MasterTimeout) {
+	server.SetLookUp(func(ctx context.Context) { lookUp(ctx, server, timeout) })
+}
+
+// lookUp tells a master which server a new connection reaches, unless that fails or leads to a replica.
+func lookUp(ctx context.Context, server *transport.Redis, timeout MasterTimeout) {
+	ctx, cancel := context.WithTimeout(ctx, visitTimeout(server, timeout))
+	defer cancel()
+	o := server.FixedAddress()
+	p := newProbe(ctx, *o, o.Dialer, timeout)
+	defer p.close()
+	if p.ask(ctx); p.runID != "" {
+		server.Follow(p.runID)
+	}
 }
 
 // noteUse starts the follower, or keeps it running until lifetime ends.
@@ -61,27 +79,21 @@ func (f *follower) run(lifetime context.Context) {
 		if f.server.Client().PoolStats().TotalConns == 0 {
 			return // the next connection looks the name up anyway
 		}
-		ctx, cancel := context.WithTimeout(lifetime, visitTimeout(f.server, f.config.Timeout))
-		for _, runID := range serversAt(ctx, f.server, 1, f.config.Timeout) {
-			f.server.Follow(runID)
-		}
-		cancel()
+		lookUp(lifetime, f.server, f.config.Timeout)
 	}
 }
 
 // findMove adds a finding if new connections reach another server than the client's open ones. It asks again, because after a restart
 // between two connections the first server would be gone.
-func findMove(ctx context.Context, m *MasterHealth, server *transport.Redis, client redis.UniversalClient, reached string) {
+func findMove(ctx context.Context, m *MasterHealth, client redis.UniversalClient, reached string) (found bool) {
 	if !m.hasRunID() || m.RunID == reached {
-		return
+		return false
 	}
 	var again MasterHealth
 	if again.parseInfo(client.Info(ctx, "server").Val()); again.RunID != m.RunID {
-		return
+		return false
 	}
 	m.addFinding(FindingMoved, "leads to another server now, and this client still has connections to the former one, "+
 		"so clients that started later may get the same lock")
-	if server.CanFollow() {
-		server.Follow(reached)
-	}
+	return true
 }

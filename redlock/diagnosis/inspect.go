@@ -26,12 +26,8 @@ const (
 func inspect(bound context.Context, server *transport.Redis, s *Config, thorough bool) MasterHealth {
 	ctx, cancel := context.WithTimeout(bound, visitTimeout(server, s.Timeout))
 	defer cancel()
-	probes := quickProbes
-	if thorough {
-		probes = thoroughProbes
-	}
-	servers := make(chan []string, 1)
-	go func() { servers <- serversAt(ctx, server, probes, s.Timeout) }()
+	counted := make(chan *census, 1)
+	go func() { counted <- takeCensus(ctx, server, s.Timeout, thorough) }()
 
 	m := MasterHealth{Node: server.Name()}
 	client, err := serverBehind(ctx, server.Client(), s.Timeout)
@@ -63,13 +59,12 @@ func inspect(bound context.Context, server *transport.Redis, s *Config, thorough
 	if m.clustered && server.FixedAddress() != nil {
 		findOtherShards(ctx, &m, client)
 	}
-	reached := <-servers
-	if len(reached) == 1 && thorough {
-		findMove(ctx, &m, server, client, reached[0])
+	servers := <-counted
+	if len(servers.runIDs) == 1 && thorough && findMove(ctx, &m, client, servers.runIDs[0]) && server.CanFollow() {
+		prepareFollowing(server, s.Timeout) // a client without Start has no follower
+		server.Follow(servers.runIDs[0])
 	}
-	if n := len(reached); n > 1 {
-		m.addFinding(FindingSeveralServers, "leads to %d or more servers, like a load balancer, so several clients can get the same lock", n)
-	}
+	servers.report(&m)
 	if thorough {
 		m.readClock(askTime(ctx, client))
 	}

@@ -15,6 +15,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/quorumlock/quorumlock/internal/dial"
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
@@ -73,10 +74,11 @@ func isTimeout(err error) bool {
 	return errors.Is(err, context.DeadlineExceeded) || errors.As(err, &network) && network.Timeout()
 }
 
-// isDefaultDialer reports whether go-redis has made the dialer. Its options do not show this, and functions cannot be compared.
-func isDefaultDialer(dial any) bool {
-	name := runtime.FuncForPC(reflect.ValueOf(dial).Pointer()).Name()
-	return strings.HasPrefix(name, "github.com/redis/go-redis/") && strings.Contains(name, ".NewDialer.")
+// isKnownDialer reports whether go-redis or this module has made the dialer, so that it connects directly. The options of a client do
+// not show this, and functions cannot be compared.
+func isKnownDialer(connect dial.Func) bool {
+	name := runtime.FuncForPC(reflect.ValueOf(connect).Pointer()).Name()
+	return dial.IsDialer(connect) || strings.HasPrefix(name, "github.com/redis/go-redis/") && strings.Contains(name, ".NewDialer.")
 }
 
 // tlsAlert is the Op of the net.OpError that crypto/tls returns if the other side has refused the connection.
@@ -95,14 +97,14 @@ func tlsMismatch(ctx context.Context, client redis.UniversalClient, silent bool,
 	}
 	ctx, cancel := context.WithTimeout(ctx, timeout.probe())
 	defer cancel()
-	dial := o.Dialer
+	connect := o.Dialer
 	if o.TLSConfig != nil {
-		if !isDefaultDialer(dial) {
+		if !isKnownDialer(connect) {
 			return "" // the dialer adds TLS itself, and Check must not go around it
 		}
-		dial = new(net.Dialer).DialContext
+		connect = dial.Dialer{}.Dial
 	}
-	conn, err := dial(ctx, o.Network, o.Addr)
+	conn, err := connect(ctx, o.Network, o.Addr)
 	if err != nil {
 		return ""
 	}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/quorumlock/quorumlock/internal/dial"
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
@@ -37,7 +38,11 @@ func limited(client *redis.Client, t MasterTimeout) *redis.Client {
 
 // visitTimeout returns the time to connect to a master, log in and get all answers.
 func visitTimeout(server *transport.Redis, t MasterTimeout) time.Duration {
-	return max(defaultTimeout, DialTimeout(server.Client())+cmp.Or(4*time.Duration(t), defaultTimeout))
+	connecting := DialTimeout(server.Client())
+	if o := server.FixedAddress(); o != nil && dial.HasName(o.Network, o.Addr) {
+		connecting = o.DialTimeout // even the default of go-redis: a silent first IP address takes half of it
+	}
+	return max(defaultTimeout, connecting+cmp.Or(4*time.Duration(t), defaultTimeout))
 }
 
 // inspectionsTimeout is a little longer than the inspections of these masters need, unless go-redis

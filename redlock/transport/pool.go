@@ -68,8 +68,9 @@ func (r *Redis) fillPool(busyLanes int, timeout time.Duration) {
 }
 
 // room returns how many more connections the lock may keep. Half of the pool stays for the application.
-func room(client *redis.Client) int {
-	stats := client.PoolStats()
+func room(client *redis.Client) int { return roomIn(client, client.PoolStats()) }
+
+func roomIn(client *redis.Client, stats *redis.PoolStats) int {
 	return poolSize(client)/2 - (int(stats.TotalConns) - int(stats.IdleConns) + int(stats.PendingRequests))
 }
 
