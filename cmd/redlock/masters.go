@@ -97,7 +97,7 @@ func (f *masterFlags) options() ([]*redis.Options, error) {
 			o.TLSConfig.RootCAs, o.TLSConfig.Certificates = tlsConfig.RootCAs, tlsConfig.Certificates
 		}
 		f.renewCredentials(o, list, password)
-		f.renewTLS(o)
+		f.setDialer(o, text)
 		all = append(all, o)
 	}
 	if tlsConfig != nil && !slices.ContainsFunc(all, func(o *redis.Options) bool { return o.TLSConfig != nil }) {

@@ -6,6 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/quorumlock/quorumlock/internal/dial"
 	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
@@ -18,5 +19,15 @@ func TestOperatorCommandsLeaveTimeForTheDialTimeout(t *testing.T) {
 			t.Errorf("%q: got %v, want %v", parameters, got, want)
 		}
 		disconnect()
+	}
+}
+
+func TestCommandsTryAllAddressesOfANameWithinTheShortDialTimeout(t *testing.T) {
+	all, err := (&masterFlags{urls: []string{"redis://a.test", "rediss://b.test"}}).options()
+	testenv.NoError(t, err)
+	for _, o := range all {
+		if !dial.IsDialer(o.Dialer) || o.DialTimeout != time.Second {
+			t.Errorf("%s has another dialer, or the dial timeout %v", o.Addr, o.DialTimeout)
+		}
 	}
 }

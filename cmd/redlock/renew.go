@@ -2,14 +2,13 @@ package main
 
 import (
 	"cmp"
-	"context"
 	"crypto/tls"
-	"net"
 	"os"
 	"sync/atomic"
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/quorumlock/quorumlock/internal/dial"
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
@@ -33,17 +32,25 @@ func (f *masterFlags) renewCredentials(o *redis.Options, list masterList, filePa
 	}
 }
 
-// renewTLS makes new connections use the present certificates.
-func (f *masterFlags) renewTLS(o *redis.Options) {
-	if o.TLSConfig == nil || f.ca == "" && f.cert == "" {
-		return
+// setDialer makes new connections use the present certificates. Like those of redlock.Connect, they
+// get past a silent IP address within the short dial timeout.
+func (f *masterFlags) setDialer(o *redis.Options, url string) {
+	if given, err := redis.ParseURL(url); err == nil && given.DialTimeout == 0 {
+		o.DialTimeout = dial.DefaultTimeout
 	}
-	first := *o
-	certificates := renewed(o.TLSConfig, f.readTLS, f.ca, f.cert, f.key)
-	o.Dialer = func(ctx context.Context, network, addr string) (net.Conn, error) {
-		now, config := certificates(), first.TLSConfig.Clone()
+	o.Dialer = dial.Dialer{Timeout: o.DialTimeout, TLS: f.renewedTLS(o.TLSConfig)}.Dial
+}
+
+// renewedTLS returns a function that returns a configuration with the present certificates, or nil without TLS.
+func (f *masterFlags) renewedTLS(first *tls.Config) func() *tls.Config {
+	if first == nil || f.ca == "" && f.cert == "" {
+		return func() *tls.Config { return first }
+	}
+	certificates := renewed(first, f.readTLS, f.ca, f.cert, f.key)
+	return func() *tls.Config {
+		now, config := certificates(), first.Clone()
 		config.RootCAs, config.Certificates = now.RootCAs, now.Certificates
-		return (&tls.Dialer{NetDialer: &net.Dialer{Timeout: first.DialTimeout}, Config: config}).DialContext(ctx, network, addr)
+		return config
 	}
 }
 
