@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 	"strings"
+	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/quorumlock/quorumlock/redlock"
 )
@@ -75,4 +77,40 @@ func TestExploreExplainsNoChangeByARead(t *testing.T) {
 			wantText(t, explore(t, s).String(), want)
 		})
 	}
+}
+
+func TestExploreFindsAnUnwrappedReadBeforeTheLock(t *testing.T) {
+	call := func(ctx context.Context, s service) error {
+		var cached int
+		if err := s.store.do("x", noToken, func() { cached = s.store.values["x"] }); err != nil {
+			return err
+		}
+		return locked(func(ctx context.Context, s service, token redlock.Token) error {
+			if _, err := s.get(ctx, "x", token); err != nil {
+				return err
+			}
+			return s.set(ctx, "x", token, cached+1)
+		})(ctx, s)
+	}
+	s, _ := scenario(call, call)
+	s.B = nil
+	wantText(t, explore(t, s).Errors, `(?s)SET x 101.*SET x 101`, `Replay: "overlap`)
+}
+
+func TestExploreDoesNotFailASkippedJobBecauseStateWasSlowOnce(t *testing.T) {
+	var skipped atomic.Bool
+	job := ifTaken(func(ctx context.Context, s service) error {
+		skipped.Store(true)
+		return s.Step(ctx, "INSERT INTO log", func(context.Context) error { return nil })
+	})
+	s, _ := scenario(job, job)
+	s.B = nil
+	state, wasSlow := s.State, new(atomic.Bool)
+	s.State = func() (any, error) {
+		if skipped.Load() && !wasSlow.Swap(true) {
+			time.Sleep(time.Minute)
+		}
+		return state()
+	}
+	wantText(t, explore(t, s).Log, "broken once, but not when played again", "no schedule is broken")
 }

@@ -228,6 +228,7 @@ func (e *explorer) report() (string, error) {
 	})
 	for _, first := range broken[:min(len(broken), candidates)] {
 		for range attempts {
+			e.reader.blocked = false // State may have been only slow
 			p, err := e.playSchedule(first.schedule)
 			if err != nil {
 				return "", err
