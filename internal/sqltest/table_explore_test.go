@@ -106,3 +106,34 @@ func TestTablePassesExploreOnMariaDB(t *testing.T) {
 		}, lostUpdate)
 	})
 }
+
+// The guard locks its row only for its own transaction, so a statement on the pool can arrive after that.
+func TestExploreFindsAWriteBesideTheGuardedTransaction(t *testing.T) {
+	t.Parallel()
+	dsn, tokens := postgresDSN(t), fence.PostgresTable("lock_tokens")
+	db, err := sql.Open("postgres", dsn)
+	must(t, err)
+	defer db.Close()
+	_, err = db.Exec(tokens.CreateStatement())
+	must(t, err)
+	add := func(amount int) func(context.Context, *redlocktest.Process) error {
+		return func(ctx context.Context, p *redlocktest.Process) error {
+			a := adder{
+				shop:  shop{db: p.OpenDB("postgres", dsn)},
+				guard: func(ctx context.Context, tx *sql.Tx) error { return tokens.Guard(ctx, tx) },
+			}
+			return p.Client.Do(ctx, "stock", func(ctx context.Context, _ *redlock.Lock) error {
+				return a.guarded(ctx, func(tx *sql.Tx) error {
+					n, err := a.read(ctx, tx)
+					if err != nil {
+						return err
+					}
+					return a.write(ctx, a.db, n+amount)
+				})
+			})
+		}
+	}
+	s := stockScenario(t, "postgres", dsn)
+	s.A, s.B, s.Replay = add(1), add(2), "late-A5-B6"
+	wantVerdict(t, s, "the delayed request ARRIVES: "+lostUpdate)
+}
