@@ -31,6 +31,9 @@ var (
 	// ErrLost: another client has the lock on a quorum of masters, or the lock was revoked ([Client.Revoke]).
 	ErrLost = lease.ErrLost
 
+	// ErrRevoked: the lock was revoked, so the masters keep it until the holder's release or the end of its lease. It also matches ErrLost.
+	ErrRevoked = lease.ErrRevoked
+
 	// ErrReleased: the lock has been released by its holder.
 	ErrReleased = lease.ErrReleased
 

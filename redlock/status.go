@@ -83,6 +83,16 @@ type SlotStatus struct {
 	Summary    string         // for people
 }
 
+// answered returns how many masters have shown the slot.
+func (s SlotStatus) answered() (masters int) {
+	for _, m := range s.Masters {
+		if m.State != StateUnknown {
+			masters++
+		}
+	}
+	return masters
+}
+
 // A MasterStatus is what one master says about a slot.
 type MasterStatus struct {
 	Master  string
@@ -108,7 +118,8 @@ const (
 )
 
 // A Holder keeps other clients from a lock. It has a quorum if Masters is at least [Status.Quorum], or at least its own quorum if that is
-// smaller, as during a change of the masters. Otherwise it may have one with masters that have failed, or it is part of a split.
+// smaller, as during a change of the masters. Otherwise it may have one with masters that have failed, or it is part of a split
+// of the masters that answer.
 //
 // A Holder of the kind [HolderReader] is an entry ([WithShared]). It stands for all readers of one client with that owner and TTL, for as
 // long as they overlap. That includes readers that come after Status.

@@ -138,11 +138,15 @@ func (c *count) holders(state State) (all []Holder) {
 			}
 		}
 	}
+	split := state == StateSplit
+	if state == StateUnknown && c.quorumAnswered() { // the masters that answer are split, if no holder can have a quorum
+		split = !slices.ContainsFunc(slices.Collect(maps.Values(tallies)), c.mayHaveQuorum)
+	}
 	for _, id := range slices.Sorted(maps.Keys(tallies)) {
 		t := tallies[id]
 		t.Masters, t.Left, t.Token = len(t.lives), quorumLife(t.lives, t.quorum), tokenOf(t.views, t.quorum)
 		t.Since = c.since(cmp.Or(t.Token, leastToken(t.views)))
-		if state == StateSplit || state != StateFree && c.mayHaveQuorum(t) {
+		if split || state != StateFree && c.mayHaveQuorum(t) {
 			all = append(all, t.Holder)
 		}
 	}
@@ -154,8 +158,10 @@ func (c *count) mayHaveQuorum(t *tally) bool {
 	if t.Kind == HolderOtherType && t.Left == NoLimit { // its masters are among those that have failed
 		return c.failed >= c.Quorum
 	}
-	return t.Masters+c.failed >= t.quorum
+	return len(t.lives)+c.failed >= t.quorum
 }
+
+func (c *count) quorumAnswered() bool { return len(c.views)-c.failed >= c.Quorum }
 
 // since reads a token as a time. It returns zero for a mere count, and for a counter that is ahead of the clocks.
 func (c *count) since(token Token) time.Time {
@@ -183,6 +189,8 @@ func (c *count) summary(s *SlotStatus, largest []masterView) (text string) {
 			text = fmt.Sprintf("unknown: the key has data of another type (%s)", c.details())
 		} else if slices.ContainsFunc(s.Masters, hasOtherData) {
 			text = fmt.Sprintf("unknown: too few masters can grant the lock, and some have other data under its key or its counter (%s)", c.details())
+		} else if c.quorumAnswered() {
+			text = fmt.Sprintf("unknown: no client can get the lock, because some masters have its key and others fail (%s)", c.details())
 		}
 	case StateSplit:
 		text = fmt.Sprintf("split: no client has the lock, and no client can get it until keys are released or expire (%s)", c.details())

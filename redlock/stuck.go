@@ -37,6 +37,7 @@ func (e *StuckError) Unwrap() error { return ErrHeld }
 // one refusal. In other programs the client checks by itself, see [Trace].Stuck.
 //
 // CheckStuck returns nil only if it knows that the lock is not stuck. Otherwise it returns a *[StuckError], or an error of [Client.Status].
+// If a quorum answers, the age that any of its masters shows is enough, even if the holder's other masters are down.
 // For a user without the right to PTTL, it judges only the age.
 func (c *Client) CheckStuck(ctx context.Context, name string, opts ...Option) error {
 	s, err := c.settingsFor(ctx, name, opts)
@@ -50,7 +51,7 @@ func (c *Client) CheckStuck(ctx context.Context, name string, opts ...Option) er
 		return contextError(ctx, "status", name)
 	}
 	bounds, known := s.stuckBounds(), status
-	isUnknown := func(slot SlotStatus) bool { return slot.State == StateUnknown }
+	isUnknown := func(slot SlotStatus) bool { return slot.State == StateUnknown && slot.answered() < status.Quorum }
 	if known.Slots = slices.DeleteFunc(slices.Clone(status.Slots), isUnknown); bounds.judge(known, nil) == nil {
 		return nil
 	}

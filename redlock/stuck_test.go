@@ -157,6 +157,15 @@ func TestCheckStuckReturnsNilOnlyIfItKnows(t *testing.T) {
 	mustBe(t, locks.CheckStuck(t.Context(), "lock", redlock.WithTTL(72*time.Hour)), redlock.ErrNoQuorum)
 }
 
+func TestCheckStuckTakesTheAgeFromTheMastersThatAnswer(t *testing.T) {
+	locks := redlocktest.New(t)
+	locks.Stop(3, 4)
+	take(t, locks.NewClient(), "lock", redlock.WithTTL(time.Hour))
+	locks.Start(3, 4)
+	locks.Stop(0)
+	must(t, locks.CheckStuck(t.Context(), "lock"))
+}
+
 func TestCheckStuckCountsOnNoSlotThatIsUnknown(t *testing.T) {
 	inBubble(func(t *testing.T) {
 		m, client := clientInMemory(t)
