@@ -34,6 +34,8 @@ func toURL(entry string) (string, error) {
 	switch {
 	case address.MatchString(entry):
 		entry = "redis://" + entry
+	case misspelledQuorum(entry):
+		return "", errors.New("the text is not a URL; write a quorum as in quorum=3")
 	case !strings.ContainsAny(entry, "/@"):
 		return "", errors.New("the text is neither a URL nor host:port; put redis:// before a host, or # before a title or comment")
 	}
@@ -41,6 +43,14 @@ func toURL(entry string) (string, error) {
 		return "", errors.New(strings.TrimPrefix(err.Error(), "redlock: "+redlock.ErrInvalid.Error()+": ") + hint(entry))
 	}
 	return entry, nil
+}
+
+var setting = regexp.MustCompile(`^(?:REDLOCK_)?([A-Za-z]+)\s*=`)
+
+// misspelledQuorum reports whether an entry is near to quorum=N. The advice to make it a comment would drop the quorum.
+func misspelledQuorum(entry string) bool {
+	name := setting.FindStringSubmatch(entry)
+	return name != nil && !strings.EqualFold(name[1], "quorum") && spelling.Hint(name[1], []string{"quorum"}) != ""
 }
 
 // The words that a hint can name. They do not decide which URLs are valid.

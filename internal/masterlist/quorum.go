@@ -1,0 +1,49 @@
+package masterlist
+
+import (
+	"fmt"
+	"regexp"
+	"strconv"
+	"strings"
+)
+
+const (
+	separator  = `[\s,;\[\]` + quotes + `]`
+	quorumName = `(?i)(^|` + separator + `)(?:export\s+)?(?:REDLOCK_|--)?quorum[` + quotes + `]?`
+)
+
+var (
+	// quorum:5 without a space is a host with its port.
+	quorumEntry = regexp.MustCompile(quorumName + `(?:\s*=\s*|:?\s+)[` + quotes + `]?0*([1-9]\d{0,3})($|` + separator + `)`)
+	quorumStart = regexp.MustCompile(quorumName + `(?:=|:?\s|:?$)`)
+)
+
+// CutQuorum removes entries such as quorum=3 from a list. They may have every form that the entry of a master may have. It returns the rest
+// of the list with the same line numbers, and the quorum, or 0 if the list names none.
+func CutQuorum(text string) (rest string, quorum int, err error) {
+	all := lineEnd.Split(strings.Map(visible, text), -1)
+	for i, line := range lines(text) {
+		for at := findOutsidePassword(quorumEntry, line); at != nil; at = findOutsidePassword(quorumEntry, line) {
+			n, _ := strconv.Atoi(line[at[4]:at[5]])
+			if quorum != 0 && n != quorum {
+				return "", 0, fmt.Errorf("line %d: the list has a second quorum", i+1)
+			}
+			line = line[:at[3]] + " " + line[at[6]:] // keeps the separators
+			all[i], quorum = line, n
+		}
+		if findOutsidePassword(quorumStart, line) != nil {
+			return "", 0, fmt.Errorf("line %d: the quorum must be a whole number above 0, as in quorum=3", i+1)
+		}
+	}
+	return strings.Join(all, "\n"), quorum, nil
+}
+
+// findOutsidePassword returns the positions of the first match that is not part of the password of a URL, or nil.
+func findOutsidePassword(pattern *regexp.Regexp, line string) []int {
+	for _, at := range pattern.FindAllStringSubmatchIndex(line, -1) {
+		if !restOfPassword.MatchString(line[at[3]:]) {
+			return at
+		}
+	}
+	return nil
+}
