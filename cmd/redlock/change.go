@@ -48,7 +48,7 @@ func (f *changeFlags) readList(cmd *cobra.Command, present []string) (l masterLi
 	for _, text := range f.urls {
 		err = cmp.Or(err, l.add("--to", text, masterlist.ParseLine))
 	}
-	if err != nil {
+	if err := cmp.Or(err, l.check()); err != nil {
 		return l, err
 	}
 	if l.urls == nil {
@@ -135,9 +135,8 @@ func (d *doctorFlags) planChange(ctx context.Context, cmd *cobra.Command) (r rep
 	if err != nil {
 		return r, err
 	}
-	if slices.ContainsFunc(slices.Concat(d.masters.urls, d.change.urls), hasPassword) {
-		printMessage(cmd.ErrOrStderr(), "warning: every user of this machine can read a password in --masters or --to; use --masters-file and --to-file")
-	}
+	warnOfPassword(cmd, "--masters", d.masters.urls, "--masters-file or "+mastersVar)
+	warnOfPassword(cmd, "--to", d.change.urls, "--to-file")
 	from, err := d.examine(ctx, before.urls, before.quorum)
 	defer from.close()
 	if err != nil {
@@ -152,6 +151,7 @@ func (d *doctorFlags) planChange(ctx context.Context, cmd *cobra.Command) (r rep
 	to.health.Findings = slices.DeleteFunc(to.health.Findings, isOtherList) // the present clients need not fit the new list
 	r = newReport(to.health, to.err, to.quorum)
 	r.Change = d.newChangeReport(ctx, from, to)
+	r.Notes = d.databaseNotes(ctx, from.connections, from.health)
 	r.concludeChange()
 	return r, nil
 }
@@ -189,17 +189,6 @@ func (d *doctorFlags) newChangeReport(ctx context.Context, from, to examinedList
 	}
 	if i := slices.IndexFunc(from.health.Findings, isOtherList); i >= 0 {
 		c.addObstacle("not all clients have the present masters and quorum: %v", from.health.Findings[i])
-	}
-	twin, unsearched := findTwin(ctx, from.connections, from.health, d.counterKeys())
-	if unsearched {
-		c.addNote(unsearchedDatabases)
-	}
-	switch {
-	case twin == nil:
-	case twin.idle < time.Minute:
-		c.addObstacle("not all clients have the present masters: %v", twin)
-	default:
-		c.addNote("%v", twin)
 	}
 	c.noteUnidentified(all, before, after)
 	times := c.measure(ctx, all, d.counterKeys(), change.Times{Lease: d.ttl, MinHold: d.change.minHold})

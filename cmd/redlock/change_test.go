@@ -153,7 +153,12 @@ func TestDoctorFindsALockInAnotherDatabase(t *testing.T) {
 	execute(c.env(), "doctor").want(t, exitWarning, text)
 	execute(envWith(other), "doctor").want(t, exitWarning, `the lock "k" in database 0`)
 	execute(envWith(other), "run", "--key", "k", "--ttl=1h", "--min-hold=1h", "true").want(t, 0)
-	execute(c.env(), "doctor", "--to-quorum=1").want(t, exitCritical, text)
+	execute(c.env(), "doctor", "--to-quorum=1").want(t, exitWarning, "note: another client", text, "the change can begin")
+	var r report
+	must(t, json.Unmarshal([]byte(execute(c.env(), "doctor", "--json").stdout), &r))
+	if len(r.Notes) != 1 || len(r.Findings) != 1 || r.Findings[0].Code != redlock.FindingNoSpare {
+		t.Errorf("the other database is not only a note: %+v", r)
+	}
 	c.do("ACL SETUSER default -select")
 	defer c.do("ACL SETUSER default +select")
 	execute(c.env(), "doctor", "--key", "k").want(t, exitWarning, "could not search the other databases")

@@ -52,12 +52,12 @@ func (c *changeReport) measure(ctx context.Context, all []listedMaster, known []
 	wait := t.Wait()
 	if lease := largest.lease; lease.life > wait {
 		t.Lease = lease.life.Truncate(time.Second) + time.Second
-		c.addNote("the lock %q has a lease of at least %v, and the waits cover that; give the longest lease of any client as --ttl",
+		c.addNote("the lock %q has a lease of at least %v, and the waits cover that; --ttl must cover the longest lease of any client",
 			lease.key, lease.life.Truncate(time.Second))
 	}
 	if hold := largest.hold; hold.life > wait {
 		t.MinHold = hold.life.Truncate(time.Second) + time.Second
-		c.addNote("the lock %q has a minimum hold of about %v, and the waits cover that; give the longest one of any client as --min-hold",
+		c.addNote("the lock %q has a minimum hold of about %v, and the waits cover that; --min-hold must cover the longest one of any client",
 			hold.key, hold.life.Round(time.Second))
 	}
 	if largest.lasting != "" {

@@ -36,8 +36,8 @@ func doctorCommand(env []string) *cobra.Command {
 		Short: "Check the masters, say what to correct, and plan a change of masters",
 		Long: `Check the version and the settings of each master, and try the commands that a lock needs. For each problem, say
 what to do. To try the commands, doctor writes a key that belongs to no lock, and deletes it at once.
-With --key, it also checks that this user may use the keys of that lock. It does not change them. Slots and
-readers have further keys: add --slots or --shared, as for redlock run.
+With --key, it also checks that this user may use the keys of that lock, and that leftover keys do not block it. It does
+not change them. Slots and readers have further keys: add --slots or --shared, as for redlock run.
 
 Below the table, doctor says what these masters and --quorum survive: how many masters may be down, and how many
 may be faulty. A faulty master loses data or has a wrong clock. Five masters survive none, and six survive one.
@@ -47,6 +47,7 @@ unfit        this master has no vote until you correct it: a replica, a node of 
              several servers behind one address.
 unavailable  this master grants no locks now: there is no connection, or it refuses writes; the others may be enough
 warning      locks work, but may be lost: by eviction, by a restart, by a clock that is more than a second off
+note         changes no exit status, such as a lock of the same name in another database
 
 With --to, doctor prints the steps that take running clients from the present masters to others. --masters and
 --quorum are then what the clients use now, and the table shows the new masters. Status 2 means: do not begin.
@@ -91,6 +92,7 @@ func (d *doctorFlags) run(cmd *cobra.Command) error {
 	if err := cmp.Or(context.Cause(ctx), err); err != nil {
 		return err
 	}
+	r.fitAdvice(&d.masters)
 	if err := r.print(cmd.OutOrStdout(), d.asJSON); err != nil {
 		return exitError{exitInternal, err}
 	}
@@ -110,22 +112,24 @@ func (d *doctorFlags) examinePresent(ctx context.Context, cmd *cobra.Command) (r
 	if health.Masters == nil {
 		return r, err
 	}
-	twin, unsearched := findTwin(ctx, c, health, d.counterKeys())
-	if twin != nil {
-		health.Findings = append(health.Findings, redlock.Finding{Code: redlock.FindingOtherList, Err: twin})
-	}
 	r = newReport(health, err, d.masters.quorumOf(len(c)))
-	limited := err == nil && len(d.keys) == 0 && limitsKeys(ctx, c, health)
-	if (limited || unsearched) && r.status == exitHealthy {
-		r.Summary = "no problem was found"
-	}
-	if limited {
+	r.Notes = d.databaseNotes(ctx, c, health)
+	switch {
+	case err != nil || len(d.keys) > 0:
+	case limitsKeys(ctx, c, health):
+		if r.status == exitHealthy {
+			r.Summary = "no problem was found"
+		}
 		r.Summary += "; this user may use only some keys, so try the name of your lock with --key NAME"
+	case r.usable() < len(c):
+		r.Summary += "; keys that are left on the others may block a lock, so try its name with --key NAME"
 	}
-	if err == nil && unsearched {
-		r.Summary += "; " + unsearchedDatabases
+	if errors.Is(err, redlock.ErrNoQuorum) {
+		return r, nil
 	}
-	return r, nil
+	blockages, err := d.findBlockages(ctx, c, health)
+	r.addBlockages(blockages, &d.masters)
+	return r, err
 }
 
 // check returns no masters if the library has refused an option or a name.

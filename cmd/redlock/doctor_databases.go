@@ -15,6 +15,7 @@ import (
 )
 
 // Clients with different databases of the same servers share no key, so they never notice each other. Only a look into both shows them.
+// It may be on purpose, as with staging beside production. So it is a note, which changes no exit status.
 
 const (
 	twinLife     = 25 * time.Hour // covers a daily job; an older counter is left over
@@ -30,13 +31,26 @@ type twin struct {
 	idle         time.Duration // since the last grant in theirs, or 0 while it is held
 }
 
-func (t *twin) Error() string {
+func (t *twin) String() string {
 	use := "holds"
 	if t.idle > 0 {
 		use = fmt.Sprintf("got, %v ago,", t.idle.Round(time.Second))
 	}
-	return fmt.Sprintf("another client %s the lock %q in database %d of %s, and this client has database %d: both can hold that lock at the same time",
+	return fmt.Sprintf("another client %s the lock %q in database %d of %s, and this client has database %d: "+
+		"these are two locks, so give both clients one database if they must exclude each other",
 		use, t.lock, t.theirs, t.master, t.ours)
+}
+
+// databaseNotes returns what an operator may want to know about the other databases of the masters.
+func (d *doctorFlags) databaseNotes(ctx context.Context, c connections, health redlock.Health) (notes []string) {
+	twin, unsearched := findTwin(ctx, c, health, d.counterKeys())
+	if twin != nil {
+		notes = append(notes, twin.String())
+	}
+	if unsearched {
+		notes = append(notes, unsearchedDatabases)
+	}
+	return notes
 }
 
 var databaseInUse = regexp.MustCompile(`(?m)^db(\d+):keys=`)

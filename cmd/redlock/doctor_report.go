@@ -56,6 +56,7 @@ type report struct {
 	Findings []finding      `json:"findings"`           // about all masters together
 	Masters  []masterReport `json:"masters"`
 	Change   *changeReport  `json:"change,omitempty"`
+	Notes    []string       `json:"notes,omitempty"` // they change neither the verdict nor the exit status
 	status   int
 }
 
@@ -172,6 +173,9 @@ func (r *report) print(w io.Writer, asJSON bool) error {
 	r.printFindings(w)
 	if r.Change != nil {
 		r.Change.print(w)
+	}
+	for _, text := range r.Notes {
+		fmt.Fprintf(w, "\nnote: %s\n", text)
 	}
 	_, err := fmt.Fprintf(w, "\n%s\n", r.Summary)
 	return err

@@ -81,8 +81,8 @@ Otherwise that of the command, as in redlock run.`,
 		old, statErr := os.Stat(path)
 		err := fence.NewFile(path).WriteFrom(token, contents)
 		if err == nil && len(command) == 0 && contents.size == 0 && statErr == nil && old.Size() > 0 {
-			warn(fmt.Sprintf("write %[1]s: the input was empty, so the file is empty now\n"+
-				"  -> redlock write %[1]s -- COMMAND keeps the file if the command fails", path))
+			warn(fmt.Sprintf("write %s: the input was empty, so the file is empty now\n"+
+				"  -> %s -- COMMAND keeps the file if the command fails", path, shellLine("redlock", "write", fileArgument(path))))
 		}
 		return err
 	})

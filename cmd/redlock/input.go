@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/binary"
 	"fmt"
+	"io"
 	"os"
 	"strings"
 	"time"
@@ -15,9 +16,26 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
+// maxFileSize bounds a file of masters, passwords or certificates. The authorities of a whole system need about a quarter of it.
+const maxFileSize = 1 << 20
+
+// readBounded counts what it reads, because a pipe or a device shows no size.
+func readBounded(path string) ([]byte, error) {
+	file, err := os.Open(path)
+	if err != nil {
+		return nil, err
+	}
+	defer file.Close()
+	data, err := io.ReadAll(io.LimitReader(file, maxFileSize+1))
+	if len(data) > maxFileSize {
+		return nil, fmt.Errorf("%s is larger than the limit of %d MiB", path, maxFileSize>>20)
+	}
+	return data, err
+}
+
 // readText returns the text of the file that a flag names. Programs on Windows write a byte order mark, and some write UTF-16.
 func readText(flag, path string) (string, error) {
-	data, err := os.ReadFile(path)
+	data, err := readBounded(path)
 	if err != nil {
 		return "", fmt.Errorf("%s: %w", flag, err)
 	}

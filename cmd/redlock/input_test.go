@@ -3,12 +3,15 @@
 package main
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 
 	"github.com/alicebob/miniredis/v2"
+
+	"github.com/quorumlock/quorumlock/internal/testnet"
 )
 
 func fileWith(t *testing.T, text string) string {
@@ -80,4 +83,40 @@ func TestRunAcceptsDeprecatedNamesSilently(t *testing.T) {
 		}
 	}
 	execute(append(c.env(), "REDLOCK_NODES="+url+"/1"), "status", "k").want(t, exitUsage, "differ")
+}
+
+func TestCommandsRefuseAFileAboveTheLimit(t *testing.T) {
+	large, env := fileWith(t, ""), envWith("rediss://"+testnet.UnusedAddr(t))
+	must(t, os.Truncate(large, maxFileSize+1))
+	for _, file := range []string{large, "/dev/zero"} {
+		for _, flags := range [][]string{
+			{"--masters-file", file}, {"--password-file", file}, {"--tls-ca", file}, {"--to-file", file},
+			{"--tls-cert", file, "--tls-key", os.DevNull}, {"--tls-key", file, "--tls-cert", os.DevNull},
+		} {
+			execute(env, append([]string{"doctor"}, flags...)...).want(t, exitUsage, flags[0]+": "+file+" is larger than the limit of 1 MiB")
+		}
+	}
+	if got := renewed("first", (&masterFlags{passwordFile: large}).readPassword, large)(); got != "first" {
+		t.Errorf("a file that has grown gives a password of %d bytes", len(got))
+	}
+}
+
+func TestDoctorReadsAPipeOnceForBothLists(t *testing.T) {
+	master := miniredis.RunT(t)
+	master.RequireAuth("secret")
+	pipe, input, err := os.Pipe()
+	must(t, err)
+	defer pipe.Close()
+	fmt.Fprintln(input, "secret")
+	must(t, input.Close())
+	got := execute(envWith(master.Addr()), "doctor", "--to-quorum=1", fmt.Sprint("--password-file=/dev/fd/", pipe.Fd()))
+	got.want(t, exitWarning, "the change can begin")
+}
+
+func TestStatusAndRevokeTakeTheLockAsAFlag(t *testing.T) {
+	c := startMasters(t, 1)
+	for _, command := range []string{"status", "revoke"} {
+		execute(c.env(), command, "--key", "-k").want(t, 0, "-k: ", "free")
+		execute(c.env(), command, "--key", "a", "b").want(t, exitUsage, "one lock, got 2")
+	}
 }

@@ -20,7 +20,7 @@ func (k kindFlags) check(strict bool) error {
 	case k.shared && k.slots > 1:
 		return errors.New("--shared does not count its readers, so it cannot have --slots")
 	case strict && (k.shared || k.slots > 1):
-		return errors.New("--strict works with neither --slots nor --shared; use --rejoin-delay")
+		return errors.New("--strict works with neither --slots nor --shared; --rejoin-delay replaces it")
 	}
 	return nil
 }

@@ -50,7 +50,7 @@ This changes nothing, and shows neither other data nor the locks of other librar
 
 list searches each master with SCAN, 1,000 keys at a time, and rests for half of the time. It reads the first 41 bytes of each string.
 The user needs the right +scan, and +getrange to see locks whose counter has expired.
-The last line says if --limit or --timeout has ended the search early.
+The last line says if --limit or --timeout has ended the search early, or if it has seen only one shard of a cluster.
 
 Exit status: 0 if a quorum of masters answered; 69 if not; 64 for wrong usage.`,
 		Example: `  redlock list
@@ -162,6 +162,8 @@ func (s *lockStatus) isTakenLock() bool {
 func (list *lockList) summarize(limit, quorum int) {
 	answered, searched := 0, 0
 	var denied, shared, byCounters bool
+	var shards []string
+	tooMany := len(list.Locks) > limit
 	for _, m := range list.Masters {
 		if m.Error == "" {
 			answered++
@@ -169,15 +171,29 @@ func (list *lockList) summarize(limit, quorum int) {
 		if m.Complete {
 			searched++
 		}
+		if m.OneShard {
+			shards = append(shards, m.Master)
+		}
+		tooMany = tooMany || len(m.locks.Found) > limit
 		denied, shared, byCounters = denied || m.locks.Denied, shared || m.locks.SharedCounters, byCounters || m.locks.ByCounters
 	}
 	list.noQuorum, list.Complete = answered < quorum, searched >= quorum && len(list.Locks) <= limit
 	list.Locks = list.Locks[:min(limit, len(list.Locks))]
 	list.Summary = fmt.Sprintf("locks: %d", len(list.Locks))
-	if list.noQuorum {
+	switch {
+	case list.noQuorum:
 		list.Summary += fmt.Sprintf("; incomplete: %d of %d masters answered (quorum %d)", answered, len(list.Masters), quorum)
-	} else if !list.Complete {
-		list.Summary += "; incomplete: give a prefix, or raise --limit or --timeout"
+	case list.Complete:
+	case tooMany:
+		list.Summary += fmt.Sprintf("; incomplete: the search has reached --limit %d; a longer prefix finds fewer locks", limit)
+	case len(shards) == 0:
+		list.Summary += "; incomplete: the search has reached --timeout"
+	default:
+		list.Summary += "; incomplete"
+	}
+	if len(shards) > 0 && !list.Complete {
+		list.Summary += fmt.Sprintf("; a node of a cluster (%s) shows only its own shard: run list for each master that CLUSTER NODES names",
+			strings.Join(shards, ", "))
 	}
 	if denied {
 		list.Summary += "; keys that this user may not read are left out"

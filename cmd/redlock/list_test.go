@@ -4,10 +4,13 @@ package main
 
 import (
 	"encoding/json"
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/alicebob/miniredis/v2/server"
 
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/transport"
@@ -107,4 +110,22 @@ func TestListFindsLocksOfStrictMode(t *testing.T) {
 	c.do("SET session "+hash+" EX 600", 0)
 	c.list("--strict").want(t, "k")
 	execute(c.env(), "list").want(t, 0, "only with --strict")
+}
+
+func TestListSaysIfItHasSeenOnlyOneShard(t *testing.T) {
+	for info, want := range map[string]string{
+		"cluster_size:1\r\n": "locks: 0\n", "cluster_size:12\r\n": "locks: 0; incomplete; a node of a cluster", "": "locks: 0; incomplete",
+	} {
+		node, err := server.NewServer("127.0.0.1:0")
+		must(t, err)
+		t.Cleanup(node.Close)
+		for command, reply := range map[string]string{
+			"HELLO":   "%1\r\n+mode\r\n+cluster\r\n",
+			"SCAN":    "*2\r\n$1\r\n0\r\n*0\r\n",
+			"CLUSTER": fmt.Sprintf("$%d\r\n%s\r\n", len(info), info),
+		} {
+			must(t, node.Register(command, func(p *server.Peer, _ string, _ []string) { p.WriteRaw(reply) }))
+		}
+		execute(envWith(node.Addr().String()), "list").want(t, 0, want)
+	}
 }

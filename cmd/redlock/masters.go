@@ -6,10 +6,10 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -44,9 +44,11 @@ type masterFlags struct {
 	listedQuorum int // that the list of the masters names, or 0
 	rejoinDelay  time.Duration
 	strict       bool
+	pipes        *sync.Map // by path, the text of each file that can be read only once; copies of the flags share it
 }
 
 func (f *masterFlags) addTo(cmd *cobra.Command) {
+	f.pipes = new(sync.Map)
 	flags := cmd.Flags()
 	flags.SetNormalizeFunc(func(_ *pflag.FlagSet, name string) pflag.NormalizedName {
 		return pflag.NormalizedName(cmp.Or(renamedFlags[name], name))
@@ -135,7 +137,7 @@ func (f *masterFlags) readList() (l masterList, err error) {
 	default:
 		err = fmt.Errorf("no masters: give --masters, --masters-file or the environment variable %s", mastersVar)
 	}
-	return l, err
+	return l, cmp.Or(err, l.check())
 }
 
 func (l *masterList) addFile(flag, file string) error {
@@ -146,28 +148,34 @@ func (l *masterList) addFile(flag, file string) error {
 	return l.add(flag+" "+file, text, masterlist.ParseFile)
 }
 
-// quorumEntry and a number may begin a line of a list. A release that does not know the entry refuses the list, whereas it would ignore an
+// quorumEntry and a number may be an entry of a list. A release that does not know the entry refuses the list, whereas it would ignore an
 // unknown variable, and use a majority.
 const quorumEntry = "quorum="
 
-var quorumInList = regexp.MustCompile(`(?m)^[ \t]*` + quorumEntry + `([1-9]\d{0,3})[ \t]*(,|\r?$)`)
-
-// add adds at least one URL, or returns an error that names the source of the text.
+// add adds at least one URL or a quorum, or returns an error that names the source of the text.
 func (l *masterList) add(source, text string, parse func(string) ([]string, error)) error {
-	for _, entry := range quorumInList.FindAllStringSubmatch(text, -1) {
-		if l.quorum != 0 {
-			return fmt.Errorf("%s has a second quorum", source)
-		}
-		l.quorum, _ = strconv.Atoi(entry[1])
+	text, listed, err := masterlist.CutQuorum(text)
+	if err != nil {
+		return fmt.Errorf("%s: %w", source, err)
 	}
-	urls, err := parse(quorumInList.ReplaceAllString(text, ""))
+	urls, err := parse(text)
 	switch {
 	case err != nil:
 		return fmt.Errorf("%s: %w", source, err)
-	case len(urls) == 0:
+	case len(urls) == 0 && listed == 0:
 		return fmt.Errorf("%s has no URL", source)
+	case listed != 0 && l.quorum != 0 && listed != l.quorum:
+		return fmt.Errorf("%s has a second quorum", source)
 	}
-	l.urls = append(l.urls, urls...)
+	l.urls, l.quorum = append(l.urls, urls...), cmp.Or(listed, l.quorum)
+	return nil
+}
+
+// check is for a list to which all sources have been added.
+func (l *masterList) check() error {
+	if l.quorum != 0 && len(l.urls) == 0 {
+		return fmt.Errorf("the list with %s%d has no URL", quorumEntry, l.quorum)
+	}
 	return nil
 }
 
@@ -181,11 +189,26 @@ func getenv(env []string, name string) (value string) {
 	return value
 }
 
+// readText reads a pipe only once, even if doctor needs its text for two lists of masters.
+func (f *masterFlags) readText(flag, path string) (string, error) {
+	if canReadAgain([]string{path}) {
+		return readText(flag, path)
+	}
+	if text, ok := f.pipes.Load(path); ok {
+		return text.(string), nil
+	}
+	text, err := readText(flag, path)
+	if err == nil {
+		f.pipes.Store(path, text)
+	}
+	return text, err
+}
+
 func (f *masterFlags) readPassword() (string, error) {
 	if f.passwordFile == "" {
 		return "", nil
 	}
-	text, err := readText("--password-file", f.passwordFile)
+	text, err := f.readText("--password-file", f.passwordFile)
 	if err != nil {
 		return "", err
 	}
@@ -203,7 +226,7 @@ func (f *masterFlags) readTLS() (*tls.Config, error) {
 	}
 	config := &tls.Config{MinVersion: tls.VersionTLS12}
 	if f.ca != "" {
-		text, err := readText("--tls-ca", f.ca)
+		text, err := f.readText("--tls-ca", f.ca)
 		if err != nil {
 			return nil, err
 		}
@@ -213,8 +236,8 @@ func (f *masterFlags) readTLS() (*tls.Config, error) {
 		}
 	}
 	if f.cert != "" {
-		cert, err1 := readText("--tls-cert", f.cert)
-		key, err2 := readText("--tls-key", f.key)
+		cert, err1 := f.readText("--tls-cert", f.cert)
+		key, err2 := f.readText("--tls-key", f.key)
 		if err := cmp.Or(err1, err2); err != nil {
 			return nil, err
 		}
@@ -269,10 +292,16 @@ func answerTimeout(masters ...redis.UniversalClient) time.Duration {
 // connect returns connections to the masters. It warns of a password that every user of the machine can read.
 func (f *masterFlags) connect(cmd *cobra.Command) (connections, error) {
 	c, err := f.dial()
-	if err == nil && slices.ContainsFunc(f.urls, hasPassword) {
-		printMessage(cmd.ErrOrStderr(), "warning: every user of this machine can read a password in --masters; use --masters-file or "+mastersVar)
+	if err == nil {
+		warnOfPassword(cmd, "--masters", f.urls, "--masters-file or "+mastersVar)
 	}
 	return c, err
+}
+
+func warnOfPassword(cmd *cobra.Command, flag string, values []string, instead string) {
+	if slices.ContainsFunc(values, hasPassword) {
+		printMessage(cmd.ErrOrStderr(), fmt.Sprintf("warning: every user of this machine can read a password in %s; use %s", flag, instead))
+	}
 }
 
 func (f *masterFlags) dial() (c connections, err error) {
@@ -284,8 +313,9 @@ func (f *masterFlags) dial() (c connections, err error) {
 }
 
 func hasPassword(flag string) bool {
-	urls, _ := masterlist.ParseLine(flag)
-	return slices.ContainsFunc(urls, func(url string) bool {
+	var l masterList
+	l.add("", flag, masterlist.ParseLine) // a wrong list has no URLs
+	return slices.ContainsFunc(l.urls, func(url string) bool {
 		o, err := redlock.ParseURL(url)
 		return err == nil && o.Password != ""
 	})

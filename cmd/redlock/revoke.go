@@ -18,6 +18,7 @@ import (
 // revoker has the arguments of revoke.
 type revoker struct {
 	masters       masterFlags
+	lock          lockName
 	owner         string
 	token         redlock.Token
 	slot          int
@@ -58,9 +59,9 @@ Exit status: 0 if the holders are gone, or if none matches. Otherwise:
   redlock revoke nightly-report --token 1796131690326815 --dead-at-my-risk    # its machine is off
   redlock revoke export --slot 2
   redlock revoke catalog --all --wait forever`,
-		Args: oneLock,
-		RunE: func(_ *cobra.Command, args []string) error { return r.run(args[0]) },
+		RunE: func(*cobra.Command, []string) error { return r.run(r.lock.key) },
 	}
+	r.lock.addTo(r.cobra)
 	f := r.cobra.Flags()
 	f.StringVar(&r.owner, "owner", "", "only holders with this `NAME`")
 	f.Int64Var(&r.token, "token", 0, "only holders with this fencing token")
@@ -85,7 +86,7 @@ func (r *revoker) run(key string) error {
 	case r.dead && r.finished:
 		return errors.New("--dead-at-my-risk cannot have --finished, which never ends a running job")
 	case slot > 0:
-		return fmt.Errorf("%q is the key of a slot; give the lock's name %q with --slot %d", key, name, slot)
+		return fmt.Errorf("%q is the key of a slot; give the lock's name and the slot: --key %s --slot %d", key, shellLine(name), slot)
 	}
 	locks, _, disconnect, err := r.masters.connectOperator(r.cobra)
 	if err != nil {
@@ -117,8 +118,7 @@ func (r *revoker) run(key string) error {
 	case errors.Is(err, redlock.ErrNoQuorum):
 		return exitError{exitNoQuorum, plainError(err, "the holder may or may not lose the lock; run redlock revoke again when more masters answer")}
 	case errors.Is(err, redlock.ErrHeld):
-		return exitError{exitNotGranted, plainError(err, "do not DEL the key while the holder may still work; "+
-			"if its process and its job have ended for certain, add --dead-at-my-risk; see \"If you cannot wait\" in docs/operate/stuck.md")}
+		return exitError{exitNotGranted, plainError(err, r.adviceToWait(name, holders))}
 	case err != nil:
 		return err
 	}
@@ -127,6 +127,37 @@ func (r *revoker) run(key string) error {
 	}
 	fmt.Fprintf(out, "%s: revoked, and gone%s\n", asText(name), outlook(status, holders))
 	return nil
+}
+
+// adviceToWait says what an operator can do about revoked holders that still block the lock.
+func (r *revoker) adviceToWait(name string, holders []redlock.Holder) string {
+	const caution = "do not DEL the key while a holder may still work; "
+	switch {
+	case slices.ContainsFunc(holders, func(h redlock.Holder) bool { return h.Kind == redlock.HolderReader }):
+		return caution + "no flag shortens the lease of a reader\n" +
+			"  -> if all readers of the lock have ended for certain, run this on each master:\n  " + deleteLine(name)
+	case r.dead || r.finished:
+		return caution + "redlock status shows what is left"
+	}
+	return caution + `if its process and its job have ended for certain, add --dead-at-my-risk; see "If you cannot wait" in docs/operate/stuck.md`
+}
+
+// adviceToChoose names the flags that can tell these holders apart. A flag that was given cannot.
+func adviceToChoose(holders []redlock.Holder) string {
+	var flags []string
+	for flag, differs := range map[string]func(redlock.Holder) bool{
+		"--owner": func(h redlock.Holder) bool { return h.Owner != holders[0].Owner },
+		"--token": func(h redlock.Holder) bool { return h.Token != holders[0].Token },
+		"--slot":  func(h redlock.Holder) bool { return h.Slot != holders[0].Slot },
+	} {
+		if slices.ContainsFunc(holders, differs) {
+			flags = append(flags, flag)
+		}
+	}
+	if slices.Sort(flags); len(flags) == 0 {
+		return "give --all"
+	}
+	return "choose with " + strings.Join(flags, " or ") + ", or give --all"
 }
 
 // outlook says what the next client finds where these holders were. Other holders or other keys may be left.
@@ -160,10 +191,14 @@ func (r *revoker) choose(status redlock.Status) ([]redlock.Holder, error) {
 	case len(holders) == 0 && len(named) > 0:
 		return nil, exitError{exitNotGranted, fmt.Errorf("lock %q: %v has not finished, or has died; nothing was changed", status.Name, named[0])}
 	case len(holders) == 0 && unsure >= 0:
+		instead := "give --owner instead of --token"
+		if r.owner != "" {
+			instead = "leave out --token"
+		}
 		return nil, exitError{exitNoQuorum, fmt.Errorf("lock %q: the masters cannot tell whether %v has token %d; nothing was changed\n"+
-			"  -> if redlock status shows the holder that you mean, give --owner instead of --token", status.Name, status.Holders[unsure], r.token)}
+			"  -> if redlock status shows the holder that you mean, %s", status.Name, status.Holders[unsure], r.token, instead)}
 	case len(holders) == 0 && unknown >= 0:
-		return nil, exitError{exitNoQuorum, fmt.Errorf("lock %q is %s\n  -> redlock status names the errors", status.Name, status.Slots[unknown].Summary)}
+		return nil, exitError{exitNoQuorum, fmt.Errorf("lock %q is %s\n  -> redlock status names the cause", status.Name, status.Slots[unknown].Summary)}
 	case len(holders) == 0 && orphan >= 0:
 		return nil, exitError{exitNotGranted, fmt.Errorf("lock %q has no holder to revoke, but is %s\n"+
 			"  -> wait until the key expires; if it has no expiry, see docs/operate/stuck.md", status.Name, status.Slots[orphan].Summary)}
@@ -172,8 +207,8 @@ func (r *revoker) choose(status redlock.Status) ([]redlock.Holder, error) {
 		for _, h := range holders {
 			lines = append(lines, fmt.Sprintf("%v, token %s", h, formatToken(h.Token)))
 		}
-		return nil, fmt.Errorf("lock %q has %d holders; choose with --owner, --token or --slot, or give --all\n  %s",
-			status.Name, len(holders), strings.Join(lines, "\n  "))
+		return nil, fmt.Errorf("lock %q has %d holders; %s\n  %s",
+			status.Name, len(holders), adviceToChoose(holders), strings.Join(lines, "\n  "))
 	}
 	return holders, nil
 }

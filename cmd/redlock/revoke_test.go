@@ -32,8 +32,39 @@ func TestRevokeEndsAJobBeforeTheNextOneStarts(t *testing.T) {
 	execute(c.env(), "run", "--key=k", "--wait=0", "true").want(t, exitNotGranted, "(revoked)")
 	job.wantLine("term")
 	must(t, os.WriteFile(mayEnd, nil, 0o600))
-	job.wait().want(t, exitLockLost, "revoked by an operator")
+	job.wait().want(t, exitLockLost, "revoked by an operator", "ended within its lease")
 	execute(c.env(), "run", "--key=k", longTTL, "--wait=0", "true").want(t, 0)
+}
+
+func TestRunRaisesNoAlarmIfOnlyItsReleaseFindsARevocation(t *testing.T) {
+	c := startMasters(t, 1)
+	got := execute(append(c.env(), runAsRedlock+"=1"), "run", "--key=k", longTTL, testBinary(t), "revoke", "k", "--wait=0", "--masters", c.urls("")[0])
+	if got.want(t, exitLockLost, "ended within its lease"); strings.Contains(got.stderr, "another command") {
+		t.Error(got)
+	}
+}
+
+func TestMessagesDoNotAdviseAFlagThatWasGiven(t *testing.T) {
+	c := startMasters(t, 1)
+	for range 2 {
+		c.acquire("readers", redlock.WithShared(), redlock.WithOwner("web"))
+		c.acquire("slots", redlock.WithSlots(2), redlock.WithOwner("web"))
+	}
+	c.do("SET lasting theirs")
+	for _, test := range []struct {
+		args, flag string
+		status     int
+	}{
+		{"revoke readers --all --wait=0", "--dead-at-my-risk", exitNotGranted},
+		{"revoke slots", "--owner=web", exitUsage},
+		{"run --key=lasting --skip-if-held FLAG true", "--stuck-after=0", exitNotGranted},
+	} {
+		before, after, _ := strings.Cut(test.args, "FLAG")
+		got := execute(c.env(), strings.Fields(before+" "+test.flag+after)...)
+		if name, _, _ := strings.Cut(test.flag, "="); got.status != test.status || strings.Contains(got.stderr, name) {
+			t.Errorf("%s with %s: %v", test.args, test.flag, got)
+		}
+	}
 }
 
 func TestRevokeEndsAMinimumHoldAndWakesTheWaiter(t *testing.T) {

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -19,6 +21,7 @@ type masterScan struct {
 	Master   string `json:"node"`
 	Complete bool   `json:"complete"`
 	Error    string `json:"error,omitempty"`
+	OneShard bool   `json:"one_shard,omitempty"` // it is a node of a cluster that has, or may have, other shards
 
 	locks keyspace.Finder
 }
@@ -40,7 +43,26 @@ func (l *lister) scan(ctx context.Context, client redis.UniversalClient) masterS
 			break
 		}
 	}
+	if s.Error == "" && isOneShard(ctx, client) {
+		s.OneShard, s.Complete = true, false
+	}
 	return s
+}
+
+// isOneShard reports whether SCAN may have seen only a part of a cluster. It asks with HELLO first, which needs no right.
+func isOneShard(ctx context.Context, client redis.UniversalClient) bool {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), answerTimeout(client))
+	defer cancel()
+	var mode any
+	switch hello := client.Do(ctx, "hello").Val().(type) {
+	case map[any]any:
+		mode = hello["mode"]
+	case []any: // with protocol=2
+		if i := slices.Index(hello, any("mode")); i >= 0 && i+1 < len(hello) {
+			mode = hello[i+1]
+		}
+	}
+	return mode == "cluster" && !slices.Contains(strings.Fields(client.ClusterInfo(ctx).Val()), "cluster_size:1")
 }
 
 func (s *masterScan) readPage(ctx context.Context, client redis.UniversalClient, pages *keyspace.Scan) error {

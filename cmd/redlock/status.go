@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strconv"
 	"strings"
 	"text/tabwriter"
@@ -22,6 +23,7 @@ import (
 func statusCommand(env []string) *cobra.Command {
 	masters := masterFlags{env: env}
 	var asJSON bool
+	var lock lockName
 	cmd := &cobra.Command{
 		Use:   "status [flags] KEY",
 		Short: "Show who holds a lock",
@@ -33,7 +35,7 @@ The lock is
   free     if it is free on a quorum: the next client that asks gets it
   split    if neither is true: no client has the lock, and no client can get it until others release their
            keys or the keys expire
-  unknown  if too few masters answered, or if they have other data under the lock's key or its counter
+  unknown  if that depends on masters that fail, or if they have other data under the lock's key or its counter
 
 A second table has the readers of a shared lock, or the slots up to the highest one that was used lately. One row
 stands for all readers of a client that have the same owner and TTL.
@@ -42,10 +44,9 @@ The time of a grant is an estimate: it is the fencing token, read as a time. red
 Exit status: 0 if the lock is held, reserved, free or split; 69 if it is unknown; 64 for wrong usage.`,
 		Example: `  redlock status nightly-report
   redlock status --json nightly-report | jq -r .state`,
-		Args: oneLock,
-		RunE: func(cmd *cobra.Command, args []string) error {
-			if args[0] == "" || keyspace.IsCounter(args[0]) || masters.strict && args[0] == transport.MarkerKey {
-				return fmt.Errorf("%q is not the name of a lock", args[0])
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if lock.key == "" || keyspace.IsCounter(lock.key) || masters.strict && lock.key == transport.MarkerKey {
+				return fmt.Errorf("%q is not the name of a lock", lock.key)
 			}
 			locks, _, disconnect, err := masters.connectOperator(cmd)
 			if err != nil {
@@ -54,7 +55,7 @@ Exit status: 0 if the lock is held, reserved, free or split; 69 if it is unknown
 			defer disconnect()
 			ctx, stop := signalContext()
 			defer stop()
-			name, slot := keyspace.SlotOf(args[0])
+			name, slot := keyspace.SlotOf(lock.key)
 			status, err := readStatus(ctx, locks, name, slot)
 			if err != nil {
 				return err
@@ -63,6 +64,7 @@ Exit status: 0 if the lock is held, reserved, free or split; 69 if it is unknown
 			if slot == 0 {
 				s.addSlots(status)
 			}
+			s.Advice = masters.adviceOn(status, slot)
 			if err := s.print(cmd.OutOrStdout(), asJSON); err != nil {
 				return exitError{exitInternal, err}
 			}
@@ -73,15 +75,24 @@ Exit status: 0 if the lock is held, reserved, free or split; 69 if it is unknown
 		},
 	}
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON")
+	lock.addTo(cmd)
 	masters.addTo(cmd)
 	return cmd
 }
 
-func oneLock(_ *cobra.Command, args []string) error {
-	if len(args) != 1 {
-		return fmt.Errorf("want the name of one lock, got %d", len(args))
+// A lockName is the lock of a command, which may be its argument or the value of --key.
+type lockName struct{ key string }
+
+func (l *lockName) addTo(cmd *cobra.Command) {
+	flagged := cmd.Flags().StringArray("key", nil, "the `NAME` of the lock, in place of the argument")
+	cmd.Args = func(_ *cobra.Command, args []string) error {
+		names := slices.Concat(args, *flagged)
+		if len(names) != 1 {
+			return fmt.Errorf("want the name of one lock, got %d", len(names))
+		}
+		l.key = names[0]
+		return nil
 	}
-	return nil
 }
 
 // connectOperator returns a client that does not check the masters first, because an operator must be able to look at unfit ones.
@@ -90,13 +101,19 @@ func (f *masterFlags) connectOperator(cmd *cobra.Command) (_ *redlock.Client, _ 
 	if err != nil {
 		return nil, nil, nil, err
 	}
-	timeout := answerTimeout(c...)
-	locks, err := f.newClient(c, redlock.WithMasterTimeout(timeout), redlock.WithTTL(max(redlock.DefaultTTL, 2*timeout)))
+	locks, err := f.newOperator(c)
 	if err != nil {
 		c.close()
 		return nil, nil, nil, err
 	}
 	return locks, c, func() { locks.Close(); c.close() }, nil
+}
+
+// newOperator returns a client that waits long for each master. It acquires nothing, so it has no rejoin delay.
+func (f *masterFlags) newOperator(c connections) (*redlock.Client, error) {
+	timeout, flags := answerTimeout(c...), *f
+	flags.rejoinDelay = 0
+	return flags.newClient(c, redlock.WithMasterTimeout(timeout), redlock.WithTTL(max(redlock.DefaultTTL, 2*timeout)))
 }
 
 // readStatus returns the status of a lock up to a slot, or with all slots in use if that is 0. A state that is unknown is not an error.
@@ -137,6 +154,9 @@ func (s *lockStatus) print(w io.Writer, asJSON bool) error {
 		return err
 	}
 	s.printErrors(w)
+	for _, text := range s.Advice {
+		fmt.Fprintf(w, "\n%s\n", text)
+	}
 	_, err := fmt.Fprintf(w, "\n%s: %s\n", asText(s.Key), s.Summary)
 	return err
 }

@@ -25,7 +25,8 @@ type lockStatus struct {
 	Holders    []holder      `json:"holders,omitempty"`
 	Readers    []holder      `json:"readers,omitempty"` // the holders that are readers with a quorum
 	GateClosed bool          `json:"gate_closed,omitempty"`
-	Slots      []lockStatus  `json:"slots,omitempty"` // the other fields are about slot 0
+	Slots      []lockStatus  `json:"slots,omitempty"`  // the other fields are about slot 0
+	Advice     []string      `json:"advice,omitempty"` // for people: what blocks the lock, and what ends that
 
 	left time.Duration
 }

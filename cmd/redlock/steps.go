@@ -3,7 +3,6 @@ package main
 import (
 	"fmt"
 	"io"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -125,14 +124,4 @@ func (c *changeReport) print(w io.Writer) {
 	for _, text := range c.Obstacles {
 		fmt.Fprintf(w, "\nobstacle: %s\n", text)
 	}
-}
-
-var plainWord = regexp.MustCompile(`^[\w@%=:,./-]*$`)
-
-// shellWord quotes a text if a shell would change it.
-func shellWord(text string) string {
-	if plainWord.MatchString(text) {
-		return text
-	}
-	return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'"
 }

@@ -16,31 +16,38 @@ import (
 const (
 	stuckAfterUsage = "report a lock that was granted this long ago, or expires this late;\n" +
 		"0 for only a lock without an expiry. The default is at least twice --ttl, --min-hold\nand --limit"
-	stuckAdvice    = "\n  -> redlock status shows more; redlock revoke ends the lock of a client, and says what to do about any other key"
-	longLockAdvice = "\n  -> if the key has an expiry and a job may take so long, raise --stuck-after"
 
 	// settleTime is how long a client that has just won the lock may need to confirm its token.
 	settleTime = 500 * time.Millisecond
 )
 
-// stuckOption returns the bounds of a lock that is not stuck.
-func (r *runner) stuckOption() redlock.Option {
-	bound := max(r.stuckAfter, time.Millisecond)
+// stuckBound returns the longest age, and the longest rest, of a lock that is not stuck.
+func (r *runner) stuckBound() time.Duration {
 	switch {
-	case r.leads:
-		return redlock.WithStuckAfter(redlock.NoLimit, 0)
 	case !r.cobra.Flags().Changed("stuck-after"):
-		bound = max(bound, 2*r.ttl, 2*r.minHold, 2*min(r.limit, redlock.MaxTTL))
+		return max(r.stuckAfter, 2*r.ttl, 2*r.minHold, 2*min(r.limit, redlock.MaxTTL))
 	case r.stuckAfter == 0:
-		bound = redlock.NoLimit
+		return redlock.NoLimit
 	}
-	return redlock.WithStuckAfter(bound, bound)
+	return max(r.stuckAfter, time.Millisecond)
+}
+
+func (r *runner) stuckOption() redlock.Option {
+	if r.leads {
+		return redlock.WithStuckAfter(redlock.NoLimit, 0)
+	}
+	return redlock.WithStuckAfter(r.stuckBound(), r.stuckBound())
+}
+
+func (r *runner) stuckAdvice() string {
+	return "\n  -> redlock revoke ends the lock of a client, and says what to do about any other key; this shows more:\n  " +
+		r.masters.commandLine("status", r.key)
 }
 
 // warnOfStuckLock gets the reports of the client while redlock waits. A run that may be skipped reports at its end.
 func (r *runner) warnOfStuckLock(_ string, err error) {
 	if !r.skipIfHeld {
-		r.print(err.Error() + stuckAdvice + "; redlock goes on waiting")
+		r.print(err.Error() + "; redlock goes on waiting" + r.stuckAdvice())
 	}
 }
 
@@ -49,9 +56,12 @@ func (r *runner) checkSkip(locks *redlock.Client, signals <-chan os.Signal) erro
 	ctx, stop := contextOf(signals)
 	defer stop()
 	err := locks.CheckStuck(ctx, r.key)
-	if r.lacksFacts(err) && clock.System().Sleep(ctx, settleTime) == nil {
+	unsure := r.lacksFacts(ctx, locks, err)
+	if unsure && clock.System().Sleep(ctx, settleTime) == nil {
 		err = locks.CheckStuck(ctx, r.key)
+		unsure = r.lacksFacts(ctx, locks, err)
 	}
+	asked := r.cobra.Flags().Changed("stuck-after")
 	stuck, judged := errors.AsType[*redlock.StuckError](err)
 	switch {
 	case err == nil:
@@ -59,29 +69,45 @@ func (r *runner) checkSkip(locks *redlock.Client, signals <-chan os.Signal) erro
 	case ctx.Err() != nil:
 		return context.Cause(ctx)
 	case judged && len(stuck.Undated) == 0:
-		return exitError{exitNotGranted, fmt.Errorf("lock %q is stuck, so the command was not started\n  %s%s%s",
-			r.key, strings.Join(stuck.Reasons, "\n  "), stuckAdvice, longLockAdvice)}
+		advice := r.stuckAdvice()
+		if !asked {
+			advice += "\n  -> if the key has an expiry and a job may take so long, raise --stuck-after"
+		}
+		return exitError{exitNotGranted, fmt.Errorf("lock %q is stuck, so the command was not started\n  %s%s",
+			r.key, strings.Join(stuck.Reasons, "\n  "), advice)}
+	case !unsure:
+		return nil
 	}
 	reason := strings.TrimPrefix(err.Error(), "redlock: ")
 	if judged {
 		reason = strings.Join(stuck.Reasons, "\n  ")
 	}
-	doubt := fmt.Errorf("lock %q is held and may be stuck; the command was not started\n  %s%s", r.key, reason, stuckAdvice)
-	switch asked := r.cobra.Flags().Changed("stuck-after"); {
-	case asked && r.lacksFacts(err):
+	doubt := fmt.Errorf("lock %q is held and may be stuck; the command was not started\n  %s%s", r.key, reason, r.stuckAdvice())
+	if asked {
 		return exitError{exitNotGranted, doubt}
-	case asked || r.lacksFacts(err):
-		r.print("warning: " + doubt.Error())
 	}
+	r.print("warning: " + doubt.Error())
 	return nil
 }
 
-// lacksFacts reports whether a result of CheckStuck is open because of a fault. Masters never show the age of another library's lock, or
-// of one in strict mode. That is not a fault, and must not fail each ordinary skip.
-func (r *runner) lacksFacts(err error) bool {
+// lacksFacts reports whether a result of CheckStuck is open because of a fault. Masters never show the age of another library's lock, of
+// one in strict mode, or of one whose token is not a time. That is not a fault, and must not disturb each ordinary skip.
+func (r *runner) lacksFacts(ctx context.Context, locks *redlock.Client, err error) bool {
 	stuck, judged := errors.AsType[*redlock.StuckError](err)
-	if !judged {
-		return err != nil
+	lacksToken := func(h redlock.Holder) bool { return h.Revocable() && h.Token == 0 && !r.masters.strict }
+	if err == nil || judged && !slices.ContainsFunc(stuck.Undated, lacksToken) {
+		return false
 	}
-	return !r.masters.strict && slices.ContainsFunc(stuck.Undated, func(h redlock.Holder) bool { return h.Revocable() && h.Token == 0 })
+	status, _ := locks.Status(ctx, r.key, redlock.WithSlots(r.kind.slots)) // a status has the errors of its masters
+	return !slices.ContainsFunc(status.Holders, func(h redlock.Holder) bool {
+		if h.Left > r.stuckBound() || h.Left == redlock.NoLimit {
+			return false
+		}
+		if !h.Since.IsZero() {
+			return h.Finished || status.Time.Sub(h.Since) <= r.stuckBound()
+		}
+		return h.Finished || judged && slices.ContainsFunc(status.Slots[h.Slot].Masters, func(m redlock.MasterStatus) bool {
+			return m.State == redlock.StateHeld && m.Counter > 0
+		})
+	})
 }

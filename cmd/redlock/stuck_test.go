@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quorumlock/quorumlock/internal/testnet"
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
@@ -34,7 +35,9 @@ func TestRunSaysIfItCannotKnowTheAgeOfALock(t *testing.T) {
 		return execute(c.env(), append(append([]string{"run", "--key=k", "--skip-if-held"}, flags...), "false")...)
 	}
 	c.do("SET k theirs EX 600")
-	skip("--stuck-after=1h").want(t, 0, "warning", "may be stuck", "another library")
+	if got := skip("--stuck-after=1h"); got != (result{}) {
+		t.Errorf("behind another library: %v", got)
+	}
 
 	c.do("DEL k")
 	c.acquire("k", redlock.WithOwner("web"))
@@ -43,5 +46,25 @@ func TestRunSaysIfItCannotKnowTheAgeOfALock(t *testing.T) {
 	skip("--stuck-after=1h").want(t, exitNotGranted, "may be stuck")
 
 	c.do(fmt.Sprint("SET {k}:fence ", time.Now().Add(time.Hour).UnixMicro()))
-	skip("--stuck-after=1h").want(t, 0, "warning", "may be stuck")
+	if got := skip("--stuck-after=1h"); got != (result{}) {
+		t.Errorf("with a counter that is ahead: %v", got)
+	}
+}
+
+func TestRunSkipsSilentlyWhileAMasterOfTheHolderIsDown(t *testing.T) {
+	c := startMasters(t, 2)
+	env := envWith(append(c.urls(""), testnet.UnusedAddr(t))...)
+	skip := func(value string, granted time.Time) result {
+		must(t, c.masters[0].Client().Set(bounded(t), "k", value, time.Hour).Err())
+		c.do(fmt.Sprint("SET {k}:fence ", granted.UnixMicro()), 0)
+		return execute(env, "run", "--key=k", longTTL, "--skip-if-held", "--stuck-after=30h", "false")
+	}
+	for _, value := range []string{hash + " web", hash + " web (minimum hold)", "theirs"} {
+		for _, granted := range []time.Time{time.Now(), time.UnixMicro(7)} {
+			if got := skip(value, granted); got != (result{}) {
+				t.Errorf("%s, granted at %v: %v", value, granted, got)
+			}
+		}
+	}
+	skip(hash+" web", time.Now().Add(-72*time.Hour)).want(t, exitNotGranted, "has been held for about 72h", "redlock status k")
 }

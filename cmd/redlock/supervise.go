@@ -76,11 +76,14 @@ func (r *runner) supervise(locks *redlock.Client, l *redlock.Lock, signals <-cha
 			}
 		case result := <-j.Done:
 			stop()
+			if errors.Is(l.Err(), redlock.ErrRevoked) && end.left() > 0 {
+				return 0, r.revokedError(result.Status)
+			}
 			if l.Err() != nil {
 				return 0, r.lostError(result.Status)
 			}
 			if ending || result.Killed {
-				return 0, exitError{exitAfterLoss(result.Status), endedError{r.key, result.Status}}
+				return 0, exitError{exitAfterLoss(result.Status), endedError{r.key, "could not be kept, but was still valid when the command ended", result.Status}}
 			}
 			return result.Status, nil
 		}
@@ -124,17 +127,22 @@ func (r *runner) warnOfLeftovers(pids []int) {
 	if len(pids) > 0 {
 		which = " (PID " + strings.Trim(fmt.Sprint(pids[:min(len(pids), shown)]), "[]") + ")"
 	}
+	advice := "start it with setsid"
+	if !r.leaveDaemons {
+		advice += ", and use --leave-daemons"
+	}
 	r.print(fmt.Sprintf("the command has ended, but has left a daemon or another process running%s\n"+
 		"  redlock holds lock %q until the last one ends\n"+
-		"  -> if a process must outlive the lock, start it with setsid, and use --leave-daemons", which, r.key))
+		"  -> if a process must outlive the lock, %s", which, r.key, advice))
 }
 
 // environment returns the environment of the command. It leaves out the masters' URLs, which may contain passwords.
 func (r *runner) environment(l *redlock.Lock) []string {
 	env := slices.DeleteFunc(slices.Clone(r.masters.env), func(entry string) bool {
 		name, _, _ := strings.Cut(entry, "=")
-		return name == mastersVar || name == nodesVar || name == keyVar || name == tokenVar || name == slotVar || name == sharedVar
+		return slices.Contains([]string{mastersVar, nodesVar, keyVar, tokenVar, slotVar, sharedVar, grantsVar}, name)
 	})
+	env = append(env, grantsVar+"="+r.grantsForJob(l))
 	if r.kind.shared {
 		env = append(env, sharedVar+"=1")
 	}
@@ -147,6 +155,11 @@ func (r *runner) lostError(status int) error {
 		r.key, errLost, status)}
 }
 
+// revokedError returns the error for a command that ended after a revocation, but within its lease.
+func (r *runner) revokedError(status int) error {
+	return exitError{exitAfterLoss(status), endedError{r.key, "was revoked by an operator, and the command ended within its lease", status}}
+}
+
 // exitAfterLoss returns the exit status for a command that could not keep its lock, and has ended with this status.
 func exitAfterLoss(status int) int {
 	if status == exitStale { // it says more: a guard has refused the command
@@ -155,14 +168,14 @@ func exitAfterLoss(status int) int {
 	return exitLockLost
 }
 
-// An endedError says that redlock could not keep the lock, and has ended the command within the lease. It matches errLost.
+// An endedError says that redlock could not keep the lock, but that the command has ended within the lease. It matches errLost.
 type endedError struct {
-	key    string
-	status int
+	key, what string
+	status    int
 }
 
 func (e endedError) Error() string {
-	return fmt.Sprintf("lock %q could not be kept, but was still valid when the command ended, with status %d", e.key, e.status)
+	return fmt.Sprintf("lock %q %s, with status %d", e.key, e.what, e.status)
 }
 
 func (endedError) Is(target error) bool { return target == errLost }

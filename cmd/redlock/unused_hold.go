@@ -2,46 +2,106 @@ package main
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
+	"maps"
+	"net"
 	"os"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/quorumlock/quorumlock/clock"
+	"github.com/quorumlock/quorumlock/internal/keyspace"
 	"github.com/quorumlock/quorumlock/redlock"
+	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// unusedHoldPause is the time between two reads of a hold whose release is not confirmed.
+// unusedHoldPause is the time between two reads of keys whose release is not confirmed.
 const unusedHoldPause = 250 * time.Millisecond
 
-// dropUnusedHold keeps redlock alive while the masters may have the minimum hold of a command that was not started, because the client
-// repeats the release meanwhile. If it must give up, it tells the operator how to end the hold.
+// failedAttempts has what the attempts since the last grant may have left on the masters.
+type failedAttempts struct {
+	spared   map[string]bool // the masters on which none of them can have set a key; nil if there was no such attempt
+	metRival bool            // the last one has failed because of another client
+}
+
+// after returns the state after one more attempt, which has failed with err.
+func (a failedAttempts) after(err error) *failedAttempts {
+	q, ok := errors.AsType[*redlock.QuorumError](err)
+	if !ok || q.Op != transport.OpAcquire.String() {
+		return &a
+	}
+	if a.metRival = errors.Is(q, redlock.ErrHeld); a.metRival && q.Won == 0 { // a quorum has refused it
+		return &a
+	}
+	spared := map[string]bool{}
+	for _, m := range q.Masters() {
+		network, _ := errors.AsType[*net.OpError](m.Err)
+		if m.Refused() || transport.IsAnswer(m.Err) || network != nil && network.Op == "dial" {
+			spared[m.Master()] = true
+		}
+	}
+	if a.spared != nil {
+		maps.DeleteFunc(spared, func(master string, _ bool) bool { return !a.spared[master] })
+	}
+	a.spared = spared
+	return &a
+}
+
+// failures returns the failed attempts since the last grant.
+func (r *runner) failures() failedAttempts { return *cmp.Or(r.failed.Load(), &failedAttempts{}) }
+
+// dropUnusedHold keeps redlock alive while the masters may have long-lived keys for a command that was not started, because the client
+// repeats the release meanwhile. If it must give up, it tells the operator how to end them.
 func (r *runner) dropUnusedHold(locks *redlock.Client, signals <-chan os.Signal) {
-	token := r.lastToken.Load()
-	if r.jobStarted || token == 0 || r.minHold <= r.ttl {
+	token, failed := r.lastToken.Load(), r.failures()
+	life, limit := r.ttl, min(r.ttl, redlock.DefaultTTL)
+	if token != 0 {
+		life = max(life, r.minHold)
+	}
+	if r.jobStarted || life <= limit || token == 0 && failed.spared == nil {
 		return
 	}
 	signaled, stop := contextOf(signals)
 	defer stop()
-	ctx, cancel := clock.WithTimeout(signaled, clock.Runtime(), min(r.ttl, redlock.DefaultTTL))
+	ctx, cancel := clock.WithTimeout(signaled, clock.Runtime(), limit)
 	defer cancel()
 	for ctx.Err() == nil {
-		status, err := locks.Status(ctx, r.key, redlock.WithSlots(r.kind.slots))
-		if err == nil && !r.mayBlock(status, token) {
+		status, _ := locks.Status(ctx, r.key, redlock.WithSlots(r.kind.slots)) // a status has the errors of its masters
+		if len(status.Slots) > 0 && !slices.ContainsFunc(status.Slots, func(s redlock.SlotStatus) bool { return r.mayHaveLeft(s, status.Quorum) }) {
 			return
 		}
 		clock.Runtime().Sleep(ctx, unusedHoldPause)
 	}
-	r.print(fmt.Sprintf("warning: the command was not started, but the masters may keep lock %q for its minimum hold of %v\n"+
-		"  -> until then, no run starts; when the masters answer again, this ends the hold:\n  %s", r.key, r.minHold, r.revokeLine(token)))
+	if failed.spared != nil { // these attempts have no token
+		token = 0
+	}
+	r.print(fmt.Sprintf("warning: the command was not started, but the masters may keep lock %q for up to %v\n"+
+		"  until then, other runs may wait or be skipped\n  -> %s", r.key, life, r.howToEnd(token)))
 }
 
-// mayBlock reports whether the grant with this token may keep other clients from the lock.
-func (r *runner) mayBlock(status redlock.Status, token redlock.Token) bool {
-	return slices.ContainsFunc(status.Holders, func(h redlock.Holder) bool {
-		ours := h.Token == token || (h.Token == 0 || r.masters.strict) && h.Owner == r.ownerName()
-		return ours && status.Slots[h.Slot].State != redlock.StateFree
+// mayHaveLeft reports whether the masters have, or may have, keys of this process in a slot. After a grant or a rival's refusal, a minority
+// that fails does not count, because an ordinary run must stay silent while a master is down.
+func (r *runner) mayHaveLeft(slot redlock.SlotStatus, quorum int) bool {
+	token, failed := r.lastToken.Load(), r.failures()
+	ownName := func(owner string) bool { return owner == r.ownerName() && !(failed.metRival && r.owner != "") } // rivals may share --owner
+	failing, unsure := 0, false
+	for _, m := range slot.Masters {
+		reached := token != 0 || !failed.spared[m.Master]
+		if m.State == redlock.StateUnknown {
+			failing, unsure = failing+1, unsure || reached
+		} else if token == 0 && reached && ownName(m.Holder) {
+			return true
+		}
+	}
+	if lackedQuorum := failed.spared != nil && !failed.metRival; unsure && (lackedQuorum || failing > len(slot.Masters)-quorum) {
+		return true
+	}
+	return slices.ContainsFunc(slot.Holders, func(h redlock.Holder) bool {
+		if tokenTells := token != 0 && h.Token != 0 && !r.masters.strict && !r.kind.shared; tokenTells {
+			return h.Token == token
+		}
+		return ownName(h.Owner)
 	})
 }
 
@@ -50,34 +110,23 @@ func (r *runner) ownerName() string {
 	return cmp.Or(r.owner, fmt.Sprintf("%s:%d", host, os.Getpid()))
 }
 
-// revokeLine returns the command that ends the grant with this token, on the same masters. It leaves out URLs that may have a password.
+// howToEnd says how an operator ends the keys of the grant with this token, or all keys of this process if the token is 0.
+func (r *runner) howToEnd(token redlock.Token) string {
+	const when = "when the masters answer again"
+	switch {
+	case r.kind.shared: // no revocation shortens the lease of a reader
+		return fmt.Sprintf("%s, and if redlock status shows no other reader or holder, run this on each master:\n  %s", when, deleteLine(r.key))
+	case r.owner != "" && (token == 0 || r.masters.strict):
+		return fmt.Sprintf("%s, and if no other job runs as %s, this ends it:\n  %s", when, r.owner, r.revokeLine(token))
+	}
+	return fmt.Sprintf("%s, this ends it:\n  %s", when, r.revokeLine(token))
+}
+
 func (r *runner) revokeLine(token redlock.Token) string {
-	words, m := []string{"redlock", "revoke"}, &r.masters
-	if m.strict { // the masters show their shared counter, not the token
-		words = append(words, "--strict", "--owner", r.ownerName())
-	} else {
-		words = append(words, "--token", fmt.Sprint(token))
+	flags := []string{"--token", fmt.Sprint(token)}
+	if token == 0 || r.masters.strict { // in strict mode, the masters show their shared counter, not the token
+		flags = []string{"--owner", r.ownerName(), "--all"}
 	}
-	words = append(words, "--dead-at-my-risk")
-	urls, note := strings.Join(m.urls, ","), ""
-	if strings.ContainsAny(urls, "@?") {
-		urls, note = "", "    # with the same masters in "+mastersVar
-	}
-	if urls != "" {
-		words = append(words, "--masters", urls)
-	}
-	for _, name := range []string{"masters-file", "password-file", "tls-ca", "tls-cert", "tls-key", "quorum"} {
-		if flag := r.cobra.Flag(name); flag.Changed {
-			words = append(words, "--"+name, flag.Value.String())
-		}
-	}
-	if strings.HasPrefix(r.key, "-") {
-		words = append(words, "--", r.key)
-	} else {
-		words = slices.Insert(words, 2, r.key)
-	}
-	for i, word := range words {
-		words[i] = shellWord(word)
-	}
-	return strings.Join(words, " ") + note
+	name, _ := keyspace.SlotOf(r.key)
+	return r.masters.commandLine("revoke", name, append(flags, "--dead-at-my-risk")...)
 }

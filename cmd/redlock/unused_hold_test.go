@@ -72,3 +72,31 @@ func TestRevokeLineEndsOnlyItsOwnHold(t *testing.T) {
 	execute(nil, line...).want(t, 0, "nothing to revoke")
 	must(t, next.Extend(bounded(t)))
 }
+
+func TestRunNamesWhatAFailedAttemptMayHaveLeft(t *testing.T) {
+	for name, test := range map[string]struct {
+		ttl, outage time.Duration
+		kind        kindFlags
+		want        string
+	}{
+		"a long lease":   {time.Hour, time.Minute, kindFlags{slots: 1}, "redlock revoke k --owner web --all --dead-at-my-risk"},
+		"slots":          {time.Hour, time.Minute, kindFlags{slots: 3}, "redlock revoke k --owner web --all --dead-at-my-risk"},
+		"a reader":       {time.Hour, time.Minute, kindFlags{slots: 1, shared: true}, "redis-cli DEL k"},
+		"a short outage": {time.Hour, 8 * time.Second, kindFlags{slots: 1}, ""},
+		"a short lease":  {redlock.DefaultTTL, time.Minute, kindFlags{slots: 1}, ""},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			r, printed := dailyRunner(t, "k")
+			r.ttl, r.minHold, r.kind, r.owner, r.started = test.ttl, 0, test.kind, "web", true
+			opts, err := r.options()
+			must(t, err)
+			locks := redlocktest.New(t, append(opts, redlock.WithMasterTimeout(time.Second))...)
+			locks.Stop(0, 1, 2)
+			defer time.AfterFunc(test.outage, func() { locks.Start(0, 1, 2) }).Stop()
+			err = r.run(locks.Client, nil)
+			if got := printed.String(); exitStatus(err) != exitNoQuorum || !strings.Contains(got, test.want) || (got == "") != (test.want == "") {
+				t.Errorf("%s: %v: %q", name, err, got)
+			}
+		})
+	}
+}

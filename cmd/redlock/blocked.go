@@ -1,0 +1,109 @@
+package main
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/quorumlock/quorumlock/redlock"
+	"github.com/quorumlock/quorumlock/redlock/transport"
+)
+
+// A blockage is a slot that no client can get, although a quorum of masters works and no holder shows a quorum. The masters cannot tell
+// whether the keys are left over, or belong to a holder whose other keys are on the masters that fail.
+type blockage struct {
+	name           string
+	slot           int
+	holders        []redlock.Holder
+	taken, failing []string // masters
+	free, quorum   int
+}
+
+// findBlockage returns nil if the slot is not blocked. cannotGrant names the masters that answer a read, but grant no lock.
+func findBlockage(status redlock.Status, number int, cannotGrant ...string) *blockage {
+	slot := status.Slots[number]
+	b := &blockage{name: status.Name, slot: number, holders: slot.Holders, quorum: status.Quorum}
+	for _, m := range slot.Masters {
+		switch {
+		case m.State == redlock.StateUnknown || slices.Contains(cannotGrant, m.Master):
+			b.failing = append(b.failing, m.Master)
+		case m.State == redlock.StateFree:
+			b.free++
+		default:
+			b.taken = append(b.taken, m.Master)
+		}
+	}
+	if slot.State == redlock.StateHeld || slot.State == redlock.StateReserved || b.free >= b.quorum || b.free+len(b.taken) < b.quorum {
+		return nil
+	}
+	return b
+}
+
+func (b *blockage) subject() string {
+	if b.slot > 0 {
+		return fmt.Sprintf("slot %d of lock %q", b.slot, b.name)
+	}
+	return fmt.Sprintf("lock %q", b.name)
+}
+
+func (b *blockage) cause() string {
+	text := fmt.Sprintf("%s needs %d free masters, and has %d: its key is on %s", b.subject(), b.quorum, b.free, strings.Join(b.taken, ", "))
+	if len(b.failing) > 0 {
+		text += ", and " + strings.Join(b.failing, ", ") + " cannot grant it"
+	}
+	return text
+}
+
+func (b *blockage) onlyReaders() bool {
+	return len(b.holders) > 0 && !slices.ContainsFunc(b.holders, func(h redlock.Holder) bool { return h.Kind != redlock.HolderReader })
+}
+
+// remedies returns the ways to end the blockage, the safest first.
+func (b *blockage) remedies(masters *masterFlags) []string {
+	all := []string{"wait until the keys are released or expire"}
+	if len(b.failing) > 0 {
+		all[0] = "mend " + strings.Join(b.failing, ", ") + "; or " + all[0]
+	}
+	deletion := fmt.Sprintf("run this on %s:\n  %s", strings.Join(b.taken, ", "), deleteLine(transport.SlotKey(b.name, b.slot)))
+	switch {
+	case len(b.holders) == 0:
+		return append(all, "if no job has the lock, "+deletion)
+	case b.onlyReaders():
+		return append(all, "if all readers have ended for certain, "+deletion)
+	case slices.ContainsFunc(b.holders, func(h redlock.Holder) bool { return h.Kind != redlock.HolderExclusive }):
+		return append(all, "stop all programs that use this key, and then "+deletion)
+	}
+	for _, h := range b.holders {
+		condition, flags := fmt.Sprintf("if the job of %v has ended for certain", h), []string{"--dead-at-my-risk"}
+		if h.Finished {
+			condition, flags = fmt.Sprintf("if the job may run again now, despite %v", h), []string{"--finished"}
+		}
+		if h.Owner != "" {
+			flags = append(flags, "--owner", h.Owner)
+		}
+		all = append(all, condition+":\n  "+masters.commandLine("revoke", b.name, append(flags, "--slot", fmt.Sprint(b.slot), "--all")...))
+	}
+	return slices.Compact(all)
+}
+
+// deleteLine returns the command that deletes a key on one master. The operator adds the address and the password.
+func deleteLine(key string) string { return shellLine("redis-cli", "DEL", key) }
+
+// adviceOn returns what an operator can do about the slots from this one on, as far as the tables of status do not show it.
+func (f *masterFlags) adviceOn(status redlock.Status, first int) (all []string) {
+	for number := first; number < len(status.Slots); number++ {
+		slot := status.Slots[number]
+		some := func(matches func(redlock.MasterStatus) bool) bool { return slices.ContainsFunc(slot.Masters, matches) }
+		hasStrayKey := slot.State == redlock.StateFree && some(func(m redlock.MasterStatus) bool { return m.State == redlock.StateHeld })
+		switch b := findBlockage(status, number); {
+		case b != nil:
+			all = append(all, b.cause()+"\n  -> "+strings.Join(b.remedies(f), "\n  -> "))
+		case number == first && some(func(m redlock.MasterStatus) bool { return transport.Redirects(m.Err) }):
+			return append(all, "another shard of the cluster has this lock\n  -> give the address that follows MOVED as the master")
+		case number > first && (hasStrayKey || slot.State == redlock.StateUnknown && status.Slots[first].State != redlock.StateUnknown):
+			all = append(all, fmt.Sprintf("slot %d is %s\n  -> this shows its masters:\n  %s",
+				number, slot.Summary, f.commandLine("status", transport.SlotKey(status.Name, number))))
+		}
+	}
+	return all
+}

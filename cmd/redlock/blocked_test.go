@@ -1,0 +1,59 @@
+//go:build unix
+
+package main
+
+import (
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/quorumlock/quorumlock/internal/testnet"
+	"github.com/quorumlock/quorumlock/redlock"
+	"github.com/quorumlock/quorumlock/redlock/transport"
+)
+
+var printedRevoke = regexp.MustCompile(`(?m)^  redlock (revoke .*)$`)
+
+func TestStatusAndDoctorNameLeftoverKeysAndTheirRemedy(t *testing.T) {
+	t.Parallel()
+	c := startMasters(t, 4)
+	env := envWith(append(c.urls(""), testnet.UnusedAddr(t))...)
+	leave := func(master int, key, value string) {
+		must(t, c.masters[master].Client().Set(bounded(t), key, value, time.Hour).Err())
+	}
+	mend := func(advice result) {
+		t.Helper()
+		line := printedRevoke.FindStringSubmatch(advice.stdout)
+		if line == nil {
+			t.Fatal(advice)
+		}
+		execute(env, strings.Fields(line[1])...).want(t, 0, "the next client can get the lock")
+	}
+	for master := range 2 {
+		leave(master, "k", hash+" web"+transport.KeptSuffix)
+		leave(master, "{pool}:slot:1", hash+" web")
+		leave(master, "split", strings.Repeat("ab"[master:][:1], 40)+" web")
+		leave(master, "readers", "shared\n1 0\n"+hash+" web\t8000000000000")
+	}
+	execute(env, "status", "--key", "k").want(t, exitNoQuorum, "no client can get the lock", "--finished")
+	execute(env, "status", "readers").want(t, exitNoQuorum, "redis-cli DEL readers")
+	execute(env, "doctor").want(t, exitWarning, "--key NAME")
+	got := execute(env, "doctor", "--key=k")
+	got.want(t, exitWarning, `lock "k" cannot be acquired now`, "its key is on "+c.masters[0].Addr())
+	mend(got)
+	mend(execute(env, "status", "pool"))
+	mend(execute(env, "status", "split"))
+}
+
+func TestFindBlockageCountsMastersThatAnswerButCannotGrant(t *testing.T) {
+	status := redlock.Status{Name: "k", Quorum: 2, Slots: []redlock.SlotStatus{{State: redlock.StateFree, Masters: []redlock.MasterStatus{
+		{Master: "a", State: redlock.StateHeld}, {Master: "b", State: redlock.StateFree}, {Master: "full", State: redlock.StateFree},
+	}}}}
+	if b := findBlockage(status, 0); b != nil {
+		t.Errorf("with a free quorum: %s", b.cause())
+	}
+	if b := findBlockage(status, 0, "full"); b == nil || !strings.Contains(b.cause(), "its key is on a, and full cannot grant it") {
+		t.Errorf("%+v", b)
+	}
+}

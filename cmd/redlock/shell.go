@@ -1,0 +1,103 @@
+package main
+
+import (
+	"cmp"
+	"fmt"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"unicode"
+	"unicode/utf8"
+
+	"github.com/quorumlock/quorumlock/redlock/transport"
+)
+
+// commandLine returns a subcommand for a lock on the same masters, ready to be pasted into a POSIX shell in any folder. It leaves out URLs
+// that may have a password.
+func (f *masterFlags) commandLine(command, name string, flags ...string) string {
+	words, note := slices.Concat([]string{"redlock", command}, flags), ""
+	if f.strict {
+		words = append(words, "--strict")
+	}
+	if strings.ContainsAny(strings.Join(f.urls, ""), "@?") {
+		note = "    # with the same masters in " + mastersVar
+	} else {
+		for _, urls := range f.urls {
+			words = append(words, "--masters", urls)
+		}
+	}
+	for _, file := range []struct{ flag, path string }{
+		{"--masters-file", f.file}, {"--password-file", f.passwordFile}, {"--tls-ca", f.ca}, {"--tls-cert", f.cert}, {"--tls-key", f.key},
+	} {
+		if file.path != "" {
+			absolute, _ := filepath.Abs(file.path)
+			words = append(words, file.flag, cmp.Or(absolute, file.path))
+		}
+	}
+	inVariable, _ := strconv.Atoi(strings.TrimSpace(getenv(f.env, quorumVar)))
+	if quorum := cmp.Or(f.quorum, inVariable); quorum != 0 {
+		words = append(words, "--quorum", strconv.Itoa(quorum))
+	}
+	if strings.HasPrefix(name, "-") {
+		words = append(words, "--", name)
+	} else {
+		words = slices.Insert(words, 2, name)
+	}
+	return shellLine(words...) + note
+}
+
+// shellLine returns a command that a shell reads as these words, even after [printMessage] has removed what looks like a secret.
+func shellLine(words ...string) string {
+	quoted := make([]string, len(words))
+	for i, word := range words {
+		if quoted[i] = shellWord(word); transport.Redact(quoted[i]) != quoted[i] {
+			quoted[i] = printfWord(word)
+		}
+	}
+	return strings.Join(quoted, " ")
+}
+
+// fileArgument returns a path that no command takes for a flag.
+func fileArgument(path string) string {
+	if strings.HasPrefix(path, "-") {
+		return "./" + path
+	}
+	return path
+}
+
+var plainWord = regexp.MustCompile(`^[\w@%:,./-][\w@%=:,./-]*$`)
+
+// shellWord quotes a text if a shell would change it.
+func shellWord(text string) string {
+	switch {
+	case plainWord.MatchString(text):
+		return text
+	case escape(text, "") != text:
+		return printfWord(text)
+	}
+	return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'"
+}
+
+// printfWord lets printf write a text that a terminal cannot show. $'...' would be shorter, but dash does not know it.
+func printfWord(text string) string {
+	body := strings.TrimRight(text, "\n")
+	var format strings.Builder
+	for rest := body; rest != ""; {
+		r, size := utf8.DecodeRuneInString(rest)
+		if unicode.IsLetter(r) || unicode.IsDigit(r) || strings.ContainsRune(" ./_", r) {
+			format.WriteRune(r)
+		} else {
+			for _, b := range []byte(rest[:size]) {
+				fmt.Fprintf(&format, `\%03o`, b)
+			}
+		}
+		rest = rest[size:]
+	}
+	word := `"$(printf '` + format.String() + `')"`
+	if breaks := text[len(body):]; breaks != "" { // the shell would drop them from the output of printf
+		word += "'" + breaks + "'"
+	}
+	return word
+}
