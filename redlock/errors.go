@@ -193,7 +193,7 @@ func (e *QuorumError) Reasons() []string {
 		master, reason := "", err.Error()
 		var node *MasterError
 		if errors.As(err, &node) {
-			if node.Err == errNotAwaited || e.repeats(node) {
+			if node.Pending() || e.repeats(node) {
 				continue
 			}
 			master, reason = node.Node, node.Err.Error()
@@ -278,6 +278,9 @@ func (e *MasterError) Refused() bool {
 	var held *heldError
 	return errors.As(e.Err, &held) || errors.Is(e.Err, errGone) || errors.Is(e.Err, errAhead) || errors.Is(e.Err, errStray)
 }
+
+// Pending reports whether the outcome was known before the master had answered or failed.
+func (e *MasterError) Pending() bool { return e.Err == errNotAwaited }
 
 // Unwrap returns the reason.
 func (e *MasterError) Unwrap() error { return e.Err }

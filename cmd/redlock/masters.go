@@ -191,7 +191,7 @@ func getenv(env []string, name string) (value string) {
 
 // readText reads a pipe only once, even if doctor needs its text for two lists of masters.
 func (f *masterFlags) readText(flag, path string) (string, error) {
-	if canReadAgain([]string{path}) {
+	if f.pipes == nil || canReadAgain([]string{path}) {
 		return readText(flag, path)
 	}
 	if text, ok := f.pipes.Load(path); ok {

@@ -97,7 +97,7 @@ func TestRunReportsAMasterThatRefusesTheLock(t *testing.T) {
 	c.do("RPUSH k data")
 	got := execute(c.env(), "run", "--key", "k", "--wait", "200ms", longTTL, "--", "echo", "started")
 	got.want(t, exitNoQuorum, "has other data under the lock's key")
-	if strings.Contains(got.stdout, "started") {
+	if strings.Contains(got.stdout, "started") || strings.Contains(got.stderr, "may keep") {
 		t.Error(got)
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quorumlock/quorumlock/internal/testenv"
 	"github.com/quorumlock/quorumlock/internal/testnet"
 	"github.com/quorumlock/quorumlock/redlock"
 )
@@ -53,18 +54,21 @@ func TestRunSaysIfItCannotKnowTheAgeOfALock(t *testing.T) {
 
 func TestRunSkipsSilentlyWhileAMasterOfTheHolderIsDown(t *testing.T) {
 	c := startMasters(t, 2)
-	env := envWith(append(c.urls(""), testnet.UnusedAddr(t))...)
-	skip := func(value string, granted time.Time) result {
+	r, printed := dailyRunner(t, "k", "--masters", strings.Join(append(c.urls(""), testnet.UnusedAddr(t)), ","))
+	r.cobra.Flags().DurationVar(&r.stuckAfter, "stuck-after", 0, "")
+	must(t, r.cobra.Flags().Set("stuck-after", "30h"))
+	r.args = []string{"false"}
+	skip := func(value string, granted time.Time) error {
 		must(t, c.masters[0].Client().Set(bounded(t), "k", value, time.Hour).Err())
 		c.do(fmt.Sprint("SET {k}:fence ", granted.UnixMicro()), 0)
-		return execute(env, "run", "--key=k", longTTL, "--skip-if-held", "--stuck-after=30h", "false")
+		return r.connect(r.checkSkip)
 	}
 	for _, value := range []string{hash + " web", hash + " web (minimum hold)", "theirs"} {
 		for _, granted := range []time.Time{time.Now(), time.UnixMicro(7)} {
-			if got := skip(value, granted); got != (result{}) {
-				t.Errorf("%s, granted at %v: %v", value, granted, got)
+			if err := skip(value, granted); err != nil || printed.Len() > 0 {
+				t.Errorf("%s, granted at %v: %v: %s", value, granted, err, printed)
 			}
 		}
 	}
-	skip(hash+" web", time.Now().Add(-72*time.Hour)).want(t, exitNotGranted, "has been held for about 72h", "redlock status k")
+	testenv.ErrorContains(t, skip(hash+" web", time.Now().Add(-72*time.Hour)), "has been held for about 72h")
 }

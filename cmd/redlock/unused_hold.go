@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"maps"
 	"net"
 	"os"
 	"slices"
@@ -21,8 +20,23 @@ const unusedHoldPause = 250 * time.Millisecond
 
 // failedAttempts has what the attempts since the last grant may have left on the masters.
 type failedAttempts struct {
-	spared   map[string]bool // the masters on which none of them can have set a key; nil if there was no such attempt
-	metRival bool            // the last one has failed because of another client
+	effects  map[string]effect // by master, for the one that has come furthest; nil if there was no such attempt
+	metRival bool              // the last one has failed because of another client
+}
+
+// An effect says what an attempt has done on a master.
+type effect int
+
+const (
+	maySetKey  effect = iota // the master has granted it, or its reply is lost
+	notAwaited               // the attempt had failed before the master replied
+	setNoKey
+)
+
+// takesNoRequest reports whether a request that has failed with err has changed nothing.
+func takesNoRequest(err error) bool {
+	network, _ := errors.AsType[*net.OpError](err)
+	return transport.IsAnswer(err) || network != nil && network.Op == "dial"
 }
 
 // after returns the state after one more attempt, which has failed with err.
@@ -34,17 +48,19 @@ func (a failedAttempts) after(err error) *failedAttempts {
 	if a.metRival = errors.Is(q, redlock.ErrHeld); a.metRival && q.Won == 0 { // a quorum has refused it
 		return &a
 	}
-	spared := map[string]bool{}
+	effects := map[string]effect{}
 	for _, m := range q.Masters() {
-		network, _ := errors.AsType[*net.OpError](m.Err)
-		if m.Refused() || transport.IsAnswer(m.Err) || network != nil && network.Op == "dial" {
-			spared[m.Master()] = true
+		switch {
+		case m.Refused() || takesNoRequest(m.Err):
+			effects[m.Master()] = setNoKey
+		case m.Pending():
+			effects[m.Master()] = notAwaited
+		}
+		if a.effects != nil {
+			effects[m.Master()] = min(effects[m.Master()], a.effects[m.Master()])
 		}
 	}
-	if a.spared != nil {
-		maps.DeleteFunc(spared, func(master string, _ bool) bool { return !a.spared[master] })
-	}
-	a.spared = spared
+	a.effects = effects
 	return &a
 }
 
@@ -59,7 +75,7 @@ func (r *runner) dropUnusedHold(locks *redlock.Client, signals <-chan os.Signal)
 	if token != 0 {
 		life = max(life, r.minHold)
 	}
-	if r.jobStarted || life <= limit || token == 0 && failed.spared == nil {
+	if r.jobStarted || life <= limit || token == 0 && failed.effects == nil {
 		return
 	}
 	signaled, stop := contextOf(signals)
@@ -73,7 +89,7 @@ func (r *runner) dropUnusedHold(locks *redlock.Client, signals <-chan os.Signal)
 		}
 		clock.Runtime().Sleep(ctx, unusedHoldPause)
 	}
-	if failed.spared != nil { // these attempts have no token
+	if failed.effects != nil { // these attempts have no token
 		token = 0
 	}
 	r.print(fmt.Sprintf("warning: the command was not started, but the masters may keep lock %q for up to %v\n"+
@@ -87,14 +103,15 @@ func (r *runner) mayHaveLeft(slot redlock.SlotStatus, quorum int) bool {
 	ownName := func(owner string) bool { return owner == r.ownerName() && !(failed.metRival && r.owner != "") } // rivals may share --owner
 	failing, unsure := 0, false
 	for _, m := range slot.Masters {
-		reached := token != 0 || !failed.spared[m.Master]
+		effect := failed.effects[m.Master]
+		reached := token != 0 || effect == maySetKey || effect == notAwaited && !takesNoRequest(m.Err)
 		if m.State == redlock.StateUnknown {
 			failing, unsure = failing+1, unsure || reached
 		} else if token == 0 && reached && ownName(m.Holder) {
 			return true
 		}
 	}
-	if lackedQuorum := failed.spared != nil && !failed.metRival; unsure && (lackedQuorum || failing > len(slot.Masters)-quorum) {
+	if lackedQuorum := failed.effects != nil && !failed.metRival; unsure && (lackedQuorum || failing > len(slot.Masters)-quorum) {
 		return true
 	}
 	return slices.ContainsFunc(slot.Holders, func(h redlock.Holder) bool {
