@@ -234,7 +234,7 @@ func TestAcquireSucceedsAfterAllConnectionsWereReset(t *testing.T) {
 // The dialer of go-redis gives a silent first address half of its dial timeout.
 func TestCheckLeavesGoRedisTheTimeToReachTheSecondAddressOfAName(t *testing.T) {
 	addr := startMasters(t, 1).addrs()[0]
-	parsed, err := redlock.ParseURL("redis://master.test")
+	parsed, err := redlock.ParseURL("redis://master.test?dial_timeout=5s")
 	must(t, err)
 	mustEqual(t, "ParseURL leaves the dialer to go-redis", parsed.Dialer == nil, true)
 	for _, o := range []redis.Options{*parsed, {Addr: parsed.Addr, MaintNotificationsConfig: parsed.MaintNotificationsConfig}} {

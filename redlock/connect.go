@@ -13,7 +13,6 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
-	"time"
 	"unicode"
 
 	"github.com/redis/go-redis/v9"
@@ -21,10 +20,6 @@ import (
 
 	"github.com/quorumlock/quorumlock/internal/dial"
 )
-
-// serialDialTimeout lets the dialer of go-redis reach the third IP address of a host name. That dialer tries one address after the other,
-// and gives each at least 2 s.
-const serialDialTimeout = 5 * time.Second
 
 // Connect returns a client for the masters at the given URLs, see [ParseURL]. It calls [Client.Start] and returns its error, or one that
 // matches ErrInvalid. It succeeds if a quorum of the masters is fit and available, or if restarted masters do not count yet
@@ -70,8 +65,8 @@ func Connect(ctx context.Context, urls []string, opts ...Option) (*Client, error
 
 // ParseURL returns the options of a go-redis client for the master at a redis://, rediss:// or unix:// URL. It parses the URL like
 // [redis.ParseURL]. Then it sets the options that a lock needs: go-redis must dial only once, must not repeat commands, and must keep the
-// deadlines of contexts. Unless the URL has dial_timeout, the dial timeout is 1 s for an IP address or a socket. It is 5 s for a host
-// name, so that go-redis gets past a silent IP address.
+// deadlines of contexts. The dial timeout is 1 s, unless the URL has dial_timeout. Give a host name with several IP addresses
+// dial_timeout=5s, because the dialer of go-redis, unlike that of Connect, waits at least 2 s for a silent address.
 //
 // [Connect] parses its URLs in the same way. Call ParseURL, and then [New], to change the options, for example the TLS configuration.
 // Errors match ErrInvalid. They name the cause, but do not quote the URL, because any part of it may belong to a password.
@@ -81,9 +76,6 @@ func ParseURL(url string) (*redis.Options, error) {
 		return nil, invalid("the URL %v", err)
 	}
 	// The options get no dialer, because that would miss the TLSConfig which the caller sets in a copy of them.
-	if dial.HasName(o.Network, o.Addr) {
-		o.DialTimeout = cmp.Or(o.DialTimeout, serialDialTimeout)
-	}
 	o.DialTimeout = cmp.Or(o.DialTimeout, dial.DefaultTimeout)
 	return o, nil
 }

@@ -99,7 +99,7 @@ func (f *masterFlags) options() ([]*redis.Options, error) {
 			o.TLSConfig.RootCAs, o.TLSConfig.Certificates = tlsConfig.RootCAs, tlsConfig.Certificates
 		}
 		f.renewCredentials(o, list, password)
-		f.setDialer(o, text)
+		f.setDialer(o)
 		all = append(all, o)
 	}
 	if tlsConfig != nil && !slices.ContainsFunc(all, func(o *redis.Options) bool { return o.TLSConfig != nil }) {

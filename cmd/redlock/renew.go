@@ -34,10 +34,7 @@ func (f *masterFlags) renewCredentials(o *redis.Options, list masterList, filePa
 
 // setDialer makes new connections use the present certificates. Like those of redlock.Connect, they
 // get past a silent IP address within the short dial timeout.
-func (f *masterFlags) setDialer(o *redis.Options, url string) {
-	if given, err := redis.ParseURL(url); err == nil && given.DialTimeout == 0 {
-		o.DialTimeout = dial.DefaultTimeout
-	}
+func (f *masterFlags) setDialer(o *redis.Options) {
 	o.Dialer = dial.Dialer{Timeout: o.DialTimeout, TLS: f.renewedTLS(o.TLSConfig)}.Dial
 }
 
