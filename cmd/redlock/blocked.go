@@ -1,7 +1,9 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -64,7 +66,7 @@ func (b *blockage) remedies(masters *masterFlags) []string {
 	if len(b.failing) > 0 {
 		all[0] = "mend " + strings.Join(b.failing, ", ") + "; or " + all[0]
 	}
-	deletion := fmt.Sprintf("run this on %s:\n  %s", strings.Join(b.taken, ", "), deleteLine(transport.SlotKey(b.name, b.slot)))
+	deletion := fmt.Sprintf("run this on %s:\n  %s", strings.Join(b.taken, ", "), masters.deleteLine(transport.SlotKey(b.name, b.slot)))
 	switch {
 	case len(b.holders) == 0:
 		return append(all, "if no job has the lock, "+deletion)
@@ -78,6 +80,7 @@ func (b *blockage) remedies(masters *masterFlags) []string {
 		if h.Finished {
 			condition, flags = fmt.Sprintf("if the job may run again now, despite %v", h), []string{"--finished"}
 		}
+		condition += ", and if no other job has taken the lock since" // the line names no token, so it would end that job too
 		if h.Owner != "" {
 			flags = append(flags, "--owner", h.Owner)
 		}
@@ -86,8 +89,30 @@ func (b *blockage) remedies(masters *masterFlags) []string {
 	return slices.Compact(all)
 }
 
-// deleteLine returns the command that deletes a key on one master. The operator adds the address and the password.
-func deleteLine(key string) string { return shellLine("redis-cli", "DEL", key) }
+// deleteLine returns the command that deletes a key on one master. The operator adds the address and
+// the password. The command names the database, because another one may have a live lock of that name.
+// If the masters use different databases, the result has a line for each.
+func (f *masterFlags) deleteLine(key string) string {
+	addrs := map[int][]string{} // by database
+	list, _ := f.readList()     // the command has connected to these masters already
+	for _, url := range list.urls {
+		if o, err := redlock.ParseURL(url); err == nil {
+			addrs[o.DB] = append(addrs[o.DB], o.Addr)
+		}
+	}
+	if len(addrs) == 1 && addrs[0] != nil {
+		return shellLine("redis-cli", "DEL", key)
+	}
+	var lines []string
+	for _, db := range slices.Sorted(maps.Keys(addrs)) {
+		line := shellLine("redis-cli", "-n", fmt.Sprint(db), "DEL", key)
+		if len(addrs) > 1 {
+			line += "    # for " + strings.Join(addrs[db], ", ")
+		}
+		lines = append(lines, line)
+	}
+	return cmp.Or(strings.Join(lines, "\n  "), shellLine("redis-cli", "-n", "DATABASE", "DEL", key))
+}
 
 // adviceOn returns what an operator can do about the slots from this one on, as far as the tables of status do not show it.
 func (f *masterFlags) adviceOn(status redlock.Status, first int) (all []string) {

@@ -57,3 +57,15 @@ func TestFindBlockageCountsMastersThatAnswerButCannotGrant(t *testing.T) {
 		t.Errorf("%+v", b)
 	}
 }
+
+func TestDeleteLineNamesTheDatabaseOfEachMaster(t *testing.T) {
+	for urls, want := range map[string]string{
+		"redis://a,redis://b":     "redis-cli DEL k",
+		"redis://a/3,redis://b/3": "redis-cli -n 3 DEL k",
+		"redis://a/3,redis://b":   "redis-cli -n 0 DEL k    # for b:6379\n  redis-cli -n 3 DEL k    # for a:6379",
+	} {
+		if got := (&masterFlags{urls: []string{urls}}).deleteLine("k"); got != want {
+			t.Errorf("%s: got %q, want %q", urls, got, want)
+		}
+	}
+}

@@ -91,7 +91,7 @@ func usesIn(ctx context.Context, ours *redis.Client, db int, counters []string) 
 	o := ours.Options()
 	theirs := redis.NewClient(&redis.Options{
 		Network: o.Network, Addr: o.Addr, Dialer: o.Dialer, DB: db, DialTimeout: o.DialTimeout,
-		Username: o.Username, Password: o.Password, CredentialsProvider: o.CredentialsProvider,
+		Username: o.Username, Password: o.Password, AuthEmptyPassword: o.AuthEmptyPassword, CredentialsProvider: o.CredentialsProvider,
 		MaxRetries: -1, DialerRetries: 1, ContextTimeoutEnabled: true, DisableIdentity: true, MaintNotificationsConfig: o.MaintNotificationsConfig,
 	})
 	defer theirs.Close()

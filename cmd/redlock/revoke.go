@@ -135,7 +135,7 @@ func (r *revoker) adviceToWait(name string, holders []redlock.Holder) string {
 	switch {
 	case slices.ContainsFunc(holders, func(h redlock.Holder) bool { return h.Kind == redlock.HolderReader }):
 		return caution + "no flag shortens the lease of a reader\n" +
-			"  -> if all readers of the lock have ended for certain, run this on each master:\n  " + deleteLine(name)
+			"  -> if all readers of the lock have ended for certain, run this on each master:\n  " + r.masters.deleteLine(name)
 	case r.dead || r.finished:
 		return caution + "redlock status shows what is left"
 	}

@@ -132,7 +132,7 @@ func (r *runner) howToEnd(token redlock.Token) string {
 	const when = "when the masters answer again"
 	switch {
 	case r.kind.shared: // no revocation shortens the lease of a reader
-		return fmt.Sprintf("%s, and if redlock status shows no other reader or holder, run this on each master:\n  %s", when, deleteLine(r.key))
+		return fmt.Sprintf("%s, and if redlock status shows no other reader or holder, run this on each master:\n  %s", when, r.masters.deleteLine(r.key))
 	case r.owner != "" && (token == 0 || r.masters.strict):
 		return fmt.Sprintf("%s, and if no other job runs as %s, this ends it:\n  %s", when, r.owner, r.revokeLine(token))
 	}

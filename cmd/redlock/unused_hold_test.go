@@ -88,6 +88,7 @@ func TestRunNamesWhatAFailedAttemptMayHaveLeft(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			r, printed := dailyRunner(t, "k")
 			r.ttl, r.minHold, r.kind, r.owner, r.started = test.ttl, 0, test.kind, "web", true
+			r.masters.env = envWith("redis://a")
 			opts, err := r.options()
 			must(t, err)
 			locks := redlocktest.New(t, append(opts, redlock.WithMasterTimeout(time.Second))...)
