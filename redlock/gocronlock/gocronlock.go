@@ -96,9 +96,8 @@ func (l *locker) lock(ctx context.Context, job string, due time.Time) (gocron.Lo
 		redlock.WithTTL(5 * l.eighth),
 		redlock.WithMinHold(hold),
 		redlock.WithMasterTimeout(l.eighth), // so that a busy machine does not miss a run
-		redlock.WithMaxWait(l.eighth),
 		redlock.WithAutoExtend(redlock.NoLimit),
-	}, l.opts, []redlock.Option{redlock.WithExclusive()})
+	}, l.opts, []redlock.Option{redlock.WithMaxWait(l.eighth), redlock.WithExclusive()}) // a longer wait could outlast the hold of this run elsewhere
 	running := t.isRunning()
 	held, err := l.locks.TryAcquire(ctx, job, opts...)
 	if isOutage(err) || running && errors.Is(err, redlock.ErrHeld) {

@@ -105,9 +105,9 @@ func (t *turn) take(ctx context.Context, acquire acquireFunc, maxWait time.Durat
 	if isValid(t.held) {
 		return nil
 	}
-	held, err := acquire(ctx, t.job+turnSuffix, slices.Concat([]redlock.Option{redlock.WithMaxWait(maxWait)}, t.opts, []redlock.Option{
+	held, err := acquire(ctx, t.job+turnSuffix, slices.Concat(t.opts, []redlock.Option{
 		redlock.WithTTL(max(t.eighth, redlock.MinTTL)), redlock.WithMasterTimeout(t.eighth / 3),
-		redlock.WithMinHold(0), redlock.WithAutoExtend(redlock.NoLimit), redlock.WithExclusive(),
+		redlock.WithMaxWait(maxWait), redlock.WithMinHold(0), redlock.WithAutoExtend(redlock.NoLimit), redlock.WithExclusive(),
 		redlock.WithStuckAfter(redlock.NoLimit, 0), // a scheduler may keep the turn for good
 	})...)
 	if err == nil {
