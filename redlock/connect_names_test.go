@@ -4,11 +4,13 @@ import (
 	"cmp"
 	"context"
 	"crypto/tls"
+	"errors"
 	"fmt"
 	"net"
 	"os"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/redis/go-redis/v9"
@@ -31,9 +33,10 @@ func serveName(t *testing.T, config *tls.Config, records ...record) string {
 			continue
 		}
 		l, err := net.Listen("tcp", net.JoinHostPort(r.ip, cmp.Or(port, "0")))
-		if err != nil {
+		if errors.Is(err, syscall.EADDRNOTAVAIL) || errors.Is(err, syscall.EAFNOSUPPORT) {
 			testenv.Missing(t, "this machine lacks the loopback address "+r.ip)
 		}
+		must(t, err)
 		_, port, _ = net.SplitHostPort(l.Addr().String())
 		if config != nil {
 			l = tls.NewListener(l, config)
