@@ -8,7 +8,6 @@ import (
 )
 
 func TestBenchDeletesItsKeys(t *testing.T) {
-	t.Parallel()
 	c := startMasters(t, 3)
 	c.do("SET other data")
 	before := c.keys()

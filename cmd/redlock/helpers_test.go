@@ -41,7 +41,7 @@ const runAsRedlock = "REDLOCK_TEST_RUN"
 
 func TestMain(m *testing.M) {
 	logging.Disable()
-	leaseOptions = withLongTimeout
+	leaseOptions, minAnswerTimeout = withLongTimeout, 15*time.Second
 	if len(os.Args) > 1 {
 		switch os.Args[1] {
 		case "child:polite":

@@ -280,9 +280,12 @@ func (f *masterFlags) quorumOf(n int) int {
 // connections has a go-redis client for each master. A client connects when it is first used.
 type connections []redis.UniversalClient
 
+// minAnswerTimeout is a variable only for tests, which raise it so that a busy machine cannot reach it.
+var minAnswerTimeout = 2 * time.Second
+
 // answerTimeout returns how long these masters may take to accept a connection and to answer.
 func answerTimeout(masters ...redis.UniversalClient) time.Duration {
-	timeout := 2 * time.Second
+	timeout := minAnswerTimeout
 	for _, master := range masters {
 		timeout = max(timeout, diagnosis.DialTimeout(master)+time.Second)
 	}

@@ -10,7 +10,17 @@ import (
 	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
+var realAnswerTimeout = minAnswerTimeout
+
+// useRealAnswerTimeout undoes the change of TestMain, for a test that is not parallel.
+func useRealAnswerTimeout(t *testing.T) {
+	before := minAnswerTimeout
+	minAnswerTimeout = realAnswerTimeout
+	t.Cleanup(func() { minAnswerTimeout = before })
+}
+
 func TestOperatorCommandsLeaveTimeForTheDialTimeout(t *testing.T) {
+	useRealAnswerTimeout(t)
 	for parameters, want := range map[string]time.Duration{"": 2 * time.Second, "?dial_timeout=30s": 31 * time.Second} {
 		flags := masterFlags{urls: []string{"redis://127.0.0.1:1" + parameters}}
 		_, c, disconnect, err := flags.connectOperator(new(cobra.Command)) // sends nothing

@@ -70,9 +70,6 @@ type crowd struct {
 
 // runCrowd starts n processes, which use the flags in turn. It kills two in seven, and stops two of five masters at a time.
 func runCrowd(t *testing.T, n, slots int, flags ...string) {
-	if n < 10 { // a larger crowd needs the whole machine
-		t.Parallel()
-	}
 	c := startMasters(t, 5)
 	ctx, cancel := context.WithCancel(bounded(t))
 	all := &crowd{ctx: ctx, env: c.env(), dir: t.TempDir(), queued: make(chan struct{})}

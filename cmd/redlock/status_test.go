@@ -57,6 +57,7 @@ func TestStatusShowsTheStateOfALock(t *testing.T) {
 }
 
 func TestStatusAnswersDespiteAStalledMaster(t *testing.T) {
+	useRealAnswerTimeout(t)
 	c := startMasters(t, 3)
 	_, err := c.masters[0].Pause(bounded(t))
 	must(t, err)
