@@ -29,7 +29,7 @@ func terminate(conn driver.Conn) {
 		return
 	}
 	// The connection is broken, or accepts no statement because the migration is reading rows. No pool reuses such a connection.
-	if socket := pgxSocket(conn); socket != nil {
+	if socket := pgxSocket(unwrap(conn)); socket != nil {
 		socket.Close()
 		return
 	}
@@ -49,14 +49,33 @@ func execute(ctx context.Context, conn driver.Conn, statements string) error {
 		if err != nil {
 			return err
 		}
-		//lint:ignore SA1019 every driver has this method
-		_, err = prepared.Exec(nil)
+		if withContext, ok := prepared.(driver.StmtExecContext); ok {
+			_, err = withContext.ExecContext(ctx, nil)
+		} else {
+			//lint:ignore SA1019 an old driver has only this method
+			_, err = prepared.Exec(nil)
+		}
 		prepared.Close()
 		if err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// unwrap returns the innermost connection that a wrapper embeds, as those of tracing libraries do.
+func unwrap(conn driver.Conn) driver.Conn {
+	if wrapper := reflect.Indirect(reflect.ValueOf(conn)); wrapper.Kind() == reflect.Struct {
+		for field, value := range wrapper.Fields() {
+			if !field.Anonymous || !field.IsExported() {
+				continue
+			}
+			if inner, ok := value.Interface().(driver.Conn); ok {
+				return unwrap(inner)
+			}
+		}
+	}
+	return conn
 }
 
 // pgxSocket returns conn.Conn().PgConn().Conn(), or nil for another driver. It uses reflection, so that other programs need not link pgx.
