@@ -127,7 +127,12 @@ func onlyRejoining(err error) bool {
 var stragglerWait = 50 * time.Millisecond
 
 // Start checks the masters in one round trip. Once a quorum is available, it waits only 50 ms for the other masters. [Connect] calls it.
-// After [New] it is optional; call it while the client holds no lock.
+// After [New] it is optional; call it while the client holds no lock. With the check, the first lock
+// takes three round trips after the TCP and TLS handshakes: the login, the check and the lock. A
+// database other than 0 adds a fourth.
+//
+// If you build a go-redis client for an IP address without [ParseURL], set its DialTimeout, because
+// the check ignores the default dial timeout of go-redis for such a master, and gives up sooner.
 //
 // Start returns the errors of [Client.Check], but it goes on without an unfit master, such as a replica, if the others can form a quorum.
 // It always refuses a server that is given twice, and an address that leads to several servers.
@@ -135,6 +140,7 @@ var stragglerWait = 50 * time.Millisecond
 // From then on, even if Start fails, a master gets no request and has no vote until it has passed the check. The client repeats the check
 // when it has a request for such a master. The client reports an unfit master to [Trace].MasterUnfit, unless Start returns ErrUnfit for it.
 // It checks a master again if that refuses a request as an unfit one would, or shows another run_id.
+// A master that loses only some rights later still votes on the requests that it allows.
 // It also follows the host names of the masters to other servers: see
 // https://github.com/quorumlock/quorumlock/blob/main/docs/operate/changing-masters.md.
 func (c *Client) Start(ctx context.Context) error {

@@ -48,7 +48,8 @@ type Client struct {
 // lock must use the same masters, in any order. A server that is given twice has one vote.
 //
 // New refuses a [redis.Ring], a [redis.MultiDBClient] and a cluster that is given twice, even inside a wrapper. It does
-// not change the go-redis clients, and does not depend on their timeouts and retries.
+// not change the go-redis clients, and does not depend on their timeouts and retries. New cannot see
+// the option ReplicaOnly of a failover client, but [Client.Check] reports such a master as unfit.
 //
 // New sends nothing; [Client.Start] and [Client.Check] do. The caller closes the go-redis clients. Errors match ErrInvalid.
 func New(masters []redis.UniversalClient, opts ...Option) (*Client, error) {
@@ -234,6 +235,15 @@ func (c *core) closed() bool { return c.lifetime.Err() != nil }
 
 func (c *core) since(start clock.Reading) time.Duration { return c.clock.Now().Since(start) }
 
+// sleep pauses for d, until ctx ends, or until the client is closed.
+func (c *core) sleep(ctx context.Context, d time.Duration) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	stop := context.AfterFunc(c.lifetime, cancel)
+	defer stop()
+	c.clock.Sleep(ctx, d)
+}
+
 // beginWork makes Close wait for the matching endWork.
 func (c *core) beginWork() { c.work.Add(1) }
 
@@ -293,9 +303,6 @@ func (c *core) roundTrip() time.Duration {
 	slices.Sort(times)
 	return times[min(quorum.Majority(c.masters.Len()), len(times)-1)]
 }
-
-// reservation returns how long a client may need to take a lock that the masters have handed over to it.
-func (c *core) reservation() time.Duration { return 100*time.Millisecond + 4*c.roundTrip() }
 
 // leave removes a ticket from the masters' lists. With wake, the masters hand the lock over if it is free. leave does not wait.
 func (c *core) leave(name, ticket string, wake bool, s *settings) {

@@ -280,7 +280,8 @@ func TestConnectClosesItsConnections(t *testing.T) {
 }
 
 // secrets are parts of each password in these tests. One has only digits, since a port or the number of a database cannot have others.
-var secrets = []string{"s3cr3t", "4711"}
+// Errors name the ports that the system chooses, so that number has five digits and lies below the range of those ports.
+var secrets = []string{"s3cr3t", "14711"}
 
 // mustHide checks that no error of a tree contains a secret.
 func mustHide(t *testing.T, err error) {
@@ -304,18 +305,18 @@ func mustHide(t *testing.T, err error) {
 
 func TestConnectRefusesURLsThatMayShowAPassword(t *testing.T) {
 	for _, url := range []string{
-		"redis://:4711#s3cr3t@127.0.0.1", "redis://:4711/s3cr3t@127.0.0.1", "redis://:4711?s3cr3t@127.0.0.1",
-		"redis://:4711/1?client_name=s3cr3t@127.0.0.1", "redis://user:4711?client_name=s3cr3t@127.0.0.1:1", "redis://s3cr3t/4711@127.0.0.1",
-		"redis://s3cr3t#4711@127.0.0.1", "redis://127.0.0.1:1#s3cr3t", "rediss://:4711#s3cr3t@127.0.0.1",
+		"redis://:14711#s3cr3t@127.0.0.1", "redis://:14711/s3cr3t@127.0.0.1", "redis://:14711?s3cr3t@127.0.0.1",
+		"redis://:14711/1?client_name=s3cr3t@127.0.0.1", "redis://user:14711?client_name=s3cr3t@127.0.0.1:1", "redis://s3cr3t/14711@127.0.0.1",
+		"redis://s3cr3t#14711@127.0.0.1", "redis://127.0.0.1:1#s3cr3t", "rediss://:14711#s3cr3t@127.0.0.1",
 		"redis://user:s3cr3t@127.0.0.1:notaport", "redis://user:s3cr3t@[::1", "redis://user:s3cr3t%zz@127.0.0.1:1",
-		"redis://user:s3cr3t@127.0.0.1:1/notadb", "redis://user:s3cr3t@127.0.0.1:1/4711/1", "redis://127.0.0.1:1/s3cr3t",
+		"redis://user:s3cr3t@127.0.0.1:1/notadb", "redis://user:s3cr3t@127.0.0.1:1/14711/1", "redis://127.0.0.1:1/s3cr3t",
 		"redis://127.0.0.1:1?dial_timeout=s3cr3t", "redis://127.0.0.1:1?s3cr3t=1", "redis://127.0.0.1:1?password=s3cr3t",
 		"redis://127.0.0.1:1?db=s3cr3t", "redis://127.0.0.1:1?protocol=s3cr3t", "redis://127.0.0.1:1?dial_timeout=%s3cr3t",
-		"redis://user:s3cr3t:4711", "redis://user:s3cr3t%40127.0.0.1:4711", "redis://user:s3cr3t",
-		"redis://127.0.0.1:1,redis://:4711@s3cr3t@127.0.0.1:2",
+		"redis://user:s3cr3t:14711", "redis://user:s3cr3t%40127.0.0.1:14711", "redis://user:s3cr3t",
+		"redis://127.0.0.1:1,redis://:14711@s3cr3t@127.0.0.1:2",
 		"http://user:s3cr3t@127.0.0.1:1", "user:s3cr3t@127.0.0.1:1", "://user:s3cr3t@127.0.0.1:1", "s3cr3t", "", "redis:user:s3cr3t@h",
 		"redis://user:s3cr3t\x00@127.0.0.1:1", "redis://user:s3cr3t@ 127.0.0.1",
-		"unix://user:4711/s3cr3t@/path", "unix://4711/s3cr3t@/path", "unix://s3cr3t", "unix:///path#s3cr3t", "unix:///path?s3cr3t=1",
+		"unix://user:14711/s3cr3t@/path", "unix://14711/s3cr3t@/path", "unix://s3cr3t", "unix:///path#s3cr3t", "unix:///path?s3cr3t=1",
 		"unix:///path?db=s3cr3t", "unix:///s3cr3t@/path", "unix:s3cr3t",
 	} {
 		t.Run(url, func(t *testing.T) {
@@ -336,7 +337,7 @@ func TestConnectHidesPasswordsWithSpecialCharacters(t *testing.T) {
 	for _, special := range []string{
 		"", "#", "/", "?", "@", "%", "%zz", ":", "[", "]", " ", "\x00", "\n", `"`, ",", ";", "&", "=", "+", "\\", "é", "//", "?db=1#",
 	} {
-		for _, password := range []string{"4711" + special + "s3cr3t", "s3cr3t" + special + "4711", special + "s3cr3t", "4711" + special} {
+		for _, password := range []string{"14711" + special + "s3cr3t", "s3cr3t" + special + "14711", special + "s3cr3t", "14711" + special} {
 			for _, form := range []string{
 				"redis://user:%s@" + unused, "redis://:%s@" + unused + "/15?dial_timeout=1s", "rediss://user:%s@" + unused,
 				"unix://user:%s@/no/such/socket", "redis://user:%s@" + c.masters[0].Addr(),
@@ -387,7 +388,7 @@ func TestLogTraceHidesPasswordsInErrors(t *testing.T) {
 	var j journal
 	trace := redlock.LogTrace(j.logger(slog.LevelDebug))
 	for _, text := range []string{
-		"dial redis://app:s3cr3t4711@host:1: refused", "rediss://:s3cr3t4711@host", "x redis://app:4711@s3cr3t4711@host/0 y",
+		"dial redis://app:s3cr3t14711@host:1: refused", "rediss://:s3cr3t14711@host", "x redis://app:14711@s3cr3t14711@host/0 y",
 		"ERR Unknown command 'AUTH', With Args Beginning With: 'app' 's3cr3t'\n's3cr3t'",
 	} {
 		err := fmt.Errorf("%s", text)
@@ -397,7 +398,7 @@ func TestLogTraceHidesPasswordsInErrors(t *testing.T) {
 		trace.Released("lock", 0, err)
 		trace.Lost("lock", err)
 	}
-	if got := strings.Join(j.next(), "\n"); strings.Contains(got, "s3cr3t") || strings.Contains(got, "4711") || !strings.Contains(got, "host") {
+	if got := strings.Join(j.next(), "\n"); strings.Contains(got, "s3cr3t") || strings.Contains(got, "14711") || !strings.Contains(got, "host") {
 		t.Errorf("logged %s", got)
 	}
 }
@@ -405,10 +406,10 @@ func TestLogTraceHidesPasswordsInErrors(t *testing.T) {
 func TestParseURLNamesTheCause(t *testing.T) {
 	for cause, urls := range map[string][]string{
 		"does not begin with":         {"", "h:1", "10.0.0.1:1", "reds://:s3cr3t@h", "redis:/h:1", "redis//h:1"},
-		"from 1 to 65535":             {"redis://h:65536", "redis://h:0", "redis://h:-1", "redis://user:s3cr3t", "rediss://:s3cr3t@[::1]:471100/2"},
+		"from 1 to 65535":             {"redis://h:65536", "redis://h:0", "redis://h:-1", "redis://user:s3cr3t", "rediss://:s3cr3t@[::1]:1471100/2"},
 		"invalid host":                {"redis://[::1", "redis://a:b:1", "redis://a,b", "redis://${HOST}:1", "redis://<host>:1"},
 		"a space":                     {"redis://h:1 first", "redis://h:1\n", "redis://h:1,"},
-		"must be percent-encoded":     {"redis://:s3cr3t/x@h:1", "redis://:4711#@h", "redis://:s3cr3t%@h", "redis://:s3cr3t x@h"},
+		"must be percent-encoded":     {"redis://:s3cr3t/x@h:1", "redis://:14711#@h", "redis://:s3cr3t%@h", "redis://:s3cr3t x@h"},
 		"number of a database":        {"redis://h/s3cr3t", "redis://h/1/2"},
 		"path of a socket":            {"unix://run/redis.sock", "unix://"},
 		"unknown name in parameter 2": {"redis://h?db=1&s3cr3t=1", "unix:///s?db=1&=1"},

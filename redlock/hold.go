@@ -4,24 +4,42 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync/atomic"
 	"time"
 )
 
-// An attempt asks only for a lease, because its client may give up or die before it learns the outcome. A minimum hold that is longer
-// is placed by an extension, as the last step before the caller gets the lock. So work that never began blocks no later work.
+// A holdState says how far a claim has got with its minimum hold ([WithMinHold]).
+//
+// An attempt asks only for a lease, because its client may give up or die before it learns the
+// outcome. If the hold is longer than that lease, an extension places it, as the last step before the
+// caller gets the lock. So a job that never began does not block the next run for a whole hold.
+//
+//	from          to          when
+//	holdWithheld  holdAsked   the caller has all its locks, and is about to get them
+//	holdAsked     holdPlaced  a quorum has confirmed an extension that covers the hold
+//	any           holdIsTTL   the holder lets more than its TTL pass between two calls of Extend
+//
+// A claim whose first lease covers the hold needs no such extension, and stays in holdWithheld. Only
+// a claim without [WithAutoExtend] moves to holdIsTTL, and only if its hold is longer than its TTL.
+type holdState int32
 
-// The states of a claim's minimum hold.
 const (
-	holdWithheld int32 = iota // no request asks for more than the first lease
-	holdAsked                 // requests ask for the rest of the hold
-	holdPlaced                // a quorum has confirmed such a request
-	holdIsTTL                 // and each extension asks for the length of the hold, see noteExtend
+	holdWithheld holdState = iota // no request asks for more than the first lease
+	holdAsked                     // each request asks for at least the rest of the hold
+	holdPlaced                    // requests do the same, and a quorum has confirmed one of them
+	holdIsTTL                     // each extension asks for a lease as long as the whole hold
 )
+
+// An atomicHoldState is safe for concurrent use, because repairs and extensions run in the background.
+type atomicHoldState struct{ value atomic.Int32 }
+
+func (s *atomicHoldState) Load() holdState       { return holdState(s.value.Load()) }
+func (s *atomicHoldState) Store(state holdState) { s.value.Store(int32(state)) }
 
 // placesHold reports whether a lock needs an extension before its caller gets it.
 func (s *settings) placesHold() bool { return s.keyLife > s.firstLease }
 
-// withHold asks for the lock until it has a grant with its minimum hold, or until the caller must give up.
+// withHold calls ask until it has a lock whose minimum hold is placed, or the caller must give up.
 func (a *acquisition) withHold(ask func(acquisition) (*Lock, error)) (*Lock, error) {
 	s := a.settings
 	for {
@@ -36,18 +54,20 @@ func (a *acquisition) withHold(ask func(acquisition) (*Lock, error)) (*Lock, err
 		if f := s.trace.Refused; f != nil {
 			f(a.name, err)
 		}
-		if !a.queued || a.timeLeft() <= 0 || a.interrupted() != nil || awaitsOperator(err) && !s.outlastsFaults {
+		callerWaits := a.queued && a.mayWait()
+		hopeless := awaitsOperator(err) && !s.outlastsFaults
+		if !callerWaits || hopeless {
 			return nil, err
 		}
-		s.clock.Sleep(a.ctx, min(s.retryMax, a.timeLeft()))
+		a.client.core.sleep(a.ctx, min(s.retryMax, a.timeLeft()))
 		if ended := a.interrupted(); ended != nil {
 			return nil, withLastFailure(ended, err)
 		}
 	}
 }
 
-// placeHolds returns nil if the masters keep the locks for their minimum hold, and the caller still wants them. Otherwise the caller must
-// give the locks back.
+// placeHolds returns nil if the masters keep the locks for their minimum hold, and the caller still
+// wants them. After an error, the caller must give the locks back.
 func placeHolds(ctx context.Context, locks []*Lock) (err error) {
 	if len(locks) == 0 {
 		return nil
@@ -61,21 +81,23 @@ func placeHolds(ctx context.Context, locks []*Lock) (err error) {
 	return err
 }
 
-// placeHold extends the keys to the end of the minimum hold.
+// placeHold extends the keys of one lock to the end of its minimum hold.
 func (l *Lock) placeHold(ctx context.Context) error {
 	e, s := &l.grant.extender, l.grant.claim.settings
 	if !s.autoExtend {
-		e.stop() // the lease now lasts as long as the hold
+		e.stop() // it has only kept the lease alive while AcquireAll waited for other locks
 	}
 	e.claim.hold.Store(holdAsked)
-	if _, err := e.ask(ctx, s.extendLimit); err != nil {
+	if err := e.ask(ctx, s.extendLimit); err != nil {
 		return continueAlone(ctx, e.insistOnHold)
 	}
 	e.claim.hold.Store(holdPlaced)
 	return nil
 }
 
-// insistOnHold tries while the lease lasts. A request without an answer may have placed the hold, and only the work can justify that.
+// insistOnHold repeats the extension for as long as the lease lasts. It does not give up earlier,
+// because a request without an answer may have placed the hold. The job would then be blocked for the
+// whole hold, although it has never run.
 func (e *extender) insistOnHold(ctx context.Context) error {
 	c, s := e.claim, e.claim.settings
 	for ctx.Err() == nil && !c.core.closed() {
@@ -87,7 +109,7 @@ func (e *extender) insistOnHold(ctx context.Context) error {
 		if e.lease.Err() != nil || awaitsOperator(err) {
 			return holdError(c.name, e.lease.LastFailure(err))
 		}
-		s.clock.Sleep(ctx, min(s.masterTimeout, s.retryMax, e.lease.Left()))
+		s.clock.Sleep(ctx, min(e.interval(), s.retryMax, e.lease.Left()))
 	}
 	if ctx.Err() != nil {
 		return contextError(ctx, "acquire", c.name)
@@ -95,21 +117,27 @@ func (e *extender) insistOnHold(ctx context.Context) error {
 	return errClosed
 }
 
-// noteExtend notes a call of Extend. A caller that has let more than its TTL pass counts on leases as long as the hold. A shorter one would
-// end its work. Other callers keep their TTL, so that their crash does not block the lock for another hold.
+// noteExtend runs at each call of [Lock.Extend], and may move the claim to holdIsTTL.
+//
+// For example, with a TTL of 10 s and a hold of 5 minutes, the caller gets a lease of 5 minutes. A
+// holder that extends once a minute relies on that, and would lose the lock after the hold if its
+// leases shrank to 10 s. A holder that extends every 3 s keeps its TTL, so that its crash does not
+// block the lock for another 5 minutes.
 func (e *extender) noteExtend() {
 	c, s := e.claim, e.claim.settings
-	if s.autoExtend || s.keyLife == s.ttl {
+	holdLengthensLease := !s.autoExtend && s.keyLife > s.ttl
+	if !holdLengthensLease {
 		return
 	}
 	age := c.core.since(c.start)
-	if age-time.Duration(e.lastCall.Swap(int64(age))) > s.ttl {
+	sinceLastCall := age - time.Duration(e.lastCall.Swap(int64(age)))
+	if sinceLastCall > s.ttl {
 		c.hold.Store(holdIsTTL)
 	}
 }
 
-// nextTTL returns the TTL for which the next extension asks.
-func (s *settings) nextTTL(hold int32) time.Duration {
+// nextTTL returns the length of the lease for which the next extension asks.
+func (s *settings) nextTTL(hold holdState) time.Duration {
 	switch {
 	case hold == holdIsTTL:
 		return s.keyLife
@@ -119,7 +147,7 @@ func (s *settings) nextTTL(hold int32) time.Duration {
 	return s.ttl
 }
 
-// holdError turns the error of an extension into that of an acquisition.
+// holdError turns the error of the extension that places a hold into the error of an acquisition.
 func holdError(name string, err error) error {
 	if errors.Is(err, ErrLost) {
 		return fmt.Errorf("redlock: acquire %q: %w: %v", name, ErrHeld, err)
@@ -127,6 +155,7 @@ func holdError(name string, err error) error {
 	return fmt.Errorf("redlock: acquire %q: the minimum hold was not confirmed, and may stay if the release fails too: %w", name, err)
 }
 
+// awaitsOperator reports whether the masters will refuse the request until an operator changes them.
 func awaitsOperator(err error) bool {
 	q, ok := errors.AsType[*QuorumError](err)
 	return ok && q.needsOperator(false)

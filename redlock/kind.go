@@ -29,7 +29,7 @@ type kind interface {
 	roundEnded(*round)                             // follows up on such a round; it does not block
 
 	// For a waiter:
-	drawTicket(*waiter) string  // returns its entry for the masters' lists
+	ticketText(*waiter) string  // returns its entry for the masters' lists
 	adjustPoll(*waiter, *round) // may change the round that polls the lock
 	refused(*waiter)            // runs after each failed contest
 	returnTicket(*waiter)       // removes the ticket of a waiter that has the lock
@@ -126,8 +126,8 @@ func (ordinary) roundEnded(r *round) {
 	}
 }
 
-func (ordinary) drawTicket(w *waiter) string {
-	return transport.ReservingTicket(w.place, w.client.core.reservation()+transport.OverdueTime, w.channel)
+func (ordinary) ticketText(w *waiter) string {
+	return transport.ReservingTicket(w.ticket.time, w.client.core.reservationLife(), w.ticket.channel)
 }
 
 func (ordinary) adjustPoll(*waiter, *round) {}

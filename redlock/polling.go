@@ -1,6 +1,7 @@
 package redlock
 
 import (
+	"fmt"
 	"maps"
 	"slices"
 	"sync/atomic"
@@ -130,7 +131,7 @@ func (g *grant) leaveGap(r *round) {
 	if r.Keep > 0 || !long && !short {
 		return
 	}
-	from, callersWait := g.queues.EndTurn(&g.lease, now)
+	from, callersWait := g.queues.EndTenure(&g.lease, now)
 	inOrder := from == queue.FromList || g.claim.ticket != ""
 	if long {
 		r.Wake = !inOrder
@@ -180,26 +181,47 @@ func (c *core) gapLeft(name string, s *settings, now clock.Reading) (left time.D
 	return max(left, lock.gapEnd-now.Boot, 0), lock.gapEnd != 0
 }
 
-// awaitGap waits until the present gap has ended, the masters call the waiter, or it has no time left.
+// awaitGap waits until the present gap has ended, the masters call the waiter, or the waiter can
+// spare no more time.
 func (w *waiter) awaitGap(now clock.Reading) {
 	core := w.client.core
-	gap, owed := core.gapLeft(w.name, w.settings, now)
-	if gap == 0 && !owed {
+	gap, owesHandover := core.gapLeft(w.name, w.settings, now)
+	if gap == 0 && !owesHandover {
 		return
 	}
-	if w.ticket == "" && gap > 2*core.shortGap() && gap < w.timeLeft() && w.join() {
+	stay := min(gap, w.spareTime())
+	isLong := stay > 2*core.shortGap()
+	if isLong && w.reason == nil {
+		w.reason = fmt.Errorf("redlock: acquire %q: %w: or left free for a moment, for clients of another library", w.name, ErrHeld)
+	}
+	if isLong && !w.ticket.drawn() && stay < w.timeLeft() && w.drawTicket() {
 		w.poll() // clients that know of no gap must not pass the waiter meanwhile
 	}
-	for calls := 0; !w.called && core.since(now) < gap && w.timeLeft() > 0 && w.interrupted() == nil; {
-		calls += w.inbox.Wait(w.ctx, min(gap-core.since(now), w.timeLeft()), w.reason) // the masters may call at different times
+	for calls := 0; !w.called && core.since(now) < stay && w.mayWait(); {
+		calls += w.inbox.Wait(w.ctx, min(stay-core.since(now), w.timeLeft()), w.reason) // the masters may call at different times
 		w.called = calls >= w.client.settings.need
 	}
-	if !w.called && w.interrupted() == nil && (owed || w.timeLeft() <= 0) { // the attempt must not overtake the handover
-		core.leave(w.name, "", true, w.settings)
+	leavesEarly := stay < gap || w.timeLeft() <= 0
+	if !w.called && w.interrupted() == nil && (owesHandover || leavesEarly) {
+		core.leave(w.name, "", true, w.settings) // the attempt must not overtake the handover
 	}
 }
 
+// spareTime returns how long the caller can stay back, and still get a free lock before the deadline
+// of its context. That is half of what remains after the requests that follow a gap.
+func (w *waiter) spareTime() time.Duration {
+	const tripsAfterGap = 6 // a handover, a poll, and an attempt that may need a confirmation and a hold
+	deadline, ok := w.ctx.Deadline()
+	if !ok {
+		return clock.Forever
+	}
+	return max(time.Until(deadline)-tripsAfterGap*w.client.core.roundTrip(), 0) / 2
+}
+
 // Clients of version 0.1 have no tickets. They announce and await a release on the lock's own channel. They get short gaps.
+// While such a client waits, newer clients leave one gap in each shortPeriod. A client that has waited
+// for a holder of version 0.1 leaves a gap at each handover for the next oldVersionStay. A gap delays
+// the handover only while the lock's channel has a subscriber, as it does while a client of 0.1 waits.
 
 // A follower is a waiter's subscription to the lock's own channel.
 type follower struct {

@@ -88,6 +88,33 @@ func TestAcquireLeavesNoGapsWithoutAnotherLibrary(t *testing.T) {
 	}
 }
 
+func TestAcquireLeavesAGapInTimeForItsDeadline(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		master := fake.New(1, new(sync.Mutex), time.Now)
+		client, err := redlock.NewOver([]transport.Master{master}, redlock.WithClock(clock.Runtime()))
+		must(t, err)
+		defer client.Close()
+		master.Run(&transport.Request{Op: transport.OpAcquire, Name: "lock", Value: "poller", TTL: time.Second})
+		for call := range 100 {
+			deadline := []time.Duration{2 * time.Second, 150 * time.Millisecond, 20 * time.Millisecond, time.Millisecond}[call%4]
+			ctx, cancel := context.WithTimeout(t.Context(), deadline)
+			var release func(context.Context) error
+			if call%3 == 0 {
+				all, err := client.AcquireAll(ctx, []string{"lock", "other"})
+				must(t, err)
+				release = all.Release
+			} else {
+				l, err := client.Acquire(ctx, "lock")
+				must(t, err)
+				release = l.Release
+			}
+			cancel()
+			must(t, release(t.Context()))
+			time.Sleep(70 * time.Millisecond)
+		}
+	})
+}
+
 // While the lock's own channel has a subscriber, each of these long holds may end with a gap.
 func TestReleasePassesNoWaiterInTheGapsForVersion01(t *testing.T) {
 	for name, c := range map[string]struct {

@@ -6,7 +6,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/redlock/internal/checked"
 	"github.com/quorumlock/quorumlock/redlock/internal/queue"
 	"github.com/quorumlock/quorumlock/redlock/internal/timer"
@@ -107,7 +106,7 @@ type writerPriority struct {
 
 // refused begins or ends the writer priority of a reader.
 func (k reader) refused(w *waiter) {
-	if w.ticket == "" {
+	if !w.ticket.drawn() {
 		return
 	}
 	p := &w.priority
@@ -120,12 +119,14 @@ func (k reader) refused(w *waiter) {
 	if active := w.waited() < p.until; active != p.active {
 		k.returnTicket(w)
 		p.active = active
-		w.ticket = k.drawTicket(w)
+		w.ticket.text = k.ticketText(w)
 	}
-	w.attemptEvery = clock.Forever
-	if p.active || p.lockedOut {
-		w.attemptEvery = time.Second // a master that admits this reader may be back
-	}
+}
+
+// attemptIsDue reports whether a reader that has been in line for so long must ask again, although the
+// lock looks taken. A master that admits this reader may be back, and a poll would not show that.
+func (p *writerPriority) attemptIsDue(inLine time.Duration) bool {
+	return (p.active || p.lockedOut) && inLine >= time.Second
 }
 
 // metReaders reports whether readers had the key on a master in the last attempt.
@@ -142,11 +143,11 @@ func (p *writerPriority) awaitsReaders(v *view) bool {
 	return p.lockedOut && holder == transport.SharedHolder
 }
 
-func (k reader) drawTicket(w *waiter) string {
+func (k reader) ticketText(w *waiter) string {
 	if w.priority.active {
-		return k.ordinary.drawTicket(w)
+		return k.ordinary.ticketText(w)
 	}
-	return transport.ReadingTicket(w.place, w.client.core.reservation()+transport.OverdueTime, w.channel)
+	return transport.ReadingTicket(w.ticket.time, w.client.core.reservationLife(), w.ticket.channel)
 }
 
 func (reader) adjustPoll(w *waiter, r *round) { r.Shared = !w.priority.active && !w.priority.lockedOut }
@@ -277,8 +278,8 @@ func (ref *readerRef) permit(step vote.Step) vote.Step {
 	return permitted
 }
 
-// hold also makes the entry the current one, because a quorum has it.
-func (ref *readerRef) hold() bool {
+// mayStart also makes the entry the current one, because a quorum has it.
+func (ref *readerRef) mayStart() bool {
 	ref.entries.mu.Lock()
 	defer ref.entries.mu.Unlock()
 	if ref.left {

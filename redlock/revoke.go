@@ -63,7 +63,7 @@ func (c *Client) Revoke(ctx context.Context, holders []Holder, opts ...Option) e
 			return ended
 		})
 		if i := slices.IndexFunc(open, (*revocation).blocked); i >= 0 {
-			c.core.clock.Sleep(ctx, min(pause, open[i].timeLeft()))
+			c.core.sleep(ctx, min(pause, open[i].timeLeft()))
 		}
 	}
 	return errors.Join(failures...)

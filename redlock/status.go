@@ -341,7 +341,9 @@ func (r *statusRead) lastReadableSlot(ctx context.Context) (last int) {
 	return last
 }
 
-// time returns the median of the masters' clocks. If the user may not read them, the clock of this machine must do.
+// time returns the median of the masters' clocks. The clock of this machine decides between the two
+// in the middle, because either may be wrong. If the user may not read the masters' clocks, time
+// returns that of this machine.
 func (r *statusRead) time() time.Time {
 	var times []int64
 	for _, reply := range r.replies[r.name] {
@@ -349,9 +351,10 @@ func (r *statusRead) time() time.Time {
 			times = append(times, reply.Time)
 		}
 	}
-	if slices.Sort(times); len(times) == 0 {
-		return r.core.clock.Now().Wall
+	if len(times)%2 == 0 {
+		times = append(times, r.core.clock.Now().Wall.UnixMicro())
 	}
+	slices.Sort(times)
 	return time.UnixMicro(times[len(times)/2])
 }
 

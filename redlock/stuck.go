@@ -51,15 +51,19 @@ func (c *Client) CheckStuck(ctx context.Context, name string, opts ...Option) er
 		return contextError(ctx, "status", name)
 	}
 	bounds, known := s.stuckBounds(), status
-	isUnknown := func(slot SlotStatus) bool { return slot.State == StateUnknown && slot.answered() < status.Quorum }
-	if known.Slots = slices.DeleteFunc(slices.Clone(status.Slots), isUnknown); bounds.judge(known, nil) == nil {
+	if known.Slots = slices.DeleteFunc(slices.Clone(status.Slots), status.lacksAnswers); bounds.judge(known, nil) == nil {
 		return nil
 	}
 	stuck := bounds.judge(status, nil)
-	if i := slices.IndexFunc(status.Slots, isUnknown); i >= 0 && (stuck == nil || len(stuck.Undated) > 0) {
+	if i := slices.IndexFunc(status.Slots, status.lacksAnswers); i >= 0 && (stuck == nil || len(stuck.Undated) > 0) {
 		return status.slotErr(status.Slots[i])
 	}
 	return stuck
+}
+
+// lacksAnswers reports whether too few masters have shown a slot to know its state.
+func (s Status) lacksAnswers(slot SlotStatus) bool {
+	return slot.State == StateUnknown && slot.answered() < s.Quorum
 }
 
 // stuckBounds has the arguments of [WithStuckAfter].
@@ -90,7 +94,10 @@ func (s *settings) stuckBounds() stuckBounds {
 func (b stuckBounds) judge(status Status, seenFor map[string]time.Duration) *StuckError {
 	stuck := &StuckError{Name: status.Name}
 	for _, slot := range status.Slots {
-		reason := cmp.Or(b.tooOld(status.Time, slot.Holders, seenFor), b.lastsTooLong(slot, status.Quorum))
+		reason := b.lastsTooLong(slot, status.Quorum)
+		if !status.lacksAnswers(slot) { // a single master may have a wrong clock, and so show any age
+			reason = cmp.Or(b.tooOld(status.Time, slot.Holders, seenFor), reason)
+		}
 		if reason == "" {
 			i := slices.IndexFunc(slot.Holders, func(h Holder) bool { return h.Since.IsZero() && !h.Finished })
 			if i < 0 || b.age == NoLimit {

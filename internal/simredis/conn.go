@@ -15,6 +15,7 @@ type conn struct {
 	dropped           bool
 
 	// The client's end:
+	untapped []byte // the beginning of a command that it has written
 	unread   []byte
 	err      error // follows unread
 	closed   bool
@@ -30,8 +31,8 @@ type conn struct {
 
 // A packet without data ends its connection.
 type packet struct {
-	due  time.Time
-	data []byte
+	sent, due time.Time
+	data      []byte
 }
 
 func (c *conn) Read(p []byte) (int, error) {
@@ -68,9 +69,28 @@ func (c *conn) Write(p []byte) (int, error) {
 	}
 	if len(p) > 0 {
 		c.link.lastWrite = time.Now()
+		if c.dropped {
+			c.link.lastLostWrite = time.Now()
+		}
 		c.send(&c.requests, bytes.Clone(p), c.link.fault().RequestDelay)
+		c.tapWritten(p)
 	}
 	return len(p), nil
+}
+
+// tapWritten reports the commands that a write has completed.
+func (c *conn) tapWritten(p []byte) {
+	tap := c.link.server.tap
+	if tap == nil {
+		return
+	}
+	if c.untapped = append(c.untapped, p...); c.untapped[0] != '*' { // a check of the masters may try TLS
+		c.untapped = nil
+	}
+	for words, rest := parseCommand(c.untapped); words != nil; words, rest = parseCommand(rest) {
+		c.untapped = rest
+		tap(c.link, words, false)
+	}
 }
 
 func (c *conn) Close() error {
@@ -117,8 +137,18 @@ func (c *conn) send(way *[]packet, data []byte, extra time.Duration) {
 		return
 	}
 	due := time.Now().Add(c.link.delay() + extra)
-	*way = append(*way, packet{due, data})
+	*way = append(*way, packet{time.Now(), due, data})
 	c.link.server.network.at(due, c.deliver)
+}
+
+// delayNewest delays the packets that were sent at this moment.
+func (c *conn) delayNewest(way []packet, extra time.Duration) {
+	for i := range way {
+		if p := &way[i]; extra > 0 && p.sent.Equal(time.Now()) {
+			p.due = p.due.Add(extra)
+			c.link.server.network.at(p.due, c.deliver)
+		}
+	}
 }
 
 // deliver passes on the packets that are due, in their order.
@@ -158,6 +188,9 @@ func (c *conn) serve(data []byte) {
 		c.unparsed = rest
 		value := c.link.server.run(c, words)
 		replies = appendReply(replies, value, c.resp3)
+		if tap := c.link.server.tap; tap != nil {
+			tap(c.link, words, true)
+		}
 	}
 	if replies != nil {
 		c.send(&c.replies, replies, c.link.fault().ReplyDelay)

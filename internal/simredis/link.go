@@ -18,15 +18,16 @@ var (
 
 // A Link is the way from one machine to one server.
 type Link struct {
-	server    *Server
-	trip      time.Duration
-	faults    []*Fault
-	healed    chan struct{} // closed and replaced when a fault ends
-	requests  map[string]int
-	scripts   int
-	lastDial  time.Time
-	lastWrite time.Time
-	lastReply time.Time
+	server        *Server
+	trip          time.Duration
+	faults        []*Fault
+	healed        chan struct{} // closed and replaced when a fault ends
+	requests      map[string]int
+	scripts       int
+	lastDial      time.Time
+	lastWrite     time.Time
+	lastLostWrite time.Time
+	lastReply     time.Time
 }
 
 // A Fault is what is wrong with a link. As in TCP, a packet that is held up arrives later, even if the client has closed its connection.
@@ -92,11 +93,13 @@ func (l *Link) SetTrip(trip time.Duration) {
 	l.trip = trip
 }
 
-// Break adds a fault, until heal is called.
+// Break adds a fault, until heal is called. It also delays the packets that were sent at this moment.
 func (l *Link) Break(f Fault) (heal func()) {
 	defer l.server.lock()()
 	l.faults = append(l.faults, &f)
 	for _, c := range l.conns() {
+		c.delayNewest(c.requests, f.RequestDelay)
+		c.delayNewest(c.replies, f.ReplyDelay)
 		if f.Refuses {
 			c.reset()
 		}
@@ -118,17 +121,28 @@ func (l *Link) Drop() {
 	}
 }
 
+// Reset ends the open connections, and loses the packets that are on their way. Both sides notice.
+func (l *Link) Reset() {
+	defer l.server.lock()()
+	for _, c := range l.conns() {
+		c.replies = nil
+		c.reset()
+	}
+}
+
 // Traffic is what has crossed a link.
 type Traffic struct {
 	Scripts   int       // that the server has run
 	LastDial  time.Time // that has succeeded
 	LastWrite time.Time // of the client
 	LastReply time.Time // that has reached the client
+
+	LastLostWrite time.Time // of the client, to a connection that Drop has killed
 }
 
 func (l *Link) Traffic() Traffic {
 	defer l.server.lock()()
-	return Traffic{l.scripts, l.lastDial, l.lastWrite, l.lastReply}
+	return Traffic{l.scripts, l.lastDial, l.lastWrite, l.lastReply, l.lastLostWrite}
 }
 
 // Requests returns how many scripts and reads have named a key.

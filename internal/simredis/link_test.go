@@ -3,6 +3,7 @@ package simredis
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"net"
 	"os"
@@ -115,6 +116,41 @@ func TestRoundTripTakesFromThreeQuartersOfTheTripToAllOfIt(t *testing.T) {
 				if _, err := c.Read(make([]byte, 100)); err != nil || time.Since(began) < trip*3/4 || time.Since(began) > trip {
 					t.Fatalf("%v of %v: %v", time.Since(began), trip, err)
 				}
+			}
+		}
+	})
+}
+
+func TestResetLosesTheReplyOnItsWay(t *testing.T) {
+	onLink(t, func(t *testing.T, l *Link, c net.Conn) {
+		io.WriteString(c, setKey)
+		time.Sleep(trip * 5 / 8)
+		l.Reset()
+		if got, want := look(t, l, c), (view{ran: true, reply: "fails", dial: "works"}); got != want {
+			t.Errorf("got %+v, want %+v", got, want)
+		}
+	})
+}
+
+func TestBreakDelaysARequestOfTheSameMoment(t *testing.T) {
+	onLink(t, func(t *testing.T, l *Link, c net.Conn) {
+		io.WriteString(c, setKey)
+		l.Break(Fault{RequestDelay: time.Minute})
+		if got, want := look(t, l, c), (view{reply: "silent", dial: "works"}); got != want {
+			t.Errorf("got %+v, want %+v", got, want)
+		}
+	})
+}
+
+func TestTapReportsACommandWhenItIsSentAndWhenItHasRun(t *testing.T) {
+	onLink(t, func(t *testing.T, l *Link, c net.Conn) {
+		reports := make(chan string, 4)
+		l.server.Tap(func(_ *Link, words []string, ran bool) { reports <- fmt.Sprint(words, ran) })
+		io.WriteString(c, setKey[:10])
+		io.WriteString(c, setKey[10:])
+		for _, want := range []string{"[SET k v] false", "[SET k v] true"} {
+			if got := <-reports; got != want {
+				t.Errorf("got %q, want %q", got, want)
 			}
 		}
 	})

@@ -14,6 +14,7 @@ type Server struct {
 	// Ran gets each command of a client, with its reply. The same rules apply.
 	Ran func(from *Link, words []string, reply any)
 
+	tap     func(from *Link, words []string, ran bool)
 	network *Network
 	addr    string
 	runID   string
@@ -56,6 +57,13 @@ func (s *Server) lock() (unlock func()) {
 func (s *Server) boot() {
 	s.network.runs++
 	s.runID, s.started, s.down, s.scripts = fmt.Sprintf("%040x", s.network.runs), s.now(), false, map[string]*script{}
+}
+
+// Tap makes the server report each command twice: when a client sends it, and when the server has
+// run it. report must not call this package.
+func (s *Server) Tap(report func(from *Link, words []string, ran bool)) {
+	defer s.lock()()
+	s.tap = report
 }
 
 // Stop ends the process, until start is called. The keys stay, unless the caller flushes them.

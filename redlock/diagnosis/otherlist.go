@@ -40,7 +40,14 @@ func (l List) Search(ctx context.Context, h Health, quorum int, keys []string) *
 }
 
 // Watch returns a finding if a client whose list does not fit has one of the keys. Otherwise it returns nil.
-// https://github.com/quorumlock/quorumlock/blob/main/docs/operate/changing-masters.md has the signs.
+// Each of these signs is enough:
+//
+//   - The numbers in the other client's stamp cannot fit those of this client, whichever servers
+//     it uses. An example is a quorum of 1 of 1 beside 3 of 5.
+//   - The numbers would fit if the other client used only servers of this list, but its stamp shows
+//     that it uses another one, see [List.lacksServerOf].
+//   - The other client extends its key, although a quorum of this list lacks that key. This sign
+//     needs no stamp, so it also shows earlier releases and other libraries.
 //
 // A key without a telling stamp may be left over, or belong to an attempt that fails. Then no client extends it. So Watch reads a key
 // that a quorum lacks until it is gone or extended, for at most limit.

@@ -15,6 +15,13 @@ import (
 // transaction. Clients with different masters need different tables, because their tokens cannot be
 // compared.
 //
+// Guard the work even if it is a single transaction. Under the default isolation level of PostgreSQL or
+// MySQL, two transactions can read the same value and both overwrite it. Guard prevents that by locking
+// a row of this table, so that the transactions run one after the other, whatever their tokens are. For
+// a single transaction, the only benefit of the lock in Redis is therefore that callers wait without
+// holding a database connection. The tokens matter when the work continues between transactions, for
+// example while it calls another service.
+//
 // The table gains a row for each name. A token is about the time of its grant in microseconds since 1970,
 // so you can delete old rows by their token. The guard accepts any token for a lock without a row, so
 // choose an age that no paused process can outlast, such as 30 days.
@@ -72,6 +79,10 @@ type Tx interface {
 //   - A lock whose guarded transaction is still open in the calling function. Otherwise this second
 //     transaction waits for the first, which waits for it.
 //   - A lock that was released, or that belongs to other masters. Otherwise its token can be refused.
+//
+// If you acquire a second lock with the context of the first, the context of the second lock carries
+// both locks. Guard also works behind a lock interface of your own, as long as that interface passes the
+// context on.
 //
 // Each slot of a lock has its own row. Readers use the row of the writers, so their transactions run
 // one at a time, and cannot be READ ONLY. For readers that must run together, see [Queryer].

@@ -19,10 +19,17 @@ import (
 // scheduler, even if the job takes less time than the clocks of the schedulers differ.
 //
 // gocron does not tell a locker when a run was due. So in these cases a job may run too often or lose runs, and needs [StartElector] instead:
-//   - a [gocron.DurationRandomJob];
-//   - [gocron.WithLimitedRuns], and a start at once, because each scheduler counts and starts for itself;
-//   - [gocron.WithLimitConcurrentJobs], if a run waits for longer than every, or behind a job that does not use this locker, if it drops
-//     runs with [gocron.LimitModeReschedule], or if jobs without a name share a function.
+//   - A [gocron.DurationRandomJob] runs too often, because each scheduler draws its own times.
+//   - A job with [gocron.WithLimitedRuns], or one that starts immediately, runs too often, because each
+//     scheduler counts its own runs and makes its own first run.
+//   - With [gocron.WithLimitConcurrentJobs], a run may wait longer than the time between two runs, or may
+//     wait behind a job that does not use this locker. A scheduler that is late may then repeat a run
+//     that another scheduler has finished.
+//   - With that limit and [gocron.LimitModeReschedule], more jobs may be due than the limit allows. A run
+//     may then be lost, because one scheduler drops the run, while the locker does not let the other
+//     schedulers start it.
+//   - With that limit, jobs that have no name and the same function may lose runs, because they share
+//     one lock.
 //
 // every is the shortest time between two runs of a job. The clocks of the schedulers may differ by a quarter of it, and by 15 s at most.
 // Pauses of a scheduler count as a part of this difference. NewLocker panics if every is below 16 ms, because no job could run.

@@ -126,6 +126,9 @@ func (p *Process) Step(ctx context.Context, what string, send func(context.Conte
 //
 // Explore cannot see the end of such a step, so it relies on what: if the state changes after a read,
 // such as a SELECT, it reports a request that the hook has missed.
+//
+// No tracer of pgx sees the requests that a caller sends directly on a PgConn, so send those requests
+// inside [Process.Step].
 func (p *Process) BeforeStep(ctx context.Context, what string) context.Context {
 	if ctx.Err() != nil || ctx.Value(insideStep{p}) != nil {
 		return ctx

@@ -16,7 +16,13 @@ import (
 //
 // [sql.Conn.Raw] passes the wrapper of the connection, because package sql knows no other. Code that
 // needs the driver's own type there must open its database itself, with a hook that calls
-// [Process.Step] or [Process.BeforeStep].
+// [Process.Step] or [Process.BeforeStep]. For pgx, that is stdlib.OpenDB with a tracer.
+//
+// A COPY of lib/pq is one step, however many rows it has.
+//
+// With some drivers, such as pgx from Go 1.27 on, the test's output omits the values that a query has
+// returned. The reason is that the rows of these drivers have methods that Explore does not know, so
+// Explore cannot copy the rows.
 func (p *Process) OpenDB(driverName, dataSourceName string) *sql.DB {
 	c := &connector{process: p, name: dataSourceName}
 	plain, err := sql.Open(driverName, dataSourceName)

@@ -18,18 +18,51 @@ func (r *run) judgeContext(c *call, op string, began, deadline time.Duration) {
 	if took := r.now() - began; deadline > 0 && took >= deadline {
 		r.check(waitsEndWithContext, took == deadline, c.names[0], "%s of %v returns %v after its deadline", op, c, took-deadline)
 	}
+	if p := c.process; began <= p.ended && p.ended <= r.now() {
+		late := r.now() - p.ended
+		r.check(goroutinesEnd, late <= fewTimeouts*p.longestTimeout, c.names[0], "%s of %v returns %v after Close", op, c, late)
+	}
+	for _, at := range c.process.cancelations {
+		if hasOwnContext := op == "Release" && c.End == releasesSoon; at > began && !hasOwnContext {
+			r.check(waitsEndWithContext, r.now() == at, c.names[0], "%s of %v returns %v after its cancelation", op, c, r.now()-at)
+		}
+	}
 }
 
-// judgeSilence judges a call that has just returned, if no master has answered during it.
+// rounding is by how much a judge may misplace the end of a lease, because it converts the time of
+// a clock that drifts.
+const rounding = time.Millisecond
+
+// judgeSilence judges a call that has just returned: it must have given up two timeouts after it
+// began to ask the masters, or after their last answer.
 func (r *run) judgeSilence(p *process, op string, began, timeout time.Duration) {
 	for _, l := range p.links {
-		if l.Traffic().LastReply.Sub(r.start) >= began {
-			return
-		}
+		began = max(began, l.Traffic().LastReply.Sub(r.start))
 	}
 	if took := r.now() - began; took > 0 {
 		r.check(callsTimeOut, took <= 2*timeout+slack(took), "", "%s of %v waits %v for silent masters; the timeout is %v", op, p, took, timeout)
 	}
+}
+
+// judgeAcquisition judges how long a call for locks, which has just returned, has waited for answers.
+func (r *run) judgeAcquisition(c *call) {
+	if allowedBy("Client.Do waits for the lock", c.waits() && c.MaxWait == 0) {
+		return // it goes on asking for as long as its context lasts
+	}
+	lastAsked := c.since
+	if c.waits() {
+		lastAsked += allowedBy("WithMaxWait bounds the wait for the lock", c.MaxWait+slack(c.MaxWait))
+	}
+	// Before its last attempt, the call may have paused to make way for a rival.
+	lastAsked = allowedBy("two master timeouts for an answer of a master", max(lastAsked, c.lastAttempt))
+	timeout := c.timeout
+	if c.Call == "all" && c.timesGranted(c.names...) > 0 {
+		timeout += allowedBy("AcquireAll may wait as long again to give its locks back", c.timeout)
+	}
+	if c.MinHold > c.ttl && c.timesGranted(c.names...) > 0 {
+		timeout += allowedBy("So even Client.TryAcquire may then take that whole lease", c.ttl/2)
+	}
+	r.judgeSilence(c.process, c.Call, lastAsked, timeout)
 }
 
 // judgeExtension judges an extension that has just returned.
@@ -38,21 +71,43 @@ func (r *run) judgeExtension(grants []*grant, began time.Duration) {
 	for _, g := range grants {
 		until = max(until, g.until)
 	}
-	if r.now()-began > grants[0].call.timeout {
-		r.check(extensionEndsWithLease, r.now() <= until+time.Millisecond, grants[0].Name(), "Extend of %v returns %v after its lease", grants[0], r.now()-until)
-	}
+	r.check(extensionEndsWithLease, r.now() <= until+rounding, grants[0].Name(), "Extend of %v returns %v after its lease", grants[0], r.now()-until)
 }
 
 // judgeLoss judges a lock whose context has just ended without a release.
 func (r *run) judgeLoss(g *grant) {
 	explained := errors.Is(g.loss, redlock.ErrExpired) || errors.Is(g.loss, redlock.ErrLost)
-	r.check(lossIsSignaled, explained && r.now() <= g.until+time.Millisecond, g.Name(), "the lease of %v has ended at %v; now: %v", g, g.until, g.loss)
-	shown, named := r.revoked[g.call.owner]
+	r.check(lossIsSignaled, explained && r.now() <= g.until+rounding, g.Name(), "the lease of %v has ended at %v; now: %v", g, g.until, g.loss)
 	if wasRevoked(g) {
-		wasShown := named && (g.began <= shown || g.call.OneEntry) // an entry stands for all its readers
-		r.check(revocationIsExact, wasShown, g.Name(), "Status has not shown %v", g)
+		r.check(revocationIsExact, r.wasShown(g), g.Name(), "Status has not shown %v", g)
 	}
 	r.judgeSurvival(g)
+}
+
+// wasShown reports whether an operator has seen a grant in a status, and has chosen to revoke it.
+func (r *run) wasShown(g *grant) bool {
+	shown, named := r.revoked[g.call.owner]
+	if named && g.call.OneEntry {
+		shown = allowedBy("it stands for all its readers, including those that join it after Status", r.endOfEntry(g, shown))
+	}
+	return named && g.began <= shown
+}
+
+// endOfEntry returns until when readers with the owner of g could join the entry that they had at
+// some time. An entry lasts while its readers overlap.
+func (r *run) endOfEntry(g *grant, at time.Duration) time.Duration {
+	end := at + 2*g.call.timeout // the entry may be that of an attempt
+	for _, reader := range r.lock(g.Name()).grants {
+		if reader == g || reader.call.owner != g.call.owner || reader.began > end {
+			continue
+		}
+		if reader.loss == nil {
+			end = max(end, reader.ended)
+		} else { // it stays until its release, or until its key would expire
+			end = max(end, min(reader.call.over, reader.until+reader.call.ttl))
+		}
+	}
+	return end
 }
 
 // judgeSignal runs when the work under a lock ends.
@@ -65,49 +120,65 @@ func (r *run) judgeSignal(g *grant) {
 	}
 }
 
-func (r *run) judgeLostCallback(g *grant) {
-	if g != nil && g.call.Call != "lead" && g.call.Call != "all" { // those have several grants of one name
-		g.losses++
-		r.check(lossIsSignaled, g.losses == 1, g.Name(), "%v is lost %d times", g, g.losses)
-	}
+// judgeLostCallback judges a call of Trace.Lost. Lead and AcquireAll may get one name several times.
+func (r *run) judgeLostCallback(c *call, name string) {
+	c.losses[name]++
+	r.check(lossIsSignaled, c.losses[name] <= c.timesGranted(name), name, "%v loses %d of %d grants", c, c.losses[name], c.timesGranted(name))
 }
 
 // expectCleanUp plans a look at each master that answers again in time, after a call has failed or has released its locks.
 func (r *run) expectCleanUp(c *call) {
-	keepsHold := c.MinHold > 0 && len(c.grants) > 0 && (c.End != cancelsHold || c.Call == "lead")
-	if keepsHold || c.OneEntry || c.process.crowded {
+	c.over = min(c.over, r.now())
+	keepsHold := c.MinHold > 0 && len(c.grants) > 0 && c.End != cancelsHold
+	if allowedBy("No client gets a lock before its minimum hold (WithMinHold) has passed", keepsHold) {
+		return // judgeLife bounds the life of these keys
+	}
+	if allowedBy("for up to 1,024 locks per master", c.Many > 1024) {
 		return
 	}
-	const longestPause = time.Second // between two repetitions of a release, and between two dials of go-redis
-	p := c.process
-	for master, trip := range p.Trips {
-		due := func() (due time.Duration, promised bool) {
-			first, last, wait := never, time.Duration(0), longestPause+3*c.timeout+6*trip
-			for _, f := range r.plan.Faults {
-				if f.hits(p.number, master) && f.healed(&r.plan) > c.start {
-					first, last = min(first, max(f.At, c.start)), max(last, f.end())
-					if f.Kind != "stall" && f.Kind != "late" {
-						wait += longestPause + c.timeout
-					}
-				}
-			}
-			return max(r.now(), last) + wait, last-first < c.ttl-c.timeout-4*trip
+	for master := range c.process.Trips {
+		due, answersInTime := r.cleanUpTime(c, master)
+		if allowedBy("if the master answers again within the TTL", answersInTime) && due < r.plan.Length {
+			planned := r.now()
+			time.AfterFunc(due-planned, func() { r.judgeCleanUp(c, master, planned) })
 		}
-		at, promised := due()
-		if !promised || at >= r.plan.Length {
-			continue
-		}
-		time.AfterFunc(at-r.now(), func() { r.judgeCleanUp(c, master) })
 	}
 }
 
-func (r *run) judgeCleanUp(c *call, master int) {
+// cleanUpTime returns when the release of a call must have reached a master, by the faults that are
+// known now. It also reports whether the first answer after these faults comes within the TTL.
+func (r *run) cleanUpTime(c *call, master int) (due time.Duration, answersInTime bool) {
+	const longestPause = time.Second // between two repetitions of a release, and between two dials of go-redis
+	trip := c.process.Trips[master]
+	first, last, wait := never, time.Duration(0), longestPause+3*c.timeout+6*trip
+	for _, f := range r.plan.Faults {
+		if f.hits(c.process.number, master) && f.healed(&r.plan) > c.start {
+			first, last = min(first, max(f.At, c.start)), max(last, f.end())
+			if f.Kind != "stall" && f.Kind != "late" {
+				wait += longestPause + c.timeout
+			}
+		}
+	}
+	answer := c.timeout + 4*trip // the rest of a batch, a handshake and the request
+	return max(r.now(), last) + wait, last-first+answer < c.ttl
+}
+
+func (r *run) judgeCleanUp(c *call, master int, planned time.Duration) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if c.process.running.Err() != nil {
+	if allowedBy("A client repeats a release until the client is closed", c.process.running.Err() != nil) {
+		return
+	}
+	surprises := func(f fault) bool { return f.Aim != nil && f.At >= planned && f.hits(c.process.number, master) }
+	if slices.ContainsFunc(r.plan.Faults, surprises) {
+		r.expectCleanUp(c) // the time of an aimed fault was not known yet
 		return
 	}
 	for _, name := range c.names {
+		outlasts := func(other *call) bool { return other.owner == c.owner && other.over > c.over }
+		if allowedBy("The readers of one client with the same owner and TTL share one entry", slices.ContainsFunc(r.lock(name).sharers, outlasts)) {
+			continue // the last reader deletes the entry
+		}
 		for slot := range c.slots() {
 			life := r.keyOf(master, transport.SlotKey(name, slot), c.owner)
 			r.check(keysAreDeleted, life == 0, name, "master %d keeps the key of %v for another %v", master, c, life)
@@ -117,26 +188,49 @@ func (r *run) judgeCleanUp(c *call, master int) {
 
 // judgeLife judges a key that a master has just set or prolonged. The network's mutex is held.
 func (r *run) judgeLife(master int, key, value string, life time.Duration) {
+	if _, shared := transport.ParseReaders(value); shared {
+		go r.judgeEntries(master, key) // after the script, which prolongs a list before it rewrites it
+		return
+	}
 	owner, known := r.owners.Load(ownerOf(value))
-	if !known {
+	if !known { // a counter, a reservation, or the lock of another library
 		return
 	}
 	c := owner.(*call)
-	bound := max(c.ttl, c.MinHold)
-	for _, f := range r.plan.Faults {
-		if f.Kind == "clock-back" {
-			bound += f.Amount
-		}
-	}
-	r.check(keysExpire, life <= bound+slack(bound), c.names[0], "master %d keeps %q of %v for %v", master, key, c, life)
-	if lease := bound - c.MinHold + c.ttl; c.MinHold > c.ttl {
+	r.check(keysExpire, life <= r.longestLife(master, max(c.ttl, c.MinHold)), c.names[0], "master %d keeps %q of %v for %v", master, key, c, life)
+	if c.MinHold > c.ttl {
 		value := transport.Unsuffixed(value)
 		if !slices.Contains(r.granting[value], master) {
 			r.granting[value] = append(r.granting[value], master)
 		}
 		granted := len(r.granting[value]) >= c.process.quorum()
-		r.check(holdFollowsGrant, granted || life <= lease+slack(lease), c.names[0], "master %d keeps %q of %v for %v, without a quorum", master, key, c, life)
+		r.check(holdFollowsGrant, granted || life <= r.longestLife(master, c.ttl), c.names[0], "master %d keeps %q of %v for %v, without a quorum", master, key, c, life)
 	}
+}
+
+// judgeEntries judges the life of each entry in a list of readers, and that of their key.
+func (r *run) judgeEntries(master int, key string) {
+	text, keyLife := r.masters[master].Get(key)
+	list, _ := transport.ParseReaders(text)
+	for i, entry := range list.Entries {
+		life, owner := r.masters[master].LifeUntil(entry.End), ownerOf(entry.Value)
+		if i == 0 { // the key expires with this entry
+			life = max(life, keyLife)
+		}
+		if ttl, known := r.readerTTLs.Load(owner); known {
+			r.check(keysExpire, life <= r.longestLife(master, ttl.(time.Duration)), key, "master %d keeps the entry of %s for %v", master, owner, life)
+		}
+	}
+}
+
+// longestLife returns how long a key may last for which a client has asked with a TTL.
+func (r *run) longestLife(master int, ttl time.Duration) time.Duration {
+	for _, f := range r.allFaults {
+		if f.Kind == "clock-back" && slices.Contains(f.Masters, master) {
+			ttl += allowedBy("A key expires by the clock of its master", f.Amount)
+		}
+	}
+	return ttl + slack(ttl)
 }
 
 const (
@@ -144,43 +238,89 @@ const (
 	checkTimeout = time.Second // the master timeout of a check, unless the client has chosen one
 )
 
+// An afterlife says for how long after Close each kind of goroutine of a client may run.
+type afterlife struct{ ordinary, check, slowExtension time.Duration }
+
+func (r *run) afterlifeOf(p *process) afterlife {
+	a := afterlife{ordinary: fewTimeouts * p.longestTimeout}
+	a.check = allowedBy("its goroutines may outlive Close by a few seconds", a.ordinary+fewTimeouts*checkTimeout)
+	if len(p.failedExtensions) > 0 {
+		last := slices.Max(p.failedExtensions)
+		a.slowExtension = allowedBy("or after a minute at most", a.ordinary+last+time.Minute-min(p.ended, r.now()))
+	}
+	return a
+}
+
 // judgeRemains follows Close: the goroutines of the clients end, and they send nothing more.
 func (r *run) judgeRemains() {
-	var few, longestTTL time.Duration
-	for _, p := range r.processes {
-		few, longestTTL = max(few, fewTimeouts*p.longestTimeout), max(longestTTL, p.TTL)
-	}
-	time.Sleep(few + 100*time.Millisecond)
+	closed := r.now()
 	r.mu.Lock()
-	slowExtensions := slices.ContainsFunc(r.processes, func(p *process) bool { return p.slowExtensions })
+	var ordinary, longestTTL time.Duration
+	for _, p := range r.processes {
+		ordinary, longestTTL = max(ordinary, r.afterlifeOf(p).ordinary), max(longestTTL, p.TTL)
+	}
 	r.mu.Unlock()
-	r.judgeGoroutines(func(stack string) bool {
-		waitsForExtension := slowExtensions && strings.Contains(stack, "/go-redis/") && !strings.Contains(stack, "PubSub")
-		return waitsForExtension || strings.Contains(stack, "/redlock/diagnosis.")
-	})
-	time.Sleep(fewTimeouts * checkTimeout)
-	r.judgeGoroutines(func(stack string) bool { return slowExtensions && !strings.Contains(stack, "/redlock/diagnosis.") })
+	time.Sleep(ordinary)
 
+	var longest afterlife
+	slowRequests := 0
+	r.mu.Lock()
+	for _, p := range r.processes {
+		a := r.afterlifeOf(p)
+		longest.check, longest.slowExtension = max(longest.check, a.check), max(longest.slowExtension, a.slowExtension)
+		slowRequests += allowedBy("A slow extension may leave one goroutine per master in go-redis", len(p.failedExtensions)*len(p.links))
+	}
+	r.mu.Unlock()
+	if r.judgeGoroutines(true, slowRequests) {
+		time.Sleep(closed + longest.check - r.now())
+		if r.judgeGoroutines(false, slowRequests) {
+			time.Sleep(closed + longest.slowExtension - r.now())
+			r.judgeGoroutines(false, 0)
+		}
+	}
 	time.Sleep(3 * longestTTL)
+	r.judgeLastWrites()
+}
+
+// judgeLastWrites finds timers of a closed client, which no list of goroutines shows.
+func (r *run) judgeLastWrites() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, p := range r.processes {
-		usesOtherLibrary := slices.ContainsFunc(r.plan.Callers, func(c callerPlan) bool { return c.Client == p.number && c.Call == "other-library" })
+		if slices.ContainsFunc(r.plan.Callers, func(c callerPlan) bool { return c.Client == p.number && c.Call == "other-library" }) {
+			continue // a link cannot tell the writes of that library from those of the client
+		}
+		a := r.afterlifeOf(p)
+		allowed := max(a.ordinary, a.slowExtension)
+		if p.checks {
+			allowed = max(allowed, a.check)
+		}
 		for master, l := range p.links {
 			late := l.Traffic().LastWrite.Sub(r.start.Add(max(p.ended, p.lastCall)))
-			quiet := late <= fewTimeouts*p.longestTimeout || usesOtherLibrary || p.slowExtensions || p.checks && late <= fewTimeouts*checkTimeout
-			r.check(goroutinesEnd, quiet, "", "%v writes to master %d %v after Close", p, master, late)
+			r.check(goroutinesEnd, late <= allowed, "", "%v writes to master %d %v after Close", p, master, late)
 		}
 	}
 }
 
-// judgeGoroutines finds the goroutines of clients that are not excused.
-func (r *run) judgeGoroutines(excused func(stack string) bool) {
+// judgeGoroutines finds the goroutines of closed clients, and reports whether there are any. Those of
+// checks may be allowed, and so many that wait in go-redis for the answer to a request.
+func (r *run) judgeGoroutines(checks bool, requests int) (found bool) {
 	for stack := range strings.SplitSeq(allStacks(), "\n\n") {
 		frames, _, _ := strings.Cut(stack, "\ncreated by ")
 		ours := ourFunction.FindAllString(frames, -1)
-		r.check(goroutinesEnd, ours == nil || excused(frames), "", "after Close, a goroutine is still in %v", ours)
+		allowed := ours == nil
+		belongsToCheck := strings.Contains(frames, "/redlock/diagnosis.") || strings.Contains(frames, "transport.(*worker).look")
+		switch {
+		case belongsToCheck:
+			allowed = checks
+		case strings.Contains(frames, "/go-redis/") && strings.Contains(frames, "transport.(*worker).exchange"):
+			allowed = requests > 0
+			requests--
+		}
+		found = found || ours != nil
+		r.check(goroutinesEnd, allowed, "", "after Close, a goroutine is still in %v", ours)
 	}
+	return found
 }
 
 var ourFunction = regexp.MustCompile(`/redlock(/transport|/diagnosis)?\.(\(\*\w+\)\.)?\w+`)

@@ -23,7 +23,9 @@ var calls = map[string]func(*run, *call){
 	"lead":    (*run).lead,
 	"all":     (*run).acquireAll,
 	"names":   (*run).lockByName,
+	"nested":  (*run).doWithNestedSet,
 
+	"fill-pools":    func(_ *run, c *call) { c.process.fillPools() },
 	"revoke":        (*run).revoke,
 	"check":         (*run).checkMasters,
 	"bad-input":     (*run).passBadInput,
@@ -64,7 +66,7 @@ func heldLock(l *redlock.Lock, grants []*grant) held {
 }
 
 func (r *run) acquire(c *call, acquire func(context.Context, string, ...redlock.Option) (*redlock.Lock, error)) {
-	ctx, cancel := withDeadline(r.ctx, c.Deadline)
+	ctx, cancel := withDeadline(c.process.callContext(), c.Deadline)
 	defer cancel()
 	r.begin(c)
 	l, err := acquire(ctx, c.names[0], r.options(c)...)
@@ -74,7 +76,7 @@ func (r *run) acquire(c *call, acquire func(context.Context, string, ...redlock.
 }
 
 func (r *run) acquireAll(c *call) {
-	ctx, cancel := withDeadline(r.ctx, c.Deadline)
+	ctx, cancel := withDeadline(c.process.callContext(), c.Deadline)
 	defer cancel()
 	r.begin(c)
 	set, err := use(c.process.AcquireAll)(ctx, c.names, r.options(c)...)
@@ -90,7 +92,7 @@ func (r *run) acquireAll(c *call) {
 }
 
 func (r *run) lockByName(c *call) {
-	ctx, cancel := withDeadline(r.ctx, c.Deadline)
+	ctx, cancel := withDeadline(c.process.callContext(), c.Deadline)
 	defer cancel()
 	names := use(c.process.Names)(r.options(c)...)
 	r.begin(c)
@@ -103,30 +105,43 @@ func (r *run) lockByName(c *call) {
 }
 
 func (r *run) do(c *call) {
-	ctx, cancel := withDeadline(r.ctx, c.Deadline)
+	ctx, cancel := withDeadline(c.process.callContext(), c.Deadline)
 	defer cancel()
-	ran := false
+	ran, worked := false, never
 	r.begin(c)
 	err := use(c.process.Do)(ctx, c.names[0], func(_ context.Context, l *redlock.Lock) error {
 		ran = true
 		r.work(c, heldLock(l, r.finish(c, nil, l)))
+		worked = r.now()
 		return nil
 	}, r.options(c)...)
+	if ran {
+		r.judgeRelease(c, worked)
+	}
 	r.check(lossIsSignaled, errors.Is(err, redlock.ErrNotRun) == !ran && errors.Is(err, redlock.ErrFinishedLate) == (ran && err != nil),
 		c.names[0], "%v returns %v; its function has run: %v", c, err, ran)
 	r.afterRelease(c, ran, err)
 }
 
 func (r *run) lead(c *call) {
-	waiting := true
+	ctx, waiting := c.process.callContext(), true
 	r.begin(c)
-	err := use(c.process.Lead)(r.ctx, c.names[0], func(_ context.Context, l *redlock.Lock) error {
+	err := use(c.process.Lead)(ctx, c.names[0], func(_ context.Context, l *redlock.Lock) error {
 		r.work(c, heldLock(l, r.finish(c, nil, l)))
 		if waiting = l.Err() != nil; waiting {
 			r.begin(c)
 		}
+		if waiting && c.Fails {
+			return l.Err()
+		}
 		return nil
 	}, r.options(c)...)
+	if waiting && len(c.grants) > 0 {
+		mayGiveUp := allowedBy("Every wait for a lock, an extension or a release ends with its context", ctx.Err() != nil) ||
+			allowedBy("and none of them stops", c.process.running.Err() != nil) ||
+			allowedBy("WithMaxWait bounds the wait for the lock", c.MaxWait != 0)
+		r.check(leaderIsReplaced, mayGiveUp, c.names[0], "%v does not compete again after a loss: %v", c, err)
+	}
 	r.afterRelease(c, !waiting, err)
 }
 
@@ -176,14 +191,17 @@ func (r *run) reenter(c *call, g *grant) {
 }
 
 func (r *run) extend(c *call, h held) error {
-	ctx, cancel := withDeadline(r.ctx, c.Deadline)
+	ctx, cancel := withDeadline(c.process.callContext(), c.Deadline)
 	defer cancel()
 	var second sync.WaitGroup
 	defer second.Wait()
 	if c.Traced && c.Many == 0 { // two at the same time
 		second.Go(func() { h.extend(ctx) })
 	}
+	r.mu.Lock()
 	began, prompt := r.now(), r.promptBound(h.grants)
+	r.noteExtendCall(h.grants)
+	r.mu.Unlock()
 	err := h.extend(ctx)
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -200,23 +218,33 @@ func (r *run) workAndRelease(c *call, h held) {
 	if c.End == abandons || closed && r.percent(50) {
 		return
 	}
-	parent, deadline := r.ctx, c.Deadline
+	parent, deadline := c.process.callContext(), c.Deadline
 	if c.End == releasesSoon {
 		parent, deadline = h.ctx, c.process.trip()/4+time.Microsecond
 	}
 	ctx, cancel := withDeadline(parent, deadline)
 	defer cancel()
+	r.mu.Lock()
 	began, prompt := r.now(), r.promptBound(h.grants)
+	r.mu.Unlock()
 	err := h.release(ctx)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	c.process.lastCall = r.now()
 	r.judgeContext(c, "Release", began, deadline)
 	r.judgePromptness(c, "Release", began, prompt, err)
-	if len(h.grants) == 1 {
-		r.check(callsTimeOut, r.now()-began <= 2*c.timeout+slack(c.timeout), c.names[0], "Release of %v takes %v", c, r.now()-began)
-	}
+	r.judgeRelease(c, began)
 	r.expectCleanUp(c)
+}
+
+// judgeRelease judges a release that has just returned. A single lock needs one answer of each master.
+// A set may need several, because the client sends its releases a few at a time.
+func (r *run) judgeRelease(c *call, began time.Duration) {
+	if c.Call == "all" {
+		r.judgeSilence(c.process, "Release", began, c.timeout)
+		return
+	}
+	r.check(callsTimeOut, r.now()-began <= 2*c.timeout+slack(c.timeout), c.names[0], "Release of %v takes %v", c, r.now()-began)
 }
 
 // revoke revokes one holder or all, possibly long after it has seen them.
@@ -234,7 +262,8 @@ func (r *run) revoke(c *call) {
 	r.note(name, "%v: the status is %v", c, status)
 	holders := slices.DeleteFunc(status.Holders, func(h redlock.Holder) bool { return !use(h.Revocable)() })
 	if len(holders) > 1 && r.percent(50) {
-		holders = []redlock.Holder{oneOf(r, holders...)}
+		chosen := oneOf(r, holders...).Owner
+		holders = slices.DeleteFunc(holders, func(h redlock.Holder) bool { return h.Owner != chosen })
 	}
 	r.mu.Lock()
 	p.lastCall = r.now()
@@ -246,7 +275,7 @@ func (r *run) revoke(c *call) {
 	if len(holders) == 0 || !sleep(p.running, c.Hold) {
 		return
 	}
-	ctx, cancel := withDeadline(r.ctx, c.Deadline)
+	ctx, cancel := withDeadline(c.process.callContext(), c.Deadline)
 	defer cancel()
 	began, wait := r.now(), redlock.NoLimit
 	if c.MaxWait != 0 {
@@ -258,6 +287,9 @@ func (r *run) revoke(c *call) {
 	defer r.mu.Unlock()
 	p.lastCall = r.now()
 	r.judgeContext(c, "Revoke", began, c.Deadline)
+	if wait == 0 { // otherwise it goes on asking until the holders have ended
+		r.judgeSilence(p, "Revoke", began, p.timeout(p.TTL))
+	}
 	r.judgeRevocation(r.lock(name), holders, readAt, err)
 }
 
@@ -266,22 +298,23 @@ const dialTimeout = 5 * time.Second
 
 func (r *run) checkMasters(c *call) {
 	p, began := c.process, r.now()
-	if c.Traced {
-		use(p.CheckLocks)(r.ctx, c.names...)
+	if c.Traced || r.plan.Seed%2 == 0 { // few checks are traced, and a short search must make both calls
+		use(p.CheckLocks)(p.running, c.names...)
 	} else {
-		use(p.Check)(r.ctx)
+		use(p.Check)(p.running)
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	p.lastCall, p.checks = r.now(), true
-	timeout := cmp.Or(p.Timeout, checkTimeout) + p.trip()/2 // a new connection takes a round trip
+	timeout := cmp.Or(p.Timeout, allowedBy("Without WithMasterTimeout, its master timeout is 1 s", checkTimeout))
+	connecting := p.trip()
 	hindersDials := func(f fault) bool {
 		return !slices.Contains([]string{"stall", "slow", "late", "swallow", "drop"}, f.Kind)
 	}
 	if slices.ContainsFunc(r.plan.Faults, hindersDials) {
-		timeout += max(dialTimeout/2, timeout) // Check waits for a new connection once, which go-redis may dial again, and for two answers
+		connecting += max(dialTimeout, 2*timeout) // go-redis may dial again
 	}
-	r.judgeSilence(p, "Check", began, timeout)
+	r.judgeSilence(p, "Check", began, timeout+allowedBy("also waits for a new connection, as long as the dial timeout allows", connecting/2))
 }
 
 // badName begins the names of calls with bad input.
@@ -295,7 +328,7 @@ func (r *run) passBadInput(c *call) {
 	_, setErr := p.AcquireAll(r.ctx, []string{badName, badName + " 2", oneOf(r, badName, badName+" 3:fence")})
 	_, statusErr := p.Status(r.ctx, badName, redlock.WithShared())
 	for _, err := range []error{optionErr, nameErr, setErr, statusErr, p.Do(r.ctx, badName, nil), p.Revoke(r.ctx, []redlock.Holder{{}})} {
-		refused := errors.Is(err, redlock.ErrInvalid) || errors.Is(err, redlock.ErrClosed)
+		refused := isBadInput(err) || errors.Is(err, redlock.ErrClosed) && p.running.Err() != nil
 		r.check(badInput, refused && r.now() == began, "", "bad input returns %v after %v", err, r.now()-began)
 	}
 }
@@ -304,6 +337,7 @@ func (r *run) passBadInput(c *call) {
 func (r *run) lockWithOtherLibrary(c *call) {
 	const tries, release = 8, "if redis.call('GET', KEYS[1]) == ARGV[1] then return redis.call('DEL', KEYS[1]) end"
 	p, name := c.process, c.names[0]
+	defer r.enterOtherLibrary(name)()
 	onAll := func(command func(context.Context, redis.UniversalClient) bool) (succeeded int) {
 		results := make(chan bool, len(p.connections))
 		ctx, cancel := context.WithTimeout(p.running, c.timeout)

@@ -38,9 +38,13 @@ type shape struct {
 
 // shapes has the cheap shapes more often. The seeds take them in turn.
 var shapes = slices.Concat(
+	progressShapes,
 	slices.Repeat([]shape{{(*drawer).mixed, 20, 30}, {(*drawer).alone, 0, 20}, {(*drawer).besideAMinority, 0, 70}}, 4),
 	slices.Repeat([]shape{{(*drawer).standbys, 10, 20}, {(*drawer).races, 50, 30}, {(*drawer).busy, 10, 50}, {(*drawer).longHolder, 60, 30}}, 2),
-	[]shape{{(*drawer).revocations, 10, 20}, {(*drawer).crowd, 0, 0}, {(*drawer).holderDies, 10, 20}},
+	[]shape{{(*drawer).revocations, 10, 20}, {(*drawer).crowd, 0, 0}, {(*drawer).faultyMaster, 0, 0}},
+	slices.Repeat([]shape{{(*drawer).aimedFaults, 0, 10}, {(*drawer).repeatedOutage, 0, 10}}, 10),
+	[]shape{{(*drawer).smallPool, 0, 0}, {(*drawer).nestedSets, 10, 20}, {(*drawer).overtakenRequests, 0, 10}},
+	slices.Repeat([]shape{{(*drawer).outagesDuringOneHold, 0, 10}, {(*drawer).holderDies, 10, 20}}, 4),
 )
 
 func draw(seed uint64) plan {
@@ -185,6 +189,7 @@ func (d *drawer) addCaller(c callerPlan, steady bool) {
 		c.Locks = oneOf(d, []string{"a", "b"}, []string{"a", "b", "c"}, []string{"0", "a"})
 	}
 	c.Traced, c.Background, c.Reenters = d.extra(), d.extra(), d.extra()
+	c.Fails = c.Call == "lead" && len(d.Callers)%2 == 0
 	if !steady {
 		d.drawLimits(&c, client)
 	}
@@ -445,7 +450,7 @@ func (d *drawer) alone() {
 		c.Extends = d.percent(40)
 		d.addCaller(c, d.percent(30))
 	}
-	d.Callers = append(d.Callers, callerPlan{Call: oneOf(d, "check", "revoke"), Locks: []string{"0"}, Start: at + 10*ms})
+	d.Callers = append(d.Callers, callerPlan{Call: oneOf(d, "check", "revoke"), Locks: []string{"0"}, Start: at + 10*ms, Traced: d.percent(50)})
 	d.addFault(at, length, oneOf(d, d.allMasters(), d.allMasters(), d.some(1, d.allMasters())), outages...)
 	d.Length = oneOf(d, at+length/2, at+length+3*d.ttl, at+length+3*d.ttl)
 }
@@ -474,6 +479,17 @@ func (d *drawer) longHolder() {
 	}
 	d.maybeLoseMinority(30)
 	d.Length = hold + oneOf(d, -second, 3*second)
+}
+
+// faultyMaster has rivals on four or six masters, which tolerate that one of them loses its data.
+func (d *drawer) faultyMaster() {
+	n := oneOf(d, 4, 4, 6)
+	d.Masters, d.setups = make([]clockPlan, n), []change.Setup{listOf(0, n)}
+	for _, client := range d.addClients(2, true) {
+		d.addCaller(callerPlan{Client: client, Call: d.waitingCall(), Start: d.between(0, d.ttl/20), Again: 1, Hold: d.ttl / 4}, true)
+	}
+	d.addFault(d.between(0, d.ttl/2), d.ttl/20, d.allMasters(), "flush", "restart-empty", "clock-ahead")
+	d.Length = 2 * d.ttl
 }
 
 // revocations has an operator, and holders that would otherwise stay.
@@ -506,7 +522,7 @@ func (d *drawer) crowd() {
 		c.AutoExtend, c.Extends = 0, true
 	}
 	d.addCaller(c, true)
-	f := oneOf(d, fault{Kind: "drop"}, fault{Kind: "slow", Amount: 600 * ms}, fault{Kind: oneOf(d, "swallow", "swallow", "stall"), For: 2400 * ms})
+	f := oneOf(d, fault{Kind: "drop"}, fault{Kind: "slow", Amount: 600 * ms}, fault{Kind: oneOf(d, "swallow", "swallow", "stall"), For: d.ttl / 5})
 	f.At, f.Clients, f.Masters = d.between(4500*ms, 6500*ms), []int{0}, d.allMasters()
 	d.Faults, d.Length = []fault{f}, 20*second
 }

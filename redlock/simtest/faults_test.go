@@ -16,6 +16,7 @@ type fault struct {
 	Amount  time.Duration `yaml:",omitempty"`
 	Clients []int         `yaml:",flow,omitempty"`
 	Masters []int         `yaml:",flow,omitempty"`
+	Aim     *aim          `yaml:",flow,omitempty"` // the fault begins at the first such step after At, if there is one
 }
 
 // A faultKind has one of the three functions. They return the function that ends the fault, or nil.
@@ -40,6 +41,7 @@ var faultKinds = map[string]faultKind{
 	"slow":       {link: func(l *simredis.Link, f fault) func() { return l.Break(simredis.Fault{ReplyDelay: f.Amount}) }},
 	"late":       {link: func(l *simredis.Link, f fault) func() { return l.Break(simredis.Fault{RequestDelay: f.Amount}) }},
 	"drop":       {link: func(l *simredis.Link, _ fault) func() { l.Drop(); return nil }, instant: true},
+	"reset":      {link: func(l *simredis.Link, _ fault) func() { l.Reset(); return nil }, instant: true},
 	"swallow": {link: func(l *simredis.Link, _ fault) func() { // a proxy accepts connections, and never passes them on
 		heal := l.Break(simredis.Fault{HoldsRequests: true, HoldsReplies: true, Accepts: true})
 		return func() { l.Drop(); heal() }
@@ -56,6 +58,7 @@ var faultKinds = map[string]faultKind{
 	"clock-back":  {master: func(s *simredis.Server, f fault) func() { s.StepClock(-f.Amount); return nil }, instant: true},
 
 	"client-clock": {client: func(p *process, f fault) { p.clock.Step(f.Amount) }, instant: true},
+	"cancel":       {client: func(p *process, _ fault) { p.cancelCalls() }, instant: true},
 	"close":        {client: func(p *process, _ fault) { p.close() }, instant: true},
 	"crash":        {client: func(p *process, _ fault) { p.die(func(l *simredis.Link) { l.Break(refusal) }) }, instant: true},
 	"vanish":       {client: func(p *process, _ fault) { p.die(func(l *simredis.Link) { l.Drop(); l.Break(cut) }) }, instant: true},
@@ -81,20 +84,6 @@ func (f fault) end() time.Duration {
 	return f.At + f.For + f.Amount
 }
 
-// healed returns when clients no longer feel the fault: they have noticed it, and have their connections and subscriptions again.
-func (f fault) healed(p *plan) time.Duration {
-	const reconnect, deadSubscription = 6 * time.Second, 15 * time.Second
-	switch f.Kind {
-	case "drop", "swallow":
-		return f.end() + deadSubscription + reconnect
-	case "restart", "restart-empty":
-		return f.end() + p.Rejoin + reconnect
-	case "clock-back":
-		return f.end() + f.Amount + reconnect
-	}
-	return f.end() + reconnect
-}
-
 func (f fault) String() string {
 	text := f.Kind
 	if f.Amount != 0 {
@@ -106,16 +95,28 @@ func (f fault) String() string {
 	if f.Masters != nil {
 		text += fmt.Sprint(", masters ", f.Masters)
 	}
+	if f.Aim != nil {
+		text += fmt.Sprint(", after ", f.Aim)
+	}
 	return text
 }
 
-// inject begins a fault at its time, and ends it.
+// inject begins a fault at its time or at its step, and ends it.
 func (r *run) inject(f fault) {
 	if !sleep(r.playing, f.At) {
 		return
 	}
+	if f.Aim != nil {
+		if !r.awaitStep(f.Aim) {
+			return
+		}
+		r.mu.Lock()
+		f.At = r.now()
+		r.plan.Faults = append(r.plan.Faults, f)
+		r.mu.Unlock()
+	}
 	r.note("", "FAULT %v", f)
-	r.expectSurvivors(f)
+	r.noteKeepersOfAll()
 	var ends []func()
 	for _, master := range f.Masters {
 		if begin := f.kind().master; begin != nil {
@@ -140,27 +141,4 @@ func (r *run) inject(f fault) {
 	for _, end := range ends {
 		end()
 	}
-}
-
-// sound reports whether no fault was felt at a master from a time until now.
-func (r *run) sound(master int, since time.Duration) bool {
-	return !slices.ContainsFunc(r.plan.Faults, func(f fault) bool {
-		return slices.Contains(f.Masters, master) && f.At <= r.now() && since < f.healed(&r.plan)
-	})
-}
-
-// calm reports whether each client has had a quorum of sound masters from a time until now.
-func (r *run) calm(since time.Duration) bool {
-	for _, p := range r.processes {
-		sound := 0
-		for master := range p.links {
-			if r.sound(master, since) {
-				sound++
-			}
-		}
-		if sound < p.quorum() {
-			return false
-		}
-	}
-	return true
 }

@@ -43,6 +43,7 @@ type clientPlan struct {
 	Cold           bool          `yaml:",omitempty"` // it begins without connections
 	Idle           int           `yaml:",omitempty"` // connections that the application has left in each pool
 	Starts         bool          `yaml:",omitempty"` // it calls Start first
+	NoMessages     bool          `yaml:",omitempty"` // its masters cannot wake it, so it waits without a ticket
 	GoRedis        string        `yaml:",omitempty"` // a key of goRedisOptions
 	Clock          clockPlan     `yaml:",omitempty,flow"`
 }
@@ -61,6 +62,7 @@ type callerPlan struct {
 	Hold     time.Duration `yaml:",omitempty"` // how long it works, unless it loses the lock; for revoke, the time after Status
 	Linger   time.Duration `yaml:",omitempty"` // how long it works on after a loss
 	Extends  bool          `yaml:",omitempty"` // it calls Extend while it works
+	Fails    bool          `yaml:",omitempty"` // the function of a leader returns an error after a loss
 	Reenters bool          `yaml:",omitempty"`
 	End      string        `yaml:",omitempty"` // one of the ends below; the default is a plain release
 
@@ -103,6 +105,15 @@ func (c *clientPlan) retry() time.Duration { return cmp.Or(c.Retry, redlock.Defa
 // timeout returns the master timeout of a lock, as the documentation describes it.
 func (c *clientPlan) timeout(ttl time.Duration) time.Duration {
 	return cmp.Or(c.Timeout, min(max(ttl/20, 5*time.Millisecond), 500*time.Millisecond))
+}
+
+// timeoutOf returns the master timeout of a caller's locks.
+func (c *clientPlan) timeoutOf(caller *callerPlan) time.Duration {
+	ttl := cmp.Or(caller.TTL, c.TTL)
+	if caller.extendLimit() == 0 {
+		ttl = allowedBy("A minimum hold can lengthen the TTL", max(ttl, caller.MinHold))
+	}
+	return c.timeout(ttl)
 }
 
 // trip returns the longest round trip.

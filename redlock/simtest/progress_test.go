@@ -3,7 +3,10 @@ package simtest
 import (
 	"context"
 	"errors"
+	"fmt"
+	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/quorumlock/quorumlock/redlock"
@@ -16,27 +19,46 @@ type episode struct {
 	free    bool // at its start, no sound master had a key, and no caller had the lock
 	calls   int
 	granted bool
-	gaveUp  bool // a call has ended for a reason of its own
+	excused bool // a call has failed for a reason that the documentation allows
 }
+
+// Tolerances of measurement.
+const (
+	localDelay     = 20 * time.Millisecond // the client's own short pauses, such as a gap for version 0.1
+	acquireTrips   = 12                    // a handshake, the script's text, and three rounds, each behind another batch
+	requestTrips   = 6                     // the same for one round
+	handshakeTrips = 4                     // to dial, for two steps of go-redis, and for the request
+)
 
 func (r *run) enterEpisode(l *lock, c *call) {
 	if len(l.asking) == 0 {
-		l.episode = episode{start: r.now(), free: !c.process.crowded && r.untouched(l)}
+		l.episode = episode{start: r.now(), free: r.untouched(l)}
 	}
 	l.episode.calls++
 }
 
+// enterOtherLibrary records that a process asks for a lock with another library, until it calls leave.
+func (r *run) enterOtherLibrary(name string) (leave func()) {
+	count := func(change int) {
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		l := r.lock(name)
+		l.watch.otherLibraries += change
+		l.watch.changed(r.now())
+		l.episode.free = false
+	}
+	count(1)
+	return func() { count(-1) }
+}
+
 // untouched reports whether nothing is left of earlier calls for a lock, and nothing of them is on its way.
 func (r *run) untouched(l *lock) bool {
-	if l.watch.used && r.now()-l.watch.lastChange < r.settleTime() || r.sharedWithOtherLibrary() {
+	if l.watch.used && r.now()-l.watch.lastChange < r.settleTime() || l.watch.otherLibraries > 0 {
 		return false
-	}
-	if slices.ContainsFunc(r.plan.Faults, func(f fault) bool { return (f.Kind == "drop" || f.Kind == "swallow") && f.At <= r.now() }) {
-		return false // a client may not have noticed its dead connections yet
 	}
 	for master, server := range r.masters {
 		for _, key := range []string{l.name, transport.SlotKey(l.name, 1), transport.SlotKey(l.name, 2), transport.WaitersKey(l.name)} {
-			if text, _ := server.Get(key); text != "" && r.sound(master, r.now()) {
+			if text, _ := server.Get(key); text != "" && r.answers(master, r.now()) {
 				return false
 			}
 		}
@@ -49,19 +71,27 @@ func (r *run) settleTime() (d time.Duration) {
 	for _, p := range r.processes {
 		d = max(d, 8*p.trip())
 	}
-	return d + 20*time.Millisecond
+	return d + localDelay
 }
 
-func (r *run) sharedWithOtherLibrary() bool {
-	return slices.ContainsFunc(r.plan.Callers, func(c callerPlan) bool { return c.Call == "other-library" })
+// gap returns how long a call may stay back for other libraries.
+func (r *run) gap(l *lock) time.Duration {
+	usesOne := func(c callerPlan) bool { return c.Call == "other-library" && slices.Contains(c.Locks, l.name) }
+	expectsOne := func(c clientPlan) bool { return c.OtherLibraries }
+	if slices.ContainsFunc(r.plan.Callers, usesOne) || slices.ContainsFunc(r.plan.Clients, expectsOne) {
+		return allowedBy("a call may stay back for 300 ms", 300*time.Millisecond)
+	}
+	return 0
 }
 
 func (r *run) leaveEpisode(l *lock, c *call, err error) {
 	e := &l.episode
-	interrupted := errors.Is(err, context.DeadlineExceeded) || errors.Is(err, context.Canceled) || c.process.running.Err() != nil
 	e.granted = e.granted || err == nil
-	e.gaveUp = e.gaveUp || err != nil && (interrupted || c.MaxWait > 0 || len(c.names) > 1 || r.stepsClientClock() || r.lateByHandshake(c))
-	if len(l.asking) > 0 || !e.free || e.gaveUp || !r.calm(e.start) {
+	if gaveUp := err != nil && c.waits(); gaveUp && !r.hasQuorums(r.answers, r.now()) {
+		l.watch.vanished = allowedBy("A waiter that gives up during an outage counts as vanished", true)
+	}
+	e.excused = e.excused || err != nil && r.mayFail(l, c, err)
+	if len(l.asking) > 0 || !e.free || e.excused || !r.hasQuorums(r.answers, e.start) {
 		return
 	}
 	if e.calls > 1 {
@@ -69,18 +99,53 @@ func (r *run) leaveEpisode(l *lock, c *call, err error) {
 		return
 	}
 	r.check(freeLockIsGranted, e.granted, l.name, "%v has not got a free lock", c)
-	if len(c.names) == 1 && !c.process.OtherLibraries { // with that option, it may wait for the end of a gap
-		const trips = 12 // a handshake, the script's text, and up to three rounds behind another batch each
-		r.judgePromptness(c, c.Call, c.start, trips*c.process.trip(), err)
+	if l.name == c.names[0] && r.asksAlone(c) {
+		r.judgePromptness(c, c.Call, c.start, acquireTrips*c.process.trip()+r.gap(l), err)
 	}
 }
 
+// asksAlone reports whether all locks of a call were free, and no other call has asked for them.
+func (r *run) asksAlone(c *call) bool {
+	return !slices.ContainsFunc(c.names, func(name string) bool {
+		e := r.lock(name).episode
+		return !e.free || e.calls > 1
+	})
+}
+
+// mayFail reports whether the documentation allows a call to fail although its lock was free.
+func (r *run) mayFail(l *lock, c *call, err error) bool {
+	timedOut := errors.Is(err, context.DeadlineExceeded)
+	canceled := slices.ContainsFunc(c.process.cancelations, func(at time.Duration) bool { return at >= c.start })
+	needed := acquireTrips*c.process.trip() + localDelay
+	if r.gap(l) > 0 {
+		needed += allowedBy("at most half the time until its deadline", c.Deadline/2)
+	}
+	stepsClock := func(f fault) bool {
+		return f.Kind == "client-clock" && slices.Contains(f.Clients, c.Client) && c.start <= f.At && f.At <= r.now()
+	}
+	return allowedBy("and none of them stops", c.process.running.Err() != nil || timedOut && l.episode.calls > 1) ||
+		allowedBy("Every wait for a lock, an extension or a release ends with its context", canceled || timedOut && c.Deadline < needed) ||
+		allowedBy("A free lock can be acquired", len(c.names) > 1 && !r.asksAlone(c)) ||
+		allowedBy("it uses the larger difference of two clocks", slices.ContainsFunc(r.plan.Faults, stepsClock)) ||
+		r.lateByHandshake(c, c.start) || r.metDeadConnection(c)
+}
+
+// metDeadConnection reports whether the client has written to a connection that a fault has killed,
+// during a call or in a batch for which the call may have waited.
+func (r *run) metDeadConnection(c *call) bool {
+	for _, link := range c.process.links {
+		if link.Traffic().LastLostWrite.After(r.start.Add(c.start - 2*c.process.longestTimeout)) {
+			return allowedBy("A request on a connection that has died silently gets no answer", true)
+		}
+	}
+	return false
+}
+
 // lateByHandshake reports whether a call has needed a new connection, which is so distant that the answer takes longer than the timeout.
-func (r *run) lateByHandshake(c *call) bool {
-	const trips = 4 // to dial, for two steps of go-redis, and for the request
+func (r *run) lateByHandshake(c *call, since time.Duration) bool {
 	for master, link := range c.process.links {
-		if link.Traffic().LastDial.Sub(r.start) >= c.start && trips*c.process.Trips[master] > c.timeout {
-			return true
+		if link.Traffic().LastDial.Sub(r.start) >= since && handshakeTrips*c.process.Trips[master] > c.timeout {
+			return allowedBy("If a request needs a new connection, the handshake is part of the answer", true)
 		}
 	}
 	return false
@@ -88,26 +153,41 @@ func (r *run) lateByHandshake(c *call) bool {
 
 // promptBound returns how long an extension or a release may take if a quorum of sound masters has the key. Otherwise it returns never.
 func (r *run) promptBound(grants []*grant) time.Duration {
-	g, backing := grants[0], 0
-	for master := range g.call.process.links {
-		if r.sound(master, g.call.start) && r.keyOf(master, g.key(), g.call.owner) > g.call.timeout {
-			backing++
+	p := grants[0].call.process
+	for _, g := range grants {
+		backing := 0
+		for master := range p.links {
+			if r.answers(master, g.call.start) && r.keyOf(master, g.key(), g.call.owner) > g.call.timeout {
+				backing++
+			}
+		}
+		if allowedBy("once a quorum has granted", backing < p.quorum()) {
+			return never
 		}
 	}
-	if backing < g.call.process.quorum() || len(grants) > 1 {
-		return never
-	}
-	return 6 * g.call.process.trip()
+	return requestTrips * p.trip()
 }
 
 // judgePromptness judges a call that has just returned. A fault may make the other masters as slow as it likes.
 func (r *run) judgePromptness(c *call, op string, began, bound time.Duration, err error) {
 	unharmed := !slices.ContainsFunc(r.plan.Faults, func(f fault) bool { return f.Masters != nil && f.At >= began && f.At <= r.now() })
-	if err == nil && bound < never && unharmed && !c.process.crowded {
-		took := r.now() - began
-		r.check(slowMastersDelayNothing, took <= bound+20*time.Millisecond, c.names[0], "%s of %v takes %v", op, c, took)
+	quorumAnswers := allowedBy("While a quorum of the masters answers", unharmed && !r.metDeadConnection(c) && !r.lateByHandshake(c, began))
+	if err == nil && bound < never && quorumAnswers {
+		const perBatch = 16 // the fewest requests that share a round trip
+		took, queued := r.now()-began, time.Duration(c.Many/perBatch)*c.process.trip()
+		if c.process.Cold && r.mastersDisagreeOnTime() { // the first answer includes a handshake
+			bound += allowedBy("waits up to three times as long again for the other masters", handshakeTrips*c.process.trip())
+		}
+		r.check(slowMastersDelayNothing, took <= bound+queued+localDelay, c.names[0], "%s of %v takes %v", op, c, took)
 	}
 }
+
+func (r *run) mastersDisagreeOnTime() bool {
+	return slices.ContainsFunc(r.plan.Masters, func(clock clockPlan) bool { return clock.Ahead != 0 })
+}
+
+// mostSlots is the largest number of slots that a plan draws.
+const mostSlots = 3
 
 // tick is the time between two looks at the locks that have waiters.
 const tick = 50 * time.Millisecond
@@ -119,8 +199,9 @@ type watch struct {
 	values     []string      // in its keys at the last tick
 	blocker    string        // the value that was there last
 	idleSince  time.Duration // for so long, a waiter could have had it
-	idle       *judge        // of that time, if it has begun
-	vanished   bool          // a waiter has died
+	vanished   bool          // a waiter has died, and its ticket may still have been there at the last grant
+
+	otherLibraries int // the processes that now ask for the lock with another library, or have it
 
 	windowStart time.Duration // of the count of requests
 	requests    map[[2]int]int
@@ -135,6 +216,27 @@ func (r *run) noteDeath(p *process) {
 		justLeft := r.now()-l.watch.lastChange < time.Second
 		l.watch.vanished = l.watch.vanished || asks || justLeft
 	}
+}
+
+// hasOrphanedTicket reports whether a master still has a ticket of a client that no longer asks for the lock.
+func (r *run) hasOrphanedTicket(l *lock) bool {
+	for _, server := range r.masters {
+		list, _ := server.Get(transport.WaitersKey(l.name))
+		for slot := range mostSlots {
+			if text, _ := server.Get(transport.SlotKey(l.name, slot)); transport.IsReservation(text) {
+				list += " " + strings.TrimPrefix(text, transport.ReservedPrefix)
+			}
+		}
+		for ticket := range strings.FieldsSeq(list) {
+			_, channel, _ := strings.Cut(ticket, "-")
+			client, known := r.subscribers.Load(channel)
+			asks := func(c *call) bool { return c.process.number == client && !c.process.died }
+			if !known || !slices.ContainsFunc(l.asking, asks) {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // waiters returns the calls that wait for a lock now.
@@ -152,8 +254,11 @@ func (r *run) judgeWaiters() {
 			continue
 		}
 		waiters := l.waiters()
-		if len(waiters) == 0 || !r.calm(r.now()) || waiters[0].process.crowded {
-			l.watch.idleSince, l.watch.idle, l.watch.requests = r.now(), nil, nil
+		for _, c := range waiters {
+			r.judgeLaterLocks(c)
+		}
+		if len(waiters) == 0 || !r.calm(r.now()) {
+			l.watch.idleSince, l.watch.requests = r.now(), nil
 		} else if r.blocked(l, waiters) {
 			l.watch.idleSince = r.now()
 			r.judgeLoad(l, waiters)
@@ -164,34 +269,78 @@ func (r *run) judgeWaiters() {
 	}
 }
 
-// blocked reports whether keys keep the waiters out. The key of an attempt does not count, because it is gone at the next tick.
-// Keys that should not be there have judges of their own.
+// blocked reports whether keys keep a waiter out. The key of an attempt does not count, because it is
+// gone at the next tick. Keys that should not be there have judges of their own.
 func (r *run) blocked(l *lock, waiters []*call) bool {
-	slots, same := 0, true
-	for _, c := range waiters {
-		slots, same = max(slots, c.slots()), same && c.slots() == waiters[0].slots()
-	}
 	var values []string
-	taken := 0
-	for slot := range slots {
-		stays := false
+	staying := map[place]string{}
+	for slot := range mostSlots {
 		for master, server := range r.masters {
-			if !r.sound(master, r.now()) {
-				continue
-			}
 			text, _ := server.Get(transport.SlotKey(l.name, slot))
 			for _, value := range holdersIn(text) {
 				if values = append(values, value); slices.Contains(l.watch.values, value) {
-					stays, l.watch.blocker = true, value
+					staying[place{slot, master}] = value
 				}
 			}
 		}
-		if stays {
-			taken++
-		}
 	}
 	l.watch.values = values
-	return taken == slots || taken > 0 && !same
+	for _, c := range waiters {
+		if blocker := r.blockerOf(c, staying); blocker != "" && !r.mayJoinReaders(l, c) {
+			l.watch.blocker = blocker
+			return allowedBy("hands the lock over to the one that has waited longest", true) // the others may be behind it
+		}
+	}
+	return false
+}
+
+// A place is the key of one slot on one master.
+type place struct{ slot, master int }
+
+// blockerOf returns one of the values that leave a waiter no quorum in any of its slots, or "".
+func (r *run) blockerOf(c *call, staying map[place]string) (blocker string) {
+	for slot := range c.slots() {
+		free := 0
+		for master := range r.masters {
+			if c.process.links[master] == nil || !r.sound(master, r.now()) {
+				continue
+			}
+			if value, taken := staying[place{slot, master}]; taken {
+				blocker = value
+			} else {
+				free++
+			}
+		}
+		if free >= c.process.quorum() {
+			return ""
+		}
+	}
+	return blocker
+}
+
+// mayJoinReaders reports whether a waiter is a reader that the present readers must admit.
+func (r *run) mayJoinReaders(l *lock, c *call) bool {
+	isRevoked := func(value string) bool { _, revoked := r.revoked[ownerOf(value)]; return revoked }
+	if !c.Shared || allowedBy("A revocation (Client.Revoke) lets no client in", slices.ContainsFunc(l.watch.values, isRevoked)) {
+		return false
+	}
+	masters := map[redlock.Token]int{}
+	for master := range c.process.links {
+		if token, open := r.openList(master, l.name); open && r.sound(master, r.now()) {
+			masters[token]++
+		}
+	}
+	isQuorum := func(n int) bool { return n >= c.process.quorum() }
+	return allowedBy("a new reader needs a quorum of masters that have their token", slices.ContainsFunc(slices.Collect(maps.Values(masters)), isQuorum))
+}
+
+// openList returns the token of the readers on a master, and whether that master admits more of them.
+func (r *run) openList(master int, name string) (token redlock.Token, open bool) {
+	text, _ := r.masters[master].Get(name)
+	counter, _ := r.masters[master].Get(transport.CounterKey(name))
+	list, shared := transport.ParseReaders(text)
+	marked := slices.ContainsFunc(list.Entries, func(entry transport.Reader) bool { return entry.Marked })
+	return list.Token, shared && (marked || counter == fmt.Sprint(int64(list.Token)))
 }
 
 // judgeIdleTime judges how long a lock has been free while clients wait for it.
@@ -209,9 +358,10 @@ func (r *run) judgeIdleTime(l *lock, waiters []*call) {
 
 // allowedDelay returns how long a free lock may take to reach a waiter, and the sentence that says so.
 func (r *run) allowedDelay(l *lock, c *call) (time.Duration, *judge) {
-	trips := 3 * r.settleTime()
-	if r.sharedWithOtherLibrary() || slices.ContainsFunc(r.plan.Clients, func(c clientPlan) bool { return c.OtherLibraries }) {
-		trips += 750 * time.Millisecond // a gap for them
+	trips := 3*r.settleTime() + r.gap(l)
+	if hasLed := c.Call == "lead" && len(c.grants) > 0; hasLed && !r.undisturbed(c.since) {
+		// Lead first releases the lock that it has lost. No quorum grants that, so it waits for all masters.
+		trips += allowedBy("waits longer than two master timeouts for an answer", 2*c.timeout)
 	}
 	var gone *call
 	if holder, known := r.owners.Load(ownerOf(l.watch.blocker)); known && holder.(*call).process.died {
@@ -220,15 +370,18 @@ func (r *run) allowedDelay(l *lock, c *call) (time.Duration, *judge) {
 	followsLeader := gone != nil && gone.Call == "lead" && c.Call == "lead"
 	switch {
 	case followsLeader && l.watch.vanished:
-		return time.Second + trips, leaderIsReplaced
+		return allowedBy("or one second if standbys stop too", time.Second) + trips, leaderIsReplaced
 	case followsLeader:
-		return c.process.retry() + trips, leaderIsReplaced
+		return allowedBy("within its TTL and the longest backoff", c.process.retry()) + trips, leaderIsReplaced
 	case l.watch.vanished:
-		return c.ttl + time.Second + trips, vanishedWaitersAreSkipped
-	case gone != nil:
-		return 2*c.process.retry() + trips, goneHolderFreesLock
+		ttl := allowedBy("a TTL below one second counts as one second", max(c.ttl, time.Second))
+		return ttl + time.Second + trips, vanishedWaitersAreSkipped
 	}
-	return 2*c.process.retry() + trips, freeLockIsGranted
+	backoff := allowedBy("or one attempt per backoff if it cannot be woken", c.process.retry())
+	if gone != nil {
+		return backoff + trips, goneHolderFreesLock
+	}
+	return backoff + trips, freeLockIsGranted
 }
 
 // judgeLoad counts the requests of waiters while nothing happens to their lock.
@@ -257,23 +410,31 @@ func (r *run) judgeLoad(l *lock, waiters []*call) {
 
 // allowedRate returns how many requests per second the client of a waiter may send for the lock.
 func (r *run) allowedRate(l *lock, c *call) float64 {
-	rate := 4.0 // a writer keeps readers out once a second, and once a minute the client checks whether the lock is stuck
-	for _, caller := range r.plan.Callers {
+	const few = 4
+	period, others := time.Second, 0.0
+	for i, caller := range r.plan.Callers {
 		if !slices.Contains(caller.Locks, l.name) {
 			continue
 		}
-		if ttl := r.plan.Clients[caller.Client].TTL; caller.Client == c.process.number {
-			rate += 7 / ttl.Seconds() // its own extensions
-		} else {
-			rate += 2 / ttl.Seconds() // a poll at the end of each lease
+		ttl := r.plan.Clients[caller.Client].TTL
+		period = allowedBy("the waiter sends a few requests per TTL", min(period, ttl))
+		if caller.Client != c.Client || c.callerPlan == &r.plan.Callers[i] {
+			continue
 		}
-		if caller.Call == "revoke" && caller.Client == c.process.number {
-			rate += 8
+		// The link also counts the requests of the client's other callers.
+		const extensionsPerTTL, revocationsPerSecond = 7, 8
+		others += extensionsPerTTL / ttl.Seconds()
+		if caller.Call == "revoke" {
+			others += revocationsPerSecond
 		}
 	}
-	getsNoMessage := ownerOf(l.watch.blocker) == "" || !r.heldByQuorum(l, c)
-	if getsNoMessage || c.Shared {
-		rate += 3 / c.process.retry().Seconds() // it backs off
+	rate := allowedBy("a few requests a second", few/period.Seconds()) + others
+	if getsNoMessage := c.process.NoMessages || ownerOf(l.watch.blocker) == "" || !r.heldByQuorum(l, c); getsNoMessage {
+		const backoffsPerLongest = 3 // two on average, because a backoff is random
+		rate += allowedBy("one attempt per backoff if it cannot be woken", backoffsPerLongest/c.process.retry().Seconds())
+		if c.process.NoMessages { // it asks for the lock instead of polling it, and then releases it on the masters that have not answered yet
+			rate += allowedBy("A key that a failed attempt or a release leaves on a master is deleted", backoffsPerLongest/c.process.retry().Seconds())
+		}
 	}
 	return rate
 }
@@ -299,20 +460,89 @@ func (r *run) heldByQuorum(l *lock, c *call) bool {
 	return true
 }
 
+// judgeLeaseLength judges a lease that has begun or has grown. It needs no crash: if the holder were
+// gone now, its lock would stay taken for all of that lease.
+func (r *run) judgeLeaseLength(g *grant, left time.Duration) {
+	c := g.call
+	stepsClock := func(f fault) bool { return f.Kind == "client-clock" && slices.Contains(f.Clients, c.Client) }
+	seemsLate := allowedBy("it uses the larger difference of two clocks", slices.ContainsFunc(r.plan.Faults, stepsClock))
+	allowed := max(c.ttl, g.at+c.MinHold-r.now())
+	if c.extendLimit() == 0 && (g.extendsLate || seemsLate) {
+		allowed = allowedBy("A minimum hold can lengthen the TTL", max(c.ttl, c.MinHold))
+	}
+	r.check(goneHolderFreesLock, left <= allowed+slack(allowed), g.Name(), "%v is valid for %v; allowed: %v", g, left, allowed)
+}
+
+// judgeLaterLocks judges a call of AcquireAll that waits for a name. If it kept a later name meanwhile,
+// it could deadlock with another set, and would keep a lock from its waiters without using it.
+func (r *run) judgeLaterLocks(c *call) {
+	givenBack := c.since + 4*c.timeout + r.settleTime() // after a round of attempts and a round of releases
+	if len(c.missing) < 2 || r.now() < givenBack || !r.calm(c.start) {
+		return
+	}
+	if allowedBy("The readers of one client with the same owner and TTL share one entry", c.OneEntry) {
+		return // the entry may be that of another call
+	}
+	for _, name := range c.missing[1:] {
+		for slot := range c.slots() {
+			masters := 0
+			for master := range c.process.links {
+				if r.keyOf(master, transport.SlotKey(name, slot), c.owner) > 0 {
+					masters++
+				}
+			}
+			r.check(freeLockIsGranted, masters < c.process.quorum(), name, "%v keeps %q while it waits for %q", c, name, c.missing[0])
+		}
+	}
+}
+
+// judgeRepairs judges a reader whose work ends. New readers need its token on the masters that have
+// missed its grant, and have answered again for a while.
+func (r *run) judgeRepairs(g *grant) {
+	const repairTime = 3 * time.Second // a reader repeats a repair every 2 s
+	c := g.call
+	since := r.now() - repairTime - 2*c.timeout
+	if _, revoked := r.revoked[c.owner]; !c.Shared || g.at > since || g.Err() != nil || allowedBy("Client.Revoke makes that holder let go", revoked) {
+		return
+	}
+	for master := range c.process.links {
+		losesData := func(f fault) bool { return f.kind().losesData && slices.Contains(f.Masters, master) }
+		keepsData := allowedBy("While no master loses a key that it has acknowledged", !slices.ContainsFunc(r.plan.Faults, losesData))
+		if keepsData && r.answers(master, since) && handshakeTrips*c.process.Trips[master] < c.timeout && c.process.running.Err() == nil {
+			text, _ := r.masters[master].Get(g.key())
+			r.check(freeLockIsGranted, text != "", g.Name(), "%v has not brought its token to master %d", g, master)
+		}
+	}
+}
+
+// judgeSuccession judges the wait for a lock whose holder has died, when it ends with a grant. Such
+// a lock is often free only between two ticks.
+func (r *run) judgeSuccession(l *lock, c *call) {
+	holder, known := r.owners.Load(ownerOf(l.watch.blocker))
+	if known && holder.(*call).process.died && slices.Contains(l.waiters(), c) {
+		r.judgeIdleTime(l, []*call{c})
+	}
+}
+
 // judgePassing counts for each waiter the turns of callers that came after its requests had the time to reach the masters.
 func (r *run) judgePassing(l *lock, g *grant) {
 	const turn = 30 * time.Millisecond
+	r.judgeSuccession(l, g.call)
 	l.watch.idleSince = r.now()
+	l.watch.vanished = l.watch.vanished && r.hasOrphanedTicket(l)
+	if allowedBy("If a lease or a minimum hold runs out instead of a release, any client may get the lock first", r.holdRanOut(l) || r.leaseRanOut(l)) {
+		return
+	}
 	for _, c := range l.waiters() {
 		if !r.calm(r.now()) {
 			c.passes = 0
 		}
 		queued := c.since + r.settleTime()
-		if !r.undisturbed(c.since) {
-			queued += 2 * c.timeout // its first attempt may wait for a slow master
+		if !r.undisturbed(c.since) { // its first attempt may wait for a slow master
+			queued += allowedBy("waits longer than two master timeouts for an answer", 2*c.timeout)
 		}
 		passed := c != g.call && g.call.start > queued && !(c.Shared && g.call.Shared)
-		if !passed || r.now()-c.lastPass < turn {
+		if !passed || allowedBy("if the masters are single servers that can send it messages", c.process.NoMessages) || r.now()-c.lastPass < turn {
 			continue
 		}
 		c.passes, c.lastPass = c.passes+1, r.now()
@@ -333,12 +563,21 @@ func (r *run) judgePassing(l *lock, g *grant) {
 	}
 }
 
-// staysAlive reports whether a caller extends its lock, and has the time for it.
-func (r *run) staysAlive(g *grant) bool {
-	c, p := g.call, g.call.process
-	extends := c.extendLimit() == redlock.NoLimit || c.Extends && c.Deadline == 0 && c.AutoExtend == 0
-	fresh := g.Remaining() > c.ttl*3/4 || c.extendLimit() > 0
-	return extends && fresh && c.timeout <= c.ttl/20 && p.trip() <= c.timeout/8 && r.tolerance.faulty == 0 && !r.stepsClientClock()
+// holdRanOut reports whether a minimum hold has just kept the lock beyond the work of its holder.
+func (r *run) holdRanOut(l *lock) bool {
+	return slices.ContainsFunc(l.grants, func(g *grant) bool {
+		end := g.at + g.call.MinHold
+		return g.keepHold && g.ended < end && r.now() < end+r.settleTime()
+	})
+}
+
+// leaseRanOut reports whether the key of a holder that never releases has just expired. The key outlasts
+// the lease by the drift.
+func (r *run) leaseRanOut(l *lock) bool {
+	return slices.ContainsFunc(l.grants, func(g *grant) bool {
+		drift := time.Duration(float64(g.call.ttl) * max(g.call.process.DriftFactor, redlock.DefaultDriftFactor))
+		return g.call.End == abandons && g.loss != nil && r.now() < g.until+drift+slack(g.call.ttl)+r.settleTime()
+	})
 }
 
 // undisturbed reports whether no fault was felt from a time until now.
@@ -349,49 +588,4 @@ func (r *run) undisturbed(since time.Duration) bool {
 		}
 	}
 	return true
-}
-
-// expectSurvivors decides which locks must survive a fault that begins now.
-func (r *run) expectSurvivors(f fault) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	alone := !slices.ContainsFunc(r.plan.Faults, func(other fault) bool {
-		return other.Masters != nil && other.At <= f.At && other.healed(&r.plan) > f.At && other.String() != f.String()
-	})
-	for _, l := range r.locks {
-		for _, g := range l.grants {
-			if f.Masters != nil {
-				g.survives = g.survives && g.ended == never && alone && r.outlasts(g, f)
-			}
-		}
-	}
-}
-
-// outlasts reports whether a fault is too small to end a lock.
-func (r *run) outlasts(g *grant, f fault) bool {
-	p, ttl, spared := g.call.process, g.call.ttl, 0
-	for master := range p.links {
-		if r.keyOf(master, g.key(), g.call.owner) == 0 {
-			return false
-		}
-		if !f.hits(p.number, master) {
-			spared++
-		}
-	}
-	switch {
-	case spared >= p.quorum():
-		return true
-	case f.Kind == "slow" || f.Kind == "late":
-		return f.Amount <= ttl/16
-	case f.Kind == "restart" || f.Kind == "refuse" || f.Kind == "cut": // go-redis may pause for a second after dials have failed
-		return r.plan.Rejoin == 0 && f.end()-f.At+time.Second <= ttl/4
-	}
-	return f.end()-f.At <= ttl/4
-}
-
-func (r *run) judgeSurvival(g *grant) {
-	_, revoked := r.revoked[g.call.owner]
-	if g.survives && !revoked && !g.stopped && g.call.process.running.Err() == nil {
-		r.check(locksSurvive, false, g.Name(), "%v is lost, although it was extended", g)
-	}
 }

@@ -19,6 +19,7 @@ type lock struct {
 	name    string
 	asking  []*call // for it
 	grants  []*grant
+	sharers []*call // all readers so far that have the owner of their client
 	episode episode
 	watch   watch
 }
@@ -31,20 +32,33 @@ type call struct {
 	names        []string
 	ttl, timeout time.Duration
 	start        time.Duration
-	requested    int // see run.sequence
+	requested    int           // see run.sequence
+	over         time.Duration // when it has failed, or has released its locks; never until then
 
-	missing  []string                 // the names that it does not have yet; it waits for the first
-	since    time.Duration            // for so long
-	attempts map[string]time.Duration // when the attempt began that got a name
-	grants   map[string]*grant
-	passes   int
-	lastPass time.Duration
+	granted, losses map[string]int // the calls of Trace.Granted and Trace.Lost, by name
+
+	missing     []string                 // the names that it does not have yet; it waits for the first
+	since       time.Duration            // for so long
+	lastAttempt time.Duration            // when it last asked the masters for a lock
+	attempts    map[string]time.Duration // when the attempt began that got a name
+	grants      map[string]*grant
+	passes      int
+	lastPass    time.Duration
 }
 
 func (c *call) String() string { return c.owner }
 
 // waits reports whether the call waits for a holder.
 func (c *call) waits() bool { return c.Call != "try" && c.MaxWait >= 0 }
+
+// timesGranted returns how many grants the call has had for these names, including those that its
+// caller never saw.
+func (c *call) timesGranted(names ...string) (n int) {
+	for _, name := range names {
+		n += c.granted[name]
+	}
+	return n
+}
 
 // A grant is a lock that a caller has got.
 type grant struct {
@@ -57,10 +71,15 @@ type grant struct {
 
 	ended    time.Duration // when its context has ended; never until then
 	loss     error
-	losses   int  // calls of Trace.Lost
 	stopped  bool // the caller no longer works
 	keepHold bool // the minimum hold was not canceled
-	survives bool // the faults so far are no reason to lose it
+	survives bool // its caller extends it in time, and has not given it up
+
+	lastExtend  time.Duration // when its caller last called Extend; 0 before the first call
+	extendsLate bool          // its caller has once let more than the TTL pass before such a call
+
+	renewed time.Duration // when it was granted or extended last
+	keepers map[int]bool  // the masters that have had its key for all of the last lease
 }
 
 func (g *grant) String() string { return fmt.Sprintf("%v with token %d", g.call, g.Token()) }
@@ -81,11 +100,19 @@ func (p *process) newCall(caller *callerPlan, names []string) *call {
 	defer r.mu.Unlock()
 	r.calls++
 	c := &call{callerPlan: caller, process: p, names: names, ttl: cmp.Or(caller.TTL, p.TTL), owner: fmt.Sprintf("%v, call %d", p, r.calls)}
-	c.timeout, c.attempts, c.grants = p.timeout(c.ttl), map[string]time.Duration{}, map[string]*grant{}
+	c.timeout, c.attempts, c.grants = p.timeoutOf(caller), map[string]time.Duration{}, map[string]*grant{}
+	c.over, c.granted, c.losses = never, map[string]int{}, map[string]int{}
 	if caller.OneEntry {
 		c.owner = p.String()
+		for _, name := range names {
+			r.lock(name).sharers = append(r.lock(name).sharers, c)
+		}
 	} else {
 		r.owners.Store(c.owner, c)
+	}
+	if caller.Shared {
+		longest, _ := r.readerTTLs.LoadOrStore(c.owner, c.ttl)
+		r.readerTTLs.Store(c.owner, max(longest.(time.Duration), c.ttl))
 	}
 	return c
 }
@@ -128,9 +155,7 @@ func (r *run) finish(c *call, err error, locks ...*redlock.Lock) (grants []*gran
 		r.leaveEpisode(l, c, err)
 	}
 	r.judgeContext(c, c.Call, c.start, c.Deadline)
-	if !c.waits() && c.Call != "all" {
-		r.judgeSilence(c.process, c.Call, c.start, c.timeout)
-	}
+	r.judgeAcquisition(c)
 	if err != nil {
 		r.expectCleanUp(c)
 	}
@@ -144,8 +169,8 @@ func isBadInput(err error) bool {
 func (r *run) addGrant(c *call, l *redlock.Lock) *grant {
 	r.sequence++
 	name := use(l.Name)()
-	g := &grant{Lock: l, call: c, began: c.attempts[name], at: r.now(), returned: r.sequence, ended: never, keepHold: true}
-	g.survives = r.staysAlive(g) && r.undisturbed(c.start)
+	g := &grant{Lock: l, call: c, began: c.attempts[name], at: r.now(), returned: r.sequence, ended: never, keepHold: true, keepers: map[int]bool{}}
+	g.survives = r.extendsInTime(g)
 	r.note(name, "%v: has %q, token %d, slot %d, until %v", c, name, use(l.Token)(), l.Slot(), use(l.Until)().Sub(r.start))
 	c.grants[name] = g
 	r.noteLease(g)
@@ -161,7 +186,20 @@ func (r *run) addGrant(c *call, l *redlock.Lock) *grant {
 func (r *run) noteLease(g *grant) {
 	left := time.Duration(float64(use(g.Remaining)()) / (1 + g.call.process.Clock.Drift))
 	g.until = max(g.until, r.now()+left)
+	if left > 0 {
+		g.renewed, g.keepers = r.now(), map[int]bool{}
+		r.noteKeepers(g)
+	}
 	r.judgeBacking(g, left)
+	r.judgeLeaseLength(g, left)
+}
+
+// noteExtendCall records that a caller is about to call Extend.
+func (r *run) noteExtendCall(grants []*grant) {
+	for _, g := range grants {
+		pause := r.now() - max(g.lastExtend, g.began)
+		g.lastExtend, g.extendsLate = r.now(), g.extendsLate || pause+slack(pause) > g.call.ttl
+	}
 }
 
 // noteEnd runs when the context of a lock has ended.
@@ -188,7 +226,8 @@ func (r *run) stopWork(grants []*grant) {
 	for _, g := range grants {
 		r.note(g.Name(), "%v: ends its work %s", g.call, g.call.End)
 		r.judgeSignal(g)
-		g.stopped = true
+		r.judgeRepairs(g)
+		g.stopped, g.survives = true, g.survives && g.Err() != nil // a loss may stop the work before its judge runs
 		g.keepHold = g.call.End != cancelsHold
 	}
 }
@@ -202,8 +241,16 @@ func (r *run) options(c *call) []redlock.Option {
 	}
 	trace := &redlock.Trace{
 		Refused: func(string, error) {}, // otherwise Lead logs
+		RoundStarted: func(op redlock.Op, _ string) {
+			if op == transport.OpAcquire {
+				locked(func() { c.lastAttempt = r.now() })
+			}
+		},
 		Granted: func(name string, _ redlock.Token, took time.Duration) {
-			locked(func() { c.attempts[name] = r.now() - took - slack(took) })
+			locked(func() {
+				c.attempts[name] = r.now() - took - slack(took)
+				c.granted[name]++
+			})
 		},
 		Acquiring: func(_ context.Context, name string) func(redlock.Token, error) {
 			return func(redlock.Token, error) { locked(func() { r.noteKept(c, name) }) }
@@ -215,11 +262,13 @@ func (r *run) options(c *call) []redlock.Option {
 				}
 			})
 		},
-		Stuck:        func(name string, err error) { r.note(name, "%v: %v", c, err) },
-		ExtendFailed: func(string, error) { locked(func() { c.process.slowExtensions = true }) },
+		Stuck: func(name string, err error) { r.note(name, "%v: %v", c, err) },
+		ExtendFailed: func(string, error) {
+			locked(func() { c.process.failedExtensions = append(c.process.failedExtensions, r.now()) })
+		},
 	}
 	if c.Traced {
-		lost := func(name string, _ error) { locked(func() { r.judgeLostCallback(c.grants[name]) }) }
+		lost := func(name string, _ error) { locked(func() { r.judgeLostCallback(c, name) }) }
 		trace = use(redlock.JoinTraces)(trace, &redlock.Trace{Lost: lost}, use(redlock.LogTrace)(slog.New(slog.DiscardHandler)))
 	}
 	return append(c.callerPlan.options(c.process.clientPlan), use(redlock.WithOwner)(c.owner), use(redlock.WithTrace)(trace))

@@ -19,7 +19,8 @@ import (
 // A run is one play of a plan.
 type run struct {
 	*world
-	plan       plan
+	plan       plan    // as the judges see it: an aimed fault enters it, under mu, when it begins
+	allFaults  []fault // even the aimed ones that have not begun; it needs no mutex
 	tolerance  tolerance
 	processes  []*process
 	goroutines sync.WaitGroup
@@ -34,6 +35,12 @@ type run struct {
 	sequence int      // orders requests and grants of the same moment
 	owners   sync.Map // has the *call of each owner; the network reads it
 	revoked  map[string]time.Duration
+
+	triggers  []*trigger // guarded by mu, as are the histories
+	histories map[tappedValue]keyHistory
+
+	readerTTLs  sync.Map // has the longest TTL of each owner that reads; the network reads it
+	subscribers sync.Map // has the number of the client for each channel; the network writes it
 
 	granting map[string][]int // the masters that have had each value; the network's mutex guards it
 
@@ -56,22 +63,26 @@ type process struct {
 	running context.Context // ends when it is closed
 	stop    context.CancelFunc
 
-	longestTimeout time.Duration
-	crowded        bool // it has so many locks that their requests wait for each other
+	calling       context.Context // of the calls that begin now; guarded by run.mu
+	cancelCalling context.CancelFunc
+	cancelations  []time.Duration
 
-	ended          time.Duration // when it was closed; never until then
-	died           bool          // its last packets were lost
-	lastCall       time.Duration // the end of it
-	slowExtensions bool
-	checks         bool // it has checked its masters
+	longestTimeout time.Duration
+
+	ended            time.Duration   // when it was closed; never until then
+	died             bool            // its last packets were lost
+	lastCall         time.Duration   // the end of it
+	failedExtensions []time.Duration // when; each may have begun a slow round
+	checks           bool            // it has checked its masters
 }
 
 // goRedisOptions has clients that applications may pass.
 var goRedisOptions = map[string]func(*redis.Options){
-	"":            func(*redis.Options) {},
-	"resp2":       func(o *redis.Options) { o.Protocol = 2 },
-	"small-pool":  func(o *redis.Options) { o.PoolSize = 4 },
-	"no-timeouts": func(o *redis.Options) { o.ReadTimeout, o.WriteTimeout = -1, -1 },
+	"":                    func(*redis.Options) {},
+	"resp2":               func(o *redis.Options) { o.Protocol = 2 },
+	"small-pool":          func(o *redis.Options) { o.PoolSize = 4 },
+	"small-pool-one-dial": func(o *redis.Options) { o.PoolSize, o.DialerRetries = 4, 1 },
+	"no-timeouts":         func(o *redis.Options) { o.ReadTimeout, o.WriteTimeout = -1, -1 },
 	"as-connect": func(o *redis.Options) {
 		o.MaxRetries, o.DialerRetries, o.ContextTimeoutEnabled, o.DisableIdentity = -1, 1, true, true
 	},
@@ -85,7 +96,12 @@ func play(t *testing.T, p plan) (f *failure) {
 		var cancel context.CancelFunc
 		r.ctx, cancel = context.WithCancel(w.Context())
 		r.playing, r.stop = context.WithCancel(r.ctx)
+		r.allFaults = p.Faults
+		r.plan.Faults = slices.DeleteFunc(slices.Clone(p.Faults), func(f fault) bool { return f.Aim != nil })
 		r.setUp()
+		if len(r.plan.Faults) < len(p.Faults) {
+			r.tapNetwork()
+		}
 		for _, f := range p.Faults {
 			r.goroutines.Go(func() { r.inject(f) })
 		}
@@ -141,13 +157,18 @@ func (r *run) setUp() {
 
 func (r *run) newProcess(c *clientPlan) *process {
 	p := &process{clientPlan: c, run: r, ended: never, checks: c.Starts, longestTimeout: c.timeout(c.TTL)}
-	p.client = r.connect(c.Trips, goRedisOptions[c.GoRedis], c.options(&r.plan)...)
+	newClient := use(redlock.New)
+	if c.NoMessages {
+		newClient = newWithoutMessages
+	}
+	p.client = r.connectWith(newClient, c.Trips, goRedisOptions[c.GoRedis], c.options(&r.plan)...)
 	p.clock.Step(c.Clock.Ahead)
 	must(r, p.clock.SetRate(1+c.Clock.Drift))
 	p.running, p.stop = context.WithCancel(r.playing)
+	p.calling, p.cancelCalling = context.WithCancel(r.ctx)
 	for _, caller := range r.plan.Callers {
 		if caller.Client == p.number {
-			p.longestTimeout, p.crowded = max(p.longestTimeout, c.timeout(caller.TTL)), p.crowded || caller.Many > 0
+			p.longestTimeout = max(p.longestTimeout, c.timeoutOf(&caller))
 		}
 	}
 	return p
@@ -159,6 +180,22 @@ func (p *process) fillPools() {
 		pings.Go(func() { connection.Ping(p.run.ctx) })
 	}
 	pings.Wait()
+}
+
+// callContext returns the context for a call that begins now.
+func (p *process) callContext() context.Context {
+	p.run.mu.Lock()
+	defer p.run.mu.Unlock()
+	return p.calling
+}
+
+// cancelCalls cancels the calls that have begun. Later calls are not affected.
+func (p *process) cancelCalls() {
+	p.run.mu.Lock()
+	defer p.run.mu.Unlock()
+	p.cancelCalling()
+	p.calling, p.cancelCalling = context.WithCancel(p.run.ctx)
+	p.cancelations = append(p.cancelations, p.run.now())
 }
 
 // die ends a process whose last packets do not arrive.
@@ -230,13 +267,16 @@ func (r *run) noteCommand(master int, from *simredis.Link, words []string, reply
 	if slices.ContainsFunc(words, func(word string) bool { return strings.HasPrefix(word, badName) }) {
 		r.check(badInput, false, "", "master %d gets %q", master, words)
 	}
+	sender := slices.IndexFunc(r.clients, func(c *client) bool { return c.links[master] == from })
+	if strings.EqualFold(words[0], "subscribe") {
+		r.subscribers.Store(words[1], sender)
+	}
 	if !*wire {
 		return
 	}
 	if strings.HasPrefix(strings.ToUpper(words[0]), "EVAL") {
 		words = words[3:]
 	}
-	sender := slices.IndexFunc(r.clients, func(c *client) bool { return c.links[master] == from })
 	r.note("", "    client %d to master %d: %.300s: %.200q", sender, master, strings.Join(words, " | "), fmt.Sprint(reply))
 }
 

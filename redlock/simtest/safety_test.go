@@ -36,7 +36,10 @@ func toleranceOf(p *plan) tolerance {
 			}
 		}
 	}
-	return tolerance{len(loseKeys) < shared, len(loseCounters) < shared, len(loseCounters), oneList}
+	tolerates := func(faulty map[int]bool) bool {
+		return allowedBy("also hold if up to 2q - n - 1 masters are faulty", len(faulty) < shared)
+	}
+	return tolerance{tolerates(loseKeys), tolerates(loseCounters), len(loseCounters), oneList}
 }
 
 func (c *clientPlan) setup() change.Setup {
@@ -60,11 +63,13 @@ func (r *run) checkSafety(j *judge, holds bool, lock, format string, args ...any
 func (r *run) judgeGrant(l *lock, g *grant) {
 	r.check(slotsHaveOneHolder, g.Slot() < g.call.slots(), l.name, "%v has slot %d of %d", g, g.Slot(), g.call.slots())
 	for _, earlier := range l.grants {
-		if earlier.Slot() != g.Slot() {
+		if allowedBy("Each slot counts as a lock of its own", earlier.Slot() != g.Slot()) {
 			continue
 		}
 		withReader := g.call.Shared || earlier.call.Shared
-		if r.tolerance.exclusion && (r.tolerance.tokens || !withReader) && g.Err() == nil {
+		needsCounters := allowedBy("The guarantees on readers need the conditions of both of the first two lists", withReader)
+		excludes := r.tolerance.exclusion && (r.tolerance.tokens || !needsCounters)
+		if excludes && g.Err() == nil {
 			r.judgeExclusion(earlier, g)
 		}
 		if r.tolerance.tokens {
@@ -76,7 +81,7 @@ func (r *run) judgeGrant(l *lock, g *grant) {
 func (r *run) judgeExclusion(earlier, g *grant) {
 	name, overlap := g.Name(), earlier.Err() == nil
 	switch {
-	case g.call.Shared && earlier.call.Shared:
+	case allowedBy("two readers are the exception", g.call.Shared && earlier.call.Shared):
 		r.checkSafety(readersExcludeWriters, !overlap || g.Token() == earlier.Token(), name, "%v reads beside %v", g, earlier)
 		return
 	case g.call.Shared || earlier.call.Shared:
@@ -86,17 +91,21 @@ func (r *run) judgeExclusion(earlier, g *grant) {
 	default:
 		r.checkSafety(oneHolder, !overlap, name, "%v is beside %v", g, earlier)
 	}
-	if _, revoked := r.revoked[earlier.call.owner]; revoked {
+	_, revoked := r.revoked[earlier.call.owner]
+	if revoked {
 		working := !earlier.stopped && r.now() < earlier.until
 		r.checkSafety(revocationWaits, !working, name, "%v begins while %v may work until %v", g, earlier, earlier.until)
-	} else if hold := earlier.call.MinHold; hold > 0 && earlier.keepHold && earlier.began < g.began && !r.stepsClientClock() {
-		r.checkSafety(holdIsKept, r.now() >= earlier.began+hold-slack(hold), name, "%v begins within the hold of %v", g, earlier)
+	}
+	holdHasEnded := allowedBy("A revocation ends a minimum hold, and so does Lock.CancelMinHold", revoked || !earlier.keepHold)
+	if hold := earlier.call.MinHold; hold > 0 && !holdHasEnded {
+		r.checkSafety(holdIsKept, r.now() >= earlier.began+hold-allowedBy("has passed, apart from the drift", slack(hold)), name, "%v begins within the hold of %v", g, earlier)
 	}
 }
 
 func (r *run) judgeTokens(earlier, g *grant) {
-	name, ordered := g.Name(), earlier.returned < g.call.requested
-	if g.call.Shared && earlier.call.Shared {
+	name := g.Name()
+	ordered := allowedBy("If one grant was returned before another was requested", earlier.returned < g.call.requested)
+	if allowedBy("two readers are the exception", g.call.Shared && earlier.call.Shared) {
 		if ordered {
 			r.checkSafety(readersTokensRise, earlier.Token() <= g.Token(), name, "%v follows %v", g, earlier)
 		}
@@ -110,7 +119,7 @@ func (r *run) judgeTokens(earlier, g *grant) {
 
 // judgeBacking needs no rival: a quorum must have the key for as long as the client considers its lock valid.
 func (r *run) judgeBacking(g *grant, left time.Duration) {
-	if left == 0 || r.tolerance.faulty > 0 {
+	if left == 0 || allowedBy("While no master loses a key that it has acknowledged", r.tolerance.faulty > 0) {
 		return
 	}
 	backing := 0
@@ -123,6 +132,8 @@ func (r *run) judgeBacking(g *grant, left time.Duration) {
 }
 
 // judgeRevocation judges a call of Revoke for the holders that Status has shown after a time.
+// Beyond doc.go, it checks that the holders have ended when Revoke returns nil. Revoke can know that
+// only if its masters are those of the holders, and have kept their keys.
 func (r *run) judgeRevocation(l *lock, holders []redlock.Holder, readAt time.Duration, err error) {
 	if err != nil || !r.tolerance.exclusion || !r.tolerance.oneList {
 		r.check(badInput, !isBadInput(err), l.name, "Revoke refuses the holders of Status: %v", err)
@@ -130,7 +141,7 @@ func (r *run) judgeRevocation(l *lock, holders []redlock.Holder, readAt time.Dur
 	}
 	for _, g := range l.grants {
 		named := slices.ContainsFunc(holders, func(h redlock.Holder) bool { return h.Owner == g.call.owner && h.Token == g.Token() })
-		if named && !g.call.OneEntry && g.at < readAt {
+		if named && g.at < readAt {
 			left := g.Remaining()
 			r.checkSafety(revocationWaits, left == 0, l.name, "Revoke has returned, and %v is valid for %v", g, left)
 		}
@@ -138,7 +149,3 @@ func (r *run) judgeRevocation(l *lock, holders []redlock.Holder, readAt time.Dur
 }
 
 func wasRevoked(g *grant) bool { return strings.Contains(g.loss.Error(), "revoked by an operator") }
-
-func (r *run) stepsClientClock() bool {
-	return slices.ContainsFunc(r.plan.Faults, func(f fault) bool { return f.Kind == "client-clock" })
-}

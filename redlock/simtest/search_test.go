@@ -24,7 +24,7 @@ var (
 	survey    = flag.Bool("survey", false, "go on after a failure, and print only its last line")
 )
 
-const quickSeeds = 100 / slowdown
+const quickSeeds = 250 / slowdown
 
 func TestSearchFindsNoFalseSentence(t *testing.T) {
 	switch {
@@ -111,6 +111,11 @@ func shrink(t *testing.T, p plan, f *failure) (plan, *failure) {
 	for i := len(p.Faults) - 1; i >= 0; i-- {
 		try(func(p *plan) { p.Faults = slices.Delete(p.Faults, i, i+1) })
 	}
+	for i := range p.Faults {
+		if p.Faults[i].Aim != nil {
+			try(func(p *plan) { p.Faults[i].Aim = &aim{Client: p.Faults[i].Aim.Client, Step: p.Faults[i].Aim.Step} })
+		}
+	}
 	for i := len(p.Clients) - 1; i >= 0; i-- {
 		try(func(p *plan) { p.removeIdleClient(i) })
 	}
@@ -120,7 +125,7 @@ func shrink(t *testing.T, p plan, f *failure) (plan, *failure) {
 	for _, name := range strings.Fields("Retry Retention DriftFactor Shared OtherLibraries Deprecated Cold Idle Starts GoRedis Clock") {
 		try(func(p *plan) { clearField(p.Clients, name) })
 	}
-	for _, name := range strings.Fields("Again Deadline Linger Extends Reenters End MinHold MaxWait AutoExtend OneEntry Background Traced") {
+	for _, name := range strings.Fields("Again Deadline Linger Extends Fails Reenters End MinHold MaxWait AutoExtend OneEntry Background Traced") {
 		try(func(p *plan) { clearField(p.Callers, name) })
 	}
 	try(func(p *plan) { p.Rejoin, p.Strict = 0, false })
@@ -147,8 +152,12 @@ func (p *plan) removeIdleClient(client int) {
 	for i := range p.Callers {
 		renumber(&p.Callers[i].Client)
 	}
+	p.Faults = slices.DeleteFunc(p.Faults, func(f fault) bool { return f.Aim != nil && f.Aim.Client == client })
 	for i := range p.Faults {
 		f := &p.Faults[i]
+		if f.Aim != nil {
+			renumber(&f.Aim.Client)
+		}
 		f.Clients = slices.DeleteFunc(f.Clients, func(other int) bool { return other == client })
 		for k := range f.Clients {
 			renumber(&f.Clients[k])

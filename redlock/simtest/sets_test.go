@@ -216,3 +216,49 @@ func (s *situation) holdInParts(c *client, k kind, names []string, perCall int) 
 	}
 	time.Sleep(s.upTo(setTrip))
 }
+
+func TestAcquireAllKeepsTheMinimumHoldOfAnOuterLock(t *testing.T) {
+	for _, taken := range []string{"a-taken", "z-taken"} { // before and after the outer lock
+		onMasters(t, []int{3}, 1, func(s *situation) {
+			c, rival := s.nearClient(), s.nearClient()
+			s.acquireAll(rival, []string{taken})
+			outer := s.acquire(c, writer, redlock.WithMinHold(time.Hour))
+			ctx := context.WithoutCancel(outer.Context())
+			time.AfterFunc(second, func() { outer.Release(s.ctx) })
+			_, err := c.AcquireAll(ctx, []string{"lock", taken}, redlock.WithReentrant(), redlock.WithMaxWait(2*second))
+			if !errors.Is(err, redlock.ErrHeld) {
+				s.Fatalf("AcquireAll: %v", err)
+			}
+			if _, err := rival.TryAcquire(s.ctx, "lock"); !errors.Is(err, redlock.ErrHeld) {
+				s.Errorf("another client asks during the hold: %v", err)
+			}
+		})
+	}
+}
+
+func TestCancelMinHoldOfAReleasedHandleDoesNothing(t *testing.T) {
+	onMasters(t, []int{3}, 1, func(s *situation) {
+		c, rival := s.nearClient(), s.nearClient()
+		outer := s.acquire(c, writer, redlock.WithMinHold(time.Hour))
+		inner, err := c.Acquire(outer.Context(), "lock", redlock.WithReentrant())
+		must(s, err)
+		must(s, inner.Release(s.ctx))
+		inner.CancelMinHold()
+		must(s, outer.Release(s.ctx))
+		if _, err := rival.TryAcquire(s.ctx, "lock"); !errors.Is(err, redlock.ErrHeld) {
+			s.Errorf("another client asks during the hold: %v", err)
+		}
+	})
+}
+
+// The wrong clock makes each name ask for a confirmation, which two masters answer differently.
+func TestAcquireAllDoesNotWaitForASilentMasterBesideAWrongClock(t *testing.T) {
+	for _, k := range []kind{writer, reader, 3} {
+		onMasters(t, []int{3}, 1, func(s *situation) {
+			s.masters[2].StepClock(3 * second)
+			c := s.clientAt(setTrip, redlock.WithTTL(time.Minute), redlock.WithMasterTimeout(8*second))
+			c.breakLinks(cut, 0)
+			s.cycleAll(c, numberedNames(30), 20*setTrip, k.option())
+		})
+	}
+}

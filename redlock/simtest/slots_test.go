@@ -1,11 +1,13 @@
 package simtest
 
 import (
+	"context"
 	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/quorumlock/quorumlock/internal/testenv"
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
@@ -98,5 +100,30 @@ func TestBusyClientLeavesASlotToAnother(t *testing.T) {
 		time.Sleep(s.upTo(3 * jobTime))
 		w.add(other, slots, s.now()+jobTime/2, ms, 2*jobTime)
 		w.callers.Wait()
+	})
+}
+
+// The second caller is at the front of the queue when it asks for the slot that the first one has offered.
+func TestCallerThatGivesUpAnOfferedSlotLeavesTheQueue(t *testing.T) {
+	onMasters(t, []int{3}, 1, func(s *situation) {
+		const slots kind = 2
+		c, holder := s.clientAt(10*ms), s.clientAt(ms)
+		held := []*redlock.Lock{s.acquire(holder, slots), s.acquire(holder, slots)}
+		var calls sync.WaitGroup
+		calls.Go(func() { s.acquire(c, slots) })
+		time.Sleep(second)
+		ctx, giveUp := context.WithCancel(s.ctx)
+		defer giveUp()
+		calls.Go(func() {
+			_, err := c.Acquire(ctx, "lock", slots.option(), onRound(func(redlock.Op) { giveUp() }))
+			testenv.ErrorIs(s, err, context.Canceled)
+		})
+		time.Sleep(second)
+		for _, l := range held {
+			must(s, l.Release(s.ctx))
+		}
+		calls.Wait()
+		time.Sleep(second)
+		s.acquire(c, slots, redlock.WithMaxWait(second))
 	})
 }

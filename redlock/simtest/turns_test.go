@@ -256,3 +256,35 @@ func TestWaitersSkipDistantOnesThatHaveVanished(t *testing.T) {
 		s.within(2*second, "Acquire", func() { s.acquire(c, writer) })
 	})
 }
+
+// The waiter has felt no outage, and would sleep for another 3 s.
+func TestRepeatedReleaseHandsTheLockOver(t *testing.T) {
+	onMasters(t, []int{3}, 1, func(s *situation) {
+		holder, c := s.nearClient(), s.nearClient()
+		l := s.acquire(holder, writer)
+		time.AfterFunc(second/2, func() {
+			heal := holder.breakLinks(refusal)
+			testenv.ErrorIs(s, l.Release(s.ctx), redlock.ErrNoQuorum)
+			heal()
+		})
+		s.within(2*second, "Acquire", func() { s.acquire(c, writer) })
+	})
+}
+
+// However long an outage has lasted, the subscriptions are back 5 s after it.
+func TestWaiterIsWokenAgainAfterALongOutage(t *testing.T) {
+	const outage = 2 * time.Minute
+	onMasters(t, []int{3}, 2, func(s *situation) {
+		holder, c := s.nearClient(), s.nearClient()
+		l := s.acquire(holder, writer, redlock.WithTTL(2*outage))
+		var call sync.WaitGroup
+		call.Go(func() { s.acquire(c, writer, redlock.WithRetry(second, second)) })
+		time.Sleep(second)
+		heal := c.breakLinks(refusal)
+		time.Sleep(outage)
+		heal()
+		time.Sleep(5*second + s.upTo(second))
+		must(s, l.Release(s.ctx))
+		s.within(20*ms, "Acquire", call.Wait)
+	})
+}

@@ -19,6 +19,7 @@ import (
 	"github.com/quorumlock/quorumlock/internal/simredis"
 	"github.com/quorumlock/quorumlock/internal/testenv"
 	"github.com/quorumlock/quorumlock/redlock"
+	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
 var must = testenv.NoError
@@ -101,6 +102,22 @@ type client struct {
 
 // connect returns a client of the masters that have a round trip. configure may change the options of go-redis.
 func (w *world) connect(trips map[int]time.Duration, configure func(*redis.Options), opts ...redlock.Option) *client {
+	return w.connectWith(use(redlock.New), trips, configure, opts...)
+}
+
+// A constructor is redlock.New, or newWithoutMessages.
+type constructor func([]redis.UniversalClient, ...redlock.Option) (*redlock.Client, error)
+
+// newWithoutMessages returns a client whose masters are not a [transport.Subscriber].
+func newWithoutMessages(connections []redis.UniversalClient, opts ...redlock.Option) (*redlock.Client, error) {
+	var masters []transport.Master
+	for i, connection := range connections {
+		masters = append(masters, struct{ transport.Master }{transport.NewRedis(connection, i+1)})
+	}
+	return use(redlock.NewOver)(masters, opts...)
+}
+
+func (w *world) connectWith(newClient constructor, trips map[int]time.Duration, configure func(*redis.Options), opts ...redlock.Option) *client {
 	c := &client{number: len(w.clients), clock: clock.NewSkewed(clock.Runtime()), links: map[int]*simredis.Link{}}
 	for i, master := range w.masters {
 		if trip, listed := trips[i]; listed {
@@ -112,7 +129,7 @@ func (w *world) connect(trips map[int]time.Duration, configure func(*redis.Optio
 	}
 	defaults := []redlock.Option{use(redlock.WithClock)(c.clock), use(redlock.WithRandom)(w.dice), redlock.WithOwner(c.String())}
 	var err error
-	c.Client, err = use(redlock.New)(c.connections, append(defaults, opts...)...)
+	c.Client, err = newClient(c.connections, append(defaults, opts...)...)
 	must(w, err)
 	w.clients = append(w.clients, c)
 	return c

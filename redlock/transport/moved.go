@@ -11,6 +11,7 @@ import (
 
 // An open connection stays with its server after the host name has moved to another one. Clients that started before and after the move
 // would then use different servers for good. So a master drops its connections to all servers but the one that new connections reach.
+// A holder then repairs its lock on the new server, as it does on any master that lacks its key.
 //
 // Only a connection that was dialed just now tells where a name leads. Another run_id on an older connection may be that of a former
 // server, but also that of a restarted one which the application has met first. So the master asks again before it judges the reply.

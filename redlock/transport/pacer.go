@@ -7,9 +7,20 @@ import (
 	"github.com/quorumlock/quorumlock/clock"
 )
 
-// A batch that overlaps others saves its requests the wait for their replies. But more batches are smaller, and each costs the client and
-// the master a fixed time. So there is one rule: batches overlap while round trips are long, and most recent ones are about as short as
-// the shortest. Distance adds the same time to each round trip. Overload makes them vary, and more batches would add to it.
+// A batch that overlaps others saves its requests the wait for their replies. But more batches are
+// smaller, and each costs the client and the master a fixed time. So batches overlap only if the
+// master is distant, and not if it is near or overloaded. The pacer tells these apart by the round
+// trips: distance adds the same time to each of them, while overload makes them vary.
+//
+// A master counts as distant if both of these hold:
+//
+//   - Its shortest round trip takes at least 1 ms for each master of the client, so 5 ms with five.
+//   - Most of its last 64 round trips are close to the shortest: at most a quarter longer, or 2 ms
+//     longer if that is more. If the shortest takes 20 ms, most must take at most 25 ms. The last
+//     16 round trips are enough if most are within a sixteenth of their shortest, here 21.25 ms.
+//
+// Each overlapping batch needs a connection of its own, see [endpoint.maxConnections].
+
 const (
 	// A round trip is long if it takes several times the work for a batch. All masters get all requests, so these count once for each.
 	farPerBatch = time.Millisecond

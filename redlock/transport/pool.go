@@ -43,7 +43,8 @@ func (r *Redis) connected() bool {
 }
 
 // fillPool opens a connection for a lane that has found no idle one, unless all such lanes will get one. After a failure, it tries only
-// once in keepTime, because the server may be full.
+// once in keepTime, because the server may be full. Until the connection is open, a request may have
+// to wait for an earlier batch, and therefore take two round trips.
 func (r *Redis) fillPool(busyLanes int, timeout time.Duration) {
 	wanted := min(r.maxConnections()-busyLanes, room(r.single))
 	if r.openingFailed.Load() {

@@ -16,6 +16,9 @@ const guessedShards = 64
 
 // shards names the shard of each lock in a cluster. Each shard has its own queue, so a silent one delays only its own locks. The name only
 // chooses the queue: go-redis finds the server by itself.
+//
+// A silent shard can still delay the first command of a new go-redis client, because go-redis first
+// asks a random shard, possibly the silent one, for the table of commands.
 type shards struct {
 	addressFor func(name string) (string, error) // asks go-redis for the server of a lock
 

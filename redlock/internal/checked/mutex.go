@@ -1,7 +1,9 @@
 //go:build !checkmutex
 
-// Package checked has the mutex of the client. A goroutine that holds one takes no other one, sends no request and delivers no reply. So the
-// mutexes need no order, and cannot deadlock. With the build tag checkmutex, a goroutine that breaks this rule panics.
+// Package checked has the mutex of the client. A goroutine that holds one takes no other one, sends no
+// request, delivers no reply and calls no trace. So the mutexes need no order, and cannot deadlock.
+// With the build tag checkmutex, which make test-race sets, a second mutex or a reply under a mutex
+// causes a panic.
 package checked
 
 import "sync"

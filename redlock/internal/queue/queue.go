@@ -24,7 +24,7 @@ var ErrHeld = errors.New("held by another client")
 type Host interface {
 	RoundTrip() time.Duration   // to a quorum of the masters
 	Reservation() time.Duration // how long a client may need to take a lock that was handed over to it
-	Linger() time.Duration      // how long an empty queue keeps its turn
+	Linger() time.Duration      // how long an empty queue keeps its tenure
 	HandOver(name string)       // wakes the next client, and does not block
 }
 
@@ -59,7 +59,7 @@ const (
 )
 
 // A Queue exists while a caller is at its front. That caller stays there until it gives up, or its lease ends. If other clients wait for
-// the lock, the queue lingers for a moment after that, so that a caller that comes back finds its turn. A reader and the holder of a
+// the lock, the queue lingers for a moment after that, so that a caller that comes back finds its tenure. A reader and the holder of a
 // slot leave the queue as soon as they have the lock.
 type Queue struct {
 	name    string
@@ -68,7 +68,7 @@ type Queue struct {
 	slots   int16        // of the caller at the front
 	lingers bool
 	timer   timer.Timer // for the end of the lease, or of lingering
-	turn    turn
+	tenure  tenure
 	Inbox   Inbox // has its own mutex
 }
 
@@ -116,7 +116,7 @@ func (all *Set) Enter(ctx context.Context, name string, timeout time.Duration, a
 	if empty {
 		defer all.mu.Unlock()
 		q.slots = as.Slots
-		return Place{Queue: q, Since: now, Taken: q.turn.handedOver}
+		return Place{Queue: q, Since: now, Taken: q.tenure.handedOver}
 	}
 	c := &caller{Caller: as, signal: clock.NewSignal(all.clock)}
 	defer c.signal.Free()
@@ -175,7 +175,7 @@ func (all *Set) EnterIfFree(name string, now clock.Reading, exclusive bool) (fro
 	all.mu.Lock()
 	defer all.mu.Unlock()
 	q := all.byName[name]
-	free = q == nil || q.lingers && !q.turn.handedOver
+	free = q == nil || q.lingers && !q.tenure.handedOver
 	if free && exclusive {
 		front, _ = all.open(name, now)
 	}
@@ -187,7 +187,7 @@ func (all *Set) open(name string, now clock.Reading) (q *Queue, empty bool) {
 	if q = all.byName[name]; q != nil {
 		if empty = q.lingers; empty {
 			q.timer.Stop()
-			q.lingers, q.turn.eager = false, now.Boot-q.turn.released <= AtOnce
+			q.lingers, q.tenure.eager = false, now.Boot-q.tenure.released <= AtOnce
 		}
 		return q, empty
 	}
@@ -196,7 +196,7 @@ func (all *Set) open(name string, now clock.Reading) (q *Queue, empty bool) {
 	} else {
 		q = &Queue{Inbox: Inbox{set: all}}
 	}
-	q.name, q.turn = name, turn{start: now.Boot}
+	q.name, q.tenure = name, tenure{start: now.Boot}
 	all.byName[name] = q
 	return q, true
 }
@@ -212,15 +212,15 @@ func (all *Set) Adopt(s *lease.Lease, now clock.Reading) {
 	}
 }
 
-// Hold keeps the caller at the front until its lease ends. If the caller has waited for other clients, a new turn begins.
+// Hold keeps the caller at the front until its lease ends. If the caller has waited for other clients, a new tenure begins.
 func (all *Set) Hold(q *Queue, s *lease.Lease, from Origin) {
 	all.mu.Lock()
-	if from == FromList || !q.turn.owesWake {
-		q.turn.origin = from
+	if from == FromList || !q.tenure.owesWake {
+		q.tenure.origin = from
 	}
-	q.lease, q.turn.owesWake = s, false
+	q.lease, q.tenure.owesWake = s, false
 	if from == FromList {
-		q.turn.start = all.clock.Now().Boot
+		q.tenure.start = all.clock.Now().Boot
 	}
 	all.letSlotPass(q)
 	awaited := q.waiting.Len() > 0
@@ -278,31 +278,31 @@ func (all *Set) watch(s *lease.Lease) {
 	}
 }
 
-// KeepsTurn reports whether the next holder is a caller in this process. Then the release does not wake another client.
-func (all *Set) KeepsTurn(s *lease.Lease, now clock.Reading) bool {
+// KeepsTenure reports whether the next holder is a caller in this process. Then the release does not wake another client.
+func (all *Set) KeepsTenure(s *lease.Lease, now clock.Reading) bool {
 	all.mu.Lock()
 	defer all.mu.Unlock()
 	q := all.byName[s.Name]
-	return q != nil && q.lease == s && q.turn.goesOn(now.Boot, q.nextTakesTurns())
+	return q != nil && q.lease == s && q.tenure.goesOn(now.Boot, q.nextContinuesTenure())
 }
 
-// EndTurn ends the turn of a lease early. It returns how the turn has begun, and whether other callers wait behind the lease.
-func (all *Set) EndTurn(s *lease.Lease, now time.Duration) (from Origin, callersWait bool) {
+// EndTenure ends the tenure of a lease early. It returns how the tenure has begun, and whether other callers wait behind the lease.
+func (all *Set) EndTenure(s *lease.Lease, now time.Duration) (from Origin, callersWait bool) {
 	all.mu.Lock()
 	defer all.mu.Unlock()
 	q := all.byName[s.Name]
 	if q == nil || q.lease != s {
 		return FromTry, false
 	}
-	q.turn.goesOn(now, false)
-	return q.turn.origin, q.waiting.Len() > 0
+	q.tenure.goesOn(now, false)
+	return q.tenure.origin, q.waiting.Len() > 0
 }
 
-// nextTakesTurns reports whether a caller waits that would go on with the turn. One of several holders would leave the other clients asleep,
+// nextContinuesTenure reports whether a caller waits that would go on with the tenure. One of several holders would leave the other clients asleep,
 // although the lock has room for them.
-func (q *Queue) nextTakesTurns() bool {
+func (q *Queue) nextContinuesTenure() bool {
 	if q.waiting.Len() == 0 {
-		return q.turn.eager
+		return q.tenure.eager
 	}
 	return q.waiting.Front().Value.(*caller).Exclusive
 }
@@ -321,14 +321,14 @@ func (all *Set) Ended(s *lease.Lease) {
 	}
 }
 
-// Released stores that a release has returned, and has kept the turn or has handed the lock over.
+// Released stores that a release has returned, and has kept the tenure or has handed the lock over.
 func (all *Set) Released(name string, handedOver bool) {
 	now := all.clock.Now()
 	all.mu.Lock()
 	defer all.mu.Unlock()
 	if q, empty := all.open(name, now); empty {
-		q.turn.released, q.turn.handedOver = now.Boot, handedOver
-		all.retire(q, q.turn.owesWake || handedOver)
+		q.tenure.released, q.tenure.handedOver = now.Boot, handedOver
+		all.retire(q, q.tenure.owesWake || handedOver)
 	}
 }
 
@@ -342,17 +342,17 @@ func (all *Set) Leave(q *Queue) {
 // advance lets the next caller go to the front. The caller holds mu.
 func (all *Set) advance(q *Queue) {
 	q.timer.Stop()
-	q.lease, q.slots, q.turn.handedOver = nil, 0, false
+	q.lease, q.slots, q.tenure.handedOver = nil, 0, false
 	if first := q.waiting.Front(); first != nil {
 		c := q.waiting.Remove(first).(*caller)
 		c.atFront, q.slots = true, c.Slots
 		c.signal.Set()
 		return
 	}
-	all.retire(q, q.turn.owesWake && q.turn.eager)
+	all.retire(q, q.tenure.owesWake && q.tenure.eager)
 }
 
-// retire removes an empty queue, at once or after it has lingered, and ends its turn. The caller holds mu.
+// retire removes an empty queue, at once or after it has lingered, and ends its tenure. The caller holds mu.
 func (all *Set) retire(q *Queue, linger bool) {
 	if q.lingers = linger && !all.closed(); q.lingers {
 		q.timer = all.clock.AfterFunc(all.host.Linger(), func() {
@@ -365,7 +365,7 @@ func (all *Set) retire(q *Queue, linger bool) {
 		return
 	}
 	q.timer.Stop()
-	if q.turn.owesWake {
+	if q.tenure.owesWake {
 		all.host.HandOver(q.name)
 	}
 	delete(all.byName, q.name)

@@ -1,8 +1,10 @@
-// Package memory is a model of the keys of one Redis master, for simulations and tests. It can carry out the requests of
-// the script in package transport, and the few Redis commands that simple locks use. Each file of the script has a file here, with the same
-// functions under the same names. The script has the reasons for the rules.
+// Package memory is a model of the keys of one Redis master, for simulations and tests. It can carry
+// out the requests of the script in package transport, and the few Redis commands that simple locks
+// use. It follows the script's functions, mostly under the same names, but groups them into fewer
+// files. The comments of the script give the reasons for the rules.
 //
-// Its test sends the same requests to the model and to a real server, and compares replies, messages, keys and lifetimes.
+// A test sends the same requests to the model and to a real server, and compares their replies,
+// messages, keys and lifetimes.
 package memory
 
 import (

@@ -3,15 +3,15 @@ package queue
 import "time"
 
 const (
-	// maxTurn is how long a process may take a lock again and again before it hands it over. So short holds need no handover each.
-	maxTurn = 25 * time.Millisecond
+	// maxTenure is how long a process may take a lock again and again before it hands it over. So short holds need no handover each.
+	maxTenure = 25 * time.Millisecond
 
-	// AtOnce is the longest time between a release and the next call that continues a turn. The lock is idle for this time.
+	// AtOnce is the longest time between a release and the next call that continues a tenure. The lock is idle for this time.
 	AtOnce = 250 * time.Microsecond
 )
 
-// A turn is the time for which this process keeps a lock for its own callers. It ends with a request that wakes the next client.
-type turn struct {
+// A tenure is the time for which this process keeps a lock for its own callers. It ends with a request that wakes the next client.
+type tenure struct {
 	start, released time.Duration // on the boot-time clock
 	origin          Origin
 
@@ -21,15 +21,15 @@ type turn struct {
 }
 
 // goesOn reports whether a release keeps the lock for this process.
-func (t *turn) goesOn(now time.Duration, wanted bool) bool {
-	t.released, t.owesWake = now, wanted && now-t.start < maxTurn
+func (t *tenure) goesOn(now time.Duration, wanted bool) bool {
+	t.released, t.owesWake = now, wanted && now-t.start < maxTenure
 	if !t.owesWake {
 		t.start = now
 	}
 	return t.owesWake
 }
 
-// An Origin says how the first caller of a turn has got the lock.
+// An Origin says how the first caller of a tenure has got the lock.
 type Origin int8
 
 const (

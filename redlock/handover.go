@@ -1,0 +1,135 @@
+package redlock
+
+import (
+	"slices"
+	"time"
+
+	"github.com/quorumlock/quorumlock/redlock/internal/checked"
+	"github.com/quorumlock/quorumlock/redlock/internal/timer"
+	"github.com/quorumlock/quorumlock/redlock/internal/vote"
+	"github.com/quorumlock/quorumlock/redlock/transport"
+)
+
+// A release hands the lock over: each master reserves it for the first ticket in its list, and calls
+// that waiter. Usually the waiter has the lock one round trip later. All times of the handover serve
+// the other case, in which the waiter has vanished. For a waiter close to the masters, they are:
+//
+//	  0 ms  The release reserves the lock.
+//	100 ms  The waiter is overdue (minReservation). From now on, the next poll or check ends the
+//	        reservation. The key stays for transport.OverdueTime, so that the master can tell.
+//	350 ms  The client that has released the lock checks the handover (checkDelay), because a master
+//	        has no timers. The master calls all waiters, and keeps the lock free for 150 ms while
+//	        those that are still there come back. That is the roll call of scripts/waiting.lua.
+//	500 ms  The first waiter that came back gets the lock.
+//	700 ms  The last check (watchTime), for a distant waiter that was not overdue at the first.
+const (
+	// A waiter has minReservation and reservationTrips of its own round trips to take the lock. It asks
+	// for this time in its ticket. The trips are for the call, and for an attempt of up to three rounds.
+	minReservation   = 100 * time.Millisecond
+	reservationTrips = 4
+
+	// A later waiter limits how long the masters reserve the lock for an earlier one (reservationLimit).
+	// shortReservation is the least such limit, because a waiter that is still there answers within its
+	// master timeout, which is at most this long by default. With the roll call, it is below a second.
+	shortReservation = maxMasterTimeout
+
+	// checkDelay is the time from a handover to its first check, and between two checks. It is a little
+	// less than the time for which a reservation is overdue, so that one check falls into that time.
+	checkDelay = transport.OverdueTime * 7 / 8
+
+	// watchTime is the time from a handover to its last check.
+	watchTime = 2 * checkDelay
+)
+
+// reservation returns how long this client may need to take a lock that was handed over to it.
+func (c *core) reservation() time.Duration { return minReservation + reservationTrips*c.roundTrip() }
+
+// reservationLife returns how long the key of a reservation for this client lives.
+func (c *core) reservationLife() time.Duration { return c.reservation() + transport.OverdueTime }
+
+// reservationLimit returns how long the waiter lets the masters reserve the lock for another client,
+// which may have vanished. The guarantee allows a delay of one TTL. But a waiter that has just found
+// the lock free may have used up that time in its sleep.
+func (w *waiter) reservationLimit() time.Duration {
+	justHandedOver := w.handedOverAt > 0 && w.waited()-w.handedOverAt < shortReservation+transport.OverdueTime
+	if justHandedOver {
+		return shortReservation
+	}
+	return max(w.settings.ttl, shortReservation)
+}
+
+// reservedWithoutRollCall reports whether the lock is reserved for a waiter of version 0.3. Such a
+// reservation is too short to become overdue, so no roll call follows if that waiter stays away.
+func (v *view) reservedWithoutRollCall() bool {
+	return slices.ContainsFunc(v.Votes, func(v vote.Vote) bool {
+		asked := transport.ReservationOf(reservedFor(v))
+		return 0 < asked && asked <= transport.OverdueTime
+	})
+}
+
+// handovers has the locks that this client has just handed over, and still checks. The next waiters in
+// line may all have vanished while the later ones sleep, so no other client would ask the masters.
+type handovers struct {
+	mu     checked.Mutex
+	byName map[string]*handover
+}
+
+type handover struct {
+	lastCheck time.Duration // when the last check is due, on the boot-time clock
+	timer     timer.Timer   // for the next check
+}
+
+// watchHandover plans the checks of a handover. The handovers of a busy lock share their checks.
+func (c *core) watchHandover(name string, s *settings) {
+	all := &c.handovers
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	if c.closed() {
+		return
+	}
+	if all.byName == nil {
+		all.byName = map[string]*handover{}
+	}
+	lastCheck := c.clock.Now().Boot + watchTime
+	if h := all.byName[name]; h != nil {
+		h.lastCheck = lastCheck
+		return
+	}
+	all.byName[name] = &handover{lastCheck, c.clock.AfterFunc(checkDelay, func() { c.checkHandover(name, s) })}
+}
+
+// checkHandover sends a request that changes nothing, except that the masters end a reservation that
+// is overdue. It also plans the next check.
+func (c *core) checkHandover(name string, s *settings) {
+	all := &c.handovers
+	all.mu.Lock()
+	if c.closed() {
+		all.mu.Unlock()
+		return
+	}
+	h := all.byName[name]
+	if left := h.lastCheck - c.clock.Now().Boot; left > 0 {
+		h.timer = c.clock.AfterFunc(min(left, checkDelay), func() { c.checkHandover(name, s) })
+	} else {
+		all.remove(name)
+	}
+	all.mu.Unlock()
+	c.leave(name, "", false, s)
+}
+
+// remove ends the checks of a lock. The caller holds mu.
+func (all *handovers) remove(name string) {
+	delete(all.byName, name)
+	if len(all.byName) == 0 {
+		all.byName = nil // a map does not shrink
+	}
+}
+
+// close stops the timers after the client has been closed.
+func (all *handovers) close() {
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	for _, h := range all.byName {
+		h.timer.Stop()
+	}
+}

@@ -1,0 +1,79 @@
+package simtest
+
+import (
+	"context"
+	"strconv"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/quorumlock/quorumlock/internal/simredis"
+	"github.com/quorumlock/quorumlock/redlock"
+)
+
+// smallPool has a holder with few connections and a short TTL, whose masters are away for a moment.
+// go-redis pauses for a second after as many failed dials as the pool has connections.
+func (d *drawer) smallPool() {
+	d.ttl, d.extras = oneOf(d, 300*ms, 600*ms, second, 2*second), 0
+	d.addClients(1, true)
+	d.Clients[0].GoRedis = oneOf(d, "small-pool", "small-pool-one-dial", "small-pool-one-dial")
+	for i := range oneOf(d, 1, 6, 6, 6) {
+		d.addCaller(callerPlan{Call: "acquire", Locks: []string{strconv.Itoa(i)}, Start: d.between(0, d.ttl/3), Hold: 4 * d.ttl, AutoExtend: -1}, true)
+	}
+	d.addFault(d.between(d.ttl, 2*d.ttl), d.ttl/5, d.allMasters(), "refuse", "refuse", "restart", "restart", "cut", "swallow", "stall", "drop")
+	d.Length = 5 * d.ttl
+}
+
+func TestExtensionDoesNotWaitForThePauseOfAPool(t *testing.T) {
+	const ttl, poolSize = 600 * ms, 4
+	onMasters(t, []int{3}, 1, func(s *situation) {
+		s.goRedis = func(o *redis.Options) { o.PoolSize, o.DialerRetries, o.MaxRetries = poolSize, 1, -1 }
+		c := s.nearClient(redlock.WithTTL(ttl), redlock.WithMasterTimeout(ttl/20), redlock.WithAutoExtend(redlock.NoLimit))
+		hook := new(scriptCounter)
+		c.connections[0].AddHook(hook)
+		l := s.acquire(c, writer)
+
+		heal := c.breakLinks(simredis.Fault{Refuses: true}, 0, 1, 2)
+		for _, master := range c.connections {
+			for range 2 * poolSize { // the application goes on with its own commands
+				master.Ping(s.ctx)
+			}
+		}
+		time.Sleep(ttl / 5)
+		heal()
+		time.Sleep(ttl)
+		if err := c.connections[0].Ping(s.ctx).Err(); err == nil {
+			s.Fatal("the pool does not pause")
+		}
+		if err := l.Err(); err != nil {
+			s.Errorf("the lock is lost: %v", err)
+		}
+		before := hook.succeeded.Load()
+		must(s, l.Extend(s.ctx))
+		time.Sleep(10 * ms)
+		if hook.succeeded.Load() == before {
+			s.Error("the extension has not passed the application's hook")
+		}
+	})
+}
+
+// A scriptCounter is a hook that counts the script calls that succeed.
+type scriptCounter struct{ succeeded atomic.Int32 }
+
+func (h *scriptCounter) DialHook(next redis.DialHook) redis.DialHook { return next }
+
+func (h *scriptCounter) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.ProcessPipelineHook {
+	return next
+}
+
+func (h *scriptCounter) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
+	return func(ctx context.Context, cmd redis.Cmder) error {
+		err := next(ctx, cmd)
+		if err == nil && cmd.Name() == "eval" {
+			h.succeeded.Add(1)
+		}
+		return err
+	}
+}

@@ -1,0 +1,68 @@
+package simtest
+
+import (
+	"slices"
+	"time"
+)
+
+func (f fault) killsConnections() bool { return f.Kind == "drop" || f.Kind == "swallow" }
+
+// over returns when the masters of a fault answer as before.
+func (f fault) over(p *plan) time.Duration {
+	if f.Kind == "restart" || f.Kind == "restart-empty" {
+		return f.end() + allowedBy("A master does not count during its rejoin delay", p.Rejoin)
+	}
+	return f.end()
+}
+
+// reconnected returns when a new call no longer feels the fault.
+func (f fault) reconnected(p *plan) time.Duration {
+	return f.over(p) + allowedBy("After an outage, calls may fail for another second", time.Second)
+}
+
+// healed returns when waiters no longer feel the fault. They may have missed a message, and must
+// have their subscriptions again.
+func (f fault) healed(p *plan) time.Duration {
+	switch {
+	case f.killsConnections():
+		return f.over(p) + allowedBy("or for 20 s if their connections have died silently", 20*time.Second)
+	case f.Kind == "clock-back":
+		f.At += allowedBy("A key expires by the clock of its master", f.Amount)
+	}
+	return f.over(p) + allowedBy("Waiters may miss their turn for 5 s", 5*time.Second)
+}
+
+// answers reports whether no new call has felt a fault at a master from a time until now.
+func (r *run) answers(master int, since time.Duration) bool {
+	return r.spared(master, since, fault.reconnected)
+}
+
+// sound reports whether not even a waiter has felt a fault at a master from a time until now.
+func (r *run) sound(master int, since time.Duration) bool {
+	return r.spared(master, since, fault.healed)
+}
+
+func (r *run) spared(master int, since time.Duration, feltUntil func(fault, *plan) time.Duration) bool {
+	return !slices.ContainsFunc(r.plan.Faults, func(f fault) bool {
+		return slices.Contains(f.Masters, master) && f.At <= r.now() && since < feltUntil(f, &r.plan)
+	})
+}
+
+// calm reports whether each client has had a quorum of sound masters from a time until now.
+func (r *run) calm(since time.Duration) bool { return r.hasQuorums(r.sound, since) }
+
+// hasQuorums reports whether each client has had a quorum of masters that count, from a time until now.
+func (r *run) hasQuorums(counts func(master int, since time.Duration) bool, since time.Duration) bool {
+	for _, p := range r.processes {
+		masters := 0
+		for master := range p.links {
+			if counts(master, since) {
+				masters++
+			}
+		}
+		if allowedBy("While a quorum of the masters answers", masters < p.quorum()) {
+			return false
+		}
+	}
+	return true
+}

@@ -1,0 +1,108 @@
+package simtest
+
+import (
+	"slices"
+	"time"
+
+	"github.com/quorumlock/quorumlock/redlock"
+)
+
+// extendsInTime reports whether the caller of a new grant will extend it each third of its TTL.
+func (r *run) extendsInTime(g *grant) bool {
+	c := g.call
+	automatic := c.extendLimit() == redlock.NoLimit
+	byCalls := c.Extends && c.Deadline == 0 && c.AutoExtend == 0 && g.Remaining() > c.ttl*3/4
+	return allowedBy("A lock that is extended each third of its TTL", automatic || byCalls)
+}
+
+// noteKeepers adds the masters that keep the key of a grant for its whole lease.
+func (r *run) noteKeepers(g *grant) {
+	for master := range g.call.process.links {
+		if life := r.keyOf(master, g.key(), g.call.owner); life > 0 && life >= g.until-r.now() {
+			g.keepers[master] = true
+		}
+	}
+}
+
+// noteKeepersOfAll runs before a fault. Slower masters may have got a key since the last extension.
+func (r *run) noteKeepersOfAll() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, l := range r.locks {
+		for _, g := range l.grants {
+			if g.survives && g.ended == never {
+				r.noteKeepers(g)
+			}
+		}
+	}
+}
+
+// judgeSurvival judges a lock that is lost, by what has happened during its last lease.
+func (r *run) judgeSurvival(g *grant) {
+	c := g.call
+	stepsClock := func(f fault) bool {
+		return f.Kind == "client-clock" && f.Amount > 0 && slices.Contains(f.Clients, c.Client) && g.leaseStart() <= f.At && f.At <= r.now()
+	}
+	stillWanted := g.survives && c.process.running.Err() == nil
+	excused := allowedBy("Client.Revoke makes that holder let go", r.wasShown(g)) ||
+		allowedBy("it uses the larger difference of two clocks", slices.ContainsFunc(r.plan.Faults, stepsClock))
+	if !stillWanted || excused {
+		return
+	}
+	quorumStays := r.hadQuorum(g, allowedBy("They must answer within a quarter of the TTL", c.ttl/4), -1)
+	outageIsShort := r.hadQuorum(g, allowedBy("before and after an outage they must answer within a tenth", min(c.ttl/10, c.timeout)),
+		allowedBy("even if the quorum is away for a fifth of it", c.ttl/5))
+	r.check(locksSurvive, !quorumStays && !outageIsShort, g.Name(), "%v is lost, although it was extended", g)
+}
+
+func (g *grant) leaseStart() time.Duration { return min(g.renewed, g.until-g.call.ttl) }
+
+// hadQuorum reports whether a quorum has answered within a limit during the last lease of a grant,
+// apart from one outage of this length. A negative length allows none.
+func (r *run) hadQuorum(g *grant, limit, outage time.Duration) bool {
+	var absences []absence
+	for master := range allowedBy("Only the masters that have a lock's key can keep that lock", g.keepers) {
+		absences = append(absences, r.absenceOf(g, master, limit))
+	}
+	return slices.ContainsFunc(absences, func(earliest absence) bool {
+		back := 0
+		for _, a := range absences {
+			if a == noAbsence || earliest.from <= a.from && a.to <= earliest.from+outage {
+				back++
+			}
+		}
+		return back >= g.call.process.quorum()
+	})
+}
+
+// An absence lasts from the first to the last moment at which a master does not answer in time.
+type absence struct{ from, to time.Duration }
+
+var (
+	noAbsence    = absence{never, -never}
+	wholeAbsence = absence{-never, never}
+)
+
+// absenceOf returns when a master has not answered within a limit during the last lease of a grant.
+func (r *run) absenceOf(g *grant, master int, limit time.Duration) absence {
+	trips := allowedBy("the handshake is part of the answer", time.Duration(handshakeTrips))
+	answer := trips * g.call.process.Trips[master]
+	if answer > min(limit, g.call.timeout) {
+		return wholeAbsence
+	}
+	a := noAbsence
+	for _, f := range r.plan.Faults {
+		if !f.hits(g.call.Client, master) || f.At > r.now() || f.over(&r.plan) < g.leaseStart() {
+			continue
+		}
+		if allowedBy("Only the masters that have a lock's key can keep that lock", f.kind().losesData) {
+			return wholeAbsence
+		}
+		if onlyDelays := f.Kind == "slow" || f.Kind == "late"; onlyDelays && answer+trips*f.Amount <= limit {
+			answer += trips * f.Amount
+			continue
+		}
+		a = absence{min(a.from, max(f.At, g.leaseStart())), max(a.to, f.over(&r.plan))}
+	}
+	return a
+}

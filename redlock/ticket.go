@@ -1,0 +1,71 @@
+package redlock
+
+import (
+	"strings"
+
+	"github.com/quorumlock/quorumlock/redlock/internal/vote"
+	"github.com/quorumlock/quorumlock/redlock/transport"
+)
+
+// A ticket is a waiter's entry in the list of waiting clients that each master keeps for a lock.
+// The masters sort their lists by the tickets' times, so they all call the same waiter next.
+type ticket struct {
+	text    string // what the masters store; "" until the waiter has drawn the ticket
+	time    int64  // when the wait began, in microseconds of the masters' time
+	channel string // on which the masters wake the waiter
+	listed  bool   // its time is final: a quorum has answered a poll, or the ticket has been moved back
+}
+
+func (t *ticket) drawn() bool { return t.text != "" }
+
+// drawTicket draws a ticket if the waiter has none and one is of use. It reports whether the waiter
+// has a ticket now. The masters get it with the next poll.
+func (w *waiter) drawTicket() bool {
+	if w.ticket.drawn() || !w.needsTicket() {
+		return w.ticket.drawn()
+	}
+	channel := w.client.subscriptions.Open(w.settings.random)
+	if channel == "" {
+		return false
+	}
+	w.ticket = ticket{time: w.client.core.masters.Time(w.since), channel: channel}
+	w.ticket.text = w.settings.kind.ticketText(w)
+	return true
+}
+
+// needsTicket reports whether the masters can wake the waiter, or must keep new holders from passing it.
+func (w *waiter) needsTicket() bool {
+	lockHasSeveralHolders := !w.settings.exclusive() || w.metReaders()
+	return w.client.subscriptions.Possible() || lockHasSeveralHolders
+}
+
+// removeTicket removes the ticket from the lists. With wake, the masters hand the lock over if it is free.
+func (w *waiter) removeTicket(wake bool) {
+	w.client.core.leave(w.name, w.ticket.text, wake, w.settings)
+}
+
+// moveBehindLaterTickets follows the first poll. If a master has a ticket from the waiter's future,
+// the two clients disagree on the masters' time, and this one would pass the other again and again.
+// The waiter then draws a ticket behind that one, and reports true.
+func (w *waiter) moveBehindLaterTickets(poll *round) bool {
+	ballot, latest := poll.snapshot(), int64(0)
+	for _, v := range ballot.Votes {
+		latest = max(latest, transport.Since(reservedFor(v)))
+	}
+	if latest <= poll.Token {
+		w.ticket.listed = ballot.Quorate()
+		return false
+	}
+	w.removeTicket(false)
+	w.ticket.time, w.ticket.listed = latest+1, true
+	w.ticket.text = w.settings.kind.ticketText(w)
+	return true
+}
+
+// reservedFor returns the ticket for which a master has reserved the lock, or "".
+func reservedFor(v vote.Vote) string {
+	if text, ok := strings.CutPrefix(v.Holder, transport.ReservedPrefix); ok {
+		return text
+	}
+	return ""
+}

@@ -1,0 +1,77 @@
+package transport
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+	"github.com/redis/go-redis/v9/maintnotifications"
+)
+
+// Once as many dials have failed as a pool has connections, go-redis dials only once a second, and
+// returns the last error in between. A short lease would end in that pause, although its master is
+// back. So an extension for which the pool cannot dial takes a connection of its own.
+//
+// That connection skips the checks that notice a master's move to another server. Therefore only a
+// success counts: an extension succeeds nowhere but at a server that has the key.
+
+// extendPastPool repeats the extensions of a batch that have failed in a dial, and so were not sent.
+func (w *worker) extendPastPool(batch []Call) {
+	var places []int
+	var extensions []Call
+	for i, call := range batch {
+		if call.Op == OpExtend && failedIn("dial", call.Reply.Err) {
+			places, extensions = append(places, i), append(extensions, call)
+		}
+	}
+	if extensions == nil || w.lender() == nil || w.FixedAddress() == nil || w.late.Load() {
+		return
+	}
+	w.returnConnection()
+	withNewConnection(w.ctx, w.lender(), w.timeout, func(conn *redis.Conn) {
+		w.detour = conn
+		defer func() { w.detour = nil }()
+		w.run(byScript(extensions), true) // a master that has restarted lacks the script
+	})
+	for i, place := range places {
+		if extensions[i].succeeded() {
+			batch[place].Reply = extensions[i].Reply
+		}
+	}
+}
+
+// errUsed makes go-redis close a connection at the end of its handshake.
+var errUsed = errors.New("the connection has served its extension")
+
+// withNewConnection calls use with a connection from outside the pool, unless the dial or the login fails.
+//
+// The connection must come from the application's client, because a dial hook may add TLS or a
+// tunnel. That client dials outside its pool only for a subscription, and a subscription accepts
+// ordinary commands only in OnConnect.
+func withNewConnection(ctx context.Context, client *redis.Client, timeout time.Duration, use func(*redis.Conn)) {
+	client = client.WithTimeout(timeout) // a copy with the same hooks, and with options of its own
+	o := client.Options()
+	o.MaxRetries = 0
+	o.Limiter = nil // it has admitted the extension before, and must not count errUsed as a failure
+
+	// These would cost round trips.
+	o.DisableIdentity = true
+	o.MaintNotificationsConfig = &maintnotifications.Config{Mode: maintnotifications.ModeDisabled}
+
+	prepare := o.OnConnect
+	o.OnConnect = func(ctx context.Context, conn *redis.Conn) error {
+		if prepare != nil {
+			if err := prepare(ctx, conn); err != nil {
+				return err
+			}
+		}
+		use(conn)
+		return errUsed
+	}
+	ctx, cancel := context.WithTimeout(ctx, handshakeTimeouts*timeout)
+	defer cancel()
+	subscription := client.Subscribe(ctx)
+	defer subscription.Close()
+	subscription.Ping(ctx) // connects, and fails before it sends anything
+}
