@@ -170,7 +170,7 @@ play: chaos-program ## break a lock by hand in your browser: write OUT/play.html
 results: chaos-program ## write RESULTS.md, docs/results/tables.md, docs/results/claims.md and docs/results/timeline.svg from the last complete run of make chaos, and docs/results/comparison.md from that of make chaos PEERS=all
 	@$(out)/chaos report $(out)/results.json > RESULTS.md.new && mv RESULTS.md.new RESULTS.md
 	@.ci/properties RESULTS.md
-	@$(out)/chaos report $(out)/results.json --tables > docs/results/tables.md.new && mv docs/results/tables.md.new docs/results/tables.md
+	@$(out)/chaos report $(out)/results.json --matrix > docs/results/tables.md.new && mv docs/results/tables.md.new docs/results/tables.md
 	@$(out)/chaos report $(out)/results.json --claims > docs/results/claims.md.new && mv docs/results/claims.md.new docs/results/claims.md
 	@$(out)/chaos report $(out)/results.json --picture > docs/results/timeline.svg.new && mv docs/results/timeline.svg.new docs/results/timeline.svg
 	@if [ -e $(out)/comparison/results.json ]; then \

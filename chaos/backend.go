@@ -93,6 +93,7 @@ type Grant struct {
 	Until   time.Duration // the end of the lease by the client's account, on the observer's clock; 0 if it does not expire
 	Why     string        // not granted
 	Quorum  bool          // not granted, because too few masters replied
+	TooLate bool          // not granted, although the lock reported a successful extension, because no time remained
 }
 
 // A Loss is the moment at which a client notices that it has lost the lock.

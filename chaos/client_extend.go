@@ -1,6 +1,7 @@
 package chaos
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 )
@@ -45,6 +46,38 @@ func (c *Client) TryExtend() {
 		}
 		return nil
 	})
+}
+
+// Prolongs asks for an extension, even outside the critical section. It reports whether the client then counts on a longer lease than
+// before, whatever the extension has returned. For a lock that states no end, it reports whether the extension succeeded.
+func (c *Client) Prolongs() (longer bool) {
+	s := c.script
+	s.do(func() error {
+		left, err := c.backend.Check()
+		if err != nil {
+			return err
+		}
+		oldEnd := s.Now() + left // read after the reply, and the new end before it, so that a slow reply prolongs nothing
+		grant, err := c.backend.Extend("")
+		if err != nil {
+			return err
+		}
+		longer = grant.Granted
+		if c.until != 0 {
+			asked := s.Now()
+			left, err = c.backend.Check()
+			if longer = left > 0 && asked+left > oldEnd+Rounding; longer {
+				c.until = asked + left
+			}
+		}
+		if longer {
+			c.saw(Event{Kind: Said, Text: "extends its lease"})
+		} else {
+			c.saw(Event{Kind: Said, Text: "does not extend its lease: " + cmp.Or(grant.Why, "its end stays")})
+		}
+		return err
+	})
+	return longer
 }
 
 // ExtendLate interrupts the client's work for an extension, and stops the client before a master has the request. It then plays the steps

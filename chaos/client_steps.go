@@ -3,6 +3,7 @@ package chaos
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/quorumlock/quorumlock/redlock"
@@ -31,10 +32,29 @@ type SteppedClient interface {
 	ReleaseLate(delay time.Duration) (delayed bool, err error)
 }
 
+// An ExtendingClient is a [BackendClient] that can extend its lease beside the next steps.
+type ExtendingClient interface {
+	StartExtend() error
+	AwaitExtend() (*Grant, error)
+}
+
+// An observedClient is a [BackendClient] whose network traffic the harness can see.
+type observedClient interface {
+	BytesSent() int64 // to all servers, including the bytes that the network has lost
+}
+
 // An ExpiringMaster is a [BackendMaster] that shows when the lock's key expires.
 type ExpiringMaster interface {
 	KeyTTL() (time.Duration, error) // 0 if no key of the lock expires within a few leases
 }
+
+// A KeyDroppingMaster is a [BackendMaster] on which the lock's key can end before its time.
+type KeyDroppingMaster interface {
+	DropKey() (proof string, err error) // deletes the keys that [ExpiringMaster] shows
+}
+
+// ErrNoExpiry means that the masters do not expire the keys of a lock, so a scenario cannot tell a held key from a free one.
+var ErrNoExpiry = errors.New("the keys of the lock do not expire with its lease")
 
 var errRealOnly = errors.New("the step needs real clients and Redis masters")
 
@@ -118,4 +138,127 @@ func (s *Script) KeyTTL(master string) (ttl time.Duration) {
 		return err
 	})
 	return ttl
+}
+
+// MastersWithKey returns the masters that have a key of the lock, as KeyTTL sees it.
+func (s *Script) MastersWithKey() []string {
+	return slices.DeleteFunc(slices.Clone(s.masters), func(master string) bool { return s.KeyTTL(master) == 0 })
+}
+
+// MastersOf returns the masters that have the key of the only holder. The step fails unless they are a majority.
+func (s *Script) MastersOf(holder *Client) (masters []string) {
+	masters = s.MastersWithKey()
+	s.Require(holder.InLease(), "the lease of client "+holder.name+" has ended too early")
+	if len(masters) == 0 {
+		s.do(func() error { return ErrNoExpiry })
+	}
+	s.Require(len(masters) >= s.quorum, "only a minority has the key of client "+holder.name)
+	return masters
+}
+
+// DropKey ends the lock's key on some masters, as if it had been set earlier there than on the others.
+func (s *Script) DropKey(masters ...string) {
+	for _, name := range masters {
+		s.onMaster(name, Began, FaultDataLoss, "loses the lock's key", func(m BackendMaster) (string, error) {
+			dropping, ok := m.(KeyDroppingMaster)
+			if !ok {
+				return "", errRealOnly
+			}
+			return dropping.DropKey()
+		})
+	}
+}
+
+// TryNewClient is NewClient while masters are down. It returns nil if the lock does not start without them.
+func (s *Script) TryNewClient() *Client {
+	if !s.Running() {
+		return nil
+	}
+	c := s.NewClient()
+	if s.err != nil {
+		s.err = nil
+		s.Note("client %s does not start", c.name)
+		return nil
+	}
+	return c
+}
+
+// LeaveAfter leaves the critical section at once, and releases the lock after some steps. So these steps may take the client's keys away,
+// and another client may get the lock without a mistake.
+func (c *Client) LeaveAfter(steps func()) {
+	c.whileInside(func() error {
+		c.inside = false
+		c.saw(Event{Kind: Left, Text: "it does not release the lock yet"})
+		return nil
+	})
+	steps()
+	c.script.do(func() error { return c.backend.Release("") })
+}
+
+// PauseInAcquire begins an attempt, stops the client after some steps, and continues it after a pause. It reports whether the attempt
+// ended after the pause.
+func (c *Client) PauseInAcquire(before func(), pause time.Duration) (paused bool) {
+	s := c.script
+	c.beginCall(func() error {
+		c.saw(Event{Kind: Asked})
+		return c.backend.StartAcquire()
+	})
+	before()
+	c.Stop()
+	s.Wait(pause)
+	continued := s.Now()
+	c.Continue()
+	s.do(func() error {
+		grant, err := c.backend.AwaitAcquire()
+		if err == nil {
+			c.sawResult(grant)
+			paused = grant.At > continued
+		}
+		return err
+	})
+	return paused
+}
+
+// PauseInExtend leaves the critical section, begins an extension, stops the client after some steps, and continues it after a pause. It
+// reports whether the lock then called the extension a success although no time remained. At the end, the client releases the lock.
+func (c *Client) PauseInExtend(before func(), pause time.Duration) (tooLate bool) {
+	s := c.script
+	extending, ok := c.backend.(ExtendingClient)
+	s.Require(ok, errRealOnly.Error())
+	s.Require(c.inside, "client "+c.name+" has no lock to extend")
+	c.LeaveAfter(func() {
+		c.beginCall(func() error {
+			c.saw(Event{Kind: Said, Text: "begins an extension"})
+			return extending.StartExtend()
+		})
+		before()
+		c.Stop()
+		s.Wait(pause)
+		c.Continue()
+		s.do(func() error {
+			grant, err := extending.AwaitExtend()
+			if tooLate = err == nil && grant.TooLate; tooLate {
+				c.saw(Event{Kind: Said, Text: "reports a successful extension, but no time remains"})
+			}
+			return err
+		})
+	})
+	return tooLate
+}
+
+// beginCall starts a call, and waits until the client has sent its first request. Otherwise a client
+// that a busy machine delays would be paused before its call, and not during it. A lock may also
+// answer without a request, so the wait ends after a lease.
+func (c *Client) beginCall(start func() error) {
+	s := c.script
+	observed, ok := c.backend.(observedClient)
+	if !ok {
+		s.do(start)
+		return
+	}
+	before, end := observed.BytesSent(), s.Now()+s.TTL
+	s.do(start)
+	for s.Running() && observed.BytesSent() == before && s.Now() < end {
+		s.Wait(time.Millisecond)
+	}
 }

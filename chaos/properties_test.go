@@ -6,6 +6,7 @@ package chaos_test
 import (
 	"flag"
 	"fmt"
+	"slices"
 	"testing"
 	"time"
 
@@ -17,12 +18,12 @@ import (
 	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
-// No guard helps here, so this property fails for a wrong lock. A test in chaos/mutants shows that for four of them.
+// No guard helps here, so this property fails for a wrong lock. A test in chaos/mutants shows that for several of them.
 func TestExclusionHoldsWithinRedlocksAssumptions(t *testing.T) {
-	played, grants := 0, 0
+	played, grants, extended := 0, 0, 0
 	rapid.Check(t, func(rt *rapid.T) {
 		plan := plansWithinAssumptions.Draw(rt, "plan")
-		run := sim.Run(redlock(t), plan, nil)
+		run := play(t, plan)
 		if v := run.Verdict; v.Overlaps > 0 || v.TokenFaults > 0 || v.Overdue > 0 || v.Unfinished {
 			rt.Fatal(v.Summary(), plan.Replay())
 		}
@@ -32,16 +33,20 @@ func TestExclusionHoldsWithinRedlocksAssumptions(t *testing.T) {
 				grants++
 			}
 		}
+		wrote := slices.ContainsFunc(run.History, func(e chaos.Event) bool { return e.Kind == chaos.Wrote })
+		if wrote && plan.Work > sim.TTL {
+			extended++
+		}
 	})
-	fmt.Printf("No two holders in %d plans without a guard, and the tokens rose.\n", played)
-	if grants < 2*played {
-		t.Error("too few clients got the lock, so the plans show nothing")
+	fmt.Printf("No two holders in %d plans without a guard, and the tokens rose. In %d of them, extensions carried work beyond a lease.\n", played, extended)
+	if grants < 2*played || extended < played/20 {
+		t.Error("too few clients got the lock or extended it, so the plans show nothing")
 	}
 }
 
 func TestExclusionBreaksWithoutFencing(t *testing.T) {
 	plan := mustBreak(t, chaos.NoGuard)
-	fmt.Print(sim.Story(sim.Run(redlock(t), plan, nil).History))
+	fmt.Print(sim.Story(play(t, plan).History))
 }
 
 // The old holder can still write between the read and the write of the new one.
@@ -54,7 +59,7 @@ func TestExclusionHoldsWithFencing(t *testing.T) {
 	played, refused := 0, 0
 	rapid.Check(t, func(rt *rapid.T) {
 		plan := plans(chaos.GuardReadsWrites).Draw(rt, "plan")
-		v := sim.Run(redlock(t), plan, nil).Verdict
+		v := play(t, plan).Verdict
 		if v.Corruptions > 0 || v.Unfinished {
 			rt.Fatal(v.Summary(), plan.Replay())
 		}
@@ -103,26 +108,63 @@ var faults = rapid.Custom(func(t *rapid.T) sim.Injection {
 })
 
 // plansWithinAssumptions has what Redlock assumes: masters keep their data, no clock jumps during a lease, and a holder stops its work
-// when its lease ends. The clocks may show any time, and the network may do anything to the packets of the lock.
+// when its lease ends. The clocks may show any time, and the network may do anything to the packets of the lock. The clients of
+// redlock-watchdog extend their leases while they work.
 var plansWithinAssumptions = rapid.Custom(func(t *rapid.T) sim.Plan {
-	return sim.Plan{
-		Scheme: "redlock", Waits: true, Fault: "any", Guard: chaos.NoGuard, Workload: chaos.Counter,
+	plan := sim.Plan{
+		Scheme: rapid.SampledFrom([]string{"redlock", "redlock-watchdog"}).Draw(t, "scheme"),
+		Waits:  true, Fault: "any", Guard: chaos.NoGuard, Workload: chaos.Counter,
 		Clients: 3, Rounds: rapid.IntRange(1, 2).Draw(t, "rounds"),
 		Work:   rapid.SampledFrom([]time.Duration{sim.TTL / 10, sim.TTL / 2, 2 * sim.TTL}).Draw(t, "work"),
 		Seed:   rapid.Uint64Max(1000).Draw(t, "network"),
 		Faults: rapid.SliceOfN(toleratedFaults, 0, 12).Draw(t, "faults"),
 	}
+	if hasOutage := rapid.IntRange(1, 3).Draw(t, "outage if 3") == 3; hasOutage {
+		plan.Scheme, plan.Work = "redlock-watchdog", 2*sim.TTL
+		plan.Faults = append(plan.Faults, outages.Draw(t, "outage")...)
+	}
+	return plan
 })
 
+// outages cuts client 1 off from the masters while it extends its lease. A wrong extension lets another client in only if the next
+// extension fails, and independent faults almost never cause that.
+var outages = rapid.Custom(func(t *rapid.T) (all []sim.Injection) {
+	add := func(client, fault string, masters []string, at, amount time.Duration) {
+		for _, master := range masters {
+			all = append(all, sim.Injection{Client: client, Fault: fault, Master: master, At: at, Amount: amount})
+		}
+	}
+	masters := rapid.Permutation([]string{"A", "B", "C", "D", "E"}).Draw(t, "masters")
+	majority := func() []string { return masters[:rapid.IntRange(3, 5).Draw(t, "majority")] }
+	moment := between(sim.TTL/2, sim.TTL).Draw(t, "moment")
+
+	// Until the moment, a partition gives client 1 the lock on only three masters. The other two have no key, or that of a rival.
+	add("1", "drop", masters[3:], beforeFirstRequest, moment)
+	add("2", "drop", majority(), beforeFirstRequest, moment)
+	add("3", "drop", majority(), beforeFirstRequest, moment)
+
+	// The next extension gets slow replies, or it reaches only three masters, of which two refuse it.
+	if rapid.Bool().Draw(t, "slow") {
+		add("1", "late-reply", masters, moment, between(sim.TTL/20, sim.TTL/2).Draw(t, "delay"))
+	} else {
+		add("1", "drop", masters[:2], moment, 4*sim.TTL)
+	}
+
+	// The client extends every third of a lease, so this cut begins before the extension after that one.
+	add("1", "drop", majority(), moment+sim.TTL/3, 4*sim.TTL)
+	return all
+})
+
+const beforeFirstRequest = time.Nanosecond
+
 var toleratedFaults = rapid.Custom(func(t *rapid.T) sim.Injection {
-	const start = time.Nanosecond // before the first request
 	master := rapid.SampledFrom([]string{"A", "B", "C", "D", "E"}).Draw(t, "master")
 	amount := between(sim.TTL/2, 4*sim.TTL).Draw(t, "amount")
 	step := rapid.IntRange(1, 30).Draw(t, "step")
 	fault := rapid.SampledFrom([]sim.Injection{
-		{Fault: "drop", Master: master, Amount: amount, At: start}, // a partition
-		{Fault: "clock", Master: master, Amount: 1000 * amount, At: start},
-		{Fault: "client-clock", Amount: 1000 * amount, At: start},
+		{Fault: "drop", Master: master, Amount: amount, At: beforeFirstRequest}, // a partition
+		{Fault: "clock", Master: master, Amount: 1000 * amount, At: beforeFirstRequest},
+		{Fault: "client-clock", Amount: 1000 * amount, At: beforeFirstRequest},
 		{Fault: "drop", Master: master, Amount: amount, Step: step},
 		{Fault: "late-request", Master: master, Amount: amount, Step: step},
 		{Fault: "late-reply", Master: master, Amount: amount, Step: step},
@@ -144,7 +186,7 @@ func mustBreak(t *testing.T, guard chaos.Guard) sim.Plan {
 	var smallest *sim.Plan
 	rapid.Check(mayFail{t}, func(rt *rapid.T) {
 		plan := plans(guard).Draw(rt, "plan")
-		if sim.Run(redlock(t), plan, nil).Verdict.LostUpdates > 0 {
+		if play(t, plan).Verdict.LostUpdates > 0 {
 			smallest = &plan // rapid plays it last
 			rt.Fatalf("an update is lost")
 		}
@@ -162,10 +204,10 @@ type mayFail struct{ rapid.TB }
 func (mayFail) Errorf(string, ...any) {}
 func (mayFail) Logf(string, ...any)   {}
 
-func redlock(t *testing.T) chaos.Scheme {
-	scheme, err := schemes.ByName("redlock")
+func play(t *testing.T, plan sim.Plan) sim.Outcome {
+	scheme, err := schemes.ByName(plan.Scheme)
 	testenv.NoError(t, err)
-	return scheme
+	return sim.Run(scheme, plan, nil)
 }
 
 // With one seed, the properties that use plans get the same ones. The command line overrides these flags.

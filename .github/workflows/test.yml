@@ -51,7 +51,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        image: # docs/operate/masters.md lists them too
+        image: # CONTRIBUTING.md lists them too
           - redis:6.2
           - redis:7.0
           - redis:7.2

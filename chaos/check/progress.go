@@ -9,7 +9,21 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-// Progress has what the bounds on a wait depend on. docs/harness/search.md gives the reasons for the bounds.
+// Progress has what the bounds on a wait depend on. These are the bounds, and their reasons:
+//
+//   - A free lock or slot must be taken within a second, because the reservation for a vanished
+//     waiter may have to run out, and a backoff may follow.
+//   - A waiter may be passed five times by clients that asked over a second later, because its
+//     ticket keeps its place. All grants within one tenure of 25 ms count as one pass.
+//   - A leader must be replaced within the longest backoff, 250 ms, and ten round trips. If a
+//     standby has failed too, the bound is that of a free lock.
+//   - A reader must be able to join other readers within a lease and a second, because the next
+//     extension repairs the masters. The bound is at least 3 s, because a dead writer keeps readers
+//     out for 2 s. It applies only while all masters answer and no writer waits.
+//
+// On a slow network, each "second" becomes twenty round trips, if those take longer. The times
+// count from one lease after a client's fault has begun or ended, because that client may have left
+// keys. The failure of a minority of the masters excuses no delay, except that of a reader.
 type Progress struct {
 	TTL       time.Duration
 	RoundTrip time.Duration // of the most distant client

@@ -20,7 +20,7 @@ type locker struct {
 // Start starts a command as a lock program, and describes the lock to it. If the program fails later, fail is called, which must not
 // return: without its program, the client cannot go on.
 func Start(command string, lock Open, fail func(error)) (chaos.Locker, error) {
-	p, err := start(command)
+	p, err := start(command, replyTimeout<<lock.Doublings)
 	if err != nil {
 		return nil, err
 	}

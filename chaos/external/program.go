@@ -24,6 +24,10 @@ type Open struct {
 	Lock    string   `json:"lock"` // the name of every key must contain it
 	TTLMS   int64    `json:"ttl_ms"`
 	Servers []string `json:"servers"`
+
+	// Doublings is how often the harness has doubled the lease for a busy machine. The time for each
+	// reply doubles as often, because a program may derive its timeouts from the lease.
+	Doublings int `json:"-"`
 }
 
 // request is a line that the program reads.
@@ -51,15 +55,16 @@ type program struct {
 	stdin   io.WriteCloser
 	lines   chan string // of its standard output; closed at its end
 	stderr  child.Tail
+	timeout time.Duration // for each reply
 
 	mu sync.Mutex // held during a request
 }
 
 // start starts a command in the process group of this process. So the signals that stop and kill this process reach the program, too.
-func start(command string) (*program, error) {
+func start(command string, timeout time.Duration) (*program, error) {
 	// With exec the program takes the place of the shell, and the kernel ends it together with this process.
 	cmd := exec.Command("sh", "-c", "exec "+command)
-	p := &program{lines: make(chan string)}
+	p := &program{lines: make(chan string), timeout: timeout}
 	cmd.Stderr = &p.stderr
 	cmd.WaitDelay = time.Second // a child of the program may keep its standard error open
 	stdout, err := cmd.StdoutPipe()
@@ -103,8 +108,8 @@ func (p *program) do(r request) (got reply, err error) {
 			return got, p.failed(r, "it printed %q, and not a reply in JSON; other output belongs on standard error", line)
 		}
 		return got, nil
-	case <-time.After(replyTimeout):
-		return got, p.failed(r, "%w within %v", chaos.ErrNoReply, replyTimeout)
+	case <-time.After(p.timeout):
+		return got, p.failed(r, "%w within %v", chaos.ErrNoReply, p.timeout)
 	}
 }
 

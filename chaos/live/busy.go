@@ -23,23 +23,48 @@ const maxPlays = 5
 
 // PlayUntilReached plays a run. It plays it again, with twice the lease and twice the timeouts, if a step has failed that can succeed, or if
 // a stall may have changed the outcome. It returns the number of plays. missed is called with each result that is followed by another play.
+//
+// A stall is the longest time that the harness itself waited for a CPU. It may have changed the
+// outcome if the outcome is not the expected one, and the stall was longer than harmlessStall. A lock
+// program has no expected outcome, so such a stall always counts for it. A rule also plays again if it
+// has held a request for more than a sixteenth of the lease, because the request may have timed out.
+// If the last play is spoiled too, the result is inconclusive, and its error wraps ErrBusy.
 func PlayUntilReached(ctx context.Context, r Run, missed func(Result)) (result Result, plays int, err error) {
+	var earlier Result
 	for plays = 1; ; plays++ {
 		result, err = Play(ctx, r)
 		if err != nil || isFinal(result.Err) {
 			return result, plays, err
 		}
 		result = r.unlessStalled(result)
-		noExtend := r.Scheme.Program != "" && errors.Is(result.Err, chaos.ErrNoExtend) && !errors.Is(result.Err, ErrBusy)
-		if noExtend {
-			result.Err = masters.Unsupported("%v", result.Err)
+		if why := r.beyondProgram(result, earlier); why != nil {
+			result.Err = why
+			return result, plays, nil
 		}
-		if result.Err == nil || noExtend || plays == maxPlays {
+		if result.Err == nil || plays == maxPlays {
 			return result, plays, nil
 		}
 		missed(result)
-		r = r.doubled()
+		r, earlier = r.doubled(), result
 	}
+}
+
+// beyondProgram returns an error if a play shows that the lock program cannot play the scenario with
+// any lease. earlier is the result of the play with half the lease, if there was one.
+func (r Run) beyondProgram(result, earlier Result) error {
+	if r.Scheme.Program == "" || result.Err == nil || errors.Is(result.Err, ErrBusy) {
+		return nil
+	}
+	// With twice the lease, an attempt with fixed timeouts takes half as large a share of the lease.
+	attemptsGrow := earlier.longestAttempt > 0.5 && result.longestAttempt > 0.75*earlier.longestAttempt
+	switch {
+	case errors.Is(result.Err, chaos.ErrNoExtend), errors.Is(result.Err, chaos.ErrNoExpiry):
+		return masters.Unsupported("%v", result.Err)
+	case attemptsGrow:
+		return masters.Unsupported("one attempt took %.1f leases, and a longer lease does not help; "+
+			"turn off the lock's retries, or shorten its timeouts", result.longestAttempt)
+	}
+	return nil
 }
 
 // isFinal reports whether more time cannot help.

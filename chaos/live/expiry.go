@@ -1,23 +1,57 @@
 package live
 
-import "time"
+import (
+	"maps"
+	"slices"
+	"strings"
+	"time"
 
-// KeyTTL implements [chaos.ExpiringMaster]. It ignores keys that last much longer than a lease, because these may be counters.
+	"github.com/quorumlock/quorumlock/chaos/live/masters"
+)
+
+// KeyTTL implements [chaos.ExpiringMaster].
 func (m *master) KeyTTL() (longest time.Duration, err error) {
+	ttls, err := m.leasedKeys()
+	for _, ttl := range ttls {
+		longest = max(longest, ttl)
+	}
+	return longest, err
+}
+
+// DropKey implements [chaos.KeyDroppingMaster].
+func (m *master) DropKey() (proof string, err error) {
+	ttls, err := m.leasedKeys()
+	if err != nil {
+		return "", err
+	}
+	keys := slices.Sorted(maps.Keys(ttls))
+	if len(keys) == 0 {
+		return "", masters.NoEffect("it has no key of the lock")
+	}
+	deleted, err := m.Client().Del(m.backend.ctx, keys...).Result()
+	if err == nil && deleted == 0 {
+		err = masters.NoEffect("the key has expired before")
+	}
+	return "DEL has removed " + strings.Join(keys, " and "), err
+}
+
+// leasedKeys returns the time to live of the lock's keys. It ignores keys that last much longer than a lease, because these may be counters.
+func (m *master) leasedKeys() (map[string]time.Duration, error) {
 	keys, err := m.lockKeys()
 	if err != nil {
-		return 0, err
+		return nil, err
 	}
 	lease := m.backend.run.Scenario.TTL
 	limit := max(3*lease, lease+2*time.Second) // a lock may round up to seconds, and add one
+	ttls := map[string]time.Duration{}
 	for _, key := range keys {
 		ttl, err := m.Client().PTTL(m.backend.ctx, key).Result()
 		if err != nil {
-			return 0, err
+			return nil, err
 		}
-		if ttl <= limit {
-			longest = max(longest, ttl)
+		if ttl > 0 && ttl <= limit {
+			ttls[key] = ttl
 		}
 	}
-	return longest, nil
+	return ttls, nil
 }

@@ -38,6 +38,8 @@ type Result struct {
 	Available bool          // a client could get the lock after the run
 	Stall     time.Duration // the longest time that the harness waited for a CPU
 	Logs      string        // the last lines of each master's log, if the outcome is not the expected one
+
+	longestAttempt float64 // of any client to acquire the lock, in leases
 }
 
 // Play plays a run, ends its clients and returns its masters to the pool. The error is about the harness itself: a master that
@@ -73,6 +75,9 @@ func Play(ctx context.Context, r Run) (result Result, err error) {
 	}
 
 	result = Result{Err: script.Err(), Stall: stall}
+	for _, c := range b.clients {
+		result.longestAttempt = max(result.longestAttempt, c.LongestAttempt().Seconds()/r.Scenario.TTL.Seconds())
+	}
 	if result.Err == nil {
 		result.Err = b.deliverWrites()
 	}

@@ -32,10 +32,15 @@ func TestPropertiesFailForAWrongLock(t *testing.T) {
 	binary, err := overlay.BuildTest(t.Context(), harness, t.TempDir())
 	must(t, err)
 	for mutant, finding := range map[string]string{
-		"half-a-quorum":        "overlap",
-		"doubled-lease":        "overlap",
-		"set-without-nx":       "overlap",
-		"fast-path-on-unequal": "out of order",
+		"half-a-quorum":             "overlap",
+		"doubled-lease":             "overlap",
+		"set-without-nx":            "overlap",
+		"fast-path-on-unequal":      "out of order",
+		"extension-of-nothing":      "overlap",
+		"failed-extension-counts":   "overlap",
+		"extension-adds-up":         "overlap",
+		"extension-from-the-answer": "after its validity",
+		"refusal-counts":            "overlap",
 	} {
 		cmd := exec.CommandContext(t.Context(), binary, "-test.run", "^TestExclusionHoldsWithinRedlocksAssumptions$", "-rapid.shrinktime", "0")
 		cmd.Env = append(os.Environ(), "MUTANT="+mutant)

@@ -2,8 +2,8 @@ package odds
 
 import (
 	"fmt"
+	"math"
 	"strings"
-	"time"
 )
 
 // Advice is a recommendation for one case, and what supports it.
@@ -20,222 +20,207 @@ const ProtectsData = dataQuestion
 const Survival = "Three masters go on while one is down, and five while two are down. " +
 	"It takes six to also survive one that loses its data or has a wrong clock."
 
-// Advice returns what to take, then the answer to each of the three questions, and then the settings.
+const verdictCase = "For your numbers"
+
+// UsesRedis reports whether the advice is a lock on Redis. If it is not, the grids do not concern the reader.
+func (t Table) UsesRedis() bool { return t.Numbers.Data != OneDatabase }
+
+// Advice returns what to take, then the answers to the questions, and then the settings. It speaks of the cost only if the team gave one.
 func (t Table) Advice() []Advice {
 	n := t.Numbers
-	if n.Data == OneDatabase {
-		return []Advice{
-			{Case: "For your numbers", Take: "No Redis. Use a conditional update, or the database's own lock."},
-			n.aboutData(),
-			{Case: goOnQuestion, Take: "That does not matter: the lock is up whenever the data is."},
-			{Case: costQuestion, Take: "Only the work that the database refuses. Effects outside of it, such as a mail, must be safe to repeat."},
-		}
+	if !t.UsesRedis() {
+		return n.adviceForDatabase()
 	}
 	c := n.choose()
-	return []Advice{
-		{Case: "For your numbers", Take: n.verdict(c)}, n.aboutData(), n.aboutGoingOn(c), n.aboutCost(c),
-		{Case: "Set on the servers", Take: n.serverSettings(c.row)}, {Case: "Set in the client", Take: n.clientSettings()},
+	all := []Advice{{Case: verdictCase, Take: sentences(n.servers(c), n.protection(), n.congestion())}, n.aboutData(), n.aboutGoingOn(c)}
+	if n.hasCost {
+		all = append(all, n.aboutCost(c))
 	}
+	return append(all, Advice{Case: "Set on the servers", Take: n.serverSettings(c.row)}, Advice{Case: "Set in the client", Take: n.clientSettings(c.row)})
 }
 
-// title returns the name of a row in the advice.
-func (r Row) title() string {
-	if r.Sentinel {
-		return "your Sentinel or managed Redis"
+func (n Numbers) adviceForDatabase() []Advice {
+	verdict := "No Redis: use a conditional update, or the database's own lock."
+	how := "Put the condition into the UPDATE, or use a unique index. For longer work, take a lock with SELECT … FOR UPDATE, or an advisory lock"
+	if n.Shape != Random { // all clients start the same work, so a lock must pick one
+		verdict, how = "No Redis: use the database's own lock.", "Take an advisory lock"
 	}
-	return r.Name
+	repeat := ""
+	if n.Shape == Cron { // the database's lock has no minimum hold
+		repeat = checkIfDone
+	}
+	all := []Advice{
+		{Case: verdictCase, Take: verdict},
+		{
+			Case: dataQuestion, Take: sentences("Yes, in one database.", how+".", repeat, "Write on the connection that holds the lock."),
+			Why: "If that connection ends, the client loses the lock, but it also cannot write any more. " +
+				"A paused holder keeps the lock, so the other clients must wait for it. " +
+				"Effects outside of the database, such as a mail, must still be safe to repeat.",
+		},
+		{Case: goOnQuestion, Take: "That does not change the choice, because the lock is available whenever the data is."},
+	}
+	if n.hasCost {
+		all = append(all, Advice{Case: costQuestion, Take: "That does not change the choice, because the database's lock needs no further server."})
+	}
+	return all
 }
 
-// verdict is for the reader who reads nothing else.
-func (n Numbers) verdict(c choice) string {
-	servers := capital(c.row.title()) + "."
-	if c.row.Sentinel {
-		servers = "Keep your Sentinel or managed Redis."
+// title returns the name of independent masters in the advice.
+func (r Row) title() string { return "Redlock on " + r.Name }
+
+// servers returns the choice and its reason, for the reader who reads nothing else.
+func (n Numbers) servers(c choice) string {
+	switch {
+	case c.byCost():
+		return c.row.title() + ". The double runs that Redlock avoids cost more than its servers."
+	case c.row.isRedlock() && n.GoOn == WithTwoDown:
+		return c.row.title() + ". Locking must go on while two servers are down, and that takes five servers."
+	case c.row.isRedlock():
+		return c.row.title() + ". Locking must go on while a server is down, and that takes three servers."
+	case c.needsSettings:
+		return "Keep your Sentinel or managed Redis if you can apply the server settings below. Otherwise take " + n.redlock().title() +
+			", because the double runs would then cost more than Redlock's servers."
+	case c.row.Sentinel:
+		return "Keep your Sentinel or managed Redis. You can wait for its failover, so you do not need Redlock."
+	case n.failsOpen(c.row):
+		return "One Redis, and do the work without the lock while it is down. Two holders only waste work, so you do not need Redlock."
+	case n.GoOn == MayStop:
+		return "One Redis. Locking may stop while it is down, so you do not need Redlock."
+	case n.mayFailOpen():
+		return "One Redis. Two holders only waste work, so you do not need Redlock."
 	}
-	switch guessed, _ := n.guessed(c.row); {
-	case n.GoOn == "" && c.row.Masters == 1 && c.breakEven == 0:
-		servers = "One Redis if locking may stop while its server is down, otherwise three masters."
-	case n.GoOn == "" && c.row.Masters == 1:
-		servers = fmt.Sprintf("Cannot tell from these numbers. One Redis if locking may stop while its server is down, and if %s less than %s. "+
-			"Otherwise %s.", guessed, often(c.breakEven), c.ifOften.title())
-	case c.breakEven > 0:
-		servers = fmt.Sprintf("Cannot tell from these numbers. %s if %s less than %s, otherwise %s.",
-			capital(c.row.title()), guessed, often(c.breakEven), c.ifOften.title())
-	}
+	return "One Redis if locking may stop while its server is down, otherwise " + n.redlock().title() + "."
+}
+
+// protection returns what the data needs besides the lock.
+func (n Numbers) protection() string {
 	switch n.Data {
 	case NoDamage:
-		return servers
+		return ""
 	case Guarded:
-		return servers + " The resource must check the token, because no number of servers protects data."
+		return "The resource must check the lock's token, because no number of servers stops a paused holder."
 	case Unguarded:
-		return "No lock makes this safe, so make the job safe to repeat. As for the servers: " + strings.ToLower(servers[:1]) + servers[1:]
+		return "Make the work safe to repeat, because no number of servers stops a paused holder."
 	}
-	return servers + " If two holders would damage data, the resource must also check the lock's token."
+	return "If two holders would damage data, the resource must also check the lock's token."
 }
 
-// guessed names the faults that decide the choice and have no frequency, and the keys of their frequencies.
-func (n Numbers) guessed(r Row) (when string, keys []string) {
-	var events []string
-	for _, f := range n.uncovered(r) {
-		if w := wordings[f]; !n.hasFrequency[f] && n.Risk(r, f).DoubleRuns > 0 {
-			events, keys = append(events, w.event), append(keys, w.plural+"-per-year")
-		}
+// congestion warns of a lock that is so busy that jobs wait for it more often than not.
+func (n Numbers) congestion() string {
+	if !n.congested() {
+		return ""
 	}
-	return strings.Join(events, " or "), keys
+	return fmt.Sprintf("The lock is in use %s %% of the time, so jobs queue up whichever servers you take. "+
+		"Split the lock, or batch the jobs.", Count(100*n.load()))
 }
+
+func (n Numbers) congested() bool { return n.queues() && n.Shape == Random && n.load() > 0.5 }
 
 func (n Numbers) aboutData() Advice {
-	a := Advice{Case: dataQuestion, Why: "A pause that outlasts the lease lets a second client in, on any servers."}
+	a := Advice{Case: dataQuestion, Why: fmt.Sprintf("A holder that is paused past its lease of %s goes on working after the next client "+
+		"has got the lock, with Redlock as with one Redis.", Duration(n.Lease))}
 	switch n.Data {
 	case NoDamage:
 		a.Take, a.Why = "No, so the lock only saves work, and the resource needs no check.", ""
-	case OneDatabase:
-		a.Take = "Yes, in one database. Put the condition into the UPDATE, or use a unique index. For longer work, take SELECT … FOR UPDATE " +
-			"or an advisory lock, and write on that connection."
-		a.Why = "The database then refuses a client that has lost its lock. With Redis, it would have to check a token as well."
 	case Guarded:
-		a.Take = "Yes, so let the resource check the token of each read and write (package fence). If the data is in one database, " +
-			"a conditional update or the database's own lock makes Redis needless."
+		a.Take = "Yes, so send the lock's token with each read and write, and let the resource refuse older tokens (package fence). " +
+			"A conditional write, for example with If-Match, can take the place of the token."
 	case Unguarded:
-		a.Take = "Yes, and the resource checks no token. Send it an idempotency key, or first record the job under a unique key in a database. " +
-			"A lock only makes the damage rare."
+		a.Take = "Yes, and the resource checks no token, so a lock only makes the damage rare. Send an idempotency key if the resource takes one. " +
+			"If not, record each action under a unique key in a database before you send it, and later look into each record that has no result. " +
+			"If the work writes a file, give each version a new name, and store the current name in a database with a conditional update."
 	default:
-		a.Take = "If so, the resource must check the token of each read and write. If the data is in one database, a conditional update " +
-			"or the database's own lock makes Redis needless."
+		a.Take = "If so, the resource must check the token of each read and write. If all the data is in one database, you need no Redis: " +
+			"use a conditional update, or the database's own lock."
 	}
 	return a
 }
 
 func (n Numbers) aboutGoingOn(c choice) Advice {
-	a := Advice{Case: goOnQuestion, Why: Survival}
+	const masters = "Masters are independent Redis servers, and a majority of them must grant each lock."
+	a := Advice{Case: goOnQuestion}
 	switch {
-	case n.GoOn == MayStop:
-		a.Take, a.Why = "No, so one Redis is available enough.", ""
-	case n.GoOn == AfterFailover && n.Data == Unguarded:
-		a.Take = "A failover is fast enough, but it can lose a lock whatever its settings. Independent masters need none."
-	case n.GoOn == AfterFailover:
-		a.Take = fmt.Sprintf("After a failover, so Sentinel or a managed Redis will do. Locking stops for about %s.", roughly(n.failover()))
-		a.Why = "If you run neither yet, three masters need no more servers than Sentinel, and go on at once."
-	case n.GoOn == WithOneDown:
-		a.Take = "Yes, so you need three masters: independent Redis servers, in three zones if a zone may fail."
+	case n.failsOpen(c.row):
+		a.Take = "The work must go on, but it can do so without the lock. While Redis is down, jobs with the same lock can run at the same time."
+		if n.Shape == Cron {
+			a.Take = fmt.Sprintf("The work must go on, but it can do so without the lock. While Redis is down, all %d clients run each job.", n.Clients)
+		}
+		a.Why = "Take " + n.redlock().title() + " only if your systems cannot carry that load."
 	case n.GoOn == WithTwoDown:
-		a.Take = "Even while two are down, so you need five masters: independent Redis servers."
+		a.Take = "Yes, even while two servers are down, so run five masters. " + masters
+		a.Why = "Put at most two masters into each zone, so that locking also survives the loss of a zone."
+	case n.GoOn == WithOneDown:
+		a.Take = "Yes, so run three masters. " + masters
+		a.Why = "Put each master into a zone of its own, so that locking also survives the loss of a zone."
+	case c.byCost():
+		a.Take = "The cost of double runs already calls for three masters, which also keep locking while one is down. " + masters
+	case n.GoOn == MayStop:
+		a.Take = "No, so one Redis is enough. While it is down, no client gets the lock."
+	case n.GoOn == AfterFailover:
+		a.Take = fmt.Sprintf("Locking can wait for the failover. That takes about %s if Sentinel's down-after is %s.", roughly(n.failover()), Duration(n.DownAfter))
+		a.Why = "A failover can cause two holders, because the replica may not have received the lock yet."
+	case n.mayFailOpen():
+		a.Take = "If the work cannot wait for the repair, do it without the lock while Redis is down."
 	default:
-		a.Take = fmt.Sprintf("If so, take three masters: independent Redis servers. If it can wait %s, a Sentinel that you run already will do. "+
-			"Otherwise one Redis is enough.", roughly(n.failover()))
-	}
-	if c.ifOften.Masters == 4 {
-		a.Why = sentences(a.Why, "Four go on while one is down, and also survive one master that loses its data or has a wrong clock.")
+		a.Take = "If so, take Redlock on three masters. " + masters + " If locking can wait for the repair, one Redis is enough."
+		if failover := n.chooseFor(AfterFailover); !failover.byCost() && !failover.needsSettings {
+			a.Take += fmt.Sprintf(" If you already run Sentinel or a managed Redis, and locking can wait about %s for its failover, keep it.", roughly(n.failover()))
+		}
+		a.Why = Survival
 	}
 	return a
 }
 
 func (n Numbers) aboutCost(c choice) Advice {
-	rows := n.candidates()
-	least, more := rows[0], rows[1]
-	if c.ifOften.Name != least.Name {
-		more = c.ifOften
+	a := Advice{Case: costQuestion}
+	if c.least.isRedlock() {
+		a.Take = "That does not change the choice. You need these masters so that locking goes on, and more masters do not help against a pause."
+		return a
 	}
-	spared, extra := n.doubleRuns(least, commonest)-n.doubleRuns(more, commonest), n.price(more)-n.price(least)
-	guessed, keys := n.guessed(least)
-	a := Advice{Case: costQuestion, Why: fmt.Sprintf("With the settings below, %s spare no double run.", more.Name)}
-	if spared > 0 {
-		a.Why = fmt.Sprintf("With the settings below, %s spare a double run up to %s, for %s more a year.", more.Name, often(spared), Count(extra))
-		if guessed != "" {
-			a.Why += " That is if " + guessed + " once a year."
-		}
-	}
+	pays := "Redlock does not pay"
 	switch {
-	case spared <= 0:
-		a.Take = "Whatever it costs, more servers do not help."
-	case !n.hasCost:
-		a.Take = fmt.Sprintf("More servers pay only if a double run costs more than %s, with a server at %s a year.", Count(extra/spared), plain(n.ServerCost))
-	case c.breakEven > 0:
-		a.Take = fmt.Sprintf("At %s, more servers may pay. That depends on %s.", plain(n.Cost), strings.Join(keys, " and "))
-	case c.row.Name != least.Name:
-		a.Take = fmt.Sprintf("At %s, %s pay for themselves.", plain(n.Cost), more.Name)
-	default:
-		a.Take = fmt.Sprintf("At %s, more servers do not pay.", plain(n.Cost))
+	case c.byCost():
+		pays = "Redlock pays for itself"
+	case c.needsSettings:
+		pays += " if you can apply the settings below"
+	case n.GoOn == "" && !n.mayFailOpen():
+		pays += " if locking may stop"
 	}
-	if n.Risk(least, Pause).DoubleRuns > 0 && (n.Cost > 0 || !n.hasCost) {
-		a.Take += " No servers help against a pause, so make an expensive job safe to repeat."
+	other := "one Redis"
+	if c.least.Sentinel {
+		other = "your Sentinel or managed Redis"
+	}
+	a.Take = fmt.Sprintf("At a cost of %s per double run, %s. Compared with %s, Redlock avoids %s, and its servers cost %s more a year.",
+		plain(n.Cost), pays, other, doubleRunsText(c.avoided), plain(c.extra))
+	counted, assumes := n.uncovered(c.least), "The comparison assumes the recommended settings, outages"
+	if c.needsSettings {
+		a.Take += fmt.Sprintf(" If you cannot apply the settings, Redlock avoids %s.", doubleRunsText(c.avoidedWithoutSettings))
+		counted, assumes = n.compared(Restart, PowerLoss), "Both figures assume outages"
+	}
+	var faults []string
+	for _, f := range counted {
+		faults = append(faults, wordings[f].label()+" "+plain(n.frequency(f)))
+	}
+	a.Why = fmt.Sprintf("%s of %s, and these faults for each master in a year: %s. "+
+		"Pauses do not count, because Redlock does not help against them.", assumes, Duration(n.Outage), strings.Join(faults, ", "))
+	if n.waitersMissClockJumps() && n.frequency(ClockJump) > 0 {
+		a.Why += fmt.Sprintf(" Clock jumps do not count either, because with your lease of %s their formula gives only an upper bound, "+
+			"which can be far too high.", Duration(n.Lease))
 	}
 	return a
 }
 
-// serverSettings returns what makes restarts safe, and other faults rare.
-func (n Numbers) serverSettings(r Row) string {
-	text := fmt.Sprintf("appendonly yes, appendfsync always and maxmemory-policy noeviction. Without a lasting disk, use WithRejoinDelay(%s) "+
-		"in all clients: a restarted master then sits out one lease.", goDuration(n.Lease))
-	if n.Data == NoDamage && n.Cost == 0 {
-		text = "Nothing, if a double run after a restart is fine. Otherwise " + text
-	}
-	if r.mayBeDown() > 0 {
-		text += " Restart one master at a time, more than a lease apart."
-	}
-	if r.Sentinel {
-		text += " " + n.againstCuts(r)
-	}
-	if n.Data == Guarded {
-		text += " Keep the clocks in sync, because the order of tokens rests on them if a server loses data."
-	}
-	return text + " Let the time service slew the clocks, and never step them."
-}
-
-// againstCuts returns the settings of Sentinel for a master that is cut off.
-func (n Numbers) againstCuts(cured Row) string {
-	text := fmt.Sprintf("If you can, set min-replicas-to-write 1 and min-replicas-max-lag %d, so that a master that is cut off stops granting. "+
-		"It then also refuses writes for some seconds after a restart.", cured.maxLag/time.Second)
-	if enough := cured.maxLag + n.lastHolder(); enough > n.DownAfter && n.Risk(cured, Cut).DoubleRuns > 0 {
-		text += fmt.Sprintf(" Its holder leaves before the failover only with a down-after of %s, or with a shorter lease.", Duration(enough))
-	}
-	return text
-}
-
-// clientSettings returns the calls and options for the shape of the jobs.
-func (n Numbers) clientSettings() string {
-	call := "Do"
+// doubleRunsText returns the double runs of a year in whole numbers.
+func doubleRunsText(perYear float64) string {
 	switch {
-	case n.Shape == Leader:
-		call = "Lead"
-	case !n.waits():
-		call = "TryAcquire"
+	case perYear < rarest:
+		return "almost no double runs"
+	case perYear >= 1.5:
+		return "about " + Count(math.Round(perYear)) + " double runs a year"
+	case 1/perYear >= 1.5:
+		return "about one double run in " + Count(math.Round(1/perYear)) + " years"
 	}
-	options := []string{fmt.Sprintf("WithTTL(%s)", goDuration(n.Lease))}
-	if n.Shape != Leader && n.Work > n.Lease/3 {
-		options = append(options, "WithAutoExtend")
-	}
-	if n.masterTimeout() > n.defaultTimeout() {
-		options = append(options, fmt.Sprintf("WithMasterTimeout(%s)", goDuration(n.masterTimeout())))
-	}
-	text := fmt.Sprintf("%s with %s. Stop the work when the lock's context ends.", call, strings.Join(options, " and "))
-	switch {
-	case n.Shape == Leader:
-		text += fmt.Sprintf(" A dead leader is replaced within about %s, on any servers.", Duration(n.Lease))
-	case n.Shape == Cron && n.waits():
-		text += " Each waiter must check whether the job is done. Otherwise use TryAcquire and WithMinHold, so that the job runs once per tick."
-	case n.Shape == Cron:
-		text += " Add WithMinHold, or a machine that starts late repeats the job. A rejoin delay must be at least as long as that hold."
-	case n.Duplicates > 0:
-		text += " Check under the lock whether the job is done, because a duplicate may come after the release."
-	case n.queues() && n.load() > 0.5:
-		text += fmt.Sprintf(" The lock is in use %s %% of the time, so jobs queue up. Split it, or use a conditional update.", Count(100*n.load()))
-	}
-	if n.Risk(MastersRow(1), Pause).DoubleRuns > 0 && n.Data != Guarded && 2*n.Pause > n.Lease {
-		text += fmt.Sprintf(" A lease of %s outlasts a pause of %s, but a dead holder then blocks the lock for that long.",
-			Duration(2*n.Pause), Duration(n.Pause))
-	}
-	return text
-}
-
-// goDuration returns a time as Go code.
-func goDuration(d time.Duration) string {
-	for _, u := range []unit{{"Hour", time.Hour}, {"Minute", time.Minute}, {"Second", time.Second}} {
-		if d%u.length == 0 {
-			return fmt.Sprintf("%d*time.%s", d/u.length, u.name)
-		}
-	}
-	return fmt.Sprintf("%d*time.Millisecond", (d+time.Millisecond-1)/time.Millisecond)
+	return "about one double run a year"
 }
 
 // sentences joins the texts that are not empty.

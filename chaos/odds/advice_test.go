@@ -3,40 +3,62 @@ package odds
 import (
 	"fmt"
 	"os"
+	"regexp"
 	"strings"
 	"testing"
 )
 
 func TestAdviceFollowsFromTheAnswers(t *testing.T) {
-	const payouts = "names=100000,work=5s,rate=0.0004/s,duplicates=0.1,data=unguarded,go-on=no,cost=5000"
+	const (
+		payouts  = "names=100000,work=5s,rate=0.0004/s,duplicates=0.1,data=unguarded,go-on=no,cost=5000"
+		cache    = "data=no,go-on=yes,losers=skip,names=5000,work=300ms,rate=1/min,clients=40,lease=5s"
+		provider = "data=unguarded,go-on=failover,names=200000,rate=1/day,work=800ms,duplicates=0.05,down-after=15s"
+		three    = "Redlock on three masters."
+		failOpen = "One Redis, and do the work without the lock while it is down."
+	)
 	for _, c := range []struct {
 		address, verdict string
 		has, lacks       []string // in the rest of the advice
 	}{
-		{"", "One Redis if locking may stop while its server is down, otherwise three masters.", []string{"conditional update"}, nil},
-		{"preset=hot,data=database,go-on=yes", "No Redis.", []string{"FOR UPDATE"}, []string{"masters", "appendfsync"}},
-		{"preset=hot,data=yes,go-on=yes", "Three masters. The resource must check the token", []string{"Split it"}, nil},
-		{"preset=cron,data=no,go-on=no", "One Redis.", []string{"WithMinHold", "TryAcquire", "WithAutoExtend", "WithRejoinDelay(30*time.Second)"}, nil},
-		{"preset=leader,data=yes,go-on=yes", "Three masters. The resource must check", []string{"Lead with", "one master at a time", "appendfsync always"}, nil},
-		{"preset=records,data=yes,go-on=two", "Five masters.", []string{Survival}, nil},
-		{"round-trip=200ms,data=no,go-on=yes", "Three masters.", []string{"WithMasterTimeout(800*time.Millisecond)"}, nil},
-		{"data=no,go-on=failover", "Keep your Sentinel", []string{"min-replicas-to-write 1", "min-replicas-max-lag 10", "32 s"}, []string{"only with a down-after"}},
-		{"data=no,go-on=failover,down-after=8s", "Keep your Sentinel", []string{"min-replicas-max-lag 4"}, []string{"only with a down-after"}},
-		{"preset=leader,go-on=failover,down-after=3s", "Keep your Sentinel", []string{"only with a down-after of 19 s"}, nil},
-		{"data=unguarded,go-on=failover", "No lock makes this safe", []string{"servers: three masters.", "idempotency key"}, []string{"min-replicas"}},
-		{"names=200,work=300ms,rate=1/min,lease=5s,data=no,go-on=no,cost=0.01", "One Redis.", []string{"do not pay"}, nil},
-		{payouts, "No lock makes this safe", []string{"cannot tell", "clock-jumps-per-year", "a master's clock jumps less than once in", "otherwise three masters"}, nil},
-		{payouts + ",clock-jumps-per-year=0", "No lock makes this safe", []string{"servers: one Redis."}, []string{"annot tell"}},
-		{payouts + ",clock-jumps-per-year=1", "No lock makes this safe", []string{"servers: three masters.", "pay for themselves"}, []string{"annot tell"}},
+		{"", "One Redis if locking may stop while its server is down, otherwise " + three, []string{"conditional update", Survival}, nil},
+		{"preset=hot,data=database,go-on=yes", "No Redis:", []string{"FOR UPDATE"}, []string{"masters", "appendfsync"}},
+		{"preset=hot,data=yes,go-on=yes", three, []string{"80 % of the time", "Each fsync"}, nil},
+		{"preset=cron,data=no,go-on=no", "One Redis.", []string{"TryAcquire", "WithMinHold(30*time.Second)", "WithAutoExtend(2*time.Hour)"}, []string{"appendfsync"}},
+		{"preset=cron,data=no,go-on=yes", failOpen, []string{"all 3 clients run each job"}, nil},
+		{"preset=cron,data=no,go-on=yes,cost=500,outage=1h,deaths-per-year=20", three, []string{"about 5 double runs a year"}, nil},
+		{"preset=leader,data=no,go-on=yes", three, nil, nil},
+		{"preset=leader,data=yes,go-on=yes", three, []string{"client.Lead", "wait 17 s after it is back", "appendfsync always", "maxslewrate"}, nil},
+		{"preset=records,data=yes,go-on=two", "Redlock on five masters.", nil, nil},
+		{"round-trip=200ms,data=yes,go-on=yes", three, []string{"WithMasterTimeout(800*time.Millisecond)"}, nil},
+		{"data=no,go-on=failover", "Keep your Sentinel", []string{"min-replicas-to-write 1", "min-replicas-max-lag 10", "32 s"}, []string{"down-after below"}},
+		{"data=no,go-on=failover,down-after=8s", "Keep your Sentinel", []string{"min-replicas-max-lag 4"}, []string{"down-after below"}},
+		{"preset=leader,go-on=failover,down-after=3s", "Keep your Sentinel", []string{"down-after below 19 s"}, nil},
+		{cache, failOpen, []string{"ErrNoQuorum"}, []string{"appendfsync"}},
+		{cache + ",cost=0.001", failOpen, []string{"does not pay"}, []string{"appendfsync"}},
+		{cache + ",cost=1000", three, []string{"pays for itself"}, nil},
+		{provider, "Keep your Sentinel", []string{"idempotency key"}, nil},
+		{provider + ",cost=50", "Keep your Sentinel or managed Redis.", []string{"does not pay."}, nil},
+		{provider + ",cost=100000", "Keep your Sentinel or managed Redis if you can apply", []string{"Otherwise take Redlock", "If you cannot apply"}, nil},
+		{"data=no,cost=10", "One Redis", []string{"Redlock does not pay."}, []string{"if locking may stop"}},
+		{"data=no,cost=1e6", "One Redis if locking may stop", []string{"does not pay if locking may stop"}, []string{"without the lock"}},
+		{"data=yes,go-on=yes,lease=1h", three, []string{"wait 61 min after it is back", "conditional write"}, nil},
+		{"data=unguarded,go-on=no", "One Redis.", []string{"idempotency key", "give each version a new name"}, nil},
+		{payouts, "One Redis.", []string{"clock jumps 0"}, nil},
+		{payouts + ",clock-jumps-per-year=1", three, []string{"pays for itself"}, nil},
 
 		// A setting makes restarts safe, however many there are and whatever they cost.
-		{"preset=leader,data=no,go-on=no,cost=1e9,restarts-per-year=500,power-losses-per-year=9,clock-jumps-per-year=0", "One Redis.", []string{"appendfsync always"}, nil},
-		{"preset=leader,data=no,go-on=two,cost=1e6,partition-restarts-per-year=500,clock-jumps-per-year=0", "Five masters.", []string{"WithRejoinDelay"}, nil},
+		{"preset=leader,data=no,go-on=no,cost=1e9,restarts-per-year=500,power-losses-per-year=9", "One Redis.", []string{"appendfsync always"}, nil},
 
 		// No setting does so if each restart is a failover.
-		{"preset=leader,data=no,go-on=failover,restart=20s,down-after=5s,cost=1e9,restarts-per-year=500,power-losses-per-year=0," +
-			"deaths-per-year=0,cuts-per-year=0,clock-jumps-per-year=0", "Three masters.", nil, nil},
-		{"preset=hot,data=no,go-on=two,cost=1e9,clock-jumps-per-year=1", "Six masters.", nil, nil},
+		{"data=yes,go-on=failover,work=20s,rate=2/min,lag=1s,restart=20s,down-after=5s,cost=1e5,restarts-per-year=500,power-losses-per-year=0," +
+			"deaths-per-year=0,cuts-per-year=0", three, nil, nil},
+
+		// An upper bound buys no servers.
+		{"preset=leader,lease=3s,data=yes,go-on=no,cost=1e4,clock-jumps-per-year=1", "One Redis.", []string{"Clock jumps do not count"}, nil},
+		{"preset=leader,lease=7s,data=yes,go-on=no,cost=1e4,clock-jumps-per-year=1", three, []string{"clock jumps 1"}, []string{"upper bound"}},
+
+		// A risk that is far smaller than those outside of the formulas buys no servers.
+		{"preset=leader,data=yes,go-on=failover,down-after=5s,cost=1e15,cuts-per-year=0", "Keep your Sentinel", []string{"almost no double runs"}, nil},
 	} {
 		advice := Compute(numbers(t, c.address)).Advice()
 		text, ok := fmt.Sprint(advice), strings.HasPrefix(advice[0].Take, c.verdict)
@@ -52,15 +74,111 @@ func TestAdviceFollowsFromTheAnswers(t *testing.T) {
 	}
 }
 
-func TestAdviceChangesAtTheFrequencyThatItNames(t *testing.T) {
-	const address = "preset=leader,go-on=no,cost=30000"
+func TestAdviceChangesWhereTheDoubleRunsCostAsMuchAsTheServers(t *testing.T) {
+	const address = "preset=leader,data=yes,go-on=no,clock-jumps-per-year=1"
 	c := numbers(t, address).choose()
-	for factor, want := range map[float64]string{0.99: c.row.Name, 1.01: c.ifOften.Name} {
-		got := numbers(t, fmt.Sprintf("%s,clock-jumps-per-year=%g", address, factor*c.breakEven)).choose()
-		if c.breakEven == 0 || got.breakEven > 0 || got.row.Name != want {
-			t.Errorf("at %v times %v a year: %s, want %s", factor, c.breakEven, got.row.Name, want)
+	for factor, want := range map[float64]int{0.99: 1, 1.01: 3} {
+		if got := numbers(t, fmt.Sprintf("%s,cost=%g", address, factor*c.extra/c.avoided)).choose().row; got.Masters != want {
+			t.Errorf("at %v times the cost: %s, want %d masters", factor, got.Name, want)
 		}
 	}
+}
+
+// sweep calls check for each combination of a use, the answers and a cost.
+func sweep(t *testing.T, check func(n Numbers, advice []Advice, text string)) {
+	uses := []string{
+		"preset=jobs", "preset=cron", "preset=leader", "preset=records,duplicates=0.1,clock-jumps-per-year=1", "preset=hot",
+		"shape=cron,work=5min,rate=1/h,round-trip=200ms", "shape=cron,losers=skip,rate=7/min,lease=1h", "preset=leader,down-after=3s,restart=20s",
+		"losers=skip,lease=10.5ms,round-trip=1ms,work=3.6ms", "preset=leader,lease=3s,clock-jumps-per-year=1",
+	}
+	for _, use := range uses {
+		for _, data := range append([]Choice{{}}, dataChoices...) {
+			for _, goOn := range append([]Choice{{}}, goOnChoices...) {
+				for _, cost := range []string{"", "0", "50", "900000"} {
+					n := numbers(t, fmt.Sprintf("%s,data=%s,go-on=%s,cost=%s", use, data.Word, goOn.Word, cost))
+					advice := Table{Numbers: n}.Advice()
+					check(n, advice, fmt.Sprint(advice))
+				}
+			}
+		}
+	}
+}
+
+func TestAdviceAgreesWithItselfForAllAnswers(t *testing.T) {
+	choices := regexp.MustCompile(`^(No Redis|One Redis|Keep your Sentinel|Redlock on (three|five) masters)`)
+	absurd := regexp.MustCompile(`illion|\de-?\d|\b1 (years|double runs)|\d{4} years|NaN|Inf|%!|(short|long)er lease|(a|one) lease`)
+	leases := regexp.MustCompile(`(?:lease of|blocks the lock for up to|grants nothing for at least) ([\d.]+ \pL+)`)
+	sweep(t, func(n Numbers, advice []Advice, text string) {
+		has := func(part string) bool { return strings.Contains(text, part) }
+		choice := choices.FindString(advice[0].Take)
+		redlock, sentinel, noRedis := strings.HasPrefix(choice, "Redlock"), choice == "Keep your Sentinel", choice == "No Redis"
+		failsOpen := has("ErrNoQuorum")
+		rules := map[string]bool{
+			"starts with the choice":                     choice != "",
+			"has no absurd figure, and no vague lease":   !absurd.MatchString(text),
+			"speaks of the cost only if there is one":    has("cost") == n.hasCost,
+			"says whether to take Redlock":               noRedis || strings.Contains(advice[0].Take, "Redlock"),
+			"takes no Redis exactly for one database":    noRedis == (n.Data == OneDatabase),
+			"has no settings without Redis":              has("Set on") != noRedis,
+			"does not talk Redlock down after taking it": !redlock || !has("not pay") && !has("is enough") && !has("not need Redlock"),
+			"sets up masters only for Redlock":           redlock || !has("pays for") && !has("one master at a time") && !has("zone"),
+			"sets up replicas exactly for a failover":    has("min-replicas") == sentinel,
+			"has no rejoin delay for a failover":         !sentinel || !has("WithRejoinDelay"),
+			"works without the lock only if harmless":    !failsOpen || n.Data == NoDamage && choice == "One Redis" && !has("Stop the work"),
+			"limits the slewing that it allows":          has("slew") == has("maxslewrate"),
+			"protects data by more than the lock":        n.Data == NoDamage || has("token") || has("safe to repeat"),
+			"starts a client in an outage if it must":    failsOpen == has("redlock.New"),
+			"does not drop the lock in silence":          failsOpen == has("log the error"),
+			"warns of a repeated or lost job from cron":  n.Shape != Cron || has("job is done") != has("Raise an alert"),
+			"has no turn but that of a waiter":           !has(" turn"),
+		}
+		for _, lease := range leases.FindAllStringSubmatch(text, -1) {
+			rules["names only the given lease, not "+lease[1]] = lease[1] == Duration(n.Lease)
+		}
+		for rule, holds := range rules {
+			if !holds {
+				t.Fatalf("%s: want advice that %s:\n%s", n.Address(), rule, text)
+			}
+		}
+	})
+}
+
+func TestAdviceForAnOpenQuestionAgreesWithEachAnswer(t *testing.T) {
+	sweep(t, func(n Numbers, advice []Advice, text string) {
+		if n.GoOn != "" || n.Data == OneDatabase || strings.HasPrefix(advice[0].Take, "Redlock") {
+			return
+		}
+		for _, c := range []struct {
+			answer        GoOn
+			open, verdict string
+		}{
+			{WithOneDown, "do it without the lock", "One Redis, and do the work without the lock"},
+			{WithOneDown, "If so, take Redlock on three masters", "Redlock on three masters."},
+			{AfterFailover, "keep it.", "Keep your Sentinel or managed Redis."},
+			{MayStop, "One Redis", "One Redis."},
+		} {
+			answered := n
+			answered.GoOn = c.answer
+			if verdict := (Table{Numbers: answered}).Advice()[0].Take; strings.Contains(text, c.open) && !strings.HasPrefix(verdict, c.verdict) {
+				t.Fatalf("%s: the advice says %q, but with go-on=%s it says: %s", n.Address(), c.open, c.answer, verdict)
+			}
+		}
+	})
+}
+
+func TestAdviceSaysIfAFailoverIsCheaperOnlyWithItsSettings(t *testing.T) {
+	sweep(t, func(n Numbers, advice []Advice, text string) {
+		if !strings.HasPrefix(advice[0].Take, "Keep your Sentinel or managed Redis.") {
+			return
+		}
+		var perYear float64
+		for _, f := range []Fault{Death, Cut, Restart, PowerLoss} {
+			perYear += float64(n.Names) * (n.Risk(SentinelRow(), f).DoubleRuns - 3*n.Risk(MastersRow(3), f).DoubleRuns)
+		}
+		if perYear >= rarest && n.Cost*perYear > 3*n.ServerCost {
+			t.Fatalf("%s: without the settings, %g double runs a year cost more than three masters:\n%s", n.Address(), perYear, text)
+		}
+	})
 }
 
 func TestSurvivalStandsInTheREADME(t *testing.T) {

@@ -1,36 +1,115 @@
 package odds
 
-import (
-	"cmp"
-	"slices"
-)
+// The advice takes the fewest servers that go on as the team needs. It takes Redlock instead only if the team has given the cost of a
+// double run, and if the double runs that Redlock avoids cost more than its servers.
 
-// The advice takes the fewest servers that go on as the team needs, with the settings that make restarts safe. It takes more servers only
-// if they spare more money than they cost, through the faults that no setting covers.
+// A choice is the row to take, and the comparison behind it.
+type choice struct {
+	row     Row
+	least   Row     // the fewest servers that go on as the team needs
+	avoided float64 // the double runs of a year that least has, and Redlock has not
+	extra   float64 // what Redlock's servers cost a year beyond those of least
 
-// uncovered returns the faults in which a row still differs from others with those settings. No setting helps if a restart is a failover.
-func (n Numbers) uncovered(r Row) []Fault {
-	if r.Sentinel && n.Restart > n.DownAfter {
-		return []Fault{Death, Cut, ClockJump, Restart, PowerLoss}
-	}
-	return []Fault{Death, Cut, ClockJump}
+	// A provider of managed Redis may not allow the settings of the advice.
+	avoidedWithoutSettings float64
+	needsSettings          bool // without them, Redlock pays
 }
 
-// A fault without a frequency happens between so many times a year. A server that has it more often needs repair, not company.
-const rarest, commonest = 0.01, 1
+// rarest is the fewest avoided double runs a year that count. Below it, the risks that the formulas leave out are larger.
+const rarest = 0.01
 
-// candidates returns the rows that go on as the team needs, with the cheapest first.
-func (n Numbers) candidates() []Row {
-	several := []Row{MastersRow(3), MastersRow(4)}
+func (n Numbers) choose() choice {
+	least, more := n.leastServers(), n.redlock()
+	c := choice{row: least, least: least, avoided: n.avoided(least, n.uncovered(least)), extra: n.price(more) - n.price(least)}
+	pays := func(avoided float64) bool { return avoided >= rarest && n.Cost*avoided > c.extra }
 	switch {
-	case n.GoOn == WithTwoDown:
-		return []Row{MastersRow(5), MastersRow(6)}
-	case n.GoOn == WithOneDown || n.GoOn == AfterFailover && n.Data == Unguarded:
-		return several
-	case n.GoOn == AfterFailover:
-		return append([]Row{n.curedSentinel()}, several...)
+	case pays(c.avoided):
+		c.row = more
+	case least.Sentinel:
+		c.avoidedWithoutSettings = n.avoided(SentinelRow(), n.compared(Restart, PowerLoss))
+		c.needsSettings = pays(c.avoidedWithoutSettings)
 	}
-	return append([]Row{MastersRow(1)}, several...)
+	return c
+}
+
+// chooseFor returns the choice of a team that gives another answer.
+func (n Numbers) chooseFor(answer GoOn) choice {
+	n.GoOn = answer
+	return n.choose()
+}
+
+// avoided returns the double runs of a year that some faults cause with a row, but not with Redlock.
+func (n Numbers) avoided(r Row, faults []Fault) (sum float64) {
+	for _, f := range faults {
+		sum += n.doubleRuns(r, f) - n.doubleRuns(n.redlock(), f)
+	}
+	return sum
+}
+
+// byCost reports whether the cost of a double run has changed the choice.
+func (c choice) byCost() bool { return c.row.Name != c.least.Name }
+
+func (n Numbers) leastServers() Row {
+	switch {
+	case n.GoOn == AfterFailover:
+		return n.curedSentinel()
+	case n.mustGoOn() && !n.lockIsOptional():
+		return n.redlock()
+	}
+	return MastersRow(1)
+}
+
+// redlock returns the masters that the team would run for Redlock.
+func (n Numbers) redlock() Row {
+	if n.GoOn == WithTwoDown {
+		return MastersRow(5)
+	}
+	return MastersRow(3)
+}
+
+func (r Row) isRedlock() bool { return r.Masters > 1 }
+
+func (n Numbers) mustGoOn() bool { return n.GoOn == WithOneDown || n.GoOn == WithTwoDown }
+
+// lockIsOptional reports whether a job may run without the lock. A leader cannot, because only the lock makes it the leader.
+func (n Numbers) lockIsOptional() bool { return n.Data == NoDamage && n.Shape != Leader }
+
+// mayFailOpen reports whether the advice would be to work without the lock, if the team said that the work must go on.
+func (n Numbers) mayFailOpen() bool { return !n.chooseFor(WithOneDown).row.isRedlock() }
+
+// failsOpen reports whether the clients work without the lock while the server of a row is down.
+func (n Numbers) failsOpen(r Row) bool { return n.mustGoOn() && n.lockIsOptional() && !r.isRedlock() }
+
+// needsPersistence reports whether the servers must keep their locks in a restart. They need not if the lost locks only waste work, and
+// if that work costs less than a hundredth of a server.
+func (n Numbers) needsPersistence() bool {
+	one := MastersRow(1)
+	return n.Data != NoDamage || n.Cost*(n.doubleRuns(one, Restart)+n.doubleRuns(one, PowerLoss)) > n.ServerCost/100
+}
+
+// uncovered returns the faults in which a row differs from Redlock, with the settings of the advice.
+func (n Numbers) uncovered(r Row) []Fault {
+	if restartIsFailover := r.Sentinel && n.Restart > n.DownAfter; restartIsFailover || !n.needsPersistence() {
+		return n.compared(Restart, PowerLoss)
+	}
+	return n.compared()
+}
+
+// compared returns the given faults, and those that no setting prevents. It leaves out a clock jump if only an upper bound is known for
+// it, because a bound is no reason to buy servers.
+func (n Numbers) compared(more ...Fault) []Fault {
+	if !n.waitersMissClockJumps() {
+		more = append(more, ClockJump)
+	}
+	return append([]Fault{Death, Cut}, more...)
+}
+
+// frequency returns how often a year a master has a fault. Unless the team says otherwise, that is once, and clocks do not jump.
+func (n Numbers) frequency(f Fault) float64 {
+	if n.hasFrequency[f] || f == ClockJump {
+		return n.PerYear[f]
+	}
+	return 1
 }
 
 // price returns what the servers of a row cost a year. A team that runs a failover already pays nothing more for it.
@@ -41,37 +120,20 @@ func (n Numbers) price(r Row) float64 {
 	return float64(r.Servers) * n.ServerCost
 }
 
-// doubleRuns returns those of a year that no setting covers, if each fault without a frequency happens so often.
-func (n Numbers) doubleRuns(r Row, guess float64) (sum float64) {
-	for _, f := range n.uncovered(r) {
-		perYear := guess
-		if n.hasFrequency[f] {
-			perYear = n.PerYear[f]
-		}
-		sum += perYear * f.targets(n, r) * float64(n.Names) * n.Risk(r, f).DoubleRuns
+// doubleRuns returns those of all names that a fault causes in a year.
+func (n Numbers) doubleRuns(r Row, f Fault) float64 {
+	each := n.Risk(r, f).DoubleRuns
+	if n.failsOpen(r) {
+		each += n.model().withoutLock(f.downtime(n).Seconds())
 	}
-	return sum
+	return n.frequency(f) * f.targets(n, r) * float64(n.Names) * each
 }
 
-// cheapest returns the candidate whose servers and double runs cost least.
-func (n Numbers) cheapest(guess float64) Row {
-	total := func(r Row) float64 { return n.price(r) + n.Cost*n.doubleRuns(r, guess) }
-	return slices.MinFunc(n.candidates(), func(a, b Row) int { return cmp.Compare(total(a), total(b)) })
-}
-
-// A choice is the row to take. If it depends on a frequency that the team has not given, there is a second row.
-type choice struct {
-	row, ifOften Row
-	breakEven    float64 // per year; 0 without a second row
-}
-
-func (n Numbers) choose() choice {
-	c := choice{row: n.cheapest(rarest), ifOften: n.cheapest(commonest)}
-	if c.row.Name != c.ifOften.Name {
-		spared := func(guess float64) float64 {
-			return n.Cost * (n.doubleRuns(c.row, guess) - n.doubleRuns(c.ifOften, guess))
-		}
-		c.breakEven = (n.price(c.ifOften) - n.price(c.row) - spared(0)) / (spared(1) - spared(0))
+// withoutLock returns the double runs of a time in which every client that gets a job runs it.
+func (m model) withoutLock(time float64) float64 {
+	jobs := m.Rate * time
+	if m.Shape == Cron {
+		return jobs * m.rivals
 	}
-	return c
+	return jobs * (m.Duplicates + chanceWithin(m.Rate*m.rivals/float64(m.Clients), m.work))
 }

@@ -7,11 +7,11 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-// Most formulas have one form. A fault opens a gap, in which the lock is free although its holder is at work. The double runs are
+// Most formulas have one form. A fault causes an exposure: a time in which the lock is free although its holder is at work. The double runs are
 //
-//	grants per second x ∫ (the chance that a rival asks during the gap) d(the age of the job at the fault)
+//	grants per second x ∫ (the chance that a rival asks during the exposure) d(the age of the job at the fault)
 //
-// and the formulas differ in their gaps.
+// and the formulas differ in their exposures.
 
 // A model has the numbers of one name, with times in seconds.
 type model struct {
@@ -33,7 +33,7 @@ func (n Numbers) model() model {
 	case n.waits():
 		m.grants = n.Rate
 	case n.Shape == Cron:
-		m.grants = n.Rate / math.Ceil(n.Rate*n.turn().Seconds())
+		m.grants = n.Rate / math.Ceil(n.Rate*n.jobTime().Seconds())
 	default:
 		m.grants = n.Rate / (1 + n.Rate*m.work)
 	}
@@ -61,15 +61,15 @@ type moment struct {
 	phase float64 // the time since its grant or its last extension
 }
 
-// A gap is the time in which a rival gets the lock beside the holder. It counts from the fault.
-type gap struct {
+// An exposure is the time in which a rival gets the lock beside the holder. It counts from the fault.
+type exposure struct {
 	from, to float64
 	wake     float64 // the time within which each waiter asks; 0 if nothing wakes the waiters
 }
 
-// exposure returns the double runs of a fault that harms only the holder of that moment.
-func (m model) exposure(gapAt func(moment) gap) float64 {
-	return m.overJob(func(at moment) float64 { return m.rival(at, gapAt(at)) })
+// doubleRunsOf returns the double runs of a fault that harms only the holder of that moment.
+func (m model) doubleRunsOf(exposureAt func(moment) exposure) float64 {
+	return m.overJob(func(at moment) float64 { return m.rival(at, exposureAt(at)) })
 }
 
 // overJob returns the mean of a chance over all time, in which it is 0 without a holder.
@@ -102,23 +102,23 @@ func integral(end float64, f func(x, y float64) float64) (sum float64) {
 	return sum
 }
 
-// rival returns the chance that another client asks for the lock during a gap.
-func (m model) rival(at moment, g gap) float64 {
-	if g.to <= g.from {
+// rival returns the chance that another client asks for the lock during an exposure.
+func (m model) rival(at moment, e exposure) float64 {
+	if e.to <= e.from {
 		return 0
 	}
 
-	// Each client that arrives between two ages of the job asks during the gap. Of those that began to wait before a third age, a share does.
-	from, to := at.age+g.from, at.age+g.to
+	// Each client that arrives between two ages of the job asks during the exposure. Of those that began to wait before a third age, a share does.
+	from, to := at.age+e.from, at.age+e.to
 	before, looks := from, 0.0
 	switch {
 	case !m.waits():
-		from -= min(g.from, m.persists)
-	case g.wake > 0:
-		looks = min(1, (g.to-g.from)/g.wake)
+		from -= min(e.from, m.persists)
+	case e.wake > 0:
+		looks = min(1, (e.to-e.from)/e.wake)
 	default:
 		from -= 4 * m.trip // a new waiter looks a few times
-		before, looks = min(from, to-m.quiet()), min(1, (g.to-g.from)/m.quiet())
+		before, looks = min(from, to-m.quiet()), min(1, (e.to-e.from)/m.quiet())
 	}
 
 	// Each client that got the same job as the holder asks once within the spread.
@@ -140,7 +140,7 @@ func (m model) queueing() float64 {
 	if !m.queues() {
 		return 0
 	}
-	return m.load() * m.turn().Seconds() / (2 * (1 - m.load()))
+	return m.load() * m.jobTime().Seconds() / (2 * (1 - m.load()))
 }
 
 // quiet returns the time between two looks of a waiter that gets no message. It also looks when the lease that it has seen ends.
@@ -175,8 +175,8 @@ func (m model) afterLoss(lost, down float64) float64 {
 }
 
 func (m model) afterLossWithWake(lost, down, wake float64) float64 {
-	return m.exposure(func(at moment) gap {
-		return gap{max(down, m.expiry(at, lost)), min(m.work-at.age, m.valid-at.phase, m.nextExtension(at, down)), wake}
+	return m.doubleRunsOf(func(at moment) exposure {
+		return exposure{max(down, m.expiry(at, lost)), min(m.work-at.age, m.valid-at.phase, m.nextExtension(at, down)), wake}
 	})
 }
 

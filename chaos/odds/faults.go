@@ -1,6 +1,9 @@
 package odds
 
-import "time"
+import (
+	"strings"
+	"time"
+)
 
 // A Fault is something that goes wrong once, at a random moment.
 type Fault int
@@ -28,6 +31,8 @@ type wording struct {
 	per    string // what has that frequency
 }
 
+func (w wording) label() string { return strings.ReplaceAll(w.plural, "-", " ") }
+
 var wordings = [faultCount]wording{
 	Restart:        {"restart", "restarts", "a master restarts empty", "master and year"},
 	PowerLoss:      {"power", "power-losses", "a master loses power", "master and year"},
@@ -36,7 +41,7 @@ var wordings = [faultCount]wording{
 	ClockJump:      {"clock", "clock-jumps", "a master's clock jumps", "master and year"},
 	Partition:      {"partition", "partition-restarts", "a master restarts empty in a partition", "master and year"},
 	Pause:          {"pause", "pauses", "a client pauses", "client and year"},
-	RollingRestart: {"rolling", "rolling-restarts", "all masters restart empty in turn", "year"},
+	RollingRestart: {"rolling", "rolling-restarts", "all masters restart empty one by one", "year"},
 	AllClocksJump:  {"all-clocks", "all-clock-jumps", "all masters' clocks jump", "year"},
 }
 

@@ -103,16 +103,3 @@ func (w Wait) String() string { return roughly(w.Median) }
 func roughly(d time.Duration) string {
 	return Duration(seconds(rounded(d.Seconds(), 2)).Round(time.Microsecond))
 }
-
-// often returns a frequency per year.
-func often(perYear float64) string {
-	switch {
-	case rounded(perYear, 2) == 1:
-		return "once a year"
-	case perYear > 1:
-		return Count(perYear) + " times a year"
-	}
-	return "once in " + Count(1/perYear) + " years"
-}
-
-func capital(text string) string { return strings.ToUpper(text[:1]) + text[1:] }

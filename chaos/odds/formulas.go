@@ -2,6 +2,7 @@ package odds
 
 import (
 	"math"
+	"time"
 
 	"github.com/quorumlock/quorumlock/chaos/sim"
 )
@@ -13,7 +14,7 @@ type Basis string
 const (
 	Guarantee Basis = "guarantee" // the documentation of package redlock rules the event out
 	Formula   Basis = "formula"
-	Bound     Basis = "bound" // a formula for a race, which may be far too high
+	Bound     Basis = "bound" // a formula that depends on exact timing, and may be far too high
 )
 
 // Tolerance is the factor by which a result of the simulation or of real servers may exceed a formula.
@@ -46,6 +47,21 @@ func (r Risk) twoHolders() Chance {
 
 // Risk returns the formula's result for a row and a fault.
 func (n Numbers) Risk(r Row, f Fault) Risk {
+	risk := n.formula(r, f)
+	if risk.Basis == Formula && (f == ClockJump || f == AllClocksJump) && n.waitersMissClockJumps() {
+		risk.Basis = Bound
+	}
+	return risk
+}
+
+// waitersMissClockJumps reports whether the formula for a clock jump can be far too high. The formula lets a waiter look at random moments.
+// With a short lease, the waiter looks only when the lease that it has seen would end. During long work, that is just after an extension,
+// so the waiter rarely finds the key that a clock jump has removed between two extensions.
+func (n Numbers) waitersMissClockJumps() bool {
+	return n.waits() && n.Lease <= 6*time.Second && n.hold() >= 10*n.Lease
+}
+
+func (n Numbers) formula(r Row, f Fault) Risk {
 	m := n.model()
 	once := func(basis Basis, x float64) Risk { return Risk{basis, x, x} }
 	switch {
@@ -87,8 +103,8 @@ func (n Numbers) damage(r Row, f Fault) Chance {
 
 // paused is for a client that stands still. It matters only if it is the holder. The waiters know when its lease ends.
 func (m model) paused() float64 {
-	return m.exposure(func(at moment) gap {
-		return gap{m.lease - at.phase, m.Pause.Seconds() + m.trip, m.trip}
+	return m.doubleRunsOf(func(at moment) exposure {
+		return exposure{m.lease - at.phase, m.Pause.Seconds() + m.trip, m.trip}
 	}) / float64(m.Clients)
 }
 
@@ -100,12 +116,12 @@ func (m model) onOneMaster(f Fault) float64 {
 	case PowerLoss:
 		return m.powerLoss()
 	case ClockJump, AllClocksJump:
-		return m.exposure(func(at moment) gap {
-			g := gap{from: max(0, m.lease-at.phase-m.ClockStep.Seconds()), to: min(m.work-at.age, m.nextExtension(at, 0))}
-			if m.waits() && g.from < g.to {
-				g.from = 0 // a waiter that looks before the key ends sees when to come back
+		return m.doubleRunsOf(func(at moment) exposure {
+			e := exposure{from: max(0, m.lease-at.phase-m.ClockStep.Seconds()), to: min(m.work-at.age, m.nextExtension(at, 0))}
+			if m.waits() && e.from < e.to {
+				e.from = 0 // a waiter that looks before the key ends sees when to come back
 			}
-			return g
+			return e
 		})
 	}
 	return m.afterLoss(math.Inf(1), m.Restart.Seconds())
@@ -140,7 +156,7 @@ func (m model) diskIsBusy() float64 {
 	return chanceWithin(float64(m.Names)*2*m.grants+float64(m.Names-1)*m.busy()/m.beat, m.Fsync.Seconds())
 }
 
-// rolling is for masters that restart empty in turn. A rival needs a quorum without the key. One of these may have been down at the
+// rolling is for masters that restart empty one by one. A rival needs a quorum without the key. One of these may have been down at the
 // grant, so the job must span the restarts of the others. An extension in that span repairs the key.
 func (m model) rolling(r Row) float64 {
 	down := m.Restart.Seconds()

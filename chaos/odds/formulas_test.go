@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math"
 	"math/rand/v2"
+	"strings"
 	"testing"
 	"time"
 
@@ -14,7 +15,7 @@ var shapes = []string{
 	"shape=random", "losers=skip", "shape=cron", "shape=cron,losers=skip", "shape=leader", "duplicates=0.2,names=1000", "duplicates=0.5,losers=skip",
 }
 
-// randomNumbers takes the shapes in turn. Its ranges are so wide that each threshold of the formulas falls on both sides.
+// randomNumbers cycles through the shapes. Its ranges are so wide that each threshold of the formulas falls on both sides.
 func randomNumbers(t *testing.T, seed int) Numbers {
 	shape := shapes[seed%len(shapes)]
 	r := rand.New(rand.NewPCG(uint64(seed), mix(len(shape))))
@@ -73,21 +74,25 @@ func checkGuarantees(t *testing.T, size size) {
 		n := numbers(t, shape+",lease=3s,outage=8s,down-after=500ms,lag=4s,fsync=4s,clients=2")
 		always := n
 		always.Fsync = 0
+		// With a short lease, a waiter looks only when the lease that it has seen would end. That is just after an extension, so it nearly
+		// always misses the time in which a clock has ended the key. With a longer lease it also looks in between.
+		longLease := n
+		longLease.Lease = 10 * time.Second
 		for _, c := range []struct {
-			numbers      Numbers
-			safe, unsafe Row
-			fault        Fault
+			safeNumbers, unsafeNumbers Numbers
+			safe, unsafe               Row
+			fault                      Fault
 		}{
-			{n, MastersRow(1), SentinelRow(), Cut},
-			{n, MastersRow(3), SentinelRow(), Cut},
-			{n, MastersRow(3), SentinelRow(), Death},
-			{n, MastersRow(6), MastersRow(1), Partition},
-			{n, MastersRow(4), MastersRow(1), ClockJump},
-			{n, rejoining(1), MastersRow(1), Restart},
-			{n, rejoining(3), MastersRow(3), RollingRestart},
-			{always, MastersRow(1), MastersRow(1), PowerLoss},
+			{n, n, MastersRow(1), SentinelRow(), Cut},
+			{n, n, MastersRow(3), SentinelRow(), Cut},
+			{n, n, MastersRow(3), SentinelRow(), Death},
+			{n, n, MastersRow(6), MastersRow(1), Partition},
+			{longLease, longLease, MastersRow(4), MastersRow(1), ClockJump},
+			{n, n, rejoining(1), MastersRow(1), Restart},
+			{n, n, rejoining(3), MastersRow(3), RollingRestart},
+			{always, n, MastersRow(1), MastersRow(1), PowerLoss},
 		} {
-			safe, unsafe := simulated(t, c.numbers, c.safe, c.fault, size), simulated(t, n, c.unsafe, c.fault, size)
+			safe, unsafe := simulated(t, c.safeNumbers, c.safe, c.fault, size), simulated(t, c.unsafeNumbers, c.unsafe, c.fault, size)
 			if safe.Risk.Basis != Guarantee || safe.DoubleRuns.Events > 0 || unsafe.Risk.Basis == Guarantee || unsafe.DoubleRuns.Events == 0 {
 				t.Errorf("%s, %v: %s has %s and %v, %s has %s and %v", shape, c.fault, c.safe.Name, safe.Risk.text(100), safe.DoubleRuns,
 					c.unsafe.Name, unsafe.Risk.text(100), unsafe.DoubleRuns)
@@ -98,6 +103,24 @@ func checkGuarantees(t *testing.T, size size) {
 
 func TestRiskSaysNeverOnlyWhereNoRunBreaks(t *testing.T) {
 	checkGuarantees(t, size{runs: 40, events: 15_000})
+}
+
+func TestRiskOfAClockJumpIsABoundIfWaitersLookJustAfterExtensions(t *testing.T) {
+	for address, want := range map[string]Basis{
+		"preset=leader,lease=3s": Bound, "preset=leader,lease=6s": Bound, "shape=cron,lease=3s,work=1min,rate=6/h": Bound, "preset=leader,lease=7s": Formula,
+	} {
+		n := numbers(t, address+",clock-jumps-per-year=1")
+		c := simulated(t, n, MastersRow(1), ClockJump, size{runs: 100, events: 30_000})
+		if farTooHigh := c.Risk.DoubleRuns > 10*c.DoubleRuns.Value; c.Risk.Basis != want || farTooHigh != (want == Bound) || !c.Agrees {
+			t.Errorf("%s: %s %s, simulated %v", address, c.Risk.Basis, c.Risk.text(100), c.DoubleRuns)
+		}
+		if year := n.perYear(n.columns()[0]); strings.HasPrefix(year, "<") != (want == Bound) {
+			t.Errorf("%s: %s per year", address, year)
+		}
+		if n.PerYear[Pause] = 100; strings.HasPrefix(n.perYear(n.columns()[0]), "<") {
+			t.Errorf("%s: a small bound hides the figure for the pauses", address)
+		}
+	}
 }
 
 func TestRiskSaysNeverOnlyWithinTheGuarantees(t *testing.T) {

@@ -79,7 +79,7 @@ func (n *Numbers) fields() []Field {
 	all := []Field{
 		{"data", dataQuestion, "would two holders damage data", "", Questions, word{(*string)(&n.Data), dataChoices}},
 		{"go-on", goOnQuestion, "must locking go on while a server is down", "", Questions, word{(*string)(&n.GoOn), goOnChoices}},
-		{"cost", costQuestion, "the money that one double run costs", "", Questions, money{&n.Cost, &n.hasCost}},
+		{"cost", "double run", "the money that one double run costs, if you want it weighed against the servers", "", Sizes, money{&n.Cost, &n.hasCost}},
 		{"shape", "jobs start", "how the jobs start", string(Random), Main, word{(*string)(&n.Shape), shapeChoices}},
 		{"losers", "losers", "what a client does if another has the lock", string(LosersWait), Main, word{(*string)(&n.Losers), losersChoices}},
 		{"names", "names", "how many locks have such jobs", "1", Main, count{&n.Names, 1, 1e9}},
@@ -101,7 +101,7 @@ func (n *Numbers) fields() []Field {
 		{"seed", "seed", "another seed plays other runs in the simulation", "0", "", seed{&n.Seed}},
 	}
 	for f, w := range wordings {
-		all = append(all, Field{w.plural + "-per-year", strings.ReplaceAll(w.plural, "-", " "), fmt.Sprintf("how often %s, per %s", w.event, w.per), "",
+		all = append(all, Field{w.plural + "-per-year", w.label(), fmt.Sprintf("how often %s, per %s", w.event, w.per), "",
 			Yearly, frequency{&n.PerYear[f], &n.hasFrequency[f]}})
 	}
 	return all
@@ -167,7 +167,7 @@ func (n Numbers) check() error {
 	case n.queues() && n.load() > maxLoad:
 		return refuse("rate", "%s is more work than one lock can carry, on any servers: a job takes %s and a handover two round trips of %s, "+
 			"so the limit is %s. Use a conditional update, which needs no lock, or split the lock, or batch the jobs. If the jobs use many names, "+
-			"give the rate of one", rateText(n.Rate), Duration(n.Work), Duration(n.RoundTrip), rateText(maxLoad/n.turn().Seconds()))
+			"give the rate of one", rateText(n.Rate), Duration(n.Work), Duration(n.RoundTrip), rateText(maxLoad/n.jobTime().Seconds()))
 	case n.Rate > maxRate:
 		return refuse("rate", "is more than %s", rateText(maxRate))
 	case n.DownAfter%time.Millisecond != 0:
@@ -190,11 +190,11 @@ func (n Numbers) hold() time.Duration {
 	return n.Work
 }
 
-// turn returns the time from one grant to the next while clients wait.
-func (n Numbers) turn() time.Duration { return n.hold() + 2*n.RoundTrip }
+// jobTime returns the time from one grant to the next while clients wait.
+func (n Numbers) jobTime() time.Duration { return n.hold() + 2*n.RoundTrip }
 
 // load returns the share of the time in which the lock is in use.
-func (n Numbers) load() float64 { return n.Rate * n.turn().Seconds() }
+func (n Numbers) load() float64 { return n.Rate * n.jobTime().Seconds() }
 
 // yearly reports whether the numbers say how often faults happen.
 func (n Numbers) yearly() bool { return n.PerYear != [faultCount]float64{} }

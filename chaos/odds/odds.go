@@ -1,4 +1,4 @@
-// Package odds advises a team which lock to take: one Redis, Sentinel, or several masters. The advice follows from three answers, from the
+// Package odds advises a team which lock to take: one Redis, Sentinel, or Redlock. The advice follows from two answers, from the
 // guarantees of package redlock, and from formulas for the rest. [Simulate] checks the formulas against the real client in package sim.
 // The package does no I/O, so it also runs in a browser.
 //

@@ -2,7 +2,7 @@ package odds
 
 import "strings"
 
-// The three questions. They are also the cases of the advice that answers them.
+// The questions. They are also the cases of the advice that answers them. The advice never asks for the cost.
 const (
 	dataQuestion = "Would two holders damage data?"
 	goOnQuestion = "Must locking go on while a server is down?"

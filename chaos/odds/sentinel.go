@@ -41,12 +41,12 @@ func (m model) behind() float64 { return m.Lag.Seconds() + m.trip }
 
 // backTooLate is for a master that returns during the election. It serves the jobs that have piled up, and its successor knows none of them.
 func (m model) backTooLate(down, failover float64) float64 {
-	x := m.exposure(func(at moment) gap { // counted from the failover
-		g := gap{0, min(m.work-at.age, m.beat), m.backoff(0)}
+	x := m.doubleRunsOf(func(at moment) exposure { // counted from the failover
+		e := exposure{0, min(m.work-at.age, m.beat), m.backoff(0)}
 		if at.age > failover+m.behind() {
-			g.from = max(0, m.lease-at.phase-failover)
+			e.from = max(0, m.lease-at.phase-failover)
 		}
-		return g
+		return e
 	})
 	if !m.waits() {
 		return x
@@ -84,7 +84,7 @@ func (s split) doubleRuns() float64 {
 	x := s.holderAtCut() + (1-s.busy())*s.laterJobs(s.failover) + s.busy()*s.laterJobs(blocked)
 	if s.Shape == Random && s.waits() && s.failover < blocked && blocked < s.refuses { // then both sides begin with a backlog
 		_, share := s.cutOff()
-		x += s.busy() * min(share*s.Rate*blocked, 1+(s.refuses-blocked)/s.turn().Seconds()) * chanceWithin(share*s.Rate, blocked)
+		x += s.busy() * min(share*s.Rate*blocked, 1+(s.refuses-blocked)/s.jobTime().Seconds()) * chanceWithin(share*s.Rate, blocked)
 	}
 	return x
 }
@@ -99,13 +99,13 @@ func (s split) lastWork(start float64) float64 {
 func (s split) holderAtCut() float64 {
 	clients, share := s.cutOff()
 	wake := s.backoff(s.failover)
-	onOldSide := s.against(s.Clients - clients).exposure(func(at moment) gap {
-		return gap{max(s.failover, s.expiry(at, s.behind())), min(s.work-at.age, s.lastWork(-at.phase)), wake}
+	onOldSide := s.against(s.Clients - clients).doubleRunsOf(func(at moment) exposure {
+		return exposure{max(s.failover, s.expiry(at, s.behind())), min(s.work-at.age, s.lastWork(-at.phase)), wake}
 	})
 	onNewSide := s.overJob(func(at moment) float64 {
 		expires := s.lease - at.phase
 		if s.failover < s.valid-at.phase { // the holder goes on with the new master, and its key on the old one expires
-			return s.against(clients).rival(at, gap{expires, min(s.work-at.age, s.refuses), wake})
+			return s.against(clients).rival(at, exposure{expires, min(s.work-at.age, s.refuses), wake})
 		}
 		takenOver := s.Shape != Random && s.waits() && expires < s.refuses // by a waiter on each side
 		if takenOver && min(expires+s.work, s.lastWork(expires)) > s.failover {
@@ -134,7 +134,7 @@ func (s split) laterJobs(start float64) float64 {
 	oldRate, newRate := share*s.Rate, (1-share)*s.Rate
 	newJobs := newRate / (1 + newRate*s.work) * (end - start)
 	if s.waits() {
-		newJobs = min(newRate*end, 1+(end-start)/s.turn().Seconds())
+		newJobs = min(newRate*end, 1+(end-start)/s.jobTime().Seconds())
 	}
 	apart := 2 * share * (1 - share) * float64(s.Clients) / s.rivals // the chance that two clients are on different sides
 	return newJobs*min(1, oldRate*min(reaching, 2*s.work)) + s.grants*s.Duplicates*apart*together

@@ -22,7 +22,7 @@ type stratum struct {
 	draw   func(*rand.Rand) sim.Load
 }
 
-// tripsToGrant bounds the round trips from the start of a turn to its grant: a release, a message, an attempt, and a confirmation.
+// tripsToGrant bounds the round trips from the moment at which a job is next to its grant: a release, a message, an attempt, and a confirmation.
 const tripsToGrant = 4
 
 // strata returns the strata of a figure. Those of jobs that several clients get together come on top of those of random jobs.
@@ -43,10 +43,10 @@ func (n Numbers) strata(row Row, f Fault) (all []stratum) {
 	}
 	for i, to := range ages[1:] {
 		if random {
-			all = append(all, n.randomTurn(row, f, ages[i], to))
+			all = append(all, n.duringRandomJob(row, f, ages[i], to))
 		}
 		if together {
-			all = append(all, n.togetherTurn(row, f, ages[i], to))
+			all = append(all, n.duringSharedJob(row, f, ages[i], to))
 		}
 	}
 	return all
@@ -128,9 +128,9 @@ func (n Numbers) newFault(f Fault, r *rand.Rand) sim.LoadFault {
 	return sim.LoadFault{Kind: sim.MasterEmptied, Amount: n.Restart}
 }
 
-// duringTurn has the moments between two times after the grant of a typical job, where negative times stand for the wait for that grant.
-// There is one such span for each grant, so the spans cover grants x length of all time. jobs returns the arrivals, and the turn of that job.
-func (n Numbers) duringTurn(row Row, f Fault, from, to time.Duration, jobs func(*rand.Rand) (func() sim.Job, int)) stratum {
+// duringJob has the moments between two times after the grant of a typical job, where negative times stand for the wait for that grant.
+// There is one such span for each grant, so the spans cover grants x length of all time. jobs returns the arrivals, and how many jobs come before that job.
+func (n Numbers) duringJob(row Row, f Fault, from, to time.Duration, jobs func(*rand.Rand) (func() sim.Job, int)) stratum {
 	share := n.model().grants * (to - from).Seconds()
 	if f == Pause {
 		share /= float64(n.Clients) // only a pause of the holder matters
@@ -146,7 +146,7 @@ func (n Numbers) duringTurn(row Row, f Fault, from, to time.Duration, jobs func(
 	}}
 }
 
-// stay returns the longest time from the start of a turn to its end.
+// stay returns the longest time from the moment at which a job is next to its end.
 func (n Numbers) stay(f Fault) time.Duration {
 	if f == Pause {
 		return tripsToGrant*n.RoundTrip + n.hold() + n.Pause
@@ -154,15 +154,15 @@ func (n Numbers) stay(f Fault) time.Duration {
 	return tripsToGrant*n.RoundTrip + n.hold()
 }
 
-// randomTurn has the turns of random jobs that have a rival. In an M/D/1 queue a job has to wait with the probability of the load, and such
+// duringRandomJob has the moments of random jobs that have a rival. In an M/D/1 queue a job has to wait with the probability of the load, and such
 // runs take what arrives. Otherwise it is alone unless the next job arrives before it leaves.
-func (n Numbers) randomTurn(row Row, f Fault, from, to time.Duration) stratum {
+func (n Numbers) duringRandomJob(row Row, f Fault, from, to time.Duration) stratum {
 	var waits float64
 	if n.queues() {
 		waits = n.load()
 	}
 	hasRival := waits + (1-waits)*chanceWithin(n.Rate, n.stay(f).Seconds())
-	s := n.duringTurn(row, f, from, to, func(r *rand.Rand) (func() sim.Job, int) {
+	s := n.duringJob(row, f, from, to, func(r *rand.Rand) (func() sim.Job, int) {
 		if r.Float64()*hasRival < waits {
 			times := n.queue(r)
 			return n.randomJobs(r, times...), len(times) - 1
@@ -173,9 +173,9 @@ func (n Numbers) randomTurn(row Row, f Fault, from, to time.Duration) stratum {
 	return s
 }
 
-// togetherTurn has the turns of jobs that several clients get.
-func (n Numbers) togetherTurn(row Row, f Fault, from, to time.Duration) stratum {
-	s := n.duringTurn(row, f, from, to, func(r *rand.Rand) (func() sim.Job, int) { return n.ticks(r, 0), 0 })
+// duringSharedJob has the moments of jobs that several clients get.
+func (n Numbers) duringSharedJob(row Row, f Fault, from, to time.Duration) stratum {
+	s := n.duringJob(row, f, from, to, func(r *rand.Rand) (func() sim.Job, int) { return n.ticks(r, 0), 0 })
 	if n.Shape == Random {
 		s.weight *= n.Duplicates
 	}
@@ -192,9 +192,9 @@ func (n Numbers) around(row Row, f Fault, r *rand.Rand, at, span time.Duration) 
 // randomAround has the runs with at least two random jobs around the fault.
 func (n Numbers) randomAround(row Row, f Fault, span time.Duration) stratum {
 	const settled = 20 // jobs, after which a queue has forgotten how it began
-	warmUp := time.Duration(float64(n.turn()) * min(1/math.Pow(1-min(n.load(), maxLoad), 2), settled))
+	warmUp := time.Duration(float64(n.jobTime()) * min(1/math.Pow(1-min(n.load(), maxLoad), 2), settled))
 	if !n.queues() {
-		warmUp = min(warmUp, 3*n.turn())
+		warmUp = min(warmUp, 3*n.jobTime())
 	}
 	all := warmUp + span + min(n.Work, n.Lease)
 	some, mean := chanceWithin(n.Rate, all.Seconds()), n.Rate*all.Seconds()
@@ -211,7 +211,7 @@ func (n Numbers) randomAround(row Row, f Fault, span time.Duration) stratum {
 
 // togetherAround has the runs in which several clients get a job around the fault.
 func (n Numbers) togetherAround(row Row, f Fault, span time.Duration) stratum {
-	at, starts := n.turn(), n.turn()+span // the time of the fault, and the time in which the first job starts
+	at, starts := n.jobTime(), n.jobTime()+span // the time of the fault, and the time in which the first job starts
 	weight := n.Rate * starts.Seconds()
 	switch {
 	case n.Shape == Random:
@@ -246,7 +246,7 @@ func (n Numbers) shortened(l sim.Load) sim.Load {
 	cut := fault - l.At.Offset
 	l.Work = min(n.hold()-cut, l.At.Offset+l.Watch+kept)
 	ahead := time.Duration(l.At.Turn)
-	start, newStart := ahead*n.turn(), ahead*(n.turn()-n.hold()+l.Work)
+	start, newStart := ahead*n.jobTime(), ahead*(n.jobTime()-n.hold()+l.Work)
 	scale := func(d, from, to time.Duration) time.Duration {
 		return time.Duration(float64(d) / float64(from) * float64(to))
 	}
@@ -267,14 +267,14 @@ func (n Numbers) shortened(l sim.Load) sim.Load {
 }
 
 // queue returns the arrivals of a job that has to wait, after those of the jobs before it. By the Pollaczek-Khinchine formula, its wait is
-// the sum of a geometric number of uniform shares of a turn.
+// the sum of a geometric number of uniform shares of one job's time.
 func (n Numbers) queue(r *rand.Rand) []time.Duration {
-	wait := between(r, 0, n.turn())
+	wait := between(r, 0, n.jobTime())
 	for r.Float64() < n.load() {
-		wait += between(r, 0, n.turn())
+		wait += between(r, 0, n.jobTime())
 	}
-	ahead := wait/n.turn() + 1
-	arrival := ahead*n.turn() - wait
+	ahead := wait/n.jobTime() + 1
+	arrival := ahead*n.jobTime() - wait
 	var times []time.Duration
 	for i := range ahead + 1 {
 		times = append(times, arrival*i/ahead)

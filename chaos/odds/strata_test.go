@@ -16,7 +16,7 @@ func checkStrata(t *testing.T, n Numbers, row Row, f Fault, runs int) {
 	r, events := rand.New(rand.NewPCG(1, 2)), 0
 	for range runs {
 		l := n.newLoad(row, f, r)
-		l.Jobs, l.At.Offset = n.Jobs(r), time.Duration(4*float64(n.turn())/math.Pow(1-n.load(), 2))
+		l.Jobs, l.At.Offset = n.Jobs(r), time.Duration(4*float64(n.jobTime())/math.Pow(1-n.load(), 2))
 		if runner.RunLoad(l).TwoHolders {
 			events++
 		}

@@ -74,36 +74,54 @@ func (t Table) Grid() Grid {
 	addFaults("one is cut off³", Cut)
 	addFaults("a client pauses "+Duration(n.Pause), Pause)
 	if n.yearly() {
-		add("two holders in your year", func(c column) string { return n.perYear(c) })
+		add("two holders per year", func(c column) string { return n.perYear(c) })
 	}
 	g.Notes = n.notes()
 	return g
 }
 
-// perYear returns the incidents of the worst row of a column.
+// perYear returns the incidents of the worst row of a column. It marks them as a bound if most of them come from bounds.
 func (n Numbers) perYear(c column) string {
-	var worst Estimate
+	var worst, withoutBounds float64
+	possible := false
 	for _, r := range c.rows {
 		year := n.incidents(r).Unguarded
-		worst = Estimate{Value: max(worst.Value, year.Value), High: max(worst.High, year.High)}
+		known := n
+		for _, f := range n.yearlyFaults() {
+			if n.Risk(r, f).Basis == Bound {
+				known.PerYear[f] = 0
+			}
+		}
+		worst, withoutBounds = max(worst, year.Value), max(withoutBounds, known.incidents(r).Unguarded.Value)
+		possible = possible || year.High > 0
 	}
-	if worst.High == 0 {
-		return "never"
+	risk := Risk{Basis: Formula, DoubleRuns: worst}
+	if !possible {
+		risk.Basis = Guarantee
+	} else if worst > 2*withoutBounds {
+		risk.Basis = Bound
 	}
-	return figure(worst.Value)
+	return risk.text(1)
 }
 
 func (n Numbers) notes() []string {
 	of := func(r Row, f Fault) string { return n.per100([]Row{r}, f) }
 	one, three := MastersRow(1), MastersRow(3)
+	legend := "A double run is a job during which a second client gets the lock. A figure says how many double runs to expect on all your locks " +
+		"together if the fault happens 100 times, on servers without the recommended settings. "
+	if n.yearly() {
+		legend += "The last row instead says how often in a year your faults give a lock two holders. "
+	}
 	return []string{
-		fmt.Sprintf("¹ The worst of an empty restart of %s (%s on one Redis), a power loss (%s), and a clock jump of %s (%s). "+
-			"Three masters in a partition: %s.", Duration(n.Restart), of(one, Restart), of(one, PowerLoss), Duration(n.ClockStep), of(one, ClockJump),
-			of(three, Partition)),
-		"² A quick rolling restart, or a jump of all clocks. Without a failover, appendfsync always or WithRejoinDelay makes restarts safe.",
-		fmt.Sprintf("³ For %s, with half of the clients. Sentinel with min-replicas-to-write: %s. If its master dies instead: %s.",
-			Duration(n.Outage), of(n.curedSentinel(), Cut), of(SentinelRow(), Death)),
-		`A double run is a job during which a second client gets the lock. "Never" is guaranteed. The rest comes from formulas, which mostly err high.`,
+		legend + `A column for several masters shows Redlock. "Never" is guaranteed. The figures come from formulas, which mostly ` +
+			`overestimate the risk, and "<" marks an upper bound that can be far too high.`,
+		fmt.Sprintf("¹ The row shows the worst of three faults. On one Redis, the figure is %s for a restart of %s without the data, %s for a "+
+			"power loss, and %s for a clock that jumps ahead by %s. Redlock's figure assumes that the holder reaches all masters. If half of the "+
+			"clients reach only two of three masters, the figure for a restart is %s.",
+			of(one, Restart), Duration(n.Restart), of(one, PowerLoss), of(one, ClockJump), Duration(n.ClockStep), of(three, Partition)),
+		"² The row shows the worse of two faults: all masters restart without their data, quickly one after the other, or all their clocks jump ahead.",
+		fmt.Sprintf("³ A master and half of the clients are cut off from the rest for %s. With min-replicas-to-write, Sentinel's figure is %s. "+
+			"If Sentinel's master dies instead, the figure is %s.", Duration(n.Outage), of(n.curedSentinel(), Cut), of(SentinelRow(), Death)),
 	}
 }
 
@@ -129,7 +147,10 @@ func (t Table) Leases() Grid {
 	if !n.yearly() {
 		return Grid{}
 	}
-	g := Grid{Title: "Two holders in your year, by lease", Lines: [][]string{{"lease"}}}
+	g := Grid{Title: "Two holders per year, by lease", Lines: [][]string{{"lease"}}, Notes: []string{
+		"The figures say how often a year your faults give a lock two holders. The last column says how long a lock usually stays taken " +
+			"after its holder has died.",
+	}}
 	for _, c := range n.columns() {
 		g.Lines[0] = append(g.Lines[0], c.head)
 	}
@@ -158,7 +179,7 @@ func (t Table) Settings() string {
 		jobs += fmt.Sprintf(", %s %% of them twice", Count(100*n.Duplicates))
 	}
 	if n.Names > 1 {
-		jobs += fmt.Sprintf(", for each of %d names", n.Names)
+		jobs += fmt.Sprintf(", for each of %d locks", n.Names)
 	}
 	losers := "wait"
 	if !n.waits() {
@@ -168,10 +189,10 @@ func (t Table) Settings() string {
 		Duration(n.Lease), jobs, n.Clients, losers, Duration(n.RoundTrip), Duration(n.DownAfter), Duration(n.Lag))
 	var faults []string
 	for _, f := range n.yearlyFaults() {
-		faults = append(faults, f.String()+" "+plain(n.PerYear[f]))
+		faults = append(faults, fmt.Sprintf("%s (%s per %s)", wordings[f].label(), plain(n.PerYear[f]), wordings[f].per))
 	}
 	if n.yearly() {
-		text += " Faults per year, without the settings of the advice: " + strings.Join(faults, ", ") + "."
+		text += " Faults: " + strings.Join(faults, ", ") + "."
 	}
 	return text
 }

@@ -22,7 +22,7 @@ func TestBenchPrintsEveryMeasurement(t *testing.T) {
 	const trips = `[1-9]\d*\.\d+`
 	wantOutput(t, []string{"bench", "--rounds=1", "--interval=1ms", "--redlock", redlock},
 		`to acquire.*(\| +`+trips+` / `+trips+` ){6}`,
-		`hand-over.*(\| +`+trips+` ){6}`,
+		`handover.*(\| +`+trips+` ){6}`,
 		`128 callers, .*(\| +\d+ ){6}`,
 		`32 clients .*(\| +\d+ ){6}`,
 		`128 callers +(\| +\d+ ){3}\| +(\| +\d+ ){2}`,

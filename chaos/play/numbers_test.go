@@ -31,11 +31,18 @@ func TestReadAddressReturnsTheFieldsOfTheForm(t *testing.T) {
 
 func TestReadFieldsAnswersWithTheAdvice(t *testing.T) {
 	form := ReadFields(map[string]string{"preset": "leader", "go-on": "two", "restarts-per-year": "1"})
-	if !strings.Contains(form.Sheet, "Five masters.") || !strings.Contains(form.Sheet, "Lease 15 s") || regexp.MustCompile(`NaN|Inf|%!`).MatchString(form.Sheet) {
+	if !strings.Contains(form.Sheet, "Redlock on five masters.") || !strings.Contains(form.Sheet, "Lease 15 s") || regexp.MustCompile(`NaN|Inf|%!`).MatchString(form.Sheet) {
 		t.Errorf("%+v", form)
 	}
 	if form := ReadFields(map[string]string{"go-on": "maybe"}); form.Sheet != "" || form.Key != "go-on" {
 		t.Errorf("%+v", form)
+	}
+}
+
+func TestSheetHasNoTableOfRedisAfterNoRedis(t *testing.T) {
+	sheet := ReadAddress("data=database,restarts-per-year=1").Sheet
+	if !strings.Contains(sheet, "No Redis") || regexp.MustCompile(`<table|<svg|Sentinel`).MatchString(sheet) {
+		t.Error(sheet)
 	}
 }
 

@@ -13,8 +13,8 @@ const (
 	plotWidth, plotHeight                    = 380, 256
 	plotLeft, plotRight, plotTop, plotBottom = 62, 356, 12, 190
 
-	// plotNone is the line below the scale for leases without an incident. At the height of its upper bound, such a mark would look as bad
-	// as a measured figure.
+	// plotNone is the line below the scale for leases that have only an upper bound. At the height of that bound, such a
+	// mark would look as bad as a figure from a formula.
 	plotNone = plotBottom + 22
 )
 

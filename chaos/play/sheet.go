@@ -13,6 +13,10 @@ import (
 func Sheet(t odds.Table) string {
 	var m markup
 	advice := t.Advice()
+	if !t.UsesRedis() {
+		m.advice(advice)
+		return m.String()
+	}
 	m.advice(advice[:1])
 	m.table(t.Grid(), t.Settings())
 	m.advice(advice[1:])

@@ -34,6 +34,9 @@ func (r Results) advice() (all []Advice) {
 		}
 		all[i].Why = sentences(all[i].Why, sold)
 	}
+	if r.Table != nil && !r.Table.UsesRedis() { // the rest compares Redis with other systems
+		return all
+	}
 	if etcd, ok := r.etcdOrThree(); ok {
 		all = append(all, etcd)
 	}
@@ -71,7 +74,7 @@ func (r Results) oversold() string {
 	}
 	text := sentences(sold(five, chaos.NoGuard, "With Redlock alone"), sold(five, chaos.GuardReadsWrites, "With the token checked"),
 		sold(noLock, chaos.GuardCAS, "With a conditional update and no lock"))
-	return when(text != "", "On real servers, a buyer was paused before its write. "+text)
+	return when(text != "", "In one scenario, a buyer was paused before its write. "+text)
 }
 
 // withOthers returns the run that has the other systems: the comparison, if there is one.
@@ -88,8 +91,8 @@ func (r Results) fromOthers(text string) string {
 // etcdOrThree compares two ways to go on with one of three servers dead. It names no time of ours, because only etcd's was measured.
 func (r Results) etcdOrThree() (a Advice, ok bool) {
 	a = Advice{
-		Case: "Three etcd members or three masters",
-		Take: "Take etcd if you run it already, and jobs can wait for an election. Three masters need none. A paused holder breaks both.",
+		Case: "Three etcd members or Redlock on three masters",
+		Take: "Take etcd if you run it already, and jobs can wait for an election. Redlock needs no election. A paused holder breaks both.",
 		Why:  "etcd did not run here: make chaos PEERS=all measures its election.",
 	}
 	if etcd := r.withOthers().measuresOf("etcd"); etcd.FailoverMS > 0 {
@@ -105,13 +108,14 @@ func (r Results) available() string {
 	if ones.WithDown(1).Tried == 0 || fives.WithDown(2).Tried == 0 {
 		return notShown
 	}
-	text := fmt.Sprintf("Attempts that got the lock: %v with the only Redis master killed, %v with two of five killed", ones.WithDown(1), fives.WithDown(2))
+	text := fmt.Sprintf("With the only Redis master killed, %v attempts got the lock. With two of five masters killed, %v attempts did.",
+		ones.WithDown(1), fives.WithDown(2))
 	for _, l := range r.Locks {
 		if m := r.measuresOf(l.Name); l.Servers == 3 && m.WithDown(1).Tried > 0 {
-			text += fmt.Sprintf(", %v with one of three %s servers killed", m.WithDown(1), r.system(l.Name))
+			text += fmt.Sprintf(" With one of three %s servers killed, %v attempts did.", r.system(l.Name), m.WithDown(1))
 		}
 	}
-	return text + "."
+	return text
 }
 
 const seeComparison = "Not tried. To compare them: chaos run --peers all, or make chaos PEERS=all in a checkout."
@@ -134,19 +138,25 @@ func (r Results) database() string {
 		}
 		damaged, checked := verdict("gc-pause", chaos.NoGuard) == chaos.Breaks, verdict("gc-pause", chaos.GuardReadsWrites) == chaos.Holds
 		jump := verdict("server-clock-jump", chaos.NoGuard)
-		add(damaged && checked, "Unless the resource checked the token, a paused holder damaged the data with", l.Name)
-		add(damaged && !checked, "A paused holder damaged the data with", l.Name)
-		add(jump == chaos.Breaks, "A jump of the servers' clocks broke", l.Name)
-		add(jump == chaos.Holds, "A jump of the servers' clocks did not break", l.Name)
+		add(damaged && checked, "With %s, a paused holder damaged the data unless the resource checked the token.", l.Name)
+		add(damaged && !checked, "With %s, a paused holder damaged the data.", l.Name)
+		add(jump == chaos.Breaks, "A jump of the servers' clocks broke %s.", l.Name)
+		add(jump == chaos.Holds, "A jump of the servers' clocks did no harm to %s.", l.Name)
 	}
 	if len(facts) == 0 {
 		return seeComparison
 	}
 	var text []string
 	for _, fact := range facts {
-		text = append(text, fact.Text+" "+strings.Join(fact.Names, ", ")+".")
+		text = append(text, fmt.Sprintf(fact.Text, enumerate(fact.Names)))
 	}
 	return strings.Join(text, " ")
+}
+
+// enumerate returns names as in a sentence: "a, b and c". There must be at least one.
+func enumerate(names []string) string {
+	last := len(names) - 1
+	return when(last > 0, strings.Join(names[:last], ", ")+" and ") + names[last]
 }
 
 // A tally counts conclusive cells, and those of them that broke.

@@ -17,7 +17,7 @@ type question struct {
 	Kleppmann, Antirez []claim
 
 	// Right and Answer are written for trials that end as the claims list them. After any other result, settle replaces both.
-	// Without them, the measurement for the first claim of antirez is the answer.
+	// Without them, the answer follows from the ruling on the first claim of antirez, which is about speed.
 	Right, Answer string
 	Command       string // gets the missing evidence
 }
@@ -48,7 +48,7 @@ const (
 	contradicted ruling = "contradicted"
 	unsettled    ruling = "not settled" // the evidence ran, and does not decide the claim
 	untried      ruling = "not tried"
-	unplayable   ruling = "advice that cannot be played"
+	unplayable   ruling = "advice that a run cannot test"
 )
 
 // A trial is a cell that bears on a claim.
@@ -87,7 +87,7 @@ func (r Results) settle(q *question) {
 	case q.Answer == "":
 		c := q.Antirez[0]
 		right := map[ruling]string{supported: "antirez", partly: "antirez, in part", contradicted: "not antirez"}
-		q.Right, q.Answer, q.Command = cmp.Or(right[c.Ruling], string(c.Ruling)), c.Finding, c.Command
+		q.Right, q.Answer, q.Command = cmp.Or(right[c.Ruling], string(c.Ruling)), speedAnswers[c.Ruling], c.Command
 	case other >= 0 && !q.tried():
 		q.Right, q.Answer, q.Command = string(untried), "The runs for this question are missing.", claims[other].Command
 	case other >= 0:

@@ -28,18 +28,28 @@ func (r Results) judgePauses(c *claim) {
 	c.Method = fmt.Sprintf("A goroutine asked to run every millisecond, for %v in each case. In the busy process, %d others filled all CPUs and made garbage. "+
 		"A sample can easily miss a pause that is rarer than its own length, as from swapping or the move of a virtual machine. "+
 		"A pause also needs to outlast only the rest of a lease.", watched.Round(time.Second/10), busy.Workers)
-	c.Finding = fmt.Sprintf("The longest pause of a Go process was %v when idle, and %v when busy. This client's default lease is %v. ",
+	c.Finding = fmt.Sprintf("The longest pause of a Go process was %v when it was idle, and %v when it was busy. The default lease of this project's "+
+		"client is %v. ",
 		short(idle.Longest), short(busy.Longest), redlock.DefaultTTL)
 	switch {
 	case idle.Longest > redlock.DefaultTTL:
-		c.Ruling, c.Finding = contradicted, c.Finding+"Even the idle process would have lost it."
+		c.Ruling, c.Finding = contradicted, c.Finding+"Even the idle process would have lost its lock."
 	case busy.Longest > redlock.DefaultTTL:
-		c.Ruling, c.Finding = partly, c.Finding+"Only the idle process would have kept it."
+		c.Ruling, c.Finding = partly, c.Finding+"Only the idle process would have kept its lock."
 	case watched < enough:
-		c.Ruling, c.Finding, c.Command = unsettled, c.Finding+"But the sample is too short to say anything about rare pauses.", longer
+		c.Ruling, c.Finding, c.Command = unsettled, c.Finding+"But the measurement was too short to say anything about rare pauses.", longer
 	default:
-		c.Ruling, c.Finding = supported, c.Finding+"Long pauses were avoided on this machine and for this time, which is not a guarantee."
+		c.Ruling, c.Finding = supported, c.Finding+"So this machine had no long pause during the measurement, but that is not a guarantee."
 	}
+}
+
+// speedAnswers says what each ruling of judgeDisk means for the question.
+var speedAnswers = map[ruling]string{
+	supported:    "Yes. In each comparison that had a clear result, the lock without a disk was at least twice as fast as the lock with one.",
+	partly:       "Not always. The lock without a disk was at least twice as fast as the lock with one in some comparisons, but not in all.",
+	contradicted: "No. In no comparison was the lock without a disk clearly twice as fast as the lock with one.",
+	unsettled:    "The measurements of this run were too noisy to decide that.",
+	untried:      "The measurements for this question are missing.",
 }
 
 // judgeDisk counts a comparison only if the noise of the machine cannot explain it.
@@ -63,12 +73,12 @@ func (r Results) judgeDisk(c *claim) {
 	c.Finding = "The measurements of the disk were too noisy for a figure."
 	if len(ratios) > 0 {
 		bounds := slices.Compact([]string{ratioText(slices.Min(ratios)), ratioText(slices.Max(ratios))})
-		c.Finding = fmt.Sprintf("Without the disk, the same Redis granted %s times as many locks per second.", strings.Join(bounds, " to "))
+		c.Finding = fmt.Sprintf("Without fsync, Redis granted %s times as many locks per second as with it.", strings.Join(bounds, " to "))
 	}
 	c.Finding = sentences(c.Finding, r.weighOthers(sides))
 	c.Ruling = weigh(sides)
 	open, all := sides[control], sides[control]+sides[inFavor]+sides[against]
-	noise := when(open > 0, fmt.Sprintf("Noise left %d of %d comparisons open.", open, all))
+	noise := when(open > 0, fmt.Sprintf("Of the %d comparisons, %d had no clear result because of noise.", all, open))
 	if 2*open > all {
 		c.Ruling, c.Finding, noise = unsettled, c.Finding+" "+noise, ""
 	}
@@ -118,9 +128,9 @@ func (r Results) weighOthers(sides map[side]int) (text string) {
 		switch list := strings.Join(ratios, ", "); {
 		case list == "":
 		case i == 0:
-			text = "Time for one lock, as a multiple of Redlock's: " + list + "."
+			text = "To acquire one lock, the other systems took this many times as long as Redlock: " + list + "."
 		case i == 1:
-			text += fmt.Sprintf(" With a network delay of %.1f ms: %s.", own.AcquireMS.Median-times[0].AcquireMS.Median, list)
+			text += fmt.Sprintf(" With a network delay of %.1f ms, the factors were: %s.", own.AcquireMS.Median-times[0].AcquireMS.Median, list)
 		}
 	}
 	return cmp.Or(text, "Other systems were not tried.")

@@ -40,36 +40,26 @@ func (r Results) dispute() dispute {
 	d.Questions = slices.DeleteFunc(d.Questions, func(q question) bool { return !d.Complete && !q.tried() })
 	d.Texts = []source{
 		{"Martin Kleppmann", "How to do distributed locking", "https://martin.kleppmann.com/2016/02/08/how-to-do-distributed-locking.html",
-			"Redlock is too costly for saving work, and too unsafe for protecting data."},
+			"Redlock is too costly for a lock that only avoids duplicate work, and too unsafe for a lock that protects data."},
 		{"antirez (Salvatore Sanfilippo), the author of Redis and Redlock", "Is Redlock safe?", "https://antirez.com/news/101",
-			"with reasonable clocks, Redlock is as safe as any lock that expires."},
+			"With reasonable clocks, Redlock is as safe as any lock that expires."},
 	}
 	d.Terms = [][2]string{
-		{"Redlock", "A client asks five independent Redis servers, the masters. It holds the lock if three grant it."},
-		{"Lease", "The lock ends after a set time, so that a dead holder cannot keep it. A paused holder does not notice the end."},
-		{"Fencing token", "A number that grows with each grant. The protected resource, such as a database, can refuse old numbers."},
+		{"Redlock", "A client asks five independent instances of Redis, the masters. The client holds the lock if three of them grant it."},
+		{"Lease", "The time after which a lock expires, so that a dead holder cannot keep it. A paused holder does not notice that its lease has ended."},
+		{"Fencing token", "A number that grows with each grant of the lock. The protected resource, such as a database, can refuse old numbers."},
 		{"Safety", "Two clients never work at once, or at least the data stays correct."},
-		{"Availability", "A client gets the lock when it is free. Without it, work only waits."},
+		{"Availability", "A client gets the lock when it is free. If availability is lost, work has to wait, but no data is damaged."},
 		{"Consensus", "Servers agree on one order of all changes, whatever their clocks do. ZooKeeper and etcd work this way."},
 	}
 	const day = "2006-01-02"
-	d.Basis = fmt.Sprintf("The claims are in this project's words. Each result is computed from the run of %s (commit %s) on %s. ", r.Meta.Started.Format(day), r.Meta.Commit, r.Meta.Redis)
+	d.Basis = fmt.Sprintf("The claims are in this project's words. The results come from the run of %s (commit %s) on %s. ", r.Meta.Started.Format(day), r.Meta.Commit, r.Meta.Redis)
 	if c := r.Comparison; c != nil {
 		d.Basis += fmt.Sprintf("The other systems ran on %s (commit %s). ", c.Meta.Started.Format(day), c.Meta.Commit)
 	}
-	d.Basis += "Damage shows that something can happen, not how often. A safe run is not a proof. The commands work in a checkout."
+	d.Basis += "A run with damage shows that the damage can happen, but not how often it does. A run without damage is not a proof. " +
+		"The commands need a checkout of the repository."
 	return d
-}
-
-// Pairs returns the claims of both authors side by side. A side without a claim is nil.
-func (q question) Pairs() [][2]*claim {
-	pairs := make([][2]*claim, max(len(q.Kleppmann), len(q.Antirez)))
-	for column, claims := range [][]claim{q.Kleppmann, q.Antirez} {
-		for i := range claims {
-			pairs[i][column] = &claims[i]
-		}
-	}
-	return pairs
 }
 
 // Anchor returns the anchor that GitHub gives the question as a heading.
@@ -77,8 +67,8 @@ func (q question) Anchor() string {
 	return strings.NewReplacer(" ", "-", "?", "", ",", "").Replace(strings.ToLower(q.Text))
 }
 
-// Claims writes docs/results/claims.md.
+// Claims writes docs/results/claims.md, which has the answers and the rulings. It leaves their evidence to report.html.
 func (r Results) Claims(w io.Writer) error {
 	r = r.escaped(escapeMarkdown)
-	return plain.Must(plain.New("claims").Funcs(plain.FuncMap{"table": markdown, "code": codeSpan}).Parse(claimsMarkdown)).Execute(w, r.dispute())
+	return plain.Must(plain.New("claims").Funcs(plain.FuncMap{"code": codeSpan}).Parse(claimsMarkdown)).Execute(w, r.dispute())
 }

@@ -119,6 +119,18 @@ func TestJudgeFollowsTheMeasurements(t *testing.T) {
 	}
 }
 
+func TestPageHasItsPartsInOrder(t *testing.T) {
+	r := listedRun()
+	r.Table = fixtureTable()
+	rest := pageText(t, r)
+	for _, next := range []string{`class="opening"`, "Kleppmann was right", `id="K2"`, `id="try"`, `id="numbers"`, `id="live"`} {
+		var found bool
+		if _, rest, found = strings.Cut(rest, next); !found {
+			t.Fatalf("the page lacks %q, or has it too early", next)
+		}
+	}
+}
+
 func TestPageLinksEachTrialToItsRun(t *testing.T) {
 	r := listedRun()
 	html, err := os.ReadFile(pageOf(t, r, nil))
@@ -160,6 +172,6 @@ func TestJudgeCountsASystemOnDiskThatIsNearlyAsFast(t *testing.T) {
 		if _, c = judged(r, "A12"); c.Ruling != want {
 			t.Errorf("%v ms: %s, want %s", ms, c.Ruling, want)
 		}
-		contains(t, c.Finding, fmt.Sprintf("etcd %.1f. With a network delay of 1.0 ms: etcd %.1f.", ms, (ms+1)/2))
+		contains(t, c.Finding, fmt.Sprintf("etcd %.1f. With a network delay of 1.0 ms, the factors were: etcd %.1f.", ms, (ms+1)/2))
 	}
 }

@@ -2,7 +2,6 @@ package report
 
 import (
 	"cmp"
-	"fmt"
 	"io"
 	"slices"
 	"strings"
@@ -11,43 +10,26 @@ import (
 // comparison writes docs/results/comparison.md, from a run with locks of other libraries and systems.
 func (r Results) comparison(w io.Writer) error {
 	g := r.comparable()
-	_, err := fmt.Fprintf(w, `# Locks compared: %s
-
-`+"`make results` wrote this page from one run of `make chaos PEERS=all`"+`. Each lock had its own real servers, and the same faults at the same
-steps. [running.md](../harness/running.md#other-libraries-and-systems) says how to repeat it.
-
-## What this run shows
-
-%s
-[RESULTS.md](../../RESULTS.md) says which lock to take in which case, and [choosing.md](../guide/choosing.md) has the reasons.
-
-## The locks
-
-%s
-## What breaks without a check, and which check helps?
-
-%s
-%s
-
-%s
-%s## Who gets a lock while servers are down?
-
-%s
-
-%s
-## What does a lock cost?
-
-%s
-
-%s
-## This run
-
-%s`, strings.Join(r.systems(), ", "), bullets(r.conclusions()), markdown(r.serversTable(g)), markdownWithLegend(checksTable(g)), fewerScenarios,
-		bullets(append(g.abouts(), g.missing()...)),
-		when(r.settings() != nil, "## How the servers ran for the next two tables\n\n"+bullets(r.settings())+"\n"),
-		availabilityAbout, markdown(r.availabilityTable()), costAbout, markdown(r.costTable()), markdown(r.machine()))
-	return err
+	var d document
+	d.section(true, "# Locks compared: "+strings.Join(r.systems(), ", "), comparisonAbout)
+	d.section(true, "## What this run shows", bullets(r.conclusions()),
+		"[RESULTS.md](../../RESULTS.md) says which lock to take, and [choosing.md](../guide/choosing.md) has the reasons.")
+	d.section(true, "## The locks", markdown(r.serversTable(g)))
+	d.section(true, "## What breaks without a check, and which check helps?", checksAbout, markdown(checksTable(g)), bullets(g.missing()), fewerScenarios)
+	d.section(true, "## Who gets a lock while servers are down?", availabilityAbout, markdown(r.availabilityTable()), failoverAbout)
+	d.section(true, "## What does a lock cost?", costAbout, markdown(r.costTable()))
+	d.section(r.settings() != nil, "## How the servers ran for the last two tables", bullets(r.settings()))
+	d.section(true, "## This run", markdown(r.machine()))
+	return d.writeTo(w)
 }
+
+const (
+	comparisonAbout = "The harness gave each lock its own servers, and caused the same faults at the same steps. `make results` wrote this page " +
+		"from one run of `make chaos PEERS=all`, and [running.md](../harness/running.md#other-libraries-and-systems) says how to repeat that run."
+	checksAbout = "Each cell says what the protected resource had to check so that nothing broke in the scenarios of that column. For example, " +
+		"`writes` is the fencing token of each write, and `cas` is a compare-and-set, which needs no token. " +
+		"[running.md](../harness/running.md) explains the other cells, and `chaos list` describes each scenario."
+)
 
 // settings says how the servers ran for the measurements. It returns nil if all were Redis masters.
 func (r Results) settings() (lines []string) {
@@ -59,14 +41,15 @@ func (r Results) settings() (lines []string) {
 	if lines == nil {
 		return nil
 	}
-	return append(lines, "Redis ran without persistence, so it never waited for the disk, and a restart loses its locks.",
-		"All servers shared one machine, and the disk of its temporary folder. The network delayed only the client's packets, not those between servers.",
-		"A client gave up an attempt after its lease of 1 s, and tried again. So a time without a lock can be up to 1 s longer than the election.")
+	return append(lines, "Redis ran without persistence, so it never waited for the disk, and it would lose its locks in a restart.",
+		"All servers shared one machine and one disk. The network delayed only the client's packets, not the packets between servers.",
+		"A client gave up an attempt after 1 s, the length of its lease, and then tried again. So the time without a lock can be up to 1 s "+
+			"longer than the election of a new leader took.")
 }
 
 // conclusions returns the findings that compare the systems.
 func (r Results) conclusions() []string {
-	return slices.DeleteFunc([]string{r.busy(), r.database(), r.available()}, func(text string) bool { return text == "" || text == seeComparison || text == notShown })
+	return slices.DeleteFunc([]string{r.caveats(), r.database(), r.available()}, func(text string) bool { return text == "" || text == seeComparison || text == notShown })
 }
 
 // comparable returns the matrix of the locks, with the scenarios that every system has played.

@@ -77,8 +77,8 @@ type findingGroup struct {
 
 type findingItem struct{ Fault, Text string }
 
-const fewerScenarios = "The locks on Redis played more scenarios than the others. One of these concerns every token: a paused client may write " +
-	"before the next holder does, and then a check of writes is not enough (gc-pause-before-write-of-2)."
+const fewerScenarios = "The locks on Redis played more scenarios than the others. One of these, gc-pause-before-write-of-2, matters for every " +
+	"lock with tokens: if a paused client writes before the next holder does, it is not enough to check the tokens of writes."
 
 // findings explains each scenario once: first the mistakes of the locks, and then what breaks every lock, those of one system, or some.
 func (r Results) findings() (f findings) {

@@ -51,6 +51,12 @@ var examples = []example{
 	{"search", "terminal.txt results.md page.txt", cells(
 		Cell{World: Sim, Fault: "client-pause", Scheme: five, Guard: chaos.GuardWrites, Verdict: chaos.Holds, Expected: chaos.Holds},
 	)},
+	{"matrix", "matrix.md", cells(
+		Cell{World: Sim, Fault: "client-pause", Scheme: five, Guard: chaos.NoGuard, Verdict: chaos.Breaks, Expected: chaos.Breaks},
+		Cell{World: Sim, Fault: "client-pause", Scheme: five, Guard: chaos.GuardReadsWrites, Verdict: chaos.Holds, Expected: chaos.Holds},
+		Cell{World: Sim, Fault: "client-pause", Scheme: "setnx", Guard: chaos.NoGuard, Verdict: chaos.Holds, Expected: chaos.Holds},
+		Cell{World: Sim, Fault: "master-hang", Scheme: base, Guard: chaos.NoGuard, Verdict: chaos.Holds, Expected: chaos.Breaks},
+	)},
 	{"unexpected", "terminal.txt tables.md page.txt", cells(cell(chaos.Holds, chaos.Breaks))},
 	{"other-resource", "terminal.txt tables.md", cells(
 		Cell{World: Live, Fault: "gc-pause/redis", Resource: "redis", Scheme: five, Guard: chaos.NoGuard, Verdict: chaos.Breaks, Expected: chaos.Breaks},
@@ -76,6 +82,7 @@ func TestReportsMatchTheirGoldenFiles(t *testing.T) {
 		r, stories := e.run()
 		reports := map[string]func(io.Writer) error{
 			"terminal.txt": r.Terminal, "odds.txt": r.TerminalOdds, "results.md": r.Markdown, "tables.md": r.Tables, "claims.md": r.Claims,
+			"matrix.md":    r.Matrix,
 			"timeline.svg": func(w io.Writer) error { return Picture(w, stories) },
 			"page.txt": func(w io.Writer) error {
 				_, err := io.WriteString(w, visibleText(t, r, stories))

@@ -19,10 +19,10 @@ func (r Results) Markdown(w io.Writer) error {
 	case len(r.Locks) > 0:
 		return r.comparison(w)
 	case r.partial():
-		d.section(true, "# Results: what ran", r.busy(), bullets(r.scope()))
+		d.section(true, "# Results: what ran", r.caveats(), bullets(r.scope()))
 		r.addTables(&d)
 	case r.Table == nil:
-		d.section(true, "# Results", r.busy(), numbered(r.answer()), r.evidence(), bullets(adviceLines(r.advice(), false)))
+		d.section(true, "# Results", r.caveats(), numbered(r.answer()), r.evidence(), bullets(adviceLines(r.advice(), false)))
 		r.addTables(&d)
 	default:
 		r.addShortAnswer(&d)
@@ -32,39 +32,51 @@ func (r Results) Markdown(w io.Writer) error {
 
 // addShortAnswer adds two screens, for a complete run with a table.
 func (r Results) addShortAnswer(d *document) {
-	d.section(true, "# Where locks break", r.busy(), "!["+pictureAbout+"](docs/results/timeline.svg)", numbered(r.answer()))
-	d.section(true, "## Which lock should you use?", choiceOf(*r.Table))
-	r.addQuestions(d)
-	d.section(true, "## With and without fencing", namesAbout, r.evidence()+" "+propertiesAbout)
-	d.paragraphs(fmt.Sprintf("`make results` wrote this page from one run of `make chaos`, on %s. What held in this run is not proven. "+
-		"[The full tables](docs/results/tables.md) have every result, and [choosing.md](docs/guide/choosing.md) has the reasons for the advice.",
+	d.section(true, "# Redlock or one Redis?", r.caveats(), "!["+pictureAbout+"](docs/results/timeline.svg)", numbered(r.answer()))
+	right := r.dispute().Summary()
+	d.section(len(right) > 0, "## Who was right?", disputeAbout, bullets(right), "[claims.md](docs/results/claims.md) has the result for each of their claims.")
+	d.section(true, "## Try it", "`make play` writes a page on which you play Kleppmann's scenarios in your browser, and cause faults of your own.")
+	d.section(true, "## Your numbers", "`make odds PRESET=cron` says which lock to take for a job from cron. [choosing.md](docs/guide/choosing.md) "+
+		"explains how to give that command your own numbers, and your answers to two questions.",
+		"This is the advice for the numbers of this run: "+asMarkdown.Replace(r.Table.Advice()[0].Take))
+	if r.Table.UsesRedis() {
+		d.folded("How often does a fault lead to two holders?", doubleRunsAbout, markdown(r.Table.Details().Lines), r.assumptions(), sentinelAbout)
+	}
+	d.section(true, "## With and without fencing", fencingAbout, r.evidence(), propertiesAbout)
+	d.paragraphs(fmt.Sprintf("`make results` wrote this page from one run of `make chaos`, on %s. A run that finds no failure is not a proof. "+
+		"[tables.md](docs/results/tables.md) shows which fault breaks which lock, and `make chaos` writes every result into out/report.html.",
 		r.Meta.Started.UTC().Format(time.DateOnly)))
 }
 
-// choiceOf returns the advice for a reader who answers no question.
-func choiceOf(t odds.Table) string {
-	choice, rest, _ := strings.Cut(t.Advice()[0].Take+" ", ". ")
-	return sentences("**"+choice+".**", rest, "A *master* is an independent Redis server.")
+// assumptions returns the numbers for which the double runs were computed.
+func (r Results) assumptions() string {
+	n := r.Table.Numbers
+	return fmt.Sprintf("In the table, a pause lasts %s, a restart takes %s, and a clock jumps by %s. A master that is cut off is separated from "+
+		"the other servers for %s, together with half of the clients. The other numbers are these: %s",
+		odds.Duration(n.Pause), odds.Duration(n.Restart), odds.Duration(n.ClockStep), odds.Duration(n.Outage), r.Table.Settings())
 }
 
 const (
-	namesAbout = "A *lock* lets one program, a *client*, work at a time. It ends after its *lease*, so that a dead holder cannot keep it. *Redlock* " +
-		"asks several *masters*, and a majority, the *quorum*, decides. Each holder gets a larger number, its *token*. The protected *resource*, " +
-		"such as a database, can refuse old tokens: that is *fencing*, or a *guard*. The *harness* causes faults in scripted *scenarios* and in a simulation."
-	setupsAbout = "*Sentinel* replaces a master by a copy, its *replica*, when it has been silent for *down-after*. With *appendfsync always*, a master saves each write to disk."
-	etcdAbout   = "*etcd* is another system with locks, whose servers elect a leader."
+	disputeAbout    = "In 2016, Martin Kleppmann called Redlock unsafe. antirez, the author of Redis and Redlock, disagreed."
+	doubleRunsAbout = "A *double run* is a job during which a second client gets the lock. Each cell says how many double runs to expect if " +
+		"the fault happens 100 times. \"Never\" is guaranteed. The other figures come from formulas, which mostly overestimate the risk."
+	sentinelAbout = "*Sentinel* replaces a master by its replica when the master has not answered for the time *down-after*. The table shows " +
+		"servers without the settings that `make odds` recommends, such as `appendfsync always` against restarts, or " +
+		"`min-replicas-to-write` for a master that is cut off."
+	fencingAbout = "With *fencing*, the protected *resource*, such as a database, refuses old tokens. That check is called a *guard*. This project's " +
+		"harness tests locks with and without a guard in *scenarios*, which are scripts that cause a fault at the worst moment."
 )
 
 // propertiesAbout ends with a command, below which make results inserts its output.
-const propertiesAbout = "[Four properties](chaos/properties_test.go) show the same with random faults. The first stays within Redlock's assumptions. " +
-	"The others add pauses, clock jumps and lost data, and differ only in what the resource checks.\n\n    $ make properties"
+const propertiesAbout = "[Four property tests](chaos/properties_test.go) show in a simulation that the same is true for random faults. Each test tries " +
+	"many *plans*, which are lists of faults. The first test uses only faults that Redlock is designed to survive. The other three add " +
+	"long pauses, clock jumps and lost data, and differ only in what the resource checks.\n\n    $ make properties"
 
-// The explanations of the measurements.
-const (
-	costAbout = "One client acquires a free lock, while the network delays each round trip by 0, 1 or 10 ms, and a millisecond or two more, because timers are " +
-		"coarse. The number of round trips is computed from these times. It is the same on any network. ± is half of the range of " +
-		"several measurements. They are too noisy if that is more than a third of their median."
-)
+// costAbout explains the table of costs.
+const costAbout = "One client acquires a free lock while the network adds 0, 1 or 10 ms to each round trip. The real delay is a millisecond or " +
+	"two longer, because timers are coarse. The number of round trips is computed from these times, and is the same on any network. " +
+	"Each time is the median of several measurements ± half of their range. If that half is more than a third of the median, " +
+	"the table calls the time too noisy."
 
 // machine returns a table that describes the run.
 func (r Results) machine() [][]string {

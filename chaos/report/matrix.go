@@ -196,7 +196,7 @@ func (g grid) missing() (lines []string) {
 func (r Results) limits() []string {
 	live, sim := r.In(Live), r.Simulated()
 	limits := []string{
-		"If a lock holds, this run found no failure. It is not a proof. A break is certain, and its command repeats it.",
+		"Where a lock holds, this run found no failure, which is not a proof. A break is certain, and its command repeats it.",
 		fmt.Sprintf("The run used one machine with %d CPUs, for %.0f s.", r.Meta.CPUs, r.Meta.DurationS),
 	}
 	if n := live.tested(); n > 0 {

@@ -52,11 +52,16 @@ func (r Results) availabilityTable() [][]string {
 	return table
 }
 
-const availabilityAbout = "The harness killed some of a lock's servers, and then a client tried to acquire the lock. The last column has single " +
-	"measurements of the time from the death of the first master or the leader to the next grant. A lock on one Redis is gone until its " +
-	"master is replaced. The times with Sentinel come from a master, two replicas and three real Sentinels, and include the detection. " +
-	"Its default is down-after-milliseconds 30000. After \"detection +\" stands only the switch to a replica that the harness promoted " +
-	"at once. Small differences are noise."
+// The explanations of the table of availability, and of its last column.
+const (
+	availabilityAbout = "The harness killed some of a lock's servers, and then counted how many attempts of a client got the lock. For the last " +
+		"column, it killed the leader or the first master, and measured the time until the next grant. Each of these times is a single " +
+		"measurement, so small differences are noise."
+	failoverAbout = "A lock on one Redis is unavailable until a replica replaces the master. The times marked \"Sentinel\" come from a master with " +
+		"two replicas and three real Sentinels. They include the time that the Sentinels need to detect the failure, which is set by " +
+		"down-after-milliseconds (30000 by default). For the times marked \"detection +\", the harness promoted a replica at once, so " +
+		"add the time that your own system needs to detect a failure."
+)
 
 // timeWithoutLock never returns a time that lacks the detection without saying so.
 func timeWithoutLock(m Measures) string {

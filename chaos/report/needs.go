@@ -93,11 +93,11 @@ var terms = legend{
 	{needsNothing, "the lock was enough", "held without a guard", "good"},
 	{"writes", "the token of each write", "broke; held with tokens on writes", "odd"},
 	{"reads+writes", "the token of each read and write", "broke; held with tokens on reads and writes", "odd"},
-	{"cas", "the version that a write is based on; needs no token", "broke; held with a check of versions", "odd"},
+	{"cas", "that the data has not changed since the client read it (compare-and-set, which needs no token)", "broke; held with a check of versions", "odd"},
 	{"mark", "that no other client has read since", "broke; held with a check of the last reader", "odd"},
 	{holdsGuarded, "it held with a check; the lock alone was not tried", "held with a guard; not tried alone", "good"},
 	{breaksAlone, "the lock alone broke; checks were not tried", "broke; no guard was tried", "bad"},
-	{breaksGuarded, "it broke with each check that was tried", "broke with every guard tried", "bad"},
+	{breaksGuarded, "the lock broke with each check that was tried", "broke with every guard tried", "bad"},
 	{mixed, "it held with a weaker check or none, and broke with a stronger one, as when tokens repeat", "held, but broke with a stronger guard", "bad"},
 	{undecided, "inconclusive", "inconclusive", "none"},
 	{notPossible, "the lock cannot play the scenario", notPossible, "none"},
@@ -108,7 +108,7 @@ var terms = legend{
 // A legend explains the results of grid.needs.
 type legend []term
 
-const legendTitle = "Of the checks that were tried at the resource, the weakest with which nothing broke:"
+const legendTitle = "The harness tried several checks at the resource. A cell names the weakest check with which nothing broke:"
 
 // legendOf returns the terms that occur in the cells.
 func legendOf(cells []string) legend {
@@ -132,11 +132,15 @@ func (l legend) lines() []string {
 	return lines
 }
 
-// markdownWithLegend formats a table of the results of grid.needs, below its legend.
-func markdownWithLegend(table [][]string) string {
-	var lines []string
-	for _, t := range legendOf(slices.Concat(table[1:]...)) {
+// items returns the legend for a list in Markdown.
+func (l legend) items() (lines []string) {
+	for _, t := range l {
 		lines = append(lines, fmt.Sprintf("`%s`: %s", t.text, t.meaning))
 	}
-	return legendTitle + "\n\n" + bullets(lines) + "\n" + markdown(table)
+	return lines
+}
+
+// markdownWithLegend formats a table of the results of grid.needs, below its legend.
+func markdownWithLegend(table [][]string) string {
+	return legendTitle + "\n\n" + bullets(legendOf(slices.Concat(table[1:]...)).items()) + "\n" + markdown(table)
 }

@@ -20,8 +20,10 @@ func (r Results) TerminalOdds(w io.Writer) error {
 		lines = slices.Concat(lines, []string{"", a.Case}, indented("  ", sentences(a.Take, a.Why), screenWidth))
 	}
 	lines = append(lines, openQuestions(r.Table.Numbers)...)
-	lines = slices.Concat(lines, []string{""}, wrap(sentences(r.Table.Settings(), r.measuredPauses()), screenWidth))
-	if _, err := fmt.Fprintln(w, strings.Join(lines, "\n")); err != nil {
+	if numbers := sentences(when(r.Table.UsesRedis(), r.Table.Settings()), r.measuredPauses()); numbers != "" {
+		lines = slices.Concat(lines, []string{""}, wrap(numbers, screenWidth))
+	}
+	if _, err := fmt.Fprintln(w, strings.Join(lines, "\n")); err != nil || !r.Table.UsesRedis() {
 		return err
 	}
 	return errors.Join(TerminalGrid(w, r.Table.Grid()), TerminalGrid(w, r.Table.Leases()))
@@ -30,11 +32,7 @@ func (r Results) TerminalOdds(w io.Writer) error {
 // openQuestions returns the answers that the reader can still give.
 func openQuestions(n odds.Numbers) (lines []string) {
 	for _, f := range n.Unanswered() {
-		choices := f.Choices()
-		if choices == nil {
-			choices = []odds.Choice{{Word: "50", About: f.Help}}
-		}
-		for _, c := range choices {
+		for _, c := range f.Choices() {
 			lines = append(lines, fmt.Sprintf("  %-16s%s", strings.ToUpper(strings.ReplaceAll(f.Key, "-", "_"))+"="+c.Word, c.About))
 		}
 	}
@@ -57,22 +55,14 @@ func TerminalGrid(w io.Writer, g odds.Grid) error {
 	return err
 }
 
-// addQuestions adds the three questions and the table, for results that have one.
-func (r Results) addQuestions(d *document) {
-	const questions = 3
-	advice, g := r.advice()[1:], r.Table.Grid()
-	d.section(true, "## Three questions", bullets(adviceLines(advice[:questions], true)))
-	d.section(true, "## "+g.Title, r.Table.Settings()+" For your numbers and answers, start with `make odds PRESET=cron`.", markdown(g.Lines))
-	d.paragraphs(strings.Join(g.Notes, " "), setupsAbout)
-	d.folded("Settings, and other systems", bullets(adviceLines(advice[questions:], false)), etcdAbout)
-}
+func isQuestion(a Advice) bool { return strings.HasSuffix(a.Case, "?") }
 
 // asMarkdown keeps the Go code of the advice from being read as emphasis.
 var asMarkdown = strings.NewReplacer("*", `\*`)
 
 func adviceLines(advice []Advice, withReasons bool) (lines []string) {
 	for _, a := range advice {
-		head := a.Case + when(!strings.HasSuffix(a.Case, "?"), ".")
+		head := a.Case + when(!isQuestion(a), ".")
 		lines = append(lines, "**"+head+"** "+asMarkdown.Replace(sentences(a.Take, when(withReasons, a.Why))))
 	}
 	return lines

@@ -15,11 +15,24 @@ func TestTerminalOddsFitsTheScreenAndAsksOnlyOpenQuestions(t *testing.T) {
 		n, err := odds.ParseAddress("data=yes,masters=6,restarts-per-year=2,preset=" + preset.Word)
 		must(t, err)
 		text := printed(t, Results{Table: new(odds.Compute(n))}.TerminalOdds)
-		contains(t, text, "GO_ON=no", "COST=", "6 masters", "by lease")
+		contains(t, text, "GO_ON=no", "6 masters", "by lease")
 		for line := range strings.SplitSeq(text, "\n") {
-			if utf8.RuneCountInString(line) > screenWidth || strings.Contains(line, "DATA=") {
+			if utf8.RuneCountInString(line) > screenWidth || strings.Contains(line, "DATA=") || strings.Contains(line, "COST=") {
 				t.Errorf("%s: %s", preset.Word, line)
 			}
+		}
+	}
+}
+
+func TestOutputsHaveNoTableOfRedisAfterNoRedis(t *testing.T) {
+	n, err := odds.ParseAddress("data=database,restarts-per-year=2")
+	must(t, err)
+	r, _ := fixture()
+	r.Table = new(odds.Compute(n))
+	for _, text := range []string{printed(t, r.TerminalOdds), printed(t, r.Terminal), printed(t, r.Markdown)} {
+		contains(t, text, "No Redis")
+		if strings.Contains(text, r.Table.Grid().Title) || strings.Contains(text, "down-after") || strings.Contains(text, "by lease") {
+			t.Error(text)
 		}
 	}
 }

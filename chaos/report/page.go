@@ -46,6 +46,7 @@ type page struct {
 	Advice       []Advice // that the table does not give
 	Pauses       string
 	Dispute      dispute
+	Compared     bool // the page of the comparison is in a folder beside this one
 	Worlds       []worldView
 	Several      []findingItem
 	SeveralLimit []string
@@ -65,11 +66,12 @@ type page struct {
 func newPage(r Results, stories []Story) page {
 	p := page{
 		CSS: template.CSS(pageCSS + claimsCSS), JS: template.JS(pageJS),
-		Busy: r.busy(), Scope: r.scope(), Findings: r.findings(), Dispute: r.dispute(),
+		Busy: r.caveats(), Scope: r.scope(), Findings: r.findings(), Dispute: r.dispute(), Compared: r.Comparison != nil,
 		Several: r.severalFindings(), SeveralLimit: r.severalLimits(), Progress: r.progressLines(),
 		Cost: r.costTable(), Availability: r.availabilityTable(), Settings: r.settings(),
 		Locks: r.locksTable(), Guards: r.guardsTable(), Headline: r.headline(), Machine: r.machine(), Limits: r.limits(),
-		PictureAbout: pictureAbout, TermsAbout: termsAbout, CountsAbout: countsAbout, CostAbout: costAbout, DownAbout: availabilityAbout,
+		PictureAbout: pictureAbout, TermsAbout: termsAbout, CountsAbout: countsAbout, CostAbout: costAbout,
+		DownAbout: sentences(availabilityAbout, failoverAbout),
 	}
 	if !r.partial() {
 		p.Picture, p.Evidence = pictureURL(stories), r.evidence()

@@ -151,6 +151,8 @@ func TestPageIsLegibleOnDesktopAndPhone(t *testing.T) {
 	path := smallPage(t)
 	for _, width := range []int64{1280, 390} {
 		tab := open(path+"#live-gc-pause-single-no-guard", width, 844)
+		tab.do(t, chromedp.Evaluate[chromedp.Void](`document.querySelectorAll('.world, .part').forEach(e => e.open = true)`))
+		run(t, tab, chromedp.Poll[bool](`!!document.querySelector('#sim a.lock')`, chromedp.WithPollingTimeout(0)))
 		tab.fits(t)
 		for _, part := range []string{
 			".project code", ".opening li", ".n-table td + td", "#cost", "#sim .words", "#sim a.lock", ".run",
@@ -166,6 +168,36 @@ func TestPageIsLegibleOnDesktopAndPhone(t *testing.T) {
 				t.Errorf("at %d px nobody sees %s", width, part)
 			}
 		}
+		tab.silent(t)
+	}
+}
+
+func TestPageHasTheTimelineAndTheVerdictOnItsFirstScreen(t *testing.T) {
+	open := browse(t)
+	r, stories := answered()
+	path := pageOf(t, r, stories)
+	for width, height := range map[int64]int64{360: 740, 390: 844, 1366: 768} {
+		tab := open(path, width, height)
+		if bottom := ask[float64](t, tab, `document.querySelector('.opening').getBoundingClientRect().bottom`); bottom > float64(height) {
+			t.Errorf("at %dx%d the verdict ends at y = %v", width, height, bottom)
+		}
+		tab.fits(t)
+	}
+}
+
+func TestPageUnfoldsRunsAndClaimsOnlyForTheirAddress(t *testing.T) {
+	open := browse(t)
+	path := smallPage(t)
+	if n := ask[int](t, open(path, 390, 844), `document.querySelectorAll('a.lock, .run, .counts, .claim').length`); n != 0 {
+		t.Errorf("the closed page has %d elements of runs and claims", n)
+	}
+	for _, id := range []string{"live", "sim", "locks", "cost", "five", "live-gc-pause", "live-clock-jump-redlock-no-guard", "K3", "does-the-lock-alone-protect-data"} {
+		tab := open(path+"#"+id, 390, 844)
+		shown := ask[bool](t, tab, `(e => !!e?.checkVisibility() && (y => y >= 0 && y < innerHeight)(e.getBoundingClientRect().top))(document.querySelector(':target'))`)
+		if !shown {
+			t.Errorf("#%s is not on the screen", id)
+		}
+		tab.fits(t)
 		tab.silent(t)
 	}
 }
@@ -239,11 +271,12 @@ func TestPageCellOpensItsRun(t *testing.T) {
 		tab := open(path, 1280, 844)
 		call(t, tab.ctx, emulation.SetScriptExecutionDisabled, emulation.SetScriptExecutionDisabledParams{Value: !scripts})
 		tab.do(t, chromedp.Reload())
-		if ask[bool](t, tab, story+`.checkVisibility()`) {
+		if ask[bool](t, tab, `!!`+story+`?.checkVisibility()`) {
 			t.Fatal("the story is open already")
 		}
+		tab.do(t, chromedp.Focus(chromedp.CSS(`.world:has(#live) > summary`)), chromedp.KeyEvent("\r"))
 		tab.do(t, chromedp.Focus(chromedp.CSS(`a.lock[href="#live-clock-jump-redlock-no-guard"]`)), chromedp.KeyEvent("\r"))
-		run(t, tab, chromedp.Poll[bool](story+`.querySelector('table.timeline').checkVisibility()`, chromedp.WithPollingTimeout(0)))
+		run(t, tab, chromedp.Poll[bool](story+`?.querySelector('table.timeline').checkVisibility()`, chromedp.WithPollingTimeout(0)))
 		if top := ask[float64](t, tab, story+`.getBoundingClientRect().top`); top < 0 || top > 844 {
 			t.Errorf("the story is open, and %v px away (scripts: %v)", top, scripts)
 		}
@@ -263,6 +296,7 @@ func TestPageEscapesHostileNames(t *testing.T) {
 	other := story
 	other.Key, other.Events = d.Key(), nil
 	tab := open(pageOf(t, r, []Story{story, other}), 390, 844)
+	tab.do(t, chromedp.Evaluate[chromedp.Void](`document.querySelectorAll('details').forEach(unfold)`))
 	tab.silent(t)
 	if n := ask[int](t, tab, `document.querySelectorAll('img').length + document.scripts.length`); n != 1 {
 		t.Errorf("the page has %d images and scripts, and should have its own script alone", n)

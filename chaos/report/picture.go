@@ -11,7 +11,6 @@ import (
 	"slices"
 
 	"github.com/quorumlock/quorumlock/chaos"
-	"github.com/quorumlock/quorumlock/chaos/play"
 )
 
 //go:embed page/picture.svg.tmpl
@@ -73,7 +72,6 @@ var lanes = map[string]lane{"1": {82, 100, "start"}, "2": {326, 308, "end"}}
 func eventY(index int) int { return 84 + 23*index }
 
 func newPicture(h chaos.History) picture {
-	tokens := play.ShortTokensOf(h)
 	events := slices.DeleteFunc(withLeaseEnds(h), func(e chaos.Event) bool { return caption(e) == "" })
 	p := picture{Height: eventY(len(events)) - 6}
 	for _, s := range slices.Concat(faultSpans(events), staySpans(events)) {
@@ -82,7 +80,7 @@ func newPicture(h chaos.History) picture {
 	for i, e := range events {
 		p.Marks = append(p.Marks, pictureMark{
 			lane: lanes[e.Actor], Y: eventY(i), Time: fmt.Sprintf("%d ms", (e.At - events[0].At).Milliseconds()),
-			Text: tokens.Shorten(caption(e)), AtResource: e.Kind == chaos.Read || e.Kind == chaos.Wrote, Lost: e.Lost,
+			Text: caption(e), AtResource: e.Kind == chaos.Read || e.Kind == chaos.Wrote, Lost: e.Lost,
 		})
 	}
 	return p
@@ -92,7 +90,7 @@ func newPicture(h chaos.History) picture {
 func caption(e chaos.Event) string {
 	switch e.Kind {
 	case chaos.Acquired:
-		return fmt.Sprintf("gets the lock, token %d", e.Token)
+		return "gets the lock"
 	case chaos.Read:
 		return fmt.Sprintf("read %d", e.Value)
 	case chaos.Wrote:
@@ -100,7 +98,7 @@ func caption(e chaos.Event) string {
 	case chaos.Began:
 		return "is paused"
 	case leaseOver:
-		return "lease ends"
+		return "its lock expires"
 	case chaos.Ended:
 		return "continues"
 	case chaos.Left:

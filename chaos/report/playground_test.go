@@ -138,6 +138,23 @@ func TestPageHasItsPointOnTheFirstScreenAndAHandleFitForAFinger(t *testing.T) {
 	}
 }
 
+func TestPagePlaysEachScenarioOfTheArticleWithOneClick(t *testing.T) {
+	r, _ := fixtureOf(2, 0)
+	p := playing(t, 360, func(path string, e *play.Engine) error { return SaveHTML(path, r, nil, e) })
+	p.do(t, chromedp.EmulateViewport(360, 740))
+	for i, outcome := range []string{"is lost", "refused client 1", "is lost", "is lost", "is lost", "No two clients"} {
+		button := fmt.Sprintf(`document.querySelectorAll('#p-article button')[%d]`, i)
+		p.value(button + `.click(), ''`)
+		p.sees("hint", p.value(button+`.dataset.story`))
+		p.sees("verdict", outcome)
+		p.showsReplay()
+		if !ask[bool](t, p.tab, `(b => b.top >= 0 && b.bottom <= innerHeight)(document.querySelector('#p-result').getBoundingClientRect())`) {
+			t.Errorf("the outcome of button %d is outside the screen", i+1)
+		}
+		p.fits(t)
+	}
+}
+
 func TestPagePlaysWithTheKeyboard(t *testing.T) {
 	p := playing(t, 1280, SavePlayground)
 	p.press(".p-fault", strings.Repeat(kb.ArrowRight, 12), chromedp.KeyModifiers(chromedp.ModifierShift))
@@ -190,16 +207,18 @@ func TestPageOpensEachKindOfCellInThePlayground(t *testing.T) {
 		return SaveHTML(path, Results{Cells: append(cells, other)}, stories, e)
 	})
 	for _, c := range cells {
-		p.press(fmt.Sprintf(`a.lock[aria-label^="%s, %s"]`, c.Fault, c.Scheme), "\r")
+		link := fmt.Sprintf(`a.lock[aria-label^="%s, %s"]`, c.Fault, c.Scheme)
+		p.value(`document.querySelectorAll('.world:not([open]) > summary').forEach(e => e.click()), ''`)
+		p.shows(link, c.Scheme)
+		p.press(link, "\r")
 		p.showsReplay()
 		p.sees("outcome", string(c.Verdict))
 		p.sees("cell", "recorded")
 	}
 	p.press("#p-cell", "\r")
 	testenv.Eventually(t, "the record has its timeline", func() bool { return ask[bool](t, p.tab, `!!document.querySelector(':target .timeline')`) })
-	if text := p.value(`document.querySelector('#live-gc-pause-etcd-no-guard').textContent`); !strings.Contains(text, "cannot run this lock") {
-		t.Errorf("the cell of another system has %q", text)
-	}
+	p.value(`location.hash = '#live-gc-pause-etcd-no-guard'`)
+	p.shows("#live-gc-pause-etcd-no-guard", "cannot run this lock")
 }
 
 func TestPageWithThePlaygroundIsBelowTenMegabytes(t *testing.T) {

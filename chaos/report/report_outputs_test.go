@@ -54,9 +54,10 @@ func TestTerminalSumsUpACompleteRunOnOneScreen(t *testing.T) {
 func TestMarkdownHasTheFullTablesIfItCannotNameALock(t *testing.T) {
 	earlier, _ := fixtureOf(2, 2)
 	earlier.Table = nil
+	contains(t, printed(t, earlier.Markdown), numbered(earlier.answer()))
 	for _, r := range []Results{earlier, earlier.In(Sim)} {
 		_, tables, _ := strings.Cut(printed(t, r.Tables), "\n## ")
-		contains(t, printed(t, r.Markdown), numbered(r.answer()), "## "+searchTitle, tables)
+		contains(t, printed(t, r.Markdown), "## "+searchTitle, tables)
 	}
 }
 
@@ -166,7 +167,7 @@ func TestMarkdownIsShortAndLeavesTheNamesToTheTables(t *testing.T) {
 	if lines := strings.Count(visible, "\n"); lines > 45 {
 		t.Errorf("%d lines:\n%s", lines, visible)
 	}
-	contains(t, short, "timeline.svg", "| 3 or 5 masters |", r.advice()[1].Take, "make properties")
+	contains(t, short, "timeline.svg", "| five masters |", "make play", "choosing.md", "make properties")
 	for _, c := range r.Cells {
 		about, _ := grid{world: c.World}.describe(c.Fault)
 		for name, about := range map[string]string{c.Fault: about, c.Scheme: r.about(c.Scheme)} {
@@ -216,6 +217,13 @@ func TestLegendsExplainOnlyWhatIsShown(t *testing.T) {
 				}
 			}
 		}
+	}
+}
+
+func TestMatrixRefusesResultsWithoutASearch(t *testing.T) {
+	r, _ := fixtureOf(2, 2)
+	if err := r.In(Live).Matrix(io.Discard); err == nil {
+		t.Error("the matrix has no cell, and there is no error")
 	}
 }
 

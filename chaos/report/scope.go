@@ -57,6 +57,12 @@ func (r Results) subjects() (names []string) {
 // standIns reports whether the scenarios ran without a real redis-server.
 func (r Results) standIns() bool { return r.Meta.Nodes == "embedded" }
 
+// caveats returns what a reader must know before any result, or "".
+func (r Results) caveats() string {
+	embedded := r.standIns() && len(r.In(Live).Cells) > 0
+	return sentences(when(embedded, "This run used no Redis: its masters were stand-ins, embedded in the harness."), r.busy())
+}
+
 // where says where the scenarios ran.
 func (r Results) where() string {
 	if r.standIns() {

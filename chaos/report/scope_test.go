@@ -31,7 +31,7 @@ func randomRun(seed uint64) (r Results) {
 			for _, lock := range locks {
 				for _, guard := range guards {
 					c := Cell{World: world, Fault: fault, Resource: resource, Scheme: lock, Guard: chaos.Guard(guard), Runs: 1}
-					if c.Verdict = chaos.Outcome(verdicts[random.IntN(len(verdicts))]); c.Verdict == chaos.Breaks {
+					if c.Verdict = chaos.Outcome(verdicts[random.IntN(len(verdicts))]); c.broke() && lock != one && lock != "redlock-slots" { // these break without damage
 						c.Corruptions, c.Repeated = 1, 1
 					}
 					if random.IntN(10) > 0 { // otherwise the run was interrupted before this cell
@@ -114,8 +114,8 @@ func TestOutputsClaimOnlyWhatRan(t *testing.T) {
 		"no tried check helped":                    {"* mine !no-guard breaks"},
 		"Every tested lock broke":                  {"* mine no-guard breaks"},
 		"Redlock on five masters broke in":         {"* redlock no-guard !inconclusive"},
-		"of these breaks with the token checked":   {"* redlock no-guard breaks", "* redlock reads+writes !inconclusive"},
-		"and lost no update":                       {"* redlock no-guard breaks", "* redlock reads+writes holds"},
+		"scenarios again with the token checked":   {"* redlock no-guard breaks", "* redlock reads+writes !inconclusive"},
+		"tokens, no update was lost":               {"* redlock no-guard breaks", "* redlock reads+writes holds"},
 		"One long pause breaks":                    {"gc-pause redlock no-guard breaks"},
 		"broke even with the token":                {"* redlock-slots reads+writes breaks"},
 		"The check did not help in gc-pause":       {"gc-pause redlock reads+writes breaks"},
@@ -137,7 +137,7 @@ func TestOutputsClaimOnlyWhatRan(t *testing.T) {
 				t.Fatalf("seed %d: %q without %q", seed, phrase, cells)
 			}
 		}
-		for _, phrase := range []string{"0 of 0", "Attempts that got the lock", "restarted empty broke"} { // nothing was measured
+		for _, phrase := range []string{"0 of 0", "attempts got the lock", "restarted empty broke"} { // nothing was measured
 			if strings.Contains(text, phrase) {
 				t.Fatalf("seed %d: %q", seed, phrase)
 			}

@@ -2,20 +2,68 @@ package report
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"io"
 	"slices"
+	"strings"
+	"time"
 
 	"github.com/quorumlock/quorumlock/chaos"
 	"github.com/quorumlock/quorumlock/chaos/odds"
 )
 
-// Tables writes docs/results/tables.md, which has every result of a run.
+// Matrix writes docs/results/tables.md: what each fault of the simulation did to the main locks. It shows the simulation because there
+// every lock meets every fault, whereas a scenario is written for only a few locks.
+func (r Results) Matrix(w io.Writer) error {
+	r = r.escaped(escapeMarkdown)
+	g := r.grid(Sim)
+	g.schemes = slices.DeleteFunc(slices.Clone(matrixLocks), func(scheme string) bool { return !slices.Contains(g.schemes, scheme) })
+	if len(g.schemes) == 0 {
+		return errors.New("the matrix needs a run that has searched the simulation with one of the locks " + strings.Join(matrixLocks, ", "))
+	}
+	table := g.needsTable()
+	for i, fault := range g.faults {
+		about, _ := g.describe(fault)
+		table[i+1][0] = "**" + fault + "**" + when(about != "", ": "+about)
+	}
+	var locks []string
+	for _, scheme := range g.schemes {
+		locks = append(locks, fmt.Sprintf("`%s`: %s", scheme, r.about(scheme)))
+	}
+	var d document
+	d.section(true, "# Which fault breaks which lock?", matrixAbout, markdown(table))
+	d.section(true, "## What a cell means", legendTitle, bullets(legendOf(slices.Concat(table[1:]...)).items()), breakAbout)
+	d.section(true, "## The locks", bullets(locks))
+	d.section(true, "## All other results", otherResultsAbout+"\n\n    make chaos\n    out/chaos report out/results.json --tables")
+	d.paragraphs(fmt.Sprintf("`make results` wrote this page from the run of %s (commit %s).", r.Meta.Started.UTC().Format(time.DateOnly), r.Meta.Commit))
+	return d.writeTo(w)
+}
+
+// matrixLocks are the columns of the matrix: the two locks that most teams have, and this project's client on three numbers of masters.
+var matrixLocks = []string{base, "redlock-naive", one, five, "redlock-six"}
+
+const (
+	matrixAbout = "Find a fault in the rows and a lock in the columns. The cell says what the protected resource, such as a database, had to check " +
+		"so that nothing broke. For example, `reads+writes` means that the lock alone was not enough, and that the resource had to check " +
+		"the fencing token of each read and write.\n\n" +
+		"The results come from a simulation, in which the harness injects each kind of fault at random moments of many runs. " +
+		"[The locks](#the-locks) are described below. The matrix does not show whether clients get the lock while a master is down, which is " +
+		"the main reason to run several masters. [RESULTS.md](../../RESULTS.md) says which lock to take."
+	breakAbout = "A lock *breaks* if the data is damaged, if the lock stays taken or is granted after its lease has ended, or if the resource " +
+		"relies on a token that repeats or decreases. If the resource checks nothing, two holders at once also count as a break. " +
+		"Where nothing broke, this search found no failure, which is not a proof."
+	otherResultsAbout = "The harness tests more locks than these, and it also plays scripted scenarios on real Redis servers. The first command below " +
+		"takes a few minutes and writes out/report.html, which has every result and the command that repeats it. The second command " +
+		"prints the results as Markdown tables."
+)
+
+// Tables writes every result of a run, with a small table for each scenario.
 func (r Results) Tables(w io.Writer) error {
 	r = r.escaped(escapeMarkdown)
 	var d document
 	d.section(true, "# The full tables",
-		"`make results` wrote this page from one run of `make chaos`. [RESULTS.md](../../RESULTS.md) has the answer in short.", r.busy(), bullets(r.scope()))
+		"These are all results of one run of `make chaos`. [RESULTS.md](../../RESULTS.md) has the answer in short.", r.caveats(), bullets(r.scope()))
 	r.addTables(&d)
 	return d.writeTo(w)
 }
@@ -54,7 +102,7 @@ func (r Results) costs() []string {
 			"[the grants while servers are down](comparison.md#who-gets-a-lock-while-servers-are-down).\n" +
 			"`make chaos` writes both for more schemes into report.html."}
 	}
-	return []string{costAbout, markdown(r.costTable()), availabilityAbout, markdown(r.availabilityTable())}
+	return []string{costAbout, markdown(r.costTable()), availabilityAbout, markdown(r.availabilityTable()), failoverAbout}
 }
 
 func (r Results) adviceTable() [][]string {

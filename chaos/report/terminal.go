@@ -23,14 +23,14 @@ func (r Results) Terminal(w io.Writer) error {
 
 // summary returns one screen: the answer, the table, the main advice, and the count of the results.
 func (r Results) summary() []string {
-	lines := append(wrap(sentences(r.busy(), sentences(r.answer()...), r.mailedTwice()), screenWidth), "")
-	if t := r.Table; t != nil {
+	lines := append(wrap(sentences(r.caveats(), sentences(r.answer()...), r.mailedTwice()), screenWidth), "")
+	if t := r.Table; t != nil && t.UsesRedis() {
 		lines = slices.Concat(lines, wrap(t.Settings(), screenWidth), []string{t.Grid().String()})
 	}
 	if advice := r.advice(); len(advice) > 0 {
 		lines = append(lines, wrap(strings.ToUpper(strings.TrimSuffix(advice[0].Case, "?"))+": "+advice[0].Take, screenWidth)...)
 	}
-	more := when(r.Table != nil, "The report and make odds have the notes of the table, three questions that sharpen the advice, and the settings.")
+	more := when(r.Table != nil, "The report and make odds explain the table, ask two questions about your case, and list the settings.")
 	return slices.Concat(lines, []string{""}, wrap(sentences(r.headline(), more), screenWidth))
 }
 
@@ -42,8 +42,8 @@ func (r Results) printMatrices(w io.Writer) error {
 			return err
 		}
 	}
-	if busy := r.busy(); busy != "" {
-		if _, err := fmt.Fprintf(w, "%s\n\n", strings.Join(wrap(busy, lineWidth), "\n")); err != nil {
+	if caveats := r.caveats(); caveats != "" {
+		if _, err := fmt.Fprintf(w, "%s\n\n", strings.Join(wrap(caveats, lineWidth), "\n")); err != nil {
 			return err
 		}
 	}

@@ -32,12 +32,12 @@ type column struct{ Name, Title, Kind string }
 
 // A timelineRow is an event.
 type timelineRow struct {
-	Time   string // in seconds; "" for omitted events
-	Text   string
-	Gap    int     // the time until the next event, from 0 (short) to 4
-	Badges []badge // damage, refusals and overlaps
-	Cells  []timelineCell
-	Kind   string // the style
+	Time    string // in seconds; "" for omitted events
+	Text    string
+	Spacing int     // the time until the next event, from 0 (short) to 4
+	Badges  []badge // damage, refusals and overlaps
+	Cells   []timelineCell
+	Kind    string // the style
 }
 
 type badge struct{ Class, Text string }
@@ -80,7 +80,7 @@ func newTimeline(h chaos.History) timeline {
 			row.Kind = "note"
 		}
 		if i+1 < len(events) {
-			row.Gap = gap(events[i+1].At - e.At)
+			row.Spacing = spacing(events[i+1].At - e.At)
 		}
 		b.addDots(&row, e)
 		if inside.Observe(e) > 0 {
@@ -213,8 +213,8 @@ func style(k chaos.Kind) string {
 	return string(chaos.Said)
 }
 
-// gap returns a time as a distance from 0 to 4: one more for each factor of 4 from 10 ms.
-func gap(d time.Duration) int {
+// spacing returns a time as a distance from 0 to 4: one more for each factor of 4 from 10 ms.
+func spacing(d time.Duration) int {
 	n := 0
 	for least := 10 * time.Millisecond; d >= least && n < 4; least *= 4 {
 		n++

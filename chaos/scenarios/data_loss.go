@@ -53,6 +53,30 @@ var twoCrashes = chaos.Scenario{
 	},
 }
 
+var crashAfterWrongClock = chaos.Scenario{
+	Name:       "crash-after-wrong-clock",
+	Source:     "this project: the limit of its tokens (docs/design/proofs/tokens.md)",
+	About:      "like crash-no-persistence, but the master's clock was ahead before, so both clients get the same token",
+	TTL:        lease * 10,
+	MinServers: 5,
+	Expect:     map[string]chaos.Expectation{"redlock": {chaos.GuardReadsWrites: chaos.Breaks}},
+	Play: func(s *chaos.Script) {
+		one, two := s.Client(1), s.Client(2)
+		shared := s.Split(one, two)
+
+		// The counters of client 2's masters get ahead of all clocks, so a clock cannot replace a lost counter.
+		s.StepClock(shared, 100*s.TTL)
+		work(two)
+		s.StepClock(shared, -100*s.TTL)
+
+		one.Acquire()
+		one.Read()
+		s.Restart(shared)
+		two.TryAcquireFor(s.TTL / 2)
+		workBeside(one, two)
+	},
+}
+
 var crashRejoin = chaos.Scenario{
 	Name:   "crash-rejoin",
 	Source: `Redis documentation, "Distributed locks with Redis", "Performance, crash recovery and fsync": delayed restarts`,

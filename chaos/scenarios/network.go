@@ -188,7 +188,7 @@ var majorityDown = chaos.Scenario{
 var majorityHangs = chaos.Scenario{
 	Name:   "majority-hangs",
 	Source: `Kleppmann, "Using time to solve consensus": bad timing may cost availability, but never safety`,
-	About:  "a majority of the masters hangs for longer than a lease; no client gets the free lock; afterwards the clients get it in turn",
+	About:  "a majority of the masters hangs for longer than a lease; no client gets the free lock; afterwards the clients get it one after the other",
 	TTL:    lease * 2,
 	Expect: map[string]chaos.Expectation{"redlock": {chaos.NoGuard: chaos.Holds}},
 	Play: func(s *chaos.Script) {

@@ -24,6 +24,7 @@ func All() []chaos.Scenario {
 		serverClockJump,
 		crashNoPersistence,
 		twoCrashes,
+		crashAfterWrongClock,
 		crashRejoin,
 		rejoinClockJump,
 		crashAOF,

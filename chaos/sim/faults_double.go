@@ -5,7 +5,7 @@ import "time"
 // lostMemoryAndClock is the double fault that breaks tokens. A master restarts without its counters, and its clock has gone back.
 var lostMemoryAndClock = Fault{
 	Name:  "lost-memory-and-clock",
-	About: "a master whose clock was ahead comes back empty, with the right time: together, tokens do not survive them",
+	About: "a master whose clock was ahead comes back empty and with the right time, so that a later token can be smaller than an earlier one",
 	Uses:  []injection{cuts, stepsMasterClock, forgetsAll},
 	Draw: func(b *planBuilder) {
 		b.separateAll()

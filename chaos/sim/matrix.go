@@ -57,7 +57,11 @@ func (c Cell) secondary() bool {
 	return c.Scheme.SeveralHolders || likeFive
 }
 
-// Budget bounds a search.
+// Budget bounds a search. A cell that must hold gets Schedules schedules, with three exceptions that
+// save time. The guards writes and cas get a tenth if the same plans must already hold under a weaker
+// guard. A cell of progress gets a fifth, because its schedules cost more. A brief search, which is
+// that of a complete make chaos, gives a tenth to the secondary cells, and a fiftieth to the cells of
+// progress. A cell that must break gets up to a hundred times as many, and stops soon after its break.
 type Budget struct {
 	Schedules int    // for a cell that must hold
 	Simplify  int    // schedules to search for a break with fewer faults

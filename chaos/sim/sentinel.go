@@ -21,6 +21,7 @@ const (
 
 	// MinFullSync and MaxFullSync bound the time for which a restarted master has no replica. The replicas need a full copy, and since
 	// Redis 7 the master waits 5 s before it sends one (repl-diskless-sync-delay). A tick passes before that wait, and another after it.
+	// The real servers of the harness do without that wait, to save time.
 	MinFullSync = 5 * time.Second
 	MaxFullSync = MinFullSync + 2*replicationTick
 )

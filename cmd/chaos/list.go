@@ -42,15 +42,16 @@ func listCommand() *cobra.Command {
 
 func reportCommand() *cobra.Command {
 	var html string
-	var tables, claims, picture bool
+	var matrix, tables, claims, picture bool
 	cmd := &cobra.Command{
 		Use:   "report RESULTS.JSON",
 		Short: "Print RESULTS.md or a page of docs from a results.json, or write the HTML report",
 		Example: `  chaos report out/results.json > RESULTS.md
-  chaos report out/results.json --tables > docs/results/tables.md
+  chaos report out/results.json --matrix > docs/results/tables.md
   chaos report out/results.json --claims > docs/results/claims.md
   chaos report out/results.json --picture > docs/results/timeline.svg
   chaos report out/comparison/results.json > docs/results/comparison.md
+  chaos report out/results.json --tables
   chaos report out/results.json --html report.html`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -66,6 +67,9 @@ func reportCommand() *cobra.Command {
 			}
 			if err := addComparison(&r, filepath.Dir(args[0])); err != nil {
 				return err
+			}
+			if matrix {
+				return r.Matrix(cmd.OutOrStdout())
 			}
 			if tables {
 				return r.Tables(cmd.OutOrStdout())
@@ -84,10 +88,11 @@ func reportCommand() *cobra.Command {
 		},
 	}
 	cmd.Flags().StringVar(&html, "html", "", "write the HTML report to this file instead")
+	cmd.Flags().BoolVar(&matrix, "matrix", false, "print one matrix of the simulated faults and the main locks instead")
 	cmd.Flags().BoolVar(&tables, "tables", false, "print the full tables instead")
 	cmd.Flags().BoolVar(&claims, "claims", false, "print what the run says about each claim of Kleppmann and antirez instead")
 	cmd.Flags().BoolVar(&picture, "picture", false, "print the timeline of the scenario gc-pause as SVG instead")
-	cmd.MarkFlagsMutuallyExclusive("html", "tables", "claims", "picture")
+	cmd.MarkFlagsMutuallyExclusive("html", "matrix", "tables", "claims", "picture")
 	return cmd
 }
 

@@ -15,7 +15,7 @@ import (
 
 func TestReportTakesClaimsAboutOtherSystemsFromTheComparison(t *testing.T) {
 	folder := t.TempDir()
-	for _, step := range []struct{ folder, scheme, want string }{{"", "redlock", "not tried"}, {comparisonFolder, "etcd", "data damaged"}} {
+	for _, step := range []struct{ folder, scheme, want string }{{"", "redlock", "2 of 3"}, {comparisonFolder, "etcd", "1 of 3"}} {
 		cell := report.Cell{World: report.Live, Fault: "gc-pause", Scheme: step.scheme, Guard: chaos.NoGuard, Verdict: chaos.Breaks, Corruptions: 1}
 		testenv.NoError(t, report.Results{Cells: []report.Cell{cell}}.Save(filepath.Join(folder, step.folder, resultsFile)))
 		var page bytes.Buffer
@@ -23,7 +23,7 @@ func TestReportTakesClaimsAboutOtherSystemsFromTheComparison(t *testing.T) {
 		cmd.SetOut(&page)
 		cmd.SetArgs([]string{"--claims", filepath.Join(folder, resultsFile)})
 		testenv.NoError(t, cmd.Execute())
-		if want := "etcd alone, and a pause: **" + step.want; !strings.Contains(page.String(), want) {
+		if want := "not only of Redlock.<br>\n**Result: not tried.** Runs that are missing or inconclusive: " + step.want; !strings.Contains(page.String(), want) {
 			t.Errorf("want %q:\n%s", want, &page)
 		}
 	}

@@ -54,8 +54,8 @@ func oddsCommand() *cobra.Command {
 		Use:   "odds",
 		Short: "Say which lock to take, for your answers and numbers",
 		Long: `Print which lock to take, the settings that go with it, and a table of the double runs on one Redis, on Sentinel
-and on several masters. Three questions lead to the advice: --data, --go-on and --cost. The figures come from
-guarantees and formulas, so the command needs no server.
+and with Redlock. Two questions lead to the advice: --data and --go-on. With --cost, it also weighs double runs
+against servers. The figures come from guarantees and formulas, so the command needs no server.
 
 With --simulate, the real client then plays each figure in a simulation. The exit status is 1 if a formula is too low.`,
 		Example: `  chaos odds --preset cron --data no --go-on no

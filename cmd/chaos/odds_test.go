@@ -61,7 +61,7 @@ func runOdds(t *testing.T, args string) (string, error) {
 
 func TestOddsLetsOnlyGivenFlagsChangeAPreset(t *testing.T) {
 	out, err := runOdds(t, "--preset leader --clients 9 --go-on two")
-	if err != nil || !strings.HasPrefix(out, "Five masters.") || !strings.Contains(out, "Lease 15 s, a leader, 9 clients") {
+	if err != nil || !strings.HasPrefix(out, "Redlock on five masters.") || !strings.Contains(out, "Lease 15 s, a leader, 9 clients") {
 		t.Errorf("%v: %s", err, out)
 	}
 }

@@ -199,7 +199,8 @@ func (t *times) print(w io.Writer, title string) {
 	table.Flush()
 }
 
-// deleteKeys deletes every key that the benchmark may have left. On a master that does not answer, they expire.
+// deleteKeys deletes every key that the benchmark may have left. On a master that does not answer,
+// the keys expire within twice the TTL.
 func (b *bench) deleteKeys(c connections) {
 	var keys []string
 	add := func(name string) {

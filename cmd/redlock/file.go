@@ -99,6 +99,9 @@ func checkWriteArguments(cmd *cobra.Command, args []string) error {
 
 // A jobOutput is what a process of the job prints. It fails at its end if redlock run has signaled the job meanwhile, because the signal
 // may have cut it short. The signal to this process cannot tell that: it may come after the end.
+//
+// Outside Linux, write notices the signal only if the signal reaches the write process itself. A write
+// that starts after the signal, as in a trap, works as usual.
 type jobOutput struct {
 	from     io.Reader
 	signaled func() bool

@@ -14,6 +14,9 @@ import (
 
 // A run inside the job of the same lock must not wait for it, because the outer run extends the lease until the inner one has ended. It
 // must not skip its work either. The environment names the outer grants, and the masters show whether these still last.
+//
+// So the inner run makes one attempt, which can succeed if the lock has slots or readers. If the
+// variable is missing, or the outer run no longer has the lock, the inner run waits like any other run.
 
 const (
 	// grantsVar has the grants of all runs around a process, the innermost last. REDLOCK_KEY has only the innermost one.

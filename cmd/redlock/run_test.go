@@ -85,10 +85,36 @@ func TestRunStartsNothingWithoutAQuorum(t *testing.T) {
 	c.kill(2)
 	for _, wait := range []string{"0", "1s"} {
 		got := execute(c.env(), "run", "--key", "k", "--wait", wait, longTTL, "--", "echo", "started")
-		if again := strings.Contains(got.stderr, "redlock tries again"); got.stdout != "" || again != (wait != "0") {
+		if got.stdout != "" || wait == "0" && strings.Contains(got.stderr, "tries again") {
 			t.Error(got)
 		}
 		got.want(t, exitNoQuorum, "needs 3", c.masters[0].Addr()+": ", "connection refused", "redlock doctor")
+	}
+}
+
+func TestRunWarnsThatItWaitsForTheMasters(t *testing.T) {
+	c := startMasters(t, 3)
+	c.kill(0, 1)
+	mergeOutput := func(cmd *exec.Cmd) { cmd.Stderr = cmd.Stdout }
+	p := startWith(t, mergeOutput, c.env(), "run", "--key", "k", "--wait", "forever", longTTL, "--", "true")
+	for line, ok := "", true; !strings.Contains(line, "redlock tries again"); {
+		if line, ok = p.next(); !ok {
+			t.Fatal("redlock has ended without a warning")
+		}
+	}
+	p.signal(syscall.SIGTERM)
+	p.wait().want(t, 128+int(syscall.SIGTERM))
+}
+
+func TestRunAndLeadAnnounceNoRetryAfterAWrongPassword(t *testing.T) {
+	c := startServers(t, 1)
+	c.do("ACL SETUSER locks on >right ~* &* +@all")
+	for _, command := range []string{"run", "lead"} {
+		got := execute(envWith(c.urls("locks:wrong")...), command, "--key", "k", longTTL, "--", "echo", "started")
+		got.want(t, exitNoQuorum, "WRONGPASS")
+		if got.stdout != "" || strings.Contains(got.stderr, "tries again") {
+			t.Error(got)
+		}
 	}
 }
 

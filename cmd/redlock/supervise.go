@@ -30,6 +30,18 @@ var errLost = errors.New("was lost before the command ended")
 
 // supervise runs the job and returns the command's exit status. It ends the job before the lease ends. The error says that the command
 // could not be started, or that the lock was lost.
+//
+// The keeper of package job ends the job if this process cannot. On Linux, these cases follow:
+//
+//   - If this process is stopped, the keeper kills the job at the end of the lease, without a SIGTERM
+//     first.
+//   - If the whole machine or container is paused beyond the lease, the keeper kills the job within
+//     100 ms after the pause. During those 100 ms, only a check of the fencing token protects data.
+//   - If the keeper is killed, this process kills the job and exits with 137. The job's daemons survive
+//     only if this process had children when it started, as it has after "helper & exec redlock ...".
+//   - Without /proc, redlock waits for the job's daemons, but cannot end them.
+//
+// Ctrl-Z has no effect on the job, because a suspended command would keep the lock.
 func (r *runner) supervise(locks *redlock.Client, l *redlock.Lock, signals <-chan os.Signal) (status int, err error) {
 	end := newDeadline(l, cmp.Or(r.limit, redlock.NoLimit))
 	if end.left() <= 0 { // redlock was paused
@@ -92,6 +104,7 @@ func (r *runner) supervise(locks *redlock.Client, l *redlock.Lock, signals <-cha
 }
 
 // holdAgain takes the lock after each loss, so that no other job starts beside one that redlock may be unable to end.
+// A waiting client may still get the lock first, and with --slots redlock may get another slot.
 func (r *runner) holdAgain(locks *redlock.Client, first *redlock.Lock) (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	awaitEnd := func(l *redlock.Lock) {

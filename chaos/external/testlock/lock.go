@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/rand"
 	"errors"
+	"math/bits"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -15,7 +16,10 @@ import (
 type step func(master *redis.Client) error
 
 // votes counts the results of a step.
-type votes struct{ yes, failed, all int }
+type votes struct {
+	yes, failed, all int
+	agreed           uint // a bit for each master that said yes
+}
 
 func majority(v votes) bool { return v.yes > v.all/2 }
 
@@ -30,12 +34,17 @@ type lock struct {
 	set, renew, remove step
 	granted, extended  func(votes) bool
 	begin, cleanUp     func()
-	reenters           func() bool // it grants the lock without a request
-	held               bool        // since a grant, until its release
-	firstAnswer        bool        // it asks no further master after a reply
-	inTurn             bool        // it asks one master after the other
-	fromReply          bool        // it counts the lease from the reply
-	unchecked          bool        // it returns a grant even after the lease
+	release            func()
+	reenters           func() bool      // it grants the lock without a request
+	enough             func(votes) bool // it asks no further master then, if it asks in turn
+	retries            int              // further attempts in one acquire
+	drift              time.Duration    // that it subtracts from the lease
+	forgiven           time.Duration    // that it adds to the lease of this round
+	held               bool             // since a grant, until its release
+	firstAnswer        bool             // it asks no further master after a reply
+	inTurn             bool             // it asks one master after the other
+	fromReply          bool             // it counts the lease from the reply
+	unchecked          bool             // it returns a grant even after the lease
 }
 
 // Placeholders in commands for what changes with each attempt.
@@ -45,13 +54,15 @@ type (
 )
 
 func newLock(key string, ttl time.Duration) *lock {
-	l := &lock{key: key, ttl: ttl, granted: majority, extended: majority}
+	l := &lock{key: key, ttl: ttl, drift: ttl / 100, granted: majority, extended: majority}
+	l.enough = func(votes) bool { return false }
 	l.set = l.command("SET", value{}, "NX", "PX", l.ms())
 	l.renew = l.ifOwn("PEXPIRE", key, l.ms())
 	l.remove = l.ifOwn("DEL", key)
 	l.begin = func() { l.value = rand.Text() }
 	l.reenters = func() bool { return false }
-	l.cleanUp = func() { l.ask(l.remove) }
+	l.release = func() { l.ask(l.remove) }
+	l.cleanUp = l.release
 	return l
 }
 
@@ -61,8 +72,11 @@ func (l *lock) acquire() bool {
 	if l.held && l.reenters() {
 		return true
 	}
-	l.begin()
-	if l.held = l.lease(l.set, l.granted); !l.held {
+	for range 1 + l.retries {
+		l.begin()
+		if l.held = l.lease(l.set, l.granted); l.held {
+			break
+		}
 		l.cleanUp()
 	}
 	return l.held
@@ -73,23 +87,30 @@ func (l *lock) extend() bool { return l.lease(l.renew, l.extended) }
 // lease begins a new lease if enough masters agree in time.
 func (l *lock) lease(s step, enough func(votes) bool) bool {
 	start := time.Now()
-	if !enough(l.ask(s)) {
+	l.forgiven = 0
+	if !enough(l.askUntil(s, l.enough)) {
 		return false
 	}
 	if l.fromReply {
 		start = time.Now()
 	}
-	l.until = start.Add(l.ttl * 99 / 100)
+	l.until = start.Add(l.ttl - l.drift + l.forgiven)
 	return l.unchecked || time.Now().Before(l.until)
 }
 
-func (l *lock) ask(s step) votes {
-	var yes, failed atomic.Int32
+func (l *lock) ask(s step) votes { return l.askUntil(s, func(votes) bool { return false }) }
+
+func (l *lock) askUntil(s step, enough func(votes) bool) votes {
+	var agreed, failed atomic.Uint32
+	count := func() votes {
+		yes := uint(agreed.Load())
+		return votes{yes: bits.OnesCount(yes), failed: int(failed.Load()), all: len(l.masters), agreed: yes}
+	}
 	var asking sync.WaitGroup
 	for i, master := range l.masters {
 		asking.Go(func() {
 			if err := s(master); err == nil {
-				yes.Add(1)
+				agreed.Or(1 << i)
 			} else if !errors.Is(err, redis.Nil) {
 				failed.Add(1)
 			}
@@ -98,11 +119,14 @@ func (l *lock) ask(s step) votes {
 			asking.Wait()
 		}
 		if l.firstAnswer && int(failed.Load()) == i {
-			return votes{yes: int(yes.Load()), all: 1}
+			return votes{yes: count().yes, all: 1}
+		}
+		if enough(count()) {
+			break
 		}
 	}
 	asking.Wait()
-	return votes{int(yes.Load()), int(failed.Load()), len(l.masters)}
+	return count()
 }
 
 // send sends a command. It treats the reply 0 as a refusal.

@@ -84,7 +84,7 @@ func (l *lock) reply(action string) map[string]any {
 		}
 	case "release":
 		l.held = false
-		l.ask(l.remove)
+		l.release()
 	}
 	return reply
 }

@@ -2,6 +2,9 @@ package testlock
 
 import (
 	"errors"
+	"math/bits"
+	"os"
+	"slices"
 	"sync"
 	"time"
 
@@ -15,6 +18,10 @@ var variants = map[string]func(*lock){
 	"adds-seconds":  func(l *lock) { l.set = l.command("SET", value{}, "NX", "EX", (l.ms()+999)/1000+1) },
 	"looks-first":   func(l *lock) { l.set = all(l.isFree, l.set) },
 	"no-extend":     func(l *lock) { l.extended = func(votes) bool { return false } },
+	"fail-fast":     failFast,
+	"retries":       func(l *lock) { l.retries = 2 },
+	"small-drift":   func(l *lock) { l.drift = 2 * time.Millisecond },
+	"restores-keys": restoresKeys,
 	"slow-start":    slowStart,
 	"master-time":   masterTime,
 	"stored-tokens": storedTokens,
@@ -63,6 +70,39 @@ var variants = map[string]func(*lock){
 	"errors-grant":      func(l *lock) { l.granted = func(v votes) bool { return v.yes+v.failed > v.all/2 } },
 	"needs-all":         func(l *lock) { l.granted = func(v votes) bool { return v.yes == v.all } },
 	"never-grants":      func(l *lock) { l.granted = func(votes) bool { return false } },
+
+	"quorum-at-start":   quorumAtStart,
+	"timeouts-grant":    func(l *lock) { l.set = ignoringTimeouts(l.set) },
+	"replies-grant":     func(l *lock) { l.granted = majorityReplied },
+	"votes-add-up":      func(l *lock) { l.granted = addingUp(new(uint)) },
+	"retries-add-up":    retriesAddUp,
+	"no-drift":          func(l *lock) { l.drift = 0 },
+	"after-first-reply": afterFirstReply,
+
+	"adds-drift":       func(l *lock) { l.drift = -l.drift },
+	"free-timeouts":    func(l *lock) { l.set = l.notCountingTimeouts(l.set) },
+	"stops-at-refusal": func(l *lock) { l.granted = unrefused },
+
+	"cleans-after-error":   func(l *lock) { l.cleanUpIf(func(v votes) bool { return v.failed > 0 || majority(v) }) },
+	"cleans-only-minority": func(l *lock) { l.cleanUpIf(func(v votes) bool { return !majority(v) }) },
+	"cleans-blindly":       cleanBlindly,
+
+	"extension-without-drift":    func(l *lock) { l.extended = func(v votes) bool { l.forgiven = l.drift; return majority(v) } },
+	"extension-free-timeouts":    func(l *lock) { l.renew = l.notCountingTimeouts(l.renew) },
+	"extension-unchecked":        func(l *lock) { l.extended = func(v votes) bool { l.unchecked = true; return majority(v) } },
+	"extension-stops-at-refusal": func(l *lock) { l.extended = unrefused },
+	"extension-by-most-replies": func(l *lock) {
+		l.extended = func(v votes) bool { return majorityReplied(v) && v.yes > (v.all-v.failed)/2 }
+	},
+
+	"cleans-known-grants":    cleanKnownGrants,
+	"release-ends-at-error":  func(l *lock) { l.releaseUntil(func(v votes) bool { return v.failed > 0 }) },
+	"release-ends-at-quorum": func(l *lock) { l.releaseUntil(majority) },
+
+	"replies-extend":    func(l *lock) { l.extended = majorityReplied },
+	"timeouts-extend":   func(l *lock) { l.renew = ignoringTimeouts(l.renew) },
+	"extensions-add-up": func(l *lock) { l.extended = addingUp(new(uint)) },
+	"extend-needs-all":  func(l *lock) { l.extended = func(v votes) bool { return v.yes == v.all } },
 
 	"token-before": func(l *lock) { l.set = all(l.drawToken(), l.set) },
 	"local-token":  func(l *lock) { l.granted = func(v votes) bool { l.token++; return majority(v) } },
@@ -151,4 +191,130 @@ func releaseKnownGrants(l *lock) {
 		_, known := granted.LoadAndDelete(m)
 		return refuseUnless(known)
 	}, l.remove)
+}
+
+// cleanKnownGrants is releaseKnownGrants only after a failed attempt.
+func cleanKnownGrants(l *lock) {
+	everywhere := l.remove
+	releaseKnownGrants(l)
+	known := l.remove
+	l.remove = func(m *redis.Client) error {
+		known(m) // forgets the grant
+		return everywhere(m)
+	}
+	l.cleanUp = func() { l.ask(known) }
+}
+
+func (l *lock) releaseUntil(enough func(votes) bool) {
+	l.inTurn = true
+	l.release = func() { l.askUntil(l.remove, enough) }
+}
+
+// failFast asks no further master when the result is known.
+func failFast(l *lock) {
+	l.inTurn = true
+	l.enough = func(v votes) bool { return majority(v) || v.failed > v.all/2 }
+}
+
+// restoresKeys sets a missing key again in an extension, which must end within the old lease.
+func restoresKeys(l *lock) {
+	l.renew = either(l.renew, l.set)
+	l.extended = func(v votes) bool { return majority(v) && time.Now().Before(l.until) }
+}
+
+func quorumAtStart(l *lock) {
+	l.masters = slices.DeleteFunc(l.masters, func(m *redis.Client) bool { return l.send(m, "PING").Err() != nil })
+}
+
+func majorityReplied(v votes) bool { return v.yes > 0 && v.all-v.failed > v.all/2 }
+
+func ignoringTimeouts(s step) step {
+	return func(m *redis.Client) error {
+		if err := s(m); !os.IsTimeout(err) {
+			return err
+		}
+		return nil
+	}
+}
+
+// addingUp keeps the votes in a set until they are a majority.
+func addingUp(agreed *uint) func(votes) bool {
+	return func(v votes) bool {
+		*agreed |= v.agreed
+		if v.yes = bits.OnesCount(*agreed); majority(v) {
+			*agreed = 0
+		}
+		return majority(v)
+	}
+}
+
+// retriesAddUp keeps the votes only for the retry within one acquire.
+func retriesAddUp(l *lock) {
+	var agreed uint
+	retry, count := false, addingUp(&agreed)
+	l.retries = 1
+	l.granted = func(v votes) bool {
+		if !retry {
+			agreed = 0
+		}
+		granted := count(v)
+		retry = !retry && !granted
+		return granted
+	}
+}
+
+// afterFirstReply counts the lease from the reply of the first master.
+func afterFirstReply(l *lock) {
+	set := l.set
+	l.inTurn = true
+	l.set = func(m *redis.Client) error {
+		start := time.Now()
+		err := set(m)
+		if m == l.masters[0] {
+			l.drift = l.ttl/100 - time.Since(start)
+		}
+		return err
+	}
+}
+
+func unrefused(v votes) bool { return majority(v) && v.yes+v.failed == v.all }
+
+// notCountingTimeouts does not subtract the wait for a silent master from the lease.
+func (l *lock) notCountingTimeouts(s step) step {
+	l.inTurn = true
+	return func(m *redis.Client) error {
+		start := time.Now()
+		err := s(m)
+		if os.IsTimeout(err) {
+			l.forgiven += time.Since(start)
+		}
+		return err
+	}
+}
+
+// cleanUpIf releases a failed attempt only after certain votes.
+func (l *lock) cleanUpIf(needed func(votes) bool) {
+	var last votes
+	l.granted = func(v votes) bool { last = v; return majority(v) }
+	l.cleanUp = func() {
+		if needed(last) {
+			l.release()
+		}
+	}
+}
+
+// cleanBlindly sends a plain DEL after a failed attempt, to each master that has not refused it.
+func cleanBlindly(l *lock) {
+	var refused sync.Map
+	set := l.set
+	l.set = func(m *redis.Client) error {
+		err := set(m)
+		refused.Store(m, errors.Is(err, redis.Nil))
+		return err
+	}
+	mayBeOwn := func(m *redis.Client) error {
+		was, _ := refused.Load(m)
+		return refuseUnless(was == false)
+	}
+	l.cleanUp = func() { l.ask(all(mayBeOwn, l.command("DEL"))) }
 }

@@ -65,6 +65,8 @@ type Client struct {
 	waiting   action // the request that waits at a breakpoint; "" if none does
 	held      bool   // the network holds what the waiting request has sent, or its replies
 	writeHeld bool   // the network holds a write to the resource
+
+	longestAttempt time.Duration
 }
 
 // replyTimeout bounds the wait for each reply, beyond the time that the request itself may take.
@@ -191,8 +193,15 @@ func (c *Client) Acquire(timeout time.Duration, at chaos.Point) (*chaos.Grant, e
 	if c.Program != "" && at != "" {
 		return nil, c.stopProgram(request{Do: doAcquire}, at)
 	}
-	return c.sendUntil(request{Do: doAcquire, Timeout: timeout, At: at})
+	grant, err := c.sendUntil(request{Do: doAcquire, Timeout: timeout, At: at})
+	if singleAttempt := timeout == 0; singleAttempt && grant != nil {
+		c.longestAttempt = max(c.longestAttempt, grant.At-grant.Began)
+	}
+	return grant, err
 }
+
+// LongestAttempt returns the longest time that Acquire has taken when it was to make only one attempt.
+func (c *Client) LongestAttempt() time.Duration { return c.longestAttempt }
 
 func (c *Client) StartAcquire() error { return c.process.Requests.Encode(request{Do: doAcquire}) }
 
@@ -206,6 +215,15 @@ func (c *Client) Extend(at chaos.Point) (*chaos.Grant, error) {
 		return nil, c.stopProgram(request{Do: doExtend}, at)
 	}
 	return c.sendUntil(request{Do: doExtend, At: at})
+}
+
+// StartExtend implements [chaos.ExtendingClient].
+func (c *Client) StartExtend() error { return c.process.Requests.Encode(request{Do: doExtend}) }
+
+// AwaitExtend implements [chaos.ExtendingClient].
+func (c *Client) AwaitExtend() (*chaos.Grant, error) {
+	got, err := c.receive(request{Do: doExtend})
+	return got.Grant, err
 }
 
 func (c *Client) Release(at chaos.Point) error {

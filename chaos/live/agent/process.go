@@ -110,7 +110,8 @@ func newProcess(s setup) (*process, error) {
 	}
 	var err error
 	if s.Program != "" {
-		p.Locker, err = external.Start(s.Program, external.Open{Lock: s.Lock, TTLMS: s.TTL.Milliseconds(), Servers: s.Masters}, exit)
+		lock := external.Open{Lock: s.Lock, TTLMS: s.TTL.Milliseconds(), Servers: s.Masters, Doublings: s.Doublings}
+		p.Locker, err = external.Start(s.Program, lock, exit)
 	} else {
 		p.Locker, err = p.openScheme()
 	}

@@ -143,3 +143,11 @@ func (c *Client) Sent() map[string]int64 {
 	}
 	return sent
 }
+
+// BytesSent returns how many bytes the client has sent to all servers. Unlike Sent, it includes the bytes that a fault has lost.
+func (c *Client) BytesSent() (n int64) {
+	for _, link := range c.links {
+		n += link.Stats().Requests.Received()
+	}
+	return n
+}

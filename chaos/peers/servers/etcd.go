@@ -17,7 +17,7 @@ import (
 var etcd = Kind{
 	Name: "etcd",
 	Measured: "etcd ran with its defaults: fsync, and an election timeout of 1 s. The client keeps one session for all its locks. " +
-		"Only the scenarios ran without fsync, and with an election timeout of 200 ms.",
+		"The scenarios, which measure no speed, ran without fsync and with an election timeout of 200 ms.",
 	Version: func() (string, error) { return "etcd " + version.Version, nil }, // this program contains it
 	Run:     runEtcd,
 	Time: func(context.Context, Config) (time.Time, error) {

@@ -14,6 +14,9 @@ function showError(error) {
 
 const startOf = (p) => optionOf('start', p.scenario || textOf(p)) ?? optionOf('start', '');
 
+const articleButtons = [...$('article').querySelectorAll('button')];
+const articleButtonOf = (p) => articleButtons.find((button) => !p.scenario && button.value === textOf(p));
+
 // adopt replaces the plan by that of a run.
 function adopt(r) {
   plan = planOf(run = r);
@@ -70,6 +73,7 @@ function show(current = true) {
   }
   const lock = optionOf('scheme', plan.scheme);
   startOf(plan).selected = true;
+  for (const button of articleButtons) button.ariaPressed = button === articleButtonOf(plan);
   $('scheme').value = plan.scheme;
   $('guard').value = plan.guard;
   offer($('masters'), lock.dataset.resizable === 'true' ? numbers(7) : [lock.dataset.masters], plan.masters);
@@ -102,6 +106,7 @@ function show(current = true) {
 // hint explains the run, or says what to try next.
 function hint() {
   const clash = run.Events.some((e) => e.clash);
+  if (articleButtonOf(plan)) return articleButtonOf(plan).dataset.story;
   if (plan.scenario) return `A fixed script, played in the simulation: ${start.title}.`;
   if (!$('cell').hidden && run.Outcome === 'holds') return 'This is one schedule with this kind of fault. "Break it for me" tries more.';
   if (run.Mend && plan.guard === 'no-guard') return 'A check at the resource could prevent that.';
@@ -168,6 +173,12 @@ $('start').addEventListener('change', ({target}) => {
   const scheme = locks && [plan.scheme, 'redlock', locks[0]].find((name) => locks.includes(name));
   load(locks ? addressOf({scenario: target.value, scheme, guard: 'no-guard'}) : planAddress(target.value));
 });
+for (const button of articleButtons) {
+  button.addEventListener('click', () => {
+    $('panel').scrollIntoView(); // on a phone, the outcome may be below the screen
+    load(planAddress(button.value));
+  });
+}
 $('copy').addEventListener('click', () => {
   history.replaceState(null, '', addressOf(plan));
   copyAddress($('copy'));
@@ -204,12 +215,12 @@ document.addEventListener('click', (event) => {
 });
 
 // Without scripts, the name of a lock links to its record.
-addEventListener('DOMContentLoaded', () => {
-  for (const link of document.querySelectorAll('a.lock')) {
+addEventListener('unfolded', ({detail: part}) => {
+  for (const link of part.querySelectorAll('a.lock')) {
     const record = link.getAttribute('href'), address = cells[decodeURIComponent(record.slice(1))];
     if (address) Object.assign(link, {href: address}).dataset.record = record;
   }
-  for (const target of document.querySelectorAll('.fault .run, .fault tr[id]')) {
+  for (const target of part.querySelectorAll('.run, tr[id]')) {
     const address = cells[target.id], note = add(target.cells ? target.lastElementChild : target, target.cells ? 'span' : 'p', {}, ' ');
     if (address) add(note, 'a', {href: address, 'data-record': '#' + target.id}, 'Open it in the playground');
     else note.append('The simulation cannot run this lock, so the playground does not have it.');

@@ -1,12 +1,35 @@
 'use strict';
-// This script opens the target of a link, copies commands, and unpacks the timelines that a page with the playground has compressed.
+// This script unfolds the lists of runs, opens the target of a link, copies commands, and unpacks the timelines that a page with the
+// playground has compressed.
+
+const foldedIn = (parent) => [...parent.querySelectorAll('noscript.folded')];
+
+// unfold turns the text that waits in a details element into elements. All runs together would be more than 100,000 of them.
+function unfold(details) {
+  for (const folded of foldedIn(details).filter((e) => e.closest('details') === details)) {
+    const {content} = Object.assign(document.createElement('template'), {innerHTML: folded.textContent});
+    addCopyButtons(content);
+    dispatchEvent(new CustomEvent('unfolded', {detail: content})); // the playground adds its links
+    folded.replaceWith(content);
+  }
+}
+document.addEventListener('toggle', ({target}) => target.open && unfold(target), true);
 
 function reveal() {
   let id;
   try { id = decodeURIComponent(location.hash.slice(1)); } catch { return; }
-  const target = id && document.getElementById(id);
+  if (!id) return;
+  const openAround = (e) => {
+    for (let details = e?.closest('details'); details; details = details.parentElement.closest('details')) {
+      details.open = true;
+      unfold(details);
+    }
+  };
+  if (!document.getElementById(id)) openAround(foldedIn(document).find((e) => e.textContent.includes(` id="${id}"`)));
+  const target = document.getElementById(id);
   if (!target) return;
-  for (let e = target; e; e = e.parentElement) if (e.tagName === 'DETAILS') e.open = true;
+  openAround(target);
+  if (!target.matches(':target')) location.replace(location.hash); // the browser looked for it while it was folded
   target.scrollIntoView();
 }
 addEventListener('hashchange', reveal);
@@ -17,21 +40,24 @@ document.addEventListener('click', (event) => {
   if (link && link.hash === location.hash) reveal(); // the reader may have closed it
 });
 
-for (const command of document.querySelectorAll('.replay')) {
-  if (!navigator.clipboard) break;
-  const button = document.createElement('button');
-  button.type = 'button';
-  button.textContent = 'copy';
-  button.addEventListener('click', async () => {
-    try {
-      await navigator.clipboard.writeText(command.querySelector('code').textContent);
-      button.textContent = 'copied';
-    } catch {
-      button.textContent = 'select and copy it';
-    }
-  });
-  command.append(' ', button);
+function addCopyButtons(parent) {
+  for (const command of parent.querySelectorAll('.replay')) {
+    if (!navigator.clipboard) break;
+    const button = document.createElement('button');
+    button.type = 'button';
+    button.textContent = 'copy';
+    button.addEventListener('click', async () => {
+      try {
+        await navigator.clipboard.writeText(command.querySelector('code').textContent);
+        button.textContent = 'copied';
+      } catch {
+        button.textContent = 'select and copy it';
+      }
+    });
+    command.append(' ', button);
+  }
 }
+addCopyButtons(document);
 
 let timelines;
 document.addEventListener('toggle', async ({target}) => {

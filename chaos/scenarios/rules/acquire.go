@@ -1,7 +1,6 @@
 package rules
 
 import (
-	"slices"
 	"time"
 
 	"github.com/quorumlock/quorumlock/chaos"
@@ -81,36 +80,6 @@ var crashInAcquire = chaos.Scenario{
 	},
 }
 
-var slowGrant = chaos.Scenario{
-	Name:   "slow-grant",
-	Source: algorithm + ": the time elapsed",
-	About:  "the masters are far away; the lease of client 1 must not last longer than its keys",
-	TTL:    lease,
-	Play: func(s *chaos.Script) {
-		one := s.Client(1)
-		warmUp(one)
-		// A long distance exceeds a large allowance for drift. A short one fits into a short timeout.
-		for _, distance := range []time.Duration{s.TTL / 60, s.TTL / 30, s.TTL / 10} {
-			one.SetDistance(distance, s.Masters()...)
-			one.TryAcquire()
-			s.BlameIf(outlastsKeys(s, one), ignoresElapsedTime)
-			one.Leave()
-		}
-	},
-}
-
-// outlastsKeys reports whether a majority of the masters will expire the key during the holder's lease. It reads the time after each
-// reply, so a busy machine cannot make a key seem shorter.
-func outlastsKeys(s *chaos.Script, holder *chaos.Client) bool {
-	early := 0
-	for _, master := range s.Masters() {
-		if ttl := s.KeyTTL(master); ttl > 0 && s.Now()+ttl+chaos.Rounding < holder.Until() {
-			early++
-		}
-	}
-	return holder.Inside() && early >= len(s.Majority())
-}
-
 var secondAcquire = chaos.Scenario{
 	Name:   "second-acquire",
 	Source: guarantees + ": mutual exclusion",
@@ -139,34 +108,6 @@ var secondAcquire = chaos.Scenario{
 		three.Acquire()
 		s.Wait(s.TTL / 3)
 		three.TryAcquire()
-		s.BlameIf(three.Granted() && outlastsKeys(s, three), remembersGrant)
-	},
-}
-
-var cleanup = chaos.Scenario{
-	Name:       "cleanup",
-	Source:     algorithm + ": unlock all the instances",
-	About:      "a grant is lost in the network, and later an attempt gets only a minority; no key may stay behind",
-	TTL:        2 * time.Second,
-	MinServers: 3,
-	Play: func(s *chaos.Script) {
-		one := s.Client(1)
-		leavesKey := func(masters ...string) bool {
-			one.TryAcquire()
-			one.Leave()
-			s.Wait(s.TTL / 8) // a release may run in the background
-			return slices.ContainsFunc(masters, func(master string) bool { return s.KeyTTL(master) > 0 })
-		}
-		s.BlameIf(twice(s, func() bool {
-			warmUp(one)
-			s.Wait(s.TTL / 8)
-			one.LoseReply("A")
-			defer one.ExpectLostReply("A")
-			return leavesKey("A")
-		}), skipsLostGrant)
-
-		minority := len(s.Minority())
-		s.Kill(s.Masters()[minority:]...)
-		s.BlameIf(twice(s, func() bool { return leavesKey(s.Masters()[:minority]...) }), leavesKeys)
+		s.BlameIf(three.Granted() && three.Inside() && outlastsKeys(s, three), remembersGrant)
 	},
 }

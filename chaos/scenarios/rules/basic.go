@@ -72,6 +72,12 @@ var quorumSize = chaos.Scenario{
 		one.Leave()
 		s.Kill(s.Masters()[minority])
 		one.ExpectNoQuorum()
+		if minority == 0 {
+			return
+		}
+		if late := s.TryNewClient(); late != nil { // a lock may count only the masters that it reaches when it starts
+			late.ExpectNoQuorum()
+		}
 	},
 }
 

@@ -93,14 +93,19 @@ const endedEarly = "the lease of the next holder has ended too early"
 
 // keepsKeys blames the lock if a step deletes or renews a key. The masters show this even if the client has given up its request.
 func keepsKeys(s *chaos.Script, ifDeleted chaos.Mistake, step func()) {
+	keepsKeysOn(s, s.Masters(), ifDeleted, step)
+}
+
+// keepsKeysOn is keepsKeys for some of the masters.
+func keepsKeysOn(s *chaos.Script, masters []string, ifDeleted chaos.Mistake, step func()) {
 	start := s.Now()
 	before := map[string]time.Duration{}
-	for _, master := range s.Masters() {
+	for _, master := range masters {
 		before[master] = s.KeyTTL(master)
 	}
 	step()
 	s.Wait(s.TTL / 20)
-	for _, master := range s.Masters() {
+	for _, master := range masters {
 		if before[master] == 0 {
 			continue
 		}
@@ -135,7 +140,7 @@ var extendedLease = chaos.Scenario{
 		s.BlameIf(outlastsKeys(s, one), shortExtension)
 		one.SetDistance(s.TTL/30, s.Masters()...)
 		one.TryExtend()
-		s.BlameIf(outlastsKeys(s, one), shortExtension)
+		s.BlameIf(one.Inside() && outlastsKeys(s, one), shortExtension)
 		outwait(s, one, two, shortExtension)
 	},
 }

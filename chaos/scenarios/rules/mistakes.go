@@ -37,6 +37,27 @@ var (
 	}
 )
 
+// Mistakes in counting the votes.
+var (
+	countsSilence = chaos.Mistake{
+		What: "a client got the lock while a majority of the masters did not reply",
+		Mend: "count a timeout as a refusal, and require grants from more than half of all masters",
+	}
+	countsRefusals = chaos.Mistake{
+		What: "a client got the lock while a majority of the masters had the key of another client",
+		Mend: "count only the masters that have set the key, not those that replied, and begin each attempt with no votes",
+	}
+	stopsAtRefusal = chaos.Mistake{
+		What:     "a client did not get the lock although a majority of the masters was free",
+		Mend:     "ask the other masters even if one has the key of another client, and grant the lock if a majority has set the key",
+		Liveness: true,
+	}
+	addsUpVotes = chaos.Mistake{
+		What: "a client added up the votes of several attempts to a majority",
+		Mend: "begin each attempt and each extension with no votes, also a retry, and count only the replies to its own requests",
+	}
+)
+
 // Mistakes of a lease.
 var (
 	shortLease = chaos.Mistake{
@@ -51,6 +72,18 @@ var (
 	ignoresElapsedTime = chaos.Mistake{
 		What: "after a slow reply, the client's lease lasted longer than its keys",
 		Mend: "count the lease from before the request, not from the reply",
+	}
+	ignoresTimeouts = chaos.Mistake{
+		What: "after a timeout, the client's lease lasted longer than its keys",
+		Mend: "count the lease from before the first request, so that the wait for a silent master shortens it too",
+	}
+	grantsTooLate = chaos.Mistake{
+		What: "a client was granted the lock after its lease had ended",
+		Mend: "read the clock again after the last reply, and refuse the grant and release it if no time remains",
+	}
+	ignoresDrift = chaos.Mistake{
+		What: "a lease lasted at least as long as its keys, so a master with a faster clock would end it early",
+		Mend: "subtract an allowance for clock drift from the lease, such as 1 % of ttl_ms plus 2 ms",
 	}
 )
 
@@ -69,6 +102,10 @@ var (
 		What: "a late request deleted the key of the next holder",
 		Mend: ifOwnKey + "delete the key",
 	}
+	deletesInCleanup = chaos.Mistake{
+		What: "a failed attempt deleted the key of the holder",
+		Mend: ifOwnKey + "delete the key, also after a failed attempt",
+	}
 	reusesValue = chaos.Mistake{
 		What: "a late release deleted the key of a later grant to the same client",
 		Mend: "draw a new random value for each attempt, not one for each client, and let one script compare the key with it and delete the key",
@@ -76,6 +113,11 @@ var (
 	leavesKeys = chaos.Mistake{
 		What:     "a failed attempt left its keys on the masters",
 		Mend:     "send the release to every master after a failed attempt",
+		Liveness: true,
+	}
+	releaseStopsEarly = chaos.Mistake{
+		What:     "a release did not reach every master that was up",
+		Mend:     "send the release to every master, even after an error or a majority, also after a failed attempt",
 		Liveness: true,
 	}
 	skipsLostGrant = chaos.Mistake{
@@ -94,6 +136,28 @@ var (
 	shortExtension = chaos.Mistake{
 		What: "an extended lease lasted longer than its keys",
 		Mend: "call PEXPIRE with ttl_ms on every master, and count the new lease from before the request",
+	}
+	extendsTooLate = chaos.Mistake{
+		What: "an extension succeeded after the new lease had ended",
+		Mend: "read the clock again after the last reply, and let the extension fail if no time remains",
+	}
+	extensionIgnoresDrift = chaos.Mistake{
+		What: "an extended lease lasted at least as long as its keys, so a master with a faster clock would end it early",
+		Mend: "subtract an allowance for clock drift from an extended lease too, such as 1 % of ttl_ms plus 2 ms",
+	}
+	extensionStopsAtRefusal = chaos.Mistake{
+		What:     "a client could not extend its lease although a majority of the masters had its key",
+		Mend:     "ask the other masters even if one lacks the key, and extend the lease if a majority has renewed it",
+		Liveness: true,
+	}
+	extendsLostKeys = chaos.Mistake{
+		What: "a client extended its lease although only a minority of the masters had its key",
+		Mend: "count only the masters that have renewed the client's own key, not those that replied, and require more than half of all masters",
+	}
+	extensionNeedsAll = chaos.Mistake{
+		What:     "a client could not extend its lease while one master did not reply",
+		Mend:     "ask the other masters even if one fails, with a timeout far below the lease, and extend the lease if a majority did",
+		Liveness: true,
 	}
 	extendsWithoutMajority = chaos.Mistake{
 		What: "a client extended its lease without a majority of the masters",

@@ -13,8 +13,11 @@ import (
 func All() []chaos.Scenario {
 	all := []chaos.Scenario{
 		takeTurns, leaseEnd, quorumSize, silentMaster,
-		acquireRace, takeoverRace, crashInAcquire, slowGrant, cleanup, secondAcquire,
-		releaseRace, ownLateRelease, extendRace, extendedLease, extendWithoutMajority,
+		acquireRace, takeoverRace, crashInAcquire, secondAcquire,
+		splitVotes, retriedVotes, minorityTaken, slowGrant, slowMajority, lateGrant, driftAllowance,
+		cleanup, cleanupAfterRefusal, cleanupAfterLateGrant, releaseAfterError, releaseRace, ownLateRelease,
+		extendRace, extendedLease, extendPastLease, extendDriftAllowance,
+		extendWithoutMajority, extendWithMinorityDown, extendWithMinorityLost, extendLostKeys, extendSplitVotes,
 		tokenOrder, tokenMajorities, lateToken,
 	}
 	for i := range all {
@@ -28,6 +31,8 @@ const (
 	guarantees = redisDocs + `"Safety and liveness guarantees"`
 	oneMaster  = redisDocs + `"Correct implementation with a single instance"`
 	algorithm  = redisDocs + `"The Redlock algorithm"`
+	safety     = redisDocs + `"Safety arguments"`
+	releasing  = redisDocs + `"Releasing the lock"`
 	extending  = redisDocs + `"Making the algorithm more reliable: Extending the lock"`
 	fencing    = `Kleppmann, "How to do distributed locking", "Making the lock safe with fencing"`
 )

@@ -35,11 +35,12 @@ func (c *Client) TryAcquire(timeout time.Duration, rate float64, lost func(chaos
 func (c *Client) Extend(hold chaos.Hold, rate float64) *chaos.Grant {
 	began := c.Host.Elapsed()
 	err := hold.Extend(context.Background())
-	if err == nil && hold.Remaining() <= 0 {
+	tooLate := err == nil && hold.Remaining() <= 0
+	if tooLate {
 		err = redlock.ErrExpired
 	}
 	if err != nil {
-		return &chaos.Grant{Began: began, At: c.Host.Elapsed(), Why: chaos.Reason(err)}
+		return &chaos.Grant{Began: began, At: c.Host.Elapsed(), Why: chaos.Reason(err), TooLate: tooLate}
 	}
 	return grantOf(hold, began, c.Host.Elapsed(), rate)
 }

@@ -1,0 +1,36 @@
+package report
+
+import (
+	"slices"
+	"strings"
+)
+
+// summaryLines say who was right, each with the claims that it rests on.
+var summaryLines = []struct{ claims, text string }{
+	{"K2 K4", "Kleppmann was right that the lock alone does not protect data: a paused client, or a late write, overwrote the next holder's work."},
+	{"K7", "Kleppmann was right that Redlock depends on clocks: when the clock of one of five masters jumped, a second client got the lock."},
+	{"K8 A9", "antirez was right that a delay while a client takes the lock does no harm, because the client checks the time afterwards."},
+	{"K9 A11", "Both were right about restarts. A master that came back at once without its data broke the lock (Kleppmann). A master that " +
+		"kept its data, or stayed away until the lock had expired, did not (antirez)."},
+	{"K5 A4", "Both were right about tokens. Kleppmann's growing token protected the data if the resource checked it on reads as well as writes. " +
+		"antirez's random token also protected the data."},
+	{"K12 A1", "Both were right about the locks of ZooKeeper. They survived a jump of the servers' clocks (Kleppmann), but not a paused client (antirez)."},
+}
+
+// Summary returns who was right, in plain lines. It leaves out a line unless all trials of its claims have ended as listed.
+func (d dispute) Summary() (lines []string) {
+	var shown []string
+	for _, q := range d.Questions {
+		for _, c := range q.Claims() {
+			if c.asListed {
+				shown = append(shown, c.ID)
+			}
+		}
+	}
+	for _, line := range summaryLines {
+		if every(strings.Fields(line.claims), func(id string) bool { return slices.Contains(shown, id) }) {
+			lines = append(lines, line.text)
+		}
+	}
+	return lines
+}

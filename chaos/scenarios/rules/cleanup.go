@@ -1,0 +1,108 @@
+package rules
+
+import (
+	"slices"
+	"time"
+
+	"github.com/quorumlock/quorumlock/chaos"
+)
+
+// The rules for a release on all masters.
+
+var cleanup = chaos.Scenario{
+	Name:       "cleanup",
+	Source:     algorithm + ": unlock all the instances",
+	About:      "a grant is lost in the network, and later an attempt gets only a minority; no key may stay behind",
+	TTL:        2 * time.Second,
+	MinServers: 3,
+	Play: func(s *chaos.Script) {
+		one, two := s.Client(1), s.Client(2)
+		leavesLostGrant := func(c *chaos.Client) bool {
+			c.LoseReply("A")
+			defer c.ExpectLostReply("A")
+			return leavesKey(s, c, "A")
+		}
+		warmUp(two)
+		s.BlameIf(twice(s, func() bool {
+			warmUp(one)
+			s.Wait(s.TTL / 8)
+			return leavesLostGrant(one)
+		}), skipsLostGrant)
+
+		minority := len(s.Minority())
+		s.Kill(s.Masters()[minority:]...)
+		s.BlameIf(twice(s, func() bool { return leavesKey(s, one, s.Masters()[:minority]...) }), leavesKeys)
+		s.BlameIf(twice(s, func() bool { return leavesLostGrant(two) }), skipsLostGrant)
+	},
+}
+
+var cleanupAfterRefusal = chaos.Scenario{
+	Name:       "cleanup-after-refusal",
+	Source:     algorithm + ": unlock all the instances",
+	About:      "all masters reply, but a majority has the key of client 2; the attempt of client 1 must delete its own keys, and no others",
+	TTL:        3 * time.Second,
+	MinServers: 3,
+	Play: func(s *chaos.Script) {
+		one, two := s.Client(1), s.Client(2)
+		warmUp(one)
+		s.BlameIf(twice(s, func() (left bool) {
+			leaveKeys(s, two, len(s.Majority()), func(taken []string) { left = leavesKey(s, one, without(s.Masters(), taken)...) })
+			return left
+		}), leavesKeys)
+
+		// The client cannot know whose key a master has if the reply is lost.
+		leaveKeys(s, two, len(s.Majority()), func(taken []string) {
+			one.LoseReply(taken[0])
+			keepsKeysOn(s, taken, deletesInCleanup, one.TryAcquire)
+			one.ExpectLostReply(taken[0])
+		})
+	},
+}
+
+var cleanupAfterLateGrant = chaos.Scenario{
+	Name:       "cleanup-after-late-grant",
+	Source:     algorithm + ": unlock all the instances if the validity time is negative",
+	About:      "client 1 is stopped for a lease while it waits for the first master; the keys that it sets after that must not stay behind",
+	TTL:        time.Second,
+	MinServers: 3,
+	Play: func(s *chaos.Script) {
+		one := s.Client(1)
+		warmUp(one)
+		one.Partition("A")
+		s.BlameIf(twice(s, func() bool {
+			one.PauseInAcquire(func() { s.Wait(s.TTL / 30) }, s.TTL*11/10)
+			if one.Granted() { // a retry has succeeded, or late-grant finds the mistake
+				one.Leave()
+				return false
+			}
+			s.Wait(s.TTL / 2) // a release in the background may also wait for the first master
+			return len(s.MastersWithKey()) > 0
+		}), leavesKeys)
+	},
+}
+
+var releaseAfterError = chaos.Scenario{
+	Name:       "release-after-error",
+	Source:     releasing,
+	About:      "no master is down, then the first one, and then a majority; a release or a failed attempt must leave no key on the others",
+	TTL:        2 * time.Second,
+	MinServers: 3,
+	Play: func(s *chaos.Script) {
+		one := s.Client(1)
+		up := s.Masters()
+		for _, down := range []int{0, 1, len(s.Minority())} {
+			s.Kill(up[:down]...)
+			up = up[down:]
+			s.BlameIf(twice(s, func() bool { return leavesKey(s, one, up...) }), releaseStopsEarly)
+		}
+	},
+}
+
+// leavesKey reports whether one of the masters has a key after an attempt and its release.
+func leavesKey(s *chaos.Script, c *chaos.Client, masters ...string) bool {
+	c.TryAcquire()
+	s.Wait(s.TTL / 50) // the requests to the last masters may run in the background
+	c.Leave()
+	s.Wait(s.TTL / 8) // and so may a release
+	return slices.ContainsFunc(masters, func(master string) bool { return s.KeyTTL(master) > 0 })
+}

@@ -1,0 +1,160 @@
+package rules
+
+import (
+	"slices"
+	"time"
+
+	"github.com/quorumlock/quorumlock/chaos"
+)
+
+// The rules for how long a client may rely on a grant.
+
+var slowGrant = chaos.Scenario{
+	Name:   "slow-grant",
+	Source: algorithm + ": the time elapsed",
+	About:  "the masters are far away; the lease of client 1 must not last longer than its keys",
+	TTL:    lease,
+	Play: func(s *chaos.Script) {
+		one := s.Client(1)
+		warmUp(one)
+		// A long distance exceeds a large allowance for drift. A short one fits into a short timeout.
+		for _, distance := range []time.Duration{s.TTL / 60, s.TTL / 30, s.TTL / 10} {
+			one.SetDistance(distance, s.Masters()...)
+			one.TryAcquire()
+			s.BlameIf(one.Inside() && outlastsKeys(s, one), ignoresElapsedTime)
+			one.Leave()
+		}
+	},
+}
+
+// outlastsKeys reports whether the holder's lease lasts longer than its keys on a majority of the masters. It reads the time after each
+// reply, so a busy machine cannot make a key seem shorter. It cannot judge a lock whose keys do not expire.
+func outlastsKeys(s *chaos.Script, holder *chaos.Client) bool {
+	lasting, expires := 0, false
+	for _, master := range s.Masters() {
+		ttl := s.KeyTTL(master)
+		expires = expires || ttl > 0
+		if s.Now()+ttl+chaos.Rounding >= holder.Until() {
+			lasting++
+		}
+	}
+	return expires && lasting < len(s.Majority())
+}
+
+var slowMajority = chaos.Scenario{
+	Name:       "slow-majority",
+	Source:     safety + ": the first key to expire",
+	About:      "the masters are far away, and only a bare majority is free; the lease of client 1 must not last longer than its first key",
+	TTL:        time.Second,
+	MinServers: 3,
+	Play: func(s *chaos.Script) {
+		one, two := s.Client(1), s.Client(2)
+		warmUp(one)
+		for _, distance := range []time.Duration{s.TTL / 60, s.TTL / 36} { // both round trips fit into a short timeout
+			one.SetDistance(distance, s.Masters()...)
+			leaveKeys(s, two, len(s.Minority()), func([]string) {
+				one.TryAcquire()
+				s.BlameIf(one.Inside() && outlastsKeys(s, one), ignoresElapsedTime)
+				one.Leave()
+			})
+		}
+	},
+}
+
+var lateGrant = chaos.Scenario{
+	Name:       "late-grant",
+	Source:     algorithm + ": the time elapsed must be less than the validity time",
+	About:      "client 1 has a majority, and waits for the last master; the wait must count, and after a pause of a lease it must refuse the grant",
+	TTL:        time.Second,
+	MinServers: 3,
+	Play: func(s *chaos.Script) {
+		one := s.Client(1)
+		warmUp(one)
+		one.Partition(s.Masters()[len(s.Masters())-1])
+		one.TryAcquire()
+		s.BlameIf(one.Inside() && outlastsKeys(s, one), ignoresTimeouts)
+		one.Leave()
+		// A single pause may begin just after a correct lock has checked the time.
+		s.BlameIf(twice(s, func() bool {
+			paused := one.PauseInAcquire(func() { s.Wait(s.TTL / 30) }, s.TTL*11/10)
+			late := paused && one.Granted() && !one.Inside()
+			one.Leave()
+			return late
+		}), grantsTooLate)
+	},
+}
+
+var extendPastLease = chaos.Scenario{
+	Name:       "extend-past-lease",
+	Source:     extending + ": within the validity time",
+	About:      "like late-grant, but for an extension; the wait must count, and after a pause of a lease the extension must fail",
+	TTL:        time.Second,
+	MinServers: 3,
+	Play: func(s *chaos.Script) {
+		one := s.Client(1)
+		warmUpExtension(one)
+		one.Partition(s.Masters()[len(s.Masters())-1])
+		one.Acquire()
+		one.TryExtend()
+		s.BlameIf(one.Inside() && outlastsKeys(s, one), ignoresTimeouts)
+		one.Leave()
+		s.BlameIf(twice(s, func() bool {
+			one.Acquire()
+			return one.PauseInExtend(func() { s.Wait(s.TTL / 30) }, s.TTL*11/10)
+		}), extendsTooLate)
+	},
+}
+
+var driftAllowance = chaos.Scenario{
+	Name:       "drift-allowance",
+	Source:     safety + ": CLOCK_DRIFT",
+	About:      "without a fault, each lease must end some milliseconds before its keys, because the clock of a master may be faster",
+	TTL:        driftLease,
+	MinServers: 3,
+	Play: func(s *chaos.Script) {
+		one := s.Client(1)
+		warmUp(one)
+		allowsForDrift(s, one, ignoresDrift, one.Acquire)
+	},
+}
+
+var extendDriftAllowance = chaos.Scenario{
+	Name:       "extend-drift-allowance",
+	Source:     safety + ": CLOCK_DRIFT",
+	About:      "like drift-allowance, but for an extended lease",
+	TTL:        driftLease,
+	MinServers: 3,
+	Play: func(s *chaos.Script) {
+		one := s.Client(1)
+		warmUpExtension(one)
+		allowsForDrift(s, one, extensionIgnoresDrift, func() {
+			one.Acquire()
+			s.Wait(2 * chaos.Rounding) // so that a new lease shows
+			one.Extend()
+		})
+	},
+}
+
+// driftLease is so long that even a small share of it shows. No step waits for its end.
+const driftLease = 10 * time.Second
+
+// allowsForDrift lets a client begin many leases, and blames the lock if they end together with its keys, or after them.
+func allowsForDrift(s *chaos.Script, c *chaos.Client, otherwise chaos.Mistake, beginLease func()) {
+	// Masters round to milliseconds, so an allowance of 2 ms always shows as more than one. Every delay adds to that, so a missing
+	// allowance shows only in some tries. One such try may have met the key of an earlier attempt.
+	const margin, tries, enough = time.Millisecond, 40, 3
+	endsWithLease := func(master string) bool {
+		ttl := s.KeyTTL(master)
+		return ttl > 0 && (s.Now()+ttl-c.Until()).Abs() < margin
+	}
+	tight := 0
+	for range tries {
+		beginLease()
+		if slices.ContainsFunc(s.Masters(), endsWithLease) || outlastsKeys(s, c) {
+			tight++
+		}
+		s.BlameIf(tight == enough, otherwise)
+		c.Leave()
+		s.Wait(10 * time.Millisecond) // a release may run in the background
+	}
+}

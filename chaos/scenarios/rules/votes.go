@@ -1,0 +1,226 @@
+package rules
+
+import (
+	"slices"
+	"time"
+
+	"github.com/quorumlock/quorumlock/chaos"
+)
+
+// The rules for counting a majority: only a master that agrees in this round is a vote.
+
+var splitVotes = chaos.Scenario{
+	Name:       "split-votes",
+	Source:     algorithm + ": the majority of the instances",
+	About:      "client 1 reaches one minority of the masters, and in its next attempt another one; both attempts must fail",
+	TTL:        2 * time.Second,
+	MinServers: 3,
+	Play: func(s *chaos.Script) {
+		one := s.Client(1)
+		warmUp(one)
+		inTwoMinorities(s, one, countsSilence, addsUpVotes, func() bool {
+			one.TryAcquire()
+			return one.Granted()
+		})
+	},
+}
+
+var extendSplitVotes = chaos.Scenario{
+	Name:       "extend-split-votes",
+	Source:     extending,
+	About:      "client 1 has the lock; an extension reaches one minority of the masters, and the next one another; both must fail",
+	TTL:        2 * time.Second,
+	MinServers: 3,
+	Play: func(s *chaos.Script) {
+		one := s.Client(1)
+		one.Acquire()
+		one.Extend()
+		inTwoMinorities(s, one, extendsWithoutMajority, addsUpVotes, one.Prolongs)
+	},
+}
+
+// inTwoMinorities lets a client make a call while it lacks one master for a majority, and then while it reaches only other masters.
+func inTwoMinorities(s *chaos.Script, c *chaos.Client, ifFirst, ifSecond chaos.Mistake, succeeds func() bool) {
+	size := len(s.Majority()) - 1
+	first, second := s.Masters()[:size], s.Masters()[size:2*size]
+	c.Partition(s.Masters()[size:]...)
+	s.BlameIf(succeeds(), ifFirst)
+	c.Partition(first...)
+	c.Heal(second...)
+	s.BlameIf(succeeds(), ifSecond)
+}
+
+var retriedVotes = chaos.Scenario{
+	Name:       "retried-votes",
+	Source:     algorithm + ": the majority of the instances",
+	About:      "one minority of the masters is free, and another one when the lock retries within its call; it must not add up their votes",
+	TTL:        3 * time.Second,
+	MinServers: 3,
+	Play: func(s *chaos.Script) {
+		one, two, earlier := s.Client(1), s.Client(2), s.Client(3)
+		warmUp(one, two)
+		leaveKeys(s, earlier, len(s.Majority()), func([]string) {
+			one.TryAcquire()
+			s.BlameIf(one.Granted(), countsRefusals)
+		})
+		// Client 1 is interrupted ever later, until it has taken the free masters and has given them back.
+		done, took := false, false
+		for n := 1; n <= 3*len(s.Masters()) && !done && s.Running(); n++ {
+			warmUp(one) // a lock that adds up votes has none after a grant
+			leaveKeys(s, earlier, len(s.Majority()), func(taken []string) {
+				if done = !one.Interrupt(chaos.CallAcquire, n); done {
+					s.BlameIf(one.Granted(), countsRefusals)
+					return
+				}
+				holds := len(s.MastersWithKey()) > len(taken)
+				done, took = took && !holds, holds
+				missing := len(s.Majority()) - len(s.Minority())
+				s.DropKey(taken[:missing]...)
+				if done { // client 2 takes a bare majority, and the other masters become free
+					two.TryAcquire()
+					s.DropKey(taken[missing:]...)
+				}
+				one.Resume(chaos.CallAcquire)
+				s.BlameIf(one.InLease() && (two.InLease() || outlastsKeys(s, one)), addsUpVotes)
+				one.Leave()
+				two.Leave()
+			})
+		}
+	},
+}
+
+var minorityTaken = chaos.Scenario{
+	Name:       "minority-taken",
+	Source:     algorithm + ": the majority of the instances",
+	About:      "the first masters, a minority, still have the key of an earlier holder; client 1 must get the lock from the others",
+	TTL:        2 * time.Second,
+	MinServers: 3,
+	Play: func(s *chaos.Script) {
+		one, earlier := s.Client(1), s.Client(2)
+		warmUp(one)
+		s.BlameIf(twice(s, func() (refused bool) {
+			withFirstKeys(s, earlier, len(s.Minority()), func([]string) {
+				earlier.Stop() // so that it cannot renew its keys
+				one.TryAcquire()
+				refused = !one.Granted()
+				one.Leave()
+				earlier.Continue()
+			})
+			return refused
+		}), stopsAtRefusal)
+	},
+}
+
+// withFirstKeys plays steps after a client has ended its work, while only the first of its masters still have its key.
+func withFirstKeys(s *chaos.Script, c *chaos.Client, count int, steps func(kept []string)) {
+	masters := takeLock(s, c)
+	if !s.Running() {
+		return
+	}
+	c.LeaveAfter(func() {
+		s.DropKey(masters[count:]...)
+		steps(masters[:count])
+	})
+}
+
+func without(masters, others []string) []string {
+	return slices.DeleteFunc(slices.Clone(masters), func(master string) bool { return slices.Contains(others, master) })
+}
+
+// leaveKeys plays steps while so many masters have the key of a client that has ended its work. The other masters are free.
+func leaveKeys(s *chaos.Script, c *chaos.Client, count int, steps func(taken []string)) {
+	masters := takeLock(s, c)
+	if !s.Running() {
+		return
+	}
+	c.LeaveAfter(func() {
+		c.Stop() // so that it cannot renew its keys
+		surplus := len(masters) - count
+		s.DropKey(masters[:surplus]...)
+		steps(masters[surplus:])
+		c.Continue()
+	})
+}
+
+// takeLock lets a client get the lock, and returns the masters that have its key.
+func takeLock(s *chaos.Script, c *chaos.Client) []string {
+	s.Wait(s.TTL / 100) // the last release may run in the background
+	c.Acquire()
+	s.Wait(s.TTL / 100) // and so may the requests to the last masters
+	return s.MastersOf(c)
+}
+
+var extendLostKeys = chaos.Scenario{
+	Name:       "extend-lost-keys",
+	Source:     extending + ": the key must exist, and have the client's value",
+	About:      "a majority replies to an extension, but only a minority still has the key; the others are free, or belong to client 2",
+	TTL:        2 * time.Second,
+	MinServers: 3,
+	Play: func(s *chaos.Script) {
+		one, two := s.Client(1), s.Client(2)
+		warmUpExtension(one, two)
+		extendWith := func(keys int, check func(kept []string)) {
+			withFirstKeys(s, one, keys, func(kept []string) {
+				s.Wait(s.TTL / 20) // so that a new lease shows
+				check(kept)
+			})
+		}
+		// A lock may set a missing key again during its lease. Then the masters cover the new lease.
+		uncovered := func() bool { return one.Prolongs() && outlastsKeys(s, one) }
+		extendWith(len(s.Majority())-1, func([]string) { s.BlameIf(uncovered(), extendsLostKeys) })
+		extendWith(len(s.Minority()), func([]string) {
+			two.TryAcquire()
+			s.BlameIf(one.Prolongs() && two.InLease(), extendsLostKeys)
+			two.Leave()
+		})
+		// Now a bare majority replies, and most of these masters have the key.
+		extendWith(len(s.Majority())-1, func(kept []string) {
+			one.Partition(without(s.Masters(), kept)[1:]...)
+			s.BlameIf(uncovered(), extendsLostKeys)
+		})
+	},
+}
+
+var extendWithMinorityLost = chaos.Scenario{
+	Name:       "extend-with-minority-lost",
+	Source:     extending + ": the majority of the instances",
+	About:      "all masters reply to an extension, and a bare majority still has the key; the extension must succeed",
+	TTL:        2 * time.Second,
+	MinServers: 3,
+	Play: func(s *chaos.Script) {
+		one := s.Client(1)
+		warmUpExtension(one)
+		s.BlameIf(twice(s, func() bool {
+			masters := takeLock(s, one)
+			if !s.Running() {
+				return false
+			}
+			s.DropKey(masters[:len(masters)-len(s.Majority())]...)
+			s.Wait(s.TTL / 20) // so that a new lease shows
+			defer one.Leave()
+			return !one.Prolongs()
+		}), extensionStopsAtRefusal)
+	},
+}
+
+var extendWithMinorityDown = chaos.Scenario{
+	Name:       "extend-with-minority-down",
+	Source:     extending + ": the majority of the instances",
+	About:      "one master hangs; a client must get the lock, and extend it",
+	TTL:        4 * time.Second, // a lock may have fixed timeouts
+	MinServers: 3,
+	Play: func(s *chaos.Script) {
+		one := s.Client(1)
+		warmUpExtension(one)
+		s.Hang("A")
+		one.Acquire()
+		s.Wait(s.TTL / 20) // so that a new lease shows
+		extended := one.Prolongs()
+		if !extended { // a timeout may have hidden a reply
+			extended = one.Prolongs()
+		}
+		s.BlameIf(!extended, extensionNeedsAll)
+		s.Resume("A")
+		one.Leave()
+	},
+}
