@@ -39,12 +39,12 @@ func TestCommandsOfTheBugsPageShowABug(t *testing.T) {
 			return slices.ContainsFunc(tests, func(file string) bool { return declaration.MatchString(read(t, file)) })
 		},
 	}
-	commands := regexp.MustCompile("(?m)`((?:make|go) [^`]*)` \\|$|^    (\\S.*)").FindAllStringSubmatch(read(t, "docs/harness/bugs.md"), -1)
+	commands := commandsOfTheBugsPage(t)
 	if len(commands) == 0 {
 		t.Fatal("the page has no commands")
 	}
-	for _, found := range commands {
-		command, shows := strings.TrimSpace(found[1]+found[2]), false
+	for _, command := range commands {
+		shows := false
 		for form, check := range checks {
 			if m := regexp.MustCompile("^" + form + "$").FindStringSubmatch(command); m != nil {
 				shows = check(m[1], m[2])
@@ -54,4 +54,23 @@ func TestCommandsOfTheBugsPageShowABug(t *testing.T) {
 			t.Errorf("no such command, or no bug is expected: %s", command)
 		}
 	}
+}
+
+// commandsOfTheBugsPage returns the indented commands, and the code in the last column of each table.
+// If that code has only variables, they are for make search if they name a fault, and otherwise for
+// make chaos.
+func commandsOfTheBugsPage(t *testing.T) (commands []string) {
+	code := regexp.MustCompile("(?m)`([^`]*)` \\|$|^    (\\S.*)")
+	for _, found := range code.FindAllStringSubmatch(read(t, "docs/harness/bugs.md"), -1) {
+		command := strings.TrimSpace(found[1] + found[2])
+		switch {
+		case strings.HasPrefix(command, "make "), strings.HasPrefix(command, "go "):
+		case strings.Contains(command, "FAULT="):
+			command = "make search " + command
+		default:
+			command = "make chaos " + command
+		}
+		commands = append(commands, command)
+	}
+	return commands
 }

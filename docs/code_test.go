@@ -9,6 +9,9 @@ import (
 // explored has the files whose code passes redlocktest.Explore, in make test-outside.
 var explored = []string{"docs/shop/shop.go", "docs/shop/shop_test.go", "internal/sqltest/recipes_test.go"}
 
+// firstProgram is the complete program of the guide. internal/sqltest runs it on PostgreSQL.
+const firstProgram = "internal/sqltest/sale/main.go"
+
 var (
 	goBlock     = regexp.MustCompile("(?s)```go\n(.*?)```")
 	commentCode = regexp.MustCompile(`(?m)(^//\t.*\n)+`)
@@ -32,6 +35,13 @@ func TestRecipesAreTheCodeThatIsTested(t *testing.T) {
 			t.Errorf("%s has no code", page)
 		}
 		for _, block := range blocks {
+			if strings.HasPrefix(block[1], "package main\n") {
+				if !strings.HasSuffix(read(t, firstProgram), block[1]) {
+					t.Errorf("%s has a program that is not %s", page, firstProgram)
+				}
+				compare(page, after(block[1], "\nvar tokens = ")) // the guarded transaction
+				continue
+			}
 			compare(page, after(block[1], "defer locks.Close()\n")) // internal/install runs the lines that connect
 		}
 	}

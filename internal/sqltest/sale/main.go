@@ -1,0 +1,76 @@
+// Sale is the first program of docs/guide/go.md. It records one sale in a guarded transaction.
+package main
+
+import (
+	"context"
+	"database/sql"
+	"fmt"
+	"log"
+	"os"
+	"strings"
+
+	_ "github.com/jackc/pgx/v5/stdlib"
+
+	"github.com/quorumlock/quorumlock/redlock"
+	"github.com/quorumlock/quorumlock/redlock/fence"
+)
+
+func main() {
+	if err := run(context.Background()); err != nil {
+		log.Fatal(err)
+	}
+}
+
+func run(ctx context.Context) error {
+	db, err := sql.Open("pgx", os.Getenv("DATABASE_URL"))
+	if err != nil {
+		return err
+	}
+	defer db.Close()
+	for _, create := range []string{
+		tokens.CreateStatement(), // the table of the guard
+		`CREATE TABLE IF NOT EXISTS mug_sale (number BIGINT NOT NULL)`,
+	} {
+		if _, err := db.ExecContext(ctx, create); err != nil {
+			return err
+		}
+	}
+
+	locks, err := redlock.Connect(ctx, strings.Split(os.Getenv("REDLOCK_MASTERS"), ","))
+	if err != nil {
+		return err
+	}
+	defer locks.Close()
+
+	var sold int
+	err = withItem(ctx, locks, db, "mug", func(ctx context.Context, tx *sql.Tx) error {
+		if err := tx.QueryRowContext(ctx, `SELECT count(*) FROM mug_sale`).Scan(&sold); err != nil {
+			return err
+		}
+		_, err := tx.ExecContext(ctx, `INSERT INTO mug_sale VALUES ($1)`, sold+1)
+		return err
+	})
+	if err == nil {
+		fmt.Println("sold mug number", sold+1)
+	}
+	return err
+}
+
+var tokens = fence.PostgresTable("lock_tokens") // or MySQLTable, or SQLiteTable
+
+func withItem(ctx context.Context, locks *redlock.Client, db *sql.DB, item string, work func(context.Context, *sql.Tx) error) error {
+	return locks.Do(ctx, "item:"+item, func(ctx context.Context, _ *redlock.Lock) error {
+		tx, err := db.BeginTx(ctx, nil)
+		if err != nil {
+			return err
+		}
+		defer tx.Rollback()
+		if err := tokens.Guard(ctx, tx); err != nil { // fence.ErrStale if a later holder has been here
+			return err
+		}
+		if err := work(ctx, tx); err != nil { // any SELECT, INSERT, UPDATE or DELETE
+			return err
+		}
+		return tx.Commit()
+	})
+}
