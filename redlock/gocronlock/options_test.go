@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/go-co-op/gocron/v2"
+	"github.com/jonboulle/clockwork"
 
 	"github.com/quorumlock/quorumlock/redlock/gocronlock"
 	"github.com/quorumlock/quorumlock/redlock/redlocktest"
@@ -85,6 +86,14 @@ func schedules() map[string]gocron.JobDefinition {
 	}
 }
 
+// lateTimers is a clock whose timers fire a moment after their time, as real ones do. In virtual time, a timer fires at the very time of
+// its tick. In singleton mode, gocron then sometimes takes that tick for a future one and repeats it, with or without a locker.
+type lateTimers struct{ clockwork.Clock }
+
+func (c lateTimers) AfterFunc(d time.Duration, f func()) clockwork.Timer {
+	return c.Clock.AfterFunc(d+time.Microsecond, f)
+}
+
 func TestLockerStartsOneRunPerTickWithEachOption(t *testing.T) {
 	limit := func(n uint, mode gocron.LimitMode) []gocron.SchedulerOption {
 		return []gocron.SchedulerOption{gocron.WithLimitConcurrentJobs(n, mode)}
@@ -104,6 +113,7 @@ func TestLockerStartsOneRunPerTickWithEachOption(t *testing.T) {
 		"singleton, reschedule":    {jobs: 2, work: long, job: singleton(gocron.LimitModeReschedule)},
 		"singleton, limit 1, wait": {jobs: 4, work: long, job: singleton(gocron.LimitModeWait), scheduler: limit(1, gocron.LimitModeWait)},
 	} {
+		f.scheduler = append(f.scheduler, gocron.WithClock(lateTimers{clockwork.NewRealClock()}))
 		for kind, schedule := range schedules() {
 			t.Run(option+"/"+kind, func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
