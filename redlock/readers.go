@@ -124,9 +124,13 @@ func (k reader) refused(w *waiter) {
 }
 
 // attemptIsDue reports whether a reader that has been in line for so long must ask again, although the
-// lock looks taken. A master that admits this reader may be back, and a poll would not show that.
-func (p *writerPriority) attemptIsDue(inLine time.Duration) bool {
-	return (p.active || p.lockedOut) && inLine >= time.Second
+// lock looks taken. A master that admits this reader may be back, and a poll would not show that. Such an
+// attempt costs three requests, so it comes no more often than the present readers repair that master,
+// and once more to end the priority.
+func (p *writerPriority) attemptIsDue(waited, inLine time.Duration) bool {
+	mayBeAdmitted := (p.active || p.lockedOut) && inLine >= vote.SkipAge
+	priorityIsOver := p.active && waited >= p.until
+	return mayBeAdmitted || priorityIsOver
 }
 
 // metReaders reports whether readers had the key on a master in the last attempt.

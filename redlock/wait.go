@@ -215,7 +215,7 @@ func (w *waiter) awaitTurn() error {
 		if err := w.awaitChange(&v); err != nil {
 			return err
 		}
-		if w.priority.attemptIsDue(w.waited() - began) {
+		if w.priority.attemptIsDue(w.waited(), w.waited()-began) {
 			return nil
 		}
 		// A lock that was free still counts as free if it has since been reserved for a client that may
@@ -254,7 +254,7 @@ func (w *waiter) poll() view {
 		r.RefuseIfTicketAfter(core.masters.Time(r.start) + core.reservation().Microseconds())
 	}
 	r.send()
-	r.wait(w.ctx, untilWonOrTaken)
+	r.wait(w.ctx, w.untilKnownOrWoken())
 	if !w.ticket.listed && w.moveBehindLaterTickets(r) {
 		return w.poll()
 	}
@@ -268,6 +268,17 @@ func (w *waiter) poll() view {
 	v := view{Ballot: r.snapshot(), connected: w.client.subscriptions.Connected()}
 	v.connecting = !v.connected && w.waited() < core.reservation()
 	return v
+}
+
+// untilKnownOrWoken returns the rule of a poll. A message ends the wait for a slow minority, because
+// the waiter would otherwise miss its reservation, and could be passed at each handover.
+func (w *waiter) untilKnownOrWoken() rule {
+	until := untilWonOrTaken
+	until.inbox = w.inbox
+	until.decided = func(b *vote.Ballot) bool {
+		return untilWonOrTaken.decided(b) || b.Quorate() && w.inbox.HasMessage()
+	}
+	return until
 }
 
 const (

@@ -389,6 +389,9 @@ func (r *run) judgeLoad(l *lock, waiters []*call) {
 	const window = 4 * time.Second
 	w := &l.watch
 	contest := 3 * waiters[0].process.longestTimeout // a new call first competes with what may be a rival
+	if waiters[0].Shared {
+		contest += time.Second // a reader first asks a few times, with backoffs, whether the present readers admit it
+	}
 	counting := w.requests != nil && w.windowStart > w.lastChange+contest
 	if counting && r.now()-w.windowStart < window {
 		return

@@ -16,7 +16,7 @@ type Inbox struct {
 	mu     checked.Mutex
 	calls  int           // the masters that have handed the lock over to this client
 	due    time.Duration // when the caller must poll the lock, on the boot-time clock; clock.Forever if no message asks for that
-	signal *clock.Signal // nil if the caller does not pause
+	signal *clock.Signal // nil if the caller does not wait
 	reason error         // of the last pause, for the other callers in the queue
 }
 
@@ -59,6 +59,20 @@ func (in *Inbox) Wait(ctx context.Context, d time.Duration, reason error) (calls
 	in.calls, in.due, in.signal = 0, clock.Forever, nil
 	in.mu.Unlock() // not deferred, because a simulated clock ends a crashed client by a panic inside Wait
 	return calls
+}
+
+// Watch lets a message set the signal while the caller waits for something else. Watch(nil) ends that.
+func (in *Inbox) Watch(signal *clock.Signal) {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	in.signal = signal
+}
+
+// HasMessage reports whether a message has arrived since the end of the last pause.
+func (in *Inbox) HasMessage() bool {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	return in.due != clock.Forever
 }
 
 // lastReason returns why the caller at the front had to pause, or nil.
