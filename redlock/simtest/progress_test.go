@@ -132,9 +132,11 @@ func (r *run) mayFail(l *lock, c *call, err error) bool {
 
 // metDeadConnection reports whether the client has written to a connection that a fault has killed,
 // during a call or in a batch for which the call may have waited.
-func (r *run) metDeadConnection(c *call) bool {
+func (r *run) metDeadConnection(c *call) bool { return r.metDeadConnectionSince(c, c.start) }
+
+func (r *run) metDeadConnectionSince(c *call, since time.Duration) bool {
 	for _, link := range c.process.links {
-		if link.Traffic().LastLostWrite.After(r.start.Add(c.start - 2*c.process.longestTimeout)) {
+		if link.Traffic().LastLostWrite.After(r.start.Add(since - 2*c.process.longestTimeout)) {
 			return allowedBy("A request on a connection that has died silently gets no answer", true)
 		}
 	}
@@ -257,7 +259,8 @@ func (r *run) judgeWaiters() {
 		for _, c := range waiters {
 			r.judgeLaterLocks(c)
 		}
-		if len(waiters) == 0 || !r.calm(r.now()) {
+		getsNoAnswer := func(c *call) bool { return r.metDeadConnectionSince(c, r.now()) }
+		if len(waiters) == 0 || !r.calm(r.now()) || slices.ContainsFunc(waiters, getsNoAnswer) {
 			l.watch.idleSince, l.watch.requests = r.now(), nil
 		} else if r.blocked(l, waiters) {
 			l.watch.idleSince = r.now()
