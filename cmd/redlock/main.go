@@ -53,10 +53,11 @@ Put passwords into the file or the variable, because every user of the machine c
 		return 0
 	}
 	status := exitStatus(err)
-	if exit := (exitError{}); !errors.As(err, &exit) || exit.err != nil {
+	exit, hasOwnStatus := errors.AsType[exitError](err)
+	if !hasOwnStatus || exit.err != nil {
 		printMessage(stderr, redactArguments(describe(err), args))
 	}
-	if status == exitUsage {
+	if status == exitUsage && !hasOwnStatus { // the user's command may end with 64 too
 		fmt.Fprintf(stderr, "See %s --help\n", cmd.CommandPath())
 	}
 	return status

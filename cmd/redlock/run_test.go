@@ -20,7 +20,7 @@ import (
 func TestRunReturnsTheCommandsExitStatus(t *testing.T) {
 	c := startMasters(t, 5)
 	for script, want := range map[string]int{
-		"exit 0": 0, "exit 7": 7, "exit 75": 75, "kill -KILL $$": 137, "kill -TERM $$": 143,
+		"exit 0": 0, "exit 7": 7, "exit 64": 64, "exit 75": 75, "kill -KILL $$": 137, "kill -TERM $$": 143,
 	} {
 		got := execute(c.env(), "run", "--key", "k", longTTL, "--", "sh", "-c", script)
 		if got.status != want || got.stderr != "" {
