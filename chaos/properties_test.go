@@ -38,7 +38,8 @@ func TestExclusionHoldsWithinRedlocksAssumptions(t *testing.T) {
 			extended++
 		}
 	})
-	fmt.Printf("No two holders in %d plans without a guard, and the tokens rose. In %d of them, extensions carried work beyond a lease.\n", played, extended)
+	fmt.Printf("No two holders in %d plans without a guard, and the tokens always grew. In %d plans, a holder extended its lease to finish.\n",
+		played, extended)
 	if grants < 2*played || extended < played/20 {
 		t.Error("too few clients got the lock or extended it, so the plans show nothing")
 	}
@@ -115,7 +116,7 @@ var plansWithinAssumptions = rapid.Custom(func(t *rapid.T) sim.Plan {
 		Scheme: rapid.SampledFrom([]string{"redlock", "redlock-watchdog"}).Draw(t, "scheme"),
 		Waits:  true, Fault: "any", Guard: chaos.NoGuard, Workload: chaos.Counter,
 		Clients: 3, Rounds: rapid.IntRange(1, 2).Draw(t, "rounds"),
-		Work:   rapid.SampledFrom([]time.Duration{sim.TTL / 10, sim.TTL / 2, 2 * sim.TTL}).Draw(t, "work"),
+		Work:   rapid.SampledFrom([]time.Duration{sim.TTL / 10, sim.TTL / 2, endsInTheMargin, 2 * sim.TTL}).Draw(t, "work"),
 		Seed:   rapid.Uint64Max(1000).Draw(t, "network"),
 		Faults: rapid.SliceOfN(toleratedFaults, 0, 12).Draw(t, "faults"),
 	}
@@ -125,6 +126,10 @@ var plansWithinAssumptions = rapid.Custom(func(t *rapid.T) sim.Plan {
 	}
 	return plan
 })
+
+// endsInTheMargin is work that ends in the last 6 ms of a lease, which a client must leave unused because clocks drift. The acquisition and
+// the read before the work take 2 to 6 ms.
+const endsInTheMargin = sim.TTL - 8*time.Millisecond
 
 // outages cuts client 1 off from the masters while it extends its lease. A wrong extension lets another client in only if the next
 // extension fails, and independent faults almost never cause that.

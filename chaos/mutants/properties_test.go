@@ -34,6 +34,7 @@ func TestPropertiesFailForAWrongLock(t *testing.T) {
 	for mutant, finding := range map[string]string{
 		"half-a-quorum":             "overlap",
 		"doubled-lease":             "overlap",
+		"no-drift":                  "validity",
 		"set-without-nx":            "overlap",
 		"fast-path-on-unequal":      "out of order",
 		"extension-of-nothing":      "overlap",
