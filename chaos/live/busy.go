@@ -55,8 +55,13 @@ func (r Run) beyondProgram(result, earlier Result) error {
 	if r.Scheme.Program == "" || result.Err == nil || errors.Is(result.Err, ErrBusy) {
 		return nil
 	}
-	// With twice the lease, an attempt with fixed timeouts takes half as large a share of the lease.
-	attemptsGrow := earlier.longestAttempt > 0.5 && result.longestAttempt > 0.75*earlier.longestAttempt
+	// With twice the lease, an attempt with fixed timeouts takes half as large a share of the lease, and an attempt that grows with the
+	// lease takes the same share.
+	const (
+		longAttempt = 0.5  // as a share of the lease
+		grownShare  = 0.75 // of the earlier share: midway between the two cases
+	)
+	attemptsGrow := earlier.longestAttempt > longAttempt && result.longestAttempt > grownShare*earlier.longestAttempt
 	switch {
 	case errors.Is(result.Err, chaos.ErrNoExtend), errors.Is(result.Err, chaos.ErrNoExpiry):
 		return masters.Unsupported("%v", result.Err)
