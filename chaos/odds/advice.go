@@ -117,8 +117,8 @@ func (n Numbers) congestion() string {
 func (n Numbers) congested() bool { return n.queues() && n.Shape == Random && n.load() > 0.5 }
 
 func (n Numbers) aboutData() Advice {
-	a := Advice{Case: dataQuestion, Why: fmt.Sprintf("A holder that is paused past its lease of %s goes on working after the next client "+
-		"has got the lock, with Redlock as with one Redis.", Duration(n.Lease))}
+	a := Advice{Case: dataQuestion, Why: fmt.Sprintf("Neither Redlock nor one Redis protects the data by itself, because a holder that is paused "+
+		"past its lease of %s goes on working after the next client has got the lock.", Duration(n.Lease))}
 	switch n.Data {
 	case NoDamage:
 		a.Take, a.Why = "No, so the lock only saves work, and the resource needs no check.", ""
@@ -156,9 +156,10 @@ func (n Numbers) aboutGoingOn(c choice) Advice {
 		a.Take = "The cost of double runs already calls for three masters, which also keep locking while one is down. " + masters
 	case n.GoOn == MayStop:
 		a.Take = "No, so one Redis is enough. While it is down, no client gets the lock."
+		a.Why = n.cannotExtend()
 	case n.GoOn == AfterFailover:
 		a.Take = fmt.Sprintf("Locking can wait for the failover. That takes about %s if Sentinel's down-after is %s.", roughly(n.failover()), Duration(n.DownAfter))
-		a.Why = "A failover can cause two holders, because the replica may not have received the lock yet."
+		a.Why = sentences(n.cannotExtend(), "A failover can cause two holders, because the replica may not have received the lock yet.")
 	case n.mayFailOpen():
 		a.Take = "If the work cannot wait for the repair, do it without the lock while Redis is down."
 	default:
@@ -171,13 +172,21 @@ func (n Numbers) aboutGoingOn(c choice) Advice {
 	return a
 }
 
+// cannotExtend warns that an outage also interrupts work that depends on extensions.
+func (n Numbers) cannotExtend() string {
+	if n.hold() <= n.Lease {
+		return ""
+	}
+	return fmt.Sprintf("A holder cannot extend its lease of %s during that time, so it may lose the lock in the middle of its work.", Duration(n.Lease))
+}
+
 func (n Numbers) aboutCost(c choice) Advice {
 	a := Advice{Case: costQuestion}
 	if c.least.isRedlock() {
 		a.Take = "That does not change the choice. You need these masters so that locking goes on, and more masters do not help against a pause."
 		return a
 	}
-	pays := "Redlock does not pay"
+	pays := "Redlock does not pay for itself"
 	switch {
 	case c.byCost():
 		pays = "Redlock pays for itself"
@@ -192,22 +201,36 @@ func (n Numbers) aboutCost(c choice) Advice {
 	}
 	a.Take = fmt.Sprintf("At a cost of %s per double run, %s. Compared with %s, Redlock avoids %s, and its servers cost %s more a year.",
 		plain(n.Cost), pays, other, doubleRunsText(c.avoided), plain(c.extra))
-	counted, assumes := n.uncovered(c.least), "The comparison assumes the recommended settings, outages"
+	assumes := "The comparison assumes the recommended settings, and outages"
 	if c.needsSettings {
 		a.Take += fmt.Sprintf(" If you cannot apply the settings, Redlock avoids %s.", doubleRunsText(c.avoidedWithoutSettings))
-		counted, assumes = n.compared(Restart, PowerLoss), "Both figures assume outages"
+		assumes = "Both figures assume outages"
 	}
-	var faults []string
-	for _, f := range counted {
-		faults = append(faults, wordings[f].label()+" "+plain(n.frequency(f)))
-	}
-	a.Why = fmt.Sprintf("%s of %s, and these faults for each master in a year: %s. "+
-		"Pauses do not count, because Redlock does not help against them.", assumes, Duration(n.Outage), strings.Join(faults, ", "))
+	a.Why = fmt.Sprintf("%s of %s. In the calculation, each master %s. Pauses do not count, because Redlock does not help against them.",
+		assumes, Duration(n.Outage), n.howOften(c.counted))
 	if n.waitersMissClockJumps() && n.frequency(ClockJump) > 0 {
 		a.Why += fmt.Sprintf(" Clock jumps do not count either, because with your lease of %s their formula gives only an upper bound, "+
 			"which can be far too high.", Duration(n.Lease))
 	}
 	return a
+}
+
+// howOften completes "each master ..." with the frequencies of two or more faults.
+func (n Numbers) howOften(faults []Fault) string {
+	verbs := [faultCount]string{Restart: "restarts", PowerLoss: "loses power", Death: "dies", Cut: "is cut off", ClockJump: "has a clock jump"}
+	var parts []string
+	for _, f := range faults {
+		switch times := n.frequency(f); times {
+		case 0:
+			parts = append(parts, strings.Replace("never "+verbs[f], "never is", "is never", 1))
+		case 1:
+			parts = append(parts, verbs[f]+" once a year")
+		default:
+			parts = append(parts, verbs[f]+" "+plain(times)+" times a year")
+		}
+	}
+	last := len(parts) - 1
+	return strings.Join(parts[:last], ", ") + " and " + parts[last]
 }
 
 // doubleRunsText returns the double runs of a year in whole numbers.

@@ -33,17 +33,20 @@ func TestAdviceFollowsFromTheAnswers(t *testing.T) {
 		{"data=no,go-on=failover", "Keep your Sentinel", []string{"min-replicas-to-write 1", "min-replicas-max-lag 10", "32 s"}, []string{"down-after below"}},
 		{"data=no,go-on=failover,down-after=8s", "Keep your Sentinel", []string{"min-replicas-max-lag 4"}, []string{"down-after below"}},
 		{"preset=leader,go-on=failover,down-after=3s", "Keep your Sentinel", []string{"down-after below 19 s"}, nil},
+		{"preset=leader,data=yes,go-on=no", "One Redis.", []string{"cannot extend its lease of 15 s", "do not keep a cache"}, nil},
+		{"preset=cron,data=yes,go-on=failover", "Keep your Sentinel", []string{"cannot extend its lease of 30 s", "Report any other error"}, nil},
+		{"data=yes,go-on=no", "One Redis.", nil, []string{"cannot extend"}},
 		{cache, failOpen, []string{"ErrNoQuorum"}, []string{"appendfsync"}},
 		{cache + ",cost=0.001", failOpen, []string{"does not pay"}, []string{"appendfsync"}},
 		{cache + ",cost=1000", three, []string{"pays for itself"}, nil},
 		{provider, "Keep your Sentinel", []string{"idempotency key"}, nil},
-		{provider + ",cost=50", "Keep your Sentinel or managed Redis.", []string{"does not pay."}, nil},
+		{provider + ",cost=50", "Keep your Sentinel or managed Redis.", []string{"does not pay for itself."}, nil},
 		{provider + ",cost=100000", "Keep your Sentinel or managed Redis if you can apply", []string{"Otherwise take Redlock", "If you cannot apply"}, nil},
-		{"data=no,cost=10", "One Redis", []string{"Redlock does not pay."}, []string{"if locking may stop"}},
-		{"data=no,cost=1e6", "One Redis if locking may stop", []string{"does not pay if locking may stop"}, []string{"without the lock"}},
+		{"data=no,cost=10", "One Redis", []string{"Redlock does not pay for itself."}, []string{"if locking may stop"}},
+		{"data=no,cost=1e6", "One Redis if locking may stop", []string{"does not pay for itself if locking may stop"}, []string{"without the lock"}},
 		{"data=yes,go-on=yes,lease=1h", three, []string{"wait 61 min after it is back", "conditional write"}, nil},
 		{"data=unguarded,go-on=no", "One Redis.", []string{"idempotency key", "give each version a new name"}, nil},
-		{payouts, "One Redis.", []string{"clock jumps 0"}, nil},
+		{payouts, "One Redis.", []string{"dies once a year, is cut off once a year and never has a clock jump."}, nil},
 		{payouts + ",clock-jumps-per-year=1", three, []string{"pays for itself"}, nil},
 
 		// A setting makes restarts safe, however many there are and whatever they cost.
@@ -55,7 +58,7 @@ func TestAdviceFollowsFromTheAnswers(t *testing.T) {
 
 		// An upper bound buys no servers.
 		{"preset=leader,lease=3s,data=yes,go-on=no,cost=1e4,clock-jumps-per-year=1", "One Redis.", []string{"Clock jumps do not count"}, nil},
-		{"preset=leader,lease=7s,data=yes,go-on=no,cost=1e4,clock-jumps-per-year=1", three, []string{"clock jumps 1"}, []string{"upper bound"}},
+		{"preset=leader,lease=7s,data=yes,go-on=no,cost=1e4,clock-jumps-per-year=1", three, []string{"has a clock jump once a year"}, []string{"upper bound"}},
 
 		// A risk that is far smaller than those outside of the formulas buys no servers.
 		{"preset=leader,data=yes,go-on=failover,down-after=5s,cost=1e15,cuts-per-year=0", "Keep your Sentinel", []string{"almost no double runs"}, nil},

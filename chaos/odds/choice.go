@@ -9,6 +9,7 @@ type choice struct {
 	least   Row     // the fewest servers that go on as the team needs
 	avoided float64 // the double runs of a year that least has, and Redlock has not
 	extra   float64 // what Redlock's servers cost a year beyond those of least
+	counted []Fault // the faults behind the figures that the advice prints
 
 	// A provider of managed Redis may not allow the settings of the advice.
 	avoidedWithoutSettings float64
@@ -20,14 +21,18 @@ const rarest = 0.01
 
 func (n Numbers) choose() choice {
 	least, more := n.leastServers(), n.redlock()
-	c := choice{row: least, least: least, avoided: n.avoided(least, n.uncovered(least)), extra: n.price(more) - n.price(least)}
+	c := choice{row: least, least: least, counted: n.uncovered(least), extra: n.price(more) - n.price(least)}
+	c.avoided = n.avoided(least, c.counted)
 	pays := func(avoided float64) bool { return avoided >= rarest && n.Cost*avoided > c.extra }
 	switch {
 	case pays(c.avoided):
 		c.row = more
 	case least.Sentinel:
-		c.avoidedWithoutSettings = n.avoided(SentinelRow(), n.compared(Restart, PowerLoss))
-		c.needsSettings = pays(c.avoidedWithoutSettings)
+		all := n.compared(Restart, PowerLoss)
+		c.avoidedWithoutSettings = n.avoided(SentinelRow(), all)
+		if pays(c.avoidedWithoutSettings) {
+			c.needsSettings, c.counted = true, all
+		}
 	}
 	return c
 }
@@ -96,7 +101,7 @@ func (n Numbers) uncovered(r Row) []Fault {
 }
 
 // compared returns the given faults, and those that no setting prevents. It leaves out a clock jump if only an upper bound is known for
-// it, because a bound is no reason to buy servers.
+// it, because that bound can be far too high, and the advice would then recommend servers that the team does not need.
 func (n Numbers) compared(more ...Fault) []Fault {
 	if !n.waitersMissClockJumps() {
 		more = append(more, ClockJump)

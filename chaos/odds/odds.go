@@ -85,6 +85,7 @@ type Series struct {
 type Point struct {
 	Lease      time.Duration `json:"lease_ns"`
 	Incidents  Incidents     `json:"incidents"`
+	Bound      bool          `json:"bound,omitempty"` // most of the unguarded incidents come from upper bounds
 	HolderDies Wait          `json:"holder_dies"`
 }
 
@@ -145,13 +146,29 @@ func (n Numbers) incidents(r Row) (year Incidents) {
 	return year
 }
 
+// incidentsWithoutBounds returns the unguarded incidents of a year, without the faults for which only an upper bound is known.
+func (n Numbers) incidentsWithoutBounds(r Row) float64 {
+	known := n
+	for _, f := range n.yearlyFaults() {
+		if n.Risk(r, f).Basis == Bound {
+			known.PerYear[f] = 0
+		}
+	}
+	return known.incidents(r).Unguarded.Value
+}
+
+// mostlyBounds reports whether more than half of some incidents come from upper bounds.
+func mostlyBounds(all, withoutBounds float64) bool { return all > 2*withoutBounds }
+
 // series varies the lease. It leaves out the leases that do not fit the other numbers.
 func (n Numbers) series(r Row) Series {
 	s, values := Series{Row: r.Name}, n.Values()
 	for _, lease := range []time.Duration{n.Lease / 10, n.Lease / 3, n.Lease, 3 * n.Lease, 10 * n.Lease} {
 		values["lease"] = lease.Truncate(time.Millisecond).String()
 		if other, err := Parse(values); err == nil {
-			s.Points = append(s.Points, Point{other.Lease, other.incidents(r), other.afterHolderDies()})
+			p := Point{Lease: other.Lease, Incidents: other.incidents(r), HolderDies: other.afterHolderDies()}
+			p.Bound = mostlyBounds(p.Incidents.Unguarded.Value, other.incidentsWithoutBounds(r))
+			s.Points = append(s.Points, p)
 		}
 	}
 	return s

@@ -9,8 +9,9 @@ import (
 // serverSettings returns what keeps the servers from losing a lock.
 func (n Numbers) serverSettings(r Row) string {
 	const (
-		persistence = "appendonly yes, appendfsync always and maxmemory-policy noeviction, so that neither a restart nor full memory loses a lock."
-		clocks      = "Let NTP step the clocks only at boot, and limit its slewing on servers and clients (maxslewrate 1000 in chrony), " +
+		persistence = "appendonly yes, appendfsync always and maxmemory-policy noeviction, so that neither a restart nor full memory loses a lock. " +
+			"With noeviction, a full server refuses writes, so do not keep a cache on the same server."
+		clocks = "Let NTP step the clocks only at boot, and limit its slewing on servers and clients (maxslewrate 1000 in chrony), " +
 			"because a clock that jumps or runs at the wrong speed can let a second client in."
 	)
 	switch {
@@ -74,7 +75,8 @@ func (n Numbers) clientSettings(r Row) string {
 		add("WithAutoExtend", 3*n.Work, "The client extends the lock during the job, but for at most %s, in case the job hangs.")
 	}
 	if n.Shape == Cron && !n.waits() {
-		add("WithMinHold", min(n.Lease, seconds(0.5/n.Rate)), "The minimum hold keeps a client that starts up to %s late from repeating the job.")
+		add("WithMinHold", min(n.Lease, seconds(0.5/n.Rate)), "The lock stays taken for at least %s, so that a client that starts a little late "+
+			"does not repeat the job.")
 	}
 	if n.masterTimeout() > n.defaultTimeout() {
 		add("WithMasterTimeout", n.masterTimeout(), "A master gets %s to answer, because the default is too short for your round trip.")
@@ -107,7 +109,7 @@ func (n Numbers) call(r Row) (call, handling string) {
 	case n.failsOpen(r):
 		return "TryAcquire(ctx, name", sentences("After redlock.ErrHeld, skip the job.", failOpen, release)
 	}
-	return "TryAcquire(ctx, name", sentences("After redlock.ErrHeld, skip the job.", stop, release)
+	return "TryAcquire(ctx, name", sentences("After redlock.ErrHeld, skip the job. Report any other error, because the job may then not run at all.", stop, release)
 }
 
 const checkIfDone = "Check under the lock whether the job is done, because a second client may come with the same job after the release."

@@ -86,19 +86,13 @@ func (n Numbers) perYear(c column) string {
 	possible := false
 	for _, r := range c.rows {
 		year := n.incidents(r).Unguarded
-		known := n
-		for _, f := range n.yearlyFaults() {
-			if n.Risk(r, f).Basis == Bound {
-				known.PerYear[f] = 0
-			}
-		}
-		worst, withoutBounds = max(worst, year.Value), max(withoutBounds, known.incidents(r).Unguarded.Value)
+		worst, withoutBounds = max(worst, year.Value), max(withoutBounds, n.incidentsWithoutBounds(r))
 		possible = possible || year.High > 0
 	}
 	risk := Risk{Basis: Formula, DoubleRuns: worst}
 	if !possible {
 		risk.Basis = Guarantee
-	} else if worst > 2*withoutBounds {
+	} else if mostlyBounds(worst, withoutBounds) {
 		risk.Basis = Bound
 	}
 	return risk.text(1)
@@ -113,8 +107,8 @@ func (n Numbers) notes() []string {
 		legend += "The last row instead says how often in a year your faults give a lock two holders. "
 	}
 	return []string{
-		legend + `A column for several masters shows Redlock. "Never" is guaranteed. The figures come from formulas, which mostly ` +
-			`overestimate the risk, and "<" marks an upper bound that can be far too high.`,
+		legend + `A column for several masters shows Redlock. "Never" means that the lock's guarantees rule a double run out. ` +
+			`The figures come from formulas, which mostly overestimate the risk, and "<" marks an upper bound that can be far too high.`,
 		fmt.Sprintf("¹ The row shows the worst of three faults. On one Redis, the figure is %s for a restart of %s without the data, %s for a "+
 			"power loss, and %s for a clock that jumps ahead by %s. Redlock's figure assumes that the holder reaches all masters. If half of the "+
 			"clients reach only two of three masters, the figure for a restart is %s.",
@@ -169,30 +163,31 @@ func (t Table) Leases() Grid {
 // Settings names the numbers that the grid does not.
 func (t Table) Settings() string {
 	n := t.Numbers
-	jobs := fmt.Sprintf("jobs of %s, %s", Duration(n.Work), rateText(n.Rate))
+	jobs, twice := fmt.Sprintf("Jobs take %s, and start at a rate of %s", Duration(n.Work), rateText(n.Rate)), ""
 	switch {
 	case n.Shape == Leader:
-		jobs = "a leader"
+		jobs = "There is one leader"
 	case n.Shape == Cron:
-		jobs += " from cron"
+		jobs = fmt.Sprintf("Jobs take %s, and cron starts %s", Duration(n.Work), rateText(n.Rate))
 	case n.Duplicates > 0:
-		jobs += fmt.Sprintf(", %s %% of them twice", Count(100*n.Duplicates))
+		twice = fmt.Sprintf("Of these jobs, %s %% arrive twice.", Count(100*n.Duplicates))
 	}
 	if n.Names > 1 {
-		jobs += fmt.Sprintf(", for each of %d locks", n.Names)
+		jobs += fmt.Sprintf(" for each of %d locks", n.Names)
 	}
 	losers := "wait"
 	if !n.waits() {
-		losers = "skip a taken lock"
+		losers = "skip the job"
 	}
-	text := fmt.Sprintf("Lease %s, %s, %d clients that %s, round trip %s. Sentinel: down-after %s, replicas %s behind.",
-		Duration(n.Lease), jobs, n.Clients, losers, Duration(n.RoundTrip), Duration(n.DownAfter), Duration(n.Lag))
+	text := sentences(fmt.Sprintf("The lease is %s, and a round trip takes %s.", Duration(n.Lease), Duration(n.RoundTrip)), jobs+".", twice,
+		fmt.Sprintf("There are %d clients, and they %s if the lock is taken.", n.Clients, losers),
+		fmt.Sprintf("Sentinel's down-after is %s, and its replicas are %s behind.", Duration(n.DownAfter), Duration(n.Lag)))
 	var faults []string
 	for _, f := range n.yearlyFaults() {
 		faults = append(faults, fmt.Sprintf("%s (%s per %s)", wordings[f].label(), plain(n.PerYear[f]), wordings[f].per))
 	}
 	if n.yearly() {
-		text += " Faults: " + strings.Join(faults, ", ") + "."
+		text += " You expect these faults: " + strings.Join(faults, ", ") + "."
 	}
 	return text
 }

@@ -31,7 +31,7 @@ func TestReadAddressReturnsTheFieldsOfTheForm(t *testing.T) {
 
 func TestReadFieldsAnswersWithTheAdvice(t *testing.T) {
 	form := ReadFields(map[string]string{"preset": "leader", "go-on": "two", "restarts-per-year": "1"})
-	if !strings.Contains(form.Sheet, "Redlock on five masters.") || !strings.Contains(form.Sheet, "Lease 15 s") || regexp.MustCompile(`NaN|Inf|%!`).MatchString(form.Sheet) {
+	if !strings.Contains(form.Sheet, "Redlock on five masters.") || !strings.Contains(form.Sheet, "The lease is 15 s") || regexp.MustCompile(`NaN|Inf|%!`).MatchString(form.Sheet) {
 		t.Errorf("%+v", form)
 	}
 	if form := ReadFields(map[string]string{"go-on": "maybe"}); form.Sheet != "" || form.Key != "go-on" {
@@ -71,5 +71,19 @@ func TestSheetPlotsFiguresAsDotsAndBoundsBelowTheScale(t *testing.T) {
 	}
 	if strings.Contains(sheet, "<img") {
 		t.Errorf("a name is not escaped:\n%s", sheet)
+	}
+}
+
+// With a lease of 6 s or less, the figure for a leader's clock jump is an upper bound.
+func TestSheetPlotsTheClockFigureOfAShortLeaseAsABound(t *testing.T) {
+	sheet := ReadAddress("preset=leader,clock-jumps-per-year=1").Sheet
+	for lease, mark := range map[string]string{"1.5 s": "path", "5 s": "path", "15 s": "circle", "45 s": "circle"} {
+		found := regexp.MustCompile(`one Redis, lease ` + lease + `: (&lt;)?[0-9.]+</title></(\w+)>`).FindStringSubmatch(sheet)
+		if found == nil || found[2] != mark || (found[1] != "") != (mark == "path") {
+			t.Errorf("lease %s: %q, want a %s", lease, found, mark)
+		}
+	}
+	if !strings.Contains(sheet, "on the scale is only an upper bound") {
+		t.Errorf("the bounds are not explained:\n%s", sheet)
 	}
 }

@@ -13,8 +13,7 @@ const (
 	plotWidth, plotHeight                    = 380, 256
 	plotLeft, plotRight, plotTop, plotBottom = 62, 356, 12, 190
 
-	// plotNone is the line below the scale for leases that have only an upper bound. At the height of that bound, such a
-	// mark would look as bad as a figure from a formula.
+	// plotNone is the line below the scale for figures that are 0 without a guarantee. A logarithmic scale has no place for them.
 	plotNone = plotBottom + 22
 )
 
@@ -31,7 +30,10 @@ func (m *markup) plot(t odds.Table) {
 	}
 	m.add(`</ul>`)
 	if hasBound(t.Series) {
-		m.add(`<p class="n-note">▽ The formulas expect no incident, but no guarantee rules one out.</p>`)
+		m.add(`<p class="n-note">A ▽ on the scale is only an upper bound, which can be far too high.</p>`)
+	}
+	if hasNone(t.Series) {
+		m.add(`<p class="n-note">A ▽ at "none" means that the formulas expect no incident, but no guarantee rules one out.</p>`)
 	}
 }
 
@@ -45,8 +47,15 @@ func estimates(series []odds.Series) (all []odds.Estimate) {
 	return all
 }
 
-// hasBound reports whether a figure has only an upper bound.
+// hasBound reports whether a figure on the scale is an upper bound.
 func hasBound(series []odds.Series) bool {
+	return slices.ContainsFunc(series, func(s odds.Series) bool {
+		return slices.ContainsFunc(s.Points, func(p odds.Point) bool { return p.Bound })
+	})
+}
+
+// hasNone reports whether a figure is 0 without a guarantee.
+func hasNone(series []odds.Series) bool {
 	return slices.ContainsFunc(estimates(series), func(e odds.Estimate) bool { return e.Value == 0 && e.High > 0 })
 }
 
@@ -74,20 +83,20 @@ func (s scale) place(value, from, to float64) float64 {
 }
 
 func (m *markup) figure(t odds.Table, up scale) {
-	const title = "Incidents per year without a guard"
+	const title = "Two holders per year, by lease"
 	yours := math.Log10(t.Numbers.Lease.Seconds())
 	across := scale{yours - 1, yours + 1}
 	x := func(lease time.Duration) float64 { return across.place(lease.Seconds(), plotLeft+14, plotRight) }
 	y := func(value float64) float64 { return up.place(value, plotBottom, plotTop) }
 
-	m.add(`<figure><figcaption>%s</figcaption><svg viewBox="0 0 %d %d" role="img" aria-label="%[1]s, for each lease">`, title, plotWidth, plotHeight)
+	m.add(`<figure><figcaption>%s</figcaption><svg viewBox="0 0 %d %d" role="img" aria-label="%[1]s">`, title, plotWidth, plotHeight)
 	const mostLines = 6
 	for power := up.low; power <= up.high; power += math.Ceil((up.high - up.low) / mostLines) {
 		value := math.Pow(10, power)
 		m.add(`<path class="n-grid" d="M%d %.1fH%d"/><text x="%d" y="%.1f" text-anchor="end">%s</text>`,
 			plotLeft, y(value), plotRight+14, plotLeft-6, y(value)+4, odds.Count(value))
 	}
-	if hasBound(t.Series) {
+	if hasNone(t.Series) {
 		m.add(`<text x="%d" y="%d" text-anchor="end">none</text>`, plotLeft-4, plotNone+4)
 	}
 	for _, p := range t.Series[0].Points {
@@ -104,7 +113,7 @@ func (m *markup) figure(t odds.Table, up scale) {
 	m.add(`</svg></figure>`)
 }
 
-// series draws a dot with its interval for each figure, and a triangle below the scale for each bound. The line joins only the dots.
+// series draws a dot with its interval for each figure, and a triangle for each bound. The line joins only the dots.
 func (m *markup) series(s odds.Series, x func(time.Duration) float64, y func(float64) float64) {
 	for i, p := range s.Points {
 		e, lease := p.Incidents.Unguarded, odds.Duration(p.Lease)
@@ -114,7 +123,12 @@ func (m *markup) series(s odds.Series, x func(time.Duration) float64, y func(flo
 			}
 			continue
 		}
-		if before := s.Points[max(i-1, 0)]; before.Incidents.Unguarded.Value > 0 {
+		if p.Bound {
+			m.add(`<path class="n-bound" d="M%.1f %.1fl4 -7h-8z"><title>%s, lease %s: &lt;%s</title></path>`,
+				x(p.Lease), y(e.Value)+4, s.Row, lease, odds.Count(e.Value))
+			continue
+		}
+		if before := s.Points[max(i-1, 0)]; before.Incidents.Unguarded.Value > 0 && !before.Bound {
 			m.add(`<path d="M%.1f %.1fL%.1f %.1f"/>`, x(before.Lease), y(before.Incidents.Unguarded.Value), x(p.Lease), y(e.Value))
 		}
 		if e.High > 0 {

@@ -108,7 +108,7 @@ func (r Results) available() string {
 	if ones.WithDown(1).Tried == 0 || fives.WithDown(2).Tried == 0 {
 		return notShown
 	}
-	text := fmt.Sprintf("With the only Redis master killed, %v attempts got the lock. With two of five masters killed, %v attempts did.",
+	text := fmt.Sprintf("With the only Redis master killed, %v attempts got the lock. With two of Redlock's five masters killed, %v attempts did.",
 		ones.WithDown(1), fives.WithDown(2))
 	for _, l := range r.Locks {
 		if m := r.measuresOf(l.Name); l.Servers == 3 && m.WithDown(1).Tried > 0 {

@@ -50,7 +50,7 @@ func (r Results) counterFails() string {
 		return c.Scheme == base && (c.Fault == "crash-no-persistence" || c.Fault == "master-amnesia")
 	})
 	return when(len(restarted) > 0 && every(restarted, Cell.damaged),
-		"With tokens from INCR, an update was still lost when Redis restarted without its counter.")
+		"With tokens from a Redis counter (INCR), an update was still lost when Redis restarted without that counter.")
 }
 
 // tokensHold reports what a guard did with the tokens of this project's client, on any number of masters.

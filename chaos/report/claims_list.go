@@ -56,8 +56,8 @@ func questions() []question {
 		Right: "antirez", Answer: "No. The client checks the time after the masters have replied, and discards a late grant.",
 		Kleppmann: []claim{{
 			ID: "K8", Section: timings, Says: "If a client is paused while the masters' grants are on their way, two clients end up with the lock.",
-			Finding: "A Redlock client checks the time after the masters have replied, and his example broke only a client that omits " +
-				"this check. A pause after the check does break the lock, as claim K2 says.",
+			Finding: "After the masters have replied, a Redlock client checks whether its lease has already ended. Kleppmann's example broke only " +
+				"a client that omits this check. A pause after the check does break the lock, as claim K2 says.",
 			Trials: []trial{
 				trialOf(against, "live pause-in-acquire redlock no-guard holds", "His example, with Redlock as specified"),
 				trialOf(control, "live pause-in-acquire redlock-naive no-guard breaks", "The same, without the check of the time")},
@@ -71,20 +71,20 @@ func questions() []question {
 				trialOf(inFavor, "sim late-packets redlock no-guard holds", "Requests and replies that are up to minutes late")},
 		}, {
 			ID: "A10", Section: digression, Says: "With any lock that expires, the client must check the time after it has got the lock.",
-			Finding: "On a single Redis, too, a client was safe only if it checked the time.",
+			Finding: "A pause during the acquisition also broke the lock on a single Redis, unless the client made this check.",
 			Trials: []trial{
 				trialOf(inFavor, "live pause-in-acquire single no-guard breaks", "One master, without the check"),
 				trialOf(control, "live pause-in-acquire redlock-one no-guard holds", "One master, with the check")},
 		}},
 	}, {
 		Text:  "Does a clock that jumps break Redlock?",
-		Right: "mostly Kleppmann", Answer: "Yes. If the holder has the lock on only three of five masters, a jump of one master's clock is enough " +
-			"(Kleppmann). Six masters survive that jump. antirez advises correcting clocks gradually, but a fast correction " +
-			"also breaks the lock unless the client allows for it.",
+		Right: "mostly Kleppmann", Answer: "Yes. If the holder has the lock on only three of five masters, a jump of one master's clock lets a " +
+			"second client in (Kleppmann). A lock on six masters survives that jump. antirez advises correcting clocks gradually instead. But that " +
+			"also breaks the lock if the correction slows the holder's clock by more than the client's safety margin.",
 		Kleppmann: []claim{{
 			ID: "K7", Section: timings, Says: "If the clock of one master jumps ahead, that master frees the lock early, and a second client can get a majority.",
-			Finding: "His example, in which each client reaches only three of the five masters, led to two holders. The lock stayed " +
-				"safe with six masters, and also when four of the five masters had to grant it.",
+			Finding: "His example, in which each client reaches only three of the five masters, led to two holders. The lock survived the same " +
+				"jump when a client needed four masters instead of three, whether there were five masters or six.",
 			Trials: []trial{
 				trialOf(inFavor, "live clock-jump redlock no-guard breaks", "One master's clock jumps"),
 				trialOf(control, "live clock-jump redlock-six no-guard holds", "The same, on six masters"),
@@ -93,17 +93,17 @@ func questions() []question {
 		}},
 		Antirez: []claim{{
 			ID: "A7", Section: models, Says: "Jumps are avoidable: do not set the clock by hand, and let the time service correct it gradually.",
-			Finding: "A run cannot show whether operators avoid every jump. A correction that slowed the holder's clock by 0.5 % did " +
-				"no harm. But the time service chrony may slow a clock by 8.33 % by default, and that broke the lock, because " +
-				"this project's client allows for only 1 %. Limit the rate of the correction, or raise WithDriftFactor.",
+			Finding: "A run cannot show whether operators avoid every jump. A correction that slowed the holder's clock by 0.5 % did no harm. But " +
+				"by default, the time service chrony may slow a clock by up to 8.33 %. That rate broke the lock, because this project's client has " +
+				"a safety margin of only 1 %. Either limit the rate of the correction, or raise the margin with the option WithDriftFactor.",
 			Trials: []trial{
 				trialOf(inFavor, "live slow-clock-within-drift redlock no-guard holds", "0.5 % slow, with a margin of 1 %"),
 				trialOf(against, "live slewed-clock redlock no-guard breaks", "8.33 % slow, with a margin of 1 %"),
 				trialOf(control, "live slewed-clock redlock-drift no-guard holds", "8.33 % slow, with a margin of 20 %")},
 		}, {
 			ID: "A8", Section: models, Says: "Kleppmann has a point: Redis and its clients should use the monotonic clock, which cannot be set.",
-			Finding: "The monotonic clock protected the client against a jump. But the masters of this run still expired their keys by " +
-				"the wall clock, which can be set.",
+			Finding: "A client that used the monotonic clock was safe when its wall clock jumped. But the masters of this run still expired their " +
+				"keys by the wall clock, so a jump of their clocks broke the lock.",
 			Trials: []trial{
 				trialOf(inFavor, "live client-clock-jump redlock no-guard holds", "A jump at a client with a monotonic clock"),
 				trialOf(control, "live client-clock-jump redlock-naive no-guard breaks", "A jump at a client without one"),
@@ -111,10 +111,11 @@ func questions() []question {
 		}},
 	}, {
 		Text:  "Does Redlock need good timing to be safe?",
-		Right: "both", Answer: "Yes, because a slow clock is enough to break the lock (Kleppmann). But a clock may be 10 % slow if the client is " +
-			"configured to allow for that (antirez).",
+		Right: "both", Answer: "Yes, because a slow clock is enough to break the lock (Kleppmann). But the lock survives a clock that is 10 % slow " +
+			"if the client's safety margin is large enough (antirez).",
 		Kleppmann: []claim{{
-			ID: "K13", Section: "Using time to solve consensus", Says: "Bad timing should at worst make a lock unavailable, but it makes Redlock unsafe.",
+			ID: "K13", Section: "Using time to solve consensus", Says: "With a good algorithm, bad timing can only make the lock unavailable. With " +
+				"Redlock, it can also make the lock unsafe.",
 			Finding: "When masters replied late or kept the lock too long, clients only had to wait. But when a lease ended earlier " +
 				"than its holder expected, the lock was unsafe.",
 			Trials: []trial{
@@ -124,9 +125,10 @@ func questions() []question {
 				trialOf(inFavor, "live slow-clock redlock no-guard breaks", "The holder's clock is 20 % slow")},
 		}},
 		Antirez: []claim{{
-			ID: "A6", Section: models, Says: "Clocks need not show the same time. It is enough that each measures a duration to within about 10 %.",
-			Finding: "That is true if the client gives up enough of its lease as a safety margin (WithDriftFactor). With a clock that " +
-				"was 10 % slow, a margin of 20 % was enough, but the default of 1 % was not.",
+			ID: "A6", Section: models, Says: "Clocks need not show the same time. It is enough that they run at the right speed, with an error of " +
+				"about 10 % at most.",
+			Finding: "That is true if the client's safety margin is large enough. With a clock that was 10 % slow, a margin of 20 % was enough, " +
+				"but the default of 1 % was not.",
 			Trials: []trial{
 				trialOf(against, "live slow-clock-ten-percent redlock no-guard breaks", "10 % slow, with a margin of 1 %"),
 				trialOf(control, "live slow-clock-ten-percent redlock-drift no-guard holds", "10 % slow, with a margin of 20 %"),
@@ -134,23 +136,24 @@ func questions() []question {
 		}},
 	}, {
 		Text:  "Does Redlock survive the restart of a master?",
-		Right: "both", Answer: "Yes, if the master keeps its data, or stays away until all leases have ended (antirez). No, if the master comes " +
-			"back at once without its data, or if a clock jump cuts its wait short (Kleppmann). With six masters, one may " +
-			"come back at once without its data.",
+		Right: "both", Answer: "Yes, if the master keeps its data, or if its return is delayed until all leases have ended (antirez). No, if the " +
+			"master comes back at once without its data, or if a clock jump ends the delay too early (Kleppmann). A lock on six masters also " +
+			"survives one master that comes back at once without its data.",
 		Kleppmann: []claim{{
 			ID: "K9", Section: timings, Says: "A master that restarts at once without its data grants the lock a second time.",
-			Finding: "With five masters, the vote of the empty master gave a second client a majority. With six masters, that happened " +
-				"only when two of them restarted empty. A lock that needs four of five masters survived even two empty masters, " +
-				"but it allows only one master to be down.",
+			Finding: "With five masters, the vote of the empty master gave a second client a majority. With six masters, that happened only when " +
+				"two of them restarted empty. A lock that needs four of five masters survived even two empty masters, but no client gets such a " +
+				"lock while two masters are down.",
 			Trials: []trial{
 				trialOf(inFavor, "live crash-no-persistence redlock no-guard breaks", "A master restarts empty"),
 				trialOf(control, "live crash-no-persistence redlock-six no-guard holds", "The same, on six masters"),
 				trialOf(control, "live two-crashes redlock-six no-guard breaks", "Two of six masters restart empty"),
 				trialOf(control, "live two-crashes redlock-four-of-five no-guard holds", "Two of five do, with a quorum of four")},
 		}, {
-			ID: "K10", Section: timings, Says: "Delaying the restart depends on a clock, too, and fails if that clock jumps.",
-			Finding: "A jump of the master's clock ended the delay early. The run used this project's WithRejoinDelay, which relies on " +
-				"the uptime that the master reports.",
+			ID: "K10", Section: timings, Says: "One remedy is to delay the restart until all leases have ended. But that delay also depends on a " +
+				"clock, and ends too early if the clock jumps.",
+			Finding: "A jump of the master's clock ended the delay early, and the lock broke. The run used this project's option WithRejoinDelay, " +
+				"with which clients ignore a master until it reports a long enough uptime.",
 			Trials: []trial{
 				trialOf(inFavor, "live rejoin-clock-jump redlock-rejoin no-guard breaks", "The clock jumps during the delay"),
 				trialOf(control, "live crash-rejoin redlock-rejoin no-guard holds", "The same delay, without a jump")},
@@ -167,12 +170,12 @@ func questions() []question {
 		}},
 	}, {
 		Text:  "Does a fencing token protect the data?",
-		Right: "both", Answer: "Yes (Kleppmann), but the resource must check it on reads, too, because clients need not work in the order of their tokens (antirez).",
+		Right: "both", Answer: "Yes (Kleppmann). But the resource must check the token on reads as well as writes, because an old holder can write " +
+			"while the new holder is still at work (antirez).",
 		Kleppmann: []claim{{
 			ID: "K5", Section: fencing, Says: "The lock becomes safe if the resource refuses each write whose token is older than that of an earlier write.",
-			Finding: "That is true if the new holder writes before the old one, as in his example. If the old holder writes first, the " +
-				"resource must also have checked the token of each read. The conclusion of his article does ask for tokens on " +
-				"every access.",
+			Finding: "That is true if the new holder writes before the old one, as in his example. But if the old holder writes first, the data is " +
+				"safe only if the resource also checks the token of each read. In its conclusion, his article does ask for a token on every access.",
 			Trials: []trial{
 				trialOf(inFavor, "live gc-pause redlock writes holds", "The new holder writes first; writes are checked"),
 				trialOf(against, "live gc-pause-before-write-of-2 redlock writes breaks", "The old holder writes first; writes are checked"),
@@ -181,17 +184,18 @@ func questions() []question {
 				trialOf(control, "sim late-write redlock reads+writes holds", "Writes that are up to minutes late; reads are checked, too")},
 		}},
 		Antirez: []claim{{
-			ID: "A5", Section: tokens, Says: "Because of pauses, clients need not reach the resource in the order of their tokens.",
-			Finding: "The old holder wrote between the read and the write of the new one. Both writes passed the check, and one was lost.",
-			Trials:  []trial{trialOf(inFavor, "live gc-pause-before-write-of-2 redlock writes breaks", "Two holders work in mixed order")},
+			ID: "A5", Section: tokens, Says: "Because of pauses, a client with an older token can reach the resource after a client with a newer one.",
+			Finding: "The old holder wrote between the read and the write of the new one. The resource checked only the tokens of writes, so it " +
+				"accepted both writes, and one update was lost.",
+			Trials: []trial{trialOf(inFavor, "live gc-pause-before-write-of-2 redlock writes breaks", "Two holders work in mixed order")},
 		}},
 	}, {
 		Text:  "Does a check at the resource need tokens from a consensus system?",
-		Right: "mostly antirez", Answer: "No. The resource can also protect its data by comparing a unique value or a version. Besides, this project's " +
-			"Redlock has growing tokens without consensus. With five masters, these tokens can fail if one master both loses " +
-			"its data and has a wrong clock.",
+		Right: "mostly antirez", Answer: "No. The resource can also protect its data by checking a random token or a version number. And this " +
+			"project's Redlock creates growing tokens without consensus. With five masters, these tokens can fail if one master both loses its " +
+			"data and has a wrong clock.",
 		Kleppmann: []claim{{
-			ID: "K6", Section: fencing, Says: "Redlock has no token that grows, and making one probably takes consensus.",
+			ID: "K6", Section: fencing, Says: "Redlock has no fencing token, and it probably takes a consensus system to create one.",
 			Finding: "Redlock as published has no such token, but this project's client makes one without consensus. Its tokens failed " +
 				"when one of five masters both lost its data and had a wrong clock. With six masters, the tokens survived that " +
 				"fault.",
@@ -204,15 +208,15 @@ func questions() []question {
 		}},
 		Antirez: []claim{{
 			ID: "A3", Section: tokens, Says: "A store that can check tokens already puts all writes in one order. With such a store, you hardly need a strong lock.",
-			Finding: "A run cannot test his argument, but it confirmed his conclusion: a store that compares versions needed no lock " +
-				"at all.",
+			Finding: "A run cannot test his argument, but it confirmed his conclusion. When the store refused each write that was based on an old " +
+				"version, the data stayed correct without any lock.",
 			Trials: []trial{
 				trialOf(inFavor, "live oversell no-lock cas holds", "Four buyers, no lock, a check of the version"),
 				trialOf(control, "live oversell no-lock no-guard breaks", "Four buyers, no lock, no check")},
 		}, {
 			ID: "A4", Section: tokens, Says: "A random token is enough: mark the resource with it, and write only if the mark is still yours.",
-			Finding: "No update was lost when the resource compared the mark and wrote in one step. However, a client whose lease has " +
-				"ended can still replace the mark, and the resource then refuses the rightful holder.",
+			Finding: "No update was lost when the resource checked the mark and made the write in one atomic step. However, a client whose lease " +
+				"has ended can still replace the mark, and the resource then refuses the rightful holder.",
 			Trials: []trial{trialOf(inFavor, "live cas-token redlock mark holds", "A paused holder, and a resource with a mark")},
 		}},
 	}, {
@@ -225,8 +229,8 @@ func questions() []question {
 		Antirez: []claim{{
 			ID: "A2", Section: tokens, Says: "Locks are for resources that cannot check a token, such as another company's API. With such a resource, nothing " +
 				"can stop a second holder.",
-			Finding: "A token protected the record that says that a mail was sent, but it could not stop the mail itself. Without a " +
-				"fault, the lock alone was enough. After a pause, the mail was sent twice.",
+			Finding: "Without a fault, the lock alone was enough. But when the holder was paused, a mail was sent twice. A token did not prevent " +
+				"that, because it protected only the record of the mail, and not the sending.",
 			Trials: []trial{
 				trialOf(control, "live mail-twice redlock-watchdog no-guard breaks", "A paused sender, with a lock that renews itself"),
 				trialOf(inFavor, "live mail-twice redlock-watchdog reads+writes breaks", "The same, and the record checks tokens"),
@@ -238,8 +242,8 @@ func questions() []question {
 			"holder breaks ZooKeeper, etcd and Redlock alike (antirez).",
 		Kleppmann: []claim{{
 			ID: "K12", Section: "Conclusion", Says: "For correctness, take a consensus system such as ZooKeeper, and check its tokens on every access.",
-			Finding: "When the resource checked their tokens, both ZooKeeper and etcd protected the data. ZooKeeper also survived a " +
-				"jump of its clocks. The harness cannot try that with etcd, because it cannot set etcd's clock.",
+			Finding: "With the locks of ZooKeeper and etcd, the data stayed correct when the resource checked the tokens. ZooKeeper's lock also " +
+				"survived a jump of its servers' clocks. The harness cannot try that with etcd, because it cannot set etcd's clock.",
 			Trials: []trial{
 				trialOf(inFavor, "live gc-pause zookeeper reads+writes holds", "ZooKeeper with tokens, and a pause"),
 				trialOf(inFavor, "live gc-pause etcd reads+writes holds", "etcd with tokens, and a pause"),

@@ -28,8 +28,8 @@ func (r Results) judgePauses(c *claim) {
 	c.Method = fmt.Sprintf("A goroutine asked to run every millisecond, for %v in each case. In the busy process, %d others filled all CPUs and made garbage. "+
 		"A sample can easily miss a pause that is rarer than its own length, as from swapping or the move of a virtual machine. "+
 		"A pause also needs to outlast only the rest of a lease.", watched.Round(time.Second/10), busy.Workers)
-	c.Finding = fmt.Sprintf("The longest pause of a Go process was %v when it was idle, and %v when it was busy. The default lease of this project's "+
-		"client is %v. ",
+	c.Finding = fmt.Sprintf("The longest pause of a Go process was %v when it was idle, and %v when it was busy. For comparison, the default lease "+
+		"of this project's client is %v. ",
 		short(idle.Longest), short(busy.Longest), redlock.DefaultTTL)
 	switch {
 	case idle.Longest > redlock.DefaultTTL:
@@ -37,7 +37,7 @@ func (r Results) judgePauses(c *claim) {
 	case busy.Longest > redlock.DefaultTTL:
 		c.Ruling, c.Finding = partly, c.Finding+"Only the idle process would have kept its lock."
 	case watched < enough:
-		c.Ruling, c.Finding, c.Command = unsettled, c.Finding+"But the measurement was too short to say anything about rare pauses.", longer
+		c.Ruling, c.Finding, c.Command = unsettled, c.Finding+"The measurement was too short to say anything about rare pauses.", longer
 	default:
 		c.Ruling, c.Finding = supported, c.Finding+"So this machine had no long pause during the measurement, but that is not a guarantee."
 	}
@@ -45,9 +45,9 @@ func (r Results) judgePauses(c *claim) {
 
 // speedAnswers says what each ruling of judgeDisk means for the question.
 var speedAnswers = map[ruling]string{
-	supported:    "Yes. In each comparison that had a clear result, the lock without a disk was at least twice as fast as the lock with one.",
-	partly:       "Not always. The lock without a disk was at least twice as fast as the lock with one in some comparisons, but not in all.",
-	contradicted: "No. In no comparison was the lock without a disk clearly twice as fast as the lock with one.",
+	supported:    "Yes. In each comparison that had a clear result, a lock in memory was at least twice as fast as a lock on disk.",
+	partly:       "Not always. In some comparisons, a lock in memory was at least twice as fast as a lock on disk. In others, it was not.",
+	contradicted: "No. In no comparison was a lock in memory clearly twice as fast as a lock on disk.",
 	unsettled:    "The measurements of this run were too noisy to decide that.",
 	untried:      "The measurements for this question are missing.",
 }
@@ -73,7 +73,7 @@ func (r Results) judgeDisk(c *claim) {
 	c.Finding = "The measurements of the disk were too noisy for a figure."
 	if len(ratios) > 0 {
 		bounds := slices.Compact([]string{ratioText(slices.Min(ratios)), ratioText(slices.Max(ratios))})
-		c.Finding = fmt.Sprintf("Without fsync, Redis granted %s times as many locks per second as with it.", strings.Join(bounds, " to "))
+		c.Finding = fmt.Sprintf("Without fsync, Redis granted %s times as many locks per second as with fsync.", strings.Join(bounds, " to "))
 	}
 	c.Finding = sentences(c.Finding, r.weighOthers(sides))
 	c.Ruling = weigh(sides)
@@ -119,21 +119,29 @@ func (r Results) weighOthers(sides map[side]int) (text string) {
 		var ratios []string
 		for _, scheme := range []string{"etcd", "zookeeper", "postgres-row"} {
 			if theirs := others.measuresOf(scheme).Latency; i < len(theirs) {
-				ratios = append(ratios, others.system(scheme)+" "+ratioText(theirs[i].AcquireMS.Over(own.AcquireMS)))
+				ratios = append(ratios, timesAsLong(theirs[i].AcquireMS.Over(own.AcquireMS), others.system(scheme)))
 				if i == 0 {
 					sides[farAbove(theirs[i].AcquireMS, own.AcquireMS)]++
 				}
 			}
 		}
-		switch list := strings.Join(ratios, ", "); {
-		case list == "":
+		switch {
+		case len(ratios) == 0:
 		case i == 0:
-			text = "To acquire one lock, the other systems took this many times as long as Redlock: " + list + "."
+			text = "Compared with Redlock, acquiring one lock took " + enumerate(ratios) + "."
 		case i == 1:
-			text += fmt.Sprintf(" With a network delay of %.1f ms, the factors were: %s.", own.AcquireMS.Median-times[0].AcquireMS.Median, list)
+			text += fmt.Sprintf(" With a network delay of %.1f ms, it took %s.", own.AcquireMS.Median-times[0].AcquireMS.Median, enumerate(ratios))
 		}
 	}
 	return cmp.Or(text, "Other systems were not tried.")
+}
+
+// timesAsLong returns the words for a ratio of times. The ratio is 0 if noise hides it.
+func timesAsLong(ratio float64, system string) string {
+	if ratio > 0 {
+		return ratioText(ratio) + " times as long with " + system
+	}
+	return "an unknown time with " + system + " (" + figures.TooNoisy + ")"
 }
 
 // farAbove reports whether a is at least twice b. It takes no side if noise can explain the result.

@@ -48,7 +48,8 @@ func (r Results) dispute() dispute {
 		{"Redlock", "A client asks five independent instances of Redis, the masters. The client holds the lock if three of them grant it."},
 		{"Lease", "The time after which a lock expires, so that a dead holder cannot keep it. A paused holder does not notice that its lease has ended."},
 		{"Fencing token", "A number that grows with each grant of the lock. The protected resource, such as a database, can refuse old numbers."},
-		{"Safety", "Two clients never work at once, or at least the data stays correct."},
+		{"Safety", "A lock is safe if two clients never work at once, or if the data stays correct even when they do."},
+		{"Safety margin", "The last part of a lease. The client does not use that part, because its clock may be slow."},
 		{"Availability", "A client gets the lock when it is free. If availability is lost, work has to wait, but no data is damaged."},
 		{"Consensus", "Servers agree on one order of all changes, whatever their clocks do. ZooKeeper and etcd work this way."},
 	}

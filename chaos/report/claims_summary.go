@@ -9,12 +9,12 @@ import (
 var summaryLines = []struct{ claims, text string }{
 	{"K2 K4", "Kleppmann was right that the lock alone does not protect data: a paused client, or a late write, overwrote the next holder's work."},
 	{"K7", "Kleppmann was right that Redlock depends on clocks: when the clock of one of five masters jumped, a second client got the lock."},
-	{"K8 A9", "antirez was right that a delay while a client takes the lock does no harm, because the client checks the time afterwards."},
-	{"K9 A11", "Both were right about restarts. A master that came back at once without its data broke the lock (Kleppmann). A master that " +
-		"kept its data, or stayed away until the lock had expired, did not (antirez)."},
+	{"K8 A9", "antirez was right that a delay during the acquisition does no harm, because the client then checks whether the lock has already expired."},
+	{"K9 A11", "Both were right about restarts. A master that came back at once without its data broke the lock (Kleppmann). The lock was safe if " +
+		"the master kept its data, or stayed down until the lock had expired (antirez)."},
 	{"K5 A4", "Both were right about tokens. Kleppmann's growing token protected the data if the resource checked it on reads as well as writes. " +
-		"antirez's random token also protected the data."},
-	{"K12 A1", "Both were right about the locks of ZooKeeper. They survived a jump of the servers' clocks (Kleppmann), but not a paused client (antirez)."},
+		"antirez's alternative also protected the data: the holder marks the resource with a random token, and writes only if its mark is still there."},
+	{"K12 A1", "Both were right about ZooKeeper. Its lock survived a jump of the servers' clocks (Kleppmann), but a paused client broke it (antirez)."},
 }
 
 // Summary returns who was right, in plain lines. It leaves out a line unless all trials of its claims have ended as listed.

@@ -172,6 +172,6 @@ func TestJudgeCountsASystemOnDiskThatIsNearlyAsFast(t *testing.T) {
 		if _, c = judged(r, "A12"); c.Ruling != want {
 			t.Errorf("%v ms: %s, want %s", ms, c.Ruling, want)
 		}
-		contains(t, c.Finding, fmt.Sprintf("etcd %.1f. With a network delay of 1.0 ms, the factors were: etcd %.1f.", ms, (ms+1)/2))
+		contains(t, c.Finding, fmt.Sprintf("%.1f times as long with etcd. With a network delay of 1.0 ms, it took %.1f times as long with etcd.", ms, (ms+1)/2))
 	}
 }

@@ -27,8 +27,9 @@ const (
 	comparisonAbout = "The harness gave each lock its own servers, and caused the same faults at the same steps. `make results` wrote this page " +
 		"from one run of `make chaos PEERS=all`, and [running.md](../harness/running.md#other-libraries-and-systems) says how to repeat that run."
 	checksAbout = "Each cell says what the protected resource had to check so that nothing broke in the scenarios of that column. For example, " +
-		"`writes` is the fencing token of each write, and `cas` is a compare-and-set, which needs no token. " +
-		"[running.md](../harness/running.md) explains the other cells, and `chaos list` describes each scenario."
+		"`nothing` means that the lock alone was enough, and `writes` means that the resource had to check the fencing token of each write. `cas` " +
+		"means that it had to check that the data had not changed since the client read it (compare-and-set), which needs no token. " +
+		"[running.md](../harness/running.md) explains the other cells, and the command `chaos list` describes each scenario."
 )
 
 // settings says how the servers ran for the measurements. It returns nil if all were Redis masters.
@@ -43,8 +44,8 @@ func (r Results) settings() (lines []string) {
 	}
 	return append(lines, "Redis ran without persistence, so it never waited for the disk, and it would lose its locks in a restart.",
 		"All servers shared one machine and one disk. The network delayed only the client's packets, not the packets between servers.",
-		"A client gave up an attempt after 1 s, the length of its lease, and then tried again. So the time without a lock can be up to 1 s "+
-			"longer than the election of a new leader took.")
+		"A client gave up an attempt after 1 s, the length of its lease, and then tried again. So the time without a lock can be up to 1 s longer "+
+			"than the election of a new leader.")
 }
 
 // conclusions returns the findings that compare the systems.

@@ -77,8 +77,9 @@ type findingGroup struct {
 
 type findingItem struct{ Fault, Text string }
 
-const fewerScenarios = "The locks on Redis played more scenarios than the others. One of these, gc-pause-before-write-of-2, matters for every " +
-	"lock with tokens: if a paused client writes before the next holder does, it is not enough to check the tokens of writes."
+const fewerScenarios = "The locks on Redis played more scenarios than the others. One of these scenarios, gc-pause-before-write-of-2, shows a " +
+	"limit of every lock with tokens. If a paused client writes before the next holder does, the resource must check the tokens of reads as well " +
+	"as writes."
 
 // findings explains each scenario once: first the mistakes of the locks, and then what breaks every lock, those of one system, or some.
 func (r Results) findings() (f findings) {

@@ -45,7 +45,7 @@ func TestOutputsExplainEachScenarioAndReasonOnce(t *testing.T) {
 	for name, text := range map[string]string{
 		"the terminal": terminal, "the page": page, "the comparison": printed(t, r.Markdown),
 	} {
-		if n := strings.Count(text, "Not possible: gc-pause, delayed-write (postgres-advisory): the lock has no lease"); n != 1 {
+		if n := strings.Count(text, "Not possible for postgres-advisory in gc-pause and delayed-write: the lock has no lease"); n != 1 {
 			t.Errorf("%s has the reason %d times", name, n)
 		}
 		if !strings.Contains(text, fewerScenarios) {

@@ -37,8 +37,8 @@ func (r Results) addShortAnswer(d *document) {
 	d.section(len(right) > 0, "## Who was right?", disputeAbout, bullets(right), "[claims.md](docs/results/claims.md) has the result for each of their claims.")
 	d.section(true, "## Try it", "`make play` writes a page on which you play Kleppmann's scenarios in your browser, and cause faults of your own.")
 	d.section(true, "## Your numbers", "`make odds PRESET=cron` says which lock to take for a job from cron. [choosing.md](docs/guide/choosing.md) "+
-		"explains how to give that command your own numbers, and your answers to two questions.",
-		"This is the advice for the numbers of this run: "+asMarkdown.Replace(r.Table.Advice()[0].Take))
+		"explains how to give that command your own numbers and requirements.",
+		"For example, this is its advice for the numbers that this page assumes:", "> "+asMarkdown.Replace(r.Table.Advice()[0].Take))
 	if r.Table.UsesRedis() {
 		d.folded("How often does a fault lead to two holders?", doubleRunsAbout, markdown(r.Table.Details().Lines), r.assumptions(), sentinelAbout)
 	}
@@ -52,14 +52,16 @@ func (r Results) addShortAnswer(d *document) {
 func (r Results) assumptions() string {
 	n := r.Table.Numbers
 	return fmt.Sprintf("In the table, a pause lasts %s, a restart takes %s, and a clock jumps by %s. A master that is cut off is separated from "+
-		"the other servers for %s, together with half of the clients. The other numbers are these: %s",
+		"the other servers for %s, together with half of the clients. In a partition, half of the clients reach only the smallest possible "+
+		"majority of the masters. %s",
 		odds.Duration(n.Pause), odds.Duration(n.Restart), odds.Duration(n.ClockStep), odds.Duration(n.Outage), r.Table.Settings())
 }
 
 const (
 	disputeAbout    = "In 2016, Martin Kleppmann called Redlock unsafe. antirez, the author of Redis and Redlock, disagreed."
-	doubleRunsAbout = "A *double run* is a job during which a second client gets the lock. Each cell says how many double runs to expect if " +
-		"the fault happens 100 times. \"Never\" is guaranteed. The other figures come from formulas, which mostly overestimate the risk."
+	doubleRunsAbout = "A *double run* is a job during which a second client gets the lock. Each cell says how many double runs to expect if the " +
+		"fault happens 100 times. \"Never\" means that the lock's guarantees rule a double run out. The other figures come from formulas, which " +
+		"mostly overestimate the risk."
 	sentinelAbout = "*Sentinel* replaces a master by its replica when the master has not answered for the time *down-after*. The table shows " +
 		"servers without the settings that `make odds` recommends, such as `appendfsync always` against restarts, or " +
 		"`min-replicas-to-write` for a master that is cut off."
@@ -68,15 +70,16 @@ const (
 )
 
 // propertiesAbout ends with a command, below which make results inserts its output.
-const propertiesAbout = "[Four property tests](chaos/properties_test.go) show in a simulation that the same is true for random faults. Each test tries " +
-	"many *plans*, which are lists of faults. The first test uses only faults that Redlock is designed to survive. The other three add " +
-	"long pauses, clock jumps and lost data, and differ only in what the resource checks.\n\n    $ make properties"
+const propertiesAbout = "[Four property tests](chaos/properties_test.go) repeat this comparison in a simulation, with random faults. Each test " +
+	"tries many *plans*, which are lists of faults. The first test uses only faults that Redlock is designed to survive. The other three add long " +
+	"pauses, clock jumps and lost data, and differ only in what the resource checks. The second test also prints the steps that lose an update, " +
+	"each with its time and the number of its client.\n\n    $ make properties"
 
 // costAbout explains the table of costs.
-const costAbout = "One client acquires a free lock while the network adds 0, 1 or 10 ms to each round trip. The real delay is a millisecond or " +
-	"two longer, because timers are coarse. The number of round trips is computed from these times, and is the same on any network. " +
-	"Each time is the median of several measurements ± half of their range. If that half is more than a third of the median, " +
-	"the table calls the time too noisy."
+const costAbout = "The table shows how long one client takes to acquire a free lock when the harness adds 0, 1 or 10 ms to each round trip. In " +
+	"practice the added delay is a millisecond or two longer, because timers are coarse. The number of round trips is computed from how the time " +
+	"grows with the delay, and is the same on any network. Each time is the median of several measurements, and the figure after ± is half of " +
+	"their range. If that figure is more than a third of the median, the table gives no time, because the measurement was too noisy."
 
 // machine returns a table that describes the run.
 func (r Results) machine() [][]string {

@@ -176,7 +176,7 @@ func (g grid) missing() (lines []string) {
 				}
 			}
 			for _, l := range locks {
-				names := strings.Join(l.Names, ", ")
+				names := enumerate(l.Names)
 				reasons.add(l.Text, names)
 				faults[[2]string{l.Text, names}] = append(faults[[2]string{l.Text, names}], fault)
 			}
@@ -184,9 +184,9 @@ func (g grid) missing() (lines []string) {
 		for _, reason := range reasons {
 			var where []string
 			for _, names := range reason.Names {
-				where = append(where, fmt.Sprintf("%s (%s)", strings.Join(faults[[2]string{reason.Text, names}], ", "), names))
+				where = append(where, fmt.Sprintf("for %s in %s", names, enumerate(faults[[2]string{reason.Text, names}])))
 			}
-			lines = append(lines, fmt.Sprintf("%s: %s: %s", sentenceCase(verdict), strings.Join(where, "; "), strings.Join(strings.Fields(reason.Text), " ")))
+			lines = append(lines, fmt.Sprintf("%s %s: %s", sentenceCase(verdict), strings.Join(where, "; "), strings.Join(strings.Fields(reason.Text), " ")))
 		}
 	}
 	return lines

@@ -55,7 +55,7 @@ func (r Results) availabilityTable() [][]string {
 // The explanations of the table of availability, and of its last column.
 const (
 	availabilityAbout = "The harness killed some of a lock's servers, and then counted how many attempts of a client got the lock. For the last " +
-		"column, it killed the leader or the first master, and measured the time until the next grant. Each of these times is a single " +
+		"column, it killed the leader (with Redis, the first master), and measured the time until the next grant. Each of these times is a single " +
 		"measurement, so small differences are noise."
 	failoverAbout = "A lock on one Redis is unavailable until a replica replaces the master. The times marked \"Sentinel\" come from a master with " +
 		"two replicas and three real Sentinels. They include the time that the Sentinels need to detect the failure, which is set by " +

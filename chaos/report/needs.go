@@ -91,10 +91,10 @@ const dash = "–"
 
 var terms = legend{
 	{needsNothing, "the lock was enough", "held without a guard", "good"},
-	{"writes", "the token of each write", "broke; held with tokens on writes", "odd"},
-	{"reads+writes", "the token of each read and write", "broke; held with tokens on reads and writes", "odd"},
-	{"cas", "that the data has not changed since the client read it (compare-and-set, which needs no token)", "broke; held with a check of versions", "odd"},
-	{"mark", "that no other client has read since", "broke; held with a check of the last reader", "odd"},
+	{"writes", "a check of the token on each write", "broke; held with tokens on writes", "odd"},
+	{"reads+writes", "a check of the token on each read and write", "broke; held with tokens on reads and writes", "odd"},
+	{"cas", "a check that the data is unchanged since the client read it (compare-and-set, without a token)", "broke; held with a check of versions", "odd"},
+	{"mark", "a check that no other client has read the data since this client did", "broke; held with a check of the last reader", "odd"},
 	{holdsGuarded, "it held with a check; the lock alone was not tried", "held with a guard; not tried alone", "good"},
 	{breaksAlone, "the lock alone broke; checks were not tried", "broke; no guard was tried", "bad"},
 	{breaksGuarded, "the lock broke with each check that was tried", "broke with every guard tried", "bad"},

@@ -50,6 +50,6 @@ func TestLoadKeepsACountedTableAndAdvisesForItsNumbers(t *testing.T) {
 		t.Errorf("%+v", c)
 	}
 	for _, text := range []string{printed(t, r.TerminalOdds), printed(t, r.Tables)} {
-		contains(t, text, "Lease 10 s", "never")
+		contains(t, text, "The lease is 10 s", "never")
 	}
 }

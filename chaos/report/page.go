@@ -22,7 +22,8 @@ var (
 	pageTemplate = template.Must(template.New("page").Parse(pageHTML))
 )
 
-// SaveHTML writes report.html. The page needs no other file and no network. If engine is nil, it has no playground.
+// SaveHTML writes report.html. The page needs no network, and no other file except for its links to a comparison.
+// If engine is nil, it has no playground.
 func SaveHTML(path string, r Results, stories []Story, engine *play.Engine) error {
 	return newPage(r, stories).save(path, "page", engine, r.Locks)
 }

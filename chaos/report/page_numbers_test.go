@@ -33,7 +33,7 @@ func (p player) enter(field, text string) {
 func TestPageAnswersAsTheReaderTypes(t *testing.T) {
 	p := playing(t, 1280, SavePlayground)
 	p.enter("lease", "7s")
-	p.shows("#n-sheet", "Lease 7 s")
+	p.shows("#n-sheet", "The lease is 7 s")
 	contains(t, p.value("location.hash"), "#numbers=lease=7s,")
 
 	p.value(`scrollTo(0, 0), ''`)
@@ -72,7 +72,7 @@ func TestPageTakesTheNumbersFromItsAddress(t *testing.T) {
 	p.value(`location.hash = '#numbers=masters=7,pauses-per-year=3'`)
 	p.shows("[name=pauses-per-year]", "3")
 	p.shows(".n-table", "7 masters")
-	p.shows(".n-plots", "Incidents per year without a guard")
+	p.shows(".n-plots", "Two holders per year, by lease")
 	p.fits(t)
 
 	p.value(`location.hash = '#numbers=outage=<img src=x>'`)

@@ -50,9 +50,9 @@ const (
 		"The results come from a simulation, in which the harness injects each kind of fault at random moments of many runs. " +
 		"[The locks](#the-locks) are described below. The matrix does not show whether clients get the lock while a master is down, which is " +
 		"the main reason to run several masters. [RESULTS.md](../../RESULTS.md) says which lock to take."
-	breakAbout = "A lock *breaks* if the data is damaged, if the lock stays taken or is granted after its lease has ended, or if the resource " +
-		"relies on a token that repeats or decreases. If the resource checks nothing, two holders at once also count as a break. " +
-		"Where nothing broke, this search found no failure, which is not a proof."
+	breakAbout = "A lock *breaks* if the data is damaged, if the lock is not freed in time, or if a client gets a grant whose lease has already " +
+		"ended. If the resource checks nothing, two holders at once also count as a break. If the resource checks tokens, a token that repeats or " +
+		"decreases counts as a break. A search that finds no failure does not prove that the lock is safe."
 	otherResultsAbout = "The harness tests more locks than these, and it also plays scripted scenarios on real Redis servers. The first command below " +
 		"takes a few minutes and writes out/report.html, which has every result and the command that repeats it. The second command " +
 		"prints the results as Markdown tables."

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"io"
+	"regexp"
 	"slices"
 	"strings"
 )
@@ -172,7 +173,7 @@ func indented(prefix, text string, width int) (lines []string) {
 // wrap breaks a text into lines.
 func wrap(text string, width int) []string {
 	lines := []string{""}
-	for _, word := range strings.Fields(text) {
+	for _, word := range wordPattern.FindAllString(sentences(text), -1) {
 		last := &lines[len(lines)-1]
 		switch {
 		case *last == "":
@@ -185,3 +186,6 @@ func wrap(text string, width int) []string {
 	}
 	return lines
 }
+
+// wordPattern matches a word, or a number with its unit, so that no line ends between the two.
+var wordPattern = regexp.MustCompile(`\S*\d (µs|ms|s|min|h)\b\S*|\S*\d %\S*|\S+`)

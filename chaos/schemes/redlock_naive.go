@@ -22,7 +22,7 @@ import (
 //   - It has no fencing token (Kleppmann, "Making the lock safe with fencing").
 var redlockNaive = chaos.Scheme{
 	Name:    "redlock-naive",
-	About:   "Redlock as many libraries implement it, on five masters: no check of the clock, and no token",
+	About:   "Redlock on five masters, in the form that many libraries have: no check of the clock, and no token",
 	Masters: 5,
 	Open: func(env chaos.Env) (chaos.Locker, error) {
 		return naiveClient{env, transport.NewMasters(env.Masters, env.Clock)}, nil

@@ -10,7 +10,7 @@ import (
 // Faults of clients.
 
 var clientPause = Fault{
-	Name: "client-pause", About: "a client, or two, stop for a moment or for minutes",
+	Name: "client-pause", About: "one or two clients pause, for a moment or for minutes",
 	Uses: []injection{pauses},
 	Draw: func(b *planBuilder) {
 		for range 1 + b.IntN(2) {
@@ -37,7 +37,7 @@ var crashes = injection{"crash", chaos.FaultKill, false, noAmount, func(w *World
 }}
 
 var clientClockBack = Fault{
-	Name: "client-clock-back", About: "a client's wall clock steps back while it waits or holds, and the client pauses",
+	Name: "client-clock-back", About: "a client's wall clock jumps back, and the client then pauses",
 	Uses: []injection{stepsClientClock, pauses},
 	Draw: func(b *planBuilder) {
 		b.add("client-clock", "", -2*b.length())

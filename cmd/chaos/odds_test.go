@@ -61,7 +61,8 @@ func runOdds(t *testing.T, args string) (string, error) {
 
 func TestOddsLetsOnlyGivenFlagsChangeAPreset(t *testing.T) {
 	out, err := runOdds(t, "--preset leader --clients 9 --go-on two")
-	if err != nil || !strings.HasPrefix(out, "Redlock on five masters.") || !strings.Contains(out, "Lease 15 s, a leader, 9 clients") {
+	const numbers = "The lease is 15 s, and a round trip takes 2 ms. There is one leader. There are 9 clients"
+	if err != nil || !strings.HasPrefix(out, "Redlock on five masters.") || !strings.Contains(out, numbers) {
 		t.Errorf("%v: %s", err, out)
 	}
 }

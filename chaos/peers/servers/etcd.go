@@ -16,12 +16,12 @@ import (
 
 var etcd = Kind{
 	Name: "etcd",
-	Measured: "etcd ran with its defaults: fsync, and an election timeout of 1 s. The client keeps one session for all its locks. " +
-		"The scenarios, which measure no speed, ran without fsync and with an election timeout of 200 ms.",
+	Measured: "etcd ran with its defaults: fsync, and an election timeout of 1 s. The client keeps one session for all its locks. In the " +
+		"scenarios, where speed does not matter, etcd ran without fsync and with an election timeout of 200 ms.",
 	Version: func() (string, error) { return "etcd " + version.Version, nil }, // this program contains it
 	Run:     runEtcd,
 	Time: func(context.Context, Config) (time.Time, error) {
-		return time.Time{}, errors.New("the clock of etcd cannot be changed: a Go program reads the clock without the C library")
+		return time.Time{}, errors.New("the harness changes clocks through the C library, which etcd does not use")
 	},
 }
 

@@ -15,11 +15,12 @@ import (
 )
 
 var postgreSQL = Kind{
-	Name:     "postgres",
-	Measured: "PostgreSQL ran with its defaults, so with fsync. It had no replica, and a relay of the harness added one local hop.",
-	Version:  postgres.Version,
-	Run:      runPostgreSQL,
-	Time:     postgreSQLTime,
+	Name: "postgres",
+	Measured: "PostgreSQL ran with its defaults, which include fsync. It had no replica. Its connections passed through a local relay of the " +
+		"harness, which adds a little time.",
+	Version: postgres.Version,
+	Run:     runPostgreSQL,
+	Time:    postgreSQLTime,
 }
 
 // runPostgreSQL starts a server, and relays the connections of clients to it. So if this process is stopped, clients get no replies. PostgreSQL

@@ -23,9 +23,9 @@ import (
 
 var zooKeeper = Kind{
 	Name: "zookeeper",
-	Measured: "ZooKeeper ran with its sample configuration: fsync, and a tick of 2 s. Its JVMs had just started, and would get faster with use. " +
-		"Of its three round trips, two take the lock and one reads the token. " +
-		"The scenarios, which measure no speed, ran without fsync and with a tick of 100 ms.",
+	Measured: "ZooKeeper ran with its sample configuration: fsync, and a tick of 2 s. Its JVMs had just started, and would get faster with use. Of " +
+		"its three round trips, two take the lock and one reads the token. In the scenarios, where speed does not matter, ZooKeeper ran without " +
+		"fsync and with a tick of 100 ms.",
 	Version: zooKeeperVersion,
 	Run:     runZooKeeper,
 	Time:    zooKeeperTime,
