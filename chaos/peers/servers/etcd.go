@@ -21,7 +21,7 @@ var etcd = Kind{
 	Version: func() (string, error) { return "etcd " + version.Version, nil }, // this program contains it
 	Run:     runEtcd,
 	Time: func(context.Context, Config) (time.Time, error) {
-		return time.Time{}, errors.New("the harness changes clocks through the C library, which etcd does not use")
+		return time.Time{}, errors.New("the harness changes clocks through the C library, and a Go program such as etcd does not use that library")
 	},
 }
 
