@@ -108,15 +108,19 @@ func (r *run) do(c *call) {
 	ctx, cancel := withDeadline(c.process.callContext(), c.Deadline)
 	defer cancel()
 	ran, worked := false, never
+	var lost error
 	r.begin(c)
-	err := use(c.process.Do)(ctx, c.names[0], func(_ context.Context, l *redlock.Lock) error {
+	err := use(c.process.Do)(ctx, c.names[0], func(ctx context.Context, l *redlock.Lock) error {
 		ran = true
-		r.work(c, heldLock(l, r.finish(c, nil, l)))
-		worked = r.now()
+		h := heldLock(l, r.finish(c, nil, l))
+		h.ctx = ctx
+		r.work(c, h)
+		worked, lost = r.now(), l.Err()
 		return nil
 	}, r.options(c)...)
 	if ran {
 		r.judgeRelease(c, worked)
+		r.check(lossIsSignaled, lost == nil || errors.Is(err, redlock.ErrFinishedLate), c.names[0], "%v returns %v after: %v", c, err, lost)
 	}
 	r.check(lossIsSignaled, errors.Is(err, redlock.ErrNotRun) == !ran && errors.Is(err, redlock.ErrFinishedLate) == (ran && err != nil),
 		c.names[0], "%v returns %v; its function has run: %v", c, err, ran)
@@ -171,6 +175,9 @@ func (r *run) work(c *call, h held) {
 		}
 	}
 	<-working.Done()
+	if !c.Extends { // a call of Extend may have outlasted the context
+		r.judgeWorkContext(c, h)
+	}
 	if h.ctx.Err() != nil {
 		sleep(c.process.running, c.Linger)
 	}

@@ -27,11 +27,13 @@
 //	plan, draw                  what is played, and how it is drawn
 //	aim, draw_aimed             faults that wait for a step of a call, and their plans
 //	draw_progress               plans at the limits of the sentences on progress
+//	draw_rivals                 plans of short contests, changing quorums, long outages and late revocations
 //	world                       masters, clients and the story
 //	run, faults, callers        how a plan is played
 //	sentences                   the judge of each sentence
 //	exemptions                  how a judge quotes the words that let it leave a case out
 //	safety, progress, always    the judges, for the lists of guarantees
+//	promises                    the judges of single calls, and of the keys behind each grant
 //	survival                    the judge of extended locks
 //	recovery                    how long clients may feel a fault after its end
 //	search                      the search, and the plans in testdata

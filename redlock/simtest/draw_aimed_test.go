@@ -4,8 +4,6 @@ import (
 	"slices"
 	"strconv"
 	"time"
-
-	"github.com/quorumlock/quorumlock/internal/change"
 )
 
 // The plans of this file have three phases. In each phase, a few calls lead one client, the target,
@@ -94,10 +92,11 @@ func (d *drawer) overtakenRequests() {
 
 func (d *drawer) addThreeClients() {
 	d.ttl = oneOf(d, 2*second, 4*second, 10*second, 10*second)
-	if len(d.Masters) > 3 && d.percent(75) { // fewer masters make a cheaper plan
-		d.Masters, d.setups = d.Masters[:3], []change.Setup{listOf(0, 3)}
+	if d.percent(75) {
+		d.atMostThreeMasters()
 	}
-	d.addClients(3, true)
+	d.addClients(1, false) // a distant target has used up much of its time when the fault begins
+	d.addClients(2, true)
 }
 
 // addPhase adds a phase at the end of the plan. When the clients have recovered from its faults, the
@@ -152,9 +151,6 @@ func (d *drawer) drawPhase(s step, last bool) (p phase) {
 			own.AutoExtend = -1
 		}
 		hit.Aim.Skip = d.intn(2)
-		if hit.Masters != nil && d.percent(30) { // an extension that fails at once takes another path
-			hit.Kind, hit.For, hit.Amount = "refuse", d.between(ms, ttl/8), 0
-		}
 	case repairing:
 		p.faults, own.Hold, own.AutoExtend = []fault{missOneMaster}, oneOf(d, timeout*3/2, ttl), -1
 	case releasing:
@@ -182,7 +178,14 @@ func (d *drawer) drawPhase(s step, last bool) (p phase) {
 		other.Start, other.Hold, other.AutoExtend = 0, 2*ttl, -1
 		own = callerPlan{Client: target, Call: "revoke", Start: begin, Slots: int(d.kinds[len(d.kinds)-1])}
 	}
+	if hit.Masters != nil && d.percent(25) { // a request that fails at once takes another path
+		hit.Kind, hit.For, hit.Amount = "refuse", d.between(ms, ttl/8), 0
+	}
 	p.faults = append(p.faults, hit)
+	if d.percent(25) { // the client allows more time while a master is slow, and has no master to spare
+		p.faults = append(p.faults, fault{Kind: "slow", For: ttl, Amount: timeout * 6 / 10, Clients: []int{target}, Masters: d.some(1, d.allMasters())})
+		p.callers = append(p.callers, callerPlan{Client: target, Call: "try"})
+	}
 	if hit.Masters != nil && d.percent(40) { // the caller gives up during the outage
 		during := *hit.Aim
 		during.After = d.between(ms, 3*timeout)

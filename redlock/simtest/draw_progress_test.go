@@ -113,8 +113,8 @@ func (d *drawer) shortLeaseBehindVanished() {
 	last := d.Clients[0]
 	last.TTL = oneOf(d, 100*ms, 150*ms, 300*ms, 600*ms, second, 2*second)
 	d.Clients = append(d.Clients, last)
-	at := d.between(8*second, 9*second)
-	d.addCaller(callerPlan{Call: "acquire", Hold: at + second/2}, true)
+	at := d.between(3*second, 9*second)
+	d.addCaller(callerPlan{Call: "acquire", AutoExtend: -1, Hold: at + second/2}, true)
 	for range d.Callers[0].slots() - 1 {
 		d.Callers = append(d.Callers, d.Callers[0])
 	}
@@ -131,7 +131,7 @@ func (d *drawer) shortLeaseBehindVanished() {
 			c := &d.Callers[i]
 			c.Slots, c.Shared, c.OneEntry = 0, !slices.Contains(doomed, c.Client), false
 		}
-		d.Callers[0].Hold, d.Callers[0].AutoExtend = never, -1
+		d.Callers[0].Hold = never
 	} else {
 		d.Faults = append(d.Faults, fault{Kind: "close", At: d.Callers[0].Hold + 20*ms, Clients: []int{0}})
 	}

@@ -44,7 +44,9 @@ var shapes = slices.Concat(
 	[]shape{{(*drawer).revocations, 10, 20}, {(*drawer).crowd, 0, 0}, {(*drawer).faultyMaster, 0, 0}},
 	slices.Repeat([]shape{{(*drawer).aimedFaults, 0, 10}, {(*drawer).repeatedOutage, 0, 10}}, 10),
 	[]shape{{(*drawer).smallPool, 0, 0}, {(*drawer).nestedSets, 10, 20}, {(*drawer).overtakenRequests, 0, 10}},
-	slices.Repeat([]shape{{(*drawer).outagesDuringOneHold, 0, 10}, {(*drawer).holderDies, 10, 20}}, 4),
+	slices.Repeat([]shape{{(*drawer).outagesDuringOneHold, 0, 10}, {(*drawer).holderDies, 10, 20}}, 3),
+	slices.Repeat([]shape{{(*drawer).scramble, 0, 0}, {(*drawer).changingQuorums, 0, 0}, {(*drawer).lateRevocations, 0, 10}}, 2),
+	[]shape{{(*drawer).longOutage, 0, 10}, {(*drawer).smallPool, 0, 0}, {(*drawer).shortLeaseBehindVanished, 0, 20}},
 )
 
 func draw(seed uint64) plan {
@@ -165,6 +167,8 @@ func (d *drawer) drawExtras(c *clientPlan) {
 	}
 	if d.extra() {
 		c.GoRedis = oneOf(d, slices.Sorted(maps.Keys(goRedisOptions))...)
+	} else if d.percent(50) { // most applications use Connect, whose clients fail at once if a master refuses
+		c.GoRedis = "as-connect"
 	}
 	if d.extra() {
 		c.Clock = clockPlan{oneOf(d, 0, 5*second, -time.Hour, 24*time.Hour), oneOf(d, 0, -0.004, 0.004)}

@@ -22,7 +22,12 @@ func (d *drawer) smallPool() {
 	for i := range oneOf(d, 1, 6, 6, 6) {
 		d.addCaller(callerPlan{Call: "acquire", Locks: []string{strconv.Itoa(i)}, Start: d.between(0, d.ttl/3), Hold: 4 * d.ttl, AutoExtend: -1}, true)
 	}
-	d.addFault(d.between(d.ttl, 2*d.ttl), d.ttl/5, d.allMasters(), "refuse", "refuse", "restart", "restart", "cut", "swallow", "stall", "drop")
+	at := d.between(d.ttl, 2*d.ttl)
+	d.addFault(at, d.ttl/5, d.allMasters(), "refuse", "refuse", "refuse", "restart", "restart", "cut", "swallow", "stall", "drop")
+	if kind := d.Faults[0].Kind; (kind == "refuse" || kind == "restart") && d.percent(70) { // the application's own dials fail too
+		d.Clients[0].Idle = 4
+		d.Callers = append(d.Callers, callerPlan{Call: "fill-pools", Locks: []string{"none"}, Start: at + ms, Again: 1})
+	}
 	d.Length = 5 * d.ttl
 }
 

@@ -156,7 +156,9 @@ func (r *run) finish(c *call, err error, locks ...*redlock.Lock) (grants []*gran
 	}
 	r.judgeContext(c, c.Call, c.start, c.Deadline)
 	r.judgeAcquisition(c)
+	r.judgeMaxWait(c)
 	if err != nil {
+		r.judgeFailure(c, err)
 		r.expectCleanUp(c)
 	}
 	return grants
@@ -176,7 +178,12 @@ func (r *run) addGrant(c *call, l *redlock.Lock) *grant {
 	r.noteLease(g)
 	record := r.lock(name)
 	r.judgeGrant(record, g)
+	r.judgeCounters(g)
 	r.judgePassing(record, g)
+	r.judgeQueueOrder(record, g)
+	if c.Many == 0 { // a crowd would take too long
+		r.lasting = append(r.lasting, g)
+	}
 	record.grants = append(record.grants, g)
 	context.AfterFunc(use(l.Context)(), func() { r.noteEnd(g) })
 	return g
@@ -184,13 +191,13 @@ func (r *run) addGrant(c *call, l *redlock.Lock) *grant {
 
 // noteLease records the end of a lease that has begun or has grown.
 func (r *run) noteLease(g *grant) {
-	left := time.Duration(float64(use(g.Remaining)()) / (1 + g.call.process.Clock.Drift))
+	left := r.leaseLeft(g)
 	g.until = max(g.until, r.now()+left)
 	if left > 0 {
 		g.renewed, g.keepers = r.now(), map[int]bool{}
 		r.noteKeepers(g)
 	}
-	r.judgeBacking(g, left)
+	r.judgeBacking(oneHolder, g, left)
 	r.judgeLeaseLength(g, left)
 }
 

@@ -31,6 +31,7 @@ type run struct {
 
 	mu       sync.Mutex // guards the records: locks, calls, grants and processes
 	locks    map[string]*lock
+	lasting  []*grant // whose lease or minimum hold may not have ended
 	calls    int
 	sequence int      // orders requests and grants of the same moment
 	owners   sync.Map // has the *call of each owner; the network reads it
@@ -110,6 +111,7 @@ func play(t *testing.T, p plan) (f *failure) {
 		}
 		for r.now() < p.Length && sleep(r.playing, tick) {
 			r.judgeWaiters()
+			r.judgeKeys()
 		}
 		r.stop()
 		r.closeAll()

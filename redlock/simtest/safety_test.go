@@ -117,8 +117,8 @@ func (r *run) judgeTokens(earlier, g *grant) {
 	}
 }
 
-// judgeBacking needs no rival: a quorum must have the key for as long as the client considers its lock valid.
-func (r *run) judgeBacking(g *grant, left time.Duration) {
+// judgeBacking needs no rival: a quorum must have the key for the rest of a lease or a minimum hold.
+func (r *run) judgeBacking(j *judge, g *grant, left time.Duration) {
 	if left == 0 || allowedBy("While no master loses a key that it has acknowledged", r.tolerance.faulty > 0) {
 		return
 	}
@@ -128,7 +128,7 @@ func (r *run) judgeBacking(g *grant, left time.Duration) {
 			backing++
 		}
 	}
-	r.check(oneHolder, backing >= g.call.process.quorum(), g.Name(), "%v is valid for %v, and only %d masters keep its key that long", g, left, backing)
+	r.check(j, backing >= g.call.process.quorum(), g.Name(), "%v lasts for another %v, and only %d masters keep its key that long", g, left, backing)
 }
 
 // judgeRevocation judges a call of Revoke for the holders that Status has shown after a time.

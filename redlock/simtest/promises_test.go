@@ -1,0 +1,136 @@
+package simtest
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/quorumlock/quorumlock/redlock"
+	"github.com/quorumlock/quorumlock/redlock/transport"
+)
+
+// The judges of this file watch what doc.go promises about single calls, outside its lists of guarantees.
+// Each reports under the guarantee that is closest to its promise.
+
+// judgeFailure judges a call that has just returned without its locks. A caller that waits must
+// outlast all holders and outages, and its error must say why it has given up.
+func (r *run) judgeFailure(c *call, err error) {
+	if !c.waits() {
+		return
+	}
+	canceled := slices.ContainsFunc(c.process.cancelations, func(at time.Duration) bool { return at >= c.start })
+	contextEnded := errors.Is(err, context.Canceled) && canceled || errors.Is(err, context.DeadlineExceeded) && c.Deadline > 0
+	waited := r.now() - c.start
+	placedHolds := c.MinHold > c.ttl && c.timesGranted(c.names...) >= len(c.names)
+	setLostALock := c.Call == "all" && (errors.Is(err, redlock.ErrExpired) || errors.Is(err, redlock.ErrLost) || placedHolds)
+	mayGiveUp := allowedBy("Every wait for a lock, an extension or a release ends with its context", contextEnded) ||
+		allowedBy("and none of them stops", c.process.running.Err() != nil) ||
+		allowedBy("WithMaxWait bounds the wait for the lock", c.MaxWait > 0 && (waited+slack(waited) >= c.MaxWait || r.stepsClock(c))) ||
+		allowedBy("Such a lock ends with its lease or its release", setLostALock)
+	r.check(freeLockIsGranted, mayGiveUp, c.names[0], "%v gives up after %v: %v", c, waited, err)
+}
+
+// stepsClock reports whether a fault of the plan steps the wall clock of a call's client.
+func (r *run) stepsClock(c *call) bool {
+	steps := func(f fault) bool { return f.Kind == "client-clock" && slices.Contains(f.Clients, c.Client) }
+	return allowedBy("it uses the larger difference of two clocks", slices.ContainsFunc(r.plan.Faults, steps))
+}
+
+// judgeMaxWait judges a call that has just returned. Even masters that answer must not keep it much
+// beyond its maximum wait.
+func (r *run) judgeMaxWait(c *call) {
+	if c.MaxWait <= 0 || !c.waits() {
+		return
+	}
+	allowed := c.MaxWait + fewTimeouts*c.timeout // for its last attempt, which may meet rivals
+	if c.MinHold > c.ttl {
+		allowed += allowedBy("may then take that whole lease to return", c.ttl)
+	}
+	waited := r.now() - c.since
+	r.check(waitsEndWithContext, waited <= allowed+slack(allowed), c.names[0], "%v waits for %v; its maximum is %v", c, waited, c.MaxWait)
+}
+
+// judgeQueueOrder judges a new grant: no earlier caller in the queue of its client may still wait.
+func (r *run) judgeQueueOrder(l *lock, g *grant) {
+	if !queuesAtOnce(g.call) {
+		return
+	}
+	for _, c := range l.waiters() {
+		if c != g.call && c.process == g.call.process && queuesAtOnce(c) {
+			r.check(waitersAreServed, c.start >= g.call.start, l.name, "%v passes %v in the queue of their client", g, c)
+		}
+	}
+}
+
+// queuesAtOnce reports whether a call enters the queue at its start, and stays until it returns.
+func queuesAtOnce(c *call) bool {
+	return allowedBy("Callers of Client.Acquire and Client.Do wait in that queue", c.Call == "acquire" || c.Call == "do") &&
+		allowedBy("A reader enters the queue only after the masters have refused it", !c.Shared) &&
+		allowedBy("A caller that wants a slot also asks the masters first", c.slots() == 1) &&
+		allowedBy("a call that acquires a lock also extends it", c.MinHold <= c.ttl) // if that fails, it enters the queue again
+}
+
+// judgeWorkContext judges the context under which a caller has worked until now. It must have ended
+// with the first of its locks. Only the context of Do and Lead may have ended without one.
+func (r *run) judgeWorkContext(c *call, h held) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, g := range h.grants {
+		r.check(lossIsSignaled, g.ended >= r.now(), g.Name(), "%v has ended at %v, and the context of its work has not", g, g.ended)
+	}
+	if h.ctx.Err() != nil && !allowedBy("The function's context ends when the lock ends", c.Call == "do" || c.Call == "lead" || c.Call == "nested") {
+		lost := slices.ContainsFunc(h.grants, func(g *grant) bool { return g.Err() != nil })
+		r.check(lossIsSignaled, lost, c.names[0], "the context of %v has ended without its lock: %v", c, context.Cause(h.ctx))
+	}
+}
+
+// judgeKeys judges all leases and minimum holds that last. A request that arrives late, or that
+// belongs to another call, must not shorten or delete their keys.
+func (r *run) judgeKeys() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.lasting = slices.DeleteFunc(r.lasting, func(g *grant) bool {
+		lease, hold := r.leaseLeft(g), r.holdLeft(g)
+		r.judgeBacking(oneHolder, g, lease)
+		if hold > lease {
+			r.judgeBacking(holdIsKept, g, hold)
+		}
+		return lease == 0 && hold == 0
+	})
+}
+
+// leaseLeft returns the rest of a lease, in true time.
+func (r *run) leaseLeft(g *grant) time.Duration {
+	return time.Duration(float64(use(g.Remaining)()) / (1 + g.call.process.Clock.Drift))
+}
+
+// holdLeft returns for how long the minimum hold of a grant must still keep other clients out.
+func (r *run) holdLeft(g *grant) time.Duration {
+	_, revoked := r.revoked[g.call.owner]
+	if allowedBy("A revocation ends a minimum hold, and so does Lock.CancelMinHold", revoked || !g.keepHold) {
+		return 0
+	}
+	hold := g.call.MinHold
+	return max(g.began+hold-allowedBy("has passed, apart from the drift", slack(hold))-r.now(), 0)
+}
+
+// judgeCounters needs no later grant: if fewer masters than a quorum have counted a token, the others
+// could grant a smaller one.
+func (r *run) judgeCounters(g *grant) {
+	if allowedBy("While no master loses a counter that it has acknowledged", r.tolerance.faulty > 0) || g.Err() != nil {
+		return
+	}
+	key, counted := transport.CounterKey(g.key()), 0
+	if r.plan.Strict {
+		key = transport.SharedCounterKey(g.key())
+	}
+	for master := range g.call.process.links {
+		text, _ := r.masters[master].Get(key)
+		if counter, _ := strconv.ParseInt(text, 10, 64); counter >= g.Token() {
+			counted++
+		}
+	}
+	r.check(tokensRise, counted >= g.call.process.quorum(), g.Name(), "only %d masters have counted %v", counted, g)
+}
