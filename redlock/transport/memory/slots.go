@@ -85,6 +85,9 @@ func (r slots) dropOthers() {
 		if slot != r.Slot && r.rank(slot) < free {
 			r.keys.remove(r.keyOf(slot))
 		}
+		if slot != r.Slot && r.value != "" {
+			r.delete(r.keyOf(slot), revoked(r.value))
+		}
 	}
 }
 
