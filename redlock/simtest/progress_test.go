@@ -178,7 +178,7 @@ func (r *run) judgePromptness(c *call, op string, began, bound time.Duration, er
 		const perBatch = 16 // the fewest requests that share a round trip
 		took, queued := r.now()-began, time.Duration(c.Many/perBatch)*c.process.trip()
 		if c.process.Cold && r.mastersDisagreeOnTime() { // the first answer includes a handshake
-			bound += allowedBy("waits up to three times as long again for the other masters", handshakeTrips*c.process.trip())
+			bound += allowedBy("waits up to three times as long again for the other masters", 3*handshakeTrips*c.process.trip())
 		}
 		r.check(slowMastersDelayNothing, took <= bound+queued+localDelay, c.names[0], "%s of %v takes %v", op, c, took)
 	}
