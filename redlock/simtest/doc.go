@@ -27,7 +27,7 @@
 //	plan, draw                  what is played, and how it is drawn
 //	aim, draw_aimed             faults that wait for a step of a call, and their plans
 //	draw_progress               plans at the limits of the sentences on progress
-//	draw_rivals                 plans of short contests, changing quorums, long outages and late revocations
+//	draw_rivals                 plans in which calls, deadlines and revocations meet at awkward moments
 //	world                       masters, clients and the story
 //	run, faults, callers        how a plan is played
 //	sentences                   the judge of each sentence

@@ -79,15 +79,22 @@ func (d *drawer) overtakenRequests() {
 	d.addClients(1, true)
 	d.Clients[0].Cold = false
 	timeout := d.Clients[0].timeout(d.ttl)
-	for i, k := range [phases]kind{writer, reader, mostSlots} {
+	kinds := []kind{writer, reader, mostSlots}
+	for i, k := range slices.Repeat(kinds, 2) {
 		d.kinds = []kind{k}
 		start, masters := time.Duration(i)*2*d.ttl+second, d.some(oneOf(d, max((len(d.Masters)-1)/2, 1), len(d.Masters)), d.allMasters())
 		late := fault{Kind: "late", At: start, For: oneOf(d, ms, 3*timeout, 4*timeout), Amount: d.ttl / 2, Clients: []int{target}, Masters: masters}
 		late.Aim = &aim{Client: target, Step: acquiring}
+		c := callerPlan{Call: "try", Locks: []string{strconv.Itoa(i)}, Start: start + ms, Hold: d.between(2*timeout, 3*timeout)}
+		if hitsRepair := i >= len(kinds); hitsRepair { // the first extension finds that a master has lost the key
+			late.Aim.Step, late.Masters = repairing, masters[:1]
+			c.AutoExtend, c.Hold = -1, c.Hold+d.ttl/3
+			d.Faults = append(d.Faults, fault{Kind: "flush", At: start + second, Masters: late.Masters})
+		}
 		d.Faults = append(d.Faults, late)
-		d.addCaller(callerPlan{Call: "try", Locks: []string{strconv.Itoa(i)}, Start: start + ms, Hold: d.between(2*timeout, 3*timeout)}, true)
+		d.addCaller(c, true)
 	}
-	d.Length = phases * 2 * d.ttl
+	d.Length = time.Duration(len(d.Callers)) * 2 * d.ttl
 }
 
 func (d *drawer) addThreeClients() {
@@ -95,8 +102,7 @@ func (d *drawer) addThreeClients() {
 	if d.percent(75) {
 		d.atMostThreeMasters()
 	}
-	d.addClients(1, false) // a distant target has used up much of its time when the fault begins
-	d.addClients(2, true)
+	d.addClients(3, true)
 }
 
 // addPhase adds a phase at the end of the plan. When the clients have recovered from its faults, the

@@ -170,7 +170,7 @@ func (d *drawer) waiterWithoutMessages() {
 // holder. So no client hands the lock over, and the last waiter must find it free by itself.
 func (d *drawer) standbysVanishWithTheHolder() {
 	d.ttl, d.extras, d.kinds = 10*second, 0, []kind{writer}
-	clients := d.addClients(3+d.intn(2), true)
+	clients := d.addClients(oneOf(d, 3, 5, 6, 6), true)
 	gone, call := clients[:len(clients)-1], oneOf(d, "lead", "lead", "acquire")
 	for _, client := range gone {
 		d.Clients[client].Cold = false

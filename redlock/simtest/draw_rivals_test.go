@@ -67,11 +67,15 @@ func (d *drawer) changingQuorums() {
 // longOutage cuts a waiter off for so long that each of its backoffs reaches its limit, and its ticket
 // may expire. The holder lets go as soon as the waiter must have recovered.
 func (d *drawer) longOutage() {
-	d.ttl = 30 * second
+	d.ttl, d.kinds = 30*second, []kind{oneOf(d, writer, writer, 2)}
 	d.atMostThreeMasters()
+	if d.percent(70) { // with several masters, the first subscription that is back hides the others
+		d.Masters, d.setups = d.Masters[:1], []change.Setup{listOf(0, 1)}
+	}
 	d.addClients(2, true)
+	d.Clients[1].Retry = second // fewer attempts make a cheaper plan
 	f := fault{Kind: oneOf(d, "refuse", "refuse", "refuse", "cut"), At: 2 * second, Clients: []int{1}, Masters: d.allMasters()}
-	f.For = oneOf(d, d.between(10*second, 30*second), d.between(10*second, 70*second))
+	f.For = d.between(12*second, 80*second)
 	d.Faults = append(d.Faults, f)
 	recovered := f.healed(&d.plan)
 	for i := range 3 { // the waiters of these locks poll at different times
@@ -103,4 +107,70 @@ func (d *drawer) lateRevocations() {
 		})
 	}
 	d.Length = 5 * d.ttl
+}
+
+// unbrokenStream has two clients whose turns leave the lock no free moment. A caller of the other kind,
+// mostly a writer behind readers, comes when that has gone on for seconds.
+func (d *drawer) unbrokenStream() {
+	const hold, turns = 400 * ms, 17
+	d.ttl = oneOf(d, 2*second, 10*second)
+	d.atMostThreeMasters()
+	d.addClients(3, true)
+	kinds := oneOf(d, []kind{reader, writer}, []kind{reader, writer}, []kind{reader, writer}, []kind{writer, reader})
+	d.kinds = kinds[:1]
+	for client := range 2 {
+		d.addCaller(callerPlan{Client: client, Call: oneOf(d, "acquire", "do"), Start: time.Duration(client) * hold / 2, Again: turns, Hold: hold}, true)
+	}
+	d.kinds = kinds[1:]
+	d.addCaller(callerPlan{Client: 2, Call: d.waitingCall(), Start: d.between(2*second, 3*second)}, true)
+	d.Length = turns * hold
+}
+
+// holdersStopExtending has leases that are extended for a while, and then run out without a release.
+// The next caller is mostly in the holder's own client, where no master wakes it.
+func (d *drawer) holdersStopExtending() {
+	d.ttl = oneOf(d, second, 2*second)
+	d.atMostThreeMasters()
+	d.addClients(2, true)
+	for i, k := range []kind{writer, writer, reader} {
+		lock := []string{strconv.Itoa(i)}
+		holder := callerPlan{Call: oneOf(d, "acquire", "try"), Locks: lock, Hold: d.between(d.ttl, 2*d.ttl), End: abandons, Extends: d.percent(50)}
+		if !holder.Extends {
+			holder.AutoExtend = 2 * d.Clients[0].TTL
+		}
+		d.kinds = []kind{k}
+		d.addCaller(holder, true)
+		d.kinds = []kind{writer}
+		d.addCaller(callerPlan{Client: oneOf(d, 0, 0, 0, 1), Call: oneOf(d, "acquire", "do", "lead"), Locks: lock, Start: d.between(d.ttl/10, d.ttl)}, true)
+	}
+	d.Length = 2*d.ttl + 2*d.Clients[0].TTL + 2*second
+}
+
+// deadlinesDuringOutage has calls of all kinds that reach the same step together. An outage keeps them
+// there, and their deadlines end them one after the other.
+func (d *drawer) deadlinesDuringOutage() {
+	const start = 100 * ms
+	d.ttl, d.kinds = oneOf(d, 2*second, 4*second), []kind{writer, writer, reader, 2}
+	d.atMostThreeMasters()
+	d.addClients(1, d.percent(50))
+	ttl, s := d.Clients[target].TTL, oneOf(d, acquiring, confirming, placingHold, placingHold, extending, releasing)
+	if s == confirming {
+		d.Masters[d.firstWrongClock()].Ahead = 3 * second
+	}
+	f := d.outageAt(s, oneOf(d, "cut", "no-replies", "stall", "refuse"))
+	f.For, f.Masters = oneOf(d, ttl/2, ttl*5/4), d.some(oneOf(d, len(d.Masters)/2+1, len(d.Masters)), d.allMasters())
+	d.Faults = append(d.Faults, f)
+	for i := range 6 {
+		c := callerPlan{Call: oneOf(d, "try", "acquire", "do", "names"), Start: start, Deadline: d.between(ttl>>(i+1), ttl>>i), Hold: ttl / 8}
+		switch s {
+		case placingHold:
+			c.MinHold = 3 * ttl
+		case extending:
+			c.Extends, c.Hold = true, ttl
+		}
+		c = d.complete(c)
+		c.Locks = []string{strconv.Itoa(i)}
+		d.Callers = append(d.Callers, c)
+	}
+	d.Length = 3*ttl + 3*second
 }

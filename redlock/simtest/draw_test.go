@@ -42,11 +42,14 @@ var shapes = slices.Concat(
 	slices.Repeat([]shape{{(*drawer).mixed, 20, 30}, {(*drawer).alone, 0, 20}, {(*drawer).besideAMinority, 0, 70}}, 4),
 	slices.Repeat([]shape{{(*drawer).standbys, 10, 20}, {(*drawer).races, 50, 30}, {(*drawer).busy, 10, 50}, {(*drawer).longHolder, 60, 30}}, 2),
 	[]shape{{(*drawer).revocations, 10, 20}, {(*drawer).crowd, 0, 0}, {(*drawer).faultyMaster, 0, 0}},
-	slices.Repeat([]shape{{(*drawer).aimedFaults, 0, 10}, {(*drawer).repeatedOutage, 0, 10}}, 10),
+	slices.Repeat([]shape{{(*drawer).aimedFaults, 0, 10}, {(*drawer).repeatedOutage, 0, 10}}, 8),
+	slices.Repeat([]shape{{(*drawer).aimedFaults, 0, 10}}, 2),
 	[]shape{{(*drawer).smallPool, 0, 0}, {(*drawer).nestedSets, 10, 20}, {(*drawer).overtakenRequests, 0, 10}},
 	slices.Repeat([]shape{{(*drawer).outagesDuringOneHold, 0, 10}, {(*drawer).holderDies, 10, 20}}, 3),
 	slices.Repeat([]shape{{(*drawer).scramble, 0, 0}, {(*drawer).changingQuorums, 0, 0}, {(*drawer).lateRevocations, 0, 10}}, 2),
 	[]shape{{(*drawer).longOutage, 0, 10}, {(*drawer).smallPool, 0, 0}, {(*drawer).shortLeaseBehindVanished, 0, 20}},
+	[]shape{{(*drawer).unbrokenStream, 0, 20}, {(*drawer).holdersStopExtending, 0, 20}},
+	slices.Repeat([]shape{{(*drawer).deadlinesDuringOutage, 0, 10}}, 4),
 )
 
 func draw(seed uint64) plan {
