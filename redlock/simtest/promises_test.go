@@ -23,8 +23,7 @@ func (r *run) judgeFailure(c *call, err error) {
 	canceled := slices.ContainsFunc(c.process.cancelations, func(at time.Duration) bool { return at >= c.start })
 	contextEnded := errors.Is(err, context.Canceled) && canceled || errors.Is(err, context.DeadlineExceeded) && c.Deadline > 0
 	waited := r.now() - c.start
-	placedHolds := c.MinHold > c.ttl && c.timesGranted(c.names...) >= len(c.names)
-	setLostALock := c.Call == "all" && (errors.Is(err, redlock.ErrExpired) || errors.Is(err, redlock.ErrLost) || placedHolds)
+	setLostALock := c.Call == "all" && (errors.Is(err, redlock.ErrExpired) || errors.Is(err, redlock.ErrLost))
 	mayGiveUp := allowedBy("Every wait for a lock, an extension or a release ends with its context", contextEnded) ||
 		allowedBy("and none of them stops", c.process.running.Err() != nil) ||
 		allowedBy("WithMaxWait bounds the wait for the lock", c.MaxWait > 0 && (waited+slack(waited) >= c.MaxWait || r.stepsClock(c))) ||
