@@ -15,6 +15,7 @@ type conn struct {
 	dropped           bool
 
 	// The client's end:
+	written  bool
 	untapped []byte // the beginning of a command that it has written
 	unread   []byte
 	err      error // follows unread
@@ -69,6 +70,9 @@ func (c *conn) Write(p []byte) (int, error) {
 	}
 	if len(p) > 0 {
 		c.link.lastWrite = time.Now()
+		if !c.written { // go-redis may keep a connection for long before it begins the handshake
+			c.written, c.link.lastConnect = true, time.Now()
+		}
 		if c.dropped {
 			c.link.lastLostWrite = time.Now()
 		}

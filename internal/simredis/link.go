@@ -24,7 +24,7 @@ type Link struct {
 	healed        chan struct{} // closed and replaced when a fault ends
 	requests      map[string]int
 	scripts       int
-	lastDial      time.Time
+	lastConnect   time.Time
 	lastWrite     time.Time
 	lastLostWrite time.Time
 	lastReply     time.Time
@@ -83,7 +83,7 @@ func (l *Link) connect() (net.Conn, error) {
 		return nil, errRefused
 	}
 	c := &conn{link: l, readable: make(chan struct{}, 1)}
-	l.server.conns, l.lastDial = append(l.server.conns, c), time.Now()
+	l.server.conns, l.lastConnect = append(l.server.conns, c), time.Now()
 	return c, nil
 }
 
@@ -132,17 +132,17 @@ func (l *Link) Reset() {
 
 // Traffic is what has crossed a link.
 type Traffic struct {
-	Scripts   int       // that the server has run
-	LastDial  time.Time // that has succeeded
-	LastWrite time.Time // of the client
-	LastReply time.Time // that has reached the client
+	Scripts     int       // that the server has run
+	LastConnect time.Time // a dial that has succeeded, or the first write to a connection
+	LastWrite   time.Time // of the client
+	LastReply   time.Time // that has reached the client
 
 	LastLostWrite time.Time // of the client, to a connection that Drop has killed
 }
 
 func (l *Link) Traffic() Traffic {
 	defer l.server.lock()()
-	return Traffic{l.scripts, l.lastDial, l.lastWrite, l.lastReply, l.lastLostWrite}
+	return Traffic{l.scripts, l.lastConnect, l.lastWrite, l.lastReply, l.lastLostWrite}
 }
 
 // Requests returns how many scripts and reads have named a key.

@@ -146,7 +146,7 @@ func (r *run) metDeadConnectionSince(c *call, since time.Duration) bool {
 // lateByHandshake reports whether a call has needed a new connection, which is so distant that the answer takes longer than the timeout.
 func (r *run) lateByHandshake(c *call, since time.Duration) bool {
 	for master, link := range c.process.links {
-		if link.Traffic().LastDial.Sub(r.start) >= since && handshakeTrips*c.process.Trips[master] > c.timeout {
+		if link.Traffic().LastConnect.Sub(r.start) >= since && handshakeTrips*c.process.Trips[master] > c.timeout {
 			return allowedBy("If a request needs a new connection, the handshake is part of the answer", true)
 		}
 	}
