@@ -54,7 +54,7 @@ func (a *acquisition) withHold(ask func(acquisition) (*Lock, error)) (*Lock, err
 		if f := s.trace.Refused; f != nil {
 			f(a.name, err)
 		}
-		callerWaits := a.queued && a.mayWait()
+		callerWaits := a.queued && !a.endsWith(err)
 		hopeless := awaitsOperator(err) && !s.outlastsFaults
 		if !callerWaits || hopeless {
 			return nil, err
