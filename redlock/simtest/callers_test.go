@@ -171,7 +171,7 @@ func (r *run) work(c *call, h held) {
 	}
 	for pause := c.ttl / 3; c.Extends && sleep(working, pause); {
 		if pause = c.ttl / 3; r.extend(c, h) != nil {
-			pause = c.timeout
+			pause = min(c.timeout, c.ttl/8) // as the automatic extension does
 		}
 	}
 	<-working.Done()
