@@ -5,7 +5,7 @@ go 1.26.0
 replace github.com/quorumlock/quorumlock => ../..
 
 require (
-	github.com/quorumlock/quorumlock v0.0.0-20261228073505-b56d4d68dc75
+	github.com/quorumlock/quorumlock v0.0.0-20261228092726-f2e01cea88e6
 	golang.org/x/exp v0.0.0-20261211212107-2c960c75c82f
 )
 
