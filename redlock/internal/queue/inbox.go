@@ -2,6 +2,7 @@ package queue
 
 import (
 	"context"
+	"sync/atomic"
 	"time"
 
 	"github.com/quorumlock/quorumlock/clock"
@@ -11,7 +12,8 @@ import (
 // An Inbox collects the messages about one lock for the caller at the front of its queue. A message counts until the end of the next pause,
 // so none is lost while the caller talks to the masters.
 type Inbox struct {
-	set *Set
+	set        *Set
+	hasMessage atomic.Bool // changes under mu; a round reads it while it holds its own mutex
 
 	mu     checked.Mutex
 	calls  int           // the masters that have handed the lock over to this client
@@ -25,6 +27,7 @@ func (in *Inbox) Reset() {
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	in.calls, in.due, in.reason = 0, clock.Forever, nil
+	in.hasMessage.Store(false)
 }
 
 // Post ends the pause after a delay. If it is a master's call, and completes a quorum, the pause ends at once.
@@ -32,6 +35,7 @@ func (in *Inbox) Post(delay time.Duration, call bool) {
 	due := in.set.clock.Now().Boot + delay
 	in.mu.Lock()
 	defer in.mu.Unlock()
+	in.hasMessage.Store(true)
 	if call {
 		in.calls++
 	}
@@ -57,6 +61,7 @@ func (in *Inbox) Wait(ctx context.Context, d time.Duration, reason error) (calls
 	}
 	calls = in.calls
 	in.calls, in.due, in.signal = 0, clock.Forever, nil
+	in.hasMessage.Store(false)
 	in.mu.Unlock() // not deferred, because a simulated clock ends a crashed client by a panic inside Wait
 	return calls
 }
@@ -69,11 +74,7 @@ func (in *Inbox) Watch(signal *clock.Signal) {
 }
 
 // HasMessage reports whether a message has arrived since the end of the last pause.
-func (in *Inbox) HasMessage() bool {
-	in.mu.Lock()
-	defer in.mu.Unlock()
-	return in.due != clock.Forever
-}
+func (in *Inbox) HasMessage() bool { return in.hasMessage.Load() }
 
 // lastReason returns why the caller at the front had to pause, or nil.
 func (in *Inbox) lastReason() error {
