@@ -68,6 +68,9 @@ func storiesOf(results string) ([]report.Story, error) {
 	return stories, err
 }
 
+// cpus returns how many CPUs the harness can use. Unlike runtime.NumCPU, it follows a container's quota.
+func cpus() int { return runtime.GOMAXPROCS(0) }
+
 // cpu returns the model of the processor, or its architecture.
 func cpu() string {
 	info, _ := os.ReadFile("/proc/cpuinfo") // only Linux has it

@@ -11,7 +11,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"runtime"
 	"strings"
 	"sync"
 
@@ -84,7 +83,7 @@ your lock, the exit status is 1.`,
 	f.BoolVar(&flags.Verbose, "verbose", false, "print the events of each run; --scenario implies it")
 	f.BoolVar(&flags.Verbose, "tell", false, "")
 	f.MarkDeprecated("tell", "use --verbose")
-	f.IntVar(&flags.Jobs, "jobs", 5*runtime.NumCPU(), "how many runs to play at the same time")
+	f.IntVar(&flags.Jobs, "jobs", 5*cpus(), "how many runs to play at the same time")
 	f.IntVar(&flags.Schedules, "schedules", defaultSchedules, schedulesHelp+"; 0 for no search")
 	f.DurationVar(&flags.Pauses, "pauses", 0, fmt.Sprintf("how long to measure the pauses of an idle process, and then of one that fills all CPUs (default %v in a complete run)", suite.DefaultPauses))
 	f.StringVar(&flags.out, "out", "out", "the folder for the results")

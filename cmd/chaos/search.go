@@ -71,7 +71,7 @@ const defaultSchedules = 700
 
 // meta returns the metadata of this run.
 func meta() report.Meta {
-	return report.Meta{Commit: commit(), Go: runtime.Version(), CPUs: runtime.NumCPU(), Started: time.Now().UTC().Truncate(time.Millisecond)}
+	return report.Meta{Commit: commit(), Go: runtime.Version(), CPUs: cpus(), Started: time.Now().UTC().Truncate(time.Millisecond)}
 }
 
 // concludeSearch prints the matrix, saves the results, and returns the exit status.
