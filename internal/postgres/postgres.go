@@ -46,20 +46,35 @@ func Programs() (dir string, err error) {
 			return "", fmt.Errorf("PostgreSQL does not run as root: %w", err)
 		}
 	}
-	if path, err := exec.LookPath("initdb"); err == nil {
-		path, err = filepath.EvalSymlinks(path)
-		return filepath.Dir(path), err
+	for _, dir := range slices.Concat(filepath.SplitList(os.Getenv("PATH")), debianFolders()) {
+		if dir, ok := serverFolder(dir); ok {
+			return dir, nil
+		}
 	}
-	found, err := filepath.Glob("/usr/lib/postgresql/*/bin/initdb") // where Debian has one folder for each version
-	if err != nil || len(found) == 0 {
-		return "", errors.New("no PostgreSQL: initdb is neither on PATH nor under /usr/lib/postgresql")
+	return "", errors.New("no PostgreSQL: no folder on PATH or under /usr/lib/postgresql has both initdb and postgres")
+}
+
+// serverFolder returns the real folder of the initdb in dir, if the server is there too. A package of
+// client programs, such as Homebrew's libpq, has only initdb.
+func serverFolder(dir string) (_ string, ok bool) {
+	initdb, err := filepath.EvalSymlinks(filepath.Join(dir, "initdb"))
+	if err != nil || !filepath.IsAbs(initdb) {
+		return "", false
 	}
-	version := func(path string) int {
-		n, _ := strconv.Atoi(filepath.Base(filepath.Dir(filepath.Dir(path))))
+	dir = filepath.Dir(initdb)
+	_, err = exec.LookPath(filepath.Join(dir, "postgres"))
+	return dir, err == nil
+}
+
+// debianFolders returns the folders that Debian has for each version's programs, the newest first.
+func debianFolders() []string {
+	found, _ := filepath.Glob("/usr/lib/postgresql/*/bin") // the pattern is valid
+	version := func(dir string) int {
+		n, _ := strconv.Atoi(filepath.Base(filepath.Dir(dir)))
 		return n
 	}
-	newest := slices.MaxFunc(found, func(a, b string) int { return version(a) - version(b) })
-	return filepath.Dir(newest), nil
+	slices.SortFunc(found, func(a, b string) int { return version(b) - version(a) })
+	return found
 }
 
 // Version returns the name and version of PostgreSQL, or an error if this machine cannot run it.
@@ -159,6 +174,7 @@ func createDatabase(ctx context.Context, programs, data string) error {
 	var out child.Tail
 	initdb.Dir, initdb.SysProcAttr = part, attr
 	initdb.Stdout, initdb.Stderr = &out, &out
+	initdb.WaitDelay = time.Second // a server that hangs keeps the output open
 	process, err := child.StartMember(initdb) // a signal to the group must also reach the servers that initdb runs
 	if err == nil {
 		<-process.Done()
