@@ -54,21 +54,35 @@ func clockLibrary(ctx context.Context, dir string) (path string, err error) {
 	return lib, nil
 }
 
-// compiledClocks has the bytes of the library, by the path of the compiler.
+// compiledClocks has the bytes of the library, by the path of the compiler. For a compiler that hangs it
+// has errCompilerHangs, so that the harness waits for it only once.
 var compiledClocks sync.Map
+
+const compileTimeout = 20 * time.Second // it takes a tenth of a second on an idle machine
+
+var errCompilerHangs = fmt.Errorf("it has not ended within %v", compileTimeout)
 
 // compileClock writes the library to a file. It copies what this process has compiled before.
 func compileClock(ctx context.Context, cc, path string) error {
-	if library, ok := compiledClocks.Load(cc); ok {
-		return os.WriteFile(path, library.([]byte), 0o644)
+	known, _ := compiledClocks.Load(cc)
+	switch known := known.(type) {
+	case []byte:
+		return os.WriteFile(path, known, 0o644)
+	case error:
+		return known
 	}
-	ctx, cancel := context.WithTimeout(ctx, time.Minute)
+	ctx, cancel := context.WithTimeoutCause(ctx, compileTimeout, errCompilerHangs)
 	defer cancel()
 	// The library must work with the C library of any container, so it is not linked to this machine's.
 	cmd := exec.CommandContext(ctx, cc, "-std=c11", "-O2", "-fPIC", "-shared", "-nostdlib", "-o", path, "-x", "c", "-")
 	cmd.Stdin = bytes.NewReader(clockSource)
 	cmd.Env = append(os.Environ(), "TMPDIR="+filepath.Dir(path)) // if it is interrupted, its files are removed with the folder
+	cmd.WaitDelay = time.Second                                  // its children keep the output open
 	if out, err := cmd.CombinedOutput(); err != nil {
+		if errors.Is(context.Cause(ctx), errCompilerHangs) {
+			compiledClocks.Store(cc, errCompilerHangs)
+			return errCompilerHangs
+		}
 		return fmt.Errorf("%w: %s", err, bytes.TrimSpace(out))
 	}
 	library, err := os.ReadFile(path)

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -15,7 +14,8 @@ import (
 	"github.com/quorumlock/quorumlock/internal/child"
 )
 
-// Process runs each master as a process of the Redis or Valkey program that REDLOCK_REDIS_SERVER names, or else of the redis-server on PATH.
+// Process runs each master as a process of the Redis or Valkey program that REDLOCK_REDIS_SERVER names, or else of
+// the redis-server or valkey-server on PATH.
 var Process Kind = processKind{}
 
 // ProcessForBenchmarks is like Process, but the masters' clocks cannot be changed. That would make each command a bit slower.
@@ -51,28 +51,39 @@ var versionPattern = regexp.MustCompile(`\bv=(\d{1,6}\.\d{1,6}\S*)`) // "Redis s
 // serverVar is the environment variable that names the program.
 const serverVar = "REDLOCK_REDIS_SERVER"
 
-// programPath returns the path of the program. It is absolute, because each master runs in its own folder.
-func programPath() (string, error) {
-	named := os.Getenv(serverVar)
-	path, err := exec.LookPath(cmp.Or(named, "redis-server"))
-	switch {
-	case err == nil:
-		return filepath.Abs(path)
-	case named == "":
-		return "", errors.New("no redis-server on PATH")
-	}
-	return "", fmt.Errorf("%s: %w", serverVar, err)
-}
-
 // findProgram returns the program that the masters run. The error wraps ErrUnsupported.
 func findProgram(ctx context.Context) (program, error) {
-	path, err := programPath()
+	if named := os.Getenv(serverVar); named != "" {
+		path, err := exec.LookPath(named)
+		if err != nil {
+			return program{}, Unsupported("%s: %w", serverVar, err)
+		}
+		return programAt(ctx, path)
+	}
+	var unfit error
+	for _, name := range []string{"redis-server", "valkey-server"} {
+		if path, err := exec.LookPath(name); err == nil {
+			p, err := programAt(ctx, path)
+			if err == nil {
+				return p, nil
+			}
+			unfit = cmp.Or(unfit, err)
+		}
+	}
+	return program{}, cmp.Or(unfit, Unsupported("no redis-server on PATH"))
+}
+
+// programAt asks a program for its version. The error wraps ErrUnsupported.
+func programAt(ctx context.Context, path string) (program, error) {
+	path, err := filepath.Abs(path) // each master runs in its own folder
 	if err != nil {
 		return program{}, Unsupported("%w", err)
 	}
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
-	out, err := exec.CommandContext(ctx, path, "--version").Output()
+	cmd := exec.CommandContext(ctx, path, "--version")
+	cmd.WaitDelay = time.Second // the child of a wrapper that hangs keeps the output open
+	out, err := cmd.Output()
 	if err != nil {
 		return program{}, Unsupported("%s --version fails: %w", path, err)
 	}
@@ -81,7 +92,7 @@ func findProgram(ctx context.Context) (program, error) {
 		return program{}, Unsupported("%s --version prints no version", path)
 	}
 	p := program{name: "redis-server", path: path, version: string(match[1])}
-	if bytes.HasPrefix(out, []byte("Valkey")) {
+	if bytes.HasPrefix(out, []byte("Valkey")) || filepath.Base(path) == "valkey-server" {
 		p.name = "valkey-server"
 	}
 	return p, checkVersion(p, p.version)
