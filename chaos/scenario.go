@@ -28,6 +28,10 @@ type Scenario struct {
 	// EndsLease means that a lease ends while its holder works. Locks without a lease cannot get there.
 	EndsLease bool
 
+	// StepsMasterClock means that the script steps the clock of a master, and NeedsReplica that it
+	// gives a master a replica. Real servers can do these things only on some machines.
+	StepsMasterClock, NeedsReplica bool
+
 	// MinServers is how many servers the lock must have; 0 for any number.
 	MinServers int
 

@@ -10,6 +10,8 @@ var clockJump = chaos.Scenario{
 	About:  "client 1 gets a majority; the clock of one of its masters jumps past the lease; client 2 asks a majority with that master",
 	TTL:    lease * 10, // must not end during the run
 	Expect: withLargerQuorums(chaos.Holds, onOneAndFive(chaos.GuardsHold())),
+
+	StepsMasterClock: true,
 	Play: func(s *chaos.Script) {
 		one, two := s.Client(1), s.Client(2)
 		shared := s.Split(one, two)
@@ -28,6 +30,8 @@ var serverClockJump = chaos.Scenario{
 	TTL:       lease * 10, // must not end during the run
 	AnySystem: true,
 	Expect:    onOneAndFive(chaos.GuardsHold()),
+
+	StepsMasterClock: true,
 	Play: func(s *chaos.Script) {
 		one, two := s.Client(1), s.Client(2)
 		one.Acquire()
@@ -89,6 +93,8 @@ var clockBack = chaos.Scenario{
 	About:  "the clocks of a majority step back, and the holder dies; the lock is free later than the lease, but it is free",
 	TTL:    lease,
 	Expect: onOneAndFive(chaos.Everywhere(chaos.Holds)),
+
+	StepsMasterClock: true,
 	Play: func(s *chaos.Script) {
 		one, two := s.Client(1), s.Client(2)
 		one.Acquire()

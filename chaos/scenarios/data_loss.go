@@ -60,6 +60,8 @@ var crashAfterWrongClock = chaos.Scenario{
 	TTL:        lease * 10,
 	MinServers: 5,
 	Expect:     map[string]chaos.Expectation{"redlock": {chaos.GuardReadsWrites: chaos.Breaks}},
+
+	StepsMasterClock: true,
 	Play: func(s *chaos.Script) {
 		one, two := s.Client(1), s.Client(2)
 		shared := s.Split(one, two)
@@ -107,6 +109,8 @@ var rejoinClockJump = chaos.Scenario{
 	Expect: map[string]chaos.Expectation{
 		"redlock-rejoin": {chaos.NoGuard: chaos.Breaks, chaos.GuardReadsWrites: chaos.Holds},
 	},
+
+	StepsMasterClock: true,
 	Play: func(s *chaos.Script) {
 		one, two := s.Client(1), s.Client(2)
 		shared := s.Split(one, two)
@@ -202,6 +206,7 @@ var failover = chaos.Scenario{
 	Source:          `Redis documentation, "Distributed locks with Redis", "Why failover-based implementations are not enough"`,
 	About:           "a master dies before it has copied the lock to its replica, and the replica takes its place",
 	BeyondAlgorithm: true,
+	NeedsReplica:    true,
 	TTL:             lease * 10,
 	Expect: map[string]chaos.Expectation{
 		// The replica also lacks the token counter. Both holders get the same token.

@@ -78,6 +78,8 @@ var sameLockTwoGrants = chaos.Scenario{
 	Expect: map[string]chaos.Expectation{
 		"redlock": chaos.Everywhere(chaos.Holds),
 	},
+
+	StepsMasterClock: true,
 	Play: func(s *chaos.Script) {
 		one, two := s.Client(1), s.Client(2)
 
