@@ -55,6 +55,9 @@ func (r Results) dispute() dispute {
 	}
 	const day = "2006-01-02"
 	d.Basis = fmt.Sprintf("The claims are in this project's words. The results come from the run of %s (commit %s) on %s. ", r.Meta.Started.Format(day), r.Meta.Commit, r.Meta.Redis)
+	if fallbacks := r.fallbacks(); fallbacks != "" {
+		d.Basis += fallbacks + " "
+	}
 	if c := r.Comparison; c != nil {
 		d.Basis += fmt.Sprintf("The other systems ran on %s (commit %s). ", c.Meta.Started.Format(day), c.Meta.Commit)
 	}

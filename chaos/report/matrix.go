@@ -200,7 +200,8 @@ func (r Results) limits() []string {
 		fmt.Sprintf("The run used one machine with %d CPUs, for %.0f s.", r.Meta.CPUs, r.Meta.DurationS),
 	}
 	if n := live.tested(); n > 0 {
-		limits = append(limits, fmt.Sprintf("The harness played %s of scenario, lock and guard on %s masters (%s).", plural(n, "combination"), r.Meta.Nodes, r.Meta.Redis))
+		played := fmt.Sprintf("The harness played %s of scenario, lock and guard on %s masters (%s).", plural(n, "combination"), r.Meta.Nodes, r.Meta.Redis)
+		limits = append(limits, strings.TrimSpace(played+" "+r.fallbacks()))
 		if r.standIns() {
 			limits = append(limits, "No real redis-server took part. The masters were stand-ins in the process of the harness.")
 		}

@@ -38,7 +38,7 @@ type Meta struct {
 	Commit    string    `json:"commit"` // of this project, with "+changes" if the tree had changes
 	Go        string    `json:"go"`
 	Redis     string    `json:"redis"`             // the server and its version
-	Nodes     string    `json:"nodes"`             // the kind of masters
+	Nodes     string    `json:"nodes"`             // the kind of masters, unless a cell names another
 	Missing   string    `json:"missing,omitempty"` // other locks whose servers could not run
 	CPUs      int       `json:"cpus"`
 	Started   time.Time `json:"started"`
@@ -62,6 +62,7 @@ type Cell struct {
 	Guard       chaos.Guard   `json:"guard"`
 	Workload    string        `json:"workload"`
 	Resource    string        `json:"resource,omitempty"` // Live: "file", "redis" or "postgres"; "" if it is in memory
+	Nodes       string        `json:"nodes,omitempty"`    // Live: the kind of masters; "" if it is that of Meta
 	Runs        int           `json:"runs"`
 	Overlaps    int           `json:"overlaps"`           // two clients in the critical section at once
 	Holders     int           `json:"holders,omitempty"`  // Live, a lock with several holders: the most at once

@@ -55,18 +55,53 @@ func (r Results) subjects() (names []string) {
 }
 
 // standIns reports whether the scenarios ran without a real redis-server.
-func (r Results) standIns() bool { return r.Meta.Nodes == "embedded" }
+func (r Results) standIns() bool { return r.Meta.Nodes == standInNodes }
+
+const standInNodes = "embedded"
+
+// onOtherMasters returns the scenarios that ran on another kind of masters than the rest, by that kind.
+func (r Results) onOtherMasters() (kinds groups) {
+	for _, c := range r.Cells {
+		if c.Nodes != "" && !c.impossible() {
+			kinds.add(c.Nodes, c.Fault)
+		}
+	}
+	return kinds
+}
+
+// fallbacks says which scenarios ran on another kind of masters than the rest, or returns "".
+func (r Results) fallbacks() (text string) {
+	for _, kind := range r.onOtherMasters() {
+		text = sentences(text, fmt.Sprintf("The %s masters could not play %s on this machine, so the harness used %s there.",
+			r.Meta.Nodes, enumerate(kind.Names), describeNodes(kind.Text)))
+	}
+	return text
+}
+
+// describeNodes returns a kind of masters in words.
+func describeNodes(kind string) string {
+	if kind == standInNodes {
+		return "stand-ins for Redis"
+	}
+	return kind + " masters"
+}
 
 // caveats returns what a reader must know before any result, or "".
 func (r Results) caveats() string {
 	embedded := r.standIns() && len(r.In(Live).Cells) > 0
-	return sentences(when(embedded, "This run used no Redis: its masters were stand-ins, embedded in the harness."), r.busy())
+	return sentences(when(embedded, "This run used no Redis: its masters were stand-ins, embedded in the harness."), r.fallbacks(), r.busy())
 }
 
 // where says where the scenarios ran.
 func (r Results) where() string {
-	if r.standIns() {
+	onStandIns := func(c Cell) bool { return c.Nodes == standInNodes && !c.impossible() }
+	onRealMasters := func(c Cell) bool { return c.World == Live && c.Nodes != standInNodes }
+	some := slices.ContainsFunc(r.Cells, onStandIns)
+	switch {
+	case r.standIns(), some && !slices.ContainsFunc(r.Cells, onRealMasters):
 		return "on stand-ins for Redis, with real client processes"
+	case some:
+		return "on real masters or stand-ins, with real client processes"
 	}
 	return "on real masters and client processes"
 }

@@ -114,6 +114,9 @@ func newCellView(c Cell, s *Story) cellView {
 	}
 	v := cellView{Cell: c, Story: s, Summary: c.summary()}
 	v.Label = fmt.Sprintf("%s, %s, %s: %s, %s", c.Fault, c.Scheme, c.Guard.Label(), c.Outcome(), expected)
+	if c.Nodes != "" && !c.impossible() {
+		v.Label += ", on " + describeNodes(c.Nodes)
+	}
 	if s == nil {
 		return v
 	}
