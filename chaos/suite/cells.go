@@ -74,12 +74,15 @@ func (sel selection) playAll(ctx context.Context, w io.Writer, pool *masters.Poo
 			defer func() { free.Release(taken) }()
 			defer output.end(i)
 			if playing.Err() == nil {
-				r.Pool = pool
+				r.Pool = sel.fallbacks.poolFor(r, pool)
 				var isPlayed bool
 				if all[i], isPlayed = sel.opened[keyOf(r)]; !isPlayed {
 					all[i], err = sel.playUntilReached(playing, part{&output, i}, r, fmt.Sprintf("%d/%d", i+1, len(runs)), makeRoom)
 				}
 				all[i].cell.Replay = sel.command(r)
+				if r.Pool != pool {
+					all[i].cell.Nodes = r.Pool.String()
+				}
 				done.Add(1)
 			}
 			return err

@@ -23,7 +23,8 @@ import (
 )
 
 // measure measures the schemes of runs. It takes all times first, one scheme at a time. down is [live.MeasureDown], or has its results.
-func measure(ctx context.Context, w io.Writer, runs []live.Run, jobs int, down live.Measurement) ([]report.Measures, error) {
+// failover is [live.MeasureFailover], or leaves some locks out.
+func measure(ctx context.Context, w io.Writer, runs []live.Run, jobs int, down, failover live.Measurement) ([]report.Measures, error) {
 	var done atomic.Int64
 	steps := int64(2 * len(runs))
 	defer progress.Start(w, func(took time.Duration) string {
@@ -50,7 +51,7 @@ func measure(ctx context.Context, w io.Writer, runs []live.Run, jobs int, down l
 	var measuring errgroup.Group
 	measuring.SetLimit(jobs)
 	for i := range runs {
-		measuring.Go(func() error { return step(i, down, live.MeasureFailover) })
+		measuring.Go(func() error { return step(i, down, failover) })
 	}
 	return all, measuring.Wait()
 }

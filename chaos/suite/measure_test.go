@@ -26,7 +26,7 @@ func TestMeasureReturnsAllMeasurements(t *testing.T) {
 		runs := []live.Run{{Pool: pool, Scheme: scheme}}
 		down, wait := startMeasureDown(t.Context(), runs)
 		wait()
-		all, err := measure(t.Context(), io.Discard, runs, 1, down)
+		all, err := measure(t.Context(), io.Discard, runs, 1, down, live.MeasureFailover)
 		testenv.NoError(t, err)
 		m := all[0]
 		if m.AcquireN == 0 || len(m.Latency) != 3 || m.Latency[2].AcquireMS.Median < 10 || m.PairsPerS.Median <= 0 ||
@@ -44,12 +44,12 @@ func TestMeasureGoesOnIfALockProgramFails(t *testing.T) {
 	defer pool.Close()
 	broken := live.Run{Pool: pool, Scheme: chaos.Scheme{Name: "mine", Program: "false", Masters: 1}}
 	var said bytes.Buffer
-	all, err := measure(t.Context(), &said, []live.Run{broken}, 1, live.MeasureDown)
+	all, err := measure(t.Context(), &said, []live.Run{broken}, 1, live.MeasureDown, live.MeasureFailover)
 	if err != nil || len(all) != 1 || !strings.Contains(said.String(), "measure mine") {
 		t.Errorf("%+v, %v: %s", all, err, &said)
 	}
 	broken.Scheme.Program, broken.Scheme.Name = "", "no-such-lock"
-	if _, err := measure(t.Context(), &said, []live.Run{broken}, 1, live.MeasureDown); err == nil {
+	if _, err := measure(t.Context(), &said, []live.Run{broken}, 1, live.MeasureDown, live.MeasureFailover); err == nil {
 		t.Error("no error for a built-in lock")
 	}
 }

@@ -20,6 +20,7 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/live/cluster"
 	"github.com/quorumlock/quorumlock/chaos/suite/cmdline"
 	"github.com/quorumlock/quorumlock/internal/spelling"
+	"github.com/quorumlock/quorumlock/internal/trial"
 )
 
 // peer is a lock that the program of chaos/peers has: a line of `peers list`.
@@ -76,8 +77,7 @@ func listPeers(ctx context.Context, w io.Writer, program, want string) (locks []
 			return nil, nil, fmt.Errorf("%s cannot run here: %s", p.Name, p.Unavailable)
 		}
 		if p.Unavailable != "" {
-			fmt.Fprintf(w, "WARNING: no scenario runs with %s: %s\n", p.Name, p.Unavailable)
-			missing = append(missing, fmt.Sprintf("%s (%s)", p.Name, p.Unavailable))
+			missing = append(missing, warnOfMissing(w, p.Name, p.Unavailable))
 			continue
 		}
 		lock := externalLock{
@@ -99,6 +99,52 @@ func listPeers(ctx context.Context, w io.Writer, program, want string) (locks []
 		return nil, nil, fmt.Errorf("none of the locks %s can run here", want)
 	}
 	return locks, missing, nil
+}
+
+// warnOfMissing prints why a peer cannot run here, and returns its entry in the results.
+func warnOfMissing(w io.Writer, name, why string) string {
+	fmt.Fprintf(w, "WARNING: no scenario runs with %s: %s\n", name, why)
+	return fmt.Sprintf("%s (%s)", name, why)
+}
+
+// omitBrokenPeers starts the servers of each other system, and omits the peers whose servers do not
+// start. It omits none that the user has named. The runs use the same servers, so this costs no time.
+func (s *Suite) omitBrokenPeers(ctx context.Context, w io.Writer) error {
+	if !meansAll(s.sel.Peers) {
+		return nil
+	}
+	var working []externalLock
+	failures := map[*cluster.Pool]error{} // several peers may share their servers
+	for _, l := range s.sel.external {
+		failure, tried := failures[l.clusters]
+		if l.clusters != nil && !tried && s.sel.Scheme != l.Name {
+			failure = tryCluster(ctx, l.clusters)
+			failures[l.clusters] = failure
+		}
+		switch {
+		case ctx.Err() != nil:
+			return context.Cause(ctx)
+		case failure == nil:
+			working = append(working, l)
+		default:
+			why := fmt.Sprintf("%s: install its server again, or see the whole error with %s", trial.Line(failure), l.option)
+			s.missing = append(s.missing, warnOfMissing(w, l.Name, why))
+		}
+	}
+	if len(working) == 0 {
+		return errors.New("none of the other locks can run here")
+	}
+	s.sel.external = working
+	return nil
+}
+
+// tryCluster starts a cluster, and leaves it in the pool. It closes the pool if that fails.
+func tryCluster(ctx context.Context, pool *cluster.Pool) error {
+	c, err := pool.Take(ctx)
+	if err != nil {
+		return errors.Join(err, pool.Close())
+	}
+	return pool.Return(c)
 }
 
 func meansAll(peers string) bool { return spelling.Fold(peers) == "all" }

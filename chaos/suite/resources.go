@@ -14,6 +14,7 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/live"
 	"github.com/quorumlock/quorumlock/chaos/live/masters"
 	"github.com/quorumlock/quorumlock/chaos/live/resource"
+	"github.com/quorumlock/quorumlock/internal/trial"
 )
 
 // The places of the protected resource.
@@ -24,6 +25,8 @@ const (
 	inPostgres = "postgres"
 )
 
+const postgresCure = "install its server (the package postgresql), or give RESOURCE= the URL of a database"
+
 // onReal has the scenarios that a complete run also plays on a file, Redis and PostgreSQL, because there the guard decides the outcome.
 var onReal = []string{"gc-pause", "gc-pause-before-write-of-2", "delayed-write"}
 
@@ -33,7 +36,8 @@ type openStores struct {
 	closes []func() error
 }
 
-// open opens the wanted store, or all stores if nothing is wanted and a run needs them. It prints a warning if PostgreSQL is missing.
+// open opens the wanted store, or all stores if nothing is wanted and a run needs them. It prints a warning if PostgreSQL
+// is missing or does not start.
 func (s *openStores) open(ctx context.Context, w io.Writer, want string, pool *masters.Pool, runs []live.Run) error {
 	if want == "" && !slices.ContainsFunc(runs, forReal) {
 		return nil
@@ -53,8 +57,8 @@ func (s *openStores) open(ctx context.Context, w io.Writer, want string, pool *m
 	if want == "" || want == inPostgres || strings.Contains(want, "://") {
 		stores, err := openPostgres(ctx, want)
 		switch {
-		case want == "" && errors.Is(err, masters.ErrUnsupported):
-			fmt.Fprintf(w, "WARNING: no scenario runs on PostgreSQL: %v\n", err)
+		case want == "" && err != nil && ctx.Err() == nil:
+			fmt.Fprintf(w, "WARNING: no scenario runs on PostgreSQL. Reason: %s: %s\n", trial.Line(err), postgresCure)
 		case err != nil:
 			return err
 		default:

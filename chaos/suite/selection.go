@@ -22,6 +22,8 @@ type selection struct {
 	external []externalLock
 	given    int // how many existing masters there are; 0 if the harness starts its own
 
+	fallbacks fallbacks
+
 	opened map[runKey]played     // the runs that the opening has played
 	logs   map[report.Key]string // see [Record]; playAll fills it unless it is nil
 }

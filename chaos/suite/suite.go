@@ -45,10 +45,11 @@ var ErrMistake = errors.New("the lock has a mistake")
 
 // A Suite is the selected runs.
 type Suite struct {
-	sel     selection
-	runs    []live.Run
-	missing []string // the peers that cannot run here
-	pool    *masters.Pool
+	sel       selection
+	runs      []live.Run
+	missing   []string // the peers that cannot run here
+	pool      *masters.Pool
+	nextKinds []masters.Kind // see AllowFallbacks
 }
 
 // Choose checks the options, and selects the runs. It starts no server. The caller must close the suite.
@@ -77,6 +78,10 @@ func Choose(ctx context.Context, w io.Writer, options Options) (_ *Suite, err er
 	return s, nil
 }
 
+// AllowFallbacks names the next best kinds of masters, in order, before [Suite.Prepare]. They play the
+// scenarios that the pool's masters cannot play on this machine. Otherwise such runs are inconclusive.
+func (s *Suite) AllowFallbacks(kinds []masters.Kind) { s.nextKinds = kinds }
+
 // Prepare fits the runs to the masters of a pool, plays and prints Kleppmann's pause, and probes the lock programs.
 func (s *Suite) Prepare(ctx context.Context, w io.Writer, pool *masters.Pool) (err error) {
 	s.pool = pool
@@ -88,11 +93,27 @@ func (s *Suite) Prepare(ctx context.Context, w io.Writer, pool *masters.Pool) (e
 	if err := s.sel.printLeftOut(w); err != nil {
 		return err
 	}
-	if err := s.playOpening(ctx, w); err != nil {
+	if err := s.playOpeningAndChooseFallbacks(ctx, w); err != nil {
+		return err
+	}
+	if err := s.omitBrokenPeers(ctx, w); err != nil {
 		return err
 	}
 	if len(s.sel.external) > 0 {
 		s.runs, err = s.sel.probe(ctx, w, pool)
+	}
+	return err
+}
+
+// playOpeningAndChooseFallbacks does both at once, because the opening mostly waits.
+func (s *Suite) playOpeningAndChooseFallbacks(ctx context.Context, w io.Writer) error {
+	var chosen fallbacks
+	done := make(chan error)
+	go func() { done <- chosen.choose(ctx, s.pool, s.nextKinds, s.runs) }()
+	err := cmp.Or(s.playOpening(ctx, w), <-done)
+	s.sel.fallbacks = chosen
+	for _, warning := range chosen.warnings {
+		fmt.Fprintln(w, warning)
 	}
 	return err
 }
@@ -115,7 +136,7 @@ func (s *Suite) Play(ctx context.Context, w io.Writer, record *Record) (err erro
 			record.Meta.Partial = "the run was interrupted"
 		}
 	}()
-	sentinels := startSentinelTimes(ctx, s.pool, sel.sentinelSettings())
+	sentinels := startSentinelTimes(ctx, cmp.Or(sel.fallbacks.pools[sentinelGroup], s.pool), sel.sentinelSettings())
 	defer sentinels.stop()
 	if sel.searches() {
 		if err := s.search(ctx, w, record); err != nil {
@@ -191,8 +212,9 @@ func (s *Suite) playScenarios(ctx context.Context, w io.Writer, places *openStor
 // Planned returns the number of runs on real masters.
 func (s *Suite) Planned() int { return len(s.runs) }
 
-// Close ends the servers of other systems.
-func (s *Suite) Close() (err error) {
+// Close ends the servers of other systems, and the masters of the fallbacks.
+func (s *Suite) Close() error {
+	err := s.sel.fallbacks.close()
 	for _, l := range s.sel.external {
 		if l.clusters != nil {
 			err = errors.Join(err, l.clusters.Close())

@@ -9,13 +9,16 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
 	"strings"
 
 	"github.com/quorumlock/quorumlock/chaos/live/masters"
 	"github.com/quorumlock/quorumlock/chaos/live/masters/docker"
+	"github.com/quorumlock/quorumlock/chaos/live/masters/embedded"
 	"github.com/quorumlock/quorumlock/chaos/live/masters/kinds"
 	"github.com/quorumlock/quorumlock/internal/child"
 	"github.com/quorumlock/quorumlock/internal/spelling"
+	"github.com/quorumlock/quorumlock/internal/trial"
 )
 
 // chosenMasters is the pool of masters for a run, and the folder in which they work.
@@ -23,12 +26,13 @@ type chosenMasters struct {
 	*masters.Pool
 	kind masters.Kind
 	dir  string
+	next []masters.Kind // the next best kinds; none if the user has named the masters
 }
 
 // openMasters chooses masters for the value of a --nodes flag, and prints what they are. A person must agree before a run writes
-// to masters that somebody else runs. It starts no master.
-func openMasters(ctx context.Context, w io.Writer, want string, yes bool, in io.Reader) (*chosenMasters, error) {
-	kind, reason, err := kinds.Choose(ctx, want)
+// to masters that somebody else runs.
+func openMasters(ctx context.Context, w io.Writer, want string, candidates []masters.Kind, yes bool, in io.Reader) (*chosenMasters, error) {
+	kind, reason, err := chooseKind(ctx, want, candidates)
 	if err != nil {
 		return nil, err
 	}
@@ -44,7 +48,14 @@ func openMasters(ctx context.Context, w io.Writer, want string, yes bool, in io.
 	if err != nil {
 		return nil, err
 	}
-	m := &chosenMasters{masters.NewPool(kind, dir), kind, dir}
+	m := &chosenMasters{Pool: masters.NewPool(kind, dir), kind: kind, dir: dir}
+	if isAuto(want) {
+		m.next = candidates[slices.Index(candidates, kind)+1:]
+	}
+	if kind == embedded.Kind {
+		fmt.Fprintln(w, "WARNING: no real redis-server. The masters are stand-ins in this process. "+
+			"For real results, install Redis 6.2 or later, Valkey or Docker.")
+	}
 	if warning := m.Warning(); warning != "" && !yes {
 		if err := agree(ctx, w, in, warning); err != nil {
 			return nil, errors.Join(err, m.close())
@@ -53,16 +64,24 @@ func openMasters(ctx context.Context, w io.Writer, want string, yes bool, in io.
 	return m, nil
 }
 
-// preferProcesses returns the value of --nodes for the scenarios. They start and kill masters some hundred times, and a container takes
-// twenty times as long to start as a process. So auto means process if this machine has the program, unless the user has named an image.
-func preferProcesses(ctx context.Context, want string) string {
-	if isAuto := want == "" || spelling.Fold(want) == "auto"; !isAuto || os.Getenv("REDLOCK_REDIS_IMAGE") != "" {
-		return want
+// chooseKind returns the kind for the value of a --nodes flag. For auto it tries the candidates in order.
+func chooseKind(ctx context.Context, want string, candidates []masters.Kind) (kind masters.Kind, reason string, err error) {
+	if !isAuto(want) {
+		return kinds.Choose(ctx, want)
 	}
-	if _, err := masters.Process.Available(ctx); err != nil {
-		return want
+	return trial.First(ctx, candidates)
+}
+
+func isAuto(nodes string) bool { return nodes == "" || spelling.Fold(nodes) == "auto" }
+
+// preferProcesses returns the candidates of auto for the scenarios. They start and kill masters some
+// hundred times, and a container takes twenty times as long to start as a process. So processes come
+// first, unless the user has named an image.
+func preferProcesses() []masters.Kind {
+	if os.Getenv("REDLOCK_REDIS_IMAGE") != "" {
+		return kinds.All()
 	}
-	return masters.Process.String()
+	return []masters.Kind{masters.Process, docker.Kind, embedded.Kind}
 }
 
 func (m *chosenMasters) close() error { return errors.Join(m.Pool.Close(), os.RemoveAll(m.dir)) }

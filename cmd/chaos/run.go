@@ -17,7 +17,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/quorumlock/quorumlock/chaos/check"
-	"github.com/quorumlock/quorumlock/chaos/live/masters/embedded"
 	"github.com/quorumlock/quorumlock/chaos/report"
 	"github.com/quorumlock/quorumlock/chaos/suite"
 	"github.com/quorumlock/quorumlock/chaos/suite/cmdline"
@@ -112,7 +111,7 @@ func play(ctx context.Context, out io.Writer, flags runFlags) (err error) {
 	if err := os.MkdirAll(flags.out, 0o755); err != nil {
 		return fmt.Errorf("create the folder for the results: %w", err)
 	}
-	pool, err := openMasters(ctx, w, preferProcesses(ctx, flags.nodes), flags.yes, flags.in)
+	pool, err := openMasters(ctx, w, flags.nodes, preferProcesses(), flags.yes, flags.in)
 	if err != nil {
 		return err
 	}
@@ -122,9 +121,7 @@ func play(ctx context.Context, out io.Writer, flags runFlags) (err error) {
 	}()
 	record := suite.Record{Results: report.Results{Meta: meta(), Run: &report.Run{CPU: cpu(), Command: cmdline.Typed(os.Args[1:])}}}
 	w.Begin("starting the servers")
-	if pool.kind == embedded.Kind {
-		fmt.Fprintln(w, "WARNING: no real redis-server. The masters are stand-ins in this process. Install redis-server for real results.")
-	}
+	runs.AllowFallbacks(pool.next)
 	if err := runs.Prepare(ctx, w, pool.Pool); errors.Is(err, suite.ErrMistake) {
 		return status(unexpected)
 	} else if err != nil {

@@ -19,10 +19,12 @@ import (
 
 	"github.com/quorumlock/quorumlock/chaos"
 	"github.com/quorumlock/quorumlock/chaos/check"
+	"github.com/quorumlock/quorumlock/chaos/live/masters/kinds"
 	"github.com/quorumlock/quorumlock/chaos/live/soak"
 	"github.com/quorumlock/quorumlock/chaos/schemes"
 	"github.com/quorumlock/quorumlock/chaos/suite"
 	"github.com/quorumlock/quorumlock/chaos/suite/progress"
+	"github.com/quorumlock/quorumlock/internal/trial"
 )
 
 // soakFlags has the flags of soak.
@@ -117,12 +119,17 @@ func (s soakFlags) run(ctx context.Context, w io.Writer) (err error) {
 	if err != nil {
 		return err
 	}
-	pool, err := openMasters(ctx, w, s.nodes, s.yes, s.in)
+	pool, err := openMasters(ctx, w, s.nodes, kinds.All(), s.yes, s.in)
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, pool.close()) }()
 	config.Pool = pool.Pool
+	if isAuto(s.nodes) {
+		if err := trial.Clock(ctx, pool.Pool); err != nil {
+			fmt.Fprintf(w, "WARNING: no master's clock jumps in this soak. Reason: %v\n", err)
+		}
+	}
 	if config.Scheme, err = suite.OnGiven(config.Scheme, pool.Given()); err != nil {
 		return err
 	}

@@ -10,26 +10,29 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/quorumlock/quorumlock/chaos/live/masters"
+	"github.com/quorumlock/quorumlock/chaos/live/masters/docker"
 	"github.com/quorumlock/quorumlock/chaos/odds"
 	"github.com/quorumlock/quorumlock/chaos/odds/spotcheck"
+	"github.com/quorumlock/quorumlock/internal/trial"
 )
 
 func spotcheckCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "spotcheck",
 		Short: "Hold eight formulas of chaos odds against real servers, in about four minutes",
-		Long: `Run jobs for many names on redis-server processes, inject faults, and count the names that had two holders.
+		Long: `Run jobs for many names on real Redis servers, inject faults, and count the names that had two holders.
 Compare each share with the formula for the same numbers. The exit status is 1 if a guarantee fails, or if a
 formula is three times too low or ten times too high.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) (err error) {
 			ctx, w := cmd.Context(), cmd.OutOrStdout()
 			logging.Disable() // go-redis would report each connection that a fault ends
-			pool, err := openMasters(ctx, w, masters.Process.String(), false, nil)
+			pool, err := openMasters(ctx, w, "auto", []masters.Kind{masters.Process, docker.Kind}, false, nil)
 			if err != nil {
-				return err
+				return fmt.Errorf("a spot check needs real servers, so install Redis 6.2 or later, Valkey or Docker: %w", err)
 			}
 			defer func() { err = errors.Join(err, pool.close()) }()
+			fixedClock := trial.Clock(ctx, pool.Pool)
 			fmt.Fprintf(w, "numbers: %s\n\n| jobs | lock | fault | formula | real servers | verdict |\n| --- | --- | --- | --- | --- | --- |\n", spotcheck.Address)
 			var verdict error
 			for _, c := range spotcheck.Cases() {
@@ -44,6 +47,8 @@ formula is three times too low or ten times too high.`,
 					formula = "never"
 				}
 				switch {
+				case err != nil && fixedClock != nil && c.Fault == odds.ClockJump && ctx.Err() == nil:
+					fmt.Fprintf(w, "%s | not measured: %v | |\n", cell, fixedClock)
 				case errors.Is(err, masters.ErrUnsupported):
 					fmt.Fprintf(w, "%s | not measured: %s | |\n", cell, masters.Reason(err))
 				case err != nil:

@@ -3,7 +3,6 @@ package kinds
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"strings"
 
@@ -13,18 +12,20 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/live/masters/embedded"
 	"github.com/quorumlock/quorumlock/internal/masterlist"
 	"github.com/quorumlock/quorumlock/internal/spelling"
+	"github.com/quorumlock/quorumlock/internal/trial"
 )
 
 // All returns the kinds that the harness can start, the one nearest to production first.
 func All() []masters.Kind { return []masters.Kind{docker.Kind, masters.Process, embedded.Kind} }
 
 // Choose returns the kind for the value of a --nodes flag: the name of a kind, a list of existing masters,
-// or "auto". For "auto" it returns the first of All that works on this machine. The reason is one line for a person: what was
-// chosen, and why nothing better. The error wraps masters.ErrUnsupported if a named kind does not work here.
+// or "auto". For "auto" it returns the first of All that works on this machine, which it finds
+// out by starting a master. The reason is one line for a person: what was chosen, and why nothing
+// better. The error wraps masters.ErrUnsupported if a named kind does not work here.
 func Choose(ctx context.Context, want string) (kind masters.Kind, reason string, err error) {
 	switch name := spelling.Fold(want); {
 	case name == "auto", name == "":
-		kind, reason, err = firstAvailable(ctx)
+		kind, reason, err = trial.First(ctx, All())
 	case strings.ContainsAny(want, ":.@"):
 		kind, reason, err = existing(ctx, want)
 	default:
@@ -34,31 +35,6 @@ func Choose(ctx context.Context, want string) (kind masters.Kind, reason string,
 		return nil, "", fmt.Errorf("choose masters: %w", err)
 	}
 	return kind, reason, nil
-}
-
-func firstAvailable(ctx context.Context) (masters.Kind, string, error) {
-	var missing []string
-	for _, kind := range All() {
-		reason, err := kind.Available(ctx)
-		if err != nil {
-			missing = append(missing, summary(err))
-			continue
-		}
-		if len(missing) > 0 {
-			reason += ". Reason: " + strings.Join(missing, "; ")
-		}
-		return kind, reason, nil
-	}
-	return nil, "", masters.Unsupported("%s", strings.Join(missing, "; "))
-}
-
-// summary returns the text of an error without its causes. A network error would look like a failure of a run that goes on.
-func summary(err error) string {
-	text := err.Error()
-	for cause := errors.Unwrap(err); cause != nil; cause = errors.Unwrap(cause) {
-		text = strings.TrimSuffix(text, ": "+cause.Error())
-	}
-	return text
 }
 
 func named(ctx context.Context, name string) (masters.Kind, string, error) {

@@ -78,7 +78,7 @@ func TestChooseAcceptsSupportedServerVersions(t *testing.T) {
 		"Redis server v=7.9-rc1 sha=0",
 	} {
 		withServer(t, prints)
-		wantChoice(t, "auto", masters.Process, "-server ")
+		wantChoice(t, "process", masters.Process, "-server ")
 	}
 }
 

@@ -1,0 +1,116 @@
+//go:build unix
+
+package main
+
+import (
+	"io"
+	"os"
+	"path/filepath"
+	"runtime"
+	"strconv"
+	"strings"
+	"testing"
+
+	"github.com/quorumlock/quorumlock/chaos"
+	"github.com/quorumlock/quorumlock/chaos/report"
+	"github.com/quorumlock/quorumlock/chaos/suite"
+	"github.com/quorumlock/quorumlock/internal/testenv"
+)
+
+// onlyPrograms gives the test a machine without Docker, whose PATH has only these shell scripts.
+func onlyPrograms(t *testing.T, scripts map[string]string) {
+	t.Helper()
+	bin := t.TempDir()
+	for name, script := range scripts {
+		testenv.NoError(t, os.WriteFile(filepath.Join(bin, name), []byte("#!/bin/sh\n"+script+"\n"), 0o755))
+	}
+	t.Setenv("PATH", bin)
+	t.Setenv(testenv.ServerVar, "")
+	t.Setenv("REDLOCK_REDIS_IMAGE", "")
+	t.Setenv("DOCKER_HOST", "unix://"+filepath.Join(bin, "none"))
+}
+
+// realServer returns a script that runs this machine's server.
+func realServer(t *testing.T) string { return `exec '` + testenv.RedisServer(t) + `' "$@"` }
+
+// oneRun returns the flags that play a scenario with one lock, and without a guard.
+func oneRun(t *testing.T, nodes, scenario, scheme string) runFlags {
+	options := suite.Options{Scenario: scenario, Scheme: scheme, Guard: "no-guard", Resource: "memory"}
+	return runFlags{nodes: nodes, out: t.TempDir(), Options: options}
+}
+
+// wantBreakOn checks that the only cell broke, on that kind of masters. own is the kind of the whole run.
+func wantBreakOn(t *testing.T, results report.Results, own, ofCell string) {
+	t.Helper()
+	if len(results.Cells) != 1 || results.Cells[0].Verdict != chaos.Breaks || results.Cells[0].Nodes != ofCell || results.Meta.Nodes != own {
+		t.Errorf("on %s masters, the results are %+v", results.Meta.Nodes, results.Cells)
+	}
+}
+
+func TestRunReplacesAServerThatCannotStartUnlessItIsNamed(t *testing.T) {
+	onlyPrograms(t, map[string]string{
+		"redis-server": `[ "$1" = --version ] && echo Redis server v=7.4.0 || { echo wrong page size; exit 1; }`,
+	})
+	said, results := playPart(t, oneRun(t, "auto", "gc-pause", "redlock"))
+	firstLine, _, _ := strings.Cut(said, "\n")
+	contains(t, firstLine, "masters: embedded", "wrong page size", testenv.ServerVar)
+	wantBreakOn(t, results, "embedded", "")
+	testenv.ErrorContains(t, play(testenv.Bounded(t), io.Discard, oneRun(t, "process", "gc-pause", "redlock")), "wrong page size")
+}
+
+func TestRunTakesValkeyIfRedisIsTooOld(t *testing.T) {
+	onlyPrograms(t, map[string]string{"redis-server": "echo Redis server v=5.0.7", "valkey-server": realServer(t)})
+	said, results := playPart(t, oneRun(t, "auto", "gc-pause", "redlock"))
+	contains(t, said, "masters: valkey-server")
+	wantBreakOn(t, results, "process", "")
+}
+
+func TestRunStepsClocksOnStandInsIfRealMastersCannot(t *testing.T) {
+	for name, compiler := range map[string]string{
+		"the compiler fails":        "echo cannot find ld; exit 1",
+		"the library is not loaded": "exit 0", // it leaves an empty file
+	} {
+		t.Run(name, func(t *testing.T) {
+			onlyPrograms(t, map[string]string{"redis-server": realServer(t), "cc": compiler})
+			said, results := playPart(t, oneRun(t, "auto", "clock-jump", "redlock"))
+			contains(t, said, "WARNING: the scenarios that step a master's clock run on stand-ins", "SCENARIOS on stand-ins")
+			wantBreakOn(t, results, "process", "embedded")
+		})
+	}
+}
+
+func TestRunKeepsNamedMastersThatCannotStepTheirClocks(t *testing.T) {
+	onlyPrograms(t, map[string]string{"redis-server": realServer(t)})
+	err := play(testenv.Bounded(t), io.Discard, oneRun(t, "process", "clock-jump", "redlock"))
+	testenv.ErrorIs(t, err, status(inconclusive))
+}
+
+func TestRunLeavesOutSentinelsThatDoNotStart(t *testing.T) {
+	onlyPrograms(t, map[string]string{"redis-server": `[ "$2" != --sentinel ] || exit 1; ` + realServer(t)})
+	said, _ := playPart(t, oneRun(t, "auto", "sentinel-failover", "single"))
+	contains(t, said, "WARNING: the scenarios with Sentinel are left out", "Not possible")
+}
+
+func TestRunLeavesOutAReplicaThatDoesNotStart(t *testing.T) {
+	onlyPrograms(t, map[string]string{"redis-server": `case "$*" in *-replica-*) exit 1;; esac; ` + realServer(t)})
+	said, _ := playPart(t, oneRun(t, "auto", "failover", "redlock"))
+	contains(t, said, "WARNING: the scenarios with a replica are left out", "Not possible")
+}
+
+func TestRunLeavesOutPostgreSQLThatDoesNotStartUnlessItIsNamed(t *testing.T) {
+	onlyPrograms(t, map[string]string{"initdb": "exit 1", "postgres": "exit 1"})
+	flags := oneRun(t, "embedded", "gc-pause", "redlock")
+	flags.Resource = ""
+	said, _ := playPart(t, flags)
+	contains(t, said, "WARNING: no scenario runs on PostgreSQL", "gc-pause/file")
+	flags.Resource = "postgres"
+	testenv.ErrorContains(t, play(testenv.Bounded(t), io.Discard, flags), "PostgreSQL")
+}
+
+func TestRunPlaysFiveJobsForEachUsableCPU(t *testing.T) {
+	usable := runtime.NumCPU() + 1 // any number but that of the machine
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(usable))
+	if got, want := runCommand().Flag("jobs").DefValue, strconv.Itoa(5*usable); got != want {
+		t.Errorf("got %s jobs, want %s", got, want)
+	}
+}
