@@ -56,6 +56,12 @@ var (
 		What: "a client added up the votes of several attempts to a majority",
 		Mend: "begin each attempt and each extension with no votes, also a retry, and count only the replies to its own requests",
 	}
+	// The masters look the same whether a lock has added up the votes of two attempts, or has counted
+	// its lease from a late reply. So this mistake names both causes.
+	reliesOnOldVotes = chaos.Mistake{
+		What: "after an interrupted call, the client's lease lasted longer than its keys on a majority",
+		Mend: "begin each attempt with no votes, also a retry, and count the lease from before that attempt's first request",
+	}
 )
 
 // Mistakes of a lease.

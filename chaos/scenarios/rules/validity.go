@@ -74,8 +74,7 @@ var lateGrant = chaos.Scenario{
 		one.TryAcquire()
 		s.BlameIf(one.Inside() && outlastsKeys(s, one), ignoresTimeouts)
 		one.Leave()
-		// A single pause may begin just after a correct lock has checked the time.
-		s.BlameIf(twice(s, func() bool {
+		s.BlameIf(inMostPauses(func() bool {
 			paused := one.PauseInAcquire(func() { s.Wait(s.TTL / 30) }, s.TTL*11/10)
 			late := paused && one.Granted() && !one.Inside()
 			one.Leave()
@@ -98,11 +97,28 @@ var extendPastLease = chaos.Scenario{
 		one.TryExtend()
 		s.BlameIf(one.Inside() && outlastsKeys(s, one), ignoresTimeouts)
 		one.Leave()
-		s.BlameIf(twice(s, func() bool {
+		s.BlameIf(inMostPauses(func() bool {
 			one.Acquire()
 			return one.PauseInExtend(func() { s.Wait(s.TTL / 30) }, s.TTL*11/10)
 		}), extendsTooLate)
 	},
+}
+
+// inMostPauses reports whether a lock fails in at least three of five tries that pause it inside a
+// call. A single try can err both ways, above all on a busy machine. If the pause begins just after a
+// correct lock has checked the time, that lock seems wrong. If the pause begins before a wrong lock has
+// read the masters' replies, its call times out, and that lock seems correct.
+func inMostPauses(fails func() bool) bool {
+	const most = 3
+	failed, passed := 0, 0
+	for failed < most && passed < most {
+		if fails() {
+			failed++
+		} else {
+			passed++
+		}
+	}
+	return failed == most
 }
 
 var driftAllowance = chaos.Scenario{
@@ -138,23 +154,46 @@ var extendDriftAllowance = chaos.Scenario{
 // driftLease is so long that even a small share of it shows. No step waits for its end.
 const driftLease = 10 * time.Second
 
-// allowsForDrift lets a client begin many leases, and blames the lock if they end together with its keys, or after them.
+// allowsForDrift lets a client begin leases, and blames the lock if they end together with its keys, or
+// after them.
+//
+// Each delay between the client and a master makes the keys seem to last longer, just as an allowance
+// for drift does. So the rule ends at once if the keys outlast a lease by more than the whole try took,
+// because no delay explains that. Otherwise it keeps trying, because a busy machine leaves only a few
+// tries without a delay.
 func allowsForDrift(s *chaos.Script, c *chaos.Client, otherwise chaos.Mistake, beginLease func()) {
-	// Masters round to milliseconds, so an allowance of 2 ms always shows as more than one. Every delay adds to that, so a missing
-	// allowance shows only in some tries. One such try may have met the key of an earlier attempt.
-	const margin, tries, enough = time.Millisecond, 40, 3
-	endsWithLease := func(master string) bool {
-		ttl := s.KeyTTL(master)
-		return ttl > 0 && (s.Now()+ttl-c.Until()).Abs() < margin
-	}
+	const (
+		margin = time.Millisecond // masters round to milliseconds, so an allowance of 2 ms shows as more than 1 ms
+		tries  = 200
+		enough = 3 // to blame the lock, because a single try may have met the key of an earlier attempt
+	)
 	tight := 0
 	for range tries {
+		began := s.Now()
 		beginLease()
-		if slices.ContainsFunc(s.Masters(), endsWithLease) || outlastsKeys(s, c) {
+		surpluses := keySurpluses(s, c)
+		took := s.Now() - began
+		if len(surpluses) == 0 || slices.Min(surpluses) > took+chaos.Rounding {
+			c.Leave()
+			return
+		}
+		endsWithLease := func(surplus time.Duration) bool { return surplus.Abs() < margin }
+		if slices.ContainsFunc(surpluses, endsWithLease) || outlastsKeys(s, c) {
 			tight++
 		}
 		s.BlameIf(tight == enough, otherwise)
 		c.Leave()
 		s.Wait(10 * time.Millisecond) // a release may run in the background
 	}
+}
+
+// keySurpluses returns how much longer than the holder's lease each of its keys lasts. It leaves out
+// masters that have no key that expires.
+func keySurpluses(s *chaos.Script, holder *chaos.Client) (surpluses []time.Duration) {
+	for _, master := range s.Masters() {
+		if ttl := s.KeyTTL(master); ttl > 0 {
+			surpluses = append(surpluses, s.Now()+ttl-holder.Until())
+		}
+	}
+	return surpluses
 }

@@ -81,7 +81,8 @@ var retriedVotes = chaos.Scenario{
 					s.DropKey(taken[missing:]...)
 				}
 				one.Resume(chaos.CallAcquire)
-				s.BlameIf(one.InLease() && (two.InLease() || outlastsKeys(s, one)), addsUpVotes)
+				s.BlameIf(one.InLease() && two.InLease(), addsUpVotes)
+				s.BlameIf(one.InLease() && outlastsKeys(s, one), reliesOnOldVotes)
 				one.Leave()
 				two.Leave()
 			})
