@@ -115,7 +115,6 @@ func (r *run) asksAlone(c *call) bool {
 // mayFail reports whether the documentation allows a call to fail although its lock was free.
 func (r *run) mayFail(l *lock, c *call, err error) bool {
 	timedOut := errors.Is(err, context.DeadlineExceeded)
-	canceled := slices.ContainsFunc(c.process.cancelations, func(at time.Duration) bool { return at >= c.start })
 	needed := acquireTrips*c.process.trip() + localDelay
 	if r.gap(l) > 0 {
 		needed += allowedBy("at most half the time until its deadline", c.Deadline/2)
@@ -124,7 +123,7 @@ func (r *run) mayFail(l *lock, c *call, err error) bool {
 		return f.Kind == "client-clock" && slices.Contains(f.Clients, c.Client) && c.start <= f.At && f.At <= r.now()
 	}
 	return allowedBy("and none of them stops", c.process.running.Err() != nil || timedOut && l.episode.calls > 1) ||
-		allowedBy("Every wait for a lock, an extension or a release ends with its context", canceled || timedOut && c.Deadline < needed) ||
+		allowedBy("Every wait for a lock, an extension or a release ends with its context", c.canceled() || timedOut && c.Deadline < needed) ||
 		allowedBy("A free lock can be acquired", len(c.names) > 1 && !r.asksAlone(c)) ||
 		allowedBy("it uses the larger difference of two clocks", slices.ContainsFunc(r.plan.Faults, stepsClock)) ||
 		r.lateByHandshake(c, c.start) || r.metDeadConnection(c)
@@ -470,8 +469,7 @@ func (r *run) heldByQuorum(l *lock, c *call) bool {
 // gone now, its lock would stay taken for all of that lease.
 func (r *run) judgeLeaseLength(g *grant, left time.Duration) {
 	c := g.call
-	stepsClock := func(f fault) bool { return f.Kind == "client-clock" && slices.Contains(f.Clients, c.Client) }
-	seemsLate := allowedBy("it uses the larger difference of two clocks", slices.ContainsFunc(r.plan.Faults, stepsClock))
+	seemsLate := r.stepsClock(c)
 	allowed := max(c.ttl, g.at+c.MinHold-r.now())
 	if c.extendLimit() == 0 && (g.extendsLate || seemsLate) {
 		allowed = allowedBy("A minimum hold can lengthen the TTL", max(c.ttl, c.MinHold))

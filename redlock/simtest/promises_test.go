@@ -20,8 +20,7 @@ func (r *run) judgeFailure(c *call, err error) {
 	if !c.waits() {
 		return
 	}
-	canceled := slices.ContainsFunc(c.process.cancelations, func(at time.Duration) bool { return at >= c.start })
-	contextEnded := errors.Is(err, context.Canceled) && canceled || errors.Is(err, context.DeadlineExceeded) && c.Deadline > 0
+	contextEnded := errors.Is(err, context.Canceled) && c.canceled() || errors.Is(err, context.DeadlineExceeded) && c.Deadline > 0
 	waited := r.now() - c.start
 	setLostALock := c.Call == "all" && (errors.Is(err, redlock.ErrExpired) || errors.Is(err, redlock.ErrLost))
 	mayGiveUp := allowedBy("Every wait for a lock, an extension or a release ends with its context", contextEnded) ||
@@ -29,6 +28,11 @@ func (r *run) judgeFailure(c *call, err error) {
 		allowedBy("WithMaxWait bounds the wait for the lock", c.MaxWait > 0 && (waited+slack(waited) >= c.MaxWait || r.stepsClock(c))) ||
 		allowedBy("Such a lock ends with its lease or its release", setLostALock)
 	r.check(freeLockIsGranted, mayGiveUp, c.names[0], "%v gives up after %v: %v", c, waited, err)
+}
+
+// canceled reports whether the contexts of the call's process were canceled since the call began.
+func (c *call) canceled() bool {
+	return slices.ContainsFunc(c.process.cancelations, func(at time.Duration) bool { return at >= c.start })
 }
 
 // stepsClock reports whether a fault of the plan steps the wall clock of a call's client.
