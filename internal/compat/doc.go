@@ -12,5 +12,6 @@
 //	keys.txt     keys in the release's format, which the program and the commands find on the masters; the counters are far
 //	             ahead of every clock, so that a token cannot exceed them by chance; a word may have Go's escapes
 //	files/       guarded files with their folders, which the program and the commands find in their working folder
+//	tables/      the table of a fence.Table with its rows, for each database, since 0.6; internal/sqltest loads them
 //	*.json       files that the release's harness wrote; of a long list, enough elements to have each field
 package compat

@@ -69,6 +69,7 @@ func testTable(t *testing.T, tokens fence.Table, setups ...setup) {
 			"orders readers and writers":                   ordersReadersAndWriters,
 			"shows a successor all that it has waited for": showsSuccessorAllWrites,
 			"says what to run for a wrong table":           explainsWrongTable,
+			"uses the tables of earlier releases":          usesTablesOfReleases,
 		} {
 			t.Run(s.name+"/"+name, func(t *testing.T) { claim(openTokenTable(t, s, tokens)) })
 		}
