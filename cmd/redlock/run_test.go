@@ -30,6 +30,12 @@ func TestRunReturnsTheCommandsExitStatus(t *testing.T) {
 	c.waitUntilFree("k")
 }
 
+func TestRunReturnsTheStatusOfACommandThatWasPaused(t *testing.T) {
+	t.Parallel()
+	const script = `(while sleep 0.3; do kill -CONT $$; done) & kill -STOP $$; kill $!; exit 7`
+	execute(startMasters(t, 3).env(), "run", "--key", "k", longTTL, "sh", "-c", script).want(t, 7)
+}
+
 func TestRunConnectsTheCommandsInputAndOutput(t *testing.T) {
 	c := startMasters(t, 3)
 	got := execute(c.env(), "run", "--key", "k", longTTL, "sh", "-c", "cat; echo error >&2") // works without --

@@ -170,7 +170,7 @@ func (k *keeper) collect() (running bool) {
 			return err != syscall.ECHILD
 		case pid <= 0:
 			return !k.ended || syscall.Kill(-k.pid, 0) != syscall.ESRCH
-		case state.Stopped():
+		case !state.Exited() && !state.Signaled(): // on the BSDs, state.Stopped is false for SIGSTOP
 			k.terminal.stopped(k.pid, state.StopSignal())
 		case pid == k.pid && !k.ended:
 			if k.ended, k.result.Status = true, state.ExitStatus(); state.Signaled() {
@@ -216,14 +216,34 @@ func (k *keeper) signal(s syscall.Signal) {
 	}
 	k.signals++
 	showSignals(k.signals) // first, see WatchSignals
+	var refused []int
 	for _, target := range targets {
-		denied = syscall.Kill(target, s) == syscall.EPERM || denied
-		syscall.Kill(target, syscall.SIGCONT) // a stopped process cannot handle a signal
+		if kill(target, s) == syscall.EPERM {
+			refused = append(refused, target)
+		}
+		kill(target, syscall.SIGCONT) // a stopped process cannot handle a signal
 	}
-	if denied && !reloads && !k.foreign {
+	if !reloads && !k.foreign && (denied || slices.ContainsFunc(refused, k.keepsRefusing)) {
 		k.foreign, k.reachedAt = true, time.Now()
 		k.reports.Encode(report{})
 	}
+}
+
+// kill is a variable so that a test can give it the results of macOS.
+var kill = syscall.Kill
+
+// keepsRefusing reports whether a process or a group that has refused a signal belongs to another
+// user. macOS also refuses a signal to a group of zombies, but only until the keeper or the system
+// has collected them.
+func (k *keeper) keepsRefusing(target int) bool {
+	const attempts = 3
+	for range attempts {
+		time.Sleep(pollInterval)
+		if k.collect(); kill(target, 0) != syscall.EPERM {
+			return false
+		}
+	}
+	return true
 }
 
 func (k *keeper) survivesKill() bool { return k.result.Killed && time.Since(k.killedAt) > killTime }
