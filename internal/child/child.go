@@ -93,8 +93,10 @@ const signalTimeout = 10 * time.Second
 
 // Kill sends SIGKILL and returns when the process has ended. It returns nil if the process had ended before.
 func (p *Process) Kill(ctx context.Context) error {
-	if err := p.Signal(syscall.SIGKILL); err != nil && !p.Ended() {
-		return err
+	// The signal fails for a process that is just ending: with ESRCH, or with EPERM on macOS.
+	failure := p.Signal(syscall.SIGKILL)
+	if p.Ended() {
+		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, signalTimeout)
 	defer cancel()
@@ -102,7 +104,7 @@ func (p *Process) Kill(ctx context.Context) error {
 	case <-p.done:
 		return nil
 	case <-ctx.Done():
-		return fmt.Errorf("process %d still runs after SIGKILL: %w", p.PID(), ctx.Err())
+		return fmt.Errorf("process %d still runs after SIGKILL: %w", p.PID(), cmp.Or(failure, ctx.Err()))
 	}
 }
 
