@@ -130,7 +130,6 @@ func connectWithout(t *testing.T, c *cluster, addr string, opts ...redlock.Optio
 	late := testnet.Serve(t, func(conn net.Conn) { held.Wait(); testnet.RelayTo(addr)(conn) })
 	client, err := connect(t, append(c.urls("")[:2], "redis://"+late), opts...)
 	must(t, err)
-	t.Cleanup(func() { client.Close() }) // even after a failure, because the relay waits for it
 	c.run("RPUSH lock data", 1)
 	return client
 }

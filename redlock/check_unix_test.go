@@ -4,7 +4,6 @@ package redlock_test
 
 import (
 	"net"
-	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
@@ -14,17 +13,15 @@ import (
 
 	"github.com/quorumlock/quorumlock/internal/child"
 	"github.com/quorumlock/quorumlock/internal/testenv"
+	"github.com/quorumlock/quorumlock/internal/testnet"
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
 // serverWithout starts a server on which a command is renamed, and returns its socket. Its user "few" may use only the keys of "lock".
 func serverWithout(t *testing.T, command string) (socket string) {
-	dir, err := os.MkdirTemp("", "renamed") // t.TempDir may be too long for a socket
-	must(t, err)
-	t.Cleanup(func() { os.RemoveAll(dir) })
-	socket = filepath.Join(dir, "socket")
+	socket = testnet.SocketPath(t)
 	cmd := exec.Command(testenv.RedisServer(t), "-")
-	cmd.Dir, cmd.Stdin = dir, strings.NewReader("port 0\nunixsocket socket\nuser few on >secret ~lock ~{lock}* &* +@all\nrename-command "+command+" other\n")
+	cmd.Dir, cmd.Stdin = filepath.Dir(socket), strings.NewReader("port 0\nunixsocket socket\nuser few on >secret ~lock ~{lock}* &* +@all\nrename-command "+command+" other\n")
 	process, err := child.Start(cmd)
 	must(t, err)
 	t.Cleanup(func() {

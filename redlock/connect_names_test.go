@@ -4,13 +4,11 @@ import (
 	"cmp"
 	"context"
 	"crypto/tls"
-	"errors"
 	"fmt"
 	"net"
 	"os"
 	"slices"
 	"strings"
-	"syscall"
 	"testing"
 
 	"github.com/redis/go-redis/v9"
@@ -29,13 +27,11 @@ func serveName(t *testing.T, config *tls.Config, records ...record) string {
 	var ips []string
 	port := ""
 	for _, r := range slices.Backward(records) { // 127.0.0.1 comes last, and has the fewest free ports
+		testnet.NeedLoopback(t, r.ip)
 		if ips = slices.Insert(ips, 0, r.ip); r.master == "" {
 			continue
 		}
 		l, err := net.Listen("tcp", net.JoinHostPort(r.ip, cmp.Or(port, "0")))
-		if errors.Is(err, syscall.EADDRNOTAVAIL) || errors.Is(err, syscall.EAFNOSUPPORT) {
-			testenv.Missing(t, "this machine lacks the loopback address "+r.ip)
-		}
 		must(t, err)
 		_, port, _ = net.SplitHostPort(l.Addr().String())
 		if config != nil {

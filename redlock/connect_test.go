@@ -9,7 +9,6 @@ import (
 	"log/slog"
 	"net"
 	"os/exec"
-	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -37,7 +36,7 @@ func TestConnectReachesMastersThroughTLSAndUnixSockets(t *testing.T) {
 			testnet.ServeOn(t, l, testnet.RelayTo(addr))
 			urls[i] = "rediss://" + l.Addr().String() + "?skip_verify=true"
 		} else {
-			path := filepath.Join(t.TempDir(), "s")
+			path := testnet.SocketPath(t)
 			l, err := net.Listen("unix", path)
 			must(t, err)
 			testnet.ServeOn(t, l, testnet.RelayTo(addr))

@@ -3,6 +3,7 @@ package testnet
 
 import (
 	"bufio"
+	"context"
 	"crypto/ecdsa"
 	"crypto/elliptic"
 	"crypto/rand"
@@ -22,7 +23,8 @@ import (
 	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
-// Serve starts a server that calls handle for each connection. It ends with the test.
+// Serve starts a server that calls handle for each connection. The server and its
+// connections end with the test, even if a failed test has left a client open.
 func Serve(t testing.TB, handle func(conn net.Conn)) (addr string) {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -34,7 +36,8 @@ func Serve(t testing.TB, handle func(conn net.Conn)) (addr string) {
 // ServeOn is Serve with a given listener.
 func ServeOn(t testing.TB, l net.Listener, handle func(conn net.Conn)) {
 	var running sync.WaitGroup
-	t.Cleanup(func() { l.Close(); running.Wait() })
+	ended, end := context.WithCancel(context.Background())
+	t.Cleanup(func() { l.Close(); end(); running.Wait() })
 	running.Go(func() {
 		for {
 			conn, err := l.Accept()
@@ -43,6 +46,7 @@ func ServeOn(t testing.TB, l net.Listener, handle func(conn net.Conn)) {
 			}
 			running.Go(func() {
 				defer conn.Close()
+				defer context.AfterFunc(ended, func() { conn.Close() })()
 				handle(conn)
 			})
 		}
@@ -63,6 +67,27 @@ func UnusedAddr(t testing.TB) string {
 	testenv.NoError(t, err)
 	t.Cleanup(func() { server.Close() })
 	return l.Addr().String()
+}
+
+// NeedLoopback skips the test unless this machine has a loopback address. macOS has only 127.0.0.1
+// and ::1, and a connection to 127.0.0.2 is not refused there, but gets no reply.
+func NeedLoopback(t testing.TB, ip string) {
+	t.Helper()
+	l, err := net.Listen("tcp", net.JoinHostPort(ip, "0"))
+	if err != nil {
+		testenv.Missing(t, "this machine lacks the loopback address "+ip)
+	}
+	l.Close()
+}
+
+// SocketPath returns a path for a Unix socket, in a folder that ends with the test. A path below
+// t.TempDir contains the test's name, and can exceed the 103 bytes that macOS allows.
+func SocketPath(t testing.TB) string {
+	t.Helper()
+	dir, err := os.MkdirTemp("", "socket")
+	testenv.NoError(t, err)
+	t.Cleanup(func() { os.RemoveAll(dir) })
+	return filepath.Join(dir, "socket")
 }
 
 // ReplyAlways handles a connection of a server that gives the same reply to every command.

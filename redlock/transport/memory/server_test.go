@@ -8,7 +8,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"runtime"
 	"sync/atomic"
 	"syscall"
 	"testing"
@@ -21,6 +20,7 @@ import (
 
 	"github.com/quorumlock/quorumlock/internal/child"
 	"github.com/quorumlock/quorumlock/internal/testenv"
+	"github.com/quorumlock/quorumlock/internal/testnet"
 )
 
 // A server runs the script. Its clock moves only when the test sets it, so every time and every lifetime can be compared exactly.
@@ -40,19 +40,14 @@ func connect(t *testing.T, network, addr string) *redis.Client {
 
 func startRedisServer(t *testing.T) server {
 	program, compiler := testenv.RedisServer(t), testenv.Compiler(t)
-	if runtime.GOOS != "linux" {
-		testenv.Missing(t, "the clock of a server can only be stopped on Linux")
-	}
-	dir, err := os.MkdirTemp("", "model") // t.TempDir may be too long for a socket
-	testenv.NoError(t, err)
-	t.Cleanup(func() { os.RemoveAll(dir) })
+	socket := testnet.SocketPath(t)
+	dir := filepath.Dir(socket)
 	if out, err := exec.Command(compiler, "-shared", "-fPIC", "-o", filepath.Join(dir, "stopped.so"), "testdata/stopped.c").CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
 	shown := mapClock(t, filepath.Join(dir, "clock"))
 	shown.Store(started.UnixMicro())
 
-	socket := filepath.Join(dir, "socket")
 	cmd := exec.Command(program, "--port", "0", "--unixsocket", socket, "--save", "")
 	version, err := exec.Command(program, "--version").Output()
 	if testenv.NoError(t, err); !bytes.Contains(version, []byte(" v=6.")) { // Redis 6.2 always has DEBUG
