@@ -24,7 +24,7 @@ var printedStep = regexp.MustCompile(`(?s)REDLOCK_MASTERS=(?:quorum=\d+,)?(\S+)\
 
 // The operator knows only what doctor prints. The clock of the first master is ahead.
 func TestFullStepsOfDoctorKeepAllLocksOnRealServers(t *testing.T) {
-	testenv.Compiler(t)
+	masterstest.NeedClock(t, masters.Process)
 	servers := masterstest.Take(t, masters.Process, 8, masters.NoPersistence)
 	_, err := servers[0].StepClock(testenv.Bounded(t), 3*time.Second)
 	testenv.NoError(t, err)

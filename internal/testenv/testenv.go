@@ -15,65 +15,10 @@ import (
 // These environment variables control the tests.
 const (
 	RequireVar = "QUORUMLOCK_REQUIRE"   // 1 turns every skip into a failure
-	ServerVar  = "REDLOCK_REDIS_SERVER" // a Redis or Valkey program to use in place of redis-server
+	ServerVar  = "REDLOCK_REDIS_SERVER" // a Redis or Valkey program to use in place of the one on PATH
 	quickVar   = "QUORUMLOCK_QUICK"     // 1 skips the tests that call Long
 	skipsVar   = "QUORUMLOCK_SKIPS"     // a file that gets the reason of each skip, which go test prints only with -v
 )
-
-// RedisServer returns the path of the program in ServerVar or of redis-server, or skips the test.
-func RedisServer(t testing.TB) string {
-	t.Helper()
-	if name := os.Getenv(ServerVar); name != "" {
-		path, err := exec.LookPath(name)
-		if err != nil { // a test that passed on stand-ins would vouch for a server that never ran
-			t.Fatalf("%s: %v", ServerVar, err)
-		}
-		return path
-	}
-	return Program(t, "redis-server")
-}
-
-// Compiler returns the path of a C compiler, or skips the test.
-func Compiler(t testing.TB) string {
-	t.Helper()
-	return Program(t, "cc", "gcc", "clang")
-}
-
-// Browser returns the path of a Chromium, or skips the test.
-func Browser(t testing.TB) string {
-	t.Helper()
-	return Program(t, "chromium", "chromium-browser", "google-chrome")
-}
-
-// PythonRedis returns a python3 that has redis-py, or skips the test.
-func PythonRedis(t testing.TB) string {
-	t.Helper()
-	return Python(t, "redis")
-}
-
-// Python returns a python3 that has a module, or skips the test.
-func Python(t testing.TB, module string) string {
-	t.Helper()
-	for _, name := range []string{"python3", "/usr/bin/python3"} { // Debian's packages belong to the second
-		if exec.Command(name, "-c", "import "+module).Run() == nil {
-			return name
-		}
-	}
-	Missing(t, "no python3 has the module "+module)
-	return ""
-}
-
-// Program returns the path of the first of these programs that is on PATH, or skips the test.
-func Program(t testing.TB, names ...string) string {
-	t.Helper()
-	for _, name := range names {
-		if path, err := exec.LookPath(name); err == nil {
-			return path
-		}
-	}
-	Missing(t, "no "+strings.Join(names, " or ")+" on PATH")
-	return ""
-}
 
 // Modules skips the test if building these packages in a folder would need a download.
 func Modules(t testing.TB, dir string, packages ...string) {

@@ -45,9 +45,29 @@ func watch(t *testing.T, ask func(testing.TB) string) (path string, r *recorder)
 	return path, r
 }
 
-var asks = map[string]func(testing.TB) string{
-	"redis-server": RedisServer, "gcc": Compiler, "chromium": Browser,
+var asks = map[string]func(testing.TB) string{"redis-server": RedisServer, "chromium": Browser}
+
+func init() {
+	if runtime.GOOS == "linux" {
+		asks["gcc"] = Compiler
+	}
 }
+
+// withPrograms makes these scripts the only programs on PATH, and returns their folder.
+func withPrograms(t *testing.T, scripts map[string]string) (bin string) {
+	bin = t.TempDir()
+	t.Setenv("PATH", bin)
+	for _, name := range []string{ServerVar, RequireVar, skipsVar} {
+		t.Setenv(name, "")
+	}
+	for name, script := range scripts {
+		NoError(t, os.WriteFile(filepath.Join(bin, name), []byte("#!/bin/sh\n"+script), 0o700))
+	}
+	return bin
+}
+
+// working is a script that passes each trial.
+const working = "echo Valkey version=8.1.1; echo Ready to accept connections unix"
 
 func TestWhatIsMissingSkipsOrFails(t *testing.T) {
 	skips := filepath.Join(t.TempDir(), "skips")
@@ -69,17 +89,34 @@ func TestWhatIsMissingSkipsOrFails(t *testing.T) {
 }
 
 func TestWhatIsThereIsFound(t *testing.T) {
-	t.Setenv(ServerVar, "")
-	bin := t.TempDir()
-	t.Setenv("PATH", bin)
 	for name, ask := range asks {
-		want := filepath.Join(bin, name)
-		if err := os.WriteFile(want, []byte("#!/bin/sh\n"), 0o700); err != nil {
-			t.Fatal(err)
-		}
+		want := filepath.Join(withPrograms(t, map[string]string{name: working}), name)
 		if path, r := watch(t, ask); path != want || r.said != "" {
 			t.Errorf("%s: %q, said %q", name, path, r.said)
 		}
+	}
+}
+
+func TestWhatDoesNotWorkSkips(t *testing.T) {
+	for name, ask := range asks {
+		withPrograms(t, map[string]string{name: "echo a library is missing; exit 1"})
+		if _, r := watch(t, ask); !r.skipped || !strings.Contains(r.said, "a library is missing") {
+			t.Errorf("%s: skipped %v, said %q", name, r.skipped, r.said)
+		}
+	}
+}
+
+func TestRedisServerSkipsAnOldServer(t *testing.T) {
+	withPrograms(t, map[string]string{"redis-server": "echo Redis version=6.0.16; echo Ready to accept connections"})
+	if _, r := watch(t, RedisServer); !r.skipped || !strings.Contains(r.said, "older than 6.2") {
+		t.Errorf("skipped %v, said %q", r.skipped, r.said)
+	}
+}
+
+func TestRedisServerAcceptsValkey(t *testing.T) {
+	bin := withPrograms(t, map[string]string{"valkey-server": working})
+	if path, r := watch(t, RedisServer); path != filepath.Join(bin, "valkey-server") {
+		t.Errorf("%q, said %q", path, r.said)
 	}
 }
 

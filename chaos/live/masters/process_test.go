@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"syscall"
 	"testing"
@@ -56,6 +57,9 @@ func TestParentOfMasters(t *testing.T) {
 }
 
 func TestMastersEndWithAKilledParent(t *testing.T) {
+	if runtime.GOOS != "linux" {
+		testenv.Missing(t, "only Linux ends a child with its parent")
+	}
 	testenv.RedisServer(t)
 	self, err := os.Executable()
 	must(t, err)
@@ -146,6 +150,7 @@ func TestStepClockAppliesToForkedServers(t *testing.T) {
 }
 
 func TestStepClockWithoutACompilerIsUnsupported(t *testing.T) {
+	needClock(t, masters.Process) // so that the compiler is the only lack
 	path := testenv.RedisServer(t)
 	t.Setenv(testenv.ServerVar, path)
 	t.Setenv("PATH", t.TempDir())
@@ -156,6 +161,7 @@ func TestStepClockWithoutACompilerIsUnsupported(t *testing.T) {
 }
 
 func TestStepClockReportsThatTheClockDidNotChange(t *testing.T) {
+	needClock(t, masters.Process)
 	m := startProcess(t)
 	ctx := bounded(t)
 	must(t, m.Kill(ctx))

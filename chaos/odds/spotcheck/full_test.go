@@ -6,12 +6,11 @@ import (
 	"testing"
 
 	"github.com/quorumlock/quorumlock/chaos/live/masters"
-	"github.com/quorumlock/quorumlock/internal/testenv"
+	"github.com/quorumlock/quorumlock/chaos/live/masters/masterstest"
 )
 
 func TestFullCellsAgreeWithRealServers(t *testing.T) {
-	testenv.Program(t, "redis-server")
-	testenv.Program(t, "cc")
+	masterstest.NeedClock(t, masters.Process)
 	pool := masters.NewPool(masters.Process, t.TempDir())
 	defer pool.Close()
 	for _, c := range Cases() {

@@ -2,14 +2,19 @@
 package masterstest
 
 import (
+	"context"
+	"errors"
 	"fmt"
+	"os"
 	"strings"
+	"sync"
 	"testing"
+	"time"
 
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/quorumlock/chaos/live/masters"
-	"github.com/quorumlock/quorumlock/chaos/live/masters/embedded"
+	"github.com/quorumlock/quorumlock/internal/child"
 	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
@@ -25,12 +30,37 @@ func Need(t testing.TB, kind masters.Kind) {
 }
 
 // NeedClock skips the test unless this machine can run masters of a kind, and change their clocks.
+// It tries a step once for each kind.
 func NeedClock(t testing.TB, kind masters.Kind) {
 	t.Helper()
 	Need(t, kind)
-	if kind != embedded.Kind {
-		testenv.Compiler(t)
+	trial, _ := clockTrials.LoadOrStore(kind, sync.OnceValue(func() error {
+		return tryMaster(kind, func(ctx context.Context, m *masters.Master) error {
+			_, err := m.StepClock(ctx, time.Hour)
+			return err
+		})
+	}))
+	if err := trial.(func() error)(); err != nil {
+		testenv.Missing(t, masters.Reason(err))
 	}
+}
+
+var clockTrials sync.Map // a func() error for each kind
+
+// tryMaster calls try with a new master, and ends that master.
+func tryMaster(kind masters.Kind, try func(context.Context, *masters.Master) error) error {
+	dir, err := child.TempDir()
+	if err != nil {
+		return err
+	}
+	defer os.RemoveAll(dir)
+	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Minute)
+	defer cancel()
+	all, err := masters.Start(ctx, masters.Config{Kind: kind, N: 1, Dir: dir})
+	if err != nil {
+		return err
+	}
+	return errors.Join(try(ctx, all[0]), all[0].Close())
 }
 
 // Start starts new masters that end with the test, and checks that the test leaves no goroutine.

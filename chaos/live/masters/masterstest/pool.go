@@ -60,6 +60,9 @@ func ProcessOrEmbedded(t testing.TB) masters.Kind {
 
 var (
 	serverErr = sync.OnceValue(func() error {
+		if _, err := testenv.FindRedisServer(); err != nil {
+			return err
+		}
 		_, err := masters.Process.Available(context.Background())
 		return err
 	})

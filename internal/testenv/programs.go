@@ -1,0 +1,175 @@
+package testenv
+
+import (
+	"bufio"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"runtime"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+)
+
+// RedisServer returns the result of FindRedisServer, or skips the test.
+func RedisServer(t testing.TB) string {
+	t.Helper()
+	path, err := FindRedisServer()
+	if err != nil && os.Getenv(ServerVar) != "" {
+		t.Fatalf("%s: %v", ServerVar, err) // a test on stand-ins would vouch for a server that never ran
+	}
+	skipOnError(t, err)
+	return path
+}
+
+// FindRedisServer returns the path of a server that starts: the program in ServerVar, or else
+// redis-server or valkey-server.
+func FindRedisServer() (string, error) {
+	if name := os.Getenv(ServerVar); name != "" {
+		return find(tryServer, name)
+	}
+	return find(tryServer, "redis-server", "valkey-server")
+}
+
+// Compiler returns the path of a C compiler that builds libraries for LD_PRELOAD, or skips the test.
+func Compiler(t testing.TB) string {
+	t.Helper()
+	if runtime.GOOS != "linux" {
+		Missing(t, "the clock of a server can only be changed on Linux")
+	}
+	path, err := find(tryCompiler, "cc", "gcc", "clang")
+	skipOnError(t, err)
+	return path
+}
+
+// Browser returns the path of a Chromium, or skips the test.
+func Browser(t testing.TB) string {
+	t.Helper()
+	return Program(t, "chromium", "chromium-browser", "google-chrome")
+}
+
+// PythonRedis returns a python3 that has redis-py, or skips the test.
+func PythonRedis(t testing.TB) string {
+	t.Helper()
+	return Python(t, "redis")
+}
+
+// Python returns a python3 that has a module, or skips the test.
+func Python(t testing.TB, module string) string {
+	t.Helper()
+	for _, name := range []string{"python3", "/usr/bin/python3"} { // Debian's packages belong to the second
+		if exec.Command(name, "-c", "import "+module).Run() == nil {
+			return name
+		}
+	}
+	Missing(t, "no python3 has the module "+module)
+	return ""
+}
+
+// Program returns the path of the first of these programs that is on PATH and succeeds with
+// --version, or skips the test.
+func Program(t testing.TB, names ...string) string {
+	t.Helper()
+	path, err := find(tryVersion, names...)
+	skipOnError(t, err)
+	return path
+}
+
+func skipOnError(t testing.TB, err error) {
+	t.Helper()
+	if err != nil {
+		Missing(t, err.Error())
+	}
+}
+
+// A trial returns an error if a program does not work. It may write into dir.
+type trial func(ctx context.Context, path, dir string) error
+
+var trials sync.Map // a func() error for each path, so that a program is tried only once
+
+// find returns the path of the first of these programs that passes a trial.
+func find(try trial, names ...string) (string, error) {
+	var failure error
+	for _, name := range names {
+		path, err := exec.LookPath(name)
+		if err != nil {
+			continue
+		}
+		result, _ := trials.LoadOrStore(path, sync.OnceValue(func() error { return try.run(path) }))
+		if err = result.(func() error)(); err == nil {
+			return path, nil
+		}
+		failure = cmp.Or(failure, fmt.Errorf("%s does not work: %w", path, err))
+	}
+	return "", cmp.Or(failure, fmt.Errorf("no %s on PATH", strings.Join(names, " or ")))
+}
+
+func (try trial) run(path string) error {
+	path, err := filepath.Abs(path)
+	if err != nil {
+		return err
+	}
+	dir, err := os.MkdirTemp("", "trial")
+	if err != nil {
+		return err
+	}
+	defer os.RemoveAll(dir)
+	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+	defer cancel()
+	return try(ctx, path, dir)
+}
+
+func tryVersion(ctx context.Context, path, _ string) error {
+	return succeeds(exec.CommandContext(ctx, path, "--version"))
+}
+
+func tryCompiler(ctx context.Context, path, dir string) error {
+	cmd := exec.CommandContext(ctx, path, "-shared", "-fPIC", "-o", filepath.Join(dir, "trial.so"), "-x", "c", "-")
+	cmd.Stdin = strings.NewReader("#include <time.h>\ntime_t now(void) { return time(0); }\n")
+	return succeeds(cmd)
+}
+
+// succeeds runs a command. Its error has the first line of the output.
+func succeeds(cmd *exec.Cmd) error {
+	cmd.WaitDelay = 10 * time.Second // a process that it has started may keep the output open
+	out, err := cmd.CombinedOutput()
+	if err != nil {
+		line, _, _ := strings.Cut(string(out), "\n")
+		return fmt.Errorf("%w: %s", err, line)
+	}
+	return nil
+}
+
+var oldServer = regexp.MustCompile(`redis version=([0-5]|6\.[01])\.`)
+
+// tryServer starts a server, and reads its log until the server is ready.
+func tryServer(ctx context.Context, path, dir string) error {
+	cmd := exec.CommandContext(ctx, path, "--port", "0", "--unixsocket", "socket", "--save", "")
+	log, err := cmd.StdoutPipe()
+	if err != nil {
+		return err
+	}
+	cmd.Dir, cmd.Stderr = dir, cmd.Stdout
+	if err := cmd.Start(); err != nil {
+		return err
+	}
+	defer cmd.Wait()
+	defer cmd.Process.Kill()
+	defer context.AfterFunc(ctx, func() { log.Close() })()
+	last := ""
+	for lines := bufio.NewScanner(log); lines.Scan(); last = lines.Text() {
+		switch line := strings.ToLower(lines.Text()); {
+		case oldServer.MatchString(line):
+			return errors.New("it is older than 6.2")
+		case strings.Contains(line, "ready to accept connections"):
+			return nil
+		}
+	}
+	return fmt.Errorf("it did not start: %s", last)
+}
