@@ -13,16 +13,6 @@ import (
 
 var must = testenv.NoError
 
-func TestHasEndedCountsAProcessThatWasNotWaitedFor(t *testing.T) {
-	if _, err := os.Stat("/proc/self/stat"); err != nil {
-		return // only /proc tells such a process from one that runs
-	}
-	zombie := exec.Command("true")
-	must(t, zombie.Start())
-	defer zombie.Wait()
-	testenv.Eventually(t, "the owner has ended", func() bool { return HasEnded(ownerOf(zombie.Process.Pid)) })
-}
-
 func TestRemoveAbandonedDirsKeepsTheDirsOfRunningOwners(t *testing.T) {
 	t.Setenv("TMPDIR", t.TempDir())
 	ended := exec.Command("true")

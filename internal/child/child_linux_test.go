@@ -1,0 +1,15 @@
+package child
+
+import (
+	"os/exec"
+	"testing"
+
+	"github.com/quorumlock/quorumlock/internal/testenv"
+)
+
+func TestHasEndedCountsAProcessThatWasNotWaitedFor(t *testing.T) {
+	zombie := exec.Command("true")
+	must(t, zombie.Start())
+	defer zombie.Wait()
+	testenv.Eventually(t, "the owner has ended", func() bool { return HasEnded(ownerOf(zombie.Process.Pid)) })
+}
