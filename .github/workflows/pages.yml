@@ -36,7 +36,7 @@ jobs:
           cp out/comparison/report.html out/comparison/results.json site/comparison
           cp site/report.html site/index.html
           cp site/comparison/report.html site/comparison/index.html
-      - uses: actions/upload-pages-artifact@v4
+      - uses: actions/upload-pages-artifact@v5
         with: {path: site}
 
   publish:
@@ -50,4 +50,4 @@ jobs:
       url: ${{ steps.deploy.outputs.page_url }}
     steps:
       - id: deploy
-        uses: actions/deploy-pages@v4
+        uses: actions/deploy-pages@v5

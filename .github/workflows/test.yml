@@ -4,7 +4,7 @@ on:
   push:
   pull_request:
   schedule:
-    - cron: "0 3 * * 1" # also runs the searches at full size, and tries the newest Go and go-redis
+    - cron: "0 3 * * 1" # also runs the searches at full size, tries the newest Go and go-redis, and looks for vulnerabilities
 
 permissions:
   contents: read
@@ -22,6 +22,43 @@ jobs:
       - run: make test test-long test-outside test-containers test-playground
       - run: make test-full
         if: github.event_name == 'schedule'
+
+  macos:
+    strategy:
+      fail-fast: false
+      matrix:
+        redis: [homebrew, none]
+    runs-on: macos-latest
+    timeout-minutes: 45
+    steps:
+      - uses: actions/checkout@v5
+      - uses: actions/setup-go@v6
+        with:
+          go-version-file: go.mod
+      - run: brew install redis
+        if: matrix.redis == 'homebrew'
+      - run: make test
+      - run: make chaos
+      - name: Require that the scenarios ran on Homebrew's Redis
+        run: jq --exit-status '.meta.nodes == "process"' out/results.json
+        if: matrix.redis == 'homebrew'
+
+  vulnerabilities:
+    if: github.event_name == 'schedule'
+    runs-on: ubuntu-latest
+    steps:
+      - uses: actions/checkout@v5
+      - uses: actions/setup-go@v6
+        with: {go-version: stable, check-latest: true} # an older Go would report its own standard library
+      - run: go install golang.org/x/vuln/cmd/govulncheck@v1.11.0
+      - name: Run govulncheck in every module
+        run: |
+          status=0
+          for file in go.mod */*/go.mod; do
+            echo "== $file"
+            govulncheck -C "$(dirname "$file")" ./... || status=1
+          done
+          exit "$status"
 
   newest-go-redis: # an importer may use a later version than go.mod names
     if: github.event_name == 'schedule'
@@ -71,11 +108,8 @@ jobs:
       - run: .ci/unpack-image ${{ matrix.image }} "$RUNNER_TEMP/image"
       - run: make test-servers SERVERS="$RUNNER_TEMP/image/server"
 
-  build:
-    strategy:
-      matrix:
-        os: [macos-latest, windows-latest]
-    runs-on: ${{ matrix.os }}
+  windows:
+    runs-on: windows-latest
     steps:
       - uses: actions/checkout@v5
       - uses: actions/setup-go@v6
@@ -84,4 +118,3 @@ jobs:
       - run: go build ./quorum ./clock ./redlock ./redlock/fence ./redlock/transport
       - run: go run ./cmd/redlock --version
       - run: go test ./quorum ./cmd/redlock
-        if: runner.os == 'Windows'
