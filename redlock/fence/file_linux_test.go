@@ -53,6 +53,9 @@ func allowOnly(t *testing.T, path, list string, user, perm uint32) {
 	if err = syscall.Setxattr(path, list, data, 0); err == syscall.ENOTSUP {
 		testenv.Missing(t, "the file system has no access control lists")
 	}
+	if errors.Is(err, syscall.EINVAL) && os.Geteuid() != 0 {
+		testenv.Missing(t, "the user namespace has no other users")
+	}
 	must(t, err)
 }
 
