@@ -26,7 +26,8 @@ type Master struct {
 	mu                 sync.Mutex // held while the state changes
 	up, paused, closed bool
 	replicas           []*Replica
-	external           bool // another user runs it
+	external           bool     // another user runs it
+	unstepped          *reading // its clock before the first step since the last reset
 }
 
 // Backend runs the server of one master. A Master calls its methods one at a time, in a state that allows them, and proves
@@ -241,7 +242,17 @@ func (m *Master) resume(ctx context.Context) error {
 // proof.
 func (m *Master) StepClock(ctx context.Context, d time.Duration) (step ClockStep, err error) {
 	_, err = m.do("step the clock of", func() (string, error) {
+		if m.unstepped == nil {
+			before, err := readClock(ctx, m.client)
+			if err != nil {
+				return "", NoEffect("the clock cannot be read before the step: %w", err)
+			}
+			m.unstepped = &before
+		}
 		step, err = proveStep(ctx, m.client, d, m.backend.StepClock)
+		if s, ok := m.backend.(*redisServer); ok && s.group.containers != nil {
+			err = s.group.containers.explainStep(step, err)
+		}
 		return "", err
 	})
 	return step, err
@@ -274,7 +285,24 @@ func (m *Master) reset(ctx context.Context) error {
 	if keys, err := m.client.DBSize(ctx).Result(); err != nil || keys != 0 {
 		return errors.Join(err, NoEffect("%d keys are left", keys))
 	}
-	return proveRightTime(ctx, m.client)
+	return m.proveStepsUndone(ctx)
+}
+
+// proveStepsUndone returns an error unless the master's clock runs as it did before its first step.
+// That need not be the time of this machine, because a container may run in a virtual machine.
+func (m *Master) proveStepsUndone(ctx context.Context) error {
+	before := m.unstepped
+	if before == nil {
+		return nil
+	}
+	m.unstepped = nil
+	return awaitClock(ctx, m.client, func(after reading) error {
+		off := after.wall.Sub(before.wall) - after.middle().Sub(before.middle())
+		if off.Abs() > (before.roundTrip()+after.roundTrip())/2+clockTolerance {
+			return fmt.Errorf("the clock is off by %v", off)
+		}
+		return nil
+	})
 }
 
 // Close ends the master and removes its data. Closing it again has no effect.

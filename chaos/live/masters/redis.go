@@ -11,10 +11,13 @@ import (
 	"time"
 
 	"github.com/redis/go-redis/v9"
+
+	"github.com/quorumlock/quorumlock/chaos/live/proxy"
+	"github.com/quorumlock/quorumlock/internal/await"
 )
 
-// A Runner starts redis-server: as a process, or in a container. The server must see the harness's loopback interface, and
-// the folder Launch.Root at the same path.
+// A Runner starts redis-server: as a process, or in a container. The harness must reach the server
+// at Launch.Addr, and the server must see the folder Launch.Root at the same path.
 type Runner interface {
 	Run(ctx context.Context, l Launch) (ServerProcess, error)
 	String() string
@@ -23,6 +26,7 @@ type Runner interface {
 // Launch describes a redis-server to start.
 type Launch struct {
 	Master string   // its name
+	Addr   string   // its host:port on the harness's loopback interface
 	Args   []string // without the name of the program
 	Env    []string // beyond the environment of every server
 	Root   string   // the folder that the server needs to reach
@@ -35,16 +39,21 @@ type serverGroup struct {
 	*Folder
 	runner      Runner
 	persistence Persistence
+	containers  *containerGroup // nil if the servers are processes
 }
 
 // PrepareServers returns the function that starts masters as redis-servers. With fixedClock their clocks cannot be changed.
 func PrepareServers(ctx context.Context, dir string, persistence Persistence, r Runner, fixedClock bool) (StartFunc, error) {
 	folder, err := OpenFolder(ctx, dir, fixedClock)
-	return serverGroup{folder, r, persistence}.start, err
+	g := serverGroup{Folder: folder, runner: r, persistence: persistence}
+	if engine, ok := r.(containerRunner); ok {
+		g.containers = &containerGroup{engine: engine}
+	}
+	return g.start, err
 }
 
 func (g serverGroup) start(ctx context.Context, name string) (*Master, error) {
-	return StartOnFreePort(ctx, name, func(addr string, client *redis.Client) (Backend, error) {
+	m, err := StartOnFreePort(ctx, name, func(addr string, client *redis.Client) (Backend, error) {
 		server, err := g.NewServer(name, addr)
 		if err != nil {
 			return nil, err
@@ -55,6 +64,10 @@ func (g serverGroup) start(ctx context.Context, name string) (*Master, error) {
 		}
 		return s, nil
 	})
+	if g.containers != nil {
+		err = g.containers.explainStart(ctx, g.Path, err)
+	}
+	return m, err
 }
 
 // redisServer is the Backend of a master that is a redis-server.
@@ -65,6 +78,7 @@ type redisServer struct {
 	aof    *aof // with AOFEverysec only
 
 	settings map[string]string // at its start
+	relays   []*proxy.Proxy    // of Expose
 }
 
 // args sets everything that a lock depends on, so that no configuration file and no version's default changes a result.
@@ -97,7 +111,7 @@ func (s *redisServer) args() []string {
 }
 
 func (s *redisServer) Start(ctx context.Context) error {
-	l := Launch{Master: s.name, Args: s.args(), Root: s.group.Path, Dir: s.Dir, Log: filepath.Join(s.Dir, "redis.log")}
+	l := Launch{Master: s.name, Addr: s.addr, Args: s.args(), Root: s.group.Path, Dir: s.Dir, Log: filepath.Join(s.Dir, "redis.log")}
 	if lib := s.group.ClockLibrary; lib != "" {
 		// The path of the library must have no space and no colon, so it is relative.
 		l.Dir, l.Env = filepath.Dir(lib), s.Clock.Env("./"+filepath.Base(lib))
@@ -119,8 +133,10 @@ func (s *redisServer) Start(ctx context.Context) error {
 // awaitReady waits until this server, and not another process at its address, replies to PING.
 func (s *redisServer) awaitReady(ctx context.Context) error {
 	if err := AwaitReply(ctx, s.client, s.Ended); err != nil {
-		if s.Ended() != nil {
-			err = errors.Join(err, probePort(s.addr)) // it may have ended because the port is taken
+		// A process may have ended because the port is taken. A container has got its port, where
+		// the engine may accept connections even after the server has ended.
+		if s.Ended() != nil && s.group.containers == nil {
+			err = errors.Join(err, probePort(s.addr))
 		}
 		return err
 	}
@@ -203,5 +219,5 @@ func (s *redisServer) proveSettings(ctx context.Context) error {
 
 func (s *redisServer) Close() error {
 	s.aof.unwatch()
-	return s.Server.Close()
+	return errors.Join(s.Server.Close(), await.Each(s.relays, (*proxy.Proxy).Close))
 }

@@ -43,7 +43,11 @@ func (r *Replica) start(ctx context.Context, start StartFunc) (err error) {
 	if r.Master, err = start(ctx, r.source.name+"-replica"); err != nil {
 		return err
 	}
-	host, port, err := net.SplitHostPort(r.link.Addr())
+	link, err := r.Expose(ctx, r.link.Addr())
+	if err != nil {
+		return err
+	}
+	host, port, err := net.SplitHostPort(link)
 	if err != nil {
 		return err
 	}

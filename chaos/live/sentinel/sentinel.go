@@ -1,4 +1,4 @@
-// Package sentinel runs one Redis as people do: a master, two replicas and three real Sentinels, on loopback.
+// Package sentinel runs one Redis as people do: a master, two replicas and three real Sentinels.
 //
 // The replicas and the Sentinels know the master only by the address of a proxy. That proxy adds the lag of the replicas, and can cut the
 // master off. A promoted replica has no such proxy, so a group serves for one failover.
@@ -26,6 +26,10 @@ type Group struct {
 	Sentinels []*masters.Sentinel
 
 	front *proxy.Proxy // of Master
+
+	// known has the address by which the servers know the front, a replica or a Sentinel, by its
+	// address for the harness. The two differ if the servers run in containers.
+	known map[string]string
 }
 
 // MaxElection is how long after down-after-milliseconds the harness waits for a new master. Sentinels that take longer have split their
@@ -38,7 +42,7 @@ func Start(ctx context.Context, pool *masters.Pool, settings chaos.Sentinel) (*G
 	if err := settings.Check(); err != nil {
 		return nil, err
 	}
-	g := &Group{Settings: settings}
+	g := &Group{Settings: settings, known: map[string]string{}}
 	if err := g.start(ctx, pool); err != nil {
 		return nil, errors.Join(err, g.Close())
 	}
@@ -47,7 +51,11 @@ func Start(ctx context.Context, pool *masters.Pool, settings chaos.Sentinel) (*G
 
 // Addresses returns what a client needs to use the group. Its connections to the first master do not pass the proxy, and survive Isolate.
 func (g *Group) Addresses() Addresses {
-	a := Addresses{Routes: map[string]string{g.front.Addr(): g.Master.Addr()}}
+	a := Addresses{Routes: map[string]string{}}
+	for addr, known := range g.known {
+		a.Routes[known] = addr
+	}
+	a.Routes[g.known[g.front.Addr()]] = g.Master.Addr()
 	for _, s := range g.Sentinels {
 		a.Sentinels = append(a.Sentinels, s.Addr())
 	}

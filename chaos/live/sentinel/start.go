@@ -29,6 +29,9 @@ func (g *Group) start(ctx context.Context, pool *masters.Pool) (err error) {
 	if g.front, err = proxy.New(g.Master.Addr()); err != nil {
 		return err
 	}
+	if err := g.expose(ctx, g.front.Addr()); err != nil {
+		return err
+	}
 	if err := g.configure(ctx, g.Master); err != nil {
 		return err
 	}
@@ -53,6 +56,18 @@ func (g *Group) start(ctx context.Context, pool *masters.Pool) (err error) {
 	})
 }
 
+// expose lets the servers reach an address of the harness.
+func (g *Group) expose(ctx context.Context, addr string) (err error) {
+	g.known[addr], err = g.Master.Expose(ctx, addr)
+	return err
+}
+
+// knownAs returns the host and the port at which the servers reach an exposed address.
+func (g *Group) knownAs(addr string) (host, port string) {
+	host, port, _ = net.SplitHostPort(g.known[addr])
+	return host, port
+}
+
 // configure gives a server the settings that it needs as a master. They last until it restarts.
 func (g *Group) configure(ctx context.Context, m *masters.Master) error {
 	// Two replicas can share a copy on the disk. Without it, the second one waits for up to a second.
@@ -69,8 +84,17 @@ func (g *Group) startReplica(ctx context.Context, pool *masters.Pool, name strin
 		return err
 	}
 	g.Replicas = append(g.Replicas, r)
-	host, port, _ := net.SplitHostPort(g.front.Addr())
-	return errors.Join(g.configure(ctx, r), r.Client().Do(ctx, "REPLICAOF", host, port).Err())
+	if err := g.expose(ctx, r.Addr()); err != nil {
+		return err
+	}
+	ownHost, ownPort := g.knownAs(r.Addr())
+	host, port := g.knownAs(g.front.Addr())
+	return errors.Join(
+		g.configure(ctx, r),
+		r.Client().ConfigSet(ctx, "replica-announce-ip", ownHost).Err(),
+		r.Client().ConfigSet(ctx, "replica-announce-port", ownPort).Err(),
+		r.Client().Do(ctx, "REPLICAOF", host, port).Err(),
+	)
 }
 
 func (g *Group) startSentinels(ctx context.Context) error {
@@ -80,6 +104,9 @@ func (g *Group) startSentinels(ctx context.Context) error {
 			return err
 		}
 		g.Sentinels = append(g.Sentinels, s)
+		if err := g.expose(ctx, s.Addr()); err != nil {
+			return err
+		}
 	}
 	return await.Each(g.Sentinels, func(s *masters.Sentinel) error { return s.Start(ctx, g.configOf(s)) })
 }
@@ -90,7 +117,11 @@ func (g *Group) configOf(s *masters.Sentinel) string {
 	add := func(option string, values ...any) {
 		fmt.Fprintln(&config, append([]any{"sentinel", option, masterName}, values...)...)
 	}
-	hostAndPort := strings.NewReplacer(":", " ").Replace
+	hostAndPort := func(addr string) string { return strings.Replace(g.known[addr], ":", " ", 1) }
+	host, port := g.knownAs(s.Addr())
+	fmt.Fprintf(&config, "sentinel announce-ip %s\nsentinel announce-port %s\n", host, port)
+	// Containers in a virtual machine know this machine only by a name.
+	config.WriteString("sentinel resolve-hostnames yes\nsentinel announce-hostnames yes\n")
 	add("monitor", hostAndPort(g.front.Addr()), quorum)
 	for _, r := range g.Replicas {
 		add("known-replica", hostAndPort(r.Addr()))
@@ -122,14 +153,14 @@ func awaitReady(ctx context.Context, s *masters.Sentinel) error {
 	})
 }
 
-// allName returns an error unless all Sentinels give this address to clients.
+// allName returns an error unless all Sentinels give clients the server that the harness knows at addr.
 func (g *Group) allName(ctx context.Context, addr string) error {
 	for _, s := range g.Sentinels {
 		named, err := s.Client().Do(ctx, "SENTINEL", "GET-MASTER-ADDR-BY-NAME", masterName).StringSlice()
 		if err != nil {
 			return fmt.Errorf("%s: %w", s.Name(), err)
 		}
-		if got := strings.Join(named, ":"); got != addr {
+		if got := strings.Join(named, ":"); got != g.known[addr] {
 			return fmt.Errorf("%s names the master %s", s.Name(), got)
 		}
 	}

@@ -6,15 +6,16 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"net"
 	"os"
 	"slices"
 	"sync"
 	"time"
 
-	"github.com/ory/dockertest/v3"
 	"github.com/ory/dockertest/v3/docker"
 
 	"github.com/quorumlock/quorumlock/chaos/live/masters"
+	"github.com/quorumlock/quorumlock/internal/await"
 	"github.com/quorumlock/quorumlock/internal/child"
 )
 
@@ -26,6 +27,10 @@ const (
 	cleanTimeout  = 30 * time.Second
 	maxTurn       = 3 * time.Second // a removal that hangs must not keep the others waiting
 )
+
+// publishTimeout is how long the port of a running container may stay closed. An engine in a virtual
+// machine may take some seconds to forward a new port.
+var publishTimeout = 10 * time.Second
 
 // A limit bounds how many requests of one sort the engine gets at once.
 type limit chan struct{}
@@ -55,17 +60,24 @@ type container struct {
 	err    error // how it ended; valid when done is closed
 }
 
-// Run starts a container.
+// Run starts a container, and returns when its port is open or it has ended.
 func (e *engine) Run(ctx context.Context, l masters.Launch) (masters.ServerProcess, error) {
 	name := fmt.Sprintf("quorumlock-%d-%s-%08x", os.Getpid(), l.Master, rand.Uint32())
 	id, err := e.start(ctx, name, l)
 	if err != nil {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), removeTimeout)
 		defer cancel()
-		return nil, errors.Join(err, e.remove(ctx, name))
+		err = errors.Join(err, e.remove(ctx, name))
+		if isOpen(l.Addr) {
+			err = fmt.Errorf("%w: %w", masters.ErrPortTaken, err)
+		}
+		return nil, err
 	}
 	c := &container{engine: e, id: id, done: make(chan struct{})}
 	go c.wait()
+	if err := c.awaitPort(ctx, l.Addr); err != nil {
+		return nil, errors.Join(err, c.Kill(context.WithoutCancel(ctx)))
+	}
 	return c, nil
 }
 
@@ -76,26 +88,70 @@ func (e *engine) start(ctx context.Context, name string, l masters.Launch) (id s
 	if ctx.Err() != nil {
 		return "", context.Cause(ctx)
 	}
-	repository, tag := e.splitImage()
-	options := &dockertest.RunOptions{
-		Name:       name,
-		Repository: repository,
-		Tag:        tag,
-		Entrypoint: []string{"redis-server"}, // not a script of the image
-		Cmd:        l.Args,
-		Env:        l.Env,
-		WorkingDir: l.Dir,
-		User:       fmt.Sprintf("%d:%d", os.Getuid(), os.Getgid()),
-		Labels:     map[string]string{ownerLabel: child.Owner()},
+	// The pool's RunWithOptions would wait a second for the image's port 6379, which is not published.
+	created, err := e.pool.Client.CreateContainer(e.options(name, l))
+	if err == nil {
+		err = e.pool.Client.StartContainer(created.ID, nil)
 	}
-	r, err := e.pool.RunWithOptions(options, func(c *docker.HostConfig) {
-		c.NetworkMode = "host"
-		c.Mounts = []docker.HostMount{{Type: "bind", Source: l.Root, Target: l.Root}}
-	})
 	if err != nil {
 		return "", fmt.Errorf("start a container of image %s: %w", e.image, err)
 	}
-	return r.Container.ID, nil
+	return created.ID, nil
+}
+
+// options describes the container of a server.
+func (e *engine) options(name string, l masters.Launch) docker.CreateContainerOptions {
+	host, number, _ := net.SplitHostPort(l.Addr)
+	port := docker.Port(number + "/tcp")
+	// A published port does not lead to the container's loopback interface. The last setting counts.
+	args := slices.Concat(l.Args, []string{"--bind", "0.0.0.0", "--protected-mode", "no"})
+	return docker.CreateContainerOptions{
+		Name: name,
+		Config: &docker.Config{
+			Image:        e.image,
+			Entrypoint:   []string{"redis-server"}, // not a script of the image
+			Cmd:          args,
+			Env:          l.Env,
+			WorkingDir:   l.Dir,
+			User:         e.user,
+			Labels:       map[string]string{ownerLabel: child.Owner()},
+			ExposedPorts: map[docker.Port]struct{}{port: {}},
+		},
+		HostConfig: &docker.HostConfig{
+			PortBindings: map[docker.Port][]docker.PortBinding{port: {{HostIP: host, HostPort: number}}},
+			Mounts:       []docker.HostMount{{Type: "bind", Source: l.Root, Target: l.Root}},
+			UsernsMode:   e.usernsMode,
+		},
+	}
+}
+
+// awaitPort waits until the container's port is open on this machine, or the container has ended.
+// An open port does not prove that the server runs, because the engine may accept for it.
+func (c *container) awaitPort(ctx context.Context, addr string) error {
+	ctx, cancel := context.WithTimeoutCause(ctx, publishTimeout, masters.Unsupported(
+		"the ports that Docker publishes do not reach this machine's 127.0.0.1 (run the harness on the engine's host, or install redis-server)"))
+	defer cancel()
+	late := await.Until(ctx, 10*time.Millisecond, func() bool {
+		select {
+		case <-c.done:
+			return true
+		default:
+			return isOpen(addr)
+		}
+	})
+	if late != nil {
+		return context.Cause(ctx)
+	}
+	return nil
+}
+
+// isOpen reports whether a process accepts connections at addr.
+func isOpen(addr string) bool {
+	conn, err := net.DialTimeout("tcp", addr, time.Second)
+	if err == nil {
+		conn.Close()
+	}
+	return err == nil
 }
 
 // wait waits for the end of the container.

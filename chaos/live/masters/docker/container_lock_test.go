@@ -18,8 +18,9 @@ import (
 // Of five masters in containers, one hangs and one is killed. Then a third one hangs.
 func TestAcquireNeedsThreeOfFiveContainers(t *testing.T) {
 	masterstest.Need(t, Kind) // dockertest would pull a missing image
-	pool, err := dockertest.NewPool("")
+	e, err := connectEngine()
 	must(t, err)
+	pool := e.pool
 	pool.MaxWait = time.Minute
 	pool.Client.SetTimeout(time.Minute) // an engine that hangs fails the test, and not the run
 	repository, tag, _ := strings.Cut(cmp.Or(os.Getenv(imageVar), "redis:7.4"), ":")

@@ -7,8 +7,10 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"net/netip"
 	"os"
 	"runtime"
+	"slices"
 	"strings"
 	"time"
 
@@ -41,6 +43,11 @@ func (kind) Prepare(ctx context.Context, dir string, persistence masters.Persist
 	if err != nil {
 		return nil, err
 	}
+	info, err := e.pool.Client.Info()
+	if err != nil {
+		info = &docker.DockerInfo{} // a proxy before the socket may refuse this request; try the usual user
+	}
+	e.user, e.usernsMode = userFor(info, runtime.GOOS)
 	return masters.PrepareServers(ctx, dir, persistence, e, false)
 }
 
@@ -55,13 +62,16 @@ const (
 
 // engine is the Docker engine of this machine, and the image to use.
 //
-// Its containers share the machine's network, so a master's address is the one on which its redis-server listens. They see
-// their folder at its own path and run as the harness's user, so the harness can read, cut and delete their files.
+// Each container publishes its port on 127.0.0.1, which also works if the engine has a virtual machine
+// or a network of its own. The containers see their folder at its own path and run as the harness's
+// user, so the harness can read, cut and delete their files.
 type engine struct {
 	pool    *dockertest.Pool
 	slow    *docker.Client // without a timeout, for requests that may take long
 	version string
 	image   string
+
+	user, usernsMode string // with which a container's files belong to the harness's user
 }
 
 func (e *engine) String() string {
@@ -83,6 +93,9 @@ func findEngine(ctx context.Context) (*engine, error) {
 		return nil, masters.Unsupported("no Docker engine answers: %w", err)
 	}
 	e.version = about.Get("Version")
+	if about.Get("Os") == "windows" {
+		return nil, masters.Unsupported("Docker engine %s runs Windows containers (switch it to Linux containers)", e.version)
+	}
 	if err := e.pull(ctx); err != nil {
 		return nil, masters.Unsupported("Docker engine %s has no image %s (%s names another): %w", e.version, e.image, imageVar, err)
 	}
@@ -91,19 +104,56 @@ func findEngine(ctx context.Context) (*engine, error) {
 
 // connectEngine returns the engine of this machine, even if it does not reply. The error wraps masters.ErrUnsupported.
 func connectEngine() (*engine, error) {
-	if runtime.GOOS != "linux" {
-		return nil, masters.Unsupported("containers that share this machine's network and clock need Linux")
+	endpoint, err := findEndpoint()
+	if err != nil {
+		return nil, masters.Unsupported("the Docker context cannot be read (choose another with docker context use): %w", err)
 	}
-	pool, err1 := dockertest.NewPool("")
-	slow, err2 := dockertest.NewPool("")
+	if !strings.HasPrefix(endpoint, "unix://") {
+		return nil, masters.Unsupported("the Docker engine at %s may be on another machine (name a unix:// socket in DOCKER_HOST)", endpoint)
+	}
+	pool, err1 := dockertest.NewPool(endpoint)
+	slow, err2 := dockertest.NewPool(endpoint)
 	if err := cmp.Or(err1, err2); err != nil {
 		return nil, masters.Unsupported("the settings of the Docker engine are invalid: %w", err)
 	}
-	if at := pool.Client.Endpoint(); !strings.HasPrefix(at, "unix://") {
-		return nil, masters.Unsupported("the Docker engine at %s may be on another machine", at)
-	}
 	pool.Client.SetTimeout(replyTimeout)
 	return &engine{pool: pool, slow: slow.Client, image: cmp.Or(os.Getenv(imageVar), officialImage)}, nil
+}
+
+// userFor returns the user and the user namespace with which a container has the rights of the
+// harness's user in a mounted folder. system is the operating system of the harness.
+func userFor(info *docker.DockerInfo, system string) (user, usernsMode string) {
+	own := fmt.Sprintf("%d:%d", os.Getuid(), os.Getgid())
+	isDesktopForLinux := system == "linux" && strings.Contains(info.KernelVersion, "linuxkit")
+	switch {
+	case slices.Contains(info.SecurityOptions, "name=rootless"), isDesktopForLinux:
+		return "0:0", "" // these engines map root to the user who runs them
+	case slices.Contains(info.SecurityOptions, "name=userns"):
+		return own, "host" // otherwise the engine would shift the IDs
+	}
+	return own, ""
+}
+
+// Gateways returns the hosts by which a container may reach this machine, the likeliest first.
+func (e *engine) Gateways() []string {
+	var hosts []string
+	if bridge, err := e.pool.Client.NetworkInfo("bridge"); err == nil { // without it, the name remains
+		for _, subnet := range bridge.IPAM.Config {
+			if gateway := gatewayOf(subnet); gateway.Is4() {
+				hosts = append(hosts, gateway.String())
+			}
+		}
+	}
+	return append(hosts, "host.docker.internal") // in Docker Desktop, colima and the like
+}
+
+// gatewayOf returns the gateway of a subnet. On its first start, an engine does not report it.
+func gatewayOf(subnet docker.IPAMConfig) netip.Addr {
+	if gateway, err := netip.ParseAddr(subnet.Gateway); err == nil {
+		return gateway
+	}
+	prefix, _ := netip.ParsePrefix(subnet.Subnet)
+	return prefix.Masked().Addr().Next()
 }
 
 // pull makes sure that the engine has the image.
