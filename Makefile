@@ -57,7 +57,7 @@ help: ## list the targets
 	@echo "PLAN='...', or SCHEME=, FAULT=, GUARD= and SEED=."
 	@echo "test takes PACKAGES='redlock cmd/chaos'; test-servers takes SERVERS='redis-server /opt/bin/valkey-server'."
 	@echo 'Masters that are processes run the program named by REDLOCK_REDIS_SERVER, else redis-server.'
-	@echo 'Masters in containers run the redis image named by REDLOCK_REDIS_IMAGE, else one made from redis-server, else redis:7.4.'
+	@echo 'Masters in containers run the redis image named by REDLOCK_REDIS_IMAGE, else on Linux one made from redis-server, else redis:7.4.'
 	@echo 'The tests pull it only with QUORUMLOCK_PULL=1.'
 
 # $(call tests-with,text) lists the folders, of all modules, that have a test file with this text.
@@ -189,7 +189,11 @@ bench: ## compare the speed of the lock with redsync, rueidislock and etcd, and 
 	@$(out)/peers bench --redlock $(out)/redlock && $(out)/peers contend --rounds 1
 
 up: ## start five masters in Docker on 127.0.0.1:7001-7005
-	@. .ci/redis-image; $(COMPOSE) up -d
+	@. .ci/redis-image; config='/data/redis*.conf'; \
+		case $$([ -z "$$REDLOCK_REDIS_IMAGE" ] || docker run --rm --entrypoint redis-server "$$REDLOCK_REDIS_IMAGE" --version 2>/dev/null) in \
+			*' v=6.'*) config=;; \
+		esac; \
+		REDLOCK_REDIS_CONFIG=$${REDLOCK_REDIS_CONFIG-$$config} $(COMPOSE) up -d
 
 down: ## stop the masters of make up, and delete their data
 	@$(COMPOSE) down -v

@@ -5,10 +5,11 @@
 
 x-master: &master
   image: ${REDLOCK_REDIS_IMAGE:-redis:7.4}
-  # CONFIG REWRITE needs a configuration file, and a new volume has none. Redis accepts a pattern that matches no file, and later
-  # writes a file with that very name. So the image needs no shell. Redis 6.2 has no patterns: use `REDLOCK_REDIS_CONFIG= make up`.
+  # CONFIG REWRITE needs a configuration file, and a new volume has none. Redis 7 accepts a pattern that matches no file, and later
+  # writes a file with that very name, so the image needs no shell. `make up` sets REDLOCK_REDIS_CONFIG=/data/redis*.conf, except for
+  # Redis 6.2, which has no patterns.
   command: >
-    redis-server ${REDLOCK_REDIS_CONFIG-/data/redis*.conf}
+    redis-server ${REDLOCK_REDIS_CONFIG-}
     --appendonly yes
     --appendfsync always
     --no-appendfsync-on-rewrite no
