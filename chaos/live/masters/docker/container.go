@@ -23,7 +23,8 @@ import (
 const ownerLabel = "quorumlock.harness"
 
 const (
-	removeTimeout = time.Minute // including the wait for other removals
+	removeTimeout = 3 * time.Minute // including the wait for other removals, such as those of a whole pool
+	removeAttempt = 15 * time.Second
 	cleanTimeout  = 30 * time.Second
 	maxTurn       = 3 * time.Second // a removal that hangs must not keep the others waiting
 )
@@ -204,7 +205,7 @@ func (e *engine) remove(ctx context.Context, container string) error {
 	for {
 		leave := removals.enter(ctx)
 		time.AfterFunc(maxTurn, leave)
-		attempt, cancel := context.WithTimeout(ctx, removeTimeout/4)
+		attempt, cancel := context.WithTimeout(ctx, removeAttempt)
 		err := e.slow.RemoveContainer(docker.RemoveContainerOptions{ID: container, Force: true, RemoveVolumes: true, Context: attempt})
 		timedOut := attempt.Err() != nil
 		cancel()
