@@ -101,13 +101,3 @@ func checkStep(before, after reading, d time.Duration) (ClockStep, error) {
 	}
 	return s, nil
 }
-
-// proveRightTime returns an error unless a master's clock shows the time of this machine.
-func proveRightTime(ctx context.Context, client *redis.Client) error {
-	return awaitClock(ctx, client, func(r reading) error {
-		if off := r.wall.Sub(r.middle()); off.Abs() > r.roundTrip()/2+clockTolerance {
-			return fmt.Errorf("the clock is off by %v", off)
-		}
-		return nil
-	})
-}

@@ -52,8 +52,6 @@ func TestProveStepWaitsForAClockThatChangesLate(t *testing.T) {
 	client.AddHook(&clock)
 	_, err := proveStep(bounded(t), client, time.Hour, func(d time.Duration) error { clock.offset += d; return nil })
 	must(t, err)
-	clock.offset = 0
-	must(t, proveRightTime(bounded(t), client))
 }
 
 func TestCheckStepIgnoresTheTimeThatPassed(t *testing.T) {

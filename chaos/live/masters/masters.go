@@ -27,7 +27,7 @@ import (
 var (
 	// ErrUnsupported means that this kind of master, or this machine, cannot have the fault.
 	ErrUnsupported = errors.New("not supported here")
-	// ErrKind means that no master of this kind can have the fault, on any machine. It wraps ErrUnsupported.
+	// ErrKind means that no master of this kind can have the fault, so a run may leave it out. It wraps ErrUnsupported.
 	ErrKind = Unsupported("masters of this kind cannot")
 	// ErrNoEffect means that a fault was injected, and its proof failed.
 	ErrNoEffect = errors.New("the fault had no effect")
