@@ -19,7 +19,7 @@ type Containers interface {
 }
 
 // StartDisposable starts a redis-server without persistence, for a use after which no reset is possible. The caller must close it. It is a
-// process instead of a container, if the machine has the program. The error wraps ErrKind if the pool does not start redis-servers.
+// process instead of a container, if the machine can start one. The error wraps ErrKind if the pool does not start redis-servers.
 func (p *Pool) StartDisposable(ctx context.Context, name string) (*Master, error) {
 	if p.IsExisting() {
 		return nil, fmt.Errorf("%w: another user runs them, so they get no replicas and Sentinels", ErrKind)
@@ -44,12 +44,18 @@ func (p *Pool) forDisposables(ctx context.Context) *Pool {
 	if p.disposables == nil {
 		p.disposables = p
 		if _, slow := p.kind.(Containers); slow {
-			if _, err := Process.Available(ctx); err == nil {
-				p.disposables = NewPool(Process, p.dir)
+			if processes := NewPool(Process, p.dir); processes.canStart(ctx) {
+				p.disposables = processes
 			}
 		}
 	}
 	return p.disposables
+}
+
+// canStart starts one server and ends it, because a program that is installed may still not work.
+func (p *Pool) canStart(ctx context.Context) bool {
+	m, err := p.StartDisposable(ctx, Name(0))
+	return err == nil && m.Close() == nil
 }
 
 // A Sentinel is a redis-server in Sentinel mode.
