@@ -83,7 +83,7 @@ func Version() (string, error) {
 	if err != nil {
 		return "", err
 	}
-	out, err := exec.Command(filepath.Join(dir, "postgres"), "--version").Output()
+	out, err := child.Version(filepath.Join(dir, "postgres"), "--version")
 	if err != nil {
 		return "", fmt.Errorf("the version of PostgreSQL: %w", err)
 	}

@@ -44,7 +44,7 @@ func zooKeeperVersion() (string, error) {
 	if _, err := os.Stat(zooKeeperJar); err != nil {
 		return "", fmt.Errorf("no %s (Debian has it in the package libzookeeper-java)", zooKeeperJar)
 	}
-	out, err := exec.Command("java", "-cp", zooKeeperJar, "org.apache.zookeeper.version.VersionInfoMain").Output()
+	out, err := child.Version("java", "-cp", zooKeeperJar, "org.apache.zookeeper.version.VersionInfoMain")
 	if err != nil {
 		return "", fmt.Errorf("the version of %s: %w", zooKeeperJar, err)
 	}
