@@ -25,6 +25,7 @@ var mends = map[string]string{
 	"crash-aof":             mendSet,
 	"commit-before-release": mendSet,
 
+	"server-down":          mendMajority,
 	"minority-down":        mendMajority,
 	"majority-down":        mendMajority,
 	"majority-hangs":       mendMajority,

@@ -4,6 +4,25 @@ import "github.com/quorumlock/quorumlock/chaos"
 
 // Scenarios with a wrong clock.
 
+var clockJumpAlone = chaos.Scenario{
+	Name:   "clock-jump-alone",
+	Source: `Kleppmann, "Breaking Redlock with bad timings", 1st example, without its partition`,
+	About:  "client 1 gets the lock on all masters; the clock of one master jumps past the lease; client 2 asks all masters",
+	TTL:    lease * 10, // must not end during the run
+	Expect: onlyOneMasterBreaks(),
+
+	BeyondAlgorithm:  true, // a lock may be content with a bare majority
+	StepsMasterClock: true,
+	Play: func(s *chaos.Script) {
+		one, two := s.Client(1), s.Client(2)
+		acquireEverywhere(s, one)
+		one.Read()
+		s.StepClock("A", 2*s.TTL)
+		two.TryAcquireFor(s.TTL / 4)
+		workBeside(one, two)
+	},
+}
+
 var clockJump = chaos.Scenario{
 	Name:   "clock-jump",
 	Source: `Kleppmann, "Breaking Redlock with bad timings", 1st example`,

@@ -4,6 +4,24 @@ import "github.com/quorumlock/quorumlock/chaos"
 
 // Scenarios in which masters lose data.
 
+var crashAlone = chaos.Scenario{
+	Name:   "crash-alone",
+	Source: `Kleppmann, "Breaking Redlock with bad timings", 1st example, variant, without its partition`,
+	About:  "like clock-jump-alone, but the master is killed and restarts empty",
+	TTL:    lease * 10,
+	Expect: onlyOneMasterBreaks(),
+
+	BeyondAlgorithm: true, // a lock may be content with a bare majority
+	Play: func(s *chaos.Script) {
+		one, two := s.Client(1), s.Client(2)
+		acquireEverywhere(s, one)
+		one.Read()
+		s.Restart("A")
+		two.TryAcquireFor(s.TTL / 2)
+		workBeside(one, two)
+	},
+}
+
 var crashNoPersistence = chaos.Scenario{
 	Name: "crash-no-persistence",
 	Source: `Kleppmann, "Breaking Redlock with bad timings", 1st example, variant; ` +
@@ -54,12 +72,14 @@ var twoCrashes = chaos.Scenario{
 }
 
 var crashAfterWrongClock = chaos.Scenario{
-	Name:       "crash-after-wrong-clock",
-	Source:     "this project: the limit of its tokens (docs/design/proofs/tokens.md)",
-	About:      "like crash-no-persistence, but the master's clock was ahead before, so both clients get the same token",
-	TTL:        lease * 10,
-	MinServers: 5,
-	Expect:     map[string]chaos.Expectation{"redlock": {chaos.GuardReadsWrites: chaos.Breaks}},
+	Name:   "crash-after-wrong-clock",
+	Source: "this project: the limit of its tokens (docs/design/proofs/tokens.md)",
+	About:  "like crash-no-persistence, but the master's clock was ahead before, so both clients get the same token",
+	TTL:    lease * 10,
+	Expect: map[string]chaos.Expectation{
+		"redlock-one": {chaos.NoGuard: chaos.Breaks},
+		"redlock":     {chaos.NoGuard: chaos.Breaks, chaos.GuardReadsWrites: chaos.Breaks},
+	},
 
 	StepsMasterClock: true,
 	Play: func(s *chaos.Script) {

@@ -133,6 +133,28 @@ var watchdogCut = chaos.Scenario{
 	},
 }
 
+var serverDown = chaos.Scenario{
+	Name:   "server-down",
+	Source: `Redis documentation, "Distributed locks with Redis", "Safety and liveness guarantees": fault tolerance`,
+	About:  "one master is killed; locking goes on if the others are a quorum, and otherwise stops until the master is back",
+	TTL:    lease * 5,
+	Expect: map[string]chaos.Expectation{
+		"redlock-one": {chaos.NoGuard: chaos.Holds},
+		"redlock":     {chaos.NoGuard: chaos.Holds, chaos.GuardReadsWrites: chaos.Holds},
+	},
+	Play: func(s *chaos.Script) {
+		one, two := s.Client(1), s.Client(2)
+		s.Kill("A")
+		if len(s.Minority()) > 0 {
+			inTurn(one, two)
+		} else {
+			one.ExpectNoQuorum()
+		}
+		s.Start("A")
+		work(two)
+	},
+}
+
 var minorityDown = chaos.Scenario{
 	Name:       "minority-down",
 	Source:     `Redis documentation, "Distributed locks with Redis", "Liveness arguments"`,

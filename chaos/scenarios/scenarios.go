@@ -20,8 +20,10 @@ func All() []chaos.Scenario {
 		pauseInAcquire,
 		fourthHolder,
 		lateWriter,
+		clockJumpAlone,
 		clockJump,
 		serverClockJump,
+		crashAlone,
 		crashNoPersistence,
 		twoCrashes,
 		crashAfterWrongClock,
@@ -40,6 +42,7 @@ func All() []chaos.Scenario {
 		suspend,
 		lostReply,
 		ghostLock,
+		serverDown,
 		minorityDown,
 		majorityDown,
 		majorityHangs,
@@ -92,6 +95,24 @@ func withLargerQuorums(o chaos.Outcome, expect map[string]chaos.Expectation) map
 	expect["redlock-six"] = chaos.Expectation{chaos.NoGuard: o}
 	expect["redlock-four-of-five"] = chaos.Expectation{chaos.NoGuard: o}
 	return expect
+}
+
+// onlyOneMasterBreaks expects that a fault of one master lets in a second client only if there is no
+// other master.
+func onlyOneMasterBreaks() map[string]chaos.Expectation {
+	return map[string]chaos.Expectation{
+		"redlock-one": {chaos.NoGuard: chaos.Breaks, chaos.GuardReadsWrites: chaos.Holds},
+		"redlock":     {chaos.NoGuard: chaos.Holds, chaos.GuardReadsWrites: chaos.Holds},
+	}
+}
+
+// acquireEverywhere has a client acquire the lock, and waits for the grants beyond its quorum. It
+// does not wait for a user's lock, which may stop asking when it has a quorum.
+func acquireEverywhere(s *chaos.Script, c *chaos.Client) {
+	c.Acquire()
+	if s.Scheme == "redlock" {
+		s.AwaitKey(s.Masters()...)
+	}
 }
 
 // work has a client acquire the lock, change the resource, and release the lock.

@@ -21,7 +21,7 @@ func TestCellsFitAnyNumberOfExistingMasters(t *testing.T) {
 		testenv.NoError(t, err)
 		for _, r := range runs {
 			expected, onFive := r.Scenario.Expect[r.Scheme.Name][r.Guard], r.Scenario.Expect[r.Scheme.Base()][r.Guard]
-			losesOnlyMaster := given == 1 && r.Scenario.Name == "failover"
+			losesOnlyMaster := given == 1 && slices.Contains([]string{"failover", "clock-jump-alone", "crash-alone"}, r.Scenario.Name)
 			if r.Scheme.Masters > given || expected != onFive && expected != chaos.Holds && !losesOnlyMaster {
 				t.Errorf("%d masters: %s in %s: %s, and on five %s", given, r.Scheme.Name, r.Scenario.Name, expected, onFive)
 			}
