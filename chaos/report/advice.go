@@ -110,39 +110,53 @@ func (r Results) available() string {
 	}
 	text := fmt.Sprintf("With the only Redis master killed, %v attempts got the lock. With two of Redlock's five masters killed, %v attempts did.",
 		ones.WithDown(1), fives.WithDown(2))
+	var others []string // the locks of one system share a sentence if their results are the same
 	for _, l := range r.Locks {
-		if m := r.measuresOf(l.Name); l.Servers == 3 && m.WithDown(1).Tried > 0 {
-			text += fmt.Sprintf(" With one of three %s servers killed, %v attempts did.", r.system(l.Name), m.WithDown(1))
+		system, granted := r.system(l.Name), r.measuresOf(l.Name).WithDown(1)
+		switch {
+		case system == systemNames[redis] || granted.Tried == 0:
+		case l.Servers == 1:
+			others = appendNew(others, fmt.Sprintf("With the only %s server killed, %v attempts did.", system, granted))
+		default:
+			others = appendNew(others, fmt.Sprintf("With one of %d %s servers killed, %v attempts did.", l.Servers, system, granted))
 		}
 	}
-	return text
+	return sentences(text, sentences(others...))
 }
 
 const seeComparison = "Not tried. To compare them: chaos run --peers all, or make chaos PEERS=all in a checkout."
 
-// database reports what the run measured with the locks of other systems than Redis.
+// oldHolderFirst is the scenario in which a check of writes alone loses an update.
+const oldHolderFirst = "gc-pause-before-write-of-2"
+
+// database reports what the run measured with the locks of other systems than Redis, and with Redlock beside them.
 func (r Results) database() string {
-	var facts groups
-	add := func(is bool, fact, name string) {
-		if is {
-			facts.add(fact, name)
-		}
-	}
-	g := r.grid(Live)
+	var others []string
 	for _, l := range r.Locks {
-		if r.system(l.Name) == systemNames[redis] {
-			continue
+		if r.system(l.Name) != systemNames[redis] {
+			others = append(others, l.Name)
 		}
-		verdict := func(fault string, guard chaos.Guard) chaos.Outcome {
-			return g.cells[gridKey{fault, l.Name, guard}].Verdict
-		}
-		damaged, checked := verdict("gc-pause", chaos.NoGuard) == chaos.Breaks, verdict("gc-pause", chaos.GuardReadsWrites) == chaos.Holds
-		jump := verdict("server-clock-jump", chaos.NoGuard)
-		add(damaged && checked, "With %s, a paused holder damaged the data unless the resource checked the token.", l.Name)
-		add(damaged && !checked, "With %s, a paused holder damaged the data.", l.Name)
-		add(jump == chaos.Breaks, "A jump of the servers' clocks broke %s.", l.Name)
-		add(jump == chaos.Holds, "A jump of the servers' clocks did no harm to %s.", l.Name)
 	}
+	if others == nil {
+		return seeComparison
+	}
+	var facts groups
+	g := r.grid(Live)
+	add := func(fault string, guard chaos.Guard, ended func(Cell) bool, fact string) {
+		for _, lock := range append([]string{five}, others...) {
+			if ended(g.cells[gridKey{fault, lock, guard}]) {
+				facts.add(fact, lock)
+			}
+		}
+	}
+	add("gc-pause", chaos.NoGuard, Cell.broke, "With %s, a paused holder damaged the data if the resource checked nothing.")
+	add("gc-pause", chaos.NoGuard, Cell.impossible, "That pause could not be tried with %s.")
+	add(oldHolderFirst, chaos.GuardWrites, Cell.broke, "If the paused holder wrote first, a check of the tokens of writes was not enough for %s.")
+	add(oldHolderFirst, chaos.GuardReadsWrites, Cell.held, "A check of reads and writes protected the data with %s.")
+	add(oldHolderFirst, chaos.GuardReadsWrites, Cell.broke, "Even a check of reads and writes failed with %s.")
+	add("server-clock-jump", chaos.NoGuard, Cell.broke, "A jump of all servers' clocks broke %s.")
+	add("server-clock-jump", chaos.NoGuard, Cell.held, "A jump of all servers' clocks did no harm to %s.")
+	add("server-clock-jump", chaos.NoGuard, Cell.impossible, "That jump could not be tried with %s.")
 	if len(facts) == 0 {
 		return seeComparison
 	}

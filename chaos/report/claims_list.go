@@ -71,24 +71,27 @@ func questions() []question {
 				trialOf(inFavor, "sim late-packets redlock no-guard holds", "Requests and replies that are up to minutes late")},
 		}, {
 			ID: "A10", Section: digression, Says: "With any lock that expires, the client must check the time after it has got the lock.",
-			Finding: "A pause during the acquisition also broke the lock on a single Redis, unless the client made this check.",
+			Finding: "A pause during the acquisition broke the usual lock on one Redis, which lacks this check. The cause was the missing check, " +
+				"and not the number of servers: with the check, one Redis was safe.",
 			Trials: []trial{
 				trialOf(inFavor, "live pause-in-acquire single no-guard breaks", "One master, without the check"),
 				trialOf(control, "live pause-in-acquire redlock-one no-guard holds", "One master, with the check")},
 		}},
 	}, {
 		Text:  "Does a clock that jumps break Redlock?",
-		Right: "mostly Kleppmann", Answer: "Yes. If the holder has the lock on only three of five masters, a jump of one master's clock lets a " +
-			"second client in (Kleppmann). A lock on six masters survives that jump. antirez advises correcting clocks gradually instead. But that " +
+		Right: "mostly Kleppmann", Answer: "Yes. A jump of one master's clock lets a second client in if a partition also keeps each client from " +
+			"two of the five masters (Kleppmann). A lock on six masters survives that. If the clocks of all masters jump, Redlock breaks " +
+			"without a partition. antirez advises correcting clocks gradually instead. But that " +
 			"also breaks the lock if the correction slows the holder's clock by more than the client's safety margin.",
 		Kleppmann: []claim{{
 			ID: "K7", Section: timings, Says: "If the clock of one master jumps ahead, that master frees the lock early, and a second client can get a majority.",
-			Finding: "His example, in which each client reaches only three of the five masters, led to two holders. The lock survived the same " +
-				"jump when a client needed four masters instead of three, whether there were five masters or six.",
+			Finding: "His example led to two holders. It has two faults: the jump, and a partition in which each client reaches only three of the " +
+				"five masters. The jump alone did no harm. The lock survived both faults when a client needed four masters instead of three, whether there were five masters or six.",
 			Trials: []trial{
-				trialOf(inFavor, "live clock-jump redlock no-guard breaks", "One master's clock jumps"),
-				trialOf(control, "live clock-jump redlock-six no-guard holds", "The same, on six masters"),
-				trialOf(control, "live clock-jump redlock-four-of-five no-guard holds", "The same, with a quorum of four of five"),
+				trialOf(inFavor, "live clock-jump redlock no-guard breaks", "One master's clock jumps during a partition"),
+				trialOf(control, "live clock-jump-alone redlock no-guard holds", "The same jump, without the partition"),
+				trialOf(control, "live clock-jump redlock-six no-guard holds", "Both faults, on six masters"),
+				trialOf(control, "live clock-jump redlock-four-of-five no-guard holds", "Both faults, with a quorum of four of five"),
 				trialOf(control, "sim master-clock-forward redlock-six no-guard holds", "Six masters, and a jump at random moments")},
 		}},
 		Antirez: []claim{{
@@ -103,11 +106,11 @@ func questions() []question {
 		}, {
 			ID: "A8", Section: models, Says: "Kleppmann has a point: Redis and its clients should use the monotonic clock, which cannot be set.",
 			Finding: "A client that used the monotonic clock was safe when its wall clock jumped. But the masters of this run still expired their " +
-				"keys by the wall clock, so a jump of their clocks broke the lock.",
+				"keys by the wall clock, so a jump of all their clocks broke the lock.",
 			Trials: []trial{
 				trialOf(inFavor, "live client-clock-jump redlock no-guard holds", "A jump at a client with a monotonic clock"),
 				trialOf(control, "live client-clock-jump redlock-naive no-guard breaks", "A jump at a client without one"),
-				trialOf(control, "live server-clock-jump redlock no-guard breaks", "A jump at the masters")},
+				trialOf(control, "live server-clock-jump redlock no-guard breaks", "A jump at all masters")},
 		}},
 	}, {
 		Text:  "Does Redlock need good timing to be safe?",
@@ -121,7 +124,7 @@ func questions() []question {
 			Trials: []trial{
 				trialOf(control, "live majority-hangs redlock no-guard holds", "Three masters hang, and no client gets the free lock"),
 				trialOf(control, "live clock-back redlock no-guard holds", "Three clocks jump back, and the next client waits longer"),
-				trialOf(inFavor, "live clock-jump redlock no-guard breaks", "One master's clock jumps ahead"),
+				trialOf(inFavor, "live clock-jump redlock no-guard breaks", "One master's clock jumps ahead during a partition"),
 				trialOf(inFavor, "live slow-clock redlock no-guard breaks", "The holder's clock is 20 % slow")},
 		}},
 		Antirez: []claim{{
@@ -136,23 +139,27 @@ func questions() []question {
 		}},
 	}, {
 		Text:  "Does Redlock survive the restart of a master?",
-		Right: "both", Answer: "Yes, if the master keeps its data, or if its return is delayed until all leases have ended (antirez). No, if the " +
-			"master comes back at once without its data, or if a clock jump ends the delay too early (Kleppmann). A lock on six masters also " +
+		Right: "both", Answer: "Yes, if the master keeps its data, or if its return is delayed until all leases have ended (antirez). No, if a " +
+			"partition keeps each client from two of the five masters, and the master that both reach comes back at once without its data, or a " +
+			"clock jump ends its delay too early (Kleppmann). A lock on six masters also " +
 			"survives one master that comes back at once without its data.",
 		Kleppmann: []claim{{
 			ID: "K9", Section: timings, Says: "A master that restarts at once without its data grants the lock a second time.",
-			Finding: "With five masters, the vote of the empty master gave a second client a majority. With six masters, that happened only when " +
+			Finding: "An empty restart alone did no harm. The other runs added a partition, in which each client reached only a bare majority. " +
+				"With five masters, the vote of the empty master then gave a second client a majority. With six masters, that happened only when " +
 				"two of them restarted empty. A lock that needs four of five masters survived even two empty masters, but no client gets such a " +
 				"lock while two masters are down.",
 			Trials: []trial{
-				trialOf(inFavor, "live crash-no-persistence redlock no-guard breaks", "A master restarts empty"),
-				trialOf(control, "live crash-no-persistence redlock-six no-guard holds", "The same, on six masters"),
+				trialOf(inFavor, "live crash-no-persistence redlock no-guard breaks", "A master restarts empty during a partition"),
+				trialOf(control, "live crash-alone redlock no-guard holds", "The same restart, without the partition"),
+				trialOf(control, "live crash-no-persistence redlock-six no-guard holds", "Both faults, on six masters"),
 				trialOf(control, "live two-crashes redlock-six no-guard breaks", "Two of six masters restart empty"),
 				trialOf(control, "live two-crashes redlock-four-of-five no-guard holds", "Two of five do, with a quorum of four")},
 		}, {
 			ID: "K10", Section: timings, Says: "One remedy is to delay the restart until all leases have ended. But that delay also depends on a " +
 				"clock, and ends too early if the clock jumps.",
-			Finding: "A jump of the master's clock ended the delay early, and the lock broke. The run used this project's option WithRejoinDelay, " +
+			Finding: "During a partition, a jump of the empty master's clock ended the delay early, and the lock broke. " +
+				"The run used this project's option WithRejoinDelay, " +
 				"with which clients ignore a master until it reports a long enough uptime.",
 			Trials: []trial{
 				trialOf(inFavor, "live rejoin-clock-jump redlock-rejoin no-guard breaks", "The clock jumps during the delay"),
@@ -160,18 +167,19 @@ func questions() []question {
 		}},
 		Antirez: []claim{{
 			ID: "A11", Section: fsync, Says: "There are two remedies: write each change to disk before the reply (fsync), or delay the restart.",
-			Finding: "Both remedies worked while the clocks were correct. An fsync once a second was not enough. The harness only " +
+			Finding: "Both remedies worked while the clocks were correct. An fsync once a second was not enough during a partition. " +
+				"The harness only " +
 				"killed the master's process, so the run does not show whether a disk keeps its data in a power loss.",
 			Trials: []trial{
 				trialOf(inFavor, "live crash-aof redlock no-guard holds", "A master with fsync is killed and restarts"),
 				trialOf(inFavor, "live delayed-restart redlock no-guard holds", "A master restarts empty, after the lease"),
 				trialOf(inFavor, "sim master-amnesia redlock-rejoin no-guard holds", "Empty restarts at random moments, with a delay"),
-				trialOf(control, "live power-loss-everysec redlock no-guard breaks", "A master with an fsync once a second loses power")},
+				trialOf(control, "live power-loss-everysec redlock no-guard breaks", "A master with an fsync once a second loses power during a partition")},
 		}},
 	}, {
 		Text:  "Does a fencing token protect the data?",
-		Right: "both", Answer: "Yes (Kleppmann). But the resource must check the token on reads as well as writes, because an old holder can write " +
-			"while the new holder is still at work (antirez).",
+		Right: "Kleppmann", Answer: "Yes, as long as the tokens grow, and if the resource checks them on reads as well as writes. Kleppmann's " +
+			"conclusion asks for a token on every access. His diagram checks only writes, which loses an update if the old holder writes first.",
 		Kleppmann: []claim{{
 			ID: "K5", Section: fencing, Says: "The lock becomes safe if the resource refuses each write whose token is older than that of an earlier write.",
 			Finding: "That is true if the new holder writes before the old one, as in his example. But if the old holder writes first, the data is " +
@@ -198,13 +206,16 @@ func questions() []question {
 			ID: "K6", Section: fencing, Says: "Redlock has no fencing token, and it probably takes a consensus system to create one.",
 			Finding: "Redlock as published has no such token, but this project's client makes one without consensus. Its tokens failed " +
 				"when one of five masters both lost its data and had a wrong clock. With six masters, the tokens survived that " +
-				"fault.",
+				"fault. A token from INCR, as in the usual lock on one Redis, repeated after an empty restart. The cause was the lost counter, and " +
+				"not the number of servers: on one Redis, this project's tokens survived the restart.",
 			Trials: []trial{
 				trialOf(inFavor, "sim client-pause redlock-naive reads+writes breaks", "Redlock without tokens, and a pause"),
 				trialOf(against, "live clock-jump redlock reads+writes holds", "This client's tokens, and a clock jump"),
 				trialOf(against, "live crash-no-persistence redlock reads+writes holds", "This client's tokens, and an empty master"),
 				trialOf(inFavor, "sim lost-memory-and-clock redlock reads+writes breaks", "This client's tokens, and both faults"),
-				trialOf(control, "sim lost-memory-and-clock redlock-six reads+writes holds", "The same, on six masters")},
+				trialOf(control, "sim lost-memory-and-clock redlock-six reads+writes holds", "The same, on six masters"),
+				trialOf(inFavor, "live crash-no-persistence single reads+writes breaks", "Tokens from INCR on one master, which restarts empty"),
+				trialOf(control, "live crash-no-persistence redlock-one reads+writes holds", "The same, with this client's tokens")},
 		}},
 		Antirez: []claim{{
 			ID: "A3", Section: tokens, Says: "A store that can check tokens already puts all writes in one order. With such a store, you hardly need a strong lock.",
@@ -238,21 +249,28 @@ func questions() []question {
 		}},
 	}, {
 		Text:  "Is a lock in ZooKeeper or etcd safer?",
-		Right: "both", Answer: "ZooKeeper survives a clock jump that breaks Redlock (Kleppmann). But if the resource checks no token, a paused " +
-			"holder breaks ZooKeeper, etcd and Redlock alike (antirez).",
+		Right: "Kleppmann", Answer: "ZooKeeper survives a jump of all servers' clocks, which breaks Redlock. But a paused holder breaks ZooKeeper, " +
+			"etcd and Redlock alike, unless the resource checks the tokens of reads and writes. Kleppmann says himself that a pause breaks any " +
+			"lock service, and antirez agrees.",
 		Kleppmann: []claim{{
 			ID: "K12", Section: "Conclusion", Says: "For correctness, take a consensus system such as ZooKeeper, and check its tokens on every access.",
-			Finding: "With the locks of ZooKeeper and etcd, the data stayed correct when the resource checked the tokens. ZooKeeper's lock also " +
+			Finding: "With the locks of ZooKeeper and etcd, the data stayed correct when the resource checked the tokens of reads and writes. " +
+				"A check of writes alone lost an update with both, as it did with Redlock. ZooKeeper's lock also " +
 				"survived a jump of its servers' clocks. The harness cannot try that with etcd, because it cannot set etcd's clock.",
 			Trials: []trial{
 				trialOf(inFavor, "live gc-pause zookeeper reads+writes holds", "ZooKeeper with tokens, and a pause"),
 				trialOf(inFavor, "live gc-pause etcd reads+writes holds", "etcd with tokens, and a pause"),
+				trialOf(inFavor, "live gc-pause-before-write-of-2 zookeeper reads+writes holds", "ZooKeeper, and the old holder writes first"),
+				trialOf(control, "live gc-pause-before-write-of-2 zookeeper writes breaks", "The same; only writes are checked"),
+				trialOf(inFavor, "live gc-pause-before-write-of-2 etcd reads+writes holds", "etcd, and the old holder writes first"),
+				trialOf(control, "live gc-pause-before-write-of-2 etcd writes breaks", "The same; only writes are checked"),
 				trialOf(inFavor, "live server-clock-jump zookeeper no-guard holds", "ZooKeeper alone, and all clocks jump"),
 				trialOf(control, "live server-clock-jump redlock no-guard breaks", "Redlock alone, and all clocks jump")},
 		}},
 		Antirez: []claim{{
 			ID: "A1", Section: delays, Says: "The paused holder is a problem of every lock that expires, not only of Redlock.",
-			Finding: "The same pause broke the locks of ZooKeeper, etcd and Redlock. Kleppmann does not dispute this.",
+			Finding: "The same pause broke the locks of ZooKeeper, etcd and Redlock. Kleppmann made this point first: he says that a " +
+				"paused holder is unsafe with any lock service, and so he asks for tokens with ZooKeeper, too.",
 			Trials: []trial{
 				trialOf(inFavor, "live gc-pause zookeeper no-guard breaks", "ZooKeeper alone, and a pause"),
 				trialOf(inFavor, "live gc-pause etcd no-guard breaks", "etcd alone, and a pause"),

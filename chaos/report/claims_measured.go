@@ -74,13 +74,18 @@ func (r Results) judgeDisk(c *claim) {
 	if len(ratios) > 0 {
 		bounds := slices.Compact([]string{ratioText(slices.Min(ratios)), ratioText(slices.Max(ratios))})
 		c.Finding = fmt.Sprintf("Without fsync, Redis granted %s times as many locks per second as with fsync.", strings.Join(bounds, " to "))
+		if noisy := len(r.Disk) - len(ratios); noisy > 0 {
+			c.Finding += fmt.Sprintf(" That leaves out %d of %d measurements, which were too noisy for a figure.", noisy, len(r.Disk))
+		}
 	}
-	c.Finding = sentences(c.Finding, r.weighOthers(sides))
+	c.Finding = sentences(c.Finding, r.weighOneOnDisk(sides), r.weighOthers(sides))
 	c.Ruling = weigh(sides)
 	open, all := sides[control], sides[control]+sides[inFavor]+sides[against]
-	noise := when(open > 0, fmt.Sprintf("Of the %d comparisons, %d had no clear result because of noise.", all, open))
+	c.Finding += fmt.Sprintf(" Of all %s, the lock in memory was at least twice as fast in %d, and was not in %d.",
+		plural(all, "comparison"), sides[inFavor], sides[against])
+	c.Finding += when(open > 0, fmt.Sprintf(" Noise left %d without a clear result.", open))
 	if 2*open > all {
-		c.Ruling, c.Finding, noise = unsettled, c.Finding+" "+noise, ""
+		c.Ruling = unsettled
 	}
 	if len(r.Pauses) > 0 && r.Pauses[0].Longest > quiet { // the idle process is watched right after the disk
 		c.Ruling, c.Finding = unsettled, c.Finding+" Waiting for a CPU may have hidden the cost of the disk."
@@ -88,9 +93,10 @@ func (r Results) judgeDisk(c *claim) {
 	if c.Ruling == unsettled {
 		c.Command = "make chaos NODES=process"
 	}
-	c.Method = sentences(`"Far more" counts as twice as many.`, noise, r.oneOnDisk(),
+	c.Method = sentences(`"Far more" counts as twice as many.`,
 		"All servers share one machine and its temporary folder, so your CPUs and disk will give other ratios.",
-		when(r.Comparison != nil, "The other systems had one caller, and differ in more than the disk. PostgreSQL had no replica."),
+		when(r.Comparison != nil, "The other systems had one caller, and differ in more than the disk. PostgreSQL had no replica. "+
+			"Its advisory lock does not count, because that lock writes nothing to disk."),
 		"The run does not test his figure of hundreds of thousands per second.")
 }
 
@@ -98,20 +104,24 @@ func ratioText(ratio float64) string {
 	return cmp.Or(when(ratio > 0, fmt.Sprintf("%.1f", ratio)), figures.TooNoisy)
 }
 
-// oneOnDisk compares five masters in memory with one that writes to disk.
-func (r Results) oneOnDisk() (text string) {
-	for _, a := range r.Disk {
-		for _, b := range r.Disk {
-			if a.Masters == 1 && b.Masters > 1 && a.Callers == 1 && b.Callers == 1 {
-				ratio := a.Fsync.Over(b.Memory)
-				text = when(ratio > 0, fmt.Sprintf("For one caller, one master with the disk granted %.1f times as many as five without it.", ratio))
+// weighOneOnDisk compares five masters in memory with one that writes to disk.
+func (r Results) weighOneOnDisk(sides map[side]int) string {
+	var ratios []string
+	for _, single := range r.Disk {
+		for _, several := range r.Disk {
+			if single.Masters == 1 && several.Masters > 1 && single.Callers == several.Callers {
+				sides[farAbove(several.Memory, single.Fsync)]++
+				ratios = append(ratios, fmt.Sprintf("%s for %s", ratioText(several.Memory.Over(single.Fsync)), plural(single.Callers, "caller")))
 			}
 		}
 	}
-	return text
+	if ratios == nil {
+		return ""
+	}
+	return "Between five masters without fsync and one master with it, the ratio was " + enumerate(ratios) + "."
 }
 
-// weighOthers compares Redlock with the systems that write to disk, without a delay and with a short one. Only the first counts.
+// weighOthers compares Redlock with the systems that write to disk, at each delay that was measured.
 func (r Results) weighOthers(sides map[side]int) (text string) {
 	others := r.withOthers()
 	times := others.measuresOf(five).Latency
@@ -120,16 +130,14 @@ func (r Results) weighOthers(sides map[side]int) (text string) {
 		for _, scheme := range []string{"etcd", "zookeeper", "postgres-row"} {
 			if theirs := others.measuresOf(scheme).Latency; i < len(theirs) {
 				ratios = append(ratios, timesAsLong(theirs[i].AcquireMS.Over(own.AcquireMS), others.system(scheme)))
-				if i == 0 {
-					sides[farAbove(theirs[i].AcquireMS, own.AcquireMS)]++
-				}
+				sides[farAbove(theirs[i].AcquireMS, own.AcquireMS)]++
 			}
 		}
 		switch {
 		case len(ratios) == 0:
 		case i == 0:
 			text = "Compared with Redlock, acquiring one lock took " + enumerate(ratios) + "."
-		case i == 1:
+		default:
 			text += fmt.Sprintf(" With a network delay of %.1f ms, it took %s.", own.AcquireMS.Median-times[0].AcquireMS.Median, enumerate(ratios))
 		}
 	}

@@ -8,13 +8,17 @@ import (
 // summaryLines say who was right, each with the claims that it rests on.
 var summaryLines = []struct{ claims, text string }{
 	{"K2 K4", "Kleppmann was right that the lock alone does not protect data: a paused client, or a late write, overwrote the next holder's work."},
-	{"K7", "Kleppmann was right that Redlock depends on clocks: when the clock of one of five masters jumped, a second client got the lock."},
+	{"K7", "Kleppmann was right that Redlock depends on clocks: when the clock of one of five masters jumped during a partition, a second client " +
+		"got the lock."},
 	{"K8 A9", "antirez was right that a delay during the acquisition does no harm, because the client then checks whether the lock has already expired."},
-	{"K9 A11", "Both were right about restarts. A master that came back at once without its data broke the lock (Kleppmann). The lock was safe if " +
+	{"K9 A11", "Both were right about restarts. A master that came back at once without its data broke the lock during a partition " +
+		"(Kleppmann). The lock was safe if " +
 		"the master kept its data, or stayed down until the lock had expired (antirez)."},
-	{"K5 A4", "Both were right about tokens. Kleppmann's growing token protected the data if the resource checked it on reads as well as writes. " +
+	{"K5 A4", "Both were right about tokens. Kleppmann's growing token protected the data if the resource checked it on reads as well as writes, " +
+		"as his conclusion demands. " +
 		"antirez's alternative also protected the data: the holder marks the resource with a random token, and writes only if its mark is still there."},
-	{"K12 A1", "Both were right about ZooKeeper. Its lock survived a jump of the servers' clocks (Kleppmann), but a paused client broke it (antirez)."},
+	{"K12 A1", "Kleppmann was right about ZooKeeper. Its lock survived a jump of the servers' clocks, but a paused client broke it, as both " +
+		"authors say of every lock that expires."},
 }
 
 // Summary returns who was right, in plain lines. It leaves out a line unless all trials of its claims have ended as listed.

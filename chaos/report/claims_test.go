@@ -50,7 +50,8 @@ func TestClaimsListWhatTheHarnessPlaysAndExpects(t *testing.T) {
 		if tr.world == Sim {
 			expected = sim.Expected(tr.at.scheme, tr.at.fault, tr.at.guard)
 		}
-		if expected != tr.listed && !(tr.ofPeer() && scenario.AnySystem) {
+		playedByPeers := scenario.AnySystem || scenario.Name == oldHolderFirst
+		if expected != tr.listed && !(tr.ofPeer() && playedByPeers) {
 			t.Errorf("%s: the harness expects %q of %v", c.ID, expected, tr.at)
 		}
 	})
@@ -79,7 +80,7 @@ func TestJudgeDropsItsTextsIfEvidenceIsMissingOrFlipped(t *testing.T) {
 			r.Cells[slices.Index(r.Cells, tr.cell(tr.listed))] = cell
 			q, c := judged(r, before.ID)
 			ok := c.Ruling == untried && c.Command != "" && strings.Contains(c.Command, "PEERS") == tr.ofPeer()
-			if name == "flipped" { // K6 has two trials on each side
+			if name == "flipped" { // K6 has several trials on each side
 				ok = c.Ruling != untried && (c.Ruling != usual.Ruling || c.ID == "K6") && (c.Ruling == unsettled) == (tr.side == control)
 			}
 			if !ok || c.Finding == before.Finding || q.Answer == written.Answer || q.Right == written.Right {
@@ -159,19 +160,42 @@ func TestJudgeNamesOneRatioOfTheDiskOnce(t *testing.T) {
 	contains(t, c.Finding, "granted 2.5 times as many")
 }
 
-func TestJudgeCountsASystemOnDiskThatIsNearlyAsFast(t *testing.T) {
-	took := func(scheme string, ms float64) Measures {
-		return Measures{Scheme: scheme, Latency: []Latency{{RoundTripMS: 0, AcquireMS: sample(ms, 0)}, {RoundTripMS: 1, AcquireMS: sample(ms+1, 0)}}}
-	}
-	r := Results{Disk: []DiskCost{{Masters: 1, Callers: 1, Memory: sample(900, 1), Fsync: sample(360, 1)}, {Masters: 5, Callers: 1, Memory: sample(300, 1), Fsync: sample(100, 1)}}}
-	_, c := judged(r, "A12")
-	contains(t, c.Finding+c.Method, "Other systems were not tried.", "1.2 times as many as five")
-	for ms, want := range map[float64]ruling{1.4: partly, 5: supported} {
-		others := comparison()
-		others.Measures, r.Comparison = []Measures{took(five, 1), took("etcd", ms)}, &others
-		if _, c = judged(r, "A12"); c.Ruling != want {
-			t.Errorf("%v ms: %s, want %s", ms, c.Ruling, want)
+func TestJudgeCountsEachComparisonWithASystemOnDisk(t *testing.T) {
+	took := func(scheme string, ms ...float64) Measures {
+		m := Measures{Scheme: scheme}
+		for _, each := range ms {
+			m.Latency = append(m.Latency, Latency{AcquireMS: sample(each, 0)})
 		}
-		contains(t, c.Finding, fmt.Sprintf("%.1f times as long with etcd. With a network delay of 1.0 ms, it took %.1f times as long with etcd.", ms, (ms+1)/2))
+		return m
 	}
+	for _, test := range []struct {
+		etcd []float64
+		want ruling
+		says string
+	}{
+		{[]float64{5, 6, 33}, supported, "Of all 4 comparisons, the lock in memory was at least twice as fast in 4, and was not in 0."},
+		{[]float64{1.4, 6, 33}, partly, "acquiring one lock took 1.4 times as long with etcd."},
+		{[]float64{5, 2.2, 33}, partly, "With a network delay of 1.0 ms, it took 1.1 times as long with etcd."},
+		{[]float64{5, 6, 13.2}, partly, "With a network delay of 10.0 ms, it took 1.2 times as long with etcd."},
+	} {
+		others := comparison()
+		others.Measures = []Measures{took(five, 1, 2, 11), took("etcd", test.etcd...)}
+		_, c := judged(Results{Disk: []DiskCost{{Memory: sample(900, 1), Fsync: sample(360, 1)}}, Comparison: &others}, "A12")
+		if c.Ruling != test.want {
+			t.Errorf("%v ms: %s, want %s", test.etcd, c.Ruling, test.want)
+		}
+		contains(t, c.Finding, test.says)
+	}
+}
+
+func TestJudgeCountsOneMasterOnDiskAndNamesNoisyMeasurements(t *testing.T) {
+	_, c := judged(Results{Disk: []DiskCost{
+		{Masters: 1, Callers: 1, Memory: sample(900, 1), Fsync: sample(200, 1)},
+		{Masters: 5, Callers: 1, Memory: sample(300, 1), Fsync: sample(100, 1)},
+		{Masters: 5, Callers: 16, Memory: sample(500, 450), Fsync: sample(100, 10)},
+	}}, "A12")
+	if c.Ruling != partly {
+		t.Errorf("%s, want %s", c.Ruling, partly)
+	}
+	contains(t, c.Finding, "leaves out 1 of 3 measurements", "the ratio was 1.5 for 1 caller.", "Other systems were not tried.", "Noise left 1 without")
 }

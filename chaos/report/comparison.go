@@ -9,13 +9,17 @@ import (
 
 // comparison writes docs/results/comparison.md, from a run with locks of other libraries and systems.
 func (r Results) comparison(w io.Writer) error {
-	g := r.comparable()
+	g, rest := r.comparable()
 	var d document
 	d.section(true, "# Locks compared: "+strings.Join(r.systems(), ", "), comparisonAbout)
 	d.section(true, "## What this run shows", bullets(r.conclusions()),
 		"[RESULTS.md](../../RESULTS.md) says which lock to take, and [choosing.md](../guide/choosing.md) has the reasons.")
 	d.section(true, "## The locks", markdown(r.serversTable(g)))
-	d.section(true, "## What breaks without a check, and which check helps?", checksAbout, markdown(checksTable(g)), bullets(g.missing()), fewerScenarios)
+	d.section(true, "## What breaks without a check, and which check helps?", checksAbout, markdown(checksTable(g)), bullets(g.missing()))
+	if len(rest.faults) > 0 {
+		d.section(true, "## The scenarios that not every system played", fewerScenarios, markdownWithLegend(scenariosTable(rest)),
+			bullets(rest.missing()), singleAbout)
+	}
 	d.section(true, "## Who gets a lock while servers are down?", availabilityAbout, markdown(r.availabilityTable()), failoverAbout)
 	d.section(true, "## What does a lock cost?", costAbout, markdown(r.costTable()))
 	d.section(r.settings() != nil, "## How the servers ran for the last two tables", bullets(r.settings()))
@@ -30,6 +34,9 @@ const (
 		"`nothing` means that the lock alone was enough, and `writes` means that the resource had to check the fencing token of each write. `cas` " +
 		"means that it had to check that the data had not changed since the client read it (compare-and-set), which needs no token. " +
 		"[running.md](../harness/running.md) explains the other cells, and the command `chaos list` describes each scenario."
+	singleAbout = "To compare one Redis with five, read redlock-one and redlock, which differ only in the number of masters. single differs " +
+		"in two more things. It does not check how long an acquisition took, which is what pause-in-acquire tests. And it takes its token " +
+		"from INCR, so the token repeats if the master loses its counter."
 )
 
 // settings says how the servers ran for the measurements. It returns nil if all were Redis masters.
@@ -53,20 +60,31 @@ func (r Results) conclusions() []string {
 	return slices.DeleteFunc([]string{r.caveats(), r.database(), r.available()}, func(text string) bool { return text == "" || text == seeComparison || text == notShown })
 }
 
-// comparable returns the matrix of the locks, with the scenarios that every system has played.
-func (r Results) comparable() grid {
+// comparable returns the matrix of the locks in two parts: the scenarios that every system has played, and the rest.
+func (r Results) comparable() (common, rest grid) {
 	g := r.grid(Live)
 	g.schemes = slices.DeleteFunc(g.schemes, func(scheme string) bool { return scheme == noLock })
-	g.faults = slices.DeleteFunc(slices.Clone(g.inMemory), func(fault string) bool {
+	common, rest = g, g
+	common.faults, rest.faults, rest.schemes = nil, nil, nil
+	for _, fault := range g.inMemory {
 		var systems []string
 		for _, scheme := range g.schemes {
 			if len(g.at(fault, scheme)) > 0 {
 				systems = appendNew(systems, r.system(scheme))
 			}
 		}
-		return len(systems) < len(r.systems())
-	})
-	return g
+		if len(systems) == len(r.systems()) {
+			common.faults = append(common.faults, fault)
+		} else if len(systems) > 0 {
+			rest.faults = append(rest.faults, fault)
+		}
+	}
+	for _, scheme := range g.schemes {
+		if slices.ContainsFunc(rest.faults, func(fault string) bool { return len(g.at(fault, scheme)) > 0 }) {
+			rest.schemes = append(rest.schemes, scheme)
+		}
+	}
+	return common, rest
 }
 
 // serversTable describes each lock, with its servers.
@@ -98,5 +116,18 @@ func checksTable(g grid) [][]string {
 			table[i+1] = append(table[i+1], needs)
 		}
 	}
+	return table
+}
+
+// scenariosTable is checksTable with a row for each group of scenarios, because there are too many for columns.
+func scenariosTable(g grid) [][]string {
+	byLock := checksTable(g)
+	table := make([][]string, len(byLock[0]))
+	for _, row := range byLock {
+		for i, text := range row {
+			table[i] = append(table[i], text)
+		}
+	}
+	table[0][0] = "scenarios"
 	return table
 }

@@ -77,9 +77,8 @@ type findingGroup struct {
 
 type findingItem struct{ Fault, Text string }
 
-const fewerScenarios = "The locks on Redis played more scenarios than the others. One of these scenarios, gc-pause-before-write-of-2, shows a " +
-	"limit of every lock with tokens. If a paused client writes before the next holder does, the resource must check the tokens of reads as well " +
-	"as writes."
+const fewerScenarios = "The locks on Redis played more scenarios than the others, because many faults exist only for Redis. " +
+	"So compare two locks scenario by scenario, and not by how often they broke."
 
 // findings explains each scenario once: first the mistakes of the locks, and then what breaks every lock, those of one system, or some.
 func (r Results) findings() (f findings) {

@@ -20,14 +20,14 @@ func TestFindingsSeparateMistakesFromSharedBreaks(t *testing.T) {
 	}
 	want := map[string][]string{
 		"Mistakes of a lock, because a correct lock of its kind holds": {"minority-down"},
-		"Every tested lock broke":                                      {"gc-pause", "delayed-write"},
+		"Every tested lock broke":                                      {"gc-pause", "delayed-write", oldHolderFirst},
 		"Every tested lock on Redis broke":                             {"eviction"},
 		"Some locks broke":                                             {"clock-jump", "oversell", "server-clock-jump"},
 	}
 	if !reflect.DeepEqual(got, want) {
 		t.Errorf("%q, want %q", got, want)
 	}
-	if row := f.Locks[1]; !reflect.DeepEqual(row, []string{"redsync", "5 Redis", "7 of 8", "cas"}) {
+	if row := f.Locks[1]; !reflect.DeepEqual(row, []string{"redsync", "5 Redis", "8 of 9", "cas"}) {
 		t.Errorf("%q", row)
 	}
 }
@@ -45,13 +45,22 @@ func TestOutputsExplainEachScenarioAndReasonOnce(t *testing.T) {
 	for name, text := range map[string]string{
 		"the terminal": terminal, "the page": page, "the comparison": printed(t, r.Markdown),
 	} {
-		if n := strings.Count(text, "Not possible for postgres-advisory in gc-pause and delayed-write: the lock has no lease"); n != 1 {
+		if n := strings.Count(text, "Not possible for postgres-advisory in gc-pause, delayed-write and "+oldHolderFirst+": the lock has no lease"); n != 1 {
 			t.Errorf("%s has the reason %d times", name, n)
 		}
 		if !strings.Contains(text, fewerScenarios) {
 			t.Errorf("%s does not say that the systems played different scenarios", name)
 		}
 	}
+}
+
+func TestComparisonShowsEveryScenarioThatRan(t *testing.T) {
+	r := comparison()
+	var rows string
+	for line := range strings.Lines(printed(t, r.Markdown)) {
+		rows += when(strings.HasPrefix(line, "|"), line)
+	}
+	contains(t, rows, r.grid(Live).faults...)
 }
 
 func TestCountsOmitWhatIsNotPossible(t *testing.T) {

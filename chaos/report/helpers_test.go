@@ -185,6 +185,7 @@ func comparison() Results {
 	}{
 		{"gc-pause", "the lock has no lease", []chaos.Guard{"", token, token, token, version, version, version, version, token, token, token, no}},
 		{"delayed-write", "the lock has no lease", []chaos.Guard{"", token, token, token, version, version, version, version, token, token, token, no}},
+		{oldHolderFirst, "the lock has no lease", []chaos.Guard{"", token, token, token, version, version, version, version, token, token, token, no}},
 		{"clock-jump", "", []chaos.Guard{"", token, token, token, version, version, free, free}},
 		{"eviction", "", []chaos.Guard{"", token, token, token, version, version, version, version}},
 		{"oversell", "", []chaos.Guard{version, token, token, token, version, version, version, version, token, token, token, free}},

@@ -9,6 +9,7 @@ import (
 
 	"github.com/quorumlock/quorumlock/chaos"
 	"github.com/quorumlock/quorumlock/chaos/live/cluster"
+	"github.com/quorumlock/quorumlock/chaos/scenarios"
 	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
@@ -47,5 +48,14 @@ func TestJoinAddsOnlyGuardsThatALockCanUse(t *testing.T) {
 		if got := test.lock.join(s).Guards("mine"); !slices.Equal(got, test.want) {
 			t.Errorf("%+v: %v", test, got)
 		}
+	}
+}
+
+func TestJoinLetsOtherSystemsPlayTheScenarioThatBeatsACheckOfWrites(t *testing.T) {
+	s, err := scenarios.ByName("gc-pause-before-write-of-2")
+	testenv.NoError(t, err)
+	etcd := externalLock{Scheme: chaos.Scheme{Name: "etcd"}, like: onFiveMasters, clusters: new(cluster.Pool), tokens: true}
+	if s = etcd.join(s); !slices.Equal(s.Guards("etcd"), chaos.Guards()) || !s.EndsLease {
+		t.Errorf("the guards are %v, and EndsLease is %v", s.Guards("etcd"), s.EndsLease)
 	}
 }
