@@ -21,6 +21,7 @@ func TestFullRunDoesNotBlameACorrectLock(t *testing.T) {
 		{masters: 1, variants: "rounds-up looks-first unchecked"},
 		{masters: 5, variants: "in-turn reentrant"},
 		{masters: 5},
+		{masters: 5, variants: "breaker"},
 		{masters: 5, variants: "fail-fast retries"},
 		{masters: 3, variants: "restores-keys small-drift"},
 		{masters: 5, variants: "stored-tokens"},

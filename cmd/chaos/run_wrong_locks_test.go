@@ -13,6 +13,7 @@ import (
 
 // wrongLocks has the scenario that catches each lock, and a part of the advice.
 var wrongLocks = []lockCase{
+	{3, "breaker-never-closes", "masters-return", "ask a failed master again"}, // the first, because it takes a minute
 	{1, "no-nx", "take-turns", "only if that succeeded"},
 	{1, "seconds-as-ms", "take-turns", "last for the whole lease"},
 	{1, "no-release", "take-turns", "delete the key on every master"},
@@ -80,6 +81,12 @@ var wrongLocks = []lockCase{
 	{3, "extension-unchecked", "extend-past-lease", "let the extension fail if no time remains"},
 	{5, "extension-stops-at-refusal", "extend-with-minority-lost", "even if one lacks the key"},
 	{5, "extension-by-most-replies", "extend-lost-keys", "not those that replied"},
+	{5, "breaker-shrinks-quorum", "keep-trying-on-minority", "also of those that the client skips"},
+	{5, "breaker-shrinks-after-grant", "masters-die-in-turn", "also of those that the client skips"},
+	{1, "breaker-fails-open", "masters-die-in-turn", "never grant the lock without them"},
+	{5, "breaker-fails-open", "masters-die-in-turn", "never grant the lock without them"},
+	{5, "breaker-shrinks-extension", "extend-after-failures", "also of those that the client skips"},
+	{3, "breaker-skips-release", "release-after-failures", "even to one that the client skips"},
 	{1, "local-token", "token-order", "a counter on the masters"},
 	{1, "token-before", "token-order", "the same script"},
 	{1, "token-after unchecked", "late-token", "the same script"},

@@ -26,6 +26,7 @@ var variants = map[string]func(*lock){
 	"master-time":   masterTime,
 	"stored-tokens": storedTokens,
 	"reentrant":     func(l *lock) { l.reenters = func() bool { return time.Now().Before(l.until) } },
+	"breaker":       func(l *lock) { l.addBreaker(time.Second) },
 
 	// These are correct on one master, but not together.
 	"unchecked":   func(l *lock) { l.unchecked = true },
@@ -103,6 +104,13 @@ var variants = map[string]func(*lock){
 	"timeouts-extend":   func(l *lock) { l.renew = ignoringTimeouts(l.renew) },
 	"extensions-add-up": func(l *lock) { l.extended = addingUp(new(uint)) },
 	"extend-needs-all":  func(l *lock) { l.extended = func(v votes) bool { return v.yes == v.all } },
+
+	"breaker-shrinks-quorum":      func(l *lock) { l.granted = l.addBreaker(time.Second).majorityOfTrusted },
+	"breaker-shrinks-after-grant": func(l *lock) { l.granted = l.addBreaker(time.Second).majorityThenShrink },
+	"breaker-shrinks-extension":   func(l *lock) { l.extended = l.addBreaker(time.Second).majorityOfTrusted },
+	"breaker-fails-open":          func(l *lock) { l.granted = l.addBreaker(time.Second).majorityOrNoneTrusted },
+	"breaker-skips-release":       func(l *lock) { l.remove = l.addBreaker(10 * time.Second).guard(l.remove) },
+	"breaker-never-closes":        func(l *lock) { l.addBreaker(24 * time.Hour) },
 
 	"token-before": func(l *lock) { l.set = all(l.drawToken(), l.set) },
 	"local-token":  func(l *lock) { l.granted = func(v votes) bool { l.token++; return majority(v) } },

@@ -171,6 +171,28 @@ var (
 	}
 )
 
+// Mistakes that show only after many failures.
+var (
+	shrinksQuorum = chaos.Mistake{
+		What: "after many failures, a client got the lock without a majority of the masters",
+		Mend: "require grants from more than half of all masters, also of those that the client skips after errors, and never grant the lock without them",
+	}
+	extensionShrinksQuorum = chaos.Mistake{
+		What: "after many failures, a client extended its lease without a majority of the masters",
+		Mend: "require renewals from more than half of all masters, also of those that the client skips after errors",
+	}
+	dropsMaster = chaos.Mistake{
+		What:     "a client still got no lock a minute after a failed master had returned",
+		Mend:     "ask a failed master again within a minute, on a new connection",
+		Liveness: true,
+	}
+	skipsFailedMaster = chaos.Mistake{
+		What:     "a release left the key on a master whose earlier replies were lost",
+		Mend:     "send the release to every master, even to one that the client skips after errors",
+		Liveness: true,
+	}
+)
+
 // Mistakes of a token.
 var (
 	tokenRepeats = chaos.Mistake{

@@ -18,6 +18,7 @@ func All() []chaos.Scenario {
 		cleanup, cleanupAfterRefusal, cleanupAfterLateGrant, releaseAfterError, releaseRace, ownLateRelease,
 		extendRace, extendedLease, extendPastLease, extendDriftAllowance,
 		extendWithoutMajority, extendWithMinorityDown, extendWithMinorityLost, extendLostKeys, extendSplitVotes,
+		keepTryingOnMinority, mastersDieInTurn, extendAfterFailures, mastersReturn, releaseAfterFailures,
 		tokenOrder, tokenMajorities, lateToken,
 	}
 	for i := range all {
