@@ -107,7 +107,8 @@ func play(ctx context.Context, out io.Writer, flags runFlags) (err error) {
 	if err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, runs.Close()) }()
+	var record suite.Record
+	defer func() { err = endWithVerdict(w, flags.Locks, record.Results, errors.Join(err, runs.Close())) }()
 	if err := os.MkdirAll(flags.out, 0o755); err != nil {
 		return fmt.Errorf("create the folder for the results: %w", err)
 	}
@@ -119,7 +120,7 @@ func play(ctx context.Context, out io.Writer, flags runFlags) (err error) {
 		w.Begin("stopping the masters")
 		err = errors.Join(err, pool.close())
 	}()
-	record := suite.Record{Results: report.Results{Meta: meta(), Run: &report.Run{CPU: cpu(), Command: cmdline.Typed(os.Args[1:])}}}
+	record.Results = report.Results{Meta: meta(), Run: &report.Run{CPU: cpu(), Command: cmdline.Typed(os.Args[1:])}}
 	w.Begin("starting the servers")
 	runs.AllowFallbacks(pool.next)
 	if err := runs.Prepare(ctx, w, pool.Pool); errors.Is(err, suite.ErrMistake) {

@@ -5,6 +5,7 @@ package main
 import (
 	"errors"
 	"fmt"
+	"regexp"
 	"strings"
 	"sync"
 	"testing"
@@ -53,6 +54,12 @@ func TestRunDoesNotBlameACorrectLock(t *testing.T) {
 		{3, "in-turn", "cleanup-after-late-grant", "holds, as expected"},
 		{3, "retries in-turn", "cleanup-after-late-grant", "holds, as expected"},
 		{3, "restores-keys", "extend-past-lease", "holds, as expected"},
+		{5, "breaker", "keep-trying-on-minority", "holds, as expected"},
+		{5, "breaker", "masters-die-in-turn", "holds, as expected"},
+		{1, "breaker", "masters-die-in-turn", "holds, as expected"},
+		{4, "breaker", "extend-after-failures", "holds, as expected"},
+		{3, "breaker", "masters-return", "holds, as expected"},
+		{3, "breaker", "release-after-failures", "holds, as expected"},
 		{5, "retries in-turn", "partition-asymmetric", "turn off the lock's retries"},
 		{3, "no-extend", "extend-past-lease", "not possible"},
 		{3, "master-time", "retried-votes", "not possible"},
@@ -86,6 +93,8 @@ func playLocks(t *testing.T, atOnce int, want status, cases []lockCase) {
 	playing.Wait()
 }
 
+var verdictLine = regexp.MustCompile(`^(PASSED|FAILED|NO VERDICT): `)
+
 func playLock(t *testing.T, command, scenario string, want status, says string) {
 	t.Helper()
 	nodes := "embedded"
@@ -103,5 +112,9 @@ func playLock(t *testing.T, command, scenario string, want status, says string) 
 	blamed := strings.Contains(text, "Mistakes of a lock")
 	if got != want || blamed != (want == unexpected) || !strings.Contains(text, says) {
 		t.Errorf("%v, want %v and %q:\n%s", got, want, says, &out)
+	}
+	last := lastLineOf(out.String())
+	if strings.HasPrefix(last, "FAILED") != (want == unexpected) || !verdictLine.MatchString(last) {
+		t.Errorf("the last line is %q", last)
 	}
 }

@@ -1,0 +1,86 @@
+//go:build unix
+
+package main
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+
+	"github.com/quorumlock/quorumlock/chaos"
+	"github.com/quorumlock/quorumlock/chaos/report"
+)
+
+// endWithVerdict makes the last line of a run with --lock say whether the user's locks have passed.
+// It takes the error that has ended the run, and returns the error for main.
+func endWithVerdict(w io.Writer, lockFlags []string, results report.Results, err error) error {
+	own := 0
+	for _, command := range lockFlags {
+		if strings.TrimSpace(command) != "" { // make passes an empty flag
+			own++
+		}
+	}
+	if own == 0 {
+		return err
+	}
+	_, isStatus := errors.AsType[status](err)
+	stopped := err != nil && !isStatus
+
+	var verdicts []string
+	switch {
+	case len(results.Locks) > 0:
+		for _, lock := range results.Locks[len(results.Locks)-own:] { // they follow the peers
+			verdicts = append(verdicts, verdictOn(lock.Name, results.Cells, stopped))
+		}
+	case stopped:
+		verdicts = []string{"NO VERDICT: the run stopped before it had tested your lock."}
+	default:
+		verdicts = []string{"FAILED: your lock has a mistake that shows before any scenario."}
+	}
+	line := strings.Join(verdicts, " ")
+	if stopped { // main prints the error, so the verdict must be its end
+		return errors.Join(err, errors.New(line))
+	}
+	fmt.Fprintf(w, "\n%s\n", line)
+	return err
+}
+
+// verdictOn says whether a lock has passed. A lock passes only if all its required runs held.
+func verdictOn(lock string, cells []report.Cell, stopped bool) string {
+	var held, mistakes, open, notPlayed []string
+	for _, c := range cells {
+		switch {
+		case c.Scheme != lock:
+		case c.Verdict == chaos.Breaks && !c.AsExpected():
+			mistakes = append(mistakes, c.Fault)
+		case c.Busy || !c.AsExpected():
+			open = append(open, c.Fault)
+		case c.Expected == chaos.Holds:
+			held = append(held, c.Fault)
+		case c.Verdict == chaos.Inconclusive && c.Guard == chaos.NoGuard:
+			notPlayed = append(notPlayed, c.Fault)
+		}
+	}
+	switch {
+	case len(mistakes) > 0:
+		return fmt.Sprintf("FAILED: lock %s made a mistake in %s.", lock, nameOrCount(mistakes))
+	case stopped:
+		return fmt.Sprintf("NO VERDICT: the run stopped before it had finished with lock %s.", lock)
+	case len(open) > 0:
+		return fmt.Sprintf("NO VERDICT: lock %s was inconclusive in %s.", lock, nameOrCount(open))
+	case len(held) == 0:
+		return fmt.Sprintf("NO VERDICT: lock %s played no scenario that can show a mistake.", lock)
+	case len(notPlayed) > 0:
+		return fmt.Sprintf("PASSED: lock %s made no mistake in %s. It could not play %s.", lock, nameOrCount(held), nameOrCount(notPlayed))
+	}
+	return fmt.Sprintf("PASSED: lock %s made no mistake in %s.", lock, nameOrCount(held))
+}
+
+// nameOrCount names one or two scenarios, and counts more, so that the verdict stays one line.
+func nameOrCount(scenarios []string) string {
+	if len(scenarios) <= 2 {
+		return strings.Join(scenarios, " and ")
+	}
+	return fmt.Sprintf("%d scenarios", len(scenarios))
+}
