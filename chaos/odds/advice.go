@@ -32,7 +32,7 @@ func (t Table) Advice() []Advice {
 		return n.adviceForDatabase()
 	}
 	c := n.choose()
-	all := []Advice{{Case: verdictCase, Take: sentences(n.servers(c), n.protection(), n.congestion())}, n.aboutData(), n.aboutGoingOn(c)}
+	all := []Advice{{Case: verdictCase, Take: sentences(n.servers(c), n.protection(), n.otherElections(), n.congestion(), n.aboutLease())}, n.aboutData(), n.aboutGoingOn(c)}
 	if n.hasCost {
 		all = append(all, n.aboutCost(c))
 	}
@@ -78,7 +78,7 @@ func (n Numbers) servers(c choice) string {
 	case c.row.isRedlock():
 		return c.row.title() + ". Locking must go on while a server is down, and that takes three servers."
 	case c.needsSettings:
-		return "Keep your Sentinel or managed Redis if you can apply the server settings below. Otherwise take " + n.redlock().title() +
+		return "Keep your Sentinel or managed Redis if you can apply the recommended settings. Otherwise take " + n.redlock().title() +
 			", because the double runs would then cost more than Redlock's servers."
 	case c.row.Sentinel:
 		return "Keep your Sentinel or managed Redis. You can wait for its failover, so you do not need Redlock."
@@ -103,6 +103,14 @@ func (n Numbers) protection() string {
 		return "Make the work safe to repeat, because no number of servers stops a paused holder."
 	}
 	return "If two holders would damage data, the resource must also check the lock's token."
+}
+
+// otherElections keeps a team from setting up Redis for what its platform already offers.
+func (n Numbers) otherElections() string {
+	if n.Shape != Leader {
+		return ""
+	}
+	return "If you already run Kubernetes or etcd, elect the leader with a Kubernetes Lease or with etcd instead, which needs no new server."
 }
 
 // congestion warns of a lock that is so busy that jobs wait for it more often than not.

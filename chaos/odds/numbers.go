@@ -162,8 +162,8 @@ const (
 func (n Numbers) check() error {
 	switch {
 	case n.Lease < minTripsPerLease*n.RoundTrip:
-		return refuse("round-trip", "%s is too long for a lease of %s: to acquire and extend in time, the lease must last %d round trips",
-			Duration(n.RoundTrip), Duration(n.Lease), minTripsPerLease)
+		return refuse("round-trip", "%s is too long for a lease of %s: to acquire and extend in time, the lease must last %d round trips, "+
+			"so raise it to at least %s", Duration(n.RoundTrip), Duration(n.Lease), minTripsPerLease, Duration(roundUp(minTripsPerLease*n.RoundTrip)))
 	case n.queues() && n.load() > maxLoad:
 		return refuse("rate", "%s is more work than one lock can carry, on any servers: a job takes %s and a handover two round trips of %s, "+
 			"so the limit is %s. Use a conditional update, which needs no lock, or split the lock, or batch the jobs. If the jobs use many names, "+

@@ -37,14 +37,17 @@ func (n Numbers) serverSettings(r Row) string {
 
 // restartGap returns how long after its restart a master may lack locks, or have no vote. A rejoin delay lasts up to two seconds longer than
 // its setting, because a master reports its uptime in whole seconds. The gap is rounded up to the unit in which it is printed.
-func (n Numbers) restartGap() time.Duration {
-	gap, unit := n.Lease+2*time.Second, time.Second
-	if gap >= 3*time.Hour {
+func (n Numbers) restartGap() time.Duration { return roundUp(n.Lease + 2*time.Second) }
+
+// roundUp rounds a time up to whole seconds, or to the larger unit in which it is printed.
+func roundUp(d time.Duration) time.Duration {
+	unit := time.Second
+	if d >= 3*time.Hour {
 		unit = time.Hour
-	} else if gap >= 3*time.Minute {
+	} else if d >= 3*time.Minute {
 		unit = time.Minute
 	}
-	return (gap + unit - 1).Truncate(unit)
+	return (d + unit - 1).Truncate(unit)
 }
 
 // tokenOrder returns what the tokens need, if the resource checks them.
