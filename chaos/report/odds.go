@@ -11,7 +11,8 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/odds"
 )
 
-// TerminalOdds prints the advice and its table. The results must have a table.
+// TerminalOdds prints the advice and its table. It begins and ends with the verdict, because the
+// rest fills several screens. The results must have a table.
 func (r Results) TerminalOdds(w io.Writer) error {
 	r = r.escaped(oneLine)
 	advice := r.Table.Advice()
@@ -23,10 +24,12 @@ func (r Results) TerminalOdds(w io.Writer) error {
 	if numbers := sentences(when(r.Table.UsesRedis(), r.Table.Settings()), r.measuredPauses()); numbers != "" {
 		lines = slices.Concat(lines, []string{""}, wrap(numbers, screenWidth))
 	}
-	if _, err := fmt.Fprintln(w, strings.Join(lines, "\n")); err != nil || !r.Table.UsesRedis() {
-		return err
+	_, err := fmt.Fprintln(w, strings.Join(lines, "\n"))
+	if r.Table.UsesRedis() {
+		err = errors.Join(err, TerminalGrid(w, r.Table.Grid()), TerminalGrid(w, r.Table.Leases()))
 	}
-	return errors.Join(TerminalGrid(w, r.Table.Grid()), TerminalGrid(w, r.Table.Leases()))
+	_, lastErr := fmt.Fprintf(w, "\n%s\n", strings.Join(wrap("VERDICT: "+advice[0].Take, screenWidth), "\n"))
+	return errors.Join(err, lastErr)
 }
 
 // openQuestions returns the answers that the reader can still give.

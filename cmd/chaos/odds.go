@@ -80,7 +80,7 @@ With --simulate, the real client then plays each figure in a simulation. The exi
 		if err := errors.Join(context.Cause(ctx), results.TerminalOdds(w)); err != nil || !simulate {
 			return err
 		}
-		return checkFormulas(ctx, w, numbers)
+		return checkFormulas(ctx, w, *results.Table)
 	}
 	return cmd
 }
@@ -92,18 +92,25 @@ func checkPauses(d time.Duration) error {
 	return nil
 }
 
-// checkFormulas prints the formulas beside the simulation.
-func checkFormulas(ctx context.Context, w io.Writer, numbers odds.Numbers) error {
+// checkFormulas prints the formulas beside the simulation, and then the verdict.
+func checkFormulas(ctx context.Context, w io.Writer, table odds.Table) error {
 	stop := progress.Start(w, func(took time.Duration) string { return fmt.Sprintf("simulating, %v so far", took.Round(time.Second)) })
-	checks, err := odds.Simulate(ctx, numbers)
+	checks, err := odds.Simulate(ctx, table.Numbers)
 	stop()
 	if err != nil {
 		return err
 	}
-	if err := report.TerminalGrid(w, numbers.Compare(checks)); err != nil {
+	tooLow := slices.ContainsFunc(checks, func(c odds.Check) bool { return !c.Agrees })
+	found := "The simulation found no formula too low."
+	if tooLow {
+		found = "But a formula is too low for your numbers, so do not rely on its figure."
+	}
+	grid := table.Numbers.Compare(checks)
+	grid.Notes = append(grid.Notes, "", "VERDICT: "+table.Advice()[0].Take+" "+found)
+	if err := report.TerminalGrid(w, grid); err != nil {
 		return err
 	}
-	if slices.ContainsFunc(checks, func(c odds.Check) bool { return !c.Agrees }) {
+	if tooLow {
 		return status(unexpected)
 	}
 	return nil

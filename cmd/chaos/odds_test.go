@@ -67,6 +67,18 @@ func TestOddsLetsOnlyGivenFlagsChangeAPreset(t *testing.T) {
 	}
 }
 
+func TestOddsEndsWithItsVerdict(t *testing.T) {
+	const oneRedis = "VERDICT: One Redis. Locking may stop while it is down, so you do not need Redlock."
+	for args, want := range map[string]string{
+		"--data database": "VERDICT: No Redis: use a conditional update, or the database's own lock.",
+		"--data no --go-on no --restarts-per-year 2": oneRedis,
+	} {
+		if out, err := runOdds(t, args); err != nil || !strings.HasSuffix(out, want) {
+			t.Errorf("%s: %v: %s", args, err, out)
+		}
+	}
+}
+
 func TestOddsAdvisesForAbsurdSizesAndRefusesToSimulateThem(t *testing.T) {
 	const absurd = "--clients 200 --rate 450/s --work 1ms --round-trip 0.5ms --lease 1s --outage 1h --pause 1h --restart 1h --down-after 10min"
 	if out, err := runOdds(t, absurd); err != nil || !strings.Contains(out, "Double runs") {
