@@ -167,9 +167,10 @@ replay: chaos-program ## repeat a simulated run and print its steps: PLAN='...' 
 play: chaos-program ## break a lock by hand in your browser: write OUT/play.html and open it, at PLAN='...' if given
 	@$(out)/chaos play --out $(out) $(if $(PLAN),'$(PLAN)')
 
-results: chaos-program ## write RESULTS.md, docs/results/tables.md, docs/results/claims.md and docs/results/timeline.svg from the last complete run of make chaos, and docs/results/comparison.md from that of make chaos PEERS=all
+results: chaos-program ## write RESULTS.md, the README's table, docs/results/tables.md, docs/results/claims.md and docs/results/timeline.svg from the last complete run of make chaos, and docs/results/comparison.md from that of make chaos PEERS=all
 	@$(out)/chaos report $(out)/results.json > RESULTS.md.new && mv RESULTS.md.new RESULTS.md
 	@.ci/properties RESULTS.md
+	@.ci/readme-table
 	@$(out)/chaos report $(out)/results.json --matrix > docs/results/tables.md.new && mv docs/results/tables.md.new docs/results/tables.md
 	@$(out)/chaos report $(out)/results.json --claims > docs/results/claims.md.new && mv docs/results/claims.md.new docs/results/claims.md
 	@$(out)/chaos report $(out)/results.json --picture > docs/results/timeline.svg.new && mv docs/results/timeline.svg.new docs/results/timeline.svg

@@ -9,55 +9,89 @@ import (
 	"github.com/quorumlock/quorumlock/chaos"
 )
 
-// answered returns a run that shows all three sentences, with its stories.
+// answered returns a run that shows the whole table and all three sentences, with its stories.
 func answered() (Results, []Story) {
-	r, _ := fixtureOf(0, 0)
-	r.Cells = []Cell{
-		{World: Live, Fault: "gc-pause", Scheme: five, Guard: chaos.NoGuard, Verdict: chaos.Breaks},
-		{World: Live, Fault: "gc-pause", Scheme: five, Guard: chaos.GuardReadsWrites, Verdict: chaos.Holds},
-		{World: Live, Fault: "minority-down", Scheme: five, Guard: chaos.NoGuard, Verdict: chaos.Holds},
-		{World: Live, Fault: doubleFault, Scheme: five, Guard: chaos.GuardReadsWrites, Verdict: chaos.Breaks, Corruptions: 1},
-		{World: Live, Fault: "crash-no-persistence", Scheme: base, Guard: chaos.GuardReadsWrites, Verdict: chaos.Breaks, Corruptions: 1},
-	}
-	for i, c := range r.Cells {
-		r.Cells[i].Expected = c.Verdict
-	}
-	return r, []Story{{Key: pictured, Events: gcPause(false)}}
+	return overviewRun(), []Story{{Key: pictured, Events: gcPause(false)}}
 }
 
-func TestPagesOpenWithTheTimelineAndThreeSentences(t *testing.T) {
-	r, stories := answered()
-	html, err := os.ReadFile(pageOf(t, r, stories))
-	must(t, err)
-	for picture, text := range map[string]string{"timeline.svg": printed(t, r.Markdown), "data:image/svg": string(html)} {
-		for _, next := range []string{
-			picture, "Take one Redis", "breaks every lock", "INCR", "no update was lost unless a master", "broke in 1 of 2 scenarios",
-		} {
-			var found bool
-			if _, text, found = strings.Cut(text, next); !found {
-				t.Fatalf("the page with %s lacks %q, or has it too early", picture, next)
+// Each sentence is held against every cell of the run: it must go if one of its own cells changes
+// or is missing, and stay otherwise.
+func TestAnswerWithdrawsWhatARunContradicts(t *testing.T) {
+	restsOn := map[string][]string{
+		"(efficiency)": {"server-down no-guard"},
+		"(correctness)": {
+			"gc-pause no-guard", "gc-pause reads+writes", "gc-pause-before-write-of-2 writes", "gc-pause-before-write-of-2 reads+writes",
+		},
+		"Kleppmann was right": {"gc-pause no-guard", "pause-in-acquire no-guard"},
+	}
+	all := overviewRun()
+	for i, c := range all.Cells {
+		opposite := c
+		opposite.Verdict, opposite.Corruptions = chaos.Holds, 0
+		if c.held() {
+			opposite.Verdict, opposite.Corruptions = chaos.Breaks, 1
+		}
+		changed, missing := all, all
+		changed.Cells = slices.Replace(slices.Clone(all.Cells), i, i+1, opposite)
+		missing.Cells = slices.Delete(slices.Clone(all.Cells), i, i+1)
+		for sentence, cells := range restsOn {
+			isOwn := c.Scheme != base && slices.Contains(cells, c.Fault+" "+string(c.Guard))
+			fencingFails := sentence == "(correctness)" && c.Scheme != base && c.Guard == chaos.GuardReadsWrites && opposite.broke()
+			if answer := sentences(changed.answer()...); strings.Contains(answer, sentence) == (isOwn || fencingFails) {
+				t.Errorf("%q, if %v %s: %s", sentence, c.Key(), opposite.Verdict, answer)
+			}
+			isNeeded := isOwn && (c.Scheme == five || sentence == "(efficiency)")
+			if answer := sentences(missing.answer()...); strings.Contains(answer, sentence) == isNeeded {
+				t.Errorf("%q, without %v: %s", sentence, c.Key(), answer)
 			}
 		}
 	}
 }
 
-func TestAnswerWithdrawsWhatARunContradicts(t *testing.T) {
-	const alone, guarded = chaos.NoGuard, chaos.GuardReadsWrites
-	for c, withdrawn := range map[Cell]string{
-		{World: Live, Fault: "gc-pause", Scheme: base, Guard: alone, Verdict: chaos.Holds}:                               "every lock",
-		{World: Sim, Fault: "client-pause", Scheme: one, Guard: alone, Verdict: chaos.Holds}:                             "every lock",
-		{World: Sim, Fault: "eviction", Scheme: one, Guard: guarded, Verdict: chaos.Breaks, Corruptions: 1}:              "no update was lost",
-		{World: Live, Fault: "gc-pause/file", Scheme: "redlock-six", Guard: guarded, Verdict: chaos.Breaks, Repeated: 1}: "no update was lost",
-		{World: Live, Fault: doubleFault, Scheme: five, Guard: guarded, Verdict: chaos.Breaks}:                           "wrong clock",
-		{World: Sim, Fault: "master-amnesia", Scheme: base, Guard: guarded, Verdict: chaos.Holds}:                        "INCR",
-		{World: Live, Fault: "minority-down", Scheme: five, Guard: alone, Verdict: chaos.Inconclusive}:                   "still got the lock",
-		{World: Live, Fault: "minority-down", Scheme: "redlock-six", Guard: alone, Verdict: chaos.Breaks}:                "still got the lock",
+func TestAnswerNamesDamageThatTheTableDoesNotShow(t *testing.T) {
+	for _, c := range []Cell{
+		{World: Sim, Fault: "eviction", Scheme: one, Corruptions: 1},
+		{World: Live, Fault: "gc-pause/file", Resource: "file", Scheme: "redlock-six", Repeated: 1},
 	} {
-		r, _ := answered()
-		contains(t, sentences(r.answer()...), withdrawn)
-		r.Cells = append(slices.DeleteFunc(r.Cells, func(other Cell) bool { return other.Key() == c.Key() }), c)
-		if answer := sentences(r.answer()...); strings.Contains(answer, withdrawn) {
-			t.Errorf("%v %s: %s", c.Key(), c.Verdict, answer)
+		c.Guard, c.Verdict = chaos.GuardReadsWrites, chaos.Breaks
+		r := overviewRun()
+		r.Cells = append(r.Cells, c)
+		contains(t, r.answer()[1], "did not protect the data in "+c.Fault+".")
+	}
+}
+
+func TestEvidenceLeavesNoScenarioOutInSilence(t *testing.T) {
+	r := overviewRun()
+	r.Cells = slices.DeleteFunc(r.Cells, func(c Cell) bool { return c.Fault == doubleFault && c.Guard == chaos.NoGuard }) // as in earlier releases
+	r.Cells = append(r.Cells,
+		Cell{World: Live, Fault: "cas-token", Scheme: five, Guard: chaos.NoGuard, Verdict: chaos.Breaks},
+		Cell{World: Live, Fault: "crash-aof", Scheme: five, Guard: chaos.NoGuard, Verdict: chaos.Inconclusive},
+		Cell{World: Live, Fault: "setnx-crash", Scheme: "setnx", Guard: chaos.NoGuard, Verdict: chaos.Breaks},
+		Cell{World: Live, Fault: "gc-pause/file", Resource: "file", Scheme: five, Guard: chaos.GuardReadsWrites, Verdict: chaos.Breaks},
+		Cell{World: Sim, Fault: "eviction", Scheme: five, Guard: chaos.GuardReadsWrites, Verdict: chaos.Breaks})
+	contains(t, r.evidence(), "five masters broke in 6 of 10 scenarios", "Redlock broke in 2 of 10 scenarios",
+		"did not help in "+doubleFault+" and gc-pause.", "despite the check under eviction", "no result with the check for 1 of",
+		"leave out 1 scenario for other locks", "In 1 scenario, a run of Redlock gave no result")
+}
+
+func TestEvidenceBlamesTheUsualLockOnlyWhereOurClientHeldOnOneServer(t *testing.T) {
+	for cause, scenario := range map[string]string{"elapsed time": "pause-in-acquire", "INCR": "crash-no-persistence"} {
+		r := overviewRun()
+		contains(t, r.evidence(), cause)
+		r.Cells = slices.DeleteFunc(r.Cells, func(c Cell) bool { return c.Fault == scenario && c.Scheme == one })
+		if strings.Contains(r.evidence(), cause) {
+			t.Errorf("without %s on one master: %s", scenario, r.evidence())
+		}
+	}
+}
+
+func TestREADMEHasTheTableAndTheSentencesOfTheResults(t *testing.T) {
+	want := overviewRun().overviewMarkdown()
+	for _, path := range []string{"../../README.md", "../../RESULTS.md"} {
+		page, err := os.ReadFile(path)
+		must(t, err)
+		if !strings.Contains(string(page), "\n\n"+want+"\n") {
+			t.Errorf("run make chaos on real servers, and make results, because %s lacks:\n%s", path, want)
 		}
 	}
 }
@@ -82,9 +116,9 @@ func TestReportsOfEmbeddedMastersSaySoBeforeTheAnswer(t *testing.T) {
 	r, stories := answered()
 	r.Meta.Nodes = "embedded"
 	for _, text := range []string{printed(t, r.Terminal), printed(t, r.Markdown), pageBody(t, r, stories)} {
-		before, _, _ := strings.Cut(sentences(text), "Take one Redis, unless")
+		before, _, _ := strings.Cut(sentences(text), r.answer()[0])
 		contains(t, before, "This run used no Redis")
-		if strings.Contains(sentences(text), "five Redis servers") || strings.Contains(sentences(text), "real servers") {
+		if strings.Contains(sentences(text), "real Redis servers") || strings.Contains(sentences(text), "real servers") {
 			t.Errorf("it speaks of servers that did not run:\n%s", text)
 		}
 	}

@@ -22,7 +22,7 @@ func (r Results) Markdown(w io.Writer) error {
 		d.section(true, "# Results: what ran", r.caveats(), bullets(r.scope()))
 		r.addTables(&d)
 	case r.Table == nil:
-		d.section(true, "# Results", r.caveats(), numbered(r.answer()), r.evidence(), bullets(adviceLines(r.advice(), false)))
+		d.section(true, "# Results", r.caveats(), r.overviewMarkdown(), r.evidence(), bullets(adviceLines(r.advice(), false)))
 		r.addTables(&d)
 	default:
 		r.addShortAnswer(&d)
@@ -32,7 +32,7 @@ func (r Results) Markdown(w io.Writer) error {
 
 // addShortAnswer adds two screens, for a complete run with a table.
 func (r Results) addShortAnswer(d *document) {
-	d.section(true, "# Redlock or one Redis?", r.caveats(), "!["+pictureAbout+"](docs/results/timeline.svg)", numbered(r.answer()))
+	d.section(true, "# Redlock or one Redis?", r.caveats(), r.overviewMarkdown(), "!["+pictureAbout+"](docs/results/timeline.svg)")
 	right := r.dispute().Summary()
 	d.section(len(right) > 0, "## Who was right?", disputeAbout, bullets(right), "[claims.md](docs/results/claims.md) has the result for each of their claims.")
 	d.section(true, "## Try it", "`make play` writes a page on which you play Kleppmann's scenarios in your browser, and cause faults of your own.")
@@ -46,6 +46,17 @@ func (r Results) addShortAnswer(d *document) {
 	d.paragraphs(fmt.Sprintf("`make results` wrote this page from one run of `make chaos`, on %s. A run that finds no failure is not a proof. "+
 		"[tables.md](docs/results/tables.md) shows which fault breaks which lock, and `make chaos` writes every result into out/report.html.",
 		r.Meta.Started.UTC().Format(time.DateOnly)))
+}
+
+// overviewMarkdown returns the table with its sentences. make results copies it into the README.
+func (r Results) overviewMarkdown() string {
+	t := r.overview()
+	head := []string{t.Title + " " + t.Where}
+	for _, column := range t.Columns {
+		head = append(head, column.Label)
+	}
+	table := markdown(append([][]string{head}, t.body("&emsp;")...))
+	return asMarkdown.Replace(table + "\n" + sentences(t.Notes...) + "\n\n" + numbered(r.answer()))
 }
 
 // assumptions returns the numbers for which the double runs were computed.

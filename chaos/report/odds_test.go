@@ -29,7 +29,7 @@ func TestOutputsHaveNoTableOfRedisAfterNoRedis(t *testing.T) {
 	must(t, err)
 	r, _ := fixture()
 	r.Table = new(odds.Compute(n))
-	for _, text := range []string{printed(t, r.TerminalOdds), printed(t, r.Terminal), printed(t, r.Markdown)} {
+	for _, text := range []string{printed(t, r.TerminalOdds), printed(t, r.Markdown)} {
 		contains(t, text, "No Redis")
 		if strings.Contains(text, r.Table.Grid().Title) || strings.Contains(text, "down-after") || strings.Contains(text, "by lease") {
 			t.Error(text)

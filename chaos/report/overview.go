@@ -2,6 +2,7 @@ package report
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -42,9 +43,11 @@ const (
 
 // overview fills the table from the scenarios of the run.
 func (r Results) overview() overviewTable {
-	t := overviewTable{Title: "what became of the data", Where: "on real Redis servers", Columns: overview.Columns(), Notes: []string{overviewNote}}
+	t := overviewTable{Title: "what became of the data", Columns: overview.Columns(), Notes: []string{overviewNote}}
+	redlock, _ := schemes.ByName(r.sized(five))
+	servers := "real Redis servers"
 	if r.standIns() {
-		t.Where = "on stand-ins for Redis"
+		servers = describeNodes(standInNodes)
 	}
 	for i, column := range t.Columns {
 		t.Columns[i].Scheme = r.sized(column.Scheme)
@@ -63,13 +66,26 @@ func (r Results) overview() overviewTable {
 			}
 			if c.decided() && c.Nodes == standInNodes && !r.standIns() {
 				cell.Text += standInMark
-				t.Where = "on Redis, or on stand-ins for it (" + standInMark + ")"
+				servers = "servers (" + standInMark + ": stand-ins)"
 			}
 			filled.Cells = append(filled.Cells, cell)
 		}
 		t.Rows = append(t.Rows, filled)
 	}
+	t.Where = fmt.Sprintf("on 1 or %d %s", redlock.Masters, servers)
 	return t
+}
+
+// body returns the texts of the rows. The label of a variant begins with indent.
+func (t overviewTable) body(indent string) (rows [][]string) {
+	for _, row := range t.Rows {
+		texts := []string{when(row.Variant, indent) + row.Text}
+		for _, c := range row.Cells {
+			texts = append(texts, c.Text)
+		}
+		rows = append(rows, texts)
+	}
+	return rows
 }
 
 // sized returns the name that a scheme has in this run. On three existing masters, redlock is redlock/3.
@@ -81,6 +97,9 @@ func (r Results) sized(scheme string) string {
 	}
 	return played[i]
 }
+
+// What locking does while a server is down.
+const goesOn, stops = "goes on", "stops"
 
 // fate says in a word or two what became of the data in a scenario.
 func (c Cell) fate() string {
@@ -98,7 +117,7 @@ func (c Cell) fate() string {
 	}
 	// This scenario holds only if the lock was granted with a master to spare, and refused without one.
 	if s, err := schemes.ByName(c.Scheme); err == nil && s.Masters > s.Quorum() {
-		return "goes on"
+		return goesOn
 	}
-	return "stops"
+	return stops
 }

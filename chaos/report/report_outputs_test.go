@@ -41,20 +41,39 @@ func contains(t *testing.T, text string, parts ...string) {
 	}
 }
 
+// The path of the page, the pointer to the formulas and the prompt take the other three of 24 lines.
 func TestTerminalSumsUpACompleteRunOnOneScreen(t *testing.T) {
-	r, _ := fixture()
-	text := printed(t, r.Terminal)
-	lines := strings.Split(text, "\n")
-	if len(lines) > 38 || slices.ContainsFunc(lines, func(line string) bool { return utf8.RuneCountInString(line) > 80 }) {
-		t.Errorf("%d lines, or one of more than 80 columns:\n%s", len(lines), text)
+	for _, nodes := range []string{"", standInNodes} { // on a Mac, stand-ins play the scenarios with clocks
+		r := overviewRun()
+		for i, c := range r.Cells {
+			r.Cells[i].Nodes = when(strings.Contains(c.Fault, "clock"), nodes)
+		}
+		text := printed(t, r.Terminal)
+		lines := slices.Collect(strings.Lines(text))
+		if slices.ContainsFunc(lines, func(line string) bool { return utf8.RuneCountInString(line) > len("\n")+80 }) {
+			t.Errorf("a line has more than 80 columns:\n%s", text)
+		}
+		screen := sentences(lines[max(len(lines)-21, 0):]...)
+		contains(t, screen, r.overview().Title, sentences(r.answer()...), "all as expected")
 	}
-	contains(t, sentences(text), sentences(r.answer()...), r.Table.Settings(), "3 or 5 masters", r.advice()[0].Take, "1 NOT as expected")
+}
+
+func TestTerminalSaysWhetherAllWasAsExpected(t *testing.T) {
+	for want, c := range map[string]Cell{
+		"; 1 NOT as expected.":                    {Verdict: chaos.Holds, Expected: chaos.Breaks},
+		"1 inconclusive; the others as expected.": {Verdict: chaos.Inconclusive, Expected: chaos.Breaks, Busy: true},
+		"1 not possible; all as expected.":        {Verdict: chaos.Inconclusive, Expected: chaos.Inconclusive, Why: "there is no replica"},
+	} {
+		r := overviewRun()
+		r.Cells = append(r.Cells, c)
+		contains(t, sentences(printed(t, r.Terminal)), want)
+	}
 }
 
 func TestMarkdownHasTheFullTablesIfItCannotNameALock(t *testing.T) {
 	earlier, _ := fixtureOf(2, 2)
 	earlier.Table = nil
-	contains(t, printed(t, earlier.Markdown), numbered(earlier.answer()))
+	contains(t, printed(t, earlier.Markdown), earlier.overviewMarkdown())
 	for _, r := range []Results{earlier, earlier.In(Sim)} {
 		_, tables, _ := strings.Cut(printed(t, r.Tables), "\n## ")
 		contains(t, printed(t, r.Markdown), "## "+searchTitle, tables)
@@ -164,7 +183,7 @@ func TestMarkdownIsShortAndLeavesTheNamesToTheTables(t *testing.T) {
 	r := everything()
 	short, tables := printed(t, r.Markdown), strings.ToLower(printed(t, r.Tables))
 	visible := regexp.MustCompile(`(?s)</summary>.*?</details>`).ReplaceAllString(short, "")
-	if lines := strings.Count(visible, "\n"); lines > 45 {
+	if lines := strings.Count(visible, "\n"); lines > 55 {
 		t.Errorf("%d lines:\n%s", lines, visible)
 	}
 	contains(t, short, "timeline.svg", "| five masters |", "make play", "choosing.md", "make properties")

@@ -49,10 +49,13 @@ func (r Results) scope() []string {
 // subjects returns the scenarios and faults. A scenario on several resources counts once.
 func (r Results) subjects() (names []string) {
 	for _, c := range r.Cells {
-		names = appendNew(names, strings.TrimSuffix(c.Fault, "/"+c.Resource))
+		names = appendNew(names, c.subject())
 	}
 	return names
 }
+
+// subject returns the scenario or fault of the cell, without its resource.
+func (c Cell) subject() string { return strings.TrimSuffix(c.Fault, "/"+c.Resource) }
 
 // standIns reports whether the scenarios ran without a real redis-server.
 func (r Results) standIns() bool { return r.Meta.Nodes == standInNodes }

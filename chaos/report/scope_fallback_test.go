@@ -14,7 +14,7 @@ func TestReportsNameTheScenariosThatRanOnStandIns(t *testing.T) {
 		}
 	}
 	for _, text := range []string{printed(t, r.Terminal), printed(t, r.Markdown), pageBody(t, r, stories)} {
-		before, _, _ := strings.Cut(sentences(text), "Take one Redis, unless")
+		before, _, _ := strings.Cut(sentences(text), r.answer()[0])
 		contains(t, before, "could not play "+scenario+" on this machine, so the harness used stand-ins for Redis")
 	}
 }

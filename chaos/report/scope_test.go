@@ -114,11 +114,10 @@ func TestOutputsClaimOnlyWhatRan(t *testing.T) {
 		"no tried check helped":                    {"* mine !no-guard breaks"},
 		"Every tested lock broke":                  {"* mine no-guard breaks"},
 		"Redlock on five masters broke in":         {"* redlock no-guard !inconclusive"},
-		"scenarios again with the token checked":   {"* redlock no-guard breaks", "* redlock reads+writes !inconclusive"},
-		"tokens, no update was lost":               {"* redlock no-guard breaks", "* redlock reads+writes holds"},
-		"One long pause breaks":                    {"gc-pause redlock no-guard breaks"},
+		"and write, Redlock broke in":              {"* redlock reads+writes !inconclusive"},
+		"tokens did not protect":                   {"* * reads+writes breaks"},
 		"broke even with the token":                {"* redlock-slots reads+writes breaks"},
-		"The check did not help in gc-pause":       {"gc-pause redlock reads+writes breaks"},
+		"The check did not help in":                {"* redlock reads+writes breaks"},
 		"With Redlock alone, items":                {"oversell redlock no-guard breaks"},
 		"With the token checked, no item":          {"oversell redlock reads+writes holds"},
 		"and no lock, no item":                     {"oversell no-lock cas holds"},
@@ -142,7 +141,7 @@ func TestOutputsClaimOnlyWhatRan(t *testing.T) {
 				t.Fatalf("seed %d: %q", seed, phrase)
 			}
 		}
-		conclusions := func() string { return fmt.Sprint(r.answer(), r.evidence(), r.advice()) }
+		conclusions := func() string { return fmt.Sprint(r.answer(), r.tokenHelps(), r.mailedTwice(), r.advice()) }
 		all := conclusions()
 		r.Cells = slices.DeleteFunc(r.Cells, func(c Cell) bool { return c.Verdict == chaos.Inconclusive })
 		if conclusions() != all {

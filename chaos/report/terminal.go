@@ -7,6 +7,9 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"text/tabwriter"
+
+	"github.com/quorumlock/quorumlock/chaos"
 )
 
 // The columns of a summary, and of the matrices.
@@ -22,17 +25,56 @@ func (r Results) Terminal(w io.Writer) error {
 	return err
 }
 
-// summary returns one screen: the answer, the table, the main advice, and the count of the results.
-func (r Results) summary() []string {
-	lines := append(wrap(sentences(r.caveats(), sentences(r.answer()...), r.mailedTwice()), screenWidth), "")
-	if t := r.Table; t != nil && t.UsesRedis() {
-		lines = slices.Concat(lines, wrap(t.Settings(), screenWidth), []string{t.Grid().String()})
+// summary returns the table, the answer, and whether all was as expected. Without the caveats, it
+// leaves room on a screen of 24 lines for two more lines, and for the prompt.
+func (r Results) summary() (lines []string) {
+	for _, part := range [][]string{paragraph(r.caveats()), r.overview().lines(), paragraph(sentences(r.answer()...))} {
+		if len(part) > 0 {
+			lines = slices.Concat(lines, part, []string{""})
+		}
 	}
-	if advice := r.advice(); len(advice) > 0 {
-		lines = append(lines, wrap(strings.ToUpper(strings.TrimSuffix(advice[0].Case, "?"))+": "+advice[0].Take, screenWidth)...)
+	return append(lines, paragraph(r.expectations())...)
+}
+
+// paragraph returns the lines of a text on a screen, or nil if it is empty.
+func paragraph(text string) []string {
+	if text == "" {
+		return nil
 	}
-	more := when(r.Table != nil, "The report and make odds explain the table, ask two questions about your case, and list the settings.")
-	return slices.Concat(lines, []string{""}, wrap(sentences(r.headline(), more), screenWidth))
+	return wrap(text, screenWidth)
+}
+
+// expectations says in one line whether all results were as expected.
+func (r Results) expectations() string {
+	inconclusive, impossible := r.count(chaos.Inconclusive), len(r.Cells)-r.tested()
+	text := fmt.Sprintf("%s: %d broke, %d held", plural(len(r.Cells), "combination"), r.count(chaos.Breaks), r.count(chaos.Holds)) +
+		when(inconclusive > 0, fmt.Sprintf(", %d inconclusive", inconclusive)) +
+		when(impossible > 0, fmt.Sprintf(", %d %s", impossible, notPossible))
+	switch n := len(r.Unexpected()); {
+	case n > 0:
+		return text + fmt.Sprintf("; %d NOT as expected.", n)
+	case inconclusive > 0:
+		return text + "; the others as expected."
+	}
+	return text + "; all as expected."
+}
+
+// lines returns the table for a terminal. Its head has two lines, so that it fits the screen.
+func (t overviewTable) lines() []string {
+	const headWidth = len("Redlock with")
+	rows := [][]string{{t.Title}, {t.Where}}
+	for _, column := range t.Columns {
+		head := append(wrap(column.Label, headWidth), "")
+		rows[0], rows[1] = append(rows[0], head[0]), append(rows[1], head[1])
+	}
+	rows = append(rows, t.body("  ")...)
+	var text strings.Builder
+	w := tabwriter.NewWriter(&text, 0, 0, 2, ' ', 0)
+	for _, row := range rows {
+		fmt.Fprintln(w, strings.Join(row, "\t"))
+	}
+	w.Flush()
+	return append(strings.Split(strings.TrimSpace(text.String()), "\n"), t.Notes...)
 }
 
 // printMatrices prints a matrix for each world: what the resource must check so that nothing breaks. Faults with the same results share a

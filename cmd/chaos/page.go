@@ -31,17 +31,17 @@ func saveResults(folder string, r report.Results, stories []report.Story) error 
 	return errors.Join(r.Save(path), report.SaveStories(storiesBeside(path), stories))
 }
 
-// saveReport writes report.html and calls announce. Only then does it compile the playground, which takes a minute the first time, and
-// replace the page. The build needs all cores, so no scenario may run beside it.
-func saveReport(ctx context.Context, w io.Writer, path string, r report.Results, stories []report.Story, announce func()) error {
+// saveReport writes report.html. Only then does it compile the playground, which takes a minute the first time, and replace the page. It
+// calls beforeCompiling only if it compiles. The build needs all cores, so no scenario may run beside it.
+func saveReport(ctx context.Context, w io.Writer, path string, r report.Results, stories []report.Story, beforeCompiling func()) error {
 	if err := report.SaveHTML(path, r, stories, nil); err != nil {
 		return err
 	}
-	announce()
 	if os.Getenv(playgroundVar) == "0" || ctx.Err() != nil {
 		return nil
 	}
-	fmt.Fprintln(w, "You can open the report now. Compiling its playground, which takes about a minute the first time.")
+	beforeCompiling()
+	fmt.Fprintln(w, "You can open the report now. Compiling its playground, about a minute at first.")
 	engine, err := buildEngine(ctx, w)
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "The report has no playground:", err)

@@ -15,6 +15,7 @@ import (
 	"sync"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"github.com/quorumlock/quorumlock/chaos/check"
 	"github.com/quorumlock/quorumlock/chaos/report"
@@ -26,9 +27,10 @@ import (
 // runFlags has the flags of run.
 type runFlags struct {
 	suite.Options
-	nodes, out string
-	yes        bool
-	in         io.Reader // for the answer of a person
+	nodes, out  string
+	yes         bool
+	gaveNumbers bool      // even if they are the defaults
+	in          io.Reader // for the answer of a person
 }
 
 func runCommand() *cobra.Command {
@@ -65,6 +67,7 @@ your lock, the exit status is 1.`,
 			if err := checkPauses(flags.Pauses); err != nil {
 				return err
 			}
+			numbers.VisitAll(func(f *pflag.Flag) { flags.gaveNumbers = flags.gaveNumbers || f.Changed })
 			flags.in = cmd.InOrStdin()
 			return play(cmd.Context(), cmd.OutOrStdout(), flags)
 		},
@@ -134,24 +137,27 @@ func play(ctx context.Context, out io.Writer, flags runFlags) (err error) {
 	}
 	w.Begin("testing the locks")
 	err = runs.Play(ctx, w, &record)
-	return conclude(ctx, w, record, runs.Planned(), flags.out, err)
+	return conclude(ctx, w, record, runs.Planned(), flags, err)
 }
 
-// conclude prints the matrix, saves the results, and returns the exit status. stopped is the error that has ended the run early, or nil.
-func conclude(ctx context.Context, w io.Writer, record suite.Record, planned int, out string, stopped error) (err error) {
-	results, folder := record.Results, out
+// conclude prints and saves the results, and returns the exit status. stopped is the error that has ended the run early, or nil.
+func conclude(ctx context.Context, w io.Writer, record suite.Record, planned int, flags runFlags, stopped error) (err error) {
+	results, folder := record.Results, flags.out
 	played := len(results.In(report.Live).Cells)
 	switch {
 	case results.Meta.Partial != "":
-		folder = filepath.Join(out, partialFolder)
+		folder = filepath.Join(flags.out, partialFolder)
 	case len(results.Locks) > 0:
-		folder = filepath.Join(out, comparisonFolder)
+		folder = filepath.Join(flags.out, comparisonFolder)
 	}
+	fitsScreen := results.Meta.Partial == "" && len(results.Locks) == 0 // otherwise the results are matrices
 	page := filepath.Join(folder, pageFile)
 	if err = stopped; len(results.Cells) > 0 {
-		err = errors.Join(err, addComparison(&results, folder))
-		fmt.Fprintln(w)
-		err = errors.Join(err, results.Terminal(w), keepUnexpected(w, out, record), saveResults(folder, results, record.Stories))
+		err = errors.Join(err, addComparison(&results, folder), keepUnexpected(w, flags.out, record), saveResults(folder, results, record.Stories))
+		if err != nil || !fitsScreen {
+			fmt.Fprintln(w)
+			err = errors.Join(err, results.Terminal(w))
+		}
 	}
 	if err != nil {
 		if len(results.Cells) > 0 {
@@ -162,12 +168,30 @@ func conclude(ctx context.Context, w io.Writer, record suite.Record, planned int
 	}
 	did := check.Summarize(check.Count{N: played, One: "combination played", Many: "combinations played"},
 		check.Count{N: len(results.Simulated().Cells), One: "combination searched", Many: "combinations searched"})
-	var exit error
-	err = saveReport(ctx, w, page, results, record.Stories, func() {
-		fmt.Fprintf(w, "\n%s in %.0f s.\nResults: %s. Report: %s\n", strings.Join(did, ", "), results.Meta.DurationS, filepath.Join(folder, resultsFile), page)
-		exit = exitWith(w, results)
-	})
-	return cmp.Or(err, exit)
+	fmt.Fprintf(w, "\n%s in %.0f s.\n", strings.Join(did, ", "), results.Meta.DurationS)
+
+	printEnd := func() (err error) {
+		if fitsScreen {
+			fmt.Fprintln(w)
+			err = results.Terminal(w)
+		}
+		fmt.Fprintf(w, "Results: %s. Report: %s\n", filepath.Join(folder, resultsFile), page)
+		return err
+	}
+	// The user can read the end while the playground compiles. It comes again afterwards, so that it
+	// is the last screen, whatever the compilation has printed.
+	var earlyErr error
+	err = saveReport(ctx, w, page, results, record.Stories, func() { earlyErr = printEnd() })
+	hasFormulas := flags.gaveNumbers && results.Table != nil
+	if hasFormulas {
+		fmt.Fprint(w, "\nFORMULAS FOR YOUR NUMBERS. The figures of this part are computed, not played.\n\n")
+		err = errors.Join(err, results.TerminalOdds(w))
+	}
+	err = errors.Join(err, earlyErr, printEnd())
+	if hasFormulas && fitsScreen {
+		fmt.Fprintln(w, "The formulas and the advice for YOUR numbers are above the table.")
+	}
+	return cmp.Or(err, exitWith(w, results))
 }
 
 // commit returns the installed version of this program, the commit of the checkout, or "unknown".

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/quorumlock/chaos"
+	"github.com/quorumlock/quorumlock/chaos/odds"
 	"github.com/quorumlock/quorumlock/chaos/report"
 	"github.com/quorumlock/quorumlock/chaos/suite"
 	"github.com/quorumlock/quorumlock/internal/testenv"
@@ -44,11 +45,35 @@ func TestConcludeNamesThePageBeforeItCompilesThePlayground(t *testing.T) {
 	w, err := os.Create(output)
 	testenv.NoError(t, err)
 	defer w.Close()
-	testenv.NoError(t, conclude(t.Context(), w, recordOf(heldCell), 1, out, nil))
+	testenv.NoError(t, conclude(t.Context(), w, recordOf(heldCell), 1, runFlags{out: out}, nil))
 
 	const promise = "reload this page"
 	contains(t, readFile(t, seen), "Report: "+page, "Compiling its playground", promise, "gc-pause/file")
 	contains(t, readFile(t, page), "make play") // after the build has failed
+}
+
+func TestConcludeEndsWithTheTableAndPrintsFormulasOnlyForNumbers(t *testing.T) {
+	t.Setenv(playgroundVar, "")
+	t.Setenv("PATH", "") // the compilation begins, and fails
+	other := heldCell
+	other.Fault = "delayed-write"
+	record := recordOf(heldCell, other)
+	record.Meta.Partial, record.Table = "", new(odds.Compute(odds.Defaults()))
+	for _, gaveNumbers := range []bool{false, true} {
+		flags := runFlags{out: t.TempDir(), gaveNumbers: gaveNumbers}
+		var said strings.Builder
+		testenv.NoError(t, conclude(t.Context(), &said, record, 2, flags, nil))
+		before, after, _ := strings.Cut(said.String(), "Compiling its playground")
+		lines := strings.Split(after, "\n")
+		for _, screen := range []string{before, strings.Join(lines[max(len(lines)-24, 0):], "\n")} {
+			contains(t, screen, "what became of the data", "all as expected", filepath.Join(flags.out, pageFile))
+		}
+		for _, text := range []string{"FORMULAS", record.Table.Grid().Title} {
+			if strings.Contains(said.String(), text) != gaveNumbers {
+				t.Errorf("with numbers: %v, %q in:\n%s", gaveNumbers, text, &said)
+			}
+		}
+	}
 }
 
 func TestConcludeKeepsTheLogsOfUnexpectedResultsAcrossRuns(t *testing.T) {
@@ -65,10 +90,10 @@ func TestConcludeKeepsTheLogsOfUnexpectedResultsAcrossRuns(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			out := t.TempDir()
 			var said strings.Builder
-			if err := conclude(t.Context(), &said, record, 3, out, stopped); stopped == nil && !errors.Is(err, status(unexpected)) {
+			if err := conclude(t.Context(), &said, record, 3, runFlags{out: out}, stopped); stopped == nil && !errors.Is(err, status(unexpected)) {
 				t.Errorf("the error is %v", err)
 			}
-			testenv.NoError(t, conclude(t.Context(), io.Discard, recordOf(heldCell), 1, out, nil))
+			testenv.NoError(t, conclude(t.Context(), io.Discard, recordOf(heldCell), 1, runFlags{out: out}, nil))
 
 			logs, err := filepath.Glob(filepath.Join(out, unexpectedFolder, "*", "*"))
 			if err != nil || len(logs) != 3 {
