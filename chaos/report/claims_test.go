@@ -50,7 +50,7 @@ func TestClaimsListWhatTheHarnessPlaysAndExpects(t *testing.T) {
 		if tr.world == Sim {
 			expected = sim.Expected(tr.at.scheme, tr.at.fault, tr.at.guard)
 		}
-		playedByPeers := scenario.AnySystem || scenario.Name == oldHolderFirst
+		playedByPeers := scenario.AnySystem
 		if expected != tr.listed && !(tr.ofPeer() && playedByPeers) {
 			t.Errorf("%s: the harness expects %q of %v", c.ID, expected, tr.at)
 		}

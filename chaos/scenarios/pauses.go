@@ -5,11 +5,13 @@ import "github.com/quorumlock/quorumlock/chaos"
 // Scenarios with a paused client.
 
 var gcPauseBeforeWriteOf2 = chaos.Scenario{
-	Name:   "gc-pause-before-write-of-2",
-	Source: "this project: the remaining risk if the resource checks only writes",
-	About:  "like gc-pause, but client 1 writes before client 2 does, so the guard has not seen a newer write yet",
-	TTL:    lease,
-	Expect: onOneAndFive(chaos.NeedsReadFencing()),
+	Name:      "gc-pause-before-write-of-2",
+	Source:    "this project: the remaining risk if the resource checks only writes",
+	About:     "like gc-pause, but client 1 writes before client 2 does, so the guard has not seen a newer write yet",
+	TTL:       lease,
+	AnySystem: true, // or other systems would seem to need only a check of writes
+	EndsLease: true,
+	Expect:    onOneAndFive(chaos.NeedsReadFencing()),
 	Play: func(s *chaos.Script) {
 		one, two := pauseBeforeWrite(s)
 		one.Continue()

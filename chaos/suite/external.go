@@ -185,9 +185,6 @@ func (l externalLock) join(s chaos.Scenario) chaos.Scenario {
 	if s.Sentinel != nil {
 		return s // a program gets the addresses of masters, not of Sentinels
 	}
-	if s.Name == "gc-pause-before-write-of-2" { // without it, other systems would seem to need only a check of writes
-		s.AnySystem, s.EndsLease = true, true
-	}
 	guards := chaos.Expectation{}
 	if s.Rule {
 		if l.own && l.Masters >= s.MinServers && (l.tokens || !s.NeedsTokens) {
