@@ -30,6 +30,8 @@ func SaveHTML(path string, r Results, stories []Story, engine *play.Engine) erro
 
 // page is the data of the template.
 type page struct {
+	Title        string
+	Description  string // for the preview of a shared link
 	CSS          template.CSS
 	JS           template.JS
 	Playground   template.HTML // "" if it was not built
@@ -37,6 +39,7 @@ type page struct {
 	Recorded     template.HTML // the table, on a page without the playground
 	Packed       []byte        // see pack
 	Busy         string
+	Overview     *overviewTable // nil if the run is about something else
 	Answer       []string
 	Picture      template.URL // "" if the run lacks its story
 	Evidence     string
@@ -96,7 +99,36 @@ func newPage(r Results, stories []Story) page {
 			p.Unexpected = append(p.Unexpected, *c)
 		}
 	}
+	aboutOurLocks := !r.partial() && len(r.Locks) == 0
+	if table := r.overview(); aboutOurLocks && p.recordsAny(table) {
+		p.Overview = &table
+	}
+	p.Title, p.Description = "Where do locks break?", p.Headline
+	if p.Overview != nil {
+		p.Title, p.Description = "Redlock or one Redis?", sentences(overviewAbout, sentences(p.Answer...))
+	}
 	return p
+}
+
+const overviewAbout = "Kleppmann's scenarios, played on one Redis, on Redlock, and on Redlock with fencing tokens."
+
+// KleppmannMark returns the mark of the rows that Kleppmann describes.
+func (page) KleppmannMark() string { return kleppmannMark }
+
+// Anchor returns the anchor of a cell's record, or "" if the run lacks the cell.
+func (p page) Anchor(k Key) string {
+	for c := range p.cells {
+		if c.Key() == k {
+			return c.ID
+		}
+	}
+	return ""
+}
+
+func (p page) recordsAny(t overviewTable) bool {
+	return slices.ContainsFunc(t.Rows, func(row overviewRow) bool {
+		return slices.ContainsFunc(row.Cells, func(c overviewCell) bool { return p.Anchor(c.Key) != "" })
+	})
 }
 
 // adviceBeyondTable leaves out the advice that the page shows with the table, where it changes with the reader's numbers.

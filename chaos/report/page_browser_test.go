@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -172,14 +173,19 @@ func TestPageIsLegibleOnDesktopAndPhone(t *testing.T) {
 	}
 }
 
-func TestPageHasTheTimelineAndTheVerdictOnItsFirstScreen(t *testing.T) {
+func TestPageHasTheTableOnItsFirstScreen(t *testing.T) {
 	open := browse(t)
 	r, stories := answered()
 	path := pageOf(t, r, stories)
 	for width, height := range map[int64]int64{360: 740, 390: 844, 1366: 768} {
 		tab := open(path, width, height)
-		if bottom := ask[float64](t, tab, `document.querySelector('.opening').getBoundingClientRect().bottom`); bottom > float64(height) {
-			t.Errorf("at %dx%d the verdict ends at y = %v", width, height, bottom)
+		last := ".overview"
+		if width > height { // the sentences stand beside the table
+			last = ".overview, .opening ol"
+		}
+		bottoms := ask[[]float64](t, tab, `[...document.querySelectorAll('`+last+`')].map(e => e.getBoundingClientRect().bottom)`)
+		if len(bottoms) == 0 || slices.Max(bottoms) > float64(height) {
+			t.Errorf("at %dx%d, %s end at y = %v", width, height, last, bottoms)
 		}
 		tab.fits(t)
 	}

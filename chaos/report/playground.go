@@ -16,7 +16,11 @@ import (
 
 // SavePlayground writes play.html, which has the playground and the form for the numbers.
 func SavePlayground(path string, engine *play.Engine) error {
-	return page{CSS: template.CSS(pageCSS)}.save(path, "playground", engine, nil)
+	p := page{
+		Title: "Can you break a distributed lock?", CSS: template.CSS(pageCSS),
+		Description: sentences(overviewAbout, "Watch them in your browser, or add your own faults."),
+	}
+	return p.save(path, "playground", engine, nil)
 }
 
 // save writes the page, with the playground if there is an engine. The simulation cannot run the locks that are programs.

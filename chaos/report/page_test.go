@@ -1,0 +1,35 @@
+package report
+
+import (
+	"html"
+	"os"
+	"regexp"
+	"strings"
+	"testing"
+)
+
+func TestOverviewOfThePageLinksEachCellToItsRecord(t *testing.T) {
+	r, stories := answered()
+	body := pageBody(t, r, stories)
+	links := regexp.MustCompile(`<td[^>]*><a href="#([^"]+)">([^<]+)</a>`).FindAllStringSubmatch(body, -1)
+	for _, row := range r.overview().Rows {
+		for _, c := range row.Cells {
+			if len(links) == 0 {
+				t.Fatalf("%v has no link", c.Key)
+			}
+			anchor := ids{}.make(Live, c.Key.Fault, c.Key.Scheme, string(c.Key.Guard))
+			if links[0][1] != anchor || links[0][2] != c.Text || !strings.Contains(body, ` id="`+anchor+`"`) {
+				t.Errorf("%v is %q, and the page has %s", c.Key, c.Text, links[0][0])
+			}
+			links = links[1:]
+		}
+	}
+}
+
+func TestHeadHasTheQuestionAndTheAnswer(t *testing.T) {
+	r, stories := answered()
+	page, err := os.ReadFile(pageOf(t, r, stories))
+	must(t, err)
+	head, _, _ := strings.Cut(html.UnescapeString(string(page)), "<style>")
+	contains(t, head, "<title>Redlock or one Redis?</title>", `name="description"`, `property="og:description"`, r.answer()[0])
+}
