@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/quorumlock/quorumlock/chaos"
+	"github.com/quorumlock/quorumlock/chaos/internal/overview"
 	"github.com/quorumlock/quorumlock/chaos/odds"
 	"github.com/quorumlock/quorumlock/chaos/scenarios"
 	"github.com/quorumlock/quorumlock/chaos/schemes"
@@ -38,24 +39,6 @@ var examples = []struct{ Name, Plan, Hint string }{
 		"The clients share masters C and D, so the empty restart of C does no harm. Drag the restart of D to the left, next to that of C."},
 }
 
-// articleScenarios has the scenarios of Kleppmann's "How to do distributed locking". The page has a button for each one.
-var articleScenarios = []struct{ Label, Plan, Story string }{
-	{"A long GC pause", "redlock any no-guard counter 2x1x80ms 138 waits 1@write:pause,600ms",
-		"Client 1 is paused right before its write, as by a garbage collection. Its lease ends, and client 2 gets the lock and writes. " +
-			"Then client 1 continues, and writes too."},
-	{"The pause, with fencing tokens", "redlock any reads+writes counter 2x1x80ms 138 waits 1@write:pause,600ms",
-		"Client 1 is paused past its lease, but now the resource checks tokens. It has seen token 2, so it refuses the write with token 1."},
-	{"A delayed write packet", "redlock any no-guard counter 2x1x80ms 138 waits 1@write:late-write,600ms",
-		"Client 1 sends its write in time, but the network delays the packet past the lease. It arrives after the write of client 2."},
-	{"A clock jumps on one master", "redlock any no-guard counter 2x1x300ms 138 waits 1@40ms:clock,C,400ms" + apart,
-		"Client 1 reaches only masters A, B and C. The clock of C jumps ahead, so its key expires early, and client 2 gets C, D and E."},
-	{"A restart without persistence", "redlock any no-guard counter 2x1x300ms 138 waits 1@40ms:amnesia,C" + apart,
-		"Client 1 reaches only masters A, B and C. Master C restarts without its data, so client 2 gets C, D and E."},
-	{"A pause with replies in flight", "redlock any no-guard counter 2x1x80ms 138 waits 1@26ms:pause,600ms",
-		"The masters grant the lock, but client 1 is paused past the lease before it reads their replies. Kleppmann expects two holders. " +
-			"But Redlock checks the time after the replies, so client 1 discards the old grants and asks again."},
-}
-
 // Section returns the playground as a part of a page that has the report's style. It includes the first run, so the reader does not wait
 // for the engine. cells has an address for the anchor of each cell on that page that the simulation can run.
 // The form for the reader's numbers follows. It starts with the recorded table, if there is one.
@@ -64,9 +47,9 @@ func (e *Engine) Section(cells map[string]string, recorded *odds.Table) (templat
 	var b strings.Builder
 	failed := section.Execute(&b, map[string]any{
 		"Examples": examples, "Scenarios": scenarios.All(), "Schemes": schemes.All(), "Faults": sim.Faults(),
-		"Article": articleScenarios, "First": first, "Cells": cells, "Numbers": newNumbersView(recorded),
+		"Rows": overview.Rows(), "Columns": overview.Columns(), "First": first, "Cells": cells, "Numbers": newNumbersView(recorded),
 		"CSS":    template.CSS(read("play.css")),
-		"JS":     template.JS(read("plan.js", "engine.js", "timeline.js", "faults.js", "search.js", "play.js", "numbers.js")),
+		"JS":     template.JS(read("plan.js", "engine.js", "timeline.js", "faults.js", "fit.js", "search.js", "steps.js", "play.js", "numbers.js")),
 		"Worker": template.HTML(e.loader + read("worker.js")),
 		"Module": template.HTML(base64.StdEncoding.EncodeToString(e.module)),
 	})

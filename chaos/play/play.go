@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/quorumlock/chaos"
+	"github.com/quorumlock/quorumlock/chaos/internal/overview"
 	"github.com/quorumlock/quorumlock/chaos/scenarios"
 	"github.com/quorumlock/quorumlock/chaos/schemes"
 	"github.com/quorumlock/quorumlock/chaos/sim"
@@ -80,6 +81,7 @@ func openPlan(text string) (*Run, error) {
 		guarded.Guard = g
 		return sim.Run(scheme, guarded, nil).Verdict.Outcome
 	})
+	r.Missing = r.missingInPlan()
 	var story strings.Builder
 	err = sim.WriteStory(&story, scheme, plan)
 	r.Story = story.String()
@@ -106,8 +108,17 @@ func openScenario(name, lock, guardName string) (*Run, error) {
 		_, v, _ := sim.Play(scenario, scheme, g, nil)
 		return v.Outcome
 	})
-	if err != nil {
+	switch {
+	case err != nil:
 		r.Verdict = fmt.Sprintf("The script did not reach its end: %v.", err)
+	case scheme.Masters < scenario.MinServers && len(faultKinds(h)) == 0:
+		r.Outcome = chaos.Inconclusive
+		r.Verdict = fmt.Sprintf("No fault happened, because the script needs at least %d masters.", scenario.MinServers)
+	default:
+		r.Why, r.Missing = explain(scenario.Name, scheme.Name, guard), missingInScript(scenario, scheme, h)
+	}
+	if r.Stops = scenario.Name == overview.ServerDown && r.Outcome == chaos.Holds && scheme.Masters == scheme.Quorum(); r.Stops {
+		r.Verdict = "Locking stops while the server is down, but no update was lost."
 	}
 	return r, nil
 }

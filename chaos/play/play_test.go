@@ -1,7 +1,6 @@
 package play
 
 import (
-	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -30,59 +29,6 @@ func TestExamplesHoldUntilTheReaderFollowsTheHint(t *testing.T) {
 		if before.Outcome != chaos.Holds || after.Outcome != chaos.Breaks || after.Mend != chaos.GuardReadsWrites {
 			t.Errorf("%s:\n%s\nand then, mended by %q:\n%s", e.Name, before.Story, after.Mend, after.Story)
 		}
-	}
-}
-
-func TestArticleScenariosShowWhatTheirLabelsSay(t *testing.T) {
-	const apart, together = "1 acquired, 1 read, C %s, 2 acquired, 2 read, 1 wrote, 2 wrote", "1 acquired, 1 read, 1 %s, 2 acquired, 2 read, 2 wrote, 1 %s"
-	const lost = "Two clients held the lock at once, and client %d overwrote a value that it had not read: an update is lost."
-	want := map[string]struct{ fault, steps, verdict string }{
-		"A long GC pause": {"pause", fmt.Sprintf(together, chaos.FaultPause, chaos.Wrote), fmt.Sprintf(lost, 1)},
-		"The pause, with fencing tokens": {"pause", fmt.Sprintf(together, chaos.FaultPause, chaos.Refused),
-			"Two clients held the lock at once, but the resource refused client 1, so no update was lost."},
-		"A delayed write packet":        {"late-write", fmt.Sprintf(together, chaos.FaultPacket, chaos.Wrote), fmt.Sprintf(lost, 1)},
-		"A clock jumps on one master":   {"clock", fmt.Sprintf(apart, chaos.FaultClock), fmt.Sprintf(lost, 2)},
-		"A restart without persistence": {"amnesia", fmt.Sprintf(apart, chaos.FaultDataLoss), fmt.Sprintf(lost, 2)},
-		"A pause with replies in flight": {"pause", "1 pause, 2 acquired, 2 read, 2 wrote, 1 acquired, 1 read, 1 wrote",
-			"No two clients held the lock at once, and no update was lost."},
-	}
-	if len(articleScenarios) != len(want) {
-		t.Errorf("%d buttons, want %d", len(articleScenarios), len(want))
-	}
-	for _, s := range articleScenarios {
-		r := open(t, PlanAddress(s.Plan))
-		var steps []string
-		for _, e := range r.Events {
-			switch {
-			case e.Kind == chaos.Began && e.Fault != chaos.FaultPartition:
-				steps = append(steps, e.Actor+" "+string(e.Fault))
-			case slices.Contains([]chaos.Kind{chaos.Acquired, chaos.Read, chaos.Wrote, chaos.Refused}, e.Kind):
-				steps = append(steps, e.Actor+" "+string(e.Kind))
-			}
-		}
-		got, w := strings.Join(steps, ", "), want[s.Label]
-		if r.Plan.Faults[0].Fault != w.fault || got != w.steps || r.Verdict != w.verdict {
-			t.Errorf("%s has %v: %s. %s\nwant %+v", s.Label, r.Plan.Faults[0], got, r.Verdict, w)
-		}
-	}
-}
-
-func TestArticlePauseInFlightMeetsTheGrantsOfAQuorum(t *testing.T) {
-	r := open(t, PlanAddress(articleScenarios[len(articleScenarios)-1].Plan))
-	paused := r.Trace.Injected[0]
-	granted, unread := map[string]bool{}, 0
-	for _, k := range r.Trace.Keys {
-		expiredInPause := k.To == k.Expires && k.To < paused+r.Plan.Faults[0].Amount
-		granted[k.Master] = granted[k.Master] || k.Client == "1" && expiredInPause
-	}
-	for _, p := range r.Trace.Packets {
-		arrives := p.Sent + p.Takes
-		if p.Client == "1" && p.Reply && granted[p.Master] && paused < arrives && arrives < paused+10*time.Millisecond {
-			unread++
-		}
-	}
-	if unread < 3 {
-		t.Errorf("the pause meets %d grants on their way:\n%s", unread, r.Story)
 	}
 }
 

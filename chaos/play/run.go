@@ -19,6 +19,9 @@ type Run struct {
 	Trace    sim.Trace
 	Outcome  chaos.Outcome
 	Verdict  string      // one sentence
+	Stops    bool        // the run holds only because no client gets the lock while a server is down
+	Why      string      // the explanation of a cell of the overview; "" for other runs
+	Missing  []string    // sentences on the faults that this lock did not meet
 	Mend     chaos.Guard // with which a run that breaks holds; "" if there is none
 	Command  string      // that repeats the run
 	Story    string      // the events with their full tokens; for a plan, the output of the command
@@ -29,6 +32,8 @@ type Event struct {
 	chaos.Event
 	Clash  bool `json:"clash"`  // afterwards, clients that exclude each other are in the critical section
 	Damage bool `json:"damage"` // to the resource
+
+	Sentence string `json:"sentence"` // for a reader who watches the run
 }
 
 // describe adds the events and the verdict. with plays the run again with another guard.
@@ -41,7 +46,9 @@ func (r *Run) describe(scheme chaos.Scheme, h chaos.History, v check.Verdict, wi
 		clash := check.Judge(chaos.History(holders), check.Criteria{}).Overlaps > 0
 		e = r.Plan.Guard.Judged(e)
 		e.Text = e.Describe()
-		r.Events = append(r.Events, Event{e, clash, e.Lost || e.Stale})
+		event := Event{Event: e, Clash: clash, Damage: e.Lost || e.Stale}
+		event.Sentence = r.narrate(event, holders)
+		r.Events = append(r.Events, event)
 	}
 	r.Plan.Masters, r.Outcome, r.Verdict = scheme.Masters, v.Outcome, r.sentence(scheme, v)
 	for _, g := range []chaos.Guard{chaos.GuardReadsWrites, chaos.GuardCAS} {
@@ -87,13 +94,13 @@ func (r *Run) sentence(scheme chaos.Scheme, v check.Verdict) string {
 	case v.LostUpdates > 0:
 		return lock + bad + "client " + lost.Actor + " overwrote a value that it had not read: an update is lost."
 	case v.Corruptions > 0:
-		return lock + bad + "the resource accepted a write of client " + stale.Actor + " with an old token."
+		return lock + bad + "the database accepted a write of client " + stale.Actor + " with an old token."
 	case v.TokenFaults > 0 && r.Plan.Guard.UsesTokens():
 		return "A later holder did not get a larger token, so the guard cannot tell the old holder from the new one."
 	case v.Outcome == chaos.Breaks && (v.Repeated > 0 || len(v.LockFailures()) > 0):
 		return "The lock failed: " + strings.Join(v.Summary(), ", ") + "."
 	case v.Refusals > 0:
-		return lock + good + "the resource refused client " + refusal.Actor + ", so no update was lost."
+		return lock + good + "the database refused client " + refusal.Actor + ", so no update was lost."
 	case v.Outcome == chaos.Breaks:
 		return lock + ", although no update was lost this time."
 	}

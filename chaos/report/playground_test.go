@@ -7,16 +7,19 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
 	"testing"
 
+	"github.com/chromedp/cdproto/emulation"
 	"github.com/chromedp/cdproto/input"
 	"github.com/chromedp/chromedp"
 	"github.com/chromedp/chromedp/kb"
 
 	"github.com/quorumlock/quorumlock/chaos"
+	"github.com/quorumlock/quorumlock/chaos/internal/overview"
 	"github.com/quorumlock/quorumlock/chaos/play"
 	"github.com/quorumlock/quorumlock/internal/testenv"
 )
@@ -95,6 +98,7 @@ func TestPageBreaksTheLockWhenAPauseIsPulledPastTheLease(t *testing.T) {
 			p.sees("outcome", "holds")
 			p.sees("hint", "Pull the pause longer")
 			p.fits(t)
+			p.value(`document.querySelector("#p-main").scrollIntoView(), ''`)
 			grip := p.center(".p-grip")
 			drag(p, grip, [2]float64{p.center(".p-lease")[0] + 70, grip[1]})
 			p.sees("verdict", "an update is lost")
@@ -113,14 +117,7 @@ func TestPageBreaksTheLockWhenAPauseIsPulledPastTheLease(t *testing.T) {
 }
 
 func TestPageHasItsPointOnTheFirstScreenAndAHandleFitForAFinger(t *testing.T) {
-	r := everything()
-	r.Cells = slices.DeleteFunc(r.Cells, func(c Cell) bool { return c.Scheme != five })
-	r.Cells = append(r.Cells, Cell{World: Sim, Fault: "lost-memory-and-clock", Scheme: five, Guard: chaos.GuardReadsWrites, Verdict: chaos.Breaks},
-		Cell{World: Live, Fault: "gc-pause", Scheme: five, Guard: chaos.GuardReadsWrites, Verdict: chaos.Holds}) // for the longest answer
-	for first, save := range map[string]func(string, *play.Engine) error{
-		".p-grip":  SavePlayground,
-		".opening": func(path string, e *play.Engine) error { return SaveHTML(path, r, nil, e) },
-	} {
+	for first, save := range map[string]func(string, *play.Engine) error{".p-grip": SavePlayground, ".overview": saveAnswered} {
 		p := playing(t, 1440, save)
 		if bottom := ask[float64](t, p.tab, `document.querySelector('`+first+`').getBoundingClientRect().bottom + scrollY`); bottom > 800 {
 			t.Errorf("%s ends at y = %v, which a window of 1440x900 may hide", first, bottom)
@@ -138,21 +135,106 @@ func TestPageHasItsPointOnTheFirstScreenAndAHandleFitForAFinger(t *testing.T) {
 	}
 }
 
-func TestPagePlaysEachScenarioOfTheArticleWithOneClick(t *testing.T) {
-	r, _ := fixtureOf(2, 0)
-	p := playing(t, 360, func(path string, e *play.Engine) error { return SaveHTML(path, r, nil, e) })
+func saveAnswered(path string, e *play.Engine) error {
+	r, stories := answered()
+	return SaveHTML(path, r, stories, e)
+}
+
+func (p player) click(selector string) {
+	p.value(fmt.Sprintf(`document.querySelector(%q).click(), ''`, selector))
+}
+
+// choose sets a menu, even a folded one.
+func (p player) choose(id, value string) {
+	p.value(fmt.Sprintf(`(e => (e.value = %q, e.dispatchEvent(new Event('change')), ''))(document.querySelector('#p-%s'))`, value, id))
+}
+
+// showsCell requires the run of a cell of the overview, with its position of the switch.
+func (p player) showsCell(row overview.Row, column overview.Column) {
+	p.Helper()
+	want, err := play.Open(fmt.Sprintf("#play=%s,%s,%s", row.Scenario, column.Scheme, row.Guard(column)))
+	must(p.T, err)
+	p.sees("command", want.Command)
+	p.sees("verdict", want.Verdict)
+	p.sees("hint", want.Why)
+	p.sees("switch [aria-pressed=true]", column.Label)
+	if !ask[bool](p.T, p.tab, `(b => b.top >= 0 && b.bottom <= innerHeight)(document.querySelector('#p-result').getBoundingClientRect())`) {
+		p.Errorf("the outcome of %s is outside the screen", row.Scenario)
+	}
+}
+
+func TestPagePlaysEachCellFromTheTableAndFromTheSwitch(t *testing.T) {
+	p := playing(t, 360, saveAnswered)
 	p.do(t, chromedp.EmulateViewport(360, 740))
-	for i, outcome := range []string{"is lost", "refused client 1", "is lost", "is lost", "is lost", "No two clients"} {
-		button := fmt.Sprintf(`document.querySelectorAll('#p-article button')[%d]`, i)
-		p.value(button + `.click(), ''`)
-		p.sees("hint", p.value(button+`.dataset.story`))
-		p.sees("verdict", outcome)
-		p.showsReplay()
-		if !ask[bool](t, p.tab, `(b => b.top >= 0 && b.bottom <= innerHeight)(document.querySelector('#p-result').getBoundingClientRect())`) {
-			t.Errorf("the outcome of button %d is outside the screen", i+1)
+	for i, row := range overview.Rows() {
+		for j, column := range overview.Columns() {
+			p.click(fmt.Sprintf(".overview tbody tr:nth-child(%d) td:nth-of-type(%d) a", i+1, j+1))
+			p.showsCell(row, column)
+		}
+	}
+	for i, row := range overview.Rows() {
+		p.click(fmt.Sprintf("#p-article button:nth-of-type(%d)", i+1))
+		p.sees("command", "SCENARIO="+row.Scenario+" ")
+		for j, column := range overview.Columns() {
+			p.click(fmt.Sprintf("#p-switch button:nth-child(%d)", j+1))
+			p.showsCell(row, column)
+			p.sees("article [aria-pressed=true]", row.Label)
 		}
 		p.fits(t)
 	}
+}
+
+func TestPagePlaysAStoryInTimeUnlessMotionIsReduced(t *testing.T) {
+	p := playing(t, 1280, SavePlayground)
+	for _, motion := range []string{"reduce", "no-preference"} {
+		call(t, p.ctx, emulation.SetEmulatedMedia, emulation.SetEmulatedMediaParams{
+			Features: []*emulation.MediaFeature{{Name: "prefers-reduced-motion", Value: motion}}})
+		p.click("#p-own")
+		p.sees("hint", "Pull the pause longer")
+		p.value(`window.seen = '', new MutationObserver(() => seen += ['now', 'names'].map(id => document.querySelector('#p-' + id).textContent)).
+			observe(document.querySelector('#p-main'), {subtree: true, childList: true}), ''`)
+		p.click(`#p-article [value=gc-pause]`)
+		p.sees("verdict", "an update is lost")
+		if moved := strings.Contains(p.value("seen"), "gets the lock"); moved != (motion != "reduce") {
+			t.Errorf("with the preference %s, the story has started: %v", motion, moved)
+		}
+	}
+	leaseRunsOut := regexp.MustCompile(`gets the lock.*s left.*Client 1 is paused.*The lease of client 1 runs out.*no lease`)
+	testenv.Eventually(t, "the lease runs out", func() bool { return leaseRunsOut.MatchString(p.value("seen")) })
+}
+
+func TestPageDropsNoFaultInSilence(t *testing.T) {
+	p := playing(t, 1280, SavePlayground)
+	const faults = "1@40ms:clock,C,400ms 1@1:cut,D 1@1:cut,E 2@1:cut,A 2@1:cut,B 3@500ms:pause,10ms'"
+	p.value(fmt.Sprintf("location.hash = %q", play.PlanAddress("redlock any no-guard counter 3x1x300ms 138 waits "+strings.TrimSuffix(faults, "'"))))
+	p.sees("command", faults)
+	for _, step := range []struct{ menu, value, faults, note string }{
+		{"scheme", "single", "waits 1@40ms:clock,A,400ms 3@500ms", "master C now happens to master A. The partition is left out"},
+		{"guard", "writes", "writes counter 3x1x300ms 138 waits 1@40ms:clock,A,400ms 3@500ms", "The partition is left out"},
+		{"scheme", "redlock", faults, ""},
+		{"masters", "3", "1@40ms:clock,B,400ms 1@1:cut,C 2@1:cut,A 3@500ms", "The partition is smaller"},
+		{"clients", "2", "2@1:cut,A 2@500ms:pause", "client 3 now belong to client 2"},
+	} {
+		p.choose(step.menu, step.value)
+		p.sees("command", step.faults)
+		if note := p.value(`document.querySelector('#p-missing').textContent`); !strings.Contains(note, step.note) || (note == "") != (step.note == "") {
+			t.Errorf("%s %s: the page says %q, want %q", step.menu, step.value, note, step.note)
+		}
+	}
+
+	p.value(fmt.Sprintf("location.hash = %q", play.PlanAddress("single any no-guard counter 2x1x300ms 138 1@40ms:amnesia,C")))
+	p.sees("missing", "does not use master C")
+	p.choose("guard", "cas")
+	p.sees("command", "cas counter 2x1x300ms 138 1@40ms:amnesia,C")
+
+	p.value(`location.hash = '#play=clock-jump,redlock/3,no-guard'`)
+	p.sees("command", "SCHEME=redlock/3")
+	p.choose("guard", "cas")
+	p.sees("command", "SCHEME=redlock/3 GUARD=cas")
+	p.choose("scheme", "single")
+	p.sees("missing", "no partition")
+	p.choose("guard", "no-guard")
+	p.sees("outcome", "breaks")
 }
 
 func TestPagePlaysWithTheKeyboard(t *testing.T) {
@@ -161,9 +243,10 @@ func TestPagePlaysWithTheKeyboard(t *testing.T) {
 	p.sees("command", "1@write:pause,420ms")
 	p.sees("outcome", "breaks")
 	p.press("#p-scroll", strings.Repeat(kb.ArrowRight, 3)+kb.ArrowLeft)
-	p.sees("now", "client 1 acquires the lock, token 1")
+	p.sees("now", "Client 1 gets the lock from masters")
 	p.sees("names", "key of 1")
 	p.press(".p-fault", kb.Delete)
+	p.click("#p-more summary")
 	p.press("#p-masters", "3")
 	p.press("#p-clients", "3")
 	p.sees("command", "'redlock/3 any no-guard counter 3x1x80ms 138 waits'")

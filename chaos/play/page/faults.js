@@ -34,7 +34,7 @@ function scriptedFaults() {
   return run.Events.flatMap((e, i) => {
     if (e.kind !== 'began' && e.kind !== 'died') return [];
     const end = run.Events.slice(i).find((later) => later.kind === 'ended' && later.actor === e.actor && later.fault === e.fault);
-    return {client: e.actor, kind: e.text.split(/:| \(/)[0], color: e.fault, at: e.at, length: end ? end.at - e.at : 0};
+    return {client: e.actor, kind: e.text.split(/:| \(/)[0].replace('is stopped', 'is paused'), color: e.fault, at: e.at, length: end ? end.at - e.at : 0};
   });
 }
 
@@ -46,11 +46,12 @@ function drawFaults(faults) {
     const e = all.children[i] ?? add(all, 'button', {type: 'button', class: 'p-fault', 'aria-describedby': 'p-keys'});
     const text = e.children[0] ?? add(e, 'span'), grip = e.children[1] ?? add(e, 'i', {class: 'p-grip'});
     const label = labelOf(f) + (f.missed ? ' (did not happen)' : '');
-    const [least, margin] = forFingers.matches ? [36, 34] : [26, 16]; // the grip reaches into the margin
+    const [least, margin] = forFingers.matches && !plan.scenario ? [36, 34] : [26, 16]; // the grip reaches into the margin
     const left = Math.min(axis.x(f.at), axis.width - least - margin);
     const width = f.length ? clamp(axis.x(f.at + Math.abs(f.length)) - left, least, axis.width - left - margin) : least - 10;
     e.style.cssText = `left: ${left}px; top: ${f.top}px; width: ${width}px; height: ${faultRow() - 2}px; --fault: var(--${kindOf(f)[1]}, var(--other))`;
     e.fault = f;
+    e.dataset.at = f.at;
     e.disabled = !!plan.scenario;
     e.ariaLabel = e.title = `${titleOf(laneOf(f))}: ${label}, at ${duration(f.at)}`;
     e.classList.toggle('p-selected', f === selected);

@@ -4,6 +4,7 @@ const $ = (name) => document.getElementById('p-' + name);
 const ms = (nanoseconds) => nanoseconds / 1e6;
 const clamp = (n, least, most) => Math.max(least, Math.min(n, most));
 const numbers = (n) => Array.from({length: n}, (_, i) => String(i + 1));
+const maxMasters = 7;
 const letters = (n) => [...'ABCDEFG'.slice(0, n)];
 const duration = (t) => Math.abs(t) < 1e4 ? `${Math.round(t)} ms` : `${+(t / 1000).toFixed(1)} s`;
 
@@ -40,11 +41,13 @@ function planOf({Scenario, Plan: p, Seed, Settings, Events}) {
   };
 }
 
+const lockOf = (p) => p.masters === mastersOf(p.scheme) ? p.scheme : `${p.scheme}/${p.masters}`;
+const faultWords = (p) => p.faults.map((f) => `${f.client}@${f.step || f.at + 'ms'}:` + [f.kind, f.master, f.length && f.length + 'ms'].filter(Boolean));
+
 function textOf(p) {
-  const scheme = p.masters === mastersOf(p.scheme) ? p.scheme : `${p.scheme}/${p.masters}`;
-  const faults = p.faults.map((f) => `${f.client}@${f.step || f.at + 'ms'}:` + [f.kind, f.master, f.length && f.length + 'ms'].filter(Boolean));
-  return [scheme, p.label, p.guard, p.workload, `${p.clients}x${p.rounds}${p.work ? `x${p.work}ms` : ''}`, p.seed, ...p.settings, ...faults].join(' ');
+  const load = `${p.clients}x${p.rounds}${p.work ? `x${p.work}ms` : ''}`;
+  return [lockOf(p), p.label, p.guard, p.workload, load, p.seed, ...p.settings, ...faultWords(p)].join(' ');
 }
 
 const planAddress = (text) => '#plan=' + encodeURIComponent(text);
-const addressOf = (p) => p.scenario ? `#play=${p.scenario},${p.scheme},${p.guard}` : planAddress(textOf(p));
+const addressOf = (p) => p.scenario ? `#play=${p.scenario},${lockOf(p)},${p.guard}` : planAddress(textOf(p));

@@ -1,4 +1,4 @@
-// The settings, the verdict and the steps, and the links from the rest of the page.
+// The settings and the verdict, and the links from the rest of the page.
 
 let version = 0; // of what the reader wants; it makes older replies obsolete
 let updating = false;
@@ -14,13 +14,32 @@ function showError(error) {
 
 const startOf = (p) => optionOf('start', p.scenario || textOf(p)) ?? optionOf('start', '');
 
-const articleButtons = [...$('article').querySelectorAll('button')];
-const articleButtonOf = (p) => articleButtons.find((button) => !p.scenario && button.value === textOf(p));
+const firstPlan = planOf(firstRun);
+const storyButtons = [...$('article').querySelectorAll('button[value]')];
+const positions = [...$('switch').querySelectorAll('button')];
+const [, unfenced, fenced] = positions; // Redlock without and with fencing
+let story; // the button of the row that plays, if there is one
+
+// settingsOf returns the settings of a position of the switch. A row may have its own kind of fencing.
+function settingsOf(position, row = story) {
+  const {scheme, guard} = position.dataset;
+  return {scheme, masters: mastersOf(scheme), guard: position === fenced && row?.dataset.fencing || guard};
+}
+
+const positionOf = (p) => positions.find((position) => position.dataset.scheme === lockOf(p) && settingsOf(position).guard === p.guard);
+
+// storyOf returns the row of a run. If two rows have its scenario, the guard decides, and then the reader's choice.
+function storyOf(p) {
+  const rows = storyButtons.filter((row) => row.value === p.scenario);
+  return rows.find((row) => settingsOf(fenced, row).guard === p.guard) ?? rows.find((row) => row === story) ?? rows[0];
+}
 
 // adopt replaces the plan by that of a run.
 function adopt(r) {
   plan = planOf(run = r);
   start = startOf(plan);
+  story = storyOf(plan);
+  fitted = null;
   $('among').value = optionOf('among', plan.label)?.value ?? 'any';
   $('linear').checked = plan.work >= 40 && (plan.label === 'any' || endOfRun() > 400) && endOfRun() < 3000 && plan.clients * plan.rounds <= 4;
   show();
@@ -31,6 +50,7 @@ function adopt(r) {
 async function load(address) {
   const mine = ++version;
   stopSearch();
+  stopPlaying();
   $('cell').hidden = true;
   $('panel').ariaBusy = true;
   try {
@@ -38,6 +58,7 @@ async function load(address) {
     if (mine !== version) return;
     adopt(prepare(r));
     history.replaceState(null, '', address);
+    if (plan.scenario && !reducedMotion.matches) startPlaying();
   } catch (error) {
     if (mine === version) showError(error);
   }
@@ -47,6 +68,7 @@ async function load(address) {
 async function edited() {
   version++;
   stopSearch();
+  stopPlaying();
   $('cell').hidden = true;
   $('panel').ariaBusy = true;
   draw();
@@ -67,24 +89,29 @@ async function edited() {
 
 // show shows the run. During a drag, the plan may be ahead of it.
 function show(current = true) {
+  stopPlaying();
   for (const [i, f] of current ? plan.faults.entries() : []) {
     f.missed = !(i in run.Trace.Injected);
     if (f.step) f.at = f.missed ? endOfRun() : ms(run.Trace.Injected[i]);
   }
   const lock = optionOf('scheme', plan.scheme);
   startOf(plan).selected = true;
-  for (const button of articleButtons) button.ariaPressed = button === articleButtonOf(plan);
+  for (const button of storyButtons) button.ariaPressed = button === story;
+  for (const button of positions) button.ariaPressed = button === positionOf(plan);
+  $('own').ariaPressed = !plan.scenario;
+  if (!positions.some(({dataset}) => dataset.scheme === lockOf(plan))) $('more').open = true; // it names the lock
   $('scheme').value = plan.scheme;
   $('guard').value = plan.guard;
-  offer($('masters'), lock.dataset.resizable === 'true' ? numbers(7) : [lock.dataset.masters], plan.masters);
+  offer($('masters'), lock.dataset.resizable === 'true' ? numbers(maxMasters) : [lock.dataset.masters], plan.masters);
   offer($('clients'), numbers(lock.dataset.several === 'true' ? 5 : 3).slice(1), plan.clients);
   $('clients').disabled = $('palette').hidden = !!plan.scenario;
   $('masters').disabled = !!plan.scenario || $('masters').length === 1;
   $('about').textContent = `${plan.scheme}: ${lock.title}.` + (plan.masters !== +lock.dataset.masters ? ` Here it has ${count(plan.masters, 'master')}.` : '');
-  $('result').dataset.outcome = $('outcome').textContent = run.Outcome;
+  $('result').dataset.outcome = $('outcome').textContent = run.Stops ? 'stops' : run.Outcome;
   $('verdict').textContent = run.Verdict;
+  $('missing').textContent = [...currentFit()?.notes ?? [], ...run.Missing ?? []].join(' ');
   $('mend').hidden = !run.Mend;
-  $('mend').textContent = `Mend it: check the ${run.Mend === 'cas' ? 'versions' : 'tokens'}`;
+  $('mend').textContent = `Mend it: check the ${run.Mend === 'cas' ? 'versions' : plan.guard === 'writes' ? 'reads too' : 'tokens'}`;
   $('command').textContent = run.Command;
   $('story').textContent = run.Story;
   $('copy').textContent = 'Copy the address of this run';
@@ -94,7 +121,7 @@ function show(current = true) {
     add(item, 'time', {}, duration(e.at));
     add(item, 'b', {}, e.actor && titleOf(e.actor));
     add(item, 'span', {}, e.text);
-    item.onclick = () => stepTo(i);
+    item.onclick = () => takeStep(i);
   });
   $('error').hidden = true;
   $('panel').ariaBusy = !current;
@@ -106,11 +133,11 @@ function show(current = true) {
 // hint explains the run, or says what to try next.
 function hint() {
   const clash = run.Events.some((e) => e.clash);
-  if (articleButtonOf(plan)) return articleButtonOf(plan).dataset.story;
-  if (plan.scenario) return `A fixed script, played in the simulation: ${start.title}.`;
+  if (run.Why) return run.Why;
+  if (plan.scenario) return `A fixed script, played in the simulation${start.title && ': ' + start.title}.`;
   if (!$('cell').hidden && run.Outcome === 'holds') return 'This is one schedule with this kind of fault. "Break it for me" tries more.';
-  if (run.Mend && plan.guard === 'no-guard') return 'A check at the resource could prevent that.';
-  if (run.Mend && !run.Events.some((e) => e.token)) return 'This lock has no tokens that the resource could check.';
+  if (run.Mend && plan.guard === 'no-guard') return 'A check at the database could prevent that.';
+  if (run.Mend && !run.Events.some((e) => e.token)) return 'This lock has no tokens that the database could check.';
   if (run.Mend === 'reads+writes' && plan.guard === 'writes') return 'The old holder wrote before the new one, so this guard saw nothing wrong. It must check reads, too.';
   if (run.Mend) return 'This guard is not enough here.';
   if (clash && plan.guard !== 'no-guard' && run.Outcome === 'holds') return 'The lock failed, and the data is safe. Can you break the guard, too?';
@@ -123,43 +150,13 @@ function hint() {
   return 'Drag a fault to another moment or lane, or pull its right end.';
 }
 
-// stepTo shows the state after an event. The step after the last event shows the whole run.
-function stepTo(index) {
-  const all = run.Events.length, e = run.Events[index = (index + all + 1) % (all + 1)];
-  $('step').value = index;
-  $('step').ariaValueText = $('now').textContent = e ? `${duration(e.at)}: ${e.actor && titleOf(e.actor) + ' '}${e.text}` : `Step through the ${count(all, 'event')}.`;
-  for (const lane of lanes.values()) lane.state.textContent = e ? stateOf(lane.name, index) : '';
-  [...$('events').children].forEach((item, i) => item.ariaCurrent = i === index ? 'step' : null);
-  $('future').hidden = !e;
-  if (!e) return;
-  const x = axis.x(e.at);
-  $('future').style.cssText = `left: ${x}px; width: ${axis.width - x}px`;
-  $('scroll').scrollLeft = clamp($('scroll').scrollLeft, x + 80 - $('scroll').clientWidth, x - 80);
-  $('events').scrollTop = $('events').children[index].offsetTop - $('events').clientHeight / 2;
-}
-
-const stepBy = (n) => stepTo(+$('step').value + n);
-$('back').addEventListener('click', () => stepBy(-1));
-$('forward').addEventListener('click', () => stepBy(1));
-$('step').addEventListener('input', () => stepBy(0));
-$('picture').addEventListener('click', (event) => {
-  const x = pointOf(event).x;
-  stepTo(x > axis.x(endOfRun()) + 20 ? -1 : run.Events.findLastIndex((e) => axis.x(e.at) <= x + 4));
-});
-$('scroll').addEventListener('keydown', (event) => {
-  const n = {ArrowLeft: -1, ArrowRight: 1}[event.key];
-  if (!n || event.altKey || event.metaKey) return;
-  event.preventDefault();
-  stepBy(n);
-});
-
-// set changes settings, and drops the faults of clients and masters that are gone.
+// set plays the same story with other settings.
 function set(settings) {
   if (plan.scenario) return load(addressOf({...plan, ...settings}));
-  Object.assign(plan, settings);
-  plan.faults = plan.faults.filter((f) => f.client <= plan.clients && (!f.master || letters(plan.masters).includes(f.master)));
+  fit(settings);
   edited();
 }
+for (const button of positions) button.addEventListener('click', () => set(settingsOf(button)));
 $('scheme').addEventListener('change', ({target}) => set({scheme: target.value, masters: mastersOf(target.value)}));
 $('guard').addEventListener('change', ({target}) => set({guard: target.value}));
 $('masters').addEventListener('change', ({target}) => set({masters: +target.value}));
@@ -171,14 +168,21 @@ $('mend').addEventListener('click', () => {
 $('start').addEventListener('change', ({target}) => {
   const locks = target.selectedOptions[0].dataset.locks?.split(' ');
   const scheme = locks && [plan.scheme, 'redlock', locks[0]].find((name) => locks.includes(name));
-  load(locks ? addressOf({scenario: target.value, scheme, guard: 'no-guard'}) : planAddress(target.value));
+  load(locks ? addressOf({scenario: target.value, scheme, masters: mastersOf(scheme), guard: 'no-guard'}) : planAddress(target.value));
 });
-for (const button of articleButtons) {
+
+// choose plays a run of the list. On a phone, the list is above the run.
+function choose(address) {
+  $('main').scrollIntoView();
+  load(address);
+}
+for (const button of storyButtons) {
   button.addEventListener('click', () => {
-    $('panel').scrollIntoView(); // on a phone, the outcome may be below the screen
-    load(planAddress(button.value));
+    const position = button.dataset.fencing ? fenced : positionOf(plan) ?? unfenced;
+    choose(addressOf({scenario: button.value, ...settingsOf(position, story = button)}));
   });
 }
+$('own').addEventListener('click', () => choose(addressOf(firstPlan)));
 $('copy').addEventListener('click', () => {
   history.replaceState(null, '', addressOf(plan));
   copyAddress($('copy'));
@@ -191,7 +195,7 @@ async function copyAddress(button) {
 
 function redraw() {
   draw();
-  stepBy(0);
+  stepTo(+$('step').value);
 }
 $('linear').addEventListener('change', redraw);
 new ResizeObserver(() => requestAnimationFrame(redraw)).observe($('result'));
@@ -202,7 +206,7 @@ let clicked = null; // the last link
 // follow plays the run in the address bar. If a cell has led there, it links back to the cell's record.
 function follow() {
   if (!isAddress(location.hash)) return;
-  $('panel').scrollIntoView();
+  $('main').scrollIntoView();
   $('panel').focus({preventScroll: true});
   load(location.hash);
   const record = clicked?.hash === location.hash && clicked.dataset.record;
@@ -214,12 +218,16 @@ document.addEventListener('click', (event) => {
   if (clicked?.hash === location.hash) follow();
 });
 
-// Without scripts, the name of a lock links to its record.
-addEventListener('unfolded', ({detail: part}) => {
-  for (const link of part.querySelectorAll('a.lock')) {
+// leadHere makes links play their runs. Without scripts, they lead to the records of the runs.
+function leadHere(links) {
+  for (const link of links) {
     const record = link.getAttribute('href'), address = cells[decodeURIComponent(record.slice(1))];
     if (address) Object.assign(link, {href: address}).dataset.record = record;
   }
+}
+leadHere(document.querySelectorAll('.overview a[href]'));
+addEventListener('unfolded', ({detail: part}) => {
+  leadHere(part.querySelectorAll('a.lock'));
   for (const target of part.querySelectorAll('.run, tr[id]')) {
     const address = cells[target.id], note = add(target.cells ? target.lastElementChild : target, target.cells ? 'span' : 'p', {}, ' ');
     if (address) add(note, 'a', {href: address, 'data-record': '#' + target.id}, 'Open it in the playground');

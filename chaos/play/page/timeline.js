@@ -1,13 +1,14 @@
 // The picture of a run: a lane for each master, for each client, and for the resource.
 
 const forFingers = matchMedia('(pointer: coarse), (max-width: 700px)'); // as in play.css
-const faultRow = () => forFingers.matches ? 46 : 22;
+const faultRow = () => forFingers.matches && !plan.scenario ? 46 : 22;
+const rulerHeight = 24;
 let axis; // x(time), time(x), width and ticks
 let lanes; // by name: top, height, and the y of its line
 let stays; // in the critical section
 
 const isMaster = (name) => /^[A-Z]$/.test(name);
-const titleOf = (name) => name === 'resource' ? name : `${isMaster(name) ? 'master' : 'client'} ${name}`;
+const titleOf = (name) => name === 'resource' ? 'database' : `${isMaster(name) ? 'master' : 'client'} ${name}`;
 const colorOf = (client) => `--client: var(--client-${(client - 1) % 5 + 1})`;
 const endOfRun = () => run.Events.at(-1)?.at ?? 0;
 
@@ -47,7 +48,7 @@ function newAxis() {
 // newLanes gives each fault a row in its lane.
 function newLanes(faults) {
   const all = new Map();
-  let top = 24;
+  let top = rulerHeight;
   const masters = new Set([...letters(plan.masters), ...faults.map(laneOf).filter(isMaster)]);
   for (const name of [...masters, ...numbers(plan.clients), 'resource']) {
     const own = faults.filter((f) => laneOf(f) === name);
@@ -161,7 +162,7 @@ function drawClients() {
   const top = lanes.get('1').top, clash = run.Events.find((e) => e.clash);
   const stay = stays.find((s) => s.lease < s.to) ?? stays[0], x = stay?.lease > stay?.at ? axis.x(stay.lease) : Infinity;
   if (x < axis.width && lanes.has(stay.actor) && (stay.lease < stay.to || !clash)) {
-    line('p-lease', stay.lease, 24, stay.lease, lanes.get(stay.actor).y + 16, stay.actor);
+    line('p-lease', stay.lease, rulerHeight, stay.lease, lanes.get(stay.actor).y + 16, stay.actor);
     const text = [`the lease of client ${stay.actor} ${stay.lease < stay.to ? 'ends' : 'would end'}`, 'lease ends'].find((t) => widthOf(t) < x);
     shape('text', 'p-note', {x: x - 5, y: top + 15, 'text-anchor': 'end', style: colorOf(stay.actor)}, text);
   }
@@ -184,17 +185,17 @@ function drawResource() {
     free = axis.width;
     for (const {e, text, width, x: wanted} of labels.reverse()) {
       const x = free = Math.min(wanted, free - width - 3), at = axis.x(e.at), style = colorOf(e.actor);
-      shape('path', 'p-wire', {d: `M${at} ${lanes.get(e.actor).y}V${y - 18}L${clamp(at, x + 8, x + width - 8)} ${y - 10}`, style});
-      const label = shape('g', `p-op ${e.damage ? 'p-damage' : e.op ? 'p-refused' : ''}`, {style});
+      shape('path', 'p-wire', {d: `M${at} ${lanes.get(e.actor).y}V${y - 18}L${clamp(at, x + 8, x + width - 8)} ${y - 10}`, style, 'data-at': e.at});
+      const label = shape('g', `p-op ${e.damage ? 'p-damage' : e.op ? 'p-refused' : ''}`, {style, 'data-at': e.at});
       add(label, 'rect', {x, y: y - 10, width, height: 20, rx: 10});
       add(label, 'text', {x: x + width / 2, y: y + 4}, text);
     }
   }
 }
 
-// stateOf describes a lane right after an event.
-function stateOf(name, index) {
-  const past = run.Events.slice(0, index + 1), now = past.at(-1).at;
+// stateOf describes a lane at a time. index is that of the last event so far.
+function stateOf(name, index, now) {
+  const past = run.Events.slice(0, index + 1);
   if (name === 'resource') {
     const seen = past.findLast((e) => e.kind === 'read' || e.kind === 'wrote');
     return seen ? `${seen.slot ? `slot ${seen.slot}:` : 'value'} ${seen.value ?? 0}` : '';
@@ -204,6 +205,10 @@ function stateOf(name, index) {
     return owners.length ? `key of ${owners}` : 'no key';
   }
   const stay = stays.find((s) => s.actor === name && s.first <= index && index < s.last);
-  if (stay) return now < stay.lease ? 'holds' : 'no lease';
+  if (stay) {
+    const ranOut = now >= stay.lease || past.slice(stay.first).some((e) => e.actor === name && e.kind === 'expired');
+    const left = ms(stay.until_ns) - now; // of the first lease, which a client may extend
+    return ranOut ? 'no lease' : left > 0 ? `${(left / 1000).toFixed(left < 1000 ? 2 : 1)} s left` : 'holds';
+  }
   return {asked: 'waits', died: 'dead'}[past.findLast((e) => e.actor === name && e.kind !== 'began')?.kind] ?? '';
 }

@@ -1,0 +1,68 @@
+package play
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/quorumlock/quorumlock/chaos"
+	"github.com/quorumlock/quorumlock/chaos/schemes"
+	"github.com/quorumlock/quorumlock/chaos/sim"
+)
+
+// A reader can play any run with any lock, and not every fault exists for every lock. The functions
+// of this file say which faults are missing, so that a run never seems to have survived them.
+
+// missingInPlan names the faults of a plan that did not happen, or that hit an unused master.
+func (r *Run) missingInPlan() (notes []string) {
+	for i, f := range r.Plan.Faults {
+		_, happened := r.Trace.Injected[i]
+		switch {
+		case f.Master >= string(rune('A'+r.Plan.Masters)):
+			notes = append(notes, fmt.Sprintf("This lock does not use master %s, so a fault there has no effect.", f.Master))
+		case !happened:
+			notes = append(notes, "A fault did not happen, because the run never reached its moment.")
+		}
+	}
+	slices.Sort(notes)
+	return slices.Compact(notes)
+}
+
+// missingInScript names the kinds of faults that a script has with its usual lock, but not in h.
+func missingInScript(scenario chaos.Scenario, scheme chaos.Scheme, h chaos.History) (notes []string) {
+	usual, err := schemes.ByName(usualLock(scenario))
+	if err != nil || usual.Name == scheme.Name {
+		return nil
+	}
+	full, _, _ := sim.Play(scenario, usual, chaos.NoGuard, nil)
+	for _, kind := range faultKinds(full) {
+		switch {
+		case slices.Contains(faultKinds(h), kind):
+		case kind == chaos.FaultPartition && scheme.Masters == 1:
+			notes = append(notes, "One server has no majority to split, so this run has no partition.")
+		default:
+			notes = append(notes, fmt.Sprintf("With this lock, the script has no fault of the kind %q, which it has with %s.", kind, usual.Name))
+		}
+	}
+	return notes
+}
+
+// usualLock returns a lock that a scenario was written for, or "" if it is for any lock.
+func usualLock(scenario chaos.Scenario) string {
+	if _, ok := scenario.Expect["redlock"]; ok {
+		return "redlock"
+	}
+	if len(scenario.Expect) == 0 {
+		return ""
+	}
+	return slices.Min(slices.Collect(maps.Keys(scenario.Expect)))
+}
+
+func faultKinds(h chaos.History) (kinds []chaos.FaultKind) {
+	for _, e := range h {
+		if e.Fault != "" && !slices.Contains(kinds, e.Fault) {
+			kinds = append(kinds, e.Fault)
+		}
+	}
+	return kinds
+}

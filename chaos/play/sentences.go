@@ -1,0 +1,120 @@
+package play
+
+import (
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/quorumlock/quorumlock/chaos"
+	"github.com/quorumlock/quorumlock/chaos/check"
+)
+
+// narrate returns the sentence that the page shows when the run reaches an event. inside has the
+// grants of the clients that are in the critical section afterwards.
+func (r *Run) narrate(e Event, inside check.Holders) string {
+	subject := subjectOf(e.Actor)
+	switch {
+	case e.Kind == chaos.Acquired:
+		return subject + " " + r.narrateGrant(e)
+	case e.Kind == chaos.Denied:
+		return statement(subject, clientError.ReplaceAllString(e.Text, "$1"))
+	case e.Kind == chaos.Expired:
+		return fmt.Sprintf("The lease of client %s runs out.", e.Actor)
+	case e.Kind == chaos.Read:
+		return fmt.Sprintf("%s reads %d from the database.", subject, e.Value)
+	case e.Lost:
+		return fmt.Sprintf("%s writes %d over a value that it has not read. An update is lost.", subject, e.Value)
+	case e.Stale:
+		return fmt.Sprintf("%s writes %d with an old token, and the database accepts it.", subject, e.Value)
+	case e.Kind == chaos.Wrote:
+		return fmt.Sprintf("%s writes %d to the database.", subject, e.Value)
+	case e.Kind == chaos.Refused:
+		return r.narrateRefusal(e)
+	case e.Kind == chaos.Began && e.Fault == chaos.FaultPause && holdsLease(inside, e.Actor):
+		return subject + " is paused, as by a long garbage collection. Its lease does not wait."
+	case e.Fault != "":
+		what, _, _ := strings.Cut(e.Text, ": ") // the rest is the proof of the fault
+		return statement(subject, plainWords.Replace(what)) + r.narrateLostKey(e, inside)
+	}
+	return statement(subject, e.Text)
+}
+
+// clientError matches an error of package redlock. Its group is the reason, without the details.
+var clientError = regexp.MustCompile(`(?s)redlock: acquire "[^"]*": (.*?)(?:[,:] .*| \(.*|$)`)
+
+var plainWords = strings.NewReplacer(
+	"is stopped", "is paused", " (SIGSTOP)", "", " (SIGCONT)", "", " (SIGKILL)", "",
+	fmt.Sprintf("at the point %q of its acquire", chaos.FirstAnswer), "before it reads the answer to its request for the lock",
+)
+
+func holdsLease(inside check.Holders, client string) bool {
+	return slices.ContainsFunc(inside, func(grant chaos.Event) bool { return grant.Actor == client && grant.Until != 0 })
+}
+
+func subjectOf(actor string) string {
+	switch {
+	case actor == "":
+		return ""
+	case actor >= "A":
+		return "Master " + actor
+	}
+	return "Client " + actor
+}
+
+// statement makes a sentence of the text of an event, which may have a subject of its own.
+func statement(subject, text string) string {
+	switch {
+	case subject == "":
+		return strings.ToUpper(text[:1]) + text[1:] + "."
+	case strings.HasPrefix(text, "its "), strings.HasPrefix(text, "the "):
+		return subject + ": " + text + "."
+	}
+	return subject + " " + text + "."
+}
+
+func (r *Run) narrateGrant(e Event) string {
+	text := "gets the lock"
+	var masters []string
+	for _, k := range r.Trace.Keys {
+		if k.Client == e.Actor && k.From <= e.At && e.At < k.To {
+			masters = append(masters, k.Master)
+		}
+	}
+	slices.Sort(masters)
+	if masters = slices.Compact(masters); len(masters) > 1 {
+		text += " from masters " + strings.Join(masters, ", ")
+	}
+	if e.Token != 0 {
+		text += fmt.Sprintf(", with token %d", e.Token)
+	}
+	if e.Clash {
+		return text + ". But another client has not finished its work."
+	}
+	return text + "."
+}
+
+func (r *Run) narrateRefusal(e Event) string {
+	op := "write"
+	if e.Op == chaos.Read {
+		op = "read"
+	}
+	text := fmt.Sprintf("The database refuses the %s of client %s", op, e.Actor)
+	if r.Plan.Guard.UsesTokens() {
+		return fmt.Sprintf("%s, because it has seen a larger token than %d.", text, e.Token)
+	}
+	return text + "."
+}
+
+// narrateLostKey names the holder whose key has ended with a fault of a master, if there is one.
+func (r *Run) narrateLostKey(e Event, inside check.Holders) string {
+	if e.Kind == chaos.Began && e.Fault == chaos.FaultKill { // the restart decides whether the key is lost
+		return ""
+	}
+	for _, k := range r.Trace.Keys {
+		if k.Master == e.Actor && k.To == e.At && holdsLease(inside, k.Client) {
+			return fmt.Sprintf(" It no longer has the key of client %s.", k.Client)
+		}
+	}
+	return ""
+}
