@@ -159,8 +159,9 @@ func (d database) wantState(on fence.Queryer, id int, token redlock.Token, want 
 func (d database) wantStale(err error, token, seen redlock.Token) {
 	d.Helper()
 	testenv.ErrorIs(d, err, fence.ErrStale)
-	if want := (&fence.StaleError{Token: token, Seen: seen}); err.Error() != want.Error() {
-		d.Errorf("got %v, want %v", err, want)
+	want := fence.StaleError{Token: token, Seen: seen}
+	if got, ok := errors.AsType[*fence.StaleError](err); !ok || *got != want {
+		d.Errorf("got %v, want %v", err, &want)
 	}
 }
 

@@ -63,13 +63,13 @@ var items = fence.SQL{Table: "item", Key: "name", Mark: "token", Columns: []stri
 var tokens = fence.PostgresTable("lock_tokens") // or MySQLTable, or SQLiteTable
 
 func withItem(ctx context.Context, locks *redlock.Client, db *sql.DB, item string, work func(context.Context, *sql.Tx) error) error {
-	return locks.Do(ctx, "item:"+item, func(ctx context.Context, _ *redlock.Lock) error {
+	return locks.Do(ctx, "item:"+item, func(ctx context.Context, l *redlock.Lock) error {
 		tx, err := db.BeginTx(ctx, nil)
 		if err != nil {
 			return err
 		}
 		defer tx.Rollback()
-		if err := tokens.Guard(ctx, tx); err != nil { // fence.ErrStale if a later holder has been here
+		if err := tokens.Guard(ctx, tx, l.Name()); err != nil { // fence.ErrStale if a later holder has been here
 			return err
 		}
 		if err := work(ctx, tx); err != nil { // any SELECT, INSERT, UPDATE or DELETE
@@ -77,6 +77,12 @@ func withItem(ctx context.Context, locks *redlock.Client, db *sql.DB, item strin
 		}
 		return tx.Commit()
 	})
+}
+
+// guardBoth guards a transaction with two locks that were acquired side by side.
+func guardBoth(tx *sql.Tx, customer, card *redlock.Lock) error {
+	ctx := fence.WithLock(card.Context(), customer.Name(), customer.Slot(), customer.Token())
+	return tokens.Guard(ctx, tx, customer.Name(), card.Name())
 }
 
 // readInSnapshot has the steps of fence.ExampleSQL_Get.

@@ -227,8 +227,7 @@ func ExampleHandler() {
 	// A: fence: stale fencing token: 33 is below 34
 }
 
-// One call guards every statement of a transaction. The lock comes from the context, so the function
-// that has the transaction need not know the lock.
+// One call guards every statement of a transaction. It finds the token of the lock in the context.
 func ExampleTable() {
 	var (
 		locks *redlock.Client // from redlock.Connect
@@ -236,13 +235,13 @@ func ExampleTable() {
 	)
 	tokens := fence.PostgresTable("lock_tokens")
 
-	err := locks.Do(context.Background(), "seat:12A", func(ctx context.Context, _ *redlock.Lock) error {
+	err := locks.Do(context.Background(), "seat:12A", func(ctx context.Context, l *redlock.Lock) error {
 		tx, err := db.BeginTx(ctx, nil)
 		if err != nil {
 			return err
 		}
 		defer tx.Rollback()
-		if err := tokens.Guard(ctx, tx); err != nil {
+		if err := tokens.Guard(ctx, tx, l.Name()); err != nil {
 			return err
 		}
 		const book = `INSERT INTO booking SELECT '12A', 'Ada' WHERE NOT EXISTS (SELECT 1 FROM booking WHERE seat = '12A')`
@@ -253,6 +252,23 @@ func ExampleTable() {
 	})
 	if errors.Is(err, fence.ErrStale) {
 		fmt.Println("a later holder has been there, so this one has changed nothing")
+	}
+}
+
+// A job of redlock run finds its lock in the environment.
+func ExampleWithLock() {
+	var tx *sql.Tx // from BeginTx
+	tokens := fence.PostgresTable("lock_tokens")
+
+	slot, slotErr := strconv.Atoi(os.Getenv("REDLOCK_SLOT"))
+	token, tokenErr := strconv.ParseInt(os.Getenv("REDLOCK_TOKEN"), 10, 64)
+	if err := errors.Join(slotErr, tokenErr); err != nil {
+		fmt.Println("start this program with redlock run:", err)
+		return
+	}
+	ctx := fence.WithLock(context.Background(), os.Getenv("REDLOCK_KEY"), slot, token)
+	if err := tokens.Guard(ctx, tx); err != nil {
+		fmt.Println("roll back:", err)
 	}
 }
 

@@ -9,7 +9,7 @@ import (
 
 // ErrStale means that a later holder of the lock has used the resource. The operation was not carried out, and no operation with this
 // token will be. (If the operation was sent twice, because the first reply was lost, the first may have been carried out.) Each such
-// error is a *[StaleError].
+// error is or wraps a *[StaleError], which errors.As finds.
 var ErrStale = errors.New("stale fencing token")
 
 // A StaleError has the token that was refused. It matches [ErrStale].

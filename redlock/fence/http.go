@@ -62,7 +62,7 @@ func onlyReads(req *http.Request) bool {
 }
 
 // Require calls next for requests with a token, and answers others with [Error]. next reads the token with [TokenFrom] and passes it to
-// its store, which must check it. If the store returns [ErrStale], next passes that to [Error].
+// its store, which must check it. A [Table] gets the token through [WithLock]. If the store returns [ErrStale], next passes that to [Error].
 //
 // Each response has Cache-Control: no-store, whatever next sets or deletes. If a cache answered a read, the guard would not see its token.
 func Require(next http.Handler) http.Handler {

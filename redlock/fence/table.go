@@ -78,11 +78,13 @@ type Tx interface {
 //   - The lock of a leader. Otherwise all transactions of the leader wait for each other at its row.
 //   - A lock whose guarded transaction is still open in the calling function. Otherwise this second
 //     transaction waits for the first, which waits for it.
-//   - A lock that was released, or that belongs to other masters. Otherwise its token can be refused.
+//   - A lock that was released, as in work that goes on under [context.WithoutCancel], or a lock that
+//     belongs to other masters. Otherwise its token can be refused, however often you retry.
 //
 // If you acquire a second lock with the context of the first, the context of the second lock carries
-// both locks. Guard also works behind a lock interface of your own, as long as that interface passes the
-// context on.
+// both locks. If you acquire them side by side, neither context carries both, so add the missing lock
+// with [WithLock]. That function also serves a caller that has only a token. Guard works behind a lock
+// interface of your own, as long as that interface passes the context on.
 //
 // Each slot of a lock has its own row. Readers use the row of the writers, so their transactions run
 // one at a time, and cannot be READ ONLY. For readers that must run together, see [Queryer].
@@ -95,11 +97,14 @@ type Tx interface {
 // server end its session, with idle_in_transaction_session_timeout in PostgreSQL, or
 // idle_transaction_timeout in MariaDB. SQLite waits only if the connection has a busy timeout.
 //
-// The error matches [ErrStale] if a later holder has been there. It matches redlock.ErrInvalid if ctx
-// carries no lock or lacks a named one, or if tx is not a transaction. Any other error is that of the
-// driver, or says how to create the table. If Guard has waited for another transaction, the database may
-// report a conflict (SQLSTATE 40001) even to the latest holder, mainly PostgreSQL above READ COMMITTED.
-// Then repeat the transaction, as after any conflict.
+// The error matches [ErrStale] if a later holder has been there. Its text names the lock, and says if
+// the lock was released, which Guard cannot know of a lock from WithLock. The error matches [ErrNoLock]
+// if ctx carries no lock or lacks a named one. It matches only redlock.ErrInvalid if tx is not a
+// transaction, or if WithLock was given a wrong argument.
+//
+// Any other error is that of the driver, or says how to create the table. If Guard has waited for
+// another transaction, the database may report a conflict (SQLSTATE 40001) even to the latest holder,
+// mainly PostgreSQL above READ COMMITTED. Then repeat the transaction, as after any conflict.
 func (t Table) Guard(ctx context.Context, tx Tx, names ...string) error {
 	if _, ok := tx.(interface{ Commit() error }); !ok {
 		return notTransaction(tx)

@@ -2,18 +2,11 @@ package fence
 
 import (
 	"context"
-	"crypto/sha256"
 	"errors"
 	"fmt"
-	"maps"
-	"slices"
 	"strconv"
-	"strings"
-	"unicode/utf8"
 
-	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/internal/carried"
-	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
 // A query runs a statement in the caller's transaction, and returns its rows.
@@ -30,84 +23,51 @@ func (t Table) guard(ctx context.Context, names []string, run query) error {
 	if t.dialect == nil || t.name == "" {
 		return invalid("a Table needs a name, and must come from PostgresTable, MySQLTable or SQLiteTable")
 	}
-	locks, err := locksByRow(ctx, names)
+	rows, err := rowsOf(ctx, names)
 	if err != nil {
 		return err
 	}
 	if err := t.dialect.checkTable(run, t.name); err != nil {
 		return t.explain("check", err)
 	}
-	for _, row := range slices.Sorted(maps.Keys(locks)) {
-		if err := t.raise(run, row, locks[row].Token); err != nil {
-			return t.explain(fmt.Sprintf("store the token of lock %q in", locks[row].Name), err)
+	for _, row := range rows {
+		if err := t.raise(run, row); err != nil {
+			return t.explain(fmt.Sprintf("store the token of lock %q in", row.lock.Name), err)
 		}
 	}
 	return nil
 }
 
-// locksByRow returns the locks that ctx carries, or only those with these names.
-func locksByRow(ctx context.Context, names []string) (map[string]carried.Lock, error) {
-	const advice = "pass the context of Do, Lock.Context or Locks.Context"
-	if ctx == nil {
-		return nil, invalid("the context is nil")
-	}
-	found := make(map[string]bool, len(names))
-	for _, name := range names {
-		found[name] = false
-	}
-	locks := map[string]carried.Lock{}
-	// An inner lock replaces an outer one of the same name, as when a caller acquires a lost lock again.
-	for _, lock := range slices.Backward(carried.Locks(ctx)) {
-		if _, named := found[lock.Name]; named || len(names) == 0 {
-			locks[rowName(lock)], found[lock.Name] = lock, true
-		}
-	}
-	for _, name := range names {
-		if !found[name] {
-			return nil, invalid("the context does not carry the lock %q; %s", name, advice)
-		}
-	}
-	if len(locks) == 0 {
-		return nil, invalid("the context carries no lock; %s", advice)
-	}
-	return locks, nil
-}
-
-const (
-	maxRowName = 255 // bytes, as in the column of MySQL
-	hashPrefix = "sha256:"
-)
-
-// rowName returns the name of the row for a lock. It is a stored format, and must never change.
-//
-// The name is the lock's key on the masters, which includes its slot. If some database could not store
-// that key, or if it could be mistaken for a hash, the name is its hash.
-func rowName(lock carried.Lock) string {
-	key := transport.SlotKey(lock.Name, lock.Slot)
-	isText := utf8.ValidString(key) && !strings.ContainsRune(key, 0)
-	if isText && len(key) <= maxRowName && !strings.HasPrefix(key, hashPrefix) {
-		return key
-	}
-	return fmt.Sprintf("%s%x", hashPrefix, sha256.Sum256([]byte(key)))
-}
-
 // raise locks a row, and stores the token in it unless the row has a larger one. It judges the row as
 // the database has stored it, because a wrong table may cut a name or round a token without an error.
-func (t Table) raise(run query, row string, token redlock.Token) error {
-	stored, err := t.dialect.upsert(run, t.name, row, token)
+func (t Table) raise(run query, row lockRow) error {
+	token := row.lock.Token
+	stored, err := t.dialect.upsert(run, t.name, row.name, token)
 	if err != nil {
 		return err
 	}
-	if len(stored) != 1 || stored[0].name != row {
+	if len(stored) != 1 || stored[0].name != row.name {
 		return wrongTable("it does not keep exactly one row for each name")
 	}
 	switch seen, exact := integer(stored[0].value); {
 	case !exact || seen < token:
 		return wrongTable("its column token does not hold a 64-bit integer")
 	case seen > token:
-		return &StaleError{Token: token, Seen: seen}
+		return refusal(row.lock, seen)
 	}
 	return nil
+}
+
+// refusal returns the error for a lock whose row has a larger token.
+func refusal(lock carried.Lock, seen int64) error {
+	which := fmt.Sprintf("lock %q", lock.Name)
+	if lock.Slot > 0 {
+		which = fmt.Sprintf("slot %d of %s", lock.Slot, which)
+	}
+	if lock.Released {
+		which += ", which was released; if the transaction does not need that lock, give Guard the names of the locks that it needs"
+	}
+	return fmt.Errorf("%w for %s", &StaleError{Token: lock.Token, Seen: seen}, which)
 }
 
 // integer returns the value of a column, and whether it is a 64-bit integer.

@@ -126,6 +126,12 @@ func TestTableSendsNothingIfItCouldNotProtect(t *testing.T) {
 	}{
 		{lockTokens.Guard(t.Context(), tx), "carries no lock"},
 		{lockTokens.Guard(locked, tx, "a", "b"), `does not carry the lock "b"`},
+		{lockTokens.Guard(fence.WithLock(locked, "", 0, 33), tx), "empty name"},
+		{lockTokens.Guard(fence.WithLock(locked, "b", 0, 0), tx), "0 is not a fencing token"},
+		{lockTokens.Guard(fence.WithLock(locked, "b", 0, -1), tx, "b"), `(lock "b")`},
+		{lockTokens.Guard(fence.WithLock(locked, "b", 0, 1<<53), tx), "is not a fencing token"},
+		{lockTokens.Guard(fence.WithLock(locked, "b", -1, 33), tx), "cannot have slot -1"},
+		{lockTokens.Guard(fence.WithLock(locked, "b", redlock.MaxSlots, 33), tx), "cannot have slot 256"},
 		{lockTokens.Guard(locked, new(sql.DB)), "*sql.DB is not a transaction"},
 		{lockTokens.Guard(locked, new(sql.Conn)), "*sql.Conn is not a transaction"},
 		{lockTokens.Guard(locked, nil), "is not a transaction"},
@@ -136,5 +142,33 @@ func TestTableSendsNothingIfItCouldNotProtect(t *testing.T) {
 		if !errors.Is(test.err, redlock.ErrInvalid) || !strings.Contains(test.err.Error(), test.want) {
 			t.Errorf("got %v, want ErrInvalid with %q", test.err, test.want)
 		}
+		if want := strings.Contains(test.want, "carries no") || strings.Contains(test.want, "not carry"); errors.Is(test.err, fence.ErrNoLock) != want {
+			t.Errorf("%v: matches ErrNoLock: %v, want %v", test.err, !want, want)
+		}
 	}
+}
+
+func TestWithLockAddsALockWithTheRowOfItsOwnContext(t *testing.T) {
+	locks := redlocktest.New(t)
+	outer := acquire(t, t.Context(), locks.Client, "m")
+	for range 2 {
+		l := acquire(t, t.Context(), locks.Client, "export", redlock.WithSlots(2))
+		ctx := fence.WithLock(outer.Context(), l.Name(), l.Slot(), l.Token())
+		row := []string{"export", "{export}:slot:1"}[l.Slot()]
+		if got := wantRows(t, ctx, row, "export")[row]; got != l.Token() {
+			t.Errorf("row %s has the token %d, want %d", row, got, l.Token())
+		}
+	}
+	inner := acquire(t, fence.WithLock(outer.Context(), "z", 0, 33), locks.Client, "a")
+	wantRows(t, inner.Context(), "a,m,z")
+	if got := wantRows(t, fence.WithLock(inner.Context(), "z", 0, 34), "a,m,z")["z"]; got != 34 {
+		t.Errorf("got the token %d, want the inner one", got)
+	}
+}
+
+func TestWithLockDoesNotLetItsCallerReenter(t *testing.T) {
+	locks := redlocktest.New(t)
+	l := acquire(t, t.Context(), locks.Client, "a")
+	_, err := locks.TryAcquire(fence.WithLock(t.Context(), "a", 0, l.Token()), "a", redlock.WithReentrant())
+	testenv.ErrorIs(t, err, redlock.ErrHeld)
 }

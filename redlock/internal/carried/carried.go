@@ -8,14 +8,15 @@ type SharedToken int64
 
 // A Lock is a lock that a context carries.
 type Lock struct {
-	Name  string
-	Slot  int
-	Token int64
+	Name     string
+	Slot     int
+	Token    int64
+	Released bool // the holder is known to have released it
 }
 
-// A Carrier is a context that adds locks to those of its parent. It is its own value for [Key].
+// A Carrier is the value for [Key] in a context that adds locks to those of its parent.
 type Carrier interface {
-	// Carried returns the locks that this context adds, and its parent.
+	// Carried returns the locks that the context adds, and its parent.
 	Carried() (locks []Lock, parent context.Context)
 }
 
