@@ -48,6 +48,9 @@ type Scenario struct {
 // After a schedule, the state must be one that the calls also leave if they run one after the other. A call that has returned nil must
 // count. A call that has failed may count or not, but must not be half done. Otherwise Explore fails the test with the shortest story.
 //
+// On a busy machine, a timeout in the code under test can break a single play. So Explore replays
+// each broken schedule, and passes only if every one then has a right outcome three times.
+//
 // Explore stops soon after the first broken schedule. It also stops when it has used half of the time until the test's deadline, and
 // then passes with a warning that says what it has covered.
 //

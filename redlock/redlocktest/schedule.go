@@ -1,7 +1,6 @@
 package redlocktest
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -185,8 +184,13 @@ func (e *explorer) playOnce(s schedule) (progress, error) {
 	return p.progress, nil
 }
 
+// playAndJudge plays a schedule, several times if the first call takes other steps and so misses
+// its fault.
 func (e *explorer) playAndJudge(s schedule) (*play, error) {
 	p, err := e.playSchedule(s)
+	for attempt := 1; err == nil && !p.reached && attempt < mostAttempts; attempt++ {
+		p, err = e.playSchedule(s)
+	}
 	switch {
 	case err != nil:
 		return nil, err
@@ -197,9 +201,9 @@ func (e *explorer) playAndJudge(s schedule) (*play, error) {
 		if s.fault != overlap {
 			e.playedFaults++
 		}
-		if e.verdict(p) != "" {
-			e.broken = append(e.broken, p)
-		}
+	}
+	if e.isBroken(p) {
+		e.broken = append(e.broken, p)
 	}
 	return p, nil
 }
@@ -210,41 +214,6 @@ func (e *explorer) playSchedule(s schedule) (*play, error) {
 		return nil, fmt.Errorf("schedule %v: %w", s, err)
 	}
 	return p, nil
-}
-
-// report describes the shortest schedule that breaks a second time. A timeout in the code under test can add a fault to any single play.
-func (e *explorer) report() (string, error) {
-	const candidates, attempts = 10, 3
-	if len(e.broken) == 0 {
-		return "", nil
-	}
-	if err := e.learnSerialOrders(); err != nil { // the calls may have more outcomes than they have shown
-		return "", err
-	}
-	broken := slices.DeleteFunc(e.broken, func(p *play) bool { return e.verdict(p) == "" })
-	e.broken = nil
-	slices.SortStableFunc(broken, func(a, b *play) int {
-		return cmp.Or(cmp.Compare(a.length(), b.length()), cmp.Compare(a.schedule.fault, b.schedule.fault))
-	})
-	for _, first := range broken[:min(len(broken), candidates)] {
-		for range attempts {
-			e.reader.blocked = false // State may have been only slow
-			p, err := e.playSchedule(first.schedule)
-			if err != nil {
-				return "", err
-			}
-			if verdict := e.verdict(p); verdict != "" && !p.twoFaults {
-				return fmt.Sprintf("broken schedules: %d (%s). The shortest:\n\n%s\n%s\nTo play this schedule again, set Replay: %q in the Scenario.",
-					len(broken), e.counts(), p.tell(), verdict, p.schedule), nil
-			}
-		}
-	}
-	if len(broken) > 0 {
-		e.played, e.skipped = e.played-len(broken), e.skipped+len(broken)
-		e.warn("%d schedules were broken once, but not when played again. They count as skipped. The shortest is %v:\n\n%s\n%s",
-			len(broken), broken[0].schedule, broken[0].tell(), e.verdict(broken[0]))
-	}
-	return "", nil
 }
 
 func (e *explorer) counts() string {

@@ -87,7 +87,10 @@ func (e *explorer) rehearse() error {
 	return e.findUnwrapped()
 }
 
-const wrapRemedy = "let the code reach its data through Process.OpenDB, Process.Transport or Process.Step"
+const (
+	wrapRemedy   = "let the code reach its data through Process.OpenDB, Process.Transport or Process.Step"
+	repeatRemedy = "Let Reset restore all data, and let State leave out tokens, times and generated IDs"
+)
 
 func (e *explorer) requireLocksAndSteps(plays []*play) error {
 	var locks, requests [2]bool
@@ -139,8 +142,7 @@ func (e *explorer) learnSerialOrders() error {
 		if pass == passes {
 			last := e.serial[len(e.serial)-1]
 			first := e.serial[slices.IndexFunc(e.serial, func(o outcome) bool { return o.order == last.order })]
-			return fmt.Errorf("the state is not repeatable. After %s, it was\n  %v\nand another time\n  %v\n"+
-				"Let Reset restore all data, and let State leave out tokens, times and generated IDs", last.order, first, last)
+			return fmt.Errorf("the state is not repeatable. After %s, it was\n  %v\nand another time\n  %v\n%s", last.order, first, last, repeatRemedy)
 		}
 	}
 	if e.Check != nil {
@@ -218,5 +220,14 @@ func (e *explorer) verdict(p *play) string {
 	if p.calls[0].err != nil || p.calls[1].err != nil {
 		text.WriteString("\nA call that has failed may count or not, but must not be half done. If yours may, set Scenario.Check.")
 	}
+	if e.serialStatesVary() {
+		text.WriteString("\nOne serial order has left different states. If the calls do not explain that: " + repeatRemedy + ".")
+	}
 	return text.String()
+}
+
+func (e *explorer) serialStatesVary() bool {
+	return slices.ContainsFunc(e.serial, func(a outcome) bool {
+		return slices.ContainsFunc(e.serial, func(b outcome) bool { return a.order == b.order && !reflect.DeepEqual(a.state, b.state) })
+	})
 }

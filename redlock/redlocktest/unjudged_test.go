@@ -1,0 +1,116 @@
+package redlocktest_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync/atomic"
+	"testing"
+
+	"github.com/quorumlock/quorumlock/internal/verdict"
+	"github.com/quorumlock/quorumlock/redlock"
+	"github.com/quorumlock/quorumlock/redlock/redlocktest"
+)
+
+func wantPassWithWarning(t *testing.T, r verdict.Report, warning string) {
+	t.Helper()
+	wantText(t, r.Log, "warning: .*"+warning, "no schedule is broken")
+}
+
+// countPlays returns the number of the current play, from 1.
+func countPlays(s *redlocktest.Scenario) *atomic.Int64 {
+	reset, plays := s.Reset, new(atomic.Int64)
+	s.Reset = func() error { plays.Add(1); return reset() }
+	return plays
+}
+
+// The clock ticks after 50 and 100 plays. No serial order has the time between these ticks, so many
+// harmless schedules look broken until they are replayed. They are shorter than the lost updates.
+func TestExploreFindsALostUpdateDespiteAClockInTheState(t *testing.T) {
+	call := locked(func(ctx context.Context, s service, _ redlock.Token) error {
+		for range 2 {
+			if _, err := s.get(ctx, "x", noToken); err != nil {
+				return err
+			}
+		}
+		return s.add(ctx, "x", noToken, noToken)
+	})
+	s, _ := scenario(call, call)
+	state, plays := s.State, countPlays(&s)
+	s.State = func() (any, error) {
+		values, err := state()
+		return fmt.Sprint(values, " at ", min(plays.Load()/50, 2)), err
+	}
+	wantText(t, explore(t, s).Errors, `(?s)B SET x 102.*A SET x 101`, "leave out tokens, times")
+}
+
+func TestExploreClearsEachOfManySchedulesThatBrokeOnce(t *testing.T) {
+	s, _ := scenario(guarded(), guarded())
+	plays := countPlays(&s)
+	s.Check = func(_, _ error) error {
+		if n := plays.Load(); n > 20 && n <= 40 {
+			return errors.New("the machine is busy")
+		}
+		return nil
+	}
+	wantPassWithWarning(t, explore(t, s), "20 schedules were broken once")
+}
+
+func TestExploreFailsIfTheReplaysOfABrokenScheduleMissItsFault(t *testing.T) {
+	var cached atomic.Bool
+	call := func(ctx context.Context, s service) error {
+		if cached.Load() {
+			return nil
+		}
+		return guarded()(ctx, s)
+	}
+	s, _ := scenario(call, call)
+	s.Check = func(a, b error) error {
+		cached.Store(cached.Load() || a != nil)
+		return a
+	}
+	wantText(t, explore(t, s).Errors, "replays have not cleared this schedule", "Let Reset restore")
+}
+
+func TestExploreJudgesAScheduleInWhichASecondLeaseMustEnd(t *testing.T) {
+	// After a timeout, A keeps its lock and asks for that of B. Only then can the calls deadlock.
+	nested := func(ctx context.Context, s service, name string) error {
+		return s.Client.Do(ctx, name, func(ctx context.Context, _ *redlock.Lock) error { return s.set(ctx, "y", noToken, 1) })
+	}
+	var deadlocked atomic.Bool
+	a := locked(func(ctx context.Context, s service, _ redlock.Token) error {
+		if err := s.set(ctx, "y", noToken, 1); !errors.Is(err, context.DeadlineExceeded) {
+			return err
+		}
+		for range 20 { // outlasts its turn, so that B can take its lock
+			s.get(ctx, "y", noToken)
+		}
+		err := nested(ctx, s, "b")
+		deadlocked.Store(ctx.Err() != nil)
+		return err
+	})
+	b := func(ctx context.Context, s service) error {
+		return s.Client.Do(ctx, "b", func(ctx context.Context, _ *redlock.Lock) error { return nested(ctx, s, "x") })
+	}
+	s, _ := scenario(a, b)
+	s.Check = func(_, _ error) error {
+		if deadlocked.Swap(false) {
+			return errors.New("damage")
+		}
+		return nil
+	}
+	wantText(t, explore(t, s).Errors, "Check fails: damage", "wait for each other until a lease ends")
+}
+
+func TestExploreTriesAgainIfACallMissesItsFault(t *testing.T) {
+	var plays *atomic.Int64
+	call := func(ctx context.Context, s service) error {
+		if n := plays.Load(); n > 12 && n%3 != 0 { // after the serial orders
+			return errors.New("the machine is busy")
+		}
+		return unguarded(ctx, s)
+	}
+	s, _ := scenario(call, call)
+	plays = countPlays(&s)
+	wantText(t, explore(t, s).Errors, `broken schedules: \d+ \(44 played`)
+}
