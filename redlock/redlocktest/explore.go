@@ -54,16 +54,17 @@ type Scenario struct {
 // Explore stops soon after the first broken schedule. It also stops when it has used half of the time until the test's deadline, and
 // then passes with a warning that says what it has covered.
 //
-// Explore also fails the test if it sees no lock, no step or no change. It logs its warnings, and how many schedules it has played and
-// skipped. Only a fault ends a lease, whatever the TTL is, and a minimum hold ends with its release. So a slow machine cannot fail a test.
+// Explore also fails the test if it sees no lock, no step or no change, or a write that no fault can
+// reach: one outside the steps, or long after its call has returned. It logs its warnings, and how
+// many schedules it has played and skipped. Only a fault ends a lease, whatever the TTL is, and a
+// minimum hold ends with its release. So a slow machine cannot fail a test.
 func Explore(t testing.TB, s Scenario, opts ...redlock.Option) {
 	t.Helper()
 	if s.A == nil || s.Reset == nil || s.State == nil {
 		t.Fatalf("redlocktest: a Scenario needs A, Reset and State")
 	}
 	opts = append(opts[:len(opts):len(opts)], redlock.WithClock(clock.Runtime()))
-	e := &explorer{Scenario: s, locks: New(t, opts...), pace: newPace(), stopAt: stopTime(t), progress: map[schedule]progress{}}
-	e.reader.read = s.State
+	e := newExplorer(s, New(t, opts...), stopTime(t))
 	story, err := e.explore()
 	for _, warning := range e.warnings {
 		t.Logf("redlocktest: warning: %s", warning)

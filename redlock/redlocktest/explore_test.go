@@ -406,15 +406,6 @@ func TestExploreRefusesATestThatCannotFail(t *testing.T) {
 	wantText(t, explore(t, redlocktest.Scenario{}).Fatal, "needs A, Reset and State")
 }
 
-func TestExploreWarnsOfAChangeOutsideTheSteps(t *testing.T) {
-	call := locked(func(ctx context.Context, s service, token redlock.Token) error {
-		s.store.do("y", noToken, func() { s.store.values["y"] = 1 })
-		return s.add(ctx, "x", token, token)
-	})
-	s, _ := scenario(call, call)
-	wantText(t, explore(t, s).Log, `warning: A changes the state outside any step, before GET x \(explore_test.go`)
-}
-
 func TestExploreWarnsOfLocksInOppositeOrders(t *testing.T) {
 	call := func(ctx context.Context, s service) error {
 		return s.Client.Do(ctx, fmt.Sprint(s.n), func(ctx context.Context, _ *redlock.Lock) error {

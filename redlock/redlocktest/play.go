@@ -70,9 +70,6 @@ func (p *play) run(script func()) (err error) {
 		return fmt.Errorf("%w\n\n%s", failure, p.tell())
 	}
 	p.reader.reads.Wait()
-	if source := p.straggler.Load(); source != nil {
-		p.warn("a goroutine sent a request long after its call had returned, and Explore refused it (%s). Let the call wait for it.", *source)
-	}
 	if p.state, err = p.State(); err != nil {
 		return fmt.Errorf("Scenario.State: %w", err)
 	}

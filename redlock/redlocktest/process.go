@@ -194,7 +194,7 @@ func (p *Process) await(ctx context.Context, s *step) fate {
 	id := goroutineID()
 	p.update(func() {
 		if p.ended {
-			p.play.straggler.Store(&s.source)
+			p.play.stragglers.refuse(s)
 			s.fate <- fateOver
 			return
 		}

@@ -3,8 +3,8 @@ package redlocktest
 import (
 	"errors"
 	"fmt"
+	"reflect"
 	"slices"
-	"sync/atomic"
 	"time"
 
 	"github.com/quorumlock/quorumlock/redlock"
@@ -36,7 +36,7 @@ func (s schedule) String() string {
 
 var roleNames = [2]string{"A", "B"}
 
-// An explorer is one call of Explore. Only the goroutine of the test changes its fields, except straggler.
+// An explorer is one call of Explore. Only the goroutine of the test changes its fields.
 type explorer struct {
 	Scenario
 	locks  *Locks // the masters of all schedules
@@ -44,17 +44,19 @@ type explorer struct {
 	stopAt time.Time // zero if the test has no deadline
 
 	// What the calls have shown so far:
-	steps      [2][]*step // of each call, if it runs alone
-	mostSteps  int        // of a call in a serial order
-	serial     []outcome
-	shuffles   uint64 // the seed of the next serial plays with goroutines in a random order
-	concurrent bool   // a step has come from another goroutine than that of its call
-	outlives   bool   // a step has come after the end of its call
-	pace       pace
-	lastToken  redlock.Token
-	lastSlot   int
-	blind      bool                   // the state changes only outside the steps
-	straggler  atomic.Pointer[string] // the source of a step that came after the end of its process
+	steps        [2][]*step // of each call, if it runs alone
+	mostSteps    int        // of a call in a serial order
+	serial       []outcome
+	shuffles     uint64 // the seed of the next serial plays with goroutines in a random order
+	concurrent   bool   // a step has come from another goroutine than that of its call
+	outlives     bool   // a step has come after the end of its call
+	pace         pace
+	lastToken    redlock.Token
+	lastSlot     int
+	blind        bool   // the state changes only outside the steps
+	unwrapped    string // describes a change that no step can have made
+	changesState bool   // a schedule has left another state than Reset does
+	stragglers   *stragglers
 
 	played, skipped int
 	playedFaults    int
@@ -72,10 +74,19 @@ type progress struct {
 	secondSteps int  // how many steps it had taken by then
 }
 
+var errNothingTested = errors.New("nothing was tested")
+
+func newExplorer(s Scenario, locks *Locks, stopAt time.Time) *explorer {
+	return &explorer{
+		Scenario: s, locks: locks, stopAt: stopAt, reader: stateReader{read: s.State},
+		pace: newPace(), stragglers: newStragglers(), progress: map[schedule]progress{},
+	}
+}
+
 // explore returns the report on a broken schedule, or "" if there is none.
 func (e *explorer) explore() (report string, err error) {
 	if err := e.rehearse(); err != nil {
-		return "", fmt.Errorf("nothing was tested: %w", err)
+		return "", fmt.Errorf("%w: %w", errNothingTested, err)
 	}
 	if e.Replay != "" {
 		if report, err := e.replay(); report != "" || err != nil {
@@ -94,17 +105,34 @@ func (e *explorer) explore() (report string, err error) {
 		}
 		e.stopped = e.stopped && !again
 	}
+	return "", e.requireCoverage()
+}
+
+// requireCoverage returns an error if no schedule is broken, but a write was out of their reach.
+func (e *explorer) requireCoverage() error {
+	const straggled = "a goroutine sent a request long after its call had returned, and Explore refused it (%s). Let the call wait for it"
+	source, hasStraggler, untestedWrite := e.stragglers.worst()
 	switch {
 	case e.blind:
-		err = errors.New("nothing was tested: no step changes the state, so the writes are not wrapped: " + wrapRemedy)
+		return fmt.Errorf("%w: no step changes the state, so the writes are not wrapped: %s", errNothingTested, wrapRemedy)
 	case e.playedFaults == 0:
-		err = errors.New("nothing was tested: no schedule has reached its fault, because the calls take other steps each time")
-	case e.stopped:
+		return fmt.Errorf("%w: no schedule has reached its fault, because the calls take other steps each time. %s", errNothingTested, repeatRemedy)
+	case !e.changesState && !e.stopped:
+		return fmt.Errorf("%w: the calls have changed the state at first, but in no schedule. %s", errNothingTested, repeatRemedy)
+	case e.unwrapped != "":
+		return fmt.Errorf("a write was not tested: %s. To test it, %s. If it needs no guard, or is a time, leave it out of State", e.unwrapped, wrapRemedy)
+	case untestedWrite:
+		return fmt.Errorf("a write was not tested: "+straggled, source)
+	}
+	if hasStraggler {
+		e.warn(straggled+".", source)
+	}
+	if e.stopped {
 		met, all := e.coverage()
 		e.warn("Explore has stopped early, because it has used half of the time until the test's deadline. It has played %d of %d "+
 			"faults at a step, each against at least one number of steps of the other call. To play all schedules, raise go test -timeout.", met, all)
 	}
-	return "", err
+	return nil
 }
 
 // faults returns each fault at each step that can meet it.
@@ -202,6 +230,7 @@ func (e *explorer) playAndJudge(s schedule) (*play, error) {
 			e.playedFaults++
 		}
 	}
+	e.changesState = e.changesState || !reflect.DeepEqual(p.state, e.serial[0].state)
 	if e.isBroken(p) {
 		e.broken = append(e.broken, p)
 	}

@@ -138,6 +138,7 @@ func (p *play) lockedOutBy(q *Process, s *step, own bool) bool {
 // take gives a step its turn.
 func (p *play) take(q *Process, s *step, f fate) {
 	q.unqueue(s)
+	p.stragglers.admit(s)
 	s.holdsLock, s.afterGrant = len(q.validGrants()) > 0, len(q.grants) > 0
 	s.line = p.say(q, s.what)
 	s.line.step = s

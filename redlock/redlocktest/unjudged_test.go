@@ -6,6 +6,9 @@ import (
 	"fmt"
 	"sync/atomic"
 	"testing"
+	"time"
+
+	"golang.org/x/sync/errgroup"
 
 	"github.com/quorumlock/quorumlock/internal/verdict"
 	"github.com/quorumlock/quorumlock/redlock"
@@ -113,4 +116,71 @@ func TestExploreTriesAgainIfACallMissesItsFault(t *testing.T) {
 	s, _ := scenario(call, call)
 	plays = countPlays(&s)
 	wantText(t, explore(t, s).Errors, `broken schedules: \d+ \(44 played`)
+}
+
+func TestExploreFailsAChangeOutsideTheSteps(t *testing.T) {
+	call := locked(func(ctx context.Context, s service, token redlock.Token) error {
+		s.store.do("y", noToken, func() { s.store.values["y"] = 1 })
+		return s.add(ctx, "x", token, token)
+	})
+	s, _ := scenario(call, call)
+	wantText(t, explore(t, s).Fatal, `a write was not tested: A changes the state outside any step, before GET x \(.*_test.go`, "Process.Step")
+}
+
+func TestExploreTakesNoSlowStepForAChangeOutsideTheSteps(t *testing.T) {
+	// The write takes effect between two reads of another goroutine, and its reply comes after both.
+	call := locked(func(ctx context.Context, s service, token redlock.Token) error {
+		var g errgroup.Group
+		g.Go(func() error {
+			return s.Step(ctx, "SET x", func(context.Context) error {
+				time.Sleep(10 * time.Second)
+				defer time.Sleep(20 * time.Second)
+				return s.store.do("x", token, func() { s.store.values["x"] = s.n })
+			})
+		})
+		g.Go(func() error {
+			s.get(ctx, "y", noToken)
+			time.Sleep(20 * time.Second)
+			s.get(ctx, "y", noToken)
+			return nil
+		})
+		return g.Wait()
+	})
+	s, _ := scenario(call, call)
+	s.B = nil
+	wantPass(t, explore(t, s))
+}
+
+func TestExploreFailsAWriteLongAfterItsCall(t *testing.T) {
+	// The goroutine of each call sends its request when the next play begins.
+	after := func(request string) verdict.Report {
+		waiting := make(chan func(), 2)
+		call := func(ctx context.Context, s service) error {
+			waiting <- func() { s.Step(context.Background(), request, func(context.Context) error { return nil }) }
+			return guarded()(ctx, s)
+		}
+		s, _ := scenario(call, call)
+		reset := s.Reset
+		s.Reset = func() error {
+			for len(waiting) > 0 {
+				(<-waiting)()
+			}
+			return reset()
+		}
+		return explore(t, s)
+	}
+	wantText(t, after("SET y 1").Fatal, "a write was not tested: a goroutine sent a request long after", "Let the call wait")
+	wantPassWithWarning(t, after("GET y"), "a goroutine sent a request long after")
+}
+
+func TestExploreFailsCallsThatDoTheirWorkOnlyOnce(t *testing.T) {
+	var done atomic.Bool // Reset does not restore it
+	call := locked(func(ctx context.Context, s service, _ redlock.Token) error {
+		if _, err := s.get(ctx, "x", noToken); err != nil || done.Swap(true) {
+			return err
+		}
+		return s.add(ctx, "x", noToken, noToken)
+	})
+	s, _ := scenario(call, call)
+	wantText(t, explore(t, s).Fatal, "nothing was tested: .* in no schedule. Let Reset restore")
 }

@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// findUnwrapped runs each call alone, and warns if the state changes between two of its steps. No fault can reach such a change.
+// findUnwrapped runs each call alone, and notes if the state changes between two of its steps. No fault can reach such a change.
 func (e *explorer) findUnwrapped() error {
 	var outside, inside bool
 	for role, name := range roleNames {
@@ -20,16 +20,16 @@ func (e *explorer) findUnwrapped() error {
 		err := p.run(func() {
 			p.unlocked(func() { w.last, w.known = w.state() })
 			p.playSerial(role)
-			p.unlocked(func() {
-				w.compare(nil, "after its last step")
-				w.reads.Wait()
-			})
+			p.unlocked(w.afterCall)
 		})
 		if err != nil {
 			return err
 		}
 		if w.changed != "" {
 			e.warn("%s changes the state outside any step, %s. No fault reaches a resource that is not wrapped: %s.", name, w.changed, wrapRemedy)
+		}
+		if w.certain != "" {
+			e.unwrapped = cmp.Or(e.unwrapped, name+" changes the state outside any step, "+w.certain)
 		}
 		outside, inside = outside || w.changed != "", inside || !w.idleSteps
 	}
@@ -47,41 +47,67 @@ type stateWatch struct {
 	known     bool   // State has returned last
 	current   *step  // last is from before this step, if there is one
 	changed   string // where the first change outside a step was seen
+	certain   string // the same, of the changes that no step can have made
+	running   int    // the steps that may still be on their way, except an open-ended current one
 	idleSteps bool   // each step has been seen to change nothing
 }
 
 func (w *stateWatch) beforeStep(s *step) {
-	if w != nil {
-		w.compare(s, fmt.Sprintf("before %s (%s)", brief(s.what, s.guard), s.source))
+	if w == nil {
+		return
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.compare(s, fmt.Sprintf("before %s (%s)", brief(s.what, s.guard), s.source))
+	if !s.openEnded || w.concurrent {
+		w.running++
 	}
 }
 
 func (w *stateWatch) afterStep(s *step) {
-	if w != nil && !s.openEnded {
+	if w == nil {
+		return
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if !s.openEnded {
 		w.compare(nil, "")
+	}
+	if !s.openEnded || !w.concurrent {
+		w.running--
 	}
 }
 
-// compare reads the state, and compares it with the last one. next is the step that begins, if one does.
-func (w *stateWatch) compare(next *step, where string) {
+func (w *stateWatch) afterCall() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
+	w.compare(nil, "after its last step")
+	w.reads.Wait()
+}
+
+// compare reads the state, and compares it with the last one. next is the step that begins, if one
+// does. The caller holds mu.
+func (w *stateWatch) compare(next *step, where string) {
 	now, known := w.state()
 	switch s := w.current; {
 	case w.known && known && reflect.DeepEqual(now, w.last):
-	case where == "" || !w.known || !known:
+	case w.running > 0 || !w.known || !known:
 		w.idleSteps = false
 	case s == nil:
-		w.changed = cmp.Or(w.changed, where)
-	case w.concurrent || !s.openEnded || s.effect <= commits:
+		w.noteCertain(where)
+	case s.effect <= commits:
 		w.idleSteps = false
 	case s.effect == onlyReads:
-		w.changed = cmp.Or(w.changed, fmt.Sprintf("after %s (%s), which only reads", brief(s.what, s.guard), s.source))
+		w.noteCertain(fmt.Sprintf("after %s (%s), which only reads", brief(s.what, s.guard), s.source))
 	default:
 		w.idleSteps = false
 		w.changed = cmp.Or(w.changed, fmt.Sprintf("unless %s (%s) writes", brief(s.what, s.guard), s.source))
 	}
 	w.last, w.known, w.current = now, known, next
+}
+
+func (w *stateWatch) noteCertain(where string) {
+	w.changed, w.certain = cmp.Or(w.changed, where), cmp.Or(w.certain, where)
 }
 
 // A stateReader reads the state while a call runs.
