@@ -44,6 +44,7 @@ type Scenario struct {
 //
 // The other call takes some steps before that step arrives. Then both run to their end. Explore plays each fault at each step, against each
 // number of steps of the other call. It also plays these schedules without a fault, under the name overlap.
+// If A and B share no lock and Check is nil, Explore also plays each of them against itself.
 //
 // After a schedule, the state must be one that the calls also leave if they run one after the other. A call that has returned nil must
 // count. A call that has failed may count or not, but must not be half done. Otherwise Explore fails the test with the shortest story.

@@ -417,15 +417,6 @@ func TestExploreWarnsOfLocksInOppositeOrders(t *testing.T) {
 	wantText(t, r.Log, "warning: each call can wait for a lock that the other has", "no schedule is broken")
 }
 
-func TestExploreWarnsOfCallsThatShareNoLock(t *testing.T) {
-	call := func(ctx context.Context, s service) error {
-		name := fmt.Sprint(s.n)
-		return s.Client.Do(ctx, name, func(ctx context.Context, _ *redlock.Lock) error { return s.add(ctx, name, noToken, noToken) })
-	}
-	s, _ := scenario(call, call)
-	wantText(t, explore(t, s).Log, "warning: A and B never take the same lock")
-}
-
 func TestExploreCountsItsSchedules(t *testing.T) {
 	s, _ := scenario(guarded(), guarded())
 	s.B = nil

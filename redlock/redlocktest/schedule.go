@@ -55,6 +55,7 @@ type explorer struct {
 	lastSlot     int
 	blind        bool   // the state changes only outside the steps
 	unwrapped    string // describes a change that no step can have made
+	sharesLock   bool   // A and B have taken a lock of the same name
 	changesState bool   // a schedule has left another state than Reset does
 	stragglers   *stragglers
 
@@ -105,7 +106,40 @@ func (e *explorer) explore() (report string, err error) {
 		}
 		e.stopped = e.stopped && !again
 	}
-	return "", e.requireCoverage()
+	if err := e.requireCoverage(); err != nil {
+		return "", err
+	}
+	if !e.sharesLock && e.B != nil && e.Check == nil { // Check is written for one A and one B
+		return e.exploreEachAgainstItself()
+	}
+	return "", nil
+}
+
+// exploreEachAgainstItself is for calls that never compete for a lock, so that neither of them tests
+// the guard of the other.
+func (e *explorer) exploreEachAgainstItself() (report string, err error) {
+	for role, s := range []Scenario{{A: e.A}, {A: e.B}} {
+		s.Reset, s.State = e.Reset, e.State
+		twins := newExplorer(s, e.locks, e.stopAt)
+		twins.lastToken = e.lastToken
+		report, err := twins.explore()
+		e.lastToken = twins.lastToken
+		intro := fmt.Sprintf("A and B share no lock, so Explore has also played %[1]s against itself. "+
+			"To repeat that, let %[1]s be the A of a Scenario without B.\n", roleNames[role])
+		switch {
+		case errors.Is(err, errNothingTested): // for example, the call only reads
+			continue
+		case err != nil:
+			return "", fmt.Errorf("%s%w", intro, err)
+		case report != "":
+			return intro + report, nil
+		}
+		e.played, e.skipped, e.stopped = e.played+twins.played, e.skipped+twins.skipped, e.stopped || twins.stopped
+		for _, warning := range twins.warnings {
+			e.warn("with %s against itself, %s", roleNames[role], warning)
+		}
+	}
+	return "", nil
 }
 
 // requireCoverage returns an error if no schedule is broken, but a write was out of their reach.

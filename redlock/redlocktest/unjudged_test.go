@@ -184,3 +184,25 @@ func TestExploreFailsCallsThatDoTheirWorkOnlyOnce(t *testing.T) {
 	s, _ := scenario(call, call)
 	wantText(t, explore(t, s).Fatal, "nothing was tested: .* in no schedule. Let Reset restore")
 }
+
+func TestExplorePlaysCallsThatShareNoLockAgainstThemselves(t *testing.T) {
+	own := func(guard bool) section {
+		return func(ctx context.Context, s service) error {
+			name := fmt.Sprint(s.n)
+			return s.Client.Do(ctx, name, func(ctx context.Context, l *redlock.Lock) error {
+				token := map[bool]redlock.Token{true: l.Token()}[guard]
+				return s.add(ctx, name, token, token)
+			})
+		}
+	}
+	read := func(ctx context.Context, s service) error { _, err := s.get(ctx, "1", noToken); return err }
+
+	s, _ := scenario(own(true), own(true))
+	wantPassWithWarning(t, explore(t, s), "A and B never take the same lock")
+	s, _ = scenario(own(true), own(false))
+	wantText(t, explore(t, s).Errors, "played B against itself", "broken schedules")
+	s, _ = scenario(own(true), read)
+	wantPassWithWarning(t, explore(t, s), "B took no lock")
+	s, _ = scenario(own(false), read)
+	wantText(t, explore(t, s).Errors, "played A against itself", "broken schedules")
+}
