@@ -10,7 +10,8 @@ import (
 )
 
 // The number of schedules grows with the square of the steps. So Explore plays the most promising
-// schedules of long calls first, and stops soon after it has found a broken one, or when its time is up.
+// schedules of long or slow calls first,
+// and stops soon after it has found a broken one, or when its time is up.
 const (
 	longCalls       = 24   // steps of both calls together
 	stepsAfterBreak = 5000 // that Explore spends on the search for a shorter story
@@ -19,7 +20,7 @@ const (
 // playAll plays the schedules until none is left or mustStop is true.
 func (e *explorer) playAll() error {
 	faults := e.faults()
-	if len(e.steps[0])+len(e.steps[1]) > longCalls {
+	if len(e.steps[0])+len(e.steps[1]) > longCalls || e.mayRunOutOfTime() {
 		for _, s := range e.probes(faults) {
 			if _, err := e.playOnce(s); err != nil {
 				return err
@@ -34,6 +35,12 @@ func (e *explorer) playAll() error {
 		}
 	}
 	return nil
+}
+
+// mayRunOutOfTime reports whether the time may be too short even for all schedules of short calls.
+func (e *explorer) mayRunOutOfTime() bool {
+	const rehearsals = 200 // take longer than those schedules, with room for a machine that gets slower
+	return !e.stopAt.IsZero() && time.Until(e.stopAt) < rehearsals*e.rehearsalTime
 }
 
 // probes returns a few schedules for each fault. Most defects show if the other call runs to its end
@@ -69,9 +76,10 @@ func (e *explorer) mustStop() bool {
 // coverage returns how many faults there are, and how many of them were played in at least one schedule.
 func (e *explorer) coverage() (met, all int) {
 	faults := map[schedule]bool{}
-	for s := range e.progress {
-		s.meanwhile = 0
-		faults[s] = true
+	for s, p := range e.progress {
+		if s.meanwhile = 0; p.reached {
+			faults[s] = true
+		}
 	}
 	return len(faults), len(e.faults())
 }

@@ -83,3 +83,21 @@ func TestExploreSaysWhatItHasCoveredBeforeTheDeadline(t *testing.T) {
 		}
 	})
 }
+
+func TestExploreTriesTheWriteOfAShortSectionFirstIfTimeIsShort(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := withCheck(locked(func(ctx context.Context, s service, token redlock.Token) error {
+			for range 5 {
+				if _, err := s.get(ctx, "x", token); err != nil {
+					return err
+				}
+			}
+			return s.add(ctx, "x", noToken, noToken)
+		}), 1000)
+		reset := s.Reset
+		s.Reset = func() error { time.Sleep(10 * time.Second); return reset() }
+		deadline := time.Now().Add(10 * time.Minute)
+		r := verdict.Of(t, func(t testing.TB) { redlocktest.Explore(testWithDeadline{t, deadline}, s) })
+		wantText(t, r.Errors, "Check fails: x is 101")
+	})
+}

@@ -44,20 +44,21 @@ type explorer struct {
 	stopAt time.Time // zero if the test has no deadline
 
 	// What the calls have shown so far:
-	steps        [2][]*step // of each call, if it runs alone
-	mostSteps    int        // of a call in a serial order
-	serial       []outcome
-	shuffles     uint64 // the seed of the next serial plays with goroutines in a random order
-	concurrent   bool   // a step has come from another goroutine than that of its call
-	outlives     bool   // a step has come after the end of its call
-	pace         pace
-	lastToken    redlock.Token
-	lastSlot     int
-	blind        bool   // the state changes only outside the steps
-	unwrapped    string // describes a change that no step can have made
-	sharesLock   bool   // A and B have taken a lock of the same name
-	changesState bool   // a schedule has left another state than Reset does
-	stragglers   *stragglers
+	steps         [2][]*step // of each call, if it runs alone
+	mostSteps     int        // of a call in a serial order
+	serial        []outcome
+	shuffles      uint64 // the seed of the next serial plays with goroutines in a random order
+	concurrent    bool   // a step has come from another goroutine than that of its call
+	outlives      bool   // a step has come after the end of its call
+	pace          pace
+	lastToken     redlock.Token
+	rehearsalTime time.Duration
+	lastSlot      int
+	blind         bool   // the state changes only outside the steps
+	unwrapped     string // describes a change that no step can have made
+	sharesLock    bool   // A and B have taken a lock of the same name
+	changesState  bool   // a schedule has left another state than Reset does
+	stragglers    *stragglers
 
 	played, skipped int
 	playedFaults    int
@@ -86,9 +87,11 @@ func newExplorer(s Scenario, locks *Locks, stopAt time.Time) *explorer {
 
 // explore returns the report on a broken schedule, or "" if there is none.
 func (e *explorer) explore() (report string, err error) {
+	began := time.Now()
 	if err := e.rehearse(); err != nil {
 		return "", fmt.Errorf("%w: %w", errNothingTested, err)
 	}
+	e.rehearsalTime = time.Since(began)
 	if e.Replay != "" {
 		if report, err := e.replay(); report != "" || err != nil {
 			return report, err
