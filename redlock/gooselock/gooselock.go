@@ -2,31 +2,34 @@
 package gooselock
 
 import (
-	"cmp"
 	"context"
 	"database/sql"
 	"errors"
 	"fmt"
 	"slices"
 	"sync"
-	"time"
 
 	"github.com/pressly/goose/v3/lock"
 
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-// New returns a locker for goose.WithSessionLocker. All processes that migrate a database must use the same name.
+// New returns a locker for goose.WithSessionLocker. All processes that migrate a database must use the
+// same name. db is the database that is migrated. The locker refuses other databases than PostgreSQL.
 //
-// The locker cannot stop a Go migration without a transaction, because goose does not run it in the session. It also refuses other databases
-// than PostgreSQL. In both cases, call the provider inside [redlock.Client.Do] instead, with the context that Do passes.
+// A lease can end while its holder is paused, and goose checks no token. So after the lock in Redis, the
+// locker also takes an advisory lock in the database, which does not expire. A process that loses its
+// lease finishes its migrations under that lock, and goose then returns the error of the lease. The next
+// process logs a warning to slog.Default, and waits for the advisory lock until its context ends.
 //
-// If the lease cannot be extended, the locker ends the database session when a quarter of the lease is left. Otherwise a second process could
-// run the same migration. To interrupt a statement, it needs a second connection of db, the database that is migrated. Without one, the
-// statement runs to its end, and may commit if goose records no version in the same transaction. The locker finds the session by an
-// application_name of its own, which PgBouncer passes on in transaction mode too. A migration must not change that setting.
+// If pgx or lib/pq connects directly to the server, goose's own session holds the advisory lock, and the
+// locker needs no other connection. Otherwise, as behind PgBouncer, an open transaction on a second
+// connection of db holds it. A third connection must be available for Go migrations without a
+// transaction, so the locker raises the limit of db.SetMaxOpenConns by two until goose has finished. It
+// returns an error if it still cannot get these connections.
 //
-// A process that is paused cannot end its session in time. So let each migration run in a transaction, as goose does by default.
+// If the second connection is lost, the locker ends goose's session after the present statement. A paused
+// process cannot do that in time, so nothing must end that connection while its process is alive.
 func New(locks *redlock.Client, name string, db *sql.DB, opts ...redlock.Option) lock.SessionLocker {
 	return &locker{locks: locks, name: name, db: db, opts: append([]redlock.Option{redlock.WithAutoExtend(redlock.NoLimit)}, opts...)}
 }
@@ -36,31 +39,35 @@ type locker struct {
 	name  string
 	db    *sql.DB
 	opts  []redlock.Option
-	held  sync.Map // a *migration for each *sql.Conn
+	held  sync.Map // a migration for each *sql.Conn
 }
 
-// A migration is a session that has the lock.
+// A migration is a session that has both locks.
 type migration struct {
-	*session
-	lock *redlock.Lock
-	stop context.CancelFunc // ends watch
-	lost chan error         // the result of watch
+	lease          *redlock.Lock
+	unlockDatabase func() error
 }
 
 func (s *locker) SessionLock(ctx context.Context, conn *sql.Conn) error {
-	l, err := s.locks.Acquire(ctx, s.name, append(slices.Clip(s.opts), redlock.WithExclusive())...)
+	direct, err := isDirect(ctx, conn)
+	if err != nil {
+		return fmt.Errorf("gooselock: identify the session, which must be one of PostgreSQL: %w", err)
+	}
+	lease, err := s.locks.Acquire(ctx, s.name, append(slices.Clip(s.opts), redlock.WithExclusive())...)
 	if err != nil {
 		return err
 	}
-	marked, err := markSession(ctx, conn)
-	if err != nil {
-		l.CancelMinHold()
-		return errors.Join(fmt.Errorf("gooselock: identify the PostgreSQL session: %w", err), l.Release(context.WithoutCancel(ctx)))
+	m := migration{lease: lease}
+	if advisory := (advisoryLock{lease, conn}); direct {
+		m.unlockDatabase, err = advisory.holdInSession(ctx)
+	} else {
+		m.unlockDatabase, err = advisory.holdInTransaction(ctx, s.db)
 	}
-	watching, stop := context.WithCancel(context.Background())
-	m := &migration{marked, l, stop, make(chan error, 1)}
+	if err != nil {
+		lease.CancelMinHold()
+		return errors.Join(fmt.Errorf("gooselock: lock %q in the database: %w", s.name, err), lease.Release(context.WithoutCancel(ctx)))
+	}
 	s.held.Store(conn, m)
-	go func() { m.lost <- m.watch(watching, s.db) }()
 	return nil
 }
 
@@ -69,25 +76,10 @@ func (s *locker) SessionUnlock(ctx context.Context, conn *sql.Conn) error {
 	if !ok {
 		return errors.New("gooselock: the session has no lock")
 	}
-	m := held.(*migration)
-	m.stop()
-	lost := <-m.lost // after this call, the connection may serve the application
-	defer m.unmark(ctx)
-	return errors.Join(lost, m.lock.Release(ctx))
-}
-
-// watch ends the session and returns the reason, unless ctx ends before the last quarter of the lease.
-func (m *migration) watch(ctx context.Context, db *sql.DB) error {
-	l := m.lock
-	for reserve := l.Remaining() / 4; l.Remaining() > reserve; {
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-l.Context().Done():
-		case <-time.After(l.Remaining() - reserve):
-		}
+	m := held.(migration)
+	err := m.unlockDatabase() // first, so that the next holder of the lease finds the advisory lock free
+	if err != nil {
+		err = fmt.Errorf("gooselock: hold the lock %q in the database: %w", s.name, err)
 	}
-	reason := cmp.Or(l.Err(), fmt.Errorf("the lease of %q was not extended in time", l.Name()))
-	m.end(db)
-	return fmt.Errorf("gooselock: ended the database session: %w", reason)
+	return errors.Join(err, m.lease.Release(ctx))
 }

@@ -5,8 +5,8 @@ import (
 	"database/sql"
 	"database/sql/driver"
 	"errors"
+	"fmt"
 	"strings"
-	"sync"
 	"testing"
 	"testing/fstest"
 	"time"
@@ -31,30 +31,37 @@ func (w wrapper) Connect(ctx context.Context) (driver.Conn, error) {
 	return struct{ driver.Conn }{conn}, err
 }
 
-// drivers returns what may be behind a *sql.DB.
-func drivers(t *testing.T, url string) map[string]driver.Connector {
-	pool, err := pgxpool.New(context.Background(), strings.Replace(url, "binary_parameters=yes", "default_query_exec_mode=exec", 1)+" pool_max_conns=30")
+// forPgx replaces the setting that lib/pq needs behind a pooler with that of pgx.
+func forPgx(url string) string {
+	return strings.Replace(url, "binary_parameters=yes", "default_query_exec_mode=exec", 1)
+}
+
+func newPgxPool(t *testing.T, url string, size int) *pgxpool.Pool {
+	pool, err := pgxpool.New(context.Background(), fmt.Sprintf("%s pool_max_conns=%d", forPgx(url), size))
 	must(t, err)
 	t.Cleanup(pool.Close)
+	return pool
+}
+
+// drivers returns what may be behind a *sql.DB.
+func drivers(t *testing.T, url string) map[string]driver.Connector {
+	pool := newPgxPool(t, url, 30)
 	libpq, err := pq.NewConnector(url)
 	must(t, err)
 	return map[string]driver.Connector{"pq": libpq, "pgx": stdlib.GetConnector(*pool.Config().ConnConfig), "pgxpool": stdlib.GetPoolConnector(pool)}
 }
 
-// A loss is a migration that loses its lock, and then tries to write to the table "written".
+// A loss is a migration that loses the connection with the advisory lock, and then tries to write to the
+// table "written".
 type loss struct {
 	name    string
-	sql     string                                                   // loses the lock while it sleeps
-	inTx    func(ctx context.Context, tx *sql.Tx, lose func()) error // or calls lose
+	inTx    func(ctx context.Context, tx *sql.Tx, lose func()) error
 	options []goose.ProviderOption
 }
 
-const (
-	write = "INSERT INTO written VALUES (1);\n"
-	sleep = "SELECT pg_sleep(3600);\n"
-)
+const write = "INSERT INTO written VALUES (1);\n"
 
-// around returns a Go migration that ignores all errors, and loses its lock between two statements.
+// around returns a Go migration that ignores all errors, and calls lose between two statements.
 func around(before, after string) func(context.Context, *sql.Tx, func()) error {
 	return func(ctx context.Context, tx *sql.Tx, lose func()) error {
 		for statement := range strings.Lines(before) {
@@ -69,9 +76,6 @@ func around(before, after string) func(context.Context, *sql.Tx, func()) error {
 }
 
 var losses = []loss{
-	{name: "SQL", sql: "-- +goose Up\n" + write + sleep},
-	{name: "NO TRANSACTION", sql: "-- +goose NO TRANSACTION\n-- +goose Up\n" + sleep + write},
-	{name: "WithIsolateDDL", sql: "-- +goose Up\n" + sleep + write, options: []goose.ProviderOption{goose.WithIsolateDDL(true)}},
 	{name: "Go", inTx: around(write, write)},
 	{name: "WithDisableVersioning", inTx: around(write, ""), options: []goose.ProviderOption{goose.WithDisableVersioning(true)}},
 	{name: "a savepoint", inTx: around(write+"SAVEPOINT s\nSELECT 1/0", "ROLLBACK TO s")},
@@ -91,61 +95,44 @@ var losses = []loss{
 	}},
 }
 
-func TestSessionLockLetsNothingCommitAfterALoss(t *testing.T) {
+func TestSessionLockLetsNothingCommitAfterTheSecondConnectionIsLost(t *testing.T) {
 	url := start(t)
 	admin := open(t, url)
 	_, err := admin.Exec("CREATE TABLE written (n int)")
 	must(t, err)
-	all := drivers(t, url)
+	all := drivers(t, startPooler(t, url))
 	all["wrapped pq"], all["wrapped pgxpool"] = wrapper{all["pq"]}, wrapper{all["pgxpool"]}
-	run := func(t *testing.T, all map[string]driver.Connector) {
-		for name, connector := range all {
-			for _, l := range losses {
-				t.Run(name+"/"+l.name, func(t *testing.T) { l.test(t, admin, sql.OpenDB(connector)) })
-			}
+	for name, connector := range all {
+		for _, l := range losses {
+			t.Run(name+"/"+l.name, func(t *testing.T) { l.test(t, admin, sql.OpenDB(connector)) })
 		}
 	}
-	t.Run("direct", func(t *testing.T) { run(t, all) })
-	t.Run("PgBouncer", func(t *testing.T) { run(t, drivers(t, startPooler(t, url))) })
+}
+
+// endLockHolder ends the server's process that has an advisory lock, and waits until the lock is free.
+func endLockHolder(t *testing.T, admin *sql.DB) {
+	testenv.Eventually(t, "the advisory lock is free", func() (free bool) {
+		must(t, admin.QueryRow("SELECT count(pg_terminate_backend(pid)) = 0 FROM pg_locks WHERE locktype = 'advisory'").Scan(&free))
+		return free
+	})
 }
 
 func (l loss) test(t *testing.T, admin, db *sql.DB) {
 	defer db.Close()
 	db.SetMaxIdleConns(0) // as stdlib.OpenDBFromPool does
-	locks := redlocktest.New(t)
-	locker := &spy{SessionLocker: gooselock.New(locks.Client, "k", db, redlock.WithTTL(time.Hour))}
-	options := append([]goose.ProviderOption{goose.WithSessionLocker(locker), goose.WithDisableGlobalRegistry(true)}, l.options...)
+	locker := &spy{SessionLocker: gooselock.New(redlocktest.New(t).Client, "k", db, redlock.WithTTL(time.Hour))}
+	lose := func() {
+		endLockHolder(t, admin)
+		testenv.Eventually(t, "the session has ended", locker.ended)
+	}
+	step := &goose.GoFunc{RunTx: func(ctx context.Context, tx *sql.Tx) error { return l.inTx(ctx, tx, lose) }}
 	files := fstest.MapFS{"2_next.sql": {Data: []byte("-- +goose Up\n" + write)}}
-	if l.inTx == nil {
-		files["1_first.sql"] = &fstest.MapFile{Data: []byte(l.sql)}
-	} else {
-		lose := func() {
-			locks.Expire("k")
-			for ctx := testenv.Bounded(t); ctx.Err() == nil && !locker.ended(); {
-				time.Sleep(time.Millisecond)
-			}
-		}
-		step := &goose.GoFunc{RunTx: func(ctx context.Context, tx *sql.Tx) error { return l.inTx(ctx, tx, lose) }}
-		options = append(options, goose.WithGoMigrations(goose.NewGoMigration(1, step, nil)))
-	}
-	p, err := goose.NewProvider(goose.DialectPostgres, db, files, options...)
+	p, err := goose.NewProvider(goose.DialectPostgres, db, files, append([]goose.ProviderOption{goose.WithSessionLocker(locker),
+		goose.WithDisableGlobalRegistry(true), goose.WithGoMigrations(goose.NewGoMigration(1, step, nil))}, l.options...)...)
 	must(t, err)
-	var migrating sync.WaitGroup
-	ctx := testenv.Bounded(t)
-	migrating.Go(func() { _, err = p.Up(ctx) })
-	if l.inTx == nil {
-		testenv.Eventually(t, "the statement runs", func() (runs bool) {
-			must(t, admin.QueryRow("SELECT count(*) > 0 FROM pg_stat_activity WHERE wait_event = 'PgSleep'").Scan(&runs))
-			return runs
-		})
-		locks.Expire("k")
-	}
-	migrating.Wait()
-	must(t, ctx.Err())
-	testenv.ErrorIs(t, err, redlock.ErrExpired)
-	var committed int
-	must(t, db.QueryRow("SELECT count(*) FROM written").Scan(&committed))
-	if committed > 0 {
+	_, err = p.Up(testenv.Bounded(t))
+	testenv.ErrorContains(t, err, "the connection with the advisory lock was lost")
+	if committed := count(t, admin, "written"); committed > 0 {
 		t.Errorf("%d rows were committed without the lock", committed)
 	}
 	_, err = admin.Exec("DELETE FROM written; DROP TABLE IF EXISTS goose_db_version")
@@ -184,7 +171,9 @@ func TestSessionLockRefusesAnotherDatabase(t *testing.T) {
 	conn, err := db.Conn(t.Context())
 	must(t, err)
 	defer conn.Close()
-	testenv.ErrorIs(t, gooselock.New(locks.Client, "k", db).SessionLock(t.Context(), conn), errSyntax)
+	err = gooselock.New(locks.Client, "k", db).SessionLock(t.Context(), conn)
+	testenv.ErrorIs(t, err, errSyntax)
+	testenv.ErrorContains(t, err, "PostgreSQL")
 	testenv.Eventually(t, "the lock is free", func() bool { return !locks.Held("k") })
 }
 

@@ -2,16 +2,25 @@ package gooselock_test
 
 import (
 	"context"
+	"crypto/rand"
 	"database/sql"
+	"errors"
 	"fmt"
+	"log/slog"
 	"os"
 	"os/exec"
 	"os/user"
 	"path/filepath"
 	"strconv"
+	"strings"
 	"syscall"
 	"testing"
+	"testing/fstest"
 	"time"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/stdlib"
+	"github.com/pressly/goose/v3"
 
 	"github.com/quorumlock/quorumlock/internal/child"
 	"github.com/quorumlock/quorumlock/internal/testenv"
@@ -21,7 +30,7 @@ import (
 )
 
 // startPooler starts PgBouncer in transaction mode, in front of a database. It returns the URL for clients.
-func startPooler(t *testing.T, database string) string {
+func startPooler(t *testing.T, database string, settings ...string) string {
 	cmd := exec.Command(testenv.Program(t, "pgbouncer", "/usr/sbin/pgbouncer"), "pgbouncer.ini")
 	var host, owner string
 	_, err := fmt.Sscanf(database, "host=%s user=%s", &host, &owner)
@@ -36,7 +45,8 @@ unix_socket_dir = %s
 auth_type = any
 pool_mode = transaction
 ignore_startup_parameters = extra_float_digits
-`, host, owner, cmd.Dir), 0o644))
+%s
+`, host, owner, cmd.Dir, strings.Join(settings, "\n")), 0o644))
 	if os.Getuid() == 0 { // PgBouncer refuses to run as root
 		u, err := user.Lookup("postgres")
 		must(t, err)
@@ -61,87 +71,194 @@ ignore_startup_parameters = extra_float_digits
 	return url
 }
 
-func TestSessionLockEndsOnlyItsOwnSession(t *testing.T) {
-	url := start(t)
-	t.Run("direct", func(t *testing.T) { testSessions(t, url) })
-	t.Run("PgBouncer", func(t *testing.T) { testSessions(t, startPooler(t, url)) })
+// eachRoute runs a test on a new database, directly and behind PgBouncer. admin is always direct.
+func eachRoute(t *testing.T, test func(t *testing.T, url string, admin *sql.DB)) {
+	t.Run("direct", func(t *testing.T) {
+		url := start(t)
+		test(t, url, open(t, url))
+	})
+	t.Run("PgBouncer", func(t *testing.T) {
+		url := start(t)
+		test(t, startPooler(t, url, "default_pool_size = 60"), open(t, url))
+	})
 }
 
-func testSessions(t *testing.T, url string) {
-	// lock returns a session that has the lock "k", and the function that unlocks it.
-	lock := func(t *testing.T, locks *redlocktest.Locks, db *sql.DB) (*sql.Conn, func() error) {
+func count(t *testing.T, db *sql.DB, rows string) (n int) {
+	t.Helper()
+	must(t, db.QueryRow("SELECT count(*) FROM "+rows).Scan(&n))
+	return n
+}
+
+const advisoryLocks = "pg_locks WHERE locktype = 'advisory'"
+
+// up runs the migrations of files and steps, and records their versions in a new table.
+func up(ctx context.Context, locks *redlock.Client, db *sql.DB, files fstest.MapFS, steps ...*goose.Migration) error {
+	p, err := goose.NewProvider(goose.DialectPostgres, db, files, goose.WithTableName("v"+strings.ToLower(rand.Text())),
+		goose.WithSessionLocker(gooselock.New(locks, "k", db, redlock.WithTTL(time.Hour))),
+		goose.WithDisableGlobalRegistry(true), goose.WithGoMigrations(steps...))
+	if err == nil {
+		_, err = p.Up(ctx)
+	}
+	return err
+}
+
+func inTx(step func(context.Context, *sql.Tx) error) *goose.Migration {
+	return goose.NewGoMigration(1, &goose.GoFunc{RunTx: step}, nil)
+}
+
+func TestSessionLockProtectsASmallPool(t *testing.T) {
+	eachRoute(t, func(t *testing.T, url string, admin *sql.DB) {
+		check := func() error {
+			if n := count(t, admin, advisoryLocks); n != 1 {
+				return fmt.Errorf("the migration runs under %d advisory locks", n)
+			}
+			return nil
+		}
+		withTx := inTx(func(context.Context, *sql.Tx) error { return check() })
+		withDB := goose.NewGoMigration(1, &goose.GoFunc{RunDB: func(ctx context.Context, db *sql.DB) error {
+			return errors.Join(db.PingContext(ctx), check())
+		}}, nil)
+		locks := redlocktest.New(t)
+		for name, connector := range drivers(t, url) {
+			for size, step := range map[int]*goose.Migration{1: withTx, 2: withDB} {
+				db := sql.OpenDB(connector)
+				defer db.Close()
+				db.SetMaxOpenConns(size)
+				if err := up(testenv.Bounded(t), locks.Client, db, nil, step); err != nil {
+					t.Errorf("%s with %d connections: %v", name, size, err)
+				}
+				if stats := db.Stats(); stats.MaxOpenConnections != size || stats.InUse != 0 || count(t, admin, advisoryLocks) != 0 {
+					t.Errorf("%s with %d connections: the locker has left a lock, a connection or a limit: %+v", name, size, stats)
+				}
+			}
+		}
+	})
+}
+
+func TestSessionLockNeedsNoSecondDirectConnection(t *testing.T) {
+	url, locks := start(t), redlocktest.New(t)
+	all := map[string]*sql.DB{"pq": open(t, url), "pgxpool": stdlib.OpenDBFromPool(newPgxPool(t, url, 1))}
+	all["wrapped pq"] = sql.OpenDB(wrapper{drivers(t, url)["pq"]})
+	for name, db := range all {
+		defer db.Close()
+		must(t, up(testenv.Bounded(t), locks.Client, db, nil, inTx(func(context.Context, *sql.Tx) error {
+			if n := db.Stats().InUse; n != 1 {
+				t.Errorf("%s: %d connections are in use", name, n)
+			}
+			return nil
+		})))
+	}
+}
+
+func TestSessionLockRefusesAPoolThatWouldHang(t *testing.T) {
+	url, locks := start(t), redlocktest.New(t)
+	admin, pooler := open(t, url), startPooler(t, url)
+	refuses := func(db *sql.DB, remedy string) {
+		t.Helper()
+		defer db.Close()
+		testenv.ErrorContains(t, up(testenv.Bounded(t), locks.Client, db, nil, inTx(nil)), remedy)
+		testenv.Eventually(t, "both locks are free", func() bool { return !locks.Held("k") && count(t, admin, advisoryLocks) == 0 })
+	}
+	gooselock.ShortenPoolTimeout(t)
+	refuses(stdlib.OpenDBFromPool(newPgxPool(t, pooler, 1)), "must allow 3 connections")
+	refuses(stdlib.OpenDBFromPool(newPgxPool(t, pooler, 2)), "must allow 3 connections")
+
+	db := open(t, startPooler(t, url, "default_pool_size = 1"))
+	db.SetMaxIdleConns(3)
+	var conns []*sql.Conn
+	for range 3 { // so that only the wait for the server can take too long
 		conn, err := db.Conn(t.Context())
 		must(t, err)
-		t.Cleanup(func() { conn.Close() })
-		locker := gooselock.New(locks.Client, "k", db, redlock.WithTTL(time.Hour))
-		must(t, locker.SessionLock(t.Context(), conn))
-		return conn, func() error { return locker.SessionUnlock(t.Context(), conn) }
+		conns = append(conns, conn)
 	}
-	fails := func(t *testing.T, run func(context.Context, string, ...any) (sql.Result, error)) {
-		testenv.Eventually(t, "the session has ended", func() bool {
-			_, err := run(t.Context(), "SELECT 1")
-			return err != nil
-		})
+	for _, conn := range conns {
+		must(t, conn.Close())
 	}
+	refuses(db, "set its pool size to 2 or more")
+}
 
-	t.Run("in a statement", func(t *testing.T) {
-		locks, app := redlocktest.New(t), open(t, url)
-		conn, unlock := lock(t, locks, open(t, url))
-		bystander, err := app.Begin() // a pooler lends the process that the session has just used
+func TestSessionLockLetsAnIndexBeCreatedConcurrently(t *testing.T) {
+	eachRoute(t, func(t *testing.T, url string, admin *sql.DB) {
+		_, err := admin.Exec("CREATE TABLE items (n int)")
 		must(t, err)
-		defer bystander.Rollback()
-		ctx, ended := testenv.Bounded(t), make(chan error, 1)
-		go func() {
-			_, err := conn.ExecContext(ctx, "SELECT pg_sleep(3600)")
-			ended <- err
-		}()
-		testenv.Eventually(t, "the statement runs", func() (runs bool) {
-			must(t, app.QueryRow("SELECT count(*) > 0 FROM pg_stat_activity WHERE wait_event = 'PgSleep'").Scan(&runs))
-			return runs
-		})
-		slept := make(chan error, 1)
-		go func() {
-			_, err := bystander.Exec("SELECT pg_sleep(0.5)")
-			slept <- err
-		}()
-		locks.Expire("k")
-		must(t, <-slept)
-		if err := <-ended; err == nil || ctx.Err() != nil {
-			t.Errorf("the statement was not interrupted: %v", err)
+		files := fstest.MapFS{"1_index.sql": {Data: []byte("-- +goose NO TRANSACTION\n-- +goose Up\nCREATE INDEX CONCURRENTLY ON items (n);\n")}}
+		for _, connector := range drivers(t, url) {
+			db := sql.OpenDB(connector)
+			defer db.Close()
+			must(t, up(testenv.Bounded(t), redlocktest.New(t).Client, db, files))
 		}
-		testenv.ErrorIs(t, unlock(), redlock.ErrExpired)
-		must(t, bystander.Commit())
-	})
-	t.Run("between transactions", func(t *testing.T) {
-		locks, db := redlocktest.New(t), open(t, url)
-		conn, unlock := lock(t, locks, db)
-		locks.Expire("k")
-		testenv.Eventually(t, "the connection is closed", func() bool { return conn.Raw(func(any) error { return nil }) != nil })
-		testenv.ErrorIs(t, unlock(), redlock.ErrExpired)
-		must(t, db.Ping())
-	})
-	t.Run("without a second connection", func(t *testing.T) {
-		locks, db := redlocktest.New(t), open(t, url)
-		db.SetMaxOpenConns(1)
-		err := migrate(t, locks, db, func(_ context.Context, tx *sql.Tx) error {
-			locks.Expire(t.Name())
-			fails(t, tx.ExecContext)
-			return nil
-		})
-		testenv.ErrorIs(t, err, redlock.ErrExpired)
-		var committed int
-		must(t, db.QueryRow("SELECT count(*) FROM goose_db_version WHERE version_id = 1").Scan(&committed))
-		if committed != 0 {
-			t.Error("the migration has committed without its lock")
-		}
-	})
-	t.Run("not after the unlock", func(t *testing.T) {
-		conn, unlock := lock(t, redlocktest.New(t), open(t, url+` application_name='Bob\'s shop'`))
-		must(t, unlock())
-		var name string
-		must(t, conn.QueryRowContext(t.Context(), "SHOW application_name").Scan(&name))
-		if name != "Bob's shop" {
-			t.Errorf("the application_name is %q", name)
+		if n := count(t, admin, "pg_index WHERE indrelid = 'items'::regclass AND indisvalid"); n != 3 {
+			t.Errorf("3 migrations have created %d indexes", n)
 		}
 	})
 }
+
+func TestSessionUnlockFreesTheDatabaseAfterACancellation(t *testing.T) {
+	url := start(t)
+	admin := open(t, url)
+	for name, connector := range drivers(t, url) {
+		db := sql.OpenDB(connector)
+		defer db.Close()
+		ctx, cancel := context.WithCancel(testenv.Bounded(t))
+		testenv.ErrorIs(t, up(ctx, redlocktest.New(t).Client, db, nil, inTx(func(ctx context.Context, tx *sql.Tx) error {
+			cancel()
+			testenv.Eventually(t, "database/sql has rolled back", func() bool {
+				_, err := tx.Exec("SELECT 1")
+				return errors.Is(err, sql.ErrTxDone)
+			})
+			return ctx.Err()
+		})), context.Canceled)
+		cancel()
+		testenv.Eventually(t, name+" has freed the advisory lock", func() bool { return count(t, admin, advisoryLocks) == 0 })
+	}
+}
+
+func TestSessionLockWaitsForTheDatabaseUntilItsContextEnds(t *testing.T) {
+	eachRoute(t, func(t *testing.T, url string, _ *sql.DB) {
+		locks, db := redlocktest.New(t), open(t, url)
+		err := up(testenv.Bounded(t), locks.Client, db, nil, inTx(func(ctx context.Context, _ *sql.Tx) error {
+			locks.Expire("k")
+			ctx, cancel := context.WithCancel(ctx)
+			defer cancel()
+			defer slog.SetDefault(slog.Default())
+			slog.SetDefault(slog.New(onWarning(cancel)))
+			testenv.ErrorIs(t, up(ctx, locks.NewClient(), db, nil, inTx(nil)), context.Canceled)
+			return nil
+		}))
+		testenv.ErrorIs(t, err, redlock.ErrExpired)
+		testenv.Eventually(t, "the lock is free", func() bool { return !locks.Held("k") })
+	})
+}
+
+// A driver cancels a statement if its context ends, which can crash PgBouncer.
+func TestSessionLockCancelsNoStatement(t *testing.T) {
+	url := start(t)
+	ctx, cancel := context.WithCancel(testenv.Bounded(t))
+	defer cancel()
+	config, err := pgx.ParseConfig(forPgx(startPooler(t, url)))
+	must(t, err)
+	config.Tracer = beforeStatement(func(statement context.Context) {
+		if cancel(); statement.Err() != nil {
+			t.Error("the context of a statement has ended")
+		}
+	})
+	db := stdlib.OpenDB(*config)
+	defer db.Close()
+	conn, err := db.Conn(t.Context())
+	must(t, err)
+	defer conn.Close()
+	locker := gooselock.New(redlocktest.New(t).Client, "k", db)
+	testenv.ErrorIs(t, locker.SessionLock(ctx, conn), context.Canceled)
+	must(t, locker.SessionLock(t.Context(), conn))
+	must(t, locker.SessionUnlock(ctx, conn))
+}
+
+// beforeStatement is a tracer of pgx.
+type beforeStatement func(context.Context)
+
+func (f beforeStatement) TraceQueryStart(ctx context.Context, _ *pgx.Conn, _ pgx.TraceQueryStartData) context.Context {
+	f(ctx)
+	return ctx
+}
+
+func (beforeStatement) TraceQueryEnd(context.Context, *pgx.Conn, pgx.TraceQueryEndData) {}

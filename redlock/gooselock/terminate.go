@@ -2,10 +2,9 @@ package gooselock
 
 import (
 	"context"
+	"database/sql"
 	"database/sql/driver"
 	"errors"
-	"net"
-	"reflect"
 	"strings"
 	"time"
 )
@@ -14,6 +13,15 @@ const (
 	terminateTimeout = 10 * time.Second
 	poolCloseDelay   = time.Second // for a pool that closes a connection in the background
 )
+
+// endSession ends a session, so that its transaction cannot commit and no other can begin. It waits for
+// the present statement.
+func endSession(session *sql.Conn) {
+	session.Raw(func(conn any) error {
+		terminate(conn.(driver.Conn)) // database/sql would first let the transaction commit
+		return driver.ErrBadConn
+	})
+}
 
 // terminate ends the session of a connection. The caller must keep database/sql from using the connection meanwhile.
 //
@@ -29,8 +37,8 @@ func terminate(conn driver.Conn) {
 		return
 	}
 	// The connection is broken, or accepts no statement because the migration is reading rows. No pool reuses such a connection.
-	if socket := pgxSocket(unwrap(conn)); socket != nil {
-		socket.Close()
+	if pgx, ok := asPgx(unwrap(conn)); ok {
+		pgx.Conn().Close()
 		return
 	}
 	conn.Close()
@@ -61,40 +69,4 @@ func execute(ctx context.Context, conn driver.Conn, statements string) error {
 		}
 	}
 	return nil
-}
-
-// unwrap returns the innermost connection that a wrapper embeds, as those of tracing libraries do.
-func unwrap(conn driver.Conn) driver.Conn {
-	if wrapper := reflect.Indirect(reflect.ValueOf(conn)); wrapper.Kind() == reflect.Struct {
-		for field, value := range wrapper.Fields() {
-			if !field.Anonymous || !field.IsExported() {
-				continue
-			}
-			if inner, ok := value.Interface().(driver.Conn); ok {
-				return unwrap(inner)
-			}
-		}
-	}
-	return conn
-}
-
-// pgxSocket returns conn.Conn().PgConn().Conn(), or nil for another driver. It uses reflection, so that other programs need not link pgx.
-func pgxSocket(conn driver.Conn) net.Conn {
-	// The names are constants, because a variable would keep the linker from dropping any unused method of the program.
-	value := callGetter(reflect.ValueOf(conn).MethodByName("Conn"))
-	value = callGetter(reflect.ValueOf(value).MethodByName("PgConn"))
-	if pgConn, ok := value.(interface{ Conn() net.Conn }); ok {
-		return pgConn.Conn()
-	}
-	return nil
-}
-
-// callGetter returns the only result of a method without parameters. Otherwise it returns a value that has no methods.
-func callGetter(method reflect.Value) any {
-	if method.IsValid() && method.Type().NumIn() == 0 && method.Type().NumOut() == 1 {
-		if result := method.Call(nil)[0].Interface(); result != nil {
-			return result
-		}
-	}
-	return struct{}{}
 }

@@ -1,0 +1,15 @@
+package gooselock
+
+import (
+	"testing"
+	"time"
+)
+
+// ShortenPoolTimeout speeds up a test in which a pool never has a connection.
+func ShortenPoolTimeout(t *testing.T) {
+	usual := poolTimeout
+	poolTimeout = 200 * time.Millisecond
+	t.Cleanup(func() { poolTimeout = usual })
+}
+
+var Key = key

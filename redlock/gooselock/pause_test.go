@@ -1,0 +1,253 @@
+package gooselock_test
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"log/slog"
+	"os"
+	"strings"
+	"sync"
+	"testing"
+	"testing/fstest"
+	"time"
+
+	"github.com/pressly/goose/v3"
+
+	"github.com/quorumlock/quorumlock/chaos/live/masters"
+	"github.com/quorumlock/quorumlock/chaos/live/masters/masterstest"
+	"github.com/quorumlock/quorumlock/internal/testenv"
+	"github.com/quorumlock/quorumlock/internal/testproc"
+	"github.com/quorumlock/quorumlock/redlock"
+	"github.com/quorumlock/quorumlock/redlock/gooselock"
+)
+
+func TestMain(m *testing.M) {
+	testproc.Main(migrator.run)
+	os.Exit(masterstest.Main(m))
+}
+
+// A migrator can be paused at these points.
+const (
+	waiting       = "waiting" // has the lease, and waits for the lock in the database
+	inTransaction = "in_transaction"
+	between       = "between_transactions"
+	noTransaction = "no_transaction" // after the first statement of such a migration in SQL
+	runDB         = "run_db"         // after the statement of such a migration in Go
+)
+
+var errLease = errors.New("the lease has ended")
+
+// shortTTL is the lease of a process that is paused. The test waits for its end.
+const shortTTL = 2 * time.Second
+
+// A migrator is a process that applies four migrations. Each adds a row to the table Name.
+type migrator struct {
+	Masters           []string
+	Driver, URL, Name string
+	TTL               time.Duration
+	StopAt            string
+}
+
+func (m migrator) run() error {
+	ctx := context.Background()
+	locks, err := redlock.Connect(ctx, m.Masters, redlock.WithTTL(m.TTL), redlock.WithMasterTimeout(shortTTL/4))
+	if err != nil {
+		return err
+	}
+	defer locks.Close()
+	if m.Driver == "pgx" {
+		m.URL = forPgx(m.URL)
+	}
+	db, err := sql.Open(m.Driver, m.URL)
+	if err != nil {
+		return err
+	}
+	defer db.Close()
+	db.SetMaxOpenConns(2)
+	slog.SetDefault(slog.New(onWarning(sync.OnceFunc(func() { testproc.Reach(waiting) }))))
+
+	file := func(text string) *fstest.MapFile { return &fstest.MapFile{Data: []byte(text)} }
+	files := fstest.MapFS{
+		"2_plain.sql": file("-- +goose Up\n" + m.insert(2)),
+		"3_steps.sql": file("-- +goose NO TRANSACTION\n-- +goose Up\n" + m.insert(3) + "SELECT '" + noTransaction + "';\n"),
+	}
+	first := &goose.GoFunc{RunTx: func(ctx context.Context, tx *sql.Tx) error {
+		defer m.reach(inTransaction)
+		_, err := tx.ExecContext(ctx, m.insert(1))
+		return err
+	}}
+	last := &goose.GoFunc{RunDB: func(ctx context.Context, db *sql.DB) error {
+		defer m.reach(runDB)
+		_, err := db.ExecContext(ctx, m.insert(4))
+		return err
+	}}
+	p, err := goose.NewProvider(goose.DialectPostgres, db, files, goose.WithSessionLocker(gooselock.New(locks, m.Name, db)),
+		goose.WithTableName(m.Name+"_versions"), goose.WithVerbose(true), goose.WithLogger(m), goose.WithDisableGlobalRegistry(true),
+		goose.WithGoMigrations(goose.NewGoMigration(1, first, nil), goose.NewGoMigration(4, last, nil)))
+	if err == nil {
+		_, err = p.Up(ctx)
+	}
+	if errors.Is(err, redlock.ErrExpired) || errors.Is(err, redlock.ErrLost) { // ErrLost while the successor has the lease
+		return errLease
+	}
+	return err
+}
+
+func (m migrator) insert(version int) string {
+	return fmt.Sprintf("INSERT INTO %s VALUES (%d);\n", m.Name, version)
+}
+
+func (m migrator) reach(point string) {
+	if point == m.StopAt {
+		testproc.Reach(point)
+	}
+}
+
+// Printf finds the points between the steps of goose in its log.
+func (m migrator) Printf(format string, args ...any) {
+	switch line := fmt.Sprintf(format, args...); {
+	case strings.Contains(line, "2_plain.sql"):
+		m.reach(between)
+	case strings.Contains(line, "SELECT '"+noTransaction):
+		m.reach(noTransaction)
+	}
+}
+
+func (migrator) Fatalf(format string, args ...any) { panic(fmt.Sprintf(format, args...)) }
+
+// onWarning is a handler that is called when the locker logs that it waits.
+type onWarning func()
+
+func (onWarning) Enabled(context.Context, slog.Level) bool { return true }
+func (f onWarning) WithAttrs([]slog.Attr) slog.Handler     { return f }
+func (f onWarning) WithGroup(string) slog.Handler          { return f }
+
+func (f onWarning) Handle(_ context.Context, r slog.Record) error {
+	if strings.HasPrefix(r.Message, "gooselock: waiting") {
+		f()
+	}
+	return nil
+}
+
+// pauseAt starts a process, and pauses it at a point.
+func (m migrator) pauseAt(t *testing.T, point string) *testproc.Process {
+	m.TTL, m.StopAt = shortTTL, point
+	p := testproc.Start(t, m)
+	p.Await(point)
+	p.Pause()
+	return p
+}
+
+func succeeds(t *testing.T, p *testproc.Process) {
+	t.Helper()
+	if failure := p.Await(testproc.Finished); failure != "" {
+		t.Errorf("the process has failed: %s", failure)
+	}
+}
+
+func losesItsLease(t *testing.T, p *testproc.Process) {
+	t.Helper()
+	if failure := p.Await(testproc.Finished); failure != errLease.Error() {
+		t.Errorf("the paused process has not reported the end of its lease: %q", failure)
+	}
+}
+
+// pauseHolder pauses a process that has both locks, until its successor has the lease.
+func (m migrator) pauseHolder(t *testing.T, point string) {
+	paused := m.pauseAt(t, point)
+	successor := testproc.Start(t, m)
+	successor.Await(waiting)
+	successor.Resume()
+	paused.Resume()
+	losesItsLease(t, paused)
+	succeeds(t, successor)
+}
+
+// pauseWaiter pauses a process that has only the lease, until another one has migrated.
+func (m migrator) pauseWaiter(t *testing.T, admin *sql.DB) {
+	holder := m.pauseAt(t, inTransaction)
+	paused := m.pauseAt(t, waiting)
+	holder.Kill()
+	testenv.Eventually(t, "the server has noticed the end of the holder", func() bool {
+		return count(t, admin, fmt.Sprintf("%s AND objid = %d", advisoryLocks, gooselock.Key(m.Name))) == 0
+	})
+	succeeds(t, testproc.Start(t, m))
+	paused.Resume()
+	losesItsLease(t, paused)
+}
+
+func TestSessionLockAppliesEachMigrationOnceAfterAPause(t *testing.T) {
+	eachRoute(t, func(t *testing.T, url string, admin *sql.DB) {
+		urls := masterstest.URLs(masterstest.Take(t, masterstest.ProcessOrEmbedded(t), 3, masters.AOFAlways), "")
+		var cases sync.WaitGroup // t.Parallel would let only a few cases wait for their leases together
+		for _, driver := range []string{"postgres", "pgx"} {
+			for _, point := range []string{waiting, inTransaction, between, noTransaction, runDB} {
+				m := migrator{Masters: urls, Driver: driver, URL: url, Name: driver + "_" + point, TTL: time.Minute}
+				cases.Go(func() { t.Run(m.Name, func(t *testing.T) { m.test(t, admin, point) }) })
+			}
+		}
+		cases.Wait()
+	})
+}
+
+func (m migrator) test(t *testing.T, admin *sql.DB, point string) {
+	m.createTable(t, admin)
+	if point == waiting {
+		m.pauseWaiter(t, admin)
+	} else {
+		m.pauseHolder(t, point)
+	}
+	m.checkAppliedOnce(t, admin)
+}
+
+// The server's timeout must not end the transaction that has the lock, and that transaction must not keep a snapshot.
+func TestSessionLockOutlastsTheDefaultsOfTheServer(t *testing.T) {
+	url := start(t)
+	admin := open(t, url)
+	_, err := admin.Exec(`ALTER DATABASE postgres SET idle_in_transaction_session_timeout = '1s';
+		ALTER DATABASE postgres SET default_transaction_isolation = 'repeatable read'`)
+	must(t, err)
+	urls := masterstest.URLs(masterstest.Take(t, masterstest.ProcessOrEmbedded(t), 3, masters.AOFAlways), "")
+	m := migrator{Masters: urls, Driver: "pgx", URL: startPooler(t, url), Name: "items", TTL: time.Minute}
+	m.createTable(t, admin)
+	paused := m.pauseAt(t, between)
+	successor := testproc.Start(t, m)
+	successor.Await(waiting)
+	successor.Resume()
+	_, err = admin.ExecContext(testenv.Bounded(t), "CREATE INDEX CONCURRENTLY ON items (version)")
+	must(t, err)
+	paused.Resume()
+	losesItsLease(t, paused)
+	succeeds(t, successor)
+	m.checkAppliedOnce(t, admin)
+}
+
+// On a direct connection, the lock cannot end without the session.
+func TestSessionLockLetsNothingCommitAfterAPausedProcessLosesTheDatabasesLock(t *testing.T) {
+	url := start(t)
+	admin := open(t, url)
+	urls := masterstest.URLs(masterstest.Take(t, masterstest.ProcessOrEmbedded(t), 3, masters.AOFAlways), "")
+	m := migrator{Masters: urls, Driver: "postgres", URL: url, Name: "items", TTL: time.Minute}
+	m.createTable(t, admin)
+	paused := m.pauseAt(t, inTransaction)
+	endLockHolder(t, admin)
+	succeeds(t, testproc.Start(t, m))
+	paused.Resume()
+	losesItsLease(t, paused)
+	m.checkAppliedOnce(t, admin)
+}
+
+func (m migrator) createTable(t *testing.T, admin *sql.DB) {
+	_, err := admin.Exec("CREATE TABLE " + m.Name + " (version int)")
+	must(t, err)
+}
+
+func (m migrator) checkAppliedOnce(t *testing.T, admin *sql.DB) {
+	var applied string
+	must(t, admin.QueryRow("SELECT string_agg(version::text, ' ' ORDER BY version) FROM "+m.Name).Scan(&applied))
+	if applied != "1 2 3 4" {
+		t.Errorf("the migrations that have committed are %s", applied)
+	}
+}
