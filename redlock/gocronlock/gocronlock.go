@@ -36,7 +36,7 @@ import (
 //
 // The lock has the name of the job, so set it with [gocron.WithName]. If a scheduler dies, the lock of its job is free within five eighths
 // of every, and within 38 s at most. gocron cannot end a job whose lock was lost. So a job whose scheduler was paused may run beside the
-// next one.
+// next one. To protect its data, pass the context of [JobLock] to a guard of package fence.
 //
 // A job with a steady interval stays on one scheduler, which keeps a second lock with ":turn" after the name. So a [gocron.DurationJob] runs
 // once per interval, even if the schedulers have started at different times. If its interval is not every, a scheduler learns it from its
@@ -84,11 +84,11 @@ func (l *locker) Lock(ctx context.Context, job string) (gocron.Lock, error) {
 		l.queue.leave(due)
 		return nil, err
 	}
-	return queuedLock{held, &l.queue, due}, nil
+	return startRun(ctx, queuedLock{held, &l.queue, due}, held.lease()), nil
 }
 
 // lock never waits for the run of another scheduler, because gocron may have no other runner for the remaining jobs.
-func (l *locker) lock(ctx context.Context, job string, due time.Time) (gocron.Lock, error) {
+func (l *locker) lock(ctx context.Context, job string, due time.Time) (jobLock, error) {
 	t, delay := l.turnOf(ctx, job), time.Since(due)
 	if needsTurn := t.recordTick(due); needsTurn {
 		if err := t.await(ctx, due); err != nil {
@@ -146,11 +146,19 @@ func logFault(ctx context.Context, err error) {
 	}
 }
 
+// A jobLock is a lock or a sharedLock.
+type jobLock interface {
+	gocron.Lock
+	lease() *redlock.Lock
+}
+
 // A lock is the job's own lock, during one run.
 type lock struct {
 	held *redlock.Lock
 	turn *turn
 }
+
+func (l lock) lease() *redlock.Lock { return l.held }
 
 func (l lock) Unlock(ctx context.Context) error {
 	l.turn.recordEnd()

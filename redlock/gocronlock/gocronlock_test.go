@@ -11,6 +11,7 @@ import (
 
 	"github.com/quorumlock/quorumlock/chaos/live/masters/masterstest"
 	"github.com/quorumlock/quorumlock/internal/testenv"
+	"github.com/quorumlock/quorumlock/internal/testproc"
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/gocronlock"
 	"github.com/quorumlock/quorumlock/redlock/redlocktest"
@@ -23,7 +24,10 @@ const (
 	work = 300 * time.Millisecond // of a job
 )
 
-func TestMain(m *testing.M) { os.Exit(masterstest.Main(m)) }
+func TestMain(m *testing.M) {
+	testproc.Main(counter.run)
+	os.Exit(masterstest.Main(m))
+}
 
 // skewed is a clock that is wrong by a constant.
 type skewed struct {

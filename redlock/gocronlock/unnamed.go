@@ -8,7 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/go-co-op/gocron/v2"
+	"github.com/quorumlock/quorumlock/redlock"
 )
 
 // functionName matches the name that gocron gives to a job without one, such as main.report or main.newTask.func1.
@@ -16,13 +16,13 @@ var functionName = regexp.MustCompile(`^(main|.*/[^./]+)\.\S+$|\.func\d+(\.\d+)*
 
 // A sharedLock is the lock of all jobs of one scheduler that have the same function and start together.
 type sharedLock struct {
-	acquire func() (gocron.Lock, error) // asks the masters once
-	jobs    []context.Context           // gocron has one context for each job
-	users   atomic.Int32                // the jobs that run, and one more while others may join
+	acquire func() (jobLock, error) // asks the masters once
+	jobs    []context.Context       // gocron has one context for each job
+	users   atomic.Int32            // the jobs that run, and one more while others may join
 }
 
 // lockShared lets a job join the lock of another one with the same name, or begins a new lock.
-func (l *locker) lockShared(ctx context.Context, name string, due time.Time) (gocron.Lock, error) {
+func (l *locker) lockShared(ctx context.Context, name string, due time.Time) (jobLock, error) {
 	l.mu.Lock()
 	s := l.joinable[name]
 	if s != nil && slices.Contains(s.jobs, ctx) {
@@ -30,7 +30,7 @@ func (l *locker) lockShared(ctx context.Context, name string, due time.Time) (go
 		return l.lock(ctx, name, due) // another run of the same job
 	}
 	if s == nil {
-		s = &sharedLock{acquire: sync.OnceValues(func() (gocron.Lock, error) { return l.lock(ctx, name, due) })}
+		s = &sharedLock{acquire: sync.OnceValues(func() (jobLock, error) { return l.lock(ctx, name, due) })}
 		s.users.Add(1)
 		l.joinable[name] = s
 		time.AfterFunc(l.eighth, func() {
@@ -47,6 +47,11 @@ func (l *locker) lockShared(ctx context.Context, name string, due time.Time) (go
 		return nil, err
 	}
 	return s, nil
+}
+
+func (s *sharedLock) lease() *redlock.Lock {
+	held, _ := s.acquire() // has succeeded, or no job would have s
+	return held.lease()
 }
 
 func (s *sharedLock) Unlock(ctx context.Context) error {
