@@ -21,6 +21,7 @@ import (
 
 	"github.com/quorumlock/quorumlock/chaos/live/masters/masterstest"
 	"github.com/quorumlock/quorumlock/internal/testenv"
+	"github.com/quorumlock/quorumlock/internal/testproc"
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/certmagiclock"
 	"github.com/quorumlock/quorumlock/redlock/redlocktest"
@@ -28,7 +29,10 @@ import (
 
 var must = testenv.NoError
 
-func TestMain(m *testing.M) { os.Exit(masterstest.Main(m)) }
+func TestMain(m *testing.M) {
+	testproc.Main(machine.run)
+	os.Exit(masterstest.Main(m))
+}
 
 // issuer is a certificate authority that counts its certificates.
 type issuer struct{ issued atomic.Int32 }
