@@ -73,6 +73,9 @@ func (r Results) overview() overviewTable {
 		t.Rows = append(t.Rows, filled)
 	}
 	t.Where = fmt.Sprintf("on 1 or %d %s", redlock.Masters, servers)
+	if redlock.Masters == 1 { // the user has given only one master
+		t.Where = "all on 1 real Redis server"
+	}
 	return t
 }
 

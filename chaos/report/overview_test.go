@@ -89,3 +89,15 @@ func TestOverviewShowsOnlyWhatRan(t *testing.T) {
 		}
 	}
 }
+
+func TestOverviewCountsTheExistingMasters(t *testing.T) {
+	for scheme, want := range map[string]string{
+		"redlock/1": "all on 1 real Redis server",
+		"redlock/3": "on 1 or 3 real Redis servers",
+	} {
+		r := Results{Cells: []Cell{{World: Live, Fault: "gc-pause", Scheme: scheme, Guard: chaos.NoGuard, Verdict: chaos.Holds}}}
+		if got := r.overview().Where; got != want {
+			t.Errorf("%s: %q, want %q", scheme, got, want)
+		}
+	}
+}
