@@ -30,8 +30,8 @@ func (r Results) forCorrectness() string {
 	if failed := r.unforeseenDamage(); len(failed) > 0 {
 		return "This project's tokens did not protect the data in " + enumerate(failed) + "."
 	}
-	const pause, earlyWrite = "gc-pause", "gc-pause-before-write-of-2"
-	needsReads := r.always(Cell.damaged, chaos.GuardWrites, earlyWrite) && r.always(Cell.held, chaos.GuardReadsWrites, earlyWrite)
+	const pause = "gc-pause"
+	needsReads := r.always(Cell.damaged, chaos.GuardWrites, oldHolderFirst) && r.always(Cell.held, chaos.GuardReadsWrites, oldHolderFirst)
 	needsToken := r.always(Cell.damaged, chaos.NoGuard, pause) && r.always(Cell.held, chaos.GuardReadsWrites, pause)
 	return when(needsToken && needsReads,
 		"If the lock protects data (correctness), let the database check its token on reads as well as writes.")
