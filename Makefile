@@ -56,7 +56,7 @@ help: ## list the targets
 	@echo 'search takes SCHEME=, FAULT=, GUARD=, WORKLOAD=, SCHEDULES=, TIME=1h, SEED=, SHARD=i/n and OUT=; replay takes'
 	@echo "PLAN='...', or SCHEME=, FAULT=, GUARD= and SEED=."
 	@echo "test takes PACKAGES='redlock cmd/chaos'; test-servers takes SERVERS='redis-server /opt/bin/valkey-server'."
-	@echo 'Masters that are processes run the program named by REDLOCK_REDIS_SERVER, else redis-server.'
+	@echo 'Masters that are processes run the program named by REDLOCK_REDIS_SERVER, else redis-server or valkey-server.'
 	@echo 'Masters in containers run the redis image named by REDLOCK_REDIS_IMAGE, else on Linux one made from redis-server, else redis:7.4.'
 	@echo 'The tests pull it only with QUORUMLOCK_PULL=1.'
 
@@ -147,7 +147,7 @@ chaos: chaos-program ## search a simulation for failures, play the scenarios on 
 odds: chaos-program ## say which lock to take, for your answers and numbers
 	@$(out)/chaos odds $(numbers) $(if $(PAUSES),--pauses '$(PAUSES)') $(if $(filter-out 0 no false,$(SIMULATE)),--simulate)
 
-spotcheck: chaos-program ## hold eight formulas of that table against real servers
+spotcheck: chaos-program ## hold eight formulas of make odds against real servers
 	@$(out)/chaos spotcheck
 
 soak: chaos-program ## run clients on real servers for MINUTES=15 under random faults, and count the damage
