@@ -82,5 +82,6 @@ func (r Results) usualLockDiffers() string {
 			"It lost an update after a pause while acquiring, because it does not check the elapsed time."),
 		when(worse("crash-no-persistence", chaos.GuardReadsWrites),
 			"It lost an update despite fencing after an empty restart, because its tokens come from a counter (INCR) that starts again."))
-	return when(causes != "", "The table's one Redis is this project's client on one server. The usual lock on one Redis (SET NX) did worse. "+causes)
+	return when(causes != "", "In the first table, one Redis means this project's client on one server. "+
+		"The usual lock on one Redis (SET NX) did worse. "+causes)
 }
