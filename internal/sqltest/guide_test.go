@@ -234,7 +234,7 @@ func newRecipeSchema(t *testing.T, server, schema string) (db *sql.DB, dsn strin
 	db, err := sql.Open("postgres", dsn)
 	must(t, err)
 	t.Cleanup(func() { db.Close() })
-	_, err = db.Exec(fmt.Sprintf("CREATE SCHEMA %s; %s; %s", schema, strings.Join(recipeSchema, "; "), resetRecipes))
+	_, err = db.Exec(fmt.Sprintf("CREATE SCHEMA %s; %s; %s; %s", schema, tokens.CreateStatement(), strings.Join(recipeSchema, "; "), resetRecipes))
 	must(t, err)
 	return db, dsn
 }
@@ -245,7 +245,7 @@ func newRecipeFile(t *testing.T) (db *sql.DB, dsn string) {
 	db, err := sql.Open("sqlite3", dsn)
 	must(t, err)
 	t.Cleanup(func() { db.Close() })
-	_, err = db.Exec(strings.Join(recipeSchema, "; ") + "; " + resetRecipes)
+	_, err = db.Exec(fence.SQLiteTable("lock_tokens").CreateStatement() + "; " + strings.Join(recipeSchema, "; ") + "; " + resetRecipes)
 	must(t, err)
 	return db, dsn
 }

@@ -17,7 +17,6 @@ import (
 
 var recipeSchema = []string{
 	`CREATE TABLE item (name VARCHAR(99) PRIMARY KEY, stock BIGINT NOT NULL, token BIGINT NOT NULL DEFAULT 0)`,
-	tokens.CreateStatement(),
 	`CREATE TABLE booking (seat TEXT NOT NULL, guest TEXT NOT NULL)`,
 	`CREATE TABLE account (id BIGINT PRIMARY KEY, total BIGINT NOT NULL, token BIGINT NOT NULL DEFAULT 0)`,
 }

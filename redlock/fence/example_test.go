@@ -276,6 +276,6 @@ func ExampleTable_CreateStatement() {
 	fmt.Println(fence.PostgresTable("lock_tokens").CreateStatement())
 	fmt.Println(fence.MySQLTable("lock_tokens").CreateStatement())
 	// Output:
-	// CREATE TABLE IF NOT EXISTS lock_tokens (name TEXT PRIMARY KEY, token BIGINT NOT NULL)
+	// DO $fence$ BEGIN CREATE TABLE IF NOT EXISTS lock_tokens (name TEXT PRIMARY KEY, token BIGINT NOT NULL); EXCEPTION WHEN unique_violation OR duplicate_table OR duplicate_object THEN NULL; END $fence$
 	// CREATE TABLE IF NOT EXISTS lock_tokens (name VARBINARY(255) PRIMARY KEY, token BIGINT NOT NULL, uses BIGINT NOT NULL) ENGINE=InnoDB
 }

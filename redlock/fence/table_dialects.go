@@ -24,9 +24,14 @@ type dialect struct {
 	blamesTable func(err error) bool
 }
 
+const createWithText = "CREATE TABLE IF NOT EXISTS %s (name TEXT PRIMARY KEY, token BIGINT NOT NULL)"
+
 var postgres = dialect{
-	name:       "PostgreSQL",
-	create:     "CREATE TABLE IF NOT EXISTS %s (name TEXT PRIMARY KEY, token BIGINT NOT NULL)",
+	name: "PostgreSQL",
+	// IF NOT EXISTS does not see a table that another session is creating. The statement waits for that
+	// session, and then fails with one of these three errors.
+	create: "DO $fence$ BEGIN " + createWithText +
+		"; EXCEPTION WHEN unique_violation OR duplicate_table OR duplicate_object THEN NULL; END $fence$",
 	checkTable: noCheck,
 	// The statement writes the row even if it has this token already. Above READ COMMITTED, a later holder
 	// takes its snapshot before it waits for the row, and only a written row makes it fail instead of
@@ -54,7 +59,7 @@ const pgxCannotEncode = "failed to encode args"
 
 var sqlite = dialect{
 	name:       "SQLite",
-	create:     postgres.create,
+	create:     createWithText,
 	checkTable: noCheck,
 	upsert: func(run query, table, row string, token redlock.Token) ([]pair, error) {
 		return run("INSERT INTO "+table+" (name, token) VALUES (?, ?)"+

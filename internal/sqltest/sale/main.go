@@ -27,13 +27,13 @@ func run(ctx context.Context) error {
 		return err
 	}
 	defer db.Close()
-	for _, create := range []string{
+	// One call is one transaction, so several instances can start at the same time.
+	create := strings.Join([]string{
 		tokens.CreateStatement(), // the table of the guard
 		`CREATE TABLE IF NOT EXISTS mug_sale (number BIGINT NOT NULL)`,
-	} {
-		if _, err := db.ExecContext(ctx, create); err != nil {
-			return err
-		}
+	}, "; ")
+	if _, err := db.ExecContext(ctx, create); err != nil {
+		return err
 	}
 
 	locks, err := redlock.Connect(ctx, strings.Split(os.Getenv("REDLOCK_MASTERS"), ","))
