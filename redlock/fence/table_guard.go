@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/quorumlock/quorumlock/redlock/internal/carried"
 )
@@ -27,33 +29,30 @@ func (t Table) guard(ctx context.Context, names []string, run query) error {
 	if err != nil {
 		return err
 	}
-	if err := t.dialect.checkTable(run, t.name); err != nil {
-		return t.explain("check", err)
+	stored, err := t.dialect.upsert(run, t.name, rows)
+	if err == nil {
+		err = judge(rows, stored)
 	}
-	for _, row := range rows {
-		if err := t.raise(run, row); err != nil {
-			return t.explain(fmt.Sprintf("store the token of lock %q in", row.lock.Name), err)
-		}
+	if err != nil {
+		return t.explain(rows, err)
 	}
 	return nil
 }
 
-// raise locks a row, and stores the token in it unless the row has a larger one. It judges the row as
-// the database has stored it, because a wrong table may cut a name or round a token without an error.
-func (t Table) raise(run query, row lockRow) error {
-	token := row.lock.Token
-	stored, err := t.dialect.upsert(run, t.name, row.name, token)
-	if err != nil {
-		return err
-	}
-	if len(stored) != 1 || stored[0].name != row.name {
+// judge compares the locks with their rows as the database has stored them, because a wrong table may
+// cut a name or round a token without an error.
+func judge(rows []lockRow, stored []pair) error {
+	slices.SortFunc(stored, func(a, b pair) int { return strings.Compare(a.name, b.name) })
+	if !slices.EqualFunc(rows, stored, func(row lockRow, p pair) bool { return row.name == p.name }) {
 		return wrongTable("it does not keep exactly one row for each name")
 	}
-	switch seen, exact := integer(stored[0].value); {
-	case !exact || seen < token:
-		return wrongTable("its column token does not hold a 64-bit integer")
-	case seen > token:
-		return refusal(row.lock, seen)
+	for i, row := range rows {
+		switch seen, exact := integer(stored[i].value); {
+		case !exact || seen < row.lock.Token:
+			return wrongTable("its column token does not hold a 64-bit integer")
+		case seen > row.lock.Token:
+			return refusal(row.lock, seen)
+		}
 	}
 	return nil
 }
@@ -89,8 +88,8 @@ type wrongTable string
 
 func (e wrongTable) Error() string { return string(e) }
 
-// explain names the table in an error, and adds the remedy if the table is the cause.
-func (t Table) explain(op string, err error) error {
+// explain names the locks and the table in an error, and adds the remedy if the table is the cause.
+func (t Table) explain(rows []lockRow, err error) error {
 	if errors.Is(err, ErrStale) {
 		return err
 	}
@@ -98,7 +97,11 @@ func (t Table) explain(op string, err error) error {
 	if _, wrong := errors.AsType[wrongTable](err); wrong || t.dialect.blamesTable(err) {
 		remedy = "; the table must be as this statement creates it: " + t.CreateStatement()
 	}
-	return fmt.Errorf("fence: %s the %s table %s: %w%s", op, t.dialect.name, t.name, err, remedy)
+	locks := fmt.Sprintf("lock %q", rows[0].lock.Name)
+	if len(rows) > 1 {
+		locks += fmt.Sprintf(" and of %d more", len(rows)-1)
+	}
+	return fmt.Errorf("fence: store the token of %s in the %s table %s: %w%s", locks, t.dialect.name, t.name, err, remedy)
 }
 
 // readPairs reads the rows of database/sql or pgx.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"database/sql"
 	"errors"
+	"slices"
 	"strings"
 	"testing"
 
@@ -25,24 +26,23 @@ type fakePgxTx struct {
 
 func (tx *fakePgxTx) Commit(context.Context) error { return nil }
 
-func (tx *fakePgxTx) Query(_ context.Context, _ string, args ...any) (*oneRow, error) {
-	row := &oneRow{name: args[0].(string), token: args[1].(redlock.Token)}
-	tx.rows, tx.tokens[row.name] = append(tx.rows, row.name), row.token
-	return row, nil
+func (tx *fakePgxTx) Query(_ context.Context, _ string, args ...any) (*echoedRows, error) {
+	for row := range slices.Chunk(args, 2) {
+		name := row[0].(string)
+		tx.rows, tx.tokens[name] = append(tx.rows, name), row[1].(redlock.Token)
+	}
+	return &echoedRows{args}, nil
 }
 
-type oneRow struct {
-	name  string
-	token redlock.Token
-	read  bool
-}
+// echoedRows has the names and tokens that have not been scanned yet.
+type echoedRows struct{ values []any }
 
-func (r *oneRow) Next() bool { return !r.read }
-func (r *oneRow) Err() error { return nil }
-func (r *oneRow) Close()     {}
+func (r *echoedRows) Next() bool { return len(r.values) > 0 }
+func (r *echoedRows) Err() error { return nil }
+func (r *echoedRows) Close()     {}
 
-func (r *oneRow) Scan(dest ...any) error {
-	*dest[0].(*string), *dest[1].(*any), r.read = r.name, r.token, true
+func (r *echoedRows) Scan(dest ...any) error {
+	*dest[0].(*string), *dest[1].(*any), r.values = r.values[0].(string), r.values[1], r.values[2:]
 	return nil
 }
 
@@ -119,7 +119,7 @@ func TestTableKeepsTheNamesOfItsRows(t *testing.T) {
 func TestTableSendsNothingIfItCouldNotProtect(t *testing.T) {
 	locked := acquire(t, t.Context(), redlocktest.New(t).Client, "a").Context()
 	var tx *sql.Tx // nil, so that a statement would panic
-	type pgxPool struct{ fence.PgxTx[*oneRow] }
+	type pgxPool struct{ fence.PgxTx[*echoedRows] }
 	for _, test := range []struct {
 		err  error
 		want string

@@ -1,0 +1,122 @@
+package fence
+
+import (
+	"fmt"
+	"regexp"
+	"strings"
+)
+
+// mysql is the dialect of MySQL and MariaDB. Only MariaDB executes a comment that begins with /*M!,
+// from the version that follows, so the guard need not ask which of the two servers it has.
+var mysql = dialect{
+	name: "MySQL",
+	// A VARCHAR would ignore case and trailing spaces, so that different locks would share a row.
+	// The column uses makes each guard write the row, for the same reason as in PostgreSQL: with
+	// innodb_snapshot_isolation, MariaDB then refuses a transaction whose snapshot is too old.
+	create: "CREATE TABLE IF NOT EXISTS %s (name VARBINARY(255) PRIMARY KEY, token BIGINT NOT NULL, uses BIGINT NOT NULL) ENGINE=InnoDB",
+	upsert: upsertInMySQL,
+	// No such table or column, a value that does not fit its column, or a further column that needs a value.
+	blamesTable: textMatches(`Error (1146|1054|1264|1265|1366|1406|1364)\b`),
+}
+
+// These expressions match lines of SHOW CREATE TABLE, whose quotes depend on the session.
+var (
+	engineOption = regexp.MustCompile(`(?m)^\) ENGINE=(\w+)`)
+	binaryName   = regexp.MustCompile("\n  [`\"]?name[`\"]? varbinary\\(")
+	bigintToken  = regexp.MustCompile("\n  [`\"]?token[`\"]? bigint")
+	keyOnName    = regexp.MustCompile("\n  PRIMARY KEY \\([`\"]?name[`\"]?\\)")
+)
+
+// upsertInMySQL reads the table's definition first, because the rows do not show that a table locks
+// nothing, or that it lacks its key.
+func upsertInMySQL(run query, table string, rows []lockRow) ([]pair, error) {
+	// Some values of sql_mode, such as ANSI, hide the engine.
+	shown, err := run("/*M!100102 SET STATEMENT sql_mode = 0 FOR */ SHOW CREATE TABLE " + table)
+	if err != nil {
+		return nil, err
+	}
+	if len(shown) != 1 {
+		return nil, wrongTable("the server does not show its definition")
+	}
+	bareName, definition := shown[0].name, fmt.Sprintf("%s", shown[0].value)
+	engine := engineOption.FindStringSubmatch(definition)
+	if engine != nil {
+		if err := checkEngine(engine[1]); err != nil {
+			return nil, err
+		}
+	}
+
+	upsert := upsertEachRow
+	if binaryName.MatchString(definition) && bigintToken.MatchString(definition) && keyOnName.MatchString(definition) {
+		upsert = inBatches(upsertLiterals)
+	}
+	stored, err := upsert(run, table, rows)
+	if err == nil && engine == nil {
+		err = checkHiddenEngine(run, table, bareName)
+	}
+	return stored, err
+}
+
+const keepLargerToken = " ON DUPLICATE KEY UPDATE token = IF(token < VALUES(token), VALUES(token), token), uses = uses + 1"
+
+// upsertLiterals is for a table with the columns and the key of [Table.CreateStatement]. Its
+// statements have no arguments, because a driver needs another round trip to prepare those. A name is
+// written in hexadecimal digits, which mean the same bytes under every sql_mode and character set.
+func upsertLiterals(run query, table string, rows []lockRow) ([]pair, error) {
+	var names, values []string
+	for _, row := range rows {
+		name := fmt.Sprintf("x'%x'", row.name)
+		names, values = append(names, name), append(values, fmt.Sprintf("(%s, %d, 1)", name, row.lock.Token))
+	}
+	stored, err := run("INSERT INTO " + table + " (name, token, uses) VALUES " + strings.Join(values, ", ") +
+		keepLargerToken + " /*M!100500 RETURNING name, token */")
+	if err != nil || len(stored) == len(rows) {
+		return stored, err
+	}
+	// MySQL has no RETURNING. Without FOR UPDATE, the SELECT would fix the snapshot of the transaction
+	// before the next batch is locked. Without the hint, it could scan a small table, and lock all rows.
+	return run("SELECT name, token FROM " + table + " FORCE INDEX (PRIMARY) WHERE name IN (" + strings.Join(names, ", ") + ") FOR UPDATE")
+}
+
+// upsertEachRow is for all other tables. A name is an argument here, because the server may have to
+// convert it to the character set of its column. The SELECT reveals a missing key by a second row.
+func upsertEachRow(run query, table string, rows []lockRow) (stored []pair, err error) {
+	for _, row := range rows {
+		if _, err := run("INSERT INTO "+table+" (name, token, uses) VALUES (?, ?, 1)"+keepLargerToken, row.name, row.lock.Token); err != nil {
+			return nil, err
+		}
+		found, err := run("SELECT name, token FROM "+table+" WHERE name = ? FOR UPDATE", row.name)
+		if err != nil {
+			return nil, err
+		}
+		stored = append(stored, found...)
+	}
+	return stored, nil
+}
+
+// checkEngine refuses an engine such as MyISAM, which accepts FOR UPDATE, and locks nothing.
+func checkEngine(engine string) error {
+	if engine != "InnoDB" {
+		return wrongTable("it has the engine " + engine)
+	}
+	return nil
+}
+
+var schemaPrefix = regexp.MustCompile("^(`[^`]+`|\"[^\"]+\"|[^.`\"]+)\\.")
+
+// checkHiddenEngine looks up an engine that MySQL's sql_mode has left out of the definition. The rows
+// must be locked already, because this SELECT may fix the snapshot of the transaction.
+func checkHiddenEngine(run query, table, bareName string) error {
+	schema, args := "DATABASE()", []any{bareName}
+	if prefix := schemaPrefix.FindStringSubmatch(table); prefix != nil {
+		schema, args = "?", append(args, strings.Trim(prefix[1], "`\""))
+	}
+	found, err := run("SELECT table_name, engine FROM information_schema.tables WHERE table_name = ? AND table_schema = "+schema, args...)
+	if err != nil {
+		return err
+	}
+	if len(found) != 1 {
+		return wrongTable("the server does not show its engine")
+	}
+	return checkEngine(fmt.Sprintf("%s", found[0].value))
+}
