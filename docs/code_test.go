@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// explored has the files whose code passes redlocktest.Explore, in make test-outside.
+// explored has the files whose code make test-outside tests, most of it with redlocktest.Explore.
 var explored = []string{"docs/shop/shop.go", "docs/shop/shop_test.go", "internal/sqltest/recipes_test.go"}
 
 // firstProgram is the complete program of the guide. internal/sqltest runs it on PostgreSQL.
@@ -29,7 +29,7 @@ func TestRecipesAreTheCodeThatIsTested(t *testing.T) {
 		}
 	}
 
-	for _, page := range []string{"README.md", "docs/guide/go.md"} {
+	for _, page := range []string{"README.md", "docs/guide/go.md", "docs/operate/token-table.md"} {
 		blocks := goBlock.FindAllStringSubmatch(read(t, page), -1)
 		if len(blocks) == 0 {
 			t.Errorf("%s has no code", page)

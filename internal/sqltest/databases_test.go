@@ -68,7 +68,7 @@ func TestSQLite(t *testing.T) {
 	testAll(t, setup{"wal", "sqlite3", sqliteDSN(t), invoices, true})
 }
 
-func postgresDSN(t *testing.T) string {
+func postgresDSN(t testing.TB) string {
 	if _, err := postgres.Programs(); err != nil {
 		testenv.Missing(t, err.Error())
 	}
@@ -210,7 +210,7 @@ func isConflict(err error) bool {
 }
 
 // mariaDSN starts a server that ends with the test.
-func mariaDSN(t *testing.T) string {
+func mariaDSN(t testing.TB) string {
 	if _, err := MariaDBProgram(); err != nil {
 		testenv.Missing(t, err.Error())
 	}

@@ -279,6 +279,10 @@ func TestAPausedTransactionBlocksItsSuccessorsUntilTheServerEndsIt(t *testing.T)
 			db, _ := newItemsOnMariaDB(t)
 			return db, fence.MySQL(items)
 		}, `SET innodb_lock_wait_timeout = 0`, `SET idle_transaction_timeout = 1`},
+		"MariaDB with the setting of MySQL": {func(t *testing.T) (*sql.DB, guard) {
+			db, _ := newItemsOnMariaDB(t)
+			return db, fence.MySQL(items)
+		}, `SET innodb_lock_wait_timeout = 0`, `SET wait_timeout = 1`},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -84,6 +84,29 @@ func guardBoth(tx *sql.Tx, customer, card *redlock.Lock) error {
 	return tokens.Guard(ctx, tx, customer.Name(), card.Name())
 }
 
+func deleteOldRows(ctx context.Context, db *sql.DB) error {
+	oldest := time.Now().AddDate(0, 0, -30).UnixMicro()
+	rows, err := db.QueryContext(ctx, `SELECT name FROM lock_tokens WHERE token < ?`, oldest)
+	if err != nil {
+		return err
+	}
+	defer rows.Close()
+	var names []string
+	for rows.Next() {
+		var name string
+		if err := rows.Scan(&name); err != nil {
+			return err
+		}
+		names = append(names, name)
+	}
+	for _, name := range names {
+		if _, err := db.ExecContext(ctx, `DELETE FROM lock_tokens WHERE name = ? AND token < ?`, name, oldest); err != nil {
+			return err
+		}
+	}
+	return rows.Err()
+}
+
 // readInSnapshot has the steps of fence.ExampleSQL_Get.
 func readInSnapshot(ctx context.Context, db *sql.DB, token redlock.Token) (stock [2]int, err error) {
 	if err := items.Get(ctx, db, "mug", token, &stock[0]); err != nil {

@@ -1,10 +1,15 @@
 package sqltest
 
 import (
+	"database/sql"
 	"errors"
+	"fmt"
+	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
+	"sync"
 
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/fence"
@@ -63,4 +68,108 @@ func (d tokenTable) restore(dump string) {
 		d.exec(statement)
 	}
 	d.exec(d.tokens.CreateStatement()) // as at each start of a program
+}
+
+// guardOf06 locks and raises rows with the statements of version 0.6.
+func (d tokenTable) guardOf06(tx *sql.Tx, token redlock.Token, rows ...string) (err error) {
+	for _, row := range slices.Sorted(slices.Values(rows)) {
+		switch d.driver {
+		case "mysql":
+			_, err = tx.Exec(`INSERT INTO lock_tokens (name, token, uses) VALUES (?, ?, 1)
+				ON DUPLICATE KEY UPDATE token = IF(token < ?, ?, token), uses = uses + 1`, row, token, token, token)
+			if err == nil {
+				_, err = tx.Exec(`SELECT name, token FROM lock_tokens WHERE name = ? FOR UPDATE`, row)
+			}
+		case "sqlite3":
+			err = tx.QueryRow(`INSERT INTO lock_tokens (name, token) VALUES (?, ?)
+				ON CONFLICT (name) DO UPDATE SET token = MAX(token, excluded.token) RETURNING name, token`, row, token).Scan(new(any), new(any))
+		default:
+			_, err = tx.Exec(`INSERT INTO lock_tokens AS t (name, token) VALUES ($1, $2)
+				ON CONFLICT (name) DO UPDATE SET token = GREATEST(t.token, $2) RETURNING name, token`, row, token)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Old and new guards take overlapping sets of rows, whose names each collation sorts differently. All
+// sets have the lock "b", and only its row protects the total.
+func sharesRowsWithEarlierGuard(d tokenTable) {
+	const processes, rounds = 4, 20
+	pool := []string{"a", "A", "B", "a ", "ä", "z", "_", "😀", "10", "9"}
+	add := func(old bool) error {
+		names := []string{"b"}
+		for _, i := range rand.Perm(len(pool))[:5] {
+			names = append(names, pool[i])
+		}
+		tx, err := d.db.BeginTx(d.ctx, nil)
+		if err != nil {
+			return err
+		}
+		defer tx.Rollback()
+		if old {
+			err = d.guardOf06(tx, 33, names...)
+		} else {
+			err = d.tokens.Guard(withLocks(d.ctx, 33, names...), tx)
+		}
+		if err != nil {
+			return err
+		}
+		var total int
+		if err := tx.QueryRow(`SELECT total FROM invoice WHERE id = 1`).Scan(&total); err != nil {
+			return err
+		}
+		if _, err := tx.Exec(fmt.Sprintf(`UPDATE invoice SET total = %d WHERE id = 1`, total+1)); err != nil {
+			return err
+		}
+		return tx.Commit()
+	}
+	var running sync.WaitGroup
+	for process := range processes {
+		running.Go(func() {
+			for done := 0; done < rounds; {
+				if err := add(process%2 == 0); err == nil {
+					done++
+				} else if !d.snapshots || !isConflict(err) { // a deadlock is not such a conflict
+					d.Error(err)
+					return
+				}
+			}
+		})
+	}
+	running.Wait()
+	d.wantTable(fmt.Sprintf("open/%d/0 open/20/0 open/30/0", 10+processes*rounds))
+}
+
+// In each table, version 0.6 has stored the token 34.
+func usesOtherSafeTables(d tokenTable) {
+	tables := []string{
+		`name VARCHAR(255) NOT NULL UNIQUE, token BIGINT NOT NULL`,
+		`token BIGINT, note TEXT, name TEXT, PRIMARY KEY (name)`,
+	}
+	if d.driver == "mysql" {
+		const rest = `, token BIGINT NOT NULL, uses BIGINT NOT NULL`
+		tables = []string{
+			`name VARBINARY(255) NOT NULL UNIQUE` + rest,
+			`id SERIAL PRIMARY KEY, name VARBINARY(255) UNIQUE` + rest,
+			`name VARCHAR(255) COLLATE utf8mb4_bin PRIMARY KEY` + rest,
+			`name VARCHAR(255) COLLATE latin1_bin PRIMARY KEY` + rest,
+			`name VARBINARY(255) PRIMARY KEY, token DECIMAL(20), uses INT`,
+			`uses INT, token BIGINT UNSIGNED, note TEXT, name VARBINARY(300), PRIMARY KEY (name)`,
+		}
+	}
+	d.db.SetMaxIdleConns(0) // pgx keeps the statements that a connection has prepared for an earlier table
+	for _, columns := range tables {
+		d.Log(columns)
+		d.exec(`DROP TABLE lock_tokens`)
+		d.exec(`CREATE TABLE lock_tokens (` + columns + `)`)
+		tx := d.begin(false)
+		must(d, d.guardOf06(tx, 34, "größe"))
+		must(d, tx.Commit())
+		d.wantStale(d.guardAndCommit(withLocks(d.ctx, 33, "a", "größe")), 33, 34)
+		must(d, d.guardAndCommit(withLocks(d.ctx, 35, "a", "größe")))
+		d.wantRowCount(2)
+	}
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"strings"
 	"sync"
 	"testing"
@@ -32,7 +33,9 @@ func TestTableOnMariaDB(t *testing.T) {
 		setup{name: "repeatable read", driver: "mysql", dsn: dsn + "?innodb_snapshot_isolation=OFF"},
 		setup{name: "serializable", driver: "mysql", dsn: dsn + "?tx_isolation='SERIALIZABLE'&innodb_snapshot_isolation=OFF"},
 		setup{name: "lax sql_mode", driver: "mysql", dsn: dsn + "?sql_mode=''&innodb_snapshot_isolation=OFF"},
-		setup{name: "found rows as text", driver: "mysql", dsn: dsn + "?clientFoundRows=true&interpolateParams=true&innodb_snapshot_isolation=OFF"})
+		setup{name: "found rows as text", driver: "mysql", dsn: dsn + "?clientFoundRows=true&interpolateParams=true&innodb_snapshot_isolation=OFF"},
+		setup{name: "ANSI", driver: "mysql", dsn: dsn + "?sql_mode='ANSI,NO_BACKSLASH_ESCAPES,EMPTY_STRING_IS_NULL'&innodb_snapshot_isolation=OFF"})
+	testSessionsOfMySQL(t, dsn+"?", "sql_mode='ORACLE'")
 
 	t.Run("snapshot isolation refuses a transaction that has read before its guard", func(t *testing.T) {
 		d := openTokenTable(t, setup{driver: "mysql", dsn: dsn + "?innodb_snapshot_isolation=ON"}, fence.MySQLTable("lock_tokens"))
@@ -46,6 +49,49 @@ func TestTableOnMariaDB(t *testing.T) {
 			t.Errorf("got %v, want a conflict", err)
 		}
 	})
+}
+
+// The server is that of QUORUMLOCK_MYSQL_DSN. Without one, MariaDB executes the statements as MySQL
+// would read them.
+func TestTableOnMySQL(t *testing.T) {
+	dsn, isolation := os.Getenv("QUORUMLOCK_MYSQL_DSN"), "transaction_isolation"
+	switch {
+	case dsn == "":
+		dsn, isolation = new(wire).mysqlDSN(mariaDSN(t), true)+"?innodb_snapshot_isolation=OFF&", "tx_isolation"
+	case strings.Contains(dsn, "?"):
+		dsn += "&"
+	default:
+		dsn += "?"
+	}
+	testTable(t, fence.MySQLTable("lock_tokens"),
+		setup{name: "read committed", driver: "mysql", dsn: dsn + isolation + "='READ-COMMITTED'"},
+		setup{name: "repeatable read", driver: "mysql", dsn: dsn + isolation + "='REPEATABLE-READ'"},
+		setup{name: "ANSI", driver: "mysql", dsn: dsn + "sql_mode='ANSI,NO_BACKSLASH_ESCAPES'"})
+	testSessionsOfMySQL(t, dsn)
+}
+
+// testSessionsOfMySQL tries settings that change how the server reads a statement or shows a table.
+// The DSN ends where another parameter can follow.
+func testSessionsOfMySQL(t *testing.T, dsn string, more ...string) {
+	for _, setting := range append(more, "sql_mode='ANSI'", "sql_quote_show_create=0", "charset=latin1", "charset=gbk", "charset=utf8") {
+		t.Run(setting, func(t *testing.T) {
+			d := openTokenTable(t, setup{driver: "mysql", dsn: dsn + setting}, fence.MySQLTable("lock_tokens"))
+			keepsNamesApart(d)
+			var schema string
+			must(t, d.db.QueryRow(`SELECT DATABASE()`).Scan(&schema))
+			tables := []string{"lock_tokens", schema + ".lock_tokens", "`" + schema + "`.`lock_tokens`"}
+			if strings.Contains(setting, "ANSI") {
+				tables = append(tables, `"`+schema+`"."lock_tokens"`)
+			}
+			for _, table := range tables {
+				d.tokens = fence.MySQLTable(table)
+				d.exec(`ALTER TABLE lock_tokens ENGINE=MyISAM`)
+				testenv.ErrorContains(t, d.guardAndCommit(withLocks(d.ctx, 33, "new")), "it has the engine MyISAM")
+				d.exec(`ALTER TABLE lock_tokens ENGINE=InnoDB`)
+				must(t, d.guardAndCommit(withLocks(d.ctx, 33, "new")))
+			}
+		})
+	}
 }
 
 func TestTableOnSQLite(t *testing.T) {
@@ -70,6 +116,13 @@ func testTable(t *testing.T, tokens fence.Table, setups ...setup) {
 			"shows a successor all that it has waited for": showsSuccessorAllWrites,
 			"says what to run for a wrong table":           explainsWrongTable,
 			"uses the tables of earlier releases":          usesTablesOfReleases,
+			"uses other tables that are safe":              usesOtherSafeTables,
+			"shares its rows with version 0.6":             sharesRowsWithEarlierGuard,
+			"takes thousands of locks":                     takesThousandsOfLocks,
+			"refuses two names with one row":               refusesCollidingNames,
+			"locks only its own rows":                      locksOnlyOwnRows,
+			"is created by three processes at once":        isCreatedConcurrently,
+			"loses its old rows without blocking a holder": deletesOldRowsBesideHolders,
 		} {
 			t.Run(s.name+"/"+name, func(t *testing.T) { claim(openTokenTable(t, s, tokens)) })
 		}
@@ -105,6 +158,22 @@ func (d tokenTable) guardAndCommit(ctx context.Context) error {
 	return tx.Commit()
 }
 
+// withLocks returns a context that carries these locks, all with the same token.
+func withLocks(ctx context.Context, token redlock.Token, names ...string) context.Context {
+	for _, name := range names {
+		ctx = fence.WithLock(ctx, name, 0, token)
+	}
+	return ctx
+}
+
+// numberedNames returns n names, in the order of their rows.
+func numberedNames(n int) (names []string) {
+	for i := range n {
+		names = append(names, fmt.Sprintf("item:%05d", i))
+	}
+	return names
+}
+
 func refusesAfterLaterHolder(d tokenTable) {
 	earlier, earlierToken := d.holder(d.ctx, "a")
 	must(d, d.guardAndCommit(earlier))
@@ -127,16 +196,12 @@ func refusesSetWithStaleLock(d tokenTable) {
 
 func keepsNamesApart(d tokenTable) {
 	long := strings.Repeat("x", 500)
-	names := []string{"a", "A", "a ", "ä", "😀", "😁", "a\x00", "a\xff", "a'\\", "1", "01", long[:255], long + "1", long + "2"}
+	names := []string{"a", "A", "a ", "ä", "😀", "😁", "a\x00", "a\xff", "a'\\", "縗'", "?", "$1", "*/ --", "1", "01", long[:255], long + "1", long + "2"}
 	for _, name := range names {
 		ctx, _ := d.holder(d.ctx, name)
 		must(d, d.guardAndCommit(ctx))
 	}
-	var rows int
-	must(d, d.db.QueryRowContext(d.ctx, `SELECT count(*) FROM lock_tokens`).Scan(&rows))
-	if rows != len(names) {
-		d.Errorf("%d locks have %d rows", len(names), rows)
-	}
+	d.wantRowCount(len(names))
 }
 
 func ordersReadersAndWriters(d tokenTable) {
@@ -187,16 +252,16 @@ func showsSuccessorAllWrites(d tokenTable) {
 
 // awaitWaitingTransaction returns when a transaction waits for a row. SQLite does not show that.
 func (d tokenTable) awaitWaitingTransaction() {
-	count := `SELECT count(*) FROM pg_locks WHERE NOT granted`
+	count := `SELECT 'waiting', count(*) FROM pg_locks WHERE NOT granted`
 	switch d.driver {
 	case "sqlite3":
 		return
 	case "mysql":
-		count = `SELECT variable_value FROM information_schema.global_status WHERE variable_name = 'Innodb_row_lock_current_waits'`
+		count = `SHOW GLOBAL STATUS LIKE 'Innodb_row_lock_current_waits'`
 	}
 	testenv.Eventually(d.T, "a transaction waits", func() bool {
 		var waiting int
-		must(d, d.db.QueryRowContext(d.ctx, count).Scan(&waiting))
+		must(d, d.db.QueryRowContext(d.ctx, count).Scan(new(string), &waiting))
 		return waiting > 0
 	})
 }
@@ -217,7 +282,10 @@ func explainsWrongTable(d tokenTable) {
 	}
 	if d.driver == "mysql" {
 		ignoresCase := table("name VARCHAR(99) PRIMARY KEY", token)
-		wrong = append(wrong, ignoresCase, table(name, token)+" ENGINE=MyISAM")
+		wrong = append(wrong, ignoresCase, table(name, token)+" ENGINE=MyISAM",
+			table("name VARBINARY(255)", token),
+			table("name VARBINARY(2) PRIMARY KEY", token),
+			table("id SERIAL PRIMARY KEY", "name VARBINARY(255)", token))
 	} else {
 		wrong = append(wrong, table(name, "token TEXT"), table(name, token, "owner TEXT NOT NULL"))
 	}
@@ -237,4 +305,54 @@ func explainsWrongTable(d tokenTable) {
 			d.Errorf("with the table %q: got %v, want an error that says what to run", columns, err)
 		}
 	}
+}
+
+// The locks need more arguments than SQLite allows in one statement.
+func takesThousandsOfLocks(d tokenTable) {
+	names := numberedNames(17000)
+	last := names[len(names)-1]
+	all := withLocks(d.ctx, 33, names...)
+	must(d, d.guardAndCommit(all))
+	d.wantRowCount(len(names))
+	must(d, d.guardAndCommit(withLocks(d.ctx, 34, last)))
+	d.wantStale(d.guardAndCommit(withLocks(d.ctx, 33, names[len(names)-1000:]...)), 33, 34)
+}
+
+func (d tokenTable) wantRowCount(want int) {
+	d.Helper()
+	var rows int
+	must(d, d.db.QueryRowContext(d.ctx, `SELECT count(*) FROM lock_tokens`).Scan(&rows))
+	if rows != want {
+		d.Errorf("the table has %d rows, want %d", rows, want)
+	}
+}
+
+func refusesCollidingNames(d tokenTable) {
+	columns := `name TEXT COLLATE NOCASE PRIMARY KEY, token BIGINT`
+	switch d.driver {
+	case "mysql":
+		columns = `name VARCHAR(99) PRIMARY KEY, token BIGINT, uses BIGINT`
+	case "postgres", "pgx":
+		columns = `name VARCHAR(4) PRIMARY KEY, token BIGINT` // drops the spaces beyond its length
+	}
+	d.exec(`DROP TABLE lock_tokens`)
+	d.exec(`CREATE TABLE lock_tokens (` + columns + `)`)
+	must(d, d.guardAndCommit(withLocks(d.ctx, 33, "lock", "z")))
+	err := d.guardAndCommit(withLocks(d.ctx, 34, "lock", "LOCK", "lock "))
+	testenv.ErrorContains(d, err, d.tokens.CreateStatement())
+}
+
+// A server would rather scan the table than look up nearly all of its rows.
+func locksOnlyOwnRows(d tokenTable) {
+	most := withLocks(d.ctx, 33, numberedNames(20)...)
+	must(d, d.guardAndCommit(withLocks(most, 33, "other")))
+	if d.driver == "mysql" {
+		d.exec(`ANALYZE TABLE lock_tokens`)
+	}
+	tx := d.begin(false)
+	must(d, d.tokens.Guard(most, tx))
+	if d.driver == "sqlite3" { // SQLite has one writer at a time
+		must(d, tx.Commit())
+	}
+	must(d, d.guardAndCommit(withLocks(d.ctx, 33, "other", "item:00005 and a half")))
 }

@@ -22,12 +22,14 @@ import (
 // holding a database connection. The tokens matter when the work continues between transactions, for
 // example while it calls another service.
 //
-// The table gains a row for each name. A token is about the time of its grant in microseconds since 1970,
-// so you can delete old rows by their token. The guard accepts any token for a lock without a row, so
-// choose an age that no paused process can outlast, such as 30 days.
+// The table gains a row for each name. Do not remove old rows with one plain DELETE, because that can
+// stop the holders of all other locks. [The table of tokens] has a way that does not. That page also
+// says what the guard costs, and what differs on MySQL and TiDB.
 //
 // The name of the table becomes part of the statements without quotes, so it may have a schema, and must
 // never come from user input. A Table is safe for concurrent use.
+//
+// [The table of tokens]: https://github.com/quorumlock/quorumlock/blob/main/docs/operate/token-table.md
 type Table struct {
 	name    string
 	dialect *dialect
@@ -43,7 +45,7 @@ func MySQLTable(name string) Table { return Table{name, &mysql} }
 func SQLiteTable(name string) Table { return Table{name, &sqlite} }
 
 // CreateStatement returns the statement that creates the table unless it exists. Run it at the start
-// of your program, or copy it into a migration.
+// of your program, or copy it into a migration. Several processes may run it at the same time.
 func (t Table) CreateStatement() string {
 	if t.dialect == nil {
 		return ""
@@ -87,15 +89,18 @@ type Tx interface {
 // interface of your own, as long as that interface passes the context on.
 //
 // Each slot of a lock has its own row. Readers use the row of the writers, so their transactions run
-// one at a time, and cannot be READ ONLY. For readers that must run together, see [Queryer].
+// one at a time, and cannot be READ ONLY. Commit them too: on MySQL and MariaDB, readers that roll back
+// can deadlock each other. For readers that must run together, see [Queryer].
 //
 // On MySQL and MariaDB, no SELECT may come before Guard, even one of a middleware. Under their default
 // isolation level, REPEATABLE READ, the first SELECT fixes what all later ones see. The transaction would
-// miss what the previous holder has committed since, and could overwrite it without an error.
+// miss what the previous holder has committed since, and could overwrite it without an error. TiDB takes
+// its snapshot at BEGIN, so a transaction on TiDB must be READ COMMITTED.
 //
 // A holder that is paused in its transaction blocks all later holders, even after its lease. Let the
-// server end its session, with idle_in_transaction_session_timeout in PostgreSQL, or
-// idle_transaction_timeout in MariaDB. SQLite waits only if the connection has a busy timeout.
+// server end its session, with idle_in_transaction_session_timeout in PostgreSQL,
+// idle_transaction_timeout in MariaDB, or wait_timeout in MySQL. SQLite waits only if the connection has
+// a busy timeout.
 //
 // The error matches [ErrStale] if a later holder has been there. Its text names the lock, and says if
 // the lock was released, which Guard cannot know of a lock from WithLock. The error matches [ErrNoLock]
