@@ -23,6 +23,27 @@ jobs:
       - run: make test-full
         if: github.event_name == 'schedule'
 
+  mysql: # the other jobs have only MariaDB
+    strategy:
+      fail-fast: false
+      matrix:
+        image: ["mysql:8.0", "mysql:8.4"]
+    runs-on: ubuntu-latest
+    services:
+      mysql:
+        image: ${{ matrix.image }}
+        env: {MYSQL_ALLOW_EMPTY_PASSWORD: "yes", MYSQL_DATABASE: test}
+        ports: ["3306:3306"]
+        options: --health-cmd "mysqladmin ping --host 127.0.0.1" --health-interval 5s --health-retries 24
+    steps:
+      - uses: actions/checkout@v5
+      - uses: actions/setup-go@v6
+        with:
+          go-version-file: go.mod
+      - run: go -C internal/sqltest test -v -run OnMySQL
+        env:
+          QUORUMLOCK_MYSQL_DSN: root@tcp(127.0.0.1:3306)/test
+
   macos:
     strategy:
       fail-fast: false
