@@ -109,7 +109,7 @@ func TestExploreDelaysASelectThatWrites(t *testing.T) {
 	wantVerdict(t, s, `the delayed request ARRIVES: SELECT add_line\(\)`)
 }
 
-// The call has 100 statements, most of them from the guard of its many locks. It reads before the guard.
+// The call has 96 locks, which all are in the statement of its guard. It reads before the guard.
 func TestExploreTellsAShortStoryOfALongTransaction(t *testing.T) {
 	dsn, tokens := postgresDSN(t), fence.PostgresTable("tokens")
 	s := stockScenario(t, "postgres", dsn)
@@ -140,5 +140,5 @@ func TestExploreTellsAShortStoryOfALongTransaction(t *testing.T) {
 			return code.write(all.Context(), tx, n+1)
 		})
 	}
-	wantVerdict(t, s, `^(.*\n){1,20}.*INSERT INTO tokens \.\.\. \(fence.Table.Guard\) \[item:0, token\d\](.*\n){1,30}.*UPDATE stock SET(.*\n){1,15}The state is`)
+	wantVerdict(t, s, `^(.*\n){1,20}.*INSERT INTO tokens \.\.\. \(fence.Table.Guard\) \[item:0, token\d, .*\](.*\n){1,30}.*UPDATE stock SET(.*\n){1,15}The state is`)
 }
