@@ -2,7 +2,6 @@ package sqltest
 
 import (
 	"database/sql"
-	"errors"
 	"fmt"
 	"math/rand/v2"
 	"os"
@@ -43,7 +42,7 @@ func usesTablesOfReleases(d tokenTable) {
 		d.restore(dump)
 		for _, l := range holders {
 			err := d.guardAndCommit(l.Context())
-			if stale, ok := errors.AsType[*fence.StaleError](err); !ok || stale.Seen != storedToken {
+			if stale, ok := err.(*fence.StaleError); !ok || stale.Seen != storedToken { // as 0.6 documents it
 				d.Errorf("%s: lock %q, slot %d: got %v, want a refusal by the stored token", dump, l.Name(), l.Slot(), err)
 			}
 		}

@@ -9,17 +9,23 @@ import (
 
 // ErrStale means that a later holder of the lock has used the resource. The operation was not carried out, and no operation with this
 // token will be. (If the operation was sent twice, because the first reply was lost, the first may have been carried out.) Each such
-// error is or wraps a *[StaleError], which errors.As finds.
+// error is a *[StaleError].
 var ErrStale = errors.New("stale fencing token")
 
 // A StaleError has the token that was refused. It matches [ErrStale].
 type StaleError struct {
 	Token redlock.Token // the refused token
 	Seen  redlock.Token // the largest token that the guard has seen
+
+	lock string // describes the token's lock; empty if the guard knows only the token
 }
 
 func (e *StaleError) Error() string {
-	return fmt.Sprintf("fence: %v: %d is below %d", ErrStale, e.Token, e.Seen)
+	text := fmt.Sprintf("fence: %v: %d is below %d", ErrStale, e.Token, e.Seen)
+	if e.lock != "" {
+		text += " for " + e.lock
+	}
+	return text
 }
 
 // Unwrap returns ErrStale.

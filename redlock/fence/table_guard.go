@@ -66,7 +66,7 @@ func refusal(lock carried.Lock, seen int64) error {
 	if lock.Released {
 		which += ", which was released; if the transaction does not need that lock, give Guard the names of the locks that it needs"
 	}
-	return fmt.Errorf("%w for %s", &StaleError{Token: lock.Token, Seen: seen}, which)
+	return &StaleError{Token: lock.Token, Seen: seen, lock: which}
 }
 
 // integer returns the value of a column, and whether it is a 64-bit integer.
