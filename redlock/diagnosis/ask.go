@@ -2,6 +2,7 @@ package diagnosis
 
 import (
 	"context"
+	"math/rand/v2"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -23,6 +24,30 @@ type replies struct {
 type clockReading struct {
 	*redis.TimeCmd
 	sent, received time.Time
+}
+
+// The first and the last pause before a server that has turned a connection away is asked again.
+const (
+	minRoomPause = 25 * time.Millisecond
+	maxRoomPause = 800 * time.Millisecond
+)
+
+// askWhenRoom repeats ask for about 1.5 s while the server turns the connection away. The probes of
+// clients that start together can fill a small server, but they end within a few round trips.
+func askWhenRoom(ctx context.Context, server *transport.Redis, client redis.UniversalClient, s *Config) *replies {
+	for pause := minRoomPause; ; pause *= 2 {
+		r := ask(ctx, server, client, s)
+		if !transport.TurnedAway(r.clock.Err()) || pause > maxRoomPause {
+			return r
+		}
+		select {
+		case <-time.After(pause*3/4 + rand.N(pause/2)):
+		case <-s.started:
+			return r
+		case <-ctx.Done():
+			return r
+		}
+	}
 }
 
 // ask sends all commands of an inspection in one round trip. Afterwards each has a value or an error.

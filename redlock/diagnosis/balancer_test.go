@@ -1,6 +1,8 @@
 package diagnosis_test
 
 import (
+	"io"
+	"net"
 	"slices"
 	"sync/atomic"
 	"testing"
@@ -8,6 +10,8 @@ import (
 	"github.com/alicebob/miniredis/v2/server"
 
 	"github.com/quorumlock/quorumlock/internal/testenv"
+	"github.com/quorumlock/quorumlock/internal/testnet"
+	"github.com/quorumlock/quorumlock/redlock/diagnosis"
 )
 
 func TestExamineTakesARestartForOneServer(t *testing.T) {
@@ -31,5 +35,30 @@ func TestExamineTakesARestartForOneServer(t *testing.T) {
 	mustPass(t, examine(t, s.Addr().String()))
 	if asked.Load() < 2 {
 		t.Error("Examine did not see both runs")
+	}
+}
+
+func TestExamineWaitsForRoomOnAFullServer(t *testing.T) {
+	master := startServer(t)
+	for name, refusal := range map[string]string{"with a reason": "-ERR max number of clients reached\r\n", "as with TLS": ""} {
+		t.Run(name, func(t *testing.T) {
+			const refused = 4*3 + 1 // all probes, and at least the first connection of the check
+			var connections atomic.Int32
+			mustPass(t, examine(t, testnet.Serve(t, func(conn net.Conn) {
+				if connections.Add(1) > refused {
+					testnet.RelayTo(master.Addr())(conn)
+					return
+				}
+				conn.Read(make([]byte, 1024))
+				io.WriteString(conn, refusal)
+			})))
+		})
+	}
+}
+
+func TestExamineFitsIntoASmallServer(t *testing.T) {
+	m := examine(t, startServer(t, "CONFIG SET maxclients 10").Addr())
+	if mustPass(t, m); slices.Contains(codes(m), diagnosis.FindingUntriedAddress) {
+		t.Errorf("the probes have filled the server: %q", m.Warnings)
 	}
 }

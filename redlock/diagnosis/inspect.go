@@ -32,7 +32,7 @@ func inspect(bound context.Context, server *transport.Redis, s *Config, thorough
 	m := MasterHealth{Node: server.Name()}
 	client, err := serverBehind(ctx, server.Client(), s.Timeout)
 	if err == nil {
-		err = m.read(ask(ctx, server, client, s), s)
+		err = m.read(askWhenRoom(ctx, server, client, s), s)
 	}
 	if _, follows := transport.Unwrap(server.Client()).(*redis.ClusterClient); follows && m.find(isClusterNode) != nil {
 		keyless := *s // the slot of the check's key is on its way to another shard

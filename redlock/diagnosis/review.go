@@ -25,6 +25,8 @@ type review struct {
 
 // Watch admits all masters without an inspection, and only reports those that turn out unfit. It sends nothing. Call it instead of Start.
 func (a *Admission) Watch(servers []*transport.Redis) {
+	a.Config.started = make(chan struct{})
+	close(a.Config.started)
 	a.candidates = make([]candidate, len(servers))
 	for i, server := range servers {
 		a.candidates[i].server, a.candidates[i].health.Node = server, server.Name()

@@ -46,6 +46,10 @@ func noConnection(err error) bool {
 		func(prefix string) bool { return redis.HasErrorPrefix(err, prefix) }))
 }
 
+// TurnedAway reports whether a server has accepted a connection, and then closed it. A full server
+// does that, and with TLS it gives no reason.
+func TurnedAway(err error) bool { return errors.Is(err, errMaxClients) || isBroken(err) }
+
 // isBroken reports whether a connection was open, and has ended.
 func isBroken(err error) bool {
 	return replyLost(err) || failedIn("write", err) || errors.Is(err, net.ErrClosed) || errors.Is(err, io.ErrClosedPipe)
