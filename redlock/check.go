@@ -241,7 +241,7 @@ const (
 	FindingClock          = diagnosis.FindingClock          // its clock differs from the clock of this machine
 	FindingRestarted      = diagnosis.FindingRestarted      // it may have lost locks that are still held
 	FindingNoInfo         = diagnosis.FindingNoInfo         // this user may not run INFO
-	FindingNoConfig       = diagnosis.FindingNoConfig       // this user may not run CONFIG GET
+	FindingNoConfig       = diagnosis.FindingNoConfig       // this user may not run CONFIG GET, or the server hides its settings
 	FindingUntriedRights  = diagnosis.FindingUntriedRights  // this user may not use the key on which Check tries the commands
 	FindingUntriedAddress = diagnosis.FindingUntriedAddress // Check could not find out whether its address leads to several servers
 	FindingNoRewriteSync  = diagnosis.FindingNoRewriteSync  // it loses its latest writes in a power loss during a rewrite of its file

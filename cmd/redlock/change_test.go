@@ -142,25 +142,26 @@ func TestWaitCoversTheLocksOnTheMasters(t *testing.T) {
 
 func TestDoctorFindsALockInAnotherDatabase(t *testing.T) {
 	c := startServers(t, 1)
+	eventually(t, "the server has been up for a second", func() bool { return execute(c.env(), doctor...).status == exitHealthy })
 	other := c.urls("")[0] + "/1"
 	const text = `the lock "k" in database 1`
 	execute(envWith(other), "run", "--key", "k", longTTL, "true").want(t, 0)
-	if got := execute(c.env(), "doctor"); strings.Contains(got.stdout, text) {
+	if got := execute(c.env(), "doctor", "--ttl=100ms"); strings.Contains(got.stdout, text) {
 		t.Errorf("with a lock that only the other database has: %v", got)
 	}
-	execute(c.env(), "doctor", "--key", "k").want(t, exitWarning, text)
+	execute(c.env(), "doctor", "--ttl=100ms", "--key", "k").want(t, exitHealthy, text)
 	execute(c.env(), "run", "--key", "k", longTTL, "true").want(t, 0)
-	execute(c.env(), "doctor").want(t, exitWarning, text)
-	execute(envWith(other), "doctor").want(t, exitWarning, `the lock "k" in database 0`)
+	execute(c.env(), "doctor", "--ttl=100ms").want(t, exitHealthy, text)
+	execute(envWith(other), "doctor", "--ttl=100ms").want(t, exitHealthy, `the lock "k" in database 0`)
 	execute(envWith(other), "run", "--key", "k", "--ttl=1h", "--min-hold=1h", "true").want(t, 0)
-	execute(c.env(), "doctor", "--to-quorum=1").want(t, exitWarning, "note: another client", text, "the change can begin")
+	execute(c.env(), "doctor", "--ttl=100ms", "--to-quorum=1").want(t, exitHealthy, "note: another client", text, "the change can begin")
 	var r report
-	must(t, json.Unmarshal([]byte(execute(c.env(), "doctor", "--json").stdout), &r))
+	must(t, json.Unmarshal([]byte(execute(c.env(), "doctor", "--ttl=100ms", "--json").stdout), &r))
 	if len(r.Notes) != 1 || len(r.Findings) != 1 || r.Findings[0].Code != redlock.FindingNoSpare {
 		t.Errorf("the other database is not only a note: %+v", r)
 	}
 	c.do("ACL SETUSER default -select")
 	defer c.do("ACL SETUSER default +select")
-	execute(c.env(), "doctor", "--key", "k").want(t, exitWarning, "could not search the other databases")
-	execute(c.env(), "doctor", "--to-quorum=1").want(t, exitWarning, "could not search the other databases")
+	execute(c.env(), "doctor", "--ttl=100ms", "--key", "k").want(t, exitHealthy, "could not search the other databases")
+	execute(c.env(), "doctor", "--ttl=100ms", "--to-quorum=1").want(t, exitHealthy, "could not search the other databases")
 }

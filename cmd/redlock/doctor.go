@@ -47,7 +47,8 @@ unfit        this master has no vote until you correct it: a replica, a node of 
              several servers behind one address.
 unavailable  this master grants no locks now: there is no connection, or it refuses writes; the others may be enough
 warning      locks work, but may be lost: by eviction, by a restart, by a clock that is more than a second off
-note         changes no exit status, such as a lock of the same name in another database
+note         changes no exit status: what a single Redis does not survive, what a managed Redis hides, or a lock of
+             the same name in another database
 
 With --to, doctor prints the steps that take running clients from the present masters to others. --masters and
 --quorum are then what the clients use now, and the table shows the new masters. Status 2 means: do not begin.

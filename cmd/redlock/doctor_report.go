@@ -21,14 +21,6 @@ type finding struct {
 	Advice   string              `json:"advice,omitempty"`
 }
 
-func newFindings(from []redlock.Finding) []finding {
-	findings := []finding{} // not null in JSON
-	for _, f := range from {
-		findings = append(findings, finding{f.Code, f.Code.Severity(), f.Error(), advice[f.Code]})
-	}
-	return findings
-}
-
 // masterReport describes one master.
 type masterReport struct {
 	Master          string    `json:"node"`
@@ -72,20 +64,21 @@ func toleranceOf(n, need int) *tolerance {
 
 // newReport evaluates the result of redlock.Client.Check.
 func newReport(health redlock.Health, err error, need int) report {
-	r := report{Quorum: need, Survives: toleranceOf(len(health.Masters), need), Findings: newFindings(health.Findings)}
-	warnings, unavailable, n := len(r.Findings), 0, len(health.Masters)
+	r := report{Quorum: need, Survives: toleranceOf(len(health.Masters), need), Findings: groupFindings(health)}
+	warns := slices.ContainsFunc(r.Findings, func(f finding) bool { return f.Severity == redlock.Warning })
+	unavailable, n := 0, len(health.Masters)
 	for _, h := range health.Masters {
 		m := masterReport{
 			Master: h.Node, Reachable: h.Reachable, Version: h.Version, RunID: h.RunID, Role: h.Role,
 			MaxmemoryPolicy: h.MaxmemoryPolicy, AppendOnly: h.AppendOnly, AppendFsync: h.AppendFsync,
 			ClockOffsetMS: milliseconds(h.ClockOffset), RoundTripMS: milliseconds(h.RoundTrip), UptimeS: h.Uptime.Seconds(),
-			Findings: newFindings(h.Findings), health: h,
+			Findings: masterFindings(h, n == 1), health: h,
 		}
 		switch m.worst() {
 		case redlock.Unavailable:
 			unavailable++
 		case redlock.Warning:
-			warnings++
+			warns = true
 		}
 		r.Masters = append(r.Masters, m)
 	}
@@ -112,9 +105,11 @@ func newReport(health redlock.Health, err error, need int) report {
 	case unavailable > 0:
 		r.Verdict, r.status = "warnings", exitWarning
 		r.Summary = "locks can be acquired, but " + missing
-	case warnings > 0:
+	case warns:
 		r.Verdict, r.status = "warnings", exitWarning
 		r.Summary = "locks can be acquired, but there are warnings"
+	case slices.ContainsFunc(r.Masters, masterReport.hasNote):
+		r.Verdict, r.Summary = "fine", "locks can be acquired; the notes say what is unknown"
 	default:
 		r.Verdict, r.Summary = "fine", "the masters are fine"
 	}
@@ -141,7 +136,7 @@ func (r *report) usable() (n int) {
 func milliseconds(d time.Duration) float64 { return float64(d.Microseconds()) / 1000 }
 
 // severities is sorted from the worst to the mildest.
-var severities = []redlock.Severity{redlock.Unfit, redlock.Unavailable, redlock.Warning}
+var severities = []redlock.Severity{redlock.Unfit, redlock.Unavailable, redlock.Warning, severityNote}
 
 // worst returns the worst severity of the master's findings, or "" if there are none.
 func (m *masterReport) worst() redlock.Severity {
@@ -191,7 +186,7 @@ func (m *masterReport) row() []string {
 	if h.Reachable && h.ClockOffset != 0 {
 		clock = fmt.Sprintf("%+.3fs", h.ClockOffset.Seconds())
 	}
-	if h.RunID != "" {
+	if h.UptimeKnown {
 		uptime = h.Uptime.String()
 	}
 	if h.AppendOnly == "no" {

@@ -42,7 +42,7 @@ func addDoctorExamples(reports map[string]printer) {
 		health.Masters = append(health.Masters, redlock.MasterHealth{
 			Node: fmt.Sprintf("10.0.0.%d:6379", i+1), Reachable: true, Version: "7.4.1", RunID: fmt.Sprint("run ", i+1), Role: "master",
 			MaxmemoryPolicy: "noeviction", AppendOnly: "yes", AppendFsync: "always",
-			ClockOffset: 2 * time.Millisecond, RoundTrip: 450 * time.Microsecond, Uptime: 36 * time.Hour,
+			ClockOffset: 2 * time.Millisecond, RoundTrip: 450 * time.Microsecond, Uptime: 36 * time.Hour, UptimeKnown: true,
 		})
 	}
 	add := func(name string, err error) { reports["doctor/"+name] = new(newReport(health, err, 2)) }

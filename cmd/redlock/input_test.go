@@ -110,7 +110,7 @@ func TestDoctorReadsAPipeOnceForBothLists(t *testing.T) {
 	fmt.Fprintln(input, "secret")
 	must(t, input.Close())
 	got := execute(envWith(master.Addr()), "doctor", "--to-quorum=1", fmt.Sprint("--password-file=/dev/fd/", pipe.Fd()))
-	got.want(t, exitWarning, "the change can begin")
+	got.want(t, exitHealthy, "the change can begin")
 }
 
 func TestStatusAndRevokeTakeTheLockAsAFlag(t *testing.T) {

@@ -77,7 +77,7 @@ func TestDoctorNamesTheRightsForSlotsAndReaders(t *testing.T) {
 	c := startServers(t, 1)
 	c.do("ACL SETUSER locks on >secret ~k ~{k}:fence ~{k}:wait ~quorumlock:check:fence &* +@all")
 	env := envWith(c.urls("locks:secret")...)
-	execute(env, "doctor", "--key=k").want(t, exitWarning)
+	eventually(t, "doctor accepts the user", func() bool { return execute(env, append(doctor, "--key=k")...).status == exitHealthy })
 	execute(env, "status", "k").want(t, 0, "k: free")
 	execute(env, "doctor", "--key=k", "--slots=2").want(t, exitCritical, "<user> '~{k}:slot:1' '~{k}:slot:1:fence'")
 	execute(env, "doctor", "--key=k", "--shared").want(t, exitCritical, "<user> '~{k}:fence:shared'")

@@ -171,8 +171,10 @@ func (m *MasterHealth) parseInfo(info string) {
 		case "aof_enabled":
 			m.AppendOnly = map[string]string{"0": "no", "1": "yes"}[value]
 		case "uptime_in_seconds":
-			seconds, _ := strconv.ParseInt(value, 10, 32)
-			m.Uptime = time.Duration(seconds) * time.Second
+			seconds, err := strconv.ParseInt(value, 10, 32)
+			m.Uptime, m.UptimeKnown = time.Duration(seconds)*time.Second, err == nil
+		case "connected_slaves":
+			m.Replicas, _ = strconv.Atoi(value)
 		}
 	}
 }
@@ -181,21 +183,41 @@ func (m *MasterHealth) readConfig(r *replies, s *Config) error {
 	values := map[string]string{}
 	for _, reply := range r.config {
 		found, err := reply.Result()
-		if transport.IsAnswer(err) {
-			m.addFinding(FindingNoConfig, "this user may not run CONFIG GET, so appendfsync and other settings that INFO lacks are not checked (%w)", err)
+		if transport.CauseOf(err) == transport.CauseNoRights {
+			m.addFinding(FindingNoConfig, "this user may not run CONFIG GET, so these are unknown: %s (%w)", m.unknowns(), err)
 			return nil
 		}
-		if err != nil {
+		if err != nil && !transport.IsAnswer(err) {
 			return err
 		}
 		maps.Copy(values, found)
 	}
 	m.MaxmemoryPolicy, m.AppendOnly = cmp.Or(values["maxmemory-policy"], m.MaxmemoryPolicy), cmp.Or(values["appendonly"], m.AppendOnly)
 	m.AppendFsync = values["appendfsync"]
+	if m.Managed = m.AppendFsync == ""; m.Managed { // some providers accept CONFIG GET, and leave most settings out
+		m.addFinding(FindingNoConfig, "hides its settings, as a managed Redis does, so these are unknown: %s", m.unknowns())
+	}
 	if values["no-appendfsync-on-rewrite"] == "yes" && m.AppendOnly == "yes" && s.Rejoining == nil {
 		m.addFinding(FindingNoRewriteSync, "no-appendfsync-on-rewrite is yes, so a power loss during a rewrite loses its latest locks")
 	}
 	return nil
+}
+
+// unknowns lists what INFO has not shown of a master without CONFIG.
+func (m *MasterHealth) unknowns() string {
+	names := []string{"appendfsync"}
+	for _, field := range []struct {
+		name  string
+		known bool
+	}{
+		{"appendonly", m.AppendOnly != ""}, {"maxmemory-policy", m.MaxmemoryPolicy != ""},
+		{"version", m.Version != ""}, {"role", m.Role != ""}, {"uptime", m.UptimeKnown},
+	} {
+		if !field.known {
+			names = append(names, field.name)
+		}
+	}
+	return strings.Join(names, ", ")
 }
 
 // evaluate adds findings for the master's version, clock, settings and uptime.
@@ -210,8 +232,12 @@ func (m *MasterHealth) evaluate(s *Config) {
 		m.addFinding(FindingEviction, "maxmemory-policy %s may delete locks", m.MaxmemoryPolicy)
 	}
 	if s.Rejoining != nil {
-		if err := s.Rejoining(m.Uptime); m.Version != "" && err != nil {
+		switch err := s.Rejoining(m.Uptime); {
+		case err == nil:
+		case m.UptimeKnown:
 			m.addFinding(FindingRejoining, "%w", err)
+		case m.Version != "":
+			m.addFinding(FindingRejoining, "its uptime is unknown, so a rejoin delay must assume that it %w", err)
 		}
 		return // the rejoin delay covers the loss of data in a restart
 	}
@@ -221,7 +247,7 @@ func (m *MasterHealth) evaluate(s *Config) {
 	case m.AppendFsync != "" && m.AppendFsync != "always":
 		m.addFinding(FindingLateSync, "appendfsync is %s, so a power loss loses its latest locks, and other clients can get them", m.AppendFsync)
 	}
-	if m.Version != "" && m.Uptime < s.TTL {
+	if m.UptimeKnown && m.Uptime < s.TTL {
 		m.addFinding(FindingRestarted, "it started %v ago, which is less than the TTL: it may have lost locks that are still held", m.Uptime)
 	}
 }

@@ -71,8 +71,8 @@ func (m *MasterHealth) readRights(r *replies, s *Config) error {
 		}
 	}
 	if len(useful) > 0 {
-		m.addFinding(FindingFewRights, "this user may not run %s, so locks need more commands; \"ACL SETUSER <user> %s\" allows it",
-			strings.Join(useful, ", "), commandRules(useful))
+		m.addFinding(FindingFewRights, "this user may not run %s, so locks need more commands; %s",
+			strings.Join(useful, ", "), m.howToAllow(commandRules(useful)))
 	}
 	if len(missing) == 0 {
 		return nil
@@ -84,12 +84,20 @@ func (m *MasterHealth) readRights(r *replies, s *Config) error {
 			rule += " +info"
 		}
 	}
-	advice := fmt.Sprintf("\"ACL SETUSER <user> %s\" allows it", rule)
+	advice := m.howToAllow(rule)
 	if strings.Contains(reason.Error(), "Unknown") {
-		advice = "remove its rename-command from the server's configuration"
+		advice = "remove its rename-command from the server's configuration, or from the provider's parameter group"
 	}
 	m.addFinding(FindingMissingRights, "this user may not run %s, which locks need; %s (%w)", strings.Join(missing, ", "), advice, reason)
 	return nil
+}
+
+// howToAllow returns the remedy for missing rights. A provider that hides CONFIG hides ACL SETUSER too.
+func (m *MasterHealth) howToAllow(rules string) string {
+	if m.Managed {
+		return fmt.Sprintf("adding \"%s\" to the user's rights allows it", rules)
+	}
+	return fmt.Sprintf("\"ACL SETUSER <user> %s\" allows it", rules)
 }
 
 func commandRules(commands []string) string {
@@ -107,7 +115,7 @@ func (m *MasterHealth) readKeys(r *replies, s *Config) error {
 		}
 	}
 	if len(denied) > 0 {
-		m.addFinding(FindingMissingRights, "this user may not use the keys %q; \"ACL SETUSER <user> %s\" allows it", denied, transport.KeyRules(denied...))
+		m.addFinding(FindingMissingRights, "this user may not use the keys %q; %s", denied, m.howToAllow(transport.KeyRules(denied...)))
 	}
 	return nil
 }
@@ -134,7 +142,7 @@ func tryChannels(ctx context.Context, m *MasterHealth, client redis.UniversalCli
 			m.addFinding(FindingNoChannels, "lacks a command that wakes waiters, so they get a free lock late (%w)", err)
 		case transport.CauseOf(err) == transport.CauseNoRights && !transport.DeniesSelect(err):
 			m.addFinding(FindingNoChannels, "this user may not use the channels that wake waiters, so they get a free lock late; "+
-				"\"ACL SETUSER <user> +subscribe +publish\" allows it, with '&quorumlock:*' unless the user has all channels (%w)", err)
+				"%s, with '&quorumlock:*' unless the user has all channels (%w)", m.howToAllow("+subscribe +publish"), err)
 		}
 	}
 }

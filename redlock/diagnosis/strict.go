@@ -43,8 +43,8 @@ func (m *MasterHealth) readMarker(r *replies, s *Config) error {
 		m.addFinding(FindingNotStrict, "is initialized for strict mode, which protects locks only if all clients use it")
 	case !s.Strict || m.Marker != "":
 	case transport.CauseOf(err) == transport.CauseNoRights:
-		m.addFinding(FindingMissingRights, "this user may not read %q, which strict mode needs; "+
-			"\"ACL SETUSER <user> ~quorumlock:*\" allows it (%w)", transport.MarkerKey, err)
+		m.addFinding(FindingMissingRights, "this user may not read %q, which strict mode needs; %s (%w)",
+			transport.MarkerKey, m.howToAllow("~quorumlock:*"), err)
 	case err == nil || m.findRefusal(err) != nil:
 		m.addFinding(FindingUnmarked, "%w", transport.ErrUnmarked)
 	}
