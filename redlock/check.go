@@ -31,7 +31,7 @@ func (c *Client) CheckLocks(ctx context.Context, names ...string) (Health, error
 	}
 	health := diagnosis.Examine(ctx, redisServers(c), config)
 	for i, m := range health.Masters {
-		c.learnTime(i, m)
+		c.learnFrom(i, m)
 	}
 	c.findOtherList(ctx, &health, names)
 	c.findBadKeys(ctx, &health, names)
@@ -74,11 +74,31 @@ func (s *settings) checkTimeout() diagnosis.MasterTimeout {
 	return diagnosis.MasterTimeout(s.masterTimeout)
 }
 
-// learnTime notes the clock of a master, so that even the first proposal does not depend on the wall clock.
-func (c *Client) learnTime(master int, m MasterHealth) {
-	if m.Reachable {
-		c.core.masters.SetTime(master, time.Now().Add(m.ClockOffset-m.RoundTrip/2))
+// learnFrom notes the clock of a master, so that even the first proposal does not depend on the wall clock.
+// It also notes whether the master evicts keys, which may explain a lost lock later.
+func (c *Client) learnFrom(master int, m MasterHealth) {
+	if !m.Reachable {
+		return
 	}
+	c.core.masters.SetTime(master, time.Now().Add(m.ClockOffset-m.RoundTrip/2))
+	if i := slices.IndexFunc(m.Findings, func(f Finding) bool { return f.Code == FindingEviction }); i >= 0 {
+		c.core.evictions.Store(master, m.Findings[i])
+	} else {
+		c.core.evictions.Delete(master)
+	}
+}
+
+// addEviction adds a possible cause to the refusal of a master that no longer has a holder's key.
+func (r *round) addEviction(master int, refusal error) error {
+	answer := r.Votes[master].Answer
+	holds := r.Op == transport.OpExtend || r.Op == transport.OpRelease
+	if lacksKey := answer == vote.Gone || answer == vote.Held; !holds || !lacksKey {
+		return refusal
+	}
+	if finding, evicts := r.core.evictions.Load(master); evicts {
+		return fmt.Errorf("%w; it may have evicted the lock: %w", refusal, finding.(Finding))
+	}
+	return refusal
 }
 
 // verdict returns an error if ctx has ended, more masters are unfit than spare, or too few are available.
@@ -162,7 +182,7 @@ func (c *Client) Start(ctx context.Context) error {
 }
 
 func newAdmission(c *Client, config *diagnosis.Config) *diagnosis.Admission {
-	return &diagnosis.Admission{Config: config, Lifetime: c.core.lifetime, Admitted: c.learnTime, Unfit: c.reportUnfit}
+	return &diagnosis.Admission{Config: config, Lifetime: c.core.lifetime, Admitted: c.learnFrom, Unfit: c.reportUnfit}
 }
 
 // watchMasters lets the trace of a client without Start learn of masters that turn out unfit.

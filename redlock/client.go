@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -222,6 +223,7 @@ type core struct {
 	polled     polledLocks
 	otherLists otherLists
 	stuck      stuckWatch
+	evictions  sync.Map                  // by master, the Finding of its last check if it may evict locks
 	lastHolder atomic.Pointer[heldError] // a cache for heldBy
 	onGrant    func(*claim)              // nil, except in package redlocktest
 	onAcquire  acquireHook               // nil, except in redlocktest.Explore

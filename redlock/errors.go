@@ -345,7 +345,7 @@ var sentinels = map[vote.Outcome]error{vote.NoQuorum: ErrNoQuorum, vote.Busy: Er
 // reason returns a *MasterError that says why a master did not grant. It returns nil if the master granted.
 func (r *round) reason(master int) error {
 	if why := r.refusal(master); why != nil {
-		return &MasterError{Node: r.core.masters.Name(master), Err: why}
+		return &MasterError{Node: r.core.masters.Name(master), Err: r.addEviction(master, why)}
 	}
 	return nil
 }
@@ -388,7 +388,7 @@ func (r *round) newError(kind error) *QuorumError {
 	reasons := make([]MasterError, len(r.Votes)) // one allocation for all: under contention, attempts fail often
 	for master := range r.Votes {
 		if why := r.refusal(master); why != nil {
-			reasons[master] = MasterError{Node: r.core.masters.Name(master), Err: why}
+			reasons[master] = MasterError{Node: r.core.masters.Name(master), Err: r.addEviction(master, why)}
 			e.Errors.Errors = append(e.Errors.Errors, &reasons[master])
 		}
 	}

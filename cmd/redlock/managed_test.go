@@ -167,3 +167,31 @@ func (c *cluster) awaitExtension(name string, master int) {
 		return last > before
 	})
 }
+
+func TestRunNamesEvictionAsACauseOfALostLock(t *testing.T) {
+	t.Parallel()
+	for _, test := range []struct {
+		name, policy, loss, ttl string
+	}{
+		{"found by the release", "volatile-lru", "DEL k", longTTL},
+		{"found by an extension", "volatile-lru", "DEL k", "--ttl=10s"},
+		{"taken by a rival", "allkeys-lru", "SET k rival PX 600000", longTTL},
+		{"without eviction", "noeviction", "DEL k", longTTL},
+	} {
+		t.Run(test.name, func(t *testing.T) {
+			m := startManaged(t)
+			m.do("CONFIG SET maxmemory-policy " + test.policy)
+			holder := start(t, m.env(), "run", "--key=k", test.ttl, testBinary(t), "child:polite")
+			holder.wantLine("started")
+			m.do(test.loss, 0)
+			if test.ttl == longTTL {
+				holder.signal(syscall.SIGTERM)
+			}
+			got := holder.wait()
+			got.want(t, exitLockLost)
+			if strings.Contains(got.stderr, "may have evicted the lock") != (test.policy != "noeviction") {
+				t.Error(got)
+			}
+		})
+	}
+}

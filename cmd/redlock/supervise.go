@@ -92,7 +92,7 @@ func (r *runner) supervise(locks *redlock.Client, l *redlock.Lock, signals <-cha
 				return 0, r.revokedError(result.Status)
 			}
 			if l.Err() != nil {
-				return 0, r.lostError(result.Status)
+				return 0, r.lostError(result.Status, l.Err())
 			}
 			if ending || result.Killed {
 				return 0, exitError{exitAfterLoss(result.Status), endedError{r.key, "could not be kept, but was still valid when the command ended", result.Status}}
@@ -163,9 +163,9 @@ func (r *runner) environment(l *redlock.Lock) []string {
 }
 
 // lostError returns the error for a command that ended after its lock.
-func (r *runner) lostError(status int) error {
-	return exitError{exitAfterLoss(status), fmt.Errorf("lock %q %w, with status %d; another command may have run at the same time",
-		r.key, errLost, status)}
+func (r *runner) lostError(status int, cause error) error {
+	return exitError{exitAfterLoss(status), fmt.Errorf("lock %q %w, with status %d; another command may have run at the same time%s",
+		r.key, errLost, status, evictionHint(cause))}
 }
 
 // revokedError returns the error for a command that ended after a revocation, but within its lease.
