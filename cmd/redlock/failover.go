@@ -1,0 +1,57 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/quorumlock/quorumlock/clock"
+	"github.com/quorumlock/quorumlock/redlock"
+)
+
+// During a failover, the address of a single Redis may lead to a replica. A wrong address looks the
+// same, so redlock waits only for so long, even with --wait forever.
+const (
+	maxFailover   = 30 * time.Second
+	failoverPause = 500 * time.Millisecond
+)
+
+// checkMasters calls Start, and repeats it within --wait while a failover may be under way.
+func (r *runner) checkMasters(ctx context.Context, locks *redlock.Client) error {
+	began, limit := time.Now(), min(time.Duration(r.wait), maxFailover)
+	err := locks.Start(ctx)
+	for replica := soleReplica(err); replica != nil && time.Since(began) < limit; replica = soleReplica(err) {
+		if r.failoverWait == 0 {
+			r.print(fmt.Sprintf("%v\n  -> this may be a failover, so redlock tries again for up to %v", replica, limit))
+		}
+		if err := clock.System().Sleep(ctx, min(failoverPause, limit-time.Since(began))); err != nil {
+			return err
+		}
+		err = locks.Start(ctx)
+		r.failoverWait = time.Since(began)
+	}
+	return err
+}
+
+// soleReplica returns the error of the only master if the check has found it to be a replica.
+func soleReplica(err error) error {
+	q, ok := errors.AsType[*redlock.QuorumError](err)
+	if !ok || q.Won+q.Lost+q.Unknown != 1 {
+		return nil
+	}
+	for _, err := range q.Errors.WrappedErrors() {
+		if f, ok := errors.AsType[redlock.Finding](err); ok && f.Code == redlock.FindingReplica {
+			return err
+		}
+	}
+	return nil
+}
+
+// restOfWait returns the option for the part of --wait that checkMasters has not used up.
+func (r *runner) restOfWait() redlock.Option {
+	if r.wait == forever {
+		return redlock.WithMaxWait(redlock.NoLimit)
+	}
+	return redlock.WithMaxWait(max(time.Duration(r.wait)-r.failoverWait, 0))
+}
