@@ -49,6 +49,11 @@ func (d Dialer) Dial(ctx context.Context, network, addr string) (net.Conn, error
 	if config == nil {
 		return conn, nil
 	}
+	return Encrypt(ctx, conn, config)
+}
+
+// Encrypt adds TLS to a connection. It closes the connection if the handshake fails.
+func Encrypt(ctx context.Context, conn net.Conn, config *tls.Config) (net.Conn, error) {
 	encrypted := tls.Client(conn, config)
 	if err := encrypted.HandshakeContext(ctx); err != nil {
 		conn.Close()
@@ -149,4 +154,23 @@ func First(ctx context.Context, connect Func, network string, addrs ...string) (
 		}
 	}
 	return nil, firstErr
+}
+
+// HandOver returns a dialer that returns an open connection, and then no other. Call discard in the
+// end, in case nothing has taken the connection.
+func HandOver(conn net.Conn) (connect Func, discard func()) {
+	open := make(chan net.Conn, 1)
+	open <- conn
+	close(open)
+	connect = func(context.Context, string, string) (net.Conn, error) {
+		if conn, ok := <-open; ok {
+			return conn, nil
+		}
+		return nil, net.ErrClosed
+	}
+	return connect, func() {
+		if conn, ok := <-open; ok {
+			conn.Close()
+		}
+	}
 }

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"net"
 	"slices"
 	"sync"
 
@@ -83,23 +82,4 @@ func runIDsOf(probes []*probe) (runIDs []string) {
 		}
 	}
 	return runIDs
-}
-
-// handOver returns a dialer that returns an open connection, and then no other. Call discard in the
-// end, in case nothing has taken the connection.
-func handOver(conn net.Conn) (connect dial.Func, discard func()) {
-	open := make(chan net.Conn, 1)
-	open <- conn
-	close(open)
-	connect = func(context.Context, string, string) (net.Conn, error) {
-		if conn, ok := <-open; ok {
-			return conn, nil
-		}
-		return nil, net.ErrClosed
-	}
-	return connect, func() {
-		if conn, ok := <-open; ok {
-			conn.Close()
-		}
-	}
 }
