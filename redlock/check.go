@@ -233,6 +233,7 @@ const (
 	FindingNoScripts      = diagnosis.FindingNoScripts      // it does not run Lua scripts
 	FindingClusterNode    = diagnosis.FindingClusterNode    // it is one of several shards of a cluster
 	FindingSeveralServers = diagnosis.FindingSeveralServers // its address leads to several servers
+	FindingSentinel       = diagnosis.FindingSentinel       // it is a Sentinel, or its Sentinels do not know its master_name
 )
 
 // The codes of masters that are unavailable.
@@ -271,6 +272,7 @@ const (
 	FindingNotStrict      = diagnosis.FindingNotStrict      // it has a marker, and this client does not use strict mode
 	FindingClusterMode    = diagnosis.FindingClusterMode    // it is a node of a cluster that may have several shards
 	FindingMoved          = diagnosis.FindingMoved          // its address leads to another server than the open connections of this client
+	FindingEmptyHost      = diagnosis.FindingEmptyHost      // its URL lacks a host, which means localhost
 	FindingOtherType      = diagnosis.FindingOtherType      // the key of a checked lock has data of another type that expires
 	FindingNoSpare        = diagnosis.FindingNoSpare        // about all masters: if any master fails, no lock can be acquired
 	FindingOtherList      = diagnosis.FindingOtherList      // about all masters: a client with other masters or another quorum can get the same lock

@@ -19,6 +19,7 @@ import (
 	"github.com/redis/go-redis/v9/maintnotifications"
 
 	"github.com/quorumlock/quorumlock/internal/dial"
+	"github.com/quorumlock/quorumlock/internal/failover"
 )
 
 // Connect returns a client for the masters at the given URLs, see [ParseURL]. It calls [Client.Start] and returns its error, or one that
@@ -38,14 +39,16 @@ func Connect(ctx context.Context, urls []string, opts ...Option) (*Client, error
 	var masters []redis.UniversalClient
 	var connections []io.Closer
 	for i, url := range urls {
-		o, err := parseURL(url)
+		o, group, err := parseURL(url)
 		if err != nil {
 			closeAll(connections)
 			return nil, invalid("URL %d of %d %v", i+1, len(urls), err)
 		}
 		o.DialTimeout = cmp.Or(o.DialTimeout, dialTimeout)
-		if dial.HasName(o.Network, o.Addr) {
-			o.Dialer = dial.Dialer{Timeout: o.DialTimeout, TLS: func() *tls.Config { return o.TLSConfig }}.Dial
+		if group != nil {
+			group.Dialer = dialerOf(o)
+		} else if dial.HasName(o.Network, o.Addr) {
+			o.Dialer = dialerOf(o).Dial
 		}
 		client := redis.NewClient(o)
 		masters, connections = append(masters, client), append(connections, client)
@@ -68,16 +71,33 @@ func Connect(ctx context.Context, urls []string, opts ...Option) (*Client, error
 // deadlines of contexts. The dial timeout is 1 s, unless the URL has dial_timeout. Give a host name with several IP addresses
 // dial_timeout=5s, because the dialer of go-redis, unlike that of Connect, waits at least 2 s for a silent address.
 //
+// A URL with master_name, in the form of [redis.ParseFailoverURL], is the master of a Sentinel group:
+//
+//	redis://:sentinel-password@s1:26379/0?master_name=mymaster&addr=s2:26379&addr=s3:26379&password=master-password
+//
+// Its options are for [redis.NewClient] too, and their Dialer follows each failover. That Dialer
+// reads the TLSConfig of the returned options, and not that of a copy. ParseURL refuses the
+// parameters that send commands to replicas.
+//
+// A URL without a host means localhost, and [Client.Check] reports it as [FindingEmptyHost].
+//
 // [Connect] parses its URLs in the same way. Call ParseURL, and then [New], to change the options, for example the TLS configuration.
 // Errors match ErrInvalid. They name the cause, but do not quote the URL, because any part of it may belong to a password.
 func ParseURL(url string) (*redis.Options, error) {
-	o, err := parseURL(url)
+	o, group, err := parseURL(url)
 	if err != nil {
 		return nil, invalid("the URL %v", err)
 	}
-	// The options get no dialer, because that would miss the TLSConfig which the caller sets in a copy of them.
 	o.DialTimeout = cmp.Or(o.DialTimeout, dial.DefaultTimeout)
+	// Other options get no dialer, because that would miss the TLSConfig which the caller sets in a copy of them.
+	if group != nil {
+		group.Dialer = dialerOf(o)
+	}
 	return o, nil
+}
+
+func dialerOf(o *redis.Options) dial.Dialer {
+	return dial.Dialer{Timeout: o.DialTimeout, TLS: func() *tls.Config { return o.TLSConfig }}
 }
 
 // forLocking changes the defaults of go-redis, which suit a cache better than a lock. It keeps the pool size of the URL.
@@ -115,37 +135,55 @@ var (
 		"such as %23 for #, %25 for %, %2F for /, %3F for ? and %40 for @ in a password")
 )
 
-// parseURL is stricter than redis.ParseURL. A special character in a password can make a part of the password look like the host or the
-// path. Errors and logs show those, so parseURL refuses such URLs.
-func parseURL(text string) (*redis.Options, error) {
+// parseURL returns the options for a master, and its group if Sentinels watch it.
+func parseURL(text string) (*redis.Options, *failover.Group, error) {
 	u, err := url.Parse(text)
 	if err != nil {
-		return nil, syntaxError(text)
+		return nil, nil, syntaxError(text)
 	}
+	if err := checkAddress(u, text); err != nil {
+		return nil, nil, err
+	}
+	group, plain, err := failover.Split(u)
+	if err != nil {
+		return nil, nil, err
+	}
+	if err := checkParameters(plain); err != nil {
+		return nil, nil, err
+	}
+	o, err := redis.ParseURL(plain.String())
+	switch {
+	case err != nil && !strings.Contains(text, "://"):
+		return nil, nil, errScheme
+	case err != nil:
+		return nil, nil, errors.New("has a path that is not the number of a database")
+	}
+	if group != nil {
+		o.Addr, o.Dialer = group.String(), group.Dial
+	}
+	if u.Scheme != "unix" && u.Hostname() == "" || group != nil && group.EmptyHost {
+		dial.NoteEmptyHost(o)
+	}
+	return forLocking(o), group, nil
+}
+
+// checkAddress is stricter than redis.ParseURL. A special character in a password can make a part of the password look like the host or the
+// path. Errors and logs show those, so checkAddress refuses such URLs.
+func checkAddress(u *url.URL, text string) error {
 	switch host := u.Hostname(); {
 	case !isScheme(u.Scheme), u.Opaque != "":
-		return nil, errScheme
+		return errScheme
 	// If there is an @ after the host, the password contains / or ?, and only its first part was parsed as the host.
 	case strings.Contains(text, "#"), strings.Contains(u.EscapedPath()+u.RawQuery, "@"):
-		return nil, errEncoding
+		return errEncoding
 	case u.Scheme == "unix" && (u.Host != "" || strings.TrimSpace(u.Path) == ""):
-		return nil, errSocket
+		return errSocket
 	case strings.ContainsAny(host, `:,;"'<>$`) && !isIP(host): // user:password, a list, or a placeholder
-		return nil, errHost
+		return errHost
 	case u.Port() != "" && !isPort(u.Port()):
-		return nil, errPort
+		return errPort
 	}
-	if err := checkParameters(u); err != nil {
-		return nil, err
-	}
-	o, err := redis.ParseURL(text)
-	switch {
-	case err == nil:
-		return forLocking(o), nil
-	case !strings.Contains(text, "://"):
-		return nil, errScheme
-	}
-	return nil, errors.New("has a path that is not the number of a database")
+	return nil
 }
 
 var hostAndPort = regexp.MustCompile(`^(?:\[.*\]|[^:\[]*):([^:]+)$`)

@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/quorumlock/quorumlock/internal/change"
+	"github.com/quorumlock/quorumlock/internal/failover"
 	"github.com/quorumlock/quorumlock/internal/masterlist"
 	"github.com/quorumlock/quorumlock/quorum"
 	"github.com/quorumlock/quorumlock/redlock"
@@ -112,6 +113,7 @@ func withoutPassword(text string) string {
 	} else {
 		u.User = nil
 	}
+	u.RawQuery = failover.WithoutPassword(u.RawQuery)
 	return u.String()
 }
 

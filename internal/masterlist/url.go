@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/quorumlock/quorumlock/internal/failover"
 	"github.com/quorumlock/quorumlock/internal/spelling"
 	"github.com/quorumlock/quorumlock/redlock"
 )
@@ -16,9 +17,15 @@ import (
 // address matches what is clearly a master without redis://: a host with a port, or an IP address. A name alone may be a title.
 var address = regexp.MustCompile(`^([\w.-]+:\d+|\d+(\.\d+){3}(:\w+)?|\[[[:xdigit:].]*:[[:xdigit:]:.]+\](:\w+)?)([/?][^@]*)?$`)
 
+// endsInPassword matches a URL for Sentinel whose last parameter is the master's password. No @ marks the end of that password.
+var endsInPassword = regexp.MustCompile(`[?&]password=[^&]*$`)
+
 func toURLs(entries []string) (urls []string, err error) {
 	for i, entry := range entries {
 		url, err := toURL(entry)
+		if i > 0 && endsInPassword.MatchString(entries[i-1]) && !strings.Contains(entry, "://") {
+			err = errors.New("the text may belong to the password before it; percent-encode that password, or put redis:// before a host")
+		}
 		if err != nil {
 			if len(entries) > 1 {
 				err = fmt.Errorf("entry %d of %d: %w", i+1, len(entries), err)
@@ -56,10 +63,10 @@ func misspelledQuorum(entry string) bool {
 // The words that a hint can name. They do not decide which URLs are valid.
 var (
 	schemes    = []string{"redis", "rediss", "unix"}
-	parameters = strings.Fields(`db protocol client_name skip_verify dial_timeout read_timeout write_timeout
+	parameters = append(strings.Fields(`db protocol client_name skip_verify dial_timeout read_timeout write_timeout
 		max_retries min_retry_backoff max_retry_backoff pool_fifo pool_size pool_timeout min_idle_conns max_idle_conns max_active_conns
 		max_concurrent_dials pipeline_pool_size pipeline_read_buffer_size pipeline_write_buffer_size
-		conn_max_idle_time conn_max_lifetime conn_max_lifetime_jitter idle_timeout max_conn_age`)
+		conn_max_idle_time conn_max_lifetime conn_max_lifetime_jitter idle_timeout max_conn_age`), failover.Parameters...)
 )
 
 // hint names the word that is nearest to an unknown scheme or parameter. It returns "" if there is none.

@@ -53,6 +53,7 @@ func inspect(bound context.Context, server *transport.Redis, s *Config, thorough
 		return m
 	}
 	m.Reachable = true
+	findEmptyHost(&m, client)
 	if m.hasRunID() {
 		server.NoteRunID(m.RunID)
 	}

@@ -21,6 +21,10 @@ import (
 
 // findDisconnection adds the finding for a master to which there is no connection.
 func findDisconnection(ctx context.Context, m *MasterHealth, client redis.UniversalClient, err error, timeout MasterTimeout) {
+	findEmptyHost(m, client)
+	if findSentinel(ctx, m, client, err, timeout) {
+		return
+	}
 	switch code := disconnection(ctx, client, err, timeout); code {
 	case FindingExpectsTLS:
 		m.addFinding(code, "expects TLS, which this client does not use for it: its URL must begin with rediss://")

@@ -1,0 +1,133 @@
+package failover
+
+import (
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"io"
+	"net"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/alicebob/miniredis/v2/server"
+
+	"github.com/quorumlock/quorumlock/internal/testenv"
+	"github.com/quorumlock/quorumlock/internal/testnet"
+)
+
+var must = testenv.NoError
+
+// fakeSentinel starts a server that names a master, and returns a function that changes that master.
+func fakeSentinel(t *testing.T, master string) (addr string, name func(master string)) {
+	s, err := server.NewServer("127.0.0.1:0")
+	must(t, err)
+	t.Cleanup(s.Close)
+	var named atomic.Value
+	named.Store(master)
+	must(t, s.Register("SENTINEL", func(p *server.Peer, _ string, _ []string) {
+		p.WriteStrings(strings.Split(named.Load().(string), ":"))
+	}))
+	return s.Addr().String(), func(master string) { named.Store(master) }
+}
+
+// silent starts a server that accepts connections and never answers.
+func silent(t *testing.T) string {
+	return testnet.Serve(t, func(conn net.Conn) { io.Copy(io.Discard, conn) })
+}
+
+func patientGroup(sentinels ...string) *Group {
+	g := &Group{MasterName: "main", Sentinels: sentinels}
+	g.Dialer.Timeout = time.Hour
+	return g
+}
+
+func mustReach(t *testing.T, g *Group, master string) net.Conn {
+	t.Helper()
+	conn, err := g.Dial(testenv.Bounded(t), "tcp", "")
+	must(t, err)
+	t.Cleanup(func() { conn.Close() })
+	if got := conn.RemoteAddr().String(); got != master {
+		t.Fatalf("connected to %s, want %s", got, master)
+	}
+	return conn
+}
+
+func TestDialPassesDeadAndHangingSentinelsAndLeavesNothingBehind(t *testing.T) {
+	testenv.LeavesNoGoroutine(t)
+	master := silent(t)
+	working, _ := fakeSentinel(t, master)
+	g := patientGroup(silent(t), testnet.UnusedAddr(t), working)
+	must(t, mustReach(t, g, master).Close())
+	if g.watch != nil {
+		t.Error("the group still asks its Sentinels")
+	}
+}
+
+func TestDialNamesEachSentinelThatFails(t *testing.T) {
+	g := patientGroup(silent(t), testnet.UnusedAddr(t))
+	g.Dialer.Timeout = 100 * time.Millisecond
+	_, err := g.Dial(testenv.Bounded(t), "tcp", "")
+	testenv.ErrorContains(t, err, g.Sentinels[0]+": no answer")
+	testenv.ErrorContains(t, err, g.Sentinels[1])
+	if e, ok := errors.AsType[*Error](err); !ok || e.Mistake {
+		t.Errorf("an outage is not a mistake in the URL: %#v", err)
+	}
+}
+
+func TestConnectionEndsWhenMostSentinelsNameAnotherMaster(t *testing.T) {
+	former, promoted := silent(t), silent(t)
+	stale, _ := fakeSentinel(t, former)
+	second, secondNames := fakeSentinel(t, former)
+	third, thirdNames := fakeSentinel(t, former)
+	g := patientGroup(stale, second, third)
+	g.use() // keeps the watch between the connections
+	defer g.release()
+	conn := mustReach(t, g, former)
+	secondNames(promoted)
+	thirdNames(promoted)
+	deadline, _ := testenv.Bounded(t).Deadline()
+	conn.SetReadDeadline(deadline)
+	_, err := conn.Read(make([]byte, 1))
+	testenv.ErrorIs(t, err, net.ErrClosed)
+	mustReach(t, g, promoted)
+}
+
+func TestConnectAcceptsOnlyCertificatesForTheServerOrASentinel(t *testing.T) {
+	pair, err := tls.LoadX509KeyPair(testnet.Certificate(t)) // for 127.0.0.1
+	must(t, err)
+	l, err := tls.Listen("tcp", "127.0.0.1:0", &tls.Config{Certificates: []tls.Certificate{pair}})
+	must(t, err)
+	testnet.ServeOn(t, l, func(conn net.Conn) { io.Copy(io.Discard, conn) })
+	roots := x509.NewCertPool()
+	roots.AddCert(pair.Leaf)
+	byName := strings.Replace(l.Addr().String(), "127.0.0.1", "localhost", 1)
+	for _, test := range []struct {
+		addr, sentinel string // connect does not dial the Sentinel
+		accepted       bool
+	}{{l.Addr().String(), byName, true}, {byName, l.Addr().String(), true}, {byName, byName, false}} {
+		g := patientGroup(test.sentinel)
+		g.Dialer.TLS = func() *tls.Config { return &tls.Config{RootCAs: roots} }
+		conn, err := g.connect(testenv.Bounded(t), test.addr, func(tcp *net.TCPConn) net.Conn { return tcp })
+		if (err == nil) != test.accepted {
+			t.Errorf("%+v: %v", test, err)
+		}
+		if err == nil {
+			conn.Close()
+		}
+	}
+}
+
+func TestGroupOfReadsEmptyHosts(t *testing.T) {
+	for url, want := range map[string][]string{
+		"redis://:1?master_name=m":          {"localhost:1"},
+		"redis://a:1?master_name=m&addr=":   {"a:1"},
+		"redis://a:1?master_name=m&addr=:2": {"a:1", "localhost:2"},
+	} {
+		if g := GroupOf(url); !g.EmptyHost || !slices.Equal(g.Sentinels, want) {
+			t.Errorf("%s: %v, %v", url, g.Sentinels, g.EmptyHost)
+		}
+	}
+}

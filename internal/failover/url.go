@@ -1,0 +1,137 @@
+package failover
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"net"
+	"net/url"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/redis/go-redis/v9"
+)
+
+// Parameters are those that go-redis accepts only in a URL with master_name.
+var Parameters = strings.Fields(`master_name addr username password sentinel_auth_empty_password
+	replica_only route_by_latency route_by_latency_tolerance route_randomly use_disconnected_replicas
+	disableIdentity identitySuffix unstable_resp3`)
+
+// Messages show the name of the master and the addresses. These patterns keep out a password that
+// follows a wrong separator, and a variable that no shell has expanded.
+var (
+	validName = regexp.MustCompile(`^[^\s\pC?=,;$"'<>]+$`)
+	validAddr = regexp.MustCompile(`^([\pL\d_.-]*|\[[[:xdigit:]:.]+(%\w+)?\]):(\d+)$`)
+)
+
+// Split returns the group of a URL in the form of [redis.ParseFailoverURL], and a plain URL with the
+// login, the database and the options for its master. Without master_name, it returns nil and u.
+//
+// Errors complete a sentence that begins with "the URL", and quote no value.
+func Split(u *url.URL) (*Group, *url.URL, error) {
+	query := u.Query()
+	if !query.Has("master_name") {
+		for _, name := range Parameters {
+			if query.Has(name) {
+				return nil, nil, fmt.Errorf("has the parameter %s, which is for Sentinel and needs master_name", name)
+			}
+		}
+		return nil, u, nil
+	}
+	if u.Scheme == "unix" {
+		return nil, nil, errors.New("has the parameter master_name, which needs redis:// or rediss://")
+	}
+	g := &Group{EmptyHost: u.Hostname() == "", Username: u.User.Username()}
+	g.Password, _ = u.User.Password()
+	g.add(u.Hostname(), cmp.Or(u.Port(), "6379"))
+
+	var username, password string
+	parameters := strings.Split(u.RawQuery, "&")
+	for i, parameter := range parameters {
+		name, value, _ := strings.Cut(parameter, "=")
+		if !slices.Contains(Parameters, name) {
+			continue
+		}
+		parameters[i] = "" // the others keep their numbers, by which errors name them
+		value, err := url.QueryUnescape(value)
+		switch {
+		case err != nil:
+			err = invalidValue(name)
+		case name == "master_name":
+			g.MasterName = value
+		case name == "username":
+			username = value
+		case name == "password":
+			password = value
+		case name == "addr":
+			err = g.addListed(value)
+		default:
+			err = checkOption(name, parameter)
+		}
+		if err != nil {
+			return nil, nil, err
+		}
+	}
+	if !validName.MatchString(g.MasterName) {
+		return nil, nil, invalidValue("master_name")
+	}
+	plain := *u
+	plain.User, plain.RawQuery = url.UserPassword(username, password), strings.Join(parameters, "&")
+	return g, &plain, nil
+}
+
+// GroupOf returns the group of a valid URL, or nil if the URL has no master_name.
+func GroupOf(text string) *Group {
+	u, err := url.Parse(text)
+	if err != nil {
+		return nil
+	}
+	g, _, _ := Split(u)
+	return g
+}
+
+// add adds a Sentinel. An empty host is localhost, as everywhere in go-redis.
+func (g *Group) add(host, port string) {
+	g.Sentinels = append(g.Sentinels, net.JoinHostPort(cmp.Or(strings.ToLower(host), "localhost"), port))
+	slices.Sort(g.Sentinels)
+	g.Sentinels = slices.Compact(g.Sentinels)
+}
+
+// addListed adds the Sentinel of a parameter addr, unless that is empty.
+func (g *Group) addListed(addr string) error {
+	if addr == "" {
+		g.EmptyHost = true
+		return nil
+	}
+	host, port, _ := net.SplitHostPort(addr)
+	if number, err := strconv.ParseUint(port, 10, 16); err != nil || number == 0 || !validAddr.MatchString(addr) {
+		return fmt.Errorf("%w: want one host:port in each", invalidValue("addr"))
+	}
+	g.EmptyHost = g.EmptyHost || host == ""
+	g.add(host, port)
+	return nil
+}
+
+// checkOption refuses an option that leads to replicas. The other options do not matter to a lock.
+func checkOption(name, parameter string) error {
+	o, err := redis.ParseFailoverURL("redis://?" + parameter)
+	if err != nil {
+		return invalidValue(name)
+	}
+	if o.ReplicaOnly || o.RouteByLatency || o.RouteRandomly || o.UseDisconnectedReplicas {
+		return fmt.Errorf("has the parameter %s, which sends commands to replicas, but only the master can grant a lock", name)
+	}
+	return nil
+}
+
+func invalidValue(name string) error {
+	return fmt.Errorf("has an invalid value for the parameter %s", name)
+}
+
+// WithoutPassword returns the parameters of a URL without the master's password.
+func WithoutPassword(rawQuery string) string {
+	isPassword := func(parameter string) bool { return strings.HasPrefix(parameter, "password=") }
+	return strings.Join(slices.DeleteFunc(strings.Split(rawQuery, "&"), isPassword), "&")
+}

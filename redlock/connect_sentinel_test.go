@@ -1,0 +1,58 @@
+package redlock_test
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/quorumlock/quorumlock/internal/testenv"
+	"github.com/quorumlock/quorumlock/redlock"
+)
+
+func TestParseURLGivesAGroupOneNameAndTheLoginOfItsMaster(t *testing.T) {
+	for _, url := range []string{
+		"redis://watcher:other@a:1/2?master_name=main&addr=b:1&username=app&password=s%26cret",
+		"rediss://b:1?password=s%26cret&username=app&addr=A:1&addr=b:1&db=2&master_name=main&replica_only=false&skip_verify=true",
+	} {
+		o, err := redlock.ParseURL(url)
+		must(t, err)
+		mustEqual(t, "name", o.Addr, "main (Sentinel a:1)")
+		mustEqual(t, "login", o.Username+":"+o.Password, "app:s&cret")
+		mustEqual(t, "database", o.DB, 2)
+	}
+}
+
+func TestParseURLRefusesAWrongSentinelURLWithoutQuotingIt(t *testing.T) {
+	for parameters, want := range map[string]string{
+		"master_name=m&replica_only=true":              "to replicas",
+		"master_name=m&route_randomly=true":            "to replicas",
+		"master_name=m&route_by_latency=true":          "to replicas",
+		"master_name=m&use_disconnected_replicas=true": "to replicas",
+		"master_name=m&replica_only=s3cr3t":            "invalid value",
+		"master_name=":                                 "parameter master_name",
+		"master_name=m?password=s3cr3t":                "parameter master_name",
+		"master_name=m&addr=b:1?password=s3cr3t":       "parameter addr",
+		"master_name=m&addr=b:1,c:1":                   "parameter addr",
+		"master_name=m&password=a&s3cr3t":              "unknown name in parameter 3",
+		"master_name=m&password=a@s3cr3t":              "percent-encoded",
+		"password=s3cr3t":                              "needs master_name",
+	} {
+		_, err := redlock.ParseURL("redis://a:1?" + parameters)
+		testenv.ErrorIs(t, err, redlock.ErrInvalid)
+		testenv.ErrorContains(t, err, want)
+		mustEqual(t, "the secret is in "+err.Error(), strings.Contains(err.Error(), "s3cr3t"), false)
+	}
+}
+
+func TestCheckWarnsOfAnEmptyHost(t *testing.T) {
+	addr := startServers(t, 1).addrs()[0]
+	port := addr[strings.LastIndex(addr, ":"):]
+	for host, warns := range map[string]bool{"": true, "default:any@": true, "localhost": false} {
+		client, err := connect(t, []string{"redis://" + host + port})
+		must(t, err)
+		cycle(t, client, "lock")
+		health, err := client.Check(bounded(t))
+		must(t, err)
+		mustEqual(t, "a warning for the host "+host, slices.Contains(codes(health.Masters[0].Findings), redlock.FindingEmptyHost), warns)
+	}
+}

@@ -1,0 +1,43 @@
+package diagnosis
+
+import (
+	"context"
+	"errors"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/quorumlock/quorumlock/internal/dial"
+	"github.com/quorumlock/quorumlock/internal/failover"
+	"github.com/quorumlock/quorumlock/redlock/transport"
+)
+
+// findSentinel adds the finding for a master whose error comes from Sentinels: either its address is
+// that of a Sentinel, or its Sentinels name no master. It returns false for any other error.
+func findSentinel(ctx context.Context, m *MasterHealth, client redis.UniversalClient, err error, timeout MasterTimeout) bool {
+	single, ok := client.(*redis.Client)
+	if !ok {
+		return false
+	}
+	asking, cancel := context.WithTimeout(ctx, timeout.answer())
+	defer cancel()
+	found, ok := errors.AsType[*failover.Error](err)
+	if !ok {
+		found = failover.Recognize(asking, single, err)
+	}
+	switch {
+	case found == nil:
+		return false
+	case found.Mistake:
+		m.addFinding(FindingSentinel, "%w", found)
+	default:
+		m.addFinding(disconnection(ctx, nil, err, timeout), "%w", found) // without a client, it does not dial again
+	}
+	return true
+}
+
+// findEmptyHost adds a finding if the URL of a master lacks a host.
+func findEmptyHost(m *MasterHealth, client redis.UniversalClient) {
+	if single, ok := transport.Unwrap(client).(*redis.Client); ok && dial.HasEmptyHost(single.Options()) {
+		m.addFinding(FindingEmptyHost, dial.EmptyHostWarning)
+	}
+}
