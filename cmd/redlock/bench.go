@@ -77,7 +77,7 @@ together; 128 plus the number of the signal that ended it.`,
 }
 
 func (b *bench) run(cmd *cobra.Command) error {
-	cleaner, err := b.masters.connect(cmd)
+	cleaner, err := b.masters.connectUnchecked(cmd)
 	if err != nil {
 		return err
 	}

@@ -27,6 +27,7 @@ func run(args, env []string, stdin io.Reader, stdout, stderr io.Writer) int {
 		Long: `Run a command under a lock on a quorum of independent Redis masters. Show the state of a lock. Check the masters.
 
 A master is host:port or a URL: redis://user:password@host:port/db, rediss:// for TLS, unix:///path/of/socket?db=0.
+A Sentinel group is one master: 'redis://s1:26379?master_name=mymaster&addr=s2:26379&addr=s3:26379'.
 Name the masters with --masters or in the environment variable REDLOCK_MASTERS, separated by commas, or with
 --masters-file. All clients of a lock must use the same masters, and the same --quorum or REDLOCK_QUORUM.
 Put passwords into the file or the variable, because every user of the machine can read the arguments of a command.`,

@@ -16,6 +16,8 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/quorumlock/quorumlock/internal/dial"
+	"github.com/quorumlock/quorumlock/internal/failover"
 	"github.com/quorumlock/quorumlock/internal/masterlist"
 	"github.com/quorumlock/quorumlock/quorum"
 	"github.com/quorumlock/quorumlock/redlock"
@@ -100,6 +102,9 @@ func (f *masterFlags) options() ([]*redis.Options, error) {
 		}
 		f.renewCredentials(o, list, password)
 		f.setDialer(o)
+		if group := failover.GroupOf(text); group != nil {
+			f.setGroup(o, group, list, password)
+		}
 		all = append(all, o)
 	}
 	if tlsConfig != nil && !slices.ContainsFunc(all, func(o *redis.Options) bool { return o.TLSConfig != nil }) {
@@ -292,13 +297,23 @@ func answerTimeout(masters ...redis.UniversalClient) time.Duration {
 	return timeout
 }
 
-// connect returns connections to the masters. It warns of a password that every user of the machine can read.
+// connect returns connections to the masters. It warns of a password that every user of the machine can read,
+// and of a URL without a host.
 func (f *masterFlags) connect(cmd *cobra.Command) (connections, error) {
 	c, err := f.dial()
 	if err == nil {
 		warnOfPassword(cmd, "--masters", f.urls, "--masters-file or "+mastersVar)
+		c.warnOfEmptyHosts(cmd)
 	}
 	return c, err
+}
+
+func (c connections) warnOfEmptyHosts(cmd *cobra.Command) {
+	for _, master := range c {
+		if o := master.(*redis.Client).Options(); dial.HasEmptyHost(o) {
+			printMessage(cmd.ErrOrStderr(), fmt.Sprintf("warning: %s: %s\n  -> %s", o.Addr, dial.EmptyHostWarning, advice[redlock.FindingEmptyHost]))
+		}
+	}
 }
 
 func warnOfPassword(cmd *cobra.Command, flag string, values []string, instead string) {
@@ -320,7 +335,8 @@ func hasPassword(flag string) bool {
 	l.add("", flag, masterlist.ParseLine) // a wrong list has no URLs
 	return slices.ContainsFunc(l.urls, func(url string) bool {
 		o, err := redlock.ParseURL(url)
-		return err == nil && o.Password != ""
+		group := failover.GroupOf(url)
+		return err == nil && o.Password != "" || group != nil && group.Password != ""
 	})
 }
 

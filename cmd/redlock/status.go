@@ -97,7 +97,7 @@ func (l *lockName) addTo(cmd *cobra.Command) {
 
 // connectOperator returns a client that does not check the masters first, because an operator must be able to look at unfit ones.
 func (f *masterFlags) connectOperator(cmd *cobra.Command) (_ *redlock.Client, _ connections, disconnect func(), err error) {
-	c, err := f.connect(cmd)
+	c, err := f.connectUnchecked(cmd)
 	if err != nil {
 		return nil, nil, nil, err
 	}

@@ -46,7 +46,7 @@ Exit status: 0 all masters have their marker; 69 some do not; 64 wrong usage; 12
   redlock init --longest-ttl 30s           # after a master has lost its data`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			c, err := masters.connect(cmd)
+			c, err := masters.connectUnchecked(cmd)
 			if err != nil {
 				return err
 			}

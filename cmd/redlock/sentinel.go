@@ -1,0 +1,69 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+	"github.com/spf13/cobra"
+
+	"github.com/quorumlock/quorumlock/internal/dial"
+	"github.com/quorumlock/quorumlock/internal/failover"
+	"github.com/quorumlock/quorumlock/quorum"
+	"github.com/quorumlock/quorumlock/redlock/transport"
+)
+
+// setGroup makes new connections go to the master of a Sentinel group. Like the master, the Sentinels
+// get the present certificates and the present password of their URL. If the URL has no password for
+// them and they ask for one, they get that of --password-file.
+func (f *masterFlags) setGroup(o *redis.Options, group *failover.Group, list masterList, filePassword string) {
+	current := renewed(list, f.readList, f.file)
+	password := renewed(filePassword, f.readPassword, f.passwordFile)
+	group.Login = func() (string, string) {
+		for _, url := range current().urls {
+			if now := failover.GroupOf(url); now != nil && now.String() == group.String() {
+				return now.Username, cmp.Or(now.Password, password())
+			}
+		}
+		return group.Username, cmp.Or(group.Password, password())
+	}
+	group.Dialer = dial.Dialer{Timeout: o.DialTimeout, TLS: f.renewedTLS(o.TLSConfig)}
+	o.Dialer = group.Dial
+}
+
+// sentinelWait bounds the search for a Sentinel, which must not add a whole timeout while the masters hang.
+const sentinelWait = time.Second
+
+// connectUnchecked is connect for a subcommand that does not check the masters. It only refuses the
+// plain addresses of Sentinels.
+func (f *masterFlags) connectUnchecked(cmd *cobra.Command) (connections, error) {
+	c, err := f.connect(cmd)
+	if err != nil {
+		return nil, err
+	}
+	if err := c.findSentinel(cmd.Context()); err != nil {
+		c.close()
+		return nil, exitError{exitUnfit, err}
+	}
+	return c, nil
+}
+
+// findSentinel returns an error if the first server that answers is a Sentinel.
+func (c connections) findSentinel(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, sentinelWait)
+	defer cancel()
+	for i, err := range quorum.Ask(ctx, len(c), func(i int, answer func(error)) {
+		go func() { answer(c[i].Time(ctx).Err()) }()
+	}) {
+		if err != nil && !transport.IsAnswer(err) {
+			continue
+		}
+		if found := failover.Recognize(ctx, c[i].(*redis.Client), err); found != nil {
+			return fmt.Errorf("%s %w", addressOf(c[i]), found)
+		}
+		break
+	}
+	return nil
+}
