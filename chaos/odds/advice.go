@@ -11,6 +11,8 @@ type Advice struct {
 	Case string `json:"case"`
 	Take string `json:"take"`
 	Why  string `json:"why"`
+
+	Command string `json:"command,omitempty"` // one line for a shell; no word of it has a space
 }
 
 // ProtectsData is the case of the advice about guards.
@@ -36,7 +38,10 @@ func (t Table) Advice() []Advice {
 	if n.hasCost {
 		all = append(all, n.aboutCost(c))
 	}
-	return append(all, Advice{Case: "Set on the servers", Take: n.serverSettings(c.row)}, Advice{Case: "Set in the client", Take: n.clientSettings(c.row)})
+	return append(all,
+		Advice{Case: "Set on the servers", Take: n.serverSettings(c.row)},
+		Advice{Case: "Set in the client", Take: n.clientSettings(c.row)},
+		n.aboutCommand(c.row))
 }
 
 func (n Numbers) adviceForDatabase() []Advice {

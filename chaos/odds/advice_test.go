@@ -133,6 +133,8 @@ func TestAdviceAgreesWithItselfForAllAnswers(t *testing.T) {
 			"starts a client in an outage if it must":    failsOpen == has("redlock.New"),
 			"does not drop the lock in silence":          failsOpen == has("log the error"),
 			"warns of a repeated or lost job from cron":  n.Shape != Cron || has("job is done") != has("Raise an alert"),
+			"has a command exactly for Redis":            has("--masters") != noRedis,
+			"connects through Sentinel for a failover":   has("redlock.Connect(ctx") == sentinel && has("--masters 'redis://s1") == sentinel,
 			"has no turn but that of a waiter":           !has(" turn"),
 		}
 		for _, lease := range leases.FindAllStringSubmatch(text, -1) {

@@ -77,8 +77,8 @@ func (n Numbers) clientSettings(r Row) string {
 	if n.Shape != Leader && 3*n.Work > n.Lease {
 		add("WithAutoExtend", 3*n.Work, "The client extends the lock during the job, but for at most %s, in case the job hangs.")
 	}
-	if n.Shape == Cron && !n.waits() {
-		add("WithMinHold", min(n.Lease, seconds(0.5/n.Rate)), "The lock stays taken for at least %s, so that a client that starts a little late "+
+	if hold := n.minHold(); hold > 0 {
+		add("WithMinHold", hold, "The lock stays taken for at least %s, so that a client that starts a little late "+
 			"does not repeat the job.")
 	}
 	if n.masterTimeout() > n.defaultTimeout() {
@@ -90,9 +90,20 @@ func (n Numbers) clientSettings(r Row) string {
 	create := ""
 	if n.failsOpen(r) {
 		create = "Create the client with redlock.New, because redlock.Connect fails while Redis is down."
+	} else if r.Sentinel {
+		create = fmt.Sprintf("Create the client with redlock.Connect(ctx, []string{url}), where url is the primary endpoint of a managed Redis, "+
+			"or lists your Sentinels as in %q.", sentinelURL)
 	}
 	call, handling := n.call(r)
 	return sentences(create, fmt.Sprintf("Call client.%s, %s).", call, strings.Join(options, ", ")), sentences(reasons...), handling, n.repetition())
+}
+
+// minHold returns how long the lock must stay taken so that a late client does not repeat the job, or 0.
+func (n Numbers) minHold() time.Duration {
+	if n.Shape != Cron || n.waits() {
+		return 0
+	}
+	return min(n.Lease, seconds(0.5/n.Rate))
 }
 
 // call returns a call up to its options, and what the caller must do.

@@ -40,7 +40,11 @@ func (m *markup) add(format string, args ...any) {
 func (m *markup) advice(advice []odds.Advice) {
 	m.add(`<dl class="advice">`)
 	for _, a := range advice {
-		m.add(`<div><dt>%s</dt><dd>%s</dd><dd class="why">%s</dd></div>`, a.Case, a.Take, a.Why)
+		m.add(`<div><dt>%s</dt><dd>%s`, a.Case, a.Take)
+		if a.Command != "" {
+			m.add(`<br><code>%s</code>`, a.Command)
+		}
+		m.add(`</dd><dd class="why">%s</dd></div>`, a.Why)
 	}
 	m.add(`</dl>`)
 }

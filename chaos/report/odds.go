@@ -18,7 +18,7 @@ func (r Results) TerminalOdds(w io.Writer) error {
 	advice := r.Table.Advice()
 	lines := wrap(advice[0].Take, screenWidth)
 	for _, a := range advice[1:] {
-		lines = slices.Concat(lines, []string{"", a.Case}, indented("  ", sentences(a.Take, a.Why), screenWidth))
+		lines = slices.Concat(lines, []string{"", a.Case}, indented("  ", sentences(a.Take, a.Why), screenWidth), commandLines(a.Command))
 	}
 	lines = append(lines, openQuestions(r.Table.Numbers)...)
 	if numbers := sentences(when(r.Table.UsesRedis(), r.Table.Settings()), r.measuredPauses()); numbers != "" {
@@ -30,6 +30,18 @@ func (r Results) TerminalOdds(w io.Writer) error {
 	}
 	_, lastErr := fmt.Fprintf(w, "\n%s\n", strings.Join(wrap("VERDICT: "+advice[0].Take, screenWidth), "\n"))
 	return errors.Join(err, lastErr)
+}
+
+// commandLines breaks a command so that it fits the screen, and a shell still reads it as one line.
+func commandLines(command string) (lines []string) {
+	const indent, continued = "    ", ` \`
+	if command == "" {
+		return nil
+	}
+	for _, line := range wrap(command, screenWidth-len(indent)-len(continued)) {
+		lines = append(lines, indent+line)
+	}
+	return strings.Split(strings.Join(lines, continued+"\n"), "\n")
 }
 
 // openQuestions returns the answers that the reader can still give.
@@ -66,7 +78,7 @@ var asMarkdown = strings.NewReplacer("*", `\*`)
 func adviceLines(advice []Advice, withReasons bool) (lines []string) {
 	for _, a := range advice {
 		head := a.Case + when(!isQuestion(a), ".")
-		lines = append(lines, "**"+head+"** "+asMarkdown.Replace(sentences(a.Take, when(withReasons, a.Why))))
+		lines = append(lines, "**"+head+"** "+asMarkdown.Replace(sentences(a.Take, when(withReasons, a.Why)))+when(a.Command != "", " `"+a.Command+"`"))
 	}
 	return lines
 }
