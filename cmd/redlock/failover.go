@@ -40,7 +40,7 @@ func soleReplica(err error) error {
 	if !ok || q.Won+q.Lost+q.Unknown != 1 {
 		return nil
 	}
-	for _, err := range q.Errors.WrappedErrors() {
+	for _, err := range q.Masters() {
 		if f, ok := errors.AsType[redlock.Finding](err); ok && f.Code == redlock.FindingReplica {
 			return err
 		}
