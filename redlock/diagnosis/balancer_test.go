@@ -42,7 +42,7 @@ func TestExamineWaitsForRoomOnAFullServer(t *testing.T) {
 	master := startServer(t)
 	for name, refusal := range map[string]string{"with a reason": "-ERR max number of clients reached\r\n", "as with TLS": ""} {
 		t.Run(name, func(t *testing.T) {
-			const refused = 4*3 + 1 // all probes, and at least the first connection of the check
+			const refused = 4*3 + 2 // all probes, and at least two connections of the check
 			var connections atomic.Int32
 			mustPass(t, examine(t, testnet.Serve(t, func(conn net.Conn) {
 				if connections.Add(1) > refused {
