@@ -120,6 +120,12 @@ func TestSubcommandsFollowAFailover(t *testing.T) {
 			promoted, err := g.AwaitFailover(t.Context())
 			must(t, err)
 			awaitWaiter(t, promoted)
+			if !killsMaster { // each process notices the failover in its own time, and a release on the former master is lost
+				eventually(t, "all processes have left the former master", func() bool {
+					clients, err := g.Master.Client().ClientList(bounded(t)).Result()
+					return err == nil && !strings.Contains(clients, " db=1 ")
+				})
+			}
 			execute(listing(2), "status", "job").want(t, 0, "held", "first")
 			doctor := execute(listing(2), "doctor", "--json")
 			for _, code := range []redlock.FindingCode{redlock.FindingOtherList, redlock.FindingSeveralServers, redlock.FindingMoved} {
