@@ -3,6 +3,7 @@ package main
 import (
 	"slices"
 
+	"github.com/quorumlock/quorumlock/internal/manual"
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
@@ -15,7 +16,8 @@ func groupFindings(health redlock.Health) []finding {
 	findings := []finding{} // not null in JSON
 	for _, f := range health.Findings {
 		if f.Code == redlock.FindingNoSpare && len(health.Masters) == 1 {
-			findings = append(findings, finding{f.Code, severityNote, f.Error(), "if two holders would damage data, check the token; see docs/operate/one-redis.md"})
+			findings = append(findings, finding{f.Code, severityNote, f.Error(),
+				"if two holders would damage data, check the token; see " + manual.URL("docs/operate/one-redis.md")})
 		} else {
 			findings = append(findings, finding{f.Code, f.Code.Severity(), f.Error(), advice[f.Code]})
 		}

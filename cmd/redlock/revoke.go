@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/quorumlock/quorumlock/internal/keyspace"
+	"github.com/quorumlock/quorumlock/internal/manual"
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
@@ -139,8 +140,11 @@ func (r *revoker) adviceToWait(name string, holders []redlock.Holder) string {
 	case r.dead || r.finished:
 		return caution + "redlock status shows what is left"
 	}
-	return caution + `if its process and its job have ended for certain, add --dead-at-my-risk; see "If you cannot wait" in docs/operate/stuck.md`
+	return caution + adviceIfDead
 }
+
+var adviceIfDead = "if its process and its job have ended for certain, add --dead-at-my-risk; see " +
+	manual.URL("docs/operate/stuck.md#if-you-cannot-wait")
 
 // adviceToChoose names the flags that can tell these holders apart. A flag that was given cannot.
 func adviceToChoose(holders []redlock.Holder) string {
@@ -201,7 +205,8 @@ func (r *revoker) choose(status redlock.Status) ([]redlock.Holder, error) {
 		return nil, exitError{exitNoQuorum, fmt.Errorf("lock %q is %s\n  -> redlock status names the cause", status.Name, status.Slots[unknown].Summary)}
 	case len(holders) == 0 && orphan >= 0:
 		return nil, exitError{exitNotGranted, fmt.Errorf("lock %q has no holder to revoke, but is %s\n"+
-			"  -> wait until the key expires; if it has no expiry, see docs/operate/stuck.md", status.Name, status.Slots[orphan].Summary)}
+			"  -> wait until the key expires; if it has no expiry, see %s",
+			status.Name, status.Slots[orphan].Summary, manual.URL("docs/operate/stuck.md#what-status-says"))}
 	case len(holders) > 1 && !r.all:
 		var lines []string
 		for _, h := range holders {

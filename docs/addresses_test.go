@@ -1,0 +1,61 @@
+package docs_test
+
+import (
+	"go/ast"
+	"go/parser"
+	"go/token"
+	"regexp"
+	"strconv"
+	"strings"
+	"testing"
+
+	"github.com/quorumlock/quorumlock/internal/testenv"
+)
+
+var (
+	// installed matches the code that users get without a checkout.
+	installed = regexp.MustCompile(`^(cmd/redlock|redlock|quorum|clock|internal)/`)
+	pageName  = regexp.MustCompile(`\w\.md\b`)
+)
+
+func TestMessagesGiveTheAddressOfAnExistingPage(t *testing.T) {
+	addresses := 0
+	for _, file := range files(t, ".go") {
+		if !installed.MatchString(file) || strings.HasSuffix(file, "_test.go") {
+			continue
+		}
+		code, err := parser.ParseFile(token.NewFileSet(), file, read(t, file), parser.SkipObjectResolution)
+		testenv.NoError(t, err)
+		ast.Inspect(code, func(node ast.Node) bool {
+			if call, ok := node.(*ast.CallExpr); ok && isManualURL(call.Fun) {
+				addresses++
+				resolve(t, file, stringIn(call.Args[0]))
+				return false
+			}
+			if text := stringIn(node); pageName.MatchString(text) {
+				t.Errorf("%s names a page without manual.URL: %q", file, text)
+			}
+			return true
+		})
+	}
+	if addresses == 0 {
+		t.Error("no code calls manual.URL")
+	}
+}
+
+func isManualURL(function ast.Expr) bool {
+	selector, ok := function.(*ast.SelectorExpr)
+	if !ok {
+		return false
+	}
+	pkg, ok := selector.X.(*ast.Ident)
+	return ok && pkg.Name == "manual" && selector.Sel.Name == "URL"
+}
+
+// stringIn returns the value of a string literal, and "" for any other node.
+func stringIn(node ast.Node) (text string) {
+	if literal, ok := node.(*ast.BasicLit); ok && literal.Kind == token.STRING {
+		text, _ = strconv.Unquote(literal.Value)
+	}
+	return text
+}
