@@ -73,7 +73,7 @@ Otherwise that of the command, as in redlock run.`,
 			if cmd.ArgsLenAtDash() == 0 {
 				command = command[1:]
 			}
-			p := &producer{cmd: exec.Command(command[0], command[1:]...), jobSignaled: contents.signaled}
+			p := &producer{name: command[0], cmd: exec.Command(command[0], command[1:]...), jobSignaled: contents.signaled}
 			p.cmd.Env, p.cmd.Stdin, p.cmd.Stderr = env, cmd.InOrStdin(), cmd.ErrOrStderr()
 			defer p.wait()
 			contents.from = p

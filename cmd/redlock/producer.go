@@ -16,6 +16,7 @@ import (
 // A producer is the command of redlock write. Reading it yields the command's output, and ends with io.EOF only if the command has
 // succeeded. The first Read starts the command, so it never runs with a token that the guard has refused.
 type producer struct {
+	name        string // of the command, as the user gave it
 	cmd         *exec.Cmd
 	jobSignaled func() bool
 
@@ -49,10 +50,10 @@ func (p *producer) start() error {
 	defer input.Close()
 	p.cmd.Stdout = input
 	p.signals, p.unsubscribe = subscribe(slices.Concat(endSignals, job.UserSignals)...)
-	if err := p.cmd.Start(); err != nil {
+	if p.cmd, err = job.StartCommand(p.cmd); err != nil {
 		p.unsubscribe()
 		output.Close()
-		return startError(p.cmd.Args[0], err)
+		return startError(p.name, err)
 	}
 	p.output, p.ended, p.relayed = output, make(chan error, 1), make(chan struct{})
 	interrupted, interrupt := context.WithCancelCause(context.Background())
@@ -100,7 +101,7 @@ func (p *producer) wait() error {
 		if state := exit.Sys().(syscall.WaitStatus); state.Signaled() {
 			status = exitSignal + int(state.Signal())
 		}
-		return exitError{status, fmt.Errorf("%s ended with status %d, so the file was not replaced", p.cmd.Args[0], status)}
+		return exitError{status, fmt.Errorf("%s ended with status %d, so the file was not replaced", p.name, status)}
 	}
 	return cmp.Or(context.Cause(p.interrupted), err)
 }

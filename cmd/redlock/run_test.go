@@ -366,7 +366,7 @@ func TestRunAcceptsAKeyLikeThatOfAListOfWaiters(t *testing.T) {
 
 func TestRunHoldsNothingForACommandThatNeverRan(t *testing.T) {
 	c := startMasters(t, 1)
-	for text, status := range map[string]int{"#!/no/such/shell\n": exitNotFound, "no program": exitNotExecutable} {
+	for text, status := range map[string]int{"#!/no/such/shell\n": exitNotFound, "\x7fELF\x02\x01": exitNotExecutable} {
 		command := fileWith(t, text)
 		must(t, os.Chmod(command, 0o700))
 		execute(c.env(), "run", "--key=k", "--wait=0", longTTL, "--limit=1h", "--min-hold=22h", command).want(t, status)

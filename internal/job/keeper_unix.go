@@ -88,7 +88,11 @@ func keep(socket *os.File, path string, args []string) {
 	k.daemons = adoptOrphans(attr) && !first.LeaveDaemons
 	showSignals(0)
 	var err error
-	k.pid, err = syscall.ForkExec(path, args, &syscall.ProcAttr{Env: os.Environ(), Files: []uintptr{0, 1, 2}, Sys: attr})
+	inherited := &syscall.ProcAttr{Env: os.Environ(), Files: []uintptr{0, 1, 2}, Sys: attr}
+	k.pid, err = syscall.ForkExec(path, args, inherited)
+	if needsShell(path, err) {
+		k.pid, err = syscall.ForkExec(shell, shellArgs(path, args), inherited)
+	}
 	signal.Ignore(stopSignals...)
 	k.terminal.lent = attr.Foreground
 	errno, _ := err.(syscall.Errno)
