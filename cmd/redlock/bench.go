@@ -118,9 +118,11 @@ func (b *bench) run(cmd *cobra.Command) error {
 		{"a lock for each client", b.ownLock},
 		{"one lock for all", func(int) string { return b.sharedLock() }},
 	} {
+		done := explainIfSlow(cmd.ErrOrStderr(), fmt.Sprintf("measuring %s (--duration %v)", part.title, b.duration))
 		b.measure(ctx, clients, part.name, speed.AtLeast(1, 0)) // opens the connections and loads the script
 		var begun atomic.Int64
 		t := b.measure(ctx, clients, part.name, func(speed.Times) bool { return begun.Add(1) <= int64(b.pairs) })
+		done()
 		t.print(cmd.OutOrStdout(), fmt.Sprintf("%s (%d clients)", part.title, b.clients))
 		failed += t.failed
 		switch {

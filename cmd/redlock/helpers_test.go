@@ -5,6 +5,7 @@ package main
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"flag"
@@ -39,9 +40,13 @@ const (
 // runAsRedlock is an environment variable. It makes this test binary run the command, so that tests can send it signals.
 const runAsRedlock = "REDLOCK_TEST_RUN"
 
+// slowAfterVar is an environment variable that sets slowAfter in such a process.
+const slowAfterVar = "REDLOCK_TEST_SLOW_AFTER"
+
 func TestMain(m *testing.M) {
 	logging.Disable()
 	leaseOptions, minAnswerTimeout = withLongTimeout, 15*time.Second
+	slowAfter, _ = time.ParseDuration(cmp.Or(os.Getenv(slowAfterVar), "1h"))
 	if len(os.Args) > 1 {
 		switch os.Args[1] {
 		case "child:polite":

@@ -70,7 +70,9 @@ Exit status: 0 if a quorum of masters answered; 69 if not; 64 for wrong usage.`,
 			defer disconnect()
 			ctx, stop := signalContext()
 			defer stop()
+			done := explainIfSlow(cmd.ErrOrStderr(), fmt.Sprintf("searching all keys of the masters (--timeout %v)", l.timeout))
 			list := l.list(ctx, locks, c)
+			done()
 			if ctx.Err() != nil {
 				return context.Cause(ctx)
 			}

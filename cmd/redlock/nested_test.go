@@ -8,6 +8,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/spf13/cobra"
+
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/redlocktest"
 )
@@ -65,7 +67,7 @@ func TestRunFindsItsOwnSlotOnceTheMastersAnswer(t *testing.T) {
 		for _, env := range envs {
 			locks.Stop(0, 1, 2, 3, 4)
 			time.AfterFunc(5*time.Second, func() { locks.Start(0, 1, 2, 3, 4) })
-			r := &runner{key: "k", wait: forever, started: true, masters: masterFlags{env: env}}
+			r := &runner{key: "k", wait: forever, started: true, masters: masterFlags{env: env}, cobra: new(cobra.Command)}
 			if _, err := r.acquire(locks.Client, nil); exitStatus(err) != exitNotGranted {
 				t.Error(err)
 			}

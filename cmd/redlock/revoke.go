@@ -110,6 +110,7 @@ func (r *revoker) run(key string) error {
 		return nil
 	}
 	r.announce(out, name, holders)
+	r.explainWait(holders)
 	for i, h := range holders {
 		holders[i].Finished = h.Finished || r.endsAtOnce(h)
 	}
@@ -253,4 +254,20 @@ func (r *revoker) announce(w io.Writer, name string, holders []redlock.Holder) {
 		}
 		fmt.Fprintln(w)
 	}
+}
+
+// explainWait says why revoke does not end at once, unless it does.
+func (r *revoker) explainWait(holders []redlock.Holder) {
+	awaited := slices.DeleteFunc(slices.Clone(holders), func(h redlock.Holder) bool {
+		return h.Finished || r.endsAtOnce(h) || h.Left == redlock.NoLimit
+	})
+	if r.wait == 0 || len(awaited) == 0 {
+		return
+	}
+	text := fmt.Sprintf("waiting (--wait %v) for the holder's release or the end of its lease, because its job may still run", &r.wait)
+	onlyFlagHelpsIfDead := func(h redlock.Holder) bool { return h.Kind != redlock.HolderReader && h.Left > time.Duration(r.wait) }
+	if slices.ContainsFunc(awaited, onlyFlagHelpsIfDead) {
+		text += "\n  -> a dead holder outlasts this wait; " + adviceIfDead
+	}
+	printMessage(r.cobra.ErrOrStderr(), text)
 }

@@ -1,0 +1,35 @@
+package main
+
+import (
+	"io"
+	"os"
+	"time"
+)
+
+// slowAfter is how long a step may take before redlock says what it is doing. It is a variable only
+// for tests, whose output must not depend on the speed of the machine.
+var slowAfter = 2 * time.Second
+
+// explainIfSlow prints the text unless done is called within slowAfter.
+func explainIfSlow(w io.Writer, text string) (done func()) {
+	printed := make(chan struct{})
+	timer := time.AfterFunc(slowAfter, func() {
+		defer close(printed)
+		printMessage(w, text)
+	})
+	return func() {
+		if !timer.Stop() {
+			<-printed
+		}
+	}
+}
+
+// isTerminal reports whether a person may be reading w. It is also true for /dev/null.
+func isTerminal(w io.Writer) bool {
+	file, ok := w.(*os.File)
+	if !ok {
+		return false
+	}
+	info, err := file.Stat()
+	return err == nil && info.Mode()&os.ModeCharDevice != 0
+}
