@@ -13,26 +13,61 @@ import (
 	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
-func TestSystemdAcceptsTheUnitOfTheGuide(t *testing.T) {
+// inGuide returns what the group of the pattern matches in the guide to the command.
+func inGuide(t *testing.T, pattern string) string {
+	t.Helper()
 	guide, err := os.ReadFile("../../docs/guide/command.md")
 	must(t, err)
-	block := regexp.MustCompile("(?s)```ini\n(.*?\nExecStart=(\\S+) ([^\n]*)\n.*?)```").FindStringSubmatch(string(guide))
-	if block == nil || !strings.Contains(block[1], "\nKillMode=mixed\n") {
-		t.Fatalf("the guide has no unit with KillMode=mixed: %q", block)
+	found := regexp.MustCompile(pattern).FindSubmatch(guide)
+	if found == nil {
+		t.Fatalf("nothing in the guide matches %s", pattern)
 	}
-	unit, program, args := block[1], block[2], strings.Fields(block[3])
-	execute(nil, append([]string{args[0], "--help"}, args[1:]...)...).want(t, 0) // an unknown flag fails even so
+	return string(found[1])
+}
 
+func unitOfTheGuide(t *testing.T, firstLine string) string {
+	t.Helper()
+	return inGuide(t, "(?s)```ini\n("+regexp.QuoteMeta(firstLine)+"\n.*?)```")
+}
+
+func cronLineOfTheGuide(t *testing.T) string { return inGuide(t, `\n0 3 \* \* \* (.*)`) }
+
+func TestTimerOfTheGuideRunsTheCronLineOnTime(t *testing.T) {
+	if service := unitOfTheGuide(t, "# report.service"); !strings.Contains(service, "/"+cronLineOfTheGuide(t)+"\n") {
+		t.Errorf("the service has another command than the crontab:\n%s", service)
+	}
+	if timer := unitOfTheGuide(t, "# report.timer"); !strings.Contains(timer, "\nAccuracySec=1s\n") {
+		t.Errorf("the timer may fire after the minimum hold:\n%s", timer)
+	}
+}
+
+func TestSystemdAcceptsTheUnitsOfTheGuide(t *testing.T) {
 	analyze, root := testenv.Program(t, "systemd-analyze"), t.TempDir()
 	add := func(path, text string, mode os.FileMode) {
 		must(t, os.MkdirAll(filepath.Dir(root+path), 0o755))
 		must(t, os.WriteFile(root+path, []byte(text), mode))
 	}
-	add(program, "#!/bin/sh\n", 0o755)
 	add("/etc/systemd/system/sysinit.target", "[Unit]\nDescription=What every service requires\n", 0o644)
-	add("/etc/systemd/system/guide.service", unit, 0o644)
+	verify := exec.Command(analyze, "verify", "--root="+root, "--man=no")
+	for name, firstLine := range map[string]string{
+		"scheduler.service": "[Unit]", "report.service": "# report.service", "report.timer": "# report.timer",
+	} {
+		unit := unitOfTheGuide(t, firstLine)
+		add("/etc/systemd/system/"+name, unit, 0o644)
+		verify.Args = append(verify.Args, name)
+		if filepath.Ext(name) != ".service" {
+			continue
+		}
+		command := regexp.MustCompile(`\nExecStart=(\S+) (.*)`).FindStringSubmatch(unit)
+		if command == nil || !strings.Contains(unit, "\nKillMode=mixed\n") {
+			t.Fatalf("%s lacks a command or KillMode=mixed:\n%s", name, unit)
+		}
+		add(command[1], "#!/bin/sh\n", 0o755)
+		args := strings.Fields(command[2])
+		execute(nil, append([]string{args[0], "--help"}, args[1:]...)...).want(t, 0) // an unknown flag fails even so
+	}
 	// For a wrong setting, verify prints a line and ends with 0.
-	if out, err := exec.Command(analyze, "verify", "--root="+root, "--man=no", "guide.service").CombinedOutput(); err != nil || len(out) > 0 {
+	if out, err := verify.CombinedOutput(); err != nil || len(out) > 0 {
 		t.Errorf("%v: %s", err, out)
 	}
 }

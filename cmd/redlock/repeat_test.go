@@ -1,0 +1,128 @@
+//go:build unix
+
+package main
+
+import (
+	"net"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/quorumlock/quorumlock/internal/testnet"
+	"github.com/quorumlock/quorumlock/redlock"
+	"github.com/quorumlock/quorumlock/redlock/redlocktest"
+)
+
+func TestRunWarnsOfAWaitThatOutlastsTheHold(t *testing.T) {
+	c := startMasters(t, 1)
+	for flags, warns := range map[string]bool{
+		"--min-hold=30s --skip-if-held --wait=60s":     true,
+		"--min-hold=30s --skip-if-held --wait=30s":     true,
+		"--min-hold=30s --skip-if-held --wait=forever": true,
+		"--min-hold=30s --wait=60s":                    true,
+		"--min-hold=30s":                               true, // the default wait
+		"--min-hold=30s --skip-if-held --wait=15s":     false,
+		"--min-hold=30s --skip-if-held":                false,
+		"--min-hold=30s --wait=forever":                false,
+		"--skip-if-held --wait=60s":                    false,
+	} {
+		got := execute(c.env(), append([]string{"run", "--key=key " + flags, longTTL}, strings.Fields(flags+" echo started")...)...)
+		if got.want(t, 0, "started"); strings.Contains(got.stderr, "is not shorter than --min-hold 30s") != warns {
+			t.Errorf("%s: %v", flags, got)
+		}
+	}
+}
+
+func TestRunWarnsIfALateStartHasWaitedForTheEndOfTheHold(t *testing.T) {
+	for late, warns := range map[time.Duration]bool{20 * time.Second: true, time.Minute: false} {
+		synctest.Test(t, func(t *testing.T) {
+			r, printed := dailyRunner(t, "k")
+			r.minHold, r.wait, r.skipIfHeld, r.started = 30*time.Second, waitLimit(15*time.Second), true, true
+			opts, err := r.options()
+			must(t, err)
+			locks := redlocktest.New(t, opts...)
+			first, err := locks.TryAcquire(t.Context(), "k", redlock.WithOwner("first"))
+			must(t, err)
+			must(t, first.Release(t.Context()))
+			time.Sleep(late)
+			second, err := r.acquire(locks.NewClient(opts...), nil)
+			must(t, err)
+			r.warnOfRepeat()
+			must(t, second.Release(t.Context()))
+			if strings.Contains(printed.String(), "may now run a second time") != warns {
+				t.Errorf("%v late: %q", late, printed)
+			}
+		})
+	}
+}
+
+// An outage makes the master at addr unusable, until the test calls end.
+type outage func(t *testing.T, c *cluster) (addr string, end func())
+
+func lateMaster(t *testing.T, c *cluster) (string, func()) {
+	c.kill(0)
+	return c.masters[0].Addr(), func() { must(t, c.masters[0].Restart(bounded(t))) }
+}
+
+func stalledMaster(t *testing.T, c *cluster) (string, func()) {
+	_, err := c.masters[0].Pause(bounded(t))
+	must(t, err)
+	return c.masters[0].Addr(), func() { must(t, c.masters[0].Resume(bounded(t))) }
+}
+
+// lateSidecar accepts connections, and closes them until it can reach the master.
+func lateSidecar(t *testing.T, c *cluster) (string, func()) {
+	var ready atomic.Bool
+	return testnet.Serve(t, func(conn net.Conn) {
+		if ready.Load() {
+			testnet.RelayTo(c.masters[0].Addr())(conn)
+		}
+		conn.Close()
+	}), func() { ready.Store(true) }
+}
+
+// movingEndpoint leads to a master that has died, and then to the server that replaces it.
+func movingEndpoint(t *testing.T, c *cluster) (string, func()) {
+	var current atomic.Int32
+	c.kill(0)
+	return testnet.Serve(t, func(conn net.Conn) {
+		testnet.RelayTo(c.masters[current.Load()].Addr())(conn)
+		conn.Close()
+	}), func() { current.Store(1) }
+}
+
+func TestCronLineOfTheGuideRunsTheJobOnceAfterAnOutage(t *testing.T) {
+	t.Parallel()
+	for name, begin := range map[string]outage{
+		"late master": lateMaster, "stalled master": stalledMaster, "late sidecar": lateSidecar, "failover": movingEndpoint,
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			addr, end := begin(t, startMasters(t, 2))
+			log := filepath.Join(t.TempDir(), "log")
+			args := strings.Fields(cronLineOfTheGuide(t))[1:]
+			for i, arg := range args {
+				switch arg {
+				case "/etc/redlock/masters":
+					args[i] = fileWith(t, addr)
+				case "/usr/local/bin/report":
+					args[i] = programWith(t, "echo ran >>'"+log+"'\n")
+				}
+			}
+			machines := []*process{start(t, os.Environ(), args...), start(t, os.Environ(), args...)}
+			time.Sleep(3 * time.Second) // the outage
+			end()
+			for _, p := range machines {
+				got := p.wait()
+				if got.want(t, 0); strings.Contains(got.stderr, "--min-hold") {
+					t.Error(got)
+				}
+			}
+			wantFile(t, log, "ran\n")
+		})
+	}
+}
