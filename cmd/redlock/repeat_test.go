@@ -95,14 +95,21 @@ func movingEndpoint(t *testing.T, c *cluster) (string, func()) {
 	}), func() { current.Store(1) }
 }
 
+// latePromotion makes the master a replica, as the server behind an endpoint is during a failover.
+func latePromotion(_ *testing.T, c *cluster) (string, func()) {
+	c.do("REPLICAOF "+strings.Replace(c.masters[1].Addr(), ":", " ", 1), 0)
+	return c.masters[0].Addr(), func() { c.do("REPLICAOF NO ONE", 0) }
+}
+
 func TestCronLineOfTheGuideRunsTheJobOnceAfterAnOutage(t *testing.T) {
 	t.Parallel()
 	for name, begin := range map[string]outage{
-		"late master": lateMaster, "stalled master": stalledMaster, "late sidecar": lateSidecar, "failover": movingEndpoint,
+		"late master": lateMaster, "stalled master": stalledMaster, "late sidecar": lateSidecar,
+		"moving endpoint": movingEndpoint, "late promotion": latePromotion,
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			addr, end := begin(t, startMasters(t, 2))
+			addr, end := begin(t, startServers(t, 2))
 			log := filepath.Join(t.TempDir(), "log")
 			args := strings.Fields(cronLineOfTheGuide(t))[1:]
 			for i, arg := range args {
