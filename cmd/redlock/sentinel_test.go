@@ -122,7 +122,8 @@ func TestSubcommandsFollowAFailover(t *testing.T) {
 			awaitWaiter(t, promoted)
 			if !killsMaster { // each process notices the failover in its own time, and a release on the former master is lost
 				eventually(t, "all processes have left the former master", func() bool {
-					clients, err := g.Master.Client().ClientList(bounded(t)).Result()
+					// Once the former master is a replica, its link to the new one is in database 1 too.
+					clients, err := g.Master.Client().Do(bounded(t), "CLIENT", "LIST", "TYPE", "normal").Text()
 					return err == nil && !strings.Contains(clients, " db=1 ")
 				})
 			}
