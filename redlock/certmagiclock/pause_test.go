@@ -20,10 +20,11 @@ import (
 type machine struct {
 	Masters []string
 	Folder  string
+	TTL     time.Duration
 }
 
 func (m machine) run() error {
-	locks, err := redlock.Connect(context.Background(), m.Masters, redlock.WithTTL(2*time.Second), redlock.WithMasterTimeout(500*time.Millisecond))
+	locks, err := redlock.Connect(context.Background(), m.Masters, redlock.WithTTL(m.TTL), redlock.WithMasterTimeout(m.TTL/4))
 	if err != nil {
 		return err
 	}
@@ -42,7 +43,7 @@ func (i *waitingIssuer) Issue(ctx context.Context, csr *x509.CertificateRequest)
 // A storage checks no token, so the paused machine replaces the certificate. Its Unlock must not free the lock of another machine.
 func TestPausedMachineStoresASecondCertificate(t *testing.T) {
 	ctx := testenv.Bounded(t)
-	m := machine{masterstest.URLs(masterstest.Take(t, masterstest.ProcessOrEmbedded(t), 3, masters.AOFAlways), ""), t.TempDir()}
+	m := machine{masterstest.URLs(masterstest.Take(t, masterstest.ProcessOrEmbedded(t), 3, masters.AOFAlways), ""), t.TempDir(), 2 * time.Second}
 	finish := func(p *testproc.Process) (certificate string) {
 		p.Resume()
 		if failure := p.Await(testproc.Finished); failure != "" {
@@ -56,6 +57,7 @@ func TestPausedMachineStoresASecondCertificate(t *testing.T) {
 	paused := testproc.Start(t, m)
 	paused.Await("issuing")
 	paused.Pause()
+	m.TTL = time.Minute // so that a busy machine cannot end the lease of the successor
 	successor := testproc.Start(t, m)
 	successor.Await("issuing")
 
