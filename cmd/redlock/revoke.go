@@ -54,7 +54,8 @@ Exit status: 0 if the holders are gone, or if none matches. Otherwise:
    65  the key belongs to another library or program; nothing was changed
    69  too few masters answered; the holder may or may not lose the lock, so run revoke again;
        or the masters cannot tell whether a holder has the --token; nothing was changed
-   75  a revoked holder or a key still blocks the lock after --wait; with --finished, the holder has not finished`,
+   75  a revoked holder or a key still blocks the lock after --wait; with --finished, the holder has not finished
+   78  a Sentinel without master_name; nothing was changed`,
 		Example: `  redlock revoke nightly-report
   redlock revoke nightly-report --finished    # end a minimum hold, but never a running job
   redlock revoke nightly-report --token 1796131690326815 --dead-at-my-risk    # its machine is off

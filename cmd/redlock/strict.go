@@ -41,7 +41,8 @@ for the longest lease, and then writes the missing markers. Later tokens are abo
 A majority of the masters must have a marker. Otherwise use --first: all masters must answer, and init reads all their
 counters. Tokens that all masters have lost are then exceeded only if the masters' clocks are right.
 
-Exit status: 0 all masters have their marker; 69 some do not; 64 wrong usage; 128 plus the number of a signal.`,
+Exit status: 0 all masters have their marker; 69 some do not; 64 wrong usage; 78 a Sentinel without master_name;
+128 plus the number of a signal.`,
 		Example: `  redlock init --first --longest-ttl 30s   # for new masters
   redlock init --longest-ttl 30s           # after a master has lost its data`,
 		Args: cobra.NoArgs,
