@@ -15,6 +15,7 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/schemes"
 	"github.com/quorumlock/quorumlock/chaos/sim"
 	"github.com/quorumlock/quorumlock/chaos/suite/cmdline"
+	"github.com/quorumlock/quorumlock/internal/manual"
 )
 
 // replayFlags select a run: by its plan, by a cell of a results file, or by a cell and a seed.
@@ -30,7 +31,7 @@ func replayCommand() *cobra.Command {
 		Short: "Print the events of a simulated run",
 		Long: `Print the events of a simulated run. There are three ways to select the run:
   - its plan, as chaos search prints it: SCHEME[/MASTERS] FAULT GUARD WORKLOAD CLIENTSxROUNDS[xWORK] SEED, then
-    settings such as waits or for=5s (see docs/harness/search.md), and then
+    settings such as waits or for=5s (see ` + manual.URL("docs/harness/search.md") + `), and then
     the faults as CLIENT@WHEN:FAULT,MASTER,DURATION, where WHEN is a step, a time such as 120ms, or write
   - --from with --scheme, --fault and --guard: the run in a results file that breaks the lock
   - --scheme, --fault, --guard and --seed: the random schedule with that seed`,
