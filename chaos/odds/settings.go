@@ -13,12 +13,13 @@ func (n Numbers) serverSettings(r Row) string {
 			"With noeviction, a full server refuses writes, so do not keep a cache on the same server."
 		clocks = "Let NTP step the clocks only at boot, and limit its slewing on servers and clients (maxslewrate 1000 in chrony), " +
 			"because a clock that jumps or runs at the wrong speed can let a second client in."
+		doctorWarns = "redlock doctor cannot know that, and still warns of such a server."
 	)
 	switch {
 	case !n.needsPersistence() && r.Sentinel:
-		return "A lock that is lost in a restart only wastes work, so you need no persistence for it. " + n.againstCuts(r)
+		return "A lock that is lost in a restart only wastes work, so you need no persistence for it. " + sentences(doctorWarns, n.againstCuts(r))
 	case !n.needsPersistence():
-		return "Nothing, because a lock that is lost in a restart or an eviction only wastes work."
+		return "Nothing, because a lock that is lost in a restart or an eviction only wastes work. " + doctorWarns
 	case r.Sentinel:
 		return sentences("As far as your provider allows, set", persistence, n.againstCuts(r), clocks, n.tokenOrder())
 	}
