@@ -174,7 +174,7 @@ func createDatabase(ctx context.Context, programs, data string) error {
 	var out child.Tail
 	initdb.Dir, initdb.SysProcAttr = part, attr
 	initdb.Stdout, initdb.Stderr = &out, &out
-	initdb.WaitDelay = time.Second // a server that hangs keeps the output open
+	initdb.WaitDelay = time.Second            // a server that hangs keeps the output open
 	process, err := child.StartMember(initdb) // a signal to the group must also reach the servers that initdb runs
 	if err == nil {
 		<-process.Done()
