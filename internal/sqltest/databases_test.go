@@ -160,7 +160,7 @@ func (d database) wantStale(err error, token, seen redlock.Token) {
 	d.Helper()
 	testenv.ErrorIs(d, err, fence.ErrStale)
 	want := fence.StaleError{Token: token, Seen: seen}
-	if got, ok := errors.AsType[*fence.StaleError](err); !ok || got.Token != token || got.Seen != seen {
+	if got, ok := errors.AsType[*fence.StaleError](err); !ok || *got != want {
 		d.Errorf("got %v, want %v", err, &want)
 	}
 }

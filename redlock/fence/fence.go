@@ -16,14 +16,12 @@ var ErrStale = errors.New("stale fencing token")
 type StaleError struct {
 	Token redlock.Token // the refused token
 	Seen  redlock.Token // the largest token that the guard has seen
-
-	lock string // describes the token's lock; empty if the guard knows only the token
 }
 
 func (e *StaleError) Error() string {
 	text := fmt.Sprintf("fence: %v: %d is below %d", ErrStale, e.Token, e.Seen)
-	if e.lock != "" {
-		text += " for " + e.lock
+	if lock, known := refusedLock(e); known {
+		text += " for " + lock
 	}
 	return text
 }

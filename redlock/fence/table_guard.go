@@ -7,8 +7,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-
-	"github.com/quorumlock/quorumlock/redlock/internal/carried"
 )
 
 // A query runs a statement in the caller's transaction, and returns its rows.
@@ -55,18 +53,6 @@ func judge(rows []lockRow, stored []pair) error {
 		}
 	}
 	return nil
-}
-
-// refusal returns the error for a lock whose row has a larger token.
-func refusal(lock carried.Lock, seen int64) error {
-	which := fmt.Sprintf("lock %q", lock.Name)
-	if lock.Slot > 0 {
-		which = fmt.Sprintf("slot %d of %s", lock.Slot, which)
-	}
-	if lock.Released {
-		which += ", which was released; if the transaction does not need that lock, give Guard the names of the locks that it needs"
-	}
-	return &StaleError{Token: lock.Token, Seen: seen, lock: which}
 }
 
 // integer returns the value of a column, and whether it is a 64-bit integer.
