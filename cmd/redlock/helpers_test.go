@@ -16,6 +16,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"syscall"
 	"testing"
@@ -241,9 +242,27 @@ func (r result) String() string {
 
 // execute runs the command in this process.
 func execute(env []string, args ...string) result {
-	var stdout, stderr bytes.Buffer
+	var stdout, stderr sharedOutput
 	status := run(args, env, strings.NewReader("input\n"), &stdout, &stderr)
 	return result{status, stdout.String(), stderr.String()}
+}
+
+// A sharedOutput stands for a file, to which redlock and its job may write at the same time.
+type sharedOutput struct {
+	mu   sync.Mutex
+	text strings.Builder
+}
+
+func (o *sharedOutput) Write(p []byte) (int, error) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.text.Write(p)
+}
+
+func (o *sharedOutput) String() string {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.text.String()
 }
 
 // want checks the exit status, and that the output contains these texts.
