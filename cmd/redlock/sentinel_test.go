@@ -61,6 +61,7 @@ func TestRunLogsInToSentinelsAndTheirMasterAndShowsNoPassword(t *testing.T) {
 	must(t, master.Client().Do(bounded(t), "ACL", "SETUSER", "default", "resetpass", ">s3cr3t-master").Err())
 	must(t, s.Client().Do(bounded(t), "ACL", "SETUSER", "watcher", "on", ">s3cr3t-watcher", "+sentinel|get-master-addr-by-name").Err())
 	must(t, s.Client().Do(bounded(t), "ACL", "SETUSER", "default", "resetpass", ">s3cr3t-master").Err())
+	execute(envWith(s.Addr()), "run", "--key", "job", "true").want(t, exitUnfit, "is a Sentinel", "?master_name=NAME", "before the @")
 	file := filepath.Join(t.TempDir(), "password")
 	must(t, os.WriteFile(file, []byte("s3cr3t-master\n"), 0o600))
 	group := s.Addr() + "?master_name=main"

@@ -29,7 +29,10 @@ func Recognize(ctx context.Context, client *redis.Client, refusal error) *Error 
 	server, discard := clientOn(conn, username, password)
 	defer discard()
 	defer context.AfterFunc(ctx, discard)()
-	if hello, _ := server.Do(ctx, "hello").Slice(); !slices.Contains(hello, any("sentinel")) {
+	// A server that demands a login still says which commands it does not know.
+	hello, _ := server.Do(ctx, "hello").Slice()
+	needsLogin := redis.HasErrorPrefix(server.Do(ctx, "sentinel", "masters").Err(), "NOAUTH")
+	if !needsLogin && !slices.Contains(hello, any("sentinel")) {
 		return nil
 	}
 	var urls []string
@@ -40,7 +43,7 @@ func Recognize(ctx context.Context, client *redis.Client, refusal error) *Error 
 		urls = []string{urlFor(o, "NAME", nil)}
 	}
 	text := "is a Sentinel, which keeps no locks; give its whole group as one master: " + strings.Join(urls, " or ")
-	if password != "" {
+	if password != "" || needsLogin {
 		text += " (the Sentinels' login goes before the @, and the master's into the parameters username and password)"
 	}
 	return &Error{Mistake: true, text: text}
