@@ -34,14 +34,16 @@ func (t Table) Advice() []Advice {
 		return n.adviceForDatabase()
 	}
 	c := n.choose()
-	all := []Advice{{Case: verdictCase, Take: sentences(n.servers(c), n.protection(), n.otherElections(), n.congestion(), n.aboutLease())}, n.aboutData(), n.aboutGoingOn(c)}
+	lease, aboutLease := n.proposeLease(c.row)
+	all := []Advice{{Case: verdictCase, Take: sentences(n.servers(c), n.protection(), n.otherElections(), n.congestion(), aboutLease)}, n.aboutData(), n.aboutGoingOn(c)}
 	if n.hasCost {
 		all = append(all, n.aboutCost(c))
 	}
+	advised, row := n.withLease(lease, c.row)
 	return append(all,
-		Advice{Case: "Set on the servers", Take: n.serverSettings(c.row)},
-		Advice{Case: "Set in the client", Take: n.clientSettings(c.row)},
-		n.aboutCommand(c.row))
+		Advice{Case: "Set on the servers", Take: advised.serverSettings(row)},
+		Advice{Case: "Set in the client", Take: advised.clientSettings(row)},
+		advised.aboutCommand(row))
 }
 
 func (n Numbers) adviceForDatabase() []Advice {

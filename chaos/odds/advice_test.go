@@ -44,7 +44,7 @@ func TestAdviceFollowsFromTheAnswers(t *testing.T) {
 		{provider + ",cost=100000", "Keep your Sentinel or managed Redis if you can apply", []string{"Otherwise take Redlock", "If you cannot apply"}, nil},
 		{"data=no,cost=10", "One Redis", []string{"Redlock does not pay for itself."}, []string{"if locking may stop"}},
 		{"data=no,cost=1e6", "One Redis if locking may stop", []string{"does not pay for itself if locking may stop"}, []string{"without the lock"}},
-		{"data=yes,go-on=yes,lease=1h", three, []string{"wait 61 min after it is back", "conditional write"}, nil},
+		{"data=yes,go-on=yes,losers=skip,lease=1h", three, []string{"wait 61 min after it is back", "conditional write"}, nil},
 		{"data=unguarded,go-on=no", "One Redis.", []string{"idempotency key", "give each version a new name"}, nil},
 		{payouts, "One Redis.", []string{"dies once a year, is cut off once a year and never has a clock jump."}, nil},
 		{payouts + ",clock-jumps-per-year=1", three, []string{"pays for itself"}, nil},
@@ -110,7 +110,7 @@ func sweep(t *testing.T, check func(n Numbers, advice []Advice, text string)) {
 func TestAdviceAgreesWithItselfForAllAnswers(t *testing.T) {
 	choices := regexp.MustCompile(`^(No Redis|One Redis|Keep your Sentinel|Redlock on (three|five) masters)`)
 	absurd := regexp.MustCompile(`illion|\de-?\d|\b1 (years|double runs)|\d{4} years|NaN|Inf|%!|(short|long)er lease|(a|one) lease`)
-	leases := regexp.MustCompile(`(?:lease of|blocks the lock for up to|grants nothing for at least) ([\d.]+ \pL+)`)
+	leases := regexp.MustCompile(`(lease of|blocks the lock for up to|grants nothing for at least) ([\d.]+ \pL+)`)
 	sweep(t, func(n Numbers, advice []Advice, text string) {
 		has := func(part string) bool { return strings.Contains(text, part) }
 		choice := choices.FindString(advice[0].Take)
@@ -135,10 +135,17 @@ func TestAdviceAgreesWithItselfForAllAnswers(t *testing.T) {
 			"warns of a repeated or lost job from cron":  n.Shape != Cron || has("job is done") != has("Raise an alert"),
 			"has a command exactly for Redis":            has("--masters") != noRedis,
 			"connects through Sentinel for a failover":   has("redlock.Connect(ctx") == sentinel && has("--masters 'redis://s1") == sentinel,
+			"runs the job only through the command":      noRedis || strings.Count(text, "./job") == 1,
+			"says that the command needs its lock":       failsOpen == has("never works without its lock"),
 			"has no turn but that of a waiter":           !has(" turn"),
 		}
+		proposed, _ := n.proposeLease(n.choose().row)
 		for _, lease := range leases.FindAllStringSubmatch(text, -1) {
-			rules["names only the given lease, not "+lease[1]] = lease[1] == Duration(n.Lease)
+			want := proposed
+			if lease[1] == "lease of" {
+				want = n.Lease
+			}
+			rules["explains the given lease and sets the proposed one, unlike "+lease[0]] = lease[2] == Duration(want)
 		}
 		for rule, holds := range rules {
 			if !holds {

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"strings"
 	"time"
+
+	"github.com/quorumlock/quorumlock/chaos/sim"
 )
 
 // sentinelURL is an example of the URL that names a Sentinel group as one master.
@@ -28,11 +30,19 @@ func (n Numbers) aboutCommand(r Row) Advice {
 		notes = append(notes, "The TTL is higher here, because the command gives a master only a twentieth of it to answer, and at most 500 ms.")
 	}
 	if n.needsPersistence() && !r.Sentinel {
-		notes = append(notes, "If you do without persistence, add --rejoin-delay "+flagValue(max(ttl, n.minHold()))+".")
+		notes = append(notes, "If you do without persistence, add --rejoin-delay "+flagValue(max(ttl, n.minHold(r)))+".")
+	}
+	if r.Sentinel && n.minHold(r) > 0 && n.cronWait(r) < n.failoverWait() {
+		notes = append(notes, fmt.Sprintf("The job's period of %s is too short for a wait that outlasts a failover, so a job that starts "+
+			"during a failover may not run. To avoid that, lower Sentinel's down-after, or take three masters.", roughly(seconds(1/n.Rate))))
 	}
 	if n.failsOpen(r) {
-		line += " || case $? in 69) ./job;; *) false;; esac"
-		notes = append(notes, "Status 69 means that Redis is down, so the line then runs the job without the lock.")
+		down := "a server is down"
+		if n.GoOn == WithTwoDown {
+			down = "two servers are down"
+		}
+		notes = append(notes, fmt.Sprintf("The command never works without its lock, so a job from the shell that must go on while %s "+
+			"needs %s (or the Go code).", down, n.redlock().Name))
 	}
 	return Advice{Case: "Or use the command", Take: sentences(notes...), Command: sentences(line)}
 }
@@ -48,13 +58,11 @@ func (n Numbers) commandTTL() time.Duration {
 
 // runFlags returns the flags of redlock run for the shape of the jobs.
 func (n Numbers) runFlags(r Row, ttl time.Duration) (flags string) {
-	switch hold := n.minHold(); {
-	case hold > 0: // the wait outlasts a short outage, but not the hold of the machine that ran the job
-		flags = "--min-hold " + flagValue(hold) + " --skip-if-held --wait " + flagValue(hold/2)
+	switch hold := n.minHold(r); {
+	case hold > 0:
+		flags = "--min-hold " + flagValue(hold) + " --skip-if-held --wait " + flagValue(n.cronWait(r))
 	case !n.waits():
 		flags = "--skip-if-held"
-	case n.failsOpen(r): // only a wait that ends shows an outage
-		flags = "--wait " + flagValue(max(ttl, 3*n.Work))
 	default:
 		flags = "--wait forever"
 	}
@@ -62,6 +70,26 @@ func (n Numbers) runFlags(r Row, ttl time.Duration) (flags string) {
 		flags += " --limit " + flagValue(max(3*n.Work, ttl))
 	}
 	return flags
+}
+
+// startSpread is the least time that a minimum hold leaves, after the wait for a failover, for
+// machines that start late.
+const startSpread = 10 * time.Second
+
+// failoverWait returns a wait that outlasts the longest failover, and leaves the client time to find
+// the new master and try again.
+func (n Numbers) failoverWait() time.Duration {
+	return roundUp(n.DownAfter + sim.MaxElection + 5*time.Second)
+}
+
+// cronWait returns a wait that outlasts a short outage, and a failover if the minimum hold allows
+// that. It must end before the hold of the machine that ran the job, or the job would run again.
+func (n Numbers) cronWait(r Row) time.Duration {
+	hold := n.minHold(r)
+	if r.Sentinel {
+		return max(hold/2, min(n.failoverWait(), hold-startSpread))
+	}
+	return hold / 2
 }
 
 // exampleMasters returns the value of --masters as one word of a shell.

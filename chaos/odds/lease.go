@@ -7,22 +7,41 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-// aboutLease proposes another lease if the given one causes a problem that no server solves.
-func (n Numbers) aboutLease() string {
+// proposeLease returns another lease and the reason for it, if the given lease causes a problem that
+// no server solves. Otherwise it returns the given lease and no text.
+func (n Numbers) proposeLease(r Row) (lease time.Duration, text string) {
 	const (
-		raise = "Raise the lease from %s to %s, because %s of %s can make the holder lose its lock. A dead holder then blocks the lock longer."
-		lower = "Lower the lease from %s to %s, because a dead holder blocks the lock that long, and a live holder extends it anyway."
+		used  = " The settings below use the new lease, but the calculated risks are for the old one."
+		raise = "Raise the lease from %s to %s, because %s of %s can make the holder lose its lock. A dead holder then blocks the lock longer." + used
+		lower = "Lower the lease from %s to %s, because a dead holder blocks the lock that long, and a live holder extends it anyway." + used
 	)
-	given, better := Duration(n.Lease), n.leaseThatOutlasts(max(n.Pause, n.failoverToSurvive()))
-	switch {
-	case n.pauseIsGiven() && n.Risk(MastersRow(1), Pause).DoubleRuns > 0 && better > n.Lease:
-		return fmt.Sprintf(raise, given, Duration(better), "a pause", Duration(n.Pause))
-	case n.failoverToSurvive() > n.leastLeft():
-		return fmt.Sprintf(raise, given, Duration(n.leaseThatOutlasts(n.failover())), "a failover", roughly(n.failover()))
-	case n.waits() && n.Shape != Cron && n.Lease >= farTooLong*better:
-		return fmt.Sprintf(lower, given, Duration(better))
+	var failover time.Duration
+	if r.Sentinel {
+		failover = n.failover()
 	}
-	return ""
+	given, better := Duration(n.Lease), n.leaseThatOutlasts(max(n.Pause, failover))
+	switch {
+	case n.pauseIsGiven() && n.Risk(MastersRow(1), Pause).DoubleRuns > 0 && n.leaseThatOutlasts(n.Pause) > n.Lease:
+		if !n.needsExtensions() {
+			better = n.leaseThatOutlasts(n.Pause)
+		}
+		return better, fmt.Sprintf(raise, given, Duration(better), "a pause", Duration(n.Pause))
+	case n.needsExtensions() && n.Lease < gapsPerLease*failover:
+		better = n.leaseThatOutlasts(failover)
+		return better, fmt.Sprintf(raise, given, Duration(better), "a failover", roughly(failover))
+	case n.waits() && n.Shape != Cron && n.Lease >= farTooLong*better:
+		return better, fmt.Sprintf(lower, given, Duration(better))
+	}
+	return n.Lease, ""
+}
+
+// withLease returns the numbers and the row of a team that changes to this lease.
+func (n Numbers) withLease(lease time.Duration, r Row) (Numbers, Row) {
+	n.Lease = lease
+	if r.Sentinel { // its min-replicas-max-lag depends on the lease
+		r = n.curedSentinel()
+	}
+	return n, r
 }
 
 // farTooLong is the factor by which a lease must exceed the proposed one before the advice objects.
@@ -37,18 +56,15 @@ func (n Numbers) pauseIsGiven() bool {
 	return n.Pause != Defaults().Pause
 }
 
-// failoverToSurvive returns how long a failover keeps a holder from extending, if that matters.
-func (n Numbers) failoverToSurvive() time.Duration {
-	if !n.choose().row.Sentinel || n.hold() <= n.leastLeft() {
-		return 0
-	}
-	return n.failover()
-}
+// needsExtensions reports whether a job is so long that it may fail if the holder cannot extend.
+func (n Numbers) needsExtensions() bool { return n.hold() > n.Lease*2/3 }
 
-// leastLeft returns what remains of the lease just before the holder extends it.
-func (n Numbers) leastLeft() time.Duration { return n.Lease * 2 / 3 }
+// gapsPerLease is the factor by which a lease must exceed a time without extensions. Up to a third
+// of the lease has passed when that time begins, and the command keeps the last quarter for ending
+// the job.
+const gapsPerLease = 3
 
-// leaseThatOutlasts returns a lease that survives a time without extensions, with room to spare.
+// leaseThatOutlasts returns a lease that survives a time without extensions.
 func (n Numbers) leaseThatOutlasts(gap time.Duration) time.Duration {
-	return roundUp(max(2*gap, 2*minTripsPerLease*n.RoundTrip, redlock.DefaultTTL))
+	return roundUp(max(gapsPerLease*gap, 2*minTripsPerLease*n.RoundTrip, redlock.DefaultTTL))
 }

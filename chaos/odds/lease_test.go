@@ -2,6 +2,7 @@ package odds
 
 import (
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -15,11 +16,16 @@ func TestAdviceProposesALeaseThatSolvesTheProblem(t *testing.T) {
 		"preset=leader,pause=20s,pauses-per-year=0": "",
 		"preset=cron,lease=1h":                      "",
 		"go-on=failover":                            "",
-		"preset=leader,pause=20s":                   "40 s",
-		"preset=leader,pauses-per-year=3":           "2 min",
+		"preset=leader,pause=20s":                   "1 min",
+		"preset=leader,pauses-per-year=3":           "3 min",
 		"lease=1s,pause=3s":                         "10 s",
-		"preset=leader,go-on=failover":              "64 s",
-		"preset=leader,lease=1h":                    "2 min",
+		"preset=leader,go-on=failover":              "96 s",
+		"preset=leader,lease=1h":                    "3 min",
+		"preset=leader,go-on=failover,lease=64s":    "96 s",
+		"preset=leader,go-on=failover,lease=95s":    "96 s",
+		"preset=leader,go-on=failover,pause=20s":    "96 s",
+		"preset=cron,go-on=failover":                "96 s",
+		"go-on=failover,lease=2h,down-after=5min":   "16 min",
 	} {
 		n, got := numbers(t, address), ""
 		if match := proposal.FindStringSubmatch(Table{Numbers: n}.Advice()[0].Take); match != nil {
@@ -30,8 +36,19 @@ func TestAdviceProposesALeaseThatSolvesTheProblem(t *testing.T) {
 		}
 		values := n.Values()
 		values["lease"] = strings.ReplaceAll(got, " ", "")
-		if better, err := Parse(values); got != "" && (err != nil || better.aboutLease() != "") {
-			t.Errorf("%s: %v; the advice for %s is: %s", address, err, got, better.aboutLease())
+		better, err := Parse(values)
+		if got == "" {
+			continue
+		} else if err != nil {
+			t.Fatalf("%s: %v", address, err)
+		}
+		first, second := Table{Numbers: n}.Advice(), Table{Numbers: better}.Advice()
+		if proposal.MatchString(second[0].Take) {
+			t.Errorf("%s: the advice for %s is: %s", address, got, second[0].Take)
+		}
+		const settings = 3 // for the servers, the client and the command
+		if got, want := first[len(first)-settings:], second[len(second)-settings:]; !slices.Equal(got, want) {
+			t.Errorf("%s: the settings are\n%v\nbut those for the proposed lease are\n%v", address, got, want)
 		}
 	}
 }

@@ -78,7 +78,7 @@ func (n Numbers) clientSettings(r Row) string {
 	if n.Shape != Leader && 3*n.Work > n.Lease {
 		add("WithAutoExtend", 3*n.Work, "The client extends the lock during the job, but for at most %s, in case the job hangs.")
 	}
-	if hold := n.minHold(); hold > 0 {
+	if hold := n.minHold(r); hold > 0 {
 		add("WithMinHold", hold, "The lock stays taken for at least %s, so that a client that starts a little late "+
 			"does not repeat the job.")
 	}
@@ -100,11 +100,15 @@ func (n Numbers) clientSettings(r Row) string {
 }
 
 // minHold returns how long the lock must stay taken so that a late client does not repeat the job, or 0.
-func (n Numbers) minHold() time.Duration {
+func (n Numbers) minHold(r Row) time.Duration {
 	if n.Shape != Cron || n.waits() {
 		return 0
 	}
-	return min(n.Lease, seconds(0.5/n.Rate))
+	hold := n.Lease
+	if r.Sentinel {
+		hold = max(hold, n.failoverWait()+startSpread)
+	}
+	return min(hold, seconds(0.5/n.Rate)) // the hold of a late client must end before the next period
 }
 
 // call returns a call up to its options, and what the caller must do.

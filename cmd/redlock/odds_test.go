@@ -14,7 +14,6 @@ import (
 
 	"github.com/quorumlock/quorumlock/chaos/odds"
 	chaosreport "github.com/quorumlock/quorumlock/chaos/report"
-	"github.com/quorumlock/quorumlock/internal/testnet"
 )
 
 // printedCommand returns the command as make odds prints it for these answers.
@@ -31,8 +30,8 @@ func printedCommand(t *testing.T, answers map[string]string) string {
 	return command
 }
 
-// mustRunJob runs a command in a shell, and checks that it runs ./job once and prints nothing else.
-func mustRunJob(t *testing.T, command, want string) {
+// mustRunJob runs a command in a shell, and checks that it runs ./job once, under the lock, and prints nothing else.
+func mustRunJob(t *testing.T, command string) {
 	t.Helper()
 	dir := t.TempDir()
 	must(t, os.Symlink(testBinary(t), filepath.Join(dir, "redlock")))
@@ -41,7 +40,7 @@ func mustRunJob(t *testing.T, command, want string) {
 	shell.Dir, shell.Env = dir, append(os.Environ(), runAsRedlock+"=1", "PATH="+dir+":"+os.Getenv("PATH"))
 	var stderr bytes.Buffer
 	shell.Stderr = &stderr
-	if out, err := shell.Output(); err != nil || string(out) != want+"\n" || strings.Contains(stderr.String(), "warning") {
+	if out, err := shell.Output(); err != nil || string(out) != "ran with a token\n" || strings.Contains(stderr.String(), "warning") {
 		t.Errorf("%s\n%v: %s%s", command, err, out, &stderr)
 	}
 }
@@ -61,14 +60,9 @@ func TestCommandsOfTheAdviceRunAsPrinted(t *testing.T) {
 				if !tried[command] {
 					tried[command] = true
 					ownKey := strings.Replace(command, " job ", fmt.Sprintf(" job%d ", len(tried)), 1) // an earlier lock may have a minimum hold
-					mustRunJob(t, strings.NewReplacer(addresses...).Replace(ownKey), "ran with a token")
+					mustRunJob(t, strings.NewReplacer(addresses...).Replace(ownKey))
 				}
 			}
 		}
 	}
-}
-
-func TestCommandOfTheAdviceRunsAHarmlessJobWhileRedisIsDown(t *testing.T) {
-	command := printedCommand(t, map[string]string{"losers": "skip", "data": "no", "go-on": "yes"})
-	mustRunJob(t, strings.Replace(command, "redis1:6379", testnet.UnusedAddr(t), 1), "ran")
 }
