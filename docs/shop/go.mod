@@ -6,7 +6,7 @@ replace github.com/quorumlock/quorumlock => ../..
 
 require (
 	github.com/alicebob/miniredis/v2 v2.40.0
-	github.com/quorumlock/quorumlock v0.0.0-20261228115304-6db089aed8d7
+	github.com/quorumlock/quorumlock v0.0.0-20261229044431-d65ad9484d0f
 	github.com/mattn/go-sqlite3 v1.14.53
 )
 

@@ -5,7 +5,7 @@ go 1.26.0
 replace github.com/quorumlock/quorumlock => ../..
 
 require (
-	github.com/quorumlock/quorumlock v0.0.0-20261228115304-6db089aed8d7
+	github.com/quorumlock/quorumlock v0.0.0-20261229044431-d65ad9484d0f
 	golang.org/x/exp v0.0.0-20261211212107-2c960c75c82f
 )
 
