@@ -13,7 +13,9 @@ import (
 	"fmt"
 	"net"
 	"reflect"
+	"runtime"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -47,9 +49,12 @@ type Group struct {
 // address of one Sentinel, because many groups are named mymaster.
 func (g *Group) String() string { return fmt.Sprintf("%s (Sentinel %s)", g.MasterName, g.Sentinels[0]) }
 
-// IsDialer reports whether f is the method Dial of a [Group].
+// IsDialer reports whether f is the method Dial of a [Group]. It compares the name, because a
+// reference to Dial would link TLS and all of go-redis into programs that open no connection, such
+// as the playground.
 func IsDialer(f dial.Func) bool {
-	return reflect.ValueOf(f).Pointer() == reflect.ValueOf(new(Group).Dial).Pointer()
+	name := runtime.FuncForPC(reflect.ValueOf(f).Pointer()).Name()
+	return strings.HasSuffix(name, "/internal/failover.(*Group).Dial-fm")
 }
 
 // Dial is a [dial.Func] that ignores the address. It connects to the master that the Sentinels

@@ -131,3 +131,10 @@ func TestGroupOfReadsEmptyHosts(t *testing.T) {
 		}
 	}
 }
+
+func TestIsDialerKnowsOnlyTheDialOfAGroup(t *testing.T) {
+	g := patientGroup()
+	if !IsDialer(g.Dial) || IsDialer(g.Dialer.Dial) || IsDialer(nil) {
+		t.Errorf("a group: %v, a plain dialer: %v, none: %v", IsDialer(g.Dial), IsDialer(g.Dialer.Dial), IsDialer(nil))
+	}
+}
