@@ -5,8 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"strings"
 	"sync"
+	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/quorumlock/quorumlock/internal/testenv"
@@ -114,6 +117,44 @@ func TestCloseWaitsForCallsThatAcquire(t *testing.T) {
 	mustBe(t, err, redlock.ErrClosed)
 	must(t, <-closed)
 	m.mustHave(t, "lock", 0)
+}
+
+// Two rivals have three masters, so the call pauses in its contest: it makes way for smaller values, and
+// waits until larger ones have made way. No time passes after Close.
+func TestCloseEndsThePauseOfAContest(t *testing.T) {
+	for pause, digit := range map[string]string{"making way": "0", "leading": "f"} {
+		t.Run(pause, inBubble(func(t *testing.T) {
+			m, client := clientInMemory(t)
+			m.put("lock", strings.Repeat(digit, 40)+" rival-1", 0, 1)
+			m.put("lock", strings.Repeat(digit, 40)+" rival-2", 2)
+			call := acquiring(t.Context(), client.TryAcquire, "lock")
+			mustEndWithClose(t, client, call)
+			m.mustHave(t, "lock", 3)
+		}))
+	}
+}
+
+func TestCloseEndsThePauseBetweenTwoRequestsForAHold(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m, client := clientInMemory(t)
+		m.fault = only(transport.OpExtend, on(syscall.ECONNREFUSED, 0, 1, 2))
+		call := acquiring(t.Context(), client.TryAcquire, "lock", redlock.WithMinHold(longHold))
+		mustEndWithClose(t, client, call)
+		m.mustHave(t, "lock", 0)
+	})
+}
+
+// mustEndWithClose closes a client whose call is pausing in a bubble, and lets no time pass.
+func mustEndWithClose(t *testing.T, client *redlock.Client, call <-chan result) {
+	t.Helper()
+	synctest.Wait()
+	mustEqual(t, "results before Close", len(call), 0)
+	go client.Close()
+	synctest.Wait()
+	if len(call) == 0 {
+		t.Fatal("the call still pauses after Close")
+	}
+	mustBe(t, (<-call).err, redlock.ErrClosed)
 }
 
 // The key would keep a master from other clients for the rest of the lease.

@@ -109,7 +109,7 @@ func (e *extender) insistOnHold(ctx context.Context) error {
 		if e.lease.Err() != nil || awaitsOperator(err) {
 			return holdError(c.name, e.lease.LastFailure(err))
 		}
-		s.clock.Sleep(ctx, min(e.interval(), s.retryMax, e.lease.Left()))
+		c.core.sleep(ctx, min(e.interval(), s.retryMax, e.lease.Left()))
 	}
 	if ctx.Err() != nil {
 		return contextError(ctx, "acquire", c.name)
