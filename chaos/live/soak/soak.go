@@ -107,6 +107,7 @@ func Run(ctx context.Context, c Config) (result Result, err error) {
 		return result, fmt.Errorf("soak: %w", err)
 	}
 	stopReports := Every(time.Second, func() {
+		r.journal.flush() // so that the file shows a running soak; the last flush reports any error
 		counts := r.journal.counts()
 		counts.Footprint = measureFootprint(false)
 		c.Report(counts)
