@@ -46,21 +46,25 @@ func (r *run) judgeSilence(p *process, op string, began, timeout time.Duration) 
 
 // judgeAcquisition judges how long a call for locks, which has just returned, has waited for answers.
 func (r *run) judgeAcquisition(c *call) {
-	if allowedBy("Client.Do waits for the lock", c.waits() && c.MaxWait == 0) {
+	if c.waits() && c.MaxWait == 0 {
 		return // it goes on asking for as long as its context lasts
 	}
 	lastAsked := c.since
 	if c.waits() {
-		lastAsked += allowedBy("WithMaxWait bounds the wait for the lock", c.MaxWait+slack(c.MaxWait))
+		// The call makes its last attempt when its maximum wait has passed.
+		lastAsked += c.MaxWait + slack(c.MaxWait)
 	}
 	// Before its last attempt, the call may have paused to make way for a rival.
-	lastAsked = allowedBy("two master timeouts for an answer of a master", max(lastAsked, c.lastAttempt))
+	lastAsked = max(lastAsked, c.lastAttempt)
 	timeout := c.timeout
 	if c.Call == "all" && c.timesGranted(c.names...) > 0 {
-		timeout += allowedBy("AcquireAll may wait as long again to give its locks back", c.timeout)
+		// After a timeout, AcquireAll may wait as long again to give its locks back.
+		timeout += c.timeout
 	}
 	if c.MinHold > c.ttl && c.timesGranted(c.names...) > 0 {
-		timeout += allowedBy("So even Client.TryAcquire may then take that whole lease", c.ttl/2)
+		// The extension that places the hold may take the whole first lease. judgeSilence allows two
+		// timeouts, so each gets half of the lease.
+		timeout += c.ttl / 2
 	}
 	r.judgeSilence(c.process, c.Call, lastAsked, timeout)
 }
@@ -88,7 +92,8 @@ func (r *run) judgeLoss(g *grant) {
 func (r *run) wasShown(g *grant) bool {
 	shown, named := r.revoked[g.call.owner]
 	if named && g.call.OneEntry {
-		shown = allowedBy("it stands for all its readers, including those that join it after Status", r.endOfEntry(g, shown))
+		// An entry is one holder, and stands also for the readers that join it after Status.
+		shown = r.endOfEntry(g, shown)
 	}
 	return named && g.began <= shown
 }
@@ -130,15 +135,16 @@ func (r *run) judgeLostCallback(c *call, name string) {
 func (r *run) expectCleanUp(c *call) {
 	c.over = min(c.over, r.now())
 	keepsHold := c.MinHold > 0 && len(c.grants) > 0 && c.End != cancelsHold
-	if allowedBy("No client gets a lock before its minimum hold (WithMinHold) has passed", keepsHold) {
-		return // judgeLife bounds the life of these keys
+	if keepsHold {
+		return // these keys must stay for the hold, and judgeLife bounds their life
 	}
-	if allowedBy("for up to 1,024 locks per master", c.Many > 1024) {
-		return
+	if c.Many > 1024 {
+		return // a client remembers missed releases for only so many locks per master
 	}
 	for master := range c.process.Trips {
 		due, answersInTime := r.cleanUpTime(c, master)
-		if allowedBy("if the master answers again within the TTL", answersInTime) && due < r.plan.Length {
+		// If the master is away for longer than the TTL, the key may expire instead.
+		if answersInTime && due < r.plan.Length {
 			planned := r.now()
 			time.AfterFunc(due-planned, func() { r.judgeCleanUp(c, master, planned) })
 		}
@@ -166,8 +172,8 @@ func (r *run) cleanUpTime(c *call, master int) (due time.Duration, answersInTime
 func (r *run) judgeCleanUp(c *call, master int, planned time.Duration) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if allowedBy("A client repeats a release until the client is closed", c.process.running.Err() != nil) {
-		return
+	if c.process.running.Err() != nil {
+		return // a closed client repeats no release
 	}
 	surprises := func(f fault) bool { return f.Aim != nil && f.At >= planned && f.hits(c.process.number, master) }
 	if slices.ContainsFunc(r.plan.Faults, surprises) {
@@ -176,8 +182,8 @@ func (r *run) judgeCleanUp(c *call, master int, planned time.Duration) {
 	}
 	for _, name := range c.names {
 		outlasts := func(other *call) bool { return other.owner == c.owner && other.over > c.over }
-		if allowedBy("The readers of one client with the same owner and TTL share one entry", slices.ContainsFunc(r.lock(name).sharers, outlasts)) {
-			continue // the last reader deletes the entry
+		if slices.ContainsFunc(r.lock(name).sharers, outlasts) {
+			continue // several readers share the entry, and the last one deletes it
 		}
 		for slot := range c.slots() {
 			life := r.keyOf(master, transport.SlotKey(name, slot), c.owner)
@@ -227,7 +233,7 @@ func (r *run) judgeEntries(master int, key string) {
 func (r *run) longestLife(master int, ttl time.Duration) time.Duration {
 	for _, f := range r.allFaults {
 		if f.Kind == "clock-back" && slices.Contains(f.Masters, master) {
-			ttl += allowedBy("A key expires by the clock of its master", f.Amount)
+			ttl += f.Amount // a key expires by the clock of its master
 		}
 	}
 	return ttl + slack(ttl)
@@ -243,10 +249,12 @@ type afterlife struct{ ordinary, check, slowExtension time.Duration }
 
 func (r *run) afterlifeOf(p *process) afterlife {
 	a := afterlife{ordinary: fewTimeouts * p.longestTimeout}
-	a.check = allowedBy("its goroutines may outlive Close by a few seconds", a.ordinary+fewTimeouts*checkTimeout)
+	// A check has a master timeout of its own, which may be longer than that of any lock.
+	a.check = a.ordinary + fewTimeouts*checkTimeout
 	if len(p.failedExtensions) > 0 {
+		// A slow extension waits in go-redis for up to a minute, and Close cannot interrupt it.
 		last := slices.Max(p.failedExtensions)
-		a.slowExtension = allowedBy("or after a minute at most", a.ordinary+last+time.Minute-min(p.ended, r.now()))
+		a.slowExtension = a.ordinary + last + time.Minute - min(p.ended, r.now())
 	}
 	return a
 }
@@ -268,7 +276,8 @@ func (r *run) judgeRemains() {
 	for _, p := range r.processes {
 		a := r.afterlifeOf(p)
 		longest.check, longest.slowExtension = max(longest.check, a.check), max(longest.slowExtension, a.slowExtension)
-		slowRequests += allowedBy("A slow extension may leave one goroutine per master in go-redis", len(p.failedExtensions)*len(p.links))
+		// Each slow extension may leave one goroutine per master in go-redis.
+		slowRequests += len(p.failedExtensions) * len(p.links)
 	}
 	r.mu.Unlock()
 	if r.judgeGoroutines(true, slowRequests) {

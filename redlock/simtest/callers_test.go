@@ -141,9 +141,8 @@ func (r *run) lead(c *call) {
 		return nil
 	}, r.options(c)...)
 	if waiting && len(c.grants) > 0 {
-		mayGiveUp := allowedBy("Every wait for a lock, an extension or a release ends with its context", ctx.Err() != nil) ||
-			allowedBy("and none of them stops", c.process.running.Err() != nil) ||
-			allowedBy("WithMaxWait bounds the wait for the lock", c.MaxWait != 0)
+		// Only its context, Close or a maximum wait may end the wait of a leader.
+		mayGiveUp := ctx.Err() != nil || c.process.running.Err() != nil || c.MaxWait != 0
 		r.check(leaderIsReplaced, mayGiveUp, c.names[0], "%v does not compete again after a loss: %v", c, err)
 	}
 	r.afterRelease(c, !waiting, err)
@@ -313,7 +312,7 @@ func (r *run) checkMasters(c *call) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	p.lastCall, p.checks = r.now(), true
-	timeout := cmp.Or(p.Timeout, allowedBy("Without WithMasterTimeout, its master timeout is 1 s", checkTimeout))
+	timeout := cmp.Or(p.Timeout, checkTimeout)
 	connecting := p.trip()
 	hindersDials := func(f fault) bool {
 		return !slices.Contains([]string{"stall", "slow", "late", "swallow", "drop"}, f.Kind)
@@ -321,7 +320,9 @@ func (r *run) checkMasters(c *call) {
 	if slices.ContainsFunc(r.plan.Faults, hindersDials) {
 		connecting += max(dialTimeout, 2*timeout) // go-redis may dial again
 	}
-	r.judgeSilence(p, "Check", began, timeout+allowedBy("also waits for a new connection, as long as the dial timeout allows", connecting/2))
+	// A check also waits for a new connection, as long as the dial timeout allows. judgeSilence
+	// allows two timeouts, so each gets half of that time.
+	r.judgeSilence(p, "Check", began, timeout+connecting/2)
 }
 
 // badName begins the names of calls with bad input.

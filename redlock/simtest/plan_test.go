@@ -111,7 +111,7 @@ func (c *clientPlan) timeout(ttl time.Duration) time.Duration {
 func (c *clientPlan) timeoutOf(caller *callerPlan) time.Duration {
 	ttl := cmp.Or(caller.TTL, c.TTL)
 	if caller.extendLimit() == 0 {
-		ttl = allowedBy("A minimum hold can lengthen the TTL", max(ttl, caller.MinHold))
+		ttl = max(ttl, caller.MinHold) // a minimum hold can lengthen the TTL
 	}
 	return c.timeout(ttl)
 }

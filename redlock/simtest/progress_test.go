@@ -13,6 +13,9 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
+// The judges of this file watch the guarantees on progress, which docs/design/guarantees.md states.
+// Such a judge may spare a corner that no user would notice. Its comment then gives the reason.
+
 // An episode is a time in which calls ask for one lock without a break.
 type episode struct {
 	start   time.Duration
@@ -79,7 +82,7 @@ func (r *run) gap(l *lock) time.Duration {
 	usesOne := func(c callerPlan) bool { return c.Call == "other-library" && slices.Contains(c.Locks, l.name) }
 	expectsOne := func(c clientPlan) bool { return c.OtherLibraries }
 	if slices.ContainsFunc(r.plan.Callers, usesOne) || slices.ContainsFunc(r.plan.Clients, expectsOne) {
-		return allowedBy("a call may stay back for 300 ms", 300*time.Millisecond)
+		return 300 * time.Millisecond
 	}
 	return 0
 }
@@ -88,7 +91,7 @@ func (r *run) leaveEpisode(l *lock, c *call, err error) {
 	e := &l.episode
 	e.granted = e.granted || err == nil
 	if gaveUp := err != nil && c.waits(); gaveUp && !r.hasQuorums(r.answers, r.now()) {
-		l.watch.vanished = allowedBy("A waiter that gives up during an outage counts as vanished", true)
+		l.watch.vanished = true // its ticket stays on the masters
 	}
 	e.excused = e.excused || err != nil && r.mayFail(l, c, err)
 	if len(l.asking) > 0 || !e.free || e.excused || !r.hasQuorums(r.answers, e.start) {
@@ -117,36 +120,46 @@ func (r *run) mayFail(l *lock, c *call, err error) bool {
 	timedOut := errors.Is(err, context.DeadlineExceeded)
 	needed := acquireTrips*c.process.trip() + localDelay
 	if r.gap(l) > 0 {
-		needed += allowedBy("at most half the time until its deadline", c.Deadline/2)
+		needed += c.Deadline / 2 // a call stays back for at most half of its time
 	}
 	stepsClock := func(f fault) bool {
 		return f.Kind == "client-clock" && slices.Contains(f.Clients, c.Client) && c.start <= f.At && f.At <= r.now()
 	}
-	return allowedBy("and none of them stops", c.process.running.Err() != nil || timedOut && l.episode.calls > 1) ||
-		allowedBy("Every wait for a lock, an extension or a release ends with its context", c.canceled() || timedOut && c.Deadline < needed) ||
-		allowedBy("A free lock can be acquired", len(c.names) > 1 && !r.asksAlone(c)) ||
-		allowedBy("it uses the larger difference of two clocks", slices.ContainsFunc(r.plan.Faults, stepsClock)) ||
-		r.lateByHandshake(c, c.start) || r.metDeadConnection(c)
+	switch {
+	case c.process.running.Err() != nil || c.canceled():
+		return true
+	case timedOut && l.episode.calls > 1:
+		return true // a race needs a winner only if none of its clients stops
+	case timedOut && c.Deadline < needed:
+		return true
+	case len(c.names) > 1 && !r.asksAlone(c):
+		return true // another lock of the set may not have been free
+	case slices.ContainsFunc(r.plan.Faults, stepsClock):
+		return true // the client goes by the faster of its two clocks, so its time may have run out
+	}
+	return r.lateByHandshake(c, c.start) || r.metDeadConnection(c)
 }
 
 // metDeadConnection reports whether the client has written to a connection that a fault has killed,
-// during a call or in a batch for which the call may have waited.
+// during a call or in a batch for which the call may have waited. Such a request gets no answer,
+// although its master is up.
 func (r *run) metDeadConnection(c *call) bool { return r.metDeadConnectionSince(c, c.start) }
 
 func (r *run) metDeadConnectionSince(c *call, since time.Duration) bool {
 	for _, link := range c.process.links {
 		if link.Traffic().LastLostWrite.After(r.start.Add(since - 2*c.process.longestTimeout)) {
-			return allowedBy("A request on a connection that has died silently gets no answer", true)
+			return true
 		}
 	}
 	return false
 }
 
-// lateByHandshake reports whether a call has needed a new connection, which is so distant that the answer takes longer than the timeout.
+// lateByHandshake reports whether a call has needed a new connection to a master that is so distant
+// that the handshake and the answer together take longer than the timeout.
 func (r *run) lateByHandshake(c *call, since time.Duration) bool {
 	for master, link := range c.process.links {
 		if link.Traffic().LastConnect.Sub(r.start) >= since && handshakeTrips*c.process.Trips[master] > c.timeout {
-			return allowedBy("If a request needs a new connection, the handshake is part of the answer", true)
+			return true
 		}
 	}
 	return false
@@ -162,8 +175,8 @@ func (r *run) promptBound(grants []*grant) time.Duration {
 				backing++
 			}
 		}
-		if allowedBy("once a quorum has granted", backing < p.quorum()) {
-			return never
+		if backing < p.quorum() {
+			return never // the call needs the slower masters for its quorum
 		}
 	}
 	return requestTrips * p.trip()
@@ -172,12 +185,14 @@ func (r *run) promptBound(grants []*grant) time.Duration {
 // judgePromptness judges a call that has just returned. A fault may make the other masters as slow as it likes.
 func (r *run) judgePromptness(c *call, op string, began, bound time.Duration, err error) {
 	unharmed := !slices.ContainsFunc(r.plan.Faults, func(f fault) bool { return f.Masters != nil && f.At >= began && f.At <= r.now() })
-	quorumAnswers := allowedBy("While a quorum of the masters answers", unharmed && !r.metDeadConnection(c) && !r.lateByHandshake(c, began))
+	quorumAnswers := unharmed && !r.metDeadConnection(c) && !r.lateByHandshake(c, began)
 	if err == nil && bound < never && quorumAnswers {
 		const perBatch = 16 // the fewest requests that share a round trip
 		took, queued := r.now()-began, time.Duration(c.Many/perBatch)*c.process.trip()
-		if c.process.Cold && r.mastersDisagreeOnTime() { // the first answer includes a handshake
-			bound += allowedBy("waits up to three times as long again for the other masters", 3*handshakeTrips*c.process.trip())
+		if c.process.Cold && r.mastersDisagreeOnTime() {
+			// If the first quorum disagrees on the token, the client waits three times as long again
+			// for the other masters. The first answer includes a handshake.
+			bound += 3 * handshakeTrips * c.process.trip()
 		}
 		r.check(slowMastersDelayNothing, took <= bound+queued+localDelay, c.names[0], "%s of %v takes %v", op, c, took)
 	}
@@ -290,7 +305,7 @@ func (r *run) blocked(l *lock, waiters []*call) bool {
 	for _, c := range waiters {
 		if blocker := r.blockerOf(c, staying); blocker != "" && !r.mayJoinReaders(l, c) {
 			l.watch.blocker = blocker
-			return allowedBy("hands the lock over to the one that has waited longest", true) // the others may be behind it
+			return true // the other waiters may be behind this one in line
 		}
 	}
 	return false
@@ -323,8 +338,8 @@ func (r *run) blockerOf(c *call, staying map[place]string) (blocker string) {
 // mayJoinReaders reports whether a waiter is a reader that the present readers must admit.
 func (r *run) mayJoinReaders(l *lock, c *call) bool {
 	isRevoked := func(value string) bool { _, revoked := r.revoked[ownerOf(value)]; return revoked }
-	if !c.Shared || allowedBy("A revocation (Client.Revoke) lets no client in", slices.ContainsFunc(l.watch.values, isRevoked)) {
-		return false
+	if !c.Shared || slices.ContainsFunc(l.watch.values, isRevoked) {
+		return false // a revocation lets no client in before the holder has ended
 	}
 	masters := map[redlock.Token]int{}
 	for master := range c.process.links {
@@ -332,8 +347,9 @@ func (r *run) mayJoinReaders(l *lock, c *call) bool {
 			masters[token]++
 		}
 	}
+	// A new reader needs a quorum of masters that have the token of the present readers.
 	isQuorum := func(n int) bool { return n >= c.process.quorum() }
-	return allowedBy("a new reader needs a quorum of masters that have their token", slices.ContainsFunc(slices.Collect(maps.Values(masters)), isQuorum))
+	return slices.ContainsFunc(slices.Collect(maps.Values(masters)), isQuorum)
 }
 
 // openList returns the token of the readers on a master, and whether that master admits more of them.
@@ -363,7 +379,7 @@ func (r *run) allowedDelay(l *lock, c *call) (time.Duration, *judge) {
 	trips := 3*r.settleTime() + r.gap(l)
 	if hasLed := c.Call == "lead" && len(c.grants) > 0; hasLed && !r.undisturbed(c.since) {
 		// Lead first releases the lock that it has lost. No quorum grants that, so it waits for all masters.
-		trips += allowedBy("waits longer than two master timeouts for an answer", 2*c.timeout)
+		trips += 2 * c.timeout
 	}
 	var gone *call
 	if holder, known := r.owners.Load(ownerOf(l.watch.blocker)); known && holder.(*call).process.died {
@@ -372,14 +388,15 @@ func (r *run) allowedDelay(l *lock, c *call) (time.Duration, *judge) {
 	followsLeader := gone != nil && gone.Call == "lead" && c.Call == "lead"
 	switch {
 	case followsLeader && l.watch.vanished:
-		return allowedBy("or one second if standbys stop too", time.Second) + trips, leaderIsReplaced
+		// Standbys have stopped too, and the masters need up to a second to skip them.
+		return time.Second + trips, leaderIsReplaced
 	case followsLeader:
-		return allowedBy("within its TTL and the longest backoff", c.process.retry()) + trips, leaderIsReplaced
+		return c.process.retry() + trips, leaderIsReplaced
 	case l.watch.vanished:
-		ttl := allowedBy("a TTL below one second counts as one second", max(c.ttl, time.Second))
+		ttl := max(c.ttl, time.Second) // a roll call takes its time, however short the TTL is
 		return ttl + time.Second + trips, vanishedWaitersAreSkipped
 	}
-	backoff := allowedBy("or one attempt per backoff if it cannot be woken", c.process.retry())
+	backoff := c.process.retry() // no message may have woken the waiter
 	if gone != nil {
 		return backoff + trips, goneHolderFreesLock
 	}
@@ -422,7 +439,7 @@ func (r *run) allowedRate(l *lock, c *call) float64 {
 			continue
 		}
 		ttl := r.plan.Clients[caller.Client].TTL
-		period = allowedBy("the waiter sends a few requests per TTL", min(period, ttl))
+		period = min(period, ttl) // a waiter polls when a lease ends, and at least once per TTL
 		if caller.Client != c.Client || c.callerPlan == &r.plan.Callers[i] {
 			continue
 		}
@@ -433,12 +450,12 @@ func (r *run) allowedRate(l *lock, c *call) float64 {
 			others += revocationsPerSecond
 		}
 	}
-	rate := allowedBy("a few requests a second", few/period.Seconds()) + others
+	rate := few/period.Seconds() + others
 	if getsNoMessage := c.process.NoMessages || ownerOf(l.watch.blocker) == "" || !r.heldByQuorum(l, c); getsNoMessage {
 		const backoffsPerLongest = 3 // two on average, because a backoff is random
-		rate += allowedBy("one attempt per backoff if it cannot be woken", backoffsPerLongest/c.process.retry().Seconds())
+		rate += backoffsPerLongest / c.process.retry().Seconds()
 		if c.process.NoMessages { // it asks for the lock instead of polling it, and then releases it on the masters that have not answered yet
-			rate += allowedBy("A key that a failed attempt or a release leaves on a master is deleted", backoffsPerLongest/c.process.retry().Seconds())
+			rate += backoffsPerLongest / c.process.retry().Seconds()
 		}
 	}
 	return rate
@@ -472,7 +489,7 @@ func (r *run) judgeLeaseLength(g *grant, left time.Duration) {
 	seemsLate := r.stepsClock(c)
 	allowed := max(c.ttl, g.at+c.MinHold-r.now())
 	if c.extendLimit() == 0 && (g.extendsLate || seemsLate) {
-		allowed = allowedBy("A minimum hold can lengthen the TTL", max(c.ttl, c.MinHold))
+		allowed = max(c.ttl, c.MinHold) // the hold becomes the TTL of a holder that extends late
 	}
 	r.check(goneHolderFreesLock, left <= allowed+slack(allowed), g.Name(), "%v is valid for %v; allowed: %v", g, left, allowed)
 }
@@ -484,8 +501,8 @@ func (r *run) judgeLaterLocks(c *call) {
 	if len(c.missing) < 2 || r.now() < givenBack || !r.calm(c.start) {
 		return
 	}
-	if allowedBy("The readers of one client with the same owner and TTL share one entry", c.OneEntry) {
-		return // the entry may be that of another call
+	if c.OneEntry {
+		return // the readers of a client share the entry, so it may be that of another call
 	}
 	for _, name := range c.missing[1:] {
 		for slot := range c.slots() {
@@ -506,12 +523,12 @@ func (r *run) judgeRepairs(g *grant) {
 	const repairTime = 3 * time.Second // a reader repeats a repair every 2 s
 	c := g.call
 	since := r.now() - repairTime - 2*c.timeout
-	if _, revoked := r.revoked[c.owner]; !c.Shared || g.at > since || g.Err() != nil || allowedBy("Client.Revoke makes that holder let go", revoked) {
-		return
+	if _, revoked := r.revoked[c.owner]; !c.Shared || g.at > since || g.Err() != nil || revoked {
+		return // a reader that has ended, or must let go, repairs nothing
 	}
 	for master := range c.process.links {
 		losesData := func(f fault) bool { return f.kind().losesData && slices.Contains(f.Masters, master) }
-		keepsData := allowedBy("While no master loses a key that it has acknowledged", !slices.ContainsFunc(r.plan.Faults, losesData))
+		keepsData := !slices.ContainsFunc(r.plan.Faults, losesData)
 		if keepsData && r.answers(master, since) && handshakeTrips*c.process.Trips[master] < c.timeout && c.process.running.Err() == nil {
 			text, _ := r.masters[master].Get(g.key())
 			r.check(freeLockIsGranted, text != "", g.Name(), "%v has not brought its token to master %d", g, master)
@@ -534,8 +551,8 @@ func (r *run) judgePassing(l *lock, g *grant) {
 	r.judgeSuccession(l, g.call)
 	l.watch.idleSince = r.now()
 	l.watch.vanished = l.watch.vanished && r.hasOrphanedTicket(l)
-	if allowedBy("If a lease or a minimum hold runs out instead of a release, any client may get the lock first", r.holdRanOut(l) || r.leaseRanOut(l)) {
-		return
+	if r.holdRanOut(l) || r.leaseRanOut(l) {
+		return // no release has handed the lock over, so any client may get it first
 	}
 	for _, c := range l.waiters() {
 		if !r.calm(r.now()) {
@@ -543,10 +560,11 @@ func (r *run) judgePassing(l *lock, g *grant) {
 		}
 		queued := c.since + r.settleTime()
 		if !r.undisturbed(c.since) { // its first attempt may wait for a slow master
-			queued += allowedBy("waits longer than two master timeouts for an answer", 2*c.timeout)
+			queued += 2 * c.timeout
 		}
 		passed := c != g.call && g.call.start > queued && !(c.Shared && g.call.Shared)
-		if !passed || allowedBy("if the masters are single servers that can send it messages", c.process.NoMessages) || r.now()-c.lastPass < turn {
+		// A waiter that the masters cannot wake has no place in their lists.
+		if !passed || c.process.NoMessages || r.now()-c.lastPass < turn {
 			continue
 		}
 		c.passes, c.lastPass = c.passes+1, r.now()

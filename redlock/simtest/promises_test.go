@@ -11,8 +11,8 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// The judges of this file watch what doc.go promises about single calls, outside its lists of guarantees.
-// Each reports under the guarantee that is closest to its promise.
+// The judges of this file watch what the documentation promises about single calls, outside its lists
+// of guarantees. Each reports under the guarantee that is closest to its promise.
 
 // judgeFailure judges a call that has just returned without its locks. A caller that waits must
 // outlast all holders and outages, and its error must say why it has given up.
@@ -23,10 +23,9 @@ func (r *run) judgeFailure(c *call, err error) {
 	contextEnded := errors.Is(err, context.Canceled) && c.canceled() || errors.Is(err, context.DeadlineExceeded) && c.Deadline > 0
 	waited := r.now() - c.start
 	setLostALock := c.Call == "all" && (errors.Is(err, redlock.ErrExpired) || errors.Is(err, redlock.ErrLost))
-	mayGiveUp := allowedBy("Every wait for a lock, an extension or a release ends with its context", contextEnded) ||
-		allowedBy("and none of them stops", c.process.running.Err() != nil) ||
-		allowedBy("WithMaxWait bounds the wait for the lock", c.MaxWait > 0 && (waited+slack(waited) >= c.MaxWait || r.stepsClock(c))) ||
-		allowedBy("Such a lock ends with its lease or its release", setLostALock)
+	maxWaitPassed := c.MaxWait > 0 && (waited+slack(waited) >= c.MaxWait || r.stepsClock(c))
+	closed := c.process.running.Err() != nil
+	mayGiveUp := contextEnded || closed || maxWaitPassed || setLostALock
 	r.check(freeLockIsGranted, mayGiveUp, c.names[0], "%v gives up after %v: %v", c, waited, err)
 }
 
@@ -35,10 +34,11 @@ func (c *call) canceled() bool {
 	return slices.ContainsFunc(c.process.cancelations, func(at time.Duration) bool { return at >= c.start })
 }
 
-// stepsClock reports whether a fault of the plan steps the wall clock of a call's client.
+// stepsClock reports whether a fault of the plan steps the wall clock of a call's client. The client
+// goes by the faster of its two clocks, so its waits and leases may then end early.
 func (r *run) stepsClock(c *call) bool {
 	steps := func(f fault) bool { return f.Kind == "client-clock" && slices.Contains(f.Clients, c.Client) }
-	return allowedBy("it uses the larger difference of two clocks", slices.ContainsFunc(r.plan.Faults, steps))
+	return slices.ContainsFunc(r.plan.Faults, steps)
 }
 
 // judgeMaxWait judges a call that has just returned. Even masters that answer must not keep it much
@@ -49,7 +49,7 @@ func (r *run) judgeMaxWait(c *call) {
 	}
 	allowed := c.MaxWait + fewTimeouts*c.timeout // for its last attempt, which may meet rivals
 	if c.MinHold > c.ttl {
-		allowed += allowedBy("may then take that whole lease to return", c.ttl)
+		allowed += c.ttl // the extension that places the hold may take the whole first lease
 	}
 	waited := r.now() - c.since
 	r.check(waitsEndWithContext, waited <= allowed+slack(allowed), c.names[0], "%v waits for %v; its maximum is %v", c, waited, c.MaxWait)
@@ -69,10 +69,10 @@ func (r *run) judgeQueueOrder(l *lock, g *grant) {
 
 // queuesAtOnce reports whether a call enters the queue at its start, and stays until it returns.
 func queuesAtOnce(c *call) bool {
-	return allowedBy("Callers of Client.Acquire and Client.Do wait in that queue", c.Call == "acquire" || c.Call == "do") &&
-		allowedBy("A reader enters the queue only after the masters have refused it", !c.Shared) &&
-		allowedBy("A caller that wants a slot also asks the masters first", c.slots() == 1) &&
-		allowedBy("a call that acquires a lock also extends it", c.MinHold <= c.ttl) // if that fails, it enters the queue again
+	usesQueue := c.Call == "acquire" || c.Call == "do"
+	asksMastersFirst := c.Shared || c.slots() > 1
+	mayEnterAgain := c.MinHold > c.ttl // if the extension that places its hold fails
+	return usesQueue && !asksMastersFirst && !mayEnterAgain
 }
 
 // judgeWorkContext judges the context under which a caller has worked until now. It must have ended
@@ -83,7 +83,8 @@ func (r *run) judgeWorkContext(c *call, h held) {
 	for _, g := range h.grants {
 		r.check(lossIsSignaled, g.ended >= r.now(), g.Name(), "%v has ended at %v, and the context of its work has not", g, g.ended)
 	}
-	if h.ctx.Err() != nil && !allowedBy("The function's context ends when the lock ends", c.Call == "do" || c.Call == "lead" || c.Call == "nested") {
+	endsWithCaller := c.Call == "do" || c.Call == "lead" || c.Call == "nested"
+	if h.ctx.Err() != nil && !endsWithCaller {
 		lost := slices.ContainsFunc(h.grants, func(g *grant) bool { return g.Err() != nil })
 		r.check(lossIsSignaled, lost, c.names[0], "the context of %v has ended without its lock: %v", c, context.Cause(h.ctx))
 	}
@@ -109,20 +110,22 @@ func (r *run) leaseLeft(g *grant) time.Duration {
 	return time.Duration(float64(use(g.Remaining)()) / (1 + g.call.process.Clock.Drift))
 }
 
-// holdLeft returns for how long the minimum hold of a grant must still keep other clients out.
+// holdLeft returns for how long the minimum hold of a grant must still keep other clients out, apart
+// from the drift. A revocation ends a hold, and so does CancelMinHold.
 func (r *run) holdLeft(g *grant) time.Duration {
 	_, revoked := r.revoked[g.call.owner]
-	if allowedBy("A revocation ends a minimum hold, and so does Lock.CancelMinHold", revoked || !g.keepHold) {
+	if revoked || !g.keepHold {
 		return 0
 	}
 	hold := g.call.MinHold
-	return max(g.began+hold-allowedBy("has passed, apart from the drift", slack(hold))-r.now(), 0)
+	return max(g.began+hold-slack(hold)-r.now(), 0)
 }
 
-// judgeCounters needs no later grant: if fewer masters than a quorum have counted a token, the others
-// could grant a smaller one.
+// judgeCounters needs no later grant: if fewer masters than a quorum have counted a token, the
+// others could grant a smaller one. A faulty master may have lost the counter that it has
+// acknowledged, so in a plan with such a master, the tokens themselves decide (judgeTokens).
 func (r *run) judgeCounters(g *grant) {
-	if allowedBy("While no master loses a counter that it has acknowledged", r.tolerance.faulty > 0) || g.Err() != nil {
+	if r.tolerance.faulty > 0 || g.Err() != nil {
 		return
 	}
 	key, counted := transport.CounterKey(g.key()), 0

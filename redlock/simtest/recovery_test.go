@@ -10,26 +10,28 @@ func (f fault) killsConnections() bool { return f.Kind == "drop" || f.Kind == "s
 // over returns when the masters of a fault answer as before.
 func (f fault) over(p *plan) time.Duration {
 	if f.Kind == "restart" || f.Kind == "restart-empty" {
-		return f.end() + allowedBy("A master does not count during its rejoin delay", p.Rejoin)
+		return f.end() + p.Rejoin // a master does not count during its rejoin delay
 	}
 	return f.end()
 }
 
-// reconnected returns when a new call no longer feels the fault.
+// reconnected returns when a new call no longer feels the fault. After an outage, go-redis may need
+// a second to dial again.
 func (f fault) reconnected(p *plan) time.Duration {
-	return f.over(p) + allowedBy("After an outage, calls may fail for another second", time.Second)
+	return f.over(p) + time.Second
 }
 
 // healed returns when waiters no longer feel the fault. They may have missed a message, and must
-// have their subscriptions again.
+// have their subscriptions again, which usually takes up to 5 s.
 func (f fault) healed(p *plan) time.Duration {
 	switch {
 	case f.killsConnections():
-		return f.over(p) + allowedBy("or for 20 s if their connections have died silently", 20*time.Second)
+		// A subscription finds out only by an unanswered PING that its connection is dead.
+		return f.over(p) + 20*time.Second
 	case f.Kind == "clock-back":
-		f.At += allowedBy("A key expires by the clock of its master", f.Amount)
+		f.At += f.Amount // keys expire by the clock of their master, so they stay that much longer
 	}
-	return f.over(p) + allowedBy("Waiters may miss their turn for 5 s", 5*time.Second)
+	return f.over(p) + 5*time.Second
 }
 
 // answers reports whether no new call has felt a fault at a master from a time until now.
@@ -51,7 +53,8 @@ func (r *run) spared(master int, since time.Duration, feltUntil func(fault, *pla
 // calm reports whether each client has had a quorum of sound masters from a time until now.
 func (r *run) calm(since time.Duration) bool { return r.hasQuorums(r.sound, since) }
 
-// hasQuorums reports whether each client has had a quorum of masters that count, from a time until now.
+// hasQuorums reports whether each client has had a quorum of masters that count, from a time until
+// now. That is the condition of all guarantees on progress.
 func (r *run) hasQuorums(counts func(master int, since time.Duration) bool, since time.Duration) bool {
 	for _, p := range r.processes {
 		masters := 0
@@ -60,7 +63,7 @@ func (r *run) hasQuorums(counts func(master int, since time.Duration) bool, sinc
 				masters++
 			}
 		}
-		if allowedBy("While a quorum of the masters answers", masters < p.quorum()) {
+		if masters < p.quorum() {
 			return false
 		}
 	}

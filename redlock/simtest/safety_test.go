@@ -10,6 +10,9 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
+// The judges of this file watch the guarantees on safety, and make no exception. They leave a case
+// out only where the guarantee itself does not apply, as redlock/doc.go states it.
+
 // A tolerance says which guarantees the faults of a plan leave.
 type tolerance struct {
 	exclusion, tokens bool
@@ -36,9 +39,8 @@ func toleranceOf(p *plan) tolerance {
 			}
 		}
 	}
-	tolerates := func(faulty map[int]bool) bool {
-		return allowedBy("also hold if up to 2q - n - 1 masters are faulty", len(faulty) < shared)
-	}
+	// Of the masters that any two quorums share, one must be sound.
+	tolerates := func(faulty map[int]bool) bool { return len(faulty) < shared }
 	return tolerance{tolerates(loseKeys), tolerates(loseCounters), len(loseCounters), oneList}
 }
 
@@ -63,11 +65,11 @@ func (r *run) checkSafety(j *judge, holds bool, lock, format string, args ...any
 func (r *run) judgeGrant(l *lock, g *grant) {
 	r.check(slotsHaveOneHolder, g.Slot() < g.call.slots(), l.name, "%v has slot %d of %d", g, g.Slot(), g.call.slots())
 	for _, earlier := range l.grants {
-		if allowedBy("Each slot counts as a lock of its own", earlier.Slot() != g.Slot()) {
-			continue
+		if earlier.Slot() != g.Slot() {
+			continue // each slot is a lock of its own
 		}
-		withReader := g.call.Shared || earlier.call.Shared
-		needsCounters := allowedBy("The guarantees on readers need the conditions of both of the first two lists", withReader)
+		// The guarantees on readers need masters that keep both their keys and their counters.
+		needsCounters := g.call.Shared || earlier.call.Shared
 		excludes := r.tolerance.exclusion && (r.tolerance.tokens || !needsCounters)
 		if excludes && g.Err() == nil {
 			r.judgeExclusion(earlier, g)
@@ -81,7 +83,7 @@ func (r *run) judgeGrant(l *lock, g *grant) {
 func (r *run) judgeExclusion(earlier, g *grant) {
 	name, overlap := g.Name(), earlier.Err() == nil
 	switch {
-	case allowedBy("two readers are the exception", g.call.Shared && earlier.call.Shared):
+	case g.call.Shared && earlier.call.Shared: // readers share a lock and its token
 		r.checkSafety(readersExcludeWriters, !overlap || g.Token() == earlier.Token(), name, "%v reads beside %v", g, earlier)
 		return
 	case g.call.Shared || earlier.call.Shared:
@@ -96,16 +98,17 @@ func (r *run) judgeExclusion(earlier, g *grant) {
 		working := !earlier.stopped && r.now() < earlier.until
 		r.checkSafety(revocationWaits, !working, name, "%v begins while %v may work until %v", g, earlier, earlier.until)
 	}
-	holdHasEnded := allowedBy("A revocation ends a minimum hold, and so does Lock.CancelMinHold", revoked || !earlier.keepHold)
+	// A revocation ends a hold, and so does CancelMinHold. The slack is for the drift.
+	holdHasEnded := revoked || !earlier.keepHold
 	if hold := earlier.call.MinHold; hold > 0 && !holdHasEnded {
-		r.checkSafety(holdIsKept, r.now() >= earlier.began+hold-allowedBy("has passed, apart from the drift", slack(hold)), name, "%v begins within the hold of %v", g, earlier)
+		r.checkSafety(holdIsKept, r.now() >= earlier.began+hold-slack(hold), name, "%v begins within the hold of %v", g, earlier)
 	}
 }
 
 func (r *run) judgeTokens(earlier, g *grant) {
 	name := g.Name()
-	ordered := allowedBy("If one grant was returned before another was requested", earlier.returned < g.call.requested)
-	if allowedBy("two readers are the exception", g.call.Shared && earlier.call.Shared) {
+	ordered := earlier.returned < g.call.requested
+	if g.call.Shared && earlier.call.Shared { // two readers may have the same token
 		if ordered {
 			r.checkSafety(readersTokensRise, earlier.Token() <= g.Token(), name, "%v follows %v", g, earlier)
 		}
@@ -118,8 +121,10 @@ func (r *run) judgeTokens(earlier, g *grant) {
 }
 
 // judgeBacking needs no rival: a quorum must have the key for the rest of a lease or a minimum hold.
+// A faulty master may have lost the key that it has acknowledged, so in a plan with such a master,
+// the grants themselves decide (judgeExclusion).
 func (r *run) judgeBacking(j *judge, g *grant, left time.Duration) {
-	if left == 0 || allowedBy("While no master loses a key that it has acknowledged", r.tolerance.faulty > 0) {
+	if left == 0 || r.tolerance.faulty > 0 {
 		return
 	}
 	backing := 0

@@ -12,7 +12,7 @@ func (r *run) extendsInTime(g *grant) bool {
 	c := g.call
 	automatic := c.extendLimit() == redlock.NoLimit
 	byCalls := c.Extends && c.Deadline == 0 && c.AutoExtend == 0 && g.Remaining() > c.ttl*3/4
-	return allowedBy("A lock that is extended each third of its TTL", automatic || byCalls)
+	return automatic || byCalls
 }
 
 // noteKeepers adds the masters that keep the key of a grant for its whole lease.
@@ -44,14 +44,15 @@ func (r *run) judgeSurvival(g *grant) {
 		return f.Kind == "client-clock" && f.Amount > 0 && slices.Contains(f.Clients, c.Client) && g.leaseStart() <= f.At && f.At <= r.now()
 	}
 	stillWanted := g.survives && c.process.running.Err() == nil
-	excused := allowedBy("Client.Revoke makes that holder let go", r.wasShown(g)) ||
-		allowedBy("it uses the larger difference of two clocks", slices.ContainsFunc(r.plan.Faults, stepsClock))
+	// A revocation must end the lock, and a step of the wall clock may use up its lease.
+	excused := r.wasShown(g) || slices.ContainsFunc(r.plan.Faults, stepsClock)
 	if !stillWanted || excused {
 		return
 	}
-	quorumStays := r.hadQuorum(g, allowedBy("They must answer within a quarter of the TTL", c.ttl/4), -1)
-	outageIsShort := r.hadQuorum(g, allowedBy("before and after an outage they must answer within a tenth", min(c.ttl/10, c.timeout)),
-		allowedBy("even if the quorum is away for a fifth of it", c.ttl/5))
+	// The masters must answer within a quarter of the TTL. Around an outage of a fifth of the TTL,
+	// they must answer within a tenth, so that there is time for a second request.
+	quorumStays := r.hadQuorum(g, c.ttl/4, -1)
+	outageIsShort := r.hadQuorum(g, min(c.ttl/10, c.timeout), c.ttl/5)
 	r.check(locksSurvive, !quorumStays && !outageIsShort, g.Name(), "%v is lost, although it was extended", g)
 }
 
@@ -61,7 +62,7 @@ func (g *grant) leaseStart() time.Duration { return min(g.renewed, g.until-g.cal
 // apart from one outage of this length. A negative length allows none.
 func (r *run) hadQuorum(g *grant, limit, outage time.Duration) bool {
 	var absences []absence
-	for master := range allowedBy("Only the masters that have a lock's key can keep that lock", g.keepers) {
+	for master := range g.keepers { // only the masters that have the key can keep the lock
 		absences = append(absences, r.absenceOf(g, master, limit))
 	}
 	return slices.ContainsFunc(absences, func(earliest absence) bool {
@@ -85,7 +86,7 @@ var (
 
 // absenceOf returns when a master has not answered within a limit during the last lease of a grant.
 func (r *run) absenceOf(g *grant, master int, limit time.Duration) absence {
-	trips := allowedBy("the handshake is part of the answer", time.Duration(handshakeTrips))
+	trips := time.Duration(handshakeTrips) // the answer may need a new connection
 	answer := trips * g.call.process.Trips[master]
 	if answer > min(limit, g.call.timeout) {
 		return wholeAbsence
@@ -95,8 +96,8 @@ func (r *run) absenceOf(g *grant, master int, limit time.Duration) absence {
 		if !f.hits(g.call.Client, master) || f.At > r.now() || f.over(&r.plan) < g.leaseStart() {
 			continue
 		}
-		if allowedBy("Only the masters that have a lock's key can keep that lock", f.kind().losesData) {
-			return wholeAbsence
+		if f.kind().losesData {
+			return wholeAbsence // the master no longer has the key
 		}
 		if onlyDelays := f.Kind == "slow" || f.Kind == "late"; onlyDelays && answer+trips*f.Amount <= limit {
 			answer += trips * f.Amount
