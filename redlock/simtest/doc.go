@@ -1,8 +1,11 @@
 // Package simtest has only tests. They run the whole client in virtual time: its public calls, real go-redis clients, and masters in memory
 // that run the shipped script (package internal/simredis).
 //
-// The search draws plans of clients, calls, options and faults. Each sentence that package redlock guarantees has a judge that watches
-// every plan. The other tests play one situation each, with bounds that are tighter than the guarantees.
+// The search draws plans of clients, calls, options and faults. Each guarantee in redlock/doc.go and
+// in docs/design/guarantees.md has a judge that watches every plan. A judge of safety makes no
+// exception. Any other judge may spare a corner that no user would notice, with the reason in its
+// comment. The other tests play one situation each, with bounds that are tighter than the
+// guarantees.
 //
 //	go test ./redlock/simtest                              the plans of the first seeds, and the other tests
 //	go test ./redlock/simtest -run TestSearch -for 10m     plans of further seeds; -from chooses the first
@@ -31,7 +34,6 @@
 //	world                       masters, clients and the story
 //	run, faults, callers        how a plan is played
 //	sentences                   the judge of each sentence
-//	exemptions                  how a judge quotes the words that let it leave a case out
 //	safety, progress, always    the judges, for the lists of guarantees
 //	promises                    the judges of single calls, and of the keys behind each grant
 //	survival                    the judge of extended locks

@@ -16,7 +16,7 @@ import (
 	"testing"
 )
 
-// A judge watches one sentence of the package documentation.
+// A judge watches one guarantee: a sentence of redlock/doc.go or of docs/design/guarantees.md.
 type judge struct {
 	name     string
 	sentence string // its beginning
@@ -169,22 +169,40 @@ var (
 )
 
 func TestEachGuaranteeHasAJudge(t *testing.T) {
-	text, err := os.ReadFile("../doc.go")
-	must(t, err)
-	_, section, _ := strings.Cut(strings.NewReplacer("[", "", "]", "").Replace(string(text)), "// # What is guaranteed\n")
-	section, _, _ = strings.Cut(section, "\n// # ")
+	guarantees := slices.Concat(
+		listItems(t, "../doc.go", "// # What is guaranteed\n", "// # What is not guaranteed\n"),
+		listItems(t, "../../docs/design/guarantees.md", "## Progress\n", "## Proofs\n"),
+	)
 	unused := slices.Clone(judges)
-	for _, line := range regexp.MustCompile(`(?m)^//   - (.*)`).FindAllStringSubmatch(section, -1) {
-		i := slices.IndexFunc(unused, func(j *judge) bool { return strings.HasPrefix(line[1], j.sentence) })
+	for _, guarantee := range guarantees {
+		i := slices.IndexFunc(unused, func(j *judge) bool { return strings.HasPrefix(guarantee, j.sentence) })
 		if i < 0 {
-			t.Errorf("no judge for: %s", line[1])
+			t.Errorf("no judge for: %s", guarantee)
 			continue
 		}
 		unused = slices.Delete(unused, i, i+1)
 	}
 	for _, j := range unused {
-		t.Errorf("doc.go does not guarantee: %s", j.sentence)
+		t.Errorf("neither doc.go nor guarantees.md guarantees: %s", j.sentence)
 	}
+}
+
+// listItems returns the first line of each list item between two headings of a file, without the
+// marks for links and code.
+func listItems(t *testing.T, file, heading, nextHeading string) (items []string) {
+	t.Helper()
+	text, err := os.ReadFile(file)
+	must(t, err)
+	_, section, _ := strings.Cut(string(text), heading)
+	section, _, found := strings.Cut(section, nextHeading)
+	if !found {
+		t.Fatalf("%s does not have the headings %q and %q", file, heading, nextHeading)
+	}
+	section = strings.NewReplacer("[", "", "]", "", "`", "").Replace(section)
+	for _, item := range regexp.MustCompile(`(?m)^(?://   )?- (.*)`).FindAllStringSubmatch(section, -1) {
+		items = append(items, item[1])
+	}
+	return items
 }
 
 func TestEachJudgeNamesTestsThatExist(t *testing.T) {
