@@ -80,7 +80,7 @@ type waiter struct {
 	// nextStuckCheck is the earliest time at which the waiter checks again whether the lock is stuck.
 	nextStuckCheck time.Duration
 
-	// priority is used only by a reader that fails again and again, see readers.go.
+	// priority is used only by a reader that fails again and again, see readers_priority.go.
 	priority writerPriority
 
 	// follower is used only beside clients of version 0.1, see polling.go.
