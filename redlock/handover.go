@@ -1,12 +1,10 @@
 package redlock
 
 import (
-	"slices"
 	"time"
 
 	"github.com/quorumlock/quorumlock/redlock/internal/checked"
 	"github.com/quorumlock/quorumlock/redlock/internal/timer"
-	"github.com/quorumlock/quorumlock/redlock/internal/vote"
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
@@ -56,15 +54,6 @@ func (w *waiter) reservationLimit() time.Duration {
 		return shortReservation
 	}
 	return max(w.settings.ttl, shortReservation)
-}
-
-// reservedWithoutRollCall reports whether the lock is reserved for a waiter of version 0.3. Such a
-// reservation is too short to become overdue, so no roll call follows if that waiter stays away.
-func (v *view) reservedWithoutRollCall() bool {
-	return slices.ContainsFunc(v.Votes, func(v vote.Vote) bool {
-		asked := transport.ReservationOf(reservedFor(v))
-		return 0 < asked && asked <= transport.OverdueTime
-	})
 }
 
 // handovers has the locks that this client has just handed over, and still checks. The next waiters in

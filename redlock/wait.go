@@ -29,7 +29,7 @@ import (
 type waiterState uint8
 
 const (
-	arriving   waiterState = iota // it stays back if the lock has a gap, see polling.go
+	arriving   waiterState = iota // it stays back if the lock has a gap, see gap.go
 	competing                     // it asks the masters for the lock
 	joining                       // it draws a ticket, unless it has one
 	inLine                        // it keeps its ticket in the masters' lists, and sleeps between polls
@@ -83,7 +83,7 @@ type waiter struct {
 	// priority is used only by a reader that fails again and again, see readers_priority.go.
 	priority writerPriority
 
-	// follower is used only beside clients of version 0.1, see polling.go.
+	// follower is used only beside clients of version 0.1, see legacy.go.
 	follower follower
 }
 
