@@ -1,0 +1,128 @@
+package redlock
+
+import (
+	"context"
+	"reflect"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/quorumlock/quorumlock/clock"
+	"github.com/quorumlock/quorumlock/internal/fake"
+	"github.com/quorumlock/quorumlock/internal/testenv"
+	"github.com/quorumlock/quorumlock/redlock/transport"
+	"github.com/quorumlock/quorumlock/redlock/transport/memory"
+)
+
+// A call without options of its own uses the client's settings, and not a copy. So a call that needs
+// other settings must copy them first, or it would change all later calls. Each case takes one of the
+// ways on which a call changes its settings.
+func TestCallsLeaveTheSettingsOfTheirClientUnchanged(t *testing.T) {
+	for name, c := range map[string]struct {
+		opts []Option
+		call func(*testing.T, *Client, *offerCounter)
+	}{
+		"options of one call":        {nil, passOptionsToEachCall},
+		"an offered slot":            {[]Option{WithSlots(3)}, takeOfferedSlots},
+		"the quorum of a revocation": {nil, revokeHolderWithSmallQuorum},
+		"the timeout of a check":     {nil, checkKeys},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				offers := new(offerCounter)
+				var masters []transport.Master
+				for i := range 5 {
+					masters = append(masters, countingMaster{fake.New(i+1, &offers.mu, time.Now), offers})
+				}
+				client, err := NewOver(masters, append(c.opts, WithClock(clock.Runtime()))...)
+				testenv.NoError(t, err)
+				defer client.Close()
+
+				before := *client.settings
+				c.call(t, client, offers)
+				if after := *client.settings; !reflect.DeepEqual(after, before) {
+					t.Errorf("the settings of the client have changed\nfrom %+v\nto   %+v", before, after)
+				}
+			})
+		})
+	}
+}
+
+// passOptionsToEachCall includes Lead and Status, which add options of their own.
+func passOptionsToEachCall(t *testing.T, client *Client, _ *offerCounter) {
+	ctx, work := t.Context(), func(context.Context, *Lock) error { return nil }
+	_, err := client.Acquire(ctx, "acquire", WithTTL(time.Minute))
+	testenv.NoError(t, err)
+	_, err = client.TryAcquire(ctx, "try", WithShared())
+	testenv.NoError(t, err)
+	_, err = client.AcquireAll(ctx, []string{"a", "b"}, WithMinHold(time.Hour))
+	testenv.NoError(t, err)
+	testenv.NoError(t, client.Do(ctx, "do", work, WithBackgroundRelease()))
+	testenv.NoError(t, client.Lead(ctx, "lead", work))
+	_, err = client.Status(ctx, "acquire", WithSlots(2))
+	testenv.NoError(t, err)
+}
+
+// takeOfferedSlots lets three callers wait for three slots whose leases end at the same time. The first
+// caller then finds all slots free, and offers two of them to the other callers.
+func takeOfferedSlots(t *testing.T, client *Client, offers *offerCounter) {
+	for range 3 {
+		_, err := client.TryAcquire(t.Context(), "lock")
+		testenv.NoError(t, err)
+	}
+	var callers sync.WaitGroup
+	for range 3 {
+		callers.Go(func() {
+			if _, err := client.Acquire(t.Context(), "lock"); err != nil {
+				t.Error(err)
+			}
+		})
+		synctest.Wait()
+	}
+	callers.Wait()
+	offers.mu.Lock()
+	defer offers.mu.Unlock()
+	if offers.requests == 0 {
+		t.Error("no caller has asked for an offered slot")
+	}
+}
+
+// revokeHolderWithSmallQuorum revokes a holder that needs only two of the five masters. The revocation
+// then needs four, which is more than the quorum of the client.
+func revokeHolderWithSmallQuorum(t *testing.T, client *Client, _ *offerCounter) {
+	_, err := client.Acquire(t.Context(), "lock")
+	testenv.NoError(t, err)
+	status, err := client.Status(t.Context(), "lock")
+	testenv.NoError(t, err)
+	status.Holders[0].quorum = 2
+	testenv.NoError(t, client.Revoke(t.Context(), status.Holders))
+}
+
+// checkKeys runs the part of Check that reads the keys of a lock, with a longer master timeout.
+func checkKeys(t *testing.T, client *Client, _ *offerCounter) {
+	client.findBadKeys(t.Context(), &Health{Masters: make([]MasterHealth, 5)}, []string{"lock"})
+}
+
+// An offerCounter counts the requests that ask for an offered slot. Its mutex is that of the masters.
+type offerCounter struct {
+	mu       sync.Mutex
+	requests int
+}
+
+// A countingMaster is a master in memory that reports to an offerCounter.
+type countingMaster struct {
+	*fake.Master
+	offers *offerCounter
+}
+
+func (m countingMaster) Serve(q transport.Queue) {
+	memory.Serve(q, func(r *transport.Request) transport.Reply {
+		m.offers.mu.Lock()
+		defer m.offers.mu.Unlock()
+		if r.Op == transport.OpAcquire && r.OnlySlot {
+			m.offers.requests++
+		}
+		return m.Run(r)
+	})
+}
