@@ -15,48 +15,124 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// settings has the values of all options. It must not change while a lock uses it.
+// settings has the values of all options, and the values that apply derives from them. The calls of
+// a client share its settings, so nothing may change them after apply has returned.
 type settings struct {
-	givenTTL             time.Duration // or derived
-	minHold, maxWait     time.Duration
-	timeout              time.Duration // as given, or derived
-	quorum               int           // as given, or derived
-	driftFactor          float64
-	retryMin, retryMax   time.Duration
-	extendLimit          time.Duration // without autoExtend, that of the extensions that lead to the minimum hold
-	autoExtend           bool
-	givenRetention       time.Duration // or derived
-	slots                int
-	shared               bool
-	strict               bool
-	otherLibraries       bool
-	reentrant            bool
-	backgroundRelease    bool          // for Do
-	releaseReturnsAtOnce bool          // the call itself has got that option
-	outlastsFaults       bool          // a waiter does not give up if an operator can help
-	rejoinDelay          time.Duration // 0: none
-	stuckAfter           stuckBounds   // as given
-	owner                string
-	trace                *Trace
-	clock                clock.Clock
-	random               io.Reader
+	// givenTTL is the argument of [WithTTL], or the constant derived without that option.
+	givenTTL time.Duration
 
-	// Derived from the others:
-	kind          kind
-	terms         lease.Terms
-	ttl           time.Duration // of a lease
-	firstLease    time.Duration // of an attempt: it does not cover the minimum hold, see hold.go
-	keyLife       time.Duration // of a key whose caller has the lock: the TTL, or the minimum hold if that is longer
+	// minHold and maxWait are the arguments of [WithMinHold] and [WithMaxWait].
+	minHold, maxWait time.Duration
+
+	// timeout is the argument of [WithMasterTimeout], or the constant derived without that option.
+	// Requests use masterTimeout.
+	timeout time.Duration
+
+	// quorum is the argument of [WithQuorum], or the constant derived without that option. Ballots
+	// use need.
+	quorum int
+
+	// driftFactor is the share of the TTL by which the client ends a lease early.
+	driftFactor float64
+
+	// retryMin and retryMax are the first and the largest limit of a waiter's backoff.
+	retryMin, retryMax time.Duration
+
+	// extendLimit is the time after the acquisition at which the client stops extending a lock by
+	// itself. Without autoExtend, apply sets it to keyLife, for the extensions that place a minimum
+	// hold.
+	extendLimit time.Duration
+
+	// autoExtend is set by [WithAutoExtend]: the client extends the lock while it is held.
+	autoExtend bool
+
+	// givenRetention is the argument of [WithFenceRetention], or the constant derived without that
+	// option.
+	givenRetention time.Duration
+
+	// slots is the number of callers that may hold the lock at once. It is 1 without [WithSlots].
+	slots int
+
+	// shared is set by [WithShared]: the caller is a reader.
+	shared bool
+
+	// strict is set by the deprecated [WithStrict]: only masters with a marker have a vote.
+	strict bool
+
+	// otherLibraries is set by [WithOtherLibraries]: the client leaves a busy lock free at times,
+	// so that the clients of other libraries can get it.
+	otherLibraries bool
+
+	// reentrant is set by [WithReentrant]: a holder may acquire its own lock again.
+	reentrant bool
+
+	// backgroundRelease lets [Client.Do] return without waiting for its release.
+	backgroundRelease bool
+
+	// releaseReturnsAtOnce lets [Lock.Release] return without waiting for the masters. It is set
+	// only if the call itself, and not the client, got [WithBackgroundRelease].
+	releaseReturnsAtOnce bool
+
+	// outlastsFaults keeps a waiter waiting through faults that only an operator can repair, such
+	// as a wrong password. [Client.Lead] sets it.
+	outlastsFaults bool
+
+	// rejoinDelay is how long a restarted master has no vote. With 0, it votes at once.
+	rejoinDelay time.Duration
+
+	// stuckAfter has the arguments of [WithStuckAfter]. The method stuckBounds adds their defaults.
+	stuckAfter stuckBounds
+
+	// owner is the name under which other clients and operators see the holder.
+	owner string
+
+	// trace has the user's callbacks. It is never nil, but each callback may be.
+	trace *Trace
+
+	// clock measures leases and timeouts.
+	clock clock.Clock
+
+	// random is the source of random numbers, such as those in the value of a lock's key.
+	random io.Reader
+
+	// kind has the steps that differ between an ordinary lock, slots and readers. This field and
+	// all below it are set by apply.
+	kind kind
+
+	// terms has what package lease needs of these settings: the clock, the drift factor and the
+	// callback for a lost lock.
+	terms lease.Terms
+
+	// ttl is the length of a lease, in whole milliseconds.
+	ttl time.Duration
+
+	// firstLease is the lease for which an attempt asks. It does not grow with the minimum hold, so
+	// that a failed attempt cannot block the lock for a whole hold; see hold.go.
+	firstLease time.Duration
+
+	// keyLife is the longest life for which a holder asks: the TTL, or the minimum hold if that is
+	// longer.
+	keyLife time.Duration
+
+	// masterTimeout is how long one master may take to answer one request.
 	masterTimeout time.Duration
-	retention     time.Duration
-	need          int // the number of masters that must grant a lock
+
+	// retention is how long the masters keep an unused counter. With 0, they keep it forever.
+	retention time.Duration
+
+	// need is the quorum: the number of masters that must grant a lock.
+	need int
 }
 
-// derived marks a setting that apply computes from others, unless an option sets it.
+// derived is the value of a setting that no option has set. apply then computes a default from the
+// other settings.
 const derived = math.MinInt
 
+// noTrace is the trace without callbacks.
 var noTrace = new(Trace)
 
+// defaults returns the settings before any option. They cannot be used until apply has completed
+// them.
 func defaults() *settings {
 	return &settings{
 		givenTTL:       derived,
@@ -75,7 +151,9 @@ func defaults() *settings {
 	}
 }
 
-// apply returns the settings changed by opts, checked for n masters.
+// apply returns a copy of s with the options applied, completed and checked for n masters.
+// forClient says whether the options are those of a client or of one call. A call without options
+// gets s itself, which saves an allocation.
 func (s *settings) apply(opts []Option, forClient bool, n int) (*settings, error) {
 	if len(opts) == 0 && !forClient {
 		return s, nil
@@ -104,7 +182,8 @@ func (s *settings) apply(opts []Option, forClient bool, n int) (*settings, error
 	if s.masterTimeout = s.timeout; s.timeout == derived {
 		s.masterTimeout = min(max(longest/20, minMasterTimeout), maxMasterTimeout)
 	}
-	if !s.autoExtend { // the first lease must last for two rounds, however short the TTL is
+	// The first lease must last for two rounds, however short the TTL is.
+	if !s.autoExtend {
 		s.firstLease = max(s.firstLease, min(roundUp(2*s.masterTimeout), s.keyLife))
 	}
 	if s.retention = s.givenRetention; s.givenRetention == derived {
@@ -125,7 +204,8 @@ func (s *settings) apply(opts []Option, forClient bool, n int) (*settings, error
 	return s, nil
 }
 
-// defaultTTL covers the minimum hold of a lock that is not extended. A shorter lease would end the work, and would not free the lock.
+// defaultTTL returns the TTL of a lock without [WithTTL]. Unless the client extends the lock, this
+// TTL covers the minimum hold, because a shorter lease would end the work without freeing the lock.
 func (s *settings) defaultTTL() time.Duration {
 	if s.autoExtend {
 		return DefaultTTL
@@ -133,6 +213,7 @@ func (s *settings) defaultTTL() time.Duration {
 	return max(DefaultTTL, roundUp(s.minHold))
 }
 
+// check returns an ErrInvalid for the first setting that is wrong for a client of n masters.
 func (s *settings) check(n int) error {
 	switch {
 	case s.minHold < 0 || s.minHold > MaxTTL:
@@ -184,6 +265,7 @@ func (s *settings) check(n int) error {
 	return cmp.Or(s.stuckAfter.check(), s.checkKind())
 }
 
+// describeKeyLife names the setting that decides keyLife, with its value, for an error message.
 func (s *settings) describeKeyLife() string {
 	if s.keyLife > s.ttl {
 		return "minimum hold " + s.keyLife.String()
@@ -191,13 +273,15 @@ func (s *settings) describeKeyLife() string {
 	return "TTL " + s.ttl.String()
 }
 
-// lacksUnit reports whether a time is shorter than any round trip. It is then a number of seconds or milliseconds without its unit.
+// lacksUnit reports whether d is positive but shorter than any round trip. The user has then
+// probably written a bare number, such as 30 for 30*time.Second.
 func lacksUnit(d time.Duration) bool { return 0 < d && d < 100*time.Microsecond }
 
 func missingUnit(what string, d time.Duration) error {
 	return invalid("%s %v is too short; is a unit missing, as in %d*time.Second?", what, d, d)
 }
 
+// checkName returns an ErrInvalid if a lock cannot have this name.
 func (s *settings) checkName(name string) error {
 	switch {
 	case name == "":
@@ -218,7 +302,7 @@ func (s *settings) validity(ttl time.Duration) time.Duration {
 	return s.terms.Validity(ttl)
 }
 
-// roundUp returns d in whole milliseconds, which is what the masters need.
+// roundUp rounds d up to whole milliseconds, the unit in which the masters take a key's life.
 func roundUp(d time.Duration) time.Duration {
 	if whole := d.Truncate(time.Millisecond); whole < d {
 		return whole + time.Millisecond
@@ -235,7 +319,8 @@ func isNil(v any) bool {
 	return p.Kind() == reflect.Pointer && p.IsNil()
 }
 
-// counterKey returns the key of a lock's counter.
+// counterKey returns the key of the counter from which a lock's tokens come. In strict mode, locks
+// share a counter.
 func (s *settings) counterKey(name string) string {
 	if s.strict {
 		return transport.SharedCounterKey(name)

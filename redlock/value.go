@@ -12,11 +12,13 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// The value of a lock's key identifies an attempt. After the random part, it has the name of the owner, which is only for people:
+// Each attempt stores a value of its own in the lock's key. A random part makes the value unique,
+// and the name of the owner follows it, so that people can see who has the lock:
 //
 //	3f786850e387550fdab836ed7e6dc881de23001b web-3:4242
 
-// defaultOwner returns host:pid.
+// defaultOwner returns the owner's name without [WithOwner]: host:pid, or "pid:" and the process ID
+// if the host has no usable name.
 var defaultOwner = sync.OnceValue(func() string {
 	host, err := os.Hostname()
 	if owner := fmt.Sprintf("%s:%d", host, os.Getpid()); err == nil && keyspace.ValidOwner(owner) {
@@ -25,8 +27,9 @@ var defaultOwner = sync.OnceValue(func() string {
 	return fmt.Sprintf("pid:%d", os.Getpid())
 })
 
-// withoutStateSuffix changes a name that ends like the value of a released or revoked lock. Revoke would take a holder with such a name
-// for one that has finished.
+// withoutStateSuffix turns a final "(minimum hold)" or "(revoked)" in an owner's name into the same
+// words in square brackets. The masters use these endings to mark the state of a key, so Revoke
+// could otherwise mistake a working holder for one that has finished.
 func withoutStateSuffix(name string) string {
 	if value := " " + name; transport.Unsuffixed(value) == value {
 		return name
@@ -35,7 +38,9 @@ func withoutStateSuffix(name string) string {
 	return name[:open] + "[" + name[open+1:len(name)-1] + "]"
 }
 
-// newValue returns a value that no other attempt has. The end of its random part describes the list of masters, unless that is nil.
+// newValue returns a value for the lock's key that no other attempt has. Unless list is nil, the
+// end of the random part describes this client's masters and quorum, so that another client can
+// notice if its own masters do not fit.
 func newValue(s *settings, list masterList) (string, error) {
 	random := new([20]byte)
 	if _, err := io.ReadFull(s.random, random[:]); err != nil {
@@ -49,6 +54,7 @@ func newValue(s *settings, list masterList) (string, error) {
 	return string(append(value, s.owner...)), nil
 }
 
-// OwnerOf returns the owner that is part of a lock's value. It returns "" if there is none, for example if another library set the value.
-// After an early release with [WithMinHold], the owner ends in "(minimum hold)". After [Client.Revoke], it ends in "(revoked)".
+// OwnerOf returns the owner's name ([WithOwner]) from the value of a lock's key. It returns "" if
+// the value has no owner, for example because another library set it. After an early release with
+// [WithMinHold], the name ends in "(minimum hold)". After [Client.Revoke], it ends in "(revoked)".
 func OwnerOf(value string) string { return keyspace.OwnerOf(value) }
