@@ -7,27 +7,48 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// A Ballot has the votes of the masters on one request.
+// A Ballot counts the votes of the masters on one request. It is not safe for concurrent use.
 type Ballot struct {
+	// Tally counts each valid grant as a yes, and every other vote as a no.
 	quorum.Tally
-	Votes    []Vote // by master
-	TimedOut bool   // masters that have not replied count as failed
 
-	request               *transport.Request
-	need                  int
-	held, gone, elsewhere int // the valid votes with these answers
-	invalid               int // the masters that have failed or are rejoining
-	counters              counters
-	handedOver            bool
-	yielded               bool
+	// Votes has the vote of each master, in the order of the client's list.
+	Votes []Vote
+
+	// TimedOut is set by the client when the round's time has passed. The masters that have not
+	// replied then count as failed.
+	TimedOut bool
+
+	// request is the request on which the masters vote.
+	request *transport.Request
+
+	// need is the quorum.
+	need int
+
+	// held, gone and elsewhere count the valid votes with the answers Held, Gone and Elsewhere.
+	held, gone, elsewhere int
+
+	// invalid counts the masters that have failed, or have answered during their rejoin delay.
+	invalid int
+
+	// counters sums up the counters in the replies, from which the client chooses the token.
+	counters counters
+
+	// handedOver is set if a master has answered a release by handing the lock to a waiter.
+	handedOver bool
+
+	// yielded is set if a master has answered a release by leaving the lock free for a waiter of
+	// version 0.1.
+	yielded bool
 }
 
-// NewBallot returns an empty ballot. votes is its memory, with one element for each master.
+// NewBallot returns an empty ballot that is won with need grants. The ballot stores its votes in
+// the given slice, which must have one element for each master.
 func NewBallot(request *transport.Request, need int, votes []Vote) Ballot {
 	return Ballot{Tally: quorum.NewTally(len(votes), need), Votes: votes, request: request, need: need}
 }
 
-// count counts the vote that a reply stands for.
+// count adds v, the vote that the reply r stands for, to the ballot.
 func (b *Ballot) count(r *Reply, v Vote) {
 	alreadyWon := b.Won()
 	b.Votes[r.Master] = v
@@ -41,7 +62,8 @@ func (b *Ballot) count(r *Reply, v Vote) {
 		b.gone++
 	case v.Answer == Elsewhere:
 		b.elsewhere++
-	case alreadyWon: // only the first replies that form a quorum decide the token
+	// Only the replies up to the one that completes the quorum decide the token.
+	case alreadyWon:
 	case b.request.Op == transport.OpRelease:
 		b.handedOver = b.handedOver || r.HandedOver()
 		b.yielded = b.yielded || r.Token == transport.Yielded
@@ -50,7 +72,9 @@ func (b *Ballot) count(r *Reply, v Vote) {
 	}
 }
 
-// VotedAs returns the master under whose address a server has already voted.
+// VotedAs reports whether this server has already voted, and as which master. A server that the
+// client knows under two addresses must vote only once, or two quorums might share no server. If a
+// server does not identify itself, VotedAs reports false.
 func (b *Ballot) VotedAs(server transport.Server) (master int, voted bool) {
 	if server == (transport.Server{}) {
 		return 0, false
@@ -59,7 +83,7 @@ func (b *Ballot) VotedAs(server transport.Server) (master int, voted bool) {
 	return master, master >= 0
 }
 
-// Masters returns the masters whose votes match.
+// Masters returns the indexes of the masters for whose votes match returns true.
 func (b *Ballot) Masters(match func(Vote) bool) (masters []int) {
 	for master, v := range b.Votes {
 		if match(v) {
@@ -72,10 +96,11 @@ func (b *Ballot) Masters(match func(Vote) bool) (masters []int) {
 // Unknown returns how many masters have no valid vote so far.
 func (b *Ballot) Unknown() int { return b.invalid + b.Pending() }
 
-// Quorate reports whether a quorum has granted or refused.
+// Quorate reports whether a quorum of the masters has cast valid votes, whether grants or refusals.
 func (b *Ballot) Quorate() bool { return len(b.Votes)-b.Unknown() >= b.need }
 
-// unanswered returns how many masters have failed, are rejoining, or have timed out.
+// unanswered returns how many masters will cast no valid vote, because they have failed, are in
+// their rejoin delay, or have timed out.
 func (b *Ballot) unanswered() int {
 	if b.TimedOut {
 		return b.Unknown()
@@ -83,14 +108,15 @@ func (b *Ballot) unanswered() int {
 	return b.invalid
 }
 
-// blocks reports whether no quorum is left without so many masters.
+// blocks reports whether the remaining masters are too few for a quorum if this many drop out.
 func (b *Ballot) blocks(masters int) bool { return masters > len(b.Votes)-b.need }
 
 // Unreachable reports whether so many masters have failed that no quorum can answer.
 func (b *Ballot) Unreachable() bool { return b.blocks(b.unanswered()) }
 
-// Explained reports whether the outcome and its reason are known. If a quorum has answered and not granted, another client has the lock. If
-// no quorum can answer, masters are down.
+// Explained reports whether the ballot is won, or lost for a known reason. The reason is known once
+// a quorum has answered (so masters have refused), or once no quorum can answer (so masters are
+// down). The client waits for the reason so that it can return the right error.
 func (b *Ballot) Explained() bool {
 	reasonKnown := b.Unreachable() || b.Quorate()
 	return b.Won() || b.Lost() && reasonKnown

@@ -1,30 +1,39 @@
 package vote
 
-// A Choice turns replies into votes. Masters may grant one request in different ways, and a quorum must agree on one. A choice picks the
-// best way so far, and counts the replies as votes on it alone. So the rest of the client sees the ballot of an ordinary lock.
+// A Choice turns replies into votes. Masters may grant one request in different ways, such as with
+// different slots, but a quorum must agree on one way. A choice picks the best way so far, and
+// counts only the grants of that way as yes. So the rest of the client can read the ballot like
+// that of an ordinary lock.
 type Choice interface {
 	// Count adds a reply to the ballot. Each master replies once.
 	Count(*Ballot, Reply)
 
-	// Settle makes the pick final, because the client acts on it.
+	// Settle makes the picked way final. The client calls it before it acts on the ballot, so that
+	// a late reply cannot change the slot or the token.
 	Settle()
 }
 
-// NoChoice is for a request that a master can grant in only one way. All requests for ordinary locks are like that.
+// NoChoice is the [Choice] for a request that a master can grant in only one way, such as every
+// request for an ordinary lock.
 type NoChoice struct{}
 
 func (NoChoice) Count(b *Ballot, r Reply) { b.count(&r, r.vote()) }
 func (NoChoice) Settle()                  {}
 
-// A record keeps the replies, because a choice counts them again after each new one.
+// A record keeps the replies for a [Choice], which must count all of them again whenever a new
+// reply may have changed the picked slot or token.
 type record struct {
-	replies []Reply // in their order
-	final   bool
+	// replies has the replies in the order of their arrival.
+	replies []Reply
+
+	// final is set once the picked slot or token must not change anymore.
+	final bool
 }
 
 func (c *record) Settle() { c.final = true }
 
-// recount replaces the votes of a ballot. revise returns what a vote means for the pick.
+// recount empties the ballot and counts all replies again. It passes each vote through revise,
+// which returns what the vote means for the picked slot or token.
 func (c *record) recount(b *Ballot, revise func(*Reply, Vote) Vote) {
 	timedOut := b.TimedOut
 	*b = NewBallot(b.request, b.need, b.Votes)

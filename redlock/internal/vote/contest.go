@@ -3,10 +3,13 @@ package vote
 import "github.com/quorumlock/quorumlock/redlock/transport"
 
 const (
-	// MaxContestRounds bounds a contest, whatever the rivals do.
+	// MaxContestRounds is the number of rounds after which a client gives up a contest, whatever
+	// its rivals do. A contest is a race in which several clients have each got some masters, and
+	// none has a quorum.
 	MaxContestRounds = 64
 
-	// maxLeadRounds is how often an attempt asks. If its rivals have not made way by then, it does.
+	// maxLeadRounds is the number of rounds for which an attempt keeps its masters. If its rivals
+	// have not made way by then, the attempt makes way itself.
 	maxLeadRounds = 6
 )
 
@@ -14,30 +17,44 @@ const (
 type Move uint8
 
 const (
-	Finish  Move = iota // the contest is over
+	Finish  Move = iota // stop competing: the contest is over
 	MakeWay             // release the masters, and make a new attempt later
 	Lead                // keep the masters, and ask again after a pause
 	AskNow              // keep the masters, and ask again at once
 )
 
-// A Standing is the state of a client in a contest.
+// A Standing is what [NextMove] must know about a client that competes with others for a lock.
 type Standing struct {
-	Value         string // of the attempt
+	// Value is the value that the current attempt stores in the lock's key.
+	Value string
+
+	// AttemptRounds counts the rounds of the current attempt.
 	AttemptRounds int
-	ContestRounds int  // of all attempts
-	Slow          bool // the attempt has used too much of its lease to go on
-	Overdue       bool // the caller's maximum wait has passed
-	Rivals        Rivals
+
+	// ContestRounds counts the rounds of all attempts in this contest.
+	ContestRounds int
+
+	// Slow is set if the attempt has used too much of its lease to go on.
+	Slow bool
+
+	// Overdue is set once the caller's maximum wait has passed.
+	Overdue bool
+
+	// Rivals remembers the other clients that earlier rounds have shown.
+	Rivals Rivals
 }
 
 // Rivals is what earlier rounds have shown about other clients.
 type Rivals interface {
-	// Stays reports whether the client with this value had the time to make way, and did not.
+	// Stays reports whether the client with this value has kept its key for longer than it needs to
+	// make way. Such a client is a holder, or has stopped.
 	Stays(value string) bool
 }
 
-// NextMove decides a contest. An attempt keeps its masters if its value is smaller than those of all rivals. Otherwise it makes way. So no
-// two clients wait for each other ("wait-die", Rosenkrantz and others, 1978). Safety rests on the quorum alone.
+// NextMove decides what an attempt does after a round that it has not won. If several clients have
+// split the masters, the attempt with the smallest value keeps its masters, and the others release
+// theirs. So no two clients wait for each other ("wait-die", Rosenkrantz and others, 1978). Safety
+// does not depend on the move, because only a won ballot grants a lock.
 func NextMove(b *Ballot, s Standing) Move {
 	switch {
 	case s.exhausted() || !mayBecomeFree(b, s.Rivals):
@@ -48,6 +65,8 @@ func NextMove(b *Ballot, s Standing) Move {
 	return Lead
 }
 
+// exhausted reports whether the contest has used up its rounds. It gets fewer of them once the
+// caller's maximum wait has passed.
 func (s Standing) exhausted() bool {
 	if s.Overdue {
 		return s.ContestRounds > 2*maxLeadRounds
@@ -55,7 +74,7 @@ func (s Standing) exhausted() bool {
 	return s.ContestRounds >= MaxContestRounds
 }
 
-// mayBecomeFree reports whether rivals may still leave a quorum to this client.
+// mayBecomeFree reports whether this client may still get a quorum once its rivals have made way.
 func mayBecomeFree(b *Ballot, rivals Rivals) bool {
 	if b.held == 0 || b.Taken() {
 		return false
@@ -74,13 +93,15 @@ func mayBecomeFree(b *Ballot, rivals Rivals) bool {
 	return stayed < b.held && !b.blocks(b.unanswered()+stayed+notCompeting)
 }
 
-// outnumbersReaders reports whether a writer may have more masters than the readers. A reader with a smaller quorum then takes it for a
-// holder, and gives up. So the writer must not give up too.
+// outnumbersReaders reports whether this attempt is a writer's, and may get more masters than the
+// readers have. A reader that uses a smaller quorum may then mistake the writer for a holder, and
+// give up. The writer must go on in that case, or neither client would get the lock.
 func outnumbersReaders(b *Ballot) bool {
 	return !b.request.Shared && b.Yes()+b.Pending() > b.readers()
 }
 
-// leads reports whether an attempt keeps its masters.
+// leads reports whether the attempt with this value may keep its masters: it has at least one
+// master and one rival, and no rival has a smaller value.
 func leads(value string, b *Ballot) bool {
 	rivals := 0
 	for _, v := range b.Votes {

@@ -2,23 +2,32 @@ package vote
 
 import "github.com/quorumlock/quorumlock/redlock/transport"
 
-// An EntryToken makes the attempts that share an entry act as one: they accept one token, and confirm no larger one.
+// An EntryToken keeps the readers that share one entry on the masters to a single token. The
+// masters cannot tell these readers apart, so the readers must act like one: they all accept the
+// same token, and none asks to confirm a larger one (readers.md, "The readers of one client", rule
+// 2).
 type EntryToken struct {
-	largest transport.Token // that an attempt has confirmed or accepted
-	final   bool
+	// largest is the largest token that a reader of the entry has accepted, or has asked the
+	// masters to confirm.
+	largest transport.Token
+
+	// final is set once a reader has accepted largest. No other token is permitted from then on.
+	final bool
 }
 
-// Final reports whether an attempt has accepted a token.
+// Final reports whether a reader of the entry has accepted a token.
 func (e *EntryToken) Final() bool { return e.final }
 
-// Permit returns the step if an attempt may take it, and otherwise [Fail].
+// Permit returns step and records its token if a reader of the entry may take that step. Otherwise
+// it returns a step with the action [Fail].
 func (e *EntryToken) Permit(step Step) Step {
 	switch {
 	case step.Action == Fail:
 		return step
 	case e.final && step.Token != e.largest:
 		return Step{Action: Fail}
-	case step.Token < e.largest: // the confirmation of the larger token may still arrive, and change the list
+	// The request to confirm the larger token may still arrive, and change the readers' token.
+	case step.Token < e.largest:
 		return Step{Action: Fail}
 	}
 	e.largest, e.final = step.Token, e.final || step.Action == Accept

@@ -8,7 +8,8 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// Holder returns the value of the other client that holds most masters, and their number.
+// Holder returns the value of the other client that has the key on the most masters, and the number
+// of those masters. A reservation for a waiter is not a holder.
 func (b *Ballot) Holder() (value string, masters int) {
 	for _, v := range b.Votes {
 		same := 0
@@ -24,7 +25,8 @@ func (b *Ballot) Holder() (value string, masters int) {
 	return value, masters
 }
 
-// Taken reports whether a quorum names one holder, or is handing the lock over.
+// Taken reports whether a quorum of the masters has the key of one other client. Masters that have
+// reserved the lock for a waiter count toward that quorum.
 func (b *Ballot) Taken() bool {
 	if b.held < b.need {
 		return false
@@ -48,7 +50,9 @@ func (b *Ballot) readers() (masters int) {
 	return masters
 }
 
-// QuietFor returns how long the lock stays taken unless a message arrives, up to limit. It returns 0 if the release may come without one.
+// QuietFor returns how long a waiter may sleep, at most limit, because the lock stays taken for
+// that long unless the masters announce a release. It returns 0 if the holder may release the lock
+// without an announcement.
 func (b *Ballot) QuietFor(limit time.Duration) time.Duration {
 	holder, masters := b.Holder()
 	if masters > 0 && !wakesWaiters(holder) {
@@ -63,12 +67,14 @@ func (b *Ballot) QuietFor(limit time.Duration) time.Duration {
 	return limit
 }
 
-// wakesWaiters reports whether the release of a value hands the lock over. That of another library does not.
+// wakesWaiters reports whether the holder with this value wakes the next waiter when it releases
+// the lock. A client of another library does not.
 func wakesWaiters(value string) bool {
 	return keyspace.OwnerOf(value) != "" || value == transport.SharedHolder
 }
 
-// competes reports whether a value may belong to an attempt that makes way for another one.
+// competes reports whether a key with this value may belong to an attempt that follows [NextMove],
+// and so may make way. The keys of other libraries, minimum holds and revoked locks never make way.
 func competes(value string) bool {
 	return keyspace.OwnerOf(value) != "" && transport.Unsuffixed(value) == value
 }

@@ -11,7 +11,8 @@ const (
 	Success
 )
 
-// Refusal returns why an acquire or a confirmation has failed. Fewer masters than a quorum say nothing about the lock.
+// Refusal returns why an acquire or a confirmation has failed. Unless a quorum has answered, the
+// reason is NoQuorum, because fewer masters cannot tell whether the lock is held.
 func Refusal(b *Ballot) Outcome {
 	switch {
 	case !b.Quorate():
@@ -24,8 +25,12 @@ func Refusal(b *Ballot) Outcome {
 	return NoQuorum
 }
 
-// Extension returns the outcome of an extension. If another client may have the lock, the lease must end at once. So it must if
-// one master says that the lock is revoked, because repairs could otherwise win a quorum back.
+// Extension returns the outcome of an extension, and whether the lease must end at once. Only a won
+// ballot prolongs the lease. If a quorum lacks the holder's key, the lease ends at once, because
+// another client may have the lock (exclusion.md, "The claim").
+//
+// The lease also ends as soon as a single master reports a revocation. Otherwise the holder's
+// repairs could win a quorum back (exclusion.md, "With a revocation").
 func Extension(b *Ballot) (outcome Outcome, endsLease bool) {
 	if b.Revoked() {
 		return Lost, true
@@ -43,8 +48,9 @@ func Extension(b *Ballot) (outcome Outcome, endsLease bool) {
 	return NoQuorum, false
 }
 
-// Release returns the outcome of a release. If it is repeated, an earlier one may have deleted the key, and its reply was lost. So a master
-// then counts even if its key is gone, or if another client has the lock there by now.
+// Release returns the outcome of a release. repeated says that the client has sent this release
+// before. The earlier request may then have deleted the key although its reply was lost, so a
+// master also counts as released if it has no key, or the key of another client.
 func Release(b *Ballot, repeated bool) Outcome {
 	deleted := b.Yes()
 	if repeated {
@@ -63,7 +69,10 @@ func Release(b *Ballot, repeated bool) Outcome {
 	return Expired
 }
 
-// RollbackWakes reports whether the rollback of a failed acquire must wake a waiter, which may have seen its keys on a quorum.
+// RollbackWakes reports whether the release that follows a failed acquire must wake a waiter.
+// Usually it must, because a waiter may have seen the attempt's keys on a quorum, and gone to
+// sleep. It need not if other clients' keys left the attempt no quorum, or if the caller has not
+// canceled and goes on competing for the lock.
 func RollbackWakes(b *Ballot, canceled bool) bool {
 	if b.blocks(b.held) {
 		return false

@@ -6,16 +6,22 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// A TokenChoice is the [Choice] for the acquire of a reader. Each master admits it with the token of the readers that it has.
+// A TokenChoice is the [Choice] for the acquire of a reader. Each master admits the reader with the
+// token of the readers that it already has, so the masters may answer with different tokens. The
+// choice counts only the grants of one token, because a reader needs the same token from a whole
+// quorum (readers.md).
 type TokenChoice struct {
 	record
-	token transport.Token // on which the ballot has the votes
+
+	// token is the picked token, whose grants the ballot counts.
+	token transport.Token
 }
 
 func (c *TokenChoice) Count(b *Ballot, reply Reply) {
 	c.replies = append(c.replies, reply)
 	if !c.final && reply.admits() {
-		c.token = reply.Token // only this one can have reached a quorum now
+		// Only the token of the new reply can have reached a quorum just now.
+		c.token = reply.Token
 	}
 	c.recount(b, func(r *Reply, v Vote) Vote {
 		otherToken := v.Answer == Granted && r.Token != c.token
@@ -27,12 +33,15 @@ func (c *TokenChoice) Count(b *Ballot, reply Reply) {
 	c.final = c.final || b.Won()
 }
 
+// admits reports whether the reply is a valid grant, with whichever token.
 func (r *Reply) admits() bool {
 	v := r.vote()
 	return v.counts() && v.Answer == Granted
 }
 
-// ChooseToken is [ChooseToken] for a reader. If a quorum has admitted it with different tokens, it must confirm one.
+// ChooseToken does for a reader what the function [ChooseToken] does for a writer. If a quorum has
+// admitted the reader, but with different tokens, the reader must have one of them confirmed.
+// Tokens from limit on come from a wrong clock, and are avoided if possible.
 func (c *TokenChoice) ChooseToken(b *Ballot, limit transport.Token) Step {
 	step := ChooseToken(b)
 	if step.Action == Fail {
@@ -40,12 +49,15 @@ func (c *TokenChoice) ChooseToken(b *Ballot, limit transport.Token) Step {
 			step = Step{Action: Confirm, Token: token}
 		}
 	}
-	step.Hurry = step.Action == Confirm // a master refuses if it has other readers with another token
+	// A master refuses the confirmation if it has other readers with another token.
+	step.Hurry = step.Action == Confirm
 	return step
 }
 
-// compromise returns the largest token, or 0 if no quorum has admitted the reader. It leaves out tokens from limit on, if a quorum can do
-// without them. Such a token is the time of a master whose clock is wrong.
+// compromise returns the token to confirm after the masters have admitted a reader with different
+// tokens, or 0 if fewer than need masters have admitted it. That token is the largest one. But
+// tokens from limit on come from a master with a wrong clock, so compromise ignores as many of them
+// as it can while a quorum remains.
 func (c *TokenChoice) compromise(need int, limit transport.Token) transport.Token {
 	var tokens []transport.Token
 	for _, r := range c.replies {
@@ -61,7 +73,8 @@ func (c *TokenChoice) compromise(need int, limit transport.Token) transport.Toke
 	return tokens[max(below, need)-1]
 }
 
-// NextReaderMove is [NextMove] for a reader. Once a quorum has admitted it, only its token is open.
+// NextReaderMove is [NextMove] for a reader. The contest is over once a quorum has answered that no
+// writer has the key, because only the reader's token then remains to be settled.
 func NextReaderMove(b *Ballot, s Standing) Move {
 	if b.Free() {
 		return Finish

@@ -7,27 +7,38 @@ import (
 )
 
 const (
-	// SkipAge is how old a token must be for a skip. Most lists end sooner, and the next one begins open. A skip would cost them two
-	// rounds, and keep readers of version 0.3 out.
+	// SkipAge is how old the readers' token must be before a reader sends a [Skip]. Most lists of
+	// readers end sooner, and the next list admits new readers anyway. For such a list, a skip
+	// would only cost two rounds, and keep readers of version 0.3 out.
 	SkipAge = 2 * time.Second
 
-	// skipLead puts the bound above what the masters count until the repair arrives.
+	// skipLead is how far the bound of a skip is ahead of the masters' time. Counters follow that
+	// time, so the bound is still above them when the repair that follows the skip arrives.
 	skipLead = time.Second
 )
 
-// A Renewal is the [Choice] for the extension or the repair of a reader. It counts as usual, and finds the masters that are closed: they
-// admit no new reader with its token. docs/design/proofs/readers.md has the proof.
+// A Renewal is the [Choice] for the extension or the repair of a reader. It counts like [NoChoice],
+// and also finds the closed masters, which admit no new reader with this reader's token. A [Skip]
+// can open them (readers.md, "Opening a master again").
 type Renewal struct {
 	NoChoice
-	Closed []int // without masters that have counted so far ahead that no skip opens them
 
+	// Closed has the indexes of the closed masters. It leaves out a master whose counter is so far
+	// ahead that no skip can open it.
+	Closed []int
+
+	// token is the reader's token.
 	token transport.Token
-	now   int64
+
+	// now is the masters' time, in microseconds.
+	now int64
 }
 
-// NewRenewal takes the reader's token, and the masters' time in microseconds.
+// NewRenewal returns the choice for one round of the reader with this token. now is the masters'
+// time, in microseconds.
 func NewRenewal(token transport.Token, now int64) *Renewal { return &Renewal{token: token, now: now} }
 
+// bound returns the number to which a skip would raise the masters' counters.
 func (c *Renewal) bound() transport.Token { return c.now + skipLead.Microseconds() }
 
 func (c *Renewal) Count(b *Ballot, r Reply) {
@@ -40,7 +51,8 @@ func (c *Renewal) Count(b *Ballot, r Reply) {
 	}
 }
 
-// SkipTo returns the bound of the skip that the reader must send now, or 0.
+// SkipTo returns the bound of the skip that the reader must send now. It returns 0 if no master is
+// closed, if this round itself follows a skip, or if the token is younger than [SkipAge].
 func (c *Renewal) SkipTo(b *Ballot) transport.Token {
 	followsSkip := b.request.Bound > 0
 	young := c.now-c.token < SkipAge.Microseconds()
@@ -50,13 +62,19 @@ func (c *Renewal) SkipTo(b *Ballot) transport.Token {
 	return c.bound()
 }
 
-// A Skip is the [Choice] for a skip. It counts as usual.
+// A Skip is the [Choice] for a skip: a request that raises the masters' counters to a bound, so
+// that no token between the readers' token and the bound can ever be granted. It counts like
+// [NoChoice].
 type Skip struct {
 	NoChoice
-	Closed []int // from the [Renewal]
+
+	// Closed has the masters that the skip is meant to open, as the [Renewal] found them.
+	Closed []int
 }
 
-// Reopens returns the masters that get a repair with the bound. Without a quorum, a grant may have a token below it.
+// Reopens returns the masters that the reader may now open with a repair that carries the bound. It
+// returns none unless a quorum has accepted the skip, because a writer could otherwise have a token
+// below the bound (readers.md, claim 2).
 func (c Skip) Reopens(b *Ballot) []int {
 	if !b.Won() {
 		return nil

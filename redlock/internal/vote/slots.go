@@ -9,10 +9,15 @@ import (
 
 var errNoSlotScan = errors.New("does not support slots")
 
-// A SlotChoice is the [Choice] for a request that accepts any slot.
+// A SlotChoice is the [Choice] for a request that accepts any slot. The masters may grant different
+// slots, so the choice picks the slot that is closest to a quorum, and counts only the votes on
+// that slot. Once the ballot is won or settled, the slot never changes (slots.md, "The proof for
+// slots").
 type SlotChoice struct {
 	record
-	Slot int16 // on which the ballot has the votes
+
+	// Slot is the picked slot, on which the ballot has the votes.
+	Slot int16
 }
 
 func (c *SlotChoice) Count(b *Ballot, r Reply) {
@@ -28,14 +33,15 @@ func (c *SlotChoice) Count(b *Ballot, r Reply) {
 	c.final = c.final || b.Won()
 }
 
-// countSlot fills b with the votes on one slot.
+// countSlot replaces the votes in b with the masters' votes on this slot.
 func (c *SlotChoice) countSlot(b *Ballot, slot int16) {
 	c.recount(b, func(r *Reply, v Vote) Vote {
 		switch {
 		case v.Answer == Failed:
 		case r.Survey.Holders[slot] != "":
 			v.Answer, v.Holder = Held, r.Survey.Holders[slot]
-		case b.request.Op == transport.OpWait && r.Survey.Offered >= 0: // it is the waiter's turn, for any free slot
+		// It is the waiter's turn, and the waiter may then ask for any free slot.
+		case b.request.Op == transport.OpWait && r.Survey.Offered >= 0:
 			v.Answer, v.Holder = Granted, ""
 		case r.Survey.Offered != slot || v.Answer == Gone:
 			v.Answer, v.Holder = Elsewhere, ""
@@ -44,7 +50,8 @@ func (c *SlotChoice) countSlot(b *Ballot, slot int16) {
 	})
 }
 
-// best returns the slot that is closest to a quorum. It is a taken one only if all are. It overwrites b.
+// best returns the slot that is closest to a quorum. It returns a slot that another client holds
+// only if all slots are held. It counts each slot in b, so the caller must fill b again.
 func (c *SlotChoice) best(b *Ballot) (best int16) {
 	var highest [3]int
 	for step := range b.request.Slots {
@@ -62,7 +69,8 @@ func (c *SlotChoice) best(b *Ballot) (best int16) {
 	return best
 }
 
-// OthersFree returns the slots beside the chosen one that a quorum has shown as free. They begin at a random one, as the request does.
+// OthersFree returns the slots, other than the picked one, that a quorum has shown as free. The
+// list begins at the random slot at which the request began to look.
 func (c *SlotChoice) OthersFree(b *Ballot) (free []int16) {
 	other := *b
 	other.Votes = slices.Clone(b.Votes)
@@ -75,10 +83,13 @@ func (c *SlotChoice) OthersFree(b *Ballot) (free []int16) {
 	return free
 }
 
-// Unanimous reports whether every master has granted the chosen slot. Then the attempt has no key in another one.
+// Unanimous reports whether every master has granted the picked slot. The attempt then has no key
+// in any other slot.
 func Unanimous(b *Ballot) bool { return b.Yes() == len(b.Votes) }
 
-// NextSlotMove is [NextMove] for a lock with slots. The first round of an attempt sees all slots, and later ones only the chosen one.
+// NextSlotMove is [NextMove] for a lock with slots. The first round of an attempt sees all slots,
+// so if it has found a free slot, the attempt asks for that slot at once. Later rounds see only the
+// picked slot, so if that slot is lost, a new attempt looks for another one.
 func NextSlotMove(b *Ballot, s Standing) Move {
 	sawAllSlots := b.request.AnySlot
 	if sawAllSlots && b.Free() {

@@ -2,13 +2,22 @@ package vote
 
 import "github.com/quorumlock/quorumlock/redlock/transport"
 
-// counters describes the counters that the masters have reported, up to the reply that completed the quorum.
+// counters sums up the counters that the masters have reported, up to the reply that completed the
+// quorum.
 type counters struct {
+	// seen is set after the first counter, and differ once two counters were not equal.
 	seen, differ bool
-	largest      transport.Token
-	plausible    transport.Token // the largest one that is not the time of a master that has replaced the proposal
+
+	// largest is the largest counter.
+	largest transport.Token
+
+	// plausible is the largest counter of the masters whose clocks seem right. A master whose clock
+	// is far from the token that the client has proposed reports its own time instead, and that
+	// counter is left out here.
+	plausible transport.Token
 }
 
+// add notes the counter in a reply. proposal is the token that the request has proposed.
 func (c *counters) add(r *Reply, proposal transport.Token) {
 	if c.seen && r.Token != c.largest {
 		c.differ = true
@@ -20,14 +29,21 @@ func (c *counters) add(r *Reply, proposal transport.Token) {
 	}
 }
 
-// A Step is what an attempt does next about its token. docs/design/proofs/tokens.md has the proof.
+// A Step is what an attempt does next to get its token. docs/design/proofs/tokens.md proves that
+// these steps give unique and ordered tokens.
 type Step struct {
+	// Action says whether the attempt has failed, has its token, or needs a confirmation.
 	Action Action
-	Token  transport.Token
-	Hurry  bool // masters may well refuse this confirmation, so the client must not wait long for silent ones
+
+	// Token is the token to accept or to confirm.
+	Token transport.Token
+
+	// Hurry is set if some masters are likely to refuse the confirmation. Once a quorum has
+	// answered, the client then does not wait long for the other masters.
+	Hurry bool
 }
 
-// An Action is the type of a [Step].
+// An Action says which kind of [Step] an attempt takes.
 type Action uint8
 
 const (
@@ -36,24 +52,30 @@ const (
 	Confirm               // a quorum must first confirm the token
 )
 
-// ChooseToken decides on the replies to an acquire. If the counters of a quorum agree, they are the token. Otherwise one of them needs a
-// confirmation.
+// ChooseToken decides how an attempt goes on after the replies to its acquire. If all masters of
+// the quorum have reported the same counter, that counter is the token. Otherwise a quorum must
+// first confirm one of the counters. Either way, a quorum has had exactly the token as its counter
+// while it had the attempt's key, which makes every later token larger (tokens.md, "The proof").
 func ChooseToken(b *Ballot) Step {
 	switch c := b.counters; {
 	case !b.Won():
 		return Step{Action: Fail}
-	case c.largest <= 0: // the masters lost their counters between a grant and its repetition
+	// The masters lost their counters between a grant and a repetition of its request.
+	case c.largest <= 0:
 		return Step{Action: Confirm, Token: 1}
 	case !c.differ:
 		return Step{Action: Accept, Token: c.largest}
-	case 0 < c.plausible && c.plausible < c.largest: // first try to keep the time of a wrong clock out of the token
+	// The largest counter comes from a wrong clock, so first try to keep it out of the token.
+	case 0 < c.plausible && c.plausible < c.largest:
 		return Step{Action: Confirm, Token: c.plausible, Hurry: true}
 	default:
 		return Step{Action: Confirm, Token: c.largest}
 	}
 }
 
-// AfterConfirm decides on the replies to a confirmation.
+// AfterConfirm decides how an attempt goes on after the replies to a confirmation. If a quorum has
+// confirmed the token, the attempt accepts it. Otherwise, if a master has reported a larger
+// counter, the attempt asks to confirm that counter instead (tokens.md, "The protocol").
 func AfterConfirm(b *Ballot) Step {
 	switch token := b.request.Token; {
 	case b.Won():
@@ -65,5 +87,6 @@ func AfterConfirm(b *Ballot) Step {
 	}
 }
 
-// WorthRetry reports whether a confirmation may have failed only because a minority of the masters did, or was slow.
+// WorthRetry reports whether a new attempt may succeed after this failed confirmation, because the
+// cause may only be that a minority of the masters failed or was slow.
 func WorthRetry(b *Ballot) bool { return b.Unknown() > 0 && !b.Unreachable() && !b.Taken() }
