@@ -21,38 +21,63 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// A Token is a fencing token. A later grant of the same lock has a larger token. The holder sends it with each operation on the
-// protected resource. The resource refuses a token below the largest that it has seen (Kleppmann, "Making the lock safe with
-// fencing"). Tokens are above zero.
+// A Token is a fencing token: a number above zero that grows with each grant of the same lock. The
+// holder sends the token with each operation on the protected resource, and the resource refuses a
+// token below the largest that it has seen (Kleppmann, "Making the lock safe with fencing").
 type Token = int64
 
-// A Client acquires locks on a quorum of masters. It is safe for concurrent use. A process needs only one.
+// A Client acquires locks on a quorum of masters. It is safe for concurrent use. A process needs
+// only one.
 type Client struct {
-	core     *core
-	stop     context.CancelFunc // ends the lifetime of the core
+	// core has the masters, the clock and the other state that the client shares with its locks.
+	core *core
+
+	// stop ends core.lifetime. Close calls it.
+	stop context.CancelFunc
+
+	// settings has the client's options. The options of a call change a copy.
 	settings *settings
 
-	// No field or method of a Client may lead to a go-redis client by its type. Otherwise the compiler
-	// generates wrappers for go-redis's 650 commands in every package that uses a Client, which takes
-	// seconds each time. So these two fields are interfaces, and redisServers is not a method.
-	servers     []transport.Master // those that New has made; nil if the masters are not Redis servers
-	connections []io.Closer        // the go-redis clients that Connect has made
+	// servers has the masters that [New] has made from go-redis clients. It is nil after [NewOver].
+	//
+	// No field or method of a Client may lead to a go-redis client by its type. Otherwise the
+	// compiler generates wrappers for go-redis's 650 commands in every package that uses a Client,
+	// which takes seconds each time. So servers and connections hold interfaces, and redisServers
+	// is not a method.
+	servers []transport.Master
 
-	queues        *queue.Set
-	scannedSlots  atomic.Int64 // see maxScannedSlots
-	entries       entries
+	// connections has the go-redis clients that [Connect] has made, which Close must close.
+	connections []io.Closer
+
+	// queues lines up this client's callers for each lock, so that the load on the masters does not
+	// grow with their number.
+	queues *queue.Set
+
+	// scannedSlots adds up the slots of all locks for which callers are asking outside the queues
+	// right now. Above maxScannedSlots, further callers count as a burst.
+	scannedSlots atomic.Int64
+
+	// entries has the entries on the masters that new readers of this client can share.
+	entries entries
+
+	// subscriptions receives the messages with which the masters wake this client's waiters.
 	subscriptions *queue.Subscriptions
-	retriers      []releaseRetrier // by master
+
+	// retriers has one element for each master, which repeats the releases that the master missed.
+	retriers []releaseRetrier
 }
 
-// New returns a client for the given masters. The masters must be independent: none may be a replica of another. All clients of a
-// lock must use the same masters, in any order. A server that is given twice has one vote.
+// New returns a client for the given masters. The masters must be independent: none may be a
+// replica of another. All clients of a lock must use the same masters, in any order. A server that
+// is given twice has one vote.
 //
-// New refuses a [redis.Ring], a [redis.MultiDBClient] and a cluster that is given twice, even inside a wrapper. It does
-// not change the go-redis clients, and does not depend on their timeouts and retries. New cannot see
-// the option ReplicaOnly of a failover client, but [Client.Check] reports such a master as unfit.
+// New refuses a [redis.Ring], a [redis.MultiDBClient] and a cluster that is given twice, even
+// inside a wrapper. It does not change the go-redis clients, and does not depend on their timeouts
+// and retries. New cannot see the option ReplicaOnly of a failover client, but [Client.Check]
+// reports such a master as unfit.
 //
-// New sends nothing; [Client.Start] and [Client.Check] do. The caller closes the go-redis clients. Errors match ErrInvalid.
+// New sends nothing to the masters, so call [Client.Start] or [Client.Check] to find out whether
+// they work. The caller must close the go-redis clients. Errors match ErrInvalid.
 func New(masters []redis.UniversalClient, opts ...Option) (*Client, error) {
 	var servers []transport.Master
 	for i, client := range masters {
@@ -85,7 +110,8 @@ func redisServers(c *Client) []*transport.Redis {
 	return servers
 }
 
-// NewOver returns a client for masters of any kind, such as those of a simulation. Errors match ErrInvalid.
+// NewOver returns a client for masters of any kind, such as those of a simulation. Errors match
+// ErrInvalid.
 func NewOver(masters []transport.Master, opts ...Option) (*Client, error) {
 	if len(masters) == 0 {
 		return nil, invalid("no masters")
@@ -113,38 +139,46 @@ func NewOver(masters []transport.Master, opts ...Option) (*Client, error) {
 	return c, nil
 }
 
-// Acquire waits for the lock until it is granted or ctx ends. Callers of one client are served in order of arrival.
+// Acquire waits for the lock until it is granted or ctx ends. Callers of one client are served in
+// order of arrival.
 //
-// If ctx ends, the error matches ctx's error and the reason for the wait: ErrHeld, ErrNoQuorum or ErrExpired. If ctx never ends, Acquire
-// may wait forever. It does not wait if only an operator can help, for example because the masters refuse this user. It then returns an
-// error that matches ErrNoQuorum and says what to do. The lock outlives ctx: see [Lock.Context].
+// If ctx ends, the error matches ctx's error and the reason for the wait: ErrHeld, ErrNoQuorum or
+// ErrExpired. If ctx never ends, Acquire may wait forever. It does not wait if only an operator can
+// help, for example because the masters refuse this user. It then returns an error that matches
+// ErrNoQuorum and says what to do. The lock outlives ctx: see [Lock.Context].
 //
-// If ctx comes from the same lock, and that lock is valid, the caller would wait for itself. Without [WithReentrant], Acquire then returns
-// an error that matches ErrInvalid and ErrHeld.
+// If ctx comes from the same lock, and that lock is valid, the caller would wait for itself.
+// Without [WithReentrant], Acquire then returns an error that matches ErrInvalid and ErrHeld.
 func (c *Client) Acquire(ctx context.Context, name string, opts ...Option) (*Lock, error) {
 	return c.acquire(ctx, name, opts, mode{})
 }
 
-// TryAcquire does not wait until the lock is free. It returns as soon as the masters have answered. If no client has a
-// quorum, it goes on until one has. This takes a few round trips, or a few master timeouts if masters or rivals do not answer.
+// TryAcquire acquires the lock if it is free, and does not wait for a holder. It usually returns as
+// soon as the masters have answered. If several clients ask at once and none gets a quorum, it goes
+// on until one of them has the lock. That takes a few round trips, or a few master timeouts if
+// masters or the other clients do not answer.
 //
-// The error matches ErrHeld, ErrNoQuorum or ErrExpired (the grants came too late), or ctx's error. Use errors.As with *[QuorumError] for
-// each master's reason.
+// The error matches ErrHeld, ErrNoQuorum or ErrExpired (the grants came too late), or ctx's error.
+// Use errors.As with *[QuorumError] for each master's reason.
 func (c *Client) TryAcquire(ctx context.Context, name string, opts ...Option) (*Lock, error) {
 	return c.acquire(ctx, name, opts, mode{once: true})
 }
 
-// Do acquires the lock as Acquire does, runs f, and releases the lock when f returns or panics. The context of f ends with the lock, and
-// with ctx.
+// Do acquires the lock as Acquire does, runs f, and releases the lock when f returns or panics. The
+// context of f ends when the lock ends, or when ctx does.
 //
-// If Do does not get the lock, its error matches [ErrNotRun] and the error of Acquire. Only then is it always safe to call Do again.
+// If Do does not get the lock, its error matches [ErrNotRun] and the error of Acquire. Only then is
+// it always safe to call Do again.
 //
-// Otherwise Do returns the error of f. If the lock was lost before f returned, the error also matches ErrExpired or ErrLost. Then the lock did
-// not protect the end of f's work. If f has returned nil all the same, the error also matches [ErrFinishedLate].
+// Otherwise Do returns the error of f. If the lock was lost before f returned, the error also
+// matches ErrExpired or ErrLost, because the lock did not protect the end of f's work. If f has
+// returned nil all the same, the error also matches [ErrFinishedLate].
 //
-// If f returns the error of another Do, Do wraps it, so that the ErrNotRun of that call does not cause a repetition of f.
+// If f calls another Do and returns its error, the outer error does not match ErrNotRun. So a
+// caller that retries after ErrNotRun does not run f twice.
 //
-// Do does not return the error of a failed release, because the work is done. The client repeats the release, or the keys expire.
+// Do does not return the error of a failed release, because the work is done. The client repeats
+// the release, or the keys expire.
 //
 // With [WithBackgroundRelease], Do does not wait for the release.
 func (c *Client) Do(ctx context.Context, name string, f func(ctx context.Context, l *Lock) error, opts ...Option) error {
@@ -160,8 +194,9 @@ func (c *Client) Do(ctx context.Context, name string, f func(ctx context.Context
 	}
 }
 
-// do does what Do does. err is the error of f if that ran, or else of the acquisition. lost is the reason why the lock was lost before f
-// returned, or nil.
+// do runs f under the lock for [Client.Do] and [Client.Lead]. If f ran, err is the error of f.
+// Otherwise err is the reason why the lock was not acquired. lost is the reason why the lock was
+// lost before f returned, or nil.
 func (c *Client) do(ctx context.Context, name string, f func(ctx context.Context, l *Lock) error, opts []Option) (ran bool, err, lost error) {
 	if f == nil {
 		return false, invalid("the function to run under %q is nil", name), nil
@@ -184,11 +219,11 @@ func (c *Client) do(ctx context.Context, name string, f func(ctx context.Context
 	return true, withoutOutcome(err), lost
 }
 
-// Close ends the client. Release your locks first: the client stops extending them, and their leases end. Calls that wait for a lock
-// return ErrClosed, and so do later ones.
+// Close ends the client. Release your locks first: the client stops extending them, and their
+// leases end. Calls that wait for a lock return ErrClosed, and so do later ones.
 //
-// Close waits for the replies to pending requests, at most for a few master timeouts. It also closes the go-redis clients that Connect
-// made.
+// Close waits for the replies to pending requests, at most for a few master timeouts. It also
+// closes the go-redis clients that Connect made.
 func (c *Client) Close() error {
 	c.stop()
 	c.queues.Close()
@@ -212,25 +247,55 @@ func (c *Client) settingsFor(ctx context.Context, name string, opts []Option) (*
 	return c.settings.apply(opts, false, c.core.masters.Len())
 }
 
-// A core has what all parts of a client use: the masters, the clock, and the count of the work for which Close waits. It also has
-// what the client remembers about locks that it does not hold.
+// A core has what all parts of a client use: the masters, the clock, and the count of the work for
+// which Close waits. It also has what the client remembers about locks that it does not hold.
 type core struct {
-	masters    *transport.Masters
-	clock      clock.Clock
-	lifetime   context.Context // ends with Close
-	markers    markers
-	handovers  handovers
-	polled     polledLocks
-	otherLists otherLists
-	stuck      stuckWatch
-	evictions  sync.Map                  // by master, the Finding of its last check if it may evict locks
-	lastHolder atomic.Pointer[heldError] // a cache for heldBy
-	onGrant    func(*claim)              // nil, except in package redlocktest
-	onAcquire  acquireHook               // nil, except in redlocktest.Explore
+	// masters sends requests to the masters, and delivers their replies.
+	masters *transport.Masters
 
-	work    atomic.Int64 // the number of calls, rounds and background functions that have not ended
-	mu      checked.Mutex
-	closers []*clock.Signal // of the calls of Close that wait
+	// clock measures leases and timeouts.
+	clock clock.Clock
+
+	// lifetime ends when the client is closed.
+	lifetime context.Context
+
+	// markers notices two masters with the same marker. Only the deprecated strict mode uses it.
+	markers markers
+
+	// handovers has the locks that this client has just handed to a waiter, and still checks.
+	handovers handovers
+
+	// polled has the locks that this client leaves free at times, for clients that can only poll.
+	polled polledLocks
+
+	// otherLists notices clients whose masters or quorum do not fit those of this client.
+	otherLists otherLists
+
+	// stuck has the locks that have kept callers out, and may have to be reported as stuck.
+	stuck stuckWatch
+
+	// evictions maps the index of each master that may evict keys to the Finding of its last check.
+	// The error of a lost lock then names eviction as a possible cause.
+	evictions sync.Map
+
+	// lastHolder is the error that heldBy has returned last, which heldBy reuses for the same
+	// holder.
+	lastHolder atomic.Pointer[heldError]
+
+	// onGrant is called for each granted lock. It is nil, except in package redlocktest.
+	onGrant func(*claim)
+
+	// onAcquire is called before a call asks for locks. It is nil, except in redlocktest.Explore.
+	onAcquire acquireHook
+
+	// work counts the calls, rounds and background functions that have not ended.
+	work atomic.Int64
+
+	// mu guards closers.
+	mu checked.Mutex
+
+	// closers has a signal for each call of Close that waits until work is 0.
+	closers []*clock.Signal
 }
 
 func (c *core) closed() bool { return c.lifetime.Err() != nil }
@@ -246,9 +311,11 @@ func (c *core) sleep(ctx context.Context, d time.Duration) {
 	c.clock.Sleep(ctx, d)
 }
 
-// beginWork makes Close wait for the matching endWork.
+// beginWork counts one more piece of work, for which Close waits until endWork is called.
 func (c *core) beginWork() { c.work.Add(1) }
 
+// endWork ends the work that beginWork has counted. If the client is closed and no work is left, it
+// wakes the calls of Close.
 func (c *core) endWork() {
 	if c.work.Add(-1) > 0 || !c.closed() {
 		return
@@ -261,7 +328,8 @@ func (c *core) endWork() {
 	c.closers = nil
 }
 
-// awaitIdle waits until all work has ended, or for the timeout. The lifetime must have ended.
+// awaitIdle waits until all work has ended, or for the timeout. The caller must end c.lifetime
+// first, because endWork wakes it only on a closed client.
 func (c *core) awaitIdle(timeout time.Duration) {
 	signal := clock.NewSignal(c.clock)
 	c.mu.Lock()
@@ -275,7 +343,7 @@ func (c *core) awaitIdle(timeout time.Duration) {
 	}
 }
 
-// runInBackground runs f in its own goroutine. Close waits for it.
+// runInBackground runs f in its own goroutine, and makes Close wait until f has returned.
 func (c *core) runInBackground(f func()) {
 	c.beginWork()
 	c.clock.AfterFunc(0, func() {
@@ -284,7 +352,8 @@ func (c *core) runInBackground(f func()) {
 	})
 }
 
-// slowest returns how long the slowest master took to answer its last batch. It leaves out the masters that have voted.
+// slowest returns how long the slowest master took to answer its last batch of requests. If votes
+// is not nil, slowest looks only at the masters that have not voted yet.
 func (c *core) slowest(votes []vote.Vote) (took time.Duration) {
 	for master := range c.masters.Len() {
 		if votes == nil || votes[master].Answer == vote.Pending {
@@ -294,7 +363,8 @@ func (c *core) slowest(votes []vote.Vote) (took time.Duration) {
 	return took
 }
 
-// roundTrip returns how long a majority of the masters took to answer their last batches. A slow minority does not count.
+// roundTrip returns the time within which a majority of the masters answered their last batch of
+// requests. So a slow minority does not change the result.
 func (c *core) roundTrip() time.Duration {
 	times := make([]time.Duration, 1, 8)
 	for master := range c.masters.Len() {
@@ -306,7 +376,8 @@ func (c *core) roundTrip() time.Duration {
 	return times[min(quorum.Majority(c.masters.Len()), len(times)-1)]
 }
 
-// leave removes a ticket from the masters' lists. With wake, the masters hand the lock over if it is free. leave does not wait.
+// leave removes a waiter's ticket from the masters' lists of waiting clients, and does not wait for
+// the replies. With wake, the masters also hand the lock to the next waiter if it is free.
 func (c *core) leave(name, ticket string, wake bool, s *settings) {
 	c.work.Add(int64(c.masters.Len()))
 	r := transport.LeaveRequest(s.kind.onMasters(), name, ticket, wake)
@@ -320,7 +391,8 @@ func (c *core) leave(name, ticket string, wake bool, s *settings) {
 // Receive implements [transport.Receiver] for requests whose replies do not matter.
 func (c *core) Receive(int, transport.Reply) { c.endWork() }
 
-// A queueHost is what the queues know of their client.
+// A queueHost implements [queue.Host], through which the queues learn the client's timing and hand
+// a lock to another client.
 type queueHost struct {
 	core     *core
 	settings *settings

@@ -22,12 +22,17 @@ import (
 	"github.com/quorumlock/quorumlock/internal/failover"
 )
 
-// Connect returns a client for the masters at the given URLs, see [ParseURL]. It calls [Client.Start] and returns its error, or one that
-// matches ErrInvalid. It succeeds if a quorum of the masters is fit and available, or if restarted masters do not count yet
-// ([WithRejoinDelay]). Errors do not contain URLs, because these may contain passwords. [Client.Close] closes the connections.
+// Connect returns a client for the masters at the given URLs, which have the form that [ParseURL]
+// describes. It checks the masters with [Client.Start], and succeeds if a quorum of them is fit and
+// available. It also succeeds if a quorum is missing only because restarted masters do not count
+// yet ([WithRejoinDelay]). [Client.Close] closes the connections.
 //
-// The time to connect to a master, with the look-up of its name, is the dial_timeout of its URL. The default is the master timeout, and at
-// least 1 s. If a name has several IP addresses, a silent one delays the next by at most 250 ms.
+// An error is that of Start, or matches ErrInvalid. Errors do not contain URLs, because a URL may
+// contain a password.
+//
+// The client gives each master the dial_timeout of its URL to connect, including the lookup of its
+// name. The default is the master timeout, but at least 1 s. If a name has several IP addresses, an
+// address that does not answer delays the next one by at most 250 ms.
 func Connect(ctx context.Context, urls []string, opts ...Option) (*Client, error) {
 	if ctx == nil {
 		return nil, invalid("the context is nil")
@@ -66,41 +71,48 @@ func Connect(ctx context.Context, urls []string, opts ...Option) (*Client, error
 	return c, nil
 }
 
-// ParseURL returns the options of a go-redis client for the master at a redis://, rediss:// or unix:// URL. It parses the URL like
-// [redis.ParseURL]. Then it sets the options that a lock needs: go-redis must dial only once, must not repeat commands, and must keep the
-// deadlines of contexts. The dial timeout is 1 s, unless the URL has dial_timeout. Give a host name with several IP addresses
-// dial_timeout=5s, because the dialer of go-redis, unlike that of Connect, waits at least 2 s for a silent address.
+// ParseURL returns the options of a go-redis client for the master at a redis://, rediss:// or
+// unix:// URL. It parses the URL like [redis.ParseURL]. Then it sets the options that a lock needs:
+// go-redis must dial only once, must not repeat commands, and must keep the deadlines of contexts.
+// The dial timeout is 1 s, unless the URL has dial_timeout. Give a host name with several IP
+// addresses dial_timeout=5s, because the dialer of go-redis, unlike that of Connect, waits at least
+// 2 s for a silent address.
 //
 // A URL with master_name, in the form of [redis.ParseFailoverURL], is the master of a Sentinel group:
 //
 //	redis://:sentinel-password@s1:26379/0?master_name=mymaster&addr=s2:26379&addr=s3:26379&password=master-password
 //
-// Its options are for [redis.NewClient] too, and their Dialer follows each failover. That Dialer
-// reads the TLSConfig of the returned options, and not that of a copy. ParseURL refuses the
-// parameters that send commands to replicas.
+// Pass the options of such a URL to [redis.NewClient] too: their Dialer follows each failover. Set
+// a TLSConfig in the returned options themselves, because the Dialer does not see a copy of them.
+// ParseURL refuses the parameters that send commands to replicas.
 //
 // A URL without a host means localhost, and [Client.Check] reports it as [FindingEmptyHost].
 //
-// [Connect] parses its URLs in the same way. Call ParseURL, and then [New], to change the options, for example the TLS configuration.
-// Errors match ErrInvalid. They name the cause, but do not quote the URL, because any part of it may belong to a password.
+// [Connect] parses its URLs in the same way. Call ParseURL, and then [New], to change the options,
+// for example the TLS configuration. Errors match ErrInvalid. They name the cause, but do not quote
+// the URL, because any part of it may belong to a password.
 func ParseURL(url string) (*redis.Options, error) {
 	o, group, err := parseURL(url)
 	if err != nil {
 		return nil, invalid("the URL %v", err)
 	}
 	o.DialTimeout = cmp.Or(o.DialTimeout, dial.DefaultTimeout)
-	// Other options get no dialer, because that would miss the TLSConfig which the caller sets in a copy of them.
+	// Only a Sentinel group gets our dialer. The caller may set a TLSConfig in a copy of the
+	// options, and our dialer would not see it.
 	if group != nil {
 		group.Dialer = dialerOf(o)
 	}
 	return o, nil
 }
 
+// dialerOf returns a dialer with the timeout of o. It reads o.TLSConfig at each dial, so that the
+// caller can still change that field.
 func dialerOf(o *redis.Options) dial.Dialer {
 	return dial.Dialer{Timeout: o.DialTimeout, TLS: func() *tls.Config { return o.TLSConfig }}
 }
 
-// forLocking changes the defaults of go-redis, which suit a cache better than a lock. It keeps the pool size of the URL.
+// forLocking changes the defaults of go-redis, which suit a cache better than a lock. It keeps the
+// pool size of the URL.
 func forLocking(o *redis.Options) *redis.Options {
 	o.MaxRetries = -1 // the lock client decides what to send again
 	o.DialerRetries = 1
@@ -108,13 +120,15 @@ func forLocking(o *redis.Options) *redis.Options {
 	o.MaintNotificationsConfig = &maintnotifications.Config{Mode: maintnotifications.ModeDisabled}
 	o.DisableIdentity = true // saves a round trip for each connection
 	if o.PoolSize == 0 {
-		// The client needs only one connection. But after PoolSize failures to connect, go-redis waits up to a second before it
-		// tries again, even if the master is back.
+		// The client needs only one connection. But after PoolSize failures to connect, go-redis
+		// waits up to a second before it tries again, even if the master is back.
 		o.PoolSize, o.PipelinePoolSize = 1000, -1
 	}
 	return o
 }
 
+// closeAll closes the go-redis clients, and returns their errors. A client that was already closed
+// is not an error.
 func closeAll(clients []io.Closer) error {
 	var err error
 	for _, c := range clients {
@@ -125,7 +139,8 @@ func closeAll(clients []io.Closer) error {
 	return err
 }
 
-// The errors of this file complete a sentence that begins with "the URL". Those of net/url and go-redis would quote it.
+// These errors complete a sentence that begins with "the URL". They replace the errors of net/url
+// and go-redis, which would quote the URL with its password.
 var (
 	errScheme   = errors.New("does not begin with redis://, rediss:// or unix://")
 	errPort     = errors.New("has a port that is not a number from 1 to 65535")
@@ -135,7 +150,8 @@ var (
 		"such as %23 for #, %25 for %, %2F for /, %3F for ? and %40 for @ in a password")
 )
 
-// parseURL returns the options for a master, and its group if Sentinels watch it.
+// parseURL returns the go-redis options for the master at a URL. If the URL names a Sentinel group,
+// it also returns that group.
 func parseURL(text string) (*redis.Options, *failover.Group, error) {
 	u, err := url.Parse(text)
 	if err != nil {
@@ -167,18 +183,21 @@ func parseURL(text string) (*redis.Options, *failover.Group, error) {
 	return forLocking(o), group, nil
 }
 
-// checkAddress is stricter than redis.ParseURL. A special character in a password can make a part of the password look like the host or the
-// path. Errors and logs show those, so checkAddress refuses such URLs.
+// checkAddress returns an error if the scheme, the host or the port of a URL is not usable. It is
+// stricter than redis.ParseURL, because a special character in a password can make a part of the
+// password look like the host or the path, which errors and logs would then show.
 func checkAddress(u *url.URL, text string) error {
 	switch host := u.Hostname(); {
 	case !isScheme(u.Scheme), u.Opaque != "":
 		return errScheme
-	// If there is an @ after the host, the password contains / or ?, and only its first part was parsed as the host.
+	// If there is an @ after the host, the password contains / or ?, and only its first part was
+	// parsed as the host.
 	case strings.Contains(text, "#"), strings.Contains(u.EscapedPath()+u.RawQuery, "@"):
 		return errEncoding
 	case u.Scheme == "unix" && (u.Host != "" || strings.TrimSpace(u.Path) == ""):
 		return errSocket
-	case strings.ContainsAny(host, `:,;"'<>$`) && !isIP(host): // user:password, a list, or a placeholder
+	// Such a host is really user:password, a list of hosts, or a placeholder.
+	case strings.ContainsAny(host, `:,;"'<>$`) && !isIP(host):
 		return errHost
 	case u.Port() != "" && !isPort(u.Port()):
 		return errPort
@@ -207,7 +226,9 @@ func syntaxError(text string) error {
 	return errEncoding
 }
 
-// checkParameters gives go-redis one parameter at a time, to find the wrong one. An error has its name only if go-redis knows that name.
+// checkParameters returns an error for the first wrong parameter of a URL, which it finds by giving
+// go-redis one parameter at a time. The error names the parameter only if go-redis knows that name,
+// because an unknown name may be part of a password.
 func checkParameters(u *url.URL) error {
 	if _, err := url.ParseQuery(u.RawQuery); err != nil { // redis.ParseURL ignores this error
 		return errors.New("has parameters that are not percent-encoded, or not separated by &")
