@@ -10,24 +10,30 @@ import (
 	"github.com/quorumlock/quorumlock/clock"
 )
 
-// Lead elects a leader among all callers with the same name. It waits for the lock as long as necessary, and runs f while it has the lock.
-// The client extends the lease without a limit. The token of l is the leader's term: a later leader has a larger one.
+// Lead elects a leader among all callers with the same name. It waits for the lock as long as
+// necessary, and runs f while it has the lock. The client extends the lease without a limit. Each
+// run of f is a term, and the token of l numbers the terms: a later leader has a larger token.
 //
-// If Lead itself gets [WithMaxWait], that bounds each wait. If it gets [WithAutoExtend], that bounds each term. Those of the client do not count.
+// Pass [WithMaxWait] to Lead to limit each wait, and [WithAutoExtend] to limit each term. Lead
+// ignores these two options if only the client has them.
 //
-// If the lock is lost, the context of f ends before another caller can get the lock. Return from f as soon as possible then, because Lead
-// waits for f. Whatever f returns, Lead then waits for the lock again, and runs f again. An error of f goes to [Trace].LeadFailed,
-// and is a part of the error of Lead if that wait fails.
+// If f returns while it has the lock, Lead releases the lock and returns the error of f, or nil. So
+// return nil when the work is done for good. Return an error to let another process lead. To lead
+// again after an error, call Lead again.
 //
-// If f returns while it has the lock, Lead releases the lock and returns the error of f, or nil. So return nil when the work is done for
-// good. Return an error to let another process lead. To lead again after an error, call Lead again.
+// If the lock is lost, the context of f ends before another caller can get the lock. Return from f
+// as soon as possible then, because Lead waits for f. Whatever f returns, Lead then waits for the
+// lock again, and runs f again. An error of f goes to [Trace].LeadFailed. If the new wait fails,
+// the error of Lead includes that error of f too.
 //
-// While Lead waits, it returns an error if ctx ends, or if the client is closed. It outlasts the faults that an operator can mend, such as a
-// wrong password. Each failed attempt goes to [Trace].Refused. Without that callback, Lead logs a warning to [slog.Default], once a minute.
-// A key that does not expire goes to [Trace].Stuck. The error matches [ErrNotRun] if f has not run in any term.
+// While Lead waits, it returns an error if ctx ends, or if the client is closed. The error matches
+// [ErrNotRun] if f has not run in any term. Unlike Acquire, Lead keeps waiting through faults that
+// an operator can repair, such as a wrong password. It reports each failed attempt to
+// [Trace].Refused. Without that callback, it logs a warning to [slog.Default], once a minute. It
+// reports a key that does not expire to [Trace].Stuck.
 //
-// A leader that is paused for longer than its lease cannot know that it has a successor. Send the token with each operation, as
-// "What is not guaranteed" in the package documentation explains.
+// A leader that is paused for longer than its lease cannot know that it has a successor. Send the
+// token with each operation, as "What is not guaranteed" in the package documentation explains.
 func (c *Client) Lead(ctx context.Context, name string, f func(ctx context.Context, l *Lock) error, opts ...Option) error {
 	opts = append([]Option{WithAutoExtend(NoLimit), WithMaxWait(clock.Forever), outlastFaults, ignoreAge}, opts...)
 	s, err := c.settingsFor(ctx, name, opts)
@@ -40,7 +46,7 @@ func (c *Client) Lead(ctx context.Context, name string, f func(ctx context.Conte
 	if s.trace.Refused == nil {
 		opts = append(opts, WithTrace(JoinTraces(s.trace, logFaults(s.clock))))
 	}
-	var unreported error // of the last term
+	var unreported error // the error of f in the last term, which the caller has not seen
 	for first := true; ; first = false {
 		ran, err, lost := c.do(ctx, name, f, opts)
 		switch {
@@ -57,14 +63,17 @@ func (c *Client) Lead(ctx context.Context, name string, f func(ctx context.Conte
 	}
 }
 
+// These options are only for Lead. A would-be leader keeps waiting through faults that an operator
+// can repair, and does not report the current leader as stuck because of its age.
 var (
 	outlastFaults = Option{set: func(s *settings) { s.outlastsFaults = true }}
 	ignoreAge     = Option{set: func(s *settings) { s.stuckAfter.age = NoLimit }}
 )
 
-// logFaults returns a trace for one caller, which warns once a minute while the masters fail.
+// logFaults returns a trace that logs a warning, at most once a minute, while attempts fail for
+// lack of a quorum. The trace has no mutex, so only one call of Lead may use it.
 func logFaults(c clock.Clock) *Trace {
-	var next time.Duration // on the boot-time clock
+	var next time.Duration // the earliest time of the next warning, on the boot-time clock
 	return &Trace{Refused: func(name string, err error) {
 		ended := errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded)
 		if now := c.Now().Boot; errors.Is(err, ErrNoQuorum) && !ended && now >= next {

@@ -8,33 +8,42 @@ import (
 	"sync"
 )
 
-// Names has locks that are released by name, for interfaces of the form Lock(name) and Unlock(name). Create it with [Client.Names]. It is
-// safe for concurrent use.
+// Names lets callers release their locks by name. Use it to implement an interface of the form
+// Lock(name) and Unlock(name). Create it with [Client.Names]. It is safe for concurrent use.
 //
-// Such an interface does not say which lock an Unlock is for. Suppose that a caller has lost its lock, and another caller of the same
-// process has the lock now. Then the Unlock of the first one must not release the lock of the second one. So each Unlock ends the oldest
-// lock of its name, and a lock is never released before its own Unlock or a later one.
+// Such an interface does not say which lock an Unlock is for. Suppose that a caller has lost its
+// lock, and another caller of the same process has the lock now. Then the Unlock of the first one
+// must not release the lock of the second one. So each Unlock ends the oldest lock of its name, and
+// a lock is never released before its own Unlock or a later one.
 //
 // Two rules follow for the callers:
 //
 //   - Call Unlock once for each successful Lock, even if the lock was lost.
-//   - If the second caller unlocks first, its lock stays held until the first one unlocks, or until the lease ends. To avoid this, give each
-//     caller its own Names, or release the lock that Lock returns.
+//   - If the second caller unlocks first, its lock stays held until the first one unlocks, or until
+//     the lease ends. To avoid this, give each caller its own Names, or release the lock that Lock
+//     returns.
 type Names struct {
+	// client acquires the locks.
 	client *Client
-	opts   []Option
 
-	mu    sync.Mutex
-	locks map[string][]*Lock // without an Unlock yet
+	// opts are the options of each lock.
+	opts []Option
+
+	// mu guards locks.
+	mu sync.Mutex
+
+	// locks has, for each name, the locks that Lock has returned and Unlock has not released yet.
+	locks map[string][]*Lock
 }
 
-// Names returns an empty [Names]. The options apply to each of its locks. These interfaces have no call to extend a lock, so use
-// [WithAutoExtend].
+// Names returns an empty [Names] that acquires each lock with the given options. An interface with
+// only Lock and Unlock cannot extend a lock, so pass [WithAutoExtend].
 func (c *Client) Names(opts ...Option) *Names {
 	return &Names{client: c, opts: slices.Clone(opts), locks: map[string][]*Lock{}}
 }
 
-// Lock waits for a lock as [Client.Acquire] does. The caller can use the returned lock for its context and its token.
+// Lock waits for a lock as [Client.Acquire] does. The caller can use the returned lock for its
+// context and its token.
 func (n *Names) Lock(ctx context.Context, name string) (*Lock, error) {
 	if s, err := n.client.settingsFor(ctx, name, n.opts); err == nil && !s.exclusive() {
 		return nil, invalid("lock %q: Unlock could not tell several holders apart; use Acquire for slots and shared locks", name)
@@ -49,8 +58,9 @@ func (n *Names) Lock(ctx context.Context, name string) (*Lock, error) {
 	return l, nil
 }
 
-// Unlock releases the oldest lock of this name, and returns the error of [Lock.Release]. Do not call it again after an error, because the
-// client repeats the release. If the name has no lock, the error matches ErrReleased.
+// Unlock releases the oldest lock of this name, and returns the error of [Lock.Release]. Do not
+// call it again after an error, because the client repeats the release. If the name has no lock,
+// the error matches ErrReleased.
 func (n *Names) Unlock(ctx context.Context, name string) error {
 	if ctx == nil {
 		return invalid("the context is nil")
@@ -62,7 +72,8 @@ func (n *Names) Unlock(ctx context.Context, name string) error {
 	return l.Release(ctx)
 }
 
-// takeOldest removes the lock with the smallest token. The order of the calls of Lock is not enough: a caller may be paused between its
+// takeOldest removes and returns the oldest lock of this name, or nil. It compares the tokens, and
+// not the order in which Lock has stored the locks, because a caller may be paused between its
 // grant and the end of Lock.
 func (n *Names) takeOldest(name string) *Lock {
 	n.mu.Lock()

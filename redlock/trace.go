@@ -9,64 +9,96 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// An Op is a request to the masters: acquire, confirm, extend or release.
+// An Op is the kind of a request to the masters, such as acquire, confirm, extend or release.
 type Op = transport.Op
 
-// A Trace has callbacks for the events of a lock. Each callback is optional. [LogTrace] returns a Trace that writes a log. [JoinTraces]
-// combines several.
+// A Trace has callbacks for the events of a lock. Each callback is optional. [LogTrace] returns a
+// Trace that writes a log. [JoinTraces] combines several.
 //
-// The client holds no mutex while it calls a callback. A callback that blocks delays its lock, but not the end of the lock's context. It
-// must not wait for an Extend or a Release of that lock. Durations are measured by the client's clock. For the rollback of a failed
-// attempt, the client calls only Refused and CleanedUp.
+// The client holds no mutex while it calls a callback. A callback that blocks delays the operations
+// of its lock, but the lock's context still ends on time. A callback must not wait for an Extend or
+// a Release of that lock. Durations are measured by the client's clock. For the rollback of a
+// failed attempt, the client calls only Refused and CleanedUp.
 type Trace struct {
-	// Acquiring is called when a caller begins to acquire a lock, after the client has checked the arguments. If done is not nil, the client
-	// calls it with the token or the error when the call returns. AcquireAll does this once for each name that it asks for. In between, it
-	// may get and release that lock, if it must wait for an earlier name.
+	// Acquiring is called when a caller begins to acquire a lock, after the client has checked the
+	// arguments. If the returned function done is not nil, the client calls it with the token or
+	// the error when the call returns.
+	//
+	// AcquireAll calls Acquiring once for each name that it asks for. Before it calls done, it may
+	// get that lock and release it again, if it must wait for an earlier name.
 	Acquiring func(ctx context.Context, name string) (done func(token Token, err error))
 
-	RoundStarted   func(op Op, name string)                                            // a request is sent to all masters
-	MasterAnswered func(op Op, name string, master int, took time.Duration, err error) // one master replied; err is nil if it granted
-	Granted        func(name string, token Token, took time.Duration)                  // the lock was acquired; took is the duration of the last attempt
-	Refused        func(name string, err error)                                        // one attempt to acquire failed
-	Extended       func(name string, until time.Time)                                  // the lease was prolonged
-	ExtendFailed   func(name string, err error)                                        // an extension failed; the client or the caller may try again
-	Lost           func(name string, cause error)                                      // ErrExpired or ErrLost, once for a lock
-	Released       func(name string, held time.Duration, err error)                    // the outcome of a release is known
-	CleanedUp      func(name string, master int)                                       // a master that had missed a release has deleted the key
-	LeadFailed     func(name string, err error)                                        // the function of Client.Lead returned an error after the loss of its lock
+	// RoundStarted is called when the client sends a request to all masters.
+	RoundStarted func(op Op, name string)
 
-	// MasterUnfit is called once for an unfit master without which [Connect] or [Client.Start] has gone on, and once each time a master
-	// becomes unfit under the running client. err is a *[MasterError] with a [Finding]. Only the trace of the client gets this call, not
-	// that of a single lock.
+	// MasterAnswered is called when one master has replied. err is nil if the master granted the
+	// request.
+	MasterAnswered func(op Op, name string, master int, took time.Duration, err error)
+
+	// Granted is called when the lock has been acquired. took is the duration of the last attempt.
+	Granted func(name string, token Token, took time.Duration)
+
+	// Refused is called when one attempt to acquire the lock has failed.
+	Refused func(name string, err error)
+
+	// Extended is called when the lease has been prolonged.
+	Extended func(name string, until time.Time)
+
+	// ExtendFailed is called when an extension has failed. The client or the caller may try again.
+	ExtendFailed func(name string, err error)
+
+	// Lost is called once if a lock is lost. cause matches ErrExpired or ErrLost.
+	Lost func(name string, cause error)
+
+	// Released is called when the outcome of a release is known.
+	Released func(name string, held time.Duration, err error)
+
+	// CleanedUp is called when a master that had missed a release has deleted the key.
+	CleanedUp func(name string, master int)
+
+	// LeadFailed is called if the function of [Client.Lead] returns an error after it has lost its
+	// lock.
+	LeadFailed func(name string, err error)
+
+	// MasterUnfit is called once if [Connect] or [Client.Start] goes on without an unfit master,
+	// and once each time a master becomes unfit while the client runs. err is a *[MasterError] with
+	// a [Finding]. Only the trace of the client gets this call, and not the trace of a single lock.
 	MasterUnfit func(master int, err error)
 
-	// OtherList is called if a master shows a client whose masters or quorum do not fit those of this one, so that both can hold the lock.
-	// err is a [Finding]. The call comes at most once a minute for a lock, and for at most 16 locks.
-	// https://github.com/quorumlock/quorumlock/blob/main/docs/operate/changing-masters.md says more.
+	// OtherList is called if a master shows another client whose masters or quorum do not fit those
+	// of this client, so that both clients can hold the lock at once. err is a [Finding]. The call
+	// comes at most once a minute for a lock, and for at most 16 locks. See
+	// https://github.com/quorumlock/quorumlock/blob/main/docs/operate/changing-masters.md.
 	OtherList func(name string, err error)
 
-	// Stuck is called if a lock that will not end by itself keeps callers out, see [WithStuckAfter]. err is a *[StuckError]. Without this
-	// callback, the client logs an error to [slog.Default].
+	// Stuck is called if a lock that will not end by itself keeps callers out, see
+	// [WithStuckAfter]. err is a *[StuckError]. Without this callback, the client logs an error to
+	// [slog.Default].
 	//
-	// The client checks a lock once a caller has waited for 5 s, or is refused 5 s or more after an earlier one. It checks again at most
-	// once a minute, and reports each time. If the masters do not show the age of a holder, the client counts from its first check.
+	// The client first checks a lock when a caller has waited for it for 5 s, or when two refusals
+	// are at least 5 s apart. It checks again at most once a minute, and calls Stuck each time that
+	// the lock is stuck. If the masters do not show the age of a holder, the client counts that age
+	// from its first check.
 	Stuck func(name string, err error)
 
-	// NodeAnswered is the former name of MasterAnswered. The client calls both. [LogTrace] sets this one, for programs that wrap it.
+	// NodeAnswered is the former name of MasterAnswered. The client calls both. [LogTrace] sets
+	// this one, for programs that wrap it.
 	//
 	// Deprecated: Use MasterAnswered.
 	NodeAnswered func(op Op, name string, master int, took time.Duration, err error)
 }
 
-// LogTrace returns a [Trace] that writes to a logger, or to [slog.Default] if logger is nil. The levels are:
+// LogTrace returns a [Trace] that writes to a logger, or to [slog.Default] if logger is nil. The
+// levels are:
 //
 //	debug  a request and each master's reply, an extension, an attempt that found the lock held
 //	info   a grant, a release
 //	warn   an attempt or an extension that failed, a release with an error, a key that was deleted late, the error of a former leader
 //	error  a lock that was lost or is stuck, a master that is unfit, a client with other masters
 //
-// Each record of a lock has the attribute name. Others are op, node (the master's index), took, token, until, held and err. The log contains no
-// secrets, even if an error of a server or a proxy does.
+// Each record of a lock has the attribute name. Others are op, node (the master's index), took,
+// token, until, held and err. The log contains no secrets, even if an error of a server or a proxy
+// does.
 func LogTrace(logger *slog.Logger) *Trace {
 	if logger == nil {
 		logger = slog.Default()
@@ -159,8 +191,10 @@ func JoinTraces(traces ...*Trace) *Trace {
 	return joined
 }
 
+// A beginning is the type of the callback Acquiring.
 type beginning = func(context.Context, string) func(Token, error)
 
+// bothBegin joins two callbacks Acquiring, and the functions that they return.
 func bothBegin(f, g beginning) beginning {
 	if f == nil || g == nil {
 		return either(f, g, f == nil)
@@ -168,6 +202,8 @@ func bothBegin(f, g beginning) beginning {
 	return func(ctx context.Context, name string) func(Token, error) { return both2(f(ctx, name), g(ctx, name)) }
 }
 
+// both2 returns a callback that calls f and then g. Either may be nil, and the result is nil if
+// both are. both3 and both5 do the same for more arguments.
 func both2[A, B any](f, g func(A, B)) func(A, B) {
 	if f == nil || g == nil {
 		return either(f, g, f == nil)
@@ -189,6 +225,7 @@ func both5[A, B, C, D, E any](f, g func(A, B, C, D, E)) func(A, B, C, D, E) {
 	return func(a A, b B, c C, d D, e E) { f(a, b, c, d, e); g(a, b, c, d, e) }
 }
 
+// either returns g if second is true, and otherwise f.
 func either[F any](f, g F, second bool) F {
 	if second {
 		return g
