@@ -16,54 +16,64 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// Compare errors with these values by errors.Is. Each error of this package matches one of them, or the error of the caller's context.
-// If a wait for a lock ended with its context, the error matches both.
+// Use errors.Is to compare an error with these values. Each error of this package matches one of
+// them, or the error of the caller's context. If a wait for a lock ends because its context does,
+// the error matches both the context's error and the reason for the wait.
 var (
-	// ErrHeld: another client has the lock, or is about to get it. Try again later.
+	// ErrHeld means that another client has the lock, or is about to get it. Try again later.
 	ErrHeld = queue.ErrHeld
 
-	// ErrNoQuorum: too few masters carried out the request.
+	// ErrNoQuorum means that too few masters carried out the request.
 	ErrNoQuorum = errors.New("no quorum of masters")
 
-	// ErrExpired: the lease has ended on the client's clock, or too few masters still have the key.
+	// ErrExpired means that the lease has ended on the client's clock, or that too few masters
+	// still have the lock's key.
 	ErrExpired = lease.ErrExpired
 
-	// ErrLost: another client has the lock on a quorum of masters, or the lock was revoked ([Client.Revoke]).
+	// ErrLost means that another client has the lock on a quorum of masters, or that the lock was
+	// revoked ([Client.Revoke]).
 	ErrLost = lease.ErrLost
 
-	// ErrRevoked: the lock was revoked, so the masters keep it until the holder's release or the end of its lease. It also matches ErrLost.
+	// ErrRevoked means that the lock was revoked. The masters keep other clients out until the
+	// holder releases the lock or its lease ends. The error also matches ErrLost.
 	ErrRevoked = lease.ErrRevoked
 
-	// ErrReleased: the lock has been released by its holder.
+	// ErrReleased means that the holder has released the lock.
 	ErrReleased = lease.ErrReleased
 
-	// ErrInvalid: a setting or an argument was refused before any command was sent.
+	// ErrInvalid means that the client refused a setting or an argument before it sent any command.
 	ErrInvalid = errors.New("invalid")
 
-	// ErrClosed: the client is closed. It also matches ErrInvalid.
+	// ErrClosed means that the client is closed. It also matches ErrInvalid.
 	ErrClosed error = alsoInvalid("the client is closed")
 
-	// ErrUnfit: [Client.Check] found masters that must not be used. It also matches ErrInvalid.
+	// ErrUnfit means that [Client.Check] found masters that must not be used. It also matches
+	// ErrInvalid.
 	ErrUnfit error = alsoInvalid("masters that must not be used")
 )
 
-// The errors of [Client.Do] and [Client.Lead] also say what has become of the function. They describe only the function of that call: if it
-// returns the error of an inner Do, the outer error does not take these two over.
+// These errors tell the caller of [Client.Do] or [Client.Lead] whether its function has run. They
+// describe only the function of that call: if the function returns the error of an inner Do, the
+// error of the outer call does not inherit them.
 var (
-	// ErrNotRun: the call did not get the lock, and has never called the function. Another call cannot do the work twice.
+	// ErrNotRun means that the call did not get the lock, and never called the function. So the
+	// caller can try again without doing the work twice.
 	ErrNotRun = errors.New("the function has not run")
 
-	// ErrFinishedLate: the function has returned nil, but the lock had ended before. The work is done, so do not repeat it.
+	// ErrFinishedLate means that the function returned nil, but only after the lock had ended. The
+	// work is done, so do not repeat it.
 	ErrFinishedLate = errors.New("the function has finished, but after the lock had ended")
 )
 
-// A notRunError has the text of the reason, which names the acquisition.
+// A notRunError makes the error of a failed acquisition match ErrNotRun too, and keeps its text.
 type notRunError struct{ error }
 
 func (e notRunError) Unwrap() []error { return []error{e.error, ErrNotRun} }
 
-// withoutOutcome returns an error that matches all that err does, except for ErrNotRun and ErrFinishedLate. These come from another call,
-// through the function's result or through the cause of a context. Most errors are returned as they are.
+// withoutOutcome returns an error that matches everything that err matches, except ErrNotRun and
+// ErrFinishedLate. If err matches one of those two, it comes from another call of Do, as the
+// function's result or as the cause of a context, and would mislead the caller of this Do. Any
+// other error is returned unchanged.
 func withoutOutcome(err error) error {
 	if errors.Is(err, ErrNotRun) || errors.Is(err, ErrFinishedLate) {
 		return &otherCallError{err}
@@ -71,7 +81,8 @@ func withoutOutcome(err error) error {
 	return err
 }
 
-// An otherCallError has no Unwrap, because errors.Is would look past it.
+// An otherCallError hides ErrNotRun and ErrFinishedLate in the error that it wraps. It has Is and
+// As instead of Unwrap, because errors.Is would find the hidden errors through Unwrap.
 type otherCallError struct{ error }
 
 func (e *otherCallError) As(target any) bool { return errors.As(e.error, target) }
@@ -79,12 +90,14 @@ func (e *otherCallError) Is(target error) bool {
 	return target != ErrNotRun && target != ErrFinishedLate && errors.Is(e.error, target)
 }
 
+// An alsoInvalid is an error with its own text that also matches ErrInvalid.
 type alsoInvalid string
 
 func (e alsoInvalid) Error() string        { return string(e) }
 func (e alsoInvalid) Is(target error) bool { return target == ErrInvalid }
 
-// The reasons why a single master did not grant. They do not match the errors above, which are about the quorum.
+// These errors say why a single master did not grant a request. They match none of the exported
+// errors, which describe the result of a whole quorum.
 var (
 	errGone       = errors.New("does not have the key: it was deleted, has expired, or was lost in a restart")
 	errAhead      = errors.New("has a counter above the token")
@@ -92,10 +105,12 @@ var (
 	errNotAwaited = errors.New("was not waited for, because the outcome was already known")
 )
 
-// A heldError is the reason of a master on which another client has the key.
+// A heldError says that a master refused because another client has the key. It has the value of
+// that key, and the owner's name from that value.
 type heldError struct{ value, owner string }
 
-// heldBy returns the error for a key with this value. It caches the last one, because most failed attempts find the same value.
+// heldBy returns the error of a master whose key has this value. It reuses the previous error if it
+// can, because most failed attempts find the same holder.
 func (c *core) heldBy(value string) *heldError {
 	held := c.lastHolder.Load()
 	if held == nil || held.value != value {
@@ -115,35 +130,55 @@ func (e *heldError) Error() string {
 	return "is held by " + e.owner
 }
 
-// A RejoinError is the reason of a restarted master whose vote does not count yet, see [WithRejoinDelay].
+// A RejoinError says that a master has restarted, and that its vote does not count yet; see
+// [WithRejoinDelay].
 type RejoinError struct {
-	Left time.Duration // until its vote counts
+	// Left is the time until the master's vote counts again.
+	Left time.Duration
 }
 
 func (e *RejoinError) Error() string {
 	return fmt.Sprintf("has restarted, and counts again in %v (rejoin delay)", e.Left)
 }
 
-// A QuorumError says which operation failed, how the masters voted, and why. Get it with errors.As. It matches one of the errors above,
-// and the error of each master.
+// A QuorumError says which operation failed, how the masters voted, and why. Get it with errors.As.
+// For errors.Is, it matches the overall result, such as ErrHeld or ErrNoQuorum, and also the error
+// of each master.
 type QuorumError struct {
-	Op      string // acquire, extend, release, check, status, revoke
-	Name    string // of the lock; empty for check
-	Need    int    // the quorum
-	Won     int    // masters that granted
-	Lost    int    // masters that refused
-	Unknown int    // masters that failed, do not count yet, or had not answered when the outcome was known
-	Owner   string // of the lock, if another client has it and its name is known: see [WithOwner]
+	// Op is the operation that failed: acquire, extend, release, check, status or revoke.
+	Op string
+
+	// Name is the name of the lock. It is empty for a check.
+	Name string
+
+	// Need is the quorum: the number of masters that had to grant the request.
+	Need int
+
+	// Won is the number of masters that granted the request.
+	Won int
+
+	// Lost is the number of masters that refused the request.
+	Lost int
+
+	// Unknown is the number of masters that failed, do not count yet after a restart, or had not
+	// answered when the outcome was known.
+	Unknown int
+
+	// Owner is the name of the other client that has the lock, if there is one and its name is
+	// known; see [WithOwner].
+	Owner string
 
 	// Errors has a *MasterError for each master that did not grant.
 	//
 	// Deprecated: Use [QuorumError.Masters], which needs no other module.
 	Errors *multierror.Error
 
-	kind error // ErrHeld, ErrNoQuorum, ErrExpired, ErrLost, lease.ErrRevoked or ErrUnfit
+	// kind is the overall result: ErrHeld, ErrNoQuorum, ErrExpired, ErrLost, ErrRevoked or
+	// ErrUnfit.
+	kind error
 }
 
-// Error returns the operation, the votes and the Reasons.
+// Error returns a text with the operation, the count of the votes, and the masters' reasons.
 func (e *QuorumError) Error() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "redlock: %s", e.Op)
@@ -184,11 +219,12 @@ func (e *QuorumError) Masters() (all []*MasterError) {
 	return all
 }
 
-// Reasons returns each reason once, after the names of its masters. It leaves out masters that had not answered when the outcome was
-// known, and masters that only repeat that Owner has the lock.
+// Reasons returns one line for each different reason why masters did not grant. A line begins with
+// the names of the masters that gave the reason. Reasons leaves out the masters that had not
+// answered when the outcome was known, and those that only say that Owner has the lock.
 func (e *QuorumError) Reasons() []string {
 	var reasons []string
-	masters := map[string][]string{} // by reason
+	masters := map[string][]string{} // the names of the masters, for each reason
 	for _, err := range e.Errors.WrappedErrors() {
 		master, reason := "", err.Error()
 		var node *MasterError
@@ -215,12 +251,13 @@ func (e *QuorumError) repeats(node *MasterError) bool {
 	return ok && (e.kind == ErrHeld || e.kind == ErrLost) && held.owner == e.Owner
 }
 
-// Unwrap returns the error that it matches, and the error of each master.
+// Unwrap returns the overall result, such as ErrHeld, and the error of each master.
 func (e *QuorumError) Unwrap() []error {
 	return append([]error{e.kind}, e.Errors.WrappedErrors()...)
 }
 
-// rejoinsIn returns the time until enough restarted masters count for a quorum. It returns 0 if these masters are not the reason.
+// rejoinsIn returns the time until enough restarted masters have a vote again to complete a quorum.
+// It returns 0 if a quorum has answered, or if the restarted masters would not be enough.
 func (e *QuorumError) rejoinsIn() time.Duration {
 	var left []time.Duration
 	for _, err := range e.Errors.WrappedErrors() {
@@ -237,8 +274,9 @@ func (e *QuorumError) rejoinsIn() time.Duration {
 	return left[missing-1]
 }
 
-// needsOperator reports whether no quorum can grant until an operator has corrected a master. Data of another type under a key
-// counts only if it has lasted, because another program may be about to delete it.
+// needsOperator reports whether no quorum can grant until an operator has repaired a master. A key
+// with data of another type counts as such a fault only if lasted says that the failures have gone
+// on for a while, because another program may be about to delete the key.
 func (e *QuorumError) needsOperator(lasted bool) bool {
 	return e.blockedBy(func(err error) bool {
 		return needsOperator(err) && (lasted || transport.CauseOf(err) != transport.CauseWrongType)
@@ -251,7 +289,8 @@ func isPermanent(err error) bool {
 	return cause == transport.CauseClosed || cause == transport.CauseCrossSlot
 }
 
-// blockedBy reports whether no quorum is left without the masters whose errors match.
+// blockedBy reports whether so many masters have an error for which matches returns true that the
+// other masters cannot form a quorum.
 func (e *QuorumError) blockedBy(matches func(error) bool) bool {
 	refused := 0
 	for _, err := range e.Errors.WrappedErrors() {
@@ -264,8 +303,11 @@ func (e *QuorumError) blockedBy(matches func(error) bool) bool {
 
 // A MasterError is the reason why one master did not grant.
 type MasterError struct {
-	Node string // the master's address if it is known, else "master 1" and so on
-	Err  error
+	// Node is the master's address if it is known, and otherwise "master 1" and so on.
+	Node string
+
+	// Err is the reason.
+	Err error
 }
 
 func (e *MasterError) Error() string { return e.Node + ": " + e.Err.Error() }
@@ -273,7 +315,8 @@ func (e *MasterError) Error() string { return e.Node + ": " + e.Err.Error() }
 // Master returns the name of the master.
 func (e *MasterError) Master() string { return e.Node }
 
-// Refused reports whether the master answered and refused. It returns false if the master failed or did not answer in time.
+// Refused reports whether the master answered and refused. It returns false if the master failed or
+// did not answer in time.
 func (e *MasterError) Refused() bool {
 	var held *heldError
 	return errors.As(e.Err, &held) || errors.Is(e.Err, errGone) || errors.Is(e.Err, errAhead) || errors.Is(e.Err, errStray)
@@ -287,11 +330,12 @@ func (e *MasterError) Unwrap() error { return e.Err }
 
 var errClosed = fmt.Errorf("redlock: %w", ErrClosed)
 
+// invalid returns an error that matches ErrInvalid, with the formatted text.
 func invalid(format string, args ...any) error {
 	return fmt.Errorf("redlock: %w: %s", ErrInvalid, fmt.Sprintf(format, args...))
 }
 
-// operatorAdvice has the causes that last until an operator acts.
+// operatorAdvice has the remedy for each kind of failure that lasts until an operator acts.
 var operatorAdvice = map[transport.Cause]string{
 	transport.CauseWrongType:     "has other data under the lock's key or its counter's key; delete that data, or rename the lock",
 	transport.CauseNoRights:      "does not give this user the rights that a lock needs",
@@ -302,13 +346,15 @@ var operatorAdvice = map[transport.Cause]string{
 	transport.CauseBadCounter:    "has other data under the key of the lock's counter; delete that data",
 }
 
-// adviceFor returns what an operator can do about the error of a server. It returns "" if the error may end without an operator.
+// adviceFor returns what an operator can do about the error of a server. It returns "" if the error
+// may end without an operator.
 func adviceFor(err error) string { return operatorAdvice[transport.CauseOf(err)] }
 
 // needsOperator reports whether the error of a master lasts until an operator acts.
 func needsOperator(err error) bool { return adviceFor(err) != "" }
 
-// addAdvice puts the advice in front of a master's error for the lock with this name.
+// addAdvice puts the remedy in front of a master's error, if an operator must act. name is the lock
+// of the failed request, whose keys the remedy may list.
 func addAdvice(err error, name string, s *settings) error {
 	if transport.DeniesKey(err) {
 		return fmt.Errorf("%s: %s: %w", adviceFor(err), s.adviseKeys(name), err)
@@ -331,7 +377,7 @@ func contextError(ctx context.Context, op, name string) error {
 	return err
 }
 
-// withLastFailure adds the error of the last attempt to err.
+// withLastFailure adds last, the error of the last attempt, to err. If last is nil, it returns err.
 func withLastFailure(err, last error) error {
 	if last == nil {
 		return err
@@ -339,10 +385,11 @@ func withLastFailure(err, last error) error {
 	return fmt.Errorf("%w; last attempt: %w", err, last)
 }
 
-// sentinels has the error that each failure matches.
+// sentinels maps each failed outcome of a ballot to the exported error that the caller gets.
 var sentinels = map[vote.Outcome]error{vote.NoQuorum: ErrNoQuorum, vote.Busy: ErrHeld, vote.Expired: ErrExpired, vote.Lost: ErrLost}
 
-// reason returns a *MasterError that says why a master did not grant. It returns nil if the master granted.
+// reason returns a *MasterError that says why a master did not grant. It returns nil if the master
+// granted.
 func (r *round) reason(master int) error {
 	if why := r.refusal(master); why != nil {
 		return &MasterError{Node: r.core.masters.Name(master), Err: r.addEviction(master, why)}
@@ -350,6 +397,8 @@ func (r *round) reason(master int) error {
 	return nil
 }
 
+// refusal returns why a master did not grant, without the master's name. It returns nil if the
+// master granted.
 func (r *round) refusal(master int) error {
 	switch v := &r.Votes[master]; {
 	case v.Answer == vote.Pending && r.TimedOut:
@@ -372,7 +421,8 @@ func (r *round) refusal(master int) error {
 	return nil
 }
 
-// newError returns the error of the round. kind is the sentinel that it matches. The caller holds mu.
+// newError returns the error of a failed round, with each master's reason. The error matches kind,
+// such as ErrHeld. The caller holds r.mu.
 func (r *round) newError(kind error) *QuorumError {
 	op := r.Op
 	if op == transport.OpConfirm {
@@ -385,7 +435,8 @@ func (r *round) newError(kind error) *QuorumError {
 	holder, _ := r.Holder()
 	e.Owner = r.core.heldBy(holder).owner
 	e.Errors = &multierror.Error{Errors: make([]error, 0, len(r.Votes))}
-	reasons := make([]MasterError, len(r.Votes)) // one allocation for all: under contention, attempts fail often
+	// One allocation serves all masters, because attempts fail often under contention.
+	reasons := make([]MasterError, len(r.Votes))
 	for master := range r.Votes {
 		if why := r.refusal(master); why != nil {
 			reasons[master] = MasterError{Node: r.core.masters.Name(master), Err: r.addEviction(master, why)}
@@ -401,14 +452,15 @@ func (r *round) newError(kind error) *QuorumError {
 func (r *round) acquireError(ctx context.Context) error {
 	r.mu.Lock()
 	err := r.newError(sentinels[vote.Refusal(&r.Ballot)])
-	r.mu.Unlock() // ctx may be that of a lock, which has its own mutex
+	// Unlock first: ctx may be the context of a lock, whose Err takes that lock's mutex.
+	r.mu.Unlock()
 	if ctx.Err() != nil {
 		return withLastFailure(contextError(ctx, "acquire", r.Name), err)
 	}
 	return err
 }
 
-// fail works like newError for a caller that does not hold mu.
+// fail returns the error of a failed round, as newError does, for a caller that does not hold r.mu.
 func (r *round) fail(kind error) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
