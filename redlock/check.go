@@ -16,14 +16,15 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// Check reads the version and the settings of every master, and tries the commands that a lock needs. An error matches ErrUnfit (a
-// master must not be used) or ErrNoQuorum (too few masters are available). It has a [Finding] for each reason. Check leaves no key on
-// the masters.
+// Check reads the version and the settings of every master, and tries the commands that a lock
+// needs. An error matches ErrUnfit (a master must not be used) or ErrNoQuorum (too few masters are
+// available). It has a [Finding] for each reason. Check leaves no key on the masters.
 func (c *Client) Check(ctx context.Context) (Health, error) { return c.CheckLocks(ctx) }
 
-// CheckLocks does what Check does. A master is also unfit if this user may not use the keys of these locks. CheckLocks does not change them.
-// A master is unavailable if one of these keys has other data or no expiry ([FindingBadKey]).
-// If a key may belong to a client with other masters ([FindingOtherList]), CheckLocks watches it for up to 4 s.
+// CheckLocks does what Check does, and also reads the keys of the named locks, without changing
+// them. A master is unfit if the client's Redis user may not use these keys. A master is
+// unavailable if one of the keys has other data or no expiry ([FindingBadKey]). If a key may belong
+// to a client with other masters ([FindingOtherList]), CheckLocks watches the key for up to 4 s.
 func (c *Client) CheckLocks(ctx context.Context, names ...string) (Health, error) {
 	config, err := c.checkConfig(ctx, names)
 	if err != nil {
@@ -38,7 +39,8 @@ func (c *Client) CheckLocks(ctx context.Context, names ...string) (Health, error
 	return health, verdict(ctx, health, c.settings.need, 0)
 }
 
-// checkConfig checks the arguments of a check, and returns what the masters must suit.
+// checkConfig validates the arguments of a check, and returns the requirements against which
+// package diagnosis examines the masters.
 func (c *Client) checkConfig(ctx context.Context, names []string) (*diagnosis.Config, error) {
 	if c.servers == nil {
 		return nil, invalid("these masters are not Redis servers")
@@ -66,7 +68,8 @@ func (c *Client) checkConfig(ctx context.Context, names []string) (*diagnosis.Co
 	return config, nil
 }
 
-// checkTimeout returns the master timeout if the user has chosen one.
+// checkTimeout returns the master timeout for a check. It returns 0 unless the user has chosen one,
+// so that the check uses its own, longer default.
 func (s *settings) checkTimeout() diagnosis.MasterTimeout {
 	if s.timeout == derived {
 		return 0
@@ -74,8 +77,9 @@ func (s *settings) checkTimeout() diagnosis.MasterTimeout {
 	return diagnosis.MasterTimeout(s.masterTimeout)
 }
 
-// learnFrom notes the clock of a master, so that even the first proposal does not depend on the wall clock.
-// It also notes whether the master evicts keys, which may explain a lost lock later.
+// learnFrom keeps two results of a master's check. The master's time lets the client propose even
+// its first token without relying on its own wall clock. Whether the master evicts keys may later
+// explain a lost lock.
 func (c *Client) learnFrom(master int, m MasterHealth) {
 	if !m.Reachable {
 		return
@@ -88,7 +92,9 @@ func (c *Client) learnFrom(master int, m MasterHealth) {
 	}
 }
 
-// addEviction adds a possible cause to the refusal of a master that no longer has a holder's key.
+// addEviction names eviction as a possible cause if a master has refused an extension or a release
+// because it no longer has the holder's key, and the last check found that this master may evict
+// keys. Otherwise it returns refusal unchanged.
 func (r *round) addEviction(master int, refusal error) error {
 	answer := r.Votes[master].Answer
 	holds := r.Op == transport.OpExtend || r.Op == transport.OpRelease
@@ -101,7 +107,8 @@ func (r *round) addEviction(master int, refusal error) error {
 	return refusal
 }
 
-// verdict returns an error if ctx has ended, more masters are unfit than spare, or too few are available.
+// verdict returns the error of a check, or nil if the masters are usable. The check fails if ctx
+// has ended, if more than spare masters are unfit, or if fewer than need masters are available.
 func verdict(ctx context.Context, h Health, need, spare int) error {
 	if ctx.Err() != nil {
 		return fmt.Errorf("redlock: check: %w", ctx.Err())
@@ -129,39 +136,45 @@ func verdict(ctx context.Context, h Health, need, spare int) error {
 	case e.Won >= need:
 		return nil
 	default:
-		e.Lost, e.Unknown = 0, e.Unknown+e.Lost // an unfit master that is spare counts like one that is down
+		// The client could do without the unfit masters, so they count like masters that are down.
+		e.Lost, e.Unknown = 0, e.Unknown+e.Lost
 	}
 	return e
 }
 
 func isUnfit(f Finding) bool { return f.Code.Severity() == Unfit }
 
-// onlyRejoining reports whether Check failed only because the votes of restarted masters do not count yet, see [WithRejoinDelay].
+// onlyRejoining reports whether Check failed only because the votes of restarted masters do not
+// count yet, see [WithRejoinDelay].
 func onlyRejoining(err error) bool {
 	var e *QuorumError
 	return errors.As(err, &e) && e.kind == ErrNoQuorum && e.rejoinsIn() > 0
 }
 
-// stragglerWait is how long Start waits for the other masters after a quorum. Without it, the order of the replies would decide whether
-// Start finds an unfit master. Only tests change it.
+// stragglerWait is how long Start waits for the other masters after a quorum. Without it, the order
+// of the replies would decide whether Start finds an unfit master. Only tests change it.
 var stragglerWait = 50 * time.Millisecond
 
-// Start checks the masters in one round trip. Once a quorum is available, it waits only 50 ms for the other masters. [Connect] calls it.
-// After [New] it is optional; call it while the client holds no lock. With the check, the first lock
-// takes three round trips after the TCP and TLS handshakes: the login, the check and the lock. A
-// database other than 0 adds a fourth.
+// Start checks the masters in one round trip. Once a quorum is available, it waits only 50 ms for
+// the other masters. [Connect] calls Start. After [New], Start is optional, and you should call it
+// while the client holds no lock. With the check, the first lock takes three round trips after the
+// TCP and TLS handshakes: the login, the check and the lock. A database other than 0 adds a fourth.
 //
-// If you build a go-redis client for an IP address without [ParseURL], set its DialTimeout, because
-// the check ignores the default dial timeout of go-redis for such a master, and gives up sooner.
+// If you build a go-redis client for an IP address without [ParseURL], set its DialTimeout. The
+// check ignores the default dial timeout of go-redis for such a master, and gives up sooner.
 //
-// Start returns the errors of [Client.Check], but it goes on without an unfit master, such as a replica, if the others can form a quorum.
-// It always refuses a server that is given twice, and an address that leads to several servers.
+// Start returns the errors of [Client.Check], but it goes on without an unfit master, such as a
+// replica, if the others can form a quorum. It always refuses a server that is given twice, and an
+// address that leads to several servers.
 //
-// From then on, even if Start fails, a master gets no request and has no vote until it has passed the check. The client repeats the check
-// when it has a request for such a master. The client reports an unfit master to [Trace].MasterUnfit, unless Start returns ErrUnfit for it.
-// It checks a master again if that refuses a request as an unfit one would, or shows another run_id.
-// A master that loses only some rights later still votes on the requests that it allows.
-// It also follows the host names of the masters to other servers: see
+// After Start, even after one that failed, a master gets no request and has no vote until it has
+// passed the check. The client repeats the check when it has a request for such a master. The
+// client reports an unfit master to [Trace].MasterUnfit, unless Start returns ErrUnfit for it.
+//
+// The client checks a master again if the master refuses a request as an unfit master would, or
+// shows another run_id. If the client's Redis user later loses only some rights on a master, that
+// master still votes on the requests that it allows. If a master's host name moves to another
+// server, the client follows it; see
 // https://github.com/quorumlock/quorumlock/blob/main/docs/operate/changing-masters.md.
 func (c *Client) Start(ctx context.Context) error {
 	config, err := c.checkConfig(ctx, nil)
@@ -185,13 +198,15 @@ func newAdmission(c *Client, config *diagnosis.Config) *diagnosis.Admission {
 	return &diagnosis.Admission{Config: config, Lifetime: c.core.lifetime, Admitted: c.learnFrom, Unfit: c.reportUnfit}
 }
 
-// watchMasters lets the trace of a client without Start learn of masters that turn out unfit.
+// watchMasters makes the client report masters that turn out unfit to [Trace].MasterUnfit, even if
+// the user never calls Start.
 func (c *Client) watchMasters() {
 	if config, err := c.checkConfig(c.core.lifetime, nil); err == nil && c.settings.trace.MasterUnfit != nil {
 		newAdmission(c, config).Watch(redisServers(c))
 	}
 }
 
+// reportUnfit calls [Trace].MasterUnfit, unless the client is closed.
 func (c *Client) reportUnfit(master int, finding Finding) {
 	c.core.beginWork()
 	defer c.core.endWork()
@@ -200,90 +215,201 @@ func (c *Client) reportUnfit(master int, finding Finding) {
 	}
 }
 
-// Health is what [Client.Check] found. Masters has a [MasterHealth] for each master, in the order given to [New]. Findings has the warnings
-// about all masters together.
+// Health is what [Client.Check] found. Masters has a [MasterHealth] for each master, in the order
+// given to [New]. Findings has the warnings about all masters together.
 type Health = diagnosis.Health
 
-// MasterHealth has the version, the settings and the problems of one master. [diagnosis.MasterHealth] describes its fields.
+// MasterHealth has the version, the settings and the problems of one master.
+// [diagnosis.MasterHealth] describes its fields.
 type MasterHealth = diagnosis.MasterHealth
 
-// A Finding is a problem that [Client.Check] found. It is an error. People read its field Err, and programs must use its field Code.
+// A Finding is a problem that [Client.Check] found. It is an error. People read its field Err, and
+// programs must use its field Code.
 type Finding = diagnosis.Finding
 
 // Severity is what a [Finding] means for locks.
 type Severity = diagnosis.Severity
 
-// A FindingCode says what kind of problem it is. The codes do not change. Its method Severity returns what the problem means for locks.
+// A FindingCode says what kind of problem it is. The codes do not change. Its method Severity
+// returns what the problem means for locks.
 type FindingCode = diagnosis.FindingCode
 
-// The severities, the worst first.
+// These are the severities of a [Finding], the worst first.
 const (
-	Unfit       = diagnosis.Unfit       // this master must not be used until an operator has changed something
-	Unavailable = diagnosis.Unavailable // this master grants no locks now; the other masters may be enough
-	Warning     = diagnosis.Warning     // locks work, but an operator should know
+	// Unfit means that the master must not be used until an operator has changed something.
+	Unfit = diagnosis.Unfit
+
+	// Unavailable means that the master grants no locks now. The other masters may be enough.
+	Unavailable = diagnosis.Unavailable
+
+	// Warning means that locks work, but that an operator should know of the finding.
+	Warning = diagnosis.Warning
 )
 
-// The codes of masters that are unfit.
+// These codes describe a master that is [Unfit].
 const (
-	FindingSameServer     = diagnosis.FindingSameServer     // the same server was given twice
-	FindingReplica        = diagnosis.FindingReplica        // it is a replica
-	FindingOldVersion     = diagnosis.FindingOldVersion     // its version is not supported
-	FindingMissingRights  = diagnosis.FindingMissingRights  // this user may not run a command that locks need
-	FindingCopiedMarker   = diagnosis.FindingCopiedMarker   // strict mode: it has the marker of another master
-	FindingNoScripts      = diagnosis.FindingNoScripts      // it does not run Lua scripts
-	FindingClusterNode    = diagnosis.FindingClusterNode    // it is one of several shards of a cluster
-	FindingSeveralServers = diagnosis.FindingSeveralServers // its address leads to several servers
-	FindingSentinel       = diagnosis.FindingSentinel       // it is a Sentinel, or its Sentinels do not know its master_name
+	// FindingSameServer means that the same server was given twice.
+	FindingSameServer = diagnosis.FindingSameServer
+
+	// FindingReplica means that the master is a replica.
+	FindingReplica = diagnosis.FindingReplica
+
+	// FindingOldVersion means that the master's version is not supported.
+	FindingOldVersion = diagnosis.FindingOldVersion
+
+	// FindingMissingRights means that the client's Redis user may not run a command that locks
+	// need.
+	FindingMissingRights = diagnosis.FindingMissingRights
+
+	// FindingCopiedMarker means, in strict mode, that the master has the marker of another master.
+	FindingCopiedMarker = diagnosis.FindingCopiedMarker
+
+	// FindingNoScripts means that the master does not run Lua scripts.
+	FindingNoScripts = diagnosis.FindingNoScripts
+
+	// FindingClusterNode means that the master is one of several shards of a cluster.
+	FindingClusterNode = diagnosis.FindingClusterNode
+
+	// FindingSeveralServers means that the master's address leads to several servers.
+	FindingSeveralServers = diagnosis.FindingSeveralServers
+
+	// FindingSentinel means that the master is a Sentinel, or its Sentinels do not know its
+	// master_name.
+	FindingSentinel = diagnosis.FindingSentinel
 )
 
-// The codes of masters that are unavailable.
+// These codes describe a master that is [Unavailable].
 const (
-	FindingRefused       = diagnosis.FindingRefused       // no server listens at its address
-	FindingUnknownHost   = diagnosis.FindingUnknownHost   // its name has no address
-	FindingNoAnswer      = diagnosis.FindingNoAnswer      // it did not answer in time
-	FindingExpectsTLS    = diagnosis.FindingExpectsTLS    // the client did not use TLS
-	FindingExpectsNoTLS  = diagnosis.FindingExpectsNoTLS  // the client used TLS
-	FindingCertificate   = diagnosis.FindingCertificate   // one side does not accept the other's certificate
-	FindingLogin         = diagnosis.FindingLogin         // the user or the password is missing or wrong
-	FindingLoading       = diagnosis.FindingLoading       // it is reading its data
-	FindingUnreachable   = diagnosis.FindingUnreachable   // there is no usable connection, for another reason
-	FindingOutOfMemory   = diagnosis.FindingOutOfMemory   // it refuses writes: maxmemory is reached
-	FindingRefusesWrites = diagnosis.FindingRefusesWrites // it refuses writes for another reason, such as a full disk
-	FindingUnmarked      = diagnosis.FindingUnmarked      // strict mode: it has no marker
-	FindingRejoining     = diagnosis.FindingRejoining     // it has restarted, see [WithRejoinDelay]
-	FindingBadKey        = diagnosis.FindingBadKey        // a key of a checked lock has other data, or no expiry
+	// FindingRefused means that no server listens at the master's address.
+	FindingRefused = diagnosis.FindingRefused
+
+	// FindingUnknownHost means that the master's name has no address.
+	FindingUnknownHost = diagnosis.FindingUnknownHost
+
+	// FindingNoAnswer means that the master did not answer in time.
+	FindingNoAnswer = diagnosis.FindingNoAnswer
+
+	// FindingExpectsTLS means that the master expects TLS, and the client did not use it.
+	FindingExpectsTLS = diagnosis.FindingExpectsTLS
+
+	// FindingExpectsNoTLS means that the client used TLS, and the master does not expect it.
+	FindingExpectsNoTLS = diagnosis.FindingExpectsNoTLS
+
+	// FindingCertificate means that the client or the master does not accept the other's
+	// certificate.
+	FindingCertificate = diagnosis.FindingCertificate
+
+	// FindingLogin means that the user or the password is missing or wrong.
+	FindingLogin = diagnosis.FindingLogin
+
+	// FindingLoading means that the master is still loading its data.
+	FindingLoading = diagnosis.FindingLoading
+
+	// FindingUnreachable means that there is no usable connection to the master, for a reason that
+	// has no code of its own.
+	FindingUnreachable = diagnosis.FindingUnreachable
+
+	// FindingOutOfMemory means that the master refuses writes because it has reached maxmemory.
+	FindingOutOfMemory = diagnosis.FindingOutOfMemory
+
+	// FindingRefusesWrites means that the master refuses writes for a reason other than maxmemory,
+	// such as a full disk.
+	FindingRefusesWrites = diagnosis.FindingRefusesWrites
+
+	// FindingUnmarked means, in strict mode, that the master has no marker.
+	FindingUnmarked = diagnosis.FindingUnmarked
+
+	// FindingRejoining means that the master has restarted, and has no vote yet; see
+	// [WithRejoinDelay].
+	FindingRejoining = diagnosis.FindingRejoining
+
+	// FindingBadKey means that a key of a checked lock has other data, or no expiry.
+	FindingBadKey = diagnosis.FindingBadKey
 )
 
-// The codes of warnings.
+// These codes are warnings. Each describes one master, unless it is about all masters.
 const (
-	FindingEviction       = diagnosis.FindingEviction       // it may delete locks
-	FindingNoPersistence  = diagnosis.FindingNoPersistence  // it loses its data in a restart
-	FindingLateSync       = diagnosis.FindingLateSync       // it loses its latest writes in a power loss
-	FindingClock          = diagnosis.FindingClock          // its clock differs from the clock of this machine
-	FindingRestarted      = diagnosis.FindingRestarted      // it may have lost locks that are still held
-	FindingNoInfo         = diagnosis.FindingNoInfo         // this user may not run INFO
-	FindingNoConfig       = diagnosis.FindingNoConfig       // this user may not run CONFIG GET, or the server hides its settings
-	FindingUntriedRights  = diagnosis.FindingUntriedRights  // this user may not use the key on which Check tries the commands
-	FindingUntriedAddress = diagnosis.FindingUntriedAddress // Check could not find out whether its address leads to several servers
-	FindingNoRewriteSync  = diagnosis.FindingNoRewriteSync  // it loses its latest writes in a power loss during a rewrite of its file
-	FindingNoRunID        = diagnosis.FindingNoRunID        // it has no run_id, so it has two votes if it is given twice
-	FindingNoChannels     = diagnosis.FindingNoChannels     // this user may not use the channels that wake waiters
-	FindingFewRights      = diagnosis.FindingFewRights      // this user may not run MGET or PTTL, so locks need more commands
-	FindingNotStrict      = diagnosis.FindingNotStrict      // it has a marker, and this client does not use strict mode
-	FindingClusterMode    = diagnosis.FindingClusterMode    // it is a node of a cluster that may have several shards
-	FindingMoved          = diagnosis.FindingMoved          // its address leads to another server than the open connections of this client
-	FindingEmptyHost      = diagnosis.FindingEmptyHost      // its URL lacks a host, which means localhost
-	FindingOtherType      = diagnosis.FindingOtherType      // the key of a checked lock has data of another type that expires
-	FindingNoSpare        = diagnosis.FindingNoSpare        // about all masters: if any master fails, no lock can be acquired
-	FindingOtherList      = diagnosis.FindingOtherList      // about all masters: a client with other masters or another quorum can get the same lock
-	FindingEvenNumber     = diagnosis.FindingEvenNumber     // never reported: an even number of masters survives a faulty one
+	// FindingEviction means that the master may evict keys, and so delete locks.
+	FindingEviction = diagnosis.FindingEviction
+
+	// FindingNoPersistence means that the master loses its data in a restart.
+	FindingNoPersistence = diagnosis.FindingNoPersistence
+
+	// FindingLateSync means that the master loses its latest writes in a power loss.
+	FindingLateSync = diagnosis.FindingLateSync
+
+	// FindingClock means that the master's clock differs from the clock of this machine.
+	FindingClock = diagnosis.FindingClock
+
+	// FindingRestarted means that the master has restarted, and may have lost locks that are still
+	// held.
+	FindingRestarted = diagnosis.FindingRestarted
+
+	// FindingNoInfo means that the client's Redis user may not run INFO.
+	FindingNoInfo = diagnosis.FindingNoInfo
+
+	// FindingNoConfig means that the client's Redis user may not run CONFIG GET, or the server
+	// hides the master's settings.
+	FindingNoConfig = diagnosis.FindingNoConfig
+
+	// FindingUntriedRights means that the client's Redis user may not use the key on which Check
+	// tries the commands.
+	FindingUntriedRights = diagnosis.FindingUntriedRights
+
+	// FindingUntriedAddress means that Check could not find out whether the master's address leads
+	// to several servers.
+	FindingUntriedAddress = diagnosis.FindingUntriedAddress
+
+	// FindingNoRewriteSync means that the master loses its latest writes if the power fails during
+	// a rewrite of its append-only file.
+	FindingNoRewriteSync = diagnosis.FindingNoRewriteSync
+
+	// FindingNoRunID means that the master has no run_id, so it has two votes if it is given twice.
+	FindingNoRunID = diagnosis.FindingNoRunID
+
+	// FindingNoChannels means that the client's Redis user may not use the channels that wake
+	// waiters.
+	FindingNoChannels = diagnosis.FindingNoChannels
+
+	// FindingFewRights means that the client's Redis user may not run MGET or PTTL, so locks need
+	// more commands.
+	FindingFewRights = diagnosis.FindingFewRights
+
+	// FindingNotStrict means that the master has a marker, and this client does not use strict
+	// mode.
+	FindingNotStrict = diagnosis.FindingNotStrict
+
+	// FindingClusterMode means that the master is a node of a cluster that may have several shards.
+	FindingClusterMode = diagnosis.FindingClusterMode
+
+	// FindingMoved means that the master's address leads to another server than the open
+	// connections of this client.
+	FindingMoved = diagnosis.FindingMoved
+
+	// FindingEmptyHost means that the master's URL lacks a host, which means localhost.
+	FindingEmptyHost = diagnosis.FindingEmptyHost
+
+	// FindingOtherType means that the key of a checked lock has data of another type that expires.
+	FindingOtherType = diagnosis.FindingOtherType
+
+	// FindingNoSpare is about all masters. It means that no lock can be acquired if any one master
+	// fails.
+	FindingNoSpare = diagnosis.FindingNoSpare
+
+	// FindingOtherList is about all masters. It means that a client with other masters or another
+	// quorum can get the same lock.
+	FindingOtherList = diagnosis.FindingOtherList
+
+	// FindingEvenNumber is never reported, because an even number of masters survives a faulty one.
+	FindingEvenNumber = diagnosis.FindingEvenNumber
 )
 
-// findBadKeys adds a finding for each usable master on which a key keeps clients from one of these locks until an operator acts.
+// findBadKeys reads the keys of the named locks on each usable master. It adds a finding to a
+// master on which such a key blocks the lock until an operator acts.
 func (c *Client) findBadKeys(ctx context.Context, health *Health, names []string) {
 	s := *c.settings
 	if s.timeout == derived {
-		s.masterTimeout = max(s.masterTimeout, time.Second) // as for the rest of a check
+		s.masterTimeout = max(s.masterTimeout, time.Second) // the rest of a check is as lenient
 	}
 	down := make([]error, len(health.Masters))
 	for i, m := range health.Masters {
@@ -335,8 +461,12 @@ func addKeyFinding(m *MasterHealth, read *statusRead, status Status, master int)
 }
 
 const (
-	// findingLife is how long Check repeats what a lock has found, and how long the trace does not get that lock again.
-	findingLife       = time.Minute
+	// findingLife is how long the client remembers that it saw a client with other masters on a
+	// lock. During this time, Check reports the finding, and the trace is not told of that lock
+	// again.
+	findingLife = time.Minute
+
+	// maxRecentFindings is the number of locks for which the client remembers such a finding.
 	maxRecentFindings = 16
 
 	// A client watches at most maxWatches keys at a time, and each at most once per watchPause.
@@ -344,7 +474,9 @@ const (
 	watchPause = time.Second
 )
 
-// A masterList is a *[diagnosis.List]. The interface keeps go-redis out of the types of a [Client].
+// A masterList describes this client's masters in the value of a lock's key, and compares them with
+// the masters that the values of other clients describe. It is always a *[diagnosis.List]. The
+// interface only keeps go-redis out of the types of a [Client].
 type masterList interface {
 	Stamp(random *[20]byte, quorum int)
 	Fits(quorum int, value string) bool
@@ -353,21 +485,32 @@ type masterList interface {
 	Search(ctx context.Context, h Health, quorum int, keys []string) *Finding
 }
 
-// otherLists finds clients whose masters or quorum do not fit those of this one. It sends nothing unless a master refuses a holder.
+// otherLists notices other clients whose masters or quorum do not fit those of this client, so that
+// both could hold a lock at once. It mostly reads the replies that the client gets anyway, and
+// sends requests only after a master has refused a holder.
 type otherLists struct {
-	list masterList // nil if the masters are not Redis servers
+	// list describes this client's masters. It is nil if they are not Redis servers.
+	list masterList
 
-	mu       checked.Mutex
-	watched  []string
-	findings map[string]recentFinding // by lock
+	// mu guards watched and findings.
+	mu checked.Mutex
+
+	// watched has the keys that the client is watching, or has watched within the last watchPause.
+	watched []string
+
+	// findings has the recent finding of each lock, by the lock's name.
+	findings map[string]recentFinding
 }
 
+// A recentFinding is a finding with the time at which the client made it.
 type recentFinding struct {
 	Finding
 	at time.Time
 }
 
-// screen checks the values of other clients in a reply. It does not block.
+// screen looks in a master's reply for the value of a client whose masters do not fit, and reports
+// such a client. If the value leaves that open, and has made the master refuse a holder, screen
+// starts to watch the key. It does not block.
 func (o *otherLists) screen(r *round, reply *transport.Reply) {
 	if o.list == nil || reply.Holder == "" && reply.Survey == nil {
 		return
@@ -388,7 +531,9 @@ func (o *otherLists) screen(r *round, reply *transport.Reply) {
 	}
 }
 
-// watch finds out whether the rival of a holder is alive. That takes until its next extension.
+// watch finds out in the background whether the other client's key, which a holder has met on a
+// master, is only left over or belongs to a second holder. A second holder shows itself when it
+// extends its key, so the watch may take as long as a lease.
 func (o *otherLists) watch(r *round) {
 	key := transport.SlotKey(r.Name, int(r.Slot))
 	o.mu.Lock()
@@ -411,14 +556,16 @@ func (o *otherLists) watch(r *round) {
 	}()
 }
 
-// report also passes on a reply for which Close waits, because a short job has ended by then.
+// report passes a new finding to [Trace].OtherList. It does so even while the client is closing,
+// because a short job may call Close before the reply with the finding arrives.
 func (o *otherLists) report(r *round, f Finding) {
 	if trace := r.settings.trace.OtherList; o.remember(r.Name, f) && trace != nil {
 		r.core.runInBackground(func() { trace(r.Name, f) })
 	}
 }
 
-// remember reports whether a finding is news.
+// remember stores the finding for a lock, and reports whether it did. It does not if the lock
+// already has a recent finding, or if too many locks have one.
 func (o *otherLists) remember(name string, f Finding) bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -430,12 +577,12 @@ func (o *otherLists) remember(name string, f Finding) bool {
 	return true
 }
 
-// forget removes the old findings. The caller holds mu.
+// forget removes the findings that are older than findingLife. The caller holds o.mu.
 func (o *otherLists) forget() {
 	maps.DeleteFunc(o.findings, func(_ string, s recentFinding) bool { return time.Since(s.at) > findingLife })
 }
 
-// recent returns what the client's locks have found lately, or nil.
+// recent returns one of the findings of the last findingLife, or nil if there is none.
 func (o *otherLists) recent() *Finding {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -446,7 +593,9 @@ func (o *otherLists) recent() *Finding {
 	return nil
 }
 
-// findOtherList adds a finding if the masters show a client of another list on these locks, or on any lock if there are no names.
+// findOtherList adds a finding to h if the client has recently seen a client whose masters do not
+// fit, or if the keys of the named locks show one. Without names, it searches the keys of any
+// locks.
 func (c *Client) findOtherList(ctx context.Context, h *Health, names []string) {
 	var keys []string
 	for _, name := range names {

@@ -15,11 +15,18 @@ import (
 // DefaultStuckAfter is the default of both bounds of [WithStuckAfter].
 const DefaultStuckAfter = 24 * time.Hour
 
-// A StuckError says that a lock will not end by itself, or that the masters cannot rule that out. It matches ErrHeld.
+// A StuckError says that a lock will not become free by itself in the time that [WithStuckAfter]
+// allows, or that the masters cannot rule this out. It matches ErrHeld.
 type StuckError struct {
-	Name    string
-	Reasons []string // for people, one for each slot
-	Undated []Holder // whose age is not known; if there are any, the lock may or may not be stuck
+	// Name is the name of the lock.
+	Name string
+
+	// Reasons has a sentence for each slot, which tells people why the slot is stuck.
+	Reasons []string
+
+	// Undated has the holders whose age the masters do not show. If there are any, the lock may or
+	// may not be stuck.
+	Undated []Holder
 }
 
 func (e *StuckError) Error() string {
@@ -33,12 +40,14 @@ func (e *StuckError) Error() string {
 // Unwrap returns ErrHeld.
 func (e *StuckError) Unwrap() error { return ErrHeld }
 
-// CheckStuck checks once whether a lock is stuck for a caller with these options, see [WithStuckAfter]. It is for a program that ends after
-// one refusal. In other programs the client checks by itself, see [Trace].Stuck.
+// CheckStuck checks once whether a lock is stuck for a caller with these options; see
+// [WithStuckAfter]. It is for a program that ends after one refusal. In a program that keeps
+// running, the client checks by itself; see [Trace].Stuck.
 //
-// CheckStuck returns nil only if it knows that the lock is not stuck. Otherwise it returns a *[StuckError], or an error of [Client.Status].
-// If a quorum answers, the age that any of its masters shows is enough, even if the holder's other masters are down.
-// For a user without the right to PTTL, it judges only the age.
+// CheckStuck returns nil only if it knows that the lock is not stuck. Otherwise it returns a
+// *[StuckError], or an error of [Client.Status]. Once a quorum has answered, one master that shows
+// the holder's age is enough, even if the holder's other masters are down. If the client's Redis
+// user may not run PTTL, CheckStuck judges only the holder's age, and not the key's expiry.
 func (c *Client) CheckStuck(ctx context.Context, name string, opts ...Option) error {
 	s, err := c.settingsFor(ctx, name, opts)
 	if err != nil {
@@ -61,12 +70,14 @@ func (c *Client) CheckStuck(ctx context.Context, name string, opts ...Option) er
 	return stuck
 }
 
-// lacksAnswers reports whether too few masters have shown a slot to know its state.
+// lacksAnswers reports whether the state of a slot is unknown because fewer masters than a quorum
+// have answered.
 func (s Status) lacksAnswers(slot SlotStatus) bool {
 	return slot.State == StateUnknown && slot.answered() < s.Quorum
 }
 
-// stuckBounds has the arguments of [WithStuckAfter].
+// stuckBounds has the arguments of [WithStuckAfter]: the longest time for which a holder may have
+// had a lock, and the longest time that its key may have left.
 type stuckBounds struct{ age, left time.Duration }
 
 func (b stuckBounds) check() error {
@@ -81,7 +92,7 @@ func (b stuckBounds) check() error {
 	return nil
 }
 
-// stuckBounds returns the bounds with their defaults.
+// stuckBounds returns the bounds of [WithStuckAfter], with the default in place of each 0.
 func (s *settings) stuckBounds() stuckBounds {
 	usual := max(DefaultStuckAfter, 2*s.keyLife)
 	if s.extendLimit <= MaxTTL {
@@ -90,12 +101,15 @@ func (s *settings) stuckBounds() stuckBounds {
 	return stuckBounds{cmp.Or(s.stuckAfter.age, usual), cmp.Or(s.stuckAfter.left, usual)}
 }
 
-// judge returns nil if a slot will end by itself. seenFor says by value for how long this client has seen a holder.
+// judge returns why a lock is or may be stuck. It returns nil if at least one slot is not stuck.
+// seenFor maps a holder's value to the time for which this client has seen that holder, which
+// stands in for an age that the masters do not show.
 func (b stuckBounds) judge(status Status, seenFor map[string]time.Duration) *StuckError {
 	stuck := &StuckError{Name: status.Name}
 	for _, slot := range status.Slots {
 		reason := b.lastsTooLong(slot, status.Quorum)
-		if !status.lacksAnswers(slot) { // a single master may have a wrong clock, and so show any age
+		// Trust the age only if a quorum has answered, because one master may have a wrong clock.
+		if !status.lacksAnswers(slot) {
 			reason = cmp.Or(b.tooOld(status.Time, slot.Holders, seenFor), reason)
 		}
 		if reason == "" {
@@ -111,7 +125,8 @@ func (b stuckBounds) judge(status Status, seenFor map[string]time.Duration) *Stu
 	return stuck
 }
 
-// tooOld describes a holder that has had its lock for too long, or returns "".
+// tooOld describes the first holder that has had its lock for longer than b.age. It returns "" if
+// there is none.
 func (b stuckBounds) tooOld(now time.Time, holders []Holder, seenFor map[string]time.Duration) string {
 	for _, h := range holders {
 		age, precision := now.Sub(h.Since), "about"
@@ -125,7 +140,8 @@ func (b stuckBounds) tooOld(now time.Time, holders []Holder, seenFor map[string]
 	return ""
 }
 
-// lastsTooLong describes keys that leave no quorum for too long, or returns "".
+// lastsTooLong describes the keys of a slot that expire later than b.left allows, or never. It
+// returns "" if there are none, or if the other masters can still form a quorum.
 func (b stuckBounds) lastsTooLong(slot SlotStatus, quorum int) string {
 	var lasting []time.Duration
 	usable := 0
@@ -154,34 +170,47 @@ func (b stuckBounds) lastsTooLong(slot SlotStatus, quorum int) string {
 }
 
 const (
-	// The client checks a lock that has kept callers out for firstStuckCheck, and then once per stuckCheckPause.
+	// The client checks a lock that has kept callers out for firstStuckCheck, and then once per
+	// stuckCheckPause.
 	firstStuckCheck = 5 * time.Second
 	stuckCheckPause = time.Minute
 
-	// maxRefusedLocks bounds the memory of a client that is refused ever new names.
+	// maxRefusedLocks is the number of locks that a stuckWatch remembers. It bounds the memory of a
+	// client whose callers are refused under more and more names.
 	maxRefusedLocks = 1024
 )
 
-// A stuckWatch reports stuck locks. It has no timer: only a caller that waits or is refused causes a check.
+// A stuckWatch remembers the locks that have kept callers out, and decides when the client checks
+// whether one of them is stuck. It has no timer: only a caller that waits or is refused causes a
+// check.
 type stuckWatch struct {
-	mu    checked.Mutex
+	// mu guards locks, and the fields of each refusedLock.
+	mu checked.Mutex
+
+	// locks has the locks that have kept callers out, by name.
 	locks map[string]*refusedLock
 }
 
-// A refusedLock has kept a caller out. Its times are on the boot-time clock.
+// A refusedLock is a lock that has kept a caller out. Its times are on the boot-time clock.
 type refusedLock struct {
+	// nextCheck is the earliest time at which the client checks the lock.
 	nextCheck time.Duration
-	firstSeen map[string]time.Duration // the holders of the last check, by value; the masters do not show the age of all
+
+	// firstSeen maps the value of each holder of the last check to the time at which the client
+	// first saw it. The client needs this for the holders whose age the masters do not show.
+	firstSeen map[string]time.Duration
 }
 
-// noteRefusal notes the error with which a call ends.
+// noteRefusal takes the error with which a call ends. If another client has kept the caller out, it
+// notes that, so that the lock is checked for being stuck.
 func (a *acquisition) noteRefusal(err error) {
 	if errors.Is(err, ErrHeld) {
 		a.client.core.keptOut(a.name, a.settings, a.client.core.since(a.start))
 	}
 }
 
-// keptOut notes that a holder has kept a caller out for so long. It checks the lock if that is due, and does not wait for the result.
+// keptOut notes that a caller has waited for a held lock for the given time. If a check of the lock
+// is due, keptOut starts it in the background, and that check reports the lock if it is stuck.
 func (c *core) keptOut(name string, s *settings, waited time.Duration) {
 	if c.closed() {
 		return
@@ -193,7 +222,8 @@ func (c *core) keptOut(name string, s *settings, waited time.Duration) {
 	c.runInBackground(func() {
 		status := newStatusRead(c, s, name).status(c.lifetime, false)
 		stuck := s.stuckBounds().judge(status, c.stuck.seenFor(l, status, c.clock.Now().Boot))
-		if stuck == nil || len(stuck.Undated) > 0 { // a later check will know
+		// If a holder's age is unknown, a later check can count it from this one.
+		if stuck == nil || len(stuck.Undated) > 0 {
 			return
 		}
 		report := s.trace.Stuck
@@ -204,7 +234,8 @@ func (c *core) keptOut(name string, s *settings, waited time.Duration) {
 	})
 }
 
-// note returns what is known of a lock, and whether a check is due.
+// note returns the record of a lock that has kept a caller out, and creates the record if
+// necessary. It also reports whether a check is due, and in that case schedules the next one.
 func (w *stuckWatch) note(name string, now, waited time.Duration) (l *refusedLock, due bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -219,7 +250,8 @@ func (w *stuckWatch) note(name string, now, waited time.Duration) (l *refusedLoc
 	return l, due
 }
 
-// makeRoom drops a random lock if there are too many. So even a lock that is seldom asked for has a chance to stay. The caller holds mu.
+// makeRoom drops a lock if the watch is full. It drops a random one, so that even a lock that
+// callers seldom ask for has a chance to stay until its check. The caller holds w.mu.
 func (w *stuckWatch) makeRoom() {
 	if w.locks == nil {
 		w.locks = map[string]*refusedLock{}
@@ -232,7 +264,8 @@ func (w *stuckWatch) makeRoom() {
 	}
 }
 
-// seenFor returns by value how long ago the client first saw each holder of a status.
+// seenFor records the holders of a status in l. It returns, for the value of each holder, how long
+// ago the client first saw that holder.
 func (w *stuckWatch) seenFor(l *refusedLock, status Status, now time.Duration) map[string]time.Duration {
 	w.mu.Lock()
 	defer w.mu.Unlock()
