@@ -13,28 +13,36 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// Revoke makes holders let go of their locks, and waits until they are gone. Take them from [Client.Status]: Revoke acts on exactly these
-// holders, and never on a later one, even of the same owner.
+// Revoke makes holders give up their locks, and waits until they are gone. Take the holders from
+// [Client.Status]. Revoke acts on exactly these holders, and never on a later one, even of the same
+// owner.
 //
-// Overlapping readers of one client with the same owner and TTL are one [Holder]. Revoke ends all of them, even one that has joined after
-// Status. To revoke readers one by one, give each its own [WithOwner].
+// A revoked holder cannot extend its lease: its next extension ends its lock with ErrLost. No other
+// client gets the lock until the holder has released it, or until its lease would have ended. So
+// Revoke never allows two holders, and cannot hurry a holder that is paused or dead. A holder that
+// has finished ([Holder.Finished]) loses its minimum hold at once. A holder that still works loses
+// its minimum hold when it releases the lock.
 //
-// A revoked holder cannot extend its lease. Its next extension ends its lock with ErrLost. No other client gets the lock until the holder
-// has released it, or until its lease would have ended. So Revoke never allows two holders, and cannot hurry a holder that is paused or dead.
-// A holder that has finished ([Holder.Finished]) loses its minimum hold at once. Any other loses it with its release.
+// If you know that a holder is dead, set its field Finished yourself. Revoke then ends its lease
+// and its minimum hold at once. You do so at your own risk: if the holder still works, the next
+// holder works beside it. The lease of a reader cannot be ended in this way.
 //
-// If you know that a holder is dead, set its Finished yourself. Revoke then ends its lease and its minimum hold at once. That is your risk:
-// if the holder still works, the next one works beside it. The lease of a reader cannot be ended in this way.
+// Overlapping readers of one client with the same owner and TTL are one [Holder]. Revoke ends all
+// of them, even a reader that has joined after Status. To revoke readers one by one, give each its
+// own [WithOwner].
 //
-// Revoke returns nil once a quorum of masters has nothing left of the holders, and their other keys are not part of a split. A waiter may
-// have the lock by then. Otherwise the error matches
+// Revoke returns nil once a quorum of masters has nothing left of the holders, and their keys on
+// the other masters are not part of a split ([StateSplit]). A waiter may have the lock by then.
+// Otherwise the error matches
 //
 //   - ErrHeld if a holder still blocks the lock after [WithMaxWait], or has a key without an expiry
 //   - ErrNoQuorum if too few masters answered
 //   - ctx's error if ctx ended first
-//   - ErrInvalid for a holder that is not [Holder.Revocable], or an option other than WithMaxWait and [WithMasterTimeout]; nothing was sent
+//   - ErrInvalid for a holder that is not [Holder.Revocable], or an option other than WithMaxWait
+//     and [WithMasterTimeout]; nothing was sent
 //
-// After the first three, the holder may or may not lose its lock. Revoke can be called again.
+// After any error but ErrInvalid, the holder may or may not lose its lock. You can call Revoke
+// again.
 func (c *Client) Revoke(ctx context.Context, holders []Holder, opts ...Option) error {
 	s, err := c.settingsToRevoke(ctx, holders, opts)
 	if err != nil {
@@ -69,6 +77,7 @@ func (c *Client) Revoke(ctx context.Context, holders []Holder, opts ...Option) e
 	return errors.Join(failures...)
 }
 
+// settingsToRevoke checks the arguments of Revoke, and returns the settings for that call.
 func (c *Client) settingsToRevoke(ctx context.Context, holders []Holder, opts []Option) (*settings, error) {
 	if ctx == nil {
 		return nil, invalid("the context is nil")
@@ -87,7 +96,9 @@ func (c *Client) settingsToRevoke(ctx context.Context, holders []Holder, opts []
 	return c.settings.apply(opts, false, c.core.masters.Len())
 }
 
-// toRevoke returns settings whose quorum shares a master with each quorum of the holder, even if that has other settings.
+// toRevoke returns the settings for the rounds that revoke h. If the holder uses a smaller quorum
+// than this client, the rounds need a larger one, so that they always reach a master of the
+// holder's quorum.
 func (s *settings) toRevoke(h Holder, masters int) *settings {
 	wider := *s
 	wider.need = max(s.need, masters-h.quorum+1)
@@ -95,29 +106,50 @@ func (s *settings) toRevoke(h Holder, masters int) *settings {
 }
 
 const (
+	// The pause between two rounds of a revocation doubles from firstRevokePause to
+	// lastRevokePause.
 	firstRevokePause = 10 * time.Millisecond
-	lastRevokePause  = 250 * time.Millisecond
 
-	// maxRevokeFailures is the number of rounds in a row without a quorum that end a revocation.
+	lastRevokePause = 250 * time.Millisecond
+
+	// maxRevokeFailures is the number of rounds in a row without a quorum after which a revocation
+	// fails.
 	maxRevokeFailures = 3
 
-	// clearRounds is the number of rounds in a row that must find the holder gone. Masters answer at different moments. So within one round,
-	// a holder could repair one of them and lose another.
+	// clearRounds is the number of rounds in a row that must find the holder gone. One round is not
+	// enough, because the masters answer at different moments: during that round, the holder could
+	// restore its key on a master that has already answered.
 	clearRounds = 2
 )
 
-// A revocation sends the same request until its holder is gone. So it also reaches masters that were down, or that the holder has repaired.
+// A revocation revokes one holder. It repeats its request until the holder is gone, so that it also
+// reaches masters that were down, and masters on which the holder has restored its key.
 type revocation struct {
-	holder    Holder
-	core      *core
-	settings  *settings
-	forStatus *settings // with the client's own quorum
-	start     clock.Reading
+	// holder is the holder to revoke.
+	holder Holder
 
-	round         *round
-	clear, failed int // rounds in a row
+	// core has the masters.
+	core *core
+
+	// settings are the settings of the rounds, whose quorum may be larger than the client's; see
+	// toRevoke.
+	settings *settings
+
+	// forStatus are the settings for reading the lock's status, with the client's own quorum.
+	forStatus *settings
+
+	// start is the time from which the maximum wait counts.
+	start clock.Reading
+
+	// round is the latest round.
+	round *round
+
+	// clear counts the latest rounds in a row that found the holder gone, and failed those that no
+	// quorum answered.
+	clear, failed int
 }
 
+// send starts the next round, and does not wait for the replies.
 func (r *revocation) send() {
 	h := r.holder
 	kind := transport.Kind{Shared: h.Kind == HolderReader}
@@ -125,15 +157,19 @@ func (r *revocation) send() {
 		kind = transport.Kind{OnlySlot: true, Slots: int16(h.Slot) + 1, Slot: int16(h.Slot)}
 	}
 	r.round = &round{Request: transport.RevokeRequest(kind, h.lock, *h.value, h.Finished)}
-	r.round.Uptime = r.settings.rejoinDelay > 0 // a master that has lost its data cannot say that the holder is gone
+	// A restarted master may have lost the key, and so cannot tell that the holder is gone.
+	r.round.Uptime = r.settings.rejoinDelay > 0
 	r.round.init(r.core, r.settings)
 	r.round.send()
 }
 
-// untilAllAnswer gives the slower masters a moment, because each one that is revoked is one less for the holder.
+// untilAllAnswer is the rule for the rounds of a revocation. After a quorum has answered, it waits
+// a moment for the slower masters, because the holder can still use each master that is not
+// revoked.
 var untilAllAnswer = rule{decided: func(b *vote.Ballot) bool { return b.Pending() == 0 }, hurried: (*vote.Ballot).Quorate}
 
-// await waits for the replies, and reports whether the revocation has ended.
+// await waits for the replies to the latest round, and reports whether the revocation has ended.
+// err is not nil if it has ended in a failure.
 func (r *revocation) await(ctx context.Context) (ended bool, err error) {
 	r.round.wait(ctx, untilAllAnswer)
 	b := r.round.snapshot()
@@ -160,11 +196,15 @@ func (r *revocation) await(ctx context.Context) (ended bool, err error) {
 	return false, nil
 }
 
-// splits reports whether the holder has too few keys for the lock, but keeps other clients from a quorum together with other keys.
+// splits reports whether the holder's remaining keys still block the lock. They are too few for a
+// quorum, but together with the keys of other clients they may leave no quorum free. To find out,
+// splits reads the lock's status.
 func (r *revocation) splits(ctx context.Context, b *vote.Ballot) bool {
 	h := r.holder
 	keysLeft := slices.ContainsFunc(b.Votes, func(v vote.Vote) bool { return v.Answer == vote.Held })
-	if !keysLeft && h.Masters >= h.quorum { // for any other holder, the slower masters may have all its keys
+	// A holder that had no quorum may have all its keys on the masters that have not answered, so
+	// only a holder that had one is known to be gone.
+	if !keysLeft && h.Masters >= h.quorum {
 		return false
 	}
 	s := *r.forStatus
@@ -173,10 +213,12 @@ func (r *revocation) splits(ctx context.Context, b *vote.Ballot) bool {
 	return ctx.Err() != nil || slot.State != StateHeld && slices.ContainsFunc(slot.Holders, func(other Holder) bool { return *other.value == *h.value })
 }
 
+// blocked reports whether the latest round failed to find the holder gone.
 func (r *revocation) blocked() bool { return r.clear == 0 }
 
 func (r *revocation) timeLeft() time.Duration { return r.settings.maxWait - r.core.since(r.start) }
 
+// stillHeld returns the ErrHeld of a revoked holder that still blocks the lock, for the reason why.
 func (r *revocation) stillHeld(why string) error {
 	h := r.holder
 	h.Revoked = false

@@ -16,15 +16,18 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// Status reads the state of a lock. It takes nothing and writes nothing, and waits for each master until the master timeout. The lock
-// may have changed when Status returns, so do not use the result in place of [Client.TryAcquire]. Its requests have their own queue, so
-// those of locks do not wait for them. A cluster client that reads from replicas may show an earlier state.
+// Status reads the state of a lock, without acquiring the lock or writing anything. It waits for
+// each master until the master timeout. The lock may have changed by the time Status returns, so do
+// not use the result in place of [Client.TryAcquire]. The requests of Status have their own queue,
+// so they do not delay the client's locks. A cluster client that reads from replicas may show an
+// earlier state.
 //
-// Masters do not store the number of slots. Status searches all possible slots to find those in use. [WithSlots] among the
-// options of the call saves that, even with 1. The only other option is [WithMasterTimeout].
+// The masters do not store how many slots a lock has, so Status searches all possible slots for
+// those in use. To save that search, pass [WithSlots] to the call, even WithSlots(1). The only
+// other option that Status takes is [WithMasterTimeout].
 //
-// If the state is [StateUnknown], the error matches ErrNoQuorum, and the status still has what each master has answered. Other errors
-// match ErrInvalid or ctx's error.
+// If the state is [StateUnknown], the error matches ErrNoQuorum, and the status still has what each
+// master has answered. Other errors match ErrInvalid or ctx's error.
 func (c *Client) Status(ctx context.Context, name string, opts ...Option) (Status, error) {
 	s, err := c.settingsFor(ctx, name, nil)
 	if err != nil {
@@ -46,7 +49,9 @@ func (c *Client) Status(ctx context.Context, name string, opts ...Option) (Statu
 	return status, status.err()
 }
 
-// givenOptions returns what the options of a call set. allowed clears the settings that have an effect on that call. Others are refused.
+// givenOptions returns the settings that opts set, for a call that takes only some options. The
+// function allowed must clear the settings that the call takes. If any other setting is left,
+// givenOptions returns an ErrInvalid with the text refusal.
 func givenOptions(opts []Option, refusal string, allowed func(*settings)) (given settings, err error) {
 	for _, opt := range opts {
 		if opt.set != nil {
@@ -62,28 +67,60 @@ func givenOptions(opts []Option, refusal string, allowed func(*settings)) (given
 
 // A Status is what the masters say about a lock.
 type Status struct {
-	Name    string
-	State   State        // StateHeld if any slot is held, and otherwise that of slot 0
-	Holders []Holder     // of all slots, ordered by slot and owner
-	Waiters int          // the clients in the masters' list; the callers of one client count as one
-	Slots   []SlotStatus // up to the highest one that was used lately; a lock without slots has one
-	Quorum  int
-	Time    time.Time // on the masters' clocks
+	// Name is the name of the lock.
+	Name string
+
+	// State is StateHeld if any slot is held, and otherwise the state of slot 0.
+	State State
+
+	// Holders has the holders of all slots, ordered by slot and owner.
+	Holders []Holder
+
+	// Waiters is the number of clients that wait for the lock on the masters. All callers of one
+	// client count as one.
+	Waiters int
+
+	// Slots has the status of each slot, up to the highest one that was used lately. A lock without
+	// slots has one element.
+	Slots []SlotStatus
+
+	// Quorum is the number of masters that this client needs for a lock.
+	Quorum int
+
+	// Time is the time on the masters' clocks at which the status was read.
+	Time time.Time
 }
 
 // A SlotStatus is the status of one slot, or of a lock without slots.
 type SlotStatus struct {
-	State      State
-	Holders    []Holder       // several if they are readers, or if no holder has a quorum
-	Holder     string         // as in [MasterStatus], if a quorum agrees
-	Token      Token          // 0 if the masters cannot tell
-	Left       time.Duration  // until fewer than a quorum have the key, unless it is extended; [NoLimit] or [UnknownLeft]
-	GateClosed bool           // writer priority: a writer waits, so new readers wait too
-	Masters    []MasterStatus // in the order of the client's masters
-	Summary    string         // for people
+	// State is the state of the slot.
+	State State
+
+	// Holders has the slot's holders. There are several if they are readers, or if none of them has
+	// a quorum.
+	Holders []Holder
+
+	// Holder is the name on which a quorum agrees, in the form of [MasterStatus].Holder, or "".
+	Holder string
+
+	// Token is the holder's token, or 0 if the masters cannot tell.
+	Token Token
+
+	// Left is the time until fewer masters than a quorum have the key, unless the holder extends
+	// it. It may be [NoLimit] or [UnknownLeft].
+	Left time.Duration
+
+	// GateClosed is set if a waiting writer has priority, so that new readers must wait too.
+	GateClosed bool
+
+	// Masters has what each master says, in the order of the client's masters.
+	Masters []MasterStatus
+
+	// Summary describes the slot in one line, for people.
+	Summary string
 }
 
-// answered returns how many masters have shown the slot.
+// answered returns the number of masters on which the state of the slot is known.
 func (s SlotStatus) answered() (masters int) {
 	for _, m := range s.Masters {
 		if m.State != StateUnknown {
@@ -95,15 +132,28 @@ func (s SlotStatus) answered() (masters int) {
 
 // A MasterStatus is what one master says about a slot.
 type MasterStatus struct {
-	Master  string
-	State   State         // not StateSplit
-	Holder  string        // as [OwnerOf] returns it; "shared" for readers; "unknown" without an owner; "" unless the state is StateHeld
-	Left    time.Duration // until the key expires; [NoLimit] or [UnknownLeft]
-	Counter Token         // the largest token that the master has counted, or 0
-	Err     error         // why the state, Left or Counter is unknown
+	// Master is the name of the master.
+	Master string
+
+	// State is the state of the slot on this master. It is never StateSplit.
+	State State
+
+	// Holder is the owner's name, as [OwnerOf] returns it. It is "shared" for readers, "unknown"
+	// for a key without an owner, and "" unless the state is StateHeld.
+	Holder string
+
+	// Left is the time until the key expires. It may be [NoLimit] or [UnknownLeft].
+	Left time.Duration
+
+	// Counter is the largest token that the master has counted, or 0.
+	Counter Token
+
+	// Err is the reason why State, Left or Counter is unknown, or nil.
+	Err error
 }
 
-// UnknownLeft is the time that is left of a key that does not exist, or whose expiry the user may not read.
+// UnknownLeft is the value of a field Left if the key does not exist, or if the client's Redis user
+// may not read its expiry.
 const UnknownLeft = transport.UnknownLife
 
 // A State is the state of a lock.
@@ -117,31 +167,62 @@ const (
 	StateUnknown  State = "unknown"  // the state depends on masters that have failed, or have a corrupt counter
 )
 
-// A Holder keeps other clients from a lock. It has a quorum if Masters is at least [Status.Quorum], or at least its own quorum if that is
-// smaller, as during a change of the masters. Otherwise it may have one with masters that have failed, or it is part of a split
-// of the masters that answer.
+// A Holder is a client or a program whose keys keep other clients from a lock. Usually it has its
+// key on a quorum: Masters is at least [Status.Quorum], or at least the holder's own quorum if that
+// is smaller, as during a change of the masters. Status also lists a holder with fewer keys if the
+// masters that have failed may complete its quorum, or if its keys are part of a split.
 //
-// A Holder of the kind [HolderReader] is an entry ([WithShared]). It stands for all readers of one client with that owner and TTL, for as
-// long as they overlap. That includes readers that come after Status.
+// A Holder of the kind [HolderReader] stands for all readers of one client with the same owner and
+// TTL, for as long as their leases overlap ([WithShared]). That includes readers that join them
+// after Status has returned.
 type Holder struct {
-	Kind     HolderKind
-	Owner    string // see [WithOwner]; "" for another program, and for version 0.1
-	Slot     int
-	Token    Token         // 0 if the masters cannot tell; in strict mode, the counter that locks share
-	Left     time.Duration // of its lease or its minimum hold, unless it extends; [NoLimit] or [UnknownLeft]
-	Masters  int           // that have its key
-	Finished bool          // it has released the lock, and only its minimum hold is left
-	Revoked  bool          // see [Client.Revoke]
+	// Kind says whether the holder is a writer, a reader, or the data of another program.
+	Kind HolderKind
 
-	// Since is an estimate, because masters do not store it. It is the token read as a time, which is usually within 2 s of the grant.
-	// For readers, it is the grant of the first of those that have overlapped. If a counter was ahead of the clocks, the grant was earlier.
-	// If the token is unknown, the least counter of the holder's masters stands in for it, and the grant may have been earlier too.
-	// Since is zero if that is missing or not a time of the past, and in strict mode.
+	// Owner is the holder's name; see [WithOwner]. It is "" for another program, and for a client
+	// of version 0.1.
+	Owner string
+
+	// Slot is the slot that the holder has. It is 0 for a lock without slots.
+	Slot int
+
+	// Token is the holder's token, or 0 if the masters cannot tell. In strict mode, it is the
+	// counter that locks share.
+	Token Token
+
+	// Left is the rest of the holder's lease or minimum hold, unless the holder extends it. It may
+	// be [NoLimit] or [UnknownLeft].
+	Left time.Duration
+
+	// Masters is the number of masters that have the holder's key.
+	Masters int
+
+	// Finished is set if the holder has released the lock, and only its minimum hold is left.
+	Finished bool
+
+	// Revoked is set if [Client.Revoke] has revoked the holder's lock.
+	Revoked bool
+
+	// Since estimates when the holder got the lock. The masters do not store that time, so Since is
+	// the holder's token read as a time, which is usually within 2 s of the grant. For readers, it
+	// is the grant of the first of the readers that have overlapped.
+	//
+	// If the token is unknown, the smallest counter of the holder's masters takes its place. In
+	// that case, or if a counter was ahead of the clocks, the grant may have been earlier than
+	// Since. Since is zero if there is no such number, if the number is not a time of the past, and
+	// in strict mode.
 	Since time.Time
 
-	lock   string
-	value  *string // a pointer, so that no format prints it: the value allows a release
-	quorum int     // that of Status, or the holder's own if that is smaller
+	// lock is the name of the lock.
+	lock string
+
+	// value is the value of the holder's key. It is a pointer so that no format verb prints it,
+	// because a program that knows the value can release the lock.
+	value *string
+
+	// quorum is the number of masters that the holder needs: the quorum of the Status, or the
+	// holder's own if that is smaller.
+	quorum int
 }
 
 // A HolderKind says what has the key of a lock.
@@ -154,7 +235,8 @@ const (
 	HolderOtherType HolderKind = "other type" // data that is not a string
 )
 
-// Revocable reports whether the holder is a client of this library. [Client.Revoke] refuses all others.
+// Revocable reports whether the holder is a client of this library. [Client.Revoke] refuses all
+// others.
 func (h Holder) Revocable() bool {
 	return h.value != nil && (h.Kind == HolderExclusive || h.Kind == HolderReader)
 }
@@ -178,6 +260,7 @@ func (h Holder) String() string {
 	return text + h.suffix()
 }
 
+// suffix returns the words that follow the name of a finished or revoked holder, or "".
 func (h Holder) suffix() string {
 	switch {
 	case h.Finished:
@@ -205,7 +288,8 @@ func (s Status) String() string {
 	return fmt.Sprintf("held slots: %d; slot 0 is %s", held, s.Slots[0].Summary)
 }
 
-// err returns the error of a status whose state is unknown.
+// err returns the error that [Client.Status] returns with this status: nil, unless the state is
+// unknown.
 func (s Status) err() error {
 	if s.State != StateUnknown {
 		return nil
@@ -227,19 +311,32 @@ func (s Status) slotErr(slot SlotStatus) error {
 	}
 }
 
-// A statusRead reads the keys of one lock for [Client.Status], and works out what each master says. A [count] counts that.
+// A statusRead reads the keys of one lock on all masters, and works out what each master says. A
+// [count] then combines these views into the status of a slot.
 type statusRead struct {
-	core     *core
+	// core has the masters to read.
+	core *core
+
+	// settings has the quorum, the timeout and the number of slots.
 	settings *settings
-	name     string
-	down     []error                      // by master: why it is not asked again, so that it delays the call only once
-	replies  map[string][]transport.Reply // by key and master
+
+	// name is the name of the lock.
+	name string
+
+	// down has, for each master, the error with which it failed to answer, or nil. A master that
+	// has failed is not asked again, so that it delays the call only once.
+	down []error
+
+	// replies has each master's reply for each key that was read.
+	replies map[string][]transport.Reply
 }
 
 func newStatusRead(c *core, s *settings, name string) *statusRead {
 	return &statusRead{core: c, settings: s, name: name, down: make([]error, c.masters.Len()), replies: map[string][]transport.Reply{}}
 }
 
+// status reads the lock and returns its status. With findSlots, it first searches the masters for
+// slots beyond the number in the settings.
 func (r *statusRead) status(ctx context.Context, findSlots bool) Status {
 	slots := r.settings.slots
 	if findSlots {
@@ -251,7 +348,8 @@ func (r *statusRead) status(ctx context.Context, findSlots bool) Status {
 	}
 	for slot := range slots {
 		key := transport.SlotKey(r.name, slot)
-		keys = append(keys, key, r.settings.counterKey(key), transport.TokenKey(key)) // in this order, no holder is seen with the token of an earlier one
+		// The order of these reads ensures that no holder is seen with the token of an earlier one.
+		keys = append(keys, key, r.settings.counterKey(key), transport.TokenKey(key))
 	}
 	r.read(ctx, keys)
 
@@ -273,7 +371,8 @@ func (r *statusRead) status(ctx context.Context, findSlots bool) Status {
 	return s
 }
 
-// read reads keys on all masters, in as few round trips as possible.
+// read reads the keys on all masters, in as few round trips as possible, and stores the replies in
+// r.replies.
 func (r *statusRead) read(ctx context.Context, keys []string) {
 	requests := make([]transport.Request, len(keys))
 	for i, key := range keys {
@@ -284,7 +383,8 @@ func (r *statusRead) read(ctx context.Context, keys []string) {
 	}
 }
 
-// ask returns the replies by request and master.
+// ask sends the requests to each master that has not failed yet. It returns the replies, indexed
+// first by request and then by master.
 func (r *statusRead) ask(ctx context.Context, requests ...transport.Request) [][]transport.Reply {
 	for i := range requests {
 		requests[i].Timeout = r.settings.masterTimeout
@@ -305,7 +405,8 @@ func (r *statusRead) ask(ctx context.Context, requests ...transport.Request) [][
 	return slices.Collect(slices.Chunk(replies, n))
 }
 
-// lastSlot returns the highest slot that has a key or a counter on a master, or 0. A key without an expiry outlives its counter.
+// lastSlot returns the highest slot that has a key or a counter on any master, or 0. Looking at
+// counters alone would miss a key without an expiry, which outlives its counter.
 func (r *statusRead) lastSlot(ctx context.Context) (last int) {
 	answered := 0
 	for _, reply := range r.ask(ctx, transport.LastSlotRequest(r.name, MaxSlots))[0] {
@@ -319,8 +420,9 @@ func (r *statusRead) lastSlot(ctx context.Context) (last int) {
 	return last
 }
 
-// lastReadableSlot is lastSlot for a user who may only run GET, or has the rights for only some slots. Pages that grow end soon after those,
-// and keep ACL LOG short.
+// lastReadableSlot does the work of lastSlot for a Redis user that may only run GET, or may read
+// only some slots. It reads the slots in batches that grow fourfold, and stops after a batch that
+// ends in a denied key. So few denied commands fill the masters' ACL LOG.
 func (r *statusRead) lastReadableSlot(ctx context.Context) (last int) {
 	const growth = 4
 	for from, denied := 1, false; from < MaxSlots && !denied; from *= growth {
@@ -341,9 +443,9 @@ func (r *statusRead) lastReadableSlot(ctx context.Context) (last int) {
 	return last
 }
 
-// time returns the median of the masters' clocks. The clock of this machine decides between the two
-// in the middle, because either may be wrong. If the user may not read the masters' clocks, time
-// returns that of this machine.
+// time returns the median of the masters' clocks. If their number is even, the clock of this
+// machine decides between the two in the middle, because either may be wrong. If the client's Redis
+// user may not read the masters' clocks, time returns the time of this machine.
 func (r *statusRead) time() time.Time {
 	var times []int64
 	for _, reply := range r.replies[r.name] {
@@ -361,18 +463,32 @@ func (r *statusRead) time() time.Time {
 // A masterView is what one master says about a slot.
 type masterView struct {
 	MasterStatus
-	statement   string   // equal on masters that report the same holder
-	holders     []Holder // with the times and the token of this master
-	token       Token    // that of the readers, the noted one, or else the counter
-	noted       bool     // the token is certain
-	writerFirst bool     // a waiting writer keeps new readers out
+
+	// statement is a text that is equal on all masters that report the same holder, so that their
+	// views can be grouped.
+	statement string
+
+	// holders has the holders on this master, with the times that this master shows.
+	holders []Holder
+
+	// token is the holder's token as far as this master shows it: the token of the readers, or the
+	// token that the master has noted for the holder, or else the counter.
+	token Token
+
+	// noted is set if the master has noted the holder's token under a key of its own, so that the
+	// token is certain.
+	noted bool
+
+	// writerFirst is set if a waiting writer keeps new readers out on this master.
+	writerFirst bool
 }
 
 var errUnknownLeft = errors.New("the expiry is not known: this user needs ACL SETUSER <user> +pttl")
 
 const unknownOwner = "unknown"
 
-// masterView reads the replies of one master. now replaces its time if that is missing.
+// masterView works out what one master says about a slot, from the replies that were read. now
+// stands in for the master's time if its reply has none.
 func (r *statusRead) masterView(master, slot int, now time.Time) masterView {
 	key := transport.SlotKey(r.name, slot)
 	seen, counter := r.replies[key][master], r.replies[r.settings.counterKey(key)][master]
@@ -381,7 +497,8 @@ func (r *statusRead) masterView(master, slot int, now time.Time) masterView {
 	if transport.CauseOf(seen.Err) == transport.CauseWrongType {
 		holder.Kind, holder.value = HolderOtherType, new(string)
 		s.holders, s.Left = []Holder{holder}, seen.Quiet
-		if expires := seen.Quiet != NoLimit && seen.Quiet != UnknownLeft; expires { // the script takes it for a lock, too
+		// The lock's script also treats such data as a lock, if it expires.
+		if expires := seen.Quiet != NoLimit && seen.Quiet != UnknownLeft; expires {
 			s.State, s.Holder = StateHeld, unknownOwner
 			return s
 		}
@@ -433,6 +550,8 @@ func (r *statusRead) markerError(master int) error {
 	return marker.Err
 }
 
+// setHolder fills the view for a key with a single holder. text is the key's value, which may
+// belong to a client of this library or to another program.
 func (s *masterView) setHolder(h Holder, text string) {
 	h.setValue(HolderExclusive, text)
 	oldClient := keyspace.IsRandomPart(*h.value) && s.Counter > 0 // without a counter, it may be any SHA-1
@@ -444,6 +563,8 @@ func (s *masterView) setHolder(h Holder, text string) {
 	s.Holder, s.statement, s.holders = cmp.Or(h.Owner, unknownOwner)+h.suffix(), "="+*h.value, []Holder{h}
 }
 
+// setReaders fills the view for a key with a list of readers. It leaves out the entries that have
+// expired at the time now.
 func (s *masterView) setReaders(h Holder, list transport.Readers, now time.Time) {
 	s.Holder, s.token = transport.SharedHolder, list.Token
 	s.statement = transport.Readers{Token: list.Token}.String() // masters agree on the token, but not on the times
@@ -456,7 +577,8 @@ func (s *masterView) setReaders(h Holder, list transport.Readers, now time.Time)
 	}
 }
 
-// setValue sets what the value of a key or an entry says.
+// setValue fills in what the value of a key or of a reader's entry says about its holder: the
+// owner, whether it has finished or was revoked, and its quorum.
 func (h *Holder) setValue(kind HolderKind, text string) {
 	value := transport.Unsuffixed(text)
 	h.Kind, h.value, h.Owner = kind, &value, OwnerOf(value)

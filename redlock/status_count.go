@@ -11,16 +11,27 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// A count makes the status of a slot from what each master says. It sends nothing, and reads no clock.
+// A count combines what each master says about one slot into a [SlotStatus]. It sends nothing, and
+// reads no clock.
 type count struct {
+	// Status supplies the quorum, the masters' time and the number of waiters.
 	*Status
-	tokensAreTimes bool
-	views          []masterView
 
+	// tokensAreTimes is set if a token can be read as the time of its grant, as it can outside
+	// strict mode.
+	tokensAreTimes bool
+
+	// views has what each master says.
+	views []masterView
+
+	// free counts the masters without a key, and failed the masters whose state is unknown.
 	free, failed int
-	agreements   [][]masterView // groups of masters that report the same holder
+
+	// agreements has the other masters, in groups that report the same holder.
+	agreements [][]masterView
 }
 
+// slotStatus counts the views, and returns the status of the slot.
 func (c *count) slotStatus() SlotStatus {
 	s := SlotStatus{Left: UnknownLeft}
 	byStatement := map[string][]masterView{}
@@ -51,13 +62,15 @@ func (c *count) slotStatus() SlotStatus {
 		s.State = StateSplit
 	}
 	if s.Holders = c.holders(s.State); len(s.Holders) == 1 && s.Holder != "" && s.Holder != transport.SharedHolder {
-		s.Holder = cmp.Or(s.Holders[0].Owner, unknownOwner) + s.Holders[0].suffix() // only some masters may have the suffix
+		// Take the suffix from the combined holder, because only some masters may show it.
+		s.Holder = cmp.Or(s.Holders[0].Owner, unknownOwner) + s.Holders[0].suffix()
 	}
 	s.Summary = c.summary(&s, largest)
 	return s
 }
 
-// quorumOf returns how many masters an agreement needs. A holder with other settings may need fewer than this client.
+// quorumOf returns how many masters the holder needs that this group of masters reports. That is
+// this client's quorum, unless the holder's value shows that it uses a smaller one.
 func (c *count) quorumOf(agreement []masterView) int {
 	quorum := c.Quorum
 	for _, m := range agreement {
@@ -68,10 +81,11 @@ func (c *count) quorumOf(agreement []masterView) int {
 	return quorum
 }
 
-// lacks returns how many more masters an agreement needs.
+// lacks returns how many masters a group that reports the same holder is short of that holder's
+// quorum. The result is 0 or negative if the holder has its quorum.
 func (c *count) lacks(agreement []masterView) int { return c.quorumOf(agreement) - len(agreement) }
 
-// setAgreement sets the status of a slot on which these masters, a quorum, agree.
+// setAgreement fills s from the views of a quorum of masters that report the same holder.
 func (c *count) setAgreement(s *SlotStatus, masters []masterView) {
 	var left []time.Duration
 	admitting, quorum := 0, c.quorumOf(masters)
@@ -85,7 +99,8 @@ func (c *count) setAgreement(s *SlotStatus, masters []masterView) {
 	s.Left, s.Token = quorumLife(left, quorum), tokenOf(masters, quorum)
 }
 
-// quorumLife returns the time after which fewer than a quorum of these keys exist. If they are fewer already, it returns the longest life.
+// quorumLife takes the remaining lives of a holder's keys, and returns the time after which fewer
+// keys than a quorum are left. If there are already fewer, it returns the longest life.
 func quorumLife(lives []time.Duration, quorum int) time.Duration {
 	if slices.Sort(lives); len(lives) < quorum {
 		return lives[len(lives)-1]
@@ -93,7 +108,8 @@ func quorumLife(lives []time.Duration, quorum int) time.Duration {
 	return lives[len(lives)-quorum]
 }
 
-// tokenOf returns the token that one of a holder's masters has noted, or else the one that a quorum has, or 0.
+// tokenOf returns a holder's token from the views of its masters. A token that one master has noted
+// for the holder is certain. Otherwise a quorum must show the same token, or tokenOf returns 0.
 func tokenOf(masters []masterView, quorum int) (token Token) {
 	votes := map[Token]int{}
 	for _, m := range masters {
@@ -107,7 +123,9 @@ func tokenOf(masters []masterView, quorum int) (token Token) {
 	return token
 }
 
-// leastToken stands in for a token that is not known. An extension raises each counter to the token, so the least one is the nearest.
+// leastToken returns the smallest token that a holder's masters show, as an estimate of a token
+// that is not known. An extension raises each counter to at least the holder's token, so the
+// smallest counter is the nearest.
 func leastToken(masters []masterView) (least Token) {
 	for _, m := range masters {
 		if least == 0 || 0 < m.token && m.token < least {
@@ -119,8 +137,13 @@ func leastToken(masters []masterView) (least Token) {
 
 // A tally has what the masters say about one holder.
 type tally struct {
+	// Holder is the holder, combined from all masters.
 	Holder
+
+	// lives has the time that the holder's key has left on each of its masters.
 	lives []time.Duration
+
+	// views has the views of the masters that have the holder's key.
 	views []masterView
 }
 
@@ -139,7 +162,8 @@ func (c *count) holders(state State) (all []Holder) {
 		}
 	}
 	split := state == StateSplit
-	if state == StateUnknown && c.quorumAnswered() { // the masters that answer are split, if no holder can have a quorum
+	// If no holder can have a quorum even with the failed masters, the others are split.
+	if state == StateUnknown && c.quorumAnswered() {
 		split = !slices.ContainsFunc(slices.Collect(maps.Values(tallies)), c.mayHaveQuorum)
 	}
 	for _, id := range slices.Sorted(maps.Keys(tallies)) {
@@ -154,8 +178,11 @@ func (c *count) holders(state State) (all []Holder) {
 	return all
 }
 
+// mayHaveQuorum reports whether a holder has a quorum, or would have one if all masters that have
+// failed had its key.
 func (c *count) mayHaveQuorum(t *tally) bool {
-	if t.Kind == HolderOtherType && t.Left == NoLimit { // its masters are among those that have failed
+	// Masters with such data are already counted as failed.
+	if t.Kind == HolderOtherType && t.Left == NoLimit {
 		return c.failed >= c.Quorum
 	}
 	return len(t.lives)+c.failed >= t.quorum
@@ -163,7 +190,8 @@ func (c *count) mayHaveQuorum(t *tally) bool {
 
 func (c *count) quorumAnswered() bool { return len(c.views)-c.failed >= c.Quorum }
 
-// since reads a token as a time. It returns zero for a mere count, and for a counter that is ahead of the clocks.
+// since reads a token as the time of its grant. It returns the zero time if the token is too small
+// to be a time, or is ahead of the masters' clocks by more than the tolerance.
 func (c *count) since(token Token) time.Time {
 	const firstYear = 2020
 	switch granted := time.UnixMicro(token); {
@@ -176,6 +204,8 @@ func (c *count) since(token Token) time.Time {
 	}
 }
 
+// summary describes a slot in one line. largest is the group of masters whose holder is closest to
+// a quorum.
 func (c *count) summary(s *SlotStatus, largest []masterView) (text string) {
 	switch n := len(c.views); s.State {
 	case StateFree:
@@ -215,12 +245,15 @@ func (c *count) summary(s *SlotStatus, largest []masterView) (text string) {
 	return text
 }
 
+// hasOtherData reports whether a master has unusable data under the lock's key or under its
+// counter's key.
 func hasOtherData(m MasterStatus) bool {
 	cause := transport.CauseOf(m.Err)
 	return cause == transport.CauseBadCounter || cause == transport.CauseWrongType
 }
 
-// details returns how many masters say what.
+// details lists how many masters report each state, such as "held by web-3:4242 on 2, free on 1;
+// quorum 2 of 3".
 func (c *count) details() string {
 	var counts []string
 	for _, masters := range c.agreements {
@@ -247,6 +280,7 @@ func describeAgreement(state State, holder string) string {
 	return "held by " + holder
 }
 
+// describeEnd returns the end of a summary, which says how long the slot stays taken.
 func (s *SlotStatus) describeEnd() string {
 	mayExtend := slices.ContainsFunc(s.Holders, func(h Holder) bool { return !h.Finished && !h.Revoked })
 	switch {
