@@ -48,20 +48,23 @@ type NodeError = MasterError
 // Deprecated: Use [WithMasterTimeout].
 func WithNodeTimeout(timeout time.Duration) Option { return WithMasterTimeout(timeout) }
 
-// WithStrict gives no vote to a master without a marker. So a master that has lost all its data lets no second client in. It counts again
-// after an operator has run `redlock init`. All clients of the masters must use it.
+// WithStrict gives a vote only to masters that have a marker, which is a key that `redlock init`
+// writes. A master that loses all its data also loses its marker, and so cannot let a second client
+// in. It counts again after an operator has run `redlock init`. All clients of the masters must use
+// this option.
 //
 // Deprecated: Use [WithRejoinDelay], which needs no operator. It covers restarts, but not FLUSHALL.
 func WithStrict() Option {
 	return Option{clientOnly: "WithStrict", set: func(s *settings) { s.strict = true }}
 }
 
-// MarkerKey is the key of a master's marker.
+// MarkerKey is the key under which a master stores its marker; see [WithStrict].
 //
 // Deprecated: Use [WithRejoinDelay], which stores nothing.
 const MarkerKey = transport.MarkerKey
 
-// ErrUnmarked is the reason of a master without a marker. The call fails with ErrNoQuorum if too few masters are left.
+// ErrUnmarked says that a master has no vote because it lacks a marker; see [WithStrict]. The call
+// fails with ErrNoQuorum if too few masters are left.
 //
 // Deprecated: Use [WithRejoinDelay] and [RejoinError].
 var ErrUnmarked = transport.ErrUnmarked
@@ -73,18 +76,21 @@ type Initialization struct {
 	// LongestTTL is the longest lease of any client of these masters. Initialize waits for this long.
 	LongestTTL time.Duration
 
-	// First is for masters of which no majority has a marker. All of them must answer. Tokens that all masters have lost are then exceeded
-	// only if the masters' clocks are right.
+	// First allows an initialization although no majority of the masters has a marker, as with new
+	// masters. All masters must then answer. If all masters have lost earlier tokens, new tokens
+	// are larger than those only if the masters' clocks are right.
 	First bool
 
 	// Tell receives lines about the progress. It may be nil.
 	Tell func(line string)
 }
 
-// Initialize gives a marker to each master without one, see [WithStrict]. Later tokens are above all earlier ones. It is for operators, who
-// first find out why a master has lost its data. Make the client with [New], because [Connect] needs a quorum of markers.
+// Initialize gives a marker to each master without one, see [WithStrict]. Later tokens are above
+// all earlier ones. It is for operators, who first find out why a master has lost its data. Make
+// the client with [New], because [Connect] needs a quorum of markers.
 //
-// The error matches ErrInvalid, ctx's error, or ErrNoQuorum if a master is left without a marker. The call can be repeated.
+// The error matches ErrInvalid, ctx's error, or ErrNoQuorum if a master is left without a marker.
+// The call can be repeated.
 //
 // Deprecated: Use [WithRejoinDelay], which needs no initialization.
 func (c *Client) Initialize(ctx context.Context, how Initialization) error {
@@ -105,10 +111,14 @@ func (c *Client) Initialize(ctx context.Context, how Initialization) error {
 
 var errCopiedMarker = errors.New("has the marker of another master: it is the same server, or has a copy of its data")
 
-// markers has the master that has shown each marker. If two show the same one, either may be the copy, so neither counts from then on.
+// markers remembers which master has shown each marker. If two masters show the same marker, either
+// may be a copy of the other, so neither counts from then on.
 type markers struct {
-	mu      checked.Mutex
-	shownBy map[transport.Marker]int // -1 after a second master
+	// mu guards shownBy.
+	mu checked.Mutex
+
+	// shownBy maps a marker to the index of its master, or to -1 once a second master has shown it.
+	shownBy map[transport.Marker]int
 }
 
 // check returns an error if another master has shown the marker too.
@@ -133,17 +143,26 @@ const opMark = "mark"
 
 // A marking is one master's reply to strict.lua.
 type marking struct {
-	id      string
+	// id identifies the master's marker, which may still be incomplete.
+	id string
+
+	// largest is the largest token that the master has counted.
 	largest Token
-	err     error // ErrUnmarked unless the marker is complete
+
+	// err is nil if the marker is complete, ErrUnmarked if it is not, or else the master's failure.
+	err error
 }
 
-// initialize keeps exclusion, because every lease that a master has lost ends during the wait. It keeps the order of tokens, because a
-// majority of marked masters includes one of each earlier quorum, and their counters never expire.
+// initialize begins a marker on each master without one, waits for the longest TTL, and then
+// completes the markers. No lock gets a second holder, because every lease that a master has lost
+// ends during the wait. Tokens stay in order, because the new markers start from the largest token
+// of a majority of marked masters. That majority includes a master of each earlier quorum, and its
+// counters never expire.
 func (c initializer) initialize(ctx context.Context, how Initialization) error {
 	n := len(c.servers)
 	begun := c.mark(ctx, func(int) []any { return []any{"begin", fmt.Sprintf("%x", rand.Text())} })
-	ids := make([]string, n) // only of masters that have begun before the wait
+	// Only the masters whose markers began before the wait get an ID here, and can be completed.
+	ids := make([]string, n)
 	var names []string
 	for i, m := range begun {
 		if m.err == ErrUnmarked {
@@ -179,7 +198,8 @@ func (c initializer) initialize(ctx context.Context, how Initialization) error {
 	return c.requireMarkers(ctx, c.mark(ctx, func(i int) []any { return []any{"finish", ids[i], floor} }), n)
 }
 
-// markTimeout leaves time to connect.
+// markTimeout returns how long a master may take to answer strict.lua, including the time to
+// connect.
 func (c initializer) markTimeout() time.Duration {
 	var dial time.Duration
 	for _, server := range c.servers {
@@ -196,7 +216,8 @@ func (c initializer) bounded(server *transport.Redis) redis.UniversalClient {
 	return server.Client()
 }
 
-// mark runs strict.lua on all masters.
+// mark runs strict.lua on all masters, with the arguments that args returns for each, and returns
+// their replies.
 func (c initializer) mark(ctx context.Context, args func(master int) []any) []marking {
 	ctx, cancel := context.WithTimeout(ctx, c.markTimeout())
 	defer cancel()
@@ -223,7 +244,8 @@ func (c initializer) mark(ctx context.Context, args func(master int) []any) []ma
 	return all
 }
 
-// floor returns the largest token of the marked masters. It returns an error if another master may have a larger one.
+// floor returns the largest token of the marked masters. It returns an error if too few masters
+// have shown their markers to rule out a larger token on another master.
 func (c initializer) floor(ctx context.Context, all []marking, first bool) (floor Token, err error) {
 	need := quorum.Majority(len(all))
 	if first {
@@ -255,7 +277,8 @@ func (c initializer) requireMarkers(ctx context.Context, all []marking, need int
 	return e
 }
 
-// largestCounter reads all counters of a master, including those that clients have written outside strict mode.
+// largestCounter returns the largest of all counters on a master, including those that clients have
+// written outside strict mode.
 func largestCounter(ctx context.Context, client redis.UniversalClient) (largest Token, err error) {
 	for scan := keyspace.CountersOfAnyType(client); ; {
 		var keys []string
