@@ -3,18 +3,26 @@ package carried
 
 import "context"
 
-// A SharedToken is a key for which a context has a value if it carries a shared lock with this token.
+// A SharedToken is a key for ctx.Value. A context has a value for this key if it carries a reader's
+// lock with this token.
 type SharedToken int64
 
 // A Lock is a lock that a context carries.
 type Lock struct {
-	Name     string
-	Slot     int
-	Token    int64
-	Released bool // the holder is known to have released it
+	// Name is the name of the lock.
+	Name string
+
+	// Slot is the holder's slot, or 0 for a lock without slots.
+	Slot int
+
+	// Token is the lock's fencing token.
+	Token int64
+
+	// Released is set if the holder is known to have released the lock.
+	Released bool
 }
 
-// A Carrier is the value for [Key] in a context that adds locks to those of its parent.
+// A Carrier is a context that adds locks to those of its parent. ctx.Value returns it for [Key].
 type Carrier interface {
 	// Carried returns the locks that the context adds, and its parent.
 	Carried() (locks []Lock, parent context.Context)

@@ -7,13 +7,14 @@ import "sync"
 // holders has the goroutines that hold a Mutex.
 var holders sync.Map
 
-// A Mutex is the only one that its goroutine holds.
+// A Mutex is a mutex that a goroutine may lock only while it holds no other Mutex. This build
+// checks that rule.
 type Mutex struct {
 	mu     sync.Mutex
 	holder uintptr
 }
 
-// Lock panics if this goroutine holds a Mutex.
+// Lock locks m. It panics if this goroutine already holds a Mutex.
 func (m *Mutex) Lock() {
 	id := goroutine()
 	if _, holds := holders.Swap(id, nil); holds {
