@@ -5,22 +5,34 @@ import (
 	"time"
 )
 
-// A bootClock reads the wall clock and CLOCK_BOOTTIME. CLOCK_BOOTTIME needs a system call. To save calls, the bootClock adds the time on Go's
-// monotonic clock to the last result. It repeats the call after checkInterval. It also repeats it when the offset between the wall clock and
-// the monotonic clock changes, which happens during suspend.
+// A bootClock reads the wall clock and CLOCK_BOOTTIME. Reading CLOCK_BOOTTIME needs a system call,
+// so the bootClock usually adds the time that has passed on Go's monotonic clock to its last
+// measurement. It measures again after checkInterval, and whenever the wall clock has moved against
+// the monotonic clock, as it does during suspend.
 type bootClock struct {
-	start    time.Time
+	// start is the origin of the times on the monotonic clock.
+	start time.Time
+
+	// bootTime reads CLOCK_BOOTTIME.
 	bootTime func() (time.Duration, bool)
-	last     atomic.Pointer[bootReading]
+
+	// last is the latest measurement, or nil before the first one.
+	last atomic.Pointer[bootReading]
 }
 
+// A bootReading is one measurement of the other two clocks against Go's monotonic clock.
 type bootReading struct {
-	at         time.Duration // on the monotonic clock, since start
-	bootOffset time.Duration // from the monotonic clock to CLOCK_BOOTTIME
-	wallOffset time.Duration // from the monotonic clock to the wall clock
+	// at is the time of the measurement on the monotonic clock, since the bootClock's start.
+	at time.Duration
+
+	// bootOffset is what must be added to the monotonic clock to get CLOCK_BOOTTIME.
+	bootOffset time.Duration
+
+	// wallOffset is what must be added to the monotonic clock to get the wall clock.
+	wallOffset time.Duration
 }
 
-// tolerance is the error of the offsets that needs no new measurement.
+// tolerance is how far an offset between two clocks may be off before the bootClock measures again.
 const tolerance = time.Millisecond
 
 func (c *bootClock) now() Reading {
@@ -28,14 +40,15 @@ func (c *bootClock) now() Reading {
 	at := now.Sub(c.start)
 	last := c.last.Load()
 	if last == nil || at-last.at > checkInterval || (wallOffset(now, at)-last.wallOffset).Abs() > tolerance {
-		now, last = c.measure() // so the first reading of a clock is exact
+		now, last = c.measure() // use the time of the measurement, so that this reading is exact
 		at, last = last.at, c.store(last)
 	}
 	return Reading{Wall: now.Round(0), Boot: at + last.bootOffset}
 }
 
-// measure reads all clocks, and returns the time at which it has ended. A pause of the process can make bootOffset too small, and never too
-// large. After a long pause, measure reads the clocks again.
+// measure reads all clocks, and returns the measurement and the time at which it ended. If the
+// process is paused between the reads, bootOffset comes out too small, but never too large. So
+// measure starts over after a long pause, up to ten times.
 func (c *bootClock) measure() (end time.Time, r *bootReading) {
 	for range 10 {
 		begin := time.Now()
@@ -50,8 +63,9 @@ func (c *bootClock) measure() (end time.Time, r *bootReading) {
 	return end, r
 }
 
-// store makes r the last reading, with the largest bootOffset so far. The true offset never falls. A smaller offset would put Boot
-// behind the timers of package time, and a wait would end before its time.
+// store makes r the latest measurement, but keeps the largest bootOffset so far, because the true
+// offset never falls. A smaller offset would put Boot behind the timers of package time, and a wait
+// would then end before its time.
 func (c *bootClock) store(r *bootReading) *bootReading {
 	for {
 		last := c.last.Load()

@@ -9,7 +9,8 @@ import (
 // clockBoottime is CLOCK_BOOTTIME of clock_gettime(2), in Linux since 2.6.39.
 const clockBoottime = 7
 
-// bootTime returns the time since the machine was started, including suspend. ok is false if the kernel or a seccomp filter refuses the call.
+// bootTime returns the time since the machine was started, including suspend. ok is false if the
+// kernel or a seccomp filter refuses the call.
 func bootTime() (boot time.Duration, ok bool) {
 	var now syscall.Timespec
 	// The call never blocks, so the scheduler does not need to know of it.

@@ -6,26 +6,41 @@ import (
 	"time"
 )
 
-// A Signal lets one goroutine wait until another one sets the signal. A clock limits the wait. Create it with NewSignal.
+// A Signal lets one goroutine wait until another goroutine sets the signal, or until a time has
+// passed on a clock. Create it with [NewSignal].
 type Signal struct {
+	// clock measures the limit of a wait.
 	clock Clock
 
-	// For the clock of this machine:
-	set   chan struct{}
+	// set has an element while the signal is set, and timer limits the wait. Only a signal on the
+	// clock of this machine has these two. Other clocks must know of every wait, so their signals
+	// use the fields below.
+	set chan struct{}
+
 	timer *time.Timer
 
-	// For other clocks. These must know of every wait, so Wait calls them.
+	// isSet is true from a call of Set until a call of Wait returns.
 	isSet bool
-	waker Waker              // nil if the clock is not a Waker
-	mu    sync.Mutex         // not used with a waker
-	wake  context.CancelFunc // ends the wait; nil if there is none or if there is a waker
+
+	// waker is the clock if it is a [Waker], and otherwise nil.
+	waker Waker
+
+	// mu guards isSet and wake. A signal with a waker does not need it, because such a clock runs
+	// one goroutine at a time.
+	mu sync.Mutex
+
+	// wake ends the current wait. It is nil if no goroutine waits, or if there is a waker.
+	wake context.CancelFunc
 }
 
-// A Waker is a clock that can end a single wait, so that a [Signal] does not need a context for each wait. Only clocks that run one
-// goroutine at a time can be a Waker, such as the clock of a simulation.
+// A Waker is a clock that can end a single wait, so that a [Signal] does not need a context for
+// each wait. Only clocks that run one goroutine at a time can be a Waker, such as the clock of a
+// simulation.
 type Waker interface {
 	// SleepFor works like Sleep, but also returns when Wake is called for s.
 	SleepFor(s *Signal, ctx context.Context, d time.Duration)
+
+	// Wake ends the call of SleepFor that waits for s, if there is one.
 	Wake(s *Signal)
 }
 
@@ -65,7 +80,8 @@ func (s *Signal) Set() {
 	}
 }
 
-// Wait returns true as soon as the signal is set, and clears the signal. It returns false after d, or when ctx ends.
+// Wait returns true as soon as the signal is set, and clears the signal. It returns false after d,
+// or when ctx ends.
 func (s *Signal) Wait(ctx context.Context, d time.Duration) bool {
 	if s.waker != nil {
 		if !s.isSet && d > 0 {
@@ -101,6 +117,7 @@ func (s *Signal) Wait(ctx context.Context, d time.Duration) bool {
 	return false
 }
 
+// sleep implements Wait for a clock that is neither the clock of this machine nor a [Waker].
 func (s *Signal) sleep(ctx context.Context, d time.Duration) bool {
 	ctx, wake := context.WithCancel(ctx)
 	defer wake()
@@ -118,7 +135,8 @@ func (s *Signal) sleep(ctx context.Context, d time.Duration) bool {
 	return on
 }
 
-// Free lets NewSignal use the signal again. After Free, no goroutine may set the signal or wait for it.
+// Free lets NewSignal use the signal again. After Free, no goroutine may set the signal or wait for
+// it.
 func (s *Signal) Free() {
 	if s.set == nil {
 		return

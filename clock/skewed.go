@@ -9,18 +9,26 @@ import (
 	"time"
 )
 
-// Skewed is a wrong clock for tests. It shows the time of another clock at another rate, and with an offset of the wall clock. Changes take
-// effect at once, and also change pending waits. Its methods may be called from several goroutines. Create it with [NewSkewed].
+// Skewed is a wrong clock for tests. It shows the time of another clock at another rate, and with
+// an offset of the wall clock. Changes take effect at once, and also change pending waits. Its
+// methods may be called from several goroutines. Create it with [NewSkewed].
 type Skewed struct {
+	// base is the clock whose time the Skewed distorts.
 	base Clock
 
-	mu      sync.Mutex
+	// mu guards mapping and waits.
+	mu sync.Mutex
+
+	// mapping converts the time of base to the time that the Skewed shows.
 	mapping mapping
-	waits   *list.List // of *skewedTimer, in order of creation
+
+	// waits has a *skewedTimer for each pending wait, in order of creation.
+	waits *list.List
 }
 
-// NewSkewed returns a clock that shows the time of base until it is changed. It calls functions of AfterFunc as base does. Now and AfterFunc of
-// base must not call the returned clock.
+// NewSkewed returns a clock that shows the time of base until it is changed. Its AfterFunc runs a
+// function wherever the AfterFunc of base would. The methods Now and AfterFunc of base must not
+// call the returned clock, which holds its mutex while it calls them.
 func NewSkewed(base Clock) *Skewed {
 	now := base.Now()
 	return &Skewed{base: base, mapping: mapping{base: now, own: now, rate: 1}, waits: list.New()}
@@ -31,8 +39,8 @@ func (s *Skewed) Step(d time.Duration) {
 	s.change(func(l *mapping) { l.own.Wall = l.own.Wall.Add(d) })
 }
 
-// SetRate changes the rate of both clocks. At rate 0.8, the clock is slow by 20 %, and Sleep(1s) takes 1.25 s. The time does not jump. The rate
-// must be positive and finite.
+// SetRate changes the rate of both clocks. At rate 0.8, the clock is slow by 20 %, and Sleep(1s)
+// takes 1.25 s. The time does not jump. The rate must be positive and finite.
 func (s *Skewed) SetRate(rate float64) error {
 	if !(rate > 0) || math.IsInf(rate, 0) {
 		return fmt.Errorf("a clock cannot run at rate %v: it must be positive and finite", rate)
@@ -41,7 +49,8 @@ func (s *Skewed) SetRate(rate float64) error {
 	return nil
 }
 
-// Freeze stops the wall clock at this time. Boot continues, so waits still end. Step can move the stopped clock.
+// Freeze stops the wall clock at this time. Boot continues, so waits still end. Step can move the
+// stopped clock.
 func (s *Skewed) Freeze(at time.Time) {
 	s.change(func(l *mapping) { l.own.Wall, l.frozen = at.Round(0), true })
 }
@@ -98,14 +107,29 @@ func (s *Skewed) AfterFunc(d time.Duration, f func()) (stop func() bool) {
 
 // skewedTimer is a pending AfterFunc. The mutex of the clock guards the fields that change.
 type skewedTimer struct {
-	start   Reading
-	d       time.Duration
-	f       func()
+	// start and d say when the timer is due: d after start, on the skewed clock.
+	start Reading
+
+	d time.Duration
+
+	// f is the function to run.
+	f func()
+
+	// element is the timer's place in the clock's list of waits.
 	element *list.Element
-	left    time.Duration // when the timer of the base clock was started
-	minWait time.Duration // on the base clock
-	stop    func() bool   // stops the base clock's timer
-	done    bool
+
+	// left is the time that the wait had left when the timer of the base clock was last started.
+	left time.Duration
+
+	// minWait is the shortest wait on the base clock. It grows while left does not fall, which
+	// prevents a busy loop.
+	minWait time.Duration
+
+	// stop stops the timer of the base clock.
+	stop func() bool
+
+	// done is set once the timer has fired or was stopped.
+	done bool
 }
 
 func (s *Skewed) now() Reading { return s.mapping.at(s.base.Now()) }
@@ -120,7 +144,8 @@ func (s *Skewed) left(t *skewedTimer) time.Duration {
 	return left
 }
 
-// start starts the timer of the base clock for t, even if t is due, because the base clock runs functions in order.
+// start starts a timer on the base clock that fires when t has no time left. It does so even if t
+// is already due, so that the base clock runs all functions in their order.
 func (s *Skewed) start(t *skewedTimer, left time.Duration) {
 	t.left = left
 	t.stop = s.base.AfterFunc(max(s.mapping.baseDuration(left), t.minWait), func() { s.fire(t) })
@@ -131,14 +156,15 @@ func (s *Skewed) remove(t *skewedTimer) {
 	s.waits.Remove(t.element)
 }
 
-// fire is called by the base clock.
+// fire runs the function of t if t is due. The timer of the base clock calls it.
 func (s *Skewed) fire(t *skewedTimer) {
 	if s.take(t) {
 		t.f()
 	}
 }
 
-// take removes t if it is due, and starts it again if not. The base clock may have ended the wait early, by a step of its wall clock.
+// take reports whether t is due, and removes it if so. Otherwise it starts the timer of the base
+// clock again, which may have fired early because of a step of the base's wall clock.
 func (s *Skewed) take(t *skewedTimer) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -150,7 +176,8 @@ func (s *Skewed) take(t *skewedTimer) bool {
 		s.remove(t)
 		return true
 	}
-	// If the wall clock of the base is frozen, left may never decrease. Longer waits prevent a busy loop.
+	// If the wall clock of the base is frozen, left may never decrease. Longer waits prevent a busy
+	// loop.
 	if left < t.left {
 		t.minWait = 1
 	} else {
@@ -160,7 +187,8 @@ func (s *Skewed) take(t *skewedTimer) bool {
 	return false
 }
 
-// change replaces the mapping without a jump of the time, and restarts the timers of all pending waits.
+// change replaces the mapping without a jump of the time, and restarts the timers of all pending
+// waits.
 func (s *Skewed) change(edit func(*mapping)) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -189,12 +217,20 @@ func (s *Skewed) realTime(d time.Duration) (time.Duration, bool) {
 
 // mapping converts readings of the base clock to readings of the skewed clock.
 type mapping struct {
-	base   Reading // when this mapping started
-	own    Reading // the same moment on the skewed clock
-	rate   float64
+	// base is the time on the base clock at which this mapping started.
+	base Reading
+
+	// own is the same moment on the skewed clock.
+	own Reading
+
+	// rate is how many seconds pass on the skewed clock in one second of the base clock.
+	rate float64
+
+	// frozen is set while the wall clock stands still.
 	frozen bool
 }
 
+// at returns what the skewed clock shows when the base clock shows base.
 func (l *mapping) at(base Reading) Reading {
 	now := Reading{
 		Wall: l.own.Wall,

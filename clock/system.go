@@ -9,22 +9,36 @@ import (
 // checkInterval is the time between two comparisons of the pending waits with the clocks.
 const checkInterval = 100 * time.Millisecond
 
-// system waits with the timers of package time. These ignore suspend and steps of the wall clock. So while waits are pending, system
-// regularly compares them with the clocks.
+// system is the clock of this machine. It waits with the timers of package time, which ignore
+// suspend and steps of the wall clock. So while waits are pending, system also checks every
+// checkInterval whether their time has passed.
 type system struct {
-	read    func() Reading
-	signals sync.Pool // each clock has its own, because a channel belongs to one bubble of testing/synctest
+	// read returns the current time.
+	read func() Reading
 
-	mu       sync.Mutex
-	pending  map[*systemTimer]struct{} // waits longer than checkInterval
-	checking bool                      // a call of check is scheduled
+	// signals has freed signals for reuse. Each clock has its own pool, because a signal's channel
+	// belongs to one bubble of testing/synctest.
+	signals sync.Pool
+
+	// mu guards pending and checking.
+	mu sync.Mutex
+
+	// pending has the waits that are longer than checkInterval.
+	pending map[*systemTimer]struct{}
+
+	// checking is set while a call of check is scheduled.
+	checking bool
 }
 
+// A systemTimer is a pending AfterFunc, which must run f once d has passed since start.
 type systemTimer struct {
 	start Reading
 	d     time.Duration
 	f     func()
-	timer *time.Timer // f runs when it fires, or when check stops it
+
+	// timer runs f when it fires. If check finds the time over before that, check stops the timer
+	// and runs f itself.
+	timer *time.Timer
 }
 
 func newSystem(read func() Reading) *system {
@@ -87,7 +101,8 @@ func (s *system) remove(t *systemTimer) {
 	s.mu.Unlock()
 }
 
-// check runs the functions whose time has passed on the clocks, although their timers have not fired. It repeats while waits are pending.
+// check runs the functions whose time has passed on the clocks, although their timers have not
+// fired. It repeats while waits are pending.
 func (s *system) check() {
 	now := s.read()
 	s.mu.Lock()

@@ -5,11 +5,14 @@ import (
 	"time"
 )
 
-// timeout is the context of WithTimeout. It contains a context of package context, because only those end their derived contexts without a
-// goroutine. But those can only be canceled, so Err of a derived context returns context.Canceled.
+// timeout is the context of WithTimeout. It wraps a context of package context, because only such a
+// context can end its derived contexts without a goroutine. The wrapped context can only be
+// canceled, so Err of a derived context returns context.Canceled even after the timeout.
 type timeout struct {
 	context.Context
-	deadline time.Time // zero if there is none
+
+	// deadline is the end of the context in real time, or zero if that is not known.
+	deadline time.Time
 }
 
 func (t *timeout) Deadline() (time.Time, bool) {
@@ -26,10 +29,13 @@ func (t *timeout) Err() error {
 
 // inRealTime is a clock whose waits take a known real time.
 type inRealTime interface {
-	// realTime returns how long a wait of d takes in real time, if the clock is not changed meanwhile. ok is false if that is not known.
+	// realTime returns how long a wait of d takes in real time, if the clock is not changed
+	// meanwhile. ok is false if that is not known.
 	realTime(d time.Duration) (wait time.Duration, ok bool)
 }
 
+// deadlineOf returns the real time at which a timeout of d on c ends, or the parent's deadline if
+// that is earlier or c does not wait in real time.
 func deadlineOf(parent context.Context, c Clock, d time.Duration) time.Time {
 	deadline, bounded := parent.Deadline()
 	if c, ok := c.(inRealTime); ok {

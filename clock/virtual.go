@@ -10,27 +10,44 @@ import (
 
 // Virtual is a clock for tests. It stands still until Advance or StepWall moves it.
 //
-// Advance and StepWall call the functions of AfterFunc that become due, in order of their time, and then of their creation. This includes
-// functions that are added meanwhile. So all due functions have returned when the clock has moved. A function must not wait for a later time,
-// unless another goroutine moves the clock. AfterFunc with a duration that is not positive starts a goroutine instead.
+// Advance and StepWall call the functions of AfterFunc that become due, in order of their time, and
+// then of their creation. This includes functions that are added meanwhile. So all due functions
+// have returned when the clock has moved. A function must not wait for a later time, unless another
+// goroutine moves the clock. AfterFunc with a duration that is not positive starts a goroutine
+// instead.
 //
-// Sleeping goroutines are woken in the same order, but the clock does not wait for them. The methods may be called from several goroutines, but
-// only one should move the clock. Create it with [NewVirtual].
+// Sleeping goroutines are woken in the same order, but the clock does not wait for them. The
+// methods may be called from several goroutines, but only one should move the clock. Create it with
+// [NewVirtual].
 type Virtual struct {
-	mu       sync.Mutex
-	now      Reading
-	timers   []*virtualTimer // in order of byDue
-	created  uint64
+	// mu guards all other fields.
+	mu sync.Mutex
+
+	// now is the time that the clock shows.
+	now Reading
+
+	// timers has the pending timers, sorted by byDue.
+	timers []*virtualTimer
+
+	// created counts the timers that were ever added.
+	created uint64
+
+	// sleeping counts the goroutines in Sleep.
 	sleeping int
 }
 
-// virtualTimer is a pending AfterFunc.
+// A virtualTimer is a pending AfterFunc or Sleep, which must run f once d has passed since start.
 type virtualTimer struct {
 	start Reading
 	d     time.Duration
-	due   time.Duration // the time on Boot, if the wall clock makes no further step
-	order uint64        // of creation
-	f     func()
+
+	// due is the time on Boot at which the timer fires, if the wall clock makes no further step.
+	due time.Duration
+
+	// order numbers the timers by their creation, and decides between timers that are due together.
+	order uint64
+
+	f func()
 }
 
 // NewVirtual returns a clock with this wall time, and with Boot 0.
@@ -57,8 +74,9 @@ func (v *Virtual) StepWall(d time.Duration) {
 	v.moveTo(v.now.Boot)
 }
 
-// Waiters returns the number of goroutines in Sleep, so that a test can wait for them before it moves the clock. A goroutine that Advance has
-// woken no longer counts when Advance returns. If it sleeps on a [Skewed], or if its context ends, it counts until it runs again.
+// Waiters returns the number of goroutines in Sleep, so that a test can wait for them before it
+// moves the clock. A goroutine that Advance has woken no longer counts when Advance returns. If it
+// sleeps on a [Skewed], or if its context ends, it counts until it runs again.
 func (v *Virtual) Waiters() int {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -100,7 +118,8 @@ func (v *Virtual) Sleep(ctx context.Context, d time.Duration) error {
 	return ctx.Err()
 }
 
-// AfterFunc implements Clock. Advance or StepWall calls f, unless d is not positive: then f runs at once in its own goroutine.
+// AfterFunc implements Clock. Advance or StepWall calls f, unless d is not positive: then f runs at
+// once in its own goroutine.
 func (v *Virtual) AfterFunc(d time.Duration, f func()) (stop func() bool) {
 	if d <= 0 {
 		go f()
@@ -161,7 +180,8 @@ func (v *Virtual) setBoot(boot time.Duration) {
 	}
 }
 
-// run calls f without the mutex. It locks the mutex again even if f ends its goroutine, as a failing test does.
+// run calls f without the mutex. It locks the mutex again even if f ends its goroutine, as a
+// failing test does.
 func (v *Virtual) run(f func()) {
 	v.mu.Unlock()
 	defer v.mu.Lock()

@@ -2,8 +2,8 @@ package quorum
 
 import "fmt"
 
-// Majority returns the smallest majority of n voters, n/2 + 1. It is the
-// smallest quorum of which any two have a voter in common.
+// Majority returns the smallest majority of n voters, n/2 + 1. Any two sets of that size have a
+// voter in common, and two smaller sets may have none.
 func Majority(n int) int { return max(n, 0)/2 + 1 }
 
 // Valid returns an error if need out of n voters is not a quorum: if two
@@ -21,8 +21,8 @@ func Valid(n, need int) error {
 	return nil
 }
 
-// Intersection returns how many voters two sets of a and b out of n voters have
-// in common at least. A size outside 0 to n counts as the nearest of the two.
+// Intersection returns the smallest number of voters that two sets of the sizes a and b, out of n
+// voters, must have in common. A size below 0 counts as 0, and a size above n counts as n.
 func Intersection(n, a, b int) int {
 	if min(n, a, b) <= 0 {
 		return 0

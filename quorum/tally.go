@@ -3,10 +3,18 @@ package quorum
 // Tally counts the votes of one round. Create it with NewTally. Use it from one
 // goroutine at a time, and do not copy it after the first vote.
 type Tally struct {
+	// n is the number of voters, and need is the number that must say yes.
 	n, need int
+
+	// yes and no count the votes so far.
 	yes, no int
-	voted   uint64   // bit v: voter v < 64 has voted
-	more    []uint64 // the same for the voters from 64 on
+
+	// voted has a bit for each of the first 64 voters, which is set once that voter has voted.
+	voted uint64
+
+	// more has the same bits for the voters from 64 on. It is nil for a smaller tally, which so
+	// needs no allocation.
+	more []uint64
 }
 
 // NewTally returns a tally for the voters 0 .. n-1, of which need must say yes.
