@@ -538,18 +538,6 @@ func (r *statusRead) masterView(master, slot int, now time.Time) masterView {
 	return s
 }
 
-// markerError returns why a master does not count in strict mode, or nil.
-func (r *statusRead) markerError(master int) error {
-	if !r.settings.strict {
-		return nil
-	}
-	marker := r.replies[transport.MarkerKey][master]
-	if marker.Err == nil && diagnosis.MarkerID(marker.Holder) == "" {
-		return fmt.Errorf("%w; see redlock init --help", transport.ErrUnmarked)
-	}
-	return marker.Err
-}
-
 // setHolder fills the view for a key with a single holder. text is the key's value, which may
 // belong to a client of this library or to another program.
 func (s *masterView) setHolder(h Holder, text string) {

@@ -130,6 +130,3 @@ func (b *Ballot) Free() bool { return b.Yes()+b.gone+b.elsewhere >= b.need }
 
 // HandedOver reports whether a release has woken a waiting client.
 func (b *Ballot) HandedOver() bool { return b.handedOver }
-
-// Yielded reports whether a release has left the lock free for a waiter of version 0.1.
-func (b *Ballot) Yielded() bool { return b.yielded }
