@@ -6,9 +6,17 @@ package redlock
 import (
 	"fmt"
 
+	"github.com/quorumlock/quorumlock/internal/keyspace"
 	"github.com/quorumlock/quorumlock/redlock/diagnosis"
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
+
+// isLegacyValue reports whether a client of version 0.1 has set a key with this value, on a master
+// with this counter. Such a value has only the random part, and so looks like any SHA-1 hash that
+// another program may have stored. Only the lock's counter tells the two apart.
+func isLegacyValue(value string, counter Token) bool {
+	return keyspace.IsRandomPart(value) && counter > 0
+}
 
 // markerError returns why a master does not count in strict mode, or nil.
 func (r *statusRead) markerError(master int) error {

@@ -542,8 +542,7 @@ func (r *statusRead) masterView(master, slot int, now time.Time) masterView {
 // belong to a client of this library or to another program.
 func (s *masterView) setHolder(h Holder, text string) {
 	h.setValue(HolderExclusive, text)
-	oldClient := keyspace.IsRandomPart(*h.value) && s.Counter > 0 // without a counter, it may be any SHA-1
-	if h.Owner == "" && !oldClient {
+	if h.Owner == "" && !isLegacyValue(*h.value, s.Counter) {
 		h.Kind, h.Finished, h.Revoked, h.value = HolderForeign, false, false, &text
 	} else {
 		s.token = s.Counter
