@@ -512,7 +512,8 @@ type recentFinding struct {
 // such a client. If the value leaves that open, and has made the master refuse a holder, screen
 // starts to watch the key. It does not block.
 func (o *otherLists) screen(r *round, reply *transport.Reply) {
-	if o.list == nil || reply.Holder == "" && reply.Survey == nil {
+	showsNoHolder := reply.Holder == "" && reply.Survey == nil
+	if o.list == nil || showsNoHolder {
 		return
 	}
 	holders := []string{reply.Holder}

@@ -177,7 +177,9 @@ func parseURL(text string) (*redis.Options, *failover.Group, error) {
 	if group != nil {
 		o.Addr, o.Dialer = group.String(), group.Dial
 	}
-	if u.Scheme != "unix" && u.Hostname() == "" || group != nil && group.EmptyHost {
+	urlLacksHost := u.Scheme != "unix" && u.Hostname() == ""
+	sentinelLacksHost := group != nil && group.EmptyHost
+	if urlLacksHost || sentinelLacksHost {
 		dial.NoteEmptyHost(o)
 	}
 	return forLocking(o), group, nil
@@ -187,6 +189,7 @@ func parseURL(text string) (*redis.Options, *failover.Group, error) {
 // stricter than redis.ParseURL, because a special character in a password can make a part of the
 // password look like the host or the path, which errors and logs would then show.
 func checkAddress(u *url.URL, text string) error {
+	isSocketPath := u.Host == "" && strings.TrimSpace(u.Path) != ""
 	switch host := u.Hostname(); {
 	case !isScheme(u.Scheme), u.Opaque != "":
 		return errScheme
@@ -194,7 +197,7 @@ func checkAddress(u *url.URL, text string) error {
 	// parsed as the host.
 	case strings.Contains(text, "#"), strings.Contains(u.EscapedPath()+u.RawQuery, "@"):
 		return errEncoding
-	case u.Scheme == "unix" && (u.Host != "" || strings.TrimSpace(u.Path) == ""):
+	case u.Scheme == "unix" && !isSocketPath:
 		return errSocket
 	// Such a host is really user:password, a list of hosts, or a placeholder.
 	case strings.ContainsAny(host, `:,;"'<>$`) && !isIP(host):

@@ -186,7 +186,7 @@ func (e *QuorumError) Error() string {
 		fmt.Fprintf(&b, " %q", e.Name)
 	}
 	fmt.Fprintf(&b, ": %v", e.kind)
-	if e.Owner != "" && (e.kind == ErrHeld || e.kind == ErrLost) {
+	if e.Owner != "" && e.blamesHolder() {
 		fmt.Fprintf(&b, ", %s", e.Owner)
 	}
 	yes, no := "granted", "refused"
@@ -245,10 +245,13 @@ func (e *QuorumError) Reasons() []string {
 	return reasons
 }
 
+// blamesHolder reports whether the operation failed because another client has the lock.
+func (e *QuorumError) blamesHolder() bool { return e.kind == ErrHeld || e.kind == ErrLost }
+
 // repeats reports whether the reason of a master only says that Owner has the lock.
 func (e *QuorumError) repeats(node *MasterError) bool {
 	held, ok := node.Err.(*heldError)
-	return ok && (e.kind == ErrHeld || e.kind == ErrLost) && held.owner == e.Owner
+	return ok && e.blamesHolder() && held.owner == e.Owner
 }
 
 // Unwrap returns the overall result, such as ErrHeld, and the error of each master.
@@ -279,7 +282,8 @@ func (e *QuorumError) rejoinsIn() time.Duration {
 // on for a while, because another program may be about to delete the key.
 func (e *QuorumError) needsOperator(lasted bool) bool {
 	return e.blockedBy(func(err error) bool {
-		return needsOperator(err) && (lasted || transport.CauseOf(err) != transport.CauseWrongType)
+		mayPass := !lasted && transport.CauseOf(err) == transport.CauseWrongType
+		return needsOperator(err) && !mayPass
 	})
 }
 

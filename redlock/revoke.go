@@ -183,10 +183,12 @@ func (r *revocation) await(ctx context.Context) (ended bool, err error) {
 	if r.clear, r.failed = 0, r.failed+1; b.Quorate() {
 		r.failed = 0
 	}
-	switch overdue := r.timeLeft() <= 0; {
+	overdue := r.timeLeft() <= 0
+	lastTry := r.failed == maxRevokeFailures || overdue
+	switch {
 	case ctx.Err() != nil:
 		return false, nil
-	case r.failed > 0 && (r.failed == maxRevokeFailures || overdue):
+	case r.failed > 0 && lastTry:
 		return true, r.noQuorum()
 	case r.failed == 0 && r.holder.Left == NoLimit:
 		return true, r.stillHeld("its key has no expiry; only its release ends the lock, unless you give the key an expiry of the longest TTL")
@@ -210,7 +212,9 @@ func (r *revocation) splits(ctx context.Context, b *vote.Ballot) bool {
 	s := *r.forStatus
 	s.slots = h.Slot + 1
 	slot := newStatusRead(r.core, &s, h.lock).status(ctx, false).Slots[h.Slot]
-	return ctx.Err() != nil || slot.State != StateHeld && slices.ContainsFunc(slot.Holders, func(other Holder) bool { return *other.value == *h.value })
+	isSame := func(other Holder) bool { return *other.value == *h.value }
+	inSplit := slot.State != StateHeld && slices.ContainsFunc(slot.Holders, isSame)
+	return ctx.Err() != nil || inSplit
 }
 
 // blocked reports whether the latest round failed to find the holder gone.

@@ -238,7 +238,8 @@ const (
 // Revocable reports whether the holder is a client of this library. [Client.Revoke] refuses all
 // others.
 func (h Holder) Revocable() bool {
-	return h.value != nil && (h.Kind == HolderExclusive || h.Kind == HolderReader)
+	usesThisLibrary := h.Kind == HolderExclusive || h.Kind == HolderReader
+	return h.value != nil && usesThisLibrary
 }
 
 // String describes the holder in a few words.

@@ -128,7 +128,8 @@ func tokenOf(masters []masterView, quorum int) (token Token) {
 // smallest counter is the nearest.
 func leastToken(masters []masterView) (least Token) {
 	for _, m := range masters {
-		if least == 0 || 0 < m.token && m.token < least {
+		smaller := 0 < m.token && m.token < least
+		if least == 0 || smaller {
 			least = m.token
 		}
 	}
@@ -170,7 +171,8 @@ func (c *count) holders(state State) (all []Holder) {
 		t := tallies[id]
 		t.Masters, t.Left, t.Token = len(t.lives), quorumLife(t.lives, t.quorum), tokenOf(t.views, t.quorum)
 		t.Since = c.since(cmp.Or(t.Token, leastToken(t.views)))
-		if split || state != StateFree && c.mayHaveQuorum(t) {
+		mayHoldLock := state != StateFree && c.mayHaveQuorum(t)
+		if split || mayHoldLock {
 			all = append(all, t.Holder)
 		}
 	}

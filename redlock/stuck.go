@@ -64,7 +64,8 @@ func (c *Client) CheckStuck(ctx context.Context, name string, opts ...Option) er
 		return nil
 	}
 	stuck := bounds.judge(status, nil)
-	if i := slices.IndexFunc(status.Slots, status.lacksAnswers); i >= 0 && (stuck == nil || len(stuck.Undated) > 0) {
+	surelyStuck := stuck != nil && len(stuck.Undated) == 0
+	if i := slices.IndexFunc(status.Slots, status.lacksAnswers); i >= 0 && !surelyStuck {
 		return status.slotErr(status.Slots[i])
 	}
 	return stuck

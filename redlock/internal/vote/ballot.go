@@ -119,7 +119,8 @@ func (b *Ballot) Unreachable() bool { return b.blocks(b.unanswered()) }
 // down). The client waits for the reason so that it can return the right error.
 func (b *Ballot) Explained() bool {
 	reasonKnown := b.Unreachable() || b.Quorate()
-	return b.Won() || b.Lost() && reasonKnown
+	lostForKnownReason := b.Lost() && reasonKnown
+	return b.Won() || lostForKnownReason
 }
 
 // Contested reports whether a quorum has answered, and another client holds some of these masters.
