@@ -227,11 +227,11 @@ type MasterHealth = diagnosis.MasterHealth
 // programs must use its field Code.
 type Finding = diagnosis.Finding
 
-// Severity is what a [Finding] means for locks.
+// A Severity says what a [Finding] means for locks: [Unfit], [Unavailable] or [Warning].
 type Severity = diagnosis.Severity
 
-// A FindingCode says what kind of problem it is. The codes do not change. Its method Severity
-// returns what the problem means for locks.
+// A FindingCode names the kind of problem in a [Finding]. Codes never change, so programs can rely
+// on them. The method Severity returns what the problem means for locks.
 type FindingCode = diagnosis.FindingCode
 
 // These are the severities of a [Finding], the worst first.
@@ -348,8 +348,8 @@ const (
 	// FindingNoInfo means that the client's Redis user may not run INFO.
 	FindingNoInfo = diagnosis.FindingNoInfo
 
-	// FindingNoConfig means that the client's Redis user may not run CONFIG GET, or the server
-	// hides the master's settings.
+	// FindingNoConfig means that the client's Redis user may not run CONFIG GET, or that the master
+	// hides its settings.
 	FindingNoConfig = diagnosis.FindingNoConfig
 
 	// FindingUntriedRights means that the client's Redis user may not use the key on which Check
@@ -386,7 +386,7 @@ const (
 	// connections of this client.
 	FindingMoved = diagnosis.FindingMoved
 
-	// FindingEmptyHost means that the master's URL lacks a host, which means localhost.
+	// FindingEmptyHost means that the master's URL lacks a host, so that the client uses localhost.
 	FindingEmptyHost = diagnosis.FindingEmptyHost
 
 	// FindingOtherType means that the key of a checked lock has data of another type that expires.

@@ -38,7 +38,7 @@ func Connect(ctx context.Context, urls []string, opts ...Option) (*Client, error
 		return nil, invalid("the context is nil")
 	}
 	dialTimeout := dial.DefaultTimeout
-	if s, err := defaults().apply(opts, true, len(urls)); err == nil { // New returns the error
+	if s, err := defaults().apply(opts, true, len(urls)); err == nil { // if an option is wrong, New reports that below
 		dialTimeout = max(dialTimeout, s.masterTimeout)
 	}
 	var masters []redis.UniversalClient

@@ -22,9 +22,10 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// The operations that a [Trace] reports.
+// These constants name the operations that a [Trace] reports.
 //
-// Deprecated: Use the constants of the same names in package transport, such as [transport.OpAcquire].
+// Deprecated: Use the constants of the same names in package transport, such as
+// [transport.OpAcquire].
 const (
 	OpAcquire = transport.OpAcquire
 	OpConfirm = transport.OpConfirm

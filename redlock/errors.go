@@ -287,7 +287,8 @@ func (e *QuorumError) needsOperator(lasted bool) bool {
 	})
 }
 
-// isPermanent reports whether the error of a master lasts until the program is changed.
+// isPermanent reports whether a master's error can end only with a change of the program, and not
+// with anything that an operator does to the master.
 func isPermanent(err error) bool {
 	cause := transport.CauseOf(err)
 	return cause == transport.CauseClosed || cause == transport.CauseCrossSlot

@@ -229,7 +229,8 @@ func (r *revocation) stillHeld(why string) error {
 	return &lease.Error{Name: h.lock, Kind: ErrHeld, Detail: fmt.Sprintf(": %v is revoked, but %s", h, why)}
 }
 
-// noQuorum returns the error of the last round. It names only the masters that have failed.
+// noQuorum returns the ErrNoQuorum of the latest round. The error names only the masters that have
+// failed, because a refusal is a normal answer to a revocation.
 func (r *revocation) noQuorum() error {
 	e := r.round.fail(ErrNoQuorum).(*QuorumError)
 	e.Won, e.Lost, e.Owner = e.Won+e.Lost, 0, ""

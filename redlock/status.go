@@ -225,7 +225,7 @@ type Holder struct {
 	quorum int
 }
 
-// A HolderKind says what has the key of a lock.
+// A HolderKind says what kind of client or data occupies the key of a lock.
 type HolderKind string
 
 const (

@@ -148,7 +148,9 @@ type tally struct {
 	views []masterView
 }
 
-// holders returns the holders that have a quorum, may have one, or are part of a split.
+// holders combines the masters' views into the holders of a slot in the given state. It returns the
+// holders that have a quorum, may have one, or are part of a split, and so leaves out stray keys
+// that block no client.
 func (c *count) holders(state State) (all []Holder) {
 	tallies := map[string]*tally{}
 	for _, m := range c.views {

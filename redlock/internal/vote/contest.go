@@ -44,7 +44,7 @@ type Standing struct {
 	Rivals Rivals
 }
 
-// Rivals is what earlier rounds have shown about other clients.
+// Rivals remembers what the earlier rounds of a contest have shown about the other clients.
 type Rivals interface {
 	// Stays reports whether the client with this value has kept its key for longer than it needs to
 	// make way. Such a client is a holder, or has stopped.

@@ -40,7 +40,7 @@ func (b *Ballot) Taken() bool {
 	return masters >= b.need
 }
 
-// readers returns on how many masters readers have the key.
+// readers returns the number of masters on which readers have the lock's key.
 func (b *Ballot) readers() (masters int) {
 	for _, v := range b.Votes {
 		if v.Answer == Held && v.Holder == transport.SharedHolder {
