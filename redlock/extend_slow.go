@@ -20,9 +20,17 @@ const maxSlowRound = time.Minute
 // interval returns how long the client waits before it repeats an extension. That is the master
 // timeout, unless that is so long that the lease would end after a repetition or two. A lease may be
 // much longer than the TTL during a minimum hold, but not after it.
+//
+// A small pool has only one connection for slow rounds, and a slow round that is lost keeps that
+// connection until the lease ends. So with a small pool, the client waits for up to a quarter of the
+// TTL instead of an eighth. By then, an outage of a fifth of the TTL is over.
 func (e *extender) interval() time.Duration {
 	s := e.claim.settings
-	return min(s.masterTimeout, max(s.ttl/8, e.lease.Left()/8, minMasterTimeout))
+	longest := max(s.ttl, e.lease.Left()) / 8
+	if e.claim.core.masters.HasSmallPool() {
+		longest *= 2
+	}
+	return min(s.masterTimeout, max(longest, minMasterTimeout))
 }
 
 // waitsForSlowMasters reports whether [Lock.Extend] waits for a slow round. A caller that has chosen

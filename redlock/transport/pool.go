@@ -1,6 +1,7 @@
 package transport
 
 import (
+	"cmp"
 	"context"
 	"time"
 
@@ -83,6 +84,19 @@ func poolSize(client *redis.Client) int {
 		return min(o.PoolSize, o.MaxActiveConns)
 	}
 	return o.PoolSize
+}
+
+// poolSizePerServer returns how many connections the client may open to one server. known is false if
+// a wrapper hides the client.
+func (e *endpoint) poolSizePerServer() (size int, known bool) {
+	switch client := Unwrap(e.client).(type) {
+	case *redis.Client:
+		return poolSize(client), true
+	case *redis.ClusterClient:
+		o := client.Options()
+		return min(o.PoolSize, cmp.Or(max(o.MaxActiveConns, 0), o.PoolSize)), true
+	}
+	return 0, false
 }
 
 // poolUsedUp reports whether all connections are in use.

@@ -70,8 +70,10 @@ func (r *router) all() []*queue {
 
 // slowLanes returns how many batches of slow requests may be in flight. Half of a pool stays for other requests.
 func slowLanes(m Master) int {
-	if r, ok := m.(*Redis); ok && r.single != nil {
-		return min(maxLanes, poolSize(r.single)/2)
+	if r, ok := m.(*Redis); ok {
+		if size, known := r.poolSizePerServer(); known {
+			return min(maxLanes, size/2)
+		}
 	}
 	return maxLanes
 }

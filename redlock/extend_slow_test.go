@@ -1,0 +1,74 @@
+package redlock_test
+
+import (
+	"context"
+	"fmt"
+	"runtime"
+	"testing"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/quorumlock/quorumlock/clock"
+	"github.com/quorumlock/quorumlock/internal/simredis"
+	"github.com/quorumlock/quorumlock/internal/testenv/goredis"
+	"github.com/quorumlock/quorumlock/redlock"
+	"github.com/quorumlock/quorumlock/redlock/transport"
+)
+
+// Every connection that carries a packet during the outage stays silent for good. So a pool of two
+// connections can afford to lose the extension, but not also an early repetition.
+func TestAutoExtendOutlastsAnOutageWithASmallPool(t *testing.T) {
+	const ms = time.Millisecond
+	defer dropPooledTimers()
+	for kind := range goredis.Kinds {
+		for _, poolSize := range []int{2, 3, 4} {
+			for _, timeout := range []time.Duration{500 * ms, 1500 * ms, 2000 * ms, 3000 * ms, 5000 * ms, 9000 * ms} {
+				dropPooledTimers()
+				t.Run(fmt.Sprintf("%s/pool of %d/timeout of %v", kind, poolSize, timeout), inBubble(func(t *testing.T) {
+					network := simredis.NewNetwork(1)
+					defer time.Sleep(time.Minute) // until the goroutines of go-redis have ended
+					defer network.Close()
+					link := network.NewServer().NewLink(ms)
+					o := link.Options()
+					o.PoolSize, o.ReadTimeout = poolSize, max(5*time.Second, 2*timeout) // go-redis's default, unless that is too short
+					master := clientOfKind(kind, o)
+					defer transport.Unwrap(master).Close()
+					client, err := redlock.New(list(master), redlock.WithClock(clock.Runtime()), redlock.WithMasterTimeout(timeout))
+					must(t, err)
+					defer client.Close()
+					l, err := client.Acquire(t.Context(), "lock", redlock.WithAutoExtend(redlock.NoLimit))
+					must(t, err)
+
+					time.Sleep(redlock.DefaultTTL/3 - 50*ms)
+					heal := link.Break(simredis.Fault{HoldsRequests: true, Accepts: true})
+					time.Sleep(redlock.DefaultTTL / 5)
+					link.Drop()
+					heal()
+					time.Sleep(redlock.DefaultTTL)
+					must(t, l.Err())
+				}))
+			}
+		}
+	}
+}
+
+// dropPooledTimers empties the sync.Pool in which go-redis keeps the timers for the wait for a
+// connection. A timer must not get into another bubble of synctest, or out of its own.
+func dropPooledTimers() {
+	runtime.GC()
+	runtime.GC()
+}
+
+// clientOfKind returns one of [goredis.Kinds]. Its cluster client keeps the pool size and the read timeout.
+func clientOfKind(kind string, o *redis.Options) redis.UniversalClient {
+	if kind != "cluster" {
+		return goredis.Kinds[kind](*o)
+	}
+	return redis.NewClusterClient(&redis.ClusterOptions{
+		Dialer: o.Dialer, PoolSize: o.PoolSize, ReadTimeout: o.ReadTimeout, MaintNotificationsConfig: o.MaintNotificationsConfig,
+		ClusterSlots: func(context.Context) ([]redis.ClusterSlot, error) {
+			return []redis.ClusterSlot{{End: 16383, Nodes: []redis.ClusterNode{{Addr: o.Addr}}}}, nil
+		},
+	})
+}
