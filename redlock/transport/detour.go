@@ -18,11 +18,10 @@ import (
 
 // extendPastPool repeats the extensions of a batch that have failed in a dial, and so were not sent.
 func (w *worker) extendPastPool(batch []Call) {
-	var places []int
 	var extensions []Call
-	for i, call := range batch {
+	for _, call := range batch {
 		if call.Op == OpExtend && failedIn("dial", call.Reply.Err) {
-			places, extensions = append(places, i), append(extensions, call)
+			extensions = append(extensions, call)
 		}
 	}
 	if extensions == nil || w.lender() == nil || w.FixedAddress() == nil || w.late.Load() {
@@ -34,9 +33,21 @@ func (w *worker) extendPastPool(batch []Call) {
 		defer func() { w.detour = nil }()
 		w.run(byScript(extensions), true) // a master that has restarted lacks the script
 	})
-	for i, place := range places {
-		if extensions[i].succeeded() {
-			batch[place].Reply = extensions[i].Reply
+	adoptSuccesses(batch, extensions)
+}
+
+// adoptSuccesses copies each success among the repeated calls to the call of the batch that has the
+// same request. It compares requests and not positions, so no call can get the vote for another lock.
+func adoptSuccesses(batch, repeated []Call) {
+	successes := map[*Request]Reply{}
+	for _, call := range repeated {
+		if call.succeeded() {
+			successes[call.Request] = call.Reply
+		}
+	}
+	for i := range batch {
+		if reply, ok := successes[batch[i].Request]; ok {
+			batch[i].Reply = reply
 		}
 	}
 }

@@ -72,9 +72,9 @@ func (w *worker) look(batch []Call) {
 		to = w.conn.wire
 	}
 	pipe := to.Pipeline()
-	replies := make([]func() Reply, len(batch))
+	var setReplies []func()
 	for i := range batch {
-		replies[i] = w.addLook(pipe, batch[i].Request)
+		setReplies = append(setReplies, w.addLook(pipe, &batch[i]))
 	}
 	now := w.addTime(pipe, batch[0].Name)
 	if err := Execute(w.ctx, pipe); err != nil {
@@ -84,25 +84,27 @@ func (w *worker) look(batch []Call) {
 		}
 		return
 	}
-	for i := range batch {
-		batch[i].Reply = replies[i]()
-		if now.Err() == nil {
+	for _, setReply := range setReplies {
+		setReply()
+	}
+	if now.Err() == nil {
+		for i := range batch {
 			batch[i].Reply.Time = now.Val().UnixMicro()
 		}
 	}
 }
 
-// addLook adds the commands of a look to a pipeline. Afterwards, the function returns the reply.
-func (w *worker) addLook(pipe redis.Pipeliner, r *Request) func() Reply {
-	if keys := r.furtherKeys(); keys != nil {
+// addLook adds the commands of a look to a pipeline. After the pipeline has run, setReply sets the reply of the call.
+func (w *worker) addLook(pipe redis.Pipeliner, call *Call) (setReply func()) {
+	if keys := call.furtherKeys(); keys != nil {
 		last := redis.NewIntCmd(w.ctx, append([]any{"eval", lastSlotScript, len(keys)}, keys...)...)
 		last.SetFirstKeyPos(3)
 		pipe.Process(w.ctx, last)
-		return func() Reply { return Reply{Token: last.Val(), Err: last.Err()} }
+		return func() { call.Reply = Reply{Token: last.Val(), Err: last.Err()} }
 	}
-	text, life := pipe.Get(w.ctx, r.Value), redis.NewIntCmd(w.ctx, "pttl", r.Value)
+	text, life := pipe.Get(w.ctx, call.Value), redis.NewIntCmd(w.ctx, "pttl", call.Value)
 	pipe.Process(w.ctx, life)
-	return func() Reply { return seen(text, life) }
+	return func() { call.Reply = seen(text, life) }
 }
 
 // addTime asks the server that has a lock for its time. A cluster client would send a plain TIME to any shard.
