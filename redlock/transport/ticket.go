@@ -47,9 +47,6 @@ const OverdueTime = 400 * time.Millisecond
 // Deprecated: use [OverdueTime].
 const Grace = OverdueTime
 
-// Announcement is the message of this version on the [ReleaseChannel]. Version 0.1 sends a number or nothing.
-const Announcement = "released"
-
 // ReservedPrefix and a ticket are the value of a key while a master reserves the lock for a waiting client.
 const ReservedPrefix = "reserved for "
 

@@ -26,6 +26,3 @@ func LeaveRequest(kind Kind, name, ticket string, wake bool) Request {
 
 // HandedOver reports whether the master has woken a waiting client. The reply must be that to a release.
 func (r Reply) HandedOver() bool { return r.Token > 0 }
-
-// Yielded is the counter in the reply to a release that has left the lock free, see [Request.Yield].
-const Yielded Token = 2

@@ -7,6 +7,10 @@ import (
 	"unique"
 )
 
+// Skip this file unless you care about the strict mode of version 0.1. In that mode, a master votes only
+// while it has a marker, which shows that the master has not lost its data. A request selects the mode
+// with [Request.Strict].
+
 // MarkerKey is the key of a master's marker in the strict mode of version 0.1. Its value is "<id> <floor>". No counter is below the floor.
 const MarkerKey = "quorumlock:marker"
 
