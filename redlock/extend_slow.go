@@ -70,8 +70,8 @@ func (o overdueExtension) outwait(ctx context.Context) error {
 		rounds.await(o.first)
 	}
 	sentSlowRound := o.sendSlowRound(rounds)
-	canWait := o.first != nil || sentSlowRound && o.patient
-	if !canWait {
+	waitsForSlowRound := sentSlowRound && o.patient
+	if o.first == nil && !waitsForSlowRound {
 		return o.timeout
 	}
 	for s.clock.Sleep(rounds.undecided, o.interval()) == nil {

@@ -136,7 +136,8 @@ func (r *Request) spellOut() string {
 	add(r.Joins, "joins", "")
 	add(r.Bound > 0, "bound=", strconv.FormatInt(r.Bound, 10))
 	add(r.MinUptime > 0, "min_uptime=", strconv.Itoa(int(r.MinUptime/time.Second)))
-	add(r.Wake && r.Keep == 0 && (r.Announce || r.Op == OpLeave), "announce", "")
+	handsOver, wantsMessage := r.Wake && r.Keep == 0, r.Announce || r.Op == OpLeave
+	add(handsOver && wantsMessage, "announce", "")
 	add(r.Yield, "yield", "")
 	add(r.Short, "short", "")
 	add(r.Op == OpRevoke && r.Lapsed, "finished", "")

@@ -85,13 +85,15 @@ func Redirects(err error) bool {
 // inTransit reports whether a cluster has refused a call because it moves the slot, or chooses another server for it. The call has changed
 // nothing.
 func (e *endpoint) inTransit(err error) bool {
-	return redis.HasErrorPrefix(err, "TRYAGAIN") || redis.HasErrorPrefix(err, "CLUSTERDOWN") || e.single == nil && Redirects(err)
+	redirected := e.single == nil && Redirects(err) // a client of one server never follows a redirection
+	return redirected || redis.HasErrorPrefix(err, "TRYAGAIN") || redis.HasErrorPrefix(err, "CLUSTERDOWN")
 }
 
 // suggestsUnfit reports whether an error may come from a master that must not be used. Only an inspection can tell.
 func suggestsUnfit(err error) bool {
 	cause := CauseOf(err)
-	return cause == CauseReplica || cause == CauseNoRights || cause == CauseUnknown && !noConnection(err)
+	unknownAnswer := cause == CauseUnknown && !noConnection(err)
+	return cause == CauseReplica || cause == CauseNoRights || unknownAnswer
 }
 
 // DeniesKey reports whether a server has refused a request because the user may not use one of its keys.

@@ -32,7 +32,9 @@ func CheckClient(client redis.UniversalClient, earlier ...redis.UniversalClient)
 
 func sameCluster(a, b *redis.ClusterOptions) bool {
 	byAddress := a.ClusterSlots == nil && b.ClusterSlots == nil && a.Dialer == nil && b.Dialer == nil
-	return a == b || byAddress && slices.ContainsFunc(a.Addrs, func(addr string) bool { return slices.Contains(b.Addrs, addr) })
+	inB := func(addr string) bool { return slices.Contains(b.Addrs, addr) }
+	shareAnAddress := byAddress && slices.ContainsFunc(a.Addrs, inB)
+	return a == b || shareAnAddress
 }
 
 // Unwrap returns the client of go-redis inside a wrapper. It returns its argument unless it finds exactly one.
@@ -53,7 +55,8 @@ var clientType = reflect.TypeFor[interface {
 // clientsIn returns the clients of go-redis to which a value may pass commands: the embedded ones, or else those in other fields. It needs
 // reflection, because a wrapper that embeds redis.UniversalClient has no method that shows what it wraps.
 func clientsIn(v reflect.Value, depth int) []redis.UniversalClient {
-	if depth == 0 || !v.IsValid() || v.Kind() == reflect.Pointer && v.IsNil() {
+	nilPointer := v.Kind() == reflect.Pointer && v.IsNil()
+	if depth == 0 || !v.IsValid() || nilPointer {
 		return nil
 	}
 	if isClient(v.Type()) { // v.Interface would panic for an unexported field

@@ -24,7 +24,10 @@ func (w *worker) extendPastPool(batch []Call) {
 			extensions = append(extensions, call)
 		}
 	}
-	if extensions == nil || w.lender() == nil || w.FixedAddress() == nil || w.late.Load() {
+	if extensions == nil || w.late.Load() {
+		return
+	}
+	if plainClient := w.lender() != nil && w.FixedAddress() != nil; !plainClient {
 		return
 	}
 	w.returnConnection()

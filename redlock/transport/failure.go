@@ -41,9 +41,12 @@ func IsAnswer(err error) bool {
 
 // noConnection reports whether there is no usable connection: it is broken, or the server refuses all connections of this client.
 func noConnection(err error) bool {
-	return err != nil && (!IsAnswer(err) || slices.ContainsFunc(
-		[]string{"NOAUTH", "WRONGPASS", "DENIED", "max number of clients"},
-		func(prefix string) bool { return redis.HasErrorPrefix(err, prefix) }))
+	if err == nil {
+		return false
+	}
+	refusals := []string{"NOAUTH", "WRONGPASS", "DENIED", "max number of clients"}
+	beginsWith := func(prefix string) bool { return redis.HasErrorPrefix(err, prefix) }
+	return !IsAnswer(err) || slices.ContainsFunc(refusals, beginsWith)
 }
 
 // TurnedAway reports whether a server has accepted a connection, and then closed it. A full server

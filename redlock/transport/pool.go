@@ -40,7 +40,10 @@ func (r *Redis) connected() bool {
 	if r.abandoned.Load() > 0 {
 		return false // the server has stalled, and would block this connection too
 	}
-	return r.taken.Load() > 0 || r.single.PoolStats().IdleConns > 0 && hasRoom(r.single)
+	if keepsOne := r.taken.Load() > 0; keepsOne {
+		return true
+	}
+	return r.single.PoolStats().IdleConns > 0 && hasRoom(r.single)
 }
 
 // fillPool opens a connection for a lane that has found no idle one, unless all such lanes will get one. After a failure, it tries only
