@@ -6,7 +6,9 @@ import (
 	"unicode/utf8"
 )
 
-// An ACL rule is a pattern, and cannot contain a space.
+// ruleEscaper turns a key into the pattern of an ACL rule. It escapes the characters that are
+// special in a pattern. It puts a wildcard in place of a space, which a rule cannot contain, and in
+// place of a single quote, which would end the quoting for the shell.
 var ruleEscaper = strings.NewReplacer(`\`, `\\`, "*", `\*`, "?", `\?`, "[", `\[`, " ", "?", "'", "?")
 
 // KeyRules returns the ACL rules that allow these keys, quoted for a shell.
@@ -18,7 +20,8 @@ func KeyRules(keys ...string) string {
 	return strings.Join(rules, " ")
 }
 
-// withoutUnprintable puts a wildcard in place of each byte that an operator could not copy from a terminal.
+// withoutUnprintable puts a wildcard in place of each byte that an operator could not copy from a
+// terminal.
 func withoutUnprintable(pattern string) string {
 	var b strings.Builder
 	for pattern != "" {

@@ -6,15 +6,33 @@ import (
 	"time"
 )
 
-// arguments is a [Request] as scripts/batch.lua takes it.
+// arguments holds a [Request] in the form that scripts/batch.lua takes. [Masters.prepare] computes
+// it once for all masters.
 type arguments struct {
-	key        string     // of the lock, or of the slot that stands for it
-	counterKey string     // if the request has a token
-	waitersKey string     // if it has none; an acquire keeps it for its release
-	kindKeys   *[]any     // nil for an ordinary lock; with a slice, a Request would not be comparable
-	action     string     // without the fields that depend on the batch
-	lifetimes  *lifetimes // if the request has a token
-	boxed      boxed
+	// key is the key of the lock. If a request concerns only one known slot, key is the key of that
+	// slot.
+	key string
+
+	// counterKey is the second key of a request that has a token.
+	counterKey string
+
+	// waitersKey is the second key of a request that has no token. An acquire computes it too, so
+	// that its release need not.
+	waitersKey string
+
+	// kindKeys has the further keys that slots and readers need, and is nil for an ordinary lock.
+	// It is a pointer, because a Request with a slice would not be comparable.
+	kindKeys *[]any
+
+	// action is the text that tells the script what to do, such as "extend 17 short". It lacks the
+	// fields that depend on the batch, which actionIn adds.
+	action string
+
+	// lifetimes has the TTL and the retention. It is nil if the request has no token.
+	lifetimes *lifetimes
+
+	// boxed has the strings that go into the command.
+	boxed boxed
 }
 
 // furtherKeys returns the keys that the request needs beyond its first two.
@@ -25,21 +43,28 @@ func (a *arguments) furtherKeys() []any {
 	return *a.kindKeys
 }
 
-// boxed has the strings of a request in interfaces. Each needs an allocation, so all masters share them.
+// boxed holds the strings of a request as interface values, which is how go-redis takes them. Each
+// conversion allocates, so the request converts them once for all masters.
 type boxed struct{ key, secondKey, value, action any }
 
+// boxedHash is the hash of the script as an interface value, which saves each command an
+// allocation.
 var boxedHash any = scriptHash
 
-// lifetimes has the TTL and the retention of a request, and their texts in milliseconds.
+// lifetimes holds the TTL and the retention of a request, both as durations and as texts.
 type lifetimes struct {
-	ttl, retention             time.Duration
-	ttlDigits, retentionDigits any // strings, see boxed
+	// ttl and retention are copies of the request's fields.
+	ttl, retention time.Duration
+
+	// ttlDigits and retentionDigits are the same times in milliseconds, as strings for the command.
+	ttlDigits, retentionDigits any
 }
 
-// noLifetimes is for batches of requests without a TTL.
+// noLifetimes stands in for the common lifetimes of a batch in which no request has a token.
 var noLifetimes = &lifetimes{ttlDigits: "", retentionDigits: ""}
 
-// prepare sets the arguments of a request, once for all masters.
+// prepare computes the script's arguments for a request. It does nothing if the request already has
+// them.
 func (m *Masters) prepare(r *Request) {
 	if r.action != "" {
 		return
@@ -79,7 +104,8 @@ func (m *Masters) prepare(r *Request) {
 	}
 }
 
-// prepareAcquire sets both keys and the token as the action, with one allocation.
+// prepareAcquire sets the counter's key, the waiters' key and the action of an acquire. The action
+// of an ordinary acquire is only its token. All three texts share one allocation.
 func (r *Request) prepareAcquire() {
 	var buffer [2*(512+10) + 20]byte
 	texts := appendSecondKey(buffer[:0], r.Name, waitersSuffix)
@@ -90,6 +116,8 @@ func (r *Request) prepareAcquire() {
 	r.waitersKey, r.counterKey, r.action = all[:counter], all[counter:token], all[token:]
 }
 
+// lifetimesOf returns the lifetimes of a request. It reuses those of the previous request if they
+// are equal.
 func (m *Masters) lifetimesOf(r *Request) *lifetimes {
 	l := m.lastLifetimes.Load()
 	if l == nil || l.ttl != r.TTL || l.retention != r.Retention {
@@ -101,7 +129,8 @@ func (m *Masters) lifetimesOf(r *Request) *lifetimes {
 
 func milliseconds(d time.Duration) string { return strconv.FormatInt(d.Milliseconds(), 10) }
 
-// plainRelease is spellOut without an allocation.
+// plainRelease returns the action of an ordinary release. It returns a constant, and so avoids the
+// allocation of spellOut.
 func (r *Request) plainRelease() string {
 	switch {
 	case !r.Wake:
@@ -114,7 +143,8 @@ func (r *Request) plainRelease() string {
 	return "release wake"
 }
 
-// spellOut returns the action of a request.
+// spellOut returns the action of a request in full: the operation, the token, and each field that
+// is set. scripts/batch.lua lists the fields.
 func (r *Request) spellOut() string {
 	text := append(make([]byte, 0, 160), r.Op.String()...)
 	add := func(present bool, field, value string) {
@@ -145,7 +175,8 @@ func (r *Request) spellOut() string {
 	return string(text)
 }
 
-// footerFor returns the argument that says what the footer of the reply must have. It is "" if the batch needs no footer.
+// footerFor returns the argument that tells the script what to put into the last line of its reply:
+// "uptime" for the master's time and uptime, "time" for its time alone, or "" for no such line.
 func footerFor(batch []Call) any {
 	switch {
 	case slices.ContainsFunc(batch, func(c Call) bool { return c.Uptime }):
@@ -156,10 +187,12 @@ func footerFor(batch []Call) any {
 	return ""
 }
 
+// needsTime reports whether the script must read the master's clock for this call.
 func needsTime(c Call) bool { return c.Op.hasToken() || c.Shared || c.Uptime }
 
-// scriptCommand returns the command that runs the script for a batch. It has the form that go-redis gives to script calls, and shares no
-// memory with other commands, because the application's hooks may read, change and keep it.
+// scriptCommand returns the command that runs the script for a batch: EVAL if text is true, and
+// otherwise EVALSHA. The application's hooks may read, change and keep the command. So it has the
+// form that go-redis gives to script calls, and shares no memory with other commands.
 func scriptCommand(batch []Call, text bool) []any {
 	args := append(make([]any, 0, 6+4*len(batch)), "evalsha", boxedHash, nil)
 	if text {
@@ -181,6 +214,8 @@ func scriptCommand(batch []Call, text bool) []any {
 	return args
 }
 
+// appendKeys appends the keys of a batch: first two keys for each request, and then all further
+// keys.
 func appendKeys(args []any, batch []Call) []any {
 	for i := range batch {
 		args = append(args, batch[i].boxed.key, batch[i].boxed.secondKey)
@@ -191,7 +226,8 @@ func appendKeys(args []any, batch []Call) []any {
 	return args
 }
 
-// commonLifetimes returns the lifetimes that the batch names once, for all requests that have them.
+// commonLifetimes returns the lifetimes of the first request that has any. The command states them
+// once, as the default for all requests of the batch.
 func commonLifetimes(batch []Call) *lifetimes {
 	for i := range batch {
 		if l := batch[i].lifetimes; l != nil {
@@ -201,7 +237,9 @@ func commonLifetimes(batch []Call) *lifetimes {
 	return noLifetimes
 }
 
-// actionIn returns the action of a request in a batch. keysBefore is the number of keys before its further keys.
+// actionIn returns the action of a request with the fields that depend on its batch. These are its
+// lifetimes if they differ from the common ones, and the position of its further keys. keysBefore
+// is the number of keys that precede those keys in the command.
 func (r *Request) actionIn(common *lifetimes, keysBefore int) any {
 	var more string
 	if r.lifetimes != nil && *r.lifetimes != *common {

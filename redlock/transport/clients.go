@@ -10,7 +10,9 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// CheckClient returns an error if a client must not be a master, alone or after the earlier ones. It sends nothing.
+// CheckClient returns an error if a go-redis client is not safe as a master. That is so if the
+// client may move a lock to another server, or if it leads to the same cluster as one of the
+// earlier clients. CheckClient sends nothing.
 func CheckClient(client redis.UniversalClient, earlier ...redis.UniversalClient) error {
 	for _, inner := range clientsIn(reflect.ValueOf(client), maxWrapping) {
 		switch c := inner.(type) {
@@ -30,6 +32,8 @@ func CheckClient(client redis.UniversalClient, earlier ...redis.UniversalClient)
 	return nil
 }
 
+// sameCluster reports whether the options show that two clients lead to the same cluster. A common
+// address counts only if neither client has its own dialer or its own map of slots.
 func sameCluster(a, b *redis.ClusterOptions) bool {
 	byAddress := a.ClusterSlots == nil && b.ClusterSlots == nil && a.Dialer == nil && b.Dialer == nil
 	inB := func(addr string) bool { return slices.Contains(b.Addrs, addr) }
@@ -37,7 +41,8 @@ func sameCluster(a, b *redis.ClusterOptions) bool {
 	return a == b || shareAnAddress
 }
 
-// Unwrap returns the client of go-redis inside a wrapper. It returns its argument unless it finds exactly one.
+// Unwrap returns the go-redis client inside an application's wrapper. If it finds no such client,
+// or several, it returns its argument.
 func Unwrap(client redis.UniversalClient) redis.UniversalClient {
 	if inner := clientsIn(reflect.ValueOf(client), maxWrapping); len(inner) == 1 {
 		return inner[0]
@@ -45,15 +50,17 @@ func Unwrap(client redis.UniversalClient) redis.UniversalClient {
 	return client
 }
 
-// maxWrapping ends the search in a wrapper that refers to itself.
+// maxWrapping bounds the depth to which clientsIn searches, because a wrapper may refer to itself.
 const maxWrapping = 24
 
+// clientType is the interface by which clientsIn recognizes a field that may hold a client.
 var clientType = reflect.TypeFor[interface {
 	Process(context.Context, redis.Cmder) error
 }]()
 
-// clientsIn returns the clients of go-redis to which a value may pass commands: the embedded ones, or else those in other fields. It needs
-// reflection, because a wrapper that embeds redis.UniversalClient has no method that shows what it wraps.
+// clientsIn returns the go-redis clients to which a value may pass commands. It prefers embedded
+// clients, and returns those in named fields only if there are none. It needs reflection, because a
+// wrapper that embeds redis.UniversalClient has no method that shows what it wraps.
 func clientsIn(v reflect.Value, depth int) []redis.UniversalClient {
 	nilPointer := v.Kind() == reflect.Pointer && v.IsNil()
 	if depth == 0 || !v.IsValid() || nilPointer {
@@ -84,7 +91,8 @@ func clientsIn(v reflect.Value, depth int) []redis.UniversalClient {
 	return named
 }
 
-// isClient reports whether t is a client of go-redis. An AutoPipeliner counts as a wrapper.
+// isClient reports whether t is one of go-redis's own client types. It returns false for an
+// AutoPipeliner, which only wraps a client.
 func isClient(t reflect.Type) bool {
 	return t.Kind() == reflect.Pointer && t.Elem().PkgPath() == reflect.TypeFor[redis.Client]().PkgPath() &&
 		t.Implements(reflect.TypeFor[redis.UniversalClient]()) && t != reflect.TypeFor[*redis.AutoPipeliner]()

@@ -2,8 +2,9 @@ package transport
 
 import "strings"
 
-// Skip this file unless you care about Redis users that were set up for version 0.1. Such a user may
-// use the key of a lock and its counter, but not the list of waiting clients, which a release names too.
+// Skip this file unless you care about Redis users that were set up for version 0.1. Such a user
+// may use the key of a lock and its counter, but not the list of waiting clients, which a release
+// names too.
 
 // suggestsLegacyRights reports whether a server may have refused a release or a revocation only because
 // the request names the list of waiting clients.

@@ -13,18 +13,21 @@ import (
 	"github.com/quorumlock/quorumlock/clock"
 )
 
-// LookRequest returns the request that reads one key of a lock. The reply is Gone if there is no such key. Otherwise Holder has its text,
-// and Quiet the rest of its life: [clock.Forever] without an expiry, or [UnknownLife]. Quiet is also set beside the error for data of another
-// type. Time is 0 if the user may not read the master's clock.
+// LookRequest returns the request that reads one key of a lock. A real server gets plain commands
+// for it instead of the script, so the user needs only the right to GET.
 //
-// A server gets plain commands instead of the script. So a user with only the right to GET can look.
+// The reply is Gone if the key does not exist. Otherwise Holder is the key's text, and Quiet is the
+// rest of the key's life. Quiet is [clock.Forever] if the key has no expiry, and [UnknownLife] if
+// the user may not ask. For a key with data of another type, the reply has an error and also Quiet.
+// Time is 0 if the user may not read the master's clock.
 func LookRequest(name, key string) Request { return Request{Op: OpLook, Name: name, Value: key} }
 
-// TokenKey returns the key under which a master notes the token of the holder of a lock or a slot: {name}:fence:token. It exists only if the
-// counter is above that token.
+// TokenKey returns the key {name}:fence:token, under which a master notes the token of the holder
+// of a lock or a slot. The master writes that key only if the counter is above the holder's token.
 func TokenKey(key string) string { return CounterKey(key) + ":token" }
 
-// NotedToken returns the token in the text of a [TokenKey], or 0 unless it is that of the holder with this value.
+// NotedToken returns the token from the text of a [TokenKey], if the text belongs to the holder
+// with this value. Otherwise it returns 0.
 func NotedToken(text, value string) Token {
 	digits, holder, _ := strings.Cut(text, " ")
 	token, err := strconv.ParseInt(digits, 10, 64)
@@ -34,11 +37,12 @@ func NotedToken(text, value string) Token {
 	return token
 }
 
-// UnknownLife is the life of a key for a user without the right to PTTL.
+// UnknownLife is what a look reports as the life of a key if the user may not run PTTL.
 const UnknownLife time.Duration = -1
 
-// LastSlotRequest returns the request that searches so many slots. The Token of the reply is the highest slot that has a key or a counter.
-// A server gets a small script, so the user needs the rights of a client, and those for all these slots.
+// LastSlotRequest returns the request that finds the highest slot in use among the first slots of a
+// lock. The Token of the reply is the highest slot that has a key or a counter. A real server runs
+// a small script for this, so the user needs the rights of a client, and access to all these slots.
 func LastSlotRequest(name string, slots int) Request {
 	r := Request{Op: OpLook, Name: name, Token: Token(slots)}
 	keys := make([]any, 0, 2*slots)
@@ -50,13 +54,16 @@ func LastSlotRequest(name string, slots int) Request {
 	return r
 }
 
+// lastSlotScript carries out a [LastSlotRequest]. Its keys are the key and the counter of each
+// slot.
 const lastSlotScript = `local texts = redis.call('MGET', unpack(KEYS))
 for i = #texts, 1, -1 do
   if texts[i] then return math.floor((i - 1) / 2) end
 end
 return 0`
 
-// ParseCounter returns the number in the text of a counter, or the error that the script has for it.
+// ParseCounter returns the number in the text of a counter. For an invalid text, it returns the
+// same error as the script.
 func ParseCounter(text string) (Token, error) {
 	counted, err := strconv.ParseUint(text, 10, 53)
 	if err != nil {
@@ -65,7 +72,8 @@ func ParseCounter(text string) (Token, error) {
 	return Token(counted), nil
 }
 
-// look carries out a batch of looks in one round trip. They have a queue of their own, so a batch has no other requests.
+// look carries out a batch of looks in one round trip. Looks have a queue of their own, so the
+// batch has no other requests.
 func (w *worker) look(batch []Call) {
 	var to processor = w.client
 	if w.conn != nil {
@@ -94,7 +102,8 @@ func (w *worker) look(batch []Call) {
 	}
 }
 
-// addLook adds the commands of a look to a pipeline. After the pipeline has run, setReply sets the reply of the call.
+// addLook adds the commands of a look to a pipeline. After the pipeline has run, setReply sets the
+// reply of the call.
 func (w *worker) addLook(pipe redis.Pipeliner, call *Call) (setReply func()) {
 	if keys := call.furtherKeys(); keys != nil {
 		last := redis.NewIntCmd(w.ctx, append([]any{"eval", lastSlotScript, len(keys)}, keys...)...)
@@ -107,7 +116,9 @@ func (w *worker) addLook(pipe redis.Pipeliner, call *Call) (setReply func()) {
 	return func() { call.Reply = seen(text, life) }
 }
 
-// addTime asks the server that has a lock for its time. A cluster client would send a plain TIME to any shard.
+// addTime adds a command to a pipeline that reads the clock of the server with this lock. For a
+// cluster it uses a script with the lock's key, because a cluster client would send a plain TIME to
+// any shard.
 func (w *worker) addTime(pipe redis.Pipeliner, name string) *redis.TimeCmd {
 	if w.single != nil {
 		return pipe.Time(w.ctx)
@@ -118,7 +129,7 @@ func (w *worker) addTime(pipe redis.Pipeliner, name string) *redis.TimeCmd {
 	return now
 }
 
-// seen returns the reply to a look.
+// seen builds the reply to a look from the results of GET and PTTL.
 func seen(text *redis.StringCmd, life *redis.IntCmd) Reply {
 	const gone, lasting = -2, -1 // replies of PTTL
 	const longest = 1 << 43      // milliseconds; much more would overflow a duration
@@ -136,7 +147,9 @@ func seen(text *redis.StringCmd, life *redis.IntCmd) Reply {
 	return reply
 }
 
-// Execute sends a pipeline, and returns only errors of the connection. The commands do not always have these.
+// Execute sends a pipeline. It returns an error only if the pipeline as a whole has failed, for
+// example with its connection, because go-redis does not always set such an error on the commands.
+// An error that the server has sent for one command stays with that command.
 func Execute(ctx context.Context, pipe redis.Pipeliner) error {
 	cmds, err := pipe.Exec(ctx)
 	aboutCommand := slices.ContainsFunc(cmds, func(cmd redis.Cmder) bool { return errors.Is(cmd.Err(), err) })

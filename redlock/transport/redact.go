@@ -7,8 +7,12 @@ import (
 )
 
 var (
+	// echoedArguments matches the end of an error in which a server repeats the arguments of a
+	// command.
 	echoedArguments = regexp.MustCompile(`(?is)(with args beginning with:).*`)
-	userOfURL       = regexp.MustCompile(`(?i)([a-z][a-z0-9+.-]*://)\S*@`)
+
+	// userOfURL matches a URL up to the end of its user and password.
+	userOfURL = regexp.MustCompile(`(?i)([a-z][a-z0-9+.-]*://)\S*@`)
 )
 
 // RedactError returns err without secrets in its text.
@@ -19,8 +23,9 @@ func RedactError(err error) error {
 	return err
 }
 
-// Redact removes secrets from the text of an error. It removes the user and the password from URLs. If a server does not know a command,
-// its error repeats the arguments. Redact removes these too, because the command may be AUTH.
+// Redact removes secrets from the text of an error. It removes the user and the password from URLs.
+// If a server does not know a command, its error repeats the arguments. Redact removes these too,
+// because the command may be AUTH.
 func Redact(text string) string {
 	if strings.Contains(strings.ToLower(text), "with args") {
 		text = echoedArguments.ReplaceAllString(text, "$1 (left out)") // removes the rest of the text, because an argument may contain any character

@@ -7,18 +7,20 @@ import (
 	"time"
 )
 
+// errMalformed is the error of the requests of a script call whose reply has the wrong shape.
 var errMalformed = errors.New("unexpected reply of the script")
 
-// A scriptError is the error of Redis for one request of a batch.
+// A scriptError is an error that the server has returned for one request of a batch.
 type scriptError string
 
 func (e scriptError) Error() string { return string(e) }
 
-// RedisError makes it a redis.Error.
+// RedisError implements redis.Error, so that the error counts as an answer of the server.
 func (scriptError) RedisError() {}
 
-// parse sets the replies of a batch from what the script returned. Only its position ties a line to a request. So if any part of the text
-// has the wrong shape, no line can be trusted, and all requests fail.
+// parse sets the replies of a batch from the text that the script has returned. Only its position
+// ties a line of the text to a request. So if any part of the text has the wrong shape, no line can
+// be trusted. All requests then fail, except those that succeeded when they were sent before.
 func parse(text string, batch []Call) {
 	var earlier [maxBatch]bool // the request has succeeded when it was sent before
 	for i := range batch {
@@ -34,7 +36,8 @@ func parse(text string, batch []Call) {
 	}
 }
 
-// parseLines reports whether the text has exactly one fitting line for each request.
+// parseLines sets the reply of each call from its line of the text. It reports whether the text has
+// exactly one well-formed line for each call.
 func parseLines(text string, batch []Call) (ok bool) {
 	var about footer
 	if footerFor(batch) != "" {
@@ -58,12 +61,17 @@ func parseLines(text string, batch []Call) (ok bool) {
 	return true
 }
 
-// A footer is the last line of a reply. It describes the master.
+// A footer is the last line of the script's reply, which describes the master and belongs to no
+// request.
 type footer struct {
-	time   int64 // in microseconds
+	// time is the master's wall clock, in microseconds.
+	time int64
+
+	// uptime is how long the master has been running. It is 0 unless a request has asked for it.
 	uptime time.Duration
 }
 
+// cutFooter splits the script's reply into the lines for the requests and the footer.
 func cutFooter(text string) (lines string, f footer, ok bool) {
 	end := strings.LastIndexByte(text, '\n')
 	if end < 0 {
@@ -75,7 +83,8 @@ func cutFooter(text string) (lines string, f footer, ok bool) {
 	return text[:end], footer{seconds*1e6 + microseconds, time.Duration(uptime) * time.Second}, ok1 && ok2 && ok3
 }
 
-// addTo completes a reply with what its request has asked for.
+// addTo copies the master's time into the reply to an acquire, and its uptime into the reply to a
+// request that asks for it.
 func (f *footer) addTo(reply *Reply, r *Request) {
 	if reply.Err != nil {
 		return
@@ -88,6 +97,8 @@ func (f *footer) addTo(reply *Reply, r *Request) {
 	}
 }
 
+// parseLine reads the script's line for one request, and reports whether the line fits that
+// request.
 func parseLine(line string, r *Request) (Reply, bool) {
 	if r.Strict && r.Op.hasToken() {
 		return parseStrict(line, r.Op)
@@ -100,7 +111,8 @@ func parseLine(line string, r *Request) (Reply, bool) {
 	return reply, ok && !lacksSurvey
 }
 
-// parseSurvey reads the offered slot, the holder of each slot, and the answer.
+// parseSurvey reads the line for a lock with slots. Its fields are the offered slot, the holder of
+// each slot, and the answer, with tabs between them.
 func parseSurvey(text string, r *Request) (Reply, bool) {
 	fields := strings.Split(strings.Clone(text), "\t")
 	slot, err := strconv.Atoi(fields[0])
@@ -112,6 +124,8 @@ func parseSurvey(text string, r *Request) (Reply, bool) {
 	return reply, ok
 }
 
+// parseAnswer reads a master's answer to one request, and reports whether it is well formed.
+// scripts/batch.lua lists the forms.
 func parseAnswer(text string, op Op) (Reply, bool) {
 	if text == "" {
 		return Reply{}, false

@@ -2,8 +2,8 @@ package transport
 
 import "strings"
 
-// RevokedSuffix is the end of the value of a key, or of a reader's entry, after a revocation. Without it, the value is that of the holder.
-// Only a release matches the new value.
+// RevokedSuffix is what a revocation appends to the holder's value, in the lock's key or in a
+// reader's entry. Of the holder's requests, only a release matches the new value.
 const RevokedSuffix = " (revoked)"
 
 // Unsuffixed returns a value as its holder has set it: without [KeptSuffix] or [RevokedSuffix].
@@ -14,8 +14,9 @@ func Unsuffixed(value string) string {
 	return strings.TrimSuffix(value, RevokedSuffix)
 }
 
-// RevokeRequest returns the request that revokes the holder with this value. With finished, the master deletes the key. That is safe only
-// after some master has shown the value with [KeptSuffix].
+// RevokeRequest returns the request that revokes the holder with this value. If finished is true,
+// the master also deletes the key. That is safe only after some master has shown the value with
+// [KeptSuffix], which proves that the holder has sent its release.
 func RevokeRequest(kind Kind, name, value string, finished bool) Request {
 	return Request{Op: OpRevoke, Kind: kind, Name: name, Value: value, Lapsed: finished, Wake: true, Announce: true}
 }

@@ -9,20 +9,28 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/internal/checked"
 )
 
-// Tolerance is how far a proposal may be from the clock of a master. scripts/grant.lua has the same number.
+// Tolerance is how far the token that an acquire proposes may differ from a master's clock.
+// scripts/grant.lua has the same number.
 const Tolerance = 2 * time.Second
 
-// masterTime has the time of the masters, as their replies show it. It carries that time forward with the boot-time clock, so the
-// client's wall clock does not matter.
+// masterTime estimates the masters' wall clocks from the times in their replies. Between replies it
+// follows the client's boot-time clock, so the client's own wall clock does not matter.
 type masterTime struct {
-	median atomic.Int64 // of the offsets
+	// median is the median of the known offsets, or 0 if none is known.
+	median atomic.Int64
 
-	mu      checked.Mutex
-	offsets []int64 // by master: its wall clock minus the boot-time clock, in microseconds; 0 until it has answered
+	// mu guards offsets.
+	mu checked.Mutex
+
+	// offsets has, for each master, its wall clock minus the client's boot-time clock, in
+	// microseconds. An offset is 0 until that master has shown its time.
+	offsets []int64
 }
 
-// learn stores that a master's clock showed a time between two readings of the boot-time clock. It keeps an offset that agrees with this,
-// because a slow reply says little. Otherwise it takes the smallest possible one, so the client is never ahead of the master.
+// learn updates the offset of a master whose clock showed this time at some moment between sent and
+// received. That allows a range of offsets, which is wide if the reply was slow. So learn keeps the
+// present offset if it lies in the range. Otherwise it takes the smallest offset of the range, so
+// that the estimate is never ahead of the master.
 func (t *masterTime) learn(master int, shown int64, sent, received time.Duration) {
 	least, most := shown-received.Microseconds(), shown-sent.Microseconds()
 	t.mu.Lock()
@@ -37,7 +45,8 @@ func (t *masterTime) learn(master int, shown int64, sent, received time.Duration
 	}
 }
 
-// Time returns the median of the masters' clocks, in microseconds. Before the first reply, it returns the client's wall clock.
+// Time estimates the median of the masters' clocks at the moment now, in microseconds. Until a
+// master has shown its time, Time returns the client's wall clock.
 func (m *Masters) Time(now clock.Reading) int64 {
 	if offset := m.time.median.Load(); offset != 0 {
 		return offset + now.Boot.Microseconds()
@@ -45,7 +54,7 @@ func (m *Masters) Time(now clock.Reading) int64 {
 	return now.Wall.UnixMicro()
 }
 
-// SetTime stores that the clock of a master shows at least this time now.
+// SetTime tells [Masters.Time] that the clock of a master shows at least this time now.
 func (m *Masters) SetTime(master int, shown time.Time) {
 	now := m.clock.Now().Boot
 	m.time.learn(master, shown.UnixMicro(), now, now)
