@@ -17,13 +17,14 @@ import (
 // for that long.
 const maxSlowRound = time.Minute
 
-// interval returns how long the client waits before it repeats an extension. That is the master
-// timeout, unless that is so long that the lease would end after a repetition or two. A lease may be
-// much longer than the TTL during a minimum hold, but not after it.
+// interval returns how long the client waits before it repeats an unanswered extension. That is the
+// master timeout, but at most an eighth of the TTL, so that the lease allows several repetitions.
+// During a minimum hold the lease may be much longer than the TTL, and then an eighth of the
+// remaining lease is the limit.
 //
 // A small pool has only one connection for slow rounds, and a slow round that is lost keeps that
-// connection until the lease ends. So with a small pool, the client waits for up to a quarter of the
-// TTL instead of an eighth. By then, an outage of a fifth of the TTL is over.
+// connection until the lease ends. So with a small pool, the limit is a quarter instead of an
+// eighth. By then, an outage of a fifth of the TTL is over.
 func (e *extender) interval() time.Duration {
 	s := e.claim.settings
 	longest := max(s.ttl, e.lease.Left()) / 8
@@ -45,8 +46,9 @@ func (s *settings) extendTimeout() time.Duration {
 	return s.masterTimeout
 }
 
-// unanswered reports whether an extension has failed because its time was over. The timers of the
-// transport may run faster than the lock's clock, so the comparison allows for the drift.
+// unanswered reports whether a round has failed because too few masters answered within its
+// timeout. The timers of the transport may run faster than the lock's clock, so the comparison
+// allows for the drift.
 func (r *extension) unanswered(err error) bool {
 	timeIsUp := r.TimedOut || r.core.since(r.start) >= r.settings.validity(r.Timeout)
 	return timeIsUp && errors.Is(err, ErrNoQuorum)
@@ -55,13 +57,23 @@ func (r *extension) unanswered(err error) bool {
 // An overdueExtension is an extension whose first round has had no answer for one interval.
 type overdueExtension struct {
 	*extender
-	limit   time.Duration // see extender.extend
-	patient bool          // the caller waits beyond the timeout of the first round
-	first   *extension    // the first round, or nil if its timeout has passed
-	timeout error         // the error of the first round, if its timeout has passed
+
+	// limit is the latest end of the new lease, counted from the start of the lock.
+	limit time.Duration
+
+	// patient is true if the caller goes on waiting after the first round has timed out.
+	patient bool
+
+	// first is the first round while it still waits for replies. It is nil if that round had
+	// already timed out.
+	first *extension
+
+	// timeout is the error of the first round if first is nil.
+	timeout error
 }
 
-// outwait returns the outcome of the first round that the masters answer.
+// outwait sends a slow round, and repeats the extension after each interval. It returns the outcome
+// of the first round that the masters answer.
 func (o overdueExtension) outwait(ctx context.Context) error {
 	s := o.claim.settings
 	rounds := newOpenRounds(ctx, o.extender, o.patient)
@@ -90,7 +102,8 @@ func (o overdueExtension) outwait(ctx context.Context) error {
 	return o.lease.LastFailure(errClosed)
 }
 
-// sendSlowRound does not wait for the replies. It reports false if no extension is possible.
+// sendSlowRound sends a round that may wait for the rest of the lease, and adds it to the open
+// rounds. It sends nothing and returns false if the lease cannot grow, or the client is closed.
 func (o overdueExtension) sendSlowRound(rounds *openRounds) bool {
 	r := o.prepare(o.limit)
 	if r == nil || r.core.closed() {
@@ -118,19 +131,39 @@ func (o overdueExtension) runOrdinaryRound(rounds *openRounds) {
 	}
 }
 
-// openRounds has the rounds of one extension that wait for replies at the same time.
+// openRounds tracks the rounds of one extension that wait for replies at the same time, and holds
+// the outcome for the caller.
 type openRounds struct {
+	// extender applies the result of each round to the lease.
 	extender *extender
-	patient  bool                  // see overdueExtension
-	open     atomic.Int32          // how many rounds in the background have no result yet
-	outcome  atomic.Pointer[error] // of the round that has decided the extension, or nil
 
-	undecided  context.Context // ends when there is an outcome, or with the caller's context
+	// patient is true if the caller goes on waiting after the first round has timed out.
+	patient bool
+
+	// open counts the rounds in the background that have no result yet.
+	open atomic.Int32
+
+	// outcome points to the result of the round that has decided the extension. It is nil until
+	// then.
+	outcome atomic.Pointer[error]
+
+	// undecided is the context on which the caller waits. It ends when there is an outcome, or with
+	// the caller's own context.
+	undecided context.Context
+
+	// wakeCaller ends undecided.
 	wakeCaller context.CancelFunc
 
-	needed     context.Context // ends when a round has succeeded, so that no other one reports a failure
+	// needed is the context of the rounds in the background. It ends when one round has succeeded,
+	// so that no other round reports a failure.
+	needed context.Context
+
+	// dropRounds ends needed.
 	dropRounds context.CancelFunc
-	users      atomic.Int32 // the caller and the rounds in the background, which may outlive it
+
+	// users counts the caller and the rounds in the background, which may outlive the caller. The
+	// last of them frees both contexts.
+	users atomic.Int32
 }
 
 func newOpenRounds(ctx context.Context, e *extender, patient bool) *openRounds {
@@ -141,7 +174,7 @@ func newOpenRounds(ctx context.Context, e *extender, patient bool) *openRounds {
 	return rounds
 }
 
-// await concludes a round in the background.
+// await waits for the replies to a round in the background, and then concludes the round.
 func (rounds *openRounds) await(r *extension) {
 	rounds.open.Add(1)
 	rounds.users.Add(1)
@@ -170,7 +203,8 @@ func (rounds *openRounds) conclude(r *extension) {
 	}
 }
 
-// decide gives the caller its outcome, unless it has one.
+// decide sets the outcome of the extension unless another round has set it, and wakes the caller. A
+// success also ends the other rounds.
 func (rounds *openRounds) decide(err error) {
 	rounds.outcome.CompareAndSwap(nil, &err)
 	rounds.wakeCaller()
@@ -179,7 +213,8 @@ func (rounds *openRounds) decide(err error) {
 	}
 }
 
-// leave frees the contexts after their last user.
+// leave records that the caller or a round is done with the contexts, and frees them after their
+// last user.
 func (rounds *openRounds) leave() {
 	if rounds.users.Add(-1) == 0 {
 		rounds.wakeCaller()

@@ -11,12 +11,26 @@ import (
 
 // Once as many dials have failed as a pool has connections, go-redis dials only once a second, and
 // returns the last error in between. A short lease would end in that pause, although its master is
-// back. So an extension for which the pool cannot dial takes a connection of its own.
+// back. So an extension for which the pool cannot dial takes a connection of its own, the detour.
 //
 // That connection skips the checks that notice a master's move to another server. Therefore only a
 // success counts: an extension succeeds nowhere but at a server that has the key.
+//
+// The detour is the connection of a subscription that is never used, and the extension is sent from
+// its OnConnect. go-redis offers no plainer way:
+//
+//   - Conn, EphemeralConn and the copy from WithTimeout all dial through the pool that pauses. The pool
+//     for pipelines pauses in the same way, and an application may switch it off.
+//   - No method ends the pause, and only a change of the application's PoolSize would avoid it.
+//   - A second client from the same options, or a call of Options.Dialer, would skip the application's
+//     dial hooks, which may add TLS or a tunnel. No method returns those hooks, and a hook that this
+//     package adds sees only the hooks after it.
+//
+// Only a subscription dials through the hooks and past the pool. detour_test.go checks each behavior
+// of go-redis on which this file relies, and names the assumption that a new version breaks.
 
-// extendPastPool repeats the extensions of a batch that have failed in a dial, and so were not sent.
+// extendPastPool sends those extensions of a batch over a detour that have failed in a dial, and so
+// were never sent. It does nothing for a wrapped, Sentinel or cluster client.
 func (w *worker) extendPastPool(batch []Call) {
 	var extensions []Call
 	for _, call := range batch {
@@ -55,14 +69,13 @@ func adoptSuccesses(batch, repeated []Call) {
 	}
 }
 
-// errUsed makes go-redis close a connection at the end of its handshake.
+// errUsed is the error with which OnConnect makes go-redis close the detour after its use.
 var errUsed = errors.New("the connection has served its extension")
 
-// withNewConnection calls use with a connection from outside the pool, unless the dial or the login fails.
+// withNewConnection calls use with a new connection of the client from outside its pool, and closes
+// the connection afterwards. It does not call use if the dial or the login fails.
 //
-// The connection must come from the application's client, because a dial hook may add TLS or a
-// tunnel. That client dials outside its pool only for a subscription, and a subscription accepts
-// ordinary commands only in OnConnect.
+// The connection belongs to a subscription, which accepts ordinary commands only during OnConnect.
 func withNewConnection(ctx context.Context, client *redis.Client, timeout time.Duration, use func(*redis.Conn)) {
 	client = client.WithTimeout(timeout) // a copy with the same hooks, and with options of its own
 	o := client.Options()

@@ -12,12 +12,14 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
+// poolAdvice begins the error of a request that has found no free connection in the pool.
 const poolAdvice = "all connections in the pool of its go-redis client are in use; enlarge the pool, or give the lock its own client"
 
+// errMaxClients is the error of a server that refuses a connection because it has too many.
 var errMaxClients = errors.New("max number of clients reached; raise its maxclients, or close other connections")
 
-// explain replaces the error of a context or a connection that timed out by TooLate, and adds advice to the error of a pool. In an
-// error of the script, it names the file.
+// explain turns an error of go-redis into the error of a reply. A timeout becomes [TooLate], an
+// error of the pool gets advice for the user, and an error of the script names the Lua file.
 func explain(err error, timeout time.Duration) error {
 	var network *net.OpError
 	switch {
@@ -33,13 +35,16 @@ func explain(err error, timeout time.Duration) error {
 	return err
 }
 
-// IsAnswer reports whether a server sent this error. It returns false for errors of the connection, and while the server loads its data.
+// IsAnswer reports whether a server has sent this error. It returns false for an error of the
+// connection, and also for the error that a server sends while it is loading its data.
 func IsAnswer(err error) bool {
 	var answer redis.Error
 	return errors.As(err, &answer) && !redis.HasErrorPrefix(answer, "LOADING")
 }
 
-// noConnection reports whether there is no usable connection: it is broken, or the server refuses all connections of this client.
+// noConnection reports whether an error means that the client has no usable connection. Either the
+// connection has failed, or the server refuses all commands of this client, for example because of
+// a wrong password.
 func noConnection(err error) bool {
 	if err == nil {
 		return false
@@ -53,16 +58,18 @@ func noConnection(err error) bool {
 // does that, and with TLS it gives no reason.
 func TurnedAway(err error) bool { return errors.Is(err, errMaxClients) || isBroken(err) }
 
-// isBroken reports whether a connection was open, and has ended.
+// isBroken reports whether an error comes from a connection that was open, and has then failed.
 func isBroken(err error) bool {
 	return replyLost(err) || failedIn("write", err) || errors.Is(err, net.ErrClosed) || errors.Is(err, io.ErrClosedPipe)
 }
 
-// replyLost reports whether a connection has ended after the command was written.
+// replyLost reports whether a connection has failed after the command was written. The server may
+// then have carried out the command.
 func replyLost(err error) bool {
 	return errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || failedIn("read", err)
 }
 
+// failedIn reports whether err is the error of this network operation: "dial", "read" or "write".
 func failedIn(op string, err error) bool {
 	var network *net.OpError
 	return errors.As(err, &network) && network.Op == op

@@ -6,34 +6,49 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/internal/checked"
 )
 
-// maxLanes bounds the batches in flight to one master, and so the connections.
+// maxLanes bounds the lanes of one queue, and therefore its batches in flight and its connections.
 const maxLanes = 8
 
 // A lane carries one batch at a time to a master. It implements [Queue].
 type lane struct {
+	// queue has the calls, and is shared with the other lanes.
 	*queue
-	master   Master
-	reserved bool // Take has not returned nil yet
-	batch    []Call
-	flight   batchInFlight
+
+	// master carries out the batches of this lane.
+	master Master
+
+	// reserved is true from the moment at which the queue chooses the lane until Take returns nil.
+	reserved bool
+
+	// batch has the calls that Take has returned last.
+	batch []Call
+
+	// flight is the pacer's record of that batch.
+	flight batchInFlight
 }
 
-// A pooled master is one of several that lead to the same server, each over its own connection. The lanes of a queue have such masters,
-// unless there is only one lane.
+// A pooled master is one of several that lead to the same server, each over its own connection. If
+// a queue for ordinary requests has several lanes, their masters must implement this interface.
 type pooled interface {
 	Master
-	connected() bool                               // reports whether it can send without a handshake, which takes longer than the wait for another lane
-	fillPool(busyLanes int, timeout time.Duration) // opens one more connection, in the background
+
+	// connected reports whether the master can send without opening a connection. A handshake would
+	// take longer than the wait for another lane.
+	connected() bool
+
+	// fillPool opens one more connection in the background.
+	fillPool(busyLanes int, timeout time.Duration)
 }
 
-// reserve must come before start. The caller holds mu.
+// reserve marks the lane as busy, and returns it. The caller holds mu, and must call start after
+// unlocking.
 func (l *lane) reserve() *lane {
 	l.reserved = true
 	l.serving++
 	return l
 }
 
-// start lets the master take batches. l may be nil.
+// start tells the lane's master to take batches. It does nothing if l is nil.
 func (l *lane) start() {
 	if l != nil {
 		l.master.Serve(l)
@@ -92,6 +107,8 @@ func (l *lane) Settle() {
 	clear(l.batch)
 }
 
+// learnTime updates the estimate of the master's clock from the first reply of the batch that has a
+// time.
 func (l *lane) learnTime(now time.Duration) {
 	for i := range l.batch {
 		if shown := l.batch[i].Reply.Time; shown > 0 {

@@ -9,22 +9,31 @@ import (
 	"time"
 )
 
-// An open connection stays with its server after the host name has moved to another one. Clients that started before and after the move
-// would then use different servers for good. So a master drops its connections to all servers but the one that new connections reach.
-// A holder then repairs its lock on the new server, as it does on any master that lacks its key.
+// An open connection stays with its server after the host name has moved to another server. Clients
+// that started before and after the move would then use different servers for good. So the client
+// keeps only its connections to the server that new connections reach. A holder then repairs its
+// lock on the new server, as it does on any master that lacks its key.
 //
-// Only a connection that was dialed just now tells where a name leads. Another run_id on an older connection may be that of a former
-// server, but also that of a restarted one which the application has met first. So the master asks again before it judges the reply.
+// Only a connection that was dialed just now tells where a name leads. An unexpected run_id on an
+// older connection may belong to a former server. But it may also belong to a restarted server to
+// which the application has connected first. So the client dials the name again before it judges
+// the reply. That is called a look-up.
 
+// errMoved is the error of a request that has reached a server to which the master's host name no
+// longer leads.
 var errMoved = errors.New("its name leads to another server now")
 
-// A target is the server that a name has led to at some time.
+// A target records where the master's host name led when it was last dialed.
 type target struct {
+	// server is the server that the new connection reached.
 	server Server
-	at     time.Time
+
+	// at is when the client learned that.
+	at time.Time
 }
 
-// CanFollow reports whether the master has a host name, and can choose its connections.
+// CanFollow reports whether the client can follow the master's host name to another server. For
+// that, the address must be a host name, and the go-redis client must be able to lend connections.
 func (r *Redis) CanFollow() bool {
 	o := r.FixedAddress()
 	if o == nil || r.lender() == nil {
@@ -35,19 +44,23 @@ func (r *Redis) CanFollow() bool {
 	return err == nil && notIP != nil
 }
 
-// Follow notes the run_id that a new connection has shown. From then on, the replies of other servers do not count.
+// Follow records that the master's host name leads to the server with this run_id, as a new
+// connection has shown. From then on, the client refuses the connections that it takes from the
+// pool if they still lead to a former server.
 func (r *Redis) Follow(runID string) { r.start.follow(serverOf(runID)) }
 
+// follow records that the master's host name leads to this server now.
 func (s *start) follow(server Server) { s.target.Store(&target{server, time.Now()}) }
 
-// SetLookUp gives the master a function for the case that an open connection shows an unexpected
-// run_id. The function dials the name, and calls [Redis.Follow] if a master answers before ctx ends.
+// SetLookUp sets the function that the master calls when an open connection shows an unexpected
+// run_id. The function must dial the host name, and call [Redis.Follow] if a master answers before
+// ctx ends.
 func (r *Redis) SetLookUp(lookUp func(ctx context.Context)) {
 	r.start.lookUp.Store(&sharedLookUp{run: lookUp, turn: make(chan struct{}, 1)})
 }
 
-// hasLeft reports whether the name no longer leads to the server of a connection. info is that
-// server's reply to INFO.
+// hasLeft reports whether the master's host name has moved away from the server of this connection.
+// info is that server's reply to INFO.
 func (c *connection) hasLeft(ctx context.Context, server Server, info string) bool {
 	known := c.start.target.Load()
 	if known == nil || server == known.server || server == (Server{}) {
@@ -71,8 +84,9 @@ func (c *connection) hasLeft(ctx context.Context, server Server, info string) bo
 	return false
 }
 
-// earliestStart returns a time before the start of a server that was asked for INFO at asked or
-// later. It returns the zero time if the reply has no uptime.
+// earliestStart returns the earliest time at which a server can have started, judging by the uptime
+// in its reply to INFO. asked must not be later than the moment at which INFO was sent.
+// earliestStart returns the zero time if the reply has no uptime.
 func earliestStart(info string, asked time.Time) time.Time {
 	seconds, err := strconv.ParseUint(infoField(info, "uptime_in_seconds"), 10, 31)
 	if err != nil {
@@ -81,19 +95,29 @@ func earliestStart(info string, asked time.Time) time.Time {
 	return asked.Add(-time.Duration(seconds+1) * time.Second) // the server counts whole seconds
 }
 
-// lookUpPause is how long one look-up serves for all connections to the same unexpected server.
+// lookUpPause is how long the result of a look-up is reused for further connections to the same
+// unexpected server.
 const lookUpPause = time.Second
 
-// A sharedLookUp keeps a pool full of old connections from causing a look-up for each.
+// A sharedLookUp runs the look-ups of one master, one at a time. It skips repetitions, so that a
+// pool full of old connections does not cause a look-up for each connection.
 type sharedLookUp struct {
-	run  func(context.Context)
-	turn chan struct{} // has a value during a look-up; guards the fields below
+	// run is the function from [Redis.SetLookUp].
+	run func(context.Context)
 
+	// turn holds a value during a look-up, and so guards the fields below. It is not a mutex,
+	// because the wait for it must end with a context.
+	turn chan struct{}
+
+	// cause is the unexpected server that has led to the last look-up.
 	cause Server
+
+	// ended is when that look-up ended.
 	ended time.Time
 }
 
-// because looks the name up because a connection has shown this server. It does nothing if l is nil.
+// because runs a look-up because a connection has shown this unexpected server. It does nothing if
+// the same server has caused a look-up within lookUpPause, or if l is nil.
 func (l *sharedLookUp) because(ctx context.Context, server Server) {
 	if l == nil {
 		return

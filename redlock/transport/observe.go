@@ -5,15 +5,22 @@ import (
 	"time"
 )
 
-// Observe returns a master that works like m. It calls sent when m takes a call, and replied before the receiver gets the reply.
+// Observe returns a master that works like m, and reports each call twice. It calls sent when m
+// takes the call, and replied just before the receiver gets the reply.
 func Observe(m Master, sent, replied func(call *Call)) Master {
 	return &observed{Master: m, sent: sent, replied: replied}
 }
 
+// An observed is the master that [Observe] returns.
 type observed struct {
 	Master
+
+	// sent and replied are the arguments of Observe.
 	sent, replied func(call *Call)
-	last          atomic.Pointer[observedQueue] // a cache, because most masters have only one queue
+
+	// last caches the wrapper of the queue that was served last, because most masters have only one
+	// queue.
+	last atomic.Pointer[observedQueue]
 }
 
 func (o *observed) Serve(q Queue) {
@@ -25,9 +32,12 @@ func (o *observed) Serve(q Queue) {
 	o.Master.Serve(observing)
 }
 
+// An observedQueue wraps a queue, and reports the calls that a master takes from it and settles.
 type observedQueue struct {
 	Queue
 	*observed
+
+	// batch has the calls that Take has returned last.
 	batch []Call
 }
 

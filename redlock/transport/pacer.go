@@ -22,43 +22,74 @@ import (
 // Each overlapping batch needs a connection of its own, see [endpoint.maxConnections].
 
 const (
-	// A round trip is long if it takes several times the work for a batch. All masters get all requests, so these count once for each.
+	// farPerBatch is the shortest round trip that counts as distant for a client with one master.
+	// It is several times the work for a batch. The client does that work for each master, so the
+	// limit grows with the number of masters.
 	farPerBatch = time.Millisecond
-	farPerCall  = 5 * time.Microsecond
 
-	minGap = 250 * time.Microsecond // between the starts of two batches, for each master
+	// farPerCall is added to farPerBatch for each call in flight, because a large batch takes
+	// longer.
+	farPerCall = 5 * time.Microsecond
 
-	minSpread = 2 * time.Millisecond // round trips vary by this much without overload, with the size of the batch and with each fsync
+	// minGap is the least time between the starts of two overlapping batches. It is multiplied by
+	// the number of masters too.
+	minGap = 250 * time.Microsecond
 
-	// How many round trips the rule needs, and how many it remembers. The last few are enough if they are very close, so that the rule
-	// soon follows a master that has moved.
+	// minSpread is how much round trips vary even without overload, because batches differ in size
+	// and some wait for an fsync.
+	minSpread = 2 * time.Millisecond
+
+	// The pacer needs minTrips round trips for a verdict, and remembers maxTrips. The last fewTrips
+	// are enough if they are very close to each other, so that the pacer soon notices a master that
+	// has moved.
 	minTrips, fewTrips, maxTrips = 8, 16, 64
 )
 
 // A pacer decides when the next batch to a master starts. Its times are Boot readings of the clock.
 type pacer struct {
+	// masters is the number of the client's masters, and lanes is the number of the queue's lanes.
 	masters, lanes int
-	strict         bool          // locks share counters, so all masters should get all requests in one order
-	slow           bool          // the queue has slow requests, which need no order
-	slowTimeout    time.Duration // the shortest timeout of those that wait
 
-	batches, calls int           // in flight
-	last           batchInFlight // that has started
+	// strict is true once the queue has had a strict request. Batches then never overlap, because
+	// strict locks share counters, and all masters should get their requests in the same order.
+	strict bool
 
-	trips    []time.Duration // the last one at the end
-	distance time.Duration   // the shortest round trip while batches may overlap, or else 0
+	// slow is true if the queue is for slow requests, which need not keep their order.
+	slow bool
+
+	// slowTimeout is the shortest timeout among the slow requests that wait in the queue.
+	slowTimeout time.Duration
+
+	// batches and calls count the batches in flight, and the calls in them.
+	batches, calls int
+
+	// last is the batch that has started last.
+	last batchInFlight
+
+	// trips has the latest round trips, oldest first.
+	trips []time.Duration
+
+	// distance is the shortest round trip if the master counts as distant, and otherwise 0.
+	distance time.Duration
 }
 
-// A batchInFlight has been sent, and has no reply yet.
+// A batchInFlight describes a batch that has been sent, and has no reply yet.
 type batchInFlight struct {
-	start    time.Duration
-	calls    int
-	overlaps bool // other batches may start before its reply
+	// start is when the lane took the batch.
+	start time.Duration
+
+	// calls is the number of calls in the batch.
+	calls int
+
+	// overlaps is true if other batches may start before this one has its reply.
+	overlaps bool
 }
 
+// far reports whether batches of ordinary requests may overlap now.
 func (p *pacer) far() bool { return p.distance > 0 && p.lanes > 1 && !p.strict && !p.slow }
 
-// untilNext returns the time until a batch may start, or clock.Forever if it must wait for a reply. The lanes are spread over a round trip.
+// untilNext returns the time until the next batch may start, or clock.Forever if that batch must
+// wait for a reply. Overlapping batches start at even intervals over one round trip.
 func (p *pacer) untilNext(now time.Duration) time.Duration {
 	if p.batches == 0 {
 		return 0
@@ -73,13 +104,15 @@ func (p *pacer) untilNext(now time.Duration) time.Duration {
 	return p.last.start + gap - now
 }
 
+// depart records that a batch starts now. The caller passes the result to arrive.
 func (p *pacer) depart(calls int, now time.Duration) batchInFlight {
 	p.batches, p.calls = p.batches+1, p.calls+calls
 	p.last = batchInFlight{start: now, calls: calls, overlaps: p.far()}
 	return p.last
 }
 
-// arrive notes the reply to a batch. took is 0 if the batch has failed, so a master that fails gets one batch at a time.
+// arrive records the end of a batch, and decides anew whether the master is distant. took is the
+// round trip, or 0 if the batch has failed. After a failure, the master gets one batch at a time.
 func (p *pacer) arrive(f batchInFlight, took time.Duration) {
 	p.distance = 0
 	if took > 0 {
@@ -92,7 +125,9 @@ func (p *pacer) arrive(f batchInFlight, took time.Duration) {
 	p.batches, p.calls = p.batches-1, p.calls-f.calls
 }
 
-// measureDistance applies the rule. The last round trip must be one of the short ones, so overload ends the overlap at once.
+// measureDistance returns the shortest round trip if the master counts as distant by the rule at
+// the top of this file, and otherwise 0. The last round trip must be one of the short ones, so that
+// overload ends the overlap at once.
 func (p *pacer) measureDistance(last time.Duration) time.Duration {
 	masters := time.Duration(p.masters)
 	if last < masters*(farPerBatch+time.Duration(p.calls)*farPerCall) || len(p.trips) < minTrips {

@@ -8,13 +8,15 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// lender returns the client if it can lend a connection, or else nil.
+// lender returns the go-redis client if a worker can borrow a connection from it. It returns nil
+// for a wrapper and for a cluster client, which choose the connection of each command themselves.
 func (e *endpoint) lender() *redis.Client {
 	client, _ := e.client.(*redis.Client)
 	return client
 }
 
-// maxConnections returns how many connections the lanes may use.
+// maxConnections returns how many connections the lanes of the main queue may use together. That is
+// at most half of the pool, and no more than the pool keeps idle.
 func (e *endpoint) maxConnections() int {
 	client := e.lender()
 	if client == nil {
@@ -27,7 +29,7 @@ func (e *endpoint) maxConnections() int {
 	return n
 }
 
-// forLanes returns a [pooled] master for each lane.
+// forLanes returns a [pooled] master for each lane of the main queue. The first is r itself.
 func (r *Redis) forLanes() []Master {
 	masters := []Master{r}
 	for len(masters) < r.maxConnections() {
@@ -36,6 +38,7 @@ func (r *Redis) forLanes() []Master {
 	return masters
 }
 
+// connected implements [pooled].
 func (r *Redis) connected() bool {
 	if r.abandoned.Load() > 0 {
 		return false // the server has stalled, and would block this connection too
@@ -46,9 +49,12 @@ func (r *Redis) connected() bool {
 	return r.single.PoolStats().IdleConns > 0 && hasRoom(r.single)
 }
 
-// fillPool opens a connection for a lane that has found no idle one, unless all such lanes will get one. After a failure, it tries only
-// once in keepTime, because the server may be full. Until the connection is open, a request may have
-// to wait for an earlier batch, and therefore take two round trips.
+// fillPool opens a connection in the background, because a free lane has found no idle one. It does
+// nothing if enough connections are already being opened. After a failure, it tries only once per
+// keepTime, because the server may be full.
+//
+// Until the connection is open, a request may have to wait for an earlier batch, and therefore take
+// two round trips.
 func (r *Redis) fillPool(busyLanes int, timeout time.Duration) {
 	wanted := min(r.maxConnections()-busyLanes, room(r.single))
 	if r.openingFailed.Load() {
@@ -72,15 +78,18 @@ func (r *Redis) fillPool(busyLanes int, timeout time.Duration) {
 	}()
 }
 
-// room returns how many more connections the lock may keep. Half of the pool stays for the application.
+// room returns how many more connections the lock may take before half of the pool is in use. The
+// other half stays for the application.
 func room(client *redis.Client) int { return roomIn(client, client.PoolStats()) }
 
+// roomIn works like room, with statistics that the caller has already read.
 func roomIn(client *redis.Client, stats *redis.PoolStats) int {
 	return poolSize(client)/2 - (int(stats.TotalConns) - int(stats.IdleConns) + int(stats.PendingRequests))
 }
 
 func hasRoom(client *redis.Client) bool { return room(client) > 0 }
 
+// poolSize returns how many connections the client's pool lends at a time.
 func poolSize(client *redis.Client) int {
 	o := client.Options()
 	if o.MaxActiveConns > 0 {

@@ -9,19 +9,32 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/internal/checked"
 )
 
-// A router chooses the queue of each call to one master. It makes extra queues on demand, for requests that would make others wait.
+// A router chooses the queue for each call to one master. Most calls take the main queue. Calls
+// that could make others wait get extra queues, which the router creates on demand.
 type router struct {
-	mainQueue *queue  // for all other requests
-	shards    *shards // nil unless the master is a cluster
+	// mainQueue takes every call that needs no extra queue.
+	mainQueue *queue
 
-	mu          checked.Mutex
+	// shards finds the shard of each lock. It is nil unless the master is a cluster.
+	shards *shards
+
+	// mu guards extraQueues.
+	mu checked.Mutex
+
+	// extraQueues has the queues that the router has created so far.
 	extraQueues map[queueKey]*queue
 }
 
+// A queueKey says which calls share a queue. The zero value stands for the main queue.
 type queueKey struct {
+	// shard names a shard of a cluster. It is "" if the master is not a cluster.
 	shard string
-	slow  bool
-	look  bool
+
+	// slow is true for requests with [Request.Slow].
+	slow bool
+
+	// look is true for requests with [OpLook].
+	look bool
 }
 
 // add puts a call into its queue.
@@ -36,7 +49,7 @@ func (r *router) add(call Call, now time.Duration) {
 	q.add(call, now)
 }
 
-// open returns the queue with this key.
+// open returns the extra queue with this key, and creates it if necessary.
 func (r *router) open(key queueKey) *queue {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -62,13 +75,16 @@ func (r *router) open(key queueKey) *queue {
 	return q
 }
 
+// all returns the extra queues.
 func (r *router) all() []*queue {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return slices.Collect(maps.Values(r.extraQueues))
 }
 
-// slowLanes returns how many batches of slow requests may be in flight. Half of a pool stays for other requests.
+// slowLanes returns how many batches of slow requests may be in flight to a master. They get at
+// most half of a pool, so that other requests still find a connection. For a pool of one connection
+// the result is 0, but every queue has at least one lane.
 func slowLanes(m Master) int {
 	if r, ok := m.(*Redis); ok {
 		if size, known := r.poolSizePerServer(); known {
@@ -78,7 +94,8 @@ func slowLanes(m Master) int {
 	return maxLanes
 }
 
-// siblingOf returns a master that leads to the same server as m, and does not wait for the batches of m.
+// siblingOf returns a master that leads to the same server as m, and does not wait for the batches
+// of m.
 func siblingOf(m Master) Master {
 	switch m := m.(type) {
 	case *Redis:

@@ -11,31 +11,45 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/internal/checked"
 )
 
-// guessedShards is over how many queues the locks are spread until go-redis knows the shards.
+// guessedShards is the number of queues over which the locks are spread while go-redis has no map
+// of the cluster.
 const guessedShards = 64
 
-// shards names the shard of each lock in a cluster. Each shard has its own queue, so a silent one delays only its own locks. The name only
-// chooses the queue: go-redis finds the server by itself.
+// shards finds the shard of each lock in a cluster. Each shard has its own queue, so a silent shard
+// delays only its own locks. The result only chooses the queue, because go-redis finds the server
+// for a command by itself.
 //
 // A silent shard can still delay the first command of a new go-redis client, because go-redis first
 // asks a random shard, possibly the silent one, for the table of commands.
 type shards struct {
-	addressFor func(name string) (string, error) // asks go-redis for the server of a lock
+	// addressFor asks go-redis for the address of a lock's server. It may block until go-redis has
+	// the map of the cluster.
+	addressFor func(name string) (string, error)
 
+	// loading is true while a goroutine loads the map, and stays true if the goroutine succeeds.
 	loading atomic.Bool
-	loaded  atomic.Bool // go-redis has the map of the cluster, and answers without a request
 
-	mu      checked.Mutex
-	pending map[string]*pendingLock // by name
+	// loaded is true once go-redis has the map, so that addressFor no longer blocks.
+	loaded atomic.Bool
+
+	// mu guards pending.
+	mu checked.Mutex
+
+	// pending has the locks whose calls still await replies, by name.
+	pending map[string]*pendingLock
 }
 
-// A pendingLock has calls without a reply. Its next calls follow these even if the lock has moved, so that they keep their order.
+// A pendingLock is a lock with calls that have no reply yet. Further calls for the lock take the
+// same queue even if the lock has moved to another shard, so that all its calls keep their order.
 type pendingLock struct {
+	// shard names the queue that the calls have taken.
 	shard string
+
+	// calls counts the calls without a reply.
 	calls int
 }
 
-// shardsOf returns nil unless a master is a cluster.
+// shardsOf returns the shards of a master that is a cluster, and nil for any other master.
 func shardsOf(m Master) *shards {
 	if r, ok := m.(*Redis); ok && r.refusal == nil {
 		if cluster, ok := Unwrap(r.client).(*redis.ClusterClient); ok {
@@ -52,7 +66,8 @@ func shardsOf(m Master) *shards {
 	return nil
 }
 
-// route returns the shard for a call, which the caller must add to a queue.
+// route returns the shard whose queue a call must take. It counts the call as pending until its
+// reply, unless the call is slow. So the caller must then add the call to that queue.
 func (s *shards) route(call *Call) string {
 	shard := s.find(call.Name)
 	if call.Slow {
@@ -70,7 +85,9 @@ func (s *shards) route(call *Call) string {
 	return lock.shard
 }
 
-// find returns the address of a lock's server, or a guess. It does not block.
+// find returns the address of a lock's server. It never blocks: while go-redis has no map of the
+// cluster, find has the map loaded in the background, and returns a number that follows from the
+// lock's name.
 func (s *shards) find(name string) string {
 	if s.loaded.Load() {
 		if address, err := s.addressFor(name); err == nil {
@@ -86,6 +103,8 @@ func (s *shards) find(name string) string {
 	return strconv.Itoa(int(crc32.ChecksumIEEE([]byte(name)) % guessedShards))
 }
 
+// A routedCall wraps the receiver of a call, in order to count the call as answered when its reply
+// arrives.
 type routedCall struct {
 	Receiver
 	shards *shards
@@ -102,7 +121,8 @@ func (c *routedCall) Receive(master int, reply Reply) {
 	c.Receiver.Receive(master, reply)
 }
 
-// lookForFailover makes a cluster client load its map again, in the background. After a timeout, go-redis would do so only once a minute.
+// lookForFailover makes a cluster client reload its map of the cluster in the background. A timeout
+// does not make go-redis do that, so it could take a minute to notice a failover.
 func (e *endpoint) lookForFailover() {
 	if cluster, ok := Unwrap(e.client).(*redis.ClusterClient); ok {
 		cluster.ReloadState(context.Background())

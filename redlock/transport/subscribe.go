@@ -12,30 +12,37 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// A Subscriber is a [Master] that can wake waiting clients. This is optional, because a client also tries again after a random time.
+// A Subscriber is a [Master] that can wake waiting clients with messages. A master need not
+// implement this interface, because a waiting client also tries again after a random time.
 type Subscriber interface {
-	// Subscribe calls notify with the name of each lock that a message on the channel announces as released. It ends with ctx. After every
-	// (re)connection it calls notify with an empty name, because a release may have been missed. notify must not block. Subscribe does not
-	// wait.
+	// Subscribe listens on a channel in the background until ctx ends. For each message, it calls
+	// notify with the name of the lock that the message announces as released. After every
+	// (re)connection it calls notify with an empty name, because a release may have been missed.
+	// notify must not block.
 	Subscribe(ctx context.Context, channel string, notify func(name string))
 }
 
-// After an error, a subscription pauses before it connects again. The pause begins with minSubscribePause and doubles each time. After a
-// connection that lasted longer than maxSubscribePause, it begins with minSubscribePause again.
+// After an error, a subscription pauses before it connects again. The pause begins with
+// minSubscribePause and doubles each time. After a connection that lasted longer than
+// maxSubscribePause, it begins with minSubscribePause again.
 const (
 	minSubscribePause = 10 * time.Millisecond
 	maxSubscribePause = 2 * time.Second
 )
 
 const (
-	// After pingInterval without a message, a subscription sends a PING. It connects again if a reply takes longer than pingTimeout.
+	// pingInterval is how long a subscription waits for a message before it sends a PING.
 	pingInterval = 12 * time.Second
-	pingTimeout  = 3 * time.Second
 
-	// minHandshakeTimeout lets a client with a very short master timeout subscribe on a busy machine.
+	// pingTimeout is how long a subscription waits for a reply before it connects again.
+	pingTimeout = 3 * time.Second
+
+	// minHandshakeTimeout is the least time that a subscription waits for each reply of its
+	// handshake. It lets a client with a very short master timeout subscribe on a busy machine.
 	minHandshakeTimeout = 100 * time.Millisecond
 
-	// refusedPause is the pause of a user who may not subscribe. Only an operator can change that.
+	// refusedPause is the pause before the next attempt if the user may not subscribe. It is long,
+	// because only an operator can grant the right.
 	refusedPause = time.Minute
 )
 
@@ -64,7 +71,8 @@ func (r *Redis) Subscribe(ctx context.Context, channel string, notify func(name 
 	}()
 }
 
-// receive calls notify for the messages of one connection. It returns the error of the connection, or nil if the client has closed it.
+// receive subscribes over one connection, and calls notify for its messages until the connection
+// ends. It returns the error of the connection, or nil if ctx has ended or resubscribe was called.
 func (r *Redis) receive(ctx context.Context, channel string, notify func(name string)) error {
 	r.mu.Lock()
 	moved := r.moved
@@ -80,7 +88,8 @@ func (r *Redis) receive(ctx context.Context, channel string, notify func(name st
 		subscription.Close()
 		return err
 	}
-	// After an error, go-redis would connect again by itself, and Close would have to wait for that. It cannot with a context that has ended.
+	// After an error, go-redis would connect again by itself, and Close would have to wait for
+	// that. It cannot with a context that has ended.
 	ended, end := context.WithCancel(ctx)
 	end()
 	go func() {
@@ -118,7 +127,8 @@ func (r *Redis) receive(ctx context.Context, channel string, notify func(name st
 	}
 }
 
-// handshakeTimeout bounds each reply while a subscription connects. go-redis cannot be interrupted then, not even by Close.
+// handshakeTimeout returns how long a subscription waits for each reply while it connects. The wait
+// needs this bound, because not even Close can interrupt go-redis during a handshake.
 func (e *endpoint) handshakeTimeout() time.Duration {
 	if timeout := time.Duration(e.lastTimeout.Load()); timeout > 0 {
 		return min(max(handshakeTimeouts*timeout, minHandshakeTimeout), pingTimeout)
@@ -126,7 +136,9 @@ func (e *endpoint) handshakeTimeout() time.Duration {
 	return pingTimeout
 }
 
-// notePrefix compares a key before and after the client's hooks. Messages name a lock by the key that the master has got.
+// notePrefix learns the prefix that the application's hooks put before keys, by comparing a key
+// before and after the hooks. A master's messages name a lock with that prefix, so a subscription
+// must remove it.
 func (e *endpoint) notePrefix(before, after any) {
 	if key, ok := after.(string); ok && key != before {
 		if prefix, ok := strings.CutSuffix(key, before.(string)); ok {
@@ -144,10 +156,13 @@ func (r *Redis) resubscribe() Server {
 	return r.server
 }
 
-// maxSeen bounds how many servers of a cluster the client remembers.
+// maxSeen bounds how many servers of a cluster the client remembers, and how many extra queues a
+// router keeps.
 const maxSeen = 1000
 
-// noteServer makes the subscriptions follow the requests to another server. In a cluster, only a new server shows a change.
+// noteServer records the server that has answered a batch. If the requests have moved to another
+// server, it makes the subscriptions connect again, so that they follow. A cluster answers from
+// many servers, so there only a server that was never seen before counts as a move.
 func (r *Redis) noteServer(server Server) {
 	if server != (Server{}) {
 		r.NoteRunID(server.Value())

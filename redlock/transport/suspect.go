@@ -8,15 +8,22 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// A firewall that drops one connection has probably dropped all of them. Each dead one would cost a batch its timeout, so the client
-// tests them together. It does not simply close them: the master may only be slow, and then new connections are expensive.
+// A firewall that has dropped one connection has probably dropped all of them. Each dead connection
+// would cost one batch its timeout, so the client tests all idle connections at once. It does not
+// simply close them, because the master may only be slow, and then new connections are expensive.
 
 const (
-	probeTimeouts = 2                     // how many master timeouts an idle connection has to answer
-	maxProbeStart = 50 * time.Millisecond // how long the next batch waits for the probes to take the idle connections
+	// probeTimeouts is how long an idle connection has to answer its test, in master timeouts.
+	probeTimeouts = 2
+
+	// maxProbeStart is how long the next batch waits for the tests to take the idle connections out
+	// of the pool.
+	maxProbeStart = 50 * time.Millisecond
 )
 
-// suspectConnections follows a timeout of the server that has this lock. Afterwards a batch gets a connection that is new or has answered.
+// suspectConnections tests the idle connections to the server that has this lock, after a batch has
+// missed its timeout there. The next batch then gets a connection that is new, or has passed the
+// test.
 func (e *endpoint) suspectConnections(name string, timeout time.Duration) {
 	e.suspicions.Add(1)
 	started := make(chan struct{})
@@ -35,7 +42,8 @@ func (e *endpoint) suspectConnections(name string, timeout time.Duration) {
 	}
 }
 
-// serverWith returns the client for the server that has a lock, or nil if a wrapper hides it. It may wait for the map of a cluster.
+// serverWith returns the go-redis client for the server that has a lock, or nil if a wrapper hides
+// that client. For a cluster, it may block until go-redis has loaded the map.
 func (e *endpoint) serverWith(name string) *redis.Client {
 	if cluster, ok := Unwrap(e.client).(*redis.ClusterClient); ok {
 		server, _ := cluster.MasterForKey(context.Background(), name)
@@ -44,8 +52,10 @@ func (e *endpoint) serverWith(name string) *redis.Client {
 	return e.single
 }
 
-// probeIdle sends a command on each idle connection, also in the pool for pipelines if the lock uses that. The pool closes the connections
-// that do not answer. probeIdle returns when it has taken them all.
+// probeIdle sends a command on each idle connection of a client, so that the pool closes the
+// connections that do not answer. If pipelines is true, it also tests the separate pool that
+// go-redis has for pipelines. It returns when it has taken all these connections, and does not wait
+// for their replies.
 func probeIdle(client *redis.Client, timeout time.Duration, pipelines bool) {
 	idle := func() (plain, pipelined uint32) {
 		stats := client.PoolStats()
