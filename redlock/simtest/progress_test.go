@@ -77,14 +77,17 @@ func (r *run) settleTime() (d time.Duration) {
 	return d + localDelay
 }
 
-// gap returns how long a call may stay back for other libraries.
-func (r *run) gap(l *lock) time.Duration {
-	usesOne := func(c callerPlan) bool { return c.Call == "other-library" && slices.Contains(c.Locks, l.name) }
-	expectsOne := func(c clientPlan) bool { return c.OtherLibraries }
-	if slices.ContainsFunc(r.plan.Callers, usesOne) || slices.ContainsFunc(r.plan.Clients, expectsOne) {
-		return 300 * time.Millisecond
+// gaps returns how long a call may stay back for other libraries. Each of its locks may have a gap.
+func (r *run) gaps(c *call) (d time.Duration) {
+	const gap = 300 * time.Millisecond
+	expected := slices.ContainsFunc(r.plan.Clients, func(c clientPlan) bool { return c.OtherLibraries })
+	for _, name := range c.Locks {
+		usesOne := func(c callerPlan) bool { return c.Call == "other-library" && slices.Contains(c.Locks, name) }
+		if expected || slices.ContainsFunc(r.plan.Callers, usesOne) {
+			d += gap
+		}
 	}
-	return 0
+	return d
 }
 
 func (r *run) leaveEpisode(l *lock, c *call, err error) {
@@ -103,7 +106,7 @@ func (r *run) leaveEpisode(l *lock, c *call, err error) {
 	}
 	r.check(freeLockIsGranted, e.granted, l.name, "%v has not got a free lock", c)
 	if l.name == c.names[0] && r.asksAlone(c) {
-		r.judgePromptness(c, c.Call, c.start, acquireTrips*c.process.trip()+r.gap(l), err)
+		r.judgePromptness(c, c.Call, c.start, acquireTrips*c.process.trip()+r.gaps(c), err)
 	}
 }
 
@@ -119,7 +122,7 @@ func (r *run) asksAlone(c *call) bool {
 func (r *run) mayFail(l *lock, c *call, err error) bool {
 	timedOut := errors.Is(err, context.DeadlineExceeded)
 	needed := acquireTrips*c.process.trip() + localDelay
-	if r.gap(l) > 0 {
+	if r.gaps(c) > 0 {
 		needed += c.Deadline / 2 // a call stays back for at most half of its time
 	}
 	stepsClock := func(f fault) bool {
@@ -189,17 +192,23 @@ func (r *run) judgePromptness(c *call, op string, began, bound time.Duration, er
 	if err == nil && bound < never && quorumAnswers {
 		const perBatch = 16 // the fewest requests that share a round trip
 		took, queued := r.now()-began, time.Duration(c.Many/perBatch)*c.process.trip()
-		if c.process.Cold && r.mastersDisagreeOnTime() {
-			// If the first quorum disagrees on the token, the client waits three times as long again
-			// for the other masters. The first answer includes a handshake.
+		if r.quorumMayDisagree(c) {
+			// The client then waits three times as long again for the other masters, and the first
+			// answers may have needed a handshake.
 			bound += 3 * handshakeTrips * c.process.trip()
 		}
 		r.check(slowMastersDelayNothing, took <= bound+queued+localDelay, c.names[0], "%s of %v takes %v", op, c, took)
 	}
 }
 
-func (r *run) mastersDisagreeOnTime() bool {
-	return slices.ContainsFunc(r.plan.Masters, func(clock clockPlan) bool { return clock.Ahead != 0 })
+// quorumMayDisagree reports whether the first masters that answer a call may disagree on its token
+// or its slot. They agree on the token that the client proposes, unless a clock is wrong or the
+// client does not know the masters' time yet.
+func (r *run) quorumMayDisagree(c *call) bool {
+	isWrong := func(clock clockPlan) bool { return clock.Ahead != 0 }
+	stepsClock := func(f fault) bool { return f.Kind == "clock-ahead" || f.Kind == "clock-back" }
+	wrongClock := slices.ContainsFunc(r.plan.Masters, isWrong) || slices.ContainsFunc(r.plan.Faults, stepsClock)
+	return wrongClock || c.process.Cold || c.slots() > 1
 }
 
 // mostSlots is the largest number of slots that a plan draws.
@@ -376,7 +385,7 @@ func (r *run) judgeIdleTime(l *lock, waiters []*call) {
 
 // allowedDelay returns how long a free lock may take to reach a waiter, and the sentence that says so.
 func (r *run) allowedDelay(l *lock, c *call) (time.Duration, *judge) {
-	trips := 3*r.settleTime() + r.gap(l)
+	trips := 3*r.settleTime() + r.gaps(c)
 	if hasLed := c.Call == "lead" && len(c.grants) > 0; hasLed && !r.undisturbed(c.since) {
 		// Lead first releases the lock that it has lost. No quorum grants that, so it waits for all masters.
 		trips += 2 * c.timeout
