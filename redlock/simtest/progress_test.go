@@ -264,10 +264,11 @@ func (r *run) hasOrphanedTicket(l *lock) bool {
 	return false
 }
 
-// waiters returns the calls that wait for a lock now.
+// waiters returns the calls that wait for a lock now. A call whose maximum wait has passed no longer
+// waits for its turn: it makes its last attempts, and judgeMaxWait bounds those.
 func (l *lock) waiters() []*call {
 	return slices.DeleteFunc(slices.Clone(l.asking), func(c *call) bool {
-		return !c.waits() || c.missing[0] != l.name || c.process.running.Err() != nil
+		return !c.waits() || c.overdue() || c.missing[0] != l.name || c.process.running.Err() != nil
 	})
 }
 
@@ -283,6 +284,9 @@ func (r *run) judgeWaiters() {
 			r.judgeLaterLocks(c)
 		}
 		getsNoAnswer := func(c *call) bool { return r.metDeadConnectionSince(c, r.now()) }
+		if slices.ContainsFunc(l.asking, (*call).overdue) {
+			l.watch.requests = nil // a link cannot tell last attempts from the requests of a waiter
+		}
 		if len(waiters) == 0 || !r.calm(r.now()) || slices.ContainsFunc(waiters, getsNoAnswer) {
 			l.watch.idleSince, l.watch.requests = r.now(), nil
 		} else if r.blocked(l, waiters) {

@@ -51,6 +51,12 @@ func (c *call) String() string { return c.owner }
 // waits reports whether the call waits for a holder.
 func (c *call) waits() bool { return c.Call != "try" && c.MaxWait >= 0 }
 
+// overdue reports whether the maximum wait of the call has passed.
+func (c *call) overdue() bool {
+	waited := c.process.run.now() - c.since
+	return c.MaxWait > 0 && waited+slack(waited) >= c.MaxWait
+}
+
 // timesGranted returns how many grants the call has had for these names, including those that its
 // caller never saw.
 func (c *call) timesGranted(names ...string) (n int) {
