@@ -370,7 +370,7 @@ func (r *run) lockWithOtherLibrary(c *call) {
 			return master.Do(ctx, "SET", name, value, "NX", "PX", c.ttl.Milliseconds()).Err() == nil
 		}) >= p.quorum()
 		if granted {
-			r.note(name, "%v: has %q with another library", c, name)
+			r.noteOtherLibrary(c, name)
 			sleep(p.running, min(c.Hold, c.ttl/2))
 		}
 		onAll(func(ctx context.Context, master redis.UniversalClient) bool {

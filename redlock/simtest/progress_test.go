@@ -54,6 +54,14 @@ func (r *run) enterOtherLibrary(name string) (leave func()) {
 	return func() { count(-1) }
 }
 
+// noteOtherLibrary records that a process has got a lock with another library.
+func (r *run) noteOtherLibrary(c *call, name string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.note(name, "%v: has %q with another library", c, name)
+	r.lock(name).watch.otherLibraryHeld = r.now()
+}
+
 // untouched reports whether nothing is left of earlier calls for a lock, and nothing of them is on its way.
 func (r *run) untouched(l *lock) bool {
 	if l.watch.used && r.now()-l.watch.lastChange < r.settleTime() || l.watch.otherLibraries > 0 {
@@ -226,7 +234,8 @@ type watch struct {
 	idleSince  time.Duration // for so long, a waiter could have had it
 	vanished   bool          // a waiter has died, and its ticket may still have been there at the last grant
 
-	otherLibraries int // the processes that now ask for the lock with another library, or have it
+	otherLibraries   int           // the processes that now ask for the lock with another library, or have it
+	otherLibraryHeld time.Duration // when such a process last got the lock, or 0
 
 	windowStart time.Duration // of the count of requests
 	requests    map[[2]int]int
@@ -564,15 +573,15 @@ func (r *run) judgePassing(l *lock, g *grant) {
 	r.judgeSuccession(l, g.call)
 	l.watch.idleSince = r.now()
 	l.watch.vanished = l.watch.vanished && r.hasOrphanedTicket(l)
-	if r.holdRanOut(l) || r.leaseRanOut(l) {
-		return // no release has handed the lock over, so any client may get it first
+	if r.missedHandover(l, g) {
+		return // any client may get a lock first that no release has handed over
 	}
 	for _, c := range l.waiters() {
 		if !r.calm(r.now()) {
 			c.passes = 0
 		}
-		queued := c.since + r.settleTime()
-		if !r.undisturbed(c.since) { // its first attempt may wait for a slow master
+		queued := c.since + 2*r.settleTime() // for a first attempt, and then for a subscription and a poll
+		if !r.undisturbed(c.since) {         // its first attempt may wait for a slow master
 			queued += 2 * c.timeout
 		}
 		passed := c != g.call && g.call.start > queued && !(c.Shared && g.call.Shared)
@@ -598,21 +607,41 @@ func (r *run) judgePassing(l *lock, g *grant) {
 	}
 }
 
-// holdRanOut reports whether a minimum hold has just kept the lock beyond the work of its holder.
-func (r *run) holdRanOut(l *lock) bool {
-	return slices.ContainsFunc(l.grants, func(g *grant) bool {
-		end := g.at + g.call.MinHold
-		return g.keepHold && g.ended < end && r.now() < end+r.settleTime()
+// missedHandover reports whether the lock of a new grant may have become free without a handover: a
+// key has expired, or another library has deleted its key. That excuses the first grant of the slot
+// after that moment, however late a gap or a backoff makes it. It also excuses the grants that
+// follow at once, because readers enter together.
+func (r *run) missedHandover(l *lock, g *grant) bool {
+	previous := -never // the time of the slot's last grant
+	for _, earlier := range l.grants {
+		if earlier.Slot() == g.Slot() {
+			previous = earlier.at
+		}
+	}
+	if l.watch.otherLibraryHeld > max(previous, 0) {
+		return true
+	}
+	return slices.ContainsFunc(l.grants, func(earlier *grant) bool {
+		end, expires := earlier.keyExpiry()
+		isFirst := earlier.Slot() == g.Slot() && previous < end
+		return expires && (isFirst || r.now() < end+r.settleTime())
 	})
 }
 
-// leaseRanOut reports whether the key of a holder that never releases has just expired. The key outlasts
-// the lease by the drift.
-func (r *run) leaseRanOut(l *lock) bool {
-	return slices.ContainsFunc(l.grants, func(g *grant) bool {
-		drift := time.Duration(float64(g.call.ttl) * max(g.call.process.DriftFactor, redlock.DefaultDriftFactor))
-		return g.call.End == abandons && g.loss != nil && r.now() < g.until+drift+slack(g.call.ttl)+r.settleTime()
-	})
+// keyExpiry reports whether the key of a grant that has ended is left to expire, and returns about
+// when it does. A release leaves the key for the rest of a minimum hold. A holder that has lost its
+// lock may release it too late, or never.
+func (g *grant) keyExpiry() (end time.Duration, expires bool) {
+	c := g.call
+	if g.loss != nil { // the key outlasts the lease by the drift
+		drift := time.Duration(float64(c.ttl) * max(c.process.DriftFactor, redlock.DefaultDriftFactor))
+		end, expires = g.until+drift+slack(c.ttl), c.End == abandons || errors.Is(g.loss, redlock.ErrExpired) || c.process.running.Err() != nil
+	}
+	holdEnd := g.at + c.MinHold + slack(c.MinHold)
+	if c.MinHold > 0 && g.keepHold && g.ended < holdEnd {
+		return max(end, holdEnd), true
+	}
+	return end, expires
 }
 
 // undisturbed reports whether no fault was felt from a time until now.
