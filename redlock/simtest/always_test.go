@@ -49,13 +49,17 @@ func (r *run) judgeAcquisition(c *call) {
 	if c.waits() && c.MaxWait == 0 {
 		return // it goes on asking for as long as its context lasts
 	}
+	interrupted := c.process.running.Err() != nil || c.canceled() || c.Deadline > 0 && r.now()-c.start >= c.Deadline
+	if interrupted && r.quorumReplied(c.process, c.lastAsked) {
+		return // it may have been in a pause for a rival, and judgeContext judges its return
+	}
 	lastAsked := c.since
 	if c.waits() {
 		// The call makes its last attempt when its maximum wait has passed.
 		lastAsked += c.MaxWait + slack(c.MaxWait)
 	}
 	// Before its last attempt, the call may have paused to make way for a rival.
-	lastAsked = max(lastAsked, c.lastAttempt)
+	lastAsked = max(lastAsked, c.lastAsked)
 	timeout := c.timeout
 	if c.Call == "all" && c.timesGranted(c.names...) > 0 {
 		// After a timeout, AcquireAll may wait as long again to give its locks back.
@@ -64,9 +68,29 @@ func (r *run) judgeAcquisition(c *call) {
 	if c.MinHold > c.ttl && c.timesGranted(c.names...) > 0 {
 		// The extension that places the hold may take the whole first lease. judgeSilence allows two
 		// timeouts, so each gets half of the lease.
-		timeout += c.ttl / 2
+		timeout += c.firstLease() / 2
 	}
 	r.judgeSilence(c.process, c.Call, lastAsked, timeout)
+}
+
+// quorumReplied reports whether a quorum of the masters has replied to a client after a time.
+func (r *run) quorumReplied(p *process, since time.Duration) bool {
+	replied := 0
+	for _, l := range p.links {
+		if l.Traffic().LastReply.Sub(r.start) > since {
+			replied++
+		}
+	}
+	return replied >= p.quorum()
+}
+
+// noteRound records that a call asks the masters. A confirmation is a new question with timeouts of
+// its own, but only after a quorum has replied. Otherwise the call would wait again for masters
+// that it knows to be silent.
+func (r *run) noteRound(c *call, op redlock.Op) {
+	if op == transport.OpAcquire || op == transport.OpConfirm && r.quorumReplied(c.process, c.lastAsked) {
+		c.lastAsked = r.now()
+	}
 }
 
 // judgeExtension judges an extension that has just returned.

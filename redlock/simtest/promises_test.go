@@ -49,7 +49,7 @@ func (r *run) judgeMaxWait(c *call) {
 	}
 	allowed := c.MaxWait + fewTimeouts*c.timeout // for its last attempt, which may meet rivals
 	if c.MinHold > c.ttl {
-		allowed += c.ttl // the extension that places the hold may take the whole first lease
+		allowed += c.firstLease() // the extension that places the hold may take the whole first lease
 	}
 	waited := r.now() - c.since
 	r.check(waitsEndWithContext, waited <= allowed+slack(allowed), c.names[0], "%v waits for %v; its maximum is %v", c, waited, c.MaxWait)

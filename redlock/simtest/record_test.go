@@ -37,13 +37,13 @@ type call struct {
 
 	granted, losses map[string]int // the calls of Trace.Granted and Trace.Lost, by name
 
-	missing     []string                 // the names that it does not have yet; it waits for the first
-	since       time.Duration            // for so long
-	lastAttempt time.Duration            // when it last asked the masters for a lock
-	attempts    map[string]time.Duration // when the attempt began that got a name
-	grants      map[string]*grant
-	passes      int
-	lastPass    time.Duration
+	missing   []string                 // the names that it does not have yet; it waits for the first
+	since     time.Duration            // for so long
+	lastAsked time.Duration            // when it last asked the masters for a lock or a token
+	attempts  map[string]time.Duration // when the attempt began that got a name
+	grants    map[string]*grant
+	passes    int
+	lastPass  time.Duration
 }
 
 func (c *call) String() string { return c.owner }
@@ -56,6 +56,9 @@ func (c *call) overdue() bool {
 	waited := c.process.run.now() - c.since
 	return c.MaxWait > 0 && waited+slack(waited) >= c.MaxWait
 }
+
+// firstLease returns the longest lease that the call may ask for before it places a minimum hold.
+func (c *call) firstLease() time.Duration { return max(c.ttl, 2*c.timeout) }
 
 // timesGranted returns how many grants the call has had for these names, including those that its
 // caller never saw.
@@ -255,8 +258,8 @@ func (r *run) options(c *call) []redlock.Option {
 	trace := &redlock.Trace{
 		Refused: func(string, error) {}, // otherwise Lead logs
 		RoundStarted: func(op redlock.Op, _ string) {
-			if op == transport.OpAcquire {
-				locked(func() { c.lastAttempt = r.now() })
+			if op == transport.OpAcquire || op == transport.OpConfirm {
+				locked(func() { r.noteRound(c, op) })
 			}
 		},
 		Granted: func(name string, _ redlock.Token, took time.Duration) {
