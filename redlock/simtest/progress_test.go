@@ -428,6 +428,10 @@ func (r *run) allowedDelay(l *lock, c *call) (time.Duration, *judge) {
 // judgeLoad counts the requests of waiters while nothing happens to their lock.
 func (r *run) judgeLoad(l *lock, waiters []*call) {
 	const window = 4 * time.Second
+
+	// A window may also have requests that are too rare to be a load: a check whether the lock is
+	// stuck, or the first short backoffs of a series.
+	const burst = 8
 	w := &l.watch
 	contest := 3 * waiters[0].process.longestTimeout // a new call first competes with what may be a rival
 	if waiters[0].Shared {
@@ -445,7 +449,7 @@ func (r *run) judgeLoad(l *lock, waiters []*call) {
 			w.requests[way] = link.Requests(l.name)
 			cleanUp := 2 * max(c.ttl, c.MinHold) // for so long, a client repeats the releases of attempts that got no answer
 			if n, counted := before[way]; counting && counted && r.sound(master, r.now()-cleanUp) {
-				rate, allowed := float64(w.requests[way]-n)/window.Seconds(), r.allowedRate(l, c)
+				rate, allowed := float64(w.requests[way]-n)/window.Seconds(), r.allowedRate(l, c)+burst/window.Seconds()
 				r.check(waitersAreQuiet, rate <= allowed, l.name, "%v sends %.1f requests a second to master %d; allowed: %.1f", c.process, rate, master, allowed)
 			}
 		}
@@ -472,7 +476,8 @@ func (r *run) allowedRate(l *lock, c *call) float64 {
 			others += revocationsPerSecond
 		}
 	}
-	rate := few/period.Seconds() + others
+	// The holder of each further slot has a lease of its own, whose end the waiter may poll twice a TTL.
+	rate := float64(few+2*(c.slots()-1))/period.Seconds() + others
 	if getsNoMessage := c.process.NoMessages || ownerOf(l.watch.blocker) == "" || !r.heldByQuorum(l, c); getsNoMessage {
 		const backoffsPerLongest = 3 // two on average, because a backoff is random
 		rate += backoffsPerLongest / c.process.retry().Seconds()
