@@ -272,10 +272,11 @@ func (r *run) revoke(c *call) {
 		holders = slices.DeleteFunc(holders, func(h redlock.Holder) bool { return h.Owner != chosen })
 	}
 	r.mu.Lock()
-	p.lastCall = r.now()
+	shown := r.now()
+	p.lastCall = shown
 	r.judgeSilence(p, "Status", readAt, p.timeout(p.TTL))
 	for _, h := range holders {
-		r.revoked[h.Owner] = r.now()
+		r.revoked[h.Owner] = shown
 	}
 	r.mu.Unlock()
 	if len(holders) == 0 || !sleep(p.running, c.Hold) {
@@ -287,6 +288,12 @@ func (r *run) revoke(c *call) {
 	if c.MaxWait != 0 {
 		wait = max(c.MaxWait, 0)
 	}
+	r.mu.Lock()
+	revocations := r.lock(name).revocations
+	for _, h := range holders {
+		revocations[h.Owner] = max(revocations[h.Owner], shown)
+	}
+	r.mu.Unlock()
 	err := use(p.Revoke)(ctx, holders, redlock.WithMaxWait(wait))
 	r.note(name, "%v: Revoke of %v returns %.200v", c, holders, err)
 	r.mu.Lock()

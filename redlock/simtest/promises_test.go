@@ -113,8 +113,8 @@ func (r *run) leaseLeft(g *grant) time.Duration {
 // holdLeft returns for how long the minimum hold of a grant must still keep other clients out, apart
 // from the drift. A revocation ends a hold, and so does CancelMinHold.
 func (r *run) holdLeft(g *grant) time.Duration {
-	_, revoked := r.revoked[g.call.owner]
-	if revoked || !g.keepHold {
+	shown, revoked := r.lock(g.Name()).revocations[g.call.owner]
+	if revoked && g.began <= shown || !g.keepHold {
 		return 0
 	}
 	hold := g.call.MinHold

@@ -22,6 +22,9 @@ type lock struct {
 	sharers []*call // all readers so far that have the owner of their client
 	episode episode
 	watch   watch
+
+	// revocations has the owners for which Revoke has been called, and when Status has shown each.
+	revocations map[string]time.Duration
 }
 
 // A call asks for locks. Each term of a leader is a call of its own.
@@ -97,7 +100,7 @@ func (g *grant) key() string { return transport.SlotKey(g.Name(), use(g.Slot)())
 
 func (r *run) lock(name string) *lock {
 	if r.locks[name] == nil {
-		r.locks[name] = &lock{name: name}
+		r.locks[name] = &lock{name: name, revocations: map[string]time.Duration{}}
 	}
 	return r.locks[name]
 }

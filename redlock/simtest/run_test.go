@@ -33,9 +33,9 @@ type run struct {
 	locks    map[string]*lock
 	lasting  []*grant // whose lease or minimum hold may not have ended
 	calls    int
-	sequence int      // orders requests and grants of the same moment
-	owners   sync.Map // has the *call of each owner; the network reads it
-	revoked  map[string]time.Duration
+	sequence int                      // orders requests and grants of the same moment
+	owners   sync.Map                 // has the *call of each owner; the network reads it
+	revoked  map[string]time.Duration // when Status has last shown each owner that an operator means to revoke
 
 	triggers  []*trigger // guarded by mu, as are the histories
 	histories map[tappedValue]keyHistory

@@ -98,10 +98,8 @@ func (r *run) judgeExclusion(earlier, g *grant) {
 		working := !earlier.stopped && r.now() < earlier.until
 		r.checkSafety(revocationWaits, !working, name, "%v begins while %v may work until %v", g, earlier, earlier.until)
 	}
-	// A revocation ends a hold, and so does CancelMinHold. The slack is for the drift.
-	holdHasEnded := revoked || !earlier.keepHold
-	if hold := earlier.call.MinHold; hold > 0 && !holdHasEnded {
-		r.checkSafety(holdIsKept, r.now() >= earlier.began+hold-slack(hold), name, "%v begins within the hold of %v", g, earlier)
+	if earlier.call.MinHold > 0 {
+		r.checkSafety(holdIsKept, r.holdLeft(earlier) == 0, name, "%v begins within the hold of %v", g, earlier)
 	}
 }
 
