@@ -329,7 +329,15 @@ func (r *run) checkMasters(c *call) {
 	}
 	// A check also waits for a new connection, as long as the dial timeout allows. judgeSilence
 	// allows two timeouts, so each gets half of that time.
-	r.judgeSilence(p, "Check", began, timeout+connecting/2)
+	timeout += connecting / 2
+
+	// A check asks in up to four steps: for the settings, the channels, other lists and the keys. If
+	// a master falls silent in the middle, the later steps may still count it as available, and each
+	// waits for it.
+	if r.faultBegan(began) {
+		timeout *= 4
+	}
+	r.judgeSilence(p, "Check", began, timeout)
 }
 
 // badName begins the names of calls with bad input.

@@ -195,8 +195,7 @@ func (r *run) promptBound(grants []*grant) time.Duration {
 
 // judgePromptness judges a call that has just returned. A fault may make the other masters as slow as it likes.
 func (r *run) judgePromptness(c *call, op string, began, bound time.Duration, err error) {
-	unharmed := !slices.ContainsFunc(r.plan.Faults, func(f fault) bool { return f.Masters != nil && f.At >= began && f.At <= r.now() })
-	quorumAnswers := unharmed && !r.metDeadConnection(c) && !r.lateByHandshake(c, began)
+	quorumAnswers := !r.faultBegan(began) && !r.metDeadConnection(c) && !r.lateByHandshake(c, began)
 	if err == nil && bound < never && quorumAnswers {
 		const perBatch = 16 // the fewest requests that share a round trip
 		took, queued := r.now()-began, time.Duration(c.Many/perBatch)*c.process.trip()

@@ -50,6 +50,11 @@ func (r *run) spared(master int, since time.Duration, feltUntil func(fault, *pla
 	})
 }
 
+// faultBegan reports whether a fault has begun to hit a master from a time until now.
+func (r *run) faultBegan(since time.Duration) bool {
+	return slices.ContainsFunc(r.plan.Faults, func(f fault) bool { return f.Masters != nil && since <= f.At && f.At <= r.now() })
+}
+
 // calm reports whether each client has had a quorum of sound masters from a time until now.
 func (r *run) calm(since time.Duration) bool { return r.hasQuorums(r.sound, since) }
 
