@@ -12,36 +12,60 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// A contest finds a winner among clients that ask for a free lock at the same time, and split the votes. Each refusal names the value of the
-// rival, and [vote.NextMove] says which client makes way. A client gives up only if the lock is taken, or if no quorum can become free.
+// A contest is a series of attempts of one caller, which ends when it is clear whether the caller can
+// have the lock now. Usually the first attempt makes that clear.
+//
+// Further attempts are needed if several clients ask for a free lock at the same time, and each gets
+// too few masters. A refusal shows the value of the rival that has the master, so the clients can
+// agree without talking to each other. The client with the smallest value *leads*: it keeps its
+// masters and asks again. The others *make way*: they delete their keys, pause, and start a new
+// attempt. [vote.NextMove] takes that decision.
+//
+// A contest only makes sure that some client wins. Safety rests on the quorum alone.
 type contest struct {
 	acquisition
-	rounds  int
-	splits  int     // attempts whose masters did not agree on a token
-	rivals  *rivals // nil until a round has failed
-	doubted bool    // it has asked again, although the lock looked taken
+
+	// rounds counts the rounds in which the attempts of this contest have asked for the lock.
+	rounds int
+
+	// splits counts the attempts that failed because the masters did not agree on a token.
+	splits int
+
+	// rivals remembers the other clients in the contest. It is nil until a round has failed.
+	rivals *rivals
+
+	// askedAgain is true once the contest has gone on although the lock looked taken, see
+	// rivalsMayGiveUp. A contest does that only once.
+	askedAgain bool
 }
 
-// A retry says whether a contest goes on after a failed attempt.
+// A retry says whether and when a contest goes on after a failed attempt.
 type retry struct {
-	wanted   bool
-	ownCause bool          // the cause was in this client, so a place in the list of waiting clients would not help
-	jitter   time.Duration // bounds the random part of the pause
+	// wanted is true if the caller makes another attempt.
+	wanted bool
+
+	// ownCause is true if something inside this client made the attempt fail. Waiting in line behind
+	// other clients would not help then.
+	ownCause bool
+
+	// jitter is the upper bound of the random part of the pause before the next attempt.
+	jitter time.Duration
 }
 
-// compete returns the lock, or the reason why it is not free. ticket is the place among the waiting clients, or "".
+// compete runs a contest, and returns the lock or the reason why the caller cannot have it now.
+// ticket is the caller's place among the waiting clients, or "" if it has none.
 func (a *acquisition) compete(ticket string) (*Lock, error) {
 	c := contest{acquisition: *a}
-	var last error
+	var lastFailure error
 	for {
 		if err := a.interrupted(); err != nil {
-			return nil, withLastFailure(err, last)
+			return nil, withLastFailure(err, lastFailure)
 		}
 		try, err := newAttempt(a.client, a.parent, a.name, ticket, a.settings)
 		if err != nil {
 			return nil, err
 		}
-		madeWay := c.play(try)
+		madeWay := c.askWhileLeading(try)
 		l, err := try.finish(a.ctx)
 		if err == nil {
 			return l, nil
@@ -50,18 +74,21 @@ func (a *acquisition) compete(ticket string) (*Lock, error) {
 		if !next.wanted || a.endedByContext(err) {
 			return nil, err
 		}
-		last = err
-		// The leader needs a round trip to see the release, and one to win. If it has stopped, the random part separates the others.
+		lastFailure = err
 		jitter, err := randomUpTo(next.jitter, a.settings)
 		if err != nil {
 			return nil, err
 		}
+		// The leading client needs two round trips: one to see that our keys are gone, and one to win.
+		// If that client has stopped, the jitter keeps the others from colliding again.
 		a.client.core.sleep(a.ctx, c.pause(1)+jitter)
 	}
 }
 
-// play asks for the lock for as long as the attempt leads. It reports whether the attempt must make way for a rival.
-func (c *contest) play(try *attempt) (makesWay bool) {
+// askWhileLeading sends the first round of an attempt, and further rounds for as long as the attempt
+// leads the contest. It reports whether the attempt stops to make way for a rival. Otherwise the
+// attempt has won, or another attempt would be useless.
+func (c *contest) askWhileLeading(try *attempt) (makesWay bool) {
 	for asked := 1; ; asked++ {
 		c.rounds++
 		c.settings.kind.ask(c.ctx, try)
@@ -80,7 +107,8 @@ func (c *contest) play(try *attempt) (makesWay bool) {
 	}
 }
 
-// nextMove returns what an attempt does after it has asked so many times.
+// nextMove decides what an attempt does after its latest round, r. asked is the number of rounds that
+// the attempt has sent.
 func (c *contest) nextMove(r *round, asked int) vote.Move {
 	if decide(r, (*vote.Ballot).Won) { // the usual case needs no copy of the votes
 		return vote.Finish
@@ -103,44 +131,58 @@ func (c *contest) nextMove(r *round, asked int) vote.Move {
 		Overdue:       c.overdue(),
 		Rivals:        c.rivals,
 	})
-	if move == vote.Finish && !c.doubted && rivalsMayGiveUp(&b, age) {
-		c.doubted = true
+	if move == vote.Finish && !c.askedAgain && rivalsMayGiveUp(&b, age) {
+		c.askedAgain = true
 		return vote.MakeWay
 	}
 	return move
 }
 
-// rivalsMayGiveUp reports whether the clients that have refused an attempt may give up because of its keys. Then no client gets the lock.
+// rivalsMayGiveUp reports whether the rivals of a refused attempt may be giving up too, because they
+// have met the keys of this attempt. If all clients gave up, none would get a lock that is free. b has
+// the votes of the attempt, and age is the time since its start.
 func rivalsMayGiveUp(b *vote.Ballot, age time.Duration) bool {
-	switch holder, masters := b.Holder(); {
-	case age > 2*minMasterTimeout && b.Yes() > 0 && b.Contested() && !b.Free():
-		return true // a rival gives up after two of its own master timeouts, which may be the shortest
+	// A rival gives up on keys that stay for two of its master timeouts, and it may use the shortest.
+	keptMastersTooLong := age > 2*minMasterTimeout && b.Yes() > 0
+	holder, masters := b.Holder()
+	switch {
+	case keptMastersTooLong && b.Contested() && !b.Free():
+		return true
 	case !b.Taken():
 		return false
-	case holder == transport.SharedHolder: // a refusal does not show the quorum of readers
+	case holder == transport.SharedHolder:
+		// A refusal does not show how many masters the readers need, so they may need ours.
 		return b.Yes() > 0
-	default: // what looks like a holder may be a rival that needs a larger quorum, as during a change of the masters
-		return masters < diagnosis.QuorumOf(holder) && b.Yes()+b.Pending() > 0
+	default:
+		// The apparent holder may need a larger quorum than we do, as during a change of the masters.
+		lacksItsQuorum := masters < diagnosis.QuorumOf(holder)
+		return lacksItsQuorum && b.Yes()+b.Pending() > 0
 	}
 }
 
-// planRetry decides what follows a failed attempt.
+// planRetry decides whether another attempt follows a failed one, and after what pause.
 func (c *contest) planRetry(failed *attempt, madeWay bool) retry {
 	if failed.split {
 		c.splits++
 	}
-	rivalsMayHaveLeft := failed.unconfirmed && c.rounds < vote.MaxContestRounds // because they have seen its quorum
+	// An unconfirmed attempt had a quorum for a moment, so its rivals may have taken it for a holder.
+	rivalsMayHaveLeft := failed.unconfirmed && c.rounds < vote.MaxContestRounds
 	usual := retry{wanted: madeWay || rivalsMayHaveLeft, jitter: c.pause(c.rounds + 1)}
 	next := c.settings.kind.adjustRetry(*c, failed, usual)
-	next.wanted = next.wanted && (next.ownCause || !c.prefersList())
+	if c.canWaitInLine() && !next.ownCause {
+		next.wanted = false
+	}
 	return next
 }
 
-// prefersList reports whether the caller may wait in the list of waiting clients, which has an order. For a busy lock, a contest may never
-// settle.
-func (c *contest) prefersList() bool { return c.queued && c.timeLeft() > 0 }
+// canWaitInLine reports whether the caller may wait for its turn among the waiting clients. Such a
+// caller leaves the contest early, because the line has an order, while the contest for a busy lock
+// may never end.
+func (c *contest) canWaitInLine() bool { return c.queued && c.timeLeft() > 0 }
 
-// pause returns the time of a round trip, doubled n times within a bound.
+// pause returns the length of a pause in a contest, which is one round trip, doubled n times. The
+// doubling stops at 16 round trips, or at a quarter of the master timeout if that is longer. A caller
+// with less time left pauses only for that time, but may always use 4 round trips.
 func (c *contest) pause(n int) time.Duration {
 	trip := max(c.client.core.roundTrip(), 500*time.Microsecond)
 	bound := max(16*trip, c.settings.masterTimeout/4)
@@ -150,17 +192,25 @@ func (c *contest) pause(n int) time.Duration {
 	return min(trip<<min(n, 10), max(4*trip, bound))
 }
 
-// overdue reports whether the caller's maximum wait has passed. With a wait of 0, the caller wants one whole contest.
+// overdue reports whether the limit of [WithMaxWait] has passed, which shortens the contest. A limit
+// of 0 never counts as passed, because it asks for one whole contest, as TryAcquire does.
 func (c *contest) overdue() bool { return c.settings.maxWait > 0 && c.timeLeft() <= 0 }
 
-// rivals has the values of the other clients in a contest.
+// rivals remembers since when a contest has seen the key of each other client. A key that stays for
+// long belongs to a holder, or to a client that has stopped, so waiting for it to make way is useless.
 type rivals struct {
-	makeWayTime     time.Duration // within which a rival makes way; an older key belongs to a holder, or to a client that has stopped
-	asked, answered clock.Reading // the start and the end of the last round
-	firstSeen       map[string]clock.Reading
+	// makeWayTime is the time within which a working rival deletes its keys.
+	makeWayTime time.Duration
+
+	// asked and answered are the start and the end of the latest round.
+	asked, answered clock.Reading
+
+	// firstSeen has, for each rival's value, the end of the round after which Stays first got it.
+	firstSeen map[string]clock.Reading
 }
 
-// Stays implements [vote.Rivals]. A rival's time counts from the first call for its value.
+// Stays implements [vote.Rivals]. It reports whether the key with this value was already there more
+// than makeWayTime before the latest round.
 func (r *rivals) Stays(value string) bool {
 	if r.firstSeen == nil {
 		r.firstSeen = map[string]clock.Reading{}
@@ -171,6 +221,8 @@ func (r *rivals) Stays(value string) bool {
 	return r.asked.Since(r.firstSeen[value]) > r.makeWayTime
 }
 
+// randomUpTo returns a random time from 0 to bound. It reads the source of [WithRandom], so that a
+// simulation can repeat a run.
 func randomUpTo(bound time.Duration, s *settings) (time.Duration, error) {
 	var b [8]byte
 	if _, err := io.ReadFull(s.random, b[:]); err != nil {
