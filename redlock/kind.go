@@ -10,31 +10,74 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// A kind has the steps that differ between an ordinary lock, a lock with slots (slots.go) and a reader (readers.go).
-// Some methods take structs by value, because a pointer would move them to the heap.
+// A kind has the steps in which the kinds of lock differ. [ordinary] is the lock with one holder, and
+// is the one to read first. [slotted] and [reader] embed it, and replace some of its steps.
+//
+// Some methods take a struct by value, because a pointer in a call of an interface's method would move
+// that struct to the heap.
 type kind interface {
-	onMasters() transport.Kind // names the kind in requests
+	// onMasters returns what each request tells the masters about the kind of lock.
+	onMasters() transport.Kind
 
-	// For a call that may wait:
-	wait(acquisition) (*Lock, error)                 // carries it out
-	granted(q *queue.Queue, g *grant, ticket string) // updates the queue when the caller at its front has the lock
-
-	// For an attempt:
-	ownValue(*Client, *claim) valueOwner           // may replace the value of a new claim
-	ask(context.Context, *attempt)                 // runs one round that asks for the lock
-	nextMove(vote.Ballot, vote.Standing) vote.Move // decides on such a round if it is not won
-	chooseToken(*round) vote.Step                  // decides on the last such round
-	adjustRetry(contest, *attempt, retry) retry    // may change what follows a failed attempt
-	adjustRound(*round)                            // may change a round of a claim before it is sent
-	roundEnded(*round)                             // follows up on such a round; it does not block
-
-	// For a waiter:
-	ticketText(*waiter) string  // returns its entry for the masters' lists
-	adjustPoll(*waiter, *round) // may change the round that polls the lock
-	refused(*waiter)            // runs after each failed contest
-	returnTicket(*waiter)       // removes the ticket of a waiter that has the lock
+	callSteps
+	attemptSteps
+	waiterSteps
 }
 
+// callSteps are the steps of a call that may wait for the lock.
+type callSteps interface {
+	// wait gets the lock for the call. It decides whether the caller enters the client's queue first,
+	// or asks the masters first.
+	wait(acquisition) (*Lock, error)
+
+	// granted updates the client's queue after the caller at its front has got the lock.
+	granted(q *queue.Queue, g *grant, ticket string)
+}
+
+// attemptSteps are the steps of an [attempt], and of its [claim].
+type attemptSteps interface {
+	// ownValue returns the [valueOwner] of a new claim. For a reader, it also replaces the claim's
+	// value with the one that the client's readers share.
+	ownValue(*Client, *claim) valueOwner
+
+	// ask runs one round that asks the masters for the lock.
+	ask(context.Context, *attempt)
+
+	// nextMove decides how the contest goes on after a round of ask has not won the lock.
+	nextMove(vote.Ballot, vote.Standing) vote.Move
+
+	// chooseToken decides from the last round of ask whether the attempt has failed, has its token, or
+	// must first have a token confirmed.
+	chooseToken(*round) vote.Step
+
+	// adjustRetry gets the retry that an ordinary lock would make after a failed attempt, and returns
+	// the retry for this kind.
+	adjustRetry(contest, *attempt, retry) retry
+
+	// adjustRound adds what this kind needs to any round of a claim, before the round is sent.
+	adjustRound(*round)
+
+	// roundEnded runs after the last reply to any round of a claim, and plans repairs or repeated
+	// releases. It must not block.
+	roundEnded(*round)
+}
+
+// waiterSteps are the steps of a [waiter].
+type waiterSteps interface {
+	// ticketText returns the waiter's ticket in the form in which the masters store it.
+	ticketText(*waiter) string
+
+	// adjustPoll adds what this kind needs to the round with which the waiter polls the lock.
+	adjustPoll(*waiter, *round)
+
+	// refused runs each time that the waiter has competed for the lock in vain.
+	refused(*waiter)
+
+	// returnTicket removes the waiter's ticket from the masters' lists after it has got the lock.
+	returnTicket(*waiter)
+}
+
+// chooseKind returns the kind of lock that the options ask for.
 func (s *settings) chooseKind() kind {
 	switch {
 	case s.shared:
@@ -48,12 +91,15 @@ func (s *settings) chooseKind() kind {
 // exclusive reports whether the lock has at most one holder.
 func (s *settings) exclusive() bool { return s.slots == 1 && !s.shared }
 
-// covers reports whether a holder has all that a nested call asks for.
+// covers reports whether a lock with the settings s gives its holder all that a nested call with the
+// settings inner asks for. An exclusive lock covers every call. A slot or a reader covers only a call
+// of the same kind.
 func (s *settings) covers(inner *settings) bool {
 	return s.exclusive() || s.slots == inner.slots && s.shared == inner.shared
 }
 
-// moreKeys returns the keys of a lock beyond those of an ordinary one.
+// moreKeys returns the Redis keys that a lock with slots or readers uses in addition to those of an
+// ordinary lock.
 func (s *settings) moreKeys(name string) (keys []string) {
 	if s.shared {
 		return []string{transport.LastSharedKey(name)}
@@ -65,7 +111,8 @@ func (s *settings) moreKeys(name string) (keys []string) {
 	return keys
 }
 
-// adviseKeys tells an operator which keys a user needs.
+// adviseKeys returns the part of an error message that tells an operator to which keys a Redis user
+// needs access for this lock.
 func (s *settings) adviseKeys(name string) string {
 	counter, waiters := transport.CounterKey(name), transport.WaitersKey(name)
 	if !s.exclusive() {
@@ -75,6 +122,8 @@ func (s *settings) adviseKeys(name string) string {
 		name, counter, waiters, transport.KeyRules(name, counter, waiters))
 }
 
+// checkKind returns an error if the options for slots and readers contradict each other, or another
+// option.
 func (s *settings) checkKind() error {
 	switch {
 	case s.slots < 1 || s.slots > MaxSlots:
@@ -89,7 +138,8 @@ func (s *settings) checkKind() error {
 	return nil
 }
 
-// ordinary is the [kind] of a lock with one holder. The other kinds embed it, and replace what differs.
+// ordinary is the [kind] of a lock with one holder. The other kinds embed it, and replace what
+// differs.
 type ordinary struct{}
 
 func (ordinary) onMasters() transport.Kind { return transport.Kind{} }
@@ -99,7 +149,8 @@ func (ordinary) wait(a acquisition) (*Lock, error) {
 	return a.waitAt(a.enterQueue(a.settings.maxWait, queue.Caller{Exclusive: true}))
 }
 
-// granted keeps the holder at the front of the queue.
+// granted keeps the holder at the front of the queue, so that the client's other callers wait until
+// its lock ends.
 func (ordinary) granted(q *queue.Queue, g *grant, ticket string) {
 	from := queue.FromQueue
 	if ticket != "" {
@@ -120,6 +171,7 @@ func (ordinary) adjustRetry(_ contest, _ *attempt, next retry) retry { return ne
 
 func (ordinary) adjustRound(*round) {}
 
+// roundEnded has nothing to follow up on in the usual case, in which all masters have agreed.
 func (ordinary) roundEnded(r *round) {
 	if r.No() > 0 {
 		r.claim.roundEnded(r)
@@ -134,7 +186,8 @@ func (ordinary) adjustPoll(*waiter, *round) {}
 
 func (ordinary) refused(*waiter) {}
 
-// returnTicket saves the request if a quorum has called the waiter. The release then removes the ticket from the other lists.
+// returnTicket sends nothing if a quorum has called the waiter, because these masters have already
+// removed the ticket. The release will remove it from the other masters.
 func (ordinary) returnTicket(w *waiter) {
 	if !w.called {
 		w.removeTicket(false)
