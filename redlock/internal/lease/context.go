@@ -5,16 +5,21 @@ import (
 	"sync/atomic"
 )
 
-// A Context checks the leases of its locks on each call of Err and Done, because the timer of a lease may be late. It contains a
-// context of package context, so that derived contexts need no goroutine.
+// A Context ends with one or more leases. The timer of a lease is late after a pause of the process, so
+// the Context checks its leases itself at each call of Err and Done.
 type Context struct {
+	// The embedded context comes from package context, so that derived contexts need no goroutine.
 	context.Context
-	cancel      context.CancelCauseFunc
-	endIfLost   func() error
+	cancel context.CancelCauseFunc
+
+	// endIfLost checks the leases, and cancels the context if one of them has ended.
+	endIfLost func() error
+
 	shortenings atomic.Int64
 }
 
-// NewContext returns a context for [Lease.Attach]. endIfLost must cancel it if a lock has ended, as [Lease.Err] does.
+// NewContext returns a context that [Lease.Attach] can tie to a lease. The context calls endIfLost
+// before each answer. That function must cancel the context if a lease has ended, as [Lease.Err] does.
 func NewContext(parent context.Context, endIfLost func() error) *Context {
 	ctx, cancel := context.WithCancelCause(parent)
 	return &Context{Context: ctx, cancel: cancel, endIfLost: endIfLost}
@@ -35,5 +40,7 @@ func (c *Context) Done() <-chan struct{} {
 // Cancel ends the context.
 func (c *Context) Cancel() { c.cancel(nil) }
 
-// Shortenings returns how often the end of one of its leases has become earlier on one of the clocks.
+// Shortenings counts how often the end of one of the context's leases has become earlier, which
+// happens only after a step of the wall clock. A caller that has stored the earliest end must read the
+// leases again when this count changes.
 func (c *Context) Shortenings() int64 { return c.shortenings.Load() }

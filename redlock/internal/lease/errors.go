@@ -12,9 +12,11 @@ var (
 	ErrReleased = errors.New("lock already released")
 )
 
-// ErrRevoked takes the place of ErrLost after a revocation, because no other client has the lock then.
+// ErrRevoked is the reason for the end of a lease that an operator has revoked. It also matches
+// ErrLost, but does not have that error's text, because no other client has the lock yet.
 var ErrRevoked error = alsoLost("revoked by an operator")
 
+// An alsoLost is an error that has its own text, and matches ErrLost.
 type alsoLost string
 
 func (e alsoLost) Error() string        { return string(e) }

@@ -1,4 +1,8 @@
-// Package lease decides when a lock ends for its holder. It knows only the clock.
+// Package lease decides when a lock ends for its holder. It knows nothing of masters or votes, only the
+// client's clock.
+//
+// A lease is valid until one TTL, minus the drift, after the client began to ask for it. Once it has
+// ended, for whatever reason, it is never valid again. The proof of exclusion rests on both rules.
 package lease
 
 import (
@@ -15,9 +19,14 @@ import (
 
 // Terms has the settings that a lease depends on.
 type Terms struct {
-	Clock       clock.Clock
+	Clock clock.Clock
+
+	// DriftFactor is the share of a TTL that the client gives up, because a master's clock may run
+	// faster than its own.
 	DriftFactor float64
-	Lost        func(name string, reason error) // may be nil
+
+	// Lost is called once if the lease ends in any other way than by a release. It may be nil.
+	Lost func(name string, reason error)
 }
 
 // Validity returns how long after its start a lease remains valid: the TTL minus the drift.
@@ -26,24 +35,40 @@ func (t *Terms) Validity(ttl time.Duration) time.Duration {
 	return ttl - time.Duration(float64(ttl)*t.DriftFactor) - driftFloor
 }
 
-// A Lease is the time for which the client considers a lock valid. It ends once, and its contexts end with it.
+// A Lease is the time for which the client considers a lock valid. Its contexts end when it ends.
 type Lease struct {
 	Name  string
 	Terms *Terms
 
-	mu          checked.Mutex
-	start       clock.Reading // when the client sent the request that set the end of the lease
-	ttl         time.Duration // how long the masters keep the key after start
-	ended       error         // ErrExpired, ErrLost or ErrReleased; set once
-	endedError  error         // ended with details
-	extendError error         // of the last extension; nil if it succeeded
-	announced   bool          // Terms.Lost was called
-	contexts    []*Context
-	watched     bool // lossTimer was set
-	lossTimer   timer.Timer
+	mu checked.Mutex
+
+	// start is the clock reading before the request that has set the present end of the lease. A quorum
+	// of the masters keeps the key for at least ttl after start.
+	start clock.Reading
+	ttl   time.Duration
+
+	// ended is nil until the lease ends. Then it is ErrExpired, ErrLost or ErrReleased for good.
+	ended error
+
+	// endedError is the error that callers get after the end. It adds the name and the details to ended.
+	endedError error
+
+	// extendError says why the last extension has failed. It is nil if that extension has succeeded.
+	extendError error
+
+	// announced is true once Terms.Lost has been called.
+	announced bool
+
+	// contexts are canceled when the lease ends.
+	contexts []*Context
+
+	// lossTimer ends the lease when its time has passed. watched is true once that timer has been set.
+	watched   bool
+	lossTimer timer.Timer
 }
 
-// Begin starts a lease that no other goroutine knows yet.
+// Begin starts the lease at an earlier clock reading. It takes no mutex, so it must be called before
+// another goroutine can use the lease.
 func (l *Lease) Begin(start clock.Reading, ttl time.Duration) { l.start, l.ttl = start, ttl }
 
 // Left returns how long the lease remains valid, or 0 if it has ended.
@@ -57,7 +82,8 @@ func (l *Lease) Left() time.Duration {
 	return max(l.Terms.Validity(l.ttl)-now.Since(l.start), 0)
 }
 
-// KeyLife returns how long the masters keep the key.
+// KeyLife returns how much longer the masters keep the key. Unlike Left, it does not subtract the
+// drift, and it is negative after the key has expired.
 func (l *Lease) KeyLife() time.Duration {
 	now := l.Terms.Clock.Now()
 	l.mu.Lock()
@@ -72,7 +98,7 @@ func (l *Lease) Until() time.Time {
 	return l.start.Wall.Add(l.Terms.Validity(l.ttl))
 }
 
-// EndsAt returns the end of the lease on both clocks.
+// EndsAt returns the end of the lease on the boot-time clock and on the wall clock.
 func (l *Lease) EndsAt() clock.Reading {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -81,8 +107,11 @@ func (l *Lease) EndsAt() clock.Reading {
 
 func (l *Lease) endsAtLocked() clock.Reading { return l.start.Add(l.Terms.Validity(l.ttl)) }
 
-// Err returns nil while the lease is valid. It reads the clock, because the timer may be late. It calls no trace, because its caller may
-// hold a mutex that the trace needs: the timer does that.
+// Err returns nil while the lease is valid, and otherwise the reason for its end. It reads the clock
+// at each call, because the timer is late after a pause of the process.
+//
+// Err does not call Terms.Lost, because its caller may hold a mutex that this callback needs. The
+// timer does that.
 func (l *Lease) Err() error {
 	if l.Left() > 0 {
 		return nil
@@ -90,7 +119,8 @@ func (l *Lease) Err() error {
 	return l.End(ErrExpired)
 }
 
-// Prolong moves the end of the lease. It returns false if the old or the new lease has already ended.
+// Prolong moves the end of the lease to ttl after start, unless the lease already lasts longer. It
+// returns false and changes nothing if the lease has ended, or if the new end has passed too.
 func (l *Lease) Prolong(start clock.Reading, ttl time.Duration) bool {
 	if l.Err() != nil || l.Terms.Clock.Now().Since(start) >= l.Terms.Validity(ttl) {
 		return false
@@ -100,10 +130,12 @@ func (l *Lease) Prolong(start clock.Reading, ttl time.Duration) bool {
 	if l.ended != nil {
 		return false
 	}
-	if l.Terms.Validity(ttl)+start.Since(l.start) > l.Terms.Validity(l.ttl) { // false if a later extension was faster
+	// The new end is not the later one if the replies to a later extension have arrived first.
+	if l.Terms.Validity(ttl)+start.Since(l.start) > l.Terms.Validity(l.ttl) {
 		old := l.endsAtLocked()
 		l.start, l.ttl = start, ttl
-		if old.Since(l.endsAtLocked()) > 0 { // after a step of the wall clock, the new end is later on only one of the clocks
+		// After a step of the wall clock, the new end may be earlier on one of the two clocks.
+		if old.Since(l.endsAtLocked()) > 0 {
 			for _, ctx := range l.contexts {
 				ctx.shortenings.Add(1)
 			}
@@ -113,22 +145,23 @@ func (l *Lease) Prolong(start clock.Reading, ttl time.Duration) bool {
 	return true
 }
 
-// NoteFailedExtension stores an error that explains the end of the lease.
+// NoteFailedExtension stores why an extension has failed. If the lease then runs out, its error names
+// this failure as the cause.
 func (l *Lease) NoteFailedExtension(err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.extendError = err
 }
 
-// LastFailure returns the error of the last extension if that has failed. Otherwise it returns err.
+// LastFailure returns the error of the last extension, or err if that extension has not failed.
 func (l *Lease) LastFailure(err error) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return cmp.Or(l.extendError, err)
 }
 
-// End ends the lease and all its contexts. Only the first call sets the reason; every call returns it. When any call returns, the contexts
-// have ended.
+// End ends the lease and all its contexts, and returns the error that describes the end. Only the kind
+// of the first call counts. The contexts have ended by the time that any call returns.
 func (l *Lease) End(kind error) error {
 	l.mu.Lock()
 	if l.ended == nil {
@@ -173,7 +206,7 @@ func (l *Lease) Attach(ctx *Context) {
 	l.Err() // cancels ctx if the lease has already ended
 }
 
-// Detach ends a context before the lease.
+// Detach cancels a context with the given cause, and removes it from the lease. The lease goes on.
 func (l *Lease) Detach(ctx *Context, cause error) {
 	ctx.cancel(cause)
 	l.mu.Lock()
@@ -183,7 +216,8 @@ func (l *Lease) Detach(ctx *Context, cause error) {
 	}
 }
 
-// Watch starts the timer that ends the lease. Most locks need none, because they are released before anything depends on their end.
+// Watch starts the timer that ends the lease, unless that timer is already set. Only a context or a
+// callback needs the timer, because all other users ask Err, which reads the clock.
 func (l *Lease) Watch() {
 	l.mu.Lock()
 	watched := l.watched
@@ -193,7 +227,8 @@ func (l *Lease) Watch() {
 	}
 }
 
-// expire ends the lease if its time has passed. Otherwise it sets the timer again, because an extension has moved the end.
+// expire ends the lease if its time has passed. Otherwise it sets the timer for the present end, which
+// an extension may have moved.
 func (l *Lease) expire() {
 	if l.setLossTimer() == 0 {
 		l.End(ErrExpired)
@@ -201,8 +236,9 @@ func (l *Lease) expire() {
 	}
 }
 
-// setLossTimer sets the timer that ends the lease, and returns the rest of the lease. If the process is paused between reading the clock
-// and setting the timer, the timer would be late. So setLossTimer checks the clock again, and repeats.
+// setLossTimer sets the timer that ends the lease, and returns the rest of the lease. If the process
+// is paused between reading the clock and setting the timer, the timer would be late. So setLossTimer
+// reads the clock again afterward, and sets the timer once more if time has passed.
 func (l *Lease) setLossTimer() (left time.Duration) {
 	const attempts, tolerance = 3, time.Millisecond
 	left = l.Left()
@@ -222,7 +258,8 @@ func (l *Lease) setLossTimer() (left time.Duration) {
 	return left
 }
 
-// Announce calls Terms.Lost if the lock was lost. Only the first call does this.
+// Announce calls Terms.Lost if the lease has ended in any other way than by a release. It does so at
+// most once.
 func (l *Lease) Announce() {
 	l.mu.Lock()
 	kind := l.ended
