@@ -1,0 +1,60 @@
+package redlock_test
+
+import (
+	"go/ast"
+	"go/doc"
+	"go/parser"
+	"go/token"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+)
+
+func TestOverviewNamesOnlyCodeThatExists(t *testing.T) {
+	declared := map[string]bool{}
+	addDeclarations(t, declared, "", ".")
+	for _, name := range []string{"lease", "vote", "queue"} {
+		addDeclarations(t, declared, name+".", filepath.Join("internal", name))
+	}
+	overview, err := os.ReadFile("overview.go")
+	must(t, err)
+	links := regexp.MustCompile(`\[([\w.]+)\]`).FindAllStringSubmatch(string(overview), -1)
+	if len(links) == 0 {
+		t.Fatal("overview.go names no code")
+	}
+	for _, link := range links {
+		if !declared[link[1]] {
+			t.Errorf("overview.go names %s, which does not exist", link[0])
+		}
+	}
+}
+
+// addDeclarations adds the types, functions and methods of the package in a folder, each behind the prefix.
+func addDeclarations(t *testing.T, declared map[string]bool, prefix, folder string) {
+	paths, err := filepath.Glob(filepath.Join(folder, "*.go"))
+	must(t, err)
+	positions := token.NewFileSet()
+	var files []*ast.File
+	for _, path := range paths {
+		if !strings.HasSuffix(path, "_test.go") {
+			file, err := parser.ParseFile(positions, path, nil, parser.SkipObjectResolution)
+			must(t, err)
+			files = append(files, file)
+		}
+	}
+	all, err := doc.NewFromFiles(positions, files, folder, doc.AllDecls)
+	must(t, err)
+	functions := all.Funcs
+	for _, typ := range all.Types {
+		declared[prefix+typ.Name] = true
+		functions = append(functions, typ.Funcs...)
+		for _, method := range typ.Methods {
+			declared[prefix+typ.Name+"."+method.Name] = true
+		}
+	}
+	for _, function := range functions {
+		declared[prefix+function.Name] = true
+	}
+}
