@@ -9,40 +9,91 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-const (
-	// maxSplits is how often a reader tries while the masters have different tokens. That may last as long as another reader stays.
-	maxSplits = 8
+// A reader is a caller with [WithShared], and a writer is an ordinary caller. While readers hold a
+// lock, its key has a list of their entries, and one token for the whole list. So a writer finds the
+// key taken, and a new reader gets the token of the readers that are already there.
+// docs/design/proofs/readers.md has the protocol and its proof.
+//
+// This file has the steps in which a reader differs from a writer when it asks for the lock. Three
+// more files each add one mechanism:
+//
+//	readers_entry.go     The readers of one client share an entry, so that the list stays short.
+//	readers_priority.go  A reader that fails again and again waits like a writer.
+//	readers_skip.go      The holders reopen a master that no longer admits new readers.
 
-	// maxReaderRefusals is how often a reader fails in a row before it takes writer priority.
-	maxReaderRefusals = 4
-)
+// maxSplits bounds the attempts of a contest that end in a split: a quorum admits the reader, but
+// its masters have different tokens. A split may last for as long as another reader holds the lock.
+const maxSplits = 8
 
-// reader is the [kind] of a lock with [WithShared]. A writer has an ordinary lock.
+// reader is the [kind] of a lock with [WithShared].
 type reader struct{ ordinary }
 
 func (reader) onMasters() transport.Kind { return transport.Kind{Shared: true} }
 
-// ask proposes whole seconds. So the masters agree even if another reader comes first to each of them.
+// wait asks for the lock at once, because the other callers of this client may be readers too. The
+// caller enters the queue only after a refusal.
+func (reader) wait(a acquisition) (*Lock, error) { return a.competeThenQueue("") }
+
+// competeThenQueue asks for the lock as a reader, and waits in the client's queue if it is refused.
+//
+// A reader that waits in the queue may be handed the ticket of a reader before it that has just got
+// the lock. It then calls competeThenQueue again with that ticket, so that both readers enter
+// together. That happens only once. After another refusal, the reader waits for the front of the
+// queue.
+func (a *acquisition) competeThenQueue(ticket string) (*Lock, error) {
+	hasTicket := ticket != ""
+	l, err := a.compete(ticket)
+	if err != nil && hasTicket {
+		// The rollback of a caller with a ticket wakes no client, and this caller may never poll the
+		// lock. So it asks for the handover here.
+		a.client.core.leave(a.name, "", true, a.settings)
+	}
+	if a.endsWith(err) {
+		return l, err
+	}
+	at := a.enterQueue(a.timeLeft(), queue.Caller{Follows: !hasTicket})
+	if at.Ticket != "" {
+		return a.competeThenQueue(at.Ticket)
+	}
+	return a.waitAt(after(at, err))
+}
+
+// granted takes a reader that has the lock out of the queue, and passes its ticket on to the readers
+// directly behind it.
+func (reader) granted(q *queue.Queue, g *grant, ticket string) { g.queues.PassTicket(q, ticket) }
+
+// ask runs one round that asks the masters to admit the reader.
+//
+// The reader proposes the masters' time in whole seconds as its token. So two readers that start in
+// the same second propose the same token, and it does not matter which of them reaches a master
+// first. A reader with writer priority keeps other readers out, so it proposes the exact time.
 func (reader) ask(ctx context.Context, a *attempt) {
 	r := a.nextRound()
 	a.readerRef().beginRound(r)
-	comesAlone := r.Ticket != "" && !transport.Reads(r.Ticket) // it has writer priority
-	if !comesAlone {
-		r.Token = max(r.Token-r.Token%time.Second.Microseconds(), 1)
+	if !hasWriterPriority(r.Ticket) {
+		r.Token = wholeSeconds(r.Token)
 	}
 	r.choice = new(vote.TokenChoice)
 	r.run(ctx, untilWonOrTaken)
 }
 
+// wholeSeconds rounds a proposed token, which is a time in microseconds, down to a whole second. It
+// never returns 0, because that would propose no token.
+func wholeSeconds(proposal Token) Token { return max(proposal-proposal%time.Second.Microseconds(), 1) }
+
 func (reader) nextMove(b vote.Ballot, s vote.Standing) vote.Move { return vote.NextReaderMove(&b, s) }
 
+// chooseToken decides which token the reader accepts or must confirm. It avoids a token from the
+// future, which would come from a master whose clock is wrong.
 func (reader) chooseToken(r *round) vote.Step {
 	choice := r.choice.(*vote.TokenChoice)
-	limit := r.core.masters.Time(r.start) + transport.Tolerance.Microseconds()
-	return decide(r, func(b *vote.Ballot) vote.Step { return choice.ChooseToken(b, limit) })
+	future := r.core.masters.Time(r.start) + transport.Tolerance.Microseconds()
+	return decide(r, func(b *vote.Ballot) vote.Step { return choice.ChooseToken(b, future) })
 }
 
-// adjustRetry pauses longer after each split, because the tokens agree only after all readers have left for a moment.
+// adjustRetry adds two reasons for another attempt. If the entry that the reader shares was in its
+// way, the reader tries again with a new entry. After a split, the reader tries again with a pause
+// that doubles each time, because the tokens agree only after all readers have left for a moment.
 func (reader) adjustRetry(c contest, failed *attempt, next retry) retry {
 	if failed.hinderedByEntry() {
 		failed.readerRef().retireEntry()
@@ -57,18 +108,28 @@ func (reader) adjustRetry(c contest, failed *attempt, next retry) retry {
 	return next
 }
 
+// adjustRound adds to a request what only a reader needs.
 func (reader) adjustRound(r *round) {
-	switch {
-	case r.Op == transport.OpAcquire && r.Uptime:
-		r.MinUptime = vote.RejoinsIn(r.settings.rejoinDelay, 0)
-	case r.Op == transport.OpConfirm: // a master may have missed the acquire, and have the entry from an earlier reader
+	switch r.Op {
+	case transport.OpAcquire:
+		// A master must refuse readers during its rejoin delay. It may have lost its counter, and
+		// attempts that overlap would keep a low token alive until the master votes again.
+		if r.Uptime {
+			r.MinUptime = vote.RejoinsIn(r.settings.rejoinDelay, 0)
+		}
+	case transport.OpConfirm:
+		// A confirmation must prolong the entry. A master may have missed this reader's acquire, and
+		// have the entry only from an earlier reader of this client.
 		r.TTL = r.settings.ttl
-	case r.Op == transport.OpExtend || r.Op == transport.OpRepair:
+	case transport.OpExtend, transport.OpRepair:
+		// The replies show which masters are closed to new readers, see readers_skip.go.
 		r.choice = vote.NewRenewal(r.Token, r.core.masters.Time(r.start))
 	}
 }
 
-// roundEnded also follows up on masters that do not admit readers with this token: see [claim.skip].
+// roundEnded follows up on a round as for an ordinary lock. It also repairs the masters that have
+// not confirmed the reader's token, and reopens those that are closed to new readers
+// (readers_skip.go).
 func (k reader) roundEnded(r *round) {
 	k.ordinary.roundEnded(r)
 	switch r.Op {
@@ -77,33 +138,11 @@ func (k reader) roundEnded(r *round) {
 			r.claim.noteLacking(r)
 		}
 	case transport.OpExtend:
-		r.claim.skip(r)
+		r.claim.skipIfClosed(r)
 	case transport.OpRepair:
-		r.claim.skip(r)
+		r.claim.skipIfClosed(r)
 		r.claim.repairLater(r)
 	case transport.OpSkip:
 		r.claim.reopen(r)
 	}
-}
-
-// wait lets a reader follow the one before it in the queue, once.
-func (reader) wait(a acquisition) (*Lock, error) { return a.competeThenQueue("", true) }
-
-// granted passes a reader's ticket on to the readers behind it.
-func (reader) granted(q *queue.Queue, g *grant, ticket string) { g.queues.PassTicket(q, ticket) }
-
-// competeThenQueue enters the queue only after a refusal. With follows, the caller may get the ticket of the caller before it.
-func (a *acquisition) competeThenQueue(ticket string, follows bool) (*Lock, error) {
-	l, err := a.compete(ticket)
-	if err != nil && ticket != "" { // its rollback has woken no client, and it may never poll the lock
-		a.client.core.leave(a.name, "", true, a.settings)
-	}
-	if a.endsWith(err) {
-		return l, err
-	}
-	at := a.enterQueue(a.timeLeft(), queue.Caller{Follows: follows})
-	if at.Ticket != "" {
-		return a.competeThenQueue(at.Ticket, false)
-	}
-	return a.waitAt(after(at, err))
 }

@@ -9,24 +9,52 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// writerPriority lets a reader wait like a writer if it fails again and again. The masters that it reaches then have different tokens, and
-// agree only after all readers have left. A reader may stay forever, so the waiter keeps new ones out only once, for one TTL.
+// A waiting reader can fail again and again although only readers hold the lock. The masters that it
+// reaches then have different tokens, and they agree only after all readers have left. New readers
+// would keep that from ever happening. So the waiter takes writer priority: it changes its ticket
+// into that of a writer, which keeps new readers out.
+//
+// One of the present readers may stay forever. So a waiter takes the priority only once, and for one
+// TTL.
+
+// maxReaderRefusals is how many attempts of a waiting reader fail in a row before it takes writer
+// priority.
+const maxReaderRefusals = 4
+
+// A writerPriority is the state of a waiting reader that other readers keep out. For all other
+// waiters it stays zero.
 type writerPriority struct {
-	lockedOut bool // a poll cannot tell whether the present readers admit this one, so it waits for their end
-	active    bool
-	until     time.Duration // since the start of the wait; 0 if it was never active
+	// lockedOut is true once readers have refused this waiter again and again, and until another
+	// kind of holder refuses it. A poll cannot tell whether the present readers would admit this
+	// one, so the waiter then waits for them to leave.
+	lockedOut bool
+
+	// active is true while the waiter has the ticket of a writer.
+	active bool
+
+	// until is when the priority ends, counted like [waiter.waited]. It is 0 if the waiter has never
+	// taken the priority.
+	until time.Duration
 }
 
-// refused begins or ends the writer priority of a reader.
+// hasWriterPriority reports whether a reader with this ticket has writer priority. A reader that has
+// not waited has no ticket.
+func hasWriterPriority(ticket string) bool { return ticket != "" && !transport.Reads(ticket) }
+
+// refused runs after each failed contest of a waiting reader. It begins or ends the writer priority
+// if that is due, by replacing the waiter's ticket.
 func (k reader) refused(w *waiter) {
 	if !w.ticket.drawn() {
 		return
 	}
 	p := &w.priority
-	if errors.Is(w.reason, ErrHeld) || w.metReaders() { // masters that disagree on a token may name no holder
-		p.lockedOut = w.metReaders() && (p.lockedOut || w.refusals >= maxReaderRefusals)
+	switch {
+	case w.metReaders(): // the reason need not be ErrHeld: masters with different tokens may name no holder
+		p.lockedOut = p.lockedOut || w.refusals >= maxReaderRefusals
+	case errors.Is(w.reason, ErrHeld):
+		p.lockedOut = false
 	}
-	if p.lockedOut && p.until == 0 {
+	if neverTaken := p.until == 0; p.lockedOut && neverTaken {
 		p.until = w.waited() + w.settings.ttl
 	}
 	if active := w.waited() < p.until; active != p.active {
@@ -36,17 +64,8 @@ func (k reader) refused(w *waiter) {
 	}
 }
 
-// attemptIsDue reports whether a reader that has been in line for so long must ask again, although the
-// lock looks taken. A master that admits this reader may be back, and a poll would not show that. Such an
-// attempt costs three requests, so it comes no more often than the present readers repair that master,
-// and once more to end the priority.
-func (p *writerPriority) attemptIsDue(waited, inLine time.Duration) bool {
-	mayBeAdmitted := (p.active || p.lockedOut) && inLine >= vote.SkipAge
-	priorityIsOver := p.active && waited >= p.until
-	return mayBeAdmitted || priorityIsOver
-}
-
-// metReaders reports whether readers had the key on a master in the last attempt.
+// metReaders reports whether any master has refused the waiter's last attempt because readers had
+// the key.
 func (w *waiter) metReaders() bool {
 	return w.refusal != nil && slices.ContainsFunc(w.refusal.Masters(), func(m *MasterError) bool {
 		held, ok := m.Err.(*heldError)
@@ -54,12 +73,31 @@ func (w *waiter) metReaders() bool {
 	})
 }
 
-// awaitsReaders reports whether the waiter is locked out by readers that are still there. They may lack a quorum of its masters.
+// attemptIsDue reports whether a reader must leave the line for an attempt, although the lock looks
+// taken. waited is the length of its whole wait, and inLine is the time since it last entered the
+// line.
+//
+// A master that would admit the reader may have come back, and a poll would not show that. An
+// attempt costs three requests, so the reader makes one only as often as the present readers repair
+// such a master. One more attempt is due when the priority is over, because only a failed attempt
+// ends it.
+func (p *writerPriority) attemptIsDue(waited, inLine time.Duration) bool {
+	mayBeAdmitted := p.waitsLikeWriter() && inLine >= vote.SkipAge
+	priorityIsOver := p.active && waited >= p.until
+	return mayBeAdmitted || priorityIsOver
+}
+
+// waitsLikeWriter reports whether the reader waits until all present readers have left.
+func (p *writerPriority) waitsLikeWriter() bool { return p.active || p.lockedOut }
+
+// awaitsReaders reports whether the readers that lock the waiter out are still there. They count as
+// a holder even if they lack a quorum of the masters that the waiter reaches.
 func (p *writerPriority) awaitsReaders(v *view) bool {
 	holder, _ := v.Holder()
 	return p.lockedOut && holder == transport.SharedHolder
 }
 
+// ticketText returns the ticket of a reader, or that of a writer while the priority is active.
 func (k reader) ticketText(w *waiter) string {
 	if w.priority.active {
 		return k.ordinary.ticketText(w)
@@ -67,7 +105,10 @@ func (k reader) ticketText(w *waiter) string {
 	return transport.ReadingTicket(w.ticket.time, w.client.core.reservationLife(), w.ticket.channel)
 }
 
-func (reader) adjustPoll(w *waiter, r *round) { r.Shared = !w.priority.active && !w.priority.lockedOut }
+// adjustPoll lets a reader that waits like a writer also poll like one. The masters then report the
+// lock as taken while readers hold it.
+func (reader) adjustPoll(w *waiter, r *round) { r.Shared = !w.priority.waitsLikeWriter() }
 
-// returnTicket wakes the readers that its writer priority has kept out.
+// returnTicket removes the reader's ticket from the lists. If that was the ticket of a writer, the
+// masters also wake the readers that it has kept out.
 func (reader) returnTicket(w *waiter) { w.removeTicket(w.priority.active) }

@@ -7,13 +7,24 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// A master that has counted beyond the readers' token is closed to new readers, because a writer may have had that count. The present
-// readers open it again in two rounds. A quorum skips all tokens up to a bound, and a repair reports that to the master.
+// A master admits new readers only while it is sure that no writer has had a larger token than
+// theirs. Suppose that readers hold the token 100, and that the failed attempt of a writer has
+// raised the counter of one master to 105. That master cannot know that the writer has failed, so it
+// is closed to new readers. The holders open it again:
+//
+//	extend or repair  The replies show which masters are closed (vote.Renewal).
+//	skip              A quorum raises its counters to a bound, such as 200. So the tokens from
+//	                  101 to 199 can never be granted.
+//	repair            The closed masters learn the bound, and so that 105 was never granted.
+//
+// All of these rounds run in the background. "Opening a master again" in
+// docs/design/proofs/readers.md has the proof.
 
-// skip asks the masters to skip tokens if an extension or a repair has found closed ones. It does not wait.
-func (c *claim) skip(after *round) {
-	found := after.choice.(*vote.Renewal)
-	bound := found.SkipTo(&after.Ballot)
+// skipIfClosed sends a skip if an extension or a repair has found closed masters, and the reader's
+// token is old enough to make a skip worth its cost. It does not wait for the replies.
+func (c *claim) skipIfClosed(renewal *round) {
+	found := renewal.choice.(*vote.Renewal)
+	bound := found.SkipTo(&renewal.Ballot)
 	if bound == 0 || c.lease.Err() != nil {
 		return
 	}
@@ -22,14 +33,18 @@ func (c *claim) skip(after *round) {
 	r.send()
 }
 
-// reopen repairs the closed masters after a skip.
+// reopen sends the bound of a skip to the closed masters, in a repair. It sends nothing unless a
+// quorum has accepted the skip.
 func (c *claim) reopen(skip *round) {
-	c.repairBelow(skip.Bound, skip.choice.(vote.Skip).Reopens(&skip.Ballot), c.lease.KeyLife())
+	closed := skip.choice.(vote.Skip).Reopens(&skip.Ballot)
+	c.repairBelow(skip.Bound, closed, c.lease.KeyLife())
 }
 
-// repairLater repeats a repair where it has left no open list. New readers need these masters, even if this one never extends.
-func (c *claim) repairLater(r *round) {
-	masters := slices.Concat(r.choice.(*vote.Renewal).Closed, r.Masters(missed), r.Masters(vote.Vote.Refused))
+// repairLater plans another repair of the masters that are still closed after a repair, or that have
+// missed or refused it. New readers need these masters, even if this reader never extends its lease.
+func (c *claim) repairLater(repair *round) {
+	closed := repair.choice.(*vote.Renewal).Closed
+	masters := slices.Concat(closed, repair.Masters(missed), repair.Masters(vote.Vote.Refused))
 	if len(masters) == 0 || c.core.closed() {
 		return
 	}
