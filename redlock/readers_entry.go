@@ -9,33 +9,65 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/internal/vote"
 )
 
-// An entry is one line in the masters' lists of readers. Each request rewrites such a list, so overlapping readers of a client share one
-// entry. Each has a [readerRef], and sends its own requests with the value of the entry. docs/design/proofs/readers.md has the proof.
+// Each request of a reader makes a master rewrite the whole list of readers. To keep that list
+// short, the readers of one client that overlap in time share one entry. Each reader still has its
+// own lease, and sends its own requests with the value of the entry. So the masters cannot tell
+// these readers from a single reader that repeats its requests.
+//
+// That is safe because of these rules. "The readers of one client" in docs/design/proofs/readers.md
+// has the proof.
+//
+//	permit      All readers of an entry accept the same token, and none confirms a larger one.
+//	beginRound  A new reader does not bring back an entry that a master has lost.
+//	leave       Only the last reader to leave sends the release.
+//	postpone    No release is repeated while a reader still uses the entry.
+//	remove      No new reader joins an entry that has been released.
+
+// An entry is one line in the masters' lists of readers, as its client knows it. All fields but key
+// and value are guarded by entries.mu.
 type entry struct {
-	key   entryKey
+	// key says which readers may share the entry.
+	key entryKey
+
+	// value is the text of the line. All readers of the entry send it in their requests.
 	value string
 
-	// Guarded by entries.mu:
-	token      vote.EntryToken
-	refs       int   // the entry has ended for good once this is 0
-	holders    int   // the readers that have got the lock
-	shared     bool  // it has had several readers
-	unanswered []int // masters at which a request of a former reader may still arrive
+	// token has the token that the readers of the entry have accepted, or have begun to confirm.
+	token vote.EntryToken
+
+	// refs counts the readers that use the entry, including those whose attempt is still open. Once
+	// it is 0, the entry is never used again.
+	refs int
+
+	// holders counts the readers that have been granted the lock, and have not left yet.
+	holders int
+
+	// wasShared is true once the entry has had two readers at the same time.
+	wasShared bool
+
+	// unanswered has the masters that a request of a former reader may still reach. The last reader
+	// repeats the release on these masters.
+	unanswered []int
 }
 
-// An entryKey has what the readers of an entry have in common. With different TTLs, the entry of a crashed reader could outlive its TTL.
+// An entryKey has what readers must have in common to share an entry. That includes the TTL, because
+// the entry of a reader that has crashed must not outlive that reader's TTL.
 type entryKey struct {
 	name, owner string
 	ttl         time.Duration
 }
 
-// entries has the entries of a client that take new readers.
+// entries has those entries of a client that new readers may join.
 type entries struct {
-	mu      checked.Mutex
+	// mu guards current, and all that changes in an [entry] or a [readerRef] of this client.
+	mu checked.Mutex
+
+	// current has the entry that the next reader with this key joins.
 	current map[entryKey]*entry
 }
 
-// join adds a reader to the current entry. If there is none, it begins one with the unused value.
+// join adds a reader to the current entry for a key. If there is no such entry, join creates one,
+// and gives it the unused value.
 func (s *entries) join(key entryKey, unused string) *entry {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -44,19 +76,21 @@ func (s *entries) join(key entryKey, unused string) *entry {
 		e = &entry{key: key, value: unused}
 		s.current[key] = e
 	}
-	e.refs++
-	e.shared = e.shared || e.refs > 1
+	if e.refs++; e.refs > 1 {
+		e.wasShared = true
+	}
 	return e
 }
 
-// retire makes the next reader begin another entry. The caller holds mu.
+// retire keeps new readers from joining an entry. Its present readers go on using it. The caller
+// holds mu.
 func (s *entries) retire(e *entry) {
 	if s.current[e.key] == e {
 		delete(s.current, e.key)
 	}
 }
 
-// noteUnanswered adds masters to unanswered. The caller holds entries.mu.
+// noteUnanswered adds masters to e.unanswered, each only once. The caller holds entries.mu.
 func (e *entry) noteUnanswered(masters []int) {
 	for _, master := range masters {
 		if !slices.Contains(e.unanswered, master) {
@@ -65,40 +99,47 @@ func (e *entry) noteUnanswered(masters []int) {
 	}
 }
 
-// A readerRef is one reader's reference to an entry, from the start of its attempt until its rollback, its release or the end of its TTL.
+// A readerRef ties one reader to its entry, and is the [valueOwner] of the reader's claim. It begins
+// with the reader's attempt. It ends with the rollback, with the release, or when the reader has let
+// its TTL pass. All fields from holds on are guarded by entries.mu.
 type readerRef struct {
-	claim   *claim
-	entries *entries
-	entry   *entry
+	// claim has the keys of this reader.
+	claim *claim
 
-	// Guarded by entries.mu:
-	holds, left bool
-	overruled   bool // its token did not fit those of the other readers
-	expiry      timer.Timer
+	// entries belongs to the reader's client.
+	entries *entries
+
+	// entry is the entry that the reader has joined.
+	entry *entry
+
+	// holds is true once the reader has been granted the lock, and so counts among entry.holders.
+	holds bool
+
+	// left is true once the reader no longer counts among entry.refs and entry.holders.
+	left bool
+
+	// overruled is true if the masters have offered this reader a token that the entry does not permit.
+	overruled bool
+
+	// expiry calls expire when the reader's TTL has passed.
+	expiry timer.Timer
 }
 
-// ownValue gives a claim the value of the client's other readers.
+// ownValue lets a new claim join the current entry, and replaces the claim's value with the entry's.
 func (reader) ownValue(client *Client, c *claim) valueOwner {
 	e := client.entries.join(entryKey{c.name, c.settings.owner, c.settings.ttl}, c.value)
 	c.value = e.value
 	return &readerRef{claim: c, entries: &client.entries, entry: e}
 }
 
-// readerRef is for the attempt of a reader.
+// readerRef returns the tie of an attempt to its entry. The attempt must be that of a reader.
 func (a *attempt) readerRef() *readerRef { return a.grant.claim.valueOwner.(*readerRef) }
 
-// hinderedByEntry reports whether the failed attempt of a reader might have succeeded with an entry of its own.
-func (a *attempt) hinderedByEntry() bool {
-	ref := a.readerRef()
-	ref.entries.mu.Lock()
-	overruled := ref.overruled
-	ref.entries.mu.Unlock()
-	b := a.round.snapshot()
-	return overruled || a.round.Joins && b.Free() && !b.Won()
-}
-
-// beginRound completes a round that asks for the lock. Such a round must not bring back an entry that has vanished, or its holders would
-// not notice their loss.
+// beginRound runs before each round that asks for the lock, and starts the expiry timer at the first.
+//
+// If the entry already has its token, the round may only join the entry on the masters that still
+// have it. Otherwise the round would bring back an entry that was lost, and its holders would never
+// notice that they have lost the lock.
 func (ref *readerRef) beginRound(r *round) {
 	ref.entries.mu.Lock()
 	defer ref.entries.mu.Unlock()
@@ -108,6 +149,8 @@ func (ref *readerRef) beginRound(r *round) {
 	}
 }
 
+// permit returns the step if its token agrees with the steps of the entry's other readers. Otherwise
+// it returns a step that fails the attempt.
 func (ref *readerRef) permit(step vote.Step) vote.Step {
 	ref.entries.mu.Lock()
 	defer ref.entries.mu.Unlock()
@@ -116,7 +159,9 @@ func (ref *readerRef) permit(step vote.Step) vote.Step {
 	return permitted
 }
 
-// mayStart also makes the entry the current one, because a quorum has it.
+// mayStart reports whether a reader that was granted the lock may start its lease, which it must not
+// do after it has left the entry. If it may, it counts as a holder from now on. Its entry also
+// becomes the one that new readers join, because a quorum has that entry.
 func (ref *readerRef) mayStart() bool {
 	ref.entries.mu.Lock()
 	defer ref.entries.mu.Unlock()
@@ -129,6 +174,30 @@ func (ref *readerRef) mayStart() bool {
 	return true
 }
 
+// hinderedByEntry reports whether the failed attempt of a reader might have succeeded with a new
+// entry. That is so if the entry did not permit the token, or if the lock is free but too few
+// masters still have the entry.
+func (a *attempt) hinderedByEntry() bool {
+	ref := a.readerRef()
+	ref.entries.mu.Lock()
+	overruled := ref.overruled
+	ref.entries.mu.Unlock()
+	b := a.round.snapshot()
+	entryIsLost := a.round.Joins && b.Free() && !b.Won()
+	return overruled || entryIsLost
+}
+
+// retireEntry keeps new readers from joining this reader's entry, because the masters have lost the
+// entry or have given it another token.
+func (ref *readerRef) retireEntry() {
+	ref.entries.mu.Lock()
+	defer ref.entries.mu.Unlock()
+	ref.entries.retire(ref.entry)
+}
+
+// leave takes the reader out of its entry, and reports whether the entry has no readers left. Only
+// then may the caller send a release. In that case, leave also starts the repeated releases that
+// former readers have postponed.
 func (ref *readerRef) leave() bool {
 	ref.entries.mu.Lock()
 	ref.remove()
@@ -140,7 +209,11 @@ func (ref *readerRef) leave() bool {
 	return ended
 }
 
-// remove takes the reader out of its entry, once. The caller holds entries.mu.
+// remove takes the reader out of the counts of its entry, unless it has already left. The caller
+// holds entries.mu.
+//
+// If no holder remains, the entry takes no new readers. Otherwise failing attempts that overlap
+// could put off its release forever.
 func (ref *readerRef) remove() {
 	if ref.left {
 		return
@@ -152,10 +225,12 @@ func (ref *readerRef) remove() {
 		ref.entry.holders--
 	}
 	if ref.entry.holders == 0 {
-		ref.entries.retire(ref.entry) // otherwise failing attempts that overlap would put off its release forever
+		ref.entries.retire(ref.entry)
 	}
 }
 
+// postpone reports whether a release must not be repeated yet, because readers still use the entry.
+// It then stores the masters, so that the last reader repeats the release on them.
 func (ref *readerRef) postpone(masters []int) bool {
 	ref.entries.mu.Lock()
 	defer ref.entries.mu.Unlock()
@@ -166,65 +241,83 @@ func (ref *readerRef) postpone(masters []int) bool {
 	return inUse
 }
 
-// rollBack asks all masters, because a master that has refused a reader may still have its entry.
-//
-// A waiter sees all readers as one holder. So attempts that all fail can look like a held lock, and each must wake it as a holder would.
-// A caller with a ticket passes a free lock on after its next poll instead. Its rollback would wake itself and all other waiting readers.
+// rollBack sends the release of a failed attempt. It sends it to all masters, because a master that
+// has refused this reader may still have the entry.
 func (ref *readerRef) rollBack(r *round, acquired vote.Ballot) {
 	switch {
-	case ref.shared(): // the release of a shared entry may stand for that of a holder
+	case ref.entryWasShared():
+		// A holder may have left the entry earlier without a request, so this release stands for its
+		// release too.
 		r.wakeNext()
 	case ref.claim.ticket != "":
+		// The caller passes a free lock on after its next poll. A handover here would wake the
+		// caller itself, and all other waiting readers.
 		r.Wake, r.Announce = false, false
 	case slices.ContainsFunc(acquired.Votes, vote.Vote.HasKey):
+		// A waiter sees all readers as one holder, so attempts that all fail can look like a held
+		// lock. Each of them must wake the waiter, as a holder would.
 		r.wakeNext()
 	}
 	r.send()
 }
 
-// wakeNext lets a release hand the lock over. No caller reads its replies, so the check is planned in any case.
+// wakeNext makes a release hand the lock over to the next waiter. No caller learns from the replies
+// whether there was a waiter, so wakeNext always plans the checks of the handover.
 func (r *round) wakeNext() {
 	r.Wake, r.Announce = true, true
 	r.core.watchHandover(r.Name, r.settings)
 }
 
-func (ref *readerRef) shared() bool {
+// entryWasShared reports whether the reader's entry has ever had two readers at the same time.
+func (ref *readerRef) entryWasShared() bool {
 	ref.entries.mu.Lock()
 	defer ref.entries.mu.Unlock()
-	return ref.entry.shared
+	return ref.entry.wasShared
 }
 
-// retireEntry keeps new readers from an entry that the masters have lost, or have with another token.
-func (ref *readerRef) retireEntry() {
-	ref.entries.mu.Lock()
-	defer ref.entries.mu.Unlock()
-	ref.entries.retire(ref.entry)
+// concludeLeave ends the release of a reader that sends no request, because other readers still use
+// its entry. It calls the trace and returns the result of the release. Without replies, only the
+// reader's lease can tell whether the reader still had the lock.
+func (g *grant) concludeLeave(lapsed bool) error {
+	err := g.lapseError(lapsed)
+	if f := g.claim.settings.trace.Released; f != nil {
+		f(g.claim.name, g.claim.core.since(g.claim.start), err)
+	}
+	return err
 }
 
-// expire removes a reader that has neither extended nor released for a TTL. Other readers may have prolonged the entry beyond that, so
-// the last one releases it.
+// expire runs when a reader's TTL has passed without a release. Unless the reader has extended its
+// lease, expire takes it out of its entry. The last reader of a shared entry also releases the
+// entry, because the other readers may have prolonged it beyond this reader's TTL.
 func (ref *readerRef) expire() {
-	if ref.stays() {
+	wasGranted := ref.removeUnlessGranted()
+	if wasGranted && ref.renewExpiry() {
 		return
 	}
-	if c := ref.claim; c.giveUp(0) && ref.shared() && !c.core.closed() {
+	c := ref.claim
+	wasLast := c.giveUp(0)
+	if wasLast && ref.entryWasShared() && !c.core.closed() {
 		r := c.prepareRelease(new(round))
 		r.wakeNext()
 		r.send()
 	}
 }
 
-// stays sets the timer again if the reader has extended its lease. Otherwise it ensures that the reader has no lease, now or later.
-func (ref *readerRef) stays() bool {
+// removeUnlessGranted reports whether the reader has been granted the lock. If not, it removes the
+// reader from its entry, so that no lease can start later. An attempt is still open after a whole
+// TTL if a callback has blocked it, or has panicked.
+func (ref *readerRef) removeUnlessGranted() (wasGranted bool) {
 	ref.entries.mu.Lock()
-	holds := ref.holds
-	if !holds { // a callback has blocked the attempt, or has panicked
+	defer ref.entries.mu.Unlock()
+	if !ref.holds {
 		ref.remove()
 	}
-	ref.entries.mu.Unlock()
-	if !holds {
-		return false
-	}
+	return ref.holds
+}
+
+// renewExpiry reports whether the reader has extended its lease, and then sets the expiry timer
+// again. Otherwise it ends the lease, so that no late extension can revive it.
+func (ref *readerRef) renewExpiry() (extended bool) {
 	life := ref.claim.lease.KeyLife()
 	if life <= 0 {
 		ref.claim.lease.End(ErrExpired)
@@ -236,13 +329,4 @@ func (ref *readerRef) stays() bool {
 		ref.expiry = ref.claim.core.clock.AfterFunc(life, ref.expire)
 	}
 	return true
-}
-
-// concludeLeave is concludeRelease for a reader whose entry stays on the masters. Only its lease can tell whether it still had the lock.
-func (g *grant) concludeLeave(lapsed bool) error {
-	err := g.lapseError(lapsed)
-	if f := g.claim.settings.trace.Released; f != nil {
-		f(g.claim.name, g.claim.core.since(g.claim.start), err)
-	}
-	return err
 }
