@@ -13,76 +13,53 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// A poller is a client without a ticket: one of another library, of version 0.1, or without the rights for channels. It never finds a lock
-// free that goes from handover to handover. So some releases begin a gap, in which the client's own callers stay back.
+// A busy lock is never free, because each release reserves it for the next ticket. So a client
+// without a ticket would never get it. That is a client of another library, of version 0.1, or one
+// whose user may not use channels. For these clients, some releases leave a gap: the client keeps
+// its own callers back, and asks for the handover only when the gap ends.
 //
-// Every gap ends with a handover. But any client may take the lock before that. So a holder that may have done so hands the lock over at once.
-
+//	gap    length  how often     for whom
+//	long   300 ms  every 750 ms  another library, for 5 minutes after a waiter has seen it hold the lock
+//	short    5 ms  every 100 ms  all other clients without a ticket
+//
+// A long gap leaves the lock free. A short gap usually keeps back only the callers of this client,
+// and the release still wakes the next waiter. legacy.go has the exception.
+//
+// A gap has three parts. Waiters note which kinds of holders they meet (noteHolder). A release
+// begins the gap (leaveGap). Callers stay back until the gap ends (awaitGap).
+//
+// Every gap ends with a handover, but any client may take the lock before that, and so pass the
+// waiters. A holder that may have done so hands the lock over at once, so that it cannot pass them
+// again. Safety does not depend on gaps.
 const (
-	// Other libraries get long gaps. They follow the masters' time, so that all clients leave the same ones.
-	longGap    = 300 * time.Millisecond // longer than the pauses of redsync, which are up to 250 ms
+	// A long gap takes the last longGap of each longPeriod. The periods follow the masters' time, so
+	// that all clients pause together. longGap is longer than the pauses of redsync, which are up to
+	// 250 ms.
+	longGap    = 300 * time.Millisecond
 	longPeriod = 750 * time.Millisecond
 
-	// All other pollers get short gaps.
+	// A short gap lasts at least minShortGap. A busy lock has one in each shortPeriod.
 	minShortGap = 5 * time.Millisecond
 	shortPeriod = 100 * time.Millisecond
 
-	// For so long, the client expects a poller after it has seen such a holder.
+	// otherLibraryStay is how long the client leaves long gaps after it has seen another library
+	// hold the lock.
 	otherLibraryStay = 5 * time.Minute
-	oldVersionStay   = 10 * time.Second
-
-	maxPolledLocks = 1024
 )
 
-// polledLocks has the locks that have a gap, or for which the client expects pollers. Its times are on the boot-time clock.
-type polledLocks struct {
-	until atomic.Int64 // the latest of all, so that other locks need no mutex
+// shortGap returns how long a lock must stay free so that a client without a ticket can react to a
+// message and take it.
+func (c *core) shortGap() time.Duration { return minShortGap + 2*c.roundTrip() }
 
-	mu     checked.Mutex
-	byName map[string]polledLock
+// sinceGap returns how long ago the last gap has ended, if each period of the masters' time ends
+// with a gap of this length. During a gap, the result is negative, and says how much of the gap is
+// left.
+func (c *core) sinceGap(gap, period time.Duration, now clock.Reading) time.Duration {
+	sinceStart := (c.masters.Time(now) + gap.Microseconds()) % period.Microseconds()
+	return time.Duration(sinceStart)*time.Microsecond - gap
 }
 
-type polledLock struct {
-	otherLibrary, oldVersion time.Duration // until when the client expects each
-	served                   bool          // it has had the lock beside the other library; until then, it does not stay back
-	gapEnd                   time.Duration // of the client's own gap; 0 once the handover is sent
-}
-
-// until returns when the entry is no longer needed. The timer of a gap may be late.
-func (l polledLock) until() time.Duration {
-	return max(l.otherLibrary, l.oldVersion, l.gapEnd+min(l.gapEnd, longGap))
-}
-
-func (all *polledLocks) find(name string, now time.Duration) polledLock {
-	if int64(now) >= all.until.Load() {
-		return polledLock{}
-	}
-	all.mu.Lock()
-	defer all.mu.Unlock()
-	return all.byName[name]
-}
-
-func (all *polledLocks) update(name string, now time.Duration, change func(*polledLock)) {
-	all.mu.Lock()
-	defer all.mu.Unlock()
-	lock, known := all.byName[name]
-	if change(&lock); lock.until() <= now {
-		delete(all.byName, name)
-		return
-	}
-	if all.byName == nil {
-		all.byName = map[string]polledLock{}
-	}
-	if !known && len(all.byName) == maxPolledLocks {
-		maps.DeleteFunc(all.byName, func(_ string, other polledLock) bool { return other.until() < now+otherLibraryStay/2 })
-	}
-	if known || len(all.byName) < maxPolledLocks {
-		all.byName[name] = lock
-		all.until.Store(max(all.until.Load(), int64(lock.until())))
-	}
-}
-
-// noteRivals notes the holders that have refused the last attempt.
+// noteRivals calls noteHolder for each holder that has refused the waiter's last attempt.
 func (w *waiter) noteRivals() {
 	for _, master := range w.refusal.Masters() {
 		if held, ok := master.Err.(*heldError); ok {
@@ -91,92 +68,140 @@ func (w *waiter) noteRivals() {
 	}
 }
 
-// noteHolder runs when the waiter finds the lock taken. value is "" if it is not known.
+// noteHolder remembers that the lock needs gaps if its holder is a client without a ticket. value is
+// that of the holder's key, or "" if the waiter does not know it. With [WithOtherLibraries], every
+// holder but one of version 0.1 counts as another library.
 func (w *waiter) noteHolder(value string) {
-	polled, now := &w.client.core.polled, w.settings.clock.Now().Boot
+	records, now := &w.client.core.polled, w.settings.clock.Now().Boot
 	switch {
-	case keyspace.IsRandomPart(value):
-		polled.update(w.name, now, func(l *polledLock) { l.oldVersion = now + oldVersionStay })
+	case isOfOldVersion(value):
+		records.update(w.name, now, func(r *gapRecord) { r.oldVersionUntil = now + oldVersionStay })
 	case w.settings.otherLibraries || isOfOtherLibrary(value):
-		polled.update(w.name, now, func(l *polledLock) { l.otherLibrary = now + otherLibraryStay })
+		records.update(w.name, now, func(r *gapRecord) { r.otherLibraryUntil = now + otherLibraryStay })
 	}
 }
 
+// isOfOtherLibrary reports whether the value of a key is none that this version writes.
 func isOfOtherLibrary(value string) bool {
-	return value != "" && keyspace.OwnerOf(value) == "" && value != transport.SharedHolder && !transport.IsReservation(value)
+	isOurs := keyspace.OwnerOf(value) != "" || value == transport.SharedHolder || transport.IsReservation(value)
+	return value != "" && !isOurs
 }
 
-// shortGap returns how long a lock must stay free so that a waiter of version 0.1 can take it.
-func (c *core) shortGap() time.Duration { return minShortGap + 2*c.roundTrip() }
-
-// sinceGap returns how long ago a gap has ended, if each period of the masters' time ends with one. During a gap, it is negative.
-func (c *core) sinceGap(gap, period time.Duration, now clock.Reading) time.Duration {
-	sinceStart := (c.masters.Time(now) + gap.Microseconds()) % period.Microseconds()
-	return time.Duration(sinceStart)*time.Microsecond - gap
-}
-
-// leaveGap lets a release begin a gap if one is due.
-func (g *grant) leaveGap(r *round) {
-	core, now := r.core, r.start.Boot
-	lock := core.polled.find(r.Name, now)
-	otherLibrary, oldVersion := now < lock.otherLibrary && r.settings.exclusive(), now < lock.oldVersion
-	if otherLibrary && !lock.served {
-		core.polled.update(r.Name, now, func(l *polledLock) { l.served = true })
+// leaveGap runs before a release is sent. If a gap is due, it changes the release and begins the gap.
+func (g *grant) leaveGap(release *round) {
+	now := release.start.Boot
+	record := release.core.polled.find(release.Name, now)
+	besideOtherLibrary := record.expectsOtherLibrary(now) && release.settings.exclusive()
+	if besideOtherLibrary && !record.hadLock {
+		release.core.polled.update(release.Name, now, func(r *gapRecord) { r.hadLock = true })
 	}
-	used := now - g.claim.start.Boot + core.roundTrip() // with the handover before it, so that the holds of a busy lock cover all its time
-	long := otherLibrary && core.sinceGap(longGap, longPeriod, r.start) < now-g.grantedAt
-	short := oldVersion && r.Wake || core.sinceGap(0, shortPeriod, r.start) < used
-	if r.Keep > 0 || !long && !short {
+	switch {
+	case release.Keep > 0: // the minimum hold keeps the lock taken, so a gap would be of no use
+	case besideOtherLibrary && g.heldDuringLongGap(release):
+		g.leaveLongGap(release)
+	case record.owesGapToOldVersion(release) || g.heldAtEndOfShortPeriod(release):
+		g.leaveShortGap(release, record)
+	}
+}
+
+// heldDuringLongGap reports whether the time from the grant to the release overlaps a long gap.
+func (g *grant) heldDuringLongGap(release *round) bool {
+	held := release.start.Boot - g.grantedAt
+	return release.core.sinceGap(longGap, longPeriod, release.start) < held
+}
+
+// heldAtEndOfShortPeriod reports whether a short period has ended while this holder used the lock.
+// That time includes the attempt and the handover before it, so that each period of a busy lock ends
+// in the time of some holder.
+func (g *grant) heldAtEndOfShortPeriod(release *round) bool {
+	used := release.start.Boot - g.claim.start.Boot + release.core.roundTrip()
+	return release.core.sinceGap(0, shortPeriod, release.start) < used
+}
+
+// leaveLongGap makes the release leave the lock free, and begins a long gap. But if the holder may
+// have passed the waiters, the release hands the lock over at once.
+func (g *grant) leaveLongGap(release *round) {
+	tenure := g.endTenure(release)
+	release.Wake = !tenure.waitedInLine
+	release.core.beginGap(release.Name, longGap, release.settings)
+}
+
+// leaveShortGap makes the release hand the lock over, and keeps the waiting callers of this client
+// back for a moment. If no other client has a ticket, the lock is free during that moment.
+func (g *grant) leaveShortGap(release *round, record gapRecord) {
+	tenure := g.endTenure(release)
+	release.Wake = true
+	offerToOldVersion(release, tenure)
+	if !tenure.callersWait {
 		return
 	}
-	from, callersWait := g.queues.EndTenure(&g.lease, now)
-	inOrder := from == queue.FromList || g.claim.ticket != ""
-	if long {
-		r.Wake = !inOrder
-		core.beginGap(r.Name, longGap, r.settings)
-		return
+	length := minShortGap
+	if release.Yield || record.expectsOldVersion(release.start.Boot) {
+		length = release.core.shortGap()
 	}
-	// Only the masters know whether a waiter of version 0.1 is there. A lone caller that awaits their reply can still stay back.
-	awaitsReply := from == queue.FromQueue && !callersWait && r.settings.maxWait > 0 && !r.settings.releaseReturnsAtOnce
-	r.Wake, r.Announce = true, r.Announce || inOrder || callersWait
-	r.Yield = r.Announce && (inOrder || awaitsReply)
-	if callersWait && (r.Yield || oldVersion) {
-		core.beginGap(r.Name, core.shortGap(), r.settings)
-	} else if callersWait {
-		core.beginGap(r.Name, minShortGap, r.settings)
-	}
+	release.core.beginGap(release.Name, length, release.settings)
 }
 
-// beginGap keeps the client's callers back for a time, and then hands the lock over. It replaces an earlier gap.
+// An endedTenure describes the tenure that a gap ends. A tenure is the time for which a client
+// passes a lock among its own callers.
+type endedTenure struct {
+	// origin says how the first caller of the tenure has got the lock.
+	origin queue.Origin
+
+	// waitedInLine is true if that caller or the last holder has waited with a ticket. Otherwise the
+	// client may have taken the lock during a gap, and passed the waiters.
+	waitedInLine bool
+
+	// callersWait is true if more callers of this client wait for the lock.
+	callersWait bool
+}
+
+// endTenure ends the client's tenure with this release, even if the tenure has time left.
+func (g *grant) endTenure(release *round) endedTenure {
+	origin, callersWait := g.queues.EndTenure(&g.lease, release.start.Boot)
+	waitedInLine := origin == queue.FromList || g.claim.ticket != ""
+	return endedTenure{origin: origin, waitedInLine: waitedInLine, callersWait: callersWait}
+}
+
+// beginGap keeps the client's callers away from a lock for a time, and then asks the masters to hand
+// the lock over. The new gap replaces an earlier gap of the same lock.
 func (c *core) beginGap(name string, length time.Duration, s *settings) {
 	now := c.clock.Now().Boot
 	end := now + length
-	c.polled.update(name, now, func(l *polledLock) { l.gapEnd = end })
+	c.polled.update(name, now, func(r *gapRecord) { r.gapEnd = end })
 	c.runInBackground(func() {
 		c.clock.Sleep(c.lifetime, end-c.clock.Now().Boot)
-		now := c.clock.Now().Boot
-		if c.polled.find(name, now).gapEnd > end {
-			return
-		}
-		c.leave(name, "", true, s)
-		c.polled.update(name, now, func(l *polledLock) {
-			if l.gapEnd == end {
-				l.gapEnd = 0
-			}
-		})
+		c.endGap(name, end, s)
 	})
 }
 
-// gapLeft returns for how long callers must stay back, and whether the client owes the handover.
-func (c *core) gapLeft(name string, s *settings, now clock.Reading) (left time.Duration, owed bool) {
-	lock := c.polled.find(name, now.Boot)
+// endGap asks for the handover that ends a gap, unless another gap has begun that ends later.
+func (c *core) endGap(name string, end time.Duration, s *settings) {
+	now := c.clock.Now().Boot
+	if replaced := c.polled.find(name, now).gapEnd > end; replaced {
+		return
+	}
+	c.leave(name, "", true, s)
+	c.polled.update(name, now, func(r *gapRecord) {
+		if r.gapEnd == end {
+			r.gapEnd = 0
+		}
+	})
+}
+
+// gapLeft returns how long a caller must stay back from a lock, and whether the client has yet to
+// ask for the handover that ends its own gap. Readers and callers for a slot never stay back.
+func (c *core) gapLeft(name string, s *settings, now clock.Reading) (left time.Duration, owesHandover bool) {
+	record := c.polled.find(name, now.Boot)
 	if !s.exclusive() {
 		return 0, false
 	}
-	if lock.served && now.Boot < lock.otherLibrary {
-		left = -c.sinceGap(longGap, longPeriod, now)
+	var ofLongGap time.Duration
+	if record.hadLock && record.expectsOtherLibrary(now.Boot) {
+		ofLongGap = -c.sinceGap(longGap, longPeriod, now)
 	}
-	return max(left, lock.gapEnd-now.Boot, 0), lock.gapEnd != 0
+	ofOwnGap := record.gapEnd - now.Boot
+	return max(ofLongGap, ofOwnGap, 0), record.gapEnd != 0
 }
 
 // awaitGap waits until the present gap has ended, the masters call the waiter, or the waiter can
@@ -188,20 +213,38 @@ func (w *waiter) awaitGap(now clock.Reading) {
 		return
 	}
 	stay := min(gap, w.spareTime())
-	isLong := stay > 2*core.shortGap()
-	if isLong && w.reason == nil {
-		w.reason = fmt.Errorf("redlock: acquire %q: %w: or left free for a moment, for clients of another library", w.name, ErrHeld)
+	if isLong := stay > 2*core.shortGap(); isLong {
+		w.prepareLongStay(stay)
 	}
-	if isLong && !w.ticket.drawn() && stay < w.timeLeft() && w.drawTicket() {
-		w.poll() // clients that know of no gap must not pass the waiter meanwhile
-	}
-	for calls := 0; !w.called && core.since(now) < stay && w.mayWait(); {
-		calls += w.inbox.Wait(w.ctx, min(stay-core.since(now), w.timeLeft()), w.reason) // the masters may call at different times
-		w.called = calls >= w.client.settings.need
-	}
+	w.stayBack(now, stay)
 	leavesEarly := stay < gap || w.timeLeft() <= 0
-	if !w.called && w.interrupted() == nil && (owesHandover || leavesEarly) {
+	asksUncalled := !w.called && w.interrupted() == nil
+	if asksUncalled && (owesHandover || leavesEarly) {
 		core.leave(w.name, "", true, w.settings) // the attempt must not overtake the handover
+	}
+}
+
+// prepareLongStay runs before a waiter stays back for a long gap. It stores the gap as the reason
+// for the wait. It also enters the masters' lists, so that clients that know of no gap cannot pass
+// the waiter meanwhile.
+func (w *waiter) prepareLongStay(stay time.Duration) {
+	if w.reason == nil {
+		const format = "redlock: acquire %q: %w: or left free for a moment, for clients of another library"
+		w.reason = fmt.Errorf(format, w.name, ErrHeld)
+	}
+	needsPlace := !w.ticket.drawn() && stay < w.timeLeft()
+	if needsPlace && w.drawTicket() {
+		w.poll()
+	}
+}
+
+// stayBack sleeps until stay has passed since start. Only the call of a quorum ends the sleep early,
+// or the end of the caller's wait. The masters may call at different times, so their calls add up.
+func (w *waiter) stayBack(start clock.Reading, stay time.Duration) {
+	core := w.client.core
+	for calls := 0; !w.called && core.since(start) < stay && w.mayWait(); {
+		calls += w.inbox.Wait(w.ctx, min(stay-core.since(start), w.timeLeft()), w.reason)
+		w.called = calls >= w.client.settings.need
 	}
 }
 
@@ -214,4 +257,87 @@ func (w *waiter) spareTime() time.Duration {
 		return clock.Forever
 	}
 	return max(time.Until(deadline)-tripsAfterGap*w.client.core.roundTrip(), 0) / 2
+}
+
+// A gapRecord is what a client remembers about the gaps of one lock. Its times are on the boot-time
+// clock. The zero value stands for a lock about which the client knows nothing.
+type gapRecord struct {
+	// otherLibraryUntil is the time until which the client expects another library to want the lock.
+	otherLibraryUntil time.Duration
+
+	// oldVersionUntil is the same for a client of version 0.1, see legacy.go.
+	oldVersionUntil time.Duration
+
+	// hadLock is true once the client has released the lock while it expected another library. Only
+	// from then on do its callers stay back in every long gap.
+	hadLock bool
+
+	// gapEnd is the end of the gap that a release of this client has begun. It is 0 if there is no
+	// such gap, or if the client has asked for the handover that ends it.
+	gapEnd time.Duration
+}
+
+func (r gapRecord) expectsOtherLibrary(now time.Duration) bool { return now < r.otherLibraryUntil }
+
+// neededUntil returns the time from which the client may drop the record. A record outlives its gap,
+// because the timer that ends the gap may be late.
+func (r gapRecord) neededUntil() time.Duration {
+	forLateTimer := min(r.gapEnd, longGap) // 0 if there is no gap
+	return max(r.otherLibraryUntil, r.oldVersionUntil, r.gapEnd+forLateTimer)
+}
+
+// maxGapRecords bounds the records of a client.
+const maxGapRecords = 1024
+
+// polledLocks has a [gapRecord] for each lock that is in a gap, or for which the client expects a
+// client without a ticket.
+type polledLocks struct {
+	// neededUntil is the time from which none of the records is needed. Usually it has passed, and
+	// find then needs no mutex.
+	neededUntil atomic.Int64
+
+	// mu guards byName.
+	mu     checked.Mutex
+	byName map[string]gapRecord
+}
+
+// find returns a copy of the record of a lock, or the zero value.
+func (all *polledLocks) find(name string, now time.Duration) gapRecord {
+	if int64(now) >= all.neededUntil.Load() {
+		return gapRecord{}
+	}
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	return all.byName[name]
+}
+
+// update changes the record of a lock, and drops the record if it is no longer needed. It does not
+// store a new record for which there is no room.
+func (all *polledLocks) update(name string, now time.Duration, change func(*gapRecord)) {
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	record, known := all.byName[name]
+	if change(&record); record.neededUntil() <= now {
+		delete(all.byName, name)
+		return
+	}
+	if known || all.makeRoom(now) {
+		all.byName[name] = record
+		all.neededUntil.Store(max(all.neededUntil.Load(), int64(record.neededUntil())))
+	}
+}
+
+// makeRoom reports whether the map can take one more record. If the map is full, makeRoom first
+// drops all records but those of the locks that another library has held recently. The caller holds
+// mu.
+func (all *polledLocks) makeRoom(now time.Duration) bool {
+	if all.byName == nil {
+		all.byName = map[string]gapRecord{}
+	}
+	if len(all.byName) == maxGapRecords {
+		maps.DeleteFunc(all.byName, func(_ string, r gapRecord) bool {
+			return r.neededUntil() < now+otherLibraryStay/2
+		})
+	}
+	return len(all.byName) < maxGapRecords
 }

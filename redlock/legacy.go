@@ -2,49 +2,94 @@ package redlock
 
 import (
 	"slices"
+	"time"
 
 	"github.com/quorumlock/quorumlock/internal/keyspace"
+	"github.com/quorumlock/quorumlock/redlock/internal/queue"
 	"github.com/quorumlock/quorumlock/redlock/internal/vote"
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// Clients of version 0.1 have no tickets. They announce and await a release on the lock's own channel. They get short gaps.
-// While such a client waits, newer clients leave one gap in each shortPeriod. A client that has waited
-// for a holder of version 0.1 leaves a gap at each handover for the next oldVersionStay. A gap delays
-// the handover only while the lock's channel has a subscriber, as it does while a client of 0.1 waits.
+// Skip this file unless clients of versions 0.1 to 0.3, or users with the rights of version 0.1,
+// share your locks. It only lets them wait for the same locks as this version. Safety does not
+// depend on it.
+//
+// A client of version 0.1 has no ticket. It announces its releases on the lock's release channel,
+// and it listens on that channel while it waits. So this version does two things:
+//
+//   - It leaves short gaps for such a waiter (gap.go). There is one in each shortPeriod, and one at
+//     each handover after the client has seen a holder of version 0.1. The masters delay the handover
+//     only while the release channel has a subscriber, so the gaps cost little without such a waiter.
+//   - It subscribes to the release channel while it waits for such a holder.
+//
+// A waiter of version 0.3 has a ticket, but asks for a shorter reservation (reservedWithoutRollCall).
 
-// A follower is a waiter's subscription to the lock's own channel.
-type follower struct {
-	unsubscribe func() // nil if there is no subscription
+// oldVersionStay is how long the client leaves a gap at each handover after it has seen a holder of
+// version 0.1.
+const oldVersionStay = 10 * time.Second
+
+// isOfOldVersion reports whether the value of a key is that of version 0.1, which names no owner.
+func isOfOldVersion(value string) bool { return keyspace.IsRandomPart(value) }
+
+func (r gapRecord) expectsOldVersion(now time.Duration) bool { return now < r.oldVersionUntil }
+
+// owesGapToOldVersion reports whether a release would hand the lock over while the client expects a
+// waiter of version 0.1.
+func (r gapRecord) owesGapToOldVersion(release *round) bool {
+	return r.expectsOldVersion(release.start.Boot) && release.Wake
 }
 
-func (f *follower) stop() {
-	if f.unsubscribe != nil {
-		f.unsubscribe()
+// offerToOldVersion lets a release that begins a short gap serve a waiter of version 0.1. Only the
+// masters know whether there is one. With Announce, they publish the release on the release channel.
+// With Yield, they leave the lock free if that channel has a subscriber.
+func offerToOldVersion(release *round, tenure endedTenure) {
+	if tenure.waitedInLine || tenure.callersWait {
+		release.Announce = true
+	}
+	// A client that has not waited in line may yield only if it will not take the free lock itself,
+	// which would pass the waiters. A lone caller of Acquire that awaits the masters' reply learns
+	// of the gap in time, and stays back if it may wait.
+	loneCaller := tenure.origin == queue.FromQueue && !tenure.callersWait
+	staysBack := loneCaller && release.settings.maxWait > 0 && !release.settings.releaseReturnsAtOnce
+	release.Yield = release.Announce && (tenure.waitedInLine || staysBack)
+}
+
+// A releaseSubscription is a waiter's subscription to the release channel of its lock.
+type releaseSubscription struct {
+	// unsubscribe ends the subscription. It is nil if the waiter has not subscribed.
+	unsubscribe func()
+}
+
+func (s *releaseSubscription) stop() {
+	if s.unsubscribe != nil {
+		s.unsubscribe()
 	}
 }
 
-// followIfNeeded subscribes to the lock's own channel if the holder or this user's rights are those of version 0.1.
-func (w *waiter) followIfNeeded(v *view) {
+// subscribeToReleasesIfNeeded subscribes to the lock's release channel if a poll shows that no other
+// message will wake the waiter. That is so if the holder is of version 0.1, or if the waiter's own
+// user has only the rights of that version.
+func (w *waiter) subscribeToReleasesIfNeeded(v *view) {
 	holder, _ := v.Holder()
-	oldHolder := keyspace.IsRandomPart(holder) // its value has no owner
 	mayNotPublish := v.Taken() && keyspace.OwnerOf(holder) != "" && v.QuietFor(maxQuiet) == 0
 	mayNotQueue := slices.ContainsFunc(v.Votes, func(v vote.Vote) bool { return transport.DeniesKey(v.Err) })
-	oldRights := (mayNotPublish || mayNotQueue) && !v.connected
-	if w.follower.unsubscribe == nil && (oldHolder || oldRights) {
-		w.follower.unsubscribe = w.client.subscriptions.Follow(w.name, w.onRelease())
+	hasOldRights := (mayNotPublish || mayNotQueue) && !v.connected
+	isNeeded := isOfOldVersion(holder) || hasOldRights
+	if isNeeded && w.releases.unsubscribe == nil {
+		w.releases.unsubscribe = w.client.subscriptions.SubscribeToReleases(w.name, w.onRelease())
 	}
 }
 
-// onRelease returns the receiver of the messages on the lock's own channel. A release of version 0.1 hands nothing over, and its client may
-// ask again at once. So the receiver asks for the handover, without a poll before.
+// onRelease returns the function that receives the messages on the lock's release channel.
 func (w *waiter) onRelease() func(message string) {
 	core, subscriptions, in, name, s := w.client.core, w.client.subscriptions, w.inbox, w.name, w.settings
 	return func(message string) {
 		switch {
-		case !subscriptions.Connected():
+		case !subscriptions.Connected(): // the masters cannot call the waiter, so it must poll the lock
 			in.Post(core.roundTrip(), false)
 		case message != transport.Announcement:
+			// A release of version 0.1 hands nothing over, and its client may ask again at once. So
+			// the waiter asks for the handover, and loses no time with a poll before that.
 			core.leave(name, "", true, s)
 			in.Post(core.shortGap(), false)
 		}

@@ -83,8 +83,8 @@ type waiter struct {
 	// priority is used only by a reader that fails again and again, see readers_priority.go.
 	priority writerPriority
 
-	// follower is used only beside clients of version 0.1, see legacy.go.
-	follower follower
+	// releases is used only beside clients of version 0.1, see legacy.go.
+	releases releaseSubscription
 }
 
 // run returns the lock, or the reason for the wait. taken says that the client already knows of
@@ -208,7 +208,7 @@ func (w *waiter) awaitTurn() error {
 		v := w.poll()
 		holder, _ := v.Holder()
 		w.noteHolder(holder)
-		w.followIfNeeded(&v)
+		w.subscribeToReleasesIfNeeded(&v)
 		if v.worthAttempt(wasFree) {
 			return nil
 		}
@@ -389,6 +389,6 @@ func (w *waiter) leave(granted bool) {
 	} else {
 		w.removeTicket(true)
 	}
-	w.follower.stop()
+	w.releases.stop()
 	w.client.subscriptions.Done()
 }

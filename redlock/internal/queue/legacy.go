@@ -6,13 +6,19 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// maxFollowed bounds the locks whose own channels a client follows. Each needs a connection to every master.
-const maxFollowed = 16
+// Skip this file unless clients of version 0.1, or users with the rights of that version, share your
+// locks. They announce a release on a channel of the lock, and not on the channel of a waiting
+// client.
 
-// Follow subscribes to the channel on which the releases of one lock are announced. It returns nil if it follows too many.
-func (s *Subscriptions) Follow(name string, notify func(message string)) (unsubscribe func()) {
-	if s.followed.Add(1) > maxFollowed {
-		s.followed.Add(-1)
+// maxReleaseChannels bounds the release channels to which a client subscribes, because each needs a
+// connection to every master.
+const maxReleaseChannels = 16
+
+// SubscribeToReleases passes the messages on the release channel of one lock to notify, until the
+// caller unsubscribes. It returns nil if the client already has too many such subscriptions.
+func (s *Subscriptions) SubscribeToReleases(name string, notify func(message string)) (unsubscribe func()) {
+	if s.releaseChannels.Add(1) > maxReleaseChannels {
+		s.releaseChannels.Add(-1)
 		return nil
 	}
 	ctx, cancel := context.WithCancel(s.queues.lifetime)
@@ -21,6 +27,6 @@ func (s *Subscriptions) Follow(name string, notify func(message string)) (unsubs
 	}
 	return func() {
 		cancel()
-		s.followed.Add(-1)
+		s.releaseChannels.Add(-1)
 	}
 }

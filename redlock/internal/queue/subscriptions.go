@@ -19,9 +19,9 @@ const subscriptionIdle = 10 * time.Second
 
 // Subscriptions are the connections on which the masters wake this client, one per master. They are open while there are waiters.
 type Subscriptions struct {
-	queues   *Set
-	masters  []transport.Subscriber
-	followed atomic.Int32
+	queues          *Set
+	masters         []transport.Subscriber
+	releaseChannels atomic.Int32
 
 	mu        checked.Mutex
 	waiters   int
