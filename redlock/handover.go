@@ -59,13 +59,18 @@ func (w *waiter) reservationLimit() time.Duration {
 // handovers has the locks that this client has just handed over, and still checks. The next waiters in
 // line may all have vanished while the later ones sleep, so no other client would ask the masters.
 type handovers struct {
+	// mu guards byName, and each handover in it.
 	mu     checked.Mutex
 	byName map[string]*handover
 }
 
+// A handover has the checks that are planned for one lock.
 type handover struct {
-	lastCheck time.Duration // when the last check is due, on the boot-time clock
-	timer     timer.Timer   // for the next check
+	// lastCheck is when the last check is due, on the boot-time clock.
+	lastCheck time.Duration
+
+	// timer starts the next check.
+	timer timer.Timer
 }
 
 // watchHandover plans the checks of a handover. The handovers of a busy lock share their checks.

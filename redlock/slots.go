@@ -9,7 +9,17 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// MaxSlots is the limit of [WithSlots]. A request for any free slot names the keys of all slots.
+// A lock with [WithSlots] is a row of ordinary locks, its slots, which share one list of waiting
+// clients. A caller usually asks the masters for any slot. The replies show on which slot a quorum
+// agrees, and from then on the attempt is that for an ordinary lock. docs/design/proofs/slots.md has
+// the rules.
+//
+// If callers must wait, only the one at the front of the client's queue waits on the masters. The
+// replies that grant its slot also show which other slots are free. The caller offers each of these
+// slots to one caller behind it, and those callers then ask at the same time, each for its own slot.
+
+// MaxSlots is the largest number of slots that [WithSlots] accepts. There is a limit because a
+// request for any free slot names the keys of all slots.
 const MaxSlots = 256
 
 // Slot returns the slot of a lock with [WithSlots], from 0 to n-1. It returns 0 for other locks.
@@ -18,19 +28,23 @@ func (l *Lock) Slot() int { return int(l.grant.claim.kind.Slot) }
 // slotted is the [kind] of a lock with several slots.
 type slotted struct {
 	ordinary
+
+	// slots is the number of slots.
 	slots int16
 }
 
 func (k slotted) onMasters() transport.Kind { return transport.Kind{Slots: k.slots} }
 
-// ask chooses the slot in the first round. An attempt never changes it, because a late request for one slot deletes the keys of the others.
+// ask runs one round that asks for the lock. The first round of an attempt asks for any slot, and
+// chooses one. Later rounds ask only for that slot. An attempt must never change its slot, because a
+// late request for one slot deletes the attempt's keys in all other slots.
 func (k slotted) ask(ctx context.Context, a *attempt) {
 	if a.round != nil {
 		k.ordinary.ask(ctx, a)
 		return
 	}
 	c := &a.grant.claim
-	c.kind.Slot = int16(crc32.ChecksumIEEE([]byte(c.value)) % uint32(k.slots)) // begin at a random one, so that rivals seldom meet
+	c.kind.Slot = k.preferredSlot(c.value)
 	r := a.nextRound()
 	choice := acceptAnySlot(r)
 	r.run(ctx, untilWonOrTaken)
@@ -38,31 +52,43 @@ func (k slotted) ask(ctx context.Context, a *attempt) {
 	c.slotScan = r
 }
 
+// preferredSlot returns the slot at which the masters begin to search for a free one. It depends on
+// the random value of the attempt, so that rivals seldom ask for the same slot.
+func (k slotted) preferredSlot(value string) int16 {
+	return int16(crc32.ChecksumIEEE([]byte(value)) % uint32(k.slots))
+}
+
 func (slotted) nextMove(b vote.Ballot, s vote.Standing) vote.Move { return vote.NextSlotMove(&b, s) }
 
+// adjustPoll makes a poll ask whether the waiter can have any of the slots.
 func (slotted) adjustPoll(_ *waiter, r *round) { acceptAnySlot(r) }
 
-// adjustRound limits a release to one slot if all masters have granted the chosen one.
+// adjustRound lets a release name only the chosen slot if all masters have granted that slot.
+// Otherwise the release names all slots, because a master may have granted another one.
 func (slotted) adjustRound(r *round) {
 	r.OnlySlot = r.Op == transport.OpRelease && decide(r.claim.slotScan, vote.Unanimous)
 }
 
-// returnTicket passes on what is still reserved for the ticket. The waiting clients get the free slots before the next callers ask for them.
+// returnTicket removes the ticket of a waiter that has got a slot, and asks the masters to hand over
+// all slots that are free or still reserved for that ticket. So the other waiting clients get these
+// slots before the next callers of this client ask for them.
 func (slotted) returnTicket(w *waiter) { w.removeTicket(true) }
 
+// acceptAnySlot makes a round ask for any slot. After the round, the result says which slot was chosen.
 func acceptAnySlot(r *round) *vote.SlotChoice {
 	choice := new(vote.SlotChoice)
 	r.AnySlot, r.choice = true, choice
 	return choice
 }
 
-// Only the caller at the front of a queue waits for a slot on the masters. The replies that grant its slot also show which others are free.
-// It offers each of these to one caller behind it, and these callers ask at the same time.
-
-// maxScannedSlots bounds the slots that callers outside the queues ask for at one time. The rest of a burst gets offers, which cost far less.
+// maxScannedSlots bounds the work that a burst of new callers gives the masters. A request for any
+// slot makes a master read all slots of the lock. If the open requests of a client add up to more
+// slots than this, further callers enter the queue and wait for offers, which cost far less.
 const maxScannedSlots = 4 * MaxSlots
 
-// wait asks for any slot if it may. Then it waits for the front of the queue, or for an offer.
+// wait acquires a slot for a caller that may wait. The caller first asks for any slot, unless other
+// callers come first. Then it waits in the client's queue, until it is offered a slot or reaches the
+// front.
 func (k slotted) wait(a acquisition) (*Lock, error) {
 	l, over, err := k.askAtOnce(a)
 	if over {
@@ -81,7 +107,9 @@ func (k slotted) wait(a acquisition) (*Lock, error) {
 	}
 }
 
-// askAtOnce asks for any slot, unless that would pass other callers of this client. It reports whether the call is over.
+// askAtOnce asks for any slot without a place in the queue. It sends nothing if the caller has time
+// to wait, and would pass other callers of this client or add to a burst. over is true if l and err
+// are the result of the whole call.
 func (k slotted) askAtOnce(a acquisition) (l *Lock, over bool, err error) {
 	inBurst := a.client.scannedSlots.Add(int64(k.slots)) > maxScannedSlots
 	defer a.client.scannedSlots.Add(-int64(k.slots))
@@ -93,7 +121,9 @@ func (k slotted) askAtOnce(a acquisition) (l *Lock, over bool, err error) {
 	return l, a.endsWith(err), err
 }
 
-// takeOffer asks for the offered slot, and reports whether the call is over. Otherwise a caller at the front stays there.
+// takeOffer asks for the slot that the caller was offered in the queue. over is true if l and err
+// are the result of the whole call. A caller that has also reached the front of the queue leaves it
+// only in that case.
 func (k slotted) takeOffer(a acquisition, at queue.Place) (l *Lock, over bool, err error) {
 	over = true // even if a callback panics
 	defer func() {
@@ -107,16 +137,20 @@ func (k slotted) takeOffer(a acquisition, at queue.Place) (l *Lock, over bool, e
 	return l, a.endsWith(err), err
 }
 
-// granted offers the free slots to the next callers.
+// granted takes a caller that has got a slot out of the queue. It offers the other free slots to the
+// next callers.
 func (k slotted) granted(q *queue.Queue, g *grant, _ string) {
 	slotScan := g.claim.slotScan
 	free := decide(slotScan, slotScan.choice.(*vote.SlotChoice).OthersFree)
 	g.queues.OfferSlots(q, k.slots, free)
 }
 
-// offeredSlot is the [kind] of an attempt that knows its slot from the start. It competes as for an ordinary lock.
+// offeredSlot is the [kind] of an attempt that asks for one slot, which its caller was offered in
+// the queue. The attempt competes for that slot as for an ordinary lock.
 type offeredSlot struct {
 	slotted
+
+	// slot is the slot that was offered.
 	slot int16
 }
 

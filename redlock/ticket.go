@@ -10,10 +10,18 @@ import (
 // A ticket is a waiter's entry in the list of waiting clients that each master keeps for a lock.
 // The masters sort their lists by the tickets' times, so they all call the same waiter next.
 type ticket struct {
-	text    string // what the masters store; "" until the waiter has drawn the ticket
-	time    int64  // when the wait began, in microseconds of the masters' time
-	channel string // on which the masters wake the waiter
-	listed  bool   // its time is final: a quorum has answered a poll, or the ticket has been moved back
+	// text is what the masters store. It is "" until the waiter has drawn the ticket.
+	text string
+
+	// time is when the wait began, in microseconds of the masters' time.
+	time int64
+
+	// channel is the channel on which the masters wake the waiter.
+	channel string
+
+	// listed is true once the ticket's time is final: a quorum has answered a poll, or the waiter has
+	// moved the ticket behind a later one.
+	listed bool
 }
 
 func (t *ticket) drawn() bool { return t.text != "" }
