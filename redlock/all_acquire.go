@@ -10,30 +10,55 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/internal/vote"
 )
 
+// AcquireAll works through its sorted names from the first to the last. Suppose that it wants the
+// locks a to e, and that another client holds c:
+//
+//	try a b c d e  The attempts share their round trips. All but c are granted.
+//	keep a b       These locks come before the first refusal.
+//	give back d e  The holder of c may want them next.
+//	wait for c     The call waits as Acquire does.
+//	try d e        The same begins again with the remaining names.
+//
+// So a call never waits for a name while it has a later one, and two calls cannot wait for each other.
 const (
-	// creditPerName is how many attempts AcquireAll may waste for each of its names, and again for each lock that it keeps. So its load
-	// grows with the number of names, not with its square.
+	// creditPerName is how many attempts a call may waste for each of its names, and again for each
+	// lock that it keeps. An attempt is wasted if the call does not keep its lock. With this bound,
+	// the load grows with the number of names, and not with its square.
 	creditPerName = 2
 
-	// giveBackTrips is how many round trips another caller of AcquireAll needs to give back the locks that it cannot keep.
+	// giveBackTrips is how many round trips another caller of AcquireAll needs to give back the
+	// locks that it cannot keep.
 	giveBackTrips = 4
 )
 
+// errEarlierName cancels an attempt whose lock the call could not keep anyway.
 var errEarlierName = errors.New("an earlier name of AcquireAll was refused")
 
-// A setAcquisition is one call of AcquireAll. It tries many names at once, keeps the locks before the first refusal, and gives the
-// others back. Then it waits for the refused name. So it never waits for a name while it has a later one.
+// A setAcquisition is one call of AcquireAll. It needs no mutex, because only one of the call's
+// coroutines runs at a time.
 type setAcquisition struct {
 	core     *core
 	settings *settings
-	waiting  *lease.Context // ends with the caller's context, or with a kept lock
-	kept     []*Lock
-	granted  []*Lock // those of kept that are not further handles of an outer lock
-	missing  []part  // the names after those of kept
-	credit   int     // how many attempts may still be wasted
+
+	// waiting is the context of all attempts and waits. It ends with the caller's context, and as
+	// soon as a kept lock ends.
+	waiting *lease.Context
+
+	// kept has the locks of the first names, in their order. The call keeps them unless it fails.
+	kept []*Lock
+
+	// granted has those of the kept locks that the masters have granted to this call. The others are
+	// further handles of locks that the caller already had ([WithReentrant]).
+	granted []*Lock
+
+	// missing has the names after those of the kept locks.
+	missing []part
+
+	// credit is how many attempts the call may still waste, see creditPerName.
+	credit int
 }
 
-// acquireSet acquires the locks with these sorted names.
+// acquireSet acquires the locks with these sorted names, or none of them.
 func (c *Client) acquireSet(ctx context.Context, names []string, s *settings) (all *Locks, err error) {
 	parent := context.WithoutCancel(ctx)
 	set := &setAcquisition{core: c.core, settings: s, credit: creditPerName * len(names)}
@@ -52,15 +77,8 @@ func (c *Client) acquireSet(ctx context.Context, names []string, s *settings) (a
 		}
 		set.missing = append(set.missing, part{acquisition: a, lock: l, reentered: l != nil})
 	}
-	for len(set.missing) > 0 {
-		err := set.advance()
-		if lost := firstError(set.kept); lost != nil && (err == nil || ctx.Err() == nil) {
-			name := names[min(len(set.kept), len(names)-1)]
-			return nil, fmt.Errorf("redlock: acquire %q and others: lost while waiting: %w", name, lost)
-		}
-		if err != nil {
-			return nil, err
-		}
+	if err := set.acquireMissing(ctx, names); err != nil {
+		return nil, err
 	}
 	if s.minHold > 0 {
 		if err := placeHolds(ctx, set.granted); err != nil {
@@ -70,7 +88,25 @@ func (c *Client) acquireSet(ctx context.Context, names []string, s *settings) (a
 	return newLocks(parent, set.kept), nil
 }
 
-// advance keeps at least one more lock, or fails.
+// acquireMissing goes on until the call has kept all locks. It returns an error if the call cannot
+// get a lock, or if it loses a lock that it has kept.
+func (set *setAcquisition) acquireMissing(ctx context.Context, names []string) error {
+	for len(set.missing) > 0 {
+		err := set.advance()
+		lost := firstError(set.kept)
+		switch {
+		case err != nil && (lost == nil || ctx.Err() != nil):
+			return err
+		case lost != nil: // the loss has also ended the wait, so it is the better reason
+			name := names[min(len(set.kept), len(names)-1)]
+			return fmt.Errorf("redlock: acquire %q and others: lost while waiting: %w", name, lost)
+		}
+	}
+	return nil
+}
+
+// advance keeps at least one more lock, or returns an error. It tries as many names as its credit
+// allows, and waits for the first name that is refused.
 func (set *setAcquisition) advance() error {
 	n := min(len(set.missing), set.credit)
 	if n > 1 && set.tryMany(set.missing[:n]) {
@@ -81,9 +117,32 @@ func (set *setAcquisition) advance() error {
 	return err
 }
 
-// tryMany makes one attempt for each of the first missing names, until one is refused. It reports whether it has kept all of them.
+// tryMany tries the first missing names, and reports whether the call has kept all of their locks.
+// If not, it gives back the locks that come after the first refusal.
 func (set *setAcquisition) tryMany(parts []part) bool {
-	before, tried, firstRefused := len(set.kept), 0, len(parts)
+	before := len(set.kept)
+	tried := set.tryUntilRefused(parts)
+	kept := len(set.kept) - before
+	if kept >= len(parts) {
+		return true
+	}
+	wasted := parts[min(kept, tried):tried]
+	set.credit -= len(wasted)
+	var later []*Lock
+	for i := range wasted {
+		if p := &wasted[i]; p.wasGranted() {
+			later, p.lock = append(later, p.lock), nil
+		}
+	}
+	giveBack(set.waiting, later)
+	return false
+}
+
+// tryUntilRefused makes one attempt for each part, and lets the attempts overlap. Once a name is
+// refused, it starts no attempt for a later name, and cancels those that are open. It returns how
+// many parts it has tried.
+func (set *setAcquisition) tryUntilRefused(parts []part) (tried int) {
+	firstRefused := len(parts)
 	limit := func(int) int { return set.core.overlapLimit(set.settings, set.settings.masterTimeout) }
 	overlapCalls(len(parts), limit, func(i int, yield func()) {
 		if i > firstRefused {
@@ -100,59 +159,48 @@ func (set *setAcquisition) tryMany(parts []part) bool {
 		parts[i].try(call, func() { firstRefused = min(firstRefused, i) })
 		set.keep()
 	})
-	kept := len(set.kept) - before
-	if kept >= len(parts) {
-		return true
-	}
-	set.credit -= max(tried-kept, 0)
-	var later []*Lock
-	for i := kept; i < tried; i++ {
-		if p := &parts[i]; p.lock != nil && !p.reentered {
-			later, p.lock = append(later, p.lock), nil
-		}
-	}
-	giveBack(set.waiting, later)
-	return false
+	return tried
 }
 
-// keep keeps the locks before the first name that has none.
+// keep moves locks from missing to kept, up to the first name that has no lock yet.
 func (set *setAcquisition) keep() {
 	for len(set.missing) > 0 && set.missing[0].lock != nil {
 		p := &set.missing[0]
 		set.kept, set.missing = append(set.kept, p.lock), set.missing[1:]
-		if !p.reentered {
+		if p.wasGranted() {
 			set.granted = append(set.granted, p.lock)
 		}
 		set.credit += creditPerName
 		p.lock.attach(set.waiting)
-		if p.done != nil {
-			p.done(p.lock.Token(), nil)
+		if p.traceDone != nil {
+			p.traceDone(p.lock.Token(), nil)
 		}
 	}
 }
 
-// abandon gives all locks back, and ends the traces of the missing names. err is nil after a panic.
+// abandon ends a call that has failed. It releases all locks of the call, and reports err to the
+// traces of the missing names. After a panic, err is nil and the traces get no report.
 func (set *setAcquisition) abandon(ctx context.Context, err error) {
 	handles, granted := set.kept, set.granted
 	for _, p := range set.missing {
-		if p.lock == nil {
-			continue
+		if p.lock != nil {
+			handles = append(handles, p.lock)
 		}
-		handles = append(handles, p.lock)
-		if !p.reentered {
+		if p.wasGranted() {
 			granted = append(granted, p.lock)
 		}
 	}
 	cancelHolds(granted) // the hold of an outer lock belongs to the work of its first caller
 	releaseAll(ctx, handles)
 	for _, p := range set.missing {
-		if p.done != nil && err != nil {
-			p.done(0, err)
+		if p.traceDone != nil && err != nil {
+			p.traceDone(0, err)
 		}
 	}
 }
 
-// giveBack releases locks that the masters have granted, but that the caller never got.
+// giveBack releases locks that the masters have granted, but that the caller never got. No work has
+// begun, so the locks keep no minimum hold.
 func giveBack(ctx context.Context, locks []*Lock) {
 	cancelHolds(locks)
 	releaseAll(ctx, locks)
@@ -164,26 +212,42 @@ func cancelHolds(locks []*Lock) {
 	}
 }
 
-// A part is one name of a set.
+// A part is the acquisition of one name in a call of AcquireAll.
 type part struct {
 	acquisition
-	lock      *Lock
+
+	// lock is nil until the call has the lock, and again after the call has given it back.
+	lock *Lock
+
+	// reentered is true if lock is a further handle of a lock that the caller already had.
 	reentered bool
-	refusal   error              // of the last attempt in tryMany
-	traced    bool               // trace.Acquiring was called
-	done      func(Token, error) // its result, or nil
+
+	// refusal says why the last call of try has failed. It is nil if try has made no attempt, or if
+	// its attempt was canceled because of an earlier name.
+	refusal error
+
+	// traced is true once the part has called [Trace].Acquiring, which it does only once.
+	traced bool
+
+	// traceDone is the function that Acquiring has returned, or nil. It gets the result for this name.
+	traceDone func(Token, error)
 }
 
-// begin starts an attempt or a wait. It returns an error if the call must end.
+// wasGranted reports whether the part has a lock that the masters have granted to this call.
+func (p *part) wasGranted() bool { return p.lock != nil && !p.reentered }
+
+// begin runs before each attempt or wait of a part, and starts its maximum wait anew. It returns an
+// error if the context has ended or the client is closed.
 func (p *part) begin() error {
 	p.start = p.settings.clock.Now()
 	if f := p.settings.trace.Acquiring; f != nil && !p.traced {
-		p.traced, p.done = true, f(p.ctx, p.name)
+		p.traced, p.traceDone = true, f(p.ctx, p.name)
 	}
 	return p.interrupted()
 }
 
-// try makes one attempt, unless that would pass a waiter or end a gap. It calls refused as soon as it expects no lock.
+// try makes one attempt, unless the attempt would pass a waiter or cut a gap short. It calls refused
+// as soon as it expects no lock, and may call it twice.
 func (p *part) try(ctx context.Context, refused func()) {
 	defer func() {
 		if p.lock == nil {
@@ -194,7 +258,7 @@ func (p *part) try(ctx context.Context, refused func()) {
 	if p.reentered || p.begin() != nil {
 		return
 	}
-	if gap, owed := p.client.core.gapLeft(p.name, p.settings, p.start); gap > 0 || owed {
+	if gap, owesHandover := p.client.core.gapLeft(p.name, p.settings, p.start); gap > 0 || owesHandover {
 		return
 	}
 	q, free := p.client.queues.EnterIfFree(p.name, p.start, p.settings.exclusive())
@@ -205,9 +269,16 @@ func (p *part) try(ctx context.Context, refused func()) {
 		q.Inbox.Reset()
 		defer p.settleQueue(q)
 	}
+	p.askOnce(ctx, refused)
+}
+
+// askOnce runs an attempt without a contest, and stores its lock or its refusal. If the first round
+// is not won, askOnce calls refused before the rollback, so that no further attempts start
+// meanwhile.
+func (p *part) askOnce(ctx context.Context, refused func()) {
 	try, err := newAttempt(p.client, p.parent, p.name, "", p.settings)
 	if err != nil {
-		return // wait reports it
+		return // wait makes another attempt, and reports the error
 	}
 	defer func() {
 		if try.handle.Token() != 0 { // the lock was granted, even if trace.Granted panics
@@ -223,7 +294,8 @@ func (p *part) try(ctx context.Context, refused func()) {
 	}
 }
 
-// settleQueue keeps the part at the front of its queue only if it has the lock.
+// settleQueue runs after the attempt of a part that is at the front of the lock's queue. The part
+// stays there only if it has the lock.
 func (p *part) settleQueue(q *queue.Queue) {
 	if p.lock == nil {
 		p.client.queues.Leave(q)
@@ -232,12 +304,15 @@ func (p *part) settleQueue(q *queue.Queue) {
 	}
 }
 
-// wait acquires the lock as Acquire does.
+// wait acquires the part's lock as Acquire does.
 func (p *part) wait() (err error) {
 	if p.reentered {
 		return nil
 	}
-	if errors.Is(p.refusal, ErrHeld) { // without the pause, two callers with a short maximum wait could refuse each other
+	if errors.Is(p.refusal, ErrHeld) {
+		// The holder may be another call of AcquireAll that is about to give this lock back. If the
+		// maximum wait is too short for that, the two calls could refuse each other. So sleep for
+		// the rest.
 		p.settings.clock.Sleep(p.ctx, giveBackTrips*p.client.core.roundTrip()-p.settings.maxWait)
 	}
 	if err = p.begin(); err == nil {
