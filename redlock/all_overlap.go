@@ -10,14 +10,22 @@ import (
 	"github.com/quorumlock/quorumlock/clock"
 )
 
-// maxOverlap bounds the calls that overlap, and so their goroutines.
+// The locks of a set share their round trips, although each lock runs the code for a single lock.
+// Each of these calls is a coroutine. It sends its request and yields (letOthersSend), so that the
+// next call can send too. When it is resumed, it waits for its replies, which have usually arrived
+// by then. The transport joins the requests into batches.
+//
+// Only one coroutine runs at a time. So the requests leave in order, the callbacks of a trace need
+// no mutex, and a panic reaches the caller. In return, a coroutine must not wait for another caller,
+// which may be a coroutine that has yielded. A call that must pause or retry moves to a goroutine of
+// its own (continueAlone).
+
+// maxOverlap bounds the result of overlapLimit, and so the usual number of coroutines.
 const maxOverlap = 256
 
-// overlapCalls runs call for 0 to n-1, so that the calls share their round trips. A call that has sent a request yields to the next one, and
-// waits for the replies when it is resumed. It must not wait for another caller, because that one may have yielded.
-//
-// The calls are coroutines, so only one runs at a time. Requests leave in order, callbacks need no mutex, and a panic reaches the caller.
-// limit returns how many calls may overlap when call i is the next one.
+// overlapCalls runs call as a coroutine for each i from 0 to n-1, and returns when all have ended.
+// It starts new calls as long as limit allows, and otherwise resumes the call that has yielded
+// first. limit(i) returns how many calls may overlap when call i is about to start.
 func overlapCalls(n int, limit func(i int) int, call func(i int, yield func())) {
 	var running []coroutine
 	defer func() {
@@ -39,7 +47,8 @@ func overlapCalls(n int, limit func(i int) int, call func(i int, yield func())) 
 	}
 }
 
-// overlapLimit returns how many requests a master can answer in half of the timeout. More could expire in its queue.
+// overlapLimit returns how many requests a master can answer in half of the timeout. If more calls
+// overlapped, their requests could time out before they are sent.
 func (c *core) overlapLimit(s *settings, timeout time.Duration) int {
 	batches := 1
 	if trip := c.roundTrip(); trip > 0 {
@@ -48,8 +57,12 @@ func (c *core) overlapLimit(s *settings, timeout time.Duration) int {
 	return min(max(batches*s.kind.onMasters().PerBatch(), 1), maxOverlap)
 }
 
+// A coroutine is one call of overlapCalls.
 type coroutine struct {
+	// resume runs the call until it yields or returns, and reports whether it has yielded.
 	resume func() (_ struct{}, yielded bool)
+
+	// finish runs the call to its end, and ignores its yields.
 	finish func()
 }
 
@@ -60,22 +73,32 @@ func newCoroutine(i int, call func(i int, yield func())) (co coroutine) {
 	return co
 }
 
-// An overlapContext is the context of a call that overlaps with others.
+// An overlapContext is the context of a call that runs as a coroutine. The code for a single lock
+// finds out from its context's type that it shares its round trips.
 type overlapContext struct {
 	context.Context
+
+	// yield lets the other calls run.
 	yield func()
-	alone func(rest func(context.Context) error) // see continueAlone; nil if the call never needs it
+
+	// alone takes the rest of the call from continueAlone. It is nil for attempts, which never need it.
+	alone func(rest func(context.Context) error)
 }
 
-// letOthersSend belongs between a request and the wait for its replies. It does nothing outside of overlapCalls.
+// letOthersSend yields to the other calls if ctx is that of a coroutine, and otherwise does nothing.
+// Call it after sending a request, and before waiting for the replies.
 func letOthersSend(ctx context.Context) {
 	if call, ok := ctx.(*overlapContext); ok {
 		call.yield()
 	}
 }
 
-// continueAlone runs the rest of a call that pauses or retries, which would delay all other coroutines. Inside of overlapCalls, the rest gets its
-// own goroutine, and its result replaces that of the call. So the call must return the result of continueAlone.
+// continueAlone runs the rest of a call, which may pause or retry. The call must return the result
+// of continueAlone.
+//
+// Usually continueAlone just calls rest. But in a coroutine, a pause would delay all other calls.
+// There, continueAlone returns nil at once, and callEach runs rest in a goroutine and takes its
+// result as that of the call.
 func continueAlone(ctx context.Context, rest func(context.Context) error) error {
 	if call, ok := ctx.(*overlapContext); ok {
 		call.alone(rest)
@@ -84,7 +107,9 @@ func continueAlone(ctx context.Context, rest func(context.Context) error) error 
 	return rest(ctx)
 }
 
-// callEach calls a method of each lock, with shared round trips, and joins the errors.
+// callEach calls a method of each lock, such as Extend, so that the calls share their round trips.
+// It waits for all calls, and returns their errors joined. timeout returns how long the method waits
+// for a master.
 func callEach(ctx context.Context, locks []*Lock, method func(*Lock, context.Context) error, timeout func(*settings) time.Duration) error {
 	if ctx == nil {
 		return invalid("the context is nil")
@@ -95,41 +120,74 @@ func callEach(ctx context.Context, locks []*Lock, method func(*Lock, context.Con
 	case 1:
 		return errors.Join(method(locks[0], ctx))
 	}
-	last := locks[len(locks)-1].grant
-	core, s := last.claim.core, last.claim.settings
-
-	// A few calls at a time leave room for the client's other requests. But no lock must wait for the timeouts of others, or outwait its lease.
-	stalled := false
-	limit := func(next int) int {
-		few := core.overlapLimit(s, timeout(s))
-		needed := time.Duration((len(locks)-next)/few) * core.roundTrip()
-		if stalled || needed > last.lease.Left()*2/3 {
-			return len(locks)
-		}
-		return few
+	core := locks[len(locks)-1].grant.claim.core
+	calls := &setCall{
+		core: core, ctx: ctx, locks: locks, method: method, timeout: timeout,
+		errs: make([]error, len(locks)), ended: clock.NewSignal(core.clock),
 	}
+	overlapCalls(len(locks), calls.limit, calls.call)
+	for calls.alone.Load() > 0 {
+		calls.ended.Wait(context.Background(), clock.Forever) // each call ends with ctx
+	}
+	return errors.Join(calls.errs...)
+}
 
-	errs := make([]error, len(locks))
-	var running atomic.Int64 // the calls that continue alone
-	ended := clock.NewSignal(core.clock)
-	overlapCalls(len(locks), limit, func(i int, yield func()) {
-		start := core.clock.Now()
-		var rest func(context.Context) error
-		errs[i] = method(locks[i], &overlapContext{ctx, yield, func(f func(context.Context) error) { rest = f }})
-		unfinished := rest != nil || errs[i] != nil
-		stalled = stalled || unfinished && core.since(start) >= locks[i].grant.extender.interval()
-		if rest != nil {
-			running.Add(1)
-			core.runInBackground(func() {
-				errs[i] = rest(ctx)
-				if running.Add(-1) == 0 {
-					ended.Set()
-				}
-			})
+// A setCall is one run of callEach.
+type setCall struct {
+	core *core
+
+	// ctx, locks, method and timeout are the arguments of callEach.
+	ctx     context.Context
+	locks   []*Lock
+	method  func(*Lock, context.Context) error
+	timeout func(*settings) time.Duration
+
+	// errs has the result of the call for each lock.
+	errs []error
+
+	// stalled is true once a call has waited for the masters for a long time, and has not succeeded.
+	stalled bool
+
+	// alone counts the calls that go on in a goroutine of their own.
+	alone atomic.Int64
+
+	// ended is set whenever alone falls to 0.
+	ended *clock.Signal
+}
+
+// limit returns how many calls may overlap when the call for locks[next] is about to start.
+//
+// Usually these are only a few, which leaves room for the client's other requests. But all calls
+// start at once if the masters stall, because each lock would otherwise wait for the timeouts of
+// those before it. They also do if the lease of the last lock could end before its call starts.
+func (c *setCall) limit(next int) int {
+	last := c.locks[len(c.locks)-1].grant
+	few := c.core.overlapLimit(last.claim.settings, c.timeout(last.claim.settings))
+	timeForRest := time.Duration((len(c.locks)-next)/few) * c.core.roundTrip()
+	if c.stalled || timeForRest > last.lease.Left()*2/3 {
+		return len(c.locks)
+	}
+	return few
+}
+
+// call is the coroutine for locks[i]. If the method leaves a rest to continueAlone, call starts the
+// goroutine for that rest.
+func (c *setCall) call(i int, yield func()) {
+	start := c.core.clock.Now()
+	var rest func(context.Context) error
+	takeRest := func(f func(context.Context) error) { rest = f }
+	c.errs[i] = c.method(c.locks[i], &overlapContext{Context: c.ctx, yield: yield, alone: takeRest})
+	if unfinished := rest != nil || c.errs[i] != nil; unfinished && !c.stalled {
+		c.stalled = c.core.since(start) >= c.locks[i].grant.extender.interval()
+	}
+	if rest == nil {
+		return
+	}
+	c.alone.Add(1)
+	c.core.runInBackground(func() {
+		c.errs[i] = rest(c.ctx)
+		if c.alone.Add(-1) == 0 {
+			c.ended.Set()
 		}
 	})
-	for running.Load() > 0 {
-		ended.Wait(context.Background(), clock.Forever) // each call ends with ctx
-	}
-	return errors.Join(errs...)
 }
