@@ -41,3 +41,8 @@ func (r *request) strictly() reply {
 	answer.Marker = unique.Make(id)
 	return answer
 }
+
+func (r *request) postpone() {
+	list, _ := without(r.tickets(), r.ticket)
+	r.promote(list)
+}

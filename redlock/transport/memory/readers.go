@@ -354,3 +354,15 @@ func (r readers) leave() reply {
 	}
 	return answer
 }
+
+func (r *request) dropWriters() {
+	var kept []string
+	for _, ticket := range r.tickets() {
+		if ticket >= r.ticket || transport.Reads(ticket) {
+			kept = append(kept, ticket)
+		} else {
+			r.notify([]string{ticket}, r.Name+transport.NextSuffix)
+		}
+	}
+	r.store(kept)
+}

@@ -2,58 +2,17 @@ package memory
 
 import (
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
 const (
-	listLife       = time.Minute
 	listRenewal    = 5 * time.Second
 	rollCallTicket = "0"
 	rollCallLife   = 150 * time.Millisecond
 	longestQuiet   = 1 << 40 * time.Millisecond
 )
-
-// A waiter has the parts of a ticket.
-type waiter struct {
-	reads       bool
-	reservation time.Duration
-	overdueTime time.Duration
-	channel     string
-}
-
-func parse(ticket string) waiter {
-	_, channel, _ := strings.Cut(ticket, "-")
-	w := waiter{reads: transport.Reads(ticket), reservation: transport.ReservationOf(ticket), channel: channel}
-	if w.reservation > transport.OverdueTime {
-		w.reservation, w.overdueTime = w.reservation-transport.OverdueTime, transport.OverdueTime
-	}
-	return w
-}
-
-func (r *request) tickets() []string {
-	list := r.text(r.Waiters())
-	if digits, _, ok := strings.Cut(list, "-"); !ok || digits == "" || strings.Trim(digits, "0123456789") != "" {
-		return nil
-	}
-	return strings.Fields(list)
-}
-
-func (r *request) listEntry(list []string) entry {
-	return entry{key: r.Waiters(), text: strings.Join(list, " ") + " ", expires: r.nowMs + listLife.Milliseconds()}
-}
-
-func (r *request) store(list []string) {
-	switch {
-	case slices.Equal(list, r.tickets()):
-	case len(list) == 0:
-		r.keys.remove(r.Waiters())
-	default:
-		r.keys.put(r.listEntry(list))
-	}
-}
 
 func with(list []string, ticket string) (_ []string, isFirst bool) {
 	place, listed := slices.BinarySearch(list, ticket)
@@ -61,91 +20,6 @@ func with(list []string, ticket string) (_ []string, isFirst bool) {
 		list = slices.Insert(list, place, ticket)
 	}
 	return list, place == 0
-}
-
-func without(list []string, ticket string) (_ []string, wasFirst bool) {
-	place := slices.Index(list, ticket)
-	if place >= 0 {
-		list = slices.Delete(list, place, place+1)
-	}
-	return list, place == 0
-}
-
-func (r *request) publish(channel, message string) bool {
-	return r.keys.Publish != nil && r.keys.Publish(channel, message)
-}
-
-func (r *request) notify(list []string, message string) []string {
-	for i, ticket := range list {
-		if r.publish(parse(ticket).channel, message) {
-			return list[i:]
-		}
-	}
-	return nil
-}
-
-func (r *request) promote(list []string) { r.store(r.notify(list, r.Name+transport.NextSuffix)) }
-
-func (r *request) heir() string {
-	if ticket, ok := strings.CutPrefix(r.text(r.key), transport.ReservedPrefix); ok {
-		return ticket
-	}
-	return ""
-}
-
-func (r *request) reserve(ticket string, life time.Duration) {
-	if r.free() {
-		life += parse(ticket).overdueTime
-		r.set(entry{key: r.key, text: transport.ReservedPrefix + ticket, expires: r.nowMs + life.Milliseconds()}, reply{})
-	}
-}
-
-func (r *request) cancel() bool {
-	return r.ticket != "" && r.heir() == r.ticket && r.delete(r.key, transport.ReservedPrefix+r.ticket)
-}
-
-func (r *request) mayTake() bool { return r.ticket != "" && r.ticket <= r.heir() }
-
-func (r *request) callReaders() {
-	for _, ticket := range r.tickets() {
-		if !transport.Reads(ticket) {
-			break
-		}
-		r.publish(parse(ticket).channel, r.Name)
-	}
-}
-
-func (r *request) withdraw() {
-	if r.ticket == "" {
-		return
-	}
-	if list, wasFirst := without(r.tickets(), r.ticket); wasFirst {
-		r.promote(list)
-	} else {
-		r.store(list)
-	}
-}
-
-func (r *request) postpone() {
-	list, _ := without(r.tickets(), r.ticket)
-	r.promote(list)
-}
-
-func (r *request) handOver(reserves bool) (woken bool) {
-	list, _ := without(r.tickets(), r.ticket)
-	if list = r.notify(list, r.Name); len(list) == 0 {
-		r.store(nil)
-		return false
-	}
-	r.promote(list[1:])
-	first := parse(list[0])
-	if reserves && first.reservation > 0 {
-		r.reserve(list[0], first.reservation)
-	}
-	if reserves && first.reads {
-		r.callReaders()
-	}
-	return true
 }
 
 func (r *request) timeLeft() (forFirst, forOthers time.Duration, mayBeOverdue bool) {
@@ -241,16 +115,4 @@ func (r *request) leave() reply {
 	}
 	r.withdraw()
 	return reply{}
-}
-
-func (r *request) dropWriters() {
-	var kept []string
-	for _, ticket := range r.tickets() {
-		if ticket >= r.ticket || transport.Reads(ticket) {
-			kept = append(kept, ticket)
-		} else {
-			r.notify([]string{ticket}, r.Name+transport.NextSuffix)
-		}
-	}
-	r.store(kept)
 }
