@@ -7,20 +7,27 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// MaxCounter is above every counter. From this number on, a Lua number loses digits.
+// This file follows scripts/grant.lua. It has the counter of a lock, from which the tokens come. The
+// script's functions acquire and prolong are part of acquire and extend in lock.go.
+
+// MaxCounter is the first number that a counter must not reach, because a Lua number loses digits
+// from there on.
 const MaxCounter = 1 << 53
 
-// ErrCounter is the error for a counter whose key has other data.
+// ErrCounter is the error of a request if the key of the lock's counter has other text than a valid
+// counter, or if the counter would reach [MaxCounter].
 var ErrCounter error = serverError("ERR the fence counter is not a whole number below 2^53")
 
+// tolerance is how far a proposed token may be from the master's clock, in microseconds.
 const tolerance = int64(transport.Tolerance / time.Microsecond)
 
-// Counter returns the counter of a lock.
+// Counter returns the counter of a lock, or 0 if the lock has none.
 func (s *Store) Counter(lock string, now time.Time) (transport.Token, error) {
 	return tokenIn(s.find(transport.CounterKey(lock), now.UnixMilli()))
 }
 
-// tokenIn returns the number in a key, or 0 if the key has no text.
+// tokenIn returns the number in a key. It returns 0 if the key is missing or has data of another
+// type, and ErrCounter if the key has other text.
 func tokenIn(e *entry) (transport.Token, error) {
 	switch {
 	case e == nil || e.kind == aList:
@@ -35,6 +42,8 @@ func tokenIn(e *entry) (transport.Token, error) {
 	return transport.Token(n), nil
 }
 
+// counter returns the largest token that this master has counted for the lock. The floor and the
+// former counter are 0 unless the master has been used in strict mode, see legacy.go.
 func (r *request) counter() (transport.Token, error) {
 	e := r.read(r.counterKey)
 	if e == nil && !r.Strict {
@@ -44,29 +53,47 @@ func (r *request) counter() (transport.Token, error) {
 	return max(r.floor, counted), err
 }
 
-func (r *request) leastCount() transport.Token { return r.now - tolerance }
+// oldestProposal returns the smallest proposed token that the master accepts. All counters that have
+// expired are below it.
+func (r *request) oldestProposal() transport.Token { return r.now - tolerance }
 
+// nextCounter returns the counter after one more grant: the client's proposal, but at least one more
+// than before. The master's own time replaces a proposal that is far from it. A proposal of 0 asks
+// the master to count without a clock.
 func (r *request) nextCounter(counted, proposal transport.Token) transport.Token {
-	far := proposal < r.now-tolerance || proposal > r.now+tolerance
+	far := proposal < r.oldestProposal() || proposal > r.now+tolerance
 	if far && proposal > 0 {
 		proposal = r.now
 	}
 	return max(counted+1, proposal)
 }
 
+// setCounter writes the lock's counter, and returns the reply "done" with that counter, or a failure.
 func (r *request) setCounter(counted transport.Token) reply {
 	if counted >= MaxCounter {
 		return reply{Err: ErrCounter}
 	}
+	stored := entry{key: r.counterKey, kind: aNumber, number: counted}
+	life, forever := r.counterLife(counted)
+	if !forever {
+		stored.expires = r.nowMs + life
+	}
+	stored.zero = forever || needsLeadingZero(life)
+	return r.set(stored, reply{Token: counted})
+}
+
+// counterLife returns how many milliseconds the counter must live from now on. That is the request's
+// retention, but never less than the counter has left. If the counter is ahead of the master's
+// clock, the retention begins only when the clock has caught up.
+func (r *request) counterLife(counted transport.Token) (life int64, forever bool) {
 	var left int64
 	if r.read(r.counterKey) != nil {
 		left = r.left(r.counterKey)
 	}
-	stored := entry{key: r.counterKey, kind: aNumber, number: counted, zero: true}
-	if retention := r.Retention.Milliseconds(); left != -1 && retention != 0 {
-		ahead := max(counted-r.now-tolerance, 0)
-		life := max(left, retention+(ahead+999)/1000)
-		stored.expires, stored.zero = r.nowMs+life, life > (24*time.Hour).Milliseconds()
+	retention := r.Retention.Milliseconds()
+	if left == noExpiry || retention == 0 {
+		return 0, true
 	}
-	return r.set(stored, reply{Token: counted})
+	aheadMs := (max(counted-r.now-tolerance, 0) + 999) / 1000
+	return max(left, retention+aheadMs), false
 }

@@ -39,12 +39,15 @@ func (r *request) free() bool { return r.read(r.key) == nil }
 // ours reports whether the key has the client's value.
 func (r *request) ours() bool { return r.value != "" && r.text(r.key) == r.value }
 
+// noExpiry is what PTTL returns for a key that never expires.
+const noExpiry = -1
+
 // left works like PTTL for a key that exists.
 func (r *request) left(key string) int64 {
 	if expires := r.read(key).expires; expires != 0 {
 		return expires - r.nowMs
 	}
-	return -1
+	return noExpiry
 }
 
 // refusal returns the reply for a key that does not have the client's value.

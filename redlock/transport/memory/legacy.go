@@ -3,16 +3,30 @@ package memory
 import (
 	"strconv"
 	"strings"
+	"time"
 	"unique"
 
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
+// Skip this file unless you care about clients of versions 0.1 and 0.2. It has what the script does
+// only for them: the release channel and the strict mode of version 0.1, and the form of a counter
+// that version 0.2 leaves alone.
+
+// announce publishes a release on the lock's release channel, on which clients of version 0.1 wait.
+// It reports whether the master must now leave the lock free, because the request yields and the
+// channel has a subscriber.
 func (r *request) announce() bool {
 	wanted := r.Wake && r.Keep == 0 && (r.Announce || r.Op == transport.OpLeave)
 	return wanted && r.publish(transport.ReleaseChannel(r.Name), transport.Announcement) && r.Yield
 }
 
+// needsLeadingZero reports whether a counter that lives for so many milliseconds is stored with a
+// leading zero. Without the zero, a client of version 0.2 would shorten such a life.
+func needsLeadingZero(life int64) bool { return life > (24 * time.Hour).Milliseconds() }
+
+// marker reads the key that marks a master as initialized for strict mode. It returns the master's
+// id, and the floor below which none of its counters may be.
 func (r *request) marker() (id string, floor transport.Token, ok bool) {
 	id, digits, ok := strings.Cut(r.text(transport.MarkerKey), " ")
 	if !ok {
@@ -22,6 +36,8 @@ func (r *request) marker() (id string, floor transport.Token, ok bool) {
 	return id, floor, err == nil
 }
 
+// formerCounter returns the counter of a lock that has no counter key. That is 0, unless the master
+// has been used in strict mode, where many locks share one counter.
 func (r *request) formerCounter() transport.Token {
 	_, floor, ok := r.marker()
 	if !ok {
@@ -31,6 +47,7 @@ func (r *request) formerCounter() transport.Token {
 	return max(floor, shared)
 }
 
+// strictly carries out a request in strict mode, in which only a master with a marker may vote.
 func (r *request) strictly() reply {
 	id, floor, ok := r.marker()
 	if !ok {
@@ -42,6 +59,8 @@ func (r *request) strictly() reply {
 	return answer
 }
 
+// postpone replaces the handover when a release yields. It removes the client's ticket, and tells
+// the first waiter to poll the lock soon, in case no handover follows.
 func (r *request) postpone() {
 	list, _ := without(r.tickets(), r.ticket)
 	r.promote(list)

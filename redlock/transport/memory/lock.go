@@ -8,19 +8,18 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// leased returns the client's key with a new lease.
-func (r *request) leased() entry {
-	return entry{key: r.key, text: r.value, expires: expiry(r.nowMs, r.TTL.Milliseconds())}
-}
+// This file follows scripts/lock.lua. It has the operations on an ordinary lock, in the same order
+// and under the same names. docs/design/proofs/tokens.md has them as a table, with the proof.
+//
+// Requests may arrive late, twice, or in another order. So all operations keep these rules:
+//
+//   - No operation lowers a counter.
+//   - Only the release of a holder ends its key early, or a revocation after that release was sent.
+//   - An operation writes the counter before it sets the key, because a real server may stop the
+//     script in between. A counter that is too large does no harm.
 
-// lost returns the reply for a holder whose key is missing.
-func (r *request) lost() reply {
-	if r.heir() != "" {
-		return gone
-	}
-	return r.refusal(r.key)
-}
-
+// acquire sets the key and counts the grant, if the lock is free. It also takes a lock that is
+// reserved for the client, or for a client that has not waited as long.
 func (r *request) acquire() reply {
 	if taken := !r.free() && !r.ours() && !r.mayTake(); taken {
 		return r.refusal(r.key)
@@ -29,7 +28,7 @@ func (r *request) acquire() reply {
 	if err != nil {
 		return reply{Err: err}
 	}
-	if r.ours() {
+	if repeated := r.ours(); repeated {
 		return reply{Token: counted}
 	}
 	done := r.setCounter(r.nextCounter(counted, r.Token))
@@ -39,6 +38,13 @@ func (r *request) acquire() reply {
 	return r.set(r.leased(), done)
 }
 
+// leased returns the lock's key with the client's value, and with a lease that begins now.
+func (r *request) leased() entry {
+	return entry{key: r.key, text: r.value, expires: expiry(r.nowMs, r.TTL.Milliseconds())}
+}
+
+// confirm sets the counter to the client's token, if the client still has the key. It refuses a
+// token below the counter, because another grant may have had the same token.
 func (r *request) confirm() reply {
 	if !r.ours() {
 		return r.lost()
@@ -53,21 +59,36 @@ func (r *request) confirm() reply {
 	return r.setCounter(r.Token)
 }
 
-var tokenNote = regexp.MustCompile(`^\d+ `)
-
-// noteToken returns done. It does nothing if that is a failure.
-func (r *request) noteToken(counted transport.Token, done reply) reply {
-	if counted <= r.Token || r.Strict || failed(done) {
-		return done
+// lost returns the reply for a holder whose value is no longer in the key. A reservation is not a
+// lock, so a reserved key counts as gone.
+func (r *request) lost() reply {
+	if r.heir() != "" {
+		return gone
 	}
-	key := transport.TokenKey(r.key)
-	if r.read(key) == nil || tokenNote.MatchString(r.text(key)) {
-		life := max(r.left(r.key), r.TTL.Milliseconds())
-		r.set(entry{key: key, text: strconv.FormatInt(r.Token, 10) + " " + r.value, expires: expiry(r.nowMs, life)}, done)
-	}
-	return done
+	return r.refusal(r.key)
 }
 
+// tokenNote matches the text that noteToken writes.
+var tokenNote = regexp.MustCompile(`^\d+ `)
+
+// noteToken stores the holder's token in a key of its own if the counter is above that token, so
+// that Status can still show it. The note lives as long as the lock's key. No operation reads the
+// note, so its write may fail.
+func (r *request) noteToken(counted transport.Token) {
+	if counted <= r.Token || r.Strict {
+		return
+	}
+	key := transport.TokenKey(r.key)
+	if otherData := r.read(key) != nil && !tokenNote.MatchString(r.text(key)); otherData {
+		return
+	}
+	life := max(r.left(r.key), r.TTL.Milliseconds())
+	note := strconv.FormatInt(r.Token, 10) + " " + r.value
+	r.set(entry{key: key, text: note, expires: expiry(r.nowMs, life)}, reply{})
+}
+
+// extend prolongs the client's key, and raises the counter to the client's token. It never shortens
+// the life of the key, because it may arrive after a later extension.
 func (r *request) extend() reply {
 	if !r.ours() {
 		return r.lost()
@@ -79,9 +100,15 @@ func (r *request) extend() reply {
 	longer := *r.read(r.key)
 	longer.expires = max(longer.expires, r.nowMs+r.TTL.Milliseconds())
 	r.keys.put(longer)
-	return r.noteToken(counted, r.setCounter(max(counted, r.Token)))
+	done := r.setCounter(max(counted, r.Token))
+	if !failed(done) {
+		r.noteToken(counted)
+	}
+	return done
 }
 
+// repair sets the key of a lock that a quorum has granted, unless another client has the key. It
+// also raises the counter to the client's token. A reservation does not keep a repair out.
 func (r *request) repair() reply {
 	if taken := !r.free() && !r.ours() && r.heir() == ""; taken {
 		return r.refusal(r.key)
@@ -94,16 +121,23 @@ func (r *request) repair() reply {
 	if !failed(done) && !r.ours() {
 		done = r.set(r.leased(), done)
 	}
-	return r.noteToken(counted, done)
+	if !failed(done) {
+		r.noteToken(counted)
+	}
+	return done
 }
 
-// keep reports whether it has ended the client's lock.
+// keep ends the client's lock, but blocks the key for the rest of the minimum hold, and at most
+// until the lease ends. It returns false if the key is not the client's.
+//
+// No request matches the new value of the key. So a late extension cannot prolong the key, and a
+// late repair cannot take it back.
 func (r *request) keep() bool {
 	if !r.ours() {
 		return false
 	}
 	life := r.Keep.Milliseconds()
-	if left := r.left(r.key); left >= 0 {
+	if left := r.left(r.key); left != noExpiry {
 		life = min(life, left)
 	}
 	if life == 0 {
@@ -113,17 +147,21 @@ func (r *request) keep() bool {
 	return true
 }
 
+// release ends the client's lock, and passes the lock on. It also removes what is left of the
+// client's wait: its ticket, or a reservation for it.
 func (r *request) release() reply {
-	if r.cancel() {
+	if wasReserved := r.cancel(); wasReserved {
 		r.passOn()
 		return gone
 	}
-	if r.Keep > 0 && r.keep() || r.Keep == 0 && r.delete(r.key, r.value) {
+	kept := r.Keep > 0 && r.keep()
+	deleted := r.Keep == 0 && r.delete(r.key, r.value)
+	if kept || deleted {
 		return r.passOn()
 	}
-	if r.delete(r.key, revoked(r.value)) {
+	if wasRevoked := r.delete(r.key, revoked(r.value)); wasRevoked {
 		r.passOn()
-		return refusedAsRevoked(r.value)
+		return refusedAsRevoked(r.value) // so that the holder learns of its loss
 	}
 	r.withdraw()
 	if repeated := r.Keep > 0 && r.text(r.key) == r.value+transport.KeptSuffix; repeated {
@@ -132,13 +170,9 @@ func (r *request) release() reply {
 	return r.refusal(r.key)
 }
 
-func revoked(value string) string { return value + transport.RevokedSuffix }
-
-func refusedAsRevoked(value string) reply {
-	holder, _, _ := strings.Cut(revoked(value), "\n")
-	return reply{Status: transport.Held, Holder: holder}
-}
-
+// revoke replaces the value of a holder's key, so that the holder cannot extend its lease. The key
+// stays, because the holder may work until the key expires. revoke deletes the key only if the
+// holder has already sent its release. docs/design/proofs/exclusion.md has the proof.
 func (r *request) revoke() reply {
 	holder := r.text(r.key)
 	kept := holder == r.value+transport.KeptSuffix
@@ -151,4 +185,13 @@ func (r *request) revoke() reply {
 	}
 	r.replace(r.key, revoked(r.value))
 	return refusedAsRevoked(r.value)
+}
+
+// revoked returns the value that replaces a holder's value when the holder is revoked.
+func revoked(value string) string { return value + transport.RevokedSuffix }
+
+// refusedAsRevoked returns the reply "held" that names the revoked form of a value as the holder.
+func refusedAsRevoked(value string) reply {
+	holder, _, _ := strings.Cut(revoked(value), "\n")
+	return reply{Status: transport.Held, Holder: holder}
 }

@@ -108,7 +108,7 @@ func (r readers) raised(counted, token transport.Token) transport.Token {
 	if counted == token {
 		return counted
 	}
-	return max(counted, token, r.leastCount())
+	return max(counted, token, r.oldestProposal())
 }
 
 func (r readers) enter(list readerList, token, counted transport.Token) reply {
@@ -157,7 +157,7 @@ func (r readers) takesPriority() bool { return r.ticket != "" && !transport.Read
 
 func (r readers) firstToken(counted transport.Token) transport.Token {
 	last, _ := tokenIn(r.read(r.lastTokenKey()))
-	if last == counted && counted >= r.leastCount() && !r.takesPriority() {
+	if last == counted && counted >= r.oldestProposal() && !r.takesPriority() {
 		return counted
 	}
 	return r.nextCounter(counted, r.Token)
