@@ -6,6 +6,10 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
+// This file follows scripts/handover.lua. It shows how a lock passes to the next waiting client, and
+// how a client leaves the list.
+
+// without returns the list without a ticket, and whether that ticket was the first.
 func without(list []string, ticket string) (_ []string, wasFirst bool) {
 	place := slices.Index(list, ticket)
 	if place >= 0 {
@@ -14,10 +18,13 @@ func without(list []string, ticket string) (_ []string, wasFirst bool) {
 	return list, place == 0
 }
 
+// publish sends a message, and reports whether a client has subscribed to the channel.
 func (r *request) publish(channel, message string) bool {
 	return r.keys.Publish != nil && r.keys.Publish(channel, message)
 }
 
+// notify sends a message to the first client of a list that is still connected. It returns the list
+// from that client on, or nil if no client is connected.
 func (r *request) notify(list []string, message string) []string {
 	for i, ticket := range list {
 		if r.publish(parse(ticket).channel, message) {
@@ -27,12 +34,16 @@ func (r *request) notify(list []string, message string) []string {
 	return nil
 }
 
+// promote stores a list that has a new first client. It tells that client to poll the lock soon,
+// because the client before it may never take the lock.
 func (r *request) promote(list []string) { r.store(r.notify(list, r.Name+transport.NextSuffix)) }
 
+// cancel deletes a reservation for this client, and reports whether there was one.
 func (r *request) cancel() bool {
 	return r.ticket != "" && r.heir() == r.ticket && r.delete(r.key, transport.ReservedPrefix+r.ticket)
 }
 
+// callReaders wakes the waiting readers that come before the first waiting writer.
 func (r *request) callReaders() {
 	for _, ticket := range r.tickets() {
 		if !transport.Reads(ticket) {
@@ -42,6 +53,7 @@ func (r *request) callReaders() {
 	}
 }
 
+// withdraw removes this client's ticket from the list.
 func (r *request) withdraw() {
 	if r.ticket == "" {
 		return
@@ -53,6 +65,9 @@ func (r *request) withdraw() {
 	}
 }
 
+// handOver wakes the first waiting client other than this one, and removes the tickets of both. If
+// reserves is true, it also reserves the lock for that client. It reports whether any client was
+// waiting.
 func (r *request) handOver(reserves bool) (woken bool) {
 	list, _ := without(r.tickets(), r.ticket)
 	if list = r.notify(list, r.Name); len(list) == 0 {
@@ -70,6 +85,8 @@ func (r *request) handOver(reserves bool) (woken bool) {
 	return true
 }
 
+// passOn runs when a lock or a reservation has ended, and hands the lock over if the request asks
+// for that. It returns the reply to a release, which says whether a client was woken.
 func (r *request) passOn() reply {
 	switch {
 	case r.announce():

@@ -8,14 +8,19 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// A serverError is a redis.Error.
+// This file follows scripts/keys.lua. It has the functions with which the operations read and write
+// keys. It also answers the requests that only read, for which a real server needs no script.
+
+// A serverError is an error with which the server has answered. It implements redis.Error.
 type serverError string
 
 func (e serverError) Error() string { return string(e) }
 func (serverError) RedisError()     {}
 
+// gone is the reply for a key that does not exist.
 var gone = reply{Status: transport.Gone}
 
+// failed reports whether a reply is anything other than "done".
 func failed(answer reply) bool { return answer.Err != nil || answer.Status != transport.Done }
 
 // read returns the entry of a key, or nil if the key is missing or has data of another type.
@@ -26,7 +31,7 @@ func (r *request) read(key string) *entry {
 	return nil
 }
 
-// text returns the text of a key, or "".
+// text returns the text of a key, or "" if the key is missing or has data of another type.
 func (r *request) text(key string) string {
 	if e := r.read(key); e != nil {
 		return e.String()
@@ -34,15 +39,16 @@ func (r *request) text(key string) string {
 	return ""
 }
 
+// free reports whether the lock's key has no text, so that neither a holder nor a reservation has it.
 func (r *request) free() bool { return r.read(r.key) == nil }
 
-// ours reports whether the key has the client's value.
+// ours reports whether the lock's key has the value of the client that has sent the request.
 func (r *request) ours() bool { return r.value != "" && r.text(r.key) == r.value }
 
 // noExpiry is what PTTL returns for a key that never expires.
 const noExpiry = -1
 
-// left works like PTTL for a key that exists.
+// left returns in how many milliseconds a key expires, or noExpiry. The key must exist.
 func (r *request) left(key string) int64 {
 	if expires := r.read(key).expires; expires != 0 {
 		return expires - r.nowMs
@@ -50,7 +56,9 @@ func (r *request) left(key string) int64 {
 	return noExpiry
 }
 
-// refusal returns the reply for a key that does not have the client's value.
+// refusal returns the reply for a key that does not have the client's value: "gone" if the key is
+// missing, and otherwise "held" with the first line of its text. Data of another type counts as a
+// holder if it expires, and as an error if it does not.
 func (r *request) refusal(key string) reply {
 	e := r.keys.find(key, r.nowMs)
 	switch {
@@ -65,7 +73,8 @@ func (r *request) refusal(key string) reply {
 	return reply{Status: transport.Held, Holder: holder}
 }
 
-// set writes a key and returns done, unless the key has data of another type.
+// set writes a key, and returns the reply done. If the key has data of another type, set leaves the
+// key alone and returns a refusal.
 func (r *request) set(e entry, done reply) reply {
 	if old := r.keys.find(e.key, r.nowMs); old != nil && old.kind == aList {
 		return r.refusal(e.key)
@@ -74,7 +83,7 @@ func (r *request) set(e entry, done reply) reply {
 	return done
 }
 
-// delete deletes a key if it has this value, and reports whether it had.
+// delete deletes a key if the key has this value, and reports whether it has deleted the key.
 func (r *request) delete(key, value string) bool {
 	if e := r.read(key); e == nil || e.String() != value {
 		return false
@@ -88,7 +97,7 @@ func (r *request) replace(key, value string) {
 	r.keys.put(entry{key: key, text: value, expires: r.read(key).expires})
 }
 
-// look returns the reply to a [transport.LookRequest]. A real server gets plain commands for it.
+// look returns the text of a key and the rest of its life, as the reply to a [transport.LookRequest].
 func (r *request) look(key string) reply {
 	seen := reply{Quiet: clock.Forever, Time: r.now}
 	e := r.keys.find(key, r.nowMs)
@@ -106,7 +115,8 @@ func (r *request) look(key string) reply {
 	return seen
 }
 
-// lastSlot returns the reply to a [transport.LastSlotRequest].
+// lastSlot returns the highest slot that has a key or a counter, as the reply to a
+// [transport.LastSlotRequest].
 func (r *request) lastSlot(slots int) reply {
 	for slot := slots - 1; slot > 0; slot-- {
 		if key := transport.SlotKey(r.Name, slot); r.read(key) != nil || r.read(transport.CounterKey(key)) != nil {

@@ -1,7 +1,7 @@
 // Package memory is a model of the keys of one Redis master, for simulations and tests. It can carry
 // out the requests of the script in package transport, and the few Redis commands that simple locks
-// use. It follows the script's functions, mostly under the same names, but groups them into fewer
-// files. The comments of the script give the reasons for the rules.
+// use. It follows the script's files and functions, mostly under the same names. Begin with
+// batch.go, which hands each request to its operation, and with lock.go.
 //
 // A test sends the same requests to the model and to a real server, and compares their replies,
 // messages, keys and lifetimes.
@@ -14,28 +14,45 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// A Store has the keys of one master. Its methods take the time on the master's wall clock, which decides when keys expire. Only one
-// goroutine at a time may call them. The zero value is empty.
+// A Store has the keys of one master. Its methods take the time on the master's wall clock, which
+// decides when keys expire. Only one goroutine at a time may call them. The zero value is empty.
 type Store struct {
-	Started time.Time // when the server started, by its wall clock
+	// Started is when the server started, by its wall clock.
+	Started time.Time
 
-	// Publish sends a message, and reports whether a client has subscribed to the channel. If it is nil, none has.
+	// Publish sends a message, and reports whether a client has subscribed to the channel. If
+	// Publish is nil, no client receives messages.
 	Publish func(channel, message string) bool
 
-	keys []entry // not a map, because a search is faster for a few keys
+	// keys is not a map, because a search is faster for a few keys.
+	keys []entry
+
+	// undo has the changes that [Store.Revert] can take back.
 	undo undoLog
 }
 
 // An entry is a key with its value.
 type entry struct {
-	key     string
-	kind    kind
-	text    string
-	number  int64 // the value of aNumber, or the length of aList
-	zero    bool  // the number has a leading zero: see scripts/grant.lua
-	expires int64 // the last millisecond of its life, in Unix time; 0 = never
+	key  string
+	kind kind
+
+	// text is the value of a key of the kind aText.
+	text string
+
+	// number is the value of a key of the kind aNumber, or the length of aList.
+	number int64
+
+	// zero is true if the text of the number begins with a zero. That marks a counter that lives
+	// very long or forever, see setCounter.
+	zero bool
+
+	// expires is the last millisecond in which the key exists, in Unix time. It is 0 if the key
+	// never expires.
+	expires int64
 }
 
+// A kind says how an entry stores its value. To Redis, a number is text too, but the model saves the
+// conversion.
 type kind uint8
 
 const (
@@ -44,7 +61,8 @@ const (
 	aList // a type that locks do not use, so their commands fail on it
 )
 
-// Serve implements [transport.Master.Serve] for a model. It returns when it has carried out all waiting requests.
+// Serve implements [transport.Master.Serve] for a model of a master. It calls carryOut for each
+// request in the queue, and returns when the queue is empty.
 func Serve(q transport.Queue, carryOut func(*transport.Request) transport.Reply) {
 	for {
 		batch, _ := q.Take()
@@ -58,7 +76,8 @@ func Serve(q transport.Queue, carryOut func(*transport.Request) transport.Reply)
 	}
 }
 
-// Get returns the text of a key and the time until it expires: 0 = never.
+// Get returns the text of a key, and the time until the key expires, or 0 if it never does. ok is
+// false if the key is missing or has data of another type.
 func (s *Store) Get(key string, now time.Time) (text string, life time.Duration, ok bool) {
 	e := s.find(key, now.UnixMilli())
 	if e == nil || e.kind == aList {
@@ -70,22 +89,24 @@ func (s *Store) Get(key string, now time.Time) (text string, life time.Duration,
 	return e.String(), life, true
 }
 
-// Len returns the number of keys. It includes expired keys that were not used since.
+// Len returns the number of keys. An expired key counts until a request or a command looks for it.
 func (s *Store) Len() int { return len(s.keys) }
 
-// Clear deletes every key.
+// Clear deletes every key, and empties the log of [Store.Revert].
 func (s *Store) Clear() {
 	clear(s.keys)
 	s.keys = s.keys[:0]
 	s.undo.changes = s.undo.changes[:0]
 }
 
-// Evict deletes every key that has an expiry. A server with a volatile eviction policy may do this if its memory is full.
+// Evict deletes every key that has an expiry. A server with a volatile eviction policy may do this
+// if its memory is full.
 func (s *Store) Evict() {
 	s.keys = slices.DeleteFunc(s.keys, func(e entry) bool { return e.expires != 0 })
 }
 
-// find returns the entry of a key, or nil if there is none or it has expired. The pointer is valid until the next change.
+// find returns the entry of a key, or nil if the key is missing. It deletes a key that has expired.
+// The pointer is valid only until the next change of the store.
 func (s *Store) find(key string, now int64) *entry {
 	for i := range s.keys {
 		if e := &s.keys[i]; e.key == key {
@@ -99,6 +120,7 @@ func (s *Store) find(key string, now int64) *entry {
 	return nil
 }
 
+// put adds or replaces a key, and logs the change.
 func (s *Store) put(e entry) {
 	for i := range s.keys {
 		if s.keys[i].key == e.key {
@@ -111,6 +133,7 @@ func (s *Store) put(e entry) {
 	s.keys = append(s.keys, e)
 }
 
+// remove deletes a key if it exists, and logs the change.
 func (s *Store) remove(key string) {
 	for i := range s.keys {
 		if s.keys[i].key == key {
@@ -121,6 +144,7 @@ func (s *Store) remove(key string) {
 	}
 }
 
+// delete deletes the entry at an index, and does not log that.
 func (s *Store) delete(i int) {
 	last := len(s.keys) - 1
 	s.keys[i] = s.keys[last]
@@ -128,7 +152,8 @@ func (s *Store) delete(i int) {
 	s.keys = s.keys[:last]
 }
 
-// expiry returns the time at which a key with this lifetime expires. For both, 0 means never.
+// expiry returns the value of entry.expires for a key that lives for so many milliseconds from now.
+// A life of 0 means that the key never expires.
 func expiry(now, milliseconds int64) int64 {
 	if milliseconds <= 0 {
 		return 0

@@ -9,8 +9,12 @@ import (
 	"time"
 )
 
-// Do carries out a Redis command: GET, SET with NX and PX, SETNX, DEL, INCR, PEXPIRE or LPUSH. LPUSH is for tests that need a key of a
-// wrong type. If the reply is nil, ok is false.
+// This file has the plain Redis commands, which simple locks and tests send. It has nothing to do
+// with scripts/plain.lua.
+
+// Do carries out one Redis command, and returns the reply as text. ok is false if Redis would reply
+// with nil or with an error. Do knows GET, SET with NX and PX, SETNX, DEL, INCR, PEXPIRE and LPUSH.
+// LPUSH is only for tests that need a key of another type.
 func (s *Store) Do(now time.Time, command ...string) (text string, ok bool, err error) {
 	name, args := strings.ToUpper(command[0]), command[1:]
 	least, most := arity(name)
@@ -27,6 +31,7 @@ func (s *Store) Do(now time.Time, command ...string) (text string, ok bool, err 
 	return text, err == nil, err
 }
 
+// arity returns how many arguments a command takes. It returns 0 and 0 for an unknown command.
 func arity(command string) (least, most int) {
 	switch command {
 	case "GET", "DEL", "INCR":
@@ -146,7 +151,7 @@ func (s *Store) pexpire(key, life string, e *entry, now int64) (string, error) {
 	return count(e != nil), nil
 }
 
-// String returns the same text as GET.
+// String returns the text that GET would return for the key.
 func (e *entry) String() string {
 	switch {
 	case e.kind != aNumber:

@@ -9,35 +9,61 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
+// This file follows scripts/readers.lua. While readers hold a lock, its key has a list with one
+// entry for each reader, and one token for the whole list. A list admits new readers only while it
+// is open: its token equals the master's counter, or an entry has a mark that says that the list was
+// open earlier. docs/design/proofs/readers.md has the operations as a table, with the proof.
+
 const (
-	maxSkip           = 2 * time.Second
-	priorityLife      = 2 * time.Second
-	priorityStale     = 1500 * time.Millisecond
-	priorityDue       = time.Second
-	priorityWatched   = 750 * time.Millisecond
-	priorityOverdue   = 400 * time.Millisecond
-	lastTokenLife     = time.Second
+	// maxSkip is how far the bound of a skip may be ahead of the master's clock.
+	maxSkip = 2 * time.Second
+
+	// priorityLife is how long a waiting writer keeps new readers out, unless a writer renews that
+	// priority.
+	priorityLife = 2 * time.Second
+
+	// These are the steps of a priority, by how much of its life is left.
+	priorityStale   = 1500 * time.Millisecond // a poll of one of the first writers renews it
+	priorityDue     = time.Second             // the first writers poll again
+	priorityWatched = 750 * time.Millisecond  // the later writers poll again
+	priorityOverdue = 400 * time.Millisecond  // the first writers count as gone
+
+	// lastTokenLife is how long the master remembers the token of a list that has ended.
+	lastTokenLife = time.Second
+
+	// silentReservation is how long a writer that receives no messages may need until its next attempt.
 	silentReservation = 500 * time.Millisecond
 )
 
-// readers has the functions of scripts/readers.lua.
+// readers is the request of a reader, or that of a writer that waits for readers.
 type readers struct{ *request }
 
-// A readerList is the list of a lock, as one client sees it.
+// A readerList is the list of a lock's readers, with the entry of the requesting client set apart.
 type readerList struct {
-	transport.Readers           // without the client's entry
-	exists            bool      // the key has a list
-	marked            bool      // an entry has a mark
-	ownEnd            time.Time // zero if the client has no entry
+	// Readers has the token, the end of a writer's priority, and the entries of all other readers.
+	transport.Readers
+
+	// exists is true if the lock's key has a list.
+	exists bool
+
+	// marked is true if any entry has a mark, which keeps the list open.
+	marked bool
+
+	// ownEnd is when the client's entry expires. It is zero if the client has no entry.
+	ownEnd time.Time
 }
 
 func (l *readerList) hasOwn() bool    { return !l.ownEnd.IsZero() }
 func (l *readerList) hasOthers() bool { return len(l.Entries) > 0 }
 
+// admits reports whether the list has this token, and is open to new readers. counted is the
+// master's counter.
 func (l *readerList) admits(token, counted transport.Token) bool {
 	return l.exists && l.Token == token && (l.marked || token == counted)
 }
 
+// setToken gives the list a token. If the token changes, setToken removes all marks, because they
+// were about the old token.
 func (l *readerList) setToken(token transport.Token) {
 	if l.exists && l.Token == token {
 		return
@@ -52,12 +78,14 @@ func (r readers) time() time.Time { return time.UnixMilli(r.nowMs) }
 
 func (r readers) lastTokenKey() string { return transport.LastSharedKey(r.Name) }
 
+// hold reports whether readers hold the lock.
 func (r readers) hold() bool { return strings.HasPrefix(r.text(r.key), transport.SharedHolder+"\n") }
 
 func (r readers) unexpired(entries []transport.Reader) []transport.Reader {
 	return slices.DeleteFunc(entries, func(e transport.Reader) bool { return e.End.Before(r.time()) })
 }
 
+// readList returns the list in the lock's key, without the entries that have expired.
 func (r readers) readList() (list readerList) {
 	if list.Readers, list.exists = transport.ParseReaders(r.text(r.key)); !list.exists {
 		return readerList{Readers: transport.Readers{Gate: r.time().Add(priorityLife)}}
@@ -71,6 +99,8 @@ func (r readers) readList() (list readerList) {
 	return list
 }
 
+// writeList stores a list, and returns the reply done unless that fails. The list must have an
+// entry. The entries are stored with the latest end first, and the key expires at that end.
 func (r readers) writeList(list readerList, done reply) reply {
 	if list.hasOwn() {
 		before := 0
@@ -82,28 +112,36 @@ func (r readers) writeList(list readerList, done reply) reply {
 	return r.set(entry{key: r.key, text: list.String(), expires: max(list.Entries[0].End.UnixMilli(), r.nowMs+1)}, done)
 }
 
-// allowWrites matters here only if the request then fails: the key lives a second longer.
+// allowWrites prolongs the key by a second. The script does that as its first write, because a
+// server whose memory is full would refuse a SET. In the model, it shows only if the request then
+// fails.
 func (r readers) allowWrites() {
 	all, _ := transport.ParseReaders(r.text(r.key))
 	r.keys.put(entry{key: r.key, text: r.text(r.key), expires: all.Entries[0].End.Add(time.Second).UnixMilli()})
 }
 
+// removeEntry takes the client out of a list that has other readers.
 func (r readers) removeEntry(list readerList) reply {
 	list.ownEnd = time.Time{}
 	return r.writeList(list, reply{})
 }
 
+// asRevoked returns the same request about the entry that replaces the client's entry in a
+// revocation. To other clients, that entry is one more reader.
 func (r readers) asRevoked() readers {
 	other := *r.request
 	other.value = revoked(r.value)
 	return readers{&other}
 }
 
-// revocation reports whether the client's entry is revoked.
+// revocation reports whether the client's entry has been revoked.
 func (r readers) revocation(list readerList) bool {
 	return !list.hasOwn() && slices.ContainsFunc(list.Entries, func(e transport.Reader) bool { return e.Value == revoked(r.value) })
 }
 
+// raised returns the counter that the master stores for a list whose token was granted earlier. A
+// larger counter may have expired since. So an old token must not become the counter again, because
+// that would open the list.
 func (r readers) raised(counted, token transport.Token) transport.Token {
 	if counted == token {
 		return counted
@@ -111,6 +149,9 @@ func (r readers) raised(counted, token transport.Token) transport.Token {
 	return max(counted, token, r.oldestProposal())
 }
 
+// enter stores the counter and the list's token, and adds or prolongs the client's entry. It refuses
+// to change the token of other readers. Its reply has the largest token that a grant may have had on
+// this master: the token of an open list, and otherwise the counter.
 func (r readers) enter(list readerList, token, counted transport.Token) reply {
 	if list.hasOthers() && list.Token != token {
 		if list.hasOwn() {
@@ -134,6 +175,8 @@ func (r readers) enter(list readerList, token, counted transport.Token) reply {
 	return r.writeList(list, done)
 }
 
+// writerBefore returns the ticket of the first writer that has waited longer than this ticket, or
+// "". Every waiting writer comes before the ticket "".
 func (r readers) writerBefore(ticket string) string {
 	for _, other := range r.tickets() {
 		if !transport.Reads(other) && (ticket == "" || other < ticket) {
@@ -143,6 +186,8 @@ func (r readers) writerBefore(ticket string) string {
 	return ""
 }
 
+// inTurn reports whether a new reader may enter: no writer has the key, and the reader would not
+// pass a writer that has priority or a reservation.
 func (r readers) inTurn(list readerList) bool {
 	if list.exists {
 		return list.Gate.Before(r.time()) || r.writerBefore(r.ticket) == ""
@@ -153,8 +198,13 @@ func (r readers) inTurn(list readerList) bool {
 	return transport.Reads(r.heir()) && r.writerBefore(r.ticket) == ""
 }
 
+// takesPriority reports whether the client waits with the ticket of a writer. A reader does that to
+// get a new token.
 func (r readers) takesPriority() bool { return r.ticket != "" && !transport.Reads(r.ticket) }
 
+// firstToken returns the token of a new list. That is the token of the last list if no client has
+// counted since, so that masters agree even if one list ends while the next begins. An old token is
+// not reused, because it may be too low after the loss of a counter.
 func (r readers) firstToken(counted transport.Token) transport.Token {
 	last, _ := tokenIn(r.read(r.lastTokenKey()))
 	if last == counted && counted >= r.oldestProposal() && !r.takesPriority() {
@@ -163,6 +213,7 @@ func (r readers) firstToken(counted transport.Token) transport.Token {
 	return r.nextCounter(counted, r.Token)
 }
 
+// acquire adds the client to an open list, or begins a list if the lock is free.
 func (r readers) acquire() reply {
 	if rejoining := r.uptime() < r.MinUptime; rejoining {
 		return gone
@@ -191,7 +242,8 @@ func (r readers) acquire() reply {
 	return r.enter(list, token, token)
 }
 
-// missing returns the reply for a reader without an entry.
+// missing returns the reply for a reader that has no entry. Other readers are not its rivals, so
+// their list counts as "gone".
 func (r readers) missing(list readerList) reply {
 	if list.exists {
 		return gone
@@ -199,6 +251,8 @@ func (r readers) missing(list readerList) reply {
 	return r.refusal(r.key)
 }
 
+// confirm gives the list the client's token, if the client has an entry. It refuses a token below
+// the counter, unless the list is open with that token.
 func (r readers) confirm() reply {
 	list := r.readList()
 	if !list.hasOwn() {
@@ -217,6 +271,7 @@ func (r readers) confirm() reply {
 	return r.enter(list, r.Token, r.Token)
 }
 
+// renew adds or prolongs the entry of a reader that has been granted its token.
 func (r readers) renew(list readerList) reply {
 	counted, err := r.counter()
 	if err != nil {
@@ -225,6 +280,7 @@ func (r readers) renew(list readerList) reply {
 	return r.enter(list, r.Token, r.raised(counted, r.Token))
 }
 
+// extend prolongs the client's entry, if the list still has it.
 func (r readers) extend() reply {
 	list := r.readList()
 	if r.revocation(list) {
@@ -237,6 +293,8 @@ func (r readers) extend() reply {
 	return r.renew(list)
 }
 
+// repair adds the client's entry, unless a writer has the key. It takes over a list whose token no
+// valid lock can have: a smaller token than the client's, or one that was skipped.
 func (r readers) repair() reply {
 	list := r.readList()
 	if r.revocation(list) {
@@ -251,6 +309,9 @@ func (r readers) repair() reply {
 	return r.renew(list)
 }
 
+// skip raises the counter to the request's bound. The master so promises to grant no token between
+// the client's token and that bound. The list must stay open afterward, so skip refuses if another
+// reader has no mark.
 func (r readers) skip() reply {
 	list := r.readList()
 	if !list.hasOwn() {
@@ -269,6 +330,8 @@ func (r readers) skip() reply {
 	return r.enter(list, r.Token, max(r.raised(counted, r.Token), r.Bound))
 }
 
+// releaseLast deletes the list when its last reader leaves, remembers its token, and passes the lock
+// on. A writer with priority gets a reservation even if no message reaches it.
 func (r readers) releaseLast(list readerList) reply {
 	writer := r.writerBefore("")
 	r.keys.remove(r.key)
@@ -280,6 +343,7 @@ func (r readers) releaseLast(list readerList) reply {
 	return done
 }
 
+// release removes the client's entry, and ends the list if that was the last entry.
 func (r readers) release() reply {
 	list := r.readList()
 	switch {
@@ -296,6 +360,8 @@ func (r readers) release() reply {
 	return r.removeEntry(list)
 }
 
+// revoke replaces the value of a reader's entry, so that the reader cannot extend it. The end of the
+// entry and the token of the list stay.
 func (r readers) revoke() reply {
 	switch list := r.readList(); {
 	case list.hasOwn():
@@ -306,6 +372,7 @@ func (r readers) revoke() reply {
 	return gone
 }
 
+// behindBlockedReader reports whether a reader waits between an earlier writer and this client.
 func (r readers) behindBlockedReader() bool {
 	writer := r.writerBefore(r.ticket)
 	return writer != "" && slices.ContainsFunc(r.tickets(), func(other string) bool {
@@ -313,6 +380,10 @@ func (r readers) behindBlockedReader() bool {
 	})
 }
 
+// keepPriority renews the priority of the waiting writers if that is due, and returns when this
+// writer must poll again. Only the writers before the first waiting reader renew it, because their
+// priority must not keep that reader out once they are gone. A later writer watches them, and drops
+// their tickets if they stay away.
 func (r readers) keepPriority(list readerList) time.Duration {
 	switch left, watches := list.Gate.Sub(r.time()), r.behindBlockedReader(); {
 	case watches && left > priorityWatched:
@@ -329,6 +400,8 @@ func (r readers) keepPriority(list readerList) time.Duration {
 	return priorityLife - priorityDue
 }
 
+// wait adds the client's ticket, and lets a writer take priority over new readers. The reply tells a
+// writer to poll again before its priority ends, and a reader to poll again when it ends.
 func (r readers) wait() reply {
 	list := r.readList()
 	passesWriter := r.free() && r.writerBefore(r.ticket) != ""
@@ -347,6 +420,8 @@ func (r readers) wait() reply {
 	return answer
 }
 
+// leave removes the client's ticket. If the request asks to wake a client, leave also wakes the
+// readers that this client has kept out.
 func (r readers) leave() reply {
 	answer := r.request.leave()
 	if r.wake && r.hold() {
@@ -355,6 +430,8 @@ func (r readers) leave() reply {
 	return answer
 }
 
+// dropWriters removes the tickets of the writers before this client. The writers that are still
+// there get a message, and come back with their tickets.
 func (r *request) dropWriters() {
 	var kept []string
 	for _, ticket := range r.tickets() {

@@ -9,24 +9,29 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// slots has the functions of scripts/slots.lua.
+// This file follows scripts/slots.lua. Each slot is an ordinary lock, and all slots of a lock share
+// one list of waiting clients. So the functions here only choose the slot for an ordinary operation.
+// docs/design/proofs/slots.md has the rules.
+
+// slots is a request for a lock with several slots.
 type slots struct{ *request }
 
 // A rank says how well a slot suits a client. The lowest is the best.
 type rank int
 
 const (
-	owned rank = iota
-	reserved
-	free
-	reservedForLater
-	taken
+	owned            rank = iota // the client already has the slot
+	reserved                     // the slot is reserved for the client
+	free                         // the slot has no key
+	reservedForLater             // the slot is reserved for a client that has not waited as long
+	taken                        // the client cannot have the slot
 )
 
 const noSlot int16 = -1
 
 func (r slots) keyOf(slot int16) string { return transport.SlotKey(r.Name, int(slot)) }
 
+// on returns the same request for one slot, as if that slot were an ordinary lock.
 func (r slots) on(slot int16) *request {
 	one := *r.request
 	one.key = r.keyOf(slot)
@@ -49,6 +54,9 @@ func (r slots) rank(slot int16) rank {
 	return reservedForLater
 }
 
+// survey returns the slot that suits the client best, or noSlot. Among equal slots, it takes the
+// first from the client's preferred slot on. It also returns the holder of each slot that the client
+// cannot have.
 func (r slots) survey() (best int16, holders []string) {
 	best, holders, bestRank := noSlot, make([]string, r.Slots), taken
 	for step := range r.Slots {
@@ -63,12 +71,14 @@ func (r slots) survey() (best int16, holders []string) {
 	return best, holders
 }
 
+// report adds the offered slot and the holders of all slots to a reply.
 func report(offered int16, holders []string, answer reply) reply {
 	answer.Holder, _, _ = strings.Cut(answer.Holder, "\t")
 	answer.Survey = &transport.Survey{Offered: offered, Holders: holders}
 	return answer
 }
 
+// handOverFree reserves each free slot for a waiting client, as long as clients wait.
 func (r slots) handOverFree() {
 	for slot := range r.Slots {
 		if r.read(r.Waiters()) != nil && r.rank(slot) == free {
@@ -77,6 +87,8 @@ func (r slots) handOverFree() {
 	}
 }
 
+// dropOthers deletes the client's keys and reservations in all slots but the one that the request
+// names. That is safe because an attempt never wants another slot after such a request.
 func (r slots) dropOthers() {
 	if r.OnlySlot { // the script does not get their keys
 		return
@@ -91,6 +103,8 @@ func (r slots) dropOthers() {
 	}
 }
 
+// acquireAny acquires the slot that suits the client best. A client without a ticket gets only a
+// slot that the waiting clients leave over.
 func (r slots) acquireAny() reply {
 	if r.ticket == "" {
 		r.handOverFree()
@@ -126,11 +140,13 @@ func (r slots) release() reply {
 
 func (r slots) revoke() reply { return r.on(r.Slot).revoke() }
 
+// waitersAhead counts the clients that have waited longer than this one.
 func (r slots) waitersAhead() int {
 	ahead, _ := slices.BinarySearch(r.tickets(), r.ticket)
 	return ahead
 }
 
+// outlook returns how many slots the client can have now, and which of the other slots ends first.
 func (r slots) outlook(isFirst bool) (open int, soonest int16) {
 	soonest, shortest := r.Slot, int64(math.MaxInt64)
 	for slot := range r.Slots {
@@ -152,6 +168,8 @@ func (r slots) skipAllAbsent() {
 	}
 }
 
+// wait adds the client's ticket to the list. It offers a slot if one is reserved for the client, or
+// if more slots are open than clients have waited longer.
 func (r slots) wait() reply {
 	for slot := range r.Slots {
 		if refusal, found := r.on(slot).fromTheFuture(); found {
@@ -171,6 +189,8 @@ func (r slots) wait() reply {
 	return report(best, holders, r.on(soonest).wait())
 }
 
+// leave removes the client's ticket. If the request asks to wake a client, leave also hands over all
+// slots that are free or reserved for this client.
 func (r slots) leave() reply {
 	r.skipAllAbsent()
 	if !r.wake {

@@ -8,16 +8,31 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
+// This file follows scripts/tickets.lua. It has the list of waiting clients, and reservations. The
+// list has the tickets in their order, so that all masters choose the same client. Safety does not
+// depend on this file, handover.go or waiting.go: they write the key of a lock only if it is free,
+// and delete only reservations.
+
+// listLife is how long a list of waiting clients lives after its last write.
 const listLife = time.Minute
 
-// A waiter has the parts of a ticket.
+// A waiter is what a ticket says about its client.
 type waiter struct {
-	reads       bool
+	// reads is true for the ticket of a reader.
+	reads bool
+
+	// reservation is how long the client may need to take a lock that is handed over to it.
 	reservation time.Duration
+
+	// overdueTime is how long the key of a reservation stays after that time, so that the master can
+	// tell that the client has not come. It is 0 if the ticket asks for a very short reservation.
 	overdueTime time.Duration
-	channel     string
+
+	// channel is the channel on which the master wakes the client.
+	channel string
 }
 
+// parse reads a ticket that [transport.ReservingTicket] or [transport.ReadingTicket] has made.
 func parse(ticket string) waiter {
 	_, channel, _ := strings.Cut(ticket, "-")
 	w := waiter{reads: transport.Reads(ticket), reservation: transport.ReservationOf(ticket), channel: channel}
@@ -27,6 +42,7 @@ func parse(ticket string) waiter {
 	return w
 }
 
+// tickets returns the list of waiting clients. It returns nil if the key of the list has other data.
 func (r *request) tickets() []string {
 	list := r.text(r.Waiters())
 	if digits, _, ok := strings.Cut(list, "-"); !ok || digits == "" || strings.Trim(digits, "0123456789") != "" {
@@ -35,10 +51,13 @@ func (r *request) tickets() []string {
 	return strings.Fields(list)
 }
 
+// listEntry returns the key of the list with these tickets, and with a new life.
 func (r *request) listEntry(list []string) entry {
 	return entry{key: r.Waiters(), text: strings.Join(list, " ") + " ", expires: r.nowMs + listLife.Milliseconds()}
 }
 
+// store replaces the list of waiting clients. It writes nothing if the list is unchanged, and
+// deletes the key of an empty list.
 func (r *request) store(list []string) {
 	switch {
 	case slices.Equal(list, r.tickets()):
@@ -49,6 +68,7 @@ func (r *request) store(list []string) {
 	}
 }
 
+// heir returns the ticket for which the lock is reserved, or "" if the lock is not reserved.
 func (r *request) heir() string {
 	if ticket, ok := strings.CutPrefix(r.text(r.key), transport.ReservedPrefix); ok {
 		return ticket
@@ -56,6 +76,8 @@ func (r *request) heir() string {
 	return ""
 }
 
+// reserve keeps the lock for the client with this ticket, if the lock is free. The client is overdue
+// after life.
 func (r *request) reserve(ticket string, life time.Duration) {
 	if r.free() {
 		life += parse(ticket).overdueTime
@@ -63,4 +85,6 @@ func (r *request) reserve(ticket string, life time.Duration) {
 	}
 }
 
+// mayTake reports whether the lock is reserved for this client, or for a client that has not waited
+// as long.
 func (r *request) mayTake() bool { return r.ticket != "" && r.ticket <= r.heir() }

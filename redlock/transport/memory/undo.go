@@ -5,20 +5,26 @@ import (
 	"time"
 )
 
-// An undoLog has the previous entry for each change, so that a store can return to an earlier state. This models a power loss, or the
-// promotion of a replica that lags.
+// An undoLog remembers each change of a store, so that the store can return to an earlier state.
+// That models a power loss, or the promotion of a replica that lags.
 type undoLog struct {
-	now     func() time.Duration // nil: nothing is kept
+	// now returns the time of a change. If now is nil, the log keeps nothing.
+	now func() time.Duration
+
+	// changes has the oldest change first.
 	changes []change
 }
 
+// A change says when a key was changed, and what the key had before. If the key had not existed, old
+// has only its name.
 type change struct {
 	at      time.Duration
 	old     entry
 	existed bool
 }
 
-// Journal starts the log for [Store.Revert]. now may be any clock that never goes back.
+// Journal makes the store log its changes from now on, so that [Store.Revert] can undo them. now may
+// be any clock that never goes back.
 func (s *Store) Journal(now func() time.Duration) { s.undo.now = now }
 
 // Clone returns a copy of the store, with its log.
@@ -28,7 +34,7 @@ func (s *Store) Clone() Store {
 	return c
 }
 
-// Revert undoes all changes since a time.
+// Revert undoes all changes from a time on. The time is on the clock that [Store.Journal] was given.
 func (s *Store) Revert(since time.Duration) {
 	now := s.undo.now
 	s.undo.now = nil

@@ -7,13 +7,25 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
+// This file follows scripts/waiting.lua. It has the operations with which a client waits for a lock:
+// wait, which is a poll, and leave.
+
 const (
-	listRenewal    = 5 * time.Second
+	// listRenewal is how often a poll prolongs a list that has not changed. On a real server, each
+	// write goes to the disk.
+	listRenewal = 5 * time.Second
+
+	// During a roll call, the lock is reserved for rollCallTicket, which comes before all real
+	// tickets. So no client can take the lock for rollCallLife, while the waiters come back.
 	rollCallTicket = "0"
 	rollCallLife   = 150 * time.Millisecond
-	longestQuiet   = 1 << 40 * time.Millisecond
+
+	// longestQuiet bounds the time for which a reply lets a waiter sleep. The key of another library
+	// may have any life.
+	longestQuiet = 1 << 40 * time.Millisecond
 )
 
+// with returns the list with a ticket in its place, and whether that ticket is the first.
 func with(list []string, ticket string) (_ []string, isFirst bool) {
 	place, listed := slices.BinarySearch(list, ticket)
 	if !listed {
@@ -22,6 +34,10 @@ func with(list []string, ticket string) (_ []string, isFirst bool) {
 	return list, place == 0
 }
 
+// timeLeft returns when the reservation for another client is overdue. The first waiter allows that
+// client the time for which it has asked, but no more than the waiter's own limit. The other waiters
+// look only at their own limit. mayBeOverdue is false if the key has no reservation, or one that is
+// too short to become overdue.
 func (r *request) timeLeft() (forFirst, forOthers time.Duration, mayBeOverdue bool) {
 	w := parse(r.heir())
 	if w.overdueTime == 0 {
@@ -34,6 +50,8 @@ func (r *request) timeLeft() (forFirst, forOthers time.Duration, mayBeOverdue bo
 	return min(asked, allowed), allowed, true
 }
 
+// rollCall finds out which waiters are still there. It wakes all of them, empties the list, and
+// keeps the lock free for a moment. The waiters that are still there come back with their tickets.
 func (r *request) rollCall() {
 	for _, ticket := range r.tickets() {
 		r.publish(parse(ticket).channel, "")
@@ -42,6 +60,9 @@ func (r *request) rollCall() {
 	r.reserve(rollCallTicket, rollCallLife)
 }
 
+// skipAbsent ends a reservation whose client is overdue. Any number of waiters may have vanished
+// together with that client. So a roll call follows, unless this request shows that the next waiter
+// is there.
 func (r *request) skipAbsent() {
 	left, _, _ := r.timeLeft()
 	overdue := r.heir() != r.ticket && left < 0
@@ -56,6 +77,8 @@ func (r *request) skipAbsent() {
 	}
 }
 
+// nextLook returns the time until the lock's key expires, or until its reservation is overdue for
+// this waiter. The key must exist.
 func (r *request) nextLook(isFirst bool) time.Duration {
 	left, forOthers, mayBeOverdue := r.timeLeft()
 	if !mayBeOverdue {
@@ -66,8 +89,12 @@ func (r *request) nextLook(isFirst bool) time.Duration {
 	return min(left+time.Millisecond, longestQuiet)
 }
 
+// quiet returns how long this waiter may sleep before it must poll the lock again.
 func (r *request) quiet(isFirst bool) time.Duration { return max(r.nextLook(isFirst), 0) }
 
+// fromTheFuture refuses a new ticket if the master has a ticket whose time this client has not
+// reached yet. The client must then draw a later ticket. Otherwise it would pass that waiter for as
+// long as their clocks differ.
 func (r *request) fromTheFuture() (refusal reply, found bool) {
 	if r.Op != transport.OpWait || r.Token == 0 {
 		return reply{}, false
@@ -79,6 +106,9 @@ func (r *request) fromTheFuture() (refusal reply, found bool) {
 	return reply{Status: transport.Held, Holder: transport.ReservedPrefix + last}, transport.Since(last) > r.Token
 }
 
+// wait adds the client's ticket to the list. It answers "done" if the client can take the lock now
+// without passing another client. Otherwise the reply names the holder, and says how long the client
+// may sleep.
 func (r *request) wait() reply {
 	if r.heir() == r.ticket {
 		return reply{}
@@ -103,6 +133,8 @@ func (r *request) wait() reply {
 	return refused
 }
 
+// leave removes the client's ticket. If the request asks to wake a client, leave also passes on a
+// lock that is free or reserved for this client.
 func (r *request) leave() reply {
 	if r.wake {
 		r.cancel()
@@ -110,6 +142,8 @@ func (r *request) leave() reply {
 	if r.wake && r.free() {
 		return r.passOn()
 	}
+	// A client without a ticket may have taken the lock before this handover. Its release may send
+	// no message, so the first waiter must watch the lock.
 	if tooLate := r.wake && r.ticket == "" && r.heir() == ""; tooLate {
 		r.notify(r.tickets(), r.Name+transport.NextSuffix)
 	}
