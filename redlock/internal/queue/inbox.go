@@ -9,17 +9,32 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/internal/checked"
 )
 
-// An Inbox collects the messages about one lock for the caller at the front of its queue. A message counts until the end of the next pause,
-// so none is lost while the caller talks to the masters.
+// An Inbox collects the masters' messages about one lock, for the caller at the front of its queue.
+// A message that arrives while that caller talks to the masters is not lost: it ends the caller's
+// next pause.
 type Inbox struct {
-	set        *Set
-	hasMessage atomic.Bool // changes under mu; a round reads it while it holds its own mutex
+	set *Set
 
-	mu     checked.Mutex
-	calls  int           // the masters that have handed the lock over to this client
-	due    time.Duration // when the caller must poll the lock, on the boot-time clock; clock.Forever if no message asks for that
-	signal *clock.Signal // nil if the caller does not wait
-	reason error         // of the last pause, for the other callers in the queue
+	// hasMessage is true if a message has arrived since the last pause ended. It changes under mu.
+	// It is atomic because a round reads it while the round holds its own mutex.
+	hasMessage atomic.Bool
+
+	// mu guards the fields below.
+	mu checked.Mutex
+
+	// calls counts the masters that have handed the lock over to this client since the last pause
+	// ended.
+	calls int
+
+	// due is when a message wants the caller to poll the lock, on the boot-time clock. It is
+	// clock.Forever if there is no message.
+	due time.Duration
+
+	// signal wakes the caller. It is nil while the caller does not wait.
+	signal *clock.Signal
+
+	// reason says why the caller has paused last. The callers behind it report this reason too.
+	reason error
 }
 
 // Reset empties the inbox for a new caller.
@@ -30,7 +45,8 @@ func (in *Inbox) Reset() {
 	in.hasMessage.Store(false)
 }
 
-// Post ends the pause after a delay. If it is a master's call, and completes a quorum, the pause ends at once.
+// Post delivers a message, which ends the caller's pause after the delay. call says that a master
+// has handed the lock over to this client. Once a quorum has called, the pause ends at once.
 func (in *Inbox) Post(delay time.Duration, call bool) {
 	due := in.set.clock.Now().Boot + delay
 	in.mu.Lock()
@@ -45,7 +61,9 @@ func (in *Inbox) Post(delay time.Duration, call bool) {
 	in.due = min(in.due, due)
 }
 
-// Wait pauses for d, until a message is due, ctx ends, or the client is closed. It returns how many masters have called.
+// Wait pauses for at most d. The pause ends early when a message is due, a quorum has called, ctx
+// ends, or the client is closed. Wait then empties the inbox, and returns how many masters have
+// called. reason says why the caller must wait.
 func (in *Inbox) Wait(ctx context.Context, d time.Duration, reason error) (calls int) {
 	signal := clock.NewSignal(in.set.clock)
 	defer signal.Free()
@@ -66,7 +84,8 @@ func (in *Inbox) Wait(ctx context.Context, d time.Duration, reason error) (calls
 	return calls
 }
 
-// Watch lets a message set the signal while the caller waits for something else. Watch(nil) ends that.
+// Watch makes messages set the signal, so that they can wake a caller that waits for something else,
+// such as the replies to a poll. Watch(nil) ends that.
 func (in *Inbox) Watch(signal *clock.Signal) {
 	in.mu.Lock()
 	defer in.mu.Unlock()
@@ -76,7 +95,8 @@ func (in *Inbox) Watch(signal *clock.Signal) {
 // HasMessage reports whether a message has arrived since the end of the last pause.
 func (in *Inbox) HasMessage() bool { return in.hasMessage.Load() }
 
-// lastReason returns why the caller at the front had to pause, or nil.
+// lastReason returns the reason of the last pause of the caller at the front, or nil if it has not
+// paused.
 func (in *Inbox) lastReason() error {
 	in.mu.Lock()
 	defer in.mu.Unlock()

@@ -2,9 +2,14 @@ package queue
 
 import "github.com/quorumlock/quorumlock/redlock/transport"
 
-// A reader and the holder of a slot leave the queue as soon as they have the lock, and take other callers with them.
+// Several readers, or the holders of several slots, can have a lock at the same time. So such a
+// caller leaves the queue as soon as it has the lock, and gives the callers behind it a [Pass] to
+// ask too.
 
-// MustQueue reports whether a new caller for a slot enters the queue without an attempt. It never does so behind another kind of lock.
+// MustQueue reports whether a new caller for a slot must enter the queue without asking the masters
+// first. It must if the caller at the front wants the same number of slots. If the queue is empty,
+// it must only during a burst of callers. Behind a caller that wants another kind of lock, it never
+// must.
 func (all *Set) MustQueue(name string, slots int16, inBurst bool) bool {
 	all.mu.Lock()
 	defer all.mu.Unlock()
@@ -14,8 +19,9 @@ func (all *Set) MustQueue(name string, slots int16, inBurst bool) bool {
 	return inBurst
 }
 
-// OfferSlots removes the caller at the front, and offers the free slots to the next callers. The first of them also goes to the front,
-// so lost contests cannot starve it.
+// OfferSlots removes the caller at the front, which has got a slot, and offers one free slot to each
+// of the next callers. The first of these callers also moves to the front, so that it keeps its
+// place if another client takes its slot. The others leave the queue.
 func (all *Set) OfferSlots(q *Queue, slots int16, free []int16) {
 	all.mu.Lock()
 	defer all.mu.Unlock()
@@ -34,7 +40,9 @@ func (all *Set) OfferSlots(q *Queue, slots int16, free []int16) {
 	all.advance(q)
 }
 
-// PassTicket removes the caller at the front. If it has the ticket of a reader, the readers behind it get that ticket.
+// PassTicket removes the caller at the front, which has got the lock as a reader. If that caller has
+// waited with a reader's ticket, the readers directly behind it get the ticket and leave the queue
+// too.
 func (all *Set) PassTicket(q *Queue, ticket string) {
 	all.mu.Lock()
 	defer all.mu.Unlock()

@@ -1,5 +1,13 @@
-// Package queue orders the callers of one client that want the same lock, and passes the masters' messages to the first of them.
-// It sends no request, and safety does not depend on it.
+// Package queue orders the callers of one client that want the same lock. Only the caller at the
+// front of a lock's [Queue] talks to the masters. It stays at the front while it holds the lock, and
+// the next caller moves up when its lease ends. So the load on the masters does not grow with the
+// number of callers.
+//
+// The client's [Subscriptions] receive the masters' messages, and put them into the [Inbox] of the
+// caller at the front. tenure.go decides how long a client may pass a lock among its own callers
+// while other clients wait. multiholder.go has what differs for readers and slots.
+//
+// The package sends no request about a lock, and safety does not depend on it.
 package queue
 
 import (
@@ -17,32 +25,51 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/internal/timer"
 )
 
-// ErrHeld is the reason of a caller that has to wait. Package redlock describes it.
+// ErrHeld says that a caller must wait because the lock is taken. It is the same error as
+// redlock.ErrHeld.
 var ErrHeld = errors.New("held by another client")
 
-// A Host is what the queues know of their client.
+// A Host is the client to which the queues belong.
 type Host interface {
-	RoundTrip() time.Duration   // to a quorum of the masters
-	Reservation() time.Duration // how long a client may need to take a lock that was handed over to it
-	Linger() time.Duration      // how long an empty queue keeps its tenure
-	HandOver(name string)       // wakes the next client, and does not block
+	// RoundTrip returns how long a majority of the masters takes to answer.
+	RoundTrip() time.Duration
+
+	// Reservation returns how long a client may need to take a lock that was handed over to it.
+	Reservation() time.Duration
+
+	// Linger returns how long an empty queue waits for its last caller to come back.
+	Linger() time.Duration
+
+	// HandOver asks the masters to wake the next client that waits for a lock. It does not block.
+	HandOver(name string)
 }
 
-// A Set has a queue for each lock that callers of this client have or wait for. Only the caller at the front sends requests. So the
-// load on the masters does not grow with the number of callers, and the next caller gets the lock without a pause.
+// A Set has the queues of one client: one for each lock that a caller holds or waits for.
 type Set struct {
-	host     Host
-	clock    clock.Clock
-	lifetime context.Context
-	need     int
+	host  Host
+	clock clock.Clock
 
-	mu         checked.Mutex // also guards each queue
-	byName     map[string]*Queue
-	spare      []*Queue
+	// lifetime ends when the client is closed.
+	lifetime context.Context
+
+	// need is the number of masters in a quorum.
+	need int
+
+	// mu guards the fields below, and all fields of each queue but its inbox.
+	mu checked.Mutex
+
+	// byName has the queue of each lock.
+	byName map[string]*Queue
+
+	// spare has queues that are no longer in use, so that the next lock needs no allocation.
+	spare []*Queue
+
+	// sweepTimer starts the next sweep. It is nil if none is planned.
 	sweepTimer timer.Timer
 }
 
-// NewSet returns the queues of a client with this quorum. The lifetime ends when the client is closed.
+// NewSet returns the queues for a client whose quorum is need masters. lifetime must end when the
+// client is closed.
 func NewSet(lifetime context.Context, host Host, clock clock.Clock, need int) *Set {
 	return &Set{host: host, clock: clock, lifetime: lifetime, need: need, byName: map[string]*Queue{}}
 }
@@ -53,62 +80,109 @@ const (
 	// maxSpareQueues bounds the queues that are kept for reuse.
 	maxSpareQueues = 256
 
-	// sweepDelay is how long a lock may be held before its queue watches for the end of the lease. So short holds need no timer, and a
-	// lock that is never released still frees its memory.
+	// sweepDelay is how long a lock may be held before its queue sets a timer for the end of the
+	// lease. So a short hold needs no timer of its own, and a lock that is never released still
+	// frees its queue.
 	sweepDelay = 500 * time.Millisecond
 )
 
-// A Queue exists while a caller is at its front. That caller stays there until it gives up, or its lease ends. If other clients wait for
-// the lock, the queue lingers for a moment after that, so that a caller that comes back finds its tenure. A reader and the holder of a
-// slot leave the queue as soon as they have the lock.
+// A Queue has the callers of one client that want one lock. The caller at the front stays there
+// until it gives up or its lease ends. But a reader or the holder of a slot leaves as soon as it has
+// the lock.
+//
+// A queue is removed when its last caller has left. If other clients wait for the lock, the queue
+// first lingers for a moment, so that it still knows the tenure if a caller comes back.
 type Queue struct {
-	name    string
-	waiting list.List    // of *caller
-	lease   *lease.Lease // of the caller at the front, once it has the lock
-	slots   int16        // of the caller at the front
+	// name is that of the lock.
+	name string
+
+	// waiting has a *caller for each caller behind the front, in the order of their arrival.
+	waiting list.List
+
+	// lease belongs to the caller at the front. It is nil until that caller has the lock.
+	lease *lease.Lease
+
+	// slots is the Caller.Slots of the caller at the front.
+	slots int16
+
+	// lingers is true while the queue has no callers, and is about to be removed.
 	lingers bool
-	timer   timer.Timer // for the end of the lease, or of lingering
-	tenure  tenure
-	Inbox   Inbox // has its own mutex
+
+	// timer fires when the lease ends, or when the queue has lingered for long enough.
+	timer timer.Timer
+
+	// tenure says how long this client has been passing the lock among its own callers.
+	tenure tenure
+
+	// Inbox has the masters' messages for the caller at the front.
+	Inbox Inbox
 }
 
-// A Caller says what a caller wants.
+// A Caller describes a caller that enters a queue.
 type Caller struct {
-	Since     clock.Reading // the start of its call
-	Exclusive bool          // it wants an ordinary lock
-	Follows   bool          // it is a reader that enters together with a reader before it
-	Slots     int16         // of its lock, if that has several
+	// Since is when the call began. It decides the caller's place in the queue.
+	Since clock.Reading
+
+	// Exclusive is true if the caller wants an ordinary lock.
+	Exclusive bool
+
+	// Follows is true for a reader that may take the lock together with a reader before it.
+	Follows bool
+
+	// Slots is the number of slots if the caller wants one of several, and otherwise 0.
+	Slots int16
 }
 
-// A caller waits in a queue.
+// A caller is a [Caller] while it waits behind the front of a queue.
 type caller struct {
 	Caller
 	Pass
-	signal  *clock.Signal
+
+	// signal ends the caller's wait.
+	signal *clock.Signal
+
+	// atFront is true once the caller has moved to the front.
 	atFront bool
 }
 
-// A Pass lets a caller ask the masters before it is at the front.
+// A Pass lets a reader or a caller for a slot ask the masters without waiting for the front of the
+// queue. The zero value allows nothing.
 type Pass struct {
-	Ticket  string // of a reader that has got the lock, if the caller may follow it
-	Offered bool   // a slot was free a moment ago
-	Slot    int16  // that one
+	// Ticket is the ticket with which an earlier reader has just got the lock, or "". The caller may
+	// ask with the same ticket.
+	Ticket string
+
+	// Offered is true if a slot was free a moment ago, and Slot is that slot.
+	Offered bool
+	Slot    int16
 }
 
 // A Place is where a caller stands after its wait in a queue.
 type Place struct {
 	Pass
-	Queue  *Queue        // nil if the caller did not reach the front
-	Since  clock.Reading // when it did
-	Reason error         // why it had to wait; nil if the queue was empty
-	Taken  bool          // an attempt is in vain: this client has just handed the lock over, or was refused
+
+	// Queue is the queue at whose front the caller now is. It is nil if the caller has left the
+	// queue without reaching the front.
+	Queue *Queue
+
+	// Since is when the caller reached the front.
+	Since clock.Reading
+
+	// Reason says why the caller had to wait. It is nil if the queue was empty.
+	Reason error
+
+	// Taken is true if an attempt would be in vain, because this client has just handed the lock
+	// over or has just been refused.
+	Taken bool
 }
 
-// Enter waits until the caller is at the front of a lock's queue, the timeout passes, ctx ends, or the client is closed. A caller at the
-// front must call Hold or Leave.
+// Enter adds a caller to the queue of a lock, and waits until the caller is at the front or gets a
+// [Pass]. The wait also ends when the timeout passes, ctx ends, or the client is closed. A caller
+// that has reached the front must later call Hold, Leave, PassTicket or OfferSlots.
 //
-// The holder may be a caller of this client that hangs, and then no waiter polls the lock. So Enter calls remind when it begins to
-// wait, and again after each time that remind returns.
+// Enter calls remind when the wait begins, and remind returns the time until it is called again. So
+// the client can notice a holder among its own callers that hangs, although no waiter polls the lock
+// then.
 func (all *Set) Enter(ctx context.Context, name string, timeout time.Duration, as Caller, remind func(waited time.Duration) time.Duration) Place {
 	now := as.Since
 	all.mu.Lock()
@@ -141,14 +215,16 @@ func (all *Set) Enter(ctx context.Context, name string, timeout time.Duration, a
 	return Place{Pass: c.Pass, Reason: reason}
 }
 
-// letSlotPass takes a holder from the front if the next caller wants a slot, because the holder has only the first. The caller holds mu.
+// letSlotPass lets the next caller move to the front if it wants a slot, and the caller at the front
+// holds an ordinary lock. That lock is only slot 0, so other slots may be free. The caller holds mu.
 func (all *Set) letSlotPass(q *Queue) {
 	if next := q.waiting.Front(); q.lease != nil && next != nil && next.Value.(*caller).Slots > 0 {
 		all.advance(q)
 	}
 }
 
-// await waits for a caller's signal.
+// await waits until the caller's signal is set, the timeout passes, ctx ends, or the client is
+// closed. It calls remind as [Set.Enter] describes.
 func (all *Set) await(ctx context.Context, c *caller, timeout time.Duration, remind func(time.Duration) time.Duration) {
 	start := all.clock.Now()
 	for waited := time.Duration(0); !all.closed(); waited = all.clock.Now().Since(start) {
@@ -159,7 +235,8 @@ func (all *Set) await(ctx context.Context, c *caller, timeout time.Duration, rem
 	}
 }
 
-// insert adds a caller in the order of arrival. So a caller that comes back after a refusal keeps its place.
+// insert adds a caller behind all callers whose calls began no later. So a caller that comes back
+// after a refusal keeps its place.
 func (q *Queue) insert(c *caller) *list.Element {
 	for other := q.waiting.Back(); other != nil; other = other.Prev() {
 		if other.Value.(*caller).Since.Boot <= c.Since.Boot {
@@ -169,8 +246,10 @@ func (q *Queue) insert(c *caller) *list.Element {
 	return q.waiting.PushFront(c)
 }
 
-// EnterIfFree reports whether the client knows of no holder and no waiter that comes first. If so, it puts an exclusive caller at the front
-// of the queue, as Enter does. Other callers need no queue.
+// EnterIfFree reports whether the lock is free as far as this client knows: none of its callers
+// holds the lock or waits for it, and it has not just handed the lock over. If so, EnterIfFree puts
+// an exclusive caller at the front of the queue, and returns that queue. Other callers need no
+// queue, and get nil.
 func (all *Set) EnterIfFree(name string, now clock.Reading, exclusive bool) (front *Queue, free bool) {
 	all.mu.Lock()
 	defer all.mu.Unlock()
@@ -182,7 +261,8 @@ func (all *Set) EnterIfFree(name string, now clock.Reading, exclusive bool) (fro
 	return front, free
 }
 
-// open returns the queue of a lock. If it was empty, the caller is at its front. The caller holds mu.
+// open returns the queue of a lock, and creates it if there is none. empty is true if the queue had
+// no callers, and the new caller then counts as its front. The caller holds mu.
 func (all *Set) open(name string, now clock.Reading) (q *Queue, empty bool) {
 	if q = all.byName[name]; q != nil {
 		if empty = q.lingers; empty {
@@ -201,7 +281,8 @@ func (all *Set) open(name string, now clock.Reading) (q *Queue, empty bool) {
 	return q, true
 }
 
-// Adopt puts a caller of TryAcquire that has got the lock at the front of an empty queue.
+// Adopt puts a holder that has not waited in the queue, such as a caller of TryAcquire, at the
+// front. It does nothing if the queue has other callers.
 func (all *Set) Adopt(s *lease.Lease, now clock.Reading) {
 	all.mu.Lock()
 	q, empty := all.open(s.Name, now)
@@ -212,7 +293,8 @@ func (all *Set) Adopt(s *lease.Lease, now clock.Reading) {
 	}
 }
 
-// Hold keeps the caller at the front until its lease ends. If the caller has waited for other clients, a new tenure begins.
+// Hold stores that the caller at the front has got the lock. That caller stays at the front until
+// its lease ends. If it has waited for other clients, a new tenure begins.
 func (all *Set) Hold(q *Queue, s *lease.Lease, from Origin) {
 	all.mu.Lock()
 	if from == FromList || !q.tenure.owesWake {
@@ -233,7 +315,8 @@ func (all *Set) Hold(q *Queue, s *lease.Lease, from Origin) {
 	}
 }
 
-// unwatched returns the lease at the front if no timer is set for its end.
+// unwatched returns the lease of the holder at the front if no timer is set for its end, and
+// otherwise nil.
 func (q *Queue) unwatched() *lease.Lease {
 	if q.timer != nil {
 		return nil
@@ -241,7 +324,7 @@ func (q *Queue) unwatched() *lease.Lease {
 	return q.lease
 }
 
-// sweep watches all leases.
+// sweep sets a timer for the end of each lease that has none yet, see sweepDelay.
 func (all *Set) sweep() {
 	var leases []*lease.Lease
 	all.mu.Lock()
@@ -258,7 +341,9 @@ func (all *Set) sweep() {
 	}
 }
 
-// watch lets the next caller go to the front when a lease expires. s may be nil.
+// watch makes sure that the next caller moves to the front when a lease expires. It sets a timer,
+// and runs again when that timer fires, because the holder may have extended the lease. s may be
+// nil.
 func (all *Set) watch(s *lease.Lease) {
 	if s == nil {
 		return
@@ -278,15 +363,18 @@ func (all *Set) watch(s *lease.Lease) {
 	}
 }
 
-// KeepsTenure reports whether the next holder is a caller in this process. Then the release does not wake another client.
+// KeepsTenure runs before a release is sent. It reports whether the client keeps the lock for
+// another of its own callers, so that the release must not wake another client. Otherwise the tenure
+// ends.
 func (all *Set) KeepsTenure(s *lease.Lease, now clock.Reading) bool {
 	all.mu.Lock()
 	defer all.mu.Unlock()
 	q := all.byName[s.Name]
-	return q != nil && q.lease == s && q.tenure.goesOn(now.Boot, q.nextContinuesTenure())
+	return q != nil && q.lease == s && q.tenure.noteRelease(now.Boot, q.nextContinuesTenure())
 }
 
-// EndTenure ends the tenure of a lease early. It returns how the tenure has begun, and whether other callers wait behind the lease.
+// EndTenure ends the tenure with the release of this lease, even if the tenure has time left. It
+// returns how the tenure has begun, and whether more callers wait for the lock.
 func (all *Set) EndTenure(s *lease.Lease, now time.Duration) (from Origin, callersWait bool) {
 	all.mu.Lock()
 	defer all.mu.Unlock()
@@ -294,12 +382,13 @@ func (all *Set) EndTenure(s *lease.Lease, now time.Duration) (from Origin, calle
 	if q == nil || q.lease != s {
 		return FromTry, false
 	}
-	q.tenure.goesOn(now, false)
+	q.tenure.noteRelease(now, false)
 	return q.tenure.origin, q.waiting.Len() > 0
 }
 
-// nextContinuesTenure reports whether a caller waits that would go on with the tenure. One of several holders would leave the other clients asleep,
-// although the lock has room for them.
+// nextContinuesTenure reports whether the next caller would go on with the tenure. If no caller
+// waits, the holder itself may be expected back. Only an exclusive caller goes on: a reader or a
+// caller for a slot would leave the other clients asleep, although the lock has room for them.
 func (q *Queue) nextContinuesTenure() bool {
 	if q.waiting.Len() == 0 {
 		return q.tenure.eager
@@ -307,7 +396,9 @@ func (q *Queue) nextContinuesTenure() bool {
 	return q.waiting.Front().Value.(*caller).Exclusive
 }
 
-// Ended lets the next caller try, because a lock is lost, or its release was sent.
+// Ended runs when a lease is lost, or when its release has been sent. If its holder is at the front,
+// the next caller moves up. Otherwise Ended wakes the caller at the front, because the lock may be
+// free now.
 func (all *Set) Ended(s *lease.Lease) {
 	all.mu.Lock()
 	q := all.byName[s.Name]
@@ -321,7 +412,9 @@ func (all *Set) Ended(s *lease.Lease) {
 	}
 }
 
-// Released stores that a release has returned, and has kept the tenure or has handed the lock over.
+// Released runs when the masters have answered a release that has kept the tenure, or has handed the
+// lock over. If no caller is in the queue, the queue lingers, so that a caller that comes back knows
+// which of the two has happened.
 func (all *Set) Released(name string, handedOver bool) {
 	now := all.clock.Now()
 	all.mu.Lock()
@@ -332,14 +425,15 @@ func (all *Set) Released(name string, handedOver bool) {
 	}
 }
 
-// Leave removes the caller at the front.
+// Leave removes the caller at the front, and lets the next caller move up.
 func (all *Set) Leave(q *Queue) {
 	all.mu.Lock()
 	defer all.mu.Unlock()
 	all.advance(q)
 }
 
-// advance lets the next caller go to the front. The caller holds mu.
+// advance replaces the caller at the front with the next one. If there is none, it retires the
+// queue. The caller holds mu.
 func (all *Set) advance(q *Queue) {
 	q.timer.Stop()
 	q.lease, q.slots, q.tenure.handedOver = nil, 0, false
@@ -349,21 +443,31 @@ func (all *Set) advance(q *Queue) {
 		c.signal.Set()
 		return
 	}
-	all.retire(q, q.tenure.owesWake && q.tenure.eager)
+	callerComesBack := q.tenure.owesWake && q.tenure.eager
+	all.retire(q, callerComesBack)
 }
 
-// retire removes an empty queue, at once or after it has lingered, and ends its tenure. The caller holds mu.
+// retire runs when a queue has become empty. It removes the queue at once, or lets it linger first.
+// A caller that arrives while the queue lingers keeps it alive. The caller holds mu.
 func (all *Set) retire(q *Queue, linger bool) {
-	if q.lingers = linger && !all.closed(); q.lingers {
-		q.timer = all.clock.AfterFunc(all.host.Linger(), func() {
-			all.mu.Lock()
-			defer all.mu.Unlock()
-			if q.lingers {
-				all.retire(q, false)
-			}
-		})
+	if !linger || all.closed() {
+		all.remove(q)
 		return
 	}
+	q.lingers = true
+	q.timer = all.clock.AfterFunc(all.host.Linger(), func() {
+		all.mu.Lock()
+		defer all.mu.Unlock()
+		if q.lingers {
+			all.remove(q)
+		}
+	})
+}
+
+// remove deletes an empty queue. If the last release has kept the lock for a caller that never came,
+// remove asks the masters to hand the lock over. The caller holds mu.
+func (all *Set) remove(q *Queue) {
+	q.lingers = false
 	q.timer.Stop()
 	if q.tenure.owesWake {
 		all.host.HandOver(q.name)
@@ -376,7 +480,8 @@ func (all *Set) retire(q *Queue, linger bool) {
 	}
 }
 
-// inboxes returns the inbox of a lock if it has a queue. An empty name stands for all locks.
+// inboxes returns the inbox of a lock, or nothing if the lock has no queue. For the name "", it
+// returns the inboxes of all locks.
 func (all *Set) inboxes(name string) (inboxes []*Inbox) {
 	all.mu.Lock()
 	defer all.mu.Unlock()
@@ -408,7 +513,7 @@ func (all *Set) Waiting(name string) int {
 	return 0
 }
 
-// Close ends every wait and every timer after the client has been closed.
+// Close wakes all waiting callers and stops all timers. The client's lifetime must have ended before.
 func (all *Set) Close() {
 	for _, in := range all.inboxes("") {
 		in.Post(0, false)
@@ -422,7 +527,7 @@ func (all *Set) Close() {
 			element.Value.(*caller).signal.Set()
 		}
 		if q.lingers {
-			all.retire(q, false)
+			all.remove(q)
 		}
 	}
 }

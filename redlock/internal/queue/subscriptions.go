@@ -17,18 +17,36 @@ import (
 // subscriptionIdle is how long the subscriptions stay open after the last waiter has gone.
 const subscriptionIdle = 10 * time.Second
 
-// Subscriptions are the connections on which the masters wake this client, one per master. They are open while there are waiters.
+// Subscriptions are the connections on which the masters wake this client, one for each master. They
+// open with the first waiter, and close a while after the last one has gone.
 type Subscriptions struct {
-	queues          *Set
-	masters         []transport.Subscriber
+	// queues receives the messages.
+	queues *Set
+
+	// masters has the masters that can send messages.
+	masters []transport.Subscriber
+
+	// releaseChannels counts the open subscriptions of legacy.go.
 	releaseChannels atomic.Int32
 
-	mu        checked.Mutex
-	waiters   int
-	channel   string             // random, for this client only
-	cancel    context.CancelFunc // closes the connections; nil if there are none
+	// mu guards the fields below.
+	mu checked.Mutex
+
+	// waiters counts the callers that have called Open, and have not called Done yet.
+	waiters int
+
+	// channel is the random name of this client's channel. It is "" before the first waiter.
+	channel string
+
+	// cancel closes the connections. It is nil while they are closed.
+	cancel context.CancelFunc
+
+	// idleTimer closes the connections after the last waiter has gone.
 	idleTimer timer.Timer
-	accepted  *atomic.Int32 // how many masters have accepted these subscriptions
+
+	// accepted counts the masters that have accepted the present subscriptions. Each opening gets a
+	// new counter, so that a late message on a closed connection does not count.
+	accepted *atomic.Int32
 }
 
 // NewSubscriptions returns subscriptions that pass their messages to these queues.
@@ -39,7 +57,9 @@ func NewSubscriptions(queues *Set, masters []transport.Subscriber) *Subscription
 // Possible reports whether any master can send messages.
 func (s *Subscriptions) Possible() bool { return len(s.masters) > 0 }
 
-// Open returns the channel of this client for a new waiter, which must call Done. It returns "" if that fails.
+// Open adds a waiter, and opens the connections if they are closed. It returns the channel on which
+// the masters wake this client, and the waiter must then call Done. It returns "" if the client is
+// closed, or if random fails.
 func (s *Subscriptions) Open(random io.Reader) (channel string) {
 	s.mu.Lock()
 	if s.channel == "" {
@@ -73,7 +93,12 @@ func (s *Subscriptions) Open(random io.Reader) (channel string) {
 	return channel
 }
 
-// receive passes the message of a master on to the waiter.
+// receive passes a master's message to the waiter that it is for. There are three kinds of message:
+//
+//   - The name of a lock says that the master has handed that lock over to this client.
+//   - The name with [transport.NextSuffix] says that this client is now first in line. It must poll the
+//     lock if the client before it has not taken the lock in time.
+//   - An empty message asks all waiters to poll, after a roll call or a new connection.
 func (s *Subscriptions) receive(message string) {
 	name, next := strings.CutSuffix(message, transport.NextSuffix)
 	trip := s.queues.host.RoundTrip()
@@ -86,14 +111,15 @@ func (s *Subscriptions) receive(message string) {
 	}
 }
 
-// Connected reports whether a waiter can rely on messages.
+// Connected reports whether a quorum of the masters has accepted the subscriptions, so that a waiter
+// can rely on messages.
 func (s *Subscriptions) Connected() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.cancel != nil && int(s.accepted.Load()) >= s.queues.need
 }
 
-// Done starts the timer that closes the subscriptions after the last waiter.
+// Done removes a waiter. After the last one, it starts the timer that closes the connections.
 func (s *Subscriptions) Done() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -102,6 +128,7 @@ func (s *Subscriptions) Done() {
 	}
 }
 
+// closeIdle closes the connections, unless a new waiter has come.
 func (s *Subscriptions) closeIdle() {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -3,25 +3,42 @@ package queue
 import "time"
 
 const (
-	// maxTenure is how long a process may take a lock again and again before it hands it over. So short holds need no handover each.
+	// maxTenure is how long a client may pass a lock among its own callers while other clients wait.
+	// Without tenures, each short hold would cost a handover.
 	maxTenure = 25 * time.Millisecond
 
-	// AtOnce is the longest time between a release and the next call that continues a tenure. The lock is idle for this time.
+	// AtOnce is how soon after a release the next call must come to continue the tenure. It is short
+	// because the lock is idle for this time.
 	AtOnce = 250 * time.Microsecond
 )
 
-// A tenure is the time for which this process keeps a lock for its own callers. It ends with a request that wakes the next client.
+// A tenure is the time for which a client keeps a lock for its own callers. During a tenure, a
+// release wakes no other client. The tenure ends with a request that does.
 type tenure struct {
-	start, released time.Duration // on the boot-time clock
-	origin          Origin
+	// start is when the tenure began, on the boot-time clock.
+	start time.Duration
 
-	eager      bool // other clients wait, and after the last release, a caller came back at once
-	owesWake   bool // the last release woke no other client
-	handedOver bool // the last release woke one
+	// released is the time of the last release, on the same clock.
+	released time.Duration
+
+	// origin says how the first caller of the tenure has got the lock.
+	origin Origin
+
+	// eager is true if the last caller that found the queue lingering came within AtOnce of the
+	// release. The client then expects that caller back after the next release too.
+	eager bool
+
+	// owesWake is true if the last release has kept the tenure, and so has woken no other client.
+	owesWake bool
+
+	// handedOver is true if the last release has woken another client.
+	handedOver bool
 }
 
-// goesOn reports whether a release keeps the lock for this process.
-func (t *tenure) goesOn(now time.Duration, wanted bool) bool {
+// noteRelease stores a release, and reports whether the tenure goes on after it. That is so if
+// another caller of this client wants the lock, and the tenure has time left. Otherwise the next
+// tenure counts from now.
+func (t *tenure) noteRelease(now time.Duration, wanted bool) (goesOn bool) {
 	t.released, t.owesWake = now, wanted && now-t.start < maxTenure
 	if !t.owesWake {
 		t.start = now
@@ -33,7 +50,7 @@ func (t *tenure) goesOn(now time.Duration, wanted bool) bool {
 type Origin int8
 
 const (
-	FromTry   Origin = iota // without a place in the queue
-	FromQueue               // it has found the lock free
-	FromList                // it has waited with a ticket
+	FromTry   Origin = iota // the caller had no place in the queue, as with TryAcquire
+	FromQueue               // the caller was at the front of the queue, and needed no ticket
+	FromList                // the caller has waited with a ticket in the masters' lists
 )
