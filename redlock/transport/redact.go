@@ -28,7 +28,8 @@ func RedactError(err error) error {
 // because the command may be AUTH.
 func Redact(text string) string {
 	if strings.Contains(strings.ToLower(text), "with args") {
-		text = echoedArguments.ReplaceAllString(text, "$1 (left out)") // removes the rest of the text, because an argument may contain any character
+		// This removes the rest of the text, because an argument may contain any character.
+		text = echoedArguments.ReplaceAllString(text, "$1 (left out)")
 	}
 	if strings.Contains(text, "://") {
 		text = userOfURL.ReplaceAllString(text, "$1")

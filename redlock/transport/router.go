@@ -68,7 +68,9 @@ func (r *router) open(key queueKey) *queue {
 		masters = append(masters, siblingOf(master))
 	}
 	q.setLanes(masters...)
-	if r.extraQueues == nil || len(r.extraQueues) >= maxSeen { // the servers of a cluster come and go; a forgotten queue still sends its calls
+	// The servers of a cluster come and go, so the map needs a bound. A queue that is dropped from
+	// the map still sends its calls.
+	if r.extraQueues == nil || len(r.extraQueues) >= maxSeen {
 		r.extraQueues = map[queueKey]*queue{}
 	}
 	r.extraQueues[key] = q
