@@ -2,6 +2,7 @@ package vote
 
 import (
 	"errors"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -11,35 +12,59 @@ import (
 
 func value(digit string) string { return strings.Repeat(digit, 40) + " owner" }
 
-// ballot counts replies of five masters. A word is a letter and a digit: d7 grants with counter 7, t7 with its own time, y7 while it
-// rejoins, s1 grants slot 1, a7 is ahead, h7 is held by client 7, g0 has no key, and e0 fails.
+// reply returns the reply that a word stands for. A word is a letter and a digit:
+//
+//	d7  grants with counter 7        h7  is held by client 7
+//	t7  grants with its own time     k7  is kept for the minimum hold of client 7
+//	y7  grants while it rejoins      v7  is held by client 7, which an operator has revoked
+//	s1  grants slot 1                f7  is held by client 7 of another library
+//	a7  is ahead, with counter 7     w7  is reserved for waiter 7
+//	g0  has no key                   r0  is held by readers
+//	e0  fails
+//
+// A master that is held reports its digit as the seconds for which it stays quiet.
+func reply(request transport.Request, master int, word string) Reply {
+	digit := word[1:]
+	r := Reply{Master: master, Reply: transport.Reply{Token: int64(word[1] - '0')}}
+	holders := map[byte]string{
+		'h': value(digit), 'k': value(digit) + transport.KeptSuffix, 'v': value(digit) + transport.RevokedSuffix,
+		'f': "foreign " + digit, 'w': transport.ReservedPrefix + digit, 'r': transport.SharedHolder,
+	}
+	if holder, held := holders[word[0]]; held {
+		r.Status, r.Holder, r.Quiet = transport.Held, holder, time.Duration(r.Token)*time.Second
+	}
+	switch word[0] {
+	case 't':
+		r.Time = r.Token
+	case 'y':
+		r.RejoinsIn = time.Second
+	case 's':
+		r.Survey = &transport.Survey{Offered: int16(r.Token), Holders: make([]string, request.Slots)}
+	case 'a':
+		r.Status = transport.Ahead
+	case 'g':
+		r.Status = transport.Gone
+	case 'e':
+		r.Err = errors.New("down")
+	}
+	return r
+}
+
+// ballot counts the replies of five masters, one for each word. The word ".." is the timeout.
 func ballot(request transport.Request, choice Choice, words string) *Ballot {
 	b := NewBallot(&request, 3, make([]Vote, 5))
 	for master, word := range strings.Fields(words) {
-		r := Reply{Master: master, Reply: transport.Reply{Token: int64(word[1] - '0')}}
-		switch word[0] {
-		case 't':
-			r.Time = r.Token
-		case 'y':
-			r.RejoinsIn = time.Second
-		case 's':
-			r.Survey = &transport.Survey{Offered: int16(r.Token), Holders: make([]string, request.Slots)}
-		case 'a':
-			r.Status = transport.Ahead
-		case 'h':
-			r.Status, r.Holder = transport.Held, value(word[1:])
-		case 'g':
-			r.Status = transport.Gone
-		case 'e':
-			r.Err = errors.New("down")
+		if word == ".." {
+			b.TimedOut = true
+		} else {
+			choice.Count(&b, reply(request, master, word))
 		}
-		choice.Count(&b, r)
 	}
 	return &b
 }
 
 func plain(op transport.Op, words string) *Ballot {
-	return ballot(transport.Request{Op: op, Token: 5}, NoChoice{}, words)
+	return ballot(transport.Request{Op: op, Value: value("5"), Token: 5}, NoChoice{}, words)
 }
 
 func check[T comparable](t *testing.T, decide func(words string) T, table map[string]T) {
@@ -58,6 +83,10 @@ func TestChooseTokenAcceptsOnlyEqualCounters(t *testing.T) {
 		"d7 d7 d5":       {Confirm, 7, false},
 		"t5 t9 t5":       {Confirm, 5, true},
 		"d0 d0 d0":       {Confirm, 1, false},
+		"t7 t9 t9":       {Confirm, 9, false},
+		"t9 t9 t9":       {Accept, 9, false},
+		"d6 d7 t9":       {Confirm, 7, true},
+		"d1 d1 d1":       {Accept, 1, false},
 		"d5 d5 y5 e0 h1": {Action: Fail},
 	})
 }
@@ -67,6 +96,7 @@ func TestAfterConfirmNeedsAQuorum(t *testing.T) {
 		"a9 d5 d5 d5":    {Accept, 5, false},
 		"d5 d5 a8 a7 e0": {Confirm, 8, false},
 		"d5 d5 g0 h9 y9": {Action: Fail},
+		"d5 d5 e0 e0 e0": {Action: Fail},
 	})
 }
 
@@ -79,6 +109,9 @@ func TestTokenChoiceConfirmsDifferentTokens(t *testing.T) {
 		"d5 d6 d5 d9":    {Confirm, 6, true},
 		"d5 d5 d9":       {Confirm, 9, true},
 		"d5 d6 y5":       {Action: Fail},
+		"d5 d6 d7 d7 d8": {Confirm, 7, true},
+		"d5 d5 h5 g5 e5": {Action: Fail},
+		"d5 d5 d5 d6 d6": {Accept, 5, false},
 	})
 }
 
@@ -107,6 +140,8 @@ func TestExtensionEndsTheLeaseIfAQuorumLacksTheKey(t *testing.T) {
 		"h1 h1 h2":       {Lost, true},
 		"d5 d5 g0 g0 h1": {Expired, true},
 		"d5 d5 y5 g0 e0": {NoQuorum, false},
+		"d5 d5 d5 v5":    {Lost, true},
+		"d5 d5 d5 v1 k5": {Success, false},
 	})
 }
 
@@ -119,12 +154,21 @@ func TestReleaseCountsMissingKeysOnlyIfRepeated(t *testing.T) {
 		"d0 d0 g0 g0 g0": {Expired, Success},
 		"h1 h1 h1":       {Lost, Success},
 		"d0 d0 e0 e0 e0": {NoQuorum, NoQuorum},
+		"d0 d0 d0":       {Success, Success},
+		"d0 g0 h1 e0 e0": {Success, Success},
+		"d0 g0 g0 h1 e0": {Expired, Success},
+		"d0 g0 h1 ..":    {Success, Success},
+		"g0 h1 h1 h1 e0": {Lost, Success},
+		"d0 d0 ..":       {NoQuorum, NoQuorum},
 	})
 }
 
 func TestRefusalBlamesARivalOnlyIfAQuorumHasAnswered(t *testing.T) {
 	check(t, func(w string) Outcome { return Refusal(plain(transport.OpConfirm, w)) },
-		map[string]Outcome{"d5 g0 h1": Busy, "d5 g0 g0": Expired, "h1 e0 e0 y5": NoQuorum, "h1 h1": NoQuorum, "d5 g0": NoQuorum})
+		map[string]Outcome{
+			"d5 g0 h1": Busy, "d5 g0 g0": Expired, "d5 d5 a7": NoQuorum,
+			"h1 e0 e0 y5": NoQuorum, "h1 h1": NoQuorum, "d5 g0": NoQuorum,
+		})
 }
 
 type stopped string
@@ -140,5 +184,119 @@ func TestNextMoveLetsTheSmallestValueLead(t *testing.T) {
 		"h6 h6 h7 h7 h8": MakeWay,
 		"d5 d5 h6 h6 h6": Finish,
 		"d5 h6 h9 h9 e0": Finish,
+		"d5 d5 h6 h9 h9": Lead,
+		"d5 d5 h9 h9":    Finish,
+		"d5 d5 g0 g0 g0": Finish,
+		"d5 h6 f1 f2 k7": Finish,
+		"d5 h6 h9 f1 e0": Finish,
+		"d5 d5 h6 f1 k4": Lead,
+		"d5 d5 f1 f2 g0": MakeWay,
+		"d5 d5 h5 h6 h6": Lead,
+		"d5 d5 r0 f1 e0": MakeWay,
+		"d5 r0 e0 e0 h6": Finish,
+		"d5 r0 r0 e0":    Finish,
+		"d5 r0 e0 e0":    MakeWay,
 	})
+}
+
+func TestNextMoveBoundsTheRounds(t *testing.T) {
+	for standing, want := range map[Standing]Move{
+		{AttemptRounds: maxLeadRounds - 1}:                  Lead,
+		{AttemptRounds: maxLeadRounds}:                      MakeWay,
+		{Slow: true}:                                        MakeWay,
+		{ContestRounds: MaxContestRounds - 1}:               Lead,
+		{ContestRounds: MaxContestRounds}:                   Finish,
+		{Overdue: true, ContestRounds: 2 * maxLeadRounds}:   Lead,
+		{Overdue: true, ContestRounds: 2*maxLeadRounds + 1}: Finish,
+	} {
+		standing.Value, standing.Rivals = value("5"), stopped("")
+		if got := NextMove(plain(transport.OpAcquire, "d5 d5 h6 h6 h7"), standing); got != want {
+			t.Errorf("%+v: got %v, want %v", standing, got, want)
+		}
+	}
+}
+
+func TestNextReaderMoveEndsTheContestOnceAQuorumIsFree(t *testing.T) {
+	check(t, func(w string) Move {
+		return NextReaderMove(ballot(transport.Request{}, new(TokenChoice), w), Standing{Value: value("5"), Rivals: stopped("")})
+	}, map[string]Move{"d5 d6 d7 h6 h6": Finish, "d5 d6 h6 h6 h7": Lead})
+}
+
+func TestTokenChoiceKeepsItsTokenOnceSettled(t *testing.T) {
+	var c TokenChoice
+	b := ballot(transport.Request{}, &c, "d5 g5")
+	c.Settle()
+	for master := 2; master < 5; master++ {
+		c.Count(b, reply(transport.Request{}, master, "d6"))
+	}
+	strays := b.Masters(func(v Vote) bool { return v.Stray })
+	if b.Yes() != 1 || b.Votes[1].Answer != Elsewhere || !slices.Equal(strays, []int{2, 3, 4}) {
+		t.Errorf("the votes are %+v, want one grant, and stray keys on the last three masters", b.Votes)
+	}
+}
+
+func TestWorthRetryNeedsAMinorityWithoutAVote(t *testing.T) {
+	check(t, func(w string) bool { return WorthRetry(plain(transport.OpConfirm, w)) }, map[string]bool{
+		"d5 d5 g0 g0 e0": true,
+		"d5 d5 g0 g0":    true,
+		"d5 d5 g0 g0 g0": false,
+		"d5 d5 e0 e0 e0": false,
+		"h1 h1 h1 e0":    false,
+	})
+}
+
+func TestRollbackWakesUnlessAnotherClientWillDoSo(t *testing.T) {
+	check(t, func(w string) [2]bool {
+		b := plain(transport.OpAcquire, w)
+		return [2]bool{RollbackWakes(b, false), RollbackWakes(b, true)}
+	}, map[string][2]bool{
+		"d5 h1 h1 h2":    {false, false},
+		"d5 d5 h1":       {false, true},
+		"d5 d5 h1 ..":    {true, true},
+		"d5 d5 h1 h1 e0": {true, true},
+		"d5 d5 d5 h1":    {true, true},
+		"d5 d5 g0":       {true, true},
+	})
+}
+
+func TestVoteSaysWhetherTheMasterMayHaveOurKey(t *testing.T) {
+	type result struct{ refused, lacks, hasKey, mayHaveKey bool }
+	for v, want := range map[Vote]result{
+		{Answer: Pending}:                {mayHaveKey: true},
+		{Answer: Failed}:                 {mayHaveKey: true},
+		{Answer: Granted}:                {hasKey: true, mayHaveKey: true},
+		{Answer: Held}:                   {refused: true},
+		{Answer: Held, Stray: true}:      {refused: true, hasKey: true, mayHaveKey: true},
+		{Answer: Gone}:                   {lacks: true, mayHaveKey: true},
+		{Answer: Ahead}:                  {lacks: true, mayHaveKey: true},
+		{Answer: Elsewhere, Stray: true}: {lacks: true, hasKey: true, mayHaveKey: true},
+	} {
+		if got := (result{v.Refused(), v.Lacks(), v.HasKey(), v.MayHaveKey()}); got != want {
+			t.Errorf("%+v: got %+v, want %+v", v, got, want)
+		}
+	}
+}
+
+func TestBacksLeaseNamesTheOperationsThatNeedAQuorum(t *testing.T) {
+	want := []transport.Op{transport.OpAcquire, transport.OpConfirm, transport.OpExtend, transport.OpSkip}
+	for op := range transport.OpLook + 1 {
+		if got := BacksLease(op); got != slices.Contains(want, op) {
+			t.Errorf("%v: got %t", op, got)
+		}
+	}
+}
+
+func TestRejoinsInRoundsTheDelayUpAndAddsASecond(t *testing.T) {
+	const second = time.Second
+	for _, c := range []struct{ delay, uptime, want time.Duration }{
+		{10 * second, 0, 11 * second},
+		{10 * second, 10 * second, second},
+		{10 * second, 11 * second, 0},
+		{10 * second, time.Hour, 0},
+		{10*second + 1, 11 * second, second},
+	} {
+		if got := RejoinsIn(c.delay, c.uptime); got != c.want {
+			t.Errorf("a delay of %v and an uptime of %v give %v, want %v", c.delay, c.uptime, got, c.want)
+		}
+	}
 }
