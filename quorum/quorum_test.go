@@ -39,6 +39,25 @@ func TestValidAcceptsExactlyMajorities(t *testing.T) {
 	}
 }
 
+// The two sets overlap least if one has the first voters, and the other has the last.
+func TestIntersectionCountsTheVotersThatTwoSetsMustShare(t *testing.T) {
+	for n := -1; n <= 7; n++ {
+		for a := -1; a <= 9; a++ {
+			for b := -1; b <= 9; b++ {
+				want := 0
+				for voter := range n {
+					if voter < a && voter >= n-b {
+						want++
+					}
+				}
+				if got := quorum.Intersection(n, a, b); got != want {
+					t.Errorf("Intersection(%d, %d, %d) = %d, want %d", n, a, b, got, want)
+				}
+			}
+		}
+	}
+}
+
 func TestOutcomeStringReturnsItsName(t *testing.T) {
 	for outcome, want := range map[quorum.Outcome]string{
 		quorum.Open: "open", quorum.Won: "won", quorum.Lost: "lost", 7: "Outcome(7)",
