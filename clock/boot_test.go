@@ -62,3 +62,53 @@ func TestFirstReadingOfAClockIsExactInSpiteOfPauses(t *testing.T) {
 		})
 	}
 }
+
+// Suspend moves the wall clock against the monotonic clock. A bubble cannot do that, so the test
+// moves the stored offset instead.
+func TestBootMeasuresAgainAfterTheIntervalOrASuspend(t *testing.T) {
+	for about, c := range map[string]struct {
+		passed, wallJump time.Duration
+		measures         bool
+	}{
+		"within the interval":         {checkInterval, 0, false},
+		"after the interval":          {checkInterval + 1, 0, true},
+		"a jump within the tolerance": {time.Millisecond, tolerance, false},
+		"a jump forward":              {time.Millisecond, tolerance + 1, true},
+		"a jump back":                 {time.Millisecond, -tolerance - 1, true},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			began, calls := time.Now(), 0
+			boot := &bootClock{start: began, bootTime: func() (time.Duration, bool) {
+				calls++
+				return time.Hour + time.Since(began), true
+			}}
+			time.Sleep(time.Minute)
+			boot.now()
+			if calls != 1 {
+				t.Errorf("the first reading takes %d system calls", calls)
+			}
+			time.Sleep(c.passed)
+			boot.last.Load().wallOffset -= c.wallJump
+			if got, want := boot.now().Boot, time.Hour+time.Since(began); got != want || calls > 1 != c.measures {
+				t.Errorf("%s: Boot is %v after %d system calls, want %v", about, got, calls, want)
+			}
+		})
+	}
+}
+
+func TestBootMeasuresAgainAfterAPauseDuringTheSystemCall(t *testing.T) {
+	for _, pause := range []time.Duration{tolerance, time.Second} {
+		synctest.Test(t, func(t *testing.T) {
+			began, next := time.Now(), pause
+			c := &bootClock{start: began, bootTime: func() (time.Duration, bool) {
+				boot := time.Hour + time.Since(began)
+				time.Sleep(next)
+				next = 0
+				return boot, true
+			}}
+			if got := c.now().Boot; got != time.Hour+pause {
+				t.Errorf("after a pause of %v, Boot is behind by %v", pause, time.Hour+pause-got)
+			}
+		})
+	}
+}

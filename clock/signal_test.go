@@ -1,0 +1,92 @@
+package clock_test
+
+import (
+	"context"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/quorumlock/quorumlock/clock"
+)
+
+// A Signal has separate code for the clock of the machine and for other clocks.
+func TestSignalWaitEndsWithTheFirstOfSetTimeoutAndContext(t *testing.T) {
+	const second, never = time.Second, time.Hour
+	for clockName, newClock := range map[string]func() clock.Clock{
+		"Runtime": clock.Runtime,
+		"Skewed":  func() clock.Clock { return clock.NewSkewed(clock.Runtime()) },
+	} {
+		for about, c := range map[string]struct {
+			setAfter, limit, cancelAfter time.Duration
+			wantSet                      bool
+			wantWait                     time.Duration
+		}{
+			"set before":             {0, second, never, true, 0},
+			"set before, no time":    {0, 0, never, true, 0},
+			"set meanwhile":          {second, 2 * second, never, true, second},
+			"set meanwhile, forever": {second, clock.Forever, never, true, second},
+			"no time":                {never, 0, never, false, 0},
+			"timeout":                {never, second, never, false, second},
+			"context":                {never, clock.Forever, second, false, second},
+		} {
+			t.Run(clockName+"/"+about, func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) {
+					signal, began := clock.NewSignal(newClock()), time.Now()
+					ctx, cancel := context.WithTimeout(t.Context(), c.cancelAfter)
+					defer cancel()
+					defer time.AfterFunc(c.setAfter, signal.Set).Stop()
+					synctest.Wait()
+					if set := signal.Wait(ctx, c.limit); set != c.wantSet || time.Since(began) != c.wantWait {
+						t.Errorf("Wait returns %t after %v, want %t after %v", set, time.Since(began), c.wantSet, c.wantWait)
+					}
+					if signal.Wait(ctx, 0) {
+						t.Error("the signal is still set after Wait")
+					}
+				})
+			})
+		}
+	}
+}
+
+func TestNewSignalIsNotSetEvenIfAFreedOneWas(t *testing.T) {
+	everyClock(t, func(t *testing.T, c clock.Clock) {
+		freed := clock.NewSignal(c)
+		freed.Set()
+		freed.Free()
+		if clock.NewSignal(c).Wait(t.Context(), 0) {
+			t.Error("a new signal is set")
+		}
+	})
+}
+
+// A countingWaker runs a function in place of each sleep, as a simulation runs other goroutines.
+type countingWaker struct {
+	clock.Clock
+	meanwhile     func()
+	sleeps, wakes int
+}
+
+func (w *countingWaker) Wake(*clock.Signal) { w.wakes++ }
+
+func (w *countingWaker) SleepFor(*clock.Signal, context.Context, time.Duration) {
+	w.sleeps++
+	w.meanwhile()
+}
+
+func TestSignalSleepsOnAWakerOnlyIfItMustWait(t *testing.T) {
+	waker := &countingWaker{meanwhile: func() {}}
+	signal := clock.NewSignal(waker)
+	wait := func(d time.Duration, wantSet bool, wantSleeps, wantWakes int) {
+		t.Helper()
+		waker.sleeps = 0
+		if set := signal.Wait(t.Context(), d); set != wantSet || waker.sleeps != wantSleeps || waker.wakes != wantWakes {
+			t.Errorf("Wait(%v) returns %t after %d sleeps and %d wakes", d, set, waker.sleeps, waker.wakes)
+		}
+	}
+	wait(0, false, 0, 0)
+	signal.Set()
+	wait(time.Second, true, 0, 1)
+	wait(time.Second, false, 1, 1)
+	waker.meanwhile = signal.Set
+	wait(time.Second, true, 1, 2)
+}
