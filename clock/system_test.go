@@ -144,6 +144,19 @@ func TestSleepForeverNeverReadsTheClock(t *testing.T) {
 	})
 }
 
+func TestCheckEndsAWaitWhoseTimeHasJustPassed(t *testing.T) {
+	withFakeMachine(t, func(t *testing.T, m *fakeMachine, advance func(time.Duration)) {
+		var due, early atomic.Bool
+		m.AfterFunc(time.Second, func() { due.Store(true) })
+		m.AfterFunc(time.Second+1, func() { early.Store(true) })
+		m.suspended.Add(int64(time.Second - checkInterval))
+		advance(checkInterval)
+		if !due.Load() || early.Load() {
+			t.Errorf("the wait that is due has ended: %t; the one that is not: %t", due.Load(), early.Load())
+		}
+	})
+}
+
 func TestWaitEndsWithinOneCheckOfItsTime(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		steps := rapid.SliceOfN(rapid.Int64Range(-int64(time.Minute), int64(time.Minute)), 0, 8).Draw(rt, "wall steps")
