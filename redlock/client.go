@@ -377,7 +377,9 @@ func (c *core) roundTrip() time.Duration {
 }
 
 // leave removes a waiter's ticket from the masters' lists of waiting clients, and does not wait for
-// the replies. With wake, the masters also hand the lock to the next waiter if it is free.
+// the replies. With wake, the masters also hand the lock to the next waiter if the lock is free. The
+// ticket is "" if the client only wants that handover, or wants the masters to end an overdue
+// reservation.
 func (c *core) leave(name, ticket string, wake bool, s *settings) {
 	c.work.Add(int64(c.masters.Len()))
 	r := transport.LeaveRequest(s.kind.onMasters(), name, ticket, wake)

@@ -15,9 +15,9 @@ import (
 // caller gets the lock. So a job that never began does not block the next run for a whole hold.
 //
 //	from          to          when
-//	holdWithheld  holdAsked   the caller has all its locks, and is about to get them
+//	holdWithheld  holdAsked   the masters have granted all locks of the call
 //	holdAsked     holdPlaced  a quorum has confirmed an extension that covers the hold
-//	any           holdIsTTL   the holder lets more than its TTL pass between two calls of Extend
+//	any           holdIsTTL   the holder lets more than its TTL pass before a call of Extend
 //
 // A claim whose first lease covers the hold needs no such extension, and stays in holdWithheld. Only
 // a claim without [WithAutoExtend] moves to holdIsTTL, and only if its hold is longer than its TTL.

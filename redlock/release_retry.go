@@ -16,9 +16,12 @@ import (
 //
 //   - The master has not answered the release. The repetitions end with the first answer.
 //   - The master has not answered a request that sets the key. That request may arrive after the
-//     release and set the key again, so the repetitions go on for as long as it may be on its way.
+//     release and set the key again, so the repetitions go on even after an answer, for as long as
+//     that request may be on its way (maxRequestAge).
 //
-// A repetition is harmless, because a release deletes only a key that has the released value.
+// In both cases, the repetitions end after twice the key's life at the latest, which is 20 s by
+// default. A repetition is harmless, because a release deletes only a key that has the released
+// value.
 
 const (
 	// maxReleasePause is the longest pause between two repetitions of a release.
@@ -80,7 +83,8 @@ type missedRelease struct {
 	// since is when the retrier got the release. The age of the release counts from here.
 	since clock.Reading
 
-	// due is the age at which the next repetition is sent. The pause doubles after each answer.
+	// due is the age at which the next repetition is sent. The pause doubles after each answer, up
+	// to maxReleasePause.
 	due time.Duration
 
 	// late is true if a request that sets the key may still arrive, so that an answer to the release

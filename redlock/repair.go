@@ -149,8 +149,9 @@ func (c *claim) repairLacking() {
 // wait for the replies.
 func (c *claim) repair(masters []int, life time.Duration) { c.repairBelow(0, masters, life) }
 
-// repairBelow works like repair. A reader passes a bound to tell the masters that a quorum has skipped
-// all tokens up to that bound, see [claim.skip]. Every other repair has the bound 0.
+// repairBelow works like repair. A reader passes a bound to tell the masters that a quorum has
+// skipped all tokens between the readers' token and that bound, see [claim.reopen]. Every other
+// repair has the bound 0.
 func (c *claim) repairBelow(bound Token, masters []int, life time.Duration) {
 	life = life.Truncate(time.Millisecond)
 	if len(masters) == 0 || life <= 0 || c.lease.Err() != nil {

@@ -106,7 +106,7 @@ type settings struct {
 	// ttl is the length of a lease, in whole milliseconds.
 	ttl time.Duration
 
-	// firstLease is the lease for which an attempt asks. It does not grow with the minimum hold, so
+	// firstLease is the lease for which an attempt asks. It does not cover a long minimum hold, so
 	// that a failed attempt cannot block the lock for a whole hold; see hold.go.
 	firstLease time.Duration
 

@@ -28,14 +28,17 @@ type Trace struct {
 	// get that lock and release it again, if it must wait for an earlier name.
 	Acquiring func(ctx context.Context, name string) (done func(token Token, err error))
 
-	// RoundStarted is called when the client sends a request to all masters.
+	// RoundStarted is called before the client asks all masters to acquire, confirm, extend or
+	// release a lock. It is not called for other requests, such as a waiter's poll or a repair.
 	RoundStarted func(op Op, name string)
 
-	// MasterAnswered is called when one master has replied. err is nil if the master granted the
-	// request.
+	// MasterAnswered is called when one master has replied to a request for which the client calls
+	// RoundStarted. err is nil if the master granted the request.
 	MasterAnswered func(op Op, name string, master int, took time.Duration, err error)
 
-	// Granted is called when the lock has been acquired. took is the duration of the last attempt.
+	// Granted is called when an attempt has got the lock. took is the duration of that attempt. The
+	// call may still fail and release the lock, if it cannot place a minimum hold or get the other
+	// locks of AcquireAll.
 	Granted func(name string, token Token, took time.Duration)
 
 	// Refused is called when one attempt to acquire the lock has failed.
@@ -53,7 +56,9 @@ type Trace struct {
 	// Released is called when the outcome of a release is known.
 	Released func(name string, held time.Duration, err error)
 
-	// CleanedUp is called when a master that had missed a release has deleted the key.
+	// CleanedUp is called when a master first answers a release that the client has repeated in the
+	// background. The master has then deleted the key, keeps it for the minimum hold, or did not
+	// have it.
 	CleanedUp func(name string, master int)
 
 	// LeadFailed is called if the function of [Client.Lead] returns an error after it has lost its

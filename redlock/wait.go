@@ -36,7 +36,7 @@ const (
 	backingOff                    // it sleeps for a random time, because no message will wake it
 )
 
-// A waiter is the caller at the front of a lock's queue: the only one of its client that talks to
+// A waiter is the caller at the front of a lock's queue: the only one in that queue that talks to
 // the masters about this lock. [waiterState] shows its states, and handover.go shows how the lock
 // gets from a holder to the next waiter.
 type waiter struct {
@@ -175,7 +175,8 @@ func (w *waiter) noteFailure(err error) error {
 }
 
 // isHopeless reports whether the last refusal will not end by waiting. Some errors of a master may
-// pass by themselves, so they count only after they have lasted for a TTL.
+// pass by themselves, so they count only after they have lasted for a TTL, or for DefaultTTL if that
+// is shorter.
 func (w *waiter) isHopeless() bool {
 	if w.settings.outlastsFaults {
 		return w.refusal.blockedBy(isPermanent)

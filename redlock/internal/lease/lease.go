@@ -82,8 +82,9 @@ func (l *Lease) Left() time.Duration {
 	return max(l.Terms.Validity(l.ttl)-now.Since(l.start), 0)
 }
 
-// KeyLife returns how much longer the masters keep the key. Unlike Left, it does not subtract the
-// drift, and it is negative after the key has expired.
+// KeyLife returns the rest of the TTL, for which a quorum of the masters still keeps the key. A
+// minimum hold may keep the key longer. Unlike Left, KeyLife does not subtract the drift, ignores an
+// early end of the lease, and is negative after the TTL has passed.
 func (l *Lease) KeyLife() time.Duration {
 	now := l.Terms.Clock.Now()
 	l.mu.Lock()
@@ -111,7 +112,7 @@ func (l *Lease) endsAtLocked() clock.Reading { return l.start.Add(l.Terms.Validi
 // at each call, because the timer is late after a pause of the process.
 //
 // Err does not call Terms.Lost, because its caller may hold a mutex that this callback needs. The
-// timer does that.
+// timer or the next call of Announce does that.
 func (l *Lease) Err() error {
 	if l.Left() > 0 {
 		return nil
@@ -160,8 +161,9 @@ func (l *Lease) LastFailure(err error) error {
 	return cmp.Or(l.extendError, err)
 }
 
-// End ends the lease and all its contexts, and returns the error that describes the end. Only the kind
-// of the first call counts. The contexts have ended by the time that any call returns.
+// End ends the lease and all its contexts, and returns the error that describes the end. Only the
+// kind of the first call counts. If kind is ErrReleased, the result may be nil, because a release
+// does not use it. The contexts have ended by the time that any call returns.
 func (l *Lease) End(kind error) error {
 	l.mu.Lock()
 	if l.ended == nil {

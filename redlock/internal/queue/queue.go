@@ -1,7 +1,7 @@
-// Package queue orders the callers of one client that want the same lock. Only the caller at the
-// front of a lock's [Queue] talks to the masters. It stays at the front while it holds the lock, and
-// the next caller moves up when its lease ends. So the load on the masters does not grow with the
-// number of callers.
+// Package queue orders the callers of one client that want the same lock. Of the callers in a lock's
+// [Queue], only the one at the front talks to the masters. It stays at the front while it holds the
+// lock, and the next caller moves up when its lease ends. So the load on the masters does not grow
+// with the number of callers.
 //
 // The client's [Subscriptions] receive the masters' messages, and put them into the [Inbox] of the
 // caller at the front. tenure.go decides how long a client may pass a lock among its own callers
@@ -80,9 +80,9 @@ const (
 	// maxSpareQueues bounds the queues that are kept for reuse.
 	maxSpareQueues = 256
 
-	// sweepDelay is how long a lock may be held before its queue sets a timer for the end of the
-	// lease. So a short hold needs no timer of its own, and a lock that is never released still
-	// frees its queue.
+	// sweepDelay is the longest time for which a lock is held before its queue sets a timer for the
+	// end of the lease. So a lock that is released soon usually needs no timer of its own, and a
+	// lock that is never released still frees its queue.
 	sweepDelay = 500 * time.Millisecond
 )
 
@@ -90,8 +90,9 @@ const (
 // until it gives up or its lease ends. But a reader or the holder of a slot leaves as soon as it has
 // the lock.
 //
-// A queue is removed when its last caller has left. If other clients wait for the lock, the queue
-// first lingers for a moment, so that it still knows the tenure if a caller comes back.
+// A queue is removed when its last caller has left. But if the last release has kept the tenure or
+// has handed the lock over, the empty queue first lingers for a moment, so that a caller that comes
+// back learns which of the two has happened.
 type Queue struct {
 	// name is that of the lock.
 	name string

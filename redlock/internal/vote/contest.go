@@ -3,9 +3,10 @@ package vote
 import "github.com/quorumlock/quorumlock/redlock/transport"
 
 const (
-	// MaxContestRounds is the number of rounds after which a client gives up a contest, whatever
-	// its rivals do. A contest is a race in which several clients have each got some masters, and
-	// none has a quorum.
+	// MaxContestRounds is the number of rounds after which a client gives up a contest, whatever its
+	// rivals do. A contest is the series of attempts with which one caller finds out whether it can
+	// have the lock now. It needs many rounds only if several clients have each got some masters,
+	// and none has a quorum.
 	MaxContestRounds = 64
 
 	// maxLeadRounds is the number of rounds for which an attempt keeps its masters. If its rivals
