@@ -88,8 +88,8 @@ func (c *Client) acquireSet(ctx context.Context, names []string, s *settings) (a
 	return newLocks(parent, set.kept), nil
 }
 
-// acquireMissing goes on until the call has kept all locks. It returns an error if the call cannot
-// get a lock, or if it loses a lock that it has kept.
+// acquireMissing acquires the locks of the missing names, until all locks are in set.kept. It
+// returns an error if the call cannot get a lock, or if a lock in set.kept ends meanwhile.
 func (set *setAcquisition) acquireMissing(ctx context.Context, names []string) error {
 	for len(set.missing) > 0 {
 		err := set.advance()
@@ -246,8 +246,8 @@ func (p *part) begin() error {
 	return p.interrupted()
 }
 
-// try makes one attempt, unless the attempt would pass a waiter or cut a gap short. It calls refused
-// as soon as it expects no lock, and may call it twice.
+// try makes one attempt, unless the attempt would pass a waiter or cut a gap short. try calls
+// refused as soon as it expects no lock, and may call refused twice.
 func (p *part) try(ctx context.Context, refused func()) {
 	defer func() {
 		if p.lock == nil {
@@ -311,8 +311,8 @@ func (p *part) wait() (err error) {
 	}
 	if errors.Is(p.refusal, ErrHeld) {
 		// The holder may be another call of AcquireAll that is about to give this lock back. If the
-		// maximum wait is too short for that, the two calls could refuse each other. So sleep for
-		// the rest.
+		// maximum wait is too short for that, the two calls could refuse each other. So first sleep
+		// for the time that the maximum wait lacks.
 		p.settings.clock.Sleep(p.ctx, giveBackTrips*p.client.core.roundTrip()-p.settings.maxWait)
 	}
 	if err = p.begin(); err == nil {

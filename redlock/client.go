@@ -54,7 +54,8 @@ type Client struct {
 	queues *queue.Set
 
 	// scannedSlots adds up the slots of all locks for which callers are asking outside the queues
-	// right now. Above maxScannedSlots, further callers count as a burst.
+	// right now. Above maxScannedSlots, further callers enter the queue without asking first,
+	// because each such request makes the masters read all slots.
 	scannedSlots atomic.Int64
 
 	// entries has the entries on the masters that new readers of this client can share.
@@ -265,7 +266,8 @@ type core struct {
 	// handovers has the locks that this client has just handed to a waiter, and still checks.
 	handovers handovers
 
-	// polled has the locks that this client leaves free at times, for clients that can only poll.
+	// polled has the locks that this client leaves free at times, for clients without a ticket; see
+	// gap.go.
 	polled polledLocks
 
 	// otherLists notices clients whose masters or quorum do not fit those of this client.

@@ -142,7 +142,8 @@ func (c *contest) nextMove(r *round, asked int) vote.Move {
 // have met the keys of this attempt. If all clients gave up, none would get a lock that is free. b has
 // the votes of the attempt, and age is the time since its start.
 func rivalsMayGiveUp(b *vote.Ballot, age time.Duration) bool {
-	// A rival gives up on keys that stay for two of its master timeouts, and it may use the shortest.
+	// A rival gives up if our keys stay for two of its master timeouts. We do not know the rival's
+	// timeout, so we assume the shortest default.
 	keptMastersTooLong := age > 2*minMasterTimeout && b.Yes() > 0
 	holder, masters := b.Holder()
 	switch {
@@ -197,7 +198,8 @@ func (c *contest) pause(n int) time.Duration {
 func (c *contest) overdue() bool { return c.settings.maxWait > 0 && c.timeLeft() <= 0 }
 
 // rivals remembers since when a contest has seen the key of each other client. A key that stays for
-// long belongs to a holder, or to a client that has stopped, so waiting for it to make way is useless.
+// longer than makeWayTime belongs to a holder, or to a client that has stopped. The contest does not
+// wait for such a client to delete its keys.
 type rivals struct {
 	// makeWayTime is the time within which a working rival deletes its keys.
 	makeWayTime time.Duration
@@ -205,7 +207,8 @@ type rivals struct {
 	// asked and answered are the start and the end of the latest round.
 	asked, answered clock.Reading
 
-	// firstSeen has, for each rival's value, the end of the round after which Stays first got it.
+	// firstSeen has, for each rival's value, the end of the round after which Stays was first called
+	// with that value.
 	firstSeen map[string]clock.Reading
 }
 

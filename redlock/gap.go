@@ -29,8 +29,8 @@ import (
 // begins the gap (leaveGap). Callers stay back until the gap ends (awaitGap).
 //
 // Every gap ends with a handover, but any client may take the lock before that, and so pass the
-// waiters. A holder that may have done so hands the lock over at once, so that it cannot pass them
-// again. Safety does not depend on gaps.
+// waiters. A holder that may have passed the waiters hands the lock over with its release, so that
+// it cannot pass them again. Safety does not depend on gaps.
 const (
 	// A long gap takes the last longGap of each longPeriod. The periods follow the masters' time, so
 	// that all clients pause together. longGap is longer than the pauses of redsync, which are up to
@@ -81,7 +81,7 @@ func (w *waiter) noteHolder(value string) {
 	}
 }
 
-// isOfOtherLibrary reports whether the value of a key is none that this version writes.
+// isOfOtherLibrary reports whether a key has a value that this version never writes.
 func isOfOtherLibrary(value string) bool {
 	isOurs := keyspace.OwnerOf(value) != "" || value == transport.SharedHolder || transport.IsReservation(value)
 	return value != "" && !isOurs
@@ -238,8 +238,9 @@ func (w *waiter) prepareLongStay(stay time.Duration) {
 	}
 }
 
-// stayBack sleeps until stay has passed since start. Only the call of a quorum ends the sleep early,
-// or the end of the caller's wait. The masters may call at different times, so their calls add up.
+// stayBack sleeps until stay has passed since start. The sleep ends early only if a quorum of the
+// masters calls the waiter, or if the caller may not wait any longer. The masters may call at
+// different times, so stayBack adds up their calls.
 func (w *waiter) stayBack(start clock.Reading, stay time.Duration) {
 	core := w.client.core
 	for calls := 0; !w.called && core.since(start) < stay && w.mayWait(); {

@@ -26,9 +26,10 @@ const (
 	minReservation   = 100 * time.Millisecond
 	reservationTrips = 4
 
-	// A later waiter limits how long the masters reserve the lock for an earlier one (reservationLimit).
-	// shortReservation is the least such limit, because a waiter that is still there answers within its
-	// master timeout, which is at most this long by default. With the roll call, it is below a second.
+	// A later waiter limits how long the masters reserve the lock for an earlier one
+	// (reservationLimit). shortReservation is the least such limit, because a waiter that is still
+	// there answers within its master timeout, which is at most this long by default. Together with
+	// the roll call, a vanished waiter then delays the lock for less than a second.
 	shortReservation = maxMasterTimeout
 
 	// checkDelay is the time from a handover to its first check, and between two checks. It is a little
@@ -46,8 +47,10 @@ func (c *core) reservation() time.Duration { return minReservation + reservation
 func (c *core) reservationLife() time.Duration { return c.reservation() + transport.OverdueTime }
 
 // reservationLimit returns how long the waiter lets the masters reserve the lock for another client,
-// which may have vanished. The guarantee allows a delay of one TTL. But a waiter that has just found
-// the lock free may have used up that time in its sleep.
+// which may have vanished. The limit is usually the waiter's TTL, which is the delay that the
+// guarantee of progress allows. It is shorter if the waiter has just found the lock free and has
+// asked for the handover itself, because the lock may then have been free for a whole TTL while the
+// waiter slept.
 func (w *waiter) reservationLimit() time.Duration {
 	justHandedOver := w.handedOverAt > 0 && w.waited()-w.handedOverAt < shortReservation+transport.OverdueTime
 	if justHandedOver {

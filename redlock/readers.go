@@ -36,10 +36,10 @@ func (reader) wait(a acquisition) (*Lock, error) { return a.competeThenQueue("")
 
 // competeThenQueue asks for the lock as a reader, and waits in the client's queue if it is refused.
 //
-// A reader that waits in the queue may be handed the ticket of a reader before it that has just got
-// the lock. It then calls competeThenQueue again with that ticket, so that both readers enter
-// together. That happens only once. After another refusal, the reader waits for the front of the
-// queue.
+// When a reader with a ticket gets the lock, it passes the ticket on to the readers directly behind
+// it in the queue. Each of them calls competeThenQueue again with that ticket, so that they all get
+// the lock together. A reader takes such a ticket only once: after another refusal, it waits until
+// it is at the front of the queue.
 func (a *acquisition) competeThenQueue(ticket string) (*Lock, error) {
 	hasTicket := ticket != ""
 	l, err := a.compete(ticket)

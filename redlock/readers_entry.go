@@ -23,13 +23,14 @@ import (
 //	postpone    No release is repeated while a reader still uses the entry.
 //	remove      No new reader joins an entry that has been released.
 
-// An entry is one line in the masters' lists of readers, as its client knows it. All fields but key
-// and value are guarded by entries.mu.
+// An entry is one element of the masters' lists of readers, as its client knows it. All fields but
+// key and value are guarded by entries.mu.
 type entry struct {
 	// key says which readers may share the entry.
 	key entryKey
 
-	// value is the text of the line. All readers of the entry send it in their requests.
+	// value is the text under which the masters list the entry. All readers of the entry send it in
+	// their requests.
 	value string
 
 	// token has the token that the readers of the entry have accepted, or have begun to confirm.
@@ -67,7 +68,7 @@ type entries struct {
 }
 
 // join adds a reader to the current entry for a key. If there is no such entry, join creates one,
-// and gives it the unused value.
+// whose value is the argument unused, a value that no request has carried yet.
 func (s *entries) join(key entryKey, unused string) *entry {
 	s.mu.Lock()
 	defer s.mu.Unlock()

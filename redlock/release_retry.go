@@ -27,9 +27,10 @@ const (
 	// maxReleasePause is the longest pause between two repetitions of a release.
 	maxReleasePause = time.Second
 
-	// maxMissedReleases bounds the releases that the client remembers for one master. It forgets further
-	// ones, and leaves their keys to expire. Only a release that no quorum has answered is remembered
-	// in any case. The locks in use bound these, because the client gets no new locks without a quorum.
+	// maxMissedReleases bounds the releases that the client remembers for one master. It forgets
+	// further ones, and leaves their keys to expire. Only a release that no quorum has answered is
+	// remembered in any case. There are no more of those than locks in use, because the client gets
+	// no new locks without a quorum.
 	maxMissedReleases = 1024
 
 	// maxRequestAge is how long a request may be on its way: the maximum segment lifetime of TCP.

@@ -59,7 +59,7 @@ func (c *claim) noteEarlyRefusals(masters []int) {
 	c.planRepair()
 }
 
-// withoutGrant reports whether a master has answered, and lacks our key or our token.
+// withoutGrant reports whether a master has answered, and lacks the claim's key or token.
 func withoutGrant(v vote.Vote) bool { return v.Refused() || v.Lacks() }
 
 // noteLacking runs at the end of a round. If the round has won the lock, it plans a repair of all

@@ -18,9 +18,9 @@ import (
 
 // Status reads the state of a lock, without acquiring the lock or writing anything. It waits for
 // each master until the master timeout. The lock may have changed by the time Status returns, so do
-// not use the result in place of [Client.TryAcquire]. The requests of Status have their own queue,
-// so they do not delay the client's locks. A cluster client that reads from replicas may show an
-// earlier state.
+// not use the result in place of [Client.TryAcquire]. The client sends the requests of Status apart
+// from those of its locks, so they do not delay the locks. A cluster client that reads from replicas
+// may show an earlier state.
 //
 // The masters do not store how many slots a lock has, so Status searches all possible slots for
 // those in use. To save that search, pass [WithSlots] to the call, even WithSlots(1). The only
@@ -423,7 +423,8 @@ func (r *statusRead) lastSlot(ctx context.Context) (last int) {
 
 // lastReadableSlot does the work of lastSlot for a Redis user that may only run GET, or may read
 // only some slots. It reads the slots in batches that grow fourfold, and stops after a batch that
-// ends in a denied key. So few denied commands fill the masters' ACL LOG.
+// ends in a denied key. That keeps the number of denied commands small, because the masters write
+// each of them to their ACL LOG.
 func (r *statusRead) lastReadableSlot(ctx context.Context) (last int) {
 	const growth = 4
 	for from, denied := 1, false; from < MaxSlots && !denied; from *= growth {

@@ -7,8 +7,8 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// A ticket is a waiter's entry in the list of waiting clients that each master keeps for a lock.
-// The masters sort their lists by the tickets' times, so they all call the same waiter next.
+// A ticket is a waiter's place in the list of waiting clients that each master keeps for a lock. The
+// masters sort their lists by the tickets' times, so they all call the same waiter next.
 type ticket struct {
 	// text is what the masters store. It is "" until the waiter has drawn the ticket.
 	text string
@@ -41,7 +41,9 @@ func (w *waiter) drawTicket() bool {
 	return true
 }
 
-// needsTicket reports whether the masters can wake the waiter, or must keep new holders from passing it.
+// needsTicket reports whether a ticket is of use to the waiter. It is if the masters can wake the
+// waiter. It also is if the lock has several holders, because the ticket keeps new holders from
+// passing the waiter.
 func (w *waiter) needsTicket() bool {
 	lockHasSeveralHolders := !w.settings.exclusive() || w.metReaders()
 	return w.client.subscriptions.Possible() || lockHasSeveralHolders
@@ -52,9 +54,11 @@ func (w *waiter) removeTicket(wake bool) {
 	w.client.core.leave(w.name, w.ticket.text, wake, w.settings)
 }
 
-// moveBehindLaterTickets follows the first poll. If a master has a ticket from the waiter's future,
-// the two clients disagree on the masters' time, and this one would pass the other again and again.
-// The waiter then draws a ticket behind that one, and reports true.
+// moveBehindLaterTickets runs after each poll until the ticket's time is final, and reports whether
+// it has replaced the ticket. A master may have the ticket of another client with a time that is
+// still in the future for this client. The two clients then disagree on the masters' time, and this
+// client would pass the other one again and again. So the waiter takes a ticket just behind the
+// other client's.
 func (w *waiter) moveBehindLaterTickets(poll *round) bool {
 	ballot, latest := poll.snapshot(), int64(0)
 	for _, v := range ballot.Votes {

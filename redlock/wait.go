@@ -62,8 +62,9 @@ type waiter struct {
 	// refusal has the masters' answers to the last failed attempt. It is nil before the first one.
 	refusal *QuorumError
 
-	// retries counts the backoffs and the returns to the line, and doubles the next backoff. It starts
-	// again at 0 whenever the waiter can sleep behind a holder that will wake it.
+	// retries counts the backoffs and the returns to the line. Each retry doubles the limit of the
+	// next backoff. The count starts again at 0 whenever the waiter can sleep behind a holder that
+	// will wake it.
 	retries int
 
 	// refusals counts the failed attempts, and starts again at 0 together with retries.
@@ -197,7 +198,9 @@ func (w *waiter) join() (waiterState, error) {
 	if w.retries++; w.retries <= retriesWithoutBackoff {
 		return inLine, nil
 	}
-	w.poll() // a call has taken the ticket from the lists, and later clients must not pass during the backoff
+	// A master removes the ticket from its list when it calls the waiter. The poll puts the ticket
+	// back, so that later clients do not pass the waiter during the backoff.
+	w.poll()
 	return inLine, w.backOff(0, w.shortBackoff())
 }
 
@@ -227,7 +230,8 @@ func (w *waiter) awaitTurn() error {
 	return nil
 }
 
-// A view is what a waiter knows after a poll of the lock. Its ballot is won if it is the waiter's turn.
+// A view is what a waiter knows after a poll of the lock. The ballot is won if a quorum says that
+// the waiter's turn has come.
 type view struct {
 	vote.Ballot
 	connected  bool // the masters can wake the waiter
@@ -359,8 +363,8 @@ func (w *waiter) backOff(least, most time.Duration) error {
 	return err
 }
 
-// pause sleeps for d, or until a message arrives. If a gap has begun meanwhile, it also waits for the
-// end of that.
+// pause sleeps for d, or until a message arrives. If a gap has begun meanwhile, pause also waits for
+// the end of the gap.
 func (w *waiter) pause(d time.Duration) {
 	w.checkIfStuck()
 	calls := w.inbox.Wait(w.ctx, min(d, w.timeLeft()), w.reason)

@@ -121,7 +121,8 @@ func (l *Lease) Err() error {
 }
 
 // Prolong moves the end of the lease to ttl after start, unless the lease already lasts longer. It
-// returns false and changes nothing if the lease has ended, or if the new end has passed too.
+// returns false and changes nothing if the lease has ended, or if the new end is already in the
+// past.
 func (l *Lease) Prolong(start clock.Reading, ttl time.Duration) bool {
 	if l.Err() != nil || l.Terms.Clock.Now().Since(start) >= l.Terms.Validity(ttl) {
 		return false

@@ -45,8 +45,9 @@ func (in *Inbox) Reset() {
 	in.hasMessage.Store(false)
 }
 
-// Post delivers a message, which ends the caller's pause after the delay. call says that a master
-// has handed the lock over to this client. Once a quorum has called, the pause ends at once.
+// Post delivers a message, which ends the caller's pause after the delay. call is true if the
+// message is a call, which says that a master has handed the lock over to this client. Once a quorum
+// has called, the pause ends at once.
 func (in *Inbox) Post(delay time.Duration, call bool) {
 	due := in.set.clock.Now().Boot + delay
 	in.mu.Lock()

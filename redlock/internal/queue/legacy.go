@@ -10,8 +10,8 @@ import (
 // locks. They announce a release on a channel of the lock, and not on the channel of a waiting
 // client.
 
-// maxReleaseChannels bounds the release channels to which a client subscribes, because each needs a
-// connection to every master.
+// maxReleaseChannels bounds the number of locks to whose release channel a client subscribes,
+// because each such subscription needs a connection to every master.
 const maxReleaseChannels = 16
 
 // SubscribeToReleases passes the messages on the release channel of one lock to notify, until the

@@ -181,9 +181,9 @@ type Place struct {
 // [Pass]. The wait also ends when the timeout passes, ctx ends, or the client is closed. A caller
 // that has reached the front must later call Hold, Leave, PassTicket or OfferSlots.
 //
-// Enter calls remind when the wait begins, and remind returns the time until it is called again. So
-// the client can notice a holder among its own callers that hangs, although no waiter polls the lock
-// then.
+// Enter calls remind from time to time with the length of the wait so far, beginning with 0. remind
+// returns the time until its next call. So the client can notice a holder among its own callers that
+// hangs, although no waiter polls the lock while that holder is at the front.
 func (all *Set) Enter(ctx context.Context, name string, timeout time.Duration, as Caller, remind func(waited time.Duration) time.Duration) Place {
 	now := as.Since
 	all.mu.Lock()
@@ -217,7 +217,8 @@ func (all *Set) Enter(ctx context.Context, name string, timeout time.Duration, a
 }
 
 // letSlotPass lets the next caller move to the front if it wants a slot, and the caller at the front
-// holds an ordinary lock. That lock is only slot 0, so other slots may be free. The caller holds mu.
+// holds an ordinary lock. An ordinary lock occupies only slot 0, so other slots may be free. The
+// caller holds mu.
 func (all *Set) letSlotPass(q *Queue) {
 	if next := q.waiting.Front(); q.lease != nil && next != nil && next.Value.(*caller).Slots > 0 {
 		all.advance(q)

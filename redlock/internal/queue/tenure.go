@@ -4,7 +4,7 @@ import "time"
 
 const (
 	// maxTenure is how long a client may pass a lock among its own callers while other clients wait.
-	// Without tenures, each short hold would cost a handover.
+	// Without tenures, each grant would cost a handover, however soon its holder releases the lock.
 	maxTenure = 25 * time.Millisecond
 
 	// AtOnce is how soon after a release the next call must come to continue the tenure. It is short
@@ -13,7 +13,7 @@ const (
 )
 
 // A tenure is the time for which a client keeps a lock for its own callers. During a tenure, a
-// release wakes no other client. The tenure ends with a request that does.
+// release wakes no other client. The tenure ends with a request that wakes one.
 type tenure struct {
 	// start is when the tenure began, on the boot-time clock.
 	start time.Duration

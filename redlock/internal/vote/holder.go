@@ -50,9 +50,9 @@ func (b *Ballot) readers() (masters int) {
 	return masters
 }
 
-// QuietFor returns how long a waiter may sleep, at most limit, because the lock stays taken for
-// that long unless the masters announce a release. It returns 0 if the holder may release the lock
-// without an announcement.
+// QuietFor returns how long a waiter may sleep, at most limit, because the lock stays taken for that
+// long unless a message of the masters wakes the waiter. It returns 0 if the holder may release the
+// lock without such a message.
 func (b *Ballot) QuietFor(limit time.Duration) time.Duration {
 	holder, masters := b.Holder()
 	if masters > 0 && !wakesWaiters(holder) {

@@ -70,9 +70,9 @@ func Release(b *Ballot, repeated bool) Outcome {
 }
 
 // RollbackWakes reports whether the release that follows a failed acquire must wake a waiter.
-// Usually it must, because a waiter may have seen the attempt's keys on a quorum, and gone to
-// sleep. It need not if other clients' keys left the attempt no quorum, or if the caller has not
-// canceled and goes on competing for the lock.
+// Usually it must, because a waiter may have seen the attempt's keys on a quorum, and gone to sleep.
+// The release need not wake a waiter if other clients' keys left the attempt no quorum, or if the
+// caller has not canceled and goes on competing for the lock.
 func RollbackWakes(b *Ballot, canceled bool) bool {
 	if b.blocks(b.held) {
 		return false
