@@ -313,7 +313,7 @@ func (p *part) wait() (err error) {
 		// The holder may be another call of AcquireAll that is about to give this lock back. If the
 		// maximum wait is too short for that, the two calls could refuse each other. So first sleep
 		// for the time that the maximum wait lacks.
-		p.settings.clock.Sleep(p.ctx, giveBackTrips*p.client.core.roundTrip()-p.settings.maxWait)
+		p.client.core.sleep(p.ctx, giveBackTrips*p.client.core.roundTrip()-p.settings.maxWait)
 	}
 	if err = p.begin(); err == nil {
 		p.lock, err = p.settings.kind.wait(p.acquisition)

@@ -177,8 +177,12 @@ func (c initializer) initialize(ctx context.Context, how Initialization) error {
 		return err
 	}
 	how.Tell(fmt.Sprintf("no marker on %s; waiting for %v, until all locks that were lost there have ended", strings.Join(names, ", "), how.LongestTTL))
-	if c.core.clock.Sleep(ctx, how.LongestTTL) != nil {
+	c.core.sleep(ctx, how.LongestTTL)
+	if ctx.Err() != nil {
 		return contextError(ctx, opMark, MarkerKey)
+	}
+	if c.core.closed() {
+		return errClosed
 	}
 	floor, err := c.floor(ctx, c.mark(ctx, func(int) []any { return []any{"read"} }), how.First)
 	if err != nil {

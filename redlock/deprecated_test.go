@@ -103,6 +103,9 @@ func TestInitializeMarksOnlyAfterAnUndisturbedWait(t *testing.T) {
 	defer cancel()
 	endsInTheWait := redlock.Initialization{LongestTTL: long, Tell: func(string) { watch.Advance(time.Second) }}
 	mustBeOnly(t, c.client(redlock.WithStrict()).Initialize(ctx, endsInTheWait), context.DeadlineExceeded)
+	closing := c.client(redlock.WithStrict())
+	closesInTheWait := redlock.Initialization{LongestTTL: time.Hour, Tell: func(string) { must(t, closing.Close()) }}
+	mustBe(t, closing.Initialize(bounded(t), closesInTheWait), redlock.ErrClosed)
 	mustBe(t, c.initialize(false, func() { c.run("FLUSHALL", 0) }), redlock.ErrUnmarked)
 	mustBe(t, c.initialize(false, func() { c.set(redlock.MarkerKey, "abc", 0) }), redlock.ErrUnmarked) // another call has begun later
 	mustMention(t, c.initialize(true, func() { c.run("ACL SETUSER default -scan") }), "NOPERM")

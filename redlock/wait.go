@@ -123,7 +123,7 @@ func (w *waiter) arrive(taken bool) waiterState {
 		w.reason = fmt.Errorf("redlock: acquire %q: %w: it has waited longer", w.name, ErrHeld)
 	}
 	if w.settings.exclusive() && !w.client.subscriptions.Connected() {
-		w.settings.clock.Sleep(w.ctx, minShortGap) // the next client needs this time to take the lock
+		w.client.core.sleep(w.ctx, minShortGap) // the next client needs this time to take the lock
 	}
 	return joining
 }
