@@ -266,9 +266,9 @@ type core struct {
 	// handovers has the locks that this client has just handed to a waiter, and still checks.
 	handovers handovers
 
-	// polled has the locks that this client leaves free at times, for clients without a ticket; see
+	// gaps has the locks that this client leaves free at times, for clients without a ticket; see
 	// gap.go.
-	polled polledLocks
+	gaps gapRecords
 
 	// otherLists notices clients whose masters or quorum do not fit those of this client.
 	otherLists otherLists
@@ -407,5 +407,5 @@ func (h queueHost) Reservation() time.Duration { return h.core.reservation() }
 func (h queueHost) Linger() time.Duration      { return h.core.shortGap() }
 
 func (h queueHost) HandOver(name string) {
-	h.core.runInBackground(func() { h.core.leave(name, "", true, h.settings) })
+	h.core.runInBackground(func() { h.core.handOver(name, h.settings) })
 }

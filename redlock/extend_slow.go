@@ -11,7 +11,7 @@ import (
 
 // If the masters do not answer an extension in time, they may be slow, or the request may be lost.
 // The client cannot tell, so it provides for both. A slow round may take the rest of the lease, and
-// goes past the masters' queues. Beside it, further rounds repeat the request.
+// goes past the transport's queues. Beside it, further rounds repeat the request.
 
 // maxSlowRound bounds a slow round, because each silent master keeps a connection and a goroutine
 // for that long.
@@ -54,11 +54,12 @@ func (r *extension) unanswered(err error) bool {
 	return timeIsUp && errors.Is(err, ErrNoQuorum)
 }
 
-// An overdueExtension is an extension whose first round has had no answer for one interval.
+// An overdueExtension is an extension whose first round has had no answer within [extender.interval],
+// so that the client must now repeat the request.
 type overdueExtension struct {
 	*extender
 
-	// limit is the latest end of the new lease, counted from the start of the lock.
+	// limit is the latest end of the new lease, counted from the start of the attempt.
 	limit time.Duration
 
 	// patient is true if the caller goes on waiting after the first round has timed out.

@@ -72,7 +72,7 @@ func (w *waiter) noteRivals() {
 // that of the holder's key, or "" if the waiter does not know it. With [WithOtherLibraries], every
 // holder but one of version 0.1 counts as another library.
 func (w *waiter) noteHolder(value string) {
-	records, now := &w.client.core.polled, w.settings.clock.Now().Boot
+	records, now := &w.client.core.gaps, w.settings.clock.Now().Boot
 	switch {
 	case isOfOldVersion(value):
 		records.update(w.name, now, func(r *gapRecord) { r.oldVersionUntil = now + oldVersionStay })
@@ -90,10 +90,10 @@ func isOfOtherLibrary(value string) bool {
 // leaveGap runs before a release is sent. If a gap is due, it changes the release and begins the gap.
 func (g *grant) leaveGap(release *round) {
 	now := release.start.Boot
-	record := release.core.polled.find(release.Name, now)
+	record := release.core.gaps.find(release.Name, now)
 	besideOtherLibrary := record.expectsOtherLibrary(now) && release.settings.exclusive()
 	if besideOtherLibrary && !record.hadLock {
-		release.core.polled.update(release.Name, now, func(r *gapRecord) { r.hadLock = true })
+		release.core.gaps.update(release.Name, now, func(r *gapRecord) { r.hadLock = true })
 	}
 	switch {
 	case release.Keep > 0: // the minimum hold keeps the lock taken, so a gap would be of no use
@@ -168,7 +168,7 @@ func (g *grant) endTenure(release *round) endedTenure {
 func (c *core) beginGap(name string, length time.Duration, s *settings) {
 	now := c.clock.Now().Boot
 	end := now + length
-	c.polled.update(name, now, func(r *gapRecord) { r.gapEnd = end })
+	c.gaps.update(name, now, func(r *gapRecord) { r.gapEnd = end })
 	c.runInBackground(func() {
 		c.clock.Sleep(c.lifetime, end-c.clock.Now().Boot)
 		c.endGap(name, end, s)
@@ -178,11 +178,11 @@ func (c *core) beginGap(name string, length time.Duration, s *settings) {
 // endGap asks for the handover that ends a gap, unless another gap has begun that ends later.
 func (c *core) endGap(name string, end time.Duration, s *settings) {
 	now := c.clock.Now().Boot
-	if replaced := c.polled.find(name, now).gapEnd > end; replaced {
+	if replaced := c.gaps.find(name, now).gapEnd > end; replaced {
 		return
 	}
-	c.leave(name, "", true, s)
-	c.polled.update(name, now, func(r *gapRecord) {
+	c.handOver(name, s)
+	c.gaps.update(name, now, func(r *gapRecord) {
 		if r.gapEnd == end {
 			r.gapEnd = 0
 		}
@@ -192,7 +192,7 @@ func (c *core) endGap(name string, end time.Duration, s *settings) {
 // gapLeft returns how long a caller must stay back from a lock, and whether the client has yet to
 // ask for the handover that ends its own gap. Readers and callers for a slot never stay back.
 func (c *core) gapLeft(name string, s *settings, now clock.Reading) (left time.Duration, owesHandover bool) {
-	record := c.polled.find(name, now.Boot)
+	record := c.gaps.find(name, now.Boot)
 	if !s.exclusive() {
 		return 0, false
 	}
@@ -220,7 +220,7 @@ func (w *waiter) awaitGap(now clock.Reading) {
 	leavesEarly := stay < gap || w.timeLeft() <= 0
 	asksUncalled := !w.called && w.interrupted() == nil
 	if asksUncalled && (owesHandover || leavesEarly) {
-		core.leave(w.name, "", true, w.settings) // the attempt must not overtake the handover
+		core.handOver(w.name, w.settings) // the attempt must not overtake the handover
 	}
 }
 
@@ -290,9 +290,9 @@ func (r gapRecord) neededUntil() time.Duration {
 // maxGapRecords bounds the records of a client.
 const maxGapRecords = 1024
 
-// polledLocks has a [gapRecord] for each lock that is in a gap, or for which the client expects a
+// gapRecords has a [gapRecord] for each lock that is in a gap, or for which the client expects a
 // client without a ticket.
-type polledLocks struct {
+type gapRecords struct {
 	// neededUntil is the time from which none of the records is needed. Usually it has passed, and
 	// find then needs no mutex.
 	neededUntil atomic.Int64
@@ -303,7 +303,7 @@ type polledLocks struct {
 }
 
 // find returns a copy of the record of a lock, or the zero value.
-func (all *polledLocks) find(name string, now time.Duration) gapRecord {
+func (all *gapRecords) find(name string, now time.Duration) gapRecord {
 	if int64(now) >= all.neededUntil.Load() {
 		return gapRecord{}
 	}
@@ -314,7 +314,7 @@ func (all *polledLocks) find(name string, now time.Duration) gapRecord {
 
 // update changes the record of a lock, and drops the record if it is no longer needed. It does not
 // store a new record for which there is no room.
-func (all *polledLocks) update(name string, now time.Duration, change func(*gapRecord)) {
+func (all *gapRecords) update(name string, now time.Duration, change func(*gapRecord)) {
 	all.mu.Lock()
 	defer all.mu.Unlock()
 	record, known := all.byName[name]
@@ -331,7 +331,7 @@ func (all *polledLocks) update(name string, now time.Duration, change func(*gapR
 // makeRoom reports whether the map can take one more record. If the map is full, makeRoom first
 // drops all records but those of the locks that another library has held recently. The caller holds
 // mu.
-func (all *polledLocks) makeRoom(now time.Duration) bool {
+func (all *gapRecords) makeRoom(now time.Duration) bool {
 	if all.byName == nil {
 		all.byName = map[string]gapRecord{}
 	}

@@ -59,6 +59,10 @@ func (w *waiter) reservationLimit() time.Duration {
 	return max(w.settings.ttl, shortReservation)
 }
 
+// handOver asks the masters to hand the lock over to the first waiter if the lock is free. It does not
+// wait for their replies.
+func (c *core) handOver(name string, s *settings) { c.leave(name, "", true, s) }
+
 // handovers has the locks that this client has just handed over, and still checks. The next waiters in
 // line may all have vanished while the later ones sleep, so no other client would ask the masters.
 type handovers struct {

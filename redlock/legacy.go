@@ -90,7 +90,7 @@ func (w *waiter) onRelease() func(message string) {
 		case message != transport.Announcement:
 			// A release of version 0.1 hands nothing over, and its client may ask again at once. So
 			// the waiter asks for the handover, and loses no time with a poll before that.
-			core.leave(name, "", true, s)
+			core.handOver(name, s)
 			in.Post(core.shortGap(), false)
 		}
 	}

@@ -46,7 +46,7 @@ func (a *acquisition) competeThenQueue(ticket string) (*Lock, error) {
 	if err != nil && hasTicket {
 		// The rollback of a caller with a ticket wakes no client, and this caller may never poll the
 		// lock. So it asks for the handover here.
-		a.client.core.leave(a.name, "", true, a.settings)
+		a.client.core.handOver(a.name, a.settings)
 	}
 	if a.endsWith(err) {
 		return l, err

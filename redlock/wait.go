@@ -307,7 +307,7 @@ func (w *waiter) awaitChange(v *view) error {
 	messageWillCome := quiet > 0 && v.connected
 	switch {
 	case v.Free(): // an earlier client is first in line, and no release has woken it
-		w.client.core.leave(w.name, "", true, w.settings)
+		w.client.core.handOver(w.name, w.settings)
 		w.handedOverAt = w.waited()
 		w.pause(w.client.core.reservation())
 	case v.connecting || !hasHolder:
