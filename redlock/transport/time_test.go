@@ -1,0 +1,42 @@
+package transport
+
+import (
+	"testing"
+	"time"
+
+	"github.com/quorumlock/quorumlock/clock"
+)
+
+func TestTimeIsTheMedianOfTheMastersThatHaveAnswered(t *testing.T) {
+	c := clock.NewVirtual(time.Unix(1000, 0))
+	masters := NewMasters(make([]Master, 5), c)
+	c.Advance(time.Second)
+	if got := time.UnixMicro(masters.Time(c.Now())).Unix(); got != 1001 {
+		t.Errorf("before the first reply, the time is %d s, want that of the client", got)
+	}
+	// With an even number of masters, the earlier of the two middle clocks counts.
+	for master, step := range []struct{ shown, median int64 }{{5000, 5000}, {9000, 5000}, {7000, 7000}, {2000, 5000}, {8000, 7000}} {
+		masters.SetTime(master, time.Unix(step.shown, 0))
+		if got := time.UnixMicro(masters.Time(c.Now())).Unix(); got != step.median {
+			t.Errorf("with %d masters, the time is %d s, want %d s", master+1, got, step.median)
+		}
+	}
+	c.Advance(time.Second)
+	c.StepWall(time.Hour)
+	if got := time.UnixMicro(masters.Time(c.Now())).Unix(); got != 7001 {
+		t.Errorf("a second and a step of the wall clock later, the time is %d s, want 7001 s", got)
+	}
+}
+
+// The offset is 1000 µs. The request leaves at 100 µs and its reply arrives at 200 µs, so a master
+// with that offset shows a time from 1100 to 1200 µs.
+func TestLearnKeepsAnOffsetThatFitsAndElseTakesTheSmallest(t *testing.T) {
+	for shown, want := range map[int64]int64{1099: 899, 1100: 1000, 1200: 1000, 1201: 1001} {
+		known := masterTime{offsets: make([]int64, 1)}
+		known.learn(0, 1000, 0, 0)
+		known.learn(0, shown, 100*time.Microsecond, 200*time.Microsecond)
+		if got := known.median.Load(); got != want {
+			t.Errorf("after a reply with %d µs, the offset is %d µs, want %d µs", shown, got, want)
+		}
+	}
+}
