@@ -114,7 +114,13 @@ func (r *run) leaveEpisode(l *lock, c *call, err error) {
 	}
 	r.check(freeLockIsGranted, e.granted, l.name, "%v has not got a free lock", c)
 	if l.name == c.names[0] && r.asksAlone(c) {
-		r.judgePromptness(c, c.Call, c.start, acquireTrips*c.process.trip()+r.gaps(c), err)
+		trips := time.Duration(acquireTrips)
+		if r.quorumMayDisagree(c) {
+			// The client then waits three times as long again for the other masters, and the first
+			// answers may have needed a handshake.
+			trips += 3 * handshakeTrips
+		}
+		r.judgePromptness(c, c.Call, c.start, trips*c.process.trip()+r.gaps(c), err)
 	}
 }
 
@@ -199,11 +205,6 @@ func (r *run) judgePromptness(c *call, op string, began, bound time.Duration, er
 	if err == nil && bound < never && quorumAnswers {
 		const perBatch = 16 // the fewest requests that share a round trip
 		took, queued := r.now()-began, time.Duration(c.Many/perBatch)*c.process.trip()
-		if r.quorumMayDisagree(c) {
-			// The client then waits three times as long again for the other masters, and the first
-			// answers may have needed a handshake.
-			bound += 3 * handshakeTrips * c.process.trip()
-		}
 		r.check(slowMastersDelayNothing, took <= bound+queued+localDelay, c.names[0], "%s of %v takes %v", op, c, took)
 	}
 }
