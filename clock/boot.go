@@ -32,9 +32,11 @@ type bootReading struct {
 	wallOffset time.Duration
 }
 
-// tolerance is how far an offset between two clocks may be off before the bootClock measures again.
+// tolerance is the error that a bootClock accepts. The bootClock measures again if the wall clock
+// has moved by more than this against the monotonic clock, or if a measurement has taken this long.
 const tolerance = time.Millisecond
 
+// now returns the current time, and measures first if the last measurement is out of date.
 func (c *bootClock) now() Reading {
 	now := time.Now()
 	at := now.Sub(c.start)
@@ -63,9 +65,9 @@ func (c *bootClock) measure() (end time.Time, r *bootReading) {
 	return end, r
 }
 
-// store makes r the latest measurement, but keeps the largest bootOffset so far, because the true
-// offset never falls. A smaller offset would put Boot behind the timers of package time, and a wait
-// would then end before its time.
+// store makes r the latest measurement, and returns it. If an earlier measurement had a larger
+// bootOffset, r gets that offset, because the true offset never falls. With a smaller offset, Boot
+// would fall behind the timers of package time, and a wait would end too early.
 func (c *bootClock) store(r *bootReading) *bootReading {
 	for {
 		last := c.last.Load()
@@ -78,6 +80,8 @@ func (c *bootClock) store(r *bootReading) *bootReading {
 	}
 }
 
+// wallOffset returns the wall clock minus the monotonic clock, at the moment when they show now and
+// at.
 func wallOffset(now time.Time, at time.Duration) time.Duration {
 	return time.Duration(now.UnixNano()) - at
 }

@@ -38,9 +38,9 @@ type Reading struct {
 	Boot time.Duration
 }
 
-// Since returns the time from earlier to r, on whichever of the two clocks shows more. Either clock
-// may show too little: the wall clock after a backward step, and Boot after suspend, if Boot is the
-// monotonic clock of Go.
+// Since returns the time from earlier to r. It takes the larger result of the two clocks, because
+// either may show too little. The wall clock does so after a backward step. Boot does so after
+// suspend, on systems where Boot is the monotonic clock of Go.
 func (r Reading) Since(earlier Reading) time.Duration {
 	return max(r.Boot-earlier.Boot, r.Wall.Sub(earlier.Wall))
 }

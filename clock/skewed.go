@@ -132,6 +132,7 @@ type skewedTimer struct {
 	done bool
 }
 
+// now reads the skewed clock. The caller holds mu.
 func (s *Skewed) now() Reading { return s.mapping.at(s.base.Now()) }
 
 // left returns the time until t is due on one of the two clocks. A frozen wall clock does not count.
@@ -163,8 +164,9 @@ func (s *Skewed) fire(t *skewedTimer) {
 	}
 }
 
-// take reports whether t is due, and removes it if so. Otherwise it starts the timer of the base
-// clock again, which may have fired early because of a step of the base's wall clock.
+// take reports whether t is due, and removes t if so. If t is not due, the timer of the base clock
+// has fired early, for example after a step of the base's wall clock. take then starts that timer
+// again.
 func (s *Skewed) take(t *skewedTimer) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -204,6 +206,7 @@ func (s *Skewed) change(edit func(*mapping)) {
 	}
 }
 
+// realTime implements inRealTime. It returns false unless the base clock waits in real time.
 func (s *Skewed) realTime(d time.Duration) (time.Duration, bool) {
 	base, ok := s.base.(inRealTime)
 	if !ok {
@@ -250,6 +253,7 @@ func (l *mapping) baseDuration(d time.Duration) time.Duration {
 	return duration(math.Ceil(float64(d) / l.rate))
 }
 
+// times returns d multiplied by rate, rounded down.
 func times(d time.Duration, rate float64) time.Duration {
 	if rate == 1 {
 		return d

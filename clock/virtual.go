@@ -135,6 +135,7 @@ func (v *Virtual) AfterFunc(d time.Duration, f func()) (stop func() bool) {
 	}
 }
 
+// add adds a timer that runs f after d, and keeps the timers sorted. The caller holds mu.
 func (v *Virtual) add(d time.Duration, f func()) *virtualTimer {
 	v.created++
 	t := &virtualTimer{start: v.now, d: d, order: v.created, f: f}
@@ -158,6 +159,7 @@ func (v *Virtual) due(t *virtualTimer) time.Duration {
 	return sum(v.now.Boot, t.d-v.now.Since(t.start))
 }
 
+// byDue orders timers by the time at which they fire, and then by their creation.
 func byDue(a, b *virtualTimer) int {
 	return cmp.Or(cmp.Compare(a.due, b.due), cmp.Compare(a.order, b.order))
 }
