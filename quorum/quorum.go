@@ -6,9 +6,9 @@ import "fmt"
 // voter in common, and two smaller sets may have none.
 func Majority(n int) int { return max(n, 0)/2 + 1 }
 
-// Valid returns an error if need out of n voters is not a quorum: if two
-// disjoint sets of voters could reach it (need below n/2 + 1), or if no set can
-// (need above n, or no voters).
+// Valid returns an error unless need out of n voters is a quorum. need must be at least n/2 + 1, so
+// that any two quorums have a voter in common. It must be at most n, so that a quorum can be
+// reached, and there must be at least one voter.
 func Valid(n, need int) error {
 	switch least := Majority(n); {
 	case n < 1:

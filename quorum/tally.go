@@ -12,8 +12,8 @@ type Tally struct {
 	// voted has a bit for each of the first 64 voters, which is set once that voter has voted.
 	voted uint64
 
-	// more has the same bits for the voters from 64 on. It is nil for a smaller tally, which so
-	// needs no allocation.
+	// more has the same bits for the voters from 64 on. It is nil for up to 64 voters, which saves
+	// an allocation.
 	more []uint64
 }
 
