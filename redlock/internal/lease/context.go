@@ -18,8 +18,9 @@ type Context struct {
 	shortenings atomic.Int64
 }
 
-// NewContext returns a context that [Lease.Attach] can tie to a lease. The context calls endIfLost
-// before each answer. That function must cancel the context if a lease has ended, as [Lease.Err] does.
+// NewContext returns a context that [Lease.Attach] can tie to a lease. Its methods Err and Done
+// call endIfLost first. endIfLost must cancel the context if a lease has ended, as [Lease.Err]
+// does.
 func NewContext(parent context.Context, endIfLost func() error) *Context {
 	ctx, cancel := context.WithCancelCause(parent)
 	return &Context{Context: ctx, cancel: cancel, endIfLost: endIfLost}

@@ -67,8 +67,8 @@ type Lease struct {
 	lossTimer timer.Timer
 }
 
-// Begin starts the lease at an earlier clock reading. It takes no mutex, so it must be called before
-// another goroutine can use the lease.
+// Begin starts the lease. start is the clock reading from before the first request for the lock.
+// Begin takes no mutex, so it must be called before another goroutine can use the lease.
 func (l *Lease) Begin(start clock.Reading, ttl time.Duration) { l.start, l.ttl = start, ttl }
 
 // Left returns how long the lease remains valid, or 0 if it has ended.
@@ -162,9 +162,11 @@ func (l *Lease) LastFailure(err error) error {
 	return cmp.Or(l.extendError, err)
 }
 
-// End ends the lease and all its contexts, and returns the error that describes the end. Only the
-// kind of the first call counts. If kind is ErrReleased, the result may be nil, because a release
-// does not use it. The contexts have ended by the time that any call returns.
+// End ends the lease and all its contexts, and returns the error that describes the end. kind is
+// the reason, such as ErrExpired. A lease that has already ended keeps its first reason.
+//
+// The contexts have ended by the time that any call of End returns. If kind is ErrReleased, the
+// result may be nil, because a release does not use it.
 func (l *Lease) End(kind error) error {
 	l.mu.Lock()
 	if l.ended == nil {
