@@ -6,10 +6,10 @@ import "github.com/quorumlock/quorumlock/redlock/transport"
 // caller leaves the queue as soon as it has the lock, and gives the callers behind it a [Pass] to
 // ask too.
 
-// MustQueue reports whether a new caller for a slot must enter the queue without asking the masters
-// first. It must if the caller at the front wants the same number of slots. If the queue is empty,
-// it must only during a burst of callers. Behind a caller that wants another kind of lock, it never
-// must.
+// MustQueue reports whether a new caller for a slot must enter the queue before it asks the
+// masters. If the queue has callers, the new one must queue only if the caller at the front wants
+// the same number of slots. If the queue is empty, MustQueue returns inBurst, which says that too
+// many callers are asking the masters already.
 func (all *Set) MustQueue(name string, slots int16, inBurst bool) bool {
 	all.mu.Lock()
 	defer all.mu.Unlock()

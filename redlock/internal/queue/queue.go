@@ -80,9 +80,9 @@ const (
 	// maxSpareQueues bounds the queues that are kept for reuse.
 	maxSpareQueues = 256
 
-	// sweepDelay is the longest time for which a lock is held before its queue sets a timer for the
-	// end of the lease. So a lock that is released soon usually needs no timer of its own, and a
-	// lock that is never released still frees its queue.
+	// sweepDelay is how long a queue may put off setting the timer for the end of its holder's
+	// lease. Most locks are released sooner, and so need no timer. The timer frees the queue of a
+	// lock that is never released.
 	sweepDelay = 500 * time.Millisecond
 )
 
@@ -90,9 +90,9 @@ const (
 // until it gives up or its lease ends. But a reader or the holder of a slot leaves as soon as it has
 // the lock.
 //
-// A queue is removed when its last caller has left. But if the last release has kept the tenure or
-// has handed the lock over, the empty queue first lingers for a moment, so that a caller that comes
-// back learns which of the two has happened.
+// Usually a queue is removed when its last caller has left. But if the last release has kept the
+// lock for this client's callers (see [tenure]), or has handed it to another client, the empty
+// queue lingers for a moment. A caller that comes back then knows whether an attempt has a chance.
 type Queue struct {
 	// name is that of the lock.
 	name string
@@ -181,9 +181,9 @@ type Place struct {
 // [Pass]. The wait also ends when the timeout passes, ctx ends, or the client is closed. A caller
 // that has reached the front must later call Hold, Leave, PassTicket or OfferSlots.
 //
-// Enter calls remind from time to time with the length of the wait so far, beginning with 0. remind
-// returns the time until its next call. So the client can notice a holder among its own callers that
-// hangs, although no waiter polls the lock while that holder is at the front.
+// While the caller waits, Enter calls remind with the length of the wait so far, beginning with 0.
+// remind returns the time until its next call. The client uses remind to notice that one of its own
+// callers hangs with the lock, because no waiter polls the masters in that case.
 func (all *Set) Enter(ctx context.Context, name string, timeout time.Duration, as Caller, remind func(waited time.Duration) time.Duration) Place {
 	now := as.Since
 	all.mu.Lock()
@@ -216,9 +216,9 @@ func (all *Set) Enter(ctx context.Context, name string, timeout time.Duration, a
 	return Place{Pass: c.Pass, Reason: reason}
 }
 
-// letSlotPass lets the next caller move to the front if it wants a slot, and the caller at the front
-// holds an ordinary lock. An ordinary lock occupies only slot 0, so other slots may be free. The
-// caller holds mu.
+// letSlotPass moves the next caller to the front if that caller wants a slot, and the caller at the
+// front holds an ordinary lock. An ordinary lock occupies only slot 0, so other slots may be free.
+// The caller of letSlotPass holds mu.
 func (all *Set) letSlotPass(q *Queue) {
 	if next := q.waiting.Front(); q.lease != nil && next != nil && next.Value.(*caller).Slots > 0 {
 		all.advance(q)
@@ -237,8 +237,8 @@ func (all *Set) await(ctx context.Context, c *caller, timeout time.Duration, rem
 	}
 }
 
-// insert adds a caller behind all callers whose calls began no later. So a caller that comes back
-// after a refusal keeps its place.
+// insert adds a caller to the queue, which is ordered by the times at which the calls began. So a
+// caller that comes back after a refusal keeps its place.
 func (q *Queue) insert(c *caller) *list.Element {
 	for other := q.waiting.Back(); other != nil; other = other.Prev() {
 		if other.Value.(*caller).Since.Boot <= c.Since.Boot {
@@ -249,9 +249,10 @@ func (q *Queue) insert(c *caller) *list.Element {
 }
 
 // EnterIfFree reports whether the lock is free as far as this client knows: none of its callers
-// holds the lock or waits for it, and it has not just handed the lock over. If so, EnterIfFree puts
-// an exclusive caller at the front of the queue, and returns that queue. Other callers need no
-// queue, and get nil.
+// holds the lock or waits for it, and the client has not just handed the lock over.
+//
+// If the lock is free and exclusive is true, EnterIfFree also puts the caller at the front of the
+// queue, and returns that queue. A reader or a caller for a slot needs no queue, and gets nil.
 func (all *Set) EnterIfFree(name string, now clock.Reading, exclusive bool) (front *Queue, free bool) {
 	all.mu.Lock()
 	defer all.mu.Unlock()
@@ -295,8 +296,8 @@ func (all *Set) Adopt(s *lease.Lease, now clock.Reading) {
 	}
 }
 
-// Hold stores that the caller at the front has got the lock. That caller stays at the front until
-// its lease ends. If it has waited for other clients, a new tenure begins.
+// Hold records that the caller at the front has got the lock. That caller stays at the front until
+// its lease ends. If the caller has waited in line behind other clients, a new [tenure] begins.
 func (all *Set) Hold(q *Queue, s *lease.Lease, from Origin) {
 	all.mu.Lock()
 	if from == FromList || !q.tenure.owesWake {
@@ -326,7 +327,8 @@ func (q *Queue) unwatched() *lease.Lease {
 	return q.lease
 }
 
-// sweep sets a timer for the end of each lease that has none yet, see sweepDelay.
+// sweep calls watch for each holder at the front of a queue that has no timer for the end of its
+// lease yet. See sweepDelay.
 func (all *Set) sweep() {
 	var leases []*lease.Lease
 	all.mu.Lock()
@@ -365,9 +367,9 @@ func (all *Set) watch(s *lease.Lease) {
 	}
 }
 
-// KeepsTenure runs before a release is sent. It reports whether the client keeps the lock for
-// another of its own callers, so that the release must not wake another client. Otherwise the tenure
-// ends.
+// KeepsTenure runs before a release is sent, and reports whether the client keeps the lock for
+// another of its own callers. If so, the release must not wake another client. If not, the client's
+// [tenure] ends.
 func (all *Set) KeepsTenure(s *lease.Lease, now clock.Reading) bool {
 	all.mu.Lock()
 	defer all.mu.Unlock()
@@ -375,8 +377,9 @@ func (all *Set) KeepsTenure(s *lease.Lease, now clock.Reading) bool {
 	return q != nil && q.lease == s && q.tenure.noteRelease(now.Boot, q.nextContinuesTenure())
 }
 
-// EndTenure ends the tenure with the release of this lease, even if the tenure has time left. It
-// returns how the tenure has begun, and whether more callers wait for the lock.
+// EndTenure makes the client stop passing the lock among its own callers with the release of this
+// lease, even if its [tenure] has time left. It returns how the first caller of the tenure got the
+// lock, and whether more callers wait for the lock.
 func (all *Set) EndTenure(s *lease.Lease, now time.Duration) (from Origin, callersWait bool) {
 	all.mu.Lock()
 	defer all.mu.Unlock()
@@ -388,9 +391,12 @@ func (all *Set) EndTenure(s *lease.Lease, now time.Duration) (from Origin, calle
 	return q.tenure.origin, q.waiting.Len() > 0
 }
 
-// nextContinuesTenure reports whether the next caller would go on with the tenure. If no caller
-// waits, the holder itself may be expected back. Only an exclusive caller goes on: a reader or a
-// caller for a slot would leave the other clients asleep, although the lock has room for them.
+// nextContinuesTenure reports whether the client has another caller for which it may keep the lock.
+// That is the next caller in the queue, or the holder itself if the queue is empty and the holder
+// is expected back at once.
+//
+// A reader or a caller for a slot does not count. The other clients would stay asleep, although the
+// lock would have room for them.
 func (q *Queue) nextContinuesTenure() bool {
 	if q.waiting.Len() == 0 {
 		return q.tenure.eager
@@ -398,9 +404,9 @@ func (q *Queue) nextContinuesTenure() bool {
 	return q.waiting.Front().Value.(*caller).Exclusive
 }
 
-// Ended runs when a lease is lost, or when its release has been sent. If its holder is at the front,
-// the next caller moves up. Otherwise Ended wakes the caller at the front, because the lock may be
-// free now.
+// Ended tells the queue that a lease is lost, or that its release has been sent. If the lease's
+// holder is at the front, the next caller moves up. Otherwise Ended wakes the caller at the front,
+// because the lock may be free now.
 func (all *Set) Ended(s *lease.Lease) {
 	all.mu.Lock()
 	q := all.byName[s.Name]
@@ -414,9 +420,10 @@ func (all *Set) Ended(s *lease.Lease) {
 	}
 }
 
-// Released runs when the masters have answered a release that has kept the tenure, or has handed the
-// lock over. If no caller is in the queue, the queue lingers, so that a caller that comes back knows
-// which of the two has happened.
+// Released records what a release has done, after the masters have answered it. Either they have
+// handed the lock to another client (handedOver), or this client has kept the lock for its own
+// callers. If the queue is empty, it lingers for a moment, so that a caller that comes back learns
+// which has happened.
 func (all *Set) Released(name string, handedOver bool) {
 	now := all.clock.Now()
 	all.mu.Lock()
@@ -449,8 +456,8 @@ func (all *Set) advance(q *Queue) {
 	all.retire(q, callerComesBack)
 }
 
-// retire runs when a queue has become empty. It removes the queue at once, or lets it linger first.
-// A caller that arrives while the queue lingers keeps it alive. The caller holds mu.
+// retire removes a queue that has become empty. If linger is true, it does so only after
+// [Host].Linger, and only if no new caller has arrived by then. The caller of retire holds mu.
 func (all *Set) retire(q *Queue, linger bool) {
 	if !linger || all.closed() {
 		all.remove(q)

@@ -3,12 +3,13 @@ package queue
 import "time"
 
 const (
-	// maxTenure is how long a client may pass a lock among its own callers while other clients wait.
-	// Without tenures, each grant would cost a handover, however soon its holder releases the lock.
+	// maxTenure is how long a client may pass a lock among its own callers while other clients
+	// wait. Without such a time, even the shortest use of the lock would cost a handover to another
+	// client.
 	maxTenure = 25 * time.Millisecond
 
-	// AtOnce is how soon after a release the next call must come to continue the tenure. It is short
-	// because the lock is idle for this time.
+	// AtOnce is how soon after a release the next call must come, if the client is to keep the lock
+	// for that call and wake no other client. It is short because the lock is idle meanwhile.
 	AtOnce = 250 * time.Microsecond
 )
 
