@@ -31,7 +31,8 @@ type Ballot struct {
 	// invalid counts the masters that have failed, or have answered during their rejoin delay.
 	invalid int
 
-	// counters sums up the counters in the replies, from which the client chooses the token.
+	// counters is a summary of the counters in the replies, from which the client chooses the
+	// token.
 	counters counters
 
 	// handedOver is set if a master has answered a release by handing the lock to a waiter.
@@ -72,9 +73,9 @@ func (b *Ballot) count(r *Reply, v Vote) {
 	}
 }
 
-// VotedAs reports whether this server has already voted, and as which master. A server that the
-// client knows under two addresses must vote only once, or two quorums might share no server. If a
-// server does not identify itself, VotedAs reports false.
+// VotedAs reports whether this server has already voted, and returns the index of the master under
+// which it has. A server that the client knows under two addresses must vote only once, or two
+// quorums might share no server. If a server does not identify itself, VotedAs reports false.
 func (b *Ballot) VotedAs(server transport.Server) (master int, voted bool) {
 	if server == (transport.Server{}) {
 		return 0, false
@@ -108,22 +109,24 @@ func (b *Ballot) unanswered() int {
 	return b.invalid
 }
 
-// blocks reports whether the remaining masters are too few for a quorum if this many drop out.
+// blocks reports whether the loss of this many masters leaves too few for a quorum.
 func (b *Ballot) blocks(masters int) bool { return masters > len(b.Votes)-b.need }
 
 // Unreachable reports whether so many masters have failed that no quorum can answer.
 func (b *Ballot) Unreachable() bool { return b.blocks(b.unanswered()) }
 
-// Explained reports whether the ballot is won, or lost for a known reason. The reason is known once
-// a quorum has answered (so masters have refused), or once no quorum can answer (so masters are
-// down). The client waits for the reason so that it can return the right error.
+// Explained reports whether the ballot is won, or is lost and the client can tell why. If a quorum
+// has answered, the reason is that masters have refused. If no quorum can answer anymore, the
+// reason is that masters are down. The client waits for the reason so that it can return the right
+// error.
 func (b *Ballot) Explained() bool {
 	reasonKnown := b.Unreachable() || b.Quorate()
 	lostForKnownReason := b.Lost() && reasonKnown
 	return b.Won() || lostForKnownReason
 }
 
-// Contested reports whether a quorum has answered, and another client holds some of these masters.
+// Contested reports whether a quorum has answered, and another client has the key on at least one
+// master.
 func (b *Ballot) Contested() bool { return b.held > 0 && b.Quorate() }
 
 // Free reports whether a quorum has answered that no other client has the key.

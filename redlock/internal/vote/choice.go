@@ -1,15 +1,15 @@
 package vote
 
-// A Choice turns replies into votes. Masters may grant one request in different ways, such as with
-// different slots, but a quorum must agree on one way. A choice picks the best way so far, and
-// counts only the grants of that way as yes. So the rest of the client can read the ballot like
-// that of an ordinary lock.
+// A Choice turns replies into votes. It exists because the masters may grant one request with
+// different slots or tokens, while a quorum must agree on one. A Choice picks the best slot or
+// token so far, and counts only its grants as yes. So the rest of the client can read the ballot
+// like that of an ordinary lock.
 type Choice interface {
 	// Count adds a reply to the ballot. Each master replies once.
 	Count(*Ballot, Reply)
 
-	// Settle makes the picked way final. The client calls it before it acts on the ballot, so that
-	// a late reply cannot change the slot or the token.
+	// Settle makes the picked slot or token final. The client calls it before it acts on the
+	// ballot, so that a late reply cannot change the pick.
 	Settle()
 }
 

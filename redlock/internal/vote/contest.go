@@ -75,7 +75,8 @@ func (s Standing) exhausted() bool {
 	return s.ContestRounds >= MaxContestRounds
 }
 
-// mayBecomeFree reports whether this client may still get a quorum once its rivals have made way.
+// mayBecomeFree reports whether this client may still get a quorum, once the clients that compete
+// with it have deleted their keys.
 func mayBecomeFree(b *Ballot, rivals Rivals) bool {
 	if b.held == 0 || b.Taken() {
 		return false
@@ -94,15 +95,17 @@ func mayBecomeFree(b *Ballot, rivals Rivals) bool {
 	return stayed < b.held && !b.blocks(b.unanswered()+stayed+notCompeting)
 }
 
-// outnumbersReaders reports whether this attempt is a writer's, and may get more masters than the
-// readers have. A reader that uses a smaller quorum may then mistake the writer for a holder, and
-// give up. The writer must go on in that case, or neither client would get the lock.
+// outnumbersReaders reports whether the attempt is a writer's, and may get more masters than the
+// competing readers have. Such a writer must keep competing, because a reader that uses a smaller
+// quorum may mistake it for a holder and give up. If the writer gave up too, neither would get the
+// lock.
 func outnumbersReaders(b *Ballot) bool {
 	return !b.request.Shared && b.Yes()+b.Pending() > b.readers()
 }
 
-// leads reports whether the attempt with this value may keep its masters: it has at least one
-// master and one rival, and no rival has a smaller value.
+// leads reports whether the attempt with this value may keep its keys while its rivals delete
+// theirs. It may if it has at least one master and at least one rival, and no rival has a smaller
+// value.
 func leads(value string, b *Ballot) bool {
 	rivals := 0
 	for _, v := range b.Votes {

@@ -2,10 +2,10 @@ package vote
 
 import "github.com/quorumlock/quorumlock/redlock/transport"
 
-// An EntryToken keeps the readers that share one entry on the masters to a single token. The
-// masters cannot tell these readers apart, so the readers must act like one: they all accept the
-// same token, and none asks to confirm a larger one (readers.md, "The readers of one client", rule
-// 2).
+// An EntryToken makes sure that all readers that share one entry on the masters use the same token.
+// The masters cannot tell these readers apart, so the readers must act like one: they all accept
+// the same token, and none asks to confirm a larger one (readers.md, "The readers of one client",
+// rule 2).
 type EntryToken struct {
 	// largest is the largest token that a reader of the entry has accepted, or has asked the
 	// masters to confirm.
@@ -18,8 +18,8 @@ type EntryToken struct {
 // Final reports whether a reader of the entry has accepted a token.
 func (e *EntryToken) Final() bool { return e.final }
 
-// Permit returns step and records its token if a reader of the entry may take that step. Otherwise
-// it returns a step with the action [Fail].
+// Permit checks whether a reader of the entry may accept or confirm the token of step. If so, it
+// records the token and returns step. Otherwise it returns a step with the action [Fail].
 func (e *EntryToken) Permit(step Step) Step {
 	switch {
 	case step.Action == Fail:

@@ -50,9 +50,9 @@ func (b *Ballot) readers() (masters int) {
 	return masters
 }
 
-// QuietFor returns how long a waiter may sleep, at most limit, because the lock stays taken for that
-// long unless a message of the masters wakes the waiter. It returns 0 if the holder may release the
-// lock without such a message.
+// QuietFor returns how long a waiter may sleep before it polls the lock again, but at most limit.
+// During that time, the lock becomes free only through a release that wakes the waiter. QuietFor
+// returns 0 if the holder may release the lock without waking waiters, as another library does.
 func (b *Ballot) QuietFor(limit time.Duration) time.Duration {
 	holder, masters := b.Holder()
 	if masters > 0 && !wakesWaiters(holder) {
@@ -74,7 +74,8 @@ func wakesWaiters(value string) bool {
 }
 
 // competes reports whether a key with this value may belong to an attempt that follows [NextMove],
-// and so may make way. The keys of other libraries, minimum holds and revoked locks never make way.
+// and so may delete the key in favor of a rival. That never happens to the key of another library,
+// of a minimum hold, or of a revoked lock.
 func competes(value string) bool {
 	return keyspace.OwnerOf(value) != "" && transport.Unsuffixed(value) == value
 }

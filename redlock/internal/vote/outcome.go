@@ -49,8 +49,8 @@ func Extension(b *Ballot) (outcome Outcome, endsLease bool) {
 }
 
 // Release returns the outcome of a release. repeated says that the client has sent this release
-// before. The earlier request may then have deleted the key although its reply was lost, so a
-// master also counts as released if it has no key, or the key of another client.
+// before. The earlier request may have deleted the key and lost only its reply. So for a repeated
+// release, a master also counts as a success if it has no key, or the key of another client.
 func Release(b *Ballot, repeated bool) Outcome {
 	deleted := b.Yes()
 	if repeated {
@@ -70,9 +70,11 @@ func Release(b *Ballot, repeated bool) Outcome {
 }
 
 // RollbackWakes reports whether the release that follows a failed acquire must wake a waiter.
-// Usually it must, because a waiter may have seen the attempt's keys on a quorum, and gone to sleep.
-// The release need not wake a waiter if other clients' keys left the attempt no quorum, or if the
-// caller has not canceled and goes on competing for the lock.
+// Usually it must, because a waiter may have seen the attempt's keys on a quorum, and gone to
+// sleep.
+//
+// There are two exceptions. Other clients may have so many masters that the attempt never had a
+// quorum. Or the caller has not canceled, and goes on competing for the lock.
 func RollbackWakes(b *Ballot, canceled bool) bool {
 	if b.blocks(b.held) {
 		return false

@@ -40,8 +40,8 @@ func (r *Reply) admits() bool {
 }
 
 // ChooseToken does for a reader what the function [ChooseToken] does for a writer. If a quorum has
-// admitted the reader, but with different tokens, the reader must have one of them confirmed.
-// Tokens from limit on come from a wrong clock, and are avoided if possible.
+// admitted the reader, but with different tokens, the step asks the masters to confirm one of these
+// tokens. A token at or above limit comes from a wrong clock, so ChooseToken avoids it if possible.
 func (c *TokenChoice) ChooseToken(b *Ballot, limit transport.Token) Step {
 	step := ChooseToken(b)
 	if step.Action == Fail {
@@ -55,9 +55,10 @@ func (c *TokenChoice) ChooseToken(b *Ballot, limit transport.Token) Step {
 }
 
 // compromise returns the token to confirm after the masters have admitted a reader with different
-// tokens, or 0 if fewer than need masters have admitted it. That token is the largest one. But
-// tokens from limit on come from a master with a wrong clock, so compromise ignores as many of them
-// as it can while a quorum remains.
+// tokens. It returns 0 if fewer than need masters have admitted the reader.
+//
+// Usually the result is the largest token. But a token at or above limit comes from a master with a
+// wrong clock. So compromise ignores such tokens, the largest first, as long as need tokens remain.
 func (c *TokenChoice) compromise(need int, limit transport.Token) transport.Token {
 	var tokens []transport.Token
 	for _, r := range c.replies {

@@ -7,13 +7,15 @@ import (
 )
 
 const (
-	// SkipAge is how old the readers' token must be before a reader sends a [Skip]. Most lists of
-	// readers end sooner, and the next list admits new readers anyway. For such a list, a skip
-	// would only cost two rounds, and keep readers of version 0.3 out.
+	// SkipAge is how old the readers' token must be before a reader sends a [Skip] to reopen the
+	// masters that admit no new readers. Usually all readers leave sooner, and the masters then
+	// admit new readers anyway. An earlier skip would only cost two rounds, and keep readers of
+	// version 0.3 out.
 	SkipAge = 2 * time.Second
 
-	// skipLead is how far the bound of a skip is ahead of the masters' time. Counters follow that
-	// time, so the bound is still above them when the repair that follows the skip arrives.
+	// skipLead is how far ahead of the masters' time a [Skip] sets their counters. Counters follow
+	// that time, so the lead keeps the skip's bound above them until the repair that follows the
+	// skip has arrived.
 	skipLead = time.Second
 )
 
@@ -51,8 +53,9 @@ func (c *Renewal) Count(b *Ballot, r Reply) {
 	}
 }
 
-// SkipTo returns the bound of the skip that the reader must send now. It returns 0 if no master is
-// closed, if this round itself follows a skip, or if the token is younger than [SkipAge].
+// SkipTo decides whether the reader must send a [Skip] now, and returns the number to which the
+// skip raises the counters. It returns 0 if no skip is due: c.Closed is empty, this round is the
+// repair after a skip, or the token is younger than [SkipAge].
 func (c *Renewal) SkipTo(b *Ballot) transport.Token {
 	followsSkip := b.request.Bound > 0
 	young := c.now-c.token < SkipAge.Microseconds()
@@ -72,9 +75,9 @@ type Skip struct {
 	Closed []int
 }
 
-// Reopens returns the masters that the reader may now open with a repair that carries the bound. It
-// returns none unless a quorum has accepted the skip, because a writer could otherwise have a token
-// below the bound (readers.md, claim 2).
+// Reopens returns the masters that the reader may now open to new readers, by sending them the
+// skip's bound in a repair. It returns none unless a quorum has accepted the skip, because a writer
+// could otherwise have a token below the bound (readers.md, claim 2).
 func (c Skip) Reopens(b *Ballot) []int {
 	if !b.Won() {
 		return nil

@@ -7,6 +7,7 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
+// errNoSlotScan is the error of a master whose reply does not list the holders of all slots.
 var errNoSlotScan = errors.New("does not support slots")
 
 // A SlotChoice is the [Choice] for a request that accepts any slot. The masters may grant different
@@ -51,7 +52,8 @@ func (c *SlotChoice) countSlot(b *Ballot, slot int16) {
 }
 
 // best returns the slot that is closest to a quorum. It returns a slot that another client holds
-// only if all slots are held. It counts each slot in b, so the caller must fill b again.
+// only if all slots are held. best overwrites the votes in b while it compares the slots, so the
+// caller must call countSlot afterward.
 func (c *SlotChoice) best(b *Ballot) (best int16) {
 	var highest [3]int
 	for step := range b.request.Slots {
@@ -87,9 +89,10 @@ func (c *SlotChoice) OthersFree(b *Ballot) (free []int16) {
 // in any other slot.
 func Unanimous(b *Ballot) bool { return b.Yes() == len(b.Votes) }
 
-// NextSlotMove is [NextMove] for a lock with slots. The first round of an attempt sees all slots,
-// so if it has found a free slot, the attempt asks for that slot at once. Later rounds see only the
-// picked slot, so if that slot is lost, a new attempt looks for another one.
+// NextSlotMove is [NextMove] for a lock with slots. The first round of an attempt sees all slots.
+// If that round has found a free slot, the attempt asks for that slot at once. Later rounds see
+// only that one slot. If a rival wins it, the caller makes a new attempt, which looks for another
+// slot.
 func NextSlotMove(b *Ballot, s Standing) Move {
 	sawAllSlots := b.request.AnySlot
 	if sawAllSlots && b.Free() {

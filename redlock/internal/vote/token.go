@@ -2,8 +2,8 @@ package vote
 
 import "github.com/quorumlock/quorumlock/redlock/transport"
 
-// counters sums up the counters that the masters have reported, up to the reply that completed the
-// quorum.
+// counters is a summary of the counters in the masters' replies, from which the client chooses the
+// token. It ignores the replies after the one that has completed the quorum.
 type counters struct {
 	// seen is set after the first counter, and differ once two counters were not equal.
 	seen, differ bool
@@ -54,8 +54,10 @@ const (
 
 // ChooseToken decides how an attempt goes on after the replies to its acquire. If all masters of
 // the quorum have reported the same counter, that counter is the token. Otherwise a quorum must
-// first confirm one of the counters. Either way, a quorum has had exactly the token as its counter
-// while it had the attempt's key, which makes every later token larger (tokens.md, "The proof").
+// first confirm one of the counters.
+//
+// Either way, each master of some quorum has had the attempt's key and a counter equal to the token
+// at the same time. So every later token is larger (tokens.md, "The proof").
 func ChooseToken(b *Ballot) Step {
 	switch c := b.counters; {
 	case !b.Won():
@@ -87,6 +89,6 @@ func AfterConfirm(b *Ballot) Step {
 	}
 }
 
-// WorthRetry reports whether a new attempt may succeed after this failed confirmation, because the
-// cause may only be that a minority of the masters failed or was slow.
+// WorthRetry reports whether a new attempt may succeed after a failed confirmation. It may if a
+// minority of the masters has failed or was slow, and no other client has the lock.
 func WorthRetry(b *Ballot) bool { return b.Unknown() > 0 && !b.Unreachable() && !b.Taken() }

@@ -48,8 +48,8 @@ type Vote struct {
 	// Holder is the value of the other client's key, if the answer is Held.
 	Holder string
 
-	// Quiet is how long the other client's key stays unless a release ends it and wakes a waiter. It
-	// is 0 if that is not known.
+	// Quiet is how long a waiter may sleep: the other client's key stays for this long, unless its
+	// release wakes the waiter. Quiet is 0 if that time is not known.
 	Quiet time.Duration
 
 	// Err is the reason for the answer Failed.
