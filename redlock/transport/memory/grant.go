@@ -42,8 +42,9 @@ func tokenIn(e *entry) (transport.Token, error) {
 	return transport.Token(n), nil
 }
 
-// counter returns the largest token that this master has counted for the lock. The floor and the
-// former counter are 0 unless the master has been used in strict mode, see legacy.go.
+// counter returns the largest token that this master has counted for the lock. Usually that is the
+// number in the counter's key, or 0 without that key. A master that has been used in strict mode
+// may return a larger number, see legacy.go.
 func (r *request) counter() (transport.Token, error) {
 	e := r.read(r.counterKey)
 	if e == nil && !r.Strict {
@@ -57,9 +58,9 @@ func (r *request) counter() (transport.Token, error) {
 // expired are below it.
 func (r *request) oldestProposal() transport.Token { return r.now - tolerance }
 
-// nextCounter returns the counter after one more grant: the client's proposal, but at least one more
-// than before. The master's own time replaces a proposal that is far from it. A proposal of 0 asks
-// the master to count without a clock.
+// nextCounter returns the counter after one more grant. Usually that is the token that the client
+// has proposed, but it is at least counted+1. If the proposal is far from the master's clock, the
+// master uses its own time instead. A proposal of 0 always gives counted+1.
 func (r *request) nextCounter(counted, proposal transport.Token) transport.Token {
 	far := proposal < r.oldestProposal() || proposal > r.now+tolerance
 	if far && proposal > 0 {
@@ -82,9 +83,10 @@ func (r *request) setCounter(counted transport.Token) reply {
 	return r.set(stored, reply{Token: counted})
 }
 
-// counterLife returns how many milliseconds the counter must live from now on. That is the request's
-// retention, but never less than the counter has left. If the counter is ahead of the master's
-// clock, the retention begins only when the clock has caught up.
+// counterLife returns how many milliseconds the counter must live from now on. That is the
+// request's retention, or the counter's remaining life if that is longer. Counters follow the time,
+// so for a counter that is ahead of the master's clock, the retention begins only when the clock
+// has caught up.
 func (r *request) counterLife(counted transport.Token) (life int64, forever bool) {
 	var left int64
 	if r.read(r.counterKey) != nil {

@@ -34,8 +34,9 @@ func (r *request) notify(list []string, message string) []string {
 	return nil
 }
 
-// promote stores a list that has a new first client. It tells that client to poll the lock soon,
-// because the client before it may never take the lock.
+// promote stores the list of waiting clients after another client has become the first in it. It
+// tells that client to poll the lock soon, because the client that has just left the list may never
+// take the lock.
 func (r *request) promote(list []string) { r.store(r.notify(list, r.Name+transport.NextSuffix)) }
 
 // cancel deletes a reservation for this client, and reports whether there was one.

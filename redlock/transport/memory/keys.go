@@ -73,8 +73,8 @@ func (r *request) refusal(key string) reply {
 	return reply{Status: transport.Held, Holder: holder}
 }
 
-// set writes a key, and returns the reply done. If the key has data of another type, set leaves the
-// key alone and returns a refusal.
+// set writes a key, and returns its argument done. If the key has data of another type, set leaves
+// the key alone and returns a refusal.
 func (r *request) set(e entry, done reply) reply {
 	if old := r.keys.find(e.key, r.nowMs); old != nil && old.kind == aList {
 		return r.refusal(e.key)

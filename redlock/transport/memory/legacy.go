@@ -59,8 +59,9 @@ func (r *request) strictly() reply {
 	return answer
 }
 
-// postpone replaces the handover when a release yields. It removes the client's ticket, and tells
-// the first waiter to poll the lock soon, in case no handover follows.
+// postpone runs in place of the handover when a release leaves the lock free for a client of
+// version 0.1. It removes the releasing client's ticket. It also tells the first waiter to poll the
+// lock soon, in case no handover follows.
 func (r *request) postpone() {
 	list, _ := without(r.tickets(), r.ticket)
 	r.promote(list)

@@ -14,12 +14,12 @@ import (
 // Requests may arrive late, twice, or in another order. So all operations keep these rules:
 //
 //   - No operation lowers a counter.
-//   - Only the release of a holder ends its key early, or a revocation after that release was sent.
+//   - Only the release of a holder ends its key early, or the revocation of a holder that has finished.
 //   - An operation writes the counter before it sets the key, because a real server may stop the
 //     script in between. A counter that is too large does no harm.
 
-// acquire sets the key and counts the grant, if the lock is free. It also takes a lock that is
-// reserved for the client, or for a client that has not waited as long.
+// acquire sets the key and raises the counter, if the lock is free. A reserved lock counts as free
+// if it is reserved for this client, or for a client that has not waited as long.
 func (r *request) acquire() reply {
 	if taken := !r.free() && !r.ours() && !r.mayTake(); taken {
 		return r.refusal(r.key)
@@ -127,11 +127,11 @@ func (r *request) repair() reply {
 	return done
 }
 
-// keep ends the client's lock, but blocks the key for the rest of the minimum hold, and at most
-// until the lease ends. It returns false if the key is not the client's.
+// keep ends the client's lock, but leaves the key in place for the rest of the minimum hold. It
+// never prolongs the key. It returns false if the key is not the client's.
 //
-// No request matches the new value of the key. So a late extension cannot prolong the key, and a
-// late repair cannot take it back.
+// keep appends [transport.KeptSuffix] to the key's value, so that the holder's requests no longer
+// match it. So a late extension cannot prolong the key, and a late repair cannot take it back.
 func (r *request) keep() bool {
 	if !r.ours() {
 		return false
@@ -171,8 +171,11 @@ func (r *request) release() reply {
 }
 
 // revoke replaces the value of a holder's key, so that the holder cannot extend its lease. The key
-// stays, because the holder may work until the key expires. revoke deletes the key only if the
-// holder has already sent its release. docs/design/proofs/exclusion.md has the proof.
+// stays, because the holder may work until the key expires. docs/design/proofs/exclusion.md has the
+// proof.
+//
+// revoke deletes the key only if the holder has finished. Either the request says so, or the holder
+// has released the lock and the key remains only for its minimum hold.
 func (r *request) revoke() reply {
 	holder := r.text(r.key)
 	kept := holder == r.value+transport.KeptSuffix

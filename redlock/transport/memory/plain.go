@@ -49,6 +49,8 @@ var (
 	errWrongType = serverError("WRONGTYPE Operation against a key holding the wrong kind of value")
 )
 
+// do carries out a command whose number of arguments Do has checked. It returns errNil if Redis
+// would reply with nil.
 func (s *Store) do(name, key string, args []string, now int64) (string, error) {
 	e := s.find(key, now)
 	switch name {
@@ -86,6 +88,7 @@ func (s *Store) do(name, key string, args []string, now int64) (string, error) {
 	return s.pexpire(key, args[0], e, now)
 }
 
+// set carries out SET with the options NX and PX. exists says whether the key exists.
 func (s *Store) set(key, value string, options []string, exists bool, now int64) (string, error) {
 	var life int64
 	onlyNew := false
@@ -116,6 +119,7 @@ func (s *Store) set(key, value string, options []string, exists bool, now int64)
 	return "OK", nil
 }
 
+// incr carries out INCR. e is the key's entry, or nil if the key is missing.
 func (s *Store) incr(key string, e *entry) (string, error) {
 	next := entry{key: key, text: "0"}
 	if e != nil {
@@ -136,6 +140,7 @@ func (s *Store) incr(key string, e *entry) (string, error) {
 	return next.String(), nil
 }
 
+// pexpire carries out PEXPIRE. e is the key's entry, or nil if the key is missing.
 func (s *Store) pexpire(key, life string, e *entry, now int64) (string, error) {
 	ms, err := integer(life)
 	switch {
@@ -171,6 +176,8 @@ func integer(text string) (int64, error) {
 	return n, nil
 }
 
+// count returns the number of keys that a command on one key has changed, as Redis replies it: "1"
+// or "0".
 func count(done bool) string {
 	if done {
 		return "1"

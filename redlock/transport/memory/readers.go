@@ -35,7 +35,8 @@ const (
 	silentReservation = 500 * time.Millisecond
 )
 
-// readers is the request of a reader, or that of a writer that waits for readers.
+// readers wraps a request with the operations on a shared lock. The request comes from a reader, or
+// from a writer that waits for readers.
 type readers struct{ *request }
 
 // A readerList is the list of a lock's readers, with the entry of the requesting client set apart.
@@ -56,14 +57,15 @@ type readerList struct {
 func (l *readerList) hasOwn() bool    { return !l.ownEnd.IsZero() }
 func (l *readerList) hasOthers() bool { return len(l.Entries) > 0 }
 
-// admits reports whether the list has this token, and is open to new readers. counted is the
-// master's counter.
+// admits reports whether a new reader with this token may join the list. The list must have the
+// same token. That token must also equal counted, the master's counter, unless a marked entry keeps
+// the list open.
 func (l *readerList) admits(token, counted transport.Token) bool {
 	return l.exists && l.Token == token && (l.marked || token == counted)
 }
 
-// setToken gives the list a token. If the token changes, setToken removes all marks, because they
-// were about the old token.
+// setToken gives the list a token. A mark keeps the list open only for the token that it was set
+// for, so setToken removes all marks if the token changes.
 func (l *readerList) setToken(token transport.Token) {
 	if l.exists && l.Token == token {
 		return
@@ -81,6 +83,7 @@ func (r readers) lastTokenKey() string { return transport.LastSharedKey(r.Name) 
 // hold reports whether readers hold the lock.
 func (r readers) hold() bool { return strings.HasPrefix(r.text(r.key), transport.SharedHolder+"\n") }
 
+// unexpired removes the entries that have expired, and returns the others.
 func (r readers) unexpired(entries []transport.Reader) []transport.Reader {
 	return slices.DeleteFunc(entries, func(e transport.Reader) bool { return e.End.Before(r.time()) })
 }
@@ -99,8 +102,9 @@ func (r readers) readList() (list readerList) {
 	return list
 }
 
-// writeList stores a list, and returns the reply done unless that fails. The list must have an
-// entry. The entries are stored with the latest end first, and the key expires at that end.
+// writeList stores a list in the lock's key, and returns its argument done unless the write fails.
+// The list must have at least one entry. The entry that ends last comes first, and the key expires
+// with that entry.
 func (r readers) writeList(list readerList, done reply) reply {
 	if list.hasOwn() {
 		before := 0
@@ -112,9 +116,10 @@ func (r readers) writeList(list readerList, done reply) reply {
 	return r.set(entry{key: r.key, text: list.String(), expires: max(list.Entries[0].End.UnixMilli(), r.nowMs+1)}, done)
 }
 
-// allowWrites prolongs the key by a second. The script does that as its first write, because a
-// server whose memory is full would refuse a SET. In the model, it shows only if the request then
-// fails.
+// allowWrites sets the key's expiry to one second after the end of its last entry. The script makes
+// this its first write, because a server whose memory is full would refuse a SET as the first
+// write. The next write of the list replaces that expiry, so the model shows it only if the request
+// fails before that write.
 func (r readers) allowWrites() {
 	all, _ := transport.ParseReaders(r.text(r.key))
 	r.keys.put(entry{key: r.key, text: r.text(r.key), expires: all.Entries[0].End.Add(time.Second).UnixMilli()})
@@ -126,8 +131,9 @@ func (r readers) removeEntry(list readerList) reply {
 	return r.writeList(list, reply{})
 }
 
-// asRevoked returns the same request about the entry that replaces the client's entry in a
-// revocation. To other clients, that entry is one more reader.
+// asRevoked returns a copy of the request with the client's value in its revoked form, so that the
+// copy acts on the client's revoked entry. To other clients, a revoked entry is just one more
+// reader.
 func (r readers) asRevoked() readers {
 	other := *r.request
 	other.value = revoked(r.value)
@@ -139,9 +145,12 @@ func (r readers) revocation(list readerList) bool {
 	return !list.hasOwn() && slices.ContainsFunc(list.Entries, func(e transport.Reader) bool { return e.Value == revoked(r.value) })
 }
 
-// raised returns the counter that the master stores for a list whose token was granted earlier. A
-// larger counter may have expired since. So an old token must not become the counter again, because
-// that would open the list.
+// raised returns the counter that the master stores when a reader enters with a token that was
+// granted earlier. A counter that equals the token stays as it is. Any other counter rises to at
+// least the token and oldestProposal.
+//
+// The master may have had a larger counter that has since expired. If an old token became the
+// counter again, the list would wrongly admit new readers.
 func (r readers) raised(counted, token transport.Token) transport.Token {
 	if counted == token {
 		return counted
@@ -149,9 +158,11 @@ func (r readers) raised(counted, token transport.Token) transport.Token {
 	return max(counted, token, r.oldestProposal())
 }
 
-// enter stores the counter and the list's token, and adds or prolongs the client's entry. It refuses
-// to change the token of other readers. Its reply has the largest token that a grant may have had on
-// this master: the token of an open list, and otherwise the counter.
+// enter adds or prolongs the client's entry, gives the list the token, and stores counted as the
+// counter. It refuses if the list has other readers with another token.
+//
+// The reply has the largest token that this master may have granted. That is the list's token if
+// the list admits new readers, and otherwise the counter.
 func (r readers) enter(list readerList, token, counted transport.Token) reply {
 	if list.hasOthers() && list.Token != token {
 		if list.hasOwn() {
@@ -186,8 +197,8 @@ func (r readers) writerBefore(ticket string) string {
 	return ""
 }
 
-// inTurn reports whether a new reader may enter: no writer has the key, and the reader would not
-// pass a writer that has priority or a reservation.
+// inTurn reports whether a new reader may enter. It may not if a writer has the key, or if the
+// reader would pass a waiting writer that has priority or a reservation.
 func (r readers) inTurn(list readerList) bool {
 	if list.exists {
 		return list.Gate.Before(r.time()) || r.writerBefore(r.ticket) == ""
@@ -202,9 +213,10 @@ func (r readers) inTurn(list readerList) bool {
 // get a new token.
 func (r readers) takesPriority() bool { return r.ticket != "" && !transport.Reads(r.ticket) }
 
-// firstToken returns the token of a new list. That is the token of the last list if no client has
-// counted since, so that masters agree even if one list ends while the next begins. An old token is
-// not reused, because it may be too low after the loss of a counter.
+// firstToken returns the token for a new list of readers. If the counter has not changed since the
+// last list, the new list reuses that list's token. So the masters agree on the token even if some
+// still have the old list. Otherwise the token is the next counter. That is also so if the last
+// token is old, because it may be too low after the loss of a counter.
 func (r readers) firstToken(counted transport.Token) transport.Token {
 	last, _ := tokenIn(r.read(r.lastTokenKey()))
 	if last == counted && counted >= r.oldestProposal() && !r.takesPriority() {
@@ -242,8 +254,8 @@ func (r readers) acquire() reply {
 	return r.enter(list, token, token)
 }
 
-// missing returns the reply for a reader that has no entry. Other readers are not its rivals, so
-// their list counts as "gone".
+// missing returns the reply for a reader whose entry is not in the lock's key. If other readers
+// have the key, the reply is "gone" and not "held", because they do not keep this reader out.
 func (r readers) missing(list readerList) reply {
 	if list.exists {
 		return gone
@@ -309,9 +321,10 @@ func (r readers) repair() reply {
 	return r.renew(list)
 }
 
-// skip raises the counter to the request's bound. The master so promises to grant no token between
-// the client's token and that bound. The list must stay open afterward, so skip refuses if another
-// reader has no mark.
+// skip raises the counter to the request's bound, which promises that the master grants no token
+// between the client's token and that bound. Once the counter is above the list's token, only a
+// marked entry keeps the list open to new readers. So skip refuses if the entry of another reader
+// has no mark.
 func (r readers) skip() reply {
 	list := r.readList()
 	if !list.hasOwn() {
@@ -330,8 +343,9 @@ func (r readers) skip() reply {
 	return r.enter(list, r.Token, max(r.raised(counted, r.Token), r.Bound))
 }
 
-// releaseLast deletes the list when its last reader leaves, remembers its token, and passes the lock
-// on. A writer with priority gets a reservation even if no message reaches it.
+// releaseLast deletes the list when its last reader leaves, remembers the list's token, and passes
+// the lock on. If a waiting writer has priority, the lock is reserved for that writer even if no
+// message reaches it.
 func (r readers) releaseLast(list readerList) reply {
 	writer := r.writerBefore("")
 	r.keys.remove(r.key)
@@ -380,10 +394,12 @@ func (r readers) behindBlockedReader() bool {
 	})
 }
 
-// keepPriority renews the priority of the waiting writers if that is due, and returns when this
-// writer must poll again. Only the writers before the first waiting reader renew it, because their
-// priority must not keep that reader out once they are gone. A later writer watches them, and drops
-// their tickets if they stay away.
+// keepPriority runs when a writer polls, and returns the time until that writer must poll again. If
+// it is due, keepPriority renews the priority with which waiting writers keep new readers out.
+//
+// Only the writers ahead of the first waiting reader renew the priority, so that it stops blocking
+// that reader once they are gone. A writer behind that reader only watches the priority. If the
+// earlier writers fail to renew it, this writer drops their tickets and renews it itself.
 func (r readers) keepPriority(list readerList) time.Duration {
 	switch left, watches := list.Gate.Sub(r.time()), r.behindBlockedReader(); {
 	case watches && left > priorityWatched:
@@ -400,8 +416,9 @@ func (r readers) keepPriority(list readerList) time.Duration {
 	return priorityLife - priorityDue
 }
 
-// wait adds the client's ticket, and lets a writer take priority over new readers. The reply tells a
-// writer to poll again before its priority ends, and a reader to poll again when it ends.
+// wait adds the client's ticket to the list of waiting clients. If the client is a writer, it gets
+// priority over new readers. The reply tells a writer to poll again before that priority ends, and
+// a reader to poll again when it ends.
 func (r readers) wait() reply {
 	list := r.readList()
 	passesWriter := r.free() && r.writerBefore(r.ticket) != ""

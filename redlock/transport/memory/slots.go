@@ -27,6 +27,7 @@ const (
 	taken                        // the client cannot have the slot
 )
 
+// noSlot stands for the slot if the client can have none.
 const noSlot int16 = -1
 
 func (r slots) keyOf(slot int16) string { return transport.SlotKey(r.Name, int(slot)) }
@@ -39,6 +40,7 @@ func (r slots) on(slot int16) *request {
 	return &one
 }
 
+// rank returns how well a slot suits the client.
 func (r slots) rank(slot int16) rank {
 	one := *r.request
 	switch one.key = r.keyOf(slot); {
@@ -54,9 +56,9 @@ func (r slots) rank(slot int16) rank {
 	return reservedForLater
 }
 
-// survey returns the slot that suits the client best, or noSlot. Among equal slots, it takes the
-// first from the client's preferred slot on. It also returns the holder of each slot that the client
-// cannot have.
+// survey returns the slot that suits the client best, or noSlot. It searches from the client's
+// preferred slot on, and takes the first of equally good slots. It also returns the holder of each
+// slot that the client cannot have.
 func (r slots) survey() (best int16, holders []string) {
 	best, holders, bestRank := noSlot, make([]string, r.Slots), taken
 	for step := range r.Slots {
@@ -88,7 +90,7 @@ func (r slots) handOverFree() {
 }
 
 // dropOthers deletes the client's keys and reservations in all slots but the one that the request
-// names. That is safe because an attempt never wants another slot after such a request.
+// names. That is safe because an attempt that has chosen a slot never changes to another one.
 func (r slots) dropOthers() {
 	if r.OnlySlot { // the script does not get their keys
 		return
@@ -103,8 +105,8 @@ func (r slots) dropOthers() {
 	}
 }
 
-// acquireAny acquires the slot that suits the client best. A client without a ticket gets only a
-// slot that the waiting clients leave over.
+// acquireAny acquires the slot that suits the client best. If the client has no ticket, acquireAny
+// first hands the free slots to the waiting clients, so that the client cannot pass them.
 func (r slots) acquireAny() reply {
 	if r.ticket == "" {
 		r.handOverFree()
@@ -146,7 +148,8 @@ func (r slots) waitersAhead() int {
 	return ahead
 }
 
-// outlook returns how many slots the client can have now, and which of the other slots ends first.
+// outlook returns how many slots the client can have now, and which of the other slots may become
+// free first. isFirst says whether the client is the first in the list.
 func (r slots) outlook(isFirst bool) (open int, soonest int16) {
 	soonest, shortest := r.Slot, int64(math.MaxInt64)
 	for slot := range r.Slots {
@@ -162,14 +165,15 @@ func (r slots) outlook(isFirst bool) (open int, soonest int16) {
 	return open, soonest
 }
 
+// skipAllAbsent ends the reservation of each slot whose client has not come in time.
 func (r slots) skipAllAbsent() {
 	for slot := range r.Slots {
 		r.on(slot).skipAbsent()
 	}
 }
 
-// wait adds the client's ticket to the list. It offers a slot if one is reserved for the client, or
-// if more slots are open than clients have waited longer.
+// wait adds the client's ticket to the list. It offers the client a slot if one is reserved for the
+// client, or if one would be left after each earlier waiter has taken a slot.
 func (r slots) wait() reply {
 	for slot := range r.Slots {
 		if refusal, found := r.on(slot).fromTheFuture(); found {

@@ -34,10 +34,12 @@ func with(list []string, ticket string) (_ []string, isFirst bool) {
 	return list, place == 0
 }
 
-// timeLeft returns when the reservation for another client is overdue. The first waiter allows that
-// client the time for which it has asked, but no more than the waiter's own limit. The other waiters
-// look only at their own limit. mayBeOverdue is false if the key has no reservation, or one that is
-// too short to become overdue.
+// timeLeft returns how much longer a waiter lets the lock stay reserved for another client.
+//
+// forOthers applies to every waiter but the first in the list, and follows from the limit in the
+// waiter's own request. forFirst applies to the first waiter, and also ends when the time that the
+// other client has asked for is over. mayBeOverdue is false if the key has no reservation, or one
+// that is too short to become overdue.
 func (r *request) timeLeft() (forFirst, forOthers time.Duration, mayBeOverdue bool) {
 	w := parse(r.heir())
 	if w.overdueTime == 0 {
@@ -60,9 +62,9 @@ func (r *request) rollCall() {
 	r.reserve(rollCallTicket, rollCallLife)
 }
 
-// skipAbsent ends a reservation whose client is overdue. Any number of waiters may have vanished
-// together with that client. So a roll call follows, unless this request shows that the next waiter
-// is there.
+// skipAbsent ends a reservation whose client has not taken the lock in time. Other waiters may have
+// vanished together with that client. So skipAbsent then calls rollCall, unless this request shows
+// that the next waiter is still there.
 func (r *request) skipAbsent() {
 	left, _, _ := r.timeLeft()
 	overdue := r.heir() != r.ticket && left < 0
@@ -77,8 +79,9 @@ func (r *request) skipAbsent() {
 	}
 }
 
-// nextLook returns the time until the lock's key expires, or until its reservation is overdue for
-// this waiter. The key must exist.
+// nextLook returns the time after which this waiter must poll again: when the lock's key expires,
+// or when the reservation for another client is overdue. isFirst says whether the waiter is the
+// first in the list. The key must exist.
 func (r *request) nextLook(isFirst bool) time.Duration {
 	left, forOthers, mayBeOverdue := r.timeLeft()
 	if !mayBeOverdue {
@@ -92,9 +95,9 @@ func (r *request) nextLook(isFirst bool) time.Duration {
 // quiet returns how long this waiter may sleep before it must poll the lock again.
 func (r *request) quiet(isFirst bool) time.Duration { return max(r.nextLook(isFirst), 0) }
 
-// fromTheFuture refuses a new ticket if the master has a ticket whose time this client has not
-// reached yet. The client must then draw a later ticket. Otherwise it would pass that waiter for as
-// long as their clocks differ.
+// fromTheFuture refuses a new ticket if the master has a ticket whose time is still in the future
+// for this client. The client must then draw a later ticket. Otherwise a client whose clock is
+// behind would pass the other waiter again and again.
 func (r *request) fromTheFuture() (refusal reply, found bool) {
 	if r.Op != transport.OpWait || r.Token == 0 {
 		return reply{}, false
