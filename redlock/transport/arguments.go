@@ -35,7 +35,8 @@ type arguments struct {
 	boxed boxed
 }
 
-// furtherKeys returns the keys that the request needs beyond its first two.
+// furtherKeys returns the keys that a request for slots or readers needs in addition to the two
+// keys of every request. It returns nil for an ordinary lock.
 func (a *arguments) furtherKeys() []any {
 	if a.kindKeys == nil {
 		return nil
@@ -60,7 +61,7 @@ type lifetimes struct {
 	ttlDigits, retentionDigits any
 }
 
-// noLifetimes stands in for the common lifetimes of a batch in which no request has a token.
+// noLifetimes is what commonLifetimes returns if no request of a batch has a TTL and a retention.
 var noLifetimes = &lifetimes{ttlDigits: "", retentionDigits: ""}
 
 // prepare computes the script's arguments for a request. It does nothing if the request already has
@@ -104,8 +105,9 @@ func (m *Masters) prepare(r *Request) {
 	}
 }
 
-// prepareAcquire sets the counter's key, the waiters' key and the action of an acquire. The action
-// of an ordinary acquire is only its token. All three texts share one allocation.
+// prepareAcquire sets the fields counterKey, waitersKey and action of an acquire, with one
+// allocation for all three strings. It sets action to the proposed token, which is all that the
+// script needs for an ordinary acquire.
 func (r *Request) prepareAcquire() {
 	var buffer [2*(512+10) + 20]byte
 	texts := appendSecondKey(buffer[:0], r.Name, waitersSuffix)
@@ -116,8 +118,8 @@ func (r *Request) prepareAcquire() {
 	r.waitersKey, r.counterKey, r.action = all[:counter], all[counter:token], all[token:]
 }
 
-// lifetimesOf returns the lifetimes of a request. It reuses those of the previous request if they
-// are equal.
+// lifetimesOf returns the TTL and the retention of a request. Most requests have the same ones, so
+// lifetimesOf reuses the result for the previous request if it fits.
 func (m *Masters) lifetimesOf(r *Request) *lifetimes {
 	l := m.lastLifetimes.Load()
 	if l == nil || l.ttl != r.TTL || l.retention != r.Retention {
@@ -127,10 +129,11 @@ func (m *Masters) lifetimesOf(r *Request) *lifetimes {
 	return l
 }
 
+// milliseconds returns d as a decimal number of whole milliseconds.
 func milliseconds(d time.Duration) string { return strconv.FormatInt(d.Milliseconds(), 10) }
 
-// plainRelease returns the action of an ordinary release. It returns a constant, and so avoids the
-// allocation of spellOut.
+// plainRelease returns the action of an ordinary release, which is the text that tells the script
+// what to do. Unlike spellOut, it returns a constant, and so needs no allocation.
 func (r *Request) plainRelease() string {
 	switch {
 	case !r.Wake:
@@ -143,8 +146,9 @@ func (r *Request) plainRelease() string {
 	return "release wake"
 }
 
-// spellOut returns the action of a request in full: the operation, the token, and each field that
-// is set. scripts/batch.lua lists the fields.
+// spellOut returns the text that tells the script what to do for a request, such as "extend 17
+// short". The text has the operation, the token, and each field that is set. scripts/batch.lua
+// lists the fields.
 func (r *Request) spellOut() string {
 	text := append(make([]byte, 0, 160), r.Op.String()...)
 	add := func(present bool, field, value string) {
@@ -226,8 +230,8 @@ func appendKeys(args []any, batch []Call) []any {
 	return args
 }
 
-// commonLifetimes returns the lifetimes of the first request that has any. The command states them
-// once, as the default for all requests of the batch.
+// commonLifetimes returns the TTL and the retention of the first request in the batch that has
+// them. The command states these two times once, as the default for all its requests.
 func commonLifetimes(batch []Call) *lifetimes {
 	for i := range batch {
 		if l := batch[i].lifetimes; l != nil {
@@ -237,9 +241,10 @@ func commonLifetimes(batch []Call) *lifetimes {
 	return noLifetimes
 }
 
-// actionIn returns the action of a request with the fields that depend on its batch. These are its
-// lifetimes if they differ from the common ones, and the position of its further keys. keysBefore
-// is the number of keys that precede those keys in the command.
+// actionIn returns the text that tells the script what to do for a request, with the fields that
+// depend on the request's batch. It adds the TTL and the retention if they differ from common, the
+// batch's default. For slots and readers, it adds the position of the request's additional keys,
+// which keysBefore other keys precede in the command.
 func (r *Request) actionIn(common *lifetimes, keysBefore int) any {
 	var more string
 	if r.lifetimes != nil && *r.lifetimes != *common {

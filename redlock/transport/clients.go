@@ -32,8 +32,9 @@ func CheckClient(client redis.UniversalClient, earlier ...redis.UniversalClient)
 	return nil
 }
 
-// sameCluster reports whether the options show that two clients lead to the same cluster. A common
-// address counts only if neither client has its own dialer or its own map of slots.
+// sameCluster reports whether the options show that two clients lead to the same cluster. An
+// address that both clients have shows this only if neither has a custom Dialer or ClusterSlots
+// function, which could lead the address elsewhere.
 func sameCluster(a, b *redis.ClusterOptions) bool {
 	byAddress := a.ClusterSlots == nil && b.ClusterSlots == nil && a.Dialer == nil && b.Dialer == nil
 	inB := func(addr string) bool { return slices.Contains(b.Addrs, addr) }

@@ -29,8 +29,9 @@ import (
 // Only a subscription dials through the hooks and past the pool. detour_test.go checks each behavior
 // of go-redis on which this file relies, and names the assumption that a new version breaks.
 
-// extendPastPool sends those extensions of a batch over a detour that have failed in a dial, and so
-// were never sent. It does nothing for a wrapped, Sentinel or cluster client.
+// extendPastPool sends the extensions of a batch again if they have failed because the pool could
+// not dial. It sends them over a new connection outside the pool, because go-redis pauses the
+// pool's dials after repeated failures. It does nothing for a wrapped, Sentinel or cluster client.
 func (w *worker) extendPastPool(batch []Call) {
 	var extensions []Call
 	for _, call := range batch {
@@ -53,8 +54,9 @@ func (w *worker) extendPastPool(batch []Call) {
 	adoptSuccesses(batch, extensions)
 }
 
-// adoptSuccesses copies each success among the repeated calls to the call of the batch that has the
-// same request. It compares requests and not positions, so no call can get the vote for another lock.
+// adoptSuccesses copies the successful replies from repeated, the calls that were sent a second
+// time, to their originals in batch. It matches the calls by request and not by position, so that
+// no call can get the vote for another lock.
 func adoptSuccesses(batch, repeated []Call) {
 	successes := map[*Request]Reply{}
 	for _, call := range repeated {
@@ -69,7 +71,8 @@ func adoptSuccesses(batch, repeated []Call) {
 	}
 }
 
-// errUsed is the error with which OnConnect makes go-redis close the detour after its use.
+// errUsed is the error that OnConnect returns in withNewConnection, so that go-redis closes the
+// connection after its use.
 var errUsed = errors.New("the connection has served its extension")
 
 // withNewConnection calls use with a new connection of the client from outside its pool, and closes

@@ -54,8 +54,8 @@ func noConnection(err error) bool {
 	return !IsAnswer(err) || slices.ContainsFunc(refusals, beginsWith)
 }
 
-// TurnedAway reports whether a server has accepted a connection, and then closed it. A full server
-// does that, and with TLS it gives no reason.
+// TurnedAway reports whether a server has accepted a connection, and then closed it. A server with
+// too many clients does that, and over TLS it sends no error that says why.
 func TurnedAway(err error) bool { return errors.Is(err, errMaxClients) || isBroken(err) }
 
 // isBroken reports whether an error comes from a connection that was open, and has then failed.

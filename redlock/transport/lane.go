@@ -6,7 +6,8 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/internal/checked"
 )
 
-// maxLanes bounds the lanes of one queue, and therefore its batches in flight and its connections.
+// maxLanes bounds the lanes of one queue. Each [lane] carries one batch at a time over its own
+// connection, so maxLanes also bounds the queue's batches in flight and its connections.
 const maxLanes = 8
 
 // A lane carries one batch at a time to a master. It implements [Queue].
@@ -27,8 +28,9 @@ type lane struct {
 	flight batchInFlight
 }
 
-// A pooled master is one of several that lead to the same server, each over its own connection. If
-// a queue for ordinary requests has several lanes, their masters must implement this interface.
+// A pooled master serves one lane of a queue that has several lanes. The masters of these lanes
+// lead to the same server, each over its own connection from one pool. They must all implement this
+// interface, unless the queue is for slow requests.
 type pooled interface {
 	Master
 

@@ -12,8 +12,9 @@ func suggestsLegacyRights(r *Request, err error) bool {
 	return DeniesKey(err) && r.Op.endsLock() && !strings.HasSuffix(r.waitersKey, CounterSuffix)
 }
 
-// runWithoutWaiters sends the only call of a part again, with the key of the counter in place of the
-// list of waiting clients. The script finds no tickets under that key, and so wakes no client.
+// runWithoutWaiters sends a call again that the server has refused because the user may not access
+// the list of waiting clients. part must have only that call. The new request names the counter's
+// key in place of the list. The script finds no tickets there, and so wakes no client.
 func (w *worker) runWithoutWaiters(part []Call, text bool) {
 	call := &part[0]
 	original, changed := call.Request, *call.Request // the other masters still use the original

@@ -22,8 +22,9 @@ import (
 // Time is 0 if the user may not read the master's clock.
 func LookRequest(name, key string) Request { return Request{Op: OpLook, Name: name, Value: key} }
 
-// TokenKey returns the key {name}:fence:token, under which a master notes the token of the holder
-// of a lock or a slot. The master writes that key only if the counter is above the holder's token.
+// TokenKey returns the key {name}:fence:token for the key of a lock or a slot. Usually a master's
+// counter shows the holder's token. If the counter is higher, the master stores the token under
+// this key, so that Status can still show it.
 func TokenKey(key string) string { return CounterKey(key) + ":token" }
 
 // NotedToken returns the token from the text of a [TokenKey], if the text belongs to the holder
@@ -37,12 +38,16 @@ func NotedToken(text, value string) Token {
 	return token
 }
 
-// UnknownLife is what a look reports as the life of a key if the user may not run PTTL.
+// UnknownLife is the [Reply.Quiet] for a [LookRequest] if the user may not run PTTL, so that the
+// rest of the key's life is not known.
 const UnknownLife time.Duration = -1
 
-// LastSlotRequest returns the request that finds the highest slot in use among the first slots of a
-// lock. The Token of the reply is the highest slot that has a key or a counter. A real server runs
-// a small script for this, so the user needs the rights of a client, and access to all these slots.
+// LastSlotRequest returns the request that finds the highest slot of a lock that is in use, among
+// the slots 0 to slots-1. A slot is in use if it has a key or a counter. The Token of the reply is
+// the number of that slot.
+//
+// A real server runs a small script for this, so the user needs the rights of a client, and access
+// to all these slots.
 func LastSlotRequest(name string, slots int) Request {
 	r := Request{Op: OpLook, Name: name, Token: Token(slots)}
 	keys := make([]any, 0, 2*slots)
@@ -72,8 +77,8 @@ func ParseCounter(text string) (Token, error) {
 	return Token(counted), nil
 }
 
-// look carries out a batch of looks in one round trip. Looks have a queue of their own, so the
-// batch has no other requests.
+// look carries out a batch of requests that only read ([OpLook]), in one round trip. Such requests
+// have a queue of their own, so the batch has no others.
 func (w *worker) look(batch []Call) {
 	var to processor = w.client
 	if w.conn != nil {
@@ -102,8 +107,8 @@ func (w *worker) look(batch []Call) {
 	}
 }
 
-// addLook adds the commands of a look to a pipeline. After the pipeline has run, setReply sets the
-// reply of the call.
+// addLook adds the commands for one [OpLook] to a pipeline. After the pipeline has run, the caller
+// must call setReply, which sets the reply of the call.
 func (w *worker) addLook(pipe redis.Pipeliner, call *Call) (setReply func()) {
 	if keys := call.furtherKeys(); keys != nil {
 		last := redis.NewIntCmd(w.ctx, append([]any{"eval", lastSlotScript, len(keys)}, keys...)...)
@@ -116,9 +121,9 @@ func (w *worker) addLook(pipe redis.Pipeliner, call *Call) (setReply func()) {
 	return func() { call.Reply = seen(text, life) }
 }
 
-// addTime adds a command to a pipeline that reads the clock of the server with this lock. For a
-// cluster it uses a script with the lock's key, because a cluster client would send a plain TIME to
-// any shard.
+// addTime adds a command to a pipeline, to read the clock of the server that has the named lock.
+// For a cluster, the command is a script with the lock's key, because a cluster client would send a
+// plain TIME to any shard.
 func (w *worker) addTime(pipe redis.Pipeliner, name string) *redis.TimeCmd {
 	if w.single != nil {
 		return pipe.Time(w.ctx)
@@ -129,7 +134,7 @@ func (w *worker) addTime(pipe redis.Pipeliner, name string) *redis.TimeCmd {
 	return now
 }
 
-// seen builds the reply to a look from the results of GET and PTTL.
+// seen builds the reply to a [LookRequest] from the results of GET and PTTL.
 func seen(text *redis.StringCmd, life *redis.IntCmd) Reply {
 	const gone, lasting = -2, -1 // replies of PTTL
 	const longest = 1 << 43      // milliseconds; much more would overflow a duration
@@ -147,9 +152,10 @@ func seen(text *redis.StringCmd, life *redis.IntCmd) Reply {
 	return reply
 }
 
-// Execute sends a pipeline. It returns an error only if the pipeline as a whole has failed, for
-// example with its connection, because go-redis does not always set such an error on the commands.
-// An error that the server has sent for one command stays with that command.
+// Execute sends a pipeline, and returns an error only if the pipeline as a whole has failed, for
+// example because its connection broke. The caller must check that error, because go-redis does not
+// always set it on the commands. If the server has refused only one command, that command has the
+// error, and Execute returns nil.
 func Execute(ctx context.Context, pipe redis.Pipeliner) error {
 	cmds, err := pipe.Exec(ctx)
 	aboutCommand := slices.ContainsFunc(cmds, func(cmd redis.Cmder) bool { return errors.Is(cmd.Err(), err) })

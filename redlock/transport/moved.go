@@ -85,8 +85,8 @@ func (c *connection) hasLeft(ctx context.Context, server Server, info string) bo
 }
 
 // earliestStart returns the earliest time at which a server can have started, judging by the uptime
-// in its reply to INFO. asked must not be later than the moment at which INFO was sent.
-// earliestStart returns the zero time if the reply has no uptime.
+// in its reply to INFO. asked is the time at which INFO was sent, or any time before that. If the
+// reply has no uptime, earliestStart returns the zero time.
 func earliestStart(info string, asked time.Time) time.Time {
 	seconds, err := strconv.ParseUint(infoField(info, "uptime_in_seconds"), 10, 31)
 	if err != nil {
@@ -95,12 +95,13 @@ func earliestStart(info string, asked time.Time) time.Time {
 	return asked.Add(-time.Duration(seconds+1) * time.Second) // the server counts whole seconds
 }
 
-// lookUpPause is how long the result of a look-up is reused for further connections to the same
-// unexpected server.
+// lookUpPause is how long the client waits before the same unexpected server may make it dial the
+// master's host name again. Until then, the client relies on where its last dial has led.
 const lookUpPause = time.Second
 
-// A sharedLookUp runs the look-ups of one master, one at a time. It skips repetitions, so that a
-// pool full of old connections does not cause a look-up for each connection.
+// A sharedLookUp dials a master's host name again, to see which server the name leads to now. It
+// runs one such look-up at a time and skips repetitions, so that a pool full of old connections
+// does not cause a dial for each of them.
 type sharedLookUp struct {
 	// run is the function from [Redis.SetLookUp].
 	run func(context.Context)
@@ -116,8 +117,9 @@ type sharedLookUp struct {
 	ended time.Time
 }
 
-// because runs a look-up because a connection has shown this unexpected server. It does nothing if
-// the same server has caused a look-up within lookUpPause, or if l is nil.
+// because is called when a connection has led to an unexpected server. It dials the master's host
+// name again, to see where the name leads now. It does nothing if the same server has caused such a
+// dial within lookUpPause, or if l is nil.
 func (l *sharedLookUp) because(ctx context.Context, server Server) {
 	if l == nil {
 		return

@@ -85,7 +85,8 @@ type batchInFlight struct {
 	overlaps bool
 }
 
-// far reports whether batches of ordinary requests may overlap now.
+// far reports whether the master is so distant that a batch of ordinary requests may start before
+// the previous batch has its reply.
 func (p *pacer) far() bool { return p.distance > 0 && p.lanes > 1 && !p.strict && !p.slow }
 
 // untilNext returns the time until the next batch may start, or clock.Forever if that batch must
@@ -125,9 +126,10 @@ func (p *pacer) arrive(f batchInFlight, took time.Duration) {
 	p.batches, p.calls = p.batches-1, p.calls-f.calls
 }
 
-// measureDistance returns the shortest round trip if the master counts as distant by the rule at
-// the top of this file, and otherwise 0. The last round trip must be one of the short ones, so that
-// overload ends the overlap at once.
+// measureDistance returns the shortest round trip if the master counts as distant, and otherwise 0.
+// A master is distant if its round trips are long and nearly equal; the top of this file has the
+// numbers. last, the latest round trip, must be close to the shortest too, so that batches stop
+// overlapping as soon as the master is overloaded.
 func (p *pacer) measureDistance(last time.Duration) time.Duration {
 	masters := time.Duration(p.masters)
 	if last < masters*(farPerBatch+time.Duration(p.calls)*farPerCall) || len(p.trips) < minTrips {

@@ -29,7 +29,8 @@ func (e *endpoint) maxConnections() int {
 	return n
 }
 
-// forLanes returns a [pooled] master for each lane of the main queue. The first is r itself.
+// forLanes returns one [Master] for each connection that the main queue may use at the same time.
+// All of them lead to r's server, and the first is r itself.
 func (r *Redis) forLanes() []Master {
 	masters := []Master{r}
 	for len(masters) < r.maxConnections() {
@@ -38,7 +39,8 @@ func (r *Redis) forLanes() []Master {
 	return masters
 }
 
-// connected implements [pooled].
+// connected implements [pooled]. It reports whether the worker has a connection, or can get an idle
+// one from the pool.
 func (r *Redis) connected() bool {
 	if r.abandoned.Load() > 0 {
 		return false // the server has stalled, and would block this connection too
@@ -78,8 +80,8 @@ func (r *Redis) fillPool(busyLanes int, timeout time.Duration) {
 	}()
 }
 
-// room returns how many more connections the lock may take before half of the pool is in use. The
-// other half stays for the application.
+// room returns how many more connections this package may take before half of the pool is in use.
+// The other half stays for the application.
 func room(client *redis.Client) int { return roomIn(client, client.PoolStats()) }
 
 // roomIn works like room, with statistics that the caller has already read.
@@ -87,6 +89,7 @@ func roomIn(client *redis.Client, stats *redis.PoolStats) int {
 	return poolSize(client)/2 - (int(stats.TotalConns) - int(stats.IdleConns) + int(stats.PendingRequests))
 }
 
+// hasRoom reports whether less than half of the client's pool is in use.
 func hasRoom(client *redis.Client) bool { return room(client) > 0 }
 
 // poolSize returns how many connections the client's pool lends at a time.

@@ -7,7 +7,8 @@ import (
 	"time"
 )
 
-// errMalformed is the error of the requests of a script call whose reply has the wrong shape.
+// errMalformed is the error of each request in a script call if the script's reply has the wrong
+// shape.
 var errMalformed = errors.New("unexpected reply of the script")
 
 // A scriptError is an error that the server has returned for one request of a batch.

@@ -15,8 +15,8 @@ func Unsuffixed(value string) string {
 }
 
 // RevokeRequest returns the request that revokes the holder with this value. If finished is true,
-// the master also deletes the key. That is safe only after some master has shown the value with
-// [KeptSuffix], which proves that the holder has sent its release.
+// the master also deletes the key. That is safe only if the holder no longer works. A master proves
+// this by showing the value with [KeptSuffix], which only the holder's release appends.
 func RevokeRequest(kind Kind, name, value string, finished bool) Request {
 	return Request{Op: OpRevoke, Kind: kind, Name: name, Value: value, Lapsed: finished, Wake: true, Announce: true}
 }

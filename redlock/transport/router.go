@@ -84,9 +84,9 @@ func (r *router) all() []*queue {
 	return slices.Collect(maps.Values(r.extraQueues))
 }
 
-// slowLanes returns how many batches of slow requests may be in flight to a master. They get at
-// most half of a pool, so that other requests still find a connection. For a pool of one connection
-// the result is 0, but every queue has at least one lane.
+// slowLanes returns how many batches of requests with [Request.Slow] may be in flight to a master.
+// They get at most half of a pool, so that other requests still find a connection. For a pool of
+// one connection the result is 0, but the queue then still sends one batch at a time.
 func slowLanes(m Master) int {
 	if r, ok := m.(*Redis); ok {
 		if size, known := r.poolSizePerServer(); known {
@@ -96,8 +96,9 @@ func slowLanes(m Master) int {
 	return maxLanes
 }
 
-// siblingOf returns a master that leads to the same server as m, and does not wait for the batches
-// of m.
+// siblingOf returns another [Master] for the same server as m. The new master has a worker of its
+// own, so its batches do not wait for those of m. If m is not a real server, as in a simulation,
+// the sibling uses m itself.
 func siblingOf(m Master) Master {
 	switch m := m.(type) {
 	case *Redis:

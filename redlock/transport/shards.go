@@ -66,8 +66,9 @@ func shardsOf(m Master) *shards {
 	return nil
 }
 
-// route returns the shard whose queue a call must take. It counts the call as pending until its
-// reply, unless the call is slow. So the caller must then add the call to that queue.
+// route returns the shard whose queue a call must take, and the caller must then add the call to
+// that queue. Until the call has its reply, route gives later calls for the same lock the same
+// shard, so that they keep their order. Slow calls need no order, and are exempt.
 func (s *shards) route(call *Call) string {
 	shard := s.find(call.Name)
 	if call.Slow {
@@ -85,9 +86,9 @@ func (s *shards) route(call *Call) string {
 	return lock.shard
 }
 
-// find returns the address of a lock's server. It never blocks: while go-redis has no map of the
-// cluster, find has the map loaded in the background, and returns a number that follows from the
-// lock's name.
+// find returns the name of the queue for a lock, which is usually the address of the lock's server.
+// It never blocks. While go-redis has no map of the cluster, find starts to load the map in the
+// background, and returns a number computed from the lock's name.
 func (s *shards) find(name string) string {
 	if s.loaded.Load() {
 		if address, err := s.addressFor(name); err == nil {

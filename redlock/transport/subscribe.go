@@ -15,10 +15,10 @@ import (
 // A Subscriber is a [Master] that can wake waiting clients with messages. A master need not
 // implement this interface, because a waiting client also tries again after a random time.
 type Subscriber interface {
-	// Subscribe listens on a channel in the background until ctx ends. For each message, it calls
-	// notify with the name of the lock that the message announces as released. After every
-	// (re)connection it calls notify with an empty name, because a release may have been missed.
-	// notify must not block.
+	// Subscribe listens on a channel in the background until ctx ends, and calls notify with each
+	// message. Usually a message is the name of a lock that the master has handed over to this
+	// client. After every (re)connection, Subscribe calls notify with an empty name, because a
+	// message may have been missed. notify must not block.
 	Subscribe(ctx context.Context, channel string, notify func(name string))
 }
 
@@ -128,7 +128,7 @@ func (r *Redis) receive(ctx context.Context, channel string, notify func(name st
 }
 
 // handshakeTimeout returns how long a subscription waits for each reply while it connects. The wait
-// needs this bound, because not even Close can interrupt go-redis during a handshake.
+// needs a limit, because not even Close can interrupt go-redis during a handshake.
 func (e *endpoint) handshakeTimeout() time.Duration {
 	if timeout := time.Duration(e.lastTimeout.Load()); timeout > 0 {
 		return min(max(handshakeTimeouts*timeout, minHandshakeTimeout), pingTimeout)

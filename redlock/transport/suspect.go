@@ -54,8 +54,10 @@ func (e *endpoint) serverWith(name string) *redis.Client {
 
 // probeIdle sends a command on each idle connection of a client, so that the pool closes the
 // connections that do not answer. If pipelines is true, it also tests the separate pool that
-// go-redis has for pipelines. It returns when it has taken all these connections, and does not wait
-// for their replies.
+// go-redis has for pipelines.
+//
+// probeIdle does not wait for the replies. It returns when all these connections are out of the
+// pool, or after maxProbeStart.
 func probeIdle(client *redis.Client, timeout time.Duration, pipelines bool) {
 	idle := func() (plain, pipelined uint32) {
 		stats := client.PoolStats()

@@ -12,14 +12,14 @@ import (
 // sort as texts in the order in which their waits began.
 func Ticket(since int64, channel string) string { return ReservingTicket(since, 0, channel) }
 
-// ReservingTicket returns a [Ticket] that also asks for a reservation: when a master wakes the
-// client, it keeps the lock for that client for this long.
+// ReservingTicket returns a [Ticket] that also asks for a reservation. When a master wakes the
+// client, the master keeps other clients from the lock for that long.
 func ReservingTicket(since int64, reservation time.Duration, channel string) string {
 	return fmt.Sprintf("%016d%.0d-%s", max(since, 0), reservation.Milliseconds(), channel)
 }
 
-// ReadingTicket returns a [ReservingTicket] that does not keep readers out. The reservation must be
-// at least a millisecond.
+// ReadingTicket returns the [ReservingTicket] of a reader. Unlike the ticket of a writer, it does
+// not keep new readers out. The reservation must be at least a millisecond.
 func ReadingTicket(since int64, reservation time.Duration, channel string) string {
 	return fmt.Sprintf("%016d0%d-%s", max(since, 0), reservation.Milliseconds(), channel)
 }
@@ -45,12 +45,12 @@ func ReservationOf(ticket string) time.Duration {
 	return time.Duration(ms) * time.Millisecond
 }
 
-// OverdueTime is the last part of a reservation, during which the woken client counts as overdue.
-// Another client's request to wait or to leave then ends the reservation. If the key simply
-// expired, the master could not tell that the woken client has stayed away.
+// OverdueTime is how long the key of a reservation stays after the woken client should have taken
+// the lock. During this time, any other client's request to wait or to leave ends the reservation.
+// If the key simply expired, the master could not tell that the woken client has stayed away.
 //
-// A reservation that is not longer than OverdueTime has no such part. scripts/tickets.lua has the
-// same number.
+// The time that a ticket asks for includes OverdueTime. If a ticket asks for no more than
+// OverdueTime, its reservation just expires. scripts/tickets.lua has the same number.
 const OverdueTime = 400 * time.Millisecond
 
 // Deprecated: use [OverdueTime].

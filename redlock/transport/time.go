@@ -27,10 +27,12 @@ type masterTime struct {
 	offsets []int64
 }
 
-// learn updates the offset of a master whose clock showed this time at some moment between sent and
-// received. That allows a range of offsets, which is wide if the reply was slow. So learn keeps the
-// present offset if it lies in the range. Otherwise it takes the smallest offset of the range, so
-// that the estimate is never ahead of the master.
+// learn updates the estimate of a master's clock from one reply. That clock showed the time shown
+// at some moment between sent and received, so the reply gives only a range for the master's
+// offset.
+//
+// learn keeps the present offset if it lies in that range. Otherwise it takes the smallest offset
+// of the range, so that the estimate is never ahead of the master.
 func (t *masterTime) learn(master int, shown int64, sent, received time.Duration) {
 	least, most := shown-received.Microseconds(), shown-sent.Microseconds()
 	t.mu.Lock()

@@ -15,9 +15,9 @@ func WaitRequest(kind Kind, name, ticket string) Request {
 // that reservation is older than d.
 func (r *Request) LimitReservations(d time.Duration) { r.TTL = d }
 
-// RefuseIfTicketAfter changes a wait request so that the master refuses it if the master has a
-// ticket from after this time, in microseconds. The list of waiting clients then stays as it is,
-// and the Holder of the reply is a reservation for that later ticket.
+// RefuseIfTicketAfter makes a wait request fail on a master that has a ticket later than the given
+// time, in microseconds. Such a master leaves its list of waiting clients as it is. It reports the
+// later ticket in the reply's Holder, in the form of a reservation.
 func (r *Request) RefuseIfTicketAfter(time int64) { r.Token = time }
 
 // LeaveRequest returns the request that removes a ticket from the list of waiting clients. If wake
