@@ -21,9 +21,10 @@ import (
 //
 // So a call never waits for a name while it has a later one, and two calls cannot wait for each other.
 const (
-	// creditPerName is how many attempts a call may waste for each of its names, and again for each
-	// lock that it keeps. An attempt is wasted if the call does not keep its lock. With this bound,
-	// the load grows with the number of names, and not with its square.
+	// creditPerName limits the wasted attempts of AcquireAll, which are those whose lock the call
+	// does not keep. A call may waste this many attempts for each of its names, and earns as many
+	// again for each lock that it keeps. So the load grows with the number of names, and not with
+	// its square.
 	creditPerName = 2
 
 	// giveBackTrips is how many round trips another caller of AcquireAll needs to give back the
@@ -31,7 +32,8 @@ const (
 	giveBackTrips = 4
 )
 
-// errEarlierName cancels an attempt whose lock the call could not keep anyway.
+// errEarlierName cancels an attempt of AcquireAll after an earlier name was refused. The call would
+// have to give the later lock back anyway, before it waits for the earlier one.
 var errEarlierName = errors.New("an earlier name of AcquireAll was refused")
 
 // A setAcquisition is one call of AcquireAll. It needs no mutex, because only one of the call's
@@ -105,8 +107,8 @@ func (set *setAcquisition) acquireMissing(ctx context.Context, names []string) e
 	return nil
 }
 
-// advance keeps at least one more lock, or returns an error. It tries as many names as its credit
-// allows, and waits for the first name that is refused.
+// advance acquires the lock of at least the first missing name, or returns an error. It tries as
+// many names at once as set.credit allows. If one of them is refused, advance waits for that name.
 func (set *setAcquisition) advance() error {
 	n := min(len(set.missing), set.credit)
 	if n > 1 && set.tryMany(set.missing[:n]) {
@@ -162,7 +164,8 @@ func (set *setAcquisition) tryUntilRefused(parts []part) (tried int) {
 	return tried
 }
 
-// keep moves locks from missing to kept, up to the first name that has no lock yet.
+// keep moves the locks at the start of set.missing to set.kept. It stops at the first name that has
+// no lock yet.
 func (set *setAcquisition) keep() {
 	for len(set.missing) > 0 && set.missing[0].lock != nil {
 		p := &set.missing[0]
@@ -206,6 +209,8 @@ func giveBack(ctx context.Context, locks []*Lock) {
 	releaseAll(ctx, locks)
 }
 
+// cancelHolds cancels the minimum hold of each lock, so that the next release frees the lock at
+// once.
 func cancelHolds(locks []*Lock) {
 	for _, l := range locks {
 		l.CancelMinHold()
@@ -236,8 +241,8 @@ type part struct {
 // wasGranted reports whether the part has a lock that the masters have granted to this call.
 func (p *part) wasGranted() bool { return p.lock != nil && !p.reentered }
 
-// begin runs before each attempt or wait of a part, and starts its maximum wait anew. It returns an
-// error if the context has ended or the client is closed.
+// begin runs before each attempt or wait of a part. It restarts the time that [WithMaxWait] allows,
+// and returns an error if the context has ended or the client is closed.
 func (p *part) begin() error {
 	p.start = p.settings.clock.Now()
 	if f := p.settings.trace.Acquiring; f != nil && !p.traced {
@@ -246,8 +251,10 @@ func (p *part) begin() error {
 	return p.interrupted()
 }
 
-// try makes one attempt, unless the attempt would pass a waiter or cut a gap short. try calls
-// refused as soon as it expects no lock, and may call refused twice.
+// try makes one attempt for the part's lock. It makes none if another caller comes first, or if the
+// client is leaving the lock to other clients for a moment (gap.go).
+//
+// try calls refused as soon as it knows that it will not get the lock, and may call refused twice.
 func (p *part) try(ctx context.Context, refused func()) {
 	defer func() {
 		if p.lock == nil {
@@ -272,9 +279,9 @@ func (p *part) try(ctx context.Context, refused func()) {
 	p.askOnce(ctx, refused)
 }
 
-// askOnce runs an attempt without a contest, and stores its lock or its refusal. If the first round
-// is not won, askOnce calls refused before the rollback, so that no further attempts start
-// meanwhile.
+// askOnce makes a single attempt, and stores the lock or the error in the part. If the first round
+// gets no quorum, askOnce calls refused at once, so that AcquireAll starts no further attempts
+// while this one deletes its keys.
 func (p *part) askOnce(ctx context.Context, refused func()) {
 	try, err := newAttempt(p.client, p.parent, p.name, "", p.settings)
 	if err != nil {
@@ -294,8 +301,9 @@ func (p *part) askOnce(ctx context.Context, refused func()) {
 	}
 }
 
-// settleQueue runs after the attempt of a part that is at the front of the lock's queue. The part
-// stays there only if it has the lock.
+// settleQueue updates the lock's queue after the part has made its attempt from the front of that
+// queue. Without the lock, the part leaves the queue. With the lock, the queue treats the part like
+// any other holder.
 func (p *part) settleQueue(q *queue.Queue) {
 	if p.lock == nil {
 		p.client.queues.Leave(q)

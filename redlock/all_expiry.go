@@ -40,8 +40,8 @@ func (ls *Locks) findEarliestEnd() *earliestEnd {
 	return e
 }
 
-// knownEnd returns a time before which no lease ends. It reads the leases only if one of them has
-// been shortened.
+// knownEnd returns a time before which no lease of the set ends. Usually that is the stored result
+// of findEarliestEnd. knownEnd reads the leases again only if one of them has been shortened since.
 func (ls *Locks) knownEnd() *earliestEnd {
 	if e := ls.earliest.Load(); e.shortenings == ls.ctx.Shortenings() {
 		return e
@@ -49,7 +49,8 @@ func (ls *Locks) knownEnd() *earliestEnd {
 	return ls.findEarliestEnd()
 }
 
-// extended reports whether the lease that was to end first has got another end since it was read.
+// extended reports whether the lease that ends first has been extended since e was computed, so
+// that e may be out of date.
 func (e *earliestEnd) extended() bool {
 	return e.onBoot.EndsAt().Boot != e.at.Boot || !e.onWall.EndsAt().Wall.Equal(e.at.Wall)
 }

@@ -20,12 +20,13 @@ import (
 // which may be a coroutine that has yielded. A call that must pause or retry moves to a goroutine of
 // its own (continueAlone).
 
-// maxOverlap bounds the result of overlapLimit, and so the usual number of coroutines.
+// maxOverlap is the largest result of overlapLimit. So AcquireAll and the methods of [Locks]
+// usually run at most this many coroutines at a time.
 const maxOverlap = 256
 
-// overlapCalls runs call as a coroutine for each i from 0 to n-1, and returns when all have ended.
-// It starts new calls as long as limit allows, and otherwise resumes the call that has yielded
-// first. limit(i) returns how many calls may overlap when call i is about to start.
+// overlapCalls runs call as a coroutine for each i from 0 to n-1, and returns when all calls have
+// ended. It starts call i as soon as fewer than limit(i) calls are unfinished. Until then it
+// resumes the unfinished calls, in the order in which they have yielded.
 func overlapCalls(n int, limit func(i int) int, call func(i int, yield func())) {
 	var running []coroutine
 	defer func() {
@@ -47,8 +48,9 @@ func overlapCalls(n int, limit func(i int) int, call func(i int, yield func())) 
 	}
 }
 
-// overlapLimit returns how many requests a master can answer in half of the timeout. If more calls
-// overlapped, their requests could time out before they are sent.
+// overlapLimit returns how many calls of a set of locks may wait for replies at the same time. That
+// is the number of requests that a master can answer in half of the timeout, but at most
+// maxOverlap. With more calls, requests could time out before they are sent.
 func (c *core) overlapLimit(s *settings, timeout time.Duration) int {
 	batches := 1
 	if trip := c.roundTrip(); trip > 0 {
@@ -66,6 +68,8 @@ type coroutine struct {
 	finish func()
 }
 
+// newCoroutine returns the coroutine that runs call for the index i. The call begins at the first
+// resume.
 func newCoroutine(i int, call func(i int, yield func())) (co coroutine) {
 	co.resume, co.finish = iter.Pull(func(yield func(struct{}) bool) {
 		call(i, func() { yield(struct{}{}) })
@@ -81,7 +85,9 @@ type overlapContext struct {
 	// yield lets the other calls run.
 	yield func()
 
-	// alone takes the rest of the call from continueAlone. It is nil for attempts, which never need it.
+	// alone receives the function that continueAlone hands over, so that callEach can run that
+	// function in a goroutine. It is nil for the attempts of AcquireAll, which never call
+	// continueAlone.
 	alone func(rest func(context.Context) error)
 }
 
@@ -93,12 +99,12 @@ func letOthersSend(ctx context.Context) {
 	}
 }
 
-// continueAlone runs the rest of a call, which may pause or retry. The call must return the result
-// of continueAlone.
+// continueAlone runs rest, the part of a call such as Extend that may pause or retry. Its caller
+// must return the result of continueAlone as its own.
 //
-// Usually continueAlone just calls rest. But in a coroutine, a pause would delay all other calls.
-// There, continueAlone returns nil at once, and callEach runs rest in a goroutine and takes its
-// result as that of the call.
+// Usually continueAlone just calls rest. But in a coroutine of callEach, a pause would delay the
+// calls for all other locks. So there continueAlone returns nil at once. callEach then runs rest in
+// a goroutine, and uses the result of rest in place of that nil.
 func continueAlone(ctx context.Context, rest func(context.Context) error) error {
 	if call, ok := ctx.(*overlapContext); ok {
 		call.alone(rest)
@@ -157,9 +163,10 @@ type setCall struct {
 
 // limit returns how many calls may overlap when the call for locks[next] is about to start.
 //
-// Usually these are only a few, which leaves room for the client's other requests. But all calls
-// start at once if the masters stall, because each lock would otherwise wait for the timeouts of
-// those before it. They also do if the lease of the last lock could end before its call starts.
+// Usually the limit is that of overlapLimit, which leaves room for the client's other requests. In
+// two cases, all calls start at once: if the masters stall, because each lock would otherwise wait
+// for the timeouts of the locks before it, and if the lease of the last lock could end before its
+// call starts.
 func (c *setCall) limit(next int) int {
 	last := c.locks[len(c.locks)-1].grant
 	few := c.core.overlapLimit(last.claim.settings, c.timeout(last.claim.settings))
@@ -170,8 +177,8 @@ func (c *setCall) limit(next int) int {
 	return few
 }
 
-// call is the coroutine for locks[i]. If the method leaves a rest to continueAlone, call starts the
-// goroutine for that rest.
+// call runs the method for locks[i] as a coroutine. If the method hands the rest of its work to
+// continueAlone, call starts a goroutine for that work.
 func (c *setCall) call(i int, yield func()) {
 	start := c.core.clock.Now()
 	var rest func(context.Context) error

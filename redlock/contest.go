@@ -138,8 +138,8 @@ func (c *contest) nextMove(r *round, asked int) vote.Move {
 	return move
 }
 
-// rivalsMayGiveUp reports whether the rivals of a refused attempt may be giving up too, because they
-// have met the keys of this attempt. If all clients gave up, none would get a lock that is free. b has
+// rivalsMayGiveUp reports whether the keys of a refused attempt may have made the competing clients
+// give up too. This client must then try again, or no client would get a lock that is free. b has
 // the votes of the attempt, and age is the time since its start.
 func rivalsMayGiveUp(b *vote.Ballot, age time.Duration) bool {
 	// A rival gives up if our keys stay for two of its master timeouts. We do not know the rival's
@@ -177,13 +177,14 @@ func (c *contest) planRetry(failed *attempt, madeWay bool) retry {
 }
 
 // canWaitInLine reports whether the caller may wait for its turn among the waiting clients. Such a
-// caller leaves the contest early, because the line has an order, while the contest for a busy lock
-// may never end.
+// caller does not retry within the contest. On a busy lock, it could lose again and again, whereas
+// the line serves the clients in order.
 func (c *contest) canWaitInLine() bool { return c.queued && c.timeLeft() > 0 }
 
-// pause returns the length of a pause in a contest, which is one round trip, doubled n times. The
-// doubling stops at 16 round trips, or at a quarter of the master timeout if that is longer. A caller
-// with less time left pauses only for that time, but may always use 4 round trips.
+// pause returns the length of a pause in a contest: one round trip, doubled n times.
+//
+// The pause is at most 16 round trips, or a quarter of the master timeout if that is longer. The
+// time that [WithMaxWait] leaves the caller lowers this limit, but not below 4 round trips.
 func (c *contest) pause(n int) time.Duration {
 	trip := max(c.client.core.roundTrip(), 500*time.Microsecond)
 	bound := max(16*trip, c.settings.masterTimeout/4)
@@ -193,8 +194,9 @@ func (c *contest) pause(n int) time.Duration {
 	return min(trip<<min(n, 10), max(4*trip, bound))
 }
 
-// overdue reports whether the limit of [WithMaxWait] has passed, which shortens the contest. A limit
-// of 0 never counts as passed, because it asks for one whole contest, as TryAcquire does.
+// overdue reports whether the limit of [WithMaxWait] has passed, after which the contest gets fewer
+// rounds. With a limit of 0, overdue is always false, because such a caller gets one whole contest,
+// as with TryAcquire.
 func (c *contest) overdue() bool { return c.settings.maxWait > 0 && c.timeLeft() <= 0 }
 
 // rivals remembers since when a contest has seen the key of each other client. A key that stays for
@@ -207,8 +209,8 @@ type rivals struct {
 	// asked and answered are the start and the end of the latest round.
 	asked, answered clock.Reading
 
-	// firstSeen has, for each rival's value, the end of the round after which Stays was first called
-	// with that value.
+	// firstSeen maps each rival's value to the time at which the contest first saw it. That time is
+	// the end of the round after which Stays was first called with the value.
 	firstSeen map[string]clock.Reading
 }
 

@@ -13,8 +13,9 @@ import (
 // The client cannot tell, so it provides for both. A slow round may take the rest of the lease, and
 // goes past the transport's queues. Beside it, further rounds repeat the request.
 
-// maxSlowRound bounds a slow round, because each silent master keeps a connection and a goroutine
-// for that long.
+// maxSlowRound is the longest timeout of a slow round, which is an extension that may wait for the
+// rest of the lease. The limit exists because each silent master ties up a connection and a
+// goroutine until that timeout.
 const maxSlowRound = time.Minute
 
 // interval returns how long the client waits before it repeats an unanswered extension. That is the
@@ -22,9 +23,10 @@ const maxSlowRound = time.Minute
 // During a minimum hold the lease may be much longer than the TTL, and then an eighth of the
 // remaining lease is the limit.
 //
-// A small pool has only one connection for slow rounds, and a slow round that is lost keeps that
-// connection until the lease ends. So with a small pool, the limit is a quarter instead of an
-// eighth. By then, an outage of a fifth of the TTL is over.
+// If a go-redis client has fewer than four connections, the limit is a quarter instead of an
+// eighth. Such a pool has only one connection for slow rounds, and a slow round that is lost blocks
+// that connection until the lease ends. The longer wait lets an outage of a fifth of the TTL pass
+// before the slow round is sent.
 func (e *extender) interval() time.Duration {
 	s := e.claim.settings
 	longest := max(s.ttl, e.lease.Left()) / 8
@@ -34,8 +36,9 @@ func (e *extender) interval() time.Duration {
 	return min(s.masterTimeout, max(longest, minMasterTimeout))
 }
 
-// waitsForSlowMasters reports whether [Lock.Extend] waits for a slow round. A caller that has chosen
-// a timeout expects an answer by then.
+// waitsForSlowMasters reports whether [Lock.Extend] keeps waiting for the masters after the master
+// timeout. It does so by default, but not with [WithMasterTimeout], because a caller that has
+// chosen a timeout expects an answer by then.
 func (s *settings) waitsForSlowMasters() bool { return s.timeout == derived }
 
 // extendTimeout returns how long [Lock.Extend] may wait for the masters.
@@ -47,8 +50,8 @@ func (s *settings) extendTimeout() time.Duration {
 }
 
 // unanswered reports whether a round has failed because too few masters answered within its
-// timeout. The timers of the transport may run faster than the lock's clock, so the comparison
-// allows for the drift.
+// timeout. err is the round's result. The transport's timers may run faster than the lock's clock,
+// so a timeout that is over except for the drift counts as over.
 func (r *extension) unanswered(err error) bool {
 	timeIsUp := r.TimedOut || r.core.since(r.start) >= r.settings.validity(r.Timeout)
 	return timeIsUp && errors.Is(err, ErrNoQuorum)
@@ -73,8 +76,9 @@ type overdueExtension struct {
 	timeout error
 }
 
-// outwait sends a slow round, and repeats the extension after each interval. It returns the outcome
-// of the first round that the masters answer.
+// outwait continues an extension that the masters have not answered in time. It sends one round
+// that may wait for the rest of the lease, and also repeats the request after each
+// [extender.interval]. It returns the outcome of the first round that the masters answer.
 func (o overdueExtension) outwait(ctx context.Context) error {
 	s := o.claim.settings
 	rounds := newOpenRounds(ctx, o.extender, o.patient)
@@ -167,6 +171,8 @@ type openRounds struct {
 	users atomic.Int32
 }
 
+// newOpenRounds returns an openRounds without any rounds. The caller must call leave when it stops
+// waiting.
 func newOpenRounds(ctx context.Context, e *extender, patient bool) *openRounds {
 	rounds := &openRounds{extender: e, patient: patient}
 	rounds.undecided, rounds.wakeCaller = context.WithCancel(ctx)
@@ -189,9 +195,12 @@ func (rounds *openRounds) await(r *extension) {
 	})
 }
 
-// conclude applies a round in the background to the lease. A round without a quorum leaves the outcome
-// to the other rounds while the caller has time. For example, a master that is full refuses the new
-// connection of a slow round, but still answers the first round.
+// conclude applies the votes of a round in the background to the lease, and usually makes its
+// result the outcome of the extension.
+//
+// If the round had no quorum, but other rounds are open and the caller has time, conclude leaves
+// the outcome to those rounds. One of them may still succeed: for example, a master with too many
+// clients refuses the new connection of a slow round, but still answers the first round.
 func (rounds *openRounds) conclude(r *extension) {
 	err := rounds.extender.conclude(r)
 	isLast := rounds.open.Add(-1) == 0

@@ -47,13 +47,13 @@ const (
 	otherLibraryStay = 5 * time.Minute
 )
 
-// shortGap returns how long a lock must stay free so that a client without a ticket can react to a
-// message and take it.
+// shortGap returns how long a lock must stay free so that a client without a ticket can receive the
+// message about the release, and take the lock.
 func (c *core) shortGap() time.Duration { return minShortGap + 2*c.roundTrip() }
 
-// sinceGap returns how long ago the last gap has ended, if each period of the masters' time ends
-// with a gap of this length. During a gap, the result is negative, and says how much of the gap is
-// left.
+// sinceGap divides the masters' time into periods, each of which ends with a gap of the given
+// length. It returns the time since the last of these gaps ended. During a gap the result is
+// negative: -20 ms means that the gap lasts for another 20 ms.
 func (c *core) sinceGap(gap, period time.Duration, now clock.Reading) time.Duration {
 	sinceStart := (c.masters.Time(now) + gap.Microseconds()) % period.Microseconds()
 	return time.Duration(sinceStart)*time.Microsecond - gap
@@ -68,9 +68,12 @@ func (w *waiter) noteRivals() {
 	}
 }
 
-// noteHolder remembers that the lock needs gaps if its holder is a client without a ticket. value is
-// that of the holder's key, or "" if the waiter does not know it. With [WithOtherLibraries], every
-// holder but one of version 0.1 counts as another library.
+// noteHolder checks whether the lock's holder is a client that cannot wait in line: one of version
+// 0.1, or of another library. If so, this client will leave the lock free at times, so that such a
+// client can get it again.
+//
+// value is the value of the holder's key, or "" if the waiter does not know it. With
+// [WithOtherLibraries], every holder counts as another library, unless it is of version 0.1.
 func (w *waiter) noteHolder(value string) {
 	records, now := &w.client.core.gaps, w.settings.clock.Now().Boot
 	switch {
@@ -87,7 +90,8 @@ func isOfOtherLibrary(value string) bool {
 	return value != "" && !isOurs
 }
 
-// leaveGap runs before a release is sent. If a gap is due, it changes the release and begins the gap.
+// leaveGap runs before a release is sent, and checks whether a gap is due: a pause in which clients
+// without a ticket can get the lock. If so, leaveGap adjusts the release and begins the gap.
 func (g *grant) leaveGap(release *round) {
 	now := release.start.Boot
 	record := release.core.gaps.find(release.Name, now)
@@ -110,16 +114,17 @@ func (g *grant) heldDuringLongGap(release *round) bool {
 	return release.core.sinceGap(longGap, longPeriod, release.start) < held
 }
 
-// heldAtEndOfShortPeriod reports whether a short period has ended while this holder used the lock.
-// That time includes the attempt and the handover before it, so that each period of a busy lock ends
-// in the time of some holder.
+// heldAtEndOfShortPeriod reports whether a shortPeriod has ended while this holder used the lock,
+// so that its release must leave a short gap. The holder's attempt and the handover before it count
+// as use too. Otherwise a period could end between two holders, and neither would leave the gap.
 func (g *grant) heldAtEndOfShortPeriod(release *round) bool {
 	used := release.start.Boot - g.claim.start.Boot + release.core.roundTrip()
 	return release.core.sinceGap(0, shortPeriod, release.start) < used
 }
 
-// leaveLongGap makes the release leave the lock free, and begins a long gap. But if the holder may
-// have passed the waiters, the release hands the lock over at once.
+// leaveLongGap begins a long gap, in which the clients of another library can get the lock. Usually
+// the release then wakes no waiter, so that the lock stays free. But a holder that has not waited
+// in line may have passed the waiters, so its release hands the lock over to them at once.
 func (g *grant) leaveLongGap(release *round) {
 	tenure := g.endTenure(release)
 	release.Wake = !tenure.waitedInLine
@@ -142,8 +147,8 @@ func (g *grant) leaveShortGap(release *round, record gapRecord) {
 	release.core.beginGap(release.Name, length, release.settings)
 }
 
-// An endedTenure describes the tenure that a gap ends. A tenure is the time for which a client
-// passes a lock among its own callers.
+// An endedTenure describes a tenure that has just ended because a gap is due. A tenure is the time
+// for which a client passes a lock among its own callers.
 type endedTenure struct {
 	// origin says how the first caller of the tenure has got the lock.
 	origin queue.Origin
@@ -156,7 +161,8 @@ type endedTenure struct {
 	callersWait bool
 }
 
-// endTenure ends the client's tenure with this release, even if the tenure has time left.
+// endTenure makes this release the last before the client stops passing the lock among its own
+// callers, even if that tenure has time left.
 func (g *grant) endTenure(release *round) endedTenure {
 	origin, callersWait := g.queues.EndTenure(&g.lease, release.start.Boot)
 	waitedInLine := origin == queue.FromList || g.claim.ticket != ""
@@ -189,8 +195,9 @@ func (c *core) endGap(name string, end time.Duration, s *settings) {
 	})
 }
 
-// gapLeft returns how long a caller must stay back from a lock, and whether the client has yet to
-// ask for the handover that ends its own gap. Readers and callers for a slot never stay back.
+// gapLeft returns how long a caller must wait before it asks for a lock, because the client is
+// leaving a gap for other clients. owesHandover is true if the client has begun a gap, and has not
+// yet asked the masters for the handover that ends it. Readers and callers for a slot ignore gaps.
 func (c *core) gapLeft(name string, s *settings, now clock.Reading) (left time.Duration, owesHandover bool) {
 	record := c.gaps.find(name, now.Boot)
 	if !s.exclusive() {
@@ -204,8 +211,9 @@ func (c *core) gapLeft(name string, s *settings, now clock.Reading) (left time.D
 	return max(ofLongGap, ofOwnGap, 0), record.gapEnd != 0
 }
 
-// awaitGap waits until the present gap has ended, the masters call the waiter, or the waiter can
-// spare no more time.
+// awaitGap keeps the waiter from asking for the lock while the client leaves a gap for other
+// clients. It returns when the gap has ended, when the masters hand the lock to the waiter, or when
+// the caller is running out of time.
 func (w *waiter) awaitGap(now clock.Reading) {
 	core := w.client.core
 	gap, owesHandover := core.gapLeft(w.name, w.settings, now)
@@ -224,9 +232,9 @@ func (w *waiter) awaitGap(now clock.Reading) {
 	}
 }
 
-// prepareLongStay runs before a waiter stays back for a long gap. It stores the gap as the reason
-// for the wait. It also enters the masters' lists, so that clients that know of no gap cannot pass
-// the waiter meanwhile.
+// prepareLongStay runs before a waiter sleeps through a long gap. It records the gap as the reason
+// for the wait, unless the waiter has a reason already. It also puts the waiter's ticket into the
+// masters' lists, so that clients that do not observe the gap cannot pass the waiter meanwhile.
 func (w *waiter) prepareLongStay(stay time.Duration) {
 	if w.reason == nil {
 		const format = "redlock: acquire %q: %w: or left free for a moment, for clients of another library"
@@ -238,9 +246,9 @@ func (w *waiter) prepareLongStay(stay time.Duration) {
 	}
 }
 
-// stayBack sleeps until stay has passed since start. The sleep ends early only if a quorum of the
-// masters calls the waiter, or if the caller may not wait any longer. The masters may call at
-// different times, so stayBack adds up their calls.
+// stayBack sleeps until stay has passed since start. It returns early if a quorum of the masters
+// has handed the lock to the waiter, or if the caller may not wait any longer. The masters'
+// messages may arrive at different times, so stayBack adds them up.
 func (w *waiter) stayBack(start clock.Reading, stay time.Duration) {
 	core := w.client.core
 	for calls := 0; !w.called && core.since(start) < stay && w.mayWait(); {
@@ -249,8 +257,9 @@ func (w *waiter) stayBack(start clock.Reading, stay time.Duration) {
 	}
 }
 
-// spareTime returns how long the caller can stay back, and still get a free lock before the deadline
-// of its context. That is half of what remains after the requests that follow a gap.
+// spareTime returns how long the caller can wait for the end of a gap, and still get a free lock
+// before the deadline of its context. It sets aside the time for the requests that follow the gap,
+// and returns half of the rest.
 func (w *waiter) spareTime() time.Duration {
 	const tripsAfterGap = 6 // a handover, a poll, and an attempt that may need a confirmation and a hold
 	deadline, ok := w.ctx.Deadline()
@@ -260,8 +269,9 @@ func (w *waiter) spareTime() time.Duration {
 	return max(time.Until(deadline)-tripsAfterGap*w.client.core.roundTrip(), 0) / 2
 }
 
-// A gapRecord is what a client remembers about the gaps of one lock. Its times are on the boot-time
-// clock. The zero value stands for a lock about which the client knows nothing.
+// A gapRecord is what a client remembers about the gaps of one lock, which are the pauses that it
+// leaves for clients without a ticket. Its times are on the boot-time clock. The zero value stands
+// for a lock about which the client knows nothing.
 type gapRecord struct {
 	// otherLibraryUntil is the time until which the client expects another library to want the lock.
 	otherLibraryUntil time.Duration
@@ -312,8 +322,8 @@ func (all *gapRecords) find(name string, now time.Duration) gapRecord {
 	return all.byName[name]
 }
 
-// update changes the record of a lock, and drops the record if it is no longer needed. It does not
-// store a new record for which there is no room.
+// update changes the record of a lock, and drops the record if it is no longer needed. If the lock
+// has no record yet and the map is full, the change is lost.
 func (all *gapRecords) update(name string, now time.Duration, change func(*gapRecord)) {
 	all.mu.Lock()
 	defer all.mu.Unlock()
@@ -329,8 +339,8 @@ func (all *gapRecords) update(name string, now time.Duration, change func(*gapRe
 }
 
 // makeRoom reports whether the map can take one more record. If the map is full, makeRoom first
-// drops all records but those of the locks that another library has held recently. The caller holds
-// mu.
+// drops records, and keeps only those of locks that another library has held recently. The caller
+// holds mu.
 func (all *gapRecords) makeRoom(now time.Duration) bool {
 	if all.byName == nil {
 		all.byName = map[string]gapRecord{}

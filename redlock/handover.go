@@ -26,10 +26,10 @@ const (
 	minReservation   = 100 * time.Millisecond
 	reservationTrips = 4
 
-	// A later waiter limits how long the masters reserve the lock for an earlier one
-	// (reservationLimit). shortReservation is the least such limit, because a waiter that is still
-	// there answers within its master timeout, which is at most this long by default. Together with
-	// the roll call, a vanished waiter then delays the lock for less than a second.
+	// shortReservation is the lowest limit that a waiter puts on the reservation for another client
+	// (see reservationLimit). A client that is still running answers within its master timeout,
+	// which by default is at most this long. With this limit, the lock reaches the next waiter in
+	// less than a second if the first one has vanished.
 	shortReservation = maxMasterTimeout
 
 	// checkDelay is the time from a handover to its first check, and between two checks. It is a little
@@ -43,14 +43,17 @@ const (
 // reservation returns how long this client may need to take a lock that was handed over to it.
 func (c *core) reservation() time.Duration { return minReservation + reservationTrips*c.roundTrip() }
 
-// reservationLife returns how long the key of a reservation for this client lives.
+// reservationLife returns the TTL of the key with which a master reserves a lock for this client.
+// The key outlives the reservation, so that the master can notice if the client has not come.
 func (c *core) reservationLife() time.Duration { return c.reservation() + transport.OverdueTime }
 
-// reservationLimit returns how long the waiter lets the masters reserve the lock for another client,
-// which may have vanished. The limit is usually the waiter's TTL, which is the delay that the
-// guarantee of progress allows. It is shorter if the waiter has just found the lock free and has
-// asked for the handover itself, because the lock may then have been free for a whole TTL while the
-// waiter slept.
+// reservationLimit returns how long the waiter lets the masters reserve the lock for another
+// client, which may have vanished. Usually the limit is the waiter's TTL, because the guarantee of
+// progress allows a delay of one TTL.
+//
+// If the waiter has just found the lock free and has asked for the handover itself, the limit is
+// only shortReservation. The lock may then have been free for a whole TTL already, while the waiter
+// slept.
 func (w *waiter) reservationLimit() time.Duration {
 	justHandedOver := w.handedOverAt > 0 && w.waited()-w.handedOverAt < shortReservation+transport.OverdueTime
 	if justHandedOver {
@@ -63,8 +66,9 @@ func (w *waiter) reservationLimit() time.Duration {
 // wait for their replies.
 func (c *core) handOver(name string, s *settings) { c.leave(name, "", true, s) }
 
-// handovers has the locks that this client has just handed over, and still checks. The next waiters in
-// line may all have vanished while the later ones sleep, so no other client would ask the masters.
+// handovers has the locks that this client has just handed over to a waiter. The client checks a
+// little later that each handover has worked. No other client would notice a failure if the first
+// waiters in line have vanished, because the later ones are asleep.
 type handovers struct {
 	// mu guards byName, and each handover in it.
 	mu     checked.Mutex
@@ -80,7 +84,9 @@ type handover struct {
 	timer timer.Timer
 }
 
-// watchHandover plans the checks of a handover. The handovers of a busy lock share their checks.
+// watchHandover starts a timer that checks whether the next waiter has taken a lock that this
+// client has handed over. If the lock already has such a timer, watchHandover only prolongs its
+// checks.
 func (c *core) watchHandover(name string, s *settings) {
 	all := &c.handovers
 	all.mu.Lock()
@@ -99,8 +105,9 @@ func (c *core) watchHandover(name string, s *settings) {
 	all.byName[name] = &handover{lastCheck, c.clock.AfterFunc(checkDelay, func() { c.checkHandover(name, s) })}
 }
 
-// checkHandover sends a request that changes nothing, except that the masters end a reservation that
-// is overdue. It also plans the next check.
+// checkHandover makes the masters end the lock's reservation if its waiter has not come in time. A
+// master has no timers, so checkHandover sends it a request that has no other effect. It also plans
+// the next check.
 func (c *core) checkHandover(name string, s *settings) {
 	all := &c.handovers
 	all.mu.Lock()

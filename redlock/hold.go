@@ -36,10 +36,13 @@ type atomicHoldState struct{ value atomic.Int32 }
 func (s *atomicHoldState) Load() holdState       { return holdState(s.value.Load()) }
 func (s *atomicHoldState) Store(state holdState) { s.value.Store(int32(state)) }
 
-// placesHold reports whether a lock needs an extension before its caller gets it.
+// placesHold reports whether the minimum hold is longer than the first lease. The client must then
+// place the hold: it extends the keys to the end of the hold before the caller gets the lock.
 func (s *settings) placesHold() bool { return s.keyLife > s.firstLease }
 
-// withHold calls ask until it has a lock whose minimum hold is placed, or the caller must give up.
+// withHold gets a lock by calling ask, and then has the masters confirm the lock's minimum hold, if
+// it has one. If they do not, withHold releases the lock. It then starts over, unless the caller
+// may not wait any longer, or only an operator can help.
 func (a *acquisition) withHold(ask func(acquisition) (*Lock, error)) (*Lock, error) {
 	s := a.settings
 	for {
@@ -66,8 +69,9 @@ func (a *acquisition) withHold(ask func(acquisition) (*Lock, error)) (*Lock, err
 	}
 }
 
-// placeHolds returns nil if the masters keep the locks for their minimum hold, and the caller still
-// wants them. After an error, the caller must give the locks back.
+// placeHolds extends the keys of newly granted locks to the end of their minimum hold, unless the
+// first lease already covers the hold. It returns an error if an extension fails or ctx has ended,
+// and the caller must then release the locks.
 func placeHolds(ctx context.Context, locks []*Lock) (err error) {
 	if len(locks) == 0 {
 		return nil
@@ -95,9 +99,9 @@ func (l *Lock) placeHold(ctx context.Context) error {
 	return nil
 }
 
-// insistOnHold repeats the extension for as long as the lease lasts. It does not give up earlier,
-// because a request without an answer may have placed the hold. The job would then be blocked for the
-// whole hold, although it has never run.
+// insistOnHold repeats the extension that places the minimum hold, for as long as the lease lasts.
+// It keeps trying because a request without an answer may have placed the hold all the same. If the
+// caller gave up then, the hold would block a job that has never run.
 func (e *extender) insistOnHold(ctx context.Context) error {
 	c, s := e.claim, e.claim.settings
 	for ctx.Err() == nil && !c.core.closed() {
@@ -117,12 +121,14 @@ func (e *extender) insistOnHold(ctx context.Context) error {
 	return errClosed
 }
 
-// noteExtend runs at each call of [Lock.Extend], and may move the claim to holdIsTTL.
+// noteExtend runs at each call of [Lock.Extend], and matters only if the minimum hold is longer
+// than the TTL. If the holder has let more than its TTL pass since the last call, all extensions
+// from now on ask for a lease as long as the hold (holdIsTTL).
 //
-// For example, with a TTL of 10 s and a hold of 5 minutes, the caller gets a lease of 5 minutes. A
-// holder that extends once a minute relies on that, and would lose the lock after the hold if its
-// leases shrank to 10 s. A holder that extends every 3 s keeps its TTL, so that its crash does not
-// block the lock for another 5 minutes.
+// For example, with a TTL of 10 s and a hold of 5 minutes, the caller starts with a lease of 5
+// minutes. A holder that extends once a minute relies on such long leases, and would lose the lock
+// if they shrank to 10 s after the hold. A holder that extends every 3 s keeps leases of 10 s, so
+// that its crash does not block the lock for another 5 minutes.
 func (e *extender) noteExtend() {
 	c, s := e.claim, e.claim.settings
 	holdLengthensLease := !s.autoExtend && s.keyLife > s.ttl

@@ -91,9 +91,9 @@ func (s *settings) chooseKind() kind {
 // exclusive reports whether the lock has at most one holder.
 func (s *settings) exclusive() bool { return s.slots == 1 && !s.shared }
 
-// covers reports whether a lock with the settings s gives its holder all that a nested call with the
-// settings inner asks for. An exclusive lock covers every call. A slot or a reader covers only a call
-// of the same kind.
+// covers reports whether the holder of a lock with the settings s already has what a nested call
+// with the settings inner asks for. An exclusive lock covers every call. A slot covers only a call
+// with the same number of slots, and a reader's lock only another reader.
 func (s *settings) covers(inner *settings) bool {
 	return s.exclusive() || s.slots == inner.slots && s.shared == inner.shared
 }
@@ -171,7 +171,8 @@ func (ordinary) adjustRetry(_ contest, _ *attempt, next retry) retry { return ne
 
 func (ordinary) adjustRound(*round) {}
 
-// roundEnded has nothing to follow up on in the usual case, in which all masters have agreed.
+// roundEnded lets the claim follow up on the masters that have not agreed. Usually all masters have
+// agreed, and there is nothing to do.
 func (ordinary) roundEnded(r *round) {
 	if r.No() > 0 {
 		r.claim.roundEnded(r)
@@ -186,8 +187,9 @@ func (ordinary) adjustPoll(*waiter, *round) {}
 
 func (ordinary) refused(*waiter) {}
 
-// returnTicket sends nothing if a quorum has called the waiter, because these masters have already
-// removed the ticket. The release will remove it from the other masters.
+// returnTicket removes the waiter's ticket from the masters' lists. It sends nothing if a quorum
+// has handed the lock to the waiter, because those masters have already removed the ticket. The
+// release will then remove the ticket from the other masters.
 func (ordinary) returnTicket(w *waiter) {
 	if !w.called {
 		w.removeTicket(false)

@@ -24,8 +24,8 @@ import (
 //
 // A waiter of version 0.3 has a ticket, but asks for a shorter reservation (reservedWithoutRollCall).
 
-// oldVersionStay is how long the client leaves a gap at each handover after it has seen a holder of
-// version 0.1.
+// oldVersionStay is how long the client expects a waiter of version 0.1 after it has seen a holder
+// of that version. During that time, it leaves a short gap for such a waiter at each handover.
 const oldVersionStay = 10 * time.Second
 
 // isOfOldVersion reports whether the value of a key is that of version 0.1, which names no owner.
@@ -33,15 +33,17 @@ func isOfOldVersion(value string) bool { return keyspace.IsRandomPart(value) }
 
 func (r gapRecord) expectsOldVersion(now time.Duration) bool { return now < r.oldVersionUntil }
 
-// owesGapToOldVersion reports whether a release would hand the lock over while the client expects a
-// waiter of version 0.1.
+// owesGapToOldVersion reports whether a release must leave a gap for a waiter of version 0.1. It
+// must if the client expects such a waiter, and the release would otherwise hand the lock straight
+// to a client with a ticket.
 func (r gapRecord) owesGapToOldVersion(release *round) bool {
 	return r.expectsOldVersion(release.start.Boot) && release.Wake
 }
 
-// offerToOldVersion lets a release that begins a short gap serve a waiter of version 0.1. Only the
-// masters know whether there is one. With Announce, they publish the release on the release channel.
-// With Yield, they leave the lock free if that channel has a subscriber.
+// offerToOldVersion adjusts a release that begins a short gap, so that a waiter of version 0.1 can
+// get the lock. Only the masters know whether there is such a waiter, so the release gives them two
+// flags. Announce makes them publish the release on the lock's release channel. Yield makes them
+// leave the lock free if that channel has a subscriber.
 func offerToOldVersion(release *round, tenure endedTenure) {
 	if tenure.waitedInLine || tenure.callersWait {
 		release.Announce = true
@@ -96,8 +98,9 @@ func (w *waiter) onRelease() func(message string) {
 	}
 }
 
-// reservedWithoutRollCall reports whether the lock is reserved for a waiter of version 0.3. Such a
-// reservation is too short to become overdue, so no roll call follows if that waiter stays away.
+// reservedWithoutRollCall reports whether the lock is reserved for a waiter of version 0.3. If a
+// waiter of a later version does not take its lock, the masters wake all other waiters (the roll
+// call). The reservation of version 0.3 is too short for that, and expires without any message.
 func (v *view) reservedWithoutRollCall() bool {
 	return slices.ContainsFunc(v.Votes, func(v vote.Vote) bool {
 		asked := transport.ReservationOf(reservedFor(v))

@@ -11,9 +11,9 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// isLegacyValue reports whether a client of version 0.1 has set a key with this value, on a master
-// with this counter. Such a value has only the random part, and so looks like any SHA-1 hash that
-// another program may have stored. Only the lock's counter tells the two apart.
+// isLegacyValue reports whether the value of a key comes from a client of version 0.1. Such a value
+// names no owner, and looks like a SHA-1 hash that any other program may have stored. So it counts
+// only if the same master also has a counter for the lock.
 func isLegacyValue(value string, counter Token) bool {
 	return keyspace.IsRandomPart(value) && counter > 0
 }

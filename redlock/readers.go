@@ -21,8 +21,9 @@ import (
 //	readers_priority.go  A reader that fails again and again waits like a writer.
 //	readers_skip.go      The holders reopen a master that no longer admits new readers.
 
-// maxSplits bounds the attempts of a contest that end in a split: a quorum admits the reader, but
-// its masters have different tokens. A split may last for as long as another reader holds the lock.
+// maxSplits is how many attempts a reader makes in one contest while the masters admit it, but
+// disagree on its token. The limit is needed because the disagreement may last for as long as
+// another reader holds the lock.
 const maxSplits = 8
 
 // reader is the [kind] of a lock with [WithShared].
@@ -91,9 +92,13 @@ func (reader) chooseToken(r *round) vote.Step {
 	return decide(r, func(b *vote.Ballot) vote.Step { return choice.ChooseToken(b, future) })
 }
 
-// adjustRetry adds two reasons for another attempt. If the entry that the reader shares was in its
-// way, the reader tries again with a new entry. After a split, the reader tries again with a pause
-// that doubles each time, because the tokens agree only after all readers have left for a moment.
+// adjustRetry gives a reader two more reasons for another attempt.
+//
+// If the attempt has failed because of the entry that it shares with other readers of this client,
+// the reader tries again with a new entry.
+//
+// If the masters have disagreed on the token, the reader tries again after a pause that doubles
+// each time. The masters will agree only after all readers have left for a moment.
 func (reader) adjustRetry(c contest, failed *attempt, next retry) retry {
 	if failed.hinderedByEntry() {
 		failed.readerRef().retireEntry()
@@ -127,9 +132,9 @@ func (reader) adjustRound(r *round) {
 	}
 }
 
-// roundEnded follows up on a round as for an ordinary lock. It also repairs the masters that have
-// not confirmed the reader's token, and reopens those that are closed to new readers
-// (readers_skip.go).
+// roundEnded plans repairs and repeated releases after a reader's round, as for an ordinary lock.
+// It also repairs the masters that have not confirmed the reader's token, and reopens those that no
+// longer admit new readers (readers_skip.go).
 func (k reader) roundEnded(r *round) {
 	k.ordinary.roundEnded(r)
 	switch r.Op {

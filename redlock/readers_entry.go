@@ -67,8 +67,9 @@ type entries struct {
 	current map[entryKey]*entry
 }
 
-// join adds a reader to the current entry for a key. If there is no such entry, join creates one,
-// whose value is the argument unused, a value that no request has carried yet.
+// join adds a reader to the current entry for a key, and returns that entry. If there is none, join
+// creates one. The second argument then becomes the entry's value, so it must be a value that no
+// request has carried.
 func (s *entries) join(key entryKey, unused string) *entry {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -100,9 +101,10 @@ func (e *entry) noteUnanswered(masters []int) {
 	}
 }
 
-// A readerRef ties one reader to its entry, and is the [valueOwner] of the reader's claim. It begins
-// with the reader's attempt. It ends with the rollback, with the release, or when the reader has let
-// its TTL pass. All fields from holds on are guarded by entries.mu.
+// A readerRef ties one reader to the [entry] that it shares with other readers of its client, and
+// is the [valueOwner] of the reader's claim. It lives from the start of the reader's attempt until
+// the rollback or the release, or until the reader's TTL passes without an extension. entries.mu
+// guards holds and the fields after it.
 type readerRef struct {
 	// claim has the keys of this reader.
 	claim *claim
@@ -126,7 +128,8 @@ type readerRef struct {
 	expiry timer.Timer
 }
 
-// ownValue lets a new claim join the current entry, and replaces the claim's value with the entry's.
+// ownValue adds a new reader to the [entry] that the client's readers share, and replaces the value
+// of the reader's claim with that of the entry.
 func (reader) ownValue(client *Client, c *claim) valueOwner {
 	e := client.entries.join(entryKey{c.name, c.settings.owner, c.settings.ttl}, c.value)
 	c.value = e.value
@@ -136,11 +139,12 @@ func (reader) ownValue(client *Client, c *claim) valueOwner {
 // readerRef returns the tie of an attempt to its entry. The attempt must be that of a reader.
 func (a *attempt) readerRef() *readerRef { return a.grant.claim.valueOwner.(*readerRef) }
 
-// beginRound runs before each round that asks for the lock, and starts the expiry timer at the first.
+// beginRound runs before each round in which the reader asks for the lock. Before the first round,
+// it starts the timer that calls expire.
 //
-// If the entry already has its token, the round may only join the entry on the masters that still
-// have it. Otherwise the round would bring back an entry that was lost, and its holders would never
-// notice that they have lost the lock.
+// If a reader of the entry has already been granted a token, beginRound restricts the round to the
+// masters that still have the entry. Otherwise the round could recreate an entry that the masters
+// have lost, and the entry's holders would never notice that they had lost the lock.
 func (ref *readerRef) beginRound(r *round) {
 	ref.entries.mu.Lock()
 	defer ref.entries.mu.Unlock()
@@ -150,8 +154,9 @@ func (ref *readerRef) beginRound(r *round) {
 	}
 }
 
-// permit returns the step if its token agrees with the steps of the entry's other readers. Otherwise
-// it returns a step that fails the attempt.
+// permit checks the step with which the reader wants to accept or confirm a token. If that token
+// conflicts with the token of the entry's other readers, permit returns a step that fails the
+// attempt. Otherwise it returns the given step.
 func (ref *readerRef) permit(step vote.Step) vote.Step {
 	ref.entries.mu.Lock()
 	defer ref.entries.mu.Unlock()
@@ -160,9 +165,9 @@ func (ref *readerRef) permit(step vote.Step) vote.Step {
 	return permitted
 }
 
-// mayStart reports whether a reader that was granted the lock may start its lease, which it must not
-// do after it has left the entry. If it may, it counts as a holder from now on. Its entry also
-// becomes the one that new readers join, because a quorum has that entry.
+// mayStart reports whether a reader with a quorum and a token may start its lease. It may, unless
+// it has already left its entry. mayStart then counts the reader as a holder. It also makes this
+// entry the one that new readers join, because a quorum is known to have it.
 func (ref *readerRef) mayStart() bool {
 	ref.entries.mu.Lock()
 	defer ref.entries.mu.Unlock()
@@ -176,8 +181,8 @@ func (ref *readerRef) mayStart() bool {
 }
 
 // hinderedByEntry reports whether the failed attempt of a reader might have succeeded with a new
-// entry. That is so if the entry did not permit the token, or if the lock is free but too few
-// masters still have the entry.
+// entry. That is so in two cases: the masters offered a token that conflicts with the entry's
+// token, or the lock is free but too few masters still have the entry.
 func (a *attempt) hinderedByEntry() bool {
 	ref := a.readerRef()
 	ref.entries.mu.Lock()
@@ -213,8 +218,8 @@ func (ref *readerRef) leave() bool {
 // remove takes the reader out of the counts of its entry, unless it has already left. The caller
 // holds entries.mu.
 //
-// If no holder remains, the entry takes no new readers. Otherwise failing attempts that overlap
-// could put off its release forever.
+// If the entry has no holder left, remove closes it to new readers. Otherwise a chain of
+// overlapping attempts that all fail could delay the entry's release forever.
 func (ref *readerRef) remove() {
 	if ref.left {
 		return
@@ -262,8 +267,9 @@ func (ref *readerRef) rollBack(r *round, acquired vote.Ballot) {
 	r.send()
 }
 
-// wakeNext makes a release hand the lock over to the next waiter. No caller learns from the replies
-// whether there was a waiter, so wakeNext always plans the checks of the handover.
+// wakeNext makes a release hand the lock over to the next waiter. It also plans the checks of that
+// handover ([core.watchHandover]) in any case, because its callers do not look in the replies for
+// whether there was a waiter.
 func (r *round) wakeNext() {
 	r.Wake, r.Announce = true, true
 	r.core.watchHandover(r.Name, r.settings)
@@ -288,8 +294,8 @@ func (g *grant) concludeLeave(lapsed bool) error {
 }
 
 // expire runs when a reader's TTL has passed without a release. Unless the reader has extended its
-// lease, expire takes it out of its entry. The last reader of a shared entry also releases the
-// entry, because the other readers may have prolonged it beyond this reader's TTL.
+// lease, expire takes the reader out of its entry. If that was the last of several readers, expire
+// also sends a release, because the other readers may have prolonged the entry on the masters.
 func (ref *readerRef) expire() {
 	wasGranted := ref.removeUnlessGranted()
 	if wasGranted && ref.renewExpiry() {
@@ -305,8 +311,8 @@ func (ref *readerRef) expire() {
 }
 
 // removeUnlessGranted reports whether the reader has been granted the lock. If not, it removes the
-// reader from its entry, so that no lease can start later. An attempt is still open after a whole
-// TTL if a callback has blocked it, or has panicked.
+// reader from its entry, so that no lease can start later. That case is rare: an attempt lasts for
+// a whole TTL only if something, such as a callback that blocks or panics, has held it up.
 func (ref *readerRef) removeUnlessGranted() (wasGranted bool) {
 	ref.entries.mu.Lock()
 	defer ref.entries.mu.Unlock()

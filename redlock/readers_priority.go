@@ -17,16 +17,17 @@ import (
 // One of the present readers may stay forever. So a waiter takes the priority only once, and for one
 // TTL.
 
-// maxReaderRefusals is how many attempts of a waiting reader fail in a row before it takes writer
-// priority.
+// maxReaderRefusals is how many attempts of a waiting reader must fail in a row before the reader
+// takes the ticket of a writer, which keeps new readers out.
 const maxReaderRefusals = 4
 
 // A writerPriority is the state of a waiting reader that other readers keep out. For all other
 // waiters it stays zero.
 type writerPriority struct {
-	// lockedOut is true once readers have refused this waiter again and again, and until another
-	// kind of holder refuses it. A poll cannot tell whether the present readers would admit this
-	// one, so the waiter then waits for them to leave.
+	// lockedOut becomes true when maxReaderRefusals attempts have failed, and the last of them has
+	// met readers. It becomes false when another kind of holder refuses the waiter. While it is
+	// true, the waiter waits for the readers to leave, because a poll cannot tell whether the
+	// masters would admit it.
 	lockedOut bool
 
 	// active is true while the waiter has the ticket of a writer.
@@ -37,8 +38,8 @@ type writerPriority struct {
 	until time.Duration
 }
 
-// hasWriterPriority reports whether a reader with this ticket has writer priority. A reader that has
-// not waited has no ticket.
+// hasWriterPriority reports whether a reader with this ticket keeps new readers out, as a waiting
+// writer does. A reader that has not waited has the ticket "", and no priority.
 func hasWriterPriority(ticket string) bool { return ticket != "" && !transport.Reads(ticket) }
 
 // refused runs after each failed contest of a waiting reader. It begins or ends the writer priority
@@ -73,14 +74,16 @@ func (w *waiter) metReaders() bool {
 	})
 }
 
-// attemptIsDue reports whether a reader must leave the line for an attempt, although the lock looks
-// taken. waited is the length of its whole wait, and inLine is the time since it last entered the
-// line.
+// attemptIsDue reports whether a reader that other readers keep out must make an attempt, although
+// the lock looks taken. waited is the length of the reader's whole wait, and inLine is the time
+// since it last entered the line.
 //
-// A master that would admit the reader may have come back, and a poll would not show that. An
-// attempt costs three requests, so the reader makes one only as often as the present readers repair
-// such a master. One more attempt is due when the priority is over, because only a failed attempt
-// ends it.
+// An attempt is due once per [vote.SkipAge], because a master that would admit the reader may have
+// come back, and a poll would not show that. More attempts would be wasted: each costs three
+// requests, and the present readers repair such a master only at that interval.
+//
+// An attempt is also due when the time of the writer priority is over, because the waiter gives up
+// the writer's ticket only after a failed attempt.
 func (p *writerPriority) attemptIsDue(waited, inLine time.Duration) bool {
 	mayBeAdmitted := p.waitsLikeWriter() && inLine >= vote.SkipAge
 	priorityIsOver := p.active && waited >= p.until
@@ -90,8 +93,9 @@ func (p *writerPriority) attemptIsDue(waited, inLine time.Duration) bool {
 // waitsLikeWriter reports whether the reader waits until all present readers have left.
 func (p *writerPriority) waitsLikeWriter() bool { return p.active || p.lockedOut }
 
-// awaitsReaders reports whether the readers that lock the waiter out are still there. They count as
-// a holder even if they lack a quorum of the masters that the waiter reaches.
+// awaitsReaders reports whether readers keep this waiter out, and the poll v shows that they are
+// still there. The waiter then treats them as the lock's holder, even if the poll has found them on
+// fewer masters than a quorum.
 func (p *writerPriority) awaitsReaders(v *view) bool {
 	holder, _ := v.Holder()
 	return p.lockedOut && holder == transport.SharedHolder
@@ -105,10 +109,10 @@ func (k reader) ticketText(w *waiter) string {
 	return transport.ReadingTicket(w.ticket.time, w.client.core.reservationLife(), w.ticket.channel)
 }
 
-// adjustPoll lets a reader that waits like a writer also poll like one. The masters then report the
-// lock as taken while readers hold it.
+// adjustPoll makes the reader's poll that of a writer while the reader waits for all other readers
+// to leave. The masters then report the lock as taken for as long as readers hold it.
 func (reader) adjustPoll(w *waiter, r *round) { r.Shared = !w.priority.waitsLikeWriter() }
 
-// returnTicket removes the reader's ticket from the lists. If that was the ticket of a writer, the
-// masters also wake the readers that it has kept out.
+// returnTicket removes the reader's ticket from the masters' lists. If the reader had writer
+// priority, its ticket has kept other readers waiting, so the masters also wake those readers.
 func (reader) returnTicket(w *waiter) { w.removeTicket(w.priority.active) }

@@ -20,8 +20,10 @@ import (
 // All of these rounds run in the background. "Opening a master again" in
 // docs/design/proofs/readers.md has the proof.
 
-// skipIfClosed sends a skip if an extension or a repair has found closed masters, and the reader's
-// token is old enough to make a skip worth its cost. It does not wait for the replies.
+// skipIfClosed runs after a reader's extension or repair. If the replies show masters that admit no
+// new readers, it sends a [vote.Skip], which is the first step to reopen those masters. It sends
+// nothing while the reader's token is younger than [vote.SkipAge], and does not wait for the
+// replies.
 func (c *claim) skipIfClosed(renewal *round) {
 	found := renewal.choice.(*vote.Renewal)
 	bound := found.SkipTo(&renewal.Ballot)
@@ -33,15 +35,17 @@ func (c *claim) skipIfClosed(renewal *round) {
 	r.send()
 }
 
-// reopen sends the bound of a skip to the closed masters, in a repair. It sends nothing unless a
-// quorum has accepted the skip.
+// reopen runs after a [vote.Skip], and sends a repair to the masters that admit no new readers. The
+// repair tells them which tokens were skipped, so that they admit readers again. reopen sends
+// nothing unless a quorum has accepted the skip.
 func (c *claim) reopen(skip *round) {
 	closed := skip.choice.(vote.Skip).Reopens(&skip.Ballot)
 	c.repairBelow(skip.Bound, closed, c.lease.KeyLife())
 }
 
-// repairLater plans another repair of the masters that are still closed after a repair, or that have
-// missed or refused it. New readers need these masters, even if this reader never extends its lease.
+// repairLater runs after a reader's repair. It plans another repair for each master that has missed
+// or refused this one, or that still admits no new readers. The reader cannot leave that to its
+// next extension, because it may never extend its lease, and new readers need these masters.
 func (c *claim) repairLater(repair *round) {
 	closed := repair.choice.(*vote.Renewal).Closed
 	masters := slices.Concat(closed, repair.Masters(missed), repair.Masters(vote.Vote.Refused))

@@ -27,9 +27,11 @@ const (
 	// maxReleasePause is the longest pause between two repetitions of a release.
 	maxReleasePause = time.Second
 
-	// maxMissedReleases bounds the releases that the client remembers for one master. It forgets
-	// further ones, and leaves their keys to expire. Only a release that no quorum has answered is
-	// remembered in any case. There are no more of those than locks in use, because the client gets
+	// maxMissedReleases bounds the releases that the client remembers for one master. The client
+	// drops further releases, and leaves their keys to expire.
+	//
+	// The exception is a release that no quorum has answered, which the client always remembers.
+	// The number of such releases cannot exceed that of the locks in use, because the client gets
 	// no new locks without a quorum.
 	maxMissedReleases = 1024
 
@@ -56,8 +58,9 @@ func (c *claim) repeatRelease(masters []int, late bool) {
 // retriers of all masters share that count.
 type shortfall struct{ masters atomic.Int32 }
 
-// noteShortfall stores that this many masters are missing from a quorum for the release. It ignores
-// the rollback of a failed attempt, because a client makes any number of these during an outage.
+// noteShortfall records how many more masters must answer the release before a quorum has answered
+// it. Until then, the retriers keep the release even if their lists are full. noteShortfall ignores
+// the rollback of a failed attempt, because an outage causes any number of rollbacks.
 func (c *claim) noteShortfall(masters int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -156,8 +159,9 @@ func (r *releaseRetrier) makeRoom() bool {
 	return len(r.waiting) < maxMissedReleases
 }
 
-// run repeats the releases until all are settled or the client is closed. Each pause is as long as the
-// newest release is old, so the pauses double while no new release arrives.
+// run repeats the releases until none needs repeating or the client is closed. Between two passes,
+// it pauses for as long as the newest release has been waiting. So the pauses double while no new
+// release arrives, up to maxReleasePause.
 func (r *releaseRetrier) run(pause time.Duration) {
 	for pass := 0; ; pass++ {
 		r.core.clock.Sleep(r.core.lifetime, min(pause, maxReleasePause))
@@ -185,8 +189,9 @@ func (r *releaseRetrier) sendIfUp(batch []*missedRelease, pass int) {
 	}
 }
 
-// unsettled drops the releases that are settled or exceed maxMissedReleases, and returns the others.
-// If it returns none, run must end, because add starts a new goroutine for the next release.
+// unsettled returns the releases that must still be repeated. It drops the others from the list,
+// and also those beyond maxMissedReleases. If the result is empty, run must end, because add starts
+// a new goroutine for the next release.
 func (r *releaseRetrier) unsettled() []*missedRelease {
 	now := r.core.clock.Now()
 	r.mu.Lock()
@@ -229,8 +234,9 @@ func (r *releaseRetrier) send(batch []*missedRelease) (answered bool) {
 	return answered
 }
 
-// noteAnswer marks a release as confirmed, and sets the age at which it is repeated if it is not settled
-// by then. The first answer also counts toward the quorum of the release, and is traced.
+// noteAnswer records that the master has answered a repeated release. It also schedules the next
+// repetition, in case a delayed request may still set the key. The first answer counts toward the
+// release's quorum, and is reported to the trace.
 func (r *releaseRetrier) noteAnswer(m *missedRelease, reply transport.Reply) {
 	age := r.core.since(m.since)
 	m.due = age + min(age, maxReleasePause)

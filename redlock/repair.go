@@ -47,8 +47,9 @@ func (c *claim) setToken(token Token) {
 	c.planRepair()
 }
 
-// noteEarlyRefusals plans a repair of the masters that have refused a round which has won the lock. It
-// runs while other masters have not replied yet, so that a silent master does not delay the repair.
+// noteEarlyRefusals plans a repair of the masters that have refused the lock, although a quorum has
+// granted it. It runs before all masters have replied, so that a silent master does not delay the
+// repair.
 func (c *claim) noteEarlyRefusals(masters []int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -59,7 +60,8 @@ func (c *claim) noteEarlyRefusals(masters []int) {
 	c.planRepair()
 }
 
-// withoutGrant reports whether a master has answered, and lacks the claim's key or token.
+// withoutGrant reports whether a master has answered, but has not granted the request: it has the
+// key of another client, or lacks the claim's key or token.
 func withoutGrant(v vote.Vote) bool { return v.Refused() || v.Lacks() }
 
 // noteLacking runs at the end of a round. If the round has won the lock, it plans a repair of all
@@ -126,8 +128,8 @@ func (c *claim) repairDelay() time.Duration {
 	return min(trip<<history.refusedRepairs, c.settings.masterTimeout)
 }
 
-// repairUnlessClosed is the function of repairTimer. It counts as work for which Close waits, so that
-// no repair is sent after Close has returned.
+// repairUnlessClosed sends the planned repair when repairTimer fires. Close waits for a running
+// call of it, so that no repair is sent after Close has returned.
 func (c *claim) repairUnlessClosed() {
 	c.core.beginWork()
 	defer c.core.endWork()
@@ -149,9 +151,9 @@ func (c *claim) repairLacking() {
 // wait for the replies.
 func (c *claim) repair(masters []int, life time.Duration) { c.repairBelow(0, masters, life) }
 
-// repairBelow works like repair. A reader passes a bound to tell the masters that a quorum has
-// skipped all tokens between the readers' token and that bound, see [claim.reopen]. Every other
-// repair has the bound 0.
+// repairBelow works like repair, and also sends a bound, which is usually 0. Only [claim.reopen]
+// passes another bound. It tells the masters that no token between the readers' token and the bound
+// can ever be granted.
 func (c *claim) repairBelow(bound Token, masters []int, life time.Duration) {
 	life = life.Truncate(time.Millisecond)
 	if len(masters) == 0 || life <= 0 || c.lease.Err() != nil {

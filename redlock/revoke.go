@@ -97,8 +97,8 @@ func (c *Client) settingsToRevoke(ctx context.Context, holders []Holder, opts []
 }
 
 // toRevoke returns the settings for the rounds that revoke h. If the holder uses a smaller quorum
-// than this client, the rounds need a larger one, so that they always reach a master of the
-// holder's quorum.
+// than this client, toRevoke raises the quorum of these rounds, so that it always shares a master
+// with the holder's quorum.
 func (s *settings) toRevoke(h Holder, masters int) *settings {
 	wider := *s
 	wider.need = max(s.need, masters-h.quorum+1)
@@ -198,9 +198,9 @@ func (r *revocation) await(ctx context.Context) (ended bool, err error) {
 	return false, nil
 }
 
-// splits reports whether the holder's remaining keys still block the lock. They are too few for a
-// quorum, but together with the keys of other clients they may leave no quorum free. To find out,
-// splits reads the lock's status.
+// splits reports whether the holder's remaining keys still block the lock, although they are too
+// few for a quorum. Together with the keys of other clients, they may leave too few masters free.
+// To find out, splits reads the lock's status.
 func (r *revocation) splits(ctx context.Context, b *vote.Ballot) bool {
 	h := r.holder
 	keysLeft := slices.ContainsFunc(b.Votes, func(v vote.Vote) bool { return v.Answer == vote.Held })
@@ -220,9 +220,11 @@ func (r *revocation) splits(ctx context.Context, b *vote.Ballot) bool {
 // blocked reports whether the latest round failed to find the holder gone.
 func (r *revocation) blocked() bool { return r.clear == 0 }
 
+// timeLeft returns how much longer [WithMaxWait] allows the revocation to wait.
 func (r *revocation) timeLeft() time.Duration { return r.settings.maxWait - r.core.since(r.start) }
 
-// stillHeld returns the ErrHeld of a revoked holder that still blocks the lock, for the reason why.
+// stillHeld returns the ErrHeld for a revoked holder that still blocks the lock. The argument is
+// the explanation with which the message ends.
 func (r *revocation) stillHeld(why string) error {
 	h := r.holder
 	h.Revoked = false

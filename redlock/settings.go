@@ -124,8 +124,8 @@ type settings struct {
 	need int
 }
 
-// derived is the value of a setting that no option has set. apply then computes a default from the
-// other settings.
+// derived marks a setting that no option has set. For such a setting, apply computes a default from
+// the other settings.
 const derived = math.MinInt
 
 // noTrace is the trace without callbacks.
@@ -204,8 +204,9 @@ func (s *settings) apply(opts []Option, forClient bool, n int) (*settings, error
 	return s, nil
 }
 
-// defaultTTL returns the TTL of a lock without [WithTTL]. Unless the client extends the lock, this
-// TTL covers the minimum hold, because a shorter lease would end the work without freeing the lock.
+// defaultTTL returns the TTL of a lock without [WithTTL]. Usually that is DefaultTTL. If the
+// minimum hold is longer and the client does not extend the lock by itself, the TTL is the hold. A
+// shorter lease would stop the holder's work while the hold still keeps all other clients out.
 func (s *settings) defaultTTL() time.Duration {
 	if s.autoExtend {
 		return DefaultTTL
@@ -277,6 +278,8 @@ func (s *settings) describeKeyLife() string {
 // probably written a bare number, such as 30 for 30*time.Second.
 func lacksUnit(d time.Duration) bool { return 0 < d && d < 100*time.Microsecond }
 
+// missingUnit returns the ErrInvalid for a duration that [lacksUnit] has found too short. what
+// names the setting.
 func missingUnit(what string, d time.Duration) error {
 	return invalid("%s %v is too short; is a unit missing, as in %d*time.Second?", what, d, d)
 }

@@ -69,9 +69,9 @@ func (slotted) adjustRound(r *round) {
 	r.OnlySlot = r.Op == transport.OpRelease && decide(r.claim.slotScan, vote.Unanimous)
 }
 
-// returnTicket removes the ticket of a waiter that has got a slot, and asks the masters to hand over
-// all slots that are free or still reserved for that ticket. So the other waiting clients get these
-// slots before the next callers of this client ask for them.
+// returnTicket removes the ticket of a waiter that has got a slot. It also asks the masters to hand
+// over all slots that are free, or still reserved for that ticket. So the other waiting clients get
+// these slots before the next callers of this client ask for them.
 func (slotted) returnTicket(w *waiter) { w.removeTicket(true) }
 
 // acceptAnySlot makes a round ask for any slot. After the round, the result says which slot was chosen.
@@ -82,8 +82,9 @@ func acceptAnySlot(r *round) *vote.SlotChoice {
 }
 
 // maxScannedSlots bounds the work that a burst of new callers gives the masters. A request for any
-// slot makes a master read all slots of the lock. If the open requests of a client add up to more
-// slots than this, further callers enter the queue and wait for offers, which cost far less.
+// free slot makes a master read all slots of the lock. Once the client's unanswered requests cover
+// more slots than this, further callers enter the queue. There each is offered one free slot, and a
+// request for that slot costs far less.
 const maxScannedSlots = 4 * MaxSlots
 
 // wait acquires a slot for a caller that may wait. The caller first asks for any slot, unless other
@@ -107,9 +108,11 @@ func (k slotted) wait(a acquisition) (*Lock, error) {
 	}
 }
 
-// askAtOnce asks for any slot without a place in the queue. It sends nothing if the caller has time
-// to wait, and would pass other callers of this client or add to a burst. over is true if l and err
-// are the result of the whole call.
+// askAtOnce lets a new caller ask for any slot before it enters the queue. over is true if l and
+// err are the result of the whole call.
+//
+// If the caller has time to wait, askAtOnce sends nothing in two cases: other callers of this
+// client come first, or too many are asking already (maxScannedSlots).
 func (k slotted) askAtOnce(a acquisition) (l *Lock, over bool, err error) {
 	inBurst := a.client.scannedSlots.Add(int64(k.slots)) > maxScannedSlots
 	defer a.client.scannedSlots.Add(-int64(k.slots))
@@ -121,9 +124,9 @@ func (k slotted) askAtOnce(a acquisition) (l *Lock, over bool, err error) {
 	return l, a.endsWith(err), err
 }
 
-// takeOffer asks for the slot that the caller was offered in the queue. over is true if l and err
-// are the result of the whole call. A caller that has also reached the front of the queue leaves it
-// only in that case.
+// takeOffer asks the masters for the slot that the caller was offered in the queue. over is true if
+// l and err are the result of the whole call. If the caller is at the front of the queue, it stays
+// there unless the call is over.
 func (k slotted) takeOffer(a acquisition, at queue.Place) (l *Lock, over bool, err error) {
 	over = true // even if a callback panics
 	defer func() {

@@ -69,8 +69,8 @@ func (c *count) slotStatus() SlotStatus {
 	return s
 }
 
-// quorumOf returns how many masters the holder needs that this group of masters reports. That is
-// this client's quorum, unless the holder's value shows that it uses a smaller one.
+// quorumOf returns the quorum that applies to the holder that these masters report. That is this
+// client's quorum, unless the holder's value shows that the holder uses a smaller one.
 func (c *count) quorumOf(agreement []masterView) int {
 	quorum := c.Quorum
 	for _, m := range agreement {
@@ -81,8 +81,8 @@ func (c *count) quorumOf(agreement []masterView) int {
 	return quorum
 }
 
-// lacks returns how many masters a group that reports the same holder is short of that holder's
-// quorum. The result is 0 or negative if the holder has its quorum.
+// lacks takes the masters that report one holder, and returns how many more masters that holder
+// needs for its quorum. The result is 0 or negative if the holder has its quorum.
 func (c *count) lacks(agreement []masterView) int { return c.quorumOf(agreement) - len(agreement) }
 
 // setAgreement fills s from the views of a quorum of masters that report the same holder.
@@ -108,8 +108,9 @@ func quorumLife(lives []time.Duration, quorum int) time.Duration {
 	return lives[len(lives)-quorum]
 }
 
-// tokenOf returns a holder's token from the views of its masters. A token that one master has noted
-// for the holder is certain. Otherwise a quorum must show the same token, or tokenOf returns 0.
+// tokenOf returns a holder's token from the views of its masters, or 0 if the token is not known.
+// If a master has stored the token under the [transport.TokenKey], that one master is enough.
+// Otherwise a quorum must show the same token.
 func tokenOf(masters []masterView, quorum int) (token Token) {
 	votes := map[Token]int{}
 	for _, m := range masters {
@@ -123,9 +124,9 @@ func tokenOf(masters []masterView, quorum int) (token Token) {
 	return token
 }
 
-// leastToken returns the smallest token that a holder's masters show, as an estimate of a token
-// that is not known. An extension raises each counter to at least the holder's token, so the
-// smallest counter is the nearest.
+// leastToken estimates a holder's token if tokenOf cannot tell it, and returns the smallest token
+// that the holder's masters show. An extension raises each counter to at least the holder's token,
+// so the smallest counter is the closest.
 func leastToken(masters []masterView) (least Token) {
 	for _, m := range masters {
 		smaller := 0 < m.token && m.token < least
@@ -194,8 +195,9 @@ func (c *count) mayHaveQuorum(t *tally) bool {
 
 func (c *count) quorumAnswered() bool { return len(c.views)-c.failed >= c.Quorum }
 
-// since reads a token as the time of its grant. It returns the zero time if the token is too small
-// to be a time, or is ahead of the masters' clocks by more than the tolerance.
+// since returns when the lock with this token was granted, because a token is usually the masters'
+// time in microseconds. It returns the zero time if the token is too small to be a time, or is
+// ahead of the masters' clocks by more than [transport.Tolerance].
 func (c *count) since(token Token) time.Time {
 	const firstYear = 2020
 	switch granted := time.UnixMicro(token); {
@@ -272,6 +274,8 @@ func (c *count) details() string {
 	return fmt.Sprintf("%s; quorum %d of %d", strings.Join(counts, ", "), c.Quorum, len(c.views))
 }
 
+// describeAgreement returns the words with which a summary names a holder or a reservation, such as
+// "held by web-3:4242".
 func describeAgreement(state State, holder string) string {
 	switch {
 	case state == StateReserved:

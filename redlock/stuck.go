@@ -102,9 +102,9 @@ func (s *settings) stuckBounds() stuckBounds {
 	return stuckBounds{cmp.Or(s.stuckAfter.age, usual), cmp.Or(s.stuckAfter.left, usual)}
 }
 
-// judge returns why a lock is or may be stuck. It returns nil if at least one slot is not stuck.
-// seenFor maps a holder's value to the time for which this client has seen that holder, which
-// stands in for an age that the masters do not show.
+// judge returns an error that says why a lock is or may be stuck. It returns nil if at least one
+// slot is not stuck. seenFor says, by a holder's value, for how long this client has seen that
+// holder. judge uses that time as the holder's age if the masters do not show the age.
 func (b stuckBounds) judge(status Status, seenFor map[string]time.Duration) *StuckError {
 	stuck := &StuckError{Name: status.Name}
 	for _, slot := range status.Slots {
@@ -202,8 +202,8 @@ type refusedLock struct {
 	firstSeen map[string]time.Duration
 }
 
-// noteRefusal takes the error with which a call ends. If another client has kept the caller out, it
-// notes that, so that the lock is checked for being stuck.
+// noteRefusal runs at the end of a call, with the call's error. If the call has failed because the
+// lock is held, noteRefusal passes that on to keptOut, which checks whether the lock is stuck.
 func (a *acquisition) noteRefusal(err error) {
 	if errors.Is(err, ErrHeld) {
 		a.client.core.keptOut(a.name, a.settings, a.client.core.since(a.start))

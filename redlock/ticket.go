@@ -24,10 +24,12 @@ type ticket struct {
 	listed bool
 }
 
+// drawn reports whether the waiter has a ticket yet.
 func (t *ticket) drawn() bool { return t.text != "" }
 
-// drawTicket draws a ticket if the waiter has none and one is of use. It reports whether the waiter
-// has a ticket now. The masters get it with the next poll.
+// drawTicket gives the waiter a ticket, unless it has one already or [waiter.needsTicket] says that
+// it needs none. It reports whether the waiter has a ticket now. The masters get a new ticket with
+// the next poll.
 func (w *waiter) drawTicket() bool {
 	if w.ticket.drawn() || !w.needsTicket() {
 		return w.ticket.drawn()
@@ -41,9 +43,9 @@ func (w *waiter) drawTicket() bool {
 	return true
 }
 
-// needsTicket reports whether a ticket is of use to the waiter. It is if the masters can wake the
-// waiter. It also is if the lock has several holders, because the ticket keeps new holders from
-// passing the waiter.
+// needsTicket reports whether a ticket is of use to the waiter. Usually it is, because the masters
+// use the ticket to wake the waiter. If they cannot send messages, a ticket helps only on a lock
+// with several holders, where it keeps new holders from passing the waiter.
 func (w *waiter) needsTicket() bool {
 	lockHasSeveralHolders := !w.settings.exclusive() || w.metReaders()
 	return w.client.subscriptions.Possible() || lockHasSeveralHolders
@@ -54,11 +56,12 @@ func (w *waiter) removeTicket(wake bool) {
 	w.client.core.leave(w.name, w.ticket.text, wake, w.settings)
 }
 
-// moveBehindLaterTickets runs after each poll until the ticket's time is final, and reports whether
-// it has replaced the ticket. A master may have the ticket of another client with a time that is
-// still in the future for this client. The two clients then disagree on the masters' time, and this
-// client would pass the other one again and again. So the waiter takes a ticket just behind the
-// other client's.
+// moveBehindLaterTickets keeps a new waiter from passing a client that has waited longer, but whose
+// estimate of the masters' time is ahead of this client's. It runs after each poll until the
+// ticket's time is final.
+//
+// If the poll shows a ticket whose time is still in the future for this client, the waiter replaces
+// its own ticket with one just behind that ticket. The result says whether it has done so.
 func (w *waiter) moveBehindLaterTickets(poll *round) bool {
 	ballot, latest := poll.snapshot(), int64(0)
 	for _, v := range ballot.Votes {

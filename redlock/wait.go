@@ -109,7 +109,8 @@ func (w *waiter) run(taken bool) (l *Lock, err error) {
 	return l, err
 }
 
-// arrive returns competing, unless an attempt would pass other waiters or would be in vain.
+// arrive returns the state in which a new waiter goes on. Usually that is competing. It is joining
+// if other clients are known to come first, because an attempt would then pass them or be in vain.
 func (w *waiter) arrive(taken bool) waiterState {
 	if waitedInQueue := w.reason != nil; waitedInQueue {
 		w.noteHolder("")
@@ -175,9 +176,9 @@ func (w *waiter) noteFailure(err error) error {
 	return nil
 }
 
-// isHopeless reports whether the last refusal will not end by waiting. Some errors of a master may
-// pass by themselves, so they count only after they have lasted for a TTL, or for DefaultTTL if that
-// is shorter.
+// isHopeless reports whether the waiter must give up, because waiting will not end the masters'
+// last refusal. Some errors of a master may pass by themselves. Such errors count as hopeless only
+// after they have lasted for the TTL, or for DefaultTTL if that is shorter.
 func (w *waiter) isHopeless() bool {
 	if w.settings.outlastsFaults {
 		return w.refusal.blockedBy(isPermanent)
@@ -204,7 +205,8 @@ func (w *waiter) join() (waiterState, error) {
 	return inLine, w.backOff(0, w.shortBackoff())
 }
 
-// awaitTurn polls the lock and sleeps, until an attempt is worth its cost.
+// awaitTurn waits in line: it polls the lock, and sleeps between the polls. It returns when an
+// attempt has a chance to succeed, or when the caller may not wait any longer.
 func (w *waiter) awaitTurn() error {
 	defer func() { w.lastHeldAt = w.waited() }()
 	began, wasFree := w.waited(), false
@@ -275,8 +277,9 @@ func (w *waiter) poll() view {
 	return v
 }
 
-// untilKnownOrWoken returns the rule of a poll. A message ends the wait for a slow minority, because
-// the waiter would otherwise miss its reservation, and could be passed at each handover.
+// untilKnownOrWoken returns the rule for how long a poll waits for replies. It works like
+// untilWonOrTaken, but once a quorum has answered, a message from a master ends the wait too.
+// Otherwise a waiter that waits for a slow master could miss its reservation at each handover.
 func (w *waiter) untilKnownOrWoken() rule {
 	until := untilWonOrTaken
 	until.inbox = w.inbox
@@ -300,7 +303,8 @@ const (
 	maxListPause = 50 * time.Second
 )
 
-// awaitChange pauses until the lock may look different from v.
+// awaitChange sleeps after the poll v, until the state of the lock may have changed. If v shows a
+// free lock, awaitChange first asks the masters to hand the lock to the first client in line.
 func (w *waiter) awaitChange(v *view) error {
 	quiet := v.QuietFor(maxListPause)
 	hasHolder := v.Taken() || w.priority.awaitsReaders(v) // otherwise clients compete, or keys are left over
@@ -343,12 +347,12 @@ func (w *waiter) awaitRetry() error {
 	return w.backOff(min(w.refusal.rejoinsIn(), maxRejoinPause), clock.Forever)
 }
 
-// shortBackoff bounds a backoff while the state of the lock is about to change. It does not depend on
-// [WithRetry], which is meant for failing masters.
+// shortBackoff returns the longest pause for a waiter that expects the state of the lock to change
+// soon. The result ignores [WithRetry], because that option is meant for masters that fail.
 func (w *waiter) shortBackoff() time.Duration { return DefaultRetryMin << min(w.retries, 9) }
 
-// backOff pauses for least plus a random time, but for no longer than most. The bound of the random
-// time doubles with each retry ("full jitter").
+// backOff pauses for the time least plus a random time, and the whole pause is no longer than the
+// time most. The upper bound of the random time doubles with each retry ("full jitter").
 func (w *waiter) backOff(least, most time.Duration) error {
 	s := w.settings
 	bound := s.retryMax
