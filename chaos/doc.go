@@ -1,4 +1,5 @@
-// Package chaos defines the terms of the harness that shows where locks break: schemes, guards, faults, scenarios and histories.
+// Package chaos is plumbing of the chaos harness: it defines the terms with which the harness shows
+// where locks break. These terms are schemes, guards, faults, scenarios and histories.
 //
 // Package schemes has the locks, and package scenarios has the scripts that test them. Package sim searches for failures in virtual
 // time. Package live plays scenarios on real masters and client processes. Package check judges the history of a run, and package

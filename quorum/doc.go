@@ -1,4 +1,5 @@
-// Package quorum counts votes, and asks many voters at once.
+// Package quorum asks many voters at once and counts their votes, for programs that need the
+// agreement of several servers.
 //
 // # The idea
 //

@@ -1,5 +1,6 @@
-// Package check judges the history of a run. It looks at what the observer and the resource saw, and not at what clients report. It
-// works the same for runs on real masters and in the simulation.
+// Package check is plumbing of the chaos harness: it judges the history of a run. It looks at what
+// the observer and the resource saw, and not at what clients report. It works the same for runs on
+// real masters and in the simulation.
 package check
 
 import (

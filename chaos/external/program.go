@@ -1,4 +1,5 @@
-// Package external runs locks that are programs of their own, in any language. docs/harness/your-lock.md has the protocol.
+// Package external is plumbing of the chaos harness: it runs locks that are programs of their own,
+// in any language. docs/harness/your-lock.md has the protocol.
 package external
 
 import (

@@ -1,4 +1,5 @@
-// Package live plays scenarios on real servers, with a process for each client.
+// Package live is plumbing of the chaos harness: it plays scenarios on real servers, with a process
+// for each client.
 package live
 
 import (

@@ -1,5 +1,6 @@
-// Package mutants holds the simulator to its word: a search that finds nothing shows something only if it would have
-// found a bug. So here are bugs, each a small change to one function, and each must be caught.
+// Package mutants is plumbing of the chaos harness: it checks that the simulator finds bugs. A
+// search that finds nothing shows something only if it would have found a bug. So here are bugs,
+// each a small change to one function, and each must be caught.
 //
 // The project's own code has no switches for them. The -overlay flag of go build compiles changed texts in place of the
 // files, while nothing in the tree changes. One build has all mutants, each behind a switch. It is the program hunt, which

@@ -1,4 +1,5 @@
-// Package play is the playground: a page on which a reader injects faults into the simulation, and sees each run at once.
+// Package play is plumbing of the chaos harness: it builds the playground, a page on which a reader
+// injects faults into the simulation, and sees each run at once.
 //
 // The page's engine is the folder wasm, compiled for WebAssembly. It offers [Open] and [Search] to the scripts in the folder page.
 // For the table of the reader's numbers, it offers [ReadFields], [ReadAddress] and a [Calculator].

@@ -1,6 +1,7 @@
-// Package report presents the results of the harness: results.json and results-stories.json for programs, a summary for a terminal,
-// RESULTS.md and report.html for readers. Package check decides the verdicts. Every conclusion here is computed from the cells and
-// measurements of the run.
+// Package report is plumbing of the chaos harness: it presents the results of a run. It writes
+// results.json and results-stories.json for programs, a summary for a terminal, RESULTS.md and
+// report.html for readers. Package check decides the verdicts. Every conclusion here is computed
+// from the cells and measurements of the run.
 package report
 
 import (

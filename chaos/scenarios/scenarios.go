@@ -1,5 +1,5 @@
-// Package scenarios has the scripts that show how locks break, each with the text that it comes from. They run in the simulation and on
-// real masters.
+// Package scenarios is plumbing of the chaos harness: it has the scripts that show how locks break,
+// each with the text that it comes from. They run in the simulation and on real masters.
 //
 // To add a scenario, define it in one of the files and add it to All.
 package scenarios

@@ -1,5 +1,6 @@
-// Package sim is a deterministic simulation in virtual time. It runs the real clients, package redlock and the other schemes, on simulated
-// masters, networks and clocks.
+// Package sim is plumbing of the chaos harness: it runs a deterministic simulation in virtual time.
+// It runs the real clients, package redlock and the other schemes, on simulated masters, networks
+// and clocks.
 //
 // One event loop runs everything. A process of a client is a coroutine that returns to the loop whenever it waits, and a client waits only by
 // clock.Clock and in chaos.RawRedis. So nothing is concurrent, and no real time passes. A [Plan], which fits on one line, determines the

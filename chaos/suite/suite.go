@@ -1,7 +1,8 @@
 //go:build unix
 
-// Package suite chooses the runs of the harness, and plays them: the search in the simulation, the scenarios on real masters, and the
-// measurements. A caller uses [Choose], [Suite.Prepare] and [Suite.Play], in this order. Each of them prints what it does.
+// Package suite is plumbing of the chaos harness: it chooses the runs and plays them. The runs are
+// the search in the simulation, the scenarios on real masters, and the measurements. A caller uses
+// [Choose], [Suite.Prepare] and [Suite.Play], in this order. Each of them prints what it does.
 package suite
 
 import (

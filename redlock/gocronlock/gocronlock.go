@@ -1,4 +1,5 @@
-// Package gocronlock runs each job of several gocron schedulers on one of them.
+// Package gocronlock lets several gocron schedulers share their jobs, so that only one scheduler
+// runs each job.
 package gocronlock
 
 import (

@@ -1,4 +1,5 @@
-// Package model checks the lock's two guarantees in every state that a small model can reach. It contains only tests.
+// Package model has only tests: they check the lock's two guarantees in every state that a small
+// model can reach.
 //
 // Most models have three masters, two or three clients, and a network that delivers each request late, twice, in any order or
 // never. The test searches all states, breadth first, for one that breaks the guarantee:

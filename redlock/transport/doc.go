@@ -1,5 +1,5 @@
-// Package transport is plumbing of package redlock that most programs never import. It carries the
-// client's requests to the Redis masters, and the replies back. [NewRedis] returns a master for a
+// Package transport is plumbing of package redlock: it carries the client's requests to the Redis
+// masters, and the replies back. Most programs never import it. [NewRedis] returns a master for a
 // go-redis client, and simulations and tests implement [Master] themselves.
 //
 // # The way of a request

@@ -1,4 +1,5 @@
-// Package figures has the results of measurements. Package live measures them, and package report presents them.
+// Package figures is plumbing of the chaos harness: it has the results of measurements. Package
+// live measures them, and package report presents them.
 package figures
 
 import (

@@ -1,4 +1,5 @@
-// Package testlock is a lock program for the tests of the harness. It follows the Redis documentation, unless a variant replaces one part.
+// Package testlock is plumbing of the chaos harness: it has a lock program for the harness's own
+// tests. The program follows the Redis documentation, unless a variant replaces one part.
 package testlock
 
 import (

@@ -1,4 +1,5 @@
-// Package agent runs each client of a scenario as a process of its own, so that it can be stopped and killed like a real one.
+// Package agent is plumbing of the chaos harness: it runs each client of a scenario as a process of
+// its own, so that it can be stopped and killed like a real one.
 //
 // The harness starts its own program again for each client, and that process calls [RunClientIfChild]. A [Client] is the
 // harness's end: it sends requests to the process, and injects faults into the process, its clock and its network. The client

@@ -1,5 +1,6 @@
-// Package cluster runs the servers of locks that do not use Redis, and injects faults into them. Each server is a process of another
-// program: `peers serve` of the module chaos/peers, whose package servers has the protocol.
+// Package cluster is plumbing of the chaos harness: it runs the servers of locks that do not use
+// Redis, and injects faults into them. Each server is a process of another program: `peers serve`
+// of the module chaos/peers, whose package servers has the protocol.
 //
 // A [Pool] starts clusters, and keeps those without a fault for the next run.
 package cluster

@@ -1,4 +1,5 @@
-// Package masters starts Redis masters and injects faults into them.
+// Package masters is plumbing of the chaos harness: it starts Redis masters and injects faults into
+// them.
 //
 // A [Pool] starts masters and resets them between runs. Each [Kind] runs them in its own way: [Process] as redis-server
 // processes, [Existing] uses masters that another user runs, and the packages below this one use containers and miniredis.

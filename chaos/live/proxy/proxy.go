@@ -1,5 +1,7 @@
-// Package proxy is the network between one client and one server: a TCP relay on loopback that delays, holds or drops what
-// it relays. If each client reaches each server through a proxy of its own, every fault affects one pair and one direction.
+// Package proxy is plumbing of the chaos harness: it is the network between one client and one
+// server. A proxy is a TCP relay on loopback that delays, holds or drops what it relays. If each
+// client reaches each server through a proxy of its own, every fault affects one pair and one
+// direction.
 //
 // A proxy relays bytes, not packets. TCP would send lost packets again; a proxy loses bytes together with their connection.
 package proxy

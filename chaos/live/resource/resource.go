@@ -1,4 +1,5 @@
-// Package resource has what the locks under test protect: one value for each run, behind a guard that may refuse operations.
+// Package resource is plumbing of the chaos harness: it has the resource that the locks under test
+// protect. The resource is one value for each run, behind a guard that may refuse operations.
 //
 // [Stores] create such values in memory, in a file, in Redis or in PostgreSQL. A [Server] offers one to the client processes over
 // HTTP, and a [Client] is a process's way to it.

@@ -1,4 +1,5 @@
-// Package sentinel runs one Redis as people do: a master, two replicas and three real Sentinels.
+// Package sentinel is plumbing of the chaos harness: it runs one Redis as people do, with a master,
+// two replicas and three real Sentinels.
 //
 // The replicas and the Sentinels know the master only by the address of a proxy. That proxy adds the lag of the replicas, and can cut the
 // master off. A promoted replica has no such proxy, so a group serves for one failover.

@@ -1,4 +1,5 @@
-// Package soak runs many clients on 1 to 7 masters for minutes or hours, under random faults.
+// Package soak is plumbing of the chaos harness: it runs many clients on 1 to 7 masters for minutes
+// or hours, under random faults.
 //
 // Each client is a process that acquires the lock, reads a counter, writes it plus one, and releases the lock, over and over. A
 // seed determines the faults of clients, masters and their network. A soak has phases. After each phase it undoes all faults, and

@@ -1,4 +1,5 @@
-// Package spotcheck holds some formulas of package odds against real servers.
+// Package spotcheck is plumbing of the chaos harness: it checks some formulas of package odds
+// against real servers.
 //
 // Many names use the same servers, each with jobs of its own. So one fault meets each name at a random moment, and gives as many runs as
 // there are names.

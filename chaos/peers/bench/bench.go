@@ -1,5 +1,6 @@
-// Package bench compares the speed of quorumlock with that of redsync, rueidislock and etcd, on servers that it starts itself.
-// docs/design/measuring.md explains what it measures and how.
+// Package bench is plumbing of the chaos harness: it compares the speed of quorumlock with that of
+// redsync, rueidislock and etcd, on servers that it starts itself. docs/design/measuring.md
+// explains what it measures and how.
 package bench
 
 import (

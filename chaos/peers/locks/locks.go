@@ -1,5 +1,6 @@
-// Package locks has the locks of other libraries and systems, for the chaos harness. Each lock has a file of its own, which uses its library
-// as the library's documentation recommends.
+// Package locks is plumbing of the chaos harness: it has the locks of other libraries and systems.
+// Each lock has a file of its own, which uses its library as the library's documentation
+// recommends.
 //
 // To add a lock, implement Lock in a new file, and add the lock to All.
 package locks

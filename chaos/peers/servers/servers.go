@@ -1,7 +1,8 @@
 //go:build unix
 
-// Package servers runs the servers of the locks that do not use Redis. Each process runs one server. A signal that stops or kills the process
-// does the same to its server. A server that was killed and is started again in the same folder has its data.
+// Package servers is plumbing of the chaos harness: it runs the servers of the locks that do not
+// use Redis. Each process runs one server. A signal that stops or kills the process does the same
+// to its server. A server that was killed and is started again in the same folder has its data.
 package servers
 
 import (

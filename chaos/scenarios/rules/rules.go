@@ -1,5 +1,6 @@
-// Package rules has the scenarios that examine a user's lock on Redis. Every correct lock holds in all of them. They judge what a lock does,
-// not which commands it sends, and each break names its mistake.
+// Package rules is plumbing of the chaos harness: it has the scenarios that examine a user's lock
+// on Redis. Every correct lock holds in all of them. They judge what a lock does, not which
+// commands it sends, and each break names its mistake.
 package rules
 
 import (

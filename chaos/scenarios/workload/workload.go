@@ -1,4 +1,5 @@
-// Package workload is what a client does with its lock: it acquires the lock, reads the resource, thinks, writes the next value, and releases.
+// Package workload is plumbing of the chaos harness: it defines what a client does with its lock.
+// The client acquires the lock, reads the resource, thinks, writes the next value, and releases.
 //
 // The clients of the simulation and the client processes on real masters both run this code, each with its own clock.
 package workload

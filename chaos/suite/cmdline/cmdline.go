@@ -1,6 +1,6 @@
 //go:build unix
 
-// Package cmdline writes the commands that repeat a run of the harness.
+// Package cmdline is plumbing of the chaos harness: it writes the commands that repeat a run.
 package cmdline
 
 import (

@@ -1,6 +1,6 @@
 //go:build unix
 
-// Package progress shows how far a long task of the harness is.
+// Package progress is plumbing of the chaos harness: it shows the progress of a long task.
 package progress
 
 import (

@@ -1,7 +1,8 @@
-// Package memory is a model of the keys of one Redis master, for simulations and tests. It can carry
-// out the requests of the script in package transport, and the few Redis commands that simple locks
-// use. It follows the script's files and functions, mostly under the same names. Begin with
-// batch.go, which hands each request to its operation, and with lock.go.
+// Package memory is plumbing of package redlock: it models the keys of one Redis master, for
+// simulations and tests. It can carry out the requests of the script in package transport, and the
+// few Redis commands that simple locks use. It follows the script's files and functions, mostly
+// under the same names. Begin with batch.go, which hands each request to its operation, and with
+// lock.go.
 //
 // A test sends the same requests to the model and to a real server, and compares their replies,
 // messages, keys and lifetimes.

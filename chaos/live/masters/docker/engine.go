@@ -1,4 +1,5 @@
-// Package docker runs Redis masters in containers of this machine's Docker engine.
+// Package docker is plumbing of the chaos harness: it runs Redis masters in containers of this
+// machine's Docker engine.
 package docker
 
 import (

@@ -1,4 +1,5 @@
-// Package embedded runs Redis masters as miniredis in this process, for machines without redis-server.
+// Package embedded is plumbing of the chaos harness: it runs Redis masters as miniredis in this
+// process, for machines without redis-server.
 //
 // Keys, scripts and TTLs behave as in Redis. Pauses and evictions are emulated. There is no replication, no append-only file,
 // and of INFO only the run_id, the role and the uptime.

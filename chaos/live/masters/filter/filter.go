@@ -1,6 +1,8 @@
-// Package filter protects a Redis master that another user runs. A [Filter] is a relay on loopback, and the only part of the harness that
-// connects to the master. It passes on plain questions, and commands whose keys all contain the name of the run's lock. Every other
-// command gets a NOPERM error, also inside a script. The filter remembers the keys, so that deleting them needs no scan.
+// Package filter is plumbing of the chaos harness: it protects a Redis master that another user
+// runs. A [Filter] is a relay on loopback, and the only part of the harness that connects to the
+// master. It passes on plain questions, and commands whose keys all contain the name of the run's
+// lock. Every other command gets a NOPERM error, also inside a script. The filter remembers the
+// keys, so that deleting them needs no scan.
 //
 // The filter stops mistakes. It is not a sandbox for a script that is written to escape.
 package filter

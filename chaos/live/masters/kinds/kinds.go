@@ -1,4 +1,5 @@
-// Package kinds chooses the kind of masters that a command runs.
+// Package kinds is plumbing of the chaos harness: it chooses the kind of masters that a command
+// runs.
 package kinds
 
 import (

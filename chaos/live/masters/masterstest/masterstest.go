@@ -1,4 +1,5 @@
-// Package masterstest gives masters to tests. [Take] lends them from a pool, which is much cheaper than [Start].
+// Package masterstest is plumbing of the chaos harness: it gives masters to tests. [Take] lends
+// them from a pool, which is much cheaper than [Start].
 package masterstest
 
 import (

@@ -1,5 +1,5 @@
-// Package kindstest runs a test on each kind of master. It is apart from masterstest, so that the tests of nested modules do not depend
-// on Docker's client.
+// Package kindstest is plumbing of the chaos harness: it runs a test on each kind of master. It is
+// apart from masterstest, so that the tests of nested modules do not depend on Docker's client.
 package kindstest
 
 import (
