@@ -27,11 +27,11 @@ import (
 // Deprecated: Use the constants of the same names in package transport, such as
 // [transport.OpAcquire].
 const (
-	OpAcquire = transport.OpAcquire
-	OpConfirm = transport.OpConfirm
-	OpExtend  = transport.OpExtend
-	OpRepair  = transport.OpRepair
-	OpRelease = transport.OpRelease
+	OpAcquire Op = transport.OpAcquire
+	OpConfirm Op = transport.OpConfirm
+	OpExtend  Op = transport.OpExtend
+	OpRepair  Op = transport.OpRepair
+	OpRelease Op = transport.OpRelease
 )
 
 // OpMark differs from every operation that a [Trace] reports.
