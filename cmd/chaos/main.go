@@ -46,6 +46,23 @@ func run(args []string) int {
 	ctx, stop := signal.NotifyContext(context.Background(), ending...)
 	defer stop()
 	ctx, out := watchOutput(ctx, os.Stdout)
+	root := rootCommand()
+	root.SetArgs(args)
+	root.SetOut(out)
+	err := root.ExecuteContext(ctx)
+	var s status
+	switch {
+	case err == nil:
+		return asExpected
+	case errors.As(err, &s):
+		return int(s)
+	}
+	fmt.Fprintln(os.Stderr, "chaos:", report.Printable(err.Error()))
+	return failed
+}
+
+// rootCommand returns the command chaos with all its subcommands.
+func rootCommand() *cobra.Command {
 	root := &cobra.Command{
 		Use:   "chaos",
 		Short: "Show where Redis locks break, and that fencing tokens protect the data",
@@ -60,18 +77,7 @@ Exit status:
 		SilenceUsage:  true,
 	}
 	root.AddCommand(runCommand(), oddsCommand(), spotcheckCommand(), soakCommand(), searchCommand(), replayCommand(), playCommand(), mergeCommand(), listCommand(), reportCommand())
-	root.SetArgs(args)
-	root.SetOut(out)
-	err := root.ExecuteContext(ctx)
-	var s status
-	switch {
-	case err == nil:
-		return asExpected
-	case errors.As(err, &s):
-		return int(s)
-	}
-	fmt.Fprintln(os.Stderr, "chaos:", report.Printable(err.Error()))
-	return failed
+	return root
 }
 
 // output is the output of a run. When its reader has gone, as in `make chaos | head`, the run ends and cleans up. Without this, SIGPIPE

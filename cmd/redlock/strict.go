@@ -13,10 +13,12 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-// addStrict does not mark the flag as deprecated. That would print a line in every run, and cron would mail it.
+// addStrict adds the flag --strict, and hides it from the help. It does not mark the flag as
+// deprecated, because that would print a line in every run, and cron would mail that line.
 func (f *masterFlags) addStrict(cmd *cobra.Command) {
 	if !f.strict { // init is always strict
 		cmd.Flags().BoolVar(&f.strict, "strict", false, "a master without the marker of redlock init does not count (deprecated: lock with --rejoin-delay)")
+		cmd.Flags().MarkHidden("strict")
 	}
 }
 
@@ -45,7 +47,8 @@ Exit status: 0 all masters have their marker; 69 some do not; 64 wrong usage; 78
 128 plus the number of a signal.`,
 		Example: `  redlock init --first --longest-ttl 30s   # for new masters
   redlock init --longest-ttl 30s           # after a master has lost its data`,
-		Args: cobra.NoArgs,
+		Hidden: true, // redlock init --help still works, because error messages point to it
+		Args:   cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			c, err := masters.connectUnchecked(cmd)
 			if err != nil {

@@ -1,0 +1,54 @@
+//go:build unix
+
+package main
+
+import (
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/quorumlock/quorumlock/internal/testenv"
+)
+
+// helpOf returns what chaos prints for the arguments with --help.
+func helpOf(t *testing.T, args ...string) string {
+	t.Helper()
+	var help strings.Builder
+	root := rootCommand()
+	root.SetArgs(append(args, "--help"))
+	root.SetOut(&help)
+	testenv.NoError(t, root.Execute())
+	contains(t, help.String(), "Usage:")
+	return help.String()
+}
+
+func TestHelpShowsNothingDeprecated(t *testing.T) {
+	deprecated := regexp.MustCompile(`(?i)deprecated|--tell|\bstrict\b|\bnone\b|guard[ =]all\b|` +
+		`guard:.*\ball\b|(version|release) v?0\.\d|earlier (version|release)`)
+	helps := map[string]string{"chaos": helpOf(t)}
+	for _, cmd := range rootCommand().Commands() {
+		helps[cmd.Name()] = helpOf(t, cmd.Name())
+	}
+	for name, help := range helps {
+		if found := deprecated.FindAllString(help, -1); found != nil {
+			t.Errorf("the help of %s shows %q", name, found)
+		}
+	}
+}
+
+func TestHiddenNamesAreAccepted(t *testing.T) {
+	run := runCommand()
+	testenv.NoError(t, run.ParseFlags([]string{"--tell"}))
+	if verbose, err := run.Flags().GetBool("verbose"); !verbose {
+		t.Errorf("--tell does not set --verbose: %v", err)
+	}
+	for old, name := range map[string]string{
+		"--scheme=none --fault=none --guard=none":   "--scheme=no-lock --fault=no-fault --guard=no-guard",
+		"--scheme=redlock --fault=none --guard=all": "--scheme=redlock --fault=no-fault --guard=reads+writes",
+	} {
+		got, want := replay(t, strings.Fields(old+" --seed=1")...), replay(t, strings.Fields(name+" --seed=1")...)
+		if got != want {
+			t.Errorf("%s replays\n%s\nbut %s replays\n%s", old, got, name, want)
+		}
+	}
+}
