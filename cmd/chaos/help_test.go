@@ -4,6 +4,7 @@ package main
 
 import (
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -21,6 +22,19 @@ func helpOf(t *testing.T, args ...string) string {
 	contains(t, help.String(), "Usage:")
 	return help.String()
 }
+
+// namesIn returns what the group of the pattern matches in a help text, in the order of the text.
+func namesIn(help, pattern string) (names []string) {
+	for _, match := range regexp.MustCompile(pattern).FindAllStringSubmatch(help, -1) {
+		names = append(names, match[1])
+	}
+	return names
+}
+
+const (
+	subcommandRow = `(?m)^  ([a-z]+) {2,}[A-Z]`
+	flagRow       = `(?m)^      --([a-z-]+)`
+)
 
 func TestHelpShowsNothingDeprecated(t *testing.T) {
 	deprecated := regexp.MustCompile(`(?i)deprecated|--tell|\bstrict\b|\bnone\b|guard[ =]all\b|` +
@@ -49,6 +63,19 @@ func TestHiddenNamesAreAccepted(t *testing.T) {
 		got, want := replay(t, strings.Fields(old+" --seed=1")...), replay(t, strings.Fields(name+" --seed=1")...)
 		if got != want {
 			t.Errorf("%s replays\n%s\nbut %s replays\n%s", old, got, name, want)
+		}
+	}
+}
+
+func TestHelpBeginsWithTheUsualNames(t *testing.T) {
+	for subcommand, test := range map[string]struct{ row, first string }{
+		"":     {subcommandRow, "list odds play replay run"},
+		"run":  {flagRow, "scenario scheme guard lock nodes"},
+		"odds": {flagRow, "preset data go-on"},
+	} {
+		got, want := namesIn(helpOf(t, strings.Fields(subcommand)...), test.row), strings.Fields(test.first)
+		if len(got) < len(want) || !slices.Equal(got[:len(want)], want) {
+			t.Errorf("%q --help lists %q, want %q first", subcommand, got, want)
 		}
 	}
 }

@@ -76,7 +76,13 @@ Exit status:
 		SilenceErrors: true,
 		SilenceUsage:  true,
 	}
-	root.AddCommand(runCommand(), oddsCommand(), spotcheckCommand(), soakCommand(), searchCommand(), replayCommand(), playCommand(), mergeCommand(), listCommand(), reportCommand())
+	usual := &cobra.Group{ID: "usual", Title: "Usual Commands:"}
+	root.AddGroup(usual)
+	for _, cmd := range []*cobra.Command{runCommand(), oddsCommand(), playCommand(), replayCommand(), listCommand()} {
+		cmd.GroupID = usual.ID
+		root.AddCommand(cmd)
+	}
+	root.AddCommand(spotcheckCommand(), soakCommand(), searchCommand(), mergeCommand(), reportCommand())
 	return root
 }
 

@@ -24,6 +24,7 @@ type numberFlags struct{ *pflag.FlagSet }
 
 func addNumberFlags(cmd *cobra.Command) numberFlags {
 	flags := pflag.NewFlagSet("numbers", pflag.ContinueOnError)
+	flags.SortFlags = false // odds.Fields begins with the questions, and ends with the rare faults
 	flags.String(odds.PresetKey, "", "for the advice: typical numbers, which other flags change: "+odds.Describe(odds.Presets()))
 	for _, f := range odds.Fields() {
 		help := f.Help
@@ -64,6 +65,7 @@ With --simulate, the real client then plays each figure in a simulation. The exi
   chaos odds --restarts-per-year 4 --cuts-per-year 1 --pauses-per-year 0.5`,
 		Args: cobra.NoArgs,
 	}
+	cmd.Flags().SortFlags = false
 	flags := addNumberFlags(cmd)
 	cmd.Flags().DurationVar(&pauses, "pauses", 0, "also measure the pauses of an idle process for this long, and then of one that fills all CPUs")
 	cmd.Flags().BoolVar(&simulate, "simulate", false, "also check each formula against the real client in a simulation, for your numbers")

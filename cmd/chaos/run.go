@@ -74,12 +74,13 @@ your lock, the exit status is 1.`,
 		},
 	}
 	f := cmd.Flags()
-	f.StringVar(&flags.nodes, "nodes", "auto", nodesHelp)
-	f.BoolVar(&flags.yes, "yes", false, yesHelp)
+	f.SortFlags = false // the usual flags come first
 	f.StringVar(&flags.Scenario, "scenario", "", "play only this scenario (see chaos list)")
 	f.StringVar(&flags.Scheme, "scheme", "", schemeHelp)
 	f.StringVar(&flags.Guard, "guard", "", guardHelp)
 	f.StringArrayVar(&flags.Locks, "lock", nil, "test your own lock: the COMMAND of a program, or NAME=COMMAND (see "+manual.URL("docs/harness/your-lock.md")+")")
+	f.StringVar(&flags.nodes, "nodes", "auto", nodesHelp)
+	f.BoolVar(&flags.yes, "yes", false, yesHelp)
 	f.StringVar(&flags.Peers, "peers", "", "test locks of other libraries and systems: all, or names separated by commas")
 	f.StringVar(&flags.PeersProgram, "peers-program", "", "the program that has these locks (default peers beside this program, in out, or on PATH)")
 	f.StringVar(&flags.Resource, "resource", "", "the protected resource: memory, file, redis, postgres, or the URL of a PostgreSQL database (default memory, and for some scenarios all four)")

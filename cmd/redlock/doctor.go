@@ -32,8 +32,9 @@ type doctorFlags struct {
 func doctorCommand(env []string) *cobra.Command {
 	d := &doctorFlags{masters: masterFlags{env: env}}
 	cmd := &cobra.Command{
-		Use:   "doctor [flags]",
-		Short: "Check the masters, say what to correct, and plan a change of masters",
+		Use:     "doctor [flags]",
+		Short:   "Check the masters, say what to correct, and plan a change of masters",
+		GroupID: usualGroup,
 		Long: `Check the version and the settings of each master, and try the commands that a lock needs. For each problem, say
 what to do. To try the commands, doctor writes a key that belongs to no lock, and deletes it at once.
 With --key, it also checks that this user may use the keys of that lock, and that leftover keys do not block it. It does

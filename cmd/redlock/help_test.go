@@ -4,6 +4,7 @@ package main
 
 import (
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -63,5 +64,18 @@ func TestHiddenNamesAreAcceptedWithoutAWarning(t *testing.T) {
 	env := []string{nodesVar + "=" + getenv(c.env(), mastersVar)}
 	if got := execute(env, "status", "k"); got.status != 0 || got.stderr != "" {
 		t.Errorf("with %s: %v", nodesVar, got)
+	}
+}
+
+func TestHelpBeginsWithTheUsualNames(t *testing.T) {
+	for subcommand, test := range map[string]struct{ row, first string }{
+		"":     {subcommandRow, "doctor lead run status"},
+		"run":  {flagRow, "key ttl wait skip-if-held min-hold"},
+		"lead": {flagRow, "key ttl masters masters-file"},
+	} {
+		got, want := namesIn(helpOf(t, strings.Fields(subcommand)...), test.row), strings.Fields(test.first)
+		if len(got) < len(want) || !slices.Equal(got[:len(want)], want) {
+			t.Errorf("%q --help lists %q, want %q first", subcommand, got, want)
+		}
 	}
 }

@@ -13,8 +13,9 @@ import (
 func leadCommand(env []string) *cobra.Command {
 	r := &runner{masters: masterFlags{env: env}, wait: forever, leads: true}
 	cmd := &cobra.Command{
-		Use:   "lead --key NAME [flags] -- COMMAND [ARGUMENT...]",
-		Short: "Run a command whenever this process is the leader",
+		Use:     "lead --key NAME [flags] -- COMMAND [ARGUMENT...]",
+		Short:   "Run a command whenever this process is the leader",
+		GroupID: usualGroup,
 		Long: `Elect a leader among all processes that use the same --key, and run a command on the leader. If the lock is lost,
 redlock ends the command, waits until it leads again, and starts the command again.
 
@@ -29,6 +30,7 @@ leads then. The exit status is that of redlock run.`,
 	}
 	r.complete(cmd, r.lead)
 	r.masters.addTo(cmd)
+	r.addRareFlags(cmd)
 	r.masters.addRejoinDelay(cmd)
 	return cmd
 }

@@ -14,6 +14,9 @@ import (
 	"github.com/spf13/cobra"
 )
 
+// usualGroup is the group of subcommands that the help lists first.
+const usualGroup = "usual"
+
 func main() {
 	logging.Disable() // go-redis also returns what it logs as errors
 	os.Exit(run(os.Args[1:], os.Environ(), os.Stdin, os.Stdout, os.Stderr))
@@ -45,6 +48,7 @@ Put passwords into the file or the variable, because every user of the machine c
 		root.AddCommand(cmd)
 	}
 	root.AddCommand(runCommand(env), leadCommand(env), readCommand(env), writeCommand(env)) // their output belongs to other programs
+	root.AddGroup(&cobra.Group{ID: usualGroup, Title: "Usual Commands:"})
 	root.SetArgs(args)
 	root.SetIn(stdin)
 	root.SetOut(stdout)

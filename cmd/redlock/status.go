@@ -25,8 +25,9 @@ func statusCommand(env []string) *cobra.Command {
 	var asJSON bool
 	var lock lockName
 	cmd := &cobra.Command{
-		Use:   "status [flags] KEY",
-		Short: "Show who holds a lock",
+		Use:     "status [flags] KEY",
+		Short:   "Show who holds a lock",
+		GroupID: usualGroup,
 		Long: `Ask each master who holds a lock, for how long, and what its counter of fencing tokens is. This changes nothing.
 
 The lock is
