@@ -29,6 +29,9 @@ func run(args, env []string, stdin io.Reader, stdout, stderr io.Writer) int {
 		Short: "Run a command under a lock on a quorum of Redis masters",
 		Long: `Run a command under a lock on a quorum of independent Redis masters. Show the state of a lock. Check the masters.
 
+One Redis is enough if work may stop while that server is down. To go on without one server, take three masters;
+five go on without two.
+
 A master is host:port or a URL: redis://user:password@host:port/db, rediss:// for TLS, unix:///path/of/socket?db=0.
 A Sentinel group is one master: 'redis://s1:26379?master_name=mymaster&addr=s2:26379&addr=s3:26379'.
 Name the masters with --masters or in the environment variable REDLOCK_MASTERS, separated by commas, or with
