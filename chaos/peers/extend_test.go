@@ -1,0 +1,136 @@
+//go:build unix
+
+package main
+
+import (
+	"context"
+	"crypto/rand"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/go-redsync/redsync/v4"
+	redsyncredis "github.com/go-redsync/redsync/v4/redis"
+	"github.com/go-redsync/redsync/v4/redis/goredis/v9"
+	"github.com/redis/go-redis/v9"
+
+	"github.com/quorumlock/quorumlock/chaos/live/masters"
+	"github.com/quorumlock/quorumlock/internal/testenv"
+	"github.com/quorumlock/quorumlock/redlock"
+)
+
+// redsyncExpiry is the default length of a lease in redsync.
+const redsyncExpiry = 8 * time.Second
+
+// TestExtendWhileOneMasterHangs shows what docs/results/comparison.md says about a holder that
+// extends its lease after one of five masters has stopped.
+func TestExtendWhileOneMasterHangs(t *testing.T) {
+	testenv.RedisServer(t)
+
+	// Extend waits for all five masters, and sets no time limit. go-redis waits 5 s on the open
+	// connection to the hung master, and 5 s more on a new one. The other masters extend their keys
+	// at once, but the new lease has ended when Extend returns.
+	t.Run("redsync loses the lock with the defaults", func(t *testing.T) {
+		t.Parallel()
+		mutex := startFive(t, redis.Options{}).lockRedsyncAndHang(t)
+		_, err := mutex.Extend()
+		// redsync returns this error only if a quorum has extended the key.
+		testenv.ErrorIs(t, err, redsync.ErrExtendFailed)
+		if left := time.Until(mutex.Until()); left > 0 {
+			t.Errorf("the lease lasts for another %v, want it to have ended", left)
+		}
+	})
+
+	t.Run("redsync keeps the lock with WithFailFast", func(t *testing.T) {
+		t.Parallel()
+		mutex := startFive(t, redis.Options{}).lockRedsyncAndHang(t, redsync.WithFailFast(true))
+		mustExtend(t, mutex.Until, func() error {
+			_, err := mutex.Extend()
+			return err
+		})
+	})
+
+	t.Run("redsync keeps the lock with a deadline", func(t *testing.T) {
+		t.Parallel()
+		mutex := startFive(t, redis.Options{ContextTimeoutEnabled: true}).lockRedsyncAndHang(t)
+		mustExtend(t, mutex.Until, func() error {
+			// Half of the lease leaves a busy machine the most time before and after the deadline.
+			ctx, cancel := context.WithTimeout(t.Context(), redsyncExpiry/2)
+			defer cancel()
+			_, err := mutex.ExtendContext(ctx)
+			return err
+		})
+	})
+
+	t.Run("quorumlock keeps the lock", func(t *testing.T) {
+		t.Parallel()
+		five := startFive(t, redis.Options{})
+		client, err := redlock.New(five.clients, redlock.WithTTL(redsyncExpiry))
+		must(t, err)
+		defer client.Close()
+		var lock *redlock.Lock
+		five.lockAndHang(t, func(name string) (err error) {
+			lock, err = client.Acquire(testenv.Bounded(t), name)
+			return err
+		})
+		mustExtend(t, lock.Until, func() error { return lock.Extend(t.Context()) })
+	})
+}
+
+// mustExtend fails the test unless extend succeeds and moves the end of the lease.
+func mustExtend(t *testing.T, until func() time.Time, extend func() error) {
+	t.Helper()
+	before := until()
+	must(t, extend())
+	if after := until(); !after.After(before) {
+		t.Errorf("the lease ends at %v, want later than %v", after, before)
+	}
+}
+
+// fiveMasters holds five redis-server processes, and a go-redis client for each.
+type fiveMasters struct {
+	masters []*masters.Master
+	clients []redis.UniversalClient
+}
+
+// startFive starts five masters, and creates their clients with the given options.
+func startFive(t *testing.T, options redis.Options) fiveMasters {
+	all, err := masters.Start(t.Context(), masters.Config{Kind: masters.Process, N: 5, Dir: t.TempDir()})
+	must(t, err)
+	five := fiveMasters{masters: all}
+	for _, m := range all {
+		t.Cleanup(func() { must(t, m.Close()) })
+		own := options
+		own.Addr = m.Addr()
+		client := redis.NewClient(&own)
+		t.Cleanup(func() { client.Close() })
+		five.clients = append(five.clients, client)
+	}
+	return five
+}
+
+// lockAndHang takes a lock with acquire, and then stops the first master with SIGSTOP. A grant needs
+// only three masters, so lockAndHang tries new names until all five have the key. That check also
+// leaves each client with an open connection, as in a running service.
+func (f fiveMasters) lockAndHang(t *testing.T, acquire func(name string) error) {
+	testenv.Eventually(t, "all five masters have the key", func() bool {
+		name := rand.Text()
+		lacksKey := func(c redis.UniversalClient) bool { return c.Exists(t.Context(), name).Val() == 0 }
+		return acquire(name) == nil && !slices.ContainsFunc(f.clients, lacksKey)
+	})
+	_, err := f.masters[0].Pause(t.Context())
+	must(t, err)
+}
+
+// lockRedsyncAndHang calls lockAndHang for a mutex of redsync, and returns that mutex.
+func (f fiveMasters) lockRedsyncAndHang(t *testing.T, options ...redsync.Option) (mutex *redsync.Mutex) {
+	var pools []redsyncredis.Pool
+	for _, client := range f.clients {
+		pools = append(pools, goredis.NewPool(client))
+	}
+	f.lockAndHang(t, func(name string) error {
+		mutex = redsync.New(pools...).NewMutex(name, options...)
+		return mutex.Lock()
+	})
+	return mutex
+}
