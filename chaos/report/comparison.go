@@ -18,9 +18,10 @@ func (r Results) comparison(w io.Writer) error {
 	d.section(true, "## What breaks without a check, and which check helps?", checksAbout, markdown(checksTable(g)), bullets(g.missing()))
 	if len(rest.faults) > 0 {
 		d.section(true, "## The scenarios that not every system played", fewerScenarios, markdownWithLegend(scenariosTable(rest)),
-			bullets(rest.missing()), singleAbout)
+			bullets(rest.missing()), when(slices.Contains(rest.faults, "ghost-lock"), ghostLockAbout), singleAbout)
 	}
-	d.section(true, "## Who gets a lock while servers are down?", availabilityAbout, markdown(r.availabilityTable()), failoverAbout)
+	d.section(true, "## Who gets a lock while servers are down?", availabilityAbout, markdown(r.availabilityTable()), failoverAbout,
+		when(slices.Contains(g.schemes, "redsync"), redsyncExtendAbout))
 	d.section(true, "## What does a lock cost?", costAbout, markdown(r.costTable()))
 	d.section(r.settings() != nil, "## How the servers ran for the last two tables", bullets(r.settings()))
 	d.section(true, "## This run", markdown(r.machine()))
@@ -37,6 +38,14 @@ const (
 	singleAbout = "To compare one Redis with five, read redlock-one and redlock, which differ only in the number of masters. single differs " +
 		"in two more things. It does not check how long an acquisition took, which is what pause-in-acquire tests. And it takes its token " +
 		"from INCR, so the token repeats if the master loses its counter."
+	ghostLockAbout = "In ghost-lock, `breaks` does not mean damaged data or two holders: a failed attempt left its key on a master, " +
+		"and that master refuses other clients until the key expires."
+	redsyncExtendAbout = "If one of five masters hangs, a holder that uses the defaults of redsync 4.18.1 and go-redis 9.24 can lose its lock " +
+		"in `Extend`. The other four masters extend the key at once, but `Extend` waits for all five: if a connection to the hung master was " +
+		"open, go-redis gives up only after 10 s or more, and the lease lasts 8 s. redsync keeps the lock if you set `WithFailFast(true)`, or " +
+		"if you set `ContextTimeoutEnabled` in go-redis and give `ExtendContext` a deadline well within the lease. A separate test, " +
+		"[TestExtendWhileOneMasterHangs](../../chaos/peers/extend_test.go), shows the failure, both remedies, and that this project's client " +
+		"keeps its lock under the same fault."
 )
 
 // settings says how the servers ran for the measurements. It returns nil if all were Redis masters.
