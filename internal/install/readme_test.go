@@ -15,6 +15,7 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/live/masters/masterstest"
 	"github.com/quorumlock/quorumlock/internal/postgres"
 	"github.com/quorumlock/quorumlock/internal/testenv"
+	"github.com/quorumlock/quorumlock/redlock/fence"
 )
 
 const checkout = "../.."
@@ -39,18 +40,21 @@ func TestReadmeProgramCompilesAndReportsARefusedWrite(t *testing.T) {
 	t.Setenv("DATABASE_URL", server.URL())
 	all := masterstest.Take(t, masterstest.ProcessOrEmbedded(t), 5, masters.AOFAlways)
 	t.Setenv("REDLOCK_MASTERS", strings.Join(masterstest.URLs(all, ""), ","))
-	_, err = db.Exec(`CREATE TABLE item (name text, stock int, token bigint NOT NULL DEFAULT 0); INSERT INTO item VALUES ('mug')`)
+	_, err = db.Exec(fence.PostgresTable("lock_tokens").CreateStatement())
+	testenv.NoError(t, err)
+	_, err = db.Exec(`CREATE TABLE item (stock int); INSERT INTO item VALUES (10)`)
 	testenv.NoError(t, err)
 
-	for token, want := range map[int64]int{0: 9, 1 << 53: 10} {
-		_, err = db.Exec(`UPDATE item SET stock = 10, token = $1`, token)
-		testenv.NoError(t, err)
+	// After the first sale, a later holder has left its token in the table, so the second sale must fail.
+	for _, wantsError := range []bool{false, true} {
 		said, err := exec.CommandContext(t.Context(), program).CombinedOutput()
 		var stock int
 		testenv.NoError(t, db.QueryRow(`SELECT stock FROM item`).Scan(&stock))
-		if stock != want || (err == nil) != (want == 9) {
-			t.Errorf("after token %d the stock is %d, want %d; the program ended with %v\n%s", token, stock, want, err, said)
+		if stock != 9 || (err != nil) != wantsError {
+			t.Errorf("the stock is %d, want 9; the program ended with %v, want an error: %t\n%s", stock, err, wantsError, said)
 		}
+		_, err = db.Exec(`UPDATE lock_tokens SET token = $1`, int64(1<<53))
+		testenv.NoError(t, err)
 	}
 }
 
@@ -77,6 +81,13 @@ func main() {
 	if err != nil {
 		log.Fatal(err)
 	}
+}
+
+const item = "mug"
+
+func work(ctx context.Context, tx *sql.Tx) error {
+	_, err := tx.ExecContext(ctx, "UPDATE item SET stock = stock - 1")
+	return err
 }
 
 func readme(ctx context.Context, db *sql.DB, urls []string) error {
