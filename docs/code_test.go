@@ -29,7 +29,7 @@ func TestRecipesAreTheCodeThatIsTested(t *testing.T) {
 		}
 	}
 
-	for _, page := range []string{"README.md", "docs/guide/go.md", "docs/operate/token-table.md"} {
+	for _, page := range []string{"README.md", "docs/guide/go.md", "docs/guide/go-recipes.md", "docs/operate/token-table.md"} {
 		blocks := goBlock.FindAllStringSubmatch(read(t, page), -1)
 		if len(blocks) == 0 {
 			t.Errorf("%s has no code", page)

@@ -1,4 +1,4 @@
-// Shop is the example of docs/guide/go.md. Two instances of a service sell five mugs to eight customers who come at the same time.
+// Shop is the example of docs/guide/go-recipes.md. Two instances of a service sell five mugs to eight customers who come at the same time.
 //
 //	go run -C docs/shop .
 //	go test -C docs/shop -v
