@@ -4,6 +4,8 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/quorumlock/quorumlock/redlock/fence"
 )
 
 // explored has the files whose code make test-outside tests, most of it with redlocktest.Explore.
@@ -16,6 +18,8 @@ var (
 	goBlock     = regexp.MustCompile("(?s)```go\n(.*?)```")
 	commentCode = regexp.MustCompile(`(?m)(^//\t.*\n)+`)
 	indentation = regexp.MustCompile(`(?m)^(//)?\t+`)
+
+	tableOfTokens = regexp.MustCompile(`CREATE TABLE IF NOT EXISTS lock_tokens [^;\n]*`)
 )
 
 func TestRecipesAreTheCodeThatIsTested(t *testing.T) {
@@ -48,6 +52,14 @@ func TestRecipesAreTheCodeThatIsTested(t *testing.T) {
 	compare("redlock/doc.go", after(commentCode.FindString(read(t, "redlock/doc.go")), "...\n"))
 	for statement := range strings.SplitSeq(strings.TrimSpace(commentCode.FindString(after(read(t, "redlock/fence/doc.go"), "This is right:"))), "\n") {
 		compare("redlock/fence/doc.go", statement)
+	}
+}
+
+func TestMigrationCreatesTheTableOfTheGuard(t *testing.T) {
+	printed := tableOfTokens.FindString(read(t, "docs/guide/go.md"))
+	want := tableOfTokens.FindString(fence.PostgresTable("lock_tokens").CreateStatement())
+	if printed == "" || printed != want {
+		t.Errorf("docs/guide/go.md has %q, want %q", printed, want)
 	}
 }
 
