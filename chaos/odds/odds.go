@@ -3,7 +3,7 @@
 // The package does no I/O, so it also runs in a browser.
 //
 // A holder extends its lease automatically, and stops working when the lock's context ends. A double run is a job during which another
-// client gets the lock. docs/guide/choosing.md describes the faults, and docs/design/measuring.md the formulas.
+// client gets the lock. docs/guide/odds.md describes the faults, and docs/design/measuring.md the formulas.
 package odds
 
 import (
