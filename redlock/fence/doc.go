@@ -4,11 +4,12 @@
 // prevents this if it remembers the largest token that it has seen, and refuses smaller ones (Kleppmann, "Making the lock safe with
 // fencing"). There are six kinds of guards:
 //
-//   - [Table] protects any transaction in PostgreSQL, MySQL, MariaDB or SQLite, with one call at its start. Begin with this one if
+//   - [Table] protects a whole transaction in PostgreSQL, MySQL, MariaDB or SQLite, with one call at its start. Begin with this one if
 //     your data is in such a database.
+//   - [SQL] is the alternative for a single row in PostgreSQL or SQLite, and [MySQL] for one in MySQL or MariaDB. They keep the token in
+//     a column of that row, and need no transaction.
 //   - [Value] protects a value in memory. [Guard] and [Guards] protect anything else in this process.
 //   - [Redis] protects a value on a Redis server or cluster.
-//   - [SQL] protects the rows of a table in PostgreSQL or SQLite, and [MySQL] those in MySQL or MariaDB.
 //   - [File] protects a file. A script uses it through the commands redlock read and redlock write.
 //   - [Handler] protects HTTP resources in this process. [Require] passes the token on to a store that checks it. A client uses
 //     [Transport] and [Refused].
