@@ -4,7 +4,7 @@
 //	go test -C docs/shop -v
 //
 // The stock is in a temporary SQLite file, whose driver needs a C compiler. The locks are on the masters in REDLOCK_MASTERS. Without that
-// variable, the shop starts five stand-ins in its own process.
+// variable, the shop starts three stand-ins in its own process.
 package main
 
 import (
@@ -35,7 +35,7 @@ func main() {
 
 func run(ctx context.Context, out io.Writer, masters string, opts ...redlock.Option) error {
 	urls := strings.FieldsFunc(masters, func(r rune) bool { return r == ',' })
-	for masters == "" && len(urls) < 5 {
+	for masters == "" && len(urls) < 3 {
 		master, err := miniredis.Run()
 		if err != nil {
 			return err
