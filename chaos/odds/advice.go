@@ -19,8 +19,7 @@ type Advice struct {
 const ProtectsData = dataQuestion
 
 // Survival tells the numbers of masters apart. The README has the same words.
-const Survival = "Three masters go on while one is down, and five while two are down. " +
-	"It takes six to also survive one that loses its data or has a wrong clock."
+const Survival = "To go on without one server, take three masters; five go on without two."
 
 const verdictCase = "For your numbers"
 
