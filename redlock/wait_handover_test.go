@@ -286,9 +286,15 @@ func TestListenerChangesNoHandover(t *testing.T) {
 
 func TestDocumentedRightsLeaveNothingInTheACLLog(t *testing.T) {
 	c := startServers(t, 1)
-	_, rules, _ := strings.Cut(readFile(t, "../docs/operate/masters.md"), "ACL SETUSER locks")
-	rules, _, _ = strings.Cut(rules, "\n\n")
-	c.run("ACL SETUSER locks" + strings.NewReplacer("'", "", "\\\n", "").Replace(rules))
+	pages := []string{"masters.md"}
+	if version := c.direct[0].InfoMap(bounded(t), "server").Item("Server", "redis_version"); strings.HasPrefix(version, "6.") {
+		pages = append(pages, "masters-reference.md") // has the further rights that keep the log of Redis 6.2 empty
+	}
+	for _, page := range pages {
+		_, rules, _ := strings.Cut(readFile(t, "../docs/operate/"+page), "ACL SETUSER locks")
+		rules, _, _ = strings.Cut(rules, "\n\n")
+		c.run("ACL SETUSER locks" + strings.NewReplacer("'", "", "\\\n", "").Replace(rules))
+	}
 	holder, waiter := c.connectAs("locks:PASSWORD"), c.connectAs("locks:PASSWORD")
 	l := take(t, holder, "order:1")
 	next := acquiring(bounded(t), waiter.Acquire, "order:1")

@@ -25,6 +25,13 @@ func TestManualMakesAUserThatDoctorAccepts(t *testing.T) {
 		execute(env, append(doctor, "--key=order:1")...).want(t, exitHealthy, "the masters are fine")
 		execute(env, "run", "--key=order:1", longTTL, "true").want(t, 0)
 		execute(env, "run", "--key=invoice", longTTL, "true").want(t, exitNoQuorum)
+		for key, kind := range map[string]string{"--key=order:slots": "--slots=2", "--key=order:readers": "--shared"} {
+			execute(env, append(doctor, key, kind)...).want(t, exitHealthy, "the masters are fine")
+			execute(env, "run", key, kind, longTTL, "true").want(t, 0)
+		}
+		execute(env, "run", "--key=order:job", "--min-hold=1h", longTTL, "true").want(t, 0)
+		execute(env, "status", "order:job").want(t, 0, "minimum hold")
+		execute(env, "revoke", "order:job", "--finished").want(t, 0)
 	}
 }
 
