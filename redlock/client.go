@@ -68,17 +68,44 @@ type Client struct {
 	retriers []releaseRetrier
 }
 
-// New returns a client for the given masters. The masters must be independent: none may be a
-// replica of another. All clients of a lock must use the same masters, in any order. A server that
-// is given twice has one vote.
-//
-// New refuses a [redis.Ring], a [redis.MultiDBClient] and a cluster that is given twice, even
-// inside a wrapper. It does not change the go-redis clients, and does not depend on their timeouts
-// and retries. New cannot see the option ReplicaOnly of a failover client, but [Client.Check]
-// reports such a master as unfit.
+// New returns a client that locks through your own go-redis clients. If you have only the masters'
+// URLs, call [Connect] instead. Each go-redis client counts as one master with one vote. The masters
+// must be independent: none may be a replica of another. All clients of a lock must use the same
+// masters, in any order. A server that is given twice has one vote.
 //
 // New sends nothing to the masters, so call [Client.Start] or [Client.Check] to find out whether
-// they work. The caller must close the go-redis clients. Errors match ErrInvalid.
+// they work. New does not change the go-redis clients, and does not depend on their timeouts and
+// retries. Close the [Client] first and your go-redis clients last, because the Client may still be
+// using their connections. Errors match ErrInvalid.
+//
+// These go-redis clients work:
+//
+//   - A client from [redis.NewClient] is the best choice, because the lock needs the fewest commands
+//     with it. If you pass an AutoPipeliner, the lock uses the client behind it.
+//   - Your own wrapper around a client works, but the lock then makes one script call for each
+//     request instead of one for many requests.
+//   - A client from [redis.NewFailoverClient] (Sentinel) works, but a failover can lose locks. New
+//     cannot see the option ReplicaOnly, but [Client.Check] reports such a master as unfit.
+//   - A client from [redis.NewClusterClient] works, with the same risk in a failover. You may let it
+//     read from replicas, because it still sends every script to the shard's master.
+//
+// These go-redis clients do not work:
+//
+//   - New refuses a [redis.Ring] and a [redis.MultiDBClient], even inside a wrapper, because they
+//     move a lock to another server when one server fails.
+//   - Two clients for the same cluster do not work, because the cluster has only one vote. New
+//     refuses the clients if they share an address, even inside a wrapper. If they do not,
+//     [Client.Check] refuses them.
+//   - A plain client, or a URL, for one node of a cluster is unfit if the cluster has several shards,
+//     because one node has the keys of only some locks.
+//
+// On a cluster, all keys of a lock must be on the same shard. The client normally takes care of
+// that. But if a lock's name contains "}", the name must have a complete hash tag, as in
+// "{order}:1". [Client.Check] inspects only one server of a cluster, so verify the settings of the
+// other servers yourself.
+//
+// For advice on pools, timeouts and hooks, see
+// https://github.com/quorumlock/quorumlock/blob/main/docs/operate/masters-reference.md#options-and-hooks.
 func New(masters []redis.UniversalClient, opts ...Option) (*Client, error) {
 	var servers []transport.Master
 	for i, client := range masters {
