@@ -39,8 +39,9 @@ describe = for target in $(1); do printf '  %-18s%s\n' "$$target" "$$(sed -n "s/
 help: ## list the targets
 	@echo 'make TARGET [NAME=value ...]'
 	@echo
-	@$(call describe,chaos odds play properties replay test up down)
-	@printf '\nMore of the harness:\n'; $(call describe,search soak spotcheck bench)
+	@echo 'To begin, you need only these four:'; $(call describe,chaos odds up test)
+	@printf '\nAfter make up:\n'; $(call describe,down)
+	@printf '\nMore of the harness:\n'; $(call describe,play properties replay search soak spotcheck bench)
 	@printf '\nMore tests:\n'; $(call describe,test-all test-long test-outside test-containers test-playground test-full test-race test-servers test-install slow-tests)
 	@printf '\nFor maintainers:\n'; $(call describe,results images pin help)
 	@printf '\nVariables:\n'

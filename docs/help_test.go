@@ -12,7 +12,7 @@ import (
 	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
-func TestMakeHelpShowsEightTargetsFirstAndEachTargetOnce(t *testing.T) {
+func TestMakeHelpShowsFourTargetsFirstAndEachTargetOnce(t *testing.T) {
 	testenv.Program(t, "make")
 	cmd := exec.CommandContext(t.Context(), "make", "--no-print-directory", "-C", "..", "help")
 	cmd.Env = append(os.Environ(), "MAKEFLAGS=")
@@ -28,7 +28,7 @@ func TestMakeHelpShowsEightTargetsFirstAndEachTargetOnce(t *testing.T) {
 	}
 	const row = `(?m)^  ([a-z-]+)\b`
 	first := targets(row, strings.Split(string(help), "\n\n")[1])
-	if want := strings.Fields("chaos odds play properties replay test up down"); !slices.Equal(first, want) {
+	if want := strings.Fields("chaos odds up test"); !slices.Equal(first, want) {
 		t.Errorf("make help begins with %q, want %q", first, want)
 	}
 	shown, described := targets(row, string(help)), targets(`(?m)^([a-z-]+):.*## `, string(makefile))
