@@ -77,9 +77,9 @@ func (s *settings) checkTimeout() diagnosis.MasterTimeout {
 	return diagnosis.MasterTimeout(s.masterTimeout)
 }
 
-// learnFrom keeps two results of a master's check. The master's time lets the client propose even
-// its first token without relying on its own wall clock. Whether the master evicts keys may later
-// explain a lost lock.
+// learnFrom stores two results of a master's check. One is the master's time, so that the client
+// need not rely on its own wall clock for its first token. The other is whether the master evicts
+// keys, which may later explain a lost lock.
 func (c *Client) learnFrom(master int, m MasterHealth) {
 	if !m.Reachable {
 		return
@@ -92,9 +92,9 @@ func (c *Client) learnFrom(master int, m MasterHealth) {
 	}
 }
 
-// addEviction names eviction as a possible cause if a master has refused an extension or a release
-// because it no longer has the holder's key, and the last check found that this master may evict
-// keys. Otherwise it returns refusal unchanged.
+// addEviction adds to a master's refusal that the master may have evicted the key. It does so only
+// if an extension or a release has found the holder's key missing, and the last check has shown
+// that this master may evict keys. Otherwise it returns refusal unchanged.
 func (r *round) addEviction(master int, refusal error) error {
 	answer := r.Votes[master].Answer
 	holds := r.Op == transport.OpExtend || r.Op == transport.OpRelease
@@ -508,9 +508,10 @@ type recentFinding struct {
 	at time.Time
 }
 
-// screen looks in a master's reply for the value of a client whose masters do not fit, and reports
-// such a client. If the value leaves that open, and has made the master refuse a holder, screen
-// starts to watch the key. It does not block.
+// screen checks whether a master's reply shows the key of a client whose masters or quorum do not
+// fit this client's, and reports such a client. If the key's value does not settle that, and the
+// master has refused a holder because of this key, screen starts to watch the key. It does not
+// block.
 func (o *otherLists) screen(r *round, reply *transport.Reply) {
 	showsNoHolder := reply.Holder == "" && reply.Survey == nil
 	if o.list == nil || showsNoHolder {
@@ -532,9 +533,9 @@ func (o *otherLists) screen(r *round, reply *transport.Reply) {
 	}
 }
 
-// watch finds out in the background whether the other client's key, which a holder has met on a
-// master, is only left over or belongs to a second holder. A second holder shows itself when it
-// extends its key, so the watch may take as long as a lease.
+// watch runs after a holder has met another client's key on a master. It finds out in the
+// background whether that key is only left over, or belongs to a second holder. A second holder
+// shows itself by extending its key, so the watch may take as long as a lease.
 func (o *otherLists) watch(r *round) {
 	key := transport.SlotKey(r.Name, int(r.Slot))
 	o.mu.Lock()

@@ -249,8 +249,9 @@ func (c initializer) mark(ctx context.Context, args func(master int) []any) []ma
 	return all
 }
 
-// floor returns the largest token of the marked masters. It returns an error if too few masters
-// have shown their markers to rule out a larger token on another master.
+// floor returns the largest token that the masters with a marker have counted, from which the new
+// markers start. It returns an error if too few masters have shown a marker, because another master
+// may then have a larger token.
 func (c initializer) floor(ctx context.Context, all []marking, first bool) (floor Token, err error) {
 	need := quorum.Majority(len(all))
 	if first {

@@ -70,10 +70,9 @@ type notRunError struct{ error }
 
 func (e notRunError) Unwrap() []error { return []error{e.error, ErrNotRun} }
 
-// withoutOutcome returns an error that matches everything that err matches, except ErrNotRun and
-// ErrFinishedLate. If err matches one of those two, it comes from another call of Do, as the
-// function's result or as the cause of a context, and would mislead the caller of this Do. Any
-// other error is returned unchanged.
+// withoutOutcome hides ErrNotRun and ErrFinishedLate in err, and leaves all else that err matches.
+// If err matches one of the two, it comes from another call of Do, as the function's result or as
+// the cause of a context. The caller of this Do would mistake it for the outcome of its own call.
 func withoutOutcome(err error) error {
 	if errors.Is(err, ErrNotRun) || errors.Is(err, ErrFinishedLate) {
 		return &otherCallError{err}
@@ -248,7 +247,8 @@ func (e *QuorumError) Reasons() []string {
 // blamesHolder reports whether the operation failed because another client has the lock.
 func (e *QuorumError) blamesHolder() bool { return e.kind == ErrHeld || e.kind == ErrLost }
 
-// repeats reports whether the reason of a master only says that Owner has the lock.
+// repeats reports whether a master's reason only repeats what the error says anyway: that Owner has
+// the lock.
 func (e *QuorumError) repeats(node *MasterError) bool {
 	held, ok := node.Err.(*heldError)
 	return ok && e.blamesHolder() && held.owner == e.Owner
@@ -277,9 +277,9 @@ func (e *QuorumError) rejoinsIn() time.Duration {
 	return left[missing-1]
 }
 
-// needsOperator reports whether no quorum can grant until an operator has repaired a master. A key
-// with data of another type counts as such a fault only if lasted says that the failures have gone
-// on for a while, because another program may be about to delete the key.
+// needsOperator reports whether no quorum can grant a lock until an operator has repaired a master.
+// lasted says that the failures have gone on for a while. Only then does a key with data of another
+// type count as such a fault, because another program may be about to delete that key.
 func (e *QuorumError) needsOperator(lasted bool) bool {
 	return e.blockedBy(func(err error) bool {
 		mayPass := !lasted && transport.CauseOf(err) == transport.CauseWrongType
@@ -294,8 +294,8 @@ func isPermanent(err error) bool {
 	return cause == transport.CauseClosed || cause == transport.CauseCrossSlot
 }
 
-// blockedBy reports whether so many masters have an error for which matches returns true that the
-// other masters cannot form a quorum.
+// blockedBy reports whether the masters whose errors satisfy matches are so many that the other
+// masters cannot form a quorum.
 func (e *QuorumError) blockedBy(matches func(error) bool) bool {
 	refused := 0
 	for _, err := range e.Errors.WrappedErrors() {

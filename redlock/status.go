@@ -49,9 +49,10 @@ func (c *Client) Status(ctx context.Context, name string, opts ...Option) (Statu
 	return status, status.err()
 }
 
-// givenOptions returns the settings that opts set, for a call that takes only some options. The
-// function allowed must clear the settings that the call takes. If any other setting is left,
-// givenOptions returns an ErrInvalid with the text refusal.
+// givenOptions applies opts to empty settings, for a call that accepts only some options. The
+// function allowed must reset the settings that the call accepts. If any setting remains, the call
+// has got another option, and givenOptions returns an ErrInvalid whose text is the argument
+// refusal.
 func givenOptions(opts []Option, refusal string, allowed func(*settings)) (given settings, err error) {
 	for _, opt := range opts {
 		if opt.set != nil {
@@ -422,9 +423,9 @@ func (r *statusRead) lastSlot(ctx context.Context) (last int) {
 }
 
 // lastReadableSlot does the work of lastSlot for a Redis user that may only run GET, or may read
-// only some slots. It reads the slots in batches that grow fourfold, and stops after a batch that
-// ends in a denied key. That keeps the number of denied commands small, because the masters write
-// each of them to their ACL LOG.
+// only some slots. It reads the slots in batches, each four times as large as the one before, and
+// stops if a batch ends with a denied key. It avoids further denied commands because the masters
+// write each one to their ACL LOG.
 func (r *statusRead) lastReadableSlot(ctx context.Context) (last int) {
 	const growth = 4
 	for from, denied := 1, false; from < MaxSlots && !denied; from *= growth {

@@ -199,7 +199,8 @@ func JoinTraces(traces ...*Trace) *Trace {
 // A beginning is the type of the callback Acquiring.
 type beginning = func(context.Context, string) func(Token, error)
 
-// bothBegin joins two callbacks Acquiring, and the functions that they return.
+// bothBegin returns a [Trace].Acquiring callback that calls f and g. The function that this
+// callback returns calls the functions that f and g have returned.
 func bothBegin(f, g beginning) beginning {
 	if f == nil || g == nil {
 		return either(f, g, f == nil)
