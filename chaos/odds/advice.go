@@ -18,8 +18,14 @@ type Advice struct {
 // ProtectsData is the case of the advice about guards.
 const ProtectsData = dataQuestion
 
-// Survival tells the numbers of masters apart. The README has the same words.
-const Survival = "To go on without one server, take three masters; five go on without two."
+// howManyMasters tells the numbers of masters apart. The README has the same words.
+const howManyMasters = "To go on without one server, take three masters; five go on without two."
+
+// Survival compares numbers of masters. Its second sentence is about a setup that also goes on while two masters are down.
+//
+// Deprecated: The advice does not use this text. Read [Advice].Why instead.
+const Survival = "Three masters go on while one is down, and five while two are down. " +
+	"It takes six to also survive one that loses its data or has a wrong clock."
 
 const verdictCase = "For your numbers"
 
@@ -181,7 +187,7 @@ func (n Numbers) aboutGoingOn(c choice) Advice {
 		if failover := n.chooseFor(AfterFailover); !failover.byCost() && !failover.needsSettings {
 			a.Take += fmt.Sprintf(" If you already run Sentinel or a managed Redis, and locking can wait about %s for its failover, keep it.", roughly(n.failover()))
 		}
-		a.Why = Survival
+		a.Why = howManyMasters
 	}
 	return a
 }

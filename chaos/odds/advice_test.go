@@ -20,7 +20,7 @@ func TestAdviceFollowsFromTheAnswers(t *testing.T) {
 		address, verdict string
 		has, lacks       []string // in the rest of the advice
 	}{
-		{"", "One Redis if locking may stop while its server is down, otherwise " + three, []string{"conditional update", Survival}, nil},
+		{"", "One Redis if locking may stop while its server is down, otherwise " + three, []string{"conditional update", howManyMasters}, nil},
 		{"preset=hot,data=database,go-on=yes", "No Redis:", []string{"FOR UPDATE"}, []string{"masters", "appendfsync"}},
 		{"preset=hot,data=yes,go-on=yes", three, []string{"80 % of the time", "Each fsync"}, nil},
 		{"preset=cron,data=no,go-on=no", "One Redis.", []string{"TryAcquire", "WithMinHold(30*time.Second)", "WithAutoExtend(2*time.Hour)"}, []string{"appendfsync"}},
@@ -193,9 +193,9 @@ func TestAdviceSaysIfAFailoverIsCheaperOnlyWithItsSettings(t *testing.T) {
 	})
 }
 
-func TestSurvivalStandsInTheREADME(t *testing.T) {
+func TestHowManyMastersStandsInTheREADME(t *testing.T) {
 	readme, err := os.ReadFile("../../README.md")
-	if err != nil || !strings.Contains(sentences(string(readme)), Survival) {
-		t.Errorf("%v; the README lacks: %s", err, Survival)
+	if err != nil || !strings.Contains(sentences(string(readme)), howManyMasters) {
+		t.Errorf("%v; the README lacks: %s", err, howManyMasters)
 	}
 }
