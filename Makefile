@@ -51,7 +51,7 @@ help: ## list the targets
 	@echo 'PEERS=all, or names separated by commas, plays them with the locks of other libraries and systems;'
 	@echo 'PAUSES=10m measures the pauses of an idle process for that long, and then those of a busy one;'
 	@echo 'odds and chaos take PRESET=jobs|cron|leader|records|hot, your answers DATA=no|database|yes|unguarded GO_ON=no|failover|yes|two COST=50,'
-	@echo 'and your numbers, such as LEASE=30s WORK=2s RATE=6/min NAMES=1 CLIENTS=4 PAUSE=1min (docs/guide/choosing.md has all);'
+	@echo 'and your numbers, such as LEASE=30s WORK=2s RATE=6/min NAMES=1 CLIENTS=4 PAUSE=1min (docs/guide/odds.md has all);'
 	@echo 'odds takes SIMULATE=1, which checks the formulas for your numbers in the simulation;'
 	@echo 'soak takes MINUTES=, NODES=, SCHEME=redlock, GUARD=reads+writes, CLIENTS=8, SEED= and OUT=;'
 	@echo 'search takes SCHEME=, FAULT=, GUARD=, WORKLOAD=, SCHEDULES=, TIME=1h, SEED=, SHARD=i/n and OUT=; replay takes'
