@@ -59,3 +59,24 @@ func stringIn(node ast.Node) (text string) {
 	}
 	return text
 }
+
+// The programs and reports of these releases cannot change, so the pages must keep these addresses.
+func TestAddressesThatReleasesPrintStillExist(t *testing.T) {
+	for _, address := range []string{
+		"RESULTS.md",
+		"docs/design/measuring.md#the-odds",
+		"docs/design/proofs/tokens.md",
+		"docs/guide/choosing.md",
+		"docs/harness/running.md#other-libraries-and-systems",
+		"docs/harness/search.md#what-the-search-draws",
+		"docs/harness/your-lock.md",
+		"docs/operate/changing-masters.md",
+		"docs/operate/stuck.md",
+		"docs/results/claims.md",
+		"docs/results/comparison.md#what-does-a-lock-cost",
+		"docs/results/comparison.md#who-gets-a-lock-while-servers-are-down",
+		"docs/results/tables.md",
+	} {
+		resolve(t, "version 0.5 or 0.6", address)
+	}
+}
