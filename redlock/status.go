@@ -180,8 +180,8 @@ type Holder struct {
 	// Kind says whether the holder is a writer, a reader, or the data of another program.
 	Kind HolderKind
 
-	// Owner is the holder's name; see [WithOwner]. It is "" for another program, and for a client
-	// of version 0.1.
+	// Owner is the holder's name; see [WithOwner]. It is "" for another program, and for a client that
+	// records no owner.
 	Owner string
 
 	// Slot is the slot that the holder has. It is 0 for a lock without slots.

@@ -16,7 +16,7 @@ import (
 //go:embed page/picture.svg.tmpl
 var pictureTemplate string
 
-// Picture writes the SVG that opens the README and the results: the timeline of the scenario gc-pause on five masters, without a guard.
+// Picture writes the SVG of the README and the results: the timeline of the scenario gc-pause on five masters, without a guard.
 func Picture(w io.Writer, stories []Story) error {
 	i := slices.IndexFunc(stories, func(s Story) bool {
 		isPause := s.World == Live && s.Fault == "gc-pause" && s.Scheme == five && s.Guard == chaos.NoGuard

@@ -27,7 +27,7 @@ func run(ctx context.Context) error {
 		return err
 	}
 	defer db.Close()
-	// One call is one transaction, so several instances can start at the same time.
+	// Both statements run in one transaction, so several instances can start at the same time.
 	create := strings.Join([]string{
 		tokens.CreateStatement(), // the table of the guard
 		`CREATE TABLE IF NOT EXISTS mug_sale (number BIGINT NOT NULL)`,
