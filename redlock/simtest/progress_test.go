@@ -449,7 +449,7 @@ func (r *run) judgeLoad(l *lock, waiters []*call) {
 			w.requests[way] = link.Requests(l.name)
 			cleanUp := 2 * max(c.ttl, c.MinHold) // for so long, a client repeats the releases of attempts that got no answer
 			if n, counted := before[way]; counting && counted && r.sound(master, r.now()-cleanUp) {
-				rate, allowed := float64(w.requests[way]-n)/window.Seconds(), r.allowedRate(l, c)+burst/window.Seconds()
+				rate, allowed := float64(w.requests[way]-n)/window.Seconds(), r.allowedRate(l, c, waiters)+burst/window.Seconds()
 				r.check(waitersAreQuiet, rate <= allowed, l.name, "%v sends %.1f requests a second to master %d; allowed: %.1f", c.process, rate, master, allowed)
 			}
 		}
@@ -457,7 +457,7 @@ func (r *run) judgeLoad(l *lock, waiters []*call) {
 }
 
 // allowedRate returns how many requests per second the client of a waiter may send for the lock.
-func (r *run) allowedRate(l *lock, c *call) float64 {
+func (r *run) allowedRate(l *lock, c *call, waiters []*call) float64 {
 	const few = 4
 	period, others := time.Second, 0.0
 	for i, caller := range r.plan.Callers {
@@ -478,7 +478,8 @@ func (r *run) allowedRate(l *lock, c *call) float64 {
 	}
 	// The holder of each further slot has a lease of its own, whose end the waiter may poll twice a TTL.
 	rate := float64(few+2*(c.slots()-1))/period.Seconds() + others
-	if getsNoMessage := c.process.NoMessages || ownerOf(l.watch.blocker) == "" || !r.heldByQuorum(l, c); getsNoMessage {
+	seesHolder := r.heldByQuorum(l, c) && !awaitsWriterWithOtherMasters(c, waiters)
+	if getsNoMessage := c.process.NoMessages || ownerOf(l.watch.blocker) == "" || !seesHolder; getsNoMessage {
 		const backoffsPerLongest = 3 // two on average, because a backoff is random
 		rate += backoffsPerLongest / c.process.retry().Seconds()
 		if c.process.NoMessages { // it asks for the lock instead of polling it, and then releases it on the masters that have not answered yet
@@ -486,6 +487,20 @@ func (r *run) allowedRate(l *lock, c *call) float64 {
 		}
 	}
 	return rate
+}
+
+// awaitsWriterWithOtherMasters reports whether a reader waits together with a writer that lacks one of
+// the reader's masters, as during a change of the masters. The present readers do not keep a reader
+// out, only the writer's ticket does. So the reader may see no quorum that refuses it.
+func awaitsWriterWithOtherMasters(c *call, waiters []*call) bool {
+	return c.Shared && slices.ContainsFunc(waiters, func(other *call) bool {
+		for master := range c.process.links {
+			if !other.Shared && other.process.links[master] == nil {
+				return true
+			}
+		}
+		return false
+	})
 }
 
 // heldByQuorum reports whether a waiter can see that the lock has a holder.
