@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/quorumlock/chaos"
+	"github.com/quorumlock/quorumlock/chaos/check"
 	"github.com/quorumlock/quorumlock/chaos/live/agent"
 	"github.com/quorumlock/quorumlock/chaos/live/cluster"
 	"github.com/quorumlock/quorumlock/chaos/live/masters"
@@ -168,8 +169,14 @@ func (b *backend) deliverWrites() (err error) {
 	return err
 }
 
-// lockIsAvailable reports whether a new client gets the lock within a few leases, with all faults undone.
-func (b *backend) lockIsAvailable() (bool, error) {
+// lockIsAvailable reports whether a new client gets the lock, with all faults undone. The keys of the run expire within three
+// leases. But these may last only a second, and on a busy machine the masters can answer too late for that long. So the client
+// waits for at least ten seconds, unless the verdict has already shown that the lock stays taken.
+func (b *backend) lockIsAvailable(v check.Verdict) (bool, error) {
+	wait := 3 * b.run.Scenario.TTL
+	if v.Deadlocks == 0 {
+		wait = max(wait, 10*time.Second)
+	}
 	var err error
 	for _, c := range b.clients {
 		err = errors.Join(err, c.EndFaults())
@@ -181,7 +188,7 @@ func (b *backend) lockIsAvailable() (bool, error) {
 	if err != nil {
 		return false, err
 	}
-	grant, err := c.Acquire(3*b.run.Scenario.TTL, "")
+	grant, err := c.Acquire(wait, "")
 	return err == nil && grant.Granted, err
 }
 

@@ -88,7 +88,7 @@ func Play(ctx context.Context, r Run) (result Result, err error) {
 		result.Logs = b.logs()
 	}
 	if result.Err == nil {
-		result.Available, err = b.lockIsAvailable()
+		result.Available, err = b.lockIsAvailable(result.Verdict)
 	}
 	if errors.Is(err, external.ErrProgram) { // the other runs go on
 		record.Record(chaos.Event{Kind: chaos.Said, Text: "no client gets the lock after the run: " + err.Error()})
