@@ -6,7 +6,7 @@ replace github.com/quorumlock/quorumlock => ../..
 
 require (
 	github.com/alicebob/miniredis/v2 v2.40.0
-	github.com/quorumlock/quorumlock v0.0.0-20261229074057-77458d4eac05
+	github.com/quorumlock/quorumlock v0.0.0-20261229082238-9ff5250b4e31
 	github.com/mattn/go-sqlite3 v1.14.53
 )
 

@@ -5,7 +5,7 @@ go 1.26.0
 replace github.com/quorumlock/quorumlock => ../..
 
 require (
-	github.com/quorumlock/quorumlock v0.0.0-20261229074057-77458d4eac05
+	github.com/quorumlock/quorumlock v0.0.0-20261229082238-9ff5250b4e31
 	github.com/caddyserver/certmagic v0.25.6
 	go.uber.org/zap v1.28.0
 )
