@@ -33,13 +33,13 @@ var examples = []example{
 		r.Meta, r.Comparison = others.Meta, &others
 		return r, nil
 	}},
-	{"comparison", "terminal.txt results.md page.txt", func() (Results, []Story) {
+	{"comparison", "terminal.txt results.md", func() (Results, []Story) {
 		r := comparison()
 		r.Meta.Missing = "consul (no consul on PATH)"
 		r.Locks[slices.IndexFunc(r.Locks, func(l Lock) bool { return l.System == "etcd" })].Measured = "etcd ran with its defaults."
 		return r, nil
 	}},
-	{"one-scenario", "terminal.txt page.txt", func() (Results, []Story) {
+	{"one-scenario", "terminal.txt", func() (Results, []Story) {
 		r, stories := fixtureOf(1, 0)
 		r.Meta.Partial, r.Table, r.Measures = "the run was limited to the scenario gc-pause", nil, nil
 		r.Cells = r.Cells[:2*len(fixtureGuards)]
@@ -48,7 +48,7 @@ var examples = []example{
 		}
 		return r, stories
 	}},
-	{"search", "terminal.txt results.md page.txt", cells(
+	{"search", "terminal.txt results.md", cells(
 		Cell{World: Sim, Fault: "client-pause", Scheme: five, Guard: chaos.GuardWrites, Verdict: chaos.Holds, Expected: chaos.Holds},
 	)},
 	{"matrix", "matrix.md", cells(
@@ -57,12 +57,12 @@ var examples = []example{
 		Cell{World: Sim, Fault: "client-pause", Scheme: "setnx", Guard: chaos.NoGuard, Verdict: chaos.Holds, Expected: chaos.Holds},
 		Cell{World: Sim, Fault: "master-hang", Scheme: base, Guard: chaos.NoGuard, Verdict: chaos.Holds, Expected: chaos.Breaks},
 	)},
-	{"unexpected", "terminal.txt tables.md page.txt", cells(cell(chaos.Holds, chaos.Breaks))},
+	{"unexpected", "terminal.txt tables.md", cells(cell(chaos.Holds, chaos.Breaks))},
 	{"other-resource", "terminal.txt tables.md", cells(
 		Cell{World: Live, Fault: "gc-pause/redis", Resource: "redis", Scheme: five, Guard: chaos.NoGuard, Verdict: chaos.Breaks, Expected: chaos.Breaks},
 		Cell{World: Live, Fault: "a|b", Scheme: five, Guard: chaos.NoGuard, Verdict: chaos.Holds, Expected: chaos.Holds},
 	)},
-	{"unguarded", "terminal.txt results.md tables.md page.txt", cells(
+	{"unguarded", "terminal.txt results.md tables.md", cells(
 		Cell{World: Live, Fault: "gc-pause", Scheme: base, Guard: chaos.GuardReadsWrites, Verdict: chaos.Breaks},
 		Cell{World: Live, Fault: "gc-pause", Scheme: base, Guard: chaos.GuardCAS, Verdict: chaos.Holds},
 		Cell{World: Live, Fault: "late-extend", Scheme: "blind-del", Guard: chaos.NoGuard, Verdict: chaos.Breaks, Overlaps: 1},
