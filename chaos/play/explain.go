@@ -29,7 +29,11 @@ const (
 	oldToken     = " But client 2 has used a larger token, so the database refuses the write of client 1."
 	clockOnOne   = "The clock jumps past the lease, so the only key expires early, and client 2 gets the lock."
 	emptyOnOne   = "The server restarts without the only key, so client 2 gets the lock while client 1 still has time left."
-	fourOthers   = "The four other masters still have the key, so client 2 gets no majority."
+	onlyWrites   = "Client 1 writes after client 2 has read, but before client 2 writes. The tokens of the writes are in order, so the database accepts both. It must check reads too."
+	lateWrite    = "Client 1 sends its write in time, but the network delivers it after the lease, and after the write of client 2."
+	failsOver    = "The replica that takes over lacks the key, so client 2 gets the lock."
+	sameToken    = " A wrong clock has pushed the counter ahead, so no clock can make up for its lost step. Both clients get the same token, and the database accepts both."
+	onlyServer   = "No client gets the lock until the only server is back."
 	onlyC        = "A partition leaves the clients only master C in common. "
 	checksTime   = "client checks the time after the replies, so client 1 sees that its lease is over, and does not take the lock."
 	notNeeded    = " Fencing is not needed here."
@@ -37,34 +41,20 @@ const (
 )
 
 // explanations has a text for each column of the overview.
-var explanations = map[story][3]string{
-	{scenario: "gc-pause"}: {pausedOnOne, pausedOnFive, "The lease still ends while client 1 is paused." + oldToken},
-	{scenario: "gc-pause-before-write-of-2"}: {pausedOnOne, pausedOnFive,
-		"Client 2 has only read so far. The database checks the tokens of reads too, so it knows the larger token, and refuses the write of client 1."},
-	{"gc-pause-before-write-of-2", chaos.GuardWrites}: {pausedOnOne, pausedOnFive,
-		"Client 1 writes after client 2 has read, but before client 2 writes. The tokens of the writes are in order, so the database accepts both. " +
-			"It must check reads too."},
-	{scenario: "delayed-write"}: {
-		"Client 1 sends its write in time, but the network delivers it after the lease, and after the write of client 2.",
-		"Five masters do not help: the write never passes them, and the network delivers it after the lease.",
-		"The write still arrives after the lease." + oldToken},
+var explanations = map[story][4]string{
+	{scenario: "gc-pause"}:                            {pausedOnOne, pausedOnFive, pausedOnOne + oldToken, pausedOnOne + oldToken},
+	{"gc-pause-before-write-of-2", chaos.GuardWrites}: {pausedOnOne, pausedOnFive, onlyWrites, onlyWrites},
+	{scenario: "delayed-write"}:                       {lateWrite, lateWrite, lateWrite + oldToken, lateWrite + oldToken},
 	{scenario: "pause-in-acquire"}: {
 		"This project's " + checksTime + " A plain SET NX has no such check.",
 		"Kleppmann expects two holders here. But a Redlock " + checksTime,
-		"A Redlock " + checksTime + notNeeded},
-	{scenario: "clock-jump-alone"}: {clockOnOne,
-		"The key expires early on master A. " + fourOthers, "The key expires early on master A. " + fourOthers + notNeeded},
+		"This project's " + checksTime + notNeeded, "A Redlock " + checksTime + notNeeded},
 	{scenario: "clock-jump"}: {clockOnOne,
-		onlyC + "Its clock jumps and its key expires early, so client 2 gets a majority too. It takes both faults to break Redlock.",
-		onlyC + "Its clock jumps, so both clients get a majority." + oldToken},
-	{scenario: "crash-alone"}: {emptyOnOne,
-		"Master A restarts without the key. " + fourOthers, "Master A restarts without the key. " + fourOthers + notNeeded},
+		onlyC + "Its clock jumps and its key expires early, so client 2 gets a majority too.",
+		clockOnOne + oldToken, onlyC + "Its clock jumps, so both clients get a majority." + oldToken},
 	{scenario: "crash-no-persistence"}: {emptyOnOne,
-		onlyC + "It restarts without the key, so client 2 gets a majority too. It takes both faults to break Redlock.",
-		onlyC + "It restarts without the key, so both clients get a majority." + oldToken},
-	{scenario: "crash-after-wrong-clock"}: {emptyOnOne,
-		onlyC + "It restarts without the key, so client 2 gets a majority too. Its wrong clock matters only for the tokens.",
-		onlyC + "Its wrong clock has pushed the counters ahead of the time, so no clock can replace the counter that it loses when it restarts. " +
-			"Both clients get the same token, and the database accepts both."},
-	{scenario: overview.ServerDown}: {"No client gets the lock until the only server is back.", fourAreUp, fourAreUp + notNeeded},
+		onlyC + "It restarts without the key, so client 2 gets a majority too.",
+		emptyOnOne + oldToken, onlyC + "It restarts without the key, so both clients get a majority." + oldToken},
+	{scenario: "failover-after-wrong-clock"}: {failsOver, onlyC + failsOver, failsOver + sameToken, onlyC + failsOver + sameToken},
+	{scenario: overview.ServerDown}:          {onlyServer, fourAreUp, onlyServer + notNeeded, fourAreUp + notNeeded},
 }

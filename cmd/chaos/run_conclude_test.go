@@ -66,7 +66,7 @@ func TestConcludeEndsWithTheTableAndPrintsFormulasOnlyForNumbers(t *testing.T) {
 		before, after, _ := strings.Cut(said.String(), "Compiling its playground")
 		lines := strings.Split(after, "\n")
 		for _, screen := range []string{before, strings.Join(lines[max(len(lines)-24, 0):], "\n")} {
-			contains(t, screen, "what became of the data", "all as expected", filepath.Join(flags.out, pageFile))
+			contains(t, screen, "Is an update lost?", filepath.Join(flags.out, pageFile))
 		}
 		for _, text := range []string{"FORMULAS", record.Table.Grid().Title} {
 			if strings.Contains(said.String(), text) != gaveNumbers {
