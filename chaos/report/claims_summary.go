@@ -8,12 +8,11 @@ import (
 // summaryLines say who was right, each with the claims that it rests on.
 var summaryLines = []struct{ claims, text string }{
 	{"K2 K4", "Kleppmann was right that the lock alone does not protect data: a paused client, or a late write, overwrote the next holder's work."},
-	{"K7", "Kleppmann was right that Redlock depends on clocks: when the clock of one of five masters jumped during a partition, a second client " +
-		"got the lock."},
+	{"K7", "Kleppmann was right that Redlock depends on clocks: when the clock of one of five masters jumped while the holder had " +
+		"only a bare majority, a second client got the lock."},
 	{"K8 A9", "antirez was right that a delay during the acquisition does no harm, because the client then checks whether the lock has already expired."},
-	{"K9 A11", "Both were right about restarts. A master that came back at once without its data broke the lock during a partition " +
-		"(Kleppmann). The lock was safe if " +
-		"the master kept its data, or stayed down until the lock had expired (antirez)."},
+	{"K9 A11", "Both were right about restarts. A master that came back at once without its data broke the lock in the same way (Kleppmann). " +
+		"The lock was safe if the master kept its data, or stayed down until the lock had expired (antirez)."},
 	{"K5 A4", "Both were right about tokens. Kleppmann's growing token protected the data if the resource checked it on reads as well as writes, " +
 		"as his conclusion demands. " +
 		"antirez's alternative also protected the data: the holder marks the resource with a random token, and writes only if its mark is still there."},
