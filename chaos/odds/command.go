@@ -13,36 +13,25 @@ const sentinelURL = "redis://s1:26379?master_name=mymaster&addr=s2:26379&addr=s3
 
 // aboutCommand returns the line for the redlock command that matches [Numbers.clientSettings].
 func (n Numbers) aboutCommand(r Row) Advice {
+	var notes []string
+	if n.failsOpen(r) {
+		r = n.redlock()
+		notes = append(notes, "It never works without its lock, so for it locking must go on, and that takes "+r.Name+".")
+	}
 	ttl := n.commandTTL()
 	subcommand, flags := "run", n.runFlags(r, ttl)
 	if n.Shape == Leader {
 		subcommand, flags = "lead", ""
 	}
 	line := fmt.Sprintf("redlock %s --masters %s --key job --ttl %s %s -- ./job", subcommand, exampleMasters(r), flagValue(ttl), flags)
-	notes := []string{"Put in your own addresses, lock name and program."}
-	switch {
-	case r.Sentinel:
-		notes = append(notes, "The URL lists your Sentinels. For a managed Redis, give its primary endpoint instead.")
-	case n.GoOn == "" && !r.isRedlock():
-		notes = append(notes, "Separate several masters with commas. A Sentinel group is one master, written as '"+sentinelURL+"'.")
+	if r.Sentinel {
+		notes = append(notes, "For a managed Redis, give its primary endpoint.")
 	}
 	if ttl > n.Lease {
-		notes = append(notes, "The TTL is higher here, because the command gives a master only a twentieth of it to answer, and at most 500 ms.")
-	}
-	if n.needsPersistence() && !r.Sentinel {
-		notes = append(notes, "If you do without persistence, add --rejoin-delay "+flagValue(max(ttl, n.minHold(r)))+".")
+		notes = append(notes, "Its TTL is higher, so that a master has time to answer.")
 	}
 	if r.Sentinel && n.minHold(r) > 0 && n.cronWait(r) < n.failoverWait() {
-		notes = append(notes, fmt.Sprintf("The job's period of %s is too short for a wait that outlasts a failover, so a job that starts "+
-			"during a failover may not run. To avoid that, lower Sentinel's down-after, or take three masters.", roughly(seconds(1/n.Rate))))
-	}
-	if n.failsOpen(r) {
-		down := "a server is down"
-		if n.GoOn == WithTwoDown {
-			down = "two servers are down"
-		}
-		notes = append(notes, fmt.Sprintf("The command never works without its lock, so a job from the shell that must go on while %s "+
-			"needs %s (or the Go code).", down, n.redlock().Name))
+		notes = append(notes, "The job's period is too short for a wait that outlasts a failover, so lower Sentinel's down-after.")
 	}
 	return Advice{Case: "Or use the command", Take: sentences(notes...), Command: sentences(line)}
 }

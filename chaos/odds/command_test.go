@@ -27,8 +27,8 @@ func TestCommandFromCronWaitsOutAFailoverOrSaysThatItCannot(t *testing.T) {
 }
 
 func TestCommandNeverRunsAJobWithoutTheLock(t *testing.T) {
-	for goOn, needs := range map[string]string{"yes": "needs three masters", "two": "needs five masters"} {
-		advice := Table{Numbers: numbers(t, "preset=cron,data=no,go-on="+goOn)}.Advice()
+	for goOn, needs := range map[string]string{"yes": "takes three masters", "two": "takes five masters"} {
+		advice := Table{Numbers: numbers(t, "data=no,go-on="+goOn)}.Advice()
 		if got := advice[len(advice)-1]; !strings.HasSuffix(got.Command, " -- ./job") || !strings.Contains(got.Take, needs) {
 			t.Errorf("go-on=%s: want the plain line, and %q:\n%v", goOn, needs, got)
 		}

@@ -23,7 +23,7 @@ const (
 var dataChoices = []Choice{
 	{string(NoDamage), "no, two holders only waste work"},
 	{string(OneDatabase), "yes, and all of it is in one database"},
-	{string(Guarded), "yes, and the resource can check a token"},
+	{string(Guarded), "yes, and the resource can check a version or a token"},
 	{string(Unguarded), "yes, and the resource can check nothing"},
 }
 
@@ -41,7 +41,7 @@ const (
 var goOnChoices = []Choice{
 	{string(MayStop), "no, locking can wait for the repair"},
 	{string(AfterFailover), "locking can wait for the failover that we run"},
-	{string(WithOneDown), "yes, at once"},
+	{string(WithOneDown), "yes, it cannot wait for a failover"},
 	{string(WithTwoDown), "yes, even while two are down"},
 }
 

@@ -70,8 +70,8 @@ func (t Table) Grid() Grid {
 	add("fault", func(c column) string { return c.head })
 	add("a server is down", func(c column) string { return n.whileDown(c.rows[0]) })
 	addFaults("one loses its locks¹", Restart, PowerLoss, ClockJump)
-	addFaults("all lose their locks²", RollingRestart, AllClocksJump)
-	addFaults("one is cut off³", Cut)
+	addFaults("all lose their locks¹", RollingRestart, AllClocksJump)
+	addFaults("one is cut off "+Duration(n.Outage), Cut)
 	addFaults("a client pauses "+Duration(n.Pause), Pause)
 	if n.yearly() {
 		add("two holders per year", func(c column) string { return n.perYear(c) })
@@ -99,23 +99,11 @@ func (n Numbers) perYear(c column) string {
 }
 
 func (n Numbers) notes() []string {
-	of := func(r Row, f Fault) string { return n.per100([]Row{r}, f) }
-	one, three := MastersRow(1), MastersRow(3)
-	legend := "A double run is a job during which a second client gets the lock. A figure says how many double runs to expect on all your locks " +
-		"together if the fault happens 100 times, on servers without the recommended settings. "
-	if n.yearly() {
-		legend += "The last row instead says how often in a year your faults give a lock two holders. "
-	}
 	return []string{
-		legend + `A column for several masters shows Redlock. "Never" means that the lock's guarantees rule a double run out. ` +
-			`The figures come from formulas, which mostly overestimate the risk, and "<" marks an upper bound that can be far too high.`,
-		fmt.Sprintf("¹ The row shows the worst of three faults. On one Redis, the figure is %s for a restart of %s without the data, %s for a "+
-			"power loss, and %s for a clock that jumps ahead by %s. Redlock's figure assumes that the holder reaches all masters. If half of the "+
-			"clients reach only two of three masters, the figure for a restart is %s.",
-			of(one, Restart), Duration(n.Restart), of(one, PowerLoss), of(one, ClockJump), Duration(n.ClockStep), of(three, Partition)),
-		"² The row shows the worse of two faults: all masters restart without their data, quickly one after the other, or all their clocks jump ahead.",
-		fmt.Sprintf("³ A master and half of the clients are cut off from the rest for %s. With min-replicas-to-write, Sentinel's figure is %s. "+
-			"If Sentinel's master dies instead, the figure is %s.", Duration(n.Outage), of(n.curedSentinel(), Cut), of(SentinelRow(), Death)),
+		`A double run is a job during which a second client gets the lock. The figures are for all your locks, without the recommended ` +
+			`settings. "Never" is a guarantee, and "<" a bound. The rest comes from formulas that mostly overestimate.`,
+		fmt.Sprintf("¹ The worst of an empty restart of %s, a clock jump of %s and, for one server, a power loss. If half of the clients reach "+
+			"only two of three masters, the figure for a restart is %s.", Duration(n.Restart), Duration(n.ClockStep), n.per100([]Row{MastersRow(3)}, Partition)),
 	}
 }
 
@@ -141,10 +129,7 @@ func (t Table) Leases() Grid {
 	if !n.yearly() {
 		return Grid{}
 	}
-	g := Grid{Title: "Two holders per year, by lease", Lines: [][]string{{"lease"}}, Notes: []string{
-		"The figures say how often a year your faults give a lock two holders. The last column says how long a lock usually stays taken " +
-			"after its holder has died.",
-	}}
+	g := Grid{Title: "Two holders per year, by lease", Lines: [][]string{{"lease"}}}
 	for _, c := range n.columns() {
 		g.Lines[0] = append(g.Lines[0], c.head)
 	}

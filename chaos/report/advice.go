@@ -30,7 +30,7 @@ func (r Results) advice() (all []Advice) {
 	if sold := r.oversold(); sold != "" {
 		i := slices.IndexFunc(all, func(a Advice) bool { return a.Case == odds.ProtectsData })
 		if i < 0 { // the results of earlier releases have no table
-			i, all = len(all), append(all, Advice{Case: odds.ProtectsData, Take: "Let the resource check the token, or use a conditional update."})
+			i, all = len(all), append(all, Advice{Case: odds.ProtectsData, Take: "Let the resource check a version, or the token."})
 		}
 		all[i].Why = sentences(all[i].Why, sold)
 	}

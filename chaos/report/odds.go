@@ -11,24 +11,29 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/odds"
 )
 
-// TerminalOdds prints the advice and its table. It begins and ends with the verdict, because the
-// rest fills several screens. The results must have a table.
-func (r Results) TerminalOdds(w io.Writer) error {
+// TerminalOdds prints the table, the answers to the questions, and then the verdict with its settings, which fit the last screen.
+// The results must have a table.
+func (r Results) TerminalOdds(w io.Writer) (err error) {
 	r = r.escaped(oneLine)
-	advice := r.Table.Advice()
-	lines := wrap(advice[0].Take, screenWidth)
-	for _, a := range advice[1:] {
-		lines = slices.Concat(lines, []string{"", a.Case}, indented("  ", sentences(a.Take, a.Why), screenWidth), commandLines(a.Command))
-	}
-	lines = append(lines, openQuestions(r.Table.Numbers)...)
-	if numbers := sentences(when(r.Table.UsesRedis(), r.Table.Settings()), r.measuredPauses()); numbers != "" {
-		lines = slices.Concat(lines, []string{""}, wrap(numbers, screenWidth))
-	}
-	_, err := fmt.Fprintln(w, strings.Join(lines, "\n"))
 	if r.Table.UsesRedis() {
-		err = errors.Join(err, TerminalGrid(w, r.Table.Grid()), TerminalGrid(w, r.Table.Leases()))
+		grid := r.Table.Grid()
+		grid.Notes = append(grid.Notes, r.Table.Settings())
+		err = errors.Join(TerminalGrid(w, grid), TerminalGrid(w, r.Table.Leases()))
 	}
-	_, lastErr := fmt.Fprintf(w, "\n%s\n", strings.Join(wrap("VERDICT: "+advice[0].Take, screenWidth), "\n"))
+	advice := r.Table.Advice()
+	var above []string
+	if pauses := r.measuredPauses(); pauses != "" {
+		above = append([]string{""}, wrap(pauses, screenWidth)...)
+	}
+	last := append([]string{""}, wrap("VERDICT: "+advice[0].Take, screenWidth)...)
+	for _, a := range advice[1:] {
+		if isQuestion(a) {
+			above = slices.Concat(above, []string{"", a.Case}, indented("  ", sentences(a.Take, a.Why), screenWidth))
+		} else {
+			last = slices.Concat(last, []string{""}, wrap(a.Case+": "+a.Take, screenWidth), commandLines(a.Command))
+		}
+	}
+	_, lastErr := fmt.Fprintln(w, strings.Join(slices.Concat(above, openQuestions(r.Table.Numbers), last), "\n"))
 	return errors.Join(err, lastErr)
 }
 

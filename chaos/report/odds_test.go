@@ -1,8 +1,10 @@
 package report
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"unicode/utf8"
@@ -19,6 +21,38 @@ func TestTerminalOddsFitsTheScreenAndAsksOnlyOpenQuestions(t *testing.T) {
 		for line := range strings.SplitSeq(text, "\n") {
 			if utf8.RuneCountInString(line) > screenWidth || strings.Contains(line, "DATA=") || strings.Contains(line, "COST=") {
 				t.Errorf("%s: %s", preset.Word, line)
+			}
+		}
+	}
+}
+
+func TestTerminalOddsEndsWithTheVerdictAndItsSettingsOnOneScreen(t *testing.T) {
+	const height = 24 - 2 // the finding of --simulate and the shell's prompt follow
+	for _, preset := range odds.Presets() {
+		for _, data := range []string{"", "no", "database", "yes", "unguarded"} {
+			for _, goOn := range []string{"", "no", "failover", "yes", "two"} {
+				for _, cost := range []string{"", "100000"} {
+					address := fmt.Sprintf("preset=%s,data=%s,go-on=%s,cost=%s", preset.Word, data, goOn, cost)
+					n, err := odds.ParseAddress(address)
+					must(t, err)
+					table := &odds.Table{Numbers: n}
+					text := printed(t, Results{Table: table}.TerminalOdds)
+					lines := strings.Split(strings.TrimSuffix(text, "\n"), "\n")
+					if slices.ContainsFunc(lines, func(line string) bool { return utf8.RuneCountInString(line) > 80 }) {
+						t.Errorf("%s: a line is too long:\n%s", address, text)
+					}
+					screen := sentences(strings.ReplaceAll(strings.Join(lines[max(0, len(lines)-height):], "\n"), "\\\n", ""))
+					advice := table.Advice()
+					want := []string{"VERDICT: " + advice[0].Take}
+					for _, a := range advice[1:] {
+						if !isQuestion(a) {
+							want = append(want, sentences(a.Case+":", a.Take, a.Command))
+						}
+					}
+					if !strings.HasSuffix(screen, sentences(want...)) {
+						t.Errorf("%s: the last screen lacks a part of the verdict or the settings:\n%s", address, text)
+					}
+				}
 			}
 		}
 	}

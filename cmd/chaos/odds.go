@@ -58,7 +58,7 @@ func oddsCommand() *cobra.Command {
 and with Redlock. Two questions lead to the advice: --data and --go-on. With --cost, it also weighs double runs
 against servers. The figures come from guarantees and formulas, so the command needs no server.
 
-With --simulate, the real client then plays each figure in a simulation. The exit status is 1 if a formula is too low.`,
+With --simulate, the real client also plays each figure in a simulation. The exit status is 1 if a formula is too low.`,
 		Example: `  chaos odds --preset cron --data no --go-on no
   chaos odds --lease 30s --work 2s --rate 6/min --names 500 --data yes --go-on yes
   chaos odds --preset leader --simulate
@@ -79,10 +79,10 @@ With --simulate, the real client then plays each figure in a simulation. The exi
 		if pauses > 0 {
 			results.Pauses = live.MeasurePauses(ctx, pauses)
 		}
-		if err := errors.Join(context.Cause(ctx), results.TerminalOdds(w)); err != nil || !simulate {
-			return err
+		if simulate {
+			return checkFormulas(ctx, w, results)
 		}
-		return checkFormulas(ctx, w, *results.Table)
+		return errors.Join(context.Cause(ctx), results.TerminalOdds(w))
 	}
 	return cmd
 }
@@ -94,26 +94,22 @@ func checkPauses(d time.Duration) error {
 	return nil
 }
 
-// checkFormulas prints the formulas beside the simulation, and then the verdict.
-func checkFormulas(ctx context.Context, w io.Writer, table odds.Table) error {
+// checkFormulas prints the formulas beside the simulation, then the advice, and last whether the formulas hold.
+func checkFormulas(ctx context.Context, w io.Writer, results report.Results) error {
+	numbers := results.Table.Numbers
 	stop := progress.Start(w, func(took time.Duration) string { return fmt.Sprintf("simulating, %v so far", took.Round(time.Second)) })
-	checks, err := odds.Simulate(ctx, table.Numbers)
+	checks, err := odds.Simulate(ctx, numbers)
 	stop()
-	if err != nil {
+	if err == nil {
+		err = report.TerminalGrid(w, numbers.Compare(checks))
+	}
+	if err := errors.Join(err, results.TerminalOdds(w)); err != nil {
 		return err
 	}
-	tooLow := slices.ContainsFunc(checks, func(c odds.Check) bool { return !c.Agrees })
-	found := "The simulation found no formula too low."
-	if tooLow {
-		found = "But a formula is too low for your numbers, so do not rely on its figure."
-	}
-	grid := table.Numbers.Compare(checks)
-	grid.Notes = append(grid.Notes, "", "VERDICT: "+table.Advice()[0].Take+" "+found)
-	if err := report.TerminalGrid(w, grid); err != nil {
-		return err
-	}
-	if tooLow {
+	if slices.ContainsFunc(checks, func(c odds.Check) bool { return !c.Agrees }) {
+		fmt.Fprintln(w, "The simulation found a formula TOO LOW, so do not rely on its figure.")
 		return status(unexpected)
 	}
+	fmt.Fprintln(w, "The simulation found no formula too low.")
 	return nil
 }

@@ -5,6 +5,7 @@ package main
 import (
 	"os"
 	"os/exec"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -62,18 +63,17 @@ func runOdds(t *testing.T, args string) (string, error) {
 func TestOddsLetsOnlyGivenFlagsChangeAPreset(t *testing.T) {
 	out, err := runOdds(t, "--preset leader --clients 9 --go-on two")
 	const numbers = "The lease is 15 s, and a round trip takes 2 ms. There is one leader. There are 9 clients"
-	if err != nil || !strings.HasPrefix(out, "Redlock on five masters.") || !strings.Contains(out, numbers) {
+	if err != nil || !strings.Contains(out, "VERDICT: Redlock on five masters.") || !strings.Contains(out, numbers) {
 		t.Errorf("%v: %s", err, out)
 	}
 }
 
-func TestOddsEndsWithItsVerdict(t *testing.T) {
-	const oneRedis = "VERDICT: One Redis. Locking may stop while it is down, so you do not need Redlock."
+func TestOddsEndsWithItsVerdictAndSettings(t *testing.T) {
 	for args, want := range map[string]string{
-		"--data database": "VERDICT: No Redis: use a conditional update, or the database's own lock.",
-		"--data no --go-on no --restarts-per-year 2": oneRedis,
+		"--data database": `VERDICT: No Redis: let the database check a version, or use its own lock\.$`,
+		"--data no --go-on no --restarts-per-year 2": `by lease .* VERDICT: One Redis\. .* Set on the servers: .* -- (\\ )?\./job$`,
 	} {
-		if out, err := runOdds(t, args); err != nil || !strings.HasSuffix(out, want) {
+		if out, err := runOdds(t, args); err != nil || !regexp.MustCompile(want).MatchString(out) {
 			t.Errorf("%s: %v: %s", args, err, out)
 		}
 	}
