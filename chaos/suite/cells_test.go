@@ -14,7 +14,6 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/live/masters"
 	"github.com/quorumlock/quorumlock/chaos/live/masters/embedded"
 	"github.com/quorumlock/quorumlock/chaos/live/masters/masterstest"
-	"github.com/quorumlock/quorumlock/chaos/report"
 	"github.com/quorumlock/quorumlock/chaos/schemes"
 	"github.com/quorumlock/quorumlock/internal/testenv"
 )
@@ -35,7 +34,7 @@ func TestPlayWhereNeededPlaysOtherGuardsOnlyWhereALockBroke(t *testing.T) {
 			runs = append(runs, live.Run{Scenario: scenario, Scheme: scheme, Guard: guard})
 		}
 	}
-	cells, stories, err := selection{Options: Options{Jobs: 2}}.playWhereNeeded(testenv.Bounded(t), io.Discard, pool, runs)
+	cells, stories, err := selection{Options: Options{Jobs: 2}, played: map[runKey]played{}}.playWhereNeeded(testenv.Bounded(t), io.Discard, pool, runs)
 	testenv.NoError(t, err)
 	var played []string
 	for _, c := range cells {
@@ -56,10 +55,10 @@ func TestPlayAllLogsEveryPlayWithTheLogsOfTheMasters(t *testing.T) {
 		s.Client(1).Acquire()
 		s.Client(2).WaitForLeaseEnd() // it has no lease
 	}}
-	sel := selection{logs: map[report.Key]string{}}
+	sel := selection{played: map[runKey]played{}}
 	cells, _, err := sel.playAll(testenv.Bounded(t), io.Discard, pool, []live.Run{{Scenario: scenario, Scheme: scheme, Guard: chaos.NoGuard}})
 	testenv.NoError(t, err)
-	log := sel.logs[cells[0].Key()]
+	log := sel.played[runKey{scenario.Name, scheme.Name, chaos.NoGuard}].log
 	for _, part := range []string{"longest stall", "requests the lock", "=> inconclusive", "The log of master A ends"} {
 		if n := strings.Count(log, part); n != cells[0].Runs || n < 2 {
 			t.Errorf("the log of %d plays has %q %d times:\n%s", cells[0].Runs, part, n, log)

@@ -4,14 +4,19 @@ package suite
 
 import (
 	"context"
+	"errors"
 	"io"
 	"regexp"
 	"slices"
 	"strings"
 	"testing"
 
+	"github.com/quorumlock/quorumlock/chaos"
+	"github.com/quorumlock/quorumlock/chaos/internal/opening"
+	"github.com/quorumlock/quorumlock/chaos/live"
 	"github.com/quorumlock/quorumlock/chaos/live/masters"
 	"github.com/quorumlock/quorumlock/chaos/live/masters/embedded"
+	"github.com/quorumlock/quorumlock/chaos/report"
 	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
@@ -69,6 +74,55 @@ The other locks and faults follow.
 	var record Record
 	if err := s.Play(interrupted, io.Discard, &record); err == nil || !slices.Equal(record.Cells, cells) || len(record.Logs) != 2 {
 		t.Errorf("a run that is interrupted in its search keeps %+v, %v", record.Cells, err)
+	}
+}
+
+func TestPlayShowsTheTableFirstAndKeepsTheOrderOfTheCells(t *testing.T) {
+	ctx := testenv.Bounded(t)
+	pool := masters.NewPool(embedded.Kind, t.TempDir())
+	defer pool.Close()
+	var shown Record
+	errShown := errors.New("the table cannot be shown")
+	s, err := Choose(ctx, io.Discard, Options{Schedules: 1, Jobs: 5, ShowTable: func(r Record) error {
+		shown = r
+		return errShown
+	}})
+	testenv.NoError(t, err)
+	s.pool = pool
+	s.runs = slices.DeleteFunc(s.runs, func(r live.Run) bool { return r.Scenario.Name != opening.Scenario || r.Guard != chaos.NoGuard })
+
+	var record Record
+	testenv.ErrorIs(t, s.Play(ctx, io.Discard, &record), errShown)
+	if len(shown.Cells) != 2 || !slices.Equal(record.Cells, shown.Cells) || len(record.Stories) != 2 || len(record.Logs) != 2 {
+		t.Fatalf("it shows %+v, and keeps %+v", shown.Cells, record.Cells)
+	}
+
+	cells, _, err := s.sel.playAll(ctx, io.Discard, pool, s.runs)
+	testenv.NoError(t, err)
+	if !slices.EqualFunc(cells, s.runs, func(c report.Cell, r live.Run) bool { return c.Scheme == r.Scheme.Name }) {
+		t.Errorf("the cells are %+v", cells)
+	}
+	for _, c := range shown.Cells {
+		if log := s.sel.played[runKey{c.Fault, c.Scheme, c.Guard}].log; log != record.Logs[c.Key()] {
+			t.Errorf("%v was played again", c.Key())
+		}
+	}
+}
+
+func TestOnlyACompleteRunShowsTheTableFirst(t *testing.T) {
+	for _, options := range []Options{
+		{Schedules: 0},
+		{Schedules: 1, Scheme: "redlock"},
+		{Schedules: 1, Verbose: true},
+		{Schedules: 1, Locks: []string{"mine=true"}},
+	} {
+		options.ShowTable = func(Record) error { return errors.New("it shows a table") }
+		s, err := Choose(t.Context(), io.Discard, options)
+		testenv.NoError(t, err)
+		s.runs = nil
+		if err := s.playTable(t.Context(), io.Discard, Record{}); err != nil {
+			t.Errorf("%+v: %v", options, err)
+		}
 	}
 }
 

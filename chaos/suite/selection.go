@@ -12,7 +12,6 @@ import (
 	"github.com/quorumlock/quorumlock/chaos"
 	"github.com/quorumlock/quorumlock/chaos/live"
 	"github.com/quorumlock/quorumlock/chaos/live/resource"
-	"github.com/quorumlock/quorumlock/chaos/report"
 	"github.com/quorumlock/quorumlock/chaos/scenarios"
 )
 
@@ -24,8 +23,7 @@ type selection struct {
 
 	fallbacks fallbacks
 
-	opened map[runKey]played     // the runs that the opening has played
-	logs   map[report.Key]string // see [Record]; playAll fills it unless it is nil
+	played map[runKey]played // the runs that playAll has played
 }
 
 // printsEvents reports whether the run prints the events of each scenario.

@@ -21,6 +21,8 @@ const (
 	resultsFile = "results.json"
 	pageFile    = "report.html"
 
+	firstPageFile = "report-so-far.html" // has the table while the run goes on, so that the last run's report stays until then
+
 	partialFolder    = "partial"    // for the results of an incomplete run
 	comparisonFolder = "comparison" // for those of a comparison with all other locks
 )
@@ -31,17 +33,16 @@ func saveResults(folder string, r report.Results, stories []report.Story) error 
 	return errors.Join(r.Save(path), report.SaveStories(storiesBeside(path), stories))
 }
 
-// saveReport writes report.html. Only then does it compile the playground, which takes a minute the first time, and replace the page. It
-// calls beforeCompiling only if it compiles. The build needs all cores, so no scenario may run beside it.
-func saveReport(ctx context.Context, w io.Writer, path string, r report.Results, stories []report.Story, beforeCompiling func()) error {
+// saveReport writes report.html. Only then does it compile the playground, which takes a minute the first time, and replace the page.
+// The build needs all cores, so no scenario may run beside it.
+func saveReport(ctx context.Context, w io.Writer, path string, r report.Results, stories []report.Story) error {
 	if err := report.SaveHTML(path, r, stories, nil); err != nil {
 		return err
 	}
 	if os.Getenv(playgroundVar) == "0" || ctx.Err() != nil {
 		return nil
 	}
-	beforeCompiling()
-	fmt.Fprintln(w, "You can open the report now. Compiling its playground, about a minute at first.")
+	fmt.Fprintf(w, "You can open %s now. Compiling its playground, about a minute at first.\n", path)
 	engine, err := buildEngine(ctx, w)
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "The report has no playground:", err)

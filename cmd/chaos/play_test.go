@@ -32,7 +32,7 @@ func TestReportWithoutGoSaysHowToGetThePlayground(t *testing.T) {
 	t.Setenv(playgroundVar, "")
 	t.Setenv("PATH", "")
 	path := filepath.Join(t.TempDir(), pageFile)
-	testenv.NoError(t, saveReport(t.Context(), io.Discard, path, report.Results{}, nil, func() {}))
+	testenv.NoError(t, saveReport(t.Context(), io.Discard, path, report.Results{}, nil))
 	page, err := os.ReadFile(path)
 	testenv.NoError(t, err)
 	contains(t, string(page), "make play")

@@ -48,7 +48,7 @@ func TestConcludeNamesThePageBeforeItCompilesThePlayground(t *testing.T) {
 	testenv.NoError(t, conclude(t.Context(), w, recordOf(heldCell), 1, runFlags{out: out}, nil))
 
 	const promise = "reload this page"
-	contains(t, readFile(t, seen), "Report: "+page, "Compiling its playground", promise, "gc-pause/file")
+	contains(t, readFile(t, seen), "You can open "+page, "Compiling its playground", promise, "gc-pause/file")
 	contains(t, readFile(t, page), "make play") // after the build has failed
 }
 
@@ -63,10 +63,13 @@ func TestConcludeEndsWithTheTableAndPrintsFormulasOnlyForNumbers(t *testing.T) {
 		flags := runFlags{out: t.TempDir(), gaveNumbers: gaveNumbers}
 		var said strings.Builder
 		testenv.NoError(t, conclude(t.Context(), &said, record, 2, flags, nil))
-		before, after, _ := strings.Cut(said.String(), "Compiling its playground")
+		_, after, _ := strings.Cut(said.String(), "Compiling its playground")
 		lines := strings.Split(after, "\n")
-		for _, screen := range []string{before, strings.Join(lines[max(len(lines)-24, 0):], "\n")} {
-			contains(t, screen, "Is an update lost?", filepath.Join(flags.out, pageFile))
+		var table strings.Builder
+		testenv.NoError(t, record.Terminal(&table))
+		contains(t, strings.Join(lines[max(len(lines)-24, 0):], "\n"), table.String(), "Is an update lost?", filepath.Join(flags.out, pageFile))
+		if n := strings.Count(said.String(), table.String()); n != 1 {
+			t.Errorf("the end has the table %d times:\n%s", n, &said)
 		}
 		for _, text := range []string{"FORMULAS", record.Table.Grid().Title} {
 			if strings.Contains(said.String(), text) != gaveNumbers {

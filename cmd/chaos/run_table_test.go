@@ -1,0 +1,56 @@
+//go:build unix
+
+package main
+
+import (
+	"context"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/quorumlock/quorumlock/chaos/report"
+	"github.com/quorumlock/quorumlock/chaos/suite"
+	"github.com/quorumlock/quorumlock/internal/testenv"
+)
+
+func TestRunShowsTheTableFirstAndKeepsItAfterAnInterrupt(t *testing.T) {
+	testenv.Long(t)
+	out := t.TempDir()
+	earlier := []string{resultsFile, pageFile, filepath.Join(partialFolder, resultsFile), filepath.Join(partialFolder, pageFile)}
+	testenv.NoError(t, os.Mkdir(filepath.Join(out, partialFolder), 0o755))
+	for _, name := range earlier {
+		testenv.NoError(t, os.WriteFile(filepath.Join(out, name), []byte("of an earlier run"), 0o644))
+	}
+	ctx, interrupt := context.WithCancel(testenv.Bounded(t))
+	defer interrupt()
+	var said strings.Builder
+	var firstScreen, page string
+	w := writerFunc(func(p []byte) (int, error) {
+		if strings.Contains(string(p), firstPageFile) {
+			firstScreen, page = said.String(), readFile(t, filepath.Join(out, firstPageFile))
+			for _, name := range earlier {
+				contains(t, readFile(t, filepath.Join(out, name)), "of an earlier run")
+			}
+			interrupt()
+		}
+		return said.Write(p)
+	})
+	err := play(ctx, w, runFlags{nodes: "embedded", out: out, Options: suite.Options{Schedules: 1, Jobs: 5}})
+	testenv.ErrorIs(t, err, context.Canceled)
+
+	_, err = os.Stat(filepath.Join(out, firstPageFile))
+	testenv.ErrorIs(t, err, fs.ErrNotExist)
+	kept, err := report.Load(filepath.Join(out, partialFolder, resultsFile))
+	testenv.NoError(t, err)
+	kept = kept.In(report.Live)
+	kept.Meta.Partial = ""
+	var table strings.Builder
+	testenv.NoError(t, kept.Terminal(&table))
+	if !strings.HasSuffix(firstScreen, table.String()) || strings.Contains(firstScreen, "not played") {
+		t.Errorf("the first screen is\n%s\nand the results have\n%s", firstScreen, &table)
+	}
+	contains(t, firstScreen, "Kleppmann's pause")
+	contains(t, page, "The run goes on", "Redlock or one Redis?", "<table")
+}
