@@ -45,6 +45,19 @@ func TestPlayWhereNeededPlaysOtherGuardsOnlyWhereALockBroke(t *testing.T) {
 	}
 }
 
+func TestStartOrderMixesAllRunsUnlessTheirEventsArePrinted(t *testing.T) {
+	const n = 47
+	mixed, printed := selection{}.startOrder(n), selection{Options: Options{Verbose: true}}.startOrder(n)
+	for i, run := range printed {
+		if run != i {
+			t.Fatalf("with events, the order is %v", printed)
+		}
+	}
+	if len(printed) != n || slices.IsSorted(mixed) || !slices.Equal(slices.Sorted(slices.Values(mixed)), printed) {
+		t.Errorf("the order is %v, and with events %v", mixed, printed)
+	}
+}
+
 func TestPlayAllLogsEveryPlayWithTheLogsOfTheMasters(t *testing.T) {
 	masterstest.Need(t, masters.Process)
 	pool := masters.NewPool(masters.Process, t.TempDir())
