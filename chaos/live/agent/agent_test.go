@@ -2,6 +2,7 @@ package agent
 
 import (
 	"os"
+	"path/filepath"
 	"syscall"
 	"testing"
 	"time"
@@ -23,5 +24,20 @@ func TestCloseReportsAPanicButNotAKill(t *testing.T) {
 		testenv.NoError(t, c.process.Signal(signal))
 		<-c.process.Done()
 		testenv.ErrorIs(t, c.Close(), want)
+	}
+}
+
+func TestClientProgramIsTheSiblingOnlyIfTheBuildNamesItAndItExists(t *testing.T) {
+	self, err := os.Executable()
+	testenv.NoError(t, err)
+	beside := self + "-client"
+	testenv.NoError(t, os.WriteFile(beside, nil, 0o755))
+	defer os.Remove(beside)
+	defer func() { sibling = "" }()
+	for name, want := range map[string]string{"": self, "missing": self, filepath.Base(beside): beside} {
+		sibling = name
+		if got, err := clientProgram(); got != want || err != nil {
+			t.Errorf("with the sibling %q, the program is %s, %v", name, got, err)
+		}
 	}
 }
