@@ -1,14 +1,13 @@
 package play
 
 import (
+	"html"
 	"regexp"
-	"slices"
-	"strconv"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/quorumlock/quorumlock/chaos/odds"
+	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
 func TestReadAddressNamesTheFieldThatMakesNoSense(t *testing.T) {
@@ -46,44 +45,20 @@ func TestSheetHasNoTableOfRedisAfterNoRedis(t *testing.T) {
 	}
 }
 
-func TestSheetPlotsFiguresAsDotsAndBoundsBelowTheScale(t *testing.T) {
-	const hostile = `<img src="x">`
-	series := odds.Series{Row: hostile}
-	for i, lease := range []time.Duration{3 * time.Second, 30 * time.Second, 300 * time.Second} {
-		unguarded := odds.Estimate{Value: []float64{10, 1, 0}[i], High: 10}
-		series.Points = append(series.Points, odds.Point{
-			Lease: lease, Incidents: odds.Incidents{Unguarded: unguarded, Guarded: odds.Estimate{High: .1}}, HolderDies: odds.Wait{Median: lease, Runs: 1},
-		})
-	}
-	sheet := Sheet(odds.Table{Numbers: odds.Defaults(), Rows: []odds.Row{{Name: hostile}}, Series: []odds.Series{series}})
-	var heights []float64
-	for _, dot := range regexp.MustCompile(`cy="([0-9.]+)"`).FindAllStringSubmatch(sheet, -1) {
-		y, _ := strconv.ParseFloat(dot[1], 64)
-		heights = append(heights, y)
-	}
-	// The scale is from 1 to 10.
-	if want := []float64{plotTop, plotBottom}; !slices.Equal(heights, want) {
-		t.Errorf("the dots are at %v, want %v", heights, want)
-	}
-	belowScale := regexp.MustCompile(`n-bound" d="M[0-9.]+ ` + strconv.Itoa(plotNone+4) + `l`)
-	if bounds := len(belowScale.FindAllString(sheet, -1)); bounds != 1 || !strings.Contains(sheet, "no guarantee rules one out") {
-		t.Errorf("%d bounds are below the scale, or they are not explained:\n%s", bounds, sheet)
-	}
-	if strings.Contains(sheet, "<img") {
-		t.Errorf("a name is not escaped:\n%s", sheet)
+func TestSheetFoldsAllButTheVerdict(t *testing.T) {
+	for _, address := range []string{"", "data=database", "preset=leader,go-on=two,restarts-per-year=1"} {
+		n, err := odds.ParseAddress(address)
+		testenv.NoError(t, err)
+		table := odds.Compute(n)
+		shown, folded, _ := strings.Cut(html.UnescapeString(Sheet(table)), "<details>")
+		if shown != `<p class="n-verdict">`+table.Advice()[0].Take+"</p>" || !strings.HasSuffix(folded, "</details>") || !strings.Contains(folded, table.Leases().Title) {
+			t.Errorf("%q shows %s\nand folds %s", address, shown, folded)
+		}
 	}
 }
 
-// With a lease of 6 s or less, the figure for a leader's clock jump is an upper bound.
-func TestSheetPlotsTheClockFigureOfAShortLeaseAsABound(t *testing.T) {
-	sheet := ReadAddress("preset=leader,clock-jumps-per-year=1").Sheet
-	for lease, mark := range map[string]string{"1.5 s": "path", "5 s": "path", "15 s": "circle", "45 s": "circle"} {
-		found := regexp.MustCompile(`one Redis, lease ` + lease + `: (&lt;)?[0-9.]+</title></(\w+)>`).FindStringSubmatch(sheet)
-		if found == nil || found[2] != mark || (found[1] != "") != (mark == "path") {
-			t.Errorf("lease %s: %q, want a %s", lease, found, mark)
-		}
-	}
-	if !strings.Contains(sheet, "on the scale is only an upper bound") {
-		t.Errorf("the bounds are not explained:\n%s", sheet)
+func TestSheetEscapesTheNamesOfARecordedTable(t *testing.T) {
+	if sheet := Sheet(odds.Table{Numbers: odds.Defaults(), Rows: []odds.Row{{Name: `<img src="x">`}}}); strings.Contains(sheet, "<img") {
+		t.Error(sheet)
 	}
 }

@@ -8,19 +8,18 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/odds"
 )
 
-// Sheet returns the advice and its table as HTML. The report and the browser both use it, so a recorded sheet looks like a computed one.
-// It does without html/template, which would make the engine megabytes larger.
+// Sheet returns the verdict as HTML, with its reasons, settings and tables folded below it. The report and the browser both use it,
+// so a recorded sheet looks like a computed one. It does without html/template, which would make the engine megabytes larger.
 func Sheet(t odds.Table) string {
 	var m markup
 	advice := t.Advice()
-	if !t.UsesRedis() {
-		m.advice(advice)
-		return m.String()
-	}
-	m.advice(advice[:1])
-	m.table(t.Grid(), t.Settings())
+	m.add(`<p class="n-verdict">%s</p><details><summary>Why, and how to set it up</summary>`, advice[0].Take)
 	m.advice(advice[1:])
-	m.plot(t)
+	if t.UsesRedis() {
+		m.table(t.Grid(), t.Settings())
+		m.table(t.Leases(), "")
+	}
+	m.add(`</details>`)
 	return m.String()
 }
 
@@ -50,7 +49,10 @@ func (m *markup) advice(advice []odds.Advice) {
 }
 
 func (m *markup) table(g odds.Grid, settings string) {
-	m.add(`<table class="n-table"><caption>%s <small>%s</small></caption><thead><tr>`, g.Title, settings)
+	if len(g.Lines) == 0 {
+		return
+	}
+	m.add(`<div class="scroll"><table class="n-table"><caption>%s <small>%s</small></caption><thead><tr>`, g.Title, settings)
 	for _, head := range g.Lines[0] {
 		m.add(`<th scope="col">%s`, head)
 	}
@@ -61,7 +63,7 @@ func (m *markup) table(g odds.Grid, settings string) {
 			m.add(`<td>%s`, text)
 		}
 	}
-	m.add(`</table>`)
+	m.add(`</table></div>`)
 	for _, note := range g.Notes {
 		m.add(`<p class="n-note">%s</p>`, note)
 	}

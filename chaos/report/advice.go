@@ -3,7 +3,6 @@ package report
 import (
 	"cmp"
 	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/quorumlock/quorumlock/chaos"
@@ -22,32 +21,12 @@ func Compared() []string { return []string{one, five} }
 // Advice is a recommendation for one case, and the figures that support it.
 type Advice = odds.Advice
 
-// advice answers the question of most readers: which lock should we use? It recommends only what ran.
-func (r Results) advice() (all []Advice) {
-	if r.Table != nil {
-		all = r.Table.Advice()
+// advice answers the question of most readers: which lock should we use? The results of earlier releases have no table, and so no advice.
+func (r Results) advice() []Advice {
+	if r.Table == nil {
+		return nil
 	}
-	if sold := r.oversold(); sold != "" {
-		i := slices.IndexFunc(all, func(a Advice) bool { return a.Case == odds.ProtectsData })
-		if i < 0 { // the results of earlier releases have no table
-			i, all = len(all), append(all, Advice{Case: odds.ProtectsData, Take: "Let the resource check a version, or the token."})
-		}
-		all[i].Why = sentences(all[i].Why, sold)
-	}
-	if r.Table != nil && !r.Table.UsesRedis() { // the rest compares Redis with other systems
-		return all
-	}
-	if etcd, ok := r.etcdOrThree(); ok {
-		all = append(all, etcd)
-	}
-	if facts := r.withOthers().database(); facts != seeComparison {
-		all = append(all, Advice{
-			Case: "You run a database with locks",
-			Take: "Use its lock, and run no Redis for one. A resource outside that database must still check a token.",
-			Why:  r.fromOthers(facts),
-		})
-	}
-	return all
+	return r.Table.Advice()
 }
 
 const notShown = "Not tried, or inconclusive."
@@ -65,42 +44,8 @@ func when(shown bool, text string) string {
 	return ""
 }
 
-// oversold reports whether the scenario oversell sold an item twice. How many it sold twice depends on the speed of the machine.
-func (r Results) oversold() string {
-	g := r.grid(Live)
-	sold := func(scheme string, guard chaos.Guard, with string) string {
-		c := g.cells[gridKey{"oversell", scheme, guard}]
-		return when(c.decided(), with+", "+cmp.Or(when(c.Repeated > 0, "items were sold twice."), when(c.held(), "no item was sold twice."), "the run broke."))
-	}
-	text := sentences(sold(five, chaos.NoGuard, "With Redlock alone"), sold(five, chaos.GuardReadsWrites, "With the token checked"),
-		sold(noLock, chaos.GuardCAS, "With a conditional update and no lock"))
-	return when(text != "", "In one scenario, a buyer was paused before its write. "+text)
-}
-
 // withOthers returns the run that has the other systems: the comparison, if there is one.
 func (r Results) withOthers() Results { return *cmp.Or(r.Comparison, &r) }
-
-// fromOthers names the source of a text that comes from the comparison.
-func (r Results) fromOthers(text string) string {
-	if r.Comparison == nil || text == "" {
-		return text
-	}
-	return "The comparison of systems, a separate run, showed the following. " + text
-}
-
-// etcdOrThree compares two ways to go on with one of three servers dead. It names no time of ours, because only etcd's was measured.
-func (r Results) etcdOrThree() (a Advice, ok bool) {
-	a = Advice{
-		Case: "Three etcd members or Redlock on three masters",
-		Take: "Take etcd if you run it already, and jobs can wait for an election. Redlock needs no election. A paused holder breaks both.",
-		Why:  "etcd did not run here: make chaos PEERS=all measures its election.",
-	}
-	if etcd := r.withOthers().measuresOf("etcd"); etcd.FailoverMS > 0 {
-		a.Why = r.fromOthers(fmt.Sprintf("On loopback and at its defaults, etcd granted %.0f ms after its leader was killed, "+
-			"and %v attempts got the lock with one member dead.", etcd.FailoverMS, etcd.WithDown(1)))
-	}
-	return a, r.Table != nil
-}
 
 // available reports whether a client got the lock while masters were down.
 func (r Results) available() string {

@@ -152,7 +152,7 @@ func TestPageIsLegibleOnDesktopAndPhone(t *testing.T) {
 	path := smallPage(t)
 	for _, width := range []int64{1280, 390} {
 		tab := open(path+"#live-gc-pause-single-no-guard", width, 844)
-		tab.do(t, chromedp.Evaluate[chromedp.Void](`document.querySelectorAll('.world, .part').forEach(e => e.open = true)`))
+		tab.do(t, chromedp.Evaluate[chromedp.Void](`document.querySelectorAll('.world, .part, #n-sheet details').forEach(e => e.open = true)`))
 		run(t, tab, chromedp.Poll[bool](`!!document.querySelector('#sim a.lock')`, chromedp.WithPollingTimeout(0)))
 		tab.fits(t)
 		for _, part := range []string{
@@ -197,7 +197,7 @@ func TestPageUnfoldsRunsAndClaimsOnlyForTheirAddress(t *testing.T) {
 	if n := ask[int](t, open(path, 390, 844), `document.querySelectorAll('a.lock, .run, .counts, .claim').length`); n != 0 {
 		t.Errorf("the closed page has %d elements of runs and claims", n)
 	}
-	for _, id := range []string{"live", "sim", "locks", "cost", "five", "live-gc-pause", "live-clock-jump-redlock-no-guard", "K3", "does-the-lock-alone-protect-data"} {
+	for _, id := range []string{"live", "sim", "locks", "cost", "run", "five", "live-gc-pause", "live-clock-jump-redlock-no-guard", "K3", "does-the-lock-alone-protect-data"} {
 		tab := open(path+"#"+id, 390, 844)
 		shown := ask[bool](t, tab, `(e => !!e?.checkVisibility() && (y => y >= 0 && y < innerHeight)(e.getBoundingClientRect().top))(document.querySelector(':target'))`)
 		if !shown {

@@ -30,10 +30,25 @@ func (p player) enter(field, text string) {
 	p.press(selector, text)
 }
 
+func TestPageShowsOnlyTheQuestionsAndTheVerdictBelowThePlayground(t *testing.T) {
+	r, stories := fixtureOf(2, 0)
+	p := playing(t, 1280, func(path string, e *play.Engine) error { return SaveHTML(path, r, stories, e) })
+	text := p.value(`(() => {
+		document.querySelectorAll('option:not(:checked)').forEach(e => e.remove());
+		return [...document.querySelectorAll('#try ~ :not(script, style)')].map(e => e.innerText).join(' ');
+	})()`)
+	contains(t, text, odds.ProtectsData, r.Table.Advice()[0].Take)
+	if n := len(strings.Fields(text)); n > 120 {
+		t.Errorf("%d words are below the playground:\n%s", n, text)
+	}
+}
+
 func TestPageAnswersAsTheReaderTypes(t *testing.T) {
 	p := playing(t, 1280, SavePlayground)
+	p.click("#n-form summary")
+	p.click("#n-sheet summary")
 	p.enter("lease", "7s")
-	p.shows("#n-sheet", "The lease is 7 s")
+	p.shows(".n-table", "The lease is 7 s") // the sheet stays open
 	contains(t, p.value("location.hash"), "#numbers=lease=7s,")
 
 	p.value(`scrollTo(0, 0), ''`)
@@ -49,6 +64,8 @@ func TestPageAnswersAsTheReaderTypes(t *testing.T) {
 func TestPageGivesTheAdviceOfTheCommandForAPreset(t *testing.T) {
 	p := playing(t, 390, SavePlayground)
 	p.value(`(e => { e.value = 'yes'; e.dispatchEvent(new Event('input', {bubbles: true})); return ''; })(document.querySelector('[name=go-on]'))`)
+	p.click("#n-sheet summary")
+	p.click("#n-form summary")
 	for _, preset := range odds.Presets() {
 		p.value(fmt.Sprintf(`document.querySelector('#n-form button[value=%s]').click(), ''`, preset.Word))
 		n, err := odds.ParseAddress("go-on=yes,preset=" + preset.Word)
@@ -69,10 +86,11 @@ func TestPageTakesTheNumbersFromItsAddress(t *testing.T) {
 	r, _ := fixtureOf(2, 0)
 	p := playing(t, 390, func(path string, e *play.Engine) error { return SaveHTML(path, r, nil, e) })
 	p.shows("#n-sheet", r.Table.Settings())
+	p.click("#n-sheet summary")
 	p.value(`location.hash = '#numbers=masters=7,pauses-per-year=3'`)
 	p.shows("[name=pauses-per-year]", "3")
 	p.shows(".n-table", "7 masters")
-	p.shows(".n-plots", "Two holders per year, by lease")
+	p.shows("#n-sheet", "Two holders per year, by lease")
 	p.fits(t)
 
 	p.value(`location.hash = '#numbers=outage=<img src=x>'`)
@@ -91,9 +109,10 @@ func TestPageShowsTheRecordedTableWithoutScriptsOrEngine(t *testing.T) {
 		})
 		call(t, p.ctx, emulation.SetScriptExecutionDisabled, emulation.SetScriptExecutionDisabledParams{Value: true})
 		p.do(t, chromedp.Reload())
+		p.click("#n-sheet summary")
 		text := p.value(`document.querySelector('#numbers').innerText`)
 		contains(t, text, "3 or 5 masters", r.Table.Advice()[0].Take)
-		if strings.Contains(text, "Start from") {
+		if strings.Contains(text, "Your numbers") {
 			t.Errorf("the page shows a form that cannot work:\n%s", text)
 		}
 	}

@@ -5,6 +5,10 @@ const $ = (name) => document.getElementById('n-' + name);
 const call = newEngine(), prefix = '#numbers=';
 let version = 0; // of the numbers; only the latest are shown
 
+function openAround(e) {
+  while (e = e.parentElement.closest('details')) e.open = true;
+}
+
 // complain shows a problem below the fields that have it. The advice stays, grayed out.
 function complain({Problem, Key}) {
   const field = $('form').elements[Key];
@@ -14,7 +18,7 @@ function complain({Problem, Key}) {
   if (!field) return $('form').lastElementChild.before($('error'));
   field.ariaInvalid = true;
   field.closest('fieldset').after($('error'));
-  field.closest('details')?.setAttribute('open', '');
+  openAround(field);
 }
 
 // answer shows the reply of a call that reads the numbers. read gets that reply first.
@@ -28,7 +32,9 @@ async function answer(reading, read) {
   read(form);
   if (form.Problem) return complain(form);
   $('status').textContent = '';
+  const {open} = $('sheet').querySelector('details');
   $('sheet').innerHTML = form.Sheet;
+  $('sheet').querySelector('details').open = open;
   $('sheet').dataset.state = 'done';
 }
 
@@ -46,7 +52,7 @@ function remember(form) {
 function fill({Values}) {
   for (const field of Values ? fieldsOf($('form')) : []) {
     field.value = Values[field.name] ?? '';
-    if (field.value !== field.placeholder) field.closest('details')?.setAttribute('open', '');
+    if (field.value !== (field.dataset.default ?? field.placeholder)) openAround(field);
   }
 }
 
