@@ -13,7 +13,7 @@ import (
 	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
-// eachCell plays each story in each position of the switch.
+// eachCell plays each cell of the overview.
 func eachCell(t *testing.T, test func(*testing.T, overview.Row, *Run)) {
 	for _, row := range overview.Rows() {
 		for _, column := range overview.Columns() {
@@ -22,8 +22,6 @@ func eachCell(t *testing.T, test func(*testing.T, overview.Row, *Run)) {
 		}
 	}
 }
-
-func (r *Run) has(is func(Event) bool) bool { return slices.ContainsFunc(r.Events, is) }
 
 func (r *Run) hasKind(kind chaos.Kind) bool {
 	return r.has(func(e Event) bool { return e.Kind == kind })
@@ -77,36 +75,76 @@ func TestStoriesKeepTheGuarantees(t *testing.T) {
 	})
 }
 
-func TestStoriesExplainOnlyWhatHappens(t *testing.T) {
+// eachExplained plays each scenario that has a cause, in each position of the two controls.
+func eachExplained(t *testing.T, test func(*testing.T, *Run)) {
+	for scenario := range causes {
+		for _, scheme := range []string{"redlock-one", "redlock"} {
+			for _, guard := range chaos.AllGuards() {
+				names := fmt.Sprintf("%s,%s,%s", scenario, scheme, guard)
+				t.Run(names, func(t *testing.T) { test(t, open(t, "#play="+names)) })
+			}
+		}
+	}
+}
+
+func TestEachCellHasAnExplanation(t *testing.T) {
 	eachCell(t, func(t *testing.T, _ overview.Row, r *Run) {
-		fenced, refused := r.Plan.Guard.UsesTokens(), r.hasKind(chaos.Refused)
+		if r.Why == "" {
+			t.Error(r.Story)
+		}
+	})
+}
+
+func TestStoriesExplainOnlyWhatHappens(t *testing.T) {
+	eachExplained(t, func(t *testing.T, r *Run) {
 		says := func(words string) bool { return regexp.MustCompile(words).MatchString(r.Why) }
 		for words, happened := range map[string]bool{
 			"is paused":                      r.hasFault(chaos.FaultPause),
-			"network delivers|arrives":       r.hasFault(chaos.FaultPacket),
+			"network delivers":               r.hasFault(chaos.FaultPacket),
 			"clock|expires early":            r.hasFault(chaos.FaultClock),
 			"restarts|is back":               r.hasFault(chaos.FaultKill),
 			"partition":                      r.hasFault(chaos.FaultPartition),
-			"lease (still )?ends":            r.hasKind(chaos.Expired),
+			"lease ends":                     r.hasKind(chaos.Expired),
 			"only (key|server)":              r.Plan.Masters == 1,
-			"master|majority|Redlock":        r.Plan.Masters == 5,
+			"master|majority":                r.Plan.Masters == 5,
 			"same token":                     r.repeatedAToken(),
+			"in order|larger token":          !r.repeatedAToken(),
 			"gets? a majority|2 gets the":    r.hadTwoHolders(),
 			"no majority|not take|No client": r.hasKind(chaos.Denied) && !r.hadTwoHolders(),
-			"do not help|break Redlock":      r.lostAnUpdate(),
+			"do not help":                    r.hadTwoHolders(),
+			"refuses client 1":               r.has(func(e Event) bool { return e.Kind == chaos.Refused && e.Actor == "1" }),
 		} {
 			if says(words) && !happened {
 				t.Errorf("%q says %q:\n%s", r.Why, words, r.Story)
 			}
 		}
 		for words, happened := range map[string]bool{
-			"refuses":      refused,
-			"accepts both": fenced && r.lostAnUpdate(),
-			"not needed":   fenced && !r.hadTwoHolders(),
+			"refuses":      r.hasKind(chaos.Refused),
+			"accepts both": r.Plan.Guard != chaos.NoGuard && r.lostAnUpdate(),
 		} {
-			if r.Why == "" || says(words) != happened {
+			if says(words) != happened {
 				t.Errorf("%q must say %q: %v\n%s", r.Why, words, happened, r.Story)
 			}
+		}
+	})
+}
+
+// A script plays one timing, but a reader concludes about all.
+func TestStoriesThatHoldWarnIfTheSearchFindsDamage(t *testing.T) {
+	searched := map[string]string{
+		"gc-pause": "client-pause", "gc-pause-before-write-of-2": "client-pause", "delayed-write": "late-write", "pause-in-acquire": "late-packets",
+		"clock-jump": "master-clock-forward", "clock-jump-alone": "master-clock-forward",
+		"crash-no-persistence": "master-amnesia", "crash-alone": "master-amnesia",
+		"failover-after-wrong-clock": "lost-memory-and-clock", overview.ServerDown: "master-hang",
+	}
+	eachExplained(t, func(t *testing.T, r *Run) {
+		if r.Outcome != chaos.Holds || strings.Contains(r.Why, "no guarantee") {
+			return
+		}
+		found, err := Search(fmt.Sprintf("%s %s %s counter 2x1 0", r.Plan.Scheme, searched[r.Scenario], r.Plan.Guard), 0, 200)
+		testenv.NoError(t, err)
+		if found.Damage || found.Reached == 0 {
+			t.Errorf("%q, but the search found %+v", r.Why, found)
 		}
 	})
 }

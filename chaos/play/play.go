@@ -116,7 +116,7 @@ func openScenario(name, lock, guardName string) (*Run, error) {
 		r.Outcome = chaos.Inconclusive
 		r.Verdict = fmt.Sprintf("No fault happened, because the script needs at least %d masters.", scenario.MinServers)
 	default:
-		r.Why, r.Missing = explain(scenario.Name, scheme.Name, guard), missingInScript(scenario, scheme, h)
+		r.Why, r.Missing = r.explain(scheme.Name), missingInScript(scenario, scheme, h)
 	}
 	if r.Stops = scenario.Name == overview.ServerDown && r.Outcome == chaos.Holds && scheme.Masters == scheme.Quorum(); r.Stops {
 		r.Verdict = "Locking stops while the server is down, but no update was lost."

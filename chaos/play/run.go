@@ -20,7 +20,7 @@ type Run struct {
 	Outcome  chaos.Outcome
 	Verdict  string      // one sentence
 	Stops    bool        // the run holds only because no client gets the lock while a server is down
-	Why      string      // the explanation of a cell of the overview; "" for other runs
+	Why      string      // the explanation of a scenario of the overview; "" for other runs
 	Missing  []string    // sentences on the faults that this lock did not meet
 	Mend     chaos.Guard // with which a run that breaks holds; "" if there is none
 	Command  string      // that repeats the run
@@ -35,6 +35,8 @@ type Event struct {
 
 	Sentence string `json:"sentence"` // for a reader who watches the run
 }
+
+func (r *Run) has(is func(Event) bool) bool { return slices.ContainsFunc(r.Events, is) }
 
 // describe adds the events and the verdict. with plays the run again with another guard.
 func (r *Run) describe(scheme chaos.Scheme, h chaos.History, v check.Verdict, with func(chaos.Guard) chaos.Outcome) {
