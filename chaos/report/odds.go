@@ -80,14 +80,6 @@ func isQuestion(a Advice) bool { return strings.HasSuffix(a.Case, "?") }
 // asMarkdown keeps the Go code of the advice from being read as emphasis.
 var asMarkdown = strings.NewReplacer("*", `\*`)
 
-func adviceLines(advice []Advice, withReasons bool) (lines []string) {
-	for _, a := range advice {
-		head := a.Case + when(!isQuestion(a), ".")
-		lines = append(lines, "**"+head+"** "+asMarkdown.Replace(sentences(a.Take, when(withReasons, a.Why)))+when(a.Command != "", " `"+a.Command+"`"))
-	}
-	return lines
-}
-
 // measuredPauses returns what the reader can compare with the length of the table's pause, or "".
 func (r Results) measuredPauses() string {
 	if len(r.Pauses) != 2 {
