@@ -8,7 +8,7 @@ func SaveFirstHTML(path string, r Results, stories []Story) error {
 	partial := r
 	partial.Meta.Partial = goesOn
 	p := newPage(partial, stories)
-	p.Busy, p.Scope, p.Dispute = sentences(goesOn, p.Busy), nil, dispute{}
+	p.GoesOn, p.Busy, p.Scope, p.Dispute = true, sentences(goesOn, p.Busy), nil, dispute{}
 	p.Title, p.Overview, p.Answer = "Redlock or one Redis?", new(r.overview()), r.answer()
 	return p.save(path, "page", nil, nil)
 }

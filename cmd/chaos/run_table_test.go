@@ -53,4 +53,9 @@ func TestRunShowsTheTableFirstAndKeepsItAfterAnInterrupt(t *testing.T) {
 	}
 	contains(t, firstScreen, "Kleppmann's pause")
 	contains(t, page, "The run goes on", "Redlock or one Redis?", "<table")
+	for _, text := range []string{"Who was right?", "reload this page"} {
+		if strings.Contains(page, text) {
+			t.Errorf("the first page says %q", text)
+		}
+	}
 }
