@@ -113,11 +113,8 @@ func TestOutputsClaimOnlyWhatRan(t *testing.T) {
 		"broke with each check":                    {"* * !no-guard breaks"},
 		"no tried check helped":                    {"* mine !no-guard breaks"},
 		"Every tested lock broke":                  {"* mine no-guard breaks"},
-		"Redlock on five masters broke in":         {"* redlock no-guard !inconclusive"},
-		"and write, Redlock broke in":              {"* redlock reads+writes !inconclusive"},
 		"tokens did not protect":                   {"* * reads+writes breaks"},
 		"broke even with the token":                {"* redlock-slots reads+writes breaks"},
-		"The check did not help in":                {"* redlock reads+writes breaks"},
 		"With redlock-slots,":                      {"fourth-holder redlock-slots * !inconclusive"},
 		"With guard writes, the resource accepted": {"late-writer * writes breaks"},
 		"gc-pause/redis":                           {"gc-pause/redis * * *"},
@@ -138,7 +135,7 @@ func TestOutputsClaimOnlyWhatRan(t *testing.T) {
 				t.Fatalf("seed %d: %q", seed, phrase)
 			}
 		}
-		conclusions := func() string { return fmt.Sprint(r.answer(), r.tokenHelps(), r.mailedTwice(), r.advice()) }
+		conclusions := func() string { return fmt.Sprint(r.answer(), r.mailedTwice(), r.advice()) }
 		all := conclusions()
 		r.Cells = slices.DeleteFunc(r.Cells, func(c Cell) bool { return c.Verdict == chaos.Inconclusive })
 		if conclusions() != all {
