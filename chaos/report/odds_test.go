@@ -58,16 +58,15 @@ func TestTerminalOddsEndsWithTheVerdictAndItsSettingsOnOneScreen(t *testing.T) {
 	}
 }
 
-func TestOutputsHaveNoTableOfRedisAfterNoRedis(t *testing.T) {
+func TestTerminalOddsHasNoTableOfRedisAfterNoRedis(t *testing.T) {
 	n, err := odds.ParseAddress("data=database,restarts-per-year=2")
 	must(t, err)
 	r, _ := fixture()
 	r.Table = new(odds.Compute(n))
-	for _, text := range []string{printed(t, r.TerminalOdds), printed(t, r.Markdown)} {
-		contains(t, text, "No Redis")
-		if strings.Contains(text, r.Table.Grid().Title) || strings.Contains(text, "down-after") || strings.Contains(text, "by lease") {
-			t.Error(text)
-		}
+	text := printed(t, r.TerminalOdds)
+	contains(t, text, "No Redis")
+	if strings.Contains(text, r.Table.Grid().Title) || strings.Contains(text, "down-after") || strings.Contains(text, "by lease") {
+		t.Error(text)
 	}
 }
 

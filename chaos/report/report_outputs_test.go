@@ -183,11 +183,10 @@ func everything() Results {
 func TestMarkdownIsShortAndLeavesTheNamesToTheTables(t *testing.T) {
 	r := everything()
 	short, tables := printed(t, r.Markdown), strings.ToLower(printed(t, r.Tables))
-	visible := regexp.MustCompile(`(?s)</summary>.*?</details>`).ReplaceAllString(short, "")
-	if lines := strings.Count(visible, "\n"); lines > 55 {
-		t.Errorf("%d lines:\n%s", lines, visible)
+	if lines := strings.Count(short, "\n"); lines > 55 {
+		t.Errorf("%d lines:\n%s", lines, short)
 	}
-	contains(t, short, "timeline.svg", "| five masters |", "make play", "choosing.md", "make properties")
+	contains(t, short, "timeline.svg", "tables.md", "make odds", "make properties")
 	for _, c := range r.Cells {
 		about, _ := grid{world: c.World}.describe(c.Fault)
 		for name, about := range map[string]string{c.Fault: about, c.Scheme: r.about(c.Scheme)} {
