@@ -65,18 +65,26 @@ func TestAddressesThatReleasesPrintStillExist(t *testing.T) {
 	for _, address := range []string{
 		"RESULTS.md",
 		"docs/design/measuring.md#the-odds",
+		"docs/design/proofs/exclusion.md",
+		"docs/design/proofs/readers.md",
+		"docs/design/proofs/slots.md",
 		"docs/design/proofs/tokens.md",
 		"docs/guide/choosing.md",
+		"docs/guide/command.md#how-long-to-hold",
 		"docs/harness/running.md#other-libraries-and-systems",
+		"docs/harness/search.md",
 		"docs/harness/search.md#what-the-search-draws",
 		"docs/harness/your-lock.md",
 		"docs/operate/changing-masters.md",
+		"docs/operate/one-redis.md",
 		"docs/operate/stuck.md",
+		"docs/operate/stuck.md#if-you-cannot-wait",
+		"docs/operate/stuck.md#what-status-says",
 		"docs/results/claims.md",
 		"docs/results/comparison.md#what-does-a-lock-cost",
 		"docs/results/comparison.md#who-gets-a-lock-while-servers-are-down",
 		"docs/results/tables.md",
 	} {
-		resolve(t, "version 0.5 or 0.6", address)
+		resolve(t, "a version from 0.5 to 0.7", address)
 	}
 }

@@ -6,12 +6,13 @@
 //	commit       where the mixed fleet gets the release's client, and internal/apicompat its API
 //	program.go   a program that uses what the release documented
 //	sql.go       the same with a database; only 0.3 has one
-//	commands.sh  the same for the commands and their exit statuses
+//	commands.sh  the same for the commands and their exit statuses; $SENTINEL knows the first master as main
 //	flags.txt    each command with all its flags
 //	targets.txt  the targets of make
 //	keys.txt     keys in the release's format, which the program and the commands find on the masters; the counters are far
 //	             ahead of every clock, so that a token cannot exceed them by chance; a word may have Go's escapes
 //	files/       guarded files with their folders, which the program and the commands find in their working folder
-//	tables/      the table of a fence.Table with its rows, for each database, since 0.6; internal/sqltest loads them
+//	tables/      the table of a fence.Table with its rows, for each database in which it differs from the release before;
+//	             internal/sqltest loads them
 //	*.json       files that the release's harness wrote; of a long list, enough elements to have each field
 package compat

@@ -18,6 +18,7 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/report"
 	"github.com/quorumlock/quorumlock/chaos/schemes"
 	"github.com/quorumlock/quorumlock/chaos/sim"
+	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
 func TestProgramsRunOnTheirKeys(t *testing.T) {
@@ -47,7 +48,7 @@ func TestCommandsKeepTheirFlagsAndExitStatuses(t *testing.T) {
 			run(t, t.TempDir(), append(strings.Fields(line), "--help")...) // the flags are parsed first
 		}
 		masterstest.Need(t, masters.Process)
-		startMastersWithKeys(t, folder)
+		startSentinel(t, startMastersWithKeys(t, folder)[0])
 		run(t, copyFiles(t, folder), "sh", "-ex", folder+"/commands.sh", folder)
 	})
 }
@@ -61,8 +62,9 @@ func copyFiles(t *testing.T, folder string) string {
 	return dir
 }
 
-func startMastersWithKeys(t *testing.T, folder string) {
-	for _, m := range startMasters(t, masters.NoPersistence) {
+func startMastersWithKeys(t *testing.T, folder string) []*masters.Master {
+	all := startMasters(t, masters.NoPersistence)
+	for _, m := range all {
 		for _, line := range lines(t, folder+"/keys.txt") {
 			var command []any
 			for word := range strings.FieldsSeq(line) {
@@ -73,6 +75,16 @@ func startMastersWithKeys(t *testing.T, folder string) {
 			masterstest.Do(t, m.Client(), command...)
 		}
 	}
+	return all
+}
+
+// startSentinel starts a Sentinel that knows the master as main, and puts its address into SENTINEL.
+func startSentinel(t *testing.T, master *masters.Master) {
+	s, err := master.NewSentinel("sentinel")
+	must(t, err)
+	t.Cleanup(func() { s.Close() })
+	must(t, s.Start(testenv.Bounded(t), "sentinel monitor main "+strings.Replace(master.Addr(), ":", " ", 1)+" 2\n"))
+	t.Setenv("SENTINEL", s.Addr())
 }
 
 func TestLoadTranslatesTheFilesOfTheHarness(t *testing.T) {
