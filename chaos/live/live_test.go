@@ -76,7 +76,7 @@ func differingGuards(s chaos.Scenario, scheme string) (guards []chaos.Guard) {
 
 // inParallel runs subtests, more at once than there are processors, because they mostly wait for leases to end.
 func inParallel(t *testing.T, tests map[string]func(*testing.T)) {
-	free := make(chan struct{}, 3*runtime.GOMAXPROCS(0))
+	free := make(chan struct{}, min(3*runtime.GOMAXPROCS(0), 20)) // the limits on processes and ports do not grow with the CPUs
 	var all sync.WaitGroup
 	for name, test := range tests {
 		free <- struct{}{}

@@ -40,9 +40,11 @@ func clientOptions(url string) (*redis.Options, error) {
 	return o, nil
 }
 
-// AwaitReply waits until a master replies to PING. It gives up when ctx ends or when ended returns an error.
+// AwaitReply waits until a master replies to PING. It gives up after a minute, when ctx ends, or when ended returns an error.
 func AwaitReply(ctx context.Context, client *redis.Client, ended func() error) error {
 	const interval = 2 * time.Millisecond
+	ctx, cancel := context.WithTimeout(ctx, startTimeout)
+	defer cancel()
 	tick := time.NewTicker(interval)
 	defer tick.Stop()
 	for start := time.Now(); ; {

@@ -2,6 +2,7 @@ package masters
 
 import (
 	"context"
+	"errors"
 	"testing"
 	"time"
 
@@ -13,11 +14,15 @@ type foreignEngine struct {
 	Runner
 	gateways       []string
 	ignoresLibrary bool
+	hasQueue       bool
 }
 
 func (e foreignEngine) Gateways() []string { return e.gateways }
 
 func (e foreignEngine) Run(ctx context.Context, l Launch) (ServerProcess, error) {
+	if _, ok := ctx.Deadline(); ok && e.hasQueue {
+		return nil, errors.New("the wait for a turn counts against a timeout")
+	}
 	if e.ignoresLibrary {
 		l.Env = nil
 	}
@@ -33,10 +38,19 @@ func startIn(t *testing.T, e foreignEngine) *Master {
 	}
 	start, err := PrepareServers(bounded(t), t.TempDir(), NoPersistence, e, false)
 	must(t, err)
-	m, err := start(bounded(t), "A")
+	m, err := start(t.Context(), "A")
 	must(t, err)
 	t.Cleanup(func() { must(t, m.Close()) })
 	return m
+}
+
+func TestStartWaitsForItsTurnWithoutATimeout(t *testing.T) {
+	m := startIn(t, foreignEngine{hasQueue: true})
+	must(t, m.Kill(t.Context()))
+	must(t, m.Restart(t.Context()))
+	s, err := m.NewSentinel("S")
+	must(t, err)
+	must(t, errors.Join(s.Start(t.Context(), ""), s.Close()))
 }
 
 func TestStartReplicaUsesTheGatewayThatWorks(t *testing.T) {

@@ -69,6 +69,9 @@ func (p *Pool) MaxRuns() int {
 	if p.IsExisting() {
 		return 1
 	}
+	if _, ok := p.kind.(Containers); ok {
+		return 10 // an engine starts only a few containers at a time, and may have far less memory than this machine
+	}
 	return math.MaxInt
 }
 

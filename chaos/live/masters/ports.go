@@ -19,7 +19,7 @@ import (
 var ErrPortTaken = errors.New("the port is taken")
 
 const (
-	// startTimeout bounds each start and restart. Dozens of containers that start on a busy machine need much of it.
+	// startTimeout bounds each wait for a server that runs. It never covers Runner.Run, in which a container waits for its turn.
 	startTimeout = time.Minute
 
 	// No process holds the port of a master that is down. Linux gives ports from 32768 on to outgoing connections (ip(7)).
@@ -47,8 +47,6 @@ func ReservePort() (addr string, reservation io.Closer, err error) {
 // StartOnFreePort starts a master on a free port, with the backend that newBackend makes for an address.
 func StartOnFreePort(ctx context.Context, name string, newBackend func(addr string, client *redis.Client) (Backend, error)) (*Master, error) {
 	const attempts = 50
-	ctx, cancel := context.WithTimeout(ctx, startTimeout)
-	defer cancel()
 	for attempt := 1; ctx.Err() == nil; attempt++ {
 		addr, reservation, err := ReservePort()
 		if err != nil {
@@ -93,9 +91,11 @@ func probePort(addr string) error {
 	return errors.Join(fmt.Errorf("%w: a server accepts connections at %s", ErrPortTaken, addr), conn.Close())
 }
 
-// onSamePort calls start until it finds the port free or ctx ends. A process that has taken the port of a master that was
+// onSamePort calls start until it finds the port free or the time is up. A process that has taken the port of a master that was
 // down may free it again.
 func onSamePort(ctx context.Context, addr string, start func() error) (err error) {
+	ctx, cancel := context.WithTimeout(ctx, startTimeout)
+	defer cancel()
 	late := await.Until(ctx, 50*time.Millisecond, func() bool {
 		if err = probePort(addr); err == nil {
 			err = start()

@@ -95,8 +95,6 @@ func (s *Sentinel) Client() *redis.Client { return s.client }
 
 // Start starts the Sentinel with these lines in its configuration, and returns when it replies.
 func (s *Sentinel) Start(ctx context.Context, config string) (err error) {
-	ctx, cancel := context.WithTimeout(ctx, startTimeout)
-	defer cancel()
 	file := filepath.Join(s.Dir, "sentinel.conf")
 	if err := os.WriteFile(file, []byte("sentinel myid "+s.ID+"\n"+config), 0o600); err != nil {
 		return err

@@ -23,7 +23,7 @@ import (
 const ownerLabel = "quorumlock.harness"
 
 const (
-	removeTimeout = 3 * time.Minute // including the wait for other removals, such as those of a whole pool
+	removeTimeout = 3 * time.Minute // for all attempts, from the first one on
 	removeAttempt = 15 * time.Second
 	cleanTimeout  = 30 * time.Second
 	maxTurn       = 3 * time.Second // a removal that hangs must not keep the others waiting
@@ -66,9 +66,7 @@ func (e *engine) Run(ctx context.Context, l masters.Launch) (masters.ServerProce
 	name := fmt.Sprintf("quorumlock-%d-%s-%08x", os.Getpid(), l.Master, rand.Uint32())
 	id, err := e.start(ctx, name, l)
 	if err != nil {
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), removeTimeout)
-		defer cancel()
-		err = errors.Join(err, e.remove(ctx, name))
+		err = errors.Join(err, e.remove(context.WithoutCancel(ctx), name))
 		if isOpen(l.Addr) {
 			err = fmt.Errorf("%w: %w", masters.ErrPortTaken, err)
 		}
@@ -169,11 +167,11 @@ func (c *container) Done() <-chan struct{} { return c.done }
 func (c *container) Err() error            { return c.err }
 
 func (c *container) Kill(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, removeTimeout)
-	defer cancel()
 	if err := c.engine.remove(ctx, c.id); err != nil {
 		return err
 	}
+	ctx, cancel := context.WithTimeout(ctx, removeTimeout)
+	defer cancel()
 	select {
 	case <-c.done:
 		return nil
@@ -201,9 +199,11 @@ func (c *container) Log() string {
 
 // remove ends a container like SIGKILL, and deletes it with its volumes. A container that does not exist is not an error.
 func (e *engine) remove(ctx context.Context, container string) error {
+	leave := removals.enter(ctx) // this wait has no timeout, because a whole pool may be ahead
+	ctx, cancel := context.WithTimeout(ctx, removeTimeout)
+	defer cancel()
 	// An engine sometimes never replies to one of these requests, and replies at once to the next.
-	for {
-		leave := removals.enter(ctx)
+	for ; ; leave = removals.enter(ctx) {
 		time.AfterFunc(maxTurn, leave)
 		attempt, cancel := context.WithTimeout(ctx, removeAttempt)
 		err := e.slow.RemoveContainer(docker.RemoveContainerOptions{ID: container, Force: true, RemoveVolumes: true, Context: attempt})
