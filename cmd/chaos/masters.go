@@ -27,16 +27,27 @@ type chosenMasters struct {
 	kind masters.Kind
 	dir  string
 	next []masters.Kind // the next best kinds; none if the user has named the masters
+
+	advice string // how to get real masters instead of these stand-ins, or ""
 }
 
 // openMasters chooses masters for the value of a --nodes flag, and prints what they are. A person must agree before a run writes
 // to masters that somebody else runs.
 func openMasters(ctx context.Context, w io.Writer, want string, candidates []masters.Kind, yes bool, in io.Reader) (*chosenMasters, error) {
-	kind, reason, err := chooseKind(ctx, want, candidates)
+	choice, err := chooseKind(ctx, want, candidates)
 	if err != nil {
 		return nil, err
 	}
-	fmt.Fprintf(w, "masters: %s\n", reason)
+	kind, advice := choice.Kind, ""
+	switch {
+	case kind != embedded.Kind:
+		fmt.Fprintf(w, "masters: %v\n", choice)
+	case choice.Skipped == nil:
+		fmt.Fprintf(w, "masters: %v\nWARNING: no real Redis, because you asked for stand-ins.\n", choice)
+	default:
+		advice = choice.Skipped.Advice
+		fmt.Fprintf(w, "masters: %s\nWARNING: no real Redis: %s\n%s\n", choice.About, choice.Skipped.Cause, advice)
+	}
 	err = child.RemoveAbandonedDirs()
 	if kind == docker.Kind {
 		err = errors.Join(err, docker.RemoveAbandoned(ctx))
@@ -44,17 +55,13 @@ func openMasters(ctx context.Context, w io.Writer, want string, candidates []mas
 	if err != nil {
 		fmt.Fprintf(w, "WARNING: cannot remove the leftovers of an earlier run: %v\n", err)
 	}
-	dir, err := child.TempDir()
+	dir, err := child.TempDirIn(choice.Parent)
 	if err != nil {
 		return nil, err
 	}
-	m := &chosenMasters{Pool: masters.NewPool(kind, dir), kind: kind, dir: dir}
+	m := &chosenMasters{Pool: masters.NewPool(kind, dir), kind: kind, dir: dir, advice: advice}
 	if isAuto(want) {
 		m.next = candidates[slices.Index(candidates, kind)+1:]
-	}
-	if kind == embedded.Kind {
-		fmt.Fprintln(w, "WARNING: no real redis-server. The masters are stand-ins in this process. "+
-			"For real results, install Redis 6.2 or later, Valkey or Docker.")
 	}
 	if warning := m.Warning(); warning != "" && !yes {
 		if err := agree(ctx, w, in, warning); err != nil {
@@ -65,11 +72,16 @@ func openMasters(ctx context.Context, w io.Writer, want string, candidates []mas
 }
 
 // chooseKind returns the kind for the value of a --nodes flag. For auto it tries the candidates in order.
-func chooseKind(ctx context.Context, want string, candidates []masters.Kind) (kind masters.Kind, reason string, err error) {
-	if !isAuto(want) {
-		return kinds.Choose(ctx, want)
+func chooseKind(ctx context.Context, want string, candidates []masters.Kind) (trial.Choice, error) {
+	if isAuto(want) {
+		return trial.First(ctx, candidates)
 	}
-	return trial.First(ctx, candidates)
+	kind, about, err := kinds.Choose(ctx, want)
+	choice := trial.Choice{Kind: kind, About: about}
+	if kind == docker.Kind {
+		choice, _ = trial.Kind(ctx, kind) // only to find a folder that the engine shares; the run shows the whole error
+	}
+	return choice, err
 }
 
 func isAuto(nodes string) bool { return nodes == "" || spelling.Fold(nodes) == "auto" }

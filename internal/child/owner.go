@@ -43,8 +43,11 @@ const (
 )
 
 // TempDir creates a temporary folder that this process owns. The caller removes it.
-func TempDir() (string, error) {
-	dir, err := os.MkdirTemp("", dirPrefix)
+func TempDir() (string, error) { return TempDirIn("") }
+
+// TempDirIn is TempDir in the user's home folder or, if parent is "", in the usual place.
+func TempDirIn(parent string) (string, error) {
+	dir, err := os.MkdirTemp(parent, dirPrefix)
 	if err == nil {
 		err = os.WriteFile(filepath.Join(dir, ownerFile), []byte(Owner()), 0o600)
 	}
@@ -54,9 +57,13 @@ func TempDir() (string, error) {
 	return dir, nil
 }
 
-// RemoveAbandonedDirs removes the folders that TempDir created for processes that have ended.
+// RemoveAbandonedDirs removes the folders that TempDir and TempDirIn created for processes that have ended.
 func RemoveAbandonedDirs() error {
 	files, err := filepath.Glob(filepath.Join(os.TempDir(), dirPrefix+"*", ownerFile))
+	if home, noHome := os.UserHomeDir(); noHome == nil {
+		inHome, _ := filepath.Glob(filepath.Join(home, dirPrefix+"*", ownerFile)) // the name of a home need not be a valid pattern
+		files = append(files, inHome...)
+	}
 	for _, file := range files {
 		if owner, readErr := os.ReadFile(file); readErr == nil && HasEnded(string(owner)) {
 			err = errors.Join(err, os.RemoveAll(filepath.Dir(file)))

@@ -1,7 +1,5 @@
 // Package trial finds out what masters can do on this machine, by doing it once. A program that is
 // installed, or an engine that replies, may still be unable to run a server.
-//
-// Each error is one line for a person, which says what failed and how to mend that.
 package trial
 
 import (
@@ -24,133 +22,140 @@ const timeout = 30 * time.Second
 
 var errTimeout = fmt.Errorf("no reply within %v", timeout)
 
-// First returns the first of the kinds that passes [Kind]. The reason is one line for a person: what
-// the masters run on, and why the earlier kinds do not work.
-func First(ctx context.Context, kinds []masters.Kind) (_ masters.Kind, reason string, err error) {
-	var failures []string
+// A Choice is a kind of masters, and what its trial has found.
+type Choice struct {
+	Kind    masters.Kind
+	About   string // what the masters run on
+	Parent  string // the folder in which their temporary folder must be; "" for the usual one
+	Skipped *Lack  // why no earlier kind works; nil if this kind is the first
+}
+
+// String returns what the masters run on, and why the earlier kinds do not work.
+func (c Choice) String() string {
+	if c.Skipped == nil {
+		return c.About
+	}
+	return c.About + ". Reason: " + c.Skipped.Cause
+}
+
+// First returns the first of the kinds that passes [Kind].
+func First(ctx context.Context, kinds []masters.Kind) (Choice, error) {
+	var skipped *Lack
 	for _, kind := range kinds {
-		about, err := Kind(ctx, kind)
+		choice, lack := Kind(ctx, kind)
 		switch {
 		case ctx.Err() != nil:
-			return nil, "", context.Cause(ctx)
-		case err != nil:
-			failures = append(failures, err.Error())
-		case len(failures) > 0:
-			return kind, about + ". Reason: " + strings.Join(failures, "; "), nil
+			return Choice{}, context.Cause(ctx)
+		case lack == nil:
+			choice.Skipped = skipped
+			return choice, nil
+		case skipped == nil:
+			skipped = lack
 		default:
-			return kind, about, nil
+			skipped.Cause += "; " + lack.Cause
+			if lack.isCure && !skipped.isCure {
+				skipped.Advice, skipped.isCure = lack.Advice, true
+			}
 		}
 	}
-	return nil, "", masters.Unsupported("%s", strings.Join(failures, "; "))
+	return Choice{}, masters.Unsupported("%w", skipped)
 }
 
-// Kind starts a master of a kind, and does with it what most scenarios do. It returns what the
-// masters run on.
-func Kind(ctx context.Context, kind masters.Kind) (about string, err error) {
-	if about, err = kind.Available(ctx); err != nil {
-		return "", errors.New(withoutCauses(err))
-	}
-	dir, err := child.TempDir()
+// Kind starts a master of a kind, and does with it what most scenarios do. Even if that fails, the
+// choice has the best folder.
+func Kind(ctx context.Context, kind masters.Kind) (Choice, *Lack) {
+	const whole = "NODES=process" // the advice names it only if the machine has a server
+	about, err := kind.Available(ctx)
+	choice := Choice{Kind: kind, About: about}
 	if err != nil {
-		return "", err
+		return choice, lackOf(withoutCauses(err), err, whole)
+	}
+	failed, err := tryIn(ctx, kind, "")
+	if _, inContainers := kind.(masters.Containers); inContainers {
+		about = "Docker"
+		// Colima, Docker Desktop for Linux and Docker's snap mount only the home folder, and the snap nothing hidden in it.
+		if home, _ := os.UserHomeDir(); home != "" && errors.Is(err, masters.ErrUnsupported) {
+			if reached, homeErr := tryIn(ctx, kind, home); reached != starting {
+				choice.Parent, failed, err = home, reached, homeErr
+			}
+		}
+	}
+	if err != nil {
+		return choice, lackOf(fmt.Sprintf("%s cannot %s a master: %s", about, failed, rootCause(err)), err, whole)
+	}
+	return choice, nil
+}
+
+// A step is what a trial does to a master, as a verb.
+type step string
+
+const starting step = "start"
+
+// tryIn starts a master that writes to a folder in parent, runs a script on it, and then pauses and
+// restarts it. It returns the step that has failed.
+func tryIn(ctx context.Context, kind masters.Kind, parent string) (_ step, err error) {
+	dir, err := child.TempDirIn(parent)
+	if err != nil {
+		return starting, err
 	}
 	pool := masters.NewPool(kind, dir)
-	if err := errors.Join(basicFaults(ctx, pool), pool.Close(), os.RemoveAll(dir)); err != nil {
-		return "", fmt.Errorf("%s does not work (%s): %s", about, Line(err), cureOf(kind))
-	}
-	return about, nil
-}
-
-// basicFaults runs a script on a master that writes to its disk, and then pauses and restarts it.
-func basicFaults(ctx context.Context, pool *masters.Pool) error {
+	defer func() { err = errors.Join(err, pool.Close(), os.RemoveAll(dir)) }()
 	ctx, cancel := context.WithTimeoutCause(ctx, timeout, errTimeout)
 	defer cancel()
 	all, err := pool.Take(ctx, 1, masters.AOFAlways)
 	if err != nil {
-		return err
+		return starting, err
 	}
 	m := all[0]
 	if err := m.Client().Eval(ctx, `return redis.call("SET", KEYS[1], 1)`, []string{pool.Lock()}).Err(); err != nil {
-		return fmt.Errorf("run a script: %w", err)
+		return "run a script on", err
 	}
 	if _, err := m.Pause(ctx); err != nil {
-		return err
+		return "pause", err
 	}
-	for _, step := range []func(context.Context) error{m.Resume, m.Kill, m.Restart} {
-		if err := step(ctx); err != nil {
-			return err
+	for _, do := range []func(context.Context) error{m.Resume, m.Kill, m.Restart} {
+		if err := do(ctx); err != nil {
+			return "restart", err
 		}
 	}
-	return nil
+	return "remove", nil
 }
 
-// Clock steps the clock of one of the pool's masters. The error wraps masters.ErrUnsupported if this
-// machine cannot build the library that changes the clock of a real server.
-func Clock(ctx context.Context, pool *masters.Pool) error {
-	err := onMaster(ctx, pool, func(ctx context.Context, m *masters.Master) error {
+const clockScenario = "clock-jump"
+
+// Clock steps the clock of one of the pool's masters.
+func Clock(ctx context.Context, pool *masters.Pool) *Lack {
+	return lackIn(pool, clockScenario, "a master's clock does not move", onMaster(ctx, pool, func(m *masters.Master) error {
 		_, err := m.StepClock(ctx, time.Hour)
 		return err
-	})
-	switch {
-	case err == nil:
-		return nil
-	case errors.Is(err, masters.ErrUnsupported):
-		return masters.Unsupported("%s: use Linux with a working C compiler, such as gcc", Line(err))
-	}
-	return fmt.Errorf("the clock of a master does not move (%s): use a dynamically linked server "+
-		"that gets LD_PRELOAD, and a TMPDIR that is not mounted noexec", Line(err))
+	}))
 }
 
 // Replica gives one of the pool's masters a replica.
-func Replica(ctx context.Context, pool *masters.Pool) error {
-	err := onMaster(ctx, pool, func(ctx context.Context, m *masters.Master) error {
+func Replica(ctx context.Context, pool *masters.Pool) *Lack {
+	return lackIn(pool, "failover", "a replica does not start", onMaster(ctx, pool, func(m *masters.Master) error {
 		_, err := m.StartReplica(ctx)
 		return err
-	})
-	if err != nil {
-		return fmt.Errorf("a replica does not start (%s): %s", Line(err), cureOf(masters.Process))
-	}
-	return nil
+	}))
 }
 
 // onMaster calls try with a master of the pool, which undoes whatever try has done to the master.
-func onMaster(ctx context.Context, pool *masters.Pool, try func(context.Context, *masters.Master) error) error {
-	ctx, cancel := context.WithTimeoutCause(ctx, timeout, errTimeout)
-	defer cancel()
+// It sets no timeout, because the master may have to wait for the starts of other containers.
+func onMaster(ctx context.Context, pool *masters.Pool, try func(*masters.Master) error) error {
 	all, err := pool.Take(ctx, 1, masters.NoPersistence)
 	if err != nil {
 		return err
 	}
-	return errors.Join(try(ctx, all[0]), pool.Return(all))
+	return errors.Join(try(all[0]), pool.Return(all))
 }
 
 // Sentinel starts a master of the pool's kind with its replicas and Sentinels.
-func Sentinel(ctx context.Context, pool *masters.Pool) error {
+func Sentinel(ctx context.Context, pool *masters.Pool) *Lack {
 	group, err := sentinel.Start(ctx, pool, chaos.Sentinel{})
 	if err == nil {
 		err = group.Close()
 	}
-	if err != nil {
-		return fmt.Errorf("a Sentinel group does not start (%s): %s", Line(err), cureOf(masters.Process))
-	}
-	return nil
-}
-
-func cureOf(kind masters.Kind) string {
-	if kind == masters.Process {
-		return "install Redis or Valkey from your system's packages, or name a working server in REDLOCK_REDIS_SERVER"
-	}
-	return fmt.Sprintf("install Redis or Valkey, or see the whole error with NODES=%v", kind)
-}
-
-// Line returns an error as one line. Of an error that quotes a log it keeps the first line, which
-// says what failed, and the last line, which usually says why.
-func Line(err error) string {
-	lines := strings.Split(strings.TrimSpace(masters.Reason(err)), "\n")
-	if len(lines) > 2 {
-		lines = []string{lines[0], "...", lines[len(lines)-1]}
-	}
-	return strings.Join(strings.Fields(strings.Join(lines, " ")), " ")
+	return lackIn(pool, "sentinel-failover", "a Sentinel group does not start", err)
 }
 
 // withoutCauses returns the text of an error without its causes. A network error would look like a

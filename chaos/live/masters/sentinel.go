@@ -44,18 +44,12 @@ func (p *Pool) forDisposables(ctx context.Context) *Pool {
 	if p.disposables == nil {
 		p.disposables = p
 		if _, slow := p.kind.(Containers); slow {
-			if processes := NewPool(Process, p.dir); processes.canStart(ctx) {
-				p.disposables = processes
+			if server, err := findProgram(ctx); err == nil && server.canStart(ctx) {
+				p.disposables = NewPool(Process, p.dir)
 			}
 		}
 	}
 	return p.disposables
-}
-
-// canStart starts one server and ends it, because a program that is installed may still not work.
-func (p *Pool) canStart(ctx context.Context) bool {
-	m, err := p.StartDisposable(ctx, Name(0))
-	return err == nil && m.Close() == nil
 }
 
 // A Sentinel is a redis-server in Sentinel mode.

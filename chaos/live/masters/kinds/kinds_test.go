@@ -46,7 +46,8 @@ func wantChoice(t *testing.T, flag string, want masters.Kind, pattern string) {
 }
 
 func TestChooseAutoPrefersRedisServerToEmbedded(t *testing.T) {
-	testenv.RedisServer(t)
+	t.Setenv(testenv.ServerVar, testenv.RedisServer(t))
+	t.Setenv("PATH", t.TempDir())
 	withoutDocker(t)
 	wantChoice(t, "auto", masters.Process, `^redis-server .*\. Reason: no Docker engine answers$`)
 }
