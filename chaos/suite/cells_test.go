@@ -47,13 +47,15 @@ func TestPlayWhereNeededPlaysOtherGuardsOnlyWhereALockBroke(t *testing.T) {
 
 func TestStartOrderMixesAllRunsUnlessTheirEventsArePrinted(t *testing.T) {
 	const n = 47
-	mixed, printed := selection{}.startOrder(n), selection{Options: Options{Verbose: true}}.startOrder(n)
+	runs := make([]live.Run, n)
+	runs[n-1].Scheme.Name = "setnx"
+	mixed, printed := selection{}.startOrder(runs), selection{Options: Options{Verbose: true}}.startOrder(runs)
 	for i, run := range printed {
 		if run != i {
 			t.Fatalf("with events, the order is %v", printed)
 		}
 	}
-	if len(printed) != n || slices.IsSorted(mixed) || !slices.Equal(slices.Sorted(slices.Values(mixed)), printed) {
+	if len(printed) != n || mixed[0] != n-1 || slices.IsSorted(mixed) || !slices.Equal(slices.Sorted(slices.Values(mixed)), printed) {
 		t.Errorf("the order is %v, and with events %v", mixed, printed)
 	}
 }
