@@ -155,9 +155,13 @@ func ExampleClient_AcquireAll() {
 	}
 	defer accounts.Release(ctx)
 
-	// Work under accounts.Context(). Guard each account with the token of its own lock: accounts.Lock("account:17").Token().
-	fmt.Println(locks.Held("account:1138"), locks.Held("account:17"))
-	// Output: true true
+	work, cancel := context.WithCancel(ctx)
+	defer cancel()
+	context.AfterFunc(accounts.Context(), cancel) // the work ends with its caller, or with one of the locks
+
+	// Guard each account with the token of its own lock: accounts.Lock("account:17").Token().
+	fmt.Println(locks.Held("account:1138"), locks.Held("account:17"), work.Err())
+	// Output: true true <nil>
 }
 
 // At most three exports run at once, on all machines together.

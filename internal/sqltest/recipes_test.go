@@ -21,7 +21,7 @@ var recipeSchema = []string{
 	`CREATE TABLE account (id BIGINT PRIMARY KEY, total BIGINT NOT NULL, token BIGINT NOT NULL DEFAULT 0)`,
 }
 
-// firstExample is that of the README and of package redlock.
+// firstExample keeps the token in the row, as the shop does.
 func firstExample(ctx context.Context, locks *redlock.Client, db *sql.DB) error {
 	items := fence.SQL{Table: "item", Key: "name", Mark: "token", Columns: []string{"stock"}}
 	return locks.Do(ctx, "item:mug", func(ctx context.Context, l *redlock.Lock) error {
@@ -62,13 +62,13 @@ var items = fence.SQL{Table: "item", Key: "name", Mark: "token", Columns: []stri
 var tokens = fence.PostgresTable("lock_tokens") // or MySQLTable, or SQLiteTable
 
 func withItem(ctx context.Context, locks *redlock.Client, db *sql.DB, item string, work func(context.Context, *sql.Tx) error) error {
-	return locks.Do(ctx, "item:"+item, func(ctx context.Context, l *redlock.Lock) error {
+	return locks.Do(ctx, "item:"+item, func(ctx context.Context, _ *redlock.Lock) error {
 		tx, err := db.BeginTx(ctx, nil)
 		if err != nil {
 			return err
 		}
 		defer tx.Rollback()
-		if err := tokens.Guard(ctx, tx, l.Name()); err != nil { // fence.ErrStale if a later holder has been here
+		if err := tokens.Guard(ctx, tx); err != nil { // fence.ErrStale if a later holder has been here
 			return err
 		}
 		if err := work(ctx, tx); err != nil { // any SELECT, INSERT, UPDATE or DELETE
@@ -78,10 +78,13 @@ func withItem(ctx context.Context, locks *redlock.Client, db *sql.DB, item strin
 	})
 }
 
-// guardBoth guards a transaction with two locks that were acquired side by side.
-func guardBoth(tx *sql.Tx, customer, card *redlock.Lock) error {
-	ctx := fence.WithLock(card.Context(), customer.Name(), customer.Slot(), customer.Token())
-	return tokens.Guard(ctx, tx, customer.Name(), card.Name())
+func lockContext(ctx context.Context, held ...*redlock.Lock) (context.Context, context.CancelFunc) {
+	ctx, cancel := context.WithCancel(ctx)
+	for _, l := range held {
+		ctx = fence.WithLock(ctx, l.Name(), l.Slot(), l.Token())
+		context.AfterFunc(l.Context(), cancel)
+	}
+	return ctx, cancel
 }
 
 func deleteOldRows(ctx context.Context, db *sql.DB) error {
@@ -128,7 +131,8 @@ func moveStock(ctx context.Context, locks *redlock.Client, db *sql.DB, changes m
 		return err
 	}
 	defer all.Release(context.WithoutCancel(ctx))
-	ctx = all.Context()
+	ctx, cancel := lockContext(ctx, all.Locks()...)
+	defer cancel()
 	tx, err := db.BeginTx(ctx, nil)
 	if err != nil {
 		return err

@@ -8,15 +8,18 @@ import (
 	"net/http/httptest"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/quorumlock/quorumlock/internal/testenv"
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/fence"
+	"github.com/quorumlock/quorumlock/redlock/redlocktest"
 )
 
 func TestTableUsesTheRightLocks(t *testing.T) {
 	s := setup{driver: "postgres", dsn: postgresDSN(t)}
 	for name, claim := range map[string]func(tokenTable){
+		"around withItem":                 guardsOuterLock,
 		"in work that outlives a lock":    guardsBackgroundWork,
 		"of two that are side by side":    guardsLocksSideBySide,
 		"in a handler that has one token": guardsBehindRequire,
@@ -26,23 +29,53 @@ func TestTableUsesTheRightLocks(t *testing.T) {
 	}
 }
 
-func guardsBackgroundWork(d tokenTable) {
-	sell := func(ctx context.Context, item string) (later context.Context) {
-		must(d, withItem(ctx, d.locks.Client, d.db, item, func(ctx context.Context, _ *sql.Tx) error {
-			later = context.WithoutCancel(ctx)
-			return nil
-		}))
-		return later
-	}
-	afterMug := sell(d.ctx, "mug")
-	sell(d.ctx, "mug")
-	sell(afterMug, "box")
+func TestLockContextEndsWithTheCallerOrALock(t *testing.T) {
+	locks := redlocktest.New(t, redlock.WithTTL(time.Hour))
+	all, err := locks.AcquireAll(t.Context(), []string{"card", "customer"})
+	must(t, err)
 
-	// Without names, the guard cannot know that the work does not rely on the released lock.
-	box, _ := d.holder(afterMug, "item:box")
-	err := d.guardAndCommit(box)
+	request, endRequest := context.WithTimeout(t.Context(), time.Millisecond)
+	defer endRequest()
+	ctx, cancel := lockContext(request, all.Locks()...)
+	defer cancel()
+	testenv.Eventually(t, "the work ends with its request", func() bool { return ctx.Err() == context.DeadlineExceeded })
+
+	ctx, cancel = lockContext(t.Context(), all.Locks()...)
+	defer cancel()
+	must(t, ctx.Err())
+	locks.Expire("customer")
+	testenv.Eventually(t, "the work ends with a lock", func() bool { return ctx.Err() != nil })
+}
+
+func guardsOuterLock(d tokenTable) {
+	nothing := func(context.Context, *sql.Tx) error { return nil }
+	earlier, earlierToken := d.holder(d.ctx, "customer")
+	later, laterToken := d.holder(d.ctx, "customer")
+	must(d, withItem(later, d.locks.Client, d.db, "box", nothing))
+	d.wantStale(withItem(earlier, d.locks.Client, d.db, "mug", nothing), earlierToken, laterToken)
+}
+
+func guardsBackgroundWork(d tokenTable) {
+	var background context.Context
+	sell := func(ctx context.Context, item string) error {
+		return withItem(ctx, d.locks.Client, d.db, item, func(ctx context.Context, _ *sql.Tx) error {
+			background = context.WithoutCancel(ctx)
+			return nil
+		})
+	}
+	must(d, sell(d.ctx, "mug"))
+	afterMug := background
+	must(d, sell(d.ctx, "mug"))
+
+	// The guard cannot know that the work does not rely on the released lock. Both remedies of its error work.
+	err := sell(afterMug, "box")
 	testenv.ErrorIs(d, err, fence.ErrStale)
-	testenv.ErrorContains(d, err, `lock "item:mug", which was released`)
+	for _, part := range []string{`lock "item:mug", which was released`, "context.Background()", "Guard(ctx, tx, name1, name2)"} {
+		testenv.ErrorContains(d, err, part)
+	}
+	must(d, sell(context.Background(), "box"))
+	box, _ := d.holder(afterMug, "item:box")
+	must(d, tokens.Guard(box, d.begin(false), "item:box"))
 }
 
 func guardsLocksSideBySide(d tokenTable) {
@@ -51,12 +84,15 @@ func guardsLocksSideBySide(d tokenTable) {
 	card, err := d.locks.Acquire(d.ctx, "card")
 	must(d, err)
 	tx := d.begin(false)
-	must(d, guardBoth(tx, customer, card))
+	both, cancel := lockContext(d.ctx, customer, card)
+	defer cancel()
+	must(d, tokens.Guard(both, tx))
 	must(d, tx.Commit())
 
 	later, laterToken := d.holder(d.ctx, "customer")
 	must(d, d.guardAndCommit(later))
-	d.wantStale(guardBoth(d.begin(false), customer, card), customer.Token(), laterToken)
+	unaware := context.WithoutCancel(both) // as a holder that has not noticed its loss
+	d.wantStale(tokens.Guard(unaware, d.begin(false)), customer.Token(), laterToken)
 }
 
 func guardsBehindRequire(d tokenTable) {

@@ -59,13 +59,13 @@ func run(ctx context.Context) error {
 var tokens = fence.PostgresTable("lock_tokens") // or MySQLTable, or SQLiteTable
 
 func withItem(ctx context.Context, locks *redlock.Client, db *sql.DB, item string, work func(context.Context, *sql.Tx) error) error {
-	return locks.Do(ctx, "item:"+item, func(ctx context.Context, l *redlock.Lock) error {
+	return locks.Do(ctx, "item:"+item, func(ctx context.Context, _ *redlock.Lock) error {
 		tx, err := db.BeginTx(ctx, nil)
 		if err != nil {
 			return err
 		}
 		defer tx.Rollback()
-		if err := tokens.Guard(ctx, tx, l.Name()); err != nil { // fence.ErrStale if a later holder has been here
+		if err := tokens.Guard(ctx, tx); err != nil { // fence.ErrStale if a later holder has been here
 			return err
 		}
 		if err := work(ctx, tx); err != nil { // any SELECT, INSERT, UPDATE or DELETE
