@@ -1,0 +1,157 @@
+// Package migration tests docs/guide/migrating.md on a real server. go test ./docs compares the page with before and after.
+package migration
+
+import (
+	"context"
+	"errors"
+	"os"
+	"regexp"
+	"testing"
+	"time"
+
+	"github.com/bsm/redislock"
+	"github.com/go-redsync/redsync/v4"
+	"github.com/go-redsync/redsync/v4/redis/goredis/v9"
+	"github.com/redis/go-redis/v9"
+
+	"github.com/quorumlock/quorumlock/chaos/live/masters"
+	"github.com/quorumlock/quorumlock/chaos/live/masters/masterstest"
+	"github.com/quorumlock/quorumlock/internal/testenv"
+	"github.com/quorumlock/quorumlock/redlock"
+)
+
+type handler func(ctx context.Context, rdb *redis.Client, item string, work func(context.Context) error) error
+
+func before(ctx context.Context, rdb *redis.Client, item string, work func(context.Context) error) error {
+	locks := redsync.New(goredis.NewPool(rdb))
+
+	mutex := locks.NewMutex("item:" + item)
+	if err := mutex.LockContext(ctx); err != nil {
+		return err
+	}
+	defer mutex.Unlock()
+	return work(ctx)
+}
+
+func after(ctx context.Context, rdb *redis.Client, item string, work func(context.Context) error) error {
+	// Create one client when the service starts, with one go-redis client for each server.
+	locks, err := redlock.New([]redis.UniversalClient{rdb},
+		redlock.WithTTL(8*time.Second),     // redsync's default expiry
+		redlock.WithMaxWait(5*time.Second), // redsync's 32 tries
+		redlock.WithOtherLibraries(),       // until no old instance is left
+	)
+	if err != nil {
+		return err
+	}
+	defer locks.Close() // before rdb.Close
+
+	return locks.Do(ctx, "item:"+item, func(ctx context.Context, _ *redlock.Lock) error {
+		return work(ctx)
+	})
+}
+
+// startServer returns a client whose user has the rights that the old libraries need, and those that the page adds.
+func startServer(t *testing.T) *redis.Client {
+	testenv.RedisServer(t)
+	page, err := os.ReadFile("../../../../docs/guide/migrating.md")
+	testenv.NoError(t, err)
+	master := masterstest.Start(t, masters.Config{Kind: masters.Process, N: 1, Dir: t.TempDir()})[0]
+	for _, command := range []string{
+		"ACL SETUSER app reset resetchannels on >secret ~item:* +set +setnx +get +getrange +del +pexpire +pttl +eval +evalsha",
+		regexp.MustCompile(`ACL SETUSER app .*`).FindString(string(page)),
+	} {
+		masterstest.Do(t, master.Client(), masterstest.Words(command)...)
+	}
+	rdb := redis.NewClient(&redis.Options{Addr: master.Addr(), Username: "app", Password: "secret"})
+	t.Cleanup(func() { rdb.Close() })
+	return rdb
+}
+
+func newClient(t *testing.T, rdb *redis.Client) *redlock.Client {
+	locks, err := redlock.New([]redis.UniversalClient{rdb}, redlock.WithTTL(time.Minute), redlock.WithMasterTimeout(10*time.Second))
+	testenv.NoError(t, err)
+	t.Cleanup(func() { locks.Close() })
+	return locks
+}
+
+func TestHandlerKeepsItsBoundsAndExcludesAllLibraries(t *testing.T) {
+	for name, handle := range map[string]handler{"before": before, "after": after} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			rdb, ctx := startServer(t), testenv.Bounded(t)
+			request, endRequest := context.WithTimeout(ctx, time.Hour)
+			defer endRequest()
+			err := handle(request, rdb, "mug", func(work context.Context) error {
+				_, err := newClient(t, rdb).TryAcquire(ctx, "item:mug")
+				testenv.ErrorIs(t, err, redlock.ErrHeld)
+				_, err = redislock.Obtain(ctx, rdb, "item:mug", time.Minute, nil)
+				testenv.ErrorIs(t, err, redislock.ErrNotObtained)
+				err = redsync.New(goredis.NewPool(rdb)).NewMutex("item:mug", redsync.WithExpiry(time.Minute)).TryLockContext(ctx)
+				if _, taken := errors.AsType[*redsync.ErrTaken](err); !taken {
+					t.Errorf("redsync returns %v for a held lock", err)
+				}
+
+				if _, ok := work.Deadline(); !ok {
+					t.Error("the work has no deadline")
+				}
+				endRequest()
+				<-work.Done()
+				return context.Cause(work)
+			})
+			testenv.ErrorIs(t, err, context.Canceled)
+
+			_, err = redislock.Obtain(ctx, rdb, "item:box", time.Hour, nil)
+			testenv.NoError(t, err)
+			if err := handle(ctx, rdb, "box", func(context.Context) error { return nil }); err == nil || ctx.Err() != nil {
+				t.Errorf("the handler must give up on a held lock by itself, but returns %v", err)
+			}
+		})
+	}
+}
+
+func TestCallsReturnTheErrorsOfTheTable(t *testing.T) {
+	t.Parallel()
+	rdb, ctx := startServer(t), testenv.Bounded(t)
+	locks := newClient(t, rdb)
+	acquire := func(name string) *redlock.Lock {
+		l, err := locks.Acquire(ctx, name)
+		testenv.NoError(t, err)
+		return l
+	}
+
+	released := acquire("item:released")
+	testenv.NoError(t, released.Extend(ctx))
+	_, err := newClient(t, rdb).Acquire(ctx, "item:released", redlock.WithMaxWait(10*time.Millisecond))
+	testenv.ErrorIs(t, err, redlock.ErrHeld)
+	testenv.NoError(t, released.Release(ctx))
+	testenv.ErrorIs(t, released.Release(ctx), redlock.ErrReleased)
+	if left := rdb.PTTL(ctx, "{item:released}:fence").Val(); left < 5*time.Minute || left > 11*time.Minute {
+		t.Errorf("the counter stays for %v, want ten minutes", left)
+	}
+
+	expired, lost := acquire("item:expired"), acquire("item:lost")
+	testenv.NoError(t, rdb.Del(ctx, "item:expired", "item:lost").Err())
+	_, err = redislock.Obtain(ctx, rdb, "item:lost", time.Minute, nil)
+	testenv.NoError(t, err)
+	testenv.ErrorIs(t, expired.Extend(ctx), redlock.ErrExpired)
+	testenv.ErrorIs(t, lost.Release(ctx), redlock.ErrLost)
+}
+
+func TestRightsOfThePageSufficeForTheCheckAndForAnotherProcess(t *testing.T) {
+	t.Parallel()
+	rdb, ctx := startServer(t), testenv.Bounded(t)
+	other := newClient(t, rdb)
+	testenv.NoError(t, other.Start(ctx))
+	l, err := newClient(t, rdb).Acquire(ctx, "item:mug")
+	testenv.NoError(t, err)
+
+	status, err := other.Status(ctx, "item:mug")
+	testenv.NoError(t, err)
+	if len(status.Holders) != 1 || status.Holders[0].Token != l.Token() {
+		t.Fatalf("the status is %v, want the token %d", status, l.Token())
+	}
+	status.Holders[0].Finished = true
+	testenv.NoError(t, other.Revoke(ctx, status.Holders))
+	_, err = other.TryAcquire(ctx, "item:mug")
+	testenv.NoError(t, err)
+}
