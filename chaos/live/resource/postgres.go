@@ -46,19 +46,14 @@ func OpenPostgres(ctx context.Context, url string) (Stores, error) {
 }
 
 func openPostgres(ctx context.Context, dsn string, server *postgres.Server) (_ *postgresStores, err error) {
-	config, err := pq.NewConfig(dsn)
-	if err != nil {
-		return nil, errors.New("the URL of PostgreSQL is invalid") // the error of NewConfig may contain a password
+	if settings, err := pq.ParseURL(dsn); err == nil { // otherwise it consists of settings already, or is invalid
+		dsn = settings
 	}
 	// The database may have a stricter default, in which one of two concurrent UPDATEs fails. The WHERE clause only needs this
 	// level.
-	if config.Runtime == nil {
-		config.Runtime = map[string]string{}
-	}
-	config.Runtime["default_transaction_isolation"] = "read committed"
-	connector, err := pq.NewConnectorConfig(config)
+	connector, err := pq.NewConnector(dsn + " default_transaction_isolation='read committed'")
 	if err != nil {
-		return nil, err
+		return nil, errors.New("the URL of PostgreSQL is invalid") // the error of NewConnector may contain a password
 	}
 	s := &postgresStores{db: sql.OpenDB(connector), server: server}
 	// No other run has this name.
