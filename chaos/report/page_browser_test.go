@@ -12,7 +12,6 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/chromedp/cdproto/cdp"
 	"github.com/chromedp/cdproto/emulation"
 	cdplog "github.com/chromedp/cdproto/log"
 	"github.com/chromedp/cdproto/network"
@@ -60,7 +59,7 @@ func startBrowser(path string) {
 		chromedp.Flag("disable-component-update", true))
 	allocator, stop := chromedp.NewExecAllocator(context.Background(), options...)
 	browser.ctx, _ = chromedp.NewContext(allocator)
-	browser.err = chromedp.Do(browser.ctx)
+	browser.err = chromedp.Run(browser.ctx)
 	browser.end = func() error {
 		defer stop()
 		return chromedp.Cancel(browser.ctx)
@@ -79,19 +78,10 @@ func browse(t *testing.T) (open func(path string, width, height int64) *tab) {
 		ctx, cancel := chromedp.NewContext(browser.ctx)
 		t.Cleanup(cancel)
 		tab := &tab{ctx: ctx, url: "file://" + path, width: width}
-		must(t, chromedp.Listen(ctx, tab.hear))
-		call(t, ctx, network.Enable, network.EnableParams{})
-		call(t, ctx, runtime.Enable, struct{}{})
-		call(t, ctx, cdplog.Enable, struct{}{})
-		tab.do(t, chromedp.EmulateViewport(width, height), chromedp.Navigate(tab.url))
+		chromedp.ListenTarget(ctx, tab.hear)
+		tab.do(t, network.Enable(), runtime.Enable(), cdplog.Enable(), chromedp.EmulateViewport(width, height), chromedp.Navigate(tab.url))
 		return tab
 	}
-}
-
-func call[P, R any](t *testing.T, ctx context.Context, command cdp.Command[P, R], params P) {
-	t.Helper()
-	_, err := chromedp.Call(ctx, command, params)
-	must(t, err)
 }
 
 func (tab *tab) hear(event any) {
@@ -109,22 +99,16 @@ func (tab *tab) hear(event any) {
 	}
 }
 
-func (tab *tab) do(t *testing.T, actions ...chromedp.Action[chromedp.Void]) {
+func (tab *tab) do(t *testing.T, actions ...chromedp.Action) {
 	t.Helper()
-	must(t, chromedp.Do(tab.ctx, actions...))
-}
-
-func run[T any](t *testing.T, tab *tab, action chromedp.Action[T]) T {
-	t.Helper()
-	v, err := chromedp.Run(tab.ctx, action)
-	must(t, err)
-	return v
+	must(t, chromedp.Run(tab.ctx, actions...))
 }
 
 // ask evaluates an expression in the page.
-func ask[T any](t *testing.T, tab *tab, expression string) T {
+func ask[T any](t *testing.T, tab *tab, expression string) (value T) {
 	t.Helper()
-	return run(t, tab, chromedp.Evaluate[T](expression))
+	tab.do(t, chromedp.Evaluate(expression, &value))
+	return value
 }
 
 // smallPage makes a page with few stories. A browser takes long over hundreds, and shows them alike.
@@ -152,8 +136,8 @@ func TestPageIsLegibleOnDesktopAndPhone(t *testing.T) {
 	path := smallPage(t)
 	for _, width := range []int64{1280, 390} {
 		tab := open(path+"#live-gc-pause-single-no-guard", width, 844)
-		tab.do(t, chromedp.Evaluate[chromedp.Void](`document.querySelectorAll('.world, .part, #n-sheet details').forEach(e => e.open = true)`))
-		run(t, tab, chromedp.Poll[bool](`!!document.querySelector('#sim a.lock')`, chromedp.WithPollingTimeout(0)))
+		tab.do(t, chromedp.Evaluate(`document.querySelectorAll('.world, .part, #n-sheet details').forEach(e => e.open = true)`, nil))
+		tab.do(t, chromedp.Poll(`!!document.querySelector('#sim a.lock')`, nil, chromedp.WithPollingTimeout(0)))
 		tab.fits(t)
 		for _, part := range []string{
 			".project code", ".opening li", ".n-table td + td", "#cost", "#sim .words", "#sim a.lock", ".run",
@@ -224,7 +208,7 @@ func TestPageIsDarkOnlyOnAScreen(t *testing.T) {
 	open := browse(t)
 	tab := open(pageOf(t, Results{}, nil), 390, 844)
 	for media, white := range map[string]bool{"screen": false, "print": true} {
-		call(t, tab.ctx, emulation.SetEmulatedMedia, emulation.SetEmulatedMediaParams{
+		tab.do(t, &emulation.SetEmulatedMediaParams{
 			Media: media, Features: []*emulation.MediaFeature{{Name: "prefers-color-scheme", Value: "dark"}}})
 		if color := ask[string](t, tab, `getComputedStyle(document.body).backgroundColor`); (color == "rgb(255, 255, 255)") != white {
 			t.Errorf("%s: the background is %s", media, color)
@@ -236,8 +220,8 @@ func TestPageFitsPaper(t *testing.T) {
 	open := browse(t)
 	const paper = 1031 // what is between the margins of A4 across, in pixels of 1/96 inch
 	tab := open(smallPage(t), paper, 700)
-	call(t, tab.ctx, emulation.SetEmulatedMedia, emulation.SetEmulatedMediaParams{Media: "print"})
-	tab.do(t, chromedp.Evaluate[chromedp.Void](`document.querySelector('#sim').scrollIntoView()`))
+	tab.do(t, &emulation.SetEmulatedMediaParams{Media: "print"})
+	tab.do(t, chromedp.Evaluate(`document.querySelector('#sim').scrollIntoView()`, nil))
 	tab.fits(t)
 }
 
@@ -275,14 +259,14 @@ func TestPageCellOpensItsRun(t *testing.T) {
 	const story = `document.getElementById('live-clock-jump-redlock-no-guard')`
 	for _, scripts := range []bool{true, false} {
 		tab := open(path, 1280, 844)
-		call(t, tab.ctx, emulation.SetScriptExecutionDisabled, emulation.SetScriptExecutionDisabledParams{Value: !scripts})
+		tab.do(t, &emulation.SetScriptExecutionDisabledParams{Value: !scripts})
 		tab.do(t, chromedp.Reload())
 		if ask[bool](t, tab, `!!`+story+`?.checkVisibility()`) {
 			t.Fatal("the story is open already")
 		}
-		tab.do(t, chromedp.Focus(chromedp.CSS(`.world:has(#live) > summary`)), chromedp.KeyEvent("\r"))
-		tab.do(t, chromedp.Focus(chromedp.CSS(`a.lock[href="#live-clock-jump-redlock-no-guard"]`)), chromedp.KeyEvent("\r"))
-		run(t, tab, chromedp.Poll[bool](story+`?.querySelector('table.timeline').checkVisibility()`, chromedp.WithPollingTimeout(0)))
+		tab.do(t, chromedp.Focus(`.world:has(#live) > summary`, chromedp.ByQuery), chromedp.KeyEvent("\r"))
+		tab.do(t, chromedp.Focus(`a.lock[href="#live-clock-jump-redlock-no-guard"]`, chromedp.ByQuery), chromedp.KeyEvent("\r"))
+		tab.do(t, chromedp.Poll(story+`?.querySelector('table.timeline').checkVisibility()`, nil, chromedp.WithPollingTimeout(0)))
 		if top := ask[float64](t, tab, story+`.getBoundingClientRect().top`); top < 0 || top > 844 {
 			t.Errorf("the story is open, and %v px away (scripts: %v)", top, scripts)
 		}
@@ -302,7 +286,7 @@ func TestPageEscapesHostileNames(t *testing.T) {
 	other := story
 	other.Key, other.Events = d.Key(), nil
 	tab := open(pageOf(t, r, []Story{story, other}), 390, 844)
-	tab.do(t, chromedp.Evaluate[chromedp.Void](`document.querySelectorAll('details').forEach(unfold)`))
+	tab.do(t, chromedp.Evaluate(`document.querySelectorAll('details').forEach(unfold)`, nil))
 	tab.silent(t)
 	if n := ask[int](t, tab, `document.querySelectorAll('img').length + document.scripts.length`); n != 1 {
 		t.Errorf("the page has %d images and scripts, and should have its own script alone", n)

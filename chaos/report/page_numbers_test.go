@@ -107,7 +107,7 @@ func TestPageShowsTheRecordedTableWithoutScriptsOrEngine(t *testing.T) {
 			}
 			return SaveHTML(path, r, nil, e)
 		})
-		call(t, p.ctx, emulation.SetScriptExecutionDisabled, emulation.SetScriptExecutionDisabledParams{Value: true})
+		p.do(t, &emulation.SetScriptExecutionDisabledParams{Value: true})
 		p.do(t, chromedp.Reload())
 		p.click("#n-sheet summary")
 		text := p.value(`document.querySelector('#numbers').innerText`)

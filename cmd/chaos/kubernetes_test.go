@@ -3,6 +3,8 @@
 package main
 
 import (
+	"bytes"
+	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -12,7 +14,7 @@ import (
 	"sync"
 	"testing"
 
-	"go.yaml.in/yaml/v4"
+	"gopkg.in/yaml.v3"
 
 	"github.com/quorumlock/quorumlock/chaos/report"
 	"github.com/quorumlock/quorumlock/internal/testenv"
@@ -91,12 +93,16 @@ func jobs(t *testing.T, file string) map[string]jobSpec {
 	t.Helper()
 	data, err := os.ReadFile(filepath.Join("..", "..", "docs", "harness", "kubernetes", file))
 	testenv.NoError(t, err)
-	var objects []object
-	if err := yaml.Load(data, &objects, yaml.WithAllDocuments(), yaml.WithKnownFields()); err != nil {
-		t.Fatalf("%s: %v", file, err)
-	}
+	decoder := yaml.NewDecoder(bytes.NewReader(data))
+	decoder.KnownFields(true)
 	all := map[string]jobSpec{}
-	for _, o := range objects {
+	for {
+		var o object
+		if err := decoder.Decode(&o); err == io.EOF {
+			return all
+		} else if err != nil {
+			t.Fatalf("%s: %v", file, err)
+		}
 		switch o.Kind {
 		case "Job":
 			all[o.Metadata.Name] = o.Spec.Job
@@ -104,7 +110,6 @@ func jobs(t *testing.T, file string) map[string]jobSpec {
 			all[o.Metadata.Name] = o.Spec.Template.Spec
 		}
 	}
-	return all
 }
 
 // command returns the command of a job's container as a local process. Kubernetes replaces $(NAME) by the value of a variable. The

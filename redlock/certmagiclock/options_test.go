@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/x509"
 	"errors"
+	"reflect"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -36,6 +37,15 @@ func (i *slowIssuer) Issue(ctx context.Context, csr *x509.CertificateRequest) (*
 	return i.issuer.Issue(ctx, csr)
 }
 
+// setLocalCache sets the option by its name, or this test would raise every importer's certmagic.
+func setLocalCache(t *testing.T, c *certmagic.Config) {
+	option := reflect.ValueOf(c).Elem().FieldByName("LocalCache")
+	if !option.IsValid() {
+		t.Skip("LocalCache needs certmagic 0.25.5; the weekly run tests the newest one")
+	}
+	option.Set(reflect.ValueOf(&certmagic.FileStorage{Path: t.TempDir()}))
+}
+
 func TestMachinesTakeTurnsWithEachOption(t *testing.T) {
 	const name = "example.com"
 	type call func(context.Context, *certmagic.Config) error
@@ -51,10 +61,7 @@ func TestMachinesTakeTurnsWithEachOption(t *testing.T) {
 	}{
 		"DisableStorageCheck": {set: func(_ *testing.T, c *certmagic.Config) { c.DisableStorageCheck = true }, call: obtain, issued: 1},
 		"ReusePrivateKeys":    {set: func(_ *testing.T, c *certmagic.Config) { c.ReusePrivateKeys = true }, call: obtain, issued: 1},
-		"LocalCache": {
-			set:  func(t *testing.T, c *certmagic.Config) { c.LocalCache = &certmagic.FileStorage{Path: t.TempDir()} },
-			call: obtain, issued: 1,
-		},
+		"LocalCache":          {set: setLocalCache, call: obtain, issued: 1},
 		"a second issuer": {
 			set:  func(_ *testing.T, c *certmagic.Config) { c.Issuers = append(c.Issuers, c.Issuers[0]) },
 			call: obtain, refusals: 1, issued: 1,

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/pressly/goose/v3"
+	"github.com/pressly/goose/v3/database"
 
 	"github.com/quorumlock/quorumlock/chaos/live/masters"
 	"github.com/quorumlock/quorumlock/chaos/live/masters/masterstest"
@@ -83,8 +84,12 @@ func (m migrator) run() error {
 		_, err := db.ExecContext(ctx, m.insert(4))
 		return err
 	}}
-	p, err := goose.NewProvider(goose.DialectPostgres, db, files, goose.WithSessionLocker(gooselock.New(locks, m.Name, db)),
-		goose.WithTableName(m.Name+"_versions"), goose.WithVerbose(true), goose.WithLogger(m), goose.WithDisableGlobalRegistry(true),
+	versions, err := database.NewStore(database.DialectPostgres, m.Name+"_versions")
+	if err != nil {
+		return err
+	}
+	p, err := goose.NewProvider("", db, files, goose.WithSessionLocker(gooselock.New(locks, m.Name, db)),
+		goose.WithStore(versions), goose.WithVerbose(true), goose.WithLogger(m), goose.WithDisableGlobalRegistry(true),
 		goose.WithGoMigrations(goose.NewGoMigration(1, first, nil), goose.NewGoMigration(4, last, nil)))
 	if err == nil {
 		_, err = p.Up(ctx)

@@ -21,6 +21,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/stdlib"
 	"github.com/pressly/goose/v3"
+	"github.com/pressly/goose/v3/database"
 
 	"github.com/quorumlock/quorumlock/internal/child"
 	"github.com/quorumlock/quorumlock/internal/testenv"
@@ -93,7 +94,11 @@ const advisoryLocks = "pg_locks WHERE locktype = 'advisory'"
 
 // up runs the migrations of files and steps, and records their versions in a new table.
 func up(ctx context.Context, locks *redlock.Client, db *sql.DB, files fstest.MapFS, steps ...*goose.Migration) error {
-	p, err := goose.NewProvider(goose.DialectPostgres, db, files, goose.WithTableName("v"+strings.ToLower(rand.Text())),
+	versions, err := database.NewStore(database.DialectPostgres, "v"+strings.ToLower(rand.Text()))
+	if err != nil {
+		return err
+	}
+	p, err := goose.NewProvider("", db, files, goose.WithStore(versions),
 		goose.WithSessionLocker(gooselock.New(locks, "k", db, redlock.WithTTL(time.Hour))),
 		goose.WithDisableGlobalRegistry(true), goose.WithGoMigrations(steps...))
 	if err == nil {
