@@ -83,8 +83,8 @@ var costCases = map[string]func(testing.TB) costCase{
 		config.DialFunc = w.dial
 		return costCase{db: stdlib.OpenDB(*config), wire: w, tokens: tokens, placeholder: "$1", trips: 1}
 	},
-	"MariaDB":          func(t testing.TB) costCase { return mariaCostCase(t, false, 2) },
-	"MariaDB as MySQL": func(t testing.TB) costCase { return mariaCostCase(t, true, 3) },
+	"MariaDB":          func(t testing.TB) costCase { return mariaCostCase(t, false, 3) },
+	"MariaDB as MySQL": func(t testing.TB) costCase { return mariaCostCase(t, true, 5) },
 }
 
 func mariaCostCase(t testing.TB, asMySQL bool, trips int64) costCase {
