@@ -47,8 +47,8 @@ import (
 // A job without a name has that of its function. Such jobs of one function share a lock: if they start together, one scheduler runs all of
 // them. So give each scheduler its own locker.
 //
-// The options apply to each lock. For example, redlock.WithAutoExtend(time.Hour) lets the next run start beside one that hangs.
-// The locker does not wait for the run of another scheduler, even with [redlock.WithMaxWait].
+// The options apply to each lock. For example, redlock.WithAutoExtend(time.Hour) lets the next run start beside one that hangs,
+// and another scheduler then takes over the job. The locker does not wait for the run of another scheduler, even with [redlock.WithMaxWait].
 // The client reports a lock that would skip every run, see [redlock.WithStuckAfter].
 func NewLocker(locks *redlock.Client, every time.Duration, opts ...redlock.Option) gocron.Locker {
 	// A scheduler that is late by a quarter must not start the job again: 1/4 + the wait < the hold. One that is early by a quarter must be
@@ -118,8 +118,11 @@ func (l *locker) lock(ctx context.Context, job string, due time.Time) (jobLock, 
 		logFault(ctx, err)
 		return nil, err
 	}
-	t.recordStart(held)
-	t.take(ctx, l.locks.TryAcquire, l.eighth/2) // so that a scheduler on which this run still waits does not repeat it
+	if previousHangs := t.recordStart(held); previousHangs {
+		t.yield(ctx)
+	} else {
+		t.take(ctx, l.locks.TryAcquire, l.eighth/2) // so that a scheduler on which this run still waits does not repeat it
+	}
 	return lock{held, t}, nil
 }
 
@@ -162,6 +165,6 @@ type lock struct {
 func (l lock) lease() *redlock.Lock { return l.held }
 
 func (l lock) Unlock(ctx context.Context) error {
-	l.turn.recordEnd()
+	l.turn.recordEnd(l.held)
 	return l.held.Release(ctx)
 }

@@ -3,7 +3,9 @@ package gocronlock
 import (
 	"context"
 	"fmt"
+	"runtime"
 	"slices"
+	"strings"
 	"sync"
 
 	"github.com/go-co-op/gocron/v2"
@@ -15,21 +17,38 @@ import (
 // first parameter is a context.Context. The lock's own context ends if the lock is lost, and carries the
 // token for the guards of package fence. The locker releases the lock, so the job must not.
 //
-// gocron passes the same context to all runs of a job. So while a run that has lost its lock is still
-// going on, later runs on that scheduler get the lost lock too. A run never gets the token of a later one.
+// Each run gets its own lock, even beside an earlier run that hangs. Call JobLock on the goroutine of the
+// task, and pass the lock on. gocron gives the same context to all runs of a job, so on another goroutine
+// JobLock returns redlock.ErrInvalid while two runs are going on.
 //
-// The error matches redlock.ErrInvalid if no job with this context runs under a locker from [NewLocker].
+// The error also matches redlock.ErrInvalid if no job with this context runs under a locker from [NewLocker].
 // A job under an [Elector] has no lock of its own, and can take one with [redlock.Client.Do].
 func JobLock(ctx context.Context) (*redlock.Lock, error) {
+	caller := goroutineID()
 	running.Lock()
 	defer running.Unlock()
-	if runs := running.runs[ctx.Done()]; ctx.Done() != nil && len(runs) > 0 {
-		return runs[0].held, nil
+	runs := running.runs[ctx.Done()]
+	if ctx.Done() == nil || len(runs) == 0 {
+		return nil, fmt.Errorf("gocronlock: %w: no job with this context runs under a locker; pass the context that gocron gives to the task", redlock.ErrInvalid)
 	}
-	return nil, fmt.Errorf("gocronlock: %w: no job with this context runs under a locker; pass the context that gocron gives to the task", redlock.ErrInvalid)
+	for _, r := range runs {
+		if r.goroutine == caller || len(runs) == 1 {
+			return r.held, nil
+		}
+	}
+	// A guess could give the token of a later run to a run that has lost its lock.
+	return nil, fmt.Errorf("gocronlock: %w: %d runs of the job %q are going on; call JobLock on the goroutine of the task",
+		redlock.ErrInvalid, len(runs), runs[0].held.Name())
 }
 
-// running has the runs of each job, the oldest first. A locker cannot add a value to the context of a job,
+// goroutineID returns the number of the calling goroutine, from the first line of its stack trace. gocron
+// calls Lock and the task on one goroutine, and nothing else tells the runs of a job apart.
+func goroutineID() string {
+	trace := make([]byte, 64)
+	return strings.Fields(string(trace[:runtime.Stack(trace, false)]))[1] // "goroutine 18 [running]:"
+}
+
+// running has the runs of each job. A locker cannot add a value to the context of a job,
 // but it gets the same context as the task. So the context's Done channel identifies the job.
 var running = struct {
 	sync.Mutex
@@ -39,12 +58,13 @@ var running = struct {
 // A run is known to JobLock until its Unlock.
 type run struct {
 	gocron.Lock
-	job  <-chan struct{}
-	held *redlock.Lock
+	job       <-chan struct{}
+	goroutine string
+	held      *redlock.Lock
 }
 
 func startRun(ctx context.Context, l gocron.Lock, held *redlock.Lock) *run {
-	r := &run{l, ctx.Done(), held}
+	r := &run{l, ctx.Done(), goroutineID(), held}
 	running.Lock()
 	defer running.Unlock()
 	running.runs[r.job] = append(running.runs[r.job], r)
