@@ -53,8 +53,10 @@ func rowsOfTimes(t *testing.T) (rows [][]string) {
 func lengthsInCode(t *testing.T) map[string]string {
 	s := settingsWith(t)
 	drift := func(ttl time.Duration) time.Duration { return ttl - s.validity(ttl) }
-	timeout := func(ttl time.Duration) time.Duration { return settingsWith(t, WithTTL(ttl)).masterTimeout }
-	const trip = 2 * time.Millisecond
+	timeout := func(ttl time.Duration, opts ...Option) time.Duration {
+		return settingsWith(t, append(opts, WithTTL(ttl))...).masterTimeout
+	}
+	const trip, short = 2 * time.Millisecond, 400 * time.Millisecond
 	priority, due := timeInScript(t, `PRIORITY_LIFE = (\d+)`), timeInScript(t, `PRIORITY_STALE, PRIORITY_DUE, .* = \d+, (\d+)`)
 
 	return map[string]string{
@@ -66,7 +68,8 @@ func lengthsInCode(t *testing.T) map[string]string {
 		"The time between two automatic extensions": phrase("%v of the TTL", fraction(timeBetweenExtensions(t), s.ttl)),
 
 		"The master timeout: how long one master may take for one request": phrase(
-			"%v of the TTL, but between %v and %v", fraction(timeout(time.Second), time.Second), timeout(MinTTL), timeout(MaxTTL)),
+			"%v of the TTL, or %v if the quorum needs all masters, but between %v and %v", fraction(timeout(short), short),
+			fraction(timeout(short, WithQuorum(3)), short), timeout(MinTTL), timeout(MaxTTL)),
 
 		"The longest backoff": phrase("%v at first, doubling up to %v", s.retryMin, s.retryMax),
 
@@ -141,6 +144,8 @@ func timeInScript(t *testing.T, pattern string) time.Duration {
 // fraction says in words which part of whole the time part is.
 func fraction(part, whole time.Duration) string {
 	switch part {
+	case whole / 2:
+		return "half"
 	case whole / 3:
 		return "a third"
 	case whole / 20:

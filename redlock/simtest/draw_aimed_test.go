@@ -163,7 +163,7 @@ func (d *drawer) drawPhase(s step, last bool) (p phase) {
 		own.MinHold = oneOf(d, 0, 0, ttl, 3*ttl)
 	case repeatingRelease:
 		first := d.outageAt(releasing, oneOf(d, "cut", "no-replies", "late", "swallow", "swallow", "refuse", "refuse"))
-		first.For = d.between(timeout, ttl/4)
+		first.For = d.between(min(timeout, ttl/10), ttl/4)
 		p.faults, own.MinHold = []fault{first}, oneOf(d, 0, ttl, 3*ttl)
 		if hit.Masters != nil {
 			hit.Masters = first.Masters
@@ -251,7 +251,8 @@ func (d *drawer) outageAt(s step, kind string) fault {
 	f := fault{Kind: kind, Aim: &aim{Client: target, Step: s}, Clients: []int{target}}
 	f.Masters = d.some(oneOf(d, 1, n/2+1, n, n), d.allMasters())
 	if !f.kind().instant {
-		f.For = oneOf(d, d.between(timeout, ttl/6), d.between(timeout, ttl/6), d.between(ttl/4, ttl*3/4), ttl*5/4)
+		shortest := min(timeout, ttl/10)
+		f.For = oneOf(d, d.between(shortest, ttl/6), d.between(shortest, ttl/6), d.between(ttl/4, ttl*3/4), ttl*5/4)
 	}
 	if kind == "slow" || kind == "late" {
 		f.For, f.Amount = oneOf(d, ms, f.For), oneOf(d, timeout*12/10, 3*timeout)

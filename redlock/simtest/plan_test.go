@@ -104,7 +104,11 @@ func (c *clientPlan) retry() time.Duration { return cmp.Or(c.Retry, redlock.Defa
 
 // timeout returns the master timeout of a lock, as the documentation describes it.
 func (c *clientPlan) timeout(ttl time.Duration) time.Duration {
-	return cmp.Or(c.Timeout, min(max(ttl/20, 5*time.Millisecond), 500*time.Millisecond))
+	share := ttl / 20
+	if c.quorum() == len(c.Trips) {
+		share = ttl / 2
+	}
+	return cmp.Or(c.Timeout, min(max(share, 5*time.Millisecond), 500*time.Millisecond))
 }
 
 // timeoutOf returns the master timeout of a caller's locks.
