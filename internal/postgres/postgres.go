@@ -32,6 +32,13 @@ const (
 	stopTimeout  = 10 * time.Second
 )
 
+// lib/pq 1.10 panics if the user's environment has one of these variables of libpq.
+func init() {
+	for name := range strings.FieldsSeq("HOSTADDR SERVICE SERVICEFILE REALM REQUIRESSL SSLCRL REQUIREPEER KRBSRVNAME GSSLIB SYSCONFDIR LOCALEDIR") {
+		os.Unsetenv("PG" + name)
+	}
+}
+
 // Server is a PostgreSQL server that listens only on a socket in its own folder. It ends with its parent process.
 type Server struct {
 	process *child.Process

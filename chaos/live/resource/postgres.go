@@ -5,6 +5,7 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
+	"regexp"
 
 	"github.com/lib/pq"
 
@@ -42,8 +43,15 @@ func StartPostgres(ctx context.Context) (Stores, error) {
 
 // OpenPostgres returns stores in an existing database, in a new table.
 func OpenPostgres(ctx context.Context, url string) (Stores, error) {
-	return openPostgres(ctx, url, nil)
+	stores, err := openPostgres(ctx, optionalTLS.ReplaceAllString(url, "sslmode=require"), nil)
+	if errors.Is(err, pq.ErrSSLNotSupported) && optionalTLS.MatchString(url) {
+		return openPostgres(ctx, optionalTLS.ReplaceAllString(url, "sslmode=disable"), nil)
+	}
+	return stores, err
 }
+
+// optionalTLS matches the modes that lib/pq 1.10 lacks.
+var optionalTLS = regexp.MustCompile(`sslmode=(prefer|allow)`)
 
 func openPostgres(ctx context.Context, dsn string, server *postgres.Server) (_ *postgresStores, err error) {
 	if settings, err := pq.ParseURL(dsn); err == nil { // otherwise it consists of settings already, or is invalid

@@ -144,6 +144,18 @@ func refusesAnUnknownGuard(t *testing.T, stores resource.Stores) {
 	}
 }
 
+func TestOpenPostgresAcceptsOptionalTLS(t *testing.T) {
+	if _, err := postgres.Programs(); err != nil {
+		testenv.Missing(t, err.Error())
+	}
+	server, err := postgres.Start(bounded(t))
+	testenv.NoError(t, err)
+	defer server.Close()
+	stores, err := resource.OpenPostgres(bounded(t), server.URL()+" sslmode=prefer")
+	testenv.NoError(t, err)
+	testenv.NoError(t, stores.Close())
+}
+
 func TestOpenPostgresHidesThePassword(t *testing.T) {
 	for _, url := range []string{
 		"postgres://user:secret@" + testnet.UnusedAddr(t) + "/db?connect_timeout=1", "postgres://user:secret@127.0.0.1:port/db", "user=u password=secret bogus",
