@@ -3,8 +3,10 @@ package sqltest
 import (
 	"context"
 	"database/sql"
+	"fmt"
 	"net/http"
 	"net/http/httptest"
+	"strings"
 	"testing"
 	"time"
 
@@ -21,6 +23,7 @@ func TestTableUsesTheRightLocks(t *testing.T) {
 		"in work that outlives a lock":    guardsBackgroundWork,
 		"of two that are side by side":    guardsLocksSideBySide,
 		"in a handler that has one token": guardsBehindRequire,
+		"and names the stale one":         namesStaleLock,
 	} {
 		t.Run(name, func(t *testing.T) { claim(openTokenTable(t, s, tokens)) })
 	}
@@ -112,4 +115,20 @@ func guardsBehindRequire(d tokenTable) {
 	}
 	d.wantStale(fence.Refused(put(earlierToken)), earlierToken, laterToken)
 	d.wantStale(d.guardAndCommit(earlier), earlierToken, laterToken)
+}
+
+func namesStaleLock(d tokenTable) {
+	valid, _ := d.holder(d.ctx, "a")
+	expired, _ := d.holder(valid, "b")
+	later, _ := d.holder(d.ctx, "b")
+	must(d, d.guardAndCommit(fence.WithLock(later, "export", 2, 34)))
+	must(d, d.guardAndCommit(fence.WithLock(valid, "export", 1, 33)))
+	for want, ctx := range map[string]context.Context{
+		`for lock "b"`: expired,
+		`33 is below 34 for slot 2 of lock "export"`: fence.WithLock(valid, "export", 2, 33),
+	} {
+		if err := d.guardAndCommit(ctx); !strings.HasSuffix(fmt.Sprint(err), want) {
+			d.Errorf("got %v, want a refusal that ends with %s", err, want)
+		}
+	}
 }

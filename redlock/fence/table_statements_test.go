@@ -12,7 +12,6 @@ import (
 	"github.com/quorumlock/quorumlock/internal/testenv"
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/fence"
-	"github.com/quorumlock/quorumlock/redlock/redlocktest"
 )
 
 const (
@@ -199,28 +198,4 @@ func TestGuardSendsEachLockInABoundedSetOfTexts(t *testing.T) {
 			t.Errorf("other locks have needed %d new texts", len(texts)-known)
 		}
 	}
-}
-
-func TestGuardWrapsARefusalOnlyToNameAnInheritedLock(t *testing.T) {
-	locks := redlocktest.New(t)
-	outer := acquire(t, t.Context(), locks.Client, "a")
-	inner := acquire(t, context.WithoutCancel(outer.Context()), locks.Client, "b")
-	refuseOuter := func() error {
-		guard := func(tx *sql.Tx) error { return lockTokens.Guard(context.WithoutCancel(inner.Context()), tx) }
-		err := inFakeTx(t, guard, func(string, values) ([]values, error) {
-			return []values{{"a", outer.Token() + 1}, {"b", inner.Token()}}, nil
-		})
-		mustBeStale(t, err, fence.StaleError{Token: outer.Token(), Seen: outer.Token() + 1})
-		return err
-	}
-	wantPlain := func(err error) {
-		if _, plain := err.(*fence.StaleError); !plain {
-			t.Errorf("got a %T", err)
-		}
-	}
-	wantPlain(refuseOuter())
-	must(t, outer.Release(t.Context()))
-	testenv.ErrorContains(t, refuseOuter(), `lock "a", which was released`)
-	must(t, inner.Release(t.Context()))
-	wantPlain(refuseOuter())
 }
