@@ -217,7 +217,7 @@ func (n Numbers) Options() []redlock.Option {
 // masterTimeout returns the default, unless the round trip needs more.
 func (n Numbers) masterTimeout() time.Duration { return max(n.defaultTimeout(), 4*n.RoundTrip) }
 
-// defaultTimeout returns the default of [redlock.WithMasterTimeout].
+// defaultTimeout returns the default of [redlock.WithMasterTimeout] with several masters. With one, the default is at least as long.
 func (n Numbers) defaultTimeout() time.Duration {
 	return max(min(n.Lease/20, 500*time.Millisecond), 5*time.Millisecond)
 }
