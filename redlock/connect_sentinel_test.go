@@ -44,6 +44,20 @@ func TestParseURLRefusesAWrongSentinelURLWithoutQuotingIt(t *testing.T) {
 	}
 }
 
+func TestParseURLShowsItsOwnFormForTheSentinelURLOfAnotherLibrary(t *testing.T) {
+	for _, url := range []string{
+		"redis+sentinel://:s3cr3t@a:1,b:1/main/0", "rediss+sentinel://u:s3cr3t@a/main", "redis-sentinel://s3cr3t@a:1,b:1/0#main",
+		"sentinel://:s3cr3t@a:1/0;sentinel://:s3cr3t@b:1/0", "Redis+Sentinel://u:s3cr3t", "redis://:s3cr3t@a:1?sentinelMasterId=main",
+	} {
+		_, err := redlock.ParseURL(url)
+		testenv.ErrorIs(t, err, redlock.ErrInvalid)
+		testenv.ErrorContains(t, err, "redis://HOST1:26379/DB?master_name=NAME&addr=HOST2:26379")
+		mustEqual(t, "the secret is in "+err.Error(), strings.Contains(err.Error(), "s3cr3t"), false)
+	}
+	_, err := redlock.ParseURL("redis://sentinel:a&sentinel=b@sentinel:1?master_name=sentinel&sentinel_auth_empty_password=false")
+	must(t, err)
+}
+
 func TestCheckWarnsOfAnEmptyHost(t *testing.T) {
 	addr := startServers(t, 1).addrs()[0]
 	port := addr[strings.LastIndex(addr, ":"):]

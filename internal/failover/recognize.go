@@ -44,7 +44,7 @@ func Recognize(ctx context.Context, client *redis.Client, refusal error) *Error 
 	}
 	text := "is a Sentinel, which keeps no locks; give its whole group as one master: " + strings.Join(urls, " or ")
 	if password != "" || needsLogin {
-		text += " (the Sentinels' login goes before the @, and the master's into the parameters username and password)"
+		text += " (" + Logins + ")"
 	}
 	return &Error{Mistake: true, text: text}
 }

@@ -19,6 +19,9 @@ var Parameters = strings.Fields(`master_name addr username password sentinel_aut
 	replica_only route_by_latency route_by_latency_tolerance route_randomly use_disconnected_replicas
 	disableIdentity identitySuffix unstable_resp3`)
 
+// Logins says where a URL with master_name has its two logins.
+const Logins = "the Sentinels' login goes before the @, and the master's into the parameters username and password"
+
 // Messages show the name of the master and the addresses. These patterns keep out a password that
 // follows a wrong separator, and a variable that no shell has expanded.
 var (
