@@ -1,9 +1,11 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"slices"
 	"strings"
 	"text/tabwriter"
@@ -35,6 +37,10 @@ type masterReport struct {
 	RoundTripMS     float64   `json:"round_trip_ms"`
 	UptimeS         float64   `json:"uptime_s"`
 	Findings        []finding `json:"findings"`
+
+	// Only for a Sentinel group:
+	Address   string            `json:"address,omitempty"`
+	Sentinels map[string]string `json:"sentinels,omitempty"`
 
 	health redlock.MasterHealth
 }
@@ -72,7 +78,7 @@ func newReport(health redlock.Health, err error, need int) report {
 			Master: h.Node, Reachable: h.Reachable, Version: h.Version, RunID: h.RunID, Role: h.Role,
 			MaxmemoryPolicy: h.MaxmemoryPolicy, AppendOnly: h.AppendOnly, AppendFsync: h.AppendFsync,
 			ClockOffsetMS: milliseconds(h.ClockOffset), RoundTripMS: milliseconds(h.RoundTrip), UptimeS: h.Uptime.Seconds(),
-			Findings: masterFindings(h, n == 1), health: h,
+			Findings: masterFindings(h, n == 1), Address: h.Address, Sentinels: h.Sentinels, health: h,
 		}
 		switch m.worst() {
 		case redlock.Unavailable:
@@ -161,6 +167,14 @@ func (r *report) print(w io.Writer, asJSON bool) error {
 	}
 	if err := t.Flush(); err != nil {
 		return err
+	}
+	for _, m := range r.Masters {
+		if m.Sentinels != nil {
+			fmt.Fprintf(w, "\n%s: the master is %s\n", m.Master, cmp.Or(m.Address, "unknown"))
+		}
+		for _, addr := range slices.Sorted(maps.Keys(m.Sentinels)) {
+			fmt.Fprintf(w, "  Sentinel %s %s\n", addr, m.Sentinels[addr])
+		}
 	}
 	if s := r.Survives; s != nil {
 		fmt.Fprintf(w, "\na quorum of %d of %d masters survives %d down, and %d faulty (lost data or a wrong clock)\n", r.Quorum, len(r.Masters), s.Down, s.Faulty)

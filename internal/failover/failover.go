@@ -60,6 +60,10 @@ func IsDialer(f dial.Func) bool {
 // Dial is a [dial.Func] that ignores the address. It connects to the master that the Sentinels
 // name, and closes that connection as soon as they name another master.
 func (g *Group) Dial(ctx context.Context, _, _ string) (net.Conn, error) {
+	if asked, ok := ctx.Value(groupKey{}).(**Group); ok {
+		*asked = g
+		return nil, errors.ErrUnsupported
+	}
 	ctx, cancel := context.WithTimeout(ctx, g.timeout())
 	defer cancel()
 	w := g.use()
@@ -68,7 +72,7 @@ func (g *Group) Dial(ctx context.Context, _, _ string) (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	return g.connect(ctx, addr, func(tcp *net.TCPConn) net.Conn {
+	conn, err := g.connect(ctx, addr, func(tcp *net.TCPConn) net.Conn {
 		g.use()
 		closeOnce := sync.OnceValue(func() error {
 			defer g.release()
@@ -80,6 +84,10 @@ func (g *Group) Dial(ctx context.Context, _, _ string) (net.Conn, error) {
 			return closeOnce()
 		}}
 	})
+	if err != nil {
+		return nil, &Error{text: fmt.Sprintf("the Sentinels name the master %s, but the client cannot connect to it: %v", addr, err), cause: err}
+	}
+	return conn, nil
 }
 
 // A masterConn keeps the methods of a TCP connection, with which go-redis finds out that an idle

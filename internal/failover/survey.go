@@ -1,0 +1,104 @@
+package failover
+
+import (
+	"context"
+	"errors"
+	"strconv"
+	"strings"
+	"sync"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/quorumlock/quorumlock/internal/dial"
+)
+
+// A View is what one Sentinel of a URL says about its group.
+type View struct {
+	Sentinel string // its address in the URL
+	Master   string // the address that it names
+	Err      error  // why it names none
+
+	// The other fields are zero if the Sentinel does not show them to this user.
+	Quorum     int
+	ID         string
+	MasterID   string
+	MasterDown bool
+	Peers      []Peer
+	Candidates int // the replicas that it could promote
+}
+
+// A Peer is another Sentinel that a Sentinel knows.
+type Peer struct {
+	Addr, ID string
+	Down     bool
+}
+
+// groupKey is the context key with which Survey asks a dialer for its group, because the options of
+// a go-redis client have no other place for it.
+type groupKey struct{}
+
+// Survey asks all Sentinels of the group behind a dialer at the same time. It returns their views,
+// and the master that the dialer uses, or "". It returns no views for any other dialer.
+func Survey(ctx context.Context, dialer dial.Func) (master string, views []View) {
+	if !IsDialer(dialer) {
+		return "", nil
+	}
+	var g *Group
+	dialer(context.WithValue(ctx, groupKey{}, &g), "", "")
+	w := g.use()
+	defer g.release()
+	views = make([]View, len(g.Sentinels))
+	var asking sync.WaitGroup
+	for i, addr := range g.Sentinels {
+		asking.Go(func() { views[i] = (&sentinel{group: g, addr: addr}).view(ctx) })
+	}
+	choosing, cancel := context.WithTimeout(ctx, g.timeout())
+	defer cancel()
+	master, _, _ = w.master(choosing) // the views have the reasons for an error
+	asking.Wait()
+	return master, views
+}
+
+func (s *sentinel) view(ctx context.Context) View {
+	defer s.disconnect()
+	named := s.ask(ctx)
+	v := View{Sentinel: s.addr, Master: named.addr, Err: named.err}
+	if v.Err != nil {
+		return v
+	}
+	ctx, cancel := context.WithTimeout(ctx, s.group.timeout())
+	defer cancel()
+	client, name := s.client, s.group.MasterName
+	defer context.AfterFunc(ctx, func() { client.Close() })()
+	master := redis.NewMapStringStringCmd(ctx, "sentinel", "master", name)
+	peers := redis.NewMapStringStringSliceCmd(ctx, "sentinel", "sentinels", name)
+	replicas := redis.NewMapStringStringSliceCmd(ctx, "sentinel", "replicas", name)
+	id := redis.NewStringCmd(ctx, "sentinel", "myid")
+	pipe := client.Pipeline()
+	pipe.BatchProcess(ctx, master, peers, replicas, id)
+	pipe.Exec(ctx) // each command has its own error
+	if errors.Join(master.Err(), peers.Err(), replicas.Err()) == nil {
+		v.read(id.Val(), master.Val(), peers.Val(), replicas.Val())
+	}
+	return v
+}
+
+// read sets the fields from the replies to SENTINEL MYID, MASTER, SENTINELS and REPLICAS.
+func (v *View) read(id string, master map[string]string, peers, replicas []map[string]string) {
+	v.ID, v.MasterID, v.MasterDown = id, master["runid"], isDown(master)
+	v.Quorum, _ = strconv.Atoi(master["quorum"])
+	for _, peer := range peers {
+		v.Peers = append(v.Peers, Peer{address(peer), peer["runid"], isDown(peer)})
+	}
+	v.Candidates, _ = strconv.Atoi(master["num-slaves"]) // the list lacks those with replica-announced no
+	for _, replica := range replicas {
+		if isDown(replica) || replica["slave-priority"] == "0" || replica["master-link-status"] != "ok" {
+			v.Candidates--
+		}
+	}
+}
+
+// isDown also accepts the flag disconnected, because s_down appears only after down-after-milliseconds.
+func isDown(server map[string]string) bool {
+	return strings.Contains(server["flags"], "s_down") || strings.Contains(server["flags"], "disconnected")
+}

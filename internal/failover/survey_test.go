@@ -1,0 +1,51 @@
+package failover
+
+import (
+	"net"
+	"reflect"
+	"testing"
+	"time"
+
+	"github.com/quorumlock/quorumlock/internal/testenv"
+	"github.com/quorumlock/quorumlock/internal/testnet"
+)
+
+func TestReadCountsOnlyReplicasThatCouldTakeOver(t *testing.T) {
+	replica := func(flags, priority, link string) map[string]string {
+		return map[string]string{"flags": flags, "slave-priority": priority, "master-link-status": link}
+	}
+	var got View
+	got.read("a",
+		map[string]string{"runid": "m", "flags": "s_down,master", "quorum": "2", "num-slaves": "6"}, // one is not announced
+		[]map[string]string{
+			{"ip": "::1", "port": "2", "runid": "b", "flags": "sentinel"},
+			{"ip": "c", "port": "3", "runid": "c", "flags": "sentinel,disconnected"},
+		},
+		[]map[string]string{
+			replica("slave", "100", "ok"), replica("slave", "0", "ok"), replica("slave", "100", "err"),
+			replica("s_down,slave", "100", "ok"), replica("slave,disconnected", "100", "ok"),
+		})
+	want := View{Quorum: 2, ID: "a", MasterID: "m", MasterDown: true, Peers: []Peer{{"[::1]:2", "b", false}, {"c:3", "c", true}}, Candidates: 2}
+	if !reflect.DeepEqual(got, want) {
+		t.Errorf("got %+v, want %+v", got, want)
+	}
+}
+
+func TestSurveyEndsAlthoughASentinelHangs(t *testing.T) {
+	testenv.LeavesNoGoroutine(t)
+	g := patientGroup(silent(t))
+	g.Dialer.Timeout = 50 * time.Millisecond
+	if master, views := Survey(t.Context(), g.Dial); master != "" || len(views) != 1 || views[0].Err != errSilent {
+		t.Errorf("got %q, %+v", master, views)
+	}
+	if _, views := Survey(t.Context(), new(net.Dialer).DialContext); views != nil {
+		t.Errorf("a plain dialer has the views %+v", views)
+	}
+}
+
+func TestDialNamesAMasterThatItCannotReach(t *testing.T) {
+	master := testnet.UnusedAddr(t)
+	addr, _ := fakeSentinel(t, master)
+	_, err := patientGroup(addr).Dial(testenv.Bounded(t), "tcp", "")
+	testenv.ErrorContains(t, err, "the Sentinels name the master "+master)
+}
