@@ -60,7 +60,7 @@ func TestCommandsOfTheAdviceRunAsPrinted(t *testing.T) {
 				if !tried[command] {
 					tried[command] = true
 					ownKey := strings.Replace(command, " job ", fmt.Sprintf(" job%d ", len(tried)), 1) // an earlier lock may have a minimum hold
-					mustRunJob(t, strings.NewReplacer(addresses...).Replace(ownKey))
+					mustRunJob(t, withLongDial(strings.NewReplacer(addresses...).Replace(ownKey)))
 				}
 			}
 		}
