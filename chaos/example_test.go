@@ -1,0 +1,46 @@
+package chaos_test
+
+import (
+	"fmt"
+	"log"
+	"time"
+
+	"github.com/quorumlock/quorumlock/chaos"
+	"github.com/quorumlock/quorumlock/chaos/schemes"
+	"github.com/quorumlock/quorumlock/chaos/sim"
+)
+
+// Kleppmann's pause, with Redlock on five simulated masters. Each client adds 1 to a counter.
+// Without fencing, the paused client overwrites the other's update. With fencing, its write is refused.
+func Example() {
+	pause := chaos.Scenario{TTL: 10 * time.Second, Play: func(s *chaos.Script) {
+		one, two := s.Client(1), s.Client(2)
+		one.Acquire()
+		one.Read()
+		one.Stop()
+		one.WaitForLeaseEnd()
+
+		two.Acquire()
+		two.Read()
+		two.Write()
+		two.Leave()
+
+		one.Continue()
+		one.Write()
+		one.Leave()
+	}}
+	lock, err := schemes.ByName("redlock")
+	if err != nil {
+		log.Fatal(err)
+	}
+	for _, guard := range []chaos.Guard{chaos.NoGuard, chaos.GuardReadsWrites} {
+		_, verdict, err := sim.Play(pause, lock, guard, nil)
+		if err != nil {
+			log.Fatal(err)
+		}
+		fmt.Printf("%s: %s (lost updates: %d, refusals: %d)\n", guard, verdict.Outcome, verdict.LostUpdates, verdict.Refusals)
+	}
+	// Output:
+	// no-guard: breaks (lost updates: 1, refusals: 0)
+	// reads+writes: holds (lost updates: 0, refusals: 1)
+}
