@@ -51,6 +51,7 @@ func Start(spec Spec) (*Job, error) {
 	}
 	j.pid, j.handle = cmd.Process.Pid, job
 	j.timer = time.AfterFunc(spec.KillAfter, j.kill)
+	j.Signal, j.KillAfter = j.interrupt, func(d time.Duration) { j.timer.Reset(d) }
 	go func() {
 		cmd.Wait()
 		j.mu.Lock()
@@ -102,13 +103,10 @@ func resume(pid uint32) error {
 	return err
 }
 
-// Signal asks all processes to end: they get a Ctrl-Break. Programs without a console do not receive it.
-func (j *Job) Signal(os.Signal) {
+// interrupt asks all processes to end: they get a Ctrl-Break. Programs without a console do not receive it.
+func (j *Job) interrupt(os.Signal) {
 	windows.GenerateConsoleCtrlEvent(windows.CTRL_BREAK_EVENT, uint32(j.pid))
 }
-
-// KillAfter replaces the deadline at which all processes are killed.
-func (j *Job) KillAfter(d time.Duration) { j.timer.Reset(d) }
 
 func (j *Job) kill() {
 	j.mu.Lock()
