@@ -48,7 +48,7 @@ func TestRunShowsTheTableFirstAndKeepsItAfterAnInterrupt(t *testing.T) {
 	kept.Meta.Partial = ""
 	var table strings.Builder
 	testenv.NoError(t, kept.Terminal(&table))
-	if !strings.HasSuffix(firstScreen, table.String()) || strings.Contains(firstScreen, "not played") {
+	if !strings.HasSuffix(firstScreen, table.String()) || strings.Contains(firstScreen, "not run") {
 		t.Errorf("the first screen is\n%s\nand the results have\n%s", firstScreen, &table)
 	}
 	contains(t, firstScreen, "Kleppmann's pause")
