@@ -1,0 +1,182 @@
+package simtest
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/quorumlock/quorumlock/redlock/transport"
+)
+
+// The judges of this file watch calls that ask for a free lock: one of them must get it, and without
+// waiting for the slower masters.
+
+// An episode is a time in which calls ask for one lock without a break.
+type episode struct {
+	start   time.Duration
+	free    bool // at its start, no sound master had a key, and no caller had the lock
+	calls   int
+	granted bool
+	excused bool // a call has failed for a reason that the documentation allows
+}
+
+func (r *run) enterEpisode(l *lock, c *call) {
+	if len(l.asking) == 0 {
+		l.episode = episode{start: r.now(), free: r.untouched(l)}
+	}
+	l.episode.calls++
+}
+
+// untouched reports whether nothing is left of earlier calls for a lock, and nothing of them is on its way.
+func (r *run) untouched(l *lock) bool {
+	if l.watch.used && r.now()-l.watch.lastChange < r.settleTime() || l.watch.otherLibraries > 0 {
+		return false
+	}
+	for master, server := range r.masters {
+		for _, key := range []string{l.name, transport.SlotKey(l.name, 1), transport.SlotKey(l.name, 2), transport.WaitersKey(l.name)} {
+			if text, _ := server.Get(key); text != "" && r.answers(master, r.now()) {
+				return false
+			}
+		}
+	}
+	return !slices.ContainsFunc(l.grants, func(g *grant) bool { return g.ended == never && !g.stopped })
+}
+
+func (r *run) leaveEpisode(l *lock, c *call, err error) {
+	e := &l.episode
+	e.granted = e.granted || err == nil
+	if gaveUp := err != nil && c.waits(); gaveUp && !r.hasQuorums(r.answers, r.now()) {
+		l.watch.vanished = true // its ticket stays on the masters
+	}
+	e.excused = e.excused || err != nil && r.mayFail(l, c, err)
+	if len(l.asking) > 0 || !e.free || e.excused || !r.hasQuorums(r.answers, e.start) {
+		return
+	}
+	if e.calls > 1 {
+		r.check(raceHasWinner, e.granted, l.name, "%d calls have asked for a free lock, and none has got it", e.calls)
+		return
+	}
+	r.check(freeLockIsGranted, e.granted, l.name, "%v has not got a free lock", c)
+	if l.name == c.names[0] && r.asksAlone(c) {
+		trips := time.Duration(acquireTrips)
+		if r.quorumMayDisagree(c) {
+			// The client then waits three times as long again for the other masters, and the first
+			// answers may have needed a handshake.
+			trips += 3 * handshakeTrips
+		}
+		r.judgePromptness(c, c.Call, c.start, trips*c.process.trip()+r.gaps(c), err)
+	}
+}
+
+// asksAlone reports whether all locks of a call were free, and no other call has asked for them.
+func (r *run) asksAlone(c *call) bool {
+	return !slices.ContainsFunc(c.names, func(name string) bool {
+		e := r.lock(name).episode
+		return !e.free || e.calls > 1
+	})
+}
+
+// mayFail reports whether the documentation allows a call to fail although its lock was free.
+func (r *run) mayFail(l *lock, c *call, err error) bool {
+	timedOut := errors.Is(err, context.DeadlineExceeded)
+	needed := acquireTrips*c.process.trip() + localDelay
+	if r.gaps(c) > 0 {
+		needed += c.Deadline / 2 // a call stays back for at most half of its time
+	}
+	stepsClock := func(f fault) bool {
+		return f.Kind == "client-clock" && slices.Contains(f.Clients, c.Client) && c.start <= f.At && f.At <= r.now()
+	}
+	switch {
+	case c.process.running.Err() != nil || c.canceled():
+		return true
+	case timedOut && l.episode.calls > 1:
+		return true // a race needs a winner only if none of its clients stops
+	case timedOut && c.Deadline < needed:
+		return true
+	case len(c.names) > 1 && !r.asksAlone(c):
+		return true // another lock of the set may not have been free
+	case slices.ContainsFunc(r.plan.Faults, stepsClock):
+		return true // the client goes by the faster of its two clocks, so its time may have run out
+	}
+	return r.lateByHandshake(c, c.start) || r.metDeadConnection(c)
+}
+
+// promptBound returns how long an extension or a release may take if a quorum of sound masters has the key. Otherwise it returns never.
+func (r *run) promptBound(grants []*grant) time.Duration {
+	p := grants[0].call.process
+	for _, g := range grants {
+		backing := 0
+		for master := range p.links {
+			if r.answers(master, g.call.start) && r.keyOf(master, g.key(), g.call.owner) > g.call.timeout {
+				backing++
+			}
+		}
+		if backing < p.quorum() {
+			return never // the call needs the slower masters for its quorum
+		}
+	}
+	return requestTrips * p.trip()
+}
+
+// judgePromptness judges a call that has just returned. A fault may make the other masters as slow as it likes.
+func (r *run) judgePromptness(c *call, op string, began, bound time.Duration, err error) {
+	quorumAnswers := !r.faultBegan(began) && !r.metDeadConnection(c) && !r.lateByHandshake(c, began)
+	if err == nil && bound < never && quorumAnswers {
+		const perBatch = 16 // the fewest requests that share a round trip
+		took, queued := r.now()-began, time.Duration(c.Many/perBatch)*c.process.trip()
+		r.check(slowMastersDelayNothing, took <= bound+queued+localDelay, c.names[0], "%s of %v takes %v", op, c, took)
+	}
+}
+
+// quorumMayDisagree reports whether the first masters that answer a call may disagree on its token
+// or its slot. They agree on the token that the client proposes, unless a clock is wrong or the
+// client does not know the masters' time yet.
+func (r *run) quorumMayDisagree(c *call) bool {
+	isWrong := func(clock clockPlan) bool { return clock.Ahead != 0 }
+	stepsClock := func(f fault) bool { return f.Kind == "clock-ahead" || f.Kind == "clock-back" }
+	wrongClock := slices.ContainsFunc(r.plan.Masters, isWrong) || slices.ContainsFunc(r.plan.Faults, stepsClock)
+	return wrongClock || c.process.Cold || c.slots() > 1
+}
+
+// judgeLaterLocks judges a call of AcquireAll that waits for a name. If it kept a later name meanwhile,
+// it could deadlock with another set, and would keep a lock from its waiters without using it.
+func (r *run) judgeLaterLocks(c *call) {
+	givenBack := c.since + 4*c.timeout + r.settleTime() // after a round of attempts and a round of releases
+	if len(c.missing) < 2 || r.now() < givenBack || !r.calm(c.start) {
+		return
+	}
+	if c.OneEntry {
+		return // the readers of a client share the entry, so it may be that of another call
+	}
+	for _, name := range c.missing[1:] {
+		for slot := range c.slots() {
+			masters := 0
+			for master := range c.process.links {
+				if r.keyOf(master, transport.SlotKey(name, slot), c.owner) > 0 {
+					masters++
+				}
+			}
+			r.check(freeLockIsGranted, masters < c.process.quorum(), name, "%v keeps %q while it waits for %q", c, name, c.missing[0])
+		}
+	}
+}
+
+// judgeRepairs judges a reader whose work ends. New readers need its token on the masters that have
+// missed its grant, and have answered again for a while.
+func (r *run) judgeRepairs(g *grant) {
+	const repairTime = 3 * time.Second // a reader repeats a repair every 2 s
+	c := g.call
+	since := r.now() - repairTime - 2*c.timeout
+	if _, revoked := r.revoked[c.owner]; !c.Shared || g.at > since || g.Err() != nil || revoked {
+		return // a reader that has ended, or must let go, repairs nothing
+	}
+	for master := range c.process.links {
+		losesData := func(f fault) bool { return f.kind().losesData && slices.Contains(f.Masters, master) }
+		keepsData := !slices.ContainsFunc(r.plan.Faults, losesData)
+		if keepsData && r.answers(master, since) && handshakeTrips*c.process.Trips[master] < c.timeout && c.process.running.Err() == nil {
+			text, _ := r.masters[master].Get(g.key())
+			r.check(freeLockIsGranted, text != "", g.Name(), "%v has not brought its token to master %d", g, master)
+		}
+	}
+}
