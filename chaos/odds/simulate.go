@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"runtime"
-	"sync"
-	"sync/atomic"
+
+	"golang.org/x/sync/errgroup"
 
 	"github.com/quorumlock/quorumlock/chaos/sim"
 )
@@ -59,22 +59,15 @@ func Simulate(ctx context.Context, n Numbers) ([]Check, error) {
 			return nil, err
 		}
 	}
-	ctx, stop := context.WithCancelCause(ctx)
-	defer stop(nil)
-	var next atomic.Int64
-	var workers sync.WaitGroup
-	for range runtime.GOMAXPROCS(0) {
-		workers.Go(func() {
-			for i := int(next.Add(1) - 1); i < len(checks); i = int(next.Add(1) - 1) {
-				var err error
-				if checks[i], err = SimulateCell(ctx, n, checks[i].Row, checks[i].Fault); err != nil {
-					stop(err)
-				}
-			}
+	workers, ctx := errgroup.WithContext(ctx)
+	workers.SetLimit(runtime.GOMAXPROCS(0))
+	for i, c := range checks {
+		workers.Go(func() (err error) {
+			checks[i], err = SimulateCell(ctx, n, c.Row, c.Fault)
+			return err
 		})
 	}
-	workers.Wait()
-	return checks, context.Cause(ctx)
+	return checks, workers.Wait()
 }
 
 // SimulateCell checks one figure.

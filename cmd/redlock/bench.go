@@ -11,8 +11,10 @@ import (
 	"text/tabwriter"
 	"time"
 
+	"github.com/redis/go-redis/v9"
 	"github.com/spf13/cobra"
 
+	"github.com/quorumlock/quorumlock/internal/await"
 	"github.com/quorumlock/quorumlock/internal/speed"
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/transport"
@@ -214,9 +216,5 @@ func (b *bench) deleteKeys(c connections) {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), answerTimeout(c...))
 	defer cancel()
-	var wg sync.WaitGroup
-	for _, master := range c {
-		wg.Go(func() { master.Del(ctx, keys...) })
-	}
-	wg.Wait()
+	await.Each(c, func(master redis.UniversalClient) error { return master.Del(ctx, keys...).Err() })
 }

@@ -8,6 +8,16 @@ import (
 	"time"
 )
 
+// Sleep waits for d. If ctx ends first, Sleep returns the cause.
+func Sleep(ctx context.Context, d time.Duration) error {
+	select {
+	case <-time.After(d):
+		return nil
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+}
+
 // Until calls done now and after each interval, until it returns true. If ctx ends first, Until returns the cause.
 func Until(ctx context.Context, interval time.Duration, done func() bool) error {
 	tick := time.NewTicker(interval)

@@ -11,6 +11,8 @@ import (
 	"github.com/redis/go-redis/v9"
 	"github.com/redis/go-redis/v9/logging"
 	"github.com/redis/go-redis/v9/maintnotifications"
+
+	"github.com/quorumlock/quorumlock/internal/await"
 )
 
 // go-redis logs every failed connection, and this package kills masters on purpose.
@@ -45,8 +47,6 @@ func AwaitReply(ctx context.Context, client *redis.Client, ended func() error) e
 	const interval = 2 * time.Millisecond
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
-	tick := time.NewTicker(interval)
-	defer tick.Stop()
 	for start := time.Now(); ; {
 		// Another process may have the port, and never reply. The timeout grows, because a busy machine replies late.
 		attempt, cancel := context.WithTimeout(ctx, time.Second+time.Since(start)/2)
@@ -58,10 +58,8 @@ func AwaitReply(ctx context.Context, client *redis.Client, ended func() error) e
 		if err := ended(); err != nil {
 			return err
 		}
-		select {
-		case <-ctx.Done():
-			return fmt.Errorf("%w; last: %w", context.Cause(ctx), err)
-		case <-tick.C:
+		if late := await.Sleep(ctx, interval); late != nil {
+			return fmt.Errorf("%w; last: %w", late, err)
 		}
 	}
 }

@@ -68,8 +68,6 @@ func (m *Master) closeReplicas() error {
 func (r *Replica) awaitSync(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
-	tick := time.NewTicker(2 * time.Millisecond)
-	defer tick.Stop()
 	for {
 		link, err := info(ctx, r.client, "replication", "master_link_status")
 		if err != nil {
@@ -79,11 +77,8 @@ func (r *Replica) awaitSync(ctx context.Context) error {
 		if link == "up" && behind == 0 && err == nil {
 			return nil
 		}
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			return fmt.Errorf("the replica of master %s lacks data: %w: link %s, %d bytes behind, %v",
-				r.source.name, context.Cause(ctx), link, behind, err)
+		if late := await.Sleep(ctx, 2*time.Millisecond); late != nil {
+			return fmt.Errorf("the replica of master %s lacks data: %w: link %s, %d bytes behind, %v", r.source.name, late, link, behind, err)
 		}
 	}
 }

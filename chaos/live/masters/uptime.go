@@ -6,6 +6,8 @@ import (
 	"errors"
 	"sync"
 	"time"
+
+	"github.com/quorumlock/quorumlock/internal/await"
 )
 
 // StartEarly starts masters in the background, so that they are old enough for a later TakeAged. The caller must call wait,
@@ -36,10 +38,8 @@ func (m *Master) awaitUptime(ctx context.Context, least time.Duration) error {
 		if err != nil || up >= least {
 			return err
 		}
-		select {
-		case <-time.After(min(least-up, time.Second)):
-		case <-ctx.Done():
-			return context.Cause(ctx)
+		if err := await.Sleep(ctx, min(least-up, time.Second)); err != nil {
+			return err
 		}
 	}
 }

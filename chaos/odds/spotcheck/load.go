@@ -10,6 +10,7 @@ import (
 
 	"github.com/quorumlock/quorumlock/chaos/odds"
 	"github.com/quorumlock/quorumlock/clock"
+	"github.com/quorumlock/quorumlock/internal/await"
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
@@ -40,7 +41,7 @@ func (l *load) startLeaders(ctx context.Context, n odds.Numbers, clients []*redl
 		delay := rand.N(n.Lease / 3)
 		for _, client := range clients {
 			l.workers.Go(func() {
-				for wait := delay; sleep(ctx, wait) == nil; wait = redlock.DefaultRetryMin {
+				for wait := delay; await.Sleep(ctx, wait) == nil; wait = redlock.DefaultRetryMin {
 					l.do(ctx, client, name, clock.Forever)
 				}
 			})
@@ -51,7 +52,7 @@ func (l *load) startLeaders(ctx context.Context, n odds.Numbers, clients []*redl
 // startJobs starts jobs at random times, each with a random name at a random client.
 func (l *load) startJobs(ctx context.Context, n odds.Numbers, clients []*redlock.Client) {
 	meanGap := float64(time.Second) / (n.Rate * float64(n.Names))
-	for next := time.Now(); sleep(ctx, time.Until(next)) == nil; next = next.Add(time.Duration(rand.ExpFloat64() * meanGap)) {
+	for next := time.Now(); await.Sleep(ctx, time.Until(next)) == nil; next = next.Add(time.Duration(rand.ExpFloat64() * meanGap)) {
 		l.workers.Go(func() { l.do(ctx, clients[rand.IntN(len(clients))], rand.IntN(n.Names), n.Work) })
 	}
 }
@@ -62,7 +63,7 @@ func (l *load) do(ctx context.Context, client *redlock.Client, name int, work ti
 			l.broken[name].Store(true)
 		}
 		defer l.inside[name].Add(-1)
-		return sleep(ctx, work)
+		return await.Sleep(ctx, work)
 	}) // only the observer counts
 }
 

@@ -14,6 +14,7 @@ import (
 
 	"github.com/quorumlock/quorumlock/chaos/live/masters"
 	"github.com/quorumlock/quorumlock/chaos/odds"
+	"github.com/quorumlock/quorumlock/internal/await"
 )
 
 // Address has the numbers that all cases share. They make breaks frequent, and waits short. The round trip stands for loopback.
@@ -102,7 +103,7 @@ func (c Case) measure(ctx context.Context, pool *masters.Pool, n odds.Numbers) (
 	}
 	load := startLoad(ctx, n, bed.clients)
 	defer load.stop()
-	if err := sleep(ctx, warmUp); err != nil {
+	if err := await.Sleep(ctx, warmUp); err != nil {
 		return Result{}, err
 	}
 	if broken := load.takeBroken(); broken > 0 {
@@ -116,13 +117,4 @@ func (c Case) measure(ctx context.Context, pool *masters.Pool, n odds.Numbers) (
 		events += load.takeBroken()
 	}
 	return Result{Real: odds.Observed(events, c.Faults*n.Names), Restart: (bed.down / time.Duration(max(bed.restarts, 1))).Round(time.Millisecond)}, nil
-}
-
-func sleep(ctx context.Context, d time.Duration) error {
-	select {
-	case <-time.After(d):
-		return nil
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	}
 }

@@ -10,6 +10,8 @@ import (
 	"net"
 	"sync"
 	"time"
+
+	"github.com/quorumlock/quorumlock/internal/await"
 )
 
 // request is one line of the harness.
@@ -71,22 +73,18 @@ func carryOut(ctx context.Context, kind Kind, c Config, r request) reply {
 }
 
 // awaitFree waits until a server can listen on these addresses.
-func awaitFree(ctx context.Context, addrs ...string) error {
+func awaitFree(ctx context.Context, addrs ...string) (err error) {
 	ctx, cancel := context.WithTimeout(ctx, bindTimeout)
 	defer cancel()
-	for _, addr := range addrs {
-		for {
-			listener, err := net.Listen("tcp", addr)
-			if err == nil {
-				listener.Close()
-				break
+	await.Until(ctx, 50*time.Millisecond, func() bool {
+		for _, addr := range addrs {
+			var listener net.Listener
+			if listener, err = net.Listen("tcp", addr); err != nil {
+				return false
 			}
-			select {
-			case <-time.After(50 * time.Millisecond):
-			case <-ctx.Done():
-				return err
-			}
+			listener.Close()
 		}
-	}
-	return nil
+		return true
+	})
+	return err
 }
