@@ -58,11 +58,7 @@ func Play(ctx context.Context, r Run) (result Result, err error) {
 	defer func() { err = errors.Join(err, b.close()) }()
 
 	record := chaos.NewRecorder(b.Now, r.Each)
-	stores := r.Stores
-	if stores == nil {
-		stores = resource.Memory
-	}
-	store, err := stores.New(ctx, r.Guard, r.Scenario.Load().Initial(r.Scenario.Items))
+	store, err := cmp.Or(r.Stores, resource.Memory).New(ctx, r.Guard, r.Scenario.Load().Initial(r.Scenario.Items))
 	if err != nil {
 		return Result{}, err
 	}

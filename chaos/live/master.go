@@ -161,14 +161,8 @@ func (m *master) awaitLock() {
 	}
 }
 
-// startReplica starts a replica that has all the data of the master.
-func (m *master) startReplica() (err error) {
-	m.replica, err = m.StartReplica(m.backend.ctx)
-	return err
-}
-
 func (m *master) PauseReplication() (proof string, err error) {
-	if err := m.startReplica(); err != nil {
+	if m.replica, err = m.StartReplica(m.backend.ctx); err != nil {
 		return "", err
 	}
 	return m.replica.Cut(m.backend.ctx)

@@ -155,7 +155,7 @@ func MeasureFailover(ctx context.Context, r Run, m *figures.Measures) error {
 		}
 		replicated := len(b.masters) == 1
 		if replicated {
-			if err := b.masters[0].startReplica(); err != nil {
+			if b.masters[0].replica, err = b.masters[0].StartReplica(ctx); err != nil {
 				return err
 			}
 		}

@@ -2,7 +2,7 @@
 // injects faults into the simulation, and sees each run at once.
 //
 // The page's engine is the folder wasm, compiled for WebAssembly. It offers [Open] and [Search] to the scripts in the folder page.
-// For the table of the reader's numbers, it offers [ReadFields], [ReadAddress] and a [Calculator].
+// For the table of the reader's numbers, it offers [ReadFields] and [ReadAddress].
 package play
 
 import (

@@ -19,6 +19,6 @@ func TestFullSoakTouchesOnlyItsOwnKeys(t *testing.T) {
 }
 
 func TestFullLockProgramTouchesOnlyItsOwnKeys(t *testing.T) {
-	program := testenv.PythonRedis(t) + " ../../chaos/external/examples/redis_py.py"
+	program := testenv.Python(t, "redis") + " ../../chaos/external/examples/redis_py.py"
 	startOwner(t).run(t, "run", "--lock", program, "--scheme", "redis_py", "--scenario", "gc-pause")
 }

@@ -74,7 +74,7 @@ func TestRunDoesNotBlameRedisPy(t *testing.T) {
 }
 
 func redisPy(t *testing.T) string {
-	return testenv.PythonRedis(t) + " ../../chaos/external/examples/redis_py.py"
+	return testenv.Python(t, "redis") + " ../../chaos/external/examples/redis_py.py"
 }
 
 // playLocks plays several locks at once. They mostly wait for leases, so the number of CPUs is not the limit.

@@ -96,7 +96,7 @@ func newReport(health redlock.Health, err error, need int) report {
 	case errors.Is(err, redlock.ErrNoQuorum):
 		r.Verdict, r.status = "no quorum", exitCritical
 		r.Summary = fmt.Sprintf("no lock can be acquired: %s, and a lock needs %d", missing, need)
-		if slices.ContainsFunc(r.Masters, masterReport.hasBadKey) {
+		if slices.ContainsFunc(health.Masters, func(h redlock.MasterHealth) bool { return hasFinding(h, redlock.FindingBadKey) }) {
 			r.Summary = fmt.Sprintf("a lock of --key cannot be acquired: %s for it, and it needs %d", missing, need)
 		}
 	case err != nil:
@@ -114,16 +114,12 @@ func newReport(health redlock.Health, err error, need int) report {
 	case warns:
 		r.Verdict, r.status = "warnings", exitWarning
 		r.Summary = "locks can be acquired, but there are warnings"
-	case slices.ContainsFunc(r.Masters, masterReport.hasNote):
+	case slices.ContainsFunc(r.Masters, func(m masterReport) bool { return m.has(severityNote) }):
 		r.Verdict, r.Summary = "fine", "locks can be acquired; the notes say what is unknown"
 	default:
 		r.Verdict, r.Summary = "fine", "the masters are fine"
 	}
 	return r
-}
-
-func (m masterReport) hasBadKey() bool {
-	return slices.ContainsFunc(m.Findings, func(f finding) bool { return f.Code == redlock.FindingBadKey })
 }
 
 // usable returns how many masters vote for a client that starts now.
@@ -147,10 +143,8 @@ var severities = []redlock.Severity{redlock.Unfit, redlock.Unavailable, redlock.
 // worst returns the worst severity of the master's findings, or "" if there are none.
 func (m *masterReport) worst() redlock.Severity {
 	for _, severity := range severities {
-		for _, f := range m.Findings {
-			if f.Severity == severity {
-				return severity
-			}
+		if m.has(severity) {
+			return severity
 		}
 	}
 	return ""
@@ -193,7 +187,7 @@ func (r *report) print(w io.Writer, asJSON bool) error {
 // row returns the master's line of the table, with ? for what is not known.
 func (m *masterReport) row() []string {
 	h := m.health
-	clock, roundTrip, uptime, persistence, state := "", "", "", h.AppendFsync, "fine"
+	clock, roundTrip, uptime, persistence, state := "", "", "", h.AppendFsync, cmp.Or(string(m.worst()), "fine")
 	if h.Reachable {
 		roundTrip = h.RoundTrip.Round(10 * time.Microsecond).String()
 	}
@@ -206,14 +200,9 @@ func (m *masterReport) row() []string {
 	if h.AppendOnly == "no" {
 		persistence = "off"
 	}
-	if worst := m.worst(); worst != "" {
-		state = string(worst)
-	}
 	row := []string{m.Master, h.Version, h.Role, clock, roundTrip, uptime, persistence, h.MaxmemoryPolicy, state}
 	for i, cell := range row {
-		if cell == "" {
-			row[i] = "?"
-		}
+		row[i] = cmp.Or(cell, "?")
 	}
 	return row
 }

@@ -63,7 +63,7 @@ func (s *Server) run(c *conn, words []string) (reply any) {
 func (s *Server) eval(from *Link, script *script, words []string) any {
 	count, _ := strconv.Atoi(words[0])
 	keys, args := words[1:1+count], words[1+count:]
-	from.scripts++
+	from.traffic.Scripts++
 	for _, key := range slices.Compact(slices.Sorted(slices.Values(keys))) {
 		from.requests[key]++
 	}

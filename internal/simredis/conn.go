@@ -69,12 +69,12 @@ func (c *conn) Write(p []byte) (int, error) {
 		return 0, c.err
 	}
 	if len(p) > 0 {
-		c.link.lastWrite = time.Now()
+		c.link.traffic.LastWrite = time.Now()
 		if !c.written { // go-redis may keep a connection for long before it begins the handshake
-			c.written, c.link.lastConnect = true, time.Now()
+			c.written, c.link.traffic.LastConnect = true, time.Now()
 		}
 		if c.dropped {
-			c.link.lastLostWrite = time.Now()
+			c.link.traffic.LastLostWrite = time.Now()
 		}
 		c.send(&c.requests, bytes.Clone(p), c.link.fault().RequestDelay)
 		c.tapWritten(p)
@@ -175,7 +175,7 @@ func (c *conn) deliver() {
 			c.fail(errReset)
 			break
 		}
-		c.unread, c.link.lastReply = append(c.unread, data...), now
+		c.unread, c.link.traffic.LastReply = append(c.unread, data...), now
 		signal(c.readable)
 	}
 }

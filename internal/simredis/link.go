@@ -18,16 +18,12 @@ var (
 
 // A Link is the way from one machine to one server.
 type Link struct {
-	server        *Server
-	trip          time.Duration
-	faults        []*Fault
-	healed        chan struct{} // closed and replaced when a fault ends
-	requests      map[string]int
-	scripts       int
-	lastConnect   time.Time
-	lastWrite     time.Time
-	lastLostWrite time.Time
-	lastReply     time.Time
+	server   *Server
+	trip     time.Duration
+	faults   []*Fault
+	healed   chan struct{} // closed and replaced when a fault ends
+	requests map[string]int
+	traffic  Traffic
 }
 
 // A Fault is what is wrong with a link. As in TCP, a packet that is held up arrives later, even if the client has closed its connection.
@@ -83,7 +79,7 @@ func (l *Link) connect() (net.Conn, error) {
 		return nil, errRefused
 	}
 	c := &conn{link: l, readable: make(chan struct{}, 1)}
-	l.server.conns, l.lastConnect = append(l.server.conns, c), time.Now()
+	l.server.conns, l.traffic.LastConnect = append(l.server.conns, c), time.Now()
 	return c, nil
 }
 
@@ -142,7 +138,7 @@ type Traffic struct {
 
 func (l *Link) Traffic() Traffic {
 	defer l.server.lock()()
-	return Traffic{l.scripts, l.lastConnect, l.lastWrite, l.lastReply, l.lastLostWrite}
+	return l.traffic
 }
 
 // Requests returns how many scripts and reads have named a key.

@@ -54,12 +54,6 @@ func Browser(t testing.TB) string {
 	return Program(t, "chromium", "chromium-browser", "google-chrome")
 }
 
-// PythonRedis returns a python3 that has redis-py, or skips the test.
-func PythonRedis(t testing.TB) string {
-	t.Helper()
-	return Python(t, "redis")
-}
-
 // Python returns a python3 that has a module, or skips the test.
 func Python(t testing.TB, module string) string {
 	t.Helper()

@@ -14,10 +14,6 @@ type breakpoints struct {
 	resume  chan struct{} // a value lets it continue
 }
 
-func newBreakpoints() *breakpoints {
-	return &breakpoints{reached: make(chan struct{}), resume: make(chan struct{})}
-}
-
 func (b *breakpoints) set(at chaos.Point) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -12,7 +12,7 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/live/masters"
 )
 
-// redisClients returns a client for each master.
+// redisClients returns a client for each master. It has default options, except that it keeps the deadlines of contexts.
 func (s setup) redisClients() (clients []redis.UniversalClient, err error) {
 	if s.Sentinel != nil {
 		options := s.Sentinel.Options()
@@ -22,23 +22,14 @@ func (s setup) redisClients() (clients []redis.UniversalClient, err error) {
 		return []redis.UniversalClient{redis.NewFailoverClient(options)}, nil
 	}
 	for _, url := range s.Masters {
-		client, err := newRedisClient(url)
+		options, err := redis.ParseURL(url)
 		if err != nil {
 			return nil, err
 		}
-		clients = append(clients, client)
+		options.ContextTimeoutEnabled = true
+		clients = append(clients, redis.NewClient(options))
 	}
 	return clients, nil
-}
-
-// newRedisClient returns a go-redis client with default options, except that it keeps the deadlines of contexts.
-func newRedisClient(url string) (*redis.Client, error) {
-	options, err := redis.ParseURL(url)
-	if err != nil {
-		return nil, err
-	}
-	options.ContextTimeoutEnabled = true
-	return redis.NewClient(options), nil
 }
 
 // rawRedis sends Redis commands to masters. It implements [chaos.RawRedis]. As with any go-redis client, a context's deadline ends a

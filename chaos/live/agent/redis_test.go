@@ -21,10 +21,10 @@ var (
 
 func connectTo(t *testing.T, addr string) rawRedis {
 	t.Helper()
-	c, err := newRedisClient("redis://" + addr)
+	clients, err := setup{Masters: []string{"redis://" + addr}}.redisClients()
 	must(t, err)
-	t.Cleanup(func() { c.Close() })
-	return rawRedis{c}
+	t.Cleanup(func() { clients[0].Close() })
+	return clients
 }
 
 func startEmbedded(t *testing.T) *masters.Master {

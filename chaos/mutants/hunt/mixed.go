@@ -102,12 +102,7 @@ func (m mixed) maybeCanceled(parent context.Context) (context.Context, context.C
 
 // lastGrant returns the last attempt to acquire the lock of that name.
 func (w *watch) lastGrant(name string) *grant {
-	for i := len(w.grants) - 1; i >= 0; i-- {
-		if w.grants[i].name == name {
-			return w.grants[i]
-		}
-	}
-	return new(grant)
+	return w.lastAttempt(func(g *grant) bool { return g.name == name })
 }
 
 // maybeRepeat has the network deliver a request once more, some time later.

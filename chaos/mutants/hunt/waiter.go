@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/quorumlock/quorumlock/chaos"
@@ -155,10 +154,5 @@ func (w *watch) lastGrantOf(c *call) *grant {
 	if c.retention > 0 {
 		return w.lastAsked[c.retention]
 	}
-	for _, g := range slices.Backward(w.grants) {
-		if redlock.OwnerOf(g.Value) == c.owner {
-			return g
-		}
-	}
-	return new(grant)
+	return w.lastAttempt(func(g *grant) bool { return redlock.OwnerOf(g.Value) == c.owner })
 }
