@@ -208,14 +208,3 @@ func isConflict(err error) bool {
 	}
 	return strings.Contains(fmt.Sprint(err), "database is locked") // the type of SQLite's errors exists only with cgo
 }
-
-// mariaDSN starts a server that ends with the test.
-func mariaDSN(t testing.TB) string {
-	if _, err := MariaDBProgram(); err != nil {
-		testenv.Missing(t, err.Error())
-	}
-	server, err := StartMariaDB(testenv.Bounded(t))
-	must(t, err)
-	t.Cleanup(func() { server.Close() })
-	return server.DSN()
-}
