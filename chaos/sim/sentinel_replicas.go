@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"context"
 	"strconv"
 	"time"
@@ -101,10 +102,7 @@ func (c *connection) call(ctx context.Context, do func(*master) error) error {
 			err = do(c.master)
 		}
 	})
-	if failed != nil {
-		return failed
-	}
-	return err
+	return cmp.Or(failed, err)
 }
 
 func (c *connection) broken() bool { return c.link.master != c.master || c.master.boots != c.boots }

@@ -63,18 +63,15 @@ func startSentinelTimes(ctx context.Context, pool *masters.Pool, each []chaos.Se
 	return times
 }
 
-// wait returns when all measurements have ended.
-func (s *sentinelTimes) wait() { s.running.Wait() }
-
 // stop ends the measurements and their servers.
 func (s *sentinelTimes) stop() {
 	s.cancel()
-	s.wait()
+	s.running.Wait()
 }
 
 // addTo adds the times to the measurements of their schemes. It prints why a time is missing, unless the masters can have no Sentinels.
 func (s *sentinelTimes) addTo(w io.Writer, all []report.Measures) {
-	s.wait()
+	s.running.Wait()
 	for i := range all {
 		for _, t := range s.all {
 			switch m := &all[i]; {

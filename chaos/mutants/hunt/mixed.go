@@ -146,14 +146,10 @@ func mixedFaults(d *drawing) {
 			continue
 		}
 		fault, late := []string{"late-request", "late-request", "lose-request", "lose-reply", "hang"}[d.IntN(5)], d.upTo(2*ttl)
-		for _, master := range d.Perm(masterCount)[:1+d.IntN(majority)] {
-			switch fault {
-			case "late-request", "hang":
-				d.inject(at, fault, master, late)
-			default:
-				d.inject(at, fault, master, 0)
-			}
+		if fault != "late-request" && fault != "hang" {
+			late = 0
 		}
+		d.injectEach(at, fault, d.Perm(masterCount)[:1+d.IntN(majority)], late)
 	}
 }
 
@@ -163,8 +159,6 @@ func mixedFaultsAndVanish(d *drawing) {
 	for range 1 + d.IntN(4) {
 		at := d.place()
 		at.step = 1 + d.IntN(100)
-		for _, master := range d.Perm(masterCount)[:1+d.IntN(masterCount)] {
-			d.inject(at, "evict", master, 0)
-		}
+		d.injectEach(at, "evict", d.Perm(masterCount)[:1+d.IntN(masterCount)], 0)
 	}
 }

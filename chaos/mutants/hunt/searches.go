@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"math/rand/v2"
 	"strconv"
 	"time"
@@ -89,9 +90,7 @@ func searches() []search {
 // plan makes the schedule of a seed.
 func (s *search) plan(seed uint64) sim.Plan {
 	p := s.drawn(seed)
-	if s.work > 0 {
-		p.Work = s.work
-	}
+	p.Work = cmp.Or(s.work, p.Work)
 	if s.extend > 0 && !s.hasWaiters() {
 		p.Rounds = 1 // one is long enough
 	}
@@ -144,6 +143,12 @@ func (d *drawing) inject(at place, fault string, master int, amount time.Duratio
 	d.plan.Faults = append(d.plan.Faults, i)
 }
 
+func (d *drawing) injectEach(at place, fault string, masters []int, amount time.Duration) {
+	for _, master := range masters {
+		d.inject(at, fault, master, amount)
+	}
+}
+
 // loseMajority keeps a client's questions from three masters: it loses them, once, or stops the masters for a time.
 func loseMajority(d *drawing) {
 	at, hang := d.place(), d.IntN(2) == 0
@@ -167,9 +172,7 @@ func loseMany(d *drawing) {
 // split lets each client reach a majority of its own, so that two of them may share but one master.
 func split(d *drawing) {
 	for client := 1; client <= d.plan.Clients; client++ {
-		for _, master := range d.Perm(masterCount)[majority:] {
-			d.inject(place{strconv.Itoa(client), 1}, "cut", master, 0)
-		}
+		d.injectEach(place{strconv.Itoa(client), 1}, "cut", d.Perm(masterCount)[majority:], 0)
 	}
 }
 
@@ -214,9 +217,7 @@ func splitAndVanish(d *drawing) {
 	d.plan.Clients, d.plan.Rounds = 3, 3
 	for range 1 + d.IntN(4) {
 		at := d.place()
-		for _, master := range d.Perm(masterCount)[:1+d.IntN(masterCount)] {
-			d.inject(at, "evict", master, 0)
-		}
+		d.injectEach(at, "evict", d.Perm(masterCount)[:1+d.IntN(masterCount)], 0)
 		d.inject(at, "pause", -1, d.upTo(ttl/2))
 	}
 }
@@ -253,9 +254,7 @@ func idle(d *drawing) {
 // vanishMany has most masters lose the lock.
 func vanishMany(d *drawing) {
 	at := d.place()
-	for _, master := range d.Perm(masterCount)[:majority+d.IntN(masterCount-majority+1)] {
-		d.inject(at, "evict", master, 0)
-	}
+	d.injectEach(at, "evict", d.Perm(masterCount)[:majority+d.IntN(masterCount-majority+1)], 0)
 }
 
 // vanishTwice has a minority of the masters lose the lock, and another minority later, when the first have been given

@@ -141,9 +141,7 @@ func oneIsUnreachable(d *drawing) {
 func loseSome(d *drawing) {
 	clients(4, 2)(d)
 	at, fault := d.place(), []string{"lose-request", "lose-reply"}[d.IntN(2)]
-	for _, master := range d.Perm(masterCount)[:1+d.IntN(masterCount)] {
-		d.inject(at, fault, master, 0)
-	}
+	d.injectEach(at, fault, d.Perm(masterCount)[:1+d.IntN(masterCount)], 0)
 	if d.IntN(2) == 0 {
 		for i := range d.plan.Faults {
 			d.plan.Faults[i].Step, d.plan.Faults[i].BeforeWrite = 0, true // the release follows

@@ -130,7 +130,7 @@ func (c *container) awaitPort(ctx context.Context, addr string) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, publishTimeout, masters.Unsupported(
 		"the ports that Docker publishes do not reach this machine's 127.0.0.1 (run the harness on the engine's host, or install redis-server)"))
 	defer cancel()
-	late := await.Until(ctx, 10*time.Millisecond, func() bool {
+	return await.Until(ctx, 10*time.Millisecond, func() bool {
 		select {
 		case <-c.done:
 			return true
@@ -138,10 +138,6 @@ func (c *container) awaitPort(ctx context.Context, addr string) error {
 			return isOpen(addr)
 		}
 	})
-	if late != nil {
-		return context.Cause(ctx)
-	}
-	return nil
 }
 
 // isOpen reports whether a process accepts connections at addr.
