@@ -21,12 +21,12 @@ func TestPackagesKeepTheAPIOfTheLastRelease(t *testing.T) {
 	release, commit := lastRelease(t)
 	source := checkOut(t, commit)
 
-	nested, err := filepath.Glob(root + "/*/*/go.mod")
+	nested, err := exec.Command(root + "/.ci/modules").Output()
 	must(t, err)
 	modules := []string{root}
-	for _, file := range nested {
-		if !isInternal(filepath.ToSlash(file)) {
-			modules = append(modules, filepath.Dir(file))
+	for folder := range strings.FieldsSeq(string(nested)) {
+		if !isInternal(folder) {
+			modules = append(modules, filepath.Join(root, folder))
 		}
 	}
 	for _, module := range modules {
