@@ -11,7 +11,7 @@ import (
 
 // Release 0.3 is the first with a playground, so people may have kept addresses of its plans.
 func TestOpenShowsTheBreaksOfAnEarlierRelease(t *testing.T) {
-	results, err := os.ReadFile("../../internal/compat/testdata/0.3/search.json")
+	results, err := os.ReadFile("../../internal/suites/compat/testdata/0.3/search.json")
 	testenv.NoError(t, err)
 	plans := regexp.MustCompile(`"plan": "([^"]+)"`).FindAllSubmatch(results, -1)
 	if len(plans) == 0 {

@@ -190,7 +190,7 @@ func TestSetFailsOnAnOldSnapshot(t *testing.T) {
 	}
 }
 
-// internal/sqltest has more tests of readers, for each database.
+// internal/suites/sql has more tests of readers, for each database.
 func TestGetOnlyReadsIfTheRowHasTheToken(t *testing.T) {
 	db := openInvoices(t)
 	_, err := get(t, db, 34)

@@ -14,7 +14,7 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/redlocktest"
 )
 
-// The tests on real databases are in internal/sqltest.
+// The tests on real databases are in internal/suites/sql.
 
 var lockTokens = fence.PostgresTable("lock_tokens")
 

@@ -1,0 +1,219 @@
+package sql_test
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"strconv"
+	"strings"
+	"testing"
+
+	"github.com/alicebob/miniredis/v2"
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgxpool"
+	"github.com/jackc/pgx/v5/stdlib"
+	"github.com/redis/go-redis/v9"
+	gormpostgres "gorm.io/driver/postgres"
+	"gorm.io/gorm"
+	"gorm.io/gorm/logger"
+
+	"github.com/quorumlock/quorumlock/internal/verdict"
+	"github.com/quorumlock/quorumlock/redlock"
+	"github.com/quorumlock/quorumlock/redlock/fence"
+	"github.com/quorumlock/quorumlock/redlock/redlocktest"
+)
+
+// This file shows how to give other clients to redlocktest.Explore. Each test explores a read-modify-write with and without the guard.
+
+// A pgxSteps makes each request of native pgx a step: Exec, Query and QueryRow, including BEGIN and
+// COMMIT, SendBatch and CopyFrom. No tracer sees the requests of Conn.PgConn; wrap them in Process.Step.
+type pgxSteps struct{ *redlocktest.Process }
+
+func (p pgxSteps) TraceQueryStart(ctx context.Context, _ *pgx.Conn, q pgx.TraceQueryStartData) context.Context {
+	if len(q.Args) == 0 {
+		return p.BeforeStep(ctx, q.SQL)
+	}
+	return p.BeforeStep(ctx, fmt.Sprint(q.SQL, " ", q.Args))
+}
+
+func (p pgxSteps) TraceBatchStart(ctx context.Context, _ *pgx.Conn, b pgx.TraceBatchStartData) context.Context {
+	var statements []string
+	for _, q := range b.Batch.QueuedQueries {
+		statements = append(statements, q.SQL)
+	}
+	return p.BeforeStep(ctx, strings.Join(statements, ";\n"))
+}
+
+func (p pgxSteps) TraceCopyFromStart(ctx context.Context, _ *pgx.Conn, c pgx.TraceCopyFromStartData) context.Context {
+	return p.BeforeStep(ctx, "COPY "+c.TableName.Sanitize())
+}
+
+// pgx uses a Start method only if the tracer also has these.
+func (pgxSteps) TraceQueryEnd(context.Context, *pgx.Conn, pgx.TraceQueryEndData)       {}
+func (pgxSteps) TraceBatchQuery(context.Context, *pgx.Conn, pgx.TraceBatchQueryData)   {}
+func (pgxSteps) TraceBatchEnd(context.Context, *pgx.Conn, pgx.TraceBatchEndData)       {}
+func (pgxSteps) TraceCopyFromEnd(context.Context, *pgx.Conn, pgx.TraceCopyFromEndData) {}
+
+func TestExploreWorksWithNativePgx(t *testing.T) {
+	dsn := postgresDSN(t)
+	for read, story := range map[string]string{
+		`UPDATE stock SET token = $1 WHERE id = 1 AND token <= $1 RETURNING n`: "",
+		`SELECT n FROM stock WHERE id = 1 AND token <= $1`:                     "B SELECT n FROM stock",
+	} {
+		s := stockScenario(t, "pgx", dsn)
+		s.A = func(ctx context.Context, p *redlocktest.Process) error {
+			config, err := pgxpool.ParseConfig(dsn)
+			if err != nil {
+				return err
+			}
+			config.ConnConfig.Tracer = pgxSteps{p}
+			pool, err := pgxpool.NewWithConfig(ctx, config)
+			if err != nil {
+				return err
+			}
+			defer pool.Close()
+
+			return p.Client.Do(ctx, "stock", func(ctx context.Context, l *redlock.Lock) error {
+				return pgx.BeginFunc(ctx, pool, func(tx pgx.Tx) error {
+					var n int
+					if err := tx.QueryRow(ctx, read, l.Token()).Scan(&n); err != nil {
+						return err
+					}
+					_, err := tx.Exec(ctx, `UPDATE stock SET n = $1 WHERE id = 1`, n+1)
+					return err
+				})
+			})
+		}
+		wantVerdict(t, s, story)
+	}
+}
+
+// sql.Conn.Raw needs the driver's own connection, so this test gives package sql a tracer in place of Process.OpenDB.
+func TestExploreSeesEachWayOfPgxToWrite(t *testing.T) {
+	dsn := postgresDSN(t)
+	const insert = `INSERT INTO line VALUES (1)`
+	for story, write := range map[string]func(context.Context, *pgx.Conn) error{
+		"A INSERT INTO line": func(ctx context.Context, c *pgx.Conn) error {
+			return c.QueryRow(ctx, insert+" RETURNING n").Scan(nil)
+		},
+		"A SELECT 1; INSERT INTO line": func(ctx context.Context, c *pgx.Conn) error {
+			var batch pgx.Batch
+			batch.Queue("SELECT 1")
+			batch.Queue(insert)
+			return c.SendBatch(ctx, &batch).Close()
+		},
+		`A COPY "line"`: func(ctx context.Context, c *pgx.Conn) error {
+			_, err := c.CopyFrom(ctx, pgx.Identifier{"line"}, []string{"n"}, pgx.CopyFromRows([][]any{{1}}))
+			return err
+		},
+		`changes the state outside any step, after SELECT count`: func(ctx context.Context, c *pgx.Conn) error { return c.PgConn().Exec(ctx, insert).Close() },
+	} {
+		s := lineScenario(t, dsn)
+		s.A = func(ctx context.Context, p *redlocktest.Process) error {
+			config, err := pgx.ParseConfig(dsn)
+			if err != nil {
+				return err
+			}
+			config.Tracer = pgxSteps{p}
+			db := stdlib.OpenDB(*config)
+			defer db.Close()
+			conn, err := db.Conn(ctx)
+			if err != nil {
+				return err
+			}
+			defer conn.Close()
+
+			return p.Client.Do(ctx, "line", func(ctx context.Context, _ *redlock.Lock) error {
+				var lines int
+				if err := conn.QueryRowContext(ctx, `SELECT count(*) FROM line`).Scan(&lines); err != nil || lines > 0 {
+					return err
+				}
+				return conn.Raw(func(c any) error { return write(ctx, c.(*stdlib.Conn).Conn()) })
+			})
+		}
+		r := verdict.Of(t, func(t testing.TB) { redlocktest.Explore(t, s) })
+		if failed := r.Errors+r.Fatal != ""; !failed || !strings.Contains(r.String(), story) {
+			t.Errorf("want a failure with %q, got:\n%v", story, r)
+		}
+	}
+}
+
+// A redisSteps makes each command and each pipeline of go-redis a step.
+type redisSteps struct{ *redlocktest.Process }
+
+func (redisSteps) DialHook(next redis.DialHook) redis.DialHook { return next }
+
+func (p redisSteps) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
+	return func(ctx context.Context, cmd redis.Cmder) error {
+		return p.Step(ctx, cmd.String(), func(ctx context.Context) error { return next(ctx, cmd) })
+	}
+}
+
+func (p redisSteps) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.ProcessPipelineHook {
+	return func(ctx context.Context, cmds []redis.Cmder) error {
+		return p.Step(ctx, fmt.Sprint(cmds), func(ctx context.Context) error { return next(ctx, cmds) })
+	}
+}
+
+func TestExploreWorksWithGoRedis(t *testing.T) {
+	addr := miniredis.RunT(t).Addr()
+	admin := redis.NewClient(&redis.Options{Addr: addr, ReadTimeout: -1})
+	defer admin.Close()
+	for guardRead, story := range map[bool]string{true: "", false: "B hget stock value"} {
+		wantVerdict(t, redlocktest.Scenario{
+			Reset: func() error { return admin.HSet(t.Context(), "stock", "value", 100, "mark", 1).Err() },
+			State: func() (any, error) { return admin.HGet(t.Context(), "stock", "value").Int() },
+			A: func(ctx context.Context, p *redlocktest.Process) error {
+				client := redis.NewClient(&redis.Options{Addr: addr, ReadTimeout: -1})
+				client.AddHook(redisSteps{p})
+				context.AfterFunc(ctx, func() { client.Close() }) // a late command needs the client after the call
+
+				stock := fence.NewRedis(client, "stock")
+				return p.Client.Do(ctx, "stock", func(ctx context.Context, l *redlock.Lock) (err error) {
+					var value string
+					if guardRead {
+						value, _, err = stock.Get(ctx, l.Token())
+					} else {
+						value, err = client.HGet(ctx, "stock", "value").Result()
+					}
+					n, notNumber := strconv.Atoi(value)
+					if err := errors.Join(err, notNumber); err != nil {
+						return err
+					}
+					return stock.Set(ctx, l.Token(), strconv.Itoa(n+1))
+				})
+			},
+		}, story)
+	}
+}
+
+func TestExploreWorksWithGORM(t *testing.T) {
+	dsn := postgresDSN(t)
+	for guarded, story := range map[bool]string{true: "", false: `A UPDATE "stock" SET "n"=`} {
+		s := stockScenario(t, "pgx", dsn)
+		s.A = func(ctx context.Context, p *redlocktest.Process) error {
+			db, err := gorm.Open(gormpostgres.New(gormpostgres.Config{Conn: p.OpenDB("pgx", dsn)}), &gorm.Config{Logger: logger.Discard})
+			if err != nil {
+				return err
+			}
+
+			return p.Client.Do(ctx, "stock", func(ctx context.Context, l *redlock.Lock) error {
+				return db.WithContext(ctx).Transaction(func(tx *gorm.DB) error {
+					if guarded {
+						fenced := tx.Table("stock").Where("id = 1 AND token <= ?", l.Token()).Update("token", l.Token())
+						if fenced.RowsAffected == 0 {
+							return cmp.Or(fenced.Error, fence.ErrStale)
+						}
+					}
+					var row struct{ N int }
+					if err := tx.Table("stock").Where("id = 1").Take(&row).Error; err != nil {
+						return err
+					}
+					return tx.Table("stock").Where("id = 1").Update("n", row.N+1).Error
+				})
+			})
+		}
+		wantVerdict(t, s, story)
+	}
+}

@@ -1,0 +1,144 @@
+package sql_test
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"testing"
+
+	"github.com/quorumlock/quorumlock/redlock"
+	"github.com/quorumlock/quorumlock/redlock/fence"
+	"github.com/quorumlock/quorumlock/redlock/redlocktest"
+)
+
+// lineScenario creates the tables on PostgreSQL, and returns a scenario without calls. Its state is the number of lines.
+func lineScenario(t *testing.T, dsn string) redlocktest.Scenario {
+	stockScenario(t, "postgres", dsn)
+	db, err := sql.Open("postgres", dsn)
+	must(t, err)
+	t.Cleanup(func() { db.Close() })
+	_, err = db.Exec(`CREATE TABLE IF NOT EXISTS line (n INT);
+		CREATE OR REPLACE FUNCTION add_line() RETURNS INT AS 'INSERT INTO line VALUES (1) RETURNING n' LANGUAGE SQL`)
+	must(t, err)
+	return redlocktest.Scenario{
+		Reset: func() error { _, err := db.Exec(`DELETE FROM line; UPDATE stock SET token = 0`); return err },
+		State: func() (n any, err error) { err = db.QueryRow(`SELECT count(*) FROM line`).Scan(&n); return n, err },
+	}
+}
+
+func TestExploreWorksWithCopyOfLibPq(t *testing.T) {
+	dsn := postgresDSN(t)
+	for guarded, story := range map[bool]string{true: "", false: `A COPY line \(n\) FROM STDIN -> 500 rows`} {
+		load := func(ctx context.Context, tx *sql.Tx, token redlock.Token) error {
+			if guarded {
+				if err := stock.GetForUpdate(ctx, tx, 1, token, new(int)); err != nil {
+					return err
+				}
+			}
+			var lines int
+			if err := tx.QueryRowContext(ctx, `SELECT count(*) FROM line`).Scan(&lines); err != nil || lines > 0 {
+				return err
+			}
+			rows, err := tx.PrepareContext(ctx, `COPY line (n) FROM STDIN`)
+			if err != nil {
+				return err
+			}
+			defer rows.Close()
+			for n := range 500 {
+				if _, err := rows.ExecContext(ctx, n); err != nil {
+					return err
+				}
+			}
+			_, err = rows.ExecContext(ctx)
+			return err
+		}
+		s := lineScenario(t, dsn)
+		s.A = func(ctx context.Context, p *redlocktest.Process) error {
+			db := p.OpenDB("postgres", dsn)
+			return p.Client.Do(ctx, "line", func(ctx context.Context, l *redlock.Lock) error {
+				return unguarded(ctx, db, nil, func(tx *sql.Tx) error { return load(ctx, tx, l.Token()) })
+			})
+		}
+		wantVerdict(t, s, story)
+	}
+}
+
+// The job inserts the first line. If its lock is taken, it runs another statement in a transaction.
+func TestExploreJudgesASkippedJobByWhatItChanges(t *testing.T) {
+	dsn := postgresDSN(t)
+	for statement, story := range map[string]string{
+		"SET LOCAL lock_timeout = 0; SAVEPOINT a; UPDATE stock SET token = 1 WHERE id = 2": "",
+		"SELECT add_line() WHERE NOT EXISTS (SELECT FROM line)":                            `SELECT add_line\(\)`,
+	} {
+		s := lineScenario(t, dsn)
+		s.A = func(ctx context.Context, p *redlocktest.Process) error {
+			db := p.OpenDB("postgres", dsn)
+			err := p.Client.Do(ctx, "line", func(ctx context.Context, l *redlock.Lock) error {
+				return unguarded(ctx, db, nil, func(tx *sql.Tx) error {
+					if err := stock.GetForUpdate(ctx, tx, 1, l.Token(), new(int)); err != nil {
+						return err
+					}
+					_, err := tx.ExecContext(ctx, `INSERT INTO line SELECT 1 WHERE NOT EXISTS (SELECT FROM line)`)
+					return err
+				})
+			}, redlock.WithMaxWait(0))
+			if !errors.Is(err, redlock.ErrHeld) {
+				return err
+			}
+			return unguarded(ctx, db, nil, func(tx *sql.Tx) error { _, err := tx.ExecContext(ctx, statement); return err })
+		}
+		wantVerdict(t, s, story)
+	}
+}
+
+// After a timeout, the call looks whether its write has arrived, and repeats the write if it has not.
+func TestExploreDelaysASelectThatWrites(t *testing.T) {
+	dsn := postgresDSN(t)
+	s := lineScenario(t, dsn)
+	s.A = func(ctx context.Context, p *redlocktest.Process) error {
+		db := p.OpenDB("postgres", dsn)
+		return p.Client.Do(ctx, "line", func(ctx context.Context, _ *redlock.Lock) error {
+			_, err := db.ExecContext(ctx, `SELECT add_line()`)
+			if errors.Is(err, context.DeadlineExceeded) {
+				_, err = db.ExecContext(ctx, `SELECT add_line() WHERE NOT EXISTS (SELECT FROM line)`)
+			}
+			return err
+		})
+	}
+	wantVerdict(t, s, `the delayed request ARRIVES: SELECT add_line\(\)`)
+}
+
+// The call has 96 locks, which all are in the statement of its guard. It reads before the guard.
+func TestExploreTellsAShortStoryOfALongTransaction(t *testing.T) {
+	dsn, tokens := postgresDSN(t), fence.PostgresTable("tokens")
+	s := stockScenario(t, "postgres", dsn)
+	admin, err := sql.Open("postgres", dsn)
+	must(t, err)
+	defer admin.Close()
+	_, err = admin.Exec(tokens.CreateStatement())
+	must(t, err)
+	var names []string
+	for i := range 96 {
+		names = append(names, fmt.Sprint("item:", i))
+	}
+	s.A = func(ctx context.Context, p *redlocktest.Process) error {
+		code := shop{db: p.OpenDB("postgres", dsn)}
+		n, err := code.read(ctx, code.db)
+		if err != nil {
+			return err
+		}
+		all, err := p.Client.AcquireAll(ctx, names)
+		if err != nil {
+			return err
+		}
+		defer all.Release(ctx)
+		return code.inTransaction(all.Context(), func(tx *sql.Tx) error {
+			if err := tokens.Guard(all.Context(), tx); err != nil {
+				return err
+			}
+			return code.write(all.Context(), tx, n+1)
+		})
+	}
+	wantVerdict(t, s, `^(.*\n){1,20}.*INSERT INTO tokens \.\.\. \(fence.Table.Guard\) \[item:0, token\d, .*\](.*\n){1,30}.*UPDATE stock SET(.*\n){1,15}The state is`)
+}

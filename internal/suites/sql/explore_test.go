@@ -1,0 +1,208 @@
+package sql_test
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/quorumlock/quorumlock/internal/verdict"
+	"github.com/quorumlock/quorumlock/redlock"
+	"github.com/quorumlock/quorumlock/redlock/fence"
+	"github.com/quorumlock/quorumlock/redlock/redlocktest"
+)
+
+var stock = fence.SQL{Table: "stock", Key: "id", Mark: "token", Columns: []string{"n"}}
+
+// A shop is the code under test. It adds n to the stock.
+type shop struct {
+	locks *redlock.Client
+	db    *sql.DB
+	guard guard
+	mysql bool
+	n     int
+}
+
+// sql writes the placeholders of a statement as the database wants them.
+func (s shop) sql(statement string) string {
+	if s.mysql {
+		return regexp.MustCompile(`\$\d`).ReplaceAllString(statement, "?")
+	}
+	return statement
+}
+
+func (s shop) read(ctx context.Context, on fence.Queryer) (n int, err error) {
+	err = on.QueryRowContext(ctx, `SELECT n FROM stock WHERE id = 1`).Scan(&n)
+	return n, err
+}
+
+func (s shop) write(ctx context.Context, on fence.Queryer, n int) error {
+	_, err := on.ExecContext(ctx, s.sql(`UPDATE stock SET n = $1 WHERE id = 1`), n)
+	return err
+}
+
+func (s shop) addPlain(ctx context.Context, on fence.Queryer, _ redlock.Token) error {
+	n, err := s.read(ctx, on)
+	if err != nil {
+		return err
+	}
+	return s.write(ctx, on, n+s.n)
+}
+
+func (s shop) addGuarded(ctx context.Context, on fence.Queryer, token redlock.Token) error {
+	var n int
+	if err := s.guard.GetForUpdate(ctx, on, 1, token, &n); err != nil {
+		return err
+	}
+	return s.guard.Set(ctx, on, 1, token, n+s.n)
+}
+
+func (s shop) inTransaction(ctx context.Context, f func(*sql.Tx) error) error {
+	return unguarded(ctx, s.db, nil, f)
+}
+
+// A section runs under the lock.
+type section struct {
+	name     string
+	brokenOn string // the drivers; empty if the section is right
+	options  []redlock.Option
+	run      func(ctx context.Context, s shop, token redlock.Token) error
+}
+
+const everywhere = "postgres mysql sqlite3"
+
+var sections = []section{
+	{name: "a guard", run: func(ctx context.Context, s shop, token redlock.Token) error { return s.addGuarded(ctx, s.db, token) }},
+	{name: "a guard for a transaction", run: func(ctx context.Context, s shop, token redlock.Token) error {
+		return s.inTransaction(ctx, func(tx *sql.Tx) error {
+			var n int
+			if err := s.guard.GetForUpdate(ctx, tx, 2, token, &n); err != nil {
+				return err
+			}
+			return s.addPlain(ctx, tx, token)
+		})
+	}},
+	{name: "one prepared statement", run: func(ctx context.Context, s shop, _ redlock.Token) error {
+		add, err := s.db.PrepareContext(ctx, s.sql(`UPDATE stock SET n = n + $1 WHERE id = 1`))
+		if err != nil {
+			return err
+		}
+		defer add.Close()
+		_, err = add.ExecContext(ctx, s.n)
+		return err
+	}},
+	{name: "a transaction that is never rolled back", run: func(ctx context.Context, s shop, _ redlock.Token) error {
+		tx, err := s.db.Begin()
+		if err != nil {
+			return err
+		}
+		if _, err := tx.ExecContext(ctx, s.sql(`UPDATE stock SET n = n + $1 WHERE id = 1`), s.n); err != nil {
+			return err
+		}
+		return tx.Commit()
+	}},
+	{name: "goroutines", run: func(ctx context.Context, s shop, token redlock.Token) error {
+		errs := make(chan error)
+		for id := range 2 {
+			go func() {
+				_, err := s.db.ExecContext(ctx, s.sql(`UPDATE stock SET n = $1, token = $2 WHERE id = $3 AND token <= $4`), 7, token, id+1, token)
+				errs <- err
+			}()
+		}
+		return errors.Join(<-errs, <-errs)
+	}},
+	{name: "no guard", brokenOn: everywhere, run: func(ctx context.Context, s shop, token redlock.Token) error {
+		return s.addPlain(ctx, s.db, token)
+	}},
+	{name: "a plain read", brokenOn: everywhere, run: func(ctx context.Context, s shop, token redlock.Token) error {
+		n, err := s.read(ctx, s.db)
+		if err != nil {
+			return err
+		}
+		return s.guard.Set(ctx, s.db, 1, token, n+s.n)
+	}},
+	{name: "a transaction without a guard", brokenOn: "postgres mysql", run: func(ctx context.Context, s shop, token redlock.Token) error {
+		return s.inTransaction(ctx, func(tx *sql.Tx) error { return s.addPlain(ctx, tx, token) })
+	}},
+	{name: "a retry of COMMIT", brokenOn: everywhere, run: func(ctx context.Context, s shop, _ redlock.Token) error {
+		add := func(tx *sql.Tx) error {
+			_, err := tx.ExecContext(ctx, s.sql(`UPDATE stock SET n = n + $1 WHERE id = 1`), s.n)
+			return err
+		}
+		if s.inTransaction(ctx, add) == nil {
+			return nil
+		}
+		return s.inTransaction(ctx, add)
+	}},
+	{name: "readers that write", brokenOn: everywhere, options: []redlock.Option{redlock.WithShared()},
+		run: func(ctx context.Context, s shop, token redlock.Token) error { return s.addGuarded(ctx, s.db, token) }},
+}
+
+func TestExploreJudgesSectionsOnPostgreSQL(t *testing.T) {
+	exploreAll(t, "postgres", postgresDSN(t), stock)
+}
+
+func TestExploreJudgesSectionsOnMariaDB(t *testing.T) {
+	dsn := mariaDSN(t)
+	exploreAll(t, "mysql", dsn+"?innodb_lock_wait_timeout=600", fence.MySQL(stock))
+}
+
+func TestExploreJudgesSectionsOnSQLite(t *testing.T) {
+	exploreAll(t, "sqlite3", sqliteDSN(t), stock)
+}
+
+// stockScenario creates the table, and returns a scenario without calls.
+func stockScenario(t *testing.T, driver, dsn string) redlocktest.Scenario {
+	db, err := sql.Open(driver, dsn)
+	must(t, err)
+	t.Cleanup(func() { db.Close() })
+	for _, statement := range []string{
+		`DROP TABLE IF EXISTS stock`,
+		`CREATE TABLE stock (id BIGINT PRIMARY KEY, n BIGINT NOT NULL, token BIGINT NOT NULL DEFAULT 0)`,
+		`INSERT INTO stock (id, n) VALUES (1, 0), (2, 0)`,
+	} {
+		_, err := db.Exec(statement)
+		must(t, err)
+	}
+	return redlocktest.Scenario{
+		Reset: func() error { _, err := db.Exec(`UPDATE stock SET n = 100, token = 0`); return err },
+		State: func() (any, error) {
+			var n [2]int
+			err := db.QueryRow(`SELECT a.n, b.n FROM stock a, stock b WHERE a.id = 1 AND b.id = 2`).Scan(&n[0], &n[1])
+			return n, err
+		},
+	}
+}
+
+// wantVerdict requires a pass without a warning if story is empty. Otherwise it requires a failure whose story matches.
+func wantVerdict(t *testing.T, s redlocktest.Scenario, story string) {
+	t.Helper()
+	r := verdict.Of(t, func(t testing.TB) { redlocktest.Explore(t, s) })
+	switch {
+	case story == "" && !strings.HasPrefix(r.String(), "redlocktest: no schedule is broken"):
+		t.Errorf("want a pass without a warning, got:\n%v", r)
+	case story != "" && !regexp.MustCompile(story).MatchString(r.Errors):
+		t.Errorf("want a story with %q, got:\n%v", story, r)
+	default:
+		t.Log(r)
+	}
+}
+
+func exploreAll(t *testing.T, driver, dsn string, g guard) {
+	for _, c := range sections {
+		t.Run(c.name, func(t *testing.T) {
+			s := stockScenario(t, driver, dsn)
+			s.A = func(ctx context.Context, p *redlocktest.Process) error {
+				shop := shop{p.Client, p.OpenDB(driver, dsn), g, driver == "mysql", 1}
+				return shop.locks.Do(ctx, "stock", func(ctx context.Context, l *redlock.Lock) error { return c.run(ctx, shop, l.Token()) }, c.options...)
+			}
+			story := ""
+			if strings.Contains(c.brokenOn, driver) {
+				story = `A UPDATE stock SET .* -> \d rows? +\(explore_test.go:\d+`
+			}
+			wantVerdict(t, s, story)
+		})
+	}
+}

@@ -1,0 +1,329 @@
+package sql_test
+
+import (
+	"context"
+	"database/sql"
+	"fmt"
+	"strings"
+	"testing"
+
+	gormpostgres "gorm.io/driver/postgres"
+	"gorm.io/gorm"
+	"gorm.io/gorm/logger"
+
+	"github.com/quorumlock/quorumlock/internal/testenv"
+	"github.com/quorumlock/quorumlock/redlock"
+	"github.com/quorumlock/quorumlock/redlock/fence"
+	"github.com/quorumlock/quorumlock/redlock/redlocktest"
+)
+
+// A recipeCall is the call of a process. n is 1 in the first process, and 2 in the second.
+type recipeCall func(ctx context.Context, p *redlocktest.Process, db *sql.DB, n int) error
+
+// underLock returns a call that does the work under one lock.
+func underLock(work func(ctx context.Context, db *sql.DB, l *redlock.Lock, n int) error, opts ...redlock.Option) recipeCall {
+	return func(ctx context.Context, p *redlocktest.Process, db *sql.DB, n int) error {
+		return p.Client.Do(ctx, "item:mug", func(ctx context.Context, l *redlock.Lock) error { return work(ctx, db, l, n) }, opts...)
+	}
+}
+
+// recipes has what the docs recommend. The wrong ones are what they warn of. SQLite is much faster, but runs one writing
+// transaction at a time, which would hide a missing guard.
+var recipes = []struct {
+	name, driver string
+	wrong        bool
+	call         recipeCall
+}{
+	{"the first example", "sqlite3", false, func(ctx context.Context, p *redlocktest.Process, db *sql.DB, _ int) error {
+		return firstExample(ctx, p.Client, db)
+	}},
+	{"a token in both statements", "sqlite3", false, underLock(func(ctx context.Context, db *sql.DB, l *redlock.Lock, n int) error {
+		return deposit(ctx, db, l.Token(), n)
+	})},
+	{"a token only in the write", "sqlite3", true, underLock(func(ctx context.Context, db *sql.DB, l *redlock.Lock, n int) error {
+		var total int
+		if err := db.QueryRowContext(ctx, `SELECT total FROM account WHERE id = 1`).Scan(&total); err != nil {
+			return err
+		}
+		return changeOneRow(ctx, db, `UPDATE account SET token = $1, total = $2 WHERE id = $3 AND token <= $1`, l.Token(), total+n, 1)
+	})},
+
+	{"a guarded insert", "postgres", false, guardedTransaction(book)},
+	{"an insert in a plain transaction", "postgres", true, plainTransaction(book)},
+	{"a guarded delete", "postgres", false, guardedTransaction(cancelUnlessLast)},
+	{"a delete in a plain transaction", "postgres", true, plainTransaction(cancelUnlessLast)},
+
+	{"a token for each row", "sqlite3", false, func(ctx context.Context, p *redlocktest.Process, db *sql.DB, n int) error {
+		return moveStock(ctx, p.Client, db, map[string]int{"cup": -n, "mug": n})
+	}},
+	{"a row for each slot", "sqlite3", false, underLock(sellInSlot, redlock.WithSlots(2))},
+	{"a reader and a writer", "postgres", false, func(ctx context.Context, p *redlocktest.Process, db *sql.DB, n int) error {
+		if n == 2 {
+			return firstExample(ctx, p.Client, db)
+		}
+		return p.Client.Do(ctx, "item:mug", func(ctx context.Context, l *redlock.Lock) error {
+			stock, err := readInSnapshot(ctx, db, l.Token())
+			p.Observe(stock)
+			return err
+		}, redlock.WithShared())
+	}},
+	{"readers that write", "sqlite3", true, underLock(sellInSlot, redlock.WithShared())},
+
+	{"GORM in a guarded transaction", "postgres", false, withGORM(sellWithGORM)},
+	{"Updates of GORM", "postgres", false, withGORM(sellAndStore(func(guard *gorm.DB, mug *itemModel) *gorm.DB { return guard.Select("*").Updates(mug) }))},
+	{"Save of GORM", "postgres", true, withGORM(sellAndStore(func(guard *gorm.DB, mug *itemModel) *gorm.DB { return guard.Save(mug) }))},
+}
+
+func guardedTransaction(work func(context.Context, *sql.Tx, int) error) recipeCall {
+	return func(ctx context.Context, p *redlocktest.Process, db *sql.DB, n int) error {
+		return withItem(ctx, p.Client, db, "mug", func(ctx context.Context, tx *sql.Tx) error { return work(ctx, tx, n) })
+	}
+}
+
+func plainTransaction(work func(context.Context, *sql.Tx, int) error) recipeCall {
+	return underLock(func(ctx context.Context, db *sql.DB, l *redlock.Lock, n int) error {
+		return unguarded(ctx, db, l, func(tx *sql.Tx) error { return work(ctx, tx, n) })
+	})
+}
+
+func unguarded(ctx context.Context, db *sql.DB, _ *redlock.Lock, work func(*sql.Tx) error) error {
+	tx, err := db.BeginTx(ctx, nil)
+	if err != nil {
+		return err
+	}
+	defer tx.Rollback()
+	if err := work(tx); err != nil {
+		return err
+	}
+	return tx.Commit()
+}
+
+// book gives a seat to a guest, if it is free.
+func book(ctx context.Context, tx *sql.Tx, guest int) error {
+	_, err := tx.ExecContext(ctx, `INSERT INTO booking SELECT 'window', $1 WHERE NOT EXISTS (SELECT 1 FROM booking WHERE seat = 'window')`, fmt.Sprint(guest))
+	return err
+}
+
+// cancelUnlessLast deletes the booking of a guest, if another one remains.
+func cancelUnlessLast(ctx context.Context, tx *sql.Tx, guest int) error {
+	_, err := tx.ExecContext(ctx, `DELETE FROM booking WHERE guest = $1 AND (SELECT count(*) FROM booking) > 1`, fmt.Sprint(guest))
+	return err
+}
+
+type gormWork func(ctx context.Context, db *gorm.DB, l *redlock.Lock, n int) error
+
+func withGORM(work gormWork) recipeCall {
+	return underLock(func(ctx context.Context, db *sql.DB, l *redlock.Lock, n int) error {
+		orm, err := gormOver(db)
+		if err != nil {
+			return err
+		}
+		return work(ctx, orm, l, n)
+	})
+}
+
+func gormOver(db *sql.DB) (*gorm.DB, error) {
+	config := &gorm.Config{Logger: logger.Discard, DisableAutomaticPing: true, SkipDefaultTransaction: true} // fewer steps
+	return gorm.Open(gormpostgres.New(gormpostgres.Config{Conn: db}), config)
+}
+
+// sellAndStore reads through the guard, and lets GORM write with the token in its condition.
+func sellAndStore(store func(guard *gorm.DB, mug *itemModel) *gorm.DB) gormWork {
+	return func(ctx context.Context, db *gorm.DB, l *redlock.Lock, n int) error {
+		mug := itemModel{Name: "mug", Token: l.Token()}
+		if err := items.Get(ctx, db.Statement.ConnPool, "mug", l.Token(), &mug.Stock); err != nil {
+			return err
+		}
+		mug.Stock -= n
+		result := store(db.WithContext(ctx).Where("token <= ?", l.Token()), &mug)
+		if result.Error == nil && result.RowsAffected == 0 {
+			return fence.ErrStale
+		}
+		return result.Error
+	}
+}
+
+func TestRecipesOfTheDocsPassExplore(t *testing.T) {
+	server := postgresDSN(t)
+	for i, recipe := range recipes {
+		t.Run(recipe.name, func(t *testing.T) {
+			t.Parallel()
+			var db *sql.DB
+			var dsn string
+			if recipe.driver == "postgres" {
+				db, dsn = newRecipeSchema(t, server, fmt.Sprint("recipe", i))
+			} else {
+				db, dsn = newRecipeFile(t)
+			}
+			call := func(n int) func(context.Context, *redlocktest.Process) error {
+				return func(ctx context.Context, p *redlocktest.Process) error {
+					return recipe.call(ctx, p, p.OpenDB(recipe.driver, dsn), n)
+				}
+			}
+			report := &recipeReport{TB: t}
+			redlocktest.Explore(report, redlocktest.Scenario{
+				A: call(1), B: call(2),
+				Reset: func() error { _, err := db.Exec(resetRecipes); return err },
+				State: func() (any, error) { return readRecipeState(db) },
+			})
+			if found := report.story != ""; found != recipe.wrong {
+				t.Errorf("Explore has found damage: %v\n%s", found, report.story)
+			}
+		})
+	}
+}
+
+func TestRecipeForMySQLPassesExplore(t *testing.T) {
+	db, dsn := newItemsOnMariaDB(t)
+	sell := func(n int) func(context.Context, *redlocktest.Process) error {
+		return func(ctx context.Context, p *redlocktest.Process) error {
+			items, db := fence.MySQL(items), p.OpenDB("mysql", dsn)
+			return p.Client.Do(ctx, "item:mug", func(ctx context.Context, l *redlock.Lock) error {
+				var stock int
+				if err := items.Get(ctx, db, "mug", l.Token(), &stock); err != nil {
+					return err
+				}
+				return items.Set(ctx, db, "mug", l.Token(), stock-n)
+			})
+		}
+	}
+	redlocktest.Explore(t, redlocktest.Scenario{
+		A: sell(1), B: sell(2),
+		Reset: func() error { _, err := db.Exec(`UPDATE item SET stock = 10`); return err },
+		State: func() (any, error) {
+			var stock int
+			err := db.QueryRow(`SELECT stock FROM item`).Scan(&stock)
+			return stock, err
+		},
+	})
+}
+
+const resetRecipes = `DELETE FROM item; DELETE FROM lock_tokens; DELETE FROM booking; DELETE FROM account;
+	INSERT INTO item (name, stock) VALUES ('mug', 10), ('cup', 10), ('slot 0', 10), ('slot 1', 10);
+	INSERT INTO booking VALUES ('aisle', '1'), ('middle', '2');
+	INSERT INTO account (id, total) VALUES (1, 100)`
+
+func readRecipeState(db *sql.DB) (state []string, err error) {
+	rows, err := db.Query(`SELECT name || ' ' || stock FROM item UNION ALL SELECT seat || ' ' || guest FROM booking
+		UNION ALL SELECT 'account ' || total FROM account ORDER BY 1`)
+	if err != nil {
+		return nil, err
+	}
+	defer rows.Close()
+	for rows.Next() {
+		var row string
+		if err := rows.Scan(&row); err != nil {
+			return nil, err
+		}
+		state = append(state, row)
+	}
+	return state, rows.Err()
+}
+
+// A recipeReport keeps the story with which Explore would fail the test.
+type recipeReport struct {
+	testing.TB
+	story string
+}
+
+func (r *recipeReport) Errorf(format string, args ...any) { r.story = fmt.Sprintf(format, args...) }
+
+// newRecipeSchema creates and fills the tables in a schema of their own.
+func newRecipeSchema(t *testing.T, server, schema string) (db *sql.DB, dsn string) {
+	dsn = server + " search_path=" + schema
+	db, err := sql.Open("postgres", dsn)
+	must(t, err)
+	t.Cleanup(func() { db.Close() })
+	_, err = db.Exec(fmt.Sprintf("CREATE SCHEMA %s; %s; %s; %s", schema, tokens.CreateStatement(), strings.Join(recipeSchema, "; "), resetRecipes))
+	must(t, err)
+	return db, dsn
+}
+
+// newRecipeFile creates and fills the tables in SQLite.
+func newRecipeFile(t *testing.T) (db *sql.DB, dsn string) {
+	dsn = sqliteDSN(t)
+	db, err := sql.Open("sqlite3", dsn)
+	must(t, err)
+	t.Cleanup(func() { db.Close() })
+	_, err = db.Exec(fence.SQLiteTable("lock_tokens").CreateStatement() + "; " + strings.Join(recipeSchema, "; ") + "; " + resetRecipes)
+	must(t, err)
+	return db, dsn
+}
+
+func TestSaveOfGORMTurnsARefusedUpdateIntoAnUpsert(t *testing.T) {
+	db, _ := newRecipeSchema(t, postgresDSN(t), "save")
+	must(t, items.Set(t.Context(), db, "mug", 34, 8))
+	orm, err := gormOver(db)
+	must(t, err)
+	stale := itemModel{Name: "mug", Stock: 9, Token: 33}
+	result := orm.Where("token <= ?", stale.Token).Save(&stale)
+	must(t, result.Error)
+	var row itemModel
+	must(t, orm.First(&row, "name = 'mug'").Error)
+	if row != stale || result.RowsAffected != 1 {
+		t.Errorf("the row is %+v, and Save has counted %d", row, result.RowsAffected)
+	}
+}
+
+// Each holder pauses in its transaction, after the guard has locked the row.
+func TestAPausedTransactionBlocksItsSuccessorsUntilTheServerEndsIt(t *testing.T) {
+	for name, test := range map[string]struct {
+		open                  func(t *testing.T) (*sql.DB, guard)
+		impatience, idleLimit string
+	}{
+		"PostgreSQL": {func(t *testing.T) (*sql.DB, guard) {
+			db, _ := newRecipeSchema(t, postgresDSN(t), "idle")
+			return db, items
+		}, `SET LOCAL lock_timeout = '100ms'`, `SET idle_in_transaction_session_timeout = '100ms'`},
+		"MariaDB": {func(t *testing.T) (*sql.DB, guard) {
+			db, _ := newItemsOnMariaDB(t)
+			return db, fence.MySQL(items)
+		}, `SET innodb_lock_wait_timeout = 0`, `SET idle_transaction_timeout = 1`},
+		"MariaDB with the setting of MySQL": {func(t *testing.T) (*sql.DB, guard) {
+			db, _ := newItemsOnMariaDB(t)
+			return db, fence.MySQL(items)
+		}, `SET innodb_lock_wait_timeout = 0`, `SET wait_timeout = 1`},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			db, table := test.open(t)
+			ctx := testenv.Bounded(t)
+			db.SetMaxIdleConns(0) // so that no setting outlives its transaction
+			begin := func() *sql.Tx {
+				tx, err := db.BeginTx(ctx, nil)
+				must(t, err)
+				t.Cleanup(func() { tx.Rollback() })
+				return tx
+			}
+			paused := begin()
+			must(t, table.Set(ctx, paused, "mug", 33, 9))
+			for _, token := range []redlock.Token{34, 35} {
+				successor := begin()
+				_, err := successor.Exec(test.impatience)
+				must(t, err)
+				testenv.ErrorContains(t, table.GetForUpdate(ctx, successor, "mug", token, new(int)), "timeout")
+				must(t, successor.Rollback())
+			}
+
+			_, err := paused.Exec(test.idleLimit)
+			must(t, err)
+			var stock int
+			must(t, table.GetForUpdate(ctx, db, "mug", 36, &stock))
+			if err := paused.Commit(); err == nil || stock != 10 {
+				t.Errorf("the successor has read %d, and the paused holder's commit returns %v", stock, err)
+			}
+		})
+	}
+}
+
+func newItemsOnMariaDB(t *testing.T) (db *sql.DB, dsn string) {
+	dsn = mariaDSN(t)
+	db, err := sql.Open("mysql", dsn)
+	must(t, err)
+	t.Cleanup(func() { db.Close() })
+	for _, statement := range []string{recipeSchema[0], `INSERT INTO item (name, stock) VALUES ('mug', 10)`} {
+		_, err := db.Exec(statement)
+		must(t, err)
+	}
+	return db, dsn
+}

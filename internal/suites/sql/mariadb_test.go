@@ -1,0 +1,57 @@
+package sql_test
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/quorumlock/quorumlock/internal/await"
+	"github.com/quorumlock/quorumlock/internal/child"
+	"github.com/quorumlock/quorumlock/internal/testenv"
+)
+
+// mariaDSN starts a server with an empty database, which listens only on a socket and ends with the test.
+func mariaDSN(t testing.TB) string {
+	program, err := exec.LookPath("mariadbd")
+	if err != nil {
+		program, err = exec.LookPath("/usr/sbin/mariadbd") // only root has that folder on PATH
+	}
+	if err != nil {
+		testenv.Missing(t, "no MariaDB: mariadbd is neither on PATH nor in /usr/sbin")
+	}
+	dir, err := child.TempDir()
+	must(t, err)
+	t.Cleanup(func() { os.RemoveAll(dir) })
+	data, socket := filepath.Join(dir, "data"), filepath.Join(dir, "socket")
+	must(t, os.MkdirAll(filepath.Join(data, "test"), 0o700)) // a database is a folder
+
+	// Without accounts, the server needs no system tables. Only this user can reach the socket.
+	cmd := exec.Command(program, "--no-defaults", "--datadir="+data, "--tmpdir="+dir, "--socket="+socket, "--skip-networking",
+		"--skip-grant-tables", "--innodb-log-file-size=4M", "--innodb-flush-log-at-trx-commit=0")
+	if os.Getuid() == 0 {
+		cmd.Args = append(cmd.Args, "--user=root") // it runs as root only on request
+	}
+	var log child.Tail
+	cmd.Stdout, cmd.Stderr = &log, &log
+	server, err := child.Start(cmd)
+	must(t, err)
+	t.Cleanup(func() { server.Kill(context.Background()) })
+
+	ctx, dsn := testenv.Bounded(t), "root@unix("+socket+")/test"
+	db, err := sql.Open("mysql", dsn)
+	must(t, err)
+	defer db.Close()
+	late := await.Until(ctx, 10*time.Millisecond, func() bool {
+		err = db.PingContext(ctx)
+		return err == nil || server.Ended()
+	})
+	if err := errors.Join(late, err); err != nil {
+		t.Fatalf("start MariaDB: %v: %s", err, &log)
+	}
+	return dsn
+}

@@ -1,0 +1,157 @@
+package sql_test
+
+import (
+	"context"
+	"database/sql"
+	"testing"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgxpool"
+	"github.com/jmoiron/sqlx"
+	"gorm.io/gorm"
+
+	"github.com/quorumlock/quorumlock/internal/testenv"
+	"github.com/quorumlock/quorumlock/redlock"
+	"github.com/quorumlock/quorumlock/redlock/fence"
+	"github.com/quorumlock/quorumlock/redlock/redlocktest"
+)
+
+// This file shows how each library calls the guard. Each function sells a mug, under the locks of ctx.
+// The example for ent is in testdata/ent.
+
+func sellWithSQLX(ctx context.Context, db *sqlx.DB) error {
+	tx, err := db.BeginTxx(ctx, nil)
+	if err != nil {
+		return err
+	}
+	defer tx.Rollback()
+	if err := tokens.Guard(ctx, tx); err != nil {
+		return err
+	}
+	var stock int
+	if err := tx.GetContext(ctx, &stock, `SELECT stock FROM item WHERE name = 'mug'`); err != nil {
+		return err
+	}
+	if _, err := tx.NamedExecContext(ctx, `UPDATE item SET stock = :stock WHERE name = 'mug'`, map[string]any{"stock": stock - 1}); err != nil {
+		return err
+	}
+	return tx.Commit()
+}
+
+func sellWithSQLC(ctx context.Context, db *sql.DB, queries *sqlcQueries) error {
+	tx, err := db.BeginTx(ctx, nil)
+	if err != nil {
+		return err
+	}
+	defer tx.Rollback()
+	if err := tokens.Guard(ctx, tx); err != nil {
+		return err
+	}
+	stock, err := queries.WithTx(tx).GetStock(ctx, "mug")
+	if err != nil {
+		return err
+	}
+	if err := queries.WithTx(tx).SetStock(ctx, "mug", stock-1); err != nil {
+		return err
+	}
+	return tx.Commit()
+}
+
+// sqlcQueries stands for the code that sqlc generates, which runs its statements on the caller's transaction.
+type sqlcQueries struct{ db fence.Queryer }
+
+func (*sqlcQueries) WithTx(tx *sql.Tx) *sqlcQueries { return &sqlcQueries{tx} }
+
+func (q *sqlcQueries) GetStock(ctx context.Context, name string) (stock int, err error) {
+	err = q.db.QueryRowContext(ctx, "-- name: GetStock :one\nSELECT stock FROM item WHERE name = $1", name).Scan(&stock)
+	return stock, err
+}
+
+func (q *sqlcQueries) SetStock(ctx context.Context, name string, stock int) error {
+	_, err := q.db.ExecContext(ctx, "-- name: SetStock :exec\nUPDATE item SET stock = $2 WHERE name = $1", name, stock)
+	return err
+}
+
+func sellInGORMTransaction(ctx context.Context, db *gorm.DB) error {
+	return db.WithContext(ctx).Transaction(func(tx *gorm.DB) error {
+		if err := tokens.Guard(ctx, tx.Statement.ConnPool); err != nil {
+			return err
+		}
+		mug := itemModel{Name: "mug"}
+		if err := tx.First(&mug).Error; err != nil {
+			return err
+		}
+		mug.Stock--
+		return tx.Save(&mug).Error
+	})
+}
+
+func sellWithPgx(ctx context.Context, pool *pgxpool.Pool) error {
+	return pgx.BeginFunc(ctx, pool, func(tx pgx.Tx) error {
+		if err := fence.GuardPgx(ctx, tokens, tx); err != nil {
+			return err
+		}
+		var stock int
+		if err := tx.QueryRow(ctx, `SELECT stock FROM item WHERE name = 'mug'`).Scan(&stock); err != nil {
+			return err
+		}
+		_, err := tx.Exec(ctx, `UPDATE item SET stock = $1 WHERE name = 'mug'`, stock-1)
+		return err
+	})
+}
+
+func TestTableGuardsTheTransactionsOfEachLibrary(t *testing.T) {
+	db, dsn := newRecipeSchema(t, postgresDSN(t), "libraries")
+	orm, err := gormOver(db)
+	must(t, err)
+	prepared := orm.Session(&gorm.Session{PrepareStmt: true})
+	pool, err := pgxpool.New(t.Context(), dsn)
+	must(t, err)
+	defer pool.Close()
+	locks := redlocktest.New(t, redlock.WithTTL(time.Hour))
+	acquire := func() context.Context {
+		locks.Expire("item:mug")
+		l, err := locks.Acquire(t.Context(), "item:mug")
+		must(t, err)
+		return context.WithoutCancel(l.Context())
+	}
+
+	for name, sell := range map[string]func(context.Context) error{
+		"sqlx":           func(ctx context.Context) error { return sellWithSQLX(ctx, sqlx.NewDb(db, "postgres")) },
+		"sqlc":           func(ctx context.Context) error { return sellWithSQLC(ctx, db, &sqlcQueries{db}) },
+		"GORM":           func(ctx context.Context) error { return sellInGORMTransaction(ctx, orm) },
+		"GORM, prepared": func(ctx context.Context) error { return sellInGORMTransaction(ctx, prepared) },
+		"pgx":            func(ctx context.Context) error { return sellWithPgx(ctx, pool) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			_, err := db.Exec(resetRecipes)
+			must(t, err)
+			earlier, later := acquire(), acquire()
+			must(t, sell(earlier))
+			must(t, sell(later))
+			testenv.ErrorIs(t, sell(earlier), fence.ErrStale)
+			testenv.ErrorIs(t, sell(t.Context()), redlock.ErrInvalid)
+			var stock int
+			if must(t, db.QueryRow(`SELECT stock FROM item WHERE name = 'mug'`).Scan(&stock)); stock != 8 {
+				t.Errorf("the stock is %d, want 8", stock)
+			}
+		})
+	}
+
+	t.Run("their pools are refused", func(t *testing.T) {
+		ctx := acquire()
+		testenv.ErrorIs(t, tokens.Guard(ctx, sqlx.NewDb(db, "postgres")), redlock.ErrInvalid)
+		testenv.ErrorIs(t, tokens.Guard(ctx, orm.Statement.ConnPool), redlock.ErrInvalid)
+		testenv.ErrorIs(t, tokens.Guard(ctx, prepared.Statement.ConnPool), redlock.ErrInvalid)
+		testenv.ErrorIs(t, fence.GuardPgx(ctx, tokens, pool), redlock.ErrInvalid)
+	})
+
+	// A team may have both in use while it deploys the new guard.
+	t.Run("a row guard on the same table shares its tokens", func(t *testing.T) {
+		rows := fence.SQL{Table: "lock_tokens", Key: "name", Mark: "token", Columns: []string{"name"}}
+		ctx := acquire()
+		must(t, sellWithPgx(ctx, pool))
+		testenv.ErrorIs(t, rows.Get(ctx, db, "item:mug", 1, new(string)), fence.ErrStale)
+	})
+}

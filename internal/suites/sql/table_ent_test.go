@@ -1,0 +1,42 @@
+package sql_test
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"testing"
+
+	"github.com/alicebob/miniredis/v2"
+
+	"github.com/quorumlock/quorumlock/internal/testenv"
+)
+
+// The transactions of ent are generated code, so the example is a module in a temporary folder.
+func TestTableGuardsEnt(t *testing.T) {
+	t.Parallel()
+	dsn := postgresDSN(t)
+	testenv.Modules(t, ".", "tool")
+	dir := t.TempDir()
+	must(t, os.CopyFS(dir, os.DirFS("testdata/ent")))
+	for _, name := range []string{"go.mod", "go.sum"} {
+		text, err := os.ReadFile(name)
+		must(t, err)
+		must(t, os.WriteFile(filepath.Join(dir, name), text, 0o644))
+	}
+	checkout, err := filepath.Abs("../../..")
+	must(t, err)
+	run := func(args ...string) string {
+		out, err := exec.CommandContext(t.Context(), "go", append([]string{"-C", dir}, args...)...).CombinedOutput()
+		if err != nil {
+			t.Fatalf("go %v: %v\n%s", args, err, out)
+		}
+		return string(out)
+	}
+	run("mod", "edit", "-module", "example", "-replace", "github.com/quorumlock/quorumlock="+checkout)
+	run("tool", "ent", "generate", "--feature", "sql/execquery", "./ent/schema")
+
+	const want = "sale: <nil>\nsale: <nil>\nstale: true\nnot a transaction: true\nstock: 8\n"
+	if got := run("run", ".", dsn, "redis://"+miniredis.RunT(t).Addr()); got != want {
+		t.Errorf("got:\n%swant:\n%s", got, want)
+	}
+}

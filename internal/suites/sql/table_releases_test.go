@@ -1,0 +1,174 @@
+package sql_test
+
+import (
+	"database/sql"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/quorumlock/quorumlock/redlock"
+	"github.com/quorumlock/quorumlock/redlock/fence"
+)
+
+// storedNames are the locks that have a row in the tables of each release. The lock "seats" has two
+// more rows, one for each of its slots. All rows have storedToken, which is far ahead of every clock.
+var storedNames = []string{"item:mug", "Item:Mug ", `it's "größer"`, strings.Repeat("x", 256), "not text \xff", "sha256:0"}
+
+const storedToken = 8000000000000000
+
+func usesTablesOfReleases(d tokenTable) {
+	file := strings.Replace(d.driver, "pgx", "postgres", 1) + ".sql"
+	dumps, _ := filepath.Glob("../compat/testdata/*/tables/" + file)
+	if len(dumps) == 0 {
+		d.Fatalf("no release has %s", file)
+	}
+	var holders []*redlock.Lock
+	hold := func(name string, opts ...redlock.Option) {
+		l, err := d.locks.Acquire(d.ctx, name, opts...)
+		must(d, err)
+		holders = append(holders, l)
+	}
+	for _, name := range storedNames {
+		hold(name)
+	}
+	hold("seats", redlock.WithSlots(2))
+	hold("seats", redlock.WithSlots(2))
+
+	for _, dump := range dumps {
+		d.restore(dump)
+		for _, l := range holders {
+			err := d.guardAndCommit(l.Context())
+			if stale, ok := err.(*fence.StaleError); !ok || stale.Seen != storedToken { // as 0.6 documents it
+				d.Errorf("%s: lock %q, slot %d: got %v, want a refusal by the stored token", dump, l.Name(), l.Slot(), err)
+			}
+		}
+		d.exec(`UPDATE lock_tokens SET token = 1`)
+		for _, l := range holders {
+			must(d, d.guardAndCommit(l.Context()))
+		}
+		var rows, raised int
+		must(d, d.db.QueryRow(`SELECT COUNT(*), COUNT(NULLIF(token, 1)) FROM lock_tokens`).Scan(&rows, &raised))
+		if rows != len(holders) || raised != rows {
+			d.Errorf("%s: %d holders have raised %d of %d rows", dump, len(holders), raised, rows)
+		}
+	}
+}
+
+// restore replaces the table of tokens with that of a file, which has one statement on each line.
+func (d tokenTable) restore(dump string) {
+	statements, err := os.ReadFile(dump)
+	must(d, err)
+	d.exec(`DROP TABLE lock_tokens`)
+	for statement := range strings.Lines(string(statements)) {
+		d.exec(statement)
+	}
+	d.exec(d.tokens.CreateStatement()) // as at each start of a program
+}
+
+// guardOf06 locks and raises rows with the statements of version 0.6.
+func (d tokenTable) guardOf06(tx *sql.Tx, token redlock.Token, rows ...string) (err error) {
+	for _, row := range slices.Sorted(slices.Values(rows)) {
+		switch d.driver {
+		case "mysql":
+			_, err = tx.Exec(`INSERT INTO lock_tokens (name, token, uses) VALUES (?, ?, 1)
+				ON DUPLICATE KEY UPDATE token = IF(token < ?, ?, token), uses = uses + 1`, row, token, token, token)
+			if err == nil {
+				_, err = tx.Exec(`SELECT name, token FROM lock_tokens WHERE name = ? FOR UPDATE`, row)
+			}
+		case "sqlite3":
+			err = tx.QueryRow(`INSERT INTO lock_tokens (name, token) VALUES (?, ?)
+				ON CONFLICT (name) DO UPDATE SET token = MAX(token, excluded.token) RETURNING name, token`, row, token).Scan(new(any), new(any))
+		default:
+			_, err = tx.Exec(`INSERT INTO lock_tokens AS t (name, token) VALUES ($1, $2)
+				ON CONFLICT (name) DO UPDATE SET token = GREATEST(t.token, $2) RETURNING name, token`, row, token)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Old and new guards take overlapping sets of rows, whose names each collation sorts differently. All
+// sets have the lock "b", and only its row protects the total.
+func sharesRowsWithEarlierGuard(d tokenTable) {
+	const processes, rounds = 4, 20
+	pool := []string{"a", "A", "B", "a ", "ä", "z", "_", "😀", "10", "9"}
+	add := func(old bool) error {
+		names := []string{"b"}
+		for _, i := range rand.Perm(len(pool))[:5] {
+			names = append(names, pool[i])
+		}
+		tx, err := d.db.BeginTx(d.ctx, nil)
+		if err != nil {
+			return err
+		}
+		defer tx.Rollback()
+		if old {
+			err = d.guardOf06(tx, 33, names...)
+		} else {
+			err = d.tokens.Guard(withLocks(d.ctx, 33, names...), tx)
+		}
+		if err != nil {
+			return err
+		}
+		var total int
+		if err := tx.QueryRow(`SELECT total FROM invoice WHERE id = 1`).Scan(&total); err != nil {
+			return err
+		}
+		if _, err := tx.Exec(fmt.Sprintf(`UPDATE invoice SET total = %d WHERE id = 1`, total+1)); err != nil {
+			return err
+		}
+		return tx.Commit()
+	}
+	var running sync.WaitGroup
+	for process := range processes {
+		running.Go(func() {
+			for done := 0; done < rounds; {
+				if err := add(process%2 == 0); err == nil {
+					done++
+				} else if !d.snapshots || !isConflict(err) { // a deadlock is not such a conflict
+					d.Error(err)
+					return
+				}
+			}
+		})
+	}
+	running.Wait()
+	d.wantTable(fmt.Sprintf("open/%d/0 open/20/0 open/30/0", 10+processes*rounds))
+}
+
+// In each table, version 0.6 has stored the token 34.
+func usesOtherSafeTables(d tokenTable) {
+	tables := []string{
+		`name VARCHAR(255) NOT NULL UNIQUE, token BIGINT NOT NULL`,
+		`token BIGINT, note TEXT, name TEXT, PRIMARY KEY (name)`,
+	}
+	if d.driver == "mysql" {
+		const rest = `, token BIGINT NOT NULL, uses BIGINT NOT NULL`
+		tables = []string{
+			`name VARBINARY(255) NOT NULL UNIQUE` + rest,
+			`id SERIAL PRIMARY KEY, name VARBINARY(255) UNIQUE` + rest,
+			`name VARCHAR(255) COLLATE utf8mb4_bin PRIMARY KEY` + rest,
+			`name VARCHAR(255) COLLATE latin1_bin PRIMARY KEY` + rest,
+			`name VARBINARY(255) PRIMARY KEY, token DECIMAL(20), uses INT`,
+			`uses INT, token BIGINT UNSIGNED, note TEXT, name VARBINARY(300), PRIMARY KEY (name)`,
+		}
+	}
+	d.db.SetMaxIdleConns(0) // pgx keeps the statements that a connection has prepared for an earlier table
+	for _, columns := range tables {
+		d.Log(columns)
+		d.exec(`DROP TABLE lock_tokens`)
+		d.exec(`CREATE TABLE lock_tokens (` + columns + `)`)
+		tx := d.begin(false)
+		must(d, d.guardOf06(tx, 34, "größe"))
+		must(d, tx.Commit())
+		d.wantStale(d.guardAndCommit(withLocks(d.ctx, 33, "a", "größe")), 33, 34)
+		must(d, d.guardAndCommit(withLocks(d.ctx, 35, "a", "größe")))
+		d.wantRowCount(2)
+	}
+}

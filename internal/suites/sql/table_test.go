@@ -1,0 +1,358 @@
+package sql_test
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/quorumlock/quorumlock/internal/testenv"
+	"github.com/quorumlock/quorumlock/redlock"
+	"github.com/quorumlock/quorumlock/redlock/fence"
+	"github.com/quorumlock/quorumlock/redlock/redlocktest"
+)
+
+func TestTableOnPostgreSQL(t *testing.T) {
+	level := postgresDSN(t) + " default_transaction_isolation="
+	testTable(t, fence.PostgresTable("lock_tokens"),
+		setup{name: "read committed", driver: "postgres", dsn: level + "'read committed'"},
+		setup{name: "repeatable read", driver: "postgres", dsn: level + "'repeatable read'", snapshots: true},
+		setup{name: "serializable", driver: "postgres", dsn: level + "serializable", snapshots: true},
+		setup{name: "pgx", driver: "pgx", dsn: level + "'read committed'"})
+}
+
+func TestTableOnMariaDB(t *testing.T) {
+	dsn := mariaDSN(t)
+	testTable(t, fence.MySQLTable("lock_tokens"),
+		setup{name: "read committed", driver: "mysql", dsn: dsn + "?tx_isolation='READ-COMMITTED'"},
+		setup{name: "repeatable read", driver: "mysql", dsn: dsn + "?innodb_snapshot_isolation=OFF"},
+		setup{name: "serializable", driver: "mysql", dsn: dsn + "?tx_isolation='SERIALIZABLE'&innodb_snapshot_isolation=OFF"},
+		setup{name: "lax sql_mode", driver: "mysql", dsn: dsn + "?sql_mode=''&innodb_snapshot_isolation=OFF"},
+		setup{name: "found rows as text", driver: "mysql", dsn: dsn + "?clientFoundRows=true&interpolateParams=true&innodb_snapshot_isolation=OFF"},
+		setup{name: "ANSI", driver: "mysql", dsn: dsn + "?sql_mode='ANSI,NO_BACKSLASH_ESCAPES,EMPTY_STRING_IS_NULL'&innodb_snapshot_isolation=OFF"})
+	testSessionsOfMySQL(t, dsn+"?", "sql_mode='ORACLE'")
+
+	t.Run("snapshot isolation refuses a transaction that has read before its guard", func(t *testing.T) {
+		d := openTokenTable(t, setup{driver: "mysql", dsn: dsn + "?innodb_snapshot_isolation=ON"}, fence.MySQLTable("lock_tokens"))
+		earlier, _ := d.holder(d.ctx, "a")
+		must(t, d.guardAndCommit(earlier))
+		tx := d.begin(false)
+		must(t, tx.QueryRow(`SELECT total FROM invoice WHERE id = 1`).Scan(new(int)))
+		must(t, d.guardAndCommit(earlier))
+		later, _ := d.holder(d.ctx, "a")
+		if err := d.tokens.Guard(later, tx); !isConflict(err) {
+			t.Errorf("got %v, want a conflict", err)
+		}
+	})
+}
+
+// The server is that of QUORUMLOCK_MYSQL_DSN. Without one, MariaDB executes the statements as MySQL
+// would read them.
+func TestTableOnMySQL(t *testing.T) {
+	dsn, isolation := os.Getenv("QUORUMLOCK_MYSQL_DSN"), "transaction_isolation"
+	switch {
+	case dsn == "":
+		dsn, isolation = new(wire).mysqlDSN(mariaDSN(t), true)+"?innodb_snapshot_isolation=OFF&", "tx_isolation"
+	case strings.Contains(dsn, "?"):
+		dsn += "&"
+	default:
+		dsn += "?"
+	}
+	testTable(t, fence.MySQLTable("lock_tokens"),
+		setup{name: "read committed", driver: "mysql", dsn: dsn + isolation + "='READ-COMMITTED'"},
+		setup{name: "repeatable read", driver: "mysql", dsn: dsn + isolation + "='REPEATABLE-READ'"},
+		setup{name: "ANSI", driver: "mysql", dsn: dsn + "sql_mode='ANSI,NO_BACKSLASH_ESCAPES'"})
+	testSessionsOfMySQL(t, dsn)
+}
+
+// testSessionsOfMySQL tries settings that change how the server reads a statement or shows a table.
+// The DSN ends where another parameter can follow.
+func testSessionsOfMySQL(t *testing.T, dsn string, more ...string) {
+	for _, setting := range append(more, "sql_mode='ANSI'", "sql_quote_show_create=0", "charset=latin1", "charset=gbk", "charset=utf8") {
+		t.Run(setting, func(t *testing.T) {
+			d := openTokenTable(t, setup{driver: "mysql", dsn: dsn + setting}, fence.MySQLTable("lock_tokens"))
+			keepsNamesApart(d)
+			var schema string
+			must(t, d.db.QueryRow(`SELECT DATABASE()`).Scan(&schema))
+			tables := []string{"lock_tokens", schema + ".lock_tokens", "`" + schema + "`.`lock_tokens`"}
+			if strings.Contains(setting, "ANSI") {
+				tables = append(tables, `"`+schema+`"."lock_tokens"`)
+			}
+			for _, table := range tables {
+				d.tokens = fence.MySQLTable(table)
+				d.exec(`ALTER TABLE lock_tokens ENGINE=MyISAM`)
+				testenv.ErrorContains(t, d.guardAndCommit(withLocks(d.ctx, 33, "new")), "it has the engine MyISAM")
+				d.exec(`ALTER TABLE lock_tokens ENGINE=InnoDB`)
+				must(t, d.guardAndCommit(withLocks(d.ctx, 33, "new")))
+			}
+		})
+	}
+}
+
+func TestTableOnSQLite(t *testing.T) {
+	testTable(t, fence.SQLiteTable("lock_tokens"), setup{name: "wal", driver: "sqlite3", dsn: sqliteDSN(t)})
+}
+
+// A tokenTable is a database with an empty table of tokens. In its setup, snapshots means that the
+// database refuses a transaction that has waited for a row, because its snapshot is too old.
+type tokenTable struct {
+	database
+	tokens fence.Table
+	locks  *redlocktest.Locks
+}
+
+func testTable(t *testing.T, tokens fence.Table, setups ...setup) {
+	for _, s := range setups {
+		for name, claim := range map[string]func(tokenTable){
+			"refuses a holder after a later one":           refusesAfterLaterHolder,
+			"refuses a set with one stale lock":            refusesSetWithStaleLock,
+			"keeps similar names apart":                    keepsNamesApart,
+			"orders readers and writers":                   ordersReadersAndWriters,
+			"shows a successor all that it has waited for": showsSuccessorAllWrites,
+			"says what to run for a wrong table":           explainsWrongTable,
+			"uses the tables of earlier releases":          usesTablesOfReleases,
+			"uses other tables that are safe":              usesOtherSafeTables,
+			"shares its rows with version 0.6":             sharesRowsWithEarlierGuard,
+			"takes thousands of locks":                     takesThousandsOfLocks,
+			"refuses two names with one row":               refusesCollidingNames,
+			"locks only its own rows":                      locksOnlyOwnRows,
+			"is created by three processes at once":        isCreatedConcurrently,
+			"loses its old rows without blocking a holder": deletesOldRowsBesideHolders,
+		} {
+			t.Run(s.name+"/"+name, func(t *testing.T) { claim(openTokenTable(t, s, tokens)) })
+		}
+	}
+}
+
+func openTokenTable(t *testing.T, s setup, tokens fence.Table) tokenTable {
+	d := tokenTable{open(t, s), tokens, redlocktest.New(t, redlock.WithTTL(time.Hour))}
+	d.exec(`DROP TABLE IF EXISTS lock_tokens`)
+	for range 2 { // as at each start of a program
+		d.exec(tokens.CreateStatement())
+	}
+	return d
+}
+
+// holder takes a lock away from its holder. It returns a context that carries the new grant, and that
+// does not end with it, like that of a holder which has not noticed its loss.
+func (d tokenTable) holder(parent context.Context, name string, opts ...redlock.Option) (context.Context, redlock.Token) {
+	d.Helper()
+	d.locks.Expire(name)
+	l, err := d.locks.Acquire(parent, name, opts...)
+	must(d, err)
+	return context.WithoutCancel(l.Context()), l.Token()
+}
+
+// guardAndCommit runs a transaction that has only the guard.
+func (d tokenTable) guardAndCommit(ctx context.Context) error {
+	tx := d.begin(false)
+	defer tx.Rollback()
+	if err := d.tokens.Guard(ctx, tx); err != nil {
+		return err
+	}
+	return tx.Commit()
+}
+
+// withLocks returns a context that carries these locks, all with the same token.
+func withLocks(ctx context.Context, token redlock.Token, names ...string) context.Context {
+	for _, name := range names {
+		ctx = fence.WithLock(ctx, name, 0, token)
+	}
+	return ctx
+}
+
+// numberedNames returns n names, in the order of their rows.
+func numberedNames(n int) (names []string) {
+	for i := range n {
+		names = append(names, fmt.Sprintf("item:%05d", i))
+	}
+	return names
+}
+
+func refusesAfterLaterHolder(d tokenTable) {
+	earlier, earlierToken := d.holder(d.ctx, "a")
+	must(d, d.guardAndCommit(earlier))
+	must(d, d.guardAndCommit(earlier))
+	later, laterToken := d.holder(d.ctx, "a")
+	must(d, d.guardAndCommit(later))
+	d.wantStale(d.guardAndCommit(earlier), earlierToken, laterToken)
+	must(d, d.guardAndCommit(later))
+}
+
+func refusesSetWithStaleLock(d tokenTable) {
+	all, err := d.locks.AcquireAll(d.ctx, []string{"a", "b", "c"})
+	must(d, err)
+	set := context.WithoutCancel(all.Context())
+	must(d, d.guardAndCommit(set))
+	later, laterToken := d.holder(d.ctx, "b")
+	must(d, d.guardAndCommit(later))
+	d.wantStale(d.guardAndCommit(set), all.Lock("b").Token(), laterToken)
+}
+
+func keepsNamesApart(d tokenTable) {
+	long := strings.Repeat("x", 500)
+	names := []string{"a", "A", "a ", "ä", "😀", "😁", "a\x00", "a\xff", "a'\\", "縗'", "?", "$1", "*/ --", "1", "01", long[:255], long + "1", long + "2"}
+	for _, name := range names {
+		ctx, _ := d.holder(d.ctx, name)
+		must(d, d.guardAndCommit(ctx))
+	}
+	d.wantRowCount(len(names))
+}
+
+func ordersReadersAndWriters(d tokenTable) {
+	writer, writerToken := d.holder(d.ctx, "a")
+	reader, readerToken := d.holder(d.ctx, "a", redlock.WithShared())
+	other, err := d.locks.NewClient().Acquire(d.ctx, "a", redlock.WithShared())
+	must(d, err)
+	must(d, d.guardAndCommit(other.Context()))
+	must(d, d.guardAndCommit(reader))
+	d.wantStale(d.guardAndCommit(writer), writerToken, readerToken)
+
+	next, nextToken := d.holder(d.ctx, "a")
+	must(d, d.guardAndCommit(next))
+	d.wantStale(d.guardAndCommit(reader), readerToken, nextToken)
+}
+
+// The paused holder's token is in the row before its transaction begins, so that its guard has nothing to
+// change. The successor has a second lock, whose row it takes before it waits.
+func showsSuccessorAllWrites(d tokenTable) {
+	earlier, _ := d.holder(d.ctx, "b")
+	must(d, d.guardAndCommit(earlier))
+	paused := d.begin(false)
+	must(d, d.tokens.Guard(earlier, paused))
+	_, err := paused.ExecContext(d.ctx, `UPDATE invoice SET total = 11 WHERE id = 1`)
+	must(d, err)
+
+	outer, _ := d.holder(d.ctx, "a")
+	later, _ := d.holder(outer, "b")
+	successor := d.begin(false)
+	var total int
+	var reading sync.WaitGroup
+	reading.Go(func() {
+		if err = d.tokens.Guard(later, successor); err == nil {
+			err = successor.QueryRowContext(d.ctx, `SELECT total FROM invoice WHERE id = 1`).Scan(&total)
+		}
+	})
+	d.awaitWaitingTransaction()
+	must(d, paused.Commit())
+	reading.Wait()
+
+	switch {
+	case d.snapshots && (!isConflict(err) || strings.Contains(err.Error(), "CREATE TABLE")):
+		d.Errorf("the successor has read %d, %v; want a conflict that does not blame the table", total, err)
+	case !d.snapshots && (err != nil || total != 11):
+		d.Errorf("the successor has read %d, %v; want 11", total, err)
+	}
+}
+
+// awaitWaitingTransaction returns when a transaction waits for a row. SQLite does not show that.
+func (d tokenTable) awaitWaitingTransaction() {
+	count := `SELECT 'waiting', count(*) FROM pg_locks WHERE NOT granted`
+	switch d.driver {
+	case "sqlite3":
+		return
+	case "mysql":
+		count = `SHOW GLOBAL STATUS LIKE 'Innodb_row_lock_current_waits'`
+	}
+	testenv.Eventually(d.T, "a transaction waits", func() bool {
+		var waiting int
+		must(d, d.db.QueryRowContext(d.ctx, count).Scan(new(string), &waiting))
+		return waiting > 0
+	})
+}
+
+func explainsWrongTable(d tokenTable) {
+	name, token, uses := "name TEXT PRIMARY KEY", "token BIGINT NOT NULL", ""
+	if d.driver == "mysql" {
+		name, uses = "name VARBINARY(255) PRIMARY KEY", ", uses BIGINT NOT NULL"
+	}
+	table := func(columns ...string) string { return "(" + strings.Join(columns, ", ") + uses + ")" }
+	wrong := []string{
+		"", // no table
+		table("id INTEGER", token),
+		table(name, "mark BIGINT"),
+		table("name VARCHAR(99)", token),
+		table("name INTEGER PRIMARY KEY", token),
+		table(name, "token FLOAT4"),
+	}
+	if d.driver == "mysql" {
+		ignoresCase := table("name VARCHAR(99) PRIMARY KEY", token)
+		wrong = append(wrong, ignoresCase, table(name, token)+" ENGINE=MyISAM",
+			table("name VARBINARY(255)", token),
+			table("name VARBINARY(2) PRIMARY KEY", token),
+			table("id SERIAL PRIMARY KEY", "name VARBINARY(255)", token))
+	} else {
+		wrong = append(wrong, table(name, "token TEXT"), table(name, token, "owner TEXT NOT NULL"))
+	}
+	if d.driver != "sqlite3" { // SQLite has no narrow columns
+		wrong = append(wrong, table(name, "token INTEGER"), table("name VARCHAR(2) PRIMARY KEY", token))
+	}
+	d.db.SetMaxIdleConns(0) // pgx keeps the statements that a connection has prepared for an earlier table
+	lower, _ := d.holder(d.ctx, "lock")
+	upper, _ := d.holder(d.ctx, "LOCK")
+	for _, columns := range wrong {
+		d.exec(`DROP TABLE IF EXISTS lock_tokens`)
+		if columns != "" {
+			d.exec(`CREATE TABLE lock_tokens ` + columns)
+		}
+		err := cmp.Or(d.guardAndCommit(lower), d.guardAndCommit(upper), d.guardAndCommit(lower))
+		if errors.Is(err, fence.ErrStale) || !strings.HasSuffix(fmt.Sprint(err), d.tokens.CreateStatement()) {
+			d.Errorf("with the table %q: got %v, want an error that says what to run", columns, err)
+		}
+	}
+}
+
+// The locks need more arguments than SQLite allows in one statement.
+func takesThousandsOfLocks(d tokenTable) {
+	names := numberedNames(17000)
+	last := names[len(names)-1]
+	all := withLocks(d.ctx, 33, names...)
+	must(d, d.guardAndCommit(all))
+	d.wantRowCount(len(names))
+	must(d, d.guardAndCommit(withLocks(d.ctx, 34, last)))
+	d.wantStale(d.guardAndCommit(withLocks(d.ctx, 33, names[len(names)-1000:]...)), 33, 34)
+}
+
+func (d tokenTable) wantRowCount(want int) {
+	d.Helper()
+	var rows int
+	must(d, d.db.QueryRowContext(d.ctx, `SELECT count(*) FROM lock_tokens`).Scan(&rows))
+	if rows != want {
+		d.Errorf("the table has %d rows, want %d", rows, want)
+	}
+}
+
+func refusesCollidingNames(d tokenTable) {
+	columns := `name TEXT COLLATE NOCASE PRIMARY KEY, token BIGINT`
+	switch d.driver {
+	case "mysql":
+		columns = `name VARCHAR(99) PRIMARY KEY, token BIGINT, uses BIGINT`
+	case "postgres", "pgx":
+		columns = `name VARCHAR(4) PRIMARY KEY, token BIGINT` // drops the spaces beyond its length
+	}
+	d.exec(`DROP TABLE lock_tokens`)
+	d.exec(`CREATE TABLE lock_tokens (` + columns + `)`)
+	must(d, d.guardAndCommit(withLocks(d.ctx, 33, "lock", "z")))
+	err := d.guardAndCommit(withLocks(d.ctx, 34, "lock", "LOCK", "lock "))
+	testenv.ErrorContains(d, err, d.tokens.CreateStatement())
+}
+
+// A server would rather scan the table than look up nearly all of its rows.
+func locksOnlyOwnRows(d tokenTable) {
+	most := withLocks(d.ctx, 33, numberedNames(20)...)
+	must(d, d.guardAndCommit(withLocks(most, 33, "other")))
+	if d.driver == "mysql" {
+		d.exec(`ANALYZE TABLE lock_tokens`)
+	}
+	tx := d.begin(false)
+	must(d, d.tokens.Guard(most, tx))
+	if d.driver == "sqlite3" { // SQLite has one writer at a time
+		must(d, tx.Commit())
+	}
+	must(d, d.guardAndCommit(withLocks(d.ctx, 33, "other", "item:00005 and a half")))
+}
