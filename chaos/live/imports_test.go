@@ -19,7 +19,7 @@ func TestLiveImportsNoSimulation(t *testing.T) {
 	}
 	for line := range strings.Lines(string(out)) {
 		paths := strings.Fields(line)
-		for _, simulation := range []string{"chaos/sim", "internal/simredis", "redlock/transport/memory"} {
+		for _, simulation := range []string{"chaos/sim", "redlock/internal/simredis", "redlock/transport/memory"} {
 			if slices.Contains(paths[1:], module+simulation) {
 				t.Errorf("%s imports %s", paths[0], simulation)
 			}

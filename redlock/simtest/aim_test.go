@@ -10,7 +10,7 @@ import (
 	"time"
 	"unicode"
 
-	"github.com/quorumlock/quorumlock/internal/simredis"
+	"github.com/quorumlock/quorumlock/redlock/internal/simredis"
 )
 
 // An aim makes a fault wait for a step of a call. Some code of the client runs only after a fault

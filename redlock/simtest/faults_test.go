@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/quorumlock/quorumlock/internal/simredis"
+	"github.com/quorumlock/quorumlock/redlock/internal/simredis"
 )
 
 // A fault hits the links between some clients and some masters, or these masters, or these clients.

@@ -13,7 +13,7 @@ import (
 	"github.com/redis/go-redis/v9"
 	"github.com/redis/go-redis/v9/maintnotifications"
 
-	"github.com/quorumlock/quorumlock/internal/simredis"
+	"github.com/quorumlock/quorumlock/redlock/internal/simredis"
 )
 
 // detour.go relies on behavior that go-redis does not document. Each test in this file checks a part
