@@ -8,7 +8,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/quorumlock/quorumlock/internal/testnet"
+	"github.com/quorumlock/quorumlock/internal/testenv/testnet"
 )
 
 // promote makes the replica the master, and moves the endpoint to it.

@@ -16,7 +16,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/quorumlock/chaos/live/proxy"
-	"github.com/quorumlock/quorumlock/internal/testnet"
+	"github.com/quorumlock/quorumlock/internal/testenv/testnet"
 )
 
 // A managedRedis imitates a provider: a master and its replica behind one endpoint, which hides

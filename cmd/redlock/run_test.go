@@ -14,7 +14,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/quorumlock/quorumlock/internal/testnet"
+	"github.com/quorumlock/quorumlock/internal/testenv/testnet"
 )
 
 func TestRunReturnsTheCommandsExitStatus(t *testing.T) {

@@ -15,7 +15,7 @@ import (
 	"github.com/alicebob/miniredis/v2/server"
 
 	"github.com/quorumlock/quorumlock/internal/testenv"
-	"github.com/quorumlock/quorumlock/internal/testnet"
+	"github.com/quorumlock/quorumlock/internal/testenv/testnet"
 )
 
 var must = testenv.NoError

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/quorumlock/internal/testenv"
-	"github.com/quorumlock/quorumlock/internal/testnet"
+	"github.com/quorumlock/quorumlock/internal/testenv/testnet"
 )
 
 func TestReadCountsOnlyReplicasThatCouldTakeOver(t *testing.T) {

@@ -10,7 +10,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/quorumlock/internal/testenv"
-	"github.com/quorumlock/quorumlock/internal/testnet"
+	"github.com/quorumlock/quorumlock/internal/testenv/testnet"
 )
 
 func TestExamineUsesTheDialerOfTheClient(t *testing.T) {

@@ -19,7 +19,7 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/live/resource"
 	"github.com/quorumlock/quorumlock/internal/postgres"
 	"github.com/quorumlock/quorumlock/internal/testenv"
-	"github.com/quorumlock/quorumlock/internal/testnet"
+	"github.com/quorumlock/quorumlock/internal/testenv/testnet"
 )
 
 var (
