@@ -10,7 +10,7 @@ import (
 	"slices"
 	"syscall"
 
-	"github.com/quorumlock/quorumlock/internal/job"
+	"github.com/quorumlock/quorumlock/cmd/redlock/internal/job"
 )
 
 // A producer is the command of redlock write. Reading it yields the command's output, and ends with io.EOF only if the command has
