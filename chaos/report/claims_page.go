@@ -48,9 +48,8 @@ func (r Results) dispute() dispute {
 		{"Redlock", "A client asks five independent instances of Redis, the masters. The client holds the lock if three of them grant it."},
 		{"Lease", "The time after which a lock expires, so that a dead holder cannot keep it. A paused holder does not notice that its lease has ended."},
 		{"Fencing token", "A number that grows with each grant of the lock. The protected resource, such as a database, can refuse old numbers."},
-		{"Safety", "A lock is safe if two clients never work at once, or if the data stays correct even when they do."},
+		{"Bare majority", "Only three of the five masters. A holder has no more than that during a partition, or after a race with another client."},
 		{"Safety margin", "The last part of a lease. The client does not use that part, because its clock may be slow."},
-		{"Availability", "A client gets the lock when it is free. If availability is lost, work has to wait, but no data is damaged."},
 		{"Consensus", "Servers agree on one order of all changes, whatever their clocks do. ZooKeeper and etcd work this way."},
 	}
 	const day = "2006-01-02"
@@ -61,8 +60,7 @@ func (r Results) dispute() dispute {
 	if c := r.Comparison; c != nil {
 		d.Basis += fmt.Sprintf("The other systems ran on %s (commit %s). ", c.Meta.Started.Format(day), c.Meta.Commit)
 	}
-	d.Basis += "A run with damage shows that the damage can happen, but not how often it does. A run without damage is not a proof. " +
-		"The commands need a checkout of the repository."
+	d.Basis += "A run with damage does not show how often the damage happens, and a run without damage is not a proof."
 	return d
 }
 

@@ -148,6 +148,9 @@ func fixtureOf(scenarioCount, faultCount int) (Results, []Story) {
 	return r, stories
 }
 
+// oldHolderFirst is the scenario in which a check of writes alone loses an update.
+const oldHolderFirst = "gc-pause-before-write-of-2"
+
 // comparison returns a run with locks of several systems.
 func comparison() Results {
 	r, _ := fixtureOf(0, 0)

@@ -54,13 +54,11 @@ func (r Results) availabilityTable() [][]string {
 
 // The explanations of the table of availability, and of its last column.
 const (
-	availabilityAbout = "The harness killed some of a lock's servers, and then counted how many attempts of a client got the lock. For the last " +
-		"column, it killed the leader (with Redis, the first master), and measured the time until the next grant. Each of these times is a single " +
-		"measurement, so small differences are noise."
-	failoverAbout = "A lock on one Redis is unavailable until a replica replaces the master. The times marked \"Sentinel\" come from a master with " +
-		"two replicas and three real Sentinels. They include the time that the Sentinels need to detect the failure, which is set by " +
-		"down-after-milliseconds (30000 by default). For the times marked \"detection +\", the harness promoted a replica at once, so " +
-		"add the time that your own system needs to detect a failure."
+	availabilityAbout = "The harness killed servers, and counted how many attempts still got the lock. The last column is one measurement of " +
+		"the time to the next grant after the leader (with Redis, the first master) was killed."
+	failoverAbout = "One Redis grants no lock until a replica replaces it. The times with \"Sentinel\" come from three real Sentinels, " +
+		"whose default for down-after-milliseconds is 30000. For \"detection +\", the harness promoted a replica at once, so add the time that " +
+		"your system needs to detect a failure."
 )
 
 // timeWithoutLock never returns a time that lacks the detection without saying so.

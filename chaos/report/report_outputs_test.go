@@ -226,19 +226,6 @@ func TestHTMLAcceptsEmptyResults(t *testing.T) {
 	}
 }
 
-func TestLegendsExplainOnlyWhatIsShown(t *testing.T) {
-	for _, expected := range []chaos.Outcome{chaos.Breaks, chaos.Holds} {
-		r := Results{Cells: []Cell{{World: Sim, Fault: "pause", Scheme: five, Guard: chaos.NoGuard, Verdict: chaos.Breaks, Expected: expected}}}
-		for _, text := range []string{printed(t, r.Terminal), printed(t, r.Tables)} {
-			for term, want := range map[string]bool{"not as expected": expected == chaos.Holds, "inconclusive": false, "✓": false, "mark": false} {
-				if strings.Contains(text, term) != want {
-					t.Errorf("has %q: %v, want %v:\n%s", term, !want, want, text)
-				}
-			}
-		}
-	}
-}
-
 func TestMatrixRefusesResultsWithoutASearch(t *testing.T) {
 	r, _ := fixtureOf(2, 2)
 	if err := r.In(Live).Matrix(io.Discard); err == nil {

@@ -130,7 +130,7 @@ func TestOutputsClaimOnlyWhatRan(t *testing.T) {
 				t.Fatalf("seed %d: %q without %q", seed, phrase, cells)
 			}
 		}
-		for _, phrase := range []string{"0 of 0", "attempts got the lock", "restarted empty broke"} { // nothing was measured
+		for _, phrase := range []string{"0 of 0", "restarted empty broke"} { // nothing was measured
 			if strings.Contains(text, phrase) {
 				t.Fatalf("seed %d: %q", seed, phrase)
 			}
