@@ -1,3 +1,4 @@
+# Publishes the report of make chaos. To enable it, set the source of GitHub Pages to "GitHub Actions" in the repository's settings.
 name: pages
 
 on:

@@ -23,8 +23,8 @@
 //
 // # Goroutines
 //
-// Steps 1 to 3 run in the caller's goroutine, and never wait for the network. The package starts these
-// goroutines:
+// Steps 1 to 3 run in the caller's goroutine, and never wait for the network. A call of go-redis cannot be interrupted and
+// runs the application's hooks, but the caller must return when its context ends. So the package starts these goroutines:
 //
 //   - A worker for each lane that has work. It also calls the receivers. It ends when its queue is
 //     empty, once it is a second old or [Masters.Close] was called.
