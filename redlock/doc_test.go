@@ -29,7 +29,7 @@ func TestRedlockImportsOnlyGoRedisAndGoMultierror(t *testing.T) {
 		module+"clock", module+"quorum", module+"redlock", module+"redlock/transport", module+"redlock/fence",
 		module+"redlock/diagnosis", module+"redlock/internal/checked", module+"redlock/internal/testhook", module+"redlock/internal/vote",
 		module+"redlock/internal/carried", module+"redlock/internal/lease", module+"redlock/internal/queue", module+"redlock/internal/timer",
-		module+"internal/dial", module+"internal/failover", module+"internal/keyspace")
+		module+"internal/dial", module+"internal/failover", module+"internal/keyspace", module+"internal/manual")
 	found := imports(module+"redlock", module+"redlock/fence")
 	for _, path := range found {
 		if !slices.Contains(allowed, path) {

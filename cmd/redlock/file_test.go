@@ -68,7 +68,7 @@ func TestRunPassesOnTheStatusOfAStaleWrite(t *testing.T) {
 		execute(withToken("9007199254740991"), "read", path).want(t, 0, "first")
 		must(t, input.Close())
 		r := p.wait()
-		r.want(t, exitStale, "a later holder")
+		r.want(t, exitStale, "a holder with a larger token")
 		if strings.Contains(r.stderr, errLost.Error()) != lost {
 			t.Errorf("lost %v: %v", lost, r)
 		}
