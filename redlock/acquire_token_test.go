@@ -165,6 +165,86 @@ func TestAcquireNeedsOneRoundTripWithAWrongClock(t *testing.T) {
 	}
 }
 
+// A master loses the first of two grants. Each grant is by a client with a wrong clock, and so is the one before.
+func TestTokenDoesNotRepeatWhateverTheClientsClocksShow(t *testing.T) {
+	for _, n := range []int{1, 5} {
+		for _, wrong := range []time.Duration{-time.Second, -50 * time.Millisecond, 50 * time.Millisecond, time.Second} {
+			for _, idle := range []bool{false, true} {
+				m := newMemoryMasters(n)
+				own := &driftingClock{Clock: m.clock}
+				var clients [3]*redlock.Client
+				for i := range clients {
+					clients[i] = m.client(t, redlock.WithClock(own))
+					if idle {
+						drop(t, take(t, clients[i], "other"))
+					}
+				}
+				m.clock.Advance(24 * time.Hour)
+				own.gained = wrong
+				grant := func(c *redlock.Client) redlock.Token {
+					m.clock.Advance(time.Millisecond)
+					l := take(t, c, "lock")
+					drop(t, l)
+					return l.Token()
+				}
+				grant(m.client(t))
+				saved, lost := grant(clients[0]), grant(clients[1])
+				for master := range n {
+					m.put("{lock}:fence", fmt.Sprint(saved), master)
+				}
+				if next := grant(clients[2]); next <= lost {
+					t.Errorf("%d masters, clocks wrong by %v, idle %v: token %d after %d", n, wrong, idle, next, lost)
+				}
+			}
+		}
+	}
+}
+
+type driftingClock struct {
+	clock.Clock
+	gained time.Duration
+}
+
+func (c *driftingClock) Now() clock.Reading { return c.Clock.Now().Add(c.gained) }
+
+func TestAcquireNeedsOneRoundTripAfterAnIdleDay(t *testing.T) {
+	m, client := clientInMemory(t)
+	drop(t, take(t, client, "lock"))
+	m.clock.Advance(24 * time.Hour)
+	l := take(t, client, "lock")
+	sent := m.requests(transport.OpAcquire)
+	mustEqual(t, "proposal", sent[len(sent)-1].Token, l.Token())
+	mustEqual(t, "confirmations", len(m.requests(transport.OpConfirm)), 0)
+}
+
+// withoutTime stands for a server that allows TIME only in a script.
+type withoutTime struct{ idleHook }
+
+func (withoutTime) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.ProcessPipelineHook {
+	return func(ctx context.Context, cmds []redis.Cmder) error {
+		for _, cmd := range cmds {
+			if cmd.Name() == "time" {
+				cmd.Args()[0] = "no-time"
+			}
+		}
+		return next(ctx, cmds)
+	}
+}
+
+func TestStartLearnsTheTimeInAScript(t *testing.T) {
+	c := start(t, embedded.Kind, 3, masters.NoPersistence)
+	clients := c.clients()
+	for i, client := range clients {
+		must(t, second(c.masters[i].StepClock(bounded(t), -1900*time.Millisecond)))
+		client.AddHook(withoutTime{})
+	}
+	client := newClient(t, clients)
+	must(t, client.Start(bounded(t)))
+	if age := time.Since(time.UnixMicro(take(t, client, "lock").Token())); age < 1800*time.Millisecond {
+		t.Errorf("the token is only %v old, so it comes from this machine's clock", age)
+	}
+}
+
 func TestConnectLearnsTheTimeOfTheMasters(t *testing.T) {
 	ahead := clock.NewSkewed(clock.System())
 	ahead.Step(transport.Tolerance * 9 / 10) // the masters would accept this time

@@ -75,14 +75,16 @@ func (s *settings) checkTimeout() diagnosis.MasterTimeout {
 	return diagnosis.MasterTimeout(s.masterTimeout)
 }
 
-// learnFrom stores two results of a master's check. One is the master's time, so that the client
-// need not rely on its own wall clock for its first token. The other is whether the master evicts
+// learnFrom stores two results of a master's check. One is the master's time, so that the client's
+// first token needs no confirmation. The other is whether the master evicts
 // keys, which may later explain a lost lock.
 func (c *Client) learnFrom(master int, m MasterHealth) {
 	if !m.Reachable {
 		return
 	}
-	c.core.masters.SetTime(master, time.Now().Add(m.ClockOffset-m.RoundTrip/2))
+	if !slices.ContainsFunc(m.Findings, isUnfit) { // an unfit master may not have shown its time
+		c.core.masters.SetTime(master, time.Now().Add(m.ClockOffset-m.RoundTrip/2))
+	}
 	if i := slices.IndexFunc(m.Findings, func(f Finding) bool { return f.Code == FindingEviction }); i >= 0 {
 		c.core.evictions.Store(master, m.Findings[i])
 	} else {

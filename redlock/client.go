@@ -74,7 +74,8 @@ type Client struct {
 // masters, in any order. A server that is given twice has one vote.
 //
 // New sends nothing to the masters, so call [Client.Start] or [Client.Check] to find out whether
-// they work. New does not change the go-redis clients, and does not depend on their timeouts and
+// they work. Without them, the first lock on several masters takes a further round trip.
+// New does not change the go-redis clients, and does not depend on their timeouts and
 // retries. Close the [Client] first and your go-redis clients last, because the Client may still be
 // using their connections. Errors match ErrInvalid.
 //

@@ -91,6 +91,17 @@ func (l *link) exchange() *exchange {
 // Name implements [transport.Master].
 func (l *link) Name() string { return l.master.name }
 
+// TimeAtStart makes the client begin like one from redlock.Connect, which knows the masters' time. But
+// if the plan sets the client's clock, it begins like one from redlock.New, which is the harder case.
+func (l *link) TimeAtStart() time.Time {
+	for _, f := range l.client.world.plan.Faults {
+		if f.Client == l.client.name && f.setsClientClock() {
+			return time.Time{}
+		}
+	}
+	return l.master.wall()
+}
+
 // Serve implements [transport.Master].
 func (l *link) Serve(q transport.Queue) {
 	if l.client.stopped() {

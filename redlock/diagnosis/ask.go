@@ -18,6 +18,9 @@ type replies struct {
 	rights []rightsTrial
 	keys   []*redis.Cmd // for each of Config.Keys
 	marker *redis.Cmd
+
+	// scriptTime replaces clock on a server that allows TIME only in a script.
+	scriptTime *redis.Cmd
 }
 
 // A clockReading is a reply to TIME.
@@ -70,6 +73,7 @@ func ask(ctx context.Context, server *transport.Redis, client redis.UniversalCli
 	for _, key := range s.Keys { // a server checks the keys of a script even if the script does not touch them
 		r.keys = append(r.keys, pipe.Eval(ctx, "return 1", []string{key}))
 	}
+	r.scriptTime = pipe.Eval(ctx, "return redis.call('TIME')", []string{rightsKey})
 	noteScript := server.ProbeScript(ctx, pipe, rightsKey)
 	cmds, err := pipe.Exec(ctx)
 	r.clock.received = time.Now()

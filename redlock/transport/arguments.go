@@ -91,7 +91,8 @@ func (m *Masters) prepare(r *Request) {
 		r.key = SlotKey(r.Name, int(r.Slot))
 		r.counterKey = CounterKey(r.key)
 	}
-	switch plain := kind == (Kind{}) && r.Ticket == "" && r.Keep == 0 && !r.Strict; {
+	plain := kind == (Kind{}) && r.Ticket == "" && r.Keep == 0 && r.Bound == 0 && !r.Strict
+	switch {
 	case plain && r.Op == OpAcquire: // the token is enough
 	case plain && r.Op == OpRelease:
 		r.action = r.plainRelease()

@@ -43,7 +43,7 @@ func TestScriptNeedsEachRuleForTokens(t *testing.T) {
 	for about, change := range map[string][2]string{
 		"a proposal may be far behind":                   {"proposal < now - TOLERANCE", "false"},
 		"it may be far behind if the lock has a counter": {"proposal < now - TOLERANCE", "counted == 0 and proposal < now - TOLERANCE"},
-		"a proposal may be far ahead":                    {"proposal > now + TOLERANCE", "false"},
+		"a proposal may be far ahead":                    {"proposal > now + TOLERANCE or bound and now < bound", "false"},
 		"a counter that is ahead lives no longer":        {"math.ceil(ahead / 1000)", "0"},
 		"an acquire does not count":                      {"or counted + 1", "or counted"},
 	} {
@@ -59,7 +59,7 @@ func TestScriptNeedsEachRuleForTokens(t *testing.T) {
 func searchTokens(t *testing.T, script string, histories int) (violation string, grants int) {
 	in := newInterpreter(t, script)
 	for seed := range uint64(histories) {
-		h := &history{Rand: rand.New(rand.NewPCG(seed, 0)), interpreter: in, losesCounters: seed%2 == 0}
+		h := &history{Rand: rand.New(rand.NewPCG(seed, 0)), interpreter: in, losesCounters: seed%2 == 0, hidesTime: seed%3 == 0}
 		for range 3 {
 			h.masters = append(h.masters, newLuaMaster(h))
 		}
@@ -86,11 +86,13 @@ type history struct {
 	masters        []*luaMaster
 	client         *redlock.Client
 	elapsed, wrong time.Duration
+	gained         time.Duration // by the client's boot-time clock
 	losesCounters  bool
+	hidesTime      bool // from the client, so that it cannot make up for a wrong script
 }
 
 func (h *history) Now() clock.Reading {
-	return clock.Reading{Wall: epoch.Add(h.elapsed + h.wrong), Boot: h.elapsed}
+	return clock.Reading{Wall: epoch.Add(h.elapsed + h.wrong), Boot: h.elapsed + h.gained}
 }
 
 func (h *history) AfterFunc(time.Duration, func()) func() bool { return func() bool { return true } }
@@ -110,7 +112,7 @@ func (h *history) Read(p []byte) (int, error) {
 func (h *history) oneOf(times ...time.Duration) time.Duration { return times[h.IntN(len(times))] }
 
 func (h *history) fault() {
-	switch m := h.masters[h.IntN(len(h.masters))]; h.IntN(6) {
+	switch m := h.masters[h.IntN(len(h.masters))]; h.IntN(7) {
 	case 0:
 		h.elapsed += h.oneOf(time.Second, time.Minute, redlock.DefaultFenceRetention+time.Millisecond, 2*day)
 	case 1, 2:
@@ -133,6 +135,8 @@ func (h *history) fault() {
 		}
 	case 5:
 		h.client = nil
+	case 6:
+		h.gained += h.oneOf(time.Second, day)
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/quorumlock/clock"
+	"github.com/quorumlock/quorumlock/quorum"
 	"github.com/quorumlock/quorumlock/redlock/internal/checked"
 )
 
@@ -13,18 +14,29 @@ import (
 // scripts/grant.lua has the same number.
 const Tolerance = 2 * time.Second
 
+const (
+	// maxLead is how far an old estimate may have drifted ahead of the masters' clocks.
+	maxLead = 10 * time.Millisecond
+
+	// trustTime is how long an estimate is recent. A clock that is 1 % fast gains maxLead in this time.
+	trustTime = 100 * maxLead
+)
+
 // masterTime estimates the masters' wall clocks from the times in their replies. Between replies it
 // follows the client's boot-time clock, so the client's own wall clock does not matter.
 type masterTime struct {
 	// median is the median of the known offsets, or 0 if none is known.
 	median atomic.Int64
 
-	// mu guards offsets.
+	// mu guards the fields below.
 	mu checked.Mutex
 
 	// offsets has, for each master, its wall clock minus the client's boot-time clock, in
 	// microseconds. An offset is 0 until that master has shown its time.
 	offsets []int64
+
+	// trustedUntil has, for each master, the boot time at which its offset is no longer recent.
+	trustedUntil []time.Duration
 }
 
 // learn updates the estimate of a master's clock from one reply. That clock showed the time shown
@@ -37,6 +49,7 @@ func (t *masterTime) learn(master int, shown int64, sent, received time.Duration
 	least, most := shown-received.Microseconds(), shown-sent.Microseconds()
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	t.trustedUntil[master] = received + trustTime
 	if least <= t.offsets[master] && t.offsets[master] <= most {
 		return
 	}
@@ -45,6 +58,29 @@ func (t *masterTime) learn(master int, shown int64, sent, received time.Duration
 	if slices.Sort(known); len(known) > 0 {
 		t.median.Store(known[(len(known)-1)/2])
 	}
+}
+
+// bound returns the [Request.Bound] for an acquire with this proposal, or 0 if it needs none.
+//
+// While a client is idle, its clock drifts, and [Tolerance] would let it put the counters 2 s ahead.
+// So an old estimate comes with the least time that a master must show if the estimate is still right.
+func (t *masterTime) bound(proposal Token, now time.Duration) Token {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	median := t.median.Load()
+	recent, skew := 0, int64(0)
+	for master, offset := range t.offsets {
+		if now < t.trustedUntil[master] {
+			recent++
+		}
+		if behind := median - offset; behind <= Tolerance.Microseconds() {
+			skew = max(skew, behind)
+		}
+	}
+	if median == 0 || recent >= quorum.Majority(len(t.offsets)) {
+		return 0
+	}
+	return max(proposal-skew-maxLead.Microseconds(), 0)
 }
 
 // Time estimates the median of the masters' clocks at the moment now, in microseconds. Until a

@@ -32,11 +32,25 @@ func TestTimeIsTheMedianOfTheMastersThatHaveAnswered(t *testing.T) {
 // with that offset shows a time from 1100 to 1200 µs.
 func TestLearnKeepsAnOffsetThatFitsAndElseTakesTheSmallest(t *testing.T) {
 	for shown, want := range map[int64]int64{1099: 899, 1100: 1000, 1200: 1000, 1201: 1001} {
-		known := masterTime{offsets: make([]int64, 1)}
+		known := masterTime{offsets: make([]int64, 1), trustedUntil: make([]time.Duration, 1)}
 		known.learn(0, 1000, 0, 0)
 		known.learn(0, shown, 100*time.Microsecond, 200*time.Microsecond)
 		if got := known.median.Load(); got != want {
 			t.Errorf("after a reply with %d µs, the offset is %d µs, want %d µs", shown, got, want)
+		}
+	}
+}
+
+// The masters' clocks are 0 s, 0.5 s and an hour behind the median.
+func TestBoundOfAnOldEstimateAllowsForTheSkewOfTheMasters(t *testing.T) {
+	c := clock.NewVirtual(time.Unix(1000, 0))
+	masters := NewMasters(make([]Master, 5), c)
+	for master, behind := range []time.Duration{0, 0, 0, time.Second / 2, time.Hour} {
+		masters.SetTime(master, time.Unix(9000, 0).Add(-behind))
+	}
+	for idle, want := range map[time.Duration]Token{trustTime - 1: 0, trustTime: 9e9 - 510e3} {
+		if got := masters.time.bound(9e9, c.Now().Boot+idle); got != want {
+			t.Errorf("after %v, the bound is %d, want %d", idle, got, want)
 		}
 	}
 }

@@ -1,6 +1,10 @@
 package vote
 
-import "github.com/quorumlock/quorumlock/redlock/transport"
+import (
+	"cmp"
+
+	"github.com/quorumlock/quorumlock/redlock/transport"
+)
 
 // counters is a summary of the counters in the masters' replies, from which the client chooses the
 // token. It ignores the replies after the one that has completed the quorum.
@@ -15,12 +19,18 @@ type counters struct {
 	// is far from the token that the client has proposed reports its own time instead, and that
 	// counter is left out here.
 	plausible transport.Token
+
+	// earliest is the smallest time in the replies.
+	earliest int64
 }
 
 // add notes the counter in a reply. proposal is the token that the request has proposed.
 func (c *counters) add(r *Reply, proposal transport.Token) {
 	if c.seen && r.Token != c.largest {
 		c.differ = true
+	}
+	if !c.seen || r.Time < c.earliest {
+		c.earliest = r.Time
 	}
 	c.seen, c.largest = true, max(c.largest, r.Token)
 	replacedProposal := r.Token == r.Time && r.Token != proposal
@@ -59,17 +69,26 @@ const (
 // Either way, each master of some quorum has had the attempt's key and a counter equal to the token
 // at the same time. So every later token is larger (tokens.md, "The proof").
 func ChooseToken(b *Ballot) Step {
-	switch c := b.counters; {
+	c := b.counters
+	// If all masters have replaced the proposal, the clocks near the earliest one count as right.
+	plausible := cmp.Or(c.plausible, c.earliest+transport.Tolerance.Microseconds())
+	proposal := b.request.Token // 0 asks the masters to count without a clock
+	onlyAddedOne := 0 < proposal && proposal < c.largest && c.largest < c.earliest
+	switch {
 	case !b.Won():
 		return Step{Action: Fail}
 	// The masters lost their counters between a grant and a repetition of its request.
 	case c.largest <= 0:
 		return Step{Action: Confirm, Token: 1}
+	// The client's clock has fallen behind. A master that loses this grant would count to the same
+	// number again, but its time does not repeat. Readers share an old token on purpose.
+	case onlyAddedOne && !b.request.Shared:
+		return Step{Action: Confirm, Token: c.earliest}
 	case !c.differ:
 		return Step{Action: Accept, Token: c.largest}
 	// The largest counter comes from a wrong clock, so first try to keep it out of the token.
-	case 0 < c.plausible && c.plausible < c.largest:
-		return Step{Action: Confirm, Token: c.plausible, Hurry: true}
+	case plausible < c.largest:
+		return Step{Action: Confirm, Token: plausible, Hurry: true}
 	default:
 		return Step{Action: Confirm, Token: c.largest}
 	}

@@ -91,6 +91,16 @@ func TestChooseTokenAcceptsOnlyEqualCounters(t *testing.T) {
 	})
 }
 
+func TestChooseTokenOfANewClientAvoidsAClockThatIsFarAhead(t *testing.T) {
+	b := NewBallot(&transport.Request{Token: 1}, 3, make([]Vote, 5))
+	for master, shown := range []int64{5e6, 9e12, 6e6} {
+		NoChoice{}.Count(&b, Reply{Master: master, Reply: transport.Reply{Token: shown, Time: shown}})
+	}
+	if got, want := ChooseToken(&b), (Step{Confirm, 7e6, true}); got != want {
+		t.Errorf("got %+v, want %+v", got, want)
+	}
+}
+
 func TestAfterConfirmNeedsAQuorum(t *testing.T) {
 	check(t, func(w string) Step { return AfterConfirm(plain(transport.OpConfirm, w)) }, map[string]Step{
 		"a9 d5 d5 d5":    {Accept, 5, false},

@@ -171,7 +171,7 @@ func (r readers) enter(list readerList, token, counted transport.Token) reply {
 		return r.refusal(r.key)
 	}
 	list.setToken(token)
-	onlySkippedTokens := counted < r.Bound
+	onlySkippedTokens := r.Op != transport.OpAcquire && counted < r.Bound
 	list.marked = list.admits(token, counted) || onlySkippedTokens
 	if end := r.time().Add(r.TTL); end.After(list.ownEnd) {
 		list.ownEnd = end

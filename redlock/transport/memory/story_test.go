@@ -168,6 +168,7 @@ func (s story) request(t *rapid.T, strict bool) transport.Request {
 		return r
 	case transport.OpAcquire:
 		r.Ticket, r.Joins = pick(t, "", ticket), r.Shared && pick(t, false, false, true)
+		r.Bound = pick(t, 0, 0, s.now.UnixMicro(), s.now.UnixMicro()+1)
 	case transport.OpExtend:
 		r.Short = pick(t, false, true)
 	}

@@ -46,8 +46,8 @@ if now then -- a batch with a token has the time
   end
 
   -- next_counter counts a grant. This master's clock replaces a proposal that is far from it, so the result is above all expired counters.
-  function next_counter(counted, proposal)
-    local far = proposal < now - TOLERANCE or proposal > now + TOLERANCE
+  function next_counter(counted, proposal, bound)
+    local far = proposal < now - TOLERANCE or proposal > now + TOLERANCE or bound and now < bound
     if far and proposal > 0 then proposal = now end
     return proposal > counted and proposal or counted + 1
   end
@@ -78,7 +78,7 @@ if now then -- a batch with a token has the time
     if bad then return bad end
     if holder == r.value then return whole(counted) end -- the same request again
 
-    local done, failed = set_counter(r, next_counter(counted, r.token))
+    local done, failed = set_counter(r, next_counter(counted, r.token, r.bound))
     return failed or set(r.key, r.value, 'PX', r.lease) or done
   end
 
