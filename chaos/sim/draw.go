@@ -3,10 +3,12 @@ package sim
 import (
 	"math/bits"
 	"math/rand/v2"
+	"slices"
 	"strconv"
 	"time"
 
 	"github.com/quorumlock/quorumlock/chaos"
+	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
 // Draw returns the random plan of a seed. If the cell has no workload, the plan has a random one.
@@ -31,6 +33,9 @@ func (c Cell) draw(d randSource) Plan {
 	b := &planBuilder{d, c.Scheme.Masters, c.Scheme.Quorum(), &p}
 	p.Work = b.work(c.Scheme)
 	c.Fault.Draw(b)
+	if len(p.Faults) > 0 && !c.Fault.Progress && d.IntN(4) == 0 {
+		b.setClientClocks()
+	}
 	return p
 }
 
@@ -55,8 +60,30 @@ func (b *planBuilder) add(fault, node string, amount time.Duration) {
 	})
 }
 
+// setClientClocks makes each client's wall clock wrong by up to 2 s, which a master would accept as
+// the time. No lock may depend on that clock.
+func (b *planBuilder) setClientClocks() {
+	for client := 1; client <= b.plan.Clients; client++ {
+		wrong := b.upTo(transport.Tolerance)
+		if b.IntN(2) == 0 {
+			wrong = -wrong
+		}
+		b.plan.Faults = append(b.plan.Faults, Injection{Client: strconv.Itoa(client), At: atStart, Fault: "client-clock", Amount: wrong})
+	}
+}
+
 // master returns a master that the scheme uses.
 func (b *planBuilder) master() string { return string(rune('A' + b.IntN(b.masters))) }
+
+// sharedMaster returns one of the masters that the fewest clients are cut off from. The plan must
+// have only cuts so far.
+func (b *planBuilder) sharedMaster() string {
+	faults := make([]int, b.masters)
+	for _, f := range b.plan.Faults {
+		faults[f.Master[0]-'A']++
+	}
+	return string(rune('A' + slices.Index(faults, slices.Min(faults))))
+}
 
 // addOnAllMasters adds a fault of each master, all before the same step.
 func (b *planBuilder) addOnAllMasters(fault string, amount time.Duration) {

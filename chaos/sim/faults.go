@@ -107,7 +107,8 @@ func (w *World) inject(c *client, index int, before string) {
 		return // ParsePlan has checked the name
 	}
 	for _, other := range w.clients {
-		w.faultApplied = w.faultApplied || other.inside || other.asking || i.At > 0 && !other.done
+		mayMeetLater := i.At > 0 && !other.done && !i.setsClientClock()
+		w.faultApplied = w.faultApplied || other.inside || other.asking || mayMeetLater
 	}
 	e := chaos.Event{Actor: c.name, Kind: chaos.Began, Fault: kind.kind}
 	if i.Master == "" {

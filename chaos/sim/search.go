@@ -153,7 +153,9 @@ func (r *Runner) searchNeighbors(scheme chaos.Scheme, plan Plan, atLeast int) *P
 			}
 			p.Faults = slices.Clone(plan.Faults)
 			for i := range p.Faults {
-				p.Faults[i].Step = max(p.Faults[i].Step-earlier, 1)
+				if p.Faults[i].Step > 0 {
+					p.Faults[i].Step = max(p.Faults[i].Step-earlier, 1)
+				}
 			}
 			if r.Run(scheme, p, nil).severity() >= atLeast {
 				return &p
