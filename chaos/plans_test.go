@@ -1,0 +1,253 @@
+package chaos_test
+
+// The generators of properties_test.go.
+
+import (
+	"slices"
+	"strconv"
+	"time"
+
+	"pgregory.net/rapid"
+
+	"github.com/quorumlock/quorumlock/chaos"
+	"github.com/quorumlock/quorumlock/chaos/sim"
+)
+
+// masterFaults says whether one plan may have both a wrong clock on a master and a loss of data.
+type masterFaults bool
+
+const wrongClockOrLostData, wrongClockAndLostData masterFaults = false, true
+
+// plans has clients that each take the lock, read a counter, work, and write the next number. They
+// suffer pauses, late packets, partitions, and wrong clocks of their own.
+func plans(scheme string, guard chaos.Guard, allowed masterFaults) *rapid.Generator[sim.Plan] {
+	masters := rapid.Just("A")
+	if scheme == fiveMasters {
+		masters = rapid.SampledFrom([]string{"C", "C", "C", "A", "B", "D", "E"}) // see onlyCInCommon
+	}
+	return rapid.Custom(func(t *rapid.T) sim.Plan {
+		plan := sim.Plan{
+			Scheme: scheme, Waits: true, Fault: "any", Guard: guard, Workload: chaos.Counter, Work: work,
+			Clients: rapid.IntRange(2, 3).Draw(t, "clients"),
+			Rounds:  rapid.IntRange(1, 3).Draw(t, "rounds"),
+			Seed:    rapid.Uint64Max(1000).Draw(t, "network"),
+			Faults:  rapid.SliceOfN(delays(masters), 0, 5).Draw(t, "delays"),
+		}
+		if rapid.IntRange(1, 3).Draw(t, "aimed if 3") == 3 {
+			aimAtEqualTokens(t, &plan, allowed)
+			return plan
+		}
+		// add draws up to so many groups of faults, and reports whether it has drawn any.
+		add := func(label string, most int, faults *rapid.Generator[[]sim.Injection]) bool {
+			groups := rapid.SliceOfN(faults, 0, most).Draw(t, label)
+			plan.Faults = append(plan.Faults, slices.Concat(groups...)...)
+			return len(groups) > 0
+		}
+		if scheme == fiveMasters {
+			add("partition", 1, rapid.OneOf(rapid.Just(onlyCInCommon(plan.Clients)), partitions))
+		}
+		add("clocks of clients", 3, wrongClientClocks)
+		losesData := add("losses", 2, losses(masters))
+		if !losesData || allowed == wrongClockAndLostData {
+			add("clocks of masters", 2, wrongMasterClocks(masters))
+		}
+		return plan
+	})
+}
+
+const work = sim.TTL / 2
+
+// aimAtEqualTokens adds the steps by which a token can repeat, because independent faults take them in
+// fewer than one of a thousand plans. Client 1 has the lock while a clock is ahead, which may leave the
+// counter ahead. Then a master loses the grant of client 2, which has yet to write.
+func aimAtEqualTokens(t *rapid.T, plan *sim.Plan, allowed masterFaults) {
+	add := func(fault ...sim.Injection) { plan.Faults = append(plan.Faults, fault...) }
+	master := "A"
+	if plan.Scheme == fiveMasters {
+		master = "C"
+		add(onlyCInCommon(plan.Clients)...)
+	}
+	plan.Rounds++
+
+	ahead := between(1500*time.Millisecond, 5*time.Second).Draw(t, "ahead")
+	if allowed == wrongClockAndLostData {
+		add(sim.Injection{Client: "1", At: beforeFirstRequest, Fault: "clock", Master: master, Amount: ahead})
+		add(sim.Injection{Client: "1", BeforeWrite: true, Fault: "clock", Master: master, Amount: -ahead})
+	}
+	add(sim.Injection{Client: "1", At: beforeFirstRequest, Fault: "client-clock", Amount: ahead})
+
+	add(sim.Injection{Client: "2", BeforeWrite: true, Fault: "forget", Master: master, Amount: between(work+work/20, 2*work).Draw(t, "lag")})
+	add(sim.Injection{Client: "2", BeforeWrite: true, Fault: "pause", Amount: between(work, 2*sim.TTL).Draw(t, "pause")})
+}
+
+var amounts = rapid.OneOf(between(sim.TTL/2, 4*sim.TTL), between(time.Millisecond, 15*time.Minute))
+
+// atAnyStep puts a fault before a step of client 1 or 2.
+func atAnyStep(t *rapid.T, fault sim.Injection) sim.Injection {
+	fault.Client = rapid.SampledFrom([]string{"1", "2"}).Draw(t, "client")
+	fault.Step = rapid.IntRange(0, 40).Draw(t, "step")
+	fault.BeforeWrite = fault.Step == 0
+	return fault
+}
+
+func delays(masters *rapid.Generator[string]) *rapid.Generator[sim.Injection] {
+	return rapid.Custom(func(t *rapid.T) sim.Injection {
+		master, amount := masters.Draw(t, "master"), amounts.Draw(t, "amount")
+		return atAnyStep(t, rapid.SampledFrom([]sim.Injection{
+			{Fault: "pause", Amount: amount},
+			{Fault: "late-write", Amount: amount},
+			{Fault: "restart", Master: master}, // killed, and back with its data
+			{Fault: "late-request", Master: master, Amount: amount},
+			{Fault: "late-reply", Master: master, Amount: amount},
+			{Fault: "hang", Master: master, Amount: amount},
+		}).Draw(t, "kind"))
+	})
+}
+
+// wrongClientClocks has a clock that is wrong from the start, jumps later, or runs slowly.
+var wrongClientClocks = rapid.Custom(func(t *rapid.T) []sim.Injection {
+	amount := rapid.OneOf(between(time.Second, 2*time.Second), amounts).Draw(t, "amount")
+	fault := atAnyStep(t, rapid.SampledFrom([]sim.Injection{
+		{Fault: "client-clock", Amount: amount},
+		{Fault: "client-clock", Amount: -amount},
+		{Fault: "slow", Amount: min(amount, 4*sim.TTL)},
+	}).Draw(t, "kind"))
+	if later := rapid.IntRange(1, 3).Draw(t, "later if 3") == 3; !later {
+		fault.At, fault.Step, fault.BeforeWrite = beforeFirstRequest, 0, false
+	}
+	return []sim.Injection{fault}
+})
+
+// wrongMasterClocks has a clock that jumps, or that is ahead from the start and is corrected.
+func wrongMasterClocks(masters *rapid.Generator[string]) *rapid.Generator[[]sim.Injection] {
+	return rapid.Custom(func(t *rapid.T) []sim.Injection {
+		master := masters.Draw(t, "master")
+		amount := rapid.OneOf(rapid.Just(5*time.Second), amounts).Draw(t, "amount")
+		if rapid.Bool().Draw(t, "is corrected") {
+			return []sim.Injection{
+				{Client: "1", Fault: "clock", Master: master, Amount: amount, At: beforeFirstRequest},
+				{Client: "1", Fault: "clock", Master: master, Amount: -amount, At: between(work/2, 2*work).Draw(t, "moment")},
+			}
+		}
+		amount = rapid.SampledFrom([]time.Duration{-amount, amount}).Draw(t, "step of the clock")
+		return []sim.Injection{atAnyStep(t, sim.Injection{Fault: "clock", Master: master, Amount: amount})}
+	})
+}
+
+// losses has a master that loses all its data, or its latest writes.
+func losses(masters *rapid.Generator[string]) *rapid.Generator[[]sim.Injection] {
+	return rapid.Custom(func(t *rapid.T) []sim.Injection {
+		master := masters.Draw(t, "master")
+		lag := between(time.Millisecond, 2*work).Draw(t, "lag")
+		loss := atAnyStep(t, rapid.SampledFrom([]sim.Injection{
+			{Fault: "forget", Master: master, Amount: lag}, // a failover
+			{Fault: "power-loss", Master: master, Amount: lag},
+			{Fault: "amnesia", Master: master}, // killed, and back without its data
+			{Fault: "evict", Master: master},
+		}).Draw(t, "kind"))
+		return []sim.Injection{loss}
+	})
+}
+
+// onlyCInCommon lets client 1 reach the masters A, B and C, and the other clients C, D and E.
+func onlyCInCommon(clients int) (cuts []sim.Injection) {
+	for i, masters := range []string{"DE", "AB", "AB"}[:clients] {
+		for _, master := range masters {
+			cuts = append(cuts, sim.Injection{Client: strconv.Itoa(i + 1), Step: 1, Fault: "cut", Master: string(master)})
+		}
+	}
+	return cuts
+}
+
+// partitions cuts clients 1 and 2 off from different masters, so that each keeps a large majority, a bare one, or none.
+var partitions = rapid.Custom(func(t *rapid.T) (all []sim.Injection) {
+	masters := rapid.Permutation([]string{"A", "B", "C", "D", "E"}).Draw(t, "masters")
+	at := rapid.OneOf(rapid.Just(beforeFirstRequest), between(time.Millisecond, sim.TTL)).Draw(t, "moment")
+	amount := between(sim.TTL/2, 4*sim.TTL).Draw(t, "amount")
+	for _, client := range []string{"1", "2"} {
+		cut := rapid.IntRange(1, min(3, len(masters))).Draw(t, "cut off")
+		for _, master := range masters[:cut] {
+			all = append(all, sim.Injection{Client: client, Fault: "drop", Master: master, At: at, Amount: amount})
+		}
+		masters = masters[cut:]
+	}
+	return all
+})
+
+// plansWithinAssumptions has what Redlock assumes: masters keep their data, no clock jumps during a lease, and a holder stops its work
+// when its lease ends. The clocks may show any time, and the network may do anything to the packets of the lock. The clients of
+// redlock-watchdog extend their leases while they work.
+var plansWithinAssumptions = rapid.Custom(func(t *rapid.T) sim.Plan {
+	plan := sim.Plan{
+		Scheme: rapid.SampledFrom([]string{fiveMasters, "redlock-watchdog", oneRedis}).Draw(t, "scheme"),
+		Waits:  true, Fault: "any", Guard: chaos.NoGuard, Workload: chaos.Counter,
+		Clients: 3, Rounds: rapid.IntRange(1, 2).Draw(t, "rounds"),
+		Work:   rapid.SampledFrom([]time.Duration{sim.TTL / 10, sim.TTL / 2, endsInTheMargin, 2 * sim.TTL}).Draw(t, "work"),
+		Seed:   rapid.Uint64Max(1000).Draw(t, "network"),
+		Faults: rapid.SliceOfN(toleratedFaults, 0, 12).Draw(t, "faults"),
+	}
+	if hasOutage := rapid.IntRange(1, 3).Draw(t, "outage if 3") == 3; hasOutage {
+		plan.Scheme, plan.Work = "redlock-watchdog", 2*sim.TTL
+		plan.Faults = append(plan.Faults, outages.Draw(t, "outage")...)
+	}
+	return plan
+})
+
+// endsInTheMargin is work that ends in the last 6 ms of a lease, which a client must leave unused because clocks drift. The acquisition and
+// the read before the work take 2 to 6 ms.
+const endsInTheMargin = sim.TTL - 8*time.Millisecond
+
+// outages cuts client 1 off from the masters while it extends its lease. A wrong extension lets another client in only if the next
+// extension fails, and independent faults almost never cause that.
+var outages = rapid.Custom(func(t *rapid.T) (all []sim.Injection) {
+	add := func(client, fault string, masters []string, at, amount time.Duration) {
+		for _, master := range masters {
+			all = append(all, sim.Injection{Client: client, Fault: fault, Master: master, At: at, Amount: amount})
+		}
+	}
+	masters := rapid.Permutation([]string{"A", "B", "C", "D", "E"}).Draw(t, "masters")
+	majority := func() []string { return masters[:rapid.IntRange(3, 5).Draw(t, "majority")] }
+	moment := between(sim.TTL/2, sim.TTL).Draw(t, "moment")
+
+	// Until the moment, a partition gives client 1 the lock on only three masters. The other two have no key, or that of a rival.
+	add("1", "drop", masters[3:], beforeFirstRequest, moment)
+	add("2", "drop", majority(), beforeFirstRequest, moment)
+	add("3", "drop", majority(), beforeFirstRequest, moment)
+
+	// The next extension gets slow replies, or it reaches only three masters, of which two refuse it.
+	if rapid.Bool().Draw(t, "slow") {
+		add("1", "late-reply", masters, moment, between(sim.TTL/20, sim.TTL/2).Draw(t, "delay"))
+	} else {
+		add("1", "drop", masters[:2], moment, 4*sim.TTL)
+	}
+
+	// The client extends every third of a lease, so this cut begins before the extension after that one.
+	add("1", "drop", majority(), moment+sim.TTL/3, 4*sim.TTL)
+	return all
+})
+
+const beforeFirstRequest = time.Nanosecond
+
+var toleratedFaults = rapid.Custom(func(t *rapid.T) sim.Injection {
+	master := rapid.SampledFrom([]string{"A", "B", "C", "D", "E"}).Draw(t, "master")
+	amount := between(sim.TTL/2, 4*sim.TTL).Draw(t, "amount")
+	step := rapid.IntRange(1, 30).Draw(t, "step")
+	fault := rapid.SampledFrom([]sim.Injection{
+		{Fault: "drop", Master: master, Amount: amount, At: beforeFirstRequest}, // a partition
+		{Fault: "clock", Master: master, Amount: 1000 * amount, At: beforeFirstRequest},
+		{Fault: "client-clock", Amount: 1000 * amount, At: beforeFirstRequest},
+		{Fault: "drop", Master: master, Amount: amount, Step: step},
+		{Fault: "late-request", Master: master, Amount: amount, Step: step},
+		{Fault: "late-reply", Master: master, Amount: amount, Step: step},
+		{Fault: "hang", Master: master, Amount: amount, Step: step},
+		{Fault: "restart", Master: master, Step: step},
+		{Fault: "crash", Step: step},
+	}).Draw(t, "kind")
+	fault.Client = rapid.SampledFrom([]string{"1", "2", "3"}).Draw(t, "client")
+	return fault
+})
+
+func between(least, most time.Duration) *rapid.Generator[time.Duration] {
+	milliseconds := rapid.Int64Range(least.Milliseconds(), most.Milliseconds())
+	return rapid.Map(milliseconds, func(n int64) time.Duration { return time.Duration(n) * time.Millisecond })
+}
