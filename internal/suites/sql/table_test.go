@@ -3,6 +3,7 @@ package sql_test
 import (
 	"cmp"
 	"context"
+	"database/sql"
 	"errors"
 	"fmt"
 	"os"
@@ -114,6 +115,7 @@ func testTable(t *testing.T, tokens fence.Table, setups ...setup) {
 			"keeps similar names apart":                    keepsNamesApart,
 			"orders readers and writers":                   ordersReadersAndWriters,
 			"shows a successor all that it has waited for": showsSuccessorAllWrites,
+			"loses no update with equal tokens":            losesNoUpdateWithEqualTokens,
 			"says what to run for a wrong table":           explainsWrongTable,
 			"uses the tables of earlier releases":          usesTablesOfReleases,
 			"uses other tables that are safe":              usesOtherSafeTables,
@@ -216,6 +218,40 @@ func ordersReadersAndWriters(d tokenTable) {
 	next, nextToken := d.holder(d.ctx, "a")
 	must(d, d.guardAndCommit(next))
 	d.wantStale(d.guardAndCommit(reader), readerToken, nextToken)
+}
+
+// Two holders with one token each add 1 in a single transaction. The first time, the lock has no row. The
+// second time, its row has the token already.
+func losesNoUpdateWithEqualTokens(d tokenTable) {
+	ctx := withLocks(d.ctx, 33, "a")
+	read := func(tx *sql.Tx) (total int, err error) {
+		if err := d.tokens.Guard(ctx, tx); err != nil {
+			return 0, err
+		}
+		err = tx.QueryRowContext(ctx, `SELECT total FROM invoice WHERE id = 1`).Scan(&total)
+		return total, err
+	}
+	for range 2 {
+		first, second := d.begin(false), d.begin(false)
+		before, err := read(first)
+		must(d, err)
+		var after int
+		var refusal error
+		var reading sync.WaitGroup
+		reading.Go(func() { after, refusal = read(second) })
+		d.awaitWaitingTransaction()
+		_, err = first.ExecContext(ctx, fmt.Sprintf(`UPDATE invoice SET total = %d WHERE id = 1`, before+1))
+		must(d, err)
+		must(d, first.Commit())
+		reading.Wait()
+		switch {
+		case d.snapshots && !isConflict(refusal):
+			d.Errorf("the second holder has read %d, %v; want a conflict", after, refusal)
+		case !d.snapshots && (refusal != nil || after != before+1):
+			d.Errorf("the second holder has read %d, %v; want %d", after, refusal, before+1)
+		}
+		must(d, second.Rollback())
+	}
 }
 
 // The paused holder's token is in the row before its transaction begins, so that its guard has nothing to
