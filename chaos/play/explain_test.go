@@ -17,7 +17,7 @@ import (
 func eachCell(t *testing.T, test func(*testing.T, overview.Row, *Run)) {
 	for _, row := range overview.Rows() {
 		for _, column := range overview.Columns() {
-			names := fmt.Sprintf("%s,%s,%s", row.Scenario, column.Scheme, row.Guard(column))
+			names := fmt.Sprintf("%s,%s,%s", row.Scenario, column.Scheme, column.Guard)
 			t.Run(names, func(t *testing.T) { test(t, row, open(t, "#play="+names)) })
 		}
 	}

@@ -41,7 +41,7 @@ func contains(t *testing.T, text string, parts ...string) {
 	}
 }
 
-// The path of the page, the cure for stand-ins, the pointer to the formulas and the prompt take the other four of 24 lines.
+// The path of the page, the cure for stand-ins, the pointer to the formulas and the prompt take the other four of 30 lines.
 func TestTerminalSumsUpACompleteRunOnOneScreen(t *testing.T) {
 	for _, nodes := range []string{"", standInNodes} { // on a Mac, stand-ins play the scenarios with clocks
 		r := overviewRun()
@@ -53,8 +53,8 @@ func TestTerminalSumsUpACompleteRunOnOneScreen(t *testing.T) {
 		if slices.ContainsFunc(lines, func(line string) bool { return utf8.RuneCountInString(line) > len("\n")+80 }) {
 			t.Errorf("a line has more than 80 columns:\n%s", text)
 		}
-		screen := sentences(lines[max(len(lines)-20, 0):]...)
-		contains(t, screen, r.overview().Title, sentences(r.answer()...))
+		screen := sentences(lines[max(len(lines)-26, 0):]...)
+		contains(t, screen, append(r.answer(), r.overview().Title)...)
 		contains(t, sentences(text), "all as expected")
 	}
 }

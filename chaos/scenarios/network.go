@@ -139,8 +139,8 @@ var serverDown = chaos.Scenario{
 	About:  "one master is killed; locking goes on if the others are a quorum, and otherwise stops until the master is back",
 	TTL:    lease * 5,
 	Expect: map[string]chaos.Expectation{
-		"redlock-one": {chaos.NoGuard: chaos.Holds, chaos.GuardReadsWrites: chaos.Holds},
-		"redlock":     {chaos.NoGuard: chaos.Holds, chaos.GuardReadsWrites: chaos.Holds},
+		"redlock-one": {chaos.NoGuard: chaos.Holds, chaos.GuardReadsWrites: chaos.Holds, chaos.GuardCAS: chaos.Holds},
+		"redlock":     {chaos.NoGuard: chaos.Holds, chaos.GuardReadsWrites: chaos.Holds, chaos.GuardCAS: chaos.Holds},
 	},
 	Play: func(s *chaos.Script) {
 		one, two := s.Client(1), s.Client(2)

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/quorumlock/quorumlock/chaos"
+	"github.com/quorumlock/quorumlock/chaos/internal/overview"
 	"github.com/quorumlock/quorumlock/chaos/live"
 	"github.com/quorumlock/quorumlock/chaos/live/resource"
 	"github.com/quorumlock/quorumlock/chaos/scenarios"
@@ -58,7 +59,8 @@ func (sel selection) cells() (runs []live.Run, err error) {
 		for _, scheme := range locks {
 			scenario, _ := withResized(scenario, scheme)
 			for _, guard := range scenario.Guards(scheme.Name) {
-				if slices.Contains(guards, guard) && !sel.leavesOut(scenario.Expect[scheme.Name], guard) {
+				needed := overview.Has(scenario.Name, scheme.Base(), guard) || !sel.leavesOut(scenario.Expect[scheme.Name], guard)
+				if needed && slices.Contains(guards, guard) {
 					r := sel.runOf(nil, scheme)
 					r.Scenario, r.Guard = scenario, guard
 					r.Scenario.TTL = max(scenario.TTL, sel.externalLock(scheme.Name).minTTL)

@@ -14,8 +14,8 @@ func TestScenariosPlayEveryCell(t *testing.T) {
 		scenario, err := scenarios.ByName(row.Scenario)
 		testenv.NoError(t, err)
 		for _, column := range overview.Columns() {
-			if !slices.Contains(scenario.Guards(column.Scheme), row.Guard(column)) {
-				t.Errorf("%s is not played with %s and %s", row.Scenario, column.Scheme, row.Guard(column).Label())
+			if !slices.Contains(scenario.Guards(column.Scheme), column.Guard) {
+				t.Errorf("%s is not played with %s and %s", row.Scenario, column.Scheme, column.Guard.Label())
 			}
 		}
 	}

@@ -21,6 +21,8 @@ import (
 type search struct {
 	faults []string
 	counts func(sim.Plan, chaos.History) bool // nil if every run counts
+
+	onlyLostUpdates bool // a wrong token is not enough
 }
 
 var searches = map[string]search{
@@ -68,7 +70,9 @@ func (s search) damage(t *testing.T, lock string, guard chaos.Guard, seeds uint6
 			if run.Verdict.Outcome == chaos.Inconclusive || s.counts != nil && !s.counts(plan, run.History) {
 				continue
 			}
-			if v := run.Verdict; v.Corruptions > 0 || guard.UsesTokens() && v.TokenFaults > 0 {
+			v := run.Verdict
+			anyDamage := v.Corruptions > 0 || guard.UsesTokens() && v.TokenFaults > 0
+			if v.LostUpdates > 0 || anyDamage && !s.onlyLostUpdates {
 				return plan.String()
 			}
 			reached++
@@ -94,20 +98,26 @@ func scriptDamages(t *testing.T, name, lock string, guard chaos.Guard) bool {
 const safeSeeds, untilFound = 1000, 20000
 
 func TestSearchAgreesWithEveryCell(t *testing.T) {
-	for _, row := range overview.Rows() {
-		for _, column := range overview.Columns() {
-			guard := row.Guard(column)
-			t.Run(row.Scenario+"/"+column.Scheme+"/"+string(guard), func(t *testing.T) {
-				search := searches[row.Scenario]
-				if scriptDamages(t, row.Scenario, column.Scheme, guard) {
-					if search.damage(t, column.Scheme, guard, untilFound) == "" {
-						t.Error("the script loses an update, but the search finds no damage")
-					}
-				} else if plan := search.damage(t, column.Scheme, guard, safeSeeds); plan != "" {
-					t.Errorf("the cell says safe, but the data takes damage in make replay PLAN='%s'", plan)
+	for _, scenario := range scenarios.All() {
+		for _, lock := range []string{"redlock-one", "redlock"} {
+			for _, guard := range chaos.Guards() {
+				if overview.Has(scenario.Name, lock, guard) {
+					t.Run(scenario.Name+"/"+lock+"/"+string(guard), func(t *testing.T) { searchAgrees(t, scenario.Name, lock, guard) })
 				}
-			})
+			}
 		}
+	}
+}
+
+func searchAgrees(t *testing.T, scenario, lock string, guard chaos.Guard) {
+	search := searches[scenario]
+	if scriptDamages(t, scenario, lock, guard) {
+		search.onlyLostUpdates = true
+		if search.damage(t, lock, guard, untilFound) == "" {
+			t.Error("the script loses an update, but the search loses none")
+		}
+	} else if plan := search.damage(t, lock, guard, safeSeeds); plan != "" {
+		t.Errorf("the cell says safe, but the data takes damage in make replay PLAN='%s'", plan)
 	}
 }
 
