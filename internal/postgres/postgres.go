@@ -18,7 +18,7 @@ import (
 	"syscall"
 	"time"
 
-	_ "github.com/lib/pq"
+	"github.com/lib/pq"
 
 	"github.com/quorumlock/quorumlock/internal/await"
 	"github.com/quorumlock/quorumlock/internal/child"
@@ -28,16 +28,11 @@ const (
 	owner      = "quorumlock" // of the database
 	systemUser = "postgres"   // runs the server if this process is root, because PostgreSQL refuses to run as root
 
+	port = 5432 // only a part of the socket's name
+
 	startTimeout = time.Minute
 	stopTimeout  = 10 * time.Second
 )
-
-// lib/pq 1.10 panics if the user's environment has one of these variables of libpq.
-func init() {
-	for name := range strings.FieldsSeq("HOSTADDR SERVICE SERVICEFILE REALM REQUIRESSL SSLCRL REQUIREPEER KRBSRVNAME GSSLIB SYSCONFDIR LOCALEDIR") {
-		os.Unsetenv("PG" + name)
-	}
-}
 
 // Server is a PostgreSQL server that listens only on a socket in its own folder. It ends with its parent process.
 type Server struct {
@@ -211,17 +206,25 @@ func systemUserAttr(dir string) (*syscall.SysProcAttr, error) {
 
 // URL returns what database/sql needs to connect, with the driver "postgres".
 func (s *Server) URL() string {
-	return "host=" + s.dir + " user=" + owner + " dbname=postgres sslmode=disable"
+	return fmt.Sprintf("host=%s port=%d user=%s dbname=postgres sslmode=disable", s.dir, port, owner)
+}
+
+// Config returns the settings of URL. Unlike a URL, they do not yield to variables such as PGSERVICE,
+// which would lead to one of the user's databases.
+func (s *Server) Config() pq.Config {
+	return pq.Config{Host: s.dir, Port: port, User: owner, Database: "postgres", SSLMode: pq.SSLModeDisable}
 }
 
 // run starts the server's process and waits until it replies.
 func (s *Server) run(ctx context.Context, programs, data string, attr *syscall.SysProcAttr) error {
-	db, err := sql.Open("postgres", s.URL())
+	connector, err := pq.NewConnectorConfig(s.Config())
 	if err != nil {
 		return err
 	}
+	db := sql.OpenDB(connector)
 	defer db.Close()
-	cmd := exec.Command(filepath.Join(programs, "postgres"), "-D", data, "-k", s.dir, "-c", "listen_addresses=", "-c", "fsync="+strconv.FormatBool(s.fsync))
+	cmd := exec.Command(filepath.Join(programs, "postgres"), "-D", data, "-k", s.dir, "-p", strconv.Itoa(port),
+		"-c", "listen_addresses=", "-c", "fsync="+strconv.FormatBool(s.fsync))
 	cmd.Dir, cmd.SysProcAttr = s.dir, attr
 	var log child.Tail
 	cmd.Stdout, cmd.Stderr = &log, &log

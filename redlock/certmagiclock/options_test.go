@@ -4,7 +4,6 @@ import (
 	"context"
 	"crypto/x509"
 	"errors"
-	"reflect"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -37,13 +36,8 @@ func (i *slowIssuer) Issue(ctx context.Context, csr *x509.CertificateRequest) (*
 	return i.issuer.Issue(ctx, csr)
 }
 
-// setLocalCache sets the option by its name, or this test would raise every importer's certmagic.
 func setLocalCache(t *testing.T, c *certmagic.Config) {
-	option := reflect.ValueOf(c).Elem().FieldByName("LocalCache")
-	if !option.IsValid() {
-		t.Skip("LocalCache needs certmagic 0.25.5; the weekly run tests the newest one")
-	}
-	option.Set(reflect.ValueOf(&certmagic.FileStorage{Path: t.TempDir()}))
+	c.LocalCache = &certmagic.FileStorage{Path: t.TempDir()}
 }
 
 func TestMachinesTakeTurnsWithEachOption(t *testing.T) {

@@ -5,7 +5,6 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
-	"regexp"
 
 	"github.com/lib/pq"
 
@@ -34,7 +33,7 @@ func StartPostgres(ctx context.Context) (Stores, error) {
 	if err != nil {
 		return nil, err
 	}
-	stores, err := openPostgres(ctx, server.URL(), server)
+	stores, err := openPostgres(ctx, server.Config(), server)
 	if err != nil {
 		return nil, errors.Join(err, server.Close())
 	}
@@ -43,25 +42,23 @@ func StartPostgres(ctx context.Context) (Stores, error) {
 
 // OpenPostgres returns stores in an existing database, in a new table.
 func OpenPostgres(ctx context.Context, url string) (Stores, error) {
-	stores, err := openPostgres(ctx, optionalTLS.ReplaceAllString(url, "sslmode=require"), nil)
-	if errors.Is(err, pq.ErrSSLNotSupported) && optionalTLS.MatchString(url) {
-		return openPostgres(ctx, optionalTLS.ReplaceAllString(url, "sslmode=disable"), nil)
+	config, err := pq.NewConfig(url)
+	if err != nil { // it may contain a password
+		return nil, errors.New("the URL of PostgreSQL is invalid, or lib/pq refuses a variable that begins with PG")
 	}
-	return stores, err
+	return openPostgres(ctx, config, nil)
 }
 
-// optionalTLS matches the modes that lib/pq 1.10 lacks.
-var optionalTLS = regexp.MustCompile(`sslmode=(prefer|allow)`)
-
-func openPostgres(ctx context.Context, dsn string, server *postgres.Server) (_ *postgresStores, err error) {
-	if settings, err := pq.ParseURL(dsn); err == nil { // otherwise it consists of settings already, or is invalid
-		dsn = settings
-	}
+func openPostgres(ctx context.Context, config pq.Config, server *postgres.Server) (_ *postgresStores, err error) {
 	// The database may have a stricter default, in which one of two concurrent UPDATEs fails. The WHERE clause only needs this
 	// level.
-	connector, err := pq.NewConnector(dsn + " default_transaction_isolation='read committed'")
+	if config.Runtime == nil {
+		config.Runtime = map[string]string{}
+	}
+	config.Runtime["default_transaction_isolation"] = "read committed"
+	connector, err := pq.NewConnectorConfig(config)
 	if err != nil {
-		return nil, errors.New("the URL of PostgreSQL is invalid") // the error of NewConnector may contain a password
+		return nil, err
 	}
 	s := &postgresStores{db: sql.OpenDB(connector), server: server}
 	// No other run has this name.

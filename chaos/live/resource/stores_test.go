@@ -3,6 +3,8 @@ package resource_test
 import (
 	"errors"
 	"fmt"
+	"os"
+	"path/filepath"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -154,6 +156,26 @@ func TestOpenPostgresAcceptsOptionalTLS(t *testing.T) {
 	stores, err := resource.OpenPostgres(bounded(t), server.URL()+" sslmode=prefer")
 	testenv.NoError(t, err)
 	testenv.NoError(t, stores.Close())
+}
+
+func TestOnlyAnExistingDatabaseFollowsPGSERVICE(t *testing.T) {
+	if _, err := postgres.Programs(); err != nil {
+		testenv.Missing(t, err.Error())
+	}
+	services := filepath.Join(t.TempDir(), "services")
+	testenv.NoError(t, os.WriteFile(services, []byte("[mine]\ndbname=of_the_service\n"), 0o600))
+	t.Setenv("PGSERVICEFILE", services)
+	t.Setenv("PGSERVICE", "mine")
+
+	own, err := resource.StartPostgres(bounded(t))
+	testenv.NoError(t, err)
+	testenv.NoError(t, own.Close())
+
+	server, err := postgres.Start(bounded(t))
+	testenv.NoError(t, err)
+	defer server.Close()
+	_, err = resource.OpenPostgres(bounded(t), strings.Replace(server.URL(), "dbname=postgres", "target_session_attrs=read-write", 1))
+	testenv.ErrorContains(t, err, `database "of_the_service" does not exist`)
 }
 
 func TestOpenPostgresHidesThePassword(t *testing.T) {
