@@ -20,6 +20,17 @@ func TestGetBuildsTheProgramOfTheReadme(t *testing.T) {
 	run(t, project(t, readmeProgram(t)), "go get "+module+"/redlock@main github.com/lib/pq && go build")
 }
 
+// Our go.mod raises the service's Docker modules, although the lock imports none of them.
+func TestGetKeepsAServiceWithTestcontainersBuilding(t *testing.T) {
+	publish(t)
+	const testcontainers = "github.com/testcontainers/testcontainers-go"
+	folder := project(t, fmt.Sprintf("package main\nimport (_ %q; _ %q)\nfunc main() {}\n", testcontainers, module+"/redlock"))
+	run(t, folder, "go get "+testcontainers+"@v0.38.0 && go get "+module+"/redlock@main && go mod tidy && go build")
+	if version := run(t, folder, "go list -m -f '{{.Version}}' "+testcontainers); version != "v0.38.0" {
+		t.Errorf("the service now has testcontainers %s", version)
+	}
+}
+
 // The user gets the pinned version of the root. The tests of the module show whether that version is new enough.
 func TestGetBuildsEachNestedModuleWithItsPin(t *testing.T) {
 	publish(t)
