@@ -1,3 +1,5 @@
+//go:build long || full
+
 package live_test
 
 import (

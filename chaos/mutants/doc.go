@@ -7,7 +7,7 @@
 // plays schedules until a property is violated. The test prints a table: which property caught each mutant, after how many
 // schedules, in which search.
 //
-//	go test -v ./chaos/mutants
+//	go test -v -tags long ./chaos/mutants
 //
 // What it shows: the properties in hunt, and the schedules that it draws, are strong enough for these bugs; and they find
 // nothing in the client as it is. The searches named tickets-*, slots-* and readers-* call Acquire with subscriptions.

@@ -1,3 +1,5 @@
+//go:build (long || full) && !race
+
 package mutants
 
 import (

@@ -249,13 +249,6 @@ type writerFunc func([]byte) (int, error)
 
 func (f writerFunc) Write(p []byte) (int, error) { return f(p) }
 
-func TestRunPlaysTheBreakFirst(t *testing.T) {
-	testenv.Long(t)
-	t.Parallel()
-	said, _ := playPart(t, runFlags{nodes: "embedded", out: t.TempDir(), Options: suite.Options{Scenario: "gc-pause", Resource: "memory"}})
-	contains(t, said, "[1/14] scenario gc-pause, lock redlock, no guard", "[2/14] scenario gc-pause, lock redlock, guard writes")
-}
-
 func TestExitWithDescribesUnexpectedResults(t *testing.T) {
 	c := report.Cell{Fault: "gc-pause", Scheme: "redlock", Guard: chaos.GuardReadsWrites, Overlaps: 1, Verdict: chaos.Breaks, Expected: chaos.Holds, Replay: "make chaos"}
 	var said bytes.Buffer

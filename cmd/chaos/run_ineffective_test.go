@@ -1,4 +1,4 @@
-//go:build unix
+//go:build unix && long
 
 package main
 
@@ -14,7 +14,6 @@ import (
 
 // A run whose faults have no effect shows nothing, and says so: it must not say that the locks hold.
 func TestRunIsInconclusiveIfAFaultHasNoEffect(t *testing.T) {
-	testenv.Long(t)
 	t.Parallel()
 	testenv.RedisServer(t)
 	testenv.Compiler(t)

@@ -1,4 +1,4 @@
-//go:build unix
+//go:build unix && long
 
 package main
 
@@ -16,7 +16,6 @@ import (
 )
 
 func TestRunShowsTheTableFirstAndKeepsItAfterAnInterrupt(t *testing.T) {
-	testenv.Long(t)
 	out := t.TempDir()
 	earlier := []string{resultsFile, pageFile, filepath.Join(partialFolder, resultsFile), filepath.Join(partialFolder, pageFile)}
 	testenv.NoError(t, os.Mkdir(filepath.Join(out, partialFolder), 0o755))

@@ -1,4 +1,4 @@
-//go:build unix && !race
+//go:build unix && !race && (long || full)
 
 // Some of these mistakes show only as a difference of one millisecond, which the race detector's
 // overhead hides. TestRunDoesNotBlameACorrectLock plays the rules under the detector.
@@ -7,8 +7,6 @@ package main
 
 import (
 	"testing"
-
-	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
 // wrongLocks has the scenario that catches each lock, and a part of the advice.
@@ -94,7 +92,6 @@ var wrongLocks = []lockCase{
 }
 
 func TestRunNamesTheMistakeOfALock(t *testing.T) {
-	testenv.Long(t)
 	t.Parallel()
 	playLocks(t, 8, unexpected, wrongLocks)
 }

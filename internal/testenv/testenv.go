@@ -16,7 +16,6 @@ import (
 const (
 	RequireVar = "QUORUMLOCK_REQUIRE"   // 1 turns every skip into a failure
 	ServerVar  = "REDLOCK_REDIS_SERVER" // a Redis or Valkey program to use in place of the one on PATH
-	quickVar   = "QUORUMLOCK_QUICK"     // 1 skips the tests that call Long
 	skipsVar   = "QUORUMLOCK_SKIPS"     // a file that gets the reason of each skip, which go test prints only with -v
 )
 
@@ -26,15 +25,6 @@ func Modules(t testing.TB, dir string, packages ...string) {
 	out, _ := exec.Command("go", append([]string{"-C", dir, "list", "-deps"}, packages...)...).CombinedOutput()
 	if strings.Contains(string(out), "GOPROXY=off") { // the build reports other errors
 		Missing(t, "the module cache lacks dependencies, which make test-all downloads")
-	}
-}
-
-// Long marks a test that needs many seconds. make test leaves it out, and make test-long runs it.
-// The flag -short would not do, because rapid then runs only a fifth of each property's cases.
-func Long(t testing.TB) {
-	t.Helper()
-	if os.Getenv(quickVar) == "1" {
-		t.Skip("a long test, which make test-long runs")
 	}
 }
 

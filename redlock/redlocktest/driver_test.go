@@ -6,9 +6,9 @@ import (
 	"database/sql"
 	"database/sql/driver"
 	"errors"
-	"go/build"
 	"io"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"regexp"
 	"runtime/debug"
@@ -127,7 +127,11 @@ func TestOpenDBKnowsEveryInterfaceOfPackageDriver(t *testing.T) {
 	known := strings.Fields(`Driver DriverContext Connector Tx Result ColumnConverter NamedValueChecker
 		Conn ConnBeginTx ConnPrepareContext Pinger Execer ExecerContext Queryer QueryerContext SessionResetter Validator
 		Stmt StmtExecContext StmtQueryContext`)
-	source, err := os.ReadFile(filepath.Join(build.Default.GOROOT, "src/database/sql/driver/driver.go"))
+	folder, err := exec.Command("go", "list", "-f", "{{.Dir}}", "database/sql/driver").Output()
+	if err != nil {
+		t.Fatal(err)
+	}
+	source, err := os.ReadFile(filepath.Join(strings.TrimSpace(string(folder)), "driver.go"))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -1,3 +1,5 @@
+//go:build long
+
 package sentinel_test
 
 import (

@@ -1,3 +1,5 @@
+//go:build outside || install
+
 package install
 
 import (

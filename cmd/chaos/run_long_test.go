@@ -1,0 +1,65 @@
+//go:build unix && (long || full)
+
+package main
+
+import (
+	"testing"
+
+	"github.com/quorumlock/quorumlock/chaos/suite"
+	"github.com/quorumlock/quorumlock/internal/testenv"
+)
+
+func TestRunPlaysTheBreakFirst(t *testing.T) {
+	t.Parallel()
+	said, _ := playPart(t, runFlags{nodes: "embedded", out: t.TempDir(), Options: suite.Options{Scenario: "gc-pause", Resource: "memory"}})
+	contains(t, said, "[1/14] scenario gc-pause, lock redlock, no guard", "[2/14] scenario gc-pause, lock redlock, guard writes")
+}
+
+func TestRunDoesNotBlameACorrectLock(t *testing.T) {
+	t.Parallel()
+	playLocks(t, 8, asExpected, []lockCase{
+		{1, "looks-first", "acquire-race", "holds, as expected"},
+		{5, "in-turn", "acquire-race", "holds, as expected"},
+		{1, "unchecked", "pause-in-acquire", "holds, as expected"},
+		{1, "rounds-up", "release-race", "holds, as expected"},
+		{1, "master-time", "release-race", "holds, as expected"},
+		{5, "in-turn", "partition-asymmetric", "holds, as expected"},
+		{3, "in-turn", "silent-master", "holds, as expected"},
+		{3, "", "own-late-release", "holds, as expected"},
+		{1, "reentrant", "second-acquire", "holds, as expected"},
+		{3, "stored-tokens", "token-order", "holds, as expected"},
+		{5, "retries", "retried-votes", "holds, as expected"},
+		{5, "retries fail-fast", "retried-votes", "holds, as expected"},
+		{4, "retries in-turn", "retried-votes", "holds, as expected"},
+		{5, "retries", "late-grant", "holds, as expected"},
+		{5, "fail-fast", "extend-lost-keys", "holds, as expected"},
+		{5, "restores-keys", "extend-lost-keys", "holds, as expected"},
+		{3, "small-drift", "drift-allowance", "holds, as expected"},
+		{3, "small-drift", "extend-drift-allowance", "holds, as expected"},
+		{5, "fail-fast", "minority-taken", "holds, as expected"},
+		{5, "fail-fast", "extend-with-minority-lost", "holds, as expected"},
+		{5, "retries fail-fast", "cleanup-after-refusal", "holds, as expected"},
+		{3, "in-turn", "cleanup-after-late-grant", "holds, as expected"},
+		{3, "retries in-turn", "cleanup-after-late-grant", "holds, as expected"},
+		{3, "restores-keys", "extend-past-lease", "holds, as expected"},
+		{5, "breaker", "keep-trying-on-minority", "holds, as expected"},
+		{5, "breaker", "masters-die-in-turn", "holds, as expected"},
+		{1, "breaker", "masters-die-in-turn", "holds, as expected"},
+		{4, "breaker", "extend-after-failures", "holds, as expected"},
+		{3, "breaker", "masters-return", "holds, as expected"},
+		{3, "breaker", "release-after-failures", "holds, as expected"},
+		{5, "retries in-turn", "partition-asymmetric", "turn off the lock's retries"},
+		{3, "no-extend", "extend-past-lease", "not possible"},
+		{3, "master-time", "retried-votes", "not possible"},
+		{1, "no-extend", "extend-race", "not possible"},
+	})
+}
+
+func TestRunDoesNotBlameRedisPy(t *testing.T) {
+	t.Parallel()
+	playLock(t, redisPy(t), "pause-in-acquire", asExpected, "holds, as expected")
+}
+
+func redisPy(t *testing.T) string {
+	return testenv.Python(t, "redis") + " ../../chaos/external/examples/redis_py.py"
+}
