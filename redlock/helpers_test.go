@@ -27,7 +27,7 @@ import (
 
 const (
 	// long is the TTL of the locks on real masters, and twice the master timeout. No test lives to see the end of either: a key that is
-	// gone has been deleted, and a call that waits for a silent master returns only when `go test` ends the test.
+	// gone has been deleted, and a call that waits for a silent master returns only when the test's context ends.
 	long = 2 * time.Hour
 
 	// lease is what is left of the default TTL after a drift of 1 % and 2 ms.

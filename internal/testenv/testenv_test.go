@@ -8,6 +8,7 @@ import (
 	"runtime"
 	"strings"
 	"testing"
+	"time"
 )
 
 // recorder is a test that notes what is said to it.
@@ -134,5 +135,18 @@ func TestMissingKeepsTheResultOutOfTheCache(t *testing.T) {
 		if err != nil || strings.Contains(string(out), "(cached)") {
 			t.Fatalf("%v: %s", err, out)
 		}
+	}
+}
+
+func TestBoundedSaysWhereATestHasWaited(t *testing.T) {
+	const hangVar = "QUORUMLOCK_HANG"
+	if os.Getenv(hangVar) != "" {
+		<-boundedBy(t, time.Millisecond).Done()
+		t.Fatal("the wait has ended")
+	}
+	t.Setenv(hangVar, "1")
+	out, _ := exec.Command(os.Args[0], "-test.run", t.Name(), "-test.count", "2").CombinedOutput()
+	if !strings.Contains(string(out), "the tests were waiting here") || strings.Count(string(out), "--- FAIL") != 1 {
+		t.Errorf("want one failure with the stacks, got:\n%s", out)
 	}
 }

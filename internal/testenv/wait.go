@@ -3,16 +3,38 @@ package testenv
 import (
 	"context"
 	"flag"
+	"slices"
+	"strings"
 	"testing"
 	"time"
 )
 
-// Bounded returns a context for one test. It ends shortly before go test ends the test, so a busy machine does not reach its end.
+// Bounded returns a context for the waits of one test, which ends after two minutes. If the test then
+// fails, it prints where it has waited, and no further test starts, because each might hang as long.
 func Bounded(t testing.TB) context.Context {
 	t.Helper()
-	ctx, cancel := context.WithDeadline(context.Background(), deadline(t))
-	t.Cleanup(cancel)
+	return boundedBy(t, hangLimit(t))
+}
+
+func boundedBy(t testing.TB, limit time.Duration) context.Context {
+	ctx, cancel := context.WithTimeout(context.Background(), limit)
+	waits := make(chan string, 1)
+	nearTheEnd := time.AfterFunc(limit-limit/20, func() { waits <- stacksOfTests() })
+	t.Cleanup(func() {
+		cancel()
+		if late := !nearTheEnd.Stop(); late && t.Failed() {
+			t.Logf("after %v, the tests were waiting here:\n%s", limit, <-waits)
+			flag.Set("test.failfast", "true")
+		}
+	})
 	return ctx
+}
+
+// stacksOfTests returns the stacks of the goroutines that are in a test file, except tests that await their turn.
+func stacksOfTests() string {
+	return strings.Join(slices.DeleteFunc(strings.Split(stacks(), "\n\n"), func(stack string) bool {
+		return !strings.Contains(stack, "_test.go") || strings.Contains(stack, "testing.(*T).Parallel")
+	}), "\n\n")
 }
 
 // Eventually waits until ok returns true.
@@ -39,11 +61,14 @@ func poll(ok func() bool) bool {
 
 var started = time.Now()
 
-// deadline reads the flag, because t.Deadline panics inside synctest.Test.
-func deadline(t testing.TB) time.Time {
+// hangLimit grows with a long -timeout, as the race detector and the full searches have. It reads the
+// flag, because t.Deadline panics inside synctest.Test.
+func hangLimit(t testing.TB) time.Duration {
 	timeout := flag.Lookup("test.timeout").Value.(flag.Getter).Get().(time.Duration)
-	if _, isTest := t.(*testing.T); isTest && timeout > 0 {
-		return started.Add(timeout - 10*time.Second)
+	_, isTest := t.(*testing.T)
+	inVirtualTime := time.Now().Before(started) // synctest begins in the year 2000
+	if !isTest || timeout == 0 || inVirtualTime {
+		return time.Hour
 	}
-	return time.Now().Add(time.Hour) // a benchmark, or a test without a timeout
+	return max(2*time.Minute, timeout/8)
 }
