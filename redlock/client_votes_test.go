@@ -67,7 +67,8 @@ func TestAcquireCountsServersThatDoNotTellTheirIdentity(t *testing.T) {
 	cycle(t, c.client(redlock.WithQuorum(3)), "lock")
 }
 
-// The client asks when it takes a connection from the pool, which is about once a second.
+// The client sends two INFO when it takes a connection from the pool. It does so at most twice a second:
+// when the connection is a second old, and when the worker that has it ends.
 func TestAcquireSeldomAsksForTheIdentityOfAMaster(t *testing.T) {
 	c := startMasters(t, 1)
 	var wire recorder
@@ -80,7 +81,7 @@ func TestAcquireSeldomAsksForTheIdentityOfAMaster(t *testing.T) {
 	for range 200 {
 		drop(t, take(t, client, "lock"))
 	}
-	if n := max(wire.count("info"), ran()-before); n == 0 || n > 9+2*int(time.Since(start).Seconds()) {
+	if n := max(wire.count("info"), ran()-before); n == 0 || n > 9+4*int(time.Since(start).Seconds()) {
 		t.Errorf("asked %d times for 200 locks", n)
 	}
 }
