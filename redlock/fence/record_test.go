@@ -168,6 +168,28 @@ func TestFileIsSafeWhereverProcessesAreStopped(t *testing.T) {
 	}
 }
 
+func TestFileRefusesEachOfSeveralStoppedWriters(t *testing.T) {
+	for steps, last := 1, false; !last; steps++ {
+		file := NewFileWithoutSync(filepath.Join(t.TempDir(), "data"))
+		testenv.NoError(t, file.Write(33, []byte("old")))
+		var writers []*process
+		for range 3 {
+			writer := startProcess(file.disk, file.path, writes(33))
+			writer.run(steps)
+			writers, last = append(writers, writer), writer.ended
+		}
+		_, err := file.Read(34)
+		testenv.NoError(t, err)
+		testenv.NoError(t, os.WriteFile(file.path, []byte("new"), 0o644))
+		for i, writer := range writers {
+			writer.run(toTheEnd)
+			if text, _ := os.ReadFile(file.path); string(text) != "new" {
+				t.Fatalf("writer %d, stopped at step %d, has left %q: %v", i, steps, text, writer.err)
+			}
+		}
+	}
+}
+
 // keepsDrafts makes the guard a check that a rename follows, which is the usual mistake.
 type keepsDrafts struct{ unsynced }
 
