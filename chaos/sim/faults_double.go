@@ -11,14 +11,19 @@ var lostMemoryAndClock = Fault{
 	Draw: func(b *planBuilder) {
 		b.separateAll()
 		master := b.sharedMaster()
-		b.plan.Faults = append(b.plan.Faults, Injection{Client: "1", Step: 1, Fault: "clock", Master: master, Amount: time.Hour})
-		b.add("clock", master, -time.Hour)
-		if b.IntN(2) == 0 {
-			b.add("amnesia", master, 0)
-		} else {
-			// A token repeats if the loss hits a later grant, whose holder is still at work.
-			b.plan.Rounds, b.plan.Work = 2, TTL*3/4
-			b.add("power-loss", master, b.upTo(TTL/10))
+		wrongClock := func(ahead time.Duration) (correction Injection) {
+			b.plan.Faults = append(b.plan.Faults, Injection{Client: "1", Step: 1, Fault: "clock", Master: master, Amount: ahead})
+			b.add("clock", master, -ahead)
+			return b.plan.Faults[len(b.plan.Faults)-1]
 		}
+		if b.IntN(2) == 0 {
+			restart := wrongClock(time.Hour)
+			restart.Fault, restart.Amount = "amnesia", 0
+			b.plan.Faults = append(b.plan.Faults, restart)
+			return
+		}
+		wrongClock(3 * time.Second)             // the keys stay, and live that much longer
+		b.plan.Rounds, b.plan.Work = 2, TTL*3/4 // the loss must hit a later grant, whose holder is still at work
+		b.add("power-loss", master, b.spread(TTL/10))
 	},
 }

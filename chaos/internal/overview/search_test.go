@@ -110,13 +110,16 @@ func TestSearchAgreesWithEveryCell(t *testing.T) {
 }
 
 func searchAgrees(t *testing.T, scenario, lock string, guard chaos.Guard) {
-	search := searches[scenario]
+	search, seeds := searches[scenario], uint64(safeSeeds)
+	if guard == chaos.GuardCAS {
+		seeds /= 10 // it does not depend on the lock, and has a property of its own
+	}
 	if scriptDamages(t, scenario, lock, guard) {
 		search.onlyLostUpdates = true
 		if search.damage(t, lock, guard, untilFound) == "" {
 			t.Error("the script loses an update, but the search loses none")
 		}
-	} else if plan := search.damage(t, lock, guard, safeSeeds); plan != "" {
+	} else if plan := search.damage(t, lock, guard, seeds); plan != "" {
 		t.Errorf("the cell says safe, but the data takes damage in make replay PLAN='%s'", plan)
 	}
 }
