@@ -118,7 +118,6 @@ func TestAcquireIsGrantedWhenGoRedisSendsItAgain(t *testing.T) {
 	c := startMasters(t, 5)
 	proxies, clients := c.proxied()
 	client := newClient(t, resending(clients))
-	must(t, client.Start(bounded(t))) // so that it proposes one token to all masters
 	for _, lost := range []int{1, 3, 5} {
 		name := fmt.Sprint("lock ", lost)
 		for _, p := range proxies[:lost] {

@@ -61,7 +61,7 @@ func (e *earliestEnd) extended() bool {
 // No lease runs out before the known end, and a lock that ends in another way cancels the context by
 // itself. So endIfExpired reads all leases only about once per TTL.
 func (ls *Locks) endIfExpired() error {
-	if hasEnded := ls.ctx.Context.Err() != nil; hasEnded {
+	if ls.ctx.Ended() {
 		return nil
 	}
 	if tooEarly := ls.core().clock.Now().Since(ls.knownEnd().at) < 0; tooEarly {

@@ -155,9 +155,8 @@ func ExampleClient_AcquireAll() {
 	}
 	defer accounts.Release(ctx)
 
-	work, cancel := context.WithCancel(ctx)
+	work, cancel := accounts.Bind(ctx) // ends with the caller, or with one of the locks
 	defer cancel()
-	context.AfterFunc(accounts.Context(), cancel) // the work ends with its caller, or with one of the locks
 
 	// Guard each account with the token of its own lock: accounts.Lock("account:17").Token().
 	fmt.Println(locks.Held("account:1138"), locks.Held("account:17"), work.Err())

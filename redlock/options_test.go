@@ -411,7 +411,6 @@ var unusualNames = []string{
 func TestAcquireAcceptsUnusualNames(t *testing.T) {
 	c := startMasters(t, 5)
 	client := c.client()
-	must(t, client.Start(bounded(t))) // or the first lock's counters differ, and some masters note its token in a further key
 	for _, name := range unusualNames {
 		l := take(t, client, name)
 		mustEqual(t, "name", l.Name(), name)

@@ -19,9 +19,8 @@ import (
 var ErrNoLock = fmt.Errorf("%w: the context lacks a lock", redlock.ErrInvalid)
 
 // WithLock returns a context that carries a lock for [Table.Guard] and [GuardPgx], in addition to
-// the locks of ctx. Use it for a lock that the context does not carry by itself:
+// the locks of ctx. Use it if you have only a token, and so cannot call [redlock.Lock.Bind]:
 //
-//   - For a *redlock.Lock from Acquire, pass its Name, Slot and Token.
 //   - Behind [Require], pass the token of [TokenFrom], and the name of the lock that protects the
 //     requested resource.
 //   - In a job of redlock run, pass the values of REDLOCK_KEY, REDLOCK_SLOT and REDLOCK_TOKEN.
@@ -59,7 +58,7 @@ type lockRow struct {
 // are sorted by the bytes of their names. That order must never change, because processes that lock
 // the rows in different orders would deadlock.
 func rowsOf(ctx context.Context, names []string) ([]lockRow, error) {
-	const advice = "pass the context that Do gives to its function, or write ctx = fence.WithLock(ctx, l.Name(), l.Slot(), l.Token())"
+	const advice = "pass the context that Do gives to its function, or that of l.Bind(ctx); with only a token, use fence.WithLock"
 	if ctx == nil {
 		return nil, invalid("the context is nil")
 	}

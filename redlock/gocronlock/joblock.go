@@ -14,8 +14,8 @@ import (
 )
 
 // JobLock returns the lock under which a job runs. ctx is the context that gocron passes to a task whose
-// first parameter is a context.Context. The lock's own context ends if the lock is lost, and carries the
-// token for the guards of package fence. The locker releases the lock, so the job must not.
+// first parameter is a context.Context. The lock's method Bind returns the context for the work, and
+// for the guards of package fence. The locker releases the lock, so the job must not.
 //
 // Each run gets its own lock, even beside an earlier run that hangs. Call JobLock on the goroutine of the
 // task, and pass the lock on. gocron gives the same context to all runs of a job, so on another goroutine

@@ -88,7 +88,8 @@ func (r *run) acquireAll(c *call) {
 	first := use(set.Lock)(c.names[0])
 	consistent := use(set.Remaining)() <= first.Remaining() && (use(set.Err)() == nil) == (set.Remaining() > 0)
 	r.check(lossIsSignaled, consistent, c.names[0], "the set of %v is valid for %v, and its first lock for %v", c, set.Remaining(), first.Remaining())
-	r.workAndRelease(c, held{use(set.Context)(), use(set.Extend), use(set.Release), grants})
+	work, _ := use(set.Bind)(context.WithoutCancel(use(set.Context)())) // it ends with the locks
+	r.workAndRelease(c, held{work, use(set.Extend), use(set.Release), grants})
 }
 
 func (r *run) lockByName(c *call) {

@@ -197,7 +197,8 @@ func (r *run) addGrant(c *call, l *redlock.Lock) *grant {
 		r.lasting = append(r.lasting, g)
 	}
 	record.grants = append(record.grants, g)
-	context.AfterFunc(use(l.Context)(), func() { r.noteEnd(g) })
+	work, _ := use(l.Bind)(use(l.Context)()) // it ends with the lock
+	context.AfterFunc(work, func() { r.noteEnd(g) })
 	return g
 }
 

@@ -38,6 +38,9 @@ func (c *Context) Done() <-chan struct{} {
 	return c.Context.Done()
 }
 
+// Ended reports whether the context was canceled. It does not check the leases.
+func (c *Context) Ended() bool { return c.Context.Err() != nil }
+
 // Cancel ends the context.
 func (c *Context) Cancel() { c.cancel(nil) }
 

@@ -205,19 +205,28 @@ func (l *Lease) explain() error {
 // Attach makes a context end with the lease.
 func (l *Lease) Attach(ctx *Context) {
 	l.mu.Lock()
-	l.contexts = append(l.contexts, ctx)
+	if l.ended == nil {
+		l.contexts = append(l.contexts, ctx)
+	}
 	l.mu.Unlock()
 	l.Watch()
-	l.Err() // cancels ctx if the lease has already ended
+	if err := l.Err(); err != nil {
+		ctx.cancel(err)
+	}
 }
 
 // Detach cancels a context with the given cause, and removes it from the lease. The lease goes on.
 func (l *Lease) Detach(ctx *Context, cause error) {
 	ctx.cancel(cause)
+	l.DropEnded()
+}
+
+// DropEnded removes the contexts that have ended.
+func (l *Lease) DropEnded() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.ended == nil { // otherwise End may be reading the list
-		l.contexts = slices.DeleteFunc(l.contexts, func(other *Context) bool { return other == ctx })
+		l.contexts = slices.DeleteFunc(l.contexts, (*Context).Ended)
 	}
 }
 

@@ -1,0 +1,87 @@
+package redlock_test
+
+import (
+	"context"
+	"io"
+	"runtime"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"weak"
+
+	"github.com/quorumlock/quorumlock/redlock"
+	"github.com/quorumlock/quorumlock/redlock/internal/carried"
+)
+
+type binder interface {
+	Bind(context.Context) (context.Context, context.CancelFunc)
+	Release(context.Context) error
+}
+
+// onLockAndSet runs a test with the lock b, alone and in a set.
+func onLockAndSet(t *testing.T, test func(*testing.T, *memoryMasters, *redlock.Client, binder)) {
+	t.Run("lock", inBubble(func(t *testing.T) {
+		m, client := clientInMemory(t)
+		test(t, m, client, take(t, client, "b"))
+	}))
+	t.Run("set", inBubble(func(t *testing.T) {
+		m, client := clientInMemory(t)
+		all, err := client.AcquireAll(t.Context(), []string{"a", "b"})
+		must(t, err)
+		test(t, m, client, all)
+	}))
+}
+
+func TestBindEndsWithTheCallerOrTheLockAndSaysWhy(t *testing.T) {
+	onLockAndSet(t, func(t *testing.T, m *memoryMasters, _ *redlock.Client, held binder) {
+		request, end := context.WithCancelCause(t.Context())
+		first, _ := held.Bind(request)
+		second, _ := held.Bind(t.Context())
+		end(io.EOF)
+		mustBe(t, context.Cause(first), io.EOF)
+		must(t, second.Err())
+
+		m.clock.Advance(redlock.DefaultTTL)
+		late, _ := held.Bind(t.Context())
+		mustBe(t, context.Cause(second), redlock.ErrExpired)
+		mustBe(t, context.Cause(late), redlock.ErrExpired)
+	})
+}
+
+func TestBindCarriesItsLockAndThoseOfTheCaller(t *testing.T) {
+	onLockAndSet(t, func(t *testing.T, _ *memoryMasters, client *redlock.Client, held binder) {
+		ctx, _ := held.Bind(take(t, client, "outer").Context())
+		for _, name := range []string{"outer", "b"} {
+			mustBe(t, second(client.Acquire(ctx, name)), redlock.ErrInvalid)
+			if !slices.ContainsFunc(carried.Locks(ctx), func(l carried.Lock) bool { return l.Name == name }) {
+				t.Errorf("a guard would skip the lock %s", name)
+			}
+		}
+		derived, cancel := context.WithCancel(ctx)
+		defer cancel()
+		must(t, held.Release(ctx))
+		mustBe(t, context.Cause(derived), redlock.ErrReleased)
+	})
+}
+
+func TestBindKeepsNothingOfAFinishedRequest(t *testing.T) {
+	onLockAndSet(t, func(t *testing.T, m *memoryMasters, _ *redlock.Client, held binder) {
+		type key struct{}
+		serve := func() weak.Pointer[[64]byte] {
+			value := new([64]byte)
+			_, cancel := held.Bind(context.WithValue(context.Background(), key{}, value))
+			cancel()
+			return weak.Make(value)
+		}
+		for _, state := range []string{"valid", "expired"} {
+			value := serve()
+			synctest.Wait()
+			runtime.GC()
+			if value.Value() != nil {
+				t.Errorf("the %s lock keeps a request's value", state)
+			}
+			m.clock.Advance(redlock.DefaultTTL)
+		}
+		runtime.KeepAlive(held)
+	})
+}
