@@ -3,6 +3,7 @@ package redlock
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"sync"
@@ -65,22 +66,40 @@ func (n *Names) Unlock(ctx context.Context, name string) error {
 	if ctx == nil {
 		return invalid("the context is nil")
 	}
-	l := n.takeOldest(name)
+	l, later := n.takeOldest(name)
 	if l == nil {
 		return fmt.Errorf("redlock: unlock %q: %w, or never acquired", name, ErrReleased)
 	}
-	return l.Release(ctx)
+	err := l.Release(ctx)
+	if later > 0 && (errors.Is(err, ErrLost) || errors.Is(err, ErrExpired)) {
+		return earlierLockError{name, err}
+	}
+	return err
 }
 
-// takeOldest removes and returns the oldest lock of this name, or nil. It compares the tokens, and
-// not the order in which Lock has stored the locks, because a caller may be paused between its
-// grant and the end of Lock.
-func (n *Names) takeOldest(name string) *Lock {
+// An earlierLockError replaces the text of a release that would blame another client for a later lock
+// of the same [Names].
+type earlierLockError struct {
+	name  string
+	cause error
+}
+
+func (e earlierLockError) Unwrap() error { return e.cause }
+
+func (e earlierLockError) Error() string {
+	return fmt.Sprintf("redlock: unlock %q: this call counts for an earlier Lock, whose lease ended without an Unlock; "+
+		"the latest lock stays until each Lock has had its Unlock, so look for a caller that is late or has missed one", e.name)
+}
+
+// takeOldest removes and returns the oldest lock of this name, or nil, and counts the later ones.
+// It compares the tokens, and not the order in which Lock has stored the locks, because a caller may
+// be paused between its grant and the end of Lock.
+func (n *Names) takeOldest(name string) (_ *Lock, later int) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	locks := n.locks[name]
 	if len(locks) == 0 {
-		return nil
+		return nil, 0
 	}
 	l := slices.MinFunc(locks, func(a, b *Lock) int { return cmp.Compare(a.Token(), b.Token()) })
 	if len(locks) == 1 {
@@ -88,5 +107,5 @@ func (n *Names) takeOldest(name string) *Lock {
 	} else {
 		n.locks[name] = slices.DeleteFunc(locks, func(other *Lock) bool { return other == l })
 	}
-	return l
+	return l, len(locks) - 1
 }

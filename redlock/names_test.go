@@ -1,6 +1,7 @@
 package redlock_test
 
 import (
+	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -39,7 +40,11 @@ func TestUnlockKeepsTheLockUntilTheLastCallerUnlocks(t *testing.T) {
 		}
 		last := lockByName(t, m, names, "lock")
 		for range 3 {
-			mustBe(t, names.Unlock(t.Context(), "lock"), redlock.ErrLost)
+			err := names.Unlock(t.Context(), "lock")
+			mustBe(t, err, redlock.ErrLost)
+			if text := err.Error(); strings.Contains(text, "another client") || !strings.Contains(text, "without an Unlock") {
+				t.Errorf("the error hides the cause: %v", err)
+			}
 			must(t, last.Err())
 			m.mustHave(t, "lock", 5)
 		}
