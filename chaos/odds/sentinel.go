@@ -140,17 +140,9 @@ func (s split) laterJobs(start float64) float64 {
 	return newJobs*min(1, oldRate*min(reaching, 2*s.work)) + s.grants*s.Duplicates*apart*together
 }
 
-// The range of min-replicas-max-lag that the advice takes. The longest is the default. A replica reports once a second.
-const shortestMaxLag, longestMaxLag = 2 * time.Second, 10 * time.Second
-
-// lastHolder returns how long after min-replicas-max-lag a holder may still work with a master that is cut off.
-func (n Numbers) lastHolder() time.Duration {
-	return (min(n.hold(), n.Lease) + 3*time.Second - 1).Truncate(time.Second)
-}
-
-// curedSentinel returns Sentinel with min-replicas-to-write. If it can, its master stops so early that the holder leaves before the failover.
-func (n Numbers) curedSentinel() Row {
+// curedSentinel returns Sentinel with min-replicas-to-write, whose master stops as early as it can after a cut.
+func curedSentinel() Row {
 	r := SentinelRow()
-	r.maxLag = min(max((n.DownAfter-n.lastHolder()).Truncate(time.Second), shortestMaxLag), longestMaxLag)
+	r.maxLag = 2 * time.Second // a replica reports once a second
 	return r
 }

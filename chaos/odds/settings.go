@@ -12,9 +12,6 @@ func (n Numbers) serverSettings(r Row) string {
 		persistence = "appendonly yes, appendfsync always and maxmemory-policy noeviction, so that a restart or full memory loses no lock. Keep no cache there."
 		clocks      = "Keep the clocks in sync, and let NTP step them only at boot (chrony: maxslewrate 1000)."
 	)
-	if !n.needsPersistence() {
-		return sentences("A lost lock only wastes work, so you need no persistence, although redlock doctor warns.", n.againstCuts(r))
-	}
 	return sentences(persistence, n.againstCuts(r), clocks)
 }
 
@@ -34,7 +31,7 @@ func (n Numbers) againstCuts(cured Row) string {
 	if !cured.Sentinel {
 		return ""
 	}
-	return fmt.Sprintf("With two replicas or more, set min-replicas-to-write 1 and min-replicas-max-lag %d.", cured.maxLag/time.Second)
+	return fmt.Sprintf("Run three Sentinels. With two replicas or more, set min-replicas-to-write 1 and min-replicas-max-lag %d.", cured.maxLag/time.Second)
 }
 
 // clientSettings returns the call for the shape of the jobs.

@@ -49,7 +49,7 @@ func Simulate(ctx context.Context, n Numbers) ([]Check, error) {
 			checks = append(checks, Check{Row: r, Fault: f})
 		}
 		if f == Cut {
-			cured := n.curedSentinel()
+			cured := curedSentinel()
 			cured.Name += ", min-replicas"
 			checks = append(checks, Check{Row: cured, Fault: f})
 		}
