@@ -47,8 +47,8 @@ var (
 	lineEnd = regexp.MustCompile(`\r*\n|\r`)
 	// A # in a word with an @ may be part of a password.
 	comment = regexp.MustCompile(`^(#|// ).*|[\s,;"](#[^\s@]*|//)(\s.*)?$`)
-	// The start of a line of a YAML list or an environment file.
-	prefix = regexp.MustCompile(`^([-*]\s+|(export\s+)?REDLOCK_(MASTERS|NODES)=)`)
+	// The mark of a YAML document, or the start of a line of a YAML list or an environment file.
+	prefix = regexp.MustCompile(`^(---$|\.\.\.$|[-*]\s+|(export\s+)?REDLOCK_(MASTERS|NODES)=)`)
 	// The [ of an array, but not that of an IPv6 address.
 	arrayStart      = regexp.MustCompile(`^\[([^:]*$|[\s` + quotes + `]|\w+://|[\w.-]+:\d+[,\s\]])`)
 	commaInPassword = regexp.MustCompile(`://[^/@]*,[^/@]*@`)

@@ -11,6 +11,7 @@ func TestParseAcceptsListsAsPeopleWriteThem(t *testing.T) {
 	for _, form := range []string{
 		"A\nB", "A\r\nB\r\n", "A\rB", "A,B", "A, B,", "A,\nB", "A;B", "A B", "\tA\tB ", "\ufeffA\u00a0B\u200b",
 		`"A","B"`, `"A,B"`, "'A'\n“B”", `["A", "B"]`, "[A, B]", "[A B]", "[\n \"A\",\n \"B\"\n]", "- A\n- B",
+		"---\n- A\n- B", "--- # masters\r\n- A\r\n- B\r\n...\r\n",
 		`export REDLOCK_MASTERS="A,B"`, "REDLOCK_NODES=A,B",
 		"# masters, c:3\n\nA # ask ops@example.com, not c:3\n#redis://:x@c\nB, #last", "A // first\nB",
 	} {
