@@ -33,7 +33,19 @@ func TestDoctorJudgesARealSentinelGroup(t *testing.T) {
 		return got.status == exitHealthy && strings.Count(got.stdout, "up: 3 of 3, needed: 2; replicas that could take over: 2") == 3
 	})
 	got.want(t, exitHealthy, "the master is 127.0.0.1:", "the masters are fine")
-	check(first).want(t, exitWarning, "the URL lacks", "&addr="+g.Sentinels[1].Addr(), "&addr="+g.Sentinels[2].Addr())
+	check(first).want(t, exitHealthy, "the URL lacks", "&addr="+g.Sentinels[1].Addr(), "&addr="+g.Sentinels[2].Addr())
+
+	must(t, g.Master.Client().Do(bounded(t), "ACL", "SETUSER", "app", "on", ">pw", "~*", "allchannels", "+@all").Err())
+	check(all+"&username=app&password=pw").want(t, exitWarning, "give it the master's users")
+
+	for _, s := range g.Sentinels {
+		must(t, s.Client().Do(bounded(t), "ACL", "SETUSER", "locks", "on", ">pw").Err())
+	}
+	got = check(strings.Replace(all, "//", "//locks:pw@", 1))
+	got.want(t, exitCritical, "this Sentinel needs", "+sentinel|get-master-addr-by-name")
+	if strings.Contains(got.stdout, "+eval") {
+		t.Errorf("doctor blames the master: %v", got)
+	}
 
 	for _, s := range g.Sentinels {
 		must(t, s.Client().Do(bounded(t), "ACL", "SETUSER", "locks", "on", ">pw", "+sentinel|get-master-addr-by-name").Err())

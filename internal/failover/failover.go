@@ -90,6 +90,11 @@ func (g *Group) Dial(ctx context.Context, _, _ string) (net.Conn, error) {
 	return conn, nil
 }
 
+// DialServer is a [dial.Func] that connects to one Sentinel or replica of the group.
+func (g *Group) DialServer(ctx context.Context, _, addr string) (net.Conn, error) {
+	return g.connect(ctx, addr, func(tcp *net.TCPConn) net.Conn { return tcp })
+}
+
 // A masterConn keeps the methods of a TCP connection, with which go-redis finds out that an idle
 // connection was closed.
 type masterConn struct {

@@ -66,6 +66,8 @@ func (s *sentinel) masterAddr(ctx context.Context) (string, error) {
 		return "", mistakeError("it does not know this master_name")
 	case isUnknownCommand(err):
 		return "", mistakeError("it is not a Sentinel, but a URL with master_name must have the addresses of Sentinels")
+	case redis.HasErrorPrefix(err, "NOPERM"):
+		return "", fmt.Errorf(`this Sentinel needs "ACL SETUSER <user> '+sentinel|get-master-addr-by-name'" (%w)`, err)
 	case err != nil:
 		return "", err
 	case len(addr) != 2:
@@ -77,7 +79,7 @@ func (s *sentinel) masterAddr(ctx context.Context) (string, error) {
 // connect dials before go-redis does, which would log each attempt to reach a Sentinel that is down.
 func (s *sentinel) connect(ctx context.Context) error {
 	g := s.group
-	conn, err := g.connect(ctx, s.addr, func(tcp *net.TCPConn) net.Conn { return tcp })
+	conn, err := g.DialServer(ctx, "tcp", s.addr)
 	if err != nil {
 		return err
 	}

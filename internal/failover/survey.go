@@ -8,8 +8,6 @@ import (
 	"sync"
 
 	"github.com/redis/go-redis/v9"
-
-	"github.com/quorumlock/quorumlock/internal/dial"
 )
 
 // A View is what one Sentinel of a URL says about its group.
@@ -24,7 +22,9 @@ type View struct {
 	MasterID   string
 	MasterDown bool
 	Peers      []Peer
-	Candidates int // the replicas that it could promote
+	Working    int      // the replicas that are up, and follow the master
+	Candidates int      // those that it could promote
+	Announced  []string // the addresses of the candidates that it shows
 }
 
 // A Peer is another Sentinel that a Sentinel knows.
@@ -33,18 +33,20 @@ type Peer struct {
 	Down     bool
 }
 
-// groupKey is the context key with which Survey asks a dialer for its group, because the options of
+// groupKey is the context key with which GroupBehind asks a dialer for its group, because the options of
 // a go-redis client have no other place for it.
 type groupKey struct{}
 
-// Survey asks all Sentinels of the group behind a dialer at the same time. It returns their views,
-// and the master that the dialer uses, or "". It returns no views for any other dialer.
-func Survey(ctx context.Context, dialer dial.Func) (master string, views []View) {
-	if !IsDialer(dialer) {
-		return "", nil
+// GroupBehind returns the group to which a client connects, or nil.
+func GroupBehind(o *redis.Options) (g *Group) {
+	if IsDialer(o.Dialer) {
+		o.Dialer(context.WithValue(context.Background(), groupKey{}, &g), "", "")
 	}
-	var g *Group
-	dialer(context.WithValue(ctx, groupKey{}, &g), "", "")
+	return g
+}
+
+// Survey asks all Sentinels at the same time. It returns their views, and the master that Dial uses, or "".
+func (g *Group) Survey(ctx context.Context) (master string, views []View) {
 	w := g.use()
 	defer g.release()
 	views = make([]View, len(g.Sentinels))
@@ -91,9 +93,16 @@ func (v *View) read(id string, master map[string]string, peers, replicas []map[s
 		v.Peers = append(v.Peers, Peer{address(peer), peer["runid"], isDown(peer)})
 	}
 	v.Candidates, _ = strconv.Atoi(master["num-slaves"]) // the list lacks those with replica-announced no
+	v.Working = v.Candidates
 	for _, replica := range replicas {
-		if isDown(replica) || replica["slave-priority"] == "0" || replica["master-link-status"] != "ok" {
+		switch {
+		case isDown(replica), replica["master-link-status"] != "ok":
+			v.Working--
 			v.Candidates--
+		case replica["slave-priority"] == "0":
+			v.Candidates--
+		default:
+			v.Announced = append(v.Announced, address(replica))
 		}
 	}
 }

@@ -6,13 +6,15 @@ import (
 	"testing"
 	"time"
 
+	"github.com/redis/go-redis/v9"
+
 	"github.com/quorumlock/quorumlock/internal/testenv"
 	"github.com/quorumlock/quorumlock/internal/testenv/testnet"
 )
 
 func TestReadCountsOnlyReplicasThatCouldTakeOver(t *testing.T) {
 	replica := func(flags, priority, link string) map[string]string {
-		return map[string]string{"flags": flags, "slave-priority": priority, "master-link-status": link}
+		return map[string]string{"ip": "r", "port": "4", "flags": flags, "slave-priority": priority, "master-link-status": link}
 	}
 	var got View
 	got.read("a",
@@ -26,6 +28,7 @@ func TestReadCountsOnlyReplicasThatCouldTakeOver(t *testing.T) {
 			replica("s_down,slave", "100", "ok"), replica("slave,disconnected", "100", "ok"),
 		})
 	want := View{Quorum: 2, ID: "a", MasterID: "m", MasterDown: true, Peers: []Peer{{"[::1]:2", "b", false}, {"c:3", "c", true}}, Candidates: 2}
+	want.Working, want.Announced = 3, []string{"r:4"}
 	if !reflect.DeepEqual(got, want) {
 		t.Errorf("got %+v, want %+v", got, want)
 	}
@@ -35,11 +38,11 @@ func TestSurveyEndsAlthoughASentinelHangs(t *testing.T) {
 	testenv.LeavesNoGoroutine(t)
 	g := patientGroup(silent(t))
 	g.Dialer.Timeout = 50 * time.Millisecond
-	if master, views := Survey(t.Context(), g.Dial); master != "" || len(views) != 1 || views[0].Err != errSilent {
+	if master, views := g.Survey(t.Context()); master != "" || len(views) != 1 || views[0].Err != errSilent {
 		t.Errorf("got %q, %+v", master, views)
 	}
-	if _, views := Survey(t.Context(), new(net.Dialer).DialContext); views != nil {
-		t.Errorf("a plain dialer has the views %+v", views)
+	if g := GroupBehind(&redis.Options{Dialer: new(net.Dialer).DialContext}); g != nil {
+		t.Errorf("a plain dialer has the group %v", g)
 	}
 }
 
