@@ -34,7 +34,7 @@ func TestCommandsTryAllAddressesOfANameWithinTheShortDialTimeout(t *testing.T) {
 	all, err := (&masterFlags{urls: []string{"redis://a.test", "rediss://b.test"}}).options()
 	testenv.NoError(t, err)
 	for _, o := range all {
-		if !dial.IsDialer(o.Dialer) || o.DialTimeout != time.Second {
+		if !dial.HasDialer(o) || o.DialTimeout != time.Second {
 			t.Errorf("%s has another dialer, or the dial timeout %v", o.Addr, o.DialTimeout)
 		}
 	}

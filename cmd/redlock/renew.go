@@ -35,7 +35,7 @@ func (f *masterFlags) renewCredentials(o *redis.Options, list masterList, filePa
 // setDialer makes new connections use the present certificates. Like those of redlock.Connect, they
 // get past a silent IP address within the short dial timeout.
 func (f *masterFlags) setDialer(o *redis.Options) {
-	o.Dialer = dial.Dialer{Timeout: o.DialTimeout, TLS: f.renewedTLS(o.TLSConfig)}.Dial
+	dial.Dialer{Timeout: o.DialTimeout, TLS: f.renewedTLS(o.TLSConfig)}.Apply(o)
 }
 
 // renewedTLS returns a function that returns a configuration with the present certificates, or nil without TLS.

@@ -11,7 +11,6 @@ import (
 	"crypto/tls"
 	"net"
 	"net/netip"
-	"reflect"
 	"strings"
 	"time"
 )
@@ -60,11 +59,6 @@ func Encrypt(ctx context.Context, conn net.Conn, config *tls.Config) (net.Conn, 
 		return nil, err
 	}
 	return encrypted, nil
-}
-
-// IsDialer reports whether f is the method Dial of a [Dialer].
-func IsDialer(f Func) bool {
-	return reflect.ValueOf(f).Pointer() == reflect.ValueOf(Dialer{}.Dial).Pointer()
 }
 
 func connect(ctx context.Context, network, addr string) (net.Conn, error) {

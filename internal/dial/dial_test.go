@@ -11,6 +11,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/redis/go-redis/v9"
+
 	"github.com/quorumlock/quorumlock/internal/dial"
 )
 
@@ -80,8 +82,12 @@ func TestFirstReachesAnyAddressThatAnswersInTime(t *testing.T) {
 	}
 }
 
-func TestIsDialerKnowsOnlyTheMethodOfADialer(t *testing.T) {
-	if !dial.IsDialer(dial.Dialer{Timeout: time.Hour}.Dial) || dial.IsDialer(new(net.Dialer).DialContext) {
-		t.Error("IsDialer confuses two dialers")
+func TestApplyKeepsTheOtherNoteOfTheOptions(t *testing.T) {
+	o := new(redis.Options)
+	dial.NoteEmptyHost(o)
+	before := dial.HasDialer(o)
+	dial.Dialer{}.Apply(o)
+	if before || !dial.HasDialer(o) || !dial.HasEmptyHost(o) {
+		t.Errorf("the notes are %q", o.NodeAddress)
 	}
 }

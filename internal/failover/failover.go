@@ -12,12 +12,12 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"reflect"
-	"runtime"
 	"slices"
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/quorumlock/internal/dial"
 )
@@ -45,17 +45,18 @@ type Group struct {
 	watch *watch // nil without users
 }
 
+// groupMark is in the name of every group, and in no address.
+const groupMark = " (Sentinel "
+
 // String returns the name of the master in messages. A failover does not change it. It has the
 // address of one Sentinel, because many groups are named mymaster.
-func (g *Group) String() string { return fmt.Sprintf("%s (Sentinel %s)", g.MasterName, g.Sentinels[0]) }
+func (g *Group) String() string { return g.MasterName + groupMark + g.Sentinels[0] + ")" }
 
-// IsDialer reports whether f is the method Dial of a [Group]. It compares the name, because a
-// reference to Dial would link TLS and all of go-redis into programs that open no connection, such
-// as the playground.
-func IsDialer(f dial.Func) bool {
-	name := runtime.FuncForPC(reflect.ValueOf(f).Pointer()).Name()
-	return strings.HasSuffix(name, "/internal/failover.(*Group).Dial-fm")
-}
+// Apply makes the options of a go-redis client lead to the group's master.
+func (g *Group) Apply(o *redis.Options) { o.Addr, o.Dialer = g.String(), g.Dial }
+
+// IsGroup reports whether options come from [Group.Apply]. go-redis marks its own failover client by the address too.
+func IsGroup(o *redis.Options) bool { return strings.Contains(o.Addr, groupMark) }
 
 // Dial is a [dial.Func] that ignores the address. It connects to the master that the Sentinels
 // name, and closes that connection as soon as they name another master.

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/alicebob/miniredis/v2/server"
+	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/quorumlock/internal/testenv"
 	"github.com/quorumlock/quorumlock/internal/testenv/testnet"
@@ -132,9 +133,12 @@ func TestGroupOfReadsEmptyHosts(t *testing.T) {
 	}
 }
 
-func TestIsDialerKnowsOnlyTheDialOfAGroup(t *testing.T) {
-	g := patientGroup()
-	if !IsDialer(g.Dial) || IsDialer(g.Dialer.Dial) || IsDialer(nil) {
-		t.Errorf("a group: %v, a plain dialer: %v, none: %v", IsDialer(g.Dial), IsDialer(g.Dialer.Dial), IsDialer(nil))
+func TestApplyMarksTheOptionsOfAGroup(t *testing.T) {
+	g, o := patientGroup("127.0.0.1:1"), new(redis.Options)
+	g.Apply(o)
+	client := redis.NewClient(o)
+	defer client.Close()
+	if GroupBehind(client.Options()) != g || IsGroup(&redis.Options{Dialer: g.Dialer.Dial}) {
+		t.Error("the options do not say whether they lead to a group")
 	}
 }

@@ -39,7 +39,7 @@ type groupKey struct{}
 
 // GroupBehind returns the group to which a client connects, or nil.
 func GroupBehind(o *redis.Options) (g *Group) {
-	if IsDialer(o.Dialer) {
+	if IsGroup(o) {
 		o.Dialer(context.WithValue(context.Background(), groupKey{}, &g), "", "")
 	}
 	return g

@@ -78,11 +78,11 @@ func isTimeout(err error) bool {
 	return errors.Is(err, context.DeadlineExceeded) || errors.As(err, &network) && network.Timeout()
 }
 
-// isKnownDialer reports whether go-redis or this module has made the dialer, so that it connects directly. The options of a client do
-// not show this, and functions cannot be compared.
-func isKnownDialer(connect dial.Func) bool {
-	name := runtime.FuncForPC(reflect.ValueOf(connect).Pointer()).Name()
-	return dial.IsDialer(connect) || strings.HasPrefix(name, "github.com/redis/go-redis/") && strings.Contains(name, ".NewDialer.")
+// hasKnownDialer reports whether this module or go-redis has made the dialer, so that it connects directly.
+// go-redis leaves no other sign of its default than the function's name. A test fails if that changes.
+func hasKnownDialer(o *redis.Options) bool {
+	name := runtime.FuncForPC(reflect.ValueOf(o.Dialer).Pointer()).Name()
+	return dial.HasDialer(o) || strings.HasPrefix(name, "github.com/redis/go-redis/") && strings.Contains(name, ".NewDialer.")
 }
 
 // tlsAlert is the Op of the net.OpError that crypto/tls returns if the other side has refused the connection.
@@ -103,7 +103,7 @@ func tlsMismatch(ctx context.Context, client redis.UniversalClient, silent bool,
 	defer cancel()
 	connect := o.Dialer
 	if o.TLSConfig != nil {
-		if !isKnownDialer(connect) {
+		if !hasKnownDialer(o) {
 			return "" // the dialer adds TLS itself, and Check must not go around it
 		}
 		connect = dial.Dialer{}.Dial
