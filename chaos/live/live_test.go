@@ -17,6 +17,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/redis/go-redis/v9/logging"
+
 	"github.com/quorumlock/quorumlock/chaos"
 	"github.com/quorumlock/quorumlock/chaos/external/testlock"
 	"github.com/quorumlock/quorumlock/chaos/live"
@@ -40,6 +42,7 @@ var (
 
 // The client processes are this test binary.
 func TestMain(m *testing.M) {
+	logging.Disable()
 	testlock.RunIfAsked()
 	agent.RunClientIfChild()
 	os.Exit(m.Run())

@@ -12,6 +12,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/redis/go-redis/v9/logging"
+
 	"github.com/quorumlock/quorumlock/chaos/live/agent"
 	"github.com/quorumlock/quorumlock/internal/child"
 	"github.com/quorumlock/quorumlock/internal/testenv"
@@ -23,6 +25,7 @@ var must = testenv.NoError
 const programVar = "QUORUMLOCK_PEERS_PROGRAM"
 
 func TestMain(m *testing.M) {
+	logging.Disable()
 	if os.Getenv(programVar) != "" {
 		main()
 		return

@@ -13,6 +13,7 @@ import (
 	"strings"
 	"syscall"
 
+	"github.com/redis/go-redis/v9/logging"
 	"github.com/spf13/cobra"
 
 	"github.com/quorumlock/quorumlock/chaos/live/agent"
@@ -34,6 +35,7 @@ type status int
 func (s status) Error() string { return fmt.Sprintf("exit status %d", int(s)) }
 
 func main() {
+	logging.Disable() // go-redis logs every failed connection, and the harness kills masters on purpose
 	agent.RunClientIfChild()
 	os.Exit(run(os.Args[1:]))
 }

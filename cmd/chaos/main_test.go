@@ -14,6 +14,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/redis/go-redis/v9/logging"
+
 	"github.com/quorumlock/quorumlock/chaos"
 	"github.com/quorumlock/quorumlock/chaos/external"
 	"github.com/quorumlock/quorumlock/chaos/external/testlock"
@@ -26,6 +28,7 @@ import (
 
 // The client processes are this test binary, once more.
 func TestMain(m *testing.M) {
+	logging.Disable()
 	testlock.RunIfAsked()
 	agent.RunClientIfChild()
 	if os.Getenv(programVar) != "" {

@@ -9,14 +9,10 @@ import (
 	"time"
 
 	"github.com/redis/go-redis/v9"
-	"github.com/redis/go-redis/v9/logging"
 	"github.com/redis/go-redis/v9/maintnotifications"
 
 	"github.com/quorumlock/quorumlock/internal/await"
 )
-
-// go-redis logs every failed connection, and this package kills masters on purpose.
-func init() { logging.Disable() }
 
 // NewClient returns a go-redis client for the harness itself: it sends every command once, and keeps the deadline of each
 // context.

@@ -15,6 +15,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/redis/go-redis/v9/logging"
+
 	"github.com/quorumlock/quorumlock/chaos"
 	"github.com/quorumlock/quorumlock/chaos/live/agent"
 	"github.com/quorumlock/quorumlock/chaos/live/masters"
@@ -32,6 +34,7 @@ var (
 
 // The client processes are this test binary.
 func TestMain(m *testing.M) {
+	logging.Disable()
 	agent.RunClientIfChild()
 	os.Exit(m.Run())
 }
