@@ -8,6 +8,7 @@ import (
 
 	"github.com/quorumlock/quorumlock/chaos"
 	"github.com/quorumlock/quorumlock/chaos/play"
+	"github.com/quorumlock/quorumlock/chaos/schemes"
 	"github.com/quorumlock/quorumlock/chaos/sim"
 )
 
@@ -160,7 +161,10 @@ func weigh(sides map[side]int) ruling {
 	return unsettled
 }
 
-func (t trial) ofPeer() bool { return t.at.scheme == "etcd" || t.at.scheme == "zookeeper" }
+func (t trial) ofPeer() bool {
+	_, err := schemes.ByName(t.at.scheme)
+	return err != nil
+}
 
 // look finds the cell of a trial. The cells of other systems come from the comparison, if there is one.
 func (r Results) look(t *trial) {

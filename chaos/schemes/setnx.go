@@ -15,6 +15,7 @@ var setnx = chaos.Scheme{
 	Name:    "setnx",
 	About:   "one master: SETNX without an expiry, so a dead holder blocks the lock forever",
 	Masters: 1,
+	NoLease: true,
 	Open:    oneKey(steps{acquire: (*key).setnx, release: (*key).del}),
 }
 

@@ -14,8 +14,9 @@ type Fault struct {
 	Draw  func(*planBuilder) // adds injections to a random plan
 	Uses  []injection        // those that Draw adds
 
-	OfMaster bool // it affects a master, not a client or the network
-	Progress bool // it is one of [ProgressFaults]
+	OfMaster  bool // it affects a master, not a client or the network
+	Progress  bool // it is one of [ProgressFaults]
+	hasLeader bool // its clients call Lead, which readers cannot
 }
 
 // AllFaults returns all faults.
@@ -59,6 +60,16 @@ type injection struct {
 	onMaster bool // it affects a master
 	amount   amount
 	apply    func(w *World, c *client, m *master, amount time.Duration) (story string)
+}
+
+func (i injection) cutsForGood() bool   { return i.kind == chaos.FaultPartition && i.amount == noAmount }
+func (i injection) killsClient() bool   { return i.kind == chaos.FaultKill && !i.onMaster }
+func (i injection) mayUndoWrites() bool { return i.kind == chaos.FaultDataLoss && i.amount == length }
+
+// definition returns what the injection does, or the zero value if its name is unknown.
+func (i Injection) definition() injection {
+	found, _ := injectionByName(i.Fault)
+	return found
 }
 
 // amount is the meaning of an injection's amount.
@@ -118,12 +129,12 @@ func (w *World) inject(c *client, index int, before string) {
 		e.Actor, e.Text = m.name, kind.apply(w, c, m, i.Amount)
 		w.obstruct(&m.host, 0) // even a lost packet costs a timeout
 	}
-	switch i.Fault {
-	case cuts.name:
+	switch {
+	case kind.cutsForGood():
 		e.Actor, e.Peers = c.name, i.Master
-	case crashes.name, vanishes.name:
+	case kind.killsClient():
 		e.Kind = chaos.Died
-	case movesAway.name, isAbsent.name, stays.name:
+	case kind.kind == "": // it only shapes the load
 		e.Kind = chaos.Said
 	}
 	if e.Kind == chaos.Began && w.plan.judgesProgress() {

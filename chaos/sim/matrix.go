@@ -35,9 +35,6 @@ func Cells(schemes []chaos.Scheme, faults []Fault, guards []chaos.Guard, workloa
 		for _, s := range schemes {
 			held := false
 			for _, g := range guards {
-				if s.Name == "single-failover" && f.Name != "failover" {
-					continue // it differs from single only under this fault
-				}
 				if letter(s.Base(), f.Name, g) != '-' {
 					c := Cell{Scheme: s, Fault: f, Guard: g, Workload: workload, Expected: Expected(s.Name, f.Name, g)}
 					c.repeats = held && g != chaos.GuardReadsWrites

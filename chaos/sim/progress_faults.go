@@ -16,9 +16,15 @@ func ProgressFaults() []Fault {
 		progressFault("clients-die", "some clients die together, and their connections close", func(b *planBuilder) { b.endSome(crashes) }, crashes),
 		progressFault("clients-vanish", "some clients vanish together, and their connections stay open", func(b *planBuilder) { b.endSome(vanishes) }, vanishes),
 		progressFault("rolling-restart", "one master after the other reboots, while a client keeps the lock", (*planBuilder).rollingRestart, reboots, stays),
-		progressFault("leader-vanishes", "a leader vanishes", func(b *planBuilder) { b.endLeader(0) }, vanishes),
-		progressFault("standbys-vanish", "a leader vanishes together with some standbys", func(b *planBuilder) { b.endLeader(b.plan.Clients - 1 - b.survivors()) }, vanishes),
+		leaderFault("leader-vanishes", "a leader vanishes", func(*planBuilder) int { return 0 }),
+		leaderFault("standbys-vanish", "a leader vanishes together with some standbys", func(b *planBuilder) int { return b.plan.Clients - 1 - b.survivors() }),
 	}
+}
+
+func leaderFault(name, about string, standbys func(*planBuilder) int) Fault {
+	f := progressFault(name, about, func(b *planBuilder) { b.endLeader(standbys(b)) }, vanishes)
+	f.hasLeader = true
+	return f
 }
 
 func progressFault(name, about string, draw func(*planBuilder), uses ...injection) Fault {

@@ -11,7 +11,7 @@ import (
 // progressCells returns the combinations of a fault of progress, which must all hold. No guard affects them.
 func progressCells(schemes []chaos.Scheme, f Fault, guards []chaos.Guard) (cells []Cell) {
 	searched := []string{"redlock", "redlock-slots"}
-	if hasLeader := f.Name == "leader-vanishes" || f.Name == "standbys-vanish"; !hasLeader {
+	if !f.hasLeader {
 		searched = append(searched, "redlock-shared")
 	}
 	for _, s := range schemes {

@@ -48,7 +48,7 @@ func TestPlayWhereNeededPlaysOtherGuardsOnlyWhereALockBroke(t *testing.T) {
 func TestStartOrderMixesAllRunsUnlessTheirEventsArePrinted(t *testing.T) {
 	const n = 47
 	runs := make([]live.Run, n)
-	runs[n-1].Scheme.Name = "setnx"
+	runs[n-1].Scheme.NoLease = true
 	mixed, printed := selection{}.startOrder(runs), selection{Options: Options{Verbose: true}}.startOrder(runs)
 	for i, run := range printed {
 		if run != i {

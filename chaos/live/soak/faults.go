@@ -14,12 +14,13 @@ import (
 
 // kind is a kind of fault.
 type kind struct {
-	name     string
-	fault    chaos.FaultKind
-	ofMaster bool
-	in       phase
-	weight   int
-	plan     func(p planner, f *Fault) // sets the details of a fault
+	name          string
+	fault         chaos.FaultKind
+	ofMaster      bool
+	in            phase
+	weight        int
+	needsVolatile bool                      // a master without persistence
+	plan          func(p planner, f *Fault) // sets the details of a fault
 
 	inject func(r *runner, f Fault) (proof string, err error)
 	undo   func(r *runner, f Fault) error // called after f.For; nil if there is nothing to undo
@@ -169,7 +170,7 @@ var masterRestarted = kind{
 // masterRestartedEmpty affects one master at a time. Tokens would also survive the loss of all data, if every clock is
 // ahead of the largest token.
 var masterRestartedEmpty = kind{
-	name: "master restarted empty", fault: chaos.FaultDataLoss, ofMaster: true, in: dataLossPhase, weight: 3,
+	name: "master restarted empty", fault: chaos.FaultDataLoss, ofMaster: true, in: dataLossPhase, weight: 3, needsVolatile: true,
 	plan:   func(p planner, f *Fault) { f.Masters, f.For = p.oneOf(p.volatile), p.between(0, 2*p.ttl) },
 	inject: func(r *runner, f Fault) (string, error) { return r.restartMaster(f, false) },
 }

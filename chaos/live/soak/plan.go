@@ -125,7 +125,7 @@ type planner struct {
 func (p planner) choose(in phase) Fault {
 	var weighted []kind
 	for _, k := range kinds() {
-		lacksMaster := k.name == masterRestartedEmpty.name && len(p.volatile) == 0
+		lacksMaster := k.needsVolatile && len(p.volatile) == 0
 		if k.ofMaster == (p.client == 0) && (k.in == everyPhase || k.in == in) && !lacksMaster {
 			weighted = append(weighted, slices.Repeat([]kind{k}, k.weight)...)
 		}
