@@ -2,7 +2,6 @@ package chaos
 
 import (
 	"errors"
-	"strings"
 
 	"github.com/quorumlock/quorumlock/redlock"
 )
@@ -14,7 +13,9 @@ func Reason(err error) string {
 	if !errors.As(err, &quorum) {
 		return err.Error()
 	}
-	text := strings.TrimSuffix(quorum.Error(), ": "+strings.Join(quorum.Reasons(), "; "))
+	short := *quorum
+	short.Errors = nil
+	text := short.Error()
 	var rejoin *redlock.RejoinError
 	if errors.As(err, &rejoin) {
 		text += ": a master " + rejoin.Error()

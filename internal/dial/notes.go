@@ -10,6 +10,11 @@ import (
 const EmptyHostWarning = "its URL has an empty host, perhaps from a variable that is not set; " +
 	"an empty host means localhost, so each machine may lock on a Redis of its own"
 
+// A URLError says what is wrong with the URL of a master.
+type URLError string
+
+func (e URLError) Error() string { return string(e) }
+
 // Notes say what the options of a go-redis client would not show. They are in NodeAddress, which
 // go-redis needs only for maintenance notifications, and those are off.
 const (

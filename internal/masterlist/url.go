@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/quorumlock/quorumlock/internal/dial"
 	"github.com/quorumlock/quorumlock/internal/failover"
 	"github.com/quorumlock/quorumlock/internal/spelling"
 	"github.com/quorumlock/quorumlock/redlock"
@@ -47,7 +48,8 @@ func toURL(entry string) (string, error) {
 		return "", errors.New("the text is neither a URL nor host:port; put redis:// before a host, or # before a title or comment")
 	}
 	if _, err := redlock.ParseURL(entry); err != nil {
-		return "", errors.New(strings.TrimPrefix(err.Error(), "redlock: "+redlock.ErrInvalid.Error()+": ") + hint(entry))
+		reason, _ := errors.AsType[dial.URLError](err)
+		return "", fmt.Errorf("%w%s", reason, hint(entry))
 	}
 	return entry, nil
 }
