@@ -154,7 +154,8 @@ func (set *setAcquisition) tryUntilRefused(parts []part) (tried int) {
 		ctx, cancel := context.WithCancelCause(set.waiting)
 		defer cancel(nil)
 		call := &overlapContext{Context: ctx, yield: func() {
-			if yield(); i > firstRefused {
+			yield()
+			if i > firstRefused {
 				cancel(errEarlierName)
 			}
 		}}

@@ -235,7 +235,10 @@ func (c initializer) mark(ctx context.Context, args func(master int) []any) []ma
 			m.err = transport.RedactError(err)
 		} else if len(reply) != 2 {
 			m.err = fmt.Errorf("sent %d values instead of a marker", len(reply))
-		} else if m.id, m.err = reply[0], ErrUnmarked; reply[1] != "0" {
+		} else if reply[1] == "0" {
+			m.id, m.err = reply[0], ErrUnmarked
+		} else {
+			m.id = reply[0]
 			m.largest, m.err = strconv.ParseInt(reply[1], 10, 64)
 		}
 	}

@@ -328,7 +328,8 @@ func (all *gapRecords) update(name string, now time.Duration, change func(*gapRe
 	all.mu.Lock()
 	defer all.mu.Unlock()
 	record, known := all.byName[name]
-	if change(&record); record.neededUntil() <= now {
+	change(&record)
+	if record.neededUntil() <= now {
 		delete(all.byName, name)
 		return
 	}

@@ -78,7 +78,8 @@ func (s *entries) join(key entryKey, unused string) *entry {
 		e = &entry{key: key, value: unused}
 		s.current[key] = e
 	}
-	if e.refs++; e.refs > 1 {
+	e.refs++
+	if e.refs > 1 {
 		e.wasShared = true
 	}
 	return e

@@ -180,7 +180,8 @@ func (r *revocation) await(ctx context.Context) (ended bool, err error) {
 		r.clear, r.failed = r.clear+1, 0
 		return r.clear == clearRounds, nil
 	}
-	if r.clear, r.failed = 0, r.failed+1; b.Quorate() {
+	r.clear, r.failed = 0, r.failed+1
+	if b.Quorate() {
 		r.failed = 0
 	}
 	overdue := r.timeLeft() <= 0

@@ -60,7 +60,8 @@ func givenOptions(opts []Option, refusal string, allowed func(*settings)) (given
 		}
 	}
 	rest := given
-	if allowed(&rest); !reflect.ValueOf(rest).IsZero() {
+	allowed(&rest)
+	if !reflect.ValueOf(rest).IsZero() {
 		return given, invalid("%s", refusal)
 	}
 	return given, nil
@@ -521,7 +522,8 @@ func (r *statusRead) masterView(master, slot int, now time.Time) masterView {
 		}
 		return s
 	}
-	if s.State, s.Left = StateHeld, seen.Quiet; s.Left == UnknownLeft {
+	s.State, s.Left = StateHeld, seen.Quiet
+	if s.Left == UnknownLeft {
 		s.Err = cmp.Or(s.Err, errUnknownLeft)
 	}
 	if seen.Time > 0 {

@@ -36,7 +36,8 @@ func (c *count) slotStatus() SlotStatus {
 	s := SlotStatus{Left: UnknownLeft}
 	byStatement := map[string][]masterView{}
 	for _, m := range c.views {
-		switch s.Masters = append(s.Masters, m.MasterStatus); m.State {
+		s.Masters = append(s.Masters, m.MasterStatus)
+		switch m.State {
 		case StateFree:
 			c.free++
 		case StateUnknown:
@@ -47,7 +48,8 @@ func (c *count) slotStatus() SlotStatus {
 	}
 	var largest []masterView
 	for _, statement := range slices.Sorted(maps.Keys(byStatement)) {
-		if c.agreements = append(c.agreements, byStatement[statement]); c.lacks(byStatement[statement]) < c.lacks(largest) {
+		c.agreements = append(c.agreements, byStatement[statement])
+		if c.lacks(byStatement[statement]) < c.lacks(largest) {
 			largest = byStatement[statement]
 		}
 	}
@@ -61,7 +63,8 @@ func (c *count) slotStatus() SlotStatus {
 	default:
 		s.State = StateSplit
 	}
-	if s.Holders = c.holders(s.State); len(s.Holders) == 1 && s.Holder != "" && s.Holder != transport.SharedHolder {
+	s.Holders = c.holders(s.State)
+	if len(s.Holders) == 1 && s.Holder != "" && s.Holder != transport.SharedHolder {
 		// Take the suffix from the combined holder, because only some masters may show it.
 		s.Holder = cmp.Or(s.Holders[0].Owner, unknownOwner) + s.Holders[0].suffix()
 	}
@@ -102,7 +105,8 @@ func (c *count) setAgreement(s *SlotStatus, masters []masterView) {
 // quorumLife takes the remaining lives of a holder's keys, and returns the time after which fewer
 // keys than a quorum are left. If there are already fewer, it returns the longest life.
 func quorumLife(lives []time.Duration, quorum int) time.Duration {
-	if slices.Sort(lives); len(lives) < quorum {
+	slices.Sort(lives)
+	if len(lives) < quorum {
 		return lives[len(lives)-1]
 	}
 	return lives[len(lives)-quorum]
@@ -117,7 +121,8 @@ func tokenOf(masters []masterView, quorum int) (token Token) {
 		if m.noted {
 			return m.token
 		}
-		if votes[m.token]++; votes[m.token] == quorum {
+		votes[m.token]++
+		if votes[m.token] == quorum {
 			token = m.token
 		}
 	}

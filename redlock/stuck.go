@@ -60,7 +60,8 @@ func (c *Client) CheckStuck(ctx context.Context, name string, opts ...Option) er
 		return contextError(ctx, "status", name)
 	}
 	bounds, known := s.stuckBounds(), status
-	if known.Slots = slices.DeleteFunc(slices.Clone(status.Slots), status.lacksAnswers); bounds.judge(known, nil) == nil {
+	known.Slots = slices.DeleteFunc(slices.Clone(status.Slots), status.lacksAnswers)
+	if bounds.judge(known, nil) == nil {
 		return nil
 	}
 	stuck := bounds.judge(status, nil)

@@ -196,7 +196,8 @@ func (w *waiter) join() (waiterState, error) {
 	if !w.drawTicket() {
 		return backingOff, nil
 	}
-	if w.retries++; w.retries <= retriesWithoutBackoff {
+	w.retries++
+	if w.retries <= retriesWithoutBackoff {
 		return inLine, nil
 	}
 	// A master removes the ticket from its list when it calls the waiter. The poll puts the ticket

@@ -57,7 +57,8 @@ Exit status: 0 if a quorum of masters answered; 69 if not; 64 for wrong usage; 7
   redlock list --json order: | jq -r '.locks[].key'`,
 		Args: cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			switch l.prefix = strings.Join(args, ""); {
+			l.prefix = strings.Join(args, "")
+			switch {
 			case l.limit < 1 || l.limit > maxListLimit:
 				return fmt.Errorf("--limit %d is not between 1 and %d", l.limit, maxListLimit)
 			case l.timeout <= 0:

@@ -160,7 +160,8 @@ func adviceToChoose(holders []redlock.Holder) string {
 			flags = append(flags, flag)
 		}
 	}
-	if slices.Sort(flags); len(flags) == 0 {
+	slices.Sort(flags)
+	if len(flags) == 0 {
 		return "give --all"
 	}
 	return "choose with " + strings.Join(flags, " or ") + ", or give --all"

@@ -78,7 +78,8 @@ func newSlotStatus(status redlock.Status, number int) lockStatus {
 			Holder: cmp.Or(h.Owner, unknownHolder), Kind: h.Kind, LeftMS: leftMS(h.Left), Token: h.Token, Since: h.Since.Truncate(time.Second),
 			Masters: h.Masters, Finished: h.Finished, Revoked: h.Revoked, source: h, age: status.Time.Sub(h.Since),
 		}
-		if s.Holders = append(s.Holders, one); h.Kind == redlock.HolderReader && h.Masters >= status.Quorum {
+		s.Holders = append(s.Holders, one)
+		if h.Kind == redlock.HolderReader && h.Masters >= status.Quorum {
 			s.Readers = append(s.Readers, one)
 		}
 	}

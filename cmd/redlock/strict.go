@@ -64,7 +64,8 @@ Exit status: 0 all masters have their marker; 69 some do not; 64 wrong usage; 78
 			defer stop()
 			how.Tell = func(line string) { fmt.Fprintln(cmd.OutOrStdout(), line) }
 			var q *redlock.QuorumError
-			switch err = locks.Initialize(ctx, how); {
+			err = locks.Initialize(ctx, how)
+			switch {
 			case err == nil:
 				how.Tell("all masters have their marker")
 			case ctx.Err() != nil:

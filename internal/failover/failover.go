@@ -117,7 +117,8 @@ func (g *Group) timeout() time.Duration {
 func (g *Group) use() *watch {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if g.users++; g.users == 1 {
+	g.users++
+	if g.users == 1 {
 		g.watch = startWatch(g)
 	}
 	return g.watch
@@ -126,7 +127,8 @@ func (g *Group) use() *watch {
 func (g *Group) release() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if g.users--; g.users == 0 {
+	g.users--
+	if g.users == 0 {
 		g.watch.stop()
 		g.watch = nil
 	}

@@ -130,7 +130,8 @@ func (s *storage) remove(name string, l *redlock.Lock) bool {
 	if len(held) == 0 || held[0] != l {
 		return false
 	}
-	if s.held[name] = held[1:]; len(held) == 1 {
+	s.held[name] = held[1:]
+	if len(held) == 1 {
 		delete(s.held, name)
 	}
 	return true

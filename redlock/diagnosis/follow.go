@@ -49,7 +49,8 @@ func lookUp(ctx context.Context, server *transport.Redis, timeout MasterTimeout)
 	o := server.FixedAddress()
 	p := newProbe(ctx, *o, o.Dialer, timeout)
 	defer p.close()
-	if p.ask(ctx); p.runID != "" {
+	p.ask(ctx)
+	if p.runID != "" {
 		server.Follow(p.runID)
 	}
 }
@@ -59,7 +60,8 @@ func (f *follower) noteUse(lifetime context.Context) {
 	if f == nil {
 		return
 	}
-	if f.used.Store(true); !f.running.Swap(true) {
+	f.used.Store(true)
+	if !f.running.Swap(true) {
 		go f.run(lifetime)
 	}
 }
@@ -90,7 +92,8 @@ func findMove(ctx context.Context, m *MasterHealth, client redis.UniversalClient
 		return false
 	}
 	var again MasterHealth
-	if again.parseInfo(client.Info(ctx, "server").Val()); again.RunID != m.RunID {
+	again.parseInfo(client.Info(ctx, "server").Val())
+	if again.RunID != m.RunID {
 		return false
 	}
 	m.addFinding(FindingMoved, "leads to another server now, and this client still has connections to the former one, "+

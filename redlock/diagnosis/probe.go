@@ -57,7 +57,8 @@ func (p *probe) ask(ctx context.Context) {
 	_, p.err = pipe.Exec(ctx)
 	var m MasterHealth
 	m.parseInfo(info.Val() + role.Val())
-	switch p.runID = ""; {
+	p.runID = ""
+	switch {
 	case !m.hasRunID() || m.Role == "":
 		p.err = cmp.Or(p.err, errAnonymous)
 	case !m.isReplica():

@@ -60,7 +60,8 @@ func (l *List) read(ctx context.Context, keys []string) view {
 			continue
 		}
 		var m MasterHealth
-		if m.parseInfo(replies.info.Val()); m.hasRunID() && l.servers[master].FixedAddress() != nil {
+		m.parseInfo(replies.info.Val())
+		if m.hasRunID() && l.servers[master].FixedAddress() != nil {
 			v.runIDs = append(v.runIDs, transport.Hash(m.RunID))
 		}
 		for i, cmd := range replies.keys {

@@ -51,7 +51,8 @@ func (e *explorer) probes(faults []schedule) []schedule {
 	var whole, abreast []schedule
 	for _, s := range faults {
 		if s.fault == late {
-			if whole = append(whole, s); e.stepOf(s).delay == delayReply {
+			whole = append(whole, s)
+			if e.stepOf(s).delay == delayReply {
 				continue
 			}
 		}
@@ -77,7 +78,8 @@ func (e *explorer) mustStop() bool {
 func (e *explorer) coverage() (met, all int) {
 	faults := map[schedule]bool{}
 	for s, p := range e.progress {
-		if s.meanwhile = 0; p.reached {
+		s.meanwhile = 0
+		if p.reached {
 			faults[s] = true
 		}
 	}

@@ -119,7 +119,8 @@ func (l *Locks) Holders(name string) (n int) {
 	votes := map[fake.Holder]int{}
 	for _, m := range l.masters {
 		for _, h := range m.Holders(name) {
-			if votes[h]++; votes[h] == quorum.Majority(Masters) {
+			votes[h]++
+			if votes[h] == quorum.Majority(Masters) {
 				n += l.holdersWith(name, h.Value)
 			}
 		}

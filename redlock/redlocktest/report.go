@@ -62,7 +62,8 @@ func (e *explorer) recheck(first *play) (story string, err error) {
 			return e.storyAndVerdict(p), nil
 		case e.isBroken(p), !p.reached, p.twoFaults && !first.twoFaults: // no evidence for either side
 		default:
-			if right++; right == replaysToClear {
+			right++
+			if right == replaysToClear {
 				return "", nil
 			}
 		}

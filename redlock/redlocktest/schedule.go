@@ -220,7 +220,8 @@ func (e *explorer) playFault(s schedule) error {
 			e.skipped += max(len(e.steps[1-s.first])-s.meanwhile, 0)
 			return nil
 		}
-		if stalledAt = -1; p.second == stalled {
+		stalledAt = -1
+		if p.second == stalled {
 			stalledAt = p.secondSteps
 		}
 	}

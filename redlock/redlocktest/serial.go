@@ -119,7 +119,8 @@ func (e *explorer) requireLocksAndSteps(plays []*play) error {
 			e.warn("%s took no lock from Process.Client.", name)
 		}
 	}
-	if e.sharesLock = meet; locks[0] && locks[1] && !meet {
+	e.sharesLock = meet
+	if locks[0] && locks[1] && !meet {
 		e.warn("A and B never take the same lock. If they do not work on the same data either, a missing guard cannot show between them.")
 	}
 	if !protected {

@@ -26,7 +26,8 @@ import (
 func (p *Process) OpenDB(driverName, dataSourceName string) *sql.DB {
 	c := &connector{process: p, name: dataSourceName}
 	plain, err := sql.Open(driverName, dataSourceName)
-	if c.err = err; err == nil {
+	c.err = err
+	if err == nil {
 		c.driver = plain.Driver()
 		plain.Close()
 	}
@@ -201,7 +202,8 @@ func (c *conn) BeginTx(ctx context.Context, opts driver.TxOptions) (driver.Tx, e
 // endTransaction commits or rolls back the transaction, if there is one. The caller holds mu.
 func (c *conn) endTransaction(end func(driver.Tx) error) error {
 	tx := c.tx
-	if c.tx = nil; tx == nil {
+	c.tx = nil
+	if tx == nil {
 		return nil
 	}
 	defer c.inTransaction.Store(false)

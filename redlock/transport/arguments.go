@@ -85,7 +85,8 @@ func (m *Masters) prepare(r *Request) {
 		r.lifetimes = m.lifetimesOf(r)
 	}
 	kind := r.kindInScript()
-	if r.key = r.Name; kind != (Kind{}) {
+	r.key = r.Name
+	if kind != (Kind{}) {
 		r.kindKeys = new(r.Kind.keys(r.Name))
 	} else if r.Slot > 0 {
 		r.key = SlotKey(r.Name, int(r.Slot))

@@ -71,7 +71,8 @@ func (r *Redis) fillPool(busyLanes int, timeout time.Duration) {
 		ctx, cancel := context.WithTimeout(context.Background(), handshakeTimeouts*timeout)
 		defer cancel()
 		failed := noConnection(WithTimeout(r.single, handshakeTimeouts*timeout).Time(ctx).Err())
-		if r.openingFailed.Store(failed); failed {
+		r.openingFailed.Store(failed)
+		if failed {
 			select {
 			case <-time.After(keepTime):
 			case <-r.closed:

@@ -115,7 +115,8 @@ type routedCall struct {
 func (c *routedCall) Receive(master int, reply Reply) {
 	s := c.shards
 	s.mu.Lock()
-	if s.pending[c.name].calls--; s.pending[c.name].calls == 0 {
+	s.pending[c.name].calls--
+	if s.pending[c.name].calls == 0 {
 		delete(s.pending, c.name)
 	}
 	s.mu.Unlock()

@@ -123,7 +123,8 @@ func (s *Subscriptions) Connected() bool {
 func (s *Subscriptions) Done() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.waiters--; s.waiters == 0 && !s.queues.closed() {
+	s.waiters--
+	if s.waiters == 0 && !s.queues.closed() {
 		s.idleTimer = s.queues.clock.AfterFunc(subscriptionIdle, s.closeIdle)
 	}
 }

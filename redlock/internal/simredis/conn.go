@@ -88,7 +88,8 @@ func (c *conn) tapWritten(p []byte) {
 	if tap == nil {
 		return
 	}
-	if c.untapped = append(c.untapped, p...); c.untapped[0] != '*' { // a check of the masters may try TLS
+	c.untapped = append(c.untapped, p...)
+	if c.untapped[0] != '*' { // a check of the masters may try TLS
 		c.untapped = nil
 	}
 	for words, rest := parseCommand(c.untapped); words != nil; words, rest = parseCommand(rest) {
@@ -163,7 +164,8 @@ func (c *conn) deliver() {
 	fault, now := c.link.fault(), time.Now()
 	for len(c.requests) > 0 && !c.requests[0].due.After(now) && !fault.HoldsRequests && !c.link.server.stalled() && !c.ended {
 		data := c.requests[0].data
-		if c.requests = c.requests[1:]; data == nil {
+		c.requests = c.requests[1:]
+		if data == nil {
 			c.reset()
 		} else {
 			c.serve(data)
@@ -171,7 +173,8 @@ func (c *conn) deliver() {
 	}
 	for len(c.replies) > 0 && !c.replies[0].due.After(now) && c.err == nil && (!fault.HoldsReplies || c.replies[0].data == nil) {
 		data := c.replies[0].data
-		if c.replies = c.replies[1:]; data == nil {
+		c.replies = c.replies[1:]
+		if data == nil {
 			c.fail(errReset)
 			break
 		}

@@ -78,7 +78,8 @@ func (c *SlotChoice) OthersFree(b *Ballot) (free []int16) {
 	other.Votes = slices.Clone(b.Votes)
 	for step := range b.request.Slots {
 		slot := (b.request.Slot + step) % b.request.Slots
-		if c.countSlot(&other, slot); slot != c.Slot && other.Free() {
+		c.countSlot(&other, slot)
+		if slot != c.Slot && other.Free() {
 			free = append(free, slot)
 		}
 	}

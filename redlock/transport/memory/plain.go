@@ -98,7 +98,8 @@ func (s *Store) set(key, value string, options []string, exists bool, now int64)
 			onlyNew = true
 			continue
 		case "PX":
-			if i++; i < len(options) {
+			i++
+			if i < len(options) {
 				ms, err := integer(options[i])
 				if err != nil {
 					return "", err

@@ -43,7 +43,8 @@ func (r slots) on(slot int16) *request {
 // rank returns how well a slot suits the client.
 func (r slots) rank(slot int16) rank {
 	one := *r.request
-	switch one.key = r.keyOf(slot); {
+	one.key = r.keyOf(slot)
+	switch {
 	case one.free():
 		return free
 	case one.ours():

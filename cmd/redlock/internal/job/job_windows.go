@@ -111,7 +111,8 @@ func (j *Job) interrupt(os.Signal) {
 func (j *Job) kill() {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	if j.killed = true; !j.closed {
+	j.killed = true
+	if !j.closed {
 		windows.TerminateJobObject(j.handle, signalStatus+uint32(windows.SIGKILL))
 	}
 }

@@ -136,7 +136,8 @@ func (k *keeper) watch(orders <-chan order, changed <-chan os.Signal) {
 			due = nil
 			k.signal(syscall.SIGKILL) // again, because a process may have started another one meanwhile
 		}
-		if k.terminal.serve(k.pid); k.result.Killed || k.terminal.wanted || k.ended && !k.daemons {
+		k.terminal.serve(k.pid)
+		if k.result.Killed || k.terminal.wanted || k.ended && !k.daemons {
 			poll = time.After(pollInterval)
 		} else if k.foreign && !k.unkillable {
 			poll = time.After(killTime / 4)
@@ -177,7 +178,8 @@ func (k *keeper) collect() (running bool) {
 		case !state.Exited() && !state.Signaled(): // on the BSDs, state.Stopped is false for SIGSTOP
 			k.terminal.stopped(k.pid, state.StopSignal())
 		case pid == k.pid && !k.ended:
-			if k.ended, k.result.Status = true, state.ExitStatus(); state.Signaled() {
+			k.ended, k.result.Status = true, state.ExitStatus()
+			if state.Signaled() {
 				k.result.Status = signalStatus + int(state.Signal())
 			}
 			k.terminal.takeBack(k.pid) // so that Ctrl-C reaches the owner, and through it the other processes
@@ -210,7 +212,8 @@ func (k *keeper) signal(s syscall.Signal) {
 	denied := k.survivesKill()
 	processes := descendants()
 	for _, p := range processes {
-		if inGroup = inGroup || p.group == k.pid; p.group != k.pid && k.daemons {
+		inGroup = inGroup || p.group == k.pid
+		if p.group != k.pid && k.daemons {
 			targets = append(targets, p.pid)
 		}
 		denied = denied || p.group == k.pid && probe(p.pid, 0) == syscall.EPERM
@@ -243,7 +246,8 @@ func (k *keeper) keepsRefusing(target int) bool {
 	const attempts = 3
 	for range attempts {
 		time.Sleep(pollInterval)
-		if k.collect(); kill(target, 0) != syscall.EPERM {
+		k.collect()
+		if kill(target, 0) != syscall.EPERM {
 			return false
 		}
 	}
