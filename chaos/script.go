@@ -255,7 +255,8 @@ func (s *Script) fault(e Event, what string, act func() (proof string, err error
 		if err != nil {
 			return fmt.Errorf("%s %s: %w", e.Actor, what, err)
 		}
-		if e.Text = what; proof != "" {
+		e.Text = what
+		if proof != "" {
 			e.Text += ": " + proof
 		}
 		s.record.Record(e)

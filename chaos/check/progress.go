@@ -80,7 +80,8 @@ type waiter struct {
 }
 
 func (o *observer) observe(e chaos.Event) {
-	if o.now = e.At; !o.openToReaders() {
+	o.now = e.At
+	if !o.openToReaders() {
 		o.onlyReaders = e.At
 	}
 	switch e.Kind {
@@ -116,7 +117,10 @@ func (o *observer) countFault(actor string, change int) {
 	isClient, outage := actor < "A", !o.hasQuorum()
 	if isClient {
 		o.impaired[actor] += change
-	} else if o.down[actor] += change; o.down[actor] == 0 {
+	} else {
+		o.down[actor] += change
+	}
+	if o.down[actor] == 0 {
 		delete(o.down, actor)
 	}
 	if isClient || outage {

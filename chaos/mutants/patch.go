@@ -66,7 +66,8 @@ func (p patch) find(functions []*function) (edit, error) {
 		search(p.lines, functions, func(e edit, local names) {
 			n := maps.Clone(foreign)
 			maps.Copy(n, local)
-			if e.text = n.rename(p.added); !slices.Contains(edits, e) {
+			e.text = n.rename(p.added)
+			if !slices.Contains(edits, e) {
 				edits, places = append(edits, e), append(places, fmt.Sprintf("%s:%d (%s)", e.path, e.line(e.from), e.text))
 			}
 		})
@@ -85,7 +86,8 @@ func (p patch) find(functions []*function) (edit, error) {
 // search calls found for each way in which the lines fit a function, or once if there are no lines.
 func search(lines []line, functions []*function, found func(edit, names)) {
 	for _, f := range functions {
-		if match(lines, f.words, names{}, edit{function: f}, found); len(lines) == 0 {
+		match(lines, f.words, names{}, edit{function: f}, found)
+		if len(lines) == 0 {
 			return
 		}
 	}
@@ -101,7 +103,8 @@ func match(lines []line, code []word, n names, e edit, found func(edit, names)) 
 	for i := 0; i+len(l.words) <= len(code) && (i == 0 || l.skips); i++ {
 		end, e := i+len(l.words), e
 		if l.removed {
-			if e.to = code[end-1].to; e.from == 0 {
+			e.to = code[end-1].to
+			if e.from == 0 {
 				e.from = code[i].from
 			}
 		}

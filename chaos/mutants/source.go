@@ -80,7 +80,8 @@ func scan(text string, offset int) (words []word) {
 		if last == token.COMMA && (kind == token.RPAREN || kind == token.RBRACE) {
 			words = words[:len(words)-1]
 		}
-		if last = kind; kind != token.SEMICOLON {
+		last = kind
+		if kind != token.SEMICOLON {
 			words = append(words, w)
 		}
 	}

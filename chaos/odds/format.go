@@ -16,7 +16,8 @@ func rounded(x float64, digits int) float64 {
 
 // Count returns a number with two significant digits, and without a long row of zeros.
 func Count(x float64) string {
-	switch x = rounded(x, 2); {
+	x = rounded(x, 2)
+	switch {
 	case x == 0 || x >= 0.001 && x < 1e6:
 		return plain(x)
 	case x >= 1e6 && x < 1e9:

@@ -308,7 +308,8 @@ func (n Numbers) ticks(r *rand.Rand, start time.Duration) func() sim.Job {
 		}
 		if len(copies) == 0 {
 			at, clients := start+seconds(float64(tick)/n.Rate), r.Perm(n.Clients)
-			if tick++; n.Shape == Random {
+			tick++
+			if n.Shape == Random {
 				clients = clients[:2]
 			}
 			for i, client := range clients {

@@ -93,7 +93,8 @@ type duration struct {
 }
 
 func (v duration) set(text string) (err error) {
-	switch *v.d, err = parseTime(text); {
+	*v.d, err = parseTime(text)
+	switch {
 	case err != nil:
 		return err
 	case *v.d < v.least:

@@ -118,7 +118,8 @@ func openScenario(name, lock, guardName string) (*Run, error) {
 	default:
 		r.Why, r.Missing = r.explain(scheme.Name), missingInScript(scenario, scheme, h)
 	}
-	if r.Stops = scenario.Name == overview.ServerDown && r.Outcome == chaos.Holds && scheme.Masters == scheme.Quorum(); r.Stops {
+	r.Stops = scenario.Name == overview.ServerDown && r.Outcome == chaos.Holds && scheme.Masters == scheme.Quorum()
+	if r.Stops {
 		r.Verdict = "Locking stops while the server is down, but no update was lost."
 	}
 	return r, nil

@@ -22,7 +22,8 @@ func (r Results) busy() (text string) {
 	}
 	lost := 0
 	for _, c := range r.Cells {
-		if stalls = append(stalls, c.StallMS); c.Busy {
+		stalls = append(stalls, c.StallMS)
+		if c.Busy {
 			lost++
 		}
 	}

@@ -121,7 +121,8 @@ func (r Results) judge(c *claim) {
 	missing, flipped, controlled := 0, 0, true
 	for i := range c.Trials {
 		t := &c.Trials[i]
-		switch r.look(t); t.Outcome {
+		r.look(t)
+		switch t.Outcome {
 		case chaos.Inconclusive:
 			missing++
 			if t.ofPeer() {

@@ -23,7 +23,8 @@ func (k *kernel) stop(h *host) { h.paused++ }
 
 // resumeHost ends one pause.
 func (k *kernel) resumeHost(h *host) {
-	if h.paused--; h.paused > 0 {
+	h.paused--
+	if h.paused > 0 {
 		return
 	}
 	stalled, backlog := h.stalled, h.backlog

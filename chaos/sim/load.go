@@ -165,7 +165,8 @@ func (j *jobs) decided() bool { return j.outcome.TwoHolders && j.At.From != RunS
 func (j *jobs) assign(c *worker, task int) {
 	j.arrived++
 	j.planFault(TurnStart)
-	if c.backlog = append(c.backlog, task); len(c.backlog) == 1 {
+	c.backlog = append(c.backlog, task)
+	if len(c.backlog) == 1 {
 		j.idle--
 		j.world.kernel.spawn(&c.host, 0, func() { j.serve(c) })
 	}

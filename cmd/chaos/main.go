@@ -105,7 +105,8 @@ func watchOutput(ctx context.Context, file *os.File) (context.Context, output) {
 // Write replaces control characters, which may come from a lock program or a server. Only the progress bar controls the terminal.
 func (o output) Write(p []byte) (int, error) {
 	text, isBar := strings.CutPrefix(string(p), progress.InPlace)
-	if text = report.Printable(text); isBar {
+	text = report.Printable(text)
+	if isBar {
 		text = progress.InPlace + text
 	}
 	if _, err := o.file.WriteString(text); err != nil {

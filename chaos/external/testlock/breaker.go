@@ -45,7 +45,10 @@ func (b *breaker) record(m *redis.Client, err error) {
 	defer b.mu.Unlock()
 	if err == nil || errors.Is(err, redis.Nil) {
 		b.errors[m] = 0
-	} else if b.errors[m]++; b.errors[m] >= threshold {
+		return
+	}
+	b.errors[m]++
+	if b.errors[m] >= threshold {
 		b.until[m] = time.Now().Add(b.backoff)
 	}
 }

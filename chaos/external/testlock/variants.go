@@ -249,7 +249,8 @@ func ignoringTimeouts(s step) step {
 func addingUp(agreed *uint) func(votes) bool {
 	return func(v votes) bool {
 		*agreed |= v.agreed
-		if v.yes = bits.OnesCount(*agreed); majority(v) {
+		v.yes = bits.OnesCount(*agreed)
+		if majority(v) {
 			*agreed = 0
 		}
 		return majority(v)

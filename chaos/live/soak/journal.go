@@ -41,7 +41,8 @@ func (j *journal) record(e chaos.Event) {
 		e.At = j.now()
 	}
 	json.NewEncoder(j.out).Encode(e) // out keeps the first error for flush
-	if j.last = append(j.last, e); len(j.last) > maxLast {
+	j.last = append(j.last, e)
+	if len(j.last) > maxLast {
 		j.last = slices.Delete(j.last, 0, 1)
 	}
 	j.totals.Add(e, j.guard)

@@ -105,7 +105,8 @@ func (t *trial) checkUse(now time.Duration) {
 
 // checkOrder checks a grant against a call that still waits.
 func (t *trial) checkOrder(granted, waiting *call, now time.Duration) {
-	if waiting.passes++; waiting.passer != granted.client {
+	waiting.passes++
+	if waiting.passer != granted.client {
 		waiting.passer, waiting.passedSince = granted.client, now
 	}
 	oneQueue := t.search.kind.exclusive() && granted.client == waiting.client && !granted.tries && !waiting.tries
