@@ -42,7 +42,7 @@ func benchCommand() *cobra.Command {
 	var s bench.Settings
 	cmd := &cobra.Command{
 		Use:   "bench",
-		Short: "Compare the speed of quorumlock with that of redsync, rueidislock and etcd",
+		Short: "Compare the speed of quorumlock with that of redsync, redislock, rueidislock and etcd",
 		Args:  cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) (err error) {
 			if s.Peers, err = os.Executable(); err != nil {

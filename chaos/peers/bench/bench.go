@@ -1,5 +1,5 @@
 // Package bench is plumbing of the chaos harness: it compares the speed of quorumlock with that of
-// redsync, rueidislock and etcd, on servers that it starts itself. docs/design/measuring.md
+// redsync, redislock, rueidislock and etcd, on servers that it starts itself. docs/design/measuring.md
 // explains what it measures and how.
 package bench
 
@@ -72,8 +72,8 @@ func (b *testbed) describe(ctx context.Context, out io.Writer) error {
 	if err != nil {
 		return err
 	}
-	for _, library := range []string{"github.com/go-redsync/redsync", "github.com/redis/rueidis", "github.com/redis/go-redis"} {
-		versions += ", " + path.Base(locks.Library(library))
+	for _, library := range []string{"go-redsync/redsync", "redis/rueidis", "bsm/redislock", "redis/go-redis"} {
+		versions += ", " + path.Base(locks.Library("github.com/"+library))
 	}
 	at, err := b.use(ctx, zones)
 	if err != nil {

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/bsm/redislock"
 	"github.com/go-redsync/redsync/v4"
 	redsyncredis "github.com/go-redsync/redsync/v4/redis"
 	"github.com/go-redsync/redsync/v4/redis/goredis/v9"
@@ -44,6 +45,7 @@ var (
 		onEtcd,
 		onOne,
 		{"rueidislock, one master", (*closers).rueidislock, onOne},
+		{"redislock, one master", (*closers).redislock, onOne},
 	}
 )
 
@@ -117,6 +119,15 @@ func (c *closers) rueidislock(at endpoints) (locker, error) {
 	return func(ctx context.Context, name string) (func() error, error) {
 		_, release, err := client.WithContext(ctx, name)
 		return func() error { release(); return nil }, err
+	}, nil
+}
+
+func (c *closers) redislock(at endpoints) (locker, error) {
+	client := redislock.New(c.open(at.single())[0])
+	options := &redislock.Options{RetryStrategy: redislock.LinearBackoff(100 * time.Millisecond)} // by default it does not wait
+	return func(ctx context.Context, name string) (func() error, error) {
+		lock, err := client.Obtain(ctx, name, ttl, options)
+		return func() error { return lock.Release(context.Background()) }, err
 	}, nil
 }
 
