@@ -18,8 +18,8 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// Each acquisition is by a new client whose clock is an hour behind that of the last one. So its proposals are of no use, and only the
-// counters make the tokens increase.
+// Each acquisition is by a new client whose clock is an hour behind that of the last one. The counters are ahead of all clocks, so only
+// they make the tokens increase.
 func TestTokensIncreaseWhateverHappensToTheLock(t *testing.T) {
 	c := startMasters(t, 5)
 	clients := c.clients()

@@ -188,3 +188,12 @@ func TestLateRepairGivesNoReaderAnOldToken(t *testing.T) {
 		t.Errorf("token %d after %d", reply.Token, old)
 	}
 }
+
+// Otherwise each master would open its list with another token, which overlapping readers cannot change.
+func TestReaderOfANewClientGetsAWholeSecond(t *testing.T) {
+	m := newLuaMaster(&history{interpreter: newInterpreter(t, transport.Script), elapsed: time.Second / 3})
+	reply := m.run(&transport.Request{Kind: transport.Kind{Shared: true}, Name: "lock", Value: "new", Token: 1, TTL: time.Second})
+	if reply.Token != epoch.UnixMicro() {
+		t.Errorf("got %+v, want the token %d", reply, epoch.UnixMicro())
+	}
+}

@@ -66,19 +66,23 @@ func (t *masterTime) learn(master int, shown int64, sent, received time.Duration
 // While a client is idle, its clock drifts, and [Tolerance] would let it put the counters 2 s ahead.
 // So an old estimate comes with the least time that a master must show if the estimate is still right.
 func (t *masterTime) bound(proposal Token, now time.Duration) Token {
+	median := t.median.Load()
+	if median == 0 || proposal <= 1 {
+		return 0
+	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	median := t.median.Load()
 	recent, skew := 0, int64(0)
 	for master, offset := range t.offsets {
+		behind := median - offset
 		if now < t.trustedUntil[master] {
-			recent++
-		}
-		if behind := median - offset; behind <= Tolerance.Microseconds() {
+			recent++ // its distance from an old median would be the drift, and not the skew
+		} else if behind <= Tolerance.Microseconds() {
 			skew = max(skew, behind)
 		}
 	}
-	if median == 0 || recent >= quorum.Majority(len(t.offsets)) {
+	justCorrected := proposal > t.median.Load()+(now+maxLead).Microseconds()
+	if recent >= quorum.Majority(len(t.offsets)) && !justCorrected {
 		return 0
 	}
 	return max(proposal-skew-maxLead.Microseconds(), 0)

@@ -54,3 +54,20 @@ func TestBoundOfAnOldEstimateAllowsForTheSkewOfTheMasters(t *testing.T) {
 		}
 	}
 }
+
+// The client's clock has gained a second, and the replies to its first request arrive during further calls.
+func TestBoundHoldsWhileRepliesCorrectAnOldEstimate(t *testing.T) {
+	c := clock.NewVirtual(time.Unix(1000, 0))
+	masters := NewMasters(make([]Master, 5), c)
+	for master := range 5 {
+		masters.SetTime(master, time.Unix(9000, 0))
+	}
+	c.Advance(101 * time.Second)
+	proposal := masters.Time(c.Now())
+	for master := range 5 {
+		masters.SetTime(master, time.Unix(9100, 0))
+		if got := masters.time.bound(proposal, c.Now().Boot); got != proposal-10e3 {
+			t.Errorf("after %d replies, the bound of %d is %d", master+1, proposal, got)
+		}
+	}
+}

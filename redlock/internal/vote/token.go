@@ -63,8 +63,8 @@ const (
 )
 
 // ChooseToken decides how an attempt goes on after the replies to its acquire. If all masters of
-// the quorum have reported the same counter, that counter is the token. Otherwise a quorum must
-// first confirm one of the counters.
+// the quorum have reported the same counter, that counter is usually the token. Otherwise a quorum
+// must first confirm a token.
 //
 // Either way, each master of some quorum has had the attempt's key and a counter equal to the token
 // at the same time. So every later token is larger (tokens.md, "The proof").

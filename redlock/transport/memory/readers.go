@@ -222,6 +222,9 @@ func (r readers) firstToken(counted transport.Token) transport.Token {
 	if last == counted && counted >= r.oldestProposal() && !r.takesPriority() {
 		return counted
 	}
+	if r.Token == 1 && !r.takesPriority() { // rounded as the client would, if it knew the time
+		return r.nextCounter(counted, r.now-r.now%time.Second.Microseconds())
+	}
 	return r.nextCounter(counted, r.Token)
 }
 

@@ -206,7 +206,7 @@ func (s story) token(t *rapid.T, r transport.Request) transport.Token {
 	counter, _ := s.model.Counter(transport.SlotKey(r.Name, int(r.Slot)), s.now)
 	const edge = transport.Tolerance
 	near := s.now.Add(pick(t, 0, edge, -edge, edge+time.Microsecond, -edge-time.Microsecond, time.Hour, -time.Hour)).UnixMicro()
-	far := pick[transport.Token](t, 0, 2, 9)
+	far := pick[transport.Token](t, 0, 1, 2, 9)
 	if s.foreign {
 		far = pick(t, far, far, memory.MaxCounter-1)
 	}
