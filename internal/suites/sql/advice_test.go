@@ -1,0 +1,58 @@
+package sql_test
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	"github.com/quorumlock/quorumlock/internal/testenv"
+	"github.com/quorumlock/quorumlock/redlock"
+	"github.com/quorumlock/quorumlock/redlock/redlocktest"
+)
+
+// These tests play what docs/guide advises in prose, and what it warns of.
+
+func TestUpdatesOfGORMSellsTheLastPieceOnlyWithAMap(t *testing.T) {
+	db, _ := newRecipeSchema(t, postgresDSN(t), "updates")
+	orm, err := gormOver(db)
+	must(t, err)
+	must(t, items.Set(t.Context(), db, "mug", 34, 1))
+	update := func(token redlock.Token, values any, wantRows int64, wantStock int) {
+		t.Helper()
+		row := itemModel{Name: "mug"}
+		result := orm.Model(&row).Where("token <= ?", token).Updates(values)
+		must(t, result.Error)
+		must(t, orm.First(&row).Error)
+		if result.RowsAffected != wantRows || row.Stock != wantStock || row.Token != 34 {
+			t.Errorf("Updates(%+v) counts %d rows, and leaves %+v", values, result.RowsAffected, row)
+		}
+	}
+	update(34, itemModel{Stock: 0, Token: 34}, 1, 1)
+	update(33, map[string]any{"stock": 0, "token": 33}, 0, 1)
+	update(34, map[string]any{"stock": 0, "token": 34}, 1, 0)
+}
+
+func TestResultOfAnExternalCallIsStoredOnlyWithoutCancel(t *testing.T) {
+	db, _ := newRecipeSchema(t, postgresDSN(t), "external")
+	store := func(ctx context.Context) error {
+		return changeOneRow(ctx, db, `UPDATE account SET total = 101 WHERE total = 100`)
+	}
+	locks := redlocktest.New(t, redlock.WithTTL(time.Hour))
+	err := locks.Do(t.Context(), "account", func(ctx context.Context, _ *redlock.Lock) error {
+		locks.Expire("account") // during the external call
+		testenv.ErrorIs(t, store(ctx), context.Canceled)
+		return store(context.WithoutCancel(ctx))
+	})
+	testenv.ErrorIs(t, err, redlock.ErrFinishedLate)
+}
+
+func TestGuardOfAReaderWaitsForTheTransactionOfAnother(t *testing.T) {
+	d := openTokenTable(t, setup{driver: "postgres", dsn: postgresDSN(t)}, tokens)
+	reader, _ := d.sharedLock() // readers have the same token, so one context serves for both
+	must(t, d.guardAndCommit(reader))
+	first, second := d.begin(false), d.begin(false)
+	must(t, tokens.Guard(reader, first))
+	_, err := second.Exec(`SET LOCAL lock_timeout = '1ms'`)
+	must(t, err)
+	testenv.ErrorContains(t, tokens.Guard(reader, second), "canceling statement")
+}
