@@ -30,7 +30,7 @@ func TestTokensIncreaseWhateverHappensToTheLock(t *testing.T) {
 	next := func(t *testing.T) {
 		t.Helper()
 		behind.Step(-time.Hour)
-		client = newClient(t, clients, redlock.WithClock(behind))
+		client = unstartedClient(t, clients, redlock.WithClock(behind))
 		l = take(t, client, "lock")
 		section.enter(t, l)
 	}
@@ -91,7 +91,7 @@ func TestTokenIgnoresAClientClockThatIsAhead(t *testing.T) {
 	c := startMasters(t, 5)
 	ahead := clock.NewSkewed(clock.System())
 	ahead.Step(100 * 365 * 24 * time.Hour)
-	l := take(t, c.client(redlock.WithClock(ahead)), "lock")
+	l := take(t, unstartedClient(t, c.clients(), redlock.WithClock(ahead)), "lock")
 	if got := time.UnixMicro(l.Token()); time.Until(got) > 0 {
 		t.Errorf("the token stands for %v", got)
 	}
@@ -238,7 +238,7 @@ func TestStartLearnsTheTimeInAScript(t *testing.T) {
 		must(t, second(c.masters[i].StepClock(bounded(t), -1900*time.Millisecond)))
 		client.AddHook(withoutTime{})
 	}
-	client := newClient(t, clients)
+	client := unstartedClient(t, clients)
 	must(t, client.Start(bounded(t)))
 	if age := time.Since(time.UnixMicro(take(t, client, "lock").Token())); age < 1800*time.Millisecond {
 		t.Errorf("the token is only %v old, so it comes from this machine's clock", age)
@@ -302,7 +302,7 @@ func TestCounterLivesForItsRetentionWhateverTheClientClockShows(t *testing.T) {
 		wrong := clock.NewSkewed(clock.System())
 		wrong.Freeze(wall)
 		for name, forever := range map[string]bool{"forever": true, "forever in 0.1": true, "default": false} {
-			drop(t, take(t, c.client(redlock.WithClock(wrong), redlock.WithTTL(2*time.Minute), redlock.WithMasterTimeout(time.Minute)), name))
+			drop(t, take(t, unstartedClient(t, c.clients(), redlock.WithClock(wrong), redlock.WithTTL(2*time.Minute), redlock.WithMasterTimeout(time.Minute)), name))
 			if left := c.direct[0].PTTL(bounded(t), transport.CounterKey(name)).Val(); forever != (left == -1) || left > 10*time.Minute {
 				t.Errorf("at %v, the counter %q lives for %v", wall, name, left)
 			}

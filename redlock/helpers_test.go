@@ -82,8 +82,17 @@ func withDefaults(opts ...redlock.Option) []redlock.Option {
 	return append([]redlock.Option{redlock.WithTTL(long), redlock.WithMasterTimeout(long / 2)}, opts...)
 }
 
-// newClient returns a client over real masters. It is closed when the test ends.
+// newClient returns a client that knows the masters' time. So its first lock, like any later one, needs no
+// confirmation and no repair, which would race with the test's own commands.
 func newClient(t testing.TB, clients []redis.UniversalClient, opts ...redlock.Option) *redlock.Client {
+	t.Helper()
+	client := unstartedClient(t, clients, opts...)
+	redlock.KnowTime(client)
+	return client
+}
+
+// unstartedClient returns a client over real masters. It is closed when the test ends.
+func unstartedClient(t testing.TB, clients []redis.UniversalClient, opts ...redlock.Option) *redlock.Client {
 	t.Helper()
 	client, err := redlock.New(clients, withDefaults(opts...)...)
 	must(t, err)
