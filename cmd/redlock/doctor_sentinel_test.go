@@ -37,6 +37,15 @@ func TestDoctorJudgesARealSentinelGroup(t *testing.T) {
 
 	must(t, g.Master.Client().Do(bounded(t), "ACL", "SETUSER", "app", "on", ">pw", "~*", "allchannels", "+@all").Err())
 	check(all+"&username=app&password=pw").want(t, exitWarning, "give it the master's users")
+	for _, r := range g.Replicas {
+		must(t, r.Client().Do(bounded(t), "ACL", "SETUSER", "app", "on", ">pw", "~*", "+@all", "-evalsha").Err())
+	}
+	check(all+"&username=app&password=pw").want(t, exitWarning, "may not run EVALSHA", "give it the master's users")
+
+	for _, r := range g.Replicas { // a lag of 0 turns the other setting off, so the group must stay healthy below
+		must(t, r.Client().ConfigSet(bounded(t), "min-replicas-to-write", "2").Err())
+		must(t, r.Client().ConfigSet(bounded(t), "min-replicas-max-lag", "0").Err())
+	}
 
 	for _, s := range g.Sentinels {
 		must(t, s.Client().Do(bounded(t), "ACL", "SETUSER", "locks", "on", ">pw").Err())
