@@ -9,8 +9,9 @@ import (
 // serverSettings returns what keeps the servers from losing a lock.
 func (n Numbers) serverSettings(r Row) string {
 	const (
-		persistence = "appendonly yes, appendfsync always and maxmemory-policy noeviction, so that a restart or full memory loses no lock. Keep no cache there."
-		clocks      = "Keep the clocks in sync, and let NTP step them only at boot (chrony: maxslewrate 1000)."
+		persistence = "appendonly yes (with CONFIG SET first, to keep their data), appendfsync always and maxmemory-policy noeviction, " +
+			"so that they lose no lock. Keep no cache there."
+		clocks = "Keep the clocks in sync, and let NTP step them only at boot (chrony: makestep 1 3, maxslewrate 1000)."
 	)
 	return sentences(persistence, n.againstCuts(r), clocks)
 }
