@@ -21,7 +21,7 @@ import (
 func TestRemedyOfTheManualCuresATokenFromTheFuture(t *testing.T) {
 	page, err := os.ReadFile("../../docs/operate/stuck.md")
 	testenv.NoError(t, err)
-	remedy := regexp.MustCompile(`redis-cli EVAL "(.*)" 1 '(.*)' LARGER_TOKEN`).FindStringSubmatch(string(page))
+	remedy := regexp.MustCompile(`--askpass EVAL "(.*)" 1 '(.*)' LARGER_TOKEN`).FindStringSubmatch(string(page))
 	for _, n := range []int{1, 5} {
 		c := startMasters(t, n)
 		path := filepath.Join(t.TempDir(), "report")

@@ -1,0 +1,50 @@
+//go:build unix
+
+package main
+
+import (
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+)
+
+// adviceOf returns what the group of pattern matches on a page, whatever the page's line breaks are.
+func adviceOf(t *testing.T, page, pattern string) string {
+	t.Helper()
+	match := regexp.MustCompile(pattern).FindStringSubmatch(strings.Join(strings.Fields(readPage(t, page)), " "))
+	if match == nil {
+		t.Fatalf("%s lacks %s", page, pattern)
+	}
+	return match[1]
+}
+
+func TestManualGivesTheRightsForTheLocksOfBench(t *testing.T) {
+	keys := adviceOf(t, "docs/operate/masters.md", "`redlock bench` needs `(.*?)`")
+	c := startServers(t, 1)
+	c.do(unquote(strings.Replace(userOfTheManual(t), "'~*'", keys, 1)))
+	execute(envWith(c.urls("locks:PASSWORD")...), "run", "--key=redlock-bench:1", longTTL, "true").want(t, 0)
+}
+
+func TestSentinelURLOfTheManualLogsInAsItsUser(t *testing.T) {
+	url := adviceOf(t, "docs/operate/one-redis.md", `REDLOCK_MASTERS='(.*?)' redlock doctor --password-file`)
+	master, s := startSentinel(t)
+	c := &cluster{t: t}
+	c.masters = append(c.masters, master)
+	c.do(unquote(userOfTheManual(t)))
+	c.do("ACL SETUSER default resetpass >ADMIN_PASSWORD")
+	file := filepath.Join(t.TempDir(), "password")
+	must(t, os.WriteFile(file, []byte("PASSWORD\n"), 0o600))
+	url = strings.NewReplacer("s1:26379", s.Addr(), "s2:26379", s.Addr(), "s3:26379", s.Addr(), "mymaster", "main").Replace(url)
+	execute(envWith(url), "run", "--password-file", file, "--key=report", longTTL, "true").want(t, 0)
+}
+
+func TestAdviceAgainstAHangingJobSuitsTheHoldOfADailyJob(t *testing.T) {
+	const page = "docs/guide/command.md"
+	flags := adviceOf(t, page, "after 30 minutes.*?`(.*?)`") + " " + adviceOf(t, page, "most of the period.*?`(.*?)`")
+	c := startMasters(t, 1)
+	for range 2 {
+		execute(c.env(), strings.Fields("run --key=report --ttl=10m --skip-if-held "+flags+" true")...).want(t, 0)
+	}
+}
