@@ -23,5 +23,5 @@ exits 0 redlock run --key noted -- redlock read report.csv
 
 exits 0 chaos replay --from "$1/search.json" --scheme redlock --fault client-pause --guard no-guard
 grep -q '=> breaks' output
-exits 0 chaos report "$1/results.json"
+exits 3 chaos report "$1/results.json" # the page needs a complete run
 exits 0 chaos report "$1/results.json" --html report.html
