@@ -206,7 +206,7 @@ func systemUserAttr(dir string) (*syscall.SysProcAttr, error) {
 
 // URL returns what database/sql needs to connect, with the driver "postgres".
 func (s *Server) URL() string {
-	return fmt.Sprintf("host=%s port=%d user=%s dbname=postgres sslmode=disable", s.dir, port, owner)
+	return fmt.Sprintf("host=%s user=%s port=%d dbname=postgres sslmode=disable", s.dir, owner, port)
 }
 
 // Config returns the settings of URL. Unlike a URL, they do not yield to variables such as PGSERVICE,
