@@ -19,7 +19,7 @@ var must = testenv.NoError
 func TestRateRowsDivideWithinARound(t *testing.T) {
 	// The machine is slow in the second round, and etcd alone in the third.
 	got := rateRows(condition{}, results{onFive: {100, 10, 100}, onEtcd: {50, 5, 4}})
-	for i, want := range []string{"100,,,5,,", ",,,2.00,,"} {
+	for i, want := range []string{"100,,,5,,,", ",,,2.00,,,"} {
 		if cells := strings.Join(got[i][1:], ","); cells != want {
 			t.Errorf("row %d is %q, want %q", i, cells, want)
 		}
