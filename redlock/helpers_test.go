@@ -82,8 +82,8 @@ func withDefaults(opts ...redlock.Option) []redlock.Option {
 	return append([]redlock.Option{redlock.WithTTL(long), redlock.WithMasterTimeout(long / 2)}, opts...)
 }
 
-// newClient returns a client that knows the masters' time. So its first lock, like any later one, needs no
-// confirmation and no repair, which would race with the test's own commands.
+// newClient returns a client that knows the masters' time. So its first lock, like any later one, leaves
+// the same counter on all masters.
 func newClient(t testing.TB, clients []redis.UniversalClient, opts ...redlock.Option) *redlock.Client {
 	t.Helper()
 	client := unstartedClient(t, clients, opts...)

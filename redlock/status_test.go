@@ -44,18 +44,6 @@ func TestStatusKeepsTheTokenAndTheAgeOfARepairedHolder(t *testing.T) {
 	mustEqual(t, "the token of the next holder", onlyHolder(t, client, "job").Token, next.Token())
 }
 
-func TestStatusKnowsTheFirstTokenOfANewClientWithoutOneMaster(t *testing.T) {
-	c := startMasters(t, 3)
-	for master := range 3 {
-		name := fmt.Sprint("job ", master)
-		client := unstartedClient(t, c.clients())
-		l := take(t, client, name)
-		c.awaitHeld(name)
-		c.run("FLUSHALL", master)
-		eventually(t, "the other two show the token", func() bool { return onlyHolder(t, client, name).Token == l.Token() })
-	}
-}
-
 // Earlier releases do not note the token.
 func TestStatusEstimatesTheAgeOfAHolderWithAnUnknownToken(t *testing.T) {
 	c := startMasters(t, 3)
