@@ -52,10 +52,3 @@ func (c *Client) Entries() int {
 
 // ErrNotAwaited is the reason of a master that had not replied when the outcome was known.
 var ErrNotAwaited = errNotAwaited
-
-// KnowTime gives a client the time of this machine, as Start would on local masters, but sends nothing.
-func KnowTime(c *Client) {
-	for master := range c.core.masters.Len() {
-		c.core.masters.SetTime(master, time.Now())
-	}
-}

@@ -22,6 +22,7 @@ import (
 	"github.com/quorumlock/quorumlock/internal/fake"
 	"github.com/quorumlock/quorumlock/internal/testenv"
 	"github.com/quorumlock/quorumlock/redlock"
+	"github.com/quorumlock/quorumlock/redlock/internal/testhook"
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
@@ -87,7 +88,7 @@ func withDefaults(opts ...redlock.Option) []redlock.Option {
 func newClient(t testing.TB, clients []redis.UniversalClient, opts ...redlock.Option) *redlock.Client {
 	t.Helper()
 	client := unstartedClient(t, clients, opts...)
-	redlock.KnowTime(client)
+	testhook.SetTime(client, time.Now())
 	return client
 }
 

@@ -52,7 +52,6 @@ func New(t testing.TB, opts ...redlock.Option) *Locks {
 		l.masters[i] = fake.New(i, &l.mu, func() time.Time { return l.clock.Now().Wall })
 	}
 	l.Client = l.NewClient()
-	l.clock = testhook.Clock(l.Client)
 	return l
 }
 
@@ -78,6 +77,10 @@ func (l *Locks) connect(wrap func(*fake.Master) transport.Master, opts ...redloc
 	if err != nil {
 		l.t.Fatalf("redlocktest: %v", err)
 	}
+	if l.clock == nil { // the masters use the clock of the first client
+		l.clock = testhook.Clock(client)
+	}
+	testhook.SetTime(client, l.clock.Now().Wall)
 	return client
 }
 
