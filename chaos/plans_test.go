@@ -1,3 +1,5 @@
+//go:build !race
+
 package chaos_test
 
 // The generators of properties_test.go.
