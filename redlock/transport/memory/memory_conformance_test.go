@@ -72,6 +72,10 @@ func newComparison(t *testing.T, s server) *comparison {
 }
 
 func (c *comparison) playRandom(t *testing.T, w words, stories int) {
+	if testing.Short() { // rapid would play fewer and shorter stories, which do not reach every state
+		testenv.NoError(t, flag.Set("test.short", "false"))
+		defer flag.Set("test.short", "true")
+	}
 	for name, value := range map[string]string{"rapid.seed": "1", "rapid.checks": fmt.Sprint(stories), "rapid.nofailfile": "true"} {
 		if f := flag.Lookup(name); f.Value.String() == f.DefValue {
 			testenv.NoError(t, f.Value.Set(value))
