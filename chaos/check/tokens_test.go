@@ -27,6 +27,15 @@ func TestJudgeCountsTokenFaults(t *testing.T) {
 			at(0, "1", chaos.Asked, 0), at(1, "1", chaos.Acquired, 3), at(2, "2", chaos.Asked, 0), at(3, "2", chaos.Acquired, 2)}, 1},
 		{"smaller than the token of an overlapping grant", chaos.History{
 			at(0, "1", chaos.Asked, 0), at(0, "2", chaos.Asked, 0), at(1, "1", chaos.Acquired, 3), at(2, "2", chaos.Acquired, 2)}, 0},
+		{"smaller than a token from between two requests of the client", chaos.History{
+			at(0, "2", chaos.Asked, 0), at(1, "2", chaos.Denied, 0), at(2, "1", chaos.Asked, 0), at(3, "1", chaos.Acquired, 3),
+			at(4, "2", chaos.Asked, 0), at(5, "2", chaos.Acquired, 2)}, 1},
+		{"smaller than the client's own earlier token", chaos.History{
+			at(0, "0", chaos.Asked, 0), at(0, "1", chaos.Asked, 0), at(1, "1", chaos.Acquired, 3), at(2, "1", chaos.Left, 0),
+			at(3, "1", chaos.Asked, 0), at(4, "1", chaos.Acquired, 2)}, 1},
+		{"smaller than a token that overlaps the client's second request", chaos.History{
+			at(0, "2", chaos.Asked, 0), at(1, "2", chaos.Denied, 0), at(2, "1", chaos.Asked, 0), at(3, "2", chaos.Asked, 0),
+			at(4, "1", chaos.Acquired, 3), at(5, "2", chaos.Acquired, 2)}, 0},
 		{"a scheme without tokens", chaos.History{
 			at(0, "1", chaos.Asked, 0), at(1, "1", chaos.Acquired, 0), at(2, "2", chaos.Asked, 0), at(3, "2", chaos.Acquired, 0)}, 0},
 	} {
@@ -69,11 +78,35 @@ func TestLongestUnheld(t *testing.T) {
 			at(0, "1", chaos.Asked, 0), at(5, "2", chaos.Asked, 0), at(9, "2", chaos.GaveUp, 0)}, 9 * time.Second},
 		{"one of two holders leaves", chaos.History{
 			at(0, "1", chaos.Acquired, 0), at(0, "2", chaos.Acquired, 0), at(1, "3", chaos.Asked, 0), at(2, "1", chaos.Left, 0), at(8, "2", chaos.Left, 0), at(9, "3", chaos.Acquired, 0)}, time.Second},
+		{"a client asks again after a refusal", chaos.History{
+			at(0, "1", chaos.Asked, 0), at(1, "1", chaos.Denied, 0), at(5, "1", chaos.Asked, 0), at(9, "1", chaos.Acquired, 0)}, 4 * time.Second},
 		{"a denied attempt", chaos.History{
 			at(0, "1", chaos.Asked, 0), at(1, "1", chaos.Denied, 0), at(8, "2", chaos.Asked, 0), at(9, "2", chaos.Acquired, 0)}, time.Second},
 	} {
 		if got := LongestUnheld(test.history); got != test.want {
 			t.Errorf("%s: %v, want %v", test.name, got, test.want)
+		}
+	}
+}
+
+func TestJudgeComparesTokensOnlyWithinASlotAndLetsReadersShareOne(t *testing.T) {
+	writer := at(1, "1", chaos.Acquired, 3)
+	reader, inOtherSlot := writer, writer
+	reader.Reader, inOtherSlot.Slot = true, 1
+	for _, test := range []struct {
+		name          string
+		first, second chaos.Event
+		want          int
+	}{
+		{"two readers", reader, reader, 0},
+		{"a writer after a reader", reader, writer, 1},
+		{"a reader after a writer", writer, reader, 1},
+		{"two slots", writer, inOtherSlot, 0},
+		{"one slot", inOtherSlot, inOtherSlot, 1},
+	} {
+		test.second.Actor = "2"
+		if got := tokenFaults(chaos.History{test.first, test.second}); got != test.want {
+			t.Errorf("%s with one token: %d faults, want %d", test.name, got, test.want)
 		}
 	}
 }
