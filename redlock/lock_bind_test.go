@@ -64,6 +64,34 @@ func TestBindCarriesItsLockAndThoseOfTheCaller(t *testing.T) {
 	})
 }
 
+func TestBindShowsEachKindOfLockToTheGuards(t *testing.T) {
+	for kind, option := range map[string]redlock.Option{
+		"exclusive": redlock.WithExclusive(), "slot": redlock.WithSlots(2), "shared": redlock.WithShared(),
+	} {
+		t.Run(kind, inBubble(func(t *testing.T) {
+			_, client := clientInMemory(t, option)
+			if kind == "slot" {
+				take(t, client, "alone") // so that the next holder has slot 1
+			}
+			alone := take(t, client, "alone")
+			handle, err := client.Acquire(alone.Context(), "alone", redlock.WithReentrant())
+			must(t, err)
+			set, err := client.AcquireAll(t.Context(), []string{"in a set"})
+			must(t, err)
+			for held, l := range map[binder]*redlock.Lock{alone: alone, handle: alone, set: set.Lock("in a set")} {
+				ctx, _ := held.Bind(t.Context())
+				want := []carried.Lock{{Name: l.Name(), Slot: l.Slot(), Token: l.Token()}}
+				if got := carried.Locks(ctx); !slices.Equal(got, want) {
+					t.Errorf("%s: a guard sees %v, want %v", l.Name(), got, want)
+				}
+				if reads := ctx.Value(carried.SharedToken(l.Token())) != nil; reads != (kind == "shared") {
+					t.Errorf("%s: a guard takes the holder for a reader: %t", l.Name(), reads)
+				}
+			}
+		}))
+	}
+}
+
 func TestBindKeepsNothingOfAFinishedRequest(t *testing.T) {
 	onLockAndSet(t, func(t *testing.T, m *memoryMasters, _ *redlock.Client, held binder) {
 		type key struct{}

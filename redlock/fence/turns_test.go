@@ -64,6 +64,39 @@ func TestHandlerGivesRequestsTheirTurns(t *testing.T) {
 	}
 }
 
+// An endsAtItsTurn is a context that ends just as its request gets the turn. When the guard begins to
+// wait for the context, Done lets the request before it finish.
+type endsAtItsTurn struct {
+	context.Context // has ended
+	finishOther     func()
+}
+
+func (c endsAtItsTurn) Done() <-chan struct{} {
+	c.finishOther()
+	return c.Context.Done()
+}
+
+func TestRequestThatEndsAtItsTurnLeavesTheResourceFree(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := handlers(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { time.Sleep(time.Second) }))["Handler"]
+		ended, cancel := context.WithCancel(t.Context())
+		cancel()
+		for range 50 { // the guard notices either event first, at random
+			var other sync.WaitGroup
+			other.Go(func() { answer(h, request("33")) })
+			synctest.Wait()
+			answer(h, request("33").WithContext(endsAtItsTurn{ended, other.Wait}))
+
+			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+			resp := answer(h, request("33").WithContext(ctx))
+			cancel()
+			if resp.StatusCode != http.StatusOK {
+				t.Fatalf("the next request gets %s", resp.Status)
+			}
+		}
+	})
+}
+
 func TestReadRunsBesideAnotherRead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) { // fails if the inner read waits
 		var g fence.Guards
