@@ -25,6 +25,7 @@ func (c *Client) Check(ctx context.Context) (Health, error) { return c.CheckLock
 // unavailable if one of the keys has other data or no expiry ([FindingBadKey]). If a key may belong
 // to a client with other masters ([FindingOtherList]), CheckLocks watches the key for up to 4 s.
 func (c *Client) CheckLocks(ctx context.Context, names ...string) (Health, error) {
+	names = cloneNames(names)
 	config, err := c.checkConfig(ctx, names)
 	if err != nil {
 		return Health{}, err

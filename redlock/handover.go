@@ -111,11 +111,11 @@ func (c *core) watchHandover(name string, s *settings) {
 func (c *core) checkHandover(name string, s *settings) {
 	all := &c.handovers
 	all.mu.Lock()
-	if c.closed() {
+	h := all.byName[name]
+	if h == nil || c.closed() {
 		all.mu.Unlock()
 		return
 	}
-	h := all.byName[name]
 	if left := h.lastCheck - c.clock.Now().Boot; left > 0 {
 		h.timer = c.clock.AfterFunc(min(left, checkDelay), func() { c.checkHandover(name, s) })
 	} else {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"strings"
 	"time"
 
 	"github.com/quorumlock/quorumlock/clock"
@@ -35,6 +36,7 @@ import (
 // A leader that is paused for longer than its lease cannot know that it has a successor. Send the
 // token with each operation, as "What is not guaranteed" in the package documentation explains.
 func (c *Client) Lead(ctx context.Context, name string, f func(ctx context.Context, l *Lock) error, opts ...Option) error {
+	name = strings.Clone(name) // the trace may keep it
 	opts = append([]Option{WithAutoExtend(NoLimit), WithMaxWait(clock.Forever), outlastFaults, ignoreAge}, opts...)
 	s, err := c.settingsFor(ctx, name, opts)
 	if err != nil {

@@ -55,7 +55,7 @@ func (n *Names) Lock(ctx context.Context, name string) (*Lock, error) {
 	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.locks[name] = append(n.locks[name], l)
+	n.locks[l.Name()] = append(n.locks[name], l)
 	return l, nil
 }
 
@@ -72,7 +72,7 @@ func (n *Names) Unlock(ctx context.Context, name string) error {
 	}
 	err := l.Release(ctx)
 	if later > 0 && (errors.Is(err, ErrLost) || errors.Is(err, ErrExpired)) {
-		return earlierLockError{name, err}
+		return earlierLockError{l.Name(), err}
 	}
 	return err
 }
@@ -105,7 +105,7 @@ func (n *Names) takeOldest(name string) (_ *Lock, later int) {
 	if len(locks) == 1 {
 		delete(n.locks, name)
 	} else {
-		n.locks[name] = slices.DeleteFunc(locks, func(other *Lock) bool { return other == l })
+		n.locks[l.Name()] = slices.DeleteFunc(locks, func(other *Lock) bool { return other == l })
 	}
 	return l, len(locks) - 1
 }

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"reflect"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/hashicorp/go-multierror"
@@ -29,6 +30,7 @@ import (
 // If the state is [StateUnknown], the error matches ErrNoQuorum, and the status still has what each
 // master has answered. Other errors match ErrInvalid or ctx's error.
 func (c *Client) Status(ctx context.Context, name string, opts ...Option) (Status, error) {
+	name = strings.Clone(name)
 	s, err := c.settingsFor(ctx, name, nil)
 	if err != nil {
 		return Status{}, err

@@ -49,6 +49,7 @@ func (e *StuckError) Unwrap() error { return ErrHeld }
 // the holder's age is enough, even if the holder's other masters are down. If the client's Redis
 // user may not run PTTL, CheckStuck judges only the holder's age, and not the key's expiry.
 func (c *Client) CheckStuck(ctx context.Context, name string, opts ...Option) error {
+	name = strings.Clone(name)
 	s, err := c.settingsFor(ctx, name, opts)
 	if err != nil {
 		return err

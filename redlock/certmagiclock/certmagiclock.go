@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -42,7 +43,7 @@ var (
 func (s *storage) Lock(ctx context.Context, name string) error {
 	waiting, stop := context.WithCancel(ctx)
 	defer stop()
-	go s.reportFaults(waiting, name)
+	go s.reportFaults(waiting, strings.Clone(name))
 	return s.acquire(ctx, name, s.opts)
 }
 
@@ -76,7 +77,7 @@ func (s *storage) acquire(ctx context.Context, name string, opts []redlock.Optio
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.held[name] = append(s.held[name], l)
+	s.held[l.Name()] = append(s.held[name], l)
 	return nil
 }
 
@@ -107,7 +108,7 @@ func (s *storage) RenewLockLease(ctx context.Context, name string, _ time.Durati
 	if err != nil { // the caller's Unlock must not take the lock of another caller
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		s.held[name] = slices.Insert(s.held[name], 0, l)
+		s.held[l.Name()] = slices.Insert(s.held[name], 0, l)
 	}
 	return err
 }
@@ -130,7 +131,7 @@ func (s *storage) remove(name string, l *redlock.Lock) bool {
 	if len(held) == 0 || held[0] != l {
 		return false
 	}
-	s.held[name] = held[1:]
+	s.held[l.Name()] = held[1:]
 	if len(held) == 1 {
 		delete(s.held, name)
 	}

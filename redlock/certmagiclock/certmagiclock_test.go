@@ -103,6 +103,17 @@ func TestRenewLockLeaseAcquiresALostLockAgain(t *testing.T) {
 	must(t, two.Unlock(ctx, "name"))
 }
 
+func TestStorageCopiesTheNamesThatItKeeps(t *testing.T) {
+	ctx, locks := testenv.Bounded(t), redlocktest.New(t)
+	storage := certmagiclock.New(nil, locks.Client)
+	lock := func(name string) { must(t, storage.Lock(ctx, name)) }
+	testenv.Reused("name", lock)
+	locks.Expire("name")
+	testenv.Reused("name", lock)
+	testenv.Reused("name", func(name string) { testenv.ErrorIs(t, storage.Unlock(ctx, name), redlock.ErrLost) })
+	must(t, storage.Unlock(ctx, "name"))
+}
+
 // Two callers of one process have locked a name, because the first has lost its lock. The storage cannot tell them apart.
 func TestRenewLockLeaseWaitsOnlyForTheOtherCaller(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -3,6 +3,8 @@ package fence
 import (
 	"container/list"
 	"context"
+	"reflect"
+	"strings"
 	"sync"
 
 	"github.com/quorumlock/quorumlock/redlock"
@@ -66,21 +68,21 @@ func (g *Guards) guard(resource string) *Guard {
 	guard := g.guards[resource]
 	if guard == nil {
 		guard = new(Guard)
-		g.guards[resource] = guard
+		g.guards[strings.Clone(resource)] = guard // if the caller reused the bytes, the guard would lose its token
 	}
 	return guard
 }
 
 // A Value is a value in memory that can be used only with a token. The zero Value has the zero T. Its methods may be called from several
-// goroutines. It must not be copied after its first use. If T contains pointers, such as a slice or a map, do not change what they
-// point to.
+// goroutines. It must not be copied after its first use. If T is a string or a slice, the Value keeps a copy of it. Do not change
+// the slice that Read returns, or anything else that a T points to.
 type Value[T any] struct {
 	guard Guard
 	value T
 }
 
 // NewValue returns a guarded value.
-func NewValue[T any](value T) *Value[T] { return &Value[T]{value: value} }
+func NewValue[T any](value T) *Value[T] { return &Value[T]{value: clone(value)} }
 
 // Read returns the value. From then on, the guard refuses smaller tokens.
 func (v *Value[T]) Read(token redlock.Token) (value T, err error) {
@@ -90,5 +92,27 @@ func (v *Value[T]) Read(token redlock.Token) (value T, err error) {
 
 // Write sets the value. From then on, the guard refuses smaller tokens.
 func (v *Value[T]) Write(token redlock.Token, value T) error {
-	return v.guard.Do(token, func() error { v.value = value; return nil })
+	return v.guard.Do(token, func() error { v.value = clone(value); return nil })
+}
+
+// clone returns a copy of a string or a slice, whose bytes the caller may reuse. It also copies the
+// strings and slices among a slice's elements, and returns other values as they are.
+func clone[T any](value T) T {
+	detach(reflect.ValueOf(&value).Elem())
+	return value
+}
+
+// detach replaces a string or a slice with a copy.
+func detach(v reflect.Value) {
+	switch v.Kind() {
+	case reflect.String:
+		v.SetString(strings.Clone(v.String()))
+	case reflect.Slice:
+		v.Set(reflect.AppendSlice(v.Slice3(0, 0, 0), v))
+		if kind := v.Type().Elem().Kind(); kind == reflect.String || kind == reflect.Slice {
+			for i := range v.Len() {
+				detach(v.Index(i))
+			}
+		}
+	}
 }

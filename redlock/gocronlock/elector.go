@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -34,7 +35,7 @@ type Elector struct {
 func StartElector(ctx context.Context, locks *redlock.Client, name string, opts ...redlock.Option) *Elector {
 	e := &Elector{done: make(chan struct{})}
 	e.ctx, e.stop = context.WithCancel(ctx)
-	go e.lead(e.ctx, locks, name, append(slices.Clip(opts), redlock.WithExclusive()))
+	go e.lead(e.ctx, locks, strings.Clone(name), append(slices.Clip(opts), redlock.WithExclusive()))
 	return e
 }
 

@@ -82,6 +82,30 @@ func TestElectorCloseWaitsForTheRelease(t *testing.T) {
 	})
 }
 
+func TestElectorAndLockerCopyTheirNames(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, locks := t.Context(), redlocktest.New(t)
+		testenv.Reused("leader", func(name string) { gocronlock.NewElector(ctx, locks.Client, name) })
+		synctest.Wait()
+		locks.Expire("leader")
+		time.Sleep(time.Second)
+		if !locks.Held("leader") {
+			t.Error("the next term has another name")
+		}
+
+		locker := gocronlock.NewLocker(locks.Client, time.Minute)
+		for range 2 { // unnamed jobs of one function share their lock
+			testenv.Reused("main.report", func(job string) {
+				ofJob, cancel := context.WithCancel(ctx)
+				t.Cleanup(cancel)
+				_, err := locker.Lock(ofJob, job)
+				must(t, err)
+			})
+		}
+		time.Sleep(time.Minute / 8)
+	})
+}
+
 func TestElectorAndLockerAdmitNoSecondHolder(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, locks := t.Context(), redlocktest.New(t)

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -80,7 +81,7 @@ func (l *locker) Lock(ctx context.Context, job string) (gocron.Lock, error) {
 	if functionName.MatchString(job) {
 		acquire = l.lockShared
 	}
-	held, err := acquire(ctx, job, due)
+	held, err := acquire(ctx, strings.Clone(job), due)
 	if err != nil {
 		l.queue.leave(due)
 		return nil, err

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 
 	"github.com/pressly/goose/v3/lock"
@@ -31,7 +32,8 @@ import (
 // If the second connection is lost, the locker ends goose's session after the present statement. A paused
 // process cannot do that in time, so nothing must end that connection while its process is alive.
 func New(locks *redlock.Client, name string, db *sql.DB, opts ...redlock.Option) lock.SessionLocker {
-	return &locker{locks: locks, name: name, db: db, opts: append([]redlock.Option{redlock.WithAutoExtend(redlock.NoLimit)}, opts...)}
+	opts = append([]redlock.Option{redlock.WithAutoExtend(redlock.NoLimit)}, opts...)
+	return &locker{locks: locks, name: strings.Clone(name), db: db, opts: opts}
 }
 
 type locker struct {

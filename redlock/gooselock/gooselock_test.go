@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/pressly/goose/v3"
+	"github.com/pressly/goose/v3/lock"
 
 	"github.com/quorumlock/quorumlock/internal/postgres"
 	"github.com/quorumlock/quorumlock/internal/testenv"
@@ -62,6 +63,20 @@ func TestSessionLockLetsOneProcessMigrate(t *testing.T) {
 	if len(runs) != 1 {
 		t.Errorf("the migration ran %d times", len(runs))
 	}
+}
+
+func TestNewCopiesTheName(t *testing.T) {
+	db, locks := open(t, start(t)), redlocktest.New(t)
+	conn, err := db.Conn(t.Context())
+	must(t, err)
+	defer conn.Close()
+	var locker lock.SessionLocker
+	testenv.Reused("migrate", func(name string) { locker = gooselock.New(locks.Client, name, db) })
+	must(t, locker.SessionLock(t.Context(), conn))
+	if !locks.Held("migrate") {
+		t.Error("the lock has another name")
+	}
+	must(t, locker.SessionUnlock(t.Context(), conn))
 }
 
 func TestSessionLockAdmitsNoReader(t *testing.T) {

@@ -118,7 +118,7 @@ var errOver = fmt.Errorf("redlocktest: the call has ended: %w", context.Canceled
 // timeout, and send may run after that, in another goroutine.
 func (p *Process) Step(ctx context.Context, what string, send func(context.Context) error) error {
 	p.update(func() { p.opaque = true })
-	return p.request(ctx, &step{what: what, effect: effectOf(what), delay: delayRequest, send: func(ctx context.Context) (string, error) { return "", send(ctx) }})
+	return p.request(ctx, &step{what: strings.Clone(what), effect: effectOf(what), delay: delayRequest, send: func(ctx context.Context) (string, error) { return "", send(ctx) }})
 }
 
 // BeforeStep is like [Process.Step] for a hook that runs before a request and cannot wrap it, such as a tracer of pgx. The caller must send
@@ -134,7 +134,7 @@ func (p *Process) BeforeStep(ctx context.Context, what string) context.Context {
 		return ctx
 	}
 	p.update(func() { p.opaque = true })
-	s := &step{what: what, effect: effectOf(what), openEnded: true}
+	s := &step{what: strings.Clone(what), effect: effectOf(what), openEnded: true}
 	if p.await(context.Background(), s) == fateOver {
 		ctx, cancel := context.WithCancel(ctx)
 		cancel()

@@ -15,6 +15,7 @@ package redlocktest
 
 import (
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -89,6 +90,7 @@ func (l *Locks) connect(wrap func(*fake.Master) transport.Master, opts ...redloc
 //
 // If a holder's call to acquire has not returned yet, it may notice the loss only when it extends or releases the lock.
 func (l *Locks) Expire(name string) {
+	name = strings.Clone(name)
 	l.endLease(name, redlock.ErrExpired, func() {
 		for _, m := range l.masters {
 			m.Expire(name)
@@ -101,6 +103,7 @@ func (l *Locks) Expire(name string) {
 //
 // The process is a writer, and takes all slots. To take one slot, or to read, use a client from [Locks.NewClient].
 func (l *Locks) Steal(name string) (token redlock.Token) {
+	name = strings.Clone(name)
 	l.endLease(name, redlock.ErrLost, func() {
 		for _, m := range l.masters {
 			token = max(token, m.NextToken(name))

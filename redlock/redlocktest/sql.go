@@ -5,6 +5,7 @@ import (
 	"database/sql"
 	"database/sql/driver"
 	"io"
+	"strings"
 	"sync"
 	"sync/atomic"
 )
@@ -24,7 +25,7 @@ import (
 // returned. The reason is that the rows of these drivers have methods that Explore does not know, so
 // Explore cannot copy the rows.
 func (p *Process) OpenDB(driverName, dataSourceName string) *sql.DB {
-	c := &connector{process: p, name: dataSourceName}
+	c := &connector{process: p, name: strings.Clone(dataSourceName)}
 	plain, err := sql.Open(driverName, dataSourceName)
 	c.err = err
 	if err == nil {
@@ -32,7 +33,7 @@ func (p *Process) OpenDB(driverName, dataSourceName string) *sql.DB {
 		plain.Close()
 	}
 	if d, ok := c.driver.(driver.DriverContext); ok {
-		c.inner, c.err = d.OpenConnector(dataSourceName)
+		c.inner, c.err = d.OpenConnector(c.name)
 	}
 	if closer, ok := c.inner.(io.Closer); ok && c.err == nil { // a late request may outlast the database
 		defer p.update(func() { p.play.closers = append(p.play.closers, closer.Close) })
@@ -235,10 +236,10 @@ func (c *conn) Prepare(query string) (driver.Stmt, error) {
 }
 
 func (c *conn) PrepareContext(ctx context.Context, query string) (driver.Stmt, error) {
-	s := &statement{conn: c, query: query}
+	s := &statement{conn: c, query: strings.Clone(query)}
 	s.copies = c.inTransaction.Load() && copyFromClient.MatchString(leadingComments.ReplaceAllString(query, ""))
 	err := c.own(func() (err error) {
-		if s.prepared, err = prepare(c.process.detach(ctx), c.inner, query); err == nil {
+		if s.prepared, err = prepare(c.process.detach(ctx), c.inner, s.query); err == nil {
 			c.stmts = append(c.stmts, s)
 		}
 		return err
@@ -282,9 +283,9 @@ type (
 )
 
 func (e execer) ExecContext(ctx context.Context, query string, args []driver.NamedValue) (driver.Result, error) {
-	return (&statement{conn: e.on, query: query}).ExecContext(ctx, args)
+	return (&statement{conn: e.on, query: strings.Clone(query)}).ExecContext(ctx, args)
 }
 
 func (q queryer) QueryContext(ctx context.Context, query string, args []driver.NamedValue) (driver.Rows, error) {
-	return (&statement{conn: q.on, query: query}).QueryContext(ctx, args)
+	return (&statement{conn: q.on, query: strings.Clone(query)}).QueryContext(ctx, args)
 }

@@ -103,8 +103,11 @@ func (s *statement) request(ctx context.Context, st *step, args []driver.NamedVa
 	args = slices.Clone(args) // the caller may change its own while a late request is on its way
 	var values []string
 	for i, arg := range args {
-		if b, ok := arg.Value.([]byte); ok {
-			args[i].Value = bytes.Clone(b)
+		switch value := arg.Value.(type) {
+		case []byte:
+			args[i].Value = bytes.Clone(value)
+		case string:
+			args[i].Value = strings.Clone(value)
 		}
 		values = append(values, describe(arg.Value))
 	}
