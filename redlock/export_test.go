@@ -40,6 +40,13 @@ func (c *Client) DialTimeout() time.Duration {
 	return diagnosis.DialTimeout(redisServers(c)[0].Client())
 }
 
+// Contexts returns how many contexts each call of Err must cancel once this handle is released.
+func (l *Lock) Contexts() int {
+	l.grant.mu.Lock()
+	defer l.grant.mu.Unlock()
+	return len(l.contexts)
+}
+
 // Queues returns how many names have a queue.
 func (c *Client) Queues() int { return c.queues.Len() }
 

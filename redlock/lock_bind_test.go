@@ -113,3 +113,21 @@ func TestBindKeepsNothingOfAFinishedRequest(t *testing.T) {
 		runtime.KeepAlive(held)
 	})
 }
+
+func TestReleaseOfAHandleCancelsItsContextsOnlyOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		_, client := clientInMemory(t, redlock.WithReentrant())
+		outer := take(t, client, "lock")
+		handle, err := client.Acquire(outer.Context(), "lock")
+		must(t, err)
+		early, _ := handle.Bind(t.Context())
+		must(t, handle.Release(t.Context()))
+		late, _ := handle.Bind(t.Context())
+		mustBe(t, context.Cause(early), redlock.ErrReleased)
+		mustBe(t, context.Cause(late), redlock.ErrReleased)
+		must(t, outer.Context().Err())
+		if n := handle.Contexts(); n != 0 {
+			t.Errorf("each call of Err cancels %d contexts again", n)
+		}
+	})
+}

@@ -28,14 +28,22 @@ func NewContext(parent context.Context, endIfLost func() error) *Context {
 
 // Err implements [context.Context].
 func (c *Context) Err() error {
-	c.endIfLost()
+	c.check()
 	return c.Context.Err()
 }
 
 // Done implements [context.Context].
 func (c *Context) Done() <-chan struct{} {
-	c.endIfLost()
+	c.check()
 	return c.Context.Done()
+}
+
+// check ends the context if one of its leases has ended. A context that has already ended skips the
+// check, which would help to cancel all other contexts of that lease.
+func (c *Context) check() {
+	if !c.Ended() {
+		c.endIfLost()
+	}
 }
 
 // Ended reports whether the context was canceled. It does not check the leases.
@@ -43,6 +51,9 @@ func (c *Context) Ended() bool { return c.Context.Err() != nil }
 
 // Cancel ends the context.
 func (c *Context) Cancel() { c.cancel(nil) }
+
+// CancelWith ends the context with a cause.
+func (c *Context) CancelWith(cause error) { c.cancel(cause) }
 
 // Shortenings counts how often the end of one of the context's leases has become earlier, which
 // happens only after a step of the wall clock. A caller that has stored the earliest end must read the

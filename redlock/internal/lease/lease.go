@@ -184,6 +184,11 @@ func (l *Lease) End(kind error) error {
 	for _, ctx := range contexts {
 		ctx.cancel(err)
 	}
+	if len(contexts) > 0 { // only now, because a concurrent call must not return before they have ended
+		l.mu.Lock()
+		l.contexts = nil
+		l.mu.Unlock()
+	}
 	return err
 }
 

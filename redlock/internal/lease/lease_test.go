@@ -3,9 +3,11 @@ package lease_test
 import (
 	"context"
 	"errors"
+	"runtime"
 	"slices"
 	"testing"
 	"time"
+	"weak"
 
 	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/internal/testenv"
@@ -332,6 +334,28 @@ func TestAttachEndsTheContextOfAnEndedLease(t *testing.T) {
 		h.End(reason)
 		testenv.ErrorIs(t, cause(h.attach()), reason)
 	}
+}
+
+// Otherwise each call of Err would cancel all of them again.
+func TestEndDropsTheContexts(t *testing.T) {
+	h := newHolder(t)
+	ctx := weak.Make(h.attach())
+	h.End(lease.ErrLost)
+	runtime.GC()
+	if ctx.Value() != nil {
+		t.Error("the lease keeps a context that has ended")
+	}
+	runtime.KeepAlive(h)
+}
+
+func TestContextThatHasEndedChecksNoLease(t *testing.T) {
+	ctx := lease.NewContext(t.Context(), func() error {
+		t.Error("the context checks its leases")
+		return nil
+	})
+	ctx.Cancel()
+	<-ctx.Done()
+	testenv.ErrorIs(t, ctx.Err(), context.Canceled)
 }
 
 func TestDetachEndsOnlyItsOwnContext(t *testing.T) {
