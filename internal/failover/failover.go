@@ -15,6 +15,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -58,11 +59,11 @@ func (g *Group) Apply(o *redis.Options) { o.Addr, o.Dialer = g.String(), g.Dial 
 // IsGroup reports whether options come from [Group.Apply]. go-redis marks its own failover client by the address too.
 func IsGroup(o *redis.Options) bool { return strings.Contains(o.Addr, groupMark) }
 
-// Dial is a [dial.Func] that ignores the address. It connects to the master that the Sentinels
+// Dial is a [dial.Func] that ignores the given address. It connects to the master that the Sentinels
 // name, and closes that connection as soon as they name another master.
-func (g *Group) Dial(ctx context.Context, _, _ string) (net.Conn, error) {
-	if asked, ok := ctx.Value(groupKey{}).(**Group); ok {
-		*asked = g
+func (g *Group) Dial(ctx context.Context, _, given string) (net.Conn, error) {
+	if answer, isQuestion := questions.Load(given); isQuestion {
+		answer.(*atomic.Pointer[Group]).Store(g)
 		return nil, errors.ErrUnsupported
 	}
 	ctx, cancel := context.WithTimeout(ctx, g.timeout())

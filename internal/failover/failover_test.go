@@ -1,6 +1,7 @@
 package failover
 
 import (
+	"context"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
@@ -138,7 +139,30 @@ func TestApplyMarksTheOptionsOfAGroup(t *testing.T) {
 	g.Apply(o)
 	client := redis.NewClient(o)
 	defer client.Close()
-	if GroupBehind(client.Options()) != g || IsGroup(&redis.Options{Dialer: g.Dialer.Dial}) {
+	if GroupBehind(t.Context(), client.Options()) != g || IsGroup(&redis.Options{Dialer: g.Dialer.Dial}) {
 		t.Error("the options do not say whether they lead to a group")
 	}
+}
+
+func TestGroupBehindLooksThroughAWrapperOfTheDialer(t *testing.T) {
+	g, o := patientGroup("127.0.0.1:1"), new(redis.Options)
+	g.Apply(o)
+	o.Dialer = func(_ context.Context, _, addr string) (net.Conn, error) {
+		_, err := g.Dial(context.Background(), "tcp", addr)
+		return nil, errors.New(err.Error())
+	}
+	if GroupBehind(t.Context(), o) != g {
+		t.Error("the group is not found")
+	}
+}
+
+func TestGroupBehindClosesTheConnectionOfAnotherDialer(t *testing.T) {
+	o := new(redis.Options)
+	patientGroup("127.0.0.1:1").Apply(o)
+	conn, _ := net.Pipe()
+	o.Dialer = func(context.Context, string, string) (net.Conn, error) { return conn, nil }
+	if g := GroupBehind(t.Context(), o); g != nil {
+		t.Errorf("got the group %v", g)
+	}
+	testenv.ErrorIs(t, conn.SetDeadline(time.Time{}), io.ErrClosedPipe)
 }

@@ -2,10 +2,12 @@ package failover
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 
 	"github.com/redis/go-redis/v9"
 )
@@ -33,16 +35,25 @@ type Peer struct {
 	Down     bool
 }
 
-// groupKey is the context key with which GroupBehind asks a dialer for its group, because the options of
-// a go-redis client have no other place for it.
-type groupKey struct{}
+// questions has an *atomic.Pointer[Group] for each address with which GroupBehind is calling a dialer.
+// [Group.Dial] stores its group there. The options of a go-redis client have no other place for the group,
+// and a user's wrapper around the dialer may replace the context and the error, but passes the address on.
+var questions sync.Map
 
-// GroupBehind returns the group to which a client connects, or nil.
-func GroupBehind(o *redis.Options) (g *Group) {
-	if IsGroup(o) {
-		o.Dialer(context.WithValue(context.Background(), groupKey{}, &g), "", "")
+// GroupBehind returns the group to which a client connects. It returns nil if the options have no group,
+// or if their dialer no longer calls that of the group.
+func GroupBehind(ctx context.Context, o *redis.Options) *Group {
+	if !IsGroup(o) {
+		return nil
 	}
-	return g
+	var answer atomic.Pointer[Group]
+	question := o.Addr + " " + rand.Text()
+	questions.Store(question, &answer)
+	defer questions.Delete(question)
+	if conn, err := o.Dialer(ctx, o.Network, question); err == nil {
+		conn.Close()
+	}
+	return answer.Load()
 }
 
 // Survey asks all Sentinels at the same time. It returns their views, and the master that Dial uses, or "".

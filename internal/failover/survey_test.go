@@ -41,7 +41,7 @@ func TestSurveyEndsAlthoughASentinelHangs(t *testing.T) {
 	if master, views := g.Survey(t.Context()); master != "" || len(views) != 1 || views[0].Err != errSilent {
 		t.Errorf("got %q, %+v", master, views)
 	}
-	if g := GroupBehind(&redis.Options{Dialer: new(net.Dialer).DialContext}); g != nil {
+	if g := GroupBehind(t.Context(), &redis.Options{Dialer: new(net.Dialer).DialContext}); g != nil {
 		t.Errorf("a plain dialer has the group %v", g)
 	}
 }
