@@ -67,6 +67,7 @@ import (
 	"log"
 	"os"
 	"strings"
+	"time"
 
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/fence"

@@ -2,6 +2,9 @@ package sql_test
 
 import (
 	"context"
+	"database/sql"
+	"os"
+	"regexp"
 	"testing"
 	"time"
 
@@ -55,4 +58,21 @@ func TestGuardOfAReaderWaitsForTheTransactionOfAnother(t *testing.T) {
 	_, err := second.Exec(`SET LOCAL lock_timeout = '1ms'`)
 	must(t, err)
 	testenv.ErrorContains(t, tokens.Guard(reader, second), "canceling statement")
+}
+
+func TestRoleSettingOfThePageReachesANewSession(t *testing.T) {
+	page, err := os.ReadFile("../../../docs/operate/token-table.md")
+	must(t, err)
+	dsn := postgresDSN(t)
+	admin, _ := newRecipeSchema(t, dsn, "roles")
+	_, err = admin.Exec("CREATE ROLE app LOGIN; " + regexp.MustCompile("ALTER ROLE [^`]*").FindString(string(page)))
+	must(t, err)
+	app, err := sql.Open("postgres", dsn+" user=app")
+	must(t, err)
+	defer app.Close()
+	var timeout string
+	must(t, app.QueryRow("SHOW idle_in_transaction_session_timeout").Scan(&timeout))
+	if want := redlock.DefaultTTL.String(); timeout != want {
+		t.Errorf("the timeout is %s, want %s", timeout, want)
+	}
 }

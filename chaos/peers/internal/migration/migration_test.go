@@ -36,9 +36,9 @@ func before(ctx context.Context, rdb *redis.Client, item string, work func(conte
 func after(ctx context.Context, rdb *redis.Client, item string, work func(context.Context) error) error {
 	// Create one client when the service starts, with one go-redis client for each server.
 	locks, err := redlock.New([]redis.UniversalClient{rdb},
-		redlock.WithTTL(8*time.Second),     // redsync's default expiry
-		redlock.WithMaxWait(5*time.Second), // redsync's 32 tries
-		redlock.WithOtherLibraries(),       // until no old instance is left
+		redlock.WithTTL(8*time.Second),            // redsync's default expiry
+		redlock.WithMaxWait(500*time.Millisecond), // for requests with a deadline of 1 s
+		redlock.WithOtherLibraries(),              // until no old instance is left
 	)
 	if err != nil {
 		return err

@@ -8,6 +8,7 @@ import (
 	"log"
 	"os"
 	"strings"
+	"time"
 
 	_ "github.com/jackc/pgx/v5/stdlib"
 
@@ -59,6 +60,10 @@ func run(ctx context.Context) error {
 var tokens = fence.PostgresTable("lock_tokens") // or MySQLTable, or SQLiteTable
 
 func withItem(ctx context.Context, locks *redlock.Client, db *sql.DB, item string, work func(context.Context, *sql.Tx) error) error {
+	wait := 5 * time.Second
+	if deadline, ok := ctx.Deadline(); ok {
+		wait = max(time.Until(deadline)/2, 0) // the other half is for the work
+	}
 	return locks.Do(ctx, "item:"+item, func(ctx context.Context, _ *redlock.Lock) error {
 		tx, err := db.BeginTx(ctx, nil)
 		if err != nil {
@@ -72,5 +77,5 @@ func withItem(ctx context.Context, locks *redlock.Client, db *sql.DB, item strin
 			return err
 		}
 		return tx.Commit()
-	})
+	}, redlock.WithMaxWait(wait))
 }
