@@ -26,7 +26,7 @@ import (
 // replies.
 func (c *claim) skipIfClosed(renewal *round) {
 	found := renewal.choice.(*vote.Renewal)
-	bound := found.SkipTo(&renewal.Ballot)
+	bound := found.SkipTo(&renewal.Ballot, c.core.masters.Time(c.core.clock.Now()))
 	if bound == 0 || c.lease.Err() != nil {
 		return
 	}

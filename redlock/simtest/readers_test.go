@@ -273,6 +273,34 @@ func TestReaderThatNeverExtendsOpensTheMastersThatItMissed(t *testing.T) {
 	})
 }
 
+// The counter of a closed master follows its clock if that is more than 2 s ahead of the readers' token.
+func TestSkipOpensMastersAndLeadsOnlyAsFarAsTheirClocks(t *testing.T) {
+	for _, ahead := range []time.Duration{-2500 * ms, 0, 200 * ms, 1990 * ms, 2500 * ms} {
+		t.Run(ahead.String(), func(t *testing.T) {
+			onFive(t, 2, func(s *situation) {
+				clients := s.clientsWithin(2, 2*ms, redlock.WithTTL(time.Minute))
+				heal := clients[0].breakLinks(refusal, 0, 1)
+				s.read(clients[0])
+				s.masters[0].StepClock(ahead)
+				s.masters[1].StepClock(ahead)
+				s.countAhead()
+				heal()
+				for range 50 {
+					time.Sleep(100 * ms)
+					text, _ := s.masters[2].Get(transport.CounterKey("lock"))
+					counter, err := transport.ParseCounter(text)
+					must(s, err)
+					if lead := time.Until(time.UnixMicro(counter)); lead > min(max(ahead, 0), second) {
+						s.Fatalf("the counter of a master with a right clock is %v ahead", lead)
+					}
+				}
+				clients[1].breakLinks(refusal, 3, 4)
+				s.read(clients[1])
+			})
+		})
+	}
+}
+
 func TestReadersLeaveAnOldTokenBehind(t *testing.T) {
 	onFive(t, 1, func(s *situation) {
 		c := s.nearClient()

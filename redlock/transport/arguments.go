@@ -187,7 +187,7 @@ func footerFor(batch []Call) any {
 	switch {
 	case slices.ContainsFunc(batch, func(c Call) bool { return c.Uptime }):
 		return "uptime"
-	case slices.ContainsFunc(batch, func(c Call) bool { return c.Op == OpAcquire }):
+	case slices.ContainsFunc(batch, func(c Call) bool { return c.WantsTime() }):
 		return "time"
 	}
 	return ""

@@ -84,13 +84,12 @@ func cutFooter(text string) (lines string, f footer, ok bool) {
 	return text[:end], footer{seconds*1e6 + microseconds, time.Duration(uptime) * time.Second}, ok1 && ok2 && ok3
 }
 
-// addTo copies the master's time into the reply to an acquire, and its uptime into the reply to a
-// request that asks for it.
+// addTo copies the master's time and its uptime into the reply to a request that asks for them.
 func (f *footer) addTo(reply *Reply, r *Request) {
 	if reply.Err != nil {
 		return
 	}
-	if r.Op == OpAcquire {
+	if r.WantsTime() {
 		reply.Time = f.time
 	}
 	if r.Uptime {

@@ -35,7 +35,8 @@ type masterTime struct {
 	// microseconds. An offset is 0 until that master has shown its time.
 	offsets []int64
 
-	// trustedUntil has, for each master, the boot time at which its offset is no longer recent.
+	// trustedUntil has, for each master, the time on the client's boot-time clock until which the
+	// offset counts as recent.
 	trustedUntil []time.Duration
 }
 
@@ -49,7 +50,7 @@ func (t *masterTime) learn(master int, shown int64, sent, received time.Duration
 	least, most := shown-received.Microseconds(), shown-sent.Microseconds()
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.trustedUntil[master] = received + trustTime
+	t.trustedUntil[master] = sent + trustTime // the client may have been paused before it read the reply
 	if least <= t.offsets[master] && t.offsets[master] <= most {
 		return
 	}

@@ -71,3 +71,14 @@ func TestBoundHoldsWhileRepliesCorrectAnOldEstimate(t *testing.T) {
 		}
 	}
 }
+
+// The client is paused for a minute while the reply is on its way, and its clock may drift meanwhile.
+func TestLearnDoesNotTrustAReplyThatIsReadLate(t *testing.T) {
+	known := masterTime{offsets: make([]int64, 1), trustedUntil: make([]time.Duration, 1)}
+	known.learn(0, 9e9, 0, 0)
+	known.learn(0, 9e9, 0, time.Minute)
+	proposal := 9e9 + time.Minute.Microseconds()
+	if got := known.bound(proposal, time.Minute); got != proposal-maxLead.Microseconds() {
+		t.Errorf("the bound of %d is %d", proposal, got)
+	}
+}

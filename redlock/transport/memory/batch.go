@@ -43,7 +43,7 @@ type request struct {
 func (s *Store) Run(r *transport.Request, now time.Time) transport.Reply {
 	decoded := s.decode(r, now)
 	answer := decoded.run()
-	if r.Op == transport.OpAcquire && answer.Err == nil {
+	if r.WantsTime() && answer.Err == nil {
 		answer.Time = now.UnixMicro()
 	}
 	if r.Uptime && answer.Err == nil {
