@@ -15,16 +15,20 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/sim"
 )
 
-// masterFaults says whether one plan may have both a wrong clock on a master and a loss of data.
-type masterFaults bool
+// masterFaults says how one plan may combine wrong clocks on the masters with a loss of data.
+type masterFaults int
 
-const wrongClockOrLostData, wrongClockAndLostData masterFaults = false, true
+const (
+	wrongClockOrLostData   masterFaults = iota // never both
+	wrongClockAndLostData                      // any clock may also jump
+	smallOffsetAndLostData                     // no clock jumps, and one master is less than a second off
+)
 
 // plans has clients that each take the lock, read a counter, work, and write the next number. They
 // suffer pauses, late packets, partitions, and wrong clocks of their own.
 func plans(scheme string, guard chaos.Guard, allowed masterFaults) *rapid.Generator[sim.Plan] {
 	masters := rapid.Just("A")
-	if scheme == fiveMasters {
+	if scheme != oneRedis {
 		masters = rapid.SampledFrom([]string{"C", "C", "C", "A", "B", "D", "E"}) // see onlyCInCommon
 	}
 	return rapid.Custom(func(t *rapid.T) sim.Plan {
@@ -34,6 +38,9 @@ func plans(scheme string, guard chaos.Guard, allowed masterFaults) *rapid.Genera
 			Rounds:  rapid.IntRange(1, 3).Draw(t, "rounds"),
 			Seed:    rapid.Uint64Max(1000).Draw(t, "network"),
 			Faults:  rapid.SliceOfN(delays(masters), 0, 5).Draw(t, "delays"),
+		}
+		if scheme == withReaders {
+			addReaders(t, &plan, masters)
 		}
 		if rapid.IntRange(1, 3).Draw(t, "aimed if 3") == 3 {
 			aimAtEqualTokens(t, &plan, allowed)
@@ -45,11 +52,15 @@ func plans(scheme string, guard chaos.Guard, allowed masterFaults) *rapid.Genera
 			plan.Faults = append(plan.Faults, slices.Concat(groups...)...)
 			return len(groups) > 0
 		}
-		if scheme == fiveMasters {
+		if scheme != oneRedis {
 			add("partition", 1, rapid.OneOf(rapid.Just(onlyCInCommon(plan.Clients)), partitions))
 		}
-		add("clocks of clients", 3, wrongClientClocks)
 		losesData := add("losses", 2, losses(masters))
+		if allowed == smallOffsetAndLostData {
+			plan.Faults = append(plan.Faults, smallOffset(t)...)
+			return plan
+		}
+		add("clocks of clients", 3, wrongClientClocks)
 		if !losesData || allowed == wrongClockAndLostData {
 			add("clocks of masters", 2, wrongMasterClocks(masters))
 		}
@@ -65,21 +76,47 @@ const work = sim.TTL / 2
 func aimAtEqualTokens(t *rapid.T, plan *sim.Plan, allowed masterFaults) {
 	add := func(fault ...sim.Injection) { plan.Faults = append(plan.Faults, fault...) }
 	master := "A"
-	if plan.Scheme == fiveMasters {
+	if plan.Scheme != oneRedis {
 		master = "C"
 		add(onlyCInCommon(plan.Clients)...)
 	}
 	plan.Rounds++
 
 	ahead := between(1500*time.Millisecond, 5*time.Second).Draw(t, "ahead")
-	if allowed == wrongClockAndLostData {
+	switch allowed {
+	case smallOffsetAndLostData:
+		add(smallOffset(t)...)
+	case wrongClockAndLostData:
 		add(sim.Injection{Client: "1", At: beforeFirstRequest, Fault: "clock", Master: master, Amount: ahead})
 		add(sim.Injection{Client: "1", BeforeWrite: true, Fault: "clock", Master: master, Amount: -ahead})
+		fallthrough
+	case wrongClockOrLostData:
+		add(sim.Injection{Client: "1", At: beforeFirstRequest, Fault: "client-clock", Amount: ahead})
 	}
-	add(sim.Injection{Client: "1", At: beforeFirstRequest, Fault: "client-clock", Amount: ahead})
 
 	add(sim.Injection{Client: "2", BeforeWrite: true, Fault: "forget", Master: master, Amount: between(work+work/20, 2*work).Draw(t, "lag")})
 	add(sim.Injection{Client: "2", BeforeWrite: true, Fault: "pause", Amount: between(work, 2*sim.TTL).Draw(t, "pause")})
+}
+
+// smallOffset lets master A be ahead from the start. Client 1 has not called Start, so it adopts that clock.
+func smallOffset(t *rapid.T) []sim.Injection {
+	ahead := between(200*time.Millisecond, 900*time.Millisecond).Draw(t, "offset")
+	return []sim.Injection{{Client: "1", At: beforeFirstRequest, Fault: "clock", Master: "A", Amount: ahead}, withoutStart("1")}
+}
+
+// withoutStart makes a client begin like one from redlock.New, which the simulation does if the plan sets
+// the client's clock. That clock stays practically right.
+func withoutStart(client string) sim.Injection {
+	return sim.Injection{Client: client, At: beforeFirstRequest, Fault: "client-clock", Amount: time.Microsecond}
+}
+
+// addReaders adds a client to the readers, which are the clients from 3 on, and delays them too.
+func addReaders(t *rapid.T, plan *sim.Plan, masters *rapid.Generator[string]) {
+	plan.Clients++
+	for _, fault := range rapid.SliceOfN(delays(masters), 0, 3).Draw(t, "delays of a reader") {
+		fault.Client = "3"
+		plan.Faults = append(plan.Faults, fault)
+	}
 }
 
 var amounts = rapid.OneOf(between(sim.TTL/2, 4*sim.TTL), between(time.Millisecond, 15*time.Minute))
@@ -151,9 +188,9 @@ func losses(masters *rapid.Generator[string]) *rapid.Generator[[]sim.Injection] 
 	})
 }
 
-// onlyCInCommon lets client 1 reach the masters A, B and C, and the other clients C, D and E.
+// onlyCInCommon lets the clients 1 and 4 reach the masters A, B and C, and the other clients C, D and E.
 func onlyCInCommon(clients int) (cuts []sim.Injection) {
-	for i, masters := range []string{"DE", "AB", "AB"}[:clients] {
+	for i, masters := range []string{"DE", "AB", "AB", "DE"}[:clients] {
 		for _, master := range masters {
 			cuts = append(cuts, sim.Injection{Client: strconv.Itoa(i + 1), Step: 1, Fault: "cut", Master: string(master)})
 		}
@@ -248,6 +285,47 @@ var toleratedFaults = rapid.Custom(func(t *rapid.T) sim.Injection {
 	fault.Client = rapid.SampledFrom([]string{"1", "2", "3"}).Draw(t, "client")
 	return fault
 })
+
+// plansWithRightClocks has clients that take the lock again and again, and extend it while they work for
+// up to four seconds. Masters hang and reboot, and clients stall, but every clock is right.
+var plansWithRightClocks = rapid.Custom(func(t *rapid.T) sim.Plan {
+	plan := sim.Plan{
+		Scheme: rapid.SampledFrom([]string{withReaders, withReaders, "redlock-slots", fiveMasters, oneRedis}).Draw(t, "scheme"),
+		Waits:  true, Fault: "any", Guard: chaos.NoGuard, Workload: chaos.Counter,
+		Clients: rapid.IntRange(3, 4).Draw(t, "clients"), Rounds: 1,
+		Work:    between(time.Second/2, 4*time.Second).Draw(t, "work"),
+		Seed:    rapid.Uint64Max(1000).Draw(t, "network"),
+		Service: sim.Service{For: 6 * time.Second, Lease: time.Second},
+		Faults:  rapid.SliceOfN(stalls, 0, 3).Draw(t, "stalls"),
+	}
+	if rapid.Bool().Draw(t, "aimed") {
+		aimAtASkip(t, &plan)
+	}
+	return plan
+})
+
+var stalls = rapid.Custom(func(t *rapid.T) sim.Injection {
+	master := rapid.SampledFrom([]string{"A", "B", "C", "D", "E"}).Draw(t, "master")
+	fault := rapid.SampledFrom([]sim.Injection{
+		{Fault: "pause"}, {Fault: "stall"}, {Fault: "hang", Master: master}, {Fault: "reboot", Master: master},
+	}).Draw(t, "kind")
+	fault.Client = rapid.SampledFrom([]string{"1", "2", "3"}).Draw(t, "client")
+	fault.Step = rapid.IntRange(1, 60).Draw(t, "step")
+	fault.Amount = between(time.Millisecond, 2*time.Second).Draw(t, "amount")
+	return fault
+})
+
+// aimAtASkip lets client 3 take the lock while master A is down. When A is back, the attempt of client 1
+// raises the counter there. If client 3 is a reader, it must later skip tokens to open A for other readers.
+func aimAtASkip(t *rapid.T, plan *sim.Plan) {
+	const setup, outage = time.Millisecond, 20 * time.Millisecond // the clients start after the setup
+	plan.Work = between(2*time.Second, 4*time.Second).Draw(t, "long work")
+	plan.Faults = append(plan.Faults,
+		sim.Injection{Client: "3", At: setup, Fault: "reboot", Master: "A", Amount: outage},
+		sim.Injection{Client: "1", At: setup, Fault: "absent", Amount: outage + setup},
+		sim.Injection{Client: "2", At: setup, Fault: "absent", Amount: time.Second},
+	)
+}
 
 func between(least, most time.Duration) *rapid.Generator[time.Duration] {
 	milliseconds := rapid.Int64Range(least.Milliseconds(), most.Milliseconds())
