@@ -25,8 +25,8 @@ func Start(command string, lock Open, fail func(error)) (chaos.Locker, error) {
 		return nil, err
 	}
 	got, err := p.do(request{Do: "open", Open: &lock})
-	if err == nil && got.Error != "" {
-		err = fmt.Errorf("%w: open: %s", ErrProgram, got.Error)
+	if err == nil && got.Error != nil {
+		err = fmt.Errorf("%w: open: %s", ErrProgram, got.failure())
 	}
 	return &locker{program: p, fail: fail}, err
 }
@@ -43,8 +43,8 @@ func (l *locker) do(action string) reply {
 func (l *locker) Acquire(context.Context, string) (chaos.Hold, error) {
 	got := l.do("acquire")
 	switch {
-	case got.Error != "":
-		return nil, serverError(got.Error)
+	case got.Error != nil:
+		return nil, serverError(got.failure())
 	case got.Granted == nil:
 		l.fail(fmt.Errorf(`%w: acquire: the reply has neither "granted" nor "error"`, ErrProgram))
 	case !*got.Granted && got.Reason == "":
@@ -77,7 +77,7 @@ func (h *hold) Remaining() time.Duration {
 	}
 	got := h.locker.do("remaining")
 	switch {
-	case got.Error != "":
+	case got.Error != nil:
 		return 0
 	case got.RemainingMS == nil:
 		return 100 * 365 * 24 * time.Hour
@@ -93,8 +93,8 @@ func (h *hold) Release(context.Context) error {
 }
 
 func (h *hold) change(action string) error {
-	if got := h.locker.do(action); got.Error != "" {
-		return fmt.Errorf("%s: %s", action, got.Error)
+	if got := h.locker.do(action); got.Error != nil {
+		return fmt.Errorf("%s: %s", action, got.failure())
 	}
 	return nil
 }

@@ -4,6 +4,7 @@ package external
 
 import (
 	"bufio"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -39,11 +40,16 @@ type request struct {
 
 // reply is a line that the program writes.
 type reply struct {
-	Error       string   `json:"error"`
+	Error       *string  `json:"error"` // an exception may have no text, so the field's presence decides
 	Granted     *bool    `json:"granted"`
 	Reason      string   `json:"reason"`
 	Token       int64    `json:"token"`
 	RemainingMS *float64 `json:"remaining_ms"`
+}
+
+// failure returns the text of a reply that has an error.
+func (r reply) failure() string {
+	return cmp.Or(*r.Error, `the reply has the field "error", without a text`)
 }
 
 // replyTimeout bounds the wait for each reply. It is shorter than the wait of the harness for the client, so that the error names
