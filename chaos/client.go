@@ -288,6 +288,7 @@ func (c *Client) sawResult(grant *Grant) {
 		c.saw(Event{At: grant.At, Kind: Acquired, Token: grant.Token, Until: grant.Until, Share: grant.Share})
 		if s.rule {
 			s.leaveEndedLeases()
+			s.notePromise(grant.Until)
 		}
 	}
 }

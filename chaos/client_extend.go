@@ -4,36 +4,72 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"time"
 )
 
 // ErrNoExtend means that a lock does not offer extensions, so a scenario cannot test them.
 var ErrNoExtend = errors.New("the lock does not extend a valid lease on request")
 
-// Extend extends a valid lease. The step fails if the lock does not do that.
+var refusesExtension = Mistake{
+	What:     "a client could not extend a valid lease, although all masters worked and the lock has extended other leases",
+	Mend:     "renew the key on every master whenever the lease is valid, and extend the lease if a majority has renewed it",
+	Liveness: true,
+}
+
+// longLease is so long that a timeout of a correct lock does not explain why its extension has failed.
+const longLease = 2 * time.Second
+
+// Extend extends a valid lease. The step fails if the lock does not do that. If the lock has extended
+// other leases, that is a mistake, unless the lease is so short that a longer one must be tried first.
 func (c *Client) Extend() {
+	s := c.script
 	c.whileInside(func() error {
-		grant, err := c.backend.Extend("")
-		if err == nil && !grant.Granted { // a timeout may have hidden the reply
-			grant, err = c.backend.Extend("")
+		grant, err := c.extend()
+		if err == nil && !grant.Granted { // a timeout may have hidden the reply, or the key's expiry has not changed yet
+			if err = s.backend.Wait(Rounding); err == nil {
+				grant, err = c.extend()
+			}
 		}
 		switch {
+		case err != nil && s.extends:
+			return err
 		case err != nil:
 			return fmt.Errorf("%w: %w", ErrNoExtend, err)
-		case !grant.Granted && !c.InLease():
+		case grant.Granted:
+			c.until = grant.Until
+			c.saw(Event{Kind: Said, Text: "extends its lease in time"})
+			return nil
+		case !c.InLease():
 			return fmt.Errorf("the lease of client %s has ended too early", c.name)
-		case !grant.Granted:
+		case !s.extends:
 			return fmt.Errorf("%w: %s", ErrNoExtend, grant.Why)
+		case s.TTL < longLease:
+			return fmt.Errorf("client %s could not extend its lease: %s", c.name, grant.Why)
 		}
-		c.until = grant.Until
-		c.saw(Event{Kind: Said, Text: "extends its lease in time"})
+		s.BlameIf(true, refusesExtension)
 		return nil
 	})
 }
 
+// extend asks for an extension, and notes what a success shows.
+func (c *Client) extend() (*Grant, error) {
+	grant, err := c.backend.Extend("")
+	if err == nil && grant.Granted {
+		c.script.extends = c.script.program
+		if c.inside {
+			c.script.notePromise(grant.Until)
+		}
+	}
+	return grant, err
+}
+
+// Extends reports whether the lock is a program that has extended a lease, in this run or before it.
+func (s *Script) Extends() bool { return s.extends }
+
 // TryExtend asks for an extension, which may fail. Then the client abandons its work.
 func (c *Client) TryExtend() {
 	c.whileInside(func() error {
-		grant, err := c.backend.Extend("")
+		grant, err := c.extend()
 		switch {
 		case err != nil:
 			return err
@@ -58,7 +94,7 @@ func (c *Client) Prolongs() (longer bool) {
 			return err
 		}
 		oldEnd := s.Now() + left // read after the reply, and the new end before it, so that a slow reply prolongs nothing
-		grant, err := c.backend.Extend("")
+		grant, err := c.extend()
 		if err != nil {
 			return err
 		}

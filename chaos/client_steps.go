@@ -53,6 +53,11 @@ type KeyDroppingMaster interface {
 	DropKey() (proof string, err error) // deletes the keys that [ExpiringMaster] shows
 }
 
+// A failingMaster is a [BackendMaster] that can answer each write with an error.
+type failingMaster interface {
+	FailWrites(fail bool) (proof string, err error)
+}
+
 // ErrNoExpiry means that the masters do not expire the keys of a lock, so a scenario cannot tell a held key from a free one.
 var ErrNoExpiry = errors.New("the keys of the lock do not expire with its lease")
 
@@ -125,19 +130,23 @@ func (c *Client) Until() time.Duration { return c.until }
 
 // KeyTTL returns how long a master will keep the lock's key. It returns 0 if the master has no key that expires within a few leases.
 func (s *Script) KeyTTL(master string) (ttl time.Duration) {
-	s.do(func() error {
-		m, err := s.backend.Master(master)
-		if err != nil {
-			return err
-		}
-		expiring, ok := m.(ExpiringMaster)
-		if !ok {
-			return errRealOnly
-		}
-		ttl, err = expiring.KeyTTL()
+	s.do(func() (err error) {
+		ttl, err = s.keyTTL(master)
 		return err
 	})
 	return ttl
+}
+
+func (s *Script) keyTTL(master string) (time.Duration, error) {
+	m, err := s.backend.Master(master)
+	if err != nil {
+		return 0, err
+	}
+	expiring, ok := m.(ExpiringMaster)
+	if !ok {
+		return 0, errRealOnly
+	}
+	return expiring.KeyTTL()
 }
 
 // MastersWithKey returns the masters that have a key of the lock, as KeyTTL sees it.
@@ -165,6 +174,23 @@ func (s *Script) DropKey(masters ...string) {
 				return "", errRealOnly
 			}
 			return dropping.DropKey()
+		})
+	}
+}
+
+// FailWrites lets masters answer each write with an error, or ends that fault.
+func (s *Script) FailWrites(fail bool, masters ...string) {
+	kind, what := Ended, "accepts writes again"
+	if fail {
+		kind, what = Began, "answers each write with an error"
+	}
+	for _, name := range masters {
+		s.onMaster(name, kind, FaultPartition, what, func(m BackendMaster) (string, error) {
+			failing, ok := m.(failingMaster)
+			if !ok {
+				return "", errRealOnly
+			}
+			return failing.FailWrites(fail)
 		})
 	}
 }

@@ -31,6 +31,9 @@ type Scheme struct {
 	// NoLease means that the lock has no lease: if its holder is paused, no other client gets it.
 	NoLease bool
 
+	// Extends means that a user's lock program has extended a lease on request.
+	Extends bool
+
 	// Renews means that the lock extends its own lease, so the work may take longer than one.
 	Renews bool
 

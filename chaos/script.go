@@ -28,6 +28,12 @@ type Script struct {
 	err      error
 	over     bool // the lock has failed, so the other steps would show nothing
 	silenced bool // a master has hung, or a client was cut off
+	extends  bool // the lock is a program that has extended a lease
+
+	// For notePromise:
+	down         map[string]bool // the masters that are killed or hang
+	keysExpire   bool            // a master has shown a key that expires
+	brokePromise bool
 }
 
 // NewScript returns the script of one run.
@@ -35,6 +41,7 @@ func NewScript(backend Backend, record *Recorder, scenario Scenario, scheme Sche
 	s := &Script{
 		TTL: scenario.TTL, Guard: guard, Scheme: scheme.Base(), program: scheme.Program != "", rule: scenario.Rule,
 		quorum: scheme.Quorum(), workload: scenario.Load(), backend: backend, record: record, clients: map[int]*Client{},
+		extends: scheme.Extends, down: map[string]bool{},
 	}
 	for i := range scheme.Masters {
 		s.masters = append(s.masters, string(rune('A'+i)))
@@ -127,6 +134,7 @@ func (s *Script) StepClock(master string, d time.Duration) {
 // Kill kills masters with SIGKILL.
 func (s *Script) Kill(masters ...string) {
 	for _, m := range masters {
+		s.down[m] = true
 		s.onMaster(m, Began, FaultKill, "is killed", BackendMaster.Kill)
 	}
 }
@@ -134,6 +142,7 @@ func (s *Script) Kill(masters ...string) {
 // Start starts masters again after Kill.
 func (s *Script) Start(masters ...string) {
 	for _, m := range masters {
+		s.down[m] = false
 		s.onMaster(m, Ended, FaultKill, "is started again", BackendMaster.Start)
 	}
 }
@@ -151,12 +160,13 @@ func (s *Script) PowerLoss(master string) {
 
 // Hang stops a master until Resume. Its connections stay open.
 func (s *Script) Hang(master string) {
-	s.silenced = true
+	s.silenced, s.down[master] = true, true
 	s.onMaster(master, Began, FaultPause, "hangs", BackendMaster.Hang)
 }
 
 // Resume ends Hang. The master then executes all requests that it has received.
 func (s *Script) Resume(master string) {
+	s.down[master] = false
 	s.onMaster(master, Ended, FaultPause, "continues", BackendMaster.Resume)
 }
 

@@ -102,6 +102,10 @@ func (m *master) PowerLoss() (proof string, err error) { return m.Master.PowerLo
 func (m *master) Hang() (proof string, err error)      { return m.Pause(m.backend.ctx) }
 func (m *master) Resume() (proof string, err error)    { return "", m.Master.Resume(m.backend.ctx) }
 
+func (m *master) FailWrites(fail bool) (proof string, err error) {
+	return m.Master.FailWrites(m.backend.ctx, fail)
+}
+
 // Evict evicts the keys of the lock that expire, with a policy that prefers such keys. It also proves that the client's Check
 // warns of the policy, because an operator should know before a key is evicted.
 func (m *master) Evict() (proof string, err error) {

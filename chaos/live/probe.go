@@ -55,6 +55,9 @@ func probe(ctx context.Context, r Run) (scheme chaos.Scheme, tokens bool, err er
 		err = errors.Join(c.Release(""), b.Wait(measuredLease/8)) // a lock may ask the last masters in the background
 		// A scenario that stops one of the masters must stop one of these.
 		used := askedSince(c, before)
+		if r.Scenario.Rule {
+			scheme.Extends = b.extends()
+		}
 		switch {
 		case err != nil:
 		case len(used) == 0:
@@ -66,6 +69,23 @@ func probe(ctx context.Context, r Run) (scheme chaos.Scheme, tokens bool, err er
 		return err
 	})
 	return scheme, tokens, err
+}
+
+// extends reports whether a new client can extend its lease. It ignores errors, because a program
+// without extensions may end at that request.
+func (b *backend) extends() bool {
+	c, err := b.startClient(7, agent.Config{})
+	if err != nil {
+		return false
+	}
+	grant, err := c.Acquire(measuredLease, "")
+	if err != nil || !grant.Granted {
+		return false
+	}
+	defer c.Release("")
+	b.Wait(chaos.Rounding) // so that the key's expiry changes
+	grant, err = c.Extend("")
+	return err == nil && grant.Granted
 }
 
 // askedSince returns the masters to which a client has sent something since it had sent so many bytes.

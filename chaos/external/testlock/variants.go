@@ -105,6 +105,14 @@ var variants = map[string]func(*lock){
 	"extensions-add-up": func(l *lock) { l.extended = addingUp(new(uint)) },
 	"extend-needs-all":  func(l *lock) { l.extended = func(v votes) bool { return v.yes == v.all } },
 
+	"extension-cleans-after-error":   func(l *lock) { l.extended = l.cleaningUp(0, failures) },
+	"extension-cleans-after-refusal": func(l *lock) { l.extended = l.cleaningUp(0, refusals) },
+	"extension-cleans-later":         func(l *lock) { l.extended = l.cleaningUp(l.ttl/2, failures) },
+	"grant-cleans-later":             func(l *lock) { l.granted = l.cleaningUp(l.ttl/5, failures) },
+	"grant-cleans-after-refusal":     func(l *lock) { l.granted = l.cleaningUp(l.ttl/5, refusals) },
+	"extends-once":                   extendsOnce,
+	"extends-only-long-leases":       extendsOnlyLongLeases,
+
 	"breaker-shrinks-quorum":      func(l *lock) { l.granted = l.addBreaker(time.Second).majorityOfTrusted },
 	"breaker-shrinks-after-grant": func(l *lock) { l.granted = l.addBreaker(time.Second).majorityThenShrink },
 	"breaker-shrinks-extension":   func(l *lock) { l.extended = l.addBreaker(time.Second).majorityOfTrusted },
@@ -326,4 +334,30 @@ func cleanBlindly(l *lock) {
 		return refuseUnless(was == false)
 	}
 	l.cleanUp = func() { l.ask(all(mayBeOwn, l.command("DEL"))) }
+}
+
+func failures(v votes) int { return v.failed }
+func refusals(v votes) int { return v.all - v.yes - v.failed }
+
+// cleaningUp counts a majority, but also deletes the keys after a delay if some masters have not agreed.
+func (l *lock) cleaningUp(delay time.Duration, disagreeing func(votes) int) func(votes) bool {
+	return func(v votes) bool {
+		switch {
+		case disagreeing(v) == 0:
+		case delay == 0:
+			l.release()
+		default:
+			time.AfterFunc(delay, l.release)
+		}
+		return majority(v)
+	}
+}
+
+func extendsOnce(l *lock) {
+	extensions := 0
+	l.extended = func(v votes) bool { extensions++; return majority(v) && extensions == 1 }
+}
+
+func extendsOnlyLongLeases(l *lock) {
+	l.extended = func(v votes) bool { return majority(v) && l.ttl > 5*time.Second }
 }

@@ -161,7 +161,7 @@ var (
 		Mend: "count only the masters that have renewed the client's own key, not those that replied, and require more than half of all masters",
 	}
 	extensionNeedsAll = chaos.Mistake{
-		What:     "a client could not extend its lease while one master did not reply",
+		What:     "a client could not extend its lease while only a minority of the masters had a fault",
 		Mend:     "ask the other masters even if one fails, with a timeout far below the lease, and extend the lease if a majority did",
 		Liveness: true,
 	}

@@ -14,6 +14,7 @@ import (
 func All() []chaos.Scenario {
 	all := []chaos.Scenario{
 		takeTurns, leaseEnd, quorumSize, silentMaster,
+		heldBesideSilent, heldBesideDown, heldBesideFailing, heldBesideRefusing,
 		acquireRace, takeoverRace, crashInAcquire, secondAcquire,
 		splitVotes, retriedVotes, minorityTaken, slowGrant, slowMajority, lateGrant, driftAllowance,
 		cleanup, cleanupAfterRefusal, cleanupAfterLateGrant, releaseAfterError, releaseRace, ownLateRelease,
@@ -22,8 +23,12 @@ func All() []chaos.Scenario {
 		keepTryingOnMinority, mastersDieInTurn, extendAfterFailures, mastersReturn, releaseAfterFailures,
 		tokenOrder, tokenMajorities, lateToken,
 	}
-	for i := range all {
+	for i, rule := range all {
 		all[i].Rule = true
+		all[i].Play = func(s *chaos.Script) {
+			rule.Play(s)
+			s.JudgePromises()
+		}
 	}
 	return all
 }

@@ -12,7 +12,9 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -56,6 +58,7 @@ type backend struct {
 	clock       wallClock
 	redis       *miniredis.Miniredis // keeps its data while it is down; nil if it has none
 	front       *proxy.Proxy         // nil while the master is down
+	failsWrites atomic.Bool
 }
 
 func (b *backend) Start(ctx context.Context) error {
@@ -97,6 +100,10 @@ func (b *backend) hook() server.Hook {
 	m, runID := b.redis, b.runID
 	return func(peer *server.Peer, command string, args ...string) (replied bool) {
 		b.clock.beforeCommand(m, peer)
+		if b.failsWrites.Load() && slices.Contains(writes, command) {
+			peer.WriteError("NOREPLICAS Not enough good replicas to write.")
+			return true
+		}
 		if command != "INFO" {
 			return false
 		}
@@ -114,6 +121,15 @@ func (b *backend) hook() server.Hook {
 		}
 		return true
 	}
+}
+
+// writes has the commands with which locks change their keys.
+var writes = []string{"SET", "SETNX", "DEL", "PEXPIRE", "EXPIRE", "EVAL", "EVALSHA"}
+
+// FailWrites serves [masters.Master.FailWrites].
+func (b *backend) FailWrites(_ context.Context, fail bool) error {
+	b.failsWrites.Store(fail)
+	return nil
 }
 
 func (b *backend) Ended() error { return nil }
@@ -183,6 +199,7 @@ func (b *backend) Reset(context.Context) error {
 	b.redis.Close()
 	b.redis = nil
 	b.clock.reset()
+	b.failsWrites.Store(false)
 	if err := b.startRedis(); err != nil {
 		return err
 	}

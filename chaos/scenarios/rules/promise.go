@@ -1,0 +1,113 @@
+package rules
+
+import (
+	"time"
+
+	"github.com/quorumlock/quorumlock/chaos"
+)
+
+// The rules for a success beside a faulty minority: a rival is refused for the whole lease. Every rule
+// reads the keys right after a success, but a lock may also delete them later, in the background.
+
+// A minorityFault begins a fault of some masters that the holder notices. It returns the function that ends the fault.
+type minorityFault func(s *chaos.Script, holder *chaos.Client, masters []string) (end func())
+
+var (
+	heldBesideSilent   = heldBeside("silent", silence)
+	heldBesideDown     = durable(heldBeside("down", kill))
+	heldBesideFailing  = heldBeside("failing", failWrites)
+	heldBesideRefusing = heldBeside("refusing", refuse)
+)
+
+// durable lets restarted masters keep their data, because a lock need not survive its loss.
+func durable(rule chaos.Scenario) chaos.Scenario {
+	rule.Durable = true
+	return rule
+}
+
+// silence hits only one master, because each may cost the lock a timeout.
+func silence(_ *chaos.Script, holder *chaos.Client, masters []string) (end func()) {
+	holder.Partition(masters[0])
+	return func() { holder.Heal(masters[0]) }
+}
+
+func kill(s *chaos.Script, _ *chaos.Client, masters []string) (end func()) {
+	s.Kill(masters...)
+	return func() { s.Start(masters...) }
+}
+
+func failWrites(s *chaos.Script, _ *chaos.Client, masters []string) (end func()) {
+	s.FailWrites(true, masters...)
+	return func() { s.FailWrites(false, masters...) }
+}
+
+// refuse takes a holder's key from the masters. Before the acquire, it gives them the key of a client that has died.
+func refuse(s *chaos.Script, holder *chaos.Client, masters []string) (end func()) {
+	if holder.InLease() {
+		s.DropKey(masters...)
+		return func() {}
+	}
+	earlier := s.NewClient()
+	all := takeLock(s, earlier)
+	earlier.Die()
+	s.DropKey(without(all, masters)...)
+	return func() {}
+}
+
+// heldBeside returns the rule for one fault. The fault begins before an acquire, and later between an acquire and an extension.
+func heldBeside(state string, begin minorityFault) chaos.Scenario {
+	return chaos.Scenario{
+		Name:       "held-with-minority-" + state,
+		Source:     guarantees + ": mutual exclusion",
+		About:      "a minority is " + state + " while client 1 acquires or extends; after a success, client 2 must be refused for the whole lease",
+		TTL:        3 * time.Second, // a lock may have fixed timeouts
+		MinServers: 3,
+		Play: func(s *chaos.Script) {
+			one, two := s.Client(1), s.Client(2)
+			warmUp(one, two)
+			end := begin(s, one, s.Masters()[:len(s.Minority())])
+			one.Acquire()
+			isRefusedUntil(s, one, two, s.Now()+s.TTL/3)
+			keepsPromise(s, one, two, end)
+			if !s.Extends() {
+				return
+			}
+
+			one.Acquire()
+			s.Wait(s.TTL / 20) // the requests to the last masters may run in the background, and a new lease must show
+			keys := s.MastersWithKey()
+			spare := len(keys) - len(s.Majority())
+			if spare <= 0 {
+				s.Note("the lock has asked only a majority, so it has no master to spare before an extension")
+				return
+			}
+			keepsPromise(s, one, two, begin(s, one, keys[:spare]))
+		},
+	}
+}
+
+// keepsPromise lets the holder extend its lease if it can, and then ends the fault, so that the rival can
+// use every master. The rival must be refused until the lease ends.
+func keepsPromise(s *chaos.Script, holder, rival *chaos.Client, endFault func()) {
+	if s.Extends() {
+		extended := holder.Prolongs()
+		if !extended { // a timeout may have hidden a reply
+			extended = holder.Prolongs()
+		}
+		s.Require(holder.InLease(), "the lease of client 1 has ended too early")
+		s.BlameIf(!extended, extensionNeedsAll)
+	}
+	endFault()
+	isRefusedUntil(s, holder, rival, holder.Until())
+	holder.Leave()
+}
+
+// isRefusedUntil lets the rival ask again and again, and blames the lock if the rival gets it during the holder's lease.
+func isRefusedUntil(s *chaos.Script, holder, rival *chaos.Client, end time.Duration) {
+	for s.Running() && s.Now() < end {
+		rival.TryAcquire()
+		s.BlameIf(both(holder, rival), chaos.BreaksPromise)
+		rival.Leave()
+		s.Wait(min(s.TTL/20, max(end-s.Now(), 0)))
+	}
+}
