@@ -17,7 +17,7 @@ import (
 // Check reads the version and the settings of every master, and tries the commands that a lock
 // needs. An error matches ErrUnfit (a master must not be used) or ErrNoQuorum (too few masters are
 // available). It has a [Finding] for each reason. Check leaves no key on the masters. In a Sentinel
-// group, it also tries the replicas that could take over.
+// group, it checks each replica that could take over in the same way.
 func (c *Client) Check(ctx context.Context) (Health, error) { return c.CheckLocks(ctx) }
 
 // CheckLocks does what Check does, and also reads the keys of the named locks, without changing

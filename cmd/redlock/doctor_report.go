@@ -92,6 +92,7 @@ func newReport(health redlock.Health, err error, need int) report {
 	if unavailable == 1 {
 		missing = fmt.Sprintf("1 of %d masters is unavailable", n)
 	}
+	hasNotes := slices.ContainsFunc(r.Masters, func(m masterReport) bool { return m.has(severityNote) })
 	switch {
 	case errors.Is(err, redlock.ErrNoQuorum):
 		r.Verdict, r.status = "no quorum", exitCritical
@@ -114,12 +115,23 @@ func newReport(health redlock.Health, err error, need int) report {
 	case warns:
 		r.Verdict, r.status = "warnings", exitWarning
 		r.Summary = "locks can be acquired, but there are warnings"
-	case slices.ContainsFunc(r.Masters, func(m masterReport) bool { return m.has(severityNote) }):
+	case r.hasGroup():
+		r.Verdict, r.Summary = "fine", "doctor found no problem, but only stopping the master proves a failover"
+		if hasNotes {
+			r.Summary += "; the notes say what is unknown"
+		}
+	case hasNotes:
 		r.Verdict, r.Summary = "fine", "locks can be acquired; the notes say what is unknown"
 	default:
 		r.Verdict, r.Summary = "fine", "the masters are fine"
 	}
 	return r
+}
+
+// hasGroup reports whether a master is a Sentinel group. No client can see everything that its failover
+// needs, such as the user with which a replica will follow the new master.
+func (r *report) hasGroup() bool {
+	return slices.ContainsFunc(r.Masters, func(m masterReport) bool { return m.Sentinels != nil })
 }
 
 // usable returns how many masters vote for a client that starts now.

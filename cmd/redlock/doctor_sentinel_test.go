@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/quorumlock/quorumlock/chaos"
+	"github.com/quorumlock/quorumlock/chaos/live/masters"
+	"github.com/quorumlock/quorumlock/chaos/live/masters/masterstest"
 	"github.com/quorumlock/quorumlock/chaos/live/sentinel"
 	"github.com/quorumlock/quorumlock/redlock"
 )
@@ -21,30 +23,60 @@ func TestDoctorJudgesARealSentinelGroup(t *testing.T) {
 	first := "redis://" + g.Sentinels[0].Addr() + "?dial_timeout=1m&master_name=" + g.Addresses().Options().MasterName
 	all := fmt.Sprintf("%s&addr=%s&addr=%s", first, g.Sentinels[1].Addr(), g.Sentinels[2].Addr())
 	check := func(url string) result { return execute(envWith(url), "doctor") }
-	set := func(name, value string) { must(t, g.Master.Client().ConfigSet(bounded(t), name, value).Err()) }
+	servers := append([]*masters.Master{g.Master}, g.Replicas...)
+	set := func(name, value string) {
+		for _, server := range servers {
+			must(t, server.Client().ConfigSet(bounded(t), name, value).Err())
+		}
+	}
 	set("appendfsync", "always")
 	set("appendonly", "yes")
 	check(all).want(t, exitWarning, "min-replicas-to-write is off")
 
 	set("min-replicas-to-write", "1")
+	set("min-replicas-max-lag", "10")
+	check(all).want(t, exitWarning, "min-replicas-max-lag is 10", "min-replicas-max-lag 2"+onEveryServer)
+
+	set("min-replicas-max-lag", "2")
 	var got result
 	eventually(t, "the group is fine", func() bool {
 		got = check(all)
 		return got.status == exitHealthy && strings.Count(got.stdout, "up: 3 of 3, needed: 2; replicas that could take over: 2") == 3
 	})
-	got.want(t, exitHealthy, "the master is 127.0.0.1:", "the masters are fine")
+	got.want(t, exitHealthy, "the master is 127.0.0.1:", "found no problem, but only stopping the master proves a failover")
 	check(first).want(t, exitHealthy, "the URL lacks", "&addr="+g.Sentinels[1].Addr(), "&addr="+g.Sentinels[2].Addr())
 
 	must(t, g.Master.Client().Do(bounded(t), "ACL", "SETUSER", "app", "on", ">pw", "~*", "allchannels", "+@all").Err())
-	check(all+"&username=app&password=pw").want(t, exitWarning, "give it the master's users")
+	check(all+"&username=app&password=pw").want(t, exitWarning, "set it up like the master")
 	for _, r := range g.Replicas {
 		must(t, r.Client().Do(bounded(t), "ACL", "SETUSER", "app", "on", ">pw", "~*", "+@all", "-evalsha").Err())
 	}
-	check(all+"&username=app&password=pw").want(t, exitWarning, "may not run EVALSHA", "give it the master's users")
+	check(all+"&username=app&password=pw").want(t, exitWarning, "may not run EVALSHA", "set it up like the master")
 
-	for _, r := range g.Replicas { // a lag of 0 turns the other setting off, so the group must stay healthy below
-		must(t, r.Client().ConfigSet(bounded(t), "min-replicas-to-write", "2").Err())
-		must(t, r.Client().ConfigSet(bounded(t), "min-replicas-max-lag", "0").Err())
+	// One replica differs from the master in one thing. The remedy makes the group healthy again.
+	asApp := strings.Replace(all, "?", "/2?", 1) + "&username=app&password=pw"
+	for _, server := range servers {
+		masterstest.Do(t, server.Client(), masterstest.Words("ACL SETUSER app reset on >pw ~* allchannels +@all")...)
+	}
+	for _, c := range []struct{ change, finding, remedy string }{
+		{"ACL SETUSER app resetkeys ~quorumlock:*", `may not use the keys ["report"`, "ACL SETUSER app ~*"},
+		{"ACL SETUSER app -select", "may not run SELECT", "ACL SETUSER app +select"},
+		{"ACL SETUSER app -publish", "channels that wake waiters", "ACL SETUSER app +publish"},
+		{"CONFIG SET maxmemory 1", "its maxmemory is 1", "CONFIG SET maxmemory 0"},
+		{"CONFIG SET maxmemory-policy allkeys-lru", "allkeys-lru may delete locks", "CONFIG SET maxmemory-policy noeviction"},
+		{"CONFIG SET appendfsync no", "appendfsync is no", "CONFIG SET appendfsync always"},
+		{"CONFIG SET min-replicas-max-lag 0", "min-replicas-to-write is off", "CONFIG SET min-replicas-max-lag 2"},
+	} {
+		replica := g.Replicas[0]
+		masterstest.Do(t, replica.Client(), masterstest.Words(c.change)...)
+		execute(envWith(asApp), append(doctor, "--key=report")...).want(t, exitWarning, "the replica "+replica.Addr(), c.finding, onEveryServer)
+		masterstest.Do(t, replica.Client(), masterstest.Words(c.remedy)...)
+	}
+	execute(envWith(asApp), append(doctor, "--key=report")...).want(t, exitHealthy)
+	for _, server := range servers { // monitoring takes this command for an attack
+		if stats := masterstest.Do(t, server.Client(), "INFO", "commandstats"); strings.Contains(stats, "cmdstat_slaveof") {
+			t.Errorf("doctor has sent SLAVEOF:\n%s", stats)
+		}
 	}
 
 	for _, s := range g.Sentinels {

@@ -48,3 +48,10 @@ func TestAdviceAgainstAHangingJobSuitsTheHoldOfADailyJob(t *testing.T) {
 		execute(c.env(), strings.Fields("run --key=report --ttl=10m --skip-if-held "+flags+" true")...).want(t, 0)
 	}
 }
+
+func TestDoctorAcceptsTheMarkerAfterStrictMode(t *testing.T) {
+	c := startServers(t, 3)
+	eventually(t, "the servers have been up for a second", func() bool { return execute(c.env(), doctor...).status == exitHealthy })
+	execute(c.env(), "init", "--first", "--longest-ttl=10ms").want(t, 0)
+	execute(c.env(), doctor...).want(t, exitHealthy, "note: ", "otherwise change nothing")
+}

@@ -24,7 +24,6 @@ func TestInitLetsMastersCountInStrictMode(t *testing.T) {
 		t.Error(got)
 	}
 	execute(c.env(), "bench", "--strict", "--count=10", "--clients=2").want(t, 0)
-	execute(c.env(), "doctor").want(t, exitWarning, "give all clients --strict")
 	c.do("SET " + transport.SharedCounterKey("k") + " 01234567")
 	c.do("FLUSHALL", 0)
 	execute(c.env(), "status", "--strict", "k").want(t, 0, "free on 4 of 5", "has no marker", " 1234567")

@@ -70,6 +70,9 @@ func ask(ctx context.Context, server *transport.Redis, client redis.UniversalCli
 		rights: tryRights(ctx, pipe, s),
 		marker: askMarker(ctx, pipe, s),
 	}
+	if s.inGroup {
+		r.config = append(r.config, pipe.ConfigGet(ctx, "min-replicas-*"))
+	}
 	for _, key := range s.Keys { // a server checks the keys of a script even if the script does not touch them
 		r.keys = append(r.keys, pipe.Eval(ctx, "return 1", []string{key}))
 	}
@@ -83,7 +86,7 @@ func ask(ctx context.Context, server *transport.Redis, client redis.UniversalCli
 		}
 	}
 	noteScript()
-	if m := new(MasterHealth); conn != nil && m.read(r, s) == nil && m.find(isUnfit) != nil {
+	if m := new(MasterHealth); conn != nil && !s.successor && m.read(r, s) == nil && m.find(isUnfit) != nil {
 		transport.Discard(ctx, conn) // the next connection may have another user, or lead to another server
 	}
 	return r

@@ -29,6 +29,12 @@ type probe struct {
 // newProbe returns a probe that connects with connect, and ends with ctx. It starts from all options
 // of the application's client, so that it logs in the same way.
 func newProbe(ctx context.Context, o redis.Options, connect dial.Func, timeout MasterTimeout) *probe {
+	o.DB = 0 // saves a round trip
+	return newProbeInDatabase(ctx, o, connect, timeout)
+}
+
+// newProbeInDatabase works like newProbe, and also selects the application's database.
+func newProbeInDatabase(ctx context.Context, o redis.Options, connect dial.Func, timeout MasterTimeout) *probe {
 	const bufferSize = 4096
 	o.Dialer, o.DialTimeout, o.DialerRetries = connect, cmp.Or(o.DialTimeout, -1), 1
 	o.ReadTimeout, o.WriteTimeout, o.ContextTimeoutEnabled, o.MaxRetries = timeout.answer(), timeout.answer(), true, -1
@@ -39,7 +45,7 @@ func newProbe(ctx context.Context, o redis.Options, connect dial.Func, timeout M
 	o.ConnMaxIdleTime, o.ConnMaxLifetime, o.ConnMaxLifetimeReapInterval = -1, 0, 0
 
 	// These would cost round trips.
-	o.DB, o.ClientName, o.DisableIdentity = 0, "", true
+	o.ClientName, o.DisableIdentity = "", true
 	o.MaintNotificationsConfig = &maintnotifications.Config{Mode: maintnotifications.ModeDisabled}
 
 	// These have state that belongs to the application's client.
