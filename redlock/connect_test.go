@@ -9,6 +9,7 @@ import (
 	"log/slog"
 	"net"
 	"os/exec"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -144,15 +145,15 @@ func TestConnectFindsWhyAMasterCannotBeReached(t *testing.T) {
 	}
 }
 
+// userOfTheManual returns the rules of the user in the redis.conf of docs/operate/masters.md.
+func userOfTheManual(t *testing.T) string {
+	return regexp.MustCompile(`    user locks (.*)`).FindStringSubmatch(readFile(t, "../docs/operate/masters.md"))[1]
+}
+
 // rights returns those that docs/operate/masters.md gives to the user of a lock.
 func rights(t *testing.T) (rights string) {
 	t.Helper()
-	_, list, ok := strings.Cut(readFile(t, "../docs/operate/masters.md"), "    +eval")
-	if !ok {
-		t.Fatal("docs/operate/masters.md has no list of rights")
-	}
-	list, _, _ = strings.Cut("+eval"+list, "\n\n")
-	list, _, _ = strings.Cut(strings.ReplaceAll(list, "(and the channels", ""), "&{name}")
+	list := userOfTheManual(t)
 	for _, word := range strings.Fields(list) {
 		if strings.HasPrefix(word, "+") {
 			rights += " " + word

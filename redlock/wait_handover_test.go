@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -286,14 +287,10 @@ func TestListenerChangesNoHandover(t *testing.T) {
 
 func TestDocumentedRightsLeaveNothingInTheACLLog(t *testing.T) {
 	c := startServers(t, 1)
-	pages := []string{"masters.md"}
+	c.run("ACL SETUSER locks reset " + userOfTheManual(t))
 	if version := c.direct[0].InfoMap(bounded(t), "server").Item("Server", "redis_version"); strings.HasPrefix(version, "6.") {
-		pages = append(pages, "masters-reference.md") // has the further rights that keep the log of Redis 6.2 empty
-	}
-	for _, page := range pages {
-		_, rules, _ := strings.Cut(readFile(t, "../docs/operate/"+page), "ACL SETUSER locks")
-		rules, _, _ = strings.Cut(rules, "\n\n")
-		c.run("ACL SETUSER locks" + strings.NewReplacer("'", "", "\\\n", "").Replace(rules))
+		page := readFile(t, "../docs/operate/masters-reference.md")
+		c.run("ACL SETUSER locks " + regexp.MustCompile("add `(.*?)` to the user's line").FindStringSubmatch(page)[1])
 	}
 	holder, waiter := c.connectAs("locks:PASSWORD"), c.connectAs("locks:PASSWORD")
 	l := take(t, holder, "order:1")

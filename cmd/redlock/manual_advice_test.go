@@ -23,7 +23,7 @@ func adviceOf(t *testing.T, page, pattern string) string {
 func TestManualGivesTheRightsForTheLocksOfBench(t *testing.T) {
 	keys := adviceOf(t, "docs/operate/masters.md", "`redlock bench` needs `(.*?)`")
 	c := startServers(t, 1)
-	c.do(unquote(strings.Replace(userOfTheManual(t), "'~*'", keys, 1)))
+	c.do(unquote(strings.Replace(userOfTheManual(t), "~*", keys, 1)))
 	execute(envWith(c.urls("locks:PASSWORD")...), "run", "--key=redlock-bench:1", longTTL, "true").want(t, 0)
 }
 

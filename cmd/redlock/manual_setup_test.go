@@ -1,0 +1,129 @@
+//go:build unix
+
+package main
+
+import (
+	"net"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/quorumlock/quorumlock/chaos/live/masters"
+	"github.com/quorumlock/quorumlock/chaos/live/masters/masterstest"
+	"github.com/quorumlock/quorumlock/internal/child"
+	"github.com/quorumlock/quorumlock/internal/testenv"
+)
+
+// These tests start real servers with the files that the pages for operators show.
+
+// fileOfPage returns the indented block of a page that begins with this word.
+func fileOfPage(t *testing.T, page, firstWord string) string {
+	return regexp.MustCompile(`\n\n    ` + firstWord + `.*\n(    .*\n|\n)*`).FindString(readPage(t, "docs/operate/"+page))
+}
+
+// A pageServer runs on a port of its own, in place of the address that its page shows.
+type pageServer struct {
+	t            *testing.T
+	addr, folder string
+	admin        *redis.Client
+	process      *child.Process
+}
+
+func newPageServer(t *testing.T) *pageServer {
+	testenv.RedisServer(t)
+	addr, reservation, err := masters.ReservePort()
+	must(t, err)
+	admin := redis.NewClient(&redis.Options{Addr: addr, Password: "ADMIN_PASSWORD", ReadTimeout: -1})
+	t.Cleanup(func() { admin.Close(); reservation.Close() })
+	return &pageServer{t: t, addr: addr, folder: t.TempDir(), admin: admin}
+}
+
+// start starts the server with a configuration, and waits until it is ready. The log shows that this
+// process has the port, and no other.
+func (s *pageServer) start(config string, flags ...string) {
+	file, log := filepath.Join(s.folder, "server.conf"), filepath.Join(s.t.TempDir(), "log")
+	must(s.t, os.WriteFile(file, []byte(strings.ReplaceAll(config, "/var/lib/redis", s.folder)), 0o600))
+	host, port, _ := net.SplitHostPort(s.addr)
+	args := slices.Concat([]string{file}, flags, []string{"--bind", host, "--port", port, "--dir", s.folder, "--logfile", log})
+	process, err := child.Start(exec.Command(testenv.RedisServer(s.t), args...))
+	must(s.t, err)
+	s.t.Cleanup(func() { process.Kill(bounded(s.t)) })
+	s.process = process
+	eventually(s.t, "the server is ready", func() bool {
+		text, _ := os.ReadFile(log)
+		if process.Ended() {
+			s.t.Fatalf("the server does not start with:\n%s\n%s", config, text)
+		}
+		return strings.Contains(string(text), "Ready to accept") || strings.Contains(string(text), "+monitor")
+	})
+}
+
+func (s *pageServer) stop() {
+	must(s.t, s.process.Signal(syscall.SIGTERM))
+	<-s.process.Done()
+}
+
+func (s *pageServer) do(command string) string {
+	return masterstest.Do(s.t, s.admin, masterstest.Words(command)...)
+}
+
+// The server is writing a snapshot, so Redis only schedules the append-only file.
+func TestServerWithDataKeepsItOnTheWayToThePagesSettings(t *testing.T) {
+	t.Parallel()
+	s, page := newPageServer(t), readPage(t, "docs/operate/masters.md")
+	s.start("requirepass ADMIN_PASSWORD")
+	s.do("MSET a 1 b 2")
+	s.do("CONFIG SET rdb-key-save-delay 500000")
+	s.do("BGSAVE")
+	s.do("CONFIG SET rdb-key-save-delay 0")
+
+	s.do(adviceOf(t, "docs/operate/masters.md", "already has data, first run `(.*?)`"))
+	fields := regexp.MustCompile(`aof_\w+:\w+`).FindAllString(page, -1)
+	eventually(t, "INFO shows the fields of the page", func() bool {
+		info := s.do("INFO persistence")
+		return !slices.ContainsFunc(fields, func(field string) bool { return !strings.Contains(info, field) })
+	})
+	s.stop()
+	s.start(fileOfPage(t, "masters.md", "bind"))
+	if got := s.do("MGET a b"); got != "1 2" {
+		t.Errorf("after the restart, the server has %q", got)
+	}
+
+	env := envWith("redis://locks:PASSWORD@" + s.addr)
+	eventually(t, "doctor accepts the server", func() bool { return execute(env, doctor...).status == exitHealthy })
+	execute(env, "run", "--key=report", longTTL, "true").want(t, 0)
+}
+
+func TestSentinelGroupOfThePageGrantsLocksAfterItsMasterHasDied(t *testing.T) {
+	t.Parallel()
+	master := newPageServer(t)
+	onThisMachine := strings.NewReplacer("10.0.0.1 6379", strings.Replace(master.addr, ":", " ", 1)).Replace
+	ofReplica := fileOfPage(t, "masters.md", "bind") + onThisMachine(fileOfPage(t, "one-redis.md", "masterauth"))
+	ofMaster, _, _ := strings.Cut(ofReplica, "replicaof")
+	master.start(ofMaster, "--repl-diskless-sync-delay", "0")
+	for range 2 {
+		newPageServer(t).start(ofReplica, "--repl-diskless-sync-delay", "0")
+	}
+	eventually(t, "the replicas follow", func() bool { return strings.Count(master.do("INFO replication"), "state=online") == 2 })
+
+	url := adviceOf(t, "docs/operate/one-redis.md", `REDLOCK_MASTERS='(.*?)' redlock doctor`) + "&password=PASSWORD"
+	for _, name := range []string{"s1", "s2", "s3"} {
+		s := newPageServer(t)
+		s.start(onThisMachine(fileOfPage(t, "one-redis.md", "port")), "--sentinel")
+		url = strings.Replace(url, name+":26379", s.addr, 1)
+	}
+	eventually(t, "doctor accepts the group", func() bool {
+		got := execute(envWith(url), doctor...)
+		return got.status == exitHealthy && strings.Count(got.stdout, "up: 3 of 3, needed: 2; replicas that could take over: 2") == 3
+	})
+
+	must(t, master.process.Kill(bounded(t)))
+	execute(envWith(url), "run", "--key=report", "--wait=100s", longTTL, "true").want(t, 0)
+}
