@@ -170,7 +170,8 @@ func (r *Request) spellOut() string {
 	add(r.AnySlot, "any_slot", "")
 	add(r.Shared, "reader", "")
 	add(r.Joins, "joins", "")
-	add(r.Bound > 0, "bound=", strconv.FormatInt(r.Bound, 10))
+	add(r.EarliestTime() > 0, "earliest=", strconv.FormatInt(r.EarliestTime(), 10))
+	add(r.SkipBound() > 0, "bound=", strconv.FormatInt(r.SkipBound(), 10))
 	add(r.MinUptime > 0, "min_uptime=", strconv.Itoa(int(r.MinUptime/time.Second)))
 	handsOver, wantsMessage := r.Wake && r.Keep == 0, r.Announce || r.Op == OpLeave
 	add(handsOver && wantsMessage, "announce", "")

@@ -62,13 +62,13 @@ func (t *masterTime) learn(master int, shown int64, sent, received time.Duration
 	}
 }
 
-// bound returns the [Request.Bound] for an acquire with this proposal, or 0 if it needs none.
+// earliest returns the [Request.EarliestTime] for an acquire with this proposal, or 0 if it needs none.
 //
 // While a client is idle, its clock drifts, and [Tolerance] would let it put the counters 2 s ahead.
 // So an old estimate comes with the least time that a master must show if the estimate is still right.
-func (t *masterTime) bound(proposal Token, now time.Duration) Token {
+func (t *masterTime) earliest(proposal Token, now time.Duration) int64 {
 	median := t.median.Load()
-	if median == 0 || proposal <= 1 {
+	if median == 0 || proposal <= OwnTime {
 		return 0
 	}
 	t.mu.Lock()

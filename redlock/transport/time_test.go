@@ -49,7 +49,7 @@ func TestBoundOfAnOldEstimateAllowsForTheSkewOfTheMasters(t *testing.T) {
 		masters.SetTime(master, time.Unix(9000, 0).Add(-behind))
 	}
 	for idle, want := range map[time.Duration]Token{trustTime - 1: 0, trustTime: 9e9 - 510e3} {
-		if got := masters.time.bound(9e9, c.Now().Boot+idle); got != want {
+		if got := masters.time.earliest(9e9, c.Now().Boot+idle); got != want {
 			t.Errorf("after %v, the bound is %d, want %d", idle, got, want)
 		}
 	}
@@ -66,7 +66,7 @@ func TestBoundHoldsWhileRepliesCorrectAnOldEstimate(t *testing.T) {
 	proposal := masters.Time(c.Now())
 	for master := range 5 {
 		masters.SetTime(master, time.Unix(9100, 0))
-		if got := masters.time.bound(proposal, c.Now().Boot); got != proposal-10e3 {
+		if got := masters.time.earliest(proposal, c.Now().Boot); got != proposal-10e3 {
 			t.Errorf("after %d replies, the bound of %d is %d", master+1, proposal, got)
 		}
 	}
@@ -78,7 +78,7 @@ func TestLearnDoesNotTrustAReplyThatIsReadLate(t *testing.T) {
 	known.learn(0, 9e9, 0, 0)
 	known.learn(0, 9e9, 0, time.Minute)
 	proposal := 9e9 + time.Minute.Microseconds()
-	if got := known.bound(proposal, time.Minute); got != proposal-maxLead.Microseconds() {
+	if got := known.earliest(proposal, time.Minute); got != proposal-maxLead.Microseconds() {
 		t.Errorf("the bound of %d is %d", proposal, got)
 	}
 }

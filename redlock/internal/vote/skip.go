@@ -65,7 +65,7 @@ func (c *Renewal) Count(b *Ballot, r Reply) {
 // While all clocks are right, the number is not ahead of them. Otherwise the next writers would
 // merely add 1 to the counters, and a master that lost such a step would repeat a token.
 func (c *Renewal) SkipTo(b *Ballot, now int64) transport.Token {
-	followsSkip := b.request.Bound > 0
+	followsSkip := b.request.SkipBound() > 0
 	young := now-c.token < SkipAge.Microseconds()
 	if len(c.Closed) == 0 || followsSkip || young {
 		return 0

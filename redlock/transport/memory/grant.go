@@ -62,7 +62,7 @@ func (r *request) oldestProposal() transport.Token { return r.now - tolerance }
 // has proposed, but it is at least counted+1. If the proposal is far from the master's clock, the
 // master uses its own time instead. A proposal of 0 always gives counted+1.
 func (r *request) nextCounter(counted, proposal transport.Token) transport.Token {
-	far := proposal < r.oldestProposal() || proposal > r.now+tolerance || r.now < r.Bound
+	far := proposal < r.oldestProposal() || proposal > r.now+tolerance || r.now < r.EarliestTime()
 	if far && proposal > 0 {
 		proposal = r.now
 	}

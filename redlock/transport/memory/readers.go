@@ -171,7 +171,7 @@ func (r readers) enter(list readerList, token, counted transport.Token) reply {
 		return r.refusal(r.key)
 	}
 	list.setToken(token)
-	onlySkippedTokens := r.Op != transport.OpAcquire && counted < r.Bound
+	onlySkippedTokens := counted < r.SkipBound()
 	list.marked = list.admits(token, counted) || onlySkippedTokens
 	if end := r.time().Add(r.TTL); end.After(list.ownEnd) {
 		list.ownEnd = end
@@ -222,7 +222,7 @@ func (r readers) firstToken(counted transport.Token) transport.Token {
 	if last == counted && counted >= r.oldestProposal() && !r.takesPriority() {
 		return counted
 	}
-	if r.Token == 1 && !r.takesPriority() { // rounded as the client would, if it knew the time
+	if r.Token == transport.OwnTime && !r.takesPriority() { // rounded as the client would, if it knew the time
 		return r.nextCounter(counted, r.now-r.now%time.Second.Microseconds())
 	}
 	return r.nextCounter(counted, r.Token)
@@ -318,7 +318,7 @@ func (r readers) repair() reply {
 	if hasWriter := !r.free() && !list.exists && r.heir() == ""; hasWriter {
 		return r.refusal(r.key)
 	}
-	if list.exists && list.Token < cmp.Or(r.Bound, r.Token) {
+	if list.exists && list.Token < cmp.Or(r.SkipBound(), r.Token) {
 		list.setToken(r.Token)
 	}
 	return r.renew(list)
@@ -338,12 +338,12 @@ func (r readers) skip() reply {
 		return reply{Err: err}
 	}
 	needsCounter := slices.ContainsFunc(list.Entries, func(e transport.Reader) bool { return !e.Marked })
-	if !list.admits(r.Token, counted) || needsCounter || r.Bound > r.now+maxSkip.Microseconds() {
+	if !list.admits(r.Token, counted) || needsCounter || r.SkipBound() > r.now+maxSkip.Microseconds() {
 		return r.refusal(r.key)
 	}
 	list.marked = true
 	r.allowWrites()
-	return r.enter(list, r.Token, max(r.raised(counted, r.Token), r.Bound))
+	return r.enter(list, r.Token, max(r.raised(counted, r.Token), r.SkipBound()))
 }
 
 // releaseLast deletes the list when its last reader leaves, remembers the list's token, and passes

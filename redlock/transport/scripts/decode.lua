@@ -24,6 +24,7 @@ for i = rest, last_action, 2 do
   for field, text in fields:gmatch('([%l_]+)=?([^ ]*)') do r[field] = text end
   if r.keys then r.keys, r.waiters = r.keys + 0, keys[r.keys + 0] end
   if r.bound then r.bound = r.bound + 0 end
+  if r.earliest then r.earliest = r.earliest + 0 end
   if r.slots then r.slots, r.slot, has.slots = r.slots + 0, r.slot + 0, true end
   if r.reader or waits and is_shared(key) then has.readers = true end -- without a reader in the batch, no key becomes shared
   requests[#requests + 1], has[op] = r, true
