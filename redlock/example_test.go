@@ -51,6 +51,29 @@ func ExampleClient_TryAcquire() {
 }
 
 // Status is for operators and dashboards. The lock may have another holder by the time it returns.
+// Errors lists the masters that did not grant, each with its reason.
+func ExampleQuorumError() {
+	ctx := context.Background()
+	locks := redlocktest.New(exampleT{})
+	defer locks.Close()
+	locks.Steal("report")
+
+	_, err := locks.TryAcquire(ctx, "report")
+	if failed, ok := errors.AsType[*redlock.QuorumError](err); ok {
+		fmt.Printf("%d of the %d needed masters granted\n", failed.Won, failed.Need)
+		for _, reason := range failed.Errors.WrappedErrors() {
+			fmt.Println(reason)
+		}
+	}
+	// Output:
+	// 0 of the 3 needed masters granted
+	// master 0: is held by redlocktest
+	// master 1: is held by redlocktest
+	// master 2: is held by redlocktest
+	// master 3: is held by redlocktest
+	// master 4: is held by redlocktest
+}
+
 func ExampleClient_Status() {
 	ctx := context.Background()
 	locks := redlocktest.New(exampleT{}) // in a service: redlock.Connect(ctx, urls)
