@@ -25,7 +25,8 @@
 // # What is not guaranteed
 //
 //   - A clock may run slow. If both clocks run at 90 % of the true rate, a lease seems to last 11 %
-//     longer. A lock subtracts some time from its lease for this drift.
+//     longer. The lock subtracts some time from its lease for this drift, see Terms.Validity in
+//     redlock/internal/lease/lease.go.
 //   - A process may be paused between its look at the clock and its next write, by the garbage
 //     collector or by SIGSTOP. No clock can prevent this, but fencing tokens can (Kleppmann, "How
 //     to do distributed locking").

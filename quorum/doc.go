@@ -1,5 +1,13 @@
-// Package quorum asks many voters at once and counts their votes, for programs that need the
-// agreement of several servers.
+// Package quorum counts votes, for programs that need the agreement of several servers. The lock
+// uses its parts in this way:
+//
+//   - [Majority] is the number of masters that must grant a lock, and [Valid] checks any other
+//     number that a user chooses (redlock/settings.go).
+//   - A [Tally] counts the votes on each acquire, extension and release
+//     (redlock/internal/vote/ballot.go).
+//   - [Intersection] tells `redlock doctor` how many masters may lose their data.
+//   - [Ask] queries all masters at once for the checks of their setup. An acquire does not use
+//     it, because package transport sends the requests of many callers together.
 //
 // # The idea
 //
