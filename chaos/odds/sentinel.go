@@ -7,10 +7,22 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/sim"
 )
 
+// These formulas count the double runs of one fault in a Sentinel group. exposure.go explains their
+// common form. TestRiskAgreesWithTheRealClientForEachShape compares them with the simulation for a
+// cut, a death and a restart, and fails if one is too low by more than [Tolerance].
+
 // failover returns the mean time from the silence of a master to its replacement.
 func (n Numbers) failover() time.Duration { return n.DownAfter + (sim.MinElection+sim.MaxElection)/2 }
 
 // withSentinel has the formulas for a master that a replica may replace. No guarantee covers that.
+// A fault that ends before the Sentinels notice it acts as on one master. Otherwise the result is the
+// mean over a short, a middle and a long election, each of which ends in one of three ways:
+//
+//   - The master is back, and accepts writes, before it is replaced.
+//   - The master is cut off but alive, so two masters grant.
+//   - The master is gone, and its successor lacks the latest writes.
+//
+// In a cut, random jobs meet independently, so the chance of at least one double run is 1 - e^-x.
 func (m model) withSentinel(r Row, f Fault) Risk {
 	down := f.downtime(m.Numbers)
 	if down <= m.DownAfter {
@@ -36,10 +48,14 @@ func (m model) withSentinel(r Row, f Fault) Risk {
 	return Risk{Formula, x, min(1, x)}
 }
 
-// behind returns the age of the oldest write that a replica lacks.
+// behind returns the age of the oldest write that a replica lacks: the lag, and the way there.
 func (m model) behind() float64 { return m.Lag.Seconds() + m.trip }
 
-// backTooLate is for a master that returns during the election. It serves the jobs that have piled up, and its successor knows none of them.
+// backTooLate is for a master that returns during the election. The successor has none of its
+// writes since the fault. So the holder at the failover is exposed until its next extension fails: at
+// once if its grant is among these writes, and otherwise from the end of the lease that the successor
+// knows. Waiting jobs add to that, because they have piled up and start when the master returns. Their
+// term is the chance that there is such a job, times the chance that it lasts until the failover.
 func (m model) backTooLate(down, failover float64) float64 {
 	x := m.doubleRunsOf(func(at moment) exposure { // counted from the failover
 		e := exposure{0, min(m.work-at.age, m.beat), m.backoff(0)}
@@ -61,14 +77,16 @@ func (m model) backTooLate(down, failover float64) float64 {
 	return min(1, x+jobs*min(1, lasts))
 }
 
-// A split is a cut in which the old master keeps half of the clients, and the others get a new master. Its times count from the cut.
+// A split is a cut in which the old master keeps half of the clients, and the others get a new
+// master. Its times count from the cut.
 type split struct {
 	model
-	failover float64
-	healed   float64
+	failover float64 // from here on, the new master grants
+	healed   float64 // from here on, all clients use the new master
 	refuses  float64 // from here on, the old master neither grants nor extends
 }
 
+// newSplit lets the old master work until the cut heals, or until min-replicas-max-lag stops it.
 func (m model) newSplit(r Row, failover float64) split {
 	healed := max(m.Outage.Seconds(), failover)
 	s := split{m, failover, healed, healed}
@@ -78,11 +96,14 @@ func (m model) newSplit(r Row, failover float64) split {
 	return s
 }
 
+// doubleRuns adds the job that runs when the cut begins, and the jobs that begin later. If the lock is
+// free at the cut, both sides grant from the failover on. If it is held, the release reaches only one
+// side, and the other is blocked until the key expires: a lease after the last extension, which is on
+// average half an interval old. Jobs that wait pile up meanwhile, and then meet on both sides.
 func (s split) doubleRuns() float64 {
-	// A key of the moment of the cut blocks a side that its release cannot reach.
 	blocked := max(s.failover, s.lease-min(s.work, s.beat)/2)
 	x := s.holderAtCut() + (1-s.busy())*s.laterJobs(s.failover) + s.busy()*s.laterJobs(blocked)
-	if s.Shape == Random && s.waits() && s.failover < blocked && blocked < s.refuses { // then both sides begin with a backlog
+	if s.Shape == Random && s.waits() && s.failover < blocked && blocked < s.refuses {
 		_, share := s.cutOff()
 		x += s.busy() * min(share*s.Rate*blocked, 1+(s.refuses-blocked)/s.jobTime().Seconds()) * chanceWithin(share*s.Rate, blocked)
 	}
@@ -90,12 +111,17 @@ func (s split) doubleRuns() float64 {
 }
 
 // lastWork returns until when a holder on the old side can work, if its lease began at that time.
+// Its last extension is the last one before the master refuses. It stops when that lease ends, or
+// earlier if an extension reaches the new master after the cut has healed.
 func (s split) lastWork(start float64) float64 {
-	last := start + s.beat*math.Floor((s.refuses-start)/s.beat) // extension
+	last := start + s.beat*math.Floor((s.refuses-start)/s.beat)
 	return min(last+s.valid, max(last+s.beat, s.healed+s.masterTimeout().Seconds()))
 }
 
-// holderAtCut returns the double runs of the job that has the lock when the cut begins.
+// holderAtCut returns the double runs of the job that has the lock when the cut begins. Each
+// side counts with its share of the clients. A holder on the old side is exposed from when its key has
+// expired on the new master until its work ends. A holder on the new side is exposed on the old
+// master, if its lease outlasts the failover. Otherwise it stops, and a waiter on each side takes over.
 func (s split) holderAtCut() float64 {
 	clients, share := s.cutOff()
 	wake := s.backoff(s.failover)
@@ -116,7 +142,11 @@ func (s split) holderAtCut() float64 {
 	return share*onOldSide + (1-share)*onNewSide
 }
 
-// laterJobs returns the double runs among the jobs that begin during the cut, if the new master grants from start on.
+// laterJobs returns the double runs among the jobs that begin during the cut, if the new master
+// grants from start on. A job that all clients get runs once on each side, so it counts whenever both
+// masters grant it. Random jobs meet by chance: a job on the new side overlaps each job on the old
+// side that begins less than one work time before or after it, hence 2*work. A duplicate of a random
+// job runs twice if its two clients are on different sides.
 func (s split) laterJobs(start float64) float64 {
 	end := min(s.refuses+min(s.work, s.valid), s.healed+min(s.work, s.beat)/2) // of the work on the old side
 	if end <= start {
