@@ -79,7 +79,8 @@ func (l *Lease) Left() time.Duration {
 	if l.ended != nil {
 		return 0
 	}
-	return max(l.Terms.Validity(l.ttl)-now.Since(l.start), 0)
+	elapsed := now.Since(l.start)
+	return max(l.Terms.Validity(l.ttl)-elapsed, 0)
 }
 
 // KeyLife returns the rest of the TTL, for which a quorum of the masters still keeps the key. A
