@@ -151,6 +151,58 @@ func TestLanesOverlapOnlyWhereItPays(t *testing.T) {
 	}
 }
 
+// callInTurn starts callers that each send a request shortly after their last one has its reply.
+func (l *line) callInTurn(callers int) {
+	random := rand.New(rand.NewPCG(1, 0))
+	var next func()
+	next = func() {
+		l.clock.AfterFunc(time.Duration(1+random.IntN(200))*time.Microsecond, func() {
+			l.send(Request{Name: fmt.Sprint(l.sent), Timeout: time.Minute}, next)
+		})
+	}
+	for range callers {
+		next()
+	}
+}
+
+func TestLanesLetFewCallersNotWaitForEachOther(t *testing.T) {
+	const roundTrip = 3 * time.Millisecond
+	for masters, most := range map[int]int{1: maxLanes, 5: 4} {
+		for callers := 2; callers <= most; callers++ {
+			l := newLine(t, masters, roundTrip)
+			l.callInTurn(callers)
+			l.clock.Advance(100 * roundTrip)
+			clear(l.took)
+			l.clock.Advance(100 * roundTrip)
+			if longest := slices.Max(slices.Collect(maps.Values(l.took))); longest > roundTrip*101/100 {
+				t.Errorf("%d callers on %d masters: a request took %v", callers, masters, longest)
+			}
+		}
+	}
+}
+
+func TestLanesSendOneBatchAtATimeForFewCallersIfTheMasterIsInTrouble(t *testing.T) {
+	const ms = time.Millisecond
+	random := rand.New(rand.NewPCG(1, 0))
+	for trouble, begin := range map[string]func(*line){
+		"silent": func(l *line) { l.fails = func() bool { return true } },
+		"overloaded": func(l *line) {
+			l.delay = func() time.Duration { return 3*ms + time.Duration(random.Int64N(int64(20*ms))) }
+		},
+	} {
+		l := newLine(t, 1, 2*ms)
+		l.callInTurn(4)
+		l.clock.Advance(200 * ms)
+		before := l.most
+		begin(l)
+		l.clock.Advance(100 * ms)
+		l.most = 0
+		if l.clock.Advance(time.Second); before != 4 || l.most != 1 {
+			t.Errorf("the master got %d batches at a time, and %d when it was %s", before, l.most, trouble)
+		}
+	}
+}
+
 func TestLanesOverlapAlthoughFsyncMakesShortRoundTripsVary(t *testing.T) {
 	const ms = time.Millisecond
 	random, l := rand.New(rand.NewPCG(1, 0)), newLine(t, 1, 0)

@@ -24,6 +24,7 @@ var sections = []struct {
 		{"round trips of a handover between busy clients, 20 ms away", remote, handOvers(100), medianRows},
 		{"pairs/s: 128 callers, 1 to 2 ms away", zones, nonstop(1, 128), rateRows},
 		{"pairs/s: 32 clients with one caller each, 1 to 2 ms away", zones, nonstop(32, 1), rateRows},
+		{"pairs/s: four callers, 1 to 2 ms away", zones, nonstop(1, 4), rateRows},
 		{"pairs/s: one caller, 1 to 2 ms away", zones, nonstop(1, 1), rateRows},
 	}},
 	{"Loopback without persistence", []condition{
