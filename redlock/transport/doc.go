@@ -9,7 +9,7 @@
 //     extensions, looks and the shards of a cluster have queues of their own.
 //  3. The queue starts one of its lanes. A lane carries one batch of calls at a time, and is the [Queue]
 //     that a [Master] sees. The queue's pacer decides whether a second lane may start before the first
-//     has its replies, which pays only if the master is distant.
+//     has its replies, which pays only if the master is distant, or if the calls are few.
 //  4. Each lane to a real server has its own [Redis], whose worker takes the waiting calls as one batch.
 //     All Redis values for one server share an endpoint, which has the go-redis client.
 //  5. The worker sends the batch as one call of the Lua script in scripts/, over a connection that it

@@ -62,7 +62,7 @@ func (l *lane) Take() (batch []Call, timeout time.Duration) {
 	now := l.clock.Now().Boot
 	var expired []Call
 	l.mu.Lock()
-	if l.pacer.untilNext(now) <= 0 {
+	if l.pacer.untilNext(len(l.waiting), now) <= 0 {
 		batch, expired = l.fill(l.batch[:0], now)
 	}
 	if len(batch) == 0 {

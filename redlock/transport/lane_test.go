@@ -181,6 +181,33 @@ func TestLanesLetFewCallersNotWaitForEachOther(t *testing.T) {
 	}
 }
 
+func TestPacerOverlapsOnLoopbackOnlyForTwoCalls(t *testing.T) {
+	for calls, want := range map[int]time.Duration{2: 0, 3: clock.Forever, 16: clock.Forever} {
+		if got := busyPacer(calls, 50*time.Microsecond).untilNext(calls-1, 0); got != want {
+			t.Errorf("with %d calls, the second batch waits for %v", calls, got)
+		}
+	}
+}
+
+func TestPacerStartsABatchThatHasItsShare(t *testing.T) {
+	p := busyPacer(2*maxLanes, maxLanes*time.Millisecond)
+	if one, two := p.untilNext(1, 0), p.untilNext(2, 0); one != time.Millisecond || two != 0 {
+		t.Errorf("one call waits for %v, and two wait for %v", one, two)
+	}
+}
+
+// busyPacer returns a pacer that knows its master's round trip and the demand, and has just sent one call.
+func busyPacer(calls int, roundTrip time.Duration) *pacer {
+	p := &pacer{masters: 1, lanes: maxLanes}
+	for range minTrips {
+		p.expect(calls)
+		p.arrive(p.depart(1, 0), roundTrip)
+	}
+	p.expect(calls)
+	p.depart(1, 0)
+	return p
+}
+
 func TestLanesSendOneBatchAtATimeForFewCallersIfTheMasterIsInTrouble(t *testing.T) {
 	const ms = time.Millisecond
 	random := rand.New(rand.NewPCG(1, 0))
