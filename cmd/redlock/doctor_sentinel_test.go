@@ -73,6 +73,15 @@ func TestDoctorJudgesARealSentinelGroup(t *testing.T) {
 		masterstest.Do(t, replica.Client(), masterstest.Words(c.remedy)...)
 	}
 	execute(envWith(asApp), append(doctor, "--key=report")...).want(t, exitHealthy)
+
+	// A user without CONFIG cannot see the settings for a cut, but one without INFO can.
+	masterstest.Do(t, g.Master.Client(), masterstest.Words("ACL SETUSER app -config")...)
+	check(asApp).want(t, exitHealthy, "unknown: appendfsync, min-replicas-to-write, min-replicas-max-lag")
+	masterstest.Do(t, g.Replicas[0].Client(), masterstest.Words("ACL SETUSER app -info")...)
+	masterstest.Do(t, g.Replicas[0].Client(), masterstest.Words("CONFIG SET min-replicas-to-write 2")...)
+	check(asApp).want(t, exitWarning, "a new master would refuse all locks")
+	set("min-replicas-to-write", "1")
+
 	for _, server := range servers { // monitoring takes this command for an attack
 		if stats := masterstest.Do(t, server.Client(), "INFO", "commandstats"); strings.Contains(stats, "cmdstat_slaveof") {
 			t.Errorf("doctor has sent SLAVEOF:\n%s", stats)

@@ -77,16 +77,22 @@ func (s *pageServer) do(command string) string {
 // The server is writing a snapshot, so Redis only schedules the append-only file.
 func TestServerWithDataKeepsItOnTheWayToThePagesSettings(t *testing.T) {
 	t.Parallel()
-	s, page := newPageServer(t), readPage(t, "docs/operate/masters.md")
+	t.Run("page", func(t *testing.T) { followAdviceOnPersistence(t, readPage(t, "docs/operate/masters.md")) })
+	t.Run("doctor", func(t *testing.T) { followAdviceOnPersistence(t, persistenceAdvice) })
+}
+
+func followAdviceOnPersistence(t *testing.T, text string) {
+	t.Parallel()
+	s := newPageServer(t)
 	s.start("requirepass ADMIN_PASSWORD")
 	s.do("MSET a 1 b 2")
 	s.do("CONFIG SET rdb-key-save-delay 500000")
 	s.do("BGSAVE")
 	s.do("CONFIG SET rdb-key-save-delay 0")
 
-	s.do(adviceOf(t, "docs/operate/masters.md", "already has data, first run `(.*?)`"))
-	fields := regexp.MustCompile(`aof_\w+:\w+`).FindAllString(page, -1)
-	eventually(t, "INFO shows the fields of the page", func() bool {
+	s.do(regexp.MustCompile(`CONFIG SET \w+ \w+`).FindString(text))
+	fields := regexp.MustCompile(`aof_\w+:\w+`).FindAllString(text, -1)
+	eventually(t, "INFO shows the fields of the advice", func() bool {
 		info := s.do("INFO persistence")
 		return !slices.ContainsFunc(fields, func(field string) bool { return !strings.Contains(info, field) })
 	})
