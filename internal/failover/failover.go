@@ -15,7 +15,6 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -63,7 +62,7 @@ func IsGroup(o *redis.Options) bool { return strings.Contains(o.Addr, groupMark)
 // name, and closes that connection as soon as they name another master.
 func (g *Group) Dial(ctx context.Context, _, given string) (net.Conn, error) {
 	if answer, isQuestion := questions.Load(given); isQuestion {
-		answer.(*atomic.Pointer[Group]).Store(g)
+		answer.(func(*Group))(g)
 		return nil, errors.ErrUnsupported
 	}
 	ctx, cancel := context.WithTimeout(ctx, g.timeout())

@@ -156,6 +156,21 @@ func TestGroupBehindLooksThroughAWrapperOfTheDialer(t *testing.T) {
 	}
 }
 
+func TestGroupBehindStopsAWrapperThatRetries(t *testing.T) {
+	g, o := patientGroup("127.0.0.1:1"), new(redis.Options)
+	g.Apply(o)
+	dials := 0
+	o.Dialer = func(ctx context.Context, network, addr string) (conn net.Conn, err error) {
+		for ; dials < 10 && ctx.Err() == nil; dials++ {
+			conn, err = g.Dial(ctx, network, addr)
+		}
+		return conn, err
+	}
+	if found := GroupBehind(t.Context(), o); found != g || dials != 1 {
+		t.Errorf("got %v after %d dials", found, dials)
+	}
+}
+
 func TestGroupBehindClosesTheConnectionOfAnotherDialer(t *testing.T) {
 	o := new(redis.Options)
 	patientGroup("127.0.0.1:1").Apply(o)

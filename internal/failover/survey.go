@@ -35,8 +35,8 @@ type Peer struct {
 	Down     bool
 }
 
-// questions has an *atomic.Pointer[Group] for each address with which GroupBehind is calling a dialer.
-// [Group.Dial] stores its group there. The options of a go-redis client have no other place for the group,
+// questions has a func(*Group) for each address with which GroupBehind is calling a dialer.
+// [Group.Dial] passes its group to that function. The options of a go-redis client have no other place for the group,
 // and a user's wrapper around the dialer may replace the context and the error, but passes the address on.
 var questions sync.Map
 
@@ -48,7 +48,12 @@ func GroupBehind(ctx context.Context, o *redis.Options) *Group {
 	}
 	var answer atomic.Pointer[Group]
 	question := o.Addr + " " + rand.Text()
-	questions.Store(question, &answer)
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	questions.Store(question, func(g *Group) {
+		answer.Store(g)
+		cancel() // a wrapper may repeat a failed dial until its context ends
+	})
 	defer questions.Delete(question)
 	if conn, err := o.Dialer(ctx, o.Network, question); err == nil {
 		conn.Close()
