@@ -3,6 +3,7 @@ package diagnosis
 import (
 	"encoding/binary"
 	"encoding/hex"
+	"slices"
 
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
@@ -35,7 +36,7 @@ type List struct {
 
 // NewList returns the list of these masters.
 func NewList(servers []*transport.Redis) *List {
-	l := &List{servers: servers}
+	l := &List{servers: slices.Clone(servers)}
 	for _, server := range servers {
 		l.addresses = append(l.addresses, transport.Hash(server.Name()))
 	}
