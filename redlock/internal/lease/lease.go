@@ -221,9 +221,9 @@ func (l *Lease) Attach(ctx *Context) {
 	}
 }
 
-// Detach cancels a context with the given cause, and removes it from the lease. The lease goes on.
-func (l *Lease) Detach(ctx *Context, cause error) {
-	ctx.cancel(cause)
+// Detach cancels a context, and removes it from the lease. The lease goes on.
+func (l *Lease) Detach(ctx *Context) {
+	ctx.Cancel()
 	l.DropEnded()
 }
 

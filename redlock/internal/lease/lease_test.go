@@ -359,10 +359,10 @@ func TestContextThatHasEndedChecksNoLease(t *testing.T) {
 }
 
 func TestDetachEndsOnlyItsOwnContext(t *testing.T) {
-	h, finished := newHolder(t), errors.New("finished")
+	h := newHolder(t)
 	detached, other := h.attach(), h.attach()
-	h.Detach(detached, finished)
-	testenv.ErrorIs(t, cause(detached), finished)
+	h.Detach(detached)
+	testenv.ErrorIs(t, cause(detached), context.Canceled)
 	testenv.NoError(t, other.Err())
 	h.End(lease.ErrLost)
 	testenv.ErrorIs(t, cause(other), lease.ErrLost)
@@ -371,7 +371,7 @@ func TestDetachEndsOnlyItsOwnContext(t *testing.T) {
 func TestDetachMakesTheLeaseForgetTheContext(t *testing.T) {
 	h := newHolder(t)
 	ctx := h.attach()
-	h.Detach(ctx, nil)
+	h.Detach(ctx)
 	h.clock.Advance(time.Second)
 	h.clock.StepWall(-time.Hour)
 	if h.Prolong(h.clock.Now(), ttl); ctx.Shortenings() != 0 {
