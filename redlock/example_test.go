@@ -50,7 +50,6 @@ func ExampleClient_TryAcquire() {
 	// skipped
 }
 
-// Status is for operators and dashboards. The lock may have another holder by the time it returns.
 // Errors lists the masters that did not grant, each with its reason.
 func ExampleQuorumError() {
 	ctx := context.Background()
@@ -74,6 +73,7 @@ func ExampleQuorumError() {
 	// master 4: is held by redlocktest
 }
 
+// Status is for operators and dashboards. The lock may have another holder by the time it returns.
 func ExampleClient_Status() {
 	ctx := context.Background()
 	locks := redlocktest.New(exampleT{}) // in a service: redlock.Connect(ctx, urls)
@@ -104,7 +104,7 @@ func ExampleClient_Do() {
 		// Stop when ctx ends, and send l.Token() with each read and write.
 		fmt.Println("held during the work:", locks.Held("invoice:4711"))
 		return nil
-	})
+	}, redlock.WithMaxWait(5*time.Second)) // shorter than any deadline minus the work
 	if err != nil {
 		log.Fatal(err)
 	}
@@ -172,7 +172,8 @@ func ExampleClient_AcquireAll() {
 	locks := redlocktest.New(exampleT{}) // in a service: redlock.Connect(ctx, urls)
 	defer locks.Close()
 
-	accounts, err := locks.AcquireAll(ctx, []string{"account:1138", "account:17"}, redlock.WithAutoExtend(time.Minute))
+	accounts, err := locks.AcquireAll(ctx, []string{"account:1138", "account:17"},
+		redlock.WithMaxWait(5*time.Second), redlock.WithAutoExtend(time.Minute))
 	if err != nil {
 		log.Fatal(err) // none of them is held
 	}
