@@ -83,9 +83,13 @@ func (b *backend) extends() bool {
 		return false
 	}
 	defer c.Release("")
-	b.Wait(chaos.Rounding) // so that the key's expiry changes
-	grant, err = c.Extend("")
-	return err == nil && grant.Granted
+	for range 2 { // a timeout may hide a reply
+		b.Wait(chaos.Rounding) // so that the key's expiry changes
+		if grant, err = c.Extend(""); err == nil && grant.Granted {
+			return true
+		}
+	}
+	return false
 }
 
 // askedSince returns the masters to which a client has sent something since it had sent so many bytes.

@@ -1,6 +1,7 @@
 package rules
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/quorumlock/quorumlock/chaos"
@@ -59,7 +60,7 @@ func heldBeside(state string, begin minorityFault) chaos.Scenario {
 	return chaos.Scenario{
 		Name:       "held-with-minority-" + state,
 		Source:     guarantees + ": mutual exclusion",
-		About:      "a minority is " + state + " while client 1 acquires or extends; after a success, client 2 must be refused for the whole lease",
+		About:      "a minority is " + state + " while a client acquires or extends; after a success, a rival must be refused for the whole lease",
 		TTL:        3 * time.Second, // a lock may have fixed timeouts
 		MinServers: 3,
 		Play: func(s *chaos.Script) {
@@ -73,6 +74,7 @@ func heldBeside(state string, begin minorityFault) chaos.Scenario {
 				return
 			}
 
+			one = s.NewClient() // the first holder may still avoid the masters that had the fault
 			one.Acquire()
 			s.Wait(s.TTL / 20) // the requests to the last masters may run in the background, and a new lease must show
 			keys := s.MastersWithKey()
@@ -90,16 +92,23 @@ func heldBeside(state string, begin minorityFault) chaos.Scenario {
 // use every master. The rival must be refused until the lease ends.
 func keepsPromise(s *chaos.Script, holder, rival *chaos.Client, endFault func()) {
 	if s.Extends() {
-		extended := holder.Prolongs()
-		if !extended { // a timeout may have hidden a reply
-			extended = holder.Prolongs()
-		}
-		s.Require(holder.InLease(), "the lease of client 1 has ended too early")
+		extended := prolongsInTwoTries(s, holder)
+		s.Require(holder.InLease(), "the holder's lease has ended too early")
 		s.BlameIf(!extended, extensionNeedsAll)
 	}
 	endFault()
-	isRefusedUntil(s, holder, rival, holder.Until())
+	isRefusedUntil(s, holder, rival, cmp.Or(holder.Until(), s.Now()+s.TTL/3)) // a lock may state no end
 	holder.Leave()
+}
+
+// prolongsInTwoTries reports whether the holder can prolong its lease. The first try of a correct lock
+// gains nothing if a timeout hides a reply, or if the lock has just extended its lease by itself.
+func prolongsInTwoTries(s *chaos.Script, holder *chaos.Client) bool {
+	if holder.Prolongs() {
+		return true
+	}
+	s.Wait(s.TTL / 20)
+	return holder.Prolongs()
 }
 
 // isRefusedUntil lets the rival ask again and again, and blames the lock if the rival gets it during the holder's lease.

@@ -216,11 +216,7 @@ var extendWithMinorityDown = chaos.Scenario{
 		s.Hang("A")
 		one.Acquire()
 		s.Wait(s.TTL / 20) // so that a new lease shows
-		extended := one.Prolongs()
-		if !extended { // a timeout may have hidden a reply
-			extended = one.Prolongs()
-		}
-		s.BlameIf(!extended, extensionNeedsAll)
+		s.BlameIf(!prolongsInTwoTries(s, one), extensionNeedsAll)
 		s.Resume("A")
 		one.Leave()
 	},
