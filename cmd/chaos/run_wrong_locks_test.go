@@ -93,6 +93,7 @@ var wrongLocks = []lockCase{
 	{3, "grant-cleans-later no-extend", "held-with-minority-down", "then delete no key"},
 	{3, "grant-cleans-after-refusal", "held-with-minority-refusing", "then delete no key"},
 	{3, "extend-needs-all", "held-with-minority-failing", "extend the lease if a majority did"},
+	{1, "extension-always-cleans", "held-to-the-end", "then delete no key"},
 	{1, "extends-once", "extended-lease", "whenever the lease is valid"},
 	{1, "extends-only-long-leases", "extend-without-majority", "whenever the lease is valid"},
 	{1, "local-token", "token-order", "a counter on the masters"},

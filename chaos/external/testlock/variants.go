@@ -108,6 +108,7 @@ var variants = map[string]func(*lock){
 	"extension-cleans-after-error":   func(l *lock) { l.extended = l.cleaningUp(0, failures) },
 	"extension-cleans-after-refusal": func(l *lock) { l.extended = l.cleaningUp(0, refusals) },
 	"extension-cleans-later":         func(l *lock) { l.extended = l.cleaningUp(l.ttl/2, failures) },
+	"extension-always-cleans":        func(l *lock) { l.extended = l.cleaningUp(l.ttl/5, func(v votes) int { return v.all }) },
 	"grant-cleans-later":             func(l *lock) { l.granted = l.cleaningUp(l.ttl/5, failures) },
 	"grant-cleans-after-refusal":     func(l *lock) { l.granted = l.cleaningUp(l.ttl/5, refusals) },
 	"extends-once":                   extendsOnce,

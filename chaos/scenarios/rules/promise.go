@@ -20,6 +20,25 @@ var (
 	heldBesideRefusing = heldBeside("refusing", refuse)
 )
 
+// heldToTheEnd needs no minority, so it also judges a lock on one master.
+var heldToTheEnd = chaos.Scenario{
+	Name:   "held-to-the-end",
+	Source: guarantees + ": mutual exclusion",
+	About:  "all masters work, and client 1 extends its lease if it can; client 2 must be refused for the whole lease",
+	TTL:    time.Second,
+	Play: func(s *chaos.Script) {
+		one, two := s.Client(1), s.Client(2)
+		warmUp(one, two)
+		one.Acquire()
+		isRefusedUntil(s, one, two, s.Now()+s.TTL/3)
+		if s.Extends() {
+			one.Extend()
+		}
+		isRefusedUntil(s, one, two, one.Until())
+		one.Leave()
+	},
+}
+
 // durable lets restarted masters keep their data, because a lock need not survive its loss.
 func durable(rule chaos.Scenario) chaos.Scenario {
 	rule.Durable = true

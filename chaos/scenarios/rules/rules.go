@@ -14,7 +14,7 @@ import (
 func All() []chaos.Scenario {
 	all := []chaos.Scenario{
 		takeTurns, leaseEnd, quorumSize, silentMaster,
-		heldBesideSilent, heldBesideDown, heldBesideFailing, heldBesideRefusing,
+		heldToTheEnd, heldBesideSilent, heldBesideDown, heldBesideFailing, heldBesideRefusing,
 		acquireRace, takeoverRace, crashInAcquire, secondAcquire,
 		splitVotes, retriedVotes, minorityTaken, slowGrant, slowMajority, lateGrant, driftAllowance,
 		cleanup, cleanupAfterRefusal, cleanupAfterLateGrant, releaseAfterError, releaseRace, ownLateRelease,
