@@ -14,7 +14,6 @@ func Reason(err error) string {
 		return err.Error()
 	}
 	short := *quorum
-	//lint:ignore SA1019 the field is deprecated only for reading, and no method clears it
 	short.Errors = nil
 	text := short.Error()
 	var rejoin *redlock.RejoinError
