@@ -1,4 +1,6 @@
-//go:build unix && long
+//go:build unix && !race && long
+
+// The test builds a program of its own, which the race detector would not watch.
 
 package main
 

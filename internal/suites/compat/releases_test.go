@@ -32,9 +32,9 @@ func TestProgramsRunOnTheirKeys(t *testing.T) {
 
 // The root module has no SQL driver, so the program is built in the module that has them.
 func TestSQLProgramKeepsItsRowLocked(t *testing.T) {
-	tags := "-tags="
+	tags := "-tags=" + os.Getenv("QUORUMLOCK_TAGS") // see .ci/run
 	if _, err := os.Stat("/usr/include/sqlite3.h"); err == nil {
-		tags += "libsqlite3" // otherwise the driver compiles its own SQLite
+		tags += ",libsqlite3" // otherwise the driver compiles its own SQLite
 	}
 	bin := build(t, filepath.Join(root, "internal/suites/sql"), tags, glob(t, "testdata/0.3/sql.go")[0])
 	run(t, bin, "./sql")

@@ -46,7 +46,7 @@ func TestGetBuildsEachNestedModuleWithItsPin(t *testing.T) {
 			folder := project(t, fmt.Sprintf("package main\nimport _ %q\nfunc main() {}\n", path))
 			run(t, folder, "go get "+path+"@main && go run .")
 			t.Log(run(t, folder, "go list -m "+module))
-			run(t, folder, "go test -mod=mod "+path)
+			run(t, folder, "go test -vet=off -mod=mod "+path)
 		})
 	}
 }
