@@ -1,8 +1,10 @@
 package transport
 
 import (
+	"runtime"
 	"time"
 
+	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/redlock/internal/checked"
 )
 
@@ -59,7 +61,7 @@ func (l *lane) start() {
 
 // Take implements [Queue].
 func (l *lane) Take() (batch []Call, timeout time.Duration) {
-	now := l.clock.Now().Boot
+	now := l.gather()
 	var expired []Call
 	l.mu.Lock()
 	if l.pacer.untilNext(len(l.waiting), now) <= 0 {
@@ -84,6 +86,21 @@ func (l *lane) Take() (batch []Call, timeout time.Duration) {
 	return batch, timeout
 }
 
+// gather lets other goroutines run while the convoy expects their calls, and returns the time after
+// that. It uses no timer, because that would take a millisecond in an idle process.
+func (l *lane) gather() (now time.Duration) {
+	for before := clock.Forever; ; before = now {
+		now = l.clock.Now().Boot
+		l.mu.Lock()
+		gathers := len(l.waiting) > 0 && l.convoy.expectsMore(now)
+		l.mu.Unlock()
+		if standsStill := now == before; standsStill || !gathers { // as a virtual clock does
+			return now
+		}
+		runtime.Gosched()
+	}
+}
+
 // Settle implements [Queue].
 func (l *lane) Settle() {
 	checked.AssertUnlocked()
@@ -94,6 +111,12 @@ func (l *lane) Settle() {
 		l.learnTime(now)
 	}
 	l.latency.Store(int64(took))
+	// With several masters, most replies come before or after the quorum, and wake no caller.
+	if wakesCallers := l.pacer.masters == 1; wakesCallers && l.flight.overlaps {
+		l.mu.Lock()
+		l.convoy.answered(len(l.batch), now, min(l.pacer.distance/maxLanes, minGap))
+		l.mu.Unlock()
+	}
 	for i := range l.batch {
 		call := &l.batch[i]
 		call.receiver.Receive(l.index, call.Reply)
