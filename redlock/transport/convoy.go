@@ -6,7 +6,7 @@ import "time"
 // wakes them some microseconds apart. If each took a lane of its own, it would wait on the master
 // for the fsync of the caller before it, which takes longer. The times are Boot readings of the clock.
 type convoy struct {
-	// away counts the callers that have just got a reply, and have not called again.
+	// away estimates how many callers have just got a reply, and have not called again.
 	away int
 
 	// end is when the convoy stops expecting them.
@@ -16,18 +16,22 @@ type convoy struct {
 	misses int
 }
 
+// maxGather is the longest wait for a convoy. It is about as long as an fsync on a fast disk.
+const maxGather = 250 * time.Microsecond
+
 // maxMisses shows that the callers do other work between their calls, so that no batch should wait
 // for them. A single miss may be due to the scheduler.
 const maxMisses = 2
 
-// answered records that some callers get their replies now. They are expected back within limit.
-func (c *convoy) answered(callers int, now, limit time.Duration) {
+// answered records that some callers get their replies now. They join the present convoy, or begin
+// a new one, which lasts for at most an eighth of a round trip.
+func (c *convoy) answered(callers int, now, roundTrip time.Duration) {
 	if now >= c.end {
 		c.misses++
 		if c.away == 0 {
 			c.misses = 0
 		}
-		c.away, c.end = 0, now+limit
+		c.away, c.end = 0, now+min(roundTrip/8, maxGather)
 	}
 	c.away += callers
 }

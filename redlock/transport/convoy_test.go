@@ -31,8 +31,10 @@ func newShuttle() *shuttle {
 	return s
 }
 
-func (*shuttle) Name() string { return "master" }
-func (*shuttle) Serve(Queue)  {}
+func (*shuttle) Name() string                { return "master" }
+func (*shuttle) Serve(Queue)                 {}
+func (*shuttle) connected() bool             { return false }
+func (*shuttle) fillPool(int, time.Duration) {}
 
 func (s *shuttle) Now() clock.Reading {
 	s.now += s.tick
@@ -63,8 +65,8 @@ func (s *shuttle) carry() (calls int, waited time.Duration) {
 func TestTakeWaitsUntilTheCallersOfTheLastBatchAreBack(t *testing.T) {
 	s := newShuttle()
 	s.call()
-	s.callAt = s.now + minGap/2
-	if calls, waited := s.carry(); calls != 2 || waited > minGap/2 {
+	s.callAt = s.now + maxGather/2
+	if calls, waited := s.carry(); calls != 2 || waited > maxGather/2 {
 		t.Errorf("the batch has %d calls after %v", calls, waited)
 	}
 }
@@ -74,7 +76,7 @@ func TestTakeDoesNotWaitLongForACallerThatStaysAway(t *testing.T) {
 		s := newShuttle()
 		s.tick = tick
 		s.call()
-		if calls, waited := s.carry(); calls != 1 || waited > minGap {
+		if calls, waited := s.carry(); calls != 1 || waited > maxGather {
 			t.Errorf("with ticks of %v, the batch has %d calls after %v", tick, calls, waited)
 		}
 	}

@@ -4,7 +4,6 @@ import (
 	"runtime"
 	"time"
 
-	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/redlock/internal/checked"
 )
 
@@ -59,7 +58,7 @@ func (l *lane) start() {
 	}
 }
 
-// Take implements [Queue].
+// Take implements [Queue]. It may first wait for the rest of a [convoy].
 func (l *lane) Take() (batch []Call, timeout time.Duration) {
 	now := l.gather()
 	var expired []Call
@@ -89,16 +88,23 @@ func (l *lane) Take() (batch []Call, timeout time.Duration) {
 // gather lets other goroutines run while the convoy expects their calls, and returns the time after
 // that. It uses no timer, because that would take a millisecond in an idle process.
 func (l *lane) gather() (now time.Duration) {
-	for before := clock.Forever; ; before = now {
-		now = l.clock.Now().Boot
-		l.mu.Lock()
-		gathers := len(l.waiting) > 0 && l.convoy.expectsMore(now)
-		l.mu.Unlock()
-		if standsStill := now == before; standsStill || !gathers { // as a virtual clock does
-			return now
-		}
+	now = l.clock.Now().Boot
+	for end := now + maxGather; now < end && l.expectsMore(now); {
 		runtime.Gosched()
+		before := now
+		now = l.clock.Now().Boot
+		if now == before { // a virtual clock would never reach the end
+			break
+		}
 	}
+	return now
+}
+
+// expectsMore reports whether calls wait, and the convoy expects more that would fit into their batch.
+func (l *lane) expectsMore(now time.Duration) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return 0 < len(l.waiting) && len(l.waiting) < maxBatch && l.convoy.expectsMore(now)
 }
 
 // Settle implements [Queue].
@@ -114,7 +120,7 @@ func (l *lane) Settle() {
 	// With several masters, most replies come before or after the quorum, and wake no caller.
 	if wakesCallers := l.pacer.masters == 1; wakesCallers && l.flight.overlaps {
 		l.mu.Lock()
-		l.convoy.answered(len(l.batch), now, min(l.pacer.distance/maxLanes, minGap))
+		l.convoy.answered(len(l.batch), now, l.pacer.distance)
 		l.mu.Unlock()
 	}
 	for i := range l.batch {
