@@ -1,7 +1,7 @@
 //go:build unix && !race && (long || full)
 
 // Some of these mistakes show only as a difference of one millisecond, which the race detector's
-// overhead hides. TestRunDoesNotBlameACorrectLock plays the rules under the detector.
+// overhead hides. In make test-race, TestRunDoesNotBlameACorrectLock plays the rules.
 
 package main
 
