@@ -228,26 +228,6 @@ func TestInterruptedRunKeepsItsResults(t *testing.T) {
 	contains(t, said.String(), fmt.Sprintf("the harness stopped after %d of 4 runs", len(results.Cells)))
 }
 
-func TestAgreeNeedsAYes(t *testing.T) {
-	for answer, want := range map[string]bool{"y\n": true, "Yes\n": true, "n\n": false, "\n": false, "": false, "maybe\n": false} {
-		var said bytes.Buffer
-		err := agree(t.Context(), &said, strings.NewReader(answer), "Keys will be written.")
-		if got := err == nil; got != want {
-			t.Errorf("%q: %v", answer, err)
-		}
-		if !strings.HasPrefix(said.String(), "Keys will be written.\n") {
-			t.Errorf("it says %q", &said)
-		}
-	}
-	ctx, interrupt := context.WithCancel(t.Context())
-	interrupt()
-	unanswered, _ := io.Pipe()
-	defer unanswered.Close()
-	if err := agree(ctx, io.Discard, unanswered, ""); !errors.Is(err, context.Canceled) {
-		t.Errorf("interrupted: %v", err)
-	}
-}
-
 type writerFunc func([]byte) (int, error)
 
 func (f writerFunc) Write(p []byte) (int, error) { return f(p) }

@@ -1,6 +1,7 @@
 //go:build unix
 
-package main
+// Package nodes opens the masters that the variable NODES of make, or the flag --nodes, asks for.
+package nodes
 
 import (
 	"bufio"
@@ -21,19 +22,19 @@ import (
 	"github.com/quorumlock/quorumlock/internal/trial"
 )
 
-// chosenMasters is the pool of masters for a run, and the folder in which they work.
-type chosenMasters struct {
+// Masters is the pool of masters for a run, and the folder in which they work.
+type Masters struct {
 	*masters.Pool
-	kind masters.Kind
-	dir  string
-	next []masters.Kind // the next best kinds; none if the user has named the masters
+	Kind   masters.Kind
+	Next   []masters.Kind // the next best kinds; none if the user has named the masters
+	Advice string         // how to get real masters instead of these stand-ins, or ""
 
-	advice string // how to get real masters instead of these stand-ins, or ""
+	dir string
 }
 
-// openMasters chooses masters for the value of a --nodes flag, and prints what they are. A person must agree before a run writes
+// Open chooses masters for the value of a --nodes flag, and prints what they are. A person must agree before a run writes
 // to masters that somebody else runs.
-func openMasters(ctx context.Context, w io.Writer, want string, candidates []masters.Kind, yes bool, in io.Reader) (*chosenMasters, error) {
+func Open(ctx context.Context, w io.Writer, want string, candidates []masters.Kind, yes bool, in io.Reader) (*Masters, error) {
 	choice, err := chooseKind(ctx, want, candidates)
 	if err != nil {
 		return nil, err
@@ -59,13 +60,13 @@ func openMasters(ctx context.Context, w io.Writer, want string, candidates []mas
 	if err != nil {
 		return nil, err
 	}
-	m := &chosenMasters{Pool: masters.NewPool(kind, dir), kind: kind, dir: dir, advice: advice}
-	if isAuto(want) {
-		m.next = candidates[slices.Index(candidates, kind)+1:]
+	m := &Masters{Pool: masters.NewPool(kind, dir), Kind: kind, Advice: advice, dir: dir}
+	if IsAuto(want) {
+		m.Next = candidates[slices.Index(candidates, kind)+1:]
 	}
 	if warning := m.Warning(); warning != "" && !yes {
 		if err := agree(ctx, w, in, warning); err != nil {
-			return nil, errors.Join(err, m.close())
+			return nil, errors.Join(err, m.Close())
 		}
 	}
 	return m, nil
@@ -73,7 +74,7 @@ func openMasters(ctx context.Context, w io.Writer, want string, candidates []mas
 
 // chooseKind returns the kind for the value of a --nodes flag. For auto it tries the candidates in order.
 func chooseKind(ctx context.Context, want string, candidates []masters.Kind) (trial.Choice, error) {
-	if isAuto(want) {
+	if IsAuto(want) {
 		return trial.First(ctx, candidates)
 	}
 	kind, about, err := kinds.Choose(ctx, want)
@@ -84,19 +85,21 @@ func chooseKind(ctx context.Context, want string, candidates []masters.Kind) (tr
 	return choice, err
 }
 
-func isAuto(nodes string) bool { return nodes == "" || spelling.Fold(nodes) == "auto" }
+// IsAuto reports whether the value of a --nodes flag leaves the choice to the harness.
+func IsAuto(nodes string) bool { return nodes == "" || spelling.Fold(nodes) == "auto" }
 
-// preferProcesses returns the candidates of auto for the scenarios. They start and kill masters some
+// PreferProcesses returns the candidates of auto for the scenarios. They start and kill masters some
 // hundred times, and a container takes twenty times as long to start as a process. So processes come
 // first, unless the user has named an image.
-func preferProcesses() []masters.Kind {
+func PreferProcesses() []masters.Kind {
 	if os.Getenv("REDLOCK_REDIS_IMAGE") != "" {
 		return kinds.All()
 	}
 	return []masters.Kind{masters.Process, docker.Kind, embedded.Kind}
 }
 
-func (m *chosenMasters) close() error { return errors.Join(m.Pool.Close(), os.RemoveAll(m.dir)) }
+// Close ends the masters, and removes their folder.
+func (m *Masters) Close() error { return errors.Join(m.Pool.Close(), os.RemoveAll(m.dir)) }
 
 // agree asks a person, and returns an error unless the answer is yes.
 func agree(ctx context.Context, w io.Writer, in io.Reader, warning string) error {
