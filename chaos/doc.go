@@ -41,6 +41,6 @@
 // guard, because a guard exists to make two holders harmless.
 //
 // A script plays one timing, so a run that [Holds] is not a proof. Package sim also searches random
-// timings of each fault, and properties_test.go (make properties) draws random mixes of faults. Both
-// print each break as a plan of one line, which make replay plays again.
+// timings of each fault, and prints each break as a plan of one line, which make replay plays again.
+// In properties_test.go (make properties), rapid draws whole scripts, which both worlds then play.
 package chaos

@@ -1,8 +1,8 @@
-//go:build !race
+//go:build unix && !race
 
 package chaos_test
 
-// The generators of properties_test.go.
+// The generators of simulated_properties_test.go.
 
 import (
 	"slices"
@@ -33,7 +33,7 @@ func plans(scheme string, guard chaos.Guard, allowed masterFaults) *rapid.Genera
 	}
 	return rapid.Custom(func(t *rapid.T) sim.Plan {
 		plan := sim.Plan{
-			Scheme: scheme, Waits: true, Fault: "any", Guard: guard, Workload: chaos.Counter, Work: work,
+			Scheme: scheme, Waits: true, Fault: "any", Guard: guard, Workload: chaos.Counter, Work: workTime,
 			Clients: rapid.IntRange(2, 3).Draw(t, "clients"),
 			Rounds:  rapid.IntRange(1, 3).Draw(t, "rounds"),
 			Seed:    rapid.Uint64Max(1000).Draw(t, "network"),
@@ -68,7 +68,7 @@ func plans(scheme string, guard chaos.Guard, allowed masterFaults) *rapid.Genera
 	})
 }
 
-const work = sim.TTL / 2
+const workTime = sim.TTL / 2
 
 // aimAtEqualTokens adds the steps by which a token can repeat, because independent faults take them in
 // fewer than one of a thousand plans. Client 1 has the lock while a clock is ahead, which may leave the
@@ -94,8 +94,8 @@ func aimAtEqualTokens(t *rapid.T, plan *sim.Plan, allowed masterFaults) {
 		add(sim.Injection{Client: "1", At: beforeFirstRequest, Fault: "client-clock", Amount: ahead})
 	}
 
-	add(sim.Injection{Client: "2", BeforeWrite: true, Fault: "forget", Master: master, Amount: between(work+work/20, 2*work).Draw(t, "lag")})
-	add(sim.Injection{Client: "2", BeforeWrite: true, Fault: "pause", Amount: between(work, 2*sim.TTL).Draw(t, "pause")})
+	add(sim.Injection{Client: "2", BeforeWrite: true, Fault: "forget", Master: master, Amount: between(workTime+workTime/20, 2*workTime).Draw(t, "lag")})
+	add(sim.Injection{Client: "2", BeforeWrite: true, Fault: "pause", Amount: between(workTime, 2*sim.TTL).Draw(t, "pause")})
 }
 
 // smallOffset lets master A be ahead from the start. Client 1 has not called Start, so it adopts that clock.
@@ -165,7 +165,7 @@ func wrongMasterClocks(masters *rapid.Generator[string]) *rapid.Generator[[]sim.
 		if rapid.Bool().Draw(t, "is corrected") {
 			return []sim.Injection{
 				{Client: "1", Fault: "clock", Master: master, Amount: amount, At: beforeFirstRequest},
-				{Client: "1", Fault: "clock", Master: master, Amount: -amount, At: between(work/2, 2*work).Draw(t, "moment")},
+				{Client: "1", Fault: "clock", Master: master, Amount: -amount, At: between(workTime/2, 2*workTime).Draw(t, "moment")},
 			}
 		}
 		amount = rapid.SampledFrom([]time.Duration{-amount, amount}).Draw(t, "step of the clock")
@@ -177,7 +177,7 @@ func wrongMasterClocks(masters *rapid.Generator[string]) *rapid.Generator[[]sim.
 func losses(masters *rapid.Generator[string]) *rapid.Generator[[]sim.Injection] {
 	return rapid.Custom(func(t *rapid.T) []sim.Injection {
 		master := masters.Draw(t, "master")
-		lag := between(time.Millisecond, 2*work).Draw(t, "lag")
+		lag := between(time.Millisecond, 2*workTime).Draw(t, "lag")
 		loss := atAnyStep(t, rapid.SampledFrom([]sim.Injection{
 			{Fault: "forget", Master: master, Amount: lag}, // a failover
 			{Fault: "power-loss", Master: master, Amount: lag},

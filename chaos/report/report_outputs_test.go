@@ -41,7 +41,7 @@ func contains(t *testing.T, text string, parts ...string) {
 	}
 }
 
-// The path of the page, the cure for stand-ins, the pointer to the formulas and the prompt take the other four of 30 lines.
+// The pointers to the properties, the page and the formulas, the cure for stand-ins, and the prompt take the other five of 30 lines.
 func TestTerminalSumsUpACompleteRunOnOneScreen(t *testing.T) {
 	for _, nodes := range []string{"", standInNodes} { // on a Mac, stand-ins play the scenarios with clocks
 		r := overviewRun()
@@ -53,7 +53,7 @@ func TestTerminalSumsUpACompleteRunOnOneScreen(t *testing.T) {
 		if slices.ContainsFunc(lines, func(line string) bool { return utf8.RuneCountInString(line) > len("\n")+80 }) {
 			t.Errorf("a line has more than 80 columns:\n%s", text)
 		}
-		screen := sentences(lines[max(len(lines)-26, 0):]...)
+		screen := sentences(lines[max(len(lines)-25, 0):]...)
 		contains(t, screen, append(r.answer(), r.overview().Title)...)
 		contains(t, sentences(text), "all as expected")
 	}

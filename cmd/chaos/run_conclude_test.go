@@ -67,7 +67,7 @@ func TestConcludeEndsWithTheTableAndPrintsFormulasOnlyForNumbers(t *testing.T) {
 		lines := strings.Split(after, "\n")
 		var table strings.Builder
 		testenv.NoError(t, record.Terminal(&table))
-		contains(t, strings.Join(lines[max(len(lines)-30, 0):], "\n"), table.String(), "Is an update lost?", filepath.Join(flags.out, pageFile))
+		contains(t, strings.Join(lines[max(len(lines)-30, 0):], "\n"), table.String(), "Is an update lost?", "make properties", filepath.Join(flags.out, pageFile))
 		if n := strings.Count(said.String(), table.String()); n != 1 {
 			t.Errorf("the end has the table %d times:\n%s", n, &said)
 		}
