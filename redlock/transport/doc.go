@@ -38,7 +38,7 @@
 //
 // No mutex is held while a receiver runs, or during a round trip.
 //
-//   - queue.mu guards the waiting calls of one queue, its lanes, its pacer and its convoy.
+//   - queue.mu guards the waiting calls of one queue, its lanes and its pacer.
 //   - router.mu guards the extra queues of one master.
 //   - shards.mu guards the table of the locks that have calls under way to a cluster.
 //   - endpoint.mu guards the handover of queues to workers, and the servers that subscriptions follow.

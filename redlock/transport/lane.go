@@ -1,7 +1,6 @@
 package transport
 
 import (
-	"runtime"
 	"time"
 
 	"github.com/quorumlock/quorumlock/redlock/internal/checked"
@@ -58,9 +57,9 @@ func (l *lane) start() {
 	}
 }
 
-// Take implements [Queue]. It may first wait for the rest of a [convoy].
+// Take implements [Queue].
 func (l *lane) Take() (batch []Call, timeout time.Duration) {
-	now := l.gather()
+	now := l.clock.Now().Boot
 	var expired []Call
 	l.mu.Lock()
 	if l.pacer.untilNext(len(l.waiting), now) <= 0 {
@@ -85,28 +84,6 @@ func (l *lane) Take() (batch []Call, timeout time.Duration) {
 	return batch, timeout
 }
 
-// gather lets other goroutines run while the convoy expects their calls, and returns the time after
-// that. It uses no timer, because that would take a millisecond in an idle process.
-func (l *lane) gather() (now time.Duration) {
-	now = l.clock.Now().Boot
-	for end := now + maxGather; now < end && l.expectsMore(now); {
-		runtime.Gosched()
-		before := now
-		now = l.clock.Now().Boot
-		if now == before { // a virtual clock would never reach the end
-			break
-		}
-	}
-	return now
-}
-
-// expectsMore reports whether calls wait, and the convoy expects more that would fit into their batch.
-func (l *lane) expectsMore(now time.Duration) bool {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return 0 < len(l.waiting) && len(l.waiting) < maxBatch && l.convoy.expectsMore(now)
-}
-
 // Settle implements [Queue].
 func (l *lane) Settle() {
 	checked.AssertUnlocked()
@@ -117,12 +94,6 @@ func (l *lane) Settle() {
 		l.learnTime(now)
 	}
 	l.latency.Store(int64(took))
-	// With several masters, most replies come before or after the quorum, and wake no caller.
-	if wakesCallers := l.pacer.masters == 1; wakesCallers && l.flight.overlaps {
-		l.mu.Lock()
-		l.convoy.answered(len(l.batch), now, l.pacer.distance)
-		l.mu.Unlock()
-	}
 	for i := range l.batch {
 		call := &l.batch[i]
 		call.receiver.Receive(l.index, call.Reply)
