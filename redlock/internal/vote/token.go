@@ -22,6 +22,10 @@ type counters struct {
 
 	// earliest is the smallest time in the replies.
 	earliest int64
+
+	// largestAt is the time in the reply with the largest counter, or the earliest time if there are
+	// several. The time of another master would say nothing, because its reply may be older.
+	largestAt int64
 }
 
 // add notes the counter in a reply. proposal is the token that the request has proposed.
@@ -32,7 +36,12 @@ func (c *counters) add(r *Reply, proposal transport.Token) {
 	if !c.seen || r.Time < c.earliest {
 		c.earliest = r.Time
 	}
-	c.seen, c.largest = true, max(c.largest, r.Token)
+	if !c.seen || r.Token > c.largest {
+		c.largest, c.largestAt = r.Token, r.Time
+	} else if r.Token == c.largest {
+		c.largestAt = min(c.largestAt, r.Time)
+	}
+	c.seen = true
 	replacedProposal := r.Token == r.Time && r.Token != proposal
 	if !replacedProposal {
 		c.plausible = max(c.plausible, r.Token)
@@ -73,17 +82,17 @@ func ChooseToken(b *Ballot) Step {
 	// If all masters have replaced the proposal, the clocks near the earliest one count as right.
 	plausible := cmp.Or(c.plausible, c.earliest+transport.Tolerance.Microseconds())
 	proposal := b.request.Token // 0 asks the masters to count without a clock
-	onlyAddedOne := 0 < proposal && proposal < c.largest && c.largest < c.earliest
+	onlyAddedOne := 0 < proposal && proposal < c.largest && c.largest < c.largestAt
 	switch {
 	case !b.Won():
 		return Step{Action: Fail}
 	// The masters lost their counters between a grant and a repetition of its request.
 	case c.largest <= 0:
 		return Step{Action: Confirm, Token: 1}
-	// The client's clock has fallen behind. A master that loses this grant would count to the same
-	// number again, but its time does not repeat. Readers share an old token on purpose.
+	// The request was slow, or the client's clock is. A master that loses this grant would count to
+	// the same number again, but its time moves on. Readers share an old token on purpose.
 	case onlyAddedOne && !b.request.Shared:
-		return Step{Action: Confirm, Token: c.earliest}
+		return Step{Action: Confirm, Token: c.largestAt}
 	case !c.differ:
 		return Step{Action: Accept, Token: c.largest}
 	// The largest counter comes from a wrong clock, so first try to keep it out of the token.

@@ -101,6 +101,28 @@ func TestChooseTokenOfANewClientAvoidsAClockThatIsFarAhead(t *testing.T) {
 	}
 }
 
+func TestChooseTokenComparesACounterWithTheTimeOfItsOwnMaster(t *testing.T) {
+	const proposal = 100
+	type shown struct{ counter, time int64 }
+	for about, c := range map[string]struct {
+		replies []shown
+		want    Step
+	}{
+		"all have added 1":                   {[]shown{{201, 300}, {201, 310}, {201, 320}}, Step{Confirm, 300, false}},
+		"one has answered before that":       {[]shown{{100, 110}, {201, 310}, {201, 300}}, Step{Confirm, 300, false}},
+		"the old reply has arrived last":     {[]shown{{201, 300}, {201, 310}, {100, 110}}, Step{Confirm, 300, false}},
+		"the counter is ahead of its master": {[]shown{{100, 300}, {201, 150}, {201, 310}}, Step{Confirm, 201, false}},
+	} {
+		b := NewBallot(&transport.Request{Token: proposal}, 3, make([]Vote, 5))
+		for master, r := range c.replies {
+			NoChoice{}.Count(&b, Reply{Master: master, Reply: transport.Reply{Token: r.counter, Time: r.time}})
+		}
+		if got := ChooseToken(&b); got != c.want {
+			t.Errorf("%s: got %+v, want %+v", about, got, c.want)
+		}
+	}
+}
+
 func TestAfterConfirmNeedsAQuorum(t *testing.T) {
 	check(t, func(w string) Step { return AfterConfirm(plain(transport.OpConfirm, w)) }, map[string]Step{
 		"a9 d5 d5 d5":    {Accept, 5, false},
