@@ -38,8 +38,8 @@ type pooled interface {
 	// take longer than the wait for another lane.
 	connected() bool
 
-	// fillPool opens one more connection in the background.
-	fillPool(busyLanes int, timeout time.Duration)
+	// fillPool opens one more connection in the background, unless the wanted ones are being opened.
+	fillPool(wanted, busyLanes int, timeout time.Duration)
 }
 
 // reserve marks the lane as busy, and returns it. The caller holds mu, and must call start after
@@ -94,6 +94,7 @@ func (l *lane) Settle() {
 		l.learnTime(now)
 	}
 	l.latency.Store(int64(took))
+	l.settling.Add(1)
 	for i := range l.batch {
 		call := &l.batch[i]
 		call.receiver.Receive(l.index, call.Reply)
@@ -101,6 +102,7 @@ func (l *lane) Settle() {
 
 	// The locks stay in flight until here, so that their replies keep their order too.
 	l.mu.Lock()
+	l.settling.Add(-1)
 	l.pacer.arrive(l.flight, took)
 	for i := 0; l.flight.overlaps && i < len(l.batch); i++ {
 		delete(l.inFlight, l.batch[i].Name)

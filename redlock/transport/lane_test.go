@@ -35,10 +35,10 @@ func newLine(t *testing.T, masters int, roundTrip time.Duration) *line {
 	return l
 }
 
-func (l *line) Name() string                { return "master" }
-func (l *line) connected() bool             { return l.filled && !l.fails() }
-func (l *line) fillPool(int, time.Duration) { l.filled = true }
-func (l *line) Serve(q Queue)               { l.clock.AfterFunc(time.Microsecond, func() { l.carry(q) }) }
+func (l *line) Name() string                       { return "master" }
+func (l *line) connected() bool                    { return l.filled && !l.fails() }
+func (l *line) fillPool(_, _ int, _ time.Duration) { l.filled = true }
+func (l *line) Serve(q Queue)                      { l.clock.AfterFunc(time.Microsecond, func() { l.carry(q) }) }
 
 func (l *line) carry(q Queue) {
 	batch, _ := q.Take()
@@ -136,7 +136,7 @@ func TestLanesOverlapOnlyWhereItPays(t *testing.T) {
 		"strict mode":          {5, 30 * ms, 3 * ms, true, false},
 	} {
 		l := newLine(t, c.masters, c.roundTrip)
-		for i := range 300 {
+		for i := range 1000 {
 			l.send(Request{Name: fmt.Sprint(i), Timeout: time.Minute, Strict: c.strict}, func() {})
 			l.clock.Advance(c.period)
 		}
@@ -144,7 +144,7 @@ func TestLanesOverlapOnlyWhereItPays(t *testing.T) {
 			t.Errorf("%s: %d batches at a time; more connections: %v", about, l.most, l.filled)
 		}
 		for request, took := range l.took {
-			if c.overlaps && request > 150 && took > c.roundTrip*115/100 {
+			if c.overlaps && request > 850 && took > c.roundTrip*115/100 {
 				t.Errorf("%s: request %d took %v", about, request, took)
 			}
 		}

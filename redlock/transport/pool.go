@@ -57,8 +57,8 @@ func (r *Redis) connected() bool {
 //
 // Until the connection is open, a request may have to wait for an earlier batch, and therefore take
 // two round trips.
-func (r *Redis) fillPool(busyLanes int, timeout time.Duration) {
-	wanted := min(r.maxConnections()-busyLanes, room(r.single))
+func (r *Redis) fillPool(wanted, busyLanes int, timeout time.Duration) {
+	wanted = min(wanted, r.maxConnections()-busyLanes, room(r.single))
 	if r.openingFailed.Load() {
 		wanted = min(wanted, 1)
 	}

@@ -12,9 +12,10 @@ import (
 )
 
 func TestFillPoolOpensABoundedNumberOfConnections(t *testing.T) {
-	for about, c := range map[string]struct{ poolSize, busyLanes, least, most int }{
-		"one for each free lane": {100, 3, maxLanes - 3, maxLanes - 3},
-		"half of the pool":       {6, 0, 2, 3}, // a connection whose dial has begun counts twice
+	for about, c := range map[string]struct{ poolSize, wanted, busyLanes, least, most int }{
+		"one for each free lane": {100, 100, 3, maxLanes - 3, maxLanes - 3},
+		"only the wanted ones":   {100, 2, 1, 2, 2},
+		"half of the pool":       {6, 100, 0, 2, 3}, // a connection whose dial has begun counts twice
 	} {
 		t.Run(about, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -28,7 +29,7 @@ func TestFillPoolOpensABoundedNumberOfConnections(t *testing.T) {
 				r := NewRedis(client, 1)
 				burst := func() int {
 					for range 100 {
-						r.fillPool(c.busyLanes, time.Second)
+						r.fillPool(c.wanted, c.busyLanes, time.Second)
 					}
 					defer time.Sleep(2 * keepTime)
 					return int(r.opening.Load())
