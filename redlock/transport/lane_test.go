@@ -136,15 +136,19 @@ func TestLanesOverlapOnlyWhereItPays(t *testing.T) {
 		"strict mode":          {5, 30 * ms, 3 * ms, true, false},
 	} {
 		l := newLine(t, c.masters, c.roundTrip)
-		for i := range 1000 {
+		for i := range 3000 {
 			l.send(Request{Name: fmt.Sprint(i), Timeout: time.Minute, Strict: c.strict}, func() {})
 			l.clock.Advance(c.period)
 		}
 		if l.filled != c.overlaps || l.most > 1 != c.overlaps {
 			t.Errorf("%s: %d batches at a time; more connections: %v", about, l.most, l.filled)
 		}
+		longest := c.roundTrip * 115 / 100
+		if c.roundTrip <= shortWait { // the last connection would not earn its place
+			longest = c.roundTrip * 120 / 100
+		}
 		for request, took := range l.took {
-			if c.overlaps && request > 850 && took > c.roundTrip*115/100 {
+			if c.overlaps && request > 2850 && took > longest {
 				t.Errorf("%s: request %d took %v", about, request, took)
 			}
 		}
@@ -165,8 +169,24 @@ func (l *line) callInTurn(callers int) {
 	}
 }
 
-func TestLanesLetFewCallersNotWaitForEachOther(t *testing.T) {
+func TestLanesLetFewCallersSeldomWaitForEachOtherOnANearMaster(t *testing.T) {
 	const roundTrip = 3 * time.Millisecond
+	for masters, most := range map[int]int{1: maxLanes, 5: 4} {
+		for callers := 2; callers <= most; callers++ {
+			l := newLine(t, masters, roundTrip)
+			l.callInTurn(callers)
+			l.clock.Advance(100 * roundTrip)
+			clear(l.took)
+			l.clock.Advance(100 * roundTrip)
+			if perCaller := len(l.took) / callers; perCaller < 90 {
+				t.Errorf("%d callers on %d masters: each made %d calls in 100 round trips", callers, masters, perCaller)
+			}
+		}
+	}
+}
+
+func TestLanesLetFewCallersNotWaitForEachOtherOnADistantMaster(t *testing.T) {
+	const roundTrip = shortWait + time.Millisecond
 	for masters, most := range map[int]int{1: maxLanes, 5: 4} {
 		for callers := 2; callers <= most; callers++ {
 			l := newLine(t, masters, roundTrip)
@@ -234,8 +254,8 @@ func TestLanesOverlapAlthoughFsyncMakesShortRoundTripsVary(t *testing.T) {
 	const ms = time.Millisecond
 	random, l := rand.New(rand.NewPCG(1, 0)), newLine(t, 1, 0)
 	l.delay = func() time.Duration { return ms + time.Duration(random.Int64N(int64(ms))) }
-	for i := range 1000 {
-		if i == 500 {
+	for i := range 3000 {
+		if i == 2500 {
 			l.most = 0
 		}
 		l.send(Request{Name: fmt.Sprint(i), Timeout: time.Minute}, func() {})
@@ -314,6 +334,19 @@ func TestLanesOpenNoConnectionForOneCallAtATime(t *testing.T) {
 	next()
 	if l.clock.Advance(5 * time.Second); l.filled {
 		t.Error("the client has opened a connection, although no request waits")
+	}
+}
+
+func TestLanesTakeNoIdleConnectionForRareConcurrentCalls(t *testing.T) {
+	const roundTrip = 2 * time.Millisecond
+	random, l := rand.New(rand.NewPCG(1, 0)), newLine(t, 1, roundTrip)
+	l.filled = true
+	for i := range 1000 {
+		l.send(Request{Name: fmt.Sprint(i), Timeout: time.Minute}, func() {})
+		l.clock.Advance(time.Duration(random.ExpFloat64() * 5 * float64(roundTrip)))
+	}
+	if l.most != 1 {
+		t.Errorf("the master got %d batches at a time", l.most)
 	}
 }
 
