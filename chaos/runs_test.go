@@ -98,15 +98,12 @@ func printStory(fault action, alone, fenced run) {
 	lost := alone.History[slices.IndexFunc(alone.History, func(e chaos.Event) bool { return e.Lost })]
 	refused := fenced.History[slices.IndexFunc(fenced.History, isRefusedWrite)]
 
-	fmt.Printf("\n   %s, played on %s:\n", titles[fault], alone.where)
+	fmt.Printf("   %s, on %s:\n", titles[fault], alone.where)
 	for _, sentence := range alone.story() {
 		fmt.Println("    ", sentence)
 	}
-	fmt.Printf("     Without fencing: client %s overwrites the other's update, which is LOST.\n", lost.Actor)
-	fmt.Printf("     With fencing: the write of client %s is REFUSED, because its token is smaller.\n", refused.Actor)
-	if fault == jump {
-		fmt.Println()
-	}
+	fmt.Printf("     => Without fencing, client %s's write causes a LOST UPDATE.\n", lost.Actor)
+	fmt.Printf("     => With fencing, client %s's write is REFUSED.\n", refused.Actor)
 }
 
 // story returns a sentence for each turn of a client or a master.
@@ -145,9 +142,9 @@ func (r run) describe(e chaos.Event) (who, phrase string) {
 		cuts := r.script.cuts[e.Actor[0]-'1']
 		return client, "is cut off from " + strings.Join(slices.Sorted(slices.Values(cuts)), " and ")
 	case began(chaos.FaultPause):
-		return client, "is paused until the lease has ended"
+		return client, "is paused past its lease"
 	case began(chaos.FaultKill):
-		return master, "is killed, and restarts without its data"
+		return master, "is killed, and restarts empty"
 	case began(chaos.FaultClock):
 		return "The clock of master " + e.Actor, "jumps ahead, so its keys expire"
 	case e.Kind == chaos.Acquired:
