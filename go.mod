@@ -10,7 +10,7 @@ require (
 	github.com/chromedp/chromedp v0.9.5 // v0.9.5: the oldest tested; recent ones have another API
 	github.com/hashicorp/go-multierror v1.1.1 // v1.1.1: the oldest tested
 	github.com/lib/pq v1.12.3 // v1.12.3: service files, several hosts and every sslmode of libpq
-	github.com/ory/dockertest/v3 v3.12.0 // v3.12.0: earlier ones import docker/docker, which has advisories
+	github.com/ory/dockertest/v3 v3.12.0 // v3.12.0: 3.10 has advisories with a fix; do not raise its docker/cli, see SECURITY.md
 	github.com/redis/go-redis/v9 v9.24.1 // v9.24.1: before 9.24, a command could get the reply to another; the patch mends one more way to misread a reply
 	github.com/spf13/cobra v1.6.1 // v1.6.1: groups of commands
 	github.com/spf13/pflag v1.0.5 // v1.0.5: as cobra
@@ -18,56 +18,46 @@ require (
 	golang.org/x/sync v0.8.0 // v0.8.0: as dockertest
 	golang.org/x/sys v0.50.0 // v0.50.0: as go-redis
 	gopkg.in/yaml.v3 v3.0.1 // v3.0.1: as dockertest
-	pgregory.net/rapid v1.2.0 // v1.2.0: as moby/moby/api
+	pgregory.net/rapid v1.2.0 // v1.2.0: the oldest tested
 )
 
 require (
-	github.com/docker/cli v29.2.0+incompatible // indirect; v29.2.0+incompatible: earlier ones have an advisory, and import docker/docker
 	github.com/go-viper/mapstructure/v2 v2.4.0 // indirect; v2.4.0: GO-2025-3900
-	github.com/moby/moby/api v1.53.0 // indirect; v1.53.0: docker/cli needs it, and has no go.mod
-	github.com/moby/moby/client v0.2.2 // indirect; v0.2.2: docker/cli needs it; go-connections must stay at 0.6 for testcontainers 0.38
 	github.com/moby/sys/user v0.4.1 // indirect; v0.4.1: GO-2026-6686
 	github.com/opencontainers/runc v1.3.6 // indirect; v1.3.6: GO-2026-5761
-	go.yaml.in/yaml/v3 v3.0.5 // indirect; v3.0.5: docker/cli needs it, and has no go.mod
 )
 
 require (
 	dario.cat/mergo v1.0.0 // indirect
-	github.com/Azure/go-ansiterm v0.0.0-20250102033503-faa5f7b0171c // indirect
+	github.com/Azure/go-ansiterm v0.0.0-20230124172434-306776ec8161 // indirect
 	github.com/Microsoft/go-winio v0.6.2 // indirect
 	github.com/Nvveen/Gotty v0.0.0-20120604004816-cd527374f1e5 // indirect
 	github.com/cenkalti/backoff/v4 v4.3.0 // indirect
 	github.com/cespare/xxhash/v2 v2.3.0 // indirect
 	github.com/chromedp/sysutil v1.0.0 // indirect
 	github.com/containerd/continuity v0.4.5 // indirect
-	github.com/containerd/errdefs v1.0.0 // indirect
-	github.com/containerd/errdefs/pkg v0.3.0 // indirect
-	github.com/distribution/reference v0.6.0 // indirect
-	github.com/docker/go-connections v0.6.0 // indirect
+	github.com/docker/cli v27.4.1+incompatible // indirect
+	github.com/docker/docker v27.1.1+incompatible // indirect
+	github.com/docker/go-connections v0.5.0 // indirect
 	github.com/docker/go-units v0.5.0 // indirect
-	github.com/felixge/httpsnoop v1.0.4 // indirect
-	github.com/go-logr/logr v1.4.2 // indirect
-	github.com/go-logr/stdr v1.2.2 // indirect
 	github.com/gobwas/httphead v0.1.0 // indirect
 	github.com/gobwas/pool v0.2.1 // indirect
 	github.com/gobwas/ws v1.3.2 // indirect
+	github.com/gogo/protobuf v1.3.2 // indirect
 	github.com/google/shlex v0.0.0-20191202100458-e7afc7fbc510 // indirect
 	github.com/hashicorp/errwrap v1.0.0 // indirect
 	github.com/inconshreveable/mousetrap v1.0.1 // indirect
 	github.com/josharian/intern v1.0.0 // indirect
 	github.com/mailru/easyjson v0.7.7 // indirect
 	github.com/moby/docker-image-spec v1.3.1 // indirect
-	github.com/moby/term v0.5.2 // indirect
+	github.com/moby/term v0.5.0 // indirect
 	github.com/opencontainers/go-digest v1.0.0 // indirect
-	github.com/opencontainers/image-spec v1.1.1 // indirect
+	github.com/opencontainers/image-spec v1.1.0 // indirect
+	github.com/pkg/errors v0.9.1 // indirect
 	github.com/sirupsen/logrus v1.9.3 // indirect
 	github.com/xeipuuv/gojsonpointer v0.0.0-20190905194746-02993c407bfb // indirect
 	github.com/xeipuuv/gojsonreference v0.0.0-20180127040603-bd5ef7bd5415 // indirect
 	github.com/xeipuuv/gojsonschema v1.2.0 // indirect
-	go.opentelemetry.io/auto/sdk v1.1.0 // indirect
-	go.opentelemetry.io/contrib/instrumentation/net/http/otelhttp v0.60.0 // indirect
-	go.opentelemetry.io/otel v1.35.0 // indirect
-	go.opentelemetry.io/otel/metric v1.35.0 // indirect
-	go.opentelemetry.io/otel/trace v1.35.0 // indirect
 	go.uber.org/atomic v1.12.0 // indirect
+	gopkg.in/yaml.v2 v2.4.0 // indirect
 )

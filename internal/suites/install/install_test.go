@@ -20,14 +20,20 @@ func TestGetBuildsTheProgramOfTheReadme(t *testing.T) {
 	run(t, project(t, readmeProgram(t)), "go get "+module+"/redlock@main github.com/lib/pq && go build")
 }
 
-// Our go.mod raises the service's Docker modules, although the lock imports none of them.
-func TestGetKeepsAServiceWithTestcontainersBuilding(t *testing.T) {
+// Our go.mod raises the modules that a service shares with the harness, although the lock imports none of them.
+func TestGetKeepsAServiceBuilding(t *testing.T) {
 	publish(t)
-	const testcontainers = "github.com/testcontainers/testcontainers-go"
-	folder := project(t, fmt.Sprintf("package main\nimport (_ %q; _ %q)\nfunc main() {}\n", testcontainers, module+"/redlock"))
-	run(t, folder, "go get "+testcontainers+"@v0.38.0 && go get "+module+"/redlock@main && go mod tidy && go build")
-	if version := run(t, folder, "go list -m -f '{{.Version}}' "+testcontainers); version != "v0.38.0" {
-		t.Errorf("the service now has testcontainers %s", version)
+	for path, version := range map[string]string{
+		"github.com/testcontainers/testcontainers-go": "v0.38.0",
+		"go.opentelemetry.io/otel/sdk/metric":         "v1.24.0", // it does not compile with a later version of its API
+	} {
+		t.Run(path, func(t *testing.T) {
+			folder := project(t, fmt.Sprintf("package main\nimport (_ %q; _ %q)\nfunc main() {}\n", path, module+"/redlock"))
+			run(t, folder, "go get "+path+"@"+version+" && go get "+module+"/redlock@main && go mod tidy && go build")
+			if got := run(t, folder, "go list -m -f '{{.Version}}' "+path); got != version {
+				t.Errorf("the service now has %s", got)
+			}
+		})
 	}
 }
 
