@@ -353,7 +353,7 @@ func TestAcquireRefusesToWaitForTheLockOfItsContext(t *testing.T) {
 		client.Do(ctx, "lock", nothing), client.Lead(ctx, "lock", nothing),
 	} {
 		mustBe(t, err, redlock.ErrInvalid, redlock.ErrHeld)
-		mustMention(t, err, "WithReentrant")
+		mustMention(t, err, "WithReentrant, which does not exclude the holder's own goroutines")
 	}
 	drop(t, outer)
 	must(t, client.Do(ctx, "lock", nothing))
