@@ -9,7 +9,10 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/jmoiron/sqlx"
+	"github.com/uptrace/bun"
+	"github.com/uptrace/bun/dialect/pgdialect"
 	"gorm.io/gorm"
+	"xorm.io/xorm"
 
 	"github.com/quorumlock/quorumlock/internal/testenv"
 	"github.com/quorumlock/quorumlock/redlock"
@@ -87,6 +90,31 @@ func sellInGORMTransaction(ctx context.Context, db *gorm.DB) error {
 	})
 }
 
+func sellWithBun(ctx context.Context, db *bun.DB) error {
+	return db.RunInTx(ctx, nil, func(ctx context.Context, tx bun.Tx) error {
+		if err := tokens.Guard(ctx, tx.Tx); err != nil {
+			return err
+		}
+		_, err := tx.NewUpdate().Table("item").Set("stock = stock - 1").Where("name = ?", "mug").Exec(ctx)
+		return err
+	})
+}
+
+func sellWithXORM(ctx context.Context, engine *xorm.Engine) error {
+	s := engine.NewSession().Context(ctx)
+	defer s.Close() // rolls back
+	if err := s.Begin(); err != nil {
+		return err
+	}
+	if err := tokens.Guard(ctx, s.Tx().Tx); err != nil {
+		return err
+	}
+	if _, err := s.Exec(`UPDATE item SET stock = stock - 1 WHERE name = ?`, "mug"); err != nil {
+		return err
+	}
+	return s.Commit()
+}
+
 func sellWithPgx(ctx context.Context, pool *pgxpool.Pool) error {
 	return pgx.BeginFunc(ctx, pool, func(tx pgx.Tx) error {
 		if err := fence.GuardPgx(ctx, tokens, tx); err != nil {
@@ -109,6 +137,9 @@ func TestTableGuardsTheTransactionsOfEachLibrary(t *testing.T) {
 	pool, err := pgxpool.New(t.Context(), dsn)
 	must(t, err)
 	defer pool.Close()
+	engine, err := xorm.NewEngine("postgres", dsn)
+	must(t, err)
+	defer engine.Close()
 	locks := redlocktest.New(t, redlock.WithTTL(time.Hour))
 	acquire := func() context.Context {
 		locks.Expire("item:mug")
@@ -122,6 +153,8 @@ func TestTableGuardsTheTransactionsOfEachLibrary(t *testing.T) {
 		"sqlc":           func(ctx context.Context) error { return sellWithSQLC(ctx, db, &sqlcQueries{db}) },
 		"GORM":           func(ctx context.Context) error { return sellInGORMTransaction(ctx, orm) },
 		"GORM, prepared": func(ctx context.Context) error { return sellInGORMTransaction(ctx, prepared) },
+		"bun":            func(ctx context.Context) error { return sellWithBun(ctx, bun.NewDB(db, pgdialect.New())) },
+		"xorm":           func(ctx context.Context) error { return sellWithXORM(ctx, engine) },
 		"pgx":            func(ctx context.Context) error { return sellWithPgx(ctx, pool) },
 	} {
 		t.Run(name, func(t *testing.T) {
