@@ -5,11 +5,13 @@ import (
 	"database/sql"
 	"os"
 	"regexp"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/quorumlock/quorumlock/internal/testenv"
 	"github.com/quorumlock/quorumlock/redlock"
+	"github.com/quorumlock/quorumlock/redlock/fence"
 	"github.com/quorumlock/quorumlock/redlock/redlocktest"
 )
 
@@ -75,4 +77,37 @@ func TestRoleSettingOfThePageReachesANewSession(t *testing.T) {
 	if want := redlock.DefaultTTL.String(); timeout != want {
 		t.Errorf("the timeout is %s, want %s", timeout, want)
 	}
+}
+
+func TestGuardNeedsExactlyTheRightsOfThePage(t *testing.T) {
+	page, err := os.ReadFile("../../../docs/operate/token-table.md")
+	must(t, err)
+	grant := regexp.MustCompile("GRANT ([^`]*) ON [^`]*").FindStringSubmatch(string(page))
+	if grant == nil {
+		t.Fatal("the page names no rights")
+	}
+	admin, dsn := newRecipeSchema(t, postgresDSN(t), "rights")
+	asAdmin := func(statement string) {
+		_, err := admin.Exec(statement)
+		must(t, err)
+	}
+	asAdmin("CREATE ROLE app LOGIN; GRANT USAGE ON SCHEMA rights TO app")
+	app, err := sql.Open("postgres", dsn+" user=app")
+	must(t, err)
+	defer app.Close()
+	guard := func() error {
+		tx, err := app.Begin()
+		must(t, err)
+		defer tx.Commit()
+		return tokens.Guard(fence.WithLock(t.Context(), "item:mug", 0, 33), tx)
+	}
+
+	for right := range strings.SplitSeq(grant[1], ", ") {
+		asAdmin(grant[0])
+		must(t, guard())
+		asAdmin("REVOKE " + right + " ON lock_tokens FROM app")
+		testenv.ErrorContains(t, guard(), "permission denied")
+	}
+	_, err = app.Exec(tokens.CreateStatement())
+	testenv.ErrorContains(t, err, "permission denied for schema")
 }
