@@ -52,7 +52,7 @@ func disconnection(ctx context.Context, client redis.UniversalClient, err error,
 		return FindingLogin
 	case redis.HasErrorPrefix(err, "LOADING"):
 		return FindingLoading
-	case errors.Is(err, syscall.ECONNREFUSED), errors.Is(err, os.ErrNotExist):
+	case dial.IsErrno(err, syscall.ECONNREFUSED), errors.Is(err, os.ErrNotExist):
 		return FindingRefused
 	case errors.As(err, &dns):
 		return FindingUnknownHost

@@ -9,7 +9,6 @@ import (
 	"bufio"
 	"context"
 	"crypto/rand"
-	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -24,6 +23,7 @@ import (
 
 	"github.com/quorumlock/quorumlock/chaos/live/masters"
 	"github.com/quorumlock/quorumlock/chaos/live/proxy"
+	"github.com/quorumlock/quorumlock/internal/dial"
 )
 
 // Kind runs each master as a miniredis.
@@ -70,7 +70,7 @@ func (b *backend) Start(ctx context.Context) error {
 	var err error
 	if b.front, err = proxy.Listen(b.addr, b.redis.Addr()); err != nil {
 		b.redis.Close()
-		if errors.Is(err, syscall.EADDRINUSE) {
+		if dial.IsErrno(err, syscall.EADDRINUSE) {
 			err = fmt.Errorf("%w: %w", masters.ErrPortTaken, err)
 		}
 		return err
