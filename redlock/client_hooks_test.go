@@ -3,6 +3,7 @@ package redlock_test
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -11,6 +12,11 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/quorumlock/quorumlock/chaos"
+	"github.com/quorumlock/quorumlock/chaos/live/masters"
+	"github.com/quorumlock/quorumlock/chaos/live/masters/masterstest"
+	"github.com/quorumlock/quorumlock/chaos/live/sentinel"
+	"github.com/quorumlock/quorumlock/internal/testenv/goredis"
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
@@ -174,5 +180,61 @@ func TestHooksSeeEachCommandOnceAndInTheTypeOfGoRedis(t *testing.T) {
 	}
 	if counts["info"] == 0 {
 		t.Error("the hook has not seen INFO")
+	}
+}
+
+// The hooks of a cluster client do not run in the clients of its shards, which the check uses.
+func TestCheckLocksUsesThePrefixOfAHookWithEachKindOfClient(t *testing.T) {
+	c := startServers(t, 1)
+	c.run("ACL SETUSER shop on >secret +@all &* ~shop:{lock}* ~shop:quorumlock:*")
+	for kind, open := range goredis.Kinds {
+		t.Run(kind, func(t *testing.T) {
+			master := open(redis.Options{Addr: c.addrs()[0], OnConnect: func(ctx context.Context, conn *redis.Conn) error {
+				return conn.AuthACL(ctx, "shop", "secret").Err()
+			}})
+			defer transport.Unwrap(master).Close()
+			master.AddHook(&prefixHook{seen: map[redis.Cmder]string{}})
+			client := newClient(t, list(master))
+			health, err := client.CheckLocks(bounded(t), "{lock}")
+			must(t, err)
+			if found := health.Masters[0].Findings; slices.Contains(codes(found), redlock.FindingUntriedRights) {
+				t.Error(found)
+			}
+			mustMention(t, second(client.CheckLocks(bounded(t), "{other}")), `["shop:{other}"`)
+		})
+	}
+}
+
+func TestCheckLocksUsesThePrefixOfAHookOnReplicas(t *testing.T) {
+	masterstest.Need(t, masters.Process)
+	pool := masters.NewPool(masters.Process, t.TempDir())
+	defer pool.Close()
+	g, err := sentinel.Start(t.Context(), pool, chaos.Sentinel{DownAfter: time.Hour})
+	must(t, err)
+	defer g.Close()
+	allow := func(keys string, servers ...*masters.Master) {
+		for _, server := range servers {
+			masterstest.Do(t, server.Client(), masterstest.Words("ACL SETUSER shop reset on >secret +@all &* "+keys)...)
+		}
+	}
+	o, err := redlock.ParseURL("redis://" + g.Sentinels[0].Addr() + "?dial_timeout=1m&username=shop&password=secret&master_name=" +
+		g.Addresses().Options().MasterName)
+	must(t, err)
+	master := open(t, *o)
+	master.AddHook(&prefixHook{seen: map[redis.Cmder]string{}})
+	client := newClient(t, list(master))
+	blamedReplicas := func() int {
+		health, err := client.CheckLocks(bounded(t), "lock")
+		must(t, err)
+		return strings.Count(strings.Join(health.Masters[0].Warnings, "\n"), "may not use the keys")
+	}
+
+	// The second user may not use the key of the check, so the master cannot show its name.
+	for _, keys := range []string{"~shop:*", "~shop:lock ~shop:{lock}*"} {
+		allow(keys, g.Master)
+		allow(keys, g.Replicas...)
+		mustEqual(t, "replicas that lack the rights of "+keys, blamedReplicas(), 0)
+		allow("~other:*", g.Replicas[0])
+		eventually(t, "CheckLocks blames one replica", func() bool { return blamedReplicas() == 1 })
 	}
 }

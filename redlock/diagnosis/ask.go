@@ -74,10 +74,10 @@ func ask(ctx context.Context, server *transport.Redis, client redis.UniversalCli
 		r.config = append(r.config, pipe.ConfigGet(ctx, "min-replicas-*"))
 	}
 	for _, key := range s.Keys { // a server checks the keys of a script even if the script does not touch them
-		r.keys = append(r.keys, pipe.Eval(ctx, "return 1", []string{key}))
+		r.keys = append(r.keys, pipe.Eval(ctx, "return 1", []string{s.prefix + key}))
 	}
-	r.scriptTime = pipe.Eval(ctx, "return redis.call('TIME')", []string{rightsKey})
-	noteScript := server.ProbeScript(ctx, pipe, rightsKey)
+	r.scriptTime = pipe.Eval(ctx, "return redis.call('TIME')", []string{s.prefix + rightsKey})
+	noteScript := server.ProbeScript(ctx, pipe, s.prefix+rightsKey)
 	cmds, err := pipe.Exec(ctx)
 	r.clock.received = time.Now()
 	if noHandshake := r.clock.Err() == nil && r.clock.Val().IsZero(); noHandshake {

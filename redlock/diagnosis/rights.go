@@ -29,7 +29,7 @@ type rightsTrial struct {
 }
 
 func tryRights(ctx context.Context, pipe redis.Pipeliner, s *Config) []rightsTrial {
-	keys, usesInfo := []string{rightsKey}, s.Rejoining != nil
+	keys, usesInfo := []string{s.prefix + rightsKey}, s.Rejoining != nil
 	if s.keyless {
 		keys = nil
 	}
@@ -37,6 +37,34 @@ func tryRights(ctx context.Context, pipe redis.Pipeliner, s *Config) []rightsTri
 		{"EVAL", checkScript.Eval(ctx, pipe, keys, usesInfo), checkScript.Eval(ctx, pipe, nil, usesInfo, rightsKey)},
 		{"EVALSHA", checkScript.EvalSha(ctx, pipe, keys, usesInfo), checkScript.EvalSha(ctx, pipe, nil, usesInfo, rightsKey)},
 	}
+}
+
+// keyOf returns the first key of a script that was sent. The key has the prefix of a hook that changes
+// the arguments in place, as most hooks do.
+func keyOf(script *redis.Cmd) string { return fmt.Sprint(script.Args()[3]) }
+
+// withPrefix returns a copy of s with the prefix that a hook of the application gives each key, if the
+// lack of that prefix may have caused a finding of m. Otherwise it returns nil.
+func (s Config) withPrefix(ctx context.Context, server *transport.Redis, m *MasterHealth) *Config {
+	if cluster, ok := transport.Unwrap(server.Client()).(*redis.ClusterClient); ok {
+		s.hooked = cluster
+	}
+	concernsKeys := func(f Finding) bool {
+		return f.Code == FindingUntriedRights || f.Code == FindingMissingRights || f.Code == FindingUnmarked
+	}
+	if s.hooked == nil || s.prefix != "" || m.find(concernsKeys) == nil {
+		return nil
+	}
+	cmd := s.hooked.Eval(ctx, "return KEYS[1]", []string{rightsKey})
+	key, err := cmd.Text()
+	if err != nil {
+		key = keyOf(cmd)
+	}
+	if prefix, ok := strings.CutSuffix(key, rightsKey); ok && prefix != "" {
+		s.prefix = prefix
+		return &s
+	}
+	return nil
 }
 
 // readRights adds a finding for missing rights. It returns an error if the master did not run the script for another reason.
@@ -48,7 +76,7 @@ func (m *MasterHealth) readRights(r *replies, s *Config) error {
 		answer, err := run.withKey.StringSlice()
 		if transport.CauseOf(err) == transport.CauseNoRights { // the user may not run the command, or not use the key
 			if answer, err = run.withoutKey.StringSlice(); err == nil {
-				m.addFinding(FindingUntriedRights, "this user may not use the key %q, on which Check tries what locks need", rightsKey)
+				m.addFinding(FindingUntriedRights, "this user may not use the key %q, on which Check tries what locks need", keyOf(run.withKey))
 			}
 		}
 		switch {
@@ -105,11 +133,11 @@ func commandRules(commands []string) string {
 }
 
 // readKeys adds a finding for keys that this user may not use.
-func (m *MasterHealth) readKeys(r *replies, s *Config) error {
+func (m *MasterHealth) readKeys(r *replies, _ *Config) error {
 	var denied []string
-	for i, key := range s.Keys {
-		if err := r.keys[i].Err(); transport.DeniesKey(err) {
-			denied = append(denied, key)
+	for _, cmd := range r.keys {
+		if err := cmd.Err(); transport.DeniesKey(err) {
+			denied = append(denied, keyOf(cmd))
 		} else if err != nil && !transport.IsAnswer(err) {
 			return err
 		}

@@ -17,9 +17,9 @@ return {redis.call('GET', KEYS[1] or ARGV[1]) or ''}`
 // askMarker declares the marker as a key if the client needs it, because a hook may change the keys.
 func askMarker(ctx context.Context, pipe redis.Pipeliner, s *Config) *redis.Cmd {
 	if s.Strict && !s.keyless {
-		return pipe.Eval(ctx, markerScript, []string{transport.MarkerKey})
+		return pipe.Eval(ctx, markerScript, []string{s.prefix + transport.MarkerKey})
 	}
-	return pipe.Eval(ctx, markerScript, nil, transport.MarkerKey)
+	return pipe.Eval(ctx, markerScript, nil, s.prefix+transport.MarkerKey)
 }
 
 var completeMarker = regexp.MustCompile(`^([[:xdigit:]]+) \d+$`)
