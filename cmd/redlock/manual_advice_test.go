@@ -8,6 +8,8 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/quorumlock/quorumlock/chaos/live/masters/masterstest"
 )
 
 // adviceOf returns what the group of pattern matches on a page, whatever the page's line breaks are.
@@ -34,6 +36,8 @@ func TestSentinelURLOfTheManualLogsInAsItsUser(t *testing.T) {
 	c.masters = append(c.masters, master)
 	c.do(unquote(userOfTheManual(t)))
 	c.do("ACL SETUSER default resetpass >ADMIN_PASSWORD")
+	user := adviceOf(t, "docs/operate/one-redis.md", `user (locks on \S+ \S+)`) // with the first right only
+	masterstest.Do(t, s.Client(), masterstest.Words("ACL SETUSER "+user)...)
 	file := filepath.Join(t.TempDir(), "password")
 	must(t, os.WriteFile(file, []byte("PASSWORD\n"), 0o600))
 	url = strings.NewReplacer("s1:26379", s.Addr(), "s2:26379", s.Addr(), "s3:26379", s.Addr(), "mymaster", "main").Replace(url)

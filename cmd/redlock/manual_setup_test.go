@@ -119,17 +119,27 @@ func TestSentinelGroupOfThePageGrantsLocksAfterItsMasterHasDied(t *testing.T) {
 	}
 	eventually(t, "the replicas follow", func() bool { return strings.Count(master.do("INFO replication"), "state=online") == 2 })
 
-	url := adviceOf(t, "docs/operate/one-redis.md", `REDLOCK_MASTERS='(.*?)' redlock doctor`) + "&password=PASSWORD"
+	url := adviceOf(t, "docs/operate/one-redis.md", `REDLOCK_MASTERS='(.*?)' redlock doctor`)
+	password := filepath.Join(t.TempDir(), "password")
+	must(t, os.WriteFile(password, []byte("PASSWORD\n"), 0o600))
 	for _, name := range []string{"s1", "s2", "s3"} {
 		s := newPageServer(t)
 		s.start(onThisMachine(fileOfPage(t, "one-redis.md", "port")), "--sentinel")
 		url = strings.Replace(url, name+":26379", s.addr, 1)
+		for login, refusal := range map[string]string{"": "NOAUTH", "locks:PASSWORD@": "NOPERM"} {
+			o, err := redis.ParseURL("redis://" + login + s.addr)
+			must(t, err)
+			client := redis.NewClient(o)
+			defer client.Close()
+			testenv.ErrorContains(t, client.Do(bounded(t), "SENTINEL", "FAILOVER", "mymaster").Err(), refusal)
+		}
 	}
 	eventually(t, "doctor accepts the group", func() bool {
-		got := execute(envWith(url), doctor...)
+		got := execute(envWith(url), slices.Concat(doctor, []string{"--password-file", password})...)
 		return got.status == exitHealthy && strings.Count(got.stdout, "up: 3 of 3, needed: 2; replicas that could take over: 2") == 3
 	})
 
 	must(t, master.process.Kill(bounded(t)))
+	url = strings.Replace(url, "locks@", "locks:PASSWORD@", 1) + "&password=PASSWORD" // as in Go
 	execute(envWith(url), "run", "--key=report", "--wait=100s", longTTL, "true").want(t, 0)
 }
