@@ -13,6 +13,7 @@ import (
 
 	"github.com/quorumlock/quorumlock/chaos/live/masters"
 	"github.com/quorumlock/quorumlock/chaos/live/masters/embedded"
+	"github.com/quorumlock/quorumlock/chaos/live/masters/kinds/kindstest"
 	"github.com/quorumlock/quorumlock/chaos/live/masters/masterstest"
 	"github.com/quorumlock/quorumlock/internal/testenv"
 )
@@ -146,5 +147,20 @@ func TestEvictNeedsAKeyThatThePolicyMayEvict(t *testing.T) {
 		do(t, m, "SET", "lock", "1")
 		mustBe(t, second(m.Evict(ctx, "volatile-lru", "lock")), masters.ErrNoEffect) // which has no TTL
 		do(t, m, "SET", "another", "1")
+	})
+}
+
+// go-redis retries some errors until its caller's timeout has passed, so those would only look like silence.
+func TestFailWritesGivesAnErrorThatClientsDoNotRetry(t *testing.T) {
+	kindstest.OnEachMaster(t, func(t *testing.T, m *masters.Master) {
+		ctx := testenv.Bounded(t)
+		for range 2 {
+			_, err := m.FailWrites(ctx, true)
+			testenv.NoError(t, err)
+			testenv.ErrorContains(t, m.Client().Eval(ctx, "return redis.call('SET', 'k', 1)", nil).Err(), "MISCONF")
+			_, err = m.FailWrites(ctx, false)
+			testenv.NoError(t, err)
+			testenv.NoError(t, m.Client().Set(ctx, "k", 1, 0).Err())
+		}
 	})
 }

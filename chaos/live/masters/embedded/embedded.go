@@ -101,7 +101,7 @@ func (b *backend) hook() server.Hook {
 	return func(peer *server.Peer, command string, args ...string) (replied bool) {
 		b.clock.beforeCommand(m, peer)
 		if b.failsWrites.Load() && slices.Contains(writes, command) {
-			peer.WriteError("NOREPLICAS Not enough good replicas to write.")
+			peer.WriteError("MISCONF The last snapshot has failed, so writes are refused.")
 			return true
 		}
 		if command != "INFO" {
