@@ -23,6 +23,8 @@ type Client struct {
 	found    Snapshot      // its last read or write
 	known    bool          // found is valid
 	refused  bool          // its last write
+
+	contradiction *Mistake // between the reply to its last extension and its remaining time, or nil
 }
 
 // MaxWait is how many leases a client waits for anything. After that it would wait forever.

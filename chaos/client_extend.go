@@ -16,16 +16,31 @@ var refusesExtension = Mistake{
 	Liveness: true,
 }
 
+// The mistakes of a lock whose reply to an extension contradicts the time that it then reports.
+var (
+	prolongsAfterFailure = Mistake{
+		What: "an extension rightly failed, but the client then counted on a longer lease",
+		Mend: "move the end of the lease only after an extension has succeeded, so that remaining_ms does not grow after an error",
+	}
+	keepsEndAfterSuccess = Mistake{
+		What:     "an extension succeeded, but the client did not count on a longer lease",
+		Mend:     "report the new lease in remaining_ms after an extension, or reply with an error if the lock does not extend on request",
+		Liveness: true,
+	}
+)
+
 // longLease is so long that a timeout of a correct lock does not explain why its extension has failed.
 const longLease = 2 * time.Second
 
 // Extend extends a valid lease. The step fails if the lock does not do that. If the lock has extended
-// other leases, that is a mistake, unless the lease is so short that a longer one must be tried first.
+// other leases, that is a mistake, unless a timeout could explain it. Then a longer lease must be tried first.
 func (c *Client) Extend() {
 	s := c.script
 	c.whileInside(func() error {
+		began := s.Now()
 		grant, err := c.extend()
-		if err == nil && !grant.Granted { // a timeout may have hidden the reply, or the key's expiry has not changed yet
+		mayHaveTimedOut := s.Now()-began >= s.TTL/25 // a correct lock may give up its lease after that
+		if err == nil && !grant.Granted {            // a timeout may have hidden the reply, or the key's expiry has not changed yet
 			if err = s.backend.Wait(Rounding); err == nil {
 				grant, err = c.extend()
 			}
@@ -43,9 +58,10 @@ func (c *Client) Extend() {
 			return fmt.Errorf("the lease of client %s has ended too early", c.name)
 		case !s.extends:
 			return fmt.Errorf("%w: %s", ErrNoExtend, grant.Why)
-		case s.TTL < longLease:
+		case s.TTL < longLease, mayHaveTimedOut:
 			return fmt.Errorf("client %s could not extend its lease: %s", c.name, grant.Why)
 		}
+		c.saw(Event{Kind: Said, Text: "does not extend its lease: " + grant.Why})
 		s.BlameIf(true, refusesExtension)
 		return nil
 	})
@@ -106,14 +122,26 @@ func (c *Client) Prolongs() (longer bool) {
 				c.until = asked + left
 			}
 		}
-		if longer {
-			c.saw(Event{Kind: Said, Text: "extends its lease"})
-		} else {
-			c.saw(Event{Kind: Said, Text: "does not extend its lease: " + cmp.Or(grant.Why, "its end stays")})
+		text := "does not extend its lease: " + grant.Why
+		c.contradiction = nil
+		switch {
+		case longer && grant.Granted:
+			text = "extends its lease"
+		case longer:
+			text, c.contradiction = "reports that its extension has failed ("+grant.Why+"), but its remaining time has grown", &prolongsAfterFailure
+		case grant.Granted:
+			text, c.contradiction = "reports a successful extension, but its remaining time has not grown", &keepsEndAfterSuccess
 		}
+		c.saw(Event{Kind: Said, Text: text})
 		return err
 	})
 	return longer
+}
+
+// BlameExtensionIf is [Script.BlameIf] for the last result of [Client.Prolongs]. If the lock's reply to that extension
+// was right, and only its remaining time was wrong, BlameExtensionIf names that mistake instead.
+func (c *Client) BlameExtensionIf(seen bool, m Mistake) {
+	c.script.BlameIf(seen, *cmp.Or(c.contradiction, &m))
 }
 
 // ExtendLate interrupts the client's work for an extension, and stops the client before a master has the request. It then plays the steps

@@ -154,7 +154,8 @@ func (s *Script) MastersWithKey() []string {
 	return slices.DeleteFunc(slices.Clone(s.masters), func(master string) bool { return s.KeyTTL(master) == 0 })
 }
 
-// MastersOf returns the masters that have the key of the only holder. The step fails unless they are a majority.
+// MastersOf returns the masters that have the key of the only holder. The step fails unless they are a majority. It cannot tell whose
+// key a master has, so the script must make sure that no earlier attempt has left one.
 func (s *Script) MastersOf(holder *Client) (masters []string) {
 	masters = s.MastersWithKey()
 	s.Require(holder.InLease(), "the lease of client "+holder.name+" has ended too early")

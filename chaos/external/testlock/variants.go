@@ -23,6 +23,8 @@ var variants = map[string]func(*lock){
 	"small-drift":   func(l *lock) { l.drift = 2 * time.Millisecond },
 	"restores-keys": restoresKeys,
 	"slow-start":    slowStart,
+	"leaves-a-key":  leavesAKey,
+	"gives-up-once": givesUpOnce,
 	"master-time":   masterTime,
 	"stored-tokens": storedTokens,
 	"reentrant":     func(l *lock) { l.reenters = func() bool { return time.Now().Before(l.until) } },
@@ -111,6 +113,8 @@ var variants = map[string]func(*lock){
 	"extension-always-cleans":        func(l *lock) { l.extended = l.cleaningUp(l.ttl/5, func(v votes) int { return v.all }) },
 	"grant-cleans-later":             func(l *lock) { l.granted = l.cleaningUp(l.ttl/5, failures) },
 	"grant-cleans-after-refusal":     func(l *lock) { l.granted = l.cleaningUp(l.ttl/5, refusals) },
+	"prolongs-anyway":                prolongsAnyway,
+	"extension-keeps-end":            extensionKeepsEnd,
 	"extends-once":                   extendsOnce,
 	"extends-only-long-leases":       extendsOnlyLongLeases,
 
@@ -150,6 +154,29 @@ func slowStart(l *lock) {
 		}
 		return nil
 	}, l.set)
+}
+
+// leavesAKey lets the first attempt fail, as after a timeout. Its cleanup does not reach the middle master.
+func leavesAKey(l *lock) {
+	first := true
+	l.granted = func(v votes) bool { return majority(v) && !first }
+	l.cleanUp = func() {
+		l.ask(all(func(m *redis.Client) error { return refuseUnless(!first || m != l.masters[len(l.masters)/2]) }, l.remove))
+		first = false
+	}
+}
+
+// givesUpOnce lets one extension beside a faulty master fail, as after a timeout. The client then gives up that lease.
+func givesUpOnce(l *lock) {
+	gaveUp := false
+	l.extended = func(v votes) bool {
+		if gaveUp || v.yes == v.all {
+			return majority(v)
+		}
+		gaveUp, l.until = true, time.Time{}
+		l.release()
+		return false
+	}
 }
 
 // firstAtStart keeps the first master that replies when the program starts.
@@ -350,6 +377,24 @@ func (l *lock) cleaningUp(delay time.Duration, disagreeing func(votes) int) func
 		default:
 			time.AfterFunc(delay, l.release)
 		}
+		return majority(v)
+	}
+}
+
+// prolongsAnyway moves the end of the lease even if an extension fails.
+func prolongsAnyway(l *lock) {
+	l.extended = func(v votes) bool {
+		if !majority(v) {
+			l.until = time.Now().Add(l.ttl)
+		}
+		return majority(v)
+	}
+}
+
+// extensionKeepsEnd renews the keys, but not its own lease.
+func extensionKeepsEnd(l *lock) {
+	l.extended = func(v votes) bool {
+		l.forgiven = time.Until(l.until) - (l.ttl - l.drift)
 		return majority(v)
 	}
 }

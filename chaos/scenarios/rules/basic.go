@@ -27,11 +27,16 @@ var takeTurns = chaos.Scenario{
 		two.TryAcquire()
 		s.BlameIf(both(one, two), refusalFreesLock)
 		s.Require(one.InLease(), tooSlow)
-		one.Leave()
-		two.TryAcquireFor(s.TTL / 2)
-		s.BlameIf(!two.Inside(), releasesNothing)
-		s.Require(one.Until() == 0 || s.Now() < one.Until(), tooSlow)
-		two.Leave()
+		s.BlameIf(twice(s, func() bool {
+			if !one.Inside() {
+				one.Acquire()
+			}
+			one.Leave()
+			two.TryAcquireFor(s.TTL / 2)
+			s.Require(!two.Inside() || one.Until() == 0 || s.Now() < one.Until(), tooSlow)
+			defer two.Leave()
+			return !two.Inside()
+		}), releasesNothing)
 	},
 }
 
@@ -67,8 +72,10 @@ var quorumSize = chaos.Scenario{
 		one := s.Client(1)
 		minority := len(s.Minority())
 		s.Kill(s.Masters()[:minority]...)
-		one.TryAcquireFor(s.TTL)
-		s.BlameIf(!one.Inside() && minority > 0, needsAllMasters)
+		s.BlameIf(twice(s, func() bool {
+			one.TryAcquireFor(s.TTL)
+			return !one.Inside() && minority > 0
+		}), needsAllMasters)
 		one.Leave()
 		s.Kill(s.Masters()[minority])
 		one.ExpectNoQuorum()

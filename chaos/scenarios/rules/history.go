@@ -88,7 +88,7 @@ var extendAfterFailures = chaos.Scenario{
 		s.Kill(s.Majority()[0])
 		s.Wait(s.TTL / 20) // an extension in the background may have had its majority
 		for range manyCalls(s) {
-			s.BlameIf(one.Prolongs(), extensionShrinksQuorum)
+			one.BlameExtensionIf(one.Prolongs(), extensionShrinksQuorum)
 		}
 	},
 }

@@ -30,7 +30,7 @@ var ownLateRelease = chaos.Scenario{
 		arrival := s.Now() + delay
 		one.LeaveLate(delay)
 		s.Wait(arrival - s.TTL/2 - s.Now())
-		one.Acquire()
+		acquireAlone(s, one)
 		one.Stop() // so that it cannot renew its keys
 		s.Require(s.Now() < arrival, "the release has arrived before the next grant")
 		keepsKeys(s, reusesValue, func() { s.Wait(arrival + s.TTL/10 - s.Now()) })
@@ -67,7 +67,7 @@ func arriveLate(s *chaos.Script, call chaos.Call, prepare func(...*chaos.Client)
 		}
 		late.Stop()
 		awaitExpiry(s)
-		next.Acquire()
+		acquireAlone(s, next)
 		next.Stop()       // so that it cannot renew its keys
 		s.Wait(s.TTL / 4) // so that a renewal shows
 		if slices.ContainsFunc(s.Masters(), func(master string) bool { return s.KeyTTL(master) > 0 }) {

@@ -85,39 +85,47 @@ func heldBeside(state string, begin minorityFault) chaos.Scenario {
 		Play: func(s *chaos.Script) {
 			one, two := s.Client(1), s.Client(2)
 			warmUp(one, two)
-			end := begin(s, one, s.Masters()[:len(s.Minority())])
-			one.Acquire()
-			isRefusedUntil(s, one, two, s.Now()+s.TTL/3)
-			keepsPromise(s, one, two, end)
+			one.BlameExtensionIf(twice(s, func() bool {
+				end := begin(s, one, s.Masters()[:len(s.Minority())])
+				one.Acquire()
+				isRefusedUntil(s, one, two, s.Now()+s.TTL/3)
+				return !extendsAndKeepsPromise(s, one, two, end)
+			}), extensionNeedsAll)
 			if !s.Extends() {
 				return
 			}
 
-			one = s.NewClient() // the first holder may still avoid the masters that had the fault
-			one.Acquire()
-			s.Wait(s.TTL / 20) // the requests to the last masters may run in the background, and a new lease must show
-			keys := s.MastersWithKey()
-			spare := len(keys) - len(s.Majority())
-			if spare <= 0 {
-				s.Note("the lock has asked only a majority, so it has no master to spare before an extension")
-				return
-			}
-			keepsPromise(s, one, two, begin(s, one, keys[:spare]))
+			three := s.NewClient() // the first holder may still avoid the masters that had the fault
+			three.BlameExtensionIf(twice(s, func() bool {
+				acquireAlone(s, three)
+				s.Wait(s.TTL / 20) // the requests to the last masters may run in the background, and a new lease must show
+				keys := s.MastersWithKey()
+				spare := len(keys) - len(s.Majority())
+				if spare <= 0 {
+					s.Note("the lock has asked only a majority, so it has no master to spare before an extension")
+					return false
+				}
+				return !extendsAndKeepsPromise(s, three, two, begin(s, three, keys[:spare]))
+			}), extensionNeedsAll)
 		},
 	}
 }
 
-// keepsPromise lets the holder extend its lease if it can, and then ends the fault, so that the rival can
-// use every master. The rival must be refused until the lease ends.
-func keepsPromise(s *chaos.Script, holder, rival *chaos.Client, endFault func()) {
+// extendsAndKeepsPromise lets the holder extend its lease, if the lock has extensions, and then ends the fault, so that the
+// rival can use every master. The rival must be refused until the lease ends. The result is false if the extension has failed.
+func extendsAndKeepsPromise(s *chaos.Script, holder, rival *chaos.Client, endFault func()) bool {
+	defer holder.Leave()
 	if s.Extends() {
 		extended := prolongsInTwoTries(s, holder)
 		s.Require(holder.InLease(), "the holder's lease has ended too early")
-		s.BlameIf(!extended, extensionNeedsAll)
+		if !extended {
+			endFault()
+			return false
+		}
 	}
 	endFault()
 	isRefusedUntil(s, holder, rival, cmp.Or(holder.Until(), s.Now()+s.TTL/3)) // a lock may state no end
-	holder.Leave()
+	return true
 }
 
 // prolongsInTwoTries reports whether the holder can prolong its lease. The first try of a correct lock

@@ -70,7 +70,8 @@ func warmUp(clients ...*chaos.Client) {
 // both reports whether two clients consider the lock valid at once.
 func both(one, two *chaos.Client) bool { return one.Inside() && two.Inside() }
 
-// twice reports whether a lock fails at two tries, a lease apart. One timeout can make a correct lock leave a key behind.
+// twice reports whether a lock fails at two tries, a lease apart. One timeout can make a correct lock leave a key behind,
+// or give up its lease.
 func twice(s *chaos.Script, fails func() bool) bool {
 	if !fails() {
 		return false

@@ -18,9 +18,9 @@ var splitVotes = chaos.Scenario{
 	Play: func(s *chaos.Script) {
 		one := s.Client(1)
 		warmUp(one)
-		inTwoMinorities(s, one, countsSilence, addsUpVotes, func() bool {
+		inTwoMinorities(s, one, countsSilence, addsUpVotes, func(ifGranted chaos.Mistake) {
 			one.TryAcquire()
-			return one.Granted()
+			s.BlameIf(one.Granted(), ifGranted)
 		})
 	},
 }
@@ -35,19 +35,21 @@ var extendSplitVotes = chaos.Scenario{
 		one := s.Client(1)
 		one.Acquire()
 		one.Extend()
-		inTwoMinorities(s, one, extendsWithoutMajority, addsUpVotes, one.Prolongs)
+		inTwoMinorities(s, one, extendsWithoutMajority, addsUpVotes, func(ifLonger chaos.Mistake) {
+			one.BlameExtensionIf(one.Prolongs(), ifLonger)
+		})
 	},
 }
 
 // inTwoMinorities lets a client make a call while it lacks one master for a majority, and then while it reaches only other masters.
-func inTwoMinorities(s *chaos.Script, c *chaos.Client, ifFirst, ifSecond chaos.Mistake, succeeds func() bool) {
+func inTwoMinorities(s *chaos.Script, c *chaos.Client, ifFirst, ifSecond chaos.Mistake, call func(ifItSucceeds chaos.Mistake)) {
 	size := len(s.Majority()) - 1
 	first, second := s.Masters()[:size], s.Masters()[size:2*size]
 	c.Partition(s.Masters()[size:]...)
-	s.BlameIf(succeeds(), ifFirst)
+	call(ifFirst)
 	c.Partition(first...)
 	c.Heal(second...)
-	s.BlameIf(succeeds(), ifSecond)
+	call(ifSecond)
 }
 
 var retriedVotes = chaos.Scenario{
@@ -145,10 +147,23 @@ func leaveKeys(s *chaos.Script, c *chaos.Client, count int, steps func(taken []s
 
 // takeLock lets a client get the lock, and returns the masters that have its key.
 func takeLock(s *chaos.Script, c *chaos.Client) []string {
-	s.Wait(s.TTL / 100) // the last release may run in the background
-	c.Acquire()
-	s.Wait(s.TTL / 100) // and so may the requests to the last masters
+	acquireAlone(s, c)
+	s.Wait(s.TTL / 100) // the requests to the last masters may run in the background
 	return s.MastersOf(c)
+}
+
+// acquireAlone lets a client get the lock in one attempt that finds no key on any master. So every key
+// is then the holder's. After Acquire, a key may instead be left from an attempt that has timed out.
+func acquireAlone(s *chaos.Script, c *chaos.Client) {
+	for end := s.Now() + 5*s.TTL; s.Running(); s.Wait(s.TTL / 50) {
+		if len(s.MastersWithKey()) == 0 {
+			if c.TryAcquire(); c.Inside() {
+				return
+			}
+			s.Wait(s.TTL / 8) // a request of that attempt may still arrive
+		}
+		s.Require(s.Now() < end, "no attempt has got the lock from masters without a key")
+	}
 }
 
 var extendLostKeys = chaos.Scenario{
@@ -168,16 +183,16 @@ var extendLostKeys = chaos.Scenario{
 		}
 		// A lock may set a missing key again during its lease. Then the masters cover the new lease.
 		uncovered := func() bool { return one.Prolongs() && outlastsKeys(s, one) }
-		extendWith(len(s.Majority())-1, func([]string) { s.BlameIf(uncovered(), extendsLostKeys) })
+		extendWith(len(s.Majority())-1, func([]string) { one.BlameExtensionIf(uncovered(), extendsLostKeys) })
 		extendWith(len(s.Minority()), func([]string) {
 			two.TryAcquire()
-			s.BlameIf(one.Prolongs() && two.InLease(), extendsLostKeys)
+			one.BlameExtensionIf(one.Prolongs() && two.InLease(), extendsLostKeys)
 			two.Leave()
 		})
 		// Now a bare majority replies, and most of these masters have the key.
 		extendWith(len(s.Majority())-1, func(kept []string) {
 			one.Partition(without(s.Masters(), kept)[1:]...)
-			s.BlameIf(uncovered(), extendsLostKeys)
+			one.BlameExtensionIf(uncovered(), extendsLostKeys)
 		})
 	},
 }
@@ -191,7 +206,7 @@ var extendWithMinorityLost = chaos.Scenario{
 	Play: func(s *chaos.Script) {
 		one := s.Client(1)
 		warmUpExtension(one)
-		s.BlameIf(twice(s, func() bool {
+		one.BlameExtensionIf(twice(s, func() bool {
 			masters := takeLock(s, one)
 			if !s.Running() {
 				return false
@@ -214,10 +229,12 @@ var extendWithMinorityDown = chaos.Scenario{
 		one := s.Client(1)
 		warmUpExtension(one)
 		s.Hang("A")
-		one.Acquire()
-		s.Wait(s.TTL / 20) // so that a new lease shows
-		s.BlameIf(!prolongsInTwoTries(s, one), extensionNeedsAll)
+		one.BlameExtensionIf(twice(s, func() bool {
+			one.Acquire()
+			s.Wait(s.TTL / 20) // so that a new lease shows
+			defer one.Leave()
+			return !prolongsInTwoTries(s, one)
+		}), extensionNeedsAll)
 		s.Resume("A")
-		one.Leave()
 	},
 }
