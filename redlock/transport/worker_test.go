@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"io"
+	"net"
 	"os"
 	"slices"
 	"strconv"
@@ -227,6 +229,33 @@ func TestRepeatedReleaseCountsOnlyOnTheSameServer(t *testing.T) {
 			if reply := f.ask(Request{Op: OpRelease}); reply.Err != nil || reply.Status != want {
 				f.Errorf("restart %t: got %+v, want %v", restarts, reply, want)
 			}
+		})
+	}
+}
+
+// An endedConn is a connection that the server has closed.
+type endedConn struct{ net.Conn }
+
+func (endedConn) Read([]byte) (int, error) { return 0, io.EOF }
+
+// The pool lends a connection that it has dialed ahead, and that ends in its handshake. So the server gets the release only once.
+func TestReleaseThatWasNotSentBeforeCountsOnlyIfItFindsItsKey(t *testing.T) {
+	for holder, want := range map[string]string{"ours": "done 0", "rival": "held by rival", "": "gone"} {
+		withFixture(t, func(o *redis.Options) {
+			dial, began := o.Dialer, time.Now()
+			o.MinIdleConns = 1
+			o.Dialer = func(ctx context.Context, network, addr string) (net.Conn, error) {
+				conn, err := dial(ctx, network, addr)
+				if time.Since(began) < time.Second {
+					conn = endedConn{conn}
+				}
+				return conn, err
+			}
+		}, func(f *fixture) {
+			time.Sleep(time.Second)
+			f.master.noteServer(serverOf(runIDOf(f.server))) // as after an acquire
+			f.add(Request{Op: OpRelease, Name: "lock"}, holder, want)
+			f.send()
 		})
 	}
 }
