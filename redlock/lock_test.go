@@ -287,6 +287,14 @@ func TestReleaseReturnsAnErrorIfTheLeaseHasEnded(t *testing.T) {
 	}
 }
 
+func TestReleaseInTheBackgroundReturnsAnErrorIfTheLeaseHasEnded(t *testing.T) {
+	m := newMemoryMasters(5)
+	l, err := m.client(t).Acquire(t.Context(), "lock", redlock.WithBackgroundRelease())
+	must(t, err)
+	m.clock.Advance(redlock.DefaultTTL + time.Millisecond)
+	mustBe(t, l.Release(t.Context()), redlock.ErrExpired)
+}
+
 func TestReleaseMayBeCalledAgainAfterAFailure(t *testing.T) {
 	release := func(t *testing.T, l *redlock.Lock, beginFault, endFault func()) {
 		beginFault()

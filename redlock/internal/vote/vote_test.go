@@ -195,6 +195,29 @@ func TestReleaseCountsMissingKeysOnlyIfRepeated(t *testing.T) {
 	})
 }
 
+func TestSingleMasterDecidesEachOutcomeAlone(t *testing.T) {
+	type result struct {
+		extension Outcome
+		ends      bool
+		release   Outcome
+	}
+	check(t, func(word string) (r result) {
+		alone := func(request transport.Request) *Ballot {
+			b := NewBallot(&request, 1, make([]Vote, 1))
+			NoChoice{}.Count(&b, reply(request, 0, word))
+			return &b
+		}
+		r.extension, r.ends = Extension(alone(transport.Request{Op: transport.OpExtend}))
+		r.release = Release(alone(transport.Request{Op: transport.OpRelease}), false)
+		return r
+	}, map[string]result{
+		"d5": {Success, false, Success},
+		"g0": {Expired, true, Expired},
+		"h1": {Lost, true, Lost},
+		"e0": {NoQuorum, false, NoQuorum},
+	})
+}
+
 func TestRefusalBlamesARivalOnlyIfAQuorumHasAnswered(t *testing.T) {
 	check(t, func(w string) Outcome { return Refusal(plain(transport.OpConfirm, w)) },
 		map[string]Outcome{
