@@ -145,8 +145,9 @@ func TestExploreJudgesSectionsOnPostgreSQL(t *testing.T) {
 }
 
 func TestExploreJudgesSectionsOnMariaDB(t *testing.T) {
-	dsn := mariaDSN(t)
-	exploreAll(t, "mysql", dsn+"?innodb_lock_wait_timeout=600", fence.MySQL(stock))
+	// With snapshot isolation, the default since MariaDB 11.6.2, the server itself protects a transaction without a guard.
+	dsn := mariaDSN(t) + "?innodb_lock_wait_timeout=600&innodb_snapshot_isolation=OFF"
+	exploreAll(t, "mysql", dsn, fence.MySQL(stock))
 }
 
 func TestExploreJudgesSectionsOnSQLite(t *testing.T) {
