@@ -11,7 +11,7 @@ import (
 )
 
 // A MySQL is an [SQL] with the statements of MySQL and MariaDB, for a table of InnoDB. It needs no setting of the driver. The tests
-// run it on MariaDB.
+// run it on MariaDB, and on a MySQL server if they are given one.
 //
 //	invoices := fence.MySQL{Table: "invoice", Key: "id", Mark: "token", Columns: []string{"state"}}
 type MySQL SQL

@@ -64,6 +64,16 @@ func TestMariaDB(t *testing.T) {
 	})
 }
 
+func TestRowGuardOnMySQL(t *testing.T) {
+	dsn, isolation := mysqlServer(t)
+	table := fence.MySQL(invoices)
+	testAll(t,
+		setup{"read committed", "mysql", dsn + isolation + "='READ-COMMITTED'", table, false},
+		setup{"repeatable read", "mysql", dsn + isolation + "='REPEATABLE-READ'", table, true},
+		setup{"lax sql_mode", "mysql", dsn + "sql_mode=''", table, true},
+		setup{"found rows as text", "mysql", dsn + "clientFoundRows=true&interpolateParams=true", table, true})
+}
+
 func TestSQLite(t *testing.T) {
 	testAll(t, setup{"wal", "sqlite3", sqliteDSN(t), invoices, true})
 }

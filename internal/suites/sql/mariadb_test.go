@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -14,6 +15,18 @@ import (
 	"github.com/quorumlock/quorumlock/internal/child"
 	"github.com/quorumlock/quorumlock/internal/testenv"
 )
+
+// mysqlServer returns the server of QUORUMLOCK_MYSQL_DSN. Without one, MariaDB executes the statements as MySQL would read them.
+// The DSN ends where another parameter can follow, and isolation is the name of the parameter for the isolation level.
+func mysqlServer(t *testing.T) (dsn, isolation string) {
+	switch dsn = os.Getenv("QUORUMLOCK_MYSQL_DSN"); {
+	case dsn == "":
+		return new(wire).mysqlDSN(mariaDSN(t), true) + "?innodb_snapshot_isolation=OFF&", "tx_isolation"
+	case strings.Contains(dsn, "?"):
+		return dsn + "&", "transaction_isolation"
+	}
+	return dsn + "?", "transaction_isolation"
+}
 
 // mariaDSN starts a server with an empty database, which listens only on a socket and ends with the test.
 func mariaDSN(t testing.TB) string {

@@ -6,7 +6,6 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
-	"os"
 	"strings"
 	"sync"
 	"testing"
@@ -52,18 +51,8 @@ func TestTableOnMariaDB(t *testing.T) {
 	})
 }
 
-// The server is that of QUORUMLOCK_MYSQL_DSN. Without one, MariaDB executes the statements as MySQL
-// would read them.
 func TestTableOnMySQL(t *testing.T) {
-	dsn, isolation := os.Getenv("QUORUMLOCK_MYSQL_DSN"), "transaction_isolation"
-	switch {
-	case dsn == "":
-		dsn, isolation = new(wire).mysqlDSN(mariaDSN(t), true)+"?innodb_snapshot_isolation=OFF&", "tx_isolation"
-	case strings.Contains(dsn, "?"):
-		dsn += "&"
-	default:
-		dsn += "?"
-	}
+	dsn, isolation := mysqlServer(t)
 	testTable(t, fence.MySQLTable("lock_tokens"),
 		setup{name: "read committed", driver: "mysql", dsn: dsn + isolation + "='READ-COMMITTED'"},
 		setup{name: "repeatable read", driver: "mysql", dsn: dsn + isolation + "='REPEATABLE-READ'"},
