@@ -25,10 +25,6 @@ var items = fence.SQL{Table: "item", Key: "name", Mark: "token", Columns: []stri
 
 // Sell takes n pieces of an item from the stock.
 func (s Shop) Sell(ctx context.Context, item string, n int) error {
-	wait := 5 * time.Second
-	if deadline, ok := ctx.Deadline(); ok {
-		wait = max(time.Until(deadline)/2, 0) // the other half is for the work
-	}
 	return s.Locks.Do(ctx, "item:"+item, func(ctx context.Context, l *redlock.Lock) error {
 		var stock int
 		if err := items.Get(ctx, s.DB, item, l.Token(), &stock); err != nil {
@@ -38,7 +34,7 @@ func (s Shop) Sell(ctx context.Context, item string, n int) error {
 			return ErrSoldOut
 		}
 		return items.Set(ctx, s.DB, item, l.Token(), stock-n)
-	}, redlock.WithMaxWait(wait))
+	}, redlock.WithMaxWait(5*time.Second)) // leave the work enough time before ctx ends
 }
 
 // Checkout tries a sale up to three times, but only if the last try cannot have sold anything.

@@ -4,7 +4,7 @@
 // prevents this if it remembers the largest token that it has seen, and refuses smaller ones (Kleppmann, "Making the lock safe with
 // fencing"). There are six kinds of guards:
 //
-//   - [Table] protects a whole transaction in PostgreSQL, MySQL, MariaDB or SQLite, with one call at its start. Begin with this one if
+//   - [Table] protects a whole transaction in PostgreSQL, MySQL, MariaDB or SQLite, with one call: [Table.Transact]. Begin with this one if
 //     your data is in such a database.
 //   - [SQL] is the alternative for a single row in PostgreSQL or SQLite, and [MySQL] for one in MySQL or MariaDB. They keep the token in
 //     a column of that row, and need no transaction.

@@ -52,7 +52,9 @@ func callingGuard() (name string) {
 	for more := true; more; {
 		var f runtime.Frame
 		f, more = frames.Next()
-		if strings.HasPrefix(f.Function, lockPackage+"/fence.") {
+		if strings.HasPrefix(f.Function, lockPackage+"/fence.Table.Transact") {
+			break // it calls the guard, but also the code under test
+		} else if strings.HasPrefix(f.Function, lockPackage+"/fence.") {
 			name = strings.TrimPrefix(f.Function, lockPackage+"/")
 		} else if name != "" && !isLibrary(f) {
 			break

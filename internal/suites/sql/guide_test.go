@@ -48,9 +48,9 @@ var recipes = []struct {
 		return changeOneRow(ctx, db, `UPDATE account SET token = $1, total = $2 WHERE id = $3 AND token <= $1`, l.Token(), total+n, 1)
 	})},
 
-	{"a guarded insert", "postgres", false, guardedTransaction(book)},
+	{"a guarded insert", "postgres", false, guardedTransaction(withItem, book)},
 	{"an insert in a plain transaction", "postgres", true, plainTransaction(book)},
-	{"a guarded delete", "postgres", false, guardedTransaction(cancelUnlessLast)},
+	{"a guarded delete", "postgres", false, guardedTransaction(withItemOfTheREADME, cancelUnlessLast)},
 	{"a delete in a plain transaction", "postgres", true, plainTransaction(cancelUnlessLast)},
 
 	{"a token for each row", "sqlite3", false, func(ctx context.Context, p *redlocktest.Process, db *sql.DB, n int) error {
@@ -74,7 +74,7 @@ var recipes = []struct {
 	{"Save of GORM", "postgres", true, withGORM(sellAndStore(func(guard *gorm.DB, mug *itemModel) *gorm.DB { return guard.Save(mug) }))},
 }
 
-func guardedTransaction(work func(context.Context, *sql.Tx, int) error) recipeCall {
+func guardedTransaction(withItem handler, work func(context.Context, *sql.Tx, int) error) recipeCall {
 	return func(ctx context.Context, p *redlocktest.Process, db *sql.DB, n int) error {
 		return withItem(ctx, p.Client, db, "mug", func(ctx context.Context, tx *sql.Tx) error { return work(ctx, tx, n) })
 	}

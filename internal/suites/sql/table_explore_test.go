@@ -13,7 +13,8 @@ import (
 // An adder is the code under test. It adds 1 to the stock, in transactions that begin with guard.
 type adder struct {
 	shop
-	guard func(context.Context, *sql.Tx) error
+	guard  func(context.Context, *sql.Tx) error
+	tokens fence.Table
 }
 
 func (a adder) guarded(ctx context.Context, work func(*sql.Tx) error) error {
@@ -32,10 +33,10 @@ func (a adder) inOneTransaction(ctx context.Context) error {
 // Here the lock of the row is not enough, so only the tokens protect the stock.
 func (a adder) inTwoTransactions(ctx context.Context) error {
 	var n int
-	if err := a.guarded(ctx, func(tx *sql.Tx) (err error) { n, err = a.read(ctx, tx); return err }); err != nil {
+	if err := a.tokens.Transact(ctx, a.db, func(tx *sql.Tx) (err error) { n, err = a.read(ctx, tx); return err }); err != nil {
 		return err
 	}
-	return a.guarded(ctx, func(tx *sql.Tx) error { return a.write(ctx, tx, n+1) })
+	return a.tokens.Transact(ctx, a.db, func(tx *sql.Tx) error { return a.write(ctx, tx, n+1) })
 }
 
 // exploreAdder explores one way to add. The story is as for wantVerdict.
@@ -51,8 +52,9 @@ func exploreAdder(t *testing.T, driver, dsn string, tokens fence.Table, add func
 	s := stockScenario(t, driver, dsn)
 	s.A = func(ctx context.Context, p *redlocktest.Process) error {
 		a := adder{
-			shop:  shop{db: p.OpenDB(driver, dsn), mysql: driver == "mysql", n: 1},
-			guard: func(ctx context.Context, tx *sql.Tx) error { return tokens.Guard(ctx, tx) },
+			shop:   shop{db: p.OpenDB(driver, dsn), mysql: driver == "mysql", n: 1},
+			tokens: tokens,
+			guard:  func(ctx context.Context, tx *sql.Tx) error { return tokens.Guard(ctx, tx) },
 		}
 		return p.Client.Do(ctx, "stock", func(ctx context.Context, _ *redlock.Lock) error { return add(a, ctx) })
 	}
@@ -70,6 +72,16 @@ func TestTablePassesExploreOnSQLite(t *testing.T) {
 	t.Parallel()
 	dsn, tokens := sqliteDSN(t), fence.SQLiteTable("lock_tokens")
 	exploreAdder(t, "sqlite3", dsn, tokens, adder.inTwoTransactions, "")
+
+	t.Run("but not if the read comes before Transact", func(t *testing.T) {
+		exploreAdder(t, "sqlite3", dsn, tokens, func(a adder, ctx context.Context) error {
+			n, err := a.read(ctx, a.db)
+			if err != nil {
+				return err
+			}
+			return a.tokens.Transact(ctx, a.db, func(tx *sql.Tx) error { return a.write(ctx, tx, n+1) })
+		}, `(?s)\(fence.Table.Guard\).*UPDATE stock SET [^(]*->`) // only the guard's own statements have its name
+	})
 
 	t.Run("but not if the reading transaction is rolled back", func(t *testing.T) {
 		exploreAdder(t, "sqlite3", dsn, tokens, func(a adder, ctx context.Context) error {

@@ -100,6 +100,7 @@ func testTable(t *testing.T, tokens fence.Table, setups ...setup) {
 	for _, s := range setups {
 		for name, claim := range map[string]func(tokenTable){
 			"refuses a holder after a later one":           refusesAfterLaterHolder,
+			"commits only work that has succeeded":         transactsOnlySuccessfulWork,
 			"refuses a set with one stale lock":            refusesSetWithStaleLock,
 			"keeps similar names apart":                    keepsNamesApart,
 			"orders readers and writers":                   ordersReadersAndWriters,

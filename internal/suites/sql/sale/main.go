@@ -65,17 +65,8 @@ func withItem(ctx context.Context, locks *redlock.Client, db *sql.DB, item strin
 		wait = max(time.Until(deadline)/2, 0) // the other half is for the work
 	}
 	return locks.Do(ctx, "item:"+item, func(ctx context.Context, _ *redlock.Lock) error {
-		tx, err := db.BeginTx(ctx, nil)
-		if err != nil {
-			return err
-		}
-		defer tx.Rollback()
-		if err := tokens.Guard(ctx, tx); err != nil { // fence.ErrStale if a later holder has been here
-			return err
-		}
-		if err := work(ctx, tx); err != nil { // any SELECT, INSERT, UPDATE or DELETE
-			return err
-		}
-		return tx.Commit()
+		return tokens.Transact(ctx, db, func(tx *sql.Tx) error {
+			return work(ctx, tx) // does not run if a later holder has been here
+		})
 	}, redlock.WithMaxWait(wait))
 }
