@@ -70,7 +70,7 @@
 //     in the same memory.
 //   - After a loss of data, acquire the lock once and read with its token. From then on, the guard refuses all earlier holders.
 //
-// If masters lose their counters while any clock is or was off, new tokens may be too small, and the guard refuses their holders. A token may
-// also repeat; the guard cannot tell its two holders apart.
+// If masters lose their counters, new tokens rely on the masters' clocks. A token may then be too small, so that the guard refuses its holder.
+// It may also repeat, and the guard cannot tell its two holders apart.
 // https://github.com/quorumlock/quorumlock/blob/main/docs/design/proofs/tokens.md#where-fencing-ends says when this can happen.
 package fence
