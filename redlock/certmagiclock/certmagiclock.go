@@ -1,4 +1,15 @@
 // Package certmagiclock lets one machine at a time obtain or renew a certificate with CertMagic.
+// Wrap the storage that your machines share. locks is the client that [redlock.Connect] returns:
+//
+//	certmagic.Default.Storage = certmagiclock.New(&certmagic.FileStorage{Path: "/shared/certificates"}, locks)
+//
+// If you have your own [certmagic.Config], set its field Storage instead. If the masters fail, the package
+// logs the fault to slog.Default, and works again when they are back.
+//
+// If a machine is paused for longer than the TTL while it obtains a certificate, another machine obtains
+// one too. Both certificates count toward the rate limits of your certificate authority. The paused machine
+// later overwrites the stored certificate, which can leave a private key that does not match it. In that
+// case, delete the site's folder from the storage, so that CertMagic obtains a new certificate.
 package certmagiclock
 
 import (

@@ -1,5 +1,3 @@
-// Package gocronlock lets several gocron schedulers share their jobs, so that only one scheduler
-// runs each job.
 package gocronlock
 
 import (

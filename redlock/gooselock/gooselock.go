@@ -1,4 +1,28 @@
 // Package gooselock lets one process at a time run goose's migrations of a PostgreSQL database.
+//
+//	p, err := goose.NewProvider(goose.DialectPostgres, db, files,
+//		goose.WithSessionLocker(gooselock.New(locks, "migrate:orders", db)))
+//
+// If you connect directly to PostgreSQL, prefer goose's own [lock.NewPostgresSessionLocker], which is just
+// as safe and needs no Redis. Use this package behind a pooler in transaction mode, such as PgBouncer,
+// where goose's own lock does not work. The pooler needs two connections to PostgreSQL. The two lockers do
+// not exclude each other, so all processes must use the same one.
+//
+// # A process that is paused
+//
+// A process that loses its lease still has an advisory lock in PostgreSQL (see [New]), and finishes its
+// migrations. p.Up then returns an error, but a second call finds nothing to do.
+//
+// So a paused process blocks all other migrations until it continues or ends. The waiting process logs the
+// backend_pid of the session that holds the advisory lock. If the paused process's machine is gone, pass
+// that number to pg_terminate_backend.
+//
+// A migration can still run twice in these cases:
+//
+//   - A migration without a transaction fails halfway. Write such migrations so that they can be repeated.
+//   - The connection with the advisory lock ends while its process is paused. If the migration uses another
+//     connection, as it always does behind a pooler, it then continues without the lock. So never call
+//     pg_terminate_backend for a process that may continue, and leave PgBouncer's idle_transaction_timeout off.
 package gooselock
 
 import (
