@@ -61,6 +61,17 @@
 //
 // A guard trusts its callers. A token that no lock has granted can shut out all holders with smaller tokens.
 //
+// # An external call that cannot be undone
+//
+// Store the result of such a call without a guard. Suppose that a holder renews an OAuth refresh token, and the provider cancels the old
+// one. If the holder has lost its lock meanwhile, a guard would refuse to store the new refresh token, and you would be left with no valid
+// one. So use two transactions. The first has a guard, and decides whether to renew. The second has no guard, and stores the new refresh
+// token after the call.
+//
+// The second transaction must not overwrite newer data, so give its update a condition such as WHERE refresh_token = $old. Run the call and
+// that transaction under context.WithoutCancel(ctx), because ctx ends with the lock. Repeat a failed transaction with a new timeout, because
+// a pause can use up the old one.
+//
 // # If the guard loses its data
 //
 // A guard loses the largest token if its process ends, a backup is restored, a replica that lags is promoted, or the key, row or

@@ -26,7 +26,8 @@ type Scenario struct {
 	State func() (any, error)
 
 	// Check, if it is set, judges each schedule in place of the serial orders. It gets the errors of A and B, and returns an error if the
-	// data is wrong. Use it if a call may leave its work half done, or has several critical sections.
+	// data is wrong. Use it if a call may leave its work half done, or has several critical sections. Also use it for a rule that the final
+	// state does not show, such as "the card was charged at most once".
 	Check func(a, b error) error
 
 	// Replay is the name of a schedule from a report. Explore plays it first, and plays no other if it is still broken.
@@ -39,15 +40,19 @@ type Scenario struct {
 // In a schedule, one call runs up to one of its steps, see [Process]. That step meets one of three faults:
 //
 //   - pause: the process stops until its leases have ended. The step is past every check of the context, so it still arrives.
-//   - late: the process gets a timeout, and goes on. The request arrives anyway.
+//     This reveals a write without a guard.
+//   - late: the process gets a timeout, and goes on. The request arrives anyway. This reveals a retry that does the work twice.
 //   - unnoticed: the masters lose the keys, as after a jump of their clocks. The process still considers its locks valid.
+//     This reveals a read without a guard, or code that ignores the guard's refusal.
 //
 // The other call takes some steps before that step arrives. Then both run to their end. Explore plays each fault at each step, against each
-// number of steps of the other call. It also plays these schedules without a fault, under the name overlap.
+// number of steps of the other call. It also plays these schedules without a fault, under the name overlap. They reveal work outside the
+// lock, a wrong lock name, readers that write, or one stored token for several locks or slots.
 // If A and B share no lock and Check is nil, Explore also plays each of them against itself.
 //
 // After a schedule, the state must be one that the calls also leave if they run one after the other. A call that has returned nil must
-// count. A call that has failed may count or not, but must not be half done. Otherwise Explore fails the test with the shortest story.
+// count, unless it found the lock taken and changed nothing. A call that has failed may count or not, but must not be half done.
+// Otherwise Explore fails the test with the shortest story.
 //
 // On a busy machine, a timeout in the code under test can break a single play. So Explore replays
 // each broken schedule, and passes only if every one then has a right outcome three times.

@@ -16,6 +16,16 @@ import (
 //
 // A step is a request that Explore can hold back. Each call of Client that asks for locks is a step. So is each request through
 // [Process.OpenDB], [Process.Transport], [Process.Step] and [Process.BeforeStep], whatever its context is. Explore cannot see other requests.
+// So build the code under test from these parts:
+//
+//   - For the lock, use p.Client. To set its options, pass them to Explore.
+//   - For database/sql and sqlc, use p.OpenDB(driver, dsn). SQLite works best with WAL and a busy timeout.
+//   - For sqlx, use sqlx.NewDb(p.OpenDB(driver, dsn), driver).
+//   - For GORM, use gorm.Open(postgres.New(postgres.Config{Conn: p.OpenDB("pgx", dsn)})).
+//   - For net/http, use p.Transport(nil), or &fence.Transport{Base: p.Transport(nil)}.
+//   - For go-redis, gRPC or a file, use a hook or a wrapper that sends each request inside p.Step.
+//   - For native pgx, use a tracer that calls p.BeforeStep before each query, batch and CopyFrom. A tracer that handles only queries misses
+//     the other two, so copy all methods of the tracer in internal/suites/sql/explore_clients_test.go.
 type Process struct {
 	Client *redlock.Client // for the code under test
 
@@ -122,7 +132,7 @@ func (p *Process) Step(ctx context.Context, what string, send func(context.Conte
 }
 
 // BeforeStep is like [Process.Step] for a hook that runs before a request and cannot wrap it, such as a tracer of pgx. The caller must send
-// the request with the context that BeforeStep returns. Such a step is never late.
+// the request with the context that BeforeStep returns. Such a step is never late, so test that fault of pgx with [Process.OpenDB].
 //
 // Explore cannot see the end of such a step, so it relies on what: if the state changes after a read,
 // such as a SELECT, it reports a request that the hook has missed.

@@ -5,12 +5,15 @@
 //	locks.Steal("invoice:4711") // another process has this lock now
 //
 // Each method takes effect before it returns, so a test does not need to sleep. Leases also end by themselves: in real time, or in the
-// time of a [testing/synctest] bubble if New is called inside it.
+// time of a [testing/synctest] bubble if New is called inside it. In a bubble, call synctest.Wait after Expire, to wait until the next
+// waiter has the lock. If you expect Extend to fail, call time.Sleep first: while the lease still has its full length, Extend succeeds
+// without asking the masters.
 //
 // Those methods end the holder's context, so the code under test sends nothing more. They cannot show whether a resource refuses a request
 // that is already on its way. [Explore] does that: it finds a missing or misplaced guard in your own code.
 //
 // The masters are not Redis servers. So Check returns an error that matches redlock.ErrInvalid, and strict mode is not supported.
+// [redlock.Client.Start] and the Redis guard of package fence need real servers too.
 package redlocktest
 
 import (
