@@ -51,6 +51,11 @@ func TestTableOnMariaDB(t *testing.T) {
 	})
 }
 
+// The server is that of QUORUMLOCK_MYSQL_DSN. Without one, MariaDB executes the statements as MySQL
+// would read them. To test your own server, give the tests an empty database, in which they create
+// and drop tables:
+//
+//	QUORUMLOCK_MYSQL_DSN='USER:PASSWORD@tcp(localhost:3306)/DATABASE' go -C internal/suites/sql test -run OnMySQL
 func TestTableOnMySQL(t *testing.T) {
 	dsn, isolation := mysqlServer(t)
 	testTable(t, fence.MySQLTable("lock_tokens"),
