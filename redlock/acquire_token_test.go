@@ -311,6 +311,8 @@ func TestCounterLivesForItsRetentionWhateverTheClientClockShows(t *testing.T) {
 }
 
 // BenchmarkCounterMemory measures the memory of a counter on a redis-server. It reports what a master needs if each lock has a new name.
+//
+//	go test ./redlock -run '^$' -bench CounterMemory
 func BenchmarkCounterMemory(b *testing.B) {
 	c := startServers(b, 1)
 	used := func() float64 {

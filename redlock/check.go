@@ -162,6 +162,12 @@ var stragglerWait = 50 * time.Millisecond
 // while the client holds no lock. With the check, the first lock takes three round trips after the
 // TCP and TLS handshakes: the login, the check and the lock. A database other than 0 adds a fourth.
 //
+// Without Start, the client may not notice that two addresses in its list lead to the same server.
+//
+// By default, each master has 1 s to connect, and 2 s for each reply. For more time to connect, add
+// dial_timeout to the URL, as in redis://host:6379?dial_timeout=5s. For slower replies, pass
+// [WithMasterTimeout] with about five times the time of a reply, and a TTL of several such timeouts.
+//
 // If you build a go-redis client for an IP address without [ParseURL], set its DialTimeout. The
 // check ignores the default dial timeout of go-redis for such a master, and gives up sooner.
 //
@@ -171,12 +177,23 @@ var stragglerWait = 50 * time.Millisecond
 //
 // After Start, even after one that failed, a master gets no request and has no vote until it has
 // passed the check. The client repeats the check when it has a request for such a master. The
-// client reports an unfit master to [Trace].MasterUnfit, unless Start returns ErrUnfit for it.
+// client reports an unfit master to [Trace].MasterUnfit, unless Start returns ErrUnfit for it, and
+// uses that master again once you have corrected it.
 //
 // The client checks a master again if the master refuses a request as an unfit master would, or
 // shows another run_id. If the client's Redis user later loses only some rights on a master, that
-// master still votes on the requests that it allows. If a master's host name moves to another
-// server, the client follows it; see
+// master still votes on the requests that it allows.
+//
+// The client checks each host name at least every 10 s, and follows a name that moves to another
+// server. The new server has none of the client's locks, so the client keeps a lock only if the other
+// masters still form a quorum. The client stays with the old server in these cases:
+//
+//   - Its Redis user lacks the right +info.
+//   - It cannot open further connections, for example because the master has reached maxclients.
+//   - You created it with New without calling Start, or its go-redis client is inside a wrapper of
+//     your own.
+//
+// Moving a name can give a lock to two holders, so follow
 // https://github.com/quorumlock/quorumlock/blob/main/docs/operate/changing-masters.md.
 func (c *Client) Start(ctx context.Context) error {
 	config, err := c.checkConfig(ctx, nil)

@@ -105,8 +105,19 @@ type Client struct {
 // "{order}:1". [Client.Check] inspects only one server of a cluster, so verify the settings of the
 // other servers yourself.
 //
-// For advice on pools, timeouts and hooks, see
-// https://github.com/quorumlock/quorumlock/blob/main/docs/operate/masters-reference.md#options-and-hooks.
+// The lock uses the pools, options and hooks of your go-redis clients:
+//
+//   - If your application can occupy all connections of the pool, give the lock its own go-redis
+//     clients. Otherwise a lease could expire while its extension waits for a free connection.
+//   - Give each pool at least two connections, so that the client can repeat an extension that gets
+//     no reply.
+//   - Choose a lease of several seconds if you use a Sentinel client, a cluster client or a wrapper.
+//     After many failures, go-redis tries to reconnect only once a second.
+//   - Keep a read timeout on a wrapper or a cluster client. Otherwise each call to a server that does
+//     not answer blocks a goroutine and a connection.
+//   - Each command passes through your hooks once, so a hook can add a prefix to the keys.
+//   - In a hook of a wrapper or a cluster client, identify a command by its Name and Args, because the
+//     lock's script calls are not of the type *redis.Cmd.
 func New(masters []redis.UniversalClient, opts ...Option) (*Client, error) {
 	var servers []transport.Master
 	for i, client := range masters {

@@ -29,6 +29,15 @@ import (
 // in. It counts again after an operator has run `redlock init`. All clients of the masters must use
 // this option.
 //
+// The Redis user needs the right ~quorumlock:*, and for `redlock init --first` also ~*:fence +scan
+// +mget. After you restore a master from a backup, delete its marker before clients reach it, and run
+// `redlock init`. If a client has already seen the same marker on two masters, restart that client.
+//
+// Strict mode does not support slots, readers or package redlocktest. Give `redlock revoke` an --owner
+// instead of a --token, because locks share their counters. `redlock list` needs --strict and the
+// right +getrange. If another program stores a SHA-1 hash with an expiry, `redlock list` may show that
+// key as a lock. `redlock status` cannot show how long a holder has had its lock.
+//
 // Deprecated: Use [WithRejoinDelay], which needs no operator. It covers restarts, but not FLUSHALL.
 func WithStrict() Option {
 	return Option{clientOnly: "WithStrict", set: func(s *settings) { s.strict = true }}
