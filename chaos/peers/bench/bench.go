@@ -1,6 +1,67 @@
 // Package bench is plumbing of the chaos harness: it compares the speed of quorumlock with that of
-// redsync, redislock, rueidislock and etcd, on servers that it starts itself. docs/design/measuring.md
-// explains what it measures and how.
+// redsync, redislock, rueidislock and etcd, on servers that it starts itself.
+//
+// The command "make bench" measures all the figures of docs/results/speed.md. Afterward you can run each of its two
+// parts alone, or for longer:
+//
+//	out/peers bench --rounds 15 --interval 2s --redlock out/redlock
+//	out/peers contend --rounds 5 --processes 2,10,50
+//
+// The lock libraries that the benchmark compares are called contenders. The benchmark repeats each measurement in
+// several rounds, and in each round the contenders run one after the other. A reported rate is the median of the
+// rounds, and a percentile is computed from the samples of all rounds. A ratio is the median of the rounds' ratios, so
+// dividing two reported rates may give a slightly different number.
+//
+// # Contenders
+//
+// Every contender has a lease of 10 s, and opens its connections before the measurement begins. The timeouts are so
+// long that no request reaches them. redsync keeps its default delays between attempts, and "fail fast" means that
+// redsync does not wait for the slowest masters. redislock retries every 100 ms. It and rueidislock run on one master,
+// so the benchmark compares them with quorumlock on one master. contenders.go has all settings.
+//
+// # Networks
+//
+// A relay process simulates the distance by delaying each reply and each new connection by one round trip.
+//
+//	network            round trips to the  to etcd's   from the leader to the
+//	                   five masters, ms    leader, ms  other members, ms
+//	1 to 2 ms away     1, 1, 1.5, 2, 2     1           1.5, 2
+//	quorum 30 ms away  1, 1, 30, 30, 70    1           30, 70
+//	20 ms away         20, 20, 20, 20, 20  20          no delay
+//	loopback           no relay            not measured
+//
+// The third master to answer completes the quorum. A contender that needs only one master uses the third master. etcd's
+// leader is the nearest member, which is the best case for etcd.
+//
+// To give a figure in round trips, the benchmark divides the measured time by the delay of the third master.
+//
+// The clients, the servers and the relay share the processors and the disk of one machine. This sharing favors
+// contenders that need fewer servers or fewer packets. The servers keep their data in TMPDIR, so fsync costs nothing if
+// that folder is in memory.
+//
+// # Loads
+//
+// "Round trips to acquire": Callers arrive at random times, and each takes a lock with a new name. A caller starts on
+// time even if earlier callers have not finished. Otherwise a slow contender would receive fewer calls, and so look
+// faster than it is.
+//
+// "Handover": One client releases a lock for which a second client waits. The figure is the median time from the start
+// of the release until the second client has the lock. Meanwhile, each client also takes 100 other locks per second.
+//
+// "Pairs per second": Each caller takes a lock with a new name, releases it, and starts again at once. All callers
+// share one client, except in the row with 32 clients, which stands for 32 processes. Those clients run in one program,
+// but share no connection.
+//
+// The benchmark runs echo under "redlock run", and measures the median time until the output appears. Each further row
+// shows how much time one more condition adds to the row above.
+//
+// "One lock, many processes": The processes compete for one lock on five masters on loopback, for 2.5 s. Each process
+// asks again as soon as it has released the lock. The worst wait includes calls that were still waiting at the end.
+// "Fewest grants" is the count of the least successful process. The polls of waiters do not count as attempts.
+//
+// To profile the client, run:
+//
+//	go test ./redlock -run '^$' -bench Pair -cpuprofile cpu.out
 package bench
 
 import (
