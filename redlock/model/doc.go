@@ -20,12 +20,24 @@
 //
 //	go test -v ./redlock/model
 //
+// The models of faulty masters find two holders and equal tokens as soon as one master too many is faulty. They leave out time,
+// slots and readers, which the simulation tests on six masters. The model of a change finds a violation if the operator skips a
+// step, lowers the quorum, leaves an old holder running, or shortens the wait.
+//
 // The tests named TestFull, behind the build tag full, search larger bounds in some minutes.
 //
 // A model restates the scripts in redlock/transport/scripts in a few lines. Its clients decide with redlock/internal/vote, as the real
 // client does (client_test.go). TestFullModelsFindBugsInVote plants bugs in that package, and the models must fail. Package
 // chaos/sim runs the real client against a hostile network, and
 // https://github.com/quorumlock/quorumlock/blob/main/docs/design/proofs/tokens.md has the proofs.
+//
+// These tests check the same proofs on the real code:
+//
+//	go test -tags long ./chaos/mutants                    the wrong variants as bugs in the client; readers-joint-* for shared entries
+//	go test -run Script ./redlock/transport               the Lua script with wrong clocks, old requests, and expired or lost counters
+//	go test -run EachPair ./internal/change               all quorums of all steps of a change, for each pair of lists of 1 to 7 masters
+//	go test -run UnderLoad ./internal/change              all kinds of locks from one master to five, to six, one replaced, and back to one
+//	go test -tags full -run RealServers ./internal/change the same changes on real servers, following the text that doctor prints
 //
 // To add a model, write its state as a struct without pointers, and its steps as functions that change it. The search
 // is in search_test.go.
