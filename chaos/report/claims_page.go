@@ -44,7 +44,7 @@ func (r Results) dispute() dispute {
 		{"antirez (Salvatore Sanfilippo), the author of Redis and Redlock", "Is Redlock safe?", "https://antirez.com/news/101",
 			"With reasonable clocks, Redlock is as safe as any lock that expires."},
 	}
-	d.Terms = [][2]string{
+	d.Terms = [][2]string{ // claims.md leaves the first three to the glossary
 		{"Redlock", "A client asks five independent instances of Redis, the masters. The client holds the lock if three of them grant it."},
 		{"Lease", "The time after which a lock expires, so that a dead holder cannot keep it. A paused holder does not notice that its lease has ended."},
 		{"Fencing token", "A number that grows with each grant of the lock. The protected resource, such as a database, can refuse old numbers."},
@@ -64,12 +64,12 @@ func (r Results) dispute() dispute {
 	return d
 }
 
-// Anchor returns the anchor that GitHub gives the question as a heading.
+// Anchor returns the id of the question on the page, which is also its anchor in claims.md.
 func (q question) Anchor() string {
 	return strings.NewReplacer(" ", "-", "?", "", ",", "").Replace(strings.ToLower(q.Text))
 }
 
-// Claims writes docs/results/claims.md, which has the answers and the rulings. It leaves their evidence to report.html.
+// Claims writes docs/results/claims.md, which has the rulings. It leaves the answers and the evidence to report.html.
 func (r Results) Claims(w io.Writer) error {
 	r = r.escaped(escapeMarkdown)
 	return plain.Must(plain.New("claims").Funcs(plain.FuncMap{"code": codeSpan}).Parse(claimsMarkdown)).Execute(w, r.dispute())
