@@ -1,6 +1,16 @@
 // Package check is plumbing of the chaos harness: it judges the history of a run. It looks at what
 // the observer and the resource saw, and not at what clients report. It works the same for runs on
 // real masters and in the simulation.
+//
+// A run breaks if one of these things happens:
+//
+//   - A client overwrites a value that it has not read, repeats another client's write, or sends a
+//     mail a second time.
+//   - The resource has no guard, and more clients are in the critical section than the lock allows.
+//   - The lock's tokens repeat or decrease, and the guard relies on them.
+//   - A client still has no lock after it has waited fifty times as long as a lease.
+//   - The lock of a dead client stays taken for longer than a lease.
+//   - A client gets a grant whose lease has already ended, or a grant that a correct lock must refuse.
 package check
 
 import (

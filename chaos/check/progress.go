@@ -24,6 +24,9 @@ import (
 // On a slow network, each "second" becomes twenty round trips, if those take longer. The times
 // count from one lease after a client's fault has begun or ended, because that client may have left
 // keys. The failure of a minority of the masters excuses no delay, except that of a reader.
+//
+// In the search for such failures, two to fifteen clients call Do or Lead again and again, while some
+// of them stall or die. In results.json, these runs have "world": "progress".
 type Progress struct {
 	TTL       time.Duration
 	RoundTrip time.Duration // of the most distant client

@@ -8,6 +8,7 @@
 // schedules, in which search.
 //
 //	go test -v -tags long ./chaos/mutants
+//	go test -v -tags long ./chaos/mutants -run Hunt/^no-undo$   # only one mutant of all.txt
 //
 // What it shows: the properties in hunt, and the schedules that it draws, are strong enough for these bugs; and they find
 // nothing in the client as it is. The searches named tickets-*, slots-* and readers-* call Acquire with subscriptions.
@@ -19,7 +20,8 @@
 //
 // # The judges of the search through the whole client
 //
-// judges.txt has a mutant for each judge of redlock/simtest. The search must find each by itself, and the test prints at which seed:
+// judges.txt has a mutant for each judge of redlock/simtest. The search must find each by itself, and the test prints at which seed.
+// It takes minutes:
 //
 //	go test -v -tags full -run EachJudge ./chaos/mutants
 //

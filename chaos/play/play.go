@@ -3,6 +3,12 @@
 //
 // The page's engine is the folder wasm, compiled for WebAssembly. It offers [Open] and [Search] to the scripts in the folder page.
 // For the table of the reader's numbers, it offers [ReadFields] and [ReadAddress].
+//
+// The page's address describes what the reader sees:
+//
+//   - #plan= is followed by a URL-encoded plan, see docs/harness/search.md#replaying-a-break.
+//   - #play=gc-pause,redlock,no-guard plays a scenario with a scheme and a guard.
+//   - #numbers=preset=cron,go-on=yes,lease=10s fills in the form for the advice. The names are the flags of chaos odds.
 package play
 
 import (

@@ -2,6 +2,9 @@
 // results.json and results-stories.json for programs, a summary for a terminal, RESULTS.md and
 // report.html for readers. Package check decides the verdicts. Every conclusion here is computed
 // from the cells and measurements of the run.
+//
+// results.json has the counts of all runs, see [Results]. results-stories.json has their events, with
+// times in nanoseconds since the start of each run.
 package report
 
 import (

@@ -17,4 +17,16 @@
 // plans did not break. The simulation is a model. A test compares its masters with real ones. Its network keeps the order of each
 // connection, but a packet that a fault delays may arrive late on an abandoned connection. Its clients need no time, except where they wait
 // or are paused.
+//
+// # Adding a fault
+//
+// docs/harness/extending.md has an example. Choose other names than it does, because a test already declares them.
+//
+//  1. Define a [Fault] and its injections in a new file, and add the fault to [Faults].
+//  2. Run make search FAULT=NAME.
+//  3. Add a row with the results to expected.go, and run go test ./chaos/sim.
+//
+// An injection changes the simulation before one step of a client. The search calls the fault's Draw to add injections to a run's plan.
+// In the example's injection, true means that the injection affects a master, and noAmount means that it has no duration. OfMaster makes
+// the harness count how often a single such fault breaks each lock.
 package sim

@@ -4,6 +4,16 @@
 // Each client is a process that acquires the lock, reads a counter, writes it plus one, and releases the lock, over and over. A
 // seed determines the faults of clients, masters and their network. A soak has phases. After each phase it undoes all faults, and
 // then the lock must be available and the harness must not have grown.
+//
+// With GUARD=no-guard, make soak expects damage, which shows that the faults are strong enough. SEED= repeats the order of the
+// faults, but not their exact timing.
+//
+// To let a tool such as Chaos Mesh inject faults too, run:
+//
+//	chaos soak --keep-client-clocks --nodes URLS
+//
+// Keep that tool's outages well below 25 s. The soak fails if it has ended its own faults, and no client gets the lock for that
+// long. All masters must be up at the end, so that the soak can delete its keys.
 package soak
 
 import (

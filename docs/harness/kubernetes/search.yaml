@@ -1,9 +1,16 @@
-# Searches the simulation in eight parts, and then joins their results.
+# Searches the simulation in eight parts, and then joins their results. It needs a volume that all pods can write.
+#
+# make images builds the container images quorumlock/chaos and quorumlock/redlock. Push quorumlock/chaos to your registry, and change
+# its name below.
 #
 #     kubectl apply -f search.yaml
 #     kubectl logs --follow job/quorumlock-merge
 #
 # To search with more pods, change completions, parallelism, each /8, and the files of the second job.
+#
+# With Slurm instead of Kubernetes, start the search like this:
+#
+#     sbatch --array=0-7 --wrap 'out/chaos search --shard $SLURM_ARRAY_TASK_ID/8 --out out/shard-$SLURM_ARRAY_TASK_ID.json'
 apiVersion: v1
 kind: PersistentVolumeClaim
 metadata:

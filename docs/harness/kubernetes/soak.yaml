@@ -1,5 +1,8 @@
 # Runs clients on your own five masters every night, and injects faults into the clients and their network.
 #
+# make images builds the container images quorumlock/chaos and quorumlock/redlock. Push quorumlock/chaos to your registry, and change
+# its name below.
+#
 #     kubectl create secret generic quorumlock-masters --from-literal=urls=redis://a,redis://b,redis://c,redis://d,redis://e
 #     kubectl apply -f soak.yaml
 apiVersion: batch/v1

@@ -5,6 +5,9 @@
 // keys, so that deleting them needs no scan.
 //
 // The filter stops mistakes. It is not a sandbox for a script that is written to escape.
+//
+// The run's lock has a random name, and commands.go lists the commands that are allowed. Measured times
+// include the filter's delay. The Lua scripts of a run stay in the master's script cache.
 package filter
 
 import (
