@@ -38,7 +38,7 @@ type pooled interface {
 	// take longer than the wait for another lane.
 	connected() bool
 
-	// fillPool opens one more connection in the background, unless the wanted ones are being opened.
+	// fillPool opens more connections in the background, unless the wanted ones are being opened.
 	fillPool(wanted, busyLanes int, timeout time.Duration)
 }
 

@@ -51,7 +51,7 @@ func (r *Redis) connected() bool {
 	return r.single.PoolStats().IdleConns > 0 && hasRoom(r.single)
 }
 
-// fillPool opens a connection in the background, because a free lane has found no idle one. It does
+// fillPool opens connections in the background, because a free lane has found no idle one. It does
 // nothing if enough connections are already being opened. After a failure, it tries only once per
 // keepTime, because the server may be full.
 //
@@ -62,23 +62,28 @@ func (r *Redis) fillPool(wanted, busyLanes int, timeout time.Duration) {
 	if r.openingFailed.Load() {
 		wanted = min(wanted, 1)
 	}
-	if int(r.opening.Load()) >= wanted || r.abandoned.Load() > 0 {
+	if r.abandoned.Load() > 0 {
 		return
 	}
-	r.opening.Add(1)
-	go func() {
-		defer r.opening.Add(-1)
-		ctx, cancel := context.WithTimeout(context.Background(), handshakeTimeouts*timeout)
-		defer cancel()
-		failed := noConnection(WithTimeout(r.single, handshakeTimeouts*timeout).Time(ctx).Err())
-		r.openingFailed.Store(failed)
-		if failed {
-			select {
-			case <-time.After(keepTime):
-			case <-r.closed:
-			}
+	for range wanted - int(r.opening.Load()) {
+		r.opening.Add(1)
+		go r.openConnection(handshakeTimeouts * timeout)
+	}
+}
+
+// openConnection leaves a new connection in the pool.
+func (r *Redis) openConnection(timeout time.Duration) {
+	defer r.opening.Add(-1)
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
+	defer cancel()
+	failed := noConnection(WithTimeout(r.single, timeout).Time(ctx).Err())
+	r.openingFailed.Store(failed)
+	if failed {
+		select {
+		case <-time.After(keepTime):
+		case <-r.closed:
 		}
-	}()
+	}
 }
 
 // room returns how many more connections this package may take before half of the pool is in use.
