@@ -47,24 +47,33 @@ func keyOf(script *redis.Cmd) string { return fmt.Sprint(script.Args()[3]) }
 // lack of that prefix may have caused a finding of m. Otherwise it returns nil.
 func (s Config) withPrefix(ctx context.Context, server *transport.Redis, m *MasterHealth) *Config {
 	if cluster, ok := transport.Unwrap(server.Client()).(*redis.ClusterClient); ok {
-		s.hooked = cluster
+		s.askPrefix = prefixOf(cluster)
 	}
 	concernsKeys := func(f Finding) bool {
 		return f.Code == FindingUntriedRights || f.Code == FindingMissingRights || f.Code == FindingUnmarked
 	}
-	if s.hooked == nil || s.prefix != "" || m.find(concernsKeys) == nil {
+	if s.askPrefix == nil || s.prefix != "" || m.find(concernsKeys) == nil {
 		return nil
 	}
-	cmd := s.hooked.Eval(ctx, "return KEYS[1]", []string{rightsKey})
-	key, err := cmd.Text()
-	if err != nil {
-		key = keyOf(cmd)
+	if s.prefix = s.askPrefix(ctx); s.prefix == "" {
+		return nil
 	}
-	if prefix, ok := strings.CutSuffix(key, rightsKey); ok && prefix != "" {
-		s.prefix = prefix
-		return &s
+	return &s
+}
+
+// prefixOf returns a function that finds out what the hooks of a client put before each key.
+func prefixOf(hooked redis.UniversalClient) func(context.Context) string {
+	return func(ctx context.Context) string {
+		cmd := hooked.Eval(ctx, "return KEYS[1]", []string{rightsKey})
+		key, err := cmd.Text()
+		if err != nil {
+			key = keyOf(cmd)
+		}
+		if prefix, ok := strings.CutSuffix(key, rightsKey); ok {
+			return prefix
+		}
+		return ""
 	}
-	return nil
 }
 
 // readRights adds a finding for missing rights. It returns an error if the master did not run the script for another reason.
