@@ -58,7 +58,7 @@ func inspectShards(bound context.Context, server *transport.Redis, shards []*red
 		}()
 	}) {
 		if m.Reachable {
-			if prefixed := s.withPrefix(ctx, server, &m); prefixed != nil {
+			if prefixed := withPrefix(ctx, s, server, &m); prefixed != nil {
 				return inspectShards(bound, server, shards, *prefixed)
 			}
 			m.evaluate(&s)

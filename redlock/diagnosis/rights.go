@@ -45,7 +45,7 @@ func keyOf(script *redis.Cmd) string { return fmt.Sprint(script.Args()[3]) }
 
 // withPrefix returns a copy of s with the prefix that a hook of the application gives each key, if the
 // lack of that prefix may have caused a finding of m. Otherwise it returns nil.
-func (s Config) withPrefix(ctx context.Context, server *transport.Redis, m *MasterHealth) *Config {
+func withPrefix(ctx context.Context, s Config, server *transport.Redis, m *MasterHealth) *Config {
 	if cluster, ok := transport.Unwrap(server.Client()).(*redis.ClusterClient); ok {
 		s.askPrefix = prefixOf(cluster)
 	}
