@@ -32,6 +32,9 @@ var (
 // longLease is so long that a timeout of a correct lock does not explain why its extension has failed.
 const longLease = 2 * time.Second
 
+// shortestTimeout is the least time that a correct lock waits for a master.
+const shortestTimeout = 50 * time.Millisecond
+
 // Extend extends a valid lease. The step fails if the lock does not do that. If the lock has extended
 // other leases, that is a mistake, unless a timeout could explain it. Then a longer lease must be tried first.
 func (c *Client) Extend() {
@@ -39,12 +42,12 @@ func (c *Client) Extend() {
 	c.whileInside(func() error {
 		began := s.Now()
 		grant, err := c.extend()
-		mayHaveTimedOut := s.Now()-began >= s.TTL/25 // a correct lock may give up its lease after that
-		if err == nil && !grant.Granted {            // a timeout may have hidden the reply, or the key's expiry has not changed yet
+		if err == nil && !grant.Granted { // a timeout may have hidden the reply, or the key's expiry has not changed yet
 			if err = s.backend.Wait(Rounding); err == nil {
 				grant, err = c.extend()
 			}
 		}
+		mayHaveTimedOut := s.Now()-began >= shortestTimeout
 		switch {
 		case err != nil && s.extends:
 			return err

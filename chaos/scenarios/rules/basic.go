@@ -29,7 +29,10 @@ var takeTurns = chaos.Scenario{
 		s.Require(one.InLease(), tooSlow)
 		s.BlameIf(twice(s, func() bool {
 			if !one.Inside() {
-				one.Acquire()
+				one.TryAcquireFor(2 * s.TTL)
+			}
+			if !one.Inside() {
+				return true // the lock is still taken since the first try
 			}
 			one.Leave()
 			two.TryAcquireFor(s.TTL / 2)
