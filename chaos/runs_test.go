@@ -84,6 +84,9 @@ func (c tally) requireThatAFifthNeedsFencing(t *testing.T) {
 // fail ends the test with the runs of one script, and the command that repeats them.
 func fail(t *testing.T, why string, runs ...run) {
 	t.Helper()
+	if runs[0].Err != nil {
+		why = "the script did not reach its end"
+	}
 	text := fmt.Sprintf("%s. The script:\n  %s\n", why, strings.Join(runs[0].story(), "\n  "))
 	for _, r := range runs {
 		text += fmt.Sprintf("Played in %s, with the lock %s and the guard %s:\n%v", r.where, r.lock, r.guard, r.History)

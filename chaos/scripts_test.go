@@ -48,6 +48,11 @@ func longScripts(lock string) *rapid.Generator[script] {
 	return rapid.OneOf(scriptsOfAtLeast(manySteps, lock, pause, kill), scriptsOfAtLeast(manySteps, lock, pause, jump))
 }
 
+// scriptsWithoutCuts draws long scripts that fit any number of masters, because only master A has faults.
+func scriptsWithoutCuts(fault action) *rapid.Generator[script] {
+	return scriptsOfAtLeast(manySteps, oneRedis, fault)
+}
+
 func scriptsOfAtLeast(minSteps int, lock string, faults ...action) *rapid.Generator[script] {
 	scheme := schemeOf(lock)
 	masters := rapid.SampledFrom([]string{"A", "B", "C", "D", "E"}[:scheme.Masters])
@@ -73,11 +78,6 @@ func (s script) renumbered() script {
 			s.steps[i].client = 1 - s.steps[i].client
 		}
 	}
-	return s
-}
-
-func (s script) withoutCuts() script {
-	s.cuts = [2][]string{}
 	return s
 }
 
@@ -157,8 +157,12 @@ func (c *client) work() {
 }
 
 func (c *client) lockAndRead() {
+	began := c.world.Now()
 	c.TryAcquire()
 	if !c.Granted() {
+		// Without a cut, only a busy machine lets an attempt last for a master timeout, which is a tenth of the lease.
+		hasCuts, timedOut := len(c.reaches) < len(c.world.Masters()), c.world.Now()-began >= c.world.TTL/10
+		c.world.Require(hasCuts || !timedOut, "an attempt has timed out")
 		c.world.Require(c.rival.needsLease, "a client did not get a free lock")
 		c.refusals++
 		c.awaitReleases()

@@ -45,7 +45,7 @@ func TestMain(m *testing.M) {
 	flag.Set("rapid.shrinktime", "10m") // otherwise a busy machine would leave needless steps in a script
 	flag.Set("rapid.nofailfile", "true")
 	flag.Parse()
-	if *realScripts > 0 { // make properties first says which masters it has
+	if underMakeProperties() { // it first says which masters it has
 		if err := openServers(); err != nil {
 			fmt.Println(errors.Join(err, closeServers()))
 			os.Exit(2)
@@ -58,6 +58,9 @@ func TestMain(m *testing.M) {
 	}
 	os.Exit(status)
 }
+
+// underMakeProperties is false in go test, whose servers play only the three shrunk scripts.
+func underMakeProperties() bool { return *realScripts > 0 }
 
 func checks() int  { return flag.Lookup("rapid.checks").Value.(flag.Getter).Get().(int) }
 func seed() uint64 { return flag.Lookup("rapid.seed").Value.(flag.Getter).Get().(uint64) }
@@ -140,7 +143,7 @@ type servers struct {
 	about string
 }
 
-// play returns an error only if the harness itself has failed.
+// play returns an error only if the harness itself has failed, or these masters cannot have a fault.
 func (on *servers) play(s script, lock string, guard chaos.Guard) (run, error) {
 	r := run{script: s, lock: lock, guard: guard, where: on.about}
 	expected, scenario := r.inSimulation(), s.scenario()
@@ -159,6 +162,9 @@ func (on *servers) play(s script, lock string, guard chaos.Guard) (run, error) {
 			noteFailure(missed)
 			fmt.Fprintln(os.Stderr, "   ... playing a script again, with twice the lease:", missed.Err)
 		})
+	if errors.Is(result.Err, masters.ErrUnsupported) {
+		return r, fmt.Errorf("%s cannot play a script: %w", on.about, result.Err)
+	}
 	if noteFailure(result); broken != nil {
 		result = *broken
 		result.Verdict.Outcome, result.Err = chaos.Breaks, nil
