@@ -34,7 +34,7 @@ func (s Shop) Sell(ctx context.Context, item string, n int) error {
 			return ErrSoldOut
 		}
 		return items.Set(ctx, s.DB, item, l.Token(), stock-n)
-	}, redlock.WithMaxWait(5*time.Second)) // leave the work enough time before ctx ends
+	}, redlock.WithMaxWait(5*time.Second)) // bounds the wait for the lock; keep it well below ctx's deadline
 }
 
 // Checkout tries a sale up to three times, but only if the last try cannot have sold anything.
