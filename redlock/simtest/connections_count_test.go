@@ -82,3 +82,25 @@ func TestBusyCallersGetFurtherConnectionsButNoMoreThanTheyAre(t *testing.T) {
 		}
 	}
 }
+
+// In such a burst most calls wait, but the connection is idle for nearly all of the time.
+func TestRareBurstsKeepOneConnectionToANearMaster(t *testing.T) {
+	for _, masters := range []int{1, 5} {
+		for _, burst := range []int{2, 4, 8} {
+			n := mostConnections(t, masters, 2*ms, func(w *world, c *client) {
+				for range 40 {
+					time.Sleep(second / 4)
+					var requests sync.WaitGroup
+					for i := range burst {
+						requests.Go(func() { c.holdFor(w, fmt.Sprint(i), ms/2) })
+						time.Sleep(ms / 10)
+					}
+					requests.Wait()
+				}
+			})
+			if n != 1 {
+				t.Errorf("%d masters, bursts of %d: %d connections", masters, burst, n)
+			}
+		}
+	}
+}
