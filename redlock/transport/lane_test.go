@@ -20,6 +20,7 @@ type line struct {
 	fails   func() bool          // a batch, or the search for a connection
 
 	filled            bool // the pool
+	wanted            int  // connections, when the pool was last filled
 	flying, most      int  // batches
 	sent              Token
 	arrived, answered map[string]Token // the last request of each lock
@@ -37,7 +38,7 @@ func newLine(t *testing.T, masters int, roundTrip time.Duration) *line {
 
 func (l *line) Name() string                       { return "master" }
 func (l *line) connected() bool                    { return l.filled && !l.fails() }
-func (l *line) fillPool(_, _ int, _ time.Duration) { l.filled = true }
+func (l *line) fillPool(n, _ int, _ time.Duration) { l.filled, l.wanted = true, n }
 func (l *line) Serve(q Queue)                      { l.clock.AfterFunc(time.Microsecond, func() { l.carry(q) }) }
 
 func (l *line) carry(q Queue) {
@@ -119,6 +120,25 @@ func TestLanesKeepTheOrderOfEachLockAndAnswerEachRequest(t *testing.T) {
 	}
 	if overlapped < seeds/2 {
 		t.Errorf("only %d schedules had three batches in flight", overlapped)
+	}
+}
+
+func TestLanesOpenNoConnectionForACallThatMustWaitForItsLock(t *testing.T) {
+	const roundTrip = 30 * time.Millisecond
+	l := newLine(t, 1, roundTrip)
+	send := func(lock string) {
+		l.send(Request{Name: lock, Timeout: time.Second}, func() {})
+		l.clock.Advance(time.Millisecond)
+	}
+	for range minTrips {
+		send("a")
+		l.clock.Advance(roundTrip)
+	}
+	for _, lock := range []string{"a", "a", "a", "b"} {
+		send(lock)
+	}
+	if l.wanted != 1 {
+		t.Errorf("the queue wants %d more connections, but only the call for b can leave", l.wanted)
 	}
 }
 
