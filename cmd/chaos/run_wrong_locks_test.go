@@ -15,6 +15,7 @@ var wrongLocks = []lockCase{
 	{1, "no-nx", "take-turns", "only if that succeeded"},
 	{1, "seconds-as-ms", "take-turns", "last for the whole lease"},
 	{1, "no-release", "take-turns", "delete the key on every master"},
+	{1, "no-release no-expiry", "take-turns", "delete the key on every master"},
 	{3, "constant-value", "take-turns", "a random value"},
 	{1, "no-expiry", "lease-end", "expire after ttl_ms"},
 	{1, "ms-as-seconds", "lease-end", "EX and EXPIRE seconds"},

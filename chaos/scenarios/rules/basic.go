@@ -32,7 +32,9 @@ var takeTurns = chaos.Scenario{
 				one.TryAcquireFor(2 * s.TTL)
 			}
 			if !one.Inside() {
-				return true // the lock is still taken since the first try
+				stillTaken := slices.ContainsFunc(s.Masters(), s.HasKey) // since the first try
+				s.Require(stillTaken || !hasKey, "client 1 did not get the free lock")
+				return true
 			}
 			one.Leave()
 			two.TryAcquireFor(s.TTL / 2)
