@@ -53,8 +53,6 @@ func transactsOnlySuccessfulWork(d tokenTable) {
 
 	ending, end := context.WithCancel(later)
 	defer end()
-	if d.tokens.Transact(ending, d.db, addThen(func() error { end(); return nil })) == nil {
-		d.Error("a transaction whose lock has ended reports no error")
-	}
+	testenv.ErrorIs(d, d.tokens.Transact(ending, d.db, addThen(func() error { end(); return nil })), context.Canceled)
 	d.wantTable("open/12/0 open/20/0 open/30/0")
 }
