@@ -43,7 +43,7 @@ func (c *client) holdFor(w *world, lock string, d time.Duration) {
 func TestSparseTrafficKeepsOneConnectionToANearMaster(t *testing.T) {
 	const perSecond = 50
 	for _, masters := range []int{1, 5} {
-		for _, trip := range []time.Duration{ms / 5, ms, 3 * ms} {
+		for _, trip := range []time.Duration{ms / 5, ms, 3 * ms, 9 * ms / 2} {
 			n := mostConnections(t, masters, trip, func(w *world, c *client) {
 				var requests sync.WaitGroup
 				gaps := rand.New(rand.NewPCG(1, 0))

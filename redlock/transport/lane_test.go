@@ -3,6 +3,7 @@ package transport
 import (
 	"fmt"
 	"maps"
+	"math"
 	"math/rand/v2"
 	"slices"
 	"testing"
@@ -226,6 +227,13 @@ func TestPacerOverlapsOnLoopbackOnlyForTwoCalls(t *testing.T) {
 		if got := busyPacer(calls, 50*time.Microsecond).untilNext(calls-1, 0); got != want {
 			t.Errorf("with %d calls, the second batch waits for %v", calls, got)
 		}
+	}
+}
+
+func TestPacerLetsEachFurtherConnectionBeEarnedAnew(t *testing.T) {
+	p := pacer{distance: time.Millisecond, crowded: math.MaxUint64}
+	if first, second := p.connectionsFor(1, 0), p.connectionsFor(1, 0); first != 1 || second != 0 {
+		t.Errorf("got %d and then %d connections, want 1 and then none", first, second)
 	}
 }
 
