@@ -46,3 +46,39 @@ func TestCheckLetsAClientLeaveThatHasLostItsLock(t *testing.T) {
 		}
 	}
 }
+
+// refusingBackend has one client, which gets the lock. Each extension takes some time, and fails.
+type refusingBackend struct {
+	checkBackend
+	now, perExtension time.Duration
+}
+
+func (b *refusingBackend) Now() time.Duration                { return b.now }
+func (b *refusingBackend) Client(int) (BackendClient, error) { return b, nil }
+func (b *refusingBackend) Wait(time.Duration) error          { return nil }
+
+func (b *refusingBackend) Extend(Point) (*Grant, error) {
+	b.now += b.perExtension
+	return &Grant{Why: "refused"}, nil
+}
+
+func TestExtendBlamesOnlyAFailureThatNoTimeoutExplains(t *testing.T) {
+	for name, test := range map[string]struct {
+		ttl, perExtension time.Duration
+		blames            bool
+	}{
+		"two quick refusals":    {ttl: longLease, perExtension: time.Millisecond, blames: true},
+		"two slow refusals":     {ttl: longLease, perExtension: shortestTimeout / 2},
+		"a lease that is short": {ttl: longLease / 2, perExtension: time.Millisecond},
+	} {
+		b := &refusingBackend{checkBackend: checkBackend{until: time.Minute}, perExtension: test.perExtension}
+		s := NewScript(b, NewRecorder(b.Now, nil), Scenario{TTL: test.ttl}, Scheme{}, NoGuard)
+		s.extends = true
+		c := s.Client(1)
+		c.Acquire()
+		c.Extend()
+		if inconclusive := s.Err() != nil; s.over != test.blames || inconclusive == test.blames {
+			t.Errorf("%s: blamed %v, and the error is %v", name, s.over, s.Err())
+		}
+	}
+}
