@@ -205,6 +205,19 @@ func TestCheckLocksUsesThePrefixOfAHookWithEachKindOfClient(t *testing.T) {
 	}
 }
 
+func TestCheckFindsTheMarkerBehindAHookWithEachKindOfClient(t *testing.T) {
+	for kind, open := range goredis.Kinds {
+		t.Run(kind, func(t *testing.T) {
+			master := open(redis.Options{Addr: startServers(t, 1).addrs()[0]})
+			defer transport.Unwrap(master).Close()
+			master.AddHook(&prefixHook{seen: map[redis.Cmder]string{}})
+			client := newClient(t, list(master), redlock.WithStrict())
+			must(t, client.Initialize(bounded(t), redlock.Initialization{LongestTTL: redlock.MinTTL, First: true}))
+			must(t, second(client.Check(bounded(t))))
+		})
+	}
+}
+
 func TestCheckLocksUsesThePrefixOfAHookOnReplicas(t *testing.T) {
 	masterstest.Need(t, masters.Process)
 	pool := masters.NewPool(masters.Process, t.TempDir())
