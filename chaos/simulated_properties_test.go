@@ -91,7 +91,7 @@ func TestExclusionBreaksDespiteFencingAfterAWrongClockAndLostData(t *testing.T) 
 	losesUpdate := func(plan sim.Plan) bool { return play(plan).Verdict.LostUpdates > 0 }
 	mustFind(t, plans(oneRedis, fencing, wrongClockAndLostData), losesUpdate)
 	mustFind(t, plans(fiveMasters, fencing, smallOffsetAndLostData), losesUpdate)
-	fmt.Println("Fencing, with lost data and a wrong clock together: an update is lost in plans aimed at equal tokens.")
+	fmt.Println("Where fencing ends, with lost data and a wrong clock: an update is lost in plans aimed at equal tokens.")
 }
 
 // A version comes from the database, so no fault of a master can repeat it.
