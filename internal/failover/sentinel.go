@@ -66,6 +66,10 @@ func (s *sentinel) masterAddr(ctx context.Context) (string, error) {
 		return "", mistakeError("it does not know this master_name")
 	case isUnknownCommand(err):
 		return "", mistakeError("it is not a Sentinel, but a URL with master_name must have the addresses of Sentinels")
+	case redis.HasErrorPrefix(err, "NOAUTH"):
+		return "", fmt.Errorf("this Sentinel asks for a password, and the client has none for it (%w)", err)
+	case redis.HasErrorPrefix(err, "WRONGPASS"):
+		return "", fmt.Errorf("this Sentinel lacks the client's user, or has another password for it (%w)", err)
 	case redis.HasErrorPrefix(err, "NOPERM"):
 		return "", fmt.Errorf(`this Sentinel needs "ACL SETUSER <user> '+sentinel|get-master-addr-by-name'" (%w)`, err)
 	case err != nil:
