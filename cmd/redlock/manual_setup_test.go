@@ -107,9 +107,9 @@ func followAdviceOnPersistence(t *testing.T, text string) {
 	execute(env, "run", "--key=report", longTTL, "true").want(t, 0)
 }
 
-func TestSentinelGroupOfThePageGrantsLocksAfterItsMasterHasDied(t *testing.T) {
-	t.Parallel()
-	master := newPageServer(t)
+// startReplicatedMaster starts the master and the replicas of one-redis.md. It also returns the page's file for their Sentinels.
+func startReplicatedMaster(t *testing.T) (master *pageServer, sentinelConfig string) {
+	master = newPageServer(t)
 	onThisMachine := strings.NewReplacer("10.0.0.1 6379", strings.Replace(master.addr, ":", " ", 1)).Replace
 	ofReplica := fileOfPage(t, "masters.md", "bind") + onThisMachine(fileOfPage(t, "one-redis.md", "masterauth"))
 	ofMaster, _, _ := strings.Cut(ofReplica, "replicaof")
@@ -118,13 +118,18 @@ func TestSentinelGroupOfThePageGrantsLocksAfterItsMasterHasDied(t *testing.T) {
 		newPageServer(t).start(ofReplica, "--repl-diskless-sync-delay", "0")
 	}
 	eventually(t, "the replicas follow", func() bool { return strings.Count(master.do("INFO replication"), "state=online") == 2 })
+	return master, onThisMachine(fileOfPage(t, "one-redis.md", "port"))
+}
 
+func TestSentinelGroupOfThePageGrantsLocksAfterItsMasterHasDied(t *testing.T) {
+	t.Parallel()
+	master, sentinelConfig := startReplicatedMaster(t)
 	url := adviceOf(t, "docs/operate/one-redis.md", `REDLOCK_MASTERS='(.*?)' redlock doctor`)
 	password := filepath.Join(t.TempDir(), "password")
 	must(t, os.WriteFile(password, []byte("PASSWORD\n"), 0o600))
 	for _, name := range []string{"s1", "s2", "s3"} {
 		s := newPageServer(t)
-		s.start(onThisMachine(fileOfPage(t, "one-redis.md", "port")), "--sentinel")
+		s.start(sentinelConfig, "--sentinel")
 		url = strings.Replace(url, name+":26379", s.addr, 1)
 		for login, refusal := range map[string]string{"": "NOAUTH", "locks:PASSWORD@": "NOPERM"} {
 			o, err := redis.ParseURL("redis://" + login + s.addr)

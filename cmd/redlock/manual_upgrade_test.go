@@ -1,0 +1,226 @@
+//go:build unix && long
+
+package main
+
+import (
+	"context"
+	"crypto/rand"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/quorumlock/quorumlock/chaos/live/masters/masterstest"
+	"github.com/quorumlock/quorumlock/internal/testenv"
+	"github.com/quorumlock/quorumlock/redlock"
+)
+
+// These tests add authentication to three running Sentinels, with the steps of upgrading.md.
+
+func TestSentinelUpgradeKeepsLockingAvailable(t *testing.T) {
+	t.Parallel()
+	g := startOpenGroup(t)
+	eventually(t, "the Sentinels know the whole group", g.isHealthy)
+	running := g.connect()
+	for _, step := range upgradeSteps(t) {
+		if step.credentials != "" {
+			g.apply(step)
+			must(t, running.Close())
+			running = g.connect()
+			g.wantLocks(running)
+			continue
+		}
+		for _, s := range g.sentinels {
+			s.enter(step.commands)
+			g.wantLocks(running)
+			s.restartSentinel("")
+			g.wantLocks(running)
+			g.awaitPings()
+		}
+	}
+	for _, s := range g.sentinels {
+		testenv.ErrorContains(t, s.anonymous().Do(bounded(t), "SENTINEL", "FAILOVER", "mymaster").Err(), "NOAUTH")
+	}
+	eventually(t, "doctor accepts the group", g.isHealthy)
+
+	must(t, g.master.process.Kill(bounded(t)))
+	g.wantLocks(running)
+}
+
+func TestSentinelUpgradeStopsLockingInAnyOtherOrder(t *testing.T) {
+	t.Parallel()
+	steps := upgradeSteps(t)
+	// Each of the five other orders begins in one of these ways.
+	for name, c := range map[string]struct {
+		steps   []upgradeStep
+		refusal string
+	}{
+		"clients first":  {steps[1:2], "WRONGPASS"},
+		"password first": {steps[2:], "NOAUTH"},
+		"clients last":   {[]upgradeStep{steps[0], steps[2]}, "NOAUTH"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			g := startOpenGroup(t)
+			g.run(g.sentinels...).want(t, 0)
+			g.apply(c.steps...)
+			g.run(g.sentinels...).want(t, exitNoQuorum, c.refusal)
+		})
+	}
+}
+
+func TestSentinelUpgradeLosesTheQuorumWithoutSentinelPass(t *testing.T) {
+	t.Parallel()
+	g := startOpenGroup(t)
+	eventually(t, "the Sentinels know the whole group", g.isHealthy)
+	for _, step := range upgradeSteps(t) {
+		step.commands = slices.DeleteFunc(step.commands, func(c string) bool { return strings.Contains(c, "sentinel-pass") })
+		g.apply(step)
+	}
+	s := g.sentinels[0]
+	s.restartSentinel("")
+	eventually(t, "the other Sentinels refuse the restarted one", func() bool {
+		return redis.HasErrorPrefix(s.admin.Do(bounded(t), "SENTINEL", "CKQUORUM", "mymaster").Err(), "NOQUORUM")
+	})
+}
+
+func TestSentinelUpgradeByRequirepassLeavesTheSentinelOpen(t *testing.T) {
+	t.Parallel()
+	adviceOf(t, "docs/operate/one-redis.md", "(overrides `requirepass`)")
+	s := startOpenGroup(t).sentinels[0]
+	s.restartSentinel("requirepass ADMIN_PASSWORD\n")
+	s.enter([]string{"SENTINEL FLUSHCONFIG"})
+}
+
+// An upgradeStep has either commands for each Sentinel, or credentials for the clients' URL.
+type upgradeStep struct {
+	commands    []string
+	credentials string
+}
+
+// upgradeSteps returns the numbered steps in the order of the page.
+func upgradeSteps(t *testing.T) (steps []upgradeStep) {
+	_, section, _ := strings.Cut(readPage(t, "docs/operate/upgrading.md"), "### From 0.10 ")
+	section, _, _ = strings.Cut(section, "\n#")
+	for _, text := range regexp.MustCompile(`\n +\d\. `).Split(section, -1)[1:] {
+		steps = append(steps, upgradeStep{
+			commands:    regexp.MustCompile(`(?m)^ {9}.+`).FindAllString(text, -1),
+			credentials: regexp.MustCompile(`\w+:\w+@`).FindString(text),
+		})
+	}
+	if len(steps) != 3 {
+		t.Fatalf("want three steps in upgrading.md, got %q", steps)
+	}
+	return steps
+}
+
+// A pageGroup is the Sentinel group of one-redis.md.
+type pageGroup struct {
+	t           *testing.T
+	master      *pageServer
+	sentinels   []*pageServer
+	credentials string // for the Sentinels, in the URL of new clients
+}
+
+// startOpenGroup starts a group whose Sentinels require no authentication.
+func startOpenGroup(t *testing.T) *pageGroup {
+	master, config := startReplicatedMaster(t)
+	config = regexp.MustCompile(`(?m)^ +(requirepass|user) .*`).ReplaceAllString(config, "")
+	config += "sentinel failover-timeout mymaster 10000\n" // by default, a split vote delays the failover by six minutes
+	g := &pageGroup{t: t, master: master}
+	for range 3 {
+		s := newPageServer(t)
+		s.start(config, "--sentinel")
+		g.sentinels = append(g.sentinels, s)
+	}
+	return g
+}
+
+func (g *pageGroup) apply(steps ...upgradeStep) {
+	for _, step := range steps {
+		if step.credentials != "" {
+			g.credentials = step.credentials
+		}
+		for _, s := range g.sentinels {
+			s.enter(step.commands)
+		}
+	}
+}
+
+func (g *pageGroup) url(sentinels []*pageServer) string {
+	url := "redis://" + g.credentials + sentinels[0].addr + "?master_name=mymaster&username=locks&password=PASSWORD"
+	for _, s := range sentinels[1:] {
+		url += "&addr=" + s.addr
+	}
+	return withLongDial(url)
+}
+
+func (g *pageGroup) connect() *redlock.Client {
+	locks, err := redlock.Connect(bounded(g.t), []string{g.url(g.sentinels)}, withLongTimeout(time.Minute)...)
+	must(g.t, err)
+	g.t.Cleanup(func() { locks.Close() })
+	return locks
+}
+
+// run takes a lock with a new client that knows only these Sentinels. Each call has its own lock, because a failover can lose a release.
+func (g *pageGroup) run(sentinels ...*pageServer) result {
+	return execute(envWith(g.url(sentinels)), "run", "--key", rand.Text(), "--wait=100s", longTTL, "true")
+}
+
+// wantLocks checks that a running client gets a lock, and also a new client of each Sentinel. A client that knows all Sentinels
+// would hide that one of them refuses it.
+func (g *pageGroup) wantLocks(running *redlock.Client) {
+	g.t.Helper()
+	must(g.t, running.Do(bounded(g.t), rand.Text(), func(context.Context, *redlock.Lock) error { return nil }))
+	for _, s := range g.sentinels {
+		g.run(s).want(g.t, 0)
+	}
+}
+
+func (g *pageGroup) isHealthy() bool {
+	got := execute(envWith(g.url(g.sentinels)), doctor...)
+	return strings.Count(got.stdout, "up: 3 of 3, needed: 2; replicas that could take over: 2") == 3
+}
+
+// awaitPings waits until both other Sentinels have accepted a new PING from each Sentinel.
+func (g *pageGroup) awaitPings() {
+	began := time.Now()
+	for _, s := range g.sentinels {
+		eventually(g.t, "the Sentinels authenticate to each other", func() bool {
+			elapsed := time.Since(began)
+			peers := redis.NewMapStringStringSliceCmd(g.t.Context(), "SENTINEL", "SENTINELS", "mymaster")
+			must(g.t, s.admin.Process(bounded(g.t), peers))
+			return len(peers.Val()) == 2 && !slices.ContainsFunc(peers.Val(), func(peer map[string]string) bool {
+				age, err := time.ParseDuration(peer["last-ok-ping-reply"] + "ms")
+				must(g.t, err)
+				return age+time.Millisecond > elapsed // the age is rounded
+			})
+		})
+	}
+}
+
+// anonymous returns a client with one connection and no credentials, like the prompt of redis-cli.
+func (s *pageServer) anonymous() *redis.Client {
+	client := redis.NewClient(&redis.Options{Addr: s.addr, PoolSize: 1, ReadTimeout: -1})
+	s.t.Cleanup(func() { client.Close() })
+	return client
+}
+
+func (s *pageServer) enter(commands []string) {
+	prompt := s.anonymous()
+	for _, command := range commands {
+		masterstest.Do(s.t, prompt, masterstest.Words(command)...)
+	}
+}
+
+// restartSentinel restarts a Sentinel with the file that it has saved, followed by these lines.
+func (s *pageServer) restartSentinel(lines string) {
+	s.stop()
+	saved, err := os.ReadFile(filepath.Join(s.folder, "server.conf"))
+	must(s.t, err)
+	s.start(string(saved)+lines, "--sentinel")
+}
