@@ -5,7 +5,7 @@
 //
 //	commit       where the mixed fleet gets the release's client, and internal/suites/api its API
 //	program.go   a program that uses what the release documented
-//	sql.go       the same with a database; only 0.3 has one
+//	sql.go       the same with a database; only some releases have one
 //	commands.sh  the same for the commands and their exit statuses; $SENTINEL knows the first master as main
 //	flags.txt    each command with all its flags
 //	targets.txt  the targets of make

@@ -30,14 +30,20 @@ func TestProgramsRunOnTheirKeys(t *testing.T) {
 	})
 }
 
-// The root module has no SQL driver, so the program is built in the module that has them.
-func TestSQLProgramKeepsItsRowLocked(t *testing.T) {
+// The root module has no SQL driver, so the programs are built in the module that has them.
+func TestSQLProgramsKeepTheirTransactionsGuarded(t *testing.T) {
 	tags := "-tags=" + os.Getenv("QUORUMLOCK_TAGS") // see .ci/run
 	if _, err := os.Stat("/usr/include/sqlite3.h"); err == nil {
 		tags += ",libsqlite3" // otherwise the driver compiles its own SQLite
 	}
-	bin := build(t, filepath.Join(root, "internal/suites/sql"), tags, glob(t, "testdata/0.3/sql.go")[0])
-	run(t, bin, "./sql")
+	masterstest.Need(t, masters.Process)
+	for _, source := range glob(t, "testdata/*/sql.go") {
+		t.Run(filepath.Base(filepath.Dir(source)), func(t *testing.T) {
+			bin := build(t, filepath.Join(root, "internal/suites/sql"), tags, source)
+			startMasters(t, masters.NoPersistence)
+			run(t, bin, "./sql")
+		})
+	}
 }
 
 func TestCommandsKeepTheirFlagsAndExitStatuses(t *testing.T) {
