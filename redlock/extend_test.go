@@ -14,6 +14,7 @@ import (
 
 	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/internal/fake"
+	"github.com/quorumlock/quorumlock/internal/testenv"
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
@@ -171,10 +172,18 @@ func TestAutoExtendKeepsTheLockUntilItsLimit(t *testing.T) {
 			}
 		}
 		mustBe(t, context.Cause(l.Context()), redlock.ErrExpired)
+		testenv.ErrorContains(t, l.Err(), "it reached the limit of WithAutoExtend, "+limit.String())
 		if passed := m.clock.Now().Boot; passed < limit-time.Second || passed > limit+100*time.Millisecond {
 			t.Errorf("limit %v: it ended after %v", limit, passed)
 		}
 	}
+}
+
+func TestAutoExtendDoesNotBlameItsLimitForAnEarlierExpiry(t *testing.T) {
+	m, l := lockInMemory(t, redlock.WithAutoExtend(time.Minute))
+	m.clock.Advance(20 * time.Second)
+	m.clock.StepWall(time.Hour) // like a long pause
+	testenv.ErrorContains(t, l.Err(), "it was not extended for")
 }
 
 func TestAutoExtendRetriesUntilTheLeaseEnds(t *testing.T) {

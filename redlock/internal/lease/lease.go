@@ -25,6 +25,10 @@ type Terms struct {
 	// faster than its own.
 	DriftFactor float64
 
+	// AutoExtendLimit is the limit of WithAutoExtend, or 0 without that option. The lease uses it only
+	// to explain its expiry.
+	AutoExtendLimit time.Duration
+
 	// Lost is called once if the lease ends in any other way than by a release. It may be nil.
 	Lost func(name string, reason error)
 }
@@ -46,6 +50,9 @@ type Lease struct {
 	// of the masters keeps the key for at least ttl after start.
 	start clock.Reading
 	ttl   time.Duration
+
+	// age is the time from the first request for the lock to start.
+	age time.Duration
 
 	// ended is nil until the lease ends. Then it is ErrExpired, ErrLost or ErrReleased for good.
 	ended error
@@ -136,6 +143,7 @@ func (l *Lease) Prolong(start clock.Reading, ttl time.Duration) bool {
 	// The new end is not the later one if the replies to a later extension have arrived first.
 	if l.Terms.Validity(ttl)+start.Since(l.start) > l.Terms.Validity(l.ttl) {
 		old := l.endsAtLocked()
+		l.age += start.Since(l.start)
 		l.start, l.ttl = start, ttl
 		// After a step of the wall clock, the new end may be earlier on one of the two clocks.
 		if old.Since(l.endsAtLocked()) > 0 {
@@ -202,10 +210,19 @@ func (l *Lease) explain() error {
 		e.Kind = ErrRevoked
 	case l.extendError != nil:
 		e.Detail = fmt.Sprintf(": last extension: %v", l.extendError)
+	case l.ended == ErrExpired && l.reachesLimit():
+		e.Detail = fmt.Sprintf(": it reached the limit of WithAutoExtend, %v", l.Terms.AutoExtendLimit)
 	case l.ended == ErrExpired:
 		e.Detail = fmt.Sprintf(": it was not extended for %v", l.Terms.Validity(l.ttl))
 	}
 	return e
+}
+
+// reachesLimit reports whether the lease lasts as long as WithAutoExtend allows. The caller holds mu.
+func (l *Lease) reachesLimit() bool {
+	const rounding = time.Millisecond // a TTL is rounded down to whole milliseconds
+	limit := l.Terms.AutoExtendLimit
+	return limit > 0 && l.age+l.ttl >= limit-rounding
 }
 
 // Attach makes a context end with the lease.
