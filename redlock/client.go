@@ -180,7 +180,7 @@ func NewOver(masters []transport.Master, opts ...Option) (*Client, error) {
 }
 
 // Acquire waits for the lock until it is granted or ctx ends. Callers of one client are served in
-// order of arrival.
+// order of arrival. The name is a Redis key, so store nothing else under it.
 //
 // If ctx ends, the error matches ctx's error and the reason for the wait: ErrHeld, ErrNoQuorum or
 // ErrExpired. If ctx never ends, Acquire may wait forever. It does not wait if only an operator can
@@ -205,14 +205,20 @@ func (c *Client) TryAcquire(ctx context.Context, name string, opts ...Option) (*
 }
 
 // Do acquires the lock as Acquire does, runs f, and releases the lock when f returns or panics. The
-// context of f ends when the lock ends, or when ctx does.
+// context of f ends when the lock ends, or when ctx does. The name is a Redis key, so store nothing
+// else under it.
 //
 // If Do does not get the lock, its error matches [ErrNotRun] and the error of Acquire. Only then is
 // it always safe to call Do again.
 //
-// Otherwise Do returns the error of f. If the lock was lost before f returned, the error also
-// matches ErrExpired or ErrLost, because the lock did not protect the end of f's work. If f has
-// returned nil all the same, the error also matches [ErrFinishedLate].
+// Otherwise Do returns the error of f. If the client has noticed by then that the lock is lost, the
+// error also matches ErrExpired or ErrLost, because the lock did not protect the end of f's work. If
+// f has returned nil all the same, the error also matches [ErrFinishedLate]. None of these errors
+// means that the work was undone.
+//
+// The client always notices that its own lease has expired, but it learns of keys that the masters
+// have lost only from its next request. A loss that only the release discovers goes to
+// [Trace].Released, and so to the log of [LogTrace], and Do can return nil.
 //
 // If f calls another Do and returns its error, the outer error does not match ErrNotRun. So a
 // caller that retries after ErrNotRun does not run f twice.

@@ -118,6 +118,17 @@ func TestDoReturnsNoErrorOfTheRelease(t *testing.T) {
 	}))
 }
 
+func TestDoOnlyTracesALossThatTheReleaseDiscovers(t *testing.T) {
+	var released error
+	trace := &redlock.Trace{Released: func(_ string, _ time.Duration, err error) { released = err }}
+	m, client := clientInMemory(t, redlock.WithTrace(trace))
+	must(t, client.Do(t.Context(), "lock", func(context.Context, *redlock.Lock) error {
+		m.put("lock", "another holder", 0, 1, 2, 3, 4)
+		return nil
+	}))
+	mustBe(t, released, redlock.ErrLost)
+}
+
 func TestDoReturnsBeforeABackgroundReleaseIsConfirmed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := newMemoryMasters(5)
