@@ -100,15 +100,15 @@ func ExampleClient_Do() {
 	locks := redlocktest.New(exampleT{}) // in a service: redlock.Connect(ctx, urls)
 	defer locks.Close()
 
-	err := locks.Do(context.Background(), "invoice:4711", func(ctx context.Context, l *redlock.Lock) error {
+	err := locks.Do(context.Background(), "lock:invoice:4711", func(ctx context.Context, l *redlock.Lock) error {
 		// Stop when ctx ends, and send l.Token() with each read and write.
-		fmt.Println("held during the work:", locks.Held("invoice:4711"))
+		fmt.Println("held during the work:", locks.Held("lock:invoice:4711"))
 		return nil
 	}, redlock.WithMaxWait(5*time.Second)) // shorter than any deadline minus the work
 	if err != nil {
 		log.Fatal(err)
 	}
-	fmt.Println("held afterwards:", locks.Held("invoice:4711"))
+	fmt.Println("held afterwards:", locks.Held("lock:invoice:4711"))
 	// Output:
 	// held during the work: true
 	// held afterwards: false
@@ -120,16 +120,16 @@ func ExampleClient_Acquire() {
 	locks := redlocktest.New(exampleT{}) // in a service: redlock.Connect(ctx, urls)
 	defer locks.Close()
 
-	first, err := locks.Acquire(ctx, "invoice:4711")
+	first, err := locks.Acquire(ctx, "lock:invoice:4711")
 	if err != nil {
 		log.Fatal(err)
 	}
 	defer first.Release(ctx)
 
-	locks.Expire("invoice:4711") // as after a long pause
+	locks.Expire("lock:invoice:4711") // as after a long pause
 	fmt.Println("expired:", errors.Is(context.Cause(first.Context()), redlock.ErrExpired))
 
-	second, err := locks.Acquire(ctx, "invoice:4711")
+	second, err := locks.Acquire(ctx, "lock:invoice:4711")
 	if err != nil {
 		log.Fatal(err)
 	}
@@ -172,7 +172,7 @@ func ExampleClient_AcquireAll() {
 	locks := redlocktest.New(exampleT{}) // in a service: redlock.Connect(ctx, urls)
 	defer locks.Close()
 
-	accounts, err := locks.AcquireAll(ctx, []string{"account:1138", "account:17"},
+	accounts, err := locks.AcquireAll(ctx, []string{"lock:account:1138", "lock:account:17"},
 		redlock.WithMaxWait(5*time.Second), redlock.WithAutoExtend(time.Minute))
 	if err != nil {
 		log.Fatal(err) // none of them is held
@@ -182,8 +182,8 @@ func ExampleClient_AcquireAll() {
 	work, cancel := accounts.Bind(ctx) // ends with the caller, or with one of the locks
 	defer cancel()
 
-	// Guard each account with the token of its own lock: accounts.Lock("account:17").Token().
-	fmt.Println(locks.Held("account:1138"), locks.Held("account:17"), work.Err())
+	// Guard each account with the token of its own lock: accounts.Lock("lock:account:17").Token().
+	fmt.Println(locks.Held("lock:account:1138"), locks.Held("lock:account:17"), work.Err())
 	// Output: true true <nil>
 }
 

@@ -35,6 +35,11 @@ import (
 //
 // A leader that is paused for longer than its lease cannot know that it has a successor. Send the
 // token with each operation, as "What is not guaranteed" in the package documentation explains.
+//
+// With a fence.Table, all transactions under the context of f run one at a time, because each locks
+// the leader's row. [The guide] shows how to run workers in parallel.
+//
+// [The guide]: https://github.com/quorumlock/quorumlock/blob/main/docs/guide/go.md#workers-of-a-leader
 func (c *Client) Lead(ctx context.Context, name string, f func(ctx context.Context, l *Lock) error, opts ...Option) error {
 	name = strings.Clone(name) // the trace may keep it
 	opts = append([]Option{WithAutoExtend(NoLimit), WithMaxWait(clock.Forever), outlastFaults, ignoreAge}, opts...)

@@ -25,7 +25,7 @@ var items = fence.SQL{Table: "item", Key: "name", Mark: "token", Columns: []stri
 
 // Sell takes n pieces of an item from the stock.
 func (s Shop) Sell(ctx context.Context, item string, n int) error {
-	return s.Locks.Do(ctx, "item:"+item, func(ctx context.Context, l *redlock.Lock) error {
+	return s.Locks.Do(ctx, "lock:item:"+item, func(ctx context.Context, l *redlock.Lock) error {
 		var stock int
 		if err := items.Get(ctx, s.DB, item, l.Token(), &stock); err != nil {
 			return err

@@ -29,7 +29,7 @@ func TestSellLosesNoUpdate(t *testing.T) {
 
 // sellWithoutGuard holds the lock as Sell does, and passes every test in which no lease ends at the wrong moment.
 func (s Shop) sellWithoutGuard(ctx context.Context, item string, n int) error {
-	return s.Locks.Do(ctx, "item:"+item, func(ctx context.Context, _ *redlock.Lock) error {
+	return s.Locks.Do(ctx, "lock:item:"+item, func(ctx context.Context, _ *redlock.Lock) error {
 		var stock int
 		if err := s.DB.QueryRowContext(ctx, `SELECT stock FROM item WHERE name = $1`, item).Scan(&stock); err != nil {
 			return err

@@ -32,6 +32,9 @@ type Elector struct {
 
 // StartElector returns an elector that takes part in the election until [Elector.Close], or until ctx ends. If the process of the leader dies,
 // another one follows within the TTL. The elector reports a fault of the masters as [redlock.Client.Lead] does, and outlasts it.
+//
+// A paused leader's jobs can continue beside those of the next leader. So guard their transactions inside [redlock.Client.Do], and pass
+// [redlock.WithAutoExtend] if they can outlast the TTL.
 func StartElector(ctx context.Context, locks *redlock.Client, name string, opts ...redlock.Option) *Elector {
 	e := &Elector{done: make(chan struct{})}
 	e.ctx, e.stop = context.WithCancel(ctx)

@@ -2,7 +2,7 @@
 //
 //	locks := redlocktest.New(t)
 //	service := NewService(locks.Client)
-//	locks.Steal("invoice:4711") // another process has this lock now
+//	locks.Steal("lock:invoice:4711") // another process has this lock now
 //
 // Each method takes effect before it returns, so a test does not need to sleep. Leases also end by themselves: in real time, or in the
 // time of a [testing/synctest] bubble if New is called inside it. In a bubble, call synctest.Wait after Expire, to wait until the next

@@ -23,7 +23,7 @@ type recipeCall func(ctx context.Context, p *redlocktest.Process, db *sql.DB, n 
 // underLock returns a call that does the work under one lock.
 func underLock(work func(ctx context.Context, db *sql.DB, l *redlock.Lock, n int) error, opts ...redlock.Option) recipeCall {
 	return func(ctx context.Context, p *redlocktest.Process, db *sql.DB, n int) error {
-		return p.Client.Do(ctx, "item:mug", func(ctx context.Context, l *redlock.Lock) error { return work(ctx, db, l, n) }, opts...)
+		return p.Client.Do(ctx, "lock:item:mug", func(ctx context.Context, l *redlock.Lock) error { return work(ctx, db, l, n) }, opts...)
 	}
 }
 
@@ -61,7 +61,7 @@ var recipes = []struct {
 		if n == 2 {
 			return firstExample(ctx, p.Client, db)
 		}
-		return p.Client.Do(ctx, "item:mug", func(ctx context.Context, l *redlock.Lock) error {
+		return p.Client.Do(ctx, "lock:item:mug", func(ctx context.Context, l *redlock.Lock) error {
 			stock, err := readInSnapshot(ctx, db, l.Token())
 			p.Observe(stock)
 			return err
@@ -178,7 +178,7 @@ func TestRecipeForMySQLPassesExplore(t *testing.T) {
 	sell := func(n int) func(context.Context, *redlocktest.Process) error {
 		return func(ctx context.Context, p *redlocktest.Process) error {
 			items, db := fence.MySQL(items), p.OpenDB("mysql", dsn)
-			return p.Client.Do(ctx, "item:mug", func(ctx context.Context, l *redlock.Lock) error {
+			return p.Client.Do(ctx, "lock:item:mug", func(ctx context.Context, l *redlock.Lock) error {
 				var stock int
 				if err := items.Get(ctx, db, "mug", l.Token(), &stock); err != nil {
 					return err

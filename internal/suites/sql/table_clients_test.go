@@ -142,8 +142,8 @@ func TestTableGuardsTheTransactionsOfEachLibrary(t *testing.T) {
 	defer engine.Close()
 	locks := redlocktest.New(t, redlock.WithTTL(time.Hour))
 	acquire := func() context.Context {
-		locks.Expire("item:mug")
-		l, err := locks.Acquire(t.Context(), "item:mug")
+		locks.Expire("lock:item:mug")
+		l, err := locks.Acquire(t.Context(), "lock:item:mug")
 		must(t, err)
 		return context.WithoutCancel(l.Context())
 	}
@@ -185,6 +185,6 @@ func TestTableGuardsTheTransactionsOfEachLibrary(t *testing.T) {
 		rows := fence.SQL{Table: "lock_tokens", Key: "name", Mark: "token", Columns: []string{"name"}}
 		ctx := acquire()
 		must(t, sellWithPgx(ctx, pool))
-		testenv.ErrorIs(t, rows.Get(ctx, db, "item:mug", 1, new(string)), fence.ErrStale)
+		testenv.ErrorIs(t, rows.Get(ctx, db, "lock:item:mug", 1, new(string)), fence.ErrStale)
 	})
 }

@@ -70,12 +70,12 @@ func guardsBackgroundWork(d tokenTable) {
 	// The guard cannot know that the work does not rely on the released lock. Both remedies of its error work.
 	err := sell(afterMug, "box")
 	testenv.ErrorIs(d, err, fence.ErrStale)
-	for _, part := range []string{`lock "item:mug", which was released`, "context.Background()", "Guard(ctx, tx, name1, name2)"} {
+	for _, part := range []string{`lock "lock:item:mug", which was released`, "context.Background()", "Guard(ctx, tx, name1, name2)"} {
 		testenv.ErrorContains(d, err, part)
 	}
 	must(d, sell(context.Background(), "box"))
-	box, _ := d.holder(afterMug, "item:box")
-	must(d, tokens.Guard(box, d.begin(false), "item:box"))
+	box, _ := d.holder(afterMug, "lock:item:box")
+	must(d, tokens.Guard(box, d.begin(false), "lock:item:box"))
 }
 
 func guardsLocksSideBySide(d tokenTable) {
@@ -100,7 +100,7 @@ func guardsLocksSideBySide(d tokenTable) {
 func guardsBehindRequire(d tokenTable) {
 	handler := fence.Require(http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
 		token, _ := fence.TokenFrom(req.Context())
-		if err := d.guardAndCommit(fence.WithLock(req.Context(), "item:mug", 0, token)); err != nil {
+		if err := d.guardAndCommit(fence.WithLock(req.Context(), "lock:item:mug", 0, token)); err != nil {
 			fence.Error(w, err)
 		}
 	}))
@@ -110,8 +110,8 @@ func guardsBehindRequire(d tokenTable) {
 		handler.ServeHTTP(w, req)
 		return w.Result()
 	}
-	earlier, earlierToken := d.holder(d.ctx, "item:mug")
-	_, laterToken := d.holder(d.ctx, "item:mug")
+	earlier, earlierToken := d.holder(d.ctx, "lock:item:mug")
+	_, laterToken := d.holder(d.ctx, "lock:item:mug")
 	if resp := put(laterToken); resp.StatusCode != http.StatusOK {
 		d.Errorf("the later holder gets %s", resp.Status)
 	}

@@ -64,9 +64,9 @@ func withItem(ctx context.Context, locks *redlock.Client, db *sql.DB, item strin
 	if deadline, ok := ctx.Deadline(); ok {
 		wait = max(time.Until(deadline)/2, 0) // the other half is for the work
 	}
-	return locks.Do(ctx, "item:"+item, func(ctx context.Context, _ *redlock.Lock) error {
+	return locks.Do(ctx, "lock:item:"+item, func(ctx context.Context, _ *redlock.Lock) error {
 		return tokens.Transact(ctx, db, func(tx *sql.Tx) error {
-			return work(ctx, tx) // does not run if a later holder has been here
+			return work(ctx, tx) // does not run if a later holder has committed
 		})
 	}, redlock.WithMaxWait(wait))
 }

@@ -48,7 +48,7 @@ func main() {
 
 	var holders []context.Context
 	for range 2 {
-		fmt.Println("sale:", locks.Do(ctx, "item:mug", func(ctx context.Context, _ *redlock.Lock) error {
+		fmt.Println("sale:", locks.Do(ctx, "lock:item:mug", func(ctx context.Context, _ *redlock.Lock) error {
 			holders = append(holders, context.WithoutCancel(ctx))
 			return sell(ctx, client, id)
 		}))

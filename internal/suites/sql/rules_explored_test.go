@@ -1,0 +1,206 @@
+package sql_test
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/quorumlock/quorumlock/redlock"
+	"github.com/quorumlock/quorumlock/redlock/fence"
+)
+
+// This file has the forms of rules_test.go for which Explore chooses the timing.
+
+func (s service) add(ctx context.Context, tx *sql.Tx) error { return s.addPlain(ctx, tx, 0) }
+
+// order returns a name that the other service does not use.
+func (s service) order() string { return fmt.Sprint("order:", s.n) }
+
+// locked returns a call that runs under the lock of the stock.
+func locked(call serviceCall) serviceCall {
+	return func(s service, ctx context.Context) error {
+		return s.locks.Do(ctx, "lock:item:mug", func(ctx context.Context, _ *redlock.Lock) error { return call(s, ctx) })
+	}
+}
+
+func (s service) addInWithItem(ctx context.Context) error {
+	return withItem(ctx, s.locks, s.db, "mug", s.add)
+}
+
+// addInWithItems names the items in a different order in each service.
+func (s service) addInWithItems(ctx context.Context) error {
+	items := []string{"cup", "mug"}
+	if s.n == 1 {
+		slices.Reverse(items)
+	}
+	return withItems(ctx, s.locks, s.db, items, s.add)
+}
+
+func (s service) addUnderOwnLock(ctx context.Context) error {
+	return withItem(ctx, s.locks, s.db, s.order(), s.add)
+}
+
+func (s service) lockInsideTransaction(ctx context.Context) error {
+	return withItem(ctx, s.locks, s.db, s.order(), func(ctx context.Context, tx *sql.Tx) error {
+		return s.locks.Do(ctx, "lock:item:mug", func(ctx context.Context, _ *redlock.Lock) error { return s.add(ctx, tx) })
+	})
+}
+
+func (s service) lockAroundTransaction(ctx context.Context) error {
+	return s.locks.Do(ctx, s.order(), func(ctx context.Context, _ *redlock.Lock) error { return s.addInWithItem(ctx) })
+}
+
+// bindLocks returns a call that acquires two locks, and binds its context to the first n.
+func bindLocks(n int) serviceCall {
+	return func(s service, ctx context.Context) error {
+		bound := ctx
+		for i, name := range []string{s.order(), "lock:item:mug"} {
+			l, err := s.locks.Acquire(ctx, name)
+			if err != nil {
+				return err
+			}
+			defer l.Release(context.WithoutCancel(ctx))
+			if i < n {
+				var cancel context.CancelFunc
+				bound, cancel = l.Bind(bound)
+				defer cancel()
+			}
+		}
+		return s.tokens.Transact(bound, s.db, func(tx *sql.Tx) error { return s.add(bound, tx) })
+	}
+}
+
+// The guard locks its row only for its own transaction, so a statement on the pool can arrive after that.
+func (s service) writeThroughDB(ctx context.Context) error {
+	return withItem(ctx, s.locks, s.db, "mug", func(ctx context.Context, tx *sql.Tx) error {
+		n, err := s.read(ctx, tx)
+		if err != nil {
+			return err
+		}
+		return s.write(ctx, s.db, n+s.n)
+	})
+}
+
+// addTo writes the new stock in a guarded transaction of its own.
+func (s service) addTo(ctx context.Context, n int) error {
+	return s.tokens.Transact(ctx, s.db, func(tx *sql.Tx) error { return s.write(ctx, tx, n+s.n) })
+}
+
+func (s service) readBeforeTransact(ctx context.Context) error {
+	n, err := s.read(ctx, s.db)
+	if err != nil {
+		return err
+	}
+	return s.addTo(ctx, n)
+}
+
+func (s service) readInPlainTransaction(ctx context.Context) error {
+	var n int
+	if err := s.inTransaction(ctx, func(tx *sql.Tx) (err error) { n, err = s.read(ctx, tx); return err }); err != nil {
+		return err
+	}
+	return s.addTo(ctx, n)
+}
+
+// Here the lock of the row is not enough, so only the tokens protect the stock.
+func (s service) inTwoTransactions(ctx context.Context) error {
+	var n int
+	if err := s.tokens.Transact(ctx, s.db, func(tx *sql.Tx) (err error) { n, err = s.read(ctx, tx); return err }); err != nil {
+		return err
+	}
+	return s.addTo(ctx, n)
+}
+
+// findRefill returns sql.ErrNoRows unless a service has added to the stock. Its callers add only in that case.
+func findRefill(ctx context.Context, tx *sql.Tx) error {
+	return tx.QueryRowContext(ctx, `SELECT id FROM stock WHERE n > 100`).Scan(new(int))
+}
+
+func (s service) refill(ctx context.Context) error {
+	return s.tokens.Transact(ctx, s.db, func(tx *sql.Tx) error {
+		_, err := tx.ExecContext(ctx, s.sql(`UPDATE stock SET n = n + $1 WHERE id = 1`), s.n)
+		return err
+	})
+}
+
+func (s service) lookAndReturnErrNoRows(ctx context.Context) error {
+	err := s.tokens.Transact(ctx, s.db, func(tx *sql.Tx) error { return findRefill(ctx, tx) })
+	if !errors.Is(err, sql.ErrNoRows) {
+		return err
+	}
+	return s.refill(ctx)
+}
+
+func (s service) lookAndReturnNil(ctx context.Context) error {
+	var missing bool
+	err := s.tokens.Transact(ctx, s.db, func(tx *sql.Tx) error {
+		err := findRefill(ctx, tx)
+		if missing = errors.Is(err, sql.ErrNoRows); missing {
+			return nil
+		}
+		return err
+	})
+	if err != nil || !missing {
+		return err
+	}
+	return s.refill(ctx)
+}
+
+func (s service) readBeforeGuard(ctx context.Context) error {
+	return s.inTransaction(ctx, func(tx *sql.Tx) error {
+		n, err := s.read(ctx, tx)
+		if err != nil {
+			return err
+		}
+		if err := s.tokens.Guard(ctx, tx); err != nil {
+			return err
+		}
+		return s.write(ctx, tx, n+s.n)
+	})
+}
+
+func (s service) guardAndAdd(ctx context.Context, tx *sql.Tx) error {
+	if err := s.tokens.Guard(ctx, tx); err != nil {
+		return err
+	}
+	return s.add(ctx, tx)
+}
+
+func (s service) inOneTransaction(ctx context.Context) error {
+	return s.inTransaction(ctx, func(tx *sql.Tx) error { return s.guardAndAdd(ctx, tx) })
+}
+
+// retried returns a call that is repeated once if retry accepts its error.
+func retried(call serviceCall, retry func(error) bool) serviceCall {
+	return func(s service, ctx context.Context) error {
+		if err := call(s, ctx); !retry(err) {
+			return err
+		}
+		return call(s, ctx)
+	}
+}
+
+func isUnfinished(err error) bool { return err != nil && !errors.Is(err, redlock.ErrFinishedLate) }
+
+func isExpiredOrCanceled(err error) bool {
+	return errors.Is(err, redlock.ErrExpired) || errors.Is(err, context.Canceled)
+}
+
+func isNotRunOrStale(err error) bool {
+	return errors.Is(err, redlock.ErrNotRun) || errors.Is(err, fence.ErrStale)
+}
+
+func (s service) addIdempotently(ctx context.Context) error {
+	return withItem(ctx, s.locks, s.db, "mug", func(ctx context.Context, tx *sql.Tx) error {
+		err := tx.QueryRowContext(ctx, s.sql(`SELECT id FROM request WHERE id = $1`), s.n).Scan(new(int))
+		if !errors.Is(err, sql.ErrNoRows) {
+			return err
+		}
+		if _, err := tx.ExecContext(ctx, s.sql(`INSERT INTO request VALUES ($1)`), s.n); err != nil {
+			return err
+		}
+		return s.add(ctx, tx)
+	})
+}

@@ -1,0 +1,170 @@
+package sql_test
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/alicebob/miniredis/v2"
+
+	"github.com/quorumlock/quorumlock/internal/testenv"
+	"github.com/quorumlock/quorumlock/redlock"
+	"github.com/quorumlock/quorumlock/redlock/redlocktest"
+)
+
+// This file has the forms of rules_test.go that run with one fixed timing, because Explore cannot show their harm.
+
+// start returns a service that adds 1, and whose DSN ends with the parameter.
+func (b testbed) start(parameter string) (context.Context, service, *redlocktest.Locks) {
+	locks := redlocktest.New(b.T, redlock.WithTTL(time.Hour))
+	return testenv.Bounded(b), b.service(locks.Client, b.open(parameter), 1), locks
+}
+
+// checkLedger returns an error unless some call has succeeded, and the stock has risen by 1 for each such call.
+func (b testbed) checkLedger(results ...error) error {
+	succeeded := 0
+	for _, err := range results {
+		if err == nil {
+			succeeded++
+		}
+	}
+	n, err := shop{}.read(b.Context(), b.open(""))
+	must(b, err)
+	if succeeded == 0 || n-100 != succeeded {
+		return fmt.Errorf("%d calls returned nil, and the stock rose by %d: %v", succeeded, n-100, results)
+	}
+	return nil
+}
+
+// moveWhileLocking moves the stock to another shelf, and so to another lock, just after a caller has read the shelf. Row 2 has the shelf.
+func (b testbed) moveWhileLocking(checkAgain bool) error {
+	const readShelf = `SELECT n FROM stock WHERE id = 2`
+	ctx, s, _ := b.start("")
+	var shelf string
+	must(b, s.db.QueryRowContext(ctx, readShelf).Scan(&shelf))
+	must(b, withItems(ctx, s.locks, s.db, []string{shelf, "7"}, func(ctx context.Context, tx *sql.Tx) error {
+		_, err := tx.ExecContext(ctx, `UPDATE stock SET n = 7 WHERE id = 2`)
+		return err
+	}))
+	var rival error
+	err := withItem(ctx, s.locks, s.db, shelf, func(locked context.Context, tx *sql.Tx) error {
+		var current string
+		must(b, tx.QueryRowContext(locked, readShelf).Scan(&current))
+		n, err := s.read(locked, tx)
+		must(b, err)
+		rival = withItem(ctx, s.locks, s.db, "7", s.add)
+		if checkAgain && current != shelf {
+			return errors.New("the stock has moved")
+		}
+		return s.write(locked, tx, n+1)
+	})
+	return b.checkLedger(err, rival)
+}
+
+func (b testbed) nestWithItem() error {
+	ctx, s, _ := b.start(b.lockTimeout)
+	return withItem(ctx, s.locks, s.db, "cup", func(ctx context.Context, _ *sql.Tx) error { return s.addInWithItem(ctx) })
+}
+
+// readFromReplica uses an old snapshot as a replica that lags.
+func (b testbed) readFromReplica() error {
+	ctx, s, _ := b.start("")
+	replica, err := s.db.BeginTx(ctx, &sql.TxOptions{Isolation: sql.LevelRepeatableRead, ReadOnly: true})
+	must(b, err)
+	defer replica.Rollback()
+	add := func(ctx context.Context, tx *sql.Tx) error {
+		n, err := s.read(ctx, replica)
+		must(b, err)
+		return s.write(ctx, tx, n+1)
+	}
+	return b.checkLedger(withItem(ctx, s.locks, s.db, "mug", add), withItem(ctx, s.locks, s.db, "mug", add))
+}
+
+// workAfterRequest runs the background work of a request after the next request has used the same lock.
+func (b testbed) workAfterRequest(keepsContext bool) error {
+	ctx, s, _ := b.start("")
+	background := context.Background()
+	must(b, withItem(ctx, s.locks, s.db, "mug", func(ctx context.Context, _ *sql.Tx) error {
+		if keepsContext {
+			background = context.WithoutCancel(ctx)
+		}
+		return nil
+	}))
+	must(b, s.addInWithItem(ctx))
+	return withItem(background, s.locks, s.db, "box", func(context.Context, *sql.Tx) error { return nil })
+}
+
+// pauseInTransaction pauses a holder in its transaction until the next holder has returned.
+func (b testbed) pauseInTransaction(holderParameter, nextParameter string) error {
+	ctx, next, locks := b.start(nextParameter)
+	l, err := locks.NewClient().Acquire(ctx, "lock:item:mug")
+	must(b, err)
+	var result error
+	frozen := context.WithoutCancel(l.Context()) // a paused process does not react to its context
+	paused := b.tokens.Transact(frozen, b.open(holderParameter), func(*sql.Tx) error {
+		locks.Expire("lock:item:mug")
+		result = next.addInWithItem(ctx)
+		return nil
+	})
+	return errors.Join(result, b.checkLedger(paused, result))
+}
+
+// A leadFunc is leadWorkers, which the guide recommends for parallel workers, or leadPlainly.
+type leadFunc func(ctx context.Context, locks *redlock.Client, runWorkers func(context.Context) error) error
+
+func leadPlainly(ctx context.Context, locks *redlock.Client, runWorkers func(context.Context) error) error {
+	return locks.Lead(ctx, "lock:scheduler", func(leaderCtx context.Context, _ *redlock.Lock) error { return runWorkers(leaderCtx) })
+}
+
+// overlapWorkers runs one worker while another, for a different item, has its transaction open.
+func (b testbed) overlapWorkers(lead leadFunc) error {
+	ctx, s, _ := b.start(b.lockTimeout)
+	return lead(ctx, s.locks, func(ctx context.Context) error {
+		return withItem(ctx, s.locks, s.db, "cup", func(context.Context, *sql.Tx) error { return s.addInWithItem(ctx) })
+	})
+}
+
+// deposeLeader lets a new leader add to the stock between the old leader's read and its write. It also requires that the old leader's
+// workers are canceled.
+func (b testbed) deposeLeader(lead leadFunc) error {
+	ctx, s, locks := b.start("")
+	oneTerm, stop := context.WithCancel(ctx)
+	defer stop()
+	var deposed, successor error
+	err := lead(oneTerm, locks.NewClient(), func(work context.Context) error {
+		defer stop()
+		var n int
+		must(b, withItem(work, s.locks, s.db, "mug", func(ctx context.Context, tx *sql.Tx) (err error) { n, err = s.read(ctx, tx); return err }))
+		locks.Expire("lock:scheduler")
+		<-work.Done()
+		must(b, ctx.Err())
+		successor = lead(ctx, s.locks, s.addInWithItem)
+		unaware := context.WithoutCancel(work) // as a leader that has not noticed its loss
+		deposed = withItem(unaware, s.locks, s.db, "mug", func(ctx context.Context, tx *sql.Tx) error { return s.write(ctx, tx, n+1) })
+		return nil
+	})
+	testenv.ErrorIs(b, err, context.Canceled)
+	return b.checkLedger(deposed, successor)
+}
+
+// invalidateCache deletes a key on the lock's Redis in the middle of the work.
+func (b testbed) invalidateCache(key string) error {
+	ctx, cache := testenv.Bounded(b), miniredis.RunT(b)
+	connect := func() *redlock.Client {
+		locks, err := redlock.Connect(ctx, []string{"redis://" + cache.Addr()}, redlock.WithTTL(time.Hour), redlock.WithMasterTimeout(time.Minute))
+		must(b, err)
+		b.Cleanup(func() { locks.Close() })
+		return locks
+	}
+	return withItem(ctx, connect(), b.open(""), "mug", func(context.Context, *sql.Tx) error {
+		cache.Del(key)
+		_, err := connect().TryAcquire(ctx, "lock:item:mug")
+		if err == nil {
+			return errors.New("the lock has two holders")
+		}
+		testenv.ErrorIs(b, err, redlock.ErrHeld)
+		return nil
+	})
+}

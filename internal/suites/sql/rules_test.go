@@ -1,0 +1,149 @@
+package sql_test
+
+import (
+	"fmt"
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/quorumlock/quorumlock/redlock/fence"
+)
+
+// A rule is a bold sentence of docs/guide/go.md, with code that ignores it and code that follows it.
+type rule struct {
+	sentence     string
+	wrong, right string // keys of forms
+	harm         string // a regular expression for what the wrong form reports
+}
+
+const (
+	notSerializable = `(?s)UPDATE stock SET.*No serial order explains that`
+	oneUpdateLost   = `2 calls returned nil, and the stock rose by 1`
+	lockTimeout     = `(?i)store the token.*(lock timeout|lock wait timeout)`
+)
+
+var rules = []rule{
+	{"Always protect the same data with the same lock", "two locks for one row", "withItem", notSerializable},
+	{"Acquire every lock before `Transact`.", "Do inside withItem", "withItem inside Do", notSerializable},
+	{"If a lock name comes from the database, read it first, and check it again inside the transaction.",
+		"a name that is read once", "a name that is checked again", oneUpdateLost},
+	{"Do not nest `Transact` or `withItem`.", "withItem inside withItem", "withItems", lockTimeout},
+	{"Pass `Transact` a context that carries all your locks", "one of two locks bound", "both locks bound", notSerializable},
+	{"Send every statement through `tx`.", "a write through db", "withItem", notSerializable},
+	{"Read from the primary.", "a read from a replica", "withItem", oneUpdateLost},
+	{"Read inside `Transact`.", "a read before Transact", "withItem", notSerializable},
+	{"If the work has several transactions, run each through `Transact`, even one that only reads.",
+		"a plain transaction that reads", "two calls of Transact", notSerializable},
+	{"Return nil from a transaction if you act on what it has read.", "ErrNoRows returned", "ErrNoRows in a variable", notSerializable},
+	{"Start background work from `context.Background()`", "work under WithoutCancel", "work under Background", "which was released"},
+	{"Let the database end a transaction that stays idle.", "no idle timeout", "an idle timeout", lockTimeout},
+	{"For an ORM, another isolation level or TiDB, begin the transaction yourself, and call `Guard` before any other statement.",
+		"a read before Guard", "Guard first", notSerializable},
+	{"Give parallel workers a context without the leader's lock", "workers under leaderCtx", "workers under workerCtx", lockTimeout},
+	{"Use `leaderCtx` for data that only the leader's lock protects.", "a deposed workerCtx", "a deposed leaderCtx", oneUpdateLost},
+
+	{"`ErrExpired` and `context.Canceled` do not mean a rollback.", "a retry after ErrExpired", "a retry after ErrStale", notSerializable},
+	{"`ErrExpired` and `context.Canceled` do not mean a rollback.", "a retry after a timeout", "a retry with a request ID", notSerializable},
+	{"The lock name is a Redis key, so store nothing else under it.", "a cache under the name", "a cache under another key", "two holders"},
+	{"Do not rename the locks of a running fleet", "two locks for one row", "withItem", notSerializable},
+}
+
+// forms has the code of the rules. Each form runs two calls, and returns the harm that it has seen, or nil.
+var forms = map[string]func(testbed) error{
+	"withItem":                       explored(service.addInWithItem),
+	"withItems":                      explored(service.addInWithItems),
+	"two locks for one row":          replayed(service.addUnderOwnLock, "overlap-A2-B4", "overlap-A2-B5"),
+	"Do inside withItem":             replayed(service.lockInsideTransaction, "overlap-A2-B6", "overlap-A2-B7"),
+	"withItem inside Do":             explored(service.lockAroundTransaction),
+	"one of two locks bound":         replayed(bindLocks(1), "pause-A7-B5", "pause-A8-B6"),
+	"both locks bound":               explored(bindLocks(2)),
+	"a write through db":             replayed(service.writeThroughDB, "late-A5-B5", "late-A6-B6"),
+	"a read before Transact":         replayed(locked(service.readBeforeTransact), "unnoticed-A2-B2", "unnoticed-A2-B2"),
+	"a plain transaction that reads": replayed(locked(service.readInPlainTransaction), "unnoticed-A2-B3", "unnoticed-A2-B3"),
+	"two calls of Transact":          explored(locked(service.inTwoTransactions)),
+	"ErrNoRows returned":             replayed(locked(service.lookAndReturnErrNoRows), "unnoticed-A2-B4", "unnoticed-A2-B5"),
+	"ErrNoRows in a variable":        explored(locked(service.lookAndReturnNil)),
+	"a read before Guard":            replayed(locked(service.readBeforeGuard), "unnoticed-A2-B3", "unnoticed-A2-B3"),
+	"Guard first":                    explored(locked(service.inOneTransaction)),
+	"a retry after ErrExpired":       replayed(retried(service.addInWithItem, isExpiredOrCanceled), "pause-A6-B1", "pause-A7-B1"),
+	"a retry after ErrStale":         explored(retried(service.addInWithItem, isNotRunOrStale)),
+	"a retry after a timeout":        replayed(retried(service.addInWithItem, isUnfinished), "late-A6-B1", "late-A7-B1"),
+	"a retry with a request ID":      explored(retried(service.addIdempotently, isUnfinished)),
+
+	"a name that is read once":     func(b testbed) error { return b.moveWhileLocking(false) },
+	"a name that is checked again": func(b testbed) error { return b.moveWhileLocking(true) },
+	"withItem inside withItem":     testbed.nestWithItem,
+	"a read from a replica":        testbed.readFromReplica,
+	"work under WithoutCancel":     func(b testbed) error { return b.workAfterRequest(true) },
+	"work under Background":        func(b testbed) error { return b.workAfterRequest(false) },
+	"no idle timeout":              func(b testbed) error { return b.pauseInTransaction("", b.lockTimeout) },
+	"an idle timeout":              func(b testbed) error { return b.pauseInTransaction(b.idleTimeout, "") },
+	"workers under leaderCtx":      func(b testbed) error { return b.overlapWorkers(leadPlainly) },
+	"workers under workerCtx":      func(b testbed) error { return b.overlapWorkers(leadWorkers) },
+	"a deposed workerCtx":          func(b testbed) error { return b.deposeLeader(leadWorkers) },
+	"a deposed leaderCtx":          func(b testbed) error { return b.deposeLeader(leadPlainly) },
+	"a cache under the name":       func(b testbed) error { return b.invalidateCache("lock:item:mug") },
+	"a cache under another key":    func(b testbed) error { return b.invalidateCache("item:mug") },
+}
+
+func TestRulesOfTheGuideSeparateWrongCodeFromRightCode(t *testing.T) {
+	page := readGuide(t)
+	for name, start := range map[string]func(*testing.T) testbed{"PostgreSQL": postgresTestbed, "MariaDB": mariaTestbed} {
+		t.Run(name, func(t *testing.T) {
+			server := start(t)
+			// The guide's code uses this variable, so this test cannot run in parallel with others.
+			defer func(old fence.Table) { tokens = old }(tokens)
+			tokens = server.tokens
+
+			results := map[string]error{} // several rules share a form
+			run := func(t *testing.T, form string) error {
+				if _, done := results[form]; !done {
+					results[form] = forms[form](server.withNewTables(t))
+				}
+				return results[form]
+			}
+			for _, r := range rules {
+				t.Run(r.wrong, func(t *testing.T) {
+					if !slices.Contains(boldSentences(page), r.sentence) {
+						t.Errorf("go.md has lost the rule %q", r.sentence)
+					}
+					if harm := run(t, r.wrong); !regexp.MustCompile(r.harm).MatchString(fmt.Sprint(harm)) {
+						t.Errorf("%s: got %v, want %q", r.wrong, harm, r.harm)
+					}
+					if harm := run(t, r.right); harm != nil {
+						t.Errorf("%s: %v", r.right, harm)
+					}
+				})
+			}
+		})
+	}
+}
+
+func TestRulesForAGuardedTransactionAllHaveARow(t *testing.T) {
+	_, section, found := strings.Cut(readGuide(t), "## Rules for a guarded transaction")
+	if !found {
+		t.Fatal("go.md has lost the section")
+	}
+	for _, sentence := range boldSentences(section) {
+		if !slices.ContainsFunc(rules, func(r rule) bool { return r.sentence == sentence }) {
+			t.Errorf("no row supports %q", sentence)
+		}
+	}
+}
+
+// readGuide returns go.md on one line, and without the targets of its links.
+func readGuide(t *testing.T) string {
+	page, err := os.ReadFile("../../../docs/guide/go.md")
+	must(t, err)
+	oneLine := strings.Join(strings.Fields(string(page)), " ")
+	return regexp.MustCompile(`\[([^\[\]]*)\]\([^)]*\)`).ReplaceAllString(oneLine, "$1")
+}
+
+func boldSentences(text string) (sentences []string) {
+	for _, match := range regexp.MustCompile(`\*\*(.*?)\*\*`).FindAllStringSubmatch(text, -1) {
+		sentences = append(sentences, match[1])
+	}
+	return sentences
+}
