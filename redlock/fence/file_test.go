@@ -56,10 +56,32 @@ func TestOpenShowsNoLaterWrite(t *testing.T) {
 }
 
 func TestWriteKeepsTheFileIfItsInputFails(t *testing.T) {
-	mustBe(t, report(t).WriteFrom(33, io.MultiReader(strings.NewReader("ha"), iotest.ErrReader(errFailure))), errFailure)
+	report(t)
+	for _, path := range []string{"report", "missing"} {
+		file := fence.NewFileWithoutSync(path)
+		for _, failure := range failures {
+			for _, start := range []string{"", "ha"} {
+				mustBe(t, file.WriteFrom(34, io.MultiReader(strings.NewReader(start), iotest.ErrReader(failure))), failure)
+			}
+		}
+		// The failed writes have recorded their token, and a stale write does not read its input.
+		mustBeStale(t, file.WriteFrom(33, iotest.ErrReader(errFailure)), fence.StaleError{Token: 33, Seen: 34})
+	}
 	wantContents(t, "report", "old")
-	if drafts, _ := filepath.Glob(".report.fence/*draft*"); drafts != nil {
+	_, err := os.Stat("missing")
+	mustBe(t, err, fs.ErrNotExist)
+	if drafts, _ := filepath.Glob(".*.fence/*draft*"); drafts != nil {
 		t.Errorf("%q are left", drafts)
+	}
+}
+
+func TestFileCreatesNothingForAnInvalidToken(t *testing.T) {
+	t.Chdir(t.TempDir())
+	_, err := fence.NewFile("report").Read(0)
+	mustBe(t, err, redlock.ErrInvalid)
+	mustBe(t, fence.NewFile("report").Write(0, nil), redlock.ErrInvalid)
+	if created, _ := filepath.Glob("*"); created != nil {
+		t.Errorf("%q were created", created)
 	}
 }
 

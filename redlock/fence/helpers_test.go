@@ -1,11 +1,15 @@
 package fence_test
 
 import (
+	"context"
+	"database/sql"
 	"errors"
 	"flag"
 	"fmt"
+	"io"
 	"os"
 	"strconv"
+	"syscall"
 	"testing"
 
 	"github.com/redis/go-redis/v9"
@@ -72,4 +76,10 @@ func number(t testing.TB, text string) int {
 	n, err := strconv.Atoi(text)
 	must(t, err)
 	return n
+}
+
+// failures has errors that a guard must pass on, even though other code often ignores or retries them.
+var failures = []error{
+	errFailure, context.Canceled, context.DeadlineExceeded, io.ErrUnexpectedEOF, fmt.Errorf("truncated: %w", io.EOF), io.ErrClosedPipe,
+	os.ErrNotExist, os.ErrClosed, os.ErrDeadlineExceeded, syscall.EPIPE, sql.ErrNoRows, sql.ErrTxDone, stateError("40001"),
 }

@@ -9,6 +9,7 @@ import (
 	"net/http/httptest"
 	"strings"
 	"testing"
+	"testing/iotest"
 	"time"
 
 	"github.com/quorumlock/quorumlock/redlock"
@@ -279,5 +280,34 @@ func TestNextCanControlItsConnection(t *testing.T) {
 	defer resp.Body.Close()
 	if resp.StatusCode != http.StatusNoContent {
 		t.Errorf("got %s", resp.Status)
+	}
+}
+
+func TestErrorReplacesTheHeadersOfThePlannedResponse(t *testing.T) {
+	w := httptest.NewRecorder()
+	w.Header().Set("Content-Length", "4")
+	w.Header().Set("Cache-Control", "max-age=60")
+	fence.Error(w, errFailure)
+	if h := w.Result().Header; h.Get("Content-Length") != "" || h.Get("Cache-Control") != "no-store" {
+		t.Error(h)
+	}
+}
+
+func TestTransportReturnsAnErrorWithoutARetry(t *testing.T) {
+	for _, failure := range failures {
+		calls := 0
+		base := roundTrip(func(*http.Request) (*http.Response, error) { calls++; return nil, failure })
+		if _, err := (&fence.Transport{Base: base}).RoundTrip(request("33")); !errors.Is(err, failure) || calls != 1 {
+			t.Errorf("got %v after %d calls, want %v", err, calls, failure)
+		}
+	}
+}
+
+func TestRefusedReportsABodyThatItCannotRead(t *testing.T) {
+	for _, failure := range failures {
+		mustBe(t, fence.Refused(&http.Response{
+			StatusCode: http.StatusPreconditionFailed, Body: io.NopCloser(iotest.ErrReader(failure)),
+			Header: http.Header{"Content-Type": {"application/problem+json"}},
+		}), failure)
 	}
 }

@@ -68,3 +68,23 @@ func TestGuardsSeparateResources(t *testing.T) {
 	mustBeStale(t, g.Do("a", 33, func() error { return nil }), fence.StaleError{Token: 33, Seen: 34})
 	must(t, g.Do("b", 33, func() error { return nil }))
 }
+
+func TestGuardsReturnTheErrorOfTheOperationAndKeepItsToken(t *testing.T) {
+	for _, call := range []func(*fence.Guards, string, redlock.Token, func() error) error{(*fence.Guards).Do, (*fence.Guards).Read} {
+		for _, failure := range failures {
+			var g fence.Guards
+			fail := func() error { return failure }
+			wantUnchanged(t, call(&g, "a", 34, fail), failure)
+			mustBeStale(t, call(&g, "a", 33, fail), fence.StaleError{Token: 33, Seen: 34})
+			mustBe(t, call(&g, "a", 0, fail), redlock.ErrInvalid)
+		}
+	}
+}
+
+func TestValueReturnsNothingToAStaleReader(t *testing.T) {
+	var v fence.Value[string]
+	must(t, v.Write(34, "new"))
+	if got, err := v.Read(33); got != "" || !errors.Is(err, fence.ErrStale) {
+		t.Errorf("got %q, %v", got, err)
+	}
+}

@@ -270,3 +270,36 @@ func TestWriteSurvivesAnErrorOfTheDiskAtEachStep(t *testing.T) {
 		}
 	}
 }
+
+// One of the steps deletes the draft of an earlier holder, which could otherwise still replace the file.
+func TestFileReturnsAnErrorOfTheDiskAtEachStepOfATakeover(t *testing.T) {
+	for name, operation := range map[string]func(*File) (string, error){"read": reads(34), "write": writes(34)} {
+		for _, failure := range []error{syscall.EIO, syscall.ENOSPC, syscall.EACCES} {
+			for failing := 1; ; failing++ {
+				folder := t.TempDir()
+				file := NewFileWithoutSync(filepath.Join(folder, "data"))
+				testenv.NoError(t, file.Write(33, []byte("old")))
+				testenv.NoError(t, os.WriteFile(filepath.Join(folder, ".data.fence", "33"+draftInfix+"A"), nil, 0o644))
+				calls, want := 0, "old"
+				text, err := operation(&File{file.path, watchedDisk{file.disk, func(call, path string) error {
+					if call == "remove" && strings.Contains(path, "34"+draftInfix) {
+						return nil
+					}
+					if calls++; calls == failing {
+						return failure
+					}
+					if call == "rename" && filepath.Base(path) == "data" && calls < failing {
+						want = "written by 34"
+					}
+					return nil
+				}}})
+				if calls < failing {
+					break
+				}
+				if left, _ := os.ReadFile(file.path); !errors.Is(err, failure) || text != "" || string(left) != want {
+					t.Errorf("call %d fails with %q: the %s returns %q, %v, and leaves %q", failing, failure, name, text, err, left)
+				}
+			}
+		}
+	}
+}

@@ -1,6 +1,7 @@
 package fence_test
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -10,6 +11,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/quorumlock/chaos/live/proxy"
+	"github.com/quorumlock/quorumlock/internal/testenv"
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/fence"
 )
@@ -175,4 +177,43 @@ func TestRedisGetWritesNothingIfTheTokenIsThere(t *testing.T) {
 		_, err = tx.TxPipelined(bounded(t), func(p redis.Pipeliner) error { return p.Ping(bounded(t)).Err() })
 		return err
 	}, "catalog"))
+}
+
+// A fixedReply is a client that gives this reply to each script, unless the context is canceled.
+type fixedReply struct {
+	redis.Scripter
+	reply any
+	err   error
+}
+
+func (r fixedReply) EvalSha(ctx context.Context, _ string, _ []string, _ ...any) *redis.Cmd {
+	return redis.NewCmdResult(r.reply, cmp.Or(ctx.Err(), r.err))
+}
+
+// getAndSet returns the errors of both operations.
+func (r fixedReply) getAndSet(ctx context.Context) []error {
+	v := fence.NewRedis(r, "guarded")
+	_, _, err := v.Get(ctx, 33)
+	return []error{err, v.Set(ctx, 33, "7")}
+}
+
+func TestRedisReturnsTheErrorOfItsClient(t *testing.T) {
+	for _, failure := range append([]error{redis.Nil, redis.ErrClosed}, failures...) {
+		for _, err := range (fixedReply{err: failure}).getAndSet(t.Context()) {
+			mustBe(t, err, failure)
+		}
+	}
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	for _, err := range (fixedReply{}).getAndSet(ctx) {
+		mustBe(t, err, context.Canceled)
+	}
+}
+
+func TestRedisFailsAfterAnUnexpectedReply(t *testing.T) {
+	for _, reply := range [][]any{{}, {"done"}, {"stale", "x"}, {"other", "33", "7"}} {
+		for _, err := range (fixedReply{reply: reply}).getAndSet(t.Context()) {
+			testenv.ErrorContains(t, err, "unexpected reply")
+		}
+	}
 }

@@ -163,3 +163,41 @@ func TestGuardPgxReturnsEachRefusalAndEachError(t *testing.T) {
 		mustBe(t, guard(33, reply), errBroken)
 	}
 }
+
+func TestGetReturnsNoColumnToAStaleReader(t *testing.T) {
+	var n string
+	for _, err := range []error{
+		play(t, func(tx *sql.Tx) error { return sqlStock.Get(t.Context(), tx, "k", 33, &n) }, readOnlyIs("on"), selectStock("token, n", int64(34))),
+		play(t, func(tx *sql.Tx) error { return stock.Get(t.Context(), tx, "k", 33, &n) }, readStock("token, n", "", 34)),
+	} {
+		if _, plain := err.(*fence.StaleError); !plain || n != "" {
+			t.Errorf("got %q and the %T %[2]v", n, err)
+		}
+	}
+}
+
+func TestGuardsSendNoStatementAfterCancel(t *testing.T) {
+	ctx, cancel := context.WithCancel(fence.WithLock(t.Context(), "a", 0, 33))
+	cancel()
+	mustBe(t, play(t, func(tx *sql.Tx) error { return lockTokens.Guard(ctx, tx) }), context.Canceled)
+	for _, operation := range []func(context.Context, fence.Queryer, any, redlock.Token, ...any) error{
+		sqlStock.Get, sqlStock.GetForUpdate, sqlStock.Set, stock.Get, stock.GetForUpdate, stock.Set,
+	} {
+		mustBe(t, play(t, func(tx *sql.Tx) error { return operation(ctx, tx, "k", 33, new(string)) }), context.Canceled)
+	}
+}
+
+// An uncounted is a database that cannot say how many rows a statement has changed.
+type uncounted struct {
+	fence.Queryer
+	sql.Result
+}
+
+func (u uncounted) ExecContext(context.Context, string, ...any) (sql.Result, error) { return u, nil }
+func (uncounted) RowsAffected() (int64, error)                                      { return 0, errBroken }
+
+func TestSetReturnsEachErrorOfTheDriver(t *testing.T) {
+	wantFailureAtEachStep(t, func(tx *sql.Tx) error { return sqlStock.Set(t.Context(), tx, "k", 33, "8") },
+		step{statement: sqlStock.WriteStatement(), args: values{"k", int64(33), "8"}}, selectStock("token", int64(33)))
+	mustBe(t, play(t, func(tx *sql.Tx) error { return sqlStock.Set(t.Context(), uncounted{Queryer: tx}, "k", 33, "8") }), errBroken)
+}

@@ -12,6 +12,7 @@ import (
 	"github.com/quorumlock/quorumlock/internal/testenv"
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/fence"
+	"github.com/quorumlock/quorumlock/redlock/redlocktest"
 )
 
 const (
@@ -198,4 +199,40 @@ func TestGuardSendsEachLockInABoundedSetOfTexts(t *testing.T) {
 			t.Errorf("other locks have needed %d new texts", len(texts)-known)
 		}
 	}
+}
+
+func TestGuardSaysHowToCreateTheTableOnlyIfTheTableIsTheCause(t *testing.T) {
+	for table, missing := range map[fence.Table]error{
+		fence.PostgresTable("t"): stateError("42P01"),
+		fence.MySQLTable("t"):    errors.New("Error 1146 (42S02): Table 'shop.t' doesn't exist"),
+		fence.SQLiteTable("t"):   errors.New("no such table: t"),
+	} {
+		for _, failure := range append([]error{missing}, failures...) {
+			err := inFakeTx(t, guardAB(table), func(string, values) ([]values, error) { return nil, failure })
+			mustBe(t, err, failure)
+			advises := strings.Contains(err.Error(), table.CreateStatement())
+			if advises != (failure == missing) || errors.Is(err, fence.ErrStale) || errors.Is(err, redlock.ErrInvalid) {
+				t.Errorf("got %v", err)
+			}
+		}
+	}
+}
+
+func TestGuardNamesTheRefusedLockAndSaysIfItWasReleased(t *testing.T) {
+	refuse := func(ctx context.Context, want string) {
+		t.Helper()
+		err := inFakeTx(t, func(tx *sql.Tx) error { return lockTokens.Guard(ctx, tx) }, func(_ string, args values) ([]values, error) {
+			return []values{{args[0], args[1].(int64) + 1}}, nil
+		})
+		mustBe(t, err, fence.ErrStale)
+		if text, _, _ := strings.Cut(err.Error(), ";"); !strings.HasSuffix(text, want) {
+			t.Errorf("got %v, want %s", err, want)
+		}
+	}
+	refuse(fence.WithLock(t.Context(), "a", 1, tokenA), `for slot 1 of lock "a"`)
+	l := acquire(t, t.Context(), redlocktest.New(t).Client, "a")
+	ctx := context.WithoutCancel(l.Context())
+	refuse(ctx, `for lock "a"`)
+	must(t, l.Release(t.Context()))
+	refuse(ctx, `for lock "a", which was released`)
 }

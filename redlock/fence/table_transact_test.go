@@ -3,37 +3,170 @@ package fence_test
 import (
 	"context"
 	"database/sql"
+	"database/sql/driver"
+	"strings"
+	"sync"
 	"testing"
 	"testing/synctest"
+	"time"
 
+	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/fence"
 )
 
-func TestTransactSkipsTheWorkIfTheGuardFails(t *testing.T) {
-	db := sql.OpenDB(fakeDB(func(string, values) ([]values, error) { return nil, errBroken }))
-	defer db.Close()
-	err := lockTokens.Transact(fence.WithLock(t.Context(), "a", 0, tokenA), db, func(*sql.Tx) error {
-		t.Error("the work has run")
-		return nil
-	})
-	mustBe(t, err, errBroken)
+// A recordingDB records the calls of a transaction: begin, guard, work, commit and rollback.
+type recordingDB struct {
+	fakeDB
+	t      *testing.T
+	pool   *sql.DB
+	ctx    context.Context // carries the lock "a" with tokenA
+	stored redlock.Token   // in the row of that lock
+	during map[string]func() error
+
+	mu    sync.Mutex
+	calls []string
 }
 
-func TestTransactReturnsTheErrorOfAContextThatEndsDuringTheWork(t *testing.T) {
-	for _, rolledBack := range []bool{false, true} {
+// onRecordingDB runs a subtest in virtual time. Each rollback fails, because its error must not replace the cause.
+func onRecordingDB(t *testing.T, name string, test func(*testing.T, *recordingDB)) {
+	t.Run(name, func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
-			db := sql.OpenDB(fakeDB(func(string, values) ([]values, error) { return []values{{"a", int64(tokenA)}}, nil }))
-			defer db.Close()
-			ctx, cancel := context.WithCancel(fence.WithLock(t.Context(), "a", 0, tokenA))
-			defer cancel()
-			err := lockTokens.Transact(ctx, db, func(*sql.Tx) error {
-				cancel()
-				if rolledBack {
-					synctest.Wait() // package sql rolls back in a goroutine
-				}
-				return nil
-			})
-			mustBe(t, err, context.Canceled)
+			db := &recordingDB{t: t, ctx: fence.WithLock(t.Context(), "a", 0, tokenA), stored: tokenA}
+			db.during = map[string]func() error{"rollback": func() error { return stateError("08006") }}
+			db.fakeDB = func(string, values) ([]values, error) { return []values{{"a", db.stored}}, db.call("guard") }
+			db.pool = sql.OpenDB(db)
+			defer db.pool.Close()
+			test(t, db)
+		})
+	})
+}
+
+func (db *recordingDB) Connect(context.Context) (driver.Conn, error) { return db, nil }
+func (db *recordingDB) Begin() (driver.Tx, error)                    { return db, db.call("begin") }
+func (db *recordingDB) Commit() error                                { return db.call("commit") }
+func (db *recordingDB) Rollback() error                              { return db.call("rollback") }
+
+func (db *recordingDB) call(name string) error {
+	db.mu.Lock()
+	db.calls = append(db.calls, name)
+	db.mu.Unlock()
+	if f := db.during[name]; f != nil {
+		return f()
+	}
+	return nil
+}
+
+// transact calls Transact, and checks the recorded calls even after a panic.
+func (db *recordingDB) transact(wantCalls string) error {
+	defer func() {
+		synctest.Wait() // after a cancellation, package sql rolls back in a goroutine
+		if got := strings.Join(db.calls, " "); got != wantCalls {
+			db.t.Errorf("got the calls %q, want %q", got, wantCalls)
+		}
+	}()
+	return lockTokens.Transact(db.ctx, db.pool, func(*sql.Tx) error { return db.call("work") })
+}
+
+// expireDuring lets the deadline of the context pass during a call, which then returns err.
+func (db *recordingDB) expireDuring(call string, err error) {
+	ctx, cancel := context.WithTimeoutCause(db.ctx, time.Second, redlock.ErrLost)
+	db.t.Cleanup(cancel)
+	db.ctx, db.during[call] = ctx, func() error { time.Sleep(time.Minute); return err }
+}
+
+// cancelDuring cancels the context during a call, which then returns err at once.
+func (db *recordingDB) cancelDuring(call string, err error) {
+	ctx, cancel := context.WithCancelCause(db.ctx)
+	db.ctx, db.during[call] = ctx, func() error { cancel(redlock.ErrLost); return err }
+}
+
+func wantUnchanged(t *testing.T, got, want error) {
+	t.Helper()
+	if got != want {
+		t.Errorf("got error %v, want exactly %v", got, want)
+	}
+}
+
+func TestTransactCommitsAfterTheGuardAndTheWork(t *testing.T) {
+	onRecordingDB(t, "success", func(t *testing.T, db *recordingDB) { must(t, db.transact("begin guard work commit")) })
+}
+
+func TestTransactSkipsTheWorkIfTheGuardFails(t *testing.T) {
+	onRecordingDB(t, "a stale token", func(t *testing.T, db *recordingDB) {
+		db.stored = tokenB
+		err := db.transact("begin guard rollback")
+		mustBeStale(t, err, fence.StaleError{Token: tokenA, Seen: tokenB})
+		if _, plain := err.(*fence.StaleError); !plain {
+			t.Errorf("the refusal is a %T", err)
+		}
+	})
+	onRecordingDB(t, "no lock", func(t *testing.T, db *recordingDB) {
+		db.ctx = t.Context()
+		mustBe(t, db.transact("begin rollback"), fence.ErrNoLock)
+	})
+	for _, failure := range failures {
+		onRecordingDB(t, failure.Error(), func(t *testing.T, db *recordingDB) {
+			db.during["guard"] = func() error { return failure }
+			mustBe(t, db.transact("begin guard rollback"), failure)
 		})
 	}
+}
+
+func TestTransactStopsAtAnErrorAndReturnsItUnchanged(t *testing.T) {
+	for call, calls := range map[string]string{"begin": "begin", "work": "begin guard work rollback", "commit": "begin guard work commit"} {
+		for _, failure := range append([]error{driver.ErrBadConn, fence.ErrStale}, failures...) {
+			if call == "begin" && failure == driver.ErrBadConn { // package sql tries other connections
+				continue
+			}
+			onRecordingDB(t, call+"/"+failure.Error(), func(t *testing.T, db *recordingDB) {
+				db.during[call] = func() error { return failure }
+				wantUnchanged(t, db.transact(calls), failure)
+			})
+		}
+	}
+}
+
+func TestTransactRollsBackAndPassesOnAPanic(t *testing.T) {
+	onRecordingDB(t, "in the work", func(t *testing.T, db *recordingDB) {
+		db.during["work"] = func() error { panic(errFailure) }
+		defer func() {
+			if p := recover(); p != errFailure {
+				t.Errorf("got the panic %v", p)
+			}
+		}()
+		db.transact("begin guard work rollback")
+	})
+}
+
+func TestTransactRollsBackIfItsContextIsCanceledDuringTheWork(t *testing.T) {
+	const calls = "begin guard work rollback"
+	onRecordingDB(t, "the work returns at once", func(t *testing.T, db *recordingDB) {
+		db.cancelDuring("work", nil)
+		wantUnchanged(t, db.transact(calls), context.Canceled)
+	})
+	onRecordingDB(t, "the work returns after the rollback", func(t *testing.T, db *recordingDB) {
+		db.expireDuring("work", nil)
+		wantUnchanged(t, db.transact(calls), context.DeadlineExceeded)
+	})
+	for _, failure := range failures {
+		onRecordingDB(t, failure.Error(), func(t *testing.T, db *recordingDB) {
+			db.cancelDuring("work", failure)
+			wantUnchanged(t, db.transact(calls), failure)
+		})
+	}
+}
+
+func TestTransactReturnsTheResultOfACommitThatOutlastsItsContext(t *testing.T) {
+	for name, result := range map[string]error{"committed": nil, "broken": errBroken, "abandoned by the driver": context.Canceled} {
+		onRecordingDB(t, name, func(t *testing.T, db *recordingDB) {
+			db.cancelDuring("commit", result)
+			wantUnchanged(t, db.transact("begin guard work commit"), result)
+		})
+	}
+}
+
+func TestTransactRefusesANilArgument(t *testing.T) {
+	ctx := fence.WithLock(t.Context(), "a", 0, tokenA)
+	mustBe(t, lockTokens.Transact(ctx, nil, func(*sql.Tx) error { return nil }), redlock.ErrInvalid)
+	mustBe(t, lockTokens.Transact(ctx, new(sql.DB), nil), redlock.ErrInvalid)
 }

@@ -120,3 +120,38 @@ func TestRefusedFindsARefusalOfEachMethod(t *testing.T) {
 		must(t, resp.Body.Close())
 	}
 }
+
+func TestHandlerKeepsTheTokenAndFreesTheResourceAfterAPanic(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) { // fails if a request waits
+		h := handlers(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) }))["Handler"]
+		for _, method := range []string{http.MethodGet, http.MethodPut, http.MethodGet} {
+			req := request("34")
+			req.Method = method
+			req.Header.Set("Fencing-Token-Shared", "34")
+			func() {
+				defer func() {
+					if p := recover(); p != http.ErrAbortHandler {
+						t.Errorf("%s: got the panic %v", method, p)
+					}
+				}()
+				answer(h, req)
+			}()
+			mustBeStale(t, fence.Refused(answer(h, request("33"))), fence.StaleError{Token: 33, Seen: 34})
+		}
+	})
+}
+
+func TestHandlerAnswers503IfADeadlinePassesInTheQueue(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var g fence.Guards
+		h := fence.Handler(&g, func(*http.Request) string { return "a" }, notReached(t))
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		must(t, g.Do("a", 33, func() error {
+			if resp := answer(h, request("34").WithContext(ctx)); resp.StatusCode != http.StatusServiceUnavailable {
+				t.Error(resp.Status)
+			}
+			return nil
+		}))
+	})
+}
