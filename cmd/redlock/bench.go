@@ -130,8 +130,10 @@ func (b *bench) run(cmd *cobra.Command) error {
 		switch {
 		case ctx.Err() != nil:
 			return context.Cause(ctx)
-		case len(t.Acquire) == 0 && t.err != nil:
+		case len(t.Acquire) == 0 && errors.Is(t.err, redlock.ErrNoQuorum):
 			return t.err
+		case len(t.Acquire) == 0 && t.err != nil:
+			return exitError{exitInternal, t.err}
 		}
 	}
 	if failed > 0 {

@@ -4,7 +4,11 @@ package main
 
 import (
 	"strings"
+	"sync"
 	"testing"
+	"time"
+
+	"github.com/quorumlock/quorumlock/redlock"
 )
 
 func TestBenchDeletesItsKeys(t *testing.T) {
@@ -18,4 +22,30 @@ func TestBenchDeletesItsKeys(t *testing.T) {
 	execute(envWith(append(c.urls(""), c.urls("")[0])...), "bench").want(t, exitUnfit, "is the same server as")
 	c.kill(0, 1)
 	execute(c.env(), "bench").want(t, exitNoQuorum, "1 of 3 masters can be used, and a lock needs 2")
+}
+
+func TestBenchExitsWith70IfItLosesLocks(t *testing.T) {
+	c := startMasters(t, 1)
+	defer func() { leaseOptions = withLongTimeout }()
+	for every, want := range map[int]string{2: "2 failed", 1: "4 failed"} {
+		grants := 0
+		lose := redlock.WithTrace(&redlock.Trace{Granted: func(name string, _ redlock.Token, _ time.Duration) {
+			if grants++; grants%every == 0 {
+				c.masters[0].Client().Del(bounded(t), name)
+			}
+		}})
+		leaseOptions = func(ttl time.Duration) []redlock.Option { return append(withLongTimeout(ttl), lose) }
+		execute(c.env(), "bench", "--clients=1", "--count=4", "--duration=1m", longTTL).want(t, exitInternal, want)
+	}
+}
+
+func TestBenchExitsWith69IfTheMastersFailAfterItsCheck(t *testing.T) {
+	c := startMasters(t, 1)
+	defer func() { leaseOptions = withLongTimeout }()
+	kill := sync.OnceFunc(func() { c.masters[0].Kill(bounded(t)) })
+	fail := redlock.WithTrace(&redlock.Trace{Granted: func(string, redlock.Token, time.Duration) { kill() }})
+	leaseOptions = func(ttl time.Duration) []redlock.Option {
+		return append(withLongTimeout(ttl), fail, redlock.WithMaxWait(0))
+	}
+	execute(c.env(), "bench", "--clients=1", "--count=1", "--duration=1m", longTTL).want(t, exitNoQuorum, "0 pairs")
 }
