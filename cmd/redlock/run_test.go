@@ -204,6 +204,8 @@ func TestCommandLineErrorsExitWith64(t *testing.T) {
 		"status", "status a b", "status k:fence", "doctor x", "doctor --ttl 1ms",
 		"bench x", "bench --clients 0", "bench --clients 257", "bench --count 0", "bench --count 1000001",
 		"bench --duration 0", "bench --duration 11m", "bench --ttl 1ms",
+		"revoke", "revoke k --slot -1", "revoke k --slot 256", "revoke k --token 0", "revoke k --owner=", "revoke {k}:slot:1",
+		"run --key k --stuck-after -1s true", "doctor --min-hold 1m", "list a b", "init x --longest-ttl 1m",
 	} {
 		got := execute(env, strings.Fields(args)...)
 		got.want(t, exitUsage, "redlock: ", "See redlock")

@@ -1,0 +1,177 @@
+//go:build unix
+
+package main
+
+import (
+	"context"
+	"io"
+	"net"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"syscall"
+	"testing"
+	"testing/iotest"
+	"time"
+
+	"github.com/quorumlock/quorumlock/chaos/live/masters/masterstest"
+	"github.com/quorumlock/quorumlock/internal/testenv/testnet"
+	"github.com/quorumlock/quorumlock/redlock"
+)
+
+// Scripts depend on the numbers, and the other tests use only the constants.
+func TestExitStatusesKeepTheirNumbers(t *testing.T) {
+	for want, got := range map[int]int{
+		0: exitHealthy, 1: exitWarning, 2: exitCritical,
+		64: exitUsage, 65: exitForeign, 66: exitNoFile, 69: exitNoQuorum, 70: exitInternal, 74: exitFileError, 75: exitNotGranted,
+		78: exitUnfit, 79: exitLockLost, 80: exitStale, 126: exitNotExecutable, 127: exitNotFound, 128: exitSignal,
+	} {
+		if got != want {
+			t.Errorf("status %d has become %d", want, got)
+		}
+	}
+}
+
+func TestRunExitsWith75AfterALateGrant(t *testing.T) {
+	for name, skip := range map[string]bool{"by default": false, "with --skip-if-held": true} {
+		onFakeHost(t, name, func(t *testing.T, h *fakeHost) {
+			h.skipIfHeld = skip
+			pause := redlock.WithTrace(&redlock.Trace{RoundStarted: func(redlock.Op, string) { time.Sleep(h.ttl) }})
+			if text := describe(h.want(exitNotGranted, "", pause)); !strings.Contains(text, "use a longer --ttl") {
+				t.Error(text)
+			}
+		})
+	}
+}
+
+func TestRunKeepsTheStatusOfItsJobIfTheReleaseFails(t *testing.T) {
+	for name, status := range map[string]int{"success": 0, "failure": 7} {
+		onFakeHost(t, name, func(t *testing.T, h *fakeHost) {
+			h.command = fakeCommand{work: 2 * time.Second, status: status}
+			h.at(1, h.stopMasters)
+			h.want(status, "started ended")
+			if text := h.stderr.String(); !strings.Contains(text, "too few masters confirmed the release") {
+				t.Errorf("got the warning %q", text)
+			}
+		})
+	}
+}
+
+func TestRunPrefers80To79(t *testing.T) {
+	for name, cause := range map[string]func(*fakeHost){
+		"limit":      func(h *fakeHost) { h.limit = h.ttl },
+		"outage":     func(h *fakeHost) { h.at(1, h.stopMasters) },
+		"revocation": func(h *fakeHost) { h.at(1, h.revoke) },
+	} {
+		onFakeHost(t, name, func(t *testing.T, h *fakeHost) {
+			h.command = fakeCommand{polite: true, status: exitStale}
+			cause(h)
+			h.want(exitStale, "started terminated ended")
+		})
+	}
+}
+
+func TestRunAndLeadExitWithTheSignalThatInterruptsTheirWait(t *testing.T) {
+	for name, leads := range map[string]bool{"run": false, "lead": true} {
+		for s, status := range map[syscall.Signal]int{syscall.SIGHUP: 129, syscall.SIGINT: 130, syscall.SIGQUIT: 131, syscall.SIGTERM: 143} {
+			onFakeHost(t, name+"/"+s.String(), func(t *testing.T, h *fakeHost) {
+				h.leads, h.skipIfHeld, h.wait = leads, !leads, forever
+				h.steal()
+				h.at(1, h.sender(s))
+				h.want(status, "")
+			})
+		}
+	}
+}
+
+// commandsWithMasters has a command line for each subcommand that connects to the masters.
+var commandsWithMasters = []string{
+	"run --key k true", "lead --key k true", "status k", "list", "revoke k", "doctor", "bench", "init --longest-ttl 1m",
+}
+
+func TestCommandsHaveAStatusForAServerThatTheyCannotUse(t *testing.T) {
+	const noAuth = "-NOAUTH Authentication required."
+	sentinel := masterstest.Answering(t, map[string]string{"TIME": "-ERR unknown command 'time'", "SENTINEL": noAuth})
+	protected := masterstest.Answering(t, map[string]string{"TIME": noAuth, "INFO": noAuth, "EVAL": noAuth, "EVALSHA": noAuth, "SCAN": noAuth})
+	for _, command := range commandsWithMasters {
+		t.Run(command, func(t *testing.T) {
+			args, unfit, noQuorum := strings.Fields(command), exitUnfit, exitNoQuorum
+			if command == "doctor" {
+				unfit, noQuorum = exitCritical, exitCritical
+			}
+			execute(envWith(sentinel), args...).want(t, unfit, "is a Sentinel")
+			execute(envWith(protected), args...).want(t, noQuorum)
+			execute(nil, args...).want(t, exitUsage, "no masters")
+		})
+	}
+}
+
+// A stallingConn drops each request that works on keys, and calls stalled.
+type stallingConn struct {
+	net.Conn
+	stalled func()
+}
+
+var keyRequest = regexp.MustCompile(`(?i)\n(eval|evalsha|scan|get|mget)\r`)
+
+func (c stallingConn) Read(p []byte) (int, error) {
+	n, err := c.Conn.Read(p)
+	if keyRequest.Match(p[:n]) {
+		c.stalled()
+		io.Copy(io.Discard, c.Conn)
+		return 0, io.EOF
+	}
+	return n, err
+}
+
+func TestCommandsExitWithTheSignalThatInterruptsARequest(t *testing.T) {
+	t.Parallel() // list exits only after the timeout of its request
+	relay := testnet.RelayTo(startMasters(t, 1).masters[0].Addr())
+	for _, command := range commandsWithMasters {
+		t.Run(command, func(t *testing.T) {
+			waiting, stalled := context.WithCancel(bounded(t))
+			defer stalled()
+			addr := testnet.Serve(t, func(conn net.Conn) { relay(stallingConn{conn, stalled}) })
+			p := start(t, envWith(addr), strings.Fields(command)...)
+			<-waiting.Done()
+			p.signal(syscall.SIGTERM)
+			p.wait().want(t, 143, "ended by a signal")
+		})
+	}
+}
+
+type fullDisk struct{}
+
+func (fullDisk) Write([]byte) (int, error) { return 0, syscall.ENOSPC }
+
+// executeWithBrokenStreams runs the command with a truncated input, and with its output on a full disk.
+func executeWithBrokenStreams(env []string, args ...string) result {
+	var stderr sharedOutput
+	status := run(args, env, io.MultiReader(strings.NewReader("half"), iotest.ErrReader(io.ErrUnexpectedEOF)), fullDisk{}, &stderr)
+	return result{status, "", stderr.String()}
+}
+
+func TestReportsExitWith70IfTheirOutputFails(t *testing.T) {
+	env := startMasters(t, 1).env()
+	for _, command := range []string{"status k", "status k --json", "list", "list --json", "doctor", "doctor --json"} {
+		executeWithBrokenStreams(env, strings.Fields(command)...).want(t, exitInternal, "no space left")
+	}
+}
+
+func TestReadAndWriteExitWith74IfTheirStreamFails(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "report")
+	execute(withToken("33"), "write", path).want(t, 0)
+	executeWithBrokenStreams(withToken("33"), "read", path).want(t, exitFileError, "no space left")
+	executeWithBrokenStreams(withToken("33"), "write", path).want(t, exitFileError, "unexpected EOF")
+	wantFile(t, path, "input\n")
+}
+
+func TestStatusTakesItsExitStatusOnlyFromSlotZero(t *testing.T) {
+	c := startMasters(t, 3)
+	c.acquire("k", redlock.WithSlots(2))
+	c.acquire("k", redlock.WithSlots(2))
+	c.do("DEL {k}:slot:1", 1)
+	c.kill(2)
+	execute(c.env(), "status", "{k}:slot:1").want(t, exitNoQuorum, "unknown")
+	execute(c.env(), "status", "k").want(t, 0, "unknown")
+}
