@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"os"
 	"slices"
 	"time"
 
@@ -55,8 +56,12 @@ func noConnection(err error) bool {
 }
 
 // TurnedAway reports whether a server has accepted a connection, and then closed it. A server with
-// too many clients does that, and over TLS it sends no error that says why.
-func TurnedAway(err error) bool { return errors.Is(err, errMaxClients) || isBroken(err) }
+// too many clients does that, and over TLS it sends no error that says why. A timeout does not
+// count, because a stalled server has closed nothing.
+func TurnedAway(err error) bool {
+	closedByServer := isBroken(err) && !errors.Is(err, os.ErrDeadlineExceeded)
+	return closedByServer || errors.Is(err, errMaxClients)
+}
 
 // isBroken reports whether an error comes from a connection that was open, and has then failed.
 func isBroken(err error) bool {

@@ -40,6 +40,20 @@ func TestErrorShowsWhatBecameOfTheConnection(t *testing.T) {
 	}
 }
 
+func TestTurnedAwayTellsAClosedConnectionFromATimeout(t *testing.T) {
+	for err, want := range map[error]bool{
+		io.EOF: true, errMaxClients: true,
+		&net.OpError{Op: "read", Err: syscall.ECONNRESET}:      true,
+		&net.OpError{Op: "read", Err: os.ErrDeadlineExceeded}:  false,
+		&net.OpError{Op: "write", Err: os.ErrDeadlineExceeded}: false,
+		&net.OpError{Op: "dial", Err: syscall.ECONNREFUSED}:    false,
+	} {
+		if got := TurnedAway(err); got != want {
+			t.Errorf("%v: got %v, want %v", err, got, want)
+		}
+	}
+}
+
 func TestInTransitCountsARedirectOnlyForAClientThatFollowsIt(t *testing.T) {
 	cluster, single := endpoint{}, endpoint{single: new(redis.Client)}
 	for text, want := range map[scriptError][2]bool{
