@@ -64,10 +64,10 @@ type waiter struct {
 
 	// retries counts the backoffs and the returns to the line. Each retry doubles the limit of the
 	// next backoff. The count starts again at 0 whenever the waiter can sleep behind a holder that
-	// will wake it.
+	// will wake it, or some masters have reserved a slot for it.
 	retries int
 
-	// refusals counts the failed attempts, and starts again at 0 together with retries.
+	// refusals counts the failed attempts, and starts again at 0 whenever the waiter can sleep behind a holder.
 	refusals int
 
 	// lastHeldAt is the last time at which the waiter was waiting for another client. Since then, only
@@ -374,6 +374,11 @@ func (w *waiter) pause(d time.Duration) {
 	w.checkIfStuck()
 	calls := w.inbox.Wait(w.ctx, min(d, w.timeLeft()), w.reason)
 	w.called = calls >= w.client.settings.need
+	// Masters that reserve different slots do not call together. Their slots stay idle until the waiter
+	// returns, so its next backoff must be shorter than their reservations.
+	if partlyCalled := calls > 0 && !w.called; partlyCalled && w.settings.slots > 1 {
+		w.retries = 0
+	}
 	w.awaitGap(w.settings.clock.Now())
 }
 

@@ -17,11 +17,25 @@ func TestWaitersTakeSlotsInTurn(t *testing.T) {
 	onThreeToSix(t, 1, func(s *situation) { s.shareSlots(oneOf(s, 10, 4, 1), second) })
 }
 
-// In shareSlots, no caller waits for more than twice the holds of all, and the slots are seldom idle.
+// The remaining masters sometimes reserve different slots for a waiter.
+func TestWaitersKeepSlotsBusyOnABareQuorum(t *testing.T) {
+	onFive(t, 6, func(s *situation) {
+		clients := s.clientsWithin(4, ms)
+		for _, c := range clients {
+			c.breakLinks(cut, 0, 1)
+		}
+		s.shareSlotsAmong(clients, 5, second)
+	})
+}
+
 func (s *situation) shareSlots(processes int, length time.Duration) {
+	s.shareSlotsAmong(s.clientsOfAQuorum(processes, ms), max(processes, oneOf(s, 5, 8)), length)
+}
+
+// In shareSlotsAmong, no caller waits for more than twice the holds of all, and the slots are seldom idle.
+func (s *situation) shareSlotsAmong(clients []*client, callers int, length time.Duration) {
 	const slots, hold = 3, 20 * ms
-	w, clients := workload{situation: s}, s.clientsOfAQuorum(processes, ms)
-	callers := max(processes, oneOf(s, 5, 8))
+	w, processes := workload{situation: s}, len(clients)
 	for i := range callers {
 		w.add(clients[i%processes], slots, length, hold, time.Duration(callers)*2*hold/slots+2*usualTimeout)
 	}
