@@ -5,6 +5,7 @@ package mutants_test
 import (
 	"os"
 	"os/exec"
+	"path/filepath"
 	"regexp"
 	"testing"
 
@@ -21,10 +22,17 @@ func TestFullEachJudgeCatchesItsMutant(t *testing.T) {
 	for _, m := range mutants.ForJudges() {
 		t.Run(m.Caught+"/"+m.Name, func(t *testing.T) {
 			t.Parallel()
-			cmd := exec.CommandContext(t.Context(), binary, "-test.run", "TestSearch", "-test.failfast", "-seeds", "1500", "-survey", "-judge", "^"+m.Caught+"$")
+			args := []string{"-test.run", "TestSearch", "-test.failfast", "-seeds", "1500", "-survey", "-judge", "^" + m.Caught + "$"}
+			failure := m.Caught + `, seed \d+: .*`
+			// A mutant that random plans seldom reach has a fixed plan with its name.
+			plan := filepath.Join("testdata", m.Name+".yaml")
+			if _, err := os.Stat(filepath.Join(simtest, plan)); err == nil {
+				args, failure = append(args, "-plan", plan), `FALSE: .*`
+			}
+			cmd := exec.CommandContext(t.Context(), binary, args...)
 			cmd.Env, cmd.Dir = append(os.Environ(), "MUTANT="+m.Name), simtest
 			out, _ := cmd.CombinedOutput()
-			found := regexp.MustCompile(m.Caught + `, seed \d+: .*`).Find(out)
+			found := regexp.MustCompile(failure).Find(out)
 			if found == nil {
 				t.Fatalf("%s: not caught\n%s", m.About, out)
 			}
