@@ -88,7 +88,8 @@ type Client struct {
 //   - A client from [redis.NewFailoverClient] (Sentinel) works, but a failover can lose locks. New
 //     cannot see the option ReplicaOnly, but [Client.Check] reports such a master as unfit.
 //   - A client from [redis.NewClusterClient] works, with the same risk in a failover. You may let it
-//     read from replicas, because it still sends every script to the shard's master.
+//     read from replicas, because it still sends every script to the shard's master. It follows a
+//     failover once a request has failed, so the first TryAcquire of an idle client can still fail.
 //
 // These go-redis clients do not work:
 //

@@ -111,7 +111,8 @@ func Redirects(err error) bool {
 // moving the hash slot or choosing another server for it. Such a call has changed nothing.
 func (e *endpoint) inTransit(err error) bool {
 	redirected := e.single == nil && Redirects(err) // a client of one server never follows a redirection
-	return redirected || redis.HasErrorPrefix(err, "TRYAGAIN") || redis.HasErrorPrefix(err, "CLUSTERDOWN")
+	awaitsFailover := errors.Is(err, redis.ErrClusterTopologyUnhealthy)
+	return redirected || awaitsFailover || redis.HasErrorPrefix(err, "TRYAGAIN") || redis.HasErrorPrefix(err, "CLUSTERDOWN")
 }
 
 // suggestsUnfit reports whether an error is a reason to inspect the master again. The error alone

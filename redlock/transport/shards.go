@@ -2,6 +2,7 @@ package transport
 
 import (
 	"context"
+	"errors"
 	"hash/crc32"
 	"strconv"
 	"sync/atomic"
@@ -51,19 +52,18 @@ type pendingLock struct {
 
 // shardsOf returns the shards of a master that is a cluster, and nil for any other master.
 func shardsOf(m Master) *shards {
-	if r, ok := m.(*Redis); ok && r.refusal == nil {
-		if cluster, ok := Unwrap(r.client).(*redis.ClusterClient); ok {
-			addressFor := func(name string) (string, error) {
-				server, err := cluster.MasterForKey(context.Background(), name)
-				if err != nil {
-					return "", err
-				}
-				return server.Options().Addr, nil
-			}
-			return &shards{addressFor: addressFor, pending: map[string]*pendingLock{}}
-		}
+	r, ok := m.(*Redis)
+	if !ok || r.refusal != nil || r.cluster == nil {
+		return nil
 	}
-	return nil
+	addressFor := func(name string) (string, error) {
+		server, err := r.cluster.MasterForKey(context.Background(), name)
+		if err != nil {
+			return "", err
+		}
+		return server.Options().Addr, nil
+	}
+	return &shards{addressFor: addressFor, pending: map[string]*pendingLock{}}
 }
 
 // route returns the shard whose queue a call must take, and the caller must then add the call to
@@ -123,10 +123,30 @@ func (c *routedCall) Receive(master int, reply Reply) {
 	c.Receiver.Receive(master, reply)
 }
 
-// lookForFailover makes a cluster client reload its map of the cluster in the background. A timeout
-// does not make go-redis do that, so it could take a minute to notice a failover.
+// lookForFailover makes a cluster client reload its slot map in the background. go-redis does not do
+// that after a timeout or a failed connection of our commands, so it could take a minute to notice a
+// failover. It runs one reload at a time and pauses for 200 ms after a success, so frequent calls are cheap.
 func (e *endpoint) lookForFailover() {
-	if cluster, ok := Unwrap(e.client).(*redis.ClusterClient); ok {
-		cluster.ReloadState(context.Background())
+	if e.cluster != nil {
+		e.cluster.ReloadState(context.Background())
 	}
+}
+
+// failedShard returns an error if the slot map marks the master of one of these locks as failed. The
+// calls must not reach go-redis then, because it would reload the map several times before it
+// refuses them all, and without the pause of lookForFailover.
+func (w *worker) failedShard(parts [][]Call) error {
+	if w.cluster == nil {
+		return nil
+	}
+	prefix, _ := w.keyPrefix.Load().(string)
+	for _, part := range parts {
+		switch _, err := w.cluster.MasterForKey(w.ctx, prefix+part[0].Name); {
+		case errors.Is(err, redis.ErrClusterTopologyUnhealthy):
+			return err
+		case err != nil: // go-redis has no map yet
+			return nil
+		}
+	}
+	return nil
 }

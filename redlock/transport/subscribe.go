@@ -54,7 +54,8 @@ func (r *Redis) Subscribe(ctx context.Context, channel string, notify func(name 
 	go func() {
 		for pause := minSubscribePause; ctx.Err() == nil; pause = min(2*pause, maxSubscribePause) {
 			began := time.Now()
-			switch cause := CauseOf(r.receive(ctx, channel, notify)); {
+			err := r.receive(ctx, channel, notify)
+			switch cause := CauseOf(err); {
 			case cause == CauseClosed:
 				notify("") // the next attempt of each waiter returns the error
 				return
@@ -62,6 +63,9 @@ func (r *Redis) Subscribe(ctx context.Context, channel string, notify func(name 
 				pause = refusedPause
 			case time.Since(began) > maxSubscribePause:
 				pause = minSubscribePause
+			}
+			if noConnection(err) {
+				r.lookForFailover() // a sleeping waiter sends no request that would do this
 			}
 			select {
 			case <-time.After(pause/2 + rand.N(pause/2)):

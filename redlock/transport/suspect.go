@@ -45,8 +45,8 @@ func (e *endpoint) suspectConnections(name string, timeout time.Duration) {
 // serverWith returns the go-redis client for the server that has a lock, or nil if a wrapper hides
 // that client. For a cluster, it may block until go-redis has loaded the map.
 func (e *endpoint) serverWith(name string) *redis.Client {
-	if cluster, ok := Unwrap(e.client).(*redis.ClusterClient); ok {
-		server, _ := cluster.MasterForKey(context.Background(), name)
+	if e.cluster != nil {
+		server, _ := e.cluster.MasterForKey(context.Background(), name)
 		return server
 	}
 	return e.single

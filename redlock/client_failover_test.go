@@ -1,0 +1,116 @@
+package redlock_test
+
+import (
+	"context"
+	"fmt"
+	"net/netip"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/quorumlock/quorumlock/internal/testenv"
+	"github.com/quorumlock/quorumlock/redlock"
+	"github.com/quorumlock/quorumlock/redlock/transport"
+)
+
+// A slotMap is a hook that answers CLUSTER SHARDS for a cluster with one shard. Master 0 serves the shard, and master 1 can take over.
+type slotMap struct {
+	idleHook
+	servers *cluster
+	master  atomic.Int32
+	failed  atomic.Bool // the cluster has marked the master as failed
+	loads   atomic.Int32
+}
+
+func (m *slotMap) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
+	return func(ctx context.Context, cmd redis.Cmder) error {
+		shards, ok := cmd.(*redis.ClusterShardsCmd)
+		if !ok {
+			return next(ctx, cmd)
+		}
+		m.loads.Add(1)
+		addr := netip.MustParseAddrPort(m.servers.addrs()[m.master.Load()])
+		node := redis.Node{ID: addr.String(), Endpoint: addr.Addr().String(), Port: int64(addr.Port()), Role: "master", Health: "online"}
+		if m.failed.Load() {
+			node.Health = "fail"
+		}
+		shards.SetVal([]redis.ClusterShard{{Slots: []redis.SlotRange{{Start: 0, End: 16383}}, Nodes: []redis.Node{node}}})
+		return nil
+	}
+}
+
+// client returns a cluster client that does not reload the map because of its age.
+func (m *slotMap) client(t *testing.T) redis.UniversalClient {
+	client := redis.NewClusterClient(&redis.ClusterOptions{
+		Addrs: m.servers.addrs(), ReadTimeout: long, DialerRetryTimeout: time.Millisecond, ClusterStateReloadInterval: time.Hour,
+	})
+	client.OnNewNode(func(node *redis.Client) { node.AddHook(m) })
+	t.Cleanup(func() { client.Close() })
+	return client
+}
+
+// Each role has its own client, so that none profits from the reload of another.
+func TestClientFollowsTheFailoverOfAShard(t *testing.T) {
+	for name, fault := range map[string]func(*cluster){
+		"killed":  func(c *cluster) { c.kill(0) },
+		"demoted": func(c *cluster) { c.run(becomeReplica, 0) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			c := startServers(t, 2)
+			shard := &slotMap{servers: c}
+			acquirer := newClient(t, []redis.UniversalClient{shard.client(t)})
+			cycle(t, acquirer, "before")
+			held := take(t, newClient(t, []redis.UniversalClient{shard.client(t)}), "held")
+			must(t, c.direct[1].Set(bounded(t), "held", c.get("held")[0], long).Err()) // as replication would
+
+			fault(c)
+			shard.master.Store(1)
+			cycle(t, acquirer, "after")
+			eventually(t, "the holder extends its lock", func() bool { return held.Extend(bounded(t)) == nil })
+		})
+	}
+}
+
+// A sleeping waiter sends no request, so its subscription must find the new master by itself.
+func TestSubscribeFollowsTheFailoverOfAKilledShard(t *testing.T) {
+	shard := &slotMap{servers: startMasters(t, 2)}
+	var subscriptions atomic.Int32
+	transport.NewRedis(shard.client(t), 1).Subscribe(t.Context(), "channel", func(string) { subscriptions.Add(1) })
+	eventually(t, "the client subscribes", func() bool { return subscriptions.Load() > 0 })
+	shard.servers.kill(0)
+	shard.master.Store(1)
+	eventually(t, "the client subscribes on the new master", func() bool { return subscriptions.Load() > 1 })
+}
+
+func TestTryAcquireReloadsTheSlotMapSeldomWhileAShardStaysDown(t *testing.T) {
+	shard := &slotMap{servers: startMasters(t, 2)}
+	client := newClient(t, []redis.UniversalClient{shard.client(t)})
+	cycle(t, client, "before")
+	shard.servers.kill(0)
+	shard.failed.Store(true)
+	attempt := func(name string) error {
+		_, err := client.TryAcquire(bounded(t), name, redlock.WithMasterTimeout(100*time.Millisecond))
+		return err
+	}
+	eventually(t, "the client learns of the failure", func() bool {
+		return strings.Contains(fmt.Sprint(attempt("first")), redis.ErrClusterTopologyUnhealthy.Error())
+	})
+
+	start, before := time.Now(), shard.loads.Load()
+	var callers sync.WaitGroup
+	for i := range 32 {
+		callers.Go(func() { testenv.ErrorIs(t, attempt(fmt.Sprint(i)), redlock.ErrNoQuorum) })
+	}
+	callers.Wait()
+	if loads, allowed := shard.loads.Load()-before, 2+int32(time.Since(start)/(200*time.Millisecond)); loads > allowed {
+		t.Errorf("the client has loaded the map %d times, want at most %d", loads, allowed)
+	}
+
+	shard.master.Store(1)
+	shard.failed.Store(false)
+	cycle(t, client, "after")
+}
