@@ -2,7 +2,7 @@
 
 package chaos_test
 
-// The scripts of properties_test.go: how rapid draws one, and how it is played. Nothing here aims at a failure.
+// The scripts of properties_test.go: how rapid generates one, and how it runs. Nothing here is biased toward a failure.
 
 import (
 	"slices"
@@ -23,17 +23,28 @@ type script struct {
 
 type step struct {
 	action action
-	client int // 0 or 1, for work and pause
+	client int // 0 or 1, for the actions of a client
 }
 
 type action int
 
 const (
-	work  action = iota // the client locks, reads and checks its lease; or, if it has done so, it writes and unlocks
-	pause               // the client stands still until its lease has ended, if it has the lock
-	kill                // the faulty master is killed, and restarts without its data
-	jump                // the clock of the faulty master jumps two leases ahead
+	work       action = iota // the client locks, reads and checks its lease; or, if it has done so, it writes and unlocks
+	pause                    // the client stands still until its lease has ended, if it has the lock
+	kill                     // the faulty master is killed, and restarts without its data
+	jump                     // the clock of the faulty master jumps two leases ahead
+	jumpBack                 // the clocks of all masters jump two leases back, if the lock is free
+	delayWrite               // the client writes, if it has the lock, and the network holds that write until the lease has expired
+
+	// Only the scripts of leases_test.go have these.
+	longWork            // the client keeps the lock until its lease has almost expired by its own clock
+	slowClock           // the client's clock runs slow from now on, if it does not have the lock
+	shortPauseInAcquire // the client requests a free lock, and is paused for half a lease before it reads the replies
+	longPauseInAcquire  // the same, for more than a lease
 )
+
+// maxJumpsBack keeps the jumps at 12 s in total. The masters keep a counter for ten minutes, and a jump that far back may repeat a token.
+const maxJumpsBack = 3
 
 // scripts draws scripts with these faults. Each client reaches a majority of the masters.
 func scripts(lock string, faults ...action) *rapid.Generator[script] {
@@ -43,9 +54,13 @@ func scripts(lock string, faults ...action) *rapid.Generator[script] {
 // manySteps is for a property that must hold. rapid prefers short lists, in which the clients seldom meet.
 const manySteps, maxSteps = 12, 20
 
-// longScripts draws pauses, and either kills or clock jumps. Both together can repeat a token: see simulated_properties_test.go.
+// longScripts draws pauses, delayed writes, and either kills or clock jumps. Both together can repeat a token: see
+// simulated_properties_test.go.
 func longScripts(lock string) *rapid.Generator[script] {
-	return rapid.OneOf(scriptsOfAtLeast(manySteps, lock, pause, kill), scriptsOfAtLeast(manySteps, lock, pause, jump))
+	return rapid.OneOf(
+		scriptsOfAtLeast(manySteps, lock, pause, kill, delayWrite),
+		scriptsOfAtLeast(manySteps, lock, pause, jump, jumpBack, delayWrite),
+	)
 }
 
 // scriptsWithoutCuts draws long scripts that fit any number of masters, because only master A has faults.
@@ -56,8 +71,8 @@ func scriptsWithoutCuts(fault action) *rapid.Generator[script] {
 func scriptsOfAtLeast(minSteps int, lock string, faults ...action) *rapid.Generator[script] {
 	scheme := schemeOf(lock)
 	masters := rapid.SampledFrom([]string{"A", "B", "C", "D", "E"}[:scheme.Masters])
-	minorities := rapid.SliceOfNDistinct(masters, 0, scheme.Masters-scheme.Quorum(), rapid.ID)
-	actions := rapid.SampledFrom(append([]action{work, work}, faults...))
+	minorities := rapid.SliceOfNDistinct(masters, 0, (scheme.Masters-1)/2, rapid.ID) // not from the quorum, which is under test
+	actions := rapid.SampledFrom(append(slices.Repeat([]action{work}, max(len(faults), 2)), faults...))
 	steps := rapid.Custom(func(t *rapid.T) step {
 		return step{actions.Draw(t, "action"), rapid.IntRange(0, 1).Draw(t, "client")}
 	})
@@ -70,9 +85,10 @@ func scriptsOfAtLeast(minSteps int, lock string, faults ...action) *rapid.Genera
 	})
 }
 
-// renumbered gives the first step to the first client, so that a story begins with client 1.
+// renumbered gives the first step of a client to the first client, so that a story begins with client 1.
 func (s script) renumbered() script {
-	if len(s.steps) > 0 && s.steps[0].client == 1 {
+	first := slices.IndexFunc(s.steps, func(st step) bool { return st.action != kill && st.action != jump && st.action != jumpBack })
+	if first >= 0 && s.steps[first].client == 1 {
 		s.cuts[0], s.cuts[1] = s.cuts[1], s.cuts[0]
 		for i := range s.steps {
 			s.steps[i].client = 1 - s.steps[i].client
@@ -81,44 +97,113 @@ func (s script) renumbered() script {
 	return s
 }
 
-func (s script) has(a action) bool {
-	return slices.ContainsFunc(s.steps, func(st step) bool { return st.action == a })
+func (s script) movesClocks() bool {
+	return slices.ContainsFunc(s.steps, func(st step) bool { return st.action == jump || st.action == jumpBack })
 }
 
-// scenario returns the script in the form that both the simulation and real servers play.
-func (s script) scenario() chaos.Scenario {
-	return chaos.Scenario{Name: "drawn", TTL: 2 * time.Second, StepsMasterClock: s.has(jump), Play: s.play}
+// scenario returns the script in the form that both the simulation and real masters run. It calls observe after each step.
+func (s script) scenario(observe func(*execution)) chaos.Scenario {
+	return chaos.Scenario{Name: "generated", TTL: 2 * time.Second, StepsMasterClock: s.movesClocks(), Play: func(world *chaos.Script) {
+		one, two := newClient(world, 1, s.cuts[0]), newClient(world, 2, s.cuts[1])
+		one.rival, two.rival = two, one
+		x := &execution{world: world, clients: [2]*client{one, two}, faulty: s.faulty, observe: observe}
+		for _, st := range s.steps {
+			x.do(st)
+		}
+		for _, i := range []int{1, 0} { // at the end, each holder finishes its work
+			if x.clients[i].holds {
+				x.do(step{work, i})
+			}
+		}
+	}}
 }
 
-func (s script) play(world *chaos.Script) {
-	one, two := newClient(world, 1, s.cuts[0]), newClient(world, 2, s.cuts[1])
-	one.rival, two.rival = two, one
-	clients := []*client{one, two}
-	do := func(st step) {
-		switch st.action {
-		case work:
-			clients[st.client].work()
-		case pause:
-			clients[st.client].pause()
-		case kill:
-			world.Restart(s.faulty)
-		case jump:
-			world.StepClock(s.faulty, 2*world.TTL)
-		}
-		// A lease that ends by itself is a pause which the script does not have. Such a run shows nothing.
-		for _, c := range clients {
-			world.Require(!c.needsLease || c.InLease(), "a lease has ended without a pause")
-		}
-	}
+// An execution is a script while it runs.
+type execution struct {
+	world     *chaos.Script
+	clients   [2]*client
+	faulty    string
+	jumpsBack int
 
-	for _, st := range s.steps {
-		do(st)
+	observe  func(*execution)
+	observed int // the number of earlier calls of observe
+
+	// racy is true once a master has lost its key while a client was setting its keys in the background. From then on, timing can
+	// decide which client gets a master.
+	racy bool
+}
+
+func (x *execution) do(st step) {
+	world, c := x.world, x.clients[st.client]
+	isFree := !c.needsLease && !c.rival.needsLease
+	switch {
+	case st.action == work:
+		c.work()
+	case st.action == pause && c.needsLease:
+		c.Stop()
+		c.paused = true
+		c.Narrate("is paused past its lease")
+		x.outlastLeases()
+	case st.action == delayWrite && c.needsLease:
+		c.SendWrite()
+		c.delayed = true
+		c.Narrate("sends a write that the network delays past its lease")
+		x.outlastLeases()
+	case st.action == kill:
+		x.racy = x.racy || x.contested() != 0
+		world.Restart(x.faulty)
+		world.Note("Master %s crashes, and restarts empty.", x.faulty)
+	case st.action == jump:
+		x.racy = x.racy || x.contested() != 0
+		world.StepClock(x.faulty, 2*world.TTL)
+		world.Note("The clock of master %s jumps ahead, so a lock on it expires early.", x.faulty)
+	case st.action == jumpBack && isFree && x.jumpsBack < maxJumpsBack: // it would prolong the keys of a holder
+		x.jumpsBack++
+		for _, master := range world.Masters() {
+			world.StepClock(master, -2*world.TTL)
+		}
+		world.Note("The clocks of all masters jump back.")
+	default:
+		return
 	}
-	for _, i := range []int{1, 0} { // at the end, each holder finishes its work
-		if clients[i].holds {
-			do(step{work, i})
+	x.endStep()
+}
+
+func (x *execution) endStep() {
+	// A lease that expires by itself is a pause which the script does not have. Such a run shows nothing.
+	for _, c := range x.clients {
+		x.world.Require(!c.needsLease || c.InLease(), "a lease has expired without a pause")
+	}
+	if x.world.Running() {
+		x.observe(x)
+		x.observed++
+	}
+}
+
+// outlastLeases waits until all keys have expired. It looks at them shortly before that too, because none may expire early.
+func (x *execution) outlastLeases() {
+	world := x.world
+	expired := world.Now() + world.TTL + world.TTL/10
+	stillValid := expired
+	for _, c := range x.clients {
+		if c.needsLease {
+			stillValid = min(stillValid, c.Until()-world.TTL/10)
 		}
 	}
+	world.Wait(max(stillValid-world.Now(), 0))
+	x.endStep()
+	world.Wait(max(expired-world.Now(), 0))
+	x.clients[0].needsLease, x.clients[1].needsLease = false, false
+}
+
+// contested returns the masters on which a holder may set its key at any moment.
+func (x *execution) contested() (masters masterSet) {
+	for _, c := range x.clients {
+		if c.needsLease {
+			masters |= c.contested
+		}
+	}
+	return masters
 }
 
 // A client increments the counter again and again. Faults come between its check of the lease and its write.
@@ -131,12 +216,20 @@ type client struct {
 	holds      bool // by its own account
 	needsLease bool // it holds the lock, and no pause has ended its lease
 	paused     bool
-	refusals   int // since the rival got the lock
+	delayed    bool // the network holds its write
+	refusals   int  // since the rival got the lock
+
+	// contested has the masters on which the rival had a key when this client got the lock. The client sets its key there in the
+	// background, some time after they have become free.
+	contested masterSet
 }
 
 func newClient(world *chaos.Script, number int, cuts []string) *client {
 	c := &client{Client: world.Client(number), world: world}
 	c.Partition(cuts...)
+	if len(cuts) > 0 {
+		c.Narrate("cannot reach " + setOf(cuts).String())
+	}
 	c.reaches = slices.DeleteFunc(slices.Clone(world.Masters()), func(master string) bool { return slices.Contains(cuts, master) })
 	return c
 }
@@ -157,6 +250,7 @@ func (c *client) work() {
 }
 
 func (c *client) lockAndRead() {
+	taken := slices.DeleteFunc(slices.Clone(c.reaches), func(master string) bool { return !c.world.HasKey(master) })
 	began := c.world.Now()
 	c.TryAcquire()
 	if !c.Granted() {
@@ -169,15 +263,20 @@ func (c *client) lockAndRead() {
 		return
 	}
 	c.holds, c.needsLease, c.rival.refusals = true, true, 0
+	c.contested = setOf(taken)
 	c.world.AwaitKey(c.reaches...)
 	c.Read()
 	c.Check()
 }
 
 func (c *client) writeAndUnlock() {
-	c.Write()
+	if c.delayed {
+		c.DeliverWrite()
+	} else {
+		c.Write()
+	}
 	c.Leave()
-	c.holds, c.needsLease = false, false
+	c.holds, c.needsLease, c.delayed = false, false, false
 	c.awaitReleases()
 }
 
@@ -185,21 +284,12 @@ func (c *client) writeAndUnlock() {
 // longer than any stall of the machine that live.PlayUntilReached takes for harmless.
 func (c *client) awaitReleases() { c.world.Wait(c.world.TTL / 32) }
 
-// pause stops a holder until all leases have ended. The holder continues with its next work.
-func (c *client) pause() {
-	if c.needsLease {
-		c.Stop()
-		c.world.Wait(c.world.TTL + c.world.TTL/10)
-		c.paused, c.needsLease, c.rival.needsLease = true, false, false
-	}
-}
-
 // The locks, by their names in package schemes.
 const (
 	fiveMasters = "redlock"
 	oneRedis    = "redlock-one"    // the same client on one master
 	withReaders = "redlock-shared" // the same on five masters, with readers and writers
-	usualLock   = "single"         // SET NX on one master, with a token from INCR
+	plainLock   = "single"         // SET NX on one master, with a token from INCR
 )
 
 func schemeOf(lock string) chaos.Scheme {

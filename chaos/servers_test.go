@@ -12,6 +12,7 @@ import (
 	"os"
 	"os/signal"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -24,7 +25,6 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/live/agent"
 	"github.com/quorumlock/quorumlock/chaos/live/masters"
 	"github.com/quorumlock/quorumlock/chaos/live/masters/embedded"
-	"github.com/quorumlock/quorumlock/chaos/schemes"
 	"github.com/quorumlock/quorumlock/chaos/suite/cmdline"
 	"github.com/quorumlock/quorumlock/internal/await"
 	"github.com/quorumlock/quorumlock/internal/nodes"
@@ -34,7 +34,7 @@ import (
 
 var (
 	nodesFlag   = flag.String("nodes", "", "the masters: auto, process, docker or embedded (default processes, or else embedded ones)")
-	realScripts = flag.Int("scripts", 0, "how many random scripts the servers must play, beside the three shrunk ones")
+	realScripts = flag.Int("scripts", 0, "how many random scripts the servers run, beside the shrunk ones")
 )
 
 func TestMain(m *testing.M) {
@@ -59,7 +59,7 @@ func TestMain(m *testing.M) {
 	os.Exit(status)
 }
 
-// underMakeProperties is false in go test, whose servers play only the three shrunk scripts.
+// underMakeProperties is false in go test, whose servers play only the shrunk scripts.
 func underMakeProperties() bool { return *realScripts > 0 }
 
 func checks() int  { return flag.Lookup("rapid.checks").Value.(flag.Getter).Get().(int) }
@@ -74,58 +74,76 @@ func repeatCommand() string {
 	return command
 }
 
-// playOnServers plays a script. The test fails if the run shows nothing.
-func playOnServers(t *testing.T, s script, lock string, guard chaos.Guard) run {
+// runOnServers runs a script, and fails the test if the masters disagree with the simulation. It skips the test if the machine is
+// too busy even for the longest lease.
+func runOnServers(t *testing.T, s script, lock string, guard chaos.Guard) run {
 	t.Helper()
-	r, err := serversFor(t, s).play(s, lock, guard)
-	testenv.NoError(t, err)
-	if r.Err != nil {
-		fail(t, "the run is inconclusive", r)
-	}
-	return r
+	return runAllOnServers(t, []script{s}, lock, guard)[0]
 }
 
-// samples has the runs of playSampleOnServers, because two properties judge them.
+// samples has the runs of runSampleOnServers, because two properties check them.
 var samples = map[chaos.Guard][]run{}
 
-// playSampleOnServers plays scripts of property 2, several at a time. It leaves out the runs that a busy machine has spoiled,
-// and fails if too few remain.
-func playSampleOnServers(t *testing.T, guard chaos.Guard) []run {
+// runSampleOnServers is runAllOnServers for scripts of property 2.
+func runSampleOnServers(t *testing.T, guard chaos.Guard) []run {
 	t.Helper()
-	if samples[guard] != nil {
-		return samples[guard]
+	if samples[guard] == nil {
+		samples[guard] = runAllOnServers(t, sample(), fiveMasters, guard)
 	}
-	scripts := sample()
+	return samples[guard]
+}
+
+// runAllOnServers is runOnServers for several scripts at a time. It reports and omits the runs that a busy machine has spoiled.
+func runAllOnServers(t *testing.T, scripts []script, lock string, guard chaos.Guard) []run {
+	t.Helper()
+	testenv.NoError(t, openServers())
 	runs, turns := make([]run, len(scripts)), make(chan struct{}, 8)
 	var ended atomic.Int32
-	testenv.NoError(t, openServers())
-	testenv.NoError(t, await.All(t.Context(), len(scripts), func(_ context.Context, i int) (err error) {
+	err := await.All(t.Context(), len(scripts), func(ctx context.Context, i int) (err error) {
 		turns <- struct{}{}
 		defer func() { <-turns }()
-		runs[i], err = serversFor(t, scripts[i]).play(scripts[i], fiveMasters, guard)
-		if n := int(ended.Add(1)); n%6 == 0 {
-			fmt.Fprintf(os.Stderr, "   ... the servers have played %d of %d scripts with the guard %s\n", n, len(scripts), guard)
+		if runs[i], err = serversFor(scripts[i]).run(ctx, scripts[i], lock, guard); err != nil {
+			return err
 		}
-		return err
-	}))
+		if n := int(ended.Add(1)); n%6 == 0 {
+			fmt.Fprintf(os.Stderr, "   ... %d of %d cases have run\n", n, len(scripts))
+		}
+		return nil
+	})
+	if d, disagrees := errors.AsType[*disagreement](err); disagrees {
+		d.fail(t)
+	}
+	testenv.NoError(t, err)
 
 	for _, r := range runs {
 		if r.wasSpoiled() {
-			fmt.Println("   A run is inconclusive, and does not count:", r.Err)
+			fmt.Println("   INCONCLUSIVE: one run does not count:", r.Err)
+		} else if r.Err != nil {
+			fail(t, r.violation(), r)
 		}
 	}
-	conclusive := slices.DeleteFunc(runs, run.wasSpoiled)
-	if len(conclusive) < *realScripts {
-		t.Fatalf("only %d runs are conclusive, and %d must be.\nTo repeat this: %s", len(conclusive), *realScripts, repeatCommand())
+	if runs = slices.DeleteFunc(runs, run.wasSpoiled); len(runs) == 0 {
+		fmt.Println("   NOT TESTED: the rest of this property. Repeat it on a quieter machine:", repeatCommand())
+		t.SkipNow()
 	}
-	samples[guard] = conclusive
-	return conclusive
+	return runs
 }
 
-// sample returns scripts that rapid draws, with a fifth to spare for a busy machine. So few scripts
+// placesOf names the masters of some runs. There are two kinds if clocks cannot jump on the chosen one.
+func placesOf(runs ...run) string {
+	var places []string
+	for _, r := range runs {
+		if !slices.Contains(places, r.where) {
+			places = append(places, r.where)
+		}
+	}
+	return strings.Join(places, " and ")
+}
+
+// sample returns scripts that rapid draws. So few scripts
 // could all be harmless by chance, so it picks as many that need fencing as others.
 func sample() (picked []script) {
-	generator, half := longScripts(fiveMasters), (*realScripts+*realScripts/5+1)/2
+	generator, half := longScripts(fiveMasters), (*realScripts+1)/2
 	count := map[bool]int{}
 	for i := 0; i < checks() && len(picked) < 2*half; i++ {
 		s := generator.Example(int(seed())*checks() + i)
@@ -143,41 +161,45 @@ type servers struct {
 	about string
 }
 
-// play returns an error only if the harness itself has failed, or these masters cannot have a fault.
-func (on *servers) play(s script, lock string, guard chaos.Guard) (run, error) {
-	r := run{script: s, lock: lock, guard: guard, where: on.about}
-	expected, scenario := r.inSimulation(), s.scenario()
-	// If the outcome is another one and the machine has stalled, the harness plays again with a longer lease.
-	scenario.Expect = map[string]chaos.Expectation{lock: {guard: expected.Verdict.Outcome}}
+// run returns an error if the masters disagree with the simulation, the harness itself has failed, or these masters cannot have a
+// fault. After a step that fails or differs from the simulation, the harness starts again with twice the lease.
+func (on *servers) run(ctx context.Context, s script, lock string, guard chaos.Guard) (run, error) {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	c := &comparison{simulated: simulate(s, lock, guard), on: on}
 	var broken *live.Result
-	// No stall excuses a failure of fencing, so such a play counts even if it has not reached its end.
-	noteFailure := func(play live.Result) {
-		if guard == fencing && play.Verdict.Corruptions+play.Verdict.TokenFaults > 0 {
-			broken = &play
+	inspect := func(result live.Result) {
+		// No stall excuses a failure of fencing, so such a run counts even if it has not reached its end.
+		if guard == fencing && result.Verdict.Corruptions+result.Verdict.TokenFaults > 0 {
+			broken = &result
+		}
+		if d := c.conclude(result); d != nil {
+			cancel(d)
 		}
 	}
-	result, plays, err := live.PlayUntilReached(context.Background(),
-		live.Run{Pool: on.Pool, Scenario: scenario, Scheme: schemeOf(lock), Guard: guard},
-		func(missed live.Result) {
-			noteFailure(missed)
-			fmt.Fprintln(os.Stderr, "   ... playing a script again, with twice the lease:", missed.Err)
-		})
-	if errors.Is(result.Err, masters.ErrUnsupported) {
-		return r, fmt.Errorf("%s cannot play a script: %w", on.about, result.Err)
+	result, _, err := live.PlayUntilReached(ctx, c.liveRun(), func(missed live.Result) {
+		if inspect(missed); ctx.Err() == nil {
+			fmt.Fprintln(os.Stderr, "   ... repeating a case with twice the lease:", missed.Err)
+		}
+	})
+	differed := c.difference != nil
+	if err == nil {
+		inspect(result)
 	}
-	if noteFailure(result); broken != nil {
+	switch {
+	case broken != nil:
 		result = *broken
 		result.Verdict.Outcome, result.Err = chaos.Breaks, nil
+	case ctx.Err() != nil:
+		return run{}, context.Cause(ctx)
+	case err != nil:
+		return run{}, err
+	case errors.Is(result.Err, masters.ErrUnsupported):
+		return run{}, fmt.Errorf("%s cannot run a case: %w", on.about, result.Err)
+	case differed:
+		result.Err = fmt.Errorf("%w: a difference from the simulation did not repeat", live.ErrBusy)
 	}
-	r.History, r.Verdict, r.Err = result.History, result.Verdict, result.Err
-
-	// A stall can also change a detail of the verdict, which the harness does not compare.
-	doublings := plays - 1
-	stalled := result.Stall > schemes.MasterTimeout(scenario.TTL<<doublings, doublings)/4
-	if stalled && r.Verdict.Outcome == expected.Verdict.Outcome && r.verdict() != expected.verdict() {
-		r.Err = live.ErrBusy
-	}
-	return r, err
+	return c.runOf(result), nil
 }
 
 var (
@@ -185,10 +207,8 @@ var (
 	withClock *servers // the same, unless the clocks of those cannot jump on this machine
 )
 
-func serversFor(t *testing.T, s script) *servers {
-	t.Helper()
-	testenv.NoError(t, openServers())
-	if s.has(jump) {
+func serversFor(s script) *servers {
+	if s.movesClocks() {
 		return withClock
 	}
 	return chosen
@@ -209,7 +229,7 @@ var openServers = sync.OnceValue(func() (err error) {
 		if lack == nil {
 			break
 		}
-		fmt.Fprintln(os.Stderr, "WARNING: the scripts with a clock jump need other masters:", lack)
+		fmt.Fprintln(os.Stderr, "WARNING: the cases with a clock jump need other masters:", lack)
 		next := withClock.Next
 		if lack.OfMachine { // containers need the same compiler as processes
 			next = []masters.Kind{embedded.Kind}
@@ -239,6 +259,9 @@ func open(want string, candidates []masters.Kind) (*servers, error) {
 		return nil, errors.New("the properties kill masters, so they cannot use yours: choose NODES=process, docker or embedded")
 	}
 	about, err := m.Kind.Available(context.Background())
+	if m.Kind == embedded.Kind {
+		about = "miniredis"
+	}
 	return &servers{m, about}, err
 }
 

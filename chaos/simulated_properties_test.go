@@ -4,11 +4,12 @@ package chaos_test
 
 // Properties that reach further than those of properties_test.go: faults inside a call, readers, and
 // the border of fencing. Only the simulation plays their plans, which rapid draws from plans_test.go.
-// Some plans aim at a rare state, and the results say so.
+// Some generators are biased toward a rare state, and the table of results says so.
 
 import (
 	"fmt"
 	"slices"
+	"sync"
 	"testing"
 	"time"
 
@@ -21,11 +22,17 @@ import (
 // No guard helps here, so this property fails for a wrong lock. A test in chaos/mutants shows that for several of them.
 func TestExclusionHoldsWithinRedlocksAssumptions(t *testing.T) {
 	played, grants, extended := 0, 0, 0
-	rapid.Check(t, func(rt *rapid.T) {
-		plan := plansWithinAssumptions.Draw(rt, "plan")
+	checkPlans(t, plansWithinAssumptions, func(plan sim.Plan) rule {
 		run := play(plan)
-		if v := run.Verdict; v.Overlaps > 0 || v.TokenFaults > 0 || v.Overdue > 0 || v.Unfinished {
-			rt.Fatal(v.Summary(), plan.Replay())
+		switch v := run.Verdict; {
+		case v.Overlaps > 0:
+			return oneHolder
+		case v.TokenFaults > 0:
+			return tokensGrow
+		case v.Overdue > 0:
+			return noOverlongLease
+		case v.Unfinished:
+			return clientsFinish
 		}
 		played++
 		for _, e := range run.History {
@@ -37,8 +44,9 @@ func TestExclusionHoldsWithinRedlocksAssumptions(t *testing.T) {
 		if wrote && plan.Work > sim.TTL {
 			extended++
 		}
+		return none
 	})
-	fmt.Printf("Faults that Redlock is designed for: no two holders in %d plans, some aimed at extensions.\n", played)
+	printRow("Redlock alone has one holder at a time", "network faults, restarts with data", allOf(played), "failed extensions")
 	if grants < 2*played || extended < played/20 {
 		t.Error("too few clients got the lock or extended it, so the plans show nothing")
 	}
@@ -47,13 +55,13 @@ func TestExclusionHoldsWithinRedlocksAssumptions(t *testing.T) {
 // The old holder can still write between the read and the write of the new one. This break needs no aim, so a script shows it.
 func TestExclusionBreaksIfOnlyWritesAreFenced(t *testing.T) {
 	mustFind(t, scripts(fiveMasters, pause), func(s script) bool { return simulate(s, fiveMasters, chaos.GuardWrites).losesUpdate() })
-	fmt.Println("A guard that checks only writes: a pause still loses an update.")
+	printRow("Fencing only the writes can lose an update", "pauses, partitions", exampleFound, "(not biased)")
 }
 
 // Fencing also holds if faults hit inside a call, with readers, and whatever the clients' clocks show.
 func TestExclusionHoldsWithFencingUnderFaultsInsideCalls(t *testing.T) {
 	played := mustHold(t, fencing, wrongClockOrLostData, oneRedis, fiveMasters, withReaders)
-	fmt.Printf("Fencing, with faults inside calls and with readers: no damage in %d plans, some aimed at equal tokens.\n", played)
+	printRow("Fencing loses no update, even with readers", "delays, and data loss OR wrong clocks", allOf(played), "repeated tokens")
 }
 
 // A token repeats if a counter is ahead of the clocks, so that a grant merely adds 1, and a master loses
@@ -61,8 +69,7 @@ func TestExclusionHoldsWithFencingUnderFaultsInsideCalls(t *testing.T) {
 func TestTokensAreNotAheadOfRightClocks(t *testing.T) {
 	const margin = time.Millisecond
 	played, afterLongReaders := 0, 0
-	rapid.Check(t, func(rt *rapid.T) {
-		plan := plansWithRightClocks.Draw(rt, "plan")
+	checkPlans(t, plansWithRightClocks, func(plan sim.Plan) rule {
 		hadLongReader, hadWriterNext := false, false
 		for _, grant := range grantsOf(plan) {
 			if grant.Reader {
@@ -70,7 +77,7 @@ func TestTokensAreNotAheadOfRightClocks(t *testing.T) {
 				continue
 			}
 			if lead := time.UnixMicro(grant.Token).Sub(timeOf(grant)); lead > margin {
-				rt.Fatalf("a writer's token is %v ahead in %s", lead, plan.Replay())
+				return tokensFollowClocks
 			}
 			hadWriterNext = hadWriterNext || hadLongReader
 		}
@@ -78,8 +85,9 @@ func TestTokensAreNotAheadOfRightClocks(t *testing.T) {
 		if hadWriterNext {
 			afterLongReaders++
 		}
+		return none
 	})
-	fmt.Printf("Right clocks: no writer's token was over %v ahead of them in %d plans, some aimed at readers.\n", margin, played)
+	printRow(fmt.Sprintf("A writer's token is at most the time + %v", margin), "pauses, restarts; no wrong clock", allOf(played), "long read locks")
 	if afterLongReaders < played/10 {
 		t.Error("too few writers followed a long reader, so the plans show nothing")
 	}
@@ -91,28 +99,32 @@ func TestExclusionBreaksDespiteFencingAfterAWrongClockAndLostData(t *testing.T) 
 	losesUpdate := func(plan sim.Plan) bool { return play(plan).Verdict.LostUpdates > 0 }
 	mustFind(t, plans(oneRedis, fencing, wrongClockAndLostData), losesUpdate)
 	mustFind(t, plans(fiveMasters, fencing, smallOffsetAndLostData), losesUpdate)
-	fmt.Println("Where fencing ends, with lost data and a wrong clock: an update is lost in plans aimed at equal tokens.")
+	printRow("Fencing can lose an update", "data loss AND a wrong clock", exampleFound, "repeated tokens")
 }
 
 // A version comes from the database, so no fault of a master can repeat it.
 func TestExclusionHoldsWithAVersionCheck(t *testing.T) {
 	played := mustHold(t, chaos.GuardCAS, wrongClockAndLostData, oneRedis, fiveMasters)
-	fmt.Printf("A version check, with both faults together: no damage in %d plans, some aimed at equal tokens.\n", played)
+	printRow("Optimistic locking loses no update", "data loss AND a wrong clock", allOf(played), "repeated tokens")
 }
 
 // mustHold has rapid look for a plan that damages the data, for each lock. It returns the number of all plans.
 func mustHold(t *testing.T, guard chaos.Guard, allowed masterFaults, locks ...string) (total int) {
 	for _, lock := range locks {
 		played, refused := 0, 0
-		generator := plans(lock, guard, allowed)
-		rapid.Check(t, func(rt *rapid.T) {
-			plan := generator.Draw(rt, "plan")
+		checkPlans(t, plans(lock, guard, allowed), func(plan sim.Plan) rule {
 			v := play(plan).Verdict
-			if v.Corruptions > 0 || v.Unfinished {
-				rt.Fatal(v.Summary(), plan.Replay())
+			switch {
+			case v.Corruptions > 0:
+				return noLostUpdate
+			case v.Overdue > 0:
+				return noOverlongLease
+			case v.Unfinished:
+				return clientsFinish
 			}
 			played++
 			refused += min(v.Refusals, 1)
+			return none
 		})
 		if refused < played/10 {
 			t.Errorf("%s: too few plans needed the guard, so they show nothing", lock)
@@ -121,6 +133,31 @@ func mustHold(t *testing.T, guard chaos.Guard, allowed masterFaults, locks ...st
 	}
 	return total
 }
+
+// checkPlans fails the test with the smallest plan that violates a rule.
+func checkPlans(t *testing.T, plans *rapid.Generator[sim.Plan], violation func(sim.Plan) rule) {
+	t.Helper()
+	if plan, found := find(t, plans, func(plan sim.Plan) bool { return violation(plan) != none }); found {
+		t.Fatalf("VIOLATED: %s\nIn the simulation:\n%vTo repeat this: %s", violation(plan), play(plan).History, plan.Replay())
+	}
+}
+
+const rowFormat = "   %-43s  %-37s  %-14s  %s\n"
+
+var printHeader = sync.OnceFunc(func() {
+	fmt.Println("Further claims, only simulated. A biased generator steers some of its cases toward a rare state.")
+	fmt.Printf(rowFormat, "CLAIM", "FAULTS", "EVIDENCE", "BIASED TOWARD")
+})
+
+// printRow adds a property to the table of results.
+func printRow(claim, faults, evidence, bias string) {
+	printHeader()
+	fmt.Printf(rowFormat, claim, faults, evidence, bias)
+}
+
+const exampleFound = "example found"
+
+func allOf(cases int) string { return fmt.Sprintf("all %d cases", cases) }
 
 func play(plan sim.Plan) sim.Outcome { return sim.Run(schemeOf(plan.Scheme), plan, nil) }
 

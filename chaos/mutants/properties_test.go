@@ -5,7 +5,7 @@ package mutants_test
 import (
 	"os"
 	"os/exec"
-	"strings"
+	"regexp"
 	"testing"
 
 	"github.com/quorumlock/quorumlock/chaos/mutants"
@@ -33,27 +33,46 @@ func TestPropertiesFailForAWrongLock(t *testing.T) {
 	overlay[harness+"/mutant_test.go"] = switchOn("chaos_test")
 	binary, err := overlay.BuildTest(t.Context(), harness, t.TempDir())
 	must(t, err)
-	const withoutGuard, withFencing = "TestExclusionHoldsWithinRedlocksAssumptions", "TestExclusionHoldsWithFencing"
-	for _, c := range []struct{ mutant, property, finding string }{
-		{"half-a-quorum", withoutGuard, "overlap"},
-		{"doubled-lease", withoutGuard, "overlap"},
-		{"no-drift", withoutGuard, "validity"},
-		{"set-without-nx", withoutGuard, "overlap"},
-		{"fast-path-on-unequal", withoutGuard, "out of order"},
-		{"extension-of-nothing", withoutGuard, "overlap"},
-		{"failed-extension-counts", withoutGuard, "overlap"},
-		{"extension-adds-up", withoutGuard, "overlap"},
-		{"extension-from-the-answer", withoutGuard, "after its validity"},
-		{"refusal-counts", withoutGuard, "overlap"},
-		{"no-proposal", withFencing, "out of order"},
-		{"no-second-confirmation", withFencing, "out of order"},
-		{"guard-backwards", withFencing, "refused"},
-		{"set-without-nx", "TestExclusionSurvivesOneFaultyMasterOfFive", "overlap"},
+	const (
+		leases       = "TestExclusionHoldsWhileALeaseIsValid"
+		withFencing  = "TestExclusionHoldsWithFencing"
+		withoutGuard = "TestExclusionHoldsWithinRedlocksAssumptions"
+
+		oneHolder, tokensGrow, overlongLease = "Only one client", "larger token", "No client may rely on a lease"
+	)
+	for _, c := range []struct {
+		mutant, property, rule string
+		maxSentences           int // of the story; 0 for a property that prints a history
+	}{
+		{"half-a-quorum", leases, "majority", 3},
+		{"lease-from-the-answer", leases, "elapsed time", 2},
+		{"no-validity-check", leases, "expired lease", 1},
+		{"no-drift", leases, "clock drift", 2},
+		{"token-from-the-masters-clock", withFencing, tokensGrow, 3},
+		{"token-from-the-clock", withFencing, tokensGrow, 5},
+		{"no-proposal", withFencing, tokensGrow, 7},
+		{"no-second-confirmation", withFencing, tokensGrow, 7},
+		{"guard-backwards", withFencing, "may refuse", 2},
+		{"set-without-nx", "TestExclusionSurvivesOneFaultyMasterOfFive", oneHolder, 3},
+		{"half-a-quorum", withoutGuard, oneHolder, 0},
+		{"doubled-lease", withoutGuard, oneHolder, 0},
+		{"no-drift", withoutGuard, overlongLease, 0},
+		{"set-without-nx", withoutGuard, oneHolder, 0},
+		{"fast-path-on-unequal", withoutGuard, tokensGrow, 0},
+		{"extension-of-nothing", withoutGuard, oneHolder, 0},
+		{"failed-extension-counts", withoutGuard, oneHolder, 0},
+		{"extension-adds-up", withoutGuard, oneHolder, 0},
+		{"extension-from-the-answer", withoutGuard, overlongLease, 0},
+		{"refusal-counts", withoutGuard, oneHolder, 0},
 	} {
 		cmd := exec.CommandContext(t.Context(), binary, "-test.run", "^"+c.property+"$", "-rapid.shrinktime", "0")
 		cmd.Env = append(os.Environ(), "MUTANT="+c.mutant)
-		if out, err := cmd.CombinedOutput(); err == nil || !strings.Contains(string(out), c.finding) {
-			t.Errorf("%s in %s: %v, want %q:\n%s", c.mutant, c.property, err, c.finding, out)
+		out, err := cmd.CombinedOutput()
+		namesRule := regexp.MustCompile("VIOLATED: .*" + c.rule).Match(out)
+		if err == nil || !namesRule || len(sentence.FindAll(out, -1)) > c.maxSentences {
+			t.Errorf("%s in %s: %v, want the rule %q and at most %d sentences:\n%s", c.mutant, c.property, err, c.rule, c.maxSentences, out)
 		}
 	}
 }
+
+var sentence = regexp.MustCompile(`(?m)^ +(Client|Master|The clock)`)

@@ -1,0 +1,13 @@
+//go:build unix && !race
+
+package chaos
+
+// KeyOn returns what a master has of the lock.
+func (s *Script) KeyOn(master string) Key { return s.key(master) }
+
+// Narrate records a phrase about the client for the story of a property.
+func (c *Client) Narrate(phrase string) {
+	if c.script.Running() {
+		c.saw(Event{Kind: Said, Text: phrase})
+	}
+}

@@ -1,0 +1,92 @@
+//go:build unix && !race
+
+package chaos_test
+
+// How the properties search for a counterexample, and make it small.
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+
+	"pgregory.net/rapid"
+)
+
+// find has rapid look for a case that breaks a property, and shrink that case.
+func find[Case any](t *testing.T, cases *rapid.Generator[Case], breaks func(Case) bool) (smallest Case, found bool) {
+	t.Helper()
+	search := &quietTest{TB: t}
+	rapid.Check(search, func(rt *rapid.T) {
+		if c := cases.Draw(rt, "case"); breaks(c) {
+			smallest, found = c, true // each later failure is a step of shrinking
+			rt.Fatalf("the property is broken")
+		}
+	})
+	if search.failure != "" && !found { // a panic, for example
+		t.Fatalf("%s\nTo repeat this: %s", search.failure, repeatCommand())
+	}
+	if s, isScript := any(&smallest).(*script); isScript && found {
+		*s = s.pruned(any(breaks).(func(script) bool))
+	}
+	return smallest, found
+}
+
+// mustFind is find for a property that is known to break.
+func mustFind[Case any](t *testing.T, cases *rapid.Generator[Case], breaks func(Case) bool) Case {
+	t.Helper()
+	smallest, found := find(t, cases, breaks)
+	if !found {
+		t.Fatalf("rapid found no counterexample in %d cases.\nTo repeat this: %s", checks(), repeatCommand())
+	}
+	return smallest
+}
+
+// A quietTest keeps the failure of a property to itself, because some properties must fail.
+type quietTest struct {
+	rapid.TB
+	failure string
+}
+
+func (q *quietTest) Errorf(format string, args ...any) { q.failure = fmt.Sprintf(format, args...) }
+func (q *quietTest) Logf(string, ...any)               {}
+func (q *quietTest) Failed() bool                      { return false }
+
+// pruned removes steps and partitions for as long as the script still breaks a property. rapid alone cannot shrink a script
+// below the minimum length of its generator.
+func (s script) pruned(breaks func(script) bool) script {
+	for _, smaller := range s.smaller() {
+		if breaks(smaller) {
+			return smaller.pruned(breaks)
+		}
+	}
+	return s
+}
+
+// smaller returns the scripts that lack their last steps, any one or two steps, or the partition from one master. A client's
+// acquisition often can go only together with its release.
+func (s script) smaller() (all []script) {
+	for length := 1; length < len(s.steps); length *= 2 {
+		all = append(all, script{s.cuts, s.faulty, s.steps[:length]})
+	}
+	for i := range s.steps {
+		all = append(all, s.withoutStep(i))
+	}
+	for i := range s.steps {
+		for earlier := range i {
+			all = append(all, s.withoutStep(i).withoutStep(earlier))
+		}
+	}
+	for client, cuts := range s.cuts {
+		for i := range cuts {
+			healed := s
+			healed.cuts[client] = slices.Concat(cuts[:i], cuts[i+1:])
+			all = append(all, healed)
+		}
+	}
+	return all
+}
+
+func (s script) withoutStep(i int) script {
+	s.steps = slices.Concat(s.steps[:i], s.steps[i+1:])
+	return s.renumbered()
+}

@@ -1,0 +1,112 @@
+//go:build unix && !race
+
+package chaos_test
+
+// The scripts of property 0. Their clients only take and release the lock, and no master fails, so only a bug can give two
+// clients a valid lease.
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"pgregory.net/rapid"
+
+	"github.com/quorumlock/quorumlock/chaos"
+	"github.com/quorumlock/quorumlock/chaos/sim"
+)
+
+const (
+	leaseTTL = 10 * time.Second
+	slowRate = 0.991 // the client allows for a drift of 1 %
+
+	// lastMoment is what longWork leaves of a lease. It is enough for a rival's attempt.
+	lastMoment = 20 * time.Millisecond
+)
+
+func leaseScripts() *rapid.Generator[script] {
+	return scriptsOfAtLeast(manySteps, fiveMasters, longWork, slowClock, shortPauseInAcquire, longPauseInAcquire)
+}
+
+func simulateLeases(s script) run {
+	scenario := chaos.Scenario{Name: "generated", TTL: leaseTTL, Play: func(world *chaos.Script) {
+		clients := []*client{newClient(world, 1, s.cuts[0]), newClient(world, 2, s.cuts[1])}
+		for _, st := range s.steps {
+			clients[st.client].doWithLease(st.action)
+		}
+	}}
+	r := run{script: s, lock: fiveMasters, guard: noFencing}
+	r.History, r.Verdict, r.Err = sim.Play(scenario, schemeOf(r.lock), r.guard, nil)
+	return r
+}
+
+func (c *client) doWithLease(a action) {
+	switch {
+	case a == longWork && c.InLease():
+		c.Narrate("works until its lease has almost expired by its own clock")
+		c.world.Wait(max(c.Until()-c.world.Now()-lastMoment, 0))
+	case a == work && c.Inside():
+		c.Leave()
+		c.awaitReleases()
+	case c.Inside(): // the other actions come before a grant
+	case a == work:
+		c.TryAcquire()
+	case a == slowClock:
+		c.SetClockRate(slowRate)
+		c.Narrate("has a clock that runs 0.9 % slow")
+	case slices.ContainsFunc(c.reaches, c.world.HasKey): // a pause needs a master that grants the request
+	case a == shortPauseInAcquire:
+		c.acquireWithPause(leaseTTL / 2)
+	case a == longPauseInAcquire:
+		c.acquireWithPause(leaseTTL + leaseTTL/10)
+	}
+}
+
+func (c *client) acquireWithPause(pause time.Duration) {
+	c.StopInAcquire(chaos.FirstAnswer)
+	c.Narrate(fmt.Sprintf("requests a lease of %v", leaseTTL))
+	c.Narrate(fmt.Sprintf("is paused for %v before it reads the replies", pause))
+	c.world.Wait(pause)
+	c.Continue()
+}
+
+// leaseViolation returns the rule that the first wrong grant of a run violates. All times are those of the observer.
+func (r run) leaseViolation() rule {
+	type lease struct{ requested, until time.Duration }
+	leases := map[string]lease{} // by client
+	for _, e := range r.History {
+		switch e.Kind {
+		case chaos.Asked:
+			leases[e.Actor] = lease{requested: e.At}
+		case chaos.Left:
+			delete(leases, e.Actor)
+		case chaos.Acquired:
+			if e.Until <= e.At {
+				return noExpiredGrant
+			}
+			for _, other := range leases {
+				if e.At < other.until {
+					return causeOfOverlap(e.At-other.requested, other.until-other.requested)
+				}
+			}
+			leases[e.Actor] = lease{leases[e.Actor].requested, e.Until}
+		}
+	}
+	if r.Err != nil {
+		return clientsFinish
+	}
+	return none
+}
+
+// causeOfOverlap says why a second grant came before the end of the first lease. Both times count from the first request.
+func causeOfOverlap(secondGrant, firstEnd time.Duration) rule {
+	keysHadNotExpired := secondGrant < leaseTTL
+	slowClockExplainsIt := firstEnd < leaseTTL+leaseTTL/100
+	switch {
+	case keysHadNotExpired:
+		return needsMajority
+	case slowClockExplainsIt:
+		return allowsForDrift
+	}
+	return subtractsElapsedTime
+}

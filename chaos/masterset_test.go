@@ -1,0 +1,32 @@
+//go:build unix && !race
+
+package chaos_test
+
+import "strings"
+
+// A masterSet has a bit for each of the masters A to E.
+type masterSet uint8
+
+func setOf(masters []string) (set masterSet) {
+	for _, master := range masters {
+		set |= 1 << (master[0] - 'A')
+	}
+	return set
+}
+
+func (set masterSet) String() string {
+	var names []string
+	for i, name := range "ABCDE" {
+		if set&(1<<i) != 0 {
+			names = append(names, string(name))
+		}
+	}
+	switch last := len(names) - 1; len(names) {
+	case 0:
+		return "no master"
+	case 1:
+		return "master " + names[0]
+	default:
+		return "masters " + strings.Join(names[:last], ", ") + " and " + names[last]
+	}
+}

@@ -1,0 +1,99 @@
+//go:build unix && !race
+
+package chaos_test
+
+// The rules that the properties check, and how a test fails.
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/quorumlock/quorumlock/chaos"
+	"github.com/quorumlock/quorumlock/chaos/check"
+)
+
+// A rule is a sentence that must be true of a run.
+type rule string
+
+const (
+	none rule = ""
+
+	needsMajority        rule = "A valid lease is exclusive, so a holder must have its key on a majority of the masters."
+	subtractsElapsedTime rule = "A valid lease is exclusive, so it must last at most the TTL minus the elapsed time since its request."
+	allowsForDrift       rule = "A valid lease is exclusive, so the client must shorten it by the allowed clock drift."
+	noExpiredGrant       rule = "An expired lease must not be granted, so the client must refuse replies that come too late."
+	noOverlongLease      rule = "No client may rely on a lease for longer than the TTL minus the drift, counted from its request."
+
+	oneHolder          rule = "Only one client may hold the lock at a time."
+	tokensGrow         rule = "Each holder must get a larger token than all earlier holders."
+	tokensFollowClocks rule = "While all clocks are correct, no writer's token may be ahead of them."
+	noLostUpdate       rule = "The guard must not accept a stale write, or lose an update."
+	noNeedlessRefusal  rule = "The guard may refuse a client only after another client has got the lock."
+	clientsFinish      rule = "A free lock must be granted, and its holder must be able to finish its work."
+	scriptAgrees       rule = "The Lua script and the simulation must agree after every step."
+)
+
+// violation returns the rule that a run violates. With fencing, two holders are allowed.
+func (r run) violation() rule {
+	switch v := r.Verdict; {
+	case r.guard == noFencing && v.Overlaps > 0:
+		return oneHolder
+	case r.guard.UsesTokens() && v.TokenFaults > 0:
+		return tokensGrow
+	case v.Corruptions > 0 || v.Repeated > 0:
+		return noLostUpdate
+	case v.Refusals > 0 && v.Overlaps == 0: // a guard that refused every client would pass the other rules
+		return noNeedlessRefusal
+	case v.Outcome != chaos.Holds:
+		return clientsFinish
+	}
+	return none
+}
+
+func (r run) holds() bool { return r.violation() == none }
+
+// requireHolds fails the test with the shortest story of a run on servers, if that run violates a rule.
+func requireHolds(t *testing.T, r run) {
+	t.Helper()
+	if violated := r.violation(); violated != none {
+		fail(t, violated, shortenOnServers(t, r, func(shorter run, _ *disagreement) bool { return shorter.violation() == violated }))
+	}
+}
+
+// requireAFifth fails the test if its generator seldom reaches the state that the property is about.
+func requireAFifth(t *testing.T, relevant, cases int, what string) {
+	t.Helper()
+	if 5*relevant < cases {
+		t.Fatalf("only %d of %d cases %s, so they show nothing.\nTo repeat this: %s", relevant, cases, what, repeatCommand())
+	}
+}
+
+// fail ends the test with a rule, the stories of the runs that violate it, and the command that repeats them.
+func fail(t *testing.T, violated rule, runs ...run) {
+	t.Helper()
+	var text strings.Builder
+	for _, r := range runs {
+		if violated == tokensGrow {
+			r.History = untilBadToken(r.History)
+		}
+		fmt.Fprintf(&text, "%s:\n%s", r.setting(), r.story())
+		if r.Err != nil {
+			fmt.Fprintf(&text, "%s=> The run stops here: %v.\n", indent, r.Err)
+		}
+		if testing.Verbose() {
+			t.Logf("all events:\n%v", r.History)
+		}
+	}
+	t.Fatalf("VIOLATED: %s\n%sTo repeat this: %s", violated, &text, repeatCommand())
+}
+
+// untilBadToken drops the events after the first token that has not grown.
+func untilBadToken(h chaos.History) chaos.History {
+	for end := range h {
+		if check.Judge(h[:end], check.Criteria{}).TokenFaults > 0 {
+			return h[:end]
+		}
+	}
+	return h
+}

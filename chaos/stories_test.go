@@ -1,0 +1,135 @@
+//go:build unix && !race
+
+package chaos_test
+
+// How the properties show a run to the reader.
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/quorumlock/quorumlock/chaos"
+	"github.com/quorumlock/quorumlock/redlock"
+)
+
+const indent = "     "
+
+// printStory prints a script in words, and what the servers did without and with fencing.
+func printStory(fault action, alone, fenced run) {
+	titles := map[action]string{pause: "A GC pause", kill: "A crashed master", jump: "A clock jump", delayWrite: "A delayed write"}
+	lost := alone.History[slices.IndexFunc(alone.History, func(e chaos.Event) bool { return e.Lost })]
+	refused := fenced.History[slices.IndexFunc(fenced.History, isRefusedWrite)]
+	// The releases explain nothing in these stories.
+	alone.History = slices.DeleteFunc(slices.Clone(alone.History), func(e chaos.Event) bool { return e.Kind == chaos.Left })
+
+	fmt.Printf("   %s, confirmed on %s:\n%s", titles[fault], alone.where, alone.story())
+	fmt.Printf("%s=> Without fencing, client %s's write causes a LOST UPDATE.\n", indent, lost.Actor)
+	fmt.Printf("%s=> With fencing, client %s's write is REFUSED.\n", indent, refused.Actor)
+}
+
+// setting says where a run took place, and with which lock.
+func (r run) setting() string {
+	place, guard := "In the simulation", "no fencing"
+	if r.where != "" {
+		place = "On " + r.where
+	}
+	if r.guard == fencing {
+		guard = "fencing"
+	}
+	if schemeOf(r.lock).Masters == 1 {
+		return place + ", with one master and " + guard
+	}
+	return place + ", with five masters (A to E) and " + guard
+}
+
+// story returns a line for each turn of a client, and for each fault of the masters.
+func (r run) story() string {
+	n := narrator{leases: map[string]time.Duration{}, delayed: map[string]bool{}}
+	for _, e := range r.History {
+		n.add(e)
+	}
+	n.endSentence()
+	return n.text.String()
+}
+
+// A narrator joins the consecutive events of one client into a sentence.
+type narrator struct {
+	text    strings.Builder
+	client  string
+	phrases []string
+
+	largest redlock.Token
+	leases  map[string]time.Duration // when each holder's lease expires
+	delayed map[string]bool          // the network holds this client's write
+}
+
+func (n *narrator) add(e chaos.Event) {
+	if isNote := e.Kind == chaos.Said && e.Actor == ""; isNote {
+		n.endSentence()
+		n.text.WriteString(indent + e.Text + "\n")
+	} else if phrase := n.describe(e); phrase != "" {
+		if e.Actor != n.client {
+			n.endSentence()
+		}
+		n.client, n.phrases = e.Actor, append(n.phrases, phrase)
+	}
+}
+
+func (n *narrator) endSentence() {
+	if last := len(n.phrases) - 1; last > 0 {
+		n.phrases[last] = "and " + n.phrases[last]
+	}
+	if len(n.phrases) > 0 {
+		fmt.Fprintf(&n.text, "%sClient %s %s.\n", indent, n.client, strings.Join(n.phrases, ", "))
+	}
+	n.phrases = nil
+}
+
+// describe returns no phrase for an event that the story leaves out.
+func (n *narrator) describe(e chaos.Event) string {
+	switch e.Kind {
+	case chaos.Said:
+		return e.Text
+	case chaos.Began:
+		n.delayed[e.Actor] = e.Fault == chaos.FaultPacket
+	case chaos.Acquired:
+		phrase := "gets the lock" + n.flawOf(e)
+		n.largest, n.leases[e.Actor], n.delayed[e.Actor] = max(n.largest, e.Token), e.Until, false
+		return phrase
+	case chaos.Denied:
+		return "does not get the lock"
+	case chaos.Read:
+		return fmt.Sprintf("reads %d", e.Value)
+	case chaos.Checked:
+		return "checks its lease"
+	case chaos.Wrote:
+		if n.delayed[e.Actor] {
+			return fmt.Sprintf("writes %d when its delayed request arrives", e.Value)
+		}
+		return fmt.Sprintf("writes %d", e.Value)
+	case chaos.Refused:
+		return "is refused by the guard"
+	case chaos.Left:
+		delete(n.leases, e.Actor)
+		return "releases the lock"
+	}
+	return ""
+}
+
+// flawOf says what is wrong with a grant, if anything.
+func (n *narrator) flawOf(grant chaos.Event) (flaw string) {
+	if grant.Token <= n.largest {
+		flaw = " with a token that has NOT GROWN"
+	}
+	if grant.Until <= grant.At {
+		return flaw + " although its lease has EXPIRED"
+	}
+	for holder, until := range n.leases {
+		if grant.At < until {
+			flaw += " while client " + holder + "'s lease is still valid"
+		}
+	}
+	return flaw
+}
