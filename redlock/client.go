@@ -24,6 +24,10 @@ import (
 // A Token is a fencing token: a number above zero that grows with each grant of the same lock. The
 // holder sends the token with each operation on the protected resource, and the resource refuses a
 // token below the largest that it has seen (Kleppmann, "Making the lock safe with fencing").
+//
+// It is a 64-bit counter that each grant raises, usually to the masters' time in microseconds, so
+// that tokens are likely to keep growing after data loss. No program may use it as a time, because it
+// can be far ahead of all clocks. The only exception is the coarse cleanup of a token table's old rows.
 type Token = int64
 
 // A Client acquires locks on a quorum of masters. It is safe for concurrent use. A process needs

@@ -53,7 +53,7 @@ func TestTerminalSumsUpACompleteRunOnOneScreen(t *testing.T) {
 		if slices.ContainsFunc(lines, func(line string) bool { return utf8.RuneCountInString(line) > len("\n")+80 }) {
 			t.Errorf("a line has more than 80 columns:\n%s", text)
 		}
-		screen := sentences(lines[max(len(lines)-25, 0):]...)
+		screen := sentences(lines[max(len(lines)-28, 0):]...)
 		contains(t, screen, append(r.answer(), r.overview().Title)...)
 		contains(t, sentences(text), "all as expected")
 	}

@@ -97,12 +97,13 @@ func scriptDamages(t *testing.T, name, lock string, guard chaos.Guard) bool {
 // The numbers of seeds for each fault. A search ends at the first damage, so the larger one costs little.
 const safeSeeds, untilFound = 1000, 20000
 
+// These plans cannot keep a lock on all servers. TestExclusionSurvivesOneFaultyMasterOfFive in package chaos is the search for that question.
 func TestSearchAgreesWithEveryCell(t *testing.T) {
-	for _, scenario := range scenarios.All() {
+	for _, row := range overview.Rows() {
 		for _, lock := range []string{"redlock-one", "redlock"} {
 			for _, guard := range chaos.Guards() {
-				if overview.Has(scenario.Name, lock, guard) {
-					t.Run(scenario.Name+"/"+lock+"/"+string(guard), func(t *testing.T) { searchAgrees(t, scenario.Name, lock, guard) })
+				if overview.Has(row.Scenario, lock, guard) {
+					t.Run(row.Scenario+"/"+lock+"/"+string(guard), func(t *testing.T) { searchAgrees(t, row.Scenario, lock, guard) })
 				}
 			}
 		}
