@@ -78,6 +78,19 @@ function leaseEnd(stay) {
   return Math.min(...[stay.at, ...keys.map((k) => k.to)].filter(lost));
 }
 
+// hitByMasterFault reports whether a master failed while it had a holder's key. The holder can then lose its majority during a valid lease.
+const hitByMasterFault = (stay) => run.Events.some((e) => e.kind === 'began' && e.at <= stay.lease &&
+  run.keys.some((k) => k.master === e.actor && k.client === stay.actor && k.to >= stay.at && k.from <= e.at && e.at <= k.to));
+
+const majority = () => quorumOf(plan) > 1 ? 'majority' : 'key';
+
+// endLabels returns a long and a short text for the moment of leaseEnd.
+function endLabels(stay) {
+  const happens = stay.lease < stay.to;
+  if (hitByMasterFault(stay)) return [`client ${stay.actor} ${happens ? 'loses' : 'would lose'} its ${majority()}`, `${majority()} lost`];
+  return [`the lease of client ${stay.actor} ${happens ? 'expires' : 'would expire'}`, 'lease expires'];
+}
+
 const shape = (tag, kind, attributes, text) => add($('picture'), tag, {class: kind, ...attributes}, text);
 const line = (kind, t1, y1, t2, y2, client = 1) => shape('line', kind, {x1: axis.x(t1), y1, x2: axis.x(t2), y2, style: colorOf(client)});
 const band = (kind, from, to, y, height, client = 1) =>
@@ -163,7 +176,7 @@ function drawClients() {
   const stay = stays.find((s) => s.lease < s.to) ?? stays[0], x = stay?.lease > stay?.at ? axis.x(stay.lease) : Infinity;
   if (x < axis.width && lanes.has(stay.actor) && (stay.lease < stay.to || !clash)) {
     line('p-lease', stay.lease, rulerHeight, stay.lease, lanes.get(stay.actor).y + 16, stay.actor);
-    const text = [`the lease of client ${stay.actor} ${stay.lease < stay.to ? 'ends' : 'would end'}`, 'lease ends'].find((t) => widthOf(t) < x);
+    const text = endLabels(stay).find((t) => widthOf(t) < x);
     shape('text', 'p-note', {x: x - 5, y: top + 15, 'text-anchor': 'end', style: colorOf(stay.actor)}, text);
   }
   const text = !clash?.limit ? 'two holders' : clash.slot === -1 ? 'too many holders' : `two holders of slot ${clash.slot ?? 0}`;
@@ -206,7 +219,9 @@ function stateOf(name, index, now) {
   }
   const stay = stays.find((s) => s.actor === name && s.first <= index && index < s.last);
   if (stay) {
-    const ranOut = now >= stay.lease || past.slice(stay.first).some((e) => e.actor === name && e.kind === 'expired');
+    const expired = past.slice(stay.first).some((e) => e.actor === name && e.kind === 'expired');
+    const ranOut = expired || now >= stay.lease;
+    if (ranOut && !expired && hitByMasterFault(stay)) return `no ${majority()}`;
     const left = ms(stay.until_ns) - now; // of the first lease, which a client may extend
     return ranOut ? 'no lease' : left > 0 ? `${(left / 1000).toFixed(left < 1000 ? 2 : 1)} s left` : 'holds';
   }
