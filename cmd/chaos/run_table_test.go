@@ -41,6 +41,10 @@ func TestRunShowsTheTableFirstAndKeepsItAfterAnInterrupt(t *testing.T) {
 
 	_, err = os.Stat(filepath.Join(out, firstPageFile))
 	testenv.ErrorIs(t, err, fs.ErrNotExist)
+	partialPage := filepath.Join(out, partialFolder, pageFile)
+	if !strings.HasSuffix(said.String(), partialPage+"\n") || readFile(t, partialPage) == "" {
+		t.Errorf("the output does not end with the report that remains:\n%s", &said)
+	}
 	kept, err := report.Load(filepath.Join(out, partialFolder, resultsFile))
 	testenv.NoError(t, err)
 	kept = kept.In(report.Live)
