@@ -77,6 +77,9 @@ func (t Table) Grid() Grid {
 		add("two holders per year", func(c column) string { return n.perYear(c) })
 	}
 	g.Notes = n.notes()
+	if n.Pause >= n.Lease && n.Risk(MastersRow(1), Pause).DoubleRuns == 0 {
+		g.Notes = append(g.Notes, n.aboutUnnoticedPause())
+	}
 	return g
 }
 
@@ -105,6 +108,15 @@ func (n Numbers) notes() []string {
 		fmt.Sprintf("¹ The worst of an empty restart of %s, a clock jump of %s and, for one server, a power loss. If half of the clients reach "+
 			"only two of three masters, the figure for a restart is %s.", Duration(n.Restart), Duration(n.ClockStep), n.per100([]Row{MastersRow(3)}, Partition)),
 	}
+}
+
+// aboutUnnoticedPause explains why a pause past the lease causes no double run here, although it loses an update in make chaos.
+func (n Numbers) aboutUnnoticedPause() string {
+	why := "The paused holder does lose its lease. Its row shows ≈0 only because no other client requests the lock during the pause"
+	if n.Shape == Cron && !n.waits() {
+		why += ": the others have skipped this job, and the next job starts later"
+	}
+	return why + ". A retry or a manual start would get the lock."
 }
 
 // Details returns each fault and each row by itself.

@@ -41,11 +41,26 @@ func TestMakePassesTheNumbersOfItsCommandLineOnly(t *testing.T) {
 		variables = append(variables, strings.ToUpper(strings.ReplaceAll(f.Key, "-", "_"))+"=7")
 	}
 	for _, target := range []string{"odds", "chaos"} {
+		contains(t, dryRun([]string{"LEASE=1s"}, "TTL=60s", target), "--lease '60s'")
+		contains(t, dryRun(nil, "TTL=60s", "LEASE=1s", target), "--lease '1s'", "LEASE overrides TTL")
+		if inherited := dryRun([]string{"TTL=60s"}, target); strings.Contains(inherited, "--lease") {
+			t.Errorf("make %s takes TTL from the environment:\n%s", target, inherited)
+		}
 		given, inherited := dryRun(nil, append(variables, target)...), dryRun(variables, target)
 		for _, f := range append(odds.Fields(), odds.Field{Key: odds.PresetKey}) {
 			if flag := "--" + f.Key + " '7'"; !strings.Contains(given, flag) || strings.Contains(inherited, flag) {
 				t.Errorf("make %s, %s:\n%s\n%s", target, flag, given, inherited)
 			}
+		}
+	}
+}
+
+func TestOddsExplainsAPausePastTheLeaseThatCausesNoDoubleRun(t *testing.T) {
+	for args, want := range map[string]bool{"--preset cron": true, "--preset cron --pause 1s": false, "--preset leader": false} {
+		said, err := runOdds(t, args)
+		testenv.NoError(t, err)
+		if strings.Contains(said, "The paused holder does lose its lease.") != want {
+			t.Errorf("%s: want the explanation: %v, got:\n%s", args, want, said)
 		}
 	}
 }
