@@ -16,7 +16,7 @@ func (n Numbers) aboutCommand(r Row) Advice {
 	var notes []string
 	if n.failsOpen(r) {
 		r = n.redlock()
-		notes = append(notes, "It never works without its lock, so for it locking must go on, and that takes "+r.Name+".")
+		notes = append(notes, "The command never runs a job without its lock, so locking must stay available, which takes "+r.Name+".")
 	}
 	ttl := n.commandTTL()
 	subcommand, flags := "run", n.runFlags(r, ttl)

@@ -37,7 +37,7 @@ var wordings = [faultCount]wording{
 	Restart:        {"restart", "restarts", "a master restarts empty", "master and year"},
 	PowerLoss:      {"power", "power-losses", "a master loses power", "master and year"},
 	Death:          {"death", "deaths", "a master dies", "master and year"},
-	Cut:            {"cut", "cuts", "a master is cut off", "master and year"},
+	Cut:            {"cut", "cuts", "a master is partitioned", "master and year"},
 	ClockJump:      {"clock", "clock-jumps", "a master's clock jumps", "master and year"},
 	Partition:      {"partition", "partition-restarts", "a master restarts empty in a partition", "master and year"},
 	Pause:          {"pause", "pauses", "a client pauses", "client and year"},

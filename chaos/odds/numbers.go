@@ -77,8 +77,8 @@ const (
 func (n *Numbers) fields() []Field {
 	const ms = time.Millisecond
 	all := []Field{
-		{"data", dataQuestion, "would two holders damage data", "", Questions, word{(*string)(&n.Data), dataChoices}},
-		{"go-on", goOnQuestion, "must locking go on while a server is down", "", Questions, word{(*string)(&n.GoOn), goOnChoices}},
+		{"data", dataQuestion, "would two holders corrupt data", "", Questions, word{(*string)(&n.Data), dataChoices}},
+		{"go-on", goOnQuestion, "must locking stay available while a server is down", "", Questions, word{(*string)(&n.GoOn), goOnChoices}},
 		{"cost", "double run", "the money that one double run costs, if you want it weighed against the servers", "", Sizes, money{&n.Cost, &n.hasCost}},
 		{"shape", "jobs start", "how the jobs start", string(Random), Main, word{(*string)(&n.Shape), shapeChoices}},
 		{"losers", "losers", "what a client does if another has the lock", string(LosersWait), Main, word{(*string)(&n.Losers), losersChoices}},
@@ -91,14 +91,14 @@ func (n *Numbers) fields() []Field {
 		{"round-trip", "round trip", "from a client to a master and back", "2ms", Main, duration{&n.RoundTrip, 10 * time.Microsecond, 10 * time.Second}},
 		{"lag", "replica's lag", "how far a replica is behind its master", "2ms", Sizes, duration{&n.Lag, 0, time.Hour}},
 		{"masters", "your masters", "adds this many masters to the table", "5", Sizes, count{&n.Masters, 1, maxMasters}},
-		{"pause", "pause", "how long a paused client stands still", "1min", Sizes, duration{&n.Pause, ms, time.Hour}},
+		{"pause", "pause", "how long a client's pause lasts", "1min", Sizes, duration{&n.Pause, ms, time.Hour}},
 		{"clock-step", "clock step", "how far a master's clock jumps ahead", "1min", Sizes, duration{&n.ClockStep, ms, 365 * day}},
 		{"restart", "restart", "how long a master is down in a restart or a power loss", "100ms", Sizes, duration{&n.Restart, ms, time.Hour}},
-		{"outage", "outage", "how long a master stays dead or cut off", "1min", Sizes, duration{&n.Outage, ms, time.Hour}},
+		{"outage", "outage", "how long a master stays down or partitioned", "1min", Sizes, duration{&n.Outage, ms, time.Hour}},
 		{"down-after", "down-after", "Sentinel's down-after-milliseconds", "30s", Sizes, duration{&n.DownAfter, 100 * ms, time.Hour}},
 		{"fsync", "fsync", "the time between two fsyncs of a master; 0 for appendfsync always", "1s", Sizes, duration{&n.Fsync, 0, time.Hour}},
 		{"server-cost", "server", "the money that one server costs a year", "1000", Sizes, money{&n.ServerCost, nil}},
-		{"seed", "seed", "another seed plays other runs in the simulation", "0", "", seed{&n.Seed}},
+		{"seed", "seed", "another seed generates other runs in the simulation", "0", "", seed{&n.Seed}},
 	}
 	for f, w := range wordings {
 		all = append(all, Field{w.plural + "-per-year", w.label(), fmt.Sprintf("how often %s, per %s", w.event, w.per), "",

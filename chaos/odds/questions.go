@@ -5,7 +5,7 @@ import "strings"
 // The questions. They are also the cases of the advice that answers them. The advice never asks for the cost.
 const (
 	dataQuestion = "Would two holders damage data?"
-	goOnQuestion = "Must locking go on while a server is down?"
+	goOnQuestion = "Must locking stay available while a server is down?"
 	costQuestion = "What does a double run cost?"
 )
 
@@ -39,8 +39,8 @@ const (
 )
 
 var goOnChoices = []Choice{
-	{string(MayStop), "no, locking can wait for the repair"},
-	{string(AfterFailover), "locking can wait for the failover that we run"},
+	{string(MayStop), "no, locking can wait until it is back"},
+	{string(AfterFailover), "locking can wait for our existing failover"},
 	{string(WithOneDown), "yes, it cannot wait for a failover"},
 	{string(WithTwoDown), "yes, even while two are down"},
 }

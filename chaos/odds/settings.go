@@ -69,7 +69,7 @@ func (n Numbers) minHold(r Row) time.Duration {
 // call returns a call up to its options, and what the caller must do.
 func (n Numbers) call(r Row) (call, handling string) {
 	const (
-		stop     = "Stop the work when the lock's context ends."
+		stop     = "Stop the work when the lock's context is canceled."
 		failOpen = "After redlock.ErrNoQuorum, log the error and work without the lock. Create the client with redlock.New, which needs no running Redis."
 		release  = "Release the lock after the job."
 	)

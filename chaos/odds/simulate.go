@@ -130,7 +130,7 @@ func (n Numbers) Compare(checks []Check) Grid {
 	g := Grid{
 		Title: "Double runs per 100 faults, by the formulas and in the simulation",
 		Lines: [][]string{{"fault", "lock", "formula", "simulation", "runs", "verdict"}},
-		Notes: []string{fmt.Sprintf("The real client plays each run. The runs sample only the moments of risk, and are weighted by how rare these are. "+
+		Notes: []string{fmt.Sprintf("Each run uses the real client. The runs sample only the moments of risk, and are weighted by how rare these are. "+
 			"With no or few events, the simulation shows the end of its 95 %% interval, which is no proof of safety. A formula is too low if the "+
 			"runs show more than %d times its figure.", Tolerance)},
 	}

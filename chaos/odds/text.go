@@ -48,7 +48,7 @@ func (n Numbers) whileDown(r Row) string {
 	case r.Sentinel:
 		return "waits " + roughly(n.failover())
 	case r.mayBeDown() > 0:
-		return "goes on"
+		return "available"
 	}
 	return "stops"
 }
@@ -71,7 +71,7 @@ func (t Table) Grid() Grid {
 	add("a server is down", func(c column) string { return n.whileDown(c.rows[0]) })
 	addFaults("one loses its locks¹", Restart, PowerLoss, ClockJump)
 	addFaults("all lose their locks¹", RollingRestart, AllClocksJump)
-	addFaults("one is cut off "+Duration(n.Outage), Cut)
+	addFaults("one is partitioned "+Duration(n.Outage), Cut)
 	addFaults("a client pauses "+Duration(n.Pause), Pause)
 	if n.yearly() {
 		add("two holders per year", func(c column) string { return n.perYear(c) })

@@ -27,8 +27,8 @@ func (r *Run) explain(scheme string) string {
 }
 
 const (
-	paused     = "The lease ends while client 1 is paused, and client 1 then writes as if it still held the lock."
-	wakesEarly = "The lease ends while client 1 is paused. Client 1 writes after client 2 has read, but before client 2 writes."
+	paused     = "The lease expires while client 1 is paused, and client 1 then writes as if it still held the lock."
+	wakesEarly = "The lease expires while client 1 is paused. Client 1 writes after client 2 has read, but before client 2 writes."
 	lateWrite  = "Client 1 sends its write in time, but the network delivers it after the lease."
 	noHelp     = " Five masters do not help."
 	checksTime = "The client checks the time after the replies, so it sees that its lease is over, and does not take the lock."

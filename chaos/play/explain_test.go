@@ -104,7 +104,7 @@ func TestStoriesExplainOnlyWhatHappens(t *testing.T) {
 			"clock|expires early":            r.hasFault(chaos.FaultClock),
 			"restarts|is back":               r.hasFault(chaos.FaultKill),
 			"partition":                      r.hasFault(chaos.FaultPartition),
-			"lease ends":                     r.hasKind(chaos.Expired),
+			"lease expires":                  r.hasKind(chaos.Expired),
 			"only (key|server)":              r.Plan.Masters == 1,
 			"master|majority":                r.Plan.Masters == 5,
 			"same token":                     r.repeatedAToken(),

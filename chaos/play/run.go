@@ -96,7 +96,7 @@ func (r *Run) sentence(scheme chaos.Scheme, v check.Verdict) string {
 	case v.LostUpdates > 0:
 		return lock + bad + "client " + lost.Actor + " overwrote a value that it had not read: an update is lost."
 	case v.Corruptions > 0:
-		return lock + bad + "the database accepted a write of client " + stale.Actor + " with an old token."
+		return lock + bad + "the database accepted a write of client " + stale.Actor + " with a stale token."
 	case v.TokenFaults > 0 && r.Plan.Guard.UsesTokens():
 		return "A later holder did not get a larger token, so the guard cannot tell the old holder from the new one."
 	case v.Outcome == chaos.Breaks && (v.Repeated > 0 || len(v.LockFailures()) > 0):

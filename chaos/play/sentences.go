@@ -26,13 +26,13 @@ func (r *Run) narrate(e Event, inside check.Holders) string {
 	case e.Lost:
 		return fmt.Sprintf("%s writes %d over a value that it has not read. An update is lost.", subject, e.Value)
 	case e.Stale:
-		return fmt.Sprintf("%s writes %d with an old token, and the database accepts it.", subject, e.Value)
+		return fmt.Sprintf("%s writes %d with a stale token, and the database accepts it.", subject, e.Value)
 	case e.Kind == chaos.Wrote:
 		return fmt.Sprintf("%s writes %d to the database.", subject, e.Value)
 	case e.Kind == chaos.Refused:
 		return r.narrateRefusal(e)
 	case e.Kind == chaos.Began && e.Fault == chaos.FaultPause && holdsLease(inside, e.Actor):
-		return subject + " is paused, as by a long garbage collection. Its lease does not wait."
+		return subject + " is paused, as in a long GC pause. Its lease does not wait."
 	case e.Fault != "":
 		what, _, _ := strings.Cut(e.Text, ": ") // the rest is the proof of the fault
 		return statement(subject, plainWords.Replace(what)) + r.narrateLostKey(e, inside)

@@ -203,13 +203,13 @@ func (c Cell) safety() (chaos.Outcome, string) {
 	case c.Verdict != chaos.Breaks:
 		return chaos.Inconclusive, c.Outcome()
 	case c.Corruptions+c.Repeated > 0:
-		return chaos.Breaks, strings.TrimSuffix("data damaged, "+c.Others, ", ")
+		return chaos.Breaks, strings.TrimSuffix("data corrupted, "+c.Others, ", ")
 	case c.Overlaps > 0 && c.badToken():
-		return chaos.Breaks, badToken + ", but no write did damage"
+		return chaos.Breaks, badToken + ", but no write corrupted data"
 	case c.Overlaps > 0:
 		return chaos.Breaks, cmp.Or(c.Others, "two holders")
 	}
-	return chaos.Inconclusive, "broke without damage or a second holder"
+	return chaos.Inconclusive, "broke without corruption or a second holder"
 }
 
 const badToken = "a token was repeated or out of order"

@@ -46,7 +46,7 @@ func (r Results) dispute() dispute {
 	}
 	d.Terms = [][2]string{ // claims.md leaves the first three to the glossary
 		{"Redlock", "A client asks five independent instances of Redis, the masters. The client holds the lock if three of them grant it."},
-		{"Lease", "The time after which a lock expires, so that a dead holder cannot keep it. A paused holder does not notice that its lease has ended."},
+		{"Lease", "The time after which a lock expires, so that a dead holder cannot keep it. A paused holder does not notice that its lease has expired."},
 		{"Fencing token", "A number that grows with each grant of the lock. The protected resource, such as a database, can refuse old numbers."},
 		{"Bare majority", "Only three of the five masters. A holder has no more than that during a partition, or after a race with another client."},
 		{"Safety margin", "The last part of a lease. The client does not use that part, because its clock may be slow."},
@@ -60,7 +60,7 @@ func (r Results) dispute() dispute {
 	if c := r.Comparison; c != nil {
 		d.Basis += fmt.Sprintf("The other systems ran on %s (commit %s). ", c.Meta.Started.Format(day), c.Meta.Commit)
 	}
-	d.Basis += "A run with damage does not show how often the damage happens, and a run without damage is not a proof."
+	d.Basis += "A run that corrupts data does not show how often that happens, and a run without corruption is not a proof."
 	return d
 }
 

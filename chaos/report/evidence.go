@@ -15,6 +15,6 @@ func (r Results) usualLockDiffers() string {
 		when(worse("pause-in-acquire", chaos.NoGuard),
 			"It lost an update after a pause while acquiring, because it does not check the elapsed time."),
 		when(worse("crash-no-persistence", chaos.GuardReadsWrites),
-			"It lost an update despite fencing after an empty restart, because its tokens come from a counter (INCR) that starts again."))
-	return when(causes != "", "The usual lock on one Redis (SET NX) did worse than this project's client on one server. "+causes)
+			"It lost an update despite fencing after an empty restart, because its tokens come from a counter (INCR) that restarts from zero."))
+	return when(causes != "", "A plain SET NX lock on one Redis did worse than this project's client on one server. "+causes)
 }

@@ -77,7 +77,7 @@ type findingGroup struct {
 
 type findingItem struct{ Fault, Text string }
 
-const fewerScenarios = "The locks on Redis played more scenarios than the others, because many faults exist only for Redis. " +
+const fewerScenarios = "The locks on Redis ran more scenarios than the others, because many faults exist only for Redis. " +
 	"So compare two locks scenario by scenario, and not by how often they broke."
 
 // findings explains each scenario once: first the mistakes of the locks, and then what breaks every lock, those of one system, or some.

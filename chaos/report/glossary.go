@@ -12,16 +12,16 @@ import (
 
 // The explanations that the page shares with the pages in Markdown.
 const (
-	termsAbout = "Most distributed locks are leases. A lease ends after a set time, even if its holder is paused and does not notice. So the " +
+	termsAbout = "Most distributed locks are leases. A lease expires after a set time, even if its holder is paused and does not notice. So the " +
 		"resource that the lock protects should check each operation. Such a check is a guard. A fencing token is a number that grows with each " +
-		"grant of the lock. A run breaks if the resource was damaged, or if the lock failed: it stayed taken, came too late, or gave a guard a " +
+		"grant of the lock. A run breaks if data was corrupted, or if the lock failed: it stayed taken, came too late, or gave a guard a " +
 		"bad token. Without a guard it also breaks if two clients held the lock at once."
-	scenariosAbout = "A scenario is a script that aims its faults at the worst moment. It shows what can happen, not how often."
+	scenariosAbout = "A scenario is a script that injects its faults at the worst moment. It shows what can happen, not how often."
 	severalAbout   = "Without a guard, a run breaks if a semaphore has too many holders, or if a writer is beside a reader."
 	searchTitle    = "Faults in the simulation"
 	searchAbout    = "The harness tried random schedules with one kind of fault in virtual time. It kept the simplest schedule of each break."
-	countsAbout    = "An overlap is a grant while an earlier holder is still at work. Damaged counts the accepted writes that " +
-		"did damage, and refused the operations that the guard stopped. With a guard, an overlap alone is not a break."
+	countsAbout    = "An overlap is a grant while an earlier holder is still at work. Corrupted counts the accepted writes that " +
+		"corrupted data, and refused the operations that the guard stopped. With a guard, an overlap alone is not a break."
 )
 
 // guardAbout explains the guards.

@@ -200,10 +200,10 @@ func (r Results) limits() []string {
 		fmt.Sprintf("The run used one machine with %d CPUs, for %.0f s.", r.Meta.CPUs, r.Meta.DurationS),
 	}
 	if n := live.tested(); n > 0 {
-		played := fmt.Sprintf("The harness played %s of scenario, lock and guard on %s masters (%s).", plural(n, "combination"), r.Meta.Nodes, r.Meta.Redis)
+		played := fmt.Sprintf("The harness ran %s of scenario, lock and guard on %s masters (%s).", plural(n, "combination"), r.Meta.Nodes, r.Meta.Redis)
 		limits = append(limits, strings.TrimSpace(played+" "+r.fallbacks()))
 		if r.standIns() {
-			limits = append(limits, "No real redis-server took part. The masters were stand-ins in the process of the harness.")
+			limits = append(limits, "No real redis-server took part. The masters were miniredis instances inside the harness.")
 		}
 	}
 	if n := sim.tested(); n > 0 {

@@ -17,7 +17,7 @@ var mends = map[string]string{
 	"split-release":    "give each grant a random value, and let one script compare the key with it and delete the key",
 	"late-extend":      "give each grant a random value, let one script compare the key with it and call PEXPIRE, and report an error if they differ",
 	"reviving-extend":  "let an extension fail if the key is missing; the client must then acquire the lock and read again",
-	"suspend":          "compute the remaining time at each call, by a clock that goes on during a suspend (CLOCK_BOOTTIME)",
+	"suspend":          "compute the remaining time at each call, by a clock that keeps running during a suspend (CLOCK_BOOTTIME)",
 	"delayed-restart":  "let the client end its lease by its own clock, even if no master replies",
 	"clock-back":       "give the key a relative expiry (PX), and let only the master decide when it has expired",
 
@@ -48,5 +48,5 @@ func (r Results) mend(g grid, scenario string, broken groups) string {
 			}
 		}
 	}
-	return when(len(advice) > 0, " To mend it, "+strings.Join(advice, "; ")+".")
+	return when(len(advice) > 0, " To fix it, "+strings.Join(advice, "; ")+".")
 }

@@ -100,7 +100,7 @@ var terms = legend{
 	{breaksGuarded, "the lock broke with each check that was tried", "broke with every guard tried", "bad"},
 	{mixed, "it held with a weaker check or none, and broke with a stronger one, as when tokens repeat", "held, but broke with a stronger guard", "bad"},
 	{undecided, "inconclusive", "inconclusive", "none"},
-	{notPossible, "the lock cannot play the scenario", notPossible, "none"},
+	{notPossible, "the lock cannot run the scenario", notPossible, "none"},
 	{text: "!", meaning: "not as expected"},
 	{text: dash, meaning: notTried},
 }

@@ -3,7 +3,7 @@ package report
 // SaveFirstHTML writes the page of a run that has played the cells of its table, and goes on. The page has the table and its
 // sentences. It gives no advice and judges no claim, because those rest on the runs that follow.
 func SaveFirstHTML(path string, r Results, stories []Story) error {
-	const goesOn = "The run goes on, and has played only this table so far. When it ends, open report.html in the same folder, " +
+	const goesOn = "The run goes on, and has finished only this table so far. When it ends, open report.html in the same folder, " +
 		"which has all runs and the playground. This page is deleted then."
 	partial := r
 	partial.Meta.Partial = goesOn

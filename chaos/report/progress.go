@@ -9,7 +9,7 @@ import (
 const (
 	progressTitle = "Does every waiter get the lock?"
 	progressAbout = "In the simulation, clients of this project took the lock again and again, or elected a leader. A break here is a wait " +
-		"that took too long. It damages no data, and no guard helps."
+		"that took too long. It corrupts no data, and no guard helps."
 )
 
 // progressLines returns a line for each failure of progress, and one for the rest.

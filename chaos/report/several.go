@@ -68,7 +68,7 @@ func (r Results) severalLimits() (lines []string) {
 	}
 	for _, l := range locks {
 		lines = append(lines, fmt.Sprintf("In the simulation, %s. That happened under %s.", l.Text, strings.Join(l.Names, ", "))+
-			when(damaged[l.Text] == 0, " No write did damage in these runs."))
+			when(damaged[l.Text] == 0, " No write corrupted data in these runs."))
 	}
 	return lines
 }

@@ -133,7 +133,7 @@ func withLeaseEnds(h chaos.History) chaos.History {
 		}
 		for _, later := range h[i+1:] {
 			if later.At > e.Until {
-				events = append(events, chaos.Event{At: e.Until, Actor: e.Actor, Kind: leaseOver, Text: "its lease ends"})
+				events = append(events, chaos.Event{At: e.Until, Actor: e.Actor, Kind: leaseOver, Text: "its lease expires"})
 				outstayed[e.Actor] = true
 				break
 			}

@@ -12,7 +12,7 @@ import (
 func (r Results) mailedTwice() string {
 	g := r.grid(Live)
 	mailed := slices.ContainsFunc(g.schemes, func(scheme string) bool { return beyondGuards(g.at("mail-twice", scheme)) })
-	return when(mailed, "A token protects only the resource that checks it: in one scenario, a paused holder still sent a mail twice.")
+	return when(mailed, "A token protects only the resource that checks it: in one scenario, a paused holder still sent an email twice.")
 }
 
 // noGuardHelps reports the breaks that no check at the resource prevented, with any lock.

@@ -82,7 +82,7 @@ func workBeside(one, two *chaos.Client) {
 var clientClockJump = chaos.Scenario{
 	Name:   "client-clock-jump",
 	Source: `antirez, "Is Redlock safe?"; Kleppmann, "How to do distributed locking", "Using time to solve consensus"`,
-	About:  "the wall clock of client 1 is set back by more than the lease; the lease ends; client 2 works; client 1 checks its clock and writes",
+	About:  "the wall clock of client 1 is set back by more than the lease; the lease expires; client 2 works; client 1 checks its clock and writes",
 	TTL:    lease,
 	Expect: map[string]chaos.Expectation{
 		// It computes the rest of the lease from the wall clock.

@@ -9,7 +9,7 @@ const extending = `Redis documentation, "Distributed locks with Redis", "Making 
 var lateExtend = chaos.Scenario{
 	Name:      "late-extend",
 	Source:    extending + ": the key must still have the client's value",
-	About:     "client 1 is paused while it extends its lease; the lease ends; client 2 gets the lock; the extension must fail",
+	About:     "client 1 is paused while it extends its lease; the lease expires; client 2 gets the lock; the extension must fail",
 	TTL:       lease * 2,
 	EndsLease: true,
 	Expect: map[string]chaos.Expectation{
@@ -36,7 +36,7 @@ var lateExtend = chaos.Scenario{
 var revivingExtend = chaos.Scenario{
 	Name:      "reviving-extend",
 	Source:    extending + ": the key must still exist",
-	About:     "client 1 is paused while it extends its lease; the lease ends; client 2 works and releases the lock; the extension must fail",
+	About:     "client 1 is paused while it extends its lease; the lease expires; client 2 works and releases the lock; the extension must fail",
 	TTL:       lease * 2,
 	EndsLease: true,
 	Expect:    onOneAndFive(chaos.Expectation{chaos.NoGuard: chaos.Holds}),

@@ -136,7 +136,7 @@ var watchdogCut = chaos.Scenario{
 var serverDown = chaos.Scenario{
 	Name:   "server-down",
 	Source: `Redis documentation, "Distributed locks with Redis", "Safety and liveness guarantees": fault tolerance`,
-	About:  "one master is killed; locking goes on if the others are a quorum, and otherwise stops until the master is back",
+	About:  "one master is killed; locking stays available if the others are a quorum, and otherwise stops until the master is back",
 	TTL:    lease * 5,
 	Expect: map[string]chaos.Expectation{
 		"redlock-one": {chaos.NoGuard: chaos.Holds, chaos.GuardReadsWrites: chaos.Holds, chaos.GuardCAS: chaos.Holds},

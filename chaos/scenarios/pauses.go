@@ -45,7 +45,7 @@ var checkBeforeWrite = chaos.Scenario{
 var pauseInAcquire = chaos.Scenario{
 	Name:   "pause-in-acquire",
 	Source: `Kleppmann, "Breaking Redlock with bad timings", 2nd example; antirez, "Is Redlock safe?"`,
-	About:  "client 1 is paused before it reads its grants; the leases end; client 2 works; client 1 reads its old grants",
+	About:  "client 1 is paused before it reads its grants; the leases expire; client 2 works; client 1 reads its old grants",
 	TTL:    lease,
 	Expect: map[string]chaos.Expectation{
 		"single":      chaos.GuardsHold(),

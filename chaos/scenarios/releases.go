@@ -7,7 +7,7 @@ import "github.com/quorumlock/quorumlock/chaos"
 var splitRelease = chaos.Scenario{
 	Name:   "split-release",
 	Source: `Redis documentation, "Distributed locks with Redis", "Correct implementation with a single instance": why just DEL is not safe`,
-	About:  "client 1 is paused before it deletes its key; its lease ends; client 2 gets the lock; client 1 continues, and must not delete the key of client 2",
+	About:  "client 1 is paused before it deletes its key; its lease expires; client 2 gets the lock; client 1 continues, and must not delete the key of client 2",
 	TTL:    lease * 2,
 	Expect: map[string]chaos.Expectation{
 		"blind-del":    chaos.TokensInsufficient(),

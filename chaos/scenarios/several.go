@@ -42,7 +42,7 @@ var fourthHolder = chaos.Scenario{
 var lateWriter = chaos.Scenario{
 	Name:      "late-writer",
 	Source:    `docs/design/proofs/readers.md, "The proof for readers"`,
-	About:     "a writer is paused right before its write; its lease ends; two readers share the lock; the writer continues and writes",
+	About:     "a writer is paused right before its write; its lease expires; two readers share the lock; the writer continues and writes",
 	TTL:       lease,
 	EndsLease: true,
 	Expect: map[string]chaos.Expectation{

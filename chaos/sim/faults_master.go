@@ -10,7 +10,7 @@ import (
 // Faults of masters.
 
 var masterHang = Fault{
-	Name: "master-hang", About: "a master stops, and goes on later",
+	Name: "master-hang", About: "a master hangs, and resumes later",
 	OfMaster: true,
 	Uses:     []injection{hangs},
 	Draw:     func(b *planBuilder) { b.add("hang", b.master(), b.length()) },

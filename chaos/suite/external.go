@@ -142,7 +142,7 @@ func (sel selection) probe(ctx context.Context, w io.Writer, pool *masters.Pool)
 		l.Scheme, l.tokens, err = probe(ctx, sel.runOf(pool, l.Scheme))
 		for mistake, mend := range probedMistakes {
 			if l.own && errors.Is(err, mistake) {
-				fmt.Fprintf(w, "Mistakes of a lock: %s: %v.\nTo mend it, %s.\n", l.Name, mistake, mend)
+				fmt.Fprintf(w, "Mistakes of a lock: %s: %v.\nTo fix it, %s.\n", l.Name, mistake, mend)
 				return nil, ErrMistake
 			}
 		}
@@ -235,7 +235,7 @@ func (sel selection) playBasicsFirst(ctx context.Context, w io.Writer, pool *mas
 			return cells, stories, err
 		}
 		if c := played[0]; c.Verdict == chaos.Breaks && len(runs) > 0 {
-			fmt.Fprintf(w, "lock %s: it breaks in %s, which the other scenarios rely on. Mend that first.\n", c.Scheme, c.Fault)
+			fmt.Fprintf(w, "lock %s: it breaks in %s, which the other scenarios rely on. Fix that first.\n", c.Scheme, c.Fault)
 			runs = slices.DeleteFunc(slices.Clone(runs), func(r live.Run) bool { return r.Scheme.Name == c.Scheme })
 			if !slices.ContainsFunc(runs, ofProgram) {
 				return cells, stories, nil

@@ -29,31 +29,31 @@ func TestPreparePlaysKleppmannsPauseOnce(t *testing.T) {
 	var out strings.Builder
 	testenv.NoError(t, s.Prepare(ctx, &out, pool))
 	const want = `
-Kleppmann's pause, played now with Redlock on 5 stand-ins for Redis.
-Two clients each take the lock, read a counter in a store, and write it back plus 1.
+Kleppmann's pause, running now with Redlock on 5 miniredis instances.
+Two clients each acquire the lock, read a counter from a store, and increment it.
 
-Without a guard, the store accepts every write:
+Without fencing, the store accepts every write:
 client 1 gets the lock
 client 1 reads 0
-client 1 is paused, as by a long garbage collection
+client 1 is paused, as in a long GC pause
 client 1 is still paused, and its lock expires
 client 2 gets the lock
 client 2 reads 0
 client 2 writes 1
-client 1 wakes up, and goes on as if it had the lock
-client 1 writes 1, over the other client's update
+client 1 wakes up, and continues as if it still held the lock
+client 1 writes 1, overwriting the other client's update
   => LOST UPDATE: the store accepted 2 writes, but the counter is 1.
 
-With a guard, each lock comes with a rising number, its token, and the store refuses old tokens:
+With fencing, each holder gets a larger token, and the store refuses stale tokens:
 client 1 gets the lock, with token 1
 client 1 reads 0
-client 1 is paused, as by a long garbage collection
+client 1 is paused, as in a long GC pause
 client 1 is still paused, and its lock expires
 client 2 gets the lock, with token 2
 client 2 reads 0
 client 2 writes 1
-client 1 wakes up, and goes on as if it had the lock
-client 1 is REFUSED by the store, because token 1 is old
+client 1 wakes up, and continues as if it still held the lock
+client 1 is REFUSED by the store, because token 1 is stale
   => No update is lost: the store accepted 1 write, and the counter is 1.
 
 The other locks and faults follow.

@@ -53,12 +53,12 @@ func oddsCommand() *cobra.Command {
 	var simulate bool
 	cmd := &cobra.Command{
 		Use:   "odds",
-		Short: "Say which lock to take, for your answers and numbers",
-		Long: `Print which lock to take, the settings that go with it, and a table of the double runs on one Redis, on Sentinel
+		Short: "Say which lock to use, for your answers and numbers",
+		Long: `Print which lock to use, the settings that go with it, and a table of the double runs on one Redis, on Sentinel
 and with Redlock. Two questions lead to the advice: --data and --go-on. With --cost, it also weighs double runs
 against servers. The figures come from guarantees and formulas, so the command needs no server.
 
-With --simulate, the real client also plays each figure in a simulation. The exit status is 1 if a formula is too low.`,
+With --simulate, a simulation also checks each figure against the real client. The exit status is 1 if a formula is too low.`,
 		Example: `  chaos odds --preset cron --data no --go-on no
   chaos odds --lease 30s --work 2s --rate 6/min --names 500 --data yes --go-on yes
   chaos odds --preset leader --simulate

@@ -85,7 +85,7 @@ func TestOddsLetsOnlyGivenFlagsChangeAPreset(t *testing.T) {
 
 func TestOddsEndsWithItsVerdictAndSettings(t *testing.T) {
 	for args, want := range map[string]string{
-		"--data database": `VERDICT: No Redis: let the database check a version, or use its own lock\.$`,
+		"--data database": `VERDICT: No Redis: use optimistic locking, or the database's own lock\.$`,
 		"--data no --go-on no --restarts-per-year 2": `by lease .* VERDICT: One Redis\. .* Set on the servers: .* -- (\\ )?\./job$`,
 	} {
 		if out, err := runOdds(t, args); err != nil || !regexp.MustCompile(want).MatchString(out) {

@@ -23,7 +23,7 @@ type lockCase struct {
 
 func TestRunStopsALockThatBreaksABasicRule(t *testing.T) {
 	t.Parallel()
-	playLocks(t, 1, unexpected, []lockCase{{1, "no-nx", "", "1 combination played"}})
+	playLocks(t, 1, unexpected, []lockCase{{1, "no-nx", "", "1 combination run"}})
 }
 
 // playLocks plays several locks at once. They mostly wait for leases, so the number of CPUs is not the limit.

@@ -28,7 +28,7 @@ var wrongLocks = []lockCase{
 	{3, "first-answer slow-start", "take-turns", "the same one master"},
 	{3, "first-at-start", "take-turns", "the same one master"},
 	{3, "no-timeouts", "silent-master", "a timeout far below the lease"},
-	{1, "held-flag", "second-acquire", "only until its lease ends"},
+	{1, "held-flag", "second-acquire", "only until its lease expires"},
 	{1, "reentry-renews", "second-acquire", "must keep that end"},
 	{1, "value-of-client", "own-late-release", "for each attempt"},
 	{1, "exists-then-set", "acquire-race", "do not check the key in one command"},

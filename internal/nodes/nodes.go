@@ -44,7 +44,7 @@ func Open(ctx context.Context, w io.Writer, want string, candidates []masters.Ki
 	case kind != embedded.Kind:
 		fmt.Fprintf(w, "masters: %v\n", choice)
 	case choice.Skipped == nil:
-		fmt.Fprintf(w, "masters: %v\nWARNING: no real Redis, because you asked for stand-ins.\n", choice)
+		fmt.Fprintf(w, "masters: %v\nWARNING: no real Redis, because you asked for miniredis.\n", choice)
 	default:
 		advice = choice.Skipped.Advice
 		fmt.Fprintf(w, "masters: %s\nWARNING: no real Redis: %s\n%s\n", choice.About, choice.Skipped.Cause, advice)

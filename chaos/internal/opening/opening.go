@@ -15,16 +15,16 @@ const Scenario = "gc-pause"
 
 // Introduce prints what the clients are about to do. servers describes the masters, such as "5 Redis servers".
 func Introduce(w io.Writer, servers string) {
-	fmt.Fprintf(w, "\nKleppmann's pause, played now with Redlock on %s.\n", servers)
-	fmt.Fprintln(w, "Two clients each take the lock, read a counter in a store, and write it back plus 1.")
+	fmt.Fprintf(w, "\nKleppmann's pause, running now with Redlock on %s.\n", servers)
+	fmt.Fprintln(w, "Two clients each acquire the lock, read a counter from a store, and increment it.")
 }
 
 // Print prints the events of one run, and what came of them.
 func Print(w io.Writer, guard chaos.Guard, events chaos.History) {
 	if guard == chaos.NoGuard {
-		fmt.Fprintln(w, "\nWithout a guard, the store accepts every write:")
+		fmt.Fprintln(w, "\nWithout fencing, the store accepts every write:")
 	} else {
-		fmt.Fprintln(w, "\nWith a guard, each lock comes with a rising number, its token, and the store refuses old tokens:")
+		fmt.Fprintln(w, "\nWith fencing, each holder gets a larger token, and the store refuses stale tokens:")
 	}
 	t := timeline{guarded: guard != chaos.NoGuard, tokens: map[redlock.Token]int{}}
 	for _, e := range events {
@@ -58,21 +58,21 @@ func (t *timeline) describe(e chaos.Event) string {
 	case chaos.Read:
 		return fmt.Sprintf("reads %d", e.Value)
 	case chaos.Began:
-		return "is paused, as by a long garbage collection"
+		return "is paused, as in a long GC pause"
 	case chaos.Expired:
 		return "is still paused, and its lock expires"
 	case chaos.Ended:
-		return "wakes up, and goes on as if it had the lock"
+		return "wakes up, and continues as if it still held the lock"
 	case chaos.Wrote:
 		t.accepted++
 		t.counter = e.Value
 		if e.Lost {
 			t.lost++
-			return fmt.Sprintf("writes %d, over the other client's update", e.Value)
+			return fmt.Sprintf("writes %d, overwriting the other client's update", e.Value)
 		}
 		return fmt.Sprintf("writes %d", e.Value)
 	case chaos.Refused:
-		return fmt.Sprintf("is REFUSED by the store, because token %d is old", t.tokens[e.Token])
+		return fmt.Sprintf("is REFUSED by the store, because token %d is stale", t.tokens[e.Token])
 	}
 	return ""
 }

@@ -99,7 +99,7 @@ func (a *audit) checkCounters() {
 	a.forbid(!current || a.Shared && a.own.token != token, tokens, "gives a token that is not the counter")
 	a.forbid(a.admits() && !a.Shared && counter == a.before.counters[a.slot], tokens, "does not count")
 	old := a.Token > 0 && token < a.reply.Time-transport.Tolerance.Microseconds()
-	a.forbid(old && a.admits() && a.before.marked == 0, tokens, "begins with an old token")
+	a.forbid(old && a.admits() && a.before.marked == 0, tokens, "begins with a stale token")
 }
 
 // checkMarks checks that a list of readers opens only if no grant can have a larger token on this master.

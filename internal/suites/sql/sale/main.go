@@ -30,7 +30,7 @@ func run(ctx context.Context) error {
 	defer db.Close()
 	// Both statements run in one transaction, so several instances can start at the same time.
 	create := strings.Join([]string{
-		tokens.CreateStatement(), // the table of the guard
+		tokens.CreateStatement(), // the token table
 		`CREATE TABLE IF NOT EXISTS mug_sale (number BIGINT NOT NULL)`,
 	}, "; ")
 	if _, err := db.ExecContext(ctx, create); err != nil {
