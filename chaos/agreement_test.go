@@ -5,9 +5,11 @@ package chaos_test
 // How a run on servers is compared with the simulation after every step.
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"os"
+	"slices"
 	"testing"
 	"time"
 
@@ -18,13 +20,11 @@ import (
 // A state is what the servers and the simulation must have in common after a step. It has no tokens, because they follow the clocks.
 type state struct {
 	holds          [2]bool
-	inLease        bool // the lease of some holder is still valid
 	keys, counters masterSet
 }
 
 func (x *execution) state() state {
 	s := state{holds: [2]bool{x.clients[0].holds, x.clients[1].holds}}
-	s.inLease = x.clients[0].needsLease || x.clients[1].needsLease
 	for i, master := range x.world.Masters() {
 		key := x.world.KeyOn(master)
 		if key.Held {
@@ -38,17 +38,37 @@ func (x *execution) state() state {
 	return s
 }
 
-// differenceFrom describes how a state on servers differs from the simulated one.
+// differenceFrom describes how a state on servers differs from the simulated one, or returns "".
 func (s state) differenceFrom(simulated state) string {
 	switch {
 	case s.holds != simulated.holds:
 		return "the last request for the lock has the opposite result in the simulation"
-	case s.keys != simulated.keys && s.inLease:
-		return fmt.Sprintf("while a lease is still valid, the lock's key is on %v, but in the simulation it is on %v", s.keys, simulated.keys)
 	case s.keys != simulated.keys:
 		return fmt.Sprintf("the lock's key is on %v, but in the simulation it is on %v", s.keys, simulated.keys)
+	case s.counters != simulated.counters:
+		return fmt.Sprintf("the token counter is on %v, but in the simulation it is on %v", s.counters, simulated.counters)
 	}
-	return fmt.Sprintf("the token counter is on %v, but in the simulation it is on %v", s.counters, simulated.counters)
+	return ""
+}
+
+// earlyExpiry describes a key on servers that will expire while all leases are still valid, or returns "". It reads the time after
+// the key's TTL, so a stall can only make the key seem to last longer.
+func (x *execution) earlyExpiry() string {
+	var leaseEnds []time.Duration
+	for _, c := range x.clients {
+		if c.needsLease {
+			leaseEnds = append(leaseEnds, c.Until())
+		}
+	}
+	if len(leaseEnds) == 0 {
+		return ""
+	}
+	for _, master := range x.world.Masters() {
+		if ttl := x.world.KeyTTL(master); ttl > 0 && x.world.Now()+ttl < slices.Min(leaseEnds) {
+			return "the lock's key will expire before the holder's lease, which it never does in the simulation"
+		}
+	}
+	return ""
 }
 
 // A disagreement is a run on servers that has stopped at its first difference from the simulation.
@@ -80,9 +100,9 @@ func (c *comparison) liveRun() live.Run {
 		if x.observed >= len(want.states) {
 			return
 		}
-		if got := x.state(); got != want.states[x.observed] && x.world.Running() {
-			c.difference = &disagreement{step: x.observed, text: got.differenceFrom(want.states[x.observed])}
-			x.world.Require(false, c.difference.text)
+		if text := cmp.Or(x.state().differenceFrom(want.states[x.observed]), x.earlyExpiry()); text != "" && x.world.Running() {
+			c.difference = &disagreement{step: x.observed, text: text}
+			x.world.Require(false, text)
 		}
 	})
 	scenario.Expect = map[string]chaos.Expectation{want.lock: {want.guard: want.Verdict.Outcome}}

@@ -180,19 +180,9 @@ func (x *execution) endStep() {
 	}
 }
 
-// outlastLeases waits until all keys have expired. It looks at them shortly before that too, because none may expire early.
+// outlastLeases waits until all keys have expired.
 func (x *execution) outlastLeases() {
-	world := x.world
-	expired := world.Now() + world.TTL + world.TTL/10
-	stillValid := expired
-	for _, c := range x.clients {
-		if c.needsLease {
-			stillValid = min(stillValid, c.Until()-world.TTL/10)
-		}
-	}
-	world.Wait(max(stillValid-world.Now(), 0))
-	x.endStep()
-	world.Wait(max(expired-world.Now(), 0))
+	x.world.Wait(x.world.TTL + x.world.TTL/10)
 	x.clients[0].needsLease, x.clients[1].needsLease = false, false
 }
 

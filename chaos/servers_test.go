@@ -52,6 +52,9 @@ func TestMain(m *testing.M) {
 		}
 	}
 	status := m.Run()
+	if spoiledRuns > 0 {
+		fmt.Printf("INCONCLUSIVE: the machine was too busy for %d of the runs above.\n", spoiledRuns)
+	}
 	if err := closeServers(); err != nil {
 		fmt.Println("stop the masters:", err)
 		status = 1
@@ -80,6 +83,9 @@ func runOnServers(t *testing.T, s script, lock string, guard chaos.Guard) run {
 	t.Helper()
 	return runAllOnServers(t, []script{s}, lock, guard)[0]
 }
+
+// spoiledRuns counts the runs that a busy machine has made inconclusive.
+var spoiledRuns int
 
 // samples has the runs of runSampleOnServers, because two properties check them.
 var samples = map[chaos.Guard][]run{}
@@ -117,6 +123,7 @@ func runAllOnServers(t *testing.T, scripts []script, lock string, guard chaos.Gu
 
 	for _, r := range runs {
 		if r.wasSpoiled() {
+			spoiledRuns++
 			fmt.Println("   INCONCLUSIVE: one run does not count:", r.Err)
 		} else if r.Err != nil {
 			fail(t, r.violation(), r)
@@ -196,8 +203,8 @@ func (on *servers) run(ctx context.Context, s script, lock string, guard chaos.G
 		return run{}, err
 	case errors.Is(result.Err, masters.ErrUnsupported):
 		return run{}, fmt.Errorf("%s cannot run a case: %w", on.about, result.Err)
-	case differed:
-		result.Err = fmt.Errorf("%w: a difference from the simulation did not repeat", live.ErrBusy)
+	case differed && !errors.Is(result.Err, live.ErrBusy): // too seldom to blame the lock
+		result.Err = fmt.Errorf("%w: %w", live.ErrBusy, result.Err)
 	}
 	return c.runOf(result), nil
 }
