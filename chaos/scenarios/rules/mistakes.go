@@ -23,7 +23,7 @@ var (
 	}
 	remembersGrant = chaos.Mistake{
 		What: "a client granted itself the lock, because it had held the lock before",
-		Mend: "ask the masters in every acquire; a reentrant lock may skip that only until its lease ends, and must keep that end",
+		Mend: "ask the masters in every acquire; a reentrant lock may skip that only until its lease expires, and must keep that end",
 	}
 	expirySetApart = chaos.Mistake{
 		What:     "the lock stayed taken after a client died in its acquire",
