@@ -234,7 +234,10 @@ func (sel selection) playBasicsFirst(ctx context.Context, w io.Writer, pool *mas
 		if err != nil {
 			return cells, stories, err
 		}
-		if c := played[0]; c.Verdict == chaos.Breaks && len(runs) > 0 {
+		c := played[0]
+		// Such a lock has done what the rule asks, but its keys expire too early. A later rule names the cause.
+		onlyBreaksPromise := c.Mistake != nil && *c.Mistake == chaos.BreaksPromise
+		if c.Verdict == chaos.Breaks && !onlyBreaksPromise && len(runs) > 0 {
 			fmt.Fprintf(w, "lock %s: it breaks in %s, which the other scenarios rely on. Fix that first.\n", c.Scheme, c.Fault)
 			runs = slices.DeleteFunc(slices.Clone(runs), func(r live.Run) bool { return r.Scheme.Name == c.Scheme })
 			if !slices.ContainsFunc(runs, ofProgram) {

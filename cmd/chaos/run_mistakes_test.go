@@ -26,6 +26,11 @@ func TestRunStopsALockThatBreaksABasicRule(t *testing.T) {
 	playLocks(t, 1, unexpected, []lockCase{{1, "no-nx", "", "1 combination run"}})
 }
 
+func TestRunContinuesUntilARuleSaysWhyTheKeysExpireEarly(t *testing.T) {
+	t.Parallel()
+	playLocks(t, 1, unexpected, []lockCase{{1, "half-lease", "", "last for the whole lease"}})
+}
+
 // playLocks plays several locks at once. They mostly wait for leases, so the number of CPUs is not the limit.
 func playLocks(t *testing.T, atOnce int, want status, cases []lockCase) {
 	var playing sync.WaitGroup
