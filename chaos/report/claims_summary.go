@@ -11,10 +11,10 @@ var summaryLines = []struct{ claims, text string }{
 	{"K7", "Kleppmann was right that Redlock depends on clocks: when the clock of one of five masters jumped while the holder had " +
 		"only a bare majority, a second client got the lock."},
 	{"K8 A9", "antirez was right that a delay during the acquisition does no harm, because the client then checks whether the lock has already expired."},
-	{"K9 A11", "Both were right about restarts. A master that came back at once without its data broke the lock in the same way (Kleppmann). " +
+	{"K9 A11", "Both were right about restarts. A master that immediately restarted empty also broke a lock with a bare majority (Kleppmann). " +
 		"The lock was safe if the master kept its data, or stayed down until the lock had expired (antirez)."},
 	{"K5 A4", "Both were right about tokens. Kleppmann's fencing token protected the data if the resource checked it on reads as well as writes, " +
-		"as his conclusion demands. " +
+		"as his conclusion prescribes. " +
 		"antirez's alternative also protected the data: the holder marks the resource with a random token, and writes only if its mark is still there."},
 	{"K12 A1", "Kleppmann was right about ZooKeeper. Its lock survived a clock jump on the servers, but a paused client broke it, as both " +
 		"authors say of every lock that expires."},

@@ -126,7 +126,7 @@ func (c Cell) counts() string {
 	}
 	counts := check.Summarize(
 		check.Count{N: c.Overlaps, One: "overlap", Many: "overlaps"},
-		check.Count{N: c.Corruptions, One: "damaged", Many: "damaged"},
+		check.Count{N: c.Corruptions, One: "corrupted", Many: "corrupted"},
 		check.Count{N: repeated, One: "written twice", Many: "written twice"},
 		check.Count{N: c.Refusals, One: "refused", Many: "refused"})
 	switch stock := c.Workload == string(chaos.Stock); {

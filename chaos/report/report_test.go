@@ -92,7 +92,7 @@ func TestSummaryListsFailures(t *testing.T) {
 		cell Cell
 		want string
 	}{
-		{Cell{Verdict: chaos.Breaks, Overlaps: 1, Corruptions: 2, Repeated: 2}, "breaks (1 overlap, 2 damaged)"},
+		{Cell{Verdict: chaos.Breaks, Overlaps: 1, Corruptions: 2, Repeated: 2}, "breaks (1 overlap, 2 corrupted)"},
 		{Cell{Verdict: chaos.Breaks, Workload: string(chaos.Stock), Repeated: 2}, "breaks (items sold twice)"},
 		{Cell{Verdict: chaos.Breaks, Workload: string(chaos.Counter), Repeated: 2}, "breaks (2 written twice)"},
 		{Cell{Verdict: chaos.Breaks, Refusals: 1, Others: "1 gave up waiting"}, "breaks (1 refused, 1 gave up waiting)"},

@@ -166,7 +166,7 @@ func TestTimelineShowsTheEndOfALeaseOnce(t *testing.T) {
 
 func TestStoryOfASearchCountsOnlyItsOwnSchedule(t *testing.T) {
 	c := Cell{World: Sim, Guard: chaos.NoGuard, Verdict: chaos.Breaks, Runs: 512, Overlaps: 22, Corruptions: 9}
-	if got := newCellView(c, &Story{Events: gcPause(false)}).Summary; got != "breaks (1 overlap, 1 damaged)" {
+	if got := newCellView(c, &Story{Events: gcPause(false)}).Summary; got != "breaks (1 overlap, 1 corrupted)" {
 		t.Error(got)
 	}
 }
