@@ -131,7 +131,7 @@ func runAllOnServers(t *testing.T, scripts []script, lock string, guard chaos.Gu
 	}
 	if runs = slices.DeleteFunc(runs, run.wasSpoiled); len(runs) == 0 {
 		fmt.Println("   NOT TESTED: the rest of this property. Repeat it on a quieter machine:", repeatCommand())
-		t.SkipNow()
+		testenv.Missing(t, "the machine is too busy for a conclusive run of a property")
 	}
 	return runs
 }
