@@ -95,6 +95,7 @@ var clientClockJump = chaos.Scenario{
 		one.Acquire()
 		one.Read()
 		one.StepClock(-10 * s.TTL)
+		s.Require(one.InLease(), "the lease of client 1 has ended too early")
 		one.WaitForLeaseEnd()
 		one.LeaveWhenLost(2 * s.TTL)
 		two.Acquire()

@@ -96,6 +96,8 @@ var sameLockTwoGrants = chaos.Scenario{
 		two.Acquire()
 		two.Read()
 		one.Continue()
+		// Client 1 cannot see the quorum of client 2, so it retries for a while. A grant after that client's lease would be correct.
+		s.Require(two.InLease(), "the lease of client 2 has ended too early")
 		one.Read()
 		two.Write()
 		one.Write()

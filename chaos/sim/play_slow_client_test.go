@@ -1,0 +1,140 @@
+package sim
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/quorumlock/quorumlock/chaos"
+	"github.com/quorumlock/quorumlock/chaos/scenarios"
+	"github.com/quorumlock/quorumlock/chaos/schemes"
+)
+
+// On a busy machine, a client's call can outlast a lease although the harness never stalls, because the client's backoff grows with its
+// round trips. So the script must notice, and make the run inconclusive. Otherwise it would blame a correct lock, or pass a broken one.
+func TestPlayReportsNoWrongOutcomeBecauseAClientIsSlow(t *testing.T) {
+	var r Runner
+	defer r.Close()
+	for _, scenario := range scenarios.All() {
+		timeout := schemes.MasterTimeout(scenario.TTL, 0)
+		slowdowns := []slowdown{
+			{delay: scenario.TTL * 9 / 10},
+			{delay: scenario.TTL * 3 / 2},
+			{roundTrip: timeout / 4},
+			{roundTrip: timeout * 3 / 4},
+		}
+		for name := range scenario.Expect {
+			for _, guard := range scenario.Guards(name) {
+				t.Run(fmt.Sprintf("%s/%s/%s", scenario.Name, name, guard), func(t *testing.T) {
+					for _, by := range slowdowns {
+						slowDownEachCall(t, &r, scenario, scheme(t, name), guard, by)
+					}
+				})
+			}
+		}
+	}
+}
+
+// A slowdown is what a busy machine does to a client.
+type slowdown struct {
+	delay     time.Duration // before one call
+	roundTrip time.Duration // to the masters, from that call on
+}
+
+// slowDownEachCall runs a scenario once for each call of its clients, with the slowdown at that call.
+func slowDownEachCall(t *testing.T, r *Runner, scenario chaos.Scenario, lock chaos.Scheme, guard chaos.Guard, by slowdown) {
+	want := scenario.Expect[lock.Name][guard]
+	for call := 1; ; call++ {
+		b := &slowClients{backend: r.newBackend(scenario, lock, guard), t: t, by: by, slowCall: call}
+		h, v, err := b.play(b, nil)
+		if pastLastCall := b.calls < call; pastLastCall {
+			if v.Outcome != want {
+				t.Fatalf("without a slowdown: %s, want %s: %v\n%s", v.Outcome, want, err, h)
+			}
+			return
+		}
+		if v.Outcome != want && v.Outcome != chaos.Inconclusive {
+			t.Errorf("call %d, delay %v, round trip %v: %s, want %s\n%s", call, by.delay, by.roundTrip, v.Outcome, want, h)
+		}
+	}
+}
+
+// slowClients is a backend that slows down one client at one of its calls.
+type slowClients struct {
+	*backend
+	t        *testing.T
+	by       slowdown
+	slowCall int // counted over all clients
+	calls    int
+}
+
+func (b *slowClients) beginCall(c chaos.BackendClient) {
+	b.calls++
+	if b.calls != b.slowCall {
+		return
+	}
+	b.Wait(b.by.delay)
+	if b.by.roundTrip > 0 {
+		masters := strings.Split("ABCDEF", "")[:b.world.scheme.Masters]
+		if _, err := c.Delay(b.by.roundTrip/2, masters...); err != nil {
+			b.t.Error(err)
+		}
+	}
+}
+
+func (b *slowClients) Client(number int) (chaos.BackendClient, error) {
+	c, err := b.backend.Client(number)
+	return slowClient{c, b}, err
+}
+
+func (b *slowClients) Group() (chaos.BackendGroup, error) {
+	g, err := b.backend.Group()
+	return unwrappingGroup{g}, err
+}
+
+// unwrappingGroup passes the simulation's own clients to its Sentinel group, which accepts no others.
+type unwrappingGroup struct{ chaos.BackendGroup }
+
+func (g unwrappingGroup) Isolate(clients []chaos.BackendClient) (string, error) {
+	var own []chaos.BackendClient
+	for _, c := range clients {
+		own = append(own, c.(slowClient).BackendClient)
+	}
+	return g.BackendGroup.Isolate(own)
+}
+
+type slowClient struct {
+	chaos.BackendClient
+	backend *slowClients
+}
+
+func (c slowClient) Acquire(timeout time.Duration, at chaos.Point) (*chaos.Grant, error) {
+	c.backend.beginCall(c)
+	return c.BackendClient.Acquire(timeout, at)
+}
+
+func (c slowClient) Extend(at chaos.Point) (*chaos.Grant, error) {
+	c.backend.beginCall(c)
+	return c.BackendClient.Extend(at)
+}
+
+func (c slowClient) Release(at chaos.Point) error {
+	c.backend.beginCall(c)
+	return c.BackendClient.Release(at)
+}
+
+func (c slowClient) Continue() (*chaos.Grant, error) {
+	c.backend.beginCall(c)
+	return c.BackendClient.Continue()
+}
+
+func (c slowClient) Read() (chaos.Snapshot, error) {
+	c.backend.beginCall(c)
+	return c.BackendClient.Read()
+}
+
+func (c slowClient) Write(base chaos.Snapshot, value int) (chaos.Snapshot, error) {
+	c.backend.beginCall(c)
+	return c.BackendClient.Write(base, value)
+}
