@@ -5,6 +5,8 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
+	"regexp"
+	"strings"
 	"time"
 
 	"github.com/alicebob/miniredis/v2"
@@ -147,6 +149,44 @@ func (b testbed) deposeLeader(lead leadFunc) error {
 	})
 	testenv.ErrorIs(b, err, context.Canceled)
 	return b.checkLedger(deposed, successor)
+}
+
+// assignJobTwice lets a deposed leader and its successor each give the same job to a worker. The workers use the guide's statement.
+func (b testbed) assignJobTwice(checkRows bool) error {
+	claim := regexp.MustCompile("UPDATE job [^`]*").FindString(readGuide(b.T))
+	ctx, s, locks := b.start("")
+	if s.mysql {
+		claim = strings.ReplaceAll(claim, "$1", "?")
+	}
+	worker := func(ctx context.Context) error {
+		return withItem(ctx, s.locks, s.db, "mug", func(ctx context.Context, tx *sql.Tx) error {
+			result, err := tx.ExecContext(ctx, claim, 1)
+			must(b, err)
+			claimed, err := result.RowsAffected()
+			must(b, err)
+			if checkRows && claimed == 0 {
+				return nil
+			}
+			return s.add(ctx, tx)
+		})
+	}
+	oneTerm, stop := context.WithCancel(ctx)
+	defer stop()
+	err := leadWorkers(oneTerm, locks.NewClient(), func(work context.Context) error {
+		defer stop()
+		locks.Expire("lock:scheduler")
+		<-work.Done()
+		must(b, leadWorkers(ctx, s.locks, worker))
+		must(b, worker(context.WithoutCancel(work))) // as a leader that has not noticed its loss
+		return nil
+	})
+	testenv.ErrorIs(b, err, context.Canceled)
+	n, err := s.read(ctx, s.db)
+	must(b, err)
+	if runs := n - 100; runs != 1 {
+		return fmt.Errorf("the job ran %d times", runs)
+	}
+	return nil
 }
 
 // invalidateCache deletes a key on the lock's Redis in the middle of the work.

@@ -42,6 +42,7 @@ var rules = []rule{
 	{"For an ORM, another isolation level or TiDB, begin the transaction yourself, and call `Guard` before any other statement.",
 		"a read before Guard", "Guard first", notSerializable},
 	{"Give parallel workers a context without the leader's lock", "workers under leaderCtx", "workers under workerCtx", lockTimeout},
+	{"each worker must claim its job inside its transaction", "a job that is only marked", "a job that is claimed", "ran 2 times"},
 	{"Use `leaderCtx` for data that only the leader's lock protects.", "a deposed workerCtx", "a deposed leaderCtx", oneUpdateLost},
 
 	{"`ErrExpired` and `context.Canceled` do not mean a rollback.", "a retry after ErrExpired", "a retry after ErrStale", notSerializable},
@@ -82,6 +83,8 @@ var forms = map[string]func(testbed) error{
 	"an idle timeout":              func(b testbed) error { return b.pauseInTransaction(b.idleTimeout, "") },
 	"workers under leaderCtx":      func(b testbed) error { return b.overlapWorkers(leadPlainly) },
 	"workers under workerCtx":      func(b testbed) error { return b.overlapWorkers(leadWorkers) },
+	"a job that is only marked":    func(b testbed) error { return b.assignJobTwice(false) },
+	"a job that is claimed":        func(b testbed) error { return b.assignJobTwice(true) },
 	"a deposed workerCtx":          func(b testbed) error { return b.deposeLeader(leadWorkers) },
 	"a deposed leaderCtx":          func(b testbed) error { return b.deposeLeader(leadPlainly) },
 	"a cache under the name":       func(b testbed) error { return b.invalidateCache("lock:item:mug") },

@@ -41,13 +41,14 @@ func mariaTestbed(t *testing.T) testbed {
 	}
 }
 
-// withNewTables returns the testbed of one test, with a stock of 100, no tokens and no requests.
+// withNewTables returns the testbed of one test, with a stock of 100, one open job, no tokens and no requests.
 func (b testbed) withNewTables(t *testing.T) testbed {
 	b.T, b.scenario = t, stockScenario(t, b.driver, b.dsn)
 	db := b.open("")
 	for _, statement := range []string{
 		`DROP TABLE IF EXISTS lock_tokens`, b.tokens.CreateStatement(),
 		`DROP TABLE IF EXISTS request`, `CREATE TABLE request (id BIGINT PRIMARY KEY)`,
+		`DROP TABLE IF EXISTS job`, `CREATE TABLE job (id INT PRIMARY KEY, done BOOLEAN)`, `INSERT INTO job VALUES (1, false)`,
 	} {
 		_, err := db.Exec(statement)
 		must(t, err)
