@@ -52,7 +52,8 @@ list searches each master with SCAN, 1,000 keys at a time, and rests for half of
 The user needs the right +scan, and +getrange to see locks whose counter has expired.
 The last line says if --limit or --timeout has ended the search early, or if it has seen only one shard of a cluster.
 
-Exit status: 0 if a quorum of masters answered; 69 if not; 64 for wrong usage; 78 for a Sentinel without master_name.`,
+Exit status: 0 if a quorum of masters answered; 69 if not; 64 for wrong usage; 70 if the output cannot be written;
+78 for a Sentinel without master_name.`,
 		Example: `  redlock list
   redlock list --json order: | jq -r '.locks[].key'`,
 		Args: cobra.MaximumNArgs(1),

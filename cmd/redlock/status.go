@@ -43,7 +43,8 @@ stands for all readers of a client that have the same owner and TTL.
 The time of a grant is an estimate: it is the fencing token, read as a time. redlock revoke ends a lock that is stuck.
 
 Exit status: 0 if the lock is held, reserved, free or split; 69 if it is unknown; 64 for wrong usage;
-78 for a Sentinel without master_name. For a lock with slots, only slot 0 decides the status.`,
+70 if the output cannot be written; 78 for a Sentinel without master_name. For a lock with slots, only slot 0
+decides the status.`,
 		Example: `  redlock status nightly-report
   redlock status --json nightly-report | jq -r .state`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
