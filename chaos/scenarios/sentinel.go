@@ -36,7 +36,7 @@ var sentinelFailoverWait = onSentinel(chaos.Sentinel{DownAfter: downAfter, Lag: 
 var sentinelCutOff = onSentinel(chaos.Sentinel{DownAfter: downAfter}, chaos.Scenario{
 	Name:   "sentinel-cut-off",
 	Source: sentinelDocs,
-	About:  "the master is cut off together with client 1; Sentinel promotes a replica for client 2, and both masters grant the lock",
+	About:  "a partition isolates the master and client 1; Sentinel promotes a replica for client 2, and both masters grant the lock",
 	Expect: twoHolders(),
 	Play:   askBothMasters((*chaos.Script).AwaitFailover),
 })

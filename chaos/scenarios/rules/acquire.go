@@ -17,7 +17,7 @@ var acquireRace = chaos.Scenario{
 var takeoverRace = chaos.Scenario{
 	Name:   "takeover-race",
 	Source: `Redis documentation, "SETNX", "Handling deadlocks"`,
-	About:  "like acquire-race, but the last holder has died, and its lease has ended",
+	About:  "like acquire-race, but the last holder has died, and its lease has expired",
 	TTL:    lease,
 	Play: func(s *chaos.Script) {
 		race(s, func() {

@@ -42,7 +42,7 @@ func keepTrying(s *chaos.Script, c *chaos.Client) {
 var keepTryingOnMinority = chaos.Scenario{
 	Name:       "keep-trying-on-minority",
 	Source:     algorithm + ": the majority of the instances",
-	About:      "client 1 is cut off from a majority of the masters, and keeps trying; every attempt must fail",
+	About:      "client 1 is partitioned from a majority of the masters, and keeps trying; every attempt must fail",
 	TTL:        time.Second,
 	MinServers: 3,
 	Play: func(s *chaos.Script) {
