@@ -13,6 +13,7 @@ import (
 
 	"github.com/quorumlock/quorumlock/internal/testenv"
 	"github.com/quorumlock/quorumlock/redlock"
+	"github.com/quorumlock/quorumlock/redlock/fence"
 	"github.com/quorumlock/quorumlock/redlock/redlocktest"
 )
 
@@ -22,6 +23,14 @@ import (
 func (b testbed) start(parameter string) (context.Context, service, *redlocktest.Locks) {
 	locks := redlocktest.New(b.T, redlock.WithTTL(time.Hour))
 	return testenv.Bounded(b), b.service(locks.Client, b.open(parameter), 1), locks
+}
+
+// connect returns a client of one Redis, whose keys a form can delete without the client noticing.
+func (b testbed) connect(ctx context.Context, master *miniredis.Miniredis) *redlock.Client {
+	locks, err := redlock.Connect(ctx, []string{"redis://" + master.Addr()}, redlock.WithTTL(time.Hour), redlock.WithMasterTimeout(time.Minute))
+	must(b, err)
+	b.Cleanup(func() { locks.Close() })
+	return locks
 }
 
 // checkLedger returns an error unless some call has succeeded, and the stock has risen by 1 for each such call.
@@ -151,6 +160,25 @@ func (b testbed) deposeLeader(lead leadFunc) error {
 	return b.checkLedger(deposed, successor)
 }
 
+// deposeLeaderUnnoticed deletes the leader's key, and lets a successor commit before the leader's own transaction.
+func (b testbed) deposeLeaderUnnoticed(leadAgain bool) error {
+	ctx, master := testenv.Bounded(b), miniredis.RunT(b)
+	s := b.service(b.connect(ctx, master), b.open(""), 1)
+	var successor error
+	err := leadPlainly(ctx, s.locks, func(leaderCtx context.Context) error {
+		master.Del("lock:scheduler")
+		successor = leadPlainly(ctx, b.connect(ctx, master), s.addInWithItem)
+		return s.addInWithItem(leaderCtx)
+	})
+	if leadAgain && errors.Is(err, fence.ErrStale) {
+		err = leadPlainly(ctx, s.locks, s.addInWithItem)
+	}
+	if err != nil {
+		return fmt.Errorf("the process has left the election: %w", err)
+	}
+	return b.checkLedger(successor, err)
+}
+
 // assignJobTwice lets a deposed leader and its successor each give the same job to a worker. The workers use the guide's statement.
 func (b testbed) assignJobTwice(checkRows bool) error {
 	claim := regexp.MustCompile("UPDATE job [^`]*").FindString(readGuide(b.T))
@@ -192,15 +220,9 @@ func (b testbed) assignJobTwice(checkRows bool) error {
 // invalidateCache deletes a key on the lock's Redis in the middle of the work.
 func (b testbed) invalidateCache(key string) error {
 	ctx, cache := testenv.Bounded(b), miniredis.RunT(b)
-	connect := func() *redlock.Client {
-		locks, err := redlock.Connect(ctx, []string{"redis://" + cache.Addr()}, redlock.WithTTL(time.Hour), redlock.WithMasterTimeout(time.Minute))
-		must(b, err)
-		b.Cleanup(func() { locks.Close() })
-		return locks
-	}
-	return withItem(ctx, connect(), b.open(""), "mug", func(context.Context, *sql.Tx) error {
+	return withItem(ctx, b.connect(ctx, cache), b.open(""), "mug", func(context.Context, *sql.Tx) error {
 		cache.Del(key)
-		_, err := connect().TryAcquire(ctx, "lock:item:mug")
+		_, err := b.connect(ctx, cache).TryAcquire(ctx, "lock:item:mug")
 		if err == nil {
 			return errors.New("the lock has two holders")
 		}

@@ -44,6 +44,7 @@ var rules = []rule{
 	{"Give parallel workers a context without the leader's lock", "workers under leaderCtx", "workers under workerCtx", lockTimeout},
 	{"each worker must claim its job inside its transaction", "a job that is only marked", "a job that is claimed", "ran 2 times"},
 	{"Use `leaderCtx` for data that only the leader's lock protects.", "a deposed workerCtx", "a deposed leaderCtx", oneUpdateLost},
+	{"call `Lead` again if it returns `fence.ErrStale`", "Lead called once", "Lead called again", "left the election.*stale fencing token"},
 
 	{"`ErrExpired` and `context.Canceled` do not mean a rollback.", "a retry after ErrExpired", "a retry after ErrStale", notSerializable},
 	{"`ErrExpired` and `context.Canceled` do not mean a rollback.", "a retry after a timeout", "a retry with a request ID", notSerializable},
@@ -87,6 +88,8 @@ var forms = map[string]func(testbed) error{
 	"a job that is claimed":        func(b testbed) error { return b.assignJobTwice(true) },
 	"a deposed workerCtx":          func(b testbed) error { return b.deposeLeader(leadWorkers) },
 	"a deposed leaderCtx":          func(b testbed) error { return b.deposeLeader(leadPlainly) },
+	"Lead called once":             func(b testbed) error { return b.deposeLeaderUnnoticed(false) },
+	"Lead called again":            func(b testbed) error { return b.deposeLeaderUnnoticed(true) },
 	"a cache under the name":       func(b testbed) error { return b.invalidateCache("lock:item:mug") },
 	"a cache under another key":    func(b testbed) error { return b.invalidateCache("item:mug") },
 }
