@@ -201,8 +201,8 @@ func (c *Client) Acquire(ctx context.Context, name string, opts ...Option) (*Loc
 // TryAcquire acquires the lock if it is free, and does not wait for a holder. It usually returns as
 // soon as the masters have answered. If several clients ask at once and none gets a quorum, it goes
 // on until one of them has the lock. That takes a few round trips, or a few master timeouts if
-// masters or the other clients do not answer. If unreachable masters hide a holder's quorum, the
-// backoff can add dozens of round trips, so give ctx a deadline.
+// masters or the other clients do not answer. If the holder's quorum includes a master that this
+// client cannot reach, the backoff can add dozens of round trips, so give ctx a deadline.
 //
 // The error matches ErrHeld, ErrNoQuorum or ErrExpired (the grants came too late), or ctx's error.
 // Use errors.As with *[QuorumError] for each master's reason.

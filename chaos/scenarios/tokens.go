@@ -96,8 +96,9 @@ var sameLockTwoGrants = chaos.Scenario{
 		two.Acquire()
 		two.Read()
 		one.Continue()
-		// Client 1 cannot see the quorum of client 2, so it retries for a while. A grant after that client's lease would be correct.
-		s.Require(two.InLease(), "the lease of client 2 has ended too early")
+		// Client 1 cannot see the quorum of client 2, so it retries for a while. If the lease of client 2 expires
+		// meanwhile, client 1 correctly gets the lock, and the run shows nothing.
+		s.Require(two.InLease(), "the lease of client 2 has expired too early")
 		one.Read()
 		two.Write()
 		one.Write()

@@ -25,7 +25,7 @@ func (b testbed) start(parameter string) (context.Context, service, *redlocktest
 	return testenv.Bounded(b), b.service(locks.Client, b.open(parameter), 1), locks
 }
 
-// connect returns a client of one Redis, whose keys a form can delete without the client noticing.
+// connect returns a client of one Redis, whose keys a test can delete without the client noticing.
 func (b testbed) connect(ctx context.Context, master *miniredis.Miniredis) *redlock.Client {
 	locks, err := redlock.Connect(ctx, []string{"redis://" + master.Addr()}, redlock.WithTTL(time.Hour), redlock.WithMasterTimeout(time.Minute))
 	must(b, err)
