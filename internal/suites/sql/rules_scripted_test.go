@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"regexp"
-	"strings"
 	"time"
 
 	"github.com/alicebob/miniredis/v2"
@@ -183,12 +182,9 @@ func (b testbed) deposeLeaderUnnoticed(leadAgain bool) error {
 func (b testbed) assignJobTwice(checkRows bool) error {
 	claim := regexp.MustCompile("UPDATE job [^`]*").FindString(readGuide(b.T))
 	ctx, s, locks := b.start("")
-	if s.mysql {
-		claim = strings.ReplaceAll(claim, "$1", "?")
-	}
 	worker := func(ctx context.Context) error {
 		return withItem(ctx, s.locks, s.db, "mug", func(ctx context.Context, tx *sql.Tx) error {
-			result, err := tx.ExecContext(ctx, claim, 1)
+			result, err := tx.ExecContext(ctx, s.sql(claim), 1)
 			must(b, err)
 			claimed, err := result.RowsAffected()
 			must(b, err)
