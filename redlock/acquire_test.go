@@ -330,7 +330,8 @@ func acquireWhileMastersFail(t *testing.T, duration time.Duration) {
 	busy, stop := context.WithTimeout(t.Context(), duration)
 	defer stop()
 	var running sync.WaitGroup
-	running.Go(func() { c.failUntil(busy) })
+	var releasing sync.RWMutex
+	running.Go(func() { c.failUntil(busy, &releasing) })
 	var sections [names]criticalSection
 	var late atomic.Int32
 	for caller := range callers {
@@ -346,7 +347,7 @@ func acquireWhileMastersFail(t *testing.T, duration time.Duration) {
 				l, err := clients[random.IntN(len(clients))].Acquire(ctx, fmt.Sprint("lock ", number))
 				if err == nil {
 					sections[number].enter(t, l)
-					releaseUntilConfirmed(t, l)
+					releaseUntilConfirmed(t, l, &releasing)
 				} else if late.Add(1); ctx.Err() == nil || !errors.Is(err, ctx.Err()) {
 					t.Errorf("%v, and the context's error is %v", err, ctx.Err())
 				}
@@ -373,9 +374,12 @@ func acquireWhileMastersFail(t *testing.T, duration time.Duration) {
 }
 
 // releaseUntilConfirmed releases a lock. A quorum may be missing for a moment: one master was killed, and two hang one after the other.
-func releaseUntilConfirmed(t *testing.T, l *redlock.Lock) {
+func releaseUntilConfirmed(t *testing.T, l *redlock.Lock, releasing *sync.RWMutex) {
 	for {
-		if err := l.Release(context.Background()); !errors.Is(err, redlock.ErrNoQuorum) {
+		releasing.RLock()
+		err := l.Release(context.Background())
+		releasing.RUnlock()
+		if !errors.Is(err, redlock.ErrNoQuorum) {
 			if err != nil {
 				t.Error(err)
 			}
@@ -385,7 +389,10 @@ func releaseUntilConfirmed(t *testing.T, l *redlock.Lock) {
 }
 
 // failUntil makes one master hang and kills another one, again and again, until ctx ends. Then all are back.
-func (c *cluster) failUntil(ctx context.Context) {
+//
+// A master restarts only when the releases that its crash has interrupted have returned. Otherwise a client could resend a release that
+// has already deleted the key, and would have to report that the restart may have lost the lock.
+func (c *cluster) failUntil(ctx context.Context, releasing *sync.RWMutex) {
 	random := rand.New(rand.NewPCG(9, 9))
 	tick := time.NewTicker(50 * time.Millisecond)
 	defer tick.Stop()
@@ -395,7 +402,9 @@ func (c *cluster) failUntil(ctx context.Context) {
 		c.kill(two[1])
 		<-tick.C
 		c.resume(two[0])
+		releasing.Lock()
 		c.restart(two[1])
+		releasing.Unlock()
 		<-tick.C
 	}
 }
