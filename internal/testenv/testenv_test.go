@@ -8,6 +8,7 @@ import (
 	"runtime"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 )
 
@@ -141,8 +142,12 @@ func TestMissingKeepsTheResultOutOfTheCache(t *testing.T) {
 func TestBoundedSaysWhereATestHasWaited(t *testing.T) {
 	const hangVar = "QUORUMLOCK_HANG"
 	if os.Getenv(hangVar) != "" {
-		<-boundedBy(t, time.Millisecond).Done()
-		t.Fatal("the wait has ended")
+		// Only virtual time guarantees that the stacks are taken before a short wait ends.
+		synctest.Test(t, func(t *testing.T) {
+			<-boundedBy(t, time.Millisecond).Done()
+			t.Fatal("the wait has ended")
+		})
+		return
 	}
 	t.Setenv(hangVar, "1")
 	out, _ := exec.Command(os.Args[0], "-test.run", t.Name(), "-test.count", "2").CombinedOutput()
