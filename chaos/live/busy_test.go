@@ -29,6 +29,25 @@ func TestPlayUntilReachedWaitsLongerForSlowMasters(t *testing.T) {
 	testenv.NoError(t, errors.Join(err, result.Err))
 }
 
+// The program grants only a lease above 1 ms. With a lease of 1 ms, even the timers of an idle machine are late enough to count as a stall.
+func TestPlayChecksAvailabilityAgainAfterAStall(t *testing.T) {
+	t.Parallel()
+	const program = `sh -c 'granted=true; while read request; do
+		case $request in *ttl_ms\":1,*) granted=false; esac
+		echo "{\"granted\":$granted}"
+	done'`
+	result, err := Play(testenv.Bounded(t), Run{
+		Pool:     masterstest.NewPool(t, embedded.Kind),
+		Scenario: chaos.Scenario{TTL: time.Millisecond, Play: func(*chaos.Script) {}},
+		Scheme:   chaos.Scheme{Name: "mine", Program: program, Masters: 1},
+		Guard:    chaos.NoGuard,
+	})
+	testenv.NoError(t, errors.Join(err, result.Err))
+	if !result.Available {
+		t.Errorf("the lock is reported as unavailable\n%s", result.History)
+	}
+}
+
 func TestStallExcusesOnlyWhatItCanCause(t *testing.T) {
 	const long, medium, short = 150 * time.Millisecond, 50 * time.Millisecond, time.Millisecond
 	held, damaged := check.Verdict{Outcome: chaos.Holds}, check.Verdict{Outcome: chaos.Breaks, Corruptions: 1}
