@@ -403,8 +403,9 @@ func (c *cluster) failUntil(ctx context.Context, releasing *sync.RWMutex) {
 		<-tick.C
 		c.resume(two[0])
 		releasing.Lock()
-		c.restart(two[1])
+		//lint:ignore SA2001 Lock only waits for the releases that are under way.
 		releasing.Unlock()
+		c.restart(two[1])
 		<-tick.C
 	}
 }
