@@ -328,8 +328,5 @@ func (p *part) wait() (err error) {
 		p.lock, err = p.settings.kind.wait(p.acquisition)
 		p.noteRefusal(err)
 	}
-	if p.endedByContext(err) && !errors.Is(err, ErrHeld) {
-		return withLastFailure(err, p.refusal)
-	}
-	return err
+	return p.withReason(err, p.refusal)
 }

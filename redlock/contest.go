@@ -72,7 +72,7 @@ func (a *acquisition) compete(ticket string) (*Lock, error) {
 		}
 		next := c.planRetry(try, madeWay)
 		if !next.wanted || a.endedByContext(err) {
-			return nil, err
+			return nil, a.withReason(err, lastFailure)
 		}
 		lastFailure = err
 		jitter, err := randomUpTo(next.jitter, a.settings)
@@ -98,6 +98,7 @@ func (c *contest) askWhileLeading(try *attempt) (makesWay bool) {
 		case vote.MakeWay:
 			return true
 		case vote.Lead:
+			try.round.reportFailure(c.client.queues) // the attempt may take many more rounds
 			c.client.core.sleep(c.ctx, c.pause(asked)/4)
 			if c.interrupted() != nil {
 				return true

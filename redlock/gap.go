@@ -238,7 +238,7 @@ func (w *waiter) awaitGap(now clock.Reading) {
 func (w *waiter) prepareLongStay(stay time.Duration) {
 	if w.reason == nil {
 		const format = "redlock: acquire %q: %w: or left free for a moment, for clients of another library"
-		w.reason = fmt.Errorf(format, w.name, ErrHeld)
+		w.setReason(fmt.Errorf(format, w.name, ErrHeld))
 	}
 	needsPlace := !w.ticket.drawn() && stay < w.timeLeft()
 	if needsPlace && w.drawTicket() {
@@ -252,7 +252,7 @@ func (w *waiter) prepareLongStay(stay time.Duration) {
 func (w *waiter) stayBack(start clock.Reading, stay time.Duration) {
 	core := w.client.core
 	for calls := 0; !w.called && core.since(start) < stay && w.mayWait(); {
-		calls += w.inbox.Wait(w.ctx, min(stay-core.since(start), w.timeLeft()), w.reason)
+		calls += w.queue.Inbox.Wait(w.ctx, min(stay-core.since(start), w.timeLeft()))
 		w.called = calls >= w.client.settings.need
 	}
 }

@@ -84,7 +84,7 @@ func (w *waiter) subscribeToReleasesIfNeeded(v *view) {
 
 // onRelease returns the function that receives the messages on the lock's release channel.
 func (w *waiter) onRelease() func(message string) {
-	core, subscriptions, in, name, s := w.client.core, w.client.subscriptions, w.inbox, w.name, w.settings
+	core, subscriptions, in, name, s := w.client.core, w.client.subscriptions, &w.queue.Inbox, w.name, w.settings
 	return func(message string) {
 		switch {
 		case !subscriptions.Connected(): // the masters cannot call the waiter, so it must poll the lock

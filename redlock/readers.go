@@ -52,11 +52,12 @@ func (a *acquisition) competeThenQueue(ticket string) (*Lock, error) {
 	if a.endsWith(err) {
 		return l, err
 	}
-	at := a.enterQueue(a.timeLeft(), queue.Caller{Follows: !hasTicket})
+	at := a.enterQueue(a.timeLeft(), queue.Caller{Follows: !hasTicket, Failure: err})
 	if at.Ticket != "" {
-		return a.competeThenQueue(at.Ticket)
+		l, err := a.competeThenQueue(at.Ticket)
+		return l, a.withReason(err, at.Reason)
 	}
-	return a.waitAt(after(at, err))
+	return a.waitInLineIfHeld(at)
 }
 
 // granted takes a reader that has the lock out of the queue, and passes its ticket on to the readers

@@ -96,14 +96,15 @@ func (k slotted) wait(a acquisition) (*Lock, error) {
 		return l, err
 	}
 	for {
-		at := a.enterQueue(a.timeLeft(), queue.Caller{Slots: k.slots})
+		at := a.enterQueue(a.timeLeft(), queue.Caller{Slots: k.slots, Failure: err})
 		if at.Offered {
 			if l, over, err = k.takeOffer(a, at); over {
-				return l, err
+				return l, a.withReason(err, at.Reason)
 			}
+			at.Reason = err
 		}
 		if !at.Offered || at.Queue != nil {
-			return a.waitAt(after(at, err))
+			return a.waitInLineIfHeld(at)
 		}
 	}
 }

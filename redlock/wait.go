@@ -45,8 +45,8 @@ type waiter struct {
 	// since is when the caller came to the front of the queue. All times below count from here.
 	since clock.Reading
 
-	// inbox receives the masters' messages about the lock.
-	inbox *queue.Inbox
+	// queue is the lock's queue. Its inbox receives the masters' messages about the lock.
+	queue *queue.Queue
 
 	// ticket is the waiter's place among the waiting clients. The waiter keeps it until it has the
 	// lock or gives up, so that no later client passes it twice.
@@ -121,7 +121,7 @@ func (w *waiter) arrive(taken bool) waiterState {
 		return competing
 	}
 	if w.reason == nil {
-		w.reason = fmt.Errorf("redlock: acquire %q: %w: it has waited longer", w.name, ErrHeld)
+		w.setReason(fmt.Errorf("redlock: acquire %q: %w: it has waited longer", w.name, ErrHeld))
 	}
 	if w.settings.exclusive() && !w.client.subscriptions.Connected() {
 		w.client.core.sleep(w.ctx, minShortGap) // the next client needs this time to take the lock
@@ -157,11 +157,11 @@ func (w *waiter) blockedByMasters() bool {
 
 // noteFailure stores why an attempt has failed. It returns an error if the caller must give up.
 func (w *waiter) noteFailure(err error) error {
+	if w.reason != nil {
+		w.reason = w.client.queues.Reason(w.queue, w.reason) // another caller may know better
+	}
 	if w.endedByContext(err) {
-		if w.reason != nil && !errors.Is(err, ErrHeld) {
-			return withLastFailure(w.interrupted(), w.reason) // this attempt was too short to find out more
-		}
-		return err
+		return w.withReason(err, w.reason)
 	}
 	if !errors.As(err, &w.refusal) {
 		return withLastFailure(err, w.reason)
@@ -266,14 +266,10 @@ func (w *waiter) poll() view {
 	if !w.ticket.listed && w.moveBehindLaterTickets(r) {
 		return w.poll()
 	}
-	r.mu.Lock()
-	if r.Taken() {
-		held := r.newError(ErrHeld)
-		held.Op = transport.OpAcquire.String()
-		w.reason = held
-	}
-	r.mu.Unlock()
 	v := view{Ballot: r.snapshot(), connected: w.client.subscriptions.Connected()}
+	if failure := r.reportFailure(w.client.queues); v.Taken() {
+		w.reason = failure
+	}
 	v.connecting = !v.connected && w.waited() < core.reservation()
 	return v
 }
@@ -283,9 +279,9 @@ func (w *waiter) poll() view {
 // Otherwise a waiter that waits for a slow master could miss its reservation at each handover.
 func (w *waiter) untilKnownOrWoken() rule {
 	until := untilWonOrTaken
-	until.inbox = w.inbox
+	until.inbox = &w.queue.Inbox
 	until.decided = func(b *vote.Ballot) bool {
-		return untilWonOrTaken.decided(b) || b.Quorate() && w.inbox.HasMessage()
+		return untilWonOrTaken.decided(b) || b.Quorate() && w.queue.Inbox.HasMessage()
 	}
 	return until
 }
@@ -372,7 +368,7 @@ func (w *waiter) backOff(least, most time.Duration) error {
 // the end of the gap.
 func (w *waiter) pause(d time.Duration) {
 	w.checkIfStuck()
-	calls := w.inbox.Wait(w.ctx, min(d, w.timeLeft()), w.reason)
+	calls := w.queue.Inbox.Wait(w.ctx, min(d, w.timeLeft()))
 	w.called = calls >= w.client.settings.need
 	// Masters that reserve different slots do not call together. Their slots stay idle until the waiter
 	// returns, so its next backoff must be shorter than their reservations.

@@ -27,6 +27,35 @@ func (r *run) judgeFailure(c *call, err error) {
 	closed := c.process.running.Err() != nil
 	mayGiveUp := contextEnded || closed || maxWaitPassed || setLostALock
 	r.check(freeLockIsGranted, mayGiveUp, c.names[0], "%v gives up after %v: %v", c, waited, err)
+	if !closed && !setLostALock {
+		r.judgeReason(c, err, contextEnded)
+	}
+}
+
+// judgeReason checks the reason that a failed wait reports. There must be exactly one, and it must
+// not be ErrHeld if the client has had no recent evidence of a holder.
+func (r *run) judgeReason(c *call, err error, contextDone bool) {
+	if c.timesGranted(c.names...) > 0 {
+		return // the error may be about an earlier term, another lock of the set, or the minimum hold
+	}
+	reasons := reasonsOf(err)
+	neverAsked := contextDone && len(reasons) == 0 && c.lastAsked == 0
+	r.check(freeLockIsGranted, len(reasons) == 1 || neverAsked, c.names[0], "%v gives %d reasons: %v", c, len(reasons), err)
+
+	if errors.Is(err, redlock.ErrHeld) && !c.process.OtherLibraries {
+		const longestLag = 5 * time.Second // see redlock.ErrHeld
+		lag := max(longestLag, c.process.retry()) + fewTimeouts*c.process.longestTimeout
+		hasEvidence := r.quorumReplied(c.process, max(r.now()-lag, 0)) || r.heldLocally(c, r.now()-lag)
+		r.check(freeLockIsGranted, hasEvidence, c.names[0], "%v reports an outage as: %v", c, err)
+	}
+}
+
+// heldLocally reports whether c's client has held one of c's locks since the given time.
+func (r *run) heldLocally(c *call, since time.Duration) bool {
+	isLocal := func(g *grant) bool { return g.call.process == c.process && g.ended > since }
+	return slices.ContainsFunc(c.names, func(name string) bool {
+		return slices.ContainsFunc(r.lock(name).grants, isLocal)
+	})
 }
 
 // canceled reports whether the contexts of the call's process were canceled since the call began.

@@ -32,16 +32,13 @@ type Inbox struct {
 
 	// signal wakes the caller. It is nil while the caller does not wait.
 	signal *clock.Signal
-
-	// reason says why the caller has paused last. The callers behind it report this reason too.
-	reason error
 }
 
 // Reset empties the inbox for a new caller.
 func (in *Inbox) Reset() {
 	in.mu.Lock()
 	defer in.mu.Unlock()
-	in.calls, in.due, in.reason = 0, clock.Forever, nil
+	in.calls, in.due = 0, clock.Forever
 	in.hasMessage.Store(false)
 }
 
@@ -64,13 +61,13 @@ func (in *Inbox) Post(delay time.Duration, call bool) {
 
 // Wait pauses for at most d. The pause ends early when a message is due, a quorum has called, ctx
 // ends, or the client is closed. Wait then empties the inbox, and returns how many masters have
-// called. reason says why the caller must wait.
-func (in *Inbox) Wait(ctx context.Context, d time.Duration, reason error) (calls int) {
+// called.
+func (in *Inbox) Wait(ctx context.Context, d time.Duration) (calls int) {
 	signal := clock.NewSignal(in.set.clock)
 	defer signal.Free()
 	start := in.set.clock.Now()
 	in.mu.Lock()
-	in.signal, in.reason = signal, reason
+	in.signal = signal
 	for woken := true; woken && in.calls < in.set.need && !in.set.closed(); {
 		now := in.set.clock.Now()
 		left := min(d-now.Since(start), in.due-now.Boot)
@@ -96,10 +93,12 @@ func (in *Inbox) Watch(signal *clock.Signal) {
 // HasMessage reports whether a message has arrived since the end of the last pause.
 func (in *Inbox) HasMessage() bool { return in.hasMessage.Load() }
 
-// lastReason returns the reason of the last pause of the caller at the front, or nil if it has not
-// paused.
-func (in *Inbox) lastReason() error {
+// interrupt wakes the caller if it is waiting. Unlike Post, it does not affect a later pause.
+func (in *Inbox) interrupt() {
 	in.mu.Lock()
-	defer in.mu.Unlock()
-	return in.reason
+	waiting := in.signal != nil
+	in.mu.Unlock()
+	if waiting {
+		in.Post(0, false)
+	}
 }

@@ -15,7 +15,6 @@ import (
 	"container/list"
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"time"
 
@@ -24,10 +23,6 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/internal/lease"
 	"github.com/quorumlock/quorumlock/redlock/internal/timer"
 )
-
-// ErrHeld says that a caller must wait because the lock is taken. It is the same error as
-// redlock.ErrHeld.
-var ErrHeld = errors.New("held by another client")
 
 // A Host is the client to which the queues belong.
 type Host interface {
@@ -115,6 +110,9 @@ type Queue struct {
 	// tenure says how long this client has been passing the lock among its own callers.
 	tenure tenure
 
+	// outcome is the result of the latest request for the lock.
+	outcome outcome
+
 	// Inbox has the masters' messages for the caller at the front.
 	Inbox Inbox
 }
@@ -132,6 +130,12 @@ type Caller struct {
 
 	// Slots is the number of slots if the caller wants one of several, and otherwise 0.
 	Slots int16
+
+	// Failure is the error of an attempt that the caller made before entering the queue, or nil.
+	Failure error
+
+	// AttemptTimeout is the longest that an attempt by this caller would wait for the masters.
+	AttemptTimeout time.Duration
 }
 
 // A caller is a [Caller] while it waits behind the front of a queue.
@@ -144,6 +148,9 @@ type caller struct {
 
 	// atFront is true once the caller has moved to the front.
 	atFront bool
+
+	// awaitsOutcome is true if the caller has timed out and is only waiting to learn the reason.
+	awaitsOutcome bool
 }
 
 // A Pass lets a reader or a caller for a slot ask the masters without waiting for the front of the
@@ -169,7 +176,7 @@ type Place struct {
 	// Since is when the caller reached the front.
 	Since clock.Reading
 
-	// Reason says why the caller had to wait. It is nil if the queue was empty.
+	// Reason says why the caller had to wait. If the queue was empty, it is Caller.Failure.
 	Reason error
 
 	// Taken is true if an attempt would be in vain, because this client has just handed the lock
@@ -188,10 +195,13 @@ func (all *Set) Enter(ctx context.Context, name string, timeout time.Duration, a
 	now := as.Since
 	all.mu.Lock()
 	q, empty := all.open(name, now)
+	if as.Failure != nil && !q.outcome.known {
+		q.setOutcome(q.outcome.asOf, as.Failure)
+	}
 	if empty {
 		defer all.mu.Unlock()
 		q.slots = as.Slots
-		return Place{Queue: q, Since: now, Taken: q.tenure.handedOver}
+		return Place{Queue: q, Since: now, Reason: as.Failure, Taken: q.tenure.handedOver}
 	}
 	c := &caller{Caller: as, signal: clock.NewSignal(all.clock)}
 	defer c.signal.Free()
@@ -201,19 +211,20 @@ func (all *Set) Enter(ctx context.Context, name string, timeout time.Duration, a
 	all.mu.Unlock()
 	all.watch(unwatched)
 	all.await(ctx, c, timeout, remind)
+	all.awaitOutcome(ctx, q, c)
 
-	reason := q.Inbox.lastReason()
 	all.mu.Lock()
 	defer all.mu.Unlock()
-	if reason == nil || q.lease != nil {
-		reason = fmt.Errorf("redlock: acquire %q: %w: another caller in this process", name, ErrHeld)
+	if dequeued := !c.atFront && c.Pass != (Pass{}); dequeued {
+		return Place{Pass: c.Pass, Reason: heldLocally(name)} // q may belong to another lock by now
 	}
+	reason := q.reason(as.Failure)
 	if c.atFront { // even if ctx has ended: the first attempt returns that error, and the next caller is woken
 		return Place{Pass: c.Pass, Queue: q, Since: all.clock.Now(), Reason: reason}
 	}
 	q.waiting.Remove(element)
 	all.letSlotPass(q)
-	return Place{Pass: c.Pass, Reason: reason}
+	return Place{Reason: reason}
 }
 
 // letSlotPass moves the next caller to the front if that caller wants a slot, and the caller at the
@@ -280,6 +291,7 @@ func (all *Set) open(name string, now clock.Reading) (q *Queue, empty bool) {
 		q = &Queue{Inbox: Inbox{set: all}}
 	}
 	q.name, q.tenure = name, tenure{start: now.Boot}
+	q.outcome = outcome{asOf: now.Boot}
 	all.byName[name] = q
 	return q, true
 }
@@ -304,6 +316,7 @@ func (all *Set) Hold(q *Queue, s *lease.Lease, from Origin) {
 		q.tenure.origin = from
 	}
 	q.lease, q.tenure.owesWake = s, false
+	q.setOutcome(q.outcome.asOf, nil) // the grant may have been reported before the queue existed
 	if from == FromList {
 		q.tenure.start = all.clock.Now().Boot
 	}

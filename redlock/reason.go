@@ -1,0 +1,77 @@
+package redlock
+
+import (
+	"errors"
+
+	"github.com/quorumlock/quorumlock/redlock/internal/queue"
+	"github.com/quorumlock/quorumlock/redlock/transport"
+)
+
+// A failed wait must tell a held lock from an outage, because callers commonly skip their work
+// after ErrHeld. Two kinds of caller cannot find out for themselves: one that never reached the
+// front of the client's queue, and one whose context was done before the masters replied. Both use
+// the result of the latest conclusive request, which attempts and polls report to the lock's queue.
+
+// reportFailure tells the lock's queue why the attempt failed.
+func (a *attempt) reportFailure(err error) {
+	if _, completed := err.(*QuorumError); completed {
+		a.grant.queues.Report(a.round.Name, a.round.start.Boot, err)
+	} else { // err wraps this caller's interruption, which other callers must not inherit
+		a.round.reportFailure(a.grant.queues)
+	}
+}
+
+// reportFailure tells the lock's queue if an acquire or poll round found the lock held or the
+// masters unreachable, and returns the reported error, if any.
+//
+// If too few masters have replied to tell, [round.Receive] reports the result later. Otherwise
+// callers whose deadlines are shorter than the master timeout would never detect an outage.
+func (r *round) reportFailure(queues *queue.Set) error {
+	var failure *QuorumError
+	r.mu.Lock()
+	r.reportTo = nil
+	switch {
+	case r.Unreachable():
+		failure = r.newError(ErrNoQuorum)
+	case r.Contested() && !r.Won():
+		failure = r.newError(ErrHeld)
+	case !r.Quorate():
+		r.reportTo = queues
+	}
+	r.mu.Unlock()
+	if failure == nil {
+		return nil
+	}
+	failure.Op = transport.OpAcquire.String() // callers do not know about polls
+	queues.Report(r.Name, r.start.Boot, failure)
+	return failure
+}
+
+// setReason records a reason for the wait that does not come from a request, and shares it with the
+// callers behind the waiter.
+func (w *waiter) setReason(reason error) {
+	w.reason = reason
+	w.client.queues.Report(w.name, w.since.Boot, reason)
+}
+
+// withReason returns the error to report for a failure, err. That is err itself, unless the context
+// cut the attempt short before the masters gave a reason. The earlier reason, if any, is used then.
+func (a *acquisition) withReason(err, earlier error) error {
+	if earlier == nil || !a.endedByContext(err) || isConclusive(err) {
+		return err
+	}
+	return withLastFailure(a.interrupted(), earlier)
+}
+
+// isConclusive reports whether err shows that the lock was held or that a quorum was unreachable.
+// Matching ErrNoQuorum is not enough, because an interrupted attempt on healthy masters does too.
+func isConclusive(err error) bool {
+	if errors.Is(err, ErrHeld) {
+		return true
+	}
+	failure, ok := errors.AsType[*QuorumError](err)
+	return ok && failure.blockedBy(func(err error) bool {
+		master, ok := err.(*MasterError)
+		return ok && !master.Pending() && !master.Refused()
+	})
+}
