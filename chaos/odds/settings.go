@@ -42,7 +42,7 @@ func (n Numbers) clientSettings(r Row) string {
 		options = append(options, option("WithAutoExtend", 3*n.Work))
 	}
 	if hold := n.minHold(r); hold > 0 {
-		options = append(options, option("WithMinHold", hold))
+		options = append(options, option("WithMinHold", hold), option("WithMaxWait", n.cronWait(r)))
 	}
 	if n.masterTimeout() > n.defaultTimeout() {
 		options = append(options, option("WithMasterTimeout", n.masterTimeout()))
@@ -72,18 +72,23 @@ func (n Numbers) call(r Row) (call, handling string) {
 		stop     = "Stop the work when the lock's context is canceled."
 		failOpen = "After redlock.ErrNoQuorum, log the error and work without the lock. Create the client with redlock.New, which needs no running Redis."
 		release  = "Release the lock after the job."
+		rejoin   = "If Lead returns an error, log it, wait a second and call Lead again, unless ctx is done or the error is redlock.ErrClosed."
 	)
+	acquireOrSkip := "TryAcquire(ctx, name"
+	if n.minHold(r) > 0 { // the hold allows a wait, which outlasts a short outage
+		acquireOrSkip = "Acquire(ctx, name"
+	}
 	switch {
 	case n.Shape == Leader:
-		return "Lead(ctx, name, work", stop
+		return "Lead(ctx, name, work", sentences(stop, rejoin)
 	case n.waits() && n.failsOpen(r):
 		return "Acquire(ctx, name", sentences("After redlock.ErrHeld, call again.", failOpen, release)
 	case n.waits():
 		return "Do(ctx, name, work", stop
 	case n.failsOpen(r):
-		return "TryAcquire(ctx, name", sentences("After redlock.ErrHeld, skip the job.", failOpen, release)
+		return acquireOrSkip, sentences("After redlock.ErrHeld, skip the job.", failOpen, release)
 	}
-	return "TryAcquire(ctx, name", sentences("After redlock.ErrHeld, skip the job. Report any other error.", stop, release)
+	return acquireOrSkip, sentences("After redlock.ErrHeld, skip the job. Report any other error.", stop, release)
 }
 
 const checkIfDone = "Check under the lock whether the job is done already."

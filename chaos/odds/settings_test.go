@@ -114,3 +114,28 @@ func TestAdvicePrintsOptionsThatTheClientAcceptsTogether(t *testing.T) {
 		locks.NewClient(options...) // fails the test if the client refuses them
 	})
 }
+
+func TestAdviceForAScheduledJobWaitsAsLongInGoAsInTheCommand(t *testing.T) {
+	flags := regexp.MustCompile(`--min-hold (\w+) --skip-if-held --wait (\w+)`)
+	compared := 0
+	sweep(t, func(_ Numbers, _ []Advice, text string) {
+		found := flags.FindStringSubmatch(text)
+		if found == nil {
+			return
+		}
+		compared++
+		hold, holdErr := time.ParseDuration(found[1])
+		wait, waitErr := time.ParseDuration(found[2])
+		if err := errors.Join(holdErr, waitErr); err != nil {
+			t.Fatal(err)
+		}
+		for _, want := range []string{"client.Acquire(", option("WithMinHold", hold), option("WithMaxWait", wait)} {
+			if !strings.Contains(text, want) {
+				t.Fatalf("the advice lacks %s:\n%s", want, text)
+			}
+		}
+	})
+	if compared == 0 {
+		t.Error("no advice has a minimum hold")
+	}
+}
