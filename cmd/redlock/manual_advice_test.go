@@ -4,6 +4,7 @@ package main
 
 import (
 	"os"
+	"os/exec"
 	"path/filepath"
 	"regexp"
 	"strings"
@@ -50,6 +51,27 @@ func TestAdviceAgainstAHangingJobSuitsTheHoldOfADailyJob(t *testing.T) {
 	c := startMasters(t, 1)
 	for range 2 {
 		execute(c.env(), strings.Fields("run --key=report --ttl=10m --skip-if-held "+flags+" true")...).want(t, 0)
+	}
+}
+
+func TestSkippedCronLineKeepsTheBackupOnlyInsideAShell(t *testing.T) {
+	quoted := adviceOf(t, "docs/guide/command.md", "## cron .*?`-- (sh -c '.*?')`")
+	bare := strings.Trim(strings.TrimPrefix(quoted, "sh -c "), "'")
+	for job, want := range map[string]string{quoted: "notify\ndump\n", bare: "notify\nnotify\n"} {
+		dir := t.TempDir()
+		must(t, os.Symlink(testBinary(t), filepath.Join(dir, "redlock")))
+		for _, name := range []string{"dump", "notify"} {
+			must(t, os.WriteFile(filepath.Join(dir, name), []byte("#!/bin/sh\necho "+name+"\n"), 0o700))
+		}
+		line := "redlock run --key backup --ttl 10m --min-hold 1h --skip-if-held -- " + job + "\n"
+		shell := exec.CommandContext(bounded(t), "sh", "-ec", line+line+"gzip -dc backup.gz")
+		shell.Dir = dir
+		shell.Env = append(startMasters(t, 1).env(), runAsRedlock+"=1", "PATH="+dir+":"+os.Getenv("PATH"))
+		var stderr strings.Builder
+		shell.Stderr = &stderr
+		if out, err := shell.Output(); err != nil || string(out) != want {
+			t.Errorf("%s: the notices and the backup are %q, want %q: %v\n%s", job, out, want, err, &stderr)
+		}
 	}
 }
 
