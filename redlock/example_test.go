@@ -140,30 +140,43 @@ func ExampleClient_Acquire() {
 	// larger token: true
 }
 
-// A leader that has lost the lock stops its work. Lead calls the function again when it has the lock back.
+// Lead calls the function again after a lost lock. After any other failure, such as a database
+// outage, Lead returns, and the loop rejoins the election.
 func ExampleClient_Lead() {
+	ctx := context.Background()
 	locks := redlocktest.New(exampleT{}) // in a service: redlock.Connect(ctx, urls)
 	defer locks.Close()
 
-	jobs := []string{"backup", "report"}
-	err := locks.Lead(context.Background(), "scheduler", func(ctx context.Context, _ *redlock.Lock) error {
-		fmt.Println("elected")
-		for ; len(jobs) > 0 && ctx.Err() == nil; jobs = jobs[1:] {
-			fmt.Println("running", jobs[0])
-			if jobs[0] == "backup" {
-				locks.Expire("scheduler") // as after a long pause
-			}
+	term := 0
+	work := func(ctx context.Context, _ *redlock.Lock) error {
+		term++
+		fmt.Println("elected for term", term)
+		switch term {
+		case 1:
+			locks.Expire("scheduler") // as after a long pause
+			return ctx.Err()
+		case 2:
+			return errors.New("the database is restarting")
 		}
-		return ctx.Err()
-	})
-	if err != nil {
-		log.Fatal(err)
+		return nil // the work is done for good
+	}
+	for {
+		err := locks.Lead(ctx, "scheduler", work)
+		if err == nil || errors.Is(err, redlock.ErrClosed) || ctx.Err() != nil {
+			return
+		}
+		fmt.Println("leader failed:", err)
+		select {
+		case <-time.After(time.Second):
+		case <-ctx.Done():
+			return
+		}
 	}
 	// Output:
-	// elected
-	// running backup
-	// elected
-	// running report
+	// elected for term 1
+	// elected for term 2
+	// leader failed: the database is restarting
+	// elected for term 3
 }
 
 // A transfer locks both accounts. Another one that goes the other way waits for the same lock first.
@@ -173,7 +186,8 @@ func ExampleClient_AcquireAll() {
 	defer locks.Close()
 
 	accounts, err := locks.AcquireAll(ctx, []string{"lock:account:1138", "lock:account:17"},
-		redlock.WithMaxWait(5*time.Second), redlock.WithAutoExtend(time.Minute))
+		redlock.WithMaxWait(time.Second), // short, because a waiter keeps its earlier locks
+		redlock.WithAutoExtend(time.Minute))
 	if err != nil {
 		log.Fatal(err) // none of them is held
 	}
@@ -183,6 +197,7 @@ func ExampleClient_AcquireAll() {
 	defer cancel()
 
 	// Guard each account with the token of its own lock: accounts.Lock("lock:account:17").Token().
+	// If the work fails, return errors.Join(err, accounts.Err()) to report an expired lease.
 	fmt.Println(locks.Held("lock:account:1138"), locks.Held("lock:account:17"), work.Err())
 	// Output: true true <nil>
 }

@@ -79,6 +79,30 @@ func TestRoleSettingOfThePageReachesANewSession(t *testing.T) {
 	}
 }
 
+func TestIdleTimeoutEndsATransactionWithoutALockUnlessItIsRaised(t *testing.T) {
+	page, err := os.ReadFile("../../../docs/operate/token-table.md")
+	must(t, err)
+	_, section, _ := strings.Cut(string(page), "## End the transactions of paused holders")
+	raise := regexp.MustCompile("SET LOCAL [^`]*").FindString(section)
+	db, _ := newRecipeSchema(t, postgresDSN(t), "healthy")
+	ctx := testenv.Bounded(t)
+	begin := func(statement string) *sql.Tx {
+		tx, err := db.BeginTx(ctx, nil)
+		must(t, err)
+		_, err = tx.Exec(`SET idle_in_transaction_session_timeout = '100ms'; ` + statement)
+		must(t, err)
+		return tx
+	}
+	const update = `UPDATE account SET total = total + 1`
+	raised, plain := begin(raise), begin(update)
+	_, err = db.ExecContext(ctx, update) // blocks until the server ends the plain transaction
+	must(t, err)
+	if plain.Commit() == nil {
+		t.Error("the idle transaction has committed")
+	}
+	must(t, raised.Commit())
+}
+
 func TestGuardNeedsExactlyTheRightsOfThePage(t *testing.T) {
 	page, err := os.ReadFile("../../../docs/operate/token-table.md")
 	must(t, err)

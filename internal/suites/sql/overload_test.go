@@ -55,11 +55,17 @@ func (o overload) served(t *testing.T, handle handler) (share float64) {
 	return share
 }
 
-func TestWithItemKeepsAnOverloadedLockAtWork(t *testing.T) {
+// useSQLiteTokens makes the recipes use SQLite, because a database on the network would stop the
+// virtual time. The test must not run in parallel with others.
+func useSQLiteTokens(t *testing.T) {
 	sqliteDSN(t) // skips the test if the machine lacks the driver
 	onPostgres := tokens
-	tokens = fence.SQLiteTable("lock_tokens") // a database on the network would stop the virtual time
+	tokens = fence.SQLiteTable("lock_tokens")
 	t.Cleanup(func() { tokens = onPostgres })
+}
+
+func TestWithItemKeepsAnOverloadedLockAtWork(t *testing.T) {
+	useSQLiteTokens(t)
 	waitsUntilTheDeadline := func(ctx context.Context, locks *redlock.Client, _ *sql.DB, item string, work func(context.Context, *sql.Tx) error) error {
 		return locks.Do(ctx, item, func(ctx context.Context, _ *redlock.Lock) error { return work(ctx, nil) })
 	}

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"regexp"
+	"strconv"
 	"time"
 
 	"github.com/alicebob/miniredis/v2"
@@ -70,6 +71,29 @@ func (b testbed) moveWhileLocking(checkAgain bool) error {
 		}
 		return s.write(locked, tx, n+1)
 	})
+	return b.checkLedger(err, rival)
+}
+
+// addWithTwoSpellings runs a request for row "01" between the read and the write of one for row "1".
+func (b testbed) addWithTwoSpellings(normalize bool) error {
+	ctx, s, _ := b.start("")
+	add := func(id string, afterRead func()) error {
+		if normalize {
+			number, err := strconv.Atoi(id)
+			must(b, err)
+			id = strconv.Itoa(number)
+		}
+		return s.locks.Do(ctx, "lock:item:"+id, func(ctx context.Context, _ *redlock.Lock) error {
+			return s.tokens.Transact(ctx, s.db, func(tx *sql.Tx) error {
+				var n int
+				must(b, tx.QueryRowContext(ctx, s.sql(`SELECT n FROM stock WHERE id = $1`), id).Scan(&n))
+				afterRead()
+				return s.write(ctx, tx, n+1)
+			})
+		}, redlock.WithMaxWait(0))
+	}
+	var rival error
+	err := add("1", func() { rival = add("01", func() {}) })
 	return b.checkLedger(err, rival)
 }
 

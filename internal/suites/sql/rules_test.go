@@ -44,12 +44,13 @@ var rules = []rule{
 	{"Give parallel workers a context without the leader's lock", "workers under leaderCtx", "workers under workerCtx", lockTimeout},
 	{"each worker must claim its job inside its transaction", "a job that is only marked", "a job that is claimed", "ran 2 times"},
 	{"Use `leaderCtx` for data that only the leader's lock protects.", "a deposed workerCtx", "a deposed leaderCtx", oneUpdateLost},
-	{"call `Lead` again if it returns `fence.ErrStale`", "Lead called once", "Lead called again", "left the election.*stale fencing token"},
+	{"call `Lead` again after an error", "Lead called once", "Lead called again", "left the election.*stale fencing token"},
 
 	{"`ErrExpired` and `context.Canceled` do not mean a rollback.", "a retry after ErrExpired", "a retry after ErrStale", notSerializable},
 	{"`ErrExpired` and `context.Canceled` do not mean a rollback.", "a retry after a timeout", "a retry with a request ID", notSerializable},
 	{"The lock name is a Redis key, so store nothing else under it.", "a cache under the name", "a cache under another key", "two holders"},
 	{"Do not rename the locks of a running fleet", "two locks for one row", "withItem", notSerializable},
+	{"Normalize an ID before you put it in a lock name.", "an ID as it was sent", "a normalized ID", oneUpdateLost},
 }
 
 // forms has the code of the rules. Each form runs two calls, and returns the harm that it has seen, or nil.
@@ -76,6 +77,8 @@ var forms = map[string]func(testbed) error{
 
 	"a name that is read once":     func(b testbed) error { return b.moveWhileLocking(false) },
 	"a name that is checked again": func(b testbed) error { return b.moveWhileLocking(true) },
+	"an ID as it was sent":         func(b testbed) error { return b.addWithTwoSpellings(false) },
+	"a normalized ID":              func(b testbed) error { return b.addWithTwoSpellings(true) },
 	"withItem inside withItem":     testbed.nestWithItem,
 	"a read from a replica":        testbed.readFromReplica,
 	"work under WithoutCancel":     func(b testbed) error { return b.workAfterRequest(true) },
