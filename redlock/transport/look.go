@@ -100,6 +100,9 @@ func (w *worker) look(batch []Call) {
 	for _, setReply := range setReplies {
 		setReply()
 	}
+	if w.cluster != nil {
+		w.notePrefix(batch[0].Name, now.Args()[3])
+	}
 	if now.Err() == nil {
 		for i := range batch {
 			batch[i].Reply.Time = now.Val().UnixMicro()

@@ -57,7 +57,7 @@ func shardsOf(m Master) *shards {
 		return nil
 	}
 	addressFor := func(name string) (string, error) {
-		server, err := r.cluster.MasterForKey(context.Background(), name)
+		server, err := r.cluster.MasterForKey(context.Background(), r.keyOf(name))
 		if err != nil {
 			return "", err
 		}
@@ -135,13 +135,15 @@ func (e *endpoint) lookForFailover() {
 // failedShard returns an error if the slot map marks the master of one of these locks as failed. The
 // calls must not reach go-redis then, because it would reload the map several times before it
 // refuses them all, and without the pause of lookForFailover.
+//
+// A hook may move a key to another shard, so failedShard lets all calls pass until noteRefusal has
+// confirmed that keyOf predicts the keys.
 func (w *worker) failedShard(parts [][]Call) error {
-	if w.cluster == nil {
+	if w.cluster == nil || !w.keysConfirmed.Load() {
 		return nil
 	}
-	prefix, _ := w.keyPrefix.Load().(string)
 	for _, part := range parts {
-		switch _, err := w.cluster.MasterForKey(w.ctx, prefix+part[0].Name); {
+		switch _, err := w.cluster.MasterForKey(w.ctx, w.keyOf(part[0].Name)); {
 		case errors.Is(err, redis.ErrClusterTopologyUnhealthy):
 			return err
 		case err != nil: // go-redis has no map yet
@@ -149,4 +151,12 @@ func (w *worker) failedShard(parts [][]Call) error {
 		}
 	}
 	return nil
+}
+
+// noteRefusal checks keyOf against a script call that go-redis has refused because of a failed
+// shard. Such a call has passed all hooks, unlike one that a circuit breaker rejected, for example.
+func (e *endpoint) noteRefusal(key any, cmd *redis.Cmd) {
+	if errors.Is(cmd.Err(), redis.ErrClusterTopologyUnhealthy) {
+		e.keysConfirmed.Store(cmd.Args()[3] == e.keyOf(key.(string)))
+	}
 }

@@ -1,10 +1,13 @@
 package transport
 
 import (
+	"context"
 	"errors"
 	"strconv"
 	"testing"
 	"testing/synctest"
+
+	"github.com/redis/go-redis/v9"
 )
 
 func TestRouteKeepsTheShardOfALockUntilItsCallsHaveReplies(t *testing.T) {
@@ -51,4 +54,24 @@ func TestFindGuessesAShardUntilTheMapOfTheClusterIsLoaded(t *testing.T) {
 			t.Errorf("got %q, want the address", got)
 		}
 	})
+}
+
+func TestShardLookupsUseThePrefixOfAHook(t *testing.T) {
+	const first, second = "127.0.0.1:1", "127.0.0.1:2"
+	slots := func(context.Context) ([]redis.ClusterSlot, error) {
+		return []redis.ClusterSlot{
+			{Start: 0, End: 8191, Nodes: []redis.ClusterNode{{Addr: first}}},
+			{Start: 8192, End: 16383, Nodes: []redis.ClusterNode{{Addr: second}}},
+		}, nil
+	}
+	options := &redis.ClusterOptions{Dialer: neverDial, ClusterSlots: slots}
+	r := NewRedis(closedAtEnd(t, redis.NewClusterClient(options)), 1)
+	r.notePrefix("b", "{a}:b") // hash slots 3300 and 15495
+
+	if got, err := shardsOf(r).addressFor("b"); got != second {
+		t.Errorf("the lock uses the queue of %q (%v), want %q", got, err, second)
+	}
+	if got := r.serverWith("b").Options().Addr; got != second {
+		t.Errorf("a timeout probes the connections to %q, want %q", got, second)
+	}
 }

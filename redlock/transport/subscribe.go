@@ -140,17 +140,6 @@ func (e *endpoint) handshakeTimeout() time.Duration {
 	return pingTimeout
 }
 
-// notePrefix learns the prefix that the application's hooks put before keys, by comparing a key
-// before and after the hooks. A master's messages name a lock with that prefix, so a subscription
-// must remove it.
-func (e *endpoint) notePrefix(before, after any) {
-	if key, ok := after.(string); ok && key != before {
-		if prefix, ok := strings.CutSuffix(key, before.(string)); ok {
-			e.keyPrefix.Store(prefix)
-		}
-	}
-}
-
 // resubscribe makes the subscriptions connect again. It returns the server that has answered last.
 func (r *Redis) resubscribe() Server {
 	r.mu.Lock()

@@ -46,7 +46,7 @@ func (e *endpoint) suspectConnections(name string, timeout time.Duration) {
 // that client. For a cluster, it may block until go-redis has loaded the map.
 func (e *endpoint) serverWith(name string) *redis.Client {
 	if e.cluster != nil {
-		server, _ := e.cluster.MasterForKey(context.Background(), name)
+		server, _ := e.cluster.MasterForKey(context.Background(), e.keyOf(name))
 		return server
 	}
 	return e.single
