@@ -2,6 +2,7 @@ package diagnosis
 
 import (
 	"context"
+	"errors"
 	"regexp"
 	"strconv"
 
@@ -32,9 +33,15 @@ func findOtherShards(ctx context.Context, m *MasterHealth, client redis.Universa
 // load the map again, perhaps from the silent shard.
 func otherShards(ctx context.Context, cluster *redis.ClusterClient, failed *redis.Client) (shards []*redis.Client) {
 	const keys, enough = 64, 3
-	seen := map[string]bool{failed.Options().Addr: true}
+	seen := map[string]bool{}
+	if failed != nil { // go-redis returns no client for a shard that the map marks as failed
+		seen[failed.Options().Addr] = true
+	}
 	for key := 0; key < keys && len(shards) < enough; key++ {
 		shard, err := cluster.MasterForKey(ctx, strconv.Itoa(key))
+		if errors.Is(err, redis.ErrClusterTopologyUnhealthy) {
+			continue
+		}
 		if err != nil {
 			break
 		}

@@ -1,0 +1,143 @@
+package redlock_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/netip"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/quorumlock/quorumlock/redlock"
+)
+
+// A degradedMap is a hook that answers CLUSTER SHARDS with two shards, one of which has failed.
+type degradedMap struct {
+	idleHook
+	shards []redis.ClusterShard
+}
+
+func (m degradedMap) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
+	return func(ctx context.Context, cmd redis.Cmder) error {
+		if shards, ok := cmd.(*redis.ClusterShardsCmd); ok {
+			shards.SetVal(m.shards)
+			return nil
+		}
+		return next(ctx, cmd)
+	}
+}
+
+// degradedCluster returns a client for two shards. The slot map marks one of them as failed.
+func degradedCluster(t *testing.T, failed int) redis.UniversalClient {
+	addrs := startMasters(t, 2).addrs()
+	var m degradedMap
+	for i, slots := range []redis.SlotRange{{Start: 0, End: 8191}, {Start: 8192, End: 16383}} {
+		addr := netip.MustParseAddrPort(addrs[i])
+		m.shards = append(m.shards, redis.ClusterShard{
+			Slots: []redis.SlotRange{slots},
+			Nodes: []redis.Node{{
+				ID: addrs[i], Endpoint: addr.Addr().String(), Port: int64(addr.Port()),
+				Role: "master", Health: "online",
+			}},
+		})
+	}
+	m.shards[failed].Nodes[0].Health = "fail"
+	client := redis.NewClusterClient(&redis.ClusterOptions{Addrs: addrs, ReadTimeout: long})
+	client.OnNewNode(func(node *redis.Client) { node.AddHook(m) })
+	t.Cleanup(func() { client.Close() })
+	return client
+}
+
+// A renameHook changes the keys of each script call.
+type renameHook struct {
+	idleHook
+	rename  func(key string) string
+	rejects atomic.Bool // it fails before renaming, like a circuit breaker
+}
+
+func (h *renameHook) apply(cmds ...redis.Cmder) {
+	for _, cmd := range cmds {
+		if args := cmd.Args(); strings.HasPrefix(cmd.Name(), "eval") {
+			for i := range args[2].(int) {
+				args[3+i] = h.rename(args[3+i].(string))
+			}
+		}
+	}
+}
+
+func (h *renameHook) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
+	return func(ctx context.Context, cmd redis.Cmder) error {
+		if h.rejects.Load() {
+			return errors.New("the circuit is open")
+		}
+		h.apply(cmd)
+		return next(ctx, cmd)
+	}
+}
+
+func (h *renameHook) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.ProcessPipelineHook {
+	return func(ctx context.Context, cmds []redis.Cmder) error {
+		h.apply(cmds...)
+		return next(ctx, cmds)
+	}
+}
+
+func toSecondShard(key string) string { return onSecondShard + key }
+
+func TestAcquireReachesTheHealthyShardOfAPrefixedKey(t *testing.T) {
+	for _, rejectsFirst := range []bool{false, true} {
+		t.Run(fmt.Sprint("first call rejected: ", rejectsFirst), func(t *testing.T) {
+			master, hook := degradedCluster(t, 0), &renameHook{rename: toSecondShard}
+			master.AddHook(hook)
+			client := newClient(t, list(master))
+			if rejectsFirst {
+				hook.rejects.Store(true)
+				mustFail(t, client, onFirstShard+"rejected", redlock.ErrNoQuorum)
+				eventually(t, "the client is idle", client.Settled)
+				hook.rejects.Store(false)
+			}
+			cycle(t, client, onFirstShard)
+		})
+	}
+}
+
+func TestAcquireReachesAHealthyShardIfAHookRewritesHashTags(t *testing.T) {
+	swap := strings.NewReplacer(onFirstShard, onSecondShard, onSecondShard, onFirstShard)
+	master := degradedCluster(t, 0)
+	master.AddHook(&renameHook{rename: swap.Replace})
+	client := newClient(t, list(master))
+	eventually(t, "go-redis refuses a lock on the failed shard", func() bool {
+		_, err := client.TryAcquire(bounded(t), onSecondShard, redlock.WithMasterTimeout(200*time.Millisecond))
+		return strings.Contains(fmt.Sprint(err), redis.ErrClusterTopologyUnhealthy.Error())
+	})
+	cycle(t, client, onFirstShard)
+}
+
+// One of the two shards has the key that Start uses for its check.
+func TestStartSucceedsWhileTheSlotMapMarksAShardAsFailed(t *testing.T) {
+	for failed, name := range []string{onSecondShard, onFirstShard} {
+		client := newClient(t, list(degradedCluster(t, failed)))
+		must(t, client.Start(bounded(t)))
+		cycle(t, client, name)
+	}
+}
+
+func TestMasterUnfitReportsTheShardOfAPrefixedKey(t *testing.T) {
+	c := startServers(t, 2)
+	masters := c.twoShards(c.masters[0].Addr)
+	masters[0].AddHook(&renameHook{rename: toSecondShard})
+	reports := make(chan error, 100)
+	trace := &redlock.Trace{MasterUnfit: func(_ int, err error) { reports <- err }}
+	client := newClient(t, masters, redlock.WithTrace(trace))
+	c.run("ACL SETUSER default -@scripting", 1)
+	defer c.run("ACL SETUSER default +@all", 1)
+
+	mustFail(t, client, onFirstShard, redlock.ErrNoQuorum)
+	eventually(t, "the master is reported", func() bool { return len(reports) > 0 })
+	report := <-reports
+	mustFind(t, report, report, redlock.FindingMissingRights)
+}
