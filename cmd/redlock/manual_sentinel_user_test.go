@@ -1,0 +1,137 @@
+//go:build unix && long
+
+package main
+
+import (
+	"context"
+	"errors"
+	"net"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/quorumlock/quorumlock/internal/testenv"
+	"github.com/quorumlock/quorumlock/redlock"
+)
+
+// These tests use the Sentinel user of one-redis.md and upgrading.md with each kind of client.
+
+var sentinelUserLine = regexp.MustCompile(`locks on >.*`)
+
+func TestSentinelUserIsTheSameOnBothPages(t *testing.T) {
+	want := sentinelUserLine.FindString(readPage(t, "docs/operate/one-redis.md"))
+	got := sentinelUserLine.FindAllString(readPage(t, "docs/operate/upgrading.md"), -1)
+	if len(got) != 2 || got[0] != want || got[1] != want {
+		t.Errorf("upgrading.md has %q, want %q twice", got, want)
+	}
+}
+
+func TestSentinelUserLetsEachClientFollowAFailover(t *testing.T) {
+	t.Parallel()
+	g := startGroupWithUser(t, sentinelUserLine.FindString(readPage(t, "docs/operate/one-redis.md")))
+	g.sentinels[0].wantFailoverChannelsOnly()
+	g.wantFailoverFollowed(g.connectEachKind())
+}
+
+func TestSentinelUserUpgradeLetsRunningClientsFollowAFailover(t *testing.T) {
+	t.Parallel()
+	g := startGroupWithUser(t, "locks on >PASSWORD +sentinel|get-master-addr-by-name "+
+		"+sentinel|master +sentinel|replicas +sentinel|sentinels +sentinel|myid")
+	s, running := g.sentinels[0], g.connectEachKind()
+	eventually(t, "the Sentinel refuses a subscription of the old user", func() bool {
+		return strings.Contains(s.do("ACL LOG"), "subscribe")
+	})
+
+	_, section, _ := strings.Cut(readPage(t, "docs/operate/upgrading.md"), "### From 0.12 ")
+	section, _, _ = strings.Cut(section, "\n#")
+	for _, command := range regexp.MustCompile(`(?m)^ {6}[A-Z]+ .+`).FindAllString(section, -1) {
+		s.do(command)
+		for _, locks := range running {
+			g.wantLocks(locks)
+		}
+	}
+	g.wantFailoverFollowed(running)
+	s.restartSentinel("")
+	s.wantFailoverChannelsOnly()
+}
+
+// startGroupWithUser starts a group with one Sentinel, which is enough for SENTINEL FAILOVER.
+func startGroupWithUser(t *testing.T, user string) *pageGroup {
+	master, config := startReplicatedMaster(t)
+	s := newPageServer(t)
+	s.start(sentinelUserLine.ReplaceAllLiteralString(config, user), "--sentinel")
+	return &pageGroup{t: t, master: master, sentinels: []*pageServer{s}, credentials: "locks:PASSWORD@"}
+}
+
+// connectEachKind returns one client of each kind that supports Sentinel, by its constructor's name.
+func (g *pageGroup) connectEachKind() map[string]*redlock.Client {
+	options := &redis.UniversalOptions{
+		MasterName: "mymaster", Addrs: []string{g.sentinels[0].addr},
+		Username: "locks", Password: "PASSWORD", SentinelUsername: "locks", SentinelPassword: "PASSWORD",
+	}
+	clients := map[string]*redlock.Client{"Connect": g.connect()}
+	for kind, master := range map[string]redis.UniversalClient{
+		"NewFailoverClient":        redis.NewFailoverClient(options.Failover()),
+		"NewFailoverClusterClient": redis.NewFailoverClusterClient(options.Failover()),
+		"NewUniversalClient":       redis.NewUniversalClient(options),
+	} {
+		locks, err := redlock.New([]redis.UniversalClient{master}, withLongTimeout(time.Minute)...)
+		must(g.t, err)
+		g.t.Cleanup(func() { locks.Close(); master.Close() })
+		g.wantLocks(locks)
+		clients[kind] = locks
+	}
+	return clients
+}
+
+// wantFailoverFollowed promotes a replica, and checks that each client finds a lock that is held
+// there. The old master stays writable, so the clients can learn of the failover only from Sentinel.
+func (g *pageGroup) wantFailoverFollowed(clients map[string]*redlock.Client) {
+	t, s := g.t, g.sentinels[0]
+	eventually(t, "all clients but that of Connect subscribe", func() bool {
+		return strings.Count(s.do("CLIENT LIST"), " sub=2 ") == len(clients)-1
+	})
+	g.master.do("CONFIG SET min-replicas-to-write 0")
+	g.master.do("ACL SETUSER default -slaveof -replicaof")
+	eventually(t, "the Sentinel starts a failover", func() bool {
+		return s.admin.Do(bounded(t), "SENTINEL", "FAILOVER", "mymaster").Err() == nil
+	})
+	eventually(t, "the Sentinel promotes a replica", func() bool {
+		host, port, _ := strings.Cut(s.do("SENTINEL GET-MASTER-ADDR-BY-NAME mymaster"), " ")
+		return net.JoinHostPort(host, port) != g.master.addr
+	})
+	eventually(t, "the new master grants locks", func() bool { return g.run(s).status == 0 })
+	must(t, g.connect().Do(bounded(t), "job", func(context.Context, *redlock.Lock) error {
+		for kind, locks := range clients {
+			eventually(t, kind+" finds the lock held", func() bool {
+				l, err := locks.TryAcquire(bounded(t), "job")
+				if err == nil {
+					l.Release(bounded(t))
+				}
+				g.master.do("DEL job") // the release may have gone to the new master
+				return errors.Is(err, redlock.ErrHeld)
+			})
+		}
+		return nil
+	}))
+}
+
+// wantFailoverChannelsOnly checks that the user may do what go-redis's subscription does, but may
+// not read the messages between Sentinels.
+func (s *pageServer) wantFailoverChannelsOnly() {
+	ctx := bounded(s.t)
+	user := redis.NewSentinelClient(&redis.Options{Addr: s.addr, Username: "locks", Password: "PASSWORD", ReadTimeout: -1})
+	defer user.Close()
+	subscribe := func(channels ...string) error {
+		subscription := user.Subscribe(ctx, channels...)
+		defer subscription.Close()
+		_, err := subscription.Receive(ctx)
+		return err
+	}
+	must(s.t, user.Ping(ctx).Err())
+	must(s.t, subscribe("+switch-master", "+slave-reconf-done"))
+	testenv.ErrorContains(s.t, subscribe("__sentinel__:hello"), "NOPERM")
+}
