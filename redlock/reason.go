@@ -21,8 +21,8 @@ func (a *attempt) reportFailure(err error) {
 	}
 }
 
-// reportFailure tells the lock's queue if an acquire or poll round found the lock held or the
-// masters unreachable, and returns the reported error, if any.
+// reportFailure tells the lock's queue if the round found the lock held or the masters
+// unreachable, and returns the reported error, if any.
 //
 // If too few masters have replied to tell, [round.Receive] reports the result later. Otherwise
 // callers whose deadlines are shorter than the master timeout would never detect an outage.
@@ -42,7 +42,7 @@ func (r *round) reportFailure(queues *queue.Set) error {
 	if failure == nil {
 		return nil
 	}
-	failure.Op = transport.OpAcquire.String() // callers do not know about polls
+	failure.Op = transport.OpAcquire.String() // the error is for callers that wait to acquire
 	queues.Report(r.Name, r.start.Boot, failure)
 	return failure
 }

@@ -170,3 +170,32 @@ func TestWaitBehindALocalHolderReportsTheHolderDuringAnOutage(t *testing.T) {
 		})
 	})
 }
+
+func TestWaitReportsTheOutageInWhichALocalLeaseExpired(t *testing.T) {
+	onFive(t, 1, func(s *situation) {
+		c := s.nearClient()
+		l := s.acquire(c, writer, redlock.WithTTL(second), redlock.WithAutoExtend(redlock.NoLimit))
+		c.breakLinks(cut, 0, 1, 2)
+		go c.Acquire(s.ctx, "lock")
+		<-l.Context().Done()
+		time.Sleep(usualTimeout / 2)
+		s.wantReason(redlock.ErrNoQuorum)(boundedWait{kind: writer}.call(s.ctx, c))
+	})
+}
+
+func TestWaitDoesNotReportAnOutageThatALocalHolderOutlasted(t *testing.T) {
+	onFive(t, 1, func(s *situation) {
+		c := s.clientAt(4 * ms)
+		l := s.acquire(c, writer)
+		heal := c.breakLinks(cut, 0, 1, 2)
+		_, err := c.TryAcquire(s.ctx, "lock")
+		s.wantReason(redlock.ErrNoQuorum)(err)
+		heal()
+		go c.Acquire(s.ctx, "lock")
+		time.Sleep(usualTTL / 2)
+
+		go l.Release(s.ctx)
+		time.Sleep(ms) // the next caller's attempt is in flight
+		s.wantReason(redlock.ErrHeld)(boundedWait{kind: writer}.call(s.ctx, c))
+	})
+}

@@ -128,6 +128,13 @@ func (l *Lease) Err() error {
 	return l.End(ErrExpired)
 }
 
+// Released reports whether Err would match ErrReleased. Unlike Err, it does not allocate.
+func (l *Lease) Released() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return errors.Is(l.ended, ErrReleased)
+}
+
 // Prolong moves the end of the lease to ttl after start, unless the lease already lasts longer. It
 // returns false and changes nothing if the lease has ended, or if the new end is already in the
 // past.

@@ -421,10 +421,14 @@ func (q *Queue) nextContinuesTenure() bool {
 // holder is at the front, the next caller moves up. Otherwise Ended wakes the caller at the front,
 // because the lock may be free now.
 func (all *Set) Ended(s *lease.Lease) {
+	released := s.Released()
 	all.mu.Lock()
 	q := all.byName[s.Name]
 	atFront := q != nil && q.lease == s
 	if atFront {
+		if released { // the holder outlasted any outage that was reported meanwhile
+			q.outcome.err = nil
+		}
 		all.advance(q)
 	}
 	all.mu.Unlock()
