@@ -2,7 +2,10 @@ package clock_test
 
 import (
 	"context"
+	"errors"
 	"math"
+	"runtime"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -172,4 +175,112 @@ func TestRuntimeFollowsPackageTime(t *testing.T) {
 			t.Errorf("package time moved by %v", got)
 		}
 	})
+}
+
+// everyMovingClock runs a test in a bubble with each clock that can be faked. The function advance
+// lets time pass, and returns when all other goroutines are blocked.
+func everyMovingClock(t *testing.T, test func(t *testing.T, c clock.Clock, advance func(time.Duration))) {
+	for name, kind := range map[string]struct{ virtual, skewed bool }{
+		"Runtime":        {},
+		"Virtual":        {virtual: true},
+		"Skewed Runtime": {skewed: true},
+		"Skewed Virtual": {virtual: true, skewed: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				c, move := clock.Runtime(), time.Sleep
+				if kind.virtual {
+					v := clock.NewVirtual(noon)
+					c, move = v, func(d time.Duration) { go v.Advance(d) }
+				}
+				if kind.skewed {
+					c = clock.NewSkewed(c)
+				}
+				test(t, c, func(d time.Duration) {
+					synctest.Wait()
+					move(d)
+					synctest.Wait()
+				})
+			})
+		})
+	}
+}
+
+// The system clock has separate code for waits of up to 100 ms.
+var shortAndLong = []time.Duration{time.Millisecond, time.Second}
+
+func TestWaitsEndOnceAndOnTimeUnlessStopped(t *testing.T) {
+	everyMovingClock(t, func(t *testing.T, c clock.Clock, advance func(time.Duration)) {
+		for _, d := range shortAndLong {
+			var ended atomic.Int64
+			c.AfterFunc(d, func() { ended.Add(1) })
+			stop := c.AfterFunc(d, func() { t.Errorf("AfterFunc(%v) ran after stop", d) })
+			go func() {
+				if c.Sleep(t.Context(), d) == nil {
+					ended.Add(1)
+				}
+			}()
+			advance(d - 1)
+			if !stop() || ended.Load() != 0 {
+				t.Errorf("a wait of %v ended early", d)
+			}
+			for _, more := range []time.Duration{1, 2 * d} {
+				advance(more)
+				if got := ended.Load(); got != 2 {
+					t.Errorf("%d waits of %v have ended, want 2", got, d)
+				}
+			}
+		}
+	})
+}
+
+func TestStopDoesNotWaitForARunningFunction(t *testing.T) {
+	everyMovingClock(t, func(t *testing.T, c clock.Clock, advance func(time.Duration)) {
+		for _, d := range shortAndLong {
+			finish := make(chan struct{})
+			stop := c.AfterFunc(d, func() { <-finish })
+			advance(d)
+			if stop() {
+				t.Errorf("AfterFunc(%v): stop returned true while the function was running", d)
+			}
+			close(finish)
+		}
+	})
+}
+
+func TestSleepReturnsTheErrorOfItsContextAndNotTheCause(t *testing.T) {
+	everyMovingClock(t, func(t *testing.T, c clock.Clock, _ func(time.Duration)) {
+		for _, d := range []time.Duration{time.Hour, clock.Forever} {
+			ctx, cancel := context.WithTimeoutCause(t.Context(), time.Second, errors.New("cause"))
+			if err := c.Sleep(ctx, d); err != context.DeadlineExceeded {
+				t.Errorf("Sleep(%v) = %v, want %v", d, err, context.DeadlineExceeded)
+			}
+			cancel()
+		}
+	})
+}
+
+func TestAfterFuncNeedsNoGoroutineWhileItWaits(t *testing.T) {
+	everyClock(t, func(t *testing.T, c clock.Clock) {
+		const waits = 1000
+		before := runtime.NumGoroutine()
+		for range waits {
+			defer c.AfterFunc(time.Hour, func() {})()
+		}
+		// The count covers the whole process, so a few unrelated goroutines may come and go.
+		if added := runtime.NumGoroutine() - before; added > waits/2 {
+			t.Errorf("%d waits started %d goroutines", waits, added)
+		}
+	})
+}
+
+func TestNewVirtualAndFreezeDropTheMonotonicPart(t *testing.T) {
+	now := time.Now()
+	frozen := clock.NewSkewed(clock.NewVirtual(noon))
+	frozen.Freeze(now)
+	for _, c := range []clock.Clock{clock.NewVirtual(now), frozen} {
+		if got, want := c.Now().Wall, now.Round(0); got != want {
+			t.Errorf("%T shows %v, want %v", c, got, want)
+		}
+	}
 }

@@ -26,6 +26,8 @@ func TestSignalWaitEndsWithTheFirstOfSetTimeoutAndContext(t *testing.T) {
 			"set meanwhile":          {second, 2 * second, never, true, second},
 			"set meanwhile, forever": {second, clock.Forever, never, true, second},
 			"no time":                {never, 0, never, false, 0},
+			"negative time":          {never, -second, never, false, 0},
+			"context before timeout": {never, 2 * second, second, false, second},
 			"timeout":                {never, second, never, false, second},
 			"context":                {never, clock.Forever, second, false, second},
 		} {
@@ -48,6 +50,37 @@ func TestSignalWaitEndsWithTheFirstOfSetTimeoutAndContext(t *testing.T) {
 	}
 }
 
+func TestSetNeverBlocksAndEndsOnlyOneWait(t *testing.T) {
+	everyMovingClock(t, func(t *testing.T, c clock.Clock, _ func(time.Duration)) {
+		signal := clock.NewSignal(c)
+		for range 3 {
+			signal.Set()
+		}
+		first, second := signal.Wait(t.Context(), 0), signal.Wait(t.Context(), 0)
+		if !first || second {
+			t.Errorf("Wait returns %t and %t, want true and false", first, second)
+		}
+	})
+}
+
+func TestSignalWaitMeasuresEachLimitOnItsClock(t *testing.T) {
+	everyMovingClock(t, func(t *testing.T, c clock.Clock, advance func(time.Duration)) {
+		signal := clock.NewSignal(c)
+		for _, d := range shortAndLong {
+			set := make(chan bool, 1)
+			go func() { set <- signal.Wait(t.Context(), d) }()
+			advance(d - 1)
+			if len(set) != 0 {
+				t.Fatalf("Wait(%v) returned early", d)
+			}
+			advance(1)
+			if len(set) == 0 || <-set {
+				t.Fatalf("Wait(%v) did not return false at its limit", d)
+			}
+		}
+	})
+}
+
 func TestNewSignalIsNotSetEvenIfAFreedOneWas(t *testing.T) {
 	everyClock(t, func(t *testing.T, c clock.Clock) {
 		freed := clock.NewSignal(c)
@@ -64,11 +97,20 @@ type countingWaker struct {
 	clock.Clock
 	meanwhile     func()
 	sleeps, wakes int
+
+	// The arguments of the latest calls.
+	sleeper, woken *clock.Signal
+	ctx            context.Context
+	limit          time.Duration
 }
 
-func (w *countingWaker) Wake(*clock.Signal) { w.wakes++ }
+func (w *countingWaker) Wake(s *clock.Signal) {
+	w.wakes++
+	w.woken = s
+}
 
-func (w *countingWaker) SleepFor(*clock.Signal, context.Context, time.Duration) {
+func (w *countingWaker) SleepFor(s *clock.Signal, ctx context.Context, d time.Duration) {
+	w.sleeper, w.ctx, w.limit = s, ctx, d
 	w.sleeps++
 	w.meanwhile()
 }
@@ -89,4 +131,10 @@ func TestSignalSleepsOnAWakerOnlyIfItMustWait(t *testing.T) {
 	wait(time.Second, false, 1, 1)
 	waker.meanwhile = signal.Set
 	wait(time.Second, true, 1, 2)
+	if waker.sleeper != signal || waker.woken != signal {
+		t.Error("the waker got another signal")
+	}
+	if waker.ctx != t.Context() || waker.limit != time.Second {
+		t.Errorf("SleepFor got %v and %v, want the arguments of Wait", waker.ctx, waker.limit)
+	}
 }

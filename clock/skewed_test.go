@@ -8,6 +8,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/quorumlock/quorumlock/clock"
@@ -48,6 +49,68 @@ func TestFreezeLetsWaitsEndByTheBootClock(t *testing.T) {
 	s.Step(time.Hour)
 	if now := s.Now(); !now.Wall.Equal(past.Add(time.Hour)) {
 		t.Errorf("the frozen time is %v", now.Wall)
+	}
+}
+
+func TestThawContinuesFromTheFrozenTime(t *testing.T) {
+	v := clock.NewVirtual(noon)
+	s := clock.NewSkewed(v)
+	s.Freeze(noon)
+	s.Step(time.Minute)
+	v.Advance(time.Hour)
+	s.Thaw()
+	v.Advance(time.Second)
+	want := clock.Reading{Wall: noon.Add(time.Minute + time.Second), Boot: time.Hour + time.Second}
+	if got := s.Now(); got != want {
+		t.Errorf("Now = %v, want %v", got, want)
+	}
+}
+
+func TestSetRateChangesBothClocks(t *testing.T) {
+	for rate, passed := range map[float64]time.Duration{0.8: 8 * time.Second, 2: 20 * time.Second} {
+		v := clock.NewVirtual(noon)
+		s := clock.NewSkewed(v)
+		want := s.Now().Add(passed)
+		must(t, s.SetRate(rate))
+		if s.SetRate(-1) == nil { // must leave the rate unchanged
+			t.Error("rate -1 was accepted")
+		}
+		v.Advance(10 * time.Second)
+		if got := s.Now(); got != want {
+			t.Errorf("at rate %v, Now = %v, want %v", rate, got, want)
+		}
+	}
+}
+
+// Three goroutines sleep for 10 s. The clock changes after 2 s.
+func TestSkewedAppliesAChangeToEveryPendingWait(t *testing.T) {
+	const second = time.Second
+	for name, tt := range map[string]struct {
+		change func(*clock.Skewed)
+		want   time.Duration
+	}{
+		"slower":          {func(s *clock.Skewed) { s.SetRate(0.8) }, 12 * second},
+		"faster":          {func(s *clock.Skewed) { s.SetRate(2) }, 6 * second},
+		"a forward step":  {func(s *clock.Skewed) { s.Step(3 * second) }, 7 * second},
+		"a backward step": {func(s *clock.Skewed) { s.Step(-time.Hour) }, 10 * second},
+		"frozen ahead":    {func(s *clock.Skewed) { s.Freeze(time.Now().Add(3 * second)) }, 10 * second},
+		"thawed ahead":    {func(s *clock.Skewed) { s.Freeze(time.Now().Add(3 * second)); s.Thaw() }, 7 * second},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			s, began := clock.NewSkewed(clock.Runtime()), time.Now()
+			var sleepers sync.WaitGroup
+			for range 3 {
+				sleepers.Go(func() {
+					err := s.Sleep(t.Context(), 10*second)
+					if took := time.Since(began); err != nil || took != tt.want {
+						t.Errorf("%s: Sleep returned %v after %v, want nil after %v", name, err, took, tt.want)
+					}
+				})
+			}
+			time.Sleep(2 * second)
+			tt.change(s)
+			sleepers.Wait()
+		})
 	}
 }
 

@@ -77,6 +77,26 @@ func TestWaitsEndByTheClockThatShowsMore(t *testing.T) {
 	}
 }
 
+// The documentation promises 100 ms, so this test does not use checkInterval. Each function blocks,
+// which must not delay the others.
+func TestSuspendEndsEveryWaitWithin100ms(t *testing.T) {
+	withFakeMachine(t, func(t *testing.T, m *fakeMachine, advance func(time.Duration)) {
+		const limit = 100 * time.Millisecond
+		var started atomic.Int64
+		for _, d := range []time.Duration{limit, limit + 1, time.Second, time.Minute} {
+			m.AfterFunc(d, func() {
+				started.Add(1)
+				<-t.Context().Done()
+			})
+		}
+		m.suspended.Add(int64(time.Hour))
+		advance(limit)
+		if got := started.Load(); got != 4 {
+			t.Errorf("%d of 4 functions have started", got)
+		}
+	})
+}
+
 func TestStopReturnsFalseAfterAStepEndedTheWait(t *testing.T) {
 	withFakeMachine(t, func(t *testing.T, m *fakeMachine, advance func(time.Duration)) {
 		var ran atomic.Int64

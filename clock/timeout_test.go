@@ -150,6 +150,8 @@ func TestWithTimeoutReturnsADeadlineInPackageTime(t *testing.T) {
 		must(t, slow.SetRate(0.5))
 		early, cancelEarly := context.WithDeadline(t.Context(), now.Add(time.Second))
 		defer cancelEarly()
+		late, cancelLate := context.WithDeadline(t.Context(), now.Add(time.Hour))
+		defer cancelLate()
 		for name, tt := range map[string]struct {
 			parent context.Context
 			clock  clock.Clock
@@ -160,6 +162,11 @@ func TestWithTimeoutReturnsADeadlineInPackageTime(t *testing.T) {
 			"a virtual clock":                       {t.Context(), clock.NewVirtual(noon), time.Time{}},
 			"a virtual clock behind a skewed one":   {t.Context(), clock.NewSkewed(clock.NewVirtual(noon)), time.Time{}},
 			"an earlier parent":                     {early, slow, now.Add(time.Second)},
+			"a later parent":                        {late, clock.Runtime(), now.Add(time.Minute)},
+			"a later parent of a slow clock":        {late, slow, now.Add(2 * time.Minute)},
+			"a later parent of a virtual clock":     {late, clock.NewVirtual(noon), now.Add(time.Hour)},
+			"a virtual clock behind two others":     {t.Context(), clock.NewSkewed(clock.NewSkewed(clock.NewVirtual(noon))), time.Time{}},
+			"a slow clock behind a skewed one":      {t.Context(), clock.NewSkewed(slow), now.Add(2 * time.Minute)},
 			"a parent of a virtual clock":           {early, clock.NewVirtual(noon), now.Add(time.Second)},
 		} {
 			ctx, cancel := clock.WithTimeout(tt.parent, tt.clock, time.Minute)
@@ -170,4 +177,14 @@ func TestWithTimeoutReturnsADeadlineInPackageTime(t *testing.T) {
 			cancel()
 		}
 	})
+}
+
+func TestWithTimeoutKeepsTheValuesOfItsParent(t *testing.T) {
+	type key struct{}
+	parent := context.WithValue(t.Context(), key{}, "value")
+	ctx, cancel := clock.WithTimeout(parent, clock.NewVirtual(noon), time.Minute)
+	defer cancel()
+	if got := ctx.Value(key{}); got != "value" {
+		t.Errorf("Value = %v, want the parent's value", got)
+	}
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"runtime"
 	"slices"
+	"sync"
 	"testing"
 	"time"
 
@@ -142,6 +143,30 @@ func TestWaitersExcludesSleepersWhoseContextEnded(t *testing.T) {
 			t.Errorf("%d goroutines sleep", got)
 		}
 	}
+}
+
+func TestWaitersExcludesPendingFunctions(t *testing.T) {
+	v := clock.NewVirtual(noon)
+	v.AfterFunc(time.Second, func() {})
+	if got := v.Waiters(); got != 0 {
+		t.Errorf("Waiters = %d, want 0", got)
+	}
+}
+
+func TestVirtualIsSafeForConcurrentUse(t *testing.T) {
+	v := clock.NewVirtual(noon)
+	ctx, cancel := context.WithCancel(t.Context())
+	var mover sync.WaitGroup
+	mover.Go(func() {
+		for ctx.Err() == nil {
+			v.Advance(time.Microsecond)
+			v.StepWall(time.Microsecond)
+			runtime.Gosched()
+		}
+	})
+	runOrStop(t, v)
+	cancel()
+	mover.Wait()
 }
 
 func TestAdvanceSurvivesAFunctionThatEndsItsGoroutine(t *testing.T) {
