@@ -24,6 +24,7 @@ func TestJudgeKnowsWhichGrantsMayShareALock(t *testing.T) {
 		"two slots":                   {chaos.History{slot(0, 5), slot(1, 4)}, 0, 0},
 		"two slots with one token":    {chaos.History{slot(0, 5), slot(1, 5)}, 0, 0},
 		"one slot, a smaller token":   {chaos.History{slot(1, 5), slot(1, 4)}, 1, 1},
+		"three writers":               {chaos.History{writer(1), writer(2), writer(3)}, 3, 0},
 		"readers":                     {chaos.History{reader(5), reader(5)}, 0, 0},
 		"readers with two tokens":     {chaos.History{reader(5), reader(6)}, 1, 0},
 		"a reader repeats the writer": {chaos.History{writer(5), reader(5)}, 1, 1},
@@ -37,5 +38,20 @@ func TestJudgeKnowsWhichGrantsMayShareALock(t *testing.T) {
 		if v := check.Judge(h, check.Criteria{}); v.Overlaps != test.overlaps || v.TokenFaults != test.tokenFaults {
 			t.Errorf("%s: %+v", name, v)
 		}
+	}
+}
+
+func TestMostHoldersReturnsThePeak(t *testing.T) {
+	h := chaos.History{
+		{Actor: "1", Kind: chaos.Acquired},
+		{Actor: "1", Kind: chaos.Began}, // a paused client is still in the critical section
+		{Actor: "1", Kind: chaos.Expired},
+		{Actor: "2", Kind: chaos.Acquired},
+		{Actor: "1", Kind: chaos.Died},
+		{Actor: "2", Kind: chaos.Left},
+		{Actor: "3", Kind: chaos.Acquired},
+	}
+	if got := check.MostHolders(h); got != 2 {
+		t.Errorf("MostHolders = %d, want 2", got)
 	}
 }

@@ -53,3 +53,46 @@ func TestStreamingVerdictCountsSharedTokens(t *testing.T) {
 		t.Errorf("%+v", r)
 	}
 }
+
+func TestStreamingVerdictCountsDamage(t *testing.T) {
+	read := func(token redlock.Token) chaos.Event { return chaos.Event{Kind: chaos.Read, Token: token} }
+	wrote := chaos.Event{Kind: chaos.Wrote, Value: 1}
+	lost := chaos.Event{Kind: chaos.Wrote, Value: 1, Lost: true}
+	for name, test := range map[string]struct {
+		history chaos.History
+		guard   chaos.Guard
+		want    int
+	}{
+		"a shared token, reads not guarded": {chaos.History{read(7), read(7)}, chaos.GuardWrites, 0},
+		"reads without tokens":              {chaos.History{read(0), read(0)}, chaos.GuardReadsWrites, 0},
+		"a lost update":                     {chaos.History{lost}, chaos.NoGuard, 1},
+		"a repeated value":                  {chaos.History{wrote, wrote}, chaos.NoGuard, 1},
+		"a write that is both":              {chaos.History{wrote, lost}, chaos.NoGuard, 1},
+		"a client gives up":                 {chaos.History{{Kind: chaos.GaveUp}}, chaos.NoGuard, 1},
+	} {
+		var v StreamingVerdict
+		for _, e := range test.history {
+			v.Add(e, test.guard)
+		}
+		if got := v.Damage(); got != test.want {
+			t.Errorf("%s: Damage = %d, want %d", name, got, test.want)
+		}
+	}
+}
+
+func TestStreamingVerdictCountsOperations(t *testing.T) {
+	var v StreamingVerdict
+	for _, e := range []chaos.Event{
+		{Kind: chaos.Read, Token: 8},
+		{Kind: chaos.Read, Token: 7},
+		{Kind: chaos.Wrote, Token: 8, Value: 1},
+		{Kind: chaos.Refused, Op: chaos.Read, Token: 9},
+		{Kind: chaos.Refused, Op: chaos.Read},
+		{Kind: chaos.Refused, Op: chaos.Wrote},
+	} {
+		v.Add(e, chaos.GuardWrites)
+	}
+	if v.Reads != 2 || v.Writes != 1 || v.RefusedReads != 2 || v.Largest() != 8 {
+		t.Errorf("%+v, want 2 reads, 1 write, 2 refused reads and largest token 8", v)
+	}
+}

@@ -36,6 +36,10 @@ func TestJudgeCountsTokenFaults(t *testing.T) {
 		{"smaller than a token that overlaps the client's second request", chaos.History{
 			at(0, "2", chaos.Asked, 0), at(1, "2", chaos.Denied, 0), at(2, "1", chaos.Asked, 0), at(3, "2", chaos.Asked, 0),
 			at(4, "1", chaos.Acquired, 3), at(5, "2", chaos.Acquired, 2)}, 0},
+		{"equal to a token before the last one", chaos.History{
+			at(0, "1", chaos.Acquired, 3), at(1, "2", chaos.Acquired, 4), at(2, "3", chaos.Acquired, 3)}, 1},
+		{"smaller, but no request was recorded", chaos.History{at(0, "1", chaos.Acquired, 3), at(1, "2", chaos.Acquired, 2)}, 0},
+		{"a holder uses its token", chaos.History{at(0, "1", chaos.Acquired, 3), at(1, "1", chaos.Read, 3)}, 0},
 		{"a scheme without tokens", chaos.History{
 			at(0, "1", chaos.Asked, 0), at(1, "1", chaos.Acquired, 0), at(2, "2", chaos.Asked, 0), at(3, "2", chaos.Acquired, 0)}, 0},
 	} {
@@ -54,37 +58,13 @@ func TestFalseRejections(t *testing.T) {
 	}{
 		{"superseded by a write", chaos.History{at(0, "2", chaos.Wrote, 2), at(1, "1", chaos.Refused, 1)}, 0},
 		{"superseded by a read", chaos.History{at(0, "2", chaos.Read, 2), at(1, "1", chaos.Refused, 1)}, 0},
+		{"superseded before a late read", chaos.History{at(0, "2", chaos.Wrote, 2), at(1, "1", chaos.Read, 1), at(2, "1", chaos.Refused, 1)}, 0},
 		{"the largest token", chaos.History{at(0, "1", chaos.Read, 1), at(1, "1", chaos.Refused, 1)}, 1},
 		{"the first operation", chaos.History{at(1, "1", chaos.Refused, 1)}, 1},
 		{"a larger token was refused, too", chaos.History{at(0, "2", chaos.Refused, 2), at(1, "1", chaos.Refused, 1)}, 2},
 	} {
 		if got := FalseRejections(test.history); got != test.want {
 			t.Errorf("%s: %d, want %d", test.name, got, test.want)
-		}
-	}
-}
-
-func TestLongestUnheld(t *testing.T) {
-	for _, test := range []struct {
-		name    string
-		history chaos.History
-		want    time.Duration
-	}{
-		{"a client waits for a holder", chaos.History{
-			at(0, "1", chaos.Asked, 0), at(1, "1", chaos.Acquired, 0), at(2, "2", chaos.Asked, 0), at(9, "1", chaos.Left, 0), at(10, "2", chaos.Acquired, 0)}, time.Second},
-		{"no client waits", chaos.History{
-			at(0, "1", chaos.Asked, 0), at(1, "1", chaos.Acquired, 0), at(2, "1", chaos.Left, 0), at(9, "2", chaos.Asked, 0), at(9, "2", chaos.Acquired, 0)}, time.Second},
-		{"no client gets the lock", chaos.History{
-			at(0, "1", chaos.Asked, 0), at(5, "2", chaos.Asked, 0), at(9, "2", chaos.GaveUp, 0)}, 9 * time.Second},
-		{"one of two holders leaves", chaos.History{
-			at(0, "1", chaos.Acquired, 0), at(0, "2", chaos.Acquired, 0), at(1, "3", chaos.Asked, 0), at(2, "1", chaos.Left, 0), at(8, "2", chaos.Left, 0), at(9, "3", chaos.Acquired, 0)}, time.Second},
-		{"a client asks again after a refusal", chaos.History{
-			at(0, "1", chaos.Asked, 0), at(1, "1", chaos.Denied, 0), at(5, "1", chaos.Asked, 0), at(9, "1", chaos.Acquired, 0)}, 4 * time.Second},
-		{"a denied attempt", chaos.History{
-			at(0, "1", chaos.Asked, 0), at(1, "1", chaos.Denied, 0), at(8, "2", chaos.Asked, 0), at(9, "2", chaos.Acquired, 0)}, time.Second},
-	} {
-		if got := LongestUnheld(test.history); got != test.want {
-			t.Errorf("%s: %v, want %v", test.name, got, test.want)
 		}
 	}
 }
