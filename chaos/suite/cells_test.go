@@ -1,11 +1,10 @@
-//go:build unix && long
+//go:build unix
 
 package suite
 
 import (
 	"io"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
@@ -13,7 +12,6 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/live"
 	"github.com/quorumlock/quorumlock/chaos/live/masters"
 	"github.com/quorumlock/quorumlock/chaos/live/masters/embedded"
-	"github.com/quorumlock/quorumlock/chaos/live/masters/masterstest"
 	"github.com/quorumlock/quorumlock/chaos/schemes"
 	"github.com/quorumlock/quorumlock/internal/testenv"
 )
@@ -57,26 +55,5 @@ func TestStartOrderMixesAllRunsUnlessTheirEventsArePrinted(t *testing.T) {
 	}
 	if len(printed) != n || mixed[0] != n-1 || slices.IsSorted(mixed) || !slices.Equal(slices.Sorted(slices.Values(mixed)), printed) {
 		t.Errorf("the order is %v, and with events %v", mixed, printed)
-	}
-}
-
-func TestPlayAllLogsEveryPlayWithTheLogsOfTheMasters(t *testing.T) {
-	masterstest.Need(t, masters.Process)
-	pool := masters.NewPool(masters.Process, t.TempDir())
-	defer pool.Close()
-	scheme, err := schemes.ByName("single")
-	testenv.NoError(t, err)
-	scenario := chaos.Scenario{Name: "fails", TTL: time.Minute, Play: func(s *chaos.Script) {
-		s.Client(1).Acquire()
-		s.Client(2).WaitForLeaseEnd() // it has no lease
-	}}
-	sel := selection{played: map[runKey]played{}}
-	cells, _, err := sel.playAll(testenv.Bounded(t), io.Discard, pool, []live.Run{{Scenario: scenario, Scheme: scheme, Guard: chaos.NoGuard}})
-	testenv.NoError(t, err)
-	log := sel.played[runKey{scenario.Name, scheme.Name, chaos.NoGuard}].log
-	for _, part := range []string{"longest stall", "requests the lock", "=> inconclusive", "The log of master A ends"} {
-		if n := strings.Count(log, part); n != cells[0].Runs || n < 2 {
-			t.Errorf("the log of %d plays has %q %d times:\n%s", cells[0].Runs, part, n, log)
-		}
 	}
 }

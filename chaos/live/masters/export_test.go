@@ -12,11 +12,12 @@ import (
 	"github.com/quorumlock/quorumlock/internal/child"
 )
 
-// What the tests of this package need beyond its public face.
+// This file exports what the long tests need. The quick tests use only package masters_test, because
+// a test file in this package makes go test compile it again, along with its test helpers.
 
 var ProbePort = probePort
 
-const ClockTolerance, Headroom = clockTolerance, headroom
+const Headroom = headroom
 
 func (m *Master) server() *redisServer { return m.backend.(*redisServer) }
 

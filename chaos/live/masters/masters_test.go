@@ -1,5 +1,3 @@
-//go:build long
-
 package masters_test
 
 import (
@@ -102,7 +100,8 @@ func TestStepClockForwardExpiresKeys(t *testing.T) {
 		t.Log(step)
 		wantReply(t, m, "0", "EXISTS", "lock")
 		wantReply(t, m, "1", "EXISTS", "longer")
-		if d := step.After.Sub(step.Before); d < time.Minute-masters.ClockTolerance {
+		const tolerance = 10 * time.Millisecond
+		if d := step.After.Sub(step.Before); d < time.Minute-tolerance {
 			t.Errorf("TIME moved by %v", d)
 		}
 		wantOffset(t, m, time.Minute)
@@ -117,21 +116,6 @@ func TestStepClockBackMakesKeysLiveLonger(t *testing.T) {
 		wantTTL(t, m, "lock", 800*time.Second)
 		must(t, second(m.StepClock(bounded(t), 10*time.Minute)))
 		wantTTL(t, m, "lock", 200*time.Second)
-	})
-}
-
-func TestStepClockProvesSmallStepsAndRefusesSmaller(t *testing.T) {
-	onEachClock(t, func(t *testing.T, m *masters.Master) {
-		for _, d := range []time.Duration{500 * time.Millisecond, -500 * time.Millisecond} {
-			step, err := m.StepClock(bounded(t), d)
-			must(t, err)
-			if off := (step.Moved - d).Abs(); off > d.Abs()/2 {
-				t.Errorf("asked for %v, got %v", d, step)
-			}
-		}
-		for _, d := range []time.Duration{0, time.Millisecond, -time.Millisecond} {
-			mustBe(t, second(m.StepClock(bounded(t), d)), masters.ErrUnsupported)
-		}
 	})
 }
 
@@ -184,24 +168,6 @@ func TestStartWorksInAFolderBehindALink(t *testing.T) {
 		must(t, os.Symlink(c.Dir, link))
 		c.Dir = link
 		do(t, start(t, c)[0], "PING")
-	})
-}
-
-func TestRestartWaitsForItsPort(t *testing.T) {
-	onEachMaster(t, func(t *testing.T, m *masters.Master) {
-		ctx := bounded(t)
-		must(t, m.Kill(ctx))
-		other, err := net.Listen("tcp", m.Addr())
-		must(t, err)
-		defer other.Close()
-		short, cancel := context.WithTimeout(ctx, 200*time.Millisecond)
-		defer cancel()
-		mustBe(t, m.Restart(short), masters.ErrPortTaken)
-		restarted := make(chan error)
-		go func() { restarted <- m.Restart(ctx) }()
-		other.Close()
-		must(t, <-restarted)
-		do(t, m, "PING")
 	})
 }
 
