@@ -1,0 +1,63 @@
+package live
+
+import (
+	"errors"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/quorumlock/quorumlock/chaos"
+	"github.com/quorumlock/quorumlock/chaos/live/masters/embedded"
+	"github.com/quorumlock/quorumlock/chaos/live/masters/masterstest"
+	"github.com/quorumlock/quorumlock/chaos/schemes"
+	"github.com/quorumlock/quorumlock/internal/testenv"
+)
+
+// The lease outlasts the test, so only the fault can explain why master C lacks the lock's key.
+func TestFaultLeavesOnlyItsMasterWithoutTheKey(t *testing.T) {
+	scheme, err := schemes.ByName("redlock")
+	testenv.NoError(t, err)
+	others := []string{"A", "B", "D", "E"}
+	for name, acquireWithFault := range map[string]func(*chaos.Script){
+		"kill": func(s *chaos.Script) {
+			s.Client(1).Acquire()
+			s.AwaitKey(s.Masters()...)
+			s.Kill("C")
+			s.Start("C")
+		},
+		"clock jump": func(s *chaos.Script) {
+			s.Client(1).Acquire()
+			s.AwaitKey(s.Masters()...)
+			s.StepClock("C", 2*s.TTL)
+		},
+		"partition": func(s *chaos.Script) {
+			s.Client(1).Partition("C")
+			s.Client(1).Acquire()
+			s.AwaitKey(others...)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			var withKey []string
+			scenario := chaos.Scenario{TTL: time.Minute, Play: func(s *chaos.Script) {
+				acquireWithFault(s)
+				withKey = s.MastersWithKey()
+				s.Client(1).Leave()
+			}}
+			scenario.Expect = map[string]chaos.Expectation{scheme.Name: {chaos.NoGuard: chaos.Holds}}
+			run := Run{
+				Pool:      masterstest.NewPool(t, embedded.Kind),
+				Scenario:  scenario,
+				Scheme:    scheme,
+				Guard:     chaos.NoGuard,
+				doublings: 3, // longer timeouts, for a busy machine
+			}
+			result, _, err := PlayUntilReached(testenv.Bounded(t), run, func(missed Result) {
+				t.Logf("not reached: %v", missed.Err)
+			})
+			testenv.NoError(t, errors.Join(err, result.Err))
+			if !slices.Equal(withKey, others) {
+				t.Errorf("masters %v have the key, want %v\n%s", withKey, others, result.History)
+			}
+		})
+	}
+}
