@@ -17,6 +17,9 @@ import (
 
 var update = flag.Bool("update", false, "rewrite the golden files in testdata")
 
+// Updating reports whether the tests were started with -update.
+func Updating() bool { return *update }
+
 // Match compares all reports of a package with their files. The keys have the form example/report. With -update, Match writes the files
 // instead, and deletes those without a report.
 func Match(t *testing.T, reports map[string]string) {
