@@ -2,7 +2,6 @@ package docs_test
 
 import (
 	"context"
-	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -12,18 +11,13 @@ import (
 )
 
 func TestMigrationInsideDoOutlastsTheTTL(t *testing.T) {
-	_, section, _ := strings.Cut(read(t, "docs/guide/integrations.md"), "# Other databases\n")
-	section, _, _ = strings.Cut(section, "\n#")
-	var opts []redlock.Option
-	if strings.Contains(section, "`WithAutoExtend`") {
-		opts = append(opts, redlock.WithAutoExtend(time.Hour))
-	}
+	readPage(t, "docs/guide/integrations.md").Section("Other databases").Code("WithAutoExtend")
 	synctest.Test(t, func(t *testing.T) {
 		migrate := func(ctx context.Context, _ *redlock.Lock) error {
 			time.Sleep(time.Minute)
 			return ctx.Err()
 		}
-		if err := redlocktest.New(t).Do(t.Context(), "migrate", migrate, opts...); err != nil {
+		if err := redlocktest.New(t).Do(t.Context(), "migrate", migrate, redlock.WithAutoExtend(time.Hour)); err != nil {
 			t.Error(err)
 		}
 	})

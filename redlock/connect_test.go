@@ -9,7 +9,6 @@ import (
 	"log/slog"
 	"net"
 	"os/exec"
-	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -147,7 +146,7 @@ func TestConnectFindsWhyAMasterCannotBeReached(t *testing.T) {
 
 // userOfTheManual returns the rules of the user in the redis.conf of docs/operate/masters.md.
 func userOfTheManual(t *testing.T) string {
-	return regexp.MustCompile(`    user locks (.*)`).FindStringSubmatch(readFile(t, "../docs/operate/masters.md"))[1]
+	return testenv.ReadPage(t, "../docs/operate/masters.md").Find(`    user locks (.*)`)
 }
 
 // rights returns those that docs/operate/masters.md gives to the user of a lock.

@@ -16,6 +16,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/quorumlock/quorumlock/internal/testenv"
 	"github.com/quorumlock/quorumlock/internal/testenv/testnet"
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/transport"
@@ -295,9 +296,8 @@ func TestRedisLogGetsEachFailedConnection(t *testing.T) {
 	if err == nil || !strings.HasPrefix(lines, "level=WARN msg=go-redis err=") || !strings.Contains(lines, err.Error()) {
 		t.Errorf("the log has %q after the error %v", lines, err)
 	}
-	_, code, _ := strings.Cut(readFile(t, "../docs/operate/observing.md"), "type redisLog")
-	code, _, _ = strings.Cut(code, "```")
-	if code == "" || !strings.Contains(readFile(t, "example_log_test.go"), code) {
+	code := testenv.ReadPage(t, "../docs/operate/observing.md").Find("(?s)(type redisLog.*?)```")
+	if !strings.Contains(readFile(t, "example_log_test.go"), code) {
 		t.Errorf("docs/operate/observing.md has other code than the example: %s", code)
 	}
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -286,11 +285,12 @@ func TestListenerChangesNoHandover(t *testing.T) {
 }
 
 func TestDocumentedRightsLeaveNothingInTheACLLog(t *testing.T) {
+	page := testenv.ReadPage(t, "../docs/operate/masters-reference.md")
+	channels := page.Section("What each permission is for").Code("&*:")
 	c := startServers(t, 1)
 	c.run("ACL SETUSER locks reset " + userOfTheManual(t))
 	if version := c.direct[0].InfoMap(bounded(t), "server").Item("Server", "redis_version"); strings.HasPrefix(version, "6.") {
-		page := readFile(t, "../docs/operate/masters-reference.md")
-		c.run("ACL SETUSER locks " + regexp.MustCompile("add `(.*?)` to the user's line").FindStringSubmatch(page)[1])
+		c.run("ACL SETUSER locks " + channels)
 	}
 	holder, waiter := c.connectAs("locks:PASSWORD"), c.connectAs("locks:PASSWORD")
 	l := take(t, holder, "order:1")

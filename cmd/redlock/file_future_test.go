@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -19,9 +18,9 @@ import (
 )
 
 func TestRemedyOfTheManualCuresATokenFromTheFuture(t *testing.T) {
-	page, err := os.ReadFile("../../docs/operate/stuck.md")
-	testenv.NoError(t, err)
-	remedy := regexp.MustCompile(`--askpass EVAL "(.*)" 1 '(.*)' LARGER_TOKEN`).FindStringSubmatch(string(page))
+	page := readPage(t, "docs/operate/stuck.md")
+	script := page.Find(`--askpass EVAL "(.*)" 1 '.*' LARGER_TOKEN`)
+	key := page.Find(`'(\S*)' LARGER_TOKEN`)
 	for _, n := range []int{1, 5} {
 		c := startMasters(t, n)
 		path := filepath.Join(t.TempDir(), "report")
@@ -45,7 +44,7 @@ func TestRemedyOfTheManualCuresATokenFromTheFuture(t *testing.T) {
 				options, err := redis.ParseURL(url)
 				testenv.NoError(t, err)
 				master := redis.NewClient(options)
-				if err := master.Eval(t.Context(), remedy[1], remedy[2:], future).Err(); !errors.Is(err, redis.Nil) {
+				if err := master.Eval(t.Context(), script, []string{key}, future).Err(); !errors.Is(err, redis.Nil) {
 					testenv.NoError(t, err)
 				}
 				master.Close()

@@ -6,38 +6,34 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
 	"strings"
 	"testing"
 
 	"github.com/quorumlock/quorumlock/chaos/live/masters/masterstest"
+	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
-// adviceOf returns what the group of pattern matches on a page, whatever the page's line breaks are.
-func adviceOf(t *testing.T, page, pattern string) string {
+// sentinelSection returns the part of the manual that sets up a Sentinel group.
+func sentinelSection(t *testing.T) testenv.Page {
 	t.Helper()
-	match := regexp.MustCompile(pattern).FindStringSubmatch(strings.Join(strings.Fields(readPage(t, page)), " "))
-	if match == nil {
-		t.Fatalf("%s lacks %s", page, pattern)
-	}
-	return match[1]
+	return readPage(t, "docs/operate/one-redis.md").Section("Sentinel")
 }
 
 func TestManualGivesTheRightsForTheLocksOfBench(t *testing.T) {
-	keys := adviceOf(t, "docs/operate/masters.md", "`redlock bench` needs `(.*?)`")
+	keys := readPage(t, "docs/operate/masters.md").Section("Permissions").Code("~redlock-bench:")
 	c := startServers(t, 1)
 	c.do(unquote(strings.Replace(userOfTheManual(t), "~*", keys, 1)))
 	execute(envWith(c.urls("locks:PASSWORD")...), "run", "--key=redlock-bench:1", longTTL, "true").want(t, 0)
 }
 
 func TestSentinelURLOfTheManualLogsInAsItsUser(t *testing.T) {
-	url := adviceOf(t, "docs/operate/one-redis.md", `REDLOCK_MASTERS='(.*?)' redlock doctor --password-file`)
+	url := sentinelSection(t).Find(`REDLOCK_MASTERS='(.*?)'\s+redlock doctor --password-file`)
 	master, s := startSentinel(t)
 	c := &cluster{t: t}
 	c.masters = append(c.masters, master)
 	c.do(unquote(userOfTheManual(t)))
 	c.do("ACL SETUSER default resetpass >ADMIN_PASSWORD")
-	user := adviceOf(t, "docs/operate/one-redis.md", `user (locks on \S+ \S+)`) // with the first right only
+	user := sentinelSection(t).Find(`user (locks on \S+ \S+)`) // with the first right only
 	masterstest.Do(t, s.Client(), masterstest.Words("ACL SETUSER "+user)...)
 	file := filepath.Join(t.TempDir(), "password")
 	must(t, os.WriteFile(file, []byte("PASSWORD\n"), 0o600))
@@ -46,8 +42,8 @@ func TestSentinelURLOfTheManualLogsInAsItsUser(t *testing.T) {
 }
 
 func TestAdviceAgainstAHangingJobSuitsTheHoldOfADailyJob(t *testing.T) {
-	const page = "docs/guide/command.md"
-	flags := adviceOf(t, page, "after 30 minutes.*?`(.*?)`") + " " + adviceOf(t, page, "most of the period.*?`(.*?)`")
+	cron := readPage(t, "docs/guide/command.md").Section("cron")
+	flags := cron.Code("--limit ") + " " + cron.Section("How long to hold").Code("--min-hold ")
 	c := startMasters(t, 1)
 	for range 2 {
 		execute(c.env(), strings.Fields("run --key=report --ttl=10m --skip-if-held "+flags+" true")...).want(t, 0)
@@ -55,7 +51,8 @@ func TestAdviceAgainstAHangingJobSuitsTheHoldOfADailyJob(t *testing.T) {
 }
 
 func TestSkippedCronLineKeepsTheBackupOnlyInsideAShell(t *testing.T) {
-	quoted := adviceOf(t, "docs/guide/command.md", "## cron .*?`-- (sh -c '.*?')`")
+	cron := readPage(t, "docs/guide/command.md").Section("cron")
+	quoted := strings.TrimPrefix(cron.Code("-- sh -c "), "-- ")
 	bare := strings.Trim(strings.TrimPrefix(quoted, "sh -c "), "'")
 	for job, want := range map[string]string{quoted: "notify\ndump\n", bare: "notify\nnotify\n"} {
 		dir := t.TempDir()

@@ -22,8 +22,8 @@ import (
 var sentinelUserLine = regexp.MustCompile(`locks on >.*`)
 
 func TestSentinelUserIsTheSameOnBothPages(t *testing.T) {
-	want := sentinelUserLine.FindString(readPage(t, "docs/operate/one-redis.md"))
-	got := sentinelUserLine.FindAllString(readPage(t, "docs/operate/upgrading.md"), -1)
+	want := sentinelSection(t).Find(sentinelUserLine.String())
+	got := readPage(t, "docs/operate/upgrading.md").FindAll(sentinelUserLine.String())
 	if len(got) != 2 || got[0] != want || got[1] != want {
 		t.Errorf("upgrading.md has %q, want %q twice", got, want)
 	}
@@ -31,7 +31,7 @@ func TestSentinelUserIsTheSameOnBothPages(t *testing.T) {
 
 func TestSentinelUserLetsEachClientFollowAFailover(t *testing.T) {
 	t.Parallel()
-	g := startGroupWithUser(t, sentinelUserLine.FindString(readPage(t, "docs/operate/one-redis.md")))
+	g := startGroupWithUser(t, sentinelSection(t).Find(sentinelUserLine.String()))
 	g.sentinels[0].wantFailoverChannelsOnly()
 	g.wantFailoverFollowed(g.connectEachKind())
 }
@@ -45,9 +45,8 @@ func TestSentinelUserUpgradeLetsRunningClientsFollowAFailover(t *testing.T) {
 		return strings.Contains(s.do("ACL LOG"), "subscribe")
 	})
 
-	_, section, _ := strings.Cut(readPage(t, "docs/operate/upgrading.md"), "### From 0.12 ")
-	section, _, _ = strings.Cut(section, "\n#")
-	for _, command := range regexp.MustCompile(`(?m)^ {6}[A-Z]+ .+`).FindAllString(section, -1) {
+	section := readPage(t, "docs/operate/upgrading.md").Section("From 0.12 or earlier")
+	for _, command := range section.FindAll(`(?m)^ {6}[A-Z]+ .+`) {
 		s.do(command)
 		for _, locks := range running {
 			g.wantLocks(locks)

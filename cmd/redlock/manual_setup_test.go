@@ -7,7 +7,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"syscall"
@@ -25,7 +24,8 @@ import (
 
 // fileOfPage returns the indented block of a page that begins with this word.
 func fileOfPage(t *testing.T, page, firstWord string) string {
-	return regexp.MustCompile(`\n\n    ` + firstWord + `.*\n(    .*\n|\n)*`).FindString(readPage(t, "docs/operate/"+page))
+	t.Helper()
+	return readPage(t, "docs/operate/"+page).Find(`\n\n    ` + firstWord + `.*\n(?:    .*\n|\n)*`)
 }
 
 // A pageServer runs on a port of its own, in place of the address that its page shows.
@@ -77,11 +77,15 @@ func (s *pageServer) do(command string) string {
 // The server is writing a snapshot, so Redis only schedules the append-only file.
 func TestServerWithDataKeepsItOnTheWayToThePagesSettings(t *testing.T) {
 	t.Parallel()
-	t.Run("page", func(t *testing.T) { followAdviceOnPersistence(t, readPage(t, "docs/operate/masters.md")) })
-	t.Run("doctor", func(t *testing.T) { followAdviceOnPersistence(t, persistenceAdvice) })
+	t.Run("page", func(t *testing.T) {
+		followAdviceOnPersistence(t, readPage(t, "docs/operate/masters.md").Section("Settings"))
+	})
+	t.Run("doctor", func(t *testing.T) {
+		followAdviceOnPersistence(t, testenv.NewPage(t, "persistenceAdvice", persistenceAdvice))
+	})
 }
 
-func followAdviceOnPersistence(t *testing.T, text string) {
+func followAdviceOnPersistence(t *testing.T, advice testenv.Page) {
 	t.Parallel()
 	s := newPageServer(t)
 	s.start("requirepass ADMIN_PASSWORD")
@@ -90,8 +94,8 @@ func followAdviceOnPersistence(t *testing.T, text string) {
 	s.do("BGSAVE")
 	s.do("CONFIG SET rdb-key-save-delay 0")
 
-	s.do(regexp.MustCompile(`CONFIG SET \w+ \w+`).FindString(text))
-	fields := regexp.MustCompile(`aof_\w+:\w+`).FindAllString(text, -1)
+	s.do(advice.Find(`CONFIG SET \w+ \w+`))
+	fields := advice.FindAll(`aof_\w+:\w+`)
 	eventually(t, "INFO shows the fields of the advice", func() bool {
 		info := s.do("INFO persistence")
 		return !slices.ContainsFunc(fields, func(field string) bool { return !strings.Contains(info, field) })
@@ -124,7 +128,7 @@ func startReplicatedMaster(t *testing.T) (master *pageServer, sentinelConfig str
 func TestSentinelGroupOfThePageGrantsLocksAfterItsMasterHasDied(t *testing.T) {
 	t.Parallel()
 	master, sentinelConfig := startReplicatedMaster(t)
-	url := adviceOf(t, "docs/operate/one-redis.md", `REDLOCK_MASTERS='(.*?)' redlock doctor`)
+	url := sentinelSection(t).Find(`REDLOCK_MASTERS='(.*?)'`)
 	password := filepath.Join(t.TempDir(), "password")
 	must(t, os.WriteFile(password, []byte("PASSWORD\n"), 0o600))
 	for _, name := range []string{"s1", "s2", "s3"} {

@@ -90,7 +90,7 @@ func TestSentinelUpgradeLosesTheQuorumWithoutSentinelPass(t *testing.T) {
 
 func TestSentinelUpgradeByRequirepassLeavesTheSentinelOpen(t *testing.T) {
 	t.Parallel()
-	adviceOf(t, "docs/operate/one-redis.md", "(overrides `requirepass`)")
+	sentinelSection(t).Code("user default") // the page must warn about this line
 	s := startOpenGroup(t).sentinels[0]
 	s.restartSentinel("requirepass ADMIN_PASSWORD\n")
 	s.enter([]string{"SENTINEL FLUSHCONFIG"})
@@ -104,13 +104,16 @@ type upgradeStep struct {
 
 // upgradeSteps returns the numbered steps in the order of the page.
 func upgradeSteps(t *testing.T) (steps []upgradeStep) {
-	_, section, _ := strings.Cut(readPage(t, "docs/operate/upgrading.md"), "### From 0.10 ")
-	section, _, _ = strings.Cut(section, "\n#")
-	for _, text := range regexp.MustCompile(`\n +\d\. `).Split(section, -1)[1:] {
-		steps = append(steps, upgradeStep{
+	section := readPage(t, "docs/operate/upgrading.md").Section("From 0.10 or earlier")
+	for _, text := range regexp.MustCompile(`\n +\d\. `).Split(section.Text, -1)[1:] {
+		step := upgradeStep{
 			commands:    regexp.MustCompile(`(?m)^ {9}.+`).FindAllString(text, -1),
 			credentials: regexp.MustCompile(`\w+:\w+@`).FindString(text),
-		})
+		}
+		if step.commands == nil && step.credentials == "" {
+			t.Fatalf("a step in upgrading.md has neither indented commands nor user:password@:\n%s", text)
+		}
+		steps = append(steps, step)
 	}
 	if len(steps) != 3 {
 		t.Fatalf("want three steps in upgrading.md, got %q", steps)

@@ -16,13 +16,7 @@ import (
 // inGuide returns what the group of the pattern matches in the guide to the command.
 func inGuide(t *testing.T, pattern string) string {
 	t.Helper()
-	guide, err := os.ReadFile("../../docs/guide/command.md")
-	must(t, err)
-	found := regexp.MustCompile(pattern).FindSubmatch(guide)
-	if found == nil {
-		t.Fatalf("nothing in the guide matches %s", pattern)
-	}
-	return string(found[1])
+	return readPage(t, "docs/guide/command.md").Find(pattern)
 }
 
 func unitOfTheGuide(t *testing.T, firstLine string) string {

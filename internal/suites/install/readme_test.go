@@ -98,10 +98,7 @@ func readme(ctx context.Context, db *sql.DB, urls []string) error {
 // readmeProgram returns a program that runs the first block of Go in the README.
 func readmeProgram(t *testing.T) string {
 	t.Helper()
-	page, err := os.ReadFile(checkout + "/README.md")
-	testenv.NoError(t, err)
-	_, rest, _ := strings.Cut(string(page), "```go\n")
-	block, _, _ := strings.Cut(rest, "```")
+	block := testenv.ReadPage(t, checkout+"/README.md").Blocks("go")[0]
 	return fmt.Sprintf(aroundReadme, block)
 }
 

@@ -3,8 +3,6 @@ package sql_test
 import (
 	"context"
 	"database/sql"
-	"os"
-	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -63,11 +61,10 @@ func TestGuardOfAReaderWaitsForTheTransactionOfAnother(t *testing.T) {
 }
 
 func TestRoleSettingOfThePageReachesANewSession(t *testing.T) {
-	page, err := os.ReadFile("../../../docs/operate/token-table.md")
-	must(t, err)
+	page := testenv.ReadPage(t, "../../../docs/operate/token-table.md")
 	dsn := postgresDSN(t)
 	admin, _ := newRecipeSchema(t, dsn, "roles")
-	_, err = admin.Exec("CREATE ROLE app LOGIN; " + regexp.MustCompile("ALTER ROLE [^`]*").FindString(string(page)))
+	_, err := admin.Exec("CREATE ROLE app LOGIN; " + page.Find("ALTER ROLE [^`]*"))
 	must(t, err)
 	app, err := sql.Open("postgres", dsn+" user=app")
 	must(t, err)
@@ -80,10 +77,8 @@ func TestRoleSettingOfThePageReachesANewSession(t *testing.T) {
 }
 
 func TestIdleTimeoutEndsATransactionWithoutALockUnlessItIsRaised(t *testing.T) {
-	page, err := os.ReadFile("../../../docs/operate/token-table.md")
-	must(t, err)
-	_, section, _ := strings.Cut(string(page), "## End the transactions of paused holders")
-	raise := regexp.MustCompile("SET LOCAL [^`]*").FindString(section)
+	page := testenv.ReadPage(t, "../../../docs/operate/token-table.md")
+	raise := page.Section("End the transactions of paused holders").Find("SET LOCAL [^`]*")
 	db, _ := newRecipeSchema(t, postgresDSN(t), "healthy")
 	ctx := testenv.Bounded(t)
 	begin := func(statement string) *sql.Tx {
@@ -95,7 +90,7 @@ func TestIdleTimeoutEndsATransactionWithoutALockUnlessItIsRaised(t *testing.T) {
 	}
 	const update = `UPDATE account SET total = total + 1`
 	raised, plain := begin(raise), begin(update)
-	_, err = db.ExecContext(ctx, update) // blocks until the server ends the plain transaction
+	_, err := db.ExecContext(ctx, update) // blocks until the server ends the plain transaction
 	must(t, err)
 	if plain.Commit() == nil {
 		t.Error("the idle transaction has committed")
@@ -104,12 +99,8 @@ func TestIdleTimeoutEndsATransactionWithoutALockUnlessItIsRaised(t *testing.T) {
 }
 
 func TestGuardNeedsExactlyTheRightsOfThePage(t *testing.T) {
-	page, err := os.ReadFile("../../../docs/operate/token-table.md")
-	must(t, err)
-	grant := regexp.MustCompile("GRANT ([^`]*) ON [^`]*").FindStringSubmatch(string(page))
-	if grant == nil {
-		t.Fatal("the page names no rights")
-	}
+	page := testenv.ReadPage(t, "../../../docs/operate/token-table.md")
+	grant, privileges := page.Find("GRANT [^`]* ON [^`]*"), page.Find("GRANT ([^`]*) ON ")
 	admin, dsn := newRecipeSchema(t, postgresDSN(t), "rights")
 	asAdmin := func(statement string) {
 		_, err := admin.Exec(statement)
@@ -126,8 +117,8 @@ func TestGuardNeedsExactlyTheRightsOfThePage(t *testing.T) {
 		return tokens.Guard(fence.WithLock(t.Context(), "item:mug", 0, 33), tx)
 	}
 
-	for right := range strings.SplitSeq(grant[1], ", ") {
-		asAdmin(grant[0])
+	for right := range strings.SplitSeq(privileges, ", ") {
+		asAdmin(grant)
 		must(t, guard())
 		asAdmin("REVOKE " + right + " ON lock_tokens FROM app")
 		testenv.ErrorContains(t, guard(), "permission denied")

@@ -5,7 +5,6 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
-	"regexp"
 	"strconv"
 	"time"
 
@@ -204,7 +203,7 @@ func (b testbed) deposeLeaderUnnoticed(leadAgain bool) error {
 
 // assignJobTwice lets a deposed leader and its successor each give the same job to a worker. The workers use the guide's statement.
 func (b testbed) assignJobTwice(checkRows bool) error {
-	claim := regexp.MustCompile("UPDATE job [^`]*").FindString(readGuide(b.T))
+	claim := readGuide(b.T).Code("UPDATE job ")
 	ctx, s, locks := b.start("")
 	worker := func(ctx context.Context) error {
 		return withItem(ctx, s.locks, s.db, "mug", func(ctx context.Context, tx *sql.Tx) error {

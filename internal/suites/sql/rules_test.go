@@ -2,12 +2,12 @@ package sql_test
 
 import (
 	"fmt"
-	"os"
 	"regexp"
 	"slices"
 	"strings"
 	"testing"
 
+	"github.com/quorumlock/quorumlock/internal/testenv"
 	"github.com/quorumlock/quorumlock/redlock/fence"
 )
 
@@ -98,7 +98,7 @@ var forms = map[string]func(testbed) error{
 }
 
 func TestRulesOfTheGuideSeparateWrongCodeFromRightCode(t *testing.T) {
-	page := readGuide(t)
+	sentences := boldSentences(readGuide(t))
 	for name, start := range map[string]func(*testing.T) testbed{"PostgreSQL": postgresTestbed, "MariaDB": mariaTestbed} {
 		t.Run(name, func(t *testing.T) {
 			server := start(t)
@@ -115,8 +115,8 @@ func TestRulesOfTheGuideSeparateWrongCodeFromRightCode(t *testing.T) {
 			}
 			for _, r := range rules {
 				t.Run(r.wrong, func(t *testing.T) {
-					if !slices.Contains(boldSentences(page), r.sentence) {
-						t.Errorf("go.md has lost the rule %q", r.sentence)
+					if !slices.Contains(sentences, r.sentence) {
+						t.Errorf("go.md has no bold sentence %q; if you reworded it, update its row in rules", r.sentence)
 					}
 					if harm := run(t, r.wrong); !regexp.MustCompile(r.harm).MatchString(fmt.Sprint(harm)) {
 						t.Errorf("%s: got %v, want %q", r.wrong, harm, r.harm)
@@ -131,28 +131,25 @@ func TestRulesOfTheGuideSeparateWrongCodeFromRightCode(t *testing.T) {
 }
 
 func TestRulesForAGuardedTransactionAllHaveARow(t *testing.T) {
-	_, section, found := strings.Cut(readGuide(t), "## Rules for a guarded transaction")
-	if !found {
-		t.Fatal("go.md has lost the section")
-	}
+	section := readGuide(t).Section("Rules for a guarded transaction")
 	for _, sentence := range boldSentences(section) {
 		if !slices.ContainsFunc(rules, func(r rule) bool { return r.sentence == sentence }) {
-			t.Errorf("no row supports %q", sentence)
+			t.Errorf("go.md has the bold sentence %q, which needs a row in rules", sentence)
 		}
 	}
 }
 
-// readGuide returns go.md on one line, and without the targets of its links.
-func readGuide(t *testing.T) string {
-	page, err := os.ReadFile("../../../docs/guide/go.md")
-	must(t, err)
-	oneLine := strings.Join(strings.Fields(string(page)), " ")
-	return regexp.MustCompile(`\[([^\[\]]*)\]\([^)]*\)`).ReplaceAllString(oneLine, "$1")
+func readGuide(t *testing.T) testenv.Page {
+	t.Helper()
+	return testenv.ReadPage(t, "../../../docs/guide/go.md")
 }
 
-func boldSentences(text string) (sentences []string) {
-	for _, match := range regexp.MustCompile(`\*\*(.*?)\*\*`).FindAllStringSubmatch(text, -1) {
-		sentences = append(sentences, match[1])
+// boldSentences returns each bold text on one line, and without the targets of its links.
+func boldSentences(page testenv.Page) (sentences []string) {
+	link := regexp.MustCompile(`\[([^\[\]]*)\]\([^)]*\)`)
+	for _, bold := range page.FindAll(`(?s)\*\*(.*?)\*\*`) {
+		oneLine := strings.Join(strings.Fields(bold), " ")
+		sentences = append(sentences, link.ReplaceAllString(oneLine, "$1"))
 	}
 	return sentences
 }

@@ -2,10 +2,10 @@ package sql_test
 
 import (
 	"errors"
-	"os"
-	"strings"
 	"sync"
 	"time"
+
+	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
 // Each process also creates a table of its own in the same call, as the guide's program does.
@@ -51,11 +51,7 @@ func deletesOldRowsBesideHolders(d tokenTable) {
 		must(d, job.Commit())
 		must(d, <-deleted)
 	default:
-		page, err := os.ReadFile("../../../docs/operate/token-table.md")
-		must(d, err)
-		_, statement, _ := strings.Cut(string(page), "```sql\n")
-		statement, _, _ = strings.Cut(statement, "```")
-		d.exec(statement)
+		d.exec(testenv.ReadPage(d, "../../../docs/operate/token-table.md").Blocks("sql")[0])
 		must(d, d.guardAndCommit(others))
 		must(d, job.Commit())
 	}

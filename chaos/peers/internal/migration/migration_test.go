@@ -4,8 +4,6 @@ package migration
 import (
 	"context"
 	"errors"
-	"os"
-	"regexp"
 	"testing"
 	"time"
 
@@ -53,12 +51,11 @@ func after(ctx context.Context, rdb *redis.Client, item string, work func(contex
 // startServer returns a client whose user has the rights that the old libraries need, and those that the page adds.
 func startServer(t *testing.T) *redis.Client {
 	testenv.RedisServer(t)
-	page, err := os.ReadFile("../../../../docs/guide/migrating.md")
-	testenv.NoError(t, err)
+	page := testenv.ReadPage(t, "../../../../docs/guide/migrating.md")
 	master := masterstest.Start(t, masters.Config{Kind: masters.Process, N: 1, Dir: t.TempDir()})[0]
 	for _, command := range []string{
 		"ACL SETUSER app reset resetchannels on >secret ~item:* +set +setnx +get +getrange +del +pexpire +pttl +eval +evalsha",
-		regexp.MustCompile(`ACL SETUSER app .*`).FindString(string(page)),
+		page.Find(`ACL SETUSER app .*`),
 	} {
 		masterstest.Do(t, master.Client(), masterstest.Words(command)...)
 	}
