@@ -19,9 +19,11 @@ type Page struct {
 	name string
 }
 
-// ReadPage reads the file at path.
+// ReadPage reads the file at path, which is relative to the test's package.
 func ReadPage(t testing.TB, path string) Page {
 	t.Helper()
+	// The test cache ignores files outside a nested module, unless their path starts inside it.
+	os.Stat(packageDir + "/" + path)
 	text, err := os.ReadFile(path)
 	NoError(t, err)
 	return NewPage(t, path, string(text))
