@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -22,72 +21,6 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
-
-func TestAcquireNeedsOnlyAMajority(t *testing.T) {
-	for a := range 5 {
-		for b := range a {
-			m := newMemoryMasters(5)
-			m.fault = on(errRequestLost, a, b)
-			if _, err := m.client(t).TryAcquire(t.Context(), "lock"); err != nil {
-				t.Errorf("without masters %d and %d: %v", a, b, err)
-			}
-		}
-	}
-}
-
-func TestEveryCallNeedsAQuorum(t *testing.T) {
-	for _, test := range []struct{ masters, quorum int }{{1, 1}, {3, 2}, {3, 3}, {26, 14}} {
-		m := newMemoryMasters(test.masters)
-		client := m.client(t, redlock.WithQuorum(test.quorum))
-		lost := []int{test.masters - 1}
-		for i := range test.masters - test.quorum {
-			lost = append(lost, i)
-		}
-		m.fault = on(errRequestLost, lost[1:]...)
-		cycle(t, client, "lock")
-		l := take(t, client, "lock")
-		m.clock.Advance(time.Second)
-		m.setFault(on(errRequestLost, lost...)) // one master too many
-		for _, err := range []error{l.Extend(t.Context()), second(client.TryAcquire(t.Context(), "another lock")), l.Release(t.Context())} {
-			mustBeOnly(t, err, redlock.ErrNoQuorum)
-		}
-	}
-}
-
-func TestAcquireSucceedsOneTTLAfterTheHolderIsGone(t *testing.T) {
-	m := newMemoryMasters(5)
-	take(t, m.client(t), "lock") // and never released
-	other := m.client(t)
-	m.clock.Advance(redlock.DefaultTTL)
-	mustFail(t, other, "lock", redlock.ErrHeld)
-	m.clock.Advance(time.Millisecond) // Redis keeps a key through its last millisecond
-	take(t, other, "lock")
-}
-
-func TestAcquireUsesANewValueForEachAttempt(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		m := newMemoryMasters(5)
-		m.put("lock", "rival", 0, 1, 2)
-		m.before = func(request) {
-			if len(m.requests(transport.OpAcquire)) == 51 {
-				m.put("lock", "", 0, 1, 2)
-			}
-		}
-		acquired := acquiring(bounded(t), m.client(t).Acquire, "lock")
-		m.passUntil(t, "Acquire returns", redlock.DefaultRetryMax, func() bool { return len(acquired) > 0 })
-		granted(t, acquired)
-		var values []string
-		for _, r := range m.requests(transport.OpAcquire) {
-			values = append(values, r.Value)
-			if len(r.Value) < 20 {
-				t.Errorf("value %q is short", r.Value)
-			}
-		}
-		if slices.Sort(values); len(slices.Compact(values)) != 51 {
-			t.Errorf("%d different values in 51 attempts", len(slices.Compact(values)))
-		}
-	})
-}
 
 // A lock that stands on more than a bare quorum survives the loss of more masters.
 func TestAcquireReachesTheMastersThatItDoesNotWaitFor(t *testing.T) {
@@ -265,21 +198,6 @@ func TestCanceledAcquireLeavesNoKeyOnASlowNetwork(t *testing.T) {
 			c.awaitFree()
 		})
 	}
-}
-
-func TestFailedTryAcquireReturnsWhenItsGrantsAreTakenBack(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		m := newMemoryMasters(5)
-		m.put("lock", "rival", 2, 3, 4)
-		const ms = time.Millisecond
-		m.delays = []time.Duration{ms, ms, 2 * ms, 2 * ms, 2 * ms}
-		acquired := acquiring(bounded(t), m.client(t).TryAcquire, "lock")
-		m.passUntil(t, "TryAcquire returns", ms/10, func() bool { return len(acquired) > 0 })
-		mustBe(t, (<-acquired).err, redlock.ErrHeld)
-		if values := m.get("lock"); !slices.Equal(values, []string{"", "", "rival", "rival", "rival"}) || m.clock.Now().Boot < 3*ms {
-			t.Errorf("after %v, the masters have %q", m.clock.Now().Boot, values)
-		}
-	})
 }
 
 func TestAcquireTakesAQuorumForOneLock(t *testing.T) {

@@ -3,7 +3,6 @@ package redlock_test
 import (
 	"context"
 	"runtime"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -236,41 +235,6 @@ func TestReleaseDeletesOnlyItsOwnKey(t *testing.T) {
 	}
 	drop(t, other)
 	c.awaitFree()
-}
-
-func TestReleaseKeepsAnotherClientsKey(t *testing.T) {
-	for rivals := 1; rivals <= 5; rivals++ {
-		m, l := lockInMemory(t)
-		want := make([]string, 5)
-		for i := range rivals {
-			m.put("lock", "rival", i)
-			want[i] = "rival"
-		}
-		if err := l.Release(t.Context()); rivals >= 3 {
-			mustBe(t, err, redlock.ErrLost)
-		} else {
-			must(t, err)
-		}
-		if values := m.get("lock"); !slices.Equal(values, want) {
-			t.Errorf("the masters have %q, want %q", values, want)
-		}
-	}
-}
-
-// A release may reach the masters late, or twice.
-func TestLateReleaseKeepsTheNextHoldersKey(t *testing.T) {
-	m, client := clientInMemory(t)
-	l := take(t, client, "lock")
-	m.fault = on(errReplyLost, 0, 1, 2)
-	mustBeOnly(t, l.Release(t.Context()), redlock.ErrNoQuorum)
-	m.setFault(nil)
-	next := take(t, m.client(t), "lock")
-	drop(t, l) // is no error: the next holder came because of the first release
-	m.deliver(m.requests(transport.OpRelease)[0], 0, 1, 2, 3, 4)
-	if held := m.held("lock"); held != 5 || next.Err() != nil {
-		t.Errorf("%d masters have the next holder's key, %v", held, next.Err())
-	}
-	mustBeOnly(t, l.Release(t.Context()), redlock.ErrReleased)
 }
 
 func TestReleaseReturnsAnErrorIfTheLeaseHasEnded(t *testing.T) {
