@@ -151,6 +151,27 @@ func TestAcquireCountsTheLeaseFromItsLastAttempt(t *testing.T) {
 // The drift. The masters' clocks may run faster than the client's, so the client also subtracts a
 // fraction of the TTL from the lease.
 
+func TestLeaseIsTheTTLMinusElapsedTimeAndDrift(t *testing.T) {
+	const ms = time.Millisecond
+	for _, test := range []struct {
+		option        redlock.Option
+		elapsed, want time.Duration
+	}{
+		{redlock.WithTTL(10 * time.Second), 0, 9898 * ms}, // the default drift is 1 % plus 2 ms
+		{redlock.WithTTL(time.Second), 30 * ms, 958 * ms},
+		{redlock.WithDriftFactor(0.25), 30 * ms, 7468 * ms}, // the default TTL is 10 s
+	} {
+		m, client := clientInMemory(t, test.option)
+		m.after = func(request) { m.clock.Advance(test.elapsed) }
+		l := take(t, client, "lock")
+		mustEqual(t, "the first lease", l.Remaining(), test.want)
+		m.clock.Advance(100 * ms)
+		must(t, l.Extend(t.Context()))
+		mustEqual(t, "the extended lease", l.Remaining(), test.want)
+		mustEqual(t, "the time until it expires", l.Until().Sub(m.now()), test.want)
+	}
+}
+
 // In the worst case, chrony slows the client's clock by 1/12 and speeds up the masters' clocks by
 // the same amount. If the factor is too small, two clients consider the lock valid.
 func TestDriftFactorMustCoverTheSlewOfBothClocks(t *testing.T) {
@@ -184,6 +205,14 @@ func TestFailedTryAcquireReturnsWhenItsGrantsAreTakenBack(t *testing.T) {
 			t.Errorf("after %v, the masters have %q", m.clock.Now().Boot, values)
 		}
 	})
+}
+
+// A master may have set the key even though its reply was lost.
+func TestFailedTryAcquireRollsBackOnMastersThatDidNotReply(t *testing.T) {
+	m, client := clientInMemory(t)
+	m.fault = only(transport.OpAcquire, on(errReplyLost, 2, 3, 4))
+	mustFail(t, client, "lock", redlock.ErrNoQuorum)
+	m.mustHave(t, "lock", 0)
 }
 
 // The release. A master deletes the key only if it still contains the holder's value. If the holder

@@ -15,6 +15,7 @@ import (
 	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/internal/carried"
+	"github.com/quorumlock/quorumlock/redlock/redlocktest"
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
@@ -349,4 +350,143 @@ func TestAcquireAllRefusesInvalidArguments(t *testing.T) {
 	_, err = client.AcquireAll(t.Context(), []string{"a"})
 	mustBe(t, err, redlock.ErrClosed)
 	mustHaveSentNothing(t, m)
+}
+
+func TestLocksEndWhenAnyLockEnds(t *testing.T) {
+	for want, end := range map[error]func(*memoryMasters, *redlock.Lock){
+		redlock.ErrExpired:  losses[redlock.ErrExpired],
+		redlock.ErrLost:     losses[redlock.ErrLost],
+		redlock.ErrReleased: func(_ *memoryMasters, l *redlock.Lock) { l.Release(context.Background()) },
+	} {
+		for _, name := range []string{"a", "b", "c"} {
+			t.Run(fmt.Sprint(name, " ", want), func(t *testing.T) {
+				m, client := clientInMemory(t)
+				ls := takeAll(t, t.Context(), client, "a", "b", "c")
+				early, _ := ls.Bind(t.Context())
+				derived := []context.Context{derive(t, early), derive(t, ls.Context())}
+				others := slices.DeleteFunc(ls.Locks(), func(l *redlock.Lock) bool { return l.Name() == name })
+				m.clock.Advance(time.Second)
+				for _, l := range others {
+					must(t, l.Extend(t.Context()))
+				}
+				mustEqual(t, "the shortest lease", ls.Remaining(), lease-time.Second)
+
+				end(m, ls.Lock(name))
+				for _, ctx := range derived {
+					mustBe(t, ctx.Err(), context.Canceled)
+					mustBeOnly(t, context.Cause(ctx), want)
+				}
+				late, _ := ls.Bind(t.Context())
+				for _, err := range []error{context.Cause(late), ls.Err(), ls.Extend(t.Context())} {
+					mustBeOnly(t, err, want)
+					mustMention(t, err, fmt.Sprintf("%q", name))
+				}
+				mustEqual(t, "time left", ls.Remaining(), 0)
+				for _, l := range others {
+					must(t, l.Context().Err())
+					mustEqual(t, "the lease of "+l.Name(), l.Remaining(), lease)
+				}
+			})
+		}
+	}
+}
+
+func TestLocksReportTheFirstEndedLockByName(t *testing.T) {
+	m, client := clientInMemory(t)
+	ls := takeAll(t, t.Context(), client, "a", "b", "c")
+	drop(t, ls.Lock("c"))
+	losses[redlock.ErrLost](m, ls.Lock("b"))
+	mustBeOnly(t, ls.Err(), redlock.ErrLost)
+	mustBeOnly(t, context.Cause(ls.Context()), redlock.ErrReleased)
+}
+
+func TestLocksContinueAfterFailuresAndJoinTheErrors(t *testing.T) {
+	for name, test := range map[string]struct {
+		call func(*redlock.Locks, context.Context) error
+		left time.Duration
+	}{"Extend": {(*redlock.Locks).Extend, redlock.DefaultTTL}, "Release": {(*redlock.Locks).Release, 0}} {
+		t.Run(name, inBubble(func(t *testing.T) {
+			m, client := clientInMemory(t)
+			ls := takeAll(t, t.Context(), client, "a", "b", "c", "d", "e")
+			mustRefuse(t, test.call(ls, nil), "context is nil")
+			m.clock.Advance(time.Second)
+			m.put("b", "rival", 0, 1, 2)
+			m.put("c", "", 0, 1, 2, 3, 4)
+			m.setFault(forLock("d", on(errRequestLost, 0, 1, 2)))
+			mustBe(t, test.call(ls, t.Context()), redlock.ErrLost, redlock.ErrExpired, redlock.ErrNoQuorum)
+			mustEqual(t, "the TTL of a", m.timeLeft(0, "a"), test.left)
+			mustEqual(t, "the TTL of e", m.timeLeft(0, "e"), test.left)
+		}))
+	}
+}
+
+func TestLocksReportAnExtensionThatTimesOut(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m, client := clientInMemory(t, redlock.WithMasterTimeout(100*time.Millisecond))
+		ls := takeAll(t, t.Context(), client, "a", "b")
+		m.clock.Advance(time.Second)
+		m.delayAll(time.Second)
+		_, err := m.measure(t, 10*time.Millisecond, func() error { return ls.Extend(t.Context()) })
+		mustBeOnly(t, err, redlock.ErrNoQuorum)
+		mustMention(t, err, `extend "b"`)
+		must(t, ls.Err())
+	})
+}
+
+func TestAcquireAllHoldsOnlyEarlierNamesWhileItWaits(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m, client := clientInMemory(t, redlock.WithMaxWait(2*time.Second))
+		m.put("c", "rival", 0, 1, 2)
+		var begun, done journal
+		trace := &redlock.Trace{Acquiring: func(_ context.Context, name string) func(redlock.Token, error) {
+			begun.add("%s", name)
+			return func(_ redlock.Token, err error) { done.add("%s %t", name, err == nil) }
+		}}
+		m.clock.AfterFunc(time.Second, func() {
+			for name, want := range map[string]int{"a": 5, "b": 5, "d": 0, "e": 0} {
+				m.mustHave(t, name, want)
+			}
+		})
+		_, err := m.measure(t, 100*time.Millisecond, func() error {
+			return second(client.AcquireAll(t.Context(), []string{"e", "d", "c", "b", "a"}, redlock.WithTrace(trace)))
+		})
+		mustBeOnly(t, err, redlock.ErrHeld)
+		mustEqual(t, "keys left", m.held("a")+m.held("b"), 0)
+		begun.mustHave(t, "a", "b", "c", "d", "e")
+		done.mustHave(t, "a true", "b true", "c false", "d false", "e false")
+	})
+}
+
+func TestAcquireAllAppliesTheMaximumWaitToEachLock(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		locks := redlocktest.New(t)
+		take(t, locks.NewClient(), "b", redlock.WithTTL(2*time.Second))
+		take(t, locks.NewClient(), "c", redlock.WithTTL(4*time.Second))
+		must(t, second(locks.AcquireAll(t.Context(), []string{"a", "b", "c"}, redlock.WithMaxWait(3*time.Second))))
+	})
+}
+
+func TestAcquireAllStopsWaitingWhenItLosesAnyLock(t *testing.T) {
+	for _, name := range []string{"a", "b", "c"} {
+		t.Run(name, inBubble(func(t *testing.T) {
+			locks, start := redlocktest.New(t), time.Now()
+			locks.Steal("d")
+			time.AfterFunc(time.Second, func() { locks.Expire(name) })
+			_, err := locks.AcquireAll(t.Context(), []string{"a", "b", "c", "d"})
+			mustBeOnly(t, err, redlock.ErrExpired)
+			mustMention(t, err, fmt.Sprintf("%q", name))
+			mustEqual(t, "the wait", time.Since(start), time.Second)
+			mustEqual(t, "holders left", locks.Holders("a")+locks.Holders("b")+locks.Holders("c"), 0)
+		}))
+	}
+}
+
+func TestAcquireAllKeepsNoHoldIfALaterHoldFails(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m, client := clientInMemory(t, redlock.WithMinHold(time.Hour))
+		m.fault = forLock("b", only(transport.OpExtend, on(errRequestLost, 0, 1, 2)))
+		_, err := m.measure(t, 250*time.Millisecond, func() error { return second(client.AcquireAll(t.Context(), []string{"a", "b", "c"})) })
+		mustBe(t, err, redlock.ErrNoQuorum)
+		mustEqual(t, "keys left", m.held("a")+m.held("b")+m.held("c"), 0)
+	})
 }

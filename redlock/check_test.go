@@ -14,6 +14,8 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/quorumlock/quorumlock/chaos/live/masters"
+	"github.com/quorumlock/quorumlock/chaos/live/masters/embedded"
 	"github.com/quorumlock/quorumlock/chaos/live/masters/masterstest"
 	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/internal/testenv"
@@ -458,4 +460,30 @@ func TestConnectDialsForAsLongAsTheMasterTimeout(t *testing.T) {
 		must(t, err)
 		mustEqual(t, "the dial timeout", client.DialTimeout(), want)
 	}
+}
+
+func TestCheckLocksFindsABadKeyOfAnyName(t *testing.T) {
+	c := start(t, embedded.Kind, 1, masters.NoPersistence)
+	client := c.client()
+	c.set("endless", "theirs")
+	c.set("{counter}:fence", "text")
+	c.run("RPUSH list theirs")
+	c.run("RPUSH expiring theirs")
+	c.run("EXPIRE expiring 3600")
+	for name, want := range map[string]redlock.FindingCode{
+		"endless": redlock.FindingBadKey, "counter": redlock.FindingBadKey, "list": redlock.FindingBadKey,
+		"expiring": redlock.FindingOtherType,
+	} {
+		health, err := client.CheckLocks(bounded(t), "free", name)
+		if findings := health.Masters[0].Findings; !slices.ContainsFunc(findings, func(f redlock.Finding) bool { return f.Code == want }) {
+			t.Errorf("%s: got %v, want %v", name, findings, want)
+		}
+		if want == redlock.FindingBadKey {
+			mustBeOnly(t, err, redlock.ErrNoQuorum)
+		} else {
+			must(t, err)
+		}
+	}
+	mustEqual(t, "keys", c.direct[0].DBSize(bounded(t)).Val(), 4)
+	mustRefuse(t, second(client.CheckLocks(bounded(t), "free", "")), "empty")
 }

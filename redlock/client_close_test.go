@@ -166,3 +166,12 @@ func TestCloseEndsAPlannedRepair(t *testing.T) {
 	m.clock.Advance(time.Second)
 	m.mustHave(t, "lock", 4)
 }
+
+func TestCloseLeavesTheCallersRedisClientsOpen(t *testing.T) {
+	clients := startMasters(t, 1).clients()
+	client := newClient(t, clients)
+	cycle(t, client, "lock")
+	must(t, client.Close())
+	must(t, clients[0].Ping(bounded(t)).Err())
+	mustBe(t, client.Start(bounded(t)), redlock.ErrClosed)
+}

@@ -435,3 +435,19 @@ func TestParseURLAcceptsEveryFormOfAnAddress(t *testing.T) {
 		mustEqual(t, "address", o.Addr, want)
 	}
 }
+
+func TestParseURLSetsTheOptionsThatALockNeeds(t *testing.T) {
+	for url, dialTimeout := range map[string]time.Duration{
+		"redis://localhost?max_retries=3":     time.Second,
+		"rediss://localhost?dial_timeout=5s":  5 * time.Second,
+		"unix:///run/redis.sock":              time.Second,
+		"redis://localhost?master_name=locks": time.Second,
+	} {
+		o, err := redlock.ParseURL(url)
+		must(t, err)
+		mustEqual(t, url+": DialTimeout", o.DialTimeout, dialTimeout)
+		mustEqual(t, url+": DialerRetries", o.DialerRetries, 1)
+		mustEqual(t, url+": MaxRetries", o.MaxRetries, -1)
+		mustEqual(t, url+": ContextTimeoutEnabled", o.ContextTimeoutEnabled, true)
+	}
+}

@@ -18,6 +18,7 @@ import (
 	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/internal/testenv/testnet"
 	"github.com/quorumlock/quorumlock/redlock"
+	"github.com/quorumlock/quorumlock/redlock/redlocktest"
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
@@ -222,4 +223,85 @@ func TestReleaseReportsAConnectionTimeoutAsAMissingReply(t *testing.T) {
 	if got, want := fmt.Sprint(reply.Err), transport.TooLate(timeout).Error(); got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
+}
+
+func TestQuorumErrorDescribesEachMaster(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newMemoryMasters(9)
+		m.put("lock", goneHolder, 1, 2, 3, 4, 5)
+		m.fault = on(errOwn, 6, 7)
+		m.delays = []time.Duration{8: 100 * time.Millisecond}
+		_, err := m.client(t).TryAcquire(t.Context(), "lock")
+		mustBe(t, err, redlock.ErrHeld, errOwn)
+		e, _ := errors.AsType[*redlock.QuorumError](err)
+		mustEqual(t, "Need, Won, Lost and Unknown", [4]int{e.Need, e.Won, e.Lost, e.Unknown}, [4]int{5, 1, 5, 3})
+		mustEqual(t, "the owner", e.Owner, "web-3:4242")
+		mustEqual(t, "the reasons", strings.Join(e.Reasons(), "; "), "master 7, master 8: "+errOwn.Error())
+		mustEqual(t, "masters that did not grant", len(e.Masters()), 8)
+		for i, master := range e.Masters() {
+			mustEqual(t, "the name", master.Master(), fmt.Sprint("master ", i+2))
+			mustEqual(t, master.Master()+" refused", master.Refused(), i < 5)
+			mustEqual(t, master.Master()+" is pending", master.Pending(), i == 7)
+		}
+	})
+}
+
+func TestQuorumErrorCountsAMissingKeyAsARefusal(t *testing.T) {
+	for op, call := range map[string]func(*redlock.Lock, context.Context) error{
+		"extend": (*redlock.Lock).Extend, "release": (*redlock.Lock).Release,
+	} {
+		m, l := lockInMemory(t)
+		m.clock.Advance(time.Second)
+		m.put("lock", "", 0, 1, 2, 3, 4)
+		for _, master := range mustCount(t, call(l, t.Context()), op, "lock").Masters() {
+			mustEqual(t, op+": refused", master.Refused(), true)
+		}
+	}
+}
+
+func TestSentinelsMatchOnlyTheirDocumentedParents(t *testing.T) {
+	for err, parent := range map[error]error{
+		redlock.ErrRevoked: redlock.ErrLost, redlock.ErrClosed: redlock.ErrInvalid, redlock.ErrUnfit: redlock.ErrInvalid,
+	} {
+		mustBeOnly(t, err, parent)
+		mustEqual(t, fmt.Sprintf("%q matches %q", parent, err), errors.Is(parent, err), false)
+	}
+}
+
+func TestRejoinErrorReportsWhenTheMasterVotesAgain(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		locks := redlocktest.New(t, redlock.WithRejoinDelay(time.Minute))
+		locks.Stop(2, 3, 4)
+		locks.Start()
+		time.Sleep(20 * time.Second)
+		_, err := locks.TryAcquire(t.Context(), "lock")
+		mustEqual(t, "masters without a vote", mustCount(t, err, "acquire", "lock").Unknown, 3)
+		e, ok := errors.AsType[*redlock.RejoinError](err)
+		if !ok || e.Left < 40*time.Second || e.Left > 42*time.Second {
+			t.Fatalf("got %v, want 40 to 42 s left", err)
+		}
+		time.Sleep(e.Left)
+		try(t, t.Context(), locks.Client, "lock")
+	})
+}
+
+func TestOperatorCallsReportACanceledContextAndAClosedClient(t *testing.T) {
+	m, client := clientInMemory(t)
+	take(t, client, "lock")
+	holders := statusOf(t, client, "lock").Holders
+	sent := len(m.requests())
+	check := func(ctx context.Context, want error) {
+		t.Helper()
+		mustBe(t, second(client.Status(ctx, "lock")), want)
+		mustBe(t, client.CheckStuck(ctx, "lock"), want)
+		mustBe(t, client.Revoke(ctx, holders, redlock.WithMaxWait(0)), want)
+		mustEqual(t, "requests", len(m.requests()), sent)
+	}
+	var none context.Context
+	check(none, redlock.ErrInvalid)
+	canceled, cancel := context.WithCancel(t.Context())
+	cancel()
+	check(canceled, context.Canceled)
+	must(t, client.Close())
+	check(t.Context(), redlock.ErrClosed)
 }

@@ -440,3 +440,51 @@ func TestSlowRoundOutlastsTheTimeoutsOfTheConnection(t *testing.T) {
 	eventually(t, "the lease is extended", func() bool { return l.Until().After(until) })
 	mustEqual(t, "failures", failures.Load(), 1)
 }
+
+func TestAutoExtendRunsEveryThirdOfTheTTLUntilClose(t *testing.T) {
+	m, client := clientInMemory(t, redlock.WithTTL(9*time.Second), redlock.WithAutoExtend(time.Hour))
+	l := take(t, client, "lock")
+	token := l.Token()
+	for n := range 3 {
+		m.clock.Advance(3*time.Second - 1)
+		mustEqual(t, "extensions just before one is due", len(m.requests(transport.OpExtend)), n)
+		m.clock.Advance(1)
+		mustEqual(t, "extensions", len(m.requests(transport.OpExtend)), n+1)
+	}
+	mustEqual(t, "the token", l.Token(), token)
+	must(t, client.Close())
+	must(t, l.Err())
+	m.clock.Advance(9 * time.Second)
+	mustBeOnly(t, l.Err(), redlock.ErrExpired)
+}
+
+func TestExtendWaitsAboutAMinuteForSilentMasters(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m, l := lockInMemory(t, redlock.WithTTL(time.Hour))
+		m.clock.Advance(time.Second)
+		m.delayAll(clock.Forever)
+		took, err := m.measure(t, 250*time.Millisecond, func() error { return l.Extend(t.Context()) })
+		mustBeOnly(t, err, redlock.ErrNoQuorum)
+		mustEqual(t, "the wait", took, 500*time.Millisecond+time.Minute) // the master timeout comes first
+		must(t, l.Err())
+	})
+}
+
+func TestExtendStopsWaitingWhenItsContextIsDone(t *testing.T) {
+	for _, after := range []time.Duration{100 * time.Millisecond, time.Second} { // before and after the master timeout
+		synctest.Test(t, func(t *testing.T) {
+			m, client := clientInMemory(t)
+			ls := takeAll(t, t.Context(), client, "a", "b")
+			m.clock.Advance(time.Second)
+			m.delayAll(clock.Forever)
+			for _, extend := range []func(context.Context) error{ls.Extend, ls.Lock("b").Extend} {
+				ctx, cancel := context.WithCancel(t.Context())
+				m.clock.AfterFunc(after, cancel)
+				took, err := m.measure(t, 100*time.Millisecond, func() error { return extend(ctx) })
+				mustBe(t, err, context.Canceled)
+				mustEqual(t, "the wait", took, after)
+				must(t, ls.Err())
+			}
+		})
+	}
+}

@@ -459,3 +459,22 @@ func TestReleaseFreesALockWhoseHoldIsCanceled(t *testing.T) {
 	drop(t, l)
 	m.mustHave(t, "lock", 0)
 }
+
+func TestCancelMinHoldWorksOnlyOnTheLastHandle(t *testing.T) {
+	for name, test := range map[string]struct {
+		run  func(outer, inner *redlock.Lock)
+		left time.Duration
+	}{
+		"one of two handles": {func(_, inner *redlock.Lock) { inner.CancelMinHold(); drop(t, inner) }, time.Hour},
+		"a released handle":  {func(_, inner *redlock.Lock) { drop(t, inner); inner.CancelMinHold() }, time.Hour},
+		"the last handle":    {func(outer, inner *redlock.Lock) { drop(t, inner); outer.CancelMinHold() }, 0},
+	} {
+		m, client := clientInMemory(t, redlock.WithReentrant(), redlock.WithMinHold(time.Hour))
+		outer := take(t, client, "lock")
+		sent := len(m.requests())
+		test.run(outer, try(t, outer.Context(), client, "lock"))
+		mustEqual(t, name+": requests", len(m.requests()), sent)
+		drop(t, outer)
+		mustEqual(t, name+": the hold", m.timeLeft(0, "lock"), test.left)
+	}
+}

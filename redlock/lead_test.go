@@ -3,6 +3,7 @@ package redlock_test
 import (
 	"bytes"
 	"context"
+	"errors"
 	"log/slog"
 	"strings"
 	"testing"
@@ -10,6 +11,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/quorumlock/redlock"
+	"github.com/quorumlock/quorumlock/redlock/redlocktest"
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
@@ -61,7 +63,8 @@ func TestLeadKeepsTheLockWithoutALimit(t *testing.T) {
 	m := newMemoryMasters(3)
 	must(t, m.client(t, redlock.WithAutoExtend(time.Minute)).Lead(t.Context(), "lock", func(_ context.Context, l *redlock.Lock) error {
 		m.clock.Advance(24 * time.Hour)
-		return l.Err()
+		must(t, l.Err())
+		return nil
 	}))
 }
 
@@ -149,4 +152,69 @@ func TestLeadReportsAFaultAndOutlastsIt(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestLeadIgnoresTheClientsMaximumWaitAndEndsOnClose(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		locks := redlocktest.New(t, redlock.WithMaxWait(time.Second))
+		take(t, locks.NewClient(), "lock")
+		time.AfterFunc(3*time.Second, func() { locks.Close() })
+		for range 2 { // during the wait, and on the closed client
+			mustBe(t, locks.Lead(t.Context(), "lock", mustNotRun(t)), redlock.ErrClosed, redlock.ErrNotRun)
+		}
+	})
+}
+
+func TestInvalidCallsReportThatTheFunctionHasNotRun(t *testing.T) {
+	_, client := clientInMemory(t)
+	for _, err := range []error{
+		client.Do(t.Context(), "", mustNotRun(t)),
+		client.Do(t.Context(), "lock", nil),
+		client.Lead(t.Context(), "", mustNotRun(t)),
+		client.Lead(t.Context(), "lock", mustNotRun(t), redlock.WithShared()),
+	} {
+		mustBe(t, err, redlock.ErrInvalid, redlock.ErrNotRun)
+	}
+}
+
+func TestLeadTracesOnlyTheErrorsOfLostTerms(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var traced journal
+		locks := redlocktest.New(t, redlock.WithTrace(&redlock.Trace{LeadFailed: func(name string, err error) { traced.add("%s: %v", name, err) }}))
+		results := []error{errors.New("first"), nil, errors.New("third")}
+		err := locks.Lead(t.Context(), "lock", func(context.Context, *redlock.Lock) (err error) {
+			if len(results) == 0 {
+				return errOwn
+			}
+			locks.Expire("lock")
+			err, results = results[0], results[1:]
+			return err
+		})
+		mustEqual(t, "the error", err, errOwn)
+		traced.mustHave(t, "lock: first", "lock: third")
+	})
+}
+
+func TestLeadLogsAnUntracedOutageOnceAMinute(t *testing.T) {
+	defer slog.SetDefault(slog.Default())
+	for name, test := range map[string]struct {
+		trace    redlock.Trace
+		down     []int
+		warnings int
+	}{
+		"outage":         {down: []int{0, 1, 2}, warnings: 3},
+		"traced outage":  {down: []int{0, 1, 2}, trace: redlock.Trace{Refused: func(string, error) {}}},
+		"another leader": {},
+	} {
+		t.Run(name, inBubble(func(t *testing.T) {
+			var log journal
+			slog.SetDefault(log.logger(slog.LevelWarn))
+			m, client := clientInMemory(t, redlock.WithTrace(&test.trace))
+			take(t, m.client(t), "lock", redlock.WithTTL(time.Hour))
+			m.setFault(on(errRequestLost, test.down...))
+			go client.Lead(t.Context(), "lock", mustNotRun(t))
+			m.pass(t, 150*time.Second)
+			mustEqual(t, "warnings", len(log.next()), test.warnings)
+		}))
+	}
 }

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"testing"
 	"testing/synctest"
+	"time"
 	"weak"
 
 	"github.com/quorumlock/quorumlock/redlock"
@@ -129,5 +130,65 @@ func TestReleaseOfAHandleCancelsItsContextsOnlyOnce(t *testing.T) {
 		if n := handle.Contexts(); n != 0 {
 			t.Errorf("each call of Err cancels %d contexts again", n)
 		}
+	})
+}
+
+func TestBindInheritsFromTheCallerAndCancelKeepsTheLock(t *testing.T) {
+	onLockAndSet(t, func(t *testing.T, m *memoryMasters, _ *redlock.Client, held binder) {
+		type key struct{}
+		request, end := context.WithTimeout(context.WithValue(t.Context(), key{}, "value"), time.Second)
+		defer end()
+		running, _ := held.Bind(t.Context())
+		running = derive(t, running)
+		ctx, cancel := held.Bind(request)
+		deadline, _ := ctx.Deadline()
+		mustEqual(t, "the time until the deadline", time.Until(deadline), time.Second)
+		mustEqual(t, "the caller's value", ctx.Value(key{}), "value")
+		cancel()
+		synctest.Wait()
+		mustBeOnly(t, context.Cause(ctx), context.Canceled)
+		m.mustHave(t, "b", 5)
+		must(t, running.Err())
+		m.clock.Advance(lease)
+		mustBe(t, running.Err(), context.Canceled)
+	})
+}
+
+func TestBindNoticesAnExpiredLeaseBeforeTimersRun(t *testing.T) {
+	for name, pick := range map[string]func(*redlock.Locks) binder{
+		"lock": func(ls *redlock.Locks) binder { return ls.Lock("b") },
+		"set":  func(ls *redlock.Locks) binder { return ls },
+	} {
+		t.Run(name, func(t *testing.T) {
+			m := newMemoryMasters(1)
+			ls := takeAll(t, t.Context(), m.client(t, redlock.WithClock(&timerlessClock{Virtual: m.clock})), "a", "b")
+			ctx, _ := pick(ls).Bind(t.Context())
+			m.clock.Advance(lease - 1)
+			must(t, ls.Lock("a").Extend(ctx))
+			m.clock.Advance(1)
+			mustBe(t, ctx.Err(), context.Canceled)
+			mustBeOnly(t, context.Cause(ctx), redlock.ErrExpired)
+		})
+	}
+}
+
+func TestReleaseUnderABoundContextWaitsUntilItsDeadline(t *testing.T) {
+	onLockAndSet(t, func(t *testing.T, m *memoryMasters, _ *redlock.Client, held binder) {
+		request, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		ctx, _ := held.Bind(request)
+		m.delayAll(time.Millisecond) // the masters' clock is stopped, so no reply arrives
+		mustBeOnly(t, held.Release(ctx), context.DeadlineExceeded)
+	})
+}
+
+func TestReleaseIsSentEvenIfItsContextIsCanceled(t *testing.T) {
+	onLockAndSet(t, func(t *testing.T, m *memoryMasters, _ *redlock.Client, held binder) {
+		ctx, cancel := held.Bind(t.Context())
+		cancel()
+		m.delayAll(time.Millisecond)
+		mustBeOnly(t, held.Release(ctx), context.Canceled)
+		m.clock.Advance(2 * time.Millisecond)
+		mustEqual(t, "keys left", m.held("a")+m.held("b"), 0)
 	})
 }

@@ -481,3 +481,34 @@ func TestReleaseFreesTheMemoryOfAHandle(t *testing.T) {
 		t.Errorf("%d objects are left of %d handles", after-before, handles)
 	}
 }
+
+func TestContextKeepsTheCallersValuesAndEndsWithItOnlyInDoAndLead(t *testing.T) {
+	type key struct{}
+	for name, call := range lockingCalls {
+		t.Run(name, inBubble(func(t *testing.T) {
+			_, client := clientInMemory(t)
+			ctx, cancel := context.WithTimeout(context.WithValue(t.Context(), key{}, "value"), time.Second)
+			defer cancel()
+			endsWithCaller := name == "Do" || name == "Lead"
+			must(t, call(ctx, client, func(l *redlock.Lock) {
+				mustEqual(t, "the caller's value", l.Context().Value(key{}), "value")
+				time.Sleep(2 * time.Second)
+				mustEqual(t, "the context is done", l.Context().Err() != nil, endsWithCaller)
+				must(t, l.Err())
+			}))
+		}))
+	}
+}
+
+func TestReentrantLockKeepsTheOptionsOfTheFirstCall(t *testing.T) {
+	m, client := clientInMemory(t, redlock.WithReentrant())
+	outer := take(t, client, "lock")
+	inner, err := client.Acquire(outer.Context(), "lock", redlock.WithTTL(time.Hour), redlock.WithMinHold(time.Hour))
+	must(t, err)
+	m.clock.Advance(time.Second)
+	must(t, inner.Extend(t.Context()))
+	mustEqual(t, "the lease", outer.Remaining(), lease)
+	drop(t, outer)
+	drop(t, inner)
+	m.mustHave(t, "lock", 0)
+}

@@ -1,13 +1,16 @@
 package redlock_test
 
 import (
+	"context"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/quorumlock/quorumlock/redlock"
+	"github.com/quorumlock/quorumlock/redlock/redlocktest"
 )
 
 // lockByName calls Lock. Meanwhile time passes, because a process that has had the lock for long lets others go first.
@@ -84,4 +87,42 @@ func TestNamesExcludeCallersOfOneProcess(t *testing.T) {
 		})
 	}
 	callers.Wait()
+}
+
+func TestNamesCountsOnlySuccessfulLocksAndEveryUnlock(t *testing.T) {
+	m, client := clientInMemory(t)
+	opts := []redlock.Option{redlock.WithMaxWait(0)}
+	names := client.Names(opts...)
+	clear(opts) // Names must have copied them
+	must(t, second(names.Lock(t.Context(), "a")))
+	must(t, second(names.Lock(t.Context(), "b")))
+	mustBeOnly(t, second(names.Lock(t.Context(), "b")), redlock.ErrHeld)
+	var none context.Context
+	mustRefuse(t, names.Unlock(none, "b"), "context is nil")
+	m.setFault(forLock("b", on(errReplyLost, 0, 1, 2)))
+	mustBeOnly(t, names.Unlock(t.Context(), "b"), redlock.ErrNoQuorum)
+	mustBeOnly(t, names.Unlock(t.Context(), "b"), redlock.ErrReleased)
+	must(t, names.Unlock(t.Context(), "a"))
+}
+
+// The first caller is paused after its grant, so the second caller's Lock returns first.
+func TestUnlockReleasesTheOldestGrantFirst(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var grants atomic.Int32
+		locks := redlocktest.New(t)
+		names := locks.Names(redlock.WithTrace(&redlock.Trace{Acquiring: func(context.Context, string) func(redlock.Token, error) {
+			return func(redlock.Token, error) {
+				if grants.Add(1) == 1 {
+					time.Sleep(15 * time.Second)
+				}
+			}
+		}}))
+		go names.Lock(t.Context(), "lock")
+		time.Sleep(12 * time.Second)
+		current, err := names.Lock(t.Context(), "lock")
+		must(t, err)
+		time.Sleep(4 * time.Second)
+		mustBe(t, names.Unlock(t.Context(), "lock"), redlock.ErrLost)
+		must(t, current.Err())
+	})
 }

@@ -4,12 +4,15 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"math"
+	"os"
 	"regexp"
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -52,6 +55,13 @@ var lockingCalls = map[string]lockingCall{
 		}
 		return set.Lock(name), nil
 	}),
+	"AcquireAll, second lock": callOf(func(c *redlock.Client, ctx context.Context, name string, opts ...redlock.Option) (*redlock.Lock, error) {
+		set, err := c.AcquireAll(ctx, []string{"first", name}, opts...)
+		if err != nil {
+			return nil, err
+		}
+		return set.Lock(name), nil
+	}),
 	"Names": callOf(func(c *redlock.Client, ctx context.Context, name string, opts ...redlock.Option) (*redlock.Lock, error) {
 		return c.Names(opts...).Lock(ctx, name)
 	}),
@@ -72,9 +82,10 @@ func (x *optionTrial) holding(option redlock.Option, check func(*redlock.Lock) b
 	return ok
 }
 
-// asks reports whether check is true for the first request of the call.
+// asks reports whether check is true for every acquire request of the call.
 func (x *optionTrial) asks(option redlock.Option, check func(request) bool) bool {
-	return x.holding(option, nil) && check(x.requests(transport.OpAcquire)[0])
+	fails := func(r request) bool { return !check(r) }
+	return x.holding(option, nil) && !slices.ContainsFunc(x.requests(transport.OpAcquire), fails)
 }
 
 // optionEffects reports for each option whether it had its effect.
@@ -104,8 +115,8 @@ var optionEffects = map[string]func(x *optionTrial) bool{
 		return x.asks(redlock.WithShared(), func(r request) bool { return r.Shared })
 	},
 	"WithExclusive": func(x *optionTrial) bool {
-		x.err = x.call(x.ctx, x.client, func(*redlock.Lock) {}, redlock.WithSlots(3), redlock.WithExclusive())
-		return x.err == nil && x.requests(transport.OpAcquire)[0].Slots == 0
+		x.err = x.call(x.ctx, x.client, func(*redlock.Lock) {}, redlock.WithSlots(3), redlock.WithShared(), redlock.WithExclusive())
+		return x.err == nil && x.requests(transport.OpAcquire)[0].Kind == transport.Kind{}
 	},
 	"WithDriftFactor": func(x *optionTrial) bool {
 		return x.holding(redlock.WithDriftFactor(0.5), func(l *redlock.Lock) bool { return l.Remaining() < redlock.DefaultTTL/2 })
@@ -245,6 +256,10 @@ func TestAcquireRefusesInvalidOptions(t *testing.T) {
 		"maximum wait -1s":        redlock.WithMaxWait(-time.Second),
 		"trace is nil":            redlock.WithTrace(nil),
 		"owner \"\"":              redlock.WithOwner(""),
+		"1 to 128 bytes":          redlock.WithOwner(strings.Repeat("x", 129)),
+		"printable text":          redlock.WithOwner("web\n3"),
+		"257":                     redlock.WithSlots(257),
+		"-1s for a stuck lock":    redlock.WithStuckAfter(0, -time.Second),
 	} {
 		t.Run(says, func(t *testing.T) {
 			_, err := redlock.NewOver(m.all(), opt)
@@ -377,7 +392,7 @@ func TestAcquireAcceptsTheLargestValues(t *testing.T) {
 	m := newMemoryMasters(5)
 	l := take(t, m.client(t, redlock.WithQuorum(5)), strings.Repeat("x", redlock.MaxNameLen), redlock.WithTTL(redlock.MaxTTL),
 		redlock.WithDriftFactor(0), redlock.WithRetry(1, math.MaxInt64), redlock.WithAutoExtend(redlock.NoLimit),
-		redlock.WithFenceRetention(math.MaxInt64))
+		redlock.WithFenceRetention(math.MaxInt64), redlock.WithOwner(strings.Repeat("x", 128)))
 	if want := redlock.MaxTTL - 2*time.Millisecond; l.Remaining() != want {
 		t.Errorf("%v are left, want %v", l.Remaining(), want)
 	}
@@ -438,5 +453,116 @@ func TestAcquireKeepsLocksApartThatShareACounter(t *testing.T) {
 		must(t, second.Extend(t.Context()))
 		drop(t, first)
 		drop(t, second)
+	}
+}
+
+func TestOptionsDetermineTheFirstRequest(t *testing.T) {
+	const ms, s, minute, hour = time.Millisecond, time.Second, time.Minute, time.Hour
+	type options = []redlock.Option
+	for name, test := range map[string]struct {
+		opts                    options
+		ttl, timeout, retention time.Duration
+	}{
+		"defaults":          {nil, 10 * s, 500 * ms, 10 * minute},
+		"long TTL":          {options{redlock.WithTTL(hour)}, hour, 500 * ms, 2 * hour},
+		"quorum of four":    {options{redlock.WithTTL(400 * ms), redlock.WithQuorum(4)}, 400 * ms, 20 * ms, 10 * minute},
+		"quorum of all":     {options{redlock.WithTTL(400 * ms), redlock.WithQuorum(5)}, 400 * ms, 200 * ms, 10 * minute},
+		"long hold":         {options{redlock.WithMinHold(hour)}, 10 * s, 500 * ms, 2 * hour},
+		"hold, short TTL":   {options{redlock.WithTTL(100 * ms), redlock.WithMinHold(4 * s)}, 400 * ms, 200 * ms, 10 * minute},
+		"hold, auto-extend": {options{redlock.WithTTL(s), redlock.WithMinHold(4 * s), redlock.WithAutoExtend(s)}, s, 50 * ms, 10 * minute},
+		"short retention":   {options{redlock.WithTTL(s), redlock.WithFenceRetention(2 * s)}, s, 50 * ms, 5 * s},
+		"endless retention": {options{redlock.WithFenceRetention(0)}, 10 * s, 500 * ms, 0},
+	} {
+		t.Run(name, func(t *testing.T) {
+			m := newMemoryMasters(5)
+			take(t, m.client(t, test.opts...), "client options")
+			take(t, m.client(t), "call options", test.opts...)
+			mustHaveSent(t, m, transport.OpAcquire, "client options", "call options")
+			for _, r := range m.requests(transport.OpAcquire) {
+				mustEqual(t, r.Name+": TTL", r.TTL, test.ttl)
+				mustEqual(t, r.Name+": timeout", r.Timeout, test.timeout)
+				mustEqual(t, r.Name+": retention", r.Retention, test.retention)
+			}
+		})
+	}
+}
+
+func TestRejoinDelayAndRetentionMustCoverTheMinimumHold(t *testing.T) {
+	_, client := clientInMemory(t, redlock.WithTTL(time.Second), redlock.WithMinHold(time.Minute))
+	for _, opt := range []redlock.Option{redlock.WithRejoinDelay(59 * time.Second), redlock.WithFenceRetention(119 * time.Second)} {
+		mustRefuse(t, second(client.TryAcquire(t.Context(), "lock", opt)), "minimum hold 1m0s")
+	}
+	take(t, client, "lock", redlock.WithRejoinDelay(time.Minute), redlock.WithFenceRetention(2*time.Minute))
+}
+
+func TestDefaultQuorumIsMoreThanHalf(t *testing.T) {
+	for n, want := range map[int]int{1: 1, 2: 2, 3: 2, 4: 3, 5: 3, 6: 4, 7: 4} {
+		mustEqual(t, fmt.Sprint("the quorum of ", n), statusOf(t, newMemoryMasters(n).client(t), "lock").Quorum, want)
+	}
+}
+
+func TestDefaultOwnerIsHostAndPID(t *testing.T) {
+	host, err := os.Hostname()
+	must(t, err)
+	m, _ := lockInMemory(t)
+	mustEqual(t, "the owner", redlock.OwnerOf(m.get("lock")[0]), fmt.Sprint(host, ":", os.Getpid()))
+	mustEqual(t, "the owner of a foreign value", redlock.OwnerOf("some other value"), "")
+}
+
+func TestRetryBackoffDoublesFromMinToMax(t *testing.T) {
+	const ms = time.Millisecond
+	for _, test := range []struct {
+		opts     []redlock.Option
+		min, max time.Duration
+	}{
+		{nil, 10 * ms, 250 * ms},
+		{[]redlock.Option{redlock.WithRetry(100*ms, 900*ms)}, 100 * ms, 900 * ms},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			m, client := clientInMemory(t)
+			m.fault = on(errRequestLost, 0, 1, 2, 3, 4)
+			var attempts []time.Duration
+			m.before = at(transport.OpAcquire, func() { attempts = append(attempts, m.clock.Now().Boot) })
+			go client.Acquire(t.Context(), "lock", test.opts...)
+			m.passUntil(t, "60 attempts have failed", test.min, func() bool { return len(attempts) >= 60 })
+			limit, longest := test.min, time.Duration(0)
+			for i := range attempts[1:] {
+				pause := attempts[i+1] - attempts[i]
+				if pause > limit {
+					t.Errorf("pause %d took %v, want at most %v", i, pause, limit)
+				}
+				limit, longest = min(2*limit, test.max), max(longest, pause)
+			}
+			if longest <= test.max/2 {
+				t.Errorf("the longest pause took %v, want nearly %v", longest, test.max)
+			}
+		})
+	}
+}
+
+func TestOnlyDoAndLeadUseTheClientsBackgroundRelease(t *testing.T) {
+	const roundTrip = time.Millisecond
+	for name, call := range lockingCalls {
+		for _, background := range []bool{false, true} {
+			t.Run(fmt.Sprint(name, " ", background), inBubble(func(t *testing.T) {
+				var traced journal
+				opts := []redlock.Option{redlock.WithTrace(&redlock.Trace{Released: traced.trace().Released})}
+				want := roundTrip
+				if background {
+					opts = append(opts, redlock.WithBackgroundRelease())
+					if name == "Do" || name == "Lead" {
+						want = 0
+					}
+				}
+				m, client := clientInMemory(t, opts...)
+				took, err := m.measure(t, roundTrip, func() error {
+					return call(t.Context(), client, func(*redlock.Lock) { m.delayAll(roundTrip) }, redlock.WithOwner("me"))
+				})
+				must(t, err)
+				mustEqual(t, "the wait for the release", took, want)
+				m.close(t, client) // waits for a background release
+				traced.mustHave(t, "lock released after 1ms: <nil>")
+			}))
+		}
 	}
 }

@@ -3,15 +3,27 @@ package redlock_test
 import (
 	"context"
 	"fmt"
+	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/quorumlock/quorumlock/clock"
+	"github.com/quorumlock/quorumlock/internal/fake"
 	"github.com/quorumlock/quorumlock/redlock"
+	"github.com/quorumlock/quorumlock/redlock/redlocktest"
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
+
+func statusOf(t *testing.T, client *redlock.Client, name string, opts ...redlock.Option) redlock.Status {
+	t.Helper()
+	status, err := client.Status(t.Context(), name, opts...)
+	must(t, err)
+	return status
+}
 
 func onlyHolder(t *testing.T, client *redlock.Client, name string) redlock.Holder {
 	t.Helper()
@@ -102,4 +114,221 @@ func TestAcquireDoesNotWaitForStatus(t *testing.T) {
 	cycle(t, client, "job")
 	close(hook.resume)
 	must(t, <-returned)
+}
+
+func TestStatusCombinesTheStatesOfTheMasters(t *testing.T) {
+	// Each character is one master: free (-), down (?), or held by the owner of that name.
+	for masters, want := range map[string]struct {
+		state  redlock.State
+		owners string
+	}{
+		"-----": {redlock.StateFree, ""},
+		"a?---": {redlock.StateFree, ""},
+		"aa---": {redlock.StateFree, ""},
+		"--aaa": {redlock.StateHeld, "a"},
+		"b?aaa": {redlock.StateHeld, "a"},
+		"bb-aa": {redlock.StateSplit, "ab"},
+		"--?aa": {redlock.StateUnknown, "a"},
+		"bb?aa": {redlock.StateUnknown, "ab"},
+		"--?ab": {redlock.StateUnknown, "ab"},
+		"--???": {redlock.StateUnknown, ""},
+	} {
+		t.Run(masters, func(t *testing.T) {
+			m, client := clientInMemory(t)
+			var states []redlock.State
+			for i, c := range masters {
+				switch c {
+				case '-':
+					states = append(states, redlock.StateFree)
+				case '?':
+					states = append(states, redlock.StateUnknown)
+					m.masters[i].Stop()
+				default:
+					states = append(states, redlock.StateHeld)
+					m.put("lock", fmt.Sprintf("%040x %c", 'z'-c, c), i) // values sort in reverse order of owners
+				}
+			}
+			status, err := client.Status(t.Context(), "lock")
+			if want.state == redlock.StateUnknown {
+				mustBeOnly(t, mustCount(t, err, "status", "lock"), redlock.ErrNoQuorum)
+			} else {
+				must(t, err)
+			}
+			mustEqual(t, "the state", status.State, want.state)
+			owners := ""
+			for _, h := range status.Holders {
+				owners += h.Owner
+				mustEqual(t, "the masters of "+h.Owner, h.Masters, strings.Count(masters, h.Owner))
+				mustEqual(t, "time left", h.Left, redlock.NoLimit)
+			}
+			mustEqual(t, "the owners", owners, want.owners)
+			for i, state := range states {
+				got := status.Slots[0].Masters[i]
+				mustEqual(t, got.Master+": state", got.State, state)
+				mustEqual(t, got.Master+": holder", got.Holder, strings.Trim(masters[i:i+1], "-?"))
+				mustEqual(t, got.Master+": has an error", got.Err != nil, state == redlock.StateUnknown)
+				mustEqual(t, got.Master+": expiry is unknown", got.Left == redlock.UnknownLeft, state != redlock.StateHeld)
+			}
+		})
+	}
+}
+
+func TestStatusReportsWhenTheHolderLosesItsQuorum(t *testing.T) {
+	m := newMemoryMasters(5)
+	client := m.client(t, redlock.WithQuorum(4), redlock.WithOwner("web"))
+	l := take(t, client, "lock")
+	m.clock.Advance(time.Second)
+	m.clock.StepWall(time.Hour) // only on the client
+	value := m.get("lock")[0]
+	for i, ms := range []string{"5000", "1000", "4000", "2000", "3000"} {
+		m.masters[i].Store("lock").Do(m.now(), "SET", "lock", value, "PX", ms)
+	}
+	status := statusOf(t, client, "lock")
+	slot, holder := status.Slots[0], status.Holders[0]
+	mustEqual(t, "the name", status.Name, "lock")
+	mustEqual(t, "the quorum", status.Quorum, 4)
+	mustEqual(t, "the time", status.Time.UTC(), m.now())
+	mustEqual(t, "the text", status.String(), slot.Summary)
+	mustEqual(t, "the slot's token", slot.Token, l.Token())
+	mustEqual(t, "the slot's time left", slot.Left, 2*time.Second)
+	mustEqual(t, "the holder's time left", holder.Left, 2*time.Second)
+	mustEqual(t, "the time of the grant", holder.Since.UTC(), epoch)
+	mustEqual(t, "the last master", slot.Masters[4], redlock.MasterStatus{
+		Master: "master 5", State: redlock.StateHeld, Holder: "web", Left: 3 * time.Second, Counter: l.Token(),
+	})
+
+	for _, notATime := range []string{"7", late} {
+		m.put(transport.CounterKey("lock"), notATime, 0, 1, 2, 3, 4)
+		mustEqual(t, "the time of token "+notATime, onlyHolder(t, client, "lock").Since, time.Time{})
+	}
+}
+
+func TestStatusNamesEachKindOfHolder(t *testing.T) {
+	m, client := clientInMemory(t, redlock.WithOwner("web"))
+	take(t, client, "writer")
+	take(t, client, "reader", redlock.WithShared())
+	drop(t, take(t, client, "finished", redlock.WithMinHold(time.Hour)))
+	take(t, client, "revoked")
+	mustBe(t, client.Revoke(t.Context(), statusOf(t, client, "revoked").Holders, redlock.WithMaxWait(0)), redlock.ErrHeld)
+	m.put("foreign", "theirs", 2, 3, 4)
+	for name, want := range map[string]struct {
+		kind         redlock.HolderKind
+		owner, shown string
+	}{
+		"writer":   {redlock.HolderExclusive, "web", "web"},
+		"reader":   {redlock.HolderReader, "web", "shared"},
+		"finished": {redlock.HolderExclusive, "web", "web (minimum hold)"},
+		"revoked":  {redlock.HolderExclusive, "web", "web (revoked)"},
+		"foreign":  {redlock.HolderForeign, "", "unknown"},
+	} {
+		slot := statusOf(t, client, name).Slots[0]
+		h := slot.Holders[0]
+		mustEqual(t, name+": Kind", h.Kind, want.kind)
+		mustEqual(t, name+": Owner", h.Owner, want.owner)
+		mustEqual(t, name+": the slot's Holder", slot.Holder, want.shown)
+		mustEqual(t, name+": the master's Holder", slot.Masters[4].Holder, want.shown)
+		mustEqual(t, name+": Finished", h.Finished, name == "finished")
+		mustEqual(t, name+": Revoked", h.Revoked, name == "revoked")
+		mustEqual(t, name+": Revocable", h.Revocable(), name != "foreign")
+		if want.kind == redlock.HolderExclusive {
+			mustEqual(t, name+": OwnerOf", redlock.OwnerOf(m.get(name)[4]), want.shown)
+		}
+	}
+}
+
+func TestStatusSearchesForSlotsUnlessTheCallGivesTheirNumber(t *testing.T) {
+	_, client := clientInMemory(t)
+	var slots [4]*redlock.Lock
+	for range slots {
+		l := take(t, client, "lock", redlock.WithSlots(len(slots)))
+		slots[l.Slot()] = l
+	}
+	drop(t, slots[0])
+	drop(t, slots[3])
+	status := statusOf(t, client, "lock")
+	mustEqual(t, "the state", status.State, redlock.StateHeld)
+	mustEqual(t, "slots", len(status.Slots), 4)
+	mustEqual(t, "holders", len(status.Holders), 2)
+	for i, h := range status.Holders {
+		mustEqual(t, "the slot", h.Slot, i+1)
+		mustEqual(t, "the token", h.Token, slots[i+1].Token())
+	}
+	mustEqual(t, "the state of slot 0", statusOf(t, client, "lock", redlock.WithSlots(1)).State, redlock.StateFree)
+	mustEqual(t, "the slot of an ordinary caller", try(t, t.Context(), client, "lock").Slot(), 0)
+}
+
+func TestStatusCountsWaitingClientsAndShowsWriterPriority(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		locks := redlocktest.New(t)
+		take(t, locks.Client, "lock", redlock.WithShared())
+		mustEqual(t, "GateClosed without a writer", statusOf(t, locks.Client, "lock").Slots[0].GateClosed, false)
+		for range 2 {
+			writer := locks.NewClient()
+			for range 3 {
+				go writer.Acquire(t.Context(), "lock")
+			}
+		}
+		time.Sleep(time.Second)
+		locks.Stop(0, 4)
+		status := statusOf(t, locks.Client, "lock")
+		mustEqual(t, "waiters", status.Waiters, 2)
+		mustEqual(t, "GateClosed", status.Slots[0].GateClosed, true)
+		mustFail(t, locks.NewClient(redlock.WithShared()), "lock", redlock.ErrHeld)
+	})
+}
+
+func TestStatusWaitsOneMasterTimeoutForASilentMaster(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m, client := clientInMemory(t)
+		m.delays = []time.Duration{4: clock.Forever}
+		took, err := m.measure(t, 100*time.Millisecond, func() error {
+			return second(client.Status(t.Context(), "lock", redlock.WithMasterTimeout(2*time.Second)))
+		})
+		must(t, err)
+		mustEqual(t, "the wait", took, 2*time.Second)
+	})
+}
+
+func TestStatusReportsOtherData(t *testing.T) {
+	c := startMasters(t, 1)
+	client := c.client()
+	c.run("RPUSH list theirs")
+	c.run("EXPIRE list 3600")
+	h := onlyHolder(t, client, "list")
+	mustEqual(t, "Kind", h.Kind, redlock.HolderOtherType)
+	mustEqual(t, "Revocable", h.Revocable(), false)
+	c.set("{lock}:fence", "text")
+	mustBeOnly(t, second(client.Status(bounded(t), "lock")), redlock.ErrNoQuorum)
+}
+
+func TestStatusOmitsAReaderWhoseLeaseHasExpired(t *testing.T) {
+	m, client := clientInMemory(t, redlock.WithShared())
+	take(t, client, "lock")
+	take(t, client, "lock", redlock.WithTTL(time.Second))
+	mustEqual(t, "readers", len(statusOf(t, client, "lock", redlock.WithSlots(2)).Holders), 2)
+	m.clock.Advance(2 * time.Second)
+	mustEqual(t, "time left", onlyHolder(t, client, "lock").Left, 8*time.Second)
+}
+
+func TestStatusIgnoresTheClocksOfAMinority(t *testing.T) {
+	m := newMemoryMasters(5)
+	for i, skew := range map[int]time.Duration{0: time.Hour, 2: -time.Hour} {
+		m.masters[i] = fake.New(i+1, &m.mu, func() time.Time { return m.now().Add(skew) })
+	}
+	mustEqual(t, "the time", statusOf(t, m.client(t), "lock").Time.UTC(), epoch)
+}
+
+func TestStatusShowsAReservationUntilTheWaiterTakesTheLock(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		locks := redlocktest.New(t)
+		l := take(t, locks.Client, "lock")
+		slow := &redlock.Trace{RoundStarted: func(redlock.Op, string) { time.Sleep(time.Millisecond) }}
+		acquired := acquiring(t.Context(), locks.NewClient().Acquire, "lock", redlock.WithTrace(slow))
+		time.Sleep(time.Second)
+		drop(t, l)
+		status := statusOf(t, locks.Client, "lock")
+		mustEqual(t, "the state", status.State, redlock.StateReserved)
+		mustEqual(t, "holders", len(status.Holders), 0)
+		granted(t, acquired)
+	})
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"iter"
 	"log/slog"
 	"reflect"
 	"slices"
@@ -221,18 +222,65 @@ func TestJoinTracesCallsEachTraceInOrder(t *testing.T) {
 }
 
 func TestJoinTracesJoinsEachCallback(t *testing.T) {
-	full := new(journal).trace()
-	full.Acquiring = func(context.Context, string) func(redlock.Token, error) { return nil }
-	full.LeadFailed = func(string, error) {}
-	full.Stuck = func(string, error) {}
-	full.OtherList = func(string, error) {}
-	full.MasterUnfit = func(int, error) {}
-	full.MasterAnswered = func(redlock.Op, string, int, time.Duration, error) {}
-	for field, f := range reflect.ValueOf(*redlock.JoinTraces(full, full)).Fields() {
-		if f.IsNil() {
-			t.Errorf("%s is not joined", field.Name)
+	zeros := func(types iter.Seq[reflect.Type]) (values []reflect.Value) {
+		for typ := range types {
+			values = append(values, reflect.Zero(typ))
 		}
+		return values
 	}
+	var calls journal
+	recording := func(name string) *redlock.Trace {
+		trace := new(redlock.Trace)
+		for field, f := range reflect.ValueOf(trace).Elem().Fields() {
+			f.Set(reflect.MakeFunc(f.Type(), func([]reflect.Value) []reflect.Value {
+				calls.add("%s %s", name, field.Name)
+				return zeros(f.Type().Outs())
+			}))
+		}
+		return trace
+	}
+	joined := redlock.JoinTraces(recording("first"), nil, recording("second"), new(redlock.Trace))
+	for field, f := range reflect.ValueOf(*joined).Fields() {
+		if f.IsNil() {
+			t.Fatalf("%s is not joined", field.Name)
+		}
+		f.Call(zeros(f.Type().Ins()))
+		calls.mustHave(t, "first "+field.Name, "second "+field.Name)
+	}
+}
+
+func TestTraceReceivesTheTokenAndBothFormsOfEachReply(t *testing.T) {
+	for name, call := range lockingCalls {
+		t.Run(name, inBubble(func(t *testing.T) {
+			var current, former journal
+			tokens := map[string][]redlock.Token{}
+			_, client := clientInMemory(t, redlock.WithTrace(&redlock.Trace{
+				Acquiring: func(_ context.Context, name string) func(redlock.Token, error) {
+					return func(token redlock.Token, _ error) { tokens[name] = append(tokens[name], token) }
+				},
+				Granted:        func(name string, token redlock.Token, _ time.Duration) { tokens[name] = append(tokens[name], token) },
+				MasterAnswered: current.trace().NodeAnswered,
+				NodeAnswered:   former.trace().NodeAnswered,
+			}))
+			must(t, call(t.Context(), client, func(l *redlock.Lock) {
+				if got := tokens["lock"]; !slices.Equal(got, []redlock.Token{l.Token(), l.Token()}) {
+					t.Errorf("traced %v, want %d twice", got, l.Token())
+				}
+			}))
+			current.mustHave(t, former.next()...)
+		}))
+	}
+}
+
+func TestTraceReportsNeitherARollbackAsAReleaseNorAReleaseAsALoss(t *testing.T) {
+	var j journal
+	all := j.trace()
+	m, client := clientInMemory(t, redlock.WithTrace(&redlock.Trace{RoundStarted: all.RoundStarted, Released: all.Released, Lost: all.Lost}))
+	m.put("taken", "rival", 2, 3, 4)
+	mustFail(t, client, "taken", redlock.ErrHeld)
+	drop(t, take(t, client, "lock"))
+	m.clock.Advance(time.Minute)
+	j.mustHave(t, "acquire taken", "acquire lock", "release lock", "lock released after 0s: <nil>")
 }
 
 func TestClientWorksWithAnEmptyTrace(t *testing.T) {
@@ -276,12 +324,20 @@ func TestLogTraceLogsEachEventAtItsLevel(t *testing.T) {
 	trace.Lost("lock", redlock.ErrExpired)
 	trace.Released("lock", time.Second, redlock.ErrExpired)
 	trace.CleanedUp("lock", 3)
+	trace.LeadFailed("lock", errOwn)
+	trace.MasterUnfit(3, errOwn)
+	trace.OtherList("lock", errOwn)
+	trace.Stuck("lock", errOwn)
 	j.mustHave(t,
 		`level=WARN msg="redlock: refused" name=lock err="redlock: acquire \"lock\": no quorum of masters (0 of 1 masters granted, need 1): master 1: the request is lost: i/o timeout"`,
 		`level=WARN msg="redlock: not extended" name=lock err="no quorum of masters"`,
 		`level=ERROR msg="redlock: lost" name=lock err="lease expired"`,
 		`level=WARN msg="redlock: released" name=lock held=1s err="lease expired"`,
 		`level=WARN msg="redlock: key deleted late" name=lock node=3`,
+		`level=WARN msg="redlock: former leader failed" name=lock err="an error of the caller"`,
+		`level=ERROR msg="redlock: master unfit" node=3 err="an error of the caller"`,
+		`level=ERROR msg="redlock: other list of masters" name=lock err="an error of the caller"`,
+		`level=ERROR msg="redlock: stuck" name=lock err="an error of the caller"`,
 	)
 }
 
