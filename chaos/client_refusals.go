@@ -26,13 +26,24 @@ func (c *Client) ExpectHeldUntil(expiry time.Duration) {
 func (c *Client) ExpectNoQuorum() {
 	start := c.script.Now()
 	c.expectRefusal(func(grant *Grant) error {
-		if c.script.program {
+		if c.script.program || grant.Granted && c.script.lacksQuorum() {
 			c.script.BlameIf(grant.Granted, grantsWithoutMajority)
 		} else if took := grant.At - start; grant.Granted || !grant.Quorum || took > 10*c.script.TTL {
 			return fmt.Errorf("client %s did not find the quorum missing, after %v: %s", c.name, took, grant)
 		}
 		return nil
 	})
+}
+
+// lacksQuorum reports whether so many masters are killed or hung that no grant can be correct.
+func (s *Script) lacksQuorum() bool {
+	up := 0
+	for _, master := range s.masters {
+		if !s.down[master] {
+			up++
+		}
+	}
+	return up < s.quorum
 }
 
 // expectRefusal makes one attempt. If the client gets the lock during the lease of another client, the step does not fail. Instead the

@@ -71,6 +71,16 @@ func TestExpectNoQuorumBlamesAGrantOnAnyNumberOfMasters(t *testing.T) {
 	}
 }
 
+// A failed step would be retried, and the retry could pass.
+func TestExpectNoQuorumBlamesABuiltInLockWhileAMajorityIsDown(t *testing.T) {
+	s := scriptWithKeys("NNNNN")
+	s.program, s.down = false, map[string]bool{"A": true, "B": true, "C": true}
+	s.Client(1).ExpectNoQuorum()
+	if got := s.record.History().Mistake(); got == nil || *got != grantsWithoutMajority || s.Err() != nil {
+		t.Errorf("got the mistake %v and the error %v", got, s.Err())
+	}
+}
+
 func TestJudgePromisesBlamesALockThatAQuorumWouldGrantTooSoon(t *testing.T) {
 	for keys, want := range map[string]bool{
 		"L": false, "S": true,

@@ -29,6 +29,8 @@ const maxPlays = 5
 // program has no expected outcome, so such a stall always counts for it. A rule also plays again if it
 // has held a request for more than a sixteenth of the lease, because the request may have timed out.
 // If the last play is spoiled too, the result is inconclusive, and its error wraps ErrBusy.
+//
+// A run is not retried after an unexpected safety violation that no stall can explain.
 func PlayUntilReached(ctx context.Context, r Run, missed func(Result)) (result Result, plays int, err error) {
 	var earlier Result
 	for plays = 1; ; plays++ {
@@ -90,13 +92,11 @@ func (r Run) doubled() Run {
 func (r Run) unlessStalled(result Result) Result {
 	v := &result.Verdict
 	expected := v.Outcome == r.Scenario.Expect[r.Scheme.Name][r.Guard]
-	// These guards must prevent damage under any pause.
-	certain := v.Corruptions > 0 && (r.Guard == chaos.GuardReadsWrites || r.Guard == chaos.GuardCAS)
 	harmless := r.harmlessStall()
 	if r.dependsOnTimeouts(result.History.Mistake()) {
 		harmless = agent.ShortTimeout(r.Scenario.TTL)
 	}
-	if !expected && !certain && result.Stall > harmless {
+	if !expected && result.Stall > harmless && !r.provesViolation(result) {
 		v.Outcome, result.Err = chaos.Inconclusive, stalled(result.Stall, result.Err)
 	}
 	return result

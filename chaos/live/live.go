@@ -80,6 +80,10 @@ func Play(ctx context.Context, r Run) (result Result, err error) {
 	}
 	result.History = record.History()
 	result.Verdict = check.Judge(result.History, check.Criteria{Guard: r.Guard, Reached: result.Err == nil})
+	if result.Err != nil && !isFinal(result.Err) && r.provesViolation(result) {
+		record.Record(chaos.Event{Kind: chaos.Said, Text: "a step failed after the violation: " + result.Err.Error()})
+		result.History, result.Verdict.Outcome, result.Err = record.History(), chaos.Breaks, nil
+	}
 	if result.Verdict.Outcome != cmp.Or(r.Scenario.Expect[r.Scheme.Name][r.Guard], chaos.Holds) {
 		result.Logs = b.logs()
 	}
