@@ -7,6 +7,7 @@ package chaos_test
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"slices"
@@ -15,6 +16,7 @@ import (
 
 	"github.com/quorumlock/quorumlock/chaos"
 	"github.com/quorumlock/quorumlock/chaos/live"
+	"github.com/quorumlock/quorumlock/chaos/live/masters"
 )
 
 // A state is what the servers and the simulation must have in common after a step. It has no tokens, because they follow the clocks.
@@ -71,14 +73,31 @@ func (x *execution) earlyExpiry() string {
 	return ""
 }
 
-// A disagreement is a run on servers that has stopped at its first difference from the simulation.
-type disagreement struct {
-	step int
-	text string
-	run  run
+// outlastsKeys reports whether the client's lease outlasts its majority of keys. A key that an
+// injected fault has destroyed still counts. Like earlyExpiry, it reads the time after the TTL.
+func (c *client) outlastsKeys() bool {
+	lasting := 0
+	for _, master := range c.world.Masters() {
+		if ttl := c.world.KeyTTL(master); master == c.lostKeyOn || c.world.Now()+ttl >= c.Until() {
+			lasting++
+		}
+	}
+	return 2*lasting <= len(c.world.Masters())
 }
 
-func (d *disagreement) Error() string { return d.text }
+// A difference is the first deviation of a run from the simulation. The zero value means none.
+type difference struct {
+	step int
+	text string
+}
+
+// A failure is a run on real servers that violates a rule.
+type failure struct {
+	violated rule
+	run      run
+}
+
+func (f *failure) Error() string { return string(f.violated) }
 
 // confirmations is how often the same difference must appear, each time with twice the lease. A request that a busy machine has
 // delayed causes a difference too, but only a bug repeats it.
@@ -89,40 +108,70 @@ type comparison struct {
 	simulated run
 	on        *servers
 
-	difference *disagreement // of the current run
-	last       *disagreement // of an earlier run
-	repeats    int           // of last
+	current difference
+	earlier []difference
+}
+
+// checkStep stops the run if the masters' state is unsafe or differs from the simulation.
+func (c *comparison) checkStep(x *execution) {
+	for _, holder := range x.clients {
+		keysOutlastLease.violatedIf(x.world, holder.needsLease && holder.outlastsKeys())
+	}
+	if x.observed >= len(c.simulated.states) {
+		return
+	}
+	text := cmp.Or(x.state().differenceFrom(c.simulated.states[x.observed]), x.earlyExpiry())
+	if text != "" && x.world.Running() {
+		c.current = difference{x.observed, text}
+		x.world.Require(false, text)
+	}
 }
 
 func (c *comparison) liveRun() live.Run {
 	want := c.simulated
-	scenario := want.script.scenario(func(x *execution) {
-		if x.observed >= len(want.states) {
-			return
-		}
-		if text := cmp.Or(x.state().differenceFrom(want.states[x.observed]), x.earlyExpiry()); text != "" && x.world.Running() {
-			c.difference = &disagreement{step: x.observed, text: text}
-			x.world.Require(false, text)
-		}
-	})
+	scenario := want.script.scenario(c.checkStep)
 	scenario.Expect = map[string]chaos.Expectation{want.lock: {want.guard: want.Verdict.Outcome}}
 	return live.Run{Pool: c.on.Pool, Scenario: scenario, Scheme: schemeOf(want.lock), Guard: want.guard}
 }
 
-// conclude takes the result of the current run. It returns a disagreement once a busy machine cannot explain it.
-func (c *comparison) conclude(result live.Result) *disagreement {
-	d := c.difference
-	if c.difference = nil; d == nil {
-		return nil
+// runWithRetries runs the script, and retries with twice the lease after a step that fails or
+// differs from the simulation. The error is a *failure if the lock is at fault.
+func (c *comparison) runWithRetries(ctx context.Context, r live.Run) (run, error) {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	var retried []error
+	result, _, err := live.PlayUntilReached(ctx, r, func(missed live.Result) {
+		if err := c.judge(c.runOf(missed), confirmations); err != nil {
+			cancel(err)
+			return
+		}
+		retried = append(retried, missed.Err)
+		fmt.Fprintln(os.Stderr, "   ... repeating a case with twice the lease:", missed.Err)
+	})
+	if err := cmp.Or(context.Cause(ctx), err); err != nil {
+		return run{}, err
 	}
-	if c.last == nil || c.last.step != d.step || c.last.text != d.text {
-		c.repeats = 0
+	if errors.Is(result.Err, masters.ErrUnsupported) {
+		return run{}, fmt.Errorf("%s cannot run a case: %w", c.on.about, result.Err)
 	}
-	c.last, d.run = d, c.runOf(result)
-	if c.repeats++; c.repeats < confirmations || d.run.wasSpoiled() {
-		return nil
+	last := c.runOf(result)
+	last.retried = retried
+	return last, c.judge(last, 1) // no retry is left to confirm a difference
+}
+
+// judge returns a *failure if the current run is unsafe, or if its difference has appeared limit
+// times and no stall was measured. It prepares c for the next run.
+func (c *comparison) judge(r run, limit int) error {
+	if violated := r.safetyViolation(); violated != none {
+		return &failure{violated, r}
 	}
-	return d
+	d := c.current
+	c.current, c.earlier = difference{}, append(c.earlier, d)
+	seen := count(c.earlier, func(other difference) bool { return other == d })
+	if d.text != "" && seen >= limit && !r.wasSpoiled() {
+		return &failure{scriptAgrees, r}
+	}
+	return nil
 }
 
 func (c *comparison) runOf(result live.Result) run {
@@ -130,28 +179,30 @@ func (c *comparison) runOf(result live.Result) run {
 	return run{script: s.script, lock: s.lock, guard: s.guard, where: c.on.about, History: result.History, Verdict: result.Verdict, Err: result.Err}
 }
 
-func (d *disagreement) fail(t *testing.T) {
-	t.Helper()
-	fail(t, scriptAgrees, shortenOnServers(t, d.run, func(_ run, again *disagreement) bool { return again != nil }))
-}
-
-// shortenOnServers prunes the script of a failure that the simulation does not show. That takes real time, so it stops after a minute.
-func shortenOnServers(t *testing.T, failed run, stillFails func(run, *disagreement) bool) run {
+// shortenOnServers shrinks a failure that the simulation does not show. That takes real time, so it
+// gives up after a minute, or at once if the failure is intermittent.
+func shortenOnServers(t *testing.T, failed run, violated rule) run {
 	fmt.Fprintln(os.Stderr, "   ... a case has failed; shrinking it for up to a minute")
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
-	on, shortest := serversFor(failed.script), failed
-	failed.script.pruned(func(s script) bool {
-		c := &comparison{simulated: simulate(s, failed.lock, failed.guard), on: on}
-		if onlyIdleStepsAreGone := c.simulated.story() == shortest.inSimulation().story(); onlyIdleStepsAreGone || ctx.Err() != nil {
-			return onlyIdleStepsAreGone
-		}
+	shortest := failed
+	failsAgain := func(s script) bool {
+		c := &comparison{simulated: simulate(s, failed.lock, failed.guard), on: serversFor(failed.script)}
 		result, err := live.Play(ctx, c.liveRun())
-		if err != nil || !stillFails(c.runOf(result), c.difference) {
-			return false
+		r, stillDiffers := c.runOf(result), violated == scriptAgrees && c.current.text != ""
+		fails := err == nil && (stillDiffers || r.violation() == violated)
+		if fails {
+			shortest = r
 		}
-		shortest = c.runOf(result)
-		return true
+		return fails
+	}
+	if !failsAgain(failed.script) {
+		fmt.Fprintln(os.Stderr, "   ... the failure is intermittent, so the case is not shrunk")
+		return failed
+	}
+	failed.script.pruned(func(s script) bool {
+		onlyIdleStepsAreGone := simulate(s, failed.lock, failed.guard).story() == shortest.inSimulation().story()
+		return onlyIdleStepsAreGone || ctx.Err() == nil && failsAgain(s)
 	})
 	return shortest
 }

@@ -11,3 +11,6 @@ func (c *Client) Narrate(phrase string) {
 		c.saw(Event{Kind: Said, Text: phrase})
 	}
 }
+
+// GrantedDuringLease reports whether another client's lease was valid at this client's last grant.
+func (c *Client) GrantedDuringLease() bool { return c.script.holderAt(c.since, c) != nil }

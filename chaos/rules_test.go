@@ -26,6 +26,7 @@ const (
 	noOverlongLease      rule = "No client may rely on a lease for longer than the TTL minus the drift, counted from its request."
 
 	oneHolder          rule = "Only one client may hold the lock at a time."
+	keysOutlastLease   rule = "A valid lease is exclusive, so a majority of the masters must keep the holder's key until it expires."
 	tokensGrow         rule = "Each holder must get a larger token than all earlier holders."
 	tokensFollowClocks rule = "While all clocks are correct, no writer's token may be ahead of them."
 	noLostUpdate       rule = "The guard must not accept a stale write, or lose an update."
@@ -34,13 +35,32 @@ const (
 	scriptAgrees       rule = "The Lua script and the simulation must agree after every step."
 )
 
+// violatedIf ends a running script with a violation of the rule, if seen is true.
+func (r rule) violatedIf(world *chaos.Script, seen bool) {
+	world.BlameIf(seen, chaos.Mistake{What: string(r)})
+}
+
+// safetyViolation returns a violated rule that no stall can explain, even if the run is incomplete.
+func (r run) safetyViolation() rule {
+	switch v, m := r.Verdict, r.History.Mistake(); {
+	case m != nil && !m.Liveness:
+		return rule(m.What)
+	case v.TokenFaults > 0:
+		return tokensGrow
+	case r.guard == fencing && v.Corruptions+v.Repeated > 0:
+		return noLostUpdate
+	}
+	return none
+}
+
 // violation returns the rule that a run violates. With fencing, two holders are allowed.
 func (r run) violation() rule {
+	if violated := r.safetyViolation(); violated != none {
+		return violated
+	}
 	switch v := r.Verdict; {
 	case r.guard == noFencing && v.Overlaps > 0:
 		return oneHolder
-	case r.guard.UsesTokens() && v.TokenFaults > 0:
-		return tokensGrow
 	case v.Corruptions > 0 || v.Repeated > 0:
 		return noLostUpdate
 	case v.Refusals > 0 && v.Overlaps == 0: // a guard that refused every client would pass the other rules
@@ -57,7 +77,7 @@ func (r run) holds() bool { return r.violation() == none }
 func requireHolds(t *testing.T, r run) {
 	t.Helper()
 	if violated := r.violation(); violated != none {
-		fail(t, violated, shortenOnServers(t, r, func(shorter run, _ *disagreement) bool { return shorter.violation() == violated }))
+		fail(t, violated, shortenOnServers(t, r, violated))
 	}
 }
 

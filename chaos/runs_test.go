@@ -23,7 +23,8 @@ type run struct {
 
 	History chaos.History
 	Verdict check.Verdict
-	Err     error // why the run has not reached its end
+	Err     error   // why the run has not reached its end
+	retried []error // why each earlier attempt was discarded
 
 	// Only the simulation sets these.
 	states []state // after each step, until the run has become racy
@@ -43,7 +44,9 @@ func simulate(s script, lock string, guard chaos.Guard) run {
 
 func (r run) inSimulation() run { return simulate(r.script, r.lock, r.guard) }
 
-func (r run) wasSpoiled() bool { return errors.Is(r.Err, live.ErrBusy) }
+func (r run) wasSpoiled() bool { return isStall(r.Err) }
+
+func isStall(err error) bool { return errors.Is(err, live.ErrBusy) }
 
 func (r run) losesUpdate() bool { return r.Err == nil && r.Verdict.LostUpdates > 0 }
 
@@ -57,6 +60,15 @@ func isRefusedWrite(e chaos.Event) bool { return e.Kind == chaos.Refused && e.Op
 
 // needsFencing reports whether a script loses an update without fencing.
 func needsFencing(s script, lock string) bool { return simulate(s, lock, noFencing).losesUpdate() }
+
+func count[T any](all []T, matches func(T) bool) (n int) {
+	for _, v := range all {
+		if matches(v) {
+			n++
+		}
+	}
+	return n
+}
 
 // A tally counts the runs of property 2.
 type tally struct{ cases, needFencing int }

@@ -138,7 +138,7 @@ func (x *execution) do(st step) {
 	isFree := !c.needsLease && !c.rival.needsLease
 	switch {
 	case st.action == work:
-		c.work()
+		c.work(x.racy)
 	case st.action == pause && c.needsLease:
 		c.Stop()
 		c.paused = true
@@ -150,11 +150,11 @@ func (x *execution) do(st step) {
 		c.Narrate("sends a write that the network delays past its lease")
 		x.outlastLeases()
 	case st.action == kill:
-		x.racy = x.racy || x.contested() != 0
+		x.noteKeyLoss()
 		world.Restart(x.faulty)
 		world.Note("Master %s crashes, and restarts empty.", x.faulty)
 	case st.action == jump:
-		x.racy = x.racy || x.contested() != 0
+		x.noteKeyLoss()
 		world.StepClock(x.faulty, 2*world.TTL)
 		world.Note("The clock of master %s jumps ahead, so a lock on it expires early.", x.faulty)
 	case st.action == jumpBack && isFree && x.jumpsBack < maxJumpsBack: // it would prolong the keys of a holder
@@ -167,6 +167,14 @@ func (x *execution) do(st step) {
 		return
 	}
 	x.endStep()
+}
+
+// noteKeyLoss records that the faulty master is about to lose the lock's key.
+func (x *execution) noteKeyLoss() {
+	x.racy = x.racy || x.contested() != 0
+	for _, c := range x.clients {
+		c.lostKeyOn = x.faulty
+	}
 }
 
 func (x *execution) endStep() {
@@ -212,6 +220,9 @@ type client struct {
 	// contested has the masters on which the rival had a key when this client got the lock. The client sets its key there in the
 	// background, some time after they have become free.
 	contested masterSet
+
+	// lostKeyOn is the master that a fault has hit since this client's grant, if any.
+	lostKeyOn string
 }
 
 func newClient(world *chaos.Script, number int, cuts []string) *client {
@@ -224,7 +235,7 @@ func newClient(world *chaos.Script, number int, cuts []string) *client {
 	return c
 }
 
-func (c *client) work() {
+func (c *client) work(racy bool) {
 	if c.paused {
 		c.Continue()
 		c.paused = false
@@ -235,11 +246,11 @@ func (c *client) work() {
 	case c.holds:
 		c.writeAndUnlock()
 	case !hasGivenUp:
-		c.lockAndRead()
+		c.lockAndRead(racy)
 	}
 }
 
-func (c *client) lockAndRead() {
+func (c *client) lockAndRead(racy bool) {
 	taken := slices.DeleteFunc(slices.Clone(c.reaches), func(master string) bool { return !c.world.HasKey(master) })
 	began := c.world.Now()
 	c.TryAcquire()
@@ -252,8 +263,13 @@ func (c *client) lockAndRead() {
 		c.awaitReleases()
 		return
 	}
+	// A second valid lease is a bug, unless a fault has freed a majority of the masters.
+	majorityWasFree := 2*(len(c.reaches)-len(taken)) > len(c.world.Masters())
+	faultExplainsIt := c.rival.lostKeyOn != "" && (majorityWasFree || racy)
+	oneHolder.violatedIf(c.world, c.GrantedDuringLease() && !faultExplainsIt)
+
 	c.holds, c.needsLease, c.rival.refusals = true, true, 0
-	c.contested = setOf(taken)
+	c.contested, c.lostKeyOn = setOf(taken), ""
 	c.world.AwaitKey(c.reaches...)
 	c.Read()
 	c.Check()

@@ -21,7 +21,6 @@ import (
 	"github.com/redis/go-redis/v9/logging"
 
 	"github.com/quorumlock/quorumlock/chaos"
-	"github.com/quorumlock/quorumlock/chaos/live"
 	"github.com/quorumlock/quorumlock/chaos/live/agent"
 	"github.com/quorumlock/quorumlock/chaos/live/masters"
 	"github.com/quorumlock/quorumlock/chaos/live/masters/embedded"
@@ -52,9 +51,7 @@ func TestMain(m *testing.M) {
 		}
 	}
 	status := m.Run()
-	if spoiledRuns > 0 {
-		fmt.Printf("INCONCLUSIVE: the machine was too busy for %d of the runs above.\n", spoiledRuns)
-	}
+	fmt.Print(summaryOf(serverRuns))
 	if err := closeServers(); err != nil {
 		fmt.Println("stop the masters:", err)
 		status = 1
@@ -84,8 +81,8 @@ func runOnServers(t *testing.T, s script, lock string, guard chaos.Guard) run {
 	return runAllOnServers(t, []script{s}, lock, guard)[0]
 }
 
-// spoiledRuns counts the runs that a busy machine has made inconclusive.
-var spoiledRuns int
+// serverRuns collects all runs on real servers for the summary.
+var serverRuns []run
 
 // samples has the runs of runSampleOnServers, because two properties check them.
 var samples = map[chaos.Guard][]run{}
@@ -108,7 +105,8 @@ func runAllOnServers(t *testing.T, scripts []script, lock string, guard chaos.Gu
 	err := await.All(t.Context(), len(scripts), func(ctx context.Context, i int) (err error) {
 		turns <- struct{}{}
 		defer func() { <-turns }()
-		if runs[i], err = serversFor(scripts[i]).run(ctx, scripts[i], lock, guard); err != nil {
+		c := &comparison{simulated: simulate(scripts[i], lock, guard), on: serversFor(scripts[i])}
+		if runs[i], err = c.runWithRetries(ctx, c.liveRun()); err != nil {
 			return err
 		}
 		if n := int(ended.Add(1)); n%6 == 0 {
@@ -116,14 +114,14 @@ func runAllOnServers(t *testing.T, scripts []script, lock string, guard chaos.Gu
 		}
 		return nil
 	})
-	if d, disagrees := errors.AsType[*disagreement](err); disagrees {
-		d.fail(t)
+	if f, failed := errors.AsType[*failure](err); failed {
+		fail(t, f.violated, shortenOnServers(t, f.run, f.violated))
 	}
 	testenv.NoError(t, err)
 
+	serverRuns = append(serverRuns, runs...)
 	for _, r := range runs {
 		if r.wasSpoiled() {
-			spoiledRuns++
 			fmt.Println("   INCONCLUSIVE: one run does not count:", r.Err)
 		} else if r.Err != nil {
 			fail(t, r.violation(), r)
@@ -166,47 +164,6 @@ func sample() (picked []script) {
 type servers struct {
 	*nodes.Masters
 	about string
-}
-
-// run returns an error if the masters disagree with the simulation, the harness itself has failed, or these masters cannot have a
-// fault. After a step that fails or differs from the simulation, the harness starts again with twice the lease.
-func (on *servers) run(ctx context.Context, s script, lock string, guard chaos.Guard) (run, error) {
-	ctx, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
-	c := &comparison{simulated: simulate(s, lock, guard), on: on}
-	var broken *live.Result
-	inspect := func(result live.Result) {
-		// No stall excuses a failure of fencing, so such a run counts even if it has not reached its end.
-		if guard == fencing && result.Verdict.Corruptions+result.Verdict.TokenFaults > 0 {
-			broken = &result
-		}
-		if d := c.conclude(result); d != nil {
-			cancel(d)
-		}
-	}
-	result, _, err := live.PlayUntilReached(ctx, c.liveRun(), func(missed live.Result) {
-		if inspect(missed); ctx.Err() == nil {
-			fmt.Fprintln(os.Stderr, "   ... repeating a case with twice the lease:", missed.Err)
-		}
-	})
-	differed := c.difference != nil
-	if err == nil {
-		inspect(result)
-	}
-	switch {
-	case broken != nil:
-		result = *broken
-		result.Verdict.Outcome, result.Err = chaos.Breaks, nil
-	case ctx.Err() != nil:
-		return run{}, context.Cause(ctx)
-	case err != nil:
-		return run{}, err
-	case errors.Is(result.Err, masters.ErrUnsupported):
-		return run{}, fmt.Errorf("%s cannot run a case: %w", on.about, result.Err)
-	case differed && !errors.Is(result.Err, live.ErrBusy): // too seldom to blame the lock
-		result.Err = fmt.Errorf("%w: %w", live.ErrBusy, result.Err)
-	}
-	return c.runOf(result), nil
 }
 
 var (

@@ -29,6 +29,20 @@ func printStory(fault action, alone, fenced run) {
 	fmt.Printf("%s=> With fencing, client %s's write is REFUSED.\n", indent, refused.Actor)
 }
 
+// summaryOf counts the runs that were repeated or inconclusive. It returns "" if there are none.
+func summaryOf(runs []run) (text string) {
+	repeated := count(runs, func(r run) bool { return len(r.retried) > 0 })
+	unexplained := count(runs, func(r run) bool { return count(r.retried, isStall) < len(r.retried) })
+	if repeated > 0 {
+		text = fmt.Sprintf("REPEATED: %d of %d runs on servers, %d after a measured stall and %d without one.\n",
+			repeated, len(runs), repeated-unexplained, unexplained)
+	}
+	if spoiled := count(runs, run.wasSpoiled); spoiled > 0 {
+		text += fmt.Sprintf("INCONCLUSIVE: the machine was too busy for %d of the runs above.\n", spoiled)
+	}
+	return text
+}
+
 // setting says where a run took place, and with which lock.
 func (r run) setting() string {
 	place, guard := "In the simulation", "no fencing"

@@ -1,0 +1,61 @@
+//go:build unix && !race
+
+package chaos_test
+
+// This file tests which failures on real servers are retried.
+
+import (
+	"errors"
+	"testing"
+
+	"github.com/quorumlock/quorumlock/chaos"
+	"github.com/quorumlock/quorumlock/chaos/live"
+	"github.com/quorumlock/quorumlock/internal/testenv"
+)
+
+// The masters delete the holder's key, as a bug in the Lua script would.
+func TestComparisonRetriesOnlyWhatAStallCanExplain(t *testing.T) {
+	testenv.NoError(t, openServers())
+	for name, test := range map[string]struct {
+		beforeCheck, afterCheck []string // the masters that delete the key
+		want                    rule
+		wantViolations          int
+	}{
+		"two holders":     {nil, []string{"A", "B", "C"}, oneHolder, 1},
+		"a lost majority": {[]string{"A", "B", "C"}, nil, keysOutlastLease, 1},
+		"one missing key": {[]string{"A"}, nil, scriptAgrees, 0},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s := script{steps: []step{{work, 0}, {work, 1}}}
+			c := &comparison{simulated: simulate(s, fiveMasters, fencing), on: chosen}
+			r, violations := c.liveRun(), 0
+			r.Scenario.Play = s.scenario(func(x *execution) {
+				x.world.DropKey(test.beforeCheck...)
+				c.checkStep(x)
+				x.world.DropKey(test.afterCheck...)
+			}).Play
+			r.Each = func(e chaos.Event) {
+				if e.Kind == chaos.Blamed {
+					violations++
+				}
+			}
+			got, err := c.runWithRetries(t.Context(), r)
+			if got.wasSpoiled() {
+				testenv.Missing(t, "the machine is too busy for a conclusive run")
+			}
+			f, failed := errors.AsType[*failure](err)
+			if !failed || f.violated != test.want || violations != test.wantViolations {
+				t.Errorf("got %v after %d safety violations, want %q after %d", err, violations, test.want, test.wantViolations)
+			}
+		})
+	}
+}
+
+func TestSummaryBlamesTheMachineOnlyAfterAStall(t *testing.T) {
+	differs := errors.New("the keys differ")
+	got := summaryOf([]run{{}, {retried: []error{live.ErrBusy}}, {retried: []error{differs}}, {retried: []error{live.ErrBusy, differs}}})
+	if want := "REPEATED: 3 of 4 runs on servers, 1 after a measured stall and 2 without one.\n"; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
