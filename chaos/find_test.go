@@ -16,8 +16,12 @@ import (
 func find[Case any](t *testing.T, cases *rapid.Generator[Case], breaks func(Case) bool) (smallest Case, found bool) {
 	t.Helper()
 	search := &quietTest{TB: t}
+	var first Case
 	rapid.Check(search, func(rt *rapid.T) {
 		if c := cases.Draw(rt, "case"); breaks(c) {
+			if !found {
+				first = c
+			}
 			smallest, found = c, true // each later failure is a step of shrinking
 			rt.Fatalf("the property is broken")
 		}
@@ -26,7 +30,23 @@ func find[Case any](t *testing.T, cases *rapid.Generator[Case], breaks func(Case
 		t.Fatalf("%s\nTo repeat this: %s", search.failure, repeatCommand())
 	}
 	if s, isScript := any(&smallest).(*script); isScript && found {
-		*s = s.pruned(any(breaks).(func(script) bool))
+		*s = shortestPruned(any(breaks).(func(script) bool), *s, any(first).(script))
+	}
+	return smallest, found
+}
+
+// findViolation searches for a case that violates a rule. It prefers safety violations, because an
+// unsafe lock often derails some cases too, and those do not point to the bug.
+func findViolation[Case any](t *testing.T, cases *rapid.Generator[Case], violation func(Case) rule) (smallest Case, found bool) {
+	t.Helper()
+	sawUnfinished := false
+	smallest, found = find(t, cases, func(c Case) bool {
+		violated := violation(c)
+		sawUnfinished = sawUnfinished || violated == clientsFinish
+		return violated != none && violated != clientsFinish
+	})
+	if !found && sawUnfinished {
+		return mustFind(t, cases, func(c Case) bool { return violation(c) != none }), true
 	}
 	return smallest, found
 }
@@ -50,6 +70,16 @@ type quietTest struct {
 func (q *quietTest) Errorf(format string, args ...any) { q.failure = fmt.Sprintf(format, args...) }
 func (q *quietTest) Logf(string, ...any)               {}
 func (q *quietTest) Failed() bool                      { return false }
+
+// shortestPruned prunes a counterexample both as rapid shrank it and as rapid found it, and returns
+// the shorter result. rapid may have replaced a partition with extra steps that shift the timing.
+func shortestPruned(breaks func(script) bool, shrunk, original script) script {
+	shrunk, original = shrunk.pruned(breaks), original.pruned(breaks)
+	if len(original.steps) < len(shrunk.steps) {
+		return original
+	}
+	return shrunk
+}
 
 // pruned removes steps and partitions for as long as the script still breaks a property. rapid alone cannot shrink a script
 // below the minimum length of its generator.

@@ -63,8 +63,8 @@ func (c *client) doWithLease(a action) {
 }
 
 func (c *client) acquireWithPause(pause time.Duration) {
-	c.StopInAcquire(chaos.FirstAnswer)
 	c.Narrate(fmt.Sprintf("requests a lease of %v", leaseTTL))
+	c.StopInAcquire(chaos.FirstAnswer)
 	c.Narrate(fmt.Sprintf("is paused for %v before it reads the replies", pause))
 	c.world.Wait(pause)
 	c.Continue()

@@ -71,8 +71,6 @@ func (r run) violation() rule {
 	return none
 }
 
-func (r run) holds() bool { return r.violation() == none }
-
 // requireHolds fails the test with the shortest story of a run on servers, if that run violates a rule.
 func requireHolds(t *testing.T, r run) {
 	t.Helper()

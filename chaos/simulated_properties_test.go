@@ -137,7 +137,7 @@ func mustHold(t *testing.T, guard chaos.Guard, allowed masterFaults, locks ...st
 // checkPlans fails the test with the smallest plan that violates a rule.
 func checkPlans(t *testing.T, plans *rapid.Generator[sim.Plan], violation func(sim.Plan) rule) {
 	t.Helper()
-	if plan, found := find(t, plans, func(plan sim.Plan) bool { return violation(plan) != none }); found {
+	if plan, found := findViolation(t, plans, violation); found {
 		t.Fatalf("VIOLATED: %s\nIn the simulation:\n%vTo repeat this: %s", violation(plan), play(plan).History, plan.Replay())
 	}
 }

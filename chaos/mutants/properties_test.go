@@ -28,7 +28,8 @@ func init() { active.Mutant = os.Getenv("MUTANT") }
 // A guard hides a wrong lock, so make properties must also judge the lock without one. With a guard, it must find wrong tokens.
 func TestPropertiesFailForAWrongLock(t *testing.T) {
 	const harness = root + "/chaos"
-	overlay, err := mutants.ApplySwitched(root, mutants.All()...) // as for the hunt, so that the build cache serves both
+	twoVotes := mutants.Mutant{Name: "two-votes", Package: "redlock", Patch: "- &r.Request, s.need,\n+ &r.Request, min(s.need, 2),"}
+	overlay, err := mutants.ApplySwitched(root, append(mutants.All(), twoVotes)...)
 	must(t, err)
 	overlay[harness+"/mutant_test.go"] = switchOn("chaos_test")
 	binary, err := overlay.BuildTest(t.Context(), harness, t.TempDir())
@@ -45,6 +46,7 @@ func TestPropertiesFailForAWrongLock(t *testing.T) {
 		maxSentences           int // of the story; 0 for a property that prints a history
 	}{
 		{"half-a-quorum", leases, "majority", 3},
+		{twoVotes.Name, leases, "majority", 3},
 		{"lease-from-the-answer", leases, "elapsed time", 2},
 		{"no-validity-check", leases, "expired lease", 1},
 		{"no-drift", leases, "clock drift", 2},
@@ -65,12 +67,15 @@ func TestPropertiesFailForAWrongLock(t *testing.T) {
 		{"extension-from-the-answer", withoutGuard, overlongLease, 0},
 		{"refusal-counts", withoutGuard, oneHolder, 0},
 	} {
-		cmd := exec.CommandContext(t.Context(), binary, "-test.run", "^"+c.property+"$", "-rapid.shrinktime", "0")
+		// Pass no rapid flags, because shrinking can change the rule that a user sees.
+		cmd := exec.CommandContext(t.Context(), binary, "-test.run", "^"+c.property+"$")
 		cmd.Env = append(os.Environ(), "MUTANT="+c.mutant)
 		out, err := cmd.CombinedOutput()
 		namesRule := regexp.MustCompile("VIOLATED: .*" + c.rule).Match(out)
-		if err == nil || !namesRule || len(sentence.FindAll(out, -1)) > c.maxSentences {
-			t.Errorf("%s in %s: %v, want the rule %q and at most %d sentences:\n%s", c.mutant, c.property, err, c.rule, c.maxSentences, out)
+		sentences := len(sentence.FindAll(out, -1))
+		storyFits := min(1, c.maxSentences) <= sentences && sentences <= c.maxSentences
+		if err == nil || !namesRule || !storyFits {
+			t.Errorf("%s in %s: %v, want the rule %q and a story of at most %d sentences:\n%s", c.mutant, c.property, err, c.rule, c.maxSentences, out)
 		}
 	}
 }
