@@ -3,7 +3,7 @@
 package chaos_test
 
 // Properties that reach further than those of properties_test.go: faults inside a call, readers, and
-// the border of fencing. Only the simulation plays their plans, which rapid draws from plans_test.go.
+// the border of fencing. Only the simulation plays their plans, which rapid draws from properties_plans_test.go.
 // Some generators are biased toward a rare state, and the table of results says so.
 
 import (

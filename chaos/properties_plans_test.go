@@ -2,7 +2,7 @@
 
 package chaos_test
 
-// The generators of simulated_properties_test.go.
+// The generators of properties_simulated_test.go.
 
 import (
 	"slices"

@@ -36,7 +36,7 @@ const (
 	jumpBack                 // the clocks of all masters jump two leases back, if the lock is free
 	delayWrite               // the client writes, if it has the lock, and the network holds that write until the lease has expired
 
-	// Only the scripts of leases_test.go have these.
+	// Only the scripts of properties_leases_test.go have these.
 	longWork            // the client keeps the lock until its lease has almost expired by its own clock
 	slowClock           // the client's clock runs slow from now on, if it does not have the lock
 	shortPauseInAcquire // the client requests a free lock, and is paused for half a lease before it reads the replies
@@ -55,7 +55,7 @@ func scripts(lock string, faults ...action) *rapid.Generator[script] {
 const manySteps, maxSteps = 12, 20
 
 // longScripts draws pauses, delayed writes, and either kills or clock jumps. Both together can repeat a token: see
-// simulated_properties_test.go.
+// properties_simulated_test.go.
 func longScripts(lock string) *rapid.Generator[script] {
 	return rapid.OneOf(
 		scriptsOfAtLeast(manySteps, lock, pause, kill, delayWrite),
