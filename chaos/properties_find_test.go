@@ -12,29 +12,6 @@ import (
 	"pgregory.net/rapid"
 )
 
-// find has rapid look for a case that breaks a property, and shrink that case.
-func find[Case any](t *testing.T, cases *rapid.Generator[Case], breaks func(Case) bool) (smallest Case, found bool) {
-	t.Helper()
-	search := &quietTest{TB: t}
-	var first Case
-	rapid.Check(search, func(rt *rapid.T) {
-		if c := cases.Draw(rt, "case"); breaks(c) {
-			if !found {
-				first = c
-			}
-			smallest, found = c, true // each later failure is a step of shrinking
-			rt.Fatalf("the property is broken")
-		}
-	})
-	if search.failure != "" && !found { // a panic, for example
-		t.Fatalf("%s\nTo repeat this: %s", search.failure, repeatCommand())
-	}
-	if s, isScript := any(&smallest).(*script); isScript && found {
-		*s = shortestPruned(any(breaks).(func(script) bool), *s, any(first).(script))
-	}
-	return smallest, found
-}
-
 // findViolation searches for a case that violates a rule. It prefers safety violations, because an
 // unsafe lock often derails some cases too, and those do not point to the bug.
 func findViolation[Case any](t *testing.T, cases *rapid.Generator[Case], violation func(Case) rule) (smallest Case, found bool) {

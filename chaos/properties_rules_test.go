@@ -71,19 +71,21 @@ func (r run) violation() rule {
 	return none
 }
 
-// requireHolds fails the test with the shortest story of a run on servers, if that run violates a rule.
-func requireHolds(t *testing.T, r run) {
+// requireHolds fails the test with a shrunk counterexample if a run on servers violates a rule.
+func requireHolds(t *testing.T, runs ...run) {
 	t.Helper()
-	if violated := r.violation(); violated != none {
-		fail(t, violated, shortenOnServers(t, r, violated))
+	for _, r := range runs {
+		if violated := r.violation(); violated != none {
+			fail(t, violated, shortenOnServers(t, r, violated))
+		}
 	}
 }
 
-// requireAFifth fails the test if its generator seldom reaches the state that the property is about.
-func requireAFifth(t *testing.T, relevant, cases int, what string) {
+// require fails the test with the rule and the runs' stories unless ok is true.
+func require(t *testing.T, ok bool, want rule, runs ...run) {
 	t.Helper()
-	if 5*relevant < cases {
-		t.Fatalf("only %d of %d cases %s, so they show nothing.\nTo repeat this: %s", relevant, cases, what, repeatCommand())
+	if !ok {
+		fail(t, want, runs...)
 	}
 }
 

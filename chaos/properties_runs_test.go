@@ -42,6 +42,14 @@ func simulate(s script, lock string, guard chaos.Guard) run {
 	return r
 }
 
+func simulateWith(lock string, guard chaos.Guard) func(script) run {
+	return func(s script) run { return simulate(s, lock, guard) }
+}
+
+func losesUpdateWith(lock string, guard chaos.Guard) func(script) bool {
+	return func(s script) bool { return simulate(s, lock, guard).losesUpdate() }
+}
+
 func (r run) inSimulation() run { return simulate(r.script, r.lock, r.guard) }
 
 func (r run) wasSpoiled() bool { return isStall(r.Err) }
@@ -70,12 +78,7 @@ func count[T any](all []T, matches func(T) bool) (n int) {
 	return n
 }
 
-// A tally counts the runs of property 2.
-type tally struct{ cases, needFencing int }
-
-func (c *tally) add(r run) {
-	c.cases++
-	if needsFencing(r.script, r.lock) {
-		c.needFencing++
-	}
+// countNeedingFencing counts the runs whose scripts lose an update with this lock and no fencing.
+func countNeedingFencing(runs []run, lock string) int {
+	return count(runs, func(r run) bool { return needsFencing(r.script, lock) })
 }

@@ -9,7 +9,6 @@ package chaos_test
 import (
 	"fmt"
 	"slices"
-	"sync"
 	"testing"
 	"time"
 
@@ -54,7 +53,7 @@ func TestExclusionHoldsWithinRedlocksAssumptions(t *testing.T) {
 
 // The old holder can still write between the read and the write of the new one. This break needs no aim, so a script shows it.
 func TestExclusionBreaksIfOnlyWritesAreFenced(t *testing.T) {
-	mustFind(t, scripts(fiveMasters, pause), func(s script) bool { return simulate(s, fiveMasters, chaos.GuardWrites).losesUpdate() })
+	mustFind(t, scripts(fiveMasters, pause), losesUpdateWith(fiveMasters, chaos.GuardWrites))
 	printRow("Fencing only the writes can lose an update", "pauses, partitions", exampleFound, "(not biased)")
 }
 
@@ -141,23 +140,6 @@ func checkPlans(t *testing.T, plans *rapid.Generator[sim.Plan], violation func(s
 		t.Fatalf("VIOLATED: %s\nIn the simulation:\n%vTo repeat this: %s", violation(plan), play(plan).History, plan.Replay())
 	}
 }
-
-const rowFormat = "   %-43s  %-37s  %-14s  %s\n"
-
-var printHeader = sync.OnceFunc(func() {
-	fmt.Println("Further claims, only simulated. A biased generator steers some of its cases toward a rare state.")
-	fmt.Printf(rowFormat, "CLAIM", "FAULTS", "EVIDENCE", "BIASED TOWARD")
-})
-
-// printRow adds a property to the table of results.
-func printRow(claim, faults, evidence, bias string) {
-	printHeader()
-	fmt.Printf(rowFormat, claim, faults, evidence, bias)
-}
-
-const exampleFound = "example found"
-
-func allOf(cases int) string { return fmt.Sprintf("all %d cases", cases) }
 
 func play(plan sim.Plan) sim.Outcome { return sim.Run(schemeOf(plan.Scheme), plan, nil) }
 

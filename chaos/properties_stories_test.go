@@ -6,7 +6,6 @@ package chaos_test
 
 import (
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 
@@ -15,33 +14,6 @@ import (
 )
 
 const indent = "     "
-
-// printStory prints a script in words, and what the servers did without and with fencing.
-func printStory(fault action, alone, fenced run) {
-	titles := map[action]string{pause: "A GC pause", kill: "A crashed master", jump: "A clock jump", delayWrite: "A delayed write"}
-	lost := alone.History[slices.IndexFunc(alone.History, func(e chaos.Event) bool { return e.Lost })]
-	refused := fenced.History[slices.IndexFunc(fenced.History, isRefusedWrite)]
-	// The releases explain nothing in these stories.
-	alone.History = slices.DeleteFunc(slices.Clone(alone.History), func(e chaos.Event) bool { return e.Kind == chaos.Left })
-
-	fmt.Printf("   %s, confirmed on %s:\n%s", titles[fault], alone.where, alone.story())
-	fmt.Printf("%s=> Without fencing, client %s's write causes a LOST UPDATE.\n", indent, lost.Actor)
-	fmt.Printf("%s=> With fencing, client %s's write is REFUSED.\n", indent, refused.Actor)
-}
-
-// summaryOf counts the runs that were repeated or inconclusive. It returns "" if there are none.
-func summaryOf(runs []run) (text string) {
-	repeated := count(runs, func(r run) bool { return len(r.retried) > 0 })
-	unexplained := count(runs, func(r run) bool { return count(r.retried, isStall) < len(r.retried) })
-	if repeated > 0 {
-		text = fmt.Sprintf("REPEATED: %d of %d runs on servers, %d after a measured stall and %d without one.\n",
-			repeated, len(runs), repeated-unexplained, unexplained)
-	}
-	if spoiled := count(runs, run.wasSpoiled); spoiled > 0 {
-		text += fmt.Sprintf("INCONCLUSIVE: the machine was too busy for %d of the runs above.\n", spoiled)
-	}
-	return text
-}
 
 // setting says where a run took place, and with which lock.
 func (r run) setting() string {
