@@ -2,7 +2,7 @@
 
 package chaos_test
 
-// How a run on servers is compared with the simulation after every step.
+// This file compares a run on real servers with the simulation, and decides when to retry it.
 
 import (
 	"cmp"
@@ -19,7 +19,8 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/live/masters"
 )
 
-// A state is what the servers and the simulation must have in common after a step. It has no tokens, because they follow the clocks.
+// A state is the part of the system that must match the simulation after each step. Tokens are left
+// out because they depend on the clocks.
 type state struct {
 	holds          [2]bool
 	keys, counters masterSet
@@ -53,8 +54,8 @@ func (s state) differenceFrom(simulated state) string {
 	return ""
 }
 
-// earlyExpiry describes a key on servers that will expire while all leases are still valid, or returns "". It reads the time after
-// the key's TTL, so a stall can only make the key seem to last longer.
+// earlyExpiry returns a description if any key will expire before the earliest lease, or "". It
+// reads the time after the key's TTL, so a stall can only overestimate the key's lifetime.
 func (x *execution) earlyExpiry() string {
 	var leaseEnds []time.Duration
 	for _, c := range x.clients {
@@ -99,11 +100,11 @@ type failure struct {
 
 func (f *failure) Error() string { return string(f.violated) }
 
-// confirmations is how often the same difference must appear, each time with twice the lease. A request that a busy machine has
-// delayed causes a difference too, but only a bug repeats it.
+// confirmations is the number of attempts that must show the same difference. A request delayed by
+// a busy machine can cause a difference too, but is unlikely to cause the same one repeatedly.
 const confirmations = 3
 
-// A comparison checks the runs of one script on servers.
+// A comparison checks every attempt to run one script on real servers.
 type comparison struct {
 	simulated run
 	on        *servers

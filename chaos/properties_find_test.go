@@ -2,7 +2,7 @@
 
 package chaos_test
 
-// How the properties search for a counterexample, and make it small.
+// This file has the helpers that find and shrink counterexamples.
 
 import (
 	"fmt"
@@ -28,7 +28,7 @@ func findViolation[Case any](t *testing.T, cases *rapid.Generator[Case], violati
 	return smallest, found
 }
 
-// mustFind is find for a property that is known to break.
+// mustFind is like find, but fails the test if there is no counterexample.
 func mustFind[Case any](t *testing.T, cases *rapid.Generator[Case], breaks func(Case) bool) Case {
 	t.Helper()
 	smallest, found := find(t, cases, breaks)
@@ -38,7 +38,8 @@ func mustFind[Case any](t *testing.T, cases *rapid.Generator[Case], breaks func(
 	return smallest
 }
 
-// A quietTest keeps the failure of a property to itself, because some properties must fail.
+// A quietTest records rapid's failure instead of reporting it, because some properties are expected
+// to fail.
 type quietTest struct {
 	rapid.TB
 	failure string
@@ -58,8 +59,8 @@ func shortestPruned(breaks func(script) bool, shrunk, original script) script {
 	return shrunk
 }
 
-// pruned removes steps and partitions for as long as the script still breaks a property. rapid alone cannot shrink a script
-// below the minimum length of its generator.
+// pruned removes steps and partitions while the script still breaks the property. It is needed
+// because rapid cannot shrink a script below the generator's minimum length.
 func (s script) pruned(breaks func(script) bool) script {
 	for _, smaller := range s.smaller() {
 		if breaks(smaller) {
@@ -69,8 +70,9 @@ func (s script) pruned(breaks func(script) bool) script {
 	return s
 }
 
-// smaller returns the scripts that lack their last steps, any one or two steps, or the partition from one master. A client's
-// acquisition often can go only together with its release.
+// smaller returns the candidates for pruning: prefixes of the script, and copies with one step, two
+// steps or one partitioned master removed. Pairs are included because an acquisition can often be
+// removed only together with its release.
 func (s script) smaller() (all []script) {
 	for length := 1; length < len(s.steps); length *= 2 {
 		all = append(all, script{s.cuts, s.faulty, s.steps[:length]})

@@ -2,8 +2,8 @@
 
 package chaos_test
 
-// The scripts of property 0. Their clients only take and release the lock, and no master fails, so only a bug can give two
-// clients a valid lease.
+// This file generates and checks the scripts for property 0. The clients only acquire and release
+// the lock, and no master fails, so two valid leases always indicate a bug.
 
 import (
 	"fmt"
@@ -20,7 +20,7 @@ const (
 	leaseTTL = 10 * time.Second
 	slowRate = 0.991 // the client allows for a drift of 1 %
 
-	// lastMoment is what longWork leaves of a lease. It is enough for a rival's attempt.
+	// lastMoment is the lease time left after longWork, enough for one attempt by the other client.
 	lastMoment = 20 * time.Millisecond
 )
 
@@ -48,13 +48,13 @@ func (c *client) doWithLease(a action) {
 	case a == work && c.Inside():
 		c.Leave()
 		c.awaitReleases()
-	case c.Inside(): // the other actions come before a grant
+	case c.Inside(): // the remaining actions do not apply to a holder
 	case a == work:
 		c.TryAcquire()
 	case a == slowClock:
 		c.SetClockRate(slowRate)
 		c.Narrate("has a clock that runs 0.9 % slow")
-	case slices.ContainsFunc(c.reaches, c.world.HasKey): // a pause needs a master that grants the request
+	case slices.ContainsFunc(c.reaches, c.world.HasKey): // the pause is triggered by a master's grant
 	case a == shortPauseInAcquire:
 		c.acquireWithPause(leaseTTL / 2)
 	case a == longPauseInAcquire:
@@ -70,7 +70,8 @@ func (c *client) acquireWithPause(pause time.Duration) {
 	c.Continue()
 }
 
-// leaseViolation returns the rule that the first wrong grant of a run violates. All times are those of the observer.
+// leaseViolation returns the rule violated by the first incorrect grant, or none. It uses the
+// observer's clock.
 func (r run) leaseViolation() rule {
 	type lease struct{ requested, until time.Duration }
 	leases := map[string]lease{} // by client
@@ -98,7 +99,8 @@ func (r run) leaseViolation() rule {
 	return none
 }
 
-// causeOfOverlap says why a second grant came before the end of the first lease. Both times count from the first request.
+// causeOfOverlap infers which check is missing when a second grant precedes the expiry of the first
+// lease. Both times are measured from the first client's request.
 func causeOfOverlap(secondGrant, firstEnd time.Duration) rule {
 	keysHadNotExpired := secondGrant < leaseTTL
 	slowClockExplainsIt := firstEnd < leaseTTL+leaseTTL/100

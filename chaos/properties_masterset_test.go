@@ -4,7 +4,7 @@ package chaos_test
 
 import "strings"
 
-// A masterSet has a bit for each of the masters A to E.
+// A masterSet is a bit set of the masters A to E.
 type masterSet uint8
 
 func setOf(masters []string) (set masterSet) {

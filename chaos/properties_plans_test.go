@@ -2,7 +2,7 @@
 
 package chaos_test
 
-// The generators of properties_simulated_test.go.
+// This file has the plan generators for properties_simulated_test.go.
 
 import (
 	"slices"
@@ -15,7 +15,7 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/sim"
 )
 
-// masterFaults says how one plan may combine wrong clocks on the masters with a loss of data.
+// masterFaults controls whether a plan may combine wrong master clocks with data loss.
 type masterFaults int
 
 const (
@@ -24,8 +24,8 @@ const (
 	smallOffsetAndLostData                     // no clock jumps, and one master is less than a second off
 )
 
-// plans has clients that each take the lock, read a counter, work, and write the next number. They
-// suffer pauses, late packets, partitions, and wrong clocks of their own.
+// plans generates plans in which each client acquires the lock, reads a counter, works, and writes
+// the next number. The faults include pauses, delayed packets, partitions and wrong client clocks.
 func plans(scheme string, guard chaos.Guard, allowed masterFaults) *rapid.Generator[sim.Plan] {
 	masters := rapid.Just("A")
 	if scheme != oneRedis {
@@ -46,7 +46,7 @@ func plans(scheme string, guard chaos.Guard, allowed masterFaults) *rapid.Genera
 			aimAtEqualTokens(t, &plan, allowed)
 			return plan
 		}
-		// add draws up to so many groups of faults, and reports whether it has drawn any.
+		// add appends a limited number of fault groups, and reports whether it appended any.
 		add := func(label string, most int, faults *rapid.Generator[[]sim.Injection]) bool {
 			groups := rapid.SliceOfN(faults, 0, most).Draw(t, label)
 			plan.Faults = append(plan.Faults, slices.Concat(groups...)...)
@@ -70,9 +70,10 @@ func plans(scheme string, guard chaos.Guard, allowed masterFaults) *rapid.Genera
 
 const workTime = sim.TTL / 2
 
-// aimAtEqualTokens adds the steps by which a token can repeat, because independent faults take them in
-// fewer than one of a thousand plans. Client 1 has the lock while a clock is ahead, which may leave the
-// counter ahead. Then a master loses the grant of client 2, which has yet to write.
+// aimAtEqualTokens adds the sequence of faults that can repeat a token, which independent faults
+// produce in fewer than one plan in a thousand. Client 1 holds the lock while a clock is ahead,
+// which can push the counter ahead too. A master then loses client 2's grant before client 2
+// writes.
 func aimAtEqualTokens(t *rapid.T, plan *sim.Plan, allowed masterFaults) {
 	add := func(fault ...sim.Injection) { plan.Faults = append(plan.Faults, fault...) }
 	master := "A"
@@ -98,19 +99,20 @@ func aimAtEqualTokens(t *rapid.T, plan *sim.Plan, allowed masterFaults) {
 	add(sim.Injection{Client: "2", BeforeWrite: true, Fault: "pause", Amount: between(workTime, 2*sim.TTL).Draw(t, "pause")})
 }
 
-// smallOffset lets master A be ahead from the start. Client 1 has not called Start, so it adopts that clock.
+// smallOffset sets master A's clock slightly ahead from the start. Client 1 adopts that clock
+// because it has not called Start.
 func smallOffset(t *rapid.T) []sim.Injection {
 	ahead := between(200*time.Millisecond, 900*time.Millisecond).Draw(t, "offset")
 	return []sim.Injection{{Client: "1", At: beforeFirstRequest, Fault: "clock", Master: "A", Amount: ahead}, withoutStart("1")}
 }
 
-// withoutStart makes a client begin like one from redlock.New, which the simulation does if the plan sets
-// the client's clock. That clock stays practically right.
+// withoutStart makes a client behave as if it came straight from redlock.New. The simulation skips
+// Start for a client whose clock the plan sets, so a negligible offset is enough.
 func withoutStart(client string) sim.Injection {
 	return sim.Injection{Client: client, At: beforeFirstRequest, Fault: "client-clock", Amount: time.Microsecond}
 }
 
-// addReaders adds a client to the readers, which are the clients from 3 on, and delays them too.
+// addReaders adds one more reader, and delays for client 3. Clients 3 and above are readers.
 func addReaders(t *rapid.T, plan *sim.Plan, masters *rapid.Generator[string]) {
 	plan.Clients++
 	for _, fault := range rapid.SliceOfN(delays(masters), 0, 3).Draw(t, "delays of a reader") {
@@ -121,7 +123,7 @@ func addReaders(t *rapid.T, plan *sim.Plan, masters *rapid.Generator[string]) {
 
 var amounts = rapid.OneOf(between(sim.TTL/2, 4*sim.TTL), between(time.Millisecond, 15*time.Minute))
 
-// atAnyStep puts a fault before a step of client 1 or 2.
+// atAnyStep schedules a fault before a random step of client 1 or 2.
 func atAnyStep(t *rapid.T, fault sim.Injection) sim.Injection {
 	fault.Client = rapid.SampledFrom([]string{"1", "2"}).Draw(t, "client")
 	fault.Step = rapid.IntRange(0, 40).Draw(t, "step")
@@ -135,7 +137,7 @@ func delays(masters *rapid.Generator[string]) *rapid.Generator[sim.Injection] {
 		return atAnyStep(t, rapid.SampledFrom([]sim.Injection{
 			{Fault: "pause", Amount: amount},
 			{Fault: "late-write", Amount: amount},
-			{Fault: "restart", Master: master}, // killed, and back with its data
+			{Fault: "restart", Master: master}, // restarts with its data
 			{Fault: "late-request", Master: master, Amount: amount},
 			{Fault: "late-reply", Master: master, Amount: amount},
 			{Fault: "hang", Master: master, Amount: amount},
@@ -143,7 +145,7 @@ func delays(masters *rapid.Generator[string]) *rapid.Generator[sim.Injection] {
 	})
 }
 
-// wrongClientClocks has a clock that is wrong from the start, jumps later, or runs slowly.
+// wrongClientClocks generates a client clock that starts with an offset, jumps, or runs slow.
 var wrongClientClocks = rapid.Custom(func(t *rapid.T) []sim.Injection {
 	amount := rapid.OneOf(between(time.Second, 2*time.Second), amounts).Draw(t, "amount")
 	fault := atAnyStep(t, rapid.SampledFrom([]sim.Injection{
@@ -157,7 +159,8 @@ var wrongClientClocks = rapid.Custom(func(t *rapid.T) []sim.Injection {
 	return []sim.Injection{fault}
 })
 
-// wrongMasterClocks has a clock that jumps, or that is ahead from the start and is corrected.
+// wrongMasterClocks generates a master clock that jumps, or that starts ahead and is corrected
+// later.
 func wrongMasterClocks(masters *rapid.Generator[string]) *rapid.Generator[[]sim.Injection] {
 	return rapid.Custom(func(t *rapid.T) []sim.Injection {
 		master := masters.Draw(t, "master")
@@ -173,7 +176,7 @@ func wrongMasterClocks(masters *rapid.Generator[string]) *rapid.Generator[[]sim.
 	})
 }
 
-// losses has a master that loses all its data, or its latest writes.
+// losses generates a fault in which a master loses all its data or its most recent writes.
 func losses(masters *rapid.Generator[string]) *rapid.Generator[[]sim.Injection] {
 	return rapid.Custom(func(t *rapid.T) []sim.Injection {
 		master := masters.Draw(t, "master")
@@ -181,14 +184,15 @@ func losses(masters *rapid.Generator[string]) *rapid.Generator[[]sim.Injection] 
 		loss := atAnyStep(t, rapid.SampledFrom([]sim.Injection{
 			{Fault: "forget", Master: master, Amount: lag}, // a failover
 			{Fault: "power-loss", Master: master, Amount: lag},
-			{Fault: "amnesia", Master: master}, // killed, and back without its data
+			{Fault: "amnesia", Master: master}, // restarts empty
 			{Fault: "evict", Master: master},
 		}).Draw(t, "kind"))
 		return []sim.Injection{loss}
 	})
 }
 
-// onlyCInCommon lets the clients 1 and 4 reach the masters A, B and C, and the other clients C, D and E.
+// onlyCInCommon partitions the network so that clients 1 and 4 reach masters A, B and C, while the
+// other clients reach C, D and E.
 func onlyCInCommon(clients int) (cuts []sim.Injection) {
 	for i, masters := range []string{"DE", "AB", "AB", "DE"}[:clients] {
 		for _, master := range masters {
@@ -198,7 +202,8 @@ func onlyCInCommon(clients int) (cuts []sim.Injection) {
 	return cuts
 }
 
-// partitions cuts clients 1 and 2 off from different masters, so that each keeps a large majority, a bare one, or none.
+// partitions separates clients 1 and 2 from different masters, leaving each with a large majority,
+// a bare majority or a minority.
 var partitions = rapid.Custom(func(t *rapid.T) (all []sim.Injection) {
 	masters := rapid.Permutation([]string{"A", "B", "C", "D", "E"}).Draw(t, "masters")
 	at := rapid.OneOf(rapid.Just(beforeFirstRequest), between(time.Millisecond, sim.TTL)).Draw(t, "moment")
@@ -213,9 +218,10 @@ var partitions = rapid.Custom(func(t *rapid.T) (all []sim.Injection) {
 	return all
 })
 
-// plansWithinAssumptions has what Redlock assumes: masters keep their data, no clock jumps during a lease, and a holder stops its work
-// when its lease ends. The clocks may show any time, and the network may do anything to the packets of the lock. The clients of
-// redlock-watchdog extend their leases while they work.
+// plansWithinAssumptions generates plans that satisfy Redlock's assumptions: masters keep their
+// data, no clock jumps during a lease, and a holder stops working when its lease expires. Clock
+// offsets and network faults in the lock's traffic are unrestricted. With redlock-watchdog, clients
+// extend their leases while they work.
 var plansWithinAssumptions = rapid.Custom(func(t *rapid.T) sim.Plan {
 	plan := sim.Plan{
 		Scheme: rapid.SampledFrom([]string{fiveMasters, "redlock-watchdog", oneRedis}).Draw(t, "scheme"),
@@ -232,12 +238,13 @@ var plansWithinAssumptions = rapid.Custom(func(t *rapid.T) sim.Plan {
 	return plan
 })
 
-// endsInTheMargin is work that ends in the last 6 ms of a lease, which a client must leave unused because clocks drift. The acquisition and
-// the read before the work take 2 to 6 ms.
+// endsInTheMargin is a work duration that reaches into the last 6 ms of the TTL, which the client
+// must reserve for clock drift. The preceding acquisition and read take 2 to 6 ms.
 const endsInTheMargin = sim.TTL - 8*time.Millisecond
 
-// outages cuts client 1 off from the masters while it extends its lease. A wrong extension lets another client in only if the next
-// extension fails, and independent faults almost never cause that.
+// outages partitions client 1 from the masters while it extends its lease. An incorrect extension
+// admits a second holder only if the next extension fails, which independent faults almost never
+// cause.
 var outages = rapid.Custom(func(t *rapid.T) (all []sim.Injection) {
 	add := func(client, fault string, masters []string, at, amount time.Duration) {
 		for _, master := range masters {
@@ -248,19 +255,21 @@ var outages = rapid.Custom(func(t *rapid.T) (all []sim.Injection) {
 	majority := func() []string { return masters[:rapid.IntRange(3, 5).Draw(t, "majority")] }
 	moment := between(sim.TTL/2, sim.TTL).Draw(t, "moment")
 
-	// Until the moment, a partition gives client 1 the lock on only three masters. The other two have no key, or that of a rival.
+	// At first, client 1 can lock only three masters. The other two are free or have another
+	// client's key.
 	add("1", "drop", masters[3:], beforeFirstRequest, moment)
 	add("2", "drop", majority(), beforeFirstRequest, moment)
 	add("3", "drop", majority(), beforeFirstRequest, moment)
 
-	// The next extension gets slow replies, or it reaches only three masters, of which two refuse it.
+	// The next extension either gets slow replies or reaches only three masters, two of which
+	// refuse it.
 	if rapid.Bool().Draw(t, "slow") {
 		add("1", "late-reply", masters, moment, between(sim.TTL/20, sim.TTL/2).Draw(t, "delay"))
 	} else {
 		add("1", "drop", masters[:2], moment, 4*sim.TTL)
 	}
 
-	// The client extends every third of a lease, so this cut begins before the extension after that one.
+	// Extensions are a third of a lease apart, so this partition blocks the following one.
 	add("1", "drop", majority(), moment+sim.TTL/3, 4*sim.TTL)
 	return all
 })
@@ -286,8 +295,8 @@ var toleratedFaults = rapid.Custom(func(t *rapid.T) sim.Injection {
 	return fault
 })
 
-// plansWithRightClocks has clients that take the lock again and again, and extend it while they work for
-// up to four seconds. Masters hang and reboot, and clients stall, but every clock is right.
+// plansWithRightClocks generates plans in which clients repeatedly acquire the lock and extend it
+// for up to four seconds. Masters hang and reboot, and clients stall, but all clocks are correct.
 var plansWithRightClocks = rapid.Custom(func(t *rapid.T) sim.Plan {
 	plan := sim.Plan{
 		Scheme: rapid.SampledFrom([]string{withReaders, withReaders, "redlock-slots", fiveMasters, oneRedis}).Draw(t, "scheme"),
@@ -315,8 +324,9 @@ var stalls = rapid.Custom(func(t *rapid.T) sim.Injection {
 	return fault
 })
 
-// aimAtASkip lets client 3 take the lock while master A is down. When A is back, the attempt of client 1
-// raises the counter there. If client 3 is a reader, it must later skip tokens to open A for other readers.
+// aimAtASkip makes client 3 acquire the lock while master A is down. After A recovers, an attempt
+// by client 1 raises A's counter. If client 3 is a reader, it must then skip tokens so that other
+// readers can join it on A.
 func aimAtASkip(t *rapid.T, plan *sim.Plan) {
 	const setup, outage = time.Millisecond, 20 * time.Millisecond // the clients start after the setup
 	plan.Work = between(2*time.Second, 4*time.Second).Draw(t, "long work")

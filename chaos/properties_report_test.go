@@ -60,12 +60,12 @@ func reportAgreement(runs []run) {
 	}
 }
 
-// reportLostUpdate prints a script in words, and what the servers did without and with fencing.
+// reportLostUpdate prints a counterexample and its outcomes without and with fencing.
 func reportLostUpdate(fault action, alone, fenced run) {
 	titles := map[action]string{pause: "A GC pause", kill: "A crashed master", jump: "A clock jump", delayWrite: "A delayed write"}
 	lost := alone.History[slices.IndexFunc(alone.History, func(e chaos.Event) bool { return e.Lost })]
 	refused := fenced.History[slices.IndexFunc(fenced.History, isRefusedWrite)]
-	// The releases explain nothing in these stories.
+	// Releases are irrelevant to these stories.
 	alone.History = slices.DeleteFunc(slices.Clone(alone.History), func(e chaos.Event) bool { return e.Kind == chaos.Left })
 
 	fmt.Printf("   %s, confirmed on %s:\n%s", titles[fault], alone.where, alone.story())
@@ -87,7 +87,8 @@ func summaryOf(runs []run) (text string) {
 	return text
 }
 
-// requireAFifth fails the test if its generator seldom reaches the state that the property is about.
+// requireAFifth fails the test if fewer than a fifth of the cases were relevant, so that a weak
+// generator cannot make a property pass vacuously.
 func requireAFifth(t *testing.T, relevant, cases int, what string) {
 	t.Helper()
 	if 5*relevant < cases {

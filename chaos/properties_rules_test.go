@@ -2,7 +2,7 @@
 
 package chaos_test
 
-// The rules that the properties check, and how a test fails.
+// This file defines the rules that the properties check, and reports their violations.
 
 import (
 	"fmt"
@@ -13,7 +13,7 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/check"
 )
 
-// A rule is a sentence that must be true of a run.
+// A rule is a requirement on a run, worded for the failure message.
 type rule string
 
 const (
@@ -53,7 +53,8 @@ func (r run) safetyViolation() rule {
 	return none
 }
 
-// violation returns the rule that a run violates. With fencing, two holders are allowed.
+// violation returns the first rule that the run violates, or none. With fencing, two holders are
+// allowed if a fault explains them.
 func (r run) violation() rule {
 	if violated := r.safetyViolation(); violated != none {
 		return violated
@@ -89,7 +90,8 @@ func require(t *testing.T, ok bool, want rule, runs ...run) {
 	}
 }
 
-// fail ends the test with a rule, the stories of the runs that violate it, and the command that repeats them.
+// fail stops the test. It prints the violated rule, the runs' stories, and a command that
+// reproduces the failure.
 func fail(t *testing.T, violated rule, runs ...run) {
 	t.Helper()
 	var text strings.Builder
@@ -108,7 +110,7 @@ func fail(t *testing.T, violated rule, runs ...run) {
 	t.Fatalf("VIOLATED: %s\n%sTo repeat this: %s", violated, &text, repeatCommand())
 }
 
-// untilBadToken drops the events after the first token that has not grown.
+// untilBadToken truncates the history after the first repeated or decreasing token.
 func untilBadToken(h chaos.History) chaos.History {
 	for end := range h {
 		if check.Judge(h[:end], check.Criteria{}).TokenFaults > 0 {

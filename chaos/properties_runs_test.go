@@ -2,7 +2,7 @@
 
 package chaos_test
 
-// What properties_test.go asks of a script that has run.
+// This file simulates scripts and inspects their results.
 
 import (
 	"errors"
@@ -14,7 +14,7 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/sim"
 )
 
-// A run is a script with its result, from the simulation or from servers.
+// A run is one execution of a script, in the simulation or on real servers.
 type run struct {
 	script script
 	lock   string
@@ -23,11 +23,11 @@ type run struct {
 
 	History chaos.History
 	Verdict check.Verdict
-	Err     error   // why the run has not reached its end
+	Err     error   // why the run stopped early, if it did
 	retried []error // why each earlier attempt was discarded
 
-	// Only the simulation sets these.
-	states []state // after each step, until the run has become racy
+	// These fields are set only for simulated runs.
+	states []state // one per step, until the run becomes racy
 	racy   bool
 }
 

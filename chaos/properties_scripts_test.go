@@ -2,7 +2,8 @@
 
 package chaos_test
 
-// The scripts of properties_test.go: how rapid generates one, and how it runs. Nothing here is biased toward a failure.
+// This file generates and executes the scripts for properties_test.go. The generators are not
+// biased toward any failure.
 
 import (
 	"slices"
@@ -14,48 +15,50 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/schemes"
 )
 
-// A script is what happens to two clients and their lock.
+// A script is a test case: a sequence of steps and faults for two clients that share a lock.
 type script struct {
 	cuts   [2][]string // the masters that each client cannot reach
-	faulty string      // the one master that is killed, or whose clock jumps
+	faulty string      // the only master that crashes or whose clock jumps ahead
 	steps  []step
 }
 
 type step struct {
 	action action
-	client int // 0 or 1, for the actions of a client
+	client int // 0 or 1; ignored for master faults
 }
 
 type action int
 
 const (
-	work       action = iota // the client locks, reads and checks its lease; or, if it has done so, it writes and unlocks
-	pause                    // the client stands still until its lease has ended, if it has the lock
-	kill                     // the faulty master is killed, and restarts without its data
-	jump                     // the clock of the faulty master jumps two leases ahead
-	jumpBack                 // the clocks of all masters jump two leases back, if the lock is free
-	delayWrite               // the client writes, if it has the lock, and the network holds that write until the lease has expired
+	work       action = iota // lock, read and check the lease; a holder writes and unlocks instead
+	pause                    // pause a holder until its lease expires
+	kill                     // kill the faulty master and restart it empty
+	jump                     // move the faulty master's clock two leases ahead
+	jumpBack                 // move all masters' clocks two leases back, if the lock is free
+	delayWrite               // delay a holder's write until its lease expires
 
-	// Only the scripts of properties_leases_test.go have these.
-	longWork            // the client keeps the lock until its lease has almost expired by its own clock
-	slowClock           // the client's clock runs slow from now on, if it does not have the lock
-	shortPauseInAcquire // the client requests a free lock, and is paused for half a lease before it reads the replies
-	longPauseInAcquire  // the same, for more than a lease
+	// The remaining actions are used only by leaseScripts.
+	longWork            // hold the lock until just before expiry by the client's clock
+	slowClock           // slow down the client's clock, unless it holds the lock
+	shortPauseInAcquire // request a free lock, and pause half a lease before the replies
+	longPauseInAcquire  // the same, but pause for more than a lease
 )
 
-// maxJumpsBack keeps the jumps at 12 s in total. The masters keep a counter for ten minutes, and a jump that far back may repeat a token.
+// maxJumpsBack limits the backward jumps to 12 s in total. Masters retain a counter for ten
+// minutes, and a jump of that size could repeat a token.
 const maxJumpsBack = 3
 
-// scripts draws scripts with these faults. Each client reaches a majority of the masters.
+// scripts generates scripts with the given faults. Each client can reach a majority of the masters.
 func scripts(lock string, faults ...action) *rapid.Generator[script] {
 	return scriptsOfAtLeast(0, lock, faults...)
 }
 
-// manySteps is for a property that must hold. rapid prefers short lists, in which the clients seldom meet.
+// manySteps is the minimum script length for a property that must hold. rapid favors short slices,
+// in which the clients rarely contend.
 const manySteps, maxSteps = 12, 20
 
-// longScripts draws pauses, delayed writes, and either kills or clock jumps. Both together can repeat a token: see
-// properties_simulated_test.go.
+// longScripts generates scripts with pauses, delayed writes, and either crashes or clock jumps.
+// Combining the last two can repeat a token, as properties_simulated_test.go shows.
 func longScripts(lock string) *rapid.Generator[script] {
 	return rapid.OneOf(
 		scriptsOfAtLeast(manySteps, lock, pause, kill, delayWrite),
@@ -63,7 +66,8 @@ func longScripts(lock string) *rapid.Generator[script] {
 	)
 }
 
-// scriptsWithoutCuts draws long scripts that fit any number of masters, because only master A has faults.
+// scriptsWithoutCuts generates long scripts without partitions. Only master A fails, so they work
+// with any number of masters.
 func scriptsWithoutCuts(fault action) *rapid.Generator[script] {
 	return scriptsOfAtLeast(manySteps, oneRedis, fault)
 }
@@ -71,7 +75,7 @@ func scriptsWithoutCuts(fault action) *rapid.Generator[script] {
 func scriptsOfAtLeast(minSteps int, lock string, faults ...action) *rapid.Generator[script] {
 	scheme := schemeOf(lock)
 	masters := rapid.SampledFrom([]string{"A", "B", "C", "D", "E"}[:scheme.Masters])
-	minorities := rapid.SliceOfNDistinct(masters, 0, (scheme.Masters-1)/2, rapid.ID) // not from the quorum, which is under test
+	minorities := rapid.SliceOfNDistinct(masters, 0, (scheme.Masters-1)/2, rapid.ID) // avoids the quorum code under test
 	actions := rapid.SampledFrom(append(slices.Repeat([]action{work}, max(len(faults), 2)), faults...))
 	steps := rapid.Custom(func(t *rapid.T) step {
 		return step{actions.Draw(t, "action"), rapid.IntRange(0, 1).Draw(t, "client")}
@@ -85,7 +89,7 @@ func scriptsOfAtLeast(minSteps int, lock string, faults ...action) *rapid.Genera
 	})
 }
 
-// renumbered gives the first step of a client to the first client, so that a story begins with client 1.
+// renumbered swaps the clients if necessary, so that every story begins with client 1.
 func (s script) renumbered() script {
 	first := slices.IndexFunc(s.steps, func(st step) bool { return st.action != kill && st.action != jump && st.action != jumpBack })
 	if first >= 0 && s.steps[first].client == 1 {
@@ -101,7 +105,8 @@ func (s script) movesClocks() bool {
 	return slices.ContainsFunc(s.steps, func(st step) bool { return st.action == jump || st.action == jumpBack })
 }
 
-// scenario returns the script in the form that both the simulation and real masters run. It calls observe after each step.
+// scenario converts the script to a scenario that runs in the simulation or on real servers. The
+// scenario calls observe after each step.
 func (s script) scenario(observe func(*execution)) chaos.Scenario {
 	return chaos.Scenario{Name: "generated", TTL: 2 * time.Second, StepsMasterClock: s.movesClocks(), Play: func(world *chaos.Script) {
 		one, two := newClient(world, 1, s.cuts[0]), newClient(world, 2, s.cuts[1])
@@ -110,7 +115,7 @@ func (s script) scenario(observe func(*execution)) chaos.Scenario {
 		for _, st := range s.steps {
 			x.do(st)
 		}
-		for _, i := range []int{1, 0} { // at the end, each holder finishes its work
+		for _, i := range []int{1, 0} { // let the remaining holders finish
 			if x.clients[i].holds {
 				x.do(step{work, i})
 			}
@@ -118,7 +123,7 @@ func (s script) scenario(observe func(*execution)) chaos.Scenario {
 	}}
 }
 
-// An execution is a script while it runs.
+// An execution is the state of a running script.
 type execution struct {
 	world     *chaos.Script
 	clients   [2]*client
@@ -126,10 +131,10 @@ type execution struct {
 	jumpsBack int
 
 	observe  func(*execution)
-	observed int // the number of earlier calls of observe
+	observed int // completed calls to observe
 
-	// racy is true once a master has lost its key while a client was setting its keys in the background. From then on, timing can
-	// decide which client gets a master.
+	// racy is set when a master loses its key while a holder is backfilling keys. From then on,
+	// timing can decide which client locks that master.
 	racy bool
 }
 
@@ -157,7 +162,7 @@ func (x *execution) do(st step) {
 		x.noteKeyLoss()
 		world.StepClock(x.faulty, 2*world.TTL)
 		world.Note("The clock of master %s jumps ahead, so a lock on it expires early.", x.faulty)
-	case st.action == jumpBack && isFree && x.jumpsBack < maxJumpsBack: // it would prolong the keys of a holder
+	case st.action == jumpBack && isFree && x.jumpsBack < maxJumpsBack: // a jump back would prolong a holder's keys
 		x.jumpsBack++
 		for _, master := range world.Masters() {
 			world.StepClock(master, -2*world.TTL)
@@ -178,7 +183,7 @@ func (x *execution) noteKeyLoss() {
 }
 
 func (x *execution) endStep() {
-	// A lease that expires by itself is a pause which the script does not have. Such a run shows nothing.
+	// An unscripted lease expiry acts like an extra pause, so it makes the run inconclusive.
 	for _, c := range x.clients {
 		x.world.Require(!c.needsLease || c.InLease(), "a lease has expired without a pause")
 	}
@@ -194,7 +199,7 @@ func (x *execution) outlastLeases() {
 	x.clients[0].needsLease, x.clients[1].needsLease = false, false
 }
 
-// contested returns the masters on which a holder may set its key at any moment.
+// contested returns the masters on which a holder may backfill its key at any moment.
 func (x *execution) contested() (masters masterSet) {
 	for _, c := range x.clients {
 		if c.needsLease {
@@ -204,21 +209,21 @@ func (x *execution) contested() (masters masterSet) {
 	return masters
 }
 
-// A client increments the counter again and again. Faults come between its check of the lease and its write.
+// A client repeatedly increments the counter. Faults occur between its lease check and its write.
 type client struct {
 	*chaos.Client
 	world   *chaos.Script
 	rival   *client
 	reaches []string
 
-	holds      bool // by its own account
-	needsLease bool // it holds the lock, and no pause has ended its lease
+	holds      bool // it has acquired the lock and not released it
+	needsLease bool // it holds the lock, and no scripted fault has outlasted its lease
 	paused     bool
-	delayed    bool // the network holds its write
-	refusals   int  // since the rival got the lock
+	delayed    bool // its write is delayed in the network
+	refusals   int  // failed attempts since the rival acquired the lock
 
-	// contested has the masters on which the rival had a key when this client got the lock. The client sets its key there in the
-	// background, some time after they have become free.
+	// contested is the set of masters that had the rival's key when this client acquired the lock.
+	// The client backfills its own key some time after they become free.
 	contested masterSet
 
 	// lostKeyOn is the master that a fault has hit since this client's grant, if any.
@@ -240,7 +245,8 @@ func (c *client) work(racy bool) {
 		c.Continue()
 		c.paused = false
 	}
-	// An attempt can wait a quarter of a lease for masters that are cut off, so more attempts would outlast the rival's lease.
+	// An attempt can wait a quarter of a lease for partitioned masters, so further attempts would
+	// outlast the rival's lease.
 	hasGivenUp := c.refusals == 2 && c.rival.needsLease
 	switch {
 	case c.holds:
@@ -255,7 +261,8 @@ func (c *client) lockAndRead(racy bool) {
 	began := c.world.Now()
 	c.TryAcquire()
 	if !c.Granted() {
-		// Without a cut, only a busy machine lets an attempt last for a master timeout, which is a tenth of the lease.
+		// Without a partition, an attempt reaches the master timeout (a tenth of the lease) only on
+		// a busy machine.
 		hasCuts, timedOut := len(c.reaches) < len(c.world.Masters()), c.world.Now()-began >= c.world.TTL/10
 		c.world.Require(hasCuts || !timedOut, "an attempt has timed out")
 		c.world.Require(c.rival.needsLease, "a client did not get a free lock")
@@ -286,11 +293,11 @@ func (c *client) writeAndUnlock() {
 	c.awaitReleases()
 }
 
-// awaitReleases lets the client's last requests arrive, because a call returns as soon as a majority has answered. It waits for
-// longer than any stall of the machine that live.PlayUntilReached takes for harmless.
+// awaitReleases waits for requests still in flight, because a call returns as soon as a majority
+// has replied. The wait exceeds any stall that live.PlayUntilReached considers harmless.
 func (c *client) awaitReleases() { c.world.Wait(c.world.TTL / 32) }
 
-// The locks, by their names in package schemes.
+// These are the locks under test, as package schemes names them.
 const (
 	fiveMasters = "redlock"
 	oneRedis    = "redlock-one"    // the same client on one master

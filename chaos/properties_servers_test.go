@@ -2,7 +2,7 @@
 
 package chaos_test
 
-// The real servers of properties_test.go, and the flags of the properties.
+// This file defines the flags, and runs scripts on real servers.
 
 import (
 	"context"
@@ -44,7 +44,7 @@ func TestMain(m *testing.M) {
 	flag.Set("rapid.shrinktime", "10m") // otherwise a busy machine would leave needless steps in a script
 	flag.Set("rapid.nofailfile", "true")
 	flag.Parse()
-	if underMakeProperties() { // it first says which masters it has
+	if underMakeProperties() { // name the masters before the first property
 		if err := openServers(); err != nil {
 			fmt.Println(errors.Join(err, closeServers()))
 			os.Exit(2)
@@ -59,13 +59,15 @@ func TestMain(m *testing.M) {
 	os.Exit(status)
 }
 
-// underMakeProperties is false in go test, whose servers play only the shrunk scripts.
+// underMakeProperties reports whether real servers also run random scripts. Under plain go test,
+// they run only the shrunk counterexamples.
 func underMakeProperties() bool { return *realScripts > 0 }
 
 func checks() int  { return flag.Lookup("rapid.checks").Value.(flag.Getter).Get().(int) }
 func seed() uint64 { return flag.Lookup("rapid.seed").Value.(flag.Getter).Get().(uint64) }
 
-// repeatCommand returns the command that draws the same scripts. SEED starts at 0, which rapid would take for a random seed.
+// repeatCommand returns a command that generates the same scripts. SEED is one less than rapid's
+// seed, because rapid treats 0 as a request for a random seed.
 func repeatCommand() string {
 	command := fmt.Sprintf("make properties SEED=%d", seed()-1)
 	if *nodesFlag != "" {
@@ -74,8 +76,8 @@ func repeatCommand() string {
 	return command
 }
 
-// runOnServers runs a script, and fails the test if the masters disagree with the simulation. It skips the test if the machine is
-// too busy even for the longest lease.
+// runOnServers runs a script on real servers. It fails the test if the run is unsafe or disagrees
+// with the simulation, and skips the test if the machine is too busy even with the longest lease.
 func runOnServers(t *testing.T, s script, lock string, guard chaos.Guard) run {
 	t.Helper()
 	return runAllOnServers(t, []script{s}, lock, guard)[0]
@@ -84,10 +86,10 @@ func runOnServers(t *testing.T, s script, lock string, guard chaos.Guard) run {
 // serverRuns collects all runs on real servers for the summary.
 var serverRuns []run
 
-// samples has the runs of runSampleOnServers, because two properties check them.
+// samples caches the results of runSampleOnServers, which two properties share.
 var samples = map[chaos.Guard][]run{}
 
-// runSampleOnServers is runAllOnServers for scripts of property 2.
+// runSampleOnServers runs a sample of property 2's scripts on real servers.
 func runSampleOnServers(t *testing.T, guard chaos.Guard) []run {
 	t.Helper()
 	if samples[guard] == nil {
@@ -96,7 +98,8 @@ func runSampleOnServers(t *testing.T, guard chaos.Guard) []run {
 	return samples[guard]
 }
 
-// runAllOnServers is runOnServers for several scripts at a time. It reports and omits the runs that a busy machine has spoiled.
+// runAllOnServers is like runOnServers, but runs several scripts concurrently. Inconclusive runs
+// are reported and left out of the result.
 func runAllOnServers(t *testing.T, scripts []script, lock string, guard chaos.Guard) []run {
 	t.Helper()
 	testenv.NoError(t, openServers())
@@ -134,7 +137,8 @@ func runAllOnServers(t *testing.T, scripts []script, lock string, guard chaos.Gu
 	return runs
 }
 
-// placesOf names the masters of some runs. There are two kinds if clocks cannot jump on the chosen one.
+// placesOf names the kinds of servers that the runs used. There are two if the chosen kind does not
+// support clock jumps.
 func placesOf(runs ...run) string {
 	var places []string
 	for _, r := range runs {
@@ -145,8 +149,8 @@ func placesOf(runs ...run) string {
 	return strings.Join(places, " and ")
 }
 
-// sample returns scripts that rapid draws. So few scripts
-// could all be harmless by chance, so it picks as many that need fencing as others.
+// sample generates the scripts for real servers. A small random sample might be entirely harmless,
+// so half of the scripts are selected because they need fencing.
 func sample() (picked []script) {
 	generator, half := longScripts(fiveMasters), (*realScripts+1)/2
 	count := map[bool]int{}
@@ -160,7 +164,7 @@ func sample() (picked []script) {
 	return picked
 }
 
-// servers are masters of one kind.
+// servers is a pool of masters of one kind.
 type servers struct {
 	*nodes.Masters
 	about string
@@ -168,7 +172,7 @@ type servers struct {
 
 var (
 	chosen    *servers
-	withClock *servers // the same, unless the clocks of those cannot jump on this machine
+	withClock *servers // chosen, or a fallback if chosen does not support clock jumps
 )
 
 func serversFor(s script) *servers {
@@ -178,10 +182,10 @@ func serversFor(s script) *servers {
 	return chosen
 }
 
-// openServers chooses the masters as make chaos does, and says which they are.
+// openServers selects the masters the same way as make chaos, and prints its choice.
 var openServers = sync.OnceValue(func() (err error) {
 	candidates := nodes.PreferProcesses()
-	if *nodesFlag == "" { // go test downloads no image
+	if *nodesFlag == "" { // go test must not download an image
 		candidates = []masters.Kind{masters.Process, embedded.Kind}
 	}
 	go closeAtInterrupt()
@@ -235,7 +239,7 @@ func closeServers() error {
 	return await.Each(opened.all, (*nodes.Masters).Close)
 }
 
-// closeAtInterrupt keeps containers from outliving the tests.
+// closeAtInterrupt stops the masters on a signal, so that no container outlives the tests.
 func closeAtInterrupt() {
 	interrupted := make(chan os.Signal, 1)
 	signal.Notify(interrupted, os.Interrupt, syscall.SIGTERM)

@@ -2,9 +2,10 @@
 
 package chaos_test
 
-// Properties that reach further than those of properties_test.go: faults inside a call, readers, and
-// the border of fencing. Only the simulation plays their plans, which rapid draws from properties_plans_test.go.
-// Some generators are biased toward a rare state, and the table of results says so.
+// These properties go beyond properties_test.go to cover faults inside a call, readers, and the
+// limits of fencing. They run only in the simulation, with the generators in
+// properties_plans_test.go. The results table notes which generators are biased toward a rare
+// state.
 
 import (
 	"fmt"
@@ -18,7 +19,8 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/sim"
 )
 
-// No guard helps here, so this property fails for a wrong lock. A test in chaos/mutants shows that for several of them.
+// This property uses no guard, so nothing masks a bug in the lock. A test in chaos/mutants verifies
+// that it fails for several such bugs.
 func TestExclusionHoldsWithinRedlocksAssumptions(t *testing.T) {
 	played, grants, extended := 0, 0, 0
 	checkPlans(t, plansWithinAssumptions, func(plan sim.Plan) rule {
@@ -51,20 +53,21 @@ func TestExclusionHoldsWithinRedlocksAssumptions(t *testing.T) {
 	}
 }
 
-// The old holder can still write between the read and the write of the new one. This break needs no aim, so a script shows it.
+// The previous holder can still write between the new holder's read and write. An unbiased
+// generator is enough to find this.
 func TestExclusionBreaksIfOnlyWritesAreFenced(t *testing.T) {
 	mustFind(t, scripts(fiveMasters, pause), losesUpdateWith(fiveMasters, chaos.GuardWrites))
 	printRow("Fencing only the writes can lose an update", "pauses, partitions", exampleFound, "(not biased)")
 }
 
-// Fencing also holds if faults hit inside a call, with readers, and whatever the clients' clocks show.
+// Fencing also tolerates faults inside a call, readers, and arbitrary client clocks.
 func TestExclusionHoldsWithFencingUnderFaultsInsideCalls(t *testing.T) {
 	played := mustHold(t, fencing, wrongClockOrLostData, oneRedis, fiveMasters, withReaders)
 	printRow("Fencing loses no update, even with readers", "delays, and data loss OR wrong clocks", allOf(played), "repeated tokens")
 }
 
-// A token repeats if a counter is ahead of the clocks, so that a grant merely adds 1, and a master loses
-// that step. Few plans get that far, so this property looks for the cause.
+// When a counter is ahead of the clocks, a grant only increments it, and the token repeats if a
+// master loses that increment. Few plans get that far, so this property tests for the precondition.
 func TestTokensAreNotAheadOfRightClocks(t *testing.T) {
 	const margin = time.Millisecond
 	played, afterLongReaders := 0, 0
@@ -92,8 +95,9 @@ func TestTokensAreNotAheadOfRightClocks(t *testing.T) {
 	}
 }
 
-// A master's clock makes up for a lost counter, but only while all clocks are right. Otherwise two
-// holders can get the same token. This also proves that the generator of plans reaches that state.
+// A master recovers a lost counter from its clock, which works only while all clocks are correct.
+// Otherwise two holders can get the same token. This test also shows that the generator reaches
+// that state.
 func TestExclusionBreaksDespiteFencingAfterAWrongClockAndLostData(t *testing.T) {
 	losesUpdate := func(plan sim.Plan) bool { return play(plan).Verdict.LostUpdates > 0 }
 	mustFind(t, plans(oneRedis, fencing, wrongClockAndLostData), losesUpdate)
@@ -101,13 +105,14 @@ func TestExclusionBreaksDespiteFencingAfterAWrongClockAndLostData(t *testing.T) 
 	printRow("Fencing can lose an update", "data loss AND a wrong clock", exampleFound, "repeated tokens")
 }
 
-// A version comes from the database, so no fault of a master can repeat it.
+// The database assigns the version, so no master fault can repeat it.
 func TestExclusionHoldsWithAVersionCheck(t *testing.T) {
 	played := mustHold(t, chaos.GuardCAS, wrongClockAndLostData, oneRedis, fiveMasters)
 	printRow("Optimistic locking loses no update", "data loss AND a wrong clock", allOf(played), "repeated tokens")
 }
 
-// mustHold has rapid look for a plan that damages the data, for each lock. It returns the number of all plans.
+// mustHold checks that no generated plan corrupts the data with any of the locks. It returns the
+// total number of plans checked.
 func mustHold(t *testing.T, guard chaos.Guard, allowed masterFaults, locks ...string) (total int) {
 	for _, lock := range locks {
 		played, refused := 0, 0
@@ -143,7 +148,8 @@ func checkPlans(t *testing.T, plans *rapid.Generator[sim.Plan], violation func(s
 
 func play(plan sim.Plan) sim.Outcome { return sim.Run(schemeOf(plan.Scheme), plan, nil) }
 
-// grantsOf returns all grants of a plan. The history of a service would end at a failure of progress.
+// grantsOf runs a plan and returns its grants. It collects them as they happen, because a service's
+// history is truncated at the first liveness failure.
 func grantsOf(plan sim.Plan) (all []chaos.Event) {
 	sim.Run(schemeOf(plan.Scheme), plan, func(e chaos.Event) {
 		if e.Kind == chaos.Acquired {
@@ -153,5 +159,5 @@ func grantsOf(plan sim.Plan) (all []chaos.Event) {
 	return all
 }
 
-// timeOf returns what a right clock shows at an event. Every simulated run begins on 2026-01-01.
+// timeOf returns the true wall time of an event. Every simulated run starts on 2026-01-01.
 func timeOf(e chaos.Event) time.Time { return time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC).Add(e.At) }

@@ -2,7 +2,7 @@
 
 package chaos_test
 
-// How the properties show a run to the reader.
+// This file turns a run's history into a short story in English.
 
 import (
 	"fmt"
@@ -15,7 +15,7 @@ import (
 
 const indent = "     "
 
-// setting says where a run took place, and with which lock.
+// setting describes the run's servers, lock and guard.
 func (r run) setting() string {
 	place, guard := "In the simulation", "no fencing"
 	if r.where != "" {
@@ -30,7 +30,7 @@ func (r run) setting() string {
 	return place + ", with five masters (A to E) and " + guard
 }
 
-// story returns a line for each turn of a client, and for each fault of the masters.
+// story describes the run, with one line per client turn or master fault.
 func (r run) story() string {
 	n := narrator{leases: map[string]time.Duration{}, delayed: map[string]bool{}}
 	for _, e := range r.History {
@@ -48,7 +48,7 @@ type narrator struct {
 
 	largest redlock.Token
 	leases  map[string]time.Duration // when each holder's lease expires
-	delayed map[string]bool          // the network holds this client's write
+	delayed map[string]bool          // clients whose write is delayed in the network
 }
 
 func (n *narrator) add(e chaos.Event) {
@@ -73,7 +73,7 @@ func (n *narrator) endSentence() {
 	n.phrases = nil
 }
 
-// describe returns no phrase for an event that the story leaves out.
+// describe returns the phrase for an event, or "" if the story omits the event.
 func (n *narrator) describe(e chaos.Event) string {
 	switch e.Kind {
 	case chaos.Said:
@@ -104,7 +104,7 @@ func (n *narrator) describe(e chaos.Event) string {
 	return ""
 }
 
-// flawOf says what is wrong with a grant, if anything.
+// flawOf describes what is wrong with a grant, or returns "".
 func (n *narrator) flawOf(grant chaos.Event) (flaw string) {
 	if grant.Token <= n.largest {
 		flaw = " with a token that has NOT GROWN"

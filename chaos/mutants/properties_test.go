@@ -11,7 +11,7 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/mutants"
 )
 
-// switchOn returns a further file for the tests of a package. With it, the variable MUTANT chooses the mutant.
+// switchOn returns the source of an extra test file that activates the mutant named by $MUTANT.
 func switchOn(pkg string) string {
 	return "package " + pkg + `
 
@@ -25,7 +25,8 @@ func init() { active.Mutant = os.Getenv("MUTANT") }
 `
 }
 
-// A guard hides a wrong lock, so make properties must also judge the lock without one. With a guard, it must find wrong tokens.
+// A guard can mask a bug in the lock, so the properties must catch exclusion bugs without a guard,
+// and token bugs with one.
 func TestPropertiesFailForAWrongLock(t *testing.T) {
 	const harness = root + "/chaos"
 	twoVotes := mutants.Mutant{Name: "two-votes", Package: "redlock", Patch: "- &r.Request, s.need,\n+ &r.Request, min(s.need, 2),"}
