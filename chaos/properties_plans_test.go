@@ -2,7 +2,7 @@
 
 package chaos_test
 
-// This file has the plan generators for properties_simulated_test.go.
+// This file has the plan generators for properties_virtual_test.go.
 
 import (
 	"slices"

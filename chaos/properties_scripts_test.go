@@ -58,7 +58,7 @@ func scripts(lock string, faults ...action) *rapid.Generator[script] {
 const manySteps, maxSteps = 12, 20
 
 // longScripts generates scripts with pauses, delayed writes, and either crashes or clock jumps.
-// Combining the last two can repeat a token, as properties_simulated_test.go shows.
+// Combining the last two can repeat a token, as properties_virtual_test.go shows.
 func longScripts(lock string) *rapid.Generator[script] {
 	return rapid.OneOf(
 		scriptsOfAtLeast(manySteps, lock, pause, kill, delayWrite),

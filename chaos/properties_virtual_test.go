@@ -3,9 +3,11 @@
 package chaos_test
 
 // These properties go beyond properties_test.go to cover faults inside a call, readers, and the
-// limits of fencing. They run only in the simulation, with the generators in
+// limits of fencing. They run only in virtual time, with the generators in
 // properties_plans_test.go. The results table notes which generators are biased toward a rare
 // state.
+//
+// go test runs files in name order, so this file must sort after properties_test.go.
 
 import (
 	"fmt"
