@@ -140,10 +140,22 @@ func mustHold(t *testing.T, guard chaos.Guard, allowed masterFaults, locks ...st
 	return total
 }
 
-// checkPlans fails the test with the smallest plan that violates a rule.
+// checkPlans fails the test with the smallest plan that violates a rule. Shrinking keeps the safety
+// rule that was violated first.
 func checkPlans(t *testing.T, plans *rapid.Generator[sim.Plan], violation func(sim.Plan) rule) {
 	t.Helper()
-	if plan, found := findViolation(t, plans, violation); found {
+	first := none
+	sameViolation := func(plan sim.Plan) rule {
+		violated := violation(plan)
+		if first != none && violated != first {
+			return none
+		}
+		if violated != clientsFinish {
+			first = violated
+		}
+		return violated
+	}
+	if plan, found := findViolation(t, plans, sameViolation); found {
 		t.Fatalf("VIOLATED: %s\nIn the simulation:\n%vTo repeat this: %s", violation(plan), play(plan).History, plan.Replay())
 	}
 }

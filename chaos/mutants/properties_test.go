@@ -68,16 +68,23 @@ func TestPropertiesFailForAWrongLock(t *testing.T) {
 		{"extension-from-the-answer", withoutGuard, overlongLease, 0},
 		{"refusal-counts", withoutGuard, oneHolder, 0},
 	} {
-		// Pass no rapid flags, because shrinking can change the rule that a user sees.
-		cmd := exec.CommandContext(t.Context(), binary, "-test.run", "^"+c.property+"$")
-		cmd.Env = append(os.Environ(), "MUTANT="+c.mutant)
-		out, err := cmd.CombinedOutput()
-		namesRule := regexp.MustCompile("VIOLATED: .*" + c.rule).Match(out)
-		sentences := len(sentence.FindAll(out, -1))
-		storyFits := min(1, c.maxSentences) <= sentences && sentences <= c.maxSentences
-		if err == nil || !namesRule || !storyFits {
-			t.Errorf("%s in %s: %v, want the rule %q and a story of at most %d sentences:\n%s", c.mutant, c.property, err, c.rule, c.maxSentences, out)
-		}
+		t.Run(c.mutant+" in "+c.property, func(t *testing.T) {
+			t.Parallel()
+			cmd := exec.CommandContext(t.Context(), binary, "-test.run", "^"+c.property+"$")
+			// Scripts shrink as they do for a user, because that can change the rule and the story.
+			// Shrinking a plan is slow, and never changes the rule.
+			if c.property == withoutGuard {
+				cmd.Args = append(cmd.Args, "-rapid.shrinktime", "0")
+			}
+			cmd.Env = append(os.Environ(), "MUTANT="+c.mutant)
+			out, err := cmd.CombinedOutput()
+			namesRule := regexp.MustCompile("VIOLATED: .*" + c.rule).Match(out)
+			sentences := len(sentence.FindAll(out, -1))
+			storyFits := min(1, c.maxSentences) <= sentences && sentences <= c.maxSentences
+			if err == nil || !namesRule || !storyFits {
+				t.Errorf("%v, want the rule %q and a story of at most %d sentences:\n%s", err, c.rule, c.maxSentences, out)
+			}
+		})
 	}
 }
 
