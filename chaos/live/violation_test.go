@@ -1,5 +1,3 @@
-//go:build long || full
-
 package live
 
 import (
