@@ -490,3 +490,14 @@ func TestAcquireAllKeepsNoHoldIfALaterHoldFails(t *testing.T) {
 		mustEqual(t, "keys left", m.held("a")+m.held("b")+m.held("c"), 0)
 	})
 }
+
+func TestLocksReleaseWaitsUnderTheContextOfAnyLock(t *testing.T) {
+	for _, name := range []string{"a", "b", "c"} {
+		t.Run(name, inBubble(func(t *testing.T) {
+			m, client := clientInMemory(t)
+			ls := takeAll(t, t.Context(), client, "a", "b", "c")
+			m.delayAll(time.Millisecond)
+			must(t, second(m.measure(t, time.Millisecond, func() error { return ls.Release(ls.Lock(name).Context()) })))
+		}))
+	}
+}

@@ -302,6 +302,8 @@ func TestOperatorCallsReportACanceledContextAndAClosedClient(t *testing.T) {
 	canceled, cancel := context.WithCancel(t.Context())
 	cancel()
 	check(canceled, context.Canceled)
+	mustBeOnly(t, client.CheckStuck(canceled, "lock"), context.Canceled) // and not an outage
+	mustBeOnly(t, second(client.Status(canceled, "lock")), context.Canceled)
 	must(t, client.Close())
 	check(t.Context(), redlock.ErrClosed)
 }

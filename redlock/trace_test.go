@@ -254,7 +254,7 @@ func TestTraceReceivesTheTokenAndBothFormsOfEachReply(t *testing.T) {
 		t.Run(name, inBubble(func(t *testing.T) {
 			var current, former journal
 			tokens := map[string][]redlock.Token{}
-			_, client := clientInMemory(t, redlock.WithTrace(&redlock.Trace{
+			m, client := clientInMemory(t, redlock.WithTrace(&redlock.Trace{
 				Acquiring: func(_ context.Context, name string) func(redlock.Token, error) {
 					return func(token redlock.Token, _ error) { tokens[name] = append(tokens[name], token) }
 				},
@@ -262,6 +262,7 @@ func TestTraceReceivesTheTokenAndBothFormsOfEachReply(t *testing.T) {
 				MasterAnswered: current.trace().NodeAnswered,
 				NodeAnswered:   former.trace().NodeAnswered,
 			}))
+			m.put("{lock}:fence", late, 0, 1, 2, 3, 4) // so that the locks of a set have different tokens
 			must(t, call(t.Context(), client, func(l *redlock.Lock) {
 				if got := tokens["lock"]; !slices.Equal(got, []redlock.Token{l.Token(), l.Token()}) {
 					t.Errorf("traced %v, want %d twice", got, l.Token())
