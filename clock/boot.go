@@ -5,12 +5,12 @@ import (
 	"time"
 )
 
-// A bootClock reads the wall clock and CLOCK_BOOTTIME. Reading CLOCK_BOOTTIME needs a system call,
-// so the bootClock usually adds the time that has passed on Go's monotonic clock to its last
-// measurement. It measures again after checkInterval, and whenever the wall clock has moved against
-// the monotonic clock, as it does during suspend.
+// A bootClock reads the wall clock and CLOCK_BOOTTIME. Since reading CLOCK_BOOTTIME takes a system
+// call, it usually extrapolates from its last measurement using Go's monotonic clock. It measures
+// again after checkInterval, and whenever the wall clock shifts relative to the monotonic clock, as
+// it does across a suspend.
 type bootClock struct {
-	// start is the origin of the times on the monotonic clock.
+	// start is the origin from which monotonic times are measured.
 	start time.Time
 
 	// bootTime reads CLOCK_BOOTTIME.
@@ -20,37 +20,37 @@ type bootClock struct {
 	last atomic.Pointer[bootReading]
 }
 
-// A bootReading is one measurement of the other two clocks against Go's monotonic clock.
+// A bootReading records the offsets of CLOCK_BOOTTIME and the wall clock from Go's monotonic clock.
 type bootReading struct {
-	// at is the time of the measurement on the monotonic clock, since the bootClock's start.
+	// at is the monotonic time of the measurement, relative to bootClock.start.
 	at time.Duration
 
-	// bootOffset is what must be added to the monotonic clock to get CLOCK_BOOTTIME.
+	// bootOffset is CLOCK_BOOTTIME minus the monotonic clock.
 	bootOffset time.Duration
 
-	// wallOffset is what must be added to the monotonic clock to get the wall clock.
+	// wallOffset is the wall clock minus the monotonic clock.
 	wallOffset time.Duration
 }
 
-// tolerance is the error that a bootClock accepts. The bootClock measures again if the wall clock
-// has moved by more than this against the monotonic clock, or if a measurement has taken this long.
+// tolerance is the measurement error a bootClock accepts. It measures again if the wall clock
+// shifts by more than this relative to the monotonic clock, or if a measurement takes this long.
 const tolerance = time.Millisecond
 
-// now returns the current time, and measures first if the last measurement is out of date.
+// now returns the current time, taking a new measurement if the last one is out of date.
 func (c *bootClock) now() Reading {
 	now := time.Now()
 	at := now.Sub(c.start)
 	last := c.last.Load()
 	if last == nil || at-last.at > checkInterval || (wallOffset(now, at)-last.wallOffset).Abs() > tolerance {
-		now, last = c.measure() // use the time of the measurement, so that this reading is exact
+		now, last = c.measure() // use the measurement's own time, so this reading is exact
 		at, last = last.at, c.store(last)
 	}
 	return Reading{Wall: now.Round(0), Boot: at + last.bootOffset}
 }
 
-// measure reads all clocks, and returns the measurement and the time at which it ended. If the
-// process is paused between the reads, bootOffset comes out too small, but never too large. So
-// measure starts over after a long pause, up to ten times.
+// measure reads all three clocks and returns the measurement and the time it was completed. A pause
+// between the reads makes bootOffset too small (never too large), so measure starts over after a
+// long pause, for at most ten attempts.
 func (c *bootClock) measure() (end time.Time, r *bootReading) {
 	for range 10 {
 		begin := time.Now()
@@ -65,9 +65,9 @@ func (c *bootClock) measure() (end time.Time, r *bootReading) {
 	return end, r
 }
 
-// store makes r the latest measurement, and returns it. If an earlier measurement had a larger
-// bootOffset, r gets that offset, because the true offset never falls. With a smaller offset, Boot
-// would fall behind the timers of package time, and a wait would end too early.
+// store makes r the latest measurement and returns it. The true bootOffset never decreases, so r
+// inherits the previous offset if that was larger. Otherwise Boot would lag behind the timers of
+// package time, and a wait would finish too early.
 func (c *bootClock) store(r *bootReading) *bootReading {
 	for {
 		last := c.last.Load()
@@ -80,8 +80,7 @@ func (c *bootClock) store(r *bootReading) *bootReading {
 	}
 }
 
-// wallOffset returns the wall clock minus the monotonic clock, at the moment when they show now and
-// at.
+// wallOffset returns the wall clock minus the monotonic clock, given simultaneous readings of both.
 func wallOffset(now time.Time, at time.Duration) time.Duration {
 	return time.Duration(now.UnixNano()) - at
 }

@@ -6,41 +6,45 @@ import (
 	"time"
 )
 
-// Clock reads the time and waits. Its methods may be called from several goroutines.
+// A Clock tells the time and provides timers. It is safe for concurrent use.
 //
-// A wait of d ends as soon as d has passed on either clock of a [Reading]. So a forward step of the
-// wall clock ends the wait early, and a backward step changes nothing.
+// A wait of duration d completes as soon as d has elapsed on either of the two clocks in a
+// [Reading]. Stepping the wall clock forward therefore shortens the wait, while stepping it
+// backward has no effect.
 type Clock interface {
-	// Now reads the clock.
+	// Now returns the current time.
 	Now() Reading
 
-	// Sleep returns nil after d, or ctx.Err() if ctx ends first. If d is not positive, it returns
-	// ctx.Err() at once.
+	// Sleep waits for d and returns nil, or returns ctx.Err() if ctx is done first. If d is not
+	// positive, it returns ctx.Err() immediately.
 	Sleep(ctx context.Context, d time.Duration) error
 
-	// AfterFunc runs f once after d, in its own goroutine unless the clock says otherwise. It never
-	// runs f inside the call of AfterFunc, even if d is not positive. stop reports whether it
-	// prevented f. It returns false if f has started or was stopped before. It does not wait for f.
+	// AfterFunc calls f once after d, in its own goroutine unless the implementation documents
+	// otherwise. It never calls f synchronously, even if d is not positive.
+	//
+	// The stop function reports whether it prevented f from running. It returns false if f has
+	// already started or been stopped, and does not wait for f to return.
 	AfterFunc(d time.Duration, f func()) (stop func() bool)
 }
 
-// Forever is the longest duration, 292 years. Sleep(ctx, Forever) waits only for ctx.
+// Forever is the maximum duration, about 292 years. Sleep(ctx, Forever) waits until ctx is done.
 const Forever time.Duration = math.MaxInt64
 
-// Reading is the time on two clocks. Compare it only with readings of the same [Clock].
+// A Reading is an instant as measured by two clocks. Readings can be compared only if they come
+// from the same [Clock].
 type Reading struct {
-	// Wall is the time on the wall clock. It has no monotonic part, so it shows each step of that
-	// clock.
+	// Wall is the wall clock time. It carries no monotonic reading, so it reflects every clock
+	// step.
 	Wall time.Time
 
-	// Boot is the time since a fixed moment. Its clock cannot be set. On Linux it includes the time
-	// that the machine was suspended.
+	// Boot is the time since a fixed origin, on a clock that cannot be set. On Linux it includes
+	// time spent suspended.
 	Boot time.Duration
 }
 
-// Since returns the time from earlier to r. It takes the larger result of the two clocks, because
-// either may show too little. The wall clock does so after a backward step. Boot does so after
-// suspend, on systems where Boot is the monotonic clock of Go.
+// Since returns the time elapsed from earlier to r. It uses the larger of the two clocks'
+// differences, because either clock can undercount: Wall after a backward step, and Boot after a
+// suspend on systems where it is Go's monotonic clock.
 func (r Reading) Since(earlier Reading) time.Duration {
 	return max(r.Boot-earlier.Boot, r.Wall.Sub(earlier.Wall))
 }
@@ -50,7 +54,7 @@ func (r Reading) Add(d time.Duration) Reading {
 	return Reading{Wall: r.Wall.Add(d), Boot: sum(r.Boot, d)}
 }
 
-// sum returns a + b. If that overflows, it returns the longest duration of the same sign.
+// sum returns a + b, saturating on overflow.
 func sum(a, b time.Duration) time.Duration {
 	switch c := a + b; {
 	case b > 0 && c < a:
@@ -62,11 +66,11 @@ func sum(a, b time.Duration) time.Duration {
 	}
 }
 
-// System returns the clock of this machine. On Linux, Boot is CLOCK_BOOTTIME. Other systems have no
-// such clock, and System returns [Runtime].
+// System returns the machine's clock. On Linux, Boot is CLOCK_BOOTTIME. Other systems lack that
+// clock, so there System is equivalent to [Runtime].
 //
-// A wait may end up to 100 ms late if its time ended during suspend or by a forward step of the
-// wall clock.
+// A wait that falls due during a suspend, or because the wall clock is stepped forward, may
+// complete up to 100 ms late.
 func System() Clock {
 	if _, ok := bootTime(); !ok {
 		return Runtime()
@@ -74,9 +78,9 @@ func System() Clock {
 	return newSystem((&bootClock{start: time.Now(), bootTime: bootTime}).now)
 }
 
-// Runtime returns a clock that uses only package time. Boot is the monotonic clock of Go, which
-// stops during suspend on most systems. Use it in tests with testing/synctest, and call it inside
-// the bubble.
+// Runtime returns a clock that relies only on package time. Boot is Go's monotonic clock, which on
+// most systems stops while the machine is suspended. Tests that use testing/synctest should use
+// this clock, and must create it inside the bubble.
 func Runtime() Clock {
 	start := time.Now()
 	return newSystem(func() Reading {
@@ -85,16 +89,16 @@ func Runtime() Clock {
 	})
 }
 
-// WithTimeout works like context.WithTimeout, but measures d with the clock c. When d has passed,
-// Err and context.Cause return context.DeadlineExceeded. For derived contexts, only context.Cause
-// does; their Err may return context.Canceled. The caller must call cancel.
+// WithTimeout is like [context.WithTimeout] but measures d on c. Once d has elapsed, both Err and
+// [context.Cause] return [context.DeadlineExceeded]. For derived contexts this holds only for
+// context.Cause; their Err may return [context.Canceled]. The caller must call cancel.
 //
-// WithTimeout starts no goroutine. When a call that ends the context returns, all derived contexts
-// have ended too.
+// WithTimeout does not start a goroutine. Cancellation is synchronous: by the time the call that
+// cancels the context or fires its timeout returns, all derived contexts are done too.
 //
-// The context's Deadline is in real time, because network connections and other users compare it
-// with time.Now. If c does not wait in real time, like [Virtual], Deadline returns the deadline of
-// the parent.
+// The context's Deadline is in real time, because network connections and other consumers compare
+// it with [time.Now]. For a clock that does not wait in real time, such as [Virtual], Deadline
+// returns the parent's deadline.
 func WithTimeout(parent context.Context, c Clock, d time.Duration) (ctx context.Context, cancel context.CancelFunc) {
 	inner, end := context.WithCancelCause(parent)
 	ctx = &timeout{Context: inner, deadline: deadlineOf(parent, c, d)}

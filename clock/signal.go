@@ -6,45 +6,45 @@ import (
 	"time"
 )
 
-// A Signal lets one goroutine wait until another goroutine sets the signal, or until a time has
-// passed on a clock. Create it with [NewSignal].
+// A Signal lets one goroutine wait for a notification from another, with a timeout measured on a
+// [Clock]. Use [NewSignal] to create one.
 type Signal struct {
-	// clock measures the limit of a wait.
+	// clock measures the timeout.
 	clock Clock
 
-	// set has an element while the signal is set, and timer limits the wait. Only a signal on the
-	// clock of this machine has these two. Other clocks must know of every wait, so their signals
-	// use the fields below.
+	// set holds an element while the signal is set, and timer implements the timeout. They are used
+	// only with the machine's clock. Other clocks need to see every wait, so their signals use the
+	// remaining fields instead.
 	set chan struct{}
 
 	timer *time.Timer
 
-	// isSet is true from a call of Set until a call of Wait returns.
+	// isSet is set by Set and cleared when Wait returns.
 	isSet bool
 
-	// waker is the clock if it is a [Waker], and otherwise nil.
+	// waker is the clock if it implements [Waker], or nil.
 	waker Waker
 
-	// mu guards isSet and wake. A signal with a waker does not need it, because such a clock runs
-	// one goroutine at a time.
+	// mu guards isSet and wake. It is not needed with a waker, since such a clock runs only one
+	// goroutine at a time.
 	mu sync.Mutex
 
-	// wake ends the current wait. It is nil if no goroutine waits, or if there is a waker.
+	// wake interrupts the current wait. It is nil if no goroutine is waiting or if waker is set.
 	wake context.CancelFunc
 }
 
-// A Waker is a clock that can end a single wait, so that a [Signal] does not need a context for
-// each wait. Only clocks that run one goroutine at a time can be a Waker, such as the clock of a
-// simulation.
+// A Waker is a clock that can interrupt an individual wait, which saves a [Signal] from creating a
+// context for each one. Only a clock that runs one goroutine at a time, such as a simulation's, may
+// implement Waker.
 type Waker interface {
-	// SleepFor works like Sleep, but also returns when Wake is called for s.
+	// SleepFor is like Sleep but also returns when Wake is called for s.
 	SleepFor(s *Signal, ctx context.Context, d time.Duration)
 
-	// Wake ends the call of SleepFor that waits for s, if there is one.
+	// Wake interrupts the SleepFor call waiting on s, if any.
 	Wake(s *Signal)
 }
 
-// NewSignal returns a signal that is not set.
+// NewSignal returns an unset signal whose timeouts are measured on c.
 func NewSignal(c Clock) *Signal {
 	if system, ok := c.(*system); ok {
 		s, _ := system.signals.Get().(*Signal)
@@ -58,7 +58,8 @@ func NewSignal(c Clock) *Signal {
 	return &Signal{clock: c, waker: waker}
 }
 
-// Set ends the current wait. If no goroutine waits, it ends the next wait. It never blocks.
+// Set wakes the waiting goroutine. If there is none, the next Wait returns immediately. Set never
+// blocks.
 func (s *Signal) Set() {
 	if s.set != nil {
 		select {
@@ -80,8 +81,8 @@ func (s *Signal) Set() {
 	}
 }
 
-// Wait returns true as soon as the signal is set, and clears the signal. It returns false after d,
-// or when ctx ends.
+// Wait blocks until the signal is set, then clears it and returns true. It returns false if d
+// elapses or ctx is done first.
 func (s *Signal) Wait(ctx context.Context, d time.Duration) bool {
 	if s.waker != nil {
 		if !s.isSet && d > 0 {
@@ -117,7 +118,7 @@ func (s *Signal) Wait(ctx context.Context, d time.Duration) bool {
 	return false
 }
 
-// sleep implements Wait for a clock that is neither the clock of this machine nor a [Waker].
+// sleep implements Wait for a clock that is neither the machine's clock nor a [Waker].
 func (s *Signal) sleep(ctx context.Context, d time.Duration) bool {
 	ctx, wake := context.WithCancel(ctx)
 	defer wake()
@@ -135,8 +136,8 @@ func (s *Signal) sleep(ctx context.Context, d time.Duration) bool {
 	return on
 }
 
-// Free lets NewSignal use the signal again. After Free, no goroutine may set the signal or wait for
-// it.
+// Free makes the signal available for reuse by [NewSignal]. It must not be set or waited on
+// afterward.
 func (s *Signal) Free() {
 	if s.set == nil {
 		return

@@ -9,38 +9,39 @@ import (
 	"time"
 )
 
-// Skewed is a wrong clock for tests. It shows the time of another clock at another rate, and with
-// an offset of the wall clock. Changes take effect at once, and also change pending waits. Its
-// methods may be called from several goroutines. Create it with [NewSkewed].
+// Skewed is a deliberately inaccurate clock for tests. It follows a base clock with an adjustable
+// rate and wall clock offset. Changes take effect immediately and also apply to pending waits.
+//
+// A Skewed is safe for concurrent use. Use [NewSkewed] to create one.
 type Skewed struct {
-	// base is the clock whose time the Skewed distorts.
+	// base is the underlying clock.
 	base Clock
 
 	// mu guards mapping and waits.
 	mu sync.Mutex
 
-	// mapping converts the time of base to the time that the Skewed shows.
+	// mapping converts base time to skewed time.
 	mapping mapping
 
-	// waits has a *skewedTimer for each pending wait, in order of creation.
+	// waits holds a *skewedTimer for each pending wait, in creation order.
 	waits *list.List
 }
 
-// NewSkewed returns a clock that shows the time of base until it is changed. Its AfterFunc runs a
-// function wherever the AfterFunc of base would. The methods Now and AfterFunc of base must not
-// call the returned clock, which holds its mutex while it calls them.
+// NewSkewed returns a clock that agrees with base until it is adjusted. Its AfterFunc runs
+// callbacks on whichever goroutine base.AfterFunc would. The returned clock holds its mutex while
+// calling base.Now and base.AfterFunc, so those methods must not call back into it.
 func NewSkewed(base Clock) *Skewed {
 	now := base.Now()
 	return &Skewed{base: base, mapping: mapping{base: now, own: now, rate: 1}, waits: list.New()}
 }
 
-// Step moves only the wall clock by d, forward or back.
+// Step steps the wall clock by d, which may be negative. Boot is unaffected.
 func (s *Skewed) Step(d time.Duration) {
 	s.change(func(l *mapping) { l.own.Wall = l.own.Wall.Add(d) })
 }
 
-// SetRate changes the rate of both clocks. At rate 0.8, the clock is slow by 20 %, and Sleep(1s)
-// takes 1.25 s. The time does not jump. The rate must be positive and finite.
+// SetRate changes the rate of both clocks without making the time jump. At rate 0.8, the clock runs
+// 20% slow and Sleep(1s) takes 1.25 s. The rate must be positive and finite.
 func (s *Skewed) SetRate(rate float64) error {
 	if !(rate > 0) || math.IsInf(rate, 0) {
 		return fmt.Errorf("a clock cannot run at rate %v: it must be positive and finite", rate)
@@ -49,30 +50,30 @@ func (s *Skewed) SetRate(rate float64) error {
 	return nil
 }
 
-// Freeze stops the wall clock at this time. Boot continues, so waits still end. Step can move the
-// stopped clock.
+// Freeze stops the wall clock at the given time. Boot keeps running, so waits still complete. A
+// frozen clock can still be moved with [Skewed.Step].
 func (s *Skewed) Freeze(at time.Time) {
 	s.change(func(l *mapping) { l.own.Wall, l.frozen = at.Round(0), true })
 }
 
-// Thaw lets a frozen wall clock continue from the time that it shows.
+// Thaw restarts a frozen wall clock from its current reading.
 func (s *Skewed) Thaw() {
 	s.change(func(l *mapping) { l.frozen = false })
 }
 
-// Now implements Clock.
+// Now implements [Clock].
 func (s *Skewed) Now() Reading {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.now()
 }
 
-// Sleep implements Clock.
+// Sleep implements [Clock].
 func (s *Skewed) Sleep(ctx context.Context, d time.Duration) error {
 	if d <= 0 || d == Forever {
 		return s.base.Sleep(ctx, d)
 	}
-	// The base clock sleeps, so that a simulation can do it without blocking a goroutine.
+	// Sleep on the base clock, so that a simulation can wait without blocking a goroutine.
 	sleeping, wake := context.WithCancel(ctx)
 	defer wake()
 	stop := s.AfterFunc(d, wake)
@@ -83,7 +84,7 @@ func (s *Skewed) Sleep(ctx context.Context, d time.Duration) error {
 	return nil
 }
 
-// AfterFunc implements Clock.
+// AfterFunc implements [Clock].
 func (s *Skewed) AfterFunc(d time.Duration, f func()) (stop func() bool) {
 	if d <= 0 {
 		return s.base.AfterFunc(d, f)
@@ -105,9 +106,9 @@ func (s *Skewed) AfterFunc(d time.Duration, f func()) (stop func() bool) {
 	}
 }
 
-// skewedTimer is a pending AfterFunc. The mutex of the clock guards the fields that change.
+// A skewedTimer is a pending AfterFunc call. Its mutable fields are guarded by Skewed.mu.
 type skewedTimer struct {
-	// start and d say when the timer is due: d after start, on the skewed clock.
+	// The timer is due d after start, as measured on the skewed clock.
 	start Reading
 
 	d time.Duration
@@ -115,27 +116,27 @@ type skewedTimer struct {
 	// f is the function to run.
 	f func()
 
-	// element is the timer's place in the clock's list of waits.
+	// element is the timer's entry in Skewed.waits.
 	element *list.Element
 
-	// left is the time that the wait had left when the timer of the base clock was last started.
+	// left is the time that remained when the base timer was last started.
 	left time.Duration
 
-	// minWait is the shortest wait on the base clock. It grows while left does not fall, which
-	// prevents a busy loop.
+	// minWait is the minimum duration of the base timer. To prevent a busy loop, it grows whenever
+	// left fails to decrease.
 	minWait time.Duration
 
-	// stop stops the timer of the base clock.
+	// stop stops the base timer.
 	stop func() bool
 
-	// done is set once the timer has fired or was stopped.
+	// done is set once the timer has fired or been stopped.
 	done bool
 }
 
-// now reads the skewed clock. The caller holds mu.
+// now reads the skewed clock. s.mu must be held.
 func (s *Skewed) now() Reading { return s.mapping.at(s.base.Now()) }
 
-// left returns the time until t is due on one of the two clocks. A frozen wall clock does not count.
+// left returns the time until t is due on either clock, allowing for a frozen wall clock.
 func (s *Skewed) left(t *skewedTimer) time.Duration {
 	now := s.now()
 	left := t.d - now.Since(t.start)
@@ -145,8 +146,8 @@ func (s *Skewed) left(t *skewedTimer) time.Duration {
 	return left
 }
 
-// start starts a timer on the base clock that fires when t has no time left. It does so even if t
-// is already due, so that the base clock runs all functions in their order.
+// start sets a timer on the base clock to fire when t is due. It does so even if t is already due,
+// so that the base clock runs all callbacks in order.
 func (s *Skewed) start(t *skewedTimer, left time.Duration) {
 	t.left = left
 	t.stop = s.base.AfterFunc(max(s.mapping.baseDuration(left), t.minWait), func() { s.fire(t) })
@@ -157,16 +158,15 @@ func (s *Skewed) remove(t *skewedTimer) {
 	s.waits.Remove(t.element)
 }
 
-// fire runs the function of t if t is due. The timer of the base clock calls it.
+// fire is the base timer's callback. It runs t.f if t is due.
 func (s *Skewed) fire(t *skewedTimer) {
 	if s.take(t) {
 		t.f()
 	}
 }
 
-// take reports whether t is due, and removes t if so. If t is not due, the timer of the base clock
-// has fired early, for example after a step of the base's wall clock. take then starts that timer
-// again.
+// take reports whether t is due and, if so, removes it. If the base timer fired early, for example
+// because the base's wall clock was stepped, take restarts it.
 func (s *Skewed) take(t *skewedTimer) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -178,8 +178,7 @@ func (s *Skewed) take(t *skewedTimer) bool {
 		s.remove(t)
 		return true
 	}
-	// If the wall clock of the base is frozen, left may never decrease. Longer waits prevent a busy
-	// loop.
+	// If the base's wall clock is frozen, left may never decrease. Back off to avoid a busy loop.
 	if left < t.left {
 		t.minWait = 1
 	} else {
@@ -189,8 +188,8 @@ func (s *Skewed) take(t *skewedTimer) bool {
 	return false
 }
 
-// change replaces the mapping without a jump of the time, and restarts the timers of all pending
-// waits.
+// change rebases the mapping on the current time, so that the clock does not jump, then applies
+// edit and reschedules all pending waits.
 func (s *Skewed) change(edit func(*mapping)) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -198,7 +197,7 @@ func (s *Skewed) change(edit func(*mapping)) {
 	s.mapping.base, s.mapping.own = base, s.mapping.at(base)
 	edit(&s.mapping)
 	for e := s.waits.Front(); e != nil; e = e.Next() {
-		// A timer that cannot be stopped has fired. Then take uses the new mapping.
+		// If stop fails, the timer has already fired and take will see the new mapping.
 		if t := e.Value.(*skewedTimer); t.stop() {
 			t.minWait = 1
 			s.start(t, s.left(t))
@@ -218,22 +217,22 @@ func (s *Skewed) realTime(d time.Duration) (time.Duration, bool) {
 	return base.realTime(d)
 }
 
-// mapping converts readings of the base clock to readings of the skewed clock.
+// A mapping converts base clock readings to skewed clock readings.
 type mapping struct {
-	// base is the time on the base clock at which this mapping started.
+	// base is the base clock's reading when the mapping took effect.
 	base Reading
 
 	// own is the same moment on the skewed clock.
 	own Reading
 
-	// rate is how many seconds pass on the skewed clock in one second of the base clock.
+	// rate is the number of skewed seconds per base second.
 	rate float64
 
-	// frozen is set while the wall clock stands still.
+	// frozen is set while the wall clock is stopped.
 	frozen bool
 }
 
-// at returns what the skewed clock shows when the base clock shows base.
+// at returns the skewed reading that corresponds to base.
 func (l *mapping) at(base Reading) Reading {
 	now := Reading{
 		Wall: l.own.Wall,
@@ -245,7 +244,7 @@ func (l *mapping) at(base Reading) Reading {
 	return now
 }
 
-// baseDuration returns the time on the base clock in which d passes on the skewed clock.
+// baseDuration converts d from skewed time to base time, rounding up.
 func (l *mapping) baseDuration(d time.Duration) time.Duration {
 	if l.rate == 1 {
 		return d
@@ -261,7 +260,7 @@ func times(d time.Duration, rate float64) time.Duration {
 	return duration(math.Floor(float64(d) * rate))
 }
 
-// duration returns ns nanoseconds, or the nearest possible duration.
+// duration converts ns nanoseconds to a Duration, saturating on overflow.
 func duration(ns float64) time.Duration {
 	switch {
 	case ns >= math.MaxInt64:

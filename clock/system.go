@@ -6,38 +6,37 @@ import (
 	"time"
 )
 
-// checkInterval is the time between two comparisons of the pending waits with the clocks.
+// checkInterval is how often pending waits are checked against the clocks.
 const checkInterval = 100 * time.Millisecond
 
-// system is the clock of this machine. It waits with the timers of package time, which ignore
-// suspend and steps of the wall clock. So while waits are pending, system also checks every
-// checkInterval whether their time has passed.
+// system is the machine's clock. It uses the timers of package time, which ignore suspends and wall
+// clock steps, so while waits are pending it also polls every checkInterval for overdue ones.
 type system struct {
 	// read returns the current time.
 	read func() Reading
 
-	// signals has freed signals for reuse. Each clock has its own pool, because a signal's channel
-	// belongs to one bubble of testing/synctest.
+	// signals holds freed signals for reuse. The pool is per clock because a signal's channel is
+	// tied to a single testing/synctest bubble.
 	signals sync.Pool
 
 	// mu guards pending and checking.
 	mu sync.Mutex
 
-	// pending has the waits that are longer than checkInterval.
+	// pending is the set of waits longer than checkInterval.
 	pending map[*systemTimer]struct{}
 
-	// checking is set while a call of check is scheduled.
+	// checking is set while a call to check is scheduled.
 	checking bool
 }
 
-// A systemTimer is a pending AfterFunc, which must run f once d has passed since start.
+// A systemTimer is a pending AfterFunc call. It runs f once d has elapsed since start.
 type systemTimer struct {
 	start Reading
 	d     time.Duration
 	f     func()
 
-	// timer runs f when it fires. If check finds the time over before that, check stops the timer
-	// and runs f itself.
+	// timer normally runs f. If check finds the wait overdue first, it stops timer and runs f
+	// itself.
 	timer *time.Timer
 }
 
@@ -74,7 +73,7 @@ func (s *system) AfterFunc(d time.Duration, f func()) (stop func() bool) {
 		go f()
 		return func() bool { return false }
 	case d <= checkInterval:
-		// A check would not come before the timer fires.
+		// The timer fires within one check interval anyway.
 		return time.AfterFunc(d, f).Stop
 	}
 	t := &systemTimer{start: s.read(), d: d, f: f}
@@ -101,8 +100,8 @@ func (s *system) remove(t *systemTimer) {
 	s.mu.Unlock()
 }
 
-// check runs the functions whose time has passed on the clocks, although their timers have not
-// fired. It repeats while waits are pending.
+// check runs the callbacks that are due according to the clocks but whose timers have not fired. It
+// reschedules itself as long as waits are pending.
 func (s *system) check() {
 	now := s.read()
 	s.mu.Lock()

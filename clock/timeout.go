@@ -5,13 +5,13 @@ import (
 	"time"
 )
 
-// timeout is the context of WithTimeout. It wraps a context of package context, because only such a
-// context can end its derived contexts without a goroutine. The wrapped context can only be
-// canceled, so Err of a derived context returns context.Canceled even after the timeout.
+// timeout is the context returned by WithTimeout. It wraps a standard context, because only those
+// can propagate cancellation to derived contexts without a goroutine. The wrapped context can only
+// be canceled, so a derived context's Err returns context.Canceled even after a timeout.
 type timeout struct {
 	context.Context
 
-	// deadline is the end of the context in real time, or zero if that is not known.
+	// deadline is the context's deadline in real time, or zero if unknown.
 	deadline time.Time
 }
 
@@ -27,15 +27,15 @@ func (t *timeout) Err() error {
 	return err
 }
 
-// inRealTime is a clock whose waits take a known real time.
+// inRealTime is implemented by clocks whose waits take a predictable amount of real time.
 type inRealTime interface {
-	// realTime returns how long a wait of d takes in real time, if the clock is not changed
-	// meanwhile. ok is false if that is not known.
+	// realTime returns how long a wait of d takes in real time, assuming the clock is not adjusted
+	// in the meantime. ok is false if this is unknown.
 	realTime(d time.Duration) (wait time.Duration, ok bool)
 }
 
-// deadlineOf returns the real time at which a timeout of d on c ends, or the parent's deadline if
-// that is earlier or c does not wait in real time.
+// deadlineOf returns the real time at which a timeout of d on c expires. It returns the parent's
+// deadline instead if that is earlier or if c does not wait in real time.
 func deadlineOf(parent context.Context, c Clock, d time.Duration) time.Time {
 	deadline, bounded := parent.Deadline()
 	if c, ok := c.(inRealTime); ok {

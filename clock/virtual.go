@@ -8,61 +8,62 @@ import (
 	"time"
 )
 
-// Virtual is a clock for tests. It stands still until Advance or StepWall moves it.
+// Virtual is a fake clock for tests. It stands still until moved by [Virtual.Advance] or
+// [Virtual.StepWall].
 //
-// Advance and StepWall call the functions of AfterFunc that become due, in order of their time, and
-// then of their creation. This includes functions that are added meanwhile. So all due functions
-// have returned when the clock has moved. A function must not wait for a later time, unless another
-// goroutine moves the clock. AfterFunc with a duration that is not positive starts a goroutine
-// instead.
+// Both methods synchronously run the AfterFunc callbacks that fall due, including any added along
+// the way, ordered by due time and then by creation. All due callbacks have therefore finished when
+// the method returns. A callback must not wait for a later time unless another goroutine moves the
+// clock. As an exception, a callback with a non-positive duration runs in its own goroutine.
 //
-// Sleeping goroutines are woken in the same order, but the clock does not wait for them. The
-// methods may be called from several goroutines, but only one should move the clock. Create it with
-// [NewVirtual].
+// Sleeping goroutines are woken in the same order, but the clock does not wait for them to run.
+//
+// A Virtual is safe for concurrent use, though only one goroutine should move it. Use [NewVirtual]
+// to create one.
 type Virtual struct {
 	// mu guards all other fields.
 	mu sync.Mutex
 
-	// now is the time that the clock shows.
+	// now is the current reading.
 	now Reading
 
-	// timers has the pending timers, sorted by byDue.
+	// timers holds the pending timers in byDue order.
 	timers []*virtualTimer
 
-	// created counts the timers that were ever added.
+	// created is the total number of timers added so far.
 	created uint64
 
 	// sleeping counts the goroutines in Sleep.
 	sleeping int
 }
 
-// A virtualTimer is a pending AfterFunc or Sleep, which must run f once d has passed since start.
+// A virtualTimer is a pending AfterFunc or Sleep call. It runs f once d has elapsed since start.
 type virtualTimer struct {
 	start Reading
 	d     time.Duration
 
-	// due is the time on Boot at which the timer fires, if the wall clock makes no further step.
+	// due is the Boot time at which the timer fires, barring further wall clock steps.
 	due time.Duration
 
-	// order numbers the timers by their creation, and decides between timers that are due together.
+	// order is the timer's sequence number, which breaks ties between equal due times.
 	order uint64
 
 	f func()
 }
 
-// NewVirtual returns a clock with this wall time, and with Boot 0.
+// NewVirtual returns a clock that starts at the given wall time, with Boot at zero.
 func NewVirtual(wall time.Time) *Virtual {
 	return &Virtual{now: Reading{Wall: wall.Round(0)}}
 }
 
-// Advance moves both clocks forward by d, as suspend does. A negative d changes nothing.
+// Advance moves both clocks forward by d, as a suspend would. It does nothing if d is negative.
 func (v *Virtual) Advance(d time.Duration) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	v.moveTo(sum(v.now.Boot, d))
 }
 
-// StepWall moves only the wall clock by d, forward or back.
+// StepWall steps the wall clock by d, which may be negative. Boot is unaffected.
 func (v *Virtual) StepWall(d time.Duration) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -74,23 +75,23 @@ func (v *Virtual) StepWall(d time.Duration) {
 	v.moveTo(v.now.Boot)
 }
 
-// Waiters returns the number of goroutines in Sleep, so that a test can wait for them before it
-// moves the clock. A goroutine that Advance has woken no longer counts when Advance returns. If it
-// sleeps on a [Skewed], or if its context ends, it counts until it runs again.
+// Waiters returns the number of goroutines in Sleep, so that a test can wait for them before moving
+// the clock. A goroutine woken by Advance is no longer counted once Advance returns. However, one
+// that is sleeping on a [Skewed], or whose context is done, is counted until it runs again.
 func (v *Virtual) Waiters() int {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	return v.sleeping
 }
 
-// Now implements Clock.
+// Now implements [Clock].
 func (v *Virtual) Now() Reading {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	return v.now
 }
 
-// Sleep implements Clock.
+// Sleep implements [Clock].
 func (v *Virtual) Sleep(ctx context.Context, d time.Duration) error {
 	if err := ctx.Err(); err != nil || d <= 0 {
 		return err
@@ -118,8 +119,8 @@ func (v *Virtual) Sleep(ctx context.Context, d time.Duration) error {
 	return ctx.Err()
 }
 
-// AfterFunc implements Clock. Advance or StepWall calls f, unless d is not positive: then f runs at
-// once in its own goroutine.
+// AfterFunc implements [Clock]. If d is positive, f is called by Advance or StepWall. Otherwise it
+// runs immediately in its own goroutine.
 func (v *Virtual) AfterFunc(d time.Duration, f func()) (stop func() bool) {
 	if d <= 0 {
 		go f()
@@ -135,7 +136,7 @@ func (v *Virtual) AfterFunc(d time.Duration, f func()) (stop func() bool) {
 	}
 }
 
-// add adds a timer that runs f after d, and keeps the timers sorted. The caller holds mu.
+// add inserts a timer that runs f after d, keeping v.timers sorted. v.mu must be held.
 func (v *Virtual) add(d time.Duration, f func()) *virtualTimer {
 	v.created++
 	t := &virtualTimer{start: v.now, d: d, order: v.created, f: f}
@@ -145,7 +146,7 @@ func (v *Virtual) add(d time.Duration, f func()) *virtualTimer {
 	return t
 }
 
-// remove removes t, and reports whether it was pending.
+// remove removes t and reports whether it was pending.
 func (v *Virtual) remove(t *virtualTimer) bool {
 	at, pending := slices.BinarySearchFunc(v.timers, t, byDue)
 	if pending {
@@ -154,17 +155,17 @@ func (v *Virtual) remove(t *virtualTimer) bool {
 	return pending
 }
 
-// due returns the Boot time at which t is due on one of the two clocks.
+// due returns the Boot time at which t falls due on either clock.
 func (v *Virtual) due(t *virtualTimer) time.Duration {
 	return sum(v.now.Boot, t.d-v.now.Since(t.start))
 }
 
-// byDue orders timers by the time at which they fire, and then by their creation.
+// byDue orders timers by due time, then by creation.
 func byDue(a, b *virtualTimer) int {
 	return cmp.Or(cmp.Compare(a.due, b.due), cmp.Compare(a.order, b.order))
 }
 
-// moveTo moves both clocks forward until Boot is boot, and calls the functions that become due.
+// moveTo advances both clocks until Boot reaches boot, running callbacks as they fall due.
 func (v *Virtual) moveTo(boot time.Duration) {
 	for len(v.timers) > 0 && v.timers[0].due <= boot {
 		t := v.timers[0]
@@ -175,15 +176,15 @@ func (v *Virtual) moveTo(boot time.Duration) {
 	v.setBoot(boot)
 }
 
-// setBoot moves both clocks forward until Boot is boot, and never back.
+// setBoot advances both clocks until Boot reaches boot. It never moves them backward.
 func (v *Virtual) setBoot(boot time.Duration) {
 	if boot > v.now.Boot {
 		v.now = v.now.Add(boot - v.now.Boot)
 	}
 }
 
-// run calls f without the mutex. It locks the mutex again even if f ends its goroutine, as a
-// failing test does.
+// run calls f with v.mu released. It reacquires v.mu even if f exits the goroutine, as t.Fatal
+// does.
 func (v *Virtual) run(f func()) {
 	v.mu.Unlock()
 	defer v.mu.Lock()
