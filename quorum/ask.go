@@ -6,19 +6,17 @@ import (
 	"sync/atomic"
 )
 
-// Ask asks the voters 0 .. voters-1, all at once, and yields their answers in
-// the order in which they arrive.
+// Ask queries voters 0 through voters-1 concurrently and yields their answers in arrival order.
 //
-// A range over the sequence first calls ask for every voter, in order, in the
-// caller's goroutine. ask must not block. It arranges that answer is called, at
-// once or later, from any goroutine. answer never blocks. It does not have to
-// be called. Ask ignores the second answer of a voter, and answers that come
-// after the loop.
+// Ranging over the sequence first calls ask for each voter in turn, on the caller's goroutine. ask
+// must not block; it should arrange for answer to be called, immediately or later, from any
+// goroutine. answer never blocks and need not be called at all. Repeated answers from the same
+// voter are ignored, as are answers that arrive after the loop has finished.
 //
-// The loop ends when every voter has answered, or when ctx ends. It still yields
-// answers that came before ctx ended. If ctx has ended before the loop starts,
-// Ask calls no voter. Ask starts no goroutine, so a loop may end early. Each
-// range over the sequence is a new round.
+// Iteration stops when every voter has answered or ctx is done, though answers that arrived before
+// ctx was done are still yielded. If ctx is already done when the loop starts, no voter is asked.
+// Ask starts no goroutines, so it is safe to break out of the loop early. Each range over the
+// sequence starts a new round.
 func Ask[T any](ctx context.Context, voters int, ask func(voter int, answer func(T))) iter.Seq2[int, T] {
 	type reply struct {
 		voter int
@@ -28,8 +26,7 @@ func Ask[T any](ctx context.Context, voters int, ask func(voter int, answer func
 		if voters < 1 || ctx.Err() != nil {
 			return
 		}
-		// The channel has room for one answer of each voter, so answer never
-		// blocks, even after the loop.
+		// Buffer one answer per voter, so that answer never blocks, even after the loop exits.
 		replies := make(chan reply, voters)
 		answered := make([]atomic.Bool, voters)
 		for voter := range voters {

@@ -3,12 +3,12 @@ package quorum
 import "fmt"
 
 // Majority returns the smallest majority of n voters, n/2 + 1. Any two sets of that size have a
-// voter in common, and two smaller sets may have none.
+// voter in common, whereas two smaller sets may be disjoint.
 func Majority(n int) int { return max(n, 0)/2 + 1 }
 
-// Valid returns an error unless need out of n voters is a quorum. need must be at least n/2 + 1, so
-// that any two quorums have a voter in common. It must be at most n, so that a quorum can be
-// reached, and there must be at least one voter.
+// Valid returns an error unless need is a valid quorum size for n voters. There must be at least
+// one voter. need must be at least n/2 + 1, so that any two quorums overlap, and at most n, so that
+// a quorum can be reached.
 func Valid(n, need int) error {
 	switch least := Majority(n); {
 	case n < 1:
@@ -21,8 +21,8 @@ func Valid(n, need int) error {
 	return nil
 }
 
-// Intersection returns the smallest number of voters that two sets of the sizes a and b, out of n
-// voters, must have in common. A size below 0 counts as 0, and a size above n counts as n.
+// Intersection returns the minimum number of voters shared by two sets of sizes a and b drawn from
+// n voters. Sizes are clamped to the range [0, n].
 func Intersection(n, a, b int) int {
 	if min(n, a, b) <= 0 {
 		return 0
@@ -30,16 +30,17 @@ func Intersection(n, a, b int) int {
 	return max(min(a, n)-n+min(b, n), 0)
 }
 
-// Outcome is the result of the votes so far. Once it is Won or Lost, no further
-// vote changes it.
+// An Outcome is the result of the votes counted so far. Won and Lost are final.
 type Outcome int
 
+// The possible outcomes of a [Tally].
 const (
-	Open Outcome = iota // further votes decide
-	Won                 // enough voters said yes
-	Lost                // too many voters said no
+	Open Outcome = iota // not yet decided
+	Won                 // enough yes votes
+	Lost                // too many no votes
 )
 
+// String returns the outcome's name in lower case.
 func (o Outcome) String() string {
 	switch o {
 	case Open:

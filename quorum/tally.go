@@ -1,25 +1,25 @@
 package quorum
 
-// Tally counts the votes of one round. Create it with NewTally. Use it from one
-// goroutine at a time, and do not copy it after the first vote.
+// A Tally counts the votes in one round. Use [NewTally] to create one. It is not safe for
+// concurrent use and must not be copied after the first vote.
 type Tally struct {
-	// n is the number of voters, and need is the number that must say yes.
+	// n is the number of voters, and need is the number of yes votes required.
 	n, need int
 
 	// yes and no count the votes so far.
 	yes, no int
 
-	// voted has a bit for each of the first 64 voters, which is set once that voter has voted.
+	// voted is a bitmap recording which of the first 64 voters have voted.
 	voted uint64
 
-	// more has the same bits for the voters from 64 on. It is nil for up to 64 voters, which saves
+	// more extends the bitmap to voters 64 and up. With 64 voters or fewer it is nil, which saves
 	// an allocation.
 	more []uint64
 }
 
-// NewTally returns a tally for the voters 0 .. n-1, of which need must say yes.
-// need may be any number; Valid checks whether it is a quorum. If need is above
-// n, the tally is Lost from the start. If it is below 1, it counts as 1.
+// NewTally returns a tally for voters 0 through n-1 that requires need yes votes. Any value of need
+// is accepted; use [Valid] to check that it is a quorum. If need exceeds n, the tally is [Lost]
+// from the start. Values below 1 are treated as 1.
 func NewTally(n, need int) Tally {
 	t := Tally{n: max(n, 0), need: max(need, 1)}
 	if t.n > 64 {
@@ -28,8 +28,8 @@ func NewTally(n, need int) Tally {
 	return t
 }
 
-// Add counts one vote, and reports whether it counted. It ignores further votes
-// of the same voter, and votes of voters outside 0 .. n-1.
+// Add records a vote and reports whether it was counted. It ignores repeat votes and voters outside
+// the range [0, n).
 func (t *Tally) Add(voter int, yes bool) bool {
 	if voter < 0 || voter >= t.n {
 		return false
@@ -62,19 +62,19 @@ func (t *Tally) Outcome() Outcome {
 	return Open
 }
 
-// Won reports whether a quorum has said yes.
+// Won reports whether a quorum has voted yes.
 func (t *Tally) Won() bool { return t.Outcome() == Won }
 
 // Lost reports whether a quorum is out of reach.
 func (t *Tally) Lost() bool { return t.Outcome() == Lost }
 
-// Decided reports whether no further vote can change the outcome.
+// Decided reports whether the outcome is final.
 func (t *Tally) Decided() bool { return t.Outcome() != Open }
 
-// Yes returns the number of voters that said yes.
+// Yes returns the number of yes votes.
 func (t *Tally) Yes() int { return t.yes }
 
-// No returns the number of voters that said no.
+// No returns the number of no votes.
 func (t *Tally) No() int { return t.no }
 
 // Pending returns the number of voters that have not voted.
