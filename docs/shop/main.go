@@ -1,10 +1,12 @@
-// Shop is the example of docs/guide/go-recipes.md. Two instances of a service sell five mugs to eight customers who come at the same time.
+// Shop is the example program from docs/guide/go-recipes.md. Two instances of a service sell five
+// mugs to eight concurrent customers.
 //
 //	go run -C docs/shop .
 //	go test -C docs/shop -v
 //
-// The stock is in a temporary SQLite file, whose driver needs a C compiler. The locks are on the masters in REDLOCK_MASTERS. Without that
-// variable, the shop starts three stand-ins in its own process.
+// The stock is kept in a temporary SQLite database, whose driver requires a C compiler. Locks are
+// acquired on the masters listed in REDLOCK_MASTERS or, if that is unset, on three in-process
+// miniredis servers.
 package main
 
 import (
@@ -68,7 +70,7 @@ func run(ctx context.Context, out io.Writer, masters string, opts ...redlock.Opt
 	return serveCustomers(ctx, out, shops[:])
 }
 
-// createDatabase returns a new database with the mugs, and its name for sql.Open.
+// createDatabase creates a database stocked with mugs and returns it with its data source name.
 func createDatabase(folder string) (db *sql.DB, dsn string, err error) {
 	dsn = filepath.Join(folder, "shop.db") + "?_journal_mode=WAL&_busy_timeout=60000"
 	if db, err = sql.Open("sqlite3", dsn); err != nil {

@@ -12,7 +12,7 @@ import (
 
 const schema = `CREATE TABLE item (name TEXT PRIMARY KEY, stock BIGINT NOT NULL, token BIGINT NOT NULL DEFAULT 0)`
 
-// ErrSoldOut means that the stock is too small for a sale.
+// ErrSoldOut is returned when there is not enough stock for a sale.
 var ErrSoldOut = errors.New("sold out")
 
 // A Shop is one instance of the service. All instances share the masters and the database.
@@ -23,7 +23,7 @@ type Shop struct {
 
 var items = fence.SQL{Table: "item", Key: "name", Mark: "token", Columns: []string{"stock"}}
 
-// Sell takes n pieces of an item from the stock.
+// Sell removes n units of item from stock.
 func (s Shop) Sell(ctx context.Context, item string, n int) error {
 	return s.Locks.Do(ctx, "lock:item:"+item, func(ctx context.Context, l *redlock.Lock) error {
 		var stock int
@@ -37,12 +37,13 @@ func (s Shop) Sell(ctx context.Context, item string, n int) error {
 	}, redlock.WithMaxWait(5*time.Second)) // bounds the wait for the lock; keep it well below ctx's deadline
 }
 
-// Checkout tries a sale up to three times, but only if the last try cannot have sold anything.
+// Checkout attempts a sale up to three times, retrying only if the previous attempt cannot have
+// sold anything.
 func (s Shop) Checkout(ctx context.Context, item string, n int) (err error) {
 	for range 3 {
 		err = s.Sell(ctx, item, n)
 		if errors.Is(err, redlock.ErrFinishedLate) {
-			return nil // the guard has accepted the write
+			return nil // the guard accepted the write
 		}
 		if !errors.Is(err, redlock.ErrNotRun) && !errors.Is(err, fence.ErrStale) {
 			break

@@ -27,7 +27,8 @@ func TestSellLosesNoUpdate(t *testing.T) {
 	})
 }
 
-// sellWithoutGuard holds the lock as Sell does, and passes every test in which no lease ends at the wrong moment.
+// sellWithoutGuard is like Sell but does not use the fencing token. It passes any test in which the
+// lease does not expire at the wrong moment.
 func (s Shop) sellWithoutGuard(ctx context.Context, item string, n int) error {
 	return s.Locks.Do(ctx, "lock:item:"+item, func(ctx context.Context, _ *redlock.Lock) error {
 		var stock int
@@ -52,7 +53,7 @@ func TestCheckoutSellsNothingTwice(t *testing.T) {
 	redlocktest.Explore(t, twoSales(t, Shop.Checkout))
 }
 
-// twoSales is the scenario of TestSellLosesNoUpdate for another method.
+// twoSales returns a scenario like the one in TestSellLosesNoUpdate, using the given method.
 func twoSales(t *testing.T, method func(Shop, context.Context, string, int) error) redlocktest.Scenario {
 	db, dsn := newDatabase(t)
 	sell := func(n int) func(context.Context, *redlocktest.Process) error {
@@ -70,7 +71,7 @@ func twoSales(t *testing.T, method func(Shop, context.Context, string, int) erro
 	}
 }
 
-// An expectedFailure keeps the story with which Explore would fail the test.
+// An expectedFailure records the failure that Explore reports instead of failing the test.
 type expectedFailure struct {
 	testing.TB
 	story string
