@@ -8,7 +8,8 @@ import (
 	"path/filepath"
 )
 
-// A disk has the calls by which the processes of a File affect each other. Tests stop a process before each of them.
+// A disk abstracts the file system calls through which processes sharing a File affect one another,
+// so that tests can pause a process before each call.
 type disk interface {
 	OpenFile(path string, flag int, mode fs.FileMode) (*os.File, error)
 	List(folder string) (names []string, err error)
@@ -18,6 +19,7 @@ type disk interface {
 	Sync(*os.File) error
 }
 
+// osDisk implements disk using package os.
 type osDisk struct{}
 
 func (osDisk) Mkdir(path string) error      { return os.Mkdir(path, 0o755) }
@@ -38,7 +40,8 @@ func (osDisk) List(path string) ([]string, error) {
 	return folder.Readdirnames(0)
 }
 
-// resolve returns the path of a regular file without symbolic links, so that all its names have one record. The file need not exist.
+// resolve resolves all symbolic links in the path of a regular file, so that every path to the file
+// leads to the same record. The file need not exist.
 func resolve(path string) (string, error) {
 	const maxLinks = 40
 	next := path
@@ -61,7 +64,8 @@ func resolve(path string) (string, error) {
 			return "", err
 		}
 		if !filepath.IsAbs(next) {
-			next = folder + string(filepath.Separator) + next // Join would drop a link that stands before ".."
+			// Avoid filepath.Join, which would drop a symbolic link that precedes "..".
+			next = folder + string(filepath.Separator) + next
 		}
 	}
 	return "", invalid("%q leads through more than %d symbolic links", path, maxLinks)

@@ -11,13 +11,15 @@ import (
 	"unsafe"
 )
 
-// touch sets the times of a file to now. Unlike os.Chtimes, it needs only the permission to write.
+// touch sets a file's timestamps to the current time. Unlike os.Chtimes, it requires only write
+// permission.
 func touch(path string) {
 	const now = 1<<30 - 1 // UTIME_NOW
 	syscall.UtimesNano(path, []syscall.Timespec{{Nsec: now}, {Nsec: now}})
 }
 
-// Linux keeps an access control list in an attribute: a version of 4 bytes, then the entries, ordered by tag and ID.
+// aclAttribute is the extended attribute in which Linux stores an access control list (ACL): a
+// 4-byte version followed by the entries, sorted by tag and ID.
 const aclAttribute = "system.posix_acl_access"
 
 type aclEntry struct {
@@ -25,6 +27,7 @@ type aclEntry struct {
 	ID        uint32
 }
 
+// Values for aclEntry.Tag.
 const (
 	tagOwner = 1 << iota
 	tagNamedUser
@@ -34,8 +37,9 @@ const (
 	tagOthers
 )
 
-// copyACL gives a file the access control list of another, or none if that has none. The owner and the group of the other file get entries
-// of their own if this file has different ones. copyACL reports whether there is a list.
+// copyACL copies the ACL of the file named like to file, or removes file's ACL if there is none to
+// copy. from and to describe the source and the destination. If their owners or groups differ, the
+// source's owner or group is given a named entry. copyACL reports whether the source has an ACL.
 func copyACL(file *os.File, like string, from, to *syscall.Stat_t) (copied bool, err error) {
 	data := make([]byte, math.MaxUint16)
 	size, err := syscall.Getxattr(like, aclAttribute, data)
@@ -55,7 +59,7 @@ func copyACL(file *os.File, like string, from, to *syscall.Stat_t) (copied bool,
 	if from.Gid != to.Gid {
 		group := &entries[slices.IndexFunc(entries, func(e aclEntry) bool { return e.Tag == tagGroup })]
 		named := aclEntry{tagNamedGroup, group.Perm, from.Gid}
-		group.Perm = uint16(from.Mode & 0o007) // another group must get no more than all users
+		group.Perm = uint16(from.Mode & 0o007) // a different group gets no more than "others"
 		if !slices.ContainsFunc(entries, func(e aclEntry) bool { return e.Tag == named.Tag && e.ID == named.ID }) {
 			entries = append(entries, named)
 		}
@@ -67,7 +71,8 @@ func copyACL(file *os.File, like string, from, to *syscall.Stat_t) (copied bool,
 	return true, setACL(file, data)
 }
 
-// setACL removes the list if data is empty. It uses the descriptor, because another user may have replaced the name by a link.
+// setACL sets the file's ACL, or removes it if data is empty. It goes through the file descriptor
+// because another user may have replaced the path with a link.
 func setACL(file *os.File, data []byte) error {
 	name := []byte(aclAttribute + "\x00")
 	call := uintptr(syscall.SYS_FSETXATTR)

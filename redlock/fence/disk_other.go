@@ -9,7 +9,8 @@ import (
 	"os"
 )
 
-// Windows renames a file through a handle, so two renames of the same name can both succeed. The token could then go back.
+// errPlatform disables File on non-Unix systems. Windows renames files through a handle, so two
+// renames of the same name can both succeed, which could move the token backward.
 var errPlatform = fmt.Errorf("%w: the guard for files needs Unix", errors.ErrUnsupported)
 
 const openOnlyFolder, openOnlyFile = os.O_RDONLY, os.O_WRONLY

@@ -8,9 +8,10 @@ import (
 	"syscall"
 )
 
-// errPlatform is nil where File works.
+// errPlatform is nil on platforms that support File.
 var errPlatform error
 
+// Flags for opening a path without following a symbolic link in its last element.
 const (
 	openOnlyFolder = os.O_RDONLY | syscall.O_DIRECTORY | syscall.O_NOFOLLOW
 	openOnlyFile   = os.O_WRONLY | syscall.O_NOFOLLOW | syscall.O_NONBLOCK
@@ -22,8 +23,8 @@ func owner(info fs.FileInfo) int { return int(stat(info).Uid) }
 
 func hasOtherNames(info fs.FileInfo) bool { return stat(info).Nlink > 1 }
 
-// copyPermissions gives a file the permissions of another, and its owner and group as far as this process may. It copies only these bits of
-// the mode.
+// copyPermissions copies the permissions of the file named like to file, along with its owner and
+// group where the process is allowed to set them. The mode is masked with bits.
 func copyPermissions(file *os.File, like string, bits fs.FileMode) error {
 	model, err := os.Stat(like)
 	if err != nil {
@@ -37,13 +38,14 @@ func copyPermissions(file *os.File, like string, bits fs.FileMode) error {
 	if err != nil {
 		return err
 	}
-	// With a list, the bits of the group are only a limit for its entries. A folder of the guard can do without the list.
+	// With an ACL, the group bits are only a mask for its entries. Failing to copy the ACL is not
+	// fatal for the guard's own folders.
 	hasACL, err := copyACL(file, like, from, stat(info))
 	if err != nil && !info.IsDir() {
 		return err
 	}
 	if err != nil || !hasACL && stat(info).Gid != from.Gid {
-		mode = mode&^0o070 | mode&0o007<<3 // this group must get no more than all users
+		mode = mode&^0o070 | mode&0o007<<3 // the group gets no more than "others"
 	}
 	return file.Chmod(mode)
 }

@@ -10,7 +10,7 @@ import (
 
 func touch(path string) { os.Chtimes(path, time.Now(), time.Now()) }
 
-// copyACL copies nothing, because the standard library has no calls for the lists of these systems.
+// copyACL does nothing, because the standard library has no ACL support on these systems.
 func copyACL(*os.File, string, *syscall.Stat_t, *syscall.Stat_t) (copied bool, err error) {
 	return false, nil
 }

@@ -10,32 +10,38 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-// Header is the request header with the token. Its value has decimal digits, without a sign or a leading zero.
+// Header is the name of the request header that carries the token, as a decimal number with no sign
+// or leading zeros.
 const Header = "Fencing-Token"
 
-// seenHeader has the largest token in a refusal, and Header the refused one. The response to HEAD has no body that could name them.
+// seenHeader carries the largest token in a refusal, while Header carries the refused one. Headers
+// are needed because a response to HEAD has no body.
 const seenHeader = "Fencing-Token-Seen"
 
-// sharedHeader repeats the token if it is that of a shared lock.
+// sharedHeader repeats the token if it belongs to a shared lock.
 const sharedHeader = "Fencing-Token-Shared"
 
-// Handler checks the token of each request, and calls next if guards accepts it. This includes GET: a read needs a token too. It answers
-// other requests with [Error].
+// Handler returns a handler that checks each request's token and calls next if guards accepts it.
+// This applies to GET as well, since reads need a token too. Refused requests are answered by
+// [Error].
 //
-// Requests for the same resource take turns as in a [Guard]. If the context of a request ends while it waits, the status is 503.
+// Requests for the same resource are queued as described at [Guard]. If a request's context is done
+// while it is waiting, the response status is 503.
 //
-// Each request runs alone, except for GET, HEAD and OPTIONS of readers that share a lock. These run together, so next must not change the
-// resource for them. A reader repeats its token in the header Fencing-Token-Shared. [Transport] and [SetHeader] do so if the request has
-// the context of the shared lock.
+// Requests run one at a time, except for GET, HEAD and OPTIONS requests from readers that share a
+// lock. Those run concurrently, so next must not modify the resource when serving them. A reader
+// identifies itself by repeating its token in the Fencing-Token-Shared header, which [Transport]
+// and [SetHeader] do if the request uses the shared lock's context.
 //
-// A request that never ends blocks the others, so give the server a ReadTimeout and a WriteTimeout. The guard does not cover background
-// work that continues after next has returned. So put an [http.TimeoutHandler] around Handler, not inside it.
+// A request that never finishes blocks the others, so set a ReadTimeout and a WriteTimeout on the
+// server. The guard does not cover background work that continues after next returns, so an
+// [http.TimeoutHandler] must go around Handler, not inside it.
 //
-// The guards are in this process. If several processes serve the resource, or if the resource outlives the process, use [Require] and let
-// the store check the token.
+// The guards are local to the process. If the resource is served by several processes, or outlives
+// this one, use [Require] and let the store check the token.
 //
-// The function resource returns the name of the requested resource, or "" for status 404. It must return only names of resources that
-// exist, see [Guards].
+// The resource function returns the name of the requested resource, or "" to respond with status
+// 404. It must return only the names of existing resources; see [Guards].
 func Handler(guards *Guards, resource func(*http.Request) string, next http.Handler) http.Handler {
 	return Require(http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
 		name := resource(req)
@@ -54,17 +60,20 @@ func Handler(guards *Guards, resource func(*http.Request) string, next http.Hand
 	}))
 }
 
-// onlyReads reports whether a request with a valid token may run beside others. The method alone does not show that, because many
-// servers change data in a GET.
+// onlyReads reports whether a request with a valid token may run concurrently with others. The
+// method alone is not enough to tell, because many servers modify data on GET.
 func onlyReads(req *http.Request) bool {
 	safe := req.Method == http.MethodGet || req.Method == http.MethodHead || req.Method == http.MethodOptions
 	return safe && req.Header.Get(sharedHeader) == req.Header.Get(Header)
 }
 
-// Require calls next for requests with a token, and answers others with [Error]. next reads the token with [TokenFrom] and passes it to
-// its store, which must check it. A [Table] gets the token through [WithLock]. If the store returns [ErrStale], next passes that to [Error].
+// Require returns a handler that calls next for requests that carry a token and answers the rest
+// with [Error]. next should retrieve the token with [TokenFrom] and pass it to its store, which
+// must check it. To pass it to a [Table], use [WithLock]. If the store returns [ErrStale], next
+// should pass that error to [Error].
 //
-// Each response has Cache-Control: no-store, whatever next sets or deletes. If a cache answered a read, the guard would not see its token.
+// Every response is sent with Cache-Control: no-store, regardless of what next sets or deletes,
+// because the guard would never see the token of a read served from a cache.
 func Require(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
 		forbidCaching(w.Header())
@@ -83,7 +92,8 @@ var (
 	errNoTurn  = errors.New("fence: the request ended while it waited for other requests")
 )
 
-// parse accepts only the form that SetHeader writes, so that client and server always mean the same token.
+// parse extracts the token from the header's values. It accepts only the form written by SetHeader,
+// so that client and server always agree on the token.
 func parse(values []string) (redlock.Token, error) {
 	switch len(values) {
 	case 0:
@@ -110,14 +120,15 @@ type problem struct {
 
 const problemType = "application/problem+json"
 
-// Error answers a request with an error of this package, in the format of RFC 9457:
+// Error replies to a request with an error from this package, formatted according to RFC 9457. The
+// status is one of:
 //
 //   - 428 Precondition Required: the request has no token.
-//   - 400 Bad Request: the header has no valid token.
-//   - 412 Precondition Failed: the token is stale. The fields token and seen have the refused token and the largest one, and so do the
-//     headers Fencing-Token and Fencing-Token-Seen. The status is not 409 Conflict, because the client cannot correct the request and
-//     send it again.
-//   - 500 Internal Server Error: another error. The response does not contain it.
+//   - 400 Bad Request: the header does not contain a valid token.
+//   - 412 Precondition Failed: the token is stale. The refused token and the largest token are
+//     given in the token and seen fields, and in the Fencing-Token and Fencing-Token-Seen headers.
+//     409 Conflict is not used, because the client cannot correct the request and resubmit it.
+//   - 500 Internal Server Error: any other error. Its text is not included in the response.
 func Error(w http.ResponseWriter, err error) {
 	p := problem{Status: http.StatusInternalServerError, Detail: "internal error"}
 	h := w.Header()

@@ -10,55 +10,62 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-// A Guard protects one resource in this process. The zero Guard is ready to use. Its methods may be called from several goroutines. It
-// must not be copied after its first use.
+// A Guard protects a single resource within the current process. The zero value is ready to use. A
+// Guard is safe for concurrent use and must not be copied after first use.
 //
-// Operations start in the order of their arrival. A larger token waits only for the operations that are running: the guard refuses
-// those that still wait. So an operation must end, and must not call the same guard.
+// Operations start in arrival order. When a larger token arrives, the guard refuses all queued
+// operations, so the new holder waits only for those already running. An operation must eventually
+// return and must not call the same guard.
 type Guard struct {
 	mu      sync.Mutex
-	seen    redlock.Token // the largest
-	running int           // operations
-	current access        // of the running operations
-	queue   list.List     // of *waiter, all with the token seen; with a slice, a Guard would not be comparable
+	seen    redlock.Token // largest token so far
+	running int           // number of running operations
+	current access        // access held by the running operations
+	// queue holds a *waiter for each queued operation, all with a token equal to seen. It is a list
+	// because a slice would make Guard non-comparable.
+	queue list.List
 }
 
-// Do runs an operation on the resource, a read or a write, and returns its error. It refuses a stale token with [ErrStale], and does not
-// run the operation then.
+// Do runs operation, which may read or write the resource, and returns its error. If token is
+// stale, Do fails with [ErrStale] without running it.
 //
-// The operation runs alone. Otherwise a later holder could use the resource between the check and the operation.
+// The operation has exclusive access, since otherwise a later holder could use the resource between
+// the check and the operation.
 //
-// The guard remembers the token even if the operation fails or panics.
+// The token is recorded even if the operation fails or panics.
 func (g *Guard) Do(token redlock.Token, operation func() error) error {
 	return g.run(context.Background(), access{token: token}, operation)
 }
 
-// Read is like [Guard.Do] for an operation that changes nothing. Reads with the same token run together.
+// Read is like [Guard.Do] but for a read-only operation. Reads with the same token run
+// concurrently.
 func (g *Guard) Read(token redlock.Token, operation func() error) error {
 	return g.run(context.Background(), access{token: token, read: true}, operation)
 }
 
-// Guards has a [Guard] for each resource of a fixed set, by name. The zero Guards is ready to use. Its methods may be called from
-// several goroutines. It must not be copied after its first use.
+// Guards maintains a [Guard] for each of a fixed set of named resources. The zero value is ready to
+// use. A Guards is safe for concurrent use and must not be copied after first use.
 //
-// Guards keeps a token for each name forever, because a guard without one accepts every token. So pass only names of resources that
-// exist, and not names that clients invent. If resources are created and deleted, store each token with its resource, as [SQL] and
-// [Redis] do.
+// Entries are never evicted, because a guard that has lost its token accepts any token. Pass only
+// the names of existing resources, never arbitrary names supplied by clients. If resources are
+// created and deleted, store each token with its resource, as [SQL] and [Redis] do.
 type Guards struct {
 	mu     sync.Mutex
 	guards map[string]*Guard
 }
 
-// Do is [Guard.Do] for one resource. Operations on different resources do not wait for each other.
+// Do calls [Guard.Do] for the named resource. Operations on different resources do not block each
+// other.
 func (g *Guards) Do(resource string, token redlock.Token, operation func() error) error {
 	return g.guard(resource).Do(token, operation)
 }
 
-// Read is [Guard.Read] for one resource.
+// Read calls [Guard.Read] for the named resource.
 func (g *Guards) Read(resource string, token redlock.Token, operation func() error) error {
 	return g.guard(resource).Read(token, operation)
 }
 
+// guard returns the Guard for resource, creating it if necessary.
 func (g *Guards) guard(resource string) *Guard {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -68,20 +75,23 @@ func (g *Guards) guard(resource string) *Guard {
 	guard := g.guards[resource]
 	if guard == nil {
 		guard = new(Guard)
-		g.guards[strings.Clone(resource)] = guard // if the caller reused the bytes, the guard would lose its token
+		// Clone the key, or the token would be lost if the caller reused the string's bytes.
+		g.guards[strings.Clone(resource)] = guard
 	}
 	return guard
 }
 
-// A Value is a value in memory that can be used only with a token. The zero Value has the zero T. Its methods may be called from several
-// goroutines. It must not be copied after its first use. If T is a string or a slice, the Value keeps a copy of it. Do not change
-// the slice that Read returns, or anything else that a T points to.
+// A Value is an in-memory value that can be accessed only with a token. The zero Value holds the
+// zero T. A Value is safe for concurrent use and must not be copied after first use.
+//
+// If T is a string or slice type, the Value stores a copy. Callers must not modify a slice returned
+// by Read, or anything else that a T points to.
 type Value[T any] struct {
 	guard Guard
 	value T
 }
 
-// NewValue returns a guarded value.
+// NewValue returns a Value initialized to value.
 func NewValue[T any](value T) *Value[T] { return &Value[T]{value: clone(value)} }
 
 // Read returns the value. From then on, the guard refuses smaller tokens.
@@ -95,14 +105,14 @@ func (v *Value[T]) Write(token redlock.Token, value T) error {
 	return v.guard.Do(token, func() error { v.value = clone(value); return nil })
 }
 
-// clone returns a copy of a string or a slice, whose bytes the caller may reuse. It also copies the
-// strings and slices among a slice's elements, and returns other values as they are.
+// clone copies a string or slice so that the caller may reuse its memory. Slice elements that are
+// themselves strings or slices are copied too. Other values are returned unchanged.
 func clone[T any](value T) T {
 	detach(reflect.ValueOf(&value).Elem())
 	return value
 }
 
-// detach replaces a string or a slice with a copy.
+// detach replaces the string or slice in v with a copy.
 func detach(v reflect.Value) {
 	switch v.Kind() {
 	case reflect.String:

@@ -10,13 +10,14 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-// A MySQL is an [SQL] with the statements of MySQL and MariaDB, for a table of InnoDB. It needs no setting of the driver. The tests
-// run it on MariaDB, and on a MySQL server if they are given one.
+// MySQL is like [SQL] but for an InnoDB table in MySQL or MariaDB. It requires no special driver
+// settings. It is tested on MariaDB, and on MySQL when the tests are given a server.
 //
 //	invoices := fence.MySQL{Table: "invoice", Key: "id", Mark: "token", Columns: []string{"state"}}
 type MySQL SQL
 
-// Get is like [SQL.Get], but does not lock a row that already has the token. In a transaction that goes on to write, call GetForUpdate.
+// Get is like [SQL.Get] but does not lock the row if it already holds token. In a transaction that
+// will also write, use [MySQL.GetForUpdate].
 func (m MySQL) Get(ctx context.Context, db Queryer, key any, token redlock.Token, dest ...any) error {
 	r := row{SQL(m), db, key, token}
 	return r.do("read", dest, func() error {
@@ -27,7 +28,8 @@ func (m MySQL) Get(ctx context.Context, db Queryer, key any, token redlock.Token
 	})
 }
 
-// GetForUpdate is like [SQL.GetForUpdate]. It guards the other rows of a transaction only if no SELECT has come before it, see [Queryer].
+// GetForUpdate is like [SQL.GetForUpdate]. It protects the transaction's other rows only if no
+// SELECT precedes it; see [Queryer].
 func (m MySQL) GetForUpdate(ctx context.Context, db Queryer, key any, token redlock.Token, dest ...any) error {
 	r := row{SQL(m), db, key, token}
 	return r.do("read", dest, func() error { return r.raise(ctx, dest) })
@@ -44,17 +46,19 @@ func (m MySQL) Set(ctx context.Context, db Queryer, key any, token redlock.Token
 		if changed, err := r.exec(ctx, statement, slices.Concat(values, []any{key, token})); err != nil || changed {
 			return err
 		}
-		// MySQL does not count a row that already has these values. If the row still has the token, the UPDATE has found it.
+		// MySQL does not count a row as affected if its values are unchanged. If the row still
+		// holds the token, the UPDATE matched it.
 		return r.read(ctx, latest, nil)
 	})
 }
 
-// latest makes a SELECT lock the row and read its latest version. Under REPEATABLE READ, a plain SELECT would read the snapshot, in which a
-// stale token can still look valid.
+// latest is the SELECT suffix that locks the row and reads its latest version. Under REPEATABLE
+// READ, a plain SELECT would read from the snapshot, where a stale token can still look valid.
 const latest = "? FOR UPDATE"
 
-// raise stores the token unless it is stale, and reads the columns into dest. It reads the token back, because without a strict sql_mode
-// the server stores the nearest number that fits. If a later holder comes between the statements, the last one sees its token.
+// raise stores the token unless it is stale, and reads the columns into dest. It reads the token
+// back because, without a strict sql_mode, the server silently stores the nearest value that fits.
+// If a later holder intervenes between the statements, the final read sees its token.
 func (r row) raise(ctx context.Context, dest []any) error {
 	if err := r.read(ctx, latest, dest); !errors.Is(err, errNewToken) {
 		return err

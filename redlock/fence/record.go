@@ -16,19 +16,21 @@ import (
 
 // A record is the folder in which a File keeps its state:
 //
-//	token/34           a file whose name is the largest token
-//	34.draft-RANDOM    the contents of a write with token 34 that has not ended
+//	token/34           a file named after the largest token
+//	34.draft-RANDOM    the contents of an unfinished write with token 34
 //
-// Each operation raises the token by a rename, which fails if another process was faster. It then deletes the drafts of smaller tokens.
-// Only after that does it use the file. A write creates its draft before it checks the token, and ends by renaming the draft to the file.
+// Every operation first raises the token with a rename, which fails if another process got there
+// first. It then deletes all drafts with smaller tokens, and only then accesses the file. A write
+// creates its draft before checking the token, and commits by renaming the draft over the file.
 //
-// So if a write has passed the check, its draft existed before any larger token came, and each later holder deletes it. The file system
-// orders that deletion and the rename. Either the write is complete before the later holder uses the file, or it fails.
+// It follows that if a write passes the check, its draft existed before any larger token arrived,
+// so any later holder will delete it. The file system serializes that deletion and the rename:
+// either the write completes before the later holder accesses the file, or it fails.
 type record struct {
 	disk   disk
-	file   string // the guarded file, without symbolic links
+	file   string // path of the guarded file, with symbolic links resolved
 	folder string
-	isNew  bool // this operation has found no record
+	isNew  bool // the record did not exist when this operation began
 }
 
 const draftInfix = ".draft-"
@@ -44,7 +46,7 @@ func (r record) newDraftName(token redlock.Token) string {
 	return filepath.Join(r.folder, strconv.FormatInt(token, 10)+draftInfix+rand.Text())
 }
 
-// openRecord returns the record of a file. It creates one with the token 0 if there is none.
+// openRecord returns the record for the file at path, creating it with token 0 if necessary.
 func openRecord(d disk, path string) (record, error) {
 	if errPlatform != nil {
 		return record{}, errPlatform
@@ -55,7 +57,7 @@ func openRecord(d disk, path string) (record, error) {
 	}
 	r := record{disk: d, file: file, folder: filepath.Join(filepath.Dir(file), "."+filepath.Base(file)+".fence")}
 	if r.isNew = !r.exists(); r.isNew {
-		if err := r.create(); err != nil && !r.exists() { // another process may have been faster
+		if err := r.create(); err != nil && !r.exists() { // another process may have created it
 			return record{}, err
 		}
 	}
@@ -68,7 +70,8 @@ func (r record) exists() bool {
 	return err == nil
 }
 
-// create moves a complete token folder into place. That fails if there is one, so a slow process cannot bring the token 0 back.
+// create builds the token folder under a temporary name and renames it into place. The rename fails
+// if the folder already exists, so a slow process cannot reset the token to 0.
 func (r record) create() error {
 	if err := r.checkCreator(); err != nil {
 		return err
@@ -91,7 +94,8 @@ func (r record) create() error {
 	return r.disk.Rename(draft, r.tokenFolder())
 }
 
-// mkdir creates a folder for all users who can replace the file, whichever of them comes first.
+// mkdir creates a folder that is usable by every user who can replace the file, regardless of which
+// of them creates it.
 func (r record) mkdir(path string) error {
 	if err := r.disk.Mkdir(path); err != nil {
 		return err
@@ -104,12 +108,13 @@ func (r record) mkdir(path string) error {
 		return err
 	}
 	defer folder.Close()
-	return copyPermissions(folder, r.parent(), fs.ModePerm|fs.ModeSetgid) // new files get the group of the folder
+	// Keep the setgid bit, so that new files inherit the folder's group.
+	return copyPermissions(folder, r.parent(), fs.ModePerm|fs.ModeSetgid)
 }
 
-// seen returns the largest token.
+// seen returns the largest token recorded.
 func (r record) seen() (redlock.Token, error) {
-	const attempts = 100 // a listing during a rename may have both names, or neither
+	const attempts = 100 // a listing that races with a rename may show both names, or neither
 	var names []string
 	for range attempts {
 		var err error
@@ -125,11 +130,13 @@ func (r record) seen() (redlock.Token, error) {
 	return 0, fmt.Errorf("the record of the token is damaged: %s has %q, and must have one file whose name is the largest token", r.tokenFolder(), names)
 }
 
+// parseName parses a file name that is the canonical decimal form of a token, or "0".
 func parseName(name string) (token redlock.Token, ok bool) {
 	token, err := strconv.ParseInt(name, 10, 64)
 	return token, err == nil && strconv.FormatInt(token, 10) == name && token >= 0 && token < tokenLimit
 }
 
+// refuseStale returns a *StaleError if token is stale. It does not modify the record.
 func (r record) refuseStale(token redlock.Token) error {
 	seen, err := r.seen()
 	if err == nil && token < seen {
@@ -138,26 +145,29 @@ func (r record) refuseStale(token redlock.Token) error {
 	return err
 }
 
-// admit refuses a stale token. After it has accepted a token, no write with a smaller one can succeed.
+// admit records token, or refuses it if it is stale. Once a token has been admitted, no write with
+// a smaller one can succeed.
 func (r record) admit(token redlock.Token) error {
 	if err := r.raise(token); err != nil {
 		return err
 	}
 	r.refresh(token)
-	// These steps are needed even if another process has raised the token, because it may have been stopped right after that.
+	// The remaining steps are needed even if another process raised the token, since that process
+	// may have been paused immediately afterward.
 	if err := r.sync(r.tokenFolder()); err != nil {
 		return err
 	}
 	return r.deleteDraftsBelow(token)
 }
 
-// refresh shows cleaners, which delete old or empty files, that the record is in use. A rename alone keeps the times of a file. The
-// operation does not depend on any of this, so errors do not count.
+// refresh marks the record as in use, to protect it from tools that clean up old or empty files. A
+// rename alone does not update a file's timestamps. Errors are ignored, because the operation does
+// not depend on any of this.
 func (r record) refresh(token redlock.Token) {
 	if file, err := os.OpenFile(r.tokenFile(token), openOnlyFile, 0); err == nil {
 		defer file.Close()
 		if info, err := file.Stat(); err == nil && info.Mode().IsRegular() && !hasOtherNames(info) {
-			copyPermissions(file, r.tokenFolder(), 0o666) // so that each user of the record can refresh it
+			copyPermissions(file, r.tokenFolder(), 0o666) // let every user of the record refresh it
 			if info.Size() == 0 {
 				file.WriteString("The name of this file is the largest fencing token.\n")
 			}
@@ -168,7 +178,8 @@ func (r record) refresh(token redlock.Token) {
 	}
 }
 
-// raise makes the token the largest one. It repeats only if another process has raised the token meanwhile.
+// raise records token as the largest, unless it is stale. It retries only if another process raised
+// the token concurrently.
 func (r record) raise(token redlock.Token) error {
 	for {
 		seen, err := r.seen()
@@ -188,7 +199,8 @@ func (r record) raise(token redlock.Token) error {
 	}
 }
 
-// deleteDraftsBelow also removes what killed processes have left.
+// deleteDraftsBelow deletes all drafts with a smaller token, including those left behind by killed
+// processes.
 func (r record) deleteDraftsBelow(token redlock.Token) error {
 	names, err := r.disk.List(r.folder)
 	if err != nil {
@@ -197,7 +209,8 @@ func (r record) deleteDraftsBelow(token redlock.Token) error {
 	for _, name := range names {
 		prefix, _, isDraft := strings.Cut(name, draftInfix)
 		if writer, ok := parseName(prefix); isDraft && ok && writer < token {
-			// A draft of create can no longer succeed, and its process may still be filling it.
+			// Ignore errors for a draft made by create (token 0). Its process may still be
+			// populating it, but can no longer rename it into place.
 			if err := r.disk.RemoveAll(filepath.Join(r.folder, name)); err != nil && writer != 0 {
 				return err
 			}
@@ -206,16 +219,17 @@ func (r record) deleteDraftsBelow(token redlock.Token) error {
 	return nil
 }
 
-// createDraft creates the file that will replace the guarded one. It is private until publish, unless the guarded file is new.
+// createDraft creates the file that will replace the guarded one. If the guarded file exists, the
+// draft is accessible only to its owner until it is published.
 func (r record) createDraft(token redlock.Token) (*os.File, error) {
 	mode := fs.FileMode(0o600)
 	if _, err := os.Lstat(r.file); errors.Is(err, fs.ErrNotExist) {
-		mode = 0o666 // less the umask
+		mode = 0o666 // before umask
 	}
 	return r.disk.OpenFile(r.newDraftName(token), os.O_WRONLY|os.O_CREATE|os.O_EXCL, mode)
 }
 
-// publish replaces the file with a draft, unless a later holder has deleted the draft.
+// publish renames draft over the guarded file. It fails if a later holder has deleted the draft.
 func (r record) publish(token redlock.Token, draft *os.File) error {
 	if err := copyPermissions(draft, r.file, fs.ModePerm); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
@@ -230,7 +244,7 @@ func (r record) publish(token redlock.Token, draft *os.File) error {
 	return r.sync(r.parent())
 }
 
-// sync waits until the names in a folder are on the disk.
+// sync flushes a folder's entries to disk.
 func (r record) sync(path string) error {
 	folder, err := r.disk.OpenFile(path, os.O_RDONLY, 0)
 	if err != nil {

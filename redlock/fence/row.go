@@ -13,7 +13,7 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-// A row is what one operation of SQL or MySQL works on.
+// A row is the target of a single SQL or MySQL operation.
 type row struct {
 	table SQL
 	db    Queryer
@@ -21,7 +21,7 @@ type row struct {
 	token redlock.Token
 }
 
-// do checks the arguments of an operation, runs it, and names the row in its error.
+// do validates an operation's arguments, runs it, and annotates its error with the table and key.
 func (r row) do(op string, values []any, operation func() error) error {
 	s := r.table
 	if s.Table == "" || s.Key == "" || s.Mark == "" || len(s.Columns) == 0 {
@@ -43,14 +43,18 @@ func (r row) do(op string, values []any, operation func() error) error {
 	return fmt.Errorf("fence: %s %s %v: %w", op, s.Table, r.key, err)
 }
 
+// errNewToken indicates that the caller's token has yet to be stored in the row.
 var errNewToken = errors.New("the row has a smaller token")
 
+// narrowMark returns the error for a token column of the wrong type.
 func (r row) narrowMark() error {
 	return fmt.Errorf("the column %s cannot hold or compare the token %d, and must be a BIGINT", r.table.Mark, r.token)
 }
 
-// read selects the token of the row, and its columns unless dest is nil. It fills dest only if one row has the key, and that row has this
-// token. For another token, it returns a *StaleError or errNewToken. Each SELECT ends with tail, which begins with the placeholder of the key.
+// read selects the row's token and, unless dest is nil, its guarded columns. It fills dest only if
+// exactly one row matches the key and that row holds r.token. It returns a *StaleError if the row's
+// token is larger, and errNewToken if it is smaller. tail is appended to each SELECT and must begin
+// with the key's placeholder.
 func (r row) read(ctx context.Context, tail string, dest []any) error {
 	s := r.table
 	from := fmt.Sprintf("FROM %s WHERE %s = %s", s.Table, s.Key, tail)
@@ -62,10 +66,11 @@ func (r row) read(ctx context.Context, tail string, dest []any) error {
 	var refusal error
 	checks := []any{columnCheck{r.checkCount, &refusal}, columnCheck{r.checkMark, &refusal}}
 	err := r.db.QueryRowContext(ctx, "SELECT "+strings.Join(columns, ", ")+" "+from, keys...).Scan(append(checks, dest...)...)
-	return cmp.Or(refusal, err) // without the text that Scan adds
+	return cmp.Or(refusal, err) // prefer the refusal, which lacks the prefix added by Scan
 }
 
-// A columnCheck scans a column by checking it. Scan stops at a refusal, so no value of another holder reaches the caller.
+// A columnCheck is an sql.Scanner that validates a column instead of storing it. Scanning stops at
+// the first error, so another holder's values never reach the caller.
 type columnCheck struct {
 	check   func(column any) error
 	refusal *error
@@ -76,6 +81,7 @@ func (c columnCheck) Scan(column any) error {
 	return *c.refusal
 }
 
+// checkCount returns an error if more than one row matches the key.
 func (r row) checkCount(column any) error {
 	var count sql.NullInt64
 	if err := count.Scan(column); err != nil || count.Int64 <= 1 {
@@ -84,8 +90,11 @@ func (r row) checkCount(column any) error {
 	return fmt.Errorf("%d rows have this key, but the column %s must be unique", count.Int64, r.table.Key)
 }
 
+// checkMark returns an error unless the token column equals r.token.
 func (r row) checkMark(column any) error {
-	if double, ok := column.(float64); ok { // it holds each token, but Scan would parse its text with an exponent
+	// A float64 represents every token exactly, but Scan would try to parse it in exponent
+	// notation.
+	if double, ok := column.(float64); ok {
 		column = strconv.FormatFloat(double, 'f', -1, 64)
 	}
 	var seen sql.NullInt64
@@ -102,7 +111,7 @@ func (r row) checkMark(column any) error {
 	return nil
 }
 
-// exec runs an UPDATE, and reports whether the database has counted a row.
+// exec runs an UPDATE and reports whether the database counted any rows as affected.
 func (r row) exec(ctx context.Context, statement string, args []any) (counted bool, err error) {
 	result, err := r.db.ExecContext(ctx, statement, args...)
 	if err != nil {

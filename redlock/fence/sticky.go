@@ -7,8 +7,9 @@ import (
 	"os"
 )
 
-// In a sticky folder such as /tmp, only the owner of a file, the owner of the folder and root can replace the file. So a record there does
-// not get the permissions of the folder. It belongs to the owner of the file, whichever user comes first.
+// In a sticky folder such as /tmp, a file can be replaced only by its owner, the folder's owner and
+// root. A record in such a folder therefore does not inherit the folder's permissions. Instead it
+// belongs to the file's owner, regardless of which user creates it.
 
 const root = 0
 
@@ -17,7 +18,8 @@ func (r record) parentIsSticky() bool {
 	return err == nil && parent.Mode()&fs.ModeSticky != 0
 }
 
-// checkCreator refuses to create a record that the owner of the file could not use.
+// checkCreator returns an error if a record created by the current user would be unusable by the
+// file's owner.
 func (r record) checkCreator() error {
 	file, err := os.Lstat(r.file)
 	if user := os.Geteuid(); !r.parentIsSticky() || err != nil || user == root || owner(file) == user || owner(file) == root {
@@ -26,7 +28,8 @@ func (r record) checkCreator() error {
 	return fmt.Errorf("%w: the folder is sticky, so only root or the owner of the file (user %d) can guard it", fs.ErrPermission, owner(file))
 }
 
-// rootHoldsSticky reports whether root is using its own record in a sticky folder. It also returns the mode of the record.
+// rootHoldsSticky reports whether the process is running as root and the record is a root-owned
+// folder inside a sticky one. If so, it also returns the record's mode.
 func (r record) rootHoldsSticky() (mode fs.FileMode, holds bool) {
 	if os.Geteuid() != root || !r.parentIsSticky() {
 		return 0, false
@@ -38,8 +41,9 @@ func (r record) rootHoldsSticky() (mode fs.FileMode, holds bool) {
 	return folder.Mode(), true
 }
 
-// leaveOpen lets all users use a record that root has created by reading a missing file, because any of them may create that file. The
-// sticky bit protects their drafts, and tells handOver to close the record.
+// leaveOpen makes the record world-writable if root created it by reading a missing file, since any
+// user might create that file later. The record's sticky bit protects users' drafts and tells
+// handOver to restrict access again.
 func (r record) leaveOpen() {
 	if _, err := os.Lstat(r.file); !r.isNew || !errors.Is(err, fs.ErrNotExist) {
 		return
@@ -50,7 +54,8 @@ func (r record) leaveOpen() {
 	}
 }
 
-// handOver gives a record of root to the owner of the file. The inner folder is first, because the new owner could replace it.
+// handOver transfers a root-owned record to the file's owner. It changes the inner folder first,
+// because the new owner of the outer folder could replace it.
 func (r record) handOver() {
 	mode, holds := r.rootHoldsSticky()
 	file, err := os.Lstat(r.file)
@@ -67,7 +72,9 @@ func (r record) handOver() {
 	}
 }
 
-// changeFolder follows no link. If a change fails, the operation of root still works, and that of the owner names the folder.
+// changeFolder calls change on the folder at path, without following a symbolic link. Errors are
+// ignored: root's operation works regardless, and the owner will get an error that names the
+// folder.
 func changeFolder(path string, change func(*os.File)) {
 	if folder, err := os.OpenFile(path, openOnlyFolder, 0); err == nil {
 		defer folder.Close()

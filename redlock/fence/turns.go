@@ -7,20 +7,20 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-// An access is what an operation asks of a Guard.
+// An access describes an operation's request to a Guard.
 type access struct {
 	token redlock.Token
 	read  bool
 }
 
-// A waiter is an operation in the queue of a Guard.
+// A waiter is an operation in a Guard's queue.
 type waiter struct {
 	access
-	turn  chan error    // gets nil when the operation may run, or its refusal
-	place *list.Element // in the queue
+	turn  chan error    // receives nil when the operation may run, or an error if refused
+	place *list.Element // entry in Guard.queue
 }
 
-// run runs an operation in its turn. The context ends only the wait for that turn.
+// run waits for the operation's turn and then runs it. ctx limits only the wait.
 func (g *Guard) run(ctx context.Context, a access, operation func() error) error {
 	if err := check(a.token); err != nil {
 		return err
@@ -36,7 +36,8 @@ func (g *Guard) run(ctx context.Context, a access, operation func() error) error
 	return operation()
 }
 
-// arrive records the token. It returns a waiter if the operation cannot start yet.
+// arrive records the token, or refuses it if it is stale. If the operation cannot start yet, arrive
+// queues it and returns its waiter.
 func (g *Guard) arrive(a access) (*waiter, error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -57,7 +58,8 @@ func (g *Guard) arrive(a access) (*waiter, error) {
 	return w, nil
 }
 
-// start counts an operation as running, if it can run beside the others.
+// start marks an operation as running if it is compatible with those already running, and reports
+// whether it did. g.mu must be held.
 func (g *Guard) start(a access) bool {
 	joinsReads := a.read && a == g.current
 	if g.running > 0 && !joinsReads {
@@ -68,6 +70,7 @@ func (g *Guard) start(a access) bool {
 	return true
 }
 
+// wait blocks until w may run, w is refused, or ctx is done.
 func (g *Guard) wait(ctx context.Context, w *waiter) error {
 	select {
 	case err := <-w.turn:
@@ -76,7 +79,7 @@ func (g *Guard) wait(ctx context.Context, w *waiter) error {
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if len(w.turn) > 0 { // its turn came at the same time
+	if len(w.turn) > 0 { // w was dequeued concurrently
 		return <-w.turn
 	}
 	g.queue.Remove(w.place)
@@ -84,6 +87,7 @@ func (g *Guard) wait(ctx context.Context, w *waiter) error {
 	return ctx.Err()
 }
 
+// leave marks a running operation as finished.
 func (g *Guard) leave() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -91,6 +95,7 @@ func (g *Guard) leave() {
 	g.startWaiters()
 }
 
+// startWaiters starts as many operations from the front of the queue as can run. g.mu must be held.
 func (g *Guard) startWaiters() {
 	for w := g.first(); w != nil && g.start(w.access); w = g.first() {
 		g.endWait(w, nil)
@@ -105,6 +110,7 @@ func (g *Guard) first() *waiter {
 	return g.queue.Front().Value.(*waiter)
 }
 
+// endWait dequeues w and wakes it with err. g.mu must be held.
 func (g *Guard) endWait(w *waiter, err error) {
 	g.queue.Remove(w.place)
 	w.turn <- err

@@ -13,16 +13,19 @@ func forbidCaching(h http.Header) {
 	if !strings.Contains(h.Get("Cache-Control"), "no-store") {
 		h.Set("Cache-Control", "no-store")
 	}
-	for _, name := range []string{"Cdn-Cache-Control", "Surrogate-Control", "X-Accel-Expires"} { // a proxy obeys these first
+	// Proxies give these headers precedence over Cache-Control.
+	for _, name := range []string{"Cdn-Cache-Control", "Surrogate-Control", "X-Accel-Expires"} {
 		h.Del(name)
 	}
 }
 
-// An uncached forbids caching just before the header is sent. Any earlier would be too early: http.ServeFile deletes Cache-Control before
-// it writes an error. It has the optional methods of the writers of net/http, because handlers assert them.
+// uncached is a ResponseWriter that disables caching just before the header is sent. Doing so
+// earlier is not enough, because http.ServeFile deletes Cache-Control before writing an error. It
+// implements the same optional interfaces as net/http's writers, since handlers type-assert for
+// them.
 type uncached struct{ http.ResponseWriter }
 
-// sending returns the writer for a call that may send the header.
+// sending disables caching and returns the underlying writer, for calls that may send the header.
 func (u uncached) sending() http.ResponseWriter {
 	forbidCaching(u.Header())
 	return u.ResponseWriter
