@@ -1,15 +1,17 @@
-// Package certmagiclock lets one machine at a time obtain or renew a certificate with CertMagic.
-// Wrap the storage that your machines share. locks is the client that [redlock.Connect] returns:
+// Package certmagiclock provides locking for CertMagic, so that only one machine at a time obtains
+// or renews a certificate. Wrap the storage your machines share, passing the client returned by
+// [redlock.Connect]:
 //
 //	certmagic.Default.Storage = certmagiclock.New(&certmagic.FileStorage{Path: "/shared/certificates"}, locks)
 //
-// If you have your own [certmagic.Config], set its field Storage instead. If the masters fail, the package
-// logs the fault to slog.Default, and works again when they are back.
+// If you use your own [certmagic.Config], set its Storage field instead. If the masters fail, the
+// package logs the outage to [slog.Default] and recovers when they come back.
 //
-// If a machine is paused for longer than the TTL while it obtains a certificate, another machine obtains
-// one too. Both certificates count toward the rate limits of your certificate authority. The paused machine
-// later overwrites the stored certificate, which can leave a private key that does not match it. In that
-// case, delete the site's folder from the storage, so that CertMagic obtains a new certificate.
+// If a machine is paused for longer than the TTL while obtaining a certificate, another machine
+// obtains one too, and both count toward your certificate authority's rate limits. When the paused
+// machine resumes, it overwrites the stored certificate, which can leave it paired with the wrong
+// private key. If that happens, delete the site's folder from the storage so that CertMagic obtains
+// a new certificate.
 package certmagiclock
 
 import (
@@ -27,23 +29,28 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-// New returns a storage that keeps its data in another one, and has the locks of a client. The client extends each lock until its Unlock, so a
-// lock ends within a TTL if its process dies. The options apply to each lock.
+// New returns a [certmagic.Storage] that delegates storage to data and locking to locks. The client
+// keeps extending each lock until Unlock is called; if the process dies, the lock expires within
+// one TTL. The options apply to every lock.
 //
-// The result looks like data to fmt, log/slog, encoding/json and zap. So a password that data hides stays out of CertMagic's log. The result
-// has the methods String, MarshalLogObject, MarshalLogArray and Close only if data has them.
+// Packages fmt, log/slog, encoding/json and zap format the result just as they would format data,
+// so any password that data redacts stays out of CertMagic's log. The result implements String,
+// MarshalLogObject, MarshalLogArray and Close only if data does.
 func New(data certmagic.Storage, locks *redlock.Client, opts ...redlock.Option) certmagic.Storage {
 	opts = append([]redlock.Option{redlock.WithAutoExtend(redlock.NoLimit)}, opts...)
 	return withOptionalMethods(&storage{Storage: data, locks: locks, opts: opts, held: map[string][]*redlock.Lock{}})
 }
 
+// storage wraps a certmagic.Storage, overriding its locking methods.
 type storage struct {
-	certmagic.Storage // without its locks
-	locks             *redlock.Client
-	opts              []redlock.Option
+	certmagic.Storage
+	locks *redlock.Client
+	opts  []redlock.Option
 
-	mu   sync.Mutex
-	held map[string][]*redlock.Lock // without an Unlock yet, the oldest first: all but the last one were lost
+	mu sync.Mutex
+	// held maps each name to the locks still awaiting Unlock, oldest first. All but the newest have
+	// been lost.
+	held map[string][]*redlock.Lock
 }
 
 var (
@@ -51,6 +58,7 @@ var (
 	_ certmagic.LockLeaseRenewer = (*storage)(nil)
 )
 
+// Lock blocks until it acquires the named lock.
 func (s *storage) Lock(ctx context.Context, name string) error {
 	waiting, stop := context.WithCancel(ctx)
 	defer stop()
@@ -58,7 +66,8 @@ func (s *storage) Lock(ctx context.Context, name string) error {
 	return s.acquire(ctx, name, s.opts)
 }
 
-// reportFaults logs once a minute if the masters are the reason for a long wait. CertMagic would wait in silence.
+// reportFaults logs a warning once a minute if a long wait is caused by failing masters. CertMagic
+// itself would wait silently.
 func (s *storage) reportFaults(ctx context.Context, name string) {
 	for pause := 5 * time.Second; ; pause = time.Minute {
 		select {
@@ -72,7 +81,7 @@ func (s *storage) reportFaults(ctx context.Context, name string) {
 	}
 }
 
-// TryLock returns false if another process has the lock.
+// TryLock is like Lock but returns false instead of waiting if another process holds the lock.
 func (s *storage) TryLock(ctx context.Context, name string) (bool, error) {
 	err := s.acquire(ctx, name, append(slices.Clip(s.opts), redlock.WithMaxWait(0)))
 	if errors.Is(err, redlock.ErrHeld) {
@@ -92,7 +101,8 @@ func (s *storage) acquire(ctx context.Context, name string, opts []redlock.Optio
 	return nil
 }
 
-// Unlock releases the oldest lock of this name. If its caller has lost it, another caller of this process may have a newer one.
+// Unlock releases the oldest lock with the given name. There can be several, because after one
+// caller loses the lock, another caller in this process may acquire it.
 func (s *storage) Unlock(ctx context.Context, name string) error {
 	for l := s.oldest(name); l != nil; l = s.oldest(name) {
 		if s.remove(name, l) {
@@ -102,21 +112,23 @@ func (s *storage) Unlock(ctx context.Context, name string) error {
 	return fmt.Errorf("certmagiclock: %q is not locked", name)
 }
 
-// RenewLockLease acquires the lock again if it was lost. CertMagic then looks again whether another machine has obtained the certificate.
+// RenewLockLease extends the lock, or reacquires it if it was lost. CertMagic then rechecks whether
+// another machine has obtained the certificate.
 func (s *storage) RenewLockLease(ctx context.Context, name string, _ time.Duration) error {
 	l := s.oldest(name)
 	if l == nil {
 		return s.Lock(ctx, name)
 	}
-	if err := l.Extend(ctx); err == nil || l.Err() == nil { // after an error, the old lease may continue
+	if err := l.Extend(ctx); err == nil || l.Err() == nil { // the lease may survive a failed Extend
 		return err
 	}
-	// The lost lock goes first. Otherwise the Unlock of another caller of this process would take it, and keep the lock that this call waits for.
+	// Remove the lost lock before waiting. Otherwise another caller in this process would release
+	// it in Unlock instead of its own lock, which is the one this call is waiting for.
 	if !s.remove(name, l) {
-		return s.RenewLockLease(ctx, name, 0) // another caller was faster
+		return s.RenewLockLease(ctx, name, 0) // lost a race with another caller
 	}
 	err := s.Lock(ctx, name)
-	if err != nil { // the caller's Unlock must not take the lock of another caller
+	if err != nil { // put it back, or this caller's Unlock would release another caller's lock
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		s.held[l.Name()] = slices.Insert(s.held[name], 0, l)
@@ -124,7 +136,7 @@ func (s *storage) RenewLockLease(ctx context.Context, name string, _ time.Durati
 	return err
 }
 
-// oldest returns the oldest lock of a name, or nil.
+// oldest returns the oldest lock with the given name, or nil.
 func (s *storage) oldest(name string) *redlock.Lock {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -134,7 +146,7 @@ func (s *storage) oldest(name string) *redlock.Lock {
 	return nil
 }
 
-// remove removes a lock if it is still the oldest one of its name, and reports whether it was.
+// remove removes l if it is still the oldest lock with the given name, and reports whether it did.
 func (s *storage) remove(name string, l *redlock.Lock) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -145,13 +145,14 @@ func TestRenewLockLeaseWaitsOnlyForTheOtherCaller(t *testing.T) {
 }
 
 func ExampleNew() {
-	locks, err := redlock.Connect(context.Background(), masterstest.ExampleURLs()) // of your masters
+	// Replace ExampleURLs with your masters' URLs.
+	locks, err := redlock.Connect(context.Background(), masterstest.ExampleURLs())
 	if err != nil {
 		fmt.Println(err)
 		return
 	}
 	defer locks.Close()
-	folder, err := os.MkdirTemp("", "") // that all machines share
+	folder, err := os.MkdirTemp("", "") // in production, a folder shared by all machines
 	if err != nil {
 		fmt.Println(err)
 		return

@@ -10,8 +10,8 @@ import (
 	"go.uber.org/zap/zapcore"
 )
 
-// The next four methods pass the inner storage to the package that asks. So its output is the same as without the wrapper, whichever methods
-// the inner storage has.
+// The following four methods hand the inner storage back to the formatting package, so the output
+// is the same as without the wrapper, no matter which methods the inner storage implements.
 
 func (s *storage) Format(f fmt.State, verb rune) {
 	fmt.Fprintf(f, fmt.FormatString(f, verb), s.Storage)
@@ -20,8 +20,10 @@ func (s *storage) GoString() string             { return fmt.Sprintf("%#v", s.St
 func (s *storage) LogValue() slog.Value         { return slog.AnyValue(s.Storage).Resolve() }
 func (s *storage) MarshalJSON() ([]byte, error) { return json.Marshal(s.Storage) }
 
-// withOptionalMethods adds those methods of the inner storage that have no neutral form. For example, zap prefers any MarshalLogObject to the
-// String that hides a password. Go cannot add a method at run time, so each combination needs a type.
+// withOptionalMethods extends s with those optional methods of the inner storage whose mere
+// presence changes behavior. For example, zap prefers any MarshalLogObject method to a String
+// method that redacts a password. Go cannot add methods at run time, so each combination needs its
+// own type.
 func withOptionalMethods(s *storage) certmagic.Storage {
 	type methods struct{ text, object, array, closer bool }
 	text, hasText := s.Storage.(fmt.Stringer)
