@@ -13,28 +13,34 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-// ErrNotLeader means that another scheduler runs the jobs, or that none does at the moment.
+// ErrNotLeader indicates that another scheduler is the leader, or that there is currently no
+// leader.
 var ErrNotLeader = errors.New("gocronlock: this scheduler is not the leader")
 
-// maxPause bounds the time between two waits for the lock, if one ends, for example because of redlock.WithMaxWait.
+// maxPause caps the backoff after a failed wait for the lock, such as one cut short by
+// redlock.WithMaxWait.
 const maxPause = 8 * time.Second
 
-// An Elector is an elector for [gocron.WithDistributedElector]. One of the schedulers with the same name runs all jobs.
+// An Elector implements leader election for [gocron.WithDistributedElector]. Of all the schedulers
+// whose electors share a name, one runs every job.
 //
-// When the leader changes, a run may be missed. It may also start twice, if clocks differ. Use [NewLocker] if that must not happen.
+// When leadership changes, a run may be missed or, if clocks differ, started twice. Use [NewLocker]
+// if that is unacceptable.
 type Elector struct {
 	ctx    context.Context
 	stop   context.CancelFunc
-	done   chan struct{}                // closed after the last release
-	term   atomic.Pointer[redlock.Lock] // the last one of this process
-	failed atomic.Pointer[error]        // why there will be no other
+	done   chan struct{}                // closed after the final release
+	term   atomic.Pointer[redlock.Lock] // lock from this process's latest term as leader
+	failed atomic.Pointer[error]        // why the elector has stopped permanently
 }
 
-// StartElector returns an elector that takes part in the election until [Elector.Close], or until ctx ends. If the process of the leader dies,
-// another one follows within the TTL. The elector reports a fault of the masters as [redlock.Client.Lead] does, and outlasts it.
+// StartElector returns an elector that campaigns for leadership until [Elector.Close] is called or
+// ctx is done. If the leader's process dies, another takes over within the TTL. The elector
+// survives master outages and reports them as [redlock.Client.Lead] does.
 //
-// A paused leader's jobs can continue beside those of the next leader. So guard their transactions inside [redlock.Client.Do], and pass
-// [redlock.WithAutoExtend] if they can outlast the TTL.
+// A paused leader's jobs can resume concurrently with the next leader's, so guard their
+// transactions inside [redlock.Client.Do], and pass [redlock.WithAutoExtend] if they can outlast
+// the TTL.
 func StartElector(ctx context.Context, locks *redlock.Client, name string, opts ...redlock.Option) *Elector {
 	e := &Elector{done: make(chan struct{})}
 	e.ctx, e.stop = context.WithCancel(ctx)
@@ -42,21 +48,24 @@ func StartElector(ctx context.Context, locks *redlock.Client, name string, opts 
 	return e
 }
 
-// NewElector is [StartElector] with an interface as its result. Prefer StartElector: without [Elector.Close], a process may exit before it
-// has released the lock, and no job runs until the TTL has passed.
+// NewElector is like [StartElector] but returns an interface. Prefer StartElector: without
+// [Elector.Close], a process may exit before releasing the lock, and then no jobs run until the TTL
+// expires.
 func NewElector(ctx context.Context, locks *redlock.Client, name string, opts ...redlock.Option) gocron.Elector {
 	return StartElector(ctx, locks, name, opts...)
 }
 
-// Close leaves the election, and waits for the release of the lock, so that another scheduler follows at once. Call it after the scheduler's
-// Shutdown, which waits for the jobs, and before the client's Close. It returns nil: if the release fails, the lock expires.
+// Close withdraws from the election and waits for the lock to be released, so that another
+// scheduler can take over immediately. Call it after the scheduler's Shutdown, which waits for
+// running jobs, and before the client's Close. It always returns nil; if the release fails, the
+// lock simply expires.
 func (e *Elector) Close() error {
 	e.stop()
 	<-e.done
 	return nil
 }
 
-// lead ends only with ctx or the client, or because of a wrong option or name.
+// lead campaigns until ctx is done, the client is closed, or the name or an option proves invalid.
 func (e *Elector) lead(ctx context.Context, locks *redlock.Client, name string, opts []redlock.Option) {
 	defer close(e.done)
 	defer e.stop()
@@ -79,7 +88,8 @@ func (e *Elector) lead(ctx context.Context, locks *redlock.Client, name string, 
 	}
 }
 
-// IsLeader returns nil if this scheduler is the leader. Otherwise the error matches [ErrNotLeader].
+// IsLeader returns nil if this scheduler is the leader, and an error matching [ErrNotLeader]
+// otherwise.
 func (e *Elector) IsLeader(context.Context) error {
 	if err := e.failed.Load(); err != nil {
 		return *err

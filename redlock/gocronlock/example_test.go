@@ -12,9 +12,9 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/gocronlock"
 )
 
-// Every machine runs this program, and one of them runs the job.
+// Every machine runs this program, but only one of them runs the job.
 func ExampleNewLocker() {
-	urls := masterstest.ExampleURLs() // of your masters
+	urls := masterstest.ExampleURLs() // replace with your masters' URLs
 	locks, err := redlock.Connect(context.Background(), urls)
 	if err != nil {
 		fmt.Println(err)

@@ -15,43 +15,54 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-// NewLocker returns a locker for [gocron.WithDistributedLocker] and [gocron.WithDistributedJobLocker]. Each run of a job starts on one
-// scheduler, even if the job takes less time than the clocks of the schedulers differ.
+// NewLocker returns a locker for [gocron.WithDistributedLocker] and
+// [gocron.WithDistributedJobLocker]. Each run of a job starts on only one scheduler, even if the
+// job is shorter than the clock skew between schedulers.
 //
-// gocron does not tell a locker when a run was due. So in these cases a job may run too often or lose runs, and needs [StartElector] instead:
-//   - A [gocron.DurationRandomJob] runs too often, because each scheduler draws its own times.
-//   - A job with [gocron.WithLimitedRuns], or one that starts immediately, runs too often, because each
-//     scheduler counts its own runs and makes its own first run.
-//   - With [gocron.WithLimitConcurrentJobs], a run may wait longer than the time between two runs, or may
-//     wait behind a job that does not use this locker. A scheduler that is late may then repeat a run
-//     that another scheduler has finished.
-//   - With that limit and [gocron.LimitModeReschedule], more jobs may be due than the limit allows. A run
-//     may then be lost, because one scheduler drops the run, while the locker does not let the other
-//     schedulers start it.
-//   - With that limit, jobs that have no name and the same function may lose runs, because they share
-//     one lock.
+// gocron does not tell a locker when a run was due, so in the following cases a job may run too
+// often or miss runs. Use [StartElector] for these instead:
+//   - A [gocron.DurationRandomJob] runs too often, because each scheduler picks its own random
+//     times.
+//   - A job that uses [gocron.WithLimitedRuns] or starts immediately runs too often, because each
+//     scheduler counts its own runs and performs its own first run.
+//   - With [gocron.WithLimitConcurrentJobs], a run may be queued for longer than the job's
+//     interval, or behind a job that does not use this locker. The delayed scheduler may then
+//     repeat a run that another has already finished.
+//   - With that limit and [gocron.LimitModeReschedule], a run may be missed when more jobs are due
+//     than the limit allows: one scheduler drops the run while the locker keeps the others from
+//     starting it.
+//   - With that limit, unnamed jobs that have the same function may miss runs, because they share a
+//     lock.
 //
-// every is the shortest time between two runs of a job. The clocks of the schedulers may differ by a quarter of it, and by 15 s at most.
-// Pauses of a scheduler count as a part of this difference. NewLocker panics if every is below 16 ms, because no job could run.
+// The every argument is the shortest interval between two runs of a job. The schedulers' clocks may
+// differ by a quarter of that interval, up to a maximum of 15 s; scheduler pauses count toward this
+// allowance. NewLocker panics if every is less than 16 ms, because no job could run.
 //
-// The lock has the name of the job, so set it with [gocron.WithName]. If a scheduler dies, the lock of its job is free within five eighths
-// of every, and within 38 s at most. gocron cannot end a job whose lock was lost. So a job whose scheduler was paused may run beside the
-// next one. To protect its data, pass the context of [JobLock] to a guard of package fence.
+// The lock is named after the job, so name the job with [gocron.WithName]. If a scheduler dies, its
+// job's lock becomes free within five eighths of every or 38 s, whichever is less. gocron cannot
+// stop a job that has lost its lock, so a run on a paused scheduler may overlap the next one. To
+// protect its data, get its lock from [JobLock] and pass that lock's context to a guard from
+// package fence.
 //
-// A job with a steady interval stays on one scheduler, which keeps a second lock with ":turn" after the name. So a [gocron.DurationJob] runs
-// once per interval, even if the schedulers have started at different times. If its interval is not every, a scheduler learns it from its
-// first ticks, and may run the job at two of them too. To avoid that, give the job its own locker with [gocron.WithDistributedJobLocker].
-// The same holds with [gocron.WithIntervalFromCompletion], and for runs that wait in gocron's queue.
+// A job with a regular interval sticks to one scheduler, which holds a second lock named after the
+// job with the suffix ":turn". A [gocron.DurationJob] thus runs once per interval even if the
+// schedulers started at different times. If the job's interval differs from every, each scheduler
+// learns it from its first few ticks, and may also run the job on two of them. To avoid this, give
+// the job its own locker with [gocron.WithDistributedJobLocker]. The same applies with
+// [gocron.WithIntervalFromCompletion] and to runs that wait in gocron's queue.
 //
-// A job without a name has that of its function. Such jobs of one function share a lock: if they start together, one scheduler runs all of
-// them. So give each scheduler its own locker.
+// An unnamed job takes the name of its function, so unnamed jobs with the same function share a
+// lock: if they start together, one scheduler runs them all. For this reason, give each scheduler
+// its own locker.
 //
-// The options apply to each lock. For example, redlock.WithAutoExtend(time.Hour) lets the next run start beside one that hangs,
-// and another scheduler then takes over the job. The locker does not wait for the run of another scheduler, even with [redlock.WithMaxWait].
-// The client reports a lock that would skip every run, see [redlock.WithStuckAfter].
+// The options apply to every lock. For example, redlock.WithAutoExtend(time.Hour) allows the next
+// run to start alongside a hung one, after which another scheduler takes over the job. The locker
+// does not wait for another scheduler's run, even with [redlock.WithMaxWait]. The client reports a
+// stuck lock that would cause every run to be skipped; see [redlock.WithStuckAfter].
 func NewLocker(locks *redlock.Client, every time.Duration, opts ...redlock.Option) gocron.Locker {
-	// A scheduler that is late by a quarter must not start the job again: 1/4 + the wait < the hold. One that is early by a quarter must be
-	// able to start the next run: 3/4 > the hold.
+	// The minimum hold is 5/8 of the interval. A scheduler that is a quarter interval late must not
+	// repeat the run, so 1/4 + wait < hold. One that is a quarter interval early must be able to
+	// start the next run, so hold < 3/4.
 	eighth := min(every, time.Minute) / 8
 	if 5*eighth < redlock.MinTTL {
 		panic(fmt.Sprintf("gocronlock: a job cannot run every %v; is a unit missing, as in 60*time.Second?", every))
@@ -62,6 +73,8 @@ func NewLocker(locks *redlock.Client, every time.Duration, opts ...redlock.Optio
 	}
 }
 
+// locker implements gocron.Locker. Its timings are expressed in units of eighth, which is one
+// eighth of every or of a minute, whichever is shorter.
 type locker struct {
 	locks         *redlock.Client
 	opts          []redlock.Option
@@ -74,6 +87,7 @@ type locker struct {
 	turns    map[string]*turn
 }
 
+// Lock acquires the lock for one run of job and makes it available to JobLock.
 func (l *locker) Lock(ctx context.Context, job string) (gocron.Lock, error) {
 	acquire, due := l.lock, l.queue.earliestDue()
 	if functionName.MatchString(job) {
@@ -87,7 +101,8 @@ func (l *locker) Lock(ctx context.Context, job string) (gocron.Lock, error) {
 	return startRun(ctx, queuedLock{held, &l.queue, due}, held.lease()), nil
 }
 
-// lock never waits for the run of another scheduler, because gocron may have no other runner for the remaining jobs.
+// lock acquires the job's lock, first taking its turn if necessary. It never waits for another
+// scheduler's run, because gocron may have no other runner for the remaining jobs.
 func (l *locker) lock(ctx context.Context, job string, due time.Time) (jobLock, error) {
 	t, delay := l.turnOf(ctx, job), time.Since(due)
 	if needsTurn := t.recordTick(due); needsTurn {
@@ -97,18 +112,22 @@ func (l *locker) lock(ctx context.Context, job string, due time.Time) (jobLock, 
 	}
 	hold := 5 * l.eighth
 	if t.isHeld() {
-		hold = max(0, hold-delay).Truncate(time.Millisecond) // or the hold of a run that has waited in gocron's queue would keep the next run out
+		// Deduct the time spent in gocron's queue, or the hold would lock out the next run.
+		hold = max(0, hold-delay).Truncate(time.Millisecond)
 	}
+	// The caller's options cannot override the maximum wait, since a longer wait could outlast
+	// another scheduler's minimum hold for the same run.
 	opts := slices.Concat([]redlock.Option{
 		redlock.WithTTL(5 * l.eighth),
 		redlock.WithMinHold(hold),
 		redlock.WithMasterTimeout(l.eighth), // so that a busy machine does not miss a run
 		redlock.WithAutoExtend(redlock.NoLimit),
-	}, l.opts, []redlock.Option{redlock.WithMaxWait(l.eighth), redlock.WithExclusive()}) // a longer wait could outlast the hold of this run elsewhere
+	}, l.opts, []redlock.Option{redlock.WithMaxWait(l.eighth), redlock.WithExclusive()})
 	running := t.isRunning()
 	held, err := l.locks.TryAcquire(ctx, job, opts...)
 	if isOutage(err) || running && errors.Is(err, redlock.ErrHeld) {
-		held, err = l.locks.Acquire(ctx, job, opts...) // a short outage, or the previous run of this scheduler, may be about to end
+		// The outage may be brief, or this scheduler's previous run may be about to finish.
+		held, err = l.locks.Acquire(ctx, job, opts...)
 	}
 	if errors.Is(err, redlock.ErrHeld) {
 		t.firstRefusal.Do(func() { go l.reportIfStuck(ctx, job, opts) })
@@ -120,12 +139,14 @@ func (l *locker) lock(ctx context.Context, job string, due time.Time) (jobLock, 
 	if previousHangs := t.recordStart(held); previousHangs {
 		t.yield(ctx)
 	} else {
-		t.take(ctx, l.locks.TryAcquire, l.eighth/2) // so that a scheduler on which this run still waits does not repeat it
+		// Take the turn, so that a scheduler that still has this run queued does not repeat it.
+		t.take(ctx, l.locks.TryAcquire, l.eighth/2)
 	}
 	return lock{held, t}, nil
 }
 
-// reportIfStuck waits for a stuck lock, so that the client reports it. Without a wait, it would do so only at the job's next tick.
+// reportIfStuck waits on the job's lock if it is stuck, which prompts the client to report it.
+// Otherwise the report would not come until the job's next tick.
 func (l *locker) reportIfStuck(ctx context.Context, job string, opts []redlock.Option) {
 	if !errors.As(l.locks.CheckStuck(ctx, job, opts...), new(*redlock.StuckError)) {
 		return
@@ -136,12 +157,13 @@ func (l *locker) reportIfStuck(ctx context.Context, job string, opts []redlock.O
 	}
 }
 
-// isOutage reports whether an attempt has failed because masters were down or slow.
+// isOutage reports whether an attempt failed because masters were down or slow.
 func isOutage(err error) bool {
 	return errors.Is(err, redlock.ErrNoQuorum) || errors.Is(err, redlock.ErrExpired)
 }
 
-// logFault logs a fault of the masters, or a wrong option or name. gocron takes each error for the lock of another scheduler, and says nothing.
+// logFault logs errors caused by failing masters or by an invalid option or name. gocron assumes
+// that any error means another scheduler holds the lock, and logs nothing.
 func logFault(ctx context.Context, err error) {
 	ending := ctx.Err() != nil || errors.Is(err, redlock.ErrClosed)
 	if err != nil && !ending && !errors.Is(err, redlock.ErrHeld) {
@@ -149,13 +171,13 @@ func logFault(ctx context.Context, err error) {
 	}
 }
 
-// A jobLock is a lock or a sharedLock.
+// A jobLock is either a lock or a *sharedLock.
 type jobLock interface {
 	gocron.Lock
 	lease() *redlock.Lock
 }
 
-// A lock is the job's own lock, during one run.
+// A lock is the job's own lock (as opposed to its turn), held for a single run.
 type lock struct {
 	held *redlock.Lock
 	turn *turn

@@ -13,16 +13,19 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-// JobLock returns the lock under which a job runs. ctx is the context that gocron passes to a task whose
-// first parameter is a context.Context. The lock's method Bind returns the context for the work, and
-// for the guards of package fence. The locker releases the lock, so the job must not.
+// JobLock returns the lock under which a job is running. ctx must be the context that gocron passes
+// to a task whose first parameter is a context.Context. Use [redlock.Lock.Bind] to obtain a context
+// for the work and for the guards in package fence. The job must not release the lock; the locker
+// does that.
 //
-// Each run gets its own lock, even beside an earlier run that hangs. Call JobLock on the goroutine of the
-// task, and pass the lock on. gocron gives the same context to all runs of a job, so on another goroutine
-// JobLock returns redlock.ErrInvalid while two runs are going on.
+// Each run has its own lock, even if it overlaps an earlier run that has hung. Call JobLock on the
+// task's goroutine and pass the lock along from there. gocron uses the same context for all runs of
+// a job, so while two runs overlap, a call from any other goroutine fails with
+// [redlock.ErrInvalid].
 //
-// The error also matches redlock.ErrInvalid if no job with this context runs under a locker from [NewLocker].
-// A job under an [Elector] has no lock of its own, and can take one with [redlock.Client.Do].
+// The error also matches redlock.ErrInvalid if no job with this context is running under a locker
+// from [NewLocker]. A job under an [Elector] has no lock of its own, but can acquire one with
+// [redlock.Client.Do].
 func JobLock(ctx context.Context) (*redlock.Lock, error) {
 	caller := goroutineID()
 	running.Lock()
@@ -36,26 +39,28 @@ func JobLock(ctx context.Context) (*redlock.Lock, error) {
 			return r.held, nil
 		}
 	}
-	// A guess could give the token of a later run to a run that has lost its lock.
+	// Guessing could hand a later run's token to a run that has lost its lock.
 	return nil, fmt.Errorf("gocronlock: %w: %d runs of the job %q are going on; call JobLock on the goroutine of the task",
 		redlock.ErrInvalid, len(runs), runs[0].held.Name())
 }
 
-// goroutineID returns the number of the calling goroutine, from the first line of its stack trace. gocron
-// calls Lock and the task on one goroutine, and nothing else tells the runs of a job apart.
+// goroutineID returns the calling goroutine's ID, parsed from the first line of its stack trace.
+// gocron calls Lock and the task on the same goroutine, and there is no other way to tell a job's
+// runs apart.
 func goroutineID() string {
 	trace := make([]byte, 64)
-	return strings.Fields(string(trace[:runtime.Stack(trace, false)]))[1] // "goroutine 18 [running]:"
+	// The trace starts with a line like "goroutine 18 [running]:".
+	return strings.Fields(string(trace[:runtime.Stack(trace, false)]))[1]
 }
 
-// running has the runs of each job. A locker cannot add a value to the context of a job,
-// but it gets the same context as the task. So the context's Done channel identifies the job.
+// running tracks the active runs of each job. A locker cannot add values to a job's context, but it
+// receives the same context as the task, so jobs are keyed by their context's Done channel.
 var running = struct {
 	sync.Mutex
 	runs map[<-chan struct{}][]*run
 }{runs: map[<-chan struct{}][]*run{}}
 
-// A run is known to JobLock until its Unlock.
+// A run is a single execution of a job. It is visible to JobLock until it is unlocked.
 type run struct {
 	gocron.Lock
 	job       <-chan struct{}
@@ -63,6 +68,7 @@ type run struct {
 	held      *redlock.Lock
 }
 
+// startRun registers a run on the calling goroutine.
 func startRun(ctx context.Context, l gocron.Lock, held *redlock.Lock) *run {
 	r := &run{l, ctx.Done(), goroutineID(), held}
 	running.Lock()

@@ -8,21 +8,23 @@ import (
 	"github.com/go-co-op/gocron/v2"
 )
 
-// maxHandover bounds the time that gocron takes from the end of one job to the call of Lock for the next one in its queue.
+// maxHandover is the longest gocron is expected to take between finishing one job and calling Lock
+// for the next queued job.
 const maxHandover = 50 * time.Millisecond
 
-// A queue estimates how long a run has waited inside gocron, which does not tell a locker when the run was due. With a limit on concurrent
-// jobs, or in singleton mode, gocron calls Lock only when the previous job has ended. So a call that directly follows the end of another job
-// may have been due as early as that job was.
+// A queue estimates how long a run has been waiting inside gocron, which does not tell a locker
+// when the run was due. With a concurrency limit or in singleton mode, gocron calls Lock only after
+// the previous job finishes. A run that immediately follows another job may therefore have been due
+// as early as that job was.
 type queue struct {
 	handover time.Duration
 
 	mu    sync.Mutex
-	ended time.Time // when a job has last ended, or was refused
-	due   time.Time // the earliest time at which that job may have been due
+	ended time.Time // when a job last finished or was refused
+	due   time.Time // the earliest that job could have been due
 }
 
-// earliestDue returns the earliest time at which a run that asks for its lock now may have been due.
+// earliestDue returns the earliest time at which a run requesting its lock now could have been due.
 func (q *queue) earliestDue() time.Time {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -32,7 +34,7 @@ func (q *queue) earliestDue() time.Time {
 	return time.Now()
 }
 
-// leave records the end of a run, or its refusal.
+// leave records that a run finished or was refused.
 func (q *queue) leave(due time.Time) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -42,7 +44,7 @@ func (q *queue) leave(due time.Time) {
 	q.ended = time.Now()
 }
 
-// A queuedLock tells the queue when its run ends.
+// A queuedLock notifies the queue when its run finishes.
 type queuedLock struct {
 	gocron.Lock
 	queue *queue

@@ -11,17 +11,19 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-// functionName matches the name that gocron gives to a job without one, such as main.report or main.newTask.func1.
+// functionName matches the names that gocron generates for unnamed jobs, such as main.report or
+// main.newTask.func1.
 var functionName = regexp.MustCompile(`^(main|.*/[^./]+)\.\S+$|\.func\d+(\.\d+)*$|-fm$`)
 
-// A sharedLock is the lock of all jobs of one scheduler that have the same function and start together.
+// A sharedLock is held jointly by all of a scheduler's jobs that have the same function and start
+// together.
 type sharedLock struct {
-	acquire func() (jobLock, error) // asks the masters once
-	jobs    []context.Context       // gocron has one context for each job
-	users   atomic.Int32            // the jobs that run, and one more while others may join
+	acquire func() (jobLock, error) // memoized; only the first call contacts the masters
+	jobs    []context.Context       // identifies the jobs, as gocron uses one context per job
+	users   atomic.Int32            // running jobs, plus one while others may still join
 }
 
-// lockShared lets a job join the lock of another one with the same name, or begins a new lock.
+// lockShared joins the lock of another job with the same name, or acquires a new one.
 func (l *locker) lockShared(ctx context.Context, name string, due time.Time) (jobLock, error) {
 	l.mu.Lock()
 	s := l.joinable[name]
@@ -50,10 +52,11 @@ func (l *locker) lockShared(ctx context.Context, name string, due time.Time) (jo
 }
 
 func (s *sharedLock) lease() *redlock.Lock {
-	held, _ := s.acquire() // has succeeded, or no job would have s
+	held, _ := s.acquire() // must have succeeded, or s would not have been handed out
 	return held.lease()
 }
 
+// Unlock drops one user, and releases the lock if it was the last.
 func (s *sharedLock) Unlock(ctx context.Context) error {
 	held, err := s.acquire()
 	if err != nil || s.users.Add(-1) > 0 {
