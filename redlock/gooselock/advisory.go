@@ -13,37 +13,37 @@ import (
 )
 
 const (
-	pollPause = 100 * time.Millisecond // between two attempts to lock, or two checks of a connection
-	warnPause = time.Minute            // between two warnings of a waiter
+	pollPause = 100 * time.Millisecond // interval between lock attempts or connection checks
+	warnPause = time.Minute            // interval between warnings while waiting
 
-	// keyClass is the first half of each key: "gose" in ASCII. Keys must never change, because
-	// processes of different releases must exclude each other.
+	// keyClass is the first half of every advisory lock key: "gose" in ASCII. Keys must never
+	// change, because processes running different releases must exclude each other.
 	keyClass = 0x676f7365
 )
 
-// An advisoryLock is the lock in the database that belongs to a lease.
+// An advisoryLock is the PostgreSQL advisory lock that backs up a lease.
 type advisoryLock struct {
 	lease   *redlock.Lock
-	session *sql.Conn // on which goose migrates
+	session *sql.Conn // the connection on which goose runs migrations
 }
 
-// key returns the second half of the key for the name of a lock.
+// key returns the second half of the advisory lock key for a lock name.
 func key(name string) uint32 { return crc32.ChecksumIEEE([]byte(name)) >> 1 }
 
-// call calls one of PostgreSQL's functions for advisory locks, and returns its result.
+// call invokes the named PostgreSQL advisory lock function and returns its result.
 func (a advisoryLock) call(ctx context.Context, conn *sql.Conn, function string) (ok bool, err error) {
 	err = query(ctx, conn, fmt.Sprintf("SELECT %s(%d, %d)", function, keyClass, key(a.lease.Name())), &ok)
 	return ok, err
 }
 
-// holdInSession takes the lock in goose's session, which must be direct. The session can then commit only
-// while it has the lock.
+// holdInSession acquires the lock in goose's own session, which must be a direct connection. The
+// session can then commit only while it holds the lock.
 func (a advisoryLock) holdInSession(ctx context.Context) (unlock func() error, err error) {
 	locked := false
 	unlock = func() error {
 		held, err := a.call(ended(), a.session, "pg_advisory_unlock")
 		if err != nil {
-			endSession(a.session) // or the pool could keep a connection that has the lock
+			endSession(a.session) // otherwise a pooled connection could keep holding the lock
 		} else if !held {
 			err = errors.New("a migration has released the advisory lock")
 		}
@@ -59,10 +59,10 @@ func (a advisoryLock) holdInSession(ctx context.Context) (unlock func() error, e
 	return unlock, err
 }
 
-// await calls try until it gets the lock. It fails if the lease has ended by then.
+// await calls try until it acquires the lock. It fails if the lease is no longer valid by then.
 //
-// It polls, because CREATE INDEX CONCURRENTLY in the holder's migration would wait for a statement that
-// waits for the lock.
+// It polls rather than blocking, because a CREATE INDEX CONCURRENTLY in the holder's migration
+// would wait for the blocked statement.
 func (a advisoryLock) await(ctx context.Context, try func() (locked bool, err error)) error {
 	var warned time.Time
 	for {
@@ -85,13 +85,13 @@ func (a advisoryLock) await(ctx context.Context, try func() (locked bool, err er
 	}
 }
 
-// warn logs which process of the server has the lock.
+// warn logs which server backend holds the lock.
 func (a advisoryLock) warn(ctx context.Context) {
 	var pid int64
 	err := query(ctx, a.session, fmt.Sprintf(`SELECT pid FROM pg_locks JOIN pg_database d ON d.oid = database
 		WHERE datname = current_database() AND locktype = 'advisory' AND granted
 		AND classid = %d AND objid = %d AND objsubid = 2`, keyClass, key(a.lease.Name())), &pid)
-	if !errors.Is(err, sql.ErrNoRows) { // otherwise the lock has just become free
+	if !errors.Is(err, sql.ErrNoRows) { // no rows means the lock was just released
 		slog.Warn("gooselock: waiting for a process that has lost its lease, but still has the lock in the database; if it is paused, resume or end it",
 			"name", a.lease.Name(), "backend_pid", pid)
 	}

@@ -8,8 +8,9 @@ import (
 	"reflect"
 )
 
-// isDirect reports whether a connection is known to keep one process of the server. A server tells each
-// new client the ID of its process. A pooler has no such process yet, so it makes an ID up.
+// isDirect reports whether session is known to stay on a single server backend. PostgreSQL
+// announces the backend's process ID to each new client, whereas a pooler has not yet assigned a
+// backend at that point and makes up an ID.
 func isDirect(ctx context.Context, session *sql.Conn) (direct bool, err error) {
 	var pid int64
 	if err := query(ctx, session, "SELECT pg_backend_pid()", &pid); err != nil {
@@ -23,7 +24,7 @@ func isDirect(ctx context.Context, session *sql.Conn) (direct bool, err error) {
 	return direct, err
 }
 
-// announcedPID returns the process ID that pgx or lib/pq has received when it connected.
+// announcedPID returns the process ID that pgx or lib/pq received on connecting.
 func announcedPID(conn driver.Conn) (pid int64, known bool) {
 	if pgx, ok := asPgx(conn); ok {
 		return int64(pgx.PID()), true
@@ -32,7 +33,7 @@ func announcedPID(conn driver.Conn) (pid int64, known bool) {
 	if pq.Kind() != reflect.Struct || pq.Type().PkgPath() != "github.com/lib/pq" {
 		return 0, false
 	}
-	for _, name := range []string{"pid", "processID"} { // it depends on the version, and has no getter
+	for _, name := range []string{"pid", "processID"} { // the field varies by version; no getter
 		if field := pq.FieldByName(name); field.CanInt() {
 			return field.Int(), true
 		}
@@ -40,7 +41,7 @@ func announcedPID(conn driver.Conn) (pid int64, known bool) {
 	return 0, false
 }
 
-// unwrap returns the innermost connection that a wrapper embeds, as those of tracing libraries do.
+// unwrap returns the innermost connection embedded in a wrapper, such as a tracing library's.
 func unwrap(conn driver.Conn) driver.Conn {
 	if wrapper := reflect.Indirect(reflect.ValueOf(conn)); wrapper.Kind() == reflect.Struct {
 		for field, value := range wrapper.Fields() {
@@ -55,21 +56,24 @@ func unwrap(conn driver.Conn) driver.Conn {
 	return conn
 }
 
-// pgxConn is the part of *pgconn.PgConn that this package uses.
+// pgxConn is the subset of *pgconn.PgConn used by this package.
 type pgxConn interface {
 	Conn() net.Conn
 	PID() uint32
 }
 
-// asPgx returns conn.Conn().PgConn(), if the driver is pgx. It uses reflection, so that other programs need not link pgx.
+// asPgx returns conn.Conn().PgConn() if the driver is pgx. It uses reflection so that programs with
+// other drivers need not link pgx.
 func asPgx(conn driver.Conn) (pgxConn, bool) {
-	// The names are constants, because a variable would keep the linker from dropping any unused method of the program.
+	// The method names must be constants. A variable would prevent the linker from eliminating
+	// unused methods anywhere in the program.
 	value := callGetter(reflect.ValueOf(conn).MethodByName("Conn"))
 	pgx, ok := callGetter(reflect.ValueOf(value).MethodByName("PgConn")).(pgxConn)
 	return pgx, ok
 }
 
-// callGetter returns the only result of a method without parameters. Otherwise it returns a value that has no methods.
+// callGetter calls a method with no parameters and one result, and returns that result. If method
+// is not such a getter or returns nil, callGetter returns a value with no methods.
 func callGetter(method reflect.Value) any {
 	if method.IsValid() && method.Type().NumIn() == 0 && method.Type().NumOut() == 1 {
 		if result := method.Call(nil)[0].Interface(); result != nil {

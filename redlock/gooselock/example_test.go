@@ -13,7 +13,8 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/gooselock"
 )
 
-// Every process of a service runs this at its start, and one at a time migrates. It needs your database, its driver and your masters.
+// Every instance of a service runs this at startup, and only one migrates at a time. To run the
+// example, supply your own database, driver and masters.
 func ExampleNew() {
 	ctx := context.Background()
 	db, err := sql.Open("postgres", os.Getenv("DATABASE_URL"))

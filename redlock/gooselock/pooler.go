@@ -10,23 +10,25 @@ import (
 	"time"
 )
 
-// poolTimeout bounds the wait for a connection, from a pool that may be too small to ever have one.
+// poolTimeout bounds the wait for a connection, since the pool may be too small ever to supply one.
 var poolTimeout = 10 * time.Second
 
 const (
-	// A higher level would keep a snapshot, for which CREATE INDEX CONCURRENTLY would wait forever.
+	// A stricter isolation level would hold a snapshot, blocking CREATE INDEX CONCURRENTLY forever.
 	begin = "BEGIN ISOLATION LEVEL READ COMMITTED"
 
-	// The server must not end the transaction of a paused process. Not every version has both settings.
+	// The server must not abort a paused process's transaction. Not every PostgreSQL version has
+	// both settings.
 	disableTimeouts = `SELECT set_config(name, '0', true) FROM pg_settings
 		WHERE name IN ('idle_in_transaction_session_timeout', 'transaction_timeout')`
 
-	// This statement takes no snapshot, and drops the one that the previous statement may have left.
+	// This statement takes no snapshot, and releases any left over from the previous statement.
 	ping = "SET LOCAL lock_timeout = 0"
 )
 
-// holdInTransaction takes the lock in a transaction on a second connection. A pooler lends the process
-// behind goose's session to other clients, but it cannot move an open transaction.
+// holdInTransaction acquires the lock in a transaction on a second connection. A pooler may
+// reassign the backend behind goose's session to other clients, but it cannot move an open
+// transaction.
 func (a advisoryLock) holdInTransaction(ctx context.Context, db *sql.DB) (unlock func() error, err error) {
 	restoreLimit := raiseLimit(db)
 	second, err := connect(ctx, db)
@@ -35,7 +37,7 @@ func (a advisoryLock) holdInTransaction(ctx context.Context, db *sql.DB) (unlock
 		return nil, err
 	}
 	release := sync.OnceFunc(func() {
-		exec(ended(), second, "ROLLBACK") // if this fails, the lock ends with the connection
+		exec(ended(), second, "ROLLBACK") // if this fails, closing the connection frees the lock
 		discard(second)
 		restoreLimit()
 	})
@@ -57,8 +59,9 @@ func (a advisoryLock) holdInTransaction(ctx context.Context, db *sql.DB) (unlock
 	}, nil
 }
 
-// tryInTransaction begins a transaction, and leaves it open only if it gets the lock. A waiter must not
-// keep one transaction, because the holder's CREATE INDEX CONCURRENTLY may wait for its end.
+// tryInTransaction begins a transaction and leaves it open only if it acquires the lock. A waiter
+// must not keep a transaction open across attempts, because the holder's CREATE INDEX CONCURRENTLY
+// may wait for it to finish.
 func (a advisoryLock) tryInTransaction(ctx context.Context, second *sql.Conn) (locked bool, err error) {
 	for _, statement := range []string{begin, disableTimeouts} {
 		if err := exec(ctx, second, statement); err != nil {
@@ -74,8 +77,9 @@ func (a advisoryLock) tryInTransaction(ctx context.Context, second *sql.Conn) (l
 	return true, exec(ctx, second, ping)
 }
 
-// verify checks that goose's session can still run a statement, and sees the lock. If the open transaction
-// occupies the pooler's only connection to the server, verify ends that transaction with release.
+// verify checks that goose's session can still run a statement and can see the lock. If the open
+// transaction is occupying the pooler's only server connection, verify calls release to roll it
+// back.
 func (a advisoryLock) verify(ctx context.Context, release func()) error {
 	timer := time.AfterFunc(poolTimeout, release)
 	free, err := a.call(ctx, a.session, "pg_try_advisory_xact_lock")
@@ -88,9 +92,9 @@ func (a advisoryLock) verify(ctx context.Context, release func()) error {
 	return err
 }
 
-// watch checks the second connection until ctx ends. If the connection is lost, watch ends goose's session,
-// and returns the reason. A check has no deadline, because after a pause the driver would close a
-// connection that still holds the lock.
+// watch pings the second connection until ctx is done. If the connection is lost, watch terminates
+// goose's session and returns the cause. The pings have no deadline, because after a pause the
+// driver would close a connection that still holds the lock.
 func (a advisoryLock) watch(ctx context.Context, second *sql.Conn) error {
 	for {
 		if err := exec(ctx, second, ping); err != nil {
@@ -105,10 +109,11 @@ func (a advisoryLock) watch(ctx context.Context, second *sql.Conn) error {
 	}
 }
 
-// connect returns the second connection. It fails unless db also has a third one, for which a Go migration
-// without a transaction would wait forever. The limit of a pool below db, such as pgxpool, is not visible.
+// connect returns the second connection. It fails unless db can also supply a third, without which
+// a non-transactional Go migration would block forever. The only way to find out is to try, since
+// db does not expose the limit of an underlying pool such as pgxpool.
 func connect(ctx context.Context, db *sql.DB) (*sql.Conn, error) {
-	ctx, stop := withGracePeriod(ctx) // a driver may check an idle connection with a statement
+	ctx, stop := withGracePeriod(ctx) // the driver may run a statement to check an idle connection
 	defer stop()
 	ctx, cancel := context.WithTimeout(ctx, poolTimeout)
 	defer cancel()
@@ -124,15 +129,16 @@ func connect(ctx context.Context, db *sql.DB) (*sql.Conn, error) {
 	return nil, fmt.Errorf("behind a pooler or an unknown driver, the pool must allow 3 connections: %w", err)
 }
 
-// discard closes a connection, so that it does not take the place of goose's connection in a small pool.
+// discard closes conn instead of returning it to the pool, so that it does not displace goose's
+// connection in a small pool.
 func discard(conn *sql.Conn) {
 	conn.Raw(func(any) error { return driver.ErrBadConn })
 }
 
-// limits orders the changes to the limit of a pool, which several lockers may share.
+// limits serializes changes to connection limits, since several lockers may share a pool.
 var limits sync.Mutex
 
-// raiseLimit makes room in db for the second and the third connection.
+// raiseLimit makes room in db for the second and third connections.
 func raiseLimit(db *sql.DB) (restore func()) {
 	const extra = 2
 	add := func(n int) (added bool) {

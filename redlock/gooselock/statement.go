@@ -6,19 +6,19 @@ import (
 	"time"
 )
 
-// gracePeriod is how long a statement may go on after its context has ended. A driver cancels a statement
-// with a request that can crash PgBouncer 1.18, so only a statement that hangs is worth that risk.
+// gracePeriod is how long a statement may keep running after its context is done. The driver's
+// cancel request can crash PgBouncer 1.18, a risk worth taking only for a hung statement.
 const gracePeriod = 10 * time.Second
 
-// query runs a statement that returns one value. Like all statements of this package, it has no
-// parameters, because some drivers need two transactions for a statement that has them.
+// query runs a statement that returns a single value. Like every statement in this package, it
+// takes no parameters, because some drivers need two transactions to run a parameterized statement.
 func query(ctx context.Context, conn *sql.Conn, statement string, result any) error {
 	ctx, cancel := withGracePeriod(ctx)
 	defer cancel()
 	return conn.QueryRowContext(ctx, statement).Scan(result)
 }
 
-// exec runs a statement, and ignores its rows.
+// exec runs a statement and discards any rows.
 func exec(ctx context.Context, conn *sql.Conn, statement string) error {
 	ctx, cancel := withGracePeriod(ctx)
 	defer cancel()
@@ -26,7 +26,7 @@ func exec(ctx context.Context, conn *sql.Conn, statement string) error {
 	return err
 }
 
-// withGracePeriod returns a context that ends one grace period after ctx.
+// withGracePeriod returns a context that is canceled gracePeriod after ctx is done.
 func withGracePeriod(ctx context.Context) (context.Context, context.CancelFunc) {
 	later, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	stop := context.AfterFunc(ctx, func() {
@@ -39,7 +39,7 @@ func withGracePeriod(ctx context.Context) (context.Context, context.CancelFunc) 
 	return later, func() { stop(); cancel() }
 }
 
-// ended returns the context for a statement that cleans up, which gets only the grace period.
+// ended returns an already canceled context, which limits a cleanup statement to the grace period.
 func ended() context.Context {
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel()
