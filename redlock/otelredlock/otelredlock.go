@@ -1,4 +1,4 @@
-// Package otelredlock records metrics and spans of package redlock with OpenTelemetry.
+// Package otelredlock instruments package redlock with OpenTelemetry metrics and spans.
 //
 //	trace, err := otelredlock.New(otel.GetMeterProvider(), otel.GetTracerProvider())
 //	...
@@ -6,34 +6,43 @@
 //
 // # Metrics
 //
-//	redlock.acquire.duration   histogram, s              a call of Acquire, TryAcquire or Do, until it has the lock or fails
-//	redlock.attempt.failures   counter, {attempt}        failed attempts; a call that waits makes many
-//	redlock.hold.duration      histogram, s              from the grant to the end of the release
-//	redlock.lost               counter, {lock}           locks that expired or were taken by another client before their release
-//	redlock.stuck              counter, {report}         reports of a lock that will not end; at most one a minute for each lock
-//	redlock.extend.failures    counter, {extension}      failed extensions
-//	redlock.node.duration      histogram, s              the reply of one master to one request
-//	redlock.stragglers         counter, {key}            keys that were deleted late, on a master that had not replied in time
+//	redlock.acquire.duration   histogram, s           time to get the lock, or fail, in Acquire,
+//	                                                  TryAcquire or Do
+//	redlock.attempt.failures   counter, {attempt}     failed attempts; a waiting call makes many
+//	redlock.hold.duration      histogram, s           time from grant to completed release
+//	redlock.lost               counter, {lock}        locks that expired or were taken by another
+//	                                                  client before being released
+//	redlock.stuck              counter, {report}      reports of a lock that will not become free;
+//	                                                  at most one per lock per minute
+//	redlock.extend.failures    counter, {extension}   failed extensions
+//	redlock.node.duration      histogram, s           latency of one request to one master
+//	redlock.stragglers         counter, {key}         keys deleted late, on a master that did not
+//	                                                  reply in time
 //
 // Attributes:
 //
-//   - error.type is the reason of a failure: held, no_quorum, expired, lost, released or _OTHER. Successes do not have it.
-//   - redlock.node is the master's index in the list that the client was given.
+//   - error.type is the reason for a failure: held, no_quorum, expired, lost, released or _OTHER.
+//     It is absent on success.
+//   - redlock.node is the master's index in the list passed to the client.
 //   - redlock.operation is acquire, confirm, extend, repair or release.
 //   - redlock.outcome is granted, refused or failed.
-//   - redlock.class is the class of the lock, see [WithClass]. Names of locks are not attributes of metrics, because their number has no limit.
+//   - redlock.class is the lock's class; see [WithClass]. Lock names are not used as metric
+//     attributes, because their cardinality is unbounded.
 //
-// Every counter starts at 0: in [New], or with the first call for its class. redlock.stragglers starts with the first request to its master.
+// Every counter is initialized to 0, either in [New] or on the first call for its class.
+// redlock.stragglers is initialized on the first request to each master.
 //
-// The client does not wait for all masters. So redlock.node.duration has few replies of slow masters.
+// Because the client does not wait for every master, slow masters are underrepresented in
+// redlock.node.duration.
 //
 // # Spans
 //
-// The span redlock.acquire covers one call, and is a child of the caller's span. It has the name and the token of the lock. If the call
-// failed, it has an event for each master that did not grant the last attempt. There are no spans for extensions and releases, because
-// redlock does not know to which caller they belong.
+// The redlock.acquire span covers one call and is a child of the caller's span. It records the
+// lock's name and token. If the call fails, the span includes an event for each master that did not
+// grant the last attempt. Extensions and releases have no spans, because redlock does not know
+// which caller they belong to.
 //
-// Spans contain the type of an error, but not its text, which may quote a server.
+// Spans record an error's type but not its message, which may quote a server's reply.
 package otelredlock
 
 import (
@@ -52,10 +61,10 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-// scope names this package in OpenTelemetry.
+// scope is the OpenTelemetry instrumentation scope name.
 const scope = "github.com/quorumlock/quorumlock/redlock/otelredlock"
 
-// The attributes.
+// Attribute keys.
 const (
 	errorType = attribute.Key("error.type")
 	class     = attribute.Key("redlock.class")
@@ -66,16 +75,17 @@ const (
 	outcome   = attribute.Key("redlock.outcome")
 )
 
-// An Option changes the trace that [New] returns.
+// An Option configures the trace returned by [New].
 type Option func(*instruments)
 
-// WithClass adds the attribute redlock.class to metrics and spans. f returns the class for the name of a lock, for example "invoice" for
-// "invoice:4711". Use few classes, since each one is a separate time series. f may be called from several goroutines.
+// WithClass adds the redlock.class attribute to metrics and spans. f maps a lock name to its class,
+// for example "invoice:4711" to "invoice". Keep the number of classes small, since each is a
+// separate time series. f must be safe for concurrent use.
 func WithClass(f func(name string) string) Option { return func(i *instruments) { i.class = f } }
 
 type instruments struct {
 	class  func(name string) string
-	groups sync.Map // has a key for each group whose counters exist
+	groups sync.Map // set of groups whose counters have been initialized
 
 	tracer                                 trace.Tracer
 	acquire, hold, nodes                   metric.Float64Histogram
@@ -83,14 +93,15 @@ type instruments struct {
 	stuck                                  metric.Int64Counter
 }
 
-// The bounds of the histograms, in seconds.
+// Histogram bucket boundaries, in seconds.
 var (
 	callBounds  = metric.WithExplicitBucketBoundaries(.0005, .001, .0025, .005, .01, .025, .05, .1, .25, .5, 1, 2.5, 5, 10, 30, 60, 300)
 	replyBounds = metric.WithExplicitBucketBoundaries(.0001, .00025, .0005, .001, .0025, .005, .01, .025, .05, .1, .25, .5, 1)
 )
 
-// New returns a trace for redlock.WithTrace. Combine it with other traces by redlock.JoinTraces. Without a provider, which may be nil, there
-// are no metrics or no spans. New fails if the meter provider refuses an instrument.
+// New returns a trace for [redlock.WithTrace]. Use [redlock.JoinTraces] to combine it with other
+// traces. A nil meters disables metrics, and a nil tracers disables spans. New returns an error if
+// the meter provider fails to create an instrument.
 func New(meters metric.MeterProvider, tracers trace.TracerProvider, opts ...Option) (*redlock.Trace, error) {
 	if meters == nil {
 		meters = metricnoop.NewMeterProvider()
@@ -155,8 +166,10 @@ func New(meters metric.MeterProvider, tracers trace.TracerProvider, opts ...Opti
 	}, nil
 }
 
+// acquiring starts the span for a call and returns a function that records the call's result.
 func (i *instruments) acquiring(ctx context.Context, lock string) func(redlock.Token, error) {
-	if i.isNew(lock, noMaster) { // even without classes, because the global provider may have been set after New
+	// This is needed even without classes, because the global provider may have been set after New.
+	if i.isNew(lock, noMaster) {
 		i.startAtZero(i.classOf(lock)...)
 	}
 	start := time.Now()
@@ -182,7 +195,7 @@ func (i *instruments) acquiring(ctx context.Context, lock string) func(redlock.T
 	}
 }
 
-// attributes returns the attributes of a measurement.
+// attributes returns attrs, plus the lock's class if any, as a measurement option.
 func (i *instruments) attributes(lock string, attrs ...attribute.KeyValue) metric.MeasurementOption {
 	return metric.WithAttributes(append(attrs, i.classOf(lock)...)...)
 }
@@ -194,7 +207,7 @@ func (i *instruments) classOf(lock string) []attribute.KeyValue {
 	return []attribute.KeyValue{class.String(i.class(lock))}
 }
 
-// failure returns the attribute for an error, or none for nil.
+// failure returns the error.type attribute for err, or nil if err is nil.
 func failure(err error) []attribute.KeyValue {
 	if err == nil {
 		return nil
@@ -202,7 +215,8 @@ func failure(err error) []attribute.KeyValue {
 	return []attribute.KeyValue{errorType.String(typeOf(err))}
 }
 
-// typeOf returns the error.type of an error. If the caller's context ended the wait, it is still the reason for the wait.
+// typeOf returns the error.type value for err. If the caller's context cut a wait short, the value
+// still reflects why the call was waiting.
 func typeOf(err error) string {
 	switch {
 	case errors.Is(err, redlock.ErrHeld):
@@ -219,7 +233,7 @@ func typeOf(err error) string {
 	return "_OTHER" // from the semantic conventions
 }
 
-// outcomeOf returns the redlock.outcome for the reply of a master.
+// outcomeOf returns the redlock.outcome value for a master's reply.
 func outcomeOf(err error) string {
 	if err == nil {
 		return "granted"

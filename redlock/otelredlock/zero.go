@@ -7,15 +7,16 @@ import (
 	"go.opentelemetry.io/otel/metric"
 )
 
-// A group stands for the counters that start together: those of one class and one master.
+// A group identifies the counters for one class and one master, which are initialized together.
 type group struct {
 	class  string
 	master int
 }
 
+// noMaster is the group.master value for counters that are not kept per master.
 const noMaster = -1
 
-// isNew reports whether this is the first call for a lock's class and a master.
+// isNew reports whether this is the first call for the given master and the lock's class.
 func (i *instruments) isNew(lock string, master int) bool {
 	g := group{master: master}
 	if i.class != nil {
@@ -25,7 +26,8 @@ func (i *instruments) isNew(lock string, master int) bool {
 	return !seen
 }
 
-// startAtZero creates the counters of failures. Prometheus sees no increase in a series that appears with the value 1.
+// startAtZero initializes the failure counters to 0, because Prometheus does not see an increase in
+// a series whose first sample is 1.
 func (i *instruments) startAtZero(class ...attribute.KeyValue) {
 	start := func(counter metric.Int64Counter, types ...string) {
 		for _, t := range types {
