@@ -15,8 +15,9 @@ type Clock interface {
 	// Now returns the current time.
 	Now() Reading
 
-	// Sleep waits for d and returns nil, or returns ctx.Err() if ctx is done first. If d is not
-	// positive, it returns ctx.Err() immediately.
+	// Sleep blocks until d has elapsed, returning nil, or until ctx is done, returning ctx.Err().
+	// If both have happened by the time it wakes, it may return either. If d is not positive, it
+	// returns ctx.Err() immediately.
 	Sleep(ctx context.Context, d time.Duration) error
 
 	// AfterFunc calls f once after d, in its own goroutine unless the implementation documents
@@ -27,7 +28,8 @@ type Clock interface {
 	AfterFunc(d time.Duration, f func()) (stop func() bool)
 }
 
-// Forever is the maximum duration, about 292 years. Sleep(ctx, Forever) waits until ctx is done.
+// Forever is the maximum duration, about 292 years. Sleep(ctx, Forever) waits until ctx is done,
+// unless a test moves a [Virtual] clock that far, as Advance(Forever) does.
 const Forever time.Duration = math.MaxInt64
 
 // A Reading is an instant as measured by two clocks. Readings can be compared only if they come

@@ -10,7 +10,9 @@ import (
 )
 
 // Skewed is a deliberately inaccurate clock for tests. It follows a base clock with an adjustable
-// rate and wall clock offset. Changes take effect immediately and also apply to pending waits.
+// rate and wall clock offset. Adjustments are immediately visible to Now and also apply to pending
+// waits. Those waits are still driven by the base clock, so with a [Virtual] base, a wait that
+// [Skewed.Step] makes due does not complete until the base next advances.
 //
 // A Skewed is safe for concurrent use. Use [NewSkewed] to create one.
 type Skewed struct {
