@@ -11,21 +11,24 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/odds"
 )
 
-// TerminalOdds prints the table, the answers to the questions, and then the verdict with its settings, which fit the last screen.
+// TerminalOdds prints the verdict, the table, the answers to the questions, and the settings. A
+// table scrolls the verdict off a small screen, so the verdict is then repeated above the settings.
 // The results must have a table.
 func (r Results) TerminalOdds(w io.Writer) (err error) {
 	r = r.escaped(oneLine)
+	advice := r.Table.Advice()
+	verdict := advice[0].Take
+	_, err = fmt.Fprintln(w, strings.Join(paragraph("VERDICT: "+verdict), "\n"))
+	var above, last []string
 	if r.Table.UsesRedis() {
 		grid := r.Table.Grid()
 		grid.Notes = append(grid.Notes, r.Table.Settings())
-		err = errors.Join(TerminalGrid(w, grid), TerminalGrid(w, r.Table.Leases()))
+		err = errors.Join(err, TerminalGrid(w, grid), TerminalGrid(w, r.Table.Leases()))
+		last = append([]string{""}, paragraph("In short: "+verdict)...)
 	}
-	advice := r.Table.Advice()
-	var above []string
 	if pauses := r.measuredPauses(); pauses != "" {
 		above = append([]string{""}, wrap(pauses, screenWidth)...)
 	}
-	last := append([]string{""}, wrap("VERDICT: "+advice[0].Take, screenWidth)...)
 	for _, a := range advice[1:] {
 		if isQuestion(a) {
 			above = slices.Concat(above, []string{"", a.Case}, indented("  ", sentences(a.Take, a.Why), screenWidth))

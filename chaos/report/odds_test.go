@@ -26,8 +26,8 @@ func TestTerminalOddsFitsTheScreenAndAsksOnlyOpenQuestions(t *testing.T) {
 	}
 }
 
-func TestTerminalOddsEndsWithTheVerdictAndItsSettingsOnOneScreen(t *testing.T) {
-	const height = 24 - 2 // the finding of --simulate and the shell's prompt follow
+func TestTerminalOddsBeginsWithTheVerdictAndEndsWithItsSettings(t *testing.T) {
+	const height = 24 - 1 // the shell's prompt follows
 	for _, preset := range odds.Presets() {
 		for _, data := range []string{"", "no", "database", "yes", "unguarded"} {
 			for _, goOn := range []string{"", "no", "failover", "yes", "two"} {
@@ -43,13 +43,16 @@ func TestTerminalOddsEndsWithTheVerdictAndItsSettingsOnOneScreen(t *testing.T) {
 					}
 					screen := sentences(strings.ReplaceAll(strings.Join(lines[max(0, len(lines)-height):], "\n"), "\\\n", ""))
 					advice := table.Advice()
-					want := []string{"VERDICT: " + advice[0].Take}
+					if !strings.HasPrefix(sentences(text), "VERDICT: "+advice[0].Take) {
+						t.Errorf("%s: the verdict is not first:\n%s", address, text)
+					}
+					var want []string
 					for _, a := range advice[1:] {
 						if !isQuestion(a) {
 							want = append(want, sentences(a.Case+":", a.Take, a.Command))
 						}
 					}
-					if !strings.HasSuffix(screen, sentences(want...)) {
+					if !strings.Contains(screen, advice[0].Take) || !strings.HasSuffix(screen, sentences(want...)) {
 						t.Errorf("%s: the last screen lacks a part of the verdict or the settings:\n%s", address, text)
 					}
 				}

@@ -94,8 +94,11 @@ func checkPauses(d time.Duration) error {
 	return nil
 }
 
-// checkFormulas prints the formulas beside the simulation, then the advice, and last whether the formulas hold.
+// checkFormulas prints the advice, the formulas beside the simulation, and whether the formulas hold.
 func checkFormulas(ctx context.Context, w io.Writer, results report.Results) error {
+	if err := results.TerminalOdds(w); err != nil {
+		return err
+	}
 	numbers := results.Table.Numbers
 	stop := progress.Start(w, func(took time.Duration) string { return fmt.Sprintf("simulating, %v so far", took.Round(time.Second)) })
 	checks, err := odds.Simulate(ctx, numbers)
@@ -103,7 +106,7 @@ func checkFormulas(ctx context.Context, w io.Writer, results report.Results) err
 	if err == nil {
 		err = report.TerminalGrid(w, numbers.Compare(checks))
 	}
-	if err := errors.Join(err, results.TerminalOdds(w)); err != nil {
+	if err != nil {
 		return err
 	}
 	if slices.ContainsFunc(checks, func(c odds.Check) bool { return !c.Agrees }) {
