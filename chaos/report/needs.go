@@ -105,6 +105,17 @@ var terms = legend{
 	{text: dash, meaning: notTried},
 }
 
+const notAsExpected = " (NOT as expected)"
+
+// inWords returns a result of grid.needs in words that need no legend.
+func inWords(result string) string {
+	text, unexpected := strings.CutSuffix(result, "!")
+	if i := slices.IndexFunc(terms, func(t term) bool { return t.text == text }); i >= 0 {
+		text = terms[i].words
+	}
+	return text + when(unexpected, notAsExpected)
+}
+
 // A legend explains the results of grid.needs.
 type legend []term
 

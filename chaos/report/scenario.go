@@ -1,0 +1,90 @@
+package report
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/quorumlock/quorumlock/chaos"
+)
+
+// guardPhrases describes each guard in words that can follow "with".
+var guardPhrases = map[chaos.Guard]string{
+	chaos.NoGuard:          "the lock alone",
+	chaos.GuardWrites:      "fencing of writes only",
+	chaos.GuardReadsWrites: "fencing of reads and writes",
+	chaos.GuardCAS:         "optimistic locking",
+	chaos.GuardMark:        "a check of the last reader",
+}
+
+const writesOnlyWarning = "Fencing only the writes is not enough in general: " +
+	"see the scenario gc-pause-before-write-of-2."
+
+// scenarioSummary returns the results of a run of one scenario, as sentences that need no legend.
+// Resources with the same results share a paragraph.
+func (g grid) scenarioSummary() (lines []string) {
+	var paragraphs groups
+	for _, fault := range g.faults {
+		paragraphs.add(strings.Join(g.guardSentences(fault), "\n"), fault)
+	}
+	for _, p := range paragraphs {
+		lines = append(lines, hanging("  ", "In "+enumerate(p.Names)+":")...)
+		for sentence := range strings.Lines(p.Text) {
+			lines = append(lines, hanging("  - ", sentence)...)
+		}
+	}
+	for _, c := range g.cells {
+		if c.Guard == chaos.GuardWrites && c.held() {
+			return append(lines, hanging("  ", writesOnlyWarning)...)
+		}
+	}
+	return lines
+}
+
+// guardSentences returns a sentence for each guard that ran, and one that lists the other guards.
+func (g grid) guardSentences(fault string) (all []string) {
+	var untried []string
+	for _, guard := range chaos.AllGuards() {
+		var outcomes groups
+		var omitted, clauses []string
+		for _, scheme := range g.schemes {
+			if c, ok := g.cells[gridKey{fault, scheme, guard}]; ok {
+				outcomes.add(c.predicate(), scheme)
+			} else if len(g.at(fault, scheme)) > 0 {
+				omitted = append(omitted, scheme)
+			}
+		}
+		if len(outcomes) == 0 {
+			if slices.Contains(chaos.Guards(), guard) {
+				untried = append(untried, guardPhrases[guard])
+			}
+			continue
+		}
+		for _, outcome := range outcomes {
+			clauses = append(clauses, enumerate(outcome.Names)+" "+outcome.Text)
+		}
+		text := fmt.Sprintf("With %s, %s.", guardPhrases[guard], strings.Join(clauses, "; "))
+		if len(omitted) > 0 {
+			text += " Not tried with " + enumerate(omitted) + "."
+		}
+		all = append(all, text)
+	}
+	if len(untried) > 0 {
+		all = append(all, "Not tried: "+strings.Join(untried, ", ")+".")
+	}
+	return all
+}
+
+// predicate returns the cell's result in words that can follow the names of one or more locks.
+func (c Cell) predicate() string {
+	text := "had an inconclusive run"
+	switch {
+	case c.impossible():
+		text = "could not run the scenario"
+	case c.broke():
+		text = "BROKE" + when(c.Corruptions > 0, " and corrupted the data")
+	case c.held():
+		text = "held" + when(c.Refusals > 0, ": the guard refused a client, and the data stayed correct")
+	}
+	return text + when(!c.AsExpected(), notAsExpected)
+}
