@@ -17,6 +17,14 @@ var oldNames = map[string]string{
 	"guard all":   string(GuardReadsWrites),
 }
 
+// aliases maps the headings of the README's table to what its columns run. Unlike old names, they
+// are not replaced in stored results, because a user's own lock may have such a name.
+var aliases = map[string]string{
+	"scheme oneredis": "redlock-one",
+	"guard lockalone": string(NoGuard),
+	"guard fencing":   string(GuardReadsWrites),
+}
+
 // successors has what the harness plays instead of strict mode. These are not aliases, because their results differ.
 var successors = map[string]string{
 	"scheme redlockstrict": "redlock-rejoin",
@@ -28,8 +36,9 @@ func CurrentName(what, name string) string {
 	return cmp.Or(oldNames[what+" "+spelling.Fold(name)], name)
 }
 
-// ByName returns the element of all that has the name, which may be an old one. It ignores case, hyphens and underscores, so callers must
-// continue with the element's own name. The error has the nearest name, and lists all names.
+// ByName returns the element of all that has the name, which may be an old one or an alias. It
+// ignores case, hyphens and underscores, so callers must continue with the element's own name.
+// The error has the nearest name, and lists all names.
 func ByName[T any](what string, all []T, name string, nameOf func(T) string) (T, error) {
 	if i := slices.IndexFunc(all, func(t T) bool { return nameOf(t) == name }); i >= 0 {
 		return all[i], nil // the name of a user's lock may differ from another only in its spelling
@@ -41,6 +50,9 @@ func ByName[T any](what string, all []T, name string, nameOf func(T) string) (T,
 			return t, nil
 		}
 		names = append(names, nameOf(t))
+	}
+	if target, ok := aliases[what+" "+want]; ok {
+		return ByName(what, all, target, nameOf)
 	}
 	var zero T
 	if next, ok := successors[what+" "+want]; ok {

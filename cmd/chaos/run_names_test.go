@@ -34,3 +34,13 @@ func TestReplayAcceptsNamesInAnySpelling(t *testing.T) {
 		t.Errorf("got\n%s\nwant\n%s", got, want)
 	}
 }
+
+func TestRunAcceptsTheHeadingsOfTheTable(t *testing.T) {
+	for heading, guard := range map[string]string{"lock-alone": "no-guard", "fencing": "reads+writes"} {
+		options := suite.Options{Scenario: "gc-pause", Scheme: "one-redis", Guard: heading}
+		said, results := playPart(t, runFlags{nodes: "embedded", out: t.TempDir(), Options: options})
+		if c := results.Cells; len(c) != 1 || c[0].Scheme != "redlock-one" || string(c[0].Guard) != guard {
+			t.Errorf("ran %+v:\n%s", c, said)
+		}
+	}
+}
