@@ -29,12 +29,11 @@ func lackOf(cause string, err error, settings ...string) *Lack {
 	const run, mostRunes = "To use only real Redis, run: ", 110
 	known, ok := errors.AsType[*cure.Error](err)
 	if ok {
-		cause = known.Error()
+		cause = known.Error() // in full, because Docker's errors end with their reason
+	} else if runes := []rune(words(cause)); len(runes) > mostRunes {
+		cause = string(runes[:mostRunes]) + "..."
 	}
 	l := &Lack{Cause: words(cause), isCure: ok && known.Command != ""}
-	if runes := []rune(l.Cause); len(runes) > mostRunes {
-		l.Cause = string(runes[:mostRunes]) + "..."
-	}
 	switch install := cure.Install(cure.Redis); {
 	case l.isCure:
 		l.Advice = run + known.Command
