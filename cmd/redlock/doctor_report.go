@@ -184,6 +184,11 @@ func (r *report) print(w io.Writer, asJSON bool) error {
 	}
 	if s := r.Survives; s != nil {
 		fmt.Fprintf(w, "\na quorum of %d of %d masters survives %d down, and %d faulty (lost data or a wrong clock)\n", r.Quorum, len(r.Masters), s.Down, s.Faulty)
+		if r.Quorum < len(r.Masters) {
+			// A second client needs a quorum of masters that have lost the lock.
+			fmt.Fprintf(w, "that is the worst case, a lock held on only %d masters; held on all %d, it excludes other clients with %d faulty\n",
+				r.Quorum, len(r.Masters), r.Quorum-1)
+		}
 	}
 	r.printFindings(w)
 	if r.Change != nil {
