@@ -7,7 +7,8 @@ import (
 	"github.com/quorumlock/quorumlock/internal/speed"
 )
 
-// benchmark lets each caller acquire and release a lock of its own, and measures every acquire.
+// benchmark runs n callers that each repeatedly acquire and release a separate lock, and times
+// every acquisition.
 func (p *process) benchmark(times, n int) reply {
 	callers := make(speed.Callers, n)
 	elapsed := callers.Run(speed.AtLeast(times, 0), func(caller int, held func()) error {

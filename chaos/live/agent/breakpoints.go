@@ -6,12 +6,12 @@ import (
 	"github.com/quorumlock/quorumlock/chaos"
 )
 
-// breakpoints let a client wait at a point inside its scheme.
+// breakpoints blocks a client at a chosen point inside its locking scheme.
 type breakpoints struct {
 	mu      sync.Mutex
-	at      chaos.Point   // where to wait once; "" for nowhere
-	reached chan struct{} // receives a value when the client waits there
-	resume  chan struct{} // a value lets it continue
+	at      chaos.Point   // one-shot breakpoint, or "" if none is set
+	reached chan struct{} // signaled when the client hits the breakpoint
+	resume  chan struct{} // signaled to unblock the client
 }
 
 func (b *breakpoints) set(at chaos.Point) {
@@ -20,7 +20,8 @@ func (b *breakpoints) set(at chaos.Point) {
 	b.at = at
 }
 
-// pass waits if the breakpoint is set at this point, and removes it.
+// pass is called when the client reaches the point at. If the breakpoint is set there, pass clears
+// it and blocks until resumed.
 func (b *breakpoints) pass(at chaos.Point) {
 	b.mu.Lock()
 	waits := b.at == at

@@ -7,13 +7,14 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/live/masters"
 )
 
-// Each fault of the client's clock is proved by a comparison with the clock of the machine.
+// Faults injected into the client's clock are verified against the machine's clock.
 
 func (p *process) stepClock(d time.Duration) reply {
 	before := p.clockOffset()
 	p.clock.Step(d)
 	moved := p.clockOffset() - before
-	if tolerance := d.Abs() / 10; (moved - d).Abs() > tolerance { // the process may have been stopped between the readings
+	// The tolerance allows for the process being descheduled between the readings.
+	if tolerance := d.Abs() / 10; (moved - d).Abs() > tolerance {
 		return failed(masters.NoEffect("its wall clock has moved by %v", moved))
 	}
 	return reply{Proof: p.describeOffset()}
@@ -49,8 +50,8 @@ func (p *process) setClockRate(rate float64) reply {
 	return reply{Proof: fmt.Sprintf("in %.1f ms it went on by %.1f ms", machine.Seconds()*1e3, own.Seconds()*1e3)}
 }
 
-// readClocks reads the machine's clock and the client's at nearly the same time. It tries again if the process was
-// interrupted between the readings.
+// readClocks reads the machine's and the client's clocks as close together as possible, retrying if
+// the process was interrupted between the readings.
 func (p *process) readClocks() (machine, own time.Duration) {
 	const attempts, fast = 100, 10 * time.Microsecond
 	for range attempts {

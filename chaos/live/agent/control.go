@@ -12,6 +12,8 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/scenarios/workload"
 )
 
+// StartWorkload starts a workload that runs in the background for the given number of iterations.
+// If at is not empty, StartWorkload waits for that breakpoint and suspends the process there.
 func (c *Client) StartWorkload(kind chaos.Workload, times int, at chaos.Point) (proof string, err error) {
 	if _, err := c.send(request{Do: doStartWorkload, Times: times, Workload: kind, At: at}); err != nil || at == "" {
 		return "", err
@@ -19,13 +21,14 @@ func (c *Client) StartWorkload(kind chaos.Workload, times int, at chaos.Point) (
 	return c.StopAt("")
 }
 
+// WaitWorkload waits for the workload to finish and returns the number of acknowledged writes.
 func (c *Client) WaitWorkload() (writes int, err error) {
-	const longest = 2 * time.Minute // for some dozens of iterations, of which each is bounded
+	const longest = 2 * time.Minute // enough for a few dozen iterations, each of which is bounded
 	got, err := c.send(request{Do: doAwaitWorkload, Timeout: longest})
 	return got.Writes, err
 }
 
-// EndWorkload ends the workload after its current iteration, and waits for that.
+// EndWorkload tells the workload to stop after its current iteration and waits until it does.
 func (c *Client) EndWorkload() error {
 	if _, err := c.send(request{Do: doEndWorkload}); err != nil {
 		return err
@@ -34,13 +37,15 @@ func (c *Client) EndWorkload() error {
 	return err
 }
 
-// CheckWorkload returns the error that has ended the workload. It matches workload.ErrGaveUp if the client could not get the lock.
+// CheckWorkload returns the error that terminated the workload, if any. The error matches
+// [workload.ErrGaveUp] if the client could not acquire the lock.
 func (c *Client) CheckWorkload() error {
 	_, err := c.send(request{Do: doCheckWorkload})
 	return err
 }
 
-// reachBreak returns when the workload waits at the breakpoint. If it is empty, the breakpoint is already set.
+// reachBreak waits until the workload blocks at the breakpoint at. If at is empty, it uses the
+// breakpoint that is already set.
 func (c *Client) reachBreak(at chaos.Point) error {
 	_, err := c.send(request{Do: doAwaitBreak, At: at, Timeout: chaos.MaxWait * c.TTL})
 	if errors.Is(err, workload.ErrGaveUp) {
@@ -49,7 +54,8 @@ func (c *Client) reachBreak(at chaos.Point) error {
 	return err
 }
 
-// StopAt stops the process when its workload reaches the breakpoint. If it is empty, the breakpoint is already set.
+// StopAt suspends the process when its workload reaches the breakpoint at. If at is empty, it uses
+// the breakpoint that is already set.
 func (c *Client) StopAt(at chaos.Point) (proof string, err error) {
 	if err := c.reachBreak(at); err != nil {
 		return "", err
@@ -58,7 +64,7 @@ func (c *Client) StopAt(at chaos.Point) (proof string, err error) {
 	return c.Stop()
 }
 
-// HoldWrite holds the workload's next write in the network until ReleaseWrite.
+// HoldWrite holds the workload's next write in the network until [Client.ReleaseWrite] is called.
 func (c *Client) HoldWrite() (proof string, err error) {
 	if err := c.reachBreak(chaos.BeforeWrite); err != nil {
 		return "", err
@@ -66,8 +72,8 @@ func (c *Client) HoldWrite() (proof string, err error) {
 	return c.holdWrite(request{Do: doContinue})
 }
 
-// ReleaseWrite delivers a write that the network holds, and returns when the resource has replied. A verdict must wait for that, even
-// if the client is dead or the run was interrupted.
+// ReleaseWrite delivers the held write, if any, and waits for the resource to reply. It waits even
+// if the client is dead or the run was interrupted, because the verdict depends on that write.
 func (c *Client) ReleaseWrite() error {
 	before := c.resource.Stats()
 	c.resource.Release(proxy.Requests)
@@ -84,14 +90,14 @@ func (c *Client) ReleaseWrite() error {
 	return nil
 }
 
-// Benchmark lets callers acquire and release locks of their own, so many times each. It returns the time of each acquire, and
-// of everything.
+// Benchmark runs concurrent callers that each acquire and release a separate lock the given number
+// of times. It returns the latency of each acquisition and the total elapsed time.
 func (c *Client) Benchmark(times, callers int, timeout time.Duration) (each []time.Duration, total time.Duration, err error) {
 	got, err := c.send(request{Do: doBenchmark, Times: times, Callers: callers, Timeout: timeout})
 	return got.Took, got.Elapsed, err
 }
 
-// Redirect replaces a master by another for this client.
+// Redirect routes this client's traffic for the named master to another server.
 func (c *Client) Redirect(name string, to Server) {
 	if link, ok := c.links[name]; ok {
 		link.Redirect(to.Addr())

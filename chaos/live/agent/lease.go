@@ -6,10 +6,10 @@ import (
 	"github.com/quorumlock/quorumlock/chaos"
 )
 
-// lease is a lock that the client has.
+// A lease is a lock held by the client.
 type lease struct {
 	hold  chaos.Hold
-	ended chan struct{} // closed when the client has noticed the loss of the lock; then loss is valid
+	ended chan struct{} // closed when the client notices the lock is lost; loss is then valid
 	loss  chaos.Loss
 }
 
@@ -25,14 +25,14 @@ func (p *process) acquire(timeout time.Duration) *chaos.Grant {
 	return grant
 }
 
-// awaitLoss waits until the lock is lost, and returns nil if the timeout passes first.
+// awaitLoss waits until the lock is lost. It returns nil on timeout.
 func (l *lease) awaitLoss(timeout time.Duration) *chaos.Loss {
 	select {
 	case <-l.ended:
 	case <-time.After(timeout):
 	}
 	select {
-	case <-l.ended: // perhaps both happened while the process was stopped
+	case <-l.ended: // prefer the loss if both occurred while the process was suspended
 		return &l.loss
 	default:
 		return nil

@@ -11,9 +11,10 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/live/proxy"
 )
 
-// A lock program has no breakpoints. So the network holds what it sends or receives, and then the client is stopped.
+// External lock programs have no breakpoints. The harness emulates one by holding the program's
+// requests or replies in the network and then suspending the client.
 
-// stopProgram sends a request, and stops the client at a point inside.
+// stopProgram sends r and suspends the client partway through it, at the point at.
 func (c *Client) stopProgram(r request, at chaos.Point) error {
 	var reached func() (bool, error)
 	direction := proxy.Replies
@@ -41,7 +42,8 @@ func (c *Client) stopProgram(r request, at chaos.Point) error {
 	return err
 }
 
-// awaitHeld returns when the network holds bytes of the program, and reached returns true. Until then it delivers them.
+// awaitHeld waits until a link is holding some of the program's traffic and reached returns true.
+// Until then, it lets the held traffic through.
 func (c *Client) awaitHeld(links []*proxy.Proxy, direction proxy.Direction, r request, reached func() (bool, error)) error {
 	tick := time.NewTicker(time.Millisecond)
 	defer tick.Stop()
@@ -80,7 +82,7 @@ func (c *Client) awaitHeld(links []*proxy.Proxy, direction proxy.Direction, r re
 	}
 }
 
-// deliver delivers what the network holds.
+// deliver releases any traffic that links are holding, in both directions.
 func deliver(links []*proxy.Proxy) {
 	for _, link := range links {
 		link.Release(proxy.Requests)

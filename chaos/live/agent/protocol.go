@@ -9,42 +9,44 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/scenarios/workload"
 )
 
-// The harness and a client process exchange lines of JSON over the standard input and output of the process: first the setup
-// and its reply, then one request and one reply at a time.
+// The harness and a client process exchange newline-delimited JSON over the process's standard
+// input and output: first the setup and its reply, then one request and reply at a time.
 
-// setup describes the client to its process.
+// setup is the initial message that configures a client process.
 type setup struct {
 	Config
 	Masters  []string // URLs
 	Resource string   // URL
 }
 
-// request asks the client for one step.
+// A request asks the client to perform one step. Most fields apply only to the actions listed in
+// their comments.
 type request struct {
-	Do       action
-	Timeout  time.Duration  `json:",omitempty"` // how long the step may take
-	At       chaos.Point    `json:",omitempty"` // acquire, extend, release, start workload, await breakpoint: the breakpoint to wait at
-	Base     chaos.Snapshot `json:",omitzero"`  // write, send write: the value that the client has read
+	Do      action
+	Timeout time.Duration `json:",omitempty"` // how long the step may take
+	// At is the breakpoint for acquire, extend, release, start workload and await breakpoint.
+	At       chaos.Point    `json:",omitempty"`
+	Base     chaos.Snapshot `json:",omitzero"`  // write, send write: the snapshot read earlier
 	Value    int            `json:",omitempty"` // write, send write
 	Step     time.Duration  `json:",omitempty"` // step clock
 	Rate     float64        `json:",omitempty"` // set clock rate
 	Times    int            `json:",omitempty"` // start workload, benchmark
-	Callers  int            `json:",omitempty"` // benchmark: how many acquire at once, each a lock of its own
+	Callers  int            `json:",omitempty"` // benchmark: concurrent callers, one lock each
 	Workload chaos.Workload `json:",omitempty"` // start workload
 }
 
-// action is the kind of a request.
+// An action identifies the type of a request.
 type action string
 
 const (
 	doAcquire      action = "acquire"
-	doContinue     action = "continue" // from a breakpoint
+	doContinue     action = "continue" // resume from a breakpoint
 	doCheck        action = "check"
 	doAwaitLoss    action = "await loss"
 	doRead         action = "read"
 	doWrite        action = "write"
-	doSendWrite    action = "send write"  // without waiting for its result
-	doAwaitWrite   action = "await write" // for the result of send write
+	doSendWrite    action = "send write"  // write without waiting for the result
+	doAwaitWrite   action = "await write" // wait for the result of send write
 	doExtend       action = "extend"
 	doRelease      action = "release"
 	doStepClock    action = "step clock"
@@ -52,30 +54,32 @@ const (
 	doBenchmark    action = "benchmark"
 
 	doStartWorkload action = "start workload"
-	doAwaitBreak    action = "await breakpoint" // until the workload waits there
-	doCheckWorkload action = "check workload"   // returns its error if it has ended
-	doEndWorkload   action = "end workload"     // after the current iteration
-	doAwaitWorkload action = "await workload"   // until its end
+	doAwaitBreak    action = "await breakpoint" // wait for the workload to hit a breakpoint
+	doCheckWorkload action = "check workload"   // return its error if it has finished
+	doEndWorkload   action = "end workload"     // stop after the current iteration
+	doAwaitWorkload action = "await workload"   // wait for it to finish
 )
 
-// reply is the result of a request.
+// A reply is the result of a request. If At is set, the step is blocked at that breakpoint, and its
+// result arrives in the reply to doContinue.
 type reply struct {
 	Grant     *chaos.Grant    `json:",omitempty"`
-	At        chaos.Point     `json:",omitempty"` // the step waits at this breakpoint; the reply to continue has its result
+	At        chaos.Point     `json:",omitempty"`
 	Remaining time.Duration   `json:",omitempty"`
-	Lost      *chaos.Loss     `json:",omitempty"` // await loss: nil if the client still considers its lock valid
+	Lost      *chaos.Loss     `json:",omitempty"` // await loss: nil if no loss has been noticed
 	Found     chaos.Snapshot  `json:",omitzero"`  // read, write, await write
 	Writes    int             `json:",omitempty"` // await workload
-	Took      []time.Duration `json:",omitempty"` // benchmark: each acquire, in order
-	Elapsed   time.Duration   `json:",omitempty"` // benchmark: all of it, with the releases
-	Proof     string          `json:",omitempty"` // of a clock fault
+	Took      []time.Duration `json:",omitempty"` // benchmark: acquire latencies, in order
+	Elapsed   time.Duration   `json:",omitempty"` // benchmark: total time, including releases
+	Proof     string          `json:",omitempty"` // step clock, set clock rate
 	Err       *remoteError    `json:",omitempty"`
 }
 
-// remoteError carries an error from the client process to the harness. Code keeps errors.Is working for the errors in codes.
+// A remoteError carries an error from the client process to the harness. Code keeps errors.Is
+// working for the errors listed in codes.
 type remoteError struct {
 	Text string
-	Code int `json:",omitempty"` // 0, or the position in codes counted from 1
+	Code int `json:",omitempty"` // 1-based index into codes, or 0
 }
 
 var codes = []error{chaos.ErrStale, masters.ErrNoEffect, workload.ErrGaveUp}
@@ -84,7 +88,7 @@ func (e *remoteError) Error() string { return e.Text }
 
 func (e *remoteError) Is(target error) bool { return e.Code > 0 && codes[e.Code-1] == target }
 
-// withError returns the reply with an error, if there is one.
+// withError returns a copy of r that carries err, which may be nil.
 func (r reply) withError(err error) reply {
 	if err == nil {
 		return r

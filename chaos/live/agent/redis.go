@@ -12,12 +12,13 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/live/masters"
 )
 
-// redisClients returns a client for each master. It has default options, except that it keeps the deadlines of contexts.
+// redisClients returns a client for each master. The clients use the default options, except that
+// they honor context deadlines.
 func (s setup) redisClients() (clients []redis.UniversalClient, err error) {
 	if s.Sentinel != nil {
 		options := s.Sentinel.Options()
 		if s.Wait > 0 {
-			options.ReadTimeout = s.Wait + 5*time.Second // its default, after WAIT has ended
+			options.ReadTimeout = s.Wait + 5*time.Second // the default timeout, on top of WAIT's
 		}
 		return []redis.UniversalClient{redis.NewFailoverClient(options)}, nil
 	}
@@ -32,8 +33,8 @@ func (s setup) redisClients() (clients []redis.UniversalClient, err error) {
 	return clients, nil
 }
 
-// rawRedis sends Redis commands to masters. It implements [chaos.RawRedis]. As with any go-redis client, a context's deadline ends a
-// command at once, but its cancellation only ends the retries.
+// rawRedis implements [chaos.RawRedis]. As with any go-redis client, a context deadline interrupts
+// a command immediately, whereas cancellation only prevents further retries.
 type rawRedis []redis.UniversalClient
 
 func (r rawRedis) Do(ctx context.Context, master int, command ...string) (text string, ok bool, err error) {

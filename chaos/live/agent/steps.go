@@ -13,15 +13,17 @@ import (
 	"github.com/quorumlock/quorumlock/internal/await"
 )
 
-// ErrBusy means that the harness was too slow to play a step.
+// ErrBusy indicates that the harness was too slow to run a step.
 var ErrBusy = errors.New("the machine was too busy")
 
-// ShortTimeout returns the shortest timeout that the harness expects of a lock program. It is far below the lease.
+// ShortTimeout returns the shortest timeout that a lock program is assumed to use, a small fraction
+// of the lease ttl.
 func ShortTimeout(ttl time.Duration) time.Duration { return ttl / 16 }
 
 var actionOf = map[chaos.Call]action{chaos.CallAcquire: doAcquire, chaos.CallExtend: doExtend, chaos.CallRelease: doRelease}
 
-// Interrupt implements [chaos.SteppedClient]. Requests that wait in the network together are one round trip.
+// Interrupt implements [chaos.SteppedClient]. Requests held in the network at the same time count
+// as a single round trip.
 func (c *Client) Interrupt(call chaos.Call, roundTrips int) (held bool, grant *chaos.Grant, err error) {
 	r := request{Do: actionOf[call]}
 	links := slices.Collect(maps.Values(c.links))
@@ -31,7 +33,7 @@ func (c *Client) Interrupt(call chaos.Call, roundTrips int) (held bool, grant *c
 	if err := c.process.Requests.Encode(r); err != nil {
 		return false, nil, c.withStderr(err)
 	}
-	served := map[*proxy.Proxy]int{} // round trips
+	served := map[*proxy.Proxy]int{} // round trips delivered per link
 	for done, atOnce := 0, true; ; {
 		waiting, grant, err := c.awaitRequests(links, r, atOnce)
 		if len(waiting) == 0 {
@@ -78,7 +80,7 @@ func (c *Client) ReleaseLate(delay time.Duration) (delayed bool, err error) {
 	return len(waiting) > 0, err
 }
 
-// behind returns the links whose requests have missed a round trip of the other links.
+// behind returns the waiting links that have completed fewer round trips than the others.
 func behind(waiting []*proxy.Proxy, served map[*proxy.Proxy]int) []*proxy.Proxy {
 	most := 0
 	for _, link := range waiting {
@@ -87,11 +89,12 @@ func behind(waiting []*proxy.Proxy, served map[*proxy.Proxy]int) []*proxy.Proxy 
 	return slices.DeleteFunc(slices.Clone(waiting), func(link *proxy.Proxy) bool { return served[link] == most })
 }
 
-// awaitRequests waits until links hold requests, and returns these links. If the client may ask all masters at once, it waits a moment
-// for the other links. If the call ends first, it returns the call's result.
+// awaitRequests waits until at least one link is holding a request and returns all such links. If
+// atOnce is set, the client may be contacting all masters in parallel, so the other links get a
+// moment to catch up. If the call finishes first, awaitRequests returns its result instead.
 //
-// It fails if a request may have waited so long that it has timed out. The call would then make other round trips, and the scenario
-// could skip the one at which the lock breaks.
+// It fails if a request may have been held long enough to time out. The call would then make a
+// different sequence of round trips, and the scenario could miss the one at which the lock breaks.
 func (c *Client) awaitRequests(links []*proxy.Proxy, r request, atOnce bool) ([]*proxy.Proxy, *chaos.Grant, error) {
 	idle := func(link *proxy.Proxy) bool { return link.Stats().Requests.Held == 0 }
 	moment := 10 * time.Millisecond << c.Doublings
@@ -121,12 +124,13 @@ func (c *Client) awaitRequests(links []*proxy.Proxy, r request, atOnce bool) ([]
 	}
 }
 
-// deliverRoundTrip delivers the requests that a link holds. Their replies wait until the link holds requests again, so that the client's
-// next request cannot slip through.
+// deliverRoundTrip delivers the requests held by link. It withholds the replies until the link is
+// set to hold requests again, so that the client's next request cannot slip through.
 func (c *Client) deliverRoundTrip(link *proxy.Proxy) error {
 	link.Hold(proxy.Replies)
 	link.Release(proxy.Requests)
-	ctx, cancel := context.WithTimeout(c.ctx, c.TTL/4) // a connection that the client has closed may get no reply
+	// Bound the wait: there may be no reply if the client has closed the connection.
+	ctx, cancel := context.WithTimeout(c.ctx, c.TTL/4)
 	defer cancel()
 	link.Await(ctx, func(s proxy.Stats) bool { return s.Requests.Held == 0 && s.Replies.Held > 0 })
 	link.Hold(proxy.Requests)
@@ -144,7 +148,8 @@ func (c *Client) Sent() map[string]int64 {
 	return sent
 }
 
-// BytesSent returns how many bytes the client has sent to all servers. Unlike Sent, it includes the bytes that a fault has lost.
+// BytesSent returns the total number of bytes the client has sent to all servers. Unlike
+// [Client.Sent], it includes bytes dropped by a fault.
 func (c *Client) BytesSent() (n int64) {
 	for _, link := range c.links {
 		n += link.Stats().Requests.Received()

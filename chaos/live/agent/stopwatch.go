@@ -7,11 +7,12 @@ import (
 	"github.com/quorumlock/quorumlock/clock"
 )
 
-// Stopwatch measures the time since the start of a run. The harness passes it to its clients. All read the clock of the
-// machine, which no fault changes, so their times can be compared.
+// A Stopwatch measures the time since the start of a run. The harness shares it with the client
+// processes. Their readings are comparable because they all use the machine's clock, which is
+// unaffected by faults.
 type Stopwatch struct {
-	Boot time.Duration // the start by the boot-time clock
-	Wall time.Time     // the start by the wall clock, for systems on which each process has a boot-time clock of its own
+	Boot time.Duration // start time on the boot-time clock
+	Wall time.Time     // start time on the wall clock, used where boot time is per process
 }
 
 // StartStopwatch returns a Stopwatch that starts now.
@@ -20,7 +21,8 @@ func StartStopwatch() Stopwatch {
 	return Stopwatch{Boot: now.Boot, Wall: now.Wall}
 }
 
-// Elapsed returns the time since the start. It uses a new clock, because only the first reading of a clock is exact.
+// Elapsed returns the time since the start. It creates a new clock on every call because only a
+// clock's first reading is exact.
 func (s Stopwatch) Elapsed() time.Duration {
 	now := clock.System().Now()
 	if runtime.GOOS == "linux" {

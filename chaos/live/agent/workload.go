@@ -10,10 +10,10 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/scenarios/workload"
 )
 
-// running is a workload that runs beside the requests.
+// running tracks a workload that runs in the background while the process handles requests.
 type running struct {
-	end    context.CancelFunc // ends it after the current iteration
-	done   chan struct{}      // closed at its end, when writes and err are valid
+	end    context.CancelFunc // stops the workload after the current iteration
+	done   chan struct{}      // closed when it finishes; writes and err are then valid
 	writes int                // acknowledged by the resource
 	err    error
 }
@@ -36,14 +36,14 @@ func (p *process) Elapsed() time.Duration { return p.setup.Stopwatch.Elapsed() }
 // Random implements workload.Host.
 func (p *process) Random(d time.Duration) time.Duration { return rand.N(d) }
 
-// Think implements workload.Host. The client may wait at a breakpoint before its write.
+// Think implements workload.Host. It blocks if the BeforeWrite breakpoint is set.
 func (p *process) Think(chaos.Hold) error {
 	p.Sleep(workload.ThinkTime)
 	p.breakpoints.pass(chaos.BeforeWrite)
 	return nil
 }
 
-// controlWorkload carries out a request about the workload.
+// controlWorkload handles requests that query or control a started workload.
 func (p *process) controlWorkload(r request) reply {
 	w := p.workload
 	if w == nil {
