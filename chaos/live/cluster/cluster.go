@@ -1,8 +1,9 @@
-// Package cluster is plumbing of the chaos harness: it runs the servers of locks that do not use
-// Redis, and injects faults into them. Each server is a process of another program: `peers serve`
-// of the module chaos/peers, whose package servers has the protocol.
+// Package cluster runs the servers behind non-Redis locks and injects faults into them. It is an
+// implementation detail of the chaos harness.
 //
-// A [Pool] starts clusters, and keeps those without a fault for the next run.
+// Each server is a separate process running "peers serve" from the chaos/peers module, whose
+// servers package defines the protocol. A [Pool] starts clusters and reuses those that have not had
+// a fault injected.
 package cluster
 
 import (
@@ -20,26 +21,28 @@ import (
 	"github.com/quorumlock/quorumlock/internal/await"
 )
 
-// A System is a kind of server.
+// A System describes a server product and how to run it.
 type System struct {
 	Name    string
-	Command string // the program that runs one server, for a shell
-	Servers int    // of a cluster
+	Command string // shell command that runs one server
+	Servers int    // number of servers per cluster
 }
 
-// serverTimeout bounds the start of each server, each reply, and the election of a leader. A busy machine needs much of it.
+// serverTimeout limits the wait for a server to start, for each reply, and for a leader election. A
+// busy machine can use up much of it.
 const serverTimeout = time.Minute
 
-// A Cluster has the servers of one run.
+// A Cluster is the set of servers used by one run.
 type Cluster struct {
 	Servers []*Server
-	Lock    string // a name that no other run uses
+	Lock    string // lock name, unique to the run
 
 	runs  int
-	ports []io.Closer // their reservations
+	ports []io.Closer // port reservations
 }
 
-// start starts the servers of an empty cluster in parallel, because they may wait for each other.
+// start populates an empty cluster. It starts the servers in parallel because they may wait for
+// each other.
 func (c *Cluster) start(ctx context.Context, system System, folder *masters.Folder) error {
 	var addrs []string
 	for range 2 * system.Servers {
@@ -60,7 +63,7 @@ func (c *Cluster) start(ctx context.Context, system System, folder *masters.Fold
 			s.env = s.Clock.Env(folder.ClockLibrary)
 		}
 		c.Servers = append(c.Servers, s)
-		// PostgreSQL runs as a user of its own, and must be able to enter the folders.
+		// PostgreSQL runs as a separate user, which needs access to these folders.
 		if err := errors.Join(os.Chmod(folder.Path, 0o755), os.Chmod(s.Dir, 0o755)); err != nil {
 			return err
 		}
@@ -68,7 +71,7 @@ func (c *Cluster) start(ctx context.Context, system System, folder *masters.Fold
 	return await.All(ctx, len(c.Servers), func(ctx context.Context, i int) error { return c.Servers[i].start(ctx) })
 }
 
-// Leader waits until one of the servers leads the others, and returns it.
+// Leader waits until the cluster has a leader and returns it.
 func (c *Cluster) Leader(ctx context.Context) (*Server, error) {
 	if len(c.Servers) == 1 {
 		return nil, masters.Unsupported("%s has one server, and no leader", c.Servers[0].system.Name)
@@ -85,7 +88,7 @@ func (c *Cluster) Leader(ctx context.Context) (*Server, error) {
 	return c.Servers[leader], nil
 }
 
-// Close ends the servers, and frees their ports. The pool calls it.
+// Close terminates the servers and releases their ports. It is called by the pool.
 func (c *Cluster) Close() error {
 	return errors.Join(await.Each(c.Servers, (*Server).Close), await.Each(c.ports, io.Closer.Close))
 }

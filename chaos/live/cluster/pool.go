@@ -12,25 +12,27 @@ import (
 	"github.com/quorumlock/quorumlock/internal/child"
 )
 
-// Pool has the clusters of one system. Its methods may be called from any goroutine.
+// A Pool manages the clusters of one [System]. It is safe for concurrent use.
 type Pool struct {
 	System
-	inUse chan struct{} // has a value for each cluster in use
+	inUse chan struct{} // semaphore with one element per cluster in use
 	stock masters.Stock[*Cluster]
 
 	mu     sync.Mutex
-	folder *masters.Folder // nil before the first start
+	folder *masters.Folder // nil until the first cluster is started
 }
 
-// mostClusters is how many clusters a pool runs at a time. Each has up to three servers, which compete for the processors.
+// mostClusters limits how many clusters a pool runs at once, since each adds up to three servers
+// competing for CPU time.
 const mostClusters = 2
 
-// NewPool returns a pool without clusters.
+// NewPool returns an empty pool.
 func NewPool(s System) *Pool {
 	return &Pool{System: s, inUse: make(chan struct{}, mostClusters)}
 }
 
-// Take returns a cluster in which no server has had a fault. It waits while too many are in use.
+// Take returns a cluster that has never had a fault injected. It blocks while too many clusters are
+// in use.
 func (p *Pool) Take(ctx context.Context) (*Cluster, error) {
 	select {
 	case p.inUse <- struct{}{}:
@@ -70,22 +72,24 @@ func (p *Pool) createFolder(ctx context.Context) error {
 	return err
 }
 
-// Return keeps a cluster for the next Take, or ends it if a fault was injected. The caller must have ended its clients.
+// Return puts c back in the pool, or closes it if a fault was injected. The caller must already
+// have shut down the cluster's clients.
 func (p *Pool) Return(c *Cluster) error {
 	defer func() { <-p.inUse }()
 	unfit := func(s *Server) bool { return s.HadFault || s.Ended() != nil }
 	return p.stock.Return(c, !slices.ContainsFunc(c.Servers, unfit))
 }
 
-// Close ends the idle clusters, and removes all files. The caller must have returned the others.
+// Close terminates the idle clusters and removes all files. Any clusters in use must be returned
+// first.
 func (p *Pool) Close() (err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	err = p.stock.Clear()
 	if p.folder != nil {
-		// A killed server of PostgreSQL leaves the folder of its socket behind.
+		// A killed PostgreSQL server leaves its socket folder behind.
 		err = errors.Join(err, os.RemoveAll(p.folder.Path), child.RemoveAbandonedDirs())
-		p.folder = nil // several locks may share the pool, and each closes it
+		p.folder = nil // several locks may share the pool, and each of them closes it
 	}
 	return err
 }

@@ -13,23 +13,23 @@ import (
 	"github.com/quorumlock/quorumlock/internal/child"
 )
 
-// Server is one server of a [Cluster]. Its methods must not run at the same time.
+// A Server is a member of a [Cluster]. It is not safe for concurrent use.
 type Server struct {
 	*masters.Server
 	system    System
 	args, env []string
 }
 
-// process is a program that runs one server.
+// A process is the child process that runs a server.
 type process struct {
 	*child.Dialog[event]
 	stderr child.Tail
-	leads  atomic.Bool // by its latest report
+	leads  atomic.Bool // whether it last reported being the leader
 }
 
 func (p *process) Log() string { return p.stderr.String() }
 
-// event is a line that the program prints: a report of the server's state, or the reply to a request.
+// An event is a line of output from the process: either a status report or a reply to a request.
 type event struct {
 	Leader *bool  `json:"leader"`
 	TimeUS int64  `json:"time_us"`
@@ -38,15 +38,16 @@ type event struct {
 
 func (s *Server) process() *process { return s.Process.(*process) }
 
-// URL returns what a lock program needs to connect to the server at addr, such as a proxy's address.
+// URL returns the connection string for a lock program that reaches the server at addr, such as a
+// proxy's address.
 func (s *Server) URL(addr string) string { return addr }
 
-// start starts the process, and returns when the server replies to clients.
+// start starts the process and waits until the server is answering clients.
 func (s *Server) start(ctx context.Context) (err error) {
 	cmd := exec.Command("sh", append([]string{"-c", "exec " + s.system.Command + ` --dir "$0" "$@"`, s.Dir}, s.args...)...)
 	p := new(process)
 	cmd.Env, cmd.Stderr = append(os.Environ(), s.env...), &p.stderr
-	cmd.WaitDelay = time.Second // a child of the program may keep its standard error open
+	cmd.WaitDelay = time.Second // a grandchild may keep standard error open
 	p.Dialog, err = child.StartDialog(cmd, func(e event) bool {
 		if e.Leader != nil {
 			p.leads.Store(*e.Leader)
@@ -55,7 +56,7 @@ func (s *Server) start(ctx context.Context) (err error) {
 	})
 	if err == nil {
 		s.Process = p
-		_, err = s.receive(ctx) // that the server is ready
+		_, err = s.receive(ctx) // the first reply signals readiness
 	}
 	if err != nil {
 		return fmt.Errorf("start %s %s: %w", s.system.Name, s.Name(), err)
@@ -63,7 +64,8 @@ func (s *Server) start(ctx context.Context) (err error) {
 	return nil
 }
 
-// receive waits for the next reply. It kills a process that does not reply, so that its standard error is complete.
+// receive waits for the next reply. If none arrives, it kills the process so that the error can
+// include its complete standard error output.
 func (s *Server) receive(ctx context.Context) (event, error) {
 	ctx, cancel := context.WithTimeout(ctx, serverTimeout)
 	defer cancel()
@@ -78,7 +80,7 @@ func (s *Server) receive(ctx context.Context) (event, error) {
 	}
 }
 
-// time returns the wall clock as the server reads it.
+// time returns the server's wall clock time.
 func (s *Server) time(ctx context.Context) (time.Time, error) {
 	if err := s.process().Requests.Encode(map[string]string{"do": "time"}); err != nil {
 		return time.Time{}, err
@@ -92,8 +94,9 @@ func (s *Server) time(ctx context.Context) (time.Time, error) {
 
 func (s *Server) leads() bool { return s.process().leads.Load() && !s.Paused && s.Ended() == nil }
 
-// Restart starts a killed server again, with its data and its wall clock. It returns when the server replies to clients. A server does so
-// only while most servers of its cluster run, so after the death of all of them the caller must restart them at the same time.
+// Restart brings a killed server back up with its data and wall clock offset intact, and waits
+// until it is answering clients. That requires a majority of the cluster to be running, so if all
+// servers were killed, they must be restarted concurrently.
 func (s *Server) Restart(ctx context.Context) (err error) {
 	if s.Ended() == nil {
 		return fmt.Errorf("restart %s %s: it is not down", s.system.Name, s.Name())
@@ -101,7 +104,8 @@ func (s *Server) Restart(ctx context.Context) (err error) {
 	return s.start(ctx)
 }
 
-// StepClock moves the server's wall clock by d. The proof is the time that the server itself reads.
+// StepClock steps the server's wall clock by d and verifies the step by asking the server for the
+// time.
 func (s *Server) StepClock(ctx context.Context, d time.Duration) (proof string, err error) {
 	before, err := s.time(ctx)
 	if err != nil {
