@@ -8,30 +8,31 @@ import (
 	"time"
 )
 
-// link is one connection through a Proxy. The proxy's mu guards it and its pipes.
+// A link is a single connection through a Proxy. The link and its pipes are guarded by proxy.mu.
 type link struct {
 	proxy          *Proxy
-	client, server *net.TCPConn // server is nil if the connection was opened during a cut
-	pipes          [2]pipe      // by Direction
+	client, server *net.TCPConn // server is nil if the link was opened during a partition
+	pipes          [2]pipe      // indexed by Direction
 	ended          bool
-	lastRequest    []byte // that was delivered
+	lastRequest    []byte // most recently delivered request
 	replicates     bool   // the client is a replica
 }
 
-// upkeep matches the Redis commands that open a connection, keep it alive, or subscribe.
+// upkeep matches Redis handshake, keepalive and subscription commands.
 var upkeep = regexp.MustCompile(`(?i)^\*\d+\r\n\$\d+\r\n(hello|auth|select|client|ping|[ps]?(un)?subscribe)\r\n`)
 
-// psync matches the command after which a master sends its writes.
+// psync matches the command a replica sends to start the replication stream.
 var psync = regexp.MustCompile(`^\*\d+\r\n\$5\r\nPSYNC\r\n`)
 
-// isResult reports whether bytes from the server are the result of a client's work: not an error, a handshake or a published message.
+// isResult reports whether reply is the result of a regular command, as opposed to an error, a
+// handshake reply or a published message.
 func (l *link) isResult(reply []byte) bool {
 	const isError = '-'
 	return reply[0] != isError && !upkeep.Match(l.lastRequest)
 }
 
-// acceptAll relays every connection until the listener is closed. A temporary failure, such as too many open files, does
-// not end it.
+// acceptAll accepts and relays connections until the listener is closed. It retries after temporary
+// errors, such as running out of file descriptors.
 func (p *Proxy) acceptAll() {
 	for {
 		conn, err := p.listener.AcceptTCP()
@@ -62,7 +63,7 @@ func (p *Proxy) accept(conn *net.TCPConn) {
 	p.count().Open++
 	hangs, target := p.cut, p.target
 	if hangs {
-		l.pipes[Requests].lost = true // its first packet
+		l.pipes[Requests].lost = true // as if the SYN had been dropped
 		p.count().Hung++
 	}
 	p.running.Go(func() {
@@ -79,7 +80,8 @@ func (p *Proxy) accept(conn *net.TCPConn) {
 	})
 }
 
-// connect adds the connection to the server. It returns false if the link has ended, which it does if the server refuses.
+// connect dials the server and reports whether the link is still open. If the dial fails, it resets
+// the link.
 func (l *link) connect(target string) bool {
 	conn, err := new(net.Dialer).DialContext(l.proxy.ctx, "tcp", target)
 	l.proxy.mu.Lock()
@@ -95,7 +97,8 @@ func (l *link) connect(target string) bool {
 	return !l.ended
 }
 
-// close closes both connections. What was written is still delivered. The caller holds mu.
+// close closes both connections gracefully, so data already written is still delivered. l.proxy.mu
+// must be held.
 func (l *link) close() {
 	l.ended = true
 	l.client.Close()
@@ -106,7 +109,7 @@ func (l *link) close() {
 	l.pipes[Replies].changed.Broadcast()
 }
 
-// reset closes both connections at once, so that their other ends see an error. The caller holds mu.
+// reset aborts both connections, so that their peers see an error. l.proxy.mu must be held.
 func (l *link) reset() {
 	l.client.SetLinger(0)
 	if l.server != nil {

@@ -7,30 +7,30 @@ import (
 	"time"
 )
 
-// pipe is one direction of a link: a queue between a goroutine that reads and one that delivers. Both hold the proxy's mu, except
-// while they wait or use a connection.
+// A pipe is one direction of a link: a queue between a reading goroutine and a delivering
+// goroutine. Both hold proxy.mu except while waiting or doing I/O.
 type pipe struct {
 	*link
 	dir     Direction
-	changed *sync.Cond // the queue or a fault has changed, a chunk is due, or the link has ended
+	changed *sync.Cond // signaled when the queue or a fault changes, a chunk is due, or on close
 	queue   []chunk
-	size    int  // of the queue in bytes, with the overhead of each chunk
-	lost    bool // bytes have been lost
+	size    int  // queue size in bytes, including per-chunk overhead
+	lost    bool // some bytes have been dropped
 }
 
-// chunk is the result of one read: bytes, or nil when the sender has closed the connection.
+// A chunk is the result of one read. bytes is nil if the sender closed the connection.
 type chunk struct {
 	bytes []byte
 	due   time.Time
 }
 
 const (
-	maxQueued     = 1 << 20 // bytes in the queue at which a pipe stops reading
+	maxQueued     = 1 << 20 // queue size in bytes at which a pipe stops reading
 	readSize      = 32 << 10
 	chunkOverhead = 64 // bytes
 )
 
-// run relays until the link has ended. to is nil if the link has no server.
+// run relays data until the link is closed. to is nil if the link has no server.
 func (p *pipe) run(from, to *net.TCPConn) {
 	var reading sync.WaitGroup
 	defer reading.Wait()
@@ -43,7 +43,7 @@ func (p *pipe) run(from, to *net.TCPConn) {
 		p.remove(passes)
 		if passes {
 			p.proxy.mu.Unlock()
-			to.Write(b) // the other direction goes on even if this receiver has gone
+			to.Write(b) // ignore errors, so that the other direction outlives this receiver
 			p.proxy.mu.Lock()
 		}
 	}
@@ -66,7 +66,8 @@ func (p *pipe) read(from *net.TCPConn) {
 	}
 }
 
-// put appends bytes to the queue, unless the link has ended. While the queue is full it waits.
+// put appends b to the queue, blocking while the queue is full. If the link is closed, b is
+// discarded.
 func (p *pipe) put(b []byte) {
 	p.proxy.mu.Lock()
 	defer p.proxy.mu.Unlock()
@@ -91,7 +92,8 @@ func (p *pipe) put(b []byte) {
 	}
 }
 
-// awaitChunk waits until the first chunk is neither delayed nor held. It returns false if the link has ended.
+// awaitChunk waits until the chunk at the head of the queue is neither delayed nor held. It returns
+// false if the link is closed.
 func (p *pipe) awaitChunk() bool {
 	for !p.ended {
 		switch {
@@ -99,7 +101,7 @@ func (p *pipe) awaitChunk() bool {
 			p.changed.Wait()
 		case time.Now().Before(p.queue[0].due):
 			timer := time.AfterFunc(time.Until(p.queue[0].due), func() {
-				p.proxy.mu.Lock() // so that Wait has begun
+				p.proxy.mu.Lock() // ensures that Wait has started
 				defer p.proxy.mu.Unlock()
 				p.changed.Broadcast()
 			})
@@ -114,15 +116,15 @@ func (p *pipe) awaitChunk() bool {
 	return false
 }
 
-// applyFaults applies the current faults to a chunk, and reports whether its bytes pass.
+// applyFaults applies the active faults to b and reports whether it should be delivered.
 func (p *pipe) applyFaults(b []byte, to *net.TCPConn) (passes bool) {
 	switch isEnd := b == nil; {
 	case isEnd && to == nil:
 		p.close()
 	case p.proxy.loses(p.dir):
-		p.lost = true // the link is reset when the loss ends
+		p.lost = true // the link is reset when the fault is lifted
 	case isEnd && p.dir == Requests:
-		to.CloseWrite() // the client may still wait for replies, and the server closes after them
+		to.CloseWrite() // the client may still expect replies; the server closes after sending them
 	case isEnd:
 		p.close()
 	case p.dir == Replies && p.proxy.loseReply && p.isResult(b):
@@ -138,7 +140,7 @@ func (p *pipe) applyFaults(b []byte, to *net.TCPConn) (passes bool) {
 	return false
 }
 
-// remove removes the first chunk, which passes or is lost.
+// remove dequeues the first chunk and counts it as either passed or swallowed.
 func (p *pipe) remove(passes bool) {
 	n := len(p.queue[0].bytes)
 	p.queue[0] = chunk{}

@@ -1,9 +1,11 @@
-// Package proxy is plumbing of the chaos harness: it is the network between one client and one
-// server. A proxy is a TCP relay on loopback that delays, holds or drops what it relays. If each
-// client reaches each server through a proxy of its own, every fault affects one pair and one
-// direction.
+// Package proxy simulates an unreliable network between one client and one server. It is an
+// implementation detail of the chaos harness.
 //
-// A proxy relays bytes, not packets. TCP would send lost packets again; a proxy loses bytes together with their connection.
+// A proxy is a loopback TCP relay that can delay, hold or drop traffic. Giving each client-server
+// pair its own proxy lets a fault target a single pair and direction.
+//
+// A proxy relays bytes, not packets. Whereas TCP would retransmit lost packets, a proxy that drops
+// bytes also breaks their connection.
 package proxy
 
 import (
@@ -15,7 +17,7 @@ import (
 	"time"
 )
 
-// Direction is one of the two directions through a Proxy.
+// A Direction is the direction in which traffic flows through a [Proxy].
 type Direction int
 
 const (
@@ -30,30 +32,31 @@ func (d Direction) String() string {
 	return "replies"
 }
 
-// Proxy relays connections to one server. Faults begin and end while connections are open. Bytes keep their order.
+// A Proxy relays connections to one server. Faults can be injected and lifted while connections are
+// open. Bytes are never reordered.
 //
-// A stream of bytes cannot have a gap. So a connection that has lost bytes in one direction delivers nothing more in that
-// direction, and it is reset when the loss ends (Release, Heal). The client sees a broken connection, never the reply to
-// another request.
+// A byte stream cannot have gaps, so once a connection has dropped bytes in one direction, it
+// delivers nothing more in that direction and is reset when [Proxy.Release] or [Proxy.Heal] lifts
+// the fault. The client sees a broken connection, never the reply to a different request.
 type Proxy struct {
 	listener *net.TCPListener
-	ctx      context.Context // ends with Close
+	ctx      context.Context // canceled by Close
 	cancel   context.CancelFunc
 	running  sync.WaitGroup
 
 	mu        sync.Mutex
 	target    string
-	modes     [2]mode          // by Direction
-	delays    [2]time.Duration // by Direction
+	modes     [2]mode          // indexed by Direction
+	delays    [2]time.Duration // indexed by Direction
 	lag       time.Duration    // see DelayReplication
 	cut       bool
-	loseReply bool // the next reply is lost, with its connection
+	loseReply bool // drop the next reply and reset its connection
 	links     map[*link]struct{}
 	stats     Stats
-	counted   chan struct{} // closed at the next change of stats; nil if no caller waits for it
+	counted   chan struct{} // closed when stats next changes; nil if there are no waiters
 }
 
-// mode is what happens to the bytes of one direction.
+// A mode determines how traffic in one direction is treated.
 type mode int
 
 const (
@@ -62,24 +65,25 @@ const (
 	drop
 )
 
-// Traffic counts the bytes of one direction over all connections.
+// Traffic holds the byte counts for one direction, summed over all connections.
 type Traffic struct {
-	Passed    int64 // sent on, even if the receiver has gone
-	Held      int64 // waiting in the proxy now, because of Hold, Delay or a receiver that does not read
-	Swallowed int64 // lost, because of Drop or Cut or because the connection ended
+	Passed    int64 // forwarded, even if the receiver had disconnected
+	Held      int64 // currently queued, due to Hold, Delay or a receiver that is not reading
+	Swallowed int64 // discarded, due to Drop, Cut or a closed connection
 }
 
-// Received returns all bytes that the proxy has received.
+// Received returns the total number of bytes the proxy has received.
 func (t Traffic) Received() int64 { return t.Passed + t.Held + t.Swallowed }
 
-// Stats proves that a fault took effect: that a reply was lost, or that a request is held. The proxy counts bytes as passed
-// just before it sends them, so bytes that have arrived never count as held.
+// Stats holds counters for verifying that a fault took effect, for example that a reply was dropped
+// or a request is being held. Bytes are counted as passed just before they are sent, so bytes that
+// have already arrived never show up as held.
 type Stats struct {
 	Requests, Replies Traffic
-	Accepted          int // connections that the client has opened
-	Hung              int // of these, the connections that were opened during a cut
-	Broken            int // connections that were reset by LoseReply
-	Open              int // connections that are open now
+	Accepted          int // connections opened by the client
+	Hung              int // subset of Accepted opened during a partition
+	Broken            int // connections reset by LoseReply
+	Open              int // connections currently open
 }
 
 // Of returns the traffic in one direction.
@@ -90,11 +94,11 @@ func (s *Stats) Of(dir Direction) *Traffic {
 	return &s.Replies
 }
 
-// New starts a proxy on a free port of 127.0.0.1 that relays every connection to target, a host:port. While target refuses
-// connections, the proxy resets each connection as soon as it is open.
+// New starts a proxy on a free port on 127.0.0.1 that relays connections to target, a host:port. If
+// target refuses a connection, the proxy resets the client's connection right after accepting it.
 func New(target string) (*Proxy, error) { return Listen("127.0.0.1:0", target) }
 
-// Listen is New at a given address.
+// Listen is like [New] but listens on addr.
 func Listen(addr, target string) (*Proxy, error) {
 	l, err := net.Listen("tcp", addr)
 	if err != nil {
@@ -109,40 +113,43 @@ func Listen(addr, target string) (*Proxy, error) {
 // Addr returns the host:port that the client uses instead of the server's.
 func (p *Proxy) Addr() string { return p.listener.Addr().String() }
 
-// Delay delays every byte that arrives in that direction from now on. Zero ends the delay; bytes that already wait are still
-// delivered at their time. It does not delay the opening of a connection.
+// Delay delays all subsequent traffic in direction dir by d. A zero d removes the delay, but bytes
+// already queued keep their delivery time. Connection setup is not delayed.
 func (p *Proxy) Delay(dir Direction, d time.Duration) {
 	p.change(func() { p.delays[dir] = d })
 }
 
-// DelayReplication delays what a Redis master sends to its replicas. Unlike with Delay, the bytes that wait are lost if the master dies.
+// DelayReplication delays a Redis master's replication stream by d. Unlike with [Proxy.Delay],
+// queued bytes are lost if the master dies.
 func (p *Proxy) DelayReplication(d time.Duration) { p.change(func() { p.lag = d }) }
 
-// Hold keeps the bytes of that direction in the proxy, and the end of a connection too, until Release delivers them. A slow
-// network does the same, even if the sender has long closed its connection. When about 1 MB of one connection waits, the
-// proxy stops reading from it.
+// Hold queues traffic in direction dir, including connection closes, until [Proxy.Release] is
+// called. As on a slow network, the bytes are delivered even if the sender closed its connection
+// long ago. The proxy stops reading from a connection once about 1 MB is queued.
 func (p *Proxy) Hold(dir Direction) { p.change(func() { p.modes[dir] = hold }) }
 
-// Drop loses the bytes of that direction until Release, including the bytes that are held. New connections can still be
-// opened; Cut prevents that.
+// Drop discards traffic in direction dir, including any held bytes, until [Proxy.Release] is
+// called. Unlike [Proxy.Cut], it still allows new connections.
 func (p *Proxy) Drop(dir Direction) { p.change(func() { p.modes[dir] = drop }) }
 
-// Release ends Hold and Drop in that direction.
+// Release undoes Hold and Drop in direction dir.
 func (p *Proxy) Release(dir Direction) { p.change(func() { p.modes[dir] = pass }) }
 
-// Cut loses all packets until Heal, like a network partition: sent bytes are lost, open connections stay silent, and new
-// connections hang. Neither side sees an error.
+// Cut simulates a network partition until [Proxy.Heal] is called: all traffic is dropped, open
+// connections go silent, and new connections hang. Neither side sees an error.
 func (p *Proxy) Cut() { p.change(func() { p.cut = true }) }
 
-// Heal ends Cut. Connections on which nothing was sent meanwhile go on; the others are reset. Hold, Drop and Delay stay as
-// they were.
+// Heal undoes Cut. Connections that were idle throughout the partition survive; the others are
+// reset. Hold, Drop and Delay remain in effect.
 func (p *Proxy) Heal() { p.change(func() { p.cut = false }) }
 
-// LoseReply loses the next reply that is not an error, and resets its connection. The client cannot know whether the server
-// carried out its request. Handshakes and subscriptions pass, because their loss leaves the client in no such doubt.
+// LoseReply drops the next non-error reply and resets its connection, so the client cannot tell
+// whether the server executed the request. Handshake and subscription replies are let through,
+// since losing them would create no such ambiguity.
 func (p *Proxy) LoseReply() { p.change(func() { p.loseReply = true }) }
 
-// Strand resets the client's end of each connection whose requests are still in the proxy. The server gets them all the same.
+// Strand resets the client side of every connection that has requests queued in the proxy. The
+// requests are still delivered to the server.
 func (p *Proxy) Strand() {
 	p.change(func() {
 		for l := range p.links {
@@ -154,7 +161,7 @@ func (p *Proxy) Strand() {
 	})
 }
 
-// Redirect replaces the server by another one, and resets all open connections.
+// Redirect points the proxy at a different server and resets all open connections.
 func (p *Proxy) Redirect(target string) {
 	p.change(func() {
 		p.target = target
@@ -169,8 +176,8 @@ func (p *Proxy) Stats() Stats {
 	return p.stats
 }
 
-// Await waits until ok returns true for the counters, and returns them. If ctx ends or the proxy is closed first, it returns
-// an error with the last counters.
+// Await waits until the counters satisfy ok and returns them. If ctx is done or the proxy is closed
+// first, it returns the latest counters and an error.
 func (p *Proxy) Await(ctx context.Context, ok func(Stats) bool) (Stats, error) {
 	for {
 		p.mu.Lock()
@@ -193,8 +200,8 @@ func (p *Proxy) Await(ctx context.Context, ok func(Stats) bool) (Stats, error) {
 	}
 }
 
-// Close resets every connection, frees the port, and returns when all goroutines of the proxy have ended. Closing it again
-// has no effect.
+// Close resets all connections, releases the port and waits for the proxy's goroutines to exit.
+// Subsequent calls have no effect.
 func (p *Proxy) Close() error {
 	p.cancel()
 	err := p.listener.Close()
@@ -206,14 +213,15 @@ func (p *Proxy) Close() error {
 	return nil
 }
 
-// resetAll resets all connections. The caller holds mu.
+// resetAll resets all connections. p.mu must be held.
 func (p *Proxy) resetAll() {
 	for l := range p.links {
 		l.reset()
 	}
 }
 
-// change applies one change of the faults, and resets the connections whose loss ends with it.
+// change calls apply with p.mu held to update the faults. It then resets any connection that lost
+// bytes to a fault that is no longer active.
 func (p *Proxy) change(apply func()) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -228,10 +236,10 @@ func (p *Proxy) change(apply func()) {
 	}
 }
 
-// loses reports whether bytes of that direction are lost now. The caller holds mu.
+// loses reports whether traffic in direction dir is being dropped. p.mu must be held.
 func (p *Proxy) loses(dir Direction) bool { return p.cut || p.modes[dir] == drop }
 
-// count returns the counters for a change, and wakes the callers of Await. The caller holds mu.
+// count returns the counters for updating and wakes any callers of Await. p.mu must be held.
 func (p *Proxy) count() *Stats {
 	if p.counted != nil {
 		close(p.counted)
