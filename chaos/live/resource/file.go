@@ -15,13 +15,13 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/fence"
 )
 
-// fileStores creates stores that are files in one folder.
+// fileStores keeps each store in a separate file within one folder.
 type fileStores struct {
 	folder string
-	count  atomic.Int64 // how many were created
+	count  atomic.Int64 // number of stores created
 }
 
-// Files returns stores in a temporary folder.
+// Files returns a [Stores] backed by files in a temporary folder.
 func Files() (Stores, error) {
 	folder, err := child.TempDir()
 	if err != nil {
@@ -58,7 +58,7 @@ func parseNumber(text []byte, err error) (int, error) {
 	return strconv.Atoi(string(text))
 }
 
-// fencedFile is a number behind the guard for files of package fence.
+// A fencedFile is an integer protected by a [fence.File].
 type fencedFile struct{ guard *fence.File }
 
 func (f fencedFile) Read(token redlock.Token) (int, error) { return parseNumber(f.guard.Read(token)) }
@@ -67,7 +67,8 @@ func (f fencedFile) Write(token redlock.Token, value int) error {
 	return f.guard.Write(token, fmt.Append(nil, value))
 }
 
-// fileStore is one file, behind a guard that package fence does not offer. A file cannot compare, so that guard is in this process.
+// A fileStore is a file protected by a guard that package fence does not provide. Files have no
+// conditional write, so the guard runs in this process.
 type fileStore struct {
 	mu    sync.Mutex
 	path  string

@@ -15,16 +15,16 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/fence"
 )
 
-// postgresStores creates stores that are rows of a table in PostgreSQL. The guard is the WHERE clause of an UPDATE: the
-// database checks and writes in one step, whatever the clocks and pauses of clients are.
+// postgresStores keeps each store in a row of a PostgreSQL table. The guard is the WHERE clause of
+// an UPDATE, so the check and the write are atomic regardless of client clocks and pauses.
 type postgresStores struct {
 	db     *sql.DB
 	table  string
-	server *postgres.Server // nil if another user runs it
+	server *postgres.Server // nil if externally managed
 }
 
-// StartPostgres returns stores in a new PostgreSQL server, which ends with their Close. If this machine has no PostgreSQL, the
-// error wraps masters.ErrUnsupported.
+// StartPostgres returns a [Stores] backed by a new PostgreSQL server, which is shut down on Close.
+// If PostgreSQL is not installed, the error wraps [masters.ErrUnsupported].
 func StartPostgres(ctx context.Context) (Stores, error) {
 	if _, err := postgres.Programs(); err != nil {
 		return nil, masters.Unsupported("%w", err)
@@ -40,18 +40,18 @@ func StartPostgres(ctx context.Context) (Stores, error) {
 	return stores, nil
 }
 
-// OpenPostgres returns stores in an existing database, in a new table.
+// OpenPostgres returns a [Stores] backed by a new table in the existing database at url.
 func OpenPostgres(ctx context.Context, url string) (Stores, error) {
 	config, err := pq.NewConfig(url)
-	if err != nil { // it may contain a password
+	if err != nil { // do not return err, which may contain a password
 		return nil, errors.New("the URL of PostgreSQL is invalid, or lib/pq refuses a variable that begins with PG")
 	}
 	return openPostgres(ctx, config, nil)
 }
 
 func openPostgres(ctx context.Context, config pq.Config, server *postgres.Server) (_ *postgresStores, err error) {
-	// The database may have a stricter default, in which one of two concurrent UPDATEs fails. The WHERE clause only needs this
-	// level.
+	// READ COMMITTED is enough for the WHERE clause. The database may default to a stricter
+	// isolation level, under which one of two concurrent UPDATEs would fail.
 	if config.Runtime == nil {
 		config.Runtime = map[string]string{}
 	}
@@ -61,7 +61,7 @@ func openPostgres(ctx context.Context, config pq.Config, server *postgres.Server
 		return nil, err
 	}
 	s := &postgresStores{db: sql.OpenDB(connector), server: server}
-	// No other run has this name.
+	// Pick a table name unique to this run.
 	err = s.db.QueryRowContext(ctx, `SELECT 'quorumlock_chaos_' || replace(gen_random_uuid()::text, '-', '')`).Scan(&s.table)
 	if err == nil {
 		_, err = s.db.ExecContext(ctx, `CREATE TABLE `+s.table+` (
@@ -90,8 +90,9 @@ func (s *postgresStores) Close() error {
 	return err
 }
 
-// statements has the SQL of a guard's read and write. $1 is the row, $2 the token, $3 the value, $4 the version that the
-// client read before. A statement returns a row if the guard accepts the operation.
+// statements holds the SQL for a guard's read and write. $1 is the row ID, $2 the token, $3 the
+// value, and $4 the version the client read earlier. Each statement returns a row if the guard
+// accepts the operation.
 type statements struct{ read, write string }
 
 func (s *postgresStores) statements(guard chaos.Guard) statements {
@@ -124,7 +125,7 @@ func (s *postgresStores) New(ctx context.Context, guard chaos.Guard, value int) 
 	return postgresStore{stores: s, statements: s.statements(guard), guard: guard, id: id}, nil
 }
 
-// fencedRow is a number behind the guard for SQL of package fence.
+// A fencedRow is an integer protected by a [fence.SQL].
 type fencedRow struct {
 	db    *sql.DB
 	table fence.SQL
@@ -144,7 +145,7 @@ func (r fencedRow) Write(token redlock.Token, value int) error {
 	return r.table.Set(ctx, r.db, r.id, token, value)
 }
 
-// postgresStore is one row, behind a guard that package fence does not offer.
+// A postgresStore is a row protected by a guard that package fence does not provide.
 type postgresStore struct {
 	stores *postgresStores
 	statements
@@ -164,7 +165,8 @@ func (s postgresStore) Write(token redlock.Token, base chaos.Snapshot, value int
 func (s postgresStore) run(statement string, token redlock.Token, base chaos.Snapshot, args ...any) (found chaos.Snapshot, err error) {
 	ctx, cancel := context.WithTimeout(context.Background(), operationTimeout)
 	defer cancel()
-	// On a single connection, because the pool repeats a statement whose connection breaks, even if it was carried out.
+	// Use a dedicated connection. The pool would retry the statement on a broken connection, even
+	// if it had already been executed.
 	conn, err := s.stores.db.Conn(ctx)
 	if err != nil {
 		return found, fmt.Errorf("the store in PostgreSQL: %w", err)
@@ -172,7 +174,7 @@ func (s postgresStore) run(statement string, token redlock.Token, base chaos.Sna
 	defer conn.Close()
 	err = conn.QueryRowContext(ctx, statement, args...).Scan(&found.Value, &found.Version)
 	if errors.Is(err, sql.ErrNoRows) {
-		// The error shows what the row has now. That may have changed since the guard has refused.
+		// Report the row's current state, which may have changed since the guard refused.
 		var mark int64
 		err = conn.QueryRowContext(ctx, `SELECT mark, version FROM `+s.stores.table+` WHERE id = $1`, s.id).Scan(&mark, &found.Version)
 		if err == nil {

@@ -25,21 +25,22 @@ var (
 	readScript, writeScript = redis.NewScript(readLua), redis.NewScript(writeLua)
 )
 
-// redisStores creates stores in a Redis that has no locks. Each is a hash, and its guard is a script.
+// redisStores keeps each store in a hash, guarded by a script, on a Redis server that holds no
+// locks.
 type redisStores struct {
 	client *redis.Client
 	prefix string
-	count  atomic.Int64 // how many were created
+	count  atomic.Int64 // number of stores created
 }
 
-// Redis returns stores in the Redis at that URL. Their keys begin with the prefix.
+// Redis returns a [Stores] backed by the Redis server at url. All its keys start with prefix.
 func Redis(url, prefix string) (Stores, error) {
 	options, err := redis.ParseURL(url)
 	if err != nil {
-		return nil, errors.New("the URL of the Redis is invalid") // the error of ParseURL may contain a password
+		return nil, errors.New("the URL of the Redis is invalid") // err may contain a password
 	}
 	options.ContextTimeoutEnabled = true
-	options.MaxRetries = -1 // a write whose reply was lost may have been carried out, and must not be repeated
+	options.MaxRetries = -1 // never retry: a write may have been applied even if its reply was lost
 	return &redisStores{client: redis.NewClient(options), prefix: prefix}, nil
 }
 
@@ -69,7 +70,7 @@ func (s *redisStores) Close() error {
 	return cmp.Or(err, s.client.Close())
 }
 
-// fencedHash is a number behind the guard for Redis of package fence.
+// A fencedHash is an integer protected by a [fence.Redis].
 type fencedHash struct{ guard *fence.Redis }
 
 func (h fencedHash) Read(token redlock.Token) (int, error) {
@@ -91,7 +92,7 @@ func (h fencedHash) Write(token redlock.Token, value int) error {
 	return h.guard.Set(ctx, token, strconv.Itoa(value))
 }
 
-// redisStore is one hash, behind a guard that package fence does not offer.
+// A redisStore is a hash protected by a guard that package fence does not provide.
 type redisStore struct {
 	client *redis.Client
 	key    string
@@ -115,7 +116,7 @@ func (s redisStore) Write(token redlock.Token, base chaos.Snapshot, value int) e
 	return err
 }
 
-// formatToken returns a token as text, because Lua would write a large number with an exponent.
+// formatToken converts token to a string, because Lua formats large numbers in scientific notation.
 func formatToken(token redlock.Token) string { return strconv.FormatInt(token, 10) }
 
 func (s redisStore) run(script *redis.Script, token redlock.Token, base chaos.Snapshot, args ...any) ([]string, error) {

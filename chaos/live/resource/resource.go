@@ -1,8 +1,9 @@
-// Package resource is plumbing of the chaos harness: it has the resource that the locks under test
-// protect. The resource is one value for each run, behind a guard that may refuse operations.
+// Package resource provides the shared resource that the locks under test protect. It is an
+// implementation detail of the chaos harness.
 //
-// [Stores] create such values in memory, in a file, in Redis or in PostgreSQL. A [Server] offers one to the client processes over
-// HTTP, and a [Client] is a process's way to it.
+// The resource is a single value per run, behind a [chaos.Guard] that may refuse operations.
+// [Stores] creates such values in memory, in a file, in Redis or in PostgreSQL. A [Server] exposes
+// a value over HTTP, and client processes access it through a [Client].
 package resource
 
 import (
@@ -19,14 +20,15 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-// Server serves a register over HTTP on the loopback interface. The requests are POST /read and POST /write with an
-// operation. The reply is the value after the operation, or status 409 if the guard has refused it.
+// A Server serves a [chaos.Register] over HTTP on the loopback interface. It accepts POST /read and
+// POST /write with a JSON-encoded operation, and responds with the resulting value, or with status
+// 409 if the guard refuses the operation.
 type Server struct {
 	listener net.Listener
 	http     *http.Server
 }
 
-// Serve starts a server for a register.
+// Serve starts serving register on a free port.
 func Serve(register *chaos.Register) (*Server, error) {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -40,22 +42,22 @@ func Serve(register *chaos.Register) (*Server, error) {
 		return register.Write(op.Client, op.Token, op.Base, op.Value)
 	}))
 	s := &Server{listener: listener, http: &http.Server{Handler: mux, ReadHeaderTimeout: 10 * time.Second}}
-	go s.http.Serve(listener) // until Close
+	go s.http.Serve(listener) // returns on Close
 	return s, nil
 }
 
 // Addr returns the server's host:port.
 func (s *Server) Addr() string { return s.listener.Addr().String() }
 
-// Close ends the server.
+// Close shuts down the server.
 func (s *Server) Close() error { return s.http.Close() }
 
-// operation is a client's request.
+// An operation is the body of a request.
 type operation struct {
 	Client string
 	Token  redlock.Token
-	Base   chaos.Snapshot `json:",omitzero"` // write: the value that the client read before
-	Value  int            `json:",omitzero"` // write
+	Base   chaos.Snapshot `json:",omitzero"` // writes only: the snapshot the client read earlier
+	Value  int            `json:",omitzero"` // writes only
 }
 
 func handle(apply func(operation) (chaos.Snapshot, error)) http.HandlerFunc {
@@ -72,24 +74,24 @@ func handle(apply func(operation) (chaos.Snapshot, error)) http.HandlerFunc {
 		case err != nil:
 			http.Error(w, err.Error(), http.StatusInternalServerError)
 		default:
-			json.NewEncoder(w).Encode(found) // the client may have ended
+			json.NewEncoder(w).Encode(found) // ignore errors; the client may have exited
 		}
 	}
 }
 
-// Client is one client's way to a Server.
+// A Client accesses a [Server] on behalf of one lock client.
 type Client struct {
 	URL  string // http://host:port
-	Name string // of the client
+	Name string // name of the lock client
 }
 
-// Read returns the value. The error matches chaos.ErrStale if the guard has refused the operation.
+// Read returns the current value. If the guard refuses, the error matches [chaos.ErrStale].
 func (c Client) Read(token redlock.Token) (chaos.Snapshot, error) {
 	return c.send("/read", operation{Client: c.Name, Token: token})
 }
 
-// Write sets the value, and returns it with its new version. The error matches chaos.ErrStale if the guard has refused the
-// operation.
+// Write sets the value and returns it with its new version. If the guard refuses, the error matches
+// [chaos.ErrStale].
 func (c Client) Write(token redlock.Token, base chaos.Snapshot, value int) (chaos.Snapshot, error) {
 	return c.send("/write", operation{Client: c.Name, Token: token, Base: base, Value: value})
 }

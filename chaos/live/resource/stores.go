@@ -8,17 +8,17 @@ import (
 	"github.com/quorumlock/quorumlock/chaos"
 )
 
-// Stores creates the protected values of runs, one for each run.
+// Stores creates the store that holds each run's protected value.
 type Stores interface {
-	// String returns the name for a --resource flag: memory, file, redis or postgres.
+	// String returns the name accepted by the --resource flag: memory, file, redis or postgres.
 	String() string
-	// New creates a store with a value, behind a guard.
+	// New creates a store with the given guard and initial value.
 	New(ctx context.Context, guard chaos.Guard, value int) (chaos.Store, error)
-	// Close deletes all stores, and ends the server that was started for them.
+	// Close deletes all stores and shuts down any server that was started for them.
 	Close() error
 }
 
-// Memory creates stores in this process.
+// Memory creates in-memory stores.
 var Memory Stores = memoryStores{}
 
 type memoryStores struct{}
@@ -29,10 +29,11 @@ func (memoryStores) New(_ context.Context, guard chaos.Guard, value int) (chaos.
 	return chaos.NewMemory(guard, value), nil
 }
 
-// operationTimeout bounds one operation of a store.
+// operationTimeout is the time limit for a single store operation.
 const operationTimeout = 10 * time.Second
 
-// checkGuard returns an error for an unknown guard. The stores compare guards exactly, so another spelling would guard nothing.
+// checkGuard returns an error unless guard is the canonical name of a known guard. The stores
+// compare names exactly, so an alternative spelling would leave the value unguarded.
 func checkGuard(guard chaos.Guard) error {
 	known, err := chaos.GuardByName(string(guard))
 	if err == nil && known != guard {
