@@ -15,10 +15,11 @@ const masterName = "lock"
 // Addresses is a client's view of a group. It can be sent to another process as JSON.
 type Addresses struct {
 	Sentinels []string
-	Routes    map[string]string // where the client connects instead of an address that it has for a server
+	Routes    map[string]string // maps a server's advertised address to the address to dial
 }
 
-// Options returns the default options of a go-redis failover client, except that it follows the routes and keeps the deadlines of contexts.
+// Options returns options for a go-redis failover client. They are the defaults, except that the
+// client follows a.Routes and honors context deadlines.
 func (a Addresses) Options() *redis.FailoverOptions {
 	return &redis.FailoverOptions{
 		MasterName:            masterName,
@@ -30,7 +31,8 @@ func (a Addresses) Options() *redis.FailoverOptions {
 	}
 }
 
-// Through returns the view of a client that reaches each server through a proxy. proxies has their addresses, by that of the server.
+// Through returns a copy of a that routes each connection through a proxy. proxies maps server
+// addresses to proxy addresses.
 func (a Addresses) Through(proxies map[string]string) Addresses {
 	routes := map[string]string{}
 	maps.Copy(routes, proxies)

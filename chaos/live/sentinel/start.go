@@ -18,8 +18,8 @@ import (
 const (
 	replicas, sentinels, quorum = 2, 3, 2
 
-	slowStep = 45 * time.Second   // bounds what takes a second or two on an idle machine
-	probe    = "quorumlock-probe" // a channel, and a key that never exists
+	slowStep = 45 * time.Second   // limit for steps that take a second or two when idle
+	probe    = "quorumlock-probe" // used as a channel and as a key that never exists
 )
 
 func (g *Group) start(ctx context.Context, pool *masters.Pool) (err error) {
@@ -50,27 +50,29 @@ func (g *Group) start(ctx context.Context, pool *masters.Pool) (err error) {
 		return err
 	}
 	g.front.DelayReplication(g.Settings.Lag)
-	// With a short time from the beginning, the Sentinels could replace a master that is still busy with its start.
+	// Set the short detection time last. Otherwise the Sentinels could fail over while the master
+	// is still starting up.
 	return await.Each(g.Sentinels, func(s *masters.Sentinel) error {
 		return s.Client().Do(ctx, "SENTINEL", "SET", masterName, "down-after-milliseconds", g.Settings.Detection().Milliseconds()).Err()
 	})
 }
 
-// expose lets the servers reach an address of the harness.
+// expose makes addr, an address local to the harness, reachable from the servers.
 func (g *Group) expose(ctx context.Context, addr string) (err error) {
 	g.known[addr], err = g.Master.Expose(ctx, addr)
 	return err
 }
 
-// knownAs returns the host and the port at which the servers reach an exposed address.
+// knownAs returns the host and port that the servers use for an exposed address.
 func (g *Group) knownAs(addr string) (host, port string) {
 	host, port, _ = net.SplitHostPort(g.known[addr])
 	return host, port
 }
 
-// configure gives a server the settings that it needs as a master. They last until it restarts.
+// configure applies the settings that m needs to act as the master. They do not survive a restart.
 func (g *Group) configure(ctx context.Context, m *masters.Master) error {
-	// Two replicas can share a copy on the disk. Without it, the second one waits for up to a second.
+	// With disk-based sync, both replicas can share one snapshot. With diskless sync, the second
+	// would wait for up to a second.
 	settings := [][2]string{{"repl-diskless-sync", "no"}}
 	if lag := g.Settings.MaxLag; lag > 0 {
 		settings = append(settings, [2]string{"min-replicas-to-write", "1"}, [2]string{"min-replicas-max-lag", fmt.Sprint(int(lag.Seconds()))})
@@ -111,7 +113,8 @@ func (g *Group) startSentinels(ctx context.Context) error {
 	return await.Each(g.Sentinels, func(s *masters.Sentinel) error { return s.Start(ctx, g.configOf(s)) })
 }
 
-// configOf returns the configuration of a Sentinel. It lists the other servers, as a Sentinel does that has run for some seconds.
+// configOf returns the configuration for s. It already lists the other servers, which a Sentinel
+// would otherwise take several seconds to discover.
 func (g *Group) configOf(s *masters.Sentinel) string {
 	var config strings.Builder
 	add := func(option string, values ...any) {
@@ -120,7 +123,7 @@ func (g *Group) configOf(s *masters.Sentinel) string {
 	hostAndPort := func(addr string) string { return strings.Replace(g.known[addr], ":", " ", 1) }
 	host, port := g.knownAs(s.Addr())
 	fmt.Fprintf(&config, "sentinel announce-ip %s\nsentinel announce-port %s\n", host, port)
-	// Containers in a virtual machine know this machine only by a name.
+	// Containers in a virtual machine can reach this machine only by host name.
 	config.WriteString("sentinel resolve-hostnames yes\nsentinel announce-hostnames yes\n")
 	add("monitor", hostAndPort(g.front.Addr()), quorum)
 	for _, r := range g.Replicas {
@@ -134,8 +137,8 @@ func (g *Group) configOf(s *masters.Sentinel) string {
 	return config.String()
 }
 
-// awaitReady waits until a Sentinel has working connections to the master and the replicas. It connects to the other Sentinels within a
-// second, which is before a failover needs them.
+// awaitReady waits until s has working connections to the master and the replicas. Its connections
+// to the other Sentinels come up within a second, before a failover needs them.
 func awaitReady(ctx context.Context, s *masters.Sentinel) error {
 	return until(ctx, slowStep, func(ctx context.Context) error {
 		for _, list := range [][]any{{"SENTINEL", "MASTERS"}, {"SENTINEL", "REPLICAS", masterName}} {
@@ -153,7 +156,8 @@ func awaitReady(ctx context.Context, s *masters.Sentinel) error {
 	})
 }
 
-// allName returns an error unless all Sentinels give clients the server that the harness knows at addr.
+// allName returns an error unless every Sentinel reports the server at addr as the master. addr is
+// the harness's address for that server.
 func (g *Group) allName(ctx context.Context, addr string) error {
 	for _, s := range g.Sentinels {
 		named, err := s.Client().Do(ctx, "SENTINEL", "GET-MASTER-ADDR-BY-NAME", masterName).StringSlice()
@@ -167,7 +171,7 @@ func (g *Group) allName(ctx context.Context, addr string) error {
 	return nil
 }
 
-// checkInfo returns an error unless a field of INFO replication has that value.
+// checkInfo returns an error unless the given INFO replication field equals want.
 func checkInfo(ctx context.Context, m *masters.Master, field, want string) error {
 	info := m.Client().InfoMap(ctx, "replication")
 	if got := info.Item("Replication", field); got != want {
@@ -176,7 +180,7 @@ func checkInfo(ctx context.Context, m *masters.Master, field, want string) error
 	return nil
 }
 
-// until repeats a check until it returns nil. If the timeout passes first, it returns the last error.
+// until polls check until it returns nil. On timeout, it returns the last error.
 func until(ctx context.Context, timeout time.Duration, check func(context.Context) error) (err error) {
 	waiting, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
