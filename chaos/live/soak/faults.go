@@ -12,25 +12,26 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/live/proxy"
 )
 
-// kind is a kind of fault.
+// A kind defines how to plan, inject and undo one type of fault.
 type kind struct {
 	name          string
 	fault         chaos.FaultKind
 	ofMaster      bool
 	in            phase
 	weight        int
-	needsVolatile bool                      // a master without persistence
-	plan          func(p planner, f *Fault) // sets the details of a fault
+	needsVolatile bool                      // requires a master without persistence
+	plan          func(p planner, f *Fault) // fills in the fault's parameters
 
 	inject func(r *runner, f Fault) (proof string, err error)
 	undo   func(r *runner, f Fault) error // called after f.For; nil if there is nothing to undo
 
-	undoAlways    bool // even if inject has returned an error
-	outlivesLease bool // a client loses its lease while it wants to write
+	undoAlways    bool // call undo even if inject failed
+	outlivesLease bool // makes a lease expire while its holder is about to write
 }
 
-// kinds returns all kinds of faults. Two are missing: a client's clock that is slow for long, because no lease survives it and
-// tokens do not depend on it; and masters that lose only the last second, because the loss of all data is worse.
+// kinds returns all fault kinds. Two are deliberately omitted: a persistently slow client clock,
+// because no lease survives it and tokens do not depend on it; and a master losing only its last
+// second of writes, because total data loss is worse.
 func kinds() []kind {
 	return []kind{
 		clientStopped, holderStopped, clientKilled, clientClockStepped, writeHeld, partition, oneWayCut, packetsDelayed, replyLost,
@@ -61,7 +62,8 @@ var clientStopped = kind{
 	undo:   continueClient,
 }
 
-// holderStopped stops a client for longer than its lease where that is most dangerous: after its last check of the lock.
+// holderStopped suspends a client for longer than its lease at the most dangerous point: after its
+// last check of the lock.
 var holderStopped = kind{
 	name: "holder stopped past its lease", fault: chaos.FaultPause, weight: 4, outlivesLease: true,
 	plan: func(p planner, f *Fault) {
@@ -79,7 +81,8 @@ var clientKilled = kind{
 	name: "client killed", fault: chaos.FaultKill, weight: 2,
 	plan: func(p planner, f *Fault) { f.For = p.between(0, p.ttl) },
 	inject: func(r *runner, f Fault) (string, error) {
-		if err := r.restartWorkload(f.Client); err != nil { // records what the client would report later
+		// If the client has given up, record that now, while it can still report it.
+		if err := r.restartWorkload(f.Client); err != nil {
 			return "", err
 		}
 		return r.client(f).Die()
@@ -111,7 +114,8 @@ var writeHeld = kind{
 	inject: func(r *runner, f Fault) (string, error) { return r.client(f).HoldWrite() },
 	undo: func(r *runner, f Fault) error {
 		err := r.client(f).ReleaseWrite()
-		if err != nil { // an interrupted soak ignores errors, and still has a verdict
+		// Count the write, since an interrupted soak ignores errors but still reaches a verdict.
+		if err != nil {
 			r.journal.count(func(c *Counts) { c.InFlight++ })
 		}
 		return err
@@ -145,7 +149,7 @@ var packetsDelayed = kind{
 	undo:   func(r *runner, f Fault) error { r.client(f).Delay(0, f.Masters...); return nil },
 }
 
-// maxDelay returns the longest delay of a packet.
+// maxDelay returns the maximum one-way packet delay.
 func maxDelay(ttl time.Duration) time.Duration { return ttl / 4 }
 
 var replyLost = kind{
@@ -167,15 +171,16 @@ var masterRestarted = kind{
 	inject: func(r *runner, f Fault) (string, error) { return r.restartMaster(f, true) },
 }
 
-// masterRestartedEmpty affects one master at a time. Tokens would also survive the loss of all data, if every clock is
-// ahead of the largest token.
+// masterRestartedEmpty wipes one master at a time. Tokens would survive even total data loss,
+// provided that every clock is ahead of the largest token.
 var masterRestartedEmpty = kind{
 	name: "master restarted empty", fault: chaos.FaultDataLoss, ofMaster: true, in: dataLossPhase, weight: 3, needsVolatile: true,
 	plan:   func(p planner, f *Fault) { f.Masters, f.For = p.oneOf(p.volatile), p.between(0, 2*p.ttl) },
 	inject: func(r *runner, f Fault) (string, error) { return r.restartMaster(f, false) },
 }
 
-// masterClockStepped expires locks early. The step is too small to expire token counters, which live for ten minutes.
+// masterClockStepped makes locks expire early. The step is too small to expire token counters,
+// which live for ten minutes.
 var masterClockStepped = kind{
 	name: "master clock stepped forward", fault: chaos.FaultClock, ofMaster: true, in: clockPhase, weight: 2,
 	plan: func(p planner, f *Fault) {
@@ -189,7 +194,8 @@ var masterClockStepped = kind{
 	undo: func(r *runner, f Fault) error {
 		for r.ctx.Err() == nil {
 			_, err := r.master(f).StepClock(r.ctx, -f.Amount)
-			if !errors.Is(err, masters.ErrNoEffect) { // the proof may fail on a busy machine, and the clock must not stay wrong
+			// Verification can fail on a busy machine. Retry, as the clock must not stay skewed.
+			if !errors.Is(err, masters.ErrNoEffect) {
 				return err
 			}
 		}
@@ -197,8 +203,8 @@ var masterClockStepped = kind{
 	},
 }
 
-// restartMaster kills a master, and restarts it after f.For. A key of its own shows whether the master has kept its data, because
-// clients may write the keys of the lock again at once.
+// restartMaster kills a master and restarts it after f.For. It uses a marker key to check whether
+// the data survived, because clients may recreate the lock's keys immediately.
 func (r *runner) restartMaster(f Fault, keepsData bool) (proof string, err error) {
 	m := r.master(f)
 	marker := r.config.Pool.Lock() + ":marker"

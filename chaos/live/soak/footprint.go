@@ -7,14 +7,15 @@ import (
 	"strings"
 )
 
-// Footprint is what this process uses.
+// A Footprint is a snapshot of this process's resource usage.
 type Footprint struct {
 	Goroutines int
-	Files      int    // open; -1 if the system does not report them
+	Files      int    // open files, or -1 if the system does not report them
 	Heap       uint64 // bytes
 }
 
-// measureFootprint returns the footprint of this process. Garbage counts as heap unless it is collected first.
+// measureFootprint returns the current footprint. If collect is true, it runs the garbage collector
+// first; otherwise the heap size includes garbage.
 func measureFootprint(collect bool) Footprint {
 	if collect {
 		runtime.GC()
@@ -23,7 +24,7 @@ func measureFootprint(collect bool) Footprint {
 	runtime.ReadMemStats(&m)
 	f := Footprint{Goroutines: runtime.NumGoroutine(), Files: -1, Heap: m.HeapAlloc}
 	if open, err := os.ReadDir("/proc/self/fd"); err == nil {
-		f.Files = len(open) - 1 // the folder itself
+		f.Files = len(open) - 1 // exclude the descriptor used by ReadDir
 	}
 	return f
 }
@@ -36,13 +37,15 @@ func (f Footprint) String() string {
 	return fmt.Sprintf("%d goroutines, %s files, %.1f MB", f.Goroutines, files, float64(f.Heap)/(1<<20))
 }
 
-const moreHeap = 20 << 20 // bytes, beyond twice as much
+// moreHeap is the number of bytes by which the heap may exceed twice its earlier size.
+const moreHeap = 20 << 20
 
-// mayGrow returns how much a number of goroutines or files may grow. Clients sometimes open connections that they keep, and each
-// has fewer of them while a master is down.
+// mayGrow returns the allowed increase in a goroutine or file count. The counts fluctuate because
+// clients occasionally open long-lived connections, and have fewer while a master is down.
 func mayGrow(from int) int { return max(50, from/2) }
 
-// Growth describes how f exceeds an earlier footprint by more than a limit. It returns "" if it does not.
+// Growth describes any excessive growth in f relative to an earlier footprint. It returns "" if f
+// is within limits.
 func (f Footprint) Growth(since Footprint) string {
 	var growth []string
 	if more := f.Goroutines - since.Goroutines; more > mayGrow(since.Goroutines) {

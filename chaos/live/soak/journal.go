@@ -12,19 +12,20 @@ import (
 	"github.com/quorumlock/quorumlock/chaos"
 )
 
-// journal writes the events of a soak to a file, and counts them. It keeps only the last few in memory.
+// A journal writes a soak's events to a file and keeps running totals. Only the most recent events
+// stay in memory.
 type journal struct {
 	now   func() time.Duration
 	guard chaos.Guard
 
 	mu          sync.Mutex
 	out         *bufio.Writer
-	totals      Counts // its maps are shared with no reader
+	totals      Counts // readers get copies of its maps
 	last        []chaos.Event
-	firstDamage []chaos.Event // the first damage, and the events before it
+	firstDamage []chaos.Event // the first failure and the events leading up to it
 }
 
-// maxLast is how many events the report about the first damage has.
+// maxLast is the number of recent events kept for the report on the first failure.
 const maxLast = 15
 
 func newJournal(w io.Writer, guard chaos.Guard, now func() time.Duration) *journal {
@@ -40,7 +41,7 @@ func (j *journal) record(e chaos.Event) {
 	if e.At == 0 {
 		e.At = j.now()
 	}
-	json.NewEncoder(j.out).Encode(e) // out keeps the first error for flush
+	json.NewEncoder(j.out).Encode(e) // write errors are sticky and reported by flush
 	j.last = append(j.last, e)
 	if len(j.last) > maxLast {
 		j.last = slices.Delete(j.last, 0, 1)
@@ -51,7 +52,7 @@ func (j *journal) record(e chaos.Event) {
 	}
 }
 
-// count changes the counts.
+// count calls change to update the totals with j.mu held.
 func (j *journal) count(change func(*Counts)) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -68,7 +69,7 @@ func (j *journal) counts() Counts {
 	return c
 }
 
-// flush writes all events to the file, and returns the first error of writing.
+// flush writes any buffered events to the file. It returns the first write error encountered.
 func (j *journal) flush() error {
 	j.mu.Lock()
 	defer j.mu.Unlock()

@@ -13,16 +13,16 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/live/proxy"
 )
 
-// Fault is one planned fault. The plan is complete before its phase starts.
+// A Fault is a scheduled fault. All of a phase's faults are planned before the phase starts.
 type Fault struct {
-	At        time.Duration // since the start of the phase
+	At        time.Duration // offset from the start of the phase
 	Kind      string
-	Client    int             // 1 and so on; 0 for a fault of a master
-	Masters   []string        // that are affected, if any
-	For       time.Duration   // until it is undone
-	Amount    time.Duration   // how far a clock is stepped, or how long packets are delayed
-	Point     chaos.Point     // where a client is stopped; "" for any place
-	Direction proxy.Direction // of the packets that are lost, if only one direction is cut
+	Client    int             // 1-based client number, or 0 for a master fault
+	Masters   []string        // affected masters, if any
+	For       time.Duration   // time until the fault is undone
+	Amount    time.Duration   // size of the clock step or packet delay
+	Point     chaos.Point     // where to suspend the client; "" means anywhere
+	Direction proxy.Direction // direction dropped by a one-way partition
 }
 
 func (f Fault) String() string {
@@ -33,7 +33,7 @@ func (f Fault) String() string {
 	return fmt.Sprintf("%.3fs %s%s", f.At.Seconds(), client, f.details())
 }
 
-// details describes the fault without its time and its client.
+// details describes the fault, omitting its start time and client.
 func (f Fault) details() string {
 	var b strings.Builder
 	b.WriteString(f.Kind)
@@ -55,15 +55,16 @@ func (f Fault) details() string {
 	return b.String()
 }
 
-// phase says in which phases a kind of fault happens. Tokens survive any of these faults, and any two at once except one pair: a
-// master that has lost its data, and a clock that is behind the largest token (docs/design/proofs/tokens.md, "If a master loses its counters"). So the
-// two never happen in the same phase.
+// A phase selects the phases of a soak in which a fault kind may occur. Tokens survive any single
+// fault and any pair of faults but one: data loss on a master combined with a clock that is behind
+// the largest token (docs/design/proofs/tokens.md, "If a master loses its counters"). Those two are
+// therefore confined to separate phases.
 type phase int
 
 const (
 	everyPhase    phase = iota
-	dataLossPhase       // the first, the third and so on
-	clockPhase          // the others
+	dataLossPhase       // first, third and so on
+	clockPhase          // second, fourth and so on
 )
 
 func (c Config) phaseOf(number int) phase {
@@ -73,10 +74,11 @@ func (c Config) phaseOf(number int) phase {
 	return clockPhase
 }
 
-// A layout has the names of the masters. The durable ones keep their data across a restart, and the volatile ones lose it.
+// A layout lists the masters by name. Durable masters keep their data across a restart; volatile
+// masters lose it.
 type layout struct{ all, durable, volatile []string }
 
-// layoutOf makes two of n masters volatile, but at most half of them.
+// layoutOf returns a layout of n masters. Two are volatile, but never more than half.
 func layoutOf(n int) (l layout) {
 	for i := range n {
 		l.all = append(l.all, masters.Name(i))
@@ -91,14 +93,15 @@ func (l layout) persistence() []masters.Persistence {
 		slices.Repeat([]masters.Persistence{masters.NoPersistence}, len(l.volatile))...)
 }
 
-// plan returns the faults of a phase. It depends only on the seed and the settings. Each client has one fault after the other, and
-// so have the masters together: never are two masters down, paused or with a wrong clock.
+// plan returns the faults for a phase, determined solely by the seed and the settings. A client's
+// faults never overlap. Neither do the faults of the masters as a group, so at most one master is
+// down, paused or skewed at a time.
 func (c Config) plan(number int) []Fault {
 	random := rand.New(rand.NewPCG(c.Seed, uint64(number)))
 	var all []Fault
 	for client := 0; client <= c.Clients; client++ {
 		p := planner{random, layoutOf(c.Scheme.Masters), c.TTL, client}
-		pause := 4 * c.TTL // between two faults of one client, of which there are many
+		pause := 4 * c.TTL // minimum gap between faults; longer for clients, as there are many
 		if client == 0 {
 			pause = c.TTL
 		}
@@ -113,7 +116,7 @@ func (c Config) plan(number int) []Fault {
 	return all
 }
 
-// planner chooses the faults of one client, or of the masters if client is 0.
+// A planner chooses the faults for one client, or for the masters if client is 0.
 type planner struct {
 	*rand.Rand
 	layout
@@ -121,7 +124,7 @@ type planner struct {
 	client int
 }
 
-// choose returns a fault of a kind that happens in a phase. It chooses the kinds by their weights.
+// choose returns a random fault, weighted by kind, from those allowed in the given phase.
 func (p planner) choose(in phase) Fault {
 	var weighted []kind
 	for _, k := range kinds() {
@@ -140,7 +143,7 @@ func (p planner) between(least, most time.Duration) time.Duration {
 	return least + time.Duration(p.Int64N(int64(most-least))).Round(time.Millisecond)
 }
 
-// someMasters returns between one and most masters.
+// someMasters returns a random non-empty subset of the masters, no larger than most.
 func (p planner) someMasters(most int) []string {
 	names := slices.Clone(p.all)
 	p.Shuffle(len(names), func(i, j int) { names[i], names[j] = names[j], names[i] })
@@ -149,10 +152,10 @@ func (p planner) someMasters(most int) []string {
 	return names
 }
 
-// oneOf returns one of some masters.
+// oneOf returns a slice containing one random element of names.
 func (p planner) oneOf(names []string) []string { return names[p.IntN(len(names)):][:1] }
 
-// forwardOrBack returns d or -d.
+// forwardOrBack returns d or -d at random.
 func (p planner) forwardOrBack(d time.Duration) time.Duration {
 	if p.IntN(2) == 0 {
 		return -d

@@ -1,19 +1,21 @@
-// Package soak is plumbing of the chaos harness: it runs many clients on 1 to 7 masters for minutes
-// or hours, under random faults.
+// Package soak runs many clients against 1 to 7 masters under random faults, for minutes or hours.
+// It is an implementation detail of the chaos harness.
 //
-// Each client is a process that acquires the lock, reads a counter, writes it plus one, and releases the lock, over and over. A
-// seed determines the faults of clients, masters and their network. A soak has phases. After each phase it undoes all faults, and
-// then the lock must be available and the harness must not have grown.
+// Each client is a process that repeatedly acquires the lock, reads a counter, writes back the
+// incremented value and releases the lock. A seed determines the client, master and network faults.
+// A soak is divided into phases. After each phase all faults are undone; the lock must then be
+// available, and the harness's resource usage must not have grown.
 //
-// With GUARD=no-guard, make soak expects damage, which shows that the faults are strong enough. SEED= repeats the order of the
-// faults, but not their exact timing.
+// With GUARD=no-guard, make soak expects corruption, which shows that the faults are severe enough.
+// SEED= reproduces the order of the faults, but not their exact timing.
 //
-// To let a tool such as Chaos Mesh inject faults too, run:
+// To let a tool such as Chaos Mesh inject additional faults, run:
 //
 //	chaos soak --keep-client-clocks --nodes URLS
 //
-// Keep that tool's outages well below 25 s. The soak fails if it has ended its own faults, and no client gets the lock for that
-// long. All masters must be up at the end, so that the soak can delete its keys.
+// Keep that tool's outages well below 25 s: the soak fails if no client acquires the lock for that
+// long after the soak's own faults have been undone. All masters must be up at the end so that the
+// soak can delete its keys.
 package soak
 
 import (
@@ -36,16 +38,17 @@ type Config struct {
 	Guard   chaos.Guard
 	Clients int
 	Seed    uint64
-	Length  time.Duration // of the soak
-	TTL     time.Duration // the lease
-	Phase   time.Duration // the length of a phase
-	WarmUp  time.Duration // after this time the harness must not grow
+	Length  time.Duration // total duration
+	TTL     time.Duration // lease duration
+	Phase   time.Duration // duration of each phase
+	WarmUp  time.Duration // time after which the harness's footprint must not grow
 
-	// KeepClientClocks leaves all clocks alone, so that another program may inject faults into the masters and the
-	// network at the same time. Even masters that lose their data do no damage then.
+	// KeepClientClocks disables all clock faults, so that another tool can inject master and
+	// network faults at the same time. Even data loss on the masters then causes no harm.
 	KeepClientClocks bool
 
-	// Folder is an existing folder for the events and, if there was damage, the logs of the servers.
+	// Folder is an existing folder that receives the event log and, if the lock broke, the server
+	// logs.
 	Folder string
 	// Report is called every second with the counts so far.
 	Report func(Counts)
@@ -53,15 +56,15 @@ type Config struct {
 	doublings int // see chaos.Env
 }
 
-// Counts has what a soak has counted so far.
+// Counts holds a soak's running totals.
 type Counts struct {
 	check.StreamingVerdict
-	Took        time.Duration // since the start
-	Expiries    int           // leases that ended while the holder was stopped or its write was held
-	InFlight    int           // held writes that have not reached the resource after their release
+	Took        time.Duration // time since the start
+	Expiries    int           // leases that expired during a holder's pause or a held write
+	InFlight    int           // held writes that were released but never reached the resource
 	Faults      map[string]int
-	Ineffective map[string]int    // faults whose proof failed, which count as none
-	Excluded    map[string]string // faults that these masters cannot have, and why
+	Ineffective map[string]int    // faults that could not be verified and do not count
+	Excluded    map[string]string // faults these masters do not support, with the reason
 	Footprint   Footprint
 }
 
@@ -73,10 +76,12 @@ func (c Counts) TotalFaults() (n int) {
 	return n
 }
 
-// Acquisitions returns how many grants have reached the resource, where a holder reads first.
+// Acquisitions returns the number of grants seen by the resource. It counts reads, since every
+// holder starts with one.
 func (c Counts) Acquisitions() int { return c.Reads + c.RefusedReads }
 
-// outcome returns the outcome so far. A soak in which no lease ended too early shows nothing, and a write in flight may still do damage.
+// outcome returns the outcome so far. A soak is inconclusive if no lease expired prematurely, or if
+// a write is still in flight and could yet corrupt the resource.
 func (c Counts) outcome() chaos.Outcome {
 	switch {
 	case c.Damage() > 0:
@@ -87,22 +92,23 @@ func (c Counts) outcome() chaos.Outcome {
 	return chaos.Holds
 }
 
-// Result is the result of a soak.
+// A Result summarizes a finished soak.
 type Result struct {
 	Counts
 	Outcome        chaos.Outcome
-	Interrupted    bool          // ctx ended before the soak
-	FirstDamage    []chaos.Event // the first damage, and the events before it
+	Interrupted    bool          // ctx was done before the soak finished
+	FirstDamage    []chaos.Event // the first failure and the events leading up to it
 	WarmFootprint  Footprint     // after the warm-up; zero if the soak was too short
 	FinalFootprint Footprint     // after the last phase; zero if the soak was too short
-	Growth         string        // how the final footprint exceeds its limit; "" if it does not
+	Growth         string        // describes excessive footprint growth; "" if there was none
 }
 
-// EventsFile is the file in Config.Folder with one event in each line, as JSON.
+// EventsFile is the name of the event log in Config.Folder. It contains one JSON event per line.
 const EventsFile = "events.jsonl"
 
-// Run runs a soak, ends its clients and returns its masters to the pool. When ctx ends the soak ends too, with a result for the
-// time until then. The error is about the harness itself.
+// Run runs a soak, then shuts down its clients and returns its masters to the pool. If ctx is done
+// first, Run stops early and returns the results so far. An error indicates a failure of the
+// harness itself.
 func Run(ctx context.Context, c Config) (result Result, err error) {
 	file, err := os.Create(filepath.Join(c.Folder, EventsFile))
 	if err != nil {
@@ -118,7 +124,7 @@ func Run(ctx context.Context, c Config) (result Result, err error) {
 		return result, fmt.Errorf("soak: %w", err)
 	}
 	stopReports := Every(time.Second, func() {
-		r.journal.flush() // so that the file shows a running soak; the last flush reports any error
+		r.journal.flush() // keep the file current; the final flush reports any error
 		counts := r.journal.counts()
 		counts.Footprint = measureFootprint(false)
 		c.Report(counts)
@@ -135,7 +141,7 @@ func Run(ctx context.Context, c Config) (result Result, err error) {
 	return result, err
 }
 
-// runPhases runs all phases, and measures the harness after each.
+// runPhases runs all phases and measures the harness's footprint after each.
 func (r *runner) runPhases(result *Result) error {
 	for number := 0; ; number++ {
 		left := r.config.Length - r.stopwatch.Elapsed()
@@ -161,7 +167,7 @@ func (r *runner) runPhases(result *Result) error {
 	return r.endWorkloads()
 }
 
-// Every calls report at an interval, until stop returns.
+// Every calls report at the given interval. No calls are made after stop returns.
 func Every(interval time.Duration, report func()) (stop func()) {
 	quit := make(chan struct{})
 	go func() {
