@@ -9,29 +9,30 @@ import (
 	"github.com/alicebob/miniredis/v2/server"
 )
 
-// wallClock is the wall clock of one miniredis: the machine's, with an offset. The clock and the TTLs of a miniredis stand
-// still, so a hook moves them before every command. As in Redis, a script sees one time from its first command to its last.
+// A wallClock is the wall clock of one miniredis: the machine's time plus an offset. Time and TTLs
+// do not advance on their own in miniredis, so a hook updates them before every command. As in
+// Redis, time is frozen for the duration of a script.
 type wallClock struct {
-	mu     sync.Mutex // held while the time is read and set, so that no later reading is set first
+	mu     sync.Mutex // held across reading and setting the time, to keep updates in order
 	offset time.Duration
-	shown  time.Time // what the miniredis was last set to
-	conns  sync.Map  // of *server.Peer: the connections, as opposed to the scripts
+	shown  time.Time // time that miniredis was last set to
+	conns  sync.Map  // set of *server.Peer that are real connections rather than scripts
 
 	// Unix times in seconds. They are atomic because a script must not lock mu.
 	current, boot atomic.Int64
 }
 
-// start sets the clock of an empty miniredis.
+// start initializes the clock of an empty miniredis.
 func (c *wallClock) start(m *miniredis.Miniredis) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.set(m)
 }
 
-// beforeCommand sets the clock of m, unless the command comes from a script. During a script the miniredis is locked, and
-// setting its clock would block forever.
+// beforeCommand updates m's clock unless the command comes from a script. m is locked while a
+// script runs, so setting its clock would deadlock.
 func (c *wallClock) beforeCommand(m *miniredis.Miniredis, peer *server.Peer) {
-	if peer.Ctx == nil { // true for a connection before its first command, and never for a script
+	if peer.Ctx == nil { // true before a connection's first command; never true for a script
 		c.conns.Store(peer, nil)
 		peer.OnDisconnect(func() { c.conns.Delete(peer) })
 	}
@@ -44,8 +45,9 @@ func (c *wallClock) beforeCommand(m *miniredis.Miniredis, peer *server.Peer) {
 
 func (c *wallClock) uptimeSeconds() int64 { return c.current.Load() - c.boot.Load() }
 
-// set sets the clock of m. Redis stores when a key expires, and miniredis how much time it has left. So set makes that time
-// shorter, or longer after a step backwards. The caller holds mu.
+// set brings m's clock up to date. Whereas Redis stores a key's expiry time, miniredis stores its
+// remaining TTL, so set also shortens the TTLs, or lengthens them after a backward step. c.mu must
+// be held.
 func (c *wallClock) set(m *miniredis.Miniredis) {
 	now := c.now()
 	c.current.Store(now.Unix())
@@ -54,10 +56,10 @@ func (c *wallClock) set(m *miniredis.Miniredis) {
 	c.shown = now
 }
 
-// now returns the time that the clock shows. The caller holds mu.
+// now returns the clock's current time. c.mu must be held.
 func (c *wallClock) now() time.Time { return time.Now().Add(c.offset) }
 
-// setBootTime sets the start of the master to a time before now.
+// setBootTime backdates the master's start so that it reports the given uptime.
 func (c *wallClock) setBootTime(uptime time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -74,7 +76,7 @@ func (c *wallClock) reset() {
 func (c *wallClock) step(m *miniredis.Miniredis, d time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.set(m) // a key that has expired stays away after a step backwards
+	c.set(m) // expire keys first, so that a backward step does not revive them
 	c.offset += d
 	c.set(m)
 }

@@ -1,8 +1,8 @@
-// Package embedded is plumbing of the chaos harness: it runs Redis masters as miniredis in this
-// process, for machines without redis-server.
+// Package embedded runs in-process Redis masters using miniredis, for machines without
+// redis-server. It is an implementation detail of the chaos harness.
 //
-// Keys, scripts and TTLs behave as in Redis. Pauses and evictions are emulated. There is no replication, no append-only file,
-// and of INFO only the run_id, the role and the uptime.
+// Keys, scripts and TTLs behave as in Redis. Pauses and evictions are emulated. There is no
+// replication or append-only file, and INFO reports only the run_id, role and uptime.
 package embedded
 
 import (
@@ -26,10 +26,10 @@ import (
 	"github.com/quorumlock/quorumlock/internal/dial"
 )
 
-// Kind runs each master as a miniredis.
+// Kind runs each master as a miniredis instance.
 var Kind masters.Kind = kind{}
 
-// KindWithUptime is Kind, but the masters report from the start that they have been up for that long.
+// KindWithUptime is like [Kind], but newly started masters report the given uptime.
 func KindWithUptime(uptime time.Duration) masters.Kind { return kind{uptime} }
 
 type kind struct{ uptime time.Duration }
@@ -48,15 +48,16 @@ func (k kind) Prepare(_ context.Context, _ string, persistence masters.Persisten
 	}, nil
 }
 
-// backend is a miniredis behind a proxy. The proxy has the master's address, and holds its connections during a pause.
+// A backend is a miniredis instance behind a proxy. The proxy listens on the master's address and
+// emulates a pause by holding its traffic.
 type backend struct {
 	addr        string
 	client      *redis.Client
 	persistence masters.Persistence
-	uptime      time.Duration // to report after the first start
-	runID       string        // a new one for each start
+	uptime      time.Duration // initial uptime to report on the first start
+	runID       string        // regenerated on every start
 	clock       wallClock
-	redis       *miniredis.Miniredis // keeps its data while it is down; nil if it has none
+	redis       *miniredis.Miniredis // retains the data while down; nil if there is none
 	front       *proxy.Proxy         // nil while the master is down
 	failsWrites atomic.Bool
 }
@@ -79,13 +80,13 @@ func (b *backend) Start(ctx context.Context) error {
 	return masters.AwaitReply(ctx, b.client, b.Ended)
 }
 
-// startRedis starts a miniredis on a port of its own, with the data that it has kept.
+// startRedis starts miniredis on a private port, with whatever data it retained.
 func (b *backend) startRedis() error {
 	if b.redis == nil {
 		b.redis = miniredis.NewMiniRedis()
 		b.clock.start(b.redis)
 	} else {
-		// Its last Close has canceled the context of blocking commands.
+		// The previous Close canceled the context used by blocking commands.
 		b.redis.Ctx, b.redis.CtxCancel = context.WithCancel(context.Background())
 	}
 	if err := b.redis.StartAddr("127.0.0.1:0"); err != nil {
@@ -95,7 +96,8 @@ func (b *backend) startRedis() error {
 	return nil
 }
 
-// hook returns the function that the miniredis calls before every command, including the commands of scripts.
+// hook returns the function that miniredis calls before every command, including those issued by
+// scripts.
 func (b *backend) hook() server.Hook {
 	m, runID := b.redis, b.runID
 	return func(peer *server.Peer, command string, args ...string) (replied bool) {
@@ -123,10 +125,10 @@ func (b *backend) hook() server.Hook {
 	}
 }
 
-// writes has the commands with which locks change their keys.
+// writes lists the commands that locks use to modify their keys.
 var writes = []string{"SET", "SETNX", "DEL", "PEXPIRE", "EXPIRE", "EVAL", "EVALSHA"}
 
-// FailWrites serves [masters.Master.FailWrites].
+// FailWrites implements [masters.Master.FailWrites].
 func (b *backend) FailWrites(_ context.Context, fail bool) error {
 	b.failsWrites.Store(fail)
 	return nil
@@ -134,7 +136,8 @@ func (b *backend) FailWrites(_ context.Context, fail bool) error {
 
 func (b *backend) Ended() error { return nil }
 
-// RequireLogin serves [masters.Master.RequireLogin]. miniredis has passwords, but no rights.
+// RequireLogin implements [masters.Master.RequireLogin]. miniredis supports passwords but not ACL
+// permissions.
 func (b *backend) RequireLogin(user, password string) { b.redis.RequireUserAuth(user, password) }
 
 func (b *backend) Kill(context.Context) error {
@@ -148,7 +151,7 @@ func (b *backend) Kill(context.Context) error {
 		b.redis = nil
 		return err
 	}
-	// Redis keeps no scripts across a restart.
+	// The Redis script cache does not survive a restart.
 	b.redis.Server().Dispatch(server.NewPeer(bufio.NewWriter(io.Discard)), []string{"SCRIPT", "FLUSH"})
 	b.redis.Close()
 	return err
@@ -178,7 +181,7 @@ func (b *backend) StepClock(d time.Duration) error {
 	return nil
 }
 
-// Evict deletes the keys, because miniredis cannot limit its memory.
+// Evict simply deletes the keys, because miniredis has no memory limit.
 func (b *backend) Evict(_ context.Context, policy string, keys []string) (string, error) {
 	for _, key := range keys {
 		if !b.redis.Exists(key) {
@@ -194,7 +197,7 @@ func (b *backend) Evict(_ context.Context, policy string, keys []string) (string
 	return "emulated: deleted in place of an eviction by " + policy + ": " + strings.Join(keys, " and "), nil
 }
 
-// Reset puts an empty miniredis in the place of this one. Clients see no restart: the uptime goes on.
+// Reset swaps in an empty miniredis. The uptime is preserved, so clients do not see a restart.
 func (b *backend) Reset(context.Context) error {
 	b.redis.Close()
 	b.redis = nil
