@@ -2,7 +2,8 @@ package filter
 
 import "strings"
 
-// A shape says which arguments of a command must belong to the run. guard.lua uses the same names.
+// A shape specifies which of a command's arguments are keys or channels, and so must belong to the
+// run. guard.lua uses the same names.
 type shape string
 
 const (
@@ -10,14 +11,14 @@ const (
 	firstKey     shape = "first"
 	twoKeys      shape = "two"
 	allKeys      shape = "all"
-	keyPairs     shape = "pairs"   // keys and values in turn
+	keyPairs     shape = "pairs"   // alternating keys and values
 	keysAndTime  shape = "timeout" // all but the last argument
 	firstChannel shape = "channel"
 	allChannels  shape = "channels"
 )
 
-// allowed has all commands that may reach a master, beside SELECT and those for scripts. The most frequent ones come first, because
-// guard.lua searches them in this order.
+// allowed lists every command that may reach a master, apart from SELECT and the scripting
+// commands. The most common ones come first because guard.lua searches the list in order.
 var allowed = []struct {
 	shape shape
 	names string
@@ -39,7 +40,8 @@ var allowed = []struct {
 	{allChannels, "subscribe"},
 }
 
-// shapes has the allowed commands by name. shapesText has the same for guard.lua: " mget=all del=all ...".
+// shapes maps each allowed command to its shape. shapesText encodes the same table for guard.lua,
+// as " mget=all del=all ...".
 var shapes, shapesText = func() (byName map[string]shape, text string) {
 	byName = map[string]shape{}
 	for _, group := range allowed {
@@ -51,7 +53,7 @@ var shapes, shapesText = func() (byName map[string]shape, text string) {
 	return byName, text
 }()
 
-// nameOf returns the name of a command as an ACL has it, such as get or config|get.
+// nameOf returns a command's name in ACL notation, such as "get" or "config|get".
 func nameOf(command []string) string {
 	name := strings.ToLower(command[0])
 	switch name {
@@ -63,7 +65,7 @@ func nameOf(command []string) string {
 	return name
 }
 
-// split returns the keys and the channels among the arguments of a command.
+// split extracts the keys and channels from a command's arguments.
 func (s shape) split(args []string) (keys, channels []string) {
 	if len(args) == 0 {
 		return nil, nil

@@ -6,18 +6,19 @@ import (
 	"strings"
 )
 
-// waiterChannels begins the random name of the channel on which a client of package redlock waits.
+// waiterChannels is the prefix of the randomly named channels on which redlock clients wait.
 const waiterChannels = "quorumlock:"
 
-// A connection checks the commands of one client.
+// A connection validates the commands from one client connection.
 type connection struct {
 	*Filter
-	database string // of the run
-	selected bool   // the connection uses that database
+	database string // the run's database
+	selected bool   // whether the connection is using that database
 }
 
-// apply returns what the master receives for a command. In place of a refused command, that is a script which only returns the error.
-// So the error keeps its place among the replies, and the filter need not read them.
+// apply returns what to send to the master for command. A refused command is replaced by a script
+// that just returns the error. This keeps the replies in order without the filter having to parse
+// them.
 func (c *connection) apply(command []string) []string {
 	passed, err := c.check(command)
 	if err != nil {
@@ -58,7 +59,7 @@ func (c *connection) check(command []string) ([]string, error) {
 	return command, c.admit(keys)
 }
 
-// admit returns an error unless the keys belong to the run, and remembers them.
+// admit records keys for later cleanup. It returns an error if any does not belong to the run.
 func (c *connection) admit(keys []string) error {
 	if !c.selected {
 		return refusal("database", "0")
@@ -76,7 +77,7 @@ func (c *connection) admit(keys []string) error {
 
 func (f *Filter) owns(name string) bool { return strings.Contains(name, f.config.Lock) }
 
-// refusalText has the code of a missing right, which clients know how to handle.
+// refusalText uses the error code for a missing ACL permission, which clients know how to handle.
 const refusalText = "NOPERM on existing masters the harness has no permissions for the "
 
 func refusal(what, name string) error { return fmt.Errorf("%s%s %q", refusalText, what, name) }

@@ -1,13 +1,15 @@
-// Package filter is plumbing of the chaos harness: it protects a Redis master that another user
-// runs. A [Filter] is a relay on loopback, and the only part of the harness that connects to the
-// master. It passes on plain questions, and commands whose keys all contain the name of the run's
-// lock. Every other command gets a NOPERM error, also inside a script. The filter remembers the
-// keys, so that deleting them needs no scan.
+// Package filter protects an externally managed Redis master from the locks under test. It is an
+// implementation detail of the chaos harness.
 //
-// The filter stops mistakes. It is not a sandbox for a script that is written to escape.
+// A [Filter] is a loopback relay, and the only part of the harness that connects to the master. It
+// forwards simple queries, as well as commands whose keys all contain the run's randomly generated
+// lock name; commands.go has the allowlist. Any other command fails with NOPERM, even inside a
+// script. The filter tracks the keys in use so that it can delete them without a scan.
 //
-// The run's lock has a random name, and commands.go lists the commands that are allowed. Measured times
-// include the filter's delay. The Lua scripts of a run stay in the master's script cache.
+// The filter guards against accidents. It is not a sandbox against scripts designed to escape it.
+//
+// Measured times include the filter's latency. A run's Lua scripts remain in the master's script
+// cache.
 package filter
 
 import (
@@ -21,31 +23,31 @@ import (
 	"time"
 )
 
-// Config describes a master, and the part of it that belongs to the run.
+// Config identifies a master and the part of its keyspace that belongs to the run.
 type Config struct {
 	Addr     string // host:port
 	Database int
-	Lock     string // in the name of every key of the run, and of no other key
+	Lock     string // substring of all the run's keys and of no others
 }
 
-// Filter relays commands to one master. Its methods may be called from any goroutine.
+// A Filter relays commands to one master. It is safe for concurrent use.
 type Filter struct {
 	config   Config
 	listener net.Listener
 	running  sync.WaitGroup
 
 	mu      sync.Mutex
-	clients map[net.Conn]chan struct{} // the channel is closed when the master has ended the connection too
-	keys    map[string]bool            // that commands have named
-	hashes  map[string]string          // of guarded scripts, by the hashes that clients use
+	clients map[net.Conn]chan struct{} // each channel is closed once the master disconnects too
+	keys    map[string]bool            // keys seen in commands
+	hashes  map[string]string          // maps clients' script hashes to the guarded scripts' hashes
 }
 
 const (
 	dialTimeout  = 5 * time.Second
-	drainTimeout = 2 * time.Second // for the last replies of a master, after its client has gone
+	drainTimeout = 2 * time.Second // wait for a master's last replies after a client disconnects
 )
 
-// Open starts a filter. It returns an error if the master accepts no connection.
+// Open starts a filter. It returns an error if it cannot connect to the master.
 func Open(ctx context.Context, c Config) (*Filter, error) {
 	f := &Filter{config: c, clients: map[net.Conn]chan struct{}{}, keys: map[string]bool{}, hashes: map[string]string{}}
 	master, err := f.dial(ctx)
@@ -63,7 +65,7 @@ func Open(ctx context.Context, c Config) (*Filter, error) {
 // Addr returns the host:port that clients use instead of the master's.
 func (f *Filter) Addr() string { return f.listener.Addr().String() }
 
-// Close ends all connections, and frees the port. It deletes no key.
+// Close closes all connections and releases the port. It does not delete any keys.
 func (f *Filter) Close() error {
 	err := f.listener.Close()
 	f.running.Wait()
@@ -83,7 +85,7 @@ func (f *Filter) acceptAll() {
 			f.accept(client)
 		case errors.Is(err, net.ErrClosed):
 			return
-		default: // such as too many open files
+		default: // for example, too many open files
 			time.Sleep(10 * time.Millisecond)
 		}
 	}
@@ -103,7 +105,8 @@ func (f *Filter) accept(client net.Conn) {
 	}()
 }
 
-// disconnect ends all connections, and waits until the master has carried out the commands that are on their way.
+// disconnect closes all client connections and waits for the master to execute any commands still
+// in flight.
 func (f *Filter) disconnect() {
 	var all []chan struct{}
 	f.mu.Lock()
@@ -117,7 +120,7 @@ func (f *Filter) disconnect() {
 	}
 }
 
-// relay serves one connection until both sides have ended it.
+// relay serves one connection until both sides have closed it.
 func (f *Filter) relay(client net.Conn) {
 	defer client.Close()
 	master, err := f.dial(context.Background())
@@ -127,7 +130,8 @@ func (f *Filter) relay(client net.Conn) {
 	defer master.Close()
 	var replying sync.WaitGroup
 	replying.Go(func() {
-		io.Copy(struct{ io.Writer }{client}, struct{ io.Reader }{master}) // bare connections would splice, with two more open files
+		// The wrappers keep io.Copy from using splice, which takes two more file descriptors.
+		io.Copy(struct{ io.Writer }{client}, struct{ io.Reader }{master})
 		client.Close()
 		io.Copy(io.Discard, master)
 	})
@@ -137,7 +141,8 @@ func (f *Filter) relay(client net.Conn) {
 	replying.Wait()
 }
 
-// forward passes on commands until a connection fails. It encodes each anew, so that the master reads exactly what was checked.
+// forward relays commands until either connection fails. It re-encodes each command so that the
+// master sees exactly what was checked.
 func (f *Filter) forward(client, master net.Conn) {
 	c := connection{Filter: f, database: strconv.Itoa(f.config.Database), selected: f.config.Database == 0}
 	for in := bufio.NewReader(client); ; {

@@ -11,12 +11,13 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// undeclaredSuffix ends the key in which guard.lua lists the keys that scripts have used and not declared.
+// undeclaredSuffix is the suffix of the key in which guard.lua lists the keys that scripts accessed
+// without declaring them.
 const undeclaredSuffix = ":undeclared"
 
 func (f *Filter) listKey() string { return f.config.Lock + undeclaredSuffix }
 
-// Keys returns the keys of the run that exist. The client must be connected to the filter.
+// Keys returns the run's keys that currently exist. client must be connected to the filter.
 func (f *Filter) Keys(ctx context.Context, client *redis.Client) ([]string, error) {
 	named, err := f.namedKeys(ctx, client)
 	if err != nil {
@@ -25,7 +26,8 @@ func (f *Filter) Keys(ctx context.Context, client *redis.Client) ([]string, erro
 	return keysWith(ctx, client, "exists", named)
 }
 
-// DeleteKeys ends all connections, and deletes the keys of the run. The client must be connected to the filter.
+// DeleteKeys closes all connections and deletes the run's keys. client must be connected to the
+// filter.
 func (f *Filter) DeleteKeys(ctx context.Context, client *redis.Client) error {
 	f.disconnect()
 	named, err := f.namedKeys(ctx, client)
@@ -35,14 +37,15 @@ func (f *Filter) DeleteKeys(ctx context.Context, client *redis.Client) error {
 	if _, err := keysWith(ctx, client, "del", append(named, f.listKey())); err != nil {
 		return err
 	}
-	left, err := keysWith(ctx, client, "del", named) // the proof needs no other right than the locks do
+	// Verify with a second DEL, which requires no permissions beyond those the locks need.
+	left, err := keysWith(ctx, client, "del", named)
 	if len(left) > 0 {
 		return fmt.Errorf("a client still writes %q", left)
 	}
 	return err
 }
 
-// namedKeys returns all keys that commands and scripts have used, except the list of guard.lua.
+// namedKeys returns every key used by a command or script, except guard.lua's own list key.
 func (f *Filter) namedKeys(ctx context.Context, client *redis.Client) ([]string, error) {
 	undeclared, err := client.Get(ctx, f.listKey()).Result()
 	if err != nil && !errors.Is(err, redis.Nil) {
@@ -59,7 +62,7 @@ func (f *Filter) namedKeys(ctx context.Context, client *redis.Client) ([]string,
 	return slices.Sorted(maps.Keys(f.keys)), nil
 }
 
-// keysWith sends a command for each key, and returns the keys whose reply is 1.
+// keysWith runs command on each key and returns the keys for which it replies 1.
 func keysWith(ctx context.Context, client *redis.Client, command string, keys []string) (found []string, err error) {
 	pipe := client.Pipeline()
 	var replies []*redis.Cmd

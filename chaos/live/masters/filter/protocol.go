@@ -10,12 +10,12 @@ import (
 	"strings"
 )
 
-// maxLength bounds the words of a command, and the bytes of a word.
+// maxLength limits both the number of words in a command and the size of each word in bytes.
 const maxLength = 16 << 20
 
 var errProtocol = errors.New("not a command of the Redis protocol")
 
-// readCommand reads the words of one command. An empty line has none.
+// readCommand reads one command and returns its words. An empty line yields no words.
 func readCommand(in *bufio.Reader) (command []string, err error) {
 	first, err := in.Peek(1)
 	if err != nil {
@@ -56,7 +56,7 @@ func readLength(in *bufio.Reader, prefix byte) (int, error) {
 
 var inlineWord = regexp.MustCompile(`("(?:\\.|[^"\\])*")|'([^']*)'|(\S+)`)
 
-// readInline reads a command that is one line of text, as a shell script sends it.
+// readInline reads an inline command: a single line of text, such as a shell script would send.
 func readInline(in *bufio.Reader) (command []string, err error) {
 	line, err := in.ReadSlice('\n')
 	if err != nil {
@@ -74,6 +74,7 @@ func readInline(in *bufio.Reader) (command []string, err error) {
 	return command, nil
 }
 
+// encode encodes command as a RESP array of bulk strings.
 func encode(command []string) []byte {
 	text := fmt.Appendf(nil, "*%d\r\n", len(command))
 	for _, word := range command {

@@ -14,20 +14,22 @@ import (
 //go:embed guard.lua
 var guardLua string
 
-// guardText is the same in every run, so that the master's cache of scripts does not grow.
+// guardText is identical across runs, so that the master's script cache does not keep growing.
 var guardText = strings.NewReplacer(
 	"$SHAPES", shapesText, "$REFUSAL", refusalText, "$CHANNELS", waiterChannels, "$UNDECLARED", undeclaredSuffix,
 ).Replace(guardLua)
 
-// noScript is the hash of no script. The master replies NOSCRIPT, and the client then sends the text.
+// noScript is a hash that matches no script. The master replies NOSCRIPT, which prompts the client
+// to send the source.
 const noScript = "0000000000000000000000000000000000000000"
 
-// checkKey is the key on which redlock.Client.Check tries its commands. All clients share it, so the run gets one of its own.
+// checkKey is the scratch key used by redlock.Client.Check. It is normally shared by all clients,
+// so the filter substitutes a key private to the run.
 const checkKey = "quorumlock:check:fence"
 
 var errKeyCount = errors.New("ERR the script's number of keys is missing or wrong")
 
-// checkScript checks the declared keys of a script call, and returns the call of the guarded script.
+// checkScript validates a script call's declared keys and rewrites it to call the guarded script.
 func (c *connection) checkScript(name string, args []string) ([]string, error) {
 	if len(args) < 2 {
 		return nil, errKeyCount
@@ -52,10 +54,10 @@ func (c *connection) checkScript(name string, args []string) ([]string, error) {
 	return slices.Concat([]string{name, script}, args[1:], []string{c.config.Lock}), nil
 }
 
-// guard puts guard.lua before a script.
+// guard prepends guard.lua to script and records the resulting hash.
 func (f *Filter) guard(script string) string {
 	guarded := guardText + script
-	if strings.HasPrefix(script, "#!") { // its flags must stay in the first line
+	if strings.HasPrefix(script, "#!") { // the shebang and its flags must stay on the first line
 		guarded = strings.Replace(script, "\n", "\n"+guardText, 1)
 	}
 	hash := redis.NewScript(guarded).Hash()
@@ -66,14 +68,15 @@ func (f *Filter) guard(script string) string {
 	return guarded
 }
 
-// guardedHash returns the hash of the guarded script. Scripts that have not passed the filter, such as the owner's, do not exist.
+// guardedHash maps a script's hash to the hash of its guarded version. Scripts that were not loaded
+// through the filter, such as those of the master's owner, appear not to exist.
 func (f *Filter) guardedHash(hash string) string {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return cmp.Or(f.hashes[strings.ToLower(hash)], noScript)
 }
 
-// replaceArgs replaces each argument of a subcommand.
+// replaceArgs applies replace to each argument after the subcommand, in place.
 func replaceArgs(command []string, replace func(string) string) []string {
 	for i := 2; i < len(command); i++ {
 		command[i] = replace(command[i])
