@@ -10,8 +10,9 @@ import (
 	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
-// Answering starts a server that gives these replies, by command. An empty reply is an empty array, and one that begins with - is an error.
-// Of all other commands, the server knows only TIME.
+// Answering starts a fake server with canned replies, keyed by command name. An empty string is
+// sent as an empty array, and a string starting with "-" as an error. The only other command the
+// server supports is TIME.
 func Answering(t testing.TB, replies map[string]string) (addr string) {
 	t.Helper()
 	s, err := server.NewServer("127.0.0.1:0")
@@ -38,7 +39,8 @@ func Answering(t testing.TB, replies map[string]string) (addr string) {
 	return s.Addr().String()
 }
 
-// WithInfo starts a server that accepts scripts, and has these lines in its reply to INFO. It stores nothing.
+// WithInfo starts a fake server whose INFO reply includes lines. It accepts scripts but stores
+// nothing.
 func WithInfo(t testing.TB, lines string) (addr string) {
 	t.Helper()
 	return Answering(t, map[string]string{"EVAL": "", "EVALSHA": "", "CONFIG": "", "INFO": "# Server\r\n" + lines + "\r\nrole:master\r\n"})

@@ -1,5 +1,7 @@
-// Package masterstest is plumbing of the chaos harness: it gives masters to tests. [Take] lends
-// them from a pool, which is much cheaper than [Start].
+// Package masterstest provides Redis masters for tests. It is an implementation detail of the chaos
+// harness.
+//
+// [Take] borrows masters from a pool, which is much cheaper than [Start].
 package masterstest
 
 import (
@@ -19,7 +21,7 @@ import (
 	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
-// Need skips the test unless this machine can run masters of a kind.
+// Need skips the test unless this machine can run masters of the given kind.
 func Need(t testing.TB, kind masters.Kind) {
 	t.Helper()
 	if kind == masters.Process {
@@ -30,8 +32,8 @@ func Need(t testing.TB, kind masters.Kind) {
 	}
 }
 
-// NeedClock skips the test unless this machine can run masters of a kind, and change their clocks.
-// It tries a step once for each kind.
+// NeedClock is like [Need] but also requires that the masters' clocks can be stepped. It finds out
+// by trying, once per kind.
 func NeedClock(t testing.TB, kind masters.Kind) {
 	t.Helper()
 	Need(t, kind)
@@ -46,9 +48,9 @@ func NeedClock(t testing.TB, kind masters.Kind) {
 	}
 }
 
-var clockTrials sync.Map // a func() error for each kind
+var clockTrials sync.Map // maps a Kind to a memoized func() error
 
-// tryMaster calls try with a new master, and ends that master.
+// tryMaster calls try with a temporary master.
 func tryMaster(kind masters.Kind, try func(context.Context, *masters.Master) error) error {
 	dir, err := child.TempDir()
 	if err != nil {
@@ -64,7 +66,8 @@ func tryMaster(kind masters.Kind, try func(context.Context, *masters.Master) err
 	return errors.Join(try(ctx, all[0]), all[0].Close())
 }
 
-// Start starts new masters that end with the test, and checks that the test leaves no goroutine.
+// Start starts new masters and closes them when the test finishes. It also checks the test for
+// goroutine leaks.
 func Start(t testing.TB, c masters.Config) []*masters.Master {
 	t.Helper()
 	testenv.LeavesNoGoroutine(t)
@@ -76,7 +79,7 @@ func Start(t testing.TB, c masters.Config) []*masters.Master {
 	return all
 }
 
-// NewPool returns a pool that is closed at the end of the test.
+// NewPool returns a pool that is closed when the test finishes.
 func NewPool(t testing.TB, kind masters.Kind) *masters.Pool {
 	t.Helper()
 	testenv.LeavesNoGoroutine(t)
@@ -85,7 +88,7 @@ func NewPool(t testing.TB, kind masters.Kind) *masters.Pool {
 	return p
 }
 
-// URLs returns the URL of each master. user is empty, a name, or a name with a colon and a password.
+// URLs returns the URL of each master. user may be "", "name" or "name:password".
 func URLs(all []*masters.Master, user string) (urls []string) {
 	if user != "" {
 		user += "@"
@@ -96,7 +99,7 @@ func URLs(all []*masters.Master, user string) (urls []string) {
 	return urls
 }
 
-// Words splits a command at its spaces.
+// Words splits command on white space.
 func Words(command string) (words []any) {
 	for word := range strings.FieldsSeq(command) {
 		words = append(words, word)
@@ -104,7 +107,7 @@ func Words(command string) (words []any) {
 	return words
 }
 
-// Do sends one command and returns the reply as text, with a space between the elements of an array.
+// Do sends a command and returns the reply as text. Array elements are separated by spaces.
 func Do(t testing.TB, client *redis.Client, command ...any) string {
 	t.Helper()
 	reply, err := client.Do(testenv.Bounded(t), command...).Result()
@@ -115,10 +118,10 @@ func Do(t testing.TB, client *redis.Client, command ...any) string {
 	return fmt.Sprint(reply)
 }
 
-// Password is that of the masters of StartExisting.
+// Password is the password of the masters started by [StartExisting].
 const Password = "s3cret"
 
-// RequireLogin gives a user a password and all rights on each master.
+// RequireLogin sets a password for user and grants it all permissions on each master.
 func RequireLogin(t testing.TB, all []*masters.Master, user, password string) {
 	t.Helper()
 	for _, m := range all {
@@ -126,13 +129,14 @@ func RequireLogin(t testing.TB, all []*masters.Master, user, password string) {
 	}
 }
 
-// StartExisting is StartExistingOf for a test that needs redis-server.
+// StartExisting is like [StartExistingOf] but always uses redis-server.
 func StartExisting(t testing.TB, n int) (urls []string) {
 	t.Helper()
 	return StartExistingOf(t, masters.Process, n)
 }
 
-// StartExistingOf starts n masters as another user would run them, with a password and a database, and returns their URLs.
+// StartExistingOf starts n masters that mimic an externally managed deployment, with a password and
+// a non-default database, and returns their URLs.
 func StartExistingOf(t testing.TB, kind masters.Kind, n int) (urls []string) {
 	t.Helper()
 	Need(t, kind)
@@ -144,7 +148,7 @@ func StartExistingOf(t testing.TB, kind masters.Kind, n int) (urls []string) {
 	return urls
 }
 
-// Encode returns a command as Redis reads it from a connection.
+// Encode returns command in the Redis wire format.
 func Encode(command ...string) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "*%d\r\n", len(command))

@@ -17,13 +17,14 @@ import (
 	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
-// Main sets these for the tests of one package.
+// These are set by Main and shared by all tests in a package.
 var (
 	pools map[masters.Kind]*masters.Pool
-	best  masters.Kind // processes, if this machine has a server
+	best  masters.Kind // Process if a server is installed, otherwise embedded
 )
 
-// Main runs the tests of a package that calls Take or ExampleURLs, ends their masters, and returns the exit status.
+// Main runs the tests, shuts down their masters and returns the exit status. Packages that use
+// [Take] or [ExampleURLs] must call it from TestMain.
 func Main(m *testing.M) int {
 	status, err := runWithPools(m)
 	if err != nil {
@@ -48,11 +49,11 @@ func runWithPools(m *testing.M) (status int, err error) {
 	return status, errors.Join(processes.Close(), standIns.Close(), os.RemoveAll(dir))
 }
 
-// ProcessOrEmbedded returns the kind for a test that also works without redis-server.
+// ProcessOrEmbedded returns the kind to use in a test that can also run without redis-server.
 func ProcessOrEmbedded(t testing.TB) masters.Kind {
 	t.Helper()
 	test, isTest := t.(*testing.T)
-	if !isTest || HasServer(test) { // a benchmark of stand-ins would mislead
+	if !isTest || HasServer(test) { // benchmarking miniredis would be misleading
 		return masters.Process
 	}
 	return embedded.Kind
@@ -69,8 +70,9 @@ var (
 	lackReported atomic.Bool
 )
 
-// HasServer reports whether this machine can run masters that are processes. If it cannot, the caller must use embedded ones. The first
-// such test of a package gets a skipped subtest, which shows that the package ran on stand-ins.
+// HasServer reports whether this machine can run masters as processes. If not, the caller must use
+// embedded masters, and the first such test in the package gets a skipped subtest to show that the
+// package ran on miniredis.
 func HasServer(t *testing.T) bool {
 	t.Helper()
 	if serverErr() != nil && !lackReported.Swap(true) {
@@ -79,7 +81,8 @@ func HasServer(t *testing.T) bool {
 	return serverErr() == nil
 }
 
-// ExampleURLs returns the URLs of five masters for an example, which cannot be skipped. Without redis-server they are embedded.
+// ExampleURLs returns the URLs of five masters for use in an example. Since examples cannot be
+// skipped, it falls back to embedded masters if redis-server is unavailable.
 func ExampleURLs() []string {
 	all, err := pools[best].Take(context.Background(), 5, masters.AOFAlways)
 	if err != nil {
@@ -88,8 +91,9 @@ func ExampleURLs() []string {
 	return URLs(all, "")
 }
 
-// Take lends n empty masters to a test, or skips it if the machine cannot run that kind. The test may do anything to them. A later test
-// gets only those that had no fault and kept their settings, so only its uptime distinguishes a master from a new one.
+// Take borrows n empty masters for the duration of the test, or skips the test if this machine
+// cannot run the given kind. The test may do anything to them. Masters are reused only if they had
+// no faults and their settings are unchanged, so they differ from new ones only in uptime.
 func Take(t testing.TB, kind masters.Kind, n int, persistence masters.Persistence) []*masters.Master {
 	t.Helper()
 	pool := pools[kind]
@@ -102,7 +106,8 @@ func Take(t testing.TB, kind masters.Kind, n int, persistence masters.Persistenc
 	all, err := pool.Take(testenv.Bounded(t), n, persistence)
 	testenv.NoError(t, err)
 	for _, m := range all {
-		before, err := settings(testenv.Bounded(t), m) // an embedded master has none, and starts quickly
+		// This fails for embedded masters, which have no settings but are cheap to replace.
+		before, err := settings(testenv.Bounded(t), m)
 		t.Cleanup(func() {
 			if err != nil || t.Failed() || !reusable(m, before) {
 				testenv.NoError(t, m.Close()) // the pool drops a closed master
@@ -113,29 +118,33 @@ func Take(t testing.TB, kind masters.Kind, n int, persistence masters.Persistenc
 	return all
 }
 
-// reusable reports whether a master can serve another test, and clears what the pool's reset leaves.
+// reusable reports whether m can be used by another test. It also clears state that the pool's
+// reset leaves behind.
 func reusable(m *masters.Master, settingsBefore string) bool {
 	if m.HadFault() {
 		return false
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), time.Second) // a slow master is only replaced
+	// A short timeout is safe, since a slow master is simply replaced.
+	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 	defer cancel()
 	if now, err := settings(ctx, m); err != nil || now != settingsBefore || hasOtherClients(ctx, m) {
 		return false
 	}
 	c := m.Client()
-	acceptsWrites := c.FlushAll(ctx).Err() == nil // no setting shows CLIENT PAUSE
+	acceptsWrites := c.FlushAll(ctx).Err() == nil // CLIENT PAUSE does not show up in the settings
 	return acceptsWrites && errors.Join(c.ConfigResetStat(ctx).Err(), c.ACLLogReset(ctx).Err()) == nil
 }
 
-// settings returns a master's configuration, users and replication ID, which changes if it was a replica or had one.
+// settings returns a snapshot of m's configuration, ACL users and replication ID. The ID changes if
+// m has been a replica or has had one.
 func settings(ctx context.Context, m *masters.Master) (string, error) {
 	c := m.Client()
 	config, users, info := c.ConfigGet(ctx, "*"), c.ACLList(ctx), c.InfoMap(ctx, "replication")
 	return fmt.Sprint(config.Val(), users.Val(), info.Item("Replication", "master_replid")), errors.Join(config.Err(), users.Err(), info.Err())
 }
 
-// hasOtherClients reports whether a client has outlived its test. It would connect again, and write into the next test.
+// hasOtherClients reports whether a client has outlived its test. Such a client would reconnect and
+// write to the master during the next test.
 func hasOtherClients(ctx context.Context, m *masters.Master) bool {
 	connections, err := strconv.Atoi(m.Client().InfoMap(ctx, "clients").Item("Clients", "connected_clients"))
 	return err != nil || connections > 1
