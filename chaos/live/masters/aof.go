@@ -17,15 +17,15 @@ import (
 	"github.com/quorumlock/quorumlock/internal/await"
 )
 
-// aof watches how the append-only file of a redis-server grows, so that it can be cut back to what a disk would have after a
-// power loss.
+// aof tracks the growth of a redis-server's append-only file, so that the file can be truncated to
+// what would have survived a power loss.
 type aof struct {
 	dir  string
-	stop func() // ends the watch
+	stop func() // stops the watcher
 
 	mu    sync.Mutex
-	path  string    // the file at the last sync; finding it at every tick would take too much of the CPU
-	sizes []aofSize // by time; the first is certainly on disk
+	path  string    // cached at the last sync; a lookup on every tick would use too much CPU
+	sizes []aofSize // oldest first; the first size is known to be on disk
 }
 
 type aofSize struct {
@@ -33,10 +33,12 @@ type aofSize struct {
 	bytes int64
 }
 
-// atRisk is how much appendfsync everysec may lose. Redis documents one second, and two if the disk is slow.
+// atRisk is the window of writes that appendfsync everysec may lose. Redis documents one second, or
+// two if the disk is slow.
 const atRisk = time.Second
 
-// file returns the file to which the server appends. Since Redis 7 it is the last of several numbered files.
+// file returns the path of the file the server is appending to. Since Redis 7, this is the last of
+// several numbered files.
 func (a *aof) file() string {
 	parts, err := filepath.Glob(filepath.Join(a.dir, "appendonlydir", "*.incr.aof"))
 	if err != nil || len(parts) == 0 {
@@ -47,14 +49,14 @@ func (a *aof) file() string {
 	})
 }
 
-// sync writes the file to disk, so that a power loss keeps all of it.
+// sync flushes the file to disk, so that its current contents survive a power loss.
 func (a *aof) sync() error {
 	f, err := os.OpenFile(a.file(), os.O_WRONLY, 0)
 	if err != nil {
 		return err
 	}
 	defer f.Close()
-	stat, err := f.Stat() // before Sync, which need not write what is appended later
+	stat, err := f.Stat() // stat first, since Sync may miss data appended later
 	if err != nil {
 		return err
 	}
@@ -64,8 +66,8 @@ func (a *aof) sync() error {
 	return f.Sync()
 }
 
-// syncAll is sync of everything that the server has acknowledged. With appendfsync everysec the server delays a write to the
-// file while an fsync runs.
+// syncAll is like sync but first waits for all acknowledged writes to reach the file. With
+// appendfsync everysec, the server postpones writing while an fsync is in progress.
 func (a *aof) syncAll(ctx context.Context, client *redis.Client) error {
 	var delayed int
 	var err error
@@ -78,7 +80,7 @@ func (a *aof) syncAll(ctx context.Context, client *redis.Client) error {
 	return errors.Join(err, a.sync())
 }
 
-// watch records the size regularly until unwatch.
+// watch samples the file size periodically until unwatch is called.
 func (a *aof) watch() error {
 	if err := a.sync(); err != nil {
 		return err
@@ -110,7 +112,7 @@ func (a *aof) recordSize(now time.Time) {
 	defer a.mu.Unlock()
 	stat, err := os.Stat(a.path)
 	if err != nil {
-		a.path = a.file() // the server has rewritten the file; the next tick tries the new one
+		a.path = a.file() // the server rewrote the file; try the new one on the next tick
 		return
 	}
 	if a.sizes[len(a.sizes)-1].bytes != stat.Size() {
@@ -121,7 +123,8 @@ func (a *aof) recordSize(now time.Time) {
 	}
 }
 
-// cut removes what was not yet on disk at a time from the file of a server that is down, and returns both sizes.
+// cut truncates the file to what was on disk at the given time and returns the old and new sizes.
+// The server must be down.
 func (a *aof) cut(at time.Time) (from, to int64, err error) {
 	stat, err := os.Stat(a.file())
 	if errors.Is(err, fs.ErrNotExist) {

@@ -14,8 +14,8 @@ import (
 	"github.com/quorumlock/quorumlock/internal/await"
 )
 
-// NewClient returns a go-redis client for the harness itself: it sends every command once, and keeps the deadline of each
-// context.
+// NewClient returns a go-redis client for the harness's own use. The client never retries a command
+// and honors context deadlines.
 func NewClient(url string) (*redis.Client, error) {
 	o, err := clientOptions(url)
 	if err != nil {
@@ -27,24 +27,27 @@ func NewClient(url string) (*redis.Client, error) {
 func clientOptions(url string) (*redis.Options, error) {
 	o, err := redis.ParseURL(url)
 	if err != nil {
-		return nil, errors.New("the URL of a master is invalid") // the error of ParseURL may contain a password
+		return nil, errors.New("the URL of a master is invalid") // err may contain a password
 	}
 	o.MaxRetries, o.DialerRetries = -1, 1
 	o.ContextTimeoutEnabled = true
 	o.Protocol, o.DisableIdentity = 2, true
 	o.MaintNotificationsConfig = &maintnotifications.Config{Mode: maintnotifications.ModeDisabled}
-	// After PoolSize failed dials go-redis fails without dialing, for up to a second. Masters that start refuse many dials.
+	// After PoolSize failed dials, go-redis fails fast without dialing for up to a second, and a
+	// master refuses many connections while it starts up.
 	o.PoolSize = 1000
 	return o, nil
 }
 
-// AwaitReply waits until a master replies to PING. It gives up after a minute, when ctx ends, or when ended returns an error.
+// AwaitReply waits until a master replies to PING. It gives up after a minute, when ctx is done, or
+// when ended returns an error.
 func AwaitReply(ctx context.Context, client *redis.Client, ended func() error) error {
 	const interval = 2 * time.Millisecond
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
 	for start := time.Now(); ; {
-		// Another process may have the port, and never reply. The timeout grows, because a busy machine replies late.
+		// Limit each attempt, since the port may belong to another process that never replies. The
+		// timeout grows to allow for slow replies on a busy machine.
 		attempt, cancel := context.WithTimeout(ctx, time.Second+time.Since(start)/2)
 		err := client.Ping(attempt).Err()
 		cancel()
@@ -60,7 +63,8 @@ func AwaitReply(ctx context.Context, client *redis.Client, ended func() error) e
 	}
 }
 
-// ProveSilence returns an error unless a PING gets no reply within a time. Any other failure is not a proof.
+// ProveSilence verifies that a PING goes unanswered for the duration wait. It returns an error if
+// the PING succeeds or fails with anything but a timeout.
 func ProveSilence(ctx context.Context, client *redis.Client, wait time.Duration) error {
 	short, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()
@@ -71,7 +75,7 @@ func ProveSilence(ctx context.Context, client *redis.Client, wait time.Duration)
 	return NoEffect("PING got a reply, or the error: %v", err)
 }
 
-// info returns one field of a section of INFO, or "" if there is no such field.
+// info returns a field from an INFO section, or "" if there is no such field.
 func info(ctx context.Context, client *redis.Client, section, field string) (value string, err error) {
 	sections, err := client.InfoMap(ctx, section).Result()
 	for _, fields := range sections {
@@ -80,7 +84,7 @@ func info(ctx context.Context, client *redis.Client, section, field string) (val
 	return value, err
 }
 
-// infoNumber returns a field of INFO that is a number.
+// infoNumber is like info but parses the field as an integer.
 func infoNumber(ctx context.Context, client *redis.Client, section, field string) (int, error) {
 	text, err := info(ctx, client, section, field)
 	if err != nil {

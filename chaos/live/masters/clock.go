@@ -9,10 +9,10 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// ClockStep is the proof that a master's wall clock was stepped.
+// A ClockStep records the observed effect of stepping a master's wall clock.
 type ClockStep struct {
-	Before, After time.Time     // Redis TIME just before the step and just after it
-	Moved         time.Duration // how far the clock moved, without the time that passed between the two
+	Before, After time.Time     // Redis TIME immediately before and after the step
+	Moved         time.Duration // size of the step, excluding time elapsed between the readings
 }
 
 func (s ClockStep) String() string {
@@ -20,13 +20,15 @@ func (s ClockStep) String() string {
 	return fmt.Sprintf("TIME %s -> %s (moved %+.3f s)", s.Before.Format(layout), s.After.Format(layout), s.Moved.Seconds())
 }
 
-// reading is a master's wall clock, and the times between which it was read.
+// A reading is a sample of a master's wall clock, along with the local times at which the request
+// was sent and the reply received.
 type reading struct{ wall, sent, received time.Time }
 
 func (r reading) roundTrip() time.Duration { return r.received.Sub(r.sent) }
 func (r reading) middle() time.Time        { return r.sent.Add(r.roundTrip() / 2) }
 
-// readClock reads Redis TIME until a reply arrives fast, and returns the fastest of a few readings.
+// readClock samples Redis TIME a few times and returns the reading with the shortest round trip. It
+// stops early once a round trip is fast enough.
 func readClock(ctx context.Context, client *redis.Client) (best reading, err error) {
 	const attempts, fast = 5, 5 * time.Millisecond
 	for i := range attempts {
@@ -45,8 +47,8 @@ func readClock(ctx context.Context, client *redis.Client) (best reading, err err
 	return best, nil
 }
 
-// awaitClock reads a clock that was changed until check accepts a reading, and returns the last error after a few attempts.
-// Valkey 9 shows a change only a millisecond later.
+// awaitClock polls a recently changed clock until check accepts a reading, because Valkey 9 takes a
+// millisecond to reflect a change. After a few attempts, it returns the last error.
 func awaitClock(ctx context.Context, client *redis.Client, check func(reading) error) error {
 	const attempts = 10
 	for attempt := 1; ; attempt++ {
@@ -61,10 +63,12 @@ func awaitClock(ctx context.Context, client *redis.Client, check func(reading) e
 	}
 }
 
-// clockTolerance is the largest error of a proved step. The host's clock is slewed, and TIME has microseconds.
+// clockTolerance is the error allowed when verifying a step. It covers slewing of the host's clock
+// and the microsecond resolution of TIME.
 const clockTolerance = 10 * time.Millisecond
 
-// proveStep steps a master's clock by d, with step, and proves it. If the proof fails it steps the clock back.
+// proveStep calls step to move a master's clock by d and verifies the effect. If verification
+// fails, it steps the clock back.
 func proveStep(ctx context.Context, client *redis.Client, d time.Duration, step func(time.Duration) error) (ClockStep, error) {
 	if d.Abs() < 2*clockTolerance {
 		return ClockStep{}, Unsupported("a step of %v is too small to be proved, the minimum is %v", d, 2*clockTolerance)
@@ -87,8 +91,9 @@ func proveStep(ctx context.Context, client *redis.Client, d time.Duration, step 
 	return s, nil
 }
 
-// checkStep returns an error unless the clock moved by d between two readings. It subtracts the time that passed by the
-// harness's monotonic clock, so only the round trips of the readings make the result inexact.
+// checkStep returns an error unless the clock was stepped by d between the two readings. It
+// subtracts the time elapsed on the harness's monotonic clock, so the only uncertainty comes from
+// the readings' round trips.
 func checkStep(before, after reading, d time.Duration) (ClockStep, error) {
 	passed := after.middle().Sub(before.middle())
 	s := ClockStep{Before: before.wall, After: after.wall, Moved: after.wall.Sub(before.wall) - passed}

@@ -10,16 +10,16 @@ import (
 	"time"
 )
 
-// Evict fills the memory of the server with keys of its own.
+// Evict creates memory pressure by writing filler keys.
 const (
 	fillerPrefix = "quorumlock-filler-"
-	fillerBytes  = 128 << 10 // so that a busy machine needs few round trips, and ends them within a lease
+	fillerBytes  = 128 << 10 // large, so that even a busy machine finishes within a lease
 	maxFillers   = 640
-	headroom     = 1 << 20 // bytes of memory that the server may still use at the start
+	headroom     = 1 << 20 // bytes left below the memory limit when filling starts
 )
 
-// WithPolicy calls observe while the master has that maxmemory-policy, and restores the policy whatever happens. observe must inject
-// no fault into this master.
+// WithPolicy calls observe with the master's maxmemory-policy set to policy, and always restores
+// the setting afterward. observe must not inject faults into this master.
 func (m *Master) WithPolicy(ctx context.Context, policy string, observe func() (string, error)) (string, error) {
 	return m.do("set the eviction policy of", func() (seen string, err error) {
 		s, ok := m.backend.(*redisServer)
@@ -67,9 +67,9 @@ func (s *redisServer) Evict(ctx context.Context, policy string, keys []string) (
 	return fmt.Sprintf("maxmemory-policy %s: evicted_keys %d -> %d, gone: %s", policy, before, after, strings.Join(keys, " and ")), nil
 }
 
-// shortestTTL returns the shortest time to live of keys that must exist.
+// shortestTTL returns the shortest TTL among keys, all of which must exist.
 func (s *redisServer) shortestTTL(ctx context.Context, keys []string) (time.Duration, error) {
-	const noTTL, noKey = -1, -2 // as go-redis returns them
+	const noTTL, noKey = -1, -2 // special PTTL results, as returned by go-redis
 	shortest := time.Duration(math.MaxInt64)
 	for _, key := range keys {
 		ttl, err := s.client.PTTL(ctx, key).Result()
@@ -85,7 +85,7 @@ func (s *redisServer) shortestTTL(ctx context.Context, keys []string) (time.Dura
 	return shortest, nil
 }
 
-// limitMemory sets how many bytes the server may use, 0 for any number, and which keys it then evicts.
+// limitMemory sets the server's eviction policy and memory limit. Zero bytes means no limit.
 func (s *redisServer) limitMemory(ctx context.Context, policy string, bytes int) error {
 	return errors.Join(
 		s.client.ConfigSet(ctx, "maxmemory-policy", policy).Err(),
@@ -93,7 +93,8 @@ func (s *redisServer) limitMemory(ctx context.Context, policy string, bytes int)
 	)
 }
 
-// fillMemory writes until the keys are gone. Some policies may evict fillers first; others can evict nothing but the keys.
+// fillMemory writes filler keys until the given keys have been evicted. Some policies may evict
+// fillers first; others can evict only the given keys.
 func (s *redisServer) fillMemory(ctx context.Context, keys []string) error {
 	filler := strings.Repeat("x", fillerBytes)
 	for i := range maxFillers {
@@ -111,7 +112,7 @@ func (s *redisServer) fillMemory(ctx context.Context, keys []string) error {
 	return NoEffect("the keys still exist after %d MB", maxFillers*fillerBytes>>20)
 }
 
-// freeMemory removes the limit and the fillers.
+// freeMemory lifts the memory limit and deletes the filler keys.
 func (s *redisServer) freeMemory(ctx context.Context) error {
 	var keys []string
 	for i := range maxFillers {

@@ -14,27 +14,29 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-// existing is the kind of masters that another user runs. Their address and their client lead to a [filter.Filter], so no caller
-// can reach more than the keys of the run.
+// existing is the Kind for externally managed masters. Both their Addr and their Client go through
+// a [filter.Filter], so callers can access only the run's own keys.
 type existing struct {
 	urls []string
-	lock string // in the name of every key of the run
+	lock string // lock name; part of every key the run uses
 }
 
-// Existing returns the kind of the masters with these URLs: redis://user:password@host:port/database. Master A is the first.
-// No error shows a password.
+// Existing returns a Kind for the externally managed masters at urls, which have the form
+// redis://user:password@host:port/database. The first URL is master A. Passwords never appear in
+// errors.
 func Existing(urls []string) Kind {
-	// No other run and no other user has this name.
+	// A random lock name avoids collisions with other runs and other users.
 	return existing{urls, fmt.Sprintf("%s-%016x", defaultLock, rand.Uint64())}
 }
 
-// maxExisting is chaos.MaxMasters. If this package imported chaos, the tests of package fence would
-// compile it, and each package that uses it, a second time.
+// maxExisting duplicates chaos.MaxMasters. If this package imported chaos, testing package fence
+// would recompile it and every package that depends on it.
 const maxExisting = 7
 
 func (e existing) String() string { return "existing" }
 
-// Available connects to the masters, and returns an error if the lock's client refuses them. It leaves no key.
+// Available connects to the masters and returns an error if the redlock client refuses to use them.
+// It leaves no keys behind.
 func (e existing) Available(ctx context.Context) (string, error) {
 	if len(e.urls) > maxExisting {
 		return "", fmt.Errorf("%d masters are given, and the harness plays 1 to %d", len(e.urls), maxExisting)
@@ -89,7 +91,7 @@ func (e existing) connect(ctx context.Context, name string) (*Master, error) {
 		return nil, fmt.Errorf("master %s: %w", name, err)
 	}
 	u.Host = f.Addr()
-	// The options keep the master's own address, which errors show.
+	// Dial the filter, but leave the master's real address in the options for error messages.
 	options.Dialer = func(ctx context.Context, network, _ string) (net.Conn, error) {
 		return new(net.Dialer).DialContext(ctx, network, f.Addr())
 	}
@@ -100,7 +102,8 @@ func (e existing) connect(ctx context.Context, name string) (*Master, error) {
 	return &Master{name: name, url: *u, client: client, backend: ownKeys{client: client, filter: f}, external: true, up: true}, nil
 }
 
-// ownKeys is the Backend of a master that another user runs. A Master calls only Reset, Close and Log.
+// ownKeys is the Backend of an externally managed master. The embedded Backend is nil, since Master
+// calls only Reset, Close and Log.
 type ownKeys struct {
 	Backend
 	client *redis.Client

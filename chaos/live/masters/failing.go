@@ -13,8 +13,9 @@ import (
 	"github.com/quorumlock/quorumlock/internal/await"
 )
 
-// FailWrites lets the master answer each write with MISCONF, or ends that fault. Clients do not retry
-// that error, so it differs from a silent master. A write that changes nothing is the proof.
+// FailWrites makes the master reject every write with a MISCONF error, or accept writes again if
+// fail is false. This differs from an unresponsive master in that clients do not retry the error.
+// The fault is verified with a no-op write.
 func (m *Master) FailWrites(ctx context.Context, fail bool) (proof string, err error) {
 	return m.do("fail the writes of", func() (string, error) {
 		backend, ok := m.backend.(interface {
@@ -37,13 +38,14 @@ func (m *Master) FailWrites(ctx context.Context, fail bool) (proof string, err e
 	})
 }
 
-// FailWrites lets a snapshot fail, after which a server with a schedule for snapshots refuses writes.
+// FailWrites forces a snapshot to fail and then enables scheduled snapshots, which makes the server
+// refuse writes.
 func (s *redisServer) FailWrites(ctx context.Context, fail bool) error {
 	if !fail {
 		return s.client.ConfigSet(ctx, "save", "").Err()
 	}
 	s.snapshotFailed = true
-	obstacle := filepath.Join(s.Dir, "dump.rdb") // no file can replace a folder
+	obstacle := filepath.Join(s.Dir, "dump.rdb") // the snapshot cannot be renamed over a folder
 	if err := errors.Join(os.RemoveAll(obstacle), os.Mkdir(obstacle, 0o755), s.client.BgSave(ctx).Err()); err != nil {
 		return err
 	}

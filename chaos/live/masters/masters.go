@@ -1,22 +1,27 @@
-// Package masters is plumbing of the chaos harness: it starts Redis masters and injects faults into
-// them.
+// Package masters starts Redis masters and injects faults into them. It is an implementation detail
+// of the chaos harness.
 //
-// A [Pool] starts masters and resets them between runs. Each [Kind] runs them in its own way: [Process] as redis-server
-// processes, [Existing] uses masters that another user runs, and the packages below this one use containers and miniredis.
+// A [Pool] starts masters and resets them between runs. A [Kind] determines how they run: [Process]
+// starts redis-server processes, [Existing] uses externally managed masters, and the subpackages
+// use containers and miniredis.
 //
-// A fault has taken effect when its method returns nil, and the text that it returns says how that was proved. The text
-// starts with "emulated:" if the master only behaves as if it had the fault. Otherwise the error wraps [ErrUnsupported] or
-// [ErrNoEffect].
+// If a fault injection method returns a nil error, the fault has taken effect, and the returned
+// proof describes how this was verified. The proof starts with "emulated:" if the master only
+// behaves as though it had the fault. If the fault did not take effect, the error wraps
+// [ErrUnsupported] or [ErrNoEffect].
 //
-// After Close nothing is left: no process, container, goroutine, port or file. Processes also end when the harness is killed
-// (on Linux). A master that another user runs loses the keys that the harness wrote, and no others.
+// Close leaves no processes, containers, goroutines, ports or files behind. On Linux, the processes
+// also exit if the harness is killed. On an externally managed master, Close deletes only the keys
+// that the harness wrote.
 //
-// Limits:
-//   - Kill ends a process. What redis-server has written to a file stays, because the kernel has it. So PowerLoss with
-//     appendfsync everysec is emulated: it cuts the append-only file back to its size of a second before.
-//   - A preloaded library (clocklib/clocklib.c) changes the wall clock of a redis-server, and no other clock. It needs Linux
-//     and a C compiler.
-//   - While a master is down its port is free. Restart waits if another process has taken it.
+// Limitations:
+//   - Kill only terminates a process, so anything redis-server wrote to a file survives in the
+//     kernel's page cache. With appendfsync everysec, PowerLoss is therefore emulated by truncating
+//     the append-only file to its size one second earlier.
+//   - A preloaded library (clocklib/clocklib.c) shifts a redis-server's wall clock and leaves all
+//     other clocks alone. It requires Linux and a C compiler.
+//   - A master's port is unbound while it is down. If another process takes the port, Restart waits
+//     for it.
 package masters
 
 import (
@@ -26,56 +31,62 @@ import (
 )
 
 var (
-	// ErrUnsupported means that this kind of master, or this machine, cannot have the fault.
+	// ErrUnsupported indicates that a fault cannot be injected on this machine or into this kind of
+	// master.
 	ErrUnsupported = errors.New("not supported here")
-	// ErrKind means that no master of this kind can have the fault, so a run may leave it out. It wraps ErrUnsupported.
+	// ErrKind indicates that no master of this kind supports a fault, so a run may skip it. It
+	// wraps ErrUnsupported.
 	ErrKind = Unsupported("masters of this kind cannot")
-	// ErrNoEffect means that a fault was injected, and its proof failed.
+	// ErrNoEffect indicates that a fault was injected but its effect could not be verified.
 	ErrNoEffect = errors.New("the fault had no effect")
 )
 
-// Kind is a way to run masters.
+// A Kind is a way of running masters.
 type Kind interface {
-	// String returns the name of the kind, as in a command's --nodes flag.
+	// String returns the kind's name, as accepted by the --nodes flag.
 	String() string
-	// Available returns one line that says what the masters run on. The error, also one line, says why this machine cannot
-	// run them.
+	// Available returns a one-line description of what the masters run on, or a one-line error
+	// explaining why this machine cannot run them.
 	Available(ctx context.Context) (string, error)
-	// Prepare does the work that all masters with one persistence share, and returns the function that starts one. They may
-	// use the folder dir, which the caller removes.
+	// Prepare performs the setup shared by all masters with the given persistence mode and returns
+	// a function that starts one. The masters may store files in dir, which the caller must remove.
 	Prepare(ctx context.Context, dir string, persistence Persistence) (StartFunc, error)
 }
 
-// StartFunc starts a master and returns when it replies to PING.
+// A StartFunc starts a master and waits until it replies to PING.
 type StartFunc func(ctx context.Context, name string) (*Master, error)
 
-// Persistence is what a master keeps across Kill and Restart.
+// Persistence determines what data a master keeps across Kill and Restart.
 type Persistence int
 
 const (
 	NoPersistence Persistence = iota // nothing
-	AOFAlways                        // everything that it has acknowledged: append-only file, appendfsync always
-	AOFEverysec                      // the same with appendfsync everysec: after a power loss, the last second is missing
+	AOFAlways                        // all acknowledged writes (AOF with appendfsync always)
+	AOFEverysec                      // likewise, but a power loss drops the last second (everysec)
 )
 
-// Config describes masters to start.
+// Config describes the masters to start.
 type Config struct {
 	Kind        Kind
 	N           int // 1 to 26
 	Persistence Persistence
-	Dir         string // an existing folder to work in, which the caller removes; not needed by masters in this process
+	// Dir is an existing working folder, which the caller must remove. In-process masters do not
+	// need one.
+	Dir string
 }
 
-// Start starts N masters in parallel, named "A", "B" and so on, and returns when all reply to PING. If one fails, Start
-// closes the others. ctx bounds the start, not the life of the masters.
+// Start starts c.N masters in parallel, named "A", "B" and so on, and waits until they all reply to
+// PING. If any fails to start, the others are closed. ctx applies only to startup, not to the
+// masters' lifetime.
 func Start(ctx context.Context, c Config) ([]*Master, error) {
 	return NewPool(c.Kind, c.Dir).Take(ctx, c.N, c.Persistence)
 }
 
-// Name returns the name of the i-th master, counted from 0.
+// Name returns the name of the master with zero-based index i.
 func Name(i int) string { return string(rune('A' + i)) }
 
-// Unsupported returns an error that wraps ErrUnsupported and whose text is one line without a prefix.
+// Unsupported formats a one-line error that matches [ErrUnsupported] but is not prefixed with its
+// text.
 func Unsupported(format string, args ...any) error {
 	return unsupportedError{fmt.Errorf(format, args...)}
 }
@@ -85,7 +96,8 @@ type unsupportedError struct{ error }
 func (e unsupportedError) Is(target error) bool { return target == ErrUnsupported }
 func (e unsupportedError) Unwrap() error        { return e.error }
 
-// Reason returns the text of an error. If the error wraps ErrUnsupported, it omits the step that failed, except where ErrKind refers to it.
+// Reason returns err's message. If err wraps an error from [Unsupported], Reason omits the step
+// that failed, except in the case of [ErrKind], whose message refers to that step.
 func Reason(err error) string {
 	if unsupported, ok := errors.AsType[unsupportedError](err); ok && !errors.Is(err, ErrKind) {
 		return unsupported.Error()
@@ -93,7 +105,7 @@ func Reason(err error) string {
 	return err.Error()
 }
 
-// NoEffect returns an error that wraps ErrNoEffect.
+// NoEffect formats an error that wraps [ErrNoEffect].
 func NoEffect(format string, args ...any) error {
 	return fmt.Errorf("%w: %w", ErrNoEffect, fmt.Errorf(format, args...))
 }

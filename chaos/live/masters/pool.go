@@ -13,20 +13,20 @@ import (
 	"github.com/quorumlock/quorumlock/internal/await"
 )
 
-// Pool starts masters, and keeps returned ones for the next run: a reset takes far less time than a start, above all of a
-// container. It closes a master that cannot be reset.
+// A Pool starts masters and reuses them across runs, because resetting a master is much faster than
+// starting one, especially in a container. Masters that cannot be reset are closed.
 type Pool struct {
 	kind   Kind
 	dir    string
-	stock  Stock[*Master] // by slot
+	stock  Stock[*Master] // keyed by slot
 	closed atomic.Bool
 
 	mu          sync.Mutex
 	starts      map[Persistence]StartFunc
-	disposables *Pool // starts the servers of StartDisposable
+	disposables *Pool // pool used by StartDisposable
 }
 
-// slot identifies masters that can replace each other.
+// A slot identifies a set of interchangeable masters.
 type slot struct {
 	name        string
 	persistence Persistence
@@ -39,12 +39,13 @@ const (
 
 var errPoolClosed = errors.New("the pool is closed")
 
-// NewPool returns a pool without masters. They may use the folder dir, which the caller removes.
+// NewPool returns an empty pool. Its masters may store files in dir, which the caller must remove.
 func NewPool(kind Kind, dir string) *Pool {
 	return &Pool{kind: kind, dir: dir, starts: map[Persistence]StartFunc{}}
 }
 
-// String returns what a --nodes flag needs to run such masters again, without the hosts and passwords of existing masters.
+// String returns the --nodes value that selects this kind of master. The hosts and passwords of
+// existing masters are elided.
 func (p *Pool) String() string {
 	if p.IsExisting() {
 		return "redis://..."
@@ -52,13 +53,14 @@ func (p *Pool) String() string {
 	return p.kind.String()
 }
 
-// IsExisting reports whether another user runs the masters. Then only one run at a time can use them.
+// IsExisting reports whether the masters are externally managed, in which case only one run can use
+// them at a time.
 func (p *Pool) IsExisting() bool {
 	_, ok := p.kind.(existing)
 	return ok
 }
 
-// Given returns how many existing masters there are. It returns 0 if the pool starts its own.
+// Given returns the number of externally managed masters, or 0 if the pool starts its own.
 func (p *Pool) Given() int {
 	e, _ := p.kind.(existing)
 	return len(e.urls)
@@ -70,12 +72,14 @@ func (p *Pool) MaxRuns() int {
 		return 1
 	}
 	if _, ok := p.kind.(Containers); ok {
-		return 10 // an engine starts only a few containers at a time, and may have far less memory than this machine
+		// An engine starts only a few containers at a time and may have far less memory than the
+		// host.
+		return 10
 	}
 	return math.MaxInt
 }
 
-// Lock returns the name of the lock for runs on these masters. The name of every key that a run writes must contain it.
+// Lock returns the lock name to use on these masters. Every key that a run writes must contain it.
 func (p *Pool) Lock() string {
 	if e, ok := p.kind.(existing); ok {
 		return e.lock
@@ -83,7 +87,8 @@ func (p *Pool) Lock() string {
 	return defaultLock
 }
 
-// Warning returns what a person must agree to before a run writes to masters of another user, and "" for other kinds.
+// Warning returns the notice that the user must accept before a run writes to externally managed
+// masters. It returns "" for other kinds.
 func (p *Pool) Warning() string {
 	e, ok := p.kind.(existing)
 	if !ok {
@@ -94,7 +99,8 @@ func (p *Pool) Warning() string {
 		"injects no fault into a master.", e.lock)
 }
 
-// Take returns n masters "A", "B" and so on that are as good as new. It starts only those that it does not have.
+// Take returns n clean masters named "A", "B" and so on. It reuses idle masters and starts new ones
+// only as needed.
 func (p *Pool) Take(ctx context.Context, n int, persistence Persistence) ([]*Master, error) {
 	const most = 26
 	if n < 1 || n > most {
@@ -103,8 +109,9 @@ func (p *Pool) Take(ctx context.Context, n int, persistence Persistence) ([]*Mas
 	return p.TakeAged(ctx, 0, slices.Repeat([]Persistence{persistence}, n)...)
 }
 
-// TakeAged is Take of masters that have been up for at least minUptime. "A" has the first persistence. It prefers masters that
-// have been idle for long, and waits until they are old enough.
+// TakeAged is like [Pool.Take] but returns masters that have been up for at least minUptime, one
+// for each persistence mode given, starting with "A". It prefers the masters that have been idle
+// longest and waits if they are not yet old enough.
 func (p *Pool) TakeAged(ctx context.Context, minUptime time.Duration, each ...Persistence) ([]*Master, error) {
 	all := make([]*Master, len(each))
 	err := await.All(ctx, len(each), func(ctx context.Context, i int) error {
@@ -132,14 +139,14 @@ func (p *Pool) TakeAged(ctx context.Context, minUptime time.Duration, each ...Pe
 	return all, nil
 }
 
-// prepare returns the function that starts masters. It prepares each persistence once.
+// prepare returns the StartFunc for a persistence mode, preparing it on first use.
 func (p *Pool) prepare(ctx context.Context, persistence Persistence) (StartFunc, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	switch {
 	case p.closed.Load():
 		return nil, errPoolClosed
-	case ctx.Err() != nil: // perhaps the same work has just failed for another master
+	case ctx.Err() != nil: // the same preparation may have just failed for another master
 		return nil, context.Cause(ctx)
 	case p.kind == nil:
 		return nil, errors.New("no kind is given")
@@ -157,8 +164,9 @@ func (p *Pool) prepare(ctx context.Context, persistence Persistence) (StartFunc,
 	return start, nil
 }
 
-// Return resets masters that Take returned, whatever was done to them, and keeps them for the next Take. The caller must have
-// ended their clients, or a late command could reach the next run. The error is about a master that could not be closed.
+// Return resets masters obtained from Take, whatever was done to them, and puts them back in the
+// pool. Their clients must already be shut down, or a delayed command could leak into the next run.
+// Return fails only if a master could not be closed.
 func (p *Pool) Return(all []*Master) error {
 	ctx, cancel := context.WithTimeout(context.Background(), resetTimeout)
 	defer cancel()

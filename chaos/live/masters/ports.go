@@ -15,20 +15,22 @@ import (
 	"github.com/quorumlock/quorumlock/internal/await"
 )
 
-// ErrPortTaken means that another process listens on the port of a master.
+// ErrPortTaken indicates that another process is listening on a master's port.
 var ErrPortTaken = errors.New("the port is taken")
 
 const (
-	// startTimeout bounds each wait for a server that runs. It never covers Runner.Run, in which a container waits for its turn.
+	// startTimeout limits each wait for a running server. It never applies to Runner.Run, where a
+	// container may be queued behind others.
 	startTimeout = time.Minute
 
-	// No process holds the port of a master that is down. Linux gives ports from 32768 on to outgoing connections (ip(7)).
-	// So masters have lower ports, which no client's connection can take.
+	// A master's port is unbound while it is down. To keep outgoing connections from taking it,
+	// masters use ports below Linux's ephemeral range, which starts at 32768 (see ip(7)).
 	firstPort, lastPort = 15000, 32000
 )
 
-// ReservePort finds a free TCP port of 127.0.0.1, and opens the UDP port of the same number. Until it is closed, that keeps the
-// servers of all harnesses away, even while the port's server is down.
+// ReservePort finds a free TCP port on 127.0.0.1 and reserves it by binding the UDP port with the
+// same number. Until the reservation is closed, no harness process will give the port to another
+// server, even while the port's own server is down.
 func ReservePort() (addr string, reservation io.Closer, err error) {
 	const attempts = 1000
 	for range attempts {
@@ -44,7 +46,8 @@ func ReservePort() (addr string, reservation io.Closer, err error) {
 	return "", nil, fmt.Errorf("no free port found: %w", err)
 }
 
-// StartOnFreePort starts a master on a free port, with the backend that newBackend makes for an address.
+// StartOnFreePort starts a master on a free port, calling newBackend to create a backend for the
+// chosen address.
 func StartOnFreePort(ctx context.Context, name string, newBackend func(addr string, client *redis.Client) (Backend, error)) (*Master, error) {
 	const attempts = 50
 	for attempt := 1; ctx.Err() == nil; attempt++ {
@@ -81,8 +84,9 @@ func startAt(ctx context.Context, name, addr string, newBackend func(string, *re
 	return m, nil
 }
 
-// probePort returns an error that wraps ErrPortTaken if a process listens on addr. It does not listen itself: another server that starts
-// at that moment inherits the listener until its exec, and so keeps the port from the master.
+// probePort returns an error wrapping ErrPortTaken if a process is listening on addr. It dials
+// rather than listens, because a child forked at that moment would inherit the listener until its
+// exec and keep the master from binding the port.
 func probePort(addr string) error {
 	conn, err := net.Dial("tcp", addr)
 	if err != nil {
@@ -91,8 +95,8 @@ func probePort(addr string) error {
 	return errors.Join(fmt.Errorf("%w: a server accepts connections at %s", ErrPortTaken, addr), conn.Close())
 }
 
-// onSamePort calls start until it finds the port free or the time is up. A process that has taken the port of a master that was
-// down may free it again.
+// onSamePort calls start once the port is free, retrying for up to startTimeout. A process that
+// took the port while the master was down may yet release it.
 func onSamePort(ctx context.Context, addr string, start func() error) (err error) {
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()

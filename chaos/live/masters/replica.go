@@ -11,15 +11,16 @@ import (
 	"github.com/quorumlock/quorumlock/internal/await"
 )
 
-// Replica is a redis-server that copies a master's data through a proxy. It has the methods of a Master, and is named after
-// its master: "A-replica". The master's Close closes it too.
+// A Replica is a redis-server that replicates a master through a proxy. It has all the methods of a
+// [Master] and is named after its source, as in "A-replica". Closing the source also closes the
+// replica.
 type Replica struct {
 	*Master
 	source *Master
 	link   *proxy.Proxy
 }
 
-// StartReplica starts a replica of the master, and returns when it has all the data of the master.
+// StartReplica starts a replica of m and waits until it has caught up.
 func (m *Master) StartReplica(ctx context.Context) (r *Replica, err error) {
 	_, err = m.do("start a replica of", func() (string, error) {
 		s, ok := m.backend.(*redisServer)
@@ -57,14 +58,14 @@ func (r *Replica) start(ctx context.Context, start StartFunc) (err error) {
 	return r.awaitSync(ctx)
 }
 
-// closeReplicas closes all replicas of a master. The caller holds its mu.
+// closeReplicas closes all of m's replicas. m.mu must be held.
 func (m *Master) closeReplicas() error {
 	err := await.Each(m.replicas, (*Replica).Close)
 	m.replicas = nil
 	return err
 }
 
-// awaitSync waits until the replica has all the data of the master.
+// awaitSync waits until the replica has caught up with the master.
 func (r *Replica) awaitSync(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
@@ -90,14 +91,16 @@ func (r *Replica) bytesBehind(ctx context.Context) (int, error) {
 	return sent - received, errors.Join(err1, err2)
 }
 
-// publish makes the master send something to its replicas: it sends them every published message.
+// publish generates replication traffic. A master propagates every PUBLISH to its replicas.
 func (r *Replica) publish(ctx context.Context) error {
 	return r.source.client.Publish(ctx, "quorumlock-replica", ".").Err()
 }
 
-// Cut waits until the replica has all data, and then loses everything that the master sends it, until the replica is closed.
-// The proof is a message that is lost. Another message must arrive before: a master sends nothing to a new replica until the
-// replica has acknowledged its first copy, so an earlier cut would lose nothing.
+// Cut waits for the replica to catch up and then drops everything the master sends it, until the
+// replica is closed. It verifies this by publishing a message and checking that it is lost.
+//
+// Another message has to get through first: a master streams nothing to a new replica until the
+// replica acknowledges the initial sync, so cutting the link earlier would drop nothing.
 func (r *Replica) Cut(ctx context.Context) (proof string, err error) {
 	if err := errors.Join(r.publish(ctx), r.awaitSync(ctx)); err != nil {
 		return "", err

@@ -12,14 +12,16 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// A Containers kind runs its masters in containers, which take much longer to start than processes.
+// Containers is implemented by kinds that run their masters in containers, which take much longer
+// to start than processes.
 type Containers interface {
 	Kind
 	RunsContainers()
 }
 
-// StartDisposable starts a redis-server without persistence, for a use after which no reset is possible. The caller must close it. It is a
-// process instead of a container, if the machine can start one. The error wraps ErrKind if the pool does not start redis-servers.
+// StartDisposable starts a redis-server without persistence, for uses that a reset cannot undo. The
+// caller must close it. Even a container pool starts it as a process if the machine allows. If the
+// pool does not start real Redis servers, the error wraps [ErrKind].
 func (p *Pool) StartDisposable(ctx context.Context, name string) (*Master, error) {
 	if p.IsExisting() {
 		return nil, fmt.Errorf("%w: another user runs them, so they get no replicas and Sentinels", ErrKind)
@@ -38,6 +40,8 @@ func (p *Pool) StartDisposable(ctx context.Context, name string) (*Master, error
 	return m, nil
 }
 
+// forDisposables returns the pool that starts disposable servers: a process pool if p uses
+// containers and a local server works, and p itself otherwise.
 func (p *Pool) forDisposables(ctx context.Context) *Pool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -55,16 +59,17 @@ func (p *Pool) forDisposables(ctx context.Context) *Pool {
 // A Sentinel is a redis-server in Sentinel mode.
 type Sentinel struct {
 	*Server
-	ID string // its myid
+	ID string // as reported by SENTINEL MYID
 
 	runner      Runner
 	root        string
 	client      *redis.Client
-	reservation io.Closer // of its port
+	reservation io.Closer // reserves the port
 }
 
-// NewSentinel returns a Sentinel that will run like a master of [Pool.StartDisposable]. It has its address and its ID before it starts,
-// so that the configuration of other Sentinels can name it. The caller must close it.
+// NewSentinel returns an unstarted Sentinel that will run the same way as m, a master from
+// [Pool.StartDisposable]. Its address and ID are assigned up front so that other Sentinels'
+// configurations can refer to it. The caller must close it.
 func (m *Master) NewSentinel(name string) (_ *Sentinel, err error) {
 	group := m.backend.(*redisServer).group
 	addr, reservation, err := ReservePort()
@@ -84,10 +89,10 @@ func (m *Master) NewSentinel(name string) (_ *Sentinel, err error) {
 // URL returns the URL of the Sentinel for a client that reaches it at addr.
 func (s *Sentinel) URL(addr string) string { return "redis://" + addr }
 
-// Client returns a client of the harness's own.
+// Client returns the harness's own client for the Sentinel.
 func (s *Sentinel) Client() *redis.Client { return s.client }
 
-// Start starts the Sentinel with these lines in its configuration, and returns when it replies.
+// Start starts the Sentinel with the given configuration lines and waits until it replies.
 func (s *Sentinel) Start(ctx context.Context, config string) (err error) {
 	file := filepath.Join(s.Dir, "sentinel.conf")
 	if err := os.WriteFile(file, []byte("sentinel myid "+s.ID+"\n"+config), 0o600); err != nil {
@@ -108,7 +113,7 @@ func (s *Sentinel) Start(ctx context.Context, config string) (err error) {
 	return nil
 }
 
-// Close ends the Sentinel and removes its files.
+// Close terminates the Sentinel and removes its files.
 func (s *Sentinel) Close() error {
 	return errors.Join(s.Server.Close(), s.client.Close(), s.reservation.Close())
 }

@@ -9,14 +9,15 @@ import (
 	"time"
 )
 
-// Folder has the files of some servers, and the library that changes their clocks.
+// A Folder holds the files of a set of servers and the library that shifts their clocks.
 type Folder struct {
 	Path         string // absolute
-	ClockLibrary string // its path, or ""
-	clockErr     error  // why there is no such library
+	ClockLibrary string // path of the library, or "" if unavailable
+	clockErr     error  // why the library is unavailable
 }
 
-// OpenFolder prepares an existing folder for servers. With fixedClock their clocks cannot be changed.
+// OpenFolder prepares an existing folder for use by servers. If fixedClock is true, their clocks
+// cannot be stepped.
 func OpenFolder(ctx context.Context, dir string, fixedClock bool) (*Folder, error) {
 	if dir == "" {
 		return nil, errors.New("no folder to work in")
@@ -35,12 +36,12 @@ func OpenFolder(ctx context.Context, dir string, fixedClock bool) (*Folder, erro
 	return f, nil
 }
 
-// Server is a redis-server or a server of another system. It keeps its address, files and wall clock from one process to the
-// next. Its methods must not run at the same time.
+// A Server is an instance of Redis or another system. Its address, files and wall clock offset
+// persist across restarts. It is not safe for concurrent use.
 type Server struct {
-	Dir      string // of its own
+	Dir      string // the server's private folder
 	Clock    ClockFile
-	Process  ServerProcess // the latest; the caller starts it
+	Process  ServerProcess // most recent process; started by the caller
 	Paused   bool
 	HadFault bool
 
@@ -48,17 +49,24 @@ type Server struct {
 	clockErr   error
 }
 
-// ServerProcess is a process or a container that runs a server.
+// A ServerProcess is the process or container that runs a server.
 type ServerProcess interface {
-	Done() <-chan struct{}              // closed when it has ended
-	Err() error                         // how it ended; valid when Done is closed
-	Kill(ctx context.Context) error     // returns when nothing of it is left; nil if it had ended before
-	Stop(ctx context.Context) error     // like SIGSTOP; returns when it has stopped
-	Continue(ctx context.Context) error // like SIGCONT
-	Log() string                        // its output
+	// Done returns a channel that is closed when the process exits.
+	Done() <-chan struct{}
+	// Err reports how the process exited. It is valid once Done is closed.
+	Err() error
+	// Kill terminates the process and waits until it is completely gone. It returns nil if the
+	// process had already exited.
+	Kill(ctx context.Context) error
+	// Stop suspends the process as if by SIGSTOP and waits until it has stopped.
+	Stop(ctx context.Context) error
+	// Continue resumes the process as if by SIGCONT.
+	Continue(ctx context.Context) error
+	// Log returns the process's output.
+	Log() string
 }
 
-// NewServer creates the files of a server.
+// NewServer creates the files for a new server without starting it.
 func (f *Folder) NewServer(name, addr string) (*Server, error) {
 	dir, err := os.MkdirTemp(f.Path, name+"-")
 	if err != nil {
@@ -68,13 +76,13 @@ func (f *Folder) NewServer(name, addr string) (*Server, error) {
 	return s, s.Clock.Create()
 }
 
-// Name returns a letter: the first server is "A".
+// Name returns the server's name. The first server is "A".
 func (s *Server) Name() string { return s.name }
 
-// Addr returns the server's host:port for clients.
+// Addr returns the host:port that clients connect to.
 func (s *Server) Addr() string { return s.addr }
 
-// Ended returns an error if the server's process has ended.
+// Ended returns an error if the server's process has exited.
 func (s *Server) Ended() error {
 	select {
 	case <-s.Process.Done():
@@ -84,25 +92,25 @@ func (s *Server) Ended() error {
 	}
 }
 
-// Kill ends the server like SIGKILL.
+// Kill terminates the server as if by SIGKILL.
 func (s *Server) Kill(ctx context.Context) error {
 	s.HadFault, s.Paused = true, false
 	return s.Process.Kill(ctx)
 }
 
-// Pause stops the server like SIGSTOP. Its connections stay open.
+// Pause suspends the server as if by SIGSTOP. Its connections stay open.
 func (s *Server) Pause(ctx context.Context) error {
 	s.HadFault, s.Paused = true, true
 	return s.Process.Stop(ctx)
 }
 
-// Resume ends Pause.
+// Resume undoes [Server.Pause].
 func (s *Server) Resume(ctx context.Context) error {
 	s.Paused = false
 	return s.Process.Continue(ctx)
 }
 
-// StepClock moves the server's wall clock by d. The caller proves the effect.
+// StepClock steps the server's wall clock by d. Verifying the effect is up to the caller.
 func (s *Server) StepClock(d time.Duration) error {
 	if s.clockErr != nil {
 		return s.clockErr
@@ -111,7 +119,7 @@ func (s *Server) StepClock(d time.Duration) error {
 	return s.Clock.Step(d)
 }
 
-// Close ends the server and removes its files.
+// Close terminates the server and removes its files.
 func (s *Server) Close() (err error) {
 	if s.Process != nil {
 		err = s.Kill(context.Background())

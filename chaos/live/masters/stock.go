@@ -8,11 +8,11 @@ import (
 	"github.com/quorumlock/quorumlock/internal/await"
 )
 
-// Stock is the core of a pool: it keeps masters or clusters between runs. Items with the same key can replace each other.
-// Its methods may be called from any goroutine.
+// A Stock is the generic core of a pool: it stores masters or clusters between runs. Items with the
+// same key are interchangeable. It is safe for concurrent use.
 type Stock[T io.Closer] struct {
 	mu      sync.Mutex
-	entries []stockEntry // the idle ones in the order in which they were returned
+	entries []stockEntry // idle entries appear in the order they were returned
 }
 
 type stockEntry struct {
@@ -21,7 +21,8 @@ type stockEntry struct {
 	idle bool
 }
 
-// Take returns the idle item that was returned last or, with oldest, first. If none is idle it starts one.
+// Take returns the most recently returned idle item for key, or the least recently returned one if
+// oldest is true. If there is none, it calls start to create one.
 func (s *Stock[T]) Take(key any, oldest bool, start func() (T, error)) (T, error) {
 	s.mu.Lock()
 	entries := slices.Backward(s.entries)
@@ -45,7 +46,7 @@ func (s *Stock[T]) Take(key any, oldest bool, start func() (T, error)) (T, error
 	return item, err
 }
 
-// Return keeps an item for the next Take if it is fit for another run, and otherwise closes it.
+// Return makes item available for reuse if fit is true, and closes it otherwise.
 func (s *Stock[T]) Return(item io.Closer, fit bool) error {
 	s.mu.Lock()
 	if i := slices.IndexFunc(s.entries, func(e stockEntry) bool { return e.item == item }); i >= 0 {

@@ -10,8 +10,9 @@ import (
 	"github.com/quorumlock/quorumlock/internal/await"
 )
 
-// StartEarly starts masters in the background, so that they are old enough for a later TakeAged. The caller must call wait,
-// which returns when they are in the pool, before it closes the pool.
+// StartEarly starts masters in the background so that they accumulate uptime for a later
+// [Pool.TakeAged]. The returned function blocks until they are in the pool and must be called
+// before the pool is closed.
 func (p *Pool) StartEarly(ctx context.Context, runs [][]Persistence) (wait func() error) {
 	if p.IsExisting() {
 		return func() error { return nil }
@@ -44,7 +45,7 @@ func (m *Master) awaitUptime(ctx context.Context, least time.Duration) error {
 	}
 }
 
-// Uptime returns how long the master has been up, as it reports that to its clients in INFO.
+// Uptime returns the uptime that the master reports to clients in INFO.
 func (m *Master) Uptime(ctx context.Context) (time.Duration, error) {
 	seconds, err := infoNumber(ctx, m.client, "server", "uptime_in_seconds")
 	if err == nil && seconds < 0 {

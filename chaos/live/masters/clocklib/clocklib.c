@@ -1,12 +1,13 @@
 /*
- * The wall clock of one redis-server, with an offset.
+ * A preload library that shifts the wall clock of a single redis-server.
  *
- * Preloaded into redis-server, this library replaces gettimeofday, clock_gettime and time. The wall clock is the kernel's
- * clock plus an offset. The harness writes the offset to a file that both sides map into memory. QUORUMLOCK_CLOCK_FILE has
- * its path; without it the clock is the kernel's.
+ * It overrides gettimeofday, clock_gettime and time to return the kernel's wall clock plus an
+ * offset. The harness writes the offset to a file, named by QUORUMLOCK_CLOCK_FILE, that both sides
+ * map into memory. If the variable is unset, no offset is applied. Forked children inherit the
+ * mapping.
  *
- * The allocator reads the clock before main, and before the constructor of this library has run. So until then, the clock is
- * the kernel's, and no function here allocates or looks up a symbol. A forked child inherits the mapping.
+ * The allocator reads the clock before main, and even before this library's constructors run. Until
+ * they do, no offset is applied, and no function here may allocate or look up a symbol.
  */
 #define _GNU_SOURCE
 #include <dlfcn.h>
@@ -28,13 +29,13 @@ static const int64_t none;
 static const int64_t *offset = &none;
 
 /*
- * clock_gettime of the C library, or NULL. It needs no system call. redis-server reads the clock for every command, so with a
- * system call each time, a script would take several times as long.
+ * libc's clock_gettime, or NULL. Using it avoids a system call. redis-server reads the clock for
+ * every command, so a system call per reading would make scripts several times slower.
  */
 typedef int clock_function(clockid_t, struct timespec *);
 static clock_function *libc_clock;
 
-#pragma weak dlsym /* missing where the server is not linked to it */
+#pragma weak dlsym /* absent if the server is not linked against it */
 
 __attribute__((constructor)) static void find_clock(void)
 {

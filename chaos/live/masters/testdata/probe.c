@@ -1,4 +1,7 @@
-/* Prints, in seconds, how far each clock that a program may read is ahead of the kernel's, here and in a forked child. */
+/*
+ * Prints how many seconds each libc clock is ahead of the kernel's, first in this process and then
+ * in a forked child.
+ */
 #define _GNU_SOURCE
 #include <stdio.h>
 #include <sys/syscall.h>
@@ -29,7 +32,7 @@ static void print(void)
 	printf("gettimeofday %.0f\n", tv.tv_sec + tv.tv_usec / 1e6 - kernel(CLOCK_REALTIME));
 	printf("realtime %.0f\n", of(CLOCK_REALTIME) - kernel(CLOCK_REALTIME));
 	printf("coarse %.0f\n", of(CLOCK_REALTIME_COARSE) - kernel(CLOCK_REALTIME));
-	do { /* until both fall into one second */
+	do { /* retry until both readings fall within the same second */
 		before = (long)kernel(CLOCK_REALTIME);
 		now = time(NULL);
 	} while (before != (long)kernel(CLOCK_REALTIME));
