@@ -13,22 +13,24 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/schemes"
 )
 
-// A busy machine stalls clients and masters. That is a fault which the scenario does not have, so the harness measures it.
+// A busy machine stalls clients and masters. A stall is effectively a fault that the scenario did
+// not ask for, so the harness measures it.
 
-// ErrBusy means that a run shows nothing about its lock, because the machine stalled.
+// ErrBusy indicates that a run was inconclusive because the machine stalled.
 var ErrBusy = agent.ErrBusy
 
-// maxPlays is how often a scenario or a measurement is tried.
+// maxPlays is the maximum number of times a scenario or measurement is attempted.
 const maxPlays = 5
 
-// PlayUntilReached plays a run. It plays it again, with twice the lease and twice the timeouts, if a step has failed that can succeed, or if
-// a stall may have changed the outcome. It returns the number of plays. missed is called with each result that is followed by another play.
+// PlayUntilReached is like [Play] but retries, doubling the lease and timeouts each time, if a step
+// failed that might yet succeed or if a stall may have changed the outcome. It calls missed with
+// each result that triggers a retry, and returns the final result and the number of attempts.
 //
-// A stall is the longest time that the harness itself waited for a CPU. It may have changed the
-// outcome if the outcome is not the expected one, and the stall was longer than harmlessStall. A lock
-// program has no expected outcome, so such a stall always counts for it. A rule also plays again if it
-// has held a request for more than a sixteenth of the lease, because the request may have timed out.
-// If the last play is spoiled too, the result is inconclusive, and its error wraps ErrBusy.
+// The stall is the longest time the harness itself had to wait for a CPU. It is suspect if it
+// exceeds harmlessStall and the outcome is unexpected. External lock programs have no expected
+// outcome, so for them any such stall is suspect. A rule (see [chaos.Scenario]) is also retried if
+// it held a request for more than a sixteenth of the lease, because the request may have timed out.
+// If a stall spoils the last attempt too, the result is inconclusive and its Err wraps [ErrBusy].
 //
 // A run is not retried after an unexpected safety violation that no stall can explain.
 func PlayUntilReached(ctx context.Context, r Run, missed func(Result)) (result Result, plays int, err error) {
@@ -51,17 +53,17 @@ func PlayUntilReached(ctx context.Context, r Run, missed func(Result)) (result R
 	}
 }
 
-// beyondProgram returns an error if a play shows that the lock program cannot play the scenario with
-// any lease. earlier is the result of the play with half the lease, if there was one.
+// beyondProgram returns an error if result shows that the lock program cannot run the scenario,
+// however long the lease. earlier is the previous result, if any, obtained with half the lease.
 func (r Run) beyondProgram(result, earlier Result) error {
 	if r.Scheme.Program == "" || result.Err == nil || errors.Is(result.Err, ErrBusy) {
 		return nil
 	}
-	// With twice the lease, an attempt with fixed timeouts takes half as large a share of the lease, and an attempt that grows with the
-	// lease takes the same share.
+	// When the lease doubles, an attempt with fixed timeouts takes up half the previous fraction of
+	// the lease, while an attempt that scales with the lease takes up the same fraction.
 	const (
-		longAttempt = 0.5  // as a share of the lease
-		grownShare  = 0.75 // of the earlier share: midway between the two cases
+		longAttempt = 0.5  // as a fraction of the lease
+		grownShare  = 0.75 // relative to the earlier fraction; midway between the two cases
 	)
 	attemptsGrow := earlier.longestAttempt > longAttempt && result.longestAttempt > grownShare*earlier.longestAttempt
 	switch {
@@ -74,11 +76,12 @@ func (r Run) beyondProgram(result, earlier Result) error {
 	return nil
 }
 
-// isFinal reports whether more time cannot help.
+// isFinal reports whether err is a failure that retrying with more time cannot fix.
 func isFinal(err error) bool {
 	return errors.Is(err, masters.ErrUnsupported) || errors.Is(err, external.ErrProgram) || errors.Is(err, agent.ErrPanic)
 }
 
+// doubled returns a copy of r with the lease and all timeouts doubled.
 func (r Run) doubled() Run {
 	r.Scenario.TTL *= 2
 	if g := r.Scenario.Sentinel; g != nil {
@@ -88,7 +91,7 @@ func (r Run) doubled() Run {
 	return r
 }
 
-// unlessStalled returns the result, or an inconclusive one if a stall may have caused its outcome.
+// unlessStalled returns result, marked inconclusive if a stall may have caused its outcome.
 func (r Run) unlessStalled(result Result) Result {
 	v := &result.Verdict
 	expected := v.Outcome == r.Scenario.Expect[r.Scheme.Name][r.Guard]
@@ -102,8 +105,9 @@ func (r Run) unlessStalled(result Result) Result {
 	return result
 }
 
-// dependsOnTimeouts reports whether one timeout of a lock program can explain what a run has found. A timeout can hide any mistake from a
-// rule, and can make a correct lock seem stuck.
+// dependsOnTimeouts reports whether a single timeout in a lock program could explain the run's
+// finding, which is nil if no bug was found. A timeout can hide any bug from a rule, and it can
+// make a correct lock appear stuck.
 func (r Run) dependsOnTimeouts(found *chaos.Mistake) bool {
 	if found == nil {
 		return r.Scenario.Rule
@@ -111,8 +115,8 @@ func (r Run) dependsOnTimeouts(found *chaos.Mistake) bool {
 	return found.Liveness
 }
 
-// harmlessStall returns a quarter of the time that a client waits for a reply. A round trip wakes four processes in turn: the proxy, the
-// master, the proxy and the client.
+// harmlessStall returns the longest stall to tolerate. This is a quarter of the client's reply
+// timeout, because a round trip involves four wakeups: proxy, master, proxy and client.
 func (r Run) harmlessStall() time.Duration {
 	if r.Scheme.Program != "" {
 		return r.Scenario.TTL / 4
@@ -120,13 +124,14 @@ func (r Run) harmlessStall() time.Duration {
 	return schemes.MasterTimeout(r.Scenario.TTL, r.doublings) / 4
 }
 
-// timedOut reports whether an attempt has used up its time. Many short stalls can cause that, and so can one of the client alone. The
-// harness does not know the timeouts of a lock program.
+// timedOut reports whether attempt ran into its timeout, which can result from many short stalls or
+// from one that affects only the client. It returns false for lock programs, whose timeouts are
+// unknown.
 func (r Run) timedOut(attempt *chaos.Grant) bool {
 	return r.Scheme.Program == "" && attempt.At-attempt.Began >= schemes.MasterTimeout(r.Scenario.TTL, r.doublings)
 }
 
-// stalled adds ErrBusy to the error of a step, which may be nil.
+// stalled returns an error that wraps ErrBusy and, if it is not nil, the step's error.
 func stalled(stall time.Duration, step error) error {
 	err := fmt.Errorf("%w: it stalled for %v", ErrBusy, stall.Round(time.Millisecond))
 	if step != nil {
@@ -135,7 +140,8 @@ func stalled(stall time.Duration, step error) error {
 	return err
 }
 
-// longestStall calls f. It returns the longest time that this process waited for a CPU meanwhile, as the lateness of a timer shows it.
+// longestStall calls f and returns the longest time this process had to wait for a CPU during the
+// call, estimated from how late a timer fires.
 func longestStall(f func()) time.Duration {
 	const interval = 10 * time.Millisecond
 	stop, result := make(chan struct{}), make(chan time.Duration)

@@ -9,7 +9,7 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-// clusterServer is a server of a lock that does not use Redis. It implements [chaos.BackendMaster].
+// clusterServer adapts the server of a non-Redis lock to [chaos.BackendMaster].
 type clusterServer struct {
 	*cluster.Server
 	redisOnly
@@ -30,7 +30,7 @@ func (s clusterServer) Hang() (proof string, err error) {
 }
 func (s clusterServer) Resume() (proof string, err error) { return "", s.Server.Resume(s.backend.ctx) }
 
-// redisOnly has what a scenario can do only with Redis masters.
+// redisOnly stubs out the operations that only Redis masters support.
 type redisOnly struct{}
 
 func (redisOnly) Key() (chaos.Key, error) { return chaos.Key{}, errRedisOnly }

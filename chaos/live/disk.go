@@ -7,8 +7,9 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/live/agent"
 )
 
-// MeasureDisk measures the locks per second of a scheme on masters without persistence, and on masters with appendfsync always.
-// The pool must start real Redis servers. The caller should run nothing else meanwhile.
+// MeasureDisk compares a scheme's throughput, in locks per second, on masters without persistence
+// and on masters with appendfsync always. The pool must start real Redis servers. Nothing else
+// should run during the measurement.
 func MeasureDisk(ctx context.Context, r Run) ([]figures.DiskCost, error) {
 	const times, repeats = 25, 5
 	costs := []figures.DiskCost{{Masters: r.Scheme.Masters, Callers: 1}, {Masters: r.Scheme.Masters, Callers: 16}}
@@ -24,7 +25,8 @@ func MeasureDisk(ctx context.Context, r Run) ([]figures.DiskCost, error) {
 					}
 					perSecond = append(perSecond, float64(cost.Callers*times)/total.Seconds())
 				}
-				if sample := figures.SampleOf(perSecond[1:]); durable { // the first opens the connections
+				// Discard the first sample, which includes connection setup.
+				if sample := figures.SampleOf(perSecond[1:]); durable {
 					costs[i].Fsync = sample
 				} else {
 					costs[i].Memory = sample

@@ -35,14 +35,15 @@ func (m *master) DropKey() (proof string, err error) {
 	return "DEL has removed " + strings.Join(keys, " and "), err
 }
 
-// leasedKeys returns the time to live of the lock's keys. It ignores keys that last much longer than a lease, because these may be counters.
+// leasedKeys returns the TTL of each of the lock's keys. It skips keys that live much longer than a
+// lease, since they may be counters.
 func (m *master) leasedKeys() (map[string]time.Duration, error) {
 	keys, err := m.lockKeys()
 	if err != nil {
 		return nil, err
 	}
 	lease := m.backend.run.Scenario.TTL
-	limit := max(3*lease, lease+2*time.Second) // a lock may round up to seconds, and add one
+	limit := max(3*lease, lease+2*time.Second) // a lock may round up to whole seconds and add one
 	ttls := map[string]time.Duration{}
 	for _, key := range keys {
 		ttl, err := m.Client().PTTL(m.backend.ctx, key).Result()

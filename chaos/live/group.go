@@ -12,7 +12,7 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/live/sentinel"
 )
 
-// group is the Sentinel group of a run. It implements [chaos.BackendGroup].
+// group adapts a run's Sentinel group to [chaos.BackendGroup].
 type group struct {
 	servers *sentinel.Group
 	backend *backend
@@ -37,7 +37,7 @@ func (g *group) others() (all []agent.Server) {
 	return all
 }
 
-// startClient starts a client that finds the master through the Sentinels.
+// startClient starts a client that discovers the master through the Sentinels.
 func (g *group) startClient(config agent.Config, resource string) (*agent.Client, error) {
 	addresses := g.servers.Addresses()
 	config.Sentinel, config.Wait = &addresses, g.servers.Settings.Wait
@@ -77,7 +77,8 @@ func (g *group) AwaitFailover() (proof string, err error) {
 	return fmt.Sprintf("all Sentinels name %s after %.1f s, with %v; it has %d keys", promoted.Name(), took.Seconds(), g.servers.Settings, keys), err
 }
 
-// checkDetection returns an error if a failover took so little time that it began before the fault, as after a stall of the machine.
+// checkDetection returns an error if a failover finished so quickly that it must have begun before
+// the fault, which can happen after the machine stalls.
 func (g *group) checkDetection(took time.Duration) error {
 	if took < g.servers.Settings.Detection() {
 		return masters.NoEffect("the master was replaced after %v, with %v", took.Round(time.Millisecond), g.servers.Settings)

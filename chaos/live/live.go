@@ -1,5 +1,5 @@
-// Package live is plumbing of the chaos harness: it plays scenarios on real servers, with a process
-// for each client.
+// Package live runs scenarios against real servers, with one process per client. It is an
+// implementation detail of the chaos harness.
 package live
 
 import (
@@ -18,33 +18,34 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/live/resource"
 )
 
-// Run is one scenario for one scheme, with one guard.
+// A Run specifies a scenario, the locking scheme to test, and the guard that protects the resource.
 type Run struct {
 	Pool     *masters.Pool
-	Clusters *cluster.Pool // has the servers of a scheme that does not use Redis; otherwise nil
+	Clusters *cluster.Pool // provides the servers for a non-Redis scheme; otherwise nil
 	Scenario chaos.Scenario
 	Scheme   chaos.Scheme
 	Guard    chaos.Guard
-	Stores   resource.Stores   // has the protected resource; nil means resource.Memory
-	Each     func(chaos.Event) // is called for each event as it happens; may be nil
+	Stores   resource.Stores   // provides the protected resource; nil means resource.Memory
+	Each     func(chaos.Event) // if not nil, called for each event as it happens
 
 	doublings int // see chaos.Env
 }
 
-// Result is the result of a run.
+// A Result describes what happened during a run.
 type Result struct {
 	History   chaos.History
 	Verdict   check.Verdict
-	Err       error         // the step that failed; the run then shows nothing
-	Available bool          // a client could get the lock after the run
-	Stall     time.Duration // the longest time that the harness waited for a CPU
-	Logs      string        // the last lines of each master's log, if the outcome is not the expected one
+	Err       error         // error from a failed step, which makes the run inconclusive
+	Available bool          // whether a client could acquire the lock after the run
+	Stall     time.Duration // longest time the harness had to wait for a CPU
+	Logs      string        // tail of each master's log, if the outcome was unexpected
 
-	longestAttempt float64 // of any client to acquire the lock, in leases
+	longestAttempt float64 // slowest acquisition attempt by any client, in leases
 }
 
-// Play plays a run, ends its clients and returns its masters to the pool. The error is about the harness itself: a master that
-// did not start, a process that did not end, or the end of ctx. The error of a step of the scenario is in the result.
+// Play executes r, then shuts down its clients and returns its masters to the pool. It returns an
+// error only if ctx is done or the harness itself fails, for example because a master does not
+// start or a process does not exit. A failed scenario step is reported in the result's Err field.
 func Play(ctx context.Context, r Run) (result Result, err error) {
 	if err := r.possible(); err != nil {
 		return r.notPlayed(err), nil
@@ -90,7 +91,7 @@ func Play(ctx context.Context, r Run) (result Result, err error) {
 	if result.Err == nil {
 		result.Available, err = b.lockIsAvailable(result.Verdict)
 	}
-	if errors.Is(err, external.ErrProgram) { // the other runs go on
+	if errors.Is(err, external.ErrProgram) { // do not abort the other runs
 		record.Record(chaos.Event{Kind: chaos.Said, Text: "no client gets the lock after the run: " + err.Error()})
 		err = nil
 	}
@@ -101,7 +102,7 @@ func (r Run) notPlayed(why error) Result {
 	return Result{Err: why, Verdict: check.Judge(nil, check.Criteria{Guard: r.Guard})}
 }
 
-// possible returns an error if the lock cannot get into the state that the scenario tests.
+// possible returns an error if the lock cannot reach the state that the scenario tests.
 func (r Run) possible() error {
 	switch {
 	case r.Scenario.EndsLease && r.Scheme.NoLease:
@@ -116,8 +117,9 @@ func (r Run) possible() error {
 	return nil
 }
 
-// StartEarly starts the masters of those runs whose schemes need masters with some uptime, so that the runs need not wait for
-// it. The caller must call wait, which returns when the masters have started, before it closes the pool.
+// StartEarly starts masters ahead of time for the runs whose schemes require a minimum uptime, so
+// that those runs need not wait. The returned function blocks until the masters have started and
+// must be called before the pool is closed.
 func StartEarly(ctx context.Context, pool *masters.Pool, runs []Run) (wait func() error) {
 	var each [][]masters.Persistence
 	for _, r := range runs {
@@ -138,7 +140,7 @@ func (r Run) persistence() masters.Persistence {
 	return masters.NoPersistence
 }
 
-// masters returns the persistence of each master that the scheme uses.
+// masters returns the persistence mode of each master the scheme uses.
 func (r Run) masters() []masters.Persistence {
 	return slices.Repeat([]masters.Persistence{r.persistence()}, r.Scheme.Masters)
 }

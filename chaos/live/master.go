@@ -13,13 +13,13 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-// master is a master of a run. It implements [chaos.BackendMaster].
+// master adapts a Redis master to [chaos.BackendMaster].
 type master struct {
-	*masters.Master // a promoted replica replaces it
+	*masters.Master // replaced by the replica on promotion
 	name            string
 	backend         *backend
-	replica         *masters.Replica // nil if it has none
-	keys            int64            // that it had when it was killed
+	replica         *masters.Replica // nil if there is none
+	keys            int64            // number of keys when it was killed
 }
 
 func (m *master) Name() string { return m.name }
@@ -40,7 +40,8 @@ func (m *master) SetCounter(n redlock.Token) error {
 	return m.Client().Set(m.backend.ctx, m.backend.counter(), n, time.Hour).Err()
 }
 
-// lockKeys returns the keys of the lock. Those of a lock program have any name that contains the lock's.
+// lockKeys returns the lock's keys. For a lock program, these are all keys that contain the lock
+// name.
 func (m *master) lockKeys() (keys []string, err error) {
 	b := m.backend
 	if b.run.Scheme.Program == "" {
@@ -49,7 +50,8 @@ func (m *master) lockKeys() (keys []string, err error) {
 	return m.Keys(b.ctx)
 }
 
-// isHeld reports whether a client has the lock. A key of a lock program may be a counter, which does not expire.
+// isHeld reports whether a client holds the lock on this master. For a lock program it ignores keys
+// without a TTL, which may be counters.
 func (m *master) isHeld() (bool, error) {
 	b := m.backend
 	keys, err := m.lockKeys()
@@ -83,7 +85,8 @@ func (m *master) Kill() (proof string, err error) {
 	return fmt.Sprintf("it had %d keys", m.keys), m.Master.Kill(m.backend.ctx)
 }
 
-// Start proves that the master has kept or lost its keys, as its persistence demands.
+// Start restarts the master and verifies that it kept or lost its keys, according to its
+// persistence mode.
 func (m *master) Start() (proof string, err error) {
 	if err := m.Restart(m.backend.ctx); err != nil {
 		return "", err
@@ -106,8 +109,9 @@ func (m *master) FailWrites(fail bool) (proof string, err error) {
 	return m.Master.FailWrites(m.backend.ctx, fail)
 }
 
-// Evict evicts the keys of the lock that expire, with a policy that prefers such keys. It also proves that the client's Check
-// warns of the policy, because an operator should know before a key is evicted.
+// Evict evicts the lock's expiring keys under a policy that targets keys with a TTL. It also
+// verifies that the client's Check warns about the policy, because an operator should find out
+// before a key is evicted.
 func (m *master) Evict() (proof string, err error) {
 	const policy = "volatile-ttl"
 	b := m.backend
@@ -122,14 +126,15 @@ func (m *master) Evict() (proof string, err error) {
 		keys = append(keys, b.counter())
 	}
 	warning, err := m.WithPolicy(b.ctx, policy, m.evictionWarning)
-	if err != nil && !errors.Is(err, masters.ErrKind) { // embedded masters have no policy, and emulate the eviction
+	// Embedded masters have no eviction policy; they emulate the eviction.
+	if err != nil && !errors.Is(err, masters.ErrKind) {
 		return "", err
 	}
 	proof, err = m.Master.Evict(b.ctx, policy, keys...)
 	return warning + proof, err
 }
 
-// evictionWarning returns what the client's Check reports about the policy of the master.
+// evictionWarning returns the warning from the client's Check about m's eviction policy.
 func (m *master) evictionWarning() (string, error) {
 	b := m.backend
 	var clients []redis.UniversalClient
@@ -153,8 +158,8 @@ func (m *master) evictionWarning() (string, error) {
 	return fmt.Sprintf("Check warned: %v; ", findings[i]), nil
 }
 
-// awaitLock gives the master some time to receive the lock. A client has the lock when a quorum has granted it, and the other
-// masters grant it a moment later, if at all.
+// awaitLock waits briefly for the lock to appear on m. A client holds the lock as soon as a quorum
+// grants it; the remaining masters follow a moment later, if at all.
 func (m *master) awaitLock() {
 	const interval = 5 * time.Millisecond
 	b := m.backend
@@ -188,7 +193,7 @@ func (m *master) Failover() (proof string, err error) {
 	return killed + "; " + proof, err
 }
 
-// promote replaces the killed master by its replica for all clients.
+// promote promotes the killed master's replica and redirects all clients to it.
 func (m *master) promote() (proof string, err error) {
 	if m.replica == nil {
 		return "", fmt.Errorf("master %s has no replica", m.name)

@@ -15,16 +15,17 @@ import (
 	"github.com/quorumlock/quorumlock/internal/speed"
 )
 
-// measuredLease is the lease at the first try of a measurement.
+// measuredLease is the initial lease for a measurement. Each retry doubles it.
 const measuredLease = time.Second
 
-// A Measurement measures the scheme of a run on its servers, and adds the results to m. The rest of the run does not matter.
+// A Measurement measures r's scheme on r's servers and adds the results to m. It ignores the rest
+// of r.
 type Measurement func(ctx context.Context, r Run, m *figures.Measures) error
 
 func milliseconds(d time.Duration) float64 { return float64(d) / float64(time.Millisecond) }
 
-// MeasureLatency lets one client acquire and release a lock without rivals, with different network delays. The caller should run
-// nothing else meanwhile.
+// MeasureLatency measures one client's uncontended acquisition latency at several network delays.
+// Nothing else should run during the measurement.
 func MeasureLatency(ctx context.Context, r Run, m *figures.Measures) error {
 	return measure(ctx, r, agent.Config{}, func(_ *backend, c *agent.Client) (err error) {
 		m.Latency = nil
@@ -42,7 +43,7 @@ func MeasureLatency(ctx context.Context, r Run, m *figures.Measures) error {
 			if fastest := slices.Min(took); fastest < with.roundTrip {
 				return masters.NoEffect("with a round trip of %v an acquisition took %v", with.roundTrip, fastest)
 			}
-			var medians []float64 // of five parts, whose range is the noise
+			var medians []float64 // one for each of five batches; their spread estimates the noise
 			for part := range slices.Chunk(took, with.times/5) {
 				medians = append(medians, milliseconds(speed.Percentile(part, 50)))
 			}
@@ -55,12 +56,14 @@ func MeasureLatency(ctx context.Context, r Run, m *figures.Measures) error {
 	})
 }
 
-// MeasureThroughput measures how many locks per second one client acquires and releases for 16 callers, several times.
-// The caller should run nothing else meanwhile.
+// MeasureThroughput takes several samples of how many locks per second one client can acquire and
+// release with 16 concurrent callers. Nothing else should run during the measurement.
 func MeasureThroughput(ctx context.Context, r Run, m *figures.Measures) error {
 	const callers, times, repeats = 16, 15, 5
 	if r.Scheme.Program != "" {
-		return nil // it serves one caller; a process for each would measure the processes
+		// A lock program serves a single caller, and starting one per caller would measure process
+		// overhead instead.
+		return nil
 	}
 	return measure(ctx, r, agent.Config{Direct: true}, func(_ *backend, c *agent.Client) error {
 		var perSecond []float64
@@ -71,18 +74,19 @@ func MeasureThroughput(ctx context.Context, r Run, m *figures.Measures) error {
 			}
 			perSecond = append(perSecond, callers*times/total.Seconds())
 		}
-		m.PairsPerS = figures.SampleOf(perSecond[1:]) // the first opens the connections
+		m.PairsPerS = figures.SampleOf(perSecond[1:]) // the first sample includes connection setup
 		return nil
 	})
 }
 
-// MeasureDown measures how many of a client's attempts succeed while none, one, two and three of the scheme's servers are down. A leader
-// dies last, because MeasureFailover measures the time without one. If the servers cannot be killed, m has the first result.
+// MeasureDown measures how many acquisition attempts succeed with zero, one, two and three servers
+// down. The leader is killed last, because [MeasureFailover] covers the time without a leader. If
+// the servers cannot be killed, m receives only the first result.
 func MeasureDown(ctx context.Context, r Run, m *figures.Measures) (err error) {
 	const most, attempts = 3, 5
 	defer func() {
 		if err != nil && !errors.Is(err, masters.ErrUnsupported) {
-			m.Down = nil // a short list would mean that the scheme has no more servers
+			m.Down = nil // a partial list would suggest that the scheme has fewer servers
 		}
 	}()
 	return measure(ctx, r, agent.Config{}, func(b *backend, c *agent.Client) error {
@@ -123,7 +127,7 @@ func MeasureDown(ctx context.Context, r Run, m *figures.Measures) (err error) {
 	})
 }
 
-// leaderLast returns the servers from the last to the first, and the leader after the others.
+// leaderLast returns the servers in reverse order, with the leader moved to the end.
 func (b *backend) leaderLast() (all []server, err error) {
 	leader, err := b.Leader()
 	if err != nil && !errors.Is(err, masters.ErrUnsupported) { // a single server has no leader
@@ -140,9 +144,11 @@ func (b *backend) leaderLast() (all []server, err error) {
 	return append(all, last...), nil
 }
 
-// MeasureFailover measures how long no client can get the lock after the death of the leader, or of the first master, until the first
-// grant to a client that keeps trying. A scheme with one master has a replica with all data, which the harness promotes at once. That
-// time has no detection, which [MeasureSentinel] adds. If the servers cannot have replicas the error wraps [masters.ErrUnsupported].
+// MeasureFailover kills the leader, or the first master, and measures how long it takes a
+// continuously retrying client to acquire the lock. A single-master scheme is given a fully
+// synchronized replica, which the harness promotes immediately. That result excludes failure
+// detection; [MeasureSentinel] includes it. If the servers do not support replicas, the error wraps
+// [masters.ErrUnsupported].
 func MeasureFailover(ctx context.Context, r Run, m *figures.Measures) error {
 	return measure(ctx, r, agent.Config{}, func(b *backend, c *agent.Client) error {
 		leader, err := b.Leader()
@@ -162,7 +168,9 @@ func MeasureFailover(ctx context.Context, r Run, m *figures.Measures) error {
 		if _, err := server.Kill(); err != nil {
 			return err
 		}
-		start := b.Now() // not before Kill: Docker takes long to remove a container, and no client asks meanwhile
+		// Start timing after Kill: Docker is slow to remove a container, and no client is trying to
+		// acquire the lock during that time.
+		start := b.Now()
 		if replicated {
 			if _, err := b.masters[0].promote(); err != nil {
 				return err
@@ -186,7 +194,8 @@ func measure(ctx context.Context, r Run, config agent.Config, run func(*backend,
 	return measureUntilReached(ctx, r, config, run)
 }
 
-// measureUntilReached runs a measurement with the settings of the run's scenario. It tries again like PlayUntilReached.
+// measureUntilReached runs a measurement with the settings in r.Scenario, retrying like
+// PlayUntilReached.
 func measureUntilReached(ctx context.Context, r Run, config agent.Config, run func(*backend, *agent.Client) error) (err error) {
 	r.Guard = chaos.NoGuard
 	for tries := 1; ; tries++ {
@@ -202,7 +211,9 @@ func measureUntilReached(ctx context.Context, r Run, config agent.Config, run fu
 			return err
 		case tries == maxPlays && busy:
 			return stalled(stall, err)
-		case tries == maxPlays || !busy && r.Scheme.Program != "": // its own failure, and each try may take ten leases
+		case tries == maxPlays || !busy && r.Scheme.Program != "":
+			// Without a stall, a lock program's failure is its own, and each retry could take ten
+			// leases.
 			return err
 		}
 		r = r.doubled()

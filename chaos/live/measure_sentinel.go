@@ -10,15 +10,17 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/live/sentinel"
 )
 
-// MeasureSentinel kills the master of a Sentinel group, and measures the time until the first grant to a client that keeps trying. That is
-// mostly a wait, so other work may run beside it. If the pool cannot start a group, the error wraps masters.ErrKind.
+// MeasureSentinel kills the master of a Sentinel group and measures how long it takes a
+// continuously retrying client to acquire the lock. It spends most of its time waiting, so other
+// work may run concurrently. If the pool cannot start a group, the error wraps masters.ErrKind.
 func MeasureSentinel(ctx context.Context, r Run, settings chaos.Sentinel) (f figures.Failover, err error) {
 	r.Scenario.Sentinel = &settings
 	err = measure(ctx, r, agent.Config{Direct: true}, func(b *backend, c *agent.Client) error {
 		g := b.group
 		detection := g.servers.Settings.Detection()
 		info := g.servers.Master.Client().InfoMap(ctx, "server")
-		if _, _, err := c.Benchmark(1, 1, c.TTL); err != nil { // a client that has run for a while has its connections
+		// Warm up the connections, to mimic a long-running client.
+		if _, _, err := c.Benchmark(1, 1, c.TTL); err != nil {
 			return err
 		}
 		if _, err := b.masters[0].Kill(); err != nil {

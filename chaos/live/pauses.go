@@ -10,7 +10,8 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-// MeasurePauses watches this process for d while it is idle, and then for d while it overloads all CPUs. It ends early with ctx.
+// MeasurePauses records how long this process is paused, first for d while idle and then for d
+// while overloading all CPUs. It returns early if ctx is done.
 func MeasurePauses(ctx context.Context, d time.Duration) (all []figures.Pauses) {
 	for _, workers := range []int{0, 8 * runtime.GOMAXPROCS(0)} {
 		working, stop := context.WithCancel(ctx)
@@ -27,7 +28,7 @@ func MeasurePauses(ctx context.Context, d time.Duration) (all []figures.Pauses) 
 	return all
 }
 
-// watchPauses sleeps again and again. The time that it wakes up late is a pause.
+// watchPauses sleeps in short ticks for d and counts any oversleep as a pause.
 func watchPauses(ctx context.Context, d time.Duration, sleep func(time.Duration)) figures.Pauses {
 	const tick = time.Millisecond
 	p := figures.Pauses{Leases: []figures.Outlasted{{Lease: 100 * time.Millisecond}, {Lease: time.Second}, {Lease: redlock.DefaultTTL}}}
@@ -45,7 +46,7 @@ func watchPauses(ctx context.Context, d time.Duration, sleep func(time.Duration)
 	return p
 }
 
-// makeGarbage keeps replacing a megabyte of objects that the collector must scan.
+// makeGarbage continually reallocates a megabyte of objects that the garbage collector must scan.
 func makeGarbage(ctx context.Context) {
 	kept := make([]*[32]*int, 4096)
 	for ctx.Err() == nil {

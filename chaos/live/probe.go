@@ -12,21 +12,24 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/live/masters"
 )
 
-// ErrNeverGranted means that a lock program refused every attempt, and reported no error.
+// ErrNeverGranted indicates that a lock program refused every attempt without reporting an error.
 var ErrNeverGranted = errors.New("it did not get a free lock")
 
-// ErrOtherMasters means that a lock program does not need a majority of the masters that it uses.
+// ErrOtherMasters indicates that a lock program grants the lock without a majority of the masters
+// it uses.
 var ErrOtherMasters = errors.New("it got the lock from some masters, and from others when those were down, so two clients can both get it")
 
-// Probe lets a lock program take a free lock, and release it. It returns the scheme with what that has shown: how many of the masters the
-// lock uses, and whether it has a lease. It also returns whether the lock has fencing tokens.
+// Probe inspects an external lock program by having it acquire and release a free lock. It returns
+// r.Scheme, updated with the number of masters the lock uses and whether it has a lease, and
+// reports whether the lock issues fencing tokens.
 func Probe(ctx context.Context, r Run) (scheme chaos.Scheme, tokens bool, err error) {
 	r.Scenario = chaos.Scenario{Name: "probe", TTL: measuredLease}
 	return probe(ctx, r)
 }
 
-// ProbeUnknown is Probe for a lock that may use some masters only in place of others. As in a rule, one timeout can hide that mistake.
-// The timeouts of most programs grow with the lease, so this probe has a long one.
+// ProbeUnknown is like [Probe] but also handles locks that use some masters only as fallbacks for
+// others. As with a rule (see [chaos.Scenario]), a single timeout can hide that bug. Most programs
+// scale their timeouts with the lease, so this probe uses a long lease.
 func ProbeUnknown(ctx context.Context, r Run) (scheme chaos.Scheme, tokens bool, err error) {
 	r.Scenario = chaos.Scenario{Name: "probe", TTL: 8 * measuredLease, Rule: true}
 	return probe(ctx, r)
@@ -36,7 +39,7 @@ func probe(ctx context.Context, r Run) (scheme chaos.Scheme, tokens bool, err er
 	scheme = r.Scheme
 	err = measureUntilReached(ctx, r, agent.Config{}, func(b *backend, c *agent.Client) error {
 		before := c.Sent()
-		grant, err := c.Acquire(10*measuredLease, "") // its first connections may be slow
+		grant, err := c.Acquire(10*measuredLease, "") // the first connections may be slow
 		switch {
 		case err != nil:
 			return err
@@ -52,8 +55,9 @@ func probe(ctx context.Context, r Run) (scheme chaos.Scheme, tokens bool, err er
 		if err := b.checkKeyNames(); err != nil {
 			return err
 		}
-		err = errors.Join(c.Release(""), b.Wait(measuredLease/8)) // a lock may ask the last masters in the background
-		// A scenario that stops one of the masters must stop one of these.
+		// Wait briefly, because a lock may contact the remaining masters in the background.
+		err = errors.Join(c.Release(""), b.Wait(measuredLease/8))
+		// A scenario that takes down a master must pick one that the lock actually uses.
 		used := askedSince(c, before)
 		if r.Scenario.Rule {
 			scheme.Extends = b.extends()
@@ -72,7 +76,7 @@ func probe(ctx context.Context, r Run) (scheme chaos.Scheme, tokens bool, err er
 }
 
 // extends reports whether a new client can extend its lease. It ignores errors, because a program
-// without extensions may end at that request.
+// that does not support extension may exit on that request.
 func (b *backend) extends() bool {
 	c, err := b.startClient(7, agent.Config{})
 	if err != nil {
@@ -92,7 +96,7 @@ func (b *backend) extends() bool {
 	return false
 }
 
-// askedSince returns the masters to which a client has sent something since it had sent so many bytes.
+// askedSince returns the masters that c has contacted since before, an earlier result of c.Sent.
 func askedSince(c *agent.Client, before map[string]int64) (names []string) {
 	for name, sent := range c.Sent() {
 		if sent > before[name] {
@@ -102,11 +106,13 @@ func askedSince(c *agent.Client, before map[string]int64) (names []string) {
 	return names
 }
 
-// withFallbacks adds the masters that a lock asks only if the first ones refuse it, or are down. A program may choose its masters when it
-// starts, so new clients ask, too.
+// withFallbacks returns first plus any masters that the lock contacts only when those in first
+// refuse it or are down. It also tries new clients, because a program may choose its masters at
+// startup.
 func (b *backend) withFallbacks(holder *agent.Client, first []string) (all []string, err error) {
 	all = slices.Clone(first)
-	// ask ignores errors, because a program may fail without its masters. A scenario reports that.
+	// ask ignores errors, because a program may fail when its masters are down. Reporting that is
+	// left to the scenarios.
 	ask := func(c *agent.Client) (grantedByOthers bool) {
 		before := c.Sent()
 		grant, err := c.Acquire(0, "")
@@ -120,7 +126,8 @@ func (b *backend) withFallbacks(holder *agent.Client, first []string) (all []str
 	}
 	rival, err := b.startClient(4, agent.Config{})
 	if err == nil {
-		_, err = holder.Acquire(measuredLease, "") // if the release has left the keys, these refuse the rival
+		// The grant does not matter: if the release left keys behind, they block the rival too.
+		_, err = holder.Acquire(measuredLease, "")
 	}
 	if err != nil {
 		return nil, err
@@ -131,7 +138,7 @@ func (b *backend) withFallbacks(holder *agent.Client, first []string) (all []str
 			continue
 		}
 		if _, err := m.Kill(); errors.Is(err, masters.ErrUnsupported) {
-			return all, nil // another user runs them
+			return all, nil // the masters are externally managed
 		} else if err != nil {
 			return nil, err
 		}
@@ -147,13 +154,14 @@ func (b *backend) withFallbacks(holder *agent.Client, first []string) (all []str
 	return all, context.Cause(b.ctx)
 }
 
-// checkKeyNames returns an error if a held lock has keys that the harness cannot find. If a second client gets the lock, then the keys
-// are gone instead, and a scenario will name that mistake.
+// checkKeyNames returns an error if the lock is held under keys that the harness cannot find. If
+// other clients can acquire the lock, the keys are missing rather than misnamed, and a scenario
+// will report that bug.
 func (b *backend) checkKeyNames() error {
 	if n, err := b.mastersWithKey(); n > 0 || err != nil {
 		return err
 	}
-	// The first lease may end while a client starts, so two more clients ask.
+	// Use two more clients, because the first lease may expire while a client is starting.
 	var clients [2]chaos.BackendClient
 	for i := range clients {
 		var err error

@@ -8,11 +8,11 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/check"
 )
 
-// provesViolation reports whether a result shows an unexpected safety violation that no stall can
-// explain. Such a run must not be retried, because a lock that fails only sometimes would pass.
+// provesViolation reports whether result shows an unexpected safety violation that no stall can
+// explain. Such a run must not be retried, or a lock that fails intermittently would pass.
 func (r Run) provesViolation(result Result) bool {
 	if r.Scenario.Expect[r.Scheme.Name][r.Guard] == chaos.Breaks {
-		return false // the retry has to break too, so it hides nothing
+		return false // the retry must also break the lock, so it hides nothing
 	}
 	v, early := result.Verdict, beforeMasterOrClockFault(result.History)
 	toleratesPauses := r.Guard == chaos.GuardReadsWrites || r.Guard == chaos.GuardCAS
@@ -23,7 +23,7 @@ func (r Run) provesViolation(result Result) bool {
 		r.Guard.UsesTokens() && check.Judge(early, check.Criteria{}).TokenFaults > 0:
 		return true
 	}
-	// Many rules infer a mistake from a missing key, which may have expired during a stall.
+	// Many rules infer a bug from a missing key, but the key may have expired during a stall.
 	m := result.History.Mistake()
 	return m != nil && !m.Liveness && (!r.Scenario.Rule || *m == chaos.BreaksPromise)
 }
@@ -40,8 +40,8 @@ func beforeMasterOrClockFault(h chaos.History) chaos.History {
 	return h
 }
 
-// grantsDuringLease reports whether two clients had conflicting leases that were valid at once. It
-// ignores a lease with an unknown expiry.
+// grantsDuringLease reports whether two clients held conflicting leases that were valid at the same
+// time. Leases with an unknown expiry are ignored.
 func grantsDuringLease(h chaos.History) bool {
 	grants := map[string]chaos.Event{} // by holder
 	for _, e := range h {
