@@ -19,8 +19,8 @@ import (
 // ErrBusy indicates that a run was inconclusive because the machine stalled.
 var ErrBusy = agent.ErrBusy
 
-// maxPlays is the maximum number of times a scenario or measurement is attempted.
-const maxPlays = 5
+// maxTries is the maximum number of times a scenario or measurement is attempted.
+const maxTries = 5
 
 // PlayUntilReached is like [Play] but retries, doubling the lease and timeouts each time, if a step
 // failed that might yet succeed or if a stall may have changed the outcome. It calls missed with
@@ -40,12 +40,12 @@ func PlayUntilReached(ctx context.Context, r Run, missed func(Result)) (result R
 		if err != nil || isFinal(result.Err) {
 			return result, plays, err
 		}
-		result = r.unlessStalled(result)
-		if why := r.beyondProgram(result, earlier); why != nil {
+		result = r.discountIfStalled(result)
+		if why := r.checkProgramLimits(result, earlier); why != nil {
 			result.Err = why
 			return result, plays, nil
 		}
-		if result.Err == nil || plays == maxPlays {
+		if result.Err == nil || plays == maxTries {
 			return result, plays, nil
 		}
 		missed(result)
@@ -53,9 +53,10 @@ func PlayUntilReached(ctx context.Context, r Run, missed func(Result)) (result R
 	}
 }
 
-// beyondProgram returns an error if result shows that the lock program cannot run the scenario,
-// however long the lease. earlier is the previous result, if any, obtained with half the lease.
-func (r Run) beyondProgram(result, earlier Result) error {
+// checkProgramLimits returns an error if result shows that the lock program cannot run the
+// scenario, however long the lease. earlier is the previous result, if any, obtained with half the
+// lease.
+func (r Run) checkProgramLimits(result, earlier Result) error {
 	if r.Scheme.Program == "" || result.Err == nil || errors.Is(result.Err, ErrBusy) {
 		return nil
 	}
@@ -91,8 +92,8 @@ func (r Run) doubled() Run {
 	return r
 }
 
-// unlessStalled returns result, marked inconclusive if a stall may have caused its outcome.
-func (r Run) unlessStalled(result Result) Result {
+// discountIfStalled returns result, marked inconclusive if a stall may have caused its outcome.
+func (r Run) discountIfStalled(result Result) Result {
 	v := &result.Verdict
 	expected := v.Outcome == r.Scenario.Expect[r.Scheme.Name][r.Guard]
 	harmless := r.harmlessStall()

@@ -34,7 +34,7 @@ func TestStallExcusesOnlyWhatItCanCause(t *testing.T) {
 		"a hidden mistake":     {rule, held, medium, true},
 		"a rule that holds":    {rule, held, short, false},
 	} {
-		got := test.run.unlessStalled(Result{Verdict: test.verdict, Stall: test.stall})
+		got := test.run.discountIfStalled(Result{Verdict: test.verdict, Stall: test.stall})
 		if errors.Is(got.Err, ErrBusy) != test.excused || (got.Verdict.Outcome == chaos.Inconclusive) != test.excused {
 			t.Errorf("%s: %s, %v", name, got.Verdict.Outcome, got.Err)
 		}

@@ -47,12 +47,12 @@ type Result struct {
 // error only if ctx is done or the harness itself fails, for example because a master does not
 // start or a process does not exit. A failed scenario step is reported in the result's Err field.
 func Play(ctx context.Context, r Run) (result Result, err error) {
-	if err := r.possible(); err != nil {
-		return r.notPlayed(err), nil
+	if err := r.checkApplicable(); err != nil {
+		return r.skippedResult(err), nil
 	}
 	b, err := newBackend(ctx, r)
 	if errors.Is(err, masters.ErrKind) {
-		return r.notPlayed(err), nil
+		return r.skippedResult(err), nil
 	} else if err != nil {
 		return Result{}, err
 	}
@@ -98,12 +98,12 @@ func Play(ctx context.Context, r Run) (result Result, err error) {
 	return result, err
 }
 
-func (r Run) notPlayed(why error) Result {
+func (r Run) skippedResult(why error) Result {
 	return Result{Err: why, Verdict: check.Judge(nil, check.Criteria{Guard: r.Guard})}
 }
 
-// possible returns an error if the lock cannot reach the state that the scenario tests.
-func (r Run) possible() error {
+// checkApplicable returns an error if the lock cannot reach the state that the scenario tests.
+func (r Run) checkApplicable() error {
 	switch {
 	case r.Scenario.EndsLease && r.Scheme.NoLease:
 		return masters.Unsupported("the lock has no lease, so no other client gets it while its holder is paused")

@@ -204,14 +204,14 @@ func measureUntilReached(ctx context.Context, r Run, config agent.Config, run fu
 		dependsOnTimeouts := errors.Is(err, ErrNeverGranted) || err == nil && r.Scenario.Rule
 		timedOut := dependsOnTimeouts && stall > agent.ShortTimeout(r.Scenario.TTL)
 		switch {
-		case timedOut && tries == maxPlays:
+		case timedOut && tries == maxTries:
 			return stalled(stall, nil)
 		case timedOut && ctx.Err() == nil:
 		case err == nil || ctx.Err() != nil || isFinal(err):
 			return err
-		case tries == maxPlays && busy:
+		case tries == maxTries && busy:
 			return stalled(stall, err)
-		case tries == maxPlays || !busy && r.Scheme.Program != "":
+		case tries == maxTries || !busy && r.Scheme.Program != "":
 			// Without a stall, a lock program's failure is its own, and each retry could take ten
 			// leases.
 			return err

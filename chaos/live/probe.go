@@ -58,7 +58,7 @@ func probe(ctx context.Context, r Run) (scheme chaos.Scheme, tokens bool, err er
 		// Wait briefly, because a lock may contact the remaining masters in the background.
 		err = errors.Join(c.Release(""), b.Wait(measuredLease/8))
 		// A scenario that takes down a master must pick one that the lock actually uses.
-		used := askedSince(c, before)
+		used := contactedSince(c, before)
 		if r.Scenario.Rule {
 			scheme.Extends = b.extends()
 		}
@@ -96,8 +96,8 @@ func (b *backend) extends() bool {
 	return false
 }
 
-// askedSince returns the masters that c has contacted since before, an earlier result of c.Sent.
-func askedSince(c *agent.Client, before map[string]int64) (names []string) {
+// contactedSince returns the masters that c has contacted since the given c.Sent snapshot.
+func contactedSince(c *agent.Client, before map[string]int64) (names []string) {
 	for name, sent := range c.Sent() {
 		if sent > before[name] {
 			names = append(names, name)
@@ -116,7 +116,7 @@ func (b *backend) withFallbacks(holder *agent.Client, first []string) (all []str
 	ask := func(c *agent.Client) (grantedByOthers bool) {
 		before := c.Sent()
 		grant, err := c.Acquire(0, "")
-		others := slices.DeleteFunc(askedSince(c, before), func(name string) bool { return slices.Contains(first, name) })
+		others := slices.DeleteFunc(contactedSince(c, before), func(name string) bool { return slices.Contains(first, name) })
 		all = slices.Compact(slices.Sorted(slices.Values(append(all, others...))))
 		if err != nil || !grant.Granted {
 			return false

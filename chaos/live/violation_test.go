@@ -36,7 +36,7 @@ func TestStallDoesNotExcuseAProvenViolation(t *testing.T) {
 		"a rule's other findings": {rule, blame(chaos.Mistake{}), chaos.Inconclusive},
 	} {
 		verdict := check.Judge(test.history, check.Criteria{Guard: test.run.Guard, Reached: true})
-		got := test.run.unlessStalled(Result{History: test.history, Verdict: verdict, Stall: time.Hour})
+		got := test.run.discountIfStalled(Result{History: test.history, Verdict: verdict, Stall: time.Hour})
 		if got.Verdict.Outcome != test.want {
 			t.Errorf("%s: outcome %s, want %s", name, got.Verdict.Outcome, test.want)
 		}

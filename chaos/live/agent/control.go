@@ -44,10 +44,10 @@ func (c *Client) CheckWorkload() error {
 	return err
 }
 
-// reachBreak waits until the workload blocks at the breakpoint at. If at is empty, it uses the
+// awaitBreakpoint waits until the workload blocks at the breakpoint at. If at is empty, it uses the
 // breakpoint that is already set.
-func (c *Client) reachBreak(at chaos.Point) error {
-	_, err := c.send(request{Do: doAwaitBreak, At: at, Timeout: chaos.MaxWait * c.TTL})
+func (c *Client) awaitBreakpoint(at chaos.Point) error {
+	_, err := c.send(request{Do: doAwaitBreakpoint, At: at, Timeout: chaos.MaxWait * c.TTL})
 	if errors.Is(err, workload.ErrGaveUp) {
 		return masters.NoEffect("client %s has given up", c.Name)
 	}
@@ -57,7 +57,7 @@ func (c *Client) reachBreak(at chaos.Point) error {
 // StopAt suspends the process when its workload reaches the breakpoint at. If at is empty, it uses
 // the breakpoint that is already set.
 func (c *Client) StopAt(at chaos.Point) (proof string, err error) {
-	if err := c.reachBreak(at); err != nil {
+	if err := c.awaitBreakpoint(at); err != nil {
 		return "", err
 	}
 	c.waiting = doStartWorkload
@@ -66,7 +66,7 @@ func (c *Client) StopAt(at chaos.Point) (proof string, err error) {
 
 // HoldWrite holds the workload's next write in the network until [Client.ReleaseWrite] is called.
 func (c *Client) HoldWrite() (proof string, err error) {
-	if err := c.reachBreak(chaos.BeforeWrite); err != nil {
+	if err := c.awaitBreakpoint(chaos.BeforeWrite); err != nil {
 		return "", err
 	}
 	return c.holdWrite(request{Do: doContinue})

@@ -53,11 +53,11 @@ const (
 	doSetClockRate action = "set clock rate"
 	doBenchmark    action = "benchmark"
 
-	doStartWorkload action = "start workload"
-	doAwaitBreak    action = "await breakpoint" // wait for the workload to hit a breakpoint
-	doCheckWorkload action = "check workload"   // return its error if it has finished
-	doEndWorkload   action = "end workload"     // stop after the current iteration
-	doAwaitWorkload action = "await workload"   // wait for it to finish
+	doStartWorkload   action = "start workload"
+	doAwaitBreakpoint action = "await breakpoint" // wait for the workload to hit a breakpoint
+	doCheckWorkload   action = "check workload"   // return its error if it has finished
+	doEndWorkload     action = "end workload"     // stop after the current iteration
+	doAwaitWorkload   action = "await workload"   // wait for it to finish
 )
 
 // A reply is the result of a request. If At is set, the step is blocked at that breakpoint, and its

@@ -34,14 +34,14 @@ func (c *Client) Interrupt(call chaos.Call, roundTrips int) (held bool, grant *c
 		return false, nil, c.withStderr(err)
 	}
 	served := map[*proxy.Proxy]int{} // round trips delivered per link
-	for done, atOnce := 0, true; ; {
-		waiting, grant, err := c.awaitRequests(links, r, atOnce)
+	for done, parallel := 0, true; ; {
+		waiting, grant, err := c.awaitRequests(links, r, parallel)
 		if len(waiting) == 0 {
 			deliver(links)
 			return false, grant, err
 		}
-		atOnce = len(waiting) > 1
-		switch late := behind(waiting, served); {
+		parallel = len(waiting) > 1
+		switch late := laggingLinks(waiting, served); {
 		case len(late) > 0:
 			waiting = late
 		case done == roundTrips:
@@ -80,8 +80,8 @@ func (c *Client) ReleaseLate(delay time.Duration) (delayed bool, err error) {
 	return len(waiting) > 0, err
 }
 
-// behind returns the waiting links that have completed fewer round trips than the others.
-func behind(waiting []*proxy.Proxy, served map[*proxy.Proxy]int) []*proxy.Proxy {
+// laggingLinks returns the waiting links that have completed fewer round trips than the others.
+func laggingLinks(waiting []*proxy.Proxy, served map[*proxy.Proxy]int) []*proxy.Proxy {
 	most := 0
 	for _, link := range waiting {
 		most = max(most, served[link])
@@ -90,12 +90,12 @@ func behind(waiting []*proxy.Proxy, served map[*proxy.Proxy]int) []*proxy.Proxy 
 }
 
 // awaitRequests waits until at least one link is holding a request and returns all such links. If
-// atOnce is set, the client may be contacting all masters in parallel, so the other links get a
+// parallel is set, the client may be contacting all masters at once, so the other links get a
 // moment to catch up. If the call finishes first, awaitRequests returns its result instead.
 //
 // It fails if a request may have been held long enough to time out. The call would then make a
 // different sequence of round trips, and the scenario could miss the one at which the lock breaks.
-func (c *Client) awaitRequests(links []*proxy.Proxy, r request, atOnce bool) ([]*proxy.Proxy, *chaos.Grant, error) {
+func (c *Client) awaitRequests(links []*proxy.Proxy, r request, parallel bool) ([]*proxy.Proxy, *chaos.Grant, error) {
 	idle := func(link *proxy.Proxy) bool { return link.Stats().Requests.Held == 0 }
 	moment := 10 * time.Millisecond << c.Doublings
 	for lastIdle := time.Now(); ; {
@@ -118,7 +118,7 @@ func (c *Client) awaitRequests(links []*proxy.Proxy, r request, atOnce bool) ([]
 			lastIdle = time.Now()
 		case waited > ShortTimeout(c.TTL):
 			return nil, nil, fmt.Errorf("%w: a request of client %s waited for up to %v", ErrBusy, c.Name, waited.Round(time.Millisecond))
-		case !atOnce || waited >= moment || len(waiting) == len(links):
+		case !parallel || waited >= moment || len(waiting) == len(links):
 			return waiting, nil, nil
 		}
 	}

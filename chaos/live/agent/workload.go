@@ -10,8 +10,8 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/scenarios/workload"
 )
 
-// running tracks a workload that runs in the background while the process handles requests.
-type running struct {
+// A runningWorkload runs in the background while the process handles requests.
+type runningWorkload struct {
 	end    context.CancelFunc // stops the workload after the current iteration
 	done   chan struct{}      // closed when it finishes; writes and err are then valid
 	writes int                // acknowledged by the resource
@@ -21,7 +21,7 @@ type running struct {
 func (p *process) startWorkload(r request) reply {
 	p.breakpoints.set(r.At)
 	ctx, end := context.WithCancel(context.Background())
-	w := &running{end: end, done: make(chan struct{})}
+	w := &runningWorkload{end: end, done: make(chan struct{})}
 	p.workload = w
 	go func() {
 		defer close(w.done)
@@ -50,7 +50,7 @@ func (p *process) controlWorkload(r request) reply {
 		return failed(errors.New("the client runs no workload"))
 	}
 	switch r.Do {
-	case doAwaitBreak:
+	case doAwaitBreakpoint:
 		if r.At != "" {
 			p.breakpoints.set(r.At)
 		}

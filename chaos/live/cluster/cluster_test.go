@@ -70,7 +70,7 @@ func TestStartReturnsTheStandardErrorOfAServerThatIsNeverReady(t *testing.T) {
 func TestTakeWaitsWhileTooManyClustersAreInUse(t *testing.T) {
 	p := newPool(t, 1, ready+replies)
 	var inUse []*Cluster
-	for range mostClusters {
+	for range maxClusters {
 		inUse = append(inUse, take(t, p))
 	}
 	folder := p.folder

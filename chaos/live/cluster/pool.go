@@ -22,13 +22,13 @@ type Pool struct {
 	folder *masters.Folder // nil until the first cluster is started
 }
 
-// mostClusters limits how many clusters a pool runs at once, since each adds up to three servers
+// maxClusters limits how many clusters a pool runs at once, since each adds up to three servers
 // competing for CPU time.
-const mostClusters = 2
+const maxClusters = 2
 
 // NewPool returns an empty pool.
 func NewPool(s System) *Pool {
-	return &Pool{System: s, inUse: make(chan struct{}, mostClusters)}
+	return &Pool{System: s, inUse: make(chan struct{}, maxClusters)}
 }
 
 // Take returns a cluster that has never had a fault injected. It blocks while too many clusters are

@@ -33,9 +33,9 @@ type aofSize struct {
 	bytes int64
 }
 
-// atRisk is the window of writes that appendfsync everysec may lose. Redis documents one second, or
-// two if the disk is slow.
-const atRisk = time.Second
+// lossWindow is the span of recent writes that appendfsync everysec may lose. Redis documents one
+// second, or two if the disk is slow.
+const lossWindow = time.Second
 
 // file returns the path of the file the server is appending to. Since Redis 7, this is the last of
 // several numbered files.
@@ -118,7 +118,7 @@ func (a *aof) recordSize(now time.Time) {
 	if a.sizes[len(a.sizes)-1].bytes != stat.Size() {
 		a.sizes = append(a.sizes, aofSize{now, stat.Size()})
 	}
-	for len(a.sizes) > 1 && now.Sub(a.sizes[1].at) >= atRisk {
+	for len(a.sizes) > 1 && now.Sub(a.sizes[1].at) >= lossWindow {
 		a.sizes = a.sizes[1:]
 	}
 }
@@ -137,7 +137,7 @@ func (a *aof) cut(at time.Time) (from, to int64, err error) {
 	defer a.mu.Unlock()
 	to = a.sizes[0].bytes
 	for _, s := range a.sizes[1:] {
-		if at.Sub(s.at) >= atRisk {
+		if at.Sub(s.at) >= lossWindow {
 			to = s.bytes
 		}
 	}

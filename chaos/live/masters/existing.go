@@ -99,26 +99,26 @@ func (e existing) connect(ctx context.Context, name string) (*Master, error) {
 	if err := client.Ping(ctx).Err(); err != nil {
 		return nil, errors.Join(fmt.Errorf("master %s: %w", name, err), client.Close(), f.Close())
 	}
-	return &Master{name: name, url: *u, client: client, backend: ownKeys{client: client, filter: f}, external: true, up: true}, nil
+	return &Master{name: name, url: *u, client: client, backend: externalBackend{client: client, filter: f}, external: true, up: true}, nil
 }
 
-// ownKeys is the Backend of an externally managed master. The embedded Backend is nil, since Master
-// calls only Reset, Close and Log.
-type ownKeys struct {
+// externalBackend is the Backend of an externally managed master. The embedded Backend is nil,
+// since Master calls only Reset, Close and Log.
+type externalBackend struct {
 	Backend
 	client *redis.Client
 	filter *filter.Filter
 }
 
-func (k ownKeys) Log() string { return "" }
+func (k externalBackend) Log() string { return "" }
 
-func (k ownKeys) Close() error {
+func (k externalBackend) Close() error {
 	ctx, cancel := context.WithTimeout(context.Background(), resetTimeout)
 	defer cancel()
 	return errors.Join(k.Reset(ctx), k.filter.Close())
 }
 
-func (k ownKeys) Reset(ctx context.Context) error {
+func (k externalBackend) Reset(ctx context.Context) error {
 	if err := k.filter.DeleteKeys(ctx, k.client); err != nil {
 		return fmt.Errorf("delete the keys of the harness: %w", err)
 	}

@@ -18,8 +18,8 @@ type link struct {
 	replicates     bool   // the client is a replica
 }
 
-// upkeep matches Redis handshake, keepalive and subscription commands.
-var upkeep = regexp.MustCompile(`(?i)^\*\d+\r\n\$\d+\r\n(hello|auth|select|client|ping|[ps]?(un)?subscribe)\r\n`)
+// controlCommand matches Redis handshake, keepalive and subscription commands.
+var controlCommand = regexp.MustCompile(`(?i)^\*\d+\r\n\$\d+\r\n(hello|auth|select|client|ping|[ps]?(un)?subscribe)\r\n`)
 
 // psync matches the command a replica sends to start the replication stream.
 var psync = regexp.MustCompile(`^\*\d+\r\n\$5\r\nPSYNC\r\n`)
@@ -28,7 +28,7 @@ var psync = regexp.MustCompile(`^\*\d+\r\n\$5\r\nPSYNC\r\n`)
 // handshake reply or a published message.
 func (l *link) isResult(reply []byte) bool {
 	const isError = '-'
-	return reply[0] != isError && !upkeep.Match(l.lastRequest)
+	return reply[0] != isError && !controlCommand.Match(l.lastRequest)
 }
 
 // acceptAll accepts and relays connections until the listener is closed. It retries after temporary

@@ -18,8 +18,8 @@ import (
 const (
 	replicas, sentinels, quorum = 2, 3, 2
 
-	slowStep = 45 * time.Second   // limit for steps that take a second or two when idle
-	probe    = "quorumlock-probe" // used as a channel and as a key that never exists
+	stepTimeout = 45 * time.Second   // limit for steps that take a second or two when idle
+	probe       = "quorumlock-probe" // used as a channel and as a key that never exists
 )
 
 func (g *Group) start(ctx context.Context, pool *masters.Pool) (err error) {
@@ -140,7 +140,7 @@ func (g *Group) configOf(s *masters.Sentinel) string {
 // awaitReady waits until s has working connections to the master and the replicas. Its connections
 // to the other Sentinels come up within a second, before a failover needs them.
 func awaitReady(ctx context.Context, s *masters.Sentinel) error {
-	return until(ctx, slowStep, func(ctx context.Context) error {
+	return until(ctx, stepTimeout, func(ctx context.Context) error {
 		for _, list := range [][]any{{"SENTINEL", "MASTERS"}, {"SENTINEL", "REPLICAS", masterName}} {
 			servers := redis.NewMapStringStringSliceCmd(ctx, list...)
 			if err := s.Client().Process(ctx, servers); err != nil {
@@ -156,9 +156,9 @@ func awaitReady(ctx context.Context, s *masters.Sentinel) error {
 	})
 }
 
-// allName returns an error unless every Sentinel reports the server at addr as the master. addr is
-// the harness's address for that server.
-func (g *Group) allName(ctx context.Context, addr string) error {
+// checkMasterAddr returns an error unless every Sentinel reports the server at addr as the master.
+// addr is the harness's address for that server.
+func (g *Group) checkMasterAddr(ctx context.Context, addr string) error {
 	for _, s := range g.Sentinels {
 		named, err := s.Client().Do(ctx, "SENTINEL", "GET-MASTER-ADDR-BY-NAME", masterName).StringSlice()
 		if err != nil {

@@ -16,7 +16,7 @@ import (
 type kind struct {
 	name          string
 	fault         chaos.FaultKind
-	ofMaster      bool
+	targetsMaster bool
 	in            phase
 	weight        int
 	needsVolatile bool                      // requires a master without persistence
@@ -159,14 +159,14 @@ var replyLost = kind{
 }
 
 var masterPaused = kind{
-	name: "master hangs", fault: chaos.FaultPause, ofMaster: true, weight: 2,
+	name: "master hangs", fault: chaos.FaultPause, targetsMaster: true, weight: 2,
 	plan:   func(p planner, f *Fault) { f.Masters, f.For = p.someMasters(1), p.between(p.ttl/5, 4*p.ttl) },
 	inject: func(r *runner, f Fault) (string, error) { return r.master(f).Pause(r.ctx) },
 	undo:   func(r *runner, f Fault) error { return r.master(f).Resume(r.ctx) },
 }
 
 var masterRestarted = kind{
-	name: "master restarted with its data", fault: chaos.FaultRestart, ofMaster: true, weight: 2,
+	name: "master restarted with its data", fault: chaos.FaultRestart, targetsMaster: true, weight: 2,
 	plan:   func(p planner, f *Fault) { f.Masters, f.For = p.oneOf(p.durable), p.between(0, 2*p.ttl) },
 	inject: func(r *runner, f Fault) (string, error) { return r.restartMaster(f, true) },
 }
@@ -174,7 +174,7 @@ var masterRestarted = kind{
 // masterRestartedEmpty wipes one master at a time. Tokens would survive even total data loss,
 // provided that every clock is ahead of the largest token.
 var masterRestartedEmpty = kind{
-	name: "master restarted empty", fault: chaos.FaultDataLoss, ofMaster: true, in: dataLossPhase, weight: 3, needsVolatile: true,
+	name: "master restarted empty", fault: chaos.FaultDataLoss, targetsMaster: true, in: dataLossPhase, weight: 3, needsVolatile: true,
 	plan:   func(p planner, f *Fault) { f.Masters, f.For = p.oneOf(p.volatile), p.between(0, 2*p.ttl) },
 	inject: func(r *runner, f Fault) (string, error) { return r.restartMaster(f, false) },
 }
@@ -182,7 +182,7 @@ var masterRestartedEmpty = kind{
 // masterClockStepped makes locks expire early. The step is too small to expire token counters,
 // which live for ten minutes.
 var masterClockStepped = kind{
-	name: "master clock stepped forward", fault: chaos.FaultClock, ofMaster: true, in: clockPhase, weight: 2,
+	name: "master clock stepped forward", fault: chaos.FaultClock, targetsMaster: true, in: clockPhase, weight: 2,
 	plan: func(p planner, f *Fault) {
 		f.Masters, f.For = p.someMasters(1), p.between(p.ttl/5, 4*p.ttl)
 		f.Amount = p.between(p.ttl/2, 3*p.ttl)

@@ -37,24 +37,24 @@ func (f Footprint) String() string {
 	return fmt.Sprintf("%d goroutines, %s files, %.1f MB", f.Goroutines, files, float64(f.Heap)/(1<<20))
 }
 
-// moreHeap is the number of bytes by which the heap may exceed twice its earlier size.
-const moreHeap = 20 << 20
+// heapSlack is the number of bytes by which the heap may exceed twice its earlier size.
+const heapSlack = 20 << 20
 
-// mayGrow returns the allowed increase in a goroutine or file count. The counts fluctuate because
-// clients occasionally open long-lived connections, and have fewer while a master is down.
-func mayGrow(from int) int { return max(50, from/2) }
+// allowedGrowth returns how much a goroutine or file count may increase. The counts fluctuate
+// because clients occasionally open long-lived connections, and have fewer while a master is down.
+func allowedGrowth(from int) int { return max(50, from/2) }
 
 // Growth describes any excessive growth in f relative to an earlier footprint. It returns "" if f
 // is within limits.
 func (f Footprint) Growth(since Footprint) string {
 	var growth []string
-	if more := f.Goroutines - since.Goroutines; more > mayGrow(since.Goroutines) {
+	if more := f.Goroutines - since.Goroutines; more > allowedGrowth(since.Goroutines) {
 		growth = append(growth, fmt.Sprintf("%d goroutines more", more))
 	}
-	if more := f.Files - since.Files; since.Files >= 0 && more > mayGrow(since.Files) {
+	if more := f.Files - since.Files; since.Files >= 0 && more > allowedGrowth(since.Files) {
 		growth = append(growth, fmt.Sprintf("%d open files more", more))
 	}
-	if f.Heap > 2*since.Heap+moreHeap {
+	if f.Heap > 2*since.Heap+heapSlack {
 		growth = append(growth, fmt.Sprintf("%d bytes of heap after %d", f.Heap, since.Heap))
 	}
 	return strings.Join(growth, ", ")

@@ -25,8 +25,8 @@ type journal struct {
 	firstDamage []chaos.Event // the first failure and the events leading up to it
 }
 
-// maxLast is the number of recent events kept for the report on the first failure.
-const maxLast = 15
+// maxRecentEvents is the number of recent events kept for the report on the first failure.
+const maxRecentEvents = 15
 
 func newJournal(w io.Writer, guard chaos.Guard, now func() time.Duration) *journal {
 	return &journal{
@@ -43,7 +43,7 @@ func (j *journal) record(e chaos.Event) {
 	}
 	json.NewEncoder(j.out).Encode(e) // write errors are sticky and reported by flush
 	j.last = append(j.last, e)
-	if len(j.last) > maxLast {
+	if len(j.last) > maxRecentEvents {
 		j.last = slices.Delete(j.last, 0, 1)
 	}
 	j.totals.Add(e, j.guard)

@@ -129,7 +129,7 @@ func (p planner) choose(in phase) Fault {
 	var weighted []kind
 	for _, k := range kinds() {
 		lacksMaster := k.needsVolatile && len(p.volatile) == 0
-		if k.ofMaster == (p.client == 0) && (k.in == everyPhase || k.in == in) && !lacksMaster {
+		if k.targetsMaster == (p.client == 0) && (k.in == everyPhase || k.in == in) && !lacksMaster {
 			weighted = append(weighted, slices.Repeat([]kind{k}, k.weight)...)
 		}
 	}

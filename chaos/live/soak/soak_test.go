@@ -199,7 +199,7 @@ func TestEveryKindOfFaultTakesEffect(t *testing.T) {
 			f := Fault{Kind: k.name}
 			k.plan(planner{rand.New(rand.NewPCG(1, uint64(i))), layoutOf(c.Scheme.Masters), c.TTL, 0}, &f)
 			f.For = min(f.For, c.TTL*6/5)
-			if k.ofMaster {
+			if k.targetsMaster {
 				ofMasters = append(ofMasters, f)
 				continue
 			}

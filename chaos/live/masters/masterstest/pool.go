@@ -43,10 +43,10 @@ func runWithPools(m *testing.M) (status int, err error) {
 	if serverErr() != nil {
 		best = embedded.Kind
 	}
-	processes, standIns := masters.NewPool(masters.Process, dir), masters.NewPool(embedded.Kind, dir)
-	pools = map[masters.Kind]*masters.Pool{masters.Process: processes, embedded.Kind: standIns}
+	processes, inProcess := masters.NewPool(masters.Process, dir), masters.NewPool(embedded.Kind, dir)
+	pools = map[masters.Kind]*masters.Pool{masters.Process: processes, embedded.Kind: inProcess}
 	status = m.Run()
-	return status, errors.Join(processes.Close(), standIns.Close(), os.RemoveAll(dir))
+	return status, errors.Join(processes.Close(), inProcess.Close(), os.RemoveAll(dir))
 }
 
 // ProcessOrEmbedded returns the kind to use in a test that can also run without redis-server.
@@ -67,7 +67,7 @@ var (
 		_, err := masters.Process.Available(context.Background())
 		return err
 	})
-	lackReported atomic.Bool
+	skipReported atomic.Bool
 )
 
 // HasServer reports whether this machine can run masters as processes. If not, the caller must use
@@ -75,7 +75,7 @@ var (
 // package ran on miniredis.
 func HasServer(t *testing.T) bool {
 	t.Helper()
-	if serverErr() != nil && !lackReported.Swap(true) {
+	if serverErr() != nil && !skipReported.Swap(true) {
 		t.Run("this package on redis-server", func(t *testing.T) { Need(t, masters.Process) })
 	}
 	return serverErr() == nil
