@@ -3,28 +3,28 @@ package vote
 import "github.com/quorumlock/quorumlock/redlock/transport"
 
 const (
-	// MaxContestRounds is the number of rounds after which a client gives up a contest, whatever its
-	// rivals do. A contest is the series of attempts with which one caller finds out whether it can
-	// have the lock now. It needs many rounds only if several clients have each got some masters,
-	// and none has a quorum.
+	// MaxContestRounds is the number of rounds after which a client abandons a contest, regardless
+	// of what its rivals do. A contest is the series of attempts a caller makes to find out whether
+	// it can acquire the lock right now. It takes many rounds only after a split vote, in which
+	// several clients each win some masters but none wins a quorum.
 	MaxContestRounds = 64
 
-	// maxLeadRounds is the number of rounds for which an attempt keeps its masters. If its rivals
-	// have not made way by then, the attempt makes way itself.
+	// maxLeadRounds is how many rounds an attempt may hold on to its grants. If its rivals have not
+	// backed off by then, the attempt backs off itself.
 	maxLeadRounds = 6
 )
 
-// A Move is what an attempt does after a round that it has not won.
+// A Move is what an attempt does after failing to win a round.
 type Move uint8
 
 const (
 	Finish  Move = iota // stop competing: the contest is over
-	MakeWay             // release the masters, and make a new attempt later
-	Lead                // keep the masters, and ask again after a pause
-	AskNow              // keep the masters, and ask again at once
+	MakeWay             // back off: release the grants and make a new attempt later
+	Lead                // keep the grants and retry after a delay
+	AskNow              // keep the grants and retry immediately
 )
 
-// A Standing is what [NextMove] must know about a client that competes with others for a lock.
+// A Standing describes a client's position in a contest for a lock. It is the input to [NextMove].
 type Standing struct {
 	// Value is the value that the current attempt stores in the lock's key.
 	Value string
@@ -35,27 +35,27 @@ type Standing struct {
 	// ContestRounds counts the rounds of all attempts in this contest.
 	ContestRounds int
 
-	// Slow is set if the attempt has used too much of its lease to go on.
+	// Slow is set if the attempt has used up too much of its lease to continue.
 	Slow bool
 
-	// Overdue is set once the caller's maximum wait has passed.
+	// Overdue is set once the caller's maximum wait has elapsed.
 	Overdue bool
 
-	// Rivals remembers the other clients that earlier rounds have shown.
+	// Rivals tracks the other clients seen in earlier rounds.
 	Rivals Rivals
 }
 
-// Rivals remembers what the earlier rounds of a contest have shown about the other clients.
+// Rivals tracks what earlier rounds of a contest revealed about the other clients.
 type Rivals interface {
-	// Stays reports whether the client with this value has kept its key for longer than it needs to
-	// make way. Such a client is a holder, or has stopped.
+	// Stays reports whether the client with the given value has kept its key for longer than it
+	// would take to back off. Such a client either holds the lock or has stopped running.
 	Stays(value string) bool
 }
 
-// NextMove decides what an attempt does after a round that it has not won. If several clients have
-// split the masters, the attempt with the smallest value keeps its masters, and the others release
-// theirs. So no two clients wait for each other ("wait-die", Rosenkrantz and others, 1978). Safety
-// does not depend on the move, because only a won ballot grants a lock.
+// NextMove decides what an attempt does after failing to win a round. In a split vote, the attempt
+// with the smallest value keeps its grants and the others release theirs, so two clients never wait
+// for each other ("wait-die", Rosenkrantz et al., 1978). Safety does not depend on the move,
+// because only winning a ballot grants the lock.
 func NextMove(b *Ballot, s Standing) Move {
 	switch {
 	case s.exhausted() || !mayBecomeFree(b, s.Rivals):
@@ -66,8 +66,8 @@ func NextMove(b *Ballot, s Standing) Move {
 	return Lead
 }
 
-// exhausted reports whether the contest has used up its rounds. It gets fewer of them once the
-// caller's maximum wait has passed.
+// exhausted reports whether the contest has run out of rounds. The limit is lower once the caller's
+// maximum wait has elapsed.
 func (s Standing) exhausted() bool {
 	if s.Overdue {
 		return s.ContestRounds > 2*maxLeadRounds
@@ -75,8 +75,8 @@ func (s Standing) exhausted() bool {
 	return s.ContestRounds >= MaxContestRounds
 }
 
-// mayBecomeFree reports whether this client may still get a quorum, once the clients that compete
-// with it have deleted their keys.
+// mayBecomeFree reports whether this client could still win a quorum once its rivals delete their
+// keys.
 func mayBecomeFree(b *Ballot, rivals Rivals) bool {
 	if b.held == 0 || b.Taken() {
 		return false
@@ -95,17 +95,16 @@ func mayBecomeFree(b *Ballot, rivals Rivals) bool {
 	return stayed < b.held && !b.blocks(b.unanswered()+stayed+notCompeting)
 }
 
-// outnumbersReaders reports whether the attempt is a writer's, and may get more masters than the
-// competing readers have. Such a writer must keep competing, because a reader that uses a smaller
+// outnumbersReaders reports whether the attempt is by a writer that could win more masters than the
+// competing readers hold. Such a writer must keep competing, because a reader using a smaller
 // quorum may mistake it for a holder and give up. If the writer gave up too, neither would get the
 // lock.
 func outnumbersReaders(b *Ballot) bool {
 	return !b.request.Shared && b.Yes()+b.Pending() > b.readers()
 }
 
-// leads reports whether the attempt with this value may keep its keys while its rivals delete
-// theirs. It may if it has at least one master and at least one rival, and no rival has a smaller
-// value.
+// leads reports whether the attempt with the given value may keep its keys while its rivals delete
+// theirs. That requires at least one grant, at least one rival, and no rival with a smaller value.
 func leads(value string, b *Ballot) bool {
 	rivals := 0
 	for _, v := range b.Votes {

@@ -8,8 +8,8 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// Holder returns the value of the other client that has the key on the most masters, and the number
-// of those masters. A reservation for a waiter is not a holder.
+// Holder finds the other client that holds the key on the most masters, and returns its value and
+// the number of those masters. Reservations for waiters are ignored.
 func (b *Ballot) Holder() (value string, masters int) {
 	for _, v := range b.Votes {
 		same := 0
@@ -25,8 +25,8 @@ func (b *Ballot) Holder() (value string, masters int) {
 	return value, masters
 }
 
-// Taken reports whether a quorum of the masters has the key of one other client. Masters that have
-// reserved the lock for a waiter count toward that quorum.
+// Taken reports whether a single other client holds the key on a quorum. Masters that have reserved
+// the lock for a waiter count toward that quorum.
 func (b *Ballot) Taken() bool {
 	if b.held < b.need {
 		return false
@@ -40,7 +40,7 @@ func (b *Ballot) Taken() bool {
 	return masters >= b.need
 }
 
-// readers returns the number of masters on which readers have the lock's key.
+// readers returns the number of masters on which readers hold the key.
 func (b *Ballot) readers() (masters int) {
 	for _, v := range b.Votes {
 		if v.Answer == Held && v.Holder == transport.SharedHolder {
@@ -50,9 +50,9 @@ func (b *Ballot) readers() (masters int) {
 	return masters
 }
 
-// QuietFor returns how long a waiter may sleep before it polls the lock again, but at most limit.
-// During that time, the lock becomes free only through a release that wakes the waiter. QuietFor
-// returns 0 if the holder may release the lock without waking waiters, as another library does.
+// QuietFor returns how long a waiter may sleep before polling again, up to limit. During that time
+// the lock can be freed only by a release that wakes the waiter. QuietFor returns 0 if the holder
+// might release the lock without waking waiters, as other libraries do.
 func (b *Ballot) QuietFor(limit time.Duration) time.Duration {
 	holder, masters := b.Holder()
 	if masters > 0 && !wakesWaiters(holder) {
@@ -67,20 +67,20 @@ func (b *Ballot) QuietFor(limit time.Duration) time.Duration {
 	return limit
 }
 
-// wakesWaiters reports whether the holder with this value wakes the next waiter when it releases
-// the lock. A client of another library does not.
+// wakesWaiters reports whether the holder with the given value wakes the next waiter on release.
+// Clients using other libraries do not.
 func wakesWaiters(value string) bool {
 	return keyspace.OwnerOf(value) != "" || value == transport.SharedHolder
 }
 
-// competes reports whether a key with this value may belong to an attempt that follows [NextMove],
-// and so may delete the key in favor of a rival. That never happens to the key of another library,
-// of a minimum hold, or of a revoked lock.
+// competes reports whether a key with the given value could belong to an attempt that follows
+// [NextMove] and might therefore back off for a rival. Keys set by other libraries, minimum holds
+// and revoked locks are never given up this way.
 func competes(value string) bool {
 	return keyspace.OwnerOf(value) != "" && transport.Unsuffixed(value) == value
 }
 
-// Revoked reports whether a master has answered that an operator has revoked the lock of the request.
+// Revoked reports whether any master replied that an operator revoked the requester's lock.
 func (b *Ballot) Revoked() bool {
 	return slices.ContainsFunc(b.Votes, func(v Vote) bool {
 		return v.Answer == Held && v.Holder == b.request.Value+transport.RevokedSuffix

@@ -1,7 +1,7 @@
 package vote
 
-// This file exists only for waiters of version 0.1, which have no place in the masters' list of
-// waiting clients. Skip it unless you work on compatibility with that version.
+// This file exists only for compatibility with version 0.1 waiters, which do not join the masters'
+// wait lists.
 
-// Yielded reports whether a release has left the lock free for a waiter of version 0.1.
+// Yielded reports whether a release left the lock free for a version 0.1 waiter.
 func (b *Ballot) Yielded() bool { return b.yielded }

@@ -1,18 +1,18 @@
 package vote
 
-// An Outcome is the result of a call. Package redlock has an error for each failure.
+// An Outcome is the result of a lock operation. Package redlock maps each failure to an error.
 type Outcome uint8
 
 const (
 	NoQuorum Outcome = iota // too few masters answered
-	Busy                    // another client has the lock, or competes for it
+	Busy                    // another client holds the lock or is competing for it
 	Expired                 // too few masters still have the key
 	Lost                    // another client has taken the lock on a quorum
 	Success
 )
 
-// Refusal returns why an acquire or a confirmation has failed. Unless a quorum has answered, the
-// reason is NoQuorum, because fewer masters cannot tell whether the lock is held.
+// Refusal returns the reason an acquire or confirmation failed. If less than a quorum answered, the
+// reason is always NoQuorum, because that is too few to tell whether the lock is held.
 func Refusal(b *Ballot) Outcome {
 	switch {
 	case !b.Quorate():
@@ -25,12 +25,13 @@ func Refusal(b *Ballot) Outcome {
 	return NoQuorum
 }
 
-// Extension returns the outcome of an extension, and whether the lease must end at once. Only a won
-// ballot prolongs the lease. If a quorum lacks the holder's key, the lease ends at once, because
-// another client may have the lock (exclusion.md, "The claim").
+// Extension returns the outcome of an extension and reports whether the lease must be invalidated
+// immediately. The lease is extended only if the ballot is won. It is invalidated if the holder's
+// key is missing from a quorum, because another client may then hold the lock (exclusion.md, "The
+// claim").
 //
-// The lease also ends as soon as a single master reports a revocation. Otherwise the holder's
-// repairs could win a quorum back (exclusion.md, "With a revocation").
+// It is also invalidated as soon as any master reports a revocation; otherwise the holder's repairs
+// could win back a quorum (exclusion.md, "With a revocation").
 func Extension(b *Ballot) (outcome Outcome, endsLease bool) {
 	if b.Revoked() {
 		return Lost, true
@@ -48,9 +49,9 @@ func Extension(b *Ballot) (outcome Outcome, endsLease bool) {
 	return NoQuorum, false
 }
 
-// Release returns the outcome of a release. repeated says that the client has sent this release
-// before. The earlier request may have deleted the key and lost only its reply. So for a repeated
-// release, a master also counts as a success if it has no key, or the key of another client.
+// Release returns the outcome of a release. If repeated is true, the client has sent this release
+// before, and the earlier request may have deleted the key even though its reply was lost. In that
+// case a master with no key, or with another client's key, also counts as a success.
 func Release(b *Ballot, repeated bool) Outcome {
 	deleted := b.Yes()
 	if repeated {
@@ -63,18 +64,17 @@ func Release(b *Ballot, repeated bool) Outcome {
 		return Lost
 	case b.Unreachable():
 		return NoQuorum
-	case deleted+b.unanswered() >= b.need: // the client repeats the release for these masters
+	case deleted+b.unanswered() >= b.need: // the client retries on the unanswered masters
 		return Success
 	}
 	return Expired
 }
 
-// RollbackWakes reports whether the release that follows a failed acquire must wake a waiter.
-// Usually it must, because a waiter may have seen the attempt's keys on a quorum, and gone to
-// sleep.
+// RollbackWakes reports whether the release that rolls back a failed acquire must wake a waiter.
+// Usually it must, because a waiter may have seen the attempt's keys on a quorum and gone to sleep.
 //
-// There are two exceptions. Other clients may have so many masters that the attempt never had a
-// quorum. Or the caller has not canceled, and goes on competing for the lock.
+// The exceptions are when other clients hold so many masters that the attempt cannot have had a
+// quorum, and when the caller has not canceled and is still competing for the lock.
 func RollbackWakes(b *Ballot, canceled bool) bool {
 	if b.blocks(b.held) {
 		return false

@@ -6,21 +6,22 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// A TokenChoice is the [Choice] for the acquire of a reader. Each master admits the reader with the
-// token of the readers that it already has, so the masters may answer with different tokens. The
-// choice counts only the grants of one token, because a reader needs the same token from a whole
-// quorum (readers.md).
+// A TokenChoice is the [Choice] for acquiring a read lock. Each master admits a new reader under
+// the token its existing readers share, so different masters may reply with different tokens. A
+// reader needs the same token from an entire quorum, so only the grants for one token are counted
+// (readers.md).
 type TokenChoice struct {
 	record
 
-	// token is the picked token, whose grants the ballot counts.
+	// token is the selected token.
 	token transport.Token
 }
 
+// Count implements [Choice].
 func (c *TokenChoice) Count(b *Ballot, reply Reply) {
 	c.replies = append(c.replies, reply)
 	if !c.final && reply.admits() {
-		// Only the token of the new reply can have reached a quorum just now.
+		// Only this reply's token can have just reached a quorum.
 		c.token = reply.Token
 	}
 	c.recount(b, func(r *Reply, v Vote) Vote {
@@ -33,15 +34,15 @@ func (c *TokenChoice) Count(b *Ballot, reply Reply) {
 	c.final = c.final || b.Won()
 }
 
-// admits reports whether the reply is a valid grant, with whichever token.
+// admits reports whether r is a valid grant, regardless of its token.
 func (r *Reply) admits() bool {
 	v := r.vote()
 	return v.counts() && v.Answer == Granted
 }
 
-// ChooseToken does for a reader what the function [ChooseToken] does for a writer. If a quorum has
-// admitted the reader, but with different tokens, the step asks the masters to confirm one of these
-// tokens. A token at or above limit comes from a wrong clock, so ChooseToken avoids it if possible.
+// ChooseToken is the reader's counterpart to the [ChooseToken] function. If a quorum admitted the
+// reader but disagreed on the token, the returned step asks the masters to confirm one of their
+// tokens. Tokens at or above limit come from a faulty clock and are avoided if possible.
 func (c *TokenChoice) ChooseToken(b *Ballot, limit transport.Token) Step {
 	step := ChooseToken(b)
 	if step.Action == Fail {
@@ -49,16 +50,16 @@ func (c *TokenChoice) ChooseToken(b *Ballot, limit transport.Token) Step {
 			step = Step{Action: Confirm, Token: token}
 		}
 	}
-	// A master refuses the confirmation if it has other readers with another token.
+	// A master refuses the confirmation if its other readers use a different token.
 	step.Hurry = step.Action == Confirm
 	return step
 }
 
-// compromise returns the token to confirm after the masters have admitted a reader with different
-// tokens. It returns 0 if fewer than need masters have admitted the reader.
+// compromise returns the token to confirm when the masters admitted a reader with different tokens,
+// or 0 if fewer than need masters admitted it.
 //
-// Usually the result is the largest token. But a token at or above limit comes from a master with a
-// wrong clock. So compromise ignores such tokens, the largest first, as long as need tokens remain.
+// This is normally the largest token. Tokens at or above limit come from a faulty clock, however,
+// so they are discarded, largest first, as long as at least need tokens remain.
 func (c *TokenChoice) compromise(need int, limit transport.Token) transport.Token {
 	var tokens []transport.Token
 	for _, r := range c.replies {
@@ -74,8 +75,8 @@ func (c *TokenChoice) compromise(need int, limit transport.Token) transport.Toke
 	return tokens[max(below, need)-1]
 }
 
-// NextReaderMove is [NextMove] for a reader. The contest is over once a quorum has answered that no
-// writer has the key, because only the reader's token then remains to be settled.
+// NextReaderMove is [NextMove] for a reader. The contest is over once a quorum reports that no
+// writer holds the key, since all that remains is to agree on the token.
 func NextReaderMove(b *Ballot, s Standing) Move {
 	if b.Free() {
 		return Finish

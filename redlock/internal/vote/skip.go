@@ -7,29 +7,30 @@ import (
 )
 
 const (
-	// SkipAge is how old the readers' token must be before a reader sends a [Skip] to reopen the
-	// masters that admit no new readers. Usually all readers leave sooner, and the masters then
-	// admit new readers anyway. An earlier skip would only cost two rounds, and keep readers of
-	// version 0.3 out.
+	// SkipAge is how old the readers' token must be before a reader sends a [Skip] to reopen
+	// masters that have stopped admitting readers. Usually all readers leave before then, which
+	// reopens the masters anyway. Skipping sooner would only waste two rounds and lock out version
+	// 0.3 readers.
 	SkipAge = 2 * time.Second
 
-	// maxSkipLead is how far ahead of the masters' time a [Skip] follows a closed master whose clock
-	// is wrong. A master that is further ahead stays closed.
+	// maxSkipLead is how far past the masters' time a [Skip] may go to catch up with a closed
+	// master whose clock is fast. A master that is further ahead stays closed.
 	maxSkipLead = time.Second
 
-	// skipSlack is how far a [Skip] may stay behind a closed master's clock. That master keeps the
-	// readers' counter within [transport.Tolerance] of its clock, and the repair gets half of that time.
+	// skipSlack is how far a [Skip] may lag behind a closed master's clock. The master keeps the
+	// readers' counter within [transport.Tolerance] of its clock, and half of that margin is left
+	// for the repair.
 	skipSlack = transport.Tolerance / 2
 )
 
-// A Renewal is the [Choice] for the extension or the repair of a reader. It counts like [NoChoice],
-// and also finds the closed masters, which admit no new reader with this reader's token. A [Skip]
-// can open them (readers.md, "Opening a master again").
+// A Renewal is the [Choice] for extending or repairing a read lock. It counts votes like
+// [NoChoice], but also detects closed masters: those that no longer admit new readers under this
+// reader's token. A [Skip] can reopen them (readers.md, "Opening a master again").
 type Renewal struct {
 	NoChoice
 
-	// Closed has the indexes of the closed masters. It leaves out a master whose counter is so far
-	// ahead that no skip can open it.
+	// Closed lists the indexes of the closed masters, omitting any whose counter is too far ahead
+	// for a skip to reopen it.
 	Closed []int
 
 	// token is the reader's token.
@@ -38,15 +39,16 @@ type Renewal struct {
 	// start is the masters' time at the start of the round, in microseconds.
 	start int64
 
-	// needed is the bound that opens all closed masters. It is above their counters, and at most
-	// skipSlack behind their clocks.
+	// needed is the bound required to reopen all closed masters. It exceeds their counters and is
+	// at most skipSlack behind their clocks.
 	needed transport.Token
 }
 
-// NewRenewal returns the choice for one round of the reader with this token. now is the masters'
-// time, in microseconds.
+// NewRenewal returns a Renewal for a single round, given the reader's token and the masters'
+// current time in microseconds.
 func NewRenewal(token transport.Token, now int64) *Renewal { return &Renewal{token: token, start: now} }
 
+// Count implements [Choice].
 func (c *Renewal) Count(b *Ballot, r Reply) {
 	c.NoChoice.Count(b, r)
 	v := b.Votes[r.Master]
@@ -58,12 +60,13 @@ func (c *Renewal) Count(b *Ballot, r Reply) {
 	}
 }
 
-// SkipTo decides whether the reader must send a [Skip] now, and returns the number to which the
-// skip raises the counters. It returns 0 if no skip is due: c.Closed is empty, this round is the
-// repair after a skip, or the token is younger than [SkipAge]. now is the masters' time.
+// SkipTo returns the bound to which a [Skip] should raise the counters, given the masters' current
+// time. It returns 0 if no skip is due because no master is closed, this round is the repair that
+// follows a skip, or the token is younger than [SkipAge].
 //
-// While all clocks are right, the number is not ahead of them. Otherwise the next writers would
-// merely add 1 to the counters, and a master that lost such a step would repeat a token.
+// As long as all clocks are correct, the bound is never ahead of them. If it were, subsequent
+// writers would merely increment the counters, and a master that lost an increment would reissue a
+// token.
 func (c *Renewal) SkipTo(b *Ballot, now int64) transport.Token {
 	followsSkip := b.request.SkipBound() > 0
 	young := now-c.token < SkipAge.Microseconds()
@@ -73,19 +76,19 @@ func (c *Renewal) SkipTo(b *Ballot, now int64) transport.Token {
 	return min(max(now, c.needed), now+maxSkipLead.Microseconds())
 }
 
-// A Skip is the [Choice] for a skip: a request that raises the masters' counters to a bound, so
-// that no token between the readers' token and the bound can ever be granted. It counts like
+// A Skip is the [Choice] for a skip request, which raises the masters' counters to a bound so that
+// no token between the readers' token and the bound can ever be granted. It counts votes like
 // [NoChoice].
 type Skip struct {
 	NoChoice
 
-	// Closed has the masters that the skip is meant to open, as the [Renewal] found them.
+	// Closed lists the masters to reopen, as detected by the [Renewal].
 	Closed []int
 }
 
-// Reopens returns the masters that the reader may now open to new readers, by sending them the
-// skip's bound in a repair. It returns none unless a quorum has accepted the skip, because a writer
-// could otherwise have a token below the bound (readers.md, claim 2).
+// Reopens returns the masters that the reader may now reopen to new readers by sending them a
+// repair with the skip's bound. It returns nil unless a quorum accepted the skip, because a writer
+// could otherwise hold a token below the bound (readers.md, claim 2).
 func (c Skip) Reopens(b *Ballot) []int {
 	if !b.Won() {
 		return nil

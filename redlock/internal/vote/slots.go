@@ -7,20 +7,20 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// errNoSlotScan is the error of a master whose reply does not list the holders of all slots.
+// errNoSlotScan indicates that a master's reply did not list the holder of every slot.
 var errNoSlotScan = errors.New("does not support slots")
 
-// A SlotChoice is the [Choice] for a request that accepts any slot. The masters may grant different
-// slots, so the choice picks the slot that is closest to a quorum, and counts only the votes on
-// that slot. Once the ballot is won or settled, the slot never changes (slots.md, "The proof for
-// slots").
+// A SlotChoice is the [Choice] for a request that accepts any slot. Masters may grant different
+// slots, so it selects the one closest to a quorum and counts only the votes for that slot. Once
+// the ballot is won or settled, the slot never changes (slots.md, "The proof for slots").
 type SlotChoice struct {
 	record
 
-	// Slot is the picked slot, on which the ballot has the votes.
+	// Slot is the selected slot, to which the ballot's votes refer.
 	Slot int16
 }
 
+// Count implements [Choice].
 func (c *SlotChoice) Count(b *Ballot, r Reply) {
 	hasSlotScan := r.Survey != nil && len(r.Survey.Holders) == int(b.request.Slots)
 	if r.vote().Answer != Failed && !hasSlotScan {
@@ -34,14 +34,14 @@ func (c *SlotChoice) Count(b *Ballot, r Reply) {
 	c.final = c.final || b.Won()
 }
 
-// countSlot replaces the votes in b with the masters' votes on this slot.
+// countSlot replaces the votes in b with the masters' votes for slot.
 func (c *SlotChoice) countSlot(b *Ballot, slot int16) {
 	c.recount(b, func(r *Reply, v Vote) Vote {
 		switch {
 		case v.Answer == Failed:
 		case r.Survey.Holders[slot] != "":
 			v.Answer, v.Holder = Held, r.Survey.Holders[slot]
-		// It is the waiter's turn, and the waiter may then ask for any free slot.
+		// A waiter whose turn has come may request any free slot.
 		case b.request.Op == transport.OpWait && r.Survey.Offered >= 0:
 			v.Answer, v.Holder = Granted, ""
 		case r.Survey.Offered != slot || v.Answer == Gone:
@@ -51,9 +51,8 @@ func (c *SlotChoice) countSlot(b *Ballot, slot int16) {
 	})
 }
 
-// best returns the slot that is closest to a quorum. It returns a slot that another client holds
-// only if all slots are held. best overwrites the votes in b while it compares the slots, so the
-// caller must call countSlot afterward.
+// best returns the slot closest to a quorum, choosing one held by another client only if all slots
+// are held. It uses b as scratch space, so the caller must call countSlot afterward.
 func (c *SlotChoice) best(b *Ballot) (best int16) {
 	var highest [3]int
 	for step := range b.request.Slots {
@@ -71,8 +70,8 @@ func (c *SlotChoice) best(b *Ballot) (best int16) {
 	return best
 }
 
-// OthersFree returns the slots, other than the picked one, that a quorum has shown as free. The
-// list begins at the random slot at which the request began to look.
+// OthersFree returns the unselected slots that a quorum reported as free, in order from the
+// request's random starting slot.
 func (c *SlotChoice) OthersFree(b *Ballot) (free []int16) {
 	other := *b
 	other.Votes = slices.Clone(b.Votes)
@@ -86,14 +85,13 @@ func (c *SlotChoice) OthersFree(b *Ballot) (free []int16) {
 	return free
 }
 
-// Unanimous reports whether every master has granted the picked slot. The attempt then has no key
-// in any other slot.
+// Unanimous reports whether every master granted the selected slot, in which case the attempt left
+// no keys in other slots.
 func Unanimous(b *Ballot) bool { return b.Yes() == len(b.Votes) }
 
-// NextSlotMove is [NextMove] for a lock with slots. The first round of an attempt sees all slots.
-// If that round has found a free slot, the attempt asks for that slot at once. Later rounds see
-// only that one slot. If a rival wins it, the caller makes a new attempt, which looks for another
-// slot.
+// NextSlotMove is [NextMove] for a lock with slots. An attempt's first round examines all slots,
+// and if it finds a free one, the attempt requests it immediately. Later rounds see only that slot,
+// so if a rival wins it, the caller starts a new attempt to look for another.
 func NextSlotMove(b *Ballot, s Standing) Move {
 	sawAllSlots := b.request.AnySlot
 	if sawAllSlots && b.Free() {

@@ -6,29 +6,28 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// counters is a summary of the counters in the masters' replies, from which the client chooses the
-// token. It ignores the replies after the one that has completed the quorum.
+// counters summarizes the counter values reported by the masters, from which the client chooses the
+// token. Replies that arrive after the quorum is complete are not included.
 type counters struct {
-	// seen is set after the first counter, and differ once two counters were not equal.
+	// seen is set once a counter has been added, and differ once two counters disagree.
 	seen, differ bool
 
 	// largest is the largest counter.
 	largest transport.Token
 
-	// plausible is the largest counter of the masters whose clocks seem right. A master whose clock
-	// is far from the token that the client has proposed reports its own time instead, and that
-	// counter is left out here.
+	// plausible is the largest counter among masters whose clocks appear correct. A master whose
+	// clock is far from the proposed token substitutes its own time; such counters are excluded.
 	plausible transport.Token
 
-	// earliest is the smallest time in the replies.
+	// earliest is the earliest timestamp in any reply.
 	earliest int64
 
-	// largestAt is the time in the reply with the largest counter, or the earliest time if there are
-	// several. The time of another master would say nothing, because its reply may be older.
+	// largestAt is the timestamp of the reply with the largest counter, or the earliest one in case
+	// of a tie. Other masters' timestamps are not comparable, because their replies may be older.
 	largestAt int64
 }
 
-// add notes the counter in a reply. proposal is the token that the request has proposed.
+// add records the counter in r, a reply to a request that proposed the given token.
 func (c *counters) add(r *Reply, proposal transport.Token) {
 	if c.seen && r.Token != c.largest {
 		c.differ = true
@@ -51,51 +50,52 @@ func (c *counters) add(r *Reply, proposal transport.Token) {
 // A Step is what an attempt does next to get its token. docs/design/proofs/tokens.md proves that
 // these steps give unique and ordered tokens.
 type Step struct {
-	// Action says whether the attempt has failed, has its token, or needs a confirmation.
+	// Action indicates whether the attempt failed, has its token or needs a confirmation.
 	Action Action
 
-	// Token is the token to accept or to confirm.
+	// Token is the token to accept or confirm.
 	Token transport.Token
 
-	// Hurry is set if some masters are likely to refuse the confirmation. Once a quorum has
-	// answered, the client then does not wait long for the other masters.
+	// Hurry is set if some masters are likely to refuse the confirmation. The client then waits
+	// only briefly for stragglers once a quorum has answered.
 	Hurry bool
 }
 
-// An Action says which kind of [Step] an attempt takes.
+// An Action identifies the kind of a [Step].
 type Action uint8
 
 const (
-	Fail    Action = iota // the attempt has failed
-	Accept                // the client has the lock with this token
+	Fail    Action = iota // the attempt failed
+	Accept                // the lock is acquired with this token
 	Confirm               // a quorum must first confirm the token
 )
 
-// ChooseToken decides how an attempt goes on after the replies to its acquire. If all masters of
-// the quorum have reported the same counter, that counter is usually the token. Otherwise a quorum
-// must first confirm a token.
+// ChooseToken returns an attempt's next step, given the replies to its acquire request. If every
+// master in the quorum reported the same counter, that value normally becomes the token. Otherwise
+// a quorum must first confirm a token.
 //
-// Either way, each master of some quorum has had the attempt's key and a counter equal to the token
-// at the same time. So every later token is larger (tokens.md, "The proof").
+// Either way, every master in some quorum has at one point held the attempt's key while its counter
+// equaled the token. This guarantees that all later tokens are larger (tokens.md, "The proof").
 func ChooseToken(b *Ballot) Step {
 	c := b.counters
-	// If all masters have replaced the proposal, the clocks near the earliest one count as right.
+	// If every master overrode the proposal, trust the clocks that are close to the earliest one.
 	plausible := cmp.Or(c.plausible, c.earliest+transport.Tolerance.Microseconds())
 	proposal := b.request.Token // 0 asks the masters to count without a clock
 	onlyAddedOne := 0 < proposal && proposal < c.largest && c.largest < c.largestAt
 	switch {
 	case !b.Won():
 		return Step{Action: Fail}
-	// The masters lost their counters between a grant and a repetition of its request.
+	// The masters lost their counters between granting the request and receiving it again.
 	case c.largest <= 0:
 		return Step{Action: Confirm, Token: 1}
-	// The request was slow, or the client's clock is. A master that loses this grant would count to
-	// the same number again, but its time moves on. Readers share an old token on purpose.
+	// The request was delayed or the client's clock is behind. A master that lost this grant would
+	// count up to the same number again, so use its time, which keeps advancing. Readers are exempt
+	// because they share an old token by design.
 	case onlyAddedOne && !b.request.Shared:
 		return Step{Action: Confirm, Token: c.largestAt}
 	case !c.differ:
 		return Step{Action: Accept, Token: c.largest}
-	// The largest counter comes from a wrong clock, so first try to keep it out of the token.
+	// The largest counter comes from a faulty clock, so first try a token that ignores it.
 	case plausible < c.largest:
 		return Step{Action: Confirm, Token: plausible, Hurry: true}
 	default:
@@ -103,9 +103,9 @@ func ChooseToken(b *Ballot) Step {
 	}
 }
 
-// AfterConfirm decides how an attempt goes on after the replies to a confirmation. If a quorum has
-// confirmed the token, the attempt accepts it. Otherwise, if a master has reported a larger
-// counter, the attempt asks to confirm that counter instead (tokens.md, "The protocol").
+// AfterConfirm returns an attempt's next step, given the replies to a confirmation. If a quorum
+// confirmed the token, the attempt accepts it. Failing that, if a master reported a larger counter,
+// the attempt tries to confirm that value instead (tokens.md, "The protocol").
 func AfterConfirm(b *Ballot) Step {
 	switch token := b.request.Token; {
 	case b.Won():
@@ -117,6 +117,6 @@ func AfterConfirm(b *Ballot) Step {
 	}
 }
 
-// WorthRetry reports whether a new attempt may succeed after a failed confirmation. It may if a
-// minority of the masters has failed or was slow, and no other client has the lock.
+// WorthRetry reports whether a new attempt could succeed after a failed confirmation, that is,
+// whether a minority of masters failed or were slow and no other client holds the lock.
 func WorthRetry(b *Ballot) bool { return b.Unknown() > 0 && !b.Unreachable() && !b.Taken() }
