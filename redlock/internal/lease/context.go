@@ -5,22 +5,24 @@ import (
 	"sync/atomic"
 )
 
-// A Context ends with one or more leases. The timer of a lease is late after a pause of the process, so
-// the Context checks its leases itself at each call of Err and Done.
+// A Context is tied to one or more leases and is canceled as soon as any of them is no longer
+// valid. Timers fire late after a process pause, so every call to Err or Done also checks the
+// leases directly.
 type Context struct {
-	// The embedded context comes from package context, so that derived contexts need no goroutine.
+	// Embedding a standard context lets derived contexts propagate cancellation without a
+	// goroutine.
 	context.Context
 	cancel context.CancelCauseFunc
 
-	// endIfLost checks the leases, and cancels the context if one of them has ended.
+	// endIfLost cancels the context if any of its leases is no longer valid.
 	endIfLost func() error
 
 	shortenings atomic.Int64
 }
 
-// NewContext returns a context that [Lease.Attach] can tie to a lease. Its methods Err and Done
-// call endIfLost first. endIfLost must cancel the context if a lease has ended, as [Lease.Err]
-// does.
+// NewContext returns a context that can be tied to a lease with [Lease.Attach]. Its Err and Done
+// methods first call endIfLost, which must cancel the context if a lease is no longer valid, as
+// [Lease.Err] does.
 func NewContext(parent context.Context, endIfLost func() error) *Context {
 	ctx, cancel := context.WithCancelCause(parent)
 	return &Context{Context: ctx, cancel: cancel, endIfLost: endIfLost}
@@ -38,24 +40,24 @@ func (c *Context) Done() <-chan struct{} {
 	return c.Context.Done()
 }
 
-// check ends the context if one of its leases has ended. A context that has already ended skips the
-// check, which would help to cancel all other contexts of that lease.
+// check cancels c if any of its leases is no longer valid. If c is already done, the check is
+// skipped so that the caller is not drawn into canceling all of the lease's other contexts.
 func (c *Context) check() {
 	if !c.Ended() {
 		c.endIfLost()
 	}
 }
 
-// Ended reports whether the context was canceled. It does not check the leases.
+// Ended reports whether the context is done, without checking the leases.
 func (c *Context) Ended() bool { return c.Context.Err() != nil }
 
-// Cancel ends the context.
+// Cancel cancels the context.
 func (c *Context) Cancel() { c.cancel(nil) }
 
-// CancelWith ends the context with a cause.
+// CancelWith cancels the context with the given cause.
 func (c *Context) CancelWith(cause error) { c.cancel(cause) }
 
-// Shortenings counts how often the end of one of the context's leases has become earlier, which
-// happens only after a step of the wall clock. A caller that has stored the earliest end must read the
-// leases again when this count changes.
+// Shortenings returns the number of times the expiry of one of c's leases has moved earlier, which
+// happens only after a wall clock step. Callers that cache the earliest expiry must recompute it
+// when the count changes.
 func (c *Context) Shortenings() int64 { return c.shortenings.Load() }

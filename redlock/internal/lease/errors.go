@@ -5,24 +5,25 @@ import (
 	"fmt"
 )
 
-// The reasons for which a lease ends. Package redlock describes them.
+// Reasons why a lease is no longer valid. They are documented in package redlock.
 var (
 	ErrExpired  = errors.New("lease expired")
 	ErrLost     = errors.New("lock lost to another client")
 	ErrReleased = errors.New("lock already released")
 )
 
-// ErrRevoked is the reason for the end of a lease that an operator has revoked. It also matches
-// ErrLost, but does not have that error's text, because no other client has the lock yet.
+// ErrRevoked indicates that an operator revoked the lease. It matches ErrLost under [errors.Is] but
+// uses a different message, because no other client holds the lock yet.
 var ErrRevoked error = alsoLost("revoked by an operator")
 
-// An alsoLost is an error that has its own text, and matches ErrLost.
+// An alsoLost is an error that matches ErrLost without including its message.
 type alsoLost string
 
 func (e alsoLost) Error() string        { return string(e) }
 func (e alsoLost) Is(target error) bool { return target == ErrLost }
 
-// An Error is the error of a lock that has ended.
+// An Error explains why the named lock is no longer valid. It wraps Kind, such as ErrExpired, and
+// appends Detail to the message.
 type Error struct {
 	Name   string
 	Kind   error

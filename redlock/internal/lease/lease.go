@@ -1,8 +1,9 @@
-// Package lease decides when a lock ends for its holder. It knows nothing of masters or votes, only the
-// client's clock.
+// Package lease tracks how long a holder may consider its lock valid. It relies only on the
+// client's clock and knows nothing about masters or votes.
 //
-// A lease is valid until one TTL, minus the drift, after the client began to ask for it. Once it has
-// ended, for whatever reason, it is never valid again. The proof of exclusion rests on both rules.
+// The mutual exclusion proof depends on two rules. First, a lease is valid for its TTL minus the
+// drift allowance, measured from just before the client requested it. Second, once a lease has
+// expired, been lost or been released, it never becomes valid again.
 package lease
 
 import (
@@ -17,68 +18,73 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/internal/timer"
 )
 
-// Terms has the settings that a lease depends on.
+// Terms holds the settings that govern a lease.
 type Terms struct {
 	Clock clock.Clock
 
-	// DriftFactor is the share of a TTL that the client gives up, because a master's clock may run
+	// DriftFactor is the fraction of the TTL that the client gives up in case a master's clock runs
 	// faster than its own.
 	DriftFactor float64
 
-	// AutoExtendLimit is the limit of WithAutoExtend, or 0 without that option. The lease uses it only
-	// to explain its expiry.
+	// AutoExtendLimit is the limit passed to WithAutoExtend, or 0 if that option is not set. It is
+	// used only to explain an expiry.
 	AutoExtendLimit time.Duration
 
-	// Lost is called once if the lease ends in any other way than by a release. It may be nil.
+	// Lost, if non-nil, is called once when the lease expires or is lost, but not when it is
+	// released.
 	Lost func(name string, reason error)
 }
 
-// Validity returns how long after its start a lease remains valid: the TTL minus the drift.
+// Validity returns how long a lease is valid, measured from its start: ttl minus the drift
+// allowance.
 func (t *Terms) Validity(ttl time.Duration) time.Duration {
 	const driftFloor = 2 * time.Millisecond // Redis rounds times to milliseconds
 	return ttl - time.Duration(float64(ttl)*t.DriftFactor) - driftFloor
 }
 
-// A Lease is the time for which the client considers a lock valid. Its contexts end when it ends.
+// A Lease is the period during which the client considers a lock valid. Attached contexts are
+// canceled when the lease expires, is lost or is released.
 type Lease struct {
 	Name  string
 	Terms *Terms
 
 	mu checked.Mutex
 
-	// start is the clock reading before the request that has set the present end of the lease. A quorum
-	// of the masters keeps the key for at least ttl after start.
+	// start is the clock reading taken before the request that established the current expiry. A
+	// quorum of masters keeps the key for at least ttl after start.
 	start clock.Reading
 	ttl   time.Duration
 
-	// age is the time from the first request for the lock to start.
+	// age is the time between the first request for the lock and start.
 	age time.Duration
 
-	// ended is nil until the lease ends. Then it is ErrExpired, ErrLost or ErrReleased for good.
+	// ended is nil until End sets it to ErrExpired, ErrLost or ErrReleased. It never changes after
+	// that.
 	ended error
 
-	// endedError is the error that callers get after the end. It adds the name and the details to ended.
+	// endedError is the error returned to callers: ended, annotated with the lock name and details.
 	endedError error
 
-	// extendError says why the last extension has failed. It is nil if that extension has succeeded.
+	// extendError is the error from the most recent extension, or nil if it succeeded.
 	extendError error
 
 	// announced is true once Terms.Lost has been called.
 	announced bool
 
-	// contexts are canceled when the lease ends.
+	// contexts are canceled by End.
 	contexts []*Context
 
-	// lossTimer ends the lease when its time has passed. watched is true once that timer has been set.
+	// lossTimer fires when the lease expires. watched records whether it was ever started.
 	watched   bool
 	lossTimer timer.Timer
 }
 
-// Begin starts the lease. start is the clock reading from before the first request for the lock.
-// Begin takes no mutex, so it must be called before another goroutine can use the lease.
+// Begin starts the lease. The start reading must have been taken before the first request for the
+// lock. Begin does no locking, so it must be called before the lease is shared with other
+// goroutines.
 func (l *Lease) Begin(start clock.Reading, ttl time.Duration) { l.start, l.ttl = start, ttl }
 
-// Left returns how long the lease remains valid, or 0 if it has ended.
+// Left returns the remaining validity, or 0 if the lease is no longer valid.
 func (l *Lease) Left() time.Duration {
 	now := l.Terms.Clock.Now()
 	l.mu.Lock()
@@ -90,9 +96,9 @@ func (l *Lease) Left() time.Duration {
 	return max(l.Terms.Validity(l.ttl)-elapsed, 0)
 }
 
-// KeyLife returns the rest of the TTL, for which a quorum of the masters still keeps the key. A
-// minimum hold may keep the key longer. Unlike Left, KeyLife does not subtract the drift, ignores an
-// early end of the lease, and is negative after the TTL has passed.
+// KeyLife returns the remaining TTL, during which a quorum of masters still keeps the key. A
+// minimum hold may keep the key longer. Unlike Left, KeyLife does not subtract the drift allowance,
+// is unaffected by loss or release, and goes negative once the TTL has elapsed.
 func (l *Lease) KeyLife() time.Duration {
 	now := l.Terms.Clock.Now()
 	l.mu.Lock()
@@ -100,14 +106,14 @@ func (l *Lease) KeyLife() time.Duration {
 	return l.ttl - now.Since(l.start)
 }
 
-// Until returns the end of the lease on the wall clock.
+// Until returns the wall clock time at which the lease expires.
 func (l *Lease) Until() time.Time {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.start.Wall.Add(l.Terms.Validity(l.ttl))
 }
 
-// EndsAt returns the end of the lease on the boot-time clock and on the wall clock.
+// EndsAt returns the lease's expiry on both the boot-time clock and the wall clock.
 func (l *Lease) EndsAt() clock.Reading {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -116,11 +122,11 @@ func (l *Lease) EndsAt() clock.Reading {
 
 func (l *Lease) endsAtLocked() clock.Reading { return l.start.Add(l.Terms.Validity(l.ttl)) }
 
-// Err returns nil while the lease is valid, and otherwise the reason for its end. It reads the clock
-// at each call, because the timer is late after a pause of the process.
+// Err returns nil if the lease is valid, or an error explaining why it is not. It reads the clock
+// on every call because the timer fires late after a process pause.
 //
-// Err does not call Terms.Lost, because its caller may hold a mutex that this callback needs. The
-// timer or the next call of Announce does that.
+// Err never calls Terms.Lost, since the caller may hold a mutex that the callback needs. That is
+// left to the timer or the next call to Announce.
 func (l *Lease) Err() error {
 	if l.Left() > 0 {
 		return nil
@@ -135,9 +141,9 @@ func (l *Lease) Released() bool {
 	return errors.Is(l.ended, ErrReleased)
 }
 
-// Prolong moves the end of the lease to ttl after start, unless the lease already lasts longer. It
-// returns false and changes nothing if the lease has ended, or if the new end is already in the
-// past.
+// Prolong extends the lease to ttl after start, unless it already lasts longer. If the lease is no
+// longer valid or the new expiry is already in the past, Prolong leaves it unchanged and returns
+// false.
 func (l *Lease) Prolong(start clock.Reading, ttl time.Duration) bool {
 	if l.Err() != nil || l.Terms.Clock.Now().Since(start) >= l.Terms.Validity(ttl) {
 		return false
@@ -147,12 +153,13 @@ func (l *Lease) Prolong(start clock.Reading, ttl time.Duration) bool {
 	if l.ended != nil {
 		return false
 	}
-	// The new end is not the later one if the replies to a later extension have arrived first.
+	// Keep the current expiry if it is later, as when the replies to a newer extension arrived
+	// first.
 	if l.Terms.Validity(ttl)+start.Since(l.start) > l.Terms.Validity(l.ttl) {
 		old := l.endsAtLocked()
 		l.age += start.Since(l.start)
 		l.start, l.ttl = start, ttl
-		// After a step of the wall clock, the new end may be earlier on one of the two clocks.
+		// After a wall clock step, the new expiry may still be earlier on one of the two clocks.
 		if old.Since(l.endsAtLocked()) > 0 {
 			for _, ctx := range l.contexts {
 				ctx.shortenings.Add(1)
@@ -163,26 +170,26 @@ func (l *Lease) Prolong(start clock.Reading, ttl time.Duration) bool {
 	return true
 }
 
-// NoteFailedExtension stores why an extension has failed. If the lease then runs out, its error names
-// this failure as the cause.
+// NoteFailedExtension records why an extension failed. If the lease subsequently expires, its error
+// cites this failure as the cause.
 func (l *Lease) NoteFailedExtension(err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.extendError = err
 }
 
-// LastFailure returns the error of the last extension, or err if that extension has not failed.
+// LastFailure returns the error from the most recent extension if it failed, and err otherwise.
 func (l *Lease) LastFailure(err error) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return cmp.Or(l.extendError, err)
 }
 
-// End ends the lease and all its contexts, and returns the error that describes the end. kind is
-// the reason, such as ErrExpired. A lease that has already ended keeps its first reason.
+// End invalidates the lease, cancels its contexts and returns an error describing why. The kind
+// argument gives the reason, such as ErrExpired; only the first reason is kept.
 //
-// The contexts have ended by the time that any call of End returns. If kind is ErrReleased, the
-// result may be nil, because a release does not use it.
+// No call to End returns until the contexts have been canceled. If kind is ErrReleased, the result
+// may be nil, because a release has no use for it.
 func (l *Lease) End(kind error) error {
 	l.mu.Lock()
 	if l.ended == nil {
@@ -192,7 +199,8 @@ func (l *Lease) End(kind error) error {
 		l.lossTimer.Stop()
 	}
 	contexts := l.contexts
-	if l.endedError == nil && (kind != ErrReleased || len(contexts) > 0) { // a release does not use the result
+	// A release ignores the result, so it needs the error only as the contexts' cause.
+	if l.endedError == nil && (kind != ErrReleased || len(contexts) > 0) {
 		l.endedError = l.explain()
 	}
 	err := l.endedError
@@ -200,7 +208,8 @@ func (l *Lease) End(kind error) error {
 	for _, ctx := range contexts {
 		ctx.cancel(err)
 	}
-	if len(contexts) > 0 { // only now, because a concurrent call must not return before they have ended
+	// Clear the list last, or a concurrent call could return before the contexts are canceled.
+	if len(contexts) > 0 {
 		l.mu.Lock()
 		l.contexts = nil
 		l.mu.Unlock()
@@ -208,7 +217,7 @@ func (l *Lease) End(kind error) error {
 	return err
 }
 
-// explain returns the error of a lease that has ended. The caller holds mu.
+// explain builds the error that describes l.ended. l.mu must be held.
 func (l *Lease) explain() error {
 	e := &Error{Name: l.Name, Kind: l.ended}
 	switch {
@@ -225,14 +234,15 @@ func (l *Lease) explain() error {
 	return e
 }
 
-// reachesLimit reports whether the lease lasts as long as WithAutoExtend allows. The caller holds mu.
+// reachesLimit reports whether the lease has been extended as far as WithAutoExtend allows. l.mu
+// must be held.
 func (l *Lease) reachesLimit() bool {
 	const rounding = time.Millisecond // a TTL is rounded down to whole milliseconds
 	limit := l.Terms.AutoExtendLimit
 	return limit > 0 && l.age+l.ttl >= limit-rounding
 }
 
-// Attach makes a context end with the lease.
+// Attach arranges for ctx to be canceled once the lease is no longer valid.
 func (l *Lease) Attach(ctx *Context) {
 	l.mu.Lock()
 	if l.ended == nil {
@@ -245,13 +255,13 @@ func (l *Lease) Attach(ctx *Context) {
 	}
 }
 
-// Detach cancels a context, and removes it from the lease. The lease goes on.
+// Detach cancels ctx and removes it from the lease, without affecting the lease's validity.
 func (l *Lease) Detach(ctx *Context) {
 	ctx.Cancel()
 	l.DropEnded()
 }
 
-// DropEnded removes the contexts that have ended.
+// DropEnded removes attached contexts that are already done.
 func (l *Lease) DropEnded() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -260,8 +270,8 @@ func (l *Lease) DropEnded() {
 	}
 }
 
-// Watch starts the timer that ends the lease, unless that timer is already set. Only a context or a
-// callback needs the timer, because all other users ask Err, which reads the clock.
+// Watch starts the expiry timer if it has not been started yet. Only contexts and callbacks need
+// the timer; everything else calls Err, which reads the clock.
 func (l *Lease) Watch() {
 	l.mu.Lock()
 	watched := l.watched
@@ -271,8 +281,8 @@ func (l *Lease) Watch() {
 	}
 }
 
-// expire ends the lease if its time has passed. Otherwise it sets the timer for the present end, which
-// an extension may have moved.
+// expire invalidates the lease if it has run out. Otherwise it sets the timer for the current
+// expiry, which an extension may have moved.
 func (l *Lease) expire() {
 	if l.setLossTimer() == 0 {
 		l.End(ErrExpired)
@@ -280,9 +290,9 @@ func (l *Lease) expire() {
 	}
 }
 
-// setLossTimer sets the timer that ends the lease, and returns the rest of the lease. If the process
-// is paused between reading the clock and setting the timer, the timer would be late. So setLossTimer
-// reads the clock again afterward, and sets the timer once more if time has passed.
+// setLossTimer sets the expiry timer and returns the remaining validity. A process pause between
+// reading the clock and setting the timer would make the timer fire late, so setLossTimer rereads
+// the clock afterward and resets the timer if noticeable time has passed.
 func (l *Lease) setLossTimer() (left time.Duration) {
 	const attempts, tolerance = 3, time.Millisecond
 	left = l.Left()
@@ -302,8 +312,8 @@ func (l *Lease) setLossTimer() (left time.Duration) {
 	return left
 }
 
-// Announce calls Terms.Lost if the lease has ended in any other way than by a release. It does so at
-// most once.
+// Announce calls Terms.Lost, at most once per lease, if the lease was invalidated by anything other
+// than a release.
 func (l *Lease) Announce() {
 	l.mu.Lock()
 	kind := l.ended
