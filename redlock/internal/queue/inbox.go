@@ -9,28 +9,28 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/internal/checked"
 )
 
-// An Inbox collects the masters' messages about one lock, for the caller at the front of its queue.
-// A message that arrives while that caller talks to the masters is not lost: it ends the caller's
-// next pause.
+// An Inbox collects the masters' messages about a lock on behalf of the caller at the front of its
+// queue. A message that arrives while the caller is busy with a request is not lost; it cuts the
+// next [Inbox.Wait] short.
 type Inbox struct {
 	set *Set
 
-	// hasMessage is true if a message has arrived since the last pause ended. It changes under mu.
-	// It is atomic because a round reads it while the round holds its own mutex.
+	// hasMessage records whether a message has arrived since Wait last returned. It is written
+	// under mu, but is atomic so that a round can read it while holding its own mutex.
 	hasMessage atomic.Bool
 
 	// mu guards the fields below.
 	mu checked.Mutex
 
-	// calls counts the masters that have handed the lock over to this client since the last pause
-	// ended.
+	// calls counts the masters that have handed the lock over to this client since Wait last
+	// returned.
 	calls int
 
-	// due is when a message wants the caller to poll the lock, on the boot-time clock. It is
-	// clock.Forever if there is no message.
+	// due is the boot time at which pending messages require the caller to poll the lock, or
+	// clock.Forever if there are none.
 	due time.Duration
 
-	// signal wakes the caller. It is nil while the caller does not wait.
+	// signal wakes the caller. It is nil unless the caller is waiting.
 	signal *clock.Signal
 }
 
@@ -42,9 +42,9 @@ func (in *Inbox) Reset() {
 	in.hasMessage.Store(false)
 }
 
-// Post delivers a message, which ends the caller's pause after the delay. call is true if the
-// message is a call, which says that a master has handed the lock over to this client. Once a quorum
-// has called, the pause ends at once.
+// Post delivers a message that wakes the caller after delay. If call is true, the message announces
+// that a master has handed the lock over to this client. Handovers from a quorum wake the caller
+// immediately.
 func (in *Inbox) Post(delay time.Duration, call bool) {
 	due := in.set.clock.Now().Boot + delay
 	in.mu.Lock()
@@ -59,9 +59,9 @@ func (in *Inbox) Post(delay time.Duration, call bool) {
 	in.due = min(in.due, due)
 }
 
-// Wait pauses for at most d. The pause ends early when a message is due, a quorum has called, ctx
-// ends, or the client is closed. Wait then empties the inbox, and returns how many masters have
-// called.
+// Wait blocks until d elapses, a message is due, a quorum has handed the lock over, ctx is done or
+// the client is closed. It then empties the inbox and returns the number of masters that handed the
+// lock over.
 func (in *Inbox) Wait(ctx context.Context, d time.Duration) (calls int) {
 	signal := clock.NewSignal(in.set.clock)
 	defer signal.Free()
@@ -78,22 +78,24 @@ func (in *Inbox) Wait(ctx context.Context, d time.Duration) (calls int) {
 	calls = in.calls
 	in.calls, in.due, in.signal = 0, clock.Forever, nil
 	in.hasMessage.Store(false)
-	in.mu.Unlock() // not deferred, because a simulated clock ends a crashed client by a panic inside Wait
+	// The unlock is not deferred because a simulated clock crashes a client by panicking inside
+	// signal.Wait, where the mutex is not held.
+	in.mu.Unlock()
 	return calls
 }
 
-// Watch makes messages set the signal, so that they can wake a caller that waits for something else,
-// such as the replies to a poll. Watch(nil) ends that.
+// Watch arranges for messages to set signal, so that they can wake a caller that is blocked on
+// something else, such as the replies to a poll. Watch(nil) undoes this.
 func (in *Inbox) Watch(signal *clock.Signal) {
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	in.signal = signal
 }
 
-// HasMessage reports whether a message has arrived since the end of the last pause.
+// HasMessage reports whether a message has arrived since Wait last returned.
 func (in *Inbox) HasMessage() bool { return in.hasMessage.Load() }
 
-// interrupt wakes the caller if it is waiting. Unlike Post, it does not affect a later pause.
+// interrupt wakes the caller if it is waiting. Unlike Post, it has no effect on a future Wait.
 func (in *Inbox) interrupt() {
 	in.mu.Lock()
 	waiting := in.signal != nil

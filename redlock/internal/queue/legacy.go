@@ -6,16 +6,16 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// Skip this file unless clients of version 0.1, or users with the rights of that version, share your
-// locks. They announce a release on a channel of the lock, and not on the channel of a waiting
-// client.
+// This file matters only when locks are shared with version 0.1 clients, or with Redis users
+// limited to that version's ACL permissions. Both announce releases on a per-lock channel rather
+// than on the waiting client's channel.
 
-// maxReleaseChannels bounds the number of locks to whose release channel a client subscribes,
-// because each such subscription needs a connection to every master.
+// maxReleaseChannels limits how many release channels a client subscribes to, because each
+// subscription needs a connection to every master.
 const maxReleaseChannels = 16
 
-// SubscribeToReleases passes the messages on the release channel of one lock to notify, until the
-// caller unsubscribes. It returns nil if the client already has too many such subscriptions.
+// SubscribeToReleases calls notify for each message on the named lock's release channel until
+// unsubscribe is called. It returns nil if the client already has too many such subscriptions.
 func (s *Subscriptions) SubscribeToReleases(name string, notify func(message string)) (unsubscribe func()) {
 	if s.releaseChannels.Add(1) > maxReleaseChannels {
 		s.releaseChannels.Add(-1)

@@ -2,14 +2,14 @@ package queue
 
 import "github.com/quorumlock/quorumlock/redlock/transport"
 
-// Several readers, or the holders of several slots, can have a lock at the same time. So such a
-// caller leaves the queue as soon as it has the lock, and gives the callers behind it a [Pass] to
-// ask too.
+// Read locks and locks with slots can have several holders at once. Their callers therefore leave
+// the queue as soon as they acquire the lock, and give the callers behind them a [Pass] to try as
+// well.
 
-// MustQueue reports whether a new caller for a slot must enter the queue before it asks the
-// masters. If the queue has callers, the new one must queue only if the caller at the front wants
-// the same number of slots. If the queue is empty, MustQueue returns inBurst, which says that too
-// many callers are asking the masters already.
+// MustQueue reports whether a new caller that wants a slot must enter the queue before contacting
+// the masters. If the queue is occupied, it must do so only if the front caller specified the same
+// number of slots. If the queue is empty, the result is inBurst, which indicates that too many
+// callers already have requests in flight.
 func (all *Set) MustQueue(name string, slots int16, inBurst bool) bool {
 	all.mu.Lock()
 	defer all.mu.Unlock()
@@ -19,9 +19,9 @@ func (all *Set) MustQueue(name string, slots int16, inBurst bool) bool {
 	return inBurst
 }
 
-// OfferSlots removes the caller at the front, which has got a slot, and offers one free slot to each
-// of the next callers. The first of these callers also moves to the front, so that it keeps its
-// place if another client takes its slot. The others leave the queue.
+// OfferSlots removes the front caller, which has acquired a slot, and offers the free slots to the
+// callers behind it, one each. The first of them moves to the front, so that it keeps its place if
+// another client takes its slot. The other recipients leave the queue.
 func (all *Set) OfferSlots(q *Queue, slots int16, free []int16) {
 	all.mu.Lock()
 	defer all.mu.Unlock()
@@ -40,9 +40,8 @@ func (all *Set) OfferSlots(q *Queue, slots int16, free []int16) {
 	all.advance(q)
 }
 
-// PassTicket removes the caller at the front, which has got the lock as a reader. If that caller has
-// waited with a reader's ticket, the readers directly behind it get the ticket and leave the queue
-// too.
+// PassTicket removes the front caller, which has acquired a read lock. If it waited with a reader's
+// ticket, the readers directly behind it inherit the ticket and leave the queue too.
 func (all *Set) PassTicket(q *Queue, ticket string) {
 	all.mu.Lock()
 	defer all.mu.Unlock()

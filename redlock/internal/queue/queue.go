@@ -1,13 +1,13 @@
-// Package queue orders the callers of one client that want the same lock. Of the callers in a lock's
-// [Queue], only the one at the front talks to the masters. It stays at the front while it holds the
-// lock, and the next caller moves up when its lease ends. So the load on the masters does not grow
-// with the number of callers.
+// Package queue serializes a client's callers that want the same lock. Only the caller at the front
+// of a lock's [Queue] talks to the masters. It stays there while it holds the lock, and the next
+// caller moves up once the lease is no longer valid. This keeps the load on the masters independent
+// of the number of callers.
 //
-// The client's [Subscriptions] receive the masters' messages, and put them into the [Inbox] of the
-// caller at the front. tenure.go decides how long a client may pass a lock among its own callers
-// while other clients wait. multiholder.go has what differs for readers and slots.
+// The client's [Subscriptions] deliver messages from the masters to the front caller's [Inbox]. See
+// tenure.go for how long a client may pass a lock among its own callers while other clients wait,
+// and multiholder.go for readers and slots.
 //
-// The package sends no request about a lock, and safety does not depend on it.
+// The package sends no lock requests itself, and safety does not depend on it.
 package queue
 
 import (
@@ -24,47 +24,48 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/internal/timer"
 )
 
-// A Host is the client to which the queues belong.
+// A Host is the client that owns the queues.
 type Host interface {
 	// RoundTrip returns how long a majority of the masters takes to answer.
 	RoundTrip() time.Duration
 
-	// Reservation returns how long a client may need to take a lock that was handed over to it.
+	// Reservation returns how long a client may need to acquire a lock that was handed over to it.
 	Reservation() time.Duration
 
 	// Linger returns how long an empty queue waits for its last caller to come back.
 	Linger() time.Duration
 
-	// HandOver asks the masters to wake the next client that waits for a lock. It does not block.
+	// HandOver asks the masters to wake the next client waiting for the named lock. It does not
+	// block.
 	HandOver(name string)
 }
 
-// A Set has the queues of one client: one for each lock that a caller holds or waits for.
+// A Set holds a client's queues, one for each lock that its callers hold or are waiting for.
 type Set struct {
 	host  Host
 	clock clock.Clock
 
-	// lifetime ends when the client is closed.
+	// lifetime is canceled when the client is closed.
 	lifetime context.Context
 
-	// need is the number of masters in a quorum.
+	// need is the quorum size.
 	need int
 
-	// mu guards the fields below, and all fields of each queue but its inbox.
+	// mu guards the fields below and every Queue field except Inbox.
 	mu checked.Mutex
 
-	// byName has the queue of each lock.
+	// byName maps lock names to their queues.
 	byName map[string]*Queue
 
-	// spare has queues that are no longer in use, so that the next lock needs no allocation.
+	// spare is a free list of queues, kept to avoid an allocation per lock.
 	spare []*Queue
 
-	// sweepTimer starts the next sweep. It is nil if none is planned.
+	// sweepTimer triggers the next sweep. It is nil if none is scheduled.
 	sweepTimer timer.Timer
 }
 
-// NewSet returns the queues for a client whose quorum is need masters. lifetime must end when the
-// client is closed.
+// NewSet returns an empty Set for a client whose quorum size is need. The lifetime context must be
+// canceled when the client is closed.
 func NewSet(lifetime context.Context, host Host, clock clock.Clock, need int) *Set {
 	return &Set{host: host, clock: clock, lifetime: lifetime, need: need, byName: map[string]*Queue{}}
 }
@@ -72,63 +73,63 @@ func NewSet(lifetime context.Context, host Host, clock clock.Clock, need int) *S
 func (all *Set) closed() bool { return all.lifetime.Err() != nil }
 
 const (
-	// maxSpareQueues bounds the queues that are kept for reuse.
+	// maxSpareQueues limits the number of queues kept for reuse.
 	maxSpareQueues = 256
 
-	// sweepDelay is how long a queue may put off setting the timer for the end of its holder's
-	// lease. Most locks are released sooner, and so need no timer. The timer frees the queue of a
-	// lock that is never released.
+	// sweepDelay is how long a queue may postpone setting a timer for its holder's lease expiry.
+	// The timer frees the queue if the lock is never released, but most locks are released before
+	// sweepDelay elapses and never need one.
 	sweepDelay = 500 * time.Millisecond
 )
 
-// A Queue has the callers of one client that want one lock. The caller at the front stays there
-// until it gives up or its lease ends. But a reader or the holder of a slot leaves as soon as it has
-// the lock.
+// A Queue holds a client's callers for a single lock. The front caller stays in place until it
+// gives up or its lease is no longer valid, except that readers and slot holders leave as soon as
+// they acquire the lock.
 //
-// Usually a queue is removed when its last caller has left. But if the last release has kept the
-// lock for this client's callers (see [tenure]), or has handed it to another client, the empty
-// queue lingers for a moment. A caller that comes back then knows whether an attempt has a chance.
+// A queue is normally removed when its last caller leaves. If the last release kept the lock for
+// this client's callers (see [tenure]) or handed it to another client, the empty queue lingers
+// briefly, so that a returning caller can tell whether an attempt is worthwhile.
 type Queue struct {
-	// name is that of the lock.
+	// name is the lock name.
 	name string
 
-	// waiting has a *caller for each caller behind the front, in the order of their arrival.
+	// waiting lists the callers behind the front, as *caller values in arrival order.
 	waiting list.List
 
-	// lease belongs to the caller at the front. It is nil until that caller has the lock.
+	// lease is the front caller's lease, or nil if it has not acquired the lock yet.
 	lease *lease.Lease
 
-	// slots is the Caller.Slots of the caller at the front.
+	// slots is the front caller's Caller.Slots.
 	slots int16
 
-	// lingers is true while the queue has no callers, and is about to be removed.
+	// lingers is true while the queue is empty and awaiting removal.
 	lingers bool
 
-	// timer fires when the lease ends, or when the queue has lingered for long enough.
+	// timer fires when the lease expires or the linger period is over.
 	timer timer.Timer
 
-	// tenure says how long this client has been passing the lock among its own callers.
+	// tenure tracks how long this client has been passing the lock among its own callers.
 	tenure tenure
 
 	// outcome is the result of the latest request for the lock.
 	outcome outcome
 
-	// Inbox has the masters' messages for the caller at the front.
+	// Inbox collects the masters' messages for the front caller.
 	Inbox Inbox
 }
 
-// A Caller describes a caller that enters a queue.
+// A Caller describes a caller entering a queue.
 type Caller struct {
-	// Since is when the call began. It decides the caller's place in the queue.
+	// Since is when the call began. It determines the caller's position in the queue.
 	Since clock.Reading
 
 	// Exclusive is true if the caller wants an ordinary lock.
 	Exclusive bool
 
-	// Follows is true for a reader that may take the lock together with a reader before it.
+	// Follows is true for a reader that may acquire the lock along with a reader ahead of it.
 	Follows bool
 
-	// Slots is the number of slots if the caller wants one of several, and otherwise 0.
+	// Slots is the lock's slot count if the caller wants a slot, and 0 otherwise.
 	Slots int16
 
 	// Failure is the error of an attempt that the caller made before entering the queue, or nil.
@@ -138,12 +139,12 @@ type Caller struct {
 	AttemptTimeout time.Duration
 }
 
-// A caller is a [Caller] while it waits behind the front of a queue.
+// A caller is the state of a [Caller] waiting behind the front of a queue.
 type caller struct {
 	Caller
 	Pass
 
-	// signal ends the caller's wait.
+	// signal wakes the caller.
 	signal *clock.Signal
 
 	// atFront is true once the caller has moved to the front.
@@ -153,44 +154,44 @@ type caller struct {
 	awaitsOutcome bool
 }
 
-// A Pass lets a reader or a caller for a slot ask the masters without waiting for the front of the
-// queue. The zero value allows nothing.
+// A Pass allows a reader, or a caller that wants a slot, to contact the masters without reaching
+// the front of the queue. The zero value grants no such permission.
 type Pass struct {
-	// Ticket is the ticket with which an earlier reader has just got the lock, or "". The caller may
-	// ask with the same ticket.
+	// Ticket is the ticket that an earlier reader just used to acquire the lock, or "". The caller
+	// may reuse it.
 	Ticket string
 
-	// Offered is true if a slot was free a moment ago, and Slot is that slot.
+	// Offered is true if Slot identifies a slot that was free a moment ago.
 	Offered bool
 	Slot    int16
 }
 
-// A Place is where a caller stands after its wait in a queue.
+// A Place is the result of waiting in a queue.
 type Place struct {
 	Pass
 
-	// Queue is the queue at whose front the caller now is. It is nil if the caller has left the
-	// queue without reaching the front.
+	// Queue is the queue that the caller now heads, or nil if the caller left without reaching the
+	// front.
 	Queue *Queue
 
 	// Since is when the caller reached the front.
 	Since clock.Reading
 
-	// Reason says why the caller had to wait. If the queue was empty, it is Caller.Failure.
+	// Reason explains why the caller had to wait. If the queue was empty, it is Caller.Failure.
 	Reason error
 
-	// Taken is true if an attempt would be in vain, because this client has just handed the lock
-	// over or has just been refused.
+	// Taken is true if an attempt would be pointless because this client just handed the lock over
+	// or was just refused.
 	Taken bool
 }
 
-// Enter adds a caller to the queue of a lock, and waits until the caller is at the front or gets a
-// [Pass]. The wait also ends when the timeout passes, ctx ends, or the client is closed. A caller
-// that has reached the front must later call Hold, Leave, PassTicket or OfferSlots.
+// Enter adds a caller to the named lock's queue and blocks until the caller reaches the front or
+// receives a [Pass]. It returns early if the timeout elapses, ctx is done or the client is closed.
+// A caller that reaches the front must eventually call Hold, Leave, PassTicket or OfferSlots.
 //
-// While the caller waits, Enter calls remind with the length of the wait so far, beginning with 0.
-// remind returns the time until its next call. The client uses remind to notice that one of its own
-// callers hangs with the lock, because no waiter polls the masters in that case.
+// While blocked, Enter calls remind with the time waited so far, starting at 0, and remind returns
+// the delay until it should be called again. This lets the client notice that one of its own
+// callers is stuck holding the lock, a case in which no waiter polls the masters.
 func (all *Set) Enter(ctx context.Context, name string, timeout time.Duration, as Caller, remind func(waited time.Duration) time.Duration) Place {
 	now := as.Since
 	all.mu.Lock()
@@ -216,10 +217,13 @@ func (all *Set) Enter(ctx context.Context, name string, timeout time.Duration, a
 	all.mu.Lock()
 	defer all.mu.Unlock()
 	if dequeued := !c.atFront && c.Pass != (Pass{}); dequeued {
-		return Place{Pass: c.Pass, Reason: heldLocally(name)} // q may belong to another lock by now
+		// Do not use q, which may have been reused for another lock by now.
+		return Place{Pass: c.Pass, Reason: heldLocally(name)}
 	}
 	reason := q.reason(as.Failure)
-	if c.atFront { // even if ctx has ended: the first attempt returns that error, and the next caller is woken
+	// Take the front even if ctx is done. The first attempt will return the context's error, and
+	// the next caller will be woken.
+	if c.atFront {
 		return Place{Pass: c.Pass, Queue: q, Since: all.clock.Now(), Reason: reason}
 	}
 	q.waiting.Remove(element)
@@ -227,17 +231,17 @@ func (all *Set) Enter(ctx context.Context, name string, timeout time.Duration, a
 	return Place{Reason: reason}
 }
 
-// letSlotPass moves the next caller to the front if that caller wants a slot, and the caller at the
-// front holds an ordinary lock. An ordinary lock occupies only slot 0, so other slots may be free.
-// The caller of letSlotPass holds mu.
+// letSlotPass advances the queue if the front caller holds an ordinary lock and the next caller
+// wants a slot. An ordinary lock occupies only slot 0, so other slots may be free. Set.mu must be
+// held.
 func (all *Set) letSlotPass(q *Queue) {
 	if next := q.waiting.Front(); q.lease != nil && next != nil && next.Value.(*caller).Slots > 0 {
 		all.advance(q)
 	}
 }
 
-// await waits until the caller's signal is set, the timeout passes, ctx ends, or the client is
-// closed. It calls remind as [Set.Enter] describes.
+// await blocks until c is signaled, the timeout elapses, ctx is done or the client is closed. It
+// calls remind as described in [Set.Enter].
 func (all *Set) await(ctx context.Context, c *caller, timeout time.Duration, remind func(time.Duration) time.Duration) {
 	start := all.clock.Now()
 	for waited := time.Duration(0); !all.closed(); waited = all.clock.Now().Since(start) {
@@ -248,8 +252,8 @@ func (all *Set) await(ctx context.Context, c *caller, timeout time.Duration, rem
 	}
 }
 
-// insert adds a caller to the queue, which is ordered by the times at which the calls began. So a
-// caller that comes back after a refusal keeps its place.
+// insert adds c to the queue in order of call start time, so that a caller that reenters after a
+// refusal keeps its place.
 func (q *Queue) insert(c *caller) *list.Element {
 	for other := q.waiting.Back(); other != nil; other = other.Prev() {
 		if other.Value.(*caller).Since.Boot <= c.Since.Boot {
@@ -263,7 +267,8 @@ func (q *Queue) insert(c *caller) *list.Element {
 // holds the lock or waits for it, and the client has not just handed the lock over.
 //
 // If the lock is free and exclusive is true, EnterIfFree also puts the caller at the front of the
-// queue, and returns that queue. A reader or a caller for a slot needs no queue, and gets nil.
+// queue and returns the queue. Readers and callers that want a slot need no queue, so front is nil
+// for them.
 func (all *Set) EnterIfFree(name string, now clock.Reading, exclusive bool) (front *Queue, free bool) {
 	all.mu.Lock()
 	defer all.mu.Unlock()
@@ -275,8 +280,8 @@ func (all *Set) EnterIfFree(name string, now clock.Reading, exclusive bool) (fro
 	return front, free
 }
 
-// open returns the queue of a lock, and creates it if there is none. empty is true if the queue had
-// no callers, and the new caller then counts as its front. The caller holds mu.
+// open returns the named lock's queue, creating it if necessary, and reports whether it was empty.
+// If so, the new caller is now considered its front. Set.mu must be held.
 func (all *Set) open(name string, now clock.Reading) (q *Queue, empty bool) {
 	if q = all.byName[name]; q != nil {
 		if empty = q.lingers; empty {
@@ -296,8 +301,8 @@ func (all *Set) open(name string, now clock.Reading) (q *Queue, empty bool) {
 	return q, true
 }
 
-// Adopt puts a holder that has not waited in the queue, such as a caller of TryAcquire, at the
-// front. It does nothing if the queue has other callers.
+// Adopt puts a holder that bypassed the queue, such as a caller of TryAcquire, at the front. It
+// does nothing if the queue is occupied.
 func (all *Set) Adopt(s *lease.Lease, now clock.Reading) {
 	all.mu.Lock()
 	q, empty := all.open(s.Name, now)
@@ -308,8 +313,8 @@ func (all *Set) Adopt(s *lease.Lease, now clock.Reading) {
 	}
 }
 
-// Hold records that the caller at the front has got the lock. That caller stays at the front until
-// its lease ends. If the caller has waited in line behind other clients, a new [tenure] begins.
+// Hold records that the front caller has acquired the lock. The caller stays at the front for as
+// long as its lease is valid. If it waited in line behind other clients, a new [tenure] begins.
 func (all *Set) Hold(q *Queue, s *lease.Lease, from Origin) {
 	all.mu.Lock()
 	if from == FromList || !q.tenure.owesWake {
@@ -331,8 +336,7 @@ func (all *Set) Hold(q *Queue, s *lease.Lease, from Origin) {
 	}
 }
 
-// unwatched returns the lease of the holder at the front if no timer is set for its end, and
-// otherwise nil.
+// unwatched returns the front caller's lease if no expiry timer is set for it, and nil otherwise.
 func (q *Queue) unwatched() *lease.Lease {
 	if q.timer != nil {
 		return nil
@@ -340,8 +344,7 @@ func (q *Queue) unwatched() *lease.Lease {
 	return q.lease
 }
 
-// sweep calls watch for each holder at the front of a queue that has no timer for the end of its
-// lease yet. See sweepDelay.
+// sweep starts watching every lease whose queue has no expiry timer yet. See sweepDelay.
 func (all *Set) sweep() {
 	var leases []*lease.Lease
 	all.mu.Lock()
@@ -352,15 +355,15 @@ func (all *Set) sweep() {
 		}
 	}
 	all.mu.Unlock()
-	slices.SortFunc(leases, func(a, b *lease.Lease) int { return cmp.Compare(a.Name, b.Name) }) // a simulation must be repeatable
+	// Sort to keep simulations deterministic.
+	slices.SortFunc(leases, func(a, b *lease.Lease) int { return cmp.Compare(a.Name, b.Name) })
 	for _, s := range leases {
 		all.watch(s)
 	}
 }
 
-// watch makes sure that the next caller moves to the front when a lease expires. It sets a timer,
-// and runs again when that timer fires, because the holder may have extended the lease. s may be
-// nil.
+// watch ensures that the next caller moves to the front when the given lease expires. It checks
+// again when its timer fires, since the lease may have been extended. A nil lease is ignored.
 func (all *Set) watch(s *lease.Lease) {
 	if s == nil {
 		return
@@ -380,9 +383,9 @@ func (all *Set) watch(s *lease.Lease) {
 	}
 }
 
-// KeepsTenure runs before a release is sent, and reports whether the client keeps the lock for
-// another of its own callers. If so, the release must not wake another client. If not, the client's
-// [tenure] ends.
+// KeepsTenure reports whether the client is keeping the lock for another of its own callers. It is
+// called before a release is sent. If it returns true, the release must not wake another client;
+// otherwise the client's [tenure] is over.
 func (all *Set) KeepsTenure(s *lease.Lease, now clock.Reading) bool {
 	all.mu.Lock()
 	defer all.mu.Unlock()
@@ -390,9 +393,9 @@ func (all *Set) KeepsTenure(s *lease.Lease, now clock.Reading) bool {
 	return q != nil && q.lease == s && q.tenure.noteRelease(now.Boot, q.nextContinuesTenure())
 }
 
-// EndTenure makes the client stop passing the lock among its own callers with the release of this
-// lease, even if its [tenure] has time left. It returns how the first caller of the tenure got the
-// lock, and whether more callers wait for the lock.
+// EndTenure makes the release of the given lease the last of the current [tenure], even if the
+// tenure has time left. It returns how the tenure's first caller acquired the lock and whether
+// other callers are waiting.
 func (all *Set) EndTenure(s *lease.Lease, now time.Duration) (from Origin, callersWait bool) {
 	all.mu.Lock()
 	defer all.mu.Unlock()
@@ -404,12 +407,12 @@ func (all *Set) EndTenure(s *lease.Lease, now time.Duration) (from Origin, calle
 	return q.tenure.origin, q.waiting.Len() > 0
 }
 
-// nextContinuesTenure reports whether the client has another caller for which it may keep the lock.
-// That is the next caller in the queue, or the holder itself if the queue is empty and the holder
-// is expected back at once.
+// nextContinuesTenure reports whether there is a caller for which the client may keep the lock:
+// either the next in the queue or, if the queue is empty, a holder that is expected back
+// immediately.
 //
-// A reader or a caller for a slot does not count. The other clients would stay asleep, although the
-// lock would have room for them.
+// Readers and callers that want a slot do not qualify, because other clients would be left asleep
+// even though they could share the lock.
 func (q *Queue) nextContinuesTenure() bool {
 	if q.waiting.Len() == 0 {
 		return q.tenure.eager
@@ -417,9 +420,9 @@ func (q *Queue) nextContinuesTenure() bool {
 	return q.waiting.Front().Value.(*caller).Exclusive
 }
 
-// Ended tells the queue that a lease is lost, or that its release has been sent. If the lease's
-// holder is at the front, the next caller moves up. Otherwise Ended wakes the caller at the front,
-// because the lock may be free now.
+// Ended notifies the queue that a lease has expired or been lost, or that its release has been
+// sent. If the lease belongs to the front caller, the next caller moves up. Otherwise the front
+// caller is woken, since the lock may now be free.
 func (all *Set) Ended(s *lease.Lease) {
 	released := s.Released()
 	all.mu.Lock()
@@ -437,10 +440,9 @@ func (all *Set) Ended(s *lease.Lease) {
 	}
 }
 
-// Released records what a release has done, after the masters have answered it. Either they have
-// handed the lock to another client (handedOver), or this client has kept the lock for its own
-// callers. If the queue is empty, it lingers for a moment, so that a caller that comes back learns
-// which has happened.
+// Released records the result of a release once the masters have replied: either they handed the
+// lock to another client (handedOver), or this client kept it for its own callers. An empty queue
+// lingers briefly so that a returning caller can tell which.
 func (all *Set) Released(name string, handedOver bool) {
 	now := all.clock.Now()
 	all.mu.Lock()
@@ -451,15 +453,15 @@ func (all *Set) Released(name string, handedOver bool) {
 	}
 }
 
-// Leave removes the caller at the front, and lets the next caller move up.
+// Leave removes the front caller and lets the next one move up.
 func (all *Set) Leave(q *Queue) {
 	all.mu.Lock()
 	defer all.mu.Unlock()
 	all.advance(q)
 }
 
-// advance replaces the caller at the front with the next one. If there is none, it retires the
-// queue. The caller holds mu.
+// advance replaces the front caller with the next one, or retires the queue if there is none.
+// Set.mu must be held.
 func (all *Set) advance(q *Queue) {
 	q.timer.Stop()
 	q.lease, q.slots, q.tenure.handedOver = nil, 0, false
@@ -473,8 +475,8 @@ func (all *Set) advance(q *Queue) {
 	all.retire(q, callerComesBack)
 }
 
-// retire removes a queue that has become empty. If linger is true, it does so only after
-// [Host].Linger, and only if no new caller has arrived by then. The caller of retire holds mu.
+// retire removes an empty queue. If linger is true, the removal is delayed by [Host].Linger and is
+// called off if a caller arrives in the meantime. Set.mu must be held.
 func (all *Set) retire(q *Queue, linger bool) {
 	if !linger || all.closed() {
 		all.remove(q)
@@ -490,8 +492,8 @@ func (all *Set) retire(q *Queue, linger bool) {
 	})
 }
 
-// remove deletes an empty queue. If the last release has kept the lock for a caller that never came,
-// remove asks the masters to hand the lock over. The caller holds mu.
+// remove deletes an empty queue. If the last release kept the lock for a caller that never arrived,
+// remove asks the masters to hand the lock over. Set.mu must be held.
 func (all *Set) remove(q *Queue) {
 	q.lingers = false
 	q.timer.Stop()
@@ -502,12 +504,12 @@ func (all *Set) remove(q *Queue) {
 	if len(all.spare) < maxSpareQueues {
 		all.spare = append(all.spare, q)
 	} else if len(all.byName) == 0 {
-		all.byName = map[string]*Queue{} // a map does not shrink
+		all.byName = map[string]*Queue{} // maps never shrink
 	}
 }
 
-// inboxes returns the inbox of a lock, or nothing if the lock has no queue. For the name "", it
-// returns the inboxes of all locks.
+// inboxes returns the named lock's inbox, or nil if the lock has no queue. If name is empty, it
+// returns every inbox.
 func (all *Set) inboxes(name string) (inboxes []*Inbox) {
 	all.mu.Lock()
 	defer all.mu.Unlock()
@@ -522,14 +524,14 @@ func (all *Set) inboxes(name string) (inboxes []*Inbox) {
 	return inboxes
 }
 
-// Len returns how many locks have a queue.
+// Len returns the number of locks that have a queue.
 func (all *Set) Len() int {
 	all.mu.Lock()
 	defer all.mu.Unlock()
 	return len(all.byName)
 }
 
-// Waiting returns how many callers wait behind the front of a lock's queue.
+// Waiting returns the number of callers behind the front of the named lock's queue.
 func (all *Set) Waiting(name string) int {
 	all.mu.Lock()
 	defer all.mu.Unlock()
@@ -539,7 +541,8 @@ func (all *Set) Waiting(name string) int {
 	return 0
 }
 
-// Close wakes all waiting callers and stops all timers. The client's lifetime must have ended before.
+// Close wakes all waiting callers and stops all timers. The lifetime context must already be
+// canceled.
 func (all *Set) Close() {
 	for _, in := range all.inboxes("") {
 		in.Post(0, false)

@@ -74,8 +74,8 @@ func (all *Set) awaitOutcome(ctx context.Context, q *Queue, c *caller) {
 	}
 }
 
-// Reason returns the latest known reason why a caller in q does not have the lock. own is the last
-// reason that the caller found out itself, or nil.
+// Reason returns the latest known reason why a caller in q does not hold the lock. The own argument
+// is the last reason that the caller observed for itself, or nil.
 func (all *Set) Reason(q *Queue, own error) error {
 	all.mu.Lock()
 	defer all.mu.Unlock()

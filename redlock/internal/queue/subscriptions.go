@@ -14,52 +14,53 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// subscriptionIdle is how long the subscriptions stay open after the last waiter has gone.
+// subscriptionIdle is how long the subscriptions stay open after the last waiter leaves.
 const subscriptionIdle = 10 * time.Second
 
-// Subscriptions are the connections on which the masters wake this client, one for each master. They
-// open with the first waiter, and close a while after the last one has gone.
+// Subscriptions manages the pub/sub connections, one per master, over which the masters wake this
+// client. They are opened for the first waiter and closed some time after the last one leaves.
 type Subscriptions struct {
 	// queues receives the messages.
 	queues *Set
 
-	// masters has the masters that can send messages.
+	// masters lists the masters that support subscriptions.
 	masters []transport.Subscriber
 
-	// releaseChannels counts the open subscriptions of legacy.go.
+	// releaseChannels counts the open subscriptions made by SubscribeToReleases.
 	releaseChannels atomic.Int32
 
 	// mu guards the fields below.
 	mu checked.Mutex
 
-	// waiters counts the callers that have called Open, and have not called Done yet.
+	// waiters counts the callers that have called Open but not yet Done.
 	waiters int
 
-	// channel is the random name of this client's channel. It is "" before the first waiter.
+	// channel is this client's randomly generated channel name, or "" until the first waiter
+	// arrives.
 	channel string
 
 	// cancel closes the connections. It is nil while they are closed.
 	cancel context.CancelFunc
 
-	// idleTimer closes the connections after the last waiter has gone.
+	// idleTimer closes the connections after the last waiter leaves.
 	idleTimer timer.Timer
 
-	// accepted counts the masters that have accepted the present subscriptions. Each opening gets a
-	// new counter, so that a late message on a closed connection does not count.
+	// accepted counts the masters that have accepted the current subscriptions. It is replaced
+	// whenever they are reopened, so that late messages from closed connections are not counted.
 	accepted *atomic.Int32
 }
 
-// NewSubscriptions returns subscriptions that pass their messages to these queues.
+// NewSubscriptions returns Subscriptions that deliver messages from masters to queues.
 func NewSubscriptions(queues *Set, masters []transport.Subscriber) *Subscriptions {
 	return &Subscriptions{queues: queues, masters: masters}
 }
 
-// Possible reports whether any master can send messages.
+// Possible reports whether any master supports subscriptions.
 func (s *Subscriptions) Possible() bool { return len(s.masters) > 0 }
 
-// Open adds a waiter, and opens the connections if they are closed. It returns the channel on which
-// the masters wake this client, and the waiter must then call Done. It returns "" if the client is
-// closed, or if random fails.
+// Open registers a waiter, opening the connections if necessary, and returns the channel on which
+// the masters wake this client. It returns "" if the client is closed or reading from random fails.
+// Otherwise the waiter must call Done when it is finished.
 func (s *Subscriptions) Open(random io.Reader) (channel string) {
 	s.mu.Lock()
 	if s.channel == "" {
@@ -93,12 +94,12 @@ func (s *Subscriptions) Open(random io.Reader) (channel string) {
 	return channel
 }
 
-// receive passes a master's message to the waiter that it is for. There are three kinds of message:
+// receive routes a master's message to the appropriate waiter. There are three kinds of message:
 //
-//   - The name of a lock says that the master has handed that lock over to this client.
-//   - The name with [transport.NextSuffix] says that this client is now first in line. It must poll the
-//     lock if the client before it has not taken the lock in time.
-//   - An empty message asks all waiters to poll, after a roll call or a new connection.
+//   - A lock name means that the master has handed that lock over to this client.
+//   - A lock name followed by [transport.NextSuffix] means that this client is now first in line.
+//     It must poll if the client ahead of it does not take the lock in time.
+//   - An empty message asks all waiters to poll. It follows a roll call or a new connection.
 func (s *Subscriptions) receive(message string) {
 	name, next := strings.CutSuffix(message, transport.NextSuffix)
 	trip := s.queues.host.RoundTrip()
@@ -106,20 +107,21 @@ func (s *Subscriptions) receive(message string) {
 		if next {
 			in.Post(s.queues.host.Reservation(), false)
 		} else {
-			in.Post(2*time.Millisecond+2*trip, name != "") // the other masters send theirs within this time
+			// Allow time for the same message to arrive from the other masters.
+			in.Post(2*time.Millisecond+2*trip, name != "")
 		}
 	}
 }
 
-// Connected reports whether a quorum of the masters has accepted the subscriptions, so that a waiter
-// can rely on messages.
+// Connected reports whether a quorum has accepted the subscriptions, in which case waiters can rely
+// on receiving messages.
 func (s *Subscriptions) Connected() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.cancel != nil && int(s.accepted.Load()) >= s.queues.need
 }
 
-// Done removes a waiter. After the last one, it starts the timer that closes the connections.
+// Done unregisters a waiter. If it was the last one, Done schedules the connections to be closed.
 func (s *Subscriptions) Done() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -129,7 +131,7 @@ func (s *Subscriptions) Done() {
 	}
 }
 
-// closeIdle closes the connections, unless a new waiter has come.
+// closeIdle closes the connections unless a new waiter has arrived.
 func (s *Subscriptions) closeIdle() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
