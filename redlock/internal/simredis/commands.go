@@ -20,7 +20,7 @@ var (
 	errBadExpiry  = errors.New("ERR invalid expire time in 'set' command")
 )
 
-// run carries out the command of a client.
+// run executes a command received from a client.
 func (s *Server) run(c *conn, words []string) (reply any) {
 	if s.Ran != nil {
 		defer func() { s.Ran(c.link, words, reply) }()
@@ -60,6 +60,7 @@ func (s *Server) run(c *conn, words []string) (reply any) {
 	return s.command(words)
 }
 
+// eval runs a script. The words are EVAL's arguments, starting at the key count.
 func (s *Server) eval(from *Link, script *script, words []string) any {
 	count, _ := strconv.Atoi(words[0])
 	keys, args := words[1:1+count], words[1+count:]
@@ -70,7 +71,7 @@ func (s *Server) eval(from *Link, script *script, words []string) any {
 	return s.network.lua.run(s, script, keys, args)
 }
 
-// command carries out a command that a script may call too.
+// command executes a command that is available to both clients and scripts.
 func (s *Server) command(words []string) any {
 	switch name, args := strings.ToUpper(words[0]), words[1:]; name {
 	case "GET":
@@ -173,7 +174,7 @@ func (s *Server) pexpire(key, digits string) any {
 	return int64(1)
 }
 
-// scan returns all keys in one page.
+// scan implements SCAN, returning all matching keys in a single page.
 func (s *Server) scan(args []string) any {
 	pattern, found := "*", []any{}
 	if len(args) > 2 && strings.EqualFold(args[1], "MATCH") {

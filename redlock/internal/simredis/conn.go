@@ -8,29 +8,30 @@ import (
 	"time"
 )
 
-// A conn is both ends of a connection. Its exported methods are those of the client's end.
+// A conn holds both sides of a connection. Its exported methods implement [net.Conn] for the client
+// side.
 type conn struct {
 	link              *Link
-	requests, replies []packet // on their way
+	requests, replies []packet // in flight
 	dropped           bool
 
-	// The client's end:
+	// Client side.
 	written  bool
-	untapped []byte // the beginning of a command that it has written
+	untapped []byte // partially written command, not yet reported to the tap
 	unread   []byte
-	err      error // follows unread
+	err      error // returned once unread is drained
 	closed   bool
 	deadline time.Time
 	readable chan struct{}
 
-	// The server's end:
+	// Server side.
 	unparsed []byte
 	resp3    bool
 	channels []string
 	ended    bool
 }
 
-// A packet without data ends its connection.
+// A packet is data in flight. A packet with nil data closes the connection.
 type packet struct {
 	sent, due time.Time
 	data      []byte
@@ -70,7 +71,7 @@ func (c *conn) Write(p []byte) (int, error) {
 	}
 	if len(p) > 0 {
 		c.link.traffic.LastWrite = time.Now()
-		if !c.written { // go-redis may keep a connection for long before it begins the handshake
+		if !c.written { // go-redis may start the handshake long after dialing
 			c.written, c.link.traffic.LastConnect = true, time.Now()
 		}
 		if c.dropped {
@@ -82,14 +83,14 @@ func (c *conn) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// tapWritten reports the commands that a write has completed.
+// tapWritten reports each command completed by p to the server's tap.
 func (c *conn) tapWritten(p []byte) {
 	tap := c.link.server.tap
 	if tap == nil {
 		return
 	}
 	c.untapped = append(c.untapped, p...)
-	if c.untapped[0] != '*' { // a check of the masters may try TLS
+	if c.untapped[0] != '*' { // not RESP; a check of the masters may probe for TLS
 		c.untapped = nil
 	}
 	for words, rest := parseCommand(c.untapped); words != nil; words, rest = parseCommand(rest) {
@@ -120,13 +121,13 @@ func (c *conn) SetWriteDeadline(time.Time) error { return nil }
 func (c *conn) LocalAddr() net.Addr              { return &net.TCPAddr{} }
 func (c *conn) RemoteAddr() net.Addr             { return &net.TCPAddr{} }
 
-// fail ends the client's end.
+// fail shuts down the client side with err.
 func (c *conn) fail(err error) {
 	c.err = err
 	signal(c.readable)
 }
 
-// reset ends the server's end. The client learns of it after the replies that are on their way.
+// reset closes the server side. The client sees the reset after any replies still in flight.
 func (c *conn) reset() {
 	c.ended, c.requests = true, nil
 	c.link.server.conns = slices.DeleteFunc(c.link.server.conns, func(other *conn) bool { return other == c })
@@ -146,7 +147,7 @@ func (c *conn) send(way *[]packet, data []byte, extra time.Duration) {
 	c.link.server.network.at(due, c.deliver)
 }
 
-// delayNewest delays the packets that were sent at this moment.
+// delayNewest adds extra delay to the packets sent at the current instant.
 func (c *conn) delayNewest(way []packet, extra time.Duration) {
 	for i := range way {
 		if p := &way[i]; extra > 0 && p.sent.Equal(time.Now()) {
@@ -156,7 +157,7 @@ func (c *conn) delayNewest(way []packet, extra time.Duration) {
 	}
 }
 
-// deliver passes on the packets that are due, in their order.
+// deliver delivers the packets that are due, in order.
 func (c *conn) deliver() {
 	if c.dropped {
 		return
@@ -183,11 +184,11 @@ func (c *conn) deliver() {
 	}
 }
 
-// serve runs the commands that are complete.
+// serve buffers data and executes every complete command.
 func (c *conn) serve(data []byte) {
 	var replies []byte
 	c.unparsed = append(c.unparsed, data...)
-	if c.unparsed[0] != '*' { // a check of the masters may try TLS
+	if c.unparsed[0] != '*' { // not RESP; a check of the masters may probe for TLS
 		c.reset()
 		return
 	}

@@ -16,41 +16,44 @@ var (
 	errReset   = &net.OpError{Op: "read", Net: "tcp", Err: syscall.ECONNRESET}
 )
 
-// A Link is the way from one machine to one server.
+// A Link is the network path from one machine to one server.
 type Link struct {
 	server   *Server
 	trip     time.Duration
 	faults   []*Fault
-	healed   chan struct{} // closed and replaced when a fault ends
+	healed   chan struct{} // closed and replaced when a fault is healed
 	requests map[string]int
 	traffic  Traffic
 }
 
-// A Fault is what is wrong with a link. As in TCP, a packet that is held up arrives later, even if the client has closed its connection.
+// A Fault describes how a link misbehaves. As with TCP, held packets are delivered later, even if
+// the client has since closed its connection.
 type Fault struct {
 	HoldsRequests, HoldsReplies bool
 	RequestDelay, ReplyDelay    time.Duration
-	Refuses                     bool // resets the open connections, and refuses new ones
-	Accepts                     bool // new connections even while it holds packets, as a proxy does
+	Refuses                     bool // resets open connections and refuses new ones
+	Accepts                     bool // accepts connections even while holding packets, like a proxy
 }
 
-// NewLink returns a link whose round trips take from three quarters of trip to all of it.
+// NewLink returns a link to s whose round-trip time varies between 75% and 100% of trip.
 func (s *Server) NewLink(trip time.Duration) *Link {
 	return &Link{server: s, trip: trip, healed: make(chan struct{}), requests: map[string]int{}}
 }
 
-// Options returns the options of a go-redis client that uses the link. The others have their defaults.
+// Options returns options for a go-redis client that connects over the link. Unrelated options keep
+// their defaults.
 func (l *Link) Options() *redis.Options {
 	const bufferSize = 2048
 	return &redis.Options{
 		Addr: l.server.addr, Dialer: l.Dial, ReadBufferSize: bufferSize, WriteBufferSize: bufferSize,
 		PoolSize: 20, // the default depends on the machine
 
-		MaintNotificationsConfig: &maintnotifications.Config{Mode: maintnotifications.ModeDisabled}, // they would ask a name server
+		// Maintenance notifications would trigger a DNS lookup.
+		MaintNotificationsConfig: &maintnotifications.Config{Mode: maintnotifications.ModeDisabled},
 	}
 }
 
-// Dial takes a round trip.
+// Dial connects to the server, which takes one round trip.
 func (l *Link) Dial(ctx context.Context, _, _ string) (net.Conn, error) {
 	n := l.server.network
 	for {
@@ -83,13 +86,14 @@ func (l *Link) connect() (net.Conn, error) {
 	return c, nil
 }
 
-// SetTrip changes the round trip.
+// SetTrip sets the round-trip time.
 func (l *Link) SetTrip(trip time.Duration) {
 	defer l.server.lock()()
 	l.trip = trip
 }
 
-// Break adds a fault, until heal is called. It also delays the packets that were sent at this moment.
+// Break injects a fault that lasts until heal is called. Its delays also apply to packets already
+// sent at the current instant.
 func (l *Link) Break(f Fault) (heal func()) {
 	defer l.server.lock()()
 	l.faults = append(l.faults, &f)
@@ -109,7 +113,8 @@ func (l *Link) Break(f Fault) (heal func()) {
 	}
 }
 
-// Drop makes the open connections lose all packets from now on, as a firewall does that has lost its state. Neither side notices.
+// Drop makes the open connections discard all further packets, like a firewall that has lost its
+// state. Neither side is notified.
 func (l *Link) Drop() {
 	defer l.server.lock()()
 	for _, c := range l.conns() {
@@ -117,7 +122,7 @@ func (l *Link) Drop() {
 	}
 }
 
-// Reset ends the open connections, and loses the packets that are on their way. Both sides notice.
+// Reset resets the open connections, discarding packets in flight. Both sides are notified.
 func (l *Link) Reset() {
 	defer l.server.lock()()
 	for _, c := range l.conns() {
@@ -126,22 +131,23 @@ func (l *Link) Reset() {
 	}
 }
 
-// Traffic is what has crossed a link.
+// Traffic summarizes the activity on a link.
 type Traffic struct {
-	Scripts     int       // that the server has run
-	LastConnect time.Time // a dial that has succeeded, or the first write to a connection
-	LastWrite   time.Time // of the client
-	LastReply   time.Time // that has reached the client
+	Scripts     int       // number of scripts run by the server
+	LastConnect time.Time // last successful dial, or first write on a connection
+	LastWrite   time.Time // last write by the client
+	LastReply   time.Time // last reply delivered to the client
 
-	LastLostWrite time.Time // of the client, to a connection that Drop has killed
+	LastLostWrite time.Time // last client write to a connection affected by Drop
 }
 
+// Traffic returns a snapshot of the link's activity.
 func (l *Link) Traffic() Traffic {
 	defer l.server.lock()()
 	return l.traffic
 }
 
-// Requests returns how many scripts and reads have named a key.
+// Requests returns the number of script calls and GET commands that referenced key.
 func (l *Link) Requests(key string) int {
 	defer l.server.lock()()
 	return l.requests[key]
@@ -151,7 +157,7 @@ func (l *Link) conns() []*conn {
 	return slices.DeleteFunc(slices.Clone(l.server.conns), func(c *conn) bool { return c.link != l })
 }
 
-// fault returns all present faults as one.
+// fault returns the combined effect of all active faults.
 func (l *Link) fault() (all Fault) {
 	for _, f := range l.faults {
 		all.HoldsRequests = all.HoldsRequests || f.HoldsRequests
@@ -164,7 +170,7 @@ func (l *Link) fault() (all Fault) {
 	return all
 }
 
-// delay draws the time of one packet.
+// delay returns a random one-way latency for a packet.
 func (l *Link) delay() time.Duration {
 	return l.trip/2 - time.Duration(l.server.network.random.Int64N(int64(l.trip/8)+1))
 }

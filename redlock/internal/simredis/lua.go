@@ -12,7 +12,7 @@ import (
 
 type script = lua.FunctionProto
 
-// compiled has the scripts of all networks, by their hashes.
+// compiled caches compiled scripts by hash. It is shared by all networks.
 var compiled sync.Map
 
 func compile(hash, text string) (*script, error) {
@@ -31,10 +31,10 @@ func compile(hash, text string) (*script, error) {
 	return script, nil
 }
 
-// An interpreter runs scripts on any server.
+// An interpreter runs scripts for all the servers in a network.
 type interpreter struct {
 	*lua.LState
-	server *Server // of the present call
+	server *Server // server running the current script
 }
 
 func newInterpreter() *interpreter {
@@ -61,7 +61,8 @@ func newInterpreter() *interpreter {
 	return in
 }
 
-// rememberMatches makes string.match reuse its results. The library compiles the pattern for each call, and all masters parse the same texts.
+// rememberMatches memoizes string.match. This pays off because gopher-lua recompiles the pattern on
+// every call, and all masters parse the same strings.
 func (in *interpreter) rememberMatches() {
 	const limit = 10000
 	library := in.GetGlobal("string").(*lua.LTable)
@@ -97,7 +98,7 @@ func (in *interpreter) run(s *Server, script *script, keys, args []string) any {
 	return fromLua(in.Get(-1))
 }
 
-// command runs the command that the arguments of a Lua function name.
+// command executes the Redis command given by the arguments to redis.call or redis.pcall.
 func (in *interpreter) command() any {
 	words := make([]string, in.GetTop())
 	for i := range words {

@@ -1,7 +1,9 @@
-// Package simredis has Redis servers in memory, and faulty connections to them. Real go-redis clients dial them, and the servers run the
-// Lua that they get. All waits use package time, so inside a bubble of testing/synctest they take virtual time.
+// Package simredis simulates Redis servers in memory, along with unreliable connections to them.
+// Real go-redis clients can dial the servers, which execute the Lua scripts they are sent. All
+// waiting is done through package time, so it uses virtual time inside a testing/synctest bubble.
 //
-// A server knows only strings, channels and scripts. It does not know users, replicas or clusters.
+// The servers support only strings, pub/sub channels and scripts, not users, replication or
+// clustering.
 package simredis
 
 import (
@@ -11,27 +13,29 @@ import (
 	"time"
 )
 
-// A Network has servers and the links to them. One goroutine delivers all packets and runs all commands.
+// A Network is a set of servers and the links to them. A single goroutine delivers all packets and
+// executes all commands.
 type Network struct {
 	mu      sync.Mutex // guards all servers, links and connections
 	random  *rand.Rand
 	lua     *interpreter
 	servers []*Server
-	runs    int // of servers, for their run_ids
+	runs    int // number of server starts, used to generate run_ids
 	events  events
-	planned int // events so far
+	planned int // number of events scheduled so far
 	wake    chan struct{}
 	closed  chan struct{}
 }
 
-// NewNetwork returns an empty network. The seed decides how long each packet takes. The caller must call Close.
+// NewNetwork returns an empty network whose packet latencies are determined by seed. The caller
+// must call Close.
 func NewNetwork(seed uint64) *Network {
 	n := &Network{random: rand.New(rand.NewPCG(seed, 0)), lua: newInterpreter(), wake: make(chan struct{}, 1), closed: make(chan struct{})}
 	go n.run()
 	return n
 }
 
-// Close ends all connections and the network's goroutine.
+// Close resets all connections and stops the network's goroutine.
 func (n *Network) Close() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -64,7 +68,7 @@ func (n *Network) run() {
 	}
 }
 
-// at plans a function. The caller holds mu, and so will the function.
+// at schedules f to run at time t. n.mu must be held, and is also held when f runs.
 func (n *Network) at(t time.Time, f func()) {
 	n.planned++
 	heap.Push(&n.events, event{t, n.planned, f})
@@ -86,7 +90,7 @@ type event struct {
 	run    func()
 }
 
-// events is a heap, with the earliest event first.
+// events is a min-heap ordered by time.
 type events []event
 
 func (e events) Len() int      { return len(e) }

@@ -9,11 +9,11 @@ import (
 // A reply is nil, an int64, a string, an error, a list ([]any), or one of these types.
 type (
 	status string
-	pairs  []any // names and values
+	pairs  []any // alternating names and values
 	push   []any
 )
 
-// parseCommand returns nil if the first command is not complete.
+// parseCommand parses the first command in data. It returns nil if the command is incomplete.
 func parseCommand(data []byte) (words []string, rest []byte) {
 	count, data, ok := parseLength(data)
 	if !ok {

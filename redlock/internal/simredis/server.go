@@ -6,36 +6,38 @@ import (
 	"time"
 )
 
-// A Server is one Redis master.
+// A Server is a simulated Redis master.
 type Server struct {
-	// Written gets each key that a command has set or prolonged, with its life. It must not call this package. Set it before the first dial.
+	// Written, if non-nil, is called whenever a command sets a key or its expiry, with the key's
+	// time to live. It must be set before the first dial and must not call back into this package.
 	Written func(key, value string, life time.Duration)
 
-	// Ran gets each command of a client, with its reply. The same rules apply.
+	// Ran, if non-nil, is called with each client command and its reply. The restrictions on
+	// Written apply.
 	Ran func(from *Link, words []string, reply any)
 
 	tap     func(from *Link, words []string, ran bool)
 	network *Network
 	addr    string
 	runID   string
-	started time.Time // on its own clock
+	started time.Time // by the server's own clock
 	down    bool
 	stalls  int
 	conns   []*conn
 	keys    map[string]entry
 	scripts map[string]*script
 
-	// The clock has shown this time at that moment, and runs at this rate.
+	// The server's clock read shown at true time moment, and has advanced at rate since then.
 	shown, moment time.Time
 	rate          float64
 }
 
 type entry struct {
 	value   string
-	expires int64 // in milliseconds; 0 for never
+	expires int64 // Unix milliseconds; 0 means never
 }
 
-// Forever is the life of a key without an expiry.
+// Forever is the time to live of a key that never expires.
 const Forever = time.Duration(1<<63 - 1)
 
 // NewServer returns a server that has been up for a day.
@@ -59,14 +61,15 @@ func (s *Server) boot() {
 	s.runID, s.started, s.down, s.scripts = fmt.Sprintf("%040x", s.network.runs), s.now(), false, map[string]*script{}
 }
 
-// Tap makes the server report each command twice: when a client sends it, and when the server has
-// run it. report must not call this package.
+// Tap arranges for report to be called twice per command: when a client sends it, and after the
+// server runs it. The function must not call back into this package.
 func (s *Server) Tap(report func(from *Link, words []string, ran bool)) {
 	defer s.lock()()
 	s.tap = report
 }
 
-// Stop ends the process, until start is called. The keys stay, unless the caller flushes them.
+// Stop shuts the server down until start is called. Its keys survive unless the caller flushes
+// them.
 func (s *Server) Stop() (start func()) {
 	defer s.lock()()
 	s.down = true
@@ -79,7 +82,7 @@ func (s *Server) Stop() (start func()) {
 	}
 }
 
-// Stall pauses the process, until resume is called. Its machine still accepts connections.
+// Stall suspends the server until resume is called. Its host still accepts connections.
 func (s *Server) Stall() (resume func()) {
 	defer s.lock()()
 	s.stalls++
@@ -92,7 +95,8 @@ func (s *Server) Stall() (resume func()) {
 
 func (s *Server) stalled() bool { return s.stalls > 0 }
 
-// resume serves connections whose packets were held up. A server reads them in any order.
+// resume delivers the packets held on conns. It visits the connections in random order, since a
+// real server may read them in any order.
 func (s *Server) resume(conns []*conn) {
 	for _, i := range s.network.random.Perm(len(conns)) {
 		s.network.at(time.Now(), conns[i].deliver)
@@ -105,13 +109,13 @@ func (s *Server) Flush() {
 	clear(s.keys)
 }
 
-// StepClock moves the clock.
+// StepClock makes the server's clock jump by d.
 func (s *Server) StepClock(d time.Duration) {
 	defer s.lock()()
 	s.shown = s.shown.Add(d)
 }
 
-// SetClockRate makes the clock run faster or slower than 1.
+// SetClockRate sets the speed of the server's clock, where 1 is normal.
 func (s *Server) SetClockRate(rate float64) {
 	defer s.lock()()
 	s.shown, s.moment, s.rate = s.now(), time.Now(), rate
@@ -121,7 +125,8 @@ func (s *Server) now() time.Time {
 	return s.shown.Add(time.Duration(float64(time.Since(s.moment)) * s.rate))
 }
 
-// Get returns the value of a key, and its life in true time. The value is "" if there is no such key.
+// Get returns a key's value and its time to live, measured in true time rather than by the server's
+// clock. The value is "" if the key does not exist.
 func (s *Server) Get(key string) (value string, life time.Duration) {
 	defer s.lock()()
 	e, ok := s.find(key)
@@ -131,13 +136,15 @@ func (s *Server) Get(key string) (value string, life time.Duration) {
 	return e.value, s.life(e)
 }
 
-// LifeUntil returns the life of a key that expires when the server's clock shows t, in true time.
+// LifeUntil returns the time to live, in true time, of a key that expires when the server's clock
+// reads t.
 func (s *Server) LifeUntil(t time.Time) time.Duration {
 	defer s.lock()()
 	return max(s.life(entry{expires: t.UnixMilli()}), 0)
 }
 
-// Do runs a command at once, whatever faults the server has. The reply is nil, an int64, a string, an error or a list of these.
+// Do executes a command immediately, bypassing any faults. The reply is nil, an int64, a string, an
+// error or a slice of these.
 func (s *Server) Do(words ...string) any {
 	defer s.lock()()
 	return s.command(words)
