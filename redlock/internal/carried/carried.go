@@ -3,13 +3,13 @@ package carried
 
 import "context"
 
-// A SharedToken is a key for ctx.Value. A context has a value for this key if it carries a reader's
-// lock with this token.
+// A SharedToken is a context key. Its value is non-nil if the context carries a read lock with that
+// token.
 type SharedToken int64
 
-// A Lock is a lock that a context carries.
+// A Lock describes a lock carried by a context.
 type Lock struct {
-	// Name is the name of the lock.
+	// Name is the lock name.
 	Name string
 
 	// Slot is the holder's slot, or 0 for a lock without slots.
@@ -24,14 +24,14 @@ type Lock struct {
 
 // A Carrier is a context that adds locks to those of its parent. ctx.Value returns it for [Key].
 type Carrier interface {
-	// Carried returns the locks that the context adds, and its parent.
+	// Carried returns the locks added by this context, along with its parent.
 	Carried() (locks []Lock, parent context.Context)
 }
 
-// Key is the key of the innermost [Carrier] of a context.
+// Key is the context key for the innermost [Carrier].
 type Key struct{}
 
-// Locks returns the locks of all clients that a context carries, the innermost first.
+// Locks returns every lock carried by ctx, innermost first, regardless of which client acquired it.
 func Locks(ctx context.Context) []Lock {
 	var all []Lock
 	for {

@@ -4,11 +4,11 @@ package checked
 
 import "sync"
 
-// holders has the goroutines that hold a Mutex.
+// holders is the set of goroutines that currently hold a Mutex.
 var holders sync.Map
 
-// A Mutex is a mutex that a goroutine may lock only while it holds no other Mutex. This build
-// checks that rule.
+// A Mutex must not be locked by a goroutine that already holds another Mutex. This build enforces
+// the rule.
 type Mutex struct {
 	mu     sync.Mutex
 	holder uintptr

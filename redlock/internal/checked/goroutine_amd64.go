@@ -2,7 +2,6 @@
 
 package checked
 
-// goroutine returns a number that no other running goroutine has: the address of its record in the
-// runtime. The portable way formats the whole stack, which takes far longer than all else that a
-// test does.
+// goroutine returns an ID that is unique among running goroutines: the address of the runtime's g
+// struct. The portable implementation formats a full stack trace, which would dominate test time.
 func goroutine() uintptr

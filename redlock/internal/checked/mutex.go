@@ -1,17 +1,17 @@
 //go:build !checkmutex
 
-// Package checked has the mutex that all parts of the client use. A goroutine that holds such a
-// mutex must not lock a second one, send a request, deliver a reply or call a trace. So the mutexes
-// need no order, and cannot deadlock. With the build tag checkmutex, which make test-race sets, a
-// second mutex or a reply under a mutex causes a panic.
+// Package checked provides the mutex used throughout the client. While holding one, a goroutine
+// must not lock another, send a request, deliver a reply or call a trace hook. This rules out
+// deadlocks without the need for a lock order. Under the checkmutex build tag, which make test-race
+// sets, locking a second mutex or delivering a reply while holding one panics.
 package checked
 
 import "sync"
 
-// A Mutex is a mutex that a goroutine may lock only while it holds no other Mutex. This build does
-// not check that rule.
+// A Mutex must not be locked by a goroutine that already holds another Mutex. This build does not
+// enforce the rule.
 type Mutex = sync.Mutex
 
-// AssertUnlocked marks a place at which the goroutine must hold no Mutex. Only a build with the tag
-// checkmutex checks that.
+// AssertUnlocked asserts that the calling goroutine holds no Mutex. It is a no-op without the
+// checkmutex build tag.
 func AssertUnlocked() {}

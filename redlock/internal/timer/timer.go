@@ -1,8 +1,8 @@
-// Package timer has a timer that may be stopped whether or not it is set.
+// Package timer provides a timer that is safe to stop whether or not it is set.
 package timer
 
-// A Timer holds the stop function that a clock's AfterFunc has returned. The zero value is a timer
-// that is not set.
+// A Timer holds the stop function returned by a clock's AfterFunc. The zero value is an unset
+// timer.
 type Timer func() bool
 
 // Stop stops the timer if it is set.
