@@ -19,31 +19,33 @@ import (
 	"github.com/quorumlock/quorumlock/internal/child"
 )
 
-// ownerLabel is on every container, with the name of the process that started it.
+// ownerLabel is set on every container. Its value identifies the process that started it.
 const ownerLabel = "quorumlock.harness"
 
 const (
-	removeTimeout = 3 * time.Minute // for all attempts, from the first one on
+	removeTimeout = 3 * time.Minute // limit for all removal attempts, measured from the first
 	removeAttempt = 15 * time.Second
 	cleanTimeout  = 30 * time.Second
-	maxTurn       = 3 * time.Second // a removal that hangs must not keep the others waiting
+	maxTurn       = 3 * time.Second // keeps a hung removal from blocking the others
 )
 
-// publishTimeout is how long the port of a running container may stay closed. An engine in a virtual
-// machine may take some seconds to forward a new port.
+// publishTimeout is how long to wait for a running container's port to open. An engine in a virtual
+// machine can take several seconds to forward a new port.
 var publishTimeout = 10 * time.Second
 
-// A limit bounds how many requests of one sort the engine gets at once.
+// A limit is a semaphore that caps concurrent engine requests of one type.
 type limit chan struct{}
 
 var (
-	starts = make(limit, 4) // dozens of containers that start at once are all late
+	starts = make(limit, 4) // starting dozens of containers at once delays all of them
 
-	// Docker 20.10 can deadlock for good if two containers end at once: https://github.com/moby/moby/issues/46661.
+	// Docker 20.10 can deadlock permanently if two containers exit at the same time. See
+	// https://github.com/moby/moby/issues/46661.
 	removals = make(limit, 1)
 )
 
-// enter waits for the caller's turn. If ctx ends first, the caller goes on without it, and its request fails.
+// enter acquires a slot and returns an idempotent function that releases it. If ctx is done first,
+// enter returns without a slot, and the caller's request then fails because of ctx.
 func (l limit) enter(ctx context.Context) (leave func()) {
 	select {
 	case l <- struct{}{}:
@@ -53,15 +55,15 @@ func (l limit) enter(ctx context.Context) (leave func()) {
 	}
 }
 
-// container is a redis-server in a container. Every start of a master has a new one.
+// A container runs a single redis-server. A master gets a new container each time it starts.
 type container struct {
 	engine *engine
 	id     string
 	done   chan struct{}
-	err    error // how it ended; valid when done is closed
+	err    error // how it exited; valid once done is closed
 }
 
-// Run starts a container, and returns when its port is open or it has ended.
+// Run starts a container and waits until its port is open or it exits.
 func (e *engine) Run(ctx context.Context, l masters.Launch) (masters.ServerProcess, error) {
 	name := fmt.Sprintf("quorumlock-%d-%s-%08x", os.Getpid(), l.Master, rand.Uint32())
 	id, err := e.start(ctx, name, l)
@@ -80,14 +82,15 @@ func (e *engine) Run(ctx context.Context, l masters.Launch) (masters.ServerProce
 	return c, nil
 }
 
-// start returns the ID of a new container. The request to the engine ignores ctx: if it were canceled, the container could
-// exist or not.
+// start creates and starts a container and returns its ID. The engine requests deliberately ignore
+// ctx, because canceling one would leave it unclear whether the container exists.
 func (e *engine) start(ctx context.Context, name string, l masters.Launch) (id string, err error) {
 	defer starts.enter(ctx)()
 	if ctx.Err() != nil {
 		return "", context.Cause(ctx)
 	}
-	// The pool's RunWithOptions would wait a second for the image's port 6379, which is not published.
+	// Avoid the pool's RunWithOptions, which would spend a second waiting for the image's default
+	// port, 6379, even though it is not published.
 	created, err := e.pool.Client.CreateContainer(e.options(name, l))
 	if err == nil {
 		err = e.pool.Client.StartContainer(created.ID, nil)
@@ -98,17 +101,18 @@ func (e *engine) start(ctx context.Context, name string, l masters.Launch) (id s
 	return created.ID, nil
 }
 
-// options describes the container of a server.
+// options returns the container configuration for the server described by l.
 func (e *engine) options(name string, l masters.Launch) docker.CreateContainerOptions {
 	host, number, _ := net.SplitHostPort(l.Addr)
 	port := docker.Port(number + "/tcp")
-	// A published port does not lead to the container's loopback interface. The last setting counts.
+	// Bind to all interfaces, since a published port is not forwarded to the container's loopback
+	// interface. Later arguments override earlier ones.
 	args := slices.Concat(l.Args, []string{"--bind", "0.0.0.0", "--protected-mode", "no"})
 	return docker.CreateContainerOptions{
 		Name: name,
 		Config: &docker.Config{
 			Image:        e.image,
-			Entrypoint:   []string{"redis-server"}, // not a script of the image
+			Entrypoint:   []string{"redis-server"}, // bypass the image's entrypoint script
 			Cmd:          args,
 			Env:          l.Env,
 			WorkingDir:   l.Dir,
@@ -124,8 +128,9 @@ func (e *engine) options(name string, l masters.Launch) docker.CreateContainerOp
 	}
 }
 
-// awaitPort waits until the container's port is open on this machine, or the container has ended.
-// An open port does not prove that the server runs, because the engine may accept for it.
+// awaitPort waits until the container's port is open on this machine or the container exits. An
+// open port does not prove that the server is running, because the engine may accept connections on
+// its behalf.
 func (c *container) awaitPort(ctx context.Context, addr string) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, publishTimeout, masters.Unsupported(
 		"the ports that Docker publishes do not reach this machine's 127.0.0.1 (run the harness on the engine's host, or install redis-server)"))
@@ -140,7 +145,7 @@ func (c *container) awaitPort(ctx context.Context, addr string) error {
 	})
 }
 
-// isOpen reports whether a process accepts connections at addr.
+// isOpen reports whether addr accepts TCP connections.
 func isOpen(addr string) bool {
 	conn, err := net.DialTimeout("tcp", addr, time.Second)
 	if err == nil {
@@ -149,7 +154,7 @@ func isOpen(addr string) bool {
 	return err == nil
 }
 
-// wait waits for the end of the container.
+// wait waits for the container to exit, records the result and closes c.done.
 func (c *container) wait() {
 	defer close(c.done)
 	status, err := c.engine.slow.WaitContainer(c.id)
@@ -193,12 +198,14 @@ func (c *container) Log() string {
 	return text.String()
 }
 
-// remove ends a container like SIGKILL, and deletes it with its volumes. A container that does not exist is not an error.
+// remove kills a container as if by SIGKILL and deletes it along with its volumes. It is not an
+// error if the container does not exist.
 func (e *engine) remove(ctx context.Context, container string) error {
-	leave := removals.enter(ctx) // this wait has no timeout, because a whole pool may be ahead
+	leave := removals.enter(ctx) // no timeout yet: a whole pool may be queued ahead of us
 	ctx, cancel := context.WithTimeout(ctx, removeTimeout)
 	defer cancel()
-	// An engine sometimes never replies to one of these requests, and replies at once to the next.
+	// Retry on timeout. The engine occasionally never answers a removal request but answers the
+	// next one immediately.
 	for ; ; leave = removals.enter(ctx) {
 		time.AfterFunc(maxTurn, leave)
 		attempt, cancel := context.WithTimeout(ctx, removeAttempt)
@@ -215,7 +222,8 @@ func (e *engine) remove(ctx context.Context, container string) error {
 	}
 }
 
-// RemoveAbandoned removes the containers of harnesses that were killed, because the engine does not end them.
+// RemoveAbandoned removes containers left behind by killed harness processes. The engine would
+// otherwise keep them running.
 func RemoveAbandoned(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, cleanTimeout)
 	defer cancel()
@@ -242,7 +250,7 @@ func RemoveAbandoned(ctx context.Context) error {
 	return fmt.Errorf("%d containers of harnesses that were killed: %w", len(errs), errs[0])
 }
 
-// containers lists the containers that any harness has started, in any state.
+// containers lists the containers started by any harness process, whether running or not.
 func (e *engine) containers(ctx context.Context) ([]docker.APIContainers, error) {
 	return e.slow.ListContainers(docker.ListContainersOptions{
 		All: true, Filters: map[string][]string{"label": {ownerLabel}}, Context: ctx,

@@ -13,8 +13,8 @@ import (
 
 const defaultEndpoint = "unix:///var/run/docker.sock"
 
-// findEndpoint returns the address of the engine that the command docker uses. Docker Desktop, colima
-// and rootless engines name their sockets in a context, which dockertest does not read.
+// findEndpoint returns the engine address that the docker CLI would use. Docker Desktop, colima and
+// rootless engines configure their sockets through Docker contexts, which dockertest does not read.
 func findEndpoint() (string, error) {
 	if named := cmp.Or(os.Getenv("DOCKER_HOST"), os.Getenv("DOCKER_URL")); named != "" {
 		return named, nil
@@ -38,20 +38,21 @@ func findEndpoint() (string, error) {
 	return cmp.Or(meta.Endpoints.Docker.Host, defaultEndpoint), nil
 }
 
-// currentContext returns the name of the context that the user has chosen, or "".
+// currentContext returns the name of the selected Docker context, or "" if there is none.
 func currentContext(configDir string) (string, error) {
 	if name := os.Getenv("DOCKER_CONTEXT"); name != "" {
 		return name, nil
 	}
 	var config struct{ CurrentContext string }
 	err := readJSON(filepath.Join(configDir, "config.json"), &config)
-	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrPermission) { // docker goes on too
+	// Like the docker CLI, tolerate a missing or unreadable file.
+	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrPermission) {
 		return "", nil
 	}
 	return config.CurrentContext, err
 }
 
-// readJSON decodes a file. An empty file leaves the value as it is.
+// readJSON decodes the file at path into value. An empty file leaves value unchanged.
 func readJSON(path string, value any) error {
 	text, err := os.ReadFile(path)
 	if err != nil || len(text) == 0 {

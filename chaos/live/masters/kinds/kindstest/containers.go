@@ -7,5 +7,6 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/live/masters/docker"
 )
 
-// A container takes about a second to start, so these variants have a run of their own: make test-containers.
+// A container takes about a second to start, so the container variants of the tests run separately,
+// with make test-containers.
 func init() { kinds = []masters.Kind{docker.Kind} }

@@ -1,5 +1,6 @@
-// Package kindstest is plumbing of the chaos harness: it runs a test on each kind of master. It is
-// apart from masterstest, so that the tests of nested modules do not depend on Docker's client.
+// Package kindstest runs a test against each kind of master. It is an implementation detail of the
+// chaos harness, kept separate from masterstest so that tests in nested modules do not depend on
+// the Docker client.
 package kindstest
 
 import (
@@ -12,8 +13,9 @@ import (
 
 var kinds = []masters.Kind{masters.Process, embedded.Kind}
 
-// OnEachKind runs a test with the settings of one master: as a process and embedded or, with the build tag containers, in a container.
-// Without redis-server it runs only embedded, as [masterstest.HasServer] reports.
+// OnEachKind runs test as a subtest for each kind, passing the configuration for a single master.
+// The kinds are process and embedded, or docker with the containers build tag. Without
+// redis-server, the process kind is left out; see [masterstest.HasServer].
 func OnEachKind(t *testing.T, test func(t *testing.T, c masters.Config)) {
 	for _, kind := range kinds {
 		if kind == masters.Process && !masterstest.HasServer(t) {
@@ -26,7 +28,7 @@ func OnEachKind(t *testing.T, test func(t *testing.T, c masters.Config)) {
 	}
 }
 
-// OnEachMaster is OnEachKind with a master that was started, without persistence.
+// OnEachMaster is like [OnEachKind] but passes a running master without persistence.
 func OnEachMaster(t *testing.T, test func(t *testing.T, m *masters.Master)) {
 	OnEachKind(t, func(t *testing.T, c masters.Config) { test(t, masterstest.Start(t, c)[0]) })
 }
