@@ -23,10 +23,10 @@ import (
 const ownerLabel = "quorumlock.harness"
 
 const (
-	removeTimeout = 3 * time.Minute // limit for all removal attempts, measured from the first
-	removeAttempt = 15 * time.Second
-	cleanTimeout  = 30 * time.Second
-	maxTurn       = 3 * time.Second // keeps a hung removal from blocking the others
+	removeTimeout  = 3 * time.Minute // limit for all removal attempts, measured from the first
+	attemptTimeout = 15 * time.Second
+	cleanTimeout   = 30 * time.Second
+	maxSlotHold    = 3 * time.Second // keeps a hung removal from blocking the others
 )
 
 // publishTimeout is how long to wait for a running container's port to open. An engine in a virtual
@@ -207,8 +207,8 @@ func (e *engine) remove(ctx context.Context, container string) error {
 	// Retry on timeout. The engine occasionally never answers a removal request but answers the
 	// next one immediately.
 	for ; ; leave = removals.enter(ctx) {
-		time.AfterFunc(maxTurn, leave)
-		attempt, cancel := context.WithTimeout(ctx, removeAttempt)
+		time.AfterFunc(maxSlotHold, leave)
+		attempt, cancel := context.WithTimeout(ctx, attemptTimeout)
 		err := e.slow.RemoveContainer(docker.RemoveContainerOptions{ID: container, Force: true, RemoveVolumes: true, Context: attempt})
 		timedOut := attempt.Err() != nil
 		cancel()
