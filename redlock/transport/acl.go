@@ -6,12 +6,12 @@ import (
 	"unicode/utf8"
 )
 
-// ruleEscaper turns a key into the pattern of an ACL rule. It escapes the characters that are
-// special in a pattern. It puts a wildcard in place of a space, which a rule cannot contain, and in
-// place of a single quote, which would end the quoting for the shell.
+// ruleEscaper converts a key to an ACL key pattern by escaping glob metacharacters. It substitutes
+// wildcards for spaces, which rules cannot contain, and for single quotes, which would break the
+// shell quoting.
 var ruleEscaper = strings.NewReplacer(`\`, `\\`, "*", `\*`, "?", `\?`, "[", `\[`, " ", "?", "'", "?")
 
-// KeyRules returns the ACL rules that allow these keys, quoted for a shell.
+// KeyRules returns shell-quoted ACL rules that grant access to the given keys.
 func KeyRules(keys ...string) string {
 	var rules []string
 	for _, key := range keys {
@@ -20,7 +20,7 @@ func KeyRules(keys ...string) string {
 	return strings.Join(rules, " ")
 }
 
-// withoutUnprintable puts a wildcard in place of each byte that an operator could not copy from a
+// withoutUnprintable substitutes a wildcard for each byte that an operator could not copy from a
 // terminal.
 func withoutUnprintable(pattern string) string {
 	var b strings.Builder

@@ -6,37 +6,36 @@ import (
 	"time"
 )
 
-// arguments holds a [Request] in the form that scripts/batch.lua takes. [Masters.prepare] computes
-// it once for all masters.
+// arguments is a [Request] encoded for scripts/batch.lua. [Masters.prepare] computes it once for
+// all masters.
 type arguments struct {
-	// key is the key of the lock. If a request concerns only one known slot, key is the key of that
-	// slot.
+	// key is the lock's key, or the slot's key if the request applies to a single known slot.
 	key string
 
-	// counterKey is the second key of a request that has a token.
+	// counterKey is the second key for requests that carry a token.
 	counterKey string
 
-	// waitersKey is the second key of a request that has no token. An acquire computes it too, so
-	// that its release need not.
+	// waitersKey is the second key for requests without a token. It is also computed for an
+	// acquire, so that the matching release can reuse it.
 	waitersKey string
 
-	// kindKeys has the further keys that slots and readers need, and is nil for an ordinary lock.
-	// It is a pointer, because a Request with a slice would not be comparable.
+	// kindKeys holds the extra keys needed for slots and readers, or nil for an ordinary lock. It
+	// is a pointer so that Request remains comparable.
 	kindKeys *[]any
 
-	// action is the text that tells the script what to do, such as "extend 17 short". It lacks the
-	// fields that depend on the batch, which actionIn adds.
+	// action tells the script what to do, for example "extend 17 short". It omits the
+	// batch-dependent fields, which actionIn adds.
 	action string
 
-	// lifetimes has the TTL and the retention. It is nil if the request has no token.
+	// lifetimes holds the TTL and retention. It is nil for requests without a token.
 	lifetimes *lifetimes
 
-	// boxed has the strings that go into the command.
+	// boxed holds the strings passed in the command.
 	boxed boxed
 }
 
-// furtherKeys returns the keys that a request for slots or readers needs in addition to the two
-// keys of every request. It returns nil for an ordinary lock.
+// furtherKeys returns the keys needed for slots or readers, beyond the two that every request uses.
+// It returns nil for an ordinary lock.
 func (a *arguments) furtherKeys() []any {
 	if a.kindKeys == nil {
 		return nil
@@ -44,28 +43,26 @@ func (a *arguments) furtherKeys() []any {
 	return *a.kindKeys
 }
 
-// boxed holds the strings of a request as interface values, which is how go-redis takes them. Each
-// conversion allocates, so the request converts them once for all masters.
+// boxed holds a request's strings as the interface values that go-redis expects. Each conversion
+// allocates, so it is done once for all masters.
 type boxed struct{ key, secondKey, value, action any }
 
-// boxedHash is the hash of the script as an interface value, which saves each command an
-// allocation.
+// boxedHash is scriptHash as an interface value, which saves an allocation per command.
 var boxedHash any = scriptHash
 
-// lifetimes holds the TTL and the retention of a request, both as durations and as texts.
+// lifetimes holds a request's TTL and retention, both as durations and as strings.
 type lifetimes struct {
 	// ttl and retention are copies of the request's fields.
 	ttl, retention time.Duration
 
-	// ttlDigits and retentionDigits are the same times in milliseconds, as strings for the command.
+	// ttlDigits and retentionDigits are the same durations formatted in milliseconds.
 	ttlDigits, retentionDigits any
 }
 
-// noLifetimes is what commonLifetimes returns if no request of a batch has a TTL and a retention.
+// noLifetimes is returned by commonLifetimes when no request in a batch has a TTL and retention.
 var noLifetimes = &lifetimes{ttlDigits: "", retentionDigits: ""}
 
-// prepare computes the script's arguments for a request. It does nothing if the request already has
-// them.
+// prepare computes the script arguments for r, unless that has already been done.
 func (m *Masters) prepare(r *Request) {
 	if r.action != "" {
 		return
@@ -94,7 +91,7 @@ func (m *Masters) prepare(r *Request) {
 	}
 	plain := kind == (Kind{}) && r.Ticket == "" && r.Keep == 0 && r.Bound == 0 && !r.Strict
 	switch {
-	case plain && r.Op == OpAcquire: // the token is enough
+	case plain && r.Op == OpAcquire: // the action is just the token
 	case plain && r.Op == OpRelease:
 		r.action = r.plainRelease()
 	default:
@@ -107,9 +104,9 @@ func (m *Masters) prepare(r *Request) {
 	}
 }
 
-// prepareAcquire sets the fields counterKey, waitersKey and action of an acquire, with one
-// allocation for all three strings. It sets action to the proposed token, which is all that the
-// script needs for an ordinary acquire.
+// prepareAcquire sets counterKey, waitersKey and action for an acquire, using a single allocation
+// for all three strings. The action is just the proposed token, which is all the script needs for
+// an ordinary acquire.
 func (r *Request) prepareAcquire() {
 	var buffer [2*(512+10) + 20]byte
 	texts := appendSecondKey(buffer[:0], r.Name, waitersSuffix)
@@ -120,8 +117,8 @@ func (r *Request) prepareAcquire() {
 	r.waitersKey, r.counterKey, r.action = all[:counter], all[counter:token], all[token:]
 }
 
-// lifetimesOf returns the TTL and the retention of a request. Most requests have the same ones, so
-// lifetimesOf reuses the result for the previous request if it fits.
+// lifetimesOf returns r's TTL and retention. Most requests use the same values, so the previous
+// result is cached.
 func (m *Masters) lifetimesOf(r *Request) *lifetimes {
 	l := m.lastLifetimes.Load()
 	if l == nil || l.ttl != r.TTL || l.retention != r.Retention {
@@ -134,8 +131,7 @@ func (m *Masters) lifetimesOf(r *Request) *lifetimes {
 // milliseconds returns d as a decimal number of whole milliseconds.
 func milliseconds(d time.Duration) string { return strconv.FormatInt(d.Milliseconds(), 10) }
 
-// plainRelease returns the action of an ordinary release, which is the text that tells the script
-// what to do. Unlike spellOut, it returns a constant, and so needs no allocation.
+// plainRelease returns the action for an ordinary release. Unlike spellOut, it does not allocate.
 func (r *Request) plainRelease() string {
 	switch {
 	case !r.Wake:
@@ -148,9 +144,8 @@ func (r *Request) plainRelease() string {
 	return "release wake"
 }
 
-// spellOut returns the text that tells the script what to do for a request, such as "extend 17
-// short". The text has the operation, the token, and each field that is set. scripts/batch.lua
-// lists the fields.
+// spellOut returns the full action for r, such as "extend 17 short": the operation, the token and
+// every field that is set. The fields are listed in scripts/batch.lua.
 func (r *Request) spellOut() string {
 	text := append(make([]byte, 0, 160), r.Op.String()...)
 	add := func(present bool, field, value string) {
@@ -182,8 +177,8 @@ func (r *Request) spellOut() string {
 	return string(text)
 }
 
-// footerFor returns the argument that tells the script what to put into the last line of its reply:
-// "uptime" for the master's time and uptime, "time" for its time alone, or "" for no such line.
+// footerFor returns the script argument that selects the last line of the reply: "uptime" for the
+// master's time and uptime, "time" for the time alone, or "" to omit the line.
 func footerFor(batch []Call) any {
 	switch {
 	case slices.ContainsFunc(batch, func(c Call) bool { return c.Uptime }):
@@ -197,9 +192,9 @@ func footerFor(batch []Call) any {
 // needsTime reports whether the script must read the master's clock for this call.
 func needsTime(c Call) bool { return c.Op.hasToken() || c.Shared || c.Uptime }
 
-// scriptCommand returns the command that runs the script for a batch: EVAL if text is true, and
-// otherwise EVALSHA. The application's hooks may read, change and keep the command. So it has the
-// form that go-redis gives to script calls, and shares no memory with other commands.
+// scriptCommand returns the command that runs the script for a batch, using EVAL if text is true
+// and EVALSHA otherwise. Application hooks may inspect, modify or retain the command, so it is laid
+// out like go-redis's own script calls and shares no memory with other commands.
 func scriptCommand(batch []Call, text bool) []any {
 	args := append(make([]any, 0, 6+4*len(batch)), "evalsha", boxedHash, nil)
 	if text {
@@ -221,8 +216,7 @@ func scriptCommand(batch []Call, text bool) []any {
 	return args
 }
 
-// appendKeys appends the keys of a batch: first two keys for each request, and then all further
-// keys.
+// appendKeys appends a batch's keys to args: two per request, followed by all extra keys.
 func appendKeys(args []any, batch []Call) []any {
 	for i := range batch {
 		args = append(args, batch[i].boxed.key, batch[i].boxed.secondKey)
@@ -233,8 +227,8 @@ func appendKeys(args []any, batch []Call) []any {
 	return args
 }
 
-// commonLifetimes returns the TTL and the retention of the first request in the batch that has
-// them. The command states these two times once, as the default for all its requests.
+// commonLifetimes returns the first TTL and retention found in the batch. The command sends them
+// once, as the default for all of its requests.
 func commonLifetimes(batch []Call) *lifetimes {
 	for i := range batch {
 		if l := batch[i].lifetimes; l != nil {
@@ -244,10 +238,9 @@ func commonLifetimes(batch []Call) *lifetimes {
 	return noLifetimes
 }
 
-// actionIn returns the text that tells the script what to do for a request, with the fields that
-// depend on the request's batch. It adds the TTL and the retention if they differ from common, the
-// batch's default. For slots and readers, it adds the position of the request's additional keys,
-// which keysBefore other keys precede in the command.
+// actionIn returns r's action with the batch-dependent fields added. These are the TTL and
+// retention, if they differ from the batch default in common, and for slots and readers the index
+// of r's extra keys, which follow keysBefore other keys in the command.
 func (r *Request) actionIn(common *lifetimes, keysBefore int) any {
 	var more string
 	if r.lifetimes != nil && *r.lifetimes != *common {

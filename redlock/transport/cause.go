@@ -7,27 +7,27 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// A Cause classifies a master's error. Servers send errors as texts that differ between versions,
-// so other code asks [CauseOf] and does not read the texts.
+// A Cause classifies a master's error. Error messages vary between server versions, so other code
+// should call [CauseOf] rather than parse them.
 type Cause uint8
 
 const (
-	// CauseUnknown stands for no error, and for every error that has none of the other causes.
+	// CauseUnknown is the cause of a nil or unrecognized error.
 	CauseUnknown Cause = iota
 
-	// CauseNoRights means that the user may not use a command, a key or a channel.
+	// CauseNoRights means that the user lacks ACL permission for a command, key or channel.
 	CauseNoRights
 
-	// CauseWrongPassword means that the user name or the password is wrong.
+	// CauseWrongPassword means that the user name or password is incorrect.
 	CauseWrongPassword
 
-	// CauseNoPassword means that the server demands a password, and the client has sent none.
+	// CauseNoPassword means that the server requires a password but the client sent none.
 	CauseNoPassword
 
-	// CauseWrongType means that a key of the lock has data of another type than a string.
+	// CauseWrongType means that one of the lock's keys holds something other than a string.
 	CauseWrongType
 
-	// CauseBadCounter means that the key of the counter has a text that is not a valid counter.
+	// CauseBadCounter means that the counter key does not contain a valid counter.
 	CauseBadCounter
 
 	// CauseReplica means that the server is a replica.
@@ -43,12 +43,12 @@ const (
 	// CauseClosed means that the application has closed the go-redis client.
 	CauseClosed
 
-	// CauseCrossSlot means that the keys of the lock are in different hash slots of a cluster.
+	// CauseCrossSlot means that the lock's keys map to different cluster hash slots.
 	CauseCrossSlot
 )
 
-// codes maps the code of an error to its cause. The code is the word in capitals with which the
-// error begins.
+// codes maps error codes to causes. The code is the uppercase word at the start of an error
+// message.
 var codes = map[string]Cause{
 	"NOPERM": CauseNoRights, "ACL": CauseNoRights,
 	"WRONGPASS": CauseWrongPassword,
@@ -61,7 +61,7 @@ var codes = map[string]Cause{
 	"CLUSTERDOWN": CauseRefusesWrites, "TRYAGAIN": CauseRefusesWrites,
 }
 
-// phrases identify the errors that have only the general code ERR.
+// phrases identifies errors that carry only the generic ERR code.
 var phrases = []struct {
 	text  string
 	cause Cause
@@ -71,7 +71,7 @@ var phrases = []struct {
 	{"the fence counter is not", CauseBadCounter},
 }
 
-// CauseOf returns the kind of a master's error.
+// CauseOf classifies an error from a master.
 func CauseOf(err error) Cause {
 	if errors.Is(err, redis.ErrClosed) {
 		return CauseClosed
@@ -83,11 +83,11 @@ func CauseOf(err error) Cause {
 	return CauseOfText(answer.Error())
 }
 
-// CauseOfText works like [CauseOf], but takes the text of a server's error, such as a script
-// receives.
+// CauseOfText is like [CauseOf] but takes a server's error message, such as one received by a
+// script.
 func CauseOfText(text string) Cause {
-	text = Redact(text) // the arguments that a server repeats may be any word
-	// Inside a script, a server may put its own words before the code.
+	text = Redact(text) // echoed arguments could be mistaken for an error code
+	// For errors raised inside a script, the server may put other text before the code.
 	for word := range strings.FieldsSeq(text) {
 		if cause, ok := codes[strings.TrimPrefix(word, "-")]; ok {
 			return cause
@@ -102,35 +102,36 @@ func CauseOfText(text string) Cause {
 	return CauseUnknown
 }
 
-// Redirects reports whether a node of a cluster has answered that another node has the key.
+// Redirects reports whether err is a cluster redirection (MOVED or ASK) to another node.
 func Redirects(err error) bool {
 	return redis.HasErrorPrefix(err, "MOVED ") || redis.HasErrorPrefix(err, "ASK ")
 }
 
-// inTransit reports whether a cluster has refused a call for the moment, because the cluster is
-// moving the hash slot or choosing another server for it. Such a call has changed nothing.
+// inTransit reports whether a cluster temporarily refused a call because of a slot migration or
+// failover. Such a call had no effect.
 func (e *endpoint) inTransit(err error) bool {
-	redirected := e.single == nil && Redirects(err) // a client of one server never follows a redirection
+	// A single-server client never follows redirections.
+	redirected := e.single == nil && Redirects(err)
 	awaitsFailover := errors.Is(err, redis.ErrClusterTopologyUnhealthy)
 	return redirected || awaitsFailover || redis.HasErrorPrefix(err, "TRYAGAIN") || redis.HasErrorPrefix(err, "CLUSTERDOWN")
 }
 
-// suggestsUnfit reports whether an error is a reason to inspect the master again. The error alone
-// does not prove that the master is unfit for locks.
+// suggestsUnfit reports whether err warrants inspecting the master again. The error alone does not
+// prove that the master is unsuitable for locking.
 func suggestsUnfit(err error) bool {
 	cause := CauseOf(err)
 	unknownAnswer := cause == CauseUnknown && !noConnection(err)
 	return cause == CauseReplica || cause == CauseNoRights || unknownAnswer
 }
 
-// DeniesKey reports whether a server has refused a request because the user may not use one of its
-// keys.
+// DeniesKey reports whether a server refused a request because the user lacks permission for one of
+// its keys.
 func DeniesKey(err error) bool {
 	return CauseOf(err) == CauseNoRights && strings.Contains(err.Error(), "access") && strings.Contains(err.Error(), " key")
 }
 
-// DeniesSelect reports whether a server has refused a connection because the user may not choose a
-// database.
+// DeniesSelect reports whether a server refused a connection because the user lacks permission to
+// SELECT a database.
 func DeniesSelect(err error) bool {
 	return CauseOf(err) == CauseNoRights && strings.Contains(err.Error(), "'select'")
 }

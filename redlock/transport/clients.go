@@ -10,9 +10,9 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// CheckClient returns an error if a go-redis client is not safe as a master. That is so if the
-// client may move a lock to another server, or if it leads to the same cluster as one of the
-// earlier clients. CheckClient sends nothing.
+// CheckClient returns an error if a go-redis client is unsafe to use as a master, either because it
+// might move a lock to another server or because it points to the same cluster as one of the
+// earlier clients. It performs no I/O.
 func CheckClient(client redis.UniversalClient, earlier ...redis.UniversalClient) error {
 	for _, inner := range clientsIn(reflect.ValueOf(client), maxWrapping) {
 		switch c := inner.(type) {
@@ -25,16 +25,15 @@ func CheckClient(client redis.UniversalClient, earlier ...redis.UniversalClient)
 					return fmt.Errorf("is the same cluster as master %d; a cluster keeps a lock on one server, so it is one master", i+1)
 				}
 			}
-		default: // a MultiDBClient, or a kind that a later go-redis brings
+		default: // a MultiDBClient, or a type added in a future go-redis version
 			return fmt.Errorf("is a %v, which may move a lock to another server; give a redis.Client for each server", reflect.TypeOf(c).Elem())
 		}
 	}
 	return nil
 }
 
-// sameCluster reports whether the options show that two clients lead to the same cluster. An
-// address that both clients have shows this only if neither has a custom Dialer or ClusterSlots
-// function, which could lead the address elsewhere.
+// sameCluster reports whether a and b evidently refer to the same cluster. A shared address counts
+// as evidence only if neither sets Dialer or ClusterSlots, since those could route it elsewhere.
 func sameCluster(a, b *redis.ClusterOptions) bool {
 	byAddress := a.ClusterSlots == nil && b.ClusterSlots == nil && a.Dialer == nil && b.Dialer == nil
 	inB := func(addr string) bool { return slices.Contains(b.Addrs, addr) }
@@ -42,8 +41,8 @@ func sameCluster(a, b *redis.ClusterOptions) bool {
 	return a == b || shareAnAddress
 }
 
-// Unwrap returns the go-redis client inside an application's wrapper. If it finds no such client,
-// or several, it returns its argument.
+// Unwrap returns the go-redis client inside an application's wrapper. Unless it finds exactly one,
+// it returns client unchanged.
 func Unwrap(client redis.UniversalClient) redis.UniversalClient {
 	if inner := clientsIn(reflect.ValueOf(client), maxWrapping); len(inner) == 1 {
 		return inner[0]
@@ -51,17 +50,17 @@ func Unwrap(client redis.UniversalClient) redis.UniversalClient {
 	return client
 }
 
-// maxWrapping bounds the depth to which clientsIn searches, because a wrapper may refer to itself.
+// maxWrapping limits the search depth in clientsIn, since a wrapper may refer to itself.
 const maxWrapping = 24
 
-// clientType is the interface by which clientsIn recognizes a field that may hold a client.
+// clientType is the interface that clientsIn uses to recognize fields that may hold a client.
 var clientType = reflect.TypeFor[interface {
 	Process(context.Context, redis.Cmder) error
 }]()
 
-// clientsIn returns the go-redis clients to which a value may pass commands. It prefers embedded
-// clients, and returns those in named fields only if there are none. It needs reflection, because a
-// wrapper that embeds redis.UniversalClient has no method that shows what it wraps.
+// clientsIn returns the go-redis clients to which v may forward commands. It prefers embedded
+// clients and falls back to named fields only if there are none. Reflection is necessary because a
+// wrapper that embeds redis.UniversalClient has no method that exposes the wrapped client.
 func clientsIn(v reflect.Value, depth int) []redis.UniversalClient {
 	nilPointer := v.Kind() == reflect.Pointer && v.IsNil()
 	if depth == 0 || !v.IsValid() || nilPointer {

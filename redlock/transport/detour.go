@@ -9,29 +9,33 @@ import (
 	"github.com/redis/go-redis/v9/maintnotifications"
 )
 
-// Once as many dials have failed as a pool has connections, go-redis dials only once a second, and
-// returns the last error in between. A short lease would end in that pause, although its master is
-// back. So an extension for which the pool cannot dial takes a connection of its own, the detour.
+// Once the number of failed dials reaches the pool size, go-redis backs off: it dials only once a
+// second and returns the last error in between. A short lease could expire during that backoff even
+// though its master has recovered. When the pool cannot dial, extensions are therefore retried on a
+// dedicated connection, called the detour.
 //
-// That connection skips the checks that notice a master's move to another server. Therefore only a
-// success counts: an extension succeeds nowhere but at a server that has the key.
+// The detour bypasses the checks that detect a master moving to another server, so only successful
+// replies are used. Those are safe because an extension can succeed only on a server that has the
+// key.
 //
-// The detour is the connection of a subscription that is never used, and the extension is sent from
-// its OnConnect. go-redis offers no plainer way:
+// The detour is the connection underlying an otherwise unused subscription, and the extension is
+// sent from its OnConnect callback. go-redis offers nothing simpler:
 //
-//   - Conn, EphemeralConn and the copy from WithTimeout all dial through the pool that pauses. The pool
-//     for pipelines pauses in the same way, and an application may switch it off.
-//   - No method ends the pause, and only a change of the application's PoolSize would avoid it.
-//   - A second client from the same options, or a call of Options.Dialer, would skip the application's
-//     dial hooks, which may add TLS or a tunnel. No method returns those hooks, and a hook that this
-//     package adds sees only the hooks after it.
+//   - Conn, EphemeralConn and the copy returned by WithTimeout all dial through the same pool. The
+//     pipeline pool backs off in the same way, and applications may disable it.
+//   - There is no way to reset the backoff, or to avoid it without changing the application's
+//     PoolSize.
+//   - Creating a second client from the same options or calling Options.Dialer would skip the
+//     application's dial hooks, which may add TLS or a tunnel. Those hooks cannot be retrieved, and
+//     a hook added by this package sees only the hooks after it.
 //
-// Only a subscription dials through the hooks and past the pool. detour_test.go checks each behavior
-// of go-redis on which this file relies, and names the assumption that a new version breaks.
+// Only subscriptions dial through the hooks while bypassing the pool. The tests in detour_test.go
+// verify each go-redis behavior that this file relies on, and report which assumption a new version
+// breaks.
 
-// extendPastPool sends the extensions of a batch again if they have failed because the pool could
-// not dial. It sends them over a new connection outside the pool, because go-redis pauses the
-// pool's dials after repeated failures. It does nothing for a wrapped, Sentinel or cluster client.
+// extendPastPool retries the extensions in batch that failed because the pool could not dial. It
+// uses a new connection outside the pool, which may be backing off after repeated failures. It does
+// nothing for wrapped, Sentinel or cluster clients.
 func (w *worker) extendPastPool(batch []Call) {
 	var extensions []Call
 	for _, call := range batch {
@@ -49,14 +53,14 @@ func (w *worker) extendPastPool(batch []Call) {
 	withNewConnection(w.ctx, w.lender(), w.timeout, func(conn *redis.Conn) {
 		w.detour = conn
 		defer func() { w.detour = nil }()
-		w.run(byScript(extensions), true) // a master that has restarted lacks the script
+		w.run(byScript(extensions), true) // a restarted master has not cached the script
 	})
 	adoptSuccesses(batch, extensions)
 }
 
-// adoptSuccesses copies the successful replies from repeated, the calls that were sent a second
-// time, to their originals in batch. It matches the calls by request and not by position, so that
-// no call can get the vote for another lock.
+// adoptSuccesses copies successful replies from the retried calls in repeated to the originals in
+// batch. It matches calls by request rather than by position, so that a call can never receive
+// another lock's vote.
 func adoptSuccesses(batch, repeated []Call) {
 	successes := map[*Request]Reply{}
 	for _, call := range repeated {
@@ -71,21 +75,21 @@ func adoptSuccesses(batch, repeated []Call) {
 	}
 }
 
-// errUsed is the error that OnConnect returns in withNewConnection, so that go-redis closes the
-// connection after its use.
+// errUsed is returned from withNewConnection's OnConnect callback to make go-redis close the
+// connection.
 var errUsed = errors.New("the connection has served its extension")
 
-// withNewConnection calls use with a new connection of the client from outside its pool, and closes
-// the connection afterwards. It does not call use if the dial or the login fails.
+// withNewConnection opens a connection outside client's pool, passes it to use and then closes it.
+// If dialing or authentication fails, use is not called.
 //
 // The connection belongs to a subscription, which accepts ordinary commands only during OnConnect.
 func withNewConnection(ctx context.Context, client *redis.Client, timeout time.Duration, use func(*redis.Conn)) {
-	client = client.WithTimeout(timeout) // a copy with the same hooks, and with options of its own
+	client = client.WithTimeout(timeout) // a copy with the same hooks but separate options
 	o := client.Options()
 	o.MaxRetries = 0
-	o.Limiter = nil // it has admitted the extension before, and must not count errUsed as a failure
+	o.Limiter = nil // it already admitted the extension and must not count errUsed as a failure
 
-	// These would cost round trips.
+	// Avoid extra round trips.
 	o.DisableIdentity = true
 	o.MaintNotificationsConfig = &maintnotifications.Config{Mode: maintnotifications.ModeDisabled}
 
@@ -103,5 +107,5 @@ func withNewConnection(ctx context.Context, client *redis.Client, timeout time.D
 	defer cancel()
 	subscription := client.Subscribe(ctx)
 	defer subscription.Close()
-	subscription.Ping(ctx) // connects, and fails before it sends anything
+	subscription.Ping(ctx) // connects, then fails before sending the PING
 }

@@ -1,49 +1,55 @@
-// Package transport is plumbing of package redlock: it carries the client's requests to the Redis
-// masters, and the replies back. Most programs never import it. [NewRedis] returns a master for a
-// go-redis client, and simulations and tests implement [Master] themselves.
+// Package transport carries lock requests to the Redis masters and brings back their replies. It is
+// an implementation detail of package redlock, and most programs never import it. [NewRedis] adapts
+// a go-redis client to the [Master] interface; simulations and tests provide their own
+// implementations.
 //
 // # The way of a request
 //
-//  1. The client gives a [Request] to [Masters.Send], which makes one [Call] of it for each master.
-//  2. The router of each master chooses a queue for the call. Most calls take the main queue. Slow
-//     extensions, looks and the shards of a cluster have queues of their own.
-//  3. The queue starts one of its lanes. A lane carries one batch of calls at a time, and is the [Queue]
-//     that a [Master] sees. The queue's pacer decides whether a second lane may start before the first
-//     has its replies, which pays only if the master is distant, or if the calls are few.
-//  4. Each lane to a real server has its own [Redis], whose worker takes the waiting calls as one batch.
-//     All Redis values for one server share an endpoint, which has the go-redis client.
-//  5. The worker sends the batch as one call of the Lua script in scripts/, over a connection that it
-//     borrows from the pool. A wrapped client or a cluster client cannot lend a connection, and gets a
-//     pipeline with one script call for each request. exchange.go has all cases in which the worker
-//     sends a call again.
-//  6. The worker stores a [Reply] in each call, and the lane passes each reply to the call's [Receiver].
+//  1. The client passes a [Request] to [Masters.Send], which creates one [Call] per master.
+//  2. Each master's router picks a queue for the call. Most calls go to the main queue. Slow
+//     extensions, read-only requests ([OpLook]) and cluster shards get separate queues.
+//  3. The queue starts one of its lanes. A lane carries one batch of calls at a time and is the
+//     [Queue] that a [Master] sees. The queue's pacer decides whether another lane may start while
+//     a batch is in flight, which pays off only if network latency is high or there are few calls.
+//  4. Each lane to a real server has its own [Redis], whose worker takes the waiting calls as a
+//     batch. All Redis values for a server share an endpoint, which holds the go-redis client.
+//  5. The worker borrows a connection from the pool and sends the batch as a single invocation of
+//     the Lua script in scripts/. Wrapped clients and cluster clients cannot lend connections, so
+//     they get a pipeline with one invocation per request instead. See exchange.go for all the
+//     cases in which a call is retried.
+//  6. The worker stores a [Reply] in each call, and the lane delivers it to the call's [Receiver].
 //
-// A master gets the requests for one lock in their order, except slow extensions and looks. Each call
-// gets exactly one reply, which is an error if the master does not answer in time.
+// A master receives the requests for a given lock in order, except for slow extensions and
+// read-only requests. Every call gets exactly one reply, which is an error if the master does not
+// answer in time.
 //
 // # Goroutines
 //
-// Steps 1 to 3 run in the caller's goroutine, and never wait for the network. A call of go-redis cannot be interrupted and
-// runs the application's hooks, but the caller must return when its context ends. So the package starts these goroutines:
+// Steps 1 to 3 run on the caller's goroutine and never block on the network. Calls into go-redis
+// cannot be interrupted and run application hooks, yet the caller must return as soon as its
+// context is done. The package therefore starts the following goroutines:
 //
-//   - A worker for each lane that has work. It also calls the receivers. It ends when its queue is
-//     empty, once it is a second old or [Masters.Close] was called.
-//   - A watchdog for each batch that misses its timeout. It fails the batch and becomes the lane's next
-//     worker. The former worker ends when go-redis returns, and a helper cancels its context in time.
-//   - Two goroutines for each subscription: one receives, and one closes the connection.
-//   - Short-lived helpers that start a batch when the pacer allows it, open a connection for a further
-//     lane, test idle connections after a timeout, or load the map of a cluster.
+//   - A worker for each busy lane, which also invokes the receivers. It exits when its queue is
+//     empty, provided that it is at least a second old or [Masters.Close] has been called.
+//   - A watchdog for each batch that times out. It fails the batch and takes over as the lane's
+//     worker. The old worker exits when go-redis returns; a helper cancels its context after a
+//     grace period.
+//   - Two goroutines per subscription: one to receive messages and one to close the connection.
+//   - Short-lived helpers that start a batch when the pacer allows, open a connection for an
+//     additional lane, probe idle connections after a timeout, or load a cluster's slot map.
 //
 // # Mutexes
 //
-// No mutex is held while a receiver runs, or during a round trip.
+// No mutex is held during a round trip or while a receiver runs.
 //
-//   - queue.mu guards the waiting calls of one queue, its lanes and its pacer.
-//   - router.mu guards the extra queues of one master.
-//   - shards.mu guards the table of the locks that have calls under way to a cluster.
-//   - endpoint.mu guards the handover of queues to workers, and the servers that subscriptions follow.
-//   - masterTime.mu guards the offsets of the masters' clocks.
-//   - collector.mu guards the replies for one call of [Masters.Gather].
+//   - queue.mu guards a queue's waiting calls, lanes and pacer.
+//   - router.mu guards a master's extra queues.
+//   - shards.mu guards the table of locks with outstanding calls to a cluster.
+//   - endpoint.mu guards the assignment of queues to workers, and the servers that subscriptions
+//     follow.
+//   - masterTime.mu guards the masters' clock offsets.
+//   - collector.mu guards the replies collected by a call to [Masters.Gather].
 //
-// Files whose names begin with "legacy" serve only clients and setups of version 0.1. Skip them at first.
+// The legacy*.go files exist only to support version 0.1 clients and deployments, and can be
+// skipped on a first reading.
 package transport

@@ -13,14 +13,14 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// poolAdvice begins the error of a request that has found no free connection in the pool.
+// poolAdvice prefixes the error returned when the connection pool is exhausted.
 const poolAdvice = "all connections in the pool of its go-redis client are in use; enlarge the pool, or give the lock its own client"
 
-// errMaxClients is the error of a server that refuses a connection because it has too many.
+// errMaxClients indicates that a server refused a connection because it is at its connection limit.
 var errMaxClients = errors.New("max number of clients reached; raise its maxclients, or close other connections")
 
-// explain turns an error of go-redis into the error of a reply. A timeout becomes [TooLate], an
-// error of the pool gets advice for the user, and an error of the script names the Lua file.
+// explain converts a go-redis error for use in a reply. Timeouts become [TooLate], pool errors gain
+// advice for the user, and script errors are rewritten to name the Lua file.
 func explain(err error, timeout time.Duration) error {
 	var network *net.OpError
 	switch {
@@ -36,16 +36,15 @@ func explain(err error, timeout time.Duration) error {
 	return err
 }
 
-// IsAnswer reports whether a server has sent this error. It returns false for an error of the
-// connection, and also for the error that a server sends while it is loading its data.
+// IsAnswer reports whether err is an error reply from a server. It returns false for connection
+// errors, and for the LOADING error that a server returns while loading its data.
 func IsAnswer(err error) bool {
 	var answer redis.Error
 	return errors.As(err, &answer) && !redis.HasErrorPrefix(answer, "LOADING")
 }
 
-// noConnection reports whether an error means that the client has no usable connection. Either the
-// connection has failed, or the server refuses all commands of this client, for example because of
-// a wrong password.
+// noConnection reports whether err means that there is no usable connection: either it failed, or
+// the server refuses all commands from this client, for example because of a wrong password.
 func noConnection(err error) bool {
 	if err == nil {
 		return false
@@ -55,26 +54,26 @@ func noConnection(err error) bool {
 	return !IsAnswer(err) || slices.ContainsFunc(refusals, beginsWith)
 }
 
-// TurnedAway reports whether a server has accepted a connection, and then closed it. A server with
-// too many clients does that, and over TLS it sends no error that says why. A timeout does not
-// count, because a stalled server has closed nothing.
+// TurnedAway reports whether a server accepted a connection and then closed it. A server at its
+// connection limit does this, and over TLS it sends no explanation. Timeouts do not count, since a
+// stalled server has not closed anything.
 func TurnedAway(err error) bool {
 	closedByServer := isBroken(err) && !errors.Is(err, os.ErrDeadlineExceeded)
 	return closedByServer || errors.Is(err, errMaxClients)
 }
 
-// isBroken reports whether an error comes from a connection that was open, and has then failed.
+// isBroken reports whether err indicates that an established connection failed.
 func isBroken(err error) bool {
 	return replyLost(err) || failedIn("write", err) || errors.Is(err, net.ErrClosed) || errors.Is(err, io.ErrClosedPipe)
 }
 
-// replyLost reports whether a connection has failed after the command was written. The server may
-// then have carried out the command.
+// replyLost reports whether the connection failed after the command was written, in which case the
+// server may have executed it.
 func replyLost(err error) bool {
 	return errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || failedIn("read", err)
 }
 
-// failedIn reports whether err is the error of this network operation: "dial", "read" or "write".
+// failedIn reports whether err came from the given network operation: "dial", "read" or "write".
 func failedIn(op string, err error) bool {
 	var network *net.OpError
 	return errors.As(err, &network) && network.Op == op

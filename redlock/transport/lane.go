@@ -6,44 +6,43 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/internal/checked"
 )
 
-// maxLanes bounds the lanes of one queue. Each [lane] carries one batch at a time over its own
-// connection, so maxLanes also bounds the queue's batches in flight and its connections.
+// maxLanes is the maximum number of lanes per queue. Each [lane] carries one batch at a time over
+// its own connection, so this also limits a queue's in-flight batches and connections.
 const maxLanes = 8
 
 // A lane carries one batch at a time to a master. It implements [Queue].
 type lane struct {
-	// queue has the calls, and is shared with the other lanes.
+	// queue holds the waiting calls and is shared with the other lanes.
 	*queue
 
-	// master carries out the batches of this lane.
+	// master executes this lane's batches.
 	master Master
 
-	// reserved is true from the moment at which the queue chooses the lane until Take returns nil.
+	// reserved is true from when the queue selects the lane until Take returns nil.
 	reserved bool
 
-	// batch has the calls that Take has returned last.
+	// batch holds the calls most recently returned by Take.
 	batch []Call
 
 	// flight is the pacer's record of that batch.
 	flight batchInFlight
 }
 
-// A pooled master serves one lane of a queue that has several lanes. The masters of these lanes
-// lead to the same server, each over its own connection from one pool. They must all implement this
-// interface, unless the queue is for slow requests.
+// A pooled is a Master that serves one lane of a multi-lane queue. The lanes all reach the same
+// server, each over its own connection from a shared pool. Their masters must implement pooled
+// unless the queue is for slow requests.
 type pooled interface {
 	Master
 
 	// connected reports whether the master can send without opening a connection. A handshake would
-	// take longer than the wait for another lane.
+	// take longer than waiting for another lane.
 	connected() bool
 
-	// fillPool opens more connections in the background, unless the wanted ones are being opened.
+	// fillPool opens more connections in the background, unless enough are already being opened.
 	fillPool(wanted, busyLanes int, timeout time.Duration)
 }
 
-// reserve marks the lane as busy, and returns it. The caller holds mu, and must call start after
-// unlocking.
+// reserve marks l as busy and returns it. The caller must hold l.mu and call start after unlocking.
 func (l *lane) reserve() *lane {
 	l.reserved = true
 	l.serving++
@@ -88,7 +87,7 @@ func (l *lane) Take() (batch []Call, timeout time.Duration) {
 func (l *lane) Settle() {
 	checked.AssertUnlocked()
 	now := l.clock.Now().Boot
-	var took time.Duration // 0 if the batch has failed
+	var took time.Duration // 0 if the batch failed
 	if l.batch[0].Reply.Err == nil {
 		took = now - l.flight.start
 		l.learnTime(now)
@@ -100,7 +99,7 @@ func (l *lane) Settle() {
 		call.receiver.Receive(l.index, call.Reply)
 	}
 
-	// The locks stay in flight until here, so that their replies keep their order too.
+	// The locks count as in flight until now, so that their replies are also delivered in order.
 	l.mu.Lock()
 	l.settling.Add(-1)
 	l.pacer.arrive(l.flight, took)
@@ -111,8 +110,8 @@ func (l *lane) Settle() {
 	clear(l.batch)
 }
 
-// learnTime updates the estimate of the master's clock from the first reply of the batch that has a
-// time.
+// learnTime updates the estimate of the master's clock from the first timestamped reply in the
+// batch.
 func (l *lane) learnTime(now time.Duration) {
 	for i := range l.batch {
 		if shown := l.batch[i].Reply.Time; shown > 0 {

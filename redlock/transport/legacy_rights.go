@@ -2,19 +2,18 @@ package transport
 
 import "strings"
 
-// Skip this file unless you care about Redis users that were set up for version 0.1. Such a user
-// may use the key of a lock and its counter, but not the list of waiting clients, which a release
-// names too.
+// This file matters only for Redis users whose ACLs were set up for version 0.1. They can access a
+// lock's key and counter but not its wait list, which a release also references.
 
-// suggestsLegacyRights reports whether a server may have refused a release or a revocation only because
-// the request names the list of waiting clients.
+// suggestsLegacyRights reports whether a release or revocation may have been refused only because
+// it references the wait list.
 func suggestsLegacyRights(r *Request, err error) bool {
 	return DeniesKey(err) && r.Op.endsLock() && !strings.HasSuffix(r.waitersKey, CounterSuffix)
 }
 
-// runWithoutWaiters sends a call again that the server has refused because the user may not access
-// the list of waiting clients. part must have only that call. The new request names the counter's
-// key in place of the list. The script finds no tickets there, and so wakes no client.
+// runWithoutWaiters retries the single call in part after it was denied access to the wait list.
+// The retry passes the counter key in place of the list, so the script finds no tickets and wakes
+// no clients.
 func (w *worker) runWithoutWaiters(part []Call, text bool) {
 	call := &part[0]
 	original, changed := call.Request, *call.Request // the other masters still use the original

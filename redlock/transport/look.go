@@ -13,22 +13,22 @@ import (
 	"github.com/quorumlock/quorumlock/clock"
 )
 
-// LookRequest returns the request that reads one key of a lock. A real server gets plain commands
-// for it instead of the script, so the user needs only the right to GET.
+// LookRequest returns a request that reads one of a lock's keys. On a real server it uses plain
+// commands rather than the script, so only the GET permission is required.
 //
-// The reply is Gone if the key does not exist. Otherwise Holder is the key's text, and Quiet is the
-// rest of the key's life. Quiet is [clock.Forever] if the key has no expiry, and [UnknownLife] if
-// the user may not ask. For a key with data of another type, the reply has an error and also Quiet.
-// Time is 0 if the user may not read the master's clock.
+// The reply is Gone if the key does not exist. Otherwise Holder is the key's value and Quiet is its
+// remaining TTL, which is [clock.Forever] if the key never expires and [UnknownLife] if the user is
+// not permitted to query it. If the key is not a string, both Err and Quiet are set. Time is 0 if
+// the user is not permitted to read the master's clock.
 func LookRequest(name, key string) Request { return Request{Op: OpLook, Name: name, Value: key} }
 
-// TokenKey returns the key {name}:fence:token for the key of a lock or a slot. Usually a master's
-// counter shows the holder's token. If the counter is higher, the master stores the token under
-// this key, so that Status can still show it.
+// TokenKey returns {name}:fence:token, given the key of a lock or slot. A master's counter normally
+// equals the holder's token. When the counter is higher, the master stores the token under this key
+// so that Status can still report it.
 func TokenKey(key string) string { return CounterKey(key) + ":token" }
 
-// NotedToken returns the token from the text of a [TokenKey], if the text belongs to the holder
-// with this value. Otherwise it returns 0.
+// NotedToken parses the contents of a [TokenKey]. It returns the token if it belongs to the holder
+// with the given value, and 0 otherwise.
 func NotedToken(text, value string) Token {
 	digits, holder, _ := strings.Cut(text, " ")
 	token, err := strconv.ParseInt(digits, 10, 64)
@@ -38,16 +38,16 @@ func NotedToken(text, value string) Token {
 	return token
 }
 
-// UnknownLife is the [Reply.Quiet] for a [LookRequest] if the user may not run PTTL, so that the
-// rest of the key's life is not known.
+// UnknownLife is the [Reply.Quiet] for a [LookRequest] when the key's TTL is unknown because the
+// user is not permitted to run PTTL.
 const UnknownLife time.Duration = -1
 
-// LastSlotRequest returns the request that finds the highest slot of a lock that is in use, among
-// the slots 0 to slots-1. A slot is in use if it has a key or a counter. The Token of the reply is
-// the number of that slot.
+// LastSlotRequest returns a request that finds the highest slot in use among a lock's slots 0
+// through slots-1. A slot is in use if its key or counter exists. The slot number is returned in
+// [Reply.Token].
 //
-// A real server runs a small script for this, so the user needs the rights of a client, and access
-// to all these slots.
+// On a real server the request runs a small script, so the user needs the same permissions as a
+// lock client, as well as access to all of these slots.
 func LastSlotRequest(name string, slots int) Request {
 	r := Request{Op: OpLook, Name: name, Token: Token(slots)}
 	keys := make([]any, 0, 2*slots)
@@ -59,16 +59,15 @@ func LastSlotRequest(name string, slots int) Request {
 	return r
 }
 
-// lastSlotScript carries out a [LastSlotRequest]. Its keys are the key and the counter of each
-// slot.
+// lastSlotScript implements [LastSlotRequest]. KEYS holds the key and counter for each slot.
 const lastSlotScript = `local texts = redis.call('MGET', unpack(KEYS))
 for i = #texts, 1, -1 do
   if texts[i] then return math.floor((i - 1) / 2) end
 end
 return 0`
 
-// ParseCounter returns the number in the text of a counter. For an invalid text, it returns the
-// same error as the script.
+// ParseCounter parses a stored counter value. If the value is invalid, it returns the same error as
+// the script.
 func ParseCounter(text string) (Token, error) {
 	counted, err := strconv.ParseUint(text, 10, 53)
 	if err != nil {
@@ -77,8 +76,8 @@ func ParseCounter(text string) (Token, error) {
 	return Token(counted), nil
 }
 
-// look carries out a batch of requests that only read ([OpLook]), in one round trip. Such requests
-// have a queue of their own, so the batch has no others.
+// look executes a batch of [OpLook] requests in a single round trip. They have their own queue, so
+// the batch contains no other operations.
 func (w *worker) look(batch []Call) {
 	var to processor = w.client
 	if w.conn != nil {
@@ -110,8 +109,8 @@ func (w *worker) look(batch []Call) {
 	}
 }
 
-// addLook adds the commands for one [OpLook] to a pipeline. After the pipeline has run, the caller
-// must call setReply, which sets the reply of the call.
+// addLook adds the commands for an [OpLook] call to pipe. After executing the pipeline, the caller
+// must call setReply to store the result.
 func (w *worker) addLook(pipe redis.Pipeliner, call *Call) (setReply func()) {
 	if keys := call.furtherKeys(); keys != nil {
 		last := redis.NewIntCmd(w.ctx, append([]any{"eval", lastSlotScript, len(keys)}, keys...)...)
@@ -124,9 +123,9 @@ func (w *worker) addLook(pipe redis.Pipeliner, call *Call) (setReply func()) {
 	return func() { call.Reply = seen(text, life) }
 }
 
-// addTime adds a command to a pipeline, to read the clock of the server that has the named lock.
-// For a cluster, the command is a script with the lock's key, because a cluster client would send a
-// plain TIME to any shard.
+// addTime adds a command to pipe that reads the clock of the server storing the named lock. A
+// cluster client would send a plain TIME to an arbitrary shard, so for clusters it uses a script
+// routed by the lock's key.
 func (w *worker) addTime(pipe redis.Pipeliner, name string) *redis.TimeCmd {
 	if w.single != nil {
 		return pipe.Time(w.ctx)
@@ -139,8 +138,8 @@ func (w *worker) addTime(pipe redis.Pipeliner, name string) *redis.TimeCmd {
 
 // seen builds the reply to a [LookRequest] from the results of GET and PTTL.
 func seen(text *redis.StringCmd, life *redis.IntCmd) Reply {
-	const gone, lasting = -2, -1 // replies of PTTL
-	const longest = 1 << 43      // milliseconds; much more would overflow a duration
+	const gone, lasting = -2, -1 // special PTTL results
+	const longest = 1 << 43      // milliseconds; much more would overflow a time.Duration
 	reply := Reply{Holder: text.Val(), Err: text.Err()}
 	switch {
 	case errors.Is(text.Err(), redis.Nil) || life.Val() == gone:
@@ -155,10 +154,10 @@ func seen(text *redis.StringCmd, life *redis.IntCmd) Reply {
 	return reply
 }
 
-// Execute sends a pipeline, and returns an error only if the pipeline as a whole has failed, for
-// example because its connection broke. The caller must check that error, because go-redis does not
-// always set it on the commands. If the server has refused only one command, that command has the
-// error, and Execute returns nil.
+// Execute sends a pipeline and returns an error only if it failed as a whole, for example because
+// the connection broke. The caller must check this error, since go-redis does not always propagate
+// it to the commands. If the server merely refused an individual command, the error is set on that
+// command and Execute returns nil.
 func Execute(ctx context.Context, pipe redis.Pipeliner) error {
 	cmds, err := pipe.Exec(ctx)
 	aboutCommand := slices.ContainsFunc(cmds, func(cmd redis.Cmder) bool { return errors.Is(cmd.Err(), err) })

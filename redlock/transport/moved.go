@@ -9,31 +9,31 @@ import (
 	"time"
 )
 
-// An open connection stays with its server after the host name has moved to another server. Clients
-// that started before and after the move would then use different servers for good. So the client
-// keeps only its connections to the server that new connections reach. A holder then repairs its
-// lock on the new server, as it does on any master that lacks its key.
+// When a host name is repointed to a new server, open connections stay with the old one. Clients
+// started before and after the change would then use different servers indefinitely. To prevent
+// this, the client keeps only connections to the server that new connections reach. A holder then
+// repairs its lock on the new server, as it would on any master that is missing its key.
 //
-// Only a connection that was dialed just now tells where a name leads. An unexpected run_id on an
-// older connection may belong to a former server. But it may also belong to a restarted server to
-// which the application has connected first. So the client dials the name again before it judges
-// the reply. That is called a look-up.
+// Only a freshly dialed connection shows where a name points. An unexpected run_id on an older
+// connection may belong to a former server, but it may also belong to a restarted server that the
+// application happened to connect to first. The client therefore dials the name again before
+// deciding whether to trust the reply. This is called a lookup.
 
-// errMoved is the error of a request that has reached a server to which the master's host name no
-// longer leads.
+// errMoved indicates that a request reached a server that the master's host name no longer points
+// to.
 var errMoved = errors.New("its name leads to another server now")
 
-// A target records where the master's host name led when it was last dialed.
+// A target records where the master's host name pointed when it was last dialed.
 type target struct {
 	// server is the server that the new connection reached.
 	server Server
 
-	// at is when the client learned that.
+	// at is when this was observed.
 	at time.Time
 }
 
-// CanFollow reports whether the client can follow the master's host name to another server. For
-// that, the address must be a host name, and the go-redis client must be able to lend connections.
+// CanFollow reports whether the client can follow the master's host name to another server. This
+// requires that the address be a host name and that the go-redis client can lend connections.
 func (r *Redis) CanFollow() bool {
 	o := r.FixedAddress()
 	if o == nil || r.lender() == nil {
@@ -44,31 +44,31 @@ func (r *Redis) CanFollow() bool {
 	return err == nil && notIP != nil
 }
 
-// Follow records that the master's host name leads to the server with this run_id, as a new
-// connection has shown. From then on, the client refuses the connections that it takes from the
-// pool if they still lead to a former server.
+// Follow records that a new connection to the master's host name reached the server with the given
+// run_id. From then on, the client refuses pooled connections that still reach a former server.
 func (r *Redis) Follow(runID string) { r.start.follow(serverOf(runID)) }
 
-// follow records that the master's host name leads to this server now.
+// follow records that the master's host name now points to server.
 func (s *start) follow(server Server) { s.target.Store(&target{server, time.Now()}) }
 
-// SetLookUp sets the function that the master calls when an open connection shows an unexpected
-// run_id. The function must dial the host name, and call [Redis.Follow] if a master answers before
-// ctx ends.
+// SetLookUp sets the function to call when an existing connection reports an unexpected run_id. The
+// function must dial the host name and, if a master answers before ctx is done, call
+// [Redis.Follow].
 func (r *Redis) SetLookUp(lookUp func(ctx context.Context)) {
 	r.start.lookUp.Store(&sharedLookUp{run: lookUp, turn: make(chan struct{}, 1)})
 }
 
-// hasLeft reports whether the master's host name has moved away from the server of this connection.
-// info is that server's reply to INFO.
+// hasLeft reports whether the master's host name no longer points to this connection's server,
+// given that server's INFO reply.
 func (c *connection) hasLeft(ctx context.Context, server Server, info string) bool {
 	known := c.start.target.Load()
 	if known == nil || server == known.server || server == (Server{}) {
 		return false
 	}
 	if !c.isNew() {
-		// A server that has started after the last look-up was also dialed after it. That settles
-		// a restart even while look-ups fail, so a slow one need not cost the batch its timeout.
+		// If the server started after the last lookup, this connection is newer than that lookup.
+		// That is enough to recognize a restart even while lookups fail, so do not let a slow
+		// lookup use up the batch's timeout.
 		started := earliestStart(info, c.taken)
 		if started.After(known.at) {
 			var cancel context.CancelFunc
@@ -84,42 +84,41 @@ func (c *connection) hasLeft(ctx context.Context, server Server, info string) bo
 	return false
 }
 
-// earliestStart returns the earliest time at which a server can have started, judging by the uptime
-// in its reply to INFO. asked is the time at which INFO was sent, or any time before that. If the
-// reply has no uptime, earliestStart returns the zero time.
+// earliestStart returns the earliest time at which a server could have started, based on the uptime
+// in its INFO reply, or the zero time if the reply contains none. The asked time must be no later
+// than when INFO was sent.
 func earliestStart(info string, asked time.Time) time.Time {
 	seconds, err := strconv.ParseUint(infoField(info, "uptime_in_seconds"), 10, 31)
 	if err != nil {
 		return time.Time{}
 	}
-	return asked.Add(-time.Duration(seconds+1) * time.Second) // the server counts whole seconds
+	return asked.Add(-time.Duration(seconds+1) * time.Second) // uptime is in whole seconds
 }
 
-// lookUpPause is how long the client waits before the same unexpected server may make it dial the
-// master's host name again. Until then, the client relies on where its last dial has led.
+// lookUpPause is the minimum interval between lookups triggered by the same unexpected server. In
+// between, the client relies on the last result.
 const lookUpPause = time.Second
 
-// A sharedLookUp dials a master's host name again, to see which server the name leads to now. It
-// runs one such look-up at a time and skips repetitions, so that a pool full of old connections
-// does not cause a dial for each of them.
+// A sharedLookUp redials a master's host name to find out which server it now points to. It
+// serializes lookups and suppresses duplicates, so that a pool full of old connections does not
+// trigger a dial for each one.
 type sharedLookUp struct {
-	// run is the function from [Redis.SetLookUp].
+	// run is the function passed to [Redis.SetLookUp].
 	run func(context.Context)
 
-	// turn holds a value during a look-up, and so guards the fields below. It is not a mutex,
-	// because the wait for it must end with a context.
+	// turn is a semaphore held during a lookup, and guards the fields below. Unlike a mutex, it
+	// lets a context interrupt the wait.
 	turn chan struct{}
 
-	// cause is the unexpected server that has led to the last look-up.
+	// cause is the unexpected server that triggered the last lookup.
 	cause Server
 
-	// ended is when that look-up ended.
+	// ended is when that lookup finished.
 	ended time.Time
 }
 
-// because is called when a connection has led to an unexpected server. It dials the master's host
-// name again, to see where the name leads now. It does nothing if the same server has caused such a
-// dial within lookUpPause, or if l is nil.
+// because performs a lookup after a connection reached an unexpected server. It does nothing if l
+// is nil or the same server triggered a lookup within the last lookUpPause.
 func (l *sharedLookUp) because(ctx context.Context, server Server) {
 	if l == nil {
 		return

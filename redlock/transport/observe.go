@@ -5,21 +5,20 @@ import (
 	"time"
 )
 
-// Observe returns a master that works like m, and reports each call twice. It calls sent when m
-// takes the call, and replied just before the receiver gets the reply.
+// Observe wraps m so that each call is reported twice: to sent when m takes it from the queue, and
+// to replied just before its reply is delivered.
 func Observe(m Master, sent, replied func(call *Call)) Master {
 	return &observed{Master: m, sent: sent, replied: replied}
 }
 
-// An observed is the master that [Observe] returns.
+// observed is the Master returned by [Observe].
 type observed struct {
 	Master
 
-	// sent and replied are the arguments of Observe.
+	// sent and replied are the callbacks passed to Observe.
 	sent, replied func(call *Call)
 
-	// last caches the wrapper of the queue that was served last, because most masters have only one
-	// queue.
+	// last caches the wrapper for the most recently served queue, since most masters have only one.
 	last atomic.Pointer[observedQueue]
 }
 
@@ -32,12 +31,12 @@ func (o *observed) Serve(q Queue) {
 	o.Master.Serve(observing)
 }
 
-// An observedQueue wraps a queue, and reports the calls that a master takes from it and settles.
+// An observedQueue wraps a Queue to report calls as they are taken and settled.
 type observedQueue struct {
 	Queue
 	*observed
 
-	// batch has the calls that Take has returned last.
+	// batch holds the calls most recently returned by Take.
 	batch []Call
 }
 
@@ -46,7 +45,7 @@ func (q *observedQueue) Take() (batch []Call, timeout time.Duration) {
 	for i := range batch {
 		q.sent(&batch[i])
 	}
-	if batch != nil { // if the queue was empty, another call of Serve may already use q.batch
+	if batch != nil { // once the queue is empty, another Serve call may already be using q.batch
 		q.batch = batch
 	}
 	return batch, timeout

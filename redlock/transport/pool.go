@@ -8,15 +8,15 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// lender returns the go-redis client if a worker can borrow a connection from it. It returns nil
-// for a wrapper and for a cluster client, which choose the connection of each command themselves.
+// lender returns the go-redis client if workers can borrow connections from it. It returns nil for
+// wrappers and cluster clients, which pick a connection for each command themselves.
 func (e *endpoint) lender() *redis.Client {
 	client, _ := e.client.(*redis.Client)
 	return client
 }
 
-// maxConnections returns how many connections the lanes of the main queue may use together. That is
-// at most half of the pool, and no more than the pool keeps idle.
+// maxConnections returns the total number of connections that the main queue's lanes may use: at
+// most half the pool, and no more than the pool keeps idle.
 func (e *endpoint) maxConnections() int {
 	client := e.lender()
 	if client == nil {
@@ -29,8 +29,8 @@ func (e *endpoint) maxConnections() int {
 	return n
 }
 
-// forLanes returns one [Master] for each connection that the main queue may use at the same time.
-// All of them lead to r's server, and the first is r itself.
+// forLanes returns one [Master] for each connection that the main queue may use concurrently. They
+// all talk to r's server, and the first is r itself.
 func (r *Redis) forLanes() []Master {
 	masters := []Master{r}
 	for len(masters) < r.maxConnections() {
@@ -43,7 +43,7 @@ func (r *Redis) forLanes() []Master {
 // one from the pool.
 func (r *Redis) connected() bool {
 	if r.abandoned.Load() > 0 {
-		return false // the server has stalled, and would block this connection too
+		return false // the server is stalled and would block this connection too
 	}
 	if keepsOne := r.taken.Load() > 0; keepsOne {
 		return true
@@ -51,12 +51,12 @@ func (r *Redis) connected() bool {
 	return r.single.PoolStats().IdleConns > 0 && hasRoom(r.single)
 }
 
-// fillPool opens connections in the background, because a free lane has found no idle one. It does
-// nothing if enough connections are already being opened. After a failure, it tries only once per
-// keepTime, because the server may be full.
+// fillPool opens connections in the background when a free lane finds no idle one. It does nothing
+// if enough are already being opened. After a failure it tries only once per keepTime, because the
+// server may be at its connection limit.
 //
-// Until the connection is open, a request may have to wait for an earlier batch, and therefore take
-// two round trips.
+// Until a connection is ready, a request may have to wait for an earlier batch and so take two
+// round trips.
 func (r *Redis) fillPool(wanted, busyLanes int, timeout time.Duration) {
 	wanted = min(wanted, r.maxConnections()-busyLanes, room(r.single))
 	if r.openingFailed.Load() {
@@ -71,7 +71,7 @@ func (r *Redis) fillPool(wanted, busyLanes int, timeout time.Duration) {
 	}
 }
 
-// openConnection leaves a new connection in the pool.
+// openConnection adds an idle connection to the pool.
 func (r *Redis) openConnection(timeout time.Duration) {
 	defer r.opening.Add(-1)
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
@@ -86,11 +86,11 @@ func (r *Redis) openConnection(timeout time.Duration) {
 	}
 }
 
-// room returns how many more connections this package may take before half of the pool is in use.
-// The other half stays for the application.
+// room returns how many more connections this package may take before half the pool is in use. The
+// other half is left for the application.
 func room(client *redis.Client) int { return roomIn(client, client.PoolStats()) }
 
-// roomIn works like room, with statistics that the caller has already read.
+// roomIn is like room but uses the given statistics.
 func roomIn(client *redis.Client, stats *redis.PoolStats) int {
 	return poolSize(client)/2 - (int(stats.TotalConns) - int(stats.IdleConns) + int(stats.PendingRequests))
 }
@@ -98,7 +98,7 @@ func roomIn(client *redis.Client, stats *redis.PoolStats) int {
 // hasRoom reports whether less than half of the client's pool is in use.
 func hasRoom(client *redis.Client) bool { return room(client) > 0 }
 
-// poolSize returns how many connections the client's pool lends at a time.
+// poolSize returns the maximum number of connections that the client's pool lends at once.
 func poolSize(client *redis.Client) int {
 	o := client.Options()
 	if o.MaxActiveConns > 0 {
@@ -107,8 +107,8 @@ func poolSize(client *redis.Client) int {
 	return o.PoolSize
 }
 
-// poolSizePerServer returns how many connections the client may open to one server. known is false if
-// a wrapper hides the client.
+// poolSizePerServer returns how many connections the client may open to a single server. The size
+// is unknown if a wrapper hides the client.
 func (e *endpoint) poolSizePerServer() (size int, known bool) {
 	switch client := Unwrap(e.client).(type) {
 	case *redis.Client:

@@ -7,15 +7,15 @@ import (
 )
 
 var (
-	// echoedArguments matches the end of an error in which a server repeats the arguments of a
-	// command.
+	// echoedArguments matches the tail of an error message in which the server echoes a command's
+	// arguments.
 	echoedArguments = regexp.MustCompile(`(?is)(with args beginning with:).*`)
 
-	// userOfURL matches a URL up to the end of its user and password.
+	// userOfURL matches the start of a URL through its user name and password.
 	userOfURL = regexp.MustCompile(`(?i)([a-z][a-z0-9+.-]*://)\S*@`)
 )
 
-// RedactError returns err without secrets in its text.
+// RedactError returns err with any secrets removed from its message. See [Redact].
 func RedactError(err error) error {
 	if text := Redact(err.Error()); text != err.Error() {
 		return errors.New(text)
@@ -23,12 +23,12 @@ func RedactError(err error) error {
 	return err
 }
 
-// Redact removes secrets from the text of an error. It removes the user and the password from URLs.
-// If a server does not know a command, its error repeats the arguments. Redact removes these too,
-// because the command may be AUTH.
+// Redact removes secrets from an error message. It strips user names and passwords from URLs. It
+// also strips the arguments that a server echoes for an unknown command, since that command could
+// be AUTH.
 func Redact(text string) string {
 	if strings.Contains(strings.ToLower(text), "with args") {
-		// This removes the rest of the text, because an argument may contain any character.
+		// Drop the rest of the message, because arguments may contain any character.
 		text = echoedArguments.ReplaceAllString(text, "$1 (left out)")
 	}
 	if strings.Contains(text, "://") {

@@ -7,23 +7,22 @@ import (
 	"time"
 )
 
-// errMalformed is the error of each request in a script call if the script's reply has the wrong
-// shape.
+// errMalformed is reported for each request in a script call whose output cannot be parsed.
 var errMalformed = errors.New("unexpected reply of the script")
 
-// A scriptError is an error that the server has returned for one request of a batch.
+// A scriptError is an error that the server returned for a single request in a batch.
 type scriptError string
 
 func (e scriptError) Error() string { return string(e) }
 
-// RedisError implements redis.Error, so that the error counts as an answer of the server.
+// RedisError implements redis.Error, marking the error as a reply from the server.
 func (scriptError) RedisError() {}
 
-// parse sets the replies of a batch from the text that the script has returned. Only its position
-// ties a line of the text to a request. So if any part of the text has the wrong shape, no line can
-// be trusted. All requests then fail, except those that succeeded when they were sent before.
+// parse sets a batch's replies from the script's output. Lines are matched to requests by position
+// alone, so if any part is malformed, none can be trusted. In that case all requests fail, except
+// those that succeeded on an earlier try.
 func parse(text string, batch []Call) {
-	var earlier [maxBatch]bool // the request has succeeded when it was sent before
+	var earlier [maxBatch]bool // whether each request succeeded on an earlier try
 	for i := range batch {
 		earlier[i] = batch[i].succeeded()
 	}
@@ -37,8 +36,8 @@ func parse(text string, batch []Call) {
 	}
 }
 
-// parseLines sets the reply of each call from its line of the text. It reports whether the text has
-// exactly one well-formed line for each call.
+// parseLines sets each call's reply from the corresponding line of text. It reports whether there
+// was exactly one well-formed line per call.
 func parseLines(text string, batch []Call) (ok bool) {
 	var about footer
 	if footerFor(batch) != "" {
@@ -62,17 +61,17 @@ func parseLines(text string, batch []Call) (ok bool) {
 	return true
 }
 
-// A footer is the last line of the script's reply, which describes the master and belongs to no
+// A footer is the last line of the script's output. It describes the master rather than any one
 // request.
 type footer struct {
 	// time is the master's wall clock, in microseconds.
 	time int64
 
-	// uptime is how long the master has been running. It is 0 unless a request has asked for it.
+	// uptime is how long the master has been running, or 0 if no request asked for it.
 	uptime time.Duration
 }
 
-// cutFooter splits the script's reply into the lines for the requests and the footer.
+// cutFooter splits the script's output into the per-request lines and the footer.
 func cutFooter(text string) (lines string, f footer, ok bool) {
 	end := strings.LastIndexByte(text, '\n')
 	if end < 0 {
@@ -84,7 +83,7 @@ func cutFooter(text string) (lines string, f footer, ok bool) {
 	return text[:end], footer{seconds*1e6 + microseconds, time.Duration(uptime) * time.Second}, ok1 && ok2 && ok3
 }
 
-// addTo copies the master's time and its uptime into the reply to a request that asks for them.
+// addTo copies the master's time and uptime into reply if r asked for them.
 func (f *footer) addTo(reply *Reply, r *Request) {
 	if reply.Err != nil {
 		return
@@ -97,8 +96,7 @@ func (f *footer) addTo(reply *Reply, r *Request) {
 	}
 }
 
-// parseLine reads the script's line for one request, and reports whether the line fits that
-// request.
+// parseLine parses a line of script output and reports whether it is a valid reply to r.
 func parseLine(line string, r *Request) (Reply, bool) {
 	if r.Strict && r.Op.hasToken() {
 		return parseStrict(line, r.Op)
@@ -111,8 +109,8 @@ func parseLine(line string, r *Request) (Reply, bool) {
 	return reply, ok && !lacksSurvey
 }
 
-// parseSurvey reads the line for a lock with slots. Its fields are the offered slot, the holder of
-// each slot, and the answer, with tabs between them.
+// parseSurvey parses the reply line for a lock with slots. Its tab-separated fields are the offered
+// slot, each slot's holder, and the answer.
 func parseSurvey(text string, r *Request) (Reply, bool) {
 	fields := strings.Split(strings.Clone(text), "\t")
 	slot, err := strconv.Atoi(fields[0])
@@ -124,8 +122,8 @@ func parseSurvey(text string, r *Request) (Reply, bool) {
 	return reply, ok
 }
 
-// parseAnswer reads a master's answer to one request, and reports whether it is well formed.
-// scripts/batch.lua lists the forms.
+// parseAnswer parses a master's answer to a request and reports whether it is well formed. The
+// formats are listed in scripts/batch.lua.
 func parseAnswer(text string, op Op) (Reply, bool) {
 	if text == "" {
 		return Reply{}, false
@@ -146,14 +144,14 @@ func parseAnswer(text string, op Op) (Reply, bool) {
 	return Reply{Status: Done, Token: counter}, ok
 }
 
-// cutNumber reads a number and the space after it.
+// cutNumber consumes a number followed by a space.
 func cutNumber(text string) (n int64, rest string, ok bool) {
 	digits, rest, found := strings.Cut(text, " ")
 	n, ok = parseNumber(digits)
 	return n, rest, ok && found
 }
 
-// parseNumber reads a number that Lua can hold exactly.
+// parseNumber parses a non-negative integer small enough for Lua to represent exactly.
 func parseNumber(digits string) (int64, bool) {
 	n, err := strconv.ParseUint(digits, 10, 53)
 	return int64(n), err == nil

@@ -9,25 +9,25 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/internal/checked"
 )
 
-// A router chooses the queue for each call to one master. Most calls take the main queue. Calls
-// that could make others wait get extra queues, which the router creates on demand.
+// A router picks the queue for each call to a master. Most calls go to the main queue. Those that
+// could delay others go to extra queues, which are created on demand.
 type router struct {
-	// mainQueue takes every call that needs no extra queue.
+	// mainQueue is the default queue.
 	mainQueue *queue
 
-	// shards finds the shard of each lock. It is nil unless the master is a cluster.
+	// shards maps locks to shards. It is nil unless the master is a cluster.
 	shards *shards
 
 	// mu guards extraQueues.
 	mu checked.Mutex
 
-	// extraQueues has the queues that the router has created so far.
+	// extraQueues holds the extra queues created so far.
 	extraQueues map[queueKey]*queue
 }
 
-// A queueKey says which calls share a queue. The zero value stands for the main queue.
+// A queueKey identifies a group of calls that share a queue. The zero value denotes the main queue.
 type queueKey struct {
-	// shard names a shard of a cluster. It is "" if the master is not a cluster.
+	// shard identifies a cluster shard. It is "" if the master is not a cluster.
 	shard string
 
 	// slow is true for requests with [Request.Slow].
@@ -37,7 +37,7 @@ type queueKey struct {
 	look bool
 }
 
-// add puts a call into its queue.
+// add puts call in the appropriate queue.
 func (r *router) add(call Call, now time.Duration) {
 	key, q := queueKey{slow: call.Slow, look: call.Op == OpLook}, r.mainQueue
 	if r.shards != nil {
@@ -49,7 +49,7 @@ func (r *router) add(call Call, now time.Duration) {
 	q.add(call, now)
 }
 
-// open returns the extra queue with this key, and creates it if necessary.
+// open returns the extra queue for key, creating it if necessary.
 func (r *router) open(key queueKey) *queue {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -60,7 +60,7 @@ func (r *router) open(key queueKey) *queue {
 	q := &queue{index: main.index, clock: main.clock, time: main.time, latency: main.latency}
 	q.pacer = pacer{masters: main.pacer.masters, slow: key.slow}
 	if key.slow || key.look {
-		q.latency = new(atomic.Int64) // other requests must not adapt to these round trips
+		q.latency = new(atomic.Int64) // keep these round trips from affecting other requests
 	}
 	master := main.lanes[0].master
 	masters := []Master{siblingOf(master)}
@@ -68,8 +68,8 @@ func (r *router) open(key queueKey) *queue {
 		masters = append(masters, siblingOf(master))
 	}
 	q.setLanes(masters...)
-	// The servers of a cluster come and go, so the map needs a bound. A queue that is dropped from
-	// the map still sends its calls.
+	// Cluster nodes come and go, so the map must be bounded. A dropped queue still sends the calls
+	// it holds.
 	if r.extraQueues == nil || len(r.extraQueues) >= maxSeen {
 		r.extraQueues = map[queueKey]*queue{}
 	}
@@ -84,9 +84,9 @@ func (r *router) all() []*queue {
 	return slices.Collect(maps.Values(r.extraQueues))
 }
 
-// slowLanes returns how many batches of requests with [Request.Slow] may be in flight to a master.
-// They get at most half of a pool, so that other requests still find a connection. For a pool of
-// one connection the result is 0, but the queue then still sends one batch at a time.
+// slowLanes returns how many [Request.Slow] batches may be in flight to m. They are limited to half
+// the pool so that other requests can still get a connection. For a pool of size 1 the result is 0,
+// but the queue still sends one batch at a time.
 func slowLanes(m Master) int {
 	if r, ok := m.(*Redis); ok {
 		if size, known := r.poolSizePerServer(); known {
@@ -96,9 +96,9 @@ func slowLanes(m Master) int {
 	return maxLanes
 }
 
-// siblingOf returns another [Master] for the same server as m. The new master has a worker of its
-// own, so its batches do not wait for those of m. If m is not a real server, as in a simulation,
-// the sibling uses m itself.
+// siblingOf returns another [Master] for the same server as m. It has its own worker, so its
+// batches never wait for m's. If m is not a real server, as in a simulation, the sibling uses m
+// itself.
 func siblingOf(m Master) Master {
 	switch m := m.(type) {
 	case *Redis:

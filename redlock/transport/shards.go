@@ -12,45 +12,45 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/internal/checked"
 )
 
-// guessedShards is the number of queues over which the locks are spread while go-redis has no map
-// of the cluster.
+// guessedShards is the number of queues that locks are spread over until go-redis has loaded the
+// cluster's slot map.
 const guessedShards = 64
 
-// shards finds the shard of each lock in a cluster. Each shard has its own queue, so a silent shard
-// delays only its own locks. The result only chooses the queue, because go-redis finds the server
-// for a command by itself.
+// shards maps locks to cluster shards. Each shard has its own queue, so an unresponsive shard
+// delays only its own locks. The mapping affects only the choice of queue; go-redis still routes
+// each command itself.
 //
-// A silent shard can still delay the first command of a new go-redis client, because go-redis first
-// asks a random shard, possibly the silent one, for the table of commands.
+// An unresponsive shard can nevertheless delay a new go-redis client's first command, because
+// go-redis begins by fetching the command table from a random shard.
 type shards struct {
-	// addressFor asks go-redis for the address of a lock's server. It may block until go-redis has
-	// the map of the cluster.
+	// addressFor asks go-redis for the address of a lock's server. It may block until the slot map
+	// is loaded.
 	addressFor func(name string) (string, error)
 
-	// loading is true while a goroutine loads the map, and stays true if the goroutine succeeds.
+	// loading is true while the slot map is being loaded, and stays true if that succeeds.
 	loading atomic.Bool
 
-	// loaded is true once go-redis has the map, so that addressFor no longer blocks.
+	// loaded is true once the slot map is available and addressFor no longer blocks.
 	loaded atomic.Bool
 
 	// mu guards pending.
 	mu checked.Mutex
 
-	// pending has the locks whose calls still await replies, by name.
+	// pending tracks the locks with outstanding calls, by name.
 	pending map[string]*pendingLock
 }
 
-// A pendingLock is a lock with calls that have no reply yet. Further calls for the lock take the
-// same queue even if the lock has moved to another shard, so that all its calls keep their order.
+// A pendingLock is a lock with outstanding calls. To preserve ordering, further calls for the lock
+// use the same queue even if the lock has moved to another shard.
 type pendingLock struct {
-	// shard names the queue that the calls have taken.
+	// shard identifies the queue that the calls went to.
 	shard string
 
-	// calls counts the calls without a reply.
+	// calls is the number of outstanding calls.
 	calls int
 }
 
-// shardsOf returns the shards of a master that is a cluster, and nil for any other master.
+// shardsOf returns a shard mapping for m, or nil if m is not a cluster.
 func shardsOf(m Master) *shards {
 	r, ok := m.(*Redis)
 	if !ok || r.refusal != nil || r.cluster == nil {
@@ -66,9 +66,9 @@ func shardsOf(m Master) *shards {
 	return &shards{addressFor: addressFor, pending: map[string]*pendingLock{}}
 }
 
-// route returns the shard whose queue a call must take, and the caller must then add the call to
-// that queue. Until the call has its reply, route gives later calls for the same lock the same
-// shard, so that they keep their order. Slow calls need no order, and are exempt.
+// route returns the shard for call. The caller must then add the call to that shard's queue. Until
+// the call is answered, later calls for the same lock are pinned to the same shard so that they
+// stay in order. Slow calls are exempt because they may be reordered.
 func (s *shards) route(call *Call) string {
 	shard := s.find(call.Name)
 	if call.Slow {
@@ -86,9 +86,9 @@ func (s *shards) route(call *Call) string {
 	return lock.shard
 }
 
-// find returns the name of the queue for a lock, which is usually the address of the lock's server.
-// It never blocks. While go-redis has no map of the cluster, find starts to load the map in the
-// background, and returns a number computed from the lock's name.
+// find returns the queue name for a lock, normally the address of its server. It never blocks: if
+// the slot map is not available yet, it starts loading the map in the background and returns a hash
+// of the lock name.
 func (s *shards) find(name string) string {
 	if s.loaded.Load() {
 		if address, err := s.addressFor(name); err == nil {
@@ -104,8 +104,7 @@ func (s *shards) find(name string) string {
 	return strconv.Itoa(int(crc32.ChecksumIEEE([]byte(name)) % guessedShards))
 }
 
-// A routedCall wraps the receiver of a call, in order to count the call as answered when its reply
-// arrives.
+// A routedCall wraps a call's receiver in order to update shards.pending when the reply arrives.
 type routedCall struct {
 	Receiver
 	shards *shards
@@ -123,21 +122,22 @@ func (c *routedCall) Receive(master int, reply Reply) {
 	c.Receiver.Receive(master, reply)
 }
 
-// lookForFailover makes a cluster client reload its slot map in the background. go-redis does not do
-// that after a timeout or a failed connection of our commands, so it could take a minute to notice a
-// failover. It runs one reload at a time and pauses for 200 ms after a success, so frequent calls are cheap.
+// lookForFailover makes a cluster client reload its slot map in the background. go-redis does not
+// do so when our commands time out or fail to connect, so it could otherwise take a minute to
+// notice a failover. Frequent calls are cheap, because go-redis runs one reload at a time and waits
+// 200 ms after a successful one.
 func (e *endpoint) lookForFailover() {
 	if e.cluster != nil {
 		e.cluster.ReloadState(context.Background())
 	}
 }
 
-// failedShard returns an error if the slot map marks the master of one of these locks as failed. The
-// calls must not reach go-redis then, because it would reload the map several times before it
-// refuses them all, and without the pause of lookForFailover.
+// failedShard returns an error if the slot map marks the master of any of the locks in parts as
+// failed. Such calls must not reach go-redis, which would reload the map several times, without the
+// rate limit that lookForFailover gets, before refusing them all.
 //
-// A hook may move a key to another shard, so failedShard lets all calls pass until noteRefusal has
-// confirmed that keyOf predicts the keys.
+// Hooks may move a key to another shard, so all calls are let through until noteRefusal has
+// confirmed that keyOf predicts keys correctly.
 func (w *worker) failedShard(parts [][]Call) error {
 	if w.cluster == nil || !w.keysConfirmed.Load() {
 		return nil
@@ -153,8 +153,9 @@ func (w *worker) failedShard(parts [][]Call) error {
 	return nil
 }
 
-// noteRefusal checks keyOf against a script call that go-redis has refused because of a failed
-// shard. Such a call has passed all hooks, unlike one that a circuit breaker rejected, for example.
+// noteRefusal checks keyOf against a script call that go-redis refused because of a failed shard.
+// Such a call is known to have gone through every hook, unlike one rejected by, say, a circuit
+// breaker.
 func (e *endpoint) noteRefusal(key any, cmd *redis.Cmd) {
 	if errors.Is(cmd.Err(), redis.ErrClusterTopologyUnhealthy) {
 		e.keysConfirmed.Store(cmd.Args()[3] == e.keyOf(key.(string)))

@@ -12,19 +12,19 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// A Subscriber is a [Master] that can wake waiting clients with messages. A master need not
-// implement this interface, because a waiting client also tries again after a random time.
+// A Subscriber is a [Master] that can wake waiting clients by sending messages. Implementing it is
+// optional, because waiters also retry after a random delay.
 type Subscriber interface {
-	// Subscribe listens on a channel in the background until ctx ends, and calls notify with each
-	// message. Usually a message is the name of a lock that the master has handed over to this
-	// client. After every (re)connection, Subscribe calls notify with an empty name, because a
-	// message may have been missed. notify must not block.
+	// Subscribe listens on channel in the background until ctx is done, calling notify for each
+	// message. A message is usually the name of a lock that the master has handed over to this
+	// client. After every (re)connection, notify is called with an empty name, because messages may
+	// have been missed. It must not block.
 	Subscribe(ctx context.Context, channel string, notify func(name string))
 }
 
-// After an error, a subscription pauses before it connects again. The pause begins with
-// minSubscribePause and doubles each time. After a connection that lasted longer than
-// maxSubscribePause, it begins with minSubscribePause again.
+// After an error, a subscription reconnects with exponential backoff, doubling from
+// minSubscribePause up to maxSubscribePause. The backoff is reset once a connection outlasts
+// maxSubscribePause.
 const (
 	minSubscribePause = 10 * time.Millisecond
 	maxSubscribePause = 2 * time.Second
@@ -34,15 +34,15 @@ const (
 	// pingInterval is how long a subscription waits for a message before it sends a PING.
 	pingInterval = 12 * time.Second
 
-	// pingTimeout is how long a subscription waits for a reply before it connects again.
+	// pingTimeout is how long a subscription waits for a reply before reconnecting.
 	pingTimeout = 3 * time.Second
 
-	// minHandshakeTimeout is the least time that a subscription waits for each reply of its
-	// handshake. It lets a client with a very short master timeout subscribe on a busy machine.
+	// minHandshakeTimeout is the minimum time a subscription waits for each handshake reply. It
+	// lets a client with a very short master timeout subscribe even on a busy machine.
 	minHandshakeTimeout = 100 * time.Millisecond
 
-	// refusedPause is the pause before the next attempt if the user may not subscribe. It is long,
-	// because only an operator can grant the right.
+	// refusedPause is the backoff used when the user lacks permission to subscribe. It is long
+	// because only an operator can fix that.
 	refusedPause = time.Minute
 )
 
@@ -57,7 +57,7 @@ func (r *Redis) Subscribe(ctx context.Context, channel string, notify func(name 
 			err := r.receive(ctx, channel, notify)
 			switch cause := CauseOf(err); {
 			case cause == CauseClosed:
-				notify("") // the next attempt of each waiter returns the error
+				notify("") // each waiter's next attempt returns the error
 				return
 			case cause == CauseNoRights:
 				pause = refusedPause
@@ -65,7 +65,7 @@ func (r *Redis) Subscribe(ctx context.Context, channel string, notify func(name 
 				pause = minSubscribePause
 			}
 			if noConnection(err) {
-				r.lookForFailover() // a sleeping waiter sends no request that would do this
+				r.lookForFailover() // a sleeping waiter sends no requests that would trigger this
 			}
 			select {
 			case <-time.After(pause/2 + rand.N(pause/2)):
@@ -75,8 +75,9 @@ func (r *Redis) Subscribe(ctx context.Context, channel string, notify func(name 
 	}()
 }
 
-// receive subscribes over one connection, and calls notify for its messages until the connection
-// ends. It returns the error of the connection, or nil if ctx has ended or resubscribe was called.
+// receive subscribes over a single connection and calls notify for each message until the
+// connection is closed or fails. It returns the connection's error, or nil if ctx is done or
+// resubscribe was called.
 func (r *Redis) receive(ctx context.Context, channel string, notify func(name string)) error {
 	r.mu.Lock()
 	moved := r.moved
@@ -92,8 +93,8 @@ func (r *Redis) receive(ctx context.Context, channel string, notify func(name st
 		subscription.Close()
 		return err
 	}
-	// After an error, go-redis would connect again by itself, and Close would have to wait for
-	// that. It cannot with a context that has ended.
+	// After an error, go-redis would reconnect on its own, and Close would have to wait for it.
+	// Passing an already canceled context prevents that.
 	ended, end := context.WithCancel(ctx)
 	end()
 	go func() {
@@ -131,8 +132,8 @@ func (r *Redis) receive(ctx context.Context, channel string, notify func(name st
 	}
 }
 
-// handshakeTimeout returns how long a subscription waits for each reply while it connects. The wait
-// needs a limit, because not even Close can interrupt go-redis during a handshake.
+// handshakeTimeout returns how long a subscription waits for each reply while connecting. A limit
+// is needed because not even Close can interrupt a go-redis handshake.
 func (e *endpoint) handshakeTimeout() time.Duration {
 	if timeout := time.Duration(e.lastTimeout.Load()); timeout > 0 {
 		return min(max(handshakeTimeouts*timeout, minHandshakeTimeout), pingTimeout)
@@ -140,7 +141,8 @@ func (e *endpoint) handshakeTimeout() time.Duration {
 	return pingTimeout
 }
 
-// resubscribe makes the subscriptions connect again. It returns the server that has answered last.
+// resubscribe forces the subscriptions to reconnect. It returns the server that answered most
+// recently.
 func (r *Redis) resubscribe() Server {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -149,13 +151,13 @@ func (r *Redis) resubscribe() Server {
 	return r.server
 }
 
-// maxSeen bounds how many servers of a cluster the client remembers, and how many extra queues a
-// router keeps.
+// maxSeen limits both the number of cluster nodes that the client tracks and the number of extra
+// queues per router.
 const maxSeen = 1000
 
-// noteServer records the server that has answered a batch. If the requests have moved to another
-// server, it makes the subscriptions connect again, so that they follow. A cluster answers from
-// many servers, so there only a server that was never seen before counts as a move.
+// noteServer records which server answered a batch. If requests have moved to a different server,
+// it makes the subscriptions reconnect so that they follow. A cluster replies from many servers, so
+// only a previously unseen one counts as a move.
 func (r *Redis) noteServer(server Server) {
 	if server != (Server{}) {
 		r.NoteRunID(server.Value())

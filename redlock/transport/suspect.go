@@ -8,22 +8,22 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// A firewall that has dropped one connection has probably dropped all of them. Each dead connection
-// would cost one batch its timeout, so the client tests all idle connections at once. It does not
-// simply close them, because the master may only be slow, and then new connections are expensive.
+// A firewall that dropped one connection has probably dropped them all. Each dead connection would
+// make another batch time out, so the client probes all idle connections at once. It does not
+// simply close them, because the master may just be slow, in which case new connections are
+// expensive.
 
 const (
-	// probeTimeouts is how long an idle connection has to answer its test, in master timeouts.
+	// probeTimeouts is the timeout for a probe, as a multiple of the master timeout.
 	probeTimeouts = 2
 
-	// maxProbeStart is how long the next batch waits for the tests to take the idle connections out
-	// of the pool.
+	// maxProbeStart is how long the next batch waits for the probes to take the idle connections
+	// out of the pool.
 	maxProbeStart = 50 * time.Millisecond
 )
 
-// suspectConnections tests the idle connections to the server that has this lock, after a batch has
-// missed its timeout there. The next batch then gets a connection that is new, or has passed the
-// test.
+// suspectConnections probes the idle connections to the named lock's server after a batch timed out
+// there. The next batch then gets a connection that is either new or has passed the probe.
 func (e *endpoint) suspectConnections(name string, timeout time.Duration) {
 	e.suspicions.Add(1)
 	started := make(chan struct{})
@@ -42,8 +42,8 @@ func (e *endpoint) suspectConnections(name string, timeout time.Duration) {
 	}
 }
 
-// serverWith returns the go-redis client for the server that has a lock, or nil if a wrapper hides
-// that client. For a cluster, it may block until go-redis has loaded the map.
+// serverWith returns the go-redis client for the server that stores the named lock, or nil if a
+// wrapper hides it. For a cluster, it may block until the slot map is loaded.
 func (e *endpoint) serverWith(name string) *redis.Client {
 	if e.cluster != nil {
 		server, _ := e.cluster.MasterForKey(context.Background(), e.keyOf(name))
@@ -52,12 +52,11 @@ func (e *endpoint) serverWith(name string) *redis.Client {
 	return e.single
 }
 
-// probeIdle sends a command on each idle connection of a client, so that the pool closes the
-// connections that do not answer. If pipelines is true, it also tests the separate pool that
-// go-redis has for pipelines.
+// probeIdle sends a command on each of client's idle connections, so that the pool closes those
+// that do not respond. If pipelines is true, it also probes go-redis's separate pipeline pool.
 //
-// probeIdle does not wait for the replies. It returns when all these connections are out of the
-// pool, or after maxProbeStart.
+// It does not wait for the replies, but returns once all the connections have been taken from the
+// pool or maxProbeStart has elapsed.
 func probeIdle(client *redis.Client, timeout time.Duration, pipelines bool) {
 	idle := func() (plain, pipelined uint32) {
 		stats := client.PoolStats()
@@ -77,7 +76,7 @@ func probeIdle(client *redis.Client, timeout time.Duration, pipelines bool) {
 			conn := bounded.Conn()
 			defer conn.Close()
 			conn.Time(ctx)
-			<-taken // or the next probe would get this connection again
+			<-taken // hold the connection so that another probe does not reuse it
 		})
 	}
 	for range pipelined {

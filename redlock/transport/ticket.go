@@ -7,28 +7,28 @@ import (
 	"time"
 )
 
-// Ticket returns a client's entry for the list of waiting clients. since is the start of the wait
-// in microseconds, and channel is where the masters send the message that wakes the client. Tickets
-// sort as texts in the order in which their waits began.
+// Ticket returns a client's entry for a lock's wait list, given the time in microseconds at which
+// it began waiting and the channel on which masters should wake it. Tickets sort lexically by start
+// time.
 func Ticket(since int64, channel string) string { return ReservingTicket(since, 0, channel) }
 
-// ReservingTicket returns a [Ticket] that also asks for a reservation. When a master wakes the
-// client, the master keeps other clients from the lock for that long.
+// ReservingTicket returns a [Ticket] that also requests a reservation: after waking the client, a
+// master withholds the lock from other clients for the given duration.
 func ReservingTicket(since int64, reservation time.Duration, channel string) string {
 	return fmt.Sprintf("%016d%.0d-%s", max(since, 0), reservation.Milliseconds(), channel)
 }
 
-// ReadingTicket returns the [ReservingTicket] of a reader. Unlike the ticket of a writer, it does
-// not keep new readers out. The reservation must be at least a millisecond.
+// ReadingTicket returns a [ReservingTicket] for a reader. Unlike a writer's ticket, it does not
+// block new readers. The reservation must be at least one millisecond.
 func ReadingTicket(since int64, reservation time.Duration, channel string) string {
 	return fmt.Sprintf("%016d0%d-%s", max(since, 0), reservation.Milliseconds(), channel)
 }
 
-// timeDigits is the number of digits with which a ticket states the start of the wait.
+// timeDigits is the width of the timestamp at the start of a ticket.
 const timeDigits = 16
 
-// Since returns the time at which the ticket's client began to wait, in microseconds. It returns 0
-// for a text that is not a ticket.
+// Since returns the time in microseconds at which the ticket's client began waiting, or 0 if the
+// string is not a ticket.
 func Since(ticket string) int64 {
 	since, _ := strconv.ParseInt(ticket[:min(timeDigits, len(ticket))], 10, 64)
 	return since
@@ -37,7 +37,7 @@ func Since(ticket string) int64 {
 // Reads reports whether a ticket is a [ReadingTicket].
 func Reads(ticket string) bool { return len(ticket) > timeDigits && ticket[timeDigits] == '0' }
 
-// ReservationOf returns how long a reservation for this ticket lasts, or 0 if the ticket asks for
+// ReservationOf returns the length of the reservation that ticket requests, or 0 if it requests
 // none.
 func ReservationOf(ticket string) time.Duration {
 	digits, _, _ := strings.Cut(ticket[min(timeDigits, len(ticket)):], "-")
@@ -45,24 +45,24 @@ func ReservationOf(ticket string) time.Duration {
 	return time.Duration(ms) * time.Millisecond
 }
 
-// OverdueTime is how long the key of a reservation stays after the woken client should have taken
-// the lock. During this time, any other client's request to wait or to leave ends the reservation.
-// If the key simply expired, the master could not tell that the woken client has stayed away.
+// OverdueTime is how long a reservation key outlives the deadline for the woken client to take the
+// lock. During that time, an OpWait or OpLeave from any other client cancels the reservation. If
+// the key simply expired, the master could not tell that the woken client never showed up.
 //
-// The time that a ticket asks for includes OverdueTime. If a ticket asks for no more than
-// OverdueTime, its reservation just expires. scripts/tickets.lua has the same number.
+// The duration in a ticket includes OverdueTime. A reservation no longer than OverdueTime just
+// expires. The value must match the one in scripts/tickets.lua.
 const OverdueTime = 400 * time.Millisecond
 
 // Deprecated: use [OverdueTime].
 const Grace = OverdueTime
 
-// ReservedPrefix begins the value of a lock's key while a master reserves the lock for a waiting
-// client. That client's ticket follows.
+// ReservedPrefix, followed by a ticket, is the value of a lock's key while the lock is reserved for
+// a waiter.
 const ReservedPrefix = "reserved for "
 
-// IsReservation reports whether the value of a key is a reservation.
+// IsReservation reports whether a key's value represents a reservation.
 func IsReservation(value string) bool { return strings.HasPrefix(value, ReservedPrefix) }
 
-// NextSuffix marks the message that tells a client that it has become the first in the list. The
-// message is the lock's name with this suffix, and no lock has such a name.
+// NextSuffix is appended to a lock name to form the message that tells a client it is now first in
+// line. This is unambiguous because no lock name ends with the suffix.
 const NextSuffix = CounterSuffix

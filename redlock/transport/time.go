@@ -10,20 +10,22 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/internal/checked"
 )
 
-// Tolerance is how far the token that an acquire proposes may differ from a master's clock.
-// scripts/grant.lua has the same number.
+// Tolerance is how far an acquire's proposed token may differ from a master's clock. It must match
+// the value in scripts/grant.lua.
 const Tolerance = 2 * time.Second
 
 const (
-	// maxLead is how far an old estimate may have drifted ahead of the masters' clocks.
+	// maxLead is how far a stale estimate is allowed to drift ahead of the masters' clocks.
 	maxLead = 10 * time.Millisecond
 
-	// trustTime is how long an estimate is recent. A clock that is 1 % fast gains maxLead in this time.
+	// trustTime is how long an estimate stays fresh. A clock that runs 1% fast gains maxLead in
+	// this time.
 	trustTime = 100 * maxLead
 )
 
-// masterTime estimates the masters' wall clocks from the times in their replies. Between replies it
-// follows the client's boot-time clock, so the client's own wall clock does not matter.
+// masterTime estimates the masters' wall clocks from the timestamps in their replies. Between
+// replies it extrapolates using the client's boot-time clock, so the client's wall clock plays no
+// part.
 type masterTime struct {
 	// median is the median of the known offsets, or 0 if none is known.
 	median atomic.Int64
@@ -31,26 +33,25 @@ type masterTime struct {
 	// mu guards the fields below.
 	mu checked.Mutex
 
-	// offsets has, for each master, its wall clock minus the client's boot-time clock, in
-	// microseconds. An offset is 0 until that master has shown its time.
+	// offsets holds each master's wall clock minus the client's boot-time clock, in microseconds.
+	// An offset is 0 until the master has reported its time.
 	offsets []int64
 
-	// trustedUntil has, for each master, the time on the client's boot-time clock until which the
-	// offset counts as recent.
+	// trustedUntil holds the boot time at which each offset becomes stale.
 	trustedUntil []time.Duration
 }
 
-// learn updates the estimate of a master's clock from one reply. That clock showed the time shown
-// at some moment between sent and received, so the reply gives only a range for the master's
-// offset.
+// learn updates a master's offset from the timestamp shown in a reply. The master read its clock at
+// some point between sent and received, so the reply only narrows the offset to a range.
 //
-// learn keeps the present offset if it lies in that range. Otherwise it takes the smallest offset
-// of the range, so that the estimate is never ahead of the master.
+// If the current offset lies in that range, it is kept. Otherwise it is set to the low end of the
+// range, so that the estimate is never ahead of the master.
 func (t *masterTime) learn(master int, shown int64, sent, received time.Duration) {
 	least, most := shown-received.Microseconds(), shown-sent.Microseconds()
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.trustedUntil[master] = sent + trustTime // the client may have been paused before it read the reply
+	// Measure from sent, because the client may have been paused before it read the reply.
+	t.trustedUntil[master] = sent + trustTime
 	if least <= t.offsets[master] && t.offsets[master] <= most {
 		return
 	}
@@ -62,10 +63,12 @@ func (t *masterTime) learn(master int, shown int64, sent, received time.Duration
 	}
 }
 
-// earliest returns the [Request.EarliestTime] for an acquire with this proposal, or 0 if it needs none.
+// earliest returns the [Request.EarliestTime] for an acquire with the given proposal, or 0 if none
+// is needed.
 //
-// While a client is idle, its clock drifts, and [Tolerance] would let it put the counters 2 s ahead.
-// So an old estimate comes with the least time that a master must show if the estimate is still right.
+// An idle client's estimate drifts, and [Tolerance] alone would let it push the counters 2 s ahead.
+// A proposal based on a stale estimate therefore includes the earliest time that a master's clock
+// should show if the estimate is still accurate.
 func (t *masterTime) earliest(proposal Token, now time.Duration) int64 {
 	median := t.median.Load()
 	if median == 0 || proposal <= OwnTime {
@@ -77,7 +80,7 @@ func (t *masterTime) earliest(proposal Token, now time.Duration) int64 {
 	for master, offset := range t.offsets {
 		behind := median - offset
 		if now < t.trustedUntil[master] {
-			recent++ // its distance from an old median would be the drift, and not the skew
+			recent++ // its distance from a stale median would measure drift, not skew
 		} else if behind <= Tolerance.Microseconds() {
 			skew = max(skew, behind)
 		}
@@ -89,8 +92,8 @@ func (t *masterTime) earliest(proposal Token, now time.Duration) int64 {
 	return max(proposal-skew-maxLead.Microseconds(), 0)
 }
 
-// Time estimates the median of the masters' clocks at the moment now, in microseconds. Until a
-// master has shown its time, Time returns the client's wall clock.
+// Time estimates the median of the masters' clocks at now, in microseconds. It falls back to the
+// client's wall clock until a master has reported its time.
 func (m *Masters) Time(now clock.Reading) int64 {
 	if offset := m.time.median.Load(); offset != 0 {
 		return offset + now.Boot.Microseconds()
@@ -98,7 +101,7 @@ func (m *Masters) Time(now clock.Reading) int64 {
 	return now.Wall.UnixMicro()
 }
 
-// SetTime tells [Masters.Time] that the clock of a master shows at least this time now.
+// SetTime records, for use by [Masters.Time], that a master's clock currently reads at least shown.
 func (m *Masters) SetTime(master int, shown time.Time) {
 	now := m.clock.Now().Boot
 	m.time.learn(master, shown.UnixMicro(), now, now)
