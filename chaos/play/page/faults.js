@@ -60,6 +60,8 @@ function drawFaults(faults) {
     text.textContent = label;
     text.className = inside ? '' : widthOf(label) < after || after > left ? 'p-after' : 'p-before';
     grip.hidden = !f.length || e.disabled;
+    const textLeft = left + text.offsetLeft; // a long label overlaps its fault to stay in the picture
+    text.style.translate = `${clamp(textLeft, 0, axis.width - text.offsetWidth - 2) - textLeft}px`;
     grip.classList.toggle('p-invite', i === 0 && $('start').value === textOf(plan));
   });
   fillForm();

@@ -32,7 +32,9 @@ function newAxis() {
     ticks = [...new Set([0, ...run.Events.map((e) => e.at)])];
     times = [...ticks, last + 400];
     const weights = times.slice(1).map((t, i) => Math.sqrt(Math.min(t - times[i], 1000))), sum = weights.reduce((a, b) => a + b);
-    const gap = 34, rest = Math.max(room - gap * weights.length, 260);
+    // A scenario has no faults to drag, so its events move closer together to fit the frame.
+    const gap = plan.scenario ? clamp(room * .7 / weights.length, 7, 34) : 34;
+    const rest = Math.max(room - gap * weights.length, plan.scenario ? room * .3 : 260);
     xs = [left];
     for (const weight of weights) xs.push(xs.at(-1) + gap + rest * weight / sum);
   }
