@@ -501,3 +501,14 @@ func TestLocksReleaseWaitsUnderTheContextOfAnyLock(t *testing.T) {
 		}))
 	}
 }
+
+func TestLocksReleaseWaitsUnderAContextBoundToALaterLock(t *testing.T) {
+	inBubble(func(t *testing.T) {
+		m, client := clientInMemory(t)
+		ls := takeAll(t, t.Context(), client, "a", "b", "c")
+		bound, cancel := ls.Lock("b").Bind(t.Context())
+		defer cancel()
+		m.delayAll(time.Millisecond)
+		must(t, second(m.measure(t, time.Millisecond, func() error { return ls.Release(bound) })))
+	})(t)
+}
