@@ -53,11 +53,11 @@ func (r Reading) Since(earlier Reading) time.Duration {
 
 // Add returns r with d added to both clocks.
 func (r Reading) Add(d time.Duration) Reading {
-	return Reading{Wall: r.Wall.Add(d), Boot: sum(r.Boot, d)}
+	return Reading{Wall: r.Wall.Add(d), Boot: saturatingAdd(r.Boot, d)}
 }
 
-// sum returns a + b, saturating on overflow.
-func sum(a, b time.Duration) time.Duration {
+// saturatingAdd returns a + b, saturating on overflow.
+func saturatingAdd(a, b time.Duration) time.Duration {
 	switch c := a + b; {
 	case b > 0 && c < a:
 		return math.MaxInt64

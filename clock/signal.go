@@ -88,9 +88,9 @@ func (s *Signal) Wait(ctx context.Context, d time.Duration) bool {
 		if !s.isSet && d > 0 {
 			s.waker.SleepFor(s, ctx, d)
 		}
-		on := s.isSet
+		wasSet := s.isSet
 		s.isSet = false
-		return on
+		return wasSet
 	}
 	if s.set == nil {
 		return s.sleep(ctx, d)
@@ -103,16 +103,16 @@ func (s *Signal) Wait(ctx context.Context, d time.Duration) bool {
 	if d <= 0 {
 		return false
 	}
-	var over <-chan time.Time
+	var expired <-chan time.Time
 	if d != Forever {
 		s.timer.Reset(d)
 		defer s.timer.Stop()
-		over = s.timer.C
+		expired = s.timer.C
 	}
 	select {
 	case <-s.set:
 		return true
-	case <-over:
+	case <-expired:
 	case <-ctx.Done():
 	}
 	return false
@@ -131,9 +131,9 @@ func (s *Signal) sleep(ctx context.Context, d time.Duration) bool {
 		s.wake = nil
 	}
 	defer s.mu.Unlock()
-	on := s.isSet
+	wasSet := s.isSet
 	s.isSet = false
-	return on
+	return wasSet
 }
 
 // Free makes the signal available for reuse by [NewSignal]. It must not be set or waited on

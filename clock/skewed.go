@@ -34,12 +34,12 @@ type Skewed struct {
 // calling base.Now and base.AfterFunc, so those methods must not call back into it.
 func NewSkewed(base Clock) *Skewed {
 	now := base.Now()
-	return &Skewed{base: base, mapping: mapping{base: now, own: now, rate: 1}, waits: list.New()}
+	return &Skewed{base: base, mapping: mapping{base: now, skewed: now, rate: 1}, waits: list.New()}
 }
 
 // Step steps the wall clock by d, which may be negative. Boot is unaffected.
 func (s *Skewed) Step(d time.Duration) {
-	s.change(func(l *mapping) { l.own.Wall = l.own.Wall.Add(d) })
+	s.change(func(m *mapping) { m.skewed.Wall = m.skewed.Wall.Add(d) })
 }
 
 // SetRate changes the rate of both clocks without making the time jump. At rate 0.8, the clock runs
@@ -48,19 +48,19 @@ func (s *Skewed) SetRate(rate float64) error {
 	if !(rate > 0) || math.IsInf(rate, 0) {
 		return fmt.Errorf("a clock cannot run at rate %v: it must be positive and finite", rate)
 	}
-	s.change(func(l *mapping) { l.rate = rate })
+	s.change(func(m *mapping) { m.rate = rate })
 	return nil
 }
 
 // Freeze stops the wall clock at the given time. Boot keeps running, so waits still complete. A
 // frozen clock can still be moved with [Skewed.Step].
 func (s *Skewed) Freeze(at time.Time) {
-	s.change(func(l *mapping) { l.own.Wall, l.frozen = at.Round(0), true })
+	s.change(func(m *mapping) { m.skewed.Wall, m.frozen = at.Round(0), true })
 }
 
 // Thaw restarts a frozen wall clock from its current reading.
 func (s *Skewed) Thaw() {
-	s.change(func(l *mapping) { l.frozen = false })
+	s.change(func(m *mapping) { m.frozen = false })
 }
 
 // Now implements [Clock].
@@ -162,14 +162,14 @@ func (s *Skewed) remove(t *skewedTimer) {
 
 // fire is the base timer's callback. It runs t.f if t is due.
 func (s *Skewed) fire(t *skewedTimer) {
-	if s.take(t) {
+	if s.removeIfDue(t) {
 		t.f()
 	}
 }
 
-// take reports whether t is due and, if so, removes it. If the base timer fired early, for example
-// because the base's wall clock was stepped, take restarts it.
-func (s *Skewed) take(t *skewedTimer) bool {
+// removeIfDue reports whether t is due and, if so, removes it. If the base timer fired early, for
+// example because the base's wall clock was stepped, removeIfDue restarts it.
+func (s *Skewed) removeIfDue(t *skewedTimer) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if t.done {
@@ -196,10 +196,10 @@ func (s *Skewed) change(edit func(*mapping)) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	base := s.base.Now()
-	s.mapping.base, s.mapping.own = base, s.mapping.at(base)
+	s.mapping.base, s.mapping.skewed = base, s.mapping.at(base)
 	edit(&s.mapping)
 	for e := s.waits.Front(); e != nil; e = e.Next() {
-		// If stop fails, the timer has already fired and take will see the new mapping.
+		// If stop fails, the timer has already fired and removeIfDue will see the new mapping.
 		if t := e.Value.(*skewedTimer); t.stop() {
 			t.minWait = 1
 			s.start(t, s.left(t))
@@ -224,8 +224,8 @@ type mapping struct {
 	// base is the base clock's reading when the mapping took effect.
 	base Reading
 
-	// own is the same moment on the skewed clock.
-	own Reading
+	// skewed is the same moment on the skewed clock.
+	skewed Reading
 
 	// rate is the number of skewed seconds per base second.
 	rate float64
@@ -235,27 +235,27 @@ type mapping struct {
 }
 
 // at returns the skewed reading that corresponds to base.
-func (l *mapping) at(base Reading) Reading {
+func (m *mapping) at(base Reading) Reading {
 	now := Reading{
-		Wall: l.own.Wall,
-		Boot: sum(l.own.Boot, times(base.Boot-l.base.Boot, l.rate)),
+		Wall: m.skewed.Wall,
+		Boot: saturatingAdd(m.skewed.Boot, scale(base.Boot-m.base.Boot, m.rate)),
 	}
-	if !l.frozen {
-		now.Wall = now.Wall.Add(times(base.Wall.Sub(l.base.Wall), l.rate))
+	if !m.frozen {
+		now.Wall = now.Wall.Add(scale(base.Wall.Sub(m.base.Wall), m.rate))
 	}
 	return now
 }
 
 // baseDuration converts d from skewed time to base time, rounding up.
-func (l *mapping) baseDuration(d time.Duration) time.Duration {
-	if l.rate == 1 {
+func (m *mapping) baseDuration(d time.Duration) time.Duration {
+	if m.rate == 1 {
 		return d
 	}
-	return duration(math.Ceil(float64(d) / l.rate))
+	return duration(math.Ceil(float64(d) / m.rate))
 }
 
-// times returns d multiplied by rate, rounded down.
-func times(d time.Duration, rate float64) time.Duration {
+// scale returns d multiplied by rate, rounded down.
+func scale(d time.Duration, rate float64) time.Duration {
 	if rate == 1 {
 		return d
 	}

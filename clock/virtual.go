@@ -60,7 +60,7 @@ func NewVirtual(wall time.Time) *Virtual {
 func (v *Virtual) Advance(d time.Duration) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	v.moveTo(sum(v.now.Boot, d))
+	v.moveTo(saturatingAdd(v.now.Boot, d))
 }
 
 // StepWall steps the wall clock by d, which may be negative. Boot is unaffected.
@@ -157,7 +157,7 @@ func (v *Virtual) remove(t *virtualTimer) bool {
 
 // due returns the Boot time at which t falls due on either clock.
 func (v *Virtual) due(t *virtualTimer) time.Duration {
-	return sum(v.now.Boot, t.d-v.now.Since(t.start))
+	return saturatingAdd(v.now.Boot, t.d-v.now.Since(t.start))
 }
 
 // byDue orders timers by due time, then by creation.
