@@ -84,11 +84,11 @@ func createDatabase(folder string) (db *sql.DB, dsn string, err error) {
 
 func serveCustomers(ctx context.Context, out io.Writer, shops []Shop) error {
 	var results [customers]error
-	var all sync.WaitGroup
+	var wg sync.WaitGroup
 	for i := range results {
-		all.Go(func() { results[i] = shops[i%len(shops)].Checkout(ctx, "mug", 1) })
+		wg.Go(func() { results[i] = shops[i%len(shops)].Checkout(ctx, "mug", 1) })
 	}
-	all.Wait()
+	wg.Wait()
 
 	sold := 0
 	for i, err := range results {

@@ -43,10 +43,10 @@ func (s Shop) sellWithoutGuard(ctx context.Context, item string, n int) error {
 func TestSellWithoutGuardLosesAnUpdate(t *testing.T) {
 	report := &expectedFailure{TB: t}
 	redlocktest.Explore(report, twoSales(t, Shop.sellWithoutGuard))
-	if !strings.Contains(report.story, "UPDATE item SET stock") {
-		t.Fatalf("Explore found no lost update: %q", report.story)
+	if !strings.Contains(report.message, "UPDATE item SET stock") {
+		t.Fatalf("Explore found no lost update: %q", report.message)
 	}
-	t.Log(report.story)
+	t.Log(report.message)
 }
 
 func TestCheckoutSellsNothingTwice(t *testing.T) {
@@ -74,7 +74,9 @@ func twoSales(t *testing.T, method func(Shop, context.Context, string, int) erro
 // An expectedFailure records the failure that Explore reports instead of failing the test.
 type expectedFailure struct {
 	testing.TB
-	story string
+	message string
 }
 
-func (f *expectedFailure) Errorf(format string, args ...any) { f.story = fmt.Sprintf(format, args...) }
+func (f *expectedFailure) Errorf(format string, args ...any) {
+	f.message = fmt.Sprintf(format, args...)
+}
