@@ -15,8 +15,8 @@ var errPlatform = fmt.Errorf("%w: the guard for files needs Unix", errors.ErrUns
 
 const openOnlyFolder, openOnlyFile = os.O_RDONLY, os.O_WRONLY
 
-func owner(fs.FileInfo) int          { return -1 }
-func hasOtherNames(fs.FileInfo) bool { return false }
-func touch(string)                   {}
+func owner(fs.FileInfo) int         { return -1 }
+func hasHardLinks(fs.FileInfo) bool { return false }
+func touch(string)                  {}
 
 func copyPermissions(*os.File, string, fs.FileMode) error { return errPlatform }

@@ -21,7 +21,7 @@ func stat(info fs.FileInfo) *syscall.Stat_t { return info.Sys().(*syscall.Stat_t
 
 func owner(info fs.FileInfo) int { return int(stat(info).Uid) }
 
-func hasOtherNames(info fs.FileInfo) bool { return stat(info).Nlink > 1 }
+func hasHardLinks(info fs.FileInfo) bool { return stat(info).Nlink > 1 }
 
 // copyPermissions copies the permissions of the file named like to file, along with its owner and
 // group where the process is allowed to set them. The mode is masked with bits.

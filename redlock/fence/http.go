@@ -78,12 +78,12 @@ func Require(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
 		forbidCaching(w.Header())
 		defer forbidCaching(w.Header()) // next may return without writing
-		token, err := parse(req.Header.Values(Header))
+		token, err := parseHeader(req.Header.Values(Header))
 		if err != nil {
 			Error(w, err)
 			return
 		}
-		next.ServeHTTP(uncached{w}, req.WithContext(WithToken(req.Context(), token)))
+		next.ServeHTTP(noStoreWriter{w}, req.WithContext(WithToken(req.Context(), token)))
 	})
 }
 
@@ -92,9 +92,9 @@ var (
 	errNoTurn  = errors.New("fence: the request ended while it waited for other requests")
 )
 
-// parse extracts the token from the header's values. It accepts only the form written by SetHeader,
-// so that client and server always agree on the token.
-func parse(values []string) (redlock.Token, error) {
+// parseHeader extracts the token from the header's values. It accepts only the form written by
+// SetHeader, so that client and server always agree on the token.
+func parseHeader(values []string) (redlock.Token, error) {
 	switch len(values) {
 	case 0:
 		return 0, errMissing
@@ -106,7 +106,7 @@ func parse(values []string) (redlock.Token, error) {
 	if err != nil || strconv.FormatInt(token, 10) != values[0] {
 		return 0, invalid("%s: %q is not a token", Header, values[0])
 	}
-	return token, check(token)
+	return token, checkToken(token)
 }
 
 // A problem is the body of an error response (RFC 9457).

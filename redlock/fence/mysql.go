@@ -48,27 +48,27 @@ func (m MySQL) Set(ctx context.Context, db Queryer, key any, token redlock.Token
 		}
 		// MySQL does not count a row as affected if its values are unchanged. If the row still
 		// holds the token, the UPDATE matched it.
-		return r.read(ctx, latest, nil)
+		return r.read(ctx, forUpdate, nil)
 	})
 }
 
-// latest is the SELECT suffix that locks the row and reads its latest version. Under REPEATABLE
+// forUpdate is the SELECT suffix that locks the row and reads its latest version. Under REPEATABLE
 // READ, a plain SELECT would read from the snapshot, where a stale token can still look valid.
-const latest = "? FOR UPDATE"
+const forUpdate = "? FOR UPDATE"
 
 // raise stores the token unless it is stale, and reads the columns into dest. It reads the token
 // back because, without a strict sql_mode, the server silently stores the nearest value that fits.
 // If a later holder intervenes between the statements, the final read sees its token.
 func (r row) raise(ctx context.Context, dest []any) error {
-	if err := r.read(ctx, latest, dest); !errors.Is(err, errNewToken) {
+	if err := r.read(ctx, forUpdate, dest); !errors.Is(err, errNewToken) {
 		return err
 	}
 	statement := fmt.Sprintf("UPDATE %[1]s SET %[3]s = ? WHERE %[2]s = ? AND %[3]s < ?", r.table.Table, r.table.Key, r.table.Mark)
 	if _, err := r.exec(ctx, statement, []any{r.token, r.key, r.token}); err != nil {
 		return err
 	}
-	if err := r.read(ctx, latest, dest); !errors.Is(err, errNewToken) {
+	if err := r.read(ctx, forUpdate, dest); !errors.Is(err, errNewToken) {
 		return err
 	}
-	return r.narrowMark()
+	return r.markTypeError()
 }

@@ -61,7 +61,7 @@ func openRecord(d disk, path string) (record, error) {
 			return record{}, err
 		}
 	}
-	r.handOver()
+	r.transferToOwner()
 	return r, nil
 }
 
@@ -100,7 +100,7 @@ func (r record) mkdir(path string) error {
 	if err := r.disk.Mkdir(path); err != nil {
 		return err
 	}
-	if r.parentIsSticky() { // see handOver
+	if r.parentIsSticky() { // see transferToOwner
 		return nil
 	}
 	folder, err := r.disk.OpenFile(path, openOnlyFolder, 0)
@@ -166,7 +166,7 @@ func (r record) admit(token redlock.Token) error {
 func (r record) refresh(token redlock.Token) {
 	if file, err := os.OpenFile(r.tokenFile(token), openOnlyFile, 0); err == nil {
 		defer file.Close()
-		if info, err := file.Stat(); err == nil && info.Mode().IsRegular() && !hasOtherNames(info) {
+		if info, err := file.Stat(); err == nil && info.Mode().IsRegular() && !hasHardLinks(info) {
 			copyPermissions(file, r.tokenFolder(), 0o666) // let every user of the record refresh it
 			if info.Size() == 0 {
 				file.WriteString("The name of this file is the largest fencing token.\n")
@@ -240,7 +240,7 @@ func (r record) publish(token redlock.Token, draft *os.File) error {
 	if err := r.disk.Rename(draft.Name(), r.file); err != nil {
 		return cmp.Or(r.refuseStale(token), err)
 	}
-	r.handOver()
+	r.transferToOwner()
 	return r.sync(r.parent())
 }
 

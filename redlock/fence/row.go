@@ -33,7 +33,7 @@ func (r row) do(op string, values []any, operation func() error) error {
 	if op == "write" && slices.ContainsFunc(s.Columns, func(column string) bool { return strings.EqualFold(column, s.Mark) }) {
 		return invalid("the mark %s is among the columns, so a value would replace the token", s.Mark)
 	}
-	if err := check(r.token); err != nil {
+	if err := checkToken(r.token); err != nil {
 		return err
 	}
 	err := operation()
@@ -46,8 +46,8 @@ func (r row) do(op string, values []any, operation func() error) error {
 // errNewToken indicates that the caller's token has yet to be stored in the row.
 var errNewToken = errors.New("the row has a smaller token")
 
-// narrowMark returns the error for a token column of the wrong type.
-func (r row) narrowMark() error {
+// markTypeError returns the error for a token column of the wrong type.
+func (r row) markTypeError() error {
 	return fmt.Errorf("the column %s cannot hold or compare the token %d, and must be a BIGINT", r.table.Mark, r.token)
 }
 
@@ -100,7 +100,7 @@ func (r row) checkMark(column any) error {
 	var seen sql.NullInt64
 	switch err := seen.Scan(column); {
 	case err != nil:
-		return fmt.Errorf("%w: %w", r.narrowMark(), err)
+		return fmt.Errorf("%w: %w", r.markTypeError(), err)
 	case !seen.Valid:
 		return errors.New("the token is NULL")
 	case seen.Int64 > r.token:

@@ -28,9 +28,9 @@ func (r record) checkCreator() error {
 	return fmt.Errorf("%w: the folder is sticky, so only root or the owner of the file (user %d) can guard it", fs.ErrPermission, owner(file))
 }
 
-// rootHoldsSticky reports whether the process is running as root and the record is a root-owned
+// rootOwnedInSticky reports whether the process is running as root and the record is a root-owned
 // folder inside a sticky one. If so, it also returns the record's mode.
-func (r record) rootHoldsSticky() (mode fs.FileMode, holds bool) {
+func (r record) rootOwnedInSticky() (mode fs.FileMode, ok bool) {
 	if os.Geteuid() != root || !r.parentIsSticky() {
 		return 0, false
 	}
@@ -41,25 +41,25 @@ func (r record) rootHoldsSticky() (mode fs.FileMode, holds bool) {
 	return folder.Mode(), true
 }
 
-// leaveOpen makes the record world-writable if root created it by reading a missing file, since any
-// user might create that file later. The record's sticky bit protects users' drafts and tells
-// handOver to restrict access again.
-func (r record) leaveOpen() {
+// shareIfFileMissing makes the record world-writable if root created it by reading a missing file,
+// since any user might create that file later. The record's sticky bit protects users' drafts and
+// tells transferToOwner to restrict access again.
+func (r record) shareIfFileMissing() {
 	if _, err := os.Lstat(r.file); !r.isNew || !errors.Is(err, fs.ErrNotExist) {
 		return
 	}
-	if _, holds := r.rootHoldsSticky(); holds {
+	if _, ok := r.rootOwnedInSticky(); ok {
 		changeFolder(r.tokenFolder(), func(folder *os.File) { folder.Chmod(0o777) })
 		changeFolder(r.folder, func(folder *os.File) { folder.Chmod(0o777 | fs.ModeSticky) })
 	}
 }
 
-// handOver transfers a root-owned record to the file's owner. It changes the inner folder first,
-// because the new owner of the outer folder could replace it.
-func (r record) handOver() {
-	mode, holds := r.rootHoldsSticky()
+// transferToOwner transfers a root-owned record to the file's owner. It changes the inner folder
+// first, because the new owner of the outer folder could replace it.
+func (r record) transferToOwner() {
+	mode, ok := r.rootOwnedInSticky()
 	file, err := os.Lstat(r.file)
-	if !holds || err != nil {
+	if !ok || err != nil {
 		return
 	}
 	for _, path := range []string{r.tokenFolder(), r.folder} {

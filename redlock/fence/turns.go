@@ -22,7 +22,7 @@ type waiter struct {
 
 // run waits for the operation's turn and then runs it. ctx limits only the wait.
 func (g *Guard) run(ctx context.Context, a access, operation func() error) error {
-	if err := check(a.token); err != nil {
+	if err := checkToken(a.token); err != nil {
 		return err
 	}
 	w, err := g.arrive(a)

@@ -19,39 +19,39 @@ func forbidCaching(h http.Header) {
 	}
 }
 
-// uncached is a ResponseWriter that disables caching just before the header is sent. Doing so
+// noStoreWriter is a ResponseWriter that disables caching just before the header is sent. Doing so
 // earlier is not enough, because http.ServeFile deletes Cache-Control before writing an error. It
 // implements the same optional interfaces as net/http's writers, since handlers type-assert for
 // them.
-type uncached struct{ http.ResponseWriter }
+type noStoreWriter struct{ http.ResponseWriter }
 
 // sending disables caching and returns the underlying writer, for calls that may send the header.
-func (u uncached) sending() http.ResponseWriter {
-	forbidCaching(u.Header())
-	return u.ResponseWriter
+func (w noStoreWriter) sending() http.ResponseWriter {
+	forbidCaching(w.Header())
+	return w.ResponseWriter
 }
 
-func (u uncached) WriteHeader(status int)              { u.sending().WriteHeader(status) }
-func (u uncached) Write(p []byte) (int, error)         { return u.sending().Write(p) }
-func (u uncached) WriteString(s string) (int, error)   { return io.WriteString(u.sending(), s) }
-func (u uncached) ReadFrom(r io.Reader) (int64, error) { return io.Copy(u.sending(), r) }
-func (u uncached) FlushError() error                   { return http.NewResponseController(u.sending()).Flush() }
-func (u uncached) Flush()                              { u.FlushError() }
-func (u uncached) Unwrap() http.ResponseWriter         { return u.ResponseWriter }
+func (w noStoreWriter) WriteHeader(status int)              { w.sending().WriteHeader(status) }
+func (w noStoreWriter) Write(p []byte) (int, error)         { return w.sending().Write(p) }
+func (w noStoreWriter) WriteString(s string) (int, error)   { return io.WriteString(w.sending(), s) }
+func (w noStoreWriter) ReadFrom(r io.Reader) (int64, error) { return io.Copy(w.sending(), r) }
+func (w noStoreWriter) FlushError() error                   { return http.NewResponseController(w.sending()).Flush() }
+func (w noStoreWriter) Flush()                              { w.FlushError() }
+func (w noStoreWriter) Unwrap() http.ResponseWriter         { return w.ResponseWriter }
 
-func (u uncached) Hijack() (net.Conn, *bufio.ReadWriter, error) {
-	return http.NewResponseController(u.ResponseWriter).Hijack()
+func (w noStoreWriter) Hijack() (net.Conn, *bufio.ReadWriter, error) {
+	return http.NewResponseController(w.ResponseWriter).Hijack()
 }
 
-func (u uncached) Push(target string, opts *http.PushOptions) error {
-	if pusher, ok := u.ResponseWriter.(http.Pusher); ok {
+func (w noStoreWriter) Push(target string, opts *http.PushOptions) error {
+	if pusher, ok := w.ResponseWriter.(http.Pusher); ok {
 		return pusher.Push(target, opts)
 	}
 	return http.ErrNotSupported
 }
 
-func (u uncached) CloseNotify() <-chan bool {
-	if notifier, ok := u.ResponseWriter.(interface{ CloseNotify() <-chan bool }); ok {
+func (w noStoreWriter) CloseNotify() <-chan bool {
+	if notifier, ok := w.ResponseWriter.(interface{ CloseNotify() <-chan bool }); ok {
 		return notifier.CloseNotify()
 	}
 	return nil
