@@ -17,9 +17,9 @@ import (
 // leader.
 var ErrNotLeader = errors.New("gocronlock: this scheduler is not the leader")
 
-// maxPause caps the backoff after a failed wait for the lock, such as one cut short by
+// maxBackoff caps the backoff after a failed wait for the lock, such as one cut short by
 // redlock.WithMaxWait.
-const maxPause = 8 * time.Second
+const maxBackoff = 8 * time.Second
 
 // An Elector implements leader election for [gocron.WithDistributedElector]. Of all the schedulers
 // whose electors share a name, one runs every job.
@@ -27,11 +27,11 @@ const maxPause = 8 * time.Second
 // When leadership changes, a run may be missed or, if clocks differ, started twice. Use [NewLocker]
 // if that is unacceptable.
 type Elector struct {
-	ctx    context.Context
-	stop   context.CancelFunc
-	done   chan struct{}                // closed after the final release
-	term   atomic.Pointer[redlock.Lock] // lock from this process's latest term as leader
-	failed atomic.Pointer[error]        // why the elector has stopped permanently
+	ctx     context.Context
+	stop    context.CancelFunc
+	done    chan struct{}                // closed after the final release
+	term    atomic.Pointer[redlock.Lock] // lock from this process's latest term as leader
+	stopErr atomic.Pointer[error]        // why the elector has stopped permanently
 }
 
 // StartElector returns an elector that campaigns for leadership until [Elector.Close] is called or
@@ -69,7 +69,7 @@ func (e *Elector) Close() error {
 func (e *Elector) lead(ctx context.Context, locks *redlock.Client, name string, opts []redlock.Option) {
 	defer close(e.done)
 	defer e.stop()
-	for pause := time.Second; ; pause = min(2*pause, maxPause) {
+	for backoff := time.Second; ; backoff = min(2*backoff, maxBackoff) {
 		err := locks.Lead(ctx, name, func(ctx context.Context, l *redlock.Lock) error {
 			e.term.Store(l)
 			<-ctx.Done()
@@ -78,11 +78,11 @@ func (e *Elector) lead(ctx context.Context, locks *redlock.Client, name string, 
 		logFault(ctx, err)
 		if ctx.Err() != nil || errors.Is(err, redlock.ErrInvalid) {
 			err = errors.Join(ErrNotLeader, err)
-			e.failed.Store(&err)
+			e.stopErr.Store(&err)
 			return
 		}
 		select {
-		case <-time.After(pause):
+		case <-time.After(backoff):
 		case <-ctx.Done():
 		}
 	}
@@ -91,7 +91,7 @@ func (e *Elector) lead(ctx context.Context, locks *redlock.Client, name string, 
 // IsLeader returns nil if this scheduler is the leader, and an error matching [ErrNotLeader]
 // otherwise.
 func (e *Elector) IsLeader(context.Context) error {
-	if err := e.failed.Load(); err != nil {
+	if err := e.stopErr.Load(); err != nil {
 		return *err
 	}
 	if l := e.term.Load(); l == nil || l.Err() != nil || e.ctx.Err() != nil {
