@@ -13,8 +13,8 @@ import (
 )
 
 const (
-	pollPause = 100 * time.Millisecond // interval between lock attempts or connection checks
-	warnPause = time.Minute            // interval between warnings while waiting
+	pollInterval = 100 * time.Millisecond // interval between lock attempts or connection checks
+	warnInterval = time.Minute            // interval between warnings while waiting
 
 	// keyClass is the first half of every advisory lock key: "gose" in ASCII. Keys must never
 	// change, because processes running different releases must exclude each other.
@@ -41,7 +41,7 @@ func (a advisoryLock) call(ctx context.Context, conn *sql.Conn, function string)
 func (a advisoryLock) holdInSession(ctx context.Context) (unlock func() error, err error) {
 	locked := false
 	unlock = func() error {
-		held, err := a.call(ended(), a.session, "pg_advisory_unlock")
+		held, err := a.call(cleanupContext(), a.session, "pg_advisory_unlock")
 		if err != nil {
 			endSession(a.session) // otherwise a pooled connection could keep holding the lock
 		} else if !held {
@@ -64,7 +64,7 @@ func (a advisoryLock) holdInSession(ctx context.Context) (unlock func() error, e
 // It polls rather than blocking, because a CREATE INDEX CONCURRENTLY in the holder's migration
 // would wait for the blocked statement.
 func (a advisoryLock) await(ctx context.Context, try func() (locked bool, err error)) error {
-	var warned time.Time
+	var lastWarning time.Time
 	for {
 		locked, err := try()
 		if err != nil {
@@ -73,14 +73,14 @@ func (a advisoryLock) await(ctx context.Context, try func() (locked bool, err er
 		if err := a.lease.Err(); err != nil || locked {
 			return err
 		}
-		if time.Since(warned) >= warnPause {
-			warned = time.Now()
+		if time.Since(lastWarning) >= warnInterval {
+			lastWarning = time.Now()
 			a.warn(ctx)
 		}
 		select {
 		case <-ctx.Done():
 			return fmt.Errorf("an earlier holder still has the advisory lock: %w", ctx.Err())
-		case <-time.After(pollPause):
+		case <-time.After(pollInterval):
 		}
 	}
 }

@@ -37,7 +37,7 @@ func (a advisoryLock) holdInTransaction(ctx context.Context, db *sql.DB) (unlock
 		return nil, err
 	}
 	release := sync.OnceFunc(func() {
-		exec(ended(), second, "ROLLBACK") // if this fails, closing the connection frees the lock
+		exec(cleanupContext(), second, "ROLLBACK") // on failure, discard frees the lock
 		discard(second)
 		restoreLimit()
 	})
@@ -104,7 +104,7 @@ func (a advisoryLock) watch(ctx context.Context, second *sql.Conn) error {
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-time.After(pollPause):
+		case <-time.After(pollInterval):
 		}
 	}
 }
@@ -135,15 +135,15 @@ func discard(conn *sql.Conn) {
 	conn.Raw(func(any) error { return driver.ErrBadConn })
 }
 
-// limits serializes changes to connection limits, since several lockers may share a pool.
-var limits sync.Mutex
+// limitMu serializes changes to connection limits, since several lockers may share a pool.
+var limitMu sync.Mutex
 
 // raiseLimit makes room in db for the second and third connections.
 func raiseLimit(db *sql.DB) (restore func()) {
 	const extra = 2
 	add := func(n int) (added bool) {
-		limits.Lock()
-		defer limits.Unlock()
+		limitMu.Lock()
+		defer limitMu.Unlock()
 		limit := db.Stats().MaxOpenConnections
 		if added = limit > 0 && limit+n > 0; added { // 0 means no limit
 			db.SetMaxOpenConns(limit + n)

@@ -39,8 +39,9 @@ func withGracePeriod(ctx context.Context) (context.Context, context.CancelFunc) 
 	return later, func() { stop(); cancel() }
 }
 
-// ended returns an already canceled context, which limits a cleanup statement to the grace period.
-func ended() context.Context {
+// cleanupContext returns an already canceled context, which limits a cleanup statement to the grace
+// period.
+func cleanupContext() context.Context {
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel()
 	return ctx
