@@ -14,16 +14,19 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// Check reads the version and the settings of every master, and tries the commands that a lock
-// needs. An error matches ErrUnfit (a master must not be used) or ErrNoQuorum (too few masters are
-// available). It has a [Finding] for each reason. Check leaves no key on the masters. In a Sentinel
-// group, it checks each replica that could take over in the same way.
+// Check reads each master's version and configuration and tests the commands needed for locking. In
+// a Sentinel group, it does the same for every replica that could take over. It leaves no keys
+// behind.
+//
+// The error matches [ErrUnfit] if a master must not be used, or [ErrNoQuorum] if too few masters
+// are available. It wraps a [Finding] for each reason.
 func (c *Client) Check(ctx context.Context) (Health, error) { return c.CheckLocks(ctx) }
 
-// CheckLocks does what Check does, and also reads the keys of the named locks, without changing
-// them. A master is unfit if the client's Redis user may not use these keys. A master is
-// unavailable if one of the keys has other data or no expiry ([FindingBadKey]). If a key may belong
-// to a client with other masters ([FindingOtherList]), CheckLocks watches the key for up to 4 s.
+// CheckLocks is like [Client.Check], but also inspects the keys of the named locks, without
+// modifying them. A master is unfit if the client's Redis user is denied access to those keys, and
+// unavailable if one of them holds unexpected data or has no expiry ([FindingBadKey]). If a key
+// might belong to a client that uses different masters ([FindingOtherList]), CheckLocks watches it
+// for up to 4 s.
 func (c *Client) CheckLocks(ctx context.Context, names ...string) (Health, error) {
 	names = cloneNames(names)
 	config, err := c.checkConfig(ctx, names)
@@ -39,8 +42,8 @@ func (c *Client) CheckLocks(ctx context.Context, names ...string) (Health, error
 	return health, verdict(ctx, health, c.settings.need, 0)
 }
 
-// checkConfig validates the arguments of a check, and returns the requirements against which
-// package diagnosis examines the masters.
+// checkConfig validates the arguments of a check and returns the requirements for package diagnosis
+// to verify.
 func (c *Client) checkConfig(ctx context.Context, names []string) (*diagnosis.Config, error) {
 	if c.servers == nil {
 		return nil, invalid("these masters are not Redis servers")
@@ -68,8 +71,8 @@ func (c *Client) checkConfig(ctx context.Context, names []string) (*diagnosis.Co
 	return config, nil
 }
 
-// checkTimeout returns the master timeout for a check. It returns 0 unless the user has chosen one,
-// so that the check uses its own, longer default.
+// checkTimeout returns the master timeout for a check. If the user did not set one, it returns 0 so
+// that the check uses its own, longer default.
 func (s *settings) checkTimeout() diagnosis.MasterTimeout {
 	if s.timeout == derived {
 		return 0
@@ -77,14 +80,13 @@ func (s *settings) checkTimeout() diagnosis.MasterTimeout {
 	return diagnosis.MasterTimeout(s.masterTimeout)
 }
 
-// learnFrom stores two results of a master's check. One is the master's time, so that the client's
-// first token needs no confirmation. The other is whether the master evicts
-// keys, which may later explain a lost lock.
+// learnFrom records two results from checking a master: its time, so that the client's first token
+// needs no confirmation, and whether it may evict keys, which could later explain a lost lock.
 func (c *Client) learnFrom(master int, m MasterHealth) {
 	if !m.Reachable {
 		return
 	}
-	if !slices.ContainsFunc(m.Findings, isUnfit) { // an unfit master may not have shown its time
+	if !slices.ContainsFunc(m.Findings, isUnfit) { // an unfit master's time may be unknown
 		c.core.masters.SetTime(master, time.Now().Add(m.ClockOffset-m.RoundTrip/2))
 	}
 	if i := slices.IndexFunc(m.Findings, func(f Finding) bool { return f.Code == FindingEviction }); i >= 0 {
@@ -94,9 +96,9 @@ func (c *Client) learnFrom(master int, m MasterHealth) {
 	}
 }
 
-// addEviction adds to a master's refusal that the master may have evicted the key. It does so only
-// if an extension or a release has found the holder's key missing, and the last check has shown
-// that this master may evict keys. Otherwise it returns refusal unchanged.
+// addEviction annotates a master's refusal with eviction as a possible cause, if an extension or
+// release found the holder's key missing and the latest check showed that the master may evict
+// keys. Otherwise it returns refusal unchanged.
 func (r *round) addEviction(master int, refusal error) error {
 	answer := r.Votes[master].Answer
 	holds := r.Op == transport.OpExtend || r.Op == transport.OpRelease
@@ -109,8 +111,8 @@ func (r *round) addEviction(master int, refusal error) error {
 	return refusal
 }
 
-// verdict returns the error of a check, or nil if the masters are usable. The check fails if ctx
-// has ended, if more than spare masters are unfit, or if fewer than need masters are available.
+// verdict returns the error for a check, or nil if the masters are usable. The check fails if ctx
+// is done, more than spare masters are unfit, or fewer than need masters are available.
 func verdict(ctx context.Context, h Health, need, spare int) error {
 	if ctx.Err() != nil {
 		return fmt.Errorf("redlock: check: %w", ctx.Err())
@@ -138,7 +140,7 @@ func verdict(ctx context.Context, h Health, need, spare int) error {
 	case e.Won >= need:
 		return nil
 	default:
-		// The client could do without the unfit masters, so they count like masters that are down.
+		// The client could do without the unfit masters, so count them as merely down.
 		e.Lost, e.Unknown = 0, e.Unknown+e.Lost
 	}
 	return e
@@ -146,54 +148,56 @@ func verdict(ctx context.Context, h Health, need, spare int) error {
 
 func isUnfit(f Finding) bool { return f.Code.Severity() == Unfit }
 
-// onlyRejoining reports whether Check failed only because the votes of restarted masters do not
-// count yet, see [WithRejoinDelay].
+// onlyRejoining reports whether a check failed only because restarted masters cannot vote yet. See
+// [WithRejoinDelay].
 func onlyRejoining(err error) bool {
 	var e *QuorumError
 	return errors.As(err, &e) && e.kind == ErrNoQuorum && e.rejoinsIn() > 0
 }
 
-// stragglerWait is how long Start waits for the other masters after a quorum. Without it, the order
-// of the replies would decide whether Start finds an unfit master. Only tests change it.
+// stragglerWait is how long Start waits for the remaining masters once it has a quorum. Without it,
+// detecting an unfit master would depend on the order of the replies. It is a variable for testing.
 var stragglerWait = 50 * time.Millisecond
 
 // Start checks the masters in one round trip. Once a quorum is available, it waits only 50 ms for
-// the other masters. [Connect] calls Start. After [New], Start is optional, and you should call it
-// while the client holds no lock. With the check, the first lock takes three round trips after the
-// TCP and TLS handshakes: the login, the check and the lock. A database other than 0 adds a fourth.
+// the rest. [Connect] calls Start automatically. After [New] it is optional, and should be called
+// while the client holds no locks. Including the check, acquiring the first lock takes three round
+// trips after the TCP and TLS handshakes: authentication, the check and the acquisition. Selecting
+// a database other than 0 adds a fourth.
 //
-// Without Start, the client may not notice that two addresses in its list lead to the same server.
+// Without Start, the client may not notice that two of its addresses refer to the same server.
 //
-// By default, each master has 1 s to connect, and 2 s for each reply. For more time to connect, add
-// dial_timeout to the URL, as in redis://host:6379?dial_timeout=5s. For slower replies, pass
-// [WithMasterTimeout] with about five times the time of a reply, and a TTL of several such timeouts.
+// By default, each master is allowed 1 s to connect and 2 s per reply. To allow more time to
+// connect, add dial_timeout to the URL, as in redis://host:6379?dial_timeout=5s. For slower
+// replies, set [WithMasterTimeout] to about five times the response time, and the TTL to several
+// times that timeout.
 //
-// If you build a go-redis client for an IP address without [ParseURL], set its DialTimeout. The
-// check ignores the default dial timeout of go-redis for such a master, and gives up sooner.
+// If you create a go-redis client for an IP address without using [ParseURL], set its DialTimeout
+// explicitly. For such a master, the check ignores the go-redis default and gives up sooner.
 //
-// Start returns the errors of [Client.Check], but it goes on without an unfit master, such as a
-// replica, if the others can form a quorum. It always refuses a server that is given twice, and an
-// address that leads to several servers.
+// Start returns the same errors as [Client.Check], except that it proceeds without an [Unfit]
+// master, such as a replica, if the others can form a quorum. It always refuses a server that is
+// listed twice and an address that routes to several servers.
 //
-// After Start, even after one that failed, a master gets no request and has no vote until it has
-// passed the check. The client repeats the check when it has a request for such a master. The
-// client reports an unfit master to [Trace].MasterUnfit, unless Start returns ErrUnfit for it, and
-// uses that master again once you have corrected it.
+// Once Start has been called, even unsuccessfully, a master receives no requests and cannot vote
+// until it passes the check. The client reruns the check when it has a request for such a master.
+// An unfit master is reported to [Trace].MasterUnfit, unless Start returns [ErrUnfit] for it, and
+// is used again once you have fixed it.
 //
-// The client checks a master again if the master refuses a request as an unfit master would, or
-// shows another run_id. If the client's Redis user later loses only some rights on a master, that
-// master still votes on the requests that it allows.
+// The client also rechecks a master that refuses a request the way an unfit master would, or that
+// reports a different run_id. If the client's Redis user later loses only some of its ACL
+// permissions on a master, that master still votes on the requests it allows.
 //
-// The client checks each host name at least every 10 s, and follows a name that moves to another
-// server. The new server has none of the client's locks, so the client keeps a lock only if the other
-// masters still form a quorum. The client stays with the old server in these cases:
+// The client rechecks each host name at least every 10 s, and follows the name if it moves to a
+// different server. The new server holds none of the client's locks, so a lock survives only if the
+// other masters still form a quorum. The client stays with the old server in these cases:
 //
-//   - Its Redis user lacks the right +info.
-//   - It cannot open further connections, for example because the master has reached maxclients.
-//   - You created it with New without calling Start, or its go-redis client is inside a wrapper of
-//     your own.
+//   - Its Redis user lacks the +info permission.
+//   - It cannot open new connections, for example because the master has reached maxclients.
+//   - It was created with New and Start was never called, or the go-redis client is inside your own
+//     wrapper.
 //
-// Moving a name can give a lock to two holders, so follow
+// Moving a host name can result in two holders of the same lock, so follow the procedure in
 // https://github.com/quorumlock/quorumlock/blob/main/docs/operate/changing-masters.md.
 func (c *Client) Start(ctx context.Context) error {
 	config, err := c.checkConfig(ctx, nil)
@@ -217,8 +221,8 @@ func newAdmission(c *Client, config *diagnosis.Config) *diagnosis.Admission {
 	return &diagnosis.Admission{Config: config, Lifetime: c.core.lifetime, Admitted: c.learnFrom, Unfit: c.reportUnfit}
 }
 
-// watchMasters makes the client report masters that turn out unfit to [Trace].MasterUnfit, even if
-// the user never calls Start.
+// watchMasters arranges for masters that turn out to be unfit to be reported to
+// [Trace].MasterUnfit, even if the user never calls Start.
 func (c *Client) watchMasters() {
 	if config, err := c.checkConfig(c.core.lifetime, nil); err == nil && c.settings.trace.MasterUnfit != nil {
 		newAdmission(c, config).Watch(redisServers(c))
@@ -234,12 +238,12 @@ func (c *Client) reportUnfit(master int, finding Finding) {
 	}
 }
 
-// findBadKeys reads the keys of the named locks on each usable master. It adds a finding to a
-// master on which such a key blocks the lock until an operator acts.
+// findBadKeys reads the keys of the named locks on each usable master, and adds a finding wherever
+// a key would block its lock until an operator intervenes.
 func (c *Client) findBadKeys(ctx context.Context, health *Health, names []string) {
 	s := *c.settings
 	if s.timeout == derived {
-		s.masterTimeout = max(s.masterTimeout, time.Second) // the rest of a check is as lenient
+		s.masterTimeout = max(s.masterTimeout, time.Second) // as lenient as the rest of the check
 	}
 	down := make([]error, len(health.Masters))
 	for i, m := range health.Masters {
@@ -260,7 +264,7 @@ func (c *Client) findBadKeys(ctx context.Context, health *Health, names []string
 	}
 }
 
-// addKeyFinding adds the worst finding about the keys of a lock on one master.
+// addKeyFinding adds to m the most severe finding, if any, about a lock's keys on that master.
 func addKeyFinding(m *MasterHealth, read *statusRead, status Status, master int) {
 	if err := read.down[master]; err != nil {
 		m.Add(Finding{Code: FindingNoAnswer, Err: fmt.Errorf("did not show the keys of lock %q: %w", read.name, err)})

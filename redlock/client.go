@@ -21,108 +21,108 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// A Token is a fencing token: a number above zero that grows with each grant of the same lock. The
-// holder sends the token with each operation on the protected resource, and the resource refuses a
-// token below the largest that it has seen (Kleppmann, "Making the lock safe with fencing").
+// A Token is a fencing token: a positive number that increases with each grant of the same lock.
+// The holder sends it with every operation on the protected resource, and the resource refuses any
+// token below the largest it has seen (Kleppmann, "Making the lock safe with fencing").
 //
-// It is a 64-bit counter that each grant raises, usually to the masters' time in microseconds, so
-// that tokens are likely to keep growing after data loss. No program may use it as a time, because it
-// can be far ahead of all clocks. The only exception is the coarse cleanup of a token table's old rows.
+// Tokens come from a 64-bit counter. Each grant advances the counter, usually to the masters'
+// current time in microseconds, so that tokens are likely to keep increasing even after data loss.
+// Programs must not treat a token as a timestamp, because it can be far ahead of every clock. The
+// only exception is the coarse cleanup of old rows in a token table.
 type Token = int64
 
 // A Client acquires locks on a quorum of masters. It is safe for concurrent use. A process needs
 // only one.
 type Client struct {
-	// core has the masters, the clock and the other state that the client shares with its locks.
+	// core holds the masters, the clock and other state shared between the client and its locks.
 	core *core
 
-	// stop ends core.lifetime. Close calls it.
+	// stop cancels core.lifetime. It is called by Close.
 	stop context.CancelFunc
 
-	// settings has the client's options. The options of a call change a copy.
+	// settings holds the client's options. Per-call options are applied to a copy.
 	settings *settings
 
-	// servers has the masters that [New] has made from go-redis clients. It is nil after [NewOver].
+	// servers lists the masters that [New] created from go-redis clients. It is nil for a client
+	// from [NewOver].
 	//
-	// No field or method of a Client may lead to a go-redis client by its type. Otherwise the
-	// compiler generates wrappers for go-redis's 650 commands in every package that uses a Client,
-	// which takes seconds each time. So servers and connections hold interfaces, and redisServers
-	// is not a method.
+	// No go-redis client type may be reachable from the type of any Client field or method.
+	// Otherwise the compiler generates wrappers for go-redis's 650 commands in every package that
+	// uses a Client, which takes seconds each time. This is why servers and connections hold
+	// interfaces, and why redisServers is not a method.
 	servers []transport.Master
 
-	// connections has the go-redis clients that [Connect] has made, which Close must close.
+	// connections lists the go-redis clients created by [Connect], which Close must close.
 	connections []io.Closer
 
 	// queues lines up this client's callers for each lock, so that the load on the masters does not
-	// grow with their number.
+	// grow with the number of callers.
 	queues *queue.Set
 
-	// scannedSlots adds up the slots of all locks for which callers are asking outside the queues
-	// right now. Above maxScannedSlots, further callers enter the queue without asking first,
-	// because each such request makes the masters read all slots.
+	// scannedSlots is the total slot count of the requests currently bypassing the queues. Each
+	// such request makes the masters read every slot, so above maxScannedSlots new callers join the
+	// queue without trying first.
 	scannedSlots atomic.Int64
 
-	// entries has the entries on the masters that new readers of this client can share.
+	// entries tracks the reader list entries that this client's new readers can share.
 	entries entries
 
-	// subscriptions receives the messages with which the masters wake this client's waiters.
+	// subscriptions receives the masters' wakeup messages for this client's waiters.
 	subscriptions *queue.Subscriptions
 
-	// retriers has one element for each master, which repeats the releases that the master missed.
+	// retriers holds one retrier per master, to resend any releases that the master missed.
 	retriers []releaseRetrier
 }
 
-// New returns a client that locks through your own go-redis clients. If you have only the masters'
-// URLs, call [Connect] instead. Each go-redis client counts as one master with one vote. The masters
-// must be independent: none may be a replica of another. All clients of a lock must use the same
-// masters, in any order. A server that is given twice has one vote.
+// New returns a client that uses your own go-redis clients. If you have only the masters' URLs, use
+// [Connect] instead. Each go-redis client counts as one master with one vote. The masters must be
+// independent: none may be a replica of another. All clients of a lock must use the same masters,
+// in any order. A server that is listed twice gets only one vote.
 //
-// New sends nothing to the masters, so call [Client.Start] or [Client.Check] to find out whether
-// they work. Without them, the first lock on several masters takes a further round trip.
-// New does not change the go-redis clients, and does not depend on their timeouts and
-// retries. Close the [Client] first and your go-redis clients last, because the Client may still be
-// using their connections. Errors match ErrInvalid.
+// New does not contact the masters; call [Client.Start] or [Client.Check] to verify that they work.
+// If you call neither, the first acquisition on multiple masters takes an extra round trip. New
+// does not modify the go-redis clients or rely on their timeout and retry settings. Close the
+// [Client] before closing the go-redis clients, since it may still be using their connections.
+// Errors match [ErrInvalid].
 //
-// These go-redis clients work:
+// The following go-redis clients are supported:
 //
-//   - A client from [redis.NewClient] is the best choice, because the lock needs the fewest commands
-//     with it. If you pass an AutoPipeliner, the lock uses the client behind it.
-//   - Your own wrapper around a client works, but the lock then makes one script call for each
-//     request instead of one for many requests.
+//   - A client from [redis.NewClient] is the best choice, because it requires the fewest commands.
+//     If you pass an AutoPipeliner, its underlying client is used.
+//   - Your own wrapper around a client works, but each request then takes a separate script call
+//     instead of being batched with others.
 //   - A client from [redis.NewFailoverClient] (Sentinel) works, but a failover can lose locks. New
-//     cannot see the option ReplicaOnly, but [Client.Check] reports such a master as unfit.
-//   - A client from [redis.NewClusterClient] works, with the same risk in a failover. You may let it
-//     read from replicas, because it still sends every script to the shard's master. It follows a
-//     failover once a request has failed, so the first TryAcquire of an idle client can still fail.
+//     cannot detect the ReplicaOnly option, but [Client.Check] reports such a master as unfit.
+//   - A client from [redis.NewClusterClient] works, with the same failover risk. Reading from
+//     replicas is allowed, since scripts still go to the shard's master. A cluster client notices a
+//     failover only after a request fails, so an idle client's first TryAcquire can still fail.
 //
-// These go-redis clients do not work:
+// The following are not supported:
 //
-//   - New refuses a [redis.Ring] and a [redis.MultiDBClient], even inside a wrapper, because they
-//     move a lock to another server when one server fails.
-//   - Two clients for the same cluster do not work, because the cluster has only one vote. New
-//     refuses the clients if they share an address, even inside a wrapper. If they do not,
-//     [Client.Check] refuses them.
-//   - A plain client, or a URL, for one node of a cluster is unfit if the cluster has several shards,
-//     because one node has the keys of only some locks.
+//   - A [redis.Ring] or [redis.MultiDBClient] moves a lock to another server when one fails. New
+//     refuses both, even inside a wrapper.
+//   - Two clients for the same cluster do not work, because a cluster has only one vote. New
+//     refuses them if they share an address, even inside a wrapper; otherwise [Client.Check] does.
+//   - A plain client or URL for a single node of a multi-shard cluster is unfit, because that node
+//     serves the keys of only some locks.
 //
-// On a cluster, all keys of a lock must be on the same shard. The client normally takes care of
-// that. But if a lock's name contains "}", the name must have a complete hash tag, as in
-// "{order}:1". [Client.Check] inspects only one server of a cluster, so verify the settings of the
-// other servers yourself.
+// In a cluster, all of a lock's keys must be on the same shard. The client normally takes care of
+// this, but a lock name that contains "}" must include a complete hash tag, as in "{order}:1".
+// [Client.Check] inspects only one server per cluster, so verify the other servers' settings
+// yourself.
 //
-// The lock uses the pools, options and hooks of your go-redis clients:
+// The Client uses the pools, options and hooks of your go-redis clients:
 //
-//   - If your application can occupy all connections of the pool, give the lock its own go-redis
-//     clients. Otherwise a lease could expire while its extension waits for a free connection.
-//   - Give each pool at least two connections, so that the client can repeat an extension that gets
-//     no reply.
-//   - Choose a lease of several seconds if you use a Sentinel client, a cluster client or a wrapper.
+//   - If your application can exhaust a connection pool, use dedicated go-redis clients for
+//     locking. Otherwise a lease could expire while its extension is waiting for a connection.
+//   - Allow at least two connections per pool, so that an unanswered extension can be resent.
+//   - With a Sentinel client, a cluster client or a wrapper, choose a lease of several seconds.
 //     After many failures, go-redis tries to reconnect only once a second.
-//   - Keep a read timeout on a wrapper or a cluster client. Otherwise each call to a server that does
-//     not answer blocks a goroutine and a connection.
-//   - Each command passes through your hooks once, so a hook can add a prefix to the keys.
-//   - In a hook of a wrapper or a cluster client, identify a command by its Name and Args, because the
-//     lock's script calls are not of the type *redis.Cmd.
+//   - Keep the read timeout enabled on a wrapper or cluster client. Without it, every call to an
+//     unresponsive server ties up a goroutine and a connection.
+//   - Each command passes through your hooks once, so a hook can add a key prefix.
+//   - Hooks on a wrapper or cluster client should identify commands by Name and Args, because the
+//     lock's script calls are not of type *redis.Cmd.
 func New(masters []redis.UniversalClient, opts ...Option) (*Client, error) {
 	var servers []transport.Master
 	for i, client := range masters {
@@ -146,7 +146,7 @@ func New(masters []redis.UniversalClient, opts ...Option) (*Client, error) {
 	return c, nil
 }
 
-// redisServers returns the masters of a client that [New] has made.
+// redisServers returns the masters of a client created by [New].
 func redisServers(c *Client) []*transport.Redis {
 	servers := make([]*transport.Redis, len(c.servers))
 	for i, server := range c.servers {
@@ -155,8 +155,8 @@ func redisServers(c *Client) []*transport.Redis {
 	return servers
 }
 
-// NewOver returns a client for masters of any kind, such as those of a simulation. Errors match
-// ErrInvalid.
+// NewOver returns a client for arbitrary [transport.Master] implementations, such as simulated
+// masters. Errors match [ErrInvalid].
 func NewOver(masters []transport.Master, opts ...Option) (*Client, error) {
 	if len(masters) == 0 {
 		return nil, invalid("no masters")
@@ -184,53 +184,56 @@ func NewOver(masters []transport.Master, opts ...Option) (*Client, error) {
 	return c, nil
 }
 
-// Acquire waits for the lock until it is granted or ctx ends. Callers of one client are served in
-// order of arrival. The name is a Redis key, so store nothing else under it.
+// Acquire blocks until the named lock is granted or ctx is done. Callers on the same client are
+// served in order of arrival. The name is used as a Redis key, so store nothing else under it.
 //
-// If ctx ends, the error matches ctx's error and the reason for the wait: ErrHeld, ErrNoQuorum or
-// ErrExpired. If ctx never ends, Acquire may wait forever. It does not wait if only an operator can
-// help, for example because the masters refuse this user. It then returns an error that matches
-// ErrNoQuorum and says what to do. The lock outlives ctx: see [Lock.Context].
+// If ctx is done first, the error matches both ctx.Err() and the reason for the wait: [ErrHeld],
+// [ErrNoQuorum] or [ErrExpired]. If ctx is never done, Acquire may block forever. However, it does
+// not wait out failures that only an operator can fix, such as the masters rejecting this user. In
+// that case the error matches ErrNoQuorum and describes the remedy. The lock outlives ctx; see
+// [Lock.Context].
 //
-// If ctx comes from the same lock, and that lock is valid, the caller would wait for itself.
-// Without [WithReentrant], Acquire then returns an error that matches ErrInvalid and ErrHeld.
+// If ctx is derived from the same lock and that lock is still valid, the caller would be waiting
+// for itself. Unless [WithReentrant] is set, Acquire then returns an error that matches both
+// [ErrInvalid] and ErrHeld.
 func (c *Client) Acquire(ctx context.Context, name string, opts ...Option) (*Lock, error) {
 	return c.acquire(ctx, name, opts, mode{})
 }
 
-// TryAcquire acquires the lock if it is free, and does not wait for a holder. It usually returns as
-// soon as the masters have answered. If several clients ask at once and none gets a quorum, it goes
-// on until one of them has the lock. That takes a few round trips, or a few master timeouts if
-// masters or the other clients do not answer. If the holder's quorum includes a master that this
-// client cannot reach, the backoff can add dozens of round trips, so give ctx a deadline.
+// TryAcquire acquires the named lock if it is free, without waiting for a holder to release it. It
+// usually returns as soon as the masters reply. If several clients race for the lock and none wins
+// a quorum, TryAcquire keeps trying until one of them does. That takes a few round trips, or a few
+// master timeouts if masters or the other clients are unresponsive. If the holder's quorum includes
+// a master that this client cannot reach, backoff can add dozens of round trips, so set a deadline
+// on ctx.
 //
-// The error matches ErrHeld, ErrNoQuorum or ErrExpired (the grants came too late), or ctx's error.
-// Use errors.As with *[QuorumError] for each master's reason.
+// The error matches [ErrHeld], [ErrNoQuorum], [ErrExpired] (the grants arrived too late) or
+// ctx.Err(). Use [errors.As] with a *[QuorumError] to get each master's reason.
 func (c *Client) TryAcquire(ctx context.Context, name string, opts ...Option) (*Lock, error) {
 	return c.acquire(ctx, name, opts, mode{once: true})
 }
 
-// Do acquires the lock as Acquire does, runs f, and releases the lock when f returns or panics. The
-// context of f ends when the lock ends, or when ctx does. The name is a Redis key, so store nothing
-// else under it.
+// Do acquires the named lock like [Client.Acquire], calls f, and releases the lock when f returns
+// or panics. The context passed to f is canceled when ctx is done or the lock expires, is lost or
+// is released. The name is used as a Redis key, so store nothing else under it.
 //
-// If Do does not get the lock, its error matches [ErrNotRun] and the error of Acquire. Only then is
-// it always safe to call Do again.
+// If Do fails to acquire the lock, the error matches both [ErrNotRun] and the error from Acquire.
+// This is the only case in which it is always safe to call Do again.
 //
-// Otherwise Do returns the error of f. If the client has noticed by then that the lock is lost, the
-// error also matches ErrExpired or ErrLost, because the lock did not protect the end of f's work. If
-// f has returned nil all the same, the error also matches [ErrFinishedLate]. None of these errors
-// means that the work was undone.
+// Otherwise Do returns f's error. If the client knows by then that the lock expired or was lost,
+// the error also matches [ErrExpired] or [ErrLost], because the last part of f's work was
+// unprotected. If f nevertheless returned nil, the error matches [ErrFinishedLate] as well. None of
+// these errors means that the work was rolled back.
 //
-// The client always notices that its own lease has expired, but it learns of keys that the masters
-// have lost only from its next request. A loss that only the release discovers goes to
-// [Trace].Released, and so to the log of [LogTrace], and Do can return nil.
+// The client always notices when its own lease expires, but it does not learn that the masters have
+// lost its keys until its next request. A loss first discovered by the release is reported to
+// [Trace].Released (and therefore logged by [LogTrace]), and Do may still return nil.
 //
-// If f calls another Do and returns its error, the outer error does not match ErrNotRun. So a
-// caller that retries after ErrNotRun does not run f twice.
+// If f returns the error from a nested Do, the outer error does not match ErrNotRun, so a caller
+// that retries on ErrNotRun does not run f twice.
 //
-// Do does not return the error of a failed release, because the work is done. The client repeats
-// the release, or the keys expire.
+// Do does not return an error for a failed release, since the work is already done. The client
+// retries the release, or else the keys expire.
 //
 // With [WithBackgroundRelease], Do does not wait for the release.
 func (c *Client) Do(ctx context.Context, name string, f func(ctx context.Context, l *Lock) error, opts ...Option) error {
@@ -246,9 +249,9 @@ func (c *Client) Do(ctx context.Context, name string, f func(ctx context.Context
 	}
 }
 
-// do runs f under the lock for [Client.Do] and [Client.Lead]. If f ran, err is the error of f.
-// Otherwise err is the reason why the lock was not acquired. lost is the reason why the lock was
-// lost before f returned, or nil.
+// do runs f under the lock on behalf of [Client.Do] and [Client.Lead]. If f ran, err is its result;
+// otherwise err is the reason the lock was not acquired. If the lock expired or was lost before f
+// returned, lost is the cause.
 func (c *Client) do(ctx context.Context, name string, f func(ctx context.Context, l *Lock) error, opts []Option) (ran bool, err, lost error) {
 	if f == nil {
 		return false, invalid("the function to run under %q is nil", name), nil
@@ -271,11 +274,11 @@ func (c *Client) do(ctx context.Context, name string, f func(ctx context.Context
 	return true, withoutOutcome(err), lost
 }
 
-// Close ends the client. Release your locks first: the client stops extending them, and their
-// leases end. Calls that wait for a lock return ErrClosed, and so do later ones.
+// Close shuts down the client. Release your locks first: the client stops extending them, so their
+// leases expire. Calls that are waiting for a lock, and any later calls, fail with [ErrClosed].
 //
-// Close waits for the replies to pending requests, at most for a few master timeouts. It also
-// closes the go-redis clients that Connect made.
+// Close waits up to a few master timeouts for replies to pending requests. It also closes any
+// go-redis clients created by [Connect].
 func (c *Client) Close() error {
 	c.stop()
 	c.queues.Close()
@@ -285,7 +288,7 @@ func (c *Client) Close() error {
 	return closeAll(c.connections)
 }
 
-// settingsFor checks the arguments of one acquisition and returns its settings.
+// settingsFor validates the arguments of an acquisition and returns its settings.
 func (c *Client) settingsFor(ctx context.Context, name string, opts []Option) (*settings, error) {
 	if ctx == nil {
 		return nil, invalid("the context is nil")
@@ -299,55 +302,55 @@ func (c *Client) settingsFor(ctx context.Context, name string, opts []Option) (*
 	return c.settings.apply(opts, false, c.core.masters.Len())
 }
 
-// A core has what all parts of a client use: the masters, the clock, and the count of the work for
-// which Close waits. It also has what the client remembers about locks that it does not hold.
+// A core holds the state shared by all parts of a client: the masters, the clock, and a count of
+// the outstanding work that Close waits for. It also records what the client knows about locks it
+// does not hold.
 type core struct {
-	// masters sends requests to the masters, and delivers their replies.
+	// masters sends requests to the masters and delivers their replies.
 	masters *transport.Masters
 
 	// clock measures leases and timeouts.
 	clock clock.Clock
 
-	// lifetime ends when the client is closed.
+	// lifetime is canceled when the client is closed.
 	lifetime context.Context
 
-	// markers notices two masters with the same marker. Only the deprecated strict mode uses it.
+	// markers detects masters that share a marker. It is used only in the deprecated strict mode.
 	markers markers
 
-	// handovers has the locks that this client has just handed to a waiter, and still checks.
+	// handovers tracks the locks that this client just handed to a waiter and is still monitoring.
 	handovers handovers
 
-	// gaps has the locks that this client leaves free at times, for clients without a ticket; see
-	// gap.go.
+	// gaps tracks the locks that this client periodically leaves free for clients that cannot wait
+	// in line. See gap.go.
 	gaps gapRecords
 
-	// otherLists notices clients whose masters or quorum do not fit those of this client.
+	// otherLists detects clients whose masters or quorum are incompatible with this client's.
 	otherLists otherLists
 
-	// stuck has the locks that have kept callers out, and may have to be reported as stuck.
+	// stuck tracks the locks that have blocked callers and may need to be reported as stuck.
 	stuck stuckWatch
 
-	// evictions maps the index of each master that may evict keys to the Finding of its last check.
-	// The error of a lost lock then names eviction as a possible cause.
+	// evictions maps the index of each master that may evict keys to the Finding from its latest
+	// check, so that the error for a lost lock can suggest eviction as a possible cause.
 	evictions sync.Map
 
-	// lastHolder is the error that heldBy has returned last, which heldBy reuses for the same
-	// holder.
+	// lastHolder caches the latest result of heldBy, for reuse while the holder stays the same.
 	lastHolder atomic.Pointer[heldError]
 
-	// onGrant is called for each granted lock. It is nil, except in package redlocktest.
+	// onGrant is called for each granted lock. Only package redlocktest sets it.
 	onGrant func(*claim)
 
-	// onAcquire is called before a call asks for locks. It is nil, except in redlocktest.Explore.
+	// onAcquire is called before a call requests its locks. Only redlocktest.Explore sets it.
 	onAcquire acquireHook
 
-	// work counts the calls, rounds and background functions that have not ended.
+	// work counts the calls, rounds and background functions in progress.
 	work atomic.Int64
 
 	// mu guards closers.
 	mu checked.Mutex
 
-	// closers has a signal for each call of Close that waits until work is 0.
+	// closers holds a signal for each Close call that is waiting for work to reach zero.
 	closers []*clock.Signal
 }
 
@@ -355,7 +358,7 @@ func (c *core) closed() bool { return c.lifetime.Err() != nil }
 
 func (c *core) since(start clock.Reading) time.Duration { return c.clock.Now().Since(start) }
 
-// sleep pauses for d, until ctx ends, or until the client is closed.
+// sleep pauses for d, returning early if ctx is done or the client is closed.
 func (c *core) sleep(ctx context.Context, d time.Duration) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -364,11 +367,11 @@ func (c *core) sleep(ctx context.Context, d time.Duration) {
 	c.clock.Sleep(ctx, d)
 }
 
-// beginWork counts one more piece of work, for which Close waits until endWork is called.
+// beginWork registers a unit of work. Close waits for the matching call to endWork.
 func (c *core) beginWork() { c.work.Add(1) }
 
-// endWork ends the work that beginWork has counted. If the client is closed and no work is left, it
-// wakes the calls of Close.
+// endWork marks a unit of work as finished. If it was the last one and the client is closed,
+// endWork wakes any waiting Close calls.
 func (c *core) endWork() {
 	if c.work.Add(-1) > 0 || !c.closed() {
 		return
@@ -381,8 +384,8 @@ func (c *core) endWork() {
 	c.closers = nil
 }
 
-// awaitIdle waits until all work has ended, or for the timeout. The caller must end c.lifetime
-// first, because endWork wakes it only on a closed client.
+// awaitIdle blocks until all work has finished or the timeout elapses. c.lifetime must be canceled
+// first, because endWork signals only once the client is closed.
 func (c *core) awaitIdle(timeout time.Duration) {
 	signal := clock.NewSignal(c.clock)
 	c.mu.Lock()
@@ -396,7 +399,7 @@ func (c *core) awaitIdle(timeout time.Duration) {
 	}
 }
 
-// runInBackground runs f in its own goroutine, and makes Close wait until f has returned.
+// runInBackground runs f in its own goroutine and makes Close wait for it.
 func (c *core) runInBackground(f func()) {
 	c.beginWork()
 	c.clock.AfterFunc(0, func() {
@@ -405,8 +408,8 @@ func (c *core) runInBackground(f func()) {
 	})
 }
 
-// slowest returns how long the slowest master took to answer its last batch of requests. If votes
-// is not nil, slowest looks only at the masters that have not voted yet.
+// slowest returns how long the slowest master took to answer its latest batch of requests. If votes
+// is non-nil, only masters that have not yet voted are considered.
 func (c *core) slowest(votes []vote.Vote) (took time.Duration) {
 	for master := range c.masters.Len() {
 		if votes == nil || votes[master].Answer == vote.Pending {
@@ -416,8 +419,8 @@ func (c *core) slowest(votes []vote.Vote) (took time.Duration) {
 	return took
 }
 
-// roundTrip returns the time within which a majority of the masters answered their last batch of
-// requests. So a slow minority does not change the result.
+// roundTrip returns the time within which a majority of the masters answered their latest batch of
+// requests. A slow minority does not affect the result.
 func (c *core) roundTrip() time.Duration {
 	times := make([]time.Duration, 1, 8)
 	for master := range c.masters.Len() {
@@ -429,10 +432,9 @@ func (c *core) roundTrip() time.Duration {
 	return times[min(quorum.Majority(c.masters.Len()), len(times)-1)]
 }
 
-// leave removes a waiter's ticket from the masters' lists of waiting clients, and does not wait for
-// the replies. With wake, the masters also hand the lock to the next waiter if the lock is free. The
-// ticket is "" if the client only wants that handover, or wants the masters to end an overdue
-// reservation.
+// leave removes a waiter's ticket from the masters' wait lists without waiting for replies. If wake
+// is set and the lock is free, the masters also hand it to the next waiter. An empty ticket just
+// triggers that handover, or makes the masters clear an overdue reservation.
 func (c *core) leave(name, ticket string, wake bool, s *settings) {
 	c.work.Add(int64(c.masters.Len()))
 	r := transport.LeaveRequest(s.kind.onMasters(), name, ticket, wake)
@@ -443,11 +445,11 @@ func (c *core) leave(name, ticket string, wake bool, s *settings) {
 	}
 }
 
-// Receive implements [transport.Receiver] for requests whose replies do not matter.
+// Receive implements [transport.Receiver] for requests whose replies are ignored.
 func (c *core) Receive(int, transport.Reply) { c.endWork() }
 
-// A queueHost implements [queue.Host], through which the queues learn the client's timing and hand
-// a lock to another client.
+// A queueHost implements [queue.Host]. It gives the queues access to the client's timing and lets
+// them hand a lock over to another client.
 type queueHost struct {
 	core     *core
 	settings *settings

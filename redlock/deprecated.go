@@ -6,7 +6,7 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// These constants name the operations that a [Trace] reports.
+// Operations reported by a [Trace].
 //
 // Deprecated: Use the constants of the same names in package transport, such as
 // [transport.OpAcquire].
@@ -18,9 +18,9 @@ const (
 	OpRelease Op = transport.OpRelease
 )
 
-// OpMark differs from every operation that a [Trace] reports.
+// OpMark is distinct from every operation that a [Trace] reports.
 //
-// Deprecated: Remove the case for it. Initialization.Tell reports the progress of an initialization.
+// Deprecated: Remove any case that handles it. Initialization.Tell reports initialization progress.
 const OpMark Op = 255
 
 // NodeError is the former name of [MasterError].

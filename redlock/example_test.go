@@ -12,13 +12,14 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/redlocktest"
 )
 
-// exampleT stands for the argument of a test, which an example does not have.
+// exampleT stands in for a *testing.T, which examples do not have.
 type exampleT struct{ testing.TB }
 
 func (exampleT) Helper()        {}
 func (exampleT) Cleanup(func()) {}
 
-// A process needs one client. Connect checks the masters, and fails if too few of them are fit for locks.
+// A process needs only one client. Connect checks the masters and fails if too few are fit for
+// locking.
 func ExampleConnect() {
 	urls := []string{"redis://redis-1", "redis://redis-2", "redis://redis-3", "redis://redis-4", "redis://redis-5"}
 	locks, err := redlock.Connect(context.Background(), urls, redlock.WithTTL(30*time.Second))
@@ -50,7 +51,7 @@ func ExampleClient_TryAcquire() {
 	// skipped
 }
 
-// Errors lists the masters that did not grant, each with its reason.
+// The Errors field lists the masters that did not grant the request, along with their reasons.
 func ExampleQuorumError() {
 	ctx := context.Background()
 	locks := redlocktest.New(exampleT{})
@@ -73,7 +74,8 @@ func ExampleQuorumError() {
 	// master 4: is held by redlocktest
 }
 
-// Status is for operators and dashboards. The lock may have another holder by the time it returns.
+// Status is intended for operators and dashboards. The lock may have changed hands by the time it
+// returns.
 func ExampleClient_Status() {
 	ctx := context.Background()
 	locks := redlocktest.New(exampleT{}) // in a service: redlock.Connect(ctx, urls)
@@ -101,10 +103,10 @@ func ExampleClient_Do() {
 	defer locks.Close()
 
 	err := locks.Do(context.Background(), "lock:invoice:4711", func(ctx context.Context, l *redlock.Lock) error {
-		// Stop when ctx ends, and send l.Token() with each read and write.
+		// Stop when ctx is done, and send l.Token() with every read and write.
 		fmt.Println("held during the work:", locks.Held("lock:invoice:4711"))
 		return nil
-	}, redlock.WithMaxWait(5*time.Second)) // shorter than any deadline minus the work
+	}, redlock.WithMaxWait(5*time.Second)) // keep below any deadline minus the time for the work
 	if err != nil {
 		log.Fatal(err)
 	}
@@ -114,7 +116,8 @@ func ExampleClient_Do() {
 	// held afterwards: false
 }
 
-// A holder can outlive its lease. The next holder has a larger token, so the resource can refuse the first one.
+// A holder can outlive its lease. The next holder gets a larger token, which lets the resource
+// refuse the first holder's requests.
 func ExampleClient_Acquire() {
 	ctx := context.Background()
 	locks := redlocktest.New(exampleT{}) // in a service: redlock.Connect(ctx, urls)
@@ -126,7 +129,7 @@ func ExampleClient_Acquire() {
 	}
 	defer first.Release(ctx)
 
-	locks.Expire("lock:invoice:4711") // as after a long pause
+	locks.Expire("lock:invoice:4711") // simulate a long pause
 	fmt.Println("expired:", errors.Is(context.Cause(first.Context()), redlock.ErrExpired))
 
 	second, err := locks.Acquire(ctx, "lock:invoice:4711")
@@ -140,8 +143,8 @@ func ExampleClient_Acquire() {
 	// larger token: true
 }
 
-// Lead calls the function again after a lost lock. After any other failure, such as a database
-// outage, Lead returns, and the loop rejoins the election.
+// If the lock is lost, Lead calls the function again. After any other failure, such as a database
+// outage, Lead returns and the loop rejoins the election.
 func ExampleClient_Lead() {
 	ctx := context.Background()
 	locks := redlocktest.New(exampleT{}) // in a service: redlock.Connect(ctx, urls)
@@ -153,7 +156,7 @@ func ExampleClient_Lead() {
 		fmt.Println("elected for term", term)
 		switch term {
 		case 1:
-			locks.Expire("scheduler") // as after a long pause
+			locks.Expire("scheduler") // simulate a long pause
 			return ctx.Err()
 		case 2:
 			return errors.New("the database is restarting")
@@ -179,21 +182,22 @@ func ExampleClient_Lead() {
 	// elected for term 3
 }
 
-// A transfer locks both accounts. Another one that goes the other way waits for the same lock first.
+// A transfer locks both accounts. A transfer in the opposite direction takes the locks in the same
+// order, so the two cannot deadlock.
 func ExampleClient_AcquireAll() {
 	ctx := context.Background()
 	locks := redlocktest.New(exampleT{}) // in a service: redlock.Connect(ctx, urls)
 	defer locks.Close()
 
 	accounts, err := locks.AcquireAll(ctx, []string{"lock:account:1138", "lock:account:17"},
-		redlock.WithMaxWait(time.Second), // short, because a waiter keeps its earlier locks
+		redlock.WithMaxWait(time.Second), // keep it short: a waiter holds on to its earlier locks
 		redlock.WithAutoExtend(time.Minute))
 	if err != nil {
-		log.Fatal(err) // none of them is held
+		log.Fatal(err) // neither lock is held
 	}
 	defer accounts.Release(ctx)
 
-	work, cancel := accounts.Bind(ctx) // ends with the caller, or with one of the locks
+	work, cancel := accounts.Bind(ctx) // canceled when ctx is done or either lock becomes invalid
 	defer cancel()
 
 	// Guard each account with the token of its own lock: accounts.Lock("lock:account:17").Token().
@@ -202,7 +206,7 @@ func ExampleClient_AcquireAll() {
 	// Output: true true <nil>
 }
 
-// At most three exports run at once, on all machines together.
+// At most three exports run at once across all machines.
 func ExampleWithSlots() {
 	ctx := context.Background()
 	locks := redlocktest.New(exampleT{}) // in a service: redlock.Connect(ctx, urls)
@@ -215,7 +219,7 @@ func ExampleWithSlots() {
 			log.Fatal(err)
 		}
 		defer l.Release(ctx)
-		taken[l.Slot()] = true // the resource keeps the largest token of each slot
+		taken[l.Slot()] = true // the resource tracks the largest token per slot
 	}
 	fmt.Println("slots taken:", taken)
 
@@ -226,7 +230,8 @@ func ExampleWithSlots() {
 	// a fourth holder is refused: true
 }
 
-// Many callers read the catalog at once. A caller without the option gets the lock only after all have left.
+// Many callers can read the catalog at once. A writer, which omits the option, acquires the lock
+// only after all readers are gone.
 func ExampleWithShared() {
 	ctx := context.Background()
 	locks := redlocktest.New(exampleT{}) // in a service: redlock.Connect(ctx, urls)
@@ -239,7 +244,8 @@ func ExampleWithShared() {
 			log.Fatal(err)
 		}
 		defer l.Release(ctx)
-		tokens = append(tokens, l.Token()) // a resource that has seen it refuses all earlier writers
+		// Once a resource has seen this token, it refuses all earlier writers.
+		tokens = append(tokens, l.Token())
 	}
 	fmt.Println("the readers have one token:", tokens[0] == tokens[1])
 
@@ -250,8 +256,9 @@ func ExampleWithShared() {
 	// a writer is refused: true
 }
 
-// One process acquires a lock, and another one releases it when the work is done. The lease must cover all the work. The first process
-// must not use the lock afterwards, because it does not learn of the release.
+// One process acquires a lock, and another releases it when the work is done. The lease must cover
+// all of the work. The first process must not use the lock afterward, because it is not notified of
+// the release.
 func ExampleClient_Revoke_releaseInAnotherProcess() {
 	ctx := context.Background()
 	web := redlocktest.New(exampleT{}) // in a service: redlock.Connect(ctx, urls)
@@ -272,12 +279,13 @@ func ExampleClient_Revoke_releaseInAnotherProcess() {
 	if len(status.Holders) != 1 || status.Holders[0].Token != token {
 		log.Fatal("the lease has ended, or too few masters know its token: ", status)
 	}
-	status.Holders[0].Finished = true // so Revoke does not wait for the lease
+	status.Holders[0].Finished = true // so that Revoke does not wait for the lease to expire
 	fmt.Println(worker.Revoke(ctx, status.Holders), web.Held(name))
 	// Output: <nil> false
 }
 
-// A reader waits until no writer has the lock, and the release wakes it. The lock may be taken again by the time that Do returns.
+// A reader waits until no writer holds the lock, and is woken by the release. The lock may have
+// been taken again by the time Do returns.
 func ExampleClient_Do_waitUntilFree() {
 	ctx := context.Background()
 	locks := redlocktest.New(exampleT{}) // in a service: redlock.Connect(ctx, urls)
@@ -298,7 +306,8 @@ func ExampleClient_Do_waitUntilFree() {
 	// free: true
 }
 
-// Status shows who leads, and takes no part in the election. Each term has a larger token.
+// Status reports the current leader without taking part in the election. Each term has a larger
+// token than the last.
 func ExampleClient_Status_watchTheLeader() {
 	ctx := context.Background()
 	locks := redlocktest.New(exampleT{}) // in a service: redlock.Connect(ctx, urls)

@@ -1,7 +1,7 @@
 package redlock
 
-// This file has what Status needs only for version 0.1: that version's values, which have no owner,
-// and its strict mode. Skip it unless you work on compatibility with that version.
+// This file contains the parts of Status that exist only for version 0.1: its ownerless values and
+// its strict mode. Skip it unless you are working on compatibility with that version.
 
 import (
 	"fmt"
@@ -11,14 +11,14 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// isLegacyValue reports whether the value of a key comes from a client of version 0.1. Such a value
-// names no owner, and looks like a SHA-1 hash that any other program may have stored. So it counts
-// only if the same master also has a counter for the lock.
+// isLegacyValue reports whether a key's value was set by a version 0.1 client. Such a value names
+// no owner and looks like a SHA-1 hash that any program might have stored, so it is recognized only
+// if the same master also stores a counter for the lock.
 func isLegacyValue(value string, counter Token) bool {
 	return keyspace.IsRandomPart(value) && counter > 0
 }
 
-// markerError returns why a master does not count in strict mode, or nil.
+// markerError returns the reason a master cannot vote in strict mode, or nil.
 func (r *statusRead) markerError(master int) error {
 	if !r.settings.strict {
 		return nil

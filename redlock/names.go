@@ -9,31 +9,31 @@ import (
 	"sync"
 )
 
-// Names lets callers release their locks by name. Use it to implement an interface of the form
-// Lock(name) and Unlock(name). Create it with [Client.Names]. It is safe for concurrent use.
+// Names lets callers release locks by name, for implementing interfaces of the form Lock(name) and
+// Unlock(name). Create one with [Client.Names]. It is safe for concurrent use.
 //
-// Such an interface does not say which lock an Unlock is for. Suppose that a caller has lost its
-// lock, and another caller of the same process has the lock now. Then the Unlock of the first one
-// must not release the lock of the second one. So each Unlock ends the oldest lock of its name, and
-// a lock is never released before its own Unlock or a later one.
+// Such an interface cannot express which acquisition an Unlock refers to. Suppose one caller has
+// lost its lock, and a second caller in the same process now holds it. The first caller's Unlock
+// must not release the second caller's lock. Each Unlock therefore releases the oldest lock with
+// that name, so that a lock is never released before its own Unlock or a later one.
 //
-// Two rules follow for the callers:
+// This has two consequences for callers:
 //
 //   - Call Unlock once for each successful Lock, even if the lock was lost.
-//   - If the second caller unlocks first, its lock stays held until the first one unlocks, or until
-//     the lease ends. To avoid this, give each caller its own Names, or release the lock that Lock
-//     returns.
+//   - If the second caller unlocks first, its lock stays held until the first caller unlocks or the
+//     lease expires. To avoid this, give each caller its own Names, or release the lock returned by
+//     Lock directly.
 type Names struct {
 	// client acquires the locks.
 	client *Client
 
-	// opts are the options of each lock.
+	// opts is applied to every lock.
 	opts []Option
 
 	// mu guards locks.
 	mu sync.Mutex
 
-	// locks has, for each name, the locks that Lock has returned and Unlock has not released yet.
+	// locks maps each name to the locks returned by Lock and not yet released by Unlock.
 	locks map[string][]*Lock
 }
 
@@ -43,8 +43,8 @@ func (c *Client) Names(opts ...Option) *Names {
 	return &Names{client: c, opts: slices.Clone(opts), locks: map[string][]*Lock{}}
 }
 
-// Lock waits for a lock as [Client.Acquire] does. The caller can use the returned lock for its
-// context and its token.
+// Lock acquires the named lock like [Client.Acquire]. The result gives the caller access to the
+// lock's context and token.
 func (n *Names) Lock(ctx context.Context, name string) (*Lock, error) {
 	if s, err := n.client.settingsFor(ctx, name, n.opts); err == nil && !s.exclusive() {
 		return nil, invalid("lock %q: Unlock could not tell several holders apart; use Acquire for slots and shared locks", name)
@@ -59,9 +59,9 @@ func (n *Names) Lock(ctx context.Context, name string) (*Lock, error) {
 	return l, nil
 }
 
-// Unlock releases the oldest lock of this name, and returns the error of [Lock.Release]. Do not
-// call it again after an error, because the client repeats the release. If the name has no lock,
-// the error matches ErrReleased.
+// Unlock releases the oldest lock with the given name and returns the result of [Lock.Release]. Do
+// not call it again after an error; the client retries the release itself. If there is no such
+// lock, the error matches [ErrReleased].
 func (n *Names) Unlock(ctx context.Context, name string) error {
 	if ctx == nil {
 		return invalid("the context is nil")
@@ -77,8 +77,8 @@ func (n *Names) Unlock(ctx context.Context, name string) error {
 	return err
 }
 
-// An earlierLockError replaces the text of a release that would blame another client for a later lock
-// of the same [Names].
+// An earlierLockError rewords a release error that would otherwise blame another client for a later
+// lock acquired through the same [Names].
 type earlierLockError struct {
 	name  string
 	cause error
@@ -91,9 +91,9 @@ func (e earlierLockError) Error() string {
 		"the latest lock stays until each Lock has had its Unlock, so look for a caller that is late or has missed one", e.name)
 }
 
-// takeOldest removes and returns the oldest lock of this name, or nil, and counts the later ones.
-// It compares the tokens, and not the order in which Lock has stored the locks, because a caller may
-// be paused between its grant and the end of Lock.
+// takeOldest removes the oldest lock with the given name and returns it, or nil if there is none,
+// along with the number of later locks. It orders locks by token rather than by insertion, because
+// a caller may be paused between acquiring its lock and recording it.
 func (n *Names) takeOldest(name string) (_ *Lock, later int) {
 	n.mu.Lock()
 	defer n.mu.Unlock()

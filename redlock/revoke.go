@@ -13,36 +13,37 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// Revoke makes holders give up their locks, and waits until they are gone. Take the holders from
-// [Client.Status]. Revoke acts on exactly these holders, and never on a later one, even of the same
-// owner.
+// Revoke forces holders to give up their locks and waits until they are gone. The holders must come
+// from [Client.Status]. Revoke affects exactly those holders and never a later one, even with the
+// same owner.
 //
-// A revoked holder cannot extend its lease: its next extension ends its lock with ErrLost. No other
-// client gets the lock until the holder has released it, or until its lease would have ended. So
-// Revoke never allows two holders, and cannot hurry a holder that is paused or dead. A holder that
-// has finished ([Holder.Finished]) loses its minimum hold at once. A holder that still works loses
-// its minimum hold when it releases the lock.
+// A revoked holder cannot extend its lease: its next extension invalidates the lock with [ErrLost].
+// No other client can acquire the lock until the holder releases it or its lease would have
+// expired. Revoke therefore never allows two holders, but it cannot hurry one that is paused or
+// dead. A holder that has finished ([Holder.Finished]) loses its minimum hold immediately; one that
+// is still working loses it on release.
 //
-// If you know that a holder is dead, set its field Finished yourself. Revoke then ends its lease
-// and its minimum hold at once. You do so at your own risk: if the holder still works, the next
-// holder works beside it. The lease of a reader cannot be ended in this way.
+// If you know that a holder is dead, set its Finished field yourself, and Revoke cancels its lease
+// and minimum hold immediately. Do so at your own risk: if the holder is in fact still working, the
+// next holder will run concurrently with it. A reader's lease cannot be canceled this way.
 //
-// Overlapping readers of one client with the same owner and TTL are one [Holder]. Revoke ends all
-// of them, even a reader that has joined after Status. To revoke readers one by one, give each its
-// own [WithOwner].
+// Overlapping readers with the same client, owner and TTL form a single [Holder]. Revoke affects
+// all of them, including any that joined after the call to Status. To revoke readers individually,
+// give each one its own name using [WithOwner].
 //
-// Revoke returns nil once a quorum of masters has nothing left of the holders, and their keys on
-// the other masters are not part of a split ([StateSplit]). A waiter may have the lock by then.
-// Otherwise the error matches
+// Revoke returns nil once the holders are gone from a quorum of masters, and their keys on the
+// other masters are not part of a split ([StateSplit]). A waiter may have acquired the lock by
+// then. Otherwise the error matches:
 //
-//   - ErrHeld if a holder still blocks the lock after [WithMaxWait], or has a key without an expiry
-//   - ErrNoQuorum if too few masters answered
-//   - ctx's error if ctx ended first
-//   - ErrInvalid for a holder that is not [Holder.Revocable], or an option other than WithMaxWait
-//     and [WithMasterTimeout]; nothing was sent
+//   - [ErrHeld] if a holder still blocks the lock after the [WithMaxWait] limit, or its key has no
+//     expiry.
+//   - [ErrNoQuorum] if too few masters replied.
+//   - ctx.Err() if ctx was done first.
+//   - [ErrInvalid] if a holder is not [Holder.Revocable], or an option other than WithMaxWait or
+//     [WithMasterTimeout] was passed. In this case nothing was sent.
 //
-// After any error but ErrInvalid, the holder may or may not lose its lock. You can call Revoke
-// again.
+// After any error other than ErrInvalid, the holder may or may not lose its lock. Revoke can be
+// called again.
 func (c *Client) Revoke(ctx context.Context, holders []Holder, opts ...Option) error {
 	s, err := c.settingsToRevoke(ctx, holders, opts)
 	if err != nil {
@@ -77,7 +78,7 @@ func (c *Client) Revoke(ctx context.Context, holders []Holder, opts ...Option) e
 	return errors.Join(failures...)
 }
 
-// settingsToRevoke checks the arguments of Revoke, and returns the settings for that call.
+// settingsToRevoke validates the arguments to Revoke and returns the settings for the call.
 func (c *Client) settingsToRevoke(ctx context.Context, holders []Holder, opts []Option) (*settings, error) {
 	if ctx == nil {
 		return nil, invalid("the context is nil")
@@ -96,9 +97,8 @@ func (c *Client) settingsToRevoke(ctx context.Context, holders []Holder, opts []
 	return c.settings.apply(opts, false, c.core.masters.Len())
 }
 
-// toRevoke returns the settings for the rounds that revoke h. If the holder uses a smaller quorum
-// than this client, toRevoke raises the quorum of these rounds, so that it always shares a master
-// with the holder's quorum.
+// toRevoke returns the settings for the rounds that revoke h. If h uses a smaller quorum than this
+// client, the rounds' quorum is raised so that the two always intersect.
 func (s *settings) toRevoke(h Holder, masters int) *settings {
 	wider := *s
 	wider.need = max(s.need, masters-h.quorum+1)
@@ -106,50 +106,49 @@ func (s *settings) toRevoke(h Holder, masters int) *settings {
 }
 
 const (
-	// The pause between two rounds of a revocation doubles from firstRevokePause to
+	// The delay between revocation rounds starts at firstRevokePause and doubles up to
 	// lastRevokePause.
 	firstRevokePause = 10 * time.Millisecond
 
 	lastRevokePause = 250 * time.Millisecond
 
-	// maxRevokeFailures is the number of rounds in a row without a quorum after which a revocation
-	// fails.
+	// maxRevokeFailures is the number of consecutive rounds without a quorum after which a
+	// revocation fails.
 	maxRevokeFailures = 3
 
-	// clearRounds is the number of rounds in a row that must find the holder gone. One round is not
-	// enough, because the masters answer at different moments: during that round, the holder could
-	// restore its key on a master that has already answered.
+	// clearRounds is the number of consecutive rounds that must find the holder gone. One is not
+	// enough, because the masters reply at different times: during the round, the holder could
+	// restore its key on a master that has already replied.
 	clearRounds = 2
 )
 
-// A revocation revokes one holder. It repeats its request until the holder is gone, so that it also
-// reaches masters that were down, and masters on which the holder has restored its key.
+// A revocation revokes one holder. It resends its request until the holder is gone, so that it also
+// reaches masters that were down or on which the holder has restored its key.
 type revocation struct {
 	// holder is the holder to revoke.
 	holder Holder
 
-	// core has the masters.
+	// core provides access to the masters.
 	core *core
 
-	// settings are the settings of the rounds, whose quorum may be larger than the client's; see
-	// toRevoke.
+	// settings is used for the rounds. Its quorum may be larger than the client's; see toRevoke.
 	settings *settings
 
-	// forStatus are the settings for reading the lock's status, with the client's own quorum.
+	// forStatus is used to read the lock's status, and keeps the client's own quorum.
 	forStatus *settings
 
-	// start is the time from which the maximum wait counts.
+	// start is the time from which the maximum wait is measured.
 	start clock.Reading
 
 	// round is the latest round.
 	round *round
 
-	// clear counts the latest rounds in a row that found the holder gone, and failed those that no
-	// quorum answered.
+	// clear and failed count the most recent consecutive rounds that found the holder gone and that
+	// were not answered by a quorum, respectively.
 	clear, failed int
 }
 
-// send starts the next round, and does not wait for the replies.
+// send starts the next round without waiting for replies.
 func (r *revocation) send() {
 	h := r.holder
 	kind := transport.Kind{Shared: h.Kind == HolderReader}
@@ -157,23 +156,23 @@ func (r *revocation) send() {
 		kind = transport.Kind{OnlySlot: true, Slots: int16(h.Slot) + 1, Slot: int16(h.Slot)}
 	}
 	r.round = &round{Request: transport.RevokeRequest(kind, h.lock, *h.value, h.Finished)}
-	// A restarted master may have lost the key, and so cannot tell that the holder is gone.
+	// A restarted master may have lost the key, so it cannot confirm that the holder is gone.
 	r.round.Uptime = r.settings.rejoinDelay > 0
 	r.round.init(r.core, r.settings)
 	r.round.send()
 }
 
-// untilAllAnswer is the rule for the rounds of a revocation. After a quorum has answered, it waits
-// a moment for the slower masters, because the holder can still use each master that is not
-// revoked.
+// untilAllAnswer determines how long a revocation round waits for replies. Once a quorum has
+// replied, it waits briefly for the slower masters, because the holder can still use any master
+// that the revocation has not reached.
 var untilAllAnswer = rule{decided: func(b *vote.Ballot) bool { return b.Pending() == 0 }, hurried: (*vote.Ballot).Quorate}
 
-// await waits for the replies to the latest round, and reports whether the revocation has ended.
-// err is not nil if it has ended in a failure.
+// await waits for the replies to the latest round and reports whether the revocation is over. If
+// the revocation failed, err is non-nil.
 func (r *revocation) await(ctx context.Context) (ended bool, err error) {
 	r.round.wait(ctx, untilAllAnswer)
 	b := r.round.snapshot()
-	if b.Yes() > 0 { // a master has deleted a key, and may have handed the lock over
+	if b.Yes() > 0 { // a master deleted a key and may have handed the lock over
 		r.core.watchHandover(r.holder.lock, r.settings)
 	}
 	if b.Free() && !r.splits(ctx, &b) {
@@ -199,14 +198,14 @@ func (r *revocation) await(ctx context.Context) (ended bool, err error) {
 	return false, nil
 }
 
-// splits reports whether the holder's remaining keys still block the lock, although they are too
-// few for a quorum. Together with the keys of other clients, they may leave too few masters free.
-// To find out, splits reads the lock's status.
+// splits reads the lock's status and reports whether the holder's remaining keys still block the
+// lock. Although they fall short of a quorum, together with other clients' keys they may leave too
+// few masters free.
 func (r *revocation) splits(ctx context.Context, b *vote.Ballot) bool {
 	h := r.holder
 	keysLeft := slices.ContainsFunc(b.Votes, func(v vote.Vote) bool { return v.Answer == vote.Held })
-	// A holder that had no quorum may have all its keys on the masters that have not answered, so
-	// only a holder that had one is known to be gone.
+	// Only a holder that had a quorum is known to be gone. Any other holder's keys might all be on
+	// masters that did not reply.
 	if !keysLeft && h.Masters >= h.quorum {
 		return false
 	}
@@ -224,16 +223,16 @@ func (r *revocation) blocked() bool { return r.clear == 0 }
 // timeLeft returns how much longer [WithMaxWait] allows the revocation to wait.
 func (r *revocation) timeLeft() time.Duration { return r.settings.maxWait - r.core.since(r.start) }
 
-// stillHeld returns the ErrHeld for a revoked holder that still blocks the lock. The argument is
-// the explanation with which the message ends.
+// stillHeld returns the ErrHeld error for a revoked holder that is still blocking the lock, with
+// why appended to the message.
 func (r *revocation) stillHeld(why string) error {
 	h := r.holder
 	h.Revoked = false
 	return &lease.Error{Name: h.lock, Kind: ErrHeld, Detail: fmt.Sprintf(": %v is revoked, but %s", h, why)}
 }
 
-// noQuorum returns the ErrNoQuorum of the latest round. The error names only the masters that have
-// failed, because a refusal is a normal answer to a revocation.
+// noQuorum returns the ErrNoQuorum error for the latest round. It lists only the masters that
+// failed, because a refusal is a normal reply to a revocation.
 func (r *revocation) noQuorum() error {
 	e := r.round.fail(ErrNoQuorum).(*QuorumError)
 	e.Won, e.Lost, e.Owner = e.Won+e.Lost, 0, ""

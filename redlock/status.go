@@ -17,18 +17,17 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// Status reads the state of a lock, without acquiring the lock or writing anything. It waits for
-// each master until the master timeout. The lock may have changed by the time Status returns, so do
-// not use the result in place of [Client.TryAcquire]. The client sends the requests of Status apart
-// from those of its locks, so they do not delay the locks. A cluster client that reads from replicas
-// may show an earlier state.
+// Status reads the state of the named lock without acquiring it or writing anything. It waits up to
+// the master timeout for each master. The state may have changed by the time Status returns, so it
+// is not a substitute for [Client.TryAcquire]. Status requests are sent separately from lock
+// requests and do not delay them. A cluster client that reads from replicas may report stale state.
 //
-// The masters do not store how many slots a lock has, so Status searches all possible slots for
-// those in use. To save that search, pass [WithSlots] to the call, even WithSlots(1). The only
-// other option that Status takes is [WithMasterTimeout].
+// The masters do not record how many slots a lock has, so Status scans all possible slots to find
+// those in use. To skip the scan, pass [WithSlots] to the call, even if only WithSlots(1). The only
+// other option that Status accepts is [WithMasterTimeout].
 //
-// If the state is [StateUnknown], the error matches ErrNoQuorum, and the status still has what each
-// master has answered. Other errors match ErrInvalid or ctx's error.
+// If the state is [StateUnknown], the error matches [ErrNoQuorum] and the result still includes
+// each master's reply. Other errors match [ErrInvalid] or ctx.Err().
 func (c *Client) Status(ctx context.Context, name string, opts ...Option) (Status, error) {
 	name = strings.Clone(name)
 	s, err := c.settingsFor(ctx, name, nil)
@@ -51,10 +50,10 @@ func (c *Client) Status(ctx context.Context, name string, opts ...Option) (Statu
 	return status, status.err()
 }
 
-// givenOptions applies opts to empty settings, for a call that accepts only some options. The
-// function allowed must reset the settings that the call accepts. If any setting remains, the call
-// has got another option, and givenOptions returns an ErrInvalid whose text is the argument
-// refusal.
+// givenOptions applies opts to zeroed settings, for calls that accept only certain options. The
+// allowed function must zero the settings that the call accepts. Anything still set must have come
+// from an unsupported option, in which case givenOptions returns an ErrInvalid error with refusal
+// as its message.
 func givenOptions(opts []Option, refusal string, allowed func(*settings)) (given settings, err error) {
 	for _, opt := range opts {
 		if opt.set != nil {
@@ -69,29 +68,29 @@ func givenOptions(opts []Option, refusal string, allowed func(*settings)) (given
 	return given, nil
 }
 
-// A Status is what the masters say about a lock.
+// A Status describes a lock as reported by the masters.
 type Status struct {
-	// Name is the name of the lock.
+	// Name is the lock name.
 	Name string
 
 	// State is StateHeld if any slot is held, and otherwise the state of slot 0.
 	State State
 
-	// Holders has the holders of all slots, ordered by slot and owner.
+	// Holders lists the holders of all slots, sorted by slot and owner.
 	Holders []Holder
 
-	// Waiters is the number of clients that wait for the lock on the masters. All callers of one
-	// client count as one.
+	// Waiters is the number of clients waiting in line on the masters. Callers that share a client
+	// count as one.
 	Waiters int
 
-	// Slots has the status of each slot, up to the highest one that was used lately. A lock without
-	// slots has one element.
+	// Slots holds the status of each slot, up to the highest one used recently. For a lock without
+	// slots, it has one element.
 	Slots []SlotStatus
 
-	// Quorum is the number of masters that this client needs for a lock.
+	// Quorum is the number of masters this client needs to acquire a lock.
 	Quorum int
 
-	// Time is the time on the masters' clocks at which the status was read.
+	// Time is when the status was read, according to the masters' clocks.
 	Time time.Time
 }
 
@@ -100,31 +99,31 @@ type SlotStatus struct {
 	// State is the state of the slot.
 	State State
 
-	// Holders has the slot's holders. There are several if they are readers, or if none of them has
-	// a quorum.
+	// Holders lists the slot's holders. There can be more than one if they are readers, or if none
+	// of them has a quorum.
 	Holders []Holder
 
-	// Holder is the name on which a quorum agrees, in the form of [MasterStatus].Holder, or "".
+	// Holder is the name that a quorum agrees on, formatted like [MasterStatus].Holder, or "".
 	Holder string
 
-	// Token is the holder's token, or 0 if the masters cannot tell.
+	// Token is the holder's token, or 0 if it cannot be determined from the masters.
 	Token Token
 
-	// Left is the time until fewer masters than a quorum have the key, unless the holder extends
-	// it. It may be [NoLimit] or [UnknownLeft].
+	// Left is how long the key will remain on a quorum of masters unless the holder extends it. It
+	// may be [NoLimit] or [UnknownLeft].
 	Left time.Duration
 
 	// GateClosed is set if a waiting writer has priority, so that new readers must wait too.
 	GateClosed bool
 
-	// Masters has what each master says, in the order of the client's masters.
+	// Masters holds each master's report, in the same order as the client's masters.
 	Masters []MasterStatus
 
-	// Summary describes the slot in one line, for people.
+	// Summary is a human-readable, one-line description of the slot.
 	Summary string
 }
 
-// answered returns the number of masters on which the state of the slot is known.
+// answered returns the number of masters on which the slot's state is known.
 func (s SlotStatus) answered() (masters int) {
 	for _, m := range s.Masters {
 		if m.State != StateUnknown {
@@ -134,109 +133,129 @@ func (s SlotStatus) answered() (masters int) {
 	return masters
 }
 
-// A MasterStatus is what one master says about a slot.
+// A MasterStatus describes a slot as reported by one master.
 type MasterStatus struct {
-	// Master is the name of the master.
+	// Master is the master's name.
 	Master string
 
 	// State is the state of the slot on this master. It is never StateSplit.
 	State State
 
-	// Holder is the owner's name, as [OwnerOf] returns it. It is "shared" for readers, "unknown"
-	// for a key without an owner, and "" unless the state is StateHeld.
+	// Holder is the owner name, as returned by [OwnerOf]. It is "shared" for readers, "unknown" for
+	// a key without an owner, and "" unless the state is StateHeld.
 	Holder string
 
 	// Left is the time until the key expires. It may be [NoLimit] or [UnknownLeft].
 	Left time.Duration
 
-	// Counter is the largest token that the master has counted, or 0.
+	// Counter is the largest token that the master has recorded, or 0.
 	Counter Token
 
-	// Err is the reason why State, Left or Counter is unknown, or nil.
+	// Err, if non-nil, explains why State, Left or Counter is unknown.
 	Err error
 }
 
-// UnknownLeft is the value of a field Left if the key does not exist, or if the client's Redis user
-// may not read its expiry.
+// UnknownLeft is the value of a Left field when the key does not exist or the client's Redis user
+// is not allowed to read its expiry.
 const UnknownLeft = transport.UnknownLife
 
 // A State is the state of a lock.
 type State string
 
 const (
-	StateFree     State = "free"     // a quorum has no key
-	StateHeld     State = "held"     // a quorum has the key of one holder, or of readers with one token
-	StateReserved State = "reserved" // a quorum keeps the lock for the client that has waited longest, for a moment after a release
-	StateSplit    State = "split"    // no client has the lock, and none can get it until keys are released or expire
-	StateUnknown  State = "unknown"  // the state depends on masters that have failed, or have a corrupt counter
+	// StateFree means that the lock's key is absent on a quorum of masters.
+	StateFree State = "free"
+
+	// StateHeld means that a quorum stores the key of the same holder, or of readers with the same
+	// token.
+	StateHeld State = "held"
+
+	// StateReserved means that, after a release, a quorum is briefly reserving the lock for the
+	// client that has waited longest.
+	StateReserved State = "reserved"
+
+	// StateSplit means that no client holds the lock, and none can acquire it until some keys are
+	// released or expire.
+	StateSplit State = "split"
+
+	// StateUnknown means that the state depends on masters that failed or have a corrupt counter.
+	StateUnknown State = "unknown"
 )
 
-// A Holder is a client or a program whose keys keep other clients from a lock. Usually it has its
-// key on a quorum: Masters is at least [Status.Quorum], or at least the holder's own quorum if that
-// is smaller, as during a change of the masters. Status also lists a holder with fewer keys if the
-// masters that have failed may complete its quorum, or if its keys are part of a split.
+// A Holder is a client or other program whose keys prevent other clients from acquiring a lock. Its
+// key is usually on a quorum of masters: Masters is at least [Status.Quorum], or at least the
+// holder's own quorum if that is smaller, as it can be while the set of masters is being changed.
+// Status also lists a holder with fewer keys if the failed masters might complete its quorum, or if
+// its keys are part of a split ([StateSplit]).
 //
-// A Holder of the kind [HolderReader] stands for all readers of one client with the same owner and
-// TTL, for as long as their leases overlap ([WithShared]). That includes readers that join them
-// after Status has returned.
+// A Holder of kind [HolderReader] represents all readers with the same client, owner and TTL for as
+// long as their leases overlap (see [WithShared]), including readers that join after Status
+// returns.
 type Holder struct {
-	// Kind says whether the holder is a writer, a reader, or the data of another program.
+	// Kind indicates whether the holder is a writer, a reader, or another program's data.
 	Kind HolderKind
 
-	// Owner is the holder's name; see [WithOwner]. It is "" for another program, and for a client that
-	// records no owner.
+	// Owner is the holder's name; see [WithOwner]. It is "" for other programs and for clients that
+	// do not record an owner.
 	Owner string
 
-	// Slot is the slot that the holder has. It is 0 for a lock without slots.
+	// Slot is the slot that the holder occupies, or 0 for a lock without slots.
 	Slot int
 
-	// Token is the holder's token, or 0 if the masters cannot tell. In strict mode, it is the
-	// counter that locks share.
+	// Token is the holder's token, or 0 if it cannot be determined from the masters. In strict
+	// mode, it is the value of the shared counter.
 	Token Token
 
-	// Left is the rest of the holder's lease or minimum hold, unless the holder extends it. It may
-	// be [NoLimit] or [UnknownLeft].
+	// Left is the time remaining in the holder's lease or minimum hold, unless the holder extends
+	// it. It may be [NoLimit] or [UnknownLeft].
 	Left time.Duration
 
-	// Masters is the number of masters that have the holder's key.
+	// Masters is the number of masters that store the holder's key.
 	Masters int
 
-	// Finished is set if the holder has released the lock, and only its minimum hold is left.
+	// Finished is set if the holder has released the lock and only its minimum hold remains.
 	Finished bool
 
-	// Revoked is set if [Client.Revoke] has revoked the holder's lock.
+	// Revoked is set if the holder's lock was revoked by [Client.Revoke].
 	Revoked bool
 
-	// Since estimates when the holder got the lock. The masters do not store that time, so Since is
-	// the holder's token read as a time, which is usually within 2 s of the grant. For readers, it
-	// is the grant of the first of the readers that have overlapped.
+	// Since estimates when the holder acquired the lock. The masters do not record this, so Since
+	// is the holder's token interpreted as a timestamp, which is usually within 2 s of the grant.
+	// For overlapping readers, it refers to the first reader's grant.
 	//
-	// If the token is unknown, the smallest counter of the holder's masters takes its place. In
-	// that case, or if a counter was ahead of the clocks, the grant may have been earlier than
-	// Since. Since is zero if there is no such number, if the number is not a time of the past, and
-	// in strict mode.
+	// If the token is unknown, the smallest counter on the holder's masters is used instead. In
+	// that case, or if a counter was ahead of the clocks, the grant may be earlier than Since.
+	// Since is zero in strict mode, if neither number is available, or if the number does not
+	// represent a time in the past.
 	Since time.Time
 
-	// lock is the name of the lock.
+	// lock is the lock name.
 	lock string
 
-	// value is the value of the holder's key. It is a pointer so that no format verb prints it,
-	// because a program that knows the value can release the lock.
+	// value is the value of the holder's key. Any program that knows it can release the lock, so it
+	// is stored as a pointer to keep fmt from printing it.
 	value *string
 
-	// quorum is the number of masters that the holder needs: the quorum of the Status, or the
-	// holder's own if that is smaller.
+	// quorum is the number of masters the holder needs: Status.Quorum or the holder's own quorum,
+	// whichever is smaller.
 	quorum int
 }
 
-// A HolderKind says what kind of client or data occupies the key of a lock.
+// A HolderKind identifies the kind of client or data that occupies a lock's key.
 type HolderKind string
 
 const (
-	HolderExclusive HolderKind = "exclusive"  // a client that has the lock, or a slot, for itself
-	HolderReader    HolderKind = "reader"     // the readers that share an entry, see [WithShared]
-	HolderForeign   HolderKind = "foreign"    // a string of another program, such as the lock of another library
-	HolderOtherType HolderKind = "other type" // data that is not a string
+	// HolderExclusive is a client that holds the lock, or one of its slots, exclusively.
+	HolderExclusive HolderKind = "exclusive"
+
+	// HolderReader is a group of readers that share a reader list entry. See [WithShared].
+	HolderReader HolderKind = "reader"
+
+	// HolderForeign is a string stored by another program, such as another library's lock.
+	HolderForeign HolderKind = "foreign"
+
+	// HolderOtherType is data of a type other than string.
+	HolderOtherType HolderKind = "other type"
 )
 
 // Revocable reports whether the holder is a client of this library. [Client.Revoke] refuses all
@@ -246,7 +265,7 @@ func (h Holder) Revocable() bool {
 	return h.value != nil && usesThisLibrary
 }
 
-// String describes the holder in a few words.
+// String returns a short description of the holder.
 func (h Holder) String() string {
 	text := h.Owner
 	switch {
@@ -265,7 +284,7 @@ func (h Holder) String() string {
 	return text + h.suffix()
 }
 
-// suffix returns the words that follow the name of a finished or revoked holder, or "".
+// suffix returns the suffix for the name of a finished or revoked holder, or "".
 func (h Holder) suffix() string {
 	switch {
 	case h.Finished:
@@ -276,7 +295,7 @@ func (h Holder) suffix() string {
 	return ""
 }
 
-// String returns the summary, for people.
+// String returns a human-readable summary.
 func (s Status) String() string {
 	if len(s.Slots) == 0 {
 		return string(StateUnknown)
@@ -293,7 +312,7 @@ func (s Status) String() string {
 	return fmt.Sprintf("held slots: %d; slot 0 is %s", held, s.Slots[0].Summary)
 }
 
-// err returns the error that [Client.Status] returns with this status: nil, unless the state is
+// err returns the error that [Client.Status] returns along with s. It is nil unless the state is
 // unknown.
 func (s Status) err() error {
 	if s.State != StateUnknown {
@@ -302,7 +321,7 @@ func (s Status) err() error {
 	return s.slotErr(s.Slots[0])
 }
 
-// slotErr returns the error of a slot whose state is unknown.
+// slotErr returns the error for a slot whose state is unknown.
 func (s Status) slotErr(slot SlotStatus) error {
 	var failures []error
 	for _, m := range slot.Masters {
@@ -316,23 +335,23 @@ func (s Status) slotErr(slot SlotStatus) error {
 	}
 }
 
-// A statusRead reads the keys of one lock on all masters, and works out what each master says. A
-// [count] then combines these views into the status of a slot.
+// A statusRead reads one lock's keys from all masters and builds each master's view of them. A
+// [count] then combines the views into a slot status.
 type statusRead struct {
-	// core has the masters to read.
+	// core provides access to the masters.
 	core *core
 
-	// settings has the quorum, the timeout and the number of slots.
+	// settings supplies the quorum, the timeout and the number of slots.
 	settings *settings
 
-	// name is the name of the lock.
+	// name is the lock name.
 	name string
 
-	// down has, for each master, the error with which it failed to answer, or nil. A master that
-	// has failed is not asked again, so that it delays the call only once.
+	// down records, for each master, why it failed to reply, or nil. A failed master is not queried
+	// again, so it delays the call only once.
 	down []error
 
-	// replies has each master's reply for each key that was read.
+	// replies maps each key that was read to the masters' replies.
 	replies map[string][]transport.Reply
 }
 
@@ -340,8 +359,8 @@ func newStatusRead(c *core, s *settings, name string) *statusRead {
 	return &statusRead{core: c, settings: s, name: name, down: make([]error, c.masters.Len()), replies: map[string][]transport.Reply{}}
 }
 
-// status reads the lock and returns its status. With findSlots, it first searches the masters for
-// slots beyond the number in the settings.
+// status reads the lock and returns its status. If findSlots is set, it first scans the masters for
+// slots beyond the configured number.
 func (r *statusRead) status(ctx context.Context, findSlots bool) Status {
 	slots := r.settings.slots
 	if findSlots {
@@ -353,7 +372,8 @@ func (r *statusRead) status(ctx context.Context, findSlots bool) Status {
 	}
 	for slot := range slots {
 		key := transport.SlotKey(r.name, slot)
-		// The order of these reads ensures that no holder is seen with the token of an earlier one.
+		// Reading in this order ensures that a holder is never paired with an earlier holder's
+		// token.
 		keys = append(keys, key, r.settings.counterKey(key), transport.TokenKey(key))
 	}
 	r.read(ctx, keys)
@@ -376,7 +396,7 @@ func (r *statusRead) status(ctx context.Context, findSlots bool) Status {
 	return s
 }
 
-// read reads the keys on all masters, in as few round trips as possible, and stores the replies in
+// read fetches keys from all masters in as few round trips as possible, and stores the results in
 // r.replies.
 func (r *statusRead) read(ctx context.Context, keys []string) {
 	requests := make([]transport.Request, len(keys))
@@ -425,10 +445,9 @@ func (r *statusRead) lastSlot(ctx context.Context) (last int) {
 	return last
 }
 
-// lastReadableSlot does the work of lastSlot for a Redis user that may only run GET, or may read
-// only some slots. It reads the slots in batches, each four times as large as the one before, and
-// stops if a batch ends with a denied key. It avoids further denied commands because the masters
-// write each one to their ACL LOG.
+// lastReadableSlot is the fallback for lastSlot when the Redis user is limited to GET or can read
+// only some slots. It reads the slots in batches that quadruple in size, and stops once the last
+// key in a batch is denied, because the masters record every denied command in their ACL LOG.
 func (r *statusRead) lastReadableSlot(ctx context.Context) (last int) {
 	const growth = 4
 	for from, denied := 1, false; from < MaxSlots && !denied; from *= growth {
@@ -449,9 +468,9 @@ func (r *statusRead) lastReadableSlot(ctx context.Context) (last int) {
 	return last
 }
 
-// time returns the median of the masters' clocks. If their number is even, the clock of this
-// machine decides between the two in the middle, because either may be wrong. If the client's Redis
-// user may not read the masters' clocks, time returns the time of this machine.
+// time returns the median of the masters' clocks. With an even number of readings, the local clock
+// breaks the tie between the middle two, since either could be wrong. If the client's Redis user is
+// not allowed to read the masters' clocks, time returns the local time.
 func (r *statusRead) time() time.Time {
 	var times []int64
 	for _, reply := range r.replies[r.name] {
@@ -466,26 +485,26 @@ func (r *statusRead) time() time.Time {
 	return time.UnixMicro(times[len(times)/2])
 }
 
-// A masterView is what one master says about a slot.
+// A masterView is one master's view of a slot.
 type masterView struct {
 	MasterStatus
 
-	// statement is a text that is equal on all masters that report the same holder, so that their
-	// views can be grouped.
+	// statement is the key by which views are grouped. It is identical for all masters that report
+	// the same holder.
 	statement string
 
-	// holders has the holders on this master, with the times that this master shows.
+	// holders lists the holders on this master, with the remaining times it reports.
 	holders []Holder
 
-	// token is the holder's token as far as this master shows it: the token of the readers, or the
-	// token that the master has noted for the holder, or else the counter.
+	// token is this master's best evidence of the holder's token: the readers' token, the token
+	// recorded for the holder, or failing that, the counter.
 	token Token
 
-	// noted is set if the master has noted the holder's token under a key of its own, so that the
-	// token is certain.
+	// noted is set if the master recorded the holder's token under a separate key, in which case
+	// token is exact.
 	noted bool
 
-	// writerFirst is set if a waiting writer keeps new readers out on this master.
+	// writerFirst is set if a waiting writer is blocking new readers on this master.
 	writerFirst bool
 }
 
@@ -493,8 +512,8 @@ var errUnknownLeft = errors.New("the expiry is not known: this user needs ACL SE
 
 const unknownOwner = "unknown"
 
-// masterView works out what one master says about a slot, from the replies that were read. now
-// stands in for the master's time if its reply has none.
+// masterView builds one master's view of a slot from the stored replies. If the master did not
+// report its time, now is used instead.
 func (r *statusRead) masterView(master, slot int, now time.Time) masterView {
 	key := transport.SlotKey(r.name, slot)
 	seen, counter := r.replies[key][master], r.replies[r.settings.counterKey(key)][master]
@@ -503,7 +522,7 @@ func (r *statusRead) masterView(master, slot int, now time.Time) masterView {
 	if transport.CauseOf(seen.Err) == transport.CauseWrongType {
 		holder.Kind, holder.value = HolderOtherType, new(string)
 		s.holders, s.Left = []Holder{holder}, seen.Quiet
-		// The lock's script also treats such data as a lock, if it expires.
+		// Like the lock script, treat such data as a held lock if it has an expiry.
 		if expires := seen.Quiet != NoLimit && seen.Quiet != UnknownLeft; expires {
 			s.State, s.Holder = StateHeld, unknownOwner
 			return s
@@ -519,7 +538,7 @@ func (r *statusRead) masterView(master, slot int, now time.Time) masterView {
 		}
 	}
 	if seen.Status == transport.Gone {
-		if s.Err == nil { // with a corrupt counter, the master grants nothing
+		if s.Err == nil { // a master with a corrupt counter cannot grant the lock
 			s.State = StateFree
 		}
 		return s
@@ -545,8 +564,8 @@ func (r *statusRead) masterView(master, slot int, now time.Time) masterView {
 	return s
 }
 
-// setHolder fills the view for a key with a single holder. text is the key's value, which may
-// belong to a client of this library or to another program.
+// setHolder fills in the view for a key with a single holder. The key's value, text, may have been
+// set by this library or by another program.
 func (s *masterView) setHolder(h Holder, text string) {
 	h.setValue(HolderExclusive, text)
 	if h.Owner == "" && !isLegacyValue(*h.value, s.Counter) {
@@ -557,11 +576,12 @@ func (s *masterView) setHolder(h Holder, text string) {
 	s.Holder, s.statement, s.holders = cmp.Or(h.Owner, unknownOwner)+h.suffix(), "="+*h.value, []Holder{h}
 }
 
-// setReaders fills the view for a key with a list of readers. It leaves out the entries that have
-// expired at the time now.
+// setReaders fills in the view for a key that holds a reader list, omitting entries that have
+// expired as of now.
 func (s *masterView) setReaders(h Holder, list transport.Readers, now time.Time) {
 	s.Holder, s.token = transport.SharedHolder, list.Token
-	s.statement = transport.Readers{Token: list.Token}.String() // masters agree on the token, but not on the times
+	// Group by token alone, because expiry times differ between masters.
+	s.statement = transport.Readers{Token: list.Token}.String()
 	for _, entry := range list.Entries {
 		reader := h
 		reader.setValue(HolderReader, entry.Value)
@@ -571,8 +591,8 @@ func (s *masterView) setReaders(h Holder, list transport.Readers, now time.Time)
 	}
 }
 
-// setValue fills in what the value of a key or of a reader's entry says about its holder: the
-// owner, whether it has finished or was revoked, and its quorum.
+// setValue parses the value of a key or reader entry and fills in the holder's owner, its quorum,
+// and whether it has finished or been revoked.
 func (h *Holder) setValue(kind HolderKind, text string) {
 	value := transport.Unsuffixed(text)
 	h.Kind, h.value, h.Owner = kind, &value, OwnerOf(value)

@@ -11,27 +11,27 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// A count combines what each master says about one slot into a [SlotStatus]. It sends nothing, and
-// reads no clock.
+// A count combines the masters' views of one slot into a [SlotStatus]. It performs no I/O and does
+// not read the clock.
 type count struct {
 	// Status supplies the quorum, the masters' time and the number of waiters.
 	*Status
 
-	// tokensAreTimes is set if a token can be read as the time of its grant, as it can outside
-	// strict mode.
+	// tokensAreTimes is set if a token can be interpreted as the time of its grant, which is the
+	// case except in strict mode.
 	tokensAreTimes bool
 
-	// views has what each master says.
+	// views holds one view per master.
 	views []masterView
 
-	// free counts the masters without a key, and failed the masters whose state is unknown.
+	// free counts the masters without a key; failed counts those whose state is unknown.
 	free, failed int
 
-	// agreements has the other masters, in groups that report the same holder.
+	// agreements holds the remaining masters' views, grouped by the holder they report.
 	agreements [][]masterView
 }
 
-// slotStatus counts the views, and returns the status of the slot.
+// slotStatus tallies the views and returns the slot's status.
 func (c *count) slotStatus() SlotStatus {
 	s := SlotStatus{Left: UnknownLeft}
 	byStatement := map[string][]masterView{}
@@ -65,15 +65,15 @@ func (c *count) slotStatus() SlotStatus {
 	}
 	s.Holders = c.holders(s.State)
 	if len(s.Holders) == 1 && s.Holder != "" && s.Holder != transport.SharedHolder {
-		// Take the suffix from the combined holder, because only some masters may show it.
+		// Take the suffix from the merged holder, since it may be missing on some masters.
 		s.Holder = cmp.Or(s.Holders[0].Owner, unknownOwner) + s.Holders[0].suffix()
 	}
 	s.Summary = c.summary(&s, largest)
 	return s
 }
 
-// quorumOf returns the quorum that applies to the holder that these masters report. That is this
-// client's quorum, unless the holder's value shows that the holder uses a smaller one.
+// quorumOf returns the quorum for the holder that the given masters report. This is the client's
+// own quorum, unless the holder's value indicates a smaller one.
 func (c *count) quorumOf(agreement []masterView) int {
 	quorum := c.Quorum
 	for _, m := range agreement {
@@ -84,11 +84,11 @@ func (c *count) quorumOf(agreement []masterView) int {
 	return quorum
 }
 
-// lacks takes the masters that report one holder, and returns how many more masters that holder
-// needs for its quorum. The result is 0 or negative if the holder has its quorum.
+// lacks returns how many more masters a holder needs for its quorum, given the masters that report
+// it. The result is zero or negative if it already has a quorum.
 func (c *count) lacks(agreement []masterView) int { return c.quorumOf(agreement) - len(agreement) }
 
-// setAgreement fills s from the views of a quorum of masters that report the same holder.
+// setAgreement fills in s from a quorum of views that report the same holder.
 func (c *count) setAgreement(s *SlotStatus, masters []masterView) {
 	var left []time.Duration
 	admitting, quorum := 0, c.quorumOf(masters)
@@ -102,8 +102,8 @@ func (c *count) setAgreement(s *SlotStatus, masters []masterView) {
 	s.Left, s.Token = quorumLife(left, quorum), tokenOf(masters, quorum)
 }
 
-// quorumLife takes the remaining lives of a holder's keys, and returns the time after which fewer
-// keys than a quorum are left. If there are already fewer, it returns the longest life.
+// quorumLife returns how long a holder's keys will remain on a quorum of masters, given their
+// remaining TTLs. If they already fall short of a quorum, it returns the longest TTL.
 func quorumLife(lives []time.Duration, quorum int) time.Duration {
 	slices.Sort(lives)
 	if len(lives) < quorum {
@@ -112,9 +112,9 @@ func quorumLife(lives []time.Duration, quorum int) time.Duration {
 	return lives[len(lives)-quorum]
 }
 
-// tokenOf returns a holder's token from the views of its masters, or 0 if the token is not known.
-// If a master has stored the token under the [transport.TokenKey], that one master is enough.
-// Otherwise a quorum must show the same token.
+// tokenOf determines a holder's token from its masters' views, or returns 0 if it cannot. A single
+// master is enough if it stored the token under [transport.TokenKey]. Otherwise a quorum must
+// report the same token.
 func tokenOf(masters []masterView, quorum int) (token Token) {
 	votes := map[Token]int{}
 	for _, m := range masters {
@@ -129,9 +129,9 @@ func tokenOf(masters []masterView, quorum int) (token Token) {
 	return token
 }
 
-// leastToken estimates a holder's token if tokenOf cannot tell it, and returns the smallest token
-// that the holder's masters show. An extension raises each counter to at least the holder's token,
-// so the smallest counter is the closest.
+// leastToken returns the smallest token reported by a holder's masters, as an estimate for when
+// tokenOf fails. An extension raises each counter to at least the holder's token, so the smallest
+// counter is the closest.
 func leastToken(masters []masterView) (least Token) {
 	for _, m := range masters {
 		smaller := 0 < m.token && m.token < least
@@ -142,25 +142,25 @@ func leastToken(masters []masterView) (least Token) {
 	return least
 }
 
-// A tally has what the masters say about one holder.
+// A tally accumulates the masters' reports about one holder.
 type tally struct {
-	// Holder is the holder, combined from all masters.
+	// Holder is merged from all masters' reports.
 	Holder
 
-	// lives has the time that the holder's key has left on each of its masters.
+	// lives lists the remaining TTL of the holder's key on each of its masters.
 	lives []time.Duration
 
-	// views has the views of the masters that have the holder's key.
+	// views lists the views of the masters that store the holder's key.
 	views []masterView
 }
 
-// holders combines the masters' views into the holders of a slot in the given state. It returns the
-// holders that have a quorum, may have one, or are part of a split, and so leaves out stray keys
-// that block no client.
+// holders merges the masters' views into the list of holders for a slot in the given state. It
+// includes holders that have a quorum, might have one, or are part of a split, and omits stray keys
+// that do not block any client.
 func (c *count) holders(state State) (all []Holder) {
 	tallies := map[string]*tally{}
 	for _, m := range c.views {
-		counted := map[string]bool{} // a revoked reader of version 0.3 can have two entries
+		counted := map[string]bool{} // a revoked version 0.3 reader can have two entries
 		for _, h := range m.holders {
 			id := string(h.Kind) + *h.value
 			t := cmp.Or(tallies[id], &tally{Holder: h})
@@ -171,7 +171,8 @@ func (c *count) holders(state State) (all []Holder) {
 		}
 	}
 	split := state == StateSplit
-	// If no holder can have a quorum even with the failed masters, the others are split.
+	// If no holder could reach a quorum even with the failed masters, the responding masters are
+	// split.
 	if state == StateUnknown && c.quorumAnswered() {
 		split = !slices.ContainsFunc(slices.Collect(maps.Values(tallies)), c.mayHaveQuorum)
 	}
@@ -188,10 +189,10 @@ func (c *count) holders(state State) (all []Holder) {
 	return all
 }
 
-// mayHaveQuorum reports whether a holder has a quorum, or would have one if all masters that have
-// failed had its key.
+// mayHaveQuorum reports whether a holder has a quorum, or would have one if every failed master
+// stored its key.
 func (c *count) mayHaveQuorum(t *tally) bool {
-	// Masters with such data are already counted as failed.
+	// Masters with non-expiring data of the wrong type are already counted as failed.
 	if t.Kind == HolderOtherType && t.Left == NoLimit {
 		return c.failed >= c.Quorum
 	}
@@ -200,9 +201,9 @@ func (c *count) mayHaveQuorum(t *tally) bool {
 
 func (c *count) quorumAnswered() bool { return len(c.views)-c.failed >= c.Quorum }
 
-// since returns when the lock with this token was granted, because a token is usually the masters'
-// time in microseconds. It returns the zero time if the token is too small to be a time, or is
-// ahead of the masters' clocks by more than [transport.Tolerance].
+// since estimates when token was granted, relying on the fact that a token is usually the masters'
+// time in microseconds. It returns the zero time if the token is too small to be a timestamp, or is
+// more than [transport.Tolerance] ahead of the masters' clocks.
 func (c *count) since(token Token) time.Time {
 	const firstYear = 2020
 	switch granted := time.UnixMicro(token); {
@@ -256,8 +257,7 @@ func (c *count) summary(s *SlotStatus, largest []masterView) (text string) {
 	return text
 }
 
-// hasOtherData reports whether a master has unusable data under the lock's key or under its
-// counter's key.
+// hasOtherData reports whether a master holds unusable data in the lock's key or counter key.
 func hasOtherData(m MasterStatus) bool {
 	cause := transport.CauseOf(m.Err)
 	return cause == transport.CauseBadCounter || cause == transport.CauseWrongType
@@ -279,8 +279,8 @@ func (c *count) details() string {
 	return fmt.Sprintf("%s; quorum %d of %d", strings.Join(counts, ", "), c.Quorum, len(c.views))
 }
 
-// describeAgreement returns the words with which a summary names a holder or a reservation, such as
-// "held by web-3:4242".
+// describeAgreement returns the summary's phrase for a holder or reservation, such as "held by
+// web-3:4242".
 func describeAgreement(state State, holder string) string {
 	switch {
 	case state == StateReserved:
@@ -293,7 +293,7 @@ func describeAgreement(state State, holder string) string {
 	return "held by " + holder
 }
 
-// describeEnd returns the end of a summary, which says how long the slot stays taken.
+// describeEnd returns the summary's phrase for how long the slot will stay taken.
 func (s *SlotStatus) describeEnd() string {
 	mayExtend := slices.ContainsFunc(s.Holders, func(h Holder) bool { return !h.Finished && !h.Revoked })
 	switch {

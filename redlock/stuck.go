@@ -12,20 +12,20 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/internal/checked"
 )
 
-// DefaultStuckAfter is the default of both bounds of [WithStuckAfter].
+// DefaultStuckAfter is the default for both [WithStuckAfter] thresholds.
 const DefaultStuckAfter = 24 * time.Hour
 
-// A StuckError says that a lock will not become free by itself in the time that [WithStuckAfter]
-// allows, or that the masters cannot rule this out. It matches ErrHeld.
+// A StuckError reports that a lock will not become free on its own within the time allowed by
+// [WithStuckAfter], or that the masters cannot rule this out. It matches [ErrHeld].
 type StuckError struct {
-	// Name is the name of the lock.
+	// Name is the lock name.
 	Name string
 
-	// Reasons has a sentence for each slot, which tells people why the slot is stuck.
+	// Reasons holds a human-readable explanation of why each slot is stuck.
 	Reasons []string
 
-	// Undated has the holders whose age the masters do not show. If there are any, the lock may or
-	// may not be stuck.
+	// Undated lists the holders whose age cannot be determined from the masters. If there are any,
+	// the lock may or may not be stuck.
 	Undated []Holder
 }
 
@@ -40,14 +40,15 @@ func (e *StuckError) Error() string {
 // Unwrap returns ErrHeld.
 func (e *StuckError) Unwrap() error { return ErrHeld }
 
-// CheckStuck checks once whether a lock is stuck for a caller with these options; see
-// [WithStuckAfter]. It is for a program that ends after one refusal. In a program that keeps
-// running, the client checks by itself; see [Trace].Stuck.
+// CheckStuck checks once whether the named lock is stuck for a caller with the given options; see
+// [WithStuckAfter]. It is intended for programs that exit after a single refusal. In a long-running
+// program, the client checks automatically; see [Trace].Stuck.
 //
-// CheckStuck returns nil only if it knows that the lock is not stuck. Otherwise it returns a
-// *[StuckError], or an error of [Client.Status]. Once a quorum has answered, one master that shows
-// the holder's age is enough, even if the holder's other masters are down. If the client's Redis
-// user may not run PTTL, CheckStuck judges only the holder's age, and not the key's expiry.
+// CheckStuck returns nil only if the lock is known not to be stuck. Otherwise it returns a
+// *[StuckError] or one of the errors described for [Client.Status]. Once a quorum has replied, a
+// single master that reports the holder's age is enough, even if the holder's other masters are
+// down. If the client's Redis user is not allowed to run PTTL, only the holder's age is checked,
+// not the key's expiry.
 func (c *Client) CheckStuck(ctx context.Context, name string, opts ...Option) error {
 	name = strings.Clone(name)
 	s, err := c.settingsFor(ctx, name, opts)
@@ -73,14 +74,14 @@ func (c *Client) CheckStuck(ctx context.Context, name string, opts ...Option) er
 	return stuck
 }
 
-// lacksAnswers reports whether the state of a slot is unknown because fewer masters than a quorum
-// have answered.
+// lacksAnswers reports whether a slot's state is unknown because fewer than a quorum of masters
+// replied.
 func (s Status) lacksAnswers(slot SlotStatus) bool {
 	return slot.State == StateUnknown && slot.answered() < s.Quorum
 }
 
-// stuckBounds has the arguments of [WithStuckAfter]: the longest time for which a holder may have
-// had a lock, and the longest time that its key may have left.
+// stuckBounds holds the [WithStuckAfter] thresholds: the longest a holder may hold a lock, and the
+// longest remaining TTL its key may have.
 type stuckBounds struct{ age, left time.Duration }
 
 func (b stuckBounds) check() error {
@@ -95,7 +96,7 @@ func (b stuckBounds) check() error {
 	return nil
 }
 
-// stuckBounds returns the bounds of [WithStuckAfter], with the default in place of each 0.
+// stuckBounds returns the [WithStuckAfter] thresholds, with zero values replaced by the default.
 func (s *settings) stuckBounds() stuckBounds {
 	usual := max(DefaultStuckAfter, 2*s.keyLife)
 	if s.extendLimit <= MaxTTL {
@@ -104,14 +105,14 @@ func (s *settings) stuckBounds() stuckBounds {
 	return stuckBounds{cmp.Or(s.stuckAfter.age, usual), cmp.Or(s.stuckAfter.left, usual)}
 }
 
-// judge returns an error that says why a lock is or may be stuck. It returns nil if at least one
-// slot is not stuck. seenFor says, by a holder's value, for how long this client has seen that
-// holder. judge uses that time as the holder's age if the masters do not show the age.
+// judge returns an error explaining why a lock is or may be stuck, or nil if at least one slot is
+// not stuck. seenFor maps each holder's value to how long this client has observed that holder,
+// which serves as its age when the masters do not report one.
 func (b stuckBounds) judge(status Status, seenFor map[string]time.Duration) *StuckError {
 	stuck := &StuckError{Name: status.Name}
 	for _, slot := range status.Slots {
 		reason := b.lastsTooLong(slot, status.Quorum)
-		// Trust the age only if a quorum has answered, because one master may have a wrong clock.
+		// Trust the age only if a quorum replied, since a single master's clock may be wrong.
 		if !status.lacksAnswers(slot) {
 			reason = cmp.Or(b.tooOld(status.Time, slot.Holders, seenFor), reason)
 		}
@@ -128,7 +129,7 @@ func (b stuckBounds) judge(status Status, seenFor map[string]time.Duration) *Stu
 	return stuck
 }
 
-// tooOld describes the first holder that has had its lock for longer than b.age. It returns "" if
+// tooOld describes the first holder that has held its lock for longer than b.age, or returns "" if
 // there is none.
 func (b stuckBounds) tooOld(now time.Time, holders []Holder, seenFor map[string]time.Duration) string {
 	for _, h := range holders {
@@ -143,7 +144,7 @@ func (b stuckBounds) tooOld(now time.Time, holders []Holder, seenFor map[string]
 	return ""
 }
 
-// lastsTooLong describes the keys of a slot that expire later than b.left allows, or never. It
+// lastsTooLong describes the slot's keys that have no expiry or a remaining TTL above b.left. It
 // returns "" if there are none, or if the other masters can still form a quorum.
 func (b stuckBounds) lastsTooLong(slot SlotStatus, quorum int) string {
 	var lasting []time.Duration
@@ -173,47 +174,46 @@ func (b stuckBounds) lastsTooLong(slot SlotStatus, quorum int) string {
 }
 
 const (
-	// The client checks a lock that has kept callers out for firstStuckCheck, and then once per
-	// stuckCheckPause.
+	// The client first checks a lock after it has blocked callers for firstStuckCheck, and then
+	// once per stuckCheckPause.
 	firstStuckCheck = 5 * time.Second
 	stuckCheckPause = time.Minute
 
-	// maxRefusedLocks is the number of locks that a stuckWatch remembers. It bounds the memory of a
-	// client whose callers are refused under more and more names.
+	// maxRefusedLocks limits the number of locks that a stuckWatch tracks. It bounds memory use
+	// when callers are refused on an ever-growing set of names.
 	maxRefusedLocks = 1024
 )
 
-// A stuckWatch remembers the locks that have kept callers out, and decides when the client checks
-// whether one of them is stuck. It has no timer: only a caller that waits or is refused causes a
-// check.
+// A stuckWatch tracks the locks that have blocked callers, and decides when to check whether one is
+// stuck. It uses no timer: checks are triggered only by callers that wait or are refused.
 type stuckWatch struct {
-	// mu guards locks, and the fields of each refusedLock.
+	// mu guards locks and the fields of each refusedLock.
 	mu checked.Mutex
 
-	// locks has the locks that have kept callers out, by name.
+	// locks holds the tracked locks by name.
 	locks map[string]*refusedLock
 }
 
-// A refusedLock is a lock that has kept a caller out. Its times are on the boot-time clock.
+// A refusedLock records a lock that has blocked a caller. Its times are on the boot-time clock.
 type refusedLock struct {
-	// nextCheck is the earliest time at which the client checks the lock.
+	// nextCheck is the earliest time for the next check.
 	nextCheck time.Duration
 
-	// firstSeen maps the value of each holder of the last check to the time at which the client
-	// first saw it. The client needs this for the holders whose age the masters do not show.
+	// firstSeen maps the value of each holder found by the last check to when the client first saw
+	// it. It is needed for holders whose age the masters do not report.
 	firstSeen map[string]time.Duration
 }
 
-// noteRefusal runs at the end of a call, with the call's error. If the call has failed because the
-// lock is held, noteRefusal passes that on to keptOut, which checks whether the lock is stuck.
+// noteRefusal is called with the result of an acquisition. If the acquisition failed because the
+// lock is held, it calls keptOut to check whether the lock is stuck.
 func (a *acquisition) noteRefusal(err error) {
 	if errors.Is(err, ErrHeld) {
 		a.client.core.keptOut(a.name, a.settings, a.client.core.since(a.start))
 	}
 }
 
-// keptOut notes that a caller has waited for a held lock for the given time. If a check of the lock
-// is due, keptOut starts it in the background, and that check reports the lock if it is stuck.
+// keptOut records that a caller waited the given duration for a held lock. If a check is due, it
+// runs one in the background and reports the lock if it is stuck.
 func (c *core) keptOut(name string, s *settings, waited time.Duration) {
 	if c.closed() {
 		return
@@ -225,7 +225,7 @@ func (c *core) keptOut(name string, s *settings, waited time.Duration) {
 	c.runInBackground(func() {
 		status := newStatusRead(c, s, name).status(c.lifetime, false)
 		stuck := s.stuckBounds().judge(status, c.stuck.seenFor(l, status, c.clock.Now().Boot))
-		// If a holder's age is unknown, a later check can count it from this one.
+		// If a holder's age is unknown, leave it to a later check, which can measure it from now.
 		if stuck == nil || len(stuck.Undated) > 0 {
 			return
 		}
@@ -237,8 +237,8 @@ func (c *core) keptOut(name string, s *settings, waited time.Duration) {
 	})
 }
 
-// note returns the record of a lock that has kept a caller out, and creates the record if
-// necessary. It also reports whether a check is due, and in that case schedules the next one.
+// note returns the record for the named lock, creating it if necessary. It also reports whether a
+// check is due and, if so, schedules the next one.
 func (w *stuckWatch) note(name string, now, waited time.Duration) (l *refusedLock, due bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -253,8 +253,8 @@ func (w *stuckWatch) note(name string, now, waited time.Duration) (l *refusedLoc
 	return l, due
 }
 
-// makeRoom drops a lock if the watch is full. It drops a random one, so that even a lock that
-// callers seldom ask for has a chance to stay until its check. The caller holds w.mu.
+// makeRoom evicts a lock if the table is full. It picks one at random, so that even a rarely
+// requested lock has a chance of surviving until its check. w.mu must be held.
 func (w *stuckWatch) makeRoom() {
 	if w.locks == nil {
 		w.locks = map[string]*refusedLock{}
@@ -267,8 +267,8 @@ func (w *stuckWatch) makeRoom() {
 	}
 }
 
-// seenFor records the holders of a status in l. It returns, for the value of each holder, how long
-// ago the client first saw that holder.
+// seenFor records status's holders in l and returns how long ago each was first seen, keyed by the
+// holder's value.
 func (w *stuckWatch) seenFor(l *refusedLock, status Status, now time.Duration) map[string]time.Duration {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -9,81 +9,82 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// An Op is the kind of a request to the masters, such as acquire, confirm, extend or release.
+// An Op identifies a type of request to the masters, such as acquire, confirm, extend or release.
 type Op = transport.Op
 
-// A Trace has callbacks for the events of a lock. Each callback is optional. [LogTrace] returns a
-// Trace that writes a log. [JoinTraces] combines several.
+// A Trace is a set of callbacks for lock events. Any of them may be nil. [LogTrace] returns a Trace
+// that logs the events, and [JoinTraces] combines several traces.
 //
-// The client holds no mutex while it calls a callback. A callback that blocks delays the operations
-// of its lock, but the lock's context still ends on time. A callback must not wait for an Extend or
-// a Release of that lock. Durations are measured by the client's clock. For the rollback of a
-// failed attempt, the client calls only Refused and CleanedUp.
+// Callbacks are invoked with no mutex held. A callback that blocks delays operations on its lock,
+// although the lock's context is still canceled on time. A callback must not wait for Extend or
+// Release on that lock. Durations are measured on the client's clock. Rolling back a failed attempt
+// triggers only Refused and CleanedUp.
 type Trace struct {
-	// Acquiring is called when a caller begins to acquire a lock, after the client has checked the
-	// arguments. If the returned function done is not nil, the client calls it with the token or
-	// the error when the call returns.
+	// Acquiring is called at the start of an acquisition, after the arguments have been validated.
+	// If it returns a non-nil function, that function receives the token or the error when the
+	// acquiring call returns.
 	//
-	// AcquireAll calls Acquiring once for each name that it asks for. Before it calls done, it may
-	// get that lock and release it again, if it must wait for an earlier name.
+	// AcquireAll calls Acquiring once for each name it requests. If it has to wait for an earlier
+	// name, it may acquire and release the lock before calling done.
 	Acquiring func(ctx context.Context, name string) (done func(token Token, err error))
 
 	// RoundStarted is called before the client asks all masters to acquire, confirm, extend or
 	// release a lock. It is not called for other requests, such as a waiter's poll or a repair.
 	RoundStarted func(op Op, name string)
 
-	// MasterAnswered is called when one master has replied to a request for which the client calls
-	// RoundStarted. err is nil if the master granted the request.
+	// MasterAnswered is called for each master's reply to a request reported by RoundStarted. The
+	// error is nil if the master granted the request.
 	MasterAnswered func(op Op, name string, master int, took time.Duration, err error)
 
-	// Granted is called when an attempt has got the lock. took is the duration of that attempt. The
-	// call may still fail and release the lock, if it cannot place a minimum hold or get the other
-	// locks of AcquireAll.
+	// Granted is called when an attempt acquires the lock, with the duration of that attempt. The
+	// acquiring call may still fail and release the lock if it cannot place a minimum hold or, in
+	// AcquireAll, acquire the other locks.
 	Granted func(name string, token Token, took time.Duration)
 
-	// Refused is called when one attempt to acquire the lock has failed.
+	// Refused is called when an attempt to acquire the lock fails.
 	Refused func(name string, err error)
 
-	// Extended is called when the lease has been prolonged.
+	// Extended is called when the lease is extended.
 	Extended func(name string, until time.Time)
 
-	// ExtendFailed is called when an extension has failed. The client or the caller may try again.
+	// ExtendFailed is called when an extension fails. The client or the caller may try again.
 	ExtendFailed func(name string, err error)
 
-	// Lost is called once if a lock is lost. cause matches ErrExpired or ErrLost.
+	// Lost is called once if a lock expires or is lost. The cause matches ErrExpired or ErrLost.
 	Lost func(name string, cause error)
 
 	// Released is called when the outcome of a release is known.
 	Released func(name string, held time.Duration, err error)
 
-	// CleanedUp is called when a master first answers a release that the client has repeated in the
-	// background. The master has then deleted the key, keeps it for the minimum hold, or did not
-	// have it.
+	// CleanedUp is called when a master first answers a release that the client retried in the
+	// background. At that point the master has deleted the key, is keeping it for the minimum hold,
+	// or did not have it.
 	CleanedUp func(name string, master int)
 
-	// LeadFailed is called if the function of [Client.Lead] returns an error after it has lost its
-	// lock.
+	// LeadFailed is called if the function passed to [Client.Lead] returns an error after losing
+	// its lock.
 	LeadFailed func(name string, err error)
 
-	// MasterUnfit is called once if [Connect] or [Client.Start] goes on without an unfit master,
-	// and once each time a master becomes unfit while the client runs. err is a *[MasterError] with
-	// a [Finding]. Only the trace of the client gets this call, and not the trace of a single lock.
+	// MasterUnfit is called once if [Connect] or [Client.Start] proceeds without an [Unfit] master,
+	// and once each time a master becomes unfit while the client is running. The error is a
+	// *[MasterError] wrapping a [Finding]. It is called only on the client's trace, not on per-call
+	// traces.
 	MasterUnfit func(master int, err error)
 
-	// OtherList is called if a master shows another client whose masters or quorum do not fit those
-	// of this client, so that both clients can hold the lock at once. err is a [Finding]. The call
-	// comes at most once a minute for a lock, and for at most 16 locks. See
+	// OtherList is called if a master reveals another client whose masters or quorum are
+	// incompatible with this client's, so that both could hold the lock at once. The error is a
+	// [Finding]. It is called at most once a minute per lock, and for at most 16 locks. See
 	// https://github.com/quorumlock/quorumlock/blob/main/docs/operate/changing-masters.md.
 	OtherList func(name string, err error)
 
-	// Stuck is called if a lock that will not end by itself keeps callers out, see
-	// [WithStuckAfter]. err is a *[StuckError]. Without this callback, the client logs an error to
+	// Stuck is called if callers are blocked by a lock that will not become free on its own; see
+	// [WithStuckAfter]. The error is a *[StuckError]. If Stuck is nil, the client logs an error to
 	// [slog.Default].
 	//
-	// The client first checks a lock when a caller has waited for it for 5 s, or when two refusals
-	// are at least 5 s apart. It checks again at most once a minute, and calls Stuck each time that
-	// the lock is stuck. If the masters do not show the age of a holder, the client counts that age
-	// from its first check.
+	// The client first checks a lock once a caller has waited 5 s for it, or after two refusals at
+	// least 5 s apart. It then rechecks at most once a minute, calling Stuck each time it finds the
+	// lock stuck. If a holder's age cannot be determined from the masters, the client measures it
+	// from the first check.
 	Stuck func(name string, err error)
 
 	// NodeAnswered is the former name of MasterAnswered. The client calls both. [LogTrace] sets
@@ -93,17 +94,17 @@ type Trace struct {
 	NodeAnswered func(op Op, name string, master int, took time.Duration, err error)
 }
 
-// LogTrace returns a [Trace] that writes to a logger, or to [slog.Default] if logger is nil. The
-// levels are:
+// LogTrace returns a [Trace] that logs to logger, or to [slog.Default] if logger is nil. It uses
+// the following levels:
 //
-//	debug  a request and each master's reply, an extension, an attempt that found the lock held
-//	info   a grant, a release
-//	warn   an attempt or an extension that failed, a release with an error, a key that was deleted late, the error of a former leader
-//	error  a lock that was lost or is stuck, a master that is unfit, a client with other masters
+//	debug  requests and each master's reply, extensions, attempts that found the lock held
+//	info   grants, releases
+//	warn   failed attempts, extensions and releases, keys deleted late, a former leader's error
+//	error  lost or stuck locks, unfit masters, clients that use different masters
 //
-// Each record of a lock has the attribute name. Others are op, node (the master's index), took,
-// token, until, held and err. The log contains no secrets, even if an error of a server or a proxy
-// does.
+// Every record about a lock includes the name attribute. The other attributes are op, node (the
+// master's index), took, token, until, held and err. Secrets are never logged, even if they appear
+// in an error from a server or proxy.
 func LogTrace(logger *slog.Logger) *Trace {
 	if logger == nil {
 		logger = slog.Default()
@@ -168,7 +169,7 @@ func LogTrace(logger *slog.Logger) *Trace {
 	}
 }
 
-// JoinTraces returns a [Trace] that calls the given traces in their order. It skips nil.
+// JoinTraces returns a [Trace] that calls the given traces in order. Nil traces are ignored.
 func JoinTraces(traces ...*Trace) *Trace {
 	joined := new(Trace)
 	for _, t := range traces {
@@ -196,11 +197,11 @@ func JoinTraces(traces ...*Trace) *Trace {
 	return joined
 }
 
-// A beginning is the type of the callback Acquiring.
+// A beginning is a [Trace].Acquiring callback.
 type beginning = func(context.Context, string) func(Token, error)
 
-// bothBegin returns a [Trace].Acquiring callback that calls f and g. The function that this
-// callback returns calls the functions that f and g have returned.
+// bothBegin returns a [Trace].Acquiring callback that calls f and g and combines the done functions
+// they return.
 func bothBegin(f, g beginning) beginning {
 	if f == nil || g == nil {
 		return either(f, g, f == nil)
@@ -231,7 +232,7 @@ func both5[A, B, C, D, E any](f, g func(A, B, C, D, E)) func(A, B, C, D, E) {
 	return func(a A, b B, c C, d D, e E) { f(a, b, c, d, e); g(a, b, c, d, e) }
 }
 
-// either returns g if second is true, and otherwise f.
+// either returns g if second is true, and f otherwise.
 func either[F any](f, g F, second bool) F {
 	if second {
 		return g
@@ -239,7 +240,7 @@ func either[F any](f, g F, second bool) F {
 	return f
 }
 
-// errAttr returns the attribute for an error, without secrets.
+// errAttr returns a log attribute for err, with secrets redacted.
 func errAttr(err error) slog.Attr {
 	if err == nil {
 		return slog.Attr{} // handlers skip an empty attribute

@@ -12,13 +12,13 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// Each attempt stores a value of its own in the lock's key. A random part makes the value unique,
-// and the name of the owner follows it, so that people can see who has the lock:
+// Each attempt stores its own value in the lock's key. The value consists of a random part, which
+// makes it unique, followed by the owner name, which shows operators who holds the lock:
 //
 //	3f786850e387550fdab836ed7e6dc881de23001b web-3:4242
 
-// defaultOwner returns the owner's name without [WithOwner]: host:pid, or "pid:" and the process ID
-// if the host has no usable name.
+// defaultOwner returns the owner name to use in the absence of [WithOwner]: host:pid, or "pid:"
+// followed by the process ID if there is no usable host name.
 var defaultOwner = sync.OnceValue(func() string {
 	host, err := os.Hostname()
 	if owner := fmt.Sprintf("%s:%d", host, os.Getpid()); err == nil && keyspace.ValidOwner(owner) {
@@ -27,9 +27,9 @@ var defaultOwner = sync.OnceValue(func() string {
 	return fmt.Sprintf("pid:%d", os.Getpid())
 })
 
-// withoutStateSuffix turns a final "(minimum hold)" or "(revoked)" in an owner's name into the same
-// words in square brackets. The masters use these endings to mark the state of a key, so Revoke
-// could otherwise mistake a working holder for one that has finished.
+// withoutStateSuffix rewrites a trailing "(minimum hold)" or "(revoked)" in an owner name to use
+// square brackets. The masters mark a key's state with these suffixes, so Revoke could otherwise
+// mistake an active holder for a finished one.
 func withoutStateSuffix(name string) string {
 	if value := " " + name; transport.Unsuffixed(value) == value {
 		return name
@@ -38,9 +38,9 @@ func withoutStateSuffix(name string) string {
 	return name[:open] + "[" + name[open+1:len(name)-1] + "]"
 }
 
-// newValue returns a value for the lock's key that no other attempt has. Unless list is nil, the
-// end of the random part describes this client's masters and quorum, so that another client can
-// notice if its own masters do not fit.
+// newValue returns a unique value for an attempt to store in the lock's key. If list is non-nil,
+// the tail of the random part encodes this client's masters and quorum, so that another client can
+// detect that its own are incompatible.
 func newValue(s *settings, list masterList) (string, error) {
 	random := new([20]byte)
 	if _, err := io.ReadFull(s.random, random[:]); err != nil {
@@ -54,7 +54,8 @@ func newValue(s *settings, list masterList) (string, error) {
 	return string(append(value, s.owner...)), nil
 }
 
-// OwnerOf returns the owner's name ([WithOwner]) from the value of a lock's key. It returns "" if
-// the value has no owner, for example because another library set it. After an early release with
-// [WithMinHold], the name ends in "(minimum hold)". After [Client.Revoke], it ends in "(revoked)".
+// OwnerOf extracts the owner name (see [WithOwner]) from the value of a lock's key. It returns ""
+// if the value names no owner, for example because another library set it. The name ends in
+// "(minimum hold)" after an early release with [WithMinHold], and in "(revoked)" after
+// [Client.Revoke].
 func OwnerOf(value string) string { return keyspace.OwnerOf(value) }
