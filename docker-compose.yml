@@ -1,17 +1,17 @@
-# Five independent masters for a lock, on 127.0.0.1:7001-7005. `make up` starts them, and `make down`
-# stops them and deletes their data. docs/operate/masters.md explains the settings.
+# Five independent Redis masters on 127.0.0.1:7001-7005. `make up` starts them, and `make down`
+# stops them and deletes their data. See docs/operate/masters.md for the settings.
 #
-# REDLOCK_REDIS_IMAGE names another image. With an image of Redis 6.2, CONFIG REWRITE does not work.
+# Set REDLOCK_REDIS_IMAGE to use a different image. CONFIG REWRITE does not work with Redis 6.2.
 #
-# Protected mode is off, because Redis would refuse connections through a port that Docker publishes.
-# The ports are open only on the loopback interface. The file works with docker-compose 1.29 and with
-# the compose plugin.
+# Protected mode is off because it would reject connections through Docker's published ports, which
+# are bound to loopback only. This file works with both docker-compose 1.29 and the compose plugin.
 
 x-master: &master
   image: ${REDLOCK_REDIS_IMAGE:-redis:7.4}
-  # CONFIG REWRITE needs a configuration file, and a new volume has none. Redis 7 accepts a pattern
-  # that matches no file, and later writes a file with that very name, so the image needs no shell.
-  # `make up` sets REDLOCK_REDIS_CONFIG=/data/redis*.conf, except for Redis 6.2, which has no patterns.
+  # CONFIG REWRITE needs a configuration file, but a new volume is empty. Redis 7 accepts a glob
+  # that matches nothing and later creates a file with that literal name, so the image needs no
+  # shell. `make up` sets REDLOCK_REDIS_CONFIG=/data/redis*.conf, except on Redis 6.2, which does
+  # not support globs.
   command: >
     redis-server ${REDLOCK_REDIS_CONFIG-}
     --appendonly yes

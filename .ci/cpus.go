@@ -1,4 +1,4 @@
-// Command cpus prints how many CPUs a program can use. Unlike nproc, it follows a container's quota.
+// Command cpus prints the number of usable CPUs. Unlike nproc, it honors a container's CPU quota.
 package main
 
 import (
