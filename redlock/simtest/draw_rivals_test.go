@@ -9,168 +9,168 @@ import (
 )
 
 // atMostThreeMasters makes a plan cheaper.
-func (d *drawer) atMostThreeMasters() {
-	if len(d.Masters) > 3 {
-		d.Masters, d.setups = d.Masters[:3], []change.Setup{listOf(0, 3)}
+func (g *planGenerator) atMostThreeMasters() {
+	if len(g.Masters) > 3 {
+		g.Masters, g.setups = g.Masters[:3], []change.Setup{listOf(0, 3)}
 	}
 }
 
 // scramble has rivals whose work and whose deadlines last only a few round trips. So a release or a
 // cancelation comes at every point of a contest, and before the client has repaired or rolled back anything.
-func (d *drawer) scramble() {
+func (g *planGenerator) scramble() {
 	const trip = 10 * ms
-	d.ttl, d.kinds = 10*second, oneOf(d, []kind{writer}, []kind{2}, []kind{2}, []kind{reader, writer})
-	d.Masters, d.setups = make([]clockPlan, 3), []change.Setup{listOf(0, 3)}
-	for _, client := range d.addClients(3, true) {
-		for master := range d.Masters { // each client is first at another master
-			d.Clients[client].Trips[master] = trip * time.Duration(1+(client+master)%3) / 3
+	g.ttl, g.kinds = 10*second, oneOf(g, []kind{writer}, []kind{2}, []kind{2}, []kind{reader, writer})
+	g.Masters, g.setups = make([]clockPlan, 3), []change.Setup{listOf(0, 3)}
+	for _, client := range g.addClients(3, true) {
+		for master := range g.Masters { // each client is first at another master
+			g.Clients[client].Trips[master] = trip * time.Duration(1+(client+master)%3) / 3
 		}
 	}
 	for round := range 6 {
 		name := strconv.Itoa(round)
-		for _, client := range append(d.allClients(), 0) {
+		for _, client := range append(g.allClients(), 0) {
 			c := callerPlan{
-				Client: client, Call: oneOf(d, "try", "acquire", "do", "all", "all"), Locks: []string{name},
-				Start: time.Duration(round)*second + d.between(0, trip/2), Hold: oneOf(d, 0, 0, d.between(0, 2*trip)),
+				Client: client, Call: oneOf(g, "try", "acquire", "do", "all", "all"), Locks: []string{name},
+				Start: time.Duration(round)*second + g.between(0, trip/2), Hold: oneOf(g, 0, 0, g.between(0, 2*trip)),
 			}
-			if d.percent(50) {
-				c.Deadline = d.between(trip/2, 2*trip)
+			if g.percent(50) {
+				c.Deadline = g.between(trip/2, 2*trip)
 			}
-			d.addCaller(c, true)
+			g.addCaller(c, true)
 			if c.Call == "all" { // it competes only for its first lock
-				d.Callers[len(d.Callers)-1].Locks = []string{name, name + " of " + strconv.Itoa(len(d.Callers))}
+				g.Callers[len(g.Callers)-1].Locks = []string{name, name + " of " + strconv.Itoa(len(g.Callers))}
 			}
 		}
 	}
-	d.Length = d.ttl
+	g.Length = g.ttl
 }
 
 // changingQuorums has a series of grants, each without another minority of the masters. So two grants
 // may share only one master, whose clock may be wrong.
-func (d *drawer) changingQuorums() {
+func (g *planGenerator) changingQuorums() {
 	const grants, period = 8, 300 * ms
-	d.ttl, d.extras = 2*second, 0
-	n := oneOf(d, 3, 3, 3, 5)
-	d.Masters, d.setups = make([]clockPlan, n), []change.Setup{listOf(0, n)}
-	for _, master := range d.some(1+d.intn(2), d.allMasters()) {
-		d.Masters[master].Ahead = oneOf(d, 3*second, time.Hour, -3*second, -time.Hour)
+	g.ttl, g.extras = 2*second, 0
+	n := oneOf(g, 3, 3, 3, 5)
+	g.Masters, g.setups = make([]clockPlan, n), []change.Setup{listOf(0, n)}
+	for _, master := range g.some(1+g.intn(2), g.allMasters()) {
+		g.Masters[master].Ahead = oneOf(g, 3*second, time.Hour, -3*second, -time.Hour)
 	}
-	d.addClients(2, true)
+	g.addClients(2, true)
 	for i := range grants {
-		start, client := time.Duration(i)*period, d.intn(2)
-		d.Faults = append(d.Faults, fault{Kind: "refuse", At: start, For: period / 2, Clients: []int{client}, Masters: d.some(n/2, d.allMasters())})
-		d.addCaller(callerPlan{Client: client, Call: "try", Start: start + ms}, true)
+		start, client := time.Duration(i)*period, g.intn(2)
+		g.Faults = append(g.Faults, fault{Kind: "refuse", At: start, For: period / 2, Clients: []int{client}, Masters: g.some(n/2, g.allMasters())})
+		g.addCaller(callerPlan{Client: client, Call: "try", Start: start + ms}, true)
 	}
-	d.Length = grants*period + d.ttl
+	g.Length = grants*period + g.ttl
 }
 
 // longOutage cuts a waiter off for so long that each of its backoffs reaches its limit, and its ticket
 // may expire. The holder lets go as soon as the waiter must have recovered.
-func (d *drawer) longOutage() {
-	d.ttl, d.kinds = 30*second, []kind{oneOf(d, writer, writer, 2)}
-	d.atMostThreeMasters()
-	if d.percent(70) { // with several masters, the first subscription that is back hides the others
-		d.Masters, d.setups = d.Masters[:1], []change.Setup{listOf(0, 1)}
+func (g *planGenerator) longOutage() {
+	g.ttl, g.kinds = 30*second, []kind{oneOf(g, writer, writer, 2)}
+	g.atMostThreeMasters()
+	if g.percent(70) { // with several masters, the first subscription that is back hides the others
+		g.Masters, g.setups = g.Masters[:1], []change.Setup{listOf(0, 1)}
 	}
-	d.addClients(2, true)
-	d.Clients[1].Retry = second // fewer attempts make a cheaper plan
-	f := fault{Kind: oneOf(d, "refuse", "refuse", "refuse", "cut"), At: 2 * second, Clients: []int{1}, Masters: d.allMasters()}
-	f.For = d.between(12*second, 80*second)
-	d.Faults = append(d.Faults, f)
-	recovered := f.healed(&d.plan)
+	g.addClients(2, true)
+	g.Clients[1].Retry = second // fewer attempts make a cheaper plan
+	f := fault{Kind: oneOf(g, "refuse", "refuse", "refuse", "cut"), At: 2 * second, Clients: []int{1}, Masters: g.allMasters()}
+	f.For = g.between(12*second, 80*second)
+	g.Faults = append(g.Faults, f)
+	recovered := f.healed(&g.plan)
 	for i := range 3 { // the waiters of these locks poll at different times
 		lock := []string{strconv.Itoa(i)}
-		first := len(d.Callers)
-		d.addCaller(callerPlan{Call: "acquire", Locks: lock, AutoExtend: -1, Hold: recovered + time.Duration(i)*1300*ms}, true)
-		d.Callers = append(d.Callers, slices.Repeat(d.Callers[first:], d.Callers[first].slots()-1)...)
-		d.addCaller(callerPlan{Client: 1, Call: oneOf(d, "acquire", "do", "lead"), Locks: lock, Start: second}, true)
+		first := len(g.Callers)
+		g.addCaller(callerPlan{Call: "acquire", Locks: lock, AutoExtend: -1, Hold: recovered + time.Duration(i)*1300*ms}, true)
+		g.Callers = append(g.Callers, slices.Repeat(g.Callers[first:], g.Callers[first].slots()-1)...)
+		g.addCaller(callerPlan{Client: 1, Call: oneOf(g, "acquire", "do", "lead"), Locks: lock, Start: second}, true)
 	}
-	d.Length = recovered + 6*second
+	g.Length = recovered + 6*second
 }
 
 // lateRevocations has an operator who revokes what Status has shown a while ago. By then the lock may
 // have another holder, or be in the minimum hold of one.
-func (d *drawer) lateRevocations() {
-	d.ttl = oneOf(d, second, 2*second)
-	d.atMostThreeMasters()
-	d.addClients(3, true)
-	work := d.ttl / 8
+func (g *planGenerator) lateRevocations() {
+	g.ttl = oneOf(g, second, 2*second)
+	g.atMostThreeMasters()
+	g.addClients(3, true)
+	work := g.ttl / 8
 	for client := 1; client <= 2; client++ {
-		d.addCaller(callerPlan{Client: client, Call: oneOf(d, "acquire", "do"), Again: 3, Hold: work, Rest: oneOf(d, 0, work)}, true)
-		if c := &d.Callers[client-1]; !c.Shared {
-			c.MinHold = oneOf(d, d.ttl/2, d.ttl/2, 3*d.ttl/2)
+		g.addCaller(callerPlan{Client: client, Call: oneOf(g, "acquire", "do"), Again: 3, Hold: work, Rest: oneOf(g, 0, work)}, true)
+		if c := &g.Callers[client-1]; !c.Shared {
+			c.MinHold = oneOf(g, g.ttl/2, g.ttl/2, 3*g.ttl/2)
 		}
 	}
 	for range 3 {
-		d.Callers = append(d.Callers, callerPlan{
-			Call: "revoke", Locks: []string{"a"}, Slots: int(d.kinds[len(d.kinds)-1]), Start: d.between(work/2, 2*d.ttl), Hold: d.between(work, 2*d.ttl),
+		g.Callers = append(g.Callers, callerPlan{
+			Call: "revoke", Locks: []string{"a"}, Slots: int(g.kinds[len(g.kinds)-1]), Start: g.between(work/2, 2*g.ttl), Hold: g.between(work, 2*g.ttl),
 		})
 	}
-	d.Length = 5 * d.ttl
+	g.Length = 5 * g.ttl
 }
 
 // unbrokenStream has two clients whose turns leave the lock no free moment. A caller of the other kind,
 // mostly a writer behind readers, comes when that has gone on for seconds.
-func (d *drawer) unbrokenStream() {
+func (g *planGenerator) unbrokenStream() {
 	const hold, turns = 400 * ms, 17
-	d.ttl = oneOf(d, 2*second, 10*second)
-	d.atMostThreeMasters()
-	d.addClients(3, true)
-	kinds := oneOf(d, []kind{reader, writer}, []kind{reader, writer}, []kind{reader, writer}, []kind{writer, reader})
-	d.kinds = kinds[:1]
+	g.ttl = oneOf(g, 2*second, 10*second)
+	g.atMostThreeMasters()
+	g.addClients(3, true)
+	kinds := oneOf(g, []kind{reader, writer}, []kind{reader, writer}, []kind{reader, writer}, []kind{writer, reader})
+	g.kinds = kinds[:1]
 	for client := range 2 {
-		d.addCaller(callerPlan{Client: client, Call: oneOf(d, "acquire", "do"), Start: time.Duration(client) * hold / 2, Again: turns, Hold: hold}, true)
+		g.addCaller(callerPlan{Client: client, Call: oneOf(g, "acquire", "do"), Start: time.Duration(client) * hold / 2, Again: turns, Hold: hold}, true)
 	}
-	d.kinds = kinds[1:]
-	d.addCaller(callerPlan{Client: 2, Call: d.waitingCall(), Start: d.between(2*second, 3*second)}, true)
-	d.Length = turns * hold
+	g.kinds = kinds[1:]
+	g.addCaller(callerPlan{Client: 2, Call: g.waitingCall(), Start: g.between(2*second, 3*second)}, true)
+	g.Length = turns * hold
 }
 
 // holdersStopExtending has leases that are extended for a while, and then run out without a release.
 // The next caller is mostly in the holder's own client, where no master wakes it.
-func (d *drawer) holdersStopExtending() {
-	d.ttl = oneOf(d, second, 2*second)
-	d.atMostThreeMasters()
-	d.addClients(2, true)
+func (g *planGenerator) holdersStopExtending() {
+	g.ttl = oneOf(g, second, 2*second)
+	g.atMostThreeMasters()
+	g.addClients(2, true)
 	for i, k := range []kind{writer, writer, reader} {
 		lock := []string{strconv.Itoa(i)}
-		holder := callerPlan{Call: oneOf(d, "acquire", "try"), Locks: lock, Hold: d.between(d.ttl, 2*d.ttl), End: abandons, Extends: d.percent(50)}
+		holder := callerPlan{Call: oneOf(g, "acquire", "try"), Locks: lock, Hold: g.between(g.ttl, 2*g.ttl), End: abandons, Extends: g.percent(50)}
 		if !holder.Extends {
-			holder.AutoExtend = 2 * d.Clients[0].TTL
+			holder.AutoExtend = 2 * g.Clients[0].TTL
 		}
-		d.kinds = []kind{k}
-		d.addCaller(holder, true)
-		d.kinds = []kind{writer}
-		d.addCaller(callerPlan{Client: oneOf(d, 0, 0, 0, 1), Call: oneOf(d, "acquire", "do", "lead"), Locks: lock, Start: d.between(d.ttl/10, d.ttl)}, true)
+		g.kinds = []kind{k}
+		g.addCaller(holder, true)
+		g.kinds = []kind{writer}
+		g.addCaller(callerPlan{Client: oneOf(g, 0, 0, 0, 1), Call: oneOf(g, "acquire", "do", "lead"), Locks: lock, Start: g.between(g.ttl/10, g.ttl)}, true)
 	}
-	d.Length = 2*d.ttl + 2*d.Clients[0].TTL + 2*second
+	g.Length = 2*g.ttl + 2*g.Clients[0].TTL + 2*second
 }
 
 // deadlinesDuringOutage has calls of all kinds that reach the same step together. An outage keeps them
 // there, and their deadlines end them one after the other.
-func (d *drawer) deadlinesDuringOutage() {
+func (g *planGenerator) deadlinesDuringOutage() {
 	const start = 100 * ms
-	d.ttl, d.kinds = oneOf(d, 2*second, 4*second), []kind{writer, writer, reader, 2}
-	d.atMostThreeMasters()
-	d.addClients(1, d.percent(50))
-	ttl, s := d.Clients[target].TTL, oneOf(d, acquiring, confirming, placingHold, placingHold, extending, releasing)
+	g.ttl, g.kinds = oneOf(g, 2*second, 4*second), []kind{writer, writer, reader, 2}
+	g.atMostThreeMasters()
+	g.addClients(1, g.percent(50))
+	ttl, s := g.Clients[target].TTL, oneOf(g, acquiring, confirming, placingHold, placingHold, extending, releasing)
 	if s == confirming {
-		d.Masters[d.firstWrongClock()].Ahead = 3 * second
+		g.Masters[g.firstWrongClock()].Ahead = 3 * second
 	}
-	f := d.outageAt(s, oneOf(d, "cut", "no-replies", "stall", "refuse"))
-	f.For, f.Masters = oneOf(d, ttl/2, ttl*5/4), d.some(oneOf(d, len(d.Masters)/2+1, len(d.Masters)), d.allMasters())
-	d.Faults = append(d.Faults, f)
+	f := g.outageAt(s, oneOf(g, "cut", "no-replies", "stall", "refuse"))
+	f.For, f.Masters = oneOf(g, ttl/2, ttl*5/4), g.some(oneOf(g, len(g.Masters)/2+1, len(g.Masters)), g.allMasters())
+	g.Faults = append(g.Faults, f)
 	for i := range 6 {
-		c := callerPlan{Call: oneOf(d, "try", "acquire", "do", "names"), Start: start, Deadline: d.between(ttl>>(i+1), ttl>>i), Hold: ttl / 8}
+		c := callerPlan{Call: oneOf(g, "try", "acquire", "do", "names"), Start: start, Deadline: g.between(ttl>>(i+1), ttl>>i), Hold: ttl / 8}
 		switch s {
 		case placingHold:
 			c.MinHold = 3 * ttl
 		case extending:
 			c.Extends, c.Hold = true, ttl
 		}
-		c = d.complete(c)
+		c = g.complete(c)
 		c.Locks = []string{strconv.Itoa(i)}
-		d.Callers = append(d.Callers, c)
+		g.Callers = append(g.Callers, c)
 	}
-	d.Length = 3*ttl + 3*second
+	g.Length = 3*ttl + 3*second
 }

@@ -15,8 +15,9 @@ const (
 	second = time.Second
 )
 
-// A drawer draws one plan. Each plan has a shape, which sets the times of its callers and faults. All else is drawn for any shape.
-type drawer struct {
+// A planGenerator generates one plan. The plan's shape sets the timing of its callers and faults;
+// everything else is generated the same way for all shapes.
+type planGenerator struct {
 	*dice
 	plan
 	setups []change.Setup // the clients take them in turn
@@ -32,48 +33,48 @@ const reader, writer kind = 0, 1
 
 // A shape also says how often, in percent, its masters are being changed, and how often one of their clocks is wrong.
 type shape struct {
-	draw               func(*drawer)
+	draw               func(*planGenerator)
 	change, wrongClock int
 }
 
 // shapes has the cheap shapes more often. The seeds take them in turn.
 var shapes = slices.Concat(
 	progressShapes,
-	slices.Repeat([]shape{{(*drawer).mixed, 20, 30}, {(*drawer).alone, 0, 20}, {(*drawer).besideAMinority, 0, 70}}, 4),
-	slices.Repeat([]shape{{(*drawer).standbys, 10, 20}, {(*drawer).races, 50, 30}, {(*drawer).busy, 10, 50}, {(*drawer).longHolder, 60, 30}}, 2),
-	[]shape{{(*drawer).revocations, 10, 20}, {(*drawer).crowd, 0, 0}, {(*drawer).faultyMaster, 0, 0}},
-	slices.Repeat([]shape{{(*drawer).aimedFaults, 0, 10}, {(*drawer).repeatedOutage, 0, 10}}, 8),
-	slices.Repeat([]shape{{(*drawer).aimedFaults, 0, 10}}, 2),
-	[]shape{{(*drawer).smallPool, 0, 0}, {(*drawer).nestedSets, 10, 20}, {(*drawer).overtakenRequests, 0, 10}},
-	slices.Repeat([]shape{{(*drawer).outagesDuringOneHold, 0, 10}, {(*drawer).holderDies, 10, 20}}, 3),
-	slices.Repeat([]shape{{(*drawer).scramble, 0, 0}, {(*drawer).changingQuorums, 0, 0}, {(*drawer).lateRevocations, 0, 10}}, 2),
-	[]shape{{(*drawer).longOutage, 0, 10}, {(*drawer).smallPool, 0, 0}, {(*drawer).shortLeaseBehindVanished, 0, 20}},
-	[]shape{{(*drawer).unbrokenStream, 0, 20}, {(*drawer).holdersStopExtending, 0, 20}},
-	slices.Repeat([]shape{{(*drawer).deadlinesDuringOutage, 0, 10}}, 4),
+	slices.Repeat([]shape{{(*planGenerator).mixed, 20, 30}, {(*planGenerator).alone, 0, 20}, {(*planGenerator).besideAMinority, 0, 70}}, 4),
+	slices.Repeat([]shape{{(*planGenerator).standbys, 10, 20}, {(*planGenerator).races, 50, 30}, {(*planGenerator).busy, 10, 50}, {(*planGenerator).longHolder, 60, 30}}, 2),
+	[]shape{{(*planGenerator).revocations, 10, 20}, {(*planGenerator).crowd, 0, 0}, {(*planGenerator).faultyMaster, 0, 0}},
+	slices.Repeat([]shape{{(*planGenerator).aimedFaults, 0, 10}, {(*planGenerator).repeatedOutage, 0, 10}}, 8),
+	slices.Repeat([]shape{{(*planGenerator).aimedFaults, 0, 10}}, 2),
+	[]shape{{(*planGenerator).smallPool, 0, 0}, {(*planGenerator).nestedSets, 10, 20}, {(*planGenerator).overtakenRequests, 0, 10}},
+	slices.Repeat([]shape{{(*planGenerator).outagesDuringOneHold, 0, 10}, {(*planGenerator).holderDies, 10, 20}}, 3),
+	slices.Repeat([]shape{{(*planGenerator).scramble, 0, 0}, {(*planGenerator).changingQuorums, 0, 0}, {(*planGenerator).lateRevocations, 0, 10}}, 2),
+	[]shape{{(*planGenerator).longOutage, 0, 10}, {(*planGenerator).smallPool, 0, 0}, {(*planGenerator).shortLeaseBehindVanished, 0, 20}},
+	[]shape{{(*planGenerator).unbrokenStream, 0, 20}, {(*planGenerator).holdersStopExtending, 0, 20}},
+	slices.Repeat([]shape{{(*planGenerator).deadlinesDuringOutage, 0, 10}}, 4),
 )
 
 func draw(seed uint64) plan {
-	d := &drawer{dice: newDice(^seed), plan: plan{Seed: seed}}
-	d.ttl, d.extras = oneOf(d, 300*ms, second, 2*second, 2*second, 4*second, 10*second, 10*second, 30*second), oneOf(d, 0, 10, 30)
-	d.kinds = oneOf(d, [][]kind{{writer}, {writer}, {writer}, {writer}, {2}, {3}, {reader}, {reader, writer}, {reader, reader, writer}, {reader, writer, 2, 3}}...)
+	g := &planGenerator{dice: newDice(^seed), plan: plan{Seed: seed}}
+	g.ttl, g.extras = oneOf(g, 300*ms, second, 2*second, 2*second, 4*second, 10*second, 10*second, 30*second), oneOf(g, 0, 10, 30)
+	g.kinds = oneOf(g, [][]kind{{writer}, {writer}, {writer}, {writer}, {2}, {3}, {reader}, {reader, writer}, {reader, reader, writer}, {reader, writer, 2, 3}}...)
 	shape := shapes[seed%uint64(len(shapes))]
-	d.drawMasters(shape)
-	shape.draw(d)
-	d.drawRules()
-	return d.plan
+	g.drawMasters(shape)
+	shape.draw(g)
+	g.drawRules()
+	return g.plan
 }
 
-func (d *drawer) between(least, most time.Duration) time.Duration {
-	drawn := least + d.upTo(most-least)
+func (g *planGenerator) between(least, most time.Duration) time.Duration {
+	drawn := least + g.upTo(most-least)
 	if drawn < 100*ms {
 		return drawn.Round(time.Microsecond)
 	}
 	return drawn.Round(ms)
 }
 
-func (d *drawer) extra() bool { return d.percent(d.extras) }
+func (g *planGenerator) extra() bool { return g.percent(g.extras) }
 
-func (d *drawer) rare() bool { return d.extra() && d.percent(d.extras) }
+func (g *planGenerator) rare() bool { return g.extra() && g.percent(g.extras) }
 
 func listOf(from, to int) (s change.Setup) {
 	for master := from; master < to; master++ {
@@ -84,108 +85,108 @@ func listOf(from, to int) (s change.Setup) {
 }
 
 // drawMasters draws one list of masters, or two neighboring steps of a change.
-func (d *drawer) drawMasters(shape shape) {
-	n := oneOf(d, 1, 2, 3, 3, 3, 3, 4, 5, 5, 6, 7)
-	d.setups = []change.Setup{listOf(0, n)}
-	if d.percent(shape.change) {
-		ends := oneOf(d, [3]int{1, 0, 3}, [3]int{3, 0, 5}, [3]int{3, 0, 5}, [3]int{5, 0, 6}, [3]int{3, 1, 4}, [3]int{5, 1, 6})
+func (g *planGenerator) drawMasters(shape shape) {
+	n := oneOf(g, 1, 2, 3, 3, 3, 3, 4, 5, 5, 6, 7)
+	g.setups = []change.Setup{listOf(0, n)}
+	if g.percent(shape.change) {
+		ends := oneOf(g, [3]int{1, 0, 3}, [3]int{3, 0, 5}, [3]int{3, 0, 5}, [3]int{5, 0, 6}, [3]int{3, 1, 4}, [3]int{5, 1, 6})
 		before, after := listOf(0, ends[0]), listOf(ends[1], ends[2])
 		steps := append([]change.Setup{before}, change.Plan(before, after)...)
-		first := d.intn(len(steps) - 1)
-		n, d.setups = ends[2], steps[first:first+2]
-	} else if d.percent(10) {
-		d.setups[0].Quorum = min(n/2+2, n)
+		first := g.intn(len(steps) - 1)
+		n, g.setups = ends[2], steps[first:first+2]
+	} else if g.percent(10) {
+		g.setups[0].Quorum = min(n/2+2, n)
 	}
-	d.Masters = make([]clockPlan, n)
-	if d.percent(shape.wrongClock) {
-		d.Masters[d.intn(n)].Ahead = oneOf(d, 500*ms, 3*second, 3*second, -3*second, time.Hour, -time.Hour, -time.Hour)
+	g.Masters = make([]clockPlan, n)
+	if g.percent(shape.wrongClock) {
+		g.Masters[g.intn(n)].Ahead = oneOf(g, 500*ms, 3*second, 3*second, -3*second, time.Hour, -time.Hour, -time.Hour)
 	}
-	for i := range d.Masters {
-		if d.extra() {
-			d.Masters[i].Drift = oneOf(d, -0.004, 0.004)
+	for i := range g.Masters {
+		if g.extra() {
+			g.Masters[i].Drift = oneOf(g, -0.004, 0.004)
 		}
 	}
 }
 
 // drawRules draws what all clients must agree on.
-func (d *drawer) drawRules() {
+func (g *planGenerator) drawRules() {
 	var keyLife time.Duration
 	exclusive := true
-	for _, c := range d.Callers {
+	for _, c := range g.Callers {
 		keyLife, exclusive = max(keyLife, c.TTL, c.MinHold), exclusive && !c.Shared && c.Slots < 2
 	}
-	for _, c := range d.Clients {
+	for _, c := range g.Clients {
 		keyLife, exclusive = max(keyLife, c.TTL), exclusive && !c.Shared
 	}
-	losesData := slices.ContainsFunc(d.Faults, func(f fault) bool { return f.kind().losesData })
+	losesData := slices.ContainsFunc(g.Faults, func(f fault) bool { return f.kind().losesData })
 	switch {
-	case d.extra() || losesData && d.percent(50):
-		d.Rejoin = keyLife
-	case d.extra() && exclusive && !losesData && len(d.setups) == 1:
-		d.Strict = true
+	case g.extra() || losesData && g.percent(50):
+		g.Rejoin = keyLife
+	case g.extra() && exclusive && !losesData && len(g.setups) == 1:
+		g.Strict = true
 	}
-	for i := range d.Clients {
-		if d.extra() {
-			d.Clients[i].Retention = max(2*keyLife, 10*second)
+	for i := range g.Clients {
+		if g.extra() {
+			g.Clients[i].Retention = max(2*keyLife, 10*second)
 		}
 	}
 }
 
 // addClients adds clients. If near, each round trip is short beside the master timeout.
-func (d *drawer) addClients(n int, near bool) (numbers []int) {
+func (g *planGenerator) addClients(n int, near bool) (numbers []int) {
 	for range n {
-		setup := d.setups[len(d.Clients)%len(d.setups)]
-		c := clientPlan{TTL: d.ttl, Trips: map[int]time.Duration{}, Starts: d.extra(), Shared: d.rare()}
-		if d.extra() {
-			c.TTL = oneOf(d, second, 3*second, 10*second)
+		setup := g.setups[len(g.Clients)%len(g.setups)]
+		c := clientPlan{TTL: g.ttl, Trips: map[int]time.Duration{}, Starts: g.extra(), Shared: g.rare()}
+		if g.extra() {
+			c.TTL = oneOf(g, second, 3*second, 10*second)
 		}
-		if d.extra() {
-			c.Timeout, c.Deprecated = c.TTL/oneOf[time.Duration](d, 10, 20, 40), d.percent(30)
+		if g.extra() {
+			c.Timeout, c.Deprecated = c.TTL/oneOf[time.Duration](g, 10, 20, 40), g.percent(30)
 		}
 		if setup.Quorum > len(setup.Masters)/2+1 {
 			c.Quorum = setup.Quorum
 		}
 		timeout := c.timeout(c.TTL)
-		trip := oneOf(d, 200*time.Microsecond, ms, ms, 2*ms, timeout/10)
-		if !near && d.percent(25) {
-			trip = oneOf(d, timeout/4, timeout*45/100, timeout*8/10)
+		trip := oneOf(g, 200*time.Microsecond, ms, ms, 2*ms, timeout/10)
+		if !near && g.percent(25) {
+			trip = oneOf(g, timeout/4, timeout*45/100, timeout*8/10)
 		}
 		for _, name := range setup.Masters {
 			master, _ := strconv.Atoi(name)
-			c.Trips[master] = d.between(trip/3, trip)
+			c.Trips[master] = g.between(trip/3, trip)
 		}
-		c.Cold = trip <= timeout/10 && d.percent(30)
-		d.drawExtras(&c)
-		numbers, d.Clients = append(numbers, len(d.Clients)), append(d.Clients, c)
+		c.Cold = trip <= timeout/10 && g.percent(30)
+		g.drawExtras(&c)
+		numbers, g.Clients = append(numbers, len(g.Clients)), append(g.Clients, c)
 	}
 	return numbers
 }
 
-func (d *drawer) drawExtras(c *clientPlan) {
-	if d.extra() {
-		c.Retry = oneOf(d, 100*ms, 500*ms)
+func (g *planGenerator) drawExtras(c *clientPlan) {
+	if g.extra() {
+		c.Retry = oneOf(g, 100*ms, 500*ms)
 	}
-	if d.extra() {
+	if g.extra() {
 		c.DriftFactor = 0.05
 	}
-	if d.extra() {
-		c.GoRedis = oneOf(d, slices.Sorted(maps.Keys(goRedisOptions))...)
-	} else if d.percent(50) { // most applications use Connect, whose clients fail at once if a master refuses
+	if g.extra() {
+		c.GoRedis = oneOf(g, slices.Sorted(maps.Keys(goRedisOptions))...)
+	} else if g.percent(50) { // most applications use Connect, whose clients fail at once if a master refuses
 		c.GoRedis = "as-connect"
 	}
-	if d.extra() {
-		c.Clock = clockPlan{oneOf(d, 0, 5*second, -time.Hour, 24*time.Hour), oneOf(d, 0, -0.004, 0.004)}
+	if g.extra() {
+		c.Clock = clockPlan{oneOf(g, 0, 5*second, -time.Hour, 24*time.Hour), oneOf(g, 0, -0.004, 0.004)}
 	}
-	c.OtherLibraries = d.rare()
+	c.OtherLibraries = g.rare()
 }
 
 // addCaller completes a caller with a kind and further options, and adds it. Unless it is steady, these may end its call or its lock early.
-func (d *drawer) addCaller(c callerPlan, steady bool) {
-	client := &d.Clients[c.Client]
-	switch k := oneOf(d, d.kinds...); {
+func (g *planGenerator) addCaller(c callerPlan, steady bool) {
+	client := &g.Clients[c.Client]
+	switch k := oneOf(g, g.kinds...); {
 	case c.Call == "names" || k == writer:
 	case k == reader:
-		c.Shared, c.OneEntry = c.Call != "lead", c.Call != "lead" && d.percent(50)
+		c.Shared, c.OneEntry = c.Call != "lead", c.Call != "lead" && g.percent(50)
 	default:
 		c.Slots = int(k)
 	}
@@ -193,81 +194,81 @@ func (d *drawer) addCaller(c callerPlan, steady bool) {
 		c.Locks = []string{"a"}
 	}
 	if c.Call == "all" && c.Many == 0 {
-		c.Locks = oneOf(d, []string{"a", "b"}, []string{"a", "b", "c"}, []string{"0", "a"})
+		c.Locks = oneOf(g, []string{"a", "b"}, []string{"a", "b", "c"}, []string{"0", "a"})
 	}
-	c.Traced, c.Background, c.Reenters = d.extra(), d.extra(), d.extra()
-	c.Fails = c.Call == "lead" && len(d.Callers)%2 == 0
+	c.Traced, c.Background, c.Reenters = g.extra(), g.extra(), g.extra()
+	c.Fails = c.Call == "lead" && len(g.Callers)%2 == 0
 	if !steady {
-		d.drawLimits(&c, client)
+		g.drawLimits(&c, client)
 	}
 	if c.AutoExtend > 0 {
 		c.AutoExtend = max(c.AutoExtend, c.TTL, client.TTL)
 	}
-	d.Callers = append(d.Callers, c)
+	g.Callers = append(g.Callers, c)
 }
 
-func (d *drawer) drawLimits(c *callerPlan, client *clientPlan) {
+func (g *planGenerator) drawLimits(c *callerPlan, client *clientPlan) {
 	ttl, timeout := client.TTL, client.timeout(client.TTL)
-	if d.extra() {
+	if g.extra() {
 		c.TTL = 3 * ttl
 	}
-	if d.percent(25) && c.Call != "lead" {
-		c.Deadline = d.between(time.Microsecond, oneOf(d, 3*client.trip(), 5*timeout))
+	if g.percent(25) && c.Call != "lead" {
+		c.Deadline = g.between(time.Microsecond, oneOf(g, 3*client.trip(), 5*timeout))
 	}
-	if d.extra() {
-		c.MaxWait = oneOf(d, -1, timeout, ttl)
+	if g.extra() {
+		c.MaxWait = oneOf(g, -1, timeout, ttl)
 	}
-	if !c.Shared && (d.extra() || d.percent(10)) {
-		c.MinHold = oneOf(d, ttl/4, ttl, 2*ttl)
+	if !c.Shared && (g.extra() || g.percent(10)) {
+		c.MinHold = oneOf(g, ttl/4, ttl, 2*ttl)
 	}
-	if d.percent(30) {
-		c.AutoExtend = cmp.Or(c.AutoExtend, oneOf(d, -1, 2*ttl))
+	if g.percent(30) {
+		c.AutoExtend = cmp.Or(c.AutoExtend, oneOf(g, -1, 2*ttl))
 	}
-	c.Extends = c.Extends || d.percent(30)
-	c.Linger = oneOf(d, 0, 0, ttl/2)
-	c.End = oneOf(d, "", "", "", "", abandons, cancelsHold, releasesSoon)
+	c.Extends = c.Extends || g.percent(30)
+	c.Linger = oneOf(g, 0, 0, ttl/2)
+	c.End = oneOf(g, "", "", "", "", abandons, cancelsHold, releasesSoon)
 }
 
-func (d *drawer) waitingCall() string {
-	return oneOf(d, "acquire", "acquire", "do", "do", "all", "names", "lead")
+func (g *planGenerator) waitingCall() string {
+	return oneOf(g, "acquire", "acquire", "do", "do", "all", "names", "lead")
 }
 
-func (d *drawer) anyCall() string { return oneOf(d, d.waitingCall(), d.waitingCall(), "try") }
+func (g *planGenerator) anyCall() string { return oneOf(g, g.waitingCall(), g.waitingCall(), "try") }
 
-func (d *drawer) allMasters() (all []int) {
-	for master := range d.Masters {
+func (g *planGenerator) allMasters() (all []int) {
+	for master := range g.Masters {
 		all = append(all, master)
 	}
 	return all
 }
 
-func (d *drawer) allClients() (all []int) {
-	for client := range d.Clients {
+func (g *planGenerator) allClients() (all []int) {
+	for client := range g.Clients {
 		all = append(all, client)
 	}
 	return all
 }
 
 // some returns n of the numbers.
-func (d *drawer) some(n int, numbers []int) []int {
+func (g *planGenerator) some(n int, numbers []int) []int {
 	for numbers = slices.Clone(numbers); len(numbers) > n; {
-		i := d.intn(len(numbers))
+		i := g.intn(len(numbers))
 		numbers = slices.Delete(numbers, i, i+1)
 	}
 	return numbers
 }
 
 // addFault adds a fault of any of these kinds. It hits these masters, and one client or all.
-func (d *drawer) addFault(at, length time.Duration, masters []int, kinds ...string) {
-	f := fault{Kind: oneOf(d, kinds...), At: at, For: length, Masters: masters, Clients: d.some(oneOf(d, 1, len(d.Clients)), d.allClients())}
-	timeout := d.Clients[f.Clients[0]].timeout(d.ttl)
+func (g *planGenerator) addFault(at, length time.Duration, masters []int, kinds ...string) {
+	f := fault{Kind: oneOf(g, kinds...), At: at, For: length, Masters: masters, Clients: g.some(oneOf(g, 1, len(g.Clients)), g.allClients())}
+	timeout := g.Clients[f.Clients[0]].timeout(g.ttl)
 	switch f.Kind {
 	case "slow", "late":
-		f.Amount = oneOf(d, timeout*6/10, timeout*6/10, timeout*12/10, d.between(timeout, timeout+d.ttl))
+		f.Amount = oneOf(g, timeout*6/10, timeout*6/10, timeout*12/10, g.between(timeout, timeout+g.ttl))
 	case "clock-ahead", "clock-back":
-		f.Amount = oneOf(d, 100*ms, 3*second)
+		f.Amount = oneOf(g, 100*ms, 3*second)
 	case "client-clock":
-		f.Amount = oneOf(d, second, -time.Hour)
+		f.Amount = oneOf(g, second, -time.Hour)
 	}
 	switch k := f.kind(); {
 	case k.client != nil:
@@ -279,9 +280,9 @@ func (d *drawer) addFault(at, length time.Duration, masters []int, kinds ...stri
 		f.For = 0
 	}
 	if f.kind().losesData {
-		f.Masters = d.some(1, f.Masters)
+		f.Masters = g.some(1, f.Masters)
 	}
-	d.Faults = append(d.Faults, f)
+	g.Faults = append(g.Faults, f)
 }
 
 var (
@@ -290,246 +291,246 @@ var (
 )
 
 // addRandomFaults adds short faults before a time.
-func (d *drawer) addRandomFaults(n int, before time.Duration) {
+func (g *planGenerator) addRandomFaults(n int, before time.Duration) {
 	for range n {
-		masters := d.some(1+d.intn(len(d.Masters)), d.allMasters())
-		d.addFault(d.between(0, before), d.between(ms, oneOf(d, d.ttl/10, d.ttl)), masters, everyFault...)
+		masters := g.some(1+g.intn(len(g.Masters)), g.allMasters())
+		g.addFault(g.between(0, before), g.between(ms, oneOf(g, g.ttl/10, g.ttl)), masters, everyFault...)
 	}
 }
 
 // maybeLoseMinority may take as many masters away as each client can spare, for the whole plan.
-func (d *drawer) maybeLoseMinority(chance int) {
-	spare := len(d.Masters)
-	for _, s := range d.setups {
+func (g *planGenerator) maybeLoseMinority(chance int) {
+	spare := len(g.Masters)
+	for _, s := range g.setups {
 		spare = min(spare, s.Spare())
 	}
-	if spare > 0 && d.percent(chance) {
-		rightClocks := slices.DeleteFunc(d.allMasters(), func(master int) bool { return d.Masters[master].Ahead != 0 })
-		d.addFault(0, 0, d.some(oneOf(d, 1, spare), rightClocks), "cut", "refuse", "slow", "slow", "slow", "stall", "restart")
+	if spare > 0 && g.percent(chance) {
+		rightClocks := slices.DeleteFunc(g.allMasters(), func(master int) bool { return g.Masters[master].Ahead != 0 })
+		g.addFault(0, 0, g.some(oneOf(g, 1, spare), rightClocks), "cut", "refuse", "slow", "slow", "slow", "stall", "restart")
 	}
 }
 
 // mixed has a little of everything.
-func (d *drawer) mixed() {
-	clients := d.addClients(2+d.intn(3), false)
-	for range 3 + d.intn(4) {
-		hold := d.between(0, oneOf(d, d.ttl/50, d.ttl/4, 2*d.ttl))
-		d.addCaller(callerPlan{
-			Client: oneOf(d, clients...), Call: d.anyCall(), Locks: []string{oneOf(d, "a", "a", "b")},
-			Start: d.between(0, d.ttl), Again: d.intn(5), Rest: d.between(0, oneOf(d, 0, d.ttl)), Hold: hold,
+func (g *planGenerator) mixed() {
+	clients := g.addClients(2+g.intn(3), false)
+	for range 3 + g.intn(4) {
+		hold := g.between(0, oneOf(g, g.ttl/50, g.ttl/4, 2*g.ttl))
+		g.addCaller(callerPlan{
+			Client: oneOf(g, clients...), Call: g.anyCall(), Locks: []string{oneOf(g, "a", "a", "b")},
+			Start: g.between(0, g.ttl), Again: g.intn(5), Rest: g.between(0, oneOf(g, 0, g.ttl)), Hold: hold,
 		}, false)
 	}
 	for _, call := range []string{"revoke", "check", "bad-input", "other-library"} {
-		if d.percent(20) {
-			d.Callers = append(d.Callers, callerPlan{
-				Client: oneOf(d, clients...), Call: call, Locks: []string{"a"}, Start: d.between(0, 2*d.ttl), Hold: d.ttl / 10, Traced: d.percent(50),
+		if g.percent(20) {
+			g.Callers = append(g.Callers, callerPlan{
+				Client: oneOf(g, clients...), Call: call, Locks: []string{"a"}, Start: g.between(0, 2*g.ttl), Hold: g.ttl / 10, Traced: g.percent(50),
 			})
 		}
 	}
-	d.addRandomFaults(d.intn(7), 2*d.ttl)
-	d.Length = oneOf(d, d.between(0, 2*d.ttl), 4*d.ttl+10*second, 4*d.ttl+10*second)
+	g.addRandomFaults(g.intn(7), 2*g.ttl)
+	g.Length = oneOf(g, g.between(0, 2*g.ttl), 4*g.ttl+10*second, 4*g.ttl+10*second)
 }
 
 // busy has callers that ask again as soon as they have released the lock.
-func (d *drawer) busy() {
+func (g *planGenerator) busy() {
 	const turns = 16
-	clients := d.addClients(2+d.intn(2), true)
-	hold := oneOf(d, 12*ms, 40*ms, 500*ms, 500*ms)
+	clients := g.addClients(2+g.intn(2), true)
+	hold := oneOf(g, 12*ms, 40*ms, 500*ms, 500*ms)
 	again := max(turns, int(turns*30*ms/hold))
-	for i, client := range append(clients, d.some(d.intn(2), clients)...) {
-		c := callerPlan{Client: client, Call: d.waitingCall(), Start: d.between(0, hold), Again: again, Hold: hold}
-		if i > 0 && d.percent(60) {
-			c.Start, c.Again, c.Rest = d.between(2*hold, 4*hold), 2, 2*hold
+	for i, client := range append(clients, g.some(g.intn(2), clients)...) {
+		c := callerPlan{Client: client, Call: g.waitingCall(), Start: g.between(0, hold), Again: again, Hold: hold}
+		if i > 0 && g.percent(60) {
+			c.Start, c.Again, c.Rest = g.between(2*hold, 4*hold), 2, 2*hold
 		}
-		if d.percent(15) {
+		if g.percent(15) {
 			c.MaxWait = hold / 2
 		}
-		d.addCaller(c, true)
+		g.addCaller(c, true)
 	}
-	if d.percent(25) { // it may come during a gap, and goes on until it is refused
-		d.addCaller(callerPlan{Call: "try", Start: d.between(hold, 4*hold), Again: again, Hold: hold}, true)
+	if g.percent(25) { // it may come during a gap, and goes on until it is refused
+		g.addCaller(callerPlan{Call: "try", Start: g.between(hold, 4*hold), Again: again, Hold: hold}, true)
 	}
-	switch d.intn(4) {
+	switch g.intn(4) {
 	case 0:
-		d.Callers = slices.Insert(d.Callers, 0, callerPlan{Call: "other-library", Locks: []string{"a"}, Hold: hold, Again: d.intn(3)})
+		g.Callers = slices.Insert(g.Callers, 0, callerPlan{Call: "other-library", Locks: []string{"a"}, Hold: hold, Again: g.intn(3)})
 	case 1:
-		for i := range d.Clients {
-			d.Clients[i].OtherLibraries = d.percent(80)
+		for i := range g.Clients {
+			g.Clients[i].OtherLibraries = g.percent(80)
 		}
 	}
-	d.Length = time.Duration(2*again)*hold + 10*second
-	if len(d.Masters) == 3 && len(d.setups) == 1 && d.percent(40) {
-		d.splitTime()
+	g.Length = time.Duration(2*again)*hold + 10*second
+	if len(g.Masters) == 3 && len(g.setups) == 1 && g.percent(40) {
+		g.splitTime()
 	} else {
-		d.maybeLoseMinority(50)
+		g.maybeLoseMinority(50)
 	}
 }
 
 // splitTime sets one clock of three back, and stops another master that the first client has never seen. So its time of the masters is
 // behind that of the others.
-func (d *drawer) splitTime() {
+func (g *planGenerator) splitTime() {
 	const later = 7 * second
-	d.Masters = []clockPlan{{Ahead: oneOf(d, -3*second, -time.Hour)}, {}, {}}
-	d.Clients[0].Cold, d.Clients[0].Starts = true, false
-	d.Faults = append(d.Faults, fault{Kind: "restart", At: second / 2, Masters: []int{2}})
-	d.Length += later
-	for i := range d.Callers {
-		d.Callers[i].Start += later
+	g.Masters = []clockPlan{{Ahead: oneOf(g, -3*second, -time.Hour)}, {}, {}}
+	g.Clients[0].Cold, g.Clients[0].Starts = true, false
+	g.Faults = append(g.Faults, fault{Kind: "restart", At: second / 2, Masters: []int{2}})
+	g.Length += later
+	for i := range g.Callers {
+		g.Callers[i].Start += later
 	}
-	for _, client := range d.allClients()[1:] {
-		d.Callers = append(d.Callers, callerPlan{Client: client, Call: "try", Locks: []string{"early"}})
+	for _, client := range g.allClients()[1:] {
+		g.Callers = append(g.Callers, callerPlan{Client: client, Call: "try", Locks: []string{"early"}})
 	}
 }
 
 // standbys has a holder and many waiters. Some of them vanish together, with the holder or before its release.
-func (d *drawer) standbys() {
-	d.ttl = oneOf(d, second, d.ttl, 10*second)
-	clients := d.addClients(3+d.intn(5), true)
-	call, at := oneOf(d, "lead", "lead", "acquire", "do"), d.between(9*second, 12*second)
-	doomed := slices.Clone(clients[1:oneOf(d, 1, 1, 1+d.intn(len(clients)-1), len(clients)-1, len(clients)-1)])
-	holder := callerPlan{Call: call, AutoExtend: -1, Hold: at + d.between(0, second)}
-	switch d.intn(4) {
+func (g *planGenerator) standbys() {
+	g.ttl = oneOf(g, second, g.ttl, 10*second)
+	clients := g.addClients(3+g.intn(5), true)
+	call, at := oneOf(g, "lead", "lead", "acquire", "do"), g.between(9*second, 12*second)
+	doomed := slices.Clone(clients[1:oneOf(g, 1, 1, 1+g.intn(len(clients)-1), len(clients)-1, len(clients)-1)])
+	holder := callerPlan{Call: call, AutoExtend: -1, Hold: at + g.between(0, second)}
+	switch g.intn(4) {
 	case 0, 1:
 		holder.Hold, doomed = never, append(doomed, 0)
 	case 2: // it exits after its release
-		d.Faults = append(d.Faults, fault{Kind: "close", At: holder.Hold + 4*d.Clients[0].trip(), Clients: []int{0}})
+		g.Faults = append(g.Faults, fault{Kind: "close", At: holder.Hold + 4*g.Clients[0].trip(), Clients: []int{0}})
 	}
-	if d.percent(40) {
-		holder.TTL = max(10*second, d.Clients[0].TTL)
+	if g.percent(40) {
+		holder.TTL = max(10*second, g.Clients[0].TTL)
 	}
-	if d.percent(30) { // the last waiter has a shorter TTL than the others
-		last := &d.Clients[len(clients)-1]
+	if g.percent(30) { // the last waiter has a shorter TTL than the others
+		last := &g.Clients[len(clients)-1]
 		last.TTL, last.Timeout = second, min(last.timeout(last.TTL), 500*ms)
 	}
-	d.addCaller(holder, true)
-	for range d.Callers[0].slots() - 1 {
-		d.Callers = append(d.Callers, d.Callers[0])
+	g.addCaller(holder, true)
+	for range g.Callers[0].slots() - 1 {
+		g.Callers = append(g.Callers, g.Callers[0])
 	}
 	for i, client := range clients[1:] {
-		d.addCaller(callerPlan{Client: client, Call: call, Start: second + time.Duration(i)*d.between(10*ms, 15*ms), Hold: 100 * ms}, true)
+		g.addCaller(callerPlan{Client: client, Call: call, Start: second + time.Duration(i)*g.between(10*ms, 15*ms), Hold: 100 * ms}, true)
 	}
-	if d.percent(50) { // while they draw their tickets
-		d.Faults = append(d.Faults, fault{Kind: "slow", At: second, For: 200 * ms, Amount: d.Clients[1].timeout(d.ttl) * oneOf[time.Duration](d, 6, 9) / 10, Clients: clients[1 : len(clients)-1], Masters: d.allMasters()})
+	if g.percent(50) { // while they draw their tickets
+		g.Faults = append(g.Faults, fault{Kind: "slow", At: second, For: 200 * ms, Amount: g.Clients[1].timeout(g.ttl) * oneOf[time.Duration](g, 6, 9) / 10, Clients: clients[1 : len(clients)-1], Masters: g.allMasters()})
 	} else {
-		d.maybeLoseMinority(30)
+		g.maybeLoseMinority(30)
 	}
-	d.Faults = append(d.Faults, fault{Kind: oneOf(d, "vanish", "vanish", "vanish", "crash", "close"), At: at, Clients: doomed})
-	d.Length = at + max(holder.TTL, d.Clients[0].TTL) + d.ttl + 4*second
+	g.Faults = append(g.Faults, fault{Kind: oneOf(g, "vanish", "vanish", "vanish", "crash", "close"), At: at, Clients: doomed})
+	g.Length = at + max(holder.TTL, g.Clients[0].TTL) + g.ttl + 4*second
 }
 
 // holderDies has one waiter, which nothing wakes.
-func (d *drawer) holderDies() {
-	d.addClients(2, true)
-	call, at := oneOf(d, "lead", "acquire", "do"), d.between(second, 3*second)
+func (g *planGenerator) holderDies() {
+	g.addClients(2, true)
+	call, at := oneOf(g, "lead", "acquire", "do"), g.between(second, 3*second)
 	for client := range 2 {
-		d.addCaller(callerPlan{Client: client, Call: call, Start: time.Duration(client) * 100 * ms, AutoExtend: -1, Hold: never}, true)
+		g.addCaller(callerPlan{Client: client, Call: call, Start: time.Duration(client) * 100 * ms, AutoExtend: -1, Hold: never}, true)
 	}
-	d.Faults = []fault{{Kind: oneOf(d, "vanish", "crash"), At: at + second, Clients: []int{0}}}
-	d.Length = at + d.Clients[0].TTL + 4*second
+	g.Faults = []fault{{Kind: oneOf(g, "vanish", "crash"), At: at + second, Clients: []int{0}}}
+	g.Length = at + g.Clients[0].TTL + 4*second
 }
 
 // races has clients that split the masters: the requests of all reach one master at about the same moment.
-func (d *drawer) races() {
+func (g *planGenerator) races() {
 	const races = 10
-	clients := d.addClients(oneOf(d, 2, 2, 2, 3, 5), false)
-	if d.percent(50) {
-		d.kinds = []kind{reader, writer}
+	clients := g.addClients(oneOf(g, 2, 2, 2, 3, 5), false)
+	if g.percent(50) {
+		g.kinds = []kind{reader, writer}
 	}
 	for race := range races {
-		master := d.intn(len(d.Masters))
+		master := g.intn(len(g.Masters))
 		for _, client := range clients {
-			trip := d.Clients[client].Trips[master]
-			start := time.Duration(race+1)*second - trip/2 + d.upTo(trip/10+1)
-			d.addCaller(callerPlan{Client: client, Call: "try", Locks: []string{strconv.Itoa(race)}, Start: start, Hold: d.ttl / 4}, true)
+			trip := g.Clients[client].Trips[master]
+			start := time.Duration(race+1)*second - trip/2 + g.upTo(trip/10+1)
+			g.addCaller(callerPlan{Client: client, Call: "try", Locks: []string{strconv.Itoa(race)}, Start: start, Hold: g.ttl / 4}, true)
 		}
 	}
-	d.maybeLoseMinority(40)
-	d.Length = (races+1)*second + d.ttl
+	g.maybeLoseMinority(40)
+	g.Length = (races+1)*second + g.ttl
 }
 
 // alone has one client without rivals, and a fault that hits a call.
-func (d *drawer) alone() {
-	d.addClients(1, false)
-	at, length := d.between(second, 3*second), oneOf(d, d.between(d.ttl/20, d.ttl/4), d.between(d.ttl*7/10, d.ttl*9/10), d.between(ms, 3*d.ttl))
-	d.addCaller(callerPlan{Call: "try", Start: at + ms}, true)
+func (g *planGenerator) alone() {
+	g.addClients(1, false)
+	at, length := g.between(second, 3*second), oneOf(g, g.between(g.ttl/20, g.ttl/4), g.between(g.ttl*7/10, g.ttl*9/10), g.between(ms, 3*g.ttl))
+	g.addCaller(callerPlan{Call: "try", Start: at + ms}, true)
 	for i := range 4 {
-		c := callerPlan{Call: d.anyCall(), Locks: []string{strconv.Itoa(i)}, Start: oneOf(d, d.between(0, at), at, at+ms), Hold: oneOf(d, 0, second, 3*d.ttl)}
-		c.Extends = d.percent(40)
-		d.addCaller(c, d.percent(30))
+		c := callerPlan{Call: g.anyCall(), Locks: []string{strconv.Itoa(i)}, Start: oneOf(g, g.between(0, at), at, at+ms), Hold: oneOf(g, 0, second, 3*g.ttl)}
+		c.Extends = g.percent(40)
+		g.addCaller(c, g.percent(30))
 	}
-	d.Callers = append(d.Callers, callerPlan{Call: oneOf(d, "check", "revoke"), Locks: []string{"0"}, Start: at + 10*ms, Traced: d.percent(50)})
-	d.addFault(at, length, oneOf(d, d.allMasters(), d.allMasters(), d.some(1, d.allMasters())), outages...)
-	d.Length = oneOf(d, at+length/2, at+length+3*d.ttl, at+length+3*d.ttl)
+	g.Callers = append(g.Callers, callerPlan{Call: oneOf(g, "check", "revoke"), Locks: []string{"0"}, Start: at + 10*ms, Traced: g.percent(50)})
+	g.addFault(at, length, oneOf(g, g.allMasters(), g.allMasters(), g.some(1, g.allMasters())), outages...)
+	g.Length = oneOf(g, at+length/2, at+length+3*g.ttl, at+length+3*g.ttl)
 }
 
 // besideAMinority has one client without rivals, and masters that it must do without. It may be closed while it has locks.
-func (d *drawer) besideAMinority() {
-	d.addClients(1, true)
+func (g *planGenerator) besideAMinority() {
+	g.addClients(1, true)
 	for i := range 4 {
-		start := time.Duration(i) * d.ttl / 8
-		d.addCaller(callerPlan{Call: d.anyCall(), Locks: []string{strconv.Itoa(i)}, Start: start, Hold: oneOf(d, 0, d.ttl/2), Extends: true}, d.percent(70))
+		start := time.Duration(i) * g.ttl / 8
+		g.addCaller(callerPlan{Call: g.anyCall(), Locks: []string{strconv.Itoa(i)}, Start: start, Hold: oneOf(g, 0, g.ttl/2), Extends: true}, g.percent(70))
 	}
-	d.maybeLoseMinority(100)
-	d.Length = oneOf(d, d.ttl/2, 2*d.ttl)
+	g.maybeLoseMinority(100)
+	g.Length = oneOf(g, g.ttl/2, 2*g.ttl)
 }
 
 // longHolder has waiters behind a holder that stays.
-func (d *drawer) longHolder() {
-	clients := d.addClients(2+d.intn(2), true)
-	hold := 2*d.ttl + 12*second
-	if len(d.setups) > 1 && d.percent(50) {
-		d.kinds = []kind{reader}
+func (g *planGenerator) longHolder() {
+	clients := g.addClients(2+g.intn(2), true)
+	hold := 2*g.ttl + 12*second
+	if len(g.setups) > 1 && g.percent(50) {
+		g.kinds = []kind{reader}
 	}
-	d.addCaller(callerPlan{Call: "acquire", AutoExtend: -1, Hold: hold}, true)
+	g.addCaller(callerPlan{Call: "acquire", AutoExtend: -1, Hold: hold}, true)
 	for _, client := range clients[1:] {
-		d.addCaller(callerPlan{Client: client, Call: d.waitingCall(), Start: d.between(second, 5*second), Hold: oneOf(d, 100*ms, hold), AutoExtend: -1}, true)
+		g.addCaller(callerPlan{Client: client, Call: g.waitingCall(), Start: g.between(second, 5*second), Hold: oneOf(g, 100*ms, hold), AutoExtend: -1}, true)
 	}
-	d.maybeLoseMinority(30)
-	d.Length = hold + oneOf(d, -second, 3*second)
+	g.maybeLoseMinority(30)
+	g.Length = hold + oneOf(g, -second, 3*second)
 }
 
 // faultyMaster has rivals on four or six masters, which tolerate that one of them loses its data.
-func (d *drawer) faultyMaster() {
-	n := oneOf(d, 4, 4, 6)
-	d.Masters, d.setups = make([]clockPlan, n), []change.Setup{listOf(0, n)}
-	for _, client := range d.addClients(2, true) {
-		d.addCaller(callerPlan{Client: client, Call: d.waitingCall(), Start: d.between(0, d.ttl/20), Again: 1, Hold: d.ttl / 4}, true)
+func (g *planGenerator) faultyMaster() {
+	n := oneOf(g, 4, 4, 6)
+	g.Masters, g.setups = make([]clockPlan, n), []change.Setup{listOf(0, n)}
+	for _, client := range g.addClients(2, true) {
+		g.addCaller(callerPlan{Client: client, Call: g.waitingCall(), Start: g.between(0, g.ttl/20), Again: 1, Hold: g.ttl / 4}, true)
 	}
-	d.addFault(d.between(0, d.ttl/2), d.ttl/20, d.allMasters(), "flush", "restart-empty", "clock-ahead")
-	d.Length = 2 * d.ttl
+	g.addFault(g.between(0, g.ttl/2), g.ttl/20, g.allMasters(), "flush", "restart-empty", "clock-ahead")
+	g.Length = 2 * g.ttl
 }
 
 // revocations has an operator, and holders that would otherwise stay.
-func (d *drawer) revocations() {
-	clients := d.addClients(3, true)
+func (g *planGenerator) revocations() {
+	clients := g.addClients(3, true)
 	for _, client := range []int{1, 2, 1} {
-		c := callerPlan{Client: client, Call: d.waitingCall(), Again: 6, AutoExtend: -1, Hold: oneOf(d, d.ttl/4, 3*d.ttl), Linger: oneOf(d, 0, d.ttl/2)}
-		d.addCaller(c, d.percent(70))
+		c := callerPlan{Client: client, Call: g.waitingCall(), Again: 6, AutoExtend: -1, Hold: oneOf(g, g.ttl/4, 3*g.ttl), Linger: oneOf(g, 0, g.ttl/2)}
+		g.addCaller(c, g.percent(70))
 	}
-	d.Callers = append(d.Callers, callerPlan{
-		Client: clients[0], Call: "revoke", Locks: []string{"a"}, Slots: int(d.kinds[len(d.kinds)-1]), Start: d.ttl / 8,
-		Again: 6, Rest: d.ttl / 8, Hold: oneOf(d, 0, 0, d.ttl/2), MaxWait: oneOf[time.Duration](d, -1, 0, 0),
+	g.Callers = append(g.Callers, callerPlan{
+		Client: clients[0], Call: "revoke", Locks: []string{"a"}, Slots: int(g.kinds[len(g.kinds)-1]), Start: g.ttl / 8,
+		Again: 6, Rest: g.ttl / 8, Hold: oneOf(g, 0, 0, g.ttl/2), MaxWait: oneOf[time.Duration](g, -1, 0, 0),
 	})
-	d.addRandomFaults(d.intn(4), 4*d.ttl)
-	d.Length = 6 * d.ttl
+	g.addRandomFaults(g.intn(4), 4*g.ttl)
+	g.Length = 6 * g.ttl
 }
 
 // crowd has one client with many locks, and a fault that each of them must survive.
-func (d *drawer) crowd() {
-	d.ttl, d.extras, d.setups = 10*second, 0, []change.Setup{listOf(0, min(len(d.Masters), 3))}
-	many := oneOf(d, 30, 30, 30, 100, 100, 800, 800, 2000)
+func (g *planGenerator) crowd() {
+	g.ttl, g.extras, g.setups = 10*second, 0, []change.Setup{listOf(0, min(len(g.Masters), 3))}
+	many := oneOf(g, 30, 30, 30, 100, 100, 800, 800, 2000)
 	if many > 100 {
-		d.setups[0] = listOf(0, 1)
+		g.setups[0] = listOf(0, 1)
 	}
-	d.Masters = make([]clockPlan, len(d.setups[0].Masters))
-	d.addClients(1, true)
-	d.Clients[0].Cold, d.Clients[0].Idle = false, oneOf(d, 0, 12, 12)
-	c := callerPlan{Call: oneOf(d, "all", "all", "acquire"), Locks: []string{"many"}, Many: many, Hold: 18 * second, AutoExtend: -1}
-	if c.Call == "all" && d.percent(50) {
+	g.Masters = make([]clockPlan, len(g.setups[0].Masters))
+	g.addClients(1, true)
+	g.Clients[0].Cold, g.Clients[0].Idle = false, oneOf(g, 0, 12, 12)
+	c := callerPlan{Call: oneOf(g, "all", "all", "acquire"), Locks: []string{"many"}, Many: many, Hold: 18 * second, AutoExtend: -1}
+	if c.Call == "all" && g.percent(50) {
 		c.AutoExtend, c.Extends = 0, true
 	}
-	d.addCaller(c, true)
-	f := oneOf(d, fault{Kind: "drop"}, fault{Kind: "slow", Amount: 600 * ms}, fault{Kind: oneOf(d, "swallow", "swallow", "stall"), For: d.ttl / 5})
-	f.At, f.Clients, f.Masters = d.between(4500*ms, 6500*ms), []int{0}, d.allMasters()
-	d.Faults, d.Length = []fault{f}, 20*second
+	g.addCaller(c, true)
+	f := oneOf(g, fault{Kind: "drop"}, fault{Kind: "slow", Amount: 600 * ms}, fault{Kind: oneOf(g, "swallow", "swallow", "stall"), For: g.ttl / 5})
+	f.At, f.Clients, f.Masters = g.between(4500*ms, 6500*ms), []int{0}, g.allMasters()
+	g.Faults, g.Length = []fault{f}, 20*second
 }

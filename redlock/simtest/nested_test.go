@@ -39,13 +39,13 @@ func (r *run) doWithNestedSet(c *call) {
 
 // nestedSets has a job with a nested set, a client that has the second lock of that set for a while,
 // and a rival for the job.
-func (d *drawer) nestedSets() {
-	d.kinds = []kind{writer}
-	d.addClients(2, true)
-	start, work := d.ttl/10, d.between(d.ttl/20, d.ttl/2)
-	d.addCaller(callerPlan{Client: 1, Call: "acquire", Locks: []string{secondName("a")}, Hold: oneOf(d, start+work/2, d.ttl, d.ttl)}, true)
-	d.addCaller(callerPlan{Call: "nested", Start: start, Hold: work, MinHold: oneOf(d, 0, d.ttl, d.ttl, 2*d.ttl)}, true)
-	d.addCaller(callerPlan{Client: 1, Call: d.anyCall(), Start: start + work + d.between(0, d.ttl/4)}, true)
-	d.addRandomFaults(oneOf(d, 0, 0, 1), d.ttl)
-	d.Length = 2*d.ttl + 3*time.Second
+func (g *planGenerator) nestedSets() {
+	g.kinds = []kind{writer}
+	g.addClients(2, true)
+	start, work := g.ttl/10, g.between(g.ttl/20, g.ttl/2)
+	g.addCaller(callerPlan{Client: 1, Call: "acquire", Locks: []string{secondName("a")}, Hold: oneOf(g, start+work/2, g.ttl, g.ttl)}, true)
+	g.addCaller(callerPlan{Call: "nested", Start: start, Hold: work, MinHold: oneOf(g, 0, g.ttl, g.ttl, 2*g.ttl)}, true)
+	g.addCaller(callerPlan{Client: 1, Call: g.anyCall(), Start: start + work + g.between(0, g.ttl/4)}, true)
+	g.addRandomFaults(oneOf(g, 0, 0, 1), g.ttl)
+	g.Length = 2*g.ttl + 3*time.Second
 }
