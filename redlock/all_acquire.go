@@ -54,7 +54,7 @@ type setAcquisition struct {
 	granted []*Lock
 
 	// missing has the names after those of the kept locks.
-	missing []part
+	missing []setMember
 
 	// credit is how many attempts the call may still waste, see creditPerName.
 	credit int
@@ -77,7 +77,7 @@ func (c *Client) acquireSet(ctx context.Context, names []string, s *settings) (a
 		if err != nil {
 			return nil, err
 		}
-		set.missing = append(set.missing, part{acquisition: a, lock: l, reentered: l != nil})
+		set.missing = append(set.missing, setMember{acquisition: a, lock: l, reentered: l != nil})
 	}
 	if err := set.acquireMissing(ctx, names); err != nil {
 		return nil, err
@@ -121,19 +121,19 @@ func (set *setAcquisition) advance() error {
 
 // tryMany tries the first missing names, and reports whether the call has kept all of their locks.
 // If not, it gives back the locks that come after the first refusal.
-func (set *setAcquisition) tryMany(parts []part) bool {
+func (set *setAcquisition) tryMany(members []setMember) bool {
 	before := len(set.kept)
-	tried := set.tryUntilRefused(parts)
+	tried := set.tryUntilRefused(members)
 	kept := len(set.kept) - before
-	if kept >= len(parts) {
+	if kept >= len(members) {
 		return true
 	}
-	wasted := parts[min(kept, tried):tried]
+	wasted := members[min(kept, tried):tried]
 	set.credit -= len(wasted)
 	var later []*Lock
 	for i := range wasted {
-		if p := &wasted[i]; p.wasGranted() {
-			later, p.lock = append(later, p.lock), nil
+		if m := &wasted[i]; m.wasGranted() {
+			later, m.lock = append(later, m.lock), nil
 		}
 	}
 	giveBack(set.waiting, later)
@@ -143,10 +143,10 @@ func (set *setAcquisition) tryMany(parts []part) bool {
 // tryUntilRefused makes one attempt for each part, and lets the attempts overlap. Once a name is
 // refused, it starts no attempt for a later name, and cancels those that are open. It returns how
 // many parts it has tried.
-func (set *setAcquisition) tryUntilRefused(parts []part) (tried int) {
-	firstRefused := len(parts)
+func (set *setAcquisition) tryUntilRefused(members []setMember) (tried int) {
+	firstRefused := len(members)
 	limit := func(int) int { return set.core.overlapLimit(set.settings, set.settings.masterTimeout) }
-	overlapCalls(len(parts), limit, func(i int, yield func()) {
+	overlapCalls(len(members), limit, func(i int, yield func()) {
 		if i > firstRefused {
 			return
 		}
@@ -159,7 +159,7 @@ func (set *setAcquisition) tryUntilRefused(parts []part) (tried int) {
 				cancel(errEarlierName)
 			}
 		}}
-		parts[i].try(call, func() { firstRefused = min(firstRefused, i) })
+		members[i].try(call, func() { firstRefused = min(firstRefused, i) })
 		set.keep()
 	})
 	return tried
@@ -169,15 +169,15 @@ func (set *setAcquisition) tryUntilRefused(parts []part) (tried int) {
 // no lock yet.
 func (set *setAcquisition) keep() {
 	for len(set.missing) > 0 && set.missing[0].lock != nil {
-		p := &set.missing[0]
-		set.kept, set.missing = append(set.kept, p.lock), set.missing[1:]
-		if p.wasGranted() {
-			set.granted = append(set.granted, p.lock)
+		m := &set.missing[0]
+		set.kept, set.missing = append(set.kept, m.lock), set.missing[1:]
+		if m.wasGranted() {
+			set.granted = append(set.granted, m.lock)
 		}
 		set.credit += creditPerName
-		p.lock.attach(set.waiting)
-		if p.traceDone != nil {
-			p.traceDone(p.lock.Token(), nil)
+		m.lock.attach(set.waiting)
+		if m.traceDone != nil {
+			m.traceDone(m.lock.Token(), nil)
 		}
 	}
 }
@@ -186,19 +186,19 @@ func (set *setAcquisition) keep() {
 // traces of the missing names. After a panic, err is nil and the traces get no report.
 func (set *setAcquisition) abandon(ctx context.Context, err error) {
 	handles, granted := set.kept, set.granted
-	for _, p := range set.missing {
-		if p.lock != nil {
-			handles = append(handles, p.lock)
+	for _, m := range set.missing {
+		if m.lock != nil {
+			handles = append(handles, m.lock)
 		}
-		if p.wasGranted() {
-			granted = append(granted, p.lock)
+		if m.wasGranted() {
+			granted = append(granted, m.lock)
 		}
 	}
 	cancelHolds(granted) // the hold of an outer lock belongs to the work of its first caller
 	releaseAll(ctx, handles)
-	for _, p := range set.missing {
-		if p.traceDone != nil && err != nil {
-			p.traceDone(0, err)
+	for _, m := range set.missing {
+		if m.traceDone != nil && err != nil {
+			m.traceDone(0, err)
 		}
 	}
 }
@@ -218,8 +218,8 @@ func cancelHolds(locks []*Lock) {
 	}
 }
 
-// A part is the acquisition of one name in a call of AcquireAll.
-type part struct {
+// A setMember is the acquisition of one name in a call of AcquireAll.
+type setMember struct {
 	acquisition
 
 	// lock is nil until the call has the lock, and again after the call has given it back.
@@ -240,93 +240,93 @@ type part struct {
 }
 
 // wasGranted reports whether the part has a lock that the masters have granted to this call.
-func (p *part) wasGranted() bool { return p.lock != nil && !p.reentered }
+func (m *setMember) wasGranted() bool { return m.lock != nil && !m.reentered }
 
 // begin runs before each attempt or wait of a part. It restarts the time that [WithMaxWait] allows,
 // and returns an error if the context has ended or the client is closed.
-func (p *part) begin() error {
-	p.start = p.settings.clock.Now()
-	if f := p.settings.trace.Acquiring; f != nil && !p.traced {
-		p.traced, p.traceDone = true, f(p.ctx, p.name)
+func (m *setMember) begin() error {
+	m.start = m.settings.clock.Now()
+	if f := m.settings.trace.Acquiring; f != nil && !m.traced {
+		m.traced, m.traceDone = true, f(m.ctx, m.name)
 	}
-	return p.interrupted()
+	return m.interrupted()
 }
 
 // try makes one attempt for the part's lock. It makes none if another caller comes first, or if the
 // client is leaving the lock to other clients for a moment (gap.go).
 //
 // try calls refused as soon as it knows that it will not get the lock, and may call refused twice.
-func (p *part) try(ctx context.Context, refused func()) {
+func (m *setMember) try(ctx context.Context, refused func()) {
 	defer func() {
-		if p.lock == nil {
+		if m.lock == nil {
 			refused()
 		}
 	}()
-	p.refusal = nil
-	if p.reentered || p.begin() != nil {
+	m.refusal = nil
+	if m.reentered || m.begin() != nil {
 		return
 	}
-	if gap, owesHandover := p.client.core.gapLeft(p.name, p.settings, p.start); gap > 0 || owesHandover {
+	if gap, owesHandover := m.client.core.gapLeft(m.name, m.settings, m.start); gap > 0 || owesHandover {
 		return
 	}
-	q, free := p.client.queues.EnterIfFree(p.name, p.start, p.settings.exclusive())
+	q, free := m.client.queues.EnterIfFree(m.name, m.start, m.settings.exclusive())
 	if !free {
 		return
 	}
 	if q != nil {
 		q.Inbox.Reset()
-		defer p.settleQueue(q)
+		defer m.settleQueue(q)
 	}
-	p.askOnce(ctx, refused)
+	m.askOnce(ctx, refused)
 }
 
 // askOnce makes a single attempt, and stores the lock or the error in the part. If the first round
 // gets no quorum, askOnce calls refused at once, so that AcquireAll starts no further attempts
 // while this one deletes its keys.
-func (p *part) askOnce(ctx context.Context, refused func()) {
-	try, err := newAttempt(p.client, p.parent, p.name, "", p.settings)
+func (m *setMember) askOnce(ctx context.Context, refused func()) {
+	try, err := newAttempt(m.client, m.parent, m.name, "", m.settings)
 	if err != nil {
 		return // wait makes another attempt, and reports the error
 	}
 	defer func() {
 		if try.handle.Token() != 0 { // the lock was granted, even if trace.Granted panics
-			p.lock = &try.handle
+			m.lock = &try.handle
 		}
 	}()
-	p.settings.kind.ask(ctx, try)
+	m.settings.kind.ask(ctx, try)
 	if !decide(try.round, (*vote.Ballot).Won) {
 		refused()
 	}
 	if _, err := try.finish(ctx); !errors.Is(err, errEarlierName) {
-		p.refusal = err
+		m.refusal = err
 	}
 }
 
 // settleQueue updates the lock's queue after the part has made its attempt from the front of that
 // queue. Without the lock, the part leaves the queue. With the lock, the queue treats the part like
 // any other holder.
-func (p *part) settleQueue(q *queue.Queue) {
-	if p.lock == nil {
-		p.client.queues.Leave(q)
+func (m *setMember) settleQueue(q *queue.Queue) {
+	if m.lock == nil {
+		m.client.queues.Leave(q)
 	} else {
-		p.settings.kind.granted(q, p.lock.grant, "")
+		m.settings.kind.granted(q, m.lock.grant, "")
 	}
 }
 
 // wait acquires the part's lock as Acquire does.
-func (p *part) wait() (err error) {
-	if p.reentered {
+func (m *setMember) wait() (err error) {
+	if m.reentered {
 		return nil
 	}
-	if errors.Is(p.refusal, ErrHeld) {
+	if errors.Is(m.refusal, ErrHeld) {
 		// The holder may be another call of AcquireAll that is about to give this lock back. If the
 		// maximum wait is too short for that, the two calls could refuse each other. So first sleep
 		// for the time that the maximum wait lacks.
-		p.client.core.sleep(p.ctx, giveBackTrips*p.client.core.roundTrip()-p.settings.maxWait)
+		m.client.core.sleep(m.ctx, giveBackTrips*m.client.core.roundTrip()-m.settings.maxWait)
 	}
-	if err = p.begin(); err == nil {
-		p.lock, err = p.settings.kind.wait(p.acquisition)
-		p.noteRefusal(err)
+	if err = m.begin(); err == nil {
+		m.lock, err = m.settings.kind.wait(m.acquisition)
+		m.noteRefusal(err)
 	}
-	return p.withReason(err, p.refusal)
+	return m.withReason(err, m.refusal)
 }

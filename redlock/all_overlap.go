@@ -18,7 +18,7 @@ import (
 // Only one coroutine runs at a time. So the requests leave in order, the callbacks of a trace need
 // no mutex, and a panic reaches the caller. In return, a coroutine must not wait for another caller,
 // which may be a coroutine that has yielded. A call that must pause or retry moves to a goroutine of
-// its own (continueAlone).
+// its own (runOrDetach).
 
 // maxOverlap is the largest result of overlapLimit. So AcquireAll and the methods of [Locks]
 // usually run at most this many coroutines at a time.
@@ -85,10 +85,10 @@ type overlapContext struct {
 	// yield lets the other calls run.
 	yield func()
 
-	// alone receives the function that continueAlone hands over, so that callEach can run that
+	// detach receives the function that runOrDetach hands over, so that callEach can run that
 	// function in a goroutine. It is nil for the attempts of AcquireAll, which never call
-	// continueAlone.
-	alone func(rest func(context.Context) error)
+	// runOrDetach.
+	detach func(rest func(context.Context) error)
 }
 
 // letOthersSend yields to the other calls if ctx is that of a coroutine, and otherwise does nothing.
@@ -99,15 +99,15 @@ func letOthersSend(ctx context.Context) {
 	}
 }
 
-// continueAlone runs rest, the part of a call such as Extend that may pause or retry. Its caller
-// must return the result of continueAlone as its own.
+// runOrDetach runs rest, the part of a call such as Extend that may pause or retry. Its caller
+// must return the result of runOrDetach as its own.
 //
-// Usually continueAlone just calls rest. But in a coroutine of callEach, a pause would delay the
-// calls for all other locks. So there continueAlone returns nil at once. callEach then runs rest in
+// Usually runOrDetach just calls rest. But in a coroutine of callEach, a pause would delay the
+// calls for all other locks. So there runOrDetach returns nil at once. callEach then runs rest in
 // a goroutine, and uses the result of rest in place of that nil.
-func continueAlone(ctx context.Context, rest func(context.Context) error) error {
+func runOrDetach(ctx context.Context, rest func(context.Context) error) error {
 	if call, ok := ctx.(*overlapContext); ok {
-		call.alone(rest)
+		call.detach(rest)
 		return nil
 	}
 	return rest(ctx)
@@ -132,7 +132,7 @@ func callEach(ctx context.Context, locks []*Lock, method func(*Lock, context.Con
 		errs: make([]error, len(locks)), ended: clock.NewSignal(core.clock),
 	}
 	overlapCalls(len(locks), calls.limit, calls.call)
-	for calls.alone.Load() > 0 {
+	for calls.detached.Load() > 0 {
 		calls.ended.Wait(context.Background(), clock.Forever) // each call ends with ctx
 	}
 	return errors.Join(calls.errs...)
@@ -154,10 +154,10 @@ type setCall struct {
 	// stalled is true once a call has waited for the masters for a long time, and has not succeeded.
 	stalled bool
 
-	// alone counts the calls that go on in a goroutine of their own.
-	alone atomic.Int64
+	// detached counts the calls that go on in a goroutine of their own.
+	detached atomic.Int64
 
-	// ended is set whenever alone falls to 0.
+	// ended is set whenever detached falls to 0.
 	ended *clock.Signal
 }
 
@@ -169,31 +169,31 @@ type setCall struct {
 // call starts.
 func (c *setCall) limit(next int) int {
 	last := c.locks[len(c.locks)-1].grant
-	few := c.core.overlapLimit(last.claim.settings, c.timeout(last.claim.settings))
-	timeForRest := time.Duration((len(c.locks)-next)/few) * c.core.roundTrip()
+	usual := c.core.overlapLimit(last.claim.settings, c.timeout(last.claim.settings))
+	timeForRest := time.Duration((len(c.locks)-next)/usual) * c.core.roundTrip()
 	if c.stalled || timeForRest > last.lease.Left()*2/3 {
 		return len(c.locks)
 	}
-	return few
+	return usual
 }
 
 // call runs the method for locks[i] as a coroutine. If the method hands the rest of its work to
-// continueAlone, call starts a goroutine for that work.
+// runOrDetach, call starts a goroutine for that work.
 func (c *setCall) call(i int, yield func()) {
 	start := c.core.clock.Now()
 	var rest func(context.Context) error
 	takeRest := func(f func(context.Context) error) { rest = f }
-	c.errs[i] = c.method(c.locks[i], &overlapContext{Context: c.ctx, yield: yield, alone: takeRest})
+	c.errs[i] = c.method(c.locks[i], &overlapContext{Context: c.ctx, yield: yield, detach: takeRest})
 	if unfinished := rest != nil || c.errs[i] != nil; unfinished && !c.stalled {
 		c.stalled = c.core.since(start) >= c.locks[i].grant.extender.interval()
 	}
 	if rest == nil {
 		return
 	}
-	c.alone.Add(1)
+	c.detached.Add(1)
 	c.core.runInBackground(func() {
 		c.errs[i] = rest(c.ctx)
-		if c.alone.Add(-1) == 0 {
+		if c.detached.Add(-1) == 0 {
 			c.ended.Set()
 		}
 	})

@@ -44,9 +44,9 @@ type retry struct {
 	// wanted is true if the caller makes another attempt.
 	wanted bool
 
-	// ownCause is true if something inside this client made the attempt fail. Waiting in line behind
+	// localCause is true if something inside this client made the attempt fail. Waiting in line behind
 	// other clients would not help then.
-	ownCause bool
+	localCause bool
 
 	// jitter is the upper bound of the random part of the pause before the next attempt.
 	jitter time.Duration
@@ -171,7 +171,7 @@ func (c *contest) planRetry(failed *attempt, madeWay bool) retry {
 	rivalsMayHaveLeft := failed.unconfirmed && c.rounds < vote.MaxContestRounds
 	usual := retry{wanted: madeWay || rivalsMayHaveLeft, jitter: c.pause(c.rounds + 1)}
 	next := c.settings.kind.adjustRetry(*c, failed, usual)
-	if c.canWaitInLine() && !next.ownCause {
+	if c.canWaitInLine() && !next.localCause {
 		next.wanted = false
 	}
 	return next

@@ -65,8 +65,8 @@ type overdueExtension struct {
 	// limit is the latest end of the new lease, counted from the start of the attempt.
 	limit time.Duration
 
-	// patient is true if the caller goes on waiting after the first round has timed out.
-	patient bool
+	// keepWaiting is true if the caller goes on waiting after the first round has timed out.
+	keepWaiting bool
 
 	// first is the first round while it still waits for replies. It is nil if that round had
 	// already timed out.
@@ -76,18 +76,18 @@ type overdueExtension struct {
 	timeout error
 }
 
-// outwait continues an extension that the masters have not answered in time. It sends one round
+// retryUntilAnswered continues an extension that the masters have not answered in time. It sends one round
 // that may wait for the rest of the lease, and also repeats the request after each
 // [extender.interval]. It returns the outcome of the first round that the masters answer.
-func (o overdueExtension) outwait(ctx context.Context) error {
+func (o overdueExtension) retryUntilAnswered(ctx context.Context) error {
 	s := o.claim.settings
-	rounds := newOpenRounds(ctx, o.extender, o.patient)
+	rounds := newOpenRounds(ctx, o.extender, o.keepWaiting)
 	defer rounds.leave()
 	if o.first != nil {
 		rounds.await(o.first)
 	}
 	sentSlowRound := o.sendSlowRound(rounds)
-	waitsForSlowRound := sentSlowRound && o.patient
+	waitsForSlowRound := sentSlowRound && o.keepWaiting
 	if o.first == nil && !waitsForSlowRound {
 		return o.timeout
 	}
@@ -142,8 +142,8 @@ type openRounds struct {
 	// extender applies the result of each round to the lease.
 	extender *extender
 
-	// patient is true if the caller goes on waiting after the first round has timed out.
-	patient bool
+	// keepWaiting is true if the caller goes on waiting after the first round has timed out.
+	keepWaiting bool
 
 	// open counts the rounds in the background that have no result yet.
 	open atomic.Int32
@@ -173,8 +173,8 @@ type openRounds struct {
 
 // newOpenRounds returns an openRounds without any rounds. The caller must call leave when it stops
 // waiting.
-func newOpenRounds(ctx context.Context, e *extender, patient bool) *openRounds {
-	rounds := &openRounds{extender: e, patient: patient}
+func newOpenRounds(ctx context.Context, e *extender, keepWaiting bool) *openRounds {
+	rounds := &openRounds{extender: e, keepWaiting: keepWaiting}
 	rounds.undecided, rounds.wakeCaller = context.WithCancel(ctx)
 	rounds.needed, rounds.dropRounds = context.WithCancel(e.claim.core.lifetime)
 	rounds.users.Add(1)
@@ -204,7 +204,7 @@ func (rounds *openRounds) await(r *extension) {
 func (rounds *openRounds) conclude(r *extension) {
 	err := rounds.extender.conclude(r)
 	isLast := rounds.open.Add(-1) == 0
-	timeIsUp := !rounds.patient // the caller waits only for its first round
+	timeIsUp := !rounds.keepWaiting // the caller waits only for its first round
 	if r.Slow {
 		timeIsUp = r.unanswered(err)
 	}

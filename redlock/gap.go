@@ -42,9 +42,9 @@ const (
 	minShortGap = 5 * time.Millisecond
 	shortPeriod = 100 * time.Millisecond
 
-	// otherLibraryStay is how long the client leaves long gaps after it has seen another library
+	// otherLibraryWindow is how long the client leaves long gaps after it has seen another library
 	// hold the lock.
-	otherLibraryStay = 5 * time.Minute
+	otherLibraryWindow = 5 * time.Minute
 )
 
 // shortGap returns how long a lock must stay free so that a client without a ticket can receive the
@@ -77,15 +77,15 @@ func (w *waiter) noteRivals() {
 func (w *waiter) noteHolder(value string) {
 	records, now := &w.client.core.gaps, w.settings.clock.Now().Boot
 	switch {
-	case isOfOldVersion(value):
-		records.update(w.name, now, func(r *gapRecord) { r.oldVersionUntil = now + oldVersionStay })
-	case w.settings.otherLibraries || isOfOtherLibrary(value):
-		records.update(w.name, now, func(r *gapRecord) { r.otherLibraryUntil = now + otherLibraryStay })
+	case isOldVersionValue(value):
+		records.update(w.name, now, func(r *gapRecord) { r.oldVersionUntil = now + oldVersionWindow })
+	case w.settings.otherLibraries || isOtherLibraryValue(value):
+		records.update(w.name, now, func(r *gapRecord) { r.otherLibraryUntil = now + otherLibraryWindow })
 	}
 }
 
-// isOfOtherLibrary reports whether a key has a value that this version never writes.
-func isOfOtherLibrary(value string) bool {
+// isOtherLibraryValue reports whether a key has a value that this version never writes.
+func isOtherLibraryValue(value string) bool {
 	isOurs := keyspace.OwnerOf(value) != "" || value == transport.SharedHolder || transport.IsReservation(value)
 	return value != "" && !isOurs
 }
@@ -95,13 +95,13 @@ func isOfOtherLibrary(value string) bool {
 func (g *grant) leaveGap(release *round) {
 	now := release.start.Boot
 	record := release.core.gaps.find(release.Name, now)
-	besideOtherLibrary := record.expectsOtherLibrary(now) && release.settings.exclusive()
-	if besideOtherLibrary && !record.hadLock {
+	sharedWithOtherLibrary := record.expectsOtherLibrary(now) && release.settings.exclusive()
+	if sharedWithOtherLibrary && !record.hadLock {
 		release.core.gaps.update(release.Name, now, func(r *gapRecord) { r.hadLock = true })
 	}
 	switch {
 	case release.Keep > 0: // the minimum hold keeps the lock taken, so a gap would be of no use
-	case besideOtherLibrary && g.heldDuringLongGap(release):
+	case sharedWithOtherLibrary && g.heldDuringLongGap(release):
 		g.leaveLongGap(release)
 	case record.owesGapToOldVersion(release) || g.heldAtEndOfShortPeriod(release):
 		g.leaveShortGap(release, record)
@@ -203,12 +203,12 @@ func (c *core) gapLeft(name string, s *settings, now clock.Reading) (left time.D
 	if !s.exclusive() {
 		return 0, false
 	}
-	var ofLongGap time.Duration
+	var longGapLeft time.Duration
 	if record.hadLock && record.expectsOtherLibrary(now.Boot) {
-		ofLongGap = -c.sinceGap(longGap, longPeriod, now)
+		longGapLeft = -c.sinceGap(longGap, longPeriod, now)
 	}
-	ofOwnGap := record.gapEnd - now.Boot
-	return max(ofLongGap, ofOwnGap, 0), record.gapEnd != 0
+	ownGapLeft := record.gapEnd - now.Boot
+	return max(longGapLeft, ownGapLeft, 0), record.gapEnd != 0
 }
 
 // awaitGap keeps the waiter from asking for the lock while the client leaves a gap for other
@@ -220,39 +220,39 @@ func (w *waiter) awaitGap(now clock.Reading) {
 	if gap == 0 && !owesHandover {
 		return
 	}
-	stay := min(gap, w.spareTime())
-	if isLong := stay > 2*core.shortGap(); isLong {
-		w.prepareLongStay(stay)
+	pause := min(gap, w.spareTime())
+	if isLong := pause > 2*core.shortGap(); isLong {
+		w.prepareLongPause(pause)
 	}
-	w.stayBack(now, stay)
-	leavesEarly := stay < gap || w.timeLeft() <= 0
+	w.sleepThroughGap(now, pause)
+	leavesEarly := pause < gap || w.timeLeft() <= 0
 	asksUncalled := !w.called && w.interrupted() == nil
 	if asksUncalled && (owesHandover || leavesEarly) {
 		core.handOver(w.name, w.settings) // the attempt must not overtake the handover
 	}
 }
 
-// prepareLongStay runs before a waiter sleeps through a long gap. It records the gap as the reason
+// prepareLongPause runs before a waiter sleeps through a long gap. It records the gap as the reason
 // for the wait, unless the waiter has a reason already. It also puts the waiter's ticket into the
 // masters' lists, so that clients that do not observe the gap cannot pass the waiter meanwhile.
-func (w *waiter) prepareLongStay(stay time.Duration) {
+func (w *waiter) prepareLongPause(pause time.Duration) {
 	if w.reason == nil {
 		const format = "redlock: acquire %q: %w: or left free for a moment, for clients of another library"
 		w.setReason(fmt.Errorf(format, w.name, ErrHeld))
 	}
-	needsPlace := !w.ticket.drawn() && stay < w.timeLeft()
-	if needsPlace && w.drawTicket() {
+	needsPlace := !w.ticket.issued() && pause < w.timeLeft()
+	if needsPlace && w.ensureTicket() {
 		w.poll()
 	}
 }
 
-// stayBack sleeps until stay has passed since start. It returns early if a quorum of the masters
+// sleepThroughGap sleeps until stay has passed since start. It returns early if a quorum of the masters
 // has handed the lock to the waiter, or if the caller may not wait any longer. The masters'
-// messages may arrive at different times, so stayBack adds them up.
-func (w *waiter) stayBack(start clock.Reading, stay time.Duration) {
+// messages may arrive at different times, so sleepThroughGap adds them up.
+func (w *waiter) sleepThroughGap(start clock.Reading, pause time.Duration) {
 	core := w.client.core
-	for calls := 0; !w.called && core.since(start) < stay && w.mayWait(); {
-		calls += w.queue.Inbox.Wait(w.ctx, min(stay-core.since(start), w.timeLeft()))
+	for calls := 0; !w.called && core.since(start) < pause && w.mayWait(); {
+		calls += w.queue.Inbox.Wait(w.ctx, min(pause-core.since(start), w.timeLeft()))
 		w.called = calls >= w.client.settings.need
 	}
 }
@@ -348,7 +348,7 @@ func (all *gapRecords) makeRoom(now time.Duration) bool {
 	}
 	if len(all.byName) == maxGapRecords {
 		maps.DeleteFunc(all.byName, func(_ string, r gapRecord) bool {
-			return r.neededUntil() < now+otherLibraryStay/2
+			return r.neededUntil() < now+otherLibraryWindow/2
 		})
 	}
 	return len(all.byName) < maxGapRecords

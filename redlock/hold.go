@@ -57,9 +57,9 @@ func (a *acquisition) withHold(ask func(acquisition) (*Lock, error)) (*Lock, err
 		if f := s.trace.Refused; f != nil {
 			f(a.name, err)
 		}
-		callerWaits := a.queued && !a.endsWith(err)
-		hopeless := awaitsOperator(err) && !s.outlastsFaults
-		if !callerWaits || hopeless {
+		callerWaits := a.queued && !a.isFinal(err)
+		retryIsUseless := awaitsOperator(err) && !s.outlastsFaults
+		if !callerWaits || retryIsUseless {
 			return nil, err
 		}
 		a.client.core.sleep(a.ctx, min(s.retryMax, a.timeLeft()))
@@ -93,16 +93,16 @@ func (l *Lock) placeHold(ctx context.Context) error {
 	}
 	e.claim.hold.Store(holdAsked)
 	if err := e.ask(ctx, s.extendLimit); err != nil {
-		return continueAlone(ctx, e.insistOnHold)
+		return runOrDetach(ctx, e.retryHold)
 	}
 	e.claim.hold.Store(holdPlaced)
 	return nil
 }
 
-// insistOnHold repeats the extension that places the minimum hold, for as long as the lease lasts.
+// retryHold repeats the extension that places the minimum hold, for as long as the lease lasts.
 // It keeps trying because a request without an answer may have placed the hold all the same. If the
 // caller gave up then, the hold would block a job that has never run.
-func (e *extender) insistOnHold(ctx context.Context) error {
+func (e *extender) retryHold(ctx context.Context) error {
 	c, s := e.claim, e.claim.settings
 	for ctx.Err() == nil && !c.core.closed() {
 		err := e.extend(ctx, s.extendLimit, true)

@@ -24,12 +24,12 @@ import (
 //
 // A waiter of version 0.3 has a ticket, but asks for a shorter reservation (reservedWithoutRollCall).
 
-// oldVersionStay is how long the client expects a waiter of version 0.1 after it has seen a holder
+// oldVersionWindow is how long the client expects a waiter of version 0.1 after it has seen a holder
 // of that version. During that time, it leaves a short gap for such a waiter at each handover.
-const oldVersionStay = 10 * time.Second
+const oldVersionWindow = 10 * time.Second
 
-// isOfOldVersion reports whether the value of a key is that of version 0.1, which names no owner.
-func isOfOldVersion(value string) bool { return keyspace.IsRandomPart(value) }
+// isOldVersionValue reports whether the value of a key is that of version 0.1, which names no owner.
+func isOldVersionValue(value string) bool { return keyspace.IsRandomPart(value) }
 
 func (r gapRecord) expectsOldVersion(now time.Duration) bool { return now < r.oldVersionUntil }
 
@@ -52,8 +52,8 @@ func offerToOldVersion(release *round, tenure endedTenure) {
 	// which would pass the waiters. A lone caller of Acquire that awaits the masters' reply learns
 	// of the gap in time, and stays back if it may wait.
 	loneCaller := tenure.origin == queue.FromQueue && !tenure.callersWait
-	staysBack := loneCaller && release.settings.maxWait > 0 && !release.settings.releaseReturnsAtOnce
-	release.Yield = release.Announce && (tenure.waitedInLine || staysBack)
+	observesGap := loneCaller && release.settings.maxWait > 0 && !release.settings.releaseReturnsAtOnce
+	release.Yield = release.Announce && (tenure.waitedInLine || observesGap)
 }
 
 // A releaseSubscription is a waiter's subscription to the release channel of its lock.
@@ -71,12 +71,12 @@ func (s *releaseSubscription) stop() {
 // subscribeToReleasesIfNeeded subscribes to the lock's release channel if a poll shows that no other
 // message will wake the waiter. That is so if the holder is of version 0.1, or if the waiter's own
 // user has only the rights of that version.
-func (w *waiter) subscribeToReleasesIfNeeded(v *view) {
+func (w *waiter) subscribeToReleasesIfNeeded(v *pollResult) {
 	holder, _ := v.Holder()
 	mayNotPublish := v.Taken() && keyspace.OwnerOf(holder) != "" && v.QuietFor(maxQuiet) == 0
 	mayNotQueue := slices.ContainsFunc(v.Votes, func(v vote.Vote) bool { return transport.DeniesKey(v.Err) })
-	hasOldRights := (mayNotPublish || mayNotQueue) && !v.connected
-	isNeeded := isOfOldVersion(holder) || hasOldRights
+	hasOldPermissions := (mayNotPublish || mayNotQueue) && !v.connected
+	isNeeded := isOldVersionValue(holder) || hasOldPermissions
 	if isNeeded && w.releases.unsubscribe == nil {
 		w.releases.unsubscribe = w.client.subscriptions.SubscribeToReleases(w.name, w.onRelease())
 	}
@@ -101,7 +101,7 @@ func (w *waiter) onRelease() func(message string) {
 // reservedWithoutRollCall reports whether the lock is reserved for a waiter of version 0.3. If a
 // waiter of a later version does not take its lock, the masters wake all other waiters (the roll
 // call). The reservation of version 0.3 is too short for that, and expires without any message.
-func (v *view) reservedWithoutRollCall() bool {
+func (v *pollResult) reservedWithoutRollCall() bool {
 	return slices.ContainsFunc(v.Votes, func(v vote.Vote) bool {
 		asked := transport.ReservationOf(reservedFor(v))
 		return 0 < asked && asked <= transport.OverdueTime

@@ -126,8 +126,8 @@ var markerScript string
 
 const opMark = "mark"
 
-// A marking is one master's reply to strict.lua.
-type marking struct {
+// A markerReply is one master's reply to strict.lua.
+type markerReply struct {
 	// id identifies the master's marker, which may still be incomplete.
 	id string
 
@@ -207,10 +207,10 @@ func (c initializer) bounded(server *transport.Redis) redis.UniversalClient {
 
 // mark runs strict.lua on all masters, with the arguments that args returns for each, and returns
 // their replies.
-func (c initializer) mark(ctx context.Context, args func(master int) []any) []marking {
+func (c initializer) mark(ctx context.Context, args func(master int) []any) []markerReply {
 	ctx, cancel := context.WithTimeout(ctx, c.markTimeout())
 	defer cancel()
-	all := slices.Repeat([]marking{{err: transport.TooLate(c.markTimeout())}}, len(c.servers))
+	all := slices.Repeat([]markerReply{{err: transport.TooLate(c.markTimeout())}}, len(c.servers))
 	for i, cmd := range quorum.Ask(ctx, len(all), func(i int, answer func(*redis.Cmd)) {
 		go func() { answer(c.bounded(c.servers[i]).Eval(ctx, markerScript, []string{MarkerKey}, args(i)...)) }()
 	}) {
@@ -239,7 +239,7 @@ func (c initializer) mark(ctx context.Context, args func(master int) []any) []ma
 // floor returns the largest token that the masters with a marker have counted, from which the new
 // markers start. It returns an error if too few masters have shown a marker, because another master
 // may then have a larger token.
-func (c initializer) floor(ctx context.Context, all []marking, first bool) (floor Token, err error) {
+func (c initializer) floor(ctx context.Context, all []markerReply, first bool) (floor Token, err error) {
 	need := quorum.Majority(len(all))
 	if first {
 		need = 0
@@ -254,7 +254,7 @@ func (c initializer) floor(ctx context.Context, all []marking, first bool) (floo
 }
 
 // requireMarkers returns an error if fewer than need masters have a complete marker.
-func (c initializer) requireMarkers(ctx context.Context, all []marking, need int) error {
+func (c initializer) requireMarkers(ctx context.Context, all []markerReply, need int) error {
 	e := &QuorumError{Op: opMark, Name: MarkerKey, Need: need, kind: ErrNoQuorum}
 	for i, m := range all {
 		if m.err != nil {

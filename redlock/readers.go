@@ -49,7 +49,7 @@ func (a *acquisition) competeThenQueue(ticket string) (*Lock, error) {
 		// lock. So it asks for the handover here.
 		a.client.core.handOver(a.name, a.settings)
 	}
-	if a.endsWith(err) {
+	if a.isFinal(err) {
 		return l, err
 	}
 	at := a.enterQueue(a.timeLeft(), queue.Caller{Follows: !hasTicket, Failure: err})
@@ -104,7 +104,7 @@ func (reader) adjustRetry(c contest, failed *attempt, next retry) retry {
 	if failed.hinderedByEntry() {
 		failed.readerRef().retireEntry()
 		if c.rounds < vote.MaxContestRounds {
-			return retry{wanted: true, ownCause: true}
+			return retry{wanted: true, localCause: true}
 		}
 	}
 	if failed.split {

@@ -45,7 +45,7 @@ func hasWriterPriority(ticket string) bool { return ticket != "" && !transport.R
 // refused runs after each failed contest of a waiting reader. It begins or ends the writer priority
 // if that is due, by replacing the waiter's ticket.
 func (k reader) refused(w *waiter) {
-	if !w.ticket.drawn() {
+	if !w.ticket.issued() {
 		return
 	}
 	p := &w.priority
@@ -96,7 +96,7 @@ func (p *writerPriority) waitsLikeWriter() bool { return p.active || p.lockedOut
 // awaitsReaders reports whether readers keep this waiter out, and the poll v shows that they are
 // still there. The waiter then treats them as the lock's holder, even if the poll has found them on
 // fewer masters than a quorum.
-func (p *writerPriority) awaitsReaders(v *view) bool {
+func (p *writerPriority) awaitsReaders(v *pollResult) bool {
 	holder, _ := v.Holder()
 	return p.lockedOut && holder == transport.SharedHolder
 }

@@ -165,7 +165,7 @@ func (r *revocation) send() {
 // untilAllAnswer determines how long a revocation round waits for replies. Once a quorum has
 // replied, it waits briefly for the slower masters, because the holder can still use any master
 // that the revocation has not reached.
-var untilAllAnswer = rule{decided: func(b *vote.Ballot) bool { return b.Pending() == 0 }, hurried: (*vote.Ballot).Quorate}
+var untilAllAnswer = waitPolicy{decided: func(b *vote.Ballot) bool { return b.Pending() == 0 }, shortenIf: (*vote.Ballot).Quorate}
 
 // await waits for the replies to the latest round and reports whether the revocation is over. If
 // the revocation failed, err is non-nil.

@@ -91,14 +91,14 @@ const maxScannedSlots = 4 * MaxSlots
 // callers come first. Then it waits in the client's queue, until it is offered a slot or reaches the
 // front.
 func (k slotted) wait(a acquisition) (*Lock, error) {
-	l, over, err := k.askAtOnce(a)
-	if over {
+	l, done, err := k.askAtOnce(a)
+	if done {
 		return l, err
 	}
 	for {
 		at := a.enterQueue(a.timeLeft(), queue.Caller{Slots: k.slots, Failure: err})
 		if at.Offered {
-			if l, over, err = k.takeOffer(a, at); over {
+			if l, done, err = k.takeOffer(a, at); done {
 				return l, a.withReason(err, at.Reason)
 			}
 			at.Reason = err
@@ -109,12 +109,12 @@ func (k slotted) wait(a acquisition) (*Lock, error) {
 	}
 }
 
-// askAtOnce lets a new caller ask for any slot before it enters the queue. over is true if l and
+// askAtOnce lets a new caller ask for any slot before it enters the queue. done is true if l and
 // err are the result of the whole call.
 //
 // If the caller has time to wait, askAtOnce sends nothing in two cases: other callers of this
 // client come first, or too many are asking already (maxScannedSlots).
-func (k slotted) askAtOnce(a acquisition) (l *Lock, over bool, err error) {
+func (k slotted) askAtOnce(a acquisition) (l *Lock, done bool, err error) {
 	inBurst := a.client.scannedSlots.Add(int64(k.slots)) > maxScannedSlots
 	defer a.client.scannedSlots.Add(-int64(k.slots))
 	canWait := a.timeLeft() > a.client.core.reservation() // the queue may need that long to reach a free slot
@@ -122,23 +122,23 @@ func (k slotted) askAtOnce(a acquisition) (l *Lock, over bool, err error) {
 		return nil, false, nil
 	}
 	l, err = a.compete("")
-	return l, a.endsWith(err), err
+	return l, a.isFinal(err), err
 }
 
-// takeOffer asks the masters for the slot that the caller was offered in the queue. over is true if
+// takeOffer asks the masters for the slot that the caller was offered in the queue. done is true if
 // l and err are the result of the whole call. If the caller is at the front of the queue, it stays
 // there unless the call is over.
-func (k slotted) takeOffer(a acquisition, at queue.Place) (l *Lock, over bool, err error) {
-	over = true // even if a callback panics
+func (k slotted) takeOffer(a acquisition, at queue.Place) (l *Lock, done bool, err error) {
+	done = true // even if a callback panics
 	defer func() {
-		if over && at.Queue != nil {
+		if done && at.Queue != nil {
 			a.client.queues.Leave(at.Queue)
 		}
 	}()
 	a.settings = new(*a.settings)
 	a.settings.kind = offeredSlot{k, at.Slot}
 	l, err = a.compete("")
-	return l, a.endsWith(err), err
+	return l, a.isFinal(err), err
 }
 
 // granted takes a caller that has got a slot out of the queue. It offers the other free slots to the

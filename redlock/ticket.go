@@ -24,15 +24,15 @@ type ticket struct {
 	listed bool
 }
 
-// drawn reports whether the waiter has a ticket yet.
-func (t *ticket) drawn() bool { return t.text != "" }
+// issued reports whether the waiter has a ticket yet.
+func (t *ticket) issued() bool { return t.text != "" }
 
-// drawTicket gives the waiter a ticket, unless it has one already or [waiter.needsTicket] says that
+// ensureTicket gives the waiter a ticket, unless it has one already or [waiter.needsTicket] says that
 // it needs none. It reports whether the waiter has a ticket now. The masters get a new ticket with
 // the next poll.
-func (w *waiter) drawTicket() bool {
-	if w.ticket.drawn() || !w.needsTicket() {
-		return w.ticket.drawn()
+func (w *waiter) ensureTicket() bool {
+	if w.ticket.issued() || !w.needsTicket() {
+		return w.ticket.issued()
 	}
 	channel := w.client.subscriptions.Open(w.settings.random)
 	if channel == "" {

@@ -116,7 +116,7 @@ func (w *waiter) arrive(taken bool) waiterState {
 		w.noteHolder("")
 	}
 	w.awaitGap(w.since)
-	othersComeFirst := taken || w.ticket.drawn()
+	othersComeFirst := taken || w.ticket.issued()
 	if !othersComeFirst || w.timeLeft() <= 0 {
 		return competing
 	}
@@ -166,7 +166,7 @@ func (w *waiter) noteFailure(err error) error {
 	if !errors.As(err, &w.refusal) {
 		return withLastFailure(err, w.reason)
 	}
-	if errors.Is(err, ErrClosed) || w.isHopeless() || w.timeLeft() <= 0 {
+	if errors.Is(err, ErrClosed) || w.mustGiveUp() || w.timeLeft() <= 0 {
 		return err
 	}
 	w.reason, w.called = err, false
@@ -176,10 +176,10 @@ func (w *waiter) noteFailure(err error) error {
 	return nil
 }
 
-// isHopeless reports whether the waiter must give up, because waiting will not end the masters'
+// mustGiveUp reports whether the waiter must give up, because waiting will not end the masters'
 // last refusal. Some errors of a master may pass by themselves. Such errors count as hopeless only
 // after they have lasted for the TTL, or for DefaultTTL if that is shorter.
-func (w *waiter) isHopeless() bool {
+func (w *waiter) mustGiveUp() bool {
 	if w.settings.outlastsFaults {
 		return w.refusal.blockedBy(isPermanent)
 	}
@@ -193,7 +193,7 @@ const retriesWithoutBackoff = 2
 
 // join returns inLine if the waiter has a ticket or can draw one, and otherwise backingOff.
 func (w *waiter) join() (waiterState, error) {
-	if !w.drawTicket() {
+	if !w.ensureTicket() {
 		return backingOff, nil
 	}
 	w.retries++
@@ -227,15 +227,15 @@ func (w *waiter) awaitTurn() error {
 		}
 		// A lock that was free still counts as free if it has since been reserved for a client that may
 		// never come. A slot may be reserved again and again for a client that knows fewer slots.
-		mayBeReservedInVain := w.settings.slots > 1 || v.reservedWithoutRollCall()
-		wasFree = v.Free() || wasFree && mayBeReservedInVain
+		reservationMayGoUnused := w.settings.slots > 1 || v.reservedWithoutRollCall()
+		wasFree = v.Free() || wasFree && reservationMayGoUnused
 	}
 	return nil
 }
 
-// A view is what a waiter knows after a poll of the lock. The ballot is won if a quorum says that
+// A pollResult is what a waiter knows after a poll of the lock. The ballot is won if a quorum says that
 // the waiter's turn has come.
-type view struct {
+type pollResult struct {
 	vote.Ballot
 	connected  bool // the masters can wake the waiter
 	connecting bool // the masters cannot wake it yet, but its subscriptions have only just begun
@@ -243,16 +243,16 @@ type view struct {
 
 // worthAttempt reports whether the waiter should ask for the lock now. wasFree says that the lock was
 // already free at the poll before.
-func (v *view) worthAttempt(wasFree bool) bool {
+func (v *pollResult) worthAttempt(wasFree bool) bool {
 	if v.Won() || v.Unreachable() {
 		return true
 	}
-	noCallComes := wasFree || !v.connected
-	return v.Free() && noCallComes
+	noWakeupExpected := wasFree || !v.connected
+	return v.Free() && noWakeupExpected
 }
 
 // poll puts the ticket into the lists that lack it, and returns what the masters say about the lock.
-func (w *waiter) poll() view {
+func (w *waiter) poll() pollResult {
 	core := w.client.core
 	r := &round{Request: transport.WaitRequest(w.settings.kind.onMasters(), w.name, w.ticket.text)}
 	r.init(core, w.settings)
@@ -266,7 +266,7 @@ func (w *waiter) poll() view {
 	if !w.ticket.listed && w.moveBehindLaterTickets(r) {
 		return w.poll()
 	}
-	v := view{Ballot: r.snapshot(), connected: w.client.subscriptions.Connected()}
+	v := pollResult{Ballot: r.snapshot(), connected: w.client.subscriptions.Connected()}
 	if failure := r.reportFailure(w.client.queues); v.Taken() {
 		w.reason = failure
 	}
@@ -277,7 +277,7 @@ func (w *waiter) poll() view {
 // untilKnownOrWoken returns the rule for how long a poll waits for replies. It works like
 // untilWonOrTaken, but once a quorum has answered, a message from a master ends the wait too.
 // Otherwise a waiter that waits for a slow master could miss its reservation at each handover.
-func (w *waiter) untilKnownOrWoken() rule {
+func (w *waiter) untilKnownOrWoken() waitPolicy {
 	until := untilWonOrTaken
 	until.inbox = &w.queue.Inbox
 	until.decided = func(b *vote.Ballot) bool {
@@ -302,7 +302,7 @@ const (
 
 // awaitChange sleeps after the poll v, until the state of the lock may have changed. If v shows a
 // free lock, awaitChange first asks the masters to hand the lock to the first client in line.
-func (w *waiter) awaitChange(v *view) error {
+func (w *waiter) awaitChange(v *pollResult) error {
 	quiet := v.QuietFor(maxListPause)
 	hasHolder := v.Taken() || w.priority.awaitsReaders(v) // otherwise clients compete, or keys are left over
 	messageWillCome := quiet > 0 && v.connected
@@ -392,7 +392,7 @@ func (w *waiter) waited() time.Duration { return w.client.core.since(w.since) }
 
 // leave ends the wait. A waiter that gives up passes its reservation on to the next client.
 func (w *waiter) leave(granted bool) {
-	if !w.ticket.drawn() {
+	if !w.ticket.issued() {
 		return
 	}
 	if granted {
