@@ -15,14 +15,14 @@ var ruleEscaper = strings.NewReplacer(`\`, `\\`, "*", `\*`, "?", `\?`, "[", `\[`
 func KeyRules(keys ...string) string {
 	var rules []string
 	for _, key := range keys {
-		rules = append(rules, "'~"+withoutUnprintable(ruleEscaper.Replace(key))+"'")
+		rules = append(rules, "'~"+maskUnprintable(ruleEscaper.Replace(key))+"'")
 	}
 	return strings.Join(rules, " ")
 }
 
-// withoutUnprintable substitutes a wildcard for each byte that an operator could not copy from a
+// maskUnprintable substitutes a wildcard for each byte that an operator could not copy from a
 // terminal.
-func withoutUnprintable(pattern string) string {
+func maskUnprintable(pattern string) string {
 	var b strings.Builder
 	for pattern != "" {
 		r, size := utf8.DecodeRuneInString(pattern)

@@ -34,9 +34,9 @@ type arguments struct {
 	boxed boxed
 }
 
-// furtherKeys returns the keys needed for slots or readers, beyond the two that every request uses.
+// extraKeys returns the keys needed for slots or readers, beyond the two that every request uses.
 // It returns nil for an ordinary lock.
-func (a *arguments) furtherKeys() []any {
+func (a *arguments) extraKeys() []any {
 	if a.kindKeys == nil {
 		return nil
 	}
@@ -95,7 +95,7 @@ func (m *Masters) prepare(r *Request) {
 	case plain && r.Op == OpRelease:
 		r.action = r.plainRelease()
 	default:
-		r.action = r.spellOut()
+		r.action = r.formatAction()
 	}
 	if r.Op.hasToken() {
 		r.boxed = boxed{r.key, r.counterKey, r.Value, r.action}
@@ -131,7 +131,8 @@ func (m *Masters) lifetimesOf(r *Request) *lifetimes {
 // milliseconds returns d as a decimal number of whole milliseconds.
 func milliseconds(d time.Duration) string { return strconv.FormatInt(d.Milliseconds(), 10) }
 
-// plainRelease returns the action for an ordinary release. Unlike spellOut, it does not allocate.
+// plainRelease returns the action for an ordinary release. Unlike formatAction, it does not
+// allocate.
 func (r *Request) plainRelease() string {
 	switch {
 	case !r.Wake:
@@ -144,9 +145,9 @@ func (r *Request) plainRelease() string {
 	return "release wake"
 }
 
-// spellOut returns the full action for r, such as "extend 17 short": the operation, the token and
-// every field that is set. The fields are listed in scripts/batch.lua.
-func (r *Request) spellOut() string {
+// formatAction returns the full action for r, such as "extend 17 short": the operation, the token
+// and every field that is set. The fields are listed in scripts/batch.lua.
+func (r *Request) formatAction() string {
 	text := append(make([]byte, 0, 160), r.Op.String()...)
 	add := func(present bool, field, value string) {
 		if present {
@@ -208,7 +209,7 @@ func scriptCommand(batch []Call, text bool) []any {
 	for i := range batch {
 		r := batch[i].Request
 		args = append(args, r.boxed.value, r.actionIn(common, keysBefore))
-		keysBefore += len(r.furtherKeys())
+		keysBefore += len(r.extraKeys())
 	}
 	if slices.ContainsFunc(batch, needsTime) {
 		args = append(args, common.ttlDigits, common.retentionDigits, footerFor(batch))
@@ -222,7 +223,7 @@ func appendKeys(args []any, batch []Call) []any {
 		args = append(args, batch[i].boxed.key, batch[i].boxed.secondKey)
 	}
 	for i := range batch {
-		args = append(args, batch[i].furtherKeys()...)
+		args = append(args, batch[i].extraKeys()...)
 	}
 	return args
 }
@@ -252,5 +253,5 @@ func (r *Request) actionIn(common *lifetimes, keysBefore int) any {
 	if more == "" {
 		return r.boxed.action
 	}
-	return r.spellOut() + more
+	return r.formatAction() + more
 }

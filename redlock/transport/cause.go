@@ -107,9 +107,9 @@ func Redirects(err error) bool {
 	return redis.HasErrorPrefix(err, "MOVED ") || redis.HasErrorPrefix(err, "ASK ")
 }
 
-// inTransit reports whether a cluster temporarily refused a call because of a slot migration or
+// isTransient reports whether a cluster temporarily refused a call because of a slot migration or
 // failover. Such a call had no effect.
-func (e *endpoint) inTransit(err error) bool {
+func (e *endpoint) isTransient(err error) bool {
 	// A single-server client never follows redirections.
 	redirected := e.single == nil && Redirects(err)
 	awaitsFailover := errors.Is(err, redis.ErrClusterTopologyUnhealthy)

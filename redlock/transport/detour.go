@@ -33,10 +33,10 @@ import (
 // verify each go-redis behavior that this file relies on, and report which assumption a new version
 // breaks.
 
-// extendPastPool retries the extensions in batch that failed because the pool could not dial. It
+// extendOutsidePool retries the extensions in batch that failed because the pool could not dial. It
 // uses a new connection outside the pool, which may be backing off after repeated failures. It does
 // nothing for wrapped, Sentinel or cluster clients.
-func (w *worker) extendPastPool(batch []Call) {
+func (w *worker) extendOutsidePool(batch []Call) {
 	var extensions []Call
 	for _, call := range batch {
 		if call.Op == OpExtend && failedIn("dial", call.Reply.Err) {
@@ -53,7 +53,7 @@ func (w *worker) extendPastPool(batch []Call) {
 	withNewConnection(w.ctx, w.lender(), w.timeout, func(conn *redis.Conn) {
 		w.detour = conn
 		defer func() { w.detour = nil }()
-		w.run(byScript(extensions), true) // a restarted master has not cached the script
+		w.run(splitByCost(extensions), true) // a restarted master has not cached the script
 	})
 	adoptSuccesses(batch, extensions)
 }

@@ -59,7 +59,7 @@ func TestInTransitCountsARedirectOnlyForAClientThatFollowsIt(t *testing.T) {
 	for text, want := range map[scriptError][2]bool{
 		"TRYAGAIN later": {true, true}, "MOVED 1 127.0.0.1:1": {true, false}, "OOM no memory": {},
 	} {
-		if got := [2]bool{cluster.inTransit(text), single.inTransit(text)}; got != want {
+		if got := [2]bool{cluster.isTransient(text), single.isTransient(text)}; got != want {
 			t.Errorf("%v: got %v, want %v", text, got, want)
 		}
 	}

@@ -68,7 +68,7 @@ func (l *lane) Take() (batch []Call, timeout time.Duration) {
 		batch, l.reserved = nil, false
 		l.serving--
 	} else {
-		l.batch, l.flight = batch, l.pacer.depart(len(batch), now)
+		l.batch, l.flight = batch, l.pacer.batchStarted(len(batch), now)
 	}
 	for i := range batch {
 		timeout = max(timeout, batch[i].deadline-now)
@@ -102,7 +102,7 @@ func (l *lane) Settle() {
 	// The locks count as in flight until now, so that their replies are also delivered in order.
 	l.mu.Lock()
 	l.settling.Add(-1)
-	l.pacer.arrive(l.flight, took)
+	l.pacer.batchFinished(l.flight, took)
 	for i := 0; l.flight.overlaps && i < len(l.batch); i++ {
 		delete(l.inFlight, l.batch[i].Name)
 	}

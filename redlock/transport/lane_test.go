@@ -231,7 +231,7 @@ func TestPacerOverlapsOnLoopbackOnlyForTwoCalls(t *testing.T) {
 }
 
 func TestPacerLetsEachFurtherConnectionBeEarnedAnew(t *testing.T) {
-	p := pacer{distance: time.Millisecond, crowded: math.MaxUint64}
+	p := pacer{distance: time.Millisecond, waitHistory: math.MaxUint64}
 	if first, second := p.connectionsFor(1, 0), p.connectionsFor(1, 0); first != 1 || second != 0 {
 		t.Errorf("got %d and then %d connections, want 1 and then none", first, second)
 	}
@@ -249,10 +249,10 @@ func busyPacer(calls int, roundTrip time.Duration) *pacer {
 	p := &pacer{masters: 1, lanes: maxLanes}
 	for range minTrips {
 		p.expect(calls)
-		p.arrive(p.depart(1, 0), roundTrip)
+		p.batchFinished(p.batchStarted(1, 0), roundTrip)
 	}
 	p.expect(calls)
-	p.depart(1, 0)
+	p.batchStarted(1, 0)
 	return p
 }
 

@@ -19,6 +19,6 @@ func (w *worker) runWithoutWaiters(part []Call, text bool) {
 	original, changed := call.Request, *call.Request // the other masters still use the original
 	changed.waitersKey, call.Request = CounterKey(call.Name), &changed
 	changed.boxed.secondKey = changed.waitersKey
-	w.run(oneByOne(part), text)
+	w.run(splitByCall(part), text)
 	call.Request = original
 }

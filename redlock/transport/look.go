@@ -112,7 +112,7 @@ func (w *worker) look(batch []Call) {
 // addLook adds the commands for an [OpLook] call to pipe. After executing the pipeline, the caller
 // must call setReply to store the result.
 func (w *worker) addLook(pipe redis.Pipeliner, call *Call) (setReply func()) {
-	if keys := call.furtherKeys(); keys != nil {
+	if keys := call.extraKeys(); keys != nil {
 		last := redis.NewIntCmd(w.ctx, append([]any{"eval", lastSlotScript, len(keys)}, keys...)...)
 		last.SetFirstKeyPos(3)
 		pipe.Process(w.ctx, last)
@@ -120,7 +120,7 @@ func (w *worker) addLook(pipe redis.Pipeliner, call *Call) (setReply func()) {
 	}
 	text, life := pipe.Get(w.ctx, call.Value), redis.NewIntCmd(w.ctx, "pttl", call.Value)
 	pipe.Process(w.ctx, life)
-	return func() { call.Reply = seen(text, life) }
+	return func() { call.Reply = lookReply(text, life) }
 }
 
 // addTime adds a command to pipe that reads the clock of the server storing the named lock. A
@@ -136,8 +136,8 @@ func (w *worker) addTime(pipe redis.Pipeliner, name string) *redis.TimeCmd {
 	return now
 }
 
-// seen builds the reply to a [LookRequest] from the results of GET and PTTL.
-func seen(text *redis.StringCmd, life *redis.IntCmd) Reply {
+// lookReply builds the reply to a [LookRequest] from the results of GET and PTTL.
+func lookReply(text *redis.StringCmd, life *redis.IntCmd) Reply {
 	const gone, lasting = -2, -1 // special PTTL results
 	const longest = 1 << 43      // milliseconds; much more would overflow a time.Duration
 	reply := Reply{Holder: text.Val(), Err: text.Err()}

@@ -23,7 +23,7 @@ func TestSeenCombinesTheTextAndTheLifeOfAKey(t *testing.T) {
 		"no right to PTTL":   {text, redis.NewIntResult(0, errNoKeyAccess), Reply{Holder: "holder", Quiet: UnknownLife}},
 		"another type":       {redis.NewStringResult("", wrongType), redis.NewIntResult(1000, nil), Reply{Err: wrongType, Quiet: time.Second}},
 	} {
-		if got := seen(c.text, c.life); got != c.want {
+		if got := lookReply(c.text, c.life); got != c.want {
 			t.Errorf("%s: got %+v, want %+v", about, got, c.want)
 		}
 	}

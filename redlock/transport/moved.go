@@ -46,22 +46,22 @@ func (r *Redis) CanFollow() bool {
 
 // Follow records that a new connection to the master's host name reached the server with the given
 // run_id. From then on, the client refuses pooled connections that still reach a former server.
-func (r *Redis) Follow(runID string) { r.start.follow(serverOf(runID)) }
+func (r *Redis) Follow(runID string) { r.inspection.follow(serverOf(runID)) }
 
 // follow records that the master's host name now points to server.
-func (s *start) follow(server Server) { s.target.Store(&target{server, time.Now()}) }
+func (in *inspection) follow(server Server) { in.target.Store(&target{server, time.Now()}) }
 
 // SetLookUp sets the function to call when an existing connection reports an unexpected run_id. The
 // function must dial the host name and, if a master answers before ctx is done, call
 // [Redis.Follow].
 func (r *Redis) SetLookUp(lookUp func(ctx context.Context)) {
-	r.start.lookUp.Store(&sharedLookUp{run: lookUp, turn: make(chan struct{}, 1)})
+	r.inspection.lookUp.Store(&sharedLookUp{run: lookUp, turn: make(chan struct{}, 1)})
 }
 
-// hasLeft reports whether the master's host name no longer points to this connection's server,
+// hostMoved reports whether the master's host name no longer points to this connection's server,
 // given that server's INFO reply.
-func (c *connection) hasLeft(ctx context.Context, server Server, info string) bool {
-	known := c.start.target.Load()
+func (c *connection) hostMoved(ctx context.Context, server Server, info string) bool {
+	known := c.inspection.target.Load()
 	if known == nil || server == known.server || server == (Server{}) {
 		return false
 	}
@@ -75,12 +75,12 @@ func (c *connection) hasLeft(ctx context.Context, server Server, info string) bo
 			ctx, cancel = context.WithTimeout(ctx, c.timeout/4)
 			defer cancel()
 		}
-		c.start.lookUp.Load().because(ctx, server)
-		if known = c.start.target.Load(); !started.After(known.at) {
+		c.inspection.lookUp.Load().trigger(ctx, server)
+		if known = c.inspection.target.Load(); !started.After(known.at) {
 			return server != known.server
 		}
 	}
-	c.start.follow(server)
+	c.inspection.follow(server)
 	return false
 }
 
@@ -117,9 +117,9 @@ type sharedLookUp struct {
 	ended time.Time
 }
 
-// because performs a lookup after a connection reached an unexpected server. It does nothing if l
+// trigger performs a lookup after a connection reached an unexpected server. It does nothing if l
 // is nil or the same server triggered a lookup within the last lookUpPause.
-func (l *sharedLookUp) because(ctx context.Context, server Server) {
+func (l *sharedLookUp) trigger(ctx context.Context, server Server) {
 	if l == nil {
 		return
 	}

@@ -82,10 +82,10 @@ func TestHasLeftBelievesOnlyANewConnectionALookUpOrARestart(t *testing.T) {
 				}
 			})
 			time.Sleep(time.Minute)
-			conn := &connection{start: &r.start, timeout: time.Second, taken: time.Now(), before: new(redis.PoolStats)}
+			conn := &connection{inspection: &r.inspection, timeout: time.Second, taken: time.Now(), before: new(redis.PoolStats)}
 			conn.handshake.begun.Store(c.isNew)
-			left := conn.hasLeft(t.Context(), serverOf(c.shown), "\nuptime_in_seconds:"+c.uptime+"\r\n")
-			if target := r.start.target.Load().server.Value(); left != c.left || target != c.target {
+			left := conn.hostMoved(t.Context(), serverOf(c.shown), "\nuptime_in_seconds:"+c.uptime+"\r\n")
+			if target := r.inspection.target.Load().server.Value(); left != c.left || target != c.target {
 				t.Errorf("%s: got %t and the target %q, want %t and %q", about, left, target, c.left, c.target)
 			}
 		})
@@ -120,8 +120,8 @@ func TestHasLeftWaitsOnlyBrieflyForALookUpAfterARestart(t *testing.T) {
 		r.Follow("known")
 		r.SetLookUp(func(ctx context.Context) { <-ctx.Done() })
 		time.Sleep(time.Minute)
-		conn := &connection{start: &r.start, timeout: time.Second, taken: time.Now()}
-		left := conn.hasLeft(t.Context(), serverOf("other"), "\nuptime_in_seconds:5\r\n")
+		conn := &connection{inspection: &r.inspection, timeout: time.Second, taken: time.Now()}
+		left := conn.hostMoved(t.Context(), serverOf("other"), "\nuptime_in_seconds:5\r\n")
 		if took := time.Since(conn.taken); left || took != time.Second/4 {
 			t.Errorf("got %t after %v, want false after a quarter of the timeout", left, took)
 		}
@@ -138,7 +138,7 @@ func TestLookUpServesForAllConnectionsToOneServerForAWhile(t *testing.T) {
 			want   int
 		}{{0, "a", 1}, {lookUpPause - 1, "a", 1}, {1, "a", 2}, {0, "b", 3}} {
 			time.Sleep(step.after)
-			if r.start.lookUp.Load().because(t.Context(), serverOf(step.server)); lookUps != step.want {
+			if r.inspection.lookUp.Load().trigger(t.Context(), serverOf(step.server)); lookUps != step.want {
 				t.Errorf("%d look-ups after step %d, want %d", lookUps, i, step.want)
 			}
 		}

@@ -120,8 +120,8 @@ func (e *endpoint) poolSizePerServer() (size int, known bool) {
 	return 0, false
 }
 
-// poolUsedUp reports whether all connections are in use.
-func poolUsedUp(client *redis.Client) bool {
+// poolExhausted reports whether all connections are in use.
+func poolExhausted(client *redis.Client) bool {
 	stats := client.PoolStats()
 	return stats.IdleConns == 0 && int(stats.TotalConns) >= poolSize(client)
 }

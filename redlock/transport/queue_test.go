@@ -90,7 +90,7 @@ func TestBatchAndScriptCallAreBoundedByTheirCost(t *testing.T) {
 				m.send(Request{Name: strconv.Itoa(i), Kind: kind, Slow: slow, Timeout: time.Second})
 			}
 			batch, _ := m.ready[0].Take()
-			parts := byScript(batch)
+			parts := splitByCost(batch)
 			if slow && len(batch) != calls || !slow && len(batch) != want || len(parts[0]) != want || kind.PerBatch() != want {
 				t.Errorf("%+v, slow %t: a batch has %d calls, a script call %d, and PerBatch is %d, want %d",
 					kind, slow, len(batch), len(parts[0]), kind.PerBatch(), want)

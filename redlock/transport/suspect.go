@@ -25,7 +25,7 @@ const (
 // suspectConnections probes the idle connections to the named lock's server after a batch timed out
 // there. The next batch then gets a connection that is either new or has passed the probe.
 func (e *endpoint) suspectConnections(name string, timeout time.Duration) {
-	e.suspicions.Add(1)
+	e.probeEpoch.Add(1)
 	started := make(chan struct{})
 	go func() {
 		defer close(started)

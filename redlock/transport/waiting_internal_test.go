@@ -10,8 +10,8 @@ func TestLeaveRequestNamesAllSlots(t *testing.T) {
 	r := LeaveRequest(Kind{Slots: slots, Slot: 1, OnlySlot: true}, "lock", "", false)
 	new(Masters).prepare(&r)
 	for slot := range slots {
-		if !slices.Contains(r.furtherKeys(), any(SlotKey("lock", slot))) {
-			t.Errorf("the keys %q lack slot %d", r.furtherKeys(), slot)
+		if !slices.Contains(r.extraKeys(), any(SlotKey("lock", slot))) {
+			t.Errorf("the keys %q lack slot %d", r.extraKeys(), slot)
 		}
 	}
 }

@@ -32,10 +32,10 @@ type Answer struct {
 	Suspect bool
 }
 
-// A start holds the results of inspecting a master, along with the callbacks through which the
-// inspection admits and observes batches. The client inspects each master at startup and again
+// An inspection holds the results of checking a master, along with the callbacks through which the
+// checks admit and observe batches. The client inspects each master at startup and again
 // whenever it appears to have changed.
-type start struct {
+type inspection struct {
 	// admission is the function passed to [Redis.SetAdmission], or nil.
 	admission atomic.Pointer[Admission]
 
@@ -58,17 +58,17 @@ type start struct {
 }
 
 // SetAdmission sets the function that must approve each subsequent batch before it is sent.
-func (r *Redis) SetAdmission(admission Admission) { r.start.admission.Store(&admission) }
+func (r *Redis) SetAdmission(admission Admission) { r.inspection.admission.Store(&admission) }
 
 // Deprecated: use [Redis.SetAdmission].
 func (r *Redis) SetGate(admission Admission) { r.SetAdmission(admission) }
 
 // SetWitness sets the function to which subsequent batches are reported.
-func (r *Redis) SetWitness(witness Witness) { r.start.witness.Store(&witness) }
+func (r *Redis) SetWitness(witness Witness) { r.inspection.witness.Store(&witness) }
 
-// tellWitness reports a batch to the witness if it reached the server.
-func (r *Redis) tellWitness(batch []Call) {
-	witness := r.start.witness.Load()
+// notifyWitness reports a batch to the witness if it reached the server.
+func (r *Redis) notifyWitness(batch []Call) {
+	witness := r.inspection.witness.Load()
 	if witness == nil || noConnection(batch[0].Reply.Err) {
 		return
 	}
@@ -89,7 +89,7 @@ func (r *Redis) tellWitness(batch []Call) {
 
 // admit returns an error if batches must not be sent to the master.
 func (r *Redis) admit(ctx context.Context) error {
-	if admission := r.start.admission.Load(); admission != nil && r.refusal == nil {
+	if admission := r.inspection.admission.Load(); admission != nil && r.refusal == nil {
 		return (*admission)(ctx)
 	}
 	return r.refusal
@@ -102,5 +102,5 @@ func (r *Redis) admit(ctx context.Context) error {
 // next batch sends the script's source instead of its hash, saving a round trip.
 func (r *Redis) ProbeScript(ctx context.Context, pipe redis.Pipeliner, key string) (note func()) {
 	probe := pipe.EvalSha(ctx, scriptHash, []string{key})
-	return func() { r.start.lacksScript.Store(IsAnswer(probe.Err())) }
+	return func() { r.inspection.lacksScript.Store(IsAnswer(probe.Err())) }
 }
