@@ -22,9 +22,9 @@ type Inbox struct {
 	// mu guards the fields below.
 	mu checked.Mutex
 
-	// calls counts the masters that have handed the lock over to this client since Wait last
+	// handovers counts the masters that have handed the lock over to this client since Wait last
 	// returned.
-	calls int
+	handovers int
 
 	// due is the boot time at which pending messages require the caller to poll the lock, or
 	// clock.Forever if there are none.
@@ -38,22 +38,22 @@ type Inbox struct {
 func (in *Inbox) Reset() {
 	in.mu.Lock()
 	defer in.mu.Unlock()
-	in.calls, in.due = 0, clock.Forever
+	in.handovers, in.due = 0, clock.Forever
 	in.hasMessage.Store(false)
 }
 
-// Post delivers a message that wakes the caller after delay. If call is true, the message announces
-// that a master has handed the lock over to this client. Handovers from a quorum wake the caller
-// immediately.
-func (in *Inbox) Post(delay time.Duration, call bool) {
+// Post delivers a message that wakes the caller after delay. If handover is true, the message
+// announces that a master has handed the lock over to this client. Handovers from a quorum wake the
+// caller immediately.
+func (in *Inbox) Post(delay time.Duration, handover bool) {
 	due := in.set.clock.Now().Boot + delay
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	in.hasMessage.Store(true)
-	if call {
-		in.calls++
+	if handover {
+		in.handovers++
 	}
-	if in.signal != nil && (due < in.due || in.calls >= in.set.need) {
+	if in.signal != nil && (due < in.due || in.handovers >= in.set.need) {
 		in.signal.Set()
 	}
 	in.due = min(in.due, due)
@@ -62,26 +62,26 @@ func (in *Inbox) Post(delay time.Duration, call bool) {
 // Wait blocks until d elapses, a message is due, a quorum has handed the lock over, ctx is done or
 // the client is closed. It then empties the inbox and returns the number of masters that handed the
 // lock over.
-func (in *Inbox) Wait(ctx context.Context, d time.Duration) (calls int) {
+func (in *Inbox) Wait(ctx context.Context, d time.Duration) (handovers int) {
 	signal := clock.NewSignal(in.set.clock)
 	defer signal.Free()
 	start := in.set.clock.Now()
 	in.mu.Lock()
 	in.signal = signal
-	for woken := true; woken && in.calls < in.set.need && !in.set.closed(); {
+	for woken := true; woken && in.handovers < in.set.need && !in.set.closed(); {
 		now := in.set.clock.Now()
 		left := min(d-now.Since(start), in.due-now.Boot)
 		in.mu.Unlock()
 		woken = signal.Wait(ctx, left)
 		in.mu.Lock()
 	}
-	calls = in.calls
-	in.calls, in.due, in.signal = 0, clock.Forever, nil
+	handovers = in.handovers
+	in.handovers, in.due, in.signal = 0, clock.Forever, nil
 	in.hasMessage.Store(false)
 	// The unlock is not deferred because a simulated clock crashes a client by panicking inside
 	// signal.Wait, where the mutex is not held.
 	in.mu.Unlock()
-	return calls
+	return handovers
 }
 
 // Watch arranges for messages to set signal, so that they can wake a caller that is blocked on

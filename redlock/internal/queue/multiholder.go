@@ -10,10 +10,10 @@ import "github.com/quorumlock/quorumlock/redlock/transport"
 // the masters. If the queue is occupied, it must do so only if the front caller specified the same
 // number of slots. If the queue is empty, the result is inBurst, which indicates that too many
 // callers already have requests in flight.
-func (all *Set) MustQueue(name string, slots int16, inBurst bool) bool {
-	all.mu.Lock()
-	defer all.mu.Unlock()
-	if q := all.byName[name]; q != nil && !q.lingers {
+func (s *Set) MustQueue(name string, slots int16, inBurst bool) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if q := s.byName[name]; q != nil && !q.lingers {
 		return q.slots == slots
 	}
 	return inBurst
@@ -22,9 +22,9 @@ func (all *Set) MustQueue(name string, slots int16, inBurst bool) bool {
 // OfferSlots removes the front caller, which has acquired a slot, and offers the free slots to the
 // callers behind it, one each. The first of them moves to the front, so that it keeps its place if
 // another client takes its slot. The other recipients leave the queue.
-func (all *Set) OfferSlots(q *Queue, slots int16, free []int16) {
-	all.mu.Lock()
-	defer all.mu.Unlock()
+func (s *Set) OfferSlots(q *Queue, slots int16, free []int16) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
 	next := q.waiting.Front()
 	for i := 0; i < len(free) && next != nil; i++ {
 		element, c := next, next.Value.(*caller)
@@ -37,14 +37,14 @@ func (all *Set) OfferSlots(q *Queue, slots int16, free []int16) {
 			c.signal.Set()
 		}
 	}
-	all.advance(q)
+	s.advance(q)
 }
 
 // PassTicket removes the front caller, which has acquired a read lock. If it waited with a reader's
 // ticket, the readers directly behind it inherit the ticket and leave the queue too.
-func (all *Set) PassTicket(q *Queue, ticket string) {
-	all.mu.Lock()
-	defer all.mu.Unlock()
+func (s *Set) PassTicket(q *Queue, ticket string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
 	for transport.Reads(ticket) && q.waiting.Len() > 0 {
 		next := q.waiting.Front().Value.(*caller)
 		if !next.Follows {
@@ -54,5 +54,5 @@ func (all *Set) PassTicket(q *Queue, ticket string) {
 		next.Ticket = ticket
 		next.signal.Set()
 	}
-	all.advance(q)
+	s.advance(q)
 }

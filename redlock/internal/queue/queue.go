@@ -70,7 +70,7 @@ func NewSet(lifetime context.Context, host Host, clock clock.Clock, need int) *S
 	return &Set{host: host, clock: clock, lifetime: lifetime, need: need, byName: map[string]*Queue{}}
 }
 
-func (all *Set) closed() bool { return all.lifetime.Err() != nil }
+func (s *Set) closed() bool { return s.lifetime.Err() != nil }
 
 const (
 	// maxSpareQueues limits the number of queues kept for reuse.
@@ -192,30 +192,30 @@ type Place struct {
 // While blocked, Enter calls remind with the time waited so far, starting at 0, and remind returns
 // the delay until it should be called again. This lets the client notice that one of its own
 // callers is stuck holding the lock, a case in which no waiter polls the masters.
-func (all *Set) Enter(ctx context.Context, name string, timeout time.Duration, as Caller, remind func(waited time.Duration) time.Duration) Place {
+func (s *Set) Enter(ctx context.Context, name string, timeout time.Duration, as Caller, remind func(waited time.Duration) time.Duration) Place {
 	now := as.Since
-	all.mu.Lock()
-	q, empty := all.open(name, now)
+	s.mu.Lock()
+	q, empty := s.open(name, now)
 	if as.Failure != nil && !q.outcome.known {
 		q.setOutcome(q.outcome.asOf, as.Failure)
 	}
 	if empty {
-		defer all.mu.Unlock()
+		defer s.mu.Unlock()
 		q.slots = as.Slots
 		return Place{Queue: q, Since: now, Reason: as.Failure, Taken: q.tenure.handedOver}
 	}
-	c := &caller{Caller: as, signal: clock.NewSignal(all.clock)}
+	c := &caller{Caller: as, signal: clock.NewSignal(s.clock)}
 	defer c.signal.Free()
 	element := q.insert(c)
-	all.letSlotPass(q)
+	s.letSlotPass(q)
 	unwatched := q.unwatched()
-	all.mu.Unlock()
-	all.watch(unwatched)
-	all.await(ctx, c, timeout, remind)
-	all.awaitOutcome(ctx, q, c)
+	s.mu.Unlock()
+	s.watch(unwatched)
+	s.await(ctx, c, timeout, remind)
+	s.awaitOutcome(ctx, q, c)
 
-	all.mu.Lock()
-	defer all.mu.Unlock()
+	s.mu.Lock()
+	defer s.mu.Unlock()
 	if dequeued := !c.atFront && c.Pass != (Pass{}); dequeued {
 		// Do not use q, which may have been reused for another lock by now.
 		return Place{Pass: c.Pass, Reason: heldLocally(name)}
@@ -224,27 +224,27 @@ func (all *Set) Enter(ctx context.Context, name string, timeout time.Duration, a
 	// Take the front even if ctx is done. The first attempt will return the context's error, and
 	// the next caller will be woken.
 	if c.atFront {
-		return Place{Pass: c.Pass, Queue: q, Since: all.clock.Now(), Reason: reason}
+		return Place{Pass: c.Pass, Queue: q, Since: s.clock.Now(), Reason: reason}
 	}
 	q.waiting.Remove(element)
-	all.letSlotPass(q)
+	s.letSlotPass(q)
 	return Place{Reason: reason}
 }
 
 // letSlotPass advances the queue if the front caller holds an ordinary lock and the next caller
-// wants a slot. An ordinary lock occupies only slot 0, so other slots may be free. Set.mu must be
+// wants a slot. An ordinary lock occupies only slot 0, so other slots may be free. s.mu must be
 // held.
-func (all *Set) letSlotPass(q *Queue) {
+func (s *Set) letSlotPass(q *Queue) {
 	if next := q.waiting.Front(); q.lease != nil && next != nil && next.Value.(*caller).Slots > 0 {
-		all.advance(q)
+		s.advance(q)
 	}
 }
 
 // await blocks until c is signaled, the timeout elapses, ctx is done or the client is closed. It
 // calls remind as described in [Set.Enter].
-func (all *Set) await(ctx context.Context, c *caller, timeout time.Duration, remind func(time.Duration) time.Duration) {
-	start := all.clock.Now()
-	for waited := time.Duration(0); !all.closed(); waited = all.clock.Now().Since(start) {
+func (s *Set) await(ctx context.Context, c *caller, timeout time.Duration, remind func(time.Duration) time.Duration) {
+	start := s.clock.Now()
+	for waited := time.Duration(0); !s.closed(); waited = s.clock.Now().Since(start) {
 		pause, left := remind(waited), timeout-waited
 		if c.signal.Wait(ctx, min(pause, left)) || ctx.Err() != nil || left <= pause {
 			return
@@ -269,70 +269,70 @@ func (q *Queue) insert(c *caller) *list.Element {
 // If the lock is free and exclusive is true, EnterIfFree also puts the caller at the front of the
 // queue and returns the queue. Readers and callers that want a slot need no queue, so front is nil
 // for them.
-func (all *Set) EnterIfFree(name string, now clock.Reading, exclusive bool) (front *Queue, free bool) {
-	all.mu.Lock()
-	defer all.mu.Unlock()
-	q := all.byName[name]
+func (s *Set) EnterIfFree(name string, now clock.Reading, exclusive bool) (front *Queue, free bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	q := s.byName[name]
 	free = q == nil || q.lingers && !q.tenure.handedOver
 	if free && exclusive {
-		front, _ = all.open(name, now)
+		front, _ = s.open(name, now)
 	}
 	return front, free
 }
 
 // open returns the named lock's queue, creating it if necessary, and reports whether it was empty.
-// If so, the new caller is now considered its front. Set.mu must be held.
-func (all *Set) open(name string, now clock.Reading) (q *Queue, empty bool) {
-	if q = all.byName[name]; q != nil {
+// If so, the new caller is now considered its front. s.mu must be held.
+func (s *Set) open(name string, now clock.Reading) (q *Queue, empty bool) {
+	if q = s.byName[name]; q != nil {
 		if empty = q.lingers; empty {
 			q.timer.Stop()
 			q.lingers, q.tenure.eager = false, now.Boot-q.tenure.released <= AtOnce
 		}
 		return q, empty
 	}
-	if n := len(all.spare); n > 0 {
-		q, all.spare = all.spare[n-1], all.spare[:n-1]
+	if n := len(s.spare); n > 0 {
+		q, s.spare = s.spare[n-1], s.spare[:n-1]
 	} else {
-		q = &Queue{Inbox: Inbox{set: all}}
+		q = &Queue{Inbox: Inbox{set: s}}
 	}
 	q.name, q.tenure = name, tenure{start: now.Boot}
 	q.outcome = outcome{asOf: now.Boot}
-	all.byName[name] = q
+	s.byName[name] = q
 	return q, true
 }
 
 // Adopt puts a holder that bypassed the queue, such as a caller of TryAcquire, at the front. It
 // does nothing if the queue is occupied.
-func (all *Set) Adopt(s *lease.Lease, now clock.Reading) {
-	all.mu.Lock()
-	q, empty := all.open(s.Name, now)
-	all.mu.Unlock()
+func (s *Set) Adopt(l *lease.Lease, now clock.Reading) {
+	s.mu.Lock()
+	q, empty := s.open(l.Name, now)
+	s.mu.Unlock()
 	if empty {
 		q.Inbox.Reset()
-		all.Hold(q, s, FromTry)
+		s.Hold(q, l, FromTry)
 	}
 }
 
 // Hold records that the front caller has acquired the lock. The caller stays at the front for as
 // long as its lease is valid. If it waited in line behind other clients, a new [tenure] begins.
-func (all *Set) Hold(q *Queue, s *lease.Lease, from Origin) {
-	all.mu.Lock()
+func (s *Set) Hold(q *Queue, l *lease.Lease, from Origin) {
+	s.mu.Lock()
 	if from == FromList || !q.tenure.owesWake {
 		q.tenure.origin = from
 	}
-	q.lease, q.tenure.owesWake = s, false
+	q.lease, q.tenure.owesWake = l, false
 	q.setOutcome(q.outcome.asOf, nil) // the grant may have been reported before the queue existed
 	if from == FromList {
-		q.tenure.start = all.clock.Now().Boot
+		q.tenure.start = s.clock.Now().Boot
 	}
-	all.letSlotPass(q)
+	s.letSlotPass(q)
 	awaited := q.waiting.Len() > 0
-	if all.sweepTimer == nil && !all.closed() {
-		all.sweepTimer = all.clock.AfterFunc(sweepDelay, all.sweep)
+	if s.sweepTimer == nil && !s.closed() {
+		s.sweepTimer = s.clock.AfterFunc(sweepDelay, s.sweep)
 	}
-	all.mu.Unlock()
+	s.mu.Unlock()
 	if awaited {
-		all.watch(s)
+		s.watch(l)
 	}
 }
 
@@ -345,62 +345,62 @@ func (q *Queue) unwatched() *lease.Lease {
 }
 
 // sweep starts watching every lease whose queue has no expiry timer yet. See sweepDelay.
-func (all *Set) sweep() {
+func (s *Set) sweep() {
 	var leases []*lease.Lease
-	all.mu.Lock()
-	all.sweepTimer = nil
-	for _, q := range all.byName {
-		if s := q.unwatched(); s != nil {
-			leases = append(leases, s)
+	s.mu.Lock()
+	s.sweepTimer = nil
+	for _, q := range s.byName {
+		if l := q.unwatched(); l != nil {
+			leases = append(leases, l)
 		}
 	}
-	all.mu.Unlock()
+	s.mu.Unlock()
 	// Sort to keep simulations deterministic.
 	slices.SortFunc(leases, func(a, b *lease.Lease) int { return cmp.Compare(a.Name, b.Name) })
-	for _, s := range leases {
-		all.watch(s)
+	for _, l := range leases {
+		s.watch(l)
 	}
 }
 
 // watch ensures that the next caller moves to the front when the given lease expires. It checks
 // again when its timer fires, since the lease may have been extended. A nil lease is ignored.
-func (all *Set) watch(s *lease.Lease) {
-	if s == nil {
+func (s *Set) watch(l *lease.Lease) {
+	if l == nil {
 		return
 	}
-	left := s.Left()
+	left := l.Left()
 	if left == 0 {
-		if !errors.Is(s.Err(), lease.ErrReleased) { // the next caller must not overtake the release
-			all.Ended(s)
+		if !errors.Is(l.Err(), lease.ErrReleased) { // the next caller must not overtake the release
+			s.Ended(l)
 		}
 		return
 	}
-	all.mu.Lock()
-	defer all.mu.Unlock()
-	if q := all.byName[s.Name]; q != nil && q.lease == s && !all.closed() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if q := s.byName[l.Name]; q != nil && q.lease == l && !s.closed() {
 		q.timer.Stop()
-		q.timer = all.clock.AfterFunc(left, func() { all.watch(s) })
+		q.timer = s.clock.AfterFunc(left, func() { s.watch(l) })
 	}
 }
 
 // KeepsTenure reports whether the client is keeping the lock for another of its own callers. It is
 // called before a release is sent. If it returns true, the release must not wake another client;
 // otherwise the client's [tenure] is over.
-func (all *Set) KeepsTenure(s *lease.Lease, now clock.Reading) bool {
-	all.mu.Lock()
-	defer all.mu.Unlock()
-	q := all.byName[s.Name]
-	return q != nil && q.lease == s && q.tenure.noteRelease(now.Boot, q.nextContinuesTenure())
+func (s *Set) KeepsTenure(l *lease.Lease, now clock.Reading) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	q := s.byName[l.Name]
+	return q != nil && q.lease == l && q.tenure.noteRelease(now.Boot, q.nextContinuesTenure())
 }
 
 // EndTenure makes the release of the given lease the last of the current [tenure], even if the
 // tenure has time left. It returns how the tenure's first caller acquired the lock and whether
 // other callers are waiting.
-func (all *Set) EndTenure(s *lease.Lease, now time.Duration) (from Origin, callersWait bool) {
-	all.mu.Lock()
-	defer all.mu.Unlock()
-	q := all.byName[s.Name]
-	if q == nil || q.lease != s {
+func (s *Set) EndTenure(l *lease.Lease, now time.Duration) (from Origin, callersWait bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	q := s.byName[l.Name]
+	if q == nil || q.lease != l {
 		return FromTry, false
 	}
 	q.tenure.noteRelease(now, false)
@@ -423,18 +423,18 @@ func (q *Queue) nextContinuesTenure() bool {
 // Ended notifies the queue that a lease has expired or been lost, or that its release has been
 // sent. If the lease belongs to the front caller, the next caller moves up. Otherwise the front
 // caller is woken, since the lock may now be free.
-func (all *Set) Ended(s *lease.Lease) {
-	released := s.Released()
-	all.mu.Lock()
-	q := all.byName[s.Name]
-	atFront := q != nil && q.lease == s
+func (s *Set) Ended(l *lease.Lease) {
+	released := l.Released()
+	s.mu.Lock()
+	q := s.byName[l.Name]
+	atFront := q != nil && q.lease == l
 	if atFront {
 		if released { // the holder outlasted any outage that was reported meanwhile
 			q.outcome.err = nil
 		}
-		all.advance(q)
+		s.advance(q)
 	}
-	all.mu.Unlock()
+	s.mu.Unlock()
 	if q != nil && !atFront {
 		q.Inbox.Post(0, false)
 	}
@@ -443,26 +443,26 @@ func (all *Set) Ended(s *lease.Lease) {
 // Released records the result of a release once the masters have replied: either they handed the
 // lock to another client (handedOver), or this client kept it for its own callers. An empty queue
 // lingers briefly so that a returning caller can tell which.
-func (all *Set) Released(name string, handedOver bool) {
-	now := all.clock.Now()
-	all.mu.Lock()
-	defer all.mu.Unlock()
-	if q, empty := all.open(name, now); empty {
+func (s *Set) Released(name string, handedOver bool) {
+	now := s.clock.Now()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if q, empty := s.open(name, now); empty {
 		q.tenure.released, q.tenure.handedOver = now.Boot, handedOver
-		all.retire(q, q.tenure.owesWake || handedOver)
+		s.retire(q, q.tenure.owesWake || handedOver)
 	}
 }
 
 // Leave removes the front caller and lets the next one move up.
-func (all *Set) Leave(q *Queue) {
-	all.mu.Lock()
-	defer all.mu.Unlock()
-	all.advance(q)
+func (s *Set) Leave(q *Queue) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.advance(q)
 }
 
 // advance replaces the front caller with the next one, or retires the queue if there is none.
-// Set.mu must be held.
-func (all *Set) advance(q *Queue) {
+// s.mu must be held.
+func (s *Set) advance(q *Queue) {
 	q.timer.Stop()
 	q.lease, q.slots, q.tenure.handedOver = nil, 0, false
 	if first := q.waiting.Front(); first != nil {
@@ -472,52 +472,52 @@ func (all *Set) advance(q *Queue) {
 		return
 	}
 	callerComesBack := q.tenure.owesWake && q.tenure.eager
-	all.retire(q, callerComesBack)
+	s.retire(q, callerComesBack)
 }
 
 // retire removes an empty queue. If linger is true, the removal is delayed by [Host].Linger and is
-// called off if a caller arrives in the meantime. Set.mu must be held.
-func (all *Set) retire(q *Queue, linger bool) {
-	if !linger || all.closed() {
-		all.remove(q)
+// called off if a caller arrives in the meantime. s.mu must be held.
+func (s *Set) retire(q *Queue, linger bool) {
+	if !linger || s.closed() {
+		s.remove(q)
 		return
 	}
 	q.lingers = true
-	q.timer = all.clock.AfterFunc(all.host.Linger(), func() {
-		all.mu.Lock()
-		defer all.mu.Unlock()
+	q.timer = s.clock.AfterFunc(s.host.Linger(), func() {
+		s.mu.Lock()
+		defer s.mu.Unlock()
 		if q.lingers {
-			all.remove(q)
+			s.remove(q)
 		}
 	})
 }
 
 // remove deletes an empty queue. If the last release kept the lock for a caller that never arrived,
-// remove asks the masters to hand the lock over. Set.mu must be held.
-func (all *Set) remove(q *Queue) {
+// remove asks the masters to hand the lock over. s.mu must be held.
+func (s *Set) remove(q *Queue) {
 	q.lingers = false
 	q.timer.Stop()
 	if q.tenure.owesWake {
-		all.host.HandOver(q.name)
+		s.host.HandOver(q.name)
 	}
-	delete(all.byName, q.name)
-	if len(all.spare) < maxSpareQueues {
-		all.spare = append(all.spare, q)
-	} else if len(all.byName) == 0 {
-		all.byName = map[string]*Queue{} // maps never shrink
+	delete(s.byName, q.name)
+	if len(s.spare) < maxSpareQueues {
+		s.spare = append(s.spare, q)
+	} else if len(s.byName) == 0 {
+		s.byName = map[string]*Queue{} // maps never shrink
 	}
 }
 
 // inboxes returns the named lock's inbox, or nil if the lock has no queue. If name is empty, it
 // returns every inbox.
-func (all *Set) inboxes(name string) (inboxes []*Inbox) {
-	all.mu.Lock()
-	defer all.mu.Unlock()
-	if q := all.byName[name]; q != nil {
+func (s *Set) inboxes(name string) (inboxes []*Inbox) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if q := s.byName[name]; q != nil {
 		return []*Inbox{&q.Inbox}
 	}
 	if name == "" {
-		for _, q := range all.byName {
+		for _, q := range s.byName {
 			inboxes = append(inboxes, &q.Inbox)
 		}
 	}
@@ -525,17 +525,17 @@ func (all *Set) inboxes(name string) (inboxes []*Inbox) {
 }
 
 // Len returns the number of locks that have a queue.
-func (all *Set) Len() int {
-	all.mu.Lock()
-	defer all.mu.Unlock()
-	return len(all.byName)
+func (s *Set) Len() int {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return len(s.byName)
 }
 
 // Waiting returns the number of callers behind the front of the named lock's queue.
-func (all *Set) Waiting(name string) int {
-	all.mu.Lock()
-	defer all.mu.Unlock()
-	if q := all.byName[name]; q != nil {
+func (s *Set) Waiting(name string) int {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if q := s.byName[name]; q != nil {
 		return q.waiting.Len()
 	}
 	return 0
@@ -543,20 +543,20 @@ func (all *Set) Waiting(name string) int {
 
 // Close wakes all waiting callers and stops all timers. The lifetime context must already be
 // canceled.
-func (all *Set) Close() {
-	for _, in := range all.inboxes("") {
+func (s *Set) Close() {
+	for _, in := range s.inboxes("") {
 		in.Post(0, false)
 	}
-	all.mu.Lock()
-	defer all.mu.Unlock()
-	all.sweepTimer.Stop()
-	for _, q := range all.byName {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.sweepTimer.Stop()
+	for _, q := range s.byName {
 		q.timer.Stop()
 		for element := q.waiting.Front(); element != nil; element = element.Next() {
 			element.Value.(*caller).signal.Set()
 		}
 		if q.lingers {
-			all.remove(q)
+			s.remove(q)
 		}
 	}
 }

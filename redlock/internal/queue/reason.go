@@ -30,17 +30,17 @@ func (o outcome) isOutage() bool { return o.err != nil && !errors.Is(o.err, ErrH
 // Report records the result of a request for the named lock, as of the given boot time. A nil err
 // means that the lock was granted. Report does nothing if the lock has no queue, or if the queue
 // has a more recent result.
-func (all *Set) Report(name string, asOf time.Duration, err error) {
-	all.mu.Lock()
-	q := all.byName[name]
+func (s *Set) Report(name string, asOf time.Duration, err error) {
+	s.mu.Lock()
+	q := s.byName[name]
 	if q == nil || asOf < q.outcome.asOf {
-		all.mu.Unlock()
+		s.mu.Unlock()
 		return
 	}
 	previous := q.outcome
 	q.setOutcome(asOf, err)
 	outageBegan := q.outcome.isOutage() && !previous.isOutage()
-	all.mu.Unlock()
+	s.mu.Unlock()
 
 	if outageBegan {
 		// The caller at the front may be asleep behind a holder. It must start retrying, or the
@@ -64,21 +64,21 @@ func (q *Queue) setOutcome(asOf time.Duration, err error) {
 // awaitOutcome blocks a caller that is about to give up until the queue's first request has a
 // result, because a held lock and an outage look alike until then. The caller waits no longer than
 // an attempt of its own could have taken.
-func (all *Set) awaitOutcome(ctx context.Context, q *Queue, c *caller) {
-	all.mu.Lock()
+func (s *Set) awaitOutcome(ctx context.Context, q *Queue, c *caller) {
+	s.mu.Lock()
 	givesUp := !c.atFront && c.Pass == Pass{}
 	c.awaitsOutcome = givesUp && !q.outcome.known
-	all.mu.Unlock()
-	if c.awaitsOutcome && !all.closed() {
-		c.signal.Wait(ctx, c.AttemptTimeout-all.clock.Now().Since(c.Since))
+	s.mu.Unlock()
+	if c.awaitsOutcome && !s.closed() {
+		c.signal.Wait(ctx, c.AttemptTimeout-s.clock.Now().Since(c.Since))
 	}
 }
 
 // Reason returns the latest known reason why a caller in q does not hold the lock. The own argument
 // is the last reason that the caller observed for itself, or nil.
-func (all *Set) Reason(q *Queue, own error) error {
-	all.mu.Lock()
-	defer all.mu.Unlock()
+func (s *Set) Reason(q *Queue, own error) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
 	return q.reason(own)
 }
 

@@ -39,7 +39,7 @@ type tenure struct {
 // noteRelease records a release and reports whether the tenure continues, which it does if another
 // local caller wants the lock and there is time left. Otherwise the next tenure is measured from
 // now.
-func (t *tenure) noteRelease(now time.Duration, wanted bool) (goesOn bool) {
+func (t *tenure) noteRelease(now time.Duration, wanted bool) (continues bool) {
 	t.released, t.owesWake = now, wanted && now-t.start < maxTenure
 	if !t.owesWake {
 		t.start = now

@@ -138,19 +138,19 @@ func (c *conn) reply(value any) {
 	c.send(&c.replies, appendReply(nil, value, c.resp3), c.link.fault().ReplyDelay)
 }
 
-func (c *conn) send(way *[]packet, data []byte, extra time.Duration) {
+func (c *conn) send(packets *[]packet, data []byte, extra time.Duration) {
 	if c.dropped {
 		return
 	}
 	due := time.Now().Add(c.link.delay() + extra)
-	*way = append(*way, packet{time.Now(), due, data})
+	*packets = append(*packets, packet{time.Now(), due, data})
 	c.link.server.network.at(due, c.deliver)
 }
 
 // delayNewest adds extra delay to the packets sent at the current instant.
-func (c *conn) delayNewest(way []packet, extra time.Duration) {
-	for i := range way {
-		if p := &way[i]; extra > 0 && p.sent.Equal(time.Now()) {
+func (c *conn) delayNewest(packets []packet, extra time.Duration) {
+	for i := range packets {
+		if p := &packets[i]; extra > 0 && p.sent.Equal(time.Now()) {
 			p.due = p.due.Add(extra)
 			c.link.server.network.at(p.due, c.deliver)
 		}

@@ -57,13 +57,13 @@ func newInterpreter() *interpreter {
 			return 1
 		},
 	}))
-	in.rememberMatches()
+	in.memoizeMatch()
 	return in
 }
 
-// rememberMatches memoizes string.match. This pays off because gopher-lua recompiles the pattern on
+// memoizeMatch memoizes string.match. This pays off because gopher-lua recompiles the pattern on
 // every call, and all masters parse the same strings.
-func (in *interpreter) rememberMatches() {
+func (in *interpreter) memoizeMatch() {
 	const limit = 10000
 	library := in.GetGlobal("string").(*lua.LTable)
 	match := library.RawGetString("match").(*lua.LFunction).GFunction

@@ -16,15 +16,15 @@ import (
 // A Network is a set of servers and the links to them. A single goroutine delivers all packets and
 // executes all commands.
 type Network struct {
-	mu      sync.Mutex // guards all servers, links and connections
-	random  *rand.Rand
-	lua     *interpreter
-	servers []*Server
-	runs    int // number of server starts, used to generate run_ids
-	events  events
-	planned int // number of events scheduled so far
-	wake    chan struct{}
-	closed  chan struct{}
+	mu        sync.Mutex // guards all servers, links and connections
+	random    *rand.Rand
+	lua       *interpreter
+	servers   []*Server
+	runs      int // number of server starts, used to generate run_ids
+	events    events
+	scheduled int // number of events scheduled so far
+	wake      chan struct{}
+	closed    chan struct{}
 }
 
 // NewNetwork returns an empty network whose packet latencies are determined by seed. The caller
@@ -70,9 +70,9 @@ func (n *Network) run() {
 
 // at schedules f to run at time t. n.mu must be held, and is also held when f runs.
 func (n *Network) at(t time.Time, f func()) {
-	n.planned++
-	heap.Push(&n.events, event{t, n.planned, f})
-	if n.events[0].number == n.planned {
+	n.scheduled++
+	heap.Push(&n.events, event{t, n.scheduled, f})
+	if n.events[0].number == n.scheduled {
 		signal(n.wake)
 	}
 }

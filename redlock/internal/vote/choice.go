@@ -20,9 +20,9 @@ type NoChoice struct{}
 func (NoChoice) Count(b *Ballot, r Reply) { b.count(&r, r.vote()) }
 func (NoChoice) Settle()                  {}
 
-// A record stores replies so that a [Choice] can recount them whenever a new reply may have changed
-// the selected slot or token.
-type record struct {
+// A replyLog stores replies so that a [Choice] can recount them whenever a new reply may have
+// changed the selected slot or token.
+type replyLog struct {
 	// replies holds the replies in arrival order.
 	replies []Reply
 
@@ -30,11 +30,11 @@ type record struct {
 	final bool
 }
 
-func (c *record) Settle() { c.final = true }
+func (c *replyLog) Settle() { c.final = true }
 
 // recount resets b and counts every reply again. Each vote is passed through revise, which
 // reinterprets it for the selected slot or token.
-func (c *record) recount(b *Ballot, revise func(*Reply, Vote) Vote) {
+func (c *replyLog) recount(b *Ballot, revise func(*Reply, Vote) Vote) {
 	timedOut := b.TimedOut
 	*b = NewBallot(b.request, b.need, b.Votes)
 	b.TimedOut = timedOut

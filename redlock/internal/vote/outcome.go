@@ -80,6 +80,6 @@ func RollbackWakes(b *Ballot, canceled bool) bool {
 		return false
 	}
 	undecided := b.Contested() && b.Pending() > 0 && !b.Won() && !b.TimedOut
-	contestGoesOn := undecided && !canceled
-	return !contestGoesOn
+	stillCompeting := undecided && !canceled
+	return !stillCompeting
 }

@@ -11,7 +11,7 @@ import (
 // reader needs the same token from an entire quorum, so only the grants for one token are counted
 // (readers.md).
 type TokenChoice struct {
-	record
+	replyLog
 
 	// token is the selected token.
 	token transport.Token

@@ -14,7 +14,7 @@ var errNoSlotScan = errors.New("does not support slots")
 // slots, so it selects the one closest to a quorum and counts only the votes for that slot. Once
 // the ballot is won or settled, the slot never changes (slots.md, "The proof for slots").
 type SlotChoice struct {
-	record
+	replyLog
 
 	// Slot is the selected slot, to which the ballot's votes refer.
 	Slot int16
