@@ -1,7 +1,7 @@
 //go:build unix
 
-// Command chaos shows where each kind of Redis lock breaks, and that fencing tokens protect the data. It uses real masters and client
-// processes.
+// Command chaos shows where each kind of Redis lock breaks and demonstrates that fencing tokens
+// protect the data. It runs against real masters with real client processes.
 package main
 
 import (
@@ -21,7 +21,8 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/suite/progress"
 )
 
-// The exit statuses. The last one is about the harness, and the others are about the locks.
+// Exit statuses. The first three describe the locks under test; the last means that the harness
+// itself failed.
 const (
 	asExpected   = 0
 	unexpected   = 1
@@ -29,20 +30,22 @@ const (
 	failed       = 3
 )
 
-// status is an error that has only an exit status. The command has printed the reason.
+// A status is an error that carries only an exit status. The command has already printed the
+// reason.
 type status int
 
 func (s status) Error() string { return fmt.Sprintf("exit status %d", int(s)) }
 
 func main() {
-	logging.Disable() // go-redis logs every failed connection, and the harness kills masters on purpose
+	// The harness kills masters on purpose, and go-redis would log every failed connection.
+	logging.Disable()
 	agent.RunClientIfChild()
 	os.Exit(run(os.Args[1:]))
 }
 
 func run(args []string) int {
 	ending := []os.Signal{os.Interrupt, syscall.SIGTERM}
-	if !signal.Ignored(syscall.SIGHUP) { // as nohup has it
+	if !signal.Ignored(syscall.SIGHUP) { // respect nohup
 		ending = append(ending, syscall.SIGHUP)
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), ending...)
@@ -63,7 +66,7 @@ func run(args []string) int {
 	return failed
 }
 
-// rootCommand returns the command chaos with all its subcommands.
+// rootCommand returns the chaos command with all its subcommands.
 func rootCommand() *cobra.Command {
 	root := &cobra.Command{
 		Use:   "chaos",
@@ -88,21 +91,22 @@ Exit status:
 	return root
 }
 
-// output is the output of a run. When its reader has gone, as in `make chaos | head`, the run ends and cleans up. Without this, SIGPIPE
-// would kill the program at once.
+// An output wraps the command's standard output. If the reader goes away, as in `make chaos |
+// head`, the run is canceled and gets to clean up instead of being killed by SIGPIPE.
 type output struct {
 	file *os.File
 	lost context.CancelCauseFunc
 }
 
-// watchOutput returns a context that ends when a write to the output fails.
+// watchOutput wraps file and returns a context that is canceled when a write to it fails.
 func watchOutput(ctx context.Context, file *os.File) (context.Context, output) {
 	signal.Ignore(syscall.SIGPIPE)
 	ctx, lost := context.WithCancelCause(ctx)
 	return ctx, output{file, lost}
 }
 
-// Write replaces control characters, which may come from a lock program or a server. Only the progress bar controls the terminal.
+// Write writes p with its control characters replaced, since they may come from a lock program or a
+// server. Only the progress bar is allowed to control the terminal.
 func (o output) Write(p []byte) (int, error) {
 	text, isBar := strings.CutPrefix(string(p), progress.InPlace)
 	text = report.Printable(text)

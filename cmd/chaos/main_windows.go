@@ -1,4 +1,4 @@
-// Command chaos runs on Linux, macOS and other Unix systems.
+// Command chaos requires Linux, macOS or another Unix system. On Windows it only prints an error.
 package main
 
 import (

@@ -19,12 +19,12 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/suite/progress"
 )
 
-// numberFlags are the flags for the advice and its table.
+// numberFlags holds the flags from which the advice and its table are computed.
 type numberFlags struct{ *pflag.FlagSet }
 
 func addNumberFlags(cmd *cobra.Command) numberFlags {
 	flags := pflag.NewFlagSet("numbers", pflag.ContinueOnError)
-	flags.SortFlags = false // odds.Fields begins with the questions, and ends with the rare faults
+	flags.SortFlags = false // keep the order of odds.Fields: questions first, rare faults last
 	flags.String(odds.PresetKey, "", "for the advice: typical numbers, which other flags change: "+odds.Describe(odds.Presets()))
 	for _, f := range odds.Fields() {
 		help := f.Help
@@ -37,7 +37,8 @@ func addNumberFlags(cmd *cobra.Command) numberFlags {
 	return numberFlags{flags}
 }
 
-// parse reads only the flags that were given, because the defaults of the others would hide a preset.
+// parse converts the flags to [odds.Numbers]. It ignores flags that were not set, because their
+// defaults would override a preset.
 func (flags numberFlags) parse() (odds.Numbers, error) {
 	values := map[string]string{}
 	flags.VisitAll(func(f *pflag.Flag) {
@@ -94,7 +95,8 @@ func checkPauses(d time.Duration) error {
 	return nil
 }
 
-// checkFormulas prints the advice, the formulas beside the simulation, and whether the formulas hold.
+// checkFormulas prints the advice, compares each formula with a simulation, and prints whether the
+// formulas hold.
 func checkFormulas(ctx context.Context, w io.Writer, results report.Results) error {
 	if err := results.TerminalOdds(w); err != nil {
 		return err

@@ -16,25 +16,28 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/report"
 )
 
-// The files of a run.
+// Files and folders written by a run.
 const (
 	resultsFile = "results.json"
 	pageFile    = "report.html"
 
-	firstPageFile = "report-so-far.html" // has the table while the run goes on, so that the last run's report stays until then
+	// firstPageFile shows the table while the run is in progress, so that the previous report
+	// survives until the run finishes.
+	firstPageFile = "report-so-far.html"
 
-	partialFolder    = "partial"    // for the results of an incomplete run
-	comparisonFolder = "comparison" // for those of a comparison with all other locks
+	partialFolder    = "partial"    // results of an incomplete run
+	comparisonFolder = "comparison" // results of a comparison with all other locks
 )
 
-// saveResults writes the files of a run that are for programs.
+// saveResults writes a run's machine-readable files to folder.
 func saveResults(folder string, r report.Results, stories []report.Story) error {
 	path := filepath.Join(folder, resultsFile)
 	return errors.Join(r.Save(path), report.SaveStories(storiesBeside(path), stories))
 }
 
-// saveReport writes report.html. Only then does it compile the playground, which takes a minute the first time, and replace the page.
-// The build needs all cores, so no scenario may run beside it.
+// saveReport writes the HTML report to path, then compiles the playground, which takes a minute the
+// first time, and rewrites the report to include it. The build uses every core, so it must not run
+// concurrently with a scenario.
 func saveReport(ctx context.Context, w io.Writer, path string, r report.Results, stories []report.Story) error {
 	if err := report.SaveHTML(path, r, stories, nil); err != nil {
 		return err
@@ -55,12 +58,13 @@ func saveReport(ctx context.Context, w io.Writer, path string, r report.Results,
 	return nil
 }
 
-// storiesBeside returns the path of the stories for a results file.
+// storiesBeside returns the path of the stories file that accompanies a results file.
 func storiesBeside(results string) string {
 	return strings.TrimSuffix(results, filepath.Ext(results)) + "-stories.json"
 }
 
-// storiesOf loads the stories for a results file, if they exist.
+// storiesOf loads the stories that accompany a results file. A missing stories file is not an
+// error.
 func storiesOf(results string) ([]report.Story, error) {
 	stories, err := report.LoadStories(storiesBeside(results))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -69,12 +73,13 @@ func storiesOf(results string) ([]report.Story, error) {
 	return stories, err
 }
 
-// cpus returns how many CPUs the harness can use. Unlike runtime.NumCPU, it follows a container's quota.
+// cpus returns the number of CPUs available to the harness. Unlike runtime.NumCPU, it respects a
+// container's CPU quota.
 func cpus() int { return runtime.GOMAXPROCS(0) }
 
-// cpu returns the model of the processor, or its architecture.
+// cpu returns the processor model, or the architecture if the model is unknown.
 func cpu() string {
-	info, _ := os.ReadFile("/proc/cpuinfo") // only Linux has it
+	info, _ := os.ReadFile("/proc/cpuinfo") // Linux only
 	for line := range strings.Lines(string(info)) {
 		if name, model, ok := strings.Cut(line, ":"); ok && strings.TrimSpace(name) == "model name" {
 			return strings.TrimSpace(model)
@@ -83,7 +88,7 @@ func cpu() string {
 	return runtime.GOARCH
 }
 
-// addComparison adds the comparison with other systems that is below the folder of the results, if there is one.
+// addComparison attaches to r the comparison with other systems stored under folder, if any.
 func addComparison(r *report.Results, folder string) error {
 	comparison, err := report.Load(filepath.Join(folder, comparisonFolder, resultsFile))
 	switch {

@@ -22,7 +22,7 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/suite/progress"
 )
 
-// playgroundVar is the environment variable that, set to 0, leaves the playground out of reports.
+// playgroundVar names an environment variable. Setting it to 0 omits the playground from reports.
 const playgroundVar = "QUORUMLOCK_PLAYGROUND"
 
 func playCommand() *cobra.Command {
@@ -65,7 +65,8 @@ whether the lock holds. The command needs Go, which compiles the simulation for 
 	return cmd
 }
 
-// openBrowser ignores a failure, because the command has printed the address.
+// openBrowser tries to open address in a browser. Errors are ignored because the command has
+// already printed the address.
 func openBrowser(address string) {
 	if runtime.GOOS == "darwin" {
 		exec.Command("open", address).Start()
@@ -74,7 +75,7 @@ func openBrowser(address string) {
 	}
 }
 
-// buildEngine compiles the playground, and shows that it is doing so.
+// buildEngine compiles the playground, reporting progress to w.
 func buildEngine(ctx context.Context, w io.Writer) (*playground.Engine, error) {
 	defer progress.Start(w, func(took time.Duration) string {
 		return fmt.Sprintf("compiling the playground: %v so far", took.Round(time.Second))
@@ -86,7 +87,8 @@ func buildEngine(ctx context.Context, w io.Writer) (*playground.Engine, error) {
 	return playground.Build(ctx, root)
 }
 
-// source returns the folder with the source of this program: its module's version, the checkout that it was built in, or the present one.
+// source returns the folder containing this program's source. In order of preference, that is the
+// installed module version, the checkout the program was built in, or the current checkout.
 func source(ctx context.Context) (string, error) {
 	if cmdline.Version() != "" {
 		return playground.Source(ctx, cmdline.Module, cmdline.Version())

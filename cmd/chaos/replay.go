@@ -18,7 +18,8 @@ import (
 	"github.com/quorumlock/quorumlock/internal/manual"
 )
 
-// replayFlags select a run: by its plan, by a cell of a results file, or by a cell and a seed.
+// replayFlags selects a simulated run by plan, by cell in a results file, or by cell and seed. A
+// cell is a combination of lock, fault and guard.
 type replayFlags struct {
 	plan, from, scheme, fault, guard string
 	seed                             uint64
@@ -64,7 +65,7 @@ func replayCommand() *cobra.Command {
 	return cmd
 }
 
-// find returns the selected run.
+// find returns the scheme and plan of the selected run.
 func (r replayFlags) find() (scheme chaos.Scheme, plan sim.Plan, err error) {
 	if r.plan != "" {
 		if r.from != "" || r.scheme != "" || r.fault != "" || r.guard != "" {

@@ -12,8 +12,8 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/report"
 )
 
-// endWithVerdict makes the last line of a run with --lock say whether the user's locks have passed.
-// It takes the error that has ended the run, and returns the error for main.
+// endWithVerdict ensures that the last line of a run with --lock states whether the user's locks
+// passed. It takes the run's error and returns the error for main to handle.
 func endWithVerdict(w io.Writer, lockFlags []string, results report.Results, err error) error {
 	own := 0
 	for _, command := range lockFlags {
@@ -30,7 +30,8 @@ func endWithVerdict(w io.Writer, lockFlags []string, results report.Results, err
 	var verdicts []string
 	switch {
 	case len(results.Locks) > 0:
-		for _, lock := range results.Locks[len(results.Locks)-own:] { // they follow the peers
+		// The user's locks are listed after the peers.
+		for _, lock := range results.Locks[len(results.Locks)-own:] {
 			verdicts = append(verdicts, verdictOn(lock.Name, results.Cells, stopped))
 		}
 	case stopped:
@@ -39,14 +40,15 @@ func endWithVerdict(w io.Writer, lockFlags []string, results report.Results, err
 		verdicts = []string{"FAILED: your lock has a mistake that shows before any scenario."}
 	}
 	line := strings.Join(verdicts, " ")
-	if stopped { // main prints the error, so the verdict must be its end
+	if stopped { // main prints the error last, so append the verdict to it
 		return errors.Join(err, errors.New(line))
 	}
 	fmt.Fprintf(w, "\n%s\n", line)
 	return err
 }
 
-// verdictOn says whether a lock has passed. A lock passes only if all its required runs held.
+// verdictOn returns a sentence stating whether lock passed. A lock passes only if it held in every
+// run in which it was required to.
 func verdictOn(lock string, cells []report.Cell, stopped bool) string {
 	var held, mistakes, open, notPlayed []string
 	for _, c := range cells {
@@ -77,7 +79,8 @@ func verdictOn(lock string, cells []report.Cell, stopped bool) string {
 	return fmt.Sprintf("PASSED: lock %s made no mistake in %s.", lock, nameOrCount(held))
 }
 
-// nameOrCount names one or two scenarios, and counts more, so that the verdict stays one line.
+// nameOrCount lists up to two scenarios by name. Beyond that it returns a count, to keep the
+// verdict on one line.
 func nameOrCount(scenarios []string) string {
 	if len(scenarios) <= 2 {
 		return strings.Join(scenarios, " and ")

@@ -16,10 +16,11 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/suite"
 )
 
-// unexpectedFolder has a folder for each run with a surprise. The next run replaces the results, and the surprise may never come again.
+// unexpectedFolder holds a subfolder for each run that had an unexpected result. The logs are kept
+// separately because the next run overwrites the results, and the failure may never recur.
 const unexpectedFolder = "unexpected"
 
-// keepUnexpected writes a log for each cell that makes the run fail, and prints where the logs are.
+// keepUnexpected writes a log for each cell that fails the run and prints the logs' location.
 func keepUnexpected(w io.Writer, out string, record suite.Record) error {
 	cells := slices.DeleteFunc(slices.Clone(record.Cells), func(c report.Cell) bool { return c.AsExpected() && !c.Busy })
 	if len(cells) == 0 {
@@ -49,7 +50,7 @@ func logName(c report.Cell) string {
 	return notForFileNames.ReplaceAllString(name, "-") + ".log"
 }
 
-// logOf returns all that is known about a cell: the machine, the result, and what happened.
+// logOf returns everything known about a cell: the machine, the result and the events.
 func logOf(c report.Cell, record suite.Record) (string, error) {
 	facts, err := json.MarshalIndent(map[string]any{"meta": record.Meta, "run": record.Run, "cell": c}, "", "  ")
 	events := record.Logs[c.Key()]

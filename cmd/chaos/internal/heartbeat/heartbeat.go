@@ -1,4 +1,5 @@
-// Package heartbeat keeps the output of a long command from falling silent.
+// Package heartbeat prints a status line whenever a long-running command has been quiet for too
+// long.
 package heartbeat
 
 import (
@@ -11,10 +12,11 @@ import (
 	"time"
 )
 
-// Silence is the longest time without output.
+// Silence is how long a [Writer] goes without output before it prints a status line.
 const Silence = 15 * time.Second
 
-// A Writer passes output on, and adds a line whenever there has been none for [Silence]. Its methods may be called from any goroutine.
+// A Writer forwards output to an underlying writer and prints a status line whenever nothing has
+// been written for [Silence]. It is safe for concurrent use.
 type Writer struct {
 	out   io.Writer
 	start time.Time
@@ -22,11 +24,12 @@ type Writer struct {
 	mu      sync.Mutex
 	timer   *time.Timer
 	task    string
-	asking  bool // the last output is a question, and a person is typing the answer
+	asking  bool // the last write was a prompt, and the user is typing an answer
 	stopped bool
 }
 
-// Start returns a writer to out. task is what the command does now, such as "starting the masters". The caller must call Stop.
+// Start returns a Writer that writes to out. task describes what the command is currently doing,
+// such as "starting the masters". The caller must call [Writer.Stop].
 func Start(out io.Writer, task string) *Writer {
 	w := &Writer{out: out, start: time.Now(), task: task}
 	w.mu.Lock()
@@ -35,14 +38,15 @@ func Start(out io.Writer, task string) *Writer {
 	return w
 }
 
-// Begin changes the task that the added lines name.
+// Begin sets the task shown in subsequent status lines.
 func (w *Writer) Begin(task string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.task, w.asking = task, false
 }
 
-// Write passes p on. Output that ends with a space is a question, after which the writer adds nothing until the next output or task.
+// Write writes p to the underlying writer. Output that ends in a space is treated as a prompt and
+// suppresses status lines until the next Write or Begin.
 func (w *Writer) Write(p []byte) (int, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -53,7 +57,7 @@ func (w *Writer) Write(p []byte) (int, error) {
 	return w.out.Write(p)
 }
 
-// Stat describes the file behind the writer, so that a progress bar can recognize a terminal.
+// Stat returns the FileInfo of the underlying file, so that a progress bar can detect a terminal.
 func (w *Writer) Stat() (os.FileInfo, error) {
 	if file, ok := w.out.(interface{ Stat() (os.FileInfo, error) }); ok {
 		return file.Stat()
@@ -61,7 +65,7 @@ func (w *Writer) Stat() (os.FileInfo, error) {
 	return nil, errors.ErrUnsupported
 }
 
-// Stop ends the added lines.
+// Stop turns off the status lines.
 func (w *Writer) Stop() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
