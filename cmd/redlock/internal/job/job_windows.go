@@ -13,7 +13,9 @@ import (
 // UserSignals is empty: Windows has no such signals.
 var UserSignals []os.Signal
 
-// system has a job object. Windows ends all its processes when the command or this process ends, even if this process is killed.
+// system holds the Windows-specific state of a Job, which is backed by a job object. Windows
+// terminates every process in the job object when either the command or this process exits, even if
+// this process is killed.
 type system struct {
 	pid    int
 	handle windows.Handle
@@ -30,7 +32,8 @@ func Start(spec Spec) (*Job, error) {
 		return nil, err
 	}
 	j, cmd := newJob(), spec.Cmd
-	// The command starts suspended. Otherwise it could start a process before it is in the job.
+	// Start the command suspended, so that it cannot spawn a process before it is assigned to the
+	// job object.
 	cmd.SysProcAttr = &windows.SysProcAttr{CreationFlags: windows.CREATE_SUSPENDED | windows.CREATE_NEW_PROCESS_GROUP}
 	if err := cmd.Start(); err != nil {
 		windows.CloseHandle(job)
@@ -63,7 +66,7 @@ func Start(spec Spec) (*Job, error) {
 	return j, nil
 }
 
-// newJobObject returns a job object whose processes end when its handle is closed.
+// newJobObject returns a job object whose processes are terminated when its handle is closed.
 func newJobObject() (windows.Handle, error) {
 	job, err := windows.CreateJobObject(nil, nil)
 	if err != nil {
@@ -80,7 +83,7 @@ func newJobObject() (windows.Handle, error) {
 	return job, nil
 }
 
-// resume lets a process run that was started suspended. Such a process has one thread.
+// resume resumes a process that was created suspended and therefore has a single thread.
 func resume(pid uint32) error {
 	threads, err := windows.CreateToolhelp32Snapshot(windows.TH32CS_SNAPTHREAD, 0)
 	if err != nil {
@@ -103,7 +106,8 @@ func resume(pid uint32) error {
 	return err
 }
 
-// interrupt asks all processes to end: they get a Ctrl-Break. Programs without a console do not receive it.
+// interrupt asks all processes to exit by sending Ctrl-Break. Programs without a console do not
+// receive it.
 func (j *Job) interrupt(os.Signal) {
 	windows.GenerateConsoleCtrlEvent(windows.CTRL_BREAK_EVENT, uint32(j.pid))
 }

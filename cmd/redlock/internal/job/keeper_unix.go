@@ -15,24 +15,28 @@ import (
 	"github.com/quorumlock/quorumlock/clock"
 )
 
-// keeperName is the first argument of the keeper. Its socket, the path of the command and the command's arguments follow.
+// keeperName is the keeper's os.Args[0]. It is followed by the socket's descriptor number, the
+// command's path and the command's arguments.
 const keeperName = "redlock-keeper"
 
 const (
-	// pollInterval is how often the keeper looks at what no signal announces.
+	// pollInterval is how often the keeper polls for changes that do not raise a signal.
 	pollInterval = 20 * time.Millisecond
 
-	// searchInterval is how often the keeper looks for processes that the terminal has stopped. Only their parents get a signal.
+	// searchInterval is how often the keeper scans for processes stopped by the terminal. Only a
+	// stopped process's parent is notified by a signal.
 	searchInterval = time.Second
 
-	// flushTime is how long a process may outlive the command without a report, as one that writes the rest of its output does.
+	// flushTime is how long a process may outlive the command, for example to flush its output,
+	// before it is reported as a leftover.
 	flushTime = 250 * time.Millisecond
 
-	// killTime is how long killed processes may take to end.
+	// killTime is how long a process is given to exit after SIGKILL.
 	killTime = time.Second
 )
 
-// The keeper runs in init, on the main thread. Linux kills the command when the thread that has started it ends.
+// The keeper runs from init so that it stays on the main thread: Linux kills the command as soon as
+// the thread that started it exits.
 func init() {
 	if len(os.Args) > 3 && os.Args[0] == keeperName {
 		socket, _ := strconv.Atoi(os.Args[1])
@@ -42,29 +46,29 @@ func init() {
 	}
 }
 
-// A keeper is the parent of the command. Its owner is the process that has called Start.
+// A keeper is the command's parent process. The process that called Start is its owner.
 type keeper struct {
 	reports  *json.Encoder
 	terminal *terminal
-	pid      int  // of the command, and of its process group
+	pid      int  // the command's process ID, which is also its process group ID
 	daemons  bool // processes outside that group belong to the job
 
 	result     Result
-	signals    int  // how many all processes have got
-	ended      bool // the command has ended, but perhaps not the job
+	signals    int  // number of signals sent to the whole job
+	ended      bool // the command has exited; other processes may remain
 	killedAt   time.Time
-	foreign    bool      // a signal to end did not reach a process
-	reachedAt  time.Time // when the keeper last saw a process that it may signal, after that
+	foreign    bool      // a termination signal could not be delivered to some process
+	reachedAt  time.Time // once foreign is set, when the keeper last saw a process it can signal
 	unkillable bool
 }
 
-// A process is a descendant of this one.
+// A process describes a descendant of the current process.
 type process struct {
 	pid, group int
 	stopped    bool
 }
 
-// keep runs a job to its end.
+// keep is the keeper's main function. It runs a job to completion.
 func keep(socket *os.File, path string, args []string) {
 	var first order
 	decoder := json.NewDecoder(socket)
@@ -77,11 +81,13 @@ func keep(socket *os.File, path string, args []string) {
 		for o := (order{}); decoder.Decode(&o) == nil; {
 			orders <- o
 		}
-		orders <- order{} // the owner is gone, so the deadline is now
+		orders <- order{} // the owner is gone, so kill the job immediately
 	}()
 	relaySignals()
 	changed := make(chan os.Signal, 1)
-	signal.Notify(changed, append(stopSignals, syscall.SIGCHLD)...) // also keeps the command from ignoring them, as the owner does
+	// Handling the stop signals also prevents the command from inheriting the owner's disposition,
+	// which ignores them.
+	signal.Notify(changed, append(stopSignals, syscall.SIGCHLD)...)
 
 	k := &keeper{reports: json.NewEncoder(socket), terminal: openTerminal()}
 	attr := &syscall.SysProcAttr{Setpgid: true, Foreground: k.terminal.isInput()}
@@ -104,7 +110,7 @@ func keep(socket *os.File, path string, args []string) {
 	k.reports.Encode(report{Result: &k.result})
 }
 
-// relaySignals passes signals on to the owner, because a command may send them to its parent.
+// relaySignals forwards signals to the owner, because a command may signal its parent.
 func relaySignals() {
 	owner, received := os.Getppid(), make(chan os.Signal, 16)
 	for _, s := range append(UserSignals, syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP, syscall.SIGQUIT) {
@@ -121,9 +127,9 @@ func relaySignals() {
 	}()
 }
 
-// watch carries out orders until the last process has ended.
+// watch executes orders until the job's last process has exited.
 func (k *keeper) watch(orders <-chan order, changed <-chan os.Signal) {
-	system := clock.System() // it continues while the machine is suspended
+	system := clock.System() // keeps running while the machine is suspended
 	deadline, stop := context.WithCancel(context.Background())
 	defer func() { stop() }()
 	var search, flushed <-chan time.Time
@@ -134,7 +140,7 @@ func (k *keeper) watch(orders <-chan order, changed <-chan os.Signal) {
 		due, poll := deadline.Done(), (<-chan time.Time)(nil)
 		if k.result.Killed {
 			due = nil
-			k.signal(syscall.SIGKILL) // again, because a process may have started another one meanwhile
+			k.signal(syscall.SIGKILL) // on every pass, in case a process forked in the meantime
 		}
 		k.terminal.serve(k.pid)
 		if k.result.Killed || k.terminal.wanted || k.ended && !k.daemons {
@@ -166,7 +172,8 @@ func (k *keeper) watch(orders <-chan order, changed <-chan os.Signal) {
 	}
 }
 
-// collect collects the processes that have ended or stopped. It reports whether the job has others.
+// collect reaps exited children and handles stopped ones. It reports whether any of the job's
+// processes remain.
 func (k *keeper) collect() (running bool) {
 	for {
 		var state syscall.WaitStatus
@@ -175,19 +182,20 @@ func (k *keeper) collect() (running bool) {
 			return err != syscall.ECHILD
 		case pid <= 0:
 			return !k.ended || syscall.Kill(-k.pid, 0) != syscall.ESRCH
-		case !state.Exited() && !state.Signaled(): // on the BSDs, state.Stopped is false for SIGSTOP
+		case !state.Exited() && !state.Signaled(): // on BSD, state.Stopped is false for SIGSTOP
 			k.terminal.stopped(k.pid, state.StopSignal())
 		case pid == k.pid && !k.ended:
 			k.ended, k.result.Status = true, state.ExitStatus()
 			if state.Signaled() {
 				k.result.Status = signalStatus + int(state.Signal())
 			}
-			k.terminal.takeBack(k.pid) // so that Ctrl-C reaches the owner, and through it the other processes
+			// Let Ctrl-C reach the owner, which forwards it to the remaining processes.
+			k.terminal.takeBack(k.pid)
 		}
 	}
 }
 
-// reportLeftovers tells the owner which processes have outlived the command.
+// reportLeftovers notifies the owner of any processes that outlived the command.
 func (k *keeper) reportLeftovers() {
 	if !k.collect() {
 		return
@@ -201,7 +209,8 @@ func (k *keeper) reportLeftovers() {
 	k.reports.Encode(r)
 }
 
-// signal sends a signal to each process once. It tells the owner if a process may survive.
+// signal implements [Job].Signal, sending s to each process only once. It notifies the owner if a
+// process might survive the signal.
 func (k *keeper) signal(s syscall.Signal) {
 	reloads := s == syscall.SIGHUP || slices.Contains(UserSignals, os.Signal(s))
 	if reloads && !k.ended {
@@ -218,11 +227,11 @@ func (k *keeper) signal(s syscall.Signal) {
 		}
 		denied = denied || p.group == k.pid && probe(p.pid, 0) == syscall.EPERM
 	}
-	if inGroup || len(processes) == 0 { // otherwise another group may have the number by now
+	if inGroup || len(processes) == 0 { // otherwise the group ID may have been reused
 		targets = append(targets, -k.pid)
 	}
 	k.signals++
-	showSignals(k.signals) // first, see WatchSignals
+	showSignals(k.signals) // must precede the signal; see WatchSignals
 	var refused []int
 	for _, target := range targets {
 		if kill(target, s) == syscall.EPERM {
@@ -236,12 +245,13 @@ func (k *keeper) signal(s syscall.Signal) {
 	}
 }
 
-// These are variables so that a test can give kill the results of macOS, and probe those for a process of another user.
+// kill and probe are variables so that tests can make kill behave as it does on macOS, and probe as
+// it does for another user's process.
 var kill, probe = syscall.Kill, syscall.Kill
 
-// keepsRefusing reports whether a process or a group that has refused a signal belongs to another
-// user. macOS also refuses a signal to a group of zombies, but only until the keeper or the system
-// has collected them.
+// keepsRefusing reports whether target, a process or group for which kill returned EPERM, really
+// belongs to another user. macOS also returns EPERM for a group of zombies, but only until the
+// keeper or the system reaps them.
 func (k *keeper) keepsRefusing(target int) bool {
 	const attempts = 3
 	for range attempts {
@@ -254,10 +264,12 @@ func (k *keeper) keepsRefusing(target int) bool {
 	return true
 }
 
+// survivesKill reports whether the job has outlived its first SIGKILL by more than killTime.
 func (k *keeper) survivesKill() bool { return k.result.Killed && time.Since(k.killedAt) > killTime }
 
-// lookForUnkillable tells the owner if the job cannot be ended. A process of another user is not enough for that: as long as the keeper
-// can signal another process, that one may relay the signal.
+// lookForUnkillable notifies the owner if the job cannot be terminated. A process owned by another
+// user is not proof of that, because any process the keeper can still signal might relay the signal
+// to it.
 func (k *keeper) lookForUnkillable() {
 	if !k.foreign || k.unkillable {
 		return

@@ -9,12 +9,13 @@ import (
 	"syscall"
 )
 
-// shell runs a script that has no #! line. The kernel refuses such a script, but cron, flock and nice
-// run it, because execvp(3) gives it to this shell.
+// shell is the interpreter for scripts without a #! line. The kernel refuses to execute such
+// scripts, but they work under cron, flock and nice because execvp(3) falls back to this shell.
 const shell = "/bin/sh"
 
-// StartCommand starts a single process, which is not a job, and returns the command to wait for. That
-// is cmd, or a shell with the environment and the streams of cmd if the program is a script without #!.
+// StartCommand starts cmd as a single process rather than a job and returns the command to wait
+// for. That is normally cmd itself. For a script without a #! line, it is a shell that uses cmd's
+// environment and standard streams.
 func StartCommand(cmd *exec.Cmd) (*exec.Cmd, error) {
 	err := cmd.Start()
 	if !needsShell(cmd.Path, err) {
@@ -27,8 +28,9 @@ func StartCommand(cmd *exec.Cmd) (*exec.Cmd, error) {
 	return script, script.Start()
 }
 
-// needsShell reports whether a program has failed to start with err because it is a script without
-// #!. Without a shell, as in a small container, err says more than the shell's absence would.
+// needsShell reports whether the program at path failed to start with err because it is a script
+// without a #! line. It returns false if there is no shell, as in a minimal container, because err
+// is more informative than an error about the missing shell.
 func needsShell(path string, err error) bool {
 	if !errors.Is(err, syscall.ENOEXEC) {
 		return false
@@ -37,9 +39,9 @@ func needsShell(path string, err error) bool {
 	return err == nil && isPlainScript(path)
 }
 
-// isPlainScript reports whether a file begins with a line of text that names no interpreter. A shell
-// must not get any other file, such as a binary for another architecture, because it would run
-// whatever looks like a command.
+// isPlainScript reports whether the file's first line is text and does not name an interpreter. No
+// other file, such as a binary for another architecture, may be passed to the shell, which would
+// execute anything in it that looks like a command.
 func isPlainScript(path string) bool {
 	const headSize = 128
 	file, err := os.Open(path)
@@ -54,13 +56,14 @@ func isPlainScript(path string) bool {
 	return err == nil && !namesInterpreter && !bytes.ContainsFunc(line, isBinary)
 }
 
-// isBinary reports whether r is a control character that a script does not have.
+// isBinary reports whether r is a control character that is not expected in a script.
 func isBinary(r rune) bool {
 	const escape, del = 0x1b, 0x7f
 	return r < ' ' && r != '\t' && r != '\r' && r != '\f' && r != escape || r == del
 }
 
-// shellArgs returns the arguments with which the shell runs a script. args[0] is the script's name.
+// shellArgs returns the shell's argument list for running the script at path. args[0] is the
+// script's name.
 func shellArgs(path string, args []string) []string {
 	return append([]string{shell, "--", path}, args[1:]...)
 }

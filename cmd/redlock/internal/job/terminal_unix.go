@@ -12,12 +12,13 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// A terminal is the controlling terminal of the owner. The command has its own process group, so it must borrow the terminal to use it.
+// A terminal is the owner's controlling terminal. Because the command runs in its own process
+// group, it can use the terminal only by borrowing it, that is, by becoming the foreground group.
 type terminal struct {
-	fd     int // -1 if there is none
-	owner  int // its process group
+	fd     int // -1 if there is no terminal
+	owner  int // the owner's process group
 	lent   bool
-	wanted bool // the command is stopped until it gets the terminal
+	wanted bool // the command is stopped, waiting for the terminal
 }
 
 func openTerminal() *terminal {
@@ -26,20 +27,22 @@ func openTerminal() *terminal {
 	return &terminal{fd: fd, owner: owner}
 }
 
-// ownerHas reports whether a descriptor is the terminal, and the owner is in its foreground.
+// ownerHas reports whether fd refers to the terminal and the owner is in the foreground.
 func (t *terminal) ownerHas(fd int) bool {
 	group, err := unix.IoctlGetInt(fd, unix.TIOCGPGRP)
 	return err == nil && group == t.owner
 }
 
-// isInput reports whether the command needs the terminal from its start. If its output is a pipe, a pager may need it instead.
+// isInput reports whether the command needs the terminal from the start. It returns false if the
+// output is a pipe, because a pager may need the terminal instead.
 func (t *terminal) isInput() bool {
 	output, err := os.Stdout.Stat()
 	return t.ownerHas(syscall.Stdin) && (err != nil || output.Mode()&os.ModeNamedPipe == 0)
 }
 
-// refuseStops keeps the terminal from stopping the owner. If a shell waits for the owner itself, the rest of its pipeline goes on after
-// Ctrl-Z too. Otherwise the job would block on a pipe, and keep the lock.
+// refuseStops prevents the terminal from stopping the owner. If a shell is waiting directly on the
+// owner, the rest of the pipeline is also resumed after Ctrl-Z. Otherwise the job would block on a
+// pipe while holding the lock.
 var refuseStops = sync.OnceFunc(func() {
 	signal.Ignore(syscall.SIGTTIN, syscall.SIGTTOU)
 	typed := make(chan os.Signal, 1)
@@ -54,7 +57,8 @@ var refuseStops = sync.OnceFunc(func() {
 	}()
 })
 
-// stopped handles a process of a group that a signal has stopped. Ctrl-Z has no effect, because the shell would go on waiting for the owner.
+// stopped is called when a signal stops a process in group. It undoes Ctrl-Z, because the shell
+// would just keep waiting for the owner.
 func (t *terminal) stopped(group int, by syscall.Signal) {
 	t.wanted = t.wanted || by == syscall.SIGTTIN || by == syscall.SIGTTOU
 	if t.lent {
@@ -62,7 +66,8 @@ func (t *terminal) stopped(group int, by syscall.Signal) {
 	}
 }
 
-// findStopped handles the stopped processes of a group that are not children of the keeper. Their signal is unknown.
+// findStopped finds and handles stopped processes in group that are not the keeper's children. The
+// keeper cannot tell which signal stopped them.
 func (t *terminal) findStopped(group int) {
 	if (t.lent || t.ownerHas(t.fd)) && slices.ContainsFunc(descendants(), func(p process) bool { return p.stopped && p.group == group }) {
 		t.wanted = !t.lent
@@ -70,7 +75,8 @@ func (t *terminal) findStopped(group int) {
 	}
 }
 
-// serve lends the terminal to a group that waits for it, once the owner is in the foreground.
+// serve lends the terminal to group if the group is waiting for it and the owner is in the
+// foreground.
 func (t *terminal) serve(group int) {
 	if t.wanted && t.ownerHas(t.fd) {
 		t.wanted, t.lent = false, true
@@ -79,8 +85,9 @@ func (t *terminal) serve(group int) {
 	}
 }
 
-// takeBack returns the terminal from the job to the owner, and to the script that it may be a part of. If the owner was stopped, its shell
-// has the terminal by now, and would exit without it.
+// takeBack returns the terminal from the job to the owner's process group, which may include a
+// calling script. If the owner was stopped, its shell has already reclaimed the terminal and would
+// exit on losing it, so the terminal is left alone.
 func (t *terminal) takeBack(group int) {
 	if !t.lent {
 		return

@@ -9,23 +9,26 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// adoptOrphans makes this process the parent of its descendants whose parents end, and lets its child die with it.
+// adoptOrphans makes this process the subreaper for its orphaned descendants and reports whether it
+// succeeded. It also arranges for the child to be killed when this process dies.
 func adoptOrphans(child *syscall.SysProcAttr) bool {
 	child.Pdeathsig = syscall.SIGKILL
 	return unix.Prctl(unix.PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0) == nil
 }
 
-// inheritJob makes this process the parent of the job if the keeper is killed. It refuses if this process has children, as after a
-// script's exec, because it could not tell them from the job.
+// inheritJob arranges for the job to be reparented to this process if the keeper is killed. It does
+// nothing and returns false if this process already has children, as it may when a script execs it,
+// because they would be indistinguishable from the job.
 func inheritJob() bool {
 	return unix.Waitid(unix.P_ALL, 0, nil, unix.WEXITED|unix.WNOHANG|unix.WNOWAIT, nil) == unix.ECHILD &&
 		unix.Prctl(unix.PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0) == nil
 }
 
-// descendants returns the descendants of this process, or none if /proc is missing.
+// descendants returns the descendants of this process, or nil if /proc is unavailable.
 func descendants() (found []process) {
 	self := readStatus("self")
-	level := len(self.field("NSpid")) - 1 // above 0 if /proc has the numbers of an outer namespace, as after unshare --pid
+	// level is positive if /proc shows the IDs of an outer PID namespace, as after unshare --pid.
+	level := len(self.field("NSpid")) - 1
 	children := map[int][]status{}
 	entries, _ := os.ReadDir("/proc")
 	for _, entry := range entries {
@@ -48,7 +51,8 @@ func descendants() (found []process) {
 	return found
 }
 
-// A status is the text of /proc/PID/status (proc(5)). It is empty if the process is gone.
+// A status holds the contents of /proc/PID/status; see proc(5). It is empty if the process no
+// longer exists.
 type status string
 
 func readStatus(pid string) status {
@@ -62,7 +66,7 @@ func (s status) field(name string) []string {
 	return strings.Fields(line)
 }
 
-// number returns a number of a field, or 0.
+// number returns the integer at the given index of the named field, or 0 if there is none.
 func (s status) number(name string, index int) (n int) {
 	if words := s.field(name); index < len(words) {
 		n, _ = strconv.Atoi(words[index])

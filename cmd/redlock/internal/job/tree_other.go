@@ -4,7 +4,7 @@ package job
 
 import "syscall"
 
-// On these systems, the job is the command's process group.
+// On Unix systems other than Linux, a job is simply the command's process group.
 
 func adoptOrphans(*syscall.SysProcAttr) bool { return false }
 

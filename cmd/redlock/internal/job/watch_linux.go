@@ -6,8 +6,10 @@ import (
 	"strings"
 )
 
-// keeperTitle begins the name of a keeper in /proc. The number of its signals follows. Each process of the job can read that name, whatever
-// user, environment and descriptors it has. The title does not contain "redlock", so that pkill redlock spares the keeper.
+// keeperTitle is the prefix of a keeper's process name in /proc. The rest of the name is the number
+// of signals the keeper has sent. Every process in the job can read the name, regardless of its
+// user, environment or open descriptors. The title avoids the word "redlock" so that pkill redlock
+// spares the keeper.
 const keeperTitle = "keeper:"
 
 // showSignals publishes how many signals this keeper has sent to its job.
@@ -15,9 +17,10 @@ func showSignals(count int) {
 	os.WriteFile("/proc/self/comm", []byte(keeperTitle+strconv.Itoa(count)), 0)
 }
 
-// WatchSignals is for a process within a job. Its result reports whether the job has been signaled or has lost its keeper since the call.
-// The result is true before the signal reaches any process. So a process can tell whether the end of its input may be due to the signal,
-// even if it has not received the signal itself.
+// WatchSignals is meant to be called by a process inside a job. The returned function reports
+// whether the job has been signaled or has lost its keeper since the call. It starts returning true
+// before the signal is delivered to any process, so the caller can tell whether a signal may have
+// caused EOF on its input, even if it has not received the signal itself.
 func WatchSignals() (signaled func() bool) {
 	titles := keeperTitles()
 	return func() bool {
@@ -30,9 +33,10 @@ func WatchSignals() (signaled func() bool) {
 	}
 }
 
-// keeperTitles returns the names of the keepers among the ancestors of this process, by process ID. Jobs may be nested.
+// keeperTitles returns the names of the keepers among this process's ancestors, keyed by process
+// ID. There can be several, because jobs may be nested.
 func keeperTitles() (titles map[string]string) {
-	const attempts = 3 // an ancestor may end meanwhile, or be hidden
+	const attempts = 3 // an ancestor may be hidden, or exit during the walk
 	for range attempts {
 		titles = map[string]string{}
 		s := readStatus("self")

@@ -2,5 +2,6 @@
 
 package job
 
-// WatchSignals sees nothing on these systems. There, one call signals all processes of a job.
+// WatchSignals returns a function that always returns false. On systems other than Linux, a single
+// system call signals all of a job's processes.
 func WatchSignals() (signaled func() bool) { return func() bool { return false } }
