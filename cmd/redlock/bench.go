@@ -20,21 +20,22 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// The limits of a benchmark. Without them, a typing error could load the masters for a day.
+// Upper bounds on the flags, so that a typo cannot put the masters under load for a day.
 const (
 	maxBenchClients  = 256
 	maxBenchPairs    = 1_000_000
 	maxBenchDuration = 10 * time.Minute
 )
 
-// A bench acquires and releases locks, and measures the time. A pair is one acquisition with its release.
+// A bench measures how long it takes to acquire and release locks. A pair is one acquisition and
+// the matching release.
 type bench struct {
 	masters  masterFlags
 	clients  int
-	pairs    int           // at most, in each part
-	duration time.Duration // at most, of each part
+	pairs    int           // maximum number of pairs per phase
+	duration time.Duration // maximum duration of each phase
 	ttl      time.Duration
-	prefix   string // of the locks' names
+	prefix   string // prefix of all lock names
 }
 
 func benchCommand(env []string) *cobra.Command {
@@ -89,7 +90,7 @@ func (b *bench) run(cmd *cobra.Command) error {
 
 	clients := make([]*redlock.Client, b.clients)
 	for i := range clients {
-		c, err := b.masters.dial() // each client has its own connections, like another process
+		c, err := b.masters.dial() // separate connections, as if each client were its own process
 		if err != nil {
 			return err
 		}
@@ -108,7 +109,7 @@ func (b *bench) run(cmd *cobra.Command) error {
 	b.prefix = "redlock-bench:" + rand.Text()[:8] + ":"
 	defer func() {
 		for _, c := range clients {
-			c.Close() // after this, no request can write a key again
+			c.Close() // ensures that no request recreates a deleted key
 		}
 		b.deleteKeys(cleaner)
 	}()
@@ -121,7 +122,8 @@ func (b *bench) run(cmd *cobra.Command) error {
 		{"one lock for all", func(int) string { return b.sharedLock() }},
 	} {
 		done := explainIfSlow(cmd.ErrOrStderr(), fmt.Sprintf("measuring %s (--duration %v)", part.title, b.duration))
-		b.measure(ctx, clients, part.name, speed.AtLeast(1, 0)) // opens the connections and loads the script
+		// Warm up: open the connections and load the script.
+		b.measure(ctx, clients, part.name, speed.AtLeast(1, 0))
 		var begun atomic.Int64
 		t := b.measure(ctx, clients, part.name, func(speed.Times) bool { return begun.Add(1) <= int64(b.pairs) })
 		done()
@@ -146,15 +148,15 @@ func (b *bench) ownLock(client int) string { return fmt.Sprintf("%s%d", b.prefix
 
 func (b *bench) sharedLock() string { return b.prefix + "all" }
 
-// times has the results of a part.
+// times holds the results of one benchmark phase.
 type times struct {
 	speed.Times
 	failed int
-	err    error // of the last failure
+	err    error // most recent failure
 	total  time.Duration
 }
 
-// measure runs pairs on all clients until there are enough, or the time is over.
+// measure runs pairs on all clients until more returns false or b.duration elapses.
 func (b *bench) measure(ctx context.Context, clients []*redlock.Client, name func(int) string, more func(speed.Times) bool) (t times) {
 	ctx, cancel := context.WithTimeout(ctx, b.duration)
 	defer cancel()
@@ -162,7 +164,7 @@ func (b *bench) measure(ctx context.Context, clients []*redlock.Client, name fun
 	callers := make(speed.Callers, len(clients))
 	t.total = callers.Run(func(own speed.Times) bool { return ctx.Err() == nil && more(own) }, func(i int, held func()) error {
 		l, err := clients[i].Acquire(ctx, name(i))
-		ended := err != nil && ctx.Err() != nil // with the part, which is not a failure
+		ended := err != nil && ctx.Err() != nil // the phase is over; not a failure
 		if err == nil {
 			held()
 			err = l.Release(context.WithoutCancel(ctx))
@@ -205,8 +207,8 @@ func (t *times) print(w io.Writer, title string) {
 	table.Flush()
 }
 
-// deleteKeys deletes every key that the benchmark may have left. On a master that does not answer,
-// the keys expire within twice the TTL.
+// deleteKeys deletes every key the benchmark may have left behind. On an unresponsive master, the
+// keys expire within twice the TTL.
 func (b *bench) deleteKeys(c connections) {
 	var keys []string
 	add := func(name string) {

@@ -11,17 +11,19 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// A blockage is a slot that no client can get, although a quorum of masters works and no holder shows a quorum. The masters cannot tell
-// whether the keys are left over, or belong to a holder whose other keys are on the masters that fail.
+// A blockage describes a slot that no client can acquire, even though a quorum of masters is
+// working and no holder is visible on a quorum. There is no way to tell whether the keys are
+// leftovers or belong to a holder whose other keys are on the failing masters.
 type blockage struct {
 	name           string
 	slot           int
 	holders        []redlock.Holder
-	taken, failing []string // masters
+	taken, failing []string // master names
 	free, quorum   int
 }
 
-// findBlockage returns nil if the slot is not blocked. cannotGrant names the masters that answer a read, but grant no lock.
+// findBlockage returns the blockage of the given slot, or nil if the slot is not blocked.
+// cannotGrant lists masters that serve reads but cannot grant locks.
 func findBlockage(status redlock.Status, number int, cannotGrant ...string) *blockage {
 	slot := status.Slots[number]
 	b := &blockage{name: status.Name, slot: number, holders: slot.Holders, quorum: status.Quorum}
@@ -60,7 +62,7 @@ func (b *blockage) onlyReaders() bool {
 	return len(b.holders) > 0 && !slices.ContainsFunc(b.holders, func(h redlock.Holder) bool { return h.Kind != redlock.HolderReader })
 }
 
-// remedies returns the ways to end the blockage, the safest first.
+// remedies returns the ways to clear the blockage, safest first.
 func (b *blockage) remedies(masters *masterFlags) []string {
 	all := []string{"wait until the keys are released or expire"}
 	if len(b.failing) > 0 {
@@ -80,7 +82,8 @@ func (b *blockage) remedies(masters *masterFlags) []string {
 		if h.Finished {
 			condition, flags = fmt.Sprintf("if the job may run again now, despite %v", h), []string{"--finished"}
 		}
-		condition += ", and if no other job has taken the lock since" // the line names no token, so it would end that job too
+		// The suggested command has no --token, so it would also revoke a later holder.
+		condition += ", and if no other job has taken the lock since"
 		if h.Owner != "" {
 			flags = append(flags, "--owner", h.Owner)
 		}
@@ -89,12 +92,12 @@ func (b *blockage) remedies(masters *masterFlags) []string {
 	return slices.Compact(all)
 }
 
-// deleteLine returns the command that deletes a key on one master. The operator adds the address and
-// the password. The command names the database, because another one may have a live lock of that name.
-// If the masters use different databases, the result has a line for each.
+// deleteLine returns a command that deletes key on one master, leaving the operator to add the
+// address and password. The command selects the database, because another database may hold a live
+// lock of the same name. If the masters use different databases, there is one line for each.
 func (f *masterFlags) deleteLine(key string) string {
-	addrs := map[int][]string{} // by database
-	list, _ := f.readList()     // the command has connected to these masters already
+	addrs := map[int][]string{} // keyed by database
+	list, _ := f.readList()     // already succeeded when the command connected
 	for _, url := range list.urls {
 		if o, err := redlock.ParseURL(url); err == nil {
 			addrs[o.DB] = append(addrs[o.DB], o.Addr)
@@ -114,7 +117,8 @@ func (f *masterFlags) deleteLine(key string) string {
 	return cmp.Or(strings.Join(lines, "\n  "), shellLine("redis-cli", "-n", "DATABASE", "DEL", key))
 }
 
-// adviceOn returns what an operator can do about the slots from this one on, as far as the tables of status do not show it.
+// adviceOn returns operator advice for the slots starting at first. It covers only what the tables
+// of redlock status do not already show.
 func (f *masterFlags) adviceOn(status redlock.Status, first int) (all []string) {
 	for number := first; number < len(status.Slots); number++ {
 		slot := status.Slots[number]

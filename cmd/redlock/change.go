@@ -20,7 +20,7 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-// changeFlags has the flags of doctor that name the masters after a change.
+// changeFlags holds the doctor flags that describe the target of a change of masters.
 type changeFlags struct {
 	urls    []string
 	file    string
@@ -41,7 +41,8 @@ func (f *changeFlags) given(cmd *cobra.Command) bool {
 	return slices.ContainsFunc([]string{"to", "to-file", "to-quorum"}, cmd.Flags().Changed)
 }
 
-// readList returns the new masters, which are the present ones if only the quorum changes, and the new quorum.
+// readList returns the target masters and quorum. If only the quorum changes, the masters are the
+// current ones.
 func (f *changeFlags) readList(cmd *cobra.Command, present []string) (l masterList, err error) {
 	if cmd.Flags().Changed("to-file") {
 		err = l.addFile("--to-file", f.file)
@@ -65,30 +66,32 @@ func (f *changeFlags) readList(cmd *cobra.Command, present []string) (l masterLi
 	return l, nil
 }
 
-// A listedMaster is a master of the old or the new list.
+// A listedMaster is a master in the old or new list.
 type listedMaster struct {
-	url    string // without its password
+	url    string // password removed
 	client *redis.Client
 	health redlock.MasterHealth
 }
 
-// sameServer goes by the run_id, because a server may have several addresses.
+// sameServer reports whether m and other are the same server. It also compares run_ids, because a
+// server may have several addresses.
 func (m listedMaster) sameServer(other listedMaster) bool {
 	return m.health.Node == other.health.Node || m.identified() && m.health.RunID == other.health.RunID
 }
 
+// identified reports whether the master has a usable run_id.
 func (m listedMaster) identified() bool { return strings.Trim(m.health.RunID, "0") != "" }
 
-// An examinedList is one of the two lists, with what its check has found.
+// An examinedList is the old or new master list together with the results of its health check.
 type examinedList struct {
 	connections
 	listed []listedMaster
 	quorum int
 	health redlock.Health
-	err    error // of the check
+	err    error // error from the health check
 }
 
-// examine checks the masters at these URLs. The caller closes the list.
+// examine runs a health check on the masters at urls. The caller must close the returned list.
 func (d *doctorFlags) examine(ctx context.Context, urls []string, need int) (l examinedList, err error) {
 	flags := d.masters
 	flags.parsed, flags.quorum = urls, need
@@ -105,7 +108,8 @@ func (d *doctorFlags) examine(ctx context.Context, urls []string, need int) (l e
 	return l, nil
 }
 
-// withoutPassword needs a URL that redlock.ParseURL accepts.
+// withoutPassword strips the passwords from a URL, which must be one that [redlock.ParseURL]
+// accepts.
 func withoutPassword(text string) string {
 	u, _ := url.Parse(text)
 	if name := u.User.Username(); name != "" {
@@ -117,7 +121,8 @@ func withoutPassword(text string) string {
 	return u.String()
 }
 
-// planChange checks both lists, and returns the report of the new one with the steps.
+// planChange checks both master lists and returns a report on the new one, including the migration
+// steps.
 func (d *doctorFlags) planChange(ctx context.Context, cmd *cobra.Command) (r report, err error) {
 	if d.masters.strict {
 		return r, errors.New("the steps do not cover --strict: leave strict mode first")
@@ -150,7 +155,8 @@ func (d *doctorFlags) planChange(ctx context.Context, cmd *cobra.Command) (r rep
 		return r, err
 	}
 
-	to.health.Findings = slices.DeleteFunc(to.health.Findings, isOtherList) // the present clients need not fit the new list
+	// Current clients are not expected to match the new list.
+	to.health.Findings = slices.DeleteFunc(to.health.Findings, isOtherList)
 	r = newReport(to.health, to.err, to.quorum)
 	r.Change = d.newChangeReport(ctx, from, to)
 	r.Notes = d.databaseNotes(ctx, from.connections, from.health)
@@ -160,7 +166,8 @@ func (d *doctorFlags) planChange(ctx context.Context, cmd *cobra.Command) (r rep
 
 func isOtherList(f redlock.Finding) bool { return f.Code == redlock.FindingOtherList }
 
-// newChangeReport plans the change. A server that is in both lists has its new URL from the first step on.
+// newChangeReport plans the change. A server that appears in both lists goes by its new URL
+// starting with the first step.
 func (d *doctorFlags) newChangeReport(ctx context.Context, from, to examinedList) *changeReport {
 	c := &changeReport{Steps: []stepReport{}, Obstacles: []string{}, Notes: []string{}}
 	for _, m := range slices.Concat(from.listed, to.listed) {

@@ -16,10 +16,10 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// countersTimeout bounds the search for the counters of all masters.
+// countersTimeout limits the total time spent scanning the masters for token counters.
 const countersTimeout = time.Minute
 
-// counterKeys returns the counters of the locks that --key names.
+// counterKeys returns the token counter keys of the locks named by --key.
 func (d *doctorFlags) counterKeys() (keys []string) {
 	for _, name := range d.keys {
 		for slot := range d.kind.slots {
@@ -29,7 +29,8 @@ func (d *doctorFlags) counterKeys() (keys []string) {
 	return keys
 }
 
-// measure adds the clocks, the counters and the locks of the masters that answer to the times. It adds a note for what it cannot read.
+// measure returns t updated to account for the clocks, counters and locks of the reachable masters.
+// It adds a note to c for anything it cannot read.
 func (c *changeReport) measure(ctx context.Context, all []listedMaster, known []string, t change.Times) change.Times {
 	ctx, cancel := context.WithTimeout(ctx, countersTimeout)
 	defer cancel()
@@ -77,12 +78,13 @@ func (c *changeReport) measure(ctx context.Context, all []listedMaster, known []
 	return t
 }
 
-// extremes has what needs the longest wait so far.
+// extremes tracks the counter, lease and minimum hold that require the longest wait among those
+// seen so far.
 type extremes struct {
-	key         string        // of the counter that is furthest ahead
-	lead        time.Duration // of that counter, over the clock of this machine
+	key         string        // the counter that is furthest ahead
+	lead        time.Duration // how far that counter is ahead of the local clock
 	lease, hold keyLife
-	lasting     string // a lock without an expiry
+	lasting     string // a lock that never expires, if any
 }
 
 type keyLife struct {
@@ -90,6 +92,7 @@ type keyLife struct {
 	life time.Duration
 }
 
+// search updates c from every counter on a master.
 func (c *extremes) search(ctx context.Context, client *redis.Client) error {
 	for scan := keyspace.Counters(client); !scan.Done(); {
 		keys, err := scan.Next(ctx)
@@ -100,6 +103,7 @@ func (c *extremes) search(ctx context.Context, client *redis.Client) error {
 	return nil
 }
 
+// read updates c from the given counters and their locks.
 func (c *extremes) read(ctx context.Context, client *redis.Client, keys []string) error {
 	uses, err := keyspace.ReadUses(ctx, client, keys)
 	for _, u := range uses {
@@ -109,7 +113,8 @@ func (c *extremes) read(ctx context.Context, client *redis.Client, keys []string
 		longest, life := &c.lease, u.Left
 		if u.Kept {
 			longest = &c.hold
-			if whole := u.Left + u.Age; u.Counted && u.Age > 0 && whole <= redlock.MaxTTL { // the next hold will be as long as this one was
+			// Use the hold's full length, since the next hold will last just as long.
+			if whole := u.Left + u.Age; u.Counted && u.Age > 0 && whole <= redlock.MaxTTL {
 				life = whole
 			}
 		}

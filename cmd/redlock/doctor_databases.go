@@ -14,21 +14,23 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-// Clients with different databases of the same servers share no key, so they never notice each other. Only a look into both shows them.
-// It may be on purpose, as with staging beside production. So it is a note, which changes no exit status.
+// Clients that use different databases on the same servers share no keys, so they never notice each
+// other. The only way to detect this is to inspect both databases. Because it may be intentional,
+// as with staging alongside production, doctor reports it as a note, which does not affect the exit
+// status.
 
 const (
-	twinLife     = 25 * time.Hour // covers a daily job; an older counter is left over
-	maxTwinPages = 10             // for one database
+	twinLife     = 25 * time.Hour // long enough for a daily job; older counters are leftovers
+	maxTwinPages = 10             // SCAN pages per database
 )
 
 const unsearchedDatabases = "doctor could not search the other databases for the same locks, which needs +select and +scan"
 
-// A twin is a lock that is also in use in another database of a master.
+// A twin is a lock whose name is also in use in another database on the same master.
 type twin struct {
 	lock, master string
-	ours, theirs int           // the databases
-	idle         time.Duration // since the last grant in theirs, or 0 while it is held
+	ours, theirs int           // database numbers
+	idle         time.Duration // time since the last grant in theirs; 0 if currently held
 }
 
 func (t *twin) String() string {
@@ -41,7 +43,7 @@ func (t *twin) String() string {
 		use, t.lock, t.theirs, t.master, t.ours)
 }
 
-// databaseNotes returns what an operator may want to know about the other databases of the masters.
+// databaseNotes returns notes for the operator about the masters' other databases.
 func (d *doctorFlags) databaseNotes(ctx context.Context, c connections, health redlock.Health) (notes []string) {
 	twin, unsearched := findTwin(ctx, c, health, d.counterKeys())
 	if twin != nil {
@@ -55,8 +57,9 @@ func (d *doctorFlags) databaseNotes(ctx context.Context, c connections, health r
 
 var databaseInUse = regexp.MustCompile(`(?m)^db(\d+):keys=`)
 
-// findTwin returns the twin that was in use last, or nil. It looks at these counters, or else at those that both databases have. unsearched
-// reports whether a database with keys could not be read.
+// findTwin returns the most recently used twin, or nil. It examines the given counters or, if there
+// are none, the counters common to both databases. unsearched reports whether a non-empty database
+// could not be read.
 func findTwin(ctx context.Context, c connections, health redlock.Health, counters []string) (found *twin, unsearched bool) {
 	for i, master := range c {
 		if !health.Masters[i].Reachable {
@@ -86,7 +89,7 @@ func findTwin(ctx context.Context, c connections, health redlock.Health, counter
 	return found, unsearched
 }
 
-// usesIn reads locks in another database of a server.
+// usesIn reads lock usage from database db on the server that ours connects to.
 func usesIn(ctx context.Context, ours *redis.Client, db int, counters []string) (uses []keyspace.Use, err error) {
 	o := ours.Options()
 	theirs := redis.NewClient(&redis.Options{
@@ -98,12 +101,12 @@ func usesIn(ctx context.Context, ours *redis.Client, db int, counters []string) 
 	if counters == nil {
 		counters, err = keyspace.CommonCounters(ctx, ours, theirs, maxTwinPages)
 	} else {
-		err = theirs.Time(ctx).Err() // ReadUses would take a refusal of SELECT for that of a key
+		err = theirs.Time(ctx).Err() // ReadUses would mistake a denied SELECT for a denied key
 	}
 	if err != nil {
 		return nil, err
 	}
 	uses, err = keyspace.ReadUses(ctx, theirs, counters)
-	slices.Reverse(uses) // the lock a is more likely than {a}, which has the same counter
+	slices.Reverse(uses) // prefer lock "a" to the less likely "{a}", which shares its counter
 	return uses, err
 }

@@ -9,10 +9,11 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-// findingBlocked is the code of a [blockage]. It is only a warning, because a job may be running under the lock.
+// findingBlocked is the finding code for a [blockage]. It is only a warning, because a job may be
+// running under the lock.
 const findingBlocked redlock.FindingCode = "blocked-lock"
 
-// findBlockages returns the blocked slots of the locks that --key names.
+// findBlockages returns the blocked slots of the locks named by --key.
 func (d *doctorFlags) findBlockages(ctx context.Context, c connections, health redlock.Health) (all []*blockage, err error) {
 	if len(d.keys) == 0 {
 		return nil, nil
@@ -24,7 +25,7 @@ func (d *doctorFlags) findBlockages(ctx context.Context, c connections, health r
 	defer locks.Close()
 	var cannotGrant []string
 	for _, m := range health.Masters {
-		// A bad key concerns only one lock, whose status shows it.
+		// A bad key affects only one lock, and shows up in that lock's status.
 		if slices.ContainsFunc(m.Findings, func(f redlock.Finding) bool {
 			return f.Code.Severity() != redlock.Warning && f.Code != redlock.FindingBadKey
 		}) {
@@ -32,7 +33,8 @@ func (d *doctorFlags) findBlockages(ctx context.Context, c connections, health r
 		}
 	}
 	read := func(name string) (found []*blockage) {
-		status, _ := locks.Status(ctx, name, redlock.WithSlots(d.kind.slots)) // a status has the errors of its masters
+		// Per-master errors are recorded in the status.
+		status, _ := locks.Status(ctx, name, redlock.WithSlots(d.kind.slots))
 		for slot := range status.Slots {
 			if b := findBlockage(status, slot, cannotGrant...); b != nil && !(d.kind.shared && b.onlyReaders()) {
 				found = append(found, b)
@@ -41,7 +43,8 @@ func (d *doctorFlags) findBlockages(ctx context.Context, c connections, health r
 		return found
 	}
 	for _, name := range d.keys {
-		if len(read(name)) > 0 && clock.System().Sleep(ctx, settleTime) == nil { // clients that compete split the masters for a moment
+		// Competing clients can split the masters briefly, so confirm with a second read.
+		if len(read(name)) > 0 && clock.System().Sleep(ctx, settleTime) == nil {
 			all = append(all, read(name)...)
 		}
 	}

@@ -15,7 +15,7 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-// finding is one problem, as doctor prints it.
+// A finding is a single problem as printed by doctor.
 type finding struct {
 	Code     redlock.FindingCode `json:"code"`
 	Severity redlock.Severity    `json:"severity"`
@@ -23,7 +23,7 @@ type finding struct {
 	Advice   string              `json:"advice,omitempty"`
 }
 
-// masterReport describes one master.
+// A masterReport is the part of a report that describes one master.
 type masterReport struct {
 	Master          string    `json:"node"`
 	Reachable       bool      `json:"reachable"`
@@ -38,37 +38,41 @@ type masterReport struct {
 	UptimeS         float64   `json:"uptime_s"`
 	Findings        []finding `json:"findings"`
 
-	// Only for a Sentinel group:
+	// The following two fields are set only for a Sentinel group.
 	Address   string            `json:"address,omitempty"`
 	Sentinels map[string]string `json:"sentinels,omitempty"`
 
 	health redlock.MasterHealth
 }
 
-// report describes all masters.
+// A report is the output of redlock doctor, covering all masters.
 type report struct {
-	Verdict  string         `json:"verdict"` // fine, warnings, unfit, no quorum or do not begin
+	// Verdict is "fine", "warnings", "unfit", "no quorum" or "do not begin".
+	Verdict  string         `json:"verdict"`
 	Summary  string         `json:"summary"`
 	Quorum   int            `json:"quorum"`
 	Survives *tolerance     `json:"survives,omitempty"` // nil if a master is unfit
-	Findings []finding      `json:"findings"`           // about all masters together
+	Findings []finding      `json:"findings"`           // about the masters as a whole
 	Masters  []masterReport `json:"masters"`
 	Change   *changeReport  `json:"change,omitempty"`
-	Notes    []string       `json:"notes,omitempty"` // they change neither the verdict nor the exit status
+	Notes    []string       `json:"notes,omitempty"` // no effect on the verdict or exit status
 	status   int
 }
 
-// tolerance has the numbers of masters that may fail at the same time.
+// A tolerance gives the number of masters that may fail simultaneously.
 type tolerance struct {
-	Down   int `json:"down"`   // and locks are still granted
-	Faulty int `json:"faulty"` // they lose data or have a wrong clock, and a lock still has one holder
+	// Down is how many masters may be down while locks are still granted.
+	Down int `json:"down"`
+	// Faulty is how many masters may lose data or have a wrong clock without a lock getting a
+	// second holder.
+	Faulty int `json:"faulty"`
 }
 
 func toleranceOf(n, need int) *tolerance {
 	return &tolerance{Down: n - need, Faulty: quorum.Intersection(n, need, need) - 1}
 }
 
-// newReport evaluates the result of redlock.Client.Check.
+// newReport builds a report from the results of [redlock.Client.Check]. need is the quorum.
 func newReport(health redlock.Health, err error, need int) report {
 	r := report{Quorum: need, Survives: toleranceOf(len(health.Masters), need), Findings: groupFindings(health)}
 	warns := slices.ContainsFunc(r.Findings, func(f finding) bool { return f.Severity == redlock.Warning })
@@ -128,13 +132,13 @@ func newReport(health redlock.Health, err error, need int) report {
 	return r
 }
 
-// hasGroup reports whether a master is a Sentinel group. No client can see everything that its failover
-// needs, such as the user with which a replica will follow the new master.
+// hasGroup reports whether any master is a Sentinel group. A client cannot verify everything that a
+// failover depends on, such as the user a replica will authenticate as with the new master.
 func (r *report) hasGroup() bool {
 	return slices.ContainsFunc(r.Masters, func(m masterReport) bool { return m.Sentinels != nil })
 }
 
-// usable returns how many masters vote for a client that starts now.
+// usable returns the number of masters that a newly started client would count toward a quorum.
 func (r *report) usable() (n int) {
 	for _, m := range r.Masters {
 		if slices.ContainsFunc(m.Findings, func(f finding) bool { return f.Code.FaultsList() }) {
@@ -149,10 +153,10 @@ func (r *report) usable() (n int) {
 
 func milliseconds(d time.Duration) float64 { return float64(d.Microseconds()) / 1000 }
 
-// severities is sorted from the worst to the mildest.
+// severities lists the severities from most to least severe.
 var severities = []redlock.Severity{redlock.Unfit, redlock.Unavailable, redlock.Warning, severityNote}
 
-// worst returns the worst severity of the master's findings, or "" if there are none.
+// worst returns the highest severity among the master's findings, or "" if there are none.
 func (m *masterReport) worst() redlock.Severity {
 	for _, severity := range severities {
 		if m.has(severity) {
@@ -185,7 +189,7 @@ func (r *report) print(w io.Writer, asJSON bool) error {
 	if s := r.Survives; s != nil {
 		fmt.Fprintf(w, "\na quorum of %d of %d masters survives %d down, and %d faulty (lost data or a wrong clock)\n", r.Quorum, len(r.Masters), s.Down, s.Faulty)
 		if r.Quorum < len(r.Masters) {
-			// A second client needs a quorum of masters that have lost the lock.
+			// A second client can succeed only if a quorum of masters has lost the lock.
 			fmt.Fprintf(w, "that is the worst case, a lock held on only %d masters; held on all %d, it excludes other clients with %d faulty\n",
 				r.Quorum, len(r.Masters), r.Quorum-1)
 		}
@@ -201,7 +205,7 @@ func (r *report) print(w io.Writer, asJSON bool) error {
 	return err
 }
 
-// row returns the master's line of the table, with ? for what is not known.
+// row returns the master's table row, with "?" for unknown values.
 func (m *masterReport) row() []string {
 	h := m.health
 	clock, roundTrip, uptime, persistence, state := "", "", "", h.AppendFsync, cmp.Or(string(m.worst()), "fine")
@@ -224,7 +228,7 @@ func (m *masterReport) row() []string {
 	return row
 }
 
-// printFindings prints each finding once, with all masters that have it.
+// printFindings prints each distinct finding once, along with the masters it affects.
 func (r *report) printFindings(w io.Writer) {
 	var order []finding
 	masters := map[finding][]string{}

@@ -10,14 +10,16 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-// During a failover, the address of a single Redis may lead to a replica. A wrong address looks the
-// same, so redlock waits only for so long, even with --wait forever.
+// During a failover, the address of a single Redis may point to a replica. That is
+// indistinguishable from a misconfigured address, so redlock waits at most maxFailover, even with
+// --wait forever.
 const (
 	maxFailover   = 30 * time.Second
 	failoverPause = 500 * time.Millisecond
 )
 
-// checkMasters calls Start, and repeats it within --wait while a failover may be under way.
+// checkMasters calls locks.Start, retrying within the --wait limit as long as a failover may be in
+// progress.
 func (r *runner) checkMasters(ctx context.Context, locks *redlock.Client) error {
 	began, limit := time.Now(), min(time.Duration(r.wait), maxFailover)
 	err := locks.Start(ctx)
@@ -34,7 +36,8 @@ func (r *runner) checkMasters(ctx context.Context, locks *redlock.Client) error 
 	return err
 }
 
-// soleReplica returns the error of the only master if the check has found it to be a replica.
+// soleReplica returns the master's error if err shows that there is only one master and that it is
+// a replica. Otherwise it returns nil.
 func soleReplica(err error) error {
 	q, ok := errors.AsType[*redlock.QuorumError](err)
 	if !ok || q.Won+q.Lost+q.Unknown != 1 {
@@ -48,7 +51,7 @@ func soleReplica(err error) error {
 	return nil
 }
 
-// restOfWait returns the option for the part of --wait that checkMasters has not used up.
+// restOfWait returns an option that limits the wait to what is left of --wait after checkMasters.
 func (r *runner) restOfWait() redlock.Option {
 	if r.wait == forever {
 		return redlock.WithMaxWait(redlock.NoLimit)

@@ -7,7 +7,7 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-// kindFlags say how many clients may hold a lock.
+// kindFlags holds the flags that determine how many clients may hold a lock at once.
 type kindFlags struct {
 	slots  int
 	shared bool

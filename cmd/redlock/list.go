@@ -19,10 +19,10 @@ import (
 
 const (
 	maxListLimit = 100_000
-	locksAtOnce  = 256 // whose states a master must show within one timeout
+	locksAtOnce  = 256 // number of lock states a master must return within one timeout
 )
 
-// lister has the arguments of list.
+// A lister holds the arguments of redlock list.
 type lister struct {
 	masters masterFlags
 	prefix  string
@@ -30,10 +30,10 @@ type lister struct {
 	timeout time.Duration
 }
 
-// lockList is what list prints.
+// A lockList is the output of redlock list.
 type lockList struct {
 	Locks    []lockStatus `json:"locks"`
-	Complete bool         `json:"complete"` // a quorum was searched to the end, and the limit was enough
+	Complete bool         `json:"complete"` // a quorum was fully scanned without exceeding --limit
 	Summary  string       `json:"summary"`
 	Masters  []masterScan `json:"masters"`
 	noQuorum bool
@@ -94,7 +94,8 @@ Exit status: 0 if a quorum of masters answered; 69 if not; 64 for wrong usage; 7
 	return cmd
 }
 
-// list reads the states after the search, so that they are recent even if the search took long.
+// list scans the masters for locks. It reads the locks' states only afterward, so that they are
+// fresh even if the scan was slow.
 func (l *lister) list(ctx context.Context, locks *redlock.Client, c connections) lockList {
 	list := lockList{Locks: []lockStatus{}, Masters: make([]masterScan, len(c))}
 	search, cancel := context.WithTimeout(ctx, l.timeout)
@@ -114,7 +115,7 @@ func (l *lister) list(ctx context.Context, locks *redlock.Client, c connections)
 			break
 		}
 		for _, s := range lookAtAll(ctx, locks, page) {
-			// A lock that no master has answered must not look free.
+			// A lock for which no master replied must not appear to be free.
 			unread := s.State == redlock.StateUnknown && !slices.ContainsFunc(s.Masters, masterLock.answered)
 			if s.isTakenLock() || unread && !l.masters.strict {
 				list.Locks = append(list.Locks, s)
@@ -125,10 +126,10 @@ func (l *lister) list(ctx context.Context, locks *redlock.Client, c connections)
 	return list
 }
 
-// lookAtAll returns the status of the locks or slots with these keys. The calls share their round trips. It leaves out keys that are not
-// the name of a lock.
+// lookAtAll returns the status of the locks or slots with the given keys, skipping keys that are
+// not lock names. The requests run concurrently so that they share round trips.
 func lookAtAll(ctx context.Context, locks *redlock.Client, keys []string) (all []lockStatus) {
-	slots := map[string]int{} // by lock
+	slots := map[string]int{} // number of slots by lock name
 	for _, key := range keys {
 		name, slot := keyspace.SlotOf(key)
 		slots[name] = max(slots[name], slot+1)
@@ -138,7 +139,8 @@ func lookAtAll(ctx context.Context, locks *redlock.Client, keys []string) (all [
 	for name, n := range slots {
 		status := new(redlock.Status)
 		statuses[name] = status
-		wg.Go(func() { *status, _ = locks.Status(ctx, name, redlock.WithSlots(n)) }) // a status has the errors of its masters
+		// Per-master errors are recorded in the status.
+		wg.Go(func() { *status, _ = locks.Status(ctx, name, redlock.WithSlots(n)) })
 	}
 	wg.Wait()
 	for _, key := range keys {
@@ -151,8 +153,8 @@ func lookAtAll(ctx context.Context, locks *redlock.Client, keys []string) (all [
 
 func (m masterLock) answered() bool { return m.State != redlock.StateUnknown }
 
-// isTakenLock reports whether a key that the search has found is not free, and has the value of a lock. Without an owner, it also needs
-// an expiry and a counter.
+// isTakenLock reports whether a key found by the scan holds a lock value and is not free. A key
+// without an owner qualifies only if it also has an expiry and a counter.
 func (s *lockStatus) isTakenLock() bool {
 	foreign := len(s.Holders) > 0 && !slices.ContainsFunc(s.Holders, func(h holder) bool { return h.source.Revocable() })
 	return s.State != redlock.StateFree && !foreign && slices.ContainsFunc(s.Masters, func(m masterLock) bool {
@@ -162,7 +164,7 @@ func (s *lockStatus) isTakenLock() bool {
 	})
 }
 
-// summarize applies the limit, and names the reasons why locks may be missing.
+// summarize truncates the list to limit and sets a summary that explains why locks may be missing.
 func (list *lockList) summarize(limit, quorum int) {
 	answered, searched := 0, 0
 	var denied, shared, byCounters bool

@@ -12,23 +12,27 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-// A run inside the job of the same lock must not wait for it, because the outer run extends the lease until the inner one has ended. It
-// must not skip its work either. The environment names the outer grants, and the masters show whether these still last.
+// A run nested inside a job that holds the same lock must not wait for the lock: the outer run
+// keeps extending the lease until the inner one exits, so they would deadlock. Nor may the inner
+// run skip its work. It detects nesting by reading the outer grants from the environment and asking
+// the masters whether they are still held.
 //
-// So the inner run makes one attempt, which can succeed if the lock has slots or readers. If the
-// variable is missing, or the outer run no longer has the lock, the inner run waits like any other run.
+// A nested run makes a single attempt, which can succeed if the lock has slots or readers. If the
+// variable is missing or the outer run no longer holds the lock, the inner run waits as usual.
 
 const (
-	// grantsVar has the grants of all runs around a process, the innermost last. REDLOCK_KEY has only the innermost one.
+	// grantsVar lists the grants of all enclosing runs, innermost last. REDLOCK_KEY identifies only
+	// the innermost.
 	grantsVar = "REDLOCK_GRANTS"
 
-	// maxGrants bounds the variable in a chain of daemons, each of which starts the next run.
+	// maxGrants keeps grantsVar from growing without bound in a chain of daemons that each start
+	// the next run.
 	maxGrants = 16
 )
 
-// A grant is what a run has told its job about its lock.
+// A grant identifies the lock held by a run, as passed to its job in the environment.
 type grant struct {
-	key, owner string // the owner is "" if an earlier release has started the job
+	key, owner string // owner is "" if an older release started the job
 	token      redlock.Token
 	slot       int
 }
@@ -37,7 +41,7 @@ func (g grant) String() string {
 	return fmt.Sprintf("%d:%d:%s:%s", g.token, g.slot, url.QueryEscape(g.owner), url.QueryEscape(g.key))
 }
 
-// grantsIn returns the grants that an environment names.
+// grantsIn returns the grants recorded in env.
 func grantsIn(env []string) (all []grant) {
 	add := func(token, slot, owner, key string) {
 		g := grant{key: key, owner: owner}
@@ -59,7 +63,7 @@ func grantsIn(env []string) (all []grant) {
 	return all
 }
 
-// grantsForJob returns the value of grantsVar for the job that has this lock.
+// grantsForJob returns the value of grantsVar for a job running under l.
 func (r *runner) grantsForJob(l *redlock.Lock) string {
 	all := append(grantsIn(r.masters.env), grant{r.key, r.ownerName(), l.Token(), l.Slot()})
 	var entries []string
@@ -69,14 +73,14 @@ func (r *runner) grantsForJob(l *redlock.Lock) string {
 	return strings.Join(entries, ",")
 }
 
-// isHeldBy reports whether a holder of the slot has this grant, and may still extend it.
+// isHeldBy reports whether h, a holder of slot, holds g and can still extend it.
 func (g grant) isHeldBy(h redlock.Holder, slot redlock.SlotStatus, strict bool) bool {
 	switch {
 	case h.Finished || h.Revoked || !h.Revocable() || g.owner != "" && h.Owner != g.owner:
 		return false
 	case h.Token == g.token:
 		return true
-	case strict: // other locks raise the counter that stands for the token
+	case strict: // the token is inferred from a counter that other locks also advance
 		return g.owner != ""
 	}
 	return h.Token == 0 && slices.ContainsFunc(slot.Masters, func(m redlock.MasterStatus) bool {
@@ -84,7 +88,8 @@ func (g grant) isHeldBy(h redlock.Holder, slot redlock.SlotStatus, strict bool) 
 	})
 }
 
-// checkNesting returns an error if a run around this one has the lock. known is false if too few masters have answered to rule that out.
+// checkNesting returns an error if an enclosing run holds the lock. known is false if too few
+// masters replied to rule that out.
 func (r *runner) checkNesting(ctx context.Context, locks *redlock.Client) (known bool, refusal error) {
 	known = true
 	for _, g := range grantsIn(r.masters.env) {
@@ -109,7 +114,8 @@ func (r *runner) checkNesting(ctx context.Context, locks *redlock.Client) (known
 	return known, nil
 }
 
-// watchNesting returns a context that ends with the error of checkNesting, once enough masters answer.
+// watchNesting repeats checkNesting in the background until enough masters reply. If the run turns
+// out to be nested, the returned context is canceled with checkNesting's error as its cause.
 func (r *runner) watchNesting(parent context.Context, locks *redlock.Client) (_ context.Context, stop func()) {
 	ctx, cancel := context.WithCancelCause(parent)
 	stopped := make(chan struct{})

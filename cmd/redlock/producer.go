@@ -13,20 +13,21 @@ import (
 	"github.com/quorumlock/quorumlock/cmd/redlock/internal/job"
 )
 
-// A producer is the command of redlock write. Reading it yields the command's output, and ends with io.EOF only if the command has
-// succeeded. The first Read starts the command, so it never runs with a token that the guard has refused.
+// A producer is an io.Reader over the output of the command run by redlock write. It returns io.EOF
+// only if the command succeeded. The command is not started until the first Read, so it never runs
+// with a token that the guard has refused.
 type producer struct {
-	name        string // of the command, as the user gave it
+	name        string // command name as typed by the user
 	cmd         *exec.Cmd
 	jobSignaled func() bool
 
 	output *os.File   // nil until the command has started
-	ended  chan error // gets the result of the command
+	ended  chan error // receives the command's result
 
 	signals     chan os.Signal
 	unsubscribe func()
-	relayed     chan struct{}   // closed when relaySignals has returned
-	interrupted context.Context // the first signal to end is its cause
+	relayed     chan struct{}   // closed when relaySignals returns
+	interrupted context.Context // canceled with the first termination signal as its cause
 }
 
 func (p *producer) Read(data []byte) (int, error) {
@@ -61,7 +62,7 @@ func (p *producer) start() error {
 	go p.relaySignals(interrupt)
 	go func() {
 		err := p.cmd.Wait()
-		// If the output does not count, redlock does not wait for processes that the command has left behind.
+		// If the output will be discarded, do not wait for processes that the command left behind.
 		if err != nil {
 			output.Close()
 		}
@@ -71,8 +72,9 @@ func (p *producer) start() error {
 	return nil
 }
 
-// relaySignals passes signals on to the command, unless redlock run has sent them to all processes. After a signal to end, the output
-// does not count, even if the command ends with status 0.
+// relaySignals forwards signals to the command, unless redlock run has already sent them to the
+// whole job. After a termination signal, the output is discarded even if the command exits with
+// status 0.
 func (p *producer) relaySignals(interrupt context.CancelCauseFunc) {
 	defer close(p.relayed)
 	for s := range p.signals {
@@ -85,7 +87,8 @@ func (p *producer) relaySignals(interrupt context.CancelCauseFunc) {
 	}
 }
 
-// wait waits for the end of a command that has started, and returns why its output must not be used. Later calls return nil.
+// wait waits for the command to exit, if it was started, and returns an error if its output must
+// not be used. Subsequent calls return nil.
 func (p *producer) wait() error {
 	if p.ended == nil {
 		return nil

@@ -12,9 +12,11 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-// A process may outlive its passwords and certificates. So each new connection reads their files again.
+// Passwords and certificates may be rotated while redlock is running, so their files are reread for
+// every new connection.
 
-// renewCredentials makes new connections use the present user and password. The list of the masters stays as it is.
+// renewCredentials makes new connections use the current username and password. The set of masters
+// does not change.
 func (f *masterFlags) renewCredentials(o *redis.Options, list masterList, filePassword string) {
 	if f.file == "" && f.passwordFile == "" {
 		return
@@ -32,13 +34,14 @@ func (f *masterFlags) renewCredentials(o *redis.Options, list masterList, filePa
 	}
 }
 
-// setDialer makes new connections use the present certificates. Like those of redlock.Connect, they
-// get past a silent IP address within the short dial timeout.
+// setDialer makes new connections use the current certificates. As with [redlock.Connect], the
+// dialer moves past an unresponsive IP address within the short dial timeout.
 func (f *masterFlags) setDialer(o *redis.Options) {
 	dial.Dialer{Timeout: o.DialTimeout, TLS: f.renewedTLS(o.TLSConfig)}.Apply(o)
 }
 
-// renewedTLS returns a function that returns a configuration with the present certificates, or nil without TLS.
+// renewedTLS returns a function that yields a TLS configuration with the current certificates, or
+// nil if TLS is not in use.
 func (f *masterFlags) renewedTLS(first *tls.Config) func() *tls.Config {
 	if first == nil || f.ca == "" && f.cert == "" {
 		return func() *tls.Config { return first }
@@ -51,7 +54,8 @@ func (f *masterFlags) renewedTLS(first *tls.Config) func() *tls.Config {
 	}
 }
 
-// renewed returns a function that reads files again. It returns the last good value while a file is missing or half written.
+// renewed returns a function that reloads a value from files by calling read. While a file is
+// missing or partially written, the function returns the last good value.
 func renewed[T any](first T, read func() (T, error), files ...string) func() T {
 	var last atomic.Pointer[T]
 	last.Store(&first)
@@ -65,7 +69,8 @@ func renewed[T any](first T, read func() (T, error), files ...string) func() T {
 	}
 }
 
-// canReadAgain reports whether the named files are regular. A pipe would be empty, or would block.
+// canReadAgain reports whether all the named files are regular files. Rereading a pipe would block
+// or return nothing.
 func canReadAgain(files []string) bool {
 	for _, file := range files {
 		if info, err := os.Stat(file); file != "" && (err != nil || !info.Mode().IsRegular()) {

@@ -16,7 +16,7 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-// revoker has the arguments of revoke.
+// A revoker holds the arguments of redlock revoke.
 type revoker struct {
 	masters       masterFlags
 	lock          lockName
@@ -132,7 +132,7 @@ func (r *revoker) run(key string) error {
 	return nil
 }
 
-// adviceToWait says what an operator can do about revoked holders that still block the lock.
+// adviceToWait returns operator advice for revoked holders that are still blocking the lock.
 func (r *revoker) adviceToWait(name string, holders []redlock.Holder) string {
 	const caution = "do not DEL the key while a holder may still work; "
 	switch {
@@ -148,7 +148,8 @@ func (r *revoker) adviceToWait(name string, holders []redlock.Holder) string {
 var adviceIfDead = "if its process and its job have ended for certain, add --dead-at-my-risk; see " +
 	manual.URL("docs/operate/stuck.md#if-you-cannot-wait")
 
-// adviceToChoose names the flags that can tell these holders apart. A flag that was given cannot.
+// adviceToChoose suggests flags that distinguish between holders. It never suggests a flag that is
+// already set, since all the holders match it.
 func adviceToChoose(holders []redlock.Holder) string {
 	var flags []string
 	for flag, differs := range map[string]func(redlock.Holder) bool{
@@ -167,10 +168,11 @@ func adviceToChoose(holders []redlock.Holder) string {
 	return "choose with " + strings.Join(flags, " or ") + ", or give --all"
 }
 
-// outlook says what the next client finds where these holders were. Other holders or other keys may be left.
+// outlook describes what the next client will find in the slots that the revoked holders occupied.
+// Other holders or keys may remain.
 func outlook(status redlock.Status, gone []redlock.Holder) string {
 	for _, h := range gone {
-		if h.Slot >= len(status.Slots) { // nothing is left of that slot
+		if h.Slot >= len(status.Slots) { // no trace of the slot remains
 			continue
 		}
 		if slot := status.Slots[h.Slot]; slot.State != redlock.StateFree && slot.State != redlock.StateReserved {
@@ -180,10 +182,11 @@ func outlook(status redlock.Status, gone []redlock.Holder) string {
 	return ": the next client can get the lock"
 }
 
-// plainError keeps [describe] from taking the error for that of an acquisition.
+// plainError appends advice to err without wrapping it, so that [describe] does not mistake it for
+// a failed acquisition.
 func plainError(err error, advice string) error { return fmt.Errorf("%v\n  -> %s", err, advice) }
 
-// choose returns the holders that the flags name.
+// choose returns the holders selected by the flags.
 func (r *revoker) choose(status redlock.Status) ([]redlock.Holder, error) {
 	named := slices.DeleteFunc(slices.Clone(status.Holders), func(h redlock.Holder) bool { return !r.names(h) })
 	holders := slices.DeleteFunc(slices.Clone(named), func(h redlock.Holder) bool { return r.finished && !h.Finished })
@@ -221,7 +224,8 @@ func (r *revoker) choose(status redlock.Status) ([]redlock.Holder, error) {
 	return holders, nil
 }
 
-// orphan returns a slot that the flags name and that is taken without a holder, or -1. An example is a list of readers without an expiry.
+// orphan returns the number of a slot that matches the flags and is occupied but has no holder,
+// such as a reader list that never expires. It returns -1 if there is none.
 func (r *revoker) orphan(status redlock.Status) int {
 	for number, s := range status.Slots {
 		if len(s.Holders) == 0 && (s.State == redlock.StateHeld || s.Left == redlock.NoLimit) && r.names(redlock.Holder{Slot: number}) {
@@ -231,23 +235,26 @@ func (r *revoker) orphan(status redlock.Status) int {
 	return -1
 }
 
-// mayName reports whether the flags would name a holder if it had the given token, which the masters cannot rule out. In strict mode,
-// other locks raise the counter that stands for the token.
+// mayName reports whether h matches the other flags and the masters cannot rule out that it matches
+// --token as well. In strict mode, the token is inferred from a counter that other locks also
+// advance.
 func (r *revoker) mayName(h redlock.Holder) bool {
 	unsure := h.Token == 0 || r.masters.strict && h.Token > r.token
 	h.Token = r.token
 	return r.token != 0 && h.Revocable() && unsure && r.names(h)
 }
 
+// names reports whether h matches --owner, --token and --slot.
 func (r *revoker) names(h redlock.Holder) bool {
 	anySlot := !r.cobra.Flags().Changed("slot")
 	return (r.owner == "" || h.Owner == r.owner) && (r.token == 0 || h.Token == r.token) && (anySlot || h.Slot == r.slot)
 }
 
-// endsAtOnce reports whether the operator's word replaces the release of a holder.
+// endsAtOnce reports whether h is removed on the operator's word (--dead-at-my-risk), without
+// waiting for it to release the lock.
 func (r *revoker) endsAtOnce(h redlock.Holder) bool { return r.dead && h.Kind != redlock.HolderReader }
 
-// announce says how long the wait may be.
+// announce prints each holder being revoked and how long the wait for it may take.
 func (r *revoker) announce(w io.Writer, name string, holders []redlock.Holder) {
 	for _, h := range holders {
 		fmt.Fprintf(w, "%s: revoking %v, token %s", asText(name), h, formatToken(h.Token))
@@ -258,7 +265,7 @@ func (r *revoker) announce(w io.Writer, name string, holders []redlock.Holder) {
 	}
 }
 
-// explainWait says why revoke does not end at once, unless it does.
+// explainWait prints the reason if revoke is about to wait.
 func (r *revoker) explainWait(holders []redlock.Holder) {
 	awaited := slices.DeleteFunc(slices.Clone(holders), func(h redlock.Holder) bool {
 		return h.Finished || r.endsAtOnce(h) || h.Left == redlock.NoLimit

@@ -16,17 +16,18 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// A masterScan is the search for locks on one master.
+// A masterScan is the result of scanning one master for locks.
 type masterScan struct {
 	Master   string `json:"node"`
 	Complete bool   `json:"complete"`
 	Error    string `json:"error,omitempty"`
-	OneShard bool   `json:"one_shard,omitempty"` // it is a node of a cluster that has, or may have, other shards
+	OneShard bool   `json:"one_shard,omitempty"` // in a cluster that has or may have other shards
 
 	locks keyspace.Finder
 }
 
-// scan searches one master until it has more names than the limit, or ctx ends. It rests after each page for as long as the page took.
+// scan scans one master for locks, stopping early if it finds more than l.limit or ctx is done.
+// After each page it sleeps for as long as the page took.
 func (l *lister) scan(ctx context.Context, client redis.UniversalClient) masterScan {
 	s := masterScan{Master: addressOf(client), locks: keyspace.Finder{Prefix: l.prefix, Strict: l.masters.strict}}
 	for pages := keyspace.Strings(client); !s.Complete && len(s.locks.Found) <= l.limit; {
@@ -49,7 +50,8 @@ func (l *lister) scan(ctx context.Context, client redis.UniversalClient) masterS
 	return s
 }
 
-// isOneShard reports whether SCAN may have seen only a part of a cluster. It asks with HELLO first, which needs no right.
+// isOneShard reports whether SCAN may have covered only part of a cluster. It tries HELLO first,
+// which requires no ACL permission.
 func isOneShard(ctx context.Context, client redis.UniversalClient) bool {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), answerTimeout(client))
 	defer cancel()
@@ -66,7 +68,8 @@ func isOneShard(ctx context.Context, client redis.UniversalClient) bool {
 }
 
 func (s *masterScan) readPage(ctx context.Context, client redis.UniversalClient, pages *keyspace.Scan) error {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), answerTimeout(client)) // the end of the search is not an error of the master
+	// Detach from ctx, so that stopping the scan is not reported as a failure of the master.
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), answerTimeout(client))
 	defer cancel()
 	keys, err := pages.Next(ctx)
 	if err != nil {
@@ -77,7 +80,8 @@ func (s *masterScan) readPage(ctx context.Context, client redis.UniversalClient,
 
 func addressOf(client redis.UniversalClient) string { return client.(*redis.Client).Options().Addr }
 
-// describeAnswer returns the message for a master that answered with an error or not at all. The request needs these rights.
+// describeAnswer returns the message for a master that returned an error or did not reply. rights
+// lists the ACL permissions that the request requires.
 func describeAnswer(err error, rights string, timeout time.Duration) string {
 	text := transport.Redact(err.Error())
 	if transport.DeniesSelect(err) {

@@ -14,8 +14,8 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// commandLine returns a subcommand for a lock on the same masters, ready to be pasted into a POSIX shell in any folder. It leaves out URLs
-// that may have a password.
+// commandLine returns a redlock command line for the named lock on the same masters, ready to paste
+// into a POSIX shell in any working directory. It omits URLs that may contain a password.
 func (f *masterFlags) commandLine(command, name string, flags ...string) string {
 	words, note := slices.Concat([]string{"redlock", command}, flags), ""
 	if f.strict {
@@ -48,7 +48,8 @@ func (f *masterFlags) commandLine(command, name string, flags ...string) string 
 	return shellLine(words...) + note
 }
 
-// shellLine returns a command that a shell reads as these words, even after [printMessage] has removed what looks like a secret.
+// shellLine quotes and joins words so that a shell parses them back unchanged, even after
+// [printMessage] redacts anything that looks like a secret.
 func shellLine(words ...string) string {
 	quoted := make([]string, len(words))
 	for i, word := range words {
@@ -59,7 +60,7 @@ func shellLine(words ...string) string {
 	return strings.Join(quoted, " ")
 }
 
-// fileArgument returns a path that no command takes for a flag.
+// fileArgument returns path in a form that cannot be mistaken for a flag.
 func fileArgument(path string) string {
 	if strings.HasPrefix(path, "-") {
 		return "./" + path
@@ -69,7 +70,7 @@ func fileArgument(path string) string {
 
 var plainWord = regexp.MustCompile(`^[\w@%:,./-][\w@%=:,./-]*$`)
 
-// shellWord quotes a text if a shell would change it.
+// shellWord quotes text for the shell if necessary.
 func shellWord(text string) string {
 	switch {
 	case plainWord.MatchString(text):
@@ -80,7 +81,8 @@ func shellWord(text string) string {
 	return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'"
 }
 
-// printfWord lets printf write a text that a terminal cannot show. $'...' would be shorter, but dash does not know it.
+// printfWord quotes text as a printf command substitution, which can express unprintable
+// characters. $'...' would be shorter, but dash does not support it.
 func printfWord(text string) string {
 	body := strings.TrimRight(text, "\n")
 	var format strings.Builder
@@ -96,7 +98,7 @@ func printfWord(text string) string {
 		rest = rest[size:]
 	}
 	word := `"$(printf '` + format.String() + `')"`
-	if breaks := text[len(body):]; breaks != "" { // the shell would drop them from the output of printf
+	if breaks := text[len(body):]; breaks != "" { // command substitution strips trailing newlines
 		word += "'" + breaks + "'"
 	}
 	return word

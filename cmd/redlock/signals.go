@@ -8,10 +8,11 @@ import (
 	"syscall"
 )
 
-// endSignals are the signals that end redlock, or the command that it runs.
+// endSignals lists the signals that terminate redlock or the command it is running.
 var endSignals = []os.Signal{syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP, syscall.SIGQUIT}
 
-// subscribe returns a channel for these signals. It skips signals that redlock was started to ignore, for example by nohup.
+// subscribe returns a channel that receives the given signals, except those that were already
+// ignored when redlock started, for example under nohup.
 func subscribe(signals ...os.Signal) (received chan os.Signal, stop func()) {
 	received = make(chan os.Signal, 16)
 	for _, s := range signals {
@@ -22,8 +23,8 @@ func subscribe(signals ...os.Signal) (received chan os.Signal, stop func()) {
 	return received, func() { signal.Stop(received) }
 }
 
-// contextOf returns a context that the first end signal cancels. The cause is a signalError. After stop has returned, no goroutine
-// receives from the channel.
+// contextOf returns a context that is canceled by the first termination signal on received, with a
+// signalError as its cause. Once stop returns, the channel is no longer being read.
 func contextOf(received <-chan os.Signal) (ctx context.Context, stop func()) {
 	ctx, cancel := context.WithCancelCause(context.Background())
 	stopping, stopped := make(chan struct{}), make(chan struct{})
@@ -44,7 +45,8 @@ func contextOf(received <-chan os.Signal) (ctx context.Context, stop func()) {
 	return ctx, func() { close(stopping); <-stopped; cancel(nil) }
 }
 
-// signalContext returns a context that the first end signal cancels. The cause is a signalError.
+// signalContext returns a context that is canceled by the first termination signal, with a
+// signalError as its cause.
 func signalContext() (ctx context.Context, stop func()) {
 	received, unsubscribe := subscribe(endSignals...)
 	ctx, release := contextOf(received)

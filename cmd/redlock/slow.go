@@ -6,11 +6,11 @@ import (
 	"time"
 )
 
-// slowAfter is how long a step may take before redlock says what it is doing. It is a variable only
-// for tests, whose output must not depend on the speed of the machine.
+// slowAfter is how long a step may take before redlock explains what it is doing. It is a variable
+// so that tests can keep their output independent of machine speed.
 var slowAfter = 2 * time.Second
 
-// explainIfSlow prints the text unless done is called within slowAfter.
+// explainIfSlow prints text unless done is called within slowAfter.
 func explainIfSlow(w io.Writer, text string) (done func()) {
 	printed := make(chan struct{})
 	timer := time.AfterFunc(slowAfter, func() {
@@ -24,7 +24,7 @@ func explainIfSlow(w io.Writer, text string) (done func()) {
 	}
 }
 
-// isTerminal reports whether a person may be reading w. It is also true for /dev/null.
+// isTerminal reports whether w appears to be a terminal. It also returns true for /dev/null.
 func isTerminal(w io.Writer) bool {
 	file, ok := w.(*os.File)
 	if !ok {

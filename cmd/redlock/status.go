@@ -83,7 +83,8 @@ decides the status.`,
 	return cmd
 }
 
-// A lockName is the lock of a command, which may be its argument or the value of --key.
+// A lockName is the name of the lock that a subcommand operates on, given either as an argument or
+// with --key.
 type lockName struct{ key string }
 
 func (l *lockName) addTo(cmd *cobra.Command) {
@@ -98,7 +99,8 @@ func (l *lockName) addTo(cmd *cobra.Command) {
 	}
 }
 
-// connectOperator returns a client that does not check the masters first, because an operator must be able to look at unfit ones.
+// connectOperator returns a client that skips the initial health check, because an operator must be
+// able to inspect unfit masters.
 func (f *masterFlags) connectOperator(cmd *cobra.Command) (_ *redlock.Client, _ connections, disconnect func(), err error) {
 	c, err := f.connectUnchecked(cmd)
 	if err != nil {
@@ -112,14 +114,16 @@ func (f *masterFlags) connectOperator(cmd *cobra.Command) (_ *redlock.Client, _ 
 	return locks, c, func() { locks.Close(); c.close() }, nil
 }
 
-// newOperator returns a client that waits long for each master. It acquires nothing, so it has no rejoin delay.
+// newOperator returns a client with a generous master timeout. The client never acquires locks, so
+// it has no rejoin delay.
 func (f *masterFlags) newOperator(c connections) (*redlock.Client, error) {
 	timeout, flags := answerTimeout(c...), *f
 	flags.rejoinDelay = 0
 	return flags.newClient(c, redlock.WithMasterTimeout(timeout), redlock.WithTTL(max(redlock.DefaultTTL, 2*timeout)))
 }
 
-// readStatus returns the status of a lock up to a slot, or with all slots in use if that is 0. A state that is unknown is not an error.
+// readStatus returns the status of the named lock's slots up to and including slot, or of all slots
+// in use if slot is 0. An unknown state is not an error.
 func readStatus(ctx context.Context, locks *redlock.Client, name string, slot int) (redlock.Status, error) {
 	var opts []redlock.Option
 	if slot > 0 {
@@ -195,10 +199,10 @@ func (s *lockStatus) printHolders(table io.Writer) {
 	}
 }
 
-// printErrors prints each error once, after the names of its masters.
+// printErrors prints each distinct error once, prefixed with the masters it affects.
 func (s *lockStatus) printErrors(w io.Writer) {
 	var errs []string
-	masters := map[string][]string{} // by error
+	masters := map[string][]string{} // keyed by error text
 	for _, m := range s.Masters {
 		if m.Error != "" && masters[m.Error] == nil {
 			errs = append(errs, m.Error)

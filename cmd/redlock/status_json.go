@@ -8,41 +8,42 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// lockStatus is a lock, or one of its slots, as the commands print it.
+// A lockStatus is the state of a lock or one of its slots, as printed by status and list.
 type lockStatus struct {
 	Key     string        `json:"key"`
 	State   redlock.State `json:"state"`
 	Holder  string        `json:"holder,omitempty"`
-	LeftMS  *int64        `json:"left_ms"` // null unless a quorum has the same value and a known expiry
+	LeftMS  *int64        `json:"left_ms"` // null unless a quorum has one value with a known expiry
 	Waiters int           `json:"waiters"`
 	Quorum  int           `json:"quorum"`
 	Masters []masterLock  `json:"masters"`
 	Summary string        `json:"summary"`
 
-	Lock       string        `json:"lock"` // differs from Key for a slot above 0
+	Lock       string        `json:"lock"` // differs from Key for slots above 0
 	Slot       int           `json:"slot"`
 	Token      redlock.Token `json:"token,omitempty"` // 0 if the masters cannot tell
 	Holders    []holder      `json:"holders,omitempty"`
-	Readers    []holder      `json:"readers,omitempty"` // the holders that are readers with a quorum
+	Readers    []holder      `json:"readers,omitempty"` // holders that are readers on a quorum
 	GateClosed bool          `json:"gate_closed,omitempty"`
-	Slots      []lockStatus  `json:"slots,omitempty"`  // the other fields are about slot 0
-	Advice     []string      `json:"advice,omitempty"` // for people: what blocks the lock, and what ends that
+	Slots      []lockStatus  `json:"slots,omitempty"`  // if set, the other fields describe slot 0
+	Advice     []string      `json:"advice,omitempty"` // human-readable blockages and remedies
 
 	left time.Duration
 }
 
-// masterLock is the state of a lock on one master.
+// A masterLock is the state of a lock on one master.
 type masterLock struct {
 	Master  string        `json:"node"`
 	State   redlock.State `json:"state"`
-	Holder  string        `json:"holder,omitempty"` // the name of its owner, or unknown
-	LeftMS  *int64        `json:"left_ms"`          // null: the lock is free, the key does not expire, or Error says why
-	Counter redlock.Token `json:"counter"`          // 0: there is no counter
+	Holder  string        `json:"holder,omitempty"` // owner name, or unknownHolder
+	LeftMS  *int64        `json:"left_ms"`          // null if free, non-expiring or unknown (see Error)
+	Counter redlock.Token `json:"counter"`          // 0 if there is no counter
 	Error   string        `json:"error,omitempty"`
 
 	left time.Duration
 }
 
+// A holder is the JSON form of a [redlock.Holder].
 type holder struct {
 	Holder   string             `json:"holder"`
 	Kind     redlock.HolderKind `json:"kind"`
@@ -86,7 +87,8 @@ func newSlotStatus(status redlock.Status, number int) lockStatus {
 	return s
 }
 
-// addSlots adds all slots to the status of slot 0, if clients have used any other.
+// addSlots attaches the status of every slot to s, the status of slot 0. It does nothing if no
+// other slot has been used.
 func (s *lockStatus) addSlots(status redlock.Status) {
 	if len(status.Slots) == 1 {
 		return
@@ -97,7 +99,7 @@ func (s *lockStatus) addSlots(status redlock.Status) {
 	s.Summary = status.String()
 }
 
-// leftMS returns nil if there is no end, or if it is unknown.
+// leftMS converts left to milliseconds. It returns nil if left is unlimited or unknown.
 func leftMS(left time.Duration) *int64 {
 	if left == redlock.NoLimit || left == redlock.UnknownLeft {
 		return nil

@@ -11,22 +11,22 @@ import (
 	"github.com/quorumlock/quorumlock/quorum"
 )
 
-// changeReport has the steps to other masters.
+// A changeReport is the plan for migrating clients to a different set of masters.
 type changeReport struct {
 	Steps     []stepReport `json:"steps"`
-	Removed   []string     `json:"removed,omitempty"` // the masters that no client uses at the end
-	Obstacles []string     `json:"obstacles"`         // the change must not begin
+	Removed   []string     `json:"removed,omitempty"` // masters unused after the last step
+	Obstacles []string     `json:"obstacles"`         // reasons the change must not begin
 	Notes     []string     `json:"notes"`
 
 	times change.Times
 }
 
-// stepReport is one rolling deployment.
+// A stepReport describes one step of the plan, which is a single rolling deployment.
 type stepReport struct {
 	Masters []string `json:"masters"`
 	Quorum  int      `json:"quorum"`
-	Down    int      `json:"down"`   // how many masters may be down while clients of the step before still run
-	WaitS   float64  `json:"wait_s"` // after the last of these has ended
+	Down    int      `json:"down"`   // masters that may be down while previous-step clients run
+	WaitS   float64  `json:"wait_s"` // seconds to wait after the last of those clients exits
 }
 
 func (c *changeReport) addObstacle(format string, args ...any) {
@@ -39,6 +39,8 @@ func (c *changeReport) addNote(format string, args ...any) {
 	c.Notes = append(c.Notes, fmt.Sprintf(format, args...))
 }
 
+// addSteps adds steps to the report, with an obstacle or a note for each step that includes
+// unusable masters, and records which masters end up removed.
 func (c *changeReport) addSteps(before change.Setup, steps []change.Setup, times change.Times, all []listedMaster) {
 	c.times = times
 	for i, step := range steps {
@@ -63,7 +65,8 @@ func (c *changeReport) addSteps(before change.Setup, steps []change.Setup, times
 	}
 }
 
-// noteUnidentified warns if an added master may be a removed one under another address. Without a run_id, it would have two votes.
+// noteUnidentified warns if an added master could be a removed one under a different address.
+// Without a run_id to identify it, such a server would get two votes.
 func (c *changeReport) noteUnidentified(all []listedMaster, before, after change.Setup) {
 	added, removed, unknown := false, false, false
 	for _, m := range all {
@@ -76,7 +79,7 @@ func (c *changeReport) noteUnidentified(all []listedMaster, before, after change
 	}
 }
 
-// concludeChange lets the summary and the status say whether the change can begin.
+// concludeChange updates the summary and exit status to reflect whether the change can begin.
 func (r *report) concludeChange() {
 	switch c := r.Change; {
 	case len(c.Obstacles) > 0 || r.status == exitCritical:

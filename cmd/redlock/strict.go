@@ -13,8 +13,8 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-// addStrict adds the flag --strict, and hides it from the help. It does not mark the flag as
-// deprecated, because that would print a line in every run, and cron would mail that line.
+// addStrict adds --strict as a hidden flag. It is not marked as deprecated, because that would
+// print a warning on every run, which cron would email.
 func (f *masterFlags) addStrict(cmd *cobra.Command) {
 	if !f.strict { // init is always strict
 		cmd.Flags().BoolVar(&f.strict, "strict", false, "a master without the marker of redlock init does not count (deprecated: lock with --rejoin-delay)")
@@ -47,7 +47,7 @@ Exit status: 0 all masters have their marker; 69 some do not; 64 wrong usage; 78
 128 plus the number of a signal.`,
 		Example: `  redlock init --first --longest-ttl 30s   # for new masters
   redlock init --longest-ttl 30s           # after a master has lost its data`,
-		Hidden: true, // redlock init --help still works, because error messages point to it
+		Hidden: true, // redlock init --help still works; error messages refer to it
 		Args:   cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			c, err := masters.connectUnchecked(cmd)
@@ -83,7 +83,7 @@ Exit status: 0 all masters have their marker; 69 some do not; 64 wrong usage; 78
 	return cmd
 }
 
-// describeMarkers returns the message for masters that have not got their markers.
+// describeMarkers returns the error message for an init that left some masters without a marker.
 func describeMarkers(q *redlock.QuorumError, n int, first bool) string {
 	text := fmt.Sprintf("%d of %d masters have their marker; run it again when this is corrected:", q.Won, n)
 	if majority := n/2 + 1; !first && q.Won < majority {

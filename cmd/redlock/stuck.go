@@ -21,7 +21,8 @@ const (
 	settleTime = 500 * time.Millisecond
 )
 
-// stuckBound returns the longest age, and the longest rest, of a lock that is not stuck.
+// stuckBound returns the threshold above which a lock's age or remaining lifetime marks it as
+// stuck.
 func (r *runner) stuckBound() time.Duration {
 	switch {
 	case !r.cobra.Flags().Changed("stuck-after"):
@@ -44,14 +45,16 @@ func (r *runner) stuckAdvice() string {
 		r.masters.commandLine("status", r.key)
 }
 
-// warnOfStuckLock gets the reports of the client while redlock waits. A run that may be skipped reports at its end.
+// warnOfStuckLock handles the client's stuck-lock reports while redlock is waiting. With
+// --skip-if-held, reporting is left to checkSkip after the wait.
 func (r *runner) warnOfStuckLock(_ string, err error) {
 	if !r.skipIfHeld {
 		r.print(err.Error() + "; redlock goes on waiting" + r.stuckAdvice())
 	}
 }
 
-// checkSkip returns an error if no slot of the lock will end by itself, because every later run would be skipped too.
+// checkSkip is called before skipping the command. It returns an error if none of the lock's slots
+// will become free on its own, because every later run would be skipped too.
 func (r *runner) checkSkip(locks *redlock.Client, signals <-chan os.Signal) error {
 	ctx, stop := contextOf(signals)
 	defer stop()
@@ -90,15 +93,17 @@ func (r *runner) checkSkip(locks *redlock.Client, signals <-chan os.Signal) erro
 	return nil
 }
 
-// lacksFacts reports whether a result of CheckStuck is open because of a fault. Masters never show the age of another library's lock, of
-// one in strict mode, or of one whose token is not a time. That is not a fault, and must not disturb each ordinary skip.
+// lacksFacts reports whether err, a result of CheckStuck, is inconclusive because of a fault. The
+// masters never reveal the age of a lock that belongs to another library, uses strict mode, or has
+// a token that is not a timestamp. Those cases are not faults and must not disrupt routine skips.
 func (r *runner) lacksFacts(ctx context.Context, locks *redlock.Client, err error) bool {
 	stuck, judged := errors.AsType[*redlock.StuckError](err)
 	lacksToken := func(h redlock.Holder) bool { return h.Revocable() && h.Token == 0 && !r.masters.strict }
 	if err == nil || judged && !slices.ContainsFunc(stuck.Undated, lacksToken) {
 		return false
 	}
-	status, _ := locks.Status(ctx, r.key, redlock.WithSlots(r.kind.slots)) // a status has the errors of its masters
+	// Per-master errors are recorded in the status.
+	status, _ := locks.Status(ctx, r.key, redlock.WithSlots(r.kind.slots))
 	return !slices.ContainsFunc(status.Holders, func(h redlock.Holder) bool {
 		if h.Left > r.stuckBound() || h.Left == redlock.NoLimit {
 			return false

@@ -10,8 +10,8 @@ import (
 	"unicode/utf8"
 )
 
-// A textWriter passes on only printable characters, line breaks and tabs. A name, or the text of a server, may have sequences that a
-// terminal would carry out.
+// A textWriter escapes everything except printable characters, newlines and tabs. Names and server
+// replies may contain control sequences that a terminal would interpret.
 type textWriter struct{ io.Writer }
 
 func (w textWriter) Write(p []byte) (int, error) {
@@ -21,7 +21,8 @@ func (w textWriter) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// escape replaces the characters that are neither printable nor allowed. It writes them as JSON does, so JSON keeps its meaning.
+// escape escapes the characters in text that are neither printable nor in allowed. It uses JSON
+// escape syntax, so JSON output keeps its meaning.
 func escape(text, allowed string) string {
 	var b strings.Builder
 	for len(text) > 0 {
@@ -41,7 +42,7 @@ func escape(text, allowed string) string {
 	return b.String()
 }
 
-// asText returns a name for a table or a line. It has quotes only if it needs them.
+// asText formats name for a table or message, quoting it only if necessary.
 func asText(name string) string {
 	if quoted := strconv.Quote(name); quoted != `"`+name+`"` {
 		return quoted

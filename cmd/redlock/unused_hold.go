@@ -15,37 +15,40 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// unusedHoldPause is the time between two reads of keys whose release is not confirmed.
+// unusedHoldPause is the polling interval for keys whose release has not been confirmed.
 const unusedHoldPause = 250 * time.Millisecond
 
-// failedAttempts has what the attempts since the last grant may have left on the masters.
+// failedAttempts records what the attempts since the last grant may have left on the masters.
 type failedAttempts struct {
-	effects  map[string]effect // by master, for the one that has come furthest; nil if there was no such attempt
-	metRival bool              // the last one has failed because of another client
+	// effects maps each master to the effect of the attempt that got furthest on it. It is nil if
+	// no attempt has been recorded.
+	effects map[string]effect
+	// metRival reports whether the last attempt failed because of another client.
+	metRival bool
 }
 
-// An effect says what an attempt has done on a master.
+// An effect describes what an attempt did on one master.
 type effect int
 
 const (
-	maySetKey  effect = iota // the master has granted it, or its reply is lost
-	notAwaited               // the attempt had failed before the master replied
+	maySetKey  effect = iota // the master granted the attempt, or its reply was lost
+	notAwaited               // the attempt failed before the master replied
 	setNoKey
 )
 
-// takesNoRequest reports whether a request that has failed with err has changed nothing.
+// takesNoRequest reports whether a request that failed with err is known to have changed nothing.
 func takesNoRequest(err error) bool {
 	network, _ := errors.AsType[*net.OpError](err)
 	return transport.IsAnswer(err) || network != nil && network.Op == "dial"
 }
 
-// after returns the state after one more attempt, which has failed with err.
+// after returns a copy of a updated with one more attempt, which failed with err.
 func (a failedAttempts) after(err error) *failedAttempts {
 	q, ok := errors.AsType[*redlock.QuorumError](err)
 	if !ok || q.Op != transport.OpAcquire.String() {
 		return &a
 	}
-	if a.metRival = errors.Is(q, redlock.ErrHeld); a.metRival && q.Won == 0 { // a quorum has refused it
+	if a.metRival = errors.Is(q, redlock.ErrHeld); a.metRival && q.Won == 0 { // a quorum refused
 		return &a
 	}
 	effects := map[string]effect{}
@@ -67,8 +70,9 @@ func (a failedAttempts) after(err error) *failedAttempts {
 // failures returns the failed attempts since the last grant.
 func (r *runner) failures() failedAttempts { return *cmp.Or(r.failed.Load(), &failedAttempts{}) }
 
-// dropUnusedHold keeps redlock alive while the masters may have long-lived keys for a command that was not started, because the client
-// repeats the release meanwhile. If it must give up, it tells the operator how to end them.
+// dropUnusedHold delays redlock's exit while the masters may still hold long-lived keys for a
+// command that never started, giving the client time to retry the release. If it has to give up, it
+// tells the operator how to remove the keys.
 func (r *runner) dropUnusedHold(locks *redlock.Client, signals <-chan os.Signal) {
 	token, failed := r.lastToken.Load(), r.failures()
 	life, limit := r.ttl, min(r.ttl, redlock.DefaultTTL)
@@ -83,24 +87,27 @@ func (r *runner) dropUnusedHold(locks *redlock.Client, signals <-chan os.Signal)
 	ctx, cancel := clock.WithTimeout(signaled, clock.Runtime(), limit)
 	defer cancel()
 	for ctx.Err() == nil {
-		status, _ := locks.Status(ctx, r.key, redlock.WithSlots(r.kind.slots)) // a status has the errors of its masters
+		// Per-master errors are recorded in the status.
+		status, _ := locks.Status(ctx, r.key, redlock.WithSlots(r.kind.slots))
 		if len(status.Slots) > 0 && !slices.ContainsFunc(status.Slots, func(s redlock.SlotStatus) bool { return r.mayHaveLeft(s, status.Quorum) }) {
 			return
 		}
 		clock.Runtime().Sleep(ctx, unusedHoldPause)
 	}
-	if failed.effects != nil { // these attempts have no token
+	if failed.effects != nil { // failed attempts have no token
 		token = 0
 	}
 	r.print(fmt.Sprintf("warning: the command was not started, but the masters may keep lock %q for up to %v\n"+
 		"  until then, other runs may wait or be skipped\n  -> %s", r.key, life, r.howToEnd(token)))
 }
 
-// mayHaveLeft reports whether the masters have, or may have, keys of this process in a slot. After a grant or a rival's refusal, a minority
-// that fails does not count, because an ordinary run must stay silent while a master is down.
+// mayHaveLeft reports whether this process may have left keys in slot. After a grant, or a refusal
+// due to another client, it ignores a failing minority, because an ordinary run must stay silent
+// while a master is down.
 func (r *runner) mayHaveLeft(slot redlock.SlotStatus, quorum int) bool {
 	token, failed := r.lastToken.Load(), r.failures()
-	ownName := func(owner string) bool { return owner == r.ownerName() && !(failed.metRival && r.owner != "") } // rivals may share --owner
+	// A competing client may use the same --owner.
+	ownName := func(owner string) bool { return owner == r.ownerName() && !(failed.metRival && r.owner != "") }
 	failing, unsure := 0, false
 	for _, m := range slot.Masters {
 		effect := failed.effects[m.Master]
@@ -127,11 +134,12 @@ func (r *runner) ownerName() string {
 	return cmp.Or(r.owner, fmt.Sprintf("%s:%d", host, os.Getpid()))
 }
 
-// howToEnd says how an operator ends the keys of the grant with this token, or all keys of this process if the token is 0.
+// howToEnd returns instructions for removing the keys of the grant with the given token, or all of
+// this process's keys if token is 0.
 func (r *runner) howToEnd(token redlock.Token) string {
 	const when = "when the masters answer again"
 	switch {
-	case r.kind.shared: // no revocation shortens the lease of a reader
+	case r.kind.shared: // revocation cannot shorten a reader's lease
 		return fmt.Sprintf("%s, and if redlock status shows no other reader or holder, run this on each master:\n  %s", when, r.masters.deleteLine(r.key))
 	case r.owner != "" && (token == 0 || r.masters.strict):
 		return fmt.Sprintf("%s, and if no other job runs as %s, this ends it:\n  %s", when, r.owner, r.revokeLine(token))
@@ -141,7 +149,8 @@ func (r *runner) howToEnd(token redlock.Token) string {
 
 func (r *runner) revokeLine(token redlock.Token) string {
 	flags := []string{"--token", fmt.Sprint(token)}
-	if token == 0 || r.masters.strict { // in strict mode, the masters show their shared counter, not the token
+	// In strict mode, the masters report their shared counter rather than the token.
+	if token == 0 || r.masters.strict {
 		flags = []string{"--owner", r.ownerName(), "--all"}
 	}
 	name, _ := keyspace.SlotOf(r.key)
