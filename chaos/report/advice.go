@@ -15,13 +15,15 @@ const one, five = "redlock-one", "redlock"
 // noLock is the scheme in which clients use no lock.
 const noLock = "no-lock"
 
-// Compared returns their names.
+// Compared returns the names of the two locks that the report compares: this project's client on
+// one master and on five.
 func Compared() []string { return []string{one, five} }
 
 // Advice is a recommendation for one case, and the figures that support it.
 type Advice = odds.Advice
 
-// advice answers the question of most readers: which lock should we use? The results of earlier releases have no table, and so no advice.
+// advice answers the question most readers have: which lock should we use? It returns nil without
+// an odds table, which results from earlier releases lack.
 func (r Results) advice() []Advice {
 	if r.Table == nil {
 		return nil
@@ -29,12 +31,13 @@ func (r Results) advice() []Advice {
 	return r.Table.Advice()
 }
 
-// sentences joins the texts that are not empty.
+// sentences joins the non-empty texts and collapses all white space to single spaces.
 func sentences(texts ...string) string {
 	return strings.Join(strings.Fields(strings.Join(texts, " ")), " ")
 }
 
-// when returns a text if the run has shown it, and otherwise "".
+// when returns text if shown is true, and "" otherwise. It keeps statements that the run does not
+// support out of the report.
 func when(shown bool, text string) string {
 	if shown {
 		return text
@@ -42,16 +45,16 @@ func when(shown bool, text string) string {
 	return ""
 }
 
-// withOthers returns the run that has the other systems: the comparison, if there is one.
+// withOthers returns the results that cover other systems: r.Comparison if it is set, or else r.
 func (r Results) withOthers() Results { return *cmp.Or(r.Comparison, &r) }
 
-// enumerate returns names as in a sentence: "a, b and c". There must be at least one.
+// enumerate formats names as an English list: "a, b and c". There must be at least one name.
 func enumerate(names []string) string {
 	last := len(names) - 1
 	return when(last > 0, strings.Join(names[:last], ", ")+" and ") + names[last]
 }
 
-// A tally counts conclusive cells, and those of them that broke.
+// A tally counts the conclusive cells and how many of them broke.
 type tally struct{ broke, reached int }
 
 func (t tally) String() string {
@@ -67,7 +70,7 @@ func (t *tally) add(c Cell) {
 	}
 }
 
-// decided reports whether the cell was tested, with a conclusive result.
+// decided reports whether the cell was tested and the result was conclusive.
 func (c Cell) decided() bool { return c.broke() || c.held() }
 
 func (c Cell) broke() bool { return c.Verdict == chaos.Breaks }

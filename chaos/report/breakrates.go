@@ -1,10 +1,13 @@
 package report
 
-// BreakRate is how often a single fault of a master broke a lock in the schedules of the search, without a guard. These have a fixed lease
-// and competing clients, so the pages show [Results.Table] instead.
+// A BreakRate records how often a single master fault broke an unguarded lock in the search's
+// random schedules. Because those schedules use a fixed lease and competing clients, the reports
+// show [Results.Table] instead.
 type BreakRate struct {
-	Scheme  string `json:"scheme"`
-	Fault   string `json:"fault"`
-	Broke   int    `json:"broke"`
-	Reached int    `json:"reached"` // schedules in which a client held the lock or waited for it when the fault happened
+	Scheme string `json:"scheme"`
+	Fault  string `json:"fault"`
+	Broke  int    `json:"broke"`
+	// Reached counts the schedules in which a client was holding or waiting for the lock when the
+	// fault occurred.
+	Reached int `json:"reached"`
 }

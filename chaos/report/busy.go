@@ -7,16 +7,17 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/check/figures"
 )
 
-// quietStallMS is the longest stall of a machine that has a free CPU.
+// quietStallMS is the longest stall, in milliseconds, expected on a machine with an idle CPU.
 const quietStallMS = 15
 
-// busy says that the machine was too slow, and what follows for the results. It returns "" if the machine was fast enough.
+// busy returns a warning that the machine was too slow, including how that affects the results. It
+// returns "" if the machine was fast enough.
 func (r Results) busy() (text string) {
 	var stalls []float64
 	for _, m := range r.Measures {
 		stalls = append(stalls, m.StallMS)
 	}
-	// One stall changes no median, so most measurements must have had one.
+	// A single stall does not move a median, so stalls matter only if most measurements saw one.
 	if figures.SampleOf(stalls).Median > quietStallMS || slices.ContainsFunc(r.Measures, func(m Measures) bool { return m.Busy }) {
 		text = " The measured times and round trips are distorted or missing, so do not compare locks by them."
 	}

@@ -12,70 +12,72 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/sim"
 )
 
-// A question is a part of the dispute between Kleppmann and antirez.
+// A question is one point of dispute between Kleppmann and antirez.
 type question struct {
 	Text               string
 	Kleppmann, Antirez []claim
 
-	// Right and Answer are written for trials that end as the claims list them. After any other result, settle replaces both.
-	// Without them, the answer follows from the ruling on the first claim of antirez, which is about speed.
+	// Right and Answer assume that every trial has its listed outcome; otherwise settle replaces
+	// both. If they are empty, settle derives them from the ruling on antirez's first claim, which
+	// must be about speed.
 	Right, Answer string
-	Command       string // gets the missing evidence
+	Command       string // command that collects the missing evidence
 }
 
-// A claim is a statement of one author, with its evidence.
+// A claim is a statement by one of the authors, together with the evidence for it.
 type claim struct {
 	ID, Says string
-	Section  string // of the author's text
+	Section  string // section of the author's article
 	Trials   []trial
-	Finding  string // written for trials that end as listed; after any other result, judge replaces it
+	Finding  string // replaced by judge unless every trial has its listed outcome
 
-	measured func(Results, *claim) // judges a claim that rests on measurements
+	measured func(Results, *claim) // rules on a claim that depends on measurements
 
 	// Set by judge.
 	Ruling   ruling
-	Command  string     // gets the missing evidence
-	Method   string     // of the measurement
-	Table    [][]string // its figures
+	Command  string     // command that collects the missing evidence
+	Method   string     // how the measurement was taken
+	Table    [][]string // measured figures
 	asListed bool
 }
 
-// A ruling is what a run says about a claim.
+// A ruling is the verdict on a claim, based on the results of one run.
 type ruling string
 
 const (
 	supported    ruling = "supported"
 	partly       ruling = "partly supported"
 	contradicted ruling = "contradicted"
-	unsettled    ruling = "not settled" // the evidence ran, and does not decide the claim
+	unsettled    ruling = "not settled" // tested, but the evidence is not decisive
 	untried      ruling = "not tried"
 	unplayable   ruling = "advice that a run cannot test"
 )
 
-// A trial is a cell that bears on a claim.
+// A trial is a cell that serves as evidence for or against a claim.
 type trial struct {
 	What   string
 	at     gridKey
 	world  string
 	listed chaos.Outcome
-	side   side // that the listed outcome takes; the opposite outcome takes the other one
+	side   side // side supported by the listed outcome; the opposite outcome supports the other
 
 	// Set by look.
 	Result  string
 	Outcome chaos.Outcome // Inconclusive if the cell shows nothing about safety
-	Link    string        // to the cell; "" if it did not run
+	Link    string        // link to the cell; "" if it did not run
 	Command string
 }
 
+// A side is the direction in which a piece of evidence points.
 type side int
 
 const (
 	against side = iota - 1
-	control      // the claim is judged only if the trial ends as listed
+	control      // the claim is decided only if the trial has its listed outcome
 	inFavor
 )
 
-// settle judges the claims of a question, and then answers it.
+// settle rules on each of q's claims and then sets its answer.
 func (r Results) settle(q *question) {
 	for _, claims := range [][]claim{q.Kleppmann, q.Antirez} {
 		for i := range claims {
@@ -103,12 +105,13 @@ func (r Results) settle(q *question) {
 // Claims returns the claims of both authors.
 func (q question) Claims() []claim { return slices.Concat(q.Kleppmann, q.Antirez) }
 
-// tried reports whether the run has all evidence for at least one claim.
+// tried reports whether the run produced complete evidence for at least one claim.
 func (q question) tried() bool {
 	return slices.ContainsFunc(q.Claims(), func(c claim) bool { return c.Ruling != untried && c.Ruling != unplayable })
 }
 
-// judge sets the ruling of a claim. It counts the verdicts of the cells, and ignores what the harness expected.
+// judge sets c's ruling from the actual verdicts of its cells, regardless of what the harness
+// expected.
 func (r Results) judge(c *claim) {
 	if len(c.Trials) == 0 {
 		c.Ruling = unplayable
@@ -150,6 +153,7 @@ func (r Results) judge(c *claim) {
 	}
 }
 
+// weigh returns the ruling implied by the number of results on each side.
 func weigh(sides map[side]int) ruling {
 	switch {
 	case sides[inFavor] > 0 && sides[against] > 0:
@@ -162,12 +166,13 @@ func weigh(sides map[side]int) ruling {
 	return unsettled
 }
 
+// ofPeer reports whether the trial tests a lock from another library or system.
 func (t trial) ofPeer() bool {
 	_, err := schemes.ByName(t.at.scheme)
 	return err != nil
 }
 
-// look finds the cell of a trial. The cells of other systems come from the comparison, if there is one.
+// look fills in t from its cell. Cells for other systems come from r.Comparison if it is set.
 func (r Results) look(t *trial) {
 	t.Outcome, t.Result = chaos.Inconclusive, string(untried)
 	target := map[string]string{Live: "chaos SCENARIO", Sim: "search FAULT"}[t.world]
@@ -191,7 +196,8 @@ func (r Results) look(t *trial) {
 	t.Outcome, t.Result = c.safety()
 }
 
-// safety tells a loss of safety from other breaks. A lock that no client gets breaks a run, too, but that is not what the authors dispute.
+// safety returns the cell's outcome with respect to safety alone, and a description of it. A run
+// also breaks if no client can acquire the lock, but that is not what the authors disagree about.
 func (c Cell) safety() (chaos.Outcome, string) {
 	switch {
 	case c.Verdict == chaos.Holds && c.World == Sim:
@@ -214,7 +220,8 @@ func (c Cell) safety() (chaos.Outcome, string) {
 
 const badToken = "a token was repeated or out of order"
 
-// badToken reports whether a token broke a searched cell. The cell has no count of bad tokens, so its plan runs again.
+// badToken reports whether a repeated or out-of-order token broke a simulated cell. Cells do not
+// count such tokens, so badToken replays the cell's plan.
 func (c Cell) badToken() bool {
 	scheme, plan, err := play.Parse(c.Plan)
 	return err == nil && c.Guard.UsesTokens() && sim.Run(scheme, plan, nil).Verdict.TokenFaults > 0

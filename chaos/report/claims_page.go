@@ -21,10 +21,10 @@ var (
 	_ = template.Must(pageTemplate.New("claims").Parse(claimsHTML))
 )
 
-// A dispute has the answered questions, for the page and for docs/results/claims.md.
+// A dispute holds the answered questions for report.html and docs/results/claims.md.
 type dispute struct {
 	Questions []question
-	Complete  bool // all questions are shown; otherwise only those that the run has evidence for
+	Complete  bool // if false, Questions omits those for which the run has no evidence
 	Texts     []source
 	Terms     [][2]string
 	Basis     string
@@ -44,7 +44,7 @@ func (r Results) dispute() dispute {
 		{"antirez (Salvatore Sanfilippo), the author of Redis and Redlock", "Is Redlock safe?", "https://antirez.com/news/101",
 			"With reasonable clocks, Redlock is as safe as any lock that expires."},
 	}
-	d.Terms = [][2]string{ // claims.md leaves the first three to the glossary
+	d.Terms = [][2]string{ // claims.md omits the first three, which are in the glossary
 		{"Redlock", "A client asks five independent instances of Redis, the masters. The client holds the lock if three of them grant it."},
 		{"Lease", "The time after which a lock expires, so that a dead holder cannot keep it. A paused holder does not notice that its lease has expired."},
 		{"Fencing token", "A number that grows with each grant of the lock. The protected resource, such as a database, can refuse old numbers."},
@@ -64,12 +64,13 @@ func (r Results) dispute() dispute {
 	return d
 }
 
-// Anchor returns the id of the question on the page, which is also its anchor in claims.md.
+// Anchor returns the question's HTML id, which is also its anchor in claims.md.
 func (q question) Anchor() string {
 	return strings.NewReplacer(" ", "-", "?", "", ",", "").Replace(strings.ToLower(q.Text))
 }
 
-// Claims writes docs/results/claims.md, which has the rulings. It leaves the answers and the evidence to report.html.
+// Claims writes the contents of docs/results/claims.md to w: a ruling on each claim by Kleppmann
+// and antirez. The answers and the evidence appear only in report.html.
 func (r Results) Claims(w io.Writer) error {
 	r = r.escaped(escapeMarkdown)
 	return plain.Must(plain.New("claims").Funcs(plain.FuncMap{"code": codeSpan}).Parse(claimsMarkdown)).Execute(w, r.dispute())

@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// summaryLines say who was right, each with the claims that it rests on.
+// summaryLines lists the statements about who was right, each with the claims it depends on.
 var summaryLines = []struct{ claims, text string }{
 	{"K2 K4", "Kleppmann was right that the lock alone does not protect data: a paused client, or a late write, overwrote the next holder's work."},
 	{"K7", "Kleppmann was right that Redlock depends on clocks: when the clock of one of five masters jumped while the holder had " +
@@ -20,7 +20,8 @@ var summaryLines = []struct{ claims, text string }{
 		"authors say of every lock that expires."},
 }
 
-// Summary returns who was right, in plain lines. It leaves out a line unless all trials of its claims have ended as listed.
+// Summary returns plain-text statements about who was right. A statement is included only if every
+// trial of its claims had the listed outcome.
 func (d dispute) Summary() (lines []string) {
 	var shown []string
 	for _, q := range d.Questions {

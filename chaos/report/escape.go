@@ -8,9 +8,11 @@ import (
 	"unicode"
 )
 
-// Any text in the results may come from outside: from a lock program, a server, or a file. The page has html/template to escape it.
+// Any string in the results may come from an untrusted source: a lock program, a server or a file.
+// This file escapes strings for terminals and Markdown; html/template does so for the HTML report.
 
-// Printable replaces the characters that could control a terminal or reorder its text. It keeps line breaks and tabs.
+// Printable returns text with U+FFFD in place of any character that could control a terminal or
+// reorder its output. Newlines and tabs are preserved.
 func Printable(text string) string {
 	return strings.Map(func(r rune) rune {
 		if r != '\n' && r != '\t' && unicode.In(r, unicode.Cc, unicode.Bidi_Control) {
@@ -25,17 +27,18 @@ func oneLine(text string) string { return sentences(Printable(text)) }
 // markup matches inline markup, the start of a link, and the start of a list.
 var markup = regexp.MustCompile("[\\\\`*_~<>&\\[\\]#$]|://|(?i:www)\\.|^[-+=]|^[0-9]+[.)] ")
 
-// escapeMarkdown returns Markdown that shows the text as it is. It uses character references, which also cannot end a code span.
+// escapeMarkdown returns Markdown that renders text literally. It uses character references, which
+// have the added benefit that they cannot close a code span.
 func escapeMarkdown(text string) string {
 	return escapePipes(markup.ReplaceAllStringFunc(oneLine(text), func(match string) string {
 		return fmt.Sprintf("&#%d;%s", match[0], match[1:])
 	}))
 }
 
-// escapePipes keeps a text inside one cell of a table. A second call changes nothing.
+// escapePipes escapes a string so that it stays within one table cell. It is idempotent.
 var escapePipes = strings.NewReplacer(`\|`, `\|`, "|", `\|`, "\n", " ").Replace
 
-// codeSpan formats a command.
+// codeSpan formats command as a Markdown code span.
 func codeSpan(command string) string {
 	fence := "`"
 	for strings.Contains(command, fence) {
@@ -45,13 +48,15 @@ func codeSpan(command string) string {
 	return fence + padding + escapePipes(oneLine(command)) + padding + fence
 }
 
-// escaped returns a copy of the results in which every text is escaped, so that no output can miss one. It skips the fields with the tag
-// `show:"code"`, which are for codeSpan.
+// escaped returns a copy of r with every string escaped, so that no output format can overlook one.
+// It skips fields tagged `show:"code"`, which are meant for codeSpan.
 func (r Results) escaped(escape func(string) string) Results {
 	escapeValue(reflect.ValueOf(&r).Elem(), escape)
 	return r
 }
 
+// escapeValue recursively escapes the strings in v. It copies slices and pointer targets first, so
+// the original results are not modified.
 func escapeValue(v reflect.Value, escape func(string) string) {
 	if !v.CanSet() || v.IsZero() {
 		return

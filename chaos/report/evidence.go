@@ -2,11 +2,12 @@ package report
 
 import "github.com/quorumlock/quorumlock/chaos"
 
-// evidence returns what the run shows beyond the table.
+// evidence describes findings that the overview table does not show.
 func (r Results) evidence() string { return sentences(r.usualLockDiffers(), r.mailedTwice()) }
 
-// usualLockDiffers reports where the lock that most users of one Redis have did worse than the
-// table's, which has the same one server. So the number of servers is not the cause.
+// usualLockDiffers describes where a plain SET NX lock, the most common choice on a single Redis,
+// did worse than the single-server lock in the overview table. Both use one server, so the number
+// of servers cannot explain the difference.
 func (r Results) usualLockDiffers() string {
 	worse := func(scenario string, guard chaos.Guard) bool {
 		return r.played(scenario, base, guard).damaged() && r.played(scenario, one, guard).held()

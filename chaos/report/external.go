@@ -12,23 +12,25 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/schemes"
 )
 
-// Lock describes a lock that is a program of its own.
+// A Lock describes an external lock, one that is implemented by a separate program.
 type Lock struct {
-	Name    string   `json:"name"`
-	About   string   `json:"about"`
-	Like    []string `json:"like"`    // the schemes whose scenarios it has played; a correct lock breaks only where they do
-	System  string   `json:"system"`  // of its servers: "redis", "etcd", "postgres" or "zookeeper"
-	Version string   `json:"version"` // of its servers, with their name; "" if they are Redis
-	Servers int      `json:"servers"` // how many it uses
+	Name  string `json:"name"`
+	About string `json:"about"`
+	// Like names the built-in schemes whose scenarios the lock ran. A correct lock breaks only
+	// where they do.
+	Like    []string `json:"like"`
+	System  string   `json:"system"`  // server type: "redis", "etcd", "postgres" or "zookeeper"
+	Version string   `json:"version"` // server name and version; "" for Redis
+	Servers int      `json:"servers"` // number of servers used
 
-	Measured string `json:"measured,omitempty"` // how its servers ran for the measurements
+	Measured string `json:"measured,omitempty"` // server configuration during the measurements
 }
 
 const redis = "redis"
 
 var systemNames = map[string]string{redis: "Redis", "etcd": "etcd", "postgres": "PostgreSQL", "zookeeper": "ZooKeeper"}
 
-// external returns the external lock with a name.
+// external looks up an external lock by name.
 func (r Results) external(scheme string) (l Lock, ok bool) {
 	i := slices.IndexFunc(r.Locks, func(l Lock) bool { return l.Name == scheme })
 	if i < 0 {
@@ -44,7 +46,7 @@ func (r Results) system(scheme string) string {
 	return cmp.Or(systemNames[system], system)
 }
 
-// servers returns the number of servers of a scheme, and their system.
+// servers describes the number and type of a scheme's servers, such as "5 Redis".
 func (r Results) servers(scheme string) string {
 	l, external := r.external(scheme)
 	if s, err := schemes.ByName(scheme); err == nil && !external {
@@ -53,7 +55,7 @@ func (r Results) servers(scheme string) string {
 	return fmt.Sprintf("%d %s", l.Servers, r.system(scheme))
 }
 
-// about describes a scheme. It returns "" for one that this version does not have.
+// about returns the description of a scheme, or "" if this release does not know the scheme.
 func (r Results) about(scheme string) string {
 	if l, external := r.external(scheme); external {
 		return l.About
@@ -62,14 +64,14 @@ func (r Results) about(scheme string) string {
 	return s.About
 }
 
-// findings says what broke the external locks while the resource checked nothing.
+// findings describes what broke the external locks when the resource had no guard.
 type findings struct {
 	Groups []findingGroup
-	Locks  [][]string // a table with a row for each external lock
-	Note   string     // on what the table does not show
+	Locks  [][]string // table with one row per external lock
+	Note   string     // caveat about what the table does not show
 }
 
-// A findingGroup has the scenarios that broke the same kind of locks.
+// A findingGroup lists the scenarios that broke the same category of locks.
 type findingGroup struct {
 	Text  string
 	Items []findingItem
@@ -80,7 +82,8 @@ type findingItem struct{ Fault, Text string }
 const fewerScenarios = "The locks on Redis ran more scenarios than the others, because many faults exist only for Redis. " +
 	"So compare two locks scenario by scenario, and not by how often they broke."
 
-// findings explains each scenario once: first the mistakes of the locks, and then what breaks every lock, those of one system, or some.
+// findings explains each scenario once rather than per lock. Bugs in individual locks come first,
+// followed by the scenarios that break every lock, every lock on one system, or only some locks.
 func (r Results) findings() (f findings) {
 	if len(r.Locks) == 0 {
 		return f
@@ -126,8 +129,9 @@ func (r Results) findings() (f findings) {
 	return f
 }
 
-// broken returns the external locks that a scenario broke, by symptom: first those that have a mistake. It also returns the systems that
-// played the scenario, and whether any lock held.
+// broken returns the external locks that broke in s, grouped by symptom. The locks in own have a
+// bug; those in shared broke where a correct lock may break too. It also returns the systems that
+// ran the scenario and reports whether any lock held.
 func (r Results) broken(g grid, s chaos.Scenario) (own, shared groups, systems []string, held bool) {
 	for _, scheme := range g.schemes {
 		c := g.cells[gridKey{s.Name, scheme, chaos.NoGuard}]
@@ -162,8 +166,8 @@ func (r Results) systems() (names []string) {
 	return names
 }
 
-// MustHold reports whether a correct lock holds in the scenario if the resource checks nothing. A lock that is like no scheme is compared
-// with five masters.
+// MustHold reports whether a correct lock of l's kind holds in s when the resource has no guard. If
+// l.Like is empty, the reference is Redlock on five masters.
 func (l Lock) MustHold(s chaos.Scenario) bool {
 	if s.Rule || s.BeyondAlgorithm {
 		return s.Rule
@@ -172,14 +176,16 @@ func (l Lock) MustHold(s chaos.Scenario) bool {
 	if len(like) == 0 {
 		like = []string{five}
 	} else if slices.Contains(like, base) {
-		like = append([]string{one}, like...) // single counts its lease from the reply, and one master does not force that
+		// The "single" scheme measures its lease from the reply, a flaw that a lock on one master
+		// can avoid. Compare with the correct single-master lock as well.
+		like = append([]string{one}, like...)
 	}
 	return slices.ContainsFunc(like, func(scheme string) bool { return s.Expect[scheme][chaos.NoGuard] == chaos.Holds })
 }
 
 func sentenceCase(text string) string { return strings.ToUpper(text[:1]) + text[1:] }
 
-// asSentence turns a description into a sentence. An empty one stays empty.
+// asSentence capitalizes about and appends a period, unless it is empty.
 func asSentence(about string) string {
 	if about == "" {
 		return ""

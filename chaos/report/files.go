@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 )
 
-// save writes a JSON file. After an error no partial file is left.
+// save writes v to path as JSON. It leaves no partial file behind on error.
 func save(what, path string, v any) error {
 	data, err := json.MarshalIndent(v, "", "  ")
 	if err != nil {
@@ -16,7 +16,8 @@ func save(what, path string, v any) error {
 	return write(what, path, append(data, '\n'))
 }
 
-// write writes a file, and creates its folder. After an error no partial file is left.
+// write writes data to path, creating the folder if necessary. It leaves no partial file behind on
+// error. The what argument names the file in error messages.
 func write(what, path string, data []byte) (err error) {
 	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
 		return fmt.Errorf("save %s: %w", what, err)
@@ -32,7 +33,7 @@ func write(what, path string, data []byte) (err error) {
 	return nil
 }
 
-// load reads a JSON file.
+// load decodes the JSON file at path.
 func load[T any](what, path string) (v T, err error) {
 	data, err := os.ReadFile(path)
 	if err != nil {

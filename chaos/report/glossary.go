@@ -10,7 +10,7 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/sim"
 )
 
-// The explanations that the page shares with the pages in Markdown.
+// Explanations shared by the HTML and Markdown reports.
 const (
 	termsAbout = "Most distributed locks are leases. A lease expires after a set time, even if its holder is paused and does not notice. So the " +
 		"resource that the lock protects should check each operation. Such a check is a guard. A fencing token is a number that grows with each " +
@@ -24,7 +24,7 @@ const (
 		"corrupted data, and refused the operations that the guard stopped. With a guard, an overlap alone is not a break."
 )
 
-// guardAbout explains the guards.
+// guardAbout maps each guard to its description.
 var guardAbout = map[chaos.Guard]string{
 	chaos.NoGuard:          "the resource checks nothing",
 	chaos.GuardWrites:      "the resource refuses a write if it has seen a write with a larger token",
@@ -33,7 +33,8 @@ var guardAbout = map[chaos.Guard]string{
 	chaos.GuardMark:        "the resource accepts writes only from the last client that has read",
 }
 
-// describe says what happens in a scenario or fault, and who has described it. It returns "" for one that this version does not have.
+// describe returns the description of a scenario or fault and the source it was taken from. Both
+// are empty if this release does not know the name.
 func (g grid) describe(name string) (about, source string) {
 	if g.world != Live {
 		fault, _ := sim.FaultByName(name)
@@ -51,7 +52,7 @@ func (g grid) describe(name string) (about, source string) {
 	}
 }
 
-// guardsTable explains the guards of the run.
+// guardsTable returns a table describing the guards used in the run.
 func (r Results) guardsTable() [][]string {
 	table := [][]string{{"guard", "what it is"}}
 	for _, guard := range chaos.AllGuards() {
@@ -62,7 +63,7 @@ func (r Results) guardsTable() [][]string {
 	return table
 }
 
-// locksTable explains the locks of the run.
+// locksTable returns a table describing the locks used in the run.
 func (r Results) locksTable() [][]string {
 	table := [][]string{{"lock", "what it is"}}
 	for _, scheme := range r.schemes() {

@@ -5,12 +5,12 @@ import (
 	"strings"
 )
 
-// groups collects names by a text that they share, in the order of their first appearance.
+// groups collects names under a shared text, in order of first appearance.
 type groups []group
 
 type group struct {
 	Text  string
-	Names []string // each once
+	Names []string // no duplicates
 }
 
 func (g *groups) add(text, name string) {

@@ -9,12 +9,13 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/check"
 )
 
-// A grid has the cells of one world as a matrix: a row for each fault or scenario, and a column for each scheme and guard. Faults and
-// schemes are in the order of the results, and guards from the weakest to the strongest.
+// A grid arranges the cells of one world in a matrix, with a row for each fault or scenario and a
+// column for each scheme and guard. Faults and schemes keep their order from the results; guards
+// are sorted from weakest to strongest.
 type grid struct {
 	world    string
 	faults   []string
-	inMemory []string // the faults without the scenarios that were played again on another resource
+	inMemory []string // like faults, but without scenarios repeated on another resource
 	schemes  []string
 	guards   []chaos.Guard
 	cells    map[gridKey]Cell
@@ -25,7 +26,7 @@ type gridKey struct {
 	guard         chaos.Guard
 }
 
-// grid returns the matrix of a world.
+// grid returns the grid for the given world.
 func (r Results) grid(world string) grid {
 	g := grid{world: world, cells: map[gridKey]Cell{}}
 	for _, c := range r.In(world).Cells {
@@ -49,7 +50,7 @@ func appendNew[T comparable](all []T, one T) []T {
 	return append(all, one)
 }
 
-// at returns the cells of a fault and a scheme, one for each guard.
+// at returns the cells for a fault and scheme, one per guard.
 func (g grid) at(fault, scheme string) []Cell {
 	var cells []Cell
 	for _, guard := range g.guards {
@@ -67,13 +68,13 @@ func (g grid) has(fault, scheme string, guard chaos.Guard) bool {
 
 const notPossible = "not possible"
 
-// impossible reports whether the scenario cannot be played with this lock. Why has the reason. The harness repeats a run that is
-// inconclusive for another reason.
+// impossible reports whether the scenario cannot run with this lock, in which case c.Why gives the
+// reason. The harness would have retried a run that was inconclusive for any other reason.
 func (c Cell) impossible() bool {
 	return c.Verdict == chaos.Inconclusive && c.Expected == chaos.Inconclusive && c.Why != "" && c.Runs <= 1
 }
 
-// Outcome returns the verdict as text.
+// Outcome returns the verdict as text, or "not possible" if the lock cannot run the scenario.
 func (c Cell) Outcome() string {
 	if c.impossible() {
 		return notPossible
@@ -81,7 +82,7 @@ func (c Cell) Outcome() string {
 	return string(c.Verdict)
 }
 
-// summary returns the verdict of the cell, with its counts.
+// summary returns the cell's verdict followed by its counts.
 func (c Cell) summary() string {
 	text := c.Outcome()
 	if counts := c.counts(); c.Verdict != chaos.Inconclusive && counts != "" {
@@ -93,7 +94,7 @@ func (c Cell) summary() string {
 	return text
 }
 
-// Symptom describes the worst finding of the cell in a phrase.
+// Symptom returns a short phrase describing the cell's most serious finding.
 func (c Cell) Symptom() string {
 	switch {
 	case c.Verdict == chaos.Inconclusive:
@@ -118,11 +119,12 @@ func (c Cell) Symptom() string {
 	return "it broke"
 }
 
-// counts returns a text for each count that is not zero. For a stock it omits the numbers, which depend on the speed of the machine.
+// counts formats the cell's nonzero counts. For the stock workload it omits the numbers, because
+// they depend on the machine's speed.
 func (c Cell) counts() string {
 	repeated := c.Repeated
 	if c.Corruptions > 0 {
-		repeated = 0 // these counts include it
+		repeated = 0 // already included in the corruption count
 	}
 	counts := check.Summarize(
 		check.Count{N: c.Overlaps, One: "overlap", Many: "overlaps"},
@@ -141,18 +143,18 @@ func (c Cell) counts() string {
 	return strings.Join(counts, ", ")
 }
 
-// In returns the results of a world.
+// In returns a copy of r that contains only the cells from world: [Live], [Sim] or [Progress].
 func (r Results) In(world string) Results {
 	r.Cells = slices.DeleteFunc(slices.Clone(r.Cells), func(c Cell) bool { return c.World != world })
 	return r
 }
 
-// tested returns the number of cells that were possible.
+// tested returns the number of cells, excluding impossible combinations.
 func (r Results) tested() int {
 	return r.count(chaos.Breaks) + r.count(chaos.Holds) + r.count(chaos.Inconclusive)
 }
 
-// count returns the number of cells with a verdict. It omits those that are not possible.
+// count returns the number of cells with the given verdict, excluding impossible combinations.
 func (r Results) count(verdict chaos.Outcome) (n int) {
 	for _, c := range r.Cells {
 		if c.Verdict == verdict && !c.impossible() {
@@ -162,11 +164,11 @@ func (r Results) count(verdict chaos.Outcome) (n int) {
 	return n
 }
 
-// missing says why cells have no result, each reason once.
+// missing explains why some cells have no result, with one line per distinct reason.
 func (g grid) missing() (lines []string) {
 	for _, verdict := range []string{notPossible, string(chaos.Inconclusive)} {
-		var reasons groups                 // with the locks of each fault
-		faults := map[[2]string][]string{} // by reason and locks
+		var reasons groups                 // each fault's affected locks, grouped by reason
+		faults := map[[2]string][]string{} // keyed by reason and lock names
 		for _, fault := range g.faults {
 			var locks groups
 			for _, scheme := range g.schemes {
@@ -192,7 +194,7 @@ func (g grid) missing() (lines []string) {
 	return lines
 }
 
-// limits returns what the run does not show.
+// limits describes the limitations of the run.
 func (r Results) limits() []string {
 	live, sim := r.In(Live), r.Simulated()
 	limits := []string{
@@ -220,7 +222,7 @@ func (r Results) limits() []string {
 	return limits
 }
 
-// schemes returns the schemes of all worlds.
+// schemes returns the names of the schemes tested in any world.
 func (r Results) schemes() (names []string) {
 	for _, world := range []string{Sim, Live, Progress} {
 		for _, scheme := range r.grid(world).schemes {

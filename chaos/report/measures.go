@@ -8,7 +8,7 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/check/figures"
 )
 
-// The measurements in results.json.
+// The measurement types stored in results.json.
 type (
 	Measures     = figures.Measures
 	Latency      = figures.Latency
@@ -31,7 +31,7 @@ func (r Results) measuresOf(scheme string) Measures {
 	return r.Measures[i]
 }
 
-// availabilityTable returns the successful attempts of each scheme with masters down.
+// availabilityTable returns a table of each scheme's successful attempts while masters were down.
 func (r Results) availabilityTable() [][]string {
 	head := []string{"lock"}
 	for n := range mostDown + 1 {
@@ -43,7 +43,7 @@ func (r Results) availabilityTable() [][]string {
 		for n := range mostDown + 1 {
 			text := m.WithDown(n).String()
 			if len(m.Down) > 0 && n >= len(m.Down) {
-				text = "–" // the scheme has no more masters
+				text = "–" // the scheme does not have that many masters
 			}
 			row = append(row, text)
 		}
@@ -52,7 +52,7 @@ func (r Results) availabilityTable() [][]string {
 	return table
 }
 
-// The explanations of the table of availability, and of its last column.
+// Explanations of the availability table and its last column.
 const (
 	availabilityAbout = "The harness killed servers, and counted how many attempts still got the lock. The last column is one measurement of " +
 		"the time to the next grant after the leader (with Redis, the first master) was killed."
@@ -61,7 +61,8 @@ const (
 		"your system needs to detect a failure."
 )
 
-// timeWithoutLock never returns a time that lacks the detection without saying so.
+// timeWithoutLock formats how long the lock was unavailable during a failover. A time that excludes
+// failure detection is always labeled as such.
 func timeWithoutLock(m Measures) string {
 	var behindSentinel []string
 	for _, f := range m.Sentinel {
@@ -78,7 +79,7 @@ func timeWithoutLock(m Measures) string {
 	return unmeasured
 }
 
-// base is the scheme that the others are compared with.
+// base is the baseline scheme for comparisons, a plain SET NX lock on one Redis.
 const base = "single"
 
 // costTable returns the cost of an acquisition for each scheme, in round trips and in time.
@@ -87,7 +88,7 @@ func (r Results) costTable() [][]string {
 	for _, l := range r.measuresOf(base).Latency {
 		head = append(head, fmt.Sprintf("time at +%.0f ms", l.RoundTripMS))
 	}
-	throughput := len(r.Locks) == 0 // it is not measured for external locks
+	throughput := len(r.Locks) == 0 // not measured for external locks
 	if throughput {
 		head = append(head, "locks/s of 16 callers")
 	}

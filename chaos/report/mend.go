@@ -11,7 +11,8 @@ const (
 	mendSet      = "set the key and its expiry in one command (SET key value NX PX ttl), and grant the lock only if that succeeded"
 )
 
-// mends says how to mend the usual mistake of a lock that breaks in a scenario, if a correct lock holds there.
+// mends maps each scenario that a correct lock survives to the fix for the bug that it usually
+// exposes.
 var mends = map[string]string{
 	"pause-in-acquire": "count the lease from before the request, not from the reply, and refuse a grant that arrives after its end",
 	"split-release":    "give each grant a random value, and let one script compare the key with it and delete the key",
@@ -34,7 +35,8 @@ var mends = map[string]string{
 	"partition-asymmetric": mendMajority,
 }
 
-// mend returns a sentence on how to mend the locks that a scenario broke. It has advice only for locks on Redis.
+// mend returns a sentence explaining how to fix the locks that broke in a scenario. Advice is
+// available only for locks on Redis.
 func (r Results) mend(g grid, scenario string, broken groups) string {
 	var advice []string
 	for _, group := range broken {

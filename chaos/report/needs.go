@@ -9,7 +9,7 @@ import (
 	"github.com/quorumlock/quorumlock/chaos"
 )
 
-// The results of grid.needs that are not the name of a guard. The legend explains them.
+// The values that grid.needs can return besides a guard name. See terms for their meanings.
 const (
 	needsNothing  = "nothing"
 	holdsGuarded  = "holds"
@@ -19,7 +19,8 @@ const (
 	undecided     = "?"
 )
 
-// needs sums up the cells of a fault and a scheme, and marks an unexpected result. It returns "" if there is no cell.
+// needs summarizes the cells for a fault and scheme as the weakest check that the lock needed,
+// followed by "!" if any result was unexpected. It returns "" if there are no such cells.
 func (g grid) needs(fault, scheme string) string {
 	cells := g.at(fault, scheme)
 	if len(Results{Cells: cells}.Unexpected()) > 0 {
@@ -28,7 +29,8 @@ func (g grid) needs(fault, scheme string) string {
 	return weakestCheck(cells)
 }
 
-// weakestCheck sums up cells that are in the order of their guards. It names a guard only if a weaker one was tried and broke.
+// weakestCheck summarizes cells, which must be sorted from the weakest guard to the strongest. It
+// names a guard only if the lock was tried with a weaker one and broke.
 func weakestCheck(cells []Cell) string {
 	first := slices.IndexFunc(cells, Cell.held)
 	switch {
@@ -52,10 +54,10 @@ func weakestCheck(cells []Cell) string {
 	return holdsGuarded
 }
 
-// worst returns how often a lock broke while the resource checked nothing. It also returns the strongest check that a scenario needed,
-// and where the run does not show a check that helps.
+// worst returns how often a lock broke without a guard. The second result names the strongest check
+// that any scenario needed, and the scenarios for which the run found no effective check.
 func (g grid) worst(scheme string) (broke tally, check string) {
-	faults := map[string][]string{} // by result
+	faults := map[string][]string{} // keyed by result
 	for _, fault := range g.mainFaults() {
 		broke.add(g.cells[gridKey{fault, scheme, chaos.NoGuard}])
 		result := weakestCheck(g.at(fault, scheme))
@@ -83,7 +85,8 @@ func (g grid) worst(scheme string) (broke tally, check string) {
 	return broke, cmp.Or(strings.Join(parts, "; "), notTried)
 }
 
-// A term is a word or sign in the cells of a matrix. The page has room for a few words instead, in the color of their tone.
+// A term is a word or symbol that appears in a matrix cell. The HTML report has more room, so it
+// shows the term's words instead, colored according to its tone.
 type term struct{ text, meaning, words, tone string }
 
 // dash stands for a combination that was not tried.
@@ -107,7 +110,7 @@ var terms = legend{
 
 const notAsExpected = " (NOT as expected)"
 
-// inWords returns a result of grid.needs in words that need no legend.
+// inWords spells out a result of grid.needs so that it can be read without a legend.
 func inWords(result string) string {
 	text, unexpected := strings.CutSuffix(result, "!")
 	if i := slices.IndexFunc(terms, func(t term) bool { return t.text == text }); i >= 0 {
@@ -143,7 +146,7 @@ func (l legend) lines() []string {
 	return lines
 }
 
-// items returns the legend for a list in Markdown.
+// items returns the legend as Markdown list items.
 func (l legend) items() (lines []string) {
 	for _, t := range l {
 		lines = append(lines, fmt.Sprintf("`%s`: %s", t.text, t.meaning))
@@ -151,7 +154,7 @@ func (l legend) items() (lines []string) {
 	return lines
 }
 
-// markdownWithLegend formats a table of the results of grid.needs, below its legend.
+// markdownWithLegend formats a table of grid.needs results, preceded by its legend.
 func markdownWithLegend(table [][]string) string {
 	return legendTitle + "\n\n" + bullets(legendOf(slices.Concat(table[1:]...)).items()) + "\n" + markdown(table)
 }

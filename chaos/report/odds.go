@@ -11,9 +11,9 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/odds"
 )
 
-// TerminalOdds prints the verdict, the table, the answers to the questions, and the settings. A
-// table scrolls the verdict off a small screen, so the verdict is then repeated above the settings.
-// The results must have a table.
+// TerminalOdds prints the verdict, the odds table, the answers to the questions, and the
+// recommended settings. Because the table scrolls the verdict off a small screen, the verdict is
+// repeated above the settings whenever the table is printed. r.Table must not be nil.
 func (r Results) TerminalOdds(w io.Writer) (err error) {
 	r = r.escaped(oneLine)
 	advice := r.Table.Advice()
@@ -40,7 +40,7 @@ func (r Results) TerminalOdds(w io.Writer) (err error) {
 	return errors.Join(err, lastErr)
 }
 
-// commandLines breaks a command so that it fits the screen, and a shell still reads it as one line.
+// commandLines wraps command to the screen width, using shell line continuations.
 func commandLines(command string) (lines []string) {
 	const indent, continued = "    ", ` \`
 	if command == "" {
@@ -52,7 +52,7 @@ func commandLines(command string) (lines []string) {
 	return strings.Split(strings.Join(lines, continued+"\n"), "\n")
 }
 
-// openQuestions returns the answers that the reader can still give.
+// openQuestions lists the choices for each question that the user has not answered yet.
 func openQuestions(n odds.Numbers) (lines []string) {
 	for _, f := range n.Unanswered() {
 		for _, c := range f.Choices() {
@@ -65,7 +65,7 @@ func openQuestions(n odds.Numbers) (lines []string) {
 	return append([]string{"", "Answer with these variables of make, or with flags such as --go-on yes:"}, lines...)
 }
 
-// TerminalGrid prints a grid with its notes, unless it is empty.
+// TerminalGrid prints g followed by its notes. It prints nothing if g is empty.
 func TerminalGrid(w io.Writer, g odds.Grid) error {
 	if len(g.Lines) == 0 {
 		return nil
@@ -80,10 +80,11 @@ func TerminalGrid(w io.Writer, g odds.Grid) error {
 
 func isQuestion(a Advice) bool { return strings.HasSuffix(a.Case, "?") }
 
-// asMarkdown keeps the Go code of the advice from being read as emphasis.
+// asMarkdown escapes asterisks so that Go code in the advice is not rendered as emphasis.
 var asMarkdown = strings.NewReplacer("*", `\*`)
 
-// measuredPauses returns what the reader can compare with the length of the table's pause, or "".
+// measuredPauses describes the longest pauses measured on this machine, for comparison with the
+// pause length that the odds table assumes. It returns "" if none were measured.
 func (r Results) measuredPauses() string {
 	if len(r.Pauses) != 2 {
 		return ""

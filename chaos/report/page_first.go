@@ -1,7 +1,8 @@
 package report
 
-// SaveFirstHTML writes the page of a run that has played the cells of its table, and goes on. The page has the table and its
-// sentences. It gives no advice and judges no claim, because those rest on the runs that follow.
+// SaveFirstHTML writes a preliminary report for a run that is still in progress but has completed
+// the cells of the overview table. The page shows that table and its conclusions. It omits the
+// advice and the rulings on claims, which depend on the remaining runs.
 func SaveFirstHTML(path string, r Results, stories []Story) error {
 	const goesOn = "The run goes on, and has finished only this table so far. When it ends, open report.html in the same folder, " +
 		"which has all runs and the playground. This page is deleted then."

@@ -14,7 +14,8 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/schemes"
 )
 
-// SavePlayground writes play.html, which has the playground and the form for the numbers.
+// SavePlayground writes play.html to path. The page contains the playground and a form that
+// computes advice from the reader's own numbers.
 func SavePlayground(path string, engine *play.Engine) error {
 	p := page{
 		Title: "Can you break a distributed lock?", CSS: template.CSS(pageCSS),
@@ -23,7 +24,8 @@ func SavePlayground(path string, engine *play.Engine) error {
 	return p.save(path, "playground", engine, nil)
 }
 
-// save writes the page, with the playground if there is an engine. The simulation cannot run the locks that are programs.
+// save renders the named template to path, including the playground if engine is not nil. The
+// programs argument lists the external locks, which the simulation cannot run.
 func (p page) save(path, name string, engine *play.Engine, programs []Lock) (err error) {
 	if engine != nil {
 		p.Playground, err = engine.Section(p.addresses(programs), p.Table)
@@ -41,7 +43,8 @@ func (p page) save(path, name string, engine *play.Engine, programs []Lock) (err
 	return write("the page", path, b.Bytes())
 }
 
-// pack makes room for the engine. It moves the timelines of the search into compressed JSON, which page.js unpacks on demand.
+// pack shrinks the page to offset the size of the engine. It moves the search timelines into
+// compressed JSON, which page.js unpacks on demand.
 func (p *page) pack() (err error) {
 	timelines := map[string]string{}
 	for c := range p.cells {
@@ -58,7 +61,7 @@ func (p *page) pack() (err error) {
 	return err
 }
 
-// addresses returns the address in the playground for the anchor of each cell that the simulation can run.
+// addresses maps the anchor of each cell that can be simulated to its playground address.
 func (p page) addresses(programs []Lock) map[string]string {
 	all := map[string]string{}
 	for c := range p.cells {
@@ -69,7 +72,8 @@ func (p page) addresses(programs []Lock) map[string]string {
 		case c.World != Live:
 			all[c.ID] = play.SampleAddress(scheme, c.Fault, c.Guard)
 		default:
-			scenario, _, _ := strings.Cut(c.Fault, "/") // the simulated resource is always in memory
+			// The simulated resource is always in memory.
+			scenario, _, _ := strings.Cut(c.Fault, "/")
 			all[c.ID] = fmt.Sprintf("#play=%s,%s,%s", scenario, c.Scheme, c.Guard)
 		}
 	}

@@ -12,7 +12,7 @@ const (
 		"that took too long. It corrupts no data, and no guard helps."
 )
 
-// progressLines returns a line for each failure of progress, and one for the rest.
+// progressLines returns one line for each kind of progress failure, and one for all other results.
 func (r Results) progressLines() (lines []string) {
 	g := r.grid(Progress)
 	var results groups
@@ -33,7 +33,7 @@ func (r Results) progressLines() (lines []string) {
 	return lines
 }
 
-// progress describes the result of a cell of that world.
+// progress describes the result of a cell in the Progress world.
 func (c Cell) progress() string {
 	switch {
 	case !c.AsExpected():
@@ -44,7 +44,7 @@ func (c Cell) progress() string {
 	return "No wait was too long"
 }
 
-// printProgress returns these results as lines for a terminal.
+// printProgress formats the progress results for a terminal.
 func (r Results) printProgress() (lines []string) {
 	for _, line := range r.progressLines() {
 		lines = append(lines, hanging("  - ", line)...)
@@ -55,7 +55,8 @@ func (r Results) printProgress() (lines []string) {
 	return slices.Concat([]string{strings.ToUpper(progressTitle)}, lines, []string{""})
 }
 
-// Simulated returns the results of the search, for safety and for progress.
+// Simulated returns a copy of r that contains only the search results, for both safety and
+// progress.
 func (r Results) Simulated() Results {
 	r.Cells = append(r.In(Sim).Cells, r.In(Progress).Cells...)
 	return r

@@ -1,10 +1,12 @@
-// Package report is plumbing of the chaos harness: it presents the results of a run. It writes
-// results.json and results-stories.json for programs, a summary for a terminal, RESULTS.md and
-// report.html for readers. Package check decides the verdicts. Every conclusion here is computed
-// from the cells and measurements of the run.
+// Package report presents the results of a chaos run. It is an implementation detail of the chaos
+// harness.
 //
-// results.json has the counts of all runs, see [Results]. results-stories.json has their events, with
-// times in nanoseconds since the start of each run.
+// It writes results.json and results-stories.json for programs, and a terminal summary, RESULTS.md
+// and report.html for people. Verdicts come from package check, and every conclusion in a report is
+// computed from the run's cells and measurements.
+//
+// results.json holds the counts for all runs; see [Results]. results-stories.json holds their
+// events, with times in nanoseconds since the start of each run.
 package report
 
 import (
@@ -15,88 +17,98 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/odds"
 )
 
-// Results has the results of a run: the content of results.json.
+// Results holds the results of a run, as stored in results.json.
 type Results struct {
 	Meta       Meta        `json:"meta"`
 	Run        *Run        `json:"run,omitempty"`
-	Locks      []Lock      `json:"locks,omitempty"` // those that are programs of their own
+	Locks      []Lock      `json:"locks,omitempty"` // external locks only
 	Cells      []Cell      `json:"cells"`
-	Table      *odds.Table `json:"table,omitempty"` // for the numbers of the run; nil in a partial run
+	Table      *odds.Table `json:"table,omitempty"` // odds for the run's numbers; nil if partial
 	BreakRates []BreakRate `json:"odds,omitempty"`
-	Measures   []Measures  `json:"measures,omitempty"` // one for each scheme
-	Pauses     []Pauses    `json:"pauses,omitempty"`   // of an idle process, and of a busy one
+	Measures   []Measures  `json:"measures,omitempty"` // one per scheme
+	Pauses     []Pauses    `json:"pauses,omitempty"`   // in an idle process, then in a busy one
 	Disk       []DiskCost  `json:"disk,omitempty"`
 
-	// Comparison is a run with other systems, for the claims and the advice about them. It may be nil.
+	// Comparison optionally holds the results of a run that included other systems. It is used for
+	// claims and advice about those systems.
 	Comparison *Results `json:"-"`
 }
 
-// Run describes the machine and the command, so that a reader can repeat the run.
+// A Run records the machine and the command, so that a reader can reproduce the results.
 type Run struct {
-	CPU     string `json:"cpu"`                 // model
+	CPU     string `json:"cpu"`                 // model name
 	Command string `json:"command" show:"code"` // as typed
 }
 
-// Meta describes the versions and the time of a run.
+// Meta records when a run took place and which versions it used.
 type Meta struct {
-	Commit    string    `json:"commit"` // of this project, with "+changes" if the tree had changes
+	Commit    string    `json:"commit"` // project commit, plus "+changes" if dirty
 	Go        string    `json:"go"`
-	Redis     string    `json:"redis"`             // the server and its version
-	Nodes     string    `json:"nodes"`             // the kind of masters, unless a cell names another
-	Missing   string    `json:"missing,omitempty"` // other locks whose servers could not run
+	Redis     string    `json:"redis"`             // server name and version
+	Nodes     string    `json:"nodes"`             // kind of masters, unless a cell overrides it
+	Missing   string    `json:"missing,omitempty"` // external locks whose servers could not run
 	CPUs      int       `json:"cpus"`
 	Started   time.Time `json:"started"`
 	DurationS float64   `json:"duration_s"`        // seconds
-	Partial   string    `json:"partial,omitempty"` // why the run was not complete; "" if it was
+	Partial   string    `json:"partial,omitempty"` // why the run is incomplete; "" if complete
 }
 
-// The worlds in which cells are tested.
+// A world is an environment in which cells are tested.
 const (
 	Live = "live" // real masters and client processes
 	Sim  = "sim"  // the simulation
 
-	Progress = "progress" // the simulation, where it judges how long clients wait; its cells have the fields of Sim, and Others
+	// Progress is the part of the simulation that checks how long clients wait. Its cells use the
+	// same fields as Sim cells, plus Others.
+	Progress = "progress"
 )
 
-// Cell is the result of one combination of scheme, fault and guard. Counts are sums over the runs.
+// A Cell is the result for one combination of scheme (a lock implementation), fault and guard (the
+// check made by the protected resource). Counts are totals over all of its runs. Field comments
+// that start with Live or Sim apply only to that world.
 type Cell struct {
-	World       string        `json:"world"`
-	Scheme      string        `json:"scheme"`
-	Fault       string        `json:"fault"` // Live: the scenario, and its resource if that is not in memory
-	Guard       chaos.Guard   `json:"guard"`
-	Workload    string        `json:"workload"`
-	Resource    string        `json:"resource,omitempty"` // Live: "file", "redis" or "postgres"; "" if it is in memory
-	Nodes       string        `json:"nodes,omitempty"`    // Live: the kind of masters; "" if it is that of Meta
-	Runs        int           `json:"runs"`
-	Overlaps    int           `json:"overlaps"`           // two clients in the critical section at once
-	Holders     int           `json:"holders,omitempty"`  // Live, a lock with several holders: the most at once
-	Corruptions int           `json:"corruptions"`        // writes that did damage
-	Repeated    int           `json:"repeated,omitempty"` // Live: values written again, such as items sold twice
-	Refusals    int           `json:"refusals"`           // operations that the guard refused
-	Others      string        `json:"others,omitempty"`   // Live: other failures, as text
-	Reached     int           `json:"reached"`            // runs that reached the state that they test
-	Available   int           `json:"available"`          // runs after which a client could get the lock again
-	Expected    chaos.Outcome `json:"expected"`
-	Verdict     chaos.Outcome `json:"verdict"`
-	Why         string        `json:"why,omitempty"`              // Live: why the cell is inconclusive
-	Faults      int           `json:"faults,omitempty"`           // Sim: the fewest independent faults that broke the lock
-	Seed        uint64        `json:"seed"`                       // Sim
-	Plan        string        `json:"plan,omitempty" show:"code"` // Sim: the run that breaks
-	Replay      string        `json:"replay"`                     // the command that repeats the run
+	World    string      `json:"world"`
+	Scheme   string      `json:"scheme"`
+	Fault    string      `json:"fault"` // Live: scenario, plus resource unless in memory
+	Guard    chaos.Guard `json:"guard"`
+	Workload string      `json:"workload"`
+	Resource string      `json:"resource,omitempty"` // Live: file, redis or postgres; "" for memory
+	Nodes    string      `json:"nodes,omitempty"`    // Live: kind of masters; "" means Meta.Nodes
+	Runs     int         `json:"runs"`
+	Overlaps int         `json:"overlaps"` // two clients in the critical section at once
+	// Live: for a lock that allows several holders, the peak number of holders.
+	Holders     int `json:"holders,omitempty"`
+	Corruptions int `json:"corruptions"` // writes that corrupted data
+	// Live: values written more than once, such as items sold twice.
+	Repeated  int           `json:"repeated,omitempty"`
+	Refusals  int           `json:"refusals"`         // operations that the guard refused
+	Others    string        `json:"others,omitempty"` // Live: other failures, as text
+	Reached   int           `json:"reached"`          // runs that reached the state under test
+	Available int           `json:"available"`        // runs after which the lock could be acquired
+	Expected  chaos.Outcome `json:"expected"`
+	Verdict   chaos.Outcome `json:"verdict"`
+	Why       string        `json:"why,omitempty"` // Live: why the cell is inconclusive
+	// Sim: the fewest independent faults that broke the lock.
+	Faults int    `json:"faults,omitempty"`
+	Seed   uint64 `json:"seed"`                       // Sim: seed of Plan
+	Plan   string `json:"plan,omitempty" show:"code"` // Sim: plan that breaks the lock
+	Replay string `json:"replay"`                     // command that reproduces the run
 
-	Mistake *chaos.Mistake `json:"mistake,omitempty"` // Live: the mistake that the scenario has named
+	Mistake *chaos.Mistake `json:"mistake,omitempty"` // Live: bug diagnosed by the scenario
 
-	StallMS float64 `json:"stall_ms,omitempty"` // Live: the longest stall of the machine during the last run
-	Busy    bool    `json:"busy,omitempty"`     // Live: the cell is inconclusive because of that stall
+	StallMS float64 `json:"stall_ms,omitempty"` // Live: longest machine stall in the last run
+	Busy    bool    `json:"busy,omitempty"`     // Live: that stall made the cell inconclusive
 }
 
-// AsExpected reports whether the verdict is the expected one. If nothing is expected, every conclusive verdict is. So is a cell that a
-// busy machine left without a verdict.
+// AsExpected reports whether the cell has its expected verdict. If there is no expectation, any
+// conclusive verdict qualifies. A cell that is inconclusive because the machine was busy also
+// qualifies.
 func (c Cell) AsExpected() bool {
 	return c.Busy || c.Verdict == c.Expected || c.Expected == chaos.Unknown && c.Verdict != chaos.Inconclusive
 }
 
-// Exit returns the exit status of the harness.
+// Exit returns the harness's exit status: 1 if any conclusive verdict was unexpected, otherwise 2
+// if any cell was inconclusive unexpectedly or because the machine was busy, and otherwise 0.
 func (r Results) Exit() int {
 	status := 0
 	if slices.ContainsFunc(r.Cells, func(c Cell) bool { return c.Busy }) {
@@ -111,12 +123,13 @@ func (r Results) Exit() int {
 	return status
 }
 
-// Unexpected returns the cells whose verdict is not the expected one.
+// Unexpected returns the cells for which [Cell.AsExpected] is false.
 func (r Results) Unexpected() []Cell {
 	return slices.DeleteFunc(slices.Clone(r.Cells), Cell.AsExpected)
 }
 
-// Add adds the cells of another shard of the same search. For a cell in both shards it adds up the counts, and prefers a break.
+// Add merges another shard of the same search into r. If a cell appears in both, the counts are
+// summed and a break takes precedence over other verdicts.
 func (r *Results) Add(other Results) {
 	index := map[Key]int{}
 	for i, c := range r.Cells {
@@ -145,10 +158,10 @@ func (r *Results) Add(other Results) {
 	r.Meta.DurationS = max(r.Meta.DurationS, other.Meta.DurationS)
 }
 
-// Save writes results.json.
+// Save writes r to path in the results.json format.
 func (r Results) Save(path string) error { return save("the results", path, r) }
 
-// Load reads the results.json of any release.
+// Load reads a results.json file written by any release.
 func Load(path string) (Results, error) {
 	r, err := load[Results]("the results", path)
 	r.upgrade()

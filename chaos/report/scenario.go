@@ -8,7 +8,7 @@ import (
 	"github.com/quorumlock/quorumlock/chaos"
 )
 
-// guardPhrases describes each guard in words that can follow "with".
+// guardPhrases maps each guard to a phrase that can follow "with".
 var guardPhrases = map[chaos.Guard]string{
 	chaos.NoGuard:          "the lock alone",
 	chaos.GuardWrites:      "fencing of writes only",
@@ -20,8 +20,8 @@ var guardPhrases = map[chaos.Guard]string{
 const writesOnlyWarning = "Fencing only the writes is not enough in general: " +
 	"see the scenario gc-pause-before-write-of-2."
 
-// scenarioSummary returns the results of a run of one scenario, as sentences that need no legend.
-// Resources with the same results share a paragraph.
+// scenarioSummary describes the results of a single-scenario run in sentences that need no legend.
+// Resources with identical results share a paragraph.
 func (g grid) scenarioSummary() (lines []string) {
 	var paragraphs groups
 	for _, fault := range g.faults {
@@ -41,7 +41,7 @@ func (g grid) scenarioSummary() (lines []string) {
 	return lines
 }
 
-// guardSentences returns a sentence for each guard that ran, and one that lists the other guards.
+// guardSentences returns a sentence for each guard that was tried, and one listing the rest.
 func (g grid) guardSentences(fault string) (all []string) {
 	var untried []string
 	for _, guard := range chaos.AllGuards() {
@@ -75,7 +75,7 @@ func (g grid) guardSentences(fault string) (all []string) {
 	return all
 }
 
-// predicate returns the cell's result in words that can follow the names of one or more locks.
+// predicate returns the cell's result as a verb phrase whose subject is one or more lock names.
 func (c Cell) predicate() string {
 	text := "had an inconclusive run"
 	switch {

@@ -11,19 +11,20 @@ import (
 
 const severalTitle = "Locks with several holders"
 
-// severalHolders reports whether the cell is about a semaphore or a shared lock.
+// severalHolders reports whether the cell tests a semaphore or a shared lock.
 func (c Cell) severalHolders() bool {
 	s, _ := schemes.ByName(c.Scheme)
 	return s.SeveralHolders
 }
 
-// withHolders returns the results of the locks with several holders, or of the others. They have no scenario in common.
+// withHolders returns the results for locks that allow several holders or, if several is false, for
+// all other locks. The two sets have no scenario in common.
 func (r Results) withHolders(several bool) Results {
 	r.Cells = slices.DeleteFunc(slices.Clone(r.Cells), func(c Cell) bool { return c.severalHolders() != several })
 	return r
 }
 
-// severalFindings returns a line for each scenario with several holders that has a result.
+// severalFindings returns an item for each multi-holder scenario with a conclusive result.
 func (r Results) severalFindings() (items []findingItem) {
 	g := r.grid(Live)
 	add := func(scenario, intro string, describe func(Cell) string) {
@@ -55,7 +56,8 @@ func (r Results) severalFindings() (items []findingItem) {
 	return items
 }
 
-// severalLimits names the simulated faults under which a check of the tokens was not enough.
+// severalLimits describes the simulated faults under which a multi-holder lock broke despite token
+// checks.
 func (r Results) severalLimits() (lines []string) {
 	var locks groups
 	damaged := map[string]int{}
@@ -73,7 +75,7 @@ func (r Results) severalLimits() (lines []string) {
 	return lines
 }
 
-// printSeveral returns these findings as lines for a terminal.
+// printSeveral formats the multi-holder findings for a terminal.
 func (r Results) printSeveral() (lines []string) {
 	for _, item := range r.severalFindings() {
 		lines = append(lines, hanging(fmt.Sprintf("  %-15s", item.Fault), item.Text)...)
@@ -87,7 +89,7 @@ func (r Results) printSeveral() (lines []string) {
 	return slices.Concat([]string{strings.ToUpper(severalTitle)}, lines, []string{""})
 }
 
-// severalLines returns these findings in Markdown.
+// severalLines formats the multi-holder findings as Markdown.
 func (r Results) severalLines() (lines []string) {
 	for _, item := range r.severalFindings() {
 		lines = append(lines, fmt.Sprintf("`%s`: %s", item.Fault, item.Text))

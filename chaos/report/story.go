@@ -8,29 +8,29 @@ import (
 	"github.com/quorumlock/quorumlock/chaos"
 )
 
-// Key identifies a cell of a run.
+// A Key identifies a [Cell] within a run.
 type Key struct {
 	World    string      `json:"world"`
 	Scheme   string      `json:"scheme"`
-	Fault    string      `json:"fault"` // or the scenario
+	Fault    string      `json:"fault"` // fault or scenario name
 	Guard    chaos.Guard `json:"guard"`
 	Workload string      `json:"workload"`
 }
 
-// Key returns the key of the cell.
+// Key returns the key that identifies c.
 func (c Cell) Key() Key { return Key{c.World, c.Scheme, c.Fault, c.Guard, c.Workload} }
 
-// A Story is the history of a cell's run. For a simulated cell it is the shortest run that breaks. The file results-stories.json has the
-// stories of results.json.
+// A Story is the event history of a cell's run. For a simulated cell, that is the shortest run that
+// breaks the lock. The stories for results.json are stored in results-stories.json.
 type Story struct {
 	Key
-	Source string        `json:"source,omitempty"` // of the scenario
-	About  string        `json:"about,omitempty"`  // one line
+	Source string        `json:"source,omitempty"` // where the scenario comes from
+	About  string        `json:"about,omitempty"`  // one-line description
 	Events chaos.History `json:"events"`
-	Replay string        `json:"replay"` // the command that repeats the run
+	Replay string        `json:"replay"` // command that reproduces the run
 }
 
-// Faults returns a line for each injected fault, with the proof that it took effect.
+// Faults returns a line for each injected fault, including the evidence that it took effect.
 func (s Story) Faults() (lines []string) {
 	for _, e := range s.Events {
 		if e.Kind == chaos.Began || e.Kind == chaos.Died {
@@ -40,7 +40,8 @@ func (s Story) Faults() (lines []string) {
 	return lines
 }
 
-// SaveStories writes a file of stories. It adds the events in words, for other programs.
+// SaveStories writes stories to path as JSON. It adds a textual description of each event for use
+// by other programs.
 func SaveStories(path string, stories []Story) error {
 	type described struct {
 		Story
@@ -59,7 +60,7 @@ func SaveStories(path string, stories []Story) error {
 	return save("the stories", path, all)
 }
 
-// LoadStories reads a file of stories of any release.
+// LoadStories reads a stories file written by any release.
 func LoadStories(path string) ([]Story, error) {
 	stories, err := load[[]Story]("the stories", path)
 	for i := range stories {
@@ -68,14 +69,15 @@ func LoadStories(path string) ([]Story, error) {
 	return stories, err
 }
 
-// opening returns the cells that tell the story of a run with a single scenario or fault: a break, and a run that holds and differs from it
-// in one thing. That is another lock if one holds, and otherwise a guard.
+// opening returns the cells that best illustrate a run of a single scenario or fault: one that
+// broke, and one that held and differs in only one respect. The second cell uses a different lock
+// if any held, and a different guard otherwise.
 func (r Results) opening() []Cell {
 	cells := slices.DeleteFunc(slices.Clone(r.Cells), func(c Cell) bool { return !c.decided() })
 	if len(r.subjects()) != 1 || len(cells) == 0 {
 		return nil
 	}
-	// The reader cares most about their own lock, and then about this project's.
+	// Readers care most about their own lock, followed by this project's.
 	var preferred []string
 	for _, l := range r.Locks {
 		preferred = append(preferred, l.Name)
@@ -94,15 +96,15 @@ func (r Results) opening() []Cell {
 	return []Cell{first}
 }
 
-// rank returns the position of a name in an order. Other names come last.
+// rank returns the index of name in order. Unlisted names rank last.
 func rank(order []string, name string) int {
 	return slices.Index(append(slices.Clip(order), name), name)
 }
 
-// isMaster reports whether an actor is a master. Clients have numbers.
+// isMaster reports whether actor names a master. Masters are lettered and clients are numbered.
 func isMaster(actor string) bool { return len(actor) == 1 && actor[0] >= 'A' && actor[0] <= 'Z' }
 
-// sentence returns the text of an event, with its actor.
+// sentence describes e, prefixed with the client or master involved.
 func sentence(e chaos.Event) string {
 	switch {
 	case e.Actor == "":
@@ -113,17 +115,18 @@ func sentence(e chaos.Event) string {
 	return "client " + e.Actor + ": " + e.Describe()
 }
 
-// A span is something that lasts from one event to another.
+// A span is the interval between two events, identified by their indexes.
 type span struct {
 	actor, kind, text string
 	from, to          int
-	open              bool // it had not ended at the end of the run
+	open              bool // still in progress at the end of the run
 }
 
-// leaseOver is an event that withLeaseEnds adds.
+// leaseOver is the kind of the synthetic events added by withLeaseEnds.
 const leaseOver chaos.Kind = "over"
 
-// withLeaseEnds adds the end of each lease that ends before its client leaves.
+// withLeaseEnds returns a copy of h with an event for each lease that expires while its holder is
+// still in the critical section.
 func withLeaseEnds(h chaos.History) chaos.History {
 	events := slices.Clone(h)
 	outstayed := map[string]bool{}
@@ -150,7 +153,8 @@ func withLeaseEnds(h chaos.History) chaos.History {
 func enters(e chaos.Event) bool { return e.Kind == chaos.Acquired }
 func leaves(e chaos.Event) bool { return e.Kind == chaos.Left || e.Kind == chaos.Died }
 
-// staySpans returns the stays in the critical section. A stay that exceeds its lease has two spans: "lease" and "past".
+// staySpans returns the intervals that clients spent in the critical section. An interval that
+// outlasts its lease is split into two spans, "lease" and "past".
 func staySpans(events chaos.History) (spans []span) {
 	for i, e := range events {
 		if !enters(e) {
@@ -176,13 +180,14 @@ func staySpans(events chaos.History) (spans []span) {
 	return spans
 }
 
-// bands has the kinds of faults that last, with a short label. Other faults are over at once.
+// bands maps each kind of fault that has a duration to a short label. All other faults are
+// instantaneous.
 var bands = map[chaos.FaultKind]string{
 	chaos.FaultPause: "pause", chaos.FaultKill: "kill", chaos.FaultPartition: "cut", chaos.FaultClock: "clock",
 }
 
-// faultSpans returns the faults. A fault without a recorded end lasts to the end of the run, except that a paused client or master
-// continues at its next event.
+// faultSpans returns a span for each fault. A lasting fault with no recorded end extends to the end
+// of the run, except that a paused client or master is assumed to resume at its next event.
 func faultSpans(events chaos.History) (spans []span) {
 	for i, e := range events {
 		if e.Kind != chaos.Began && e.Kind != chaos.Died {

@@ -12,15 +12,18 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/play"
 )
 
-// A timeline is the table that shows a history. It has a row for each event, and a column for each client, for each master with an
-// event of its own, for all masters together, and for the resource.
+// A timeline displays a history as a table with one row per event. It has a column for each client,
+// one for each master that has its own events, one for the masters as a group, and one for the
+// resource.
 type timeline struct {
 	Columns []column
 	Groups  []columnGroup
 	Rows    []timelineRow
-	Faults  []chaos.FaultKind // that have a band
+	Faults  []chaos.FaultKind // kinds of fault drawn as bands
 	Tokens  play.ShortTokens
-	Past    bool // a stay is drawn past its lease; the search does not record when leases end
+	// Past is set if a holder is drawn working past its lease. The search does not record when
+	// leases expire.
+	Past bool
 }
 
 type columnGroup struct {
@@ -30,34 +33,34 @@ type columnGroup struct {
 
 type column struct{ Name, Title, Kind string }
 
-// A timelineRow is an event.
+// A timelineRow displays one event.
 type timelineRow struct {
 	Time    string // in seconds; "" for omitted events
 	Text    string
-	Spacing int     // the time until the next event, from 0 (short) to 4
-	Badges  []badge // damage, refusals and overlaps
+	Spacing int     // gap before the next event, from 0 (short) to 4
+	Badges  []badge // corruption, refusals and overlaps
 	Cells   []timelineCell
-	Kind    string // the style
+	Kind    string // CSS class
 }
 
 type badge struct{ Class, Text string }
 
 type timelineCell struct {
 	Bands []segment // faults
-	Bars  []segment // stays in the critical section
-	Dot   string    // the style of an event at this column; "" for none
-	Text  string    // of the dot
-	Wire  string    // the part of a line between two columns: "first", "between", "last"; "" for none
+	Bars  []segment // time spent in the critical section
+	Dot   string    // CSS class of the event marker; "" for none
+	Text  string    // label of the marker
+	Wire  string    // piece of a line joining two columns: "first", "between", "last" or ""
 }
 
-// A segment is the part of a span that is in one row.
+// A segment is the part of a span that falls within one row.
 type segment struct {
 	Kind string
 	Edge string // "begins", "ends", "once" for both; "" for neither
 	Text string
 }
 
-// The names of the columns that are no actor's.
+// The keys of the columns that do not belong to an individual client or master.
 const (
 	allMasters = "masters"
 	resource   = "resource"
@@ -65,7 +68,7 @@ const (
 
 type timelineBuilder struct {
 	timeline
-	index map[string]int // of the columns
+	index map[string]int // maps a column key to its index in Columns
 }
 
 func newTimeline(h chaos.History) timeline {
@@ -104,7 +107,7 @@ func newTimeline(h chaos.History) timeline {
 	return b.timeline
 }
 
-// draw adds a span to its rows.
+// draw adds a segment to each row that s covers.
 func (b *timelineBuilder) draw(s span, segments func(*timelineCell) *[]segment) {
 	column, ok := b.index[s.actor]
 	if !ok {
@@ -160,7 +163,8 @@ func (b *timelineBuilder) addColumns(h chaos.History) {
 	b.Groups = []columnGroup{{"clients", len(clients)}, {"masters", len(masters) + 1}, {"resource", 1}}
 }
 
-// addDots marks an event at its actor, and at the masters or the resource if they took part.
+// addDots marks e in the column of its client or master, and also in the masters or resource column
+// if they were involved.
 func (b *timelineBuilder) addDots(row *timelineRow, e chaos.Event) {
 	from, ok := b.index[e.Actor]
 	if !ok {
@@ -201,7 +205,7 @@ func (b *timelineBuilder) addDots(row *timelineRow, e chaos.Event) {
 	}
 }
 
-// style returns the CSS class of a kind of event.
+// style returns the CSS class for an event kind.
 func style(k chaos.Kind) string {
 	switch k {
 	case chaos.GaveUp:
@@ -213,7 +217,8 @@ func style(k chaos.Kind) string {
 	return string(chaos.Said)
 }
 
-// spacing returns a time as a distance from 0 to 4: one more for each factor of 4 from 10 ms.
+// spacing maps d to a logarithmic scale from 0 to 4. It returns 0 below 10 ms and 1 at 10 ms, and
+// adds one for each further factor of 4.
 func spacing(d time.Duration) int {
 	n := 0
 	for least := 10 * time.Millisecond; d >= least && n < 4; least *= 4 {
@@ -222,10 +227,11 @@ func spacing(d time.Duration) int {
 	return n
 }
 
-// maxRows is how many rows a timeline may have before its middle is omitted.
+// maxRows is the length above which the middle of a timeline is omitted.
 const maxRows = 60
 
-// omitMiddle keeps the start and the end of a long timeline. In between it keeps faults and rows with badges.
+// omitMiddle shortens a long timeline. It keeps the start and the end and, while there is room, any
+// faults and rows with badges in between.
 func omitMiddle(rows []timelineRow) []timelineRow {
 	if len(rows) <= maxRows {
 		return rows

@@ -8,14 +8,15 @@ import (
 	"github.com/quorumlock/quorumlock/chaos"
 )
 
-// mailedTwice reports a break that is out of the resource's sight.
+// mailedTwice describes the duplicate email, a failure that the resource cannot detect. It returns
+// "" if the run did not show it.
 func (r Results) mailedTwice() string {
 	g := r.grid(Live)
 	mailed := slices.ContainsFunc(g.schemes, func(scheme string) bool { return beyondGuards(g.at("mail-twice", scheme)) })
 	return when(mailed, "A token protects only the resource that checks it: in one scenario, a paused holder still sent an email twice.")
 }
 
-// noGuardHelps reports the breaks that no check at the resource prevented, with any lock.
+// noGuardHelps describes the breaks, across all locks, that no check at the resource prevented.
 func (r Results) noGuardHelps() string {
 	played, searched := r.grid(Live).unguarded(), r.grid(Sim).unguarded()
 	return sentences(
@@ -23,9 +24,9 @@ func (r Results) noGuardHelps() string {
 		when(searched != "", "In the simulation, no check that was tried helped "+searched+"."))
 }
 
-// unguarded lists the locks that no guard helped, each with its faults.
+// unguarded lists the locks for which no guard helped, each with the faults that broke it.
 func (g grid) unguarded() string {
-	var locks groups // by their faults
+	var locks groups // grouped by their faults
 	for _, scheme := range slices.Sorted(slices.Values(g.schemes)) {
 		faults := slices.DeleteFunc(slices.Clone(g.inMemory), func(fault string) bool { return !beyondGuards(g.at(fault, scheme)) })
 		slices.Sort(faults)
@@ -43,7 +44,8 @@ func (g grid) unguarded() string {
 	return strings.Join(parts, "; ")
 }
 
-// beyondGuards reports whether a lock never held, and broke either with a strong one or out of the resource's sight, as in a deadlock.
+// beyondGuards reports whether a lock held in none of the cells, and broke either despite a strong
+// guard or in a way that the resource cannot detect, such as a deadlock.
 func beyondGuards(cells []Cell) bool {
 	return !slices.ContainsFunc(cells, Cell.held) && slices.ContainsFunc(cells, func(c Cell) bool {
 		strong := c.Guard == chaos.GuardReadsWrites || c.Guard == chaos.GuardCAS

@@ -7,7 +7,8 @@ import (
 	"github.com/quorumlock/quorumlock/chaos"
 )
 
-// This file translates the files of version 0.1. They have other names, and keep some facts only in texts.
+// This file converts results written by version 0.1, which used different names and recorded some
+// facts only as free text.
 
 func (k *Key) upgrade() {
 	k.Scheme = chaos.CurrentName("scheme", k.Scheme)
@@ -17,7 +18,7 @@ func (k *Key) upgrade() {
 
 func (r *Results) upgrade() {
 	if len(r.Locks) > 0 {
-		return // the file is newer, and a user's lock may have any name
+		return // the file is from a later version, and a user's lock can have any name
 	}
 	for i := range r.Cells {
 		r.Cells[i].upgrade()

@@ -17,14 +17,16 @@ type worldView struct {
 	Missing          []string // why cells have no result
 }
 
-// A rowView says in words how each lock did in a scenario or under a fault. It opens to the runs.
+// A rowView summarizes how each lock fared in one scenario or under one fault. It can be expanded
+// to show the individual runs.
 type rowView struct {
 	ID, Fault, Source, About string
 	Results                  []resultView
 	Cells                    []cellView
 }
 
-// A resultView has the locks of a row that did alike, each with its most telling run.
+// A resultView groups the locks in a row that had the same result. Each lock is represented by its
+// most informative run.
 type resultView struct {
 	Words, Tone string
 	Locks       []cellView
@@ -33,7 +35,7 @@ type resultView struct {
 type cellView struct {
 	Cell
 	ID       string
-	Lock     string // describes the scheme, in a story at the top
+	Lock     string // scheme description; set only for the opening stories
 	Label    string // for screen readers
 	Summary  string
 	Open     bool
@@ -74,7 +76,7 @@ func (g grid) row(fault string, stories map[Key]*Story, ids ids) rowView {
 		for _, c := range cells {
 			view := newCellView(c, stories[c.Key()])
 			view.ID = ids.make(g.world, fault, scheme, string(c.Guard))
-			if s := view.Story; s != nil && row.About == "" { // a scenario of another version
+			if s := view.Story; s != nil && row.About == "" { // a scenario from another release
 				row.About, row.Source = s.About, s.Source
 			}
 			views = append(views, view)
@@ -91,7 +93,8 @@ func (g grid) row(fault string, stories map[Key]*Story, ids ids) rowView {
 	return row
 }
 
-// mostTelling returns the index of the first cell that is unexpected, or else of the first that broke, or else 0.
+// mostTelling returns the index of the first unexpected cell or, failing that, the first cell that
+// broke. It returns 0 if there is neither.
 func mostTelling(cells []Cell) int {
 	if i := slices.IndexFunc(cells, func(c Cell) bool { return !c.AsExpected() }); i >= 0 {
 		return i
@@ -99,7 +102,7 @@ func mostTelling(cells []Cell) int {
 	return max(0, slices.IndexFunc(cells, Cell.broke))
 }
 
-// GuardAbout explains the guard of the cell.
+// GuardAbout returns the description of the cell's guard.
 func (v cellView) GuardAbout() string { return guardAbout[v.Guard] }
 
 func newCellView(c Cell, s *Story) cellView {
@@ -125,7 +128,8 @@ func newCellView(c Cell, s *Story) cellView {
 		events = append(events, c.Guard.Judged(e))
 	}
 	v.Timeline = newTimeline(events)
-	if c.World == Sim { // the cell counts all schedules, and its story is one of them
+	// The cell's counts cover all schedules, but its story shows only one, so recount.
+	if c.World == Sim {
 		found := check.Judge(events, check.Criteria{Guard: c.Guard})
 		c.Overlaps, c.Corruptions, c.Refusals, c.Others = found.Overlaps, found.Corruptions, found.Refusals, strings.Join(found.LockFailures(), ", ")
 		v.Summary = c.summary()
@@ -133,7 +137,7 @@ func newCellView(c Cell, s *Story) cellView {
 	return v
 }
 
-// ids creates unique anchors.
+// ids generates unique anchors by counting how often each has been used.
 type ids map[string]int
 
 func (ids ids) make(parts ...string) string {

@@ -1,15 +1,17 @@
 'use strict';
-// This script unfolds the lists of runs, opens the target of a link, copies commands, and unpacks the timelines that a page with the
-// playground has compressed.
+// This script expands the run lists, reveals link targets, copies commands, and decompresses
+// timelines, which are stored compressed on pages that include the playground.
 
 const foldedIn = (parent) => [...parent.querySelectorAll('noscript.folded')];
 
-// unfold turns the text that waits in a details element into elements. All runs together would be more than 100,000 of them.
+// unfold parses the deferred markup inside a details element. Parsing all runs up front would
+// create more than 100,000 elements.
 function unfold(details) {
   for (const folded of foldedIn(details).filter((e) => e.closest('details') === details)) {
     const {content} = Object.assign(document.createElement('template'), {innerHTML: folded.textContent});
     addCopyButtons(content);
-    dispatchEvent(new CustomEvent('unfolded', {detail: content})); // the playground adds its links
+    // Let the playground add its links.
+    dispatchEvent(new CustomEvent('unfolded', {detail: content}));
     folded.replaceWith(content);
   }
 }
@@ -29,7 +31,8 @@ function reveal() {
   const target = document.getElementById(id);
   if (!target) return;
   openAround(target);
-  if (!target.matches(':target')) location.replace(location.hash); // the browser looked for it while it was folded
+  // Navigate again if the target did not exist yet when the browser looked for it.
+  if (!target.matches(':target')) location.replace(location.hash);
   target.scrollIntoView();
 }
 addEventListener('hashchange', reveal);
