@@ -5,8 +5,8 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/internal/overview"
 )
 
-// explain returns what the fault of a scenario does to one Redis or to Redlock, and what the database then does.
-// It returns "" for other locks, and for scenarios without a cause.
+// explain describes how the scenario's fault affects a lock on one Redis or Redlock, and how the
+// database responds. It returns "" for other locks and for scenarios not listed in causes.
 func (r *Run) explain(scheme string) string {
 	cause := map[string]string{"redlock-one": causes[r.Scenario].onOne, "redlock": causes[r.Scenario].onFive}[scheme]
 	guard, holds := r.Plan.Guard, r.Outcome == chaos.Holds
@@ -39,7 +39,8 @@ const (
 		"a holder with only three keys. Our client repairs its missing keys, which only makes that rarer."
 )
 
-// causes has the scenarios of the overview, and the two that would seem to refute it.
+// causes holds the explanations for the scenarios in the overview table, and for the two that
+// appear to contradict it.
 var causes = map[string]struct{ onOne, onFive string }{
 	"gc-pause":                   {paused, paused + noHelp},
 	"gc-pause-before-write-of-2": {wakesEarly, wakesEarly + noHelp},

@@ -10,10 +10,11 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/sim"
 )
 
-// A reader can play any run with any lock, and not every fault exists for every lock. The functions
-// of this file say which faults are missing, so that a run never seems to have survived them.
+// The reader can combine any run with any lock, but not every fault applies to every lock. The
+// functions in this file point out the faults that did not occur, so that a lock never appears to
+// have survived them.
 
-// missingInPlan names the faults of a plan that did not happen, or that hit an unused master.
+// missingInPlan returns notes about planned faults that did not occur or that hit an unused master.
 func (r *Run) missingInPlan() (notes []string) {
 	for i, f := range r.Plan.Faults {
 		_, happened := r.Trace.Injected[i]
@@ -28,7 +29,8 @@ func (r *Run) missingInPlan() (notes []string) {
 	return slices.Compact(notes)
 }
 
-// missingInScript names the kinds of faults that a script has with its usual lock, but not in h.
+// missingInScript returns a note for each kind of fault that the scenario injects with its usual
+// lock but that is absent from h.
 func missingInScript(scenario chaos.Scenario, scheme chaos.Scheme, h chaos.History) (notes []string) {
 	usual, err := schemes.ByName(usualLock(scenario))
 	if err != nil || usual.Name == scheme.Name {
@@ -47,7 +49,7 @@ func missingInScript(scenario chaos.Scenario, scheme chaos.Scheme, h chaos.Histo
 	return notes
 }
 
-// usualLock returns a lock that a scenario was written for, or "" if it is for any lock.
+// usualLock returns a lock that the scenario was written for, or "" if it applies to any lock.
 func usualLock(scenario chaos.Scenario) string {
 	if _, ok := scenario.Expect["redlock"]; ok {
 		return "redlock"

@@ -9,19 +9,21 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/odds"
 )
 
-// A Form has the reader's numbers and the advice for them, or says which of them makes no sense.
+// A Form holds the numbers that the reader entered, and either the resulting advice or a validation
+// error.
 type Form struct {
-	Address string            // of the numbers, without "#numbers="
-	Values  map[string]string // of the fields
-	Problem string            // "" if the numbers make sense
-	Key     string            // of the field with the problem, if one field has it
+	Address string            // URL fragment that encodes the numbers, without "#numbers="
+	Values  map[string]string // field values by key
+	Problem string            // validation error; "" if the numbers are valid
+	Key     string            // key of the invalid field, if Problem concerns a single field
 	Sheet   string            // see [Sheet]; "" if there is a problem
 }
 
-// ReadFields checks the texts of the form's fields.
+// ReadFields validates the form's field values and computes the advice.
 func ReadFields(values map[string]string) Form { return formOf(odds.Parse(values)) }
 
-// ReadAddress checks the numbers of an address, without "#numbers=".
+// ReadAddress is like [ReadFields] but takes the numbers from a URL fragment, without its
+// "#numbers=" prefix.
 func ReadAddress(address string) Form {
 	if len(address) > maxAddress {
 		return Form{Problem: fmt.Sprintf("the address has more than %d characters", maxAddress)}
@@ -31,7 +33,7 @@ func ReadAddress(address string) Form {
 		return Form{Problem: err.Error()}
 	}
 	form := formOf(odds.ParseAddress(address))
-	if form.Problem != "" { // the fields get the texts as they are, so that the reader can correct one
+	if form.Problem != "" { // show the raw values so that the reader can correct them
 		form.Values = odds.Defaults().Values()
 		for pair := range strings.SplitSeq(address, ",") {
 			key, text, _ := strings.Cut(pair, "=")

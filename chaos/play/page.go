@@ -22,10 +22,11 @@ var files embed.FS
 
 var section = template.Must(template.ParseFS(files, "page/play.html", "page/numbers.html"))
 
-// apart leaves the clients only master C in common.
+// apart partitions the network so that C is the only master that both clients can reach.
 const apart = " 1@1:cut,D 1@1:cut,E 2@1:cut,A 2@1:cut,B"
 
-// examples has the runs that a reader can start from. Each one holds until the reader follows its hint. The page opens with the first.
+// examples lists the runs that the reader can start from. In each, the lock holds until the reader
+// follows the hint. The page opens with the first example.
 var examples = []struct{ Name, Plan, Hint string }{
 	{"a client pauses", "redlock any no-guard counter 2x1x80ms 138 waits 1@write:pause,180ms",
 		"Client 1 pauses right before its write. Pull the pause longer, past the end of its lease."},
@@ -39,9 +40,13 @@ var examples = []struct{ Name, Plan, Hint string }{
 		"The clients share masters C and D, so the empty restart of C does no harm. Drag the restart of D to the left, next to that of C."},
 }
 
-// Section returns the playground as a part of a page that has the report's style. It includes the first run, so the reader does not wait
-// for the engine. cells has an address for the anchor of each cell on that page that the simulation can run.
-// The form for the reader's numbers follows. It starts with the recorded table, if there is one.
+// Section renders the playground as an HTML fragment for a page that uses the report's style sheet.
+// The first run is precomputed so that the reader need not wait for the engine to load. The cells
+// argument maps the anchor of each result on that page to its playground address, if it can be
+// simulated.
+//
+// The playground is followed by the advice form, which is initialized from recorded unless that is
+// nil.
 func (e *Engine) Section(cells map[string]string, recorded *odds.Table) (template.HTML, error) {
 	first, err := Open(PlanAddress(examples[0].Plan))
 	var b strings.Builder
@@ -56,7 +61,7 @@ func (e *Engine) Section(cells map[string]string, recorded *odds.Table) (templat
 	return template.HTML(b.String()), errors.Join(err, failed)
 }
 
-// Recorded returns the section with a table, for a page without an engine. It has no form.
+// Recorded renders the advice section for t without the form, for a page that has no engine.
 func Recorded(t odds.Table) (template.HTML, error) {
 	v := newNumbersView(&t)
 	v.Groups = nil
@@ -65,7 +70,7 @@ func Recorded(t odds.Table) (template.HTML, error) {
 	return template.HTML(b.String()), err
 }
 
-// A numbersView is the data of numbers.html.
+// A numbersView holds the data for the numbers.html template.
 type numbersView struct {
 	CSS     template.CSS
 	Presets []odds.Choice
@@ -78,7 +83,7 @@ type fieldView struct {
 	Value string
 }
 
-// newNumbersView starts with the numbers of a recorded table, or with the defaults if that is nil.
+// newNumbersView returns a view initialized from recorded, or from the defaults if recorded is nil.
 func newNumbersView(recorded *odds.Table) numbersView {
 	numbers := odds.Defaults()
 	if recorded != nil {
@@ -92,7 +97,7 @@ func newNumbersView(recorded *odds.Table) numbersView {
 	return v
 }
 
-// read joins embedded files.
+// read returns the concatenated contents of the named embedded files.
 func read(names ...string) (text string) {
 	for _, name := range names {
 		data, err := files.ReadFile("page/" + name)
@@ -104,7 +109,8 @@ func read(names ...string) (text string) {
 	return text
 }
 
-// SampleAddress returns the address of the first schedule of a search in which the fault meets a client, or "" for an unknown fault.
+// SampleAddress returns the playground address of the first search schedule in which the named
+// fault affects a client. It returns "" if the fault is unknown.
 func SampleAddress(scheme chaos.Scheme, faultName string, guard chaos.Guard) string {
 	fault, err := sim.FaultByName(faultName)
 	if err != nil {

@@ -1,14 +1,16 @@
-// Package play is plumbing of the chaos harness: it builds the playground, a page on which a reader
-// injects faults into the simulation, and sees each run at once.
+// Package play builds the playground, a web page where a reader injects faults into the simulation
+// and sees the result immediately. It is an implementation detail of the chaos harness.
 //
-// The page's engine is the folder wasm, compiled for WebAssembly. It offers [Open] and [Search] to the scripts in the folder page.
-// For the table of the reader's numbers, it offers [ReadFields] and [ReadAddress].
+// The page's engine is the command in the wasm folder, compiled to WebAssembly. It exposes [Open]
+// and [Search] to the scripts in the page folder, along with [ReadFields] and [ReadAddress], which
+// compute advice from the reader's own numbers.
 //
-// The page's address describes what the reader sees:
+// The page's URL fragment, called its address here, encodes what the reader sees:
 //
-//   - #plan= is followed by a URL-encoded plan, see docs/harness/search.md#replaying-a-break.
-//   - #play=gc-pause,redlock,no-guard plays a scenario with a scheme and a guard.
-//   - #numbers=preset=cron,go-on=yes,lease=10s fills in the form for the advice. The names are the flags of chaos odds.
+//   - #plan= is followed by a URL-encoded plan; see docs/harness/search.md#replaying-a-break.
+//   - #play=gc-pause,redlock,no-guard runs a scenario with the given scheme and guard.
+//   - #numbers=preset=cron,go-on=yes,lease=10s fills in the advice form. The keys are the flag
+//     names of "chaos odds".
 package play
 
 import (
@@ -26,18 +28,19 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/sim"
 )
 
-// The bounds of an address, which can come from anywhere.
+// Limits on an address, which is untrusted input.
 const (
 	maxAddress  = 4000
 	maxDuration = 30 * 24 * time.Hour
 )
 
-// Open plays the run of an address: #plan=PLAN, or #play=SCENARIO,SCHEME,GUARD.
+// Open simulates the run described by address, which has the form #plan=PLAN or
+// #play=SCENARIO,SCHEME,GUARD.
 func Open(address string) (*Run, error) {
 	if len(address) > maxAddress {
 		return nil, fmt.Errorf("the address has more than %d characters", maxAddress)
 	}
-	// A plus sign stands for a space, except in the name of this guard.
+	// A plus sign encodes a space, except in this guard name.
 	address, err := url.QueryUnescape(strings.ReplaceAll(address, "reads+writes", "reads%2Bwrites"))
 	if err != nil {
 		return nil, err
@@ -52,7 +55,8 @@ func Open(address string) (*Run, error) {
 	return nil, errors.New("want #plan=PLAN or #play=SCENARIO,SCHEME,GUARD")
 }
 
-// Parse returns a plan, and its scheme with the plan's number of masters.
+// Parse parses a plan and returns it along with its scheme, adjusted to the plan's number of
+// masters.
 func Parse(text string) (chaos.Scheme, sim.Plan, error) {
 	plan, err := sim.ParsePlan(text)
 	if err != nil {
@@ -72,7 +76,8 @@ func openPlan(text string) (*Run, error) {
 		return nil, err
 	}
 	if _, err := sim.FaultByName(plan.Fault); err != nil {
-		plan.Fault = "any" // the label is free text, and the page shows the plan in a command for a shell
+		// The label is untrusted text, and the page shows the plan as part of a shell command.
+		plan.Fault = "any"
 	}
 	r := &Run{Plan: plan, Seed: plan.Seed, Settings: plan.Settings(), Command: plan.Replay()}
 	longest := plan.Work
@@ -131,15 +136,16 @@ func openScenario(name, lock, guardName string) (*Run, error) {
 	return r, nil
 }
 
-// Found is the result of a part of a search.
+// Found is the result of one call to [Search].
 type Found struct {
-	Reached int    // schedules in which the fault met a client
-	Plan    string // that breaks the lock; "" if all held
-	Faults  int    // of that plan
-	Damage  bool   // at the resource
+	Reached int    // number of schedules in which the fault affected a client
+	Plan    string // a plan that breaks the lock; "" if the lock always held
+	Faults  int    // number of faults in Plan
+	Damage  bool   // whether data at the resource was corrupted
 }
 
-// Search plays n random schedules from the seed first on, with the lock, masters, kind of fault and guard of a plan.
+// Search runs n random schedules, using consecutive seeds starting at first. It takes the lock,
+// number of masters, kind of fault and guard from the plan in text.
 func Search(text string, first, n int) (Found, error) {
 	scheme, plan, err1 := Parse(text)
 	fault, err2 := sim.FaultByName(plan.Fault)
@@ -158,5 +164,5 @@ func Search(text string, first, n int) (Found, error) {
 	return Found{f.Reached, f.Worst.String(), f.Worst.FaultCount(), f.Corruptions > 0}, nil
 }
 
-// PlanAddress returns the address of a plan.
+// PlanAddress returns the URL fragment that opens plan in the playground.
 func PlanAddress(plan string) string { return "#plan=" + url.PathEscape(plan) }

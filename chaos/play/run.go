@@ -9,36 +9,37 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/sim"
 )
 
-// A Run is what the page shows.
+// A Run holds everything that the page displays about one simulated run.
 type Run struct {
 	Scenario string   // "" for a plan
-	Plan     sim.Plan // of a scenario: only the scheme, masters, guard and workload
-	Seed     uint64   `json:",string"` // a number of JavaScript would lose digits
-	Settings []string // of the plan, which the page passes on unchanged
+	Plan     sim.Plan // for a scenario, only the scheme, masters, guard and workload are set
+	Seed     uint64   `json:",string"` // a JavaScript number would lose precision
+	Settings []string // the plan's settings, which the page passes through unchanged
 	Events   []Event
 	Trace    sim.Trace
 	Outcome  chaos.Outcome
 	Verdict  string      // one sentence
-	Stops    bool        // the run holds only because no client gets the lock while a server is down
-	Why      string      // the explanation of a scenario of the overview; "" for other runs
-	Missing  []string    // sentences on the faults that this lock did not meet
-	Mend     chaos.Guard // with which a run that breaks holds; "" if there is none
-	Command  string      // that repeats the run
-	Story    string      // the events with their full tokens; for a plan, the output of the command
+	Stops    bool        // the run holds only because locking stops while a server is down
+	Why      string      // explanation of an overview scenario; "" for other runs
+	Missing  []string    // notes about faults that this lock was not exposed to
+	Mend     chaos.Guard // a guard that makes this broken run hold; "" if there is none
+	Command  string      // command that reproduces the run
+	Story    string      // events with full tokens; for a plan, the output of Command
 }
 
-// An Event has a small token, and its whole description as its text.
+// An Event is a [chaos.Event] prepared for display. Its Token is shortened (see [ShortTokens]), and
+// its Text is the full description.
 type Event struct {
 	chaos.Event
-	Clash  bool `json:"clash"`  // afterwards, clients that exclude each other are in the critical section
-	Damage bool `json:"damage"` // to the resource
+	Clash  bool `json:"clash"`  // conflicting clients are in the critical section afterward
+	Damage bool `json:"damage"` // the event corrupted the resource
 
-	Sentence string `json:"sentence"` // for a reader who watches the run
+	Sentence string `json:"sentence"` // narration shown during playback
 }
 
 func (r *Run) has(is func(Event) bool) bool { return slices.ContainsFunc(r.Events, is) }
 
-// describe adds the events and the verdict. with plays the run again with another guard.
+// describe fills in r's events and verdict. The callback repeats the run with a different guard.
 func (r *Run) describe(scheme chaos.Scheme, h chaos.History, v check.Verdict, with func(chaos.Guard) chaos.Outcome) {
 	var holders check.Holders
 	tokens := ShortTokensOf(h)
@@ -60,7 +61,7 @@ func (r *Run) describe(scheme chaos.Scheme, h chaos.History, v check.Verdict, wi
 	}
 }
 
-// sentence gives the reason for a verdict.
+// sentence returns a one-sentence explanation of the verdict.
 func (r *Run) sentence(scheme chaos.Scheme, v check.Verdict) string {
 	first := func(is func(Event) bool) (e Event) {
 		if i := slices.IndexFunc(r.Events, is); i >= 0 {
@@ -83,7 +84,8 @@ func (r *Run) sentence(scheme chaos.Scheme, v check.Verdict) string {
 	if scheme.Name == "no-lock" {
 		lock = strings.Replace(lock, "held the lock", "worked", 1)
 	}
-	if first(func(e Event) bool { return e.Kind == chaos.Acquired }).Kind == "" { // a script does not record the grants of a workload
+	// Scripted scenarios do not record the grants made during a workload.
+	if first(func(e Event) bool { return e.Kind == chaos.Acquired }).Kind == "" {
 		lock, bad, good = "In this run", ", ", ", "
 	}
 	switch {

@@ -10,8 +10,8 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/check"
 )
 
-// narrate returns the sentence that the page shows when the run reaches an event. inside has the
-// grants of the clients that are in the critical section afterwards.
+// narrate returns the sentence shown when playback reaches e. The inside argument holds the grants
+// of the clients that are in the critical section after e.
 func (r *Run) narrate(e Event, inside check.Holders) string {
 	subject := subjectOf(e.Actor)
 	switch {
@@ -34,13 +34,14 @@ func (r *Run) narrate(e Event, inside check.Holders) string {
 	case e.Kind == chaos.Began && e.Fault == chaos.FaultPause && holdsLease(inside, e.Actor):
 		return subject + " is paused, as in a long GC pause. Its lease does not wait."
 	case e.Fault != "":
-		what, _, _ := strings.Cut(e.Text, ": ") // the rest is the proof of the fault
+		what, _, _ := strings.Cut(e.Text, ": ") // drop the evidence that the fault took effect
 		return statement(subject, plainWords.Replace(what)) + r.narrateLostKey(e, inside)
 	}
 	return statement(subject, e.Text)
 }
 
-// clientError matches an error of package redlock. Its group is the reason, without the details.
+// clientError matches an acquire error from package redlock, capturing the reason without its
+// details.
 var clientError = regexp.MustCompile(`(?s)redlock: acquire "[^"]*": (.*?)(?:[,:] .*| \(.*|$)`)
 
 var plainWords = strings.NewReplacer(
@@ -62,7 +63,7 @@ func subjectOf(actor string) string {
 	return "Client " + actor
 }
 
-// statement makes a sentence of the text of an event, which may have a subject of its own.
+// statement turns an event's text, which may already have its own subject, into a sentence.
 func statement(subject, text string) string {
 	switch {
 	case subject == "":
@@ -106,9 +107,11 @@ func (r *Run) narrateRefusal(e Event) string {
 	return text + "."
 }
 
-// narrateLostKey names the holder whose key has ended with a fault of a master, if there is one.
+// narrateLostKey returns a sentence naming the holder whose key was removed by the master fault e,
+// or "" if there is none.
 func (r *Run) narrateLostKey(e Event, inside check.Holders) string {
-	if e.Kind == chaos.Began && e.Fault == chaos.FaultKill { // the restart decides whether the key is lost
+	// Whether a killed master loses the key depends on how it restarts.
+	if e.Kind == chaos.Began && e.Fault == chaos.FaultKill {
 		return ""
 	}
 	for _, k := range r.Trace.Keys {

@@ -8,8 +8,9 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/odds"
 )
 
-// Sheet returns the verdict as HTML, with its reasons, settings and tables folded below it. The report and the browser both use it,
-// so a recorded sheet looks like a computed one. It does without html/template, which would make the engine megabytes larger.
+// Sheet renders the verdict for t as HTML, followed by a collapsed section with the reasons,
+// settings and tables. The report and the browser both use it, so recorded and computed advice look
+// the same. It avoids html/template, which would add megabytes to the engine.
 func Sheet(t odds.Table) string {
 	var m markup
 	advice := t.Advice()
@@ -23,10 +24,10 @@ func Sheet(t odds.Table) string {
 	return m.String()
 }
 
-// markup collects HTML.
+// markup accumulates HTML.
 type markup struct{ strings.Builder }
 
-// add escapes the arguments that are strings.
+// add appends formatted HTML, escaping any string arguments.
 func (m *markup) add(format string, args ...any) {
 	for i, arg := range args {
 		if text, ok := arg.(string); ok {

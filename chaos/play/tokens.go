@@ -13,14 +13,15 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-// ShortTokens numbers the long tokens of one run: #1, #2 and so on. A larger token has a larger number.
+// ShortTokens maps the long fencing tokens of one run to short numbers for display: #1, #2 and so
+// on. The numbering preserves token order.
 type ShortTokens map[redlock.Token]float64
 
 const leastLongToken = 1_000_000
 
 var longNumber = regexp.MustCompile(`\d{7,}`)
 
-// ShortTokensOf numbers the tokens of a history.
+// ShortTokensOf numbers the tokens in h.
 func ShortTokensOf(h chaos.History) ShortTokens {
 	var tokens []redlock.Token
 	for _, e := range h {
@@ -34,7 +35,8 @@ func ShortTokensOf(h chaos.History) ShortTokens {
 	return s
 }
 
-// Add numbers a token. Earlier numbers may have been printed, so a token that comes out of order gets a fraction.
+// Add assigns a number to token. Existing numbers may already have been printed and cannot change,
+// so an out-of-order token gets a fractional number.
 func (s ShortTokens) Add(token redlock.Token) {
 	if token < leastLongToken || s[token] > 0 {
 		return
@@ -54,10 +56,10 @@ func (s ShortTokens) Add(token redlock.Token) {
 	s[token] = (below + above) / 2
 }
 
-// Shorten replaces the tokens in a text with their numbers.
+// Shorten replaces each known token in text with its short number.
 func (s ShortTokens) Shorten(text string) string { return s.replace(text, "#") }
 
-// renumber returns an event of the history with numbers as its tokens.
+// renumber returns e with its tokens replaced by their short numbers.
 func (s ShortTokens) renumber(e chaos.Event) chaos.Event {
 	e.Token, e.Text = cmp.Or(redlock.Token(s[e.Token]), e.Token), s.replace(e.Text, "")
 	return e
@@ -72,7 +74,7 @@ func (s ShortTokens) replace(text, prefix string) string {
 	})
 }
 
-// String returns each number with its full token.
+// String lists each short number with the token it stands for.
 func (s ShortTokens) String() string {
 	var parts []string
 	for _, token := range slices.Sorted(maps.Keys(s)) {

@@ -1,13 +1,15 @@
-// Calls of the engine. It runs in a worker, so the page never waits for it.
+// Calls into the engine, which runs in a web worker so that it never blocks the page.
 
 const callTimeout = 60000;
 const engineParsed = new Promise((parsed) => addEventListener('engineparsed', parsed));
 
-// newEngine returns a function that calls a function of wasm/main.go, after all earlier calls. The first call starts the worker.
+// newEngine returns a function for calling the functions exposed by wasm/main.go. Calls are
+// serialized, and the first one starts the worker.
 function newEngine(started = () => {}) {
   let worker = null, calls = engineParsed;
 
-  // send returns the worker's reply. It ends a worker that has failed, and the next call starts another one.
+  // send posts a message and returns the worker's reply. A failed worker is terminated, and the
+  // next call starts a new one.
   async function send(message) {
     let timer;
     const reply = await new Promise((resolve) => {

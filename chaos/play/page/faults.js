@@ -1,6 +1,6 @@
-// The faults on the timeline, which a pointer, the keyboard or a form changes.
+// Draws the faults on the timeline and lets the reader edit them by pointer, keyboard or form.
 
-// The label and the color of each injection of package sim. # is the client.
+// The label and color for each fault that package sim can inject. "#" stands for the client.
 const kinds = {
   'pause': ['pause', 'pause'], 'hang': ['pause', 'pause'], 'crash': ['crash', 'kill'], 'restart': ['restarts with its data', 'kill'],
   'clock': ['clock', 'clock'], 'client-clock': ['clock', 'clock'], 'slow': ['slow clock', 'clock'],
@@ -10,7 +10,7 @@ const kinds = {
   'amnesia': ['restarts empty', 'memory'], 'power-loss': ['power loss', 'memory'], 'forget': ['failover', 'memory'], 'evict': ['evicts keys', 'memory'],
 };
 
-// The faults that a reader can add, with the injection for each kind of lane.
+// The faults that the reader can add, with the sim fault to inject in a client or master lane.
 const palette = [
   {name: 'pause', client: 'pause', master: 'hang', length: 200},
   {name: 'clock step', client: 'client-clock', master: 'clock', length: 200, onMaster: true},
@@ -20,7 +20,7 @@ const palette = [
   {name: 'crash', client: 'crash', length: 0},
 ];
 
-let selected = null; // a fault of the plan
+let selected = null; // an element of plan.faults
 let drag = null;
 
 const laneOf = (f) => f.master || f.client;
@@ -29,7 +29,7 @@ const isStep = (f) => f.kind === 'clock' || f.kind === 'client-clock';
 const nameOf = (f) => kindOf(f)[0].replace('#', 'client ' + f.client);
 const labelOf = (f) => nameOf(f) + (f.length && !plan.scenario ? ` ${isStep(f) && f.length > 0 ? '+' : ''}${duration(f.length)}` : '');
 
-// scriptedFaults returns the faults of a scenario, from its events.
+// scriptedFaults reconstructs a scenario's faults from its events.
 function scriptedFaults() {
   return run.Events.flatMap((e, i) => {
     if (e.kind !== 'began' && e.kind !== 'died') return [];
@@ -38,7 +38,7 @@ function scriptedFaults() {
   });
 }
 
-// drawFaults keeps the elements, because one may have the focus or a finger on it.
+// drawFaults reuses the existing elements, because one of them may be focused or being touched.
 function drawFaults(faults) {
   const all = $('faults');
   while (all.children.length > faults.length) all.lastChild.remove();
@@ -46,7 +46,8 @@ function drawFaults(faults) {
     const e = all.children[i] ?? add(all, 'button', {type: 'button', class: 'p-fault', 'aria-describedby': 'p-keys'});
     const text = e.children[0] ?? add(e, 'span'), grip = e.children[1] ?? add(e, 'i', {class: 'p-grip'});
     const label = labelOf(f) + (f.missed ? ' (did not happen)' : '');
-    const [least, margin] = forFingers.matches && !plan.scenario ? [36, 34] : [26, 16]; // the grip reaches into the margin
+    // The resize grip extends into the margin.
+    const [least, margin] = forFingers.matches && !plan.scenario ? [36, 34] : [26, 16];
     const left = Math.min(axis.x(f.at), axis.width - least - margin);
     const width = f.length ? clamp(axis.x(f.at + Math.abs(f.length)) - left, least, axis.width - left - margin) : least - 10;
     e.style.cssText = `left: ${left}px; top: ${f.top}px; width: ${width}px; height: ${faultRow() - 2}px; --fault: var(--${kindOf(f)[1]}, var(--other))`;
@@ -60,7 +61,8 @@ function drawFaults(faults) {
     text.textContent = label;
     text.className = inside ? '' : widthOf(label) < after || after > left ? 'p-after' : 'p-before';
     grip.hidden = !f.length || e.disabled;
-    const textLeft = left + text.offsetLeft; // a long label overlaps its fault to stay in the picture
+    // Shift a long label over its fault if it would otherwise leave the picture.
+    const textLeft = left + text.offsetLeft;
     text.style.translate = `${clamp(textLeft, 0, axis.width - text.offsetWidth - 2) - textLeft}px`;
     grip.classList.toggle('p-invite', i === 0 && $('start').value === textOf(plan));
   });
@@ -69,7 +71,7 @@ function drawFaults(faults) {
 
 function fillForm() {
   const f = selected, show = (name, shown) => $(name).parentElement.hidden = !shown;
-  if (drag) return; // the form would move the page
+  if (drag) return; // showing the form would shift the layout
   $('fault').hidden = !plan.faults.includes(f);
   if ($('fault').hidden) return;
   $('kind').textContent = nameOf(f);
@@ -88,7 +90,7 @@ function fillForm() {
 const moveTo = (f, t) => Object.assign(f, {step: '', at: clamp(Math.round(t), 1, $('at').max)});
 const resize = (f, length) => f.length = Math.sign(f.length) * clamp(Math.round(length), 1, $('length').max);
 
-// moveInto puts a fault into a lane, if it can happen there.
+// moveInto moves a fault to a lane, provided that it can occur there.
 function moveInto(f, lane) {
   if (!lane || lane === 'resource') return;
   const side = isMaster(lane) ? 'master' : 'client';
@@ -96,7 +98,8 @@ function moveInto(f, lane) {
   if (kind) Object.assign(f, {kind, master: '', [side]: lane});
 }
 
-// addFault adds a fault while the first holder works, in a lane without such a fault if there is one.
+// addFault adds a fault in the middle of the first holder's work, preferring a lane that has no
+// fault of that kind yet.
 function addFault(p) {
   const onMaster = p.onMaster || !p.client, kind = onMaster ? p.master : p.client;
   selected = moveTo({kind, client: '1', master: onMaster ? 'A' : '', length: p.length}, (stays[0]?.at ?? 0) + plan.work / 2);
@@ -120,11 +123,13 @@ function pointOf(event) {
 function startDrag(event, what) {
   if (event.button || drag || plan.scenario) return;
   drag = {...what, pointer: event.pointerId, from: pointOf(event), lanes: [...lanes.values()], writes: {}};
-  $('result').style.height = $('result').offsetHeight + 'px'; // a longer verdict would move the lanes
+  // Freeze the height so that a longer verdict cannot shift the lanes.
+  $('result').style.height = $('result').offsetHeight + 'px';
 }
 
-// writeTime returns when a fault would happen right before its client's write, or NaN until that is known. A dragged fault snaps to it,
-// because no time passes between the client's check of its lease and its write.
+// writeTime returns the time at which f would occur if injected just before its client's write, or
+// NaN until that is known. A dragged fault snaps to this point, because no time passes between the
+// client's lease check and its write.
 function writeTime(f, {writes}) {
   const {client} = f;
   if (!(client in writes)) {

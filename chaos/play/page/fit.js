@@ -1,12 +1,13 @@
-// The faults of a plan after a change of its masters or clients. A fault moves to a lane that
-// remains, and the page says so. If the reader changes back, the faults return to their lanes.
+// Adapts a plan's faults when the number of masters or clients changes. Faults move to the
+// remaining lanes, and the page notes each move. Undoing the change restores their original lanes.
 
-let fitted = null; // the plan before the changes, the faults after them, and the notes on that
+let fitted = null; // the original plan, the adapted faults, and notes on what moved
 
 const isCut = (f) => f.kind === 'cut';
-const currentFit = () => fitted?.faults === `${faultWords(plan)}` ? fitted : null; // an edit of a fault ends it
+// currentFit returns fitted, or null if a fault has been edited since.
+const currentFit = () => fitted?.faults === `${faultWords(plan)}` ? fitted : null;
 
-// fit changes settings of the plan.
+// fit applies settings to the plan and adapts its faults.
 function fit(settings) {
   const original = currentFit()?.original ?? structuredClone(plan);
   Object.assign(plan, settings, {faults: structuredClone(original.faults)});
@@ -32,8 +33,9 @@ function fitMasters() {
   return [...notes];
 }
 
-// mastersToKeep gives up masters without a fault first, and then those that are only cut off. It
-// takes these from the client with the most cuts, so that a partition keeps both of its sides.
+// mastersToKeep drops masters that have no fault first, followed by those that are only
+// partitioned. It drops the latter from the client that is partitioned from the most masters, so
+// that both sides of the partition remain.
 function mastersToKeep() {
   let kept = letters(maxMasters);
   const worth = (master) => {

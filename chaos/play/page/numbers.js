@@ -1,15 +1,15 @@
-// The advice for the reader's numbers. It has a worker of its own, so it answers while the playground searches.
+// The advice form. It uses its own worker so that it stays responsive during a playground search.
 
 (() => {
 const $ = (name) => document.getElementById('n-' + name);
 const call = newEngine(), prefix = '#numbers=';
-let version = 0; // of the numbers; only the latest are shown
+let version = 0; // incremented on each change, so that only the latest result is shown
 
 function openAround(e) {
   while (e = e.parentElement.closest('details')) e.open = true;
 }
 
-// complain shows a problem below the fields that have it. The advice stays, grayed out.
+// complain shows an error below the affected fields. The previous advice is grayed out.
 function complain({Problem, Key}) {
   const field = $('form').elements[Key];
   Object.assign($('error'), {hidden: false, textContent: Problem.length > 400 ? `${Problem.slice(0, 200)} … ${Problem.slice(-200)}` : Problem});
@@ -21,7 +21,8 @@ function complain({Problem, Key}) {
   openAround(field);
 }
 
-// answer shows the reply of a call that reads the numbers. read gets that reply first.
+// answer awaits an engine call that parses the numbers, passes the reply to read, and then displays
+// it.
 async function answer(reading, read) {
   const mine = ++version;
   const form = await reading.catch((error) => ({Problem: `The advice cannot be computed: ${error.message}.`}));
@@ -45,10 +46,10 @@ const readFields = (values = valuesOf($('form'))) => call('readFields', JSON.str
 function remember(form) {
   try {
     if (!form.Problem) history.replaceState(null, '', prefix + form.Address);
-  } catch {} // a browser may limit how often the address changes
+  } catch {} // browsers may rate-limit URL changes
 }
 
-// fill sets the fields, and unfolds those that do not have their default.
+// fill sets the fields and reveals any that differ from their defaults.
 function fill({Values}) {
   for (const field of Values ? fieldsOf($('form')) : []) {
     field.value = Values[field.name] ?? '';
@@ -80,7 +81,7 @@ $('copy').addEventListener('click', async () => {
 });
 addEventListener('hashchange', follow);
 
-// The engine starts when the form comes into view, so the first key does not wait for it.
+// Start the engine when the form scrolls into view, so that the first keystroke is not delayed.
 new IntersectionObserver((entries, observer) => {
   if (!entries.some((entry) => entry.isIntersecting)) return;
   observer.disconnect();

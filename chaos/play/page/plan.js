@@ -1,4 +1,5 @@
-// The state of the page, and its address. All scripts of this folder but worker.js share one scope. Times are in milliseconds.
+// The page's state and its encoding in the URL. All scripts in this folder except worker.js share
+// one scope. Times are in milliseconds.
 
 const $ = (name) => document.getElementById('p-' + name);
 const ms = (nanoseconds) => nanoseconds / 1e6;
@@ -8,10 +9,10 @@ const maxMasters = 7;
 const letters = (n) => [...'ABCDEFG'.slice(0, n)];
 const duration = (t) => Math.abs(t) < 1e4 ? `${Math.round(t)} ms` : `${+(t / 1000).toFixed(1)} s`;
 
-let plan; // what the reader has chosen
-let run; // the last reply of the engine: a Run of run.go
+let plan; // the reader's current selection
+let run; // the engine's latest reply; see Run in run.go
 
-// add appends an element. Its text is never read as HTML.
+// add appends an element to parent. The text is never interpreted as HTML.
 function add(parent, tag, attributes = {}, text = '') {
   const e = document.createElementNS(parent.namespaceURI, tag);
   for (const name in attributes) e.setAttribute(name, attributes[name]);
@@ -19,7 +20,7 @@ function add(parent, tag, attributes = {}, text = '') {
   return parent.appendChild(e);
 }
 
-// offer sets the options of a menu.
+// offer replaces the options of a select element.
 function offer(select, values, chosen) {
   select.replaceChildren(...[...new Set([...values, String(chosen)])].map((value) => new Option(value)));
   select.value = chosen;
@@ -36,7 +37,8 @@ function planOf({Scenario, Plan: p, Seed, Settings, Events}) {
     settings: Settings ?? [],
     faults: (p.Faults ?? []).map((f) => ({
       client: f.Client, master: f.Master, kind: f.Fault, length: ms(f.Amount), at: ms(f.At),
-      step: f.BeforeWrite ? 'write' : f.At ? '' : String(f.Step), // with a step, the run decides the time
+      // If step is set, the fault's time is determined by the run.
+      step: f.BeforeWrite ? 'write' : f.At ? '' : String(f.Step),
     })),
   };
 }

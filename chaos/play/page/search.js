@@ -1,10 +1,11 @@
-// "Break it for me". Each call of the engine plays only a few schedules, so the reader can stop the search.
+// Implements "Break it for me". Each engine call runs only a few schedules, so that the reader can
+// stop the search.
 
 const slice = 20, budget = 3600;
-let search = null; // the one that runs
-let searched = {}; // the last one, which the reader can continue if it found nothing
+let search = null; // the search in progress
+let searched = {}; // the most recent search, which can be resumed if it found nothing
 
-// stopSearch drops the search and its message.
+// stopSearch abandons the search and clears its status message.
 function stopSearch() {
   search = null;
   $('search').textContent = 'Break it for me';
@@ -28,12 +29,13 @@ async function startSearch() {
     s.slices++;
     s.reached += found.Reached;
     if (found.Plan && cost(found) < cost(s.best)) s.best = found;
-    if (s.best?.Faults <= 1) left = s.best.Damage ? 0 : Math.min(left, 20); // a little longer, for a break that does damage
+    // One fault is minimal, but keep looking briefly for a break that also corrupts data.
+    if (s.best?.Faults <= 1) left = s.best.Damage ? 0 : Math.min(left, 20);
   }
   await endSearch('');
 }
 
-// endSearch shows the best break so far.
+// endSearch stops the search and shows the best break found so far.
 async function endSearch(prefix) {
   const {best, reached, label} = search;
   stopSearch();

@@ -1,8 +1,8 @@
-// The steps of a run. The reader takes them one by one, or the page plays them in time.
+// Playback controls. The reader can step through a run's events or play them as an animation.
 
 const reducedMotion = matchMedia('(prefers-reduced-motion: reduce)');
-const minorKinds = ['asked', 'checked', 'left']; // the page passes these events without a stop
-let playing = null; // identifies the playback that runs
+const minorKinds = ['asked', 'checked', 'left']; // playback does not stop at these events
+let playing = null; // identifies the playback in progress
 
 // stepTo shows the state after an event. The step after the last event shows the whole run.
 function stepTo(index) {
@@ -15,7 +15,7 @@ function stepTo(index) {
   if (e) $('events').scrollTop = $('events').children[index].offsetTop - $('events').clientHeight / 2;
 }
 
-// showMoment covers what comes after a time. index is that of the last event so far.
+// showMoment masks everything later than now. index identifies the most recent event.
 function showMoment(now, index) {
   const whole = now === Infinity;
   for (const lane of lanes.values()) lane.state.textContent = whole ? '' : stateOf(lane.name, index, now);
@@ -32,7 +32,7 @@ function stopPlaying() {
   $('play').textContent = '▶ Play';
 }
 
-// startPlaying goes on from the present step, and stays at each sentence long enough to read it.
+// startPlaying resumes from the current step, showing each sentence long enough to be read.
 async function startPlaying() {
   const mine = playing = {}, start = $('step').value % run.Events.length;
   const stops = [...run.Events.keys()].filter((i) => i >= start && !minorKinds.includes(run.Events[i].kind));
@@ -48,8 +48,8 @@ async function startPlaying() {
   stepTo(-1);
 }
 
-// glide lets the time pass between two events. A long wait takes a few seconds, so that the reader
-// sees the lease run out.
+// glide animates the time between two events. A long gap takes a few seconds, so that the reader
+// can watch the lease run out.
 async function glide(first, last, mine) {
   const from = run.Events[first].at, to = run.Events[last].at, takes = clamp(7 * (to - from), 250, 2800);
   const began = performance.now();
@@ -60,7 +60,7 @@ async function glide(first, last, mine) {
   }
 }
 
-// takeStep is a step of the reader, which ends the playback.
+// takeStep handles a manual step, which stops playback.
 function takeStep(index) {
   stopPlaying();
   stepTo(index);
@@ -82,7 +82,7 @@ $('scroll').addEventListener('keydown', (event) => {
   stepBy(n);
 });
 
-// The pictures of how Redlock works move whenever they come into view.
+// Animate the diagrams of how Redlock works whenever they scroll into view.
 for (const how of document.querySelectorAll('.how')) {
   new IntersectionObserver((entries) => how.classList.toggle('seen', entries.at(-1).isIntersecting), {threshold: .5}).observe(how);
 }

@@ -1,25 +1,25 @@
-// The picture of a run: a lane for each master, for each client, and for the resource.
+// Draws a run as a timeline, with a lane for each master, each client and the resource.
 
 const forFingers = matchMedia('(pointer: coarse), (max-width: 700px)'); // as in play.css
 const faultRow = () => forFingers.matches && !plan.scenario ? 46 : 22;
 const rulerHeight = 24;
 let axis; // x(time), time(x), width and ticks
-let lanes; // by name: top, height, and the y of its line
-let stays; // in the critical section
+let lanes; // maps a lane's name to its top, its height and the y coordinate of its line
+let stays; // intervals that clients spent in the critical section
 
 const isMaster = (name) => /^[A-Z]$/.test(name);
 const titleOf = (name) => name === 'resource' ? 'database' : `${isMaster(name) ? 'master' : 'client'} ${name}`;
 const colorOf = (client) => `--client: var(--client-${(client - 1) % 5 + 1})`;
 const endOfRun = () => run.Events.at(-1)?.at ?? 0;
 
-// prepare converts the times of a run.
+// prepare converts a run's times to milliseconds.
 function prepare(r) {
   r.Events = (r.Events ?? []).map((e) => ({...e, at: ms(e.at_ns)}));
   r.keys = (r.Trace.Keys ?? []).map((k) => ({master: k.Master, client: k.Client, from: ms(k.From), to: ms(k.To), expires: ms(k.Expires)}));
   return r;
 }
 
-// newAxis returns an axis that is to scale, or one that leaves room between all events.
+// newAxis returns a time axis that is either linear or stretched to leave room between events.
 function newAxis() {
   const left = 10, room = Math.max($('scroll').clientWidth, 200) - left;
   const last = Math.max(endOfRun(), ...plan.faults.map((f) => f.step ? 0 : f.at));
@@ -32,7 +32,7 @@ function newAxis() {
     ticks = [...new Set([0, ...run.Events.map((e) => e.at)])];
     times = [...ticks, last + 400];
     const weights = times.slice(1).map((t, i) => Math.sqrt(Math.min(t - times[i], 1000))), sum = weights.reduce((a, b) => a + b);
-    // A scenario has no faults to drag, so its events move closer together to fit the frame.
+    // A scenario has no draggable faults, so its events can be packed closer to fit the frame.
     const gap = plan.scenario ? clamp(room * .7 / weights.length, 7, 34) : 34;
     const rest = Math.max(room - gap * weights.length, plan.scenario ? room * .3 : 260);
     xs = [left];
@@ -47,7 +47,7 @@ function newAxis() {
   return {x: (t) => Math.min(x(t), width), time: convert(xs, times), width, ticks};
 }
 
-// newLanes gives each fault a row in its lane.
+// newLanes lays out the lanes, giving each fault its own row.
 function newLanes(faults) {
   const all = new Map();
   let top = rulerHeight;
@@ -63,7 +63,8 @@ function newLanes(faults) {
   return all;
 }
 
-// spans returns the time from each event of one kind to its client's next event of some other kinds.
+// spans returns the interval from each event of the given kind to the same client's next event that
+// ends it, such as one of the kinds in ends.
 function spans(kind, ...ends) {
   return run.Events.flatMap((e, first) => {
     if (e.kind !== kind) return [];
@@ -72,7 +73,8 @@ function spans(kind, ...ends) {
   });
 }
 
-// leaseEnd returns when a holder lost its quorum of the masters, or would have lost it without its release.
+// leaseEnd returns the time at which a holder lost its quorum, or would have lost it had it not
+// released the lock.
 function leaseEnd(stay) {
   const keys = run.keys.filter((k) => k.client === stay.actor && k.from <= stay.to && k.to > stay.at)
     .map((k) => ({...k, to: k.to > stay.to ? k.expires : k.to}));
@@ -80,13 +82,14 @@ function leaseEnd(stay) {
   return Math.min(...[stay.at, ...keys.map((k) => k.to)].filter(lost));
 }
 
-// hitByMasterFault reports whether a master failed while it had a holder's key. The holder can then lose its majority during a valid lease.
+// hitByMasterFault reports whether a master failed while storing the holder's key, in which case
+// the holder can lose its majority while its lease is still valid.
 const hitByMasterFault = (stay) => run.Events.some((e) => e.kind === 'began' && e.at <= stay.lease &&
   run.keys.some((k) => k.master === e.actor && k.client === stay.actor && k.to >= stay.at && k.from <= e.at && e.at <= k.to));
 
 const majority = () => quorumOf(plan) > 1 ? 'majority' : 'key';
 
-// endLabels returns a long and a short text for the moment of leaseEnd.
+// endLabels returns a long and a short label for the time computed by leaseEnd.
 function endLabels(stay) {
   const happens = stay.lease < stay.to;
   if (hitByMasterFault(stay)) return [`client ${stay.actor} ${happens ? 'loses' : 'would lose'} its ${majority()}`, `${majority()} lost`];
@@ -101,7 +104,7 @@ const widthOf = (text) => text.length * 6.6 + 12;
 
 function draw() {
   const faults = plan.scenario ? scriptedFaults() : plan.faults;
-  if (!drag) axis = newAxis(); // it stays under the pointer
+  if (!drag) axis = newAxis(); // the axis must not shift under the pointer
   lanes = newLanes(faults);
   stays = spans('acquired', 'left').map((stay) => ({...stay, lease: leaseEnd(stay)}));
   drawFrame();
@@ -139,7 +142,7 @@ function drawFrame() {
   });
 }
 
-// drawMasters draws the keys, the arrival of each request, and the way of each packet that is late.
+// drawMasters draws the keys, the arrival of each request, and the path of each delayed packet.
 function drawMasters() {
   const several = optionOf('scheme', plan.scheme).dataset.several === 'true', height = several ? 15 / plan.clients : 10;
   for (const k of run.keys) {
@@ -185,7 +188,8 @@ function drawClients() {
   if (clash) shape('text', 'p-note', {x: Math.min(axis.x(clash.at) + 5, axis.width - widthOf(text)), y: top + 15, style: '--client: var(--bad)'}, text);
 }
 
-// drawResource draws the reads above its line, and the writes below. A label moves aside for its neighbor.
+// drawResource draws reads above the resource's line and writes below it, shifting labels so that
+// they do not overlap.
 function drawResource() {
   const middle = lanes.get('resource').y, narrow = axis.width < 480;
   for (const [op, y] of [['wrote', middle + 16], ['read', middle - 16]]) {
@@ -208,7 +212,7 @@ function drawResource() {
   }
 }
 
-// stateOf describes a lane at a time. index is that of the last event so far.
+// stateOf describes a lane's state at time now. index identifies the most recent event.
 function stateOf(name, index, now) {
   const past = run.Events.slice(0, index + 1);
   if (name === 'resource') {
@@ -224,7 +228,7 @@ function stateOf(name, index, now) {
     const expired = past.slice(stay.first).some((e) => e.actor === name && e.kind === 'expired');
     const ranOut = expired || now >= stay.lease;
     if (ranOut && !expired && hitByMasterFault(stay)) return `no ${majority()}`;
-    const left = ms(stay.until_ns) - now; // of the first lease, which a client may extend
+    const left = ms(stay.until_ns) - now; // time left on the initial lease, ignoring extensions
     return ranOut ? 'no lease' : left > 0 ? `${(left / 1000).toFixed(left < 1000 ? 2 : 1)} s left` : 'holds';
   }
   return {asked: 'waits', died: 'dead'}[past.findLast((e) => e.actor === name && e.kind !== 'began')?.kind] ?? '';

@@ -1,5 +1,6 @@
 
-// The worker that runs the engine. Its first message is the module, and each later one is a call.
+// The web worker that runs the engine. The first message carries the WebAssembly module, and every
+// later message is a call.
 self.engine = {};
 self.started = () => {
   onmessage = ({data: [name, ...args]}) => postMessage(engine[name](...args) ?? {fatal: 'the simulation has crashed'});

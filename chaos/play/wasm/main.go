@@ -1,6 +1,6 @@
 //go:build js
 
-// Command wasm is the engine of the playground. It runs in a worker, see page/worker.js.
+// Command wasm is the playground's engine. It runs in a web worker; see page/worker.js.
 package main
 
 import (
@@ -12,7 +12,7 @@ import (
 )
 
 func main() {
-	debug.SetGCPercent(800) // a run makes much short-lived garbage
+	debug.SetGCPercent(800) // each run produces a lot of short-lived garbage
 	offer("open", func(args []js.Value) (any, error) { return play.Open(args[0].String()) })
 	offer("search", func(args []js.Value) (any, error) { return play.Search(args[0].String(), args[1].Int(), args[2].Int()) })
 	offer("readAddress", func(args []js.Value) (any, error) { return play.ReadAddress(args[0].String()), nil })
@@ -25,7 +25,7 @@ func main() {
 	select {}
 }
 
-// offer adds a function to the worker's object engine.
+// offer exposes f to JavaScript as a method of the worker's global engine object.
 func offer(name string, f func([]js.Value) (any, error)) {
 	js.Global().Get("engine").Set(name, js.FuncOf(func(_ js.Value, args []js.Value) any {
 		var data []byte
