@@ -18,10 +18,11 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/suite/progress"
 )
 
-// DefaultPauses is how long a complete run measures each kind of pauses.
+// DefaultPauses is how long a complete run measures process pauses in each state, idle and busy.
 const DefaultPauses = 1500 * time.Millisecond
 
-// measureClaims makes the measurements that only the claims need. A partial run measures only pauses, and only on request.
+// measureClaims takes the measurements that are needed only to evaluate Kleppmann's and antirez's
+// claims. A partial run measures only pauses, and only on request.
 func (sel selection) measureClaims(ctx context.Context, w io.Writer, pool *masters.Pool, results *report.Results) error {
 	complete := sel.partial() == "" && len(sel.external) == 0
 	if complete {
@@ -37,7 +38,8 @@ func (sel selection) measureClaims(ctx context.Context, w io.Writer, pool *maste
 	return context.Cause(ctx)
 }
 
-// measureDisk returns nil if the harness cannot make the masters write to a disk, or if a measurement fails.
+// measureDisk measures the cost of persisting locks to disk. It returns nil if the harness cannot
+// make the masters write to disk or if a measurement fails.
 func measureDisk(ctx context.Context, w io.Writer, pool *masters.Pool) (all []report.DiskCost) {
 	if pool.IsExisting() || pool.String() == embedded.Kind.String() {
 		return nil

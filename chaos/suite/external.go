@@ -25,27 +25,30 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/suite/cmdline"
 )
 
-// An externalLock is a lock that is a program of its own. It plays the scenarios of the built-in locks that it is compared with.
+// An externalLock is a lock implemented by a separate program. It runs the same scenarios as the
+// built-in locks it is compared with.
 type externalLock struct {
 	chaos.Scheme
-	like     []string // the first one has as many masters, and is correct
-	tokens   bool
-	own      bool // from --lock: it also plays the rules, and its mistakes decide the exit status
+	like   []string // comparable locks; the first is correct and has as many masters
+	tokens bool
+	// own is set for a lock given with --lock. Such a lock also runs the rule scenarios, and its
+	// bugs determine the exit status.
+	own      bool
 	minTTL   time.Duration
 	clusters *cluster.Pool // nil if it uses Redis masters
-	option   string        // the setting that selects it
-	version  string        // of its servers, with their name; "" if they are Redis
-	measured string        // how its servers run for measurements; "" if as in the scenarios
+	option   string        // command-line setting that selects the lock
+	version  string        // server name and version; "" for Redis
+	measured string        // server setup for measurements; "" if the same as for scenarios
 }
 
-// named matches a value of --lock that names the lock.
+// named matches a --lock value of the form NAME=COMMAND.
 var named = regexp.MustCompile(`^([a-z][a-z0-9_.-]*)=(.+)$`)
 
-// parseLocks returns the locks of the --lock flags, whose values are COMMAND or NAME=COMMAND.
+// parseLocks parses the --lock flag values, each of which is COMMAND or NAME=COMMAND.
 func parseLocks(flags []string) (locks []externalLock, err error) {
 	for _, command := range flags {
 		if strings.TrimSpace(command) == "" {
-			continue // from make
+			continue // make passes empty flags
 		}
 		words := strings.Fields(command)
 		name := filepath.Base(words[len(words)-1])
@@ -64,16 +67,17 @@ func parseLocks(flags []string) (locks []externalLock, err error) {
 	return locks, nil
 }
 
-// mostMasters is how many masters a lock program can use.
+// mostMasters is the maximum number of masters that a lock program can use.
 const mostMasters = 5
 
-// The built-in locks that other locks are compared with.
+// The built-in locks that external locks are compared with.
 var (
 	onOneMaster   = []string{"single", "single-failover"}
 	onFiveMasters = []string{"redlock"}
 )
 
-// selected returns the selected schemes. A run with external locks has only some of the others, so that the reader finds their columns.
+// selected returns the selected schemes. A run with external locks includes only a few built-in
+// ones, so that the external locks' columns are easy to find.
 func (sel selection) selected() ([]chaos.Scheme, error) {
 	if strings.Contains(sel.Scheme, "/") {
 		return choose(nil, sel.Scheme, schemes.ByName)
@@ -91,7 +95,7 @@ func (sel selection) selected() ([]chaos.Scheme, error) {
 	})
 }
 
-// externalLock returns the external lock with a name, or an empty one.
+// externalLock returns the named external lock, or the zero value if there is none.
 func (sel selection) externalLock(name string) (l externalLock) {
 	if i := slices.IndexFunc(sel.external, func(l externalLock) bool { return l.Name == name }); i >= 0 {
 		l = sel.external[i]
@@ -99,12 +103,13 @@ func (sel selection) externalLock(name string) (l externalLock) {
 	return l
 }
 
-// runOf returns a run with a scheme and its servers.
+// runOf returns a run configured with scheme and the servers it needs.
 func (sel selection) runOf(pool *masters.Pool, scheme chaos.Scheme) live.Run {
 	return live.Run{Pool: pool, Clusters: sel.externalLock(scheme.Name).clusters, Scheme: scheme}
 }
 
-// useDefaults ends the servers of other systems, and lets the next ones start with their own default settings.
+// useDefaults shuts down the non-Redis servers and arranges for their replacements to start with
+// each system's default settings.
 func (sel selection) useDefaults() error {
 	for i, l := range sel.external {
 		if l.measured == "" {
@@ -120,13 +125,13 @@ func (sel selection) useDefaults() error {
 	return nil
 }
 
-// probedMistakes says how to mend the mistakes that show before any scenario.
+// probedMistakes maps each bug that probing can detect, before any scenario runs, to its fix.
 var probedMistakes = map[error]string{
 	live.ErrNeverGranted: "grant the lock if SET key value NX PX ttl_ms succeeded on a majority of the masters",
 	live.ErrOtherMasters: "let all clients use the same one master, or require grants from more than half of all masters",
 }
 
-// probe finds out what the external locks do with their servers, and returns the selected runs.
+// probe determines how each external lock uses its servers, and returns the selected runs.
 func (sel selection) probe(ctx context.Context, w io.Writer, pool *masters.Pool) ([]live.Run, error) {
 	for i := range sel.external {
 		l := &sel.external[i]
@@ -158,7 +163,7 @@ func (sel selection) probe(ctx context.Context, w io.Writer, pool *masters.Pool)
 	return sel.cells()
 }
 
-// probed says what the probe has found, which offered so many masters.
+// probed describes the probe's findings, given the number of masters it offered to the lock.
 func (l *externalLock) probed(offered int) string {
 	uses := fmt.Sprintf("%d of %d masters", l.Masters, offered)
 	if l.clusters != nil {
@@ -171,7 +176,7 @@ func (l *externalLock) probed(offered int) string {
 	return fmt.Sprintf("lock %s: it uses %s, and has %s", l.Name, uses, tokens)
 }
 
-// description describes the lock to the reader of the report.
+// description returns the lock's entry in the report.
 func (l externalLock) description() report.Lock {
 	system := "redis"
 	if l.clusters != nil {
@@ -180,10 +185,11 @@ func (l externalLock) description() report.Lock {
 	return report.Lock{Name: l.Name, About: l.About, Like: l.like, System: system, Version: l.version, Servers: l.Masters, Measured: l.measured}
 }
 
-// join adds the lock to a scenario, with the guards that can make a difference. It has no expected outcome.
+// join returns a copy of s that includes l, with the guards that can affect its result. No outcome
+// is expected of l.
 func (l externalLock) join(s chaos.Scenario) chaos.Scenario {
 	if s.Sentinel != nil {
-		return s // a program gets the addresses of masters, not of Sentinels
+		return s // lock programs are given master addresses, not Sentinel addresses
 	}
 	guards := chaos.Expectation{}
 	if s.Rule {
@@ -191,7 +197,7 @@ func (l externalLock) join(s chaos.Scenario) chaos.Scenario {
 			guards[chaos.NoGuard] = chaos.Unknown
 		}
 	} else if s.AnySystem {
-		guards[chaos.NoGuard] = chaos.Unknown // even if the lock cannot play it: the report then says why
+		guards[chaos.NoGuard] = chaos.Unknown // if the lock cannot run it, the report explains why
 	} else if l.clusters != nil {
 		return s
 	}
@@ -208,8 +214,9 @@ func (l externalLock) join(s chaos.Scenario) chaos.Scenario {
 	return s
 }
 
-// expected returns the outcome that a run must have, after its last play has ended with err. A user's lock must hold where a correct lock
-// does. Its scenario does not expect that, because a run that holds during a stall may have missed a race, and must be played again.
+// expected returns the required outcome of r, given the error from its last attempt. A user's lock
+// must hold wherever a correct lock does. That expectation is not stored in the scenario, because a
+// run that holds during a machine stall may have missed a race and must be retried.
 func (sel selection) expected(r live.Run, err error) chaos.Outcome {
 	l := sel.externalLock(r.Scheme.Name)
 	mustHold := l.own && r.Guard == chaos.NoGuard && l.description().MustHold(r.Scenario)
@@ -224,8 +231,9 @@ func (sel selection) expected(r live.Run, err error) chaos.Outcome {
 	return r.Scenario.Expect[r.Scheme.Name][r.Guard]
 }
 
-// playBasicsFirst plays the basic rules one by one, and then the other runs. A lock that breaks a basic rule plays nothing more, because
-// other scenarios would wait in vain, or name the wrong mistake.
+// playBasicsFirst runs the basic rule scenarios one at a time, followed by the remaining runs. A
+// lock that violates a basic rule is not tested further, because later scenarios would time out or
+// diagnose the wrong bug.
 func (sel selection) playBasicsFirst(ctx context.Context, w io.Writer, pool *masters.Pool, runs []live.Run) (cells []report.Cell, stories []report.Story, err error) {
 	ofProgram := func(r live.Run) bool { return r.Scheme.Program != "" }
 	for len(runs) > 0 && runs[0].Scenario.Basic {
@@ -235,7 +243,8 @@ func (sel selection) playBasicsFirst(ctx context.Context, w io.Writer, pool *mas
 			return cells, stories, err
 		}
 		c := played[0]
-		// Such a lock has done what the rule asks, but its keys expire too early. A later rule names the cause.
+		// A lock that only breaks its promise satisfied the rule, but its keys expire too early.
+		// Keep testing it, because a later rule identifies the cause.
 		onlyBreaksPromise := c.Mistake != nil && *c.Mistake == chaos.BreaksPromise
 		if c.Verdict == chaos.Breaks && !onlyBreaksPromise && len(runs) > 0 {
 			fmt.Fprintf(w, "lock %s: it breaks in %s, which the other scenarios rely on. Fix that first.\n", c.Scheme, c.Fault)

@@ -16,7 +16,8 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/sim"
 )
 
-// addFigures adds what only a run of all scenarios has: the rates of breaks, the table, and the costs of the locks.
+// addFigures adds the figures that are reported only when all scenarios run: the break rates, the
+// odds table and the cost of each lock.
 func (sel selection) addFigures(ctx context.Context, w io.Writer, pool *masters.Pool, results *report.Results, down live.Measurement) (err error) {
 	if err := sel.useDefaults(); err != nil {
 		return err
@@ -42,7 +43,7 @@ func (sel selection) measuredRuns(pool *masters.Pool) (runs []live.Run, err erro
 	return runs, err
 }
 
-// breakRates fills the field odds of results.json, which only programs read.
+// breakRates computes the "odds" field of results.json, which is read only by programs.
 func breakRates() (all []report.BreakRate) {
 	const schedules = 300
 	compared := slices.DeleteFunc(schemes.All(), func(s chaos.Scheme) bool { return !slices.Contains(report.Compared(), s.Name) })

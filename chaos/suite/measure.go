@@ -22,8 +22,9 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/suite/progress"
 )
 
-// measure measures the schemes of runs. It takes all times first, one scheme at a time. down is [live.MeasureDown], or has its results.
-// failover is [live.MeasureFailover], or leaves some locks out.
+// measure takes the measurements for each run's scheme. Latency and throughput are measured first,
+// one scheme at a time. The down function is [live.MeasureDown] or supplies its precomputed
+// results, and failover is [live.MeasureFailover] or a wrapper that skips some locks.
 func measure(ctx context.Context, w io.Writer, runs []live.Run, jobs int, down, failover live.Measurement) ([]report.Measures, error) {
 	var done atomic.Int64
 	steps := int64(2 * len(runs))
@@ -56,9 +57,12 @@ func measure(ctx context.Context, w io.Writer, runs []live.Run, jobs int, down, 
 	return all, measuring.Wait()
 }
 
-// startMeasureDown makes the measurements of [live.MeasureDown] in the background, one at a time. They mostly wait for dead masters, so
-// they can run beside the scenarios. The returned measurement has their results. It repeats one that has failed, because the scenarios may
-// have made the masters too slow. The caller must call wait before it uses that measurement or closes the pool.
+// startMeasureDown calls [live.MeasureDown] for each run in turn, in the background. These
+// measurements mostly wait for dead masters, so they can run alongside the scenarios.
+//
+// The returned measurement supplies their results. It retries any that failed, because the
+// scenarios may have slowed the masters down. The caller must call wait before using it or closing
+// the pool.
 func startMeasureDown(ctx context.Context, runs []live.Run) (results live.Measurement, wait func()) {
 	found, errs := map[string][]figures.Availability{}, map[string]error{}
 	var measuring sync.WaitGroup
@@ -78,8 +82,9 @@ func startMeasureDown(ctx context.Context, runs []live.Run) (results live.Measur
 	}, measuring.Wait
 }
 
-// unlessOptional returns nil if the run can go on without a measurement, because the servers do not support it, or because a lock program
-// failed. It prints why a lock program failed.
+// unlessOptional returns err unless the run can continue without the measurement, which is the case
+// if the servers do not support it or if a lock program failed. A lock program's error is printed
+// as a warning.
 func unlessOptional(ctx context.Context, w io.Writer, r live.Run, err error) error {
 	switch {
 	case err == nil || errors.Is(err, masters.ErrUnsupported):
@@ -91,7 +96,8 @@ func unlessOptional(ctx context.Context, w io.Writer, r live.Run, err error) err
 	return err
 }
 
-// measured returns the schemes whose acquisitions send different requests.
+// measured returns the schemes worth measuring: those that differ in the requests they send to
+// acquire a lock.
 func measured(all []chaos.Scheme) []chaos.Scheme {
 	names := []string{"setnx", "single", "single-failover", "redlock-naive", "redlock-one", "redlock", "redlock-rejoin"}
 	return slices.DeleteFunc(slices.Clone(all), func(s chaos.Scheme) bool {

@@ -17,7 +17,7 @@ import (
 	"github.com/quorumlock/quorumlock/internal/trial"
 )
 
-// The places of the protected resource.
+// The stores that can hold the protected resource.
 const (
 	inMemory   = "memory"
 	inFile     = "file"
@@ -27,17 +27,18 @@ const (
 
 const postgresCure = "install its server (the package postgresql), or give RESOURCE= the URL of a database"
 
-// onReal has the scenarios that a complete run also plays on a file, Redis and PostgreSQL, because there the guard decides the outcome.
+// onReal lists the scenarios that a complete run repeats against a file, Redis and PostgreSQL,
+// because their outcome depends on the guard.
 var onReal = []string{"gc-pause", "gc-pause-before-write-of-2", "delayed-write"}
 
-// openStores has the open stores of a run.
+// openStores tracks the stores opened for a run.
 type openStores struct {
 	all    []resource.Stores
 	closes []func() error
 }
 
-// open opens the wanted store, or all stores if nothing is wanted and a run needs them. It prints a warning if PostgreSQL
-// is missing or does not start.
+// open opens the store named by want. If want is empty, it opens every store, provided that some
+// run needs them, and only prints a warning if PostgreSQL is missing or fails to start.
 func (s *openStores) open(ctx context.Context, w io.Writer, want string, pool *masters.Pool, runs []live.Run) error {
 	if want == "" && !slices.ContainsFunc(runs, forReal) {
 		return nil
@@ -72,7 +73,7 @@ func (s *openStores) keep(stores resource.Stores) {
 	s.all, s.closes = append(s.all, stores), append(s.closes, stores.Close)
 }
 
-// openRedis takes a master that has only the resource and no lock.
+// openRedis opens a store on a dedicated master, which holds the resource but no lock.
 func (s *openStores) openRedis(ctx context.Context, pool *masters.Pool) error {
 	all, err := pool.Take(ctx, 1, masters.AOFAlways)
 	if err != nil {
@@ -94,7 +95,7 @@ func openPostgres(ctx context.Context, want string) (resource.Stores, error) {
 	return resource.StartPostgres(ctx)
 }
 
-// close closes the stores, the last one first.
+// close closes the stores in reverse order.
 func (s *openStores) close() error {
 	var err error
 	for _, each := range slices.Backward(s.closes) {
@@ -103,7 +104,8 @@ func (s *openStores) close() error {
 	return err
 }
 
-// place sets the store of each run: the wanted one. If nothing is wanted, it uses memory, and adds some scenarios for each open store.
+// place assigns the store named by want to each run. If want is empty, the runs use memory, and
+// some are repeated on each open store.
 func (s *openStores) place(want string, runs []live.Run) []live.Run {
 	if want == inMemory {
 		return runs
@@ -126,13 +128,13 @@ func forReal(r live.Run) bool {
 	return r.Scheme.Name == "redlock" && slices.Contains(onReal, r.Scenario.Name)
 }
 
-// parseResource returns the place or the URL that a value of --resource means.
+// parseResource parses a --resource value and returns a store name or a database URL.
 func parseResource(want string) (string, error) {
 	const database = "the URL of a database, postgres://user@host/name"
 	switch {
 	case want == "", strings.HasPrefix(want, "postgres://"), strings.HasPrefix(want, "postgresql://"):
 		return want, nil
-	case strings.ContainsAny(want, ":@="): // it may contain a password
+	case strings.ContainsAny(want, ":@="): // do not echo the value; it may contain a password
 		return "", errors.New("the resource is not " + database)
 	}
 	place, err := chaos.ByName("resource", []string{inMemory, inFile, inRedis, inPostgres}, want, func(name string) string { return name })

@@ -19,10 +19,11 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/suite/progress"
 )
 
-// A Search selects cells of the simulation, and limits the search in them. An empty name means all.
+// A Search specifies which combinations (cells) of scheme, fault, guard and workload to simulate,
+// and how much effort to spend on them. An empty name selects all.
 type Search struct {
 	Scheme, Fault, Guard, Workload string
-	Shard                          string // i/n
+	Shard                          string // "i/n" selects shard i of n
 	Schedules                      int
 	Seed                           uint64
 	Time                           time.Duration // 0 for no limit
@@ -35,11 +36,12 @@ func (s Search) Cells() ([]sim.Cell, error) {
 	locks, err1 := choose(schemes.All(), s.Scheme, schemes.ByName)
 	faults, err2 := choose(sim.AllFaults(), s.Fault, sim.FaultByName)
 	guards, err3 := choose(chaos.Guards(), s.Guard, chaos.GuardByName)
-	workloads, err4 := choose([]chaos.Workload{""}, s.Workload, chaos.WorkloadByName) // "" draws one for each schedule
+	// An empty workload means that one is chosen at random for each schedule.
+	workloads, err4 := choose([]chaos.Workload{""}, s.Workload, chaos.WorkloadByName)
 	return sim.Cells(locks, faults, guards, workloads[0]), errors.Join(err1, err2, err3, err4)
 }
 
-// Budget returns the limits of the search.
+// Budget validates and returns the search limits.
 func (s Search) Budget() (sim.Budget, error) {
 	b := sim.Budget{Schedules: s.Schedules, Simplify: s.Schedules, Seed: s.Seed, Brief: s.brief}
 	if s.Schedules < 1 {
@@ -51,7 +53,8 @@ func (s Search) Budget() (sim.Budget, error) {
 	return b, nil
 }
 
-// Run searches the cells, and shows its progress. It adds the results to record, with a story for each cell that breaks.
+// Run searches cells, reporting progress to w. It appends the results to record, including a story
+// for each cell that breaks.
 func (s Search) Run(ctx context.Context, w io.Writer, cells []sim.Cell, record *Record) error {
 	budget, err := s.Budget()
 	if err != nil {
@@ -62,7 +65,8 @@ func (s Search) Run(ctx context.Context, w io.Writer, cells []sim.Cell, record *
 		ctx, cancel = context.WithTimeout(ctx, s.Time)
 		defer cancel()
 	}
-	// A schedule leaves much garbage. Collecting it less often makes the search faster, and costs some ten megabytes.
+	// Each schedule produces a lot of garbage. Collecting less often speeds up the search at the
+	// cost of a few tens of megabytes.
 	defer debug.SetGCPercent(debug.SetGCPercent(1000))
 	var state sim.Progress
 	defer progress.Start(w, func(took time.Duration) string {

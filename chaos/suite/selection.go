@@ -16,21 +16,21 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/scenarios"
 )
 
-// selection has the options, and what the suite has found out about the locks and the masters.
+// A selection combines the options with what the suite has learned about the locks and masters.
 type selection struct {
 	Options
 	external []externalLock
-	given    int // how many existing masters there are; 0 if the harness starts its own
+	given    int // number of user-supplied masters; 0 if the harness starts its own
 
 	fallbacks fallbacks
 
-	played map[runKey]played // the runs that playAll has played
+	played map[runKey]played // runs already completed by playAll
 }
 
 // printsEvents reports whether the run prints the events of each scenario.
 func (sel selection) printsEvents() bool { return sel.Scenario != "" || sel.Verbose }
 
-// choose returns the element with a name, or all elements if the name is empty.
+// choose returns the element with the given name, or all elements if name is empty.
 func choose[T any](all []T, name string, byName func(string) (T, error)) ([]T, error) {
 	if name == "" {
 		return all, nil
@@ -83,8 +83,9 @@ func (sel selection) cells() (runs []live.Run, err error) {
 	return runs, nil
 }
 
-// leavesOut reports whether a guard has nothing to show, because the lock must hold without it. A run of all scenarios then saves its time.
-// It still plays reads+writes, which also judges the tokens.
+// leavesOut reports whether guard can be skipped because the lock is expected to hold without it.
+// This saves time when running all scenarios. The reads+writes guard is never skipped, because it
+// also verifies the tokens.
 func (sel selection) leavesOut(expected map[chaos.Guard]chaos.Outcome, guard chaos.Guard) bool {
 	wanted := sel.Scenario != "" || sel.Guard != ""
 	secondary := guard == chaos.GuardWrites || guard == chaos.GuardCAS
@@ -92,15 +93,15 @@ func (sel selection) leavesOut(expected map[chaos.Guard]chaos.Outcome, guard cha
 	return secondary && holdsAnyway && !wanted
 }
 
-// readingOrder returns the position of a run in the output of one scenario: first redlock without a guard, then with the weakest guard
-// that protects it, and then the other runs.
+// readingOrder returns the sort key for r in the output of a single scenario. Unguarded redlock
+// comes first, then redlock with the weakest guard that protects it, and then the other runs.
 func readingOrder(r live.Run) int {
 	guards := r.Scenario.Guards(r.Scheme.Name)
 	helps := slices.IndexFunc(guards, func(g chaos.Guard) bool { return r.Scenario.Expect[r.Scheme.Name][g] == chaos.Holds })
 	breaks := func(scheme string) bool { return r.Scenario.Expect[scheme][chaos.NoGuard] == chaos.Breaks }
 	switch {
 	case r.Guard == chaos.NoGuard && breaks(r.Scheme.Name) && !breaks("redlock"):
-		return -1 // the scenario is about this lock
+		return -1 // the scenario targets this lock, so show it even before redlock
 	case r.Scheme.Base() != "redlock" || place(r) != resource.Memory:
 		return 2
 	case r.Guard == chaos.NoGuard:
@@ -111,7 +112,7 @@ func readingOrder(r live.Run) int {
 	return 2
 }
 
-// limit returns how the flags limit the scenarios, or "".
+// limit describes how the flags restrict the scenarios, or returns "" if they do not.
 func (sel selection) limit() string {
 	for _, limit := range [][2]string{{"scenario", sel.Scenario}, {"scheme", sel.Scheme}, {"guard", sel.Guard}, {"resource", sel.Resource}} {
 		if strings.Contains(limit[1], "://") {
@@ -129,13 +130,13 @@ func (sel selection) searches() bool {
 	return sel.Scenario == "" && sel.Schedules > 0 && len(sel.external) == 0
 }
 
-// hasTable reports whether the run computes the table of package odds.
+// hasTable reports whether the run computes the odds table.
 func (sel selection) hasTable() bool { return sel.limit() == "" && len(sel.external) == 0 }
 
-// isComparison reports whether the run compares all locks of other libraries and systems.
+// isComparison reports whether the run compares all locks from other libraries and systems.
 func (sel selection) isComparison() bool { return meansAll(sel.Peers) && sel.limit() == "" }
 
-// partial returns why the selection is not a complete run, or "".
+// partial returns the reason the selection is not a complete run, or "" if it is.
 func (sel selection) partial() string {
 	switch {
 	case sel.limit() != "":
@@ -150,7 +151,7 @@ func (sel selection) partial() string {
 	return ""
 }
 
-// LocksOf says which locks play a scenario.
+// LocksOf describes the locks that scenario s tests.
 func LocksOf(s chaos.Scenario) string {
 	if !s.Rule {
 		return strings.Join(slices.Sorted(maps.Keys(s.Expect)), ", ")

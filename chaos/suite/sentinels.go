@@ -18,8 +18,9 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/schemes"
 )
 
-// sentinelTimes measures the time without a lock behind real Sentinels. At their defaults that is half a minute of waiting, so it runs
-// beside the search and the scenarios.
+// sentinelTimes measures how long a lock is unavailable during a failover by real Sentinels. With
+// Sentinel's defaults that takes half a minute of waiting, so it runs alongside the search and the
+// scenarios.
 type sentinelTimes struct {
 	all     []*sentinelTime
 	running sync.WaitGroup
@@ -32,7 +33,8 @@ type sentinelTime struct {
 	err    error
 }
 
-// sentinelSettings returns the settings to measure. A partial run may end sooner than a failover at the defaults.
+// sentinelSettings returns the Sentinel configurations to measure. A partial run skips the
+// defaults, because it may finish before such a failover would.
 func (sel selection) sentinelSettings() []chaos.Sentinel {
 	defaults, short := chaos.Sentinel{}, chaos.Sentinel{DownAfter: time.Second}
 	switch {
@@ -44,7 +46,8 @@ func (sel selection) sentinelSettings() []chaos.Sentinel {
 	return []chaos.Sentinel{defaults, short}
 }
 
-// startSentinelTimes starts the measurements, for the usual lock and for this project's client. The caller must call stop.
+// startSentinelTimes starts the measurements for a plain SET NX lock and for this project's client.
+// The caller must call stop.
 func startSentinelTimes(ctx context.Context, pool *masters.Pool, each []chaos.Sentinel) *sentinelTimes {
 	times := new(sentinelTimes)
 	ctx, times.cancel = context.WithCancel(ctx)
@@ -63,13 +66,14 @@ func startSentinelTimes(ctx context.Context, pool *masters.Pool, each []chaos.Se
 	return times
 }
 
-// stop ends the measurements and their servers.
+// stop cancels the measurements and waits for their servers to shut down.
 func (s *sentinelTimes) stop() {
 	s.cancel()
 	s.running.Wait()
 }
 
-// addTo adds the times to the measurements of their schemes. It prints why a time is missing, unless the masters can have no Sentinels.
+// addTo waits for the failover times and adds each to its scheme's measurements. If a time is
+// missing, it prints the reason, unless this kind of master does not support Sentinel.
 func (s *sentinelTimes) addTo(w io.Writer, all []report.Measures) {
 	s.running.Wait()
 	for i := range all {

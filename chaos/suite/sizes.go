@@ -15,13 +15,14 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/sim"
 )
 
-// Locks on another number of masters than their own.
+// This file adapts locks to run on a different number of masters than their default.
 
-// OnGiven returns a scheme for so many existing masters, or for the harness's own if given is 0. It uses all of them if it can, unless its
-// name has a number.
+// OnGiven adapts s to the given number of existing masters; 0 means that the harness starts its
+// own. The returned scheme uses all of the masters if possible, unless its name specifies a number,
+// as in "redlock/3".
 func OnGiven(s chaos.Scheme, given int) (chaos.Scheme, error) {
 	switch {
-	case given == 0 || s.Program != "": // the probe sizes a program
+	case given == 0 || s.Program != "": // a lock program's size is determined by probing
 	case s.Resizable() && s.Name == s.Base():
 		return schemes.Resize(s, given)
 	case s.Masters > given:
@@ -30,7 +31,7 @@ func OnGiven(s chaos.Scheme, given int) (chaos.Scheme, error) {
 	return s, nil
 }
 
-// schemes returns the selected schemes that the masters allow.
+// schemes returns the selected schemes that can run on the available masters.
 func (sel selection) schemes() (allowed []chaos.Scheme, err error) {
 	all, err := sel.selected()
 	if err != nil {
@@ -46,8 +47,9 @@ func (sel selection) schemes() (allowed []chaos.Scheme, err error) {
 	return allowed, nil
 }
 
-// withResized adds a scheme such as redlock/3 to a scenario of redlock. The simulation says what to expect, because the outcome may depend
-// on the number of masters. fits is false if the script does not reach its end with that number.
+// withResized adds a resized scheme, such as redlock/3, to a scenario written for its base scheme.
+// The outcome may depend on the number of masters, so the expectation is computed by simulation.
+// The fits result is false if the script cannot run to completion with that many masters.
 func withResized(s chaos.Scenario, scheme chaos.Scheme) (_ chaos.Scenario, fits bool) {
 	guards := s.Guards(scheme.Base())
 	if scheme.Name == scheme.Base() || len(guards) == 0 {
@@ -69,7 +71,8 @@ func withResized(s chaos.Scenario, scheme chaos.Scheme) (_ chaos.Scenario, fits 
 	return s, true
 }
 
-// printLeftOut names the selected locks and scenarios that need another number of masters.
+// printLeftOut lists the selected locks and scenarios that are skipped because they need a
+// different number of masters.
 func (sel selection) printLeftOut(w io.Writer) error {
 	locks, err := sel.selected()
 	if err != nil {

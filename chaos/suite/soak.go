@@ -7,13 +7,14 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/sim"
 )
 
-// soakedIn has the faults of a soak, by their names in the simulation.
+// soakedIn lists the faults injected by a soak test, using the simulation's names for them.
 var soakedIn = []string{
 	"client-pause", "client-crash", "client-clock-back", "late-write", "late-packets", "lost-packets",
 	"master-hang", "master-restart", "master-amnesia", "master-clock-forward",
 }
 
-// ExpectedOfSoak returns chaos.Breaks if the scheme breaks in the simulation with one of the faults of a soak.
+// ExpectedOfSoak returns the expected outcome of a soak test: [chaos.Breaks] if any of its faults
+// breaks the scheme and guard in the simulation, and [chaos.Holds] otherwise.
 func ExpectedOfSoak(scheme string, guard chaos.Guard) chaos.Outcome {
 	for _, fault := range soakedIn {
 		if sim.Expected(scheme, fault, guard) == chaos.Breaks {

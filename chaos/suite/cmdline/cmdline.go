@@ -1,6 +1,7 @@
 //go:build unix
 
-// Package cmdline is plumbing of the chaos harness: it writes the commands that repeat a run.
+// Package cmdline formats the shell commands that reproduce a run. It is an implementation detail
+// of the chaos harness.
 package cmdline
 
 import (
@@ -12,15 +13,15 @@ import (
 	"strings"
 )
 
-// Module is the path of this project.
+// Module is this project's module path.
 const Module = "github.com/quorumlock/quorumlock"
 
-// Suggest returns a command that works in the current folder: a call of make in a checkout, and a call of this program elsewhere. The
-// settings come from Setting.
+// Suggest returns a command that runs subcommand from the current folder. The command invokes make
+// inside a checkout and this program elsewhere. Each setting must be a result of [Setting].
 func Suggest(subcommand string, settings ...string) string {
 	root, inCheckout := Checkout()
 	hasLock := slices.ContainsFunc(settings, func(s string) bool { return strings.HasPrefix(s, "LOCK=") })
-	if inCheckout && (root == "." || !hasLock) { // make would start the user's lock in another folder
+	if inCheckout && (root == "." || !hasLock) { // make -C would run the user's lock elsewhere
 		return withMake(root, subcommand, settings)
 	}
 	words := []string{self(), subcommand}
@@ -44,19 +45,20 @@ func withMake(root, target string, settings []string) string {
 	}
 	words = append(words, target)
 	for _, s := range settings {
-		if !strings.HasPrefix(s, "PEERS_PROGRAM=") { // make builds it
+		if !strings.HasPrefix(s, "PEERS_PROGRAM=") { // make builds the peers program itself
 			words = append(words, strings.ReplaceAll(s, "$", "$$"))
 		}
 	}
 	return strings.Join(words, " ")
 }
 
-// Setting returns a variable of make with its value. The flag has the same name in lower case.
+// Setting formats a make variable assignment. The corresponding flag has the same name in
+// lowercase.
 func Setting(name, value string) string { return name + "=" + Quote(value) }
 
 var plainWord = regexp.MustCompile(`^[\w+,./:@=-]+$`)
 
-// Quote returns a text as one word for a shell.
+// Quote quotes text, if necessary, so that a shell treats it as a single word.
 func Quote(text string) string {
 	if plainWord.MatchString(text) {
 		return text
@@ -64,7 +66,8 @@ func Quote(text string) string {
 	return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'"
 }
 
-// Checkout returns the relative path of the checkout of this project that contains the current folder.
+// Checkout reports whether the current folder is inside a checkout of this project and, if so,
+// returns the relative path to its root.
 func Checkout() (root string, ok bool) {
 	here, _ := os.Getwd()
 	root = "."
@@ -79,13 +82,15 @@ func Checkout() (root string, ok bool) {
 
 // self returns the command that started this program.
 func self() string {
-	if Version() != "" && strings.Contains(os.Args[0], "/go-build") { // go run does not keep its program
+	// The executable built by go run is temporary.
+	if Version() != "" && strings.Contains(os.Args[0], "/go-build") {
 		return "go run " + Module + "/cmd/chaos@" + Version()
 	}
 	return Quote(os.Args[0])
 }
 
-// Version returns the version that go install or go run has downloaded, or "" if this program was built in a checkout.
+// Version returns the module version downloaded by go install or go run, or "" if this program was
+// built from a checkout.
 func Version() string {
 	if info, ok := debug.ReadBuildInfo(); ok && info.Main.Sum != "" {
 		return info.Main.Version
@@ -93,7 +98,8 @@ func Version() string {
 	return ""
 }
 
-// Typed returns the command without empty flags, which come from make, and without URLs, which may contain passwords.
+// Typed reconstructs the command line from args. It drops the empty flags that make passes and
+// redacts URLs, which may contain passwords.
 func Typed(args []string) string {
 	words := []string{"chaos"}
 	for i := 0; i < len(args); i++ {

@@ -1,6 +1,7 @@
 //go:build unix
 
-// Package progress is plumbing of the chaos harness: it shows the progress of a long task.
+// Package progress displays the progress of a long-running task. It is an implementation detail of
+// the chaos harness.
 package progress
 
 import (
@@ -12,7 +13,8 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/live/soak"
 )
 
-// Start shows the progress of a long task until stop is called: in place on a terminal, and as a line every ten seconds elsewhere.
+// Start periodically writes the result of line to w until stop is called. On a terminal it updates
+// a single line in place; otherwise it prints a new line every ten seconds.
 func Start(w io.Writer, line func(took time.Duration) string) (stop func()) {
 	every, begin, end := 10*time.Second, "", "\n"
 	if OnTerminal(w) {
@@ -26,7 +28,7 @@ func Start(w io.Writer, line func(took time.Duration) string) (stop func()) {
 	}
 }
 
-// InPlace clears the current line of a terminal.
+// InPlace is the escape sequence that clears the current terminal line.
 const InPlace = "\r\033[K"
 
 // OnTerminal reports whether w writes to a terminal.
@@ -39,7 +41,7 @@ func OnTerminal(w io.Writer) bool {
 	return err == nil && info.Mode()&os.ModeCharDevice != 0
 }
 
-// Left estimates the remaining time.
+// Left estimates the time remaining, given how long it took to complete done out of all steps.
 func Left(took time.Duration, done, all int64) string {
 	if done == 0 {
 		return "?"
