@@ -6,110 +6,148 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-// A Backend carries out the steps of a scenario, on real processes or in the simulation.
+// A Backend executes the steps of a scenario, either on real processes or in the simulation.
 //
-// Methods that inject or end a fault return a short proof of its effect, which may be empty. They return an error if the fault had no
-// effect, or if the backend does not support it.
+// Methods that inject or clear a fault return a proof: a short, possibly empty description of the
+// observed effect. They return an error if the fault had no effect or the backend does not support
+// it.
 type Backend interface {
-	Now() time.Duration // since the start of the run, by the observer's clock
+	// Now returns the time since the start of the run, on the observer's clock.
+	Now() time.Duration
 	Wait(d time.Duration) error
-	Client(number int) (BackendClient, error) // starts the client
+	// Client starts the client with the given number.
+	Client(number int) (BackendClient, error)
 	Master(name string) (BackendMaster, error)
-	Leader() (name string, err error) // of the servers; the first master if the lock needs no leader
-	Group() (BackendGroup, error)     // of a scenario with Sentinel
+	// Leader returns the servers' leader, or the first master if the lock needs no leader.
+	Leader() (name string, err error)
+	// Group returns the Sentinel group, in a scenario that uses one.
+	Group() (BackendGroup, error)
 }
 
-// A BackendMaster is a master of a [Backend].
+// A BackendMaster controls one of a [Backend]'s masters.
 type BackendMaster interface {
-	Key() (Key, error) // of the lock
+	// Key returns the lock's state on this master.
+	Key() (Key, error)
 
 	StepClock(d time.Duration) (proof string, err error)
 	Kill() (proof string, err error)
-	Start() (proof string, err error)     // after Kill, with the data that its persistence has kept
-	PowerLoss() (proof string, err error) // loses what is not on disk, and restarts the master
-	Hang() (proof string, err error)      // the master replies to nothing until Resume, and then to everything
+	// Start restarts a killed master with whatever data it persisted.
+	Start() (proof string, err error)
+	// PowerLoss discards any data not yet on disk and restarts the master.
+	PowerLoss() (proof string, err error)
+	// Hang makes the master unresponsive until Resume, when it answers all pending requests.
+	Hang() (proof string, err error)
 	Resume() (proof string, err error)
 	SetCounter(redlock.Token) error
-	Evict() (proof string, err error) // evicts the lock's key, and its counter if that expires
+	// Evict evicts the lock's key, and also its counter if the counter has an expiry.
+	Evict() (proof string, err error)
 	PauseReplication() (proof string, err error)
-	Failover() (proof string, err error) // kills the master, and its replica takes its place
+	// Failover kills the master and promotes its replica.
+	Failover() (proof string, err error)
 }
 
-// Key is what a master has of the lock.
+// A Key is the state of the lock on one master.
 type Key struct {
 	Held    bool
-	Counter redlock.Token // its fencing counter, 0 if there is none
+	Counter redlock.Token // fencing counter; 0 if there is none
 }
 
-// A BackendClient is a client process of a [Backend].
+// A BackendClient controls one of a [Backend]'s client processes.
 type BackendClient interface {
-	// Acquire tries to take the lock until the timeout has passed, and at least once. If at is not empty, it stops the process at that
-	// point and returns nil. Continue then returns the result.
+	// Acquire tries to acquire the lock until the timeout elapses, making at least one attempt. If
+	// at is not empty, Acquire pauses the process at that point and returns nil, and Continue
+	// returns the result instead.
 	Acquire(timeout time.Duration, at Point) (*Grant, error)
-	StartAcquire() error                         // makes one attempt beside the next steps
-	AwaitAcquire() (*Grant, error)               // returns its result
-	Check() (remaining time.Duration, err error) // of the lease, by the client's account
-	// AwaitLoss waits until the client notices that it has lost the lock. It returns nil if the timeout passes first.
+	// StartAcquire starts a single attempt in the background.
+	StartAcquire() error
+	// AwaitAcquire waits for the result of StartAcquire.
+	AwaitAcquire() (*Grant, error)
+	// Check returns the time left on the lease, according to the client.
+	Check() (remaining time.Duration, err error)
+	// AwaitLoss waits for the client to notice that it no longer holds the lock. It returns nil if
+	// the timeout elapses first.
 	AwaitLoss(timeout time.Duration) (*Loss, error)
-	// Extend tries to extend the lease. It treats at like Acquire.
+	// Extend tries to extend the lease. The at argument works as it does for Acquire.
 	Extend(at Point) (*Grant, error)
-	// Release ignores an error of the scheme. If at is not empty, it stops the process at that point.
+	// Release releases the lock, ignoring any error from the scheme. If at is not empty, it pauses
+	// the process at that point.
 	Release(at Point) error
 
-	// If the guard refuses an operation, its error matches ErrStale.
+	// Read and Write access the resource. If the guard refuses an operation, the error matches
+	// ErrStale.
 	Read() (Snapshot, error)
 	Write(base Snapshot, value int) (Snapshot, error)
-	SendWrite(base Snapshot, value int) (proof string, err error) // the network holds the write until DeliverWrite
+	// SendWrite sends a write that is held up in the network until DeliverWrite is called.
+	SendWrite(base Snapshot, value int) (proof string, err error)
 	DeliverWrite() (Snapshot, error)
 
-	// StartWorkload starts so many iterations of a workload, which ends early if it has no next value. If at is not empty, it stops the
-	// process when the workload reaches that point.
+	// StartWorkload starts the given number of iterations of a workload, which finishes early if it
+	// runs out of values. If at is not empty, the process is paused when it reaches that point.
 	StartWorkload(kind Workload, times int, at Point) (proof string, err error)
-	WaitWorkload() (writes int, err error) // returns the number of acknowledged writes
+	// WaitWorkload waits for the workload to finish and returns the number of acknowledged writes.
+	WaitWorkload() (writes int, err error)
 
-	Die() (proof string, err error)                    // by SIGKILL
-	Stop() (proof string, err error)                   // by SIGSTOP
-	Continue() (*Grant, error)                         // returns the result of an Acquire or Extend that was stopped, otherwise nil
-	Suspend(d time.Duration) (proof string, err error) // like a machine, whose monotonic clock stands still
+	// Die kills the process with SIGKILL.
+	Die() (proof string, err error)
+	// Stop pauses the process with SIGSTOP.
+	Stop() (proof string, err error)
+	// Continue resumes the process. It returns the result of the paused Acquire or Extend, or nil
+	// if there is none.
+	Continue() (*Grant, error)
+	// Suspend emulates a machine suspend, during which the monotonic clock does not advance.
+	Suspend(d time.Duration) (proof string, err error)
 
-	Partition(masters ...string) (proof string, err error) // loses all packets in both directions
-	Heal(masters ...string) (proof string, err error)      // ends Partition
-	LoseReply(master string) (proof string, err error)     // to the client's next request, and the connection with it
-	LostReply(master string) (proof string, err error)     // proves LoseReply
+	// Partition drops all packets to and from the given masters.
+	Partition(masters ...string) (proof string, err error)
+	// Heal undoes Partition.
+	Heal(masters ...string) (proof string, err error)
+	// LoseReply drops the reply to the client's next request and breaks the connection.
+	LoseReply(master string) (proof string, err error)
+	// LostReply verifies that LoseReply took effect.
+	LostReply(master string) (proof string, err error)
 
-	Delay(d time.Duration, masters ...string) (proof string, err error) // each packet, in both directions
+	// Delay delays every packet to and from the given masters by d.
+	Delay(d time.Duration, masters ...string) (proof string, err error)
 
-	StepClock(d time.Duration) (proof string, err error) // only the wall clock
-	SetClockRate(rate float64) (proof string, err error) // of both clocks
+	// StepClock steps the wall clock only.
+	StepClock(d time.Duration) (proof string, err error)
+	// SetClockRate sets the rate of both the wall clock and the monotonic clock.
+	SetClockRate(rate float64) (proof string, err error)
 }
 
-// A Grant is the result of an acquire or an extension.
+// A Grant is the result of an acquisition or extension, successful or not. All times are on the
+// observer's clock.
 type Grant struct {
 	Granted bool
 	Token   redlock.Token
 	Share   Share
-	Began   time.Duration // when the client began to acquire, by the observer's clock
-	At      time.Duration // when the client got the result, by the observer's clock
-	Until   time.Duration // the end of the lease by the client's account, on the observer's clock; 0 if it does not expire
-	Why     string        // not granted
-	Quorum  bool          // not granted, because too few masters replied
-	TooLate bool          // not granted, although the lock reported a successful extension, because no time remained
+	Began   time.Duration // when the client started the call
+	At      time.Duration // when the client received the result
+	Until   time.Duration // lease expiry according to the client; 0 if it never expires
+	Why     string        // reason for the failure, if not granted
+	Quorum  bool          // failed because too few masters replied
+	TooLate bool          // failed: the lock reported a successful extension with no time left
 }
 
-// A Loss is the moment at which a client notices that it has lost the lock.
+// A Loss records when a client noticed that it no longer held the lock.
 type Loss struct {
-	At   time.Duration // by the observer's clock
-	Late time.Duration // after the end of the lease by the client's account; 0 if that is not known
+	At   time.Duration // on the observer's clock
+	Late time.Duration // time since the lease expired, according to the client; 0 if unknown
 	Why  string
 }
 
-// Point is a place between two steps of a client.
+// A Point is a breakpoint: a place between two of a client's steps where it can be paused.
 type Point string
 
 const (
-	FirstAnswer   Point = "first-answer"   // all masters have replied, and the client has not read the replies
-	BeforeConfirm Point = "before-confirm" // before the client confirms the token on the quorum that has granted the lock
-	BeforeExtend  Point = "before-extend"  // before a master has the request to extend the lease
-	BeforeDelete  Point = "before-delete"  // before the command that deletes the key
-	BeforeWrite   Point = "before-write"   // the client has the lock and has read the resource
+	// FirstAnswer is after all masters have replied but before the client reads the replies.
+	FirstAnswer Point = "first-answer"
+	// BeforeConfirm is before the client confirms its token with the quorum that granted the lock.
+	BeforeConfirm Point = "before-confirm"
+	// BeforeExtend is before an extension request reaches any master.
+	BeforeExtend Point = "before-extend"
+	// BeforeDelete is before the command that deletes the key.
+	BeforeDelete Point = "before-delete"
+	// BeforeWrite is after the client has acquired the lock and read the resource.
+	BeforeWrite Point = "before-write"
 )

@@ -8,29 +8,33 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-// A Client is a client of a [Script]. It reads, writes and leaves only if it is in its critical section by its own account. So one
-// script serves locks that hold and locks that break.
+// A Client is a lock client driven by a [Script]. It skips its read, write and leave steps unless
+// it considers itself to be in its critical section, so the same script works for both correct and
+// broken locks.
 type Client struct {
 	script   *Script
 	name     string
 	backend  BackendClient
 	inside   bool
-	released bool          // it has released the lock, and is still in its critical section
-	granted  bool          // its last attempt
-	token    redlock.Token // of its last attempt
-	since    time.Duration // its last grant
-	until    time.Duration // the end of its lease when it was granted; 0 if it does not end
-	found    Snapshot      // its last read or write
-	known    bool          // found is valid
-	refused  bool          // its last write
+	released bool          // lock released while still in the critical section
+	granted  bool          // whether the last attempt succeeded
+	token    redlock.Token // token from the last attempt
+	since    time.Duration // time of the last grant
+	until    time.Duration // lease expiry as granted; 0 if it never expires
+	found    Snapshot      // result of the last read or write
+	known    bool          // whether found is valid
+	refused  bool          // whether the last write was refused
 
-	contradiction *Mistake // between the reply to its last extension and its remaining time, or nil
+	// contradiction is non-nil if the result of the last extension disagreed with the remaining
+	// time that the lock then reported.
+	contradiction *Mistake
 }
 
-// MaxWait is how many leases a client waits for anything. After that it would wait forever.
+// MaxWait is the longest a client waits for anything, measured in leases. A longer wait is assumed
+// to last forever.
 const MaxWait = 50
 
-// Acquire tries to take the lock for up to five leases. The step fails if the client does not get it.
+// Acquire tries to acquire the lock for up to five leases. The step fails if it does not succeed.
 func (c *Client) Acquire() {
 	c.acquire(5*c.script.TTL, func(grant *Grant) error {
 		if !grant.Granted {
@@ -40,15 +44,16 @@ func (c *Client) Acquire() {
 	})
 }
 
-// TryAcquire makes one attempt, which may fail.
+// TryAcquire makes a single attempt to acquire the lock. The attempt is allowed to fail.
 func (c *Client) TryAcquire() { c.TryAcquireFor(0) }
 
-// TryAcquireFor tries to take the lock until the timeout has passed, which may fail.
+// TryAcquireFor is like [Client.TryAcquire] but keeps trying until the timeout elapses.
 func (c *Client) TryAcquireFor(timeout time.Duration) {
 	c.acquire(timeout, func(*Grant) error { return nil })
 }
 
-// AcquireOrGiveUp tries to take the lock for MaxWait leases, and reports whether the client got it.
+// AcquireOrGiveUp tries to acquire the lock for up to [MaxWait] leases and reports whether it
+// succeeded.
 func (c *Client) AcquireOrGiveUp() (granted bool) {
 	c.acquire(MaxWait*c.script.TTL, func(grant *Grant) error {
 		if granted = grant.Granted; !granted {
@@ -67,14 +72,16 @@ func (c *Client) acquire(timeout time.Duration, then func(*Grant) error) {
 			return err
 		}
 		c.sawResult(grant)
-		if timeout > 0 && grant.Granted && !c.inside { // the wait has shown neither a free lock nor a taken one
+		// A grant that expired before it arrived shows neither that the lock was free nor that it
+		// was held.
+		if timeout > 0 && grant.Granted && !c.inside {
 			return fmt.Errorf("the lease of client %s has ended too early", c.name)
 		}
 		return then(grant)
 	})
 }
 
-// StopInAcquire makes one attempt, and stops the client's process at a point inside.
+// StopInAcquire starts a single attempt and pauses the client's process at the given point.
 func (c *Client) StopInAcquire(at Point) {
 	c.script.do(func() error {
 		c.saw(Event{Kind: Asked})
@@ -90,8 +97,9 @@ func (c *Client) StopInAcquire(at Point) {
 	})
 }
 
-// Check checks the client's lease, as many clients do before they write. If the client has lost the lock before the end of the lease, it
-// leaves. The step fails if the lease has ended, because then the machine was busy.
+// Check checks the client's lease, as many applications do before a write. If the lock was lost
+// before the lease expired, the client leaves its critical section. If the lease has expired, the
+// machine was too busy for the scenario, and the step fails.
 func (c *Client) Check() {
 	c.whileInside(func() error {
 		remaining, err := c.checkLease()
@@ -126,12 +134,13 @@ func (c *Client) Read() {
 	})
 }
 
-// Write writes the next value of the workload, if the resource has not refused the client's read.
+// Write writes the workload's next value, unless the resource refused the client's read.
 func (c *Client) Write() {
 	c.write(func(next int) (Snapshot, error) { return c.backend.Write(c.found, next) })
 }
 
-// WriteIfHeld checks the client's lease, and writes only if the lease has not ended.
+// WriteIfHeld checks the client's lease and writes only if it is still valid. It reports whether
+// the lease was valid.
 func (c *Client) WriteIfHeld() (held bool) {
 	c.whileInside(func() error {
 		remaining, err := c.checkLease()
@@ -144,7 +153,8 @@ func (c *Client) WriteIfHeld() (held bool) {
 	return held
 }
 
-// SendMail stands for an action that no guard sees. The observer records a mail with the number that the client would write next.
+// SendMail models a side effect that no guard can check. The observer records an email numbered
+// with the value that the client would write next.
 func (c *Client) SendMail() {
 	c.whileInside(func() error {
 		if c.known {
@@ -154,12 +164,12 @@ func (c *Client) SendMail() {
 	})
 }
 
-// SendWrite sends a write, which the network holds until DeliverWrite.
+// SendWrite sends a write that is held up in the network until [Client.DeliverWrite] is called.
 func (c *Client) SendWrite() {
 	c.fault(Began, FaultPacket, "the network holds its write", func(b BackendClient) (string, error) { return b.SendWrite(c.found, c.next()) })
 }
 
-// DeliverWrite lets the write of SendWrite arrive.
+// DeliverWrite delivers the write sent by [Client.SendWrite].
 func (c *Client) DeliverWrite() {
 	c.fault(Ended, FaultPacket, "the network delivers its write", noProof)
 	c.write(func(int) (Snapshot, error) { return c.backend.DeliverWrite() })
@@ -180,10 +190,10 @@ func (c *Client) write(send func(next int) (Snapshot, error)) {
 	})
 }
 
-// Refused reports whether the resource has refused the client's last write.
+// Refused reports whether the resource refused the client's last write.
 func (c *Client) Refused() bool { return c.refused }
 
-// InLease reports whether the client is in its critical section, and its lease has not ended.
+// InLease reports whether the client is in its critical section with an unexpired lease.
 func (c *Client) InLease() bool { return c.inside && (c.until == 0 || c.script.Now() < c.until) }
 
 func (c *Client) next() int {
@@ -191,7 +201,7 @@ func (c *Client) next() int {
 	return next
 }
 
-// ReleaseEarly releases the lock, and the client stays in its critical section.
+// ReleaseEarly releases the lock without leaving the critical section.
 func (c *Client) ReleaseEarly() {
 	c.script.do(func() error {
 		c.released = true
@@ -205,7 +215,8 @@ func (c *Client) Leave() {
 	c.whileInside(func() error { return c.leave(Event{Kind: Left}) })
 }
 
-// StopInLeave leaves the critical section, and stops the client's process at a point inside the release.
+// StopInLeave leaves the critical section and pauses the client's process at the given point in the
+// release.
 func (c *Client) StopInLeave(at Point) {
 	c.script.do(func() error {
 		c.inside = false
@@ -218,16 +229,16 @@ func (c *Client) StopInLeave(at Point) {
 	})
 }
 
-// LeaveWhenLost waits until the client notices that it has lost the lock, and then leaves. If the timeout passes first, the client
-// stays in its critical section.
+// LeaveWhenLost waits for the client to notice that it no longer holds the lock, then leaves the
+// critical section. If the timeout elapses first, the client stays inside.
 func (c *Client) LeaveWhenLost(timeout time.Duration) { c.leaveWhenLost(timeout, false) }
 
-// LeaveOnTime is LeaveWhenLost for scenarios in which milliseconds count. The step fails if the client notices the end of its lease too
-// late, because then the machine was busy.
+// LeaveOnTime is like [Client.LeaveWhenLost], for scenarios in which milliseconds matter. The step
+// fails if the client is slow to notice that its lease has expired, which indicates a busy machine.
 func (c *Client) LeaveOnTime(timeout time.Duration) { c.leaveWhenLost(timeout, true) }
 
 func (c *Client) leaveWhenLost(timeout time.Duration, onTime bool) {
-	tolerance := c.script.TTL / 200 // half of the drift allowance of the schemes
+	tolerance := c.script.TTL / 200 // half the schemes' drift allowance
 	c.whileInside(func() error {
 		loss, err := c.backend.AwaitLoss(timeout)
 		switch {
@@ -253,7 +264,8 @@ func (c *Client) leave(e Event) error {
 	return c.backend.Release("")
 }
 
-// WaitForLeaseEnd waits until the lease that the client was granted has ended, by the client's account.
+// WaitForLeaseEnd waits until the client's lease has expired, going by the expiry that the client
+// reported when it was granted.
 func (c *Client) WaitForLeaseEnd() {
 	c.script.do(func() error {
 		if c.until == 0 {
@@ -274,11 +286,14 @@ func (c *Client) whileInside(step func() error) {
 	}
 }
 
+// sawResult records the result of an attempt and, if the lock was granted, moves the client into
+// its critical section.
 func (c *Client) sawResult(grant *Grant) {
 	s := c.script
 	c.granted, c.token = grant.Granted, grant.Token
 	expired := grant.Until != 0 && grant.Until <= grant.At
-	// Only the algorithm for several masters checks the time inside an acquire. With one master, that check is left to the caller.
+	// Only the multi-master algorithm checks the elapsed time while acquiring. With a single
+	// master, that check is left to the caller.
 	callerChecks := s.rule || s.program && len(s.masters) == 1
 	switch {
 	case !grant.Granted:
@@ -307,7 +322,7 @@ func (g *Grant) String() string {
 	return g.Why
 }
 
-// unlessStale returns nil if the guard has refused an operation, because the register has recorded that.
+// unlessStale returns err unless it is a guard's refusal, which the register has already recorded.
 func unlessStale(err error) error {
 	if errors.Is(err, ErrStale) {
 		return nil

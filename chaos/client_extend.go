@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// ErrNoExtend means that a lock does not offer extensions, so a scenario cannot test them.
+// ErrNoExtend indicates that a lock does not support extensions, so a scenario cannot test them.
 var ErrNoExtend = errors.New("the lock does not extend a valid lease on request")
 
 var refusesExtension = Mistake{
@@ -16,7 +16,7 @@ var refusesExtension = Mistake{
 	Liveness: true,
 }
 
-// The mistakes of a lock whose reply to an extension contradicts the time that it then reports.
+// Bugs in which the result of an extension contradicts the remaining time reported afterward.
 var (
 	prolongsAfterFailure = Mistake{
 		What: "an extension rightly failed, but the client then counted on a longer lease",
@@ -29,20 +29,24 @@ var (
 	}
 )
 
-// longLease is so long that a timeout of a correct lock does not explain why its extension has failed.
+// longLease is a lease long enough that a correct lock's timeouts cannot explain a failed
+// extension.
 const longLease = 2 * time.Second
 
-// shortestTimeout is the least time that a correct lock waits for a master.
+// shortestTimeout is the minimum time that a correct lock waits for a master.
 const shortestTimeout = 50 * time.Millisecond
 
-// Extend extends a valid lease. The step fails if the lock does not do that. If the lock has extended
-// other leases, that is a mistake, unless a timeout could explain it. Then a longer lease must be tried first.
+// Extend extends a valid lease. The step fails if the extension does. If the lock has extended
+// other leases, the failure is reported as a [Mistake], unless a timeout could explain it, in which
+// case a longer lease must be tried first.
 func (c *Client) Extend() {
 	s := c.script
 	c.whileInside(func() error {
 		began := s.Now()
 		grant, err := c.extend()
-		if err == nil && !grant.Granted { // a timeout may have hidden the reply, or the key's expiry has not changed yet
+		// Retry once: the reply may have timed out, or it may be too soon for the key's expiry to
+		// change.
+		if err == nil && !grant.Granted {
 			if err = s.backend.Wait(Rounding); err == nil {
 				grant, err = c.extend()
 			}
@@ -70,7 +74,8 @@ func (c *Client) Extend() {
 	})
 }
 
-// extend asks for an extension, and notes what a success shows.
+// extend requests an extension. On success, it notes that a lock program supports extensions and
+// checks the new lease against the masters.
 func (c *Client) extend() (*Grant, error) {
 	grant, err := c.backend.Extend("")
 	if err == nil && grant.Granted {
@@ -82,10 +87,12 @@ func (c *Client) extend() (*Grant, error) {
 	return grant, err
 }
 
-// Extends reports whether the lock is a program that has extended a lease, in this run or before it.
+// Extends reports whether the lock is an external program that has extended a lease, during or
+// before this run.
 func (s *Script) Extends() bool { return s.extends }
 
-// TryExtend asks for an extension, which may fail. Then the client abandons its work.
+// TryExtend requests an extension that is allowed to fail. If it fails, the client abandons its
+// work.
 func (c *Client) TryExtend() {
 	c.whileInside(func() error {
 		grant, err := c.extend()
@@ -103,8 +110,9 @@ func (c *Client) TryExtend() {
 	})
 }
 
-// Prolongs asks for an extension, even outside the critical section. It reports whether the client then counts on a longer lease than
-// before, whatever the extension has returned. For a lock that states no end, it reports whether the extension succeeded.
+// Prolongs requests an extension, even outside the critical section, and reports whether the client
+// now relies on a longer lease, regardless of what the extension returned. If the lock reports no
+// expiry, Prolongs reports whether the extension succeeded.
 func (c *Client) Prolongs() (longer bool) {
 	s := c.script
 	s.do(func() error {
@@ -112,7 +120,9 @@ func (c *Client) Prolongs() (longer bool) {
 		if err != nil {
 			return err
 		}
-		oldEnd := s.Now() + left // read after the reply, and the new end before it, so that a slow reply prolongs nothing
+		// Read the clock after the reply for the old expiry, but before it for the new one, so that
+		// a slow reply is not mistaken for a longer lease.
+		oldEnd := s.Now() + left
 		grant, err := c.extend()
 		if err != nil {
 			return err
@@ -141,18 +151,21 @@ func (c *Client) Prolongs() (longer bool) {
 	return longer
 }
 
-// BlameExtensionIf is [Script.BlameIf] for the last result of [Client.Prolongs]. If the lock's reply to that extension
-// was right, and only its remaining time was wrong, BlameExtensionIf names that mistake instead.
+// BlameExtensionIf is like [Script.BlameIf], for the last result of [Client.Prolongs]. If that
+// extension returned the right result and only the remaining time was wrong, it reports that bug
+// instead of m.
 func (c *Client) BlameExtensionIf(seen bool, m Mistake) {
 	c.script.BlameIf(seen, *cmp.Or(c.contradiction, &m))
 }
 
-// ExtendLate interrupts the client's work for an extension, and stops the client before a master has the request. It then plays the steps
-// of meanwhile, and continues the client. If the extension succeeds, the client resumes its work with the value that it has read.
+// ExtendLate interrupts the client's work to extend its lease, and pauses the client before the
+// request reaches any master. It then calls meanwhile and resumes the client. If the extension
+// succeeds, the client carries on with the value it read earlier.
 func (c *Client) ExtendLate(meanwhile func()) {
 	s := c.script
 	asked := s.Now()
-	renewed := false // by the lock itself; then the pause must outlast even an extended lease
+	// If the lock has renewed itself, the pause must outlast even an extended lease.
+	renewed := false
 	s.do(func() error {
 		remaining, err := c.backend.Check()
 		if err != nil {
@@ -174,7 +187,7 @@ func (c *Client) ExtendLate(meanwhile func()) {
 		continued := s.Now()
 		c.saw(Event{Kind: Ended, Fault: FaultPause, Text: "continues (SIGCONT)"})
 		grant, err := c.backend.Continue()
-		if err == nil && !grant.Granted { // a timeout may have hidden the reply
+		if err == nil && !grant.Granted { // the reply may have timed out
 			grant, err = c.backend.Extend("")
 		}
 		switch {

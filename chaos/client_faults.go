@@ -6,10 +6,10 @@ import (
 	"time"
 )
 
-// Stop stops the client's process, like a long pause of a garbage collector.
+// Stop pauses the client's process, as a long GC pause would.
 func (c *Client) Stop() { c.fault(Began, FaultPause, "is stopped (SIGSTOP)", BackendClient.Stop) }
 
-// Continue continues the client's process, and its acquire if it was stopped there.
+// Continue resumes the client's process and completes the acquisition it was paused in, if any.
 func (c *Client) Continue() {
 	c.script.do(func() error {
 		c.saw(Event{Kind: Ended, Fault: FaultPause, Text: "continues (SIGCONT)"})
@@ -23,7 +23,7 @@ func (c *Client) Continue() {
 
 func (c *Client) sawStop(text string) { c.saw(Event{Kind: Began, Fault: FaultPause, Text: text}) }
 
-// Suspend suspends the client's machine for a time.
+// Suspend suspends the client's machine for d.
 func (c *Client) Suspend(d time.Duration) {
 	c.fault(Began, FaultPause, "its machine is suspended", noProof)
 	c.fault(Ended, FaultPause, fmt.Sprintf("its machine wakes up after %v", d), func(b BackendClient) (string, error) { return b.Suspend(d) })
@@ -35,7 +35,7 @@ func (c *Client) Die() {
 	c.inside = false
 }
 
-// Partition loses all packets between the client and some masters.
+// Partition drops all packets between the client and the given masters.
 func (c *Client) Partition(masters ...string) {
 	if len(masters) > 0 {
 		c.script.silenced = true
@@ -43,17 +43,17 @@ func (c *Client) Partition(masters ...string) {
 	}
 }
 
-// Heal ends Partition.
+// Heal undoes [Client.Partition] for the given masters.
 func (c *Client) Heal(masters ...string) {
 	c.fault(Ended, FaultPartition, "reaches "+strings.Join(masters, ", ")+" again", func(b BackendClient) (string, error) { return b.Heal(masters...) })
 }
 
-// LoseReply loses the reply to the client's next request to a master, and the connection with it.
+// LoseReply drops the reply to the client's next request to master and breaks the connection.
 func (c *Client) LoseReply(master string) {
 	c.fault(Began, FaultPacket, "will lose the next reply of "+master, func(b BackendClient) (string, error) { return b.LoseReply(master) })
 }
 
-// ExpectLostReply fails unless the reply of LoseReply was lost.
+// ExpectLostReply fails unless [Client.LoseReply] actually dropped a reply.
 func (c *Client) ExpectLostReply(master string) {
 	c.fault(Ended, FaultPacket, "has lost a reply of "+master, func(b BackendClient) (string, error) { return b.LostReply(master) })
 }
@@ -63,19 +63,20 @@ func (c *Client) StepClock(d time.Duration) {
 	c.fault(Began, FaultClock, fmt.Sprintf("its wall clock is stepped by %v", d), func(b BackendClient) (string, error) { return b.StepClock(d) })
 }
 
-// SetClockRate changes the rate of both clocks of the client: 0.8 is slow by 20 %.
+// SetClockRate sets the rate of the client's wall and monotonic clocks. At 0.8, they run 20% slow.
 func (c *Client) SetClockRate(rate float64) {
 	c.fault(Began, FaultClock, fmt.Sprintf("its clocks run at %v of their speed", rate), func(b BackendClient) (string, error) { return b.SetClockRate(rate) })
 }
 
-// fault injects or ends a fault of the client.
+// fault injects or clears a client fault.
 func (c *Client) fault(kind Kind, fault FaultKind, what string, act func(BackendClient) (proof string, err error)) {
 	c.script.fault(Event{Actor: c.name, Kind: kind, Fault: fault}, what, func() (string, error) { return act(c.backend) })
 }
 
 func noProof(BackendClient) (string, error) { return "", nil }
 
-// StartWorkload starts so many iterations of the workload: acquire, read, write, release. They run beside the next steps.
+// StartWorkload starts the given number of workload iterations in the background. Each iteration
+// acquires the lock, reads, writes and releases.
 func (c *Client) StartWorkload(times int) {
 	c.script.do(func() error {
 		c.saw(Event{Kind: Said, Text: fmt.Sprintf("starts its workload, with up to %d writes", times)})
@@ -84,14 +85,15 @@ func (c *Client) StartWorkload(times int) {
 	})
 }
 
-// StartWorkloadAndStop is StartWorkload, and stops the client's process before its first write.
+// StartWorkloadAndStop is like [Client.StartWorkload] but pauses the client's process before its
+// first write.
 func (c *Client) StartWorkloadAndStop(times int) {
 	c.fault(Began, FaultPause, "starts its workload, and is stopped (SIGSTOP) before its first write", func(b BackendClient) (string, error) {
 		return b.StartWorkload(c.script.workload, times, BeforeWrite)
 	})
 }
 
-// WaitWorkload waits for the end of the workload, and returns the number of acknowledged writes.
+// WaitWorkload waits for the workload to finish and returns the number of acknowledged writes.
 func (c *Client) WaitWorkload() (writes int) {
 	c.script.do(func() (err error) {
 		writes, err = c.backend.WaitWorkload()

@@ -5,12 +5,15 @@ import (
 	"time"
 )
 
-// A lock program need not tell a held lock from failed masters, so these steps accept any refusal of a program.
+// External lock programs need not distinguish a held lock from failed masters, so the steps in this
+// file accept any kind of refusal from them.
 
-// ExpectHeld makes one attempt. The step fails unless the client is refused because another client has the lock.
+// ExpectHeld makes a single attempt. The step fails unless the attempt is refused because another
+// client holds the lock.
 func (c *Client) ExpectHeld() { c.ExpectHeldUntil(0) }
 
-// ExpectHeldUntil is ExpectHeld for a lock that the masters keep until that time. An earlier grant is a mistake.
+// ExpectHeldUntil is like [Client.ExpectHeld], for a lock that the masters keep until expiry. An
+// earlier grant is reported as a [Mistake].
 func (c *Client) ExpectHeldUntil(expiry time.Duration) {
 	c.expectRefusal(func(grant *Grant) error {
 		wrongReason := grant.Quorum && !c.script.program
@@ -22,7 +25,8 @@ func (c *Client) ExpectHeldUntil(expiry time.Duration) {
 	})
 }
 
-// ExpectNoQuorum makes one attempt. The step fails unless the client learns within ten leases that too few masters reply.
+// ExpectNoQuorum makes a single attempt. The step fails unless the client reports, within ten
+// leases, that too few masters replied.
 func (c *Client) ExpectNoQuorum() {
 	start := c.script.Now()
 	c.expectRefusal(func(grant *Grant) error {
@@ -35,7 +39,7 @@ func (c *Client) ExpectNoQuorum() {
 	})
 }
 
-// lacksQuorum reports whether so many masters are killed or hung that no grant can be correct.
+// lacksQuorum reports whether too many masters are dead or hung for any grant to be correct.
 func (s *Script) lacksQuorum() bool {
 	up := 0
 	for _, master := range s.masters {
@@ -46,8 +50,8 @@ func (s *Script) lacksQuorum() bool {
 	return up < s.quorum
 }
 
-// expectRefusal makes one attempt. If the client gets the lock during the lease of another client, the step does not fail. Instead the
-// script ends, and the run breaks.
+// expectRefusal makes a single attempt and passes the result to then. A grant during another
+// client's lease does not fail the step; it stops the script and breaks the run.
 func (c *Client) expectRefusal(then func(*Grant) error) {
 	c.acquire(0, func(grant *Grant) error {
 		holder := c.script.holderAt(grant.At, c)

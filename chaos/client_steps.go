@@ -9,12 +9,13 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-// The harness does not know the commands of a lock program. So it counts the program's round trips, and looks at the expiry of its keys.
+// The harness does not know which commands an external lock program sends, so the steps in this
+// file count its round trips and inspect the TTLs of its keys instead.
 
-// A Call is an operation of a lock.
+// A Call is a lock operation.
 type Call string
 
-// The calls.
+// The lock operations.
 const (
 	CallAcquire Call = "acquire"
 	CallExtend  Call = "extension"
@@ -23,16 +24,16 @@ const (
 
 // A SteppedClient is a [BackendClient] whose calls can be interrupted after any round trip.
 type SteppedClient interface {
-	// Interrupt starts a call and delivers so many round trips. The network then holds the client's requests until Continue. If the
-	// call ends first, held is false, and grant is its result.
+	// Interrupt starts a call, lets the given number of round trips complete, and holds up further
+	// requests until Continue. If the call returns first, held is false and grant is its result.
 	Interrupt(call Call, roundTrips int) (held bool, grant *Grant, err error)
 
-	// ReleaseLate releases the lock. The first requests of the release arrive so much later, and their connections break at once. If the
-	// release ends before it has sent a request, delayed is false.
+	// ReleaseLate releases the lock, but delays the first requests and immediately breaks their
+	// connections. If the release returns without sending a request, delayed is false.
 	ReleaseLate(delay time.Duration) (delayed bool, err error)
 }
 
-// An ExtendingClient is a [BackendClient] that can extend its lease beside the next steps.
+// An ExtendingClient is a [BackendClient] that can extend its lease in the background.
 type ExtendingClient interface {
 	StartExtend() error
 	AwaitExtend() (*Grant, error)
@@ -40,31 +41,32 @@ type ExtendingClient interface {
 
 // An observedClient is a [BackendClient] whose network traffic the harness can see.
 type observedClient interface {
-	BytesSent() int64 // to all servers, including the bytes that the network has lost
+	BytesSent() int64 // total for all servers, including bytes lost in the network
 }
 
-// An ExpiringMaster is a [BackendMaster] that shows when the lock's key expires.
+// An ExpiringMaster is a [BackendMaster] that reports when the lock's key expires.
 type ExpiringMaster interface {
-	KeyTTL() (time.Duration, error) // 0 if no key of the lock expires within a few leases
+	KeyTTL() (time.Duration, error) // 0 if none of the lock's keys expires within a few leases
 }
 
-// A KeyDroppingMaster is a [BackendMaster] on which the lock's key can end before its time.
+// A KeyDroppingMaster is a [BackendMaster] that can delete the lock's key before it expires.
 type KeyDroppingMaster interface {
-	DropKey() (proof string, err error) // deletes the keys that [ExpiringMaster] shows
+	DropKey() (proof string, err error) // deletes the keys that [ExpiringMaster] reports on
 }
 
-// A failingMaster is a [BackendMaster] that can answer each write with an error.
+// A failingMaster is a [BackendMaster] that can be made to reject all writes.
 type failingMaster interface {
 	FailWrites(fail bool) (proof string, err error)
 }
 
-// ErrNoExpiry means that the masters do not expire the keys of a lock, so a scenario cannot tell a held key from a free one.
+// ErrNoExpiry indicates that a lock's keys do not expire on the masters, so a scenario cannot
+// distinguish a held key from a free one.
 var ErrNoExpiry = errors.New("the keys of the lock do not expire with its lease")
 
 var errRealOnly = errors.New("the step needs real clients and Redis masters")
 
-// Interrupt starts a call, and lets the network hold the client's requests after so many round trips, until Resume. It returns false if
-// the call has ended before.
+// Interrupt starts a call, lets the given number of round trips complete, and holds up further
+// requests until [Client.Resume]. It returns false if the call finishes first.
 func (c *Client) Interrupt(call Call, roundTrips int) (held bool) {
 	c.script.do(func() (err error) {
 		stepped, ok := c.backend.(SteppedClient)
@@ -90,7 +92,7 @@ func (c *Client) Interrupt(call Call, roundTrips int) (held bool) {
 	return held
 }
 
-// Resume lets the call of Interrupt end.
+// Resume completes a call that was held up by [Client.Interrupt].
 func (c *Client) Resume(call Call) {
 	c.script.do(func() error {
 		c.saw(Event{Kind: Said, Text: fmt.Sprintf("the rest of its %s arrives", call)})
@@ -102,7 +104,8 @@ func (c *Client) Resume(call Call) {
 	})
 }
 
-// LeaveLate is Leave with a release that arrives after a delay. The client does not wait for it, because its connection breaks.
+// LeaveLate is like [Client.Leave], but the release arrives after the given delay. The client does
+// not wait for it, because its connection breaks.
 func (c *Client) LeaveLate(delay time.Duration) {
 	c.whileInside(func() error {
 		stepped, ok := c.backend.(SteppedClient)
@@ -119,16 +122,17 @@ func (c *Client) LeaveLate(delay time.Duration) {
 	})
 }
 
-// Granted reports whether the lock granted the client's last attempt, even if no time remained.
+// Granted reports whether the client's last attempt was granted, even if with no time left.
 func (c *Client) Granted() bool { return c.granted }
 
-// Token returns the token that the client's last attempt was granted, or 0.
+// Token returns the token from the client's last attempt, or 0 if there is none.
 func (c *Client) Token() redlock.Token { return c.token }
 
-// Until returns the end of the client's lease by its own account, or 0 if the lease does not end.
+// Until returns when the client expects its lease to expire, or 0 if the lease never expires.
 func (c *Client) Until() time.Duration { return c.until }
 
-// KeyTTL returns how long a master will keep the lock's key. It returns 0 if the master has no key that expires within a few leases.
+// KeyTTL returns the remaining TTL of the lock's key on master, or 0 if the master has no key that
+// expires within a few leases.
 func (s *Script) KeyTTL(master string) (ttl time.Duration) {
 	s.do(func() (err error) {
 		ttl, err = s.keyTTL(master)
@@ -149,13 +153,14 @@ func (s *Script) keyTTL(master string) (time.Duration, error) {
 	return expiring.KeyTTL()
 }
 
-// MastersWithKey returns the masters that have a key of the lock, as KeyTTL sees it.
+// MastersWithKey returns the masters on which [Script.KeyTTL] finds one of the lock's keys.
 func (s *Script) MastersWithKey() []string {
 	return slices.DeleteFunc(slices.Clone(s.masters), func(master string) bool { return s.KeyTTL(master) == 0 })
 }
 
-// MastersOf returns the masters that have the key of the only holder. The step fails unless they are a majority. It cannot tell whose
-// key a master has, so the script must make sure that no earlier attempt has left one.
+// MastersOf returns the masters that store the sole holder's key. The step fails unless they form a
+// majority. MastersOf cannot tell who owns a key, so the script must ensure that no earlier attempt
+// left one behind.
 func (s *Script) MastersOf(holder *Client) (masters []string) {
 	masters = s.MastersWithKey()
 	s.Require(holder.InLease(), "the lease of client "+holder.name+" has ended too early")
@@ -166,7 +171,8 @@ func (s *Script) MastersOf(holder *Client) (masters []string) {
 	return masters
 }
 
-// DropKey ends the lock's key on some masters, as if it had been set earlier there than on the others.
+// DropKey deletes the lock's key from the given masters, as if it had been set there first and had
+// already expired.
 func (s *Script) DropKey(masters ...string) {
 	for _, name := range masters {
 		s.onMaster(name, Began, FaultDataLoss, "loses the lock's key", func(m BackendMaster) (string, error) {
@@ -179,7 +185,7 @@ func (s *Script) DropKey(masters ...string) {
 	}
 }
 
-// FailWrites lets masters answer each write with an error, or ends that fault.
+// FailWrites makes the given masters reject all writes or, if fail is false, accept them again.
 func (s *Script) FailWrites(fail bool, masters ...string) {
 	kind, what := Ended, "accepts writes again"
 	if fail {
@@ -196,7 +202,8 @@ func (s *Script) FailWrites(fail bool, masters ...string) {
 	}
 }
 
-// TryNewClient is NewClient while masters are down. It returns nil if the lock does not start without them.
+// TryNewClient is like [Script.NewClient], for use while masters are down. It returns nil if the
+// client cannot start without them.
 func (s *Script) TryNewClient() *Client {
 	if !s.Running() {
 		return nil
@@ -210,8 +217,8 @@ func (s *Script) TryNewClient() *Client {
 	return c
 }
 
-// LeaveAfter leaves the critical section at once, and releases the lock after some steps. So these steps may take the client's keys away,
-// and another client may get the lock without a mistake.
+// LeaveAfter leaves the critical section, calls steps, and only then releases the lock. The steps
+// can therefore delete the client's keys and let another client in without the lock being blamed.
 func (c *Client) LeaveAfter(steps func()) {
 	c.whileInside(func() error {
 		c.inside = false
@@ -222,8 +229,8 @@ func (c *Client) LeaveAfter(steps func()) {
 	c.script.do(func() error { return c.backend.Release("") })
 }
 
-// PauseInAcquire begins an attempt, stops the client after some steps, and continues it after a pause. It reports whether the attempt
-// ended after the pause.
+// PauseInAcquire starts an attempt, calls before, and then pauses the client for the given
+// duration. It reports whether the attempt finished after the pause.
 func (c *Client) PauseInAcquire(before func(), pause time.Duration) (paused bool) {
 	s := c.script
 	c.beginCall(func() error {
@@ -246,8 +253,9 @@ func (c *Client) PauseInAcquire(before func(), pause time.Duration) (paused bool
 	return paused
 }
 
-// PauseInExtend leaves the critical section, begins an extension, stops the client after some steps, and continues it after a pause. It
-// reports whether the lock then called the extension a success although no time remained. At the end, the client releases the lock.
+// PauseInExtend leaves the critical section, starts an extension, calls before, pauses the client
+// for the given duration, and finally releases the lock. It reports whether the extension claimed
+// success with no time left on the lease.
 func (c *Client) PauseInExtend(before func(), pause time.Duration) (tooLate bool) {
 	s := c.script
 	extending, ok := c.backend.(ExtendingClient)
@@ -273,9 +281,9 @@ func (c *Client) PauseInExtend(before func(), pause time.Duration) (tooLate bool
 	return tooLate
 }
 
-// beginCall starts a call, and waits until the client has sent its first request. Otherwise a client
-// that a busy machine delays would be paused before its call, and not during it. A lock may also
-// answer without a request, so the wait ends after a lease.
+// beginCall starts a call and waits for the client to send its first request. Otherwise, on a busy
+// machine, the client could be paused before the call rather than during it. The wait is limited to
+// one lease, because a lock may return without sending anything.
 func (c *Client) beginCall(start func() error) {
 	s := c.script
 	observed, ok := c.backend.(observedClient)

@@ -1,14 +1,14 @@
 // Package chaos shows where distributed locks break, and that fencing tokens protect the data where
-// the lock does not. It kills servers, pauses clients and shifts clocks, in a deterministic simulation
-// and on real Redis servers. To see the results, run make chaos in a checkout.
+// the lock does not. It kills servers, pauses clients and shifts clocks, both in a deterministic
+// simulation and on real Redis servers. To see the results, run make chaos in a checkout.
 //
 // A run has three parts:
 //
 //   - A [Scheme] is a lock, such as package redlock on five masters. Package schemes defines them.
-//   - A [Guard] is what the protected resource checks. [NoGuard] accepts every write, and
+//   - A [Guard] is the check made by the protected resource. [NoGuard] accepts every write, and
 //     [GuardReadsWrites] refuses a stale fencing token.
-//   - A [Scenario] is a script of client steps and faults. Package scenarios has Kleppmann's and many
-//     others, and the example below writes its own.
+//   - A [Scenario] is a script of client steps and faults. Package scenarios provides Kleppmann's
+//     and many others, and the example below defines its own.
 //
 // sim.Play runs a scenario in virtual time, with the same result on any machine. live.Play runs the
 // same script on real servers, with one process per client. Both use the unmodified client.
@@ -21,27 +21,27 @@
 // [Client.Stop] pauses a client with SIGSTOP. As in a long GC pause, all its goroutines
 // stop, its connections stay open, and the masters' replies queue up.
 //
-// [Script.StepClock] steps one master's wall clock, which Redis uses to expire keys. To allow this, the
-// server runs with a small library that adds an offset to every clock read. This works only
-// on Linux.
+// [Script.StepClock] steps one master's wall clock, which Redis uses to expire keys. To allow this,
+// the server runs with a small library that adds an offset to every clock read. This works only on
+// Linux.
 //
 // [Client.Partition] creates a network partition between a client and some masters, using the proxy
 // between each client and each master.
 //
-// The simulation injects the same faults in its event loop. Each fault must prove that it took effect,
-// for example by comparing the master's TIME before and after a clock jump. Otherwise the run is
-// [Inconclusive].
+// The simulation injects the same faults in its event loop. Each fault must prove that it took
+// effect, for example by comparing the master's TIME before and after a clock jump. Otherwise the
+// run is [Inconclusive].
 //
 // # How a property is judged
 //
-// A run records a [History] of what an observer and the resource saw. The checker, check.Judge, reads
-// only that history, and never trusts a client's own claims. It counts an overlap if two clients were
-// in the critical section at once, and a lost update if the resource accepted a write over a value
-// the writer had not read. A lost update always [Breaks] the run. An overlap does so only without a
-// guard, because a guard exists to make two holders harmless.
+// A run records a [History] of what an observer and the resource saw. The checker, check.Judge,
+// reads only that history, and never trusts a client's own claims. It counts an overlap if two
+// clients were in the critical section at once, and a lost update if the resource accepted a write
+// over a value the writer had not read. A lost update always [Breaks] the run. An overlap does so
+// only without a guard, because a guard exists to make two holders harmless.
 //
 // A script tests one timing, so a run that [Holds] is not a proof. Package sim also searches random
-// timings of each fault, and prints each break as a one-line plan, which make replay reproduces.
-// In properties_test.go (make properties), rapid generates whole scripts, which then run both in the
-// simulation and on real servers.
+// timings of each fault, and prints each failure as a one-line plan, which make replay reproduces.
+// In properties_test.go (make properties), rapid generates whole scripts, which then run both in
+// the simulation and on real servers.
 package chaos

@@ -10,8 +10,9 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/sim"
 )
 
-// Kleppmann's pause, with Redlock on five simulated masters. Each client adds 1 to a counter.
-// Without fencing, the paused client overwrites the other's update. With fencing, its write is refused.
+// This example runs Kleppmann's pause against Redlock on five simulated masters. Each client
+// increments a counter. Without fencing, the paused client overwrites the other's update. With
+// fencing, its write is refused.
 func Example() {
 	pause := chaos.Scenario{TTL: 10 * time.Second, Play: func(s *chaos.Script) {
 		one, two := s.Client(1), s.Client(2)

@@ -8,7 +8,7 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/fence"
 )
 
-// A FencedValue is a number behind a guard of package fence, such as a [fence.Value].
+// A FencedValue is a number protected by a guard from package fence, such as a [fence.Value].
 type FencedValue interface {
 	Read(token redlock.Token) (int, error)
 	Write(token redlock.Token, value int) error
@@ -17,20 +17,21 @@ type FencedValue interface {
 // The range of tokens that package fence accepts.
 const minToken, maxToken redlock.Token = 1, 1<<53 - 1
 
-// fenced is the store for the guards that use tokens. Package fence decides about each operation, so the verdicts are about the guards
-// that services use.
+// fenced is the Store for token-based guards. It lets package fence accept or refuse each
+// operation, so that verdicts apply to the guards that services actually use.
 type fenced struct {
 	guard Guard
 	value FencedValue
 
 	mu        sync.Mutex
 	version   int
-	lastWrite redlock.Token // as package fence has seen it
-	started   bool          // the first token has set the offset
+	lastWrite redlock.Token // token of the last write, as passed to package fence
+	started   bool          // whether the first token has determined offset
 	offset    redlock.Token
 }
 
-// NewFenced returns a store for [GuardWrites] or [GuardReadsWrites]. The value must not have seen a token above 1.
+// NewFenced returns a store for [GuardWrites] or [GuardReadsWrites]. The value must not have seen a
+// token greater than 1.
 func NewFenced(guard Guard, value FencedValue) Store {
 	return &fenced{guard: guard, value: value, lastWrite: minToken}
 }
@@ -40,7 +41,8 @@ func (f *fenced) Read(token redlock.Token) (Snapshot, error) {
 	defer f.mu.Unlock()
 	sent := f.inRange(token)
 	if f.guard == GuardWrites {
-		sent = f.lastWrite // package fence checks every read; this token passes and changes nothing
+		// Package fence checks every read, so use a token that passes and changes nothing.
+		sent = f.lastWrite
 	}
 	value, err := f.value.Read(sent)
 	if err != nil {
@@ -61,8 +63,9 @@ func (f *fenced) Write(token redlock.Token, _ Snapshot, value int) error {
 	return nil
 }
 
-// inRange returns the token for package fence. Other locks may have no token (0), or count nanoseconds. If the first token of a run is
-// out of range, all its tokens move by one offset to the middle of the range, which keeps their order.
+// inRange maps token into the range that package fence accepts. Other locks may have no token (0)
+// or use nanosecond timestamps. If a run's first token is out of range, all of its tokens are
+// shifted to the middle of the range by a fixed offset, which preserves their order.
 func (f *fenced) inRange(token redlock.Token) redlock.Token {
 	if !f.started && (token < minToken || token > maxToken) {
 		f.offset = maxToken/2 - token
@@ -71,7 +74,7 @@ func (f *fenced) inRange(token redlock.Token) redlock.Token {
 	return min(max(token+f.offset, minToken), maxToken)
 }
 
-// storeError turns a refusal of package fence into that of a Store, with the lock's own tokens.
+// storeError converts a refusal from package fence to a Store error that shows the original tokens.
 func (f *fenced) storeError(token redlock.Token, err error) error {
 	var stale *fence.StaleError
 	if errors.As(err, &stale) {

@@ -15,39 +15,43 @@ const (
 	// NoGuard checks nothing. Only the lock protects the resource.
 	NoGuard Guard = "no-guard"
 
-	// GuardWrites refuses a write whose token is smaller than the largest token of an earlier write (Kleppmann, "Making the lock
-	// safe with fencing"). It does not protect a read-modify-write: a paused client can still write before the first write of the
-	// next holder, which then overwrites a value that it has not read.
+	// GuardWrites refuses a write whose token is smaller than that of any earlier write (Kleppmann,
+	// "Making the lock safe with fencing"). It does not protect a read-modify-write cycle: a paused
+	// client can still write just before the next holder's first write, which then overwrites a
+	// value that the holder never read.
 	GuardWrites Guard = "writes"
 
-	// GuardReadsWrites checks the tokens of reads, too. Once a client has read, the resource refuses every earlier holder.
+	// GuardReadsWrites checks tokens on reads as well as writes. Once a client has read, the
+	// resource refuses every earlier holder.
 	GuardReadsWrites Guard = "reads+writes"
 
-	// GuardCAS ignores tokens. A write names the version that it is based on, and the resource refuses it unless that version is
-	// current (optimistic concurrency). This protects the resource without any lock.
+	// GuardCAS ignores tokens and uses optimistic locking: each write carries the version it is
+	// based on, and is refused unless that version is current. This protects the resource even
+	// without a lock.
 	GuardCAS Guard = "cas"
 
-	// GuardMark is the check that antirez proposes ("Is Redlock safe?"): tokens are random and have no order. A read marks the
-	// resource with its token, and the resource refuses a write with another token. This protects the value, but a late mark
-	// locks out the rightful holder. Guards does not return it, because only one scenario is about it.
+	// GuardMark is the check proposed by antirez ("Is Redlock safe?"), in which tokens are random
+	// and unordered. A read marks the resource with its token, and writes with any other token are
+	// refused. This protects the value, but a delayed mark locks out the rightful holder. [Guards]
+	// omits it because only one scenario tests it.
 	GuardMark Guard = "mark"
 )
 
-// Guards returns the guards from the weakest to the strongest. The last one needs no lock.
+// Guards returns the guards from weakest to strongest. The last one needs no lock.
 func Guards() []Guard { return []Guard{NoGuard, GuardWrites, GuardReadsWrites, GuardCAS} }
 
 // AllGuards returns [Guards] and [GuardMark].
 func AllGuards() []Guard { return append(Guards(), GuardMark) }
 
-// GuardByName returns a guard.
+// GuardByName returns the guard with the given name.
 func GuardByName(name string) (Guard, error) {
 	return ByName("guard", AllGuards(), name, func(g Guard) string { return string(g) })
 }
 
-// ErrStale means that a guard has refused an operation, because its token or its version is too old.
+// ErrStale indicates that a guard refused an operation because of a stale token or version.
 var ErrStale = errors.New("stale")
 
-// Label returns "no guard", or the name after the word "guard".
+// Label returns the guard's display name, such as "no guard" or "guard cas".
 func (g Guard) Label() string {
 	if g == NoGuard {
 		return "no guard"
@@ -58,20 +62,22 @@ func (g Guard) Label() string {
 // UsesTokens reports whether the guard depends on the order of fencing tokens.
 func (g Guard) UsesTokens() bool { return g == GuardWrites || g == GuardReadsWrites }
 
-// Judged returns an event as the guard sees it. If the guard does not depend on the order of tokens, a smaller token is not damage.
+// Judged returns e as it should be judged under g. If the guard does not depend on token order, a
+// write with a smaller token does not count as corruption.
 func (g Guard) Judged(e Event) Event {
 	e.Stale = e.Stale && (g == NoGuard || g.UsesTokens())
 	return e
 }
 
-// memory is a store in the memory of this process, for the guards that package fence does not offer.
+// memory is an in-memory Store for the guards that package fence does not provide.
 type memory struct {
 	guard   Guard
 	present Snapshot
-	mark    redlock.Token // of the latest read
+	mark    redlock.Token // token of the latest read
 }
 
-// NewMemory returns a store in memory with an initial value. It is not safe for concurrent use.
+// NewMemory returns an in-memory store with the given initial value. The store is not safe for
+// concurrent use.
 func NewMemory(guard Guard, value int) Store {
 	if guard.UsesTokens() {
 		return NewFenced(guard, fence.NewValue(value))
@@ -92,7 +98,8 @@ func (m *memory) Write(token redlock.Token, base Snapshot, value int) error {
 	return nil
 }
 
-// StaleError returns the error of a guard that has refused an operation. The store has the token mark, and the version.
+// StaleError returns the error with which guard refuses an operation. The token and base arguments
+// come from the operation; mark and version are the store's current token and version.
 func StaleError(guard Guard, token redlock.Token, base Snapshot, mark redlock.Token, version int) error {
 	switch guard {
 	case GuardCAS:

@@ -11,36 +11,37 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-// Kind is the kind of an [Event].
+// A Kind identifies the type of an [Event].
 type Kind string
 
-// The kinds of events.
+// Event kinds.
 const (
-	Asked    Kind = "asked"    // a client began to acquire
-	Acquired Kind = "acquired" // a client was granted the lock: from here on it is in its critical section
+	Asked    Kind = "asked"    // a client requested the lock
+	Acquired Kind = "acquired" // a client was granted the lock and entered its critical section
 	Denied   Kind = "denied"   // a client was not granted the lock
-	GaveUp   Kind = "gave up"  // a client waited for fifty leases, and did not get the lock
+	GaveUp   Kind = "gave up"  // a client waited fifty leases without getting the lock
 	Checked  Kind = "checked"  // a client checked its lease
-	Expired  Kind = "expired"  // a granted lease ended, whatever its client assumes
+	Expired  Kind = "expired"  // a lease expired, whether or not its holder noticed
 	Left     Kind = "left"     // a client left its critical section
 	Died     Kind = "died"     // a client died
 	Read     Kind = "read"     // the resource replied to a read
 	Wrote    Kind = "wrote"    // the resource accepted a write
 	Refused  Kind = "refused"  // the resource refused an operation
-	Mailed   Kind = "mailed"   // a client sent the mail with the number Value
-	Overdue  Kind = "overdue"  // a client was granted the lock after its validity had ended, by the client's own clock
-	Began    Kind = "began"    // a fault was injected, with its proof
-	Ended    Kind = "ended"    // a fault was undone
+	Mailed   Kind = "mailed"   // a client sent email number Value
+	Overdue  Kind = "overdue"  // a grant had expired on arrival, by the client's own clock
+	Began    Kind = "began"    // a fault was injected; the event includes the proof
+	Ended    Kind = "ended"    // a fault was cleared
 	Said     Kind = "said"     // a note for the reader
-	Orphan   Kind = "orphan"   // a master had a key of the lock that belongs to no client
+	Orphan   Kind = "orphan"   // a master stored a lock key that belonged to no client
 
-	// DoubleGrant: a client was granted the lock during another client's lease, where the scenario needs a refusal.
+	// DoubleGrant means that a client was granted the lock during another client's lease, at a step
+	// where the scenario requires a refusal.
 	DoubleGrant Kind = "double grant"
-	// Blamed: the observer saw a [Mistake] of the lock.
+	// Blamed means that the observer detected a [Mistake] in the lock.
 	Blamed Kind = "mistake"
 )
 
-// The failures of progress, which the observer concludes from the other events. Their actor is the client that waits.
+// Progress failures, which the observer infers from other events. The actor is the waiting client.
 const (
 	Idle       Kind = "waits for a free lock"
 	PassedOver Kind = "is passed over"
@@ -48,42 +49,57 @@ const (
 	KeptOut    Kind = "cannot join the other readers"
 )
 
-// FaultKind is what a fault affects.
+// A FaultKind classifies a fault by what it affects.
 type FaultKind string
 
-// The kinds of faults.
+// Fault kinds.
 const (
-	FaultPause     FaultKind = "pause"     // a process stands still
-	FaultKill      FaultKind = "kill"      // a process ends
-	FaultRestart   FaultKind = "restart"   // a master restarts at once, and keeps its data
+	FaultPause     FaultKind = "pause"     // a process is paused
+	FaultKill      FaultKind = "kill"      // a process is killed
+	FaultRestart   FaultKind = "restart"   // a master restarts immediately with its data intact
 	FaultDataLoss  FaultKind = "memory"    // a master loses data
-	FaultPartition FaultKind = "partition" // a connection is cut
-	FaultPacket    FaultKind = "packet"    // a packet is late or lost
+	FaultPartition FaultKind = "partition" // the network is partitioned
+	FaultPacket    FaultKind = "packet"    // a packet is delayed or lost
 	FaultClock     FaultKind = "clock"     // a clock is wrong
 )
 
-// An Event is something that the observer or the resource saw. The only event that rests on a client's word is its claim to hold
-// the lock, because that claim is under test.
+// An Event is something that the observer or the resource saw. The only event that relies on a
+// client's own report is its claim to hold the lock, since that claim is what is being tested.
+//
+// A field whose comment starts with a list of kinds applies only to events of those kinds.
 type Event struct {
-	At    time.Duration `json:"at_ns"` // since the start of the run, by the observer's clock; 0 for now
-	Actor string        `json:"actor"` // "1", "2": a client; "A" .. "G": a master; "" the observer
-	Kind  Kind          `json:"kind"`
-	Op    Kind          `json:"op,omitempty"`       // Refused: Read or Wrote
-	Token redlock.Token `json:"token,omitempty"`    // Acquired, Read, Wrote, Refused
-	Value int           `json:"value,omitempty"`    // Read, Wrote, a refused write
-	Lost  bool          `json:"lost,omitempty"`     // Wrote: it overwrote a value that its client had not read
-	Stale bool          `json:"stale,omitempty"`    // Wrote: the resource had seen a larger token
-	Until time.Duration `json:"until_ns,omitempty"` // Acquired: the end of the lease by the client's account, on the observer's clock; 0 for none
-	Fault FaultKind     `json:"fault,omitempty"`    // Began, Ended, Died
-	Peers string        `json:"peers,omitempty"`    // Began: the masters that the fault separates the actor from
-	Text  string        `json:"text,omitempty"`     // details for the reader; no decision depends on it
+	// At is the time since the start of the run, on the observer's clock. Zero means now.
+	At time.Duration `json:"at_ns"`
+	// Actor is a client ("1", "2", ...), a master ("A" to "G") or the observer ("").
+	Actor string `json:"actor"`
+	Kind  Kind   `json:"kind"`
+	// Refused: the refused operation, either Read or Wrote.
+	Op Kind `json:"op,omitempty"`
+	// Acquired, Read, Wrote, Refused: the client's fencing token.
+	Token redlock.Token `json:"token,omitempty"`
+	// Read, Wrote, Refused (writes only): the value read or written.
+	Value int `json:"value,omitempty"`
+	// Wrote: whether the write replaced a value that the client had not read.
+	Lost bool `json:"lost,omitempty"`
+	// Wrote: whether the resource had already seen a larger token.
+	Stale bool `json:"stale,omitempty"`
+	// Acquired: when the client expects the lease to expire, on the observer's clock; 0 if never.
+	Until time.Duration `json:"until_ns,omitempty"`
+	// Began, Ended, Died: the kind of fault.
+	Fault FaultKind `json:"fault,omitempty"`
+	// Began: the masters from which the fault separates the actor.
+	Peers string `json:"peers,omitempty"`
+	// Text gives details for human readers. No logic depends on it.
+	Text string `json:"text,omitempty"`
 
-	Mistake *Mistake `json:"mistake,omitempty"` // Blamed
+	// Blamed: the bug that was detected.
+	Mistake *Mistake `json:"mistake,omitempty"`
 
-	Share // Acquired; Read, Wrote and Refused have only the slot
+	// Acquired: the share granted. Read, Wrote, Refused: the slot only.
+	Share
 }
 
-// Describe returns what the actor did, or what happened to it.
+// Describe returns a phrase describing what the actor did or what happened to it.
 func (e Event) Describe() string {
 	switch e.Kind {
 	case Asked:
@@ -129,7 +145,7 @@ func (e Event) Describe() string {
 	return cmp.Or(strings.TrimSpace(e.Text+" "+e.Peers), string(e.Kind))
 }
 
-// with adds the details of the event to a text.
+// with appends the event's details, if any, to text.
 func (e Event) with(text string) string {
 	if e.Text == "" {
 		return text
@@ -141,7 +157,7 @@ func (e Event) String() string {
 	return fmt.Sprintf("%7.3fs  %-2s %s", e.At.Seconds(), cmp.Or(e.Actor, "-"), e.Describe())
 }
 
-// A History has the events of one run, in order.
+// A History is the ordered list of events in a run.
 type History []Event
 
 func (h History) String() string {
@@ -152,7 +168,7 @@ func (h History) String() string {
 	return b.String()
 }
 
-// A Recorder collects the events of several goroutines, and stamps them with one clock.
+// A Recorder collects events from multiple goroutines and timestamps them with a single clock.
 type Recorder struct {
 	now  func() time.Duration
 	each func(Event)
@@ -161,12 +177,13 @@ type Recorder struct {
 	events History
 }
 
-// NewRecorder returns a recorder that stamps events with now, and calls each, which may be nil, for every event.
+// NewRecorder returns a Recorder that uses now for timestamps. If each is non-nil, it is called for
+// every event.
 func NewRecorder(now func() time.Duration, each func(Event)) *Recorder {
 	return &Recorder{now: now, each: each}
 }
 
-// Record adds an event. An event without a time gets the present one.
+// Record adds an event. If e.At is zero, it is set to the current time.
 func (r *Recorder) Record(e Event) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -179,14 +196,15 @@ func (r *Recorder) Record(e Event) {
 	}
 }
 
-// has reports whether an event of that kind has been recorded.
+// has reports whether an event of the given kind has been recorded.
 func (r *Recorder) has(kind Kind) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return slices.ContainsFunc(r.events, func(e Event) bool { return e.Kind == kind })
 }
 
-// History returns the events so far, ordered by time. A client reports its grants late, so the order of recording may differ.
+// History returns the events so far, sorted by time. This may differ from the order in which they
+// were recorded, because clients report their grants after the fact.
 func (r *Recorder) History() History {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -5,12 +5,13 @@ import (
 	"time"
 )
 
-// A Mistake is a behavior that no correct lock has.
+// A Mistake describes a bug: behavior that no correct lock exhibits.
 type Mistake struct {
 	What string `json:"what"`
-	Mend string `json:"mend"` // continues "To mend it, "
+	Mend string `json:"mend"` // the fix, phrased to follow "To mend it, "
 
-	// Liveness means that a client got no lock, or left a key. The timeouts of a correct lock can cause that on a busy machine.
+	// Liveness indicates that a client failed to get the lock or left a key behind. On a busy
+	// machine, timeouts can make a correct lock do the same.
 	Liveness bool `json:"-"`
 }
 
@@ -24,17 +25,17 @@ var trustsOwnClock = Mistake{
 	Mend: "give the key a relative expiry (PX), and let only the master decide when it has expired",
 }
 
-// ErrNoReply means that a call of a lock program has not returned.
+// ErrNoReply indicates that a call to an external lock program did not return.
 var ErrNoReply = errors.New("no reply")
 
-// WaitsForSilentMaster is the mistake of a lock on several masters that has no timeouts, or too long ones.
+// WaitsForSilentMaster is reported for a multi-master lock whose timeouts are missing or too long.
 var WaitsForSilentMaster = Mistake{
 	What:     "a client waited for a master that did not reply",
 	Mend:     "give every connection and every request a timeout far below the lease, and count a timeout as a refusal",
 	Liveness: true,
 }
 
-// Mistake returns the mistake that a run has found, or nil.
+// Mistake returns the bug that the run found, or nil if there is none.
 func (h History) Mistake() *Mistake {
 	for _, e := range h {
 		if e.Kind == Blamed {
@@ -44,7 +45,7 @@ func (h History) Mistake() *Mistake {
 	return nil
 }
 
-// BlameIf ends the script if it has seen a mistake of the lock. The run then breaks.
+// BlameIf records m and stops the script if seen is true. The run then breaks.
 func (s *Script) BlameIf(seen bool, m Mistake) {
 	if seen && s.Running() {
 		s.record.Record(Event{Kind: Blamed, Mistake: &m, Text: "MISTAKE: " + m.What})
@@ -52,21 +53,23 @@ func (s *Script) BlameIf(seen bool, m Mistake) {
 	}
 }
 
-// Require makes the run inconclusive unless it has reached a state. The text says what happened instead.
+// Require makes the run inconclusive unless reached is true. The otherwise argument describes what
+// happened instead of the required state.
 func (s *Script) Require(reached bool, otherwise string) {
 	if !reached && s.Running() {
 		s.err = errors.New(otherwise)
 	}
 }
 
-// Running reports whether the next step will be carried out.
+// Running reports whether the next step will be executed.
 func (s *Script) Running() bool { return s.err == nil && !s.over }
 
-// Rounding is the error of times that masters and lock programs state in whole milliseconds.
+// Rounding is the tolerance for times that masters and lock programs report in whole milliseconds.
 const Rounding = 3 * time.Millisecond
 
-// leaveEndedLeases lets every client whose lease had ended before the latest grant leave its critical section. The script may learn of
-// grants in another order, because an interrupted call can succeed without its last requests.
+// leaveEndedLeases moves every client whose lease expired before the latest grant out of its
+// critical section. The script may learn of grants out of order, because an interrupted call can
+// succeed without its final requests.
 func (s *Script) leaveEndedLeases() {
 	var latest time.Duration
 	for _, c := range s.clients {

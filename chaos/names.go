@@ -9,7 +9,8 @@ import (
 	"github.com/quorumlock/quorumlock/internal/spelling"
 )
 
-// oldNames has the names that commands still accept, each after what it names.
+// oldNames maps former names that the commands still accept to their replacements. Each key starts
+// with the kind of thing it names.
 var oldNames = map[string]string{
 	"scheme none": "no-lock",
 	"fault none":  "no-fault",
@@ -17,31 +18,34 @@ var oldNames = map[string]string{
 	"guard all":   string(GuardReadsWrites),
 }
 
-// aliases maps the headings of the README's table to what its columns run. Unlike old names, they
-// are not replaced in stored results, because a user's own lock may have such a name.
+// aliases maps the column headings in the README's table to the scheme or guard they stand for.
+// Unlike old names, aliases are not replaced in stored results, because a user's own lock may have
+// the same name.
 var aliases = map[string]string{
 	"scheme oneredis": "redlock-one",
 	"guard lockalone": string(NoGuard),
 	"guard fencing":   string(GuardReadsWrites),
 }
 
-// successors has what the harness plays instead of strict mode. These are not aliases, because their results differ.
+// successors maps strict-mode names to what the harness runs instead. They are not aliases, because
+// the results differ.
 var successors = map[string]string{
 	"scheme redlockstrict": "redlock-rejoin",
 	"scenario crashstrict": "crash-rejoin",
 }
 
-// CurrentName returns the present name of a scheme, fault or guard. The name may be an old one.
+// CurrentName returns the current name of a scheme, fault or guard that may have been renamed.
 func CurrentName(what, name string) string {
 	return cmp.Or(oldNames[what+" "+spelling.Fold(name)], name)
 }
 
-// ByName returns the element of all that has the name, which may be an old one or an alias. It
-// ignores case, hyphens and underscores, so callers must continue with the element's own name.
-// The error has the nearest name, and lists all names.
+// ByName returns the element of all with the given name, which may be a former name or an alias.
+// Matching ignores case, hyphens and underscores, so callers must use the element's own name from
+// then on. If nothing matches, the error suggests the closest name and lists all valid ones.
 func ByName[T any](what string, all []T, name string, nameOf func(T) string) (T, error) {
 	if i := slices.IndexFunc(all, func(t T) bool { return nameOf(t) == name }); i >= 0 {
-		return all[i], nil // the name of a user's lock may differ from another only in its spelling
+		// Prefer an exact match: a user's lock may differ from another name only in spelling.
+		return all[i], nil
 	}
 	want := spelling.Fold(CurrentName(what, name))
 	var names []string

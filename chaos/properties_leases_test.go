@@ -54,7 +54,8 @@ func (c *client) doWithLease(a action) {
 	case a == slowClock:
 		c.SetClockRate(slowRate)
 		c.Narrate("has a clock that runs 0.9 % slow")
-	case slices.ContainsFunc(c.reaches, c.world.HasKey): // the pause is triggered by a master's grant
+	// The pause is triggered by a master's grant.
+	case slices.ContainsFunc(c.reaches, c.world.HasKey):
 	case a == shortPauseInAcquire:
 		c.acquireWithPause(leaseTTL / 2)
 	case a == longPauseInAcquire:

@@ -21,7 +21,7 @@ type masterFaults int
 const (
 	wrongClockOrLostData   masterFaults = iota // never both
 	wrongClockAndLostData                      // any clock may also jump
-	smallOffsetAndLostData                     // no clock jumps, and one master is less than a second off
+	smallOffsetAndLostData                     // no jumps; one master is under a second off
 )
 
 // plans generates plans in which each client acquires the lock, reads a counter, works, and writes
@@ -29,7 +29,8 @@ const (
 func plans(scheme string, guard chaos.Guard, allowed masterFaults) *rapid.Generator[sim.Plan] {
 	masters := rapid.Just("A")
 	if scheme != oneRedis {
-		masters = rapid.SampledFrom([]string{"C", "C", "C", "A", "B", "D", "E"}) // see onlyCInCommon
+		// Favor master C; see onlyCInCommon.
+		masters = rapid.SampledFrom([]string{"C", "C", "C", "A", "B", "D", "E"})
 	}
 	return rapid.Custom(func(t *rapid.T) sim.Plan {
 		plan := sim.Plan{
@@ -328,7 +329,8 @@ var stalls = rapid.Custom(func(t *rapid.T) sim.Injection {
 // by client 1 raises A's counter. If client 3 is a reader, it must then skip tokens so that other
 // readers can join it on A.
 func aimAtASkip(t *rapid.T, plan *sim.Plan) {
-	const setup, outage = time.Millisecond, 20 * time.Millisecond // the clients start after the setup
+	// The clients start after the setup.
+	const setup, outage = time.Millisecond, 20 * time.Millisecond
 	plan.Work = between(2*time.Second, 4*time.Second).Draw(t, "long work")
 	plan.Faults = append(plan.Faults,
 		sim.Injection{Client: "3", At: setup, Fault: "reboot", Master: "A", Amount: outage},

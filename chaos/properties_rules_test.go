@@ -64,7 +64,8 @@ func (r run) violation() rule {
 		return oneHolder
 	case v.Corruptions > 0 || v.Repeated > 0:
 		return noLostUpdate
-	case v.Refusals > 0 && v.Overlaps == 0: // a guard that refused every client would pass the other rules
+	// A guard that refused every client would pass the other rules.
+	case v.Refusals > 0 && v.Overlaps == 0:
 		return noNeedlessRefusal
 	case v.Outcome != chaos.Holds:
 		return clientsFinish

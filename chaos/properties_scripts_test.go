@@ -75,7 +75,8 @@ func scriptsWithoutCuts(fault action) *rapid.Generator[script] {
 func scriptsOfAtLeast(minSteps int, lock string, faults ...action) *rapid.Generator[script] {
 	scheme := schemeOf(lock)
 	masters := rapid.SampledFrom([]string{"A", "B", "C", "D", "E"}[:scheme.Masters])
-	minorities := rapid.SliceOfNDistinct(masters, 0, (scheme.Masters-1)/2, rapid.ID) // avoids the quorum code under test
+	// Compute the minority size here, to avoid relying on the quorum code under test.
+	minorities := rapid.SliceOfNDistinct(masters, 0, (scheme.Masters-1)/2, rapid.ID)
 	actions := rapid.SampledFrom(append(slices.Repeat([]action{work}, max(len(faults), 2)), faults...))
 	steps := rapid.Custom(func(t *rapid.T) step {
 		return step{actions.Draw(t, "action"), rapid.IntRange(0, 1).Draw(t, "client")}
@@ -162,7 +163,8 @@ func (x *execution) do(st step) {
 		x.noteKeyLoss()
 		world.StepClock(x.faulty, 2*world.TTL)
 		world.Note("The clock of master %s jumps ahead, so a lock on it expires early.", x.faulty)
-	case st.action == jumpBack && isFree && x.jumpsBack < maxJumpsBack: // a jump back would prolong a holder's keys
+	// The lock must be free, because a jump back would prolong a holder's keys.
+	case st.action == jumpBack && isFree && x.jumpsBack < maxJumpsBack:
 		x.jumpsBack++
 		for _, master := range world.Masters() {
 			world.StepClock(master, -2*world.TTL)

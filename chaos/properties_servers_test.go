@@ -41,7 +41,8 @@ func TestMain(m *testing.M) {
 	logging.Disable()
 	flag.Set("rapid.seed", "1")
 	flag.Set("rapid.checks", "2000")
-	flag.Set("rapid.shrinktime", "10m") // otherwise a busy machine would leave needless steps in a script
+	// With the default limit, a busy machine would leave needless steps in a script.
+	flag.Set("rapid.shrinktime", "10m")
 	flag.Set("rapid.nofailfile", "true")
 	flag.Parse()
 	if underMakeProperties() { // name the masters before the first property

@@ -7,7 +7,8 @@ import (
 	"time"
 )
 
-// SetDistance lets each packet between the client and some masters take d longer. A distance is not a fault.
+// SetDistance adds a latency of d to every packet between the client and the given masters. The
+// latency does not count as a fault.
 func (c *Client) SetDistance(d time.Duration, masters ...string) {
 	c.fault(Said, "", fmt.Sprintf("is %v away from %s", d, strings.Join(masters, ", ")), func(b BackendClient) (string, error) {
 		return b.Delay(d, masters...)
@@ -17,8 +18,8 @@ func (c *Client) SetDistance(d time.Duration, masters ...string) {
 // Inside reports whether the client is in its critical section.
 func (c *Client) Inside() bool { return c.inside }
 
-// Race lets clients make one attempt each, at the same time. The step fails unless all attempts begin within the tolerance, because then
-// the machine was busy.
+// Race has the clients make one attempt each, concurrently. The step fails if the attempts start
+// more than tolerance apart, which indicates a busy machine.
 func (s *Script) Race(tolerance time.Duration, clients ...*Client) {
 	for _, c := range clients {
 		s.do(func() error {
@@ -43,7 +44,8 @@ func (s *Script) Race(tolerance time.Duration, clients ...*Client) {
 	}
 }
 
-// ExpectHolders fails unless at least n clients are in the critical section, and none of their leases has ended.
+// ExpectHolders fails unless at least n clients are in the critical section and none of their
+// leases has expired.
 func (s *Script) ExpectHolders(n int) {
 	s.do(func() error {
 		inside, ended := 0, false

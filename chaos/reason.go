@@ -6,8 +6,8 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-// Reason returns a short text of an error for the reader. It omits the errors of the single masters, except that a restarted master
-// does not vote yet.
+// Reason returns a short, human-readable description of err. It omits the errors from individual
+// masters, but does mention a restarted master that cannot vote yet.
 func Reason(err error) string {
 	var quorum *redlock.QuorumError
 	if !errors.As(err, &quorum) {

@@ -14,14 +14,16 @@ type Snapshot struct {
 	Version int // the number of accepted writes
 }
 
-// A Store is the protected resource: one value behind a guard. If the guard refuses an operation, the error matches ErrStale.
+// A Store is the protected resource: a single value behind a guard. If the guard refuses an
+// operation, the error matches [ErrStale].
 type Store interface {
 	Read(token redlock.Token) (Snapshot, error)
-	// Write sets the value. The base is the snapshot that the writer has read.
+	// Write sets the value. The base argument is the snapshot that the writer read.
 	Write(token redlock.Token, base Snapshot, value int) error
 }
 
-// A Register passes operations to a store, one at a time, and records them. The harness counts damage from these records only.
+// A Register serializes and records the operations on a [Store]. The harness measures corruption
+// from these records alone.
 type Register struct {
 	store  Store
 	record func(Event)
@@ -31,12 +33,13 @@ type Register struct {
 	largest redlock.Token // the largest token of an accepted operation
 }
 
-// NewRegister returns a register for a new store. It calls record for every operation.
+// NewRegister returns a Register for a fresh store. It calls record for every operation.
 func NewRegister(store Store, record func(Event)) *Register {
 	return &Register{store: store, record: record}
 }
 
-// Read returns the present state. If the error does not match ErrStale, the store has failed, and Read records no event.
+// Read returns the current state. An error that does not match [ErrStale] means that the store
+// failed, in which case no event is recorded.
 func (r *Register) Read(client string, token redlock.Token) (Snapshot, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -53,9 +56,10 @@ func (r *Register) Read(client string, token redlock.Token) (Snapshot, error) {
 	return found, nil
 }
 
-// Write sets the value, and returns the new state. An accepted write is lost-update damage if the value has changed since the writer
-// read it, and stale if the resource has seen a larger token. If the error does not match ErrStale, the store has failed, and Write
-// records no event.
+// Write sets the value and returns the new state. An accepted write is recorded as a lost update if
+// the value has changed since the writer read it, and as stale if the resource has seen a larger
+// token. An error that does not match [ErrStale] means that the store failed, in which case no
+// event is recorded.
 func (r *Register) Write(client string, token redlock.Token, base Snapshot, value int) (Snapshot, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

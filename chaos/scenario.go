@@ -6,57 +6,63 @@ import (
 	"time"
 )
 
-// A Scenario is a script of faults and client steps, with its source and its expected outcomes.
+// A Scenario is a script of faults and client steps, along with its source and expected outcomes.
 type Scenario struct {
 	Name   string
-	Source string // the text that the scenario comes from, with its section
-	About  string // one line
+	Source string // document and section that the scenario is based on
+	About  string // one-line description
 
-	// TTL is the lease of all schemes.
+	// TTL is the lease duration for all schemes.
 	TTL time.Duration
 
-	// Durable masters write every change to disk before they reply. Everysec masters write to disk once a second. Other masters
-	// lose all data when they restart.
+	// Durable makes the masters write every change to disk before replying, and Everysec makes them
+	// write once a second. If neither is set, a master loses all its data when it restarts.
 	Durable, Everysec bool
 
-	// Sentinel makes master A a group with these settings. Only schemes that fit it can play the scenario.
+	// Sentinel, if non-nil, turns master A into a Sentinel group with these settings. Only
+	// compatible schemes can run the scenario; see [Sentinel.Fits].
 	Sentinel *Sentinel
 
-	// AnySystem scenarios are also played with locks that do not use Redis.
+	// AnySystem indicates that the scenario also applies to locks that do not use Redis.
 	AnySystem bool
 
-	// EndsLease means that a lease ends while its holder works. Locks without a lease cannot get there.
+	// EndsLease indicates that a lease expires while its holder is working, which cannot happen
+	// with a lock that has no lease.
 	EndsLease bool
 
-	// StepsMasterClock means that the script steps the clock of a master, and NeedsReplica that it
-	// gives a master a replica. Real servers can do these things only on some machines.
+	// StepsMasterClock indicates that the script steps a master's clock, and NeedsReplica that it
+	// gives a master a replica. With real servers, not every machine supports these.
 	StepsMasterClock, NeedsReplica bool
 
-	// MinServers is how many servers the lock must have; 0 for any number.
+	// MinServers is the minimum number of servers that the lock must use. Zero means any number.
 	MinServers int
 
-	// Rule means that every correct lock holds in the scenario, and that its clients never work beyond their leases. Basic means that the
-	// other scenarios rely on this rule. NeedsTokens means that it applies only to locks with fencing tokens.
+	// Rule marks a scenario that every correct lock passes, and whose clients never work past their
+	// leases. Basic marks a rule that the other scenarios depend on. NeedsTokens marks one that
+	// applies only to locks with fencing tokens.
 	Rule, Basic, NeedsTokens bool
 
-	// BeyondAlgorithm means that a lock can follow the Redis documentation and still break, even if this project's client holds.
+	// BeyondAlgorithm indicates that a lock can follow the Redis documentation and still fail the
+	// scenario, even if this project's client passes it.
 	BeyondAlgorithm bool
 
-	// Workload is what the clients do to the resource; "" is Counter. Items is the initial stock of the workload Stock.
+	// Workload is what the clients do to the resource. The default is [Counter]. Items is the
+	// initial stock for the [Stock] workload.
 	Workload Workload
 	Items    int
 
-	// Expect has the expected outcome for each scheme and each guard that the scenario is played with.
+	// Expect lists the schemes and guards to run the scenario with, and the outcome expected of
+	// each combination.
 	Expect map[string]Expectation
 
-	// Play carries out the steps. After the first step that fails, the other steps do nothing, and the run is inconclusive.
+	// Play executes the steps. Once a step fails, the rest are skipped and the run is inconclusive.
 	Play func(*Script)
 }
 
-// Load returns the workload.
+// Load returns the scenario's workload, or [Counter] if none is set.
 func (s Scenario) Load() Workload { return cmp.Or(s.Workload, Counter) }
 
-// Guards returns the guards that the scenario is played with for a scheme.
+// Guards returns the guards to run the scenario with for the given scheme.
 func (s Scenario) Guards(scheme string) []Guard {
 	return slices.DeleteFunc(AllGuards(), func(g Guard) bool {
 		_, played := s.Expect[scheme][g]
@@ -64,10 +70,10 @@ func (s Scenario) Guards(scheme string) []Guard {
 	})
 }
 
-// Expectation has an outcome for each guard.
+// An Expectation maps each guard to its expected outcome.
 type Expectation map[Guard]Outcome
 
-// Outcome is the result of a run.
+// An Outcome is the result of a run.
 type Outcome string
 
 const (
@@ -75,31 +81,34 @@ const (
 	Holds Outcome = "holds"
 	// Breaks means that the run found a failure: see check.Judge.
 	Breaks Outcome = "breaks"
-	// Inconclusive means that the run did not reach the state that it tests, so it shows nothing.
+	// Inconclusive means that the run never reached the state under test, so it shows nothing.
 	Inconclusive Outcome = "inconclusive"
-	// Unknown is the expected outcome where nothing is expected. Then no outcome is a surprise.
+	// Unknown means that there is no expectation, so any outcome is acceptable.
 	Unknown Outcome = ""
 )
 
-// Everywhere expects one outcome under every guard.
+// Everywhere expects the same outcome under every guard.
 func Everywhere(o Outcome) Expectation {
 	return Expectation{NoGuard: o, GuardWrites: o, GuardReadsWrites: o, GuardCAS: o}
 }
 
-// GuardsHold expects damage without a guard, and no damage with one.
+// GuardsHold expects corruption without a guard, and none with one.
 func GuardsHold() Expectation {
 	return Expectation{NoGuard: Breaks, GuardWrites: Holds, GuardReadsWrites: Holds, GuardCAS: Holds}
 }
 
-// Deadlocks expects a client that never gets the lock. It is tested without a guard only, because no client reaches the resource.
+// Deadlocks expects that a client never gets the lock. Only the unguarded case is tested, because
+// no client reaches the resource.
 func Deadlocks() Expectation { return Expectation{NoGuard: Breaks} }
 
-// NeedsReadFencing expects damage if the resource checks the tokens of writes only.
+// NeedsReadFencing expects corruption if the resource checks tokens only on writes, or has no
+// guard.
 func NeedsReadFencing() Expectation {
 	return Expectation{NoGuard: Breaks, GuardWrites: Breaks, GuardReadsWrites: Holds, GuardCAS: Holds}
 }
 
-// TokensInsufficient expects damage under every guard that checks tokens, because the scheme has no token or repeats one.
+// TokensInsufficient expects corruption even under the guards that check tokens, because the scheme
+// has no tokens or repeats one.
 func TokensInsufficient() Expectation {
 	return Expectation{NoGuard: Breaks, GuardWrites: Breaks, GuardReadsWrites: Breaks, GuardCAS: Holds}
 }

@@ -17,54 +17,55 @@ import (
 // A Scheme is a lock implementation under test.
 type Scheme struct {
 	Name    string
-	About   string // one line: how it locks
-	Masters int    // how many masters it uses, the first ones; or other servers
+	About   string // one-line description of how it locks
+	Masters int    // number of masters (or other servers) used, starting from the first
 	Open    func(Env) (Locker, error)
 
-	// FixedQuorum is how many masters must grant the lock; 0 for a majority.
+	// FixedQuorum is the number of masters that must grant the lock. Zero means a majority.
 	FixedQuorum int
 
-	// Program is the command of a lock program, see package external. Each client starts it instead of calling Open. The simulation
-	// cannot run it.
+	// Program is the command line of an external lock program; see package external. If it is set,
+	// each client starts the program instead of calling Open, and the scheme cannot be simulated.
 	Program string
 
-	// NoLease means that the lock has no lease: if its holder is paused, no other client gets it.
+	// NoLease indicates that the lock never expires, so a paused holder blocks all other clients.
 	NoLease bool
 
-	// Extends means that a user's lock program has extended a lease on request.
+	// Extends indicates that a user's lock program has been seen to extend a lease on request.
 	Extends bool
 
-	// Renews means that the lock extends its own lease, so the work may take longer than one.
+	// Renews indicates that the lock extends itself, so the work may take longer than one lease.
 	Renews bool
 
-	// Waits means that the scheme's clients implement [Waiter] and [Worker].
+	// Waits indicates that the scheme's clients implement [Waiter] and [Worker].
 	Waits bool
 
-	// SendsWait means that the scheme follows Env.Wait.
+	// SendsWait indicates that the scheme honors Env.Wait.
 	SendsWait bool
 
-	// SeveralHolders means that the lock is a semaphore or has readers: see [Share].
+	// SeveralHolders indicates that the lock is a semaphore or admits readers; see [Share].
 	SeveralHolders bool
 
-	// Validity returns how long a holder may rely on a lease of that TTL, counted from before the client asked. It is nil if the
-	// scheme makes no such promise.
+	// Validity returns how long a holder may rely on a lease with the given TTL, measured from
+	// before the request was sent. It is nil if the scheme makes no such guarantee.
 	Validity func(ttl time.Duration) time.Duration
 
-	// MinUptime returns the uptime that a master must report before its vote counts, where leases have that TTL. It is nil if
-	// every vote counts. See redlock.WithRejoinDelay.
+	// MinUptime returns the uptime that a master must report before its vote counts, given the
+	// lease TTL. It is nil if every vote counts. See [redlock.WithRejoinDelay].
 	MinUptime func(ttl time.Duration) time.Duration
 }
 
-// MaxMasters is how many masters a run can have. Their names are A to G.
+// MaxMasters is the maximum number of masters in a run. They are named A to G.
 const MaxMasters = 7
 
-// Quorum returns how many masters must grant the lock.
+// Quorum returns the number of masters that must grant the lock.
 func (s Scheme) Quorum() int { return cmp.Or(s.FixedQuorum, quorum.Majority(s.Masters)) }
 
-// Resizable reports whether the scheme works on any number of masters. A lock for one master ignores the others.
+// Resizable reports whether the scheme works with any number of masters. A single-master lock does
+// not, because it would ignore the others.
 func (s Scheme) Resizable() bool { return s.Masters > 1 && s.FixedQuorum == 0 }
 
-// On returns the scheme on so many masters.
+// On returns a copy of the scheme that uses the given number of masters.
 func (s Scheme) On(masters int) (Scheme, error) {
 	switch {
 	case masters < 1 || masters > MaxMasters:
@@ -76,13 +77,14 @@ func (s Scheme) On(masters int) (Scheme, error) {
 	return s, nil
 }
 
-// Base returns the name of the scheme without a number of masters: redlock for redlock/3.
+// Base returns the scheme's name without its master count, such as "redlock" for "redlock/3".
 func (s Scheme) Base() string {
 	base, _, _ := strings.Cut(s.Name, "/")
 	return base
 }
 
-// RequiredUptime returns the uptime that a master must report before its vote counts, 0 if every vote counts.
+// RequiredUptime returns the uptime that a master must report before its vote counts, or 0 if every
+// vote counts.
 func (s Scheme) RequiredUptime(ttl time.Duration) time.Duration {
 	if s.MinUptime == nil {
 		return 0
@@ -90,57 +92,62 @@ func (s Scheme) RequiredUptime(ttl time.Duration) time.Duration {
 	return s.MinUptime(ttl)
 }
 
-// Env is all that a scheme's client may use. A client that reads the time or random numbers elsewhere cannot run in virtual time.
+// An Env provides everything that a scheme's client may use. A client that gets the time or random
+// numbers from anywhere else cannot run in virtual time.
 type Env struct {
 	Masters []transport.Master // for schemes that use this project's script
 	Redis   RawRedis           // for schemes that send Redis commands
 	Clock   clock.Clock
 	Random  io.Reader
-	TTL     time.Duration // the lease of every scheme in a run
-	Client  string        // the client's name, which becomes the owner of this project's locks
-	At      func(Point)   // the scheme calls it where a scenario may stop the client; nil if none does
+	TTL     time.Duration // lease duration, the same for every scheme in a run
+	Client  string        // client name, used as the owner of this project's locks
+	At      func(Point)   // called where a scenario may pause the client; nil if none does
 
-	// Wait is the timeout of WAIT, see [Sentinel]. If it is not 0, the client takes its locks over a connection from Connect.
+	// Wait is the timeout for the WAIT command; see [Sentinel]. If it is nonzero, the client
+	// acquires its locks over a connection returned by Connect.
 	Wait    time.Duration
 	Connect func() Connection
 
-	// Doublings is how often the harness has doubled TTL for a busy machine. A scheme must double its short timeouts as often.
+	// Doublings is the number of times the harness has doubled TTL to cope with a busy machine. A
+	// scheme must scale its short timeouts by the same factor.
 	Doublings int
 }
 
-// Pass tells the scenario that the client is at a point. The scenario may stop the client there.
+// Pass signals that the client has reached the given point, where the scenario may pause it.
 func (e Env) Pass(at Point) {
 	if e.At != nil {
 		e.At(at)
 	}
 }
 
-// RawRedis sends one command to one master and waits for the reply. It gives up when ctx ends, or after its own timeout. For a nil
-// reply ok is false. An integer reply is returned in decimal. The commands are GET, SET (with NX, PX), SETNX, DEL, INCR and PEXPIRE.
+// A RawRedis sends a single command to a master and waits for the reply, until ctx is done or its
+// own timeout elapses. For a nil reply, ok is false. Integer replies are returned in decimal. The
+// supported commands are GET, SET (with NX and PX), SETNX, DEL, INCR and PEXPIRE.
 type RawRedis interface {
 	Do(ctx context.Context, master int, command ...string) (text string, ok bool, err error)
 }
 
-// A Locker is a client of a scheme.
+// A Locker is a client of a [Scheme].
 type Locker interface {
-	// Acquire makes one attempt. The error matches redlock.ErrHeld if another client has the lock.
+	// Acquire makes a single attempt. If another client holds the lock, the error matches
+	// redlock.ErrHeld.
 	Acquire(ctx context.Context, name string) (Hold, error)
 }
 
-// A Waiter is a Locker with its own way to wait for a lock. For other lockers, the harness repeats the attempt.
+// A Waiter is a [Locker] that implements its own waiting. The harness polls other lockers.
 type Waiter interface {
-	// Wait waits for the lock, at most for maxWait by the client's clock.
+	// Wait waits up to maxWait, on the client's clock, to acquire the lock.
 	Wait(ctx context.Context, name string, maxWait time.Duration) (Hold, error)
 }
 
-// A Worker is a Locker that runs a function under the lock. It waits and extends without a limit. The function's context ends if the
-// lock is lost.
+// A Worker is a [Locker] that runs a function while holding the lock. It waits for the lock and
+// extends it indefinitely. The function's context is done once the lock is lost.
 type Worker interface {
-	// Share returns what the client asks for, without a slot.
+	// Share returns the share that the client requests, with no slot set.
 	Share() Share
-	// Do runs f once. It returns an error if it could not.
+	// Do runs f once. It returns an error if f could not be run.
 	Do(ctx context.Context, name string, f func(context.Context, Hold)) error
-	// Lead runs f again after each loss of the lock.
+	// Lead runs f, and runs it again after each loss of the lock.
 	Lead(ctx context.Context, name string, f func(context.Context, Hold)) error
 }
 

@@ -11,32 +11,33 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-// A Script has the steps of a scenario, and records what happens. After the first step that fails, the other steps do nothing.
+// A Script provides the steps that a scenario is written in, and records what happens. Once a step
+// fails, all later steps are skipped.
 type Script struct {
 	TTL    time.Duration
 	Guard  Guard
-	Scheme string // its name
+	Scheme string // scheme name
 
 	workload Workload
-	masters  []string // that the scheme uses
+	masters  []string // masters used by the scheme
 	quorum   int
-	program  bool // the lock is a program
+	program  bool // the lock is an external program
 	rule     bool // see Scenario.Rule
 	backend  Backend
 	record   *Recorder
 	clients  map[int]*Client
 	err      error
-	over     bool // the lock has failed, so the other steps would show nothing
-	silenced bool // a master has hung, or a client was cut off
+	over     bool // the lock misbehaved, so further steps would show nothing
+	silenced bool // a master has been hung or a client partitioned
 	extends  bool // the lock is a program that has extended a lease
 
-	// For notePromise:
-	down         map[string]bool // the masters that are killed or hang
-	keysExpire   bool            // a master has shown a key that expires
+	// State for notePromise.
+	down         map[string]bool // masters that are dead or hung
+	keysExpire   bool            // a key with an expiry has been seen
 	brokePromise bool
 }
 
-// NewScript returns the script of one run.
+// NewScript returns a Script for a single run.
 func NewScript(backend Backend, record *Recorder, scenario Scenario, scheme Scheme, guard Guard) *Script {
 	s := &Script{
 		TTL: scenario.TTL, Guard: guard, Scheme: scheme.Base(), program: scheme.Program != "", rule: scenario.Rule,
@@ -49,19 +50,21 @@ func NewScript(backend Backend, record *Recorder, scenario Scenario, scheme Sche
 	return s
 }
 
-// Err returns the error of the step that failed.
+// Err returns the error from the failed step, if any.
 func (s *Script) Err() error { return s.err }
 
 // Masters returns the names of the masters that the scheme uses.
 func (s *Script) Masters() []string { return s.masters }
 
-// Majority returns the first masters that are a quorum: three of five, four of six, one of one.
+// Majority returns just enough masters for a quorum, starting from the first: three of five, four
+// of six, or one of one.
 func (s *Script) Majority() []string { return s.masters[:s.quorum] }
 
-// Minority returns the other masters: the last two of five, none of one.
+// Minority returns the masters not in [Script.Majority], such as the last two of five. It is empty
+// for a single master.
 func (s *Script) Minority() []string { return s.masters[s.quorum:] }
 
-// Client returns client 1, 2 and so on. The first call starts the client.
+// Client returns the client with the given number, starting it on first use. Numbers start at 1.
 func (s *Script) Client(number int) *Client {
 	if c, ok := s.clients[number]; ok {
 		return c
@@ -78,7 +81,7 @@ func (s *Script) Client(number int) *Client {
 // NewClient starts the client with the next number.
 func (s *Script) NewClient() *Client { return s.Client(len(s.clients) + 1) }
 
-// Leader returns the server that leads the others, or the first master if the lock needs no leader.
+// Leader returns the servers' leader, or the first master if the lock needs no leader.
 func (s *Script) Leader() (name string) {
 	s.do(func() (err error) {
 		name, err = s.backend.Leader()
@@ -87,8 +90,9 @@ func (s *Script) Leader() (name string) {
 	return name
 }
 
-// Split lets two clients reach quorums that share as few masters as possible, and returns the first shared one. With five masters, client one
-// reaches A to C, and client two C to E. With six, they share C and D. With one master, it changes nothing.
+// Split partitions two clients so that each reaches a quorum and the quorums overlap as little as
+// possible. It returns the first shared master. With five masters, client one reaches A to C and
+// client two reaches C to E. With six, they share C and D. With one, Split has no effect.
 func (s *Script) Split(one, two *Client) (shared string) {
 	spare := len(s.Minority())
 	one.Partition(s.Minority()...)
@@ -103,15 +107,15 @@ func (s *Script) Note(format string, args ...any) {
 	}
 }
 
-// Now returns the time for Orphans.
+// Now returns the time since the start of the run, for use with steps such as [Script.Orphans].
 func (s *Script) Now() time.Duration { return s.backend.Now() }
 
-// Wait waits for a time.
+// Wait waits for d.
 func (s *Script) Wait(d time.Duration) {
 	s.do(func() error { return s.backend.Wait(d) })
 }
 
-// WaitForWrite waits until any client has written, for up to MaxWait leases.
+// WaitForWrite waits up to [MaxWait] leases until some client has written.
 func (s *Script) WaitForWrite() {
 	s.do(func() error {
 		for range 4 * MaxWait {
@@ -126,12 +130,12 @@ func (s *Script) WaitForWrite() {
 	})
 }
 
-// StepClock steps the wall clock of a master.
+// StepClock steps a master's wall clock by d.
 func (s *Script) StepClock(master string, d time.Duration) {
 	s.onMaster(master, Began, FaultClock, fmt.Sprintf("its clock is stepped by %+v", d), func(m BackendMaster) (string, error) { return m.StepClock(d) })
 }
 
-// Kill kills masters with SIGKILL.
+// Kill kills the given masters with SIGKILL.
 func (s *Script) Kill(masters ...string) {
 	for _, m := range masters {
 		s.down[m] = true
@@ -139,7 +143,7 @@ func (s *Script) Kill(masters ...string) {
 	}
 }
 
-// Start starts masters again after Kill.
+// Start restarts the given masters after [Script.Kill].
 func (s *Script) Start(masters ...string) {
 	for _, m := range masters {
 		s.down[m] = false
@@ -153,31 +157,31 @@ func (s *Script) Restart(master string) {
 	s.Start(master)
 }
 
-// PowerLoss restarts a master without the data that is not on its disk yet.
+// PowerLoss restarts a master, discarding any data not yet on disk.
 func (s *Script) PowerLoss(master string) {
 	s.onMaster(master, Began, FaultDataLoss, "loses power and restarts", BackendMaster.PowerLoss)
 }
 
-// Hang stops a master until Resume. Its connections stay open.
+// Hang pauses a master until [Script.Resume] is called. Its connections stay open.
 func (s *Script) Hang(master string) {
 	s.silenced, s.down[master] = true, true
 	s.onMaster(master, Began, FaultPause, "hangs", BackendMaster.Hang)
 }
 
-// Resume ends Hang. The master then executes all requests that it has received.
+// Resume undoes [Script.Hang]. The master then executes all the requests it has received.
 func (s *Script) Resume(master string) {
 	s.down[master] = false
 	s.onMaster(master, Ended, FaultPause, "continues", BackendMaster.Resume)
 }
 
-// Evict lets masters run out of memory, so that they evict the lock's key.
+// Evict makes the given masters run out of memory and evict the lock's key.
 func (s *Script) Evict(masters ...string) {
 	for _, m := range masters {
 		s.onMaster(m, Began, FaultDataLoss, "evicts keys", BackendMaster.Evict)
 	}
 }
 
-// PauseReplication cuts a master off from its replica.
+// PauseReplication partitions a master from its replica.
 func (s *Script) PauseReplication(master string) {
 	s.onMaster(master, Began, FaultPartition, "its replica is cut off", BackendMaster.PauseReplication)
 }
@@ -187,7 +191,8 @@ func (s *Script) Failover(master string) {
 	s.onMaster(master, Began, FaultKill, "is killed, and its replica is promoted", BackendMaster.Failover)
 }
 
-// SetCounter sets the lock's counter on masters, as an attempt would that reached only them while their clocks were ahead.
+// SetCounter sets the lock's fencing counter on the given masters. This mimics an attempt that
+// reached only those masters while their clocks were ahead.
 func (s *Script) SetCounter(n redlock.Token, masters ...string) {
 	for _, name := range masters {
 		s.onMaster(name, Began, FaultClock, "its counter is ahead of the others", func(m BackendMaster) (string, error) {
@@ -211,11 +216,12 @@ func (s *Script) key(master string) (key Key) {
 	return key
 }
 
-// HasKey reports whether a master has the lock's key.
+// HasKey reports whether the lock's key exists on master.
 func (s *Script) HasKey(master string) bool { return s.key(master).Held }
 
-// AwaitKey waits until these masters have the holder's key, because a client returns as soon as a quorum has it. The step fails after a
-// quarter of a lease. It does nothing for a lock program whose key shows on no master.
+// AwaitKey waits for the holder's key to reach the given masters, which is necessary because a
+// client returns as soon as it has a quorum. The step fails after a quarter of a lease. It does
+// nothing for a lock program whose key is not visible on any master.
 func (s *Script) AwaitKey(masters ...string) {
 	if !slices.ContainsFunc(s.masters, s.HasKey) {
 		return
@@ -229,8 +235,10 @@ func (s *Script) AwaitKey(masters ...string) {
 	}
 }
 
-// Orphans looks for the lock's key on every master. The script must call it when no client has the lock or asks for it. Then each key is
-// an orphan, which keeps the lock from other clients. The keys were set at since or later, and must not have expired yet.
+// Orphans records an [Orphan] event for each master that still stores the lock's key. It must be
+// called while no client holds or is requesting the lock, so that any key is an orphan that blocks
+// other clients. The keys must have been set no earlier than since; the step fails if they could
+// already have expired.
 func (s *Script) Orphans(since time.Duration) {
 	found := false
 	for _, m := range s.masters {
@@ -247,7 +255,7 @@ func (s *Script) Orphans(since time.Duration) {
 	}
 }
 
-// onMaster injects or ends a fault of a master.
+// onMaster injects or clears a fault on a master.
 func (s *Script) onMaster(name string, kind Kind, fault FaultKind, what string, act func(BackendMaster) (proof string, err error)) {
 	s.fault(Event{Actor: name, Kind: kind, Fault: fault}, what, func() (string, error) {
 		m, err := s.backend.Master(name)
@@ -258,7 +266,7 @@ func (s *Script) onMaster(name string, kind Kind, fault FaultKind, what string, 
 	})
 }
 
-// fault injects or ends a fault, and records it with its proof.
+// fault injects or clears a fault and records it along with its proof.
 func (s *Script) fault(e Event, what string, act func() (proof string, err error)) {
 	s.do(func() error {
 		proof, err := act()
@@ -274,7 +282,7 @@ func (s *Script) fault(e Event, what string, act func() (proof string, err error
 	})
 }
 
-// holderAt returns a client other than c whose lease had not ended at that time, or nil.
+// holderAt returns a client other than c whose lease was still valid at the given time, or nil.
 func (s *Script) holderAt(at time.Duration, c *Client) *Client {
 	for _, number := range slices.Sorted(maps.Keys(s.clients)) {
 		other := s.clients[number]
@@ -285,7 +293,8 @@ func (s *Script) holderAt(at time.Duration, c *Client) *Client {
 	return nil
 }
 
-// do runs a step, unless an earlier step has failed. Only a lock on one master may wait for a silent master, because it has no other.
+// do runs a step unless an earlier one failed. If the step blocks on an unresponsive master, the
+// lock is blamed, except for a single-master lock, which has no other master to turn to.
 func (s *Script) do(step func() error) {
 	if !s.Running() {
 		return

@@ -2,18 +2,23 @@ package chaos
 
 import "strings"
 
-// A BackendGroup is the [Sentinel] group of a [Backend]. Its present master is the backend's master A.
+// A BackendGroup controls a [Backend]'s [Sentinel] group. The group's current master is the
+// backend's master A.
 type BackendGroup interface {
-	// Isolate splits the network. The master and these clients are on one side. The replicas, the Sentinels and the other clients that
-	// have started are on the other.
+	// Isolate partitions the network, with the master and the given clients on one side, and the
+	// replicas, the Sentinels and all other running clients on the other.
 	Isolate(clients []BackendClient) (proof string, err error)
 
-	AwaitFailover() (proof string, err error) // until all Sentinels name a promoted replica
-	AwaitRefusal() (proof string, err error)  // until the isolated master refuses writes
-	AwaitReplicas() (proof string, err error) // until the replicas have copied a master that has restarted empty
+	// AwaitFailover waits until all Sentinels report a promoted replica as the master.
+	AwaitFailover() (proof string, err error)
+	// AwaitRefusal waits until the isolated master refuses writes.
+	AwaitRefusal() (proof string, err error)
+	// AwaitReplicas waits until the replicas have resynced from a master that restarted empty.
+	AwaitReplicas() (proof string, err error)
 }
 
-// Isolate cuts the master and some clients off from the replicas, the Sentinels and the other clients.
+// Isolate partitions the master and the given clients from the replicas, the Sentinels and all
+// other clients.
 func (s *Script) Isolate(with ...*Client) {
 	var names []string
 	var clients []BackendClient
@@ -29,12 +34,12 @@ func (s *Script) AwaitFailover() {
 	s.onGroup(Began, FaultDataLoss, "is replaced by a replica", BackendGroup.AwaitFailover)
 }
 
-// AwaitRefusal waits until min-replicas-to-write stops the master of Isolate.
+// AwaitRefusal waits until min-replicas-to-write makes the isolated master refuse writes.
 func (s *Script) AwaitRefusal() {
 	s.onGroup(Said, "", "the old master misses its replicas", BackendGroup.AwaitRefusal)
 }
 
-// AwaitReplicas waits until the replicas follow a master that has restarted empty.
+// AwaitReplicas waits until the replicas have resynced from a master that restarted empty.
 func (s *Script) AwaitReplicas() {
 	s.onGroup(Began, FaultDataLoss, "is still the master, and its replicas copy it", BackendGroup.AwaitReplicas)
 }

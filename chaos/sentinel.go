@@ -8,22 +8,23 @@ import (
 	"time"
 )
 
-// Sentinel has the settings of one Redis as people run it: a master, two replicas, and three Sentinels with a quorum of two. Such a
-// group is master A of a scheme that uses one master. Its clients ask the Sentinels for the master's address.
+// Sentinel configures a typical single-Redis deployment: a master, two replicas, and three
+// Sentinels with a quorum of two. The group acts as master A for a single-master scheme, whose
+// clients get the master's address from the Sentinels.
 type Sentinel struct {
-	DownAfter time.Duration // down-after-milliseconds; 0 for DefaultDownAfter
-	Lag       time.Duration // a write reaches the replicas this much later
-	Wait      time.Duration // after a grant, the client sends WAIT 1 with this timeout; 0 for no WAIT
-	MaxLag    time.Duration // min-replicas-to-write is 1, with this min-replicas-max-lag; 0 if the master needs no replica
+	DownAfter time.Duration // down-after-milliseconds; 0 means DefaultDownAfter
+	Lag       time.Duration // replication lag
+	Wait      time.Duration // timeout for the WAIT 1 sent after a grant; 0 disables WAIT
+	MaxLag    time.Duration // min-replicas-max-lag, with min-replicas-to-write 1; 0 disables both
 }
 
-// DefaultDownAfter is the default of down-after-milliseconds.
+// DefaultDownAfter is the default value of down-after-milliseconds.
 const DefaultDownAfter = 30 * time.Second
 
-// Detection returns how long the master must be silent before the Sentinels replace it.
+// Detection returns how long the master must be unresponsive before the Sentinels replace it.
 func (s Sentinel) Detection() time.Duration { return cmp.Or(s.DownAfter, DefaultDownAfter) }
 
-// String names the settings as Redis does.
+// String formats the settings using their Redis names.
 func (s Sentinel) String() string {
 	words := []string{fmt.Sprintf("down-after-milliseconds %d", s.Detection().Milliseconds())}
 	if s.Lag > 0 {
@@ -38,7 +39,7 @@ func (s Sentinel) String() string {
 	return strings.Join(words, ", ")
 }
 
-// Check returns an error if Redis cannot have the settings.
+// Check returns an error if the settings are not valid in Redis.
 func (s Sentinel) Check() error {
 	switch {
 	case min(s.DownAfter, s.Lag, s.Wait, s.MaxLag) < 0:
@@ -64,10 +65,11 @@ func (s Sentinel) Fits(scheme Scheme) error {
 	return s.Check()
 }
 
-// A Connection leads to the first master. Unlike [RawRedis] it never connects again, because WAIT covers only the writes of its own
-// connection.
+// A Connection is a single connection to the first master. Unlike [RawRedis], it never reconnects,
+// because WAIT covers only writes made on the same connection.
 type Connection interface {
-	// Do sends commands in one round trip. They are those of RawRedis, or WAIT alone. A nil reply is returned as "".
+	// Do sends commands in one round trip. It accepts the same commands as RawRedis, or WAIT on its
+	// own. A nil reply is returned as "".
 	Do(ctx context.Context, commands ...[]string) (replies []string, err error)
 	Close() error
 }

@@ -2,17 +2,22 @@ package chaos
 
 import "fmt"
 
-// A Share is the part of a lock that one client holds. The zero value is the whole of an exclusive lock.
+// A Share is the part of a lock that one client holds. The zero value represents an exclusive lock.
 type Share struct {
-	Limit  int16 `json:"limit,omitempty"`  // of a semaphore: how many clients may hold it
-	Slot   int16 `json:"slot,omitempty"`   // of a semaphore, or NoSlot; each slot has its own tokens and protects its own value
-	Reader bool  `json:"reader,omitempty"` // the client only reads, beside other readers
+	// Limit is the maximum number of holders of a semaphore.
+	Limit int16 `json:"limit,omitempty"`
+	// Slot is the semaphore slot, or NoSlot. Each slot has its own tokens and protects its own
+	// value.
+	Slot int16 `json:"slot,omitempty"`
+	// Reader indicates that the client only reads, and may share the lock with other readers.
+	Reader bool `json:"reader,omitempty"`
 }
 
-// NoSlot is the slot in a semaphore that only counts its holders.
+// NoSlot is the Slot value for a semaphore that only counts its holders.
 const NoSlot = -1
 
-// ShareOf returns the share of a hold. The holds of a scheme with several holders have a method Share.
+// ShareOf returns the share that hold represents. Schemes that allow multiple holders report it
+// through a Share method on the hold.
 func ShareOf(hold Hold) Share {
 	if h, ok := hold.(interface{ Share() Share }); ok {
 		return h.Share()

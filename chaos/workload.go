@@ -1,27 +1,28 @@
 package chaos
 
-// A Workload is what clients do to the resource while they hold the lock. In each workload a client reads a number and writes the
-// next one. A number that is written twice means a lost increment, an item sold twice, or an overwritten record.
+// A Workload is what clients do to the resource while they hold the lock. In every workload, a
+// client reads a number and writes the next one. A number written twice means a lost increment, an
+// item sold twice or an overwritten record.
 type Workload string
 
 const (
-	// Counter adds one. The final value must include every acknowledged increment.
+	// Counter increments a counter. The final value must include every acknowledged increment.
 	Counter Workload = "counter"
-	// Stock sells one item, until none is left. No item may be sold twice.
+	// Stock sells items one at a time until none are left. No item may be sold twice.
 	Stock Workload = "stock"
-	// Append adds a record to a log. The log must have every acknowledged record.
+	// Append adds a record to a log. The log must contain every acknowledged record.
 	Append Workload = "append"
 )
 
 // Workloads returns all workloads.
 func Workloads() []Workload { return []Workload{Counter, Stock, Append} }
 
-// WorkloadByName returns a workload.
+// WorkloadByName returns the workload with the given name.
 func WorkloadByName(name string) (Workload, error) {
 	return ByName("workload", Workloads(), name, func(w Workload) string { return string(w) })
 }
 
-// Initial returns the value of the resource before the first write. Items is the initial stock.
+// Initial returns the resource's value before the first write, given the initial stock.
 func (w Workload) Initial(items int) int {
 	if w == Stock {
 		return items
@@ -29,7 +30,7 @@ func (w Workload) Initial(items int) int {
 	return 0
 }
 
-// Next returns the value that a client writes after it has read value. It returns false if the work is done.
+// Next returns the value to write after reading value. If no work remains, ok is false.
 func (w Workload) Next(value int) (next int, ok bool) {
 	if w == Stock {
 		return value - 1, value > 0
@@ -37,7 +38,7 @@ func (w Workload) Next(value int) (next int, ok bool) {
 	return value + 1, true
 }
 
-// Means explains the numbers in the events of a run.
+// Means returns an explanation of the numbers in a run's events.
 func (w Workload) Means() string {
 	switch w {
 	case Stock:
