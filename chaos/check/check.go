@@ -1,16 +1,16 @@
-// Package check is plumbing of the chaos harness: it judges the history of a run. It looks at what
-// the observer and the resource saw, and not at what clients report. It works the same for runs on
-// real masters and in the simulation.
+// Package check decides from a run's history whether the lock held. It is an implementation detail
+// of the chaos harness. It relies on what the observer and the resource saw, not on what clients
+// report, and treats real and simulated runs alike.
 //
-// A run breaks if one of these things happens:
+// A run breaks if any of the following happens:
 //
 //   - A client overwrites a value that it has not read, repeats another client's write, or sends a
-//     mail a second time.
+//     duplicate email.
 //   - The resource has no guard, and more clients are in the critical section than the lock allows.
 //   - The lock's tokens repeat or decrease, and the guard relies on them.
-//   - A client still has no lock after it has waited fifty times as long as a lease.
-//   - The lock of a dead client stays taken for longer than a lease.
-//   - A client gets a grant whose lease has already ended, or a grant that a correct lock must refuse.
+//   - A client waits fifty leases without getting the lock.
+//   - A dead client's lock stays held for longer than a lease.
+//   - A client receives a grant that has already expired, or one that a correct lock must refuse.
 package check
 
 import (
@@ -19,45 +19,45 @@ import (
 	"github.com/quorumlock/quorumlock/chaos"
 )
 
-// Verdict is the result of one run. A run without a failure is not a proof that there is none.
+// A Verdict is the result of one run. A run that finds no failure does not prove that none exists.
 type Verdict struct {
-	Overlaps     int // pairs of clients that were in the critical section at the same time, and must not be: see Holders
+	Overlaps     int // pairs of conflicting clients in the critical section at once; see Holders
 	LostUpdates  int // accepted writes over a value that the writer had not read
-	StaleWrites  int // accepted writes with a token smaller than the largest that the resource had seen
-	Corruptions  int // accepted writes that did damage: lost updates and, if the guard orders tokens, stale writes
+	StaleWrites  int // accepted writes with a smaller token than the resource had already seen
+	Corruptions  int // lost updates and, if the guard orders tokens, stale writes
 	Repeated     int // accepted writes of a value that had been written before
-	MailedTwice  int // mails that had been sent before
+	MailedTwice  int // duplicate emails
 	Refusals     int // operations that the guard refused
 	Deadlocks    int // clients that gave up waiting
-	Lingering    int // dead clients whose lock was not free in time
-	Overdue      int // grants that reached a client after their validity, by the client's own clock
-	Orphans      int // masters that had a key of the lock that belonged to no client
-	DoubleGrants int // grants of a lock that another client held, where the scenario needs a refusal
+	Lingering    int // dead clients whose lock did not become free in time
+	Overdue      int // grants that had expired on arrival, by the client's own clock
+	Orphans      int // masters with a lock key that belonged to no client
+	DoubleGrants int // grants of a held lock where the scenario requires a refusal
 	Mistakes     int // see chaos.Mistake
-	TokenFaults  int // grants with a fencing token that is not unique, or smaller than an earlier one
+	TokenFaults  int // grants whose fencing token was a duplicate or smaller than an earlier one
 	Outcome      chaos.Outcome
 	Unfinished   bool // see Criteria
 
-	Stall chaos.Kind // the failure of progress, see [Progress]; "" if there is none
+	Stall chaos.Kind // kind of progress failure, or "" if none; see [Progress]
 }
 
-// Criteria are the rules for the outcome of a run.
+// Criteria determine how a run is judged.
 type Criteria struct {
 	Guard   chaos.Guard
-	Reached bool // the run reached the state that it tests; otherwise it is inconclusive
+	Reached bool // whether the run reached the state under test; if not, it is inconclusive
 
-	// Unfinished means that the run was cut short. It can break, but it cannot hold.
+	// Unfinished indicates that the run was cut short. Such a run can break, but it cannot hold.
 	Unfinished bool
 
-	// Lease is how long the lock of a dead client may stay taken; 0 for any time.
+	// Lease is how long a dead client's lock may stay held. Zero means no limit.
 	Lease time.Duration
 }
 
-// Judge returns the verdict of a run.
+// Judge checks a run's history and returns the verdict.
 func Judge(h chaos.History, c Criteria) Verdict {
 	v := Verdict{Unfinished: c.Unfinished}
 	holders := make(Holders, 0, 4)
-	written := map[[2]int]bool{} // by slot and value
+	written := map[[2]int]bool{} // keyed by slot and value
 	mailed := map[int]bool{}
 	for _, e := range h {
 		v.add(e, c.Guard)
@@ -93,7 +93,7 @@ func Judge(h chaos.History, c Criteria) Verdict {
 	return v
 }
 
-// add counts what a single event shows.
+// add updates the counts that can be derived from a single event.
 func (v *Verdict) add(e chaos.Event, guard chaos.Guard) {
 	switch e.Kind {
 	case chaos.Wrote:

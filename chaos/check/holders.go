@@ -6,12 +6,12 @@ import (
 	"github.com/quorumlock/quorumlock/chaos"
 )
 
-// Holders has the grants of the clients that are in the critical section. A client is there from its grant until it leaves or dies, even
-// while it is paused.
+// Holders lists the grants of the clients currently in the critical section. A client counts as
+// inside from its grant until it leaves or dies, even while it is paused.
 type Holders []chaos.Event
 
-// Observe follows an event. For a grant, it returns the number of overlaps: the holders that must not be beside the new one, and at least
-// one if a semaphore is full.
+// Observe updates h with an event. For a grant, it returns the number of overlaps: the number of
+// holders that conflict with the new one, and at least one if a semaphore was already full.
 func (h *Holders) Observe(e chaos.Event) (overlaps int) {
 	if e.Kind == chaos.Acquired || e.Kind == chaos.Left || e.Kind == chaos.Died {
 		*h = slices.DeleteFunc(*h, func(other chaos.Event) bool { return other.Actor == e.Actor })
@@ -26,7 +26,7 @@ func (h *Holders) Observe(e chaos.Event) (overlaps int) {
 	return max(overlaps, btoi(e.Limit > 0 && len(*h) > int(e.Limit)))
 }
 
-// MostHolders returns the largest number of clients that were in the critical section at the same time.
+// MostHolders returns the largest number of clients that were in the critical section at once.
 func MostHolders(h chaos.History) (most int) {
 	var holders Holders
 	for _, e := range h {

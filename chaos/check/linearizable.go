@@ -6,11 +6,13 @@ import (
 	"github.com/quorumlock/quorumlock/chaos"
 )
 
-// Linearizable reports whether the history of the resource is linearizable (Herlihy and Wing 1990), if each critical section is one
-// operation that reads a value and leaves another. A section without an accepted write is a read.
+// Linearizable reports whether the resource's history is linearizable (Herlihy and Wing 1990),
+// treating each critical section as one read-modify-write operation. A section with no accepted
+// write counts as a read.
 //
-// A [Verdict] counts single writes, and relies on the versions of the resource. This check needs only the values of the whole run.
-// So it also finds a resource with wrong versions.
+// Unlike a [Verdict], which counts individual writes and relies on the resource's versions, this
+// check uses only the values from the whole run, so it also catches a resource whose versions are
+// wrong.
 func Linearizable(h chaos.History, initial int) bool {
 	model := porcupine.Model{
 		Init: func() any { return initial },
@@ -19,7 +21,7 @@ func Linearizable(h chaos.History, initial int) bool {
 			return state == s.found, s.left
 		},
 	}
-	slots := map[int16]chaos.History{} // each has its own value
+	slots := map[int16]chaos.History{} // each slot protects its own value
 	for _, e := range h {
 		slots[e.Slot] = append(slots[e.Slot], e)
 	}
@@ -31,10 +33,10 @@ func Linearizable(h chaos.History, initial int) bool {
 	return true
 }
 
-// section is a critical section: the value that the client found, and the value that it left.
+// A section records the value before and after a critical section.
 type section struct{ found, left int }
 
-// sections returns the critical sections of a history. Their times are the indexes of events.
+// sections returns the critical sections in h, using event indexes as timestamps.
 func sections(h chaos.History) []porcupine.Operation {
 	type open struct{ at, value int }
 	var done []porcupine.Operation
@@ -53,7 +55,7 @@ func sections(h chaos.History) []porcupine.Operation {
 			under[e.Actor] = open{i, e.Value}
 		case chaos.Wrote:
 			end(e.Actor, i, e.Value)
-			under[e.Actor] = open{i, e.Value} // a writer knows the present value
+			under[e.Actor] = open{i, e.Value} // a writer knows the current value
 		}
 	}
 	for actor, o := range under {

@@ -8,13 +8,13 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// A LeaseBound is the longest time for which a client may rely on one attempt to acquire, computed from its requests and the
-// replies. Times are readings of its boot-time clock.
+// A LeaseBound is an upper bound on how long a client may rely on one acquisition attempt, computed
+// from its requests and their replies. Times are on the client's boot-time clock.
 type LeaseBound struct {
-	Value   string        // of the attempt
-	Granted time.Duration // when a quorum had granted it; 0 = not yet
-	Until   time.Duration // when the validity ends that a quorum has granted or extended
-	Revoked bool          // a quorum has replied to an extension that the key does not belong to this client
+	Value   string        // identifies the attempt
+	Granted time.Duration // when a quorum granted the lock; 0 if none has yet
+	Until   time.Duration // expiry of the validity that a quorum granted or extended
+	Revoked bool          // a quorum refused an extension because the key is not this client's
 }
 
 // Left returns how long the client may still rely on the attempt.
@@ -25,19 +25,21 @@ func (b *LeaseBound) Left(now time.Duration) time.Duration {
 	return b.Until - now
 }
 
-// A LeaseMonitor observes the requests of a client and their replies, and computes the bound of the client's last attempt. The client
-// must ask for one lock at a time. A LeaseMonitor is not safe for concurrent use.
+// A LeaseMonitor watches a client's requests and replies and computes the [LeaseBound] for its
+// latest attempt. The client must request only one lock at a time. A LeaseMonitor is not safe for
+// concurrent use.
 type LeaseMonitor struct {
 	Quorum   int
 	Clock    clock.Clock
-	Validity time.Duration // of what a quorum has granted, counted from before it was asked
+	Validity time.Duration // how long a quorum's grant is valid, measured from before the request
 
 	last     LeaseBound
-	rounds   []monitored // about the last attempt
-	previous []string    // the values of earlier attempts, whose requests may still reach a slow master
+	rounds   []monitored // rounds of the latest attempt
+	previous []string    // values of earlier attempts, which may still reach a slow master
 }
 
-// maxPrevious is how many attempts a monitor remembers. A master that is further behind does not reply in time.
+// maxPrevious is the number of earlier attempts that a monitor tracks. A master that lags further
+// behind does not reply in time.
 const maxPrevious = 16
 
 type monitored struct {
@@ -48,7 +50,7 @@ type monitored struct {
 // Left returns how long the client may still rely on its last attempt.
 func (m *LeaseMonitor) Left() time.Duration { return m.last.Left(m.Clock.Now().Boot) }
 
-// Sent records a request to a master at the present time.
+// Sent records that a request has just been sent to a master.
 func (m *LeaseMonitor) Sent(r *transport.Request) {
 	if r.Op != transport.OpAcquire && r.Op != transport.OpExtend {
 		return
@@ -65,16 +67,17 @@ func (m *LeaseMonitor) Sent(r *transport.Request) {
 	}
 }
 
-// Replied records a reply. The client must not have seen it yet.
+// Replied records a reply. It must be called before the client sees the reply.
 func (m *LeaseMonitor) Replied(r *transport.Request, reply transport.Reply) {
 	if round := m.round(r); round != nil {
 		round.Count(reply)
 	}
 }
 
-// round returns the round of a request, or nil if the request is not about the last attempt.
+// round returns the round that r belongs to, or nil if r is not part of the latest attempt.
 func (m *LeaseMonitor) round(r *transport.Request) *Round {
-	for i := len(m.rounds) - 1; i >= 0; i-- { // a lock that is extended for hours has many
+	// Search backward, because a lock that is extended for hours accumulates many rounds.
+	for i := len(m.rounds) - 1; i >= 0; i-- {
 		if m.rounds[i].request == r {
 			return &m.rounds[i].Round
 		}
@@ -82,22 +85,22 @@ func (m *LeaseMonitor) round(r *transport.Request) *Round {
 	return nil
 }
 
-// A Round is a request to all masters, about one attempt.
+// A Round tallies the replies to one of an attempt's requests, which is sent to all masters.
 type Round struct {
 	bound         *LeaseBound
 	op            transport.Op
 	clock         clock.Clock
-	until         time.Duration // if a quorum agrees
+	until         time.Duration // new expiry if a quorum agrees
 	quorum        int
 	done, refused int
 }
 
-// Ask starts a round at the present time.
+// Ask starts a round at the current time.
 func (b *LeaseBound) Ask(op transport.Op, quorum int, c clock.Clock, validity time.Duration) Round {
 	return Round{bound: b, op: op, clock: c, until: c.Now().Boot + validity, quorum: quorum}
 }
 
-// Count counts a reply. The client must not have seen it yet.
+// Count tallies a reply. It must be called before the client sees the reply.
 func (r *Round) Count(reply transport.Reply) {
 	switch {
 	case reply.Err != nil:

@@ -9,42 +9,43 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-// Progress has what the bounds on a wait depend on. These are the bounds, and their reasons:
+// Progress holds the parameters of the progress check, which enforces these bounds on waiting:
 //
-//   - A free lock or slot must be taken within a second, because the reservation for a vanished
-//     waiter may have to run out, and a backoff may follow.
-//   - A waiter may be passed five times by clients that asked over a second later, because its
-//     ticket keeps its place. All grants within one tenure of 25 ms count as one pass.
-//   - A leader must be replaced within the longest backoff, 250 ms, and ten round trips. If a
-//     standby has failed too, the bound is that of a free lock.
-//   - A reader must be able to join other readers within a lease and a second, because the next
-//     extension repairs the masters. The bound is at least 3 s, because a dead writer keeps readers
-//     out for 2 s. It applies only while all masters answer and no writer waits.
+//   - A free lock or slot must be acquired within a second. This allows for a vanished waiter's
+//     reservation to expire, followed by a backoff.
+//   - A waiter may be overtaken at most five times by clients that asked more than a second later,
+//     because its ticket holds its place in line. All grants within one 25 ms tenure count as one.
+//   - A leader must be replaced within the maximum backoff (250 ms) plus ten round trips. If a
+//     standby has also failed, the bound for a free lock applies.
+//   - A reader must be able to join other readers within a lease plus a second, because the next
+//     extension repairs the masters. This bound is at least 3 s, because a dead writer blocks
+//     readers for 2 s. It applies only while all masters respond and no writer is waiting.
 //
-// On a slow network, each "second" becomes twenty round trips, if those take longer. The times
-// count from one lease after a client's fault has begun or ended, because that client may have left
-// keys. The failure of a minority of the masters excuses no delay, except that of a reader.
+// On a slow network, each "second" becomes twenty round trips if that is longer. When a client
+// fault is injected or cleared, the clock starts one lease later, because the client may have left
+// keys behind. The failure of a minority of the masters excuses no delay, except for readers.
 //
-// In the search for such failures, two to fifteen clients call Do or Lead again and again, while some
-// of them stall or die. In results.json, these runs have "world": "progress".
+// In the search for progress failures, two to fifteen clients call Do or Lead in a loop while some
+// of them stall or die. These runs appear in results.json with "world": "progress".
 type Progress struct {
 	TTL       time.Duration
-	RoundTrip time.Duration // of the most distant client
-	Spare     int           // how many masters may be down
-	Leaders   bool          // the clients elect a leader
+	RoundTrip time.Duration // longest round-trip time of any client
+	Spare     int           // number of masters that may be down
+	Leaders   bool          // whether the clients are electing a leader
 }
 
 const (
-	maxPasses    = 5                     // of one waiter
-	turn         = 25 * time.Millisecond // the grants within this time are one pass
-	priorityLife = 2 * time.Second       // for which a writer that is gone keeps readers out
+	maxPasses    = 5                     // times that a waiter may be overtaken
+	turn         = 25 * time.Millisecond // grants within this period count as one pass
+	priorityLife = 2 * time.Second       // how long a vanished writer blocks readers
 )
 
-// slack is how long a waiter may need to join the queue, or to find the lock free.
+// slack returns the time a waiter is allowed for getting in line or noticing that the lock is free.
 func (p Progress) slack() time.Duration { return max(time.Second, 20*p.RoundTrip) }
 
-// UntilFailure returns a history up to its first failure of progress, which becomes the last event. Without one, it returns the history
-// up to the end. The events of kind Asked must have the share for which the client asks.
+// UntilFailure truncates h at its first progress failure and appends that failure as the last
+// event. If there is none, it returns the events before end. Each Asked event must carry the share
+// that the client requests.
 func (p Progress) UntilFailure(h chaos.History, end time.Duration) chaos.History {
 	o := observer{Progress: p, freed: map[int16]time.Duration{}, impaired: map[string]int{}, down: map[string]int{}}
 	for i := 0; ; i++ {
@@ -62,22 +63,22 @@ func (p Progress) UntilFailure(h chaos.History, end time.Duration) chaos.History
 	}
 }
 
-// An observer follows the holders, the waiters and the faults of a history.
+// An observer tracks the holders, waiters and faults in a history.
 type observer struct {
 	Progress
 	now         time.Duration
 	holders     Holders
 	waiters     []*waiter
 	freed       map[int16]time.Duration // when a holder last left each slot
-	impaired    map[string]int          // for each client that has had a fault: how many have not ended
-	down        map[string]int          // for each master that does not answer: the number of its faults
-	leasesEnd   time.Duration           // of the keys that faults may have left
-	onlyReaders time.Duration           // since when the lock has been open to readers, if it is
+	impaired    map[string]int          // active faults per client that has ever had one
+	down        map[string]int          // active faults per unresponsive master
+	leasesEnd   time.Duration           // when any keys left behind by faults expire
+	onlyReaders time.Duration           // when the lock became open to readers, if it is
 }
 
 type waiter struct {
-	chaos.Event               // its request
-	since       time.Duration // of the request, or of the end of a fault that kept it from a quorum
+	chaos.Event               // the request
+	since       time.Duration // when it asked, or when a fault stopped keeping it from a quorum
 	passes      int
 	lastPass    time.Duration
 }
@@ -115,7 +116,8 @@ func (o *observer) removeWaiter(client string) (removed *waiter) {
 	return removed
 }
 
-// countFault follows the start or the end of a fault. A minority of the masters excuses no delay.
+// countFault records that a fault was injected (+1) or cleared (-1). Faults on a minority of the
+// masters do not excuse any delay.
 func (o *observer) countFault(actor string, change int) {
 	isClient, outage := actor < "A", !o.hasQuorum()
 	if isClient {
@@ -138,7 +140,7 @@ func (o *observer) countFault(actor string, change int) {
 
 func (o *observer) hasQuorum() bool { return len(o.down) <= o.Spare }
 
-// countPasses counts a grant against each waiter that was in the queue before the winner asked.
+// countPasses counts one pass for each waiter that was in line before the winner asked.
 func (o *observer) countPasses(winner *waiter) {
 	for _, w := range o.waiters {
 		queued := o.impaired[w.Actor] == 0 && w.since+o.slack() < winner.At
@@ -149,7 +151,7 @@ func (o *observer) countPasses(winner *waiter) {
 	}
 }
 
-// openToReaders reports whether only readers hold the lock and wait for it, and all masters answer.
+// openToReaders reports whether all holders and waiters are readers and all masters are responding.
 func (o *observer) openToReaders() bool {
 	writerHolds := slices.ContainsFunc(o.holders, func(e chaos.Event) bool { return !e.Reader })
 	writerWaits := slices.ContainsFunc(o.waiters, func(w *waiter) bool { return !w.Reader })
@@ -161,18 +163,19 @@ func (o *observer) held(slot int16) bool {
 	return slices.ContainsFunc(o.holders, func(e chaos.Event) bool { return e.Slot == slot && o.impaired[e.Actor] == 0 })
 }
 
-// idleBound returns how long a lock may be free while a client waits, and the failure after that.
+// idleBound returns how long the lock may stay free while a client waits, and the kind of failure
+// to report if it stays free for longer.
 func (o *observer) idleBound() (time.Duration, chaos.Kind) {
 	switch {
 	case !o.Leaders:
 		return o.slack(), chaos.Idle
-	case len(o.impaired) > 1: // a standby has failed, too
+	case len(o.impaired) > 1: // a standby has also failed
 		return o.slack(), chaos.Leaderless
 	}
 	return redlock.DefaultRetryMax + 10*o.RoundTrip, chaos.Leaderless
 }
 
-// failureBefore returns the first bound that a wait exceeds if nothing happens until next.
+// failureBefore returns the first progress failure that occurs if nothing else happens before next.
 func (o *observer) failureBefore(next time.Duration) (first chaos.Event, found bool) {
 	exceeds := func(w *waiter, since, bound time.Duration, kind chaos.Kind, format string) {
 		if at := max(since, w.since, o.leasesEnd) + bound; at < next {

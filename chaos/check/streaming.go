@@ -5,33 +5,35 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-// StreamingVerdict counts the damage of a run while it goes on. It keeps no history, so a run may last for days. It counts what
-// [Judge] counts, as far as the resource alone can tell.
+// A StreamingVerdict counts failures while a run is in progress. It keeps no history, so the run
+// can last for days. It counts the same failures as [Judge], to the extent that the resource alone
+// can detect them.
 //
-// Each client must read once for each grant, and write the value plus one.
+// Each client must read once per grant and write back the value plus one.
 type StreamingVerdict struct {
-	Verdict          // without an outcome
+	Verdict          // Outcome is not set
 	Reads        int // accepted reads
 	Writes       int // accepted writes
 	RefusedReads int
-	Shared       int // accepted reads with the token of an earlier grant
+	Shared       int // accepted reads that reused an earlier grant's token
 
-	largest redlock.Token // of all accepted reads
-	highest int           // written value
+	largest redlock.Token // largest token of any accepted read
+	highest int           // highest value written
 }
 
-// Add counts the next event of a run under a guard.
+// Add counts the next event of a run that uses the given guard.
 func (v *StreamingVerdict) Add(e chaos.Event, guard chaos.Guard) {
 	v.add(e, guard)
 	switch e.Kind {
 	case chaos.Read:
 		v.Reads++
-		// Under other guards a late reader may have an old token.
+		// Other guards may accept a delayed read with a stale token.
 		v.Shared += btoi(guard == chaos.GuardReadsWrites && e.Token != 0 && e.Token == v.largest)
 		v.largest = max(v.largest, e.Token)
 	case chaos.Wrote:
 		v.Writes++
-		// Each value is an earlier one plus one, so every value up to the highest has been written.
+		// Each write increments an earlier value, so all values up to the highest have already been
+		// written.
 		v.Repeated += btoi(e.Value <= v.highest)
 		v.highest = max(v.highest, e.Value)
 	case chaos.Refused:
@@ -44,5 +46,5 @@ func (v *StreamingVerdict) Damage() int {
 	return max(v.Corruptions, v.Repeated) + v.Shared + v.Deadlocks
 }
 
-// Largest returns the largest token of all accepted reads.
+// Largest returns the largest token of any accepted read.
 func (v *StreamingVerdict) Largest() redlock.Token { return v.largest }

@@ -2,13 +2,13 @@ package check
 
 import "fmt"
 
-// A Count is a number of findings, with the text for one and for several.
+// A Count is a number of findings, with singular and plural descriptions.
 type Count struct {
 	N         int
 	One, Many string
 }
 
-// Summarize returns a text for each count that is not zero.
+// Summarize returns a phrase for each nonzero count.
 func Summarize(counts ...Count) (texts []string) {
 	for _, c := range counts {
 		switch {
@@ -21,7 +21,7 @@ func Summarize(counts ...Count) (texts []string) {
 	return texts
 }
 
-// Summary returns a text for each kind of finding.
+// Summary returns a phrase for each kind of finding in v.
 func (v Verdict) Summary() []string {
 	return append(Summarize(
 		Count{v.Overlaps, "overlap", "overlaps"},
@@ -32,7 +32,7 @@ func (v Verdict) Summary() []string {
 	), v.LockFailures()...)
 }
 
-// LockFailures returns a text for each kind of failure that the resource does not see.
+// LockFailures returns a phrase for each kind of failure in v that is invisible to the resource.
 func (v Verdict) LockFailures() []string {
 	return Summarize(
 		Count{v.MailedTwice, "mail sent twice", "mails sent twice"},

@@ -7,13 +7,14 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-// tokenFaults counts the grants whose token is not unique, or smaller than the token of a grant that was complete before the client
-// asked (Kleppmann, "Making the lock safe with fencing": the number increases every time a client acquires the lock). Grants that
-// overlap in time may have any order. Schemes without tokens have token 0. Each slot has its own tokens, and readers may share one.
+// tokenFaults counts the grants whose token is a duplicate, or is smaller than that of a grant that
+// completed before the client asked. Kleppmann ("Making the lock safe with fencing") requires the
+// token to increase with every acquisition, but concurrent grants may be in any order. Schemes
+// without tokens use 0. Each slot has its own token sequence, and readers may share a token.
 func tokenFaults(h chaos.History) int {
 	n := 0
-	var grants []int          // indexes of events
-	asked := map[string]int{} // likewise
+	var grants []int          // indexes into h
+	asked := map[string]int{} // index of each client's latest request
 	for i, e := range h {
 		switch {
 		case e.Kind == chaos.Asked:
@@ -30,10 +31,11 @@ func tokenFaults(h chaos.History) int {
 	return n
 }
 
-// FalseRejections counts the operations that the resource refused although it had accepted no larger token.
+// FalseRejections counts the operations that the resource refused even though it had not accepted a
+// larger token.
 func FalseRejections(h chaos.History) int {
 	n := 0
-	var largest redlock.Token // accepted so far
+	var largest redlock.Token // largest token accepted so far
 	for _, e := range h {
 		switch e.Kind {
 		case chaos.Read, chaos.Wrote:

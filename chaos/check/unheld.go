@@ -6,14 +6,15 @@ import (
 	"github.com/quorumlock/quorumlock/chaos"
 )
 
-// LongestUnheld returns the longest time for which clients waited for a lock that no client held. It ends with a grant, or when a
-// client gives up. A dead client does not hold the lock, so the time after a death is how long its lease blocked the others.
+// LongestUnheld returns the longest interval during which clients waited for a lock that no client
+// held. An interval ends when a client acquires the lock or gives up. A dead client does not count
+// as a holder, so the interval after its death measures how long its lease blocked the others.
 func LongestUnheld(h chaos.History) (longest time.Duration) {
 	eachUnheld(h, func(d time.Duration, _ bool) { longest = max(longest, d) })
 	return longest
 }
 
-// eachUnheld reports each such time, and whether the last holder before it had died.
+// eachUnheld calls report with each such interval and whether the previous holder had died.
 func eachUnheld(h chaos.History, report func(d time.Duration, death bool)) {
 	var since time.Duration
 	unheld, death := false, false

@@ -1,5 +1,5 @@
-// Package figures is plumbing of the chaos harness: it has the results of measurements. Package
-// live measures them, and package report presents them.
+// Package figures defines the measurement results that package live produces and package report
+// presents. It is an implementation detail of the chaos harness.
 package figures
 
 import (
@@ -8,48 +8,54 @@ import (
 	"time"
 )
 
-// Measures has the measurements of a scheme. A value that was not measured is zero.
+// Measures holds the measurements for one scheme. Values that were not measured are zero.
 type Measures struct {
 	Scheme string `json:"scheme"`
 
-	// The time to acquire a free lock, in milliseconds, without a delay on the network.
+	// Time to acquire a free lock, in milliseconds, with no added network delay.
 	AcquireP50MS float64 `json:"acquire_p50_ms"`
 	AcquireP99MS float64 `json:"acquire_p99_ms"`
 	AcquireN     int     `json:"acquire_n"` // the number of acquisitions
 
-	// The same with increasing delays.
+	// Latency is the time to acquire a free lock at increasing network delays.
 	Latency []Latency `json:"latency,omitempty"`
 
-	// The acquisitions and releases of one client per second, for 16 callers.
+	// PairsPerS is the throughput of one client with 16 callers, in acquire/release pairs per
+	// second.
 	PairsPerS Sample `json:"pairs_per_s,omitzero"`
 
-	// The successful attempts with 0, 1, 2 and 3 masters down.
+	// Down counts the successful attempts with 0, 1, 2 and 3 masters down.
 	Down []Availability `json:"down,omitempty"`
 
-	// The time without a lock, in milliseconds: from the death of the first master or the leader to the first grant of its successor.
+	// FailoverMS is how long locking was unavailable, in milliseconds, from the death of the first
+	// master or leader to its successor's first grant.
 	FailoverMS float64 `json:"failover_ms,omitempty"`
 
-	// NoDetection means that the harness itself replaced the only master, at once. See [Measures.OmitsDetection].
+	// NoDetection indicates that the harness itself replaced the only master, without delay. See
+	// [Measures.OmitsDetection].
 	NoDetection bool `json:"no_detection,omitempty"`
 
-	// The time without a lock if the only master has replicas and Sentinels, for different settings.
+	// Sentinel lists the failover times of a single master with replicas and Sentinels, under
+	// various settings.
 	Sentinel []Failover `json:"sentinel,omitempty"`
 
-	StallMS float64 `json:"stall_ms,omitempty"` // the longest stall of the machine while the harness measured Latency
-	Busy    bool    `json:"busy,omitempty"`     // a value is missing because the machine stalled
+	// StallMS is the machine's longest stall while Latency was being measured.
+	StallMS float64 `json:"stall_ms,omitempty"`
+	// Busy indicates that a value is missing because the machine stalled.
+	Busy bool `json:"busy,omitempty"`
 }
 
-// OmitsDetection reports whether FailoverMS lacks the time in which a real system notices the death of a master. Results of earlier
-// releases show that only by having one master.
+// OmitsDetection reports whether FailoverMS excludes the time a real system needs to detect a dead
+// master. In results from earlier releases, the only sign of this is that there is a single master.
 func (m Measures) OmitsDetection() bool { return m.NoDetection || m.FailoverMS > 0 && len(m.Down) == 2 }
 
-// Failover is one measurement of the time from the death of a master to the first grant of the replica that three Sentinels have promoted.
-// The other settings of the Sentinels are their defaults.
+// A Failover is one measurement of the time from a master's death to the first grant by the replica
+// that three Sentinels promoted. Sentinel settings not listed here have their default values.
 type Failover struct {
 	MS          float64 `json:"ms"`
-	DownAfterMS int64   `json:"down_after_ms"`    // their down-after-milliseconds
-	Redis       string  `json:"redis"`            // the version of the servers
-	Missed      int     `json:"missed,omitempty"` // earlier tries, in which the harness gave up
+	DownAfterMS int64   `json:"down_after_ms"`    // Sentinel's down-after-milliseconds
+	Redis       string  `json:"redis"`            // server version
+	Missed      int     `json:"missed,omitempty"` // earlier tries on which the harness gave up
 }
 
 func (f Failover) String() string {
@@ -60,19 +66,19 @@ func (f Failover) String() string {
 	return text
 }
 
-// Latency is the time to acquire a lock, with a delay on the network.
+// Latency is the time to acquire a lock with an added network delay.
 type Latency struct {
-	RoundTripMS float64 `json:"round_trip_ms"` // added by the delay
+	RoundTripMS float64 `json:"round_trip_ms"` // added round-trip time
 	AcquireMS   Sample  `json:"acquire_ms"`
 }
 
-// Sample summarizes several measurements of one value.
+// A Sample summarizes repeated measurements of one value.
 type Sample struct {
 	Median float64 `json:"median"`
-	Noise  float64 `json:"noise"` // half of the range
+	Noise  float64 `json:"noise"` // half the range
 }
 
-// SampleOf summarizes measurements.
+// SampleOf returns the median and noise of the given measurements.
 func SampleOf(all []float64) Sample {
 	if len(all) == 0 {
 		return Sample{}
@@ -81,13 +87,13 @@ func SampleOf(all []float64) Sample {
 	return Sample{sorted[len(sorted)/2], (sorted[len(sorted)-1] - sorted[0]) / 2}
 }
 
-// TooNoisy is the text of a value whose measurements differ too much to mean anything.
+// TooNoisy is shown in place of a value whose measurements vary too much to be meaningful.
 const TooNoisy = "too noisy"
 
 // noisy reports whether the largest measurement is about twice the smallest, or more.
 func (s Sample) noisy() bool { return s.Noise > s.Median/3 }
 
-// Text returns the sample with its noise.
+// Text formats the sample as its median plus or minus its noise.
 func (s Sample) Text(digits int, unit string) string {
 	switch {
 	case s == (Sample{}):
@@ -98,7 +104,7 @@ func (s Sample) Text(digits int, unit string) string {
 	return fmt.Sprintf("%.*f ± %.*f%s", digits, s.Median, digits, s.Noise, unit)
 }
 
-// Over returns the ratio of two samples, or 0 if one is missing or too noisy.
+// Over returns the ratio of s to base, or 0 if either is missing or too noisy.
 func (s Sample) Over(base Sample) float64 {
 	if base.Median == 0 || s.noisy() || base.noisy() {
 		return 0
@@ -106,13 +112,13 @@ func (s Sample) Over(base Sample) float64 {
 	return s.Median / base.Median
 }
 
-// Availability counts attempts to acquire, and those that got the lock.
+// Availability records how many acquisition attempts were made and how many succeeded.
 type Availability struct {
 	Granted int `json:"granted"`
 	Tried   int `json:"tried"`
 }
 
-// Unmeasured is the text of a value that is missing.
+// Unmeasured is shown in place of a missing value.
 const Unmeasured = "not measured"
 
 func (a Availability) String() string {
@@ -130,8 +136,9 @@ func (m Measures) WithDown(n int) Availability {
 	return Availability{}
 }
 
-// RoundTrips returns the round trips of an acquisition: its additional time for each additional millisecond of a round trip. It compares
-// the two longest delays, because timers are coarse and each delay is a little too long.
+// RoundTrips estimates the number of round trips per acquisition, as the increase in latency per
+// added millisecond of round-trip time. It compares the two longest delays, because coarse timers
+// make every delay slightly too long.
 func (m Measures) RoundTrips() string {
 	if len(m.Latency) < 2 {
 		return Unmeasured
@@ -144,9 +151,9 @@ func (m Measures) RoundTrips() string {
 	return fmt.Sprintf("%.1f", added.Median/(last.RoundTripMS-first.RoundTripMS))
 }
 
-// Pauses has the pauses of a goroutine that asks to run every millisecond.
+// Pauses summarizes the pauses seen by a goroutine that tries to run every millisecond.
 type Pauses struct {
-	Workers int           `json:"workers"` // goroutines that computed and allocated beside it
+	Workers int           `json:"workers"` // goroutines computing and allocating concurrently
 	Watched time.Duration `json:"watched_ns"`
 	Longest time.Duration `json:"longest_ns"`
 	Leases  []Outlasted   `json:"leases"`
@@ -158,7 +165,8 @@ type Outlasted struct {
 	Pauses int           `json:"pauses"`
 }
 
-// DiskCost has the locks per second of a scheme, on masters that differ only in whether they write each change to disk.
+// DiskCost compares a scheme's throughput, in locks per second, on masters that differ only in
+// whether they write every change to disk.
 type DiskCost struct {
 	Masters int    `json:"masters"`
 	Callers int    `json:"callers"`
