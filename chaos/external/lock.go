@@ -10,15 +10,16 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-// locker is a client of the scheme that a program implements. A program has one lock at a time.
+// A locker adapts a lock program to chaos.Locker. A program holds at most one lock at a time.
 type locker struct {
 	program *program
 	fail    func(error)          // does not return
-	hold    atomic.Pointer[hold] // the last grant; nil after its release
+	hold    atomic.Pointer[hold] // latest grant; nil once released
 }
 
-// Start starts a command as a lock program, and describes the lock to it. If the program fails later, fail is called, which must not
-// return: without its program, the client cannot go on.
+// Start runs command as a lock program and sends it the lock's settings. If the program later
+// fails, fail is called. It must not return, because the client cannot continue without the
+// program.
 func Start(command string, lock Open, fail func(error)) (chaos.Locker, error) {
 	p, err := start(command, replyTimeout<<lock.Doublings)
 	if err != nil {
@@ -39,7 +40,7 @@ func (l *locker) do(action string) reply {
 	return got
 }
 
-// Acquire implements chaos.Locker. The program has the name of the lock already.
+// Acquire implements [chaos.Locker]. It ignores the name, which the program received at startup.
 func (l *locker) Acquire(context.Context, string) (chaos.Hold, error) {
 	got := l.do("acquire")
 	switch {
@@ -57,7 +58,7 @@ func (l *locker) Acquire(context.Context, string) (chaos.Hold, error) {
 	return h, nil
 }
 
-// serverError is the reason why a program could not ask for the lock. It matches redlock.ErrNoQuorum.
+// A serverError explains why a program could not request the lock. It matches redlock.ErrNoQuorum.
 type serverError string
 
 func (e serverError) Error() string        { return string(e) }
@@ -70,7 +71,8 @@ type hold struct {
 
 func (h *hold) Token() redlock.Token { return h.token }
 
-// Remaining returns how long the program considers its lock valid, a century if the lock has no end.
+// Remaining returns how much longer the program considers the lock valid, or a century if the lock
+// never expires.
 func (h *hold) Remaining() time.Duration {
 	if h.locker.hold.Load() != h {
 		return 0

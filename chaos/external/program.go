@@ -1,5 +1,5 @@
-// Package external is plumbing of the chaos harness: it runs locks that are programs of their own,
-// in any language. docs/harness/your-lock.md has the protocol.
+// Package external runs locks that are implemented as separate programs, in any language. It is an
+// implementation detail of the chaos harness. See docs/harness/your-lock.md for the protocol.
 package external
 
 import (
@@ -18,58 +18,60 @@ import (
 	"github.com/quorumlock/quorumlock/internal/child"
 )
 
-// ErrProgram means that a lock program has ended, does not reply, or breaks the protocol.
+// ErrProgram indicates that a lock program exited, failed to reply or violated the protocol.
 var ErrProgram = errors.New("the lock program failed")
 
-// Open describes the lock to a program. It is the first request.
+// Open is the first request sent to a program. It describes the lock.
 type Open struct {
-	Lock    string   `json:"lock"` // the name of every key must contain it
+	Lock    string   `json:"lock"` // must appear in every key name
 	TTLMS   int64    `json:"ttl_ms"`
 	Servers []string `json:"servers"`
 
-	// Doublings is how often the harness has doubled the lease for a busy machine. The time for each
-	// reply doubles as often, because a program may derive its timeouts from the lease.
+	// Doublings is the number of times the harness has doubled the lease to cope with a busy
+	// machine. The reply timeout is scaled by the same factor, because a program may derive its own
+	// timeouts from the lease.
 	Doublings int `json:"-"`
 }
 
-// request is a line that the program reads.
+// A request is one line of the program's input.
 type request struct {
 	Do string `json:"do"`
 	*Open
 }
 
-// reply is a line that the program writes.
+// A reply is one line of the program's output.
 type reply struct {
-	Error       *string  `json:"error"` // an exception may have no text, so the field's presence decides
+	Error       *string  `json:"error"` // present on failure; an exception's message may be empty
 	Granted     *bool    `json:"granted"`
 	Reason      string   `json:"reason"`
 	Token       int64    `json:"token"`
 	RemainingMS *float64 `json:"remaining_ms"`
 }
 
-// failure returns the text of a reply that has an error.
+// failure returns the error message. r.Error must not be nil.
 func (r reply) failure() string {
 	return cmp.Or(*r.Error, `the reply has the field "error", without a text`)
 }
 
-// replyTimeout bounds the wait for each reply. It is shorter than the wait of the harness for the client, so that the error names
-// the program.
+// replyTimeout bounds the wait for each reply. It is shorter than the harness's timeout for the
+// client, so that the error points to the program.
 const replyTimeout = 15 * time.Second
 
-// program is a running lock program.
+// A program is a running lock program.
 type program struct {
 	process *child.Process
 	stdin   io.WriteCloser
-	lines   chan string // of its standard output; closed at its end
+	lines   chan string // standard output; closed at EOF
 	stderr  child.Tail
-	timeout time.Duration // for each reply
+	timeout time.Duration // per reply
 
 	mu sync.Mutex // held during a request
 }
 
-// start starts a command in the process group of this process. So the signals that stop and kill this process reach the program, too.
+// start runs command in the current process group, so that the signals that pause or kill this
+// process also reach the program.
 func start(command string, timeout time.Duration) (*program, error) {
-	// With exec the program takes the place of the shell, and the kernel ends it together with this process.
+	// exec replaces the shell with the program, so the kernel kills it when this process dies.
 	cmd := exec.Command("sh", "-c", "exec "+command)
 	p := &program{lines: make(chan string), timeout: timeout}
 	cmd.Stderr = &p.stderr
@@ -120,13 +122,13 @@ func (p *program) do(r request) (got reply, err error) {
 	}
 }
 
-// failed returns an error with the end of the program's standard error.
+// failed returns an error for r that includes the tail of the program's standard error.
 func (p *program) failed(r request, format string, args ...any) error {
 	cause := fmt.Errorf(format, args...)
 	select {
 	case <-p.process.Done():
 		cause = fmt.Errorf("it has ended (%v)", p.process.State())
-	case <-time.After(time.Second): // it may be about to end
+	case <-time.After(time.Second): // it may be about to exit
 	}
 	if last := p.stderr.String(); last != "" {
 		cause = fmt.Errorf("%w; its standard error ends:\n\t%s", cause, strings.ReplaceAll(last, "\n", "\n\t"))

@@ -21,7 +21,7 @@ type breaker struct {
 
 var errSkipped = errors.New("the circuit breaker is open")
 
-// addBreaker puts a breaker before each acquisition and extension. That alone is no mistake.
+// addBreaker routes acquisitions and extensions through a breaker. This is not a bug in itself.
 func (l *lock) addBreaker(backoff time.Duration) *breaker {
 	b := &breaker{lock: l, backoff: backoff, errors: map[*redis.Client]int{}, until: map[*redis.Client]time.Time{}}
 	l.set, l.renew = b.guard(l.set), b.guard(l.renew)
@@ -65,10 +65,10 @@ func (b *breaker) trusted() []*redis.Client {
 
 func (b *breaker) majorityOfTrusted(v votes) bool { return v.yes > len(b.trusted())/2 }
 
-// majorityOrNoneTrusted grants the lock without the masters when all of them keep failing.
+// majorityOrNoneTrusted fails open: it also grants the lock when every master keeps failing.
 func (b *breaker) majorityOrNoneTrusted(v votes) bool { return majority(v) || len(b.trusted()) == 0 }
 
-// majorityThenShrink removes the failing masters from the list, but only with a majority's grant.
+// majorityThenShrink requires a majority, but once it has one, drops failing masters from the list.
 func (b *breaker) majorityThenShrink(v votes) bool {
 	if majority(v) {
 		b.lock.masters = b.trusted()

@@ -12,17 +12,18 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// A step is what a call does on one master. It returns redis.Nil if the master refuses.
+// A step is the part of a call that runs on one master. It returns redis.Nil if the master refuses.
 type step func(master *redis.Client) error
 
-// votes counts the results of a step.
+// votes tallies the results of a step across the masters.
 type votes struct {
 	yes, failed, all int
-	agreed           uint // a bit for each master that said yes
+	agreed           uint // bit set of the masters that agreed
 }
 
 func majority(v votes) bool { return v.yes > v.all/2 }
 
+// A lock is a Redlock client built from replaceable parts.
 type lock struct {
 	masters    []*redis.Client
 	key, value string
@@ -30,27 +31,27 @@ type lock struct {
 	until      time.Time
 	token      int64
 
-	// The parts that variants replace.
+	// Variants override these fields.
 	set, renew, remove step
 	granted, extended  func(votes) bool
 	begin, cleanUp     func()
 	release            func()
-	reenters           func() bool      // it grants the lock without a request
-	enough             func(votes) bool // it asks no further master then, if it asks in turn
-	retries            int              // further attempts in one acquire
-	drift              time.Duration    // that it subtracts from the lease
-	forgiven           time.Duration    // that it adds to the lease of this round
-	held               bool             // since a grant, until its release
-	firstAnswer        bool             // it asks no further master after a reply
-	inTurn             bool             // it asks one master after the other
-	fromReply          bool             // it counts the lease from the reply
-	unchecked          bool             // it returns a grant even after the lease
+	reenters           func() bool      // whether to grant the lock without a request
+	enough             func(votes) bool // with inTurn, whether to skip the remaining masters
+	retries            int              // extra attempts per acquisition
+	drift              time.Duration    // subtracted from the lease
+	forgiven           time.Duration    // added to the current round's lease
+	held               bool             // granted and not yet released
+	firstAnswer        bool             // stop at the first master that replies
+	inTurn             bool             // contact the masters sequentially
+	fromReply          bool             // measure the lease from the reply
+	unchecked          bool             // return a grant even if the lease has expired
 }
 
-// Placeholders in commands for what changes with each attempt.
+// Placeholders for command arguments that change with each attempt.
 type (
 	value     struct{}
-	timestamp struct{} // the end of the lease
+	timestamp struct{} // lease expiry
 )
 
 func newLock(key string, ttl time.Duration) *lock {
@@ -84,7 +85,7 @@ func (l *lock) acquire() bool {
 
 func (l *lock) extend() bool { return l.lease(l.renew, l.extended) }
 
-// lease begins a new lease if enough masters agree in time.
+// lease runs s on the masters and starts a new lease if enough of them agree in time.
 func (l *lock) lease(s step, enough func(votes) bool) bool {
 	start := time.Now()
 	l.forgiven = 0
@@ -129,7 +130,7 @@ func (l *lock) askUntil(s step, enough func(votes) bool) votes {
 	return count()
 }
 
-// send sends a command. It treats the reply 0 as a refusal.
+// send fills in the placeholders and sends a command. It treats a reply of 0 as a refusal.
 func (l *lock) send(master *redis.Client, args ...any) *redis.Cmd {
 	for i, arg := range args {
 		switch arg.(type) {
@@ -151,7 +152,7 @@ func (l *lock) command(name string, args ...any) step {
 	return func(m *redis.Client) error { return l.send(m, append([]any{name, l.key}, args...)...).Err() }
 }
 
-// ifOwn returns a step whose script runs a command only if the key has the client's value.
+// ifOwn returns a step that uses a script to run command only if the key holds the client's value.
 func (l *lock) ifOwn(command ...any) step {
 	const script = "if redis.call('GET', KEYS[1]) == ARGV[1] then return redis.call(unpack(ARGV, 2)) end return 0"
 	return func(m *redis.Client) error {
@@ -159,7 +160,7 @@ func (l *lock) ifOwn(command ...any) step {
 	}
 }
 
-// isOwn compares the key in a round trip of its own.
+// isOwn checks the key's owner in a separate round trip.
 func (l *lock) isOwn(m *redis.Client) error {
 	return refuseUnless(l.send(m, "GET", l.key).Val() == l.value)
 }
@@ -168,7 +169,7 @@ func (l *lock) isFree(m *redis.Client) error {
 	return refuseUnless(errors.Is(l.command("EXISTS")(m), redis.Nil))
 }
 
-// isPast returns a step whose command must reply with a timestamp in the past.
+// isPast returns a step that succeeds only if the command returns a timestamp in the past.
 func (l *lock) isPast(name string, args ...any) step {
 	return func(m *redis.Client) error {
 		end, err := l.send(m, append([]any{name, l.key}, args...)...).Int64()
@@ -183,7 +184,7 @@ func refuseUnless(ok bool) error {
 	return nil
 }
 
-// all runs steps until one fails.
+// all returns a step that runs steps in order until one fails.
 func all(steps ...step) step {
 	return func(m *redis.Client) error {
 		for _, s := range steps {
@@ -195,7 +196,7 @@ func all(steps ...step) step {
 	}
 }
 
-// either runs the second step if the first one fails.
+// either returns a step that runs first and, if that fails, second.
 func either(first, second step) step {
 	return func(m *redis.Client) error {
 		if first(m) == nil {

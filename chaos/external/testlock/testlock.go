@@ -1,5 +1,6 @@
-// Package testlock is plumbing of the chaos harness: it has a lock program for the harness's own
-// tests. The program follows the Redis documentation, unless a variant replaces one part.
+// Package testlock provides a lock program for testing the chaos harness itself. It is an
+// implementation detail of the harness. The program follows the Redis documentation, except where a
+// variant replaces part of it.
 package testlock
 
 import (
@@ -16,12 +17,14 @@ import (
 
 const argument = "test-lock"
 
-// Command returns the command that runs this process's program as a lock. The variants are separated by spaces.
+// Command returns a command line that runs the current executable as a lock program. The variants
+// are separated by spaces.
 func Command(masters int, variants string) string {
 	return fmt.Sprintf("'%s' %s %d %s", os.Args[0], argument, masters, variants)
 }
 
-// RunIfAsked serves a lock and exits, if Command has started this process. A test must call it first in TestMain.
+// RunIfAsked runs the lock program and exits if the process was started with a command line from
+// [Command]. Tests must call it at the start of TestMain.
 func RunIfAsked() {
 	if len(os.Args) < 3 || os.Args[1] != argument {
 		return
@@ -51,7 +54,7 @@ func serve(masters int, names []string) error {
 		}
 		options.MaxRetries, options.ReadTimeout = -1, l.ttl/8
 		if masters == 1 {
-			options.ReadTimeout = 10 * time.Second // no other master could reply instead
+			options.ReadTimeout = 10 * time.Second // there is no other master to fall back on
 		}
 		l.masters = append(l.masters, redis.NewClient(options))
 	}

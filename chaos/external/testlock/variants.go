@@ -11,8 +11,9 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
+// variants maps each variant's name to a function that applies it to a lock.
 var variants = map[string]func(*lock){
-	// These are correct.
+	// Correct variants.
 	"in-turn":       func(l *lock) { l.inTurn = true },
 	"rounds-up":     func(l *lock) { l.set = l.command("SET", value{}, "NX", "EX", (l.ms()+999)/1000) },
 	"adds-seconds":  func(l *lock) { l.set = l.command("SET", value{}, "NX", "EX", (l.ms()+999)/1000+1) },
@@ -30,11 +31,11 @@ var variants = map[string]func(*lock){
 	"reentrant":     func(l *lock) { l.reenters = func() bool { return time.Now().Before(l.until) } },
 	"breaker":       func(l *lock) { l.addBreaker(time.Second) },
 
-	// These are correct on one master, but not together.
+	// Each of these is correct on a single master, but the combination is not.
 	"unchecked":   func(l *lock) { l.unchecked = true },
 	"token-after": func(l *lock) { l.set = all(l.set, l.drawToken()) },
 
-	// The others are wrong.
+	// The remaining variants are buggy.
 	"no-nx":           func(l *lock) { l.set = l.overwrite() },
 	"exists-then-set": func(l *lock) { l.set = all(l.isFree, l.overwrite()) },
 	"set-then-verify": func(l *lock) { l.set = all(l.isFree, l.overwrite(), l.isOwn) },
@@ -137,12 +138,13 @@ func (l *lock) setTimeout(d time.Duration) {
 	}
 }
 
-// reentryRenews begins a new lease for the holder, and does not tell the masters.
+// reentryRenews starts a new lease on reentry without contacting the masters.
 func reentryRenews(l *lock) {
 	l.reenters = func() bool { return time.Now().Before(l.until) && l.lease(all(), majority) }
 }
 
-// slowStart lets the first attempt wait 300 ms for each master, as on a busy machine. With a short lease, that is a timeout.
+// slowStart delays the first request to each master by 300 ms, as a busy machine might. With a
+// short lease, the request times out.
 func slowStart(l *lock) {
 	var slow sync.Map
 	l.set = all(func(m *redis.Client) error {
@@ -156,7 +158,8 @@ func slowStart(l *lock) {
 	}, l.set)
 }
 
-// leavesAKey lets the first attempt fail, as after a timeout. Its cleanup does not reach the middle master.
+// leavesAKey fails the first attempt as if it had timed out, and skips the middle master when
+// cleaning up after it.
 func leavesAKey(l *lock) {
 	first := true
 	l.granted = func(v votes) bool { return majority(v) && !first }
@@ -166,7 +169,8 @@ func leavesAKey(l *lock) {
 	}
 }
 
-// givesUpOnce lets one extension beside a faulty master fail, as after a timeout. The client then gives up that lease.
+// givesUpOnce fails the first extension that encounters a faulty master, as if it had timed out.
+// The client then abandons that lease.
 func givesUpOnce(l *lock) {
 	gaveUp := false
 	l.extended = func(v votes) bool {
@@ -179,7 +183,7 @@ func givesUpOnce(l *lock) {
 	}
 }
 
-// firstAtStart keeps the first master that replies when the program starts.
+// firstAtStart uses only the first master that responds at startup.
 func firstAtStart(l *lock) {
 	for len(l.masters) > 1 && l.send(l.masters[0], "PING").Err() != nil {
 		l.masters = l.masters[1:]
@@ -187,13 +191,15 @@ func firstAtStart(l *lock) {
 	l.masters = l.masters[:1]
 }
 
-// useTimestamps stores the end of the lease in a key without an expiry. A client takes over a key whose time is past.
+// useTimestamps stores the lease expiry as the value of a key with no TTL. A client takes over the
+// key once that time has passed.
 func (l *lock) useTimestamps(takeOver step) {
 	l.set = either(l.command("SETNX", timestamp{}), all(l.isPast("GET"), takeOver))
 	l.remove, l.cleanUp = l.command("DEL"), func() {}
 }
 
-// masterTime stores the end of the lease, by the master's clock, in a second key. Neither key expires.
+// masterTime stores the lease expiry, on the master's clock, in a second key. Neither key has a
+// TTL.
 func masterTime(l *lock) {
 	const script = `local time = redis.call('TIME')
 		local now = time[1] * 1000 + math.floor(time[2] / 1000)
@@ -208,7 +214,8 @@ func masterTime(l *lock) {
 
 func (l *lock) counter() string { return l.key + ":counter" }
 
-// drawToken returns a step that increments a master's counter. The largest counter becomes the token.
+// drawToken returns a step that increments a master's counter. The largest counter becomes the
+// token.
 func (l *lock) drawToken() step {
 	var mu sync.Mutex
 	return func(m *redis.Client) error {
@@ -220,11 +227,13 @@ func (l *lock) drawToken() step {
 	}
 }
 
+// storedTokens writes the token back to a majority before granting the lock.
 func storedTokens(l *lock) {
 	l.set = all(l.set, l.drawToken())
 	l.granted = func(v votes) bool { return majority(v) && majority(l.ask(l.ifOwn("SET", l.counter(), l.token))) }
 }
 
+// releaseKnownGrants releases the lock only on masters whose grant was received.
 func releaseKnownGrants(l *lock) {
 	var granted sync.Map
 	l.set = all(l.set, func(m *redis.Client) error {
@@ -237,13 +246,13 @@ func releaseKnownGrants(l *lock) {
 	}, l.remove)
 }
 
-// cleanKnownGrants is releaseKnownGrants only after a failed attempt.
+// cleanKnownGrants is like releaseKnownGrants but affects only the cleanup after a failed attempt.
 func cleanKnownGrants(l *lock) {
 	everywhere := l.remove
 	releaseKnownGrants(l)
 	known := l.remove
 	l.remove = func(m *redis.Client) error {
-		known(m) // forgets the grant
+		known(m) // clear the recorded grant
 		return everywhere(m)
 	}
 	l.cleanUp = func() { l.ask(known) }
@@ -254,18 +263,20 @@ func (l *lock) releaseUntil(enough func(votes) bool) {
 	l.release = func() { l.askUntil(l.remove, enough) }
 }
 
-// failFast asks no further master when the result is known.
+// failFast skips the remaining masters once the result is known.
 func failFast(l *lock) {
 	l.inTurn = true
 	l.enough = func(v votes) bool { return majority(v) || v.failed > v.all/2 }
 }
 
-// restoresKeys sets a missing key again in an extension, which must end within the old lease.
+// restoresKeys recreates missing keys during an extension, which must complete within the old
+// lease.
 func restoresKeys(l *lock) {
 	l.renew = either(l.renew, l.set)
 	l.extended = func(v votes) bool { return majority(v) && time.Now().Before(l.until) }
 }
 
+// quorumAtStart counts only the masters that respond at startup.
 func quorumAtStart(l *lock) {
 	l.masters = slices.DeleteFunc(l.masters, func(m *redis.Client) bool { return l.send(m, "PING").Err() != nil })
 }
@@ -281,7 +292,7 @@ func ignoringTimeouts(s step) step {
 	}
 }
 
-// addingUp keeps the votes in a set until they are a majority.
+// addingUp accumulates votes across rounds until they form a majority.
 func addingUp(agreed *uint) func(votes) bool {
 	return func(v votes) bool {
 		*agreed |= v.agreed
@@ -293,7 +304,7 @@ func addingUp(agreed *uint) func(votes) bool {
 	}
 }
 
-// retriesAddUp keeps the votes only for the retry within one acquire.
+// retriesAddUp carries votes over to the retry within an acquisition, but no further.
 func retriesAddUp(l *lock) {
 	var agreed uint
 	retry, count := false, addingUp(&agreed)
@@ -308,7 +319,7 @@ func retriesAddUp(l *lock) {
 	}
 }
 
-// afterFirstReply counts the lease from the reply of the first master.
+// afterFirstReply measures the lease from the first master's reply.
 func afterFirstReply(l *lock) {
 	set := l.set
 	l.inTurn = true
@@ -324,7 +335,8 @@ func afterFirstReply(l *lock) {
 
 func unrefused(v votes) bool { return majority(v) && v.yes+v.failed == v.all }
 
-// notCountingTimeouts does not subtract the wait for a silent master from the lease.
+// notCountingTimeouts wraps s so that time spent waiting for an unresponsive master is not deducted
+// from the lease.
 func (l *lock) notCountingTimeouts(s step) step {
 	l.inTurn = true
 	return func(m *redis.Client) error {
@@ -337,7 +349,7 @@ func (l *lock) notCountingTimeouts(s step) step {
 	}
 }
 
-// cleanUpIf releases a failed attempt only after certain votes.
+// cleanUpIf cleans up after a failed attempt only if its votes satisfy needed.
 func (l *lock) cleanUpIf(needed func(votes) bool) {
 	var last votes
 	l.granted = func(v votes) bool { last = v; return majority(v) }
@@ -348,7 +360,8 @@ func (l *lock) cleanUpIf(needed func(votes) bool) {
 	}
 }
 
-// cleanBlindly sends a plain DEL after a failed attempt, to each master that has not refused it.
+// cleanBlindly cleans up after a failed attempt by sending a plain DEL to every master that did not
+// refuse it.
 func cleanBlindly(l *lock) {
 	var refused sync.Map
 	set := l.set
@@ -367,7 +380,8 @@ func cleanBlindly(l *lock) {
 func failures(v votes) int { return v.failed }
 func refusals(v votes) int { return v.all - v.yes - v.failed }
 
-// cleaningUp counts a majority, but also deletes the keys after a delay if some masters have not agreed.
+// cleaningUp returns a majority check that also deletes the keys, after delay, if any master
+// disagreed.
 func (l *lock) cleaningUp(delay time.Duration, disagreeing func(votes) int) func(votes) bool {
 	return func(v votes) bool {
 		switch {
@@ -381,7 +395,7 @@ func (l *lock) cleaningUp(delay time.Duration, disagreeing func(votes) int) func
 	}
 }
 
-// prolongsAnyway moves the end of the lease even if an extension fails.
+// prolongsAnyway advances the lease expiry even if the extension fails.
 func prolongsAnyway(l *lock) {
 	l.extended = func(v votes) bool {
 		if !majority(v) {
@@ -391,7 +405,7 @@ func prolongsAnyway(l *lock) {
 	}
 }
 
-// extensionKeepsEnd renews the keys, but not its own lease.
+// extensionKeepsEnd renews the keys but leaves the client's lease expiry unchanged.
 func extensionKeepsEnd(l *lock) {
 	l.extended = func(v votes) bool {
 		l.forgiven = time.Until(l.until) - (l.ttl - l.drift)
