@@ -1,5 +1,6 @@
-// Package opening prints the timeline with which a run of the harness begins: one client is paused past its lease, first without a guard
-// and then with one. It is for a reader who knows none of the harness's terms.
+// Package opening prints the timeline shown at the start of a harness run, in which a client is
+// paused past its lease, first without a guard and then with one. The output assumes no knowledge
+// of the harness's terminology.
 package opening
 
 import (
@@ -13,13 +14,14 @@ import (
 // Scenario is the name of the scenario that the timeline shows.
 const Scenario = "gc-pause"
 
-// Introduce prints what the clients are about to do. servers describes the masters, such as "5 Redis servers".
+// Introduce prints what the clients are about to do. The servers argument describes the masters, as
+// in "5 Redis servers".
 func Introduce(w io.Writer, servers string) {
 	fmt.Fprintf(w, "\nKleppmann's pause, running now with Redlock on %s.\n", servers)
 	fmt.Fprintln(w, "Two clients each acquire the lock, read a counter from a store, and increment it.")
 }
 
-// Print prints the events of one run, and what came of them.
+// Print prints the events of one run, followed by the result.
 func Print(w io.Writer, guard chaos.Guard, events chaos.History) {
 	if guard == chaos.NoGuard {
 		fmt.Fprintln(w, "\nWithout fencing, the store accepts every write:")
@@ -35,16 +37,16 @@ func Print(w io.Writer, guard chaos.Guard, events chaos.History) {
 	fmt.Fprintf(w, "  => %s\n", t.conclusion())
 }
 
-// timeline has what the events of a run have shown so far.
+// A timeline accumulates state from the events printed so far.
 type timeline struct {
 	guarded bool
-	tokens  map[redlock.Token]int // numbered from 1 in the order of the grants, because real tokens have 16 digits
+	tokens  map[redlock.Token]int // renumbered from 1 in grant order; real ones have 16 digits
 
-	accepted, lost int // writes
+	accepted, lost int // write counts
 	counter        int
 }
 
-// describe returns the text of an event, or "" if the reader does not need the event.
+// describe returns a description of e, or "" if e is not worth showing.
 func (t *timeline) describe(e chaos.Event) string {
 	switch e.Kind {
 	case chaos.Acquired:
