@@ -2,16 +2,16 @@ package scenarios
 
 import "github.com/quorumlock/quorumlock/chaos"
 
-// Scenarios with a wrong clock.
+// Scenarios with clock jumps and clock drift.
 
 var clockJumpAlone = chaos.Scenario{
 	Name:   "clock-jump-alone",
 	Source: `Kleppmann, "Breaking Redlock with bad timings", 1st example, without its partition`,
 	About:  "client 1 gets the lock on all masters; the clock of one master jumps past the lease; client 2 asks all masters",
-	TTL:    lease * 10, // must not end during the run
+	TTL:    lease * 10, // must not expire during the run
 	Expect: onlyOneMasterBreaks(),
 
-	BeyondAlgorithm:  true, // a lock may be content with a bare majority
+	BeyondAlgorithm:  true, // a lock may settle for a bare majority
 	StepsMasterClock: true,
 	Play: func(s *chaos.Script) {
 		one, two := s.Client(1), s.Client(2)
@@ -27,7 +27,7 @@ var clockJump = chaos.Scenario{
 	Name:   "clock-jump",
 	Source: `Kleppmann, "Breaking Redlock with bad timings", 1st example`,
 	About:  "client 1 gets a majority; the clock of one of its masters jumps past the lease; client 2 asks a majority with that master",
-	TTL:    lease * 10, // must not end during the run
+	TTL:    lease * 10, // must not expire during the run
 	Expect: withLargerQuorums(chaos.Holds, onOneAndFive(chaos.GuardsHold())),
 
 	StepsMasterClock: true,
@@ -46,7 +46,7 @@ var serverClockJump = chaos.Scenario{
 	Name:      "server-clock-jump",
 	Source:    `Kleppmann, "Breaking Redlock with bad timings": Redis measures leases with a clock that can be set`,
 	About:     "client 1 gets the lock; the clocks of all servers jump past the lease; client 2 asks for the lock",
-	TTL:       lease * 10, // must not end during the run
+	TTL:       lease * 10, // must not expire during the run
 	AnySystem: true,
 	Expect:    onOneAndFive(chaos.GuardsHold()),
 
@@ -63,13 +63,15 @@ var serverClockJump = chaos.Scenario{
 	},
 }
 
-// bothInside continues after a master has lost the lock of client 1. Client 2 gets the lock and writes, and then client 1 writes.
+// bothInside finishes a scenario in which a master has lost client 1's key. Client 2 acquires the
+// lock and writes, and then client 1 writes.
 func bothInside(one, two *chaos.Client) {
 	two.Acquire()
 	workBeside(one, two)
 }
 
-// workBeside has client 2 work, if it got the lock, while client 1 holds the lock.
+// workBeside has client 2 do its work, if it got the lock, while client 1 is still a holder. Client
+// 1 writes last.
 func workBeside(one, two *chaos.Client) {
 	two.Read()
 	one.Check()
@@ -85,9 +87,9 @@ var clientClockJump = chaos.Scenario{
 	About:  "the wall clock of client 1 is set back by more than the lease; the lease expires; client 2 works; client 1 checks its clock and writes",
 	TTL:    lease,
 	Expect: map[string]chaos.Expectation{
-		// It computes the rest of the lease from the wall clock.
+		// Computes the remaining lease from the wall clock.
 		"redlock-naive": chaos.TokensInsufficient(),
-		// It also uses a clock that cannot be set.
+		// Also consults a clock that cannot be set.
 		"redlock": chaos.Everywhere(chaos.Holds),
 	},
 	Play: func(s *chaos.Script) {
@@ -120,14 +122,14 @@ var clockBack = chaos.Scenario{
 		one.Acquire()
 		one.Read()
 		one.Write()
-		s.AwaitKey(s.Majority()...) // a step prolongs only a key that has arrived
+		s.AwaitKey(s.Majority()...) // the clock step prolongs only keys that already exist
 		for _, master := range s.Majority() {
 			s.StepClock(master, -5*s.TTL)
 		}
 		s.Require(one.InLease(), "the lease of client 1 has ended too early")
 		one.Die()
 		one.WaitForLeaseEnd()
-		s.Wait(s.TTL / 4) // longer than an allowance for drift
+		s.Wait(s.TTL / 4) // longer than a drift allowance
 		two.ExpectHeldUntil(one.Until() + 4*s.TTL)
 		two.AcquireOrGiveUp()
 		two.Read()
@@ -149,7 +151,8 @@ var slowClock = chaos.Scenario{
 	},
 }
 
-// slowHolder has client 2 get the lock as soon as possible, while client 1 holds it with a slow clock.
+// slowHolder has client 1 hold the lock with a slow clock while client 2 acquires it as soon as it
+// can.
 func slowHolder(s *chaos.Script, rate float64, leave func(*chaos.Client)) {
 	one, two := s.Client(1), s.Client(2)
 	one.SetClockRate(rate)
@@ -160,7 +163,8 @@ func slowHolder(s *chaos.Script, rate float64, leave func(*chaos.Client)) {
 	two.Write()
 	leave(one)
 	held := one.WriteIfHeld()
-	if outlastsItsKeys := s.Scheme == "redlock" && rate < 0.99; outlastsItsKeys { // it allows for 1 %
+	// By default, redlock allows for 1% drift.
+	if outlastsItsKeys := s.Scheme == "redlock" && rate < 0.99; outlastsItsKeys {
 		s.Require(held, "the lease of client 1 has ended too early")
 	}
 	two.Leave()
@@ -204,7 +208,7 @@ var slewedClock = chaos.Scenario{
 	Play: beyondDefaultDrift(11.0 / 12),
 }
 
-// Only the ratio of the rates matters, so the client's clock takes both errors.
+// Only the ratio of the clock rates matters, so both errors are applied to the client's clock.
 var oppositeClocks = chaos.Scenario{
 	Name:   "opposite-clocks",
 	Source: slowClockTenPercent.Source,
@@ -214,11 +218,12 @@ var oppositeClocks = chaos.Scenario{
 	Play:   beyondDefaultDrift(0.9 / 1.1),
 }
 
-// beyondDefaultDrift returns the script for a rate that only the allowance of redlock-drift covers.
+// beyondDefaultDrift returns a script for a clock rate that only redlock-drift's allowance covers.
 func beyondDefaultDrift(rate float64) func(*chaos.Script) {
 	return func(s *chaos.Script) {
 		slowHolder(s, rate, func(one *chaos.Client) {
-			// A busy machine must not decide the run. It can delay client 1 in the first case, and client 2 in the second.
+			// Keep a busy machine from deciding the outcome by delaying client 1 (in the first
+			// branch) or client 2 (in the second).
 			if s.Scheme == "redlock-drift" {
 				one.LeaveOnTime(s.TTL)
 			} else {

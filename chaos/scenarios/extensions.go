@@ -2,7 +2,7 @@ package scenarios
 
 import "github.com/quorumlock/quorumlock/chaos"
 
-// Scenarios about the extension of a lease.
+// Scenarios about extending a lease.
 
 const extending = `Redis documentation, "Distributed locks with Redis", "Making the algorithm more reliable: Extending the lock"`
 
@@ -13,7 +13,7 @@ var lateExtend = chaos.Scenario{
 	TTL:       lease * 2,
 	EndsLease: true,
 	Expect: map[string]chaos.Expectation{
-		// It sends PEXPIRE for the key of any client.
+		// Sends PEXPIRE regardless of who owns the key.
 		"blind-del":   {chaos.NoGuard: chaos.Breaks},
 		"single":      {chaos.NoGuard: chaos.Holds},
 		"redlock-one": {chaos.NoGuard: chaos.Holds},
@@ -48,7 +48,8 @@ var revivingExtend = chaos.Scenario{
 	},
 }
 
-// beforeExtension proves that the lock can extend a lease. Then client 1 reads, and uses most of its lease.
+// beforeExtension verifies that the lock supports extensions, then has client 1 acquire it, read,
+// and use up most of its lease.
 func beforeExtension(s *chaos.Script) (one, two *chaos.Client) {
 	one, two = s.Client(1), s.Client(2)
 	two.Acquire()

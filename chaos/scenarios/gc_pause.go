@@ -20,7 +20,8 @@ var gcPause = chaos.Scenario{
 	},
 }
 
-// pauseBeforeWrite pauses client 1 between its read and its write, until client 2 has the lock and has read.
+// pauseBeforeWrite pauses client 1 between its read and its write, and returns once client 2 has
+// acquired the lock and read.
 func pauseBeforeWrite(s *chaos.Script) (one, two *chaos.Client) {
 	one, two = s.Client(1), s.Client(2)
 	one.Acquire()

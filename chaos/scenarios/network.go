@@ -2,7 +2,7 @@ package scenarios
 
 import "github.com/quorumlock/quorumlock/chaos"
 
-// Scenarios with delayed, lost or cut connections, and with masters that are down.
+// Scenarios with network delays, packet loss, partitions and unavailable masters.
 
 var delayedWrite = chaos.Scenario{
 	Name:      "delayed-write",
@@ -17,7 +17,7 @@ var delayedWrite = chaos.Scenario{
 		one.Acquire()
 		one.Read()
 		one.SendWrite()
-		one.Partition(s.Masters()...) // so that a client that renews its lease loses it, too
+		one.Partition(s.Masters()...) // so that even a self-renewing lease expires
 		one.WaitForLeaseEnd()
 		work(two)
 		one.Heal(s.Masters()...)
@@ -33,9 +33,9 @@ var lostReply = chaos.Scenario{
 	BeyondAlgorithm: true,
 	TTL:             lease,
 	Expect: map[string]chaos.Expectation{
-		// The client finds its own key, and assumes that another client holds the lock.
+		// The client finds its own key and assumes that another client holds the lock.
 		"setnx": chaos.Deadlocks(),
-		// A master grants a repeated request of the holder.
+		// A master grants a retried request from the holder.
 		"redlock": chaos.Everywhere(chaos.Holds),
 	},
 	Play: func(s *chaos.Script) {
@@ -64,7 +64,7 @@ var ghostLock = chaos.Scenario{
 	BeyondAlgorithm: true,
 	TTL:             lease * 2,
 	Expect: map[string]chaos.Expectation{
-		// It releases only the grants that it knows.
+		// Releases only the grants it knows about.
 		"redlock-naive": chaos.Everywhere(chaos.Breaks),
 		"redlock":       chaos.Everywhere(chaos.Holds),
 	},
@@ -92,7 +92,8 @@ var partitionAsymmetric = chaos.Scenario{
 	Play: func(s *chaos.Script) {
 		one, two := s.Client(1), s.Client(2)
 		s.Split(one, two)
-		// Each refusal has a lease of its own, because a client may wait for one timeout after the other.
+		// Use a fresh lease for each refusal, because a client may wait out several timeouts in a
+		// row.
 		for _, healed := range []bool{false, true} {
 			one.Acquire()
 			one.Read()
@@ -113,7 +114,7 @@ var watchdogCut = chaos.Scenario{
 	About:  "the watchdog extends the lock every TTL/3; its client loses the network, and must notice before client 2 gets the lock",
 	TTL:    lease * 5,
 	Expect: map[string]chaos.Expectation{
-		// Its holder gets no signal when an extension fails.
+		// The holder is not notified when an extension fails.
 		"single-watchdog":  chaos.GuardsHold(),
 		"redlock-watchdog": chaos.Everywhere(chaos.Holds),
 	},
@@ -125,7 +126,7 @@ var watchdogCut = chaos.Scenario{
 		two.Acquire()
 		two.Read()
 		two.Write()
-		one.LeaveOnTime(s.TTL) // the time of the loss counts
+		one.LeaveOnTime(s.TTL) // what matters is when the loss was noticed
 		one.Write()
 		two.Leave()
 		one.Heal(s.Masters()...)
@@ -175,7 +176,8 @@ var minorityDown = chaos.Scenario{
 	},
 }
 
-// inTurn has one client work after the other. The second client must not get the lock while the first one holds it.
+// inTurn has two clients work one after the other. The second must not get the lock while the first
+// holds it.
 func inTurn(one, two *chaos.Client) {
 	one.Acquire()
 	one.Read()
@@ -252,8 +254,9 @@ var leaderHangs = chaos.Scenario{
 	Play:       func(s *chaos.Script) { loseLeader(s, s.Hang, s.Resume) },
 }
 
-// loseLeader stops the leader while client 1 has the lock. Redlock has no leader, so it loses the first master. Client 1 may lose the lock,
-// and then does not write. Client 2 must get the lock before the leader is back.
+// loseLeader stops the leader while client 1 holds the lock. Redlock has no leader, so its first
+// master is stopped instead. Client 1 may lose the lock, in which case it does not write. Client 2
+// must acquire the lock before the leader comes back.
 func loseLeader(s *chaos.Script, stop, start func(leader string)) {
 	one, two := s.Client(1), s.Client(2)
 	one.Acquire()

@@ -9,7 +9,7 @@ var gcPauseBeforeWriteOf2 = chaos.Scenario{
 	Source:    "this project: the remaining risk if the resource checks only writes",
 	About:     "like gc-pause, but client 1 writes before client 2 does, so the guard has not seen a newer write yet",
 	TTL:       lease,
-	AnySystem: true, // or other systems would seem to need only a check of writes
+	AnySystem: true, // otherwise checking writes would appear sufficient for other systems
 	EndsLease: true,
 	Expect:    onOneAndFive(chaos.NeedsReadFencing()),
 	Play: func(s *chaos.Script) {
@@ -51,7 +51,7 @@ var pauseInAcquire = chaos.Scenario{
 		"single":      chaos.GuardsHold(),
 		"redlock-one": chaos.Everywhere(chaos.Holds),
 		"redlock":     chaos.Everywhere(chaos.Holds),
-		// It does not check the clock after it has a majority, and has no token.
+		// Does not check the elapsed time after reaching a majority, and has no token.
 		"redlock-naive": chaos.TokensInsufficient(),
 	},
 	Play: func(s *chaos.Script) {
@@ -103,7 +103,7 @@ var watchdogPause = chaos.Scenario{
 		one, two := s.Client(1), s.Client(2)
 		one.Acquire()
 		one.Read()
-		s.Wait(s.TTL) // the watchdog extends it
+		s.Wait(s.TTL) // the watchdog extends the lease
 		one.Check()
 		one.Stop()
 		work(two)

@@ -2,7 +2,7 @@ package scenarios
 
 import "github.com/quorumlock/quorumlock/chaos"
 
-// Scenarios about the release of a lock.
+// Scenarios about releasing a lock.
 
 var splitRelease = chaos.Scenario{
 	Name:   "split-release",

@@ -6,11 +6,12 @@ import (
 	"github.com/quorumlock/quorumlock/chaos"
 )
 
-// Scenarios of one Redis with two replicas and three Sentinels. This project's client cannot send WAIT, so only single plays those with it.
+// Scenarios for a single Redis with two replicas and three Sentinels. This project's client cannot
+// send WAIT, so the scenarios that use it run only with the "single" scheme.
 
 const (
 	downAfter = 500 * time.Millisecond
-	longLag   = 500 * time.Millisecond // a script can kill the master within it
+	longLag   = 500 * time.Millisecond // long enough for a script to kill the master first
 	maxLag    = 2 * time.Second
 
 	sentinelDocs = `Redis documentation, "High availability with Redis Sentinel", "Example 2: basic setup with three boxes"`
@@ -86,14 +87,17 @@ var sentinelRestart = onSentinel(chaos.Sentinel{Wait: 200 * time.Millisecond}, c
 	},
 })
 
-// onSentinel completes a scenario. Its lease outlasts a failover, and no step waits for its end.
+// onSentinel fills in the fields common to all Sentinel scenarios. The lease outlasts a failover,
+// and no step waits for it to expire.
 func onSentinel(settings chaos.Sentinel, s chaos.Scenario) chaos.Scenario {
 	s.Sentinel, s.TTL, s.BeyondAlgorithm = &settings, 10*time.Second, true
 	return s
 }
 
-// twoHolders expects that the new master lacks the lock and its counter. So single repeats a token. This project's client proposes the time
-// as its token, so the guard can tell the two holders apart. Each run needs six new servers, so the other guards are not played.
+// twoHolders returns the outcomes expected when the new master has neither the lock nor its
+// counter. The "single" scheme then repeats a token, whereas this project's client proposes a
+// timestamp as its token, so the guard can tell the holders apart. The other guards are omitted
+// because each run needs six new servers.
 func twoHolders() map[string]chaos.Expectation {
 	return map[string]chaos.Expectation{
 		"single":      {chaos.NoGuard: chaos.Breaks, chaos.GuardReadsWrites: chaos.Breaks},
@@ -109,7 +113,8 @@ func unguarded(o chaos.Outcome, schemes ...string) map[string]chaos.Expectation 
 	return all
 }
 
-// killAfterGrant kills the master right after a grant to client 1. After the failover, client 2 asks for the lock.
+// killAfterGrant returns a script that kills the master right after it grants the lock to client 1.
+// After the failover, client 2 requests the lock by calling ask.
 func killAfterGrant(ask func(*chaos.Client)) func(*chaos.Script) {
 	return func(s *chaos.Script) {
 		one, two := s.Client(1), s.Client(2)
@@ -122,7 +127,8 @@ func killAfterGrant(ask func(*chaos.Client)) func(*chaos.Script) {
 	}
 }
 
-// askBothMasters isolates the master, and takes some steps. Then client 2 asks the new master, and client 1 the old one.
+// askBothMasters returns a script that isolates the master and runs steps. Client 2 then requests
+// the lock from the new master, and client 1 from the old one.
 func askBothMasters(steps ...func(*chaos.Script)) func(*chaos.Script) {
 	return func(s *chaos.Script) {
 		one, two := isolateFirst(s)
@@ -136,7 +142,8 @@ func askBothMasters(steps ...func(*chaos.Script)) func(*chaos.Script) {
 	}
 }
 
-// isolateFirst cuts the master off with client 1. That client works first, because it can open no connection without the Sentinels.
+// isolateFirst isolates the master together with client 1. The client uses the lock once
+// beforehand, because it cannot connect without the Sentinels.
 func isolateFirst(s *chaos.Script) (one, two *chaos.Client) {
 	one, two = s.Client(1), s.Client(2)
 	work(one)

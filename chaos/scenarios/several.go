@@ -2,13 +2,13 @@ package scenarios
 
 import "github.com/quorumlock/quorumlock/chaos"
 
-// Scenarios for locks with several holders.
+// Scenarios for locks with multiple holders.
 
 var fourthHolder = chaos.Scenario{
 	Name:   "fourth-holder",
 	Source: `docs/design/proofs/slots.md, "Why a majority is not enough"`,
 	About:  "five clients ask at once for a lock for 3 holders; nothing fails, but each client is nearer to other masters",
-	TTL:    10 * lease, // no client waits for its end
+	TTL:    10 * lease, // no client waits for it to expire
 	Expect: map[string]chaos.Expectation{
 		"majority-semaphore": {chaos.NoGuard: chaos.Breaks},
 		"redlock-slots":      {chaos.NoGuard: chaos.Holds},
@@ -24,13 +24,15 @@ var fourthHolder = chaos.Scenario{
 		s.Race(distance/2, clients...)
 		for _, c := range clients {
 			if !c.Inside() {
-				s.Wait(2 * distance) // for the releases of failed attempts
+				s.Wait(2 * distance) // let failed attempts release their keys
 				c.TryAcquire()
 			}
 		}
 		least := 3
 		if s.Scheme == "majority-semaphore" {
-			least++ // otherwise a busy machine has let distant requests overtake near ones, and the run shows nothing
+			// Without a fourth holder, a busy machine let high-latency requests overtake
+			// low-latency ones, and the run is inconclusive.
+			least++
 		}
 		s.ExpectHolders(least)
 		for _, c := range clients {

@@ -21,10 +21,12 @@ var casToken = chaos.Scenario{
 	},
 }
 
-// The guard compares and writes in one step, so no update is lost. But it may refuse the rightful holder.
+// The guard compares and writes atomically, so no update is lost, but it may refuse the rightful
+// holder.
 var randomTokens = chaos.Expectation{chaos.NoGuard: chaos.Breaks, chaos.GuardMark: chaos.Holds}
 
-// earlyCheck has client 1 check its lease before the write, in a separate step. The result is out of date when the client writes.
+// earlyCheck has client 1 check its lease in a separate step before writing. By the time it writes,
+// the result is stale.
 func earlyCheck(s *chaos.Script, one, two *chaos.Client) {
 	one.Read()
 	one.Check()
@@ -43,7 +45,8 @@ func earlyCheck(s *chaos.Script, one, two *chaos.Client) {
 	one.Leave()
 }
 
-// lateMark has client 1 mark the resource between two writes of client 2, which holds the lock. The resource then refuses client 2.
+// lateMark has client 1 mark the resource between two writes by client 2, the current holder. The
+// resource then refuses client 2.
 func lateMark(s *chaos.Script, one, two *chaos.Client) {
 	one.Stop()
 	one.WaitForLeaseEnd()
@@ -66,7 +69,7 @@ func lateMark(s *chaos.Script, one, two *chaos.Client) {
 	one.Leave()
 }
 
-// farAhead is a counter above every clock: the year 2096 in microseconds.
+// farAhead is a counter value ahead of every clock: the year 2096, in microseconds.
 const farAhead = 4e15
 
 var sameLockTwoGrants = chaos.Scenario{
@@ -83,7 +86,8 @@ var sameLockTwoGrants = chaos.Scenario{
 	Play: func(s *chaos.Script) {
 		one, two := s.Client(1), s.Client(2)
 
-		// Client 1 gets different counters. Its token is the one of C, and it must confirm the token on A and B.
+		// Client 1 sees differing counters. It takes its token from C and must confirm it on A and
+		// B.
 		s.SetCounter(farAhead, "C", "D")
 		one.Partition("D", "E")
 		one.StopInAcquire(chaos.BeforeConfirm)
@@ -96,8 +100,8 @@ var sameLockTwoGrants = chaos.Scenario{
 		two.Acquire()
 		two.Read()
 		one.Continue()
-		// Client 1 cannot see the quorum of client 2, so it retries for a while. If the lease of client 2 expires
-		// meanwhile, client 1 correctly gets the lock, and the run shows nothing.
+		// Client 1 cannot see client 2's quorum, so it retries for a while. If client 2's lease
+		// expires in the meantime, client 1 legitimately gets the lock and the run is inconclusive.
 		s.Require(two.InLease(), "the lease of client 2 has expired too early")
 		one.Read()
 		two.Write()

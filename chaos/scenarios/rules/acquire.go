@@ -29,9 +29,10 @@ var takeoverRace = chaos.Scenario{
 	},
 }
 
-// race puts a whole attempt of client 2 at each place inside an attempt of client 1.
+// race runs a complete attempt by client 2 at every point where client 1's attempt can be
+// interrupted.
 func race(s *chaos.Script, prepare func(), mistake chaos.Mistake) {
-	// After a slow try, a timeout of client 1 may have hidden the mistake.
+	// Repeat slow tries, in which client 1 may have timed out and masked the bug.
 	const slow, tries = 40 * time.Millisecond, 3
 	one, two := s.Client(1), s.Client(2)
 	for n := range roundTrips(s) {
@@ -103,7 +104,8 @@ var secondAcquire = chaos.Scenario{
 		one.Continue()
 		askBeside(two)
 
-		// A lock may refuse its own holder. If it is reentrant, the lease must still end before the keys do.
+		// A lock may refuse its own holder. If it is reentrant, the lease must still expire before
+		// the keys do.
 		three := s.Client(3)
 		three.Acquire()
 		s.Wait(s.TTL / 3)

@@ -7,7 +7,7 @@ import (
 	"github.com/quorumlock/quorumlock/chaos"
 )
 
-// The rules that all other scenarios rely on.
+// Rules that all other scenarios depend on.
 
 var takeTurns = chaos.Scenario{
 	Name:   "take-turns",
@@ -32,7 +32,8 @@ var takeTurns = chaos.Scenario{
 				one.TryAcquireFor(2 * s.TTL)
 			}
 			if !one.Inside() {
-				stillTaken := slices.ContainsFunc(s.Masters(), s.HasKey) // since the first try
+				// Any key is left over from the first try.
+				stillTaken := slices.ContainsFunc(s.Masters(), s.HasKey)
 				s.Require(stillTaken || !hasKey, "client 1 did not get the free lock")
 				return true
 			}
@@ -49,7 +50,7 @@ var leaseEnd = chaos.Scenario{
 	Name:   "lease-end",
 	Source: guarantees + ": deadlock free",
 	About:  "client 1 gets the lock and is stopped; client 2 must get the lock after the lease, and not before",
-	TTL:    1300 * time.Millisecond, // shows a lock that rounds down to seconds
+	TTL:    1300 * time.Millisecond, // exposes a lock that rounds down to whole seconds
 	Basic:  true,
 	Play: func(s *chaos.Script) {
 		one, two := s.Client(1), s.Client(2)
@@ -58,7 +59,8 @@ var leaseEnd = chaos.Scenario{
 	},
 }
 
-// outwait stops the holder, and lets the next client wait for the lock.
+// outwait pauses the holder and has next wait for the lock. It reports ifEarly if next gets the
+// lock during the holder's lease.
 func outwait(s *chaos.Script, holder, next *chaos.Client, ifEarly chaos.Mistake) {
 	holder.Stop()
 	next.TryAcquireFor(3 * s.TTL)
@@ -87,7 +89,8 @@ var quorumSize = chaos.Scenario{
 		if minority == 0 {
 			return
 		}
-		if late := s.TryNewClient(); late != nil { // a lock may count only the masters that it reaches when it starts
+		// A buggy lock may count only the masters that it can reach at startup.
+		if late := s.TryNewClient(); late != nil {
 			late.ExpectNoQuorum()
 		}
 	},

@@ -7,7 +7,7 @@ import (
 	"github.com/quorumlock/quorumlock/chaos"
 )
 
-// The rules for a release on all masters.
+// Rules for releasing the lock on all masters.
 
 var cleanup = chaos.Scenario{
 	Name:       "cleanup",
@@ -50,7 +50,7 @@ var cleanupAfterRefusal = chaos.Scenario{
 			return left
 		}), leavesKeys)
 
-		// The client cannot know whose key a master has if the reply is lost.
+		// If a reply is lost, the client cannot know who owns the key on that master.
 		leaveKeys(s, two, len(s.Majority()), func(taken []string) {
 			one.LoseReply(taken[0])
 			keepsKeysOn(s, taken, deletesInCleanup, one.TryAcquire)
@@ -71,11 +71,11 @@ var cleanupAfterLateGrant = chaos.Scenario{
 		one.Partition("A")
 		s.BlameIf(twice(s, func() bool {
 			one.PauseInAcquire(func() { s.Wait(s.TTL / 30) }, s.TTL*11/10)
-			if one.Granted() { // a retry has succeeded, or late-grant finds the mistake
+			if one.Granted() { // either a retry succeeded, or late-grant reports the bug
 				one.Leave()
 				return false
 			}
-			s.Wait(s.TTL / 2) // a release in the background may also wait for the first master
+			s.Wait(s.TTL / 2) // a background release may also wait for the first master
 			return len(s.MastersWithKey()) > 0
 		}), leavesKeys)
 	},
@@ -98,11 +98,11 @@ var releaseAfterError = chaos.Scenario{
 	},
 }
 
-// leavesKey reports whether one of the masters has a key after an attempt and its release.
+// leavesKey reports whether a key remains on any of the masters after an attempt and its release.
 func leavesKey(s *chaos.Script, c *chaos.Client, masters ...string) bool {
 	c.TryAcquire()
-	s.Wait(s.TTL / 50) // the requests to the last masters may run in the background
+	s.Wait(s.TTL / 50) // requests to the remaining masters may run in the background
 	c.Leave()
-	s.Wait(s.TTL / 8) // and so may a release
+	s.Wait(s.TTL / 8) // so may the release
 	return slices.ContainsFunc(masters, func(master string) bool { return s.KeyTTL(master) > 0 })
 }

@@ -7,11 +7,11 @@ import (
 	"github.com/quorumlock/quorumlock/chaos"
 )
 
-// The rules for a lock that remembers failures, as a circuit breaker does. Such a lock may stop
-// asking a master for a while, but that master must still count toward the size of the quorum.
+// Rules for locks that track past failures, for example with a circuit breaker. Such a lock may
+// skip a master for a while, but must still count it when computing the quorum size.
 
-// manyCalls repeats a call often enough to open a usual circuit breaker. If the calls are slow
-// because they wait for timeouts, it stops after fewer of them.
+// manyCalls yields enough iterations to trip a typical circuit breaker. It yields fewer if the
+// calls are slowed down by timeouts.
 func manyCalls(s *chaos.Script) iter.Seq[int] {
 	const fewest, most, gap, enough = 8, 25, 20 * time.Millisecond, 3 * time.Second
 	return func(yield func(int) bool) {
@@ -23,7 +23,7 @@ func manyCalls(s *chaos.Script) iter.Seq[int] {
 	}
 }
 
-// keepWorking lets a client take and release the lock many times, whether it gets the lock or not.
+// keepWorking has a client repeatedly try to acquire and release the lock, ignoring failures.
 func keepWorking(s *chaos.Script, c *chaos.Client) {
 	for range manyCalls(s) {
 		c.TryAcquire()
@@ -31,7 +31,8 @@ func keepWorking(s *chaos.Script, c *chaos.Client) {
 	}
 }
 
-// keepTrying blames the lock if it grants one of many attempts of a client that has no majority.
+// keepTrying has a client that cannot reach a majority make many attempts, and blames the lock if
+// any of them succeeds.
 func keepTrying(s *chaos.Script, c *chaos.Client) {
 	for range manyCalls(s) {
 		c.TryAcquire()
@@ -86,7 +87,7 @@ var extendAfterFailures = chaos.Scenario{
 		}
 		s.Require(one.InLease(), "client 1 has lost its lease while a majority of the masters was up")
 		s.Kill(s.Majority()[0])
-		s.Wait(s.TTL / 20) // an extension in the background may have had its majority
+		s.Wait(s.TTL / 20) // a background extension may already have reached a majority
 		for range manyCalls(s) {
 			one.BlameExtensionIf(one.Prolongs(), extensionShrinksQuorum)
 		}
@@ -124,7 +125,8 @@ var releaseAfterFailures = chaos.Scenario{
 	MinServers: 3,
 	Play: func(s *chaos.Script) {
 		s.BlameIf(twice(s, func() bool {
-			holder := s.NewClient() // a client that already avoids the master would set no key there
+			// Use a new client, since one that already skips the master would set no key there.
+			holder := s.NewClient()
 			warmUpExtension(holder)
 			takeLock(s, holder)
 			for range manyCalls(s) {

@@ -7,7 +7,7 @@ import (
 	"github.com/quorumlock/quorumlock/chaos"
 )
 
-// The rules for the calls of a holder.
+// Rules for releasing and extending a held lock.
 
 var releaseRace = chaos.Scenario{
 	Name:   "release-race",
@@ -45,7 +45,8 @@ var extendRace = chaos.Scenario{
 	Play:   func(s *chaos.Script) { arriveLate(s, chaos.CallExtend, warmUpExtension) },
 }
 
-// warmUpExtension is warmUp with an extension. It proves that the lock has extensions.
+// warmUpExtension is like warmUp but also extends the lease, which verifies that the lock supports
+// extensions.
 func warmUpExtension(clients ...*chaos.Client) {
 	for _, c := range clients {
 		c.Acquire()
@@ -54,7 +55,7 @@ func warmUpExtension(clients ...*chaos.Client) {
 	}
 }
 
-// arriveLate delays each round trip of a call in turn, until another client has the lock.
+// arriveLate delays each of a call's round trips in turn until another client holds the lock.
 func arriveLate(s *chaos.Script, call chaos.Call, prepare func(...*chaos.Client)) {
 	next, rival := s.Client(1), s.Client(2)
 	for n := range roundTrips(s) {
@@ -69,7 +70,7 @@ func arriveLate(s *chaos.Script, call chaos.Call, prepare func(...*chaos.Client)
 		awaitExpiry(s)
 		acquireAlone(s, next)
 		next.Stop()       // so that it cannot renew its keys
-		s.Wait(s.TTL / 4) // so that a renewal shows
+		s.Wait(s.TTL / 4) // so that a renewal is detectable
 		if slices.ContainsFunc(s.Masters(), func(master string) bool { return s.KeyTTL(master) > 0 }) {
 			keepsKeys(s, deletesOtherKey, func() { late.Resume(call) })
 		} else {
@@ -81,7 +82,7 @@ func arriveLate(s *chaos.Script, call chaos.Call, prepare func(...*chaos.Client)
 	}
 }
 
-// awaitExpiry waits until no master has a key, even if the lock rounds its lease up.
+// awaitExpiry waits for the key to expire on every master, even if the lock rounds its lease up.
 func awaitExpiry(s *chaos.Script) {
 	s.Wait(s.TTL)
 	for _, master := range s.Masters() {
@@ -91,12 +92,13 @@ func awaitExpiry(s *chaos.Script) {
 
 const endedEarly = "the lease of the next holder has ended too early"
 
-// keepsKeys blames the lock if a step deletes or renews a key. The masters show this even if the client has given up its request.
+// keepsKeys blames the lock if step deletes or renews a key. Inspecting the masters reveals this
+// even if the client has abandoned its request.
 func keepsKeys(s *chaos.Script, ifDeleted chaos.Mistake, step func()) {
 	keepsKeysOn(s, s.Masters(), ifDeleted, step)
 }
 
-// keepsKeysOn is keepsKeys for some of the masters.
+// keepsKeysOn is like keepsKeys but checks only the given masters.
 func keepsKeysOn(s *chaos.Script, masters []string, ifDeleted chaos.Mistake, step func()) {
 	start := s.Now()
 	before := map[string]time.Duration{}
@@ -112,12 +114,14 @@ func keepsKeysOn(s *chaos.Script, masters []string, ifDeleted chaos.Mistake, ste
 		after := s.KeyTTL(master)
 		s.Require(s.Now()+chaos.Rounding < start+before[master], endedEarly)
 		s.BlameIf(after == 0, ifDeleted)
-		shortened := s.Now()+after+s.TTL/10 < start+before[master] // the key may have had more than a lease left
+		// A renewal can also shorten the TTL, if the key had more than a lease left.
+		shortened := s.Now()+after+s.TTL/10 < start+before[master]
 		s.BlameIf(after > before[master] || shortened, renewsOtherKey)
 	}
 }
 
-// keepsLock blames the lock if another client gets it after a step. It is for a lock whose keys do not expire with the lease.
+// keepsLock blames the lock if rival can acquire it after step. It is used for locks whose keys do
+// not expire with the lease.
 func keepsLock(s *chaos.Script, holder, rival *chaos.Client, step func()) {
 	step()
 	s.Wait(s.TTL / 20)

@@ -7,7 +7,7 @@ const (
 	ifOwnKey = "give each grant a random value, and let one script compare the key with it and "
 )
 
-// Mistakes of an acquire.
+// Acquisition bugs.
 var (
 	grantsHeldLock = chaos.Mistake{
 		What: "a client got a lock that another client held",
@@ -37,7 +37,7 @@ var (
 	}
 )
 
-// Mistakes in counting the votes.
+// Vote-counting bugs.
 var (
 	countsSilence = chaos.Mistake{
 		What: "a client got the lock while a majority of the masters did not reply",
@@ -56,15 +56,15 @@ var (
 		What: "a client added up the votes of several attempts to a majority",
 		Mend: "begin each attempt and each extension with no votes, also a retry, and count only the replies to its own requests",
 	}
-	// The masters look the same whether a lock has added up the votes of two attempts, or has counted
-	// its lease from a late reply. So this mistake names both causes.
+	// From the masters' state, combining the votes of two attempts is indistinguishable from
+	// measuring the lease from a late reply, so the advice covers both.
 	reliesOnOldVotes = chaos.Mistake{
 		What: "after an interrupted call, the client's lease lasted longer than its keys on a majority",
 		Mend: "begin each attempt with no votes, also a retry, and count the lease from before that attempt's first request",
 	}
 )
 
-// Mistakes of a lease.
+// Lease bugs.
 var (
 	shortLease = chaos.Mistake{
 		What: "the key was gone while its holder considered the lock valid",
@@ -93,7 +93,7 @@ var (
 	}
 )
 
-// Mistakes of a release.
+// Release bugs.
 var (
 	releasesNothing = chaos.Mistake{
 		What:     "the lock stayed taken after its release",
@@ -133,7 +133,7 @@ var (
 	}
 )
 
-// Mistakes of an extension.
+// Extension bugs.
 var (
 	renewsOtherKey = chaos.Mistake{
 		What: "a late request renewed the key of the next holder",
@@ -171,7 +171,7 @@ var (
 	}
 )
 
-// Mistakes that show only after many failures.
+// Bugs that appear only after many failures.
 var (
 	shrinksQuorum = chaos.Mistake{
 		What: "after many failures, a client got the lock without a majority of the masters",
@@ -193,7 +193,7 @@ var (
 	}
 )
 
-// Mistakes of a token.
+// Token bugs.
 var (
 	tokenRepeats = chaos.Mistake{
 		What: "a grant had no larger token than the grant before it",

@@ -7,10 +7,12 @@ import (
 	"github.com/quorumlock/quorumlock/chaos"
 )
 
-// The rules for a success beside a faulty minority: a rival is refused for the whole lease. Every rule
-// reads the keys right after a success, but a lock may also delete them later, in the background.
+// Rules for calls that succeed despite a faulty minority: other clients must be refused for the
+// whole lease. Every rule checks the keys right after a successful call, but a lock could still
+// delete them later in the background.
 
-// A minorityFault begins a fault of some masters that the holder notices. It returns the function that ends the fault.
+// A minorityFault injects a fault, visible to the holder, on some of the masters. It returns a
+// function that clears the fault.
 type minorityFault func(s *chaos.Script, holder *chaos.Client, masters []string) (end func())
 
 var (
@@ -20,7 +22,7 @@ var (
 	heldBesideRefusing = heldBeside("refusing", refuse)
 )
 
-// heldToTheEnd needs no minority, so it also judges a lock on one master.
+// heldToTheEnd needs no minority, so it also applies to single-master locks.
 var heldToTheEnd = chaos.Scenario{
 	Name:   "held-to-the-end",
 	Source: guarantees + ": mutual exclusion",
@@ -39,13 +41,13 @@ var heldToTheEnd = chaos.Scenario{
 	},
 }
 
-// durable lets restarted masters keep their data, because a lock need not survive its loss.
+// durable enables persistence for a rule, because a lock is not required to survive data loss.
 func durable(rule chaos.Scenario) chaos.Scenario {
 	rule.Durable = true
 	return rule
 }
 
-// silence hits only one master, because each may cost the lock a timeout.
+// silence partitions the holder from just one master, because each one may cost a timeout.
 func silence(_ *chaos.Script, holder *chaos.Client, masters []string) (end func()) {
 	holder.Partition(masters[0])
 	return func() { holder.Heal(masters[0]) }
@@ -61,7 +63,8 @@ func failWrites(s *chaos.Script, _ *chaos.Client, masters []string) (end func())
 	return func() { s.FailWrites(false, masters...) }
 }
 
-// refuse takes a holder's key from the masters. Before the acquire, it gives them the key of a client that has died.
+// refuse makes the masters refuse the holder. If the holder has a lease, refuse deletes its key
+// from them. Otherwise it leaves a dead client's key on them.
 func refuse(s *chaos.Script, holder *chaos.Client, masters []string) (end func()) {
 	if holder.InLease() {
 		s.DropKey(masters...)
@@ -74,7 +77,8 @@ func refuse(s *chaos.Script, holder *chaos.Client, masters []string) (end func()
 	return func() {}
 }
 
-// heldBeside returns the rule for one fault. The fault begins before an acquire, and later between an acquire and an extension.
+// heldBeside returns the rule for one kind of fault. The fault is injected first before an
+// acquisition, and then between an acquisition and an extension.
 func heldBeside(state string, begin minorityFault) chaos.Scenario {
 	return chaos.Scenario{
 		Name:       "held-with-minority-" + state,
@@ -95,10 +99,12 @@ func heldBeside(state string, begin minorityFault) chaos.Scenario {
 				return
 			}
 
-			three := s.NewClient() // the first holder may still avoid the masters that had the fault
+			three := s.NewClient() // the first holder may still skip the masters that failed
 			three.BlameExtensionIf(twice(s, func() bool {
 				acquireAlone(s, three)
-				s.Wait(s.TTL / 20) // the requests to the last masters may run in the background, and a new lease must show
+				// Let background requests reach the remaining masters, and make a new lease
+				// distinguishable from this one.
+				s.Wait(s.TTL / 20)
 				keys := s.MastersWithKey()
 				spare := len(keys) - len(s.Majority())
 				if spare <= 0 {
@@ -111,8 +117,9 @@ func heldBeside(state string, begin minorityFault) chaos.Scenario {
 	}
 }
 
-// extendsAndKeepsPromise lets the holder extend its lease, if the lock has extensions, and then ends the fault, so that the
-// rival can use every master. The rival must be refused until the lease ends. The result is false if the extension has failed.
+// extendsAndKeepsPromise has the holder extend its lease, if the lock supports that, and then
+// clears the fault so that the rival can use every master. The rival must be refused until the
+// lease expires. It returns false if the extension failed.
 func extendsAndKeepsPromise(s *chaos.Script, holder, rival *chaos.Client, endFault func()) bool {
 	defer holder.Leave()
 	if s.Extends() {
@@ -124,12 +131,13 @@ func extendsAndKeepsPromise(s *chaos.Script, holder, rival *chaos.Client, endFau
 		}
 	}
 	endFault()
-	isRefusedUntil(s, holder, rival, cmp.Or(holder.Until(), s.Now()+s.TTL/3)) // a lock may state no end
+	// Until is zero if the lock reports no expiry.
+	isRefusedUntil(s, holder, rival, cmp.Or(holder.Until(), s.Now()+s.TTL/3))
 	return true
 }
 
-// prolongsInTwoTries reports whether the holder can prolong its lease. The first try of a correct lock
-// gains nothing if a timeout hides a reply, or if the lock has just extended its lease by itself.
+// prolongsInTwoTries reports whether the holder can lengthen its lease. Even a correct lock may
+// gain nothing on the first try, if a reply times out or the lock has just extended itself.
 func prolongsInTwoTries(s *chaos.Script, holder *chaos.Client) bool {
 	if holder.Prolongs() {
 		return true
@@ -138,7 +146,8 @@ func prolongsInTwoTries(s *chaos.Script, holder *chaos.Client) bool {
 	return holder.Prolongs()
 }
 
-// isRefusedUntil lets the rival ask again and again, and blames the lock if the rival gets it during the holder's lease.
+// isRefusedUntil has the rival keep trying until end, and blames the lock if an attempt succeeds
+// during the holder's lease.
 func isRefusedUntil(s *chaos.Script, holder, rival *chaos.Client, end time.Duration) {
 	for s.Running() && s.Now() < end {
 		rival.TryAcquire()

@@ -1,6 +1,6 @@
-// Package rules is plumbing of the chaos harness: it has the scenarios that examine a user's lock
-// on Redis. Every correct lock holds in all of them. They judge what a lock does, not which
-// commands it sends, and each break names its mistake.
+// Package rules provides conformance scenarios for a user's Redis lock. It is an implementation
+// detail of the chaos harness. Every correct lock passes all the rules. They check a lock's
+// behavior rather than the commands it sends, and each failure identifies the bug.
 package rules
 
 import (
@@ -10,7 +10,7 @@ import (
 	"github.com/quorumlock/quorumlock/chaos"
 )
 
-// All returns the scenarios.
+// All returns every rule.
 func All() []chaos.Scenario {
 	all := []chaos.Scenario{
 		takeTurns, leaseEnd, quorumSize, silentMaster,
@@ -44,14 +44,17 @@ const (
 	fencing    = `Kleppmann, "How to do distributed locking", "Making the lock safe with fencing"`
 )
 
-// lease is short, because some scenarios wait for its end once for each round trip of a call.
+// lease is short because some rules wait for it to expire once per round trip of a call.
 const lease = 600 * time.Millisecond
 
 const tooSlow = "the attempts of client 2 took too much of the lease"
 
-// roundTrips counts the places at which a call can be interrupted. The caller stops at the first place that the call does not reach.
+// roundTrips yields 0, 1, 2 and so on: the points at which a call can be interrupted. The caller
+// should stop at the first point that the call does not reach.
 func roundTrips(s *chaos.Script) iter.Seq[int] {
-	const most = 64 // five masters in turn, each with a new connection and several commands, need fewer
+	// This is more than enough to contact five masters sequentially, each with a new connection and
+	// several commands.
+	const most = 64
 	return func(yield func(int) bool) {
 		for n := 0; s.Running() && yield(n); n++ {
 			s.Require(n < most, "the call does not end")
@@ -59,7 +62,7 @@ func roundTrips(s *chaos.Script) iter.Seq[int] {
 	}
 }
 
-// warmUp lets clients open their connections and load their scripts. Afterwards the lock is free.
+// warmUp has the clients open their connections and load their scripts. It leaves the lock free.
 func warmUp(clients ...*chaos.Client) {
 	for _, c := range clients {
 		c.Acquire()
@@ -70,8 +73,8 @@ func warmUp(clients ...*chaos.Client) {
 // both reports whether two clients consider the lock valid at once.
 func both(one, two *chaos.Client) bool { return one.Inside() && two.Inside() }
 
-// twice reports whether a lock fails at two tries, a lease apart. One timeout can make a correct lock leave a key behind,
-// or give up its lease.
+// twice reports whether fails returns true on two tries, a lease apart. A single timeout can make
+// even a correct lock leave a key behind or abandon its lease.
 func twice(s *chaos.Script, fails func() bool) bool {
 	if !fails() {
 		return false

@@ -34,13 +34,14 @@ var tokenOrder = chaos.Scenario{
 	},
 }
 
-// inOrder lets clients take the lock in turn, and returns the last token. Each token must be larger than the one before.
+// inOrder has the clients acquire the lock in turn and returns the last token. It reports mistake
+// unless the tokens strictly increase.
 func inOrder(s *chaos.Script, last redlock.Token, mistake chaos.Mistake, clients ...*chaos.Client) redlock.Token {
 	for _, c := range clients {
 		c.Acquire()
 		s.BlameIf(last != 0 && c.Token() <= last, mistake)
 		last = c.Token()
-		s.Wait(chaos.Rounding) // a token may be a time
+		s.Wait(chaos.Rounding) // tokens may be timestamps
 		c.Leave()
 	}
 	return last

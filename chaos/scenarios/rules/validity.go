@@ -7,7 +7,7 @@ import (
 	"github.com/quorumlock/quorumlock/chaos"
 )
 
-// The rules for how long a client may rely on a grant.
+// Rules for how long a client may rely on a grant.
 
 var slowGrant = chaos.Scenario{
 	Name:   "slow-grant",
@@ -17,7 +17,8 @@ var slowGrant = chaos.Scenario{
 	Play: func(s *chaos.Script) {
 		one := s.Client(1)
 		warmUp(one)
-		// A long distance exceeds a large allowance for drift. A short one fits into a short timeout.
+		// A long delay exceeds even a large drift allowance; a short one fits within a short
+		// timeout.
 		for _, distance := range []time.Duration{s.TTL / 60, s.TTL / 30, s.TTL / 10} {
 			one.SetDistance(distance, s.Masters()...)
 			one.TryAcquire()
@@ -27,8 +28,9 @@ var slowGrant = chaos.Scenario{
 	},
 }
 
-// outlastsKeys reports whether the holder's lease lasts longer than its keys on a majority of the masters. It reads the time after each
-// reply, so a busy machine cannot make a key seem shorter. It cannot judge a lock whose keys do not expire.
+// outlastsKeys reports whether the holder's lease outlasts its keys on a majority of the masters.
+// It reads the clock after each reply, so that a busy machine cannot make a key appear to expire
+// early. It cannot check a lock whose keys never expire.
 func outlastsKeys(s *chaos.Script, holder *chaos.Client) bool {
 	lasting, expires := 0, false
 	for _, master := range s.Masters() {
@@ -50,7 +52,8 @@ var slowMajority = chaos.Scenario{
 	Play: func(s *chaos.Script) {
 		one, two := s.Client(1), s.Client(2)
 		warmUp(one)
-		for _, distance := range []time.Duration{s.TTL / 60, s.TTL / 36} { // both round trips fit into a short timeout
+		// At either delay, a round trip fits within a short timeout.
+		for _, distance := range []time.Duration{s.TTL / 60, s.TTL / 36} {
 			one.SetDistance(distance, s.Masters()...)
 			leaveKeys(s, two, len(s.Minority()), func([]string) {
 				one.TryAcquire()
@@ -104,10 +107,10 @@ var extendPastLease = chaos.Scenario{
 	},
 }
 
-// inMostPauses reports whether a lock fails in at least three of five tries that pause it inside a
-// call. A single try can err both ways, above all on a busy machine. If the pause begins just after a
-// correct lock has checked the time, that lock seems wrong. If the pause begins before a wrong lock has
-// read the masters' replies, its call times out, and that lock seems correct.
+// inMostPauses reports whether a lock fails at least three of five tries that pause it mid-call. A
+// single try can be wrong in either direction, especially on a busy machine. A correct lock looks
+// buggy if it is paused just after checking the time. A buggy lock looks correct if it is paused
+// before reading the masters' replies, because its call then times out.
 func inMostPauses(fails func() bool) bool {
 	const most = 3
 	failed, passed := 0, 0
@@ -145,27 +148,31 @@ var extendDriftAllowance = chaos.Scenario{
 		warmUpExtension(one)
 		allowsForDrift(s, one, extensionIgnoresDrift, func() {
 			one.Acquire()
-			s.Wait(2 * chaos.Rounding) // so that a new lease shows
+			s.Wait(2 * chaos.Rounding) // so that the extension is detectable
 			one.Extend()
 		})
 	},
 }
 
-// driftLease is so long that even a small share of it shows. No step waits for its end.
+// driftLease is long enough that even a small fraction of it is measurable. No step waits for it to
+// expire.
 const driftLease = 10 * time.Second
 
-// allowsForDrift lets a client begin leases, and blames the lock if they end together with its keys, or
-// after them.
+// allowsForDrift has a client start leases repeatedly, and blames the lock if they expire at the
+// same time as its keys, or later.
 //
-// Each delay between the client and a master makes the keys seem to last longer, just as an allowance
-// for drift does. So the rule ends at once if the keys outlast a lease by more than the whole try took,
-// because no delay explains that. Otherwise it keeps trying, because a busy machine leaves only a few
-// tries without a delay.
+// Any latency between the client and a master makes the keys appear to last longer, just as a drift
+// allowance does. If the keys outlast a lease by more than the whole try took, latency cannot be
+// the cause, and the rule passes immediately. Otherwise it keeps trying, because few tries on a
+// busy machine are free of delays.
 func allowsForDrift(s *chaos.Script, c *chaos.Client, otherwise chaos.Mistake, beginLease func()) {
 	const (
-		margin = time.Millisecond // masters round to milliseconds, so an allowance of 2 ms shows as more than 1 ms
+		// Masters round to milliseconds, so a 2 ms allowance is measured as more than 1 ms.
+		margin = time.Millisecond
 		tries  = 200
-		enough = 3 // to blame the lock, because a single try may have met the key of an earlier attempt
+		// Blame the lock only after this many failures, because a single try may have seen a key
+		// from an earlier attempt.
+		enough = 3
 	)
 	tight := 0
 	for range tries {
@@ -187,8 +194,8 @@ func allowsForDrift(s *chaos.Script, c *chaos.Client, otherwise chaos.Mistake, b
 	}
 }
 
-// keySurpluses returns how much longer than the holder's lease each of its keys lasts. It leaves out
-// masters that have no key that expires.
+// keySurpluses returns the time by which each of the holder's keys outlasts its lease. It skips
+// masters with no expiring key.
 func keySurpluses(s *chaos.Script, holder *chaos.Client) (surpluses []time.Duration) {
 	for _, master := range s.Masters() {
 		if ttl := s.KeyTTL(master); ttl > 0 {

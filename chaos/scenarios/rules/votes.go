@@ -7,7 +7,7 @@ import (
 	"github.com/quorumlock/quorumlock/chaos"
 )
 
-// The rules for counting a majority: only a master that agrees in this round is a vote.
+// Rules for counting a majority: only masters that agree in the current round count as votes.
 
 var splitVotes = chaos.Scenario{
 	Name:       "split-votes",
@@ -41,7 +41,8 @@ var extendSplitVotes = chaos.Scenario{
 	},
 }
 
-// inTwoMinorities lets a client make a call while it lacks one master for a majority, and then while it reaches only other masters.
+// inTwoMinorities has a client make a call twice: first while it is one master short of a majority,
+// and then while it can reach only a disjoint minority.
 func inTwoMinorities(s *chaos.Script, c *chaos.Client, ifFirst, ifSecond chaos.Mistake, call func(ifItSucceeds chaos.Mistake)) {
 	size := len(s.Majority()) - 1
 	first, second := s.Masters()[:size], s.Masters()[size:2*size]
@@ -65,10 +66,11 @@ var retriedVotes = chaos.Scenario{
 			one.TryAcquire()
 			s.BlameIf(one.Granted(), countsRefusals)
 		})
-		// Client 1 is interrupted ever later, until it has taken the free masters and has given them back.
+		// Interrupt client 1 later each time, until it has both locked and released the free
+		// masters.
 		done, took := false, false
 		for n := 1; n <= 3*len(s.Masters()) && !done && s.Running(); n++ {
-			warmUp(one) // a lock that adds up votes has none after a grant
+			warmUp(one) // a grant resets any votes that a buggy lock has accumulated
 			leaveKeys(s, earlier, len(s.Majority()), func(taken []string) {
 				if done = !one.Interrupt(chaos.CallAcquire, n); done {
 					s.BlameIf(one.Granted(), countsRefusals)
@@ -114,7 +116,8 @@ var minorityTaken = chaos.Scenario{
 	},
 }
 
-// withFirstKeys plays steps after a client has ended its work, while only the first of its masters still have its key.
+// withFirstKeys has c acquire the lock and finish its work, then calls steps while only the first
+// count of its masters still have its key.
 func withFirstKeys(s *chaos.Script, c *chaos.Client, count int, steps func(kept []string)) {
 	masters := takeLock(s, c)
 	if !s.Running() {
@@ -130,7 +133,8 @@ func without(masters, others []string) []string {
 	return slices.DeleteFunc(slices.Clone(masters), func(master string) bool { return slices.Contains(others, master) })
 }
 
-// leaveKeys plays steps while so many masters have the key of a client that has ended its work. The other masters are free.
+// leaveKeys has c acquire the lock and finish its work, then calls steps while count masters still
+// have its key. The other masters are free.
 func leaveKeys(s *chaos.Script, c *chaos.Client, count int, steps func(taken []string)) {
 	masters := takeLock(s, c)
 	if !s.Running() {
@@ -145,22 +149,23 @@ func leaveKeys(s *chaos.Script, c *chaos.Client, count int, steps func(taken []s
 	})
 }
 
-// takeLock lets a client get the lock, and returns the masters that have its key.
+// takeLock has c acquire the lock and returns the masters that store its key.
 func takeLock(s *chaos.Script, c *chaos.Client) []string {
 	acquireAlone(s, c)
-	s.Wait(s.TTL / 100) // the requests to the last masters may run in the background
+	s.Wait(s.TTL / 100) // requests to the remaining masters may run in the background
 	return s.MastersOf(c)
 }
 
-// acquireAlone lets a client get the lock in one attempt that finds no key on any master. So every key
-// is then the holder's. After Acquire, a key may instead be left from an attempt that has timed out.
+// acquireAlone has c acquire the lock in an attempt that starts with no key on any master, so that
+// every key is known to be the holder's. After a plain Acquire, a key could be left over from an
+// attempt that timed out.
 func acquireAlone(s *chaos.Script, c *chaos.Client) {
 	for end := s.Now() + 5*s.TTL; s.Running(); s.Wait(s.TTL / 50) {
 		if len(s.MastersWithKey()) == 0 {
 			if c.TryAcquire(); c.Inside() {
 				return
 			}
-			s.Wait(s.TTL / 8) // a request of that attempt may still arrive
+			s.Wait(s.TTL / 8) // a request from that attempt may still be in flight
 		}
 		s.Require(s.Now() < end, "no attempt has got the lock from masters without a key")
 	}
@@ -177,11 +182,12 @@ var extendLostKeys = chaos.Scenario{
 		warmUpExtension(one, two)
 		extendWith := func(keys int, check func(kept []string)) {
 			withFirstKeys(s, one, keys, func(kept []string) {
-				s.Wait(s.TTL / 20) // so that a new lease shows
+				s.Wait(s.TTL / 20) // so that an extension is detectable
 				check(kept)
 			})
 		}
-		// A lock may set a missing key again during its lease. Then the masters cover the new lease.
+		// A lock may recreate missing keys during its lease, in which case they cover the new
+		// lease.
 		uncovered := func() bool { return one.Prolongs() && outlastsKeys(s, one) }
 		extendWith(len(s.Majority())-1, func([]string) { one.BlameExtensionIf(uncovered(), extendsLostKeys) })
 		extendWith(len(s.Minority()), func([]string) {
@@ -189,7 +195,7 @@ var extendLostKeys = chaos.Scenario{
 			one.BlameExtensionIf(one.Prolongs() && two.InLease(), extendsLostKeys)
 			two.Leave()
 		})
-		// Now a bare majority replies, and most of these masters have the key.
+		// This time a bare majority replies, and most of those masters have the key.
 		extendWith(len(s.Majority())-1, func(kept []string) {
 			one.Partition(without(s.Masters(), kept)[1:]...)
 			one.BlameExtensionIf(uncovered(), extendsLostKeys)
@@ -212,7 +218,7 @@ var extendWithMinorityLost = chaos.Scenario{
 				return false
 			}
 			s.DropKey(masters[:len(masters)-len(s.Majority())]...)
-			s.Wait(s.TTL / 20) // so that a new lease shows
+			s.Wait(s.TTL / 20) // so that an extension is detectable
 			defer one.Leave()
 			return !one.Prolongs()
 		}), extensionStopsAtRefusal)
@@ -231,7 +237,7 @@ var extendWithMinorityDown = chaos.Scenario{
 		s.Hang("A")
 		one.BlameExtensionIf(twice(s, func() bool {
 			one.Acquire()
-			s.Wait(s.TTL / 20) // so that a new lease shows
+			s.Wait(s.TTL / 20) // so that an extension is detectable
 			defer one.Leave()
 			return !prolongsInTwoTries(s, one)
 		}), extensionNeedsAll)

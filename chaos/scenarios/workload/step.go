@@ -11,12 +11,13 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-// The steps of a client that a scenario drives.
+// This file implements the client steps that a scenario drives.
 
-const maxLease = 24 * time.Hour // a lock that lasts longer does not expire
+const maxLease = 24 * time.Hour // longer leases are treated as never expiring
 
-// TryAcquire is Acquire for a scenario. The client's clock runs at that rate. If the client gets the lock, it calls lost as soon as it
-// notices that it has lost the lock again.
+// TryAcquire wraps [Client.Acquire] for use in a scenario; rate is the rate of the client's clock.
+// After a successful call, lost is called as soon as the client notices that it no longer holds the
+// lock.
 func (c *Client) TryAcquire(timeout time.Duration, rate float64, lost func(chaos.Loss)) (chaos.Hold, *chaos.Grant) {
 	began := c.Host.Elapsed()
 	hold, err := c.Acquire(timeout)
@@ -31,7 +32,8 @@ func (c *Client) TryAcquire(timeout time.Duration, rate float64, lost func(chaos
 	return hold, grantOf(hold, began, now, rate)
 }
 
-// Extend extends a lease. That succeeds if the lock reports no error, and is then valid by the client's account.
+// Extend extends a lease. It succeeds if the lock returns no error and the client considers the
+// lock valid afterward.
 func (c *Client) Extend(hold chaos.Hold, rate float64) *chaos.Grant {
 	began := c.Host.Elapsed()
 	err := hold.Extend(context.Background())
@@ -53,7 +55,8 @@ func grantOf(hold chaos.Hold, began, now time.Duration, rate float64) *chaos.Gra
 	return grant
 }
 
-// awaitLoss waits for the end of the lock as its user would: by its context if it has one, and otherwise by its remaining time.
+// awaitLoss waits until the lock is no longer valid, the way an application would: by watching its
+// context if it has one, and its remaining time otherwise.
 func (c *Client) awaitLoss(hold chaos.Hold) (reason string) {
 	if h, ok := hold.(interface{ Context() context.Context }); ok {
 		c.Clock.Sleep(h.Context(), clock.Forever)
@@ -65,7 +68,7 @@ func (c *Client) awaitLoss(hold chaos.Hold) (reason string) {
 	return "its lease is over"
 }
 
-// lateness returns how long after the end of the lease the client has noticed it, or 0 if the lock does not tell its end.
+// lateness returns how long ago the lease expired, or 0 if the lock does not report its expiry.
 func (c *Client) lateness(hold chaos.Hold) time.Duration {
 	if h, ok := hold.(interface{ Until() time.Time }); ok {
 		return max(c.Clock.Now().Wall.Sub(h.Until()), 0)
@@ -73,12 +76,13 @@ func (c *Client) lateness(hold chaos.Hold) time.Duration {
 	return 0
 }
 
-// Breakpoints passes the points of schemes that send Redis commands. Other schemes do it themselves, see chaos.Env.At.
+// Breakpoints wraps a [chaos.RawRedis] and signals each [chaos.Point] on behalf of a scheme that
+// sends plain Redis commands. Other schemes signal their own; see chaos.Env.At.
 type Breakpoints struct {
 	chaos.RawRedis
-	Masters int // of the scheme
+	Masters int // number of masters that the scheme uses
 	Pass    func(chaos.Point)
-	granted int // by how many masters, in the current acquire
+	granted int // grants so far in the current attempt
 }
 
 // Do implements chaos.RawRedis.
@@ -93,8 +97,8 @@ func (b *Breakpoints) Do(ctx context.Context, master int, command ...string) (te
 	return text, ok, err
 }
 
-// countGrant passes the breakpoint after the last master has replied, if a quorum has granted the lock. These schemes ask one
-// master after the other.
+// countGrant signals FirstAnswer once the last master has replied, provided that a quorum granted
+// the lock. It relies on these schemes contacting the masters sequentially.
 func (b *Breakpoints) countGrant(master int, granted bool) {
 	if master == 0 {
 		b.granted = 0

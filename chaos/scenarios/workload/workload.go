@@ -1,7 +1,8 @@
-// Package workload is plumbing of the chaos harness: it defines what a client does with its lock.
-// The client acquires the lock, reads the resource, thinks, writes the next value, and releases.
+// Package workload defines how a client uses its lock: it acquires the lock, reads the resource,
+// waits for a think time, writes the next value and releases the lock. The package is an
+// implementation detail of the chaos harness.
 //
-// The clients of the simulation and the client processes on real masters both run this code, each with its own clock.
+// Simulated clients and real client processes both run this code, each with its own clock.
 package workload
 
 import (
@@ -15,50 +16,57 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-// Client uses a lock to change a resource.
+// A Client updates a resource under a lock.
 type Client struct {
 	Host     Host
-	Clock    clock.Clock // the client's own
+	Clock    clock.Clock // the client's own clock
 	Locker   chaos.Locker
-	Lock     string        // its name
-	TTL      time.Duration // its lease
+	Lock     string        // lock name
+	TTL      time.Duration // lease duration
 	Resource Resource
-	Polls    bool // it repeats single attempts, even if its locker can wait
+	Polls    bool // retry single attempts even if Locker is a chaos.Waiter
 }
 
-// Host is the machine or process on which the client runs.
+// A Host is the machine or process that a client runs on.
 type Host interface {
-	// Elapsed returns the time since the start of the run, by the clock of the observer.
+	// Elapsed returns the time since the start of the run, on the observer's clock.
 	Elapsed() time.Duration
 	// Random returns a random duration in [0, d).
 	Random(d time.Duration) time.Duration
-	// Think takes the client's time between its read and its write. If it returns an error, the client does not write.
+	// Think simulates the work between the client's read and its write. If it returns an error, the
+	// client does not write.
 	Think(chaos.Hold) error
 }
 
-// Resource is what the lock protects. If its guard refuses an operation, the error matches chaos.ErrStale.
+// A Resource is what the lock protects. If its guard refuses an operation, the error matches
+// [chaos.ErrStale].
 type Resource interface {
 	Read(redlock.Token) (chaos.Snapshot, error)
 	Write(token redlock.Token, base chaos.Snapshot, value int) (chaos.Snapshot, error)
 }
 
 const (
-	RetryDelay = 20 * time.Millisecond // between two attempts; the longest delay is twice as long
-	ThinkTime  = 2 * time.Millisecond  // for hosts without a think time of their own; the longest is twice as long
+	// RetryDelay is the minimum delay between attempts. The maximum is twice as long.
+	RetryDelay = 20 * time.Millisecond
+	// ThinkTime is the minimum think time for hosts that do not define their own. The maximum is
+	// twice as long.
+	ThinkTime = 2 * time.Millisecond
 
-	// shortestWait is the least time left for which a client waits. Package redlock refuses a wait of some microseconds as invalid.
+	// shortestWait is the smallest timeout for which a client waits. Package redlock rejects a wait
+	// of a few microseconds as invalid.
 	shortestWait = time.Millisecond
 )
 
 var (
-	// ErrGaveUp means that a client could not get the lock for chaos.MaxWait leases.
+	// ErrGaveUp indicates that a client could not get the lock within [chaos.MaxWait] leases.
 	ErrGaveUp = errors.New("it gave up")
 
 	errFinished = errors.New("the workload has no next value")
 )
 
-// Run updates the resource under the lock so many times, or until the workload has no next value. If ctx ends, Run returns after the
-// current iteration. It returns the number of acknowledged writes.
+// Run updates the resource under the lock the given number of times, or until the workload runs out
+// of values, and returns the number of acknowledged writes. If ctx is done, Run returns after the
+// current iteration.
 func (c *Client) Run(ctx context.Context, kind chaos.Workload, times int) (writes int, err error) {
 	for n := 0; n < times && ctx.Err() == nil; n++ {
 		hold, err := c.Acquire(chaos.MaxWait * c.TTL)
@@ -79,7 +87,8 @@ func (c *Client) Run(ctx context.Context, kind chaos.Workload, times int) (write
 	return writes, nil
 }
 
-// Acquire tries to take the lock until it succeeds or the timeout has passed. It tries at least once.
+// Acquire tries to acquire the lock until it succeeds or the timeout elapses. It makes at least one
+// attempt.
 func (c *Client) Acquire(timeout time.Duration) (chaos.Hold, error) {
 	for end := c.Host.Elapsed() + timeout; ; c.Sleep(RetryDelay) {
 		hold, err := c.ask(end - c.Host.Elapsed())
@@ -89,7 +98,8 @@ func (c *Client) Acquire(timeout time.Duration) (chaos.Hold, error) {
 	}
 }
 
-// ask calls the locker once. A locker that waits returns early if the client's clock jumps forward, so Acquire may ask again.
+// ask calls the locker once. A Waiter returns early if the client's clock jumps forward, so Acquire
+// may have to call it again.
 func (c *Client) ask(timeout time.Duration) (chaos.Hold, error) {
 	if waiter, ok := c.Locker.(chaos.Waiter); ok && timeout >= shortestWait && !c.Polls {
 		return waiter.Wait(context.Background(), c.Lock, timeout)
@@ -97,8 +107,8 @@ func (c *Client) ask(timeout time.Duration) (chaos.Hold, error) {
 	return c.Locker.Acquire(context.Background(), c.Lock)
 }
 
-// Update reads the resource and writes the next value of the workload. A reader reads again instead. A holder without a slot has no value
-// of its own, so it only takes its time.
+// Update reads the resource and writes the workload's next value. A reader reads a second time
+// instead of writing. A holder without a slot has no value of its own, so it only calls Think.
 func (c *Client) Update(hold chaos.Hold, kind chaos.Workload) error {
 	share := chaos.ShareOf(hold)
 	if share.Slot == chaos.NoSlot {
@@ -123,5 +133,5 @@ func (c *Client) Update(hold chaos.Hold, kind chaos.Workload) error {
 	return err
 }
 
-// Sleep waits for d to 2d by the client's clock.
+// Sleep sleeps for a random time between d and 2d, on the client's clock.
 func (c *Client) Sleep(d time.Duration) { c.Clock.Sleep(context.Background(), d+c.Host.Random(d)) }
