@@ -9,12 +9,13 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-// steps has the commands of a scheme that keeps the lock in one key on one master. extend may be nil.
+// steps defines the operations of a scheme that stores the lock in a single key on one master.
+// extend may be nil.
 type steps struct {
 	acquire, extend, release func(*key, context.Context) error
 }
 
-// oneKey returns the Open function of such a scheme.
+// oneKey returns the Open function for the scheme defined by s.
 func oneKey(s steps) func(chaos.Env) (chaos.Locker, error) {
 	return func(env chaos.Env) (chaos.Locker, error) { return keyClient{env, s}, nil }
 }
@@ -36,7 +37,7 @@ func (c keyClient) Acquire(ctx context.Context, name string) (chaos.Hold, error)
 	return k, nil
 }
 
-// key is the key of one attempt.
+// A key is the state of one attempt. It implements chaos.Hold.
 type key struct {
 	lease
 	env         chaos.Env
@@ -72,7 +73,7 @@ func (k *key) setnx(ctx context.Context) error {
 	return nil
 }
 
-// set sets the key with its expiry.
+// set sets the key and its expiry in one command.
 func (k *key) set(ctx context.Context) error {
 	_, ok, err := k.env.Redis.Do(ctx, 0, "SET", k.name, k.value, "NX", "PX", k.milliseconds())
 	switch {
@@ -85,7 +86,7 @@ func (k *key) set(ctx context.Context) error {
 	return nil
 }
 
-// pexpire extends the key for any owner.
+// pexpire extends the key regardless of its owner.
 func (k *key) pexpire(ctx context.Context) error {
 	if err := k.change(ctx, redlock.ErrExpired, "PEXPIRE", k.name, k.milliseconds()); err != nil {
 		return err
@@ -94,12 +95,13 @@ func (k *key) pexpire(ctx context.Context) error {
 	return nil
 }
 
-// del deletes the key of any owner.
+// del deletes the key regardless of its owner.
 func (k *key) del(ctx context.Context) error {
 	return k.change(ctx, redlock.ErrExpired, "DEL", k.name)
 }
 
-// change sends a command that returns the number of changed keys. It returns the error unchanged if that is 0.
+// change sends a command whose reply is the number of keys changed. If the reply is 0, it returns
+// the error passed as unchanged.
 func (k *key) change(ctx context.Context, unchanged error, command ...string) error {
 	text, _, err := k.env.Redis.Do(ctx, 0, command...)
 	if err == nil && text == "0" {

@@ -11,11 +11,12 @@ import (
 	"github.com/quorumlock/quorumlock/clock"
 )
 
-// forever is the remaining time of a lock without an expiry: a century, so that it can be added to a time.
+// forever is the remaining time of a lock that never expires. It is only a century, so that it can
+// be added to a time without overflow.
 const forever = 100 * 365 * 24 * time.Hour
 
-// lease computes the remaining time like most clients: from the reply, by the client's own clock. That is too long by the time of the
-// request.
+// A lease computes the remaining time as most clients do: from the reply, on the client's own
+// clock. This overestimates it by the duration of the request.
 type lease struct {
 	clock clock.Clock
 
@@ -42,7 +43,7 @@ func (l *lease) Remaining() time.Duration {
 	return max(l.ttl-now.Since(l.since), 0)
 }
 
-// newValue returns a random value that identifies the key of an attempt.
+// newValue returns a random value that identifies an attempt's key.
 func newValue(env chaos.Env) (string, error) {
 	var value [20]byte
 	if _, err := io.ReadFull(env.Random, value[:]); err != nil {

@@ -13,12 +13,17 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// redlockNaive is Redlock as many libraries implement it. It asks one master after the other, each with a timeout, until a majority has
-// granted ("Distributed locks with Redis", "The Redlock Algorithm"). Its mistakes:
-//   - It does not check the clock after it has a majority (steps 3 and 4), so its grants may have expired (Kleppmann, "Breaking
-//     Redlock with bad timings", 2nd example; antirez, "Is Redlock safe?").
-//   - It computes the remaining time from the wall clock, which may be set back (Kleppmann, "Using time to solve consensus").
-//   - It releases only the grants that it knows. Step 5 releases all masters, because a reply may have been lost.
+// redlockNaive is Redlock as many libraries implement it. It contacts the masters sequentially,
+// each with a timeout, until a majority has granted the lock ("Distributed locks with Redis", "The
+// Redlock Algorithm"). It has these flaws:
+//
+//   - It does not check the elapsed time after reaching a majority (steps 3 and 4), so its grants
+//     may already have expired (Kleppmann, "Breaking Redlock with bad timings", 2nd example;
+//     antirez, "Is Redlock safe?").
+//   - It computes the remaining time from the wall clock, which can be set back (Kleppmann, "Using
+//     time to solve consensus").
+//   - It releases only the grants it knows about. Step 5 calls for a release on all masters,
+//     because a reply may have been lost.
 //   - It has no fencing token (Kleppmann, "Making the lock safe with fencing").
 var redlockNaive = chaos.Scheme{
 	Name:    "redlock-naive",
@@ -31,7 +36,7 @@ var redlockNaive = chaos.Scheme{
 
 type naiveClient struct {
 	env     chaos.Env
-	masters *transport.Masters // shared by all locks, because a master serves one queue
+	masters *transport.Masters // shared by all locks, since each master has one request queue
 }
 
 func (c naiveClient) Acquire(ctx context.Context, name string) (chaos.Hold, error) {
@@ -44,7 +49,7 @@ func (c naiveClient) Acquire(ctx context.Context, name string) (chaos.Hold, erro
 		Value:     value,
 		TTL:       c.env.TTL,
 		Timeout:   c.env.TTL / 4, // generous, because no scenario is about a busy machine
-		Retention: c.env.TTL,     // of the script's counter, which this scheme ignores
+		Retention: c.env.TTL,     // for the script's counter, which this scheme ignores
 	}}
 	n := len(c.env.Masters)
 	failed, last := 0, error(nil)
@@ -73,8 +78,8 @@ type naiveHold struct {
 	env     chaos.Env
 	masters *transport.Masters
 	request transport.Request
-	granted []int     // the masters whose grant has arrived
-	until   time.Time // by the wall clock
+	granted []int     // masters whose grant was received
+	until   time.Time // lease expiry on the wall clock
 }
 
 // set asks one master for the lock.
@@ -105,7 +110,7 @@ func (h *naiveHold) Release(ctx context.Context) error {
 	return h.all(ctx, transport.OpRelease)
 }
 
-// all sends a request to the masters, and returns an error without a majority.
+// all is like count but returns an error unless a majority of the masters performed op.
 func (h *naiveHold) all(ctx context.Context, op transport.Op) error {
 	n := len(h.env.Masters)
 	if done := h.count(ctx, op); done < quorum.Majority(n) {
@@ -114,7 +119,7 @@ func (h *naiveHold) all(ctx context.Context, op transport.Op) error {
 	return nil
 }
 
-// count sends a request to the masters whose grant has arrived, and returns how many carried it out.
+// count sends op to the masters in h.granted and returns how many performed it.
 func (h *naiveHold) count(ctx context.Context, op transport.Op) (done int) {
 	r := h.request
 	r.Op = op

@@ -7,10 +7,11 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-// These schemes keep the lock in one key on one master, and use no script. The sections are those of "Distributed locks with Redis".
+// The schemes in this file store the lock in a single key on one master and use no scripts. Quoted
+// section titles refer to "Distributed locks with Redis".
 
-// setnx has no expiry. If the holder dies, or the reply to SETNX is lost, no client ever gets the lock again ("Safety and Liveness
-// Guarantees": deadlock free).
+// setnx sets no expiry. If the holder dies or the reply to SETNX is lost, no client can ever
+// acquire the lock again ("Safety and Liveness Guarantees": deadlock free).
 var setnx = chaos.Scheme{
 	Name:    "setnx",
 	About:   "one master: SETNX without an expiry, so a dead holder blocks the lock forever",
@@ -19,7 +20,8 @@ var setnx = chaos.Scheme{
 	Open:    oneKey(steps{acquire: (*key).setnx, release: (*key).del}),
 }
 
-// setnxExpire sets the expiry with a second command. A client that dies in between leaves a key that never expires.
+// setnxExpire sets the expiry with a second command. A client that dies between the two leaves a
+// key that never expires.
 var setnxExpire = chaos.Scheme{
 	Name:    "setnx-expire",
 	About:   "one master: SETNX, and then PEXPIRE; a client that dies in between blocks the lock forever",
@@ -36,8 +38,8 @@ var setnxExpire = chaos.Scheme{
 	}),
 }
 
-// blindDel does not check the owner of the key. A holder that outlives its lease deletes the lock of the next holder ("Correct
-// Implementation with a Single Instance": just DEL is not safe).
+// blindDel does not check the key's owner, so a holder that outlives its lease deletes the next
+// holder's lock ("Correct Implementation with a Single Instance": a plain DEL is not safe).
 var blindDel = chaos.Scheme{
 	Name:    "blind-del",
 	About:   "one master: SET NX PX, released by DEL without a check of the owner",
@@ -45,8 +47,8 @@ var blindDel = chaos.Scheme{
 	Open:    oneKey(steps{acquire: (*key).set, extend: (*key).pexpire, release: (*key).del}),
 }
 
-// getThenDel checks the owner in a separate command. If the lease ends between the two commands, it deletes the lock of the next
-// holder.
+// getThenDel checks the owner with a separate command. If the lease expires between the two
+// commands, it deletes the next holder's lock.
 var getThenDel = chaos.Scheme{
 	Name:    "get-then-del",
 	About:   "one master: SET NX PX, released by GET, a check of the owner, and DEL",
@@ -58,7 +60,7 @@ var getThenDel = chaos.Scheme{
 	}),
 }
 
-// ifOwner takes a step if the key belonged to the client right before.
+// ifOwner wraps step so that it runs only if a preceding GET shows that the client owns the key.
 func ifOwner(step func(*key, context.Context) error) func(*key, context.Context) error {
 	return func(k *key, ctx context.Context) error {
 		value, ok, err := k.env.Redis.Do(ctx, 0, "GET", k.name)

@@ -12,9 +12,9 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// Locks with several holders.
+// Locks with multiple holders.
 
-// Limit is how many clients may hold a semaphore.
+// Limit is the number of clients that may hold a semaphore at once.
 const Limit = 3
 
 var redlockSlots = chaos.Scheme{
@@ -38,7 +38,8 @@ var redlockShared = chaos.Scheme{
 	},
 }
 
-// majoritySemaphore sends the same first request as redlock-slots. But it counts the masters that have granted any slot.
+// majoritySemaphore sends the same first request as redlock-slots, but counts every master that
+// granted a slot, even if the slots differ.
 var majoritySemaphore = chaos.Scheme{
 	Name:    "majority-semaphore",
 	About:   "the semaphore by majority: each of five masters admits 3 clients, and a majority decides",
@@ -48,7 +49,8 @@ var majoritySemaphore = chaos.Scheme{
 	},
 }
 
-// farTimeout is the timeout of both semaphores. It lets distant masters reply in time.
+// farTimeout returns the master timeout for both semaphores. It is long enough for high-latency
+// masters to reply.
 func farTimeout(env chaos.Env) time.Duration { return env.TTL / 2 }
 
 type semaphoreClient naiveClient

@@ -9,11 +9,13 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// acquireAndWait takes the lock, and keeps it only if WAIT reports that a replica has the key and the token. An extension does not wait.
+// acquireAndWait acquires the lock and keeps it only if WAIT confirms that the key and the token
+// reached a replica. Extensions do not use WAIT.
 func (h *singleHold) acquireAndWait(ctx context.Context) error {
 	err := h.setAndWait(ctx)
 	if err != nil && h.token != 0 {
-		h.do(ctx, transport.OpRelease) // WAIT does not undo the write; if this fails too, the key expires
+		// A failed WAIT does not undo the write. If the release also fails, the key will expire.
+		h.do(ctx, transport.OpRelease)
 	}
 	return err
 }

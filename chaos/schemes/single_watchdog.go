@@ -7,9 +7,10 @@ import (
 	"github.com/quorumlock/quorumlock/chaos"
 )
 
-// singleWatchdog extends the lease every third of it, like the popular libraries ("Distributed locks with Redis", "Making the algorithm
-// more reliable: Extending the lock"). While the client is paused, so is its watchdog (Kleppmann, "Protecting a resource with a lock").
-// After a failed extension it tries again at the next tick, even if another client has the lock, and never signals the loss.
+// singleWatchdog extends the lease every TTL/3, as popular libraries do ("Distributed locks with
+// Redis", "Making the algorithm more reliable: Extending the lock"). Pausing the client also pauses
+// its watchdog (Kleppmann, "Protecting a resource with a lock"). It retries a failed extension on
+// the next tick, even if another client holds the lock, and never signals the loss.
 var singleWatchdog = chaos.Scheme{
 	Name:    "single-watchdog",
 	About:   "single, extended every TTL/3; its holder gets no signal when that fails",
@@ -20,7 +21,7 @@ var singleWatchdog = chaos.Scheme{
 	},
 }
 
-// watchdog is a client whose holds extend themselves.
+// A watchdog is a Locker whose locks are extended automatically.
 type watchdog struct {
 	chaos.Locker
 	env chaos.Env
@@ -40,11 +41,11 @@ func (w watchdog) Acquire(ctx context.Context, name string) (chaos.Hold, error) 
 type watchedHold struct {
 	chaos.Hold
 	env  chaos.Env
-	held context.Context // ends with Release
+	held context.Context // canceled by Release
 	end  context.CancelFunc
 
 	mu   sync.Mutex
-	stop func() bool // the next tick
+	stop func() bool // cancels the next tick
 }
 
 // watch schedules the next tick, unless the lock has been released.
@@ -56,11 +57,11 @@ func (h *watchedHold) watch() {
 	}
 }
 
-// Context returns a context that ends with the release, and not with the lease.
+// Context returns a context that is canceled on release, but not when the lease expires.
 func (h *watchedHold) Context() context.Context { return h.held }
 
 func (h *watchedHold) tick() {
-	h.Extend(h.held) // after an error the next tick tries again
+	h.Extend(h.held) // on error, the next tick retries
 	h.watch()
 }
 

@@ -10,7 +10,8 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-// noLock grants every attempt. It shows the damage without a lock, and the guards that need none.
+// noLock grants every attempt. It shows what corruption occurs without a lock, and which guards
+// work without one.
 var noLock = chaos.Scheme{
 	Name:    "no-lock",
 	About:   "no lock: every client enters at once",
@@ -18,7 +19,7 @@ var noLock = chaos.Scheme{
 	Open:    func(chaos.Env) (chaos.Locker, error) { return unlocked{}, nil },
 }
 
-// unlocked is both the client and its holds.
+// unlocked implements both chaos.Locker and chaos.Hold.
 type unlocked struct{}
 
 func (unlocked) Acquire(context.Context, string) (chaos.Hold, error) { return unlocked{}, nil }
@@ -27,8 +28,9 @@ func (unlocked) Remaining() time.Duration                            { return fo
 func (unlocked) Extend(context.Context) error                        { return nil }
 func (unlocked) Release(context.Context) error                       { return nil }
 
-// localMutex excludes the threads of one process, but not other processes (Kleppmann, "Protecting a resource with a lock": a
-// distributed lock is not like a mutex in a multi-threaded application).
+// localMutex provides mutual exclusion within a process, but not between processes (Kleppmann,
+// "Protecting a resource with a lock": a distributed lock is not like a mutex in a multi-threaded
+// application).
 var localMutex = chaos.Scheme{
 	Name:    "local-mutex",
 	About:   "a mutex inside each process, which other processes do not see",
@@ -37,7 +39,7 @@ var localMutex = chaos.Scheme{
 }
 
 type localClient struct {
-	held sync.Map // from the lock's name to its *localHold
+	held sync.Map // maps lock names to *localHold
 }
 
 func (c *localClient) Acquire(_ context.Context, name string) (chaos.Hold, error) {
