@@ -10,33 +10,34 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// replies has the replies of one master to the commands of an inspection.
+// replies holds one master's replies to the inspection commands.
 type replies struct {
 	clock  clockReading
 	info   *redis.StringCmd
 	config []*redis.MapStringStringCmd
 	rights []rightsTrial
-	keys   []*redis.Cmd // for each of Config.Keys
+	keys   []*redis.Cmd // one per entry in Config.Keys
 	marker *redis.Cmd
 
-	// scriptTime replaces clock on a server that allows TIME only in a script.
+	// scriptTime is the fallback for clock on servers that allow TIME only in scripts.
 	scriptTime *redis.Cmd
 }
 
-// A clockReading is a reply to TIME.
+// A clockReading is a TIME reply with the local send and receive times.
 type clockReading struct {
 	*redis.TimeCmd
 	sent, received time.Time
 }
 
-// The first and the last pause before a server that has turned a connection away is asked again.
+// Backoff bounds for retrying a server that rejected the connection.
 const (
 	minRoomPause = 25 * time.Millisecond
 	maxRoomPause = 800 * time.Millisecond
 )
 
-// askWhenRoom repeats ask for about 1.5 s while the server turns the connection away. The probes of
-// clients that start together can fill a small server, but they end within a few round trips.
+// askWhenRoom is like ask but retries for about 1.5s while the server rejects the connection. When
+// many clients start at once, their probes can exhaust a small server's connection limit, but only
+// for a few round trips.
 func askWhenRoom(ctx context.Context, server *transport.Redis, client redis.UniversalClient, s *Config) *replies {
 	for pause := minRoomPause; ; pause *= 2 {
 		r := ask(ctx, server, client, s)
@@ -53,18 +54,21 @@ func askWhenRoom(ctx context.Context, server *transport.Redis, client redis.Univ
 	}
 }
 
-// ask sends all commands of an inspection in one round trip. Afterwards each has a value or an error.
+// ask sends all inspection commands in one round trip. On return, every command has either a value
+// or an error.
 func ask(ctx context.Context, server *transport.Redis, client redis.UniversalClient, s *Config) *replies {
 	pipe := client.Pipeline()
 	var conn *redis.Conn
 	if single, ok := client.(*redis.Client); ok && single.Options().StreamingCredentialsProvider == nil {
-		conn = single.Conn() // pipelines may have their own pool, but the first lock should find this connection
+		// Pipelines may use a separate pool. Take a connection from the main pool so that the first
+		// acquisition can reuse it.
+		conn = single.Conn()
 		defer conn.Close()
 		pipe = conn.Pipeline()
 	}
 	r := &replies{
 		clock: clockReading{TimeCmd: pipe.Time(ctx), sent: time.Now()},
-		// Before 7.0, INFO and CONFIG GET accept at most one name.
+		// Before Redis 7.0, INFO and CONFIG GET accept at most one argument.
 		info:   pipe.Info(ctx),
 		config: []*redis.MapStringStringCmd{pipe.ConfigGet(ctx, "maxmemory-policy"), pipe.ConfigGet(ctx, "*append*")},
 		rights: tryRights(ctx, pipe, s),
@@ -73,7 +77,8 @@ func ask(ctx context.Context, server *transport.Redis, client redis.UniversalCli
 	if s.inGroup {
 		r.config = append(r.config, pipe.ConfigGet(ctx, "min-replicas-*"))
 	}
-	for _, key := range s.Keys { // a server checks the keys of a script even if the script does not touch them
+	// The server checks access to a script's keys even if the script never touches them.
+	for _, key := range s.Keys {
 		r.keys = append(r.keys, pipe.Eval(ctx, "return 1", []string{s.prefix + key}))
 	}
 	r.scriptTime = pipe.Eval(ctx, "return redis.call('TIME')", []string{s.prefix + rightsKey})
@@ -87,12 +92,13 @@ func ask(ctx context.Context, server *transport.Redis, client redis.UniversalCli
 	}
 	noteScript()
 	if m := new(MasterHealth); conn != nil && !s.successor && m.read(r, s) == nil && m.find(isUnfit) != nil {
-		transport.Discard(ctx, conn) // the next connection may have another user, or lead to another server
+		// A new connection may authenticate as a different user or reach a different server.
+		transport.Discard(ctx, conn)
 	}
 	return r
 }
 
-// askTime sends TIME alone, so that neither a handshake nor a disk adds to the round trip.
+// askTime sends TIME on its own, so that the round trip includes no handshake or disk I/O.
 func askTime(ctx context.Context, client redis.UniversalClient) clockReading {
 	return clockReading{sent: time.Now(), TimeCmd: client.Time(ctx), received: time.Now()}
 }

@@ -1,11 +1,13 @@
--- This script uses every command that locks need. It returns the refused commands with their errors: {command, error, command, error, ...}.
--- (An ACL does not prevent the start of a script. It stops the script at the first command that the user may not run.)
+-- Tries every command required for locking and returns the refused ones with their errors:
+-- {command, error, command, error, ...}. An ACL does not stop a script from starting; it fails the
+-- script at the first command that the user may not run.
 --
--- KEYS[1]  a key that belongs to no lock. The script deletes it. If the server refuses DEL, the key expires. If no key is given, the script
---          uses only commands without keys.
--- ARGV[1]  1: use INFO too
--- ARGV[2]  optional, instead of KEYS[1]: that key, for a user who may not use it. A server checks the command before the key, so its error
---          still shows a command that is renamed or denied.
+-- KEYS[1]  a test key that belongs to no lock. The script deletes it, or lets it expire if DEL is
+--          refused. If no key is given, only keyless commands are tried.
+-- ARGV[1]  1 to try INFO as well
+-- ARGV[2]  optional: the test key, passed in place of KEYS[1] for a user who may not access it.
+--          The server checks the command before the key, so the error still reveals a renamed or
+--          denied command.
 local key, refusals = KEYS[1], {}
 if ARGV[2] and type(redis.pcall('GET', ARGV[2])) == 'table' then key = ARGV[2] end
 
@@ -21,7 +23,8 @@ end
 use('TIME')
 if ARGV[1] == '1' then use('INFO', 'server') end
 if key then
-  -- SET must come first, as for a new lock. A master whose memory is full refuses SET only if the script has not written before.
+  -- SET must come first, as it does for a new lock: a master that is out of memory refuses SET
+  -- only if the script has not written anything yet.
   use('SET', key, '', 'PX', 1000)
   use('GET', key)
   use('MGET', key)

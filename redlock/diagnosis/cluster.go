@@ -19,7 +19,9 @@ func isClusterNode(f Finding) bool { return f.Code == FindingClusterNode }
 
 var severalShards = regexp.MustCompile(`\ncluster_size:([2-9]|\d\d)`)
 
-// findOtherShards is for the one node that has the key of the check. A cluster with a single shard works like a plain server.
+// findOtherShards adds a finding if the master's cluster has, or may have, other shards. It is
+// needed for the one node that owns the test key and therefore sends no redirect. A single-shard
+// cluster behaves like a standalone server.
 func findOtherShards(ctx context.Context, m *MasterHealth, client redis.UniversalClient) {
 	switch info, err := client.ClusterInfo(ctx).Result(); {
 	case severalShards.MatchString(info):
@@ -29,8 +31,8 @@ func findOtherShards(ctx context.Context, m *MasterHealth, client redis.Universa
 	}
 }
 
-// otherShards returns some shards besides one that has failed. It looks keys up in the map that go-redis has, because ForEachMaster would
-// load the map again, perhaps from the silent shard.
+// otherShards returns a few shards other than failed. It looks up keys in go-redis's cached slot
+// map, because ForEachMaster would reload the map, possibly from the unresponsive shard.
 func otherShards(ctx context.Context, cluster *redis.ClusterClient, failed *redis.Client) (shards []*redis.Client) {
 	const keys, enough = 64, 3
 	seen := map[string]bool{}
@@ -52,7 +54,8 @@ func otherShards(ctx context.Context, cluster *redis.ClusterClient, failed *redi
 	return shards
 }
 
-// inspectShards returns the health of the first shard that answers. The shards need not have the key of the check.
+// inspectShards returns the health of the first shard to reply. The shards need not own the test
+// key.
 func inspectShards(bound context.Context, server *transport.Redis, shards []*redis.Client, s Config) (m MasterHealth, answered bool) {
 	ctx, cancel := context.WithTimeout(bound, visitTimeout(server, s.Timeout))
 	defer cancel()

@@ -11,24 +11,26 @@ import (
 )
 
 const (
-	// A follower asks once per TTL, within these bounds.
+	// A follower polls once per TTL, clamped to these bounds.
 	minFollowPause = time.Second
 	maxFollowPause = 10 * time.Second
 
-	// followIdle is how long a follower goes on after the last request. By default, go-redis closes a connection that was idle for so long.
+	// followIdle is how long a follower keeps running after the last request. It matches go-redis's
+	// default idle connection timeout.
 	followIdle = 30 * time.Minute
 )
 
-// A follower tells a master where its host name leads. It asks on a connection of its own, so the open connections go on working while
-// look-ups are slow or fail. A maximum age for connections would not allow that.
+// A follower tracks which server a master's host name points to and informs the transport. It polls
+// on a separate connection so that existing connections keep working while lookups are slow or
+// failing, which would not be possible with a maximum connection age.
 type follower struct {
 	server  *transport.Redis
 	config  *Config
-	used    atomic.Bool // since the last question
+	used    atomic.Bool // the master was used since the last poll
 	running atomic.Bool
 }
 
-// newFollower returns nil if the master has no name to follow.
+// newFollower returns a follower for server, or nil if there is no host name to follow.
 func newFollower(server *transport.Redis, s *Config) *follower {
 	if !server.CanFollow() {
 		return nil
@@ -37,12 +39,14 @@ func newFollower(server *transport.Redis, s *Config) *follower {
 	return &follower{server: server, config: s}
 }
 
-// prepareFollowing lets a master look its name up whenever a connection shows an unexpected server.
+// prepareFollowing arranges for server to resolve its host name again whenever a connection turns
+// out to reach an unexpected server.
 func prepareFollowing(server *transport.Redis, timeout MasterTimeout) {
 	server.SetLookUp(func(ctx context.Context) { lookUp(ctx, server, timeout) })
 }
 
-// lookUp tells a master which server a new connection reaches, unless that fails or leads to a replica.
+// lookUp opens a new connection and tells the transport which server it reached, unless the probe
+// fails or reaches a replica.
 func lookUp(ctx context.Context, server *transport.Redis, timeout MasterTimeout) {
 	ctx, cancel := context.WithTimeout(ctx, visitTimeout(server, timeout))
 	defer cancel()
@@ -55,7 +59,8 @@ func lookUp(ctx context.Context, server *transport.Redis, timeout MasterTimeout)
 	}
 }
 
-// noteUse starts the follower, or keeps it running until lifetime ends.
+// noteUse records that the master is in use and starts the follower if necessary. The follower
+// stops when lifetime is done, at the latest.
 func (f *follower) noteUse(lifetime context.Context) {
 	if f == nil {
 		return
@@ -79,14 +84,15 @@ func (f *follower) run(lifetime context.Context) {
 			idle = 0
 		}
 		if f.server.Client().PoolStats().TotalConns == 0 {
-			return // the next connection looks the name up anyway
+			return // the next connection will resolve the name anyway
 		}
 		lookUp(lifetime, f.server, f.config.Timeout)
 	}
 }
 
-// findMove adds a finding if new connections reach another server than the client's open ones. It asks again, because after a restart
-// between two connections the first server would be gone.
+// findMove adds a finding if new connections reach a different server than the client's existing
+// ones do. It queries the client again to rule out a restart between the two connections, in which
+// case the first server would be gone.
 func findMove(ctx context.Context, m *MasterHealth, client redis.UniversalClient, reached string) (found bool) {
 	if !m.hasRunID() || m.RunID == reached {
 		return false

@@ -8,33 +8,35 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// The value of a lock begins with 20 bytes in hexadecimal. The last 8 of them are a stamp, which describes the client's list of masters.
-// So a master can show it to other clients at no cost. In the values of earlier releases, these bytes are random.
+// A lock's value starts with 20 hex-encoded bytes. The last 8 are a stamp describing the client's
+// master list, which lets other clients learn about the list from a master at no extra cost. In
+// values written by earlier releases, these bytes are random.
 const (
 	stampAt    = 12
 	stampSize  = 8
 	stampMagic = "\x71\x6c\x01"
 
-	maxStamped = 15 // masters; their number and the quorum share a byte
+	maxStamped = 15 // maximum number of masters; the count and the quorum share one byte
 )
 
-// A stamp describes a list of masters. The sums do not depend on its order.
+// A stamp summarizes a master list, independent of its order.
 type stamp struct {
 	masters, quorum int
-	addresses       uint16 // the sum of their hashes
-	runIDs          uint16 // the same, or 0 if one is not known
+	addresses       uint16 // sum of the address hashes
+	runIDs          uint16 // sum of the run_id hashes, or 0 if any is unknown
 }
 
-// A List is a client's list of masters.
+// A List is a client's list of masters. Two lists fit if every quorum of one shares a master with
+// every quorum of the other. Clients whose lists do not fit can hold the same lock at once.
 type List struct {
-	Timeout MasterTimeout // for a read
+	Timeout MasterTimeout // determines the time limit for reads
 
 	servers     []*transport.Redis
 	addresses   []uint16
-	unreachable map[int]bool // masters for which a read need not wait
+	unreachable map[int]bool // masters that reads need not wait for
 }
 
-// NewList returns the list of these masters.
+// NewList returns a List of the given masters.
 func NewList(servers []*transport.Redis) *List {
 	l := &List{servers: slices.Clone(servers)}
 	for _, server := range servers {
@@ -43,7 +45,7 @@ func NewList(servers []*transport.Redis) *List {
 	return l
 }
 
-// Stamp writes the description of the list and a quorum into the random part of a value.
+// Stamp writes a summary of the list and quorum into the random part of a lock value.
 func (l *List) Stamp(random *[stampAt + stampSize]byte, quorum int) {
 	if len(l.servers) > maxStamped {
 		return
@@ -61,7 +63,7 @@ func (l *List) Stamp(random *[stampAt + stampSize]byte, quorum int) {
 	binary.BigEndian.AppendUint16(binary.BigEndian.AppendUint16(b, addresses), runIDs)
 }
 
-// stampOf returns false if the value has no stamp.
+// stampOf extracts the stamp from a lock value and reports whether there was one.
 func stampOf(value string) (s stamp, ok bool) {
 	var b [stampSize]byte
 	if len(value) < 2*(stampAt+stampSize) {
@@ -73,24 +75,27 @@ func stampOf(value string) (s stamp, ok bool) {
 	return stamp{int(b[3] >> 4), int(b[3] & 15), binary.BigEndian.Uint16(b[4:]), binary.BigEndian.Uint16(b[6:])}, true
 }
 
-// QuorumOf returns the quorum of the client that has set a value, or 0 if the value does not show it.
+// QuorumOf returns the quorum of the client that wrote value, or 0 if value does not record it.
 func QuorumOf(value string) int {
 	s, _ := stampOf(value)
 	return s.quorum
 }
 
-// fits reports whether all quorums of both lists share a master, if the lists share so many.
+// fits reports whether every quorum of l intersects every quorum of other, assuming that the lists
+// have the given number of masters in common.
 func (l *List) fits(quorum int, other stamp, shared int) bool {
 	return min(shared, len(l.servers), other.masters) > len(l.servers)-quorum+other.masters-other.quorum
 }
 
-// Fits reports whether a value comes from a client that has only addresses of this list, and a quorum that fits.
+// Fits reports whether value was written by a client that uses only addresses from l and whose
+// quorums always intersect this client's.
 func (l *List) Fits(quorum int, value string) bool {
 	other, ok := stampOf(value)
 	return ok && l.fits(quorum, other, other.masters) && sumsTo(l.addresses, other.masters, other.addresses)
 }
 
-// Misfit returns a finding if the numbers in a value show that its list cannot fit this one, whichever masters it has.
+// Misfit returns a finding if the list size and quorum recorded in value prove that the writer's
+// list cannot fit l, no matter which masters it contains.
 func (l *List) Misfit(quorum int, key, value string) *Finding {
 	if other, ok := stampOf(value); ok && !l.fits(quorum, other, other.masters) {
 		return l.otherList(quorum, key, value, "")
@@ -98,7 +103,7 @@ func (l *List) Misfit(quorum int, key, value string) *Finding {
 	return nil
 }
 
-// sumsTo reports whether n of the hashes have this sum.
+// sumsTo reports whether some n of the hashes add up to sum.
 func sumsTo(hashes []uint16, n int, sum uint16) bool {
 	if n == 0 || n > len(hashes) {
 		return n == 0 && sum == 0

@@ -11,24 +11,26 @@ import (
 )
 
 const (
-	// The pause between two reads of a key doubles within these bounds.
+	// Exponential backoff bounds for rereading a key.
 	minReadPause = 50 * time.Millisecond
 	maxReadPause = time.Second
 
-	// minProlongation is far above the error with which a read measures the end of a key.
+	// minProlongation is how far a key's expiry must move to count as an extension. It is well
+	// above the measurement error of a read.
 	minProlongation = 100 * time.Millisecond
 
-	// searchLimit covers the time between two extensions with the default TTL.
+	// searchLimit is long enough to span the interval between extensions at the default TTL.
 	searchLimit = 4 * time.Second
 )
 
-// Search is [List.Watch] for masters that were just examined. Without keys, it reads a sample of the locks in use.
+// Search is like [List.Watch] for masters that were just examined, with result h. If keys is empty,
+// it samples the locks in use.
 func (l List) Search(ctx context.Context, h Health, quorum int, keys []string) *Finding {
 	l.unreachable = map[int]bool{}
 	for i, m := range h.Masters {
 		l.unreachable[i] = !m.Reachable
 	}
-	if deadline, ok := ctx.Deadline(); ok { // the result of the examination must still be in time
+	if deadline, ok := ctx.Deadline(); ok { // leave the caller time to return its result
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, time.Until(deadline)/2)
 		defer cancel()
@@ -39,18 +41,19 @@ func (l List) Search(ctx context.Context, h Health, quorum int, keys []string) *
 	return l.Watch(ctx, quorum, keys, searchLimit)
 }
 
-// Watch returns a finding if a client whose list does not fit has one of the keys. Otherwise it returns nil.
-// Each of these signs is enough:
+// Watch returns a finding if one of the keys is held by a client whose [List] does not fit l, and
+// nil otherwise. Any one of the following is sufficient evidence:
 //
-//   - The numbers in the other client's stamp cannot fit those of this client, whichever servers
-//     it uses. An example is a quorum of 1 of 1 beside 3 of 5.
-//   - The numbers would fit if the other client used only servers of this list, but its stamp shows
-//     that it uses another one, see [List.lacksServerOf].
-//   - The other client extends its key, although a quorum of this list lacks that key. This sign
-//     needs no stamp, so it also shows earlier releases and other libraries.
+//   - The list size and quorum in the other client's stamp (see [List.Stamp]) cannot fit this
+//     client's, no matter which servers it uses: for example, 1 of 1 versus 3 of 5.
+//   - They would fit if the other client used only servers from l, but its stamp shows that it uses
+//     some other server; see [List.lacksServerOf].
+//   - The other client extends its key even though the key is missing from a quorum of l. This
+//     requires no stamp, so it also detects earlier releases and other libraries.
 //
-// A key without a telling stamp may be left over, or belong to an attempt that fails. Then no client extends it. So Watch reads a key
-// that a quorum lacks until it is gone or extended, for at most limit.
+// A key without a conclusive stamp may be a leftover or belong to a failing attempt, in which case
+// no client will extend it. Watch therefore polls a key that is missing from a quorum until it
+// disappears or is extended, or until limit elapses.
 func (l *List) Watch(ctx context.Context, quorum int, keys []string, limit time.Duration) *Finding {
 	began := time.Now()
 	var strays map[string]*holding
@@ -84,7 +87,8 @@ func (l *List) Watch(ctx context.Context, quorum int, keys []string, limit time.
 	return nil
 }
 
-// judge returns a finding if a holding belongs to a list that does not fit. before is the same holding as a stray, or nil.
+// judge returns a finding if h belongs to a client whose list does not fit. before is an earlier
+// observation of h as a stray, or nil.
 func (l *List) judge(quorum int, v view, h, before *holding) *Finding {
 	other, stamped := stampOf(h.value)
 	switch {
@@ -109,20 +113,23 @@ func (l *List) otherList(quorum int, key, value, detail string) *Finding {
 
 func ownerOf(value string) string { return cmp.Or(keyspace.OwnerOf(value), "another client") }
 
-// lacksServerOf reports whether the other list has a server that this one lacks. A server may have several addresses, and a restart changes
-// its run_id. So both must differ, and no master may have started after the grant.
+// lacksServerOf reports whether the other list includes a server that l does not. A server can have
+// several addresses, and its run_id changes on restart, so both the addresses and the run_ids must
+// differ, and no master may have started since the grant.
 func (l *List) lacksServerOf(other stamp, v view, h *holding) bool {
 	canTell := other.runIDs != 0 && len(v.runIDs) == len(l.servers) && v.lastStart.Before(h.granted.Add(time.Second))
 	return canTell && len(h.ends) < other.masters &&
 		!sumsTo(l.addresses, other.masters, other.addresses) && !sumsTo(v.runIDs, other.masters, other.runIDs)
 }
 
-// isStray reports whether a quorum has answered without the value. That cannot happen to a holder whose list fits.
+// isStray reports whether a quorum of masters replied without h's value, which cannot happen to a
+// holder whose list fits.
 func (h *holding) isStray(v view, quorum int) bool {
 	mayBeExtended := !keyspace.IsKept(h.value)
 	return mayBeExtended && v.answers[h.key]-len(h.ends) >= quorum
 }
 
+// endsAfter reports whether h was extended on any master since before was read.
 func (h *holding) endsAfter(before *holding) bool {
 	for master, end := range h.ends {
 		if earlier := before.ends[master]; !earlier.IsZero() && end.Sub(earlier) > minProlongation {

@@ -15,48 +15,50 @@ import (
 
 var errAnonymous = errors.New("the server does not tell its run_id and its role")
 
-// A probe asks which server a new connection reaches. The connections of the application's pool
-// cannot tell: they may be old or too few, and further ones would stay open.
+// A probe determines which server a new connection reaches. The application's pool is unsuitable
+// for this: its connections may be old or too few, and any added to it would stay open.
 type probe struct {
 	client *redis.Client
 	close  func()
 
-	// Of the last question:
-	runID string // empty for a replica, because that has no vote
+	// Result of the last call to ask.
+	runID string // empty for a replica, which has no vote
 	err   error
 }
 
-// newProbe returns a probe that connects with connect, and ends with ctx. It starts from all options
-// of the application's client, so that it logs in the same way.
+// newProbe returns a probe that dials with connect and is closed when ctx is done. It inherits the
+// options of the application's client so that it authenticates the same way.
 func newProbe(ctx context.Context, o redis.Options, connect dial.Func, timeout MasterTimeout) *probe {
 	o.DB = 0 // saves a round trip
 	return newProbeInDatabase(ctx, o, connect, timeout)
 }
 
-// newProbeInDatabase works like newProbe, and also selects the application's database.
+// newProbeInDatabase is like newProbe but also selects the application's database.
 func newProbeInDatabase(ctx context.Context, o redis.Options, connect dial.Func, timeout MasterTimeout) *probe {
 	const bufferSize = 4096
 	o.Dialer, o.DialTimeout, o.DialerRetries = connect, cmp.Or(o.DialTimeout, -1), 1
 	o.ReadTimeout, o.WriteTimeout, o.ContextTimeoutEnabled, o.MaxRetries = timeout.answer(), timeout.answer(), true, -1
 
-	// One small connection, which stays for a second question.
+	// Use a single connection with small buffers, and keep it open for a second query.
 	o.PoolSize, o.MinIdleConns, o.PipelinePoolSize, o.PipelineMinIdleConns = 1, 0, -1, 0
 	o.ReadBufferSize, o.WriteBufferSize = bufferSize, bufferSize
 	o.ConnMaxIdleTime, o.ConnMaxLifetime, o.ConnMaxLifetimeReapInterval = -1, 0, 0
 
-	// These would cost round trips.
+	// Disable features that cost extra round trips.
 	o.ClientName, o.DisableIdentity = "", true
 	o.MaintNotificationsConfig = &maintnotifications.Config{Mode: maintnotifications.ModeDisabled}
 
-	// These have state that belongs to the application's client.
+	// Do not share state with the application's client.
 	o.Limiter, o.OTelRecorder, o.PushNotificationProcessor = nil, nil, nil
 	o.ClientSideCache, o.ClientSideCacheConfig, o.CommandMetadata = nil, nil, nil
 
 	client := redis.NewClient(&o)
-	stop := context.AfterFunc(ctx, func() { client.Close() }) // a read ends only at the deadline otherwise
+	// Close the client to interrupt a read, which would otherwise block until its deadline.
+	stop := context.AfterFunc(ctx, func() { client.Close() })
 	return &probe{client: client, close: func() { stop(); client.Close() }}
 }
 
+// ask queries the server's identity and sets p.runID and p.err.
 func (p *probe) ask(ctx context.Context) {
 	pipe := p.client.Pipeline()
 	info, role := pipe.Info(ctx, "server"), pipe.Info(ctx, "replication")
@@ -72,7 +74,7 @@ func (p *probe) ask(ctx context.Context) {
 	}
 }
 
-// askAll lets all probes ask at the same time.
+// askAll runs all probes concurrently and waits for them.
 func askAll(ctx context.Context, probes []*probe) {
 	var asking sync.WaitGroup
 	for _, p := range probes {
@@ -81,7 +83,7 @@ func askAll(ctx context.Context, probes []*probe) {
 	asking.Wait()
 }
 
-// runIDsOf returns the run_id of each master that the probes have reached.
+// runIDsOf returns the distinct run_ids of the masters that the probes reached.
 func runIDsOf(probes []*probe) (runIDs []string) {
 	for _, p := range probes {
 		if p.runID != "" && !slices.Contains(runIDs, p.runID) {

@@ -19,7 +19,7 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// findDisconnection adds the finding for a master to which there is no connection.
+// findDisconnection adds a finding that explains why the client cannot connect to a master.
 func findDisconnection(ctx context.Context, m *MasterHealth, client redis.UniversalClient, err error, timeout MasterTimeout) {
 	findEmptyHost(m, client)
 	if findSentinel(ctx, m, client, err, timeout) {
@@ -42,7 +42,7 @@ func findDisconnection(ctx context.Context, m *MasterHealth, client redis.Univer
 	}
 }
 
-// disconnection returns the reason why there is no connection to a master.
+// disconnection classifies the connection error err.
 func disconnection(ctx context.Context, client redis.UniversalClient, err error, timeout MasterTimeout) FindingCode {
 	var dns *net.DNSError
 	var certificate *tls.CertificateVerificationError
@@ -78,18 +78,21 @@ func isTimeout(err error) bool {
 	return errors.Is(err, context.DeadlineExceeded) || errors.As(err, &network) && network.Timeout()
 }
 
-// hasKnownDialer reports whether this module or go-redis has made the dialer, so that it connects directly.
-// go-redis leaves no other sign of its default than the function's name. A test fails if that changes.
+// hasKnownDialer reports whether the dialer was created by this module or by go-redis, and is
+// therefore known to connect directly. The go-redis default can be recognized only by its function
+// name; a test fails if that changes.
 func hasKnownDialer(o *redis.Options) bool {
 	name := runtime.FuncForPC(reflect.ValueOf(o.Dialer).Pointer()).Name()
 	return dial.HasDialer(o) || strings.HasPrefix(name, "github.com/redis/go-redis/") && strings.Contains(name, ".NewDialer.")
 }
 
-// tlsAlert is the Op of the net.OpError that crypto/tls returns if the other side has refused the connection.
+// tlsAlert is the Op of the net.OpError that crypto/tls returns when the peer rejects the
+// connection.
 const tlsAlert = "remote error"
 
-// tlsMismatch returns a code if only one side uses TLS. The errors of such connections do not show this, so tlsMismatch makes a
-// connection of its own. It returns "" if both sides agree, or if that is not known.
+// tlsMismatch returns a finding code if only one side uses TLS. Connection errors do not reveal
+// this, so it opens its own connection. It returns "" if both sides agree or the result is
+// inconclusive.
 func tlsMismatch(ctx context.Context, client redis.UniversalClient, silent bool, timeout MasterTimeout) FindingCode {
 	single, ok := client.(*redis.Client)
 	if !ok {
@@ -97,14 +100,14 @@ func tlsMismatch(ctx context.Context, client redis.UniversalClient, silent bool,
 	}
 	o := single.Options()
 	if silent && o.TLSConfig == nil {
-		return "" // a server that expects TLS does not time out: it refuses the client at once
+		return "" // a TLS server would have rejected the client immediately, not timed out
 	}
 	ctx, cancel := context.WithTimeout(ctx, timeout.probe())
 	defer cancel()
 	connect := o.Dialer
 	if o.TLSConfig != nil {
 		if !hasKnownDialer(o) {
-			return "" // the dialer adds TLS itself, and Check must not go around it
+			return "" // the dialer handles TLS itself, and Check must not bypass it
 		}
 		connect = dial.Dialer{}.Dial
 	}
@@ -125,7 +128,8 @@ func tlsMismatch(ctx context.Context, client redis.UniversalClient, silent bool,
 		return ""
 	}
 	var network *net.OpError
-	err = tls.Client(conn, &tls.Config{InsecureSkipVerify: true}).HandshakeContext(ctx) // nothing is sent over it
+	// Skipping verification is safe because no data is sent over this connection.
+	err = tls.Client(conn, &tls.Config{InsecureSkipVerify: true}).HandshakeContext(ctx)
 	if err == nil || errors.As(err, &network) && network.Op == tlsAlert {
 		return FindingExpectsTLS
 	}

@@ -13,24 +13,25 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// A view is what the masters show of some keys.
+// A view is the state of a set of keys as reported by the masters.
 type view struct {
 	holdings  []*holding
-	answers   map[string]int // by key: the masters that have shown it, or that it is missing
-	runIDs    []uint16       // the hashes of those that are known
-	lastStart time.Time      // of any master, to within a second
+	answers   map[string]int // per key, how many masters reported its value or its absence
+	runIDs    []uint16       // hashes of the known run_ids
+	lastStart time.Time      // most recent start time of any master, to within a second
 }
 
-// A holding is the value of one client under one key.
+// A holding is one client's value for one key.
 type holding struct {
 	key, value string
-	ends       map[int]time.Time // by master, on its clock; zero if the user may not run PTTL
-	granted    time.Time         // by its token
+	ends       map[int]time.Time // expiry per master, by its clock; zero if PTTL is not permitted
+	granted    time.Time         // grant time, derived from the token
 }
 
 func (h *holding) id() string { return h.key + "\n" + h.value }
 
-// readScript returns the value of a lock, its counter, the time, and the milliseconds until it ends.
+// readScript returns a lock's value, its counter, the server time, and the remaining TTL in
+// milliseconds.
 const readScript = `local function text(key)
   local answer = redis.pcall('GET', key)
   return type(answer) == 'string' and answer or ''
@@ -38,13 +39,13 @@ end
 local time = redis.call('TIME')
 return {text(KEYS[1]), text(KEYS[2]), time[1], time[2], tostring(tonumber(redis.pcall('PTTL', KEYS[1])) or -1)}`
 
-// masterReplies has the replies of one master.
+// masterReplies holds one master's replies to a read.
 type masterReplies struct {
 	info *redis.StringCmd
 	keys []*redis.Cmd
 }
 
-// read returns what the masters show of the keys. It asks all at the same time.
+// read reads keys from all masters concurrently.
 func (l *List) read(ctx context.Context, keys []string) view {
 	v := view{answers: map[string]int{}}
 	for master, replies := range askEach(ctx, l, func(ctx context.Context, client redis.UniversalClient) (replies masterReplies) {
@@ -53,7 +54,7 @@ func (l *List) read(ctx context.Context, keys []string) view {
 		for _, key := range keys {
 			replies.keys = append(replies.keys, pipe.Eval(ctx, readScript, []string{key, transport.CounterKey(key)}))
 		}
-		pipe.Exec(ctx) // each command has its own error
+		pipe.Exec(ctx) // errors are checked per command
 		return replies
 	}) {
 		if replies.info == nil {
@@ -73,7 +74,7 @@ func (l *List) read(ctx context.Context, keys []string) view {
 	return v
 }
 
-// add adds a reply to readScript.
+// add merges one master's readScript reply into v.
 func (v *view) add(master int, uptime time.Duration, key string, fields []string) {
 	number := func(i int) int64 {
 		n, _ := strconv.ParseInt(fields[i], 10, 64)
@@ -100,6 +101,7 @@ func (v *view) add(master int, uptime time.Duration, key string, fields []string
 	}
 }
 
+// holding returns the holding for key and value, creating it if necessary.
 func (v *view) holding(key, value string, granted time.Time) *holding {
 	if i := slices.IndexFunc(v.holdings, func(h *holding) bool { return h.key == key && h.value == value }); i >= 0 {
 		return v.holdings[i]
@@ -109,14 +111,15 @@ func (v *view) holding(key, value string, granted time.Time) *holding {
 	return h
 }
 
-// The bounds of the search for locks on one master.
+// Limits on scanning one master for locks.
 const (
-	maxSamplePages = 10 // of 1,000 keys
+	maxSamplePages = 10 // at 1,000 keys per page
 	maxSample      = 100
 )
 
-// sampleScript returns the next cursor, and the expiring keys that belong to the counters of one page. It uses only what the user is
-// known to be allowed, because a denial would appear in ACL LOG.
+// sampleScript scans one page of counters and returns the next cursor, followed by the
+// corresponding lock keys that have an expiry. It runs only commands that the user is known to be
+// permitted, because a denial would appear in ACL LOG.
 const sampleScript = `if not (redis.acl_check_cmd and redis.acl_check_cmd('SCAN', '0')) then return {'0'} end
 local page = redis.call('SCAN', ARGV[1], 'MATCH', '*:fence', 'COUNT', 1000)
 local found = {page[1]}
@@ -127,7 +130,7 @@ for _, counter in ipairs(page[2]) do
 end
 return found`
 
-// sample returns the keys of some locks that are in use, if this user may search for them.
+// sample returns the keys of some locks in use, if the user is permitted to scan for them.
 func (l *List) sample(ctx context.Context) (keys []string) {
 	for _, found := range askEach(ctx, l, func(ctx context.Context, client redis.UniversalClient) (found []string) {
 		cursor := "0"
@@ -148,7 +151,8 @@ func (l *List) sample(ctx context.Context) (keys []string) {
 	return slices.Compact(slices.Sorted(slices.Values(keys)))
 }
 
-// askEach returns the results of the masters that answer in time. An unreachable one has the zero value.
+// askEach calls ask concurrently for each master and returns the results that arrive in time, by
+// master index. Masters known to be unreachable yield the zero value.
 func askEach[T any](ctx context.Context, l *List, ask func(context.Context, redis.UniversalClient) T) map[int]T {
 	ctx, cancel := context.WithTimeout(ctx, inspectionsTimeout(l.servers, l.Timeout))
 	defer cancel()

@@ -11,19 +11,21 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// A master that has been admitted may become unfit. Either it refuses requests then, or it is another run of a server. Both start a review,
-// which is an inspection beside the requests. A master without such a sign costs nothing.
+// An admitted master can later become unfit. When it does, it either refuses requests or replies
+// with a different run_id. Either symptom triggers a review: an inspection that runs alongside
+// normal requests. Masters with neither symptom incur no cost.
 
-// A review is the state of these inspections for one master.
+// A review holds the review state of one master.
 type review struct {
-	runID   atomic.Pointer[string] // of the server that has answered last
-	due     atomic.Bool            // the next answer starts an inspection
-	suspect atomic.Pointer[string] // the lock that was refused since the last one
-	running atomic.Bool            // including the pause after it
-	lock    *string                // the last one that was refused; guarded by running
+	runID   atomic.Pointer[string] // run_id of the server that replied last
+	due     atomic.Bool            // the next reply triggers an inspection
+	suspect atomic.Pointer[string] // name of a lock refused since the last inspection
+	running atomic.Bool            // an inspection, or the pause after it, is in progress
+	lock    *string                // most recently refused lock; guarded by running
 }
 
-// Watch admits all masters without an inspection, and only reports those that turn out unfit. It sends nothing. Call it instead of Start.
+// Watch is an alternative to Start. It admits all masters without inspecting them and only reports
+// those that later prove unfit. Watch itself sends no commands.
 func (a *Admission) Watch(servers []*transport.Redis) {
 	a.Config.started = make(chan struct{})
 	close(a.Config.started)
@@ -35,7 +37,7 @@ func (a *Admission) Watch(servers []*transport.Redis) {
 	}
 }
 
-// witness is the [transport.Witness] of a master.
+// witness implements [transport.Witness]. It starts a review of the master if one is due.
 func (a *Admission) witness(master int, answer transport.Answer) {
 	r := &a.candidates[master].review
 	if answer.Suspect {
@@ -49,7 +51,8 @@ func (a *Admission) witness(master int, answer transport.Answer) {
 	}
 }
 
-// isOtherRun reports whether another server, or another run of it, has answered before.
+// isOtherRun records server's run_id and reports whether it differs from the previous one, which
+// indicates a different server or a restart.
 func (r *review) isOtherRun(server transport.Server) bool {
 	before := r.runID.Load()
 	if server == (transport.Server{}) || before != nil && *before == server.Value() {
@@ -74,7 +77,8 @@ func (a *Admission) runReview(master int) {
 	}
 }
 
-// inspectFor inspects a master. If a cluster has refused a lock, it inspects the shard of that lock.
+// inspectFor inspects a master or, if the master is a cluster that refused a lock, the shard that
+// owns that lock.
 func (a *Admission) inspectFor(server *transport.Redis, refused *string) (m MasterHealth) {
 	cluster, ok := transport.Unwrap(server.Client()).(*redis.ClusterClient)
 	if !ok || refused == nil {
@@ -88,7 +92,7 @@ func (a *Admission) inspectFor(server *transport.Redis, refused *string) (m Mast
 	return m
 }
 
-// endReview returns the finding that must be reported, or nil.
+// endReview records the result of a review and returns the finding to report, if any.
 func (a *Admission) endReview(master int, m MasterHealth, refused bool) (news *Finding) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -105,12 +109,14 @@ func (a *Admission) endReview(master int, m MasterHealth, refused bool) (news *F
 		return nil
 	}
 	c.review.due.Store(true)
-	// If requests succeed, the inspection has met an idle connection from before a failover, or from before a change of the user.
+	// If requests succeed despite a finding that should make them fail, the inspection used an idle
+	// connection that predates a failover or a change of user.
 	if finding == nil || !isUnfit(*finding) || !refused && refusesRequests(finding.Code) {
 		return nil
 	}
 	if hidden := finding.Code == FindingSeveralServers || finding.Code == FindingOldVersion; hidden && a.started {
-		c.admitted.Store(false) // no request shows these, so only the admission can take the vote
+		// Requests cannot detect these problems, so only revoking admission removes the vote.
+		c.admitted.Store(false)
 		c.ended, c.refusal = time.Now(), finding
 	}
 	if !c.reported {
@@ -120,6 +126,7 @@ func (a *Admission) endReview(master int, m MasterHealth, refused bool) (news *F
 	return news
 }
 
+// refusesRequests reports whether a master with this finding would refuse lock requests.
 func refusesRequests(code FindingCode) bool {
 	return code == FindingReplica || code == FindingMissingRights || code == FindingNoScripts || code == FindingClusterNode
 }

@@ -17,17 +17,18 @@ var checkLua string
 
 var checkScript = redis.NewScript(checkLua)
 
-// rightsKey is the key on which Check tries the commands. No lock can have this key.
+// rightsKey is the test key that Check runs commands against. It cannot collide with a lock's key.
 const rightsKey = "quorumlock:check" + transport.CounterSuffix
 
 const replicaText = "is a replica, which loses locks that its master has not copied yet"
 
-// A rightsTrial has the replies to the script that uses every command that locks need.
+// A rightsTrial holds the replies to checkScript, which tries every command required for locking.
 type rightsTrial struct {
-	command             string // that has run the script
+	command             string // command used to run the script
 	withKey, withoutKey *redis.Cmd
 }
 
+// tryRights queues checkScript on pipe, using both EVAL and EVALSHA.
 func tryRights(ctx context.Context, pipe redis.Pipeliner, s *Config) []rightsTrial {
 	keys, usesInfo := []string{s.prefix + rightsKey}, s.Rejoining != nil
 	if s.keyless {
@@ -39,12 +40,12 @@ func tryRights(ctx context.Context, pipe redis.Pipeliner, s *Config) []rightsTri
 	}
 }
 
-// keyOf returns the first key of a script that was sent. The key has the prefix of a hook that changes
-// the arguments in place, as most hooks do.
+// keyOf returns the first key of a script command that has been sent. It includes any prefix added
+// by a hook that modifies arguments in place, as most hooks do.
 func keyOf(script *redis.Cmd) string { return fmt.Sprint(script.Args()[3]) }
 
-// withPrefix returns a copy of s with the prefix that a hook of the application gives each key, if the
-// lack of that prefix may have caused a finding of m. Otherwise it returns nil.
+// withPrefix returns a copy of s that uses the key prefix added by the application's hooks, if
+// omitting the prefix may have caused one of m's findings. Otherwise it returns nil.
 func withPrefix(ctx context.Context, s Config, server *transport.Redis, m *MasterHealth) *Config {
 	if cluster, ok := transport.Unwrap(server.Client()).(*redis.ClusterClient); ok {
 		s.askPrefix = prefixOf(cluster)
@@ -61,7 +62,7 @@ func withPrefix(ctx context.Context, s Config, server *transport.Redis, m *Maste
 	return &s
 }
 
-// prefixOf returns a function that finds out what the hooks of a client put before each key.
+// prefixOf returns a function that discovers the prefix that a client's hooks add to keys.
 func prefixOf(hooked redis.UniversalClient) func(context.Context) string {
 	return func(ctx context.Context) string {
 		cmd := hooked.Eval(ctx, "return KEYS[1]", []string{rightsKey})
@@ -76,14 +77,15 @@ func prefixOf(hooked redis.UniversalClient) func(context.Context) string {
 	}
 }
 
-// readRights adds a finding for missing rights. It returns an error if the master did not run the script for another reason.
+// readRights adds findings for missing ACL permissions. It returns an error if the script failed to
+// run for any other reason.
 func (m *MasterHealth) readRights(r *replies, s *Config) error {
 	var missing, useful, refusals []string
 	var reason error
 	tried := false
 	for _, run := range r.rights {
 		answer, err := run.withKey.StringSlice()
-		if transport.CauseOf(err) == transport.CauseNoRights { // the user may not run the command, or not use the key
+		if transport.CauseOf(err) == transport.CauseNoRights { // the command or the key was denied
 			if answer, err = run.withoutKey.StringSlice(); err == nil {
 				m.addFinding(FindingUntriedRights, "this user may not use the key %q, on which Check tries what locks need", keyOf(run.withKey))
 			}
@@ -91,7 +93,7 @@ func (m *MasterHealth) readRights(r *replies, s *Config) error {
 		switch {
 		case transport.CauseOf(err) == transport.CauseNoRights:
 			missing, reason = append(missing, run.command), err
-		case redis.HasErrorPrefix(err, "NOSCRIPT"): // the user may run EVALSHA, but EVAL could not load the script
+		case redis.HasErrorPrefix(err, "NOSCRIPT"): // EVALSHA is allowed, but EVAL loaded no script
 		case err != nil:
 			return m.findRefusal(err)
 		default:
@@ -115,7 +117,7 @@ func (m *MasterHealth) readRights(r *replies, s *Config) error {
 		return nil
 	}
 	rule := commandRules(missing)
-	if !tried { // the script did not run, so any other right may be missing too
+	if !tried { // the script never ran, so other permissions may be missing too
 		rule = "+eval +evalsha +get +mget +set +del +pexpire +pttl +time"
 		if s.Rejoining != nil {
 			rule += " +info"
@@ -129,7 +131,8 @@ func (m *MasterHealth) readRights(r *replies, s *Config) error {
 	return nil
 }
 
-// howToAllow returns the remedy for missing rights. A provider that hides CONFIG hides ACL SETUSER too.
+// howToAllow returns advice on granting the given ACL rules. Providers that hide CONFIG also hide
+// ACL SETUSER.
 func (m *MasterHealth) howToAllow(rules string) string {
 	if m.Managed {
 		return fmt.Sprintf("adding \"%s\" to the user's rights allows it", rules)
@@ -141,7 +144,7 @@ func commandRules(commands []string) string {
 	return "+" + strings.ToLower(strings.Join(commands, " +"))
 }
 
-// readKeys adds a finding for keys that this user may not use.
+// readKeys adds a finding for any keys that the user may not access.
 func (m *MasterHealth) readKeys(r *replies, _ *Config) error {
 	var denied []string
 	for _, cmd := range r.keys {
@@ -157,8 +160,9 @@ func (m *MasterHealth) readKeys(r *replies, _ *Config) error {
 	return nil
 }
 
-// tryChannels adds a finding if this user cannot wake waiters, or cannot be woken. That needs a new connection and is only a warning, so
-// tryChannels gives up when ctx ends.
+// tryChannels adds a finding if the user cannot publish or subscribe to the channels that wake
+// waiters. The test needs a new connection and can only produce a warning, so it is abandoned when
+// ctx is done.
 func tryChannels(ctx context.Context, m *MasterHealth, client redis.UniversalClient, timeout MasterTimeout) {
 	const channel = "quorumlock:check"
 	result := make(chan error, 1)
@@ -184,8 +188,8 @@ func tryChannels(ctx context.Context, m *MasterHealth, client redis.UniversalCli
 	}
 }
 
-// findRefusal adds the finding for a command that the master refuses in its present state, to any user. It returns err if it has another
-// reason.
+// findRefusal adds a finding and returns nil if err means that the master, in its current state,
+// would refuse the command for any user. Otherwise it returns err.
 func (m *MasterHealth) findRefusal(err error) error {
 	switch transport.CauseOfText(err.Error()) {
 	case transport.CauseOutOfMemory:

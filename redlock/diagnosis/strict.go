@@ -10,11 +10,13 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// markerScript reads KEYS[1], or else the key ARGV[1]. For the latter, it asks for the right first, because a denial would appear in ACL LOG.
+// markerScript reads KEYS[1] or, if no key is declared, the key named by ARGV[1]. In the latter
+// case it checks for permission first, because a denial would appear in ACL LOG.
 const markerScript = `if ARGV[1] and redis.acl_check_cmd and not redis.acl_check_cmd('GET', ARGV[1]) then return {} end
 return {redis.call('GET', KEYS[1] or ARGV[1]) or ''}`
 
-// askMarker declares the marker as a key if the client needs it, because a hook may change the keys.
+// askMarker queues a read of the strict mode marker. If the client depends on the marker, it is
+// passed as a declared key, because hooks may rewrite keys.
 func askMarker(ctx context.Context, pipe redis.Pipeliner, s *Config) *redis.Cmd {
 	if s.Strict && !s.keyless {
 		return pipe.Eval(ctx, markerScript, []string{s.prefix + transport.MarkerKey})
@@ -24,7 +26,8 @@ func askMarker(ctx context.Context, pipe redis.Pipeliner, s *Config) *redis.Cmd 
 
 var completeMarker = regexp.MustCompile(`^([[:xdigit:]]+) \d+$`)
 
-// MarkerID returns the id in the value of [transport.MarkerKey], or "" if the value is not a complete marker.
+// MarkerID extracts the ID from a value stored at [transport.MarkerKey]. It returns "" if the value
+// is not a complete marker.
 func MarkerID(value string) string {
 	if parts := completeMarker.FindStringSubmatch(value); parts != nil {
 		return parts[1]
@@ -32,7 +35,8 @@ func MarkerID(value string) string {
 	return ""
 }
 
-// readMarker adds a finding if only one of the client and the master is set up for strict mode.
+// readMarker adds a finding if the client is set up for strict mode and the master is not, or vice
+// versa.
 func (m *MasterHealth) readMarker(r *replies, s *Config) error {
 	reply, err := r.marker.StringSlice()
 	m.Marker = MarkerID(strings.Join(reply, ""))

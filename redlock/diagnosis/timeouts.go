@@ -11,42 +11,49 @@ import (
 )
 
 const (
-	// defaultTimeout is the time for an answer if the user has chosen no master timeout. The one that follows from the TTL would be too short,
-	// because it protects a lease, and a check has none.
+	// defaultTimeout is how long to wait for a reply if no master timeout is configured. The
+	// timeout derived from the TTL would be too short: it exists to protect a lease, and a check
+	// holds none.
 	defaultTimeout = 2 * time.Second
 
-	// probeTimeout is the least time for the check whether a master does not answer because of TLS.
+	// probeTimeout is the minimum time allowed for testing whether a master is unresponsive because
+	// of a TLS mismatch.
 	probeTimeout = 250 * time.Millisecond
 )
 
-// A MasterTimeout is the master timeout that the user has chosen, or 0. All time limits of a check follow from it and the dial timeout.
+// A MasterTimeout is the explicitly configured master timeout, or 0 if there is none. All of a
+// check's time limits are derived from it and from the dial timeout.
 type MasterTimeout time.Duration
 
-// answer returns how long a master may take for one answer.
+// answer returns how long to wait for a single reply.
 func (t MasterTimeout) answer() time.Duration { return cmp.Or(2*time.Duration(t), defaultTimeout) }
 
-// probe returns the time for the check whether only one side uses TLS. A distant master needs more than probeTimeout for a handshake.
+// probe returns the time allowed for detecting a TLS mismatch. A handshake with a high-latency
+// master takes longer than probeTimeout.
 func (t MasterTimeout) probe() time.Duration { return max(time.Duration(t), probeTimeout) }
 
-// limited returns a copy of a client that waits t.answer() for each answer, and does not wait again
-// after a timeout.
+// limited returns a copy of client that waits t.answer() for each reply and does not retry after a
+// timeout.
 func limited(client *redis.Client, t MasterTimeout) *redis.Client {
 	client = transport.WithTimeout(client, t.answer())
 	client.Options().MaxRetries = 0 // the copy has its own options
 	return client
 }
 
-// visitTimeout returns the time to connect to a master, log in and get all answers.
+// visitTimeout returns the time allowed to connect to a master, authenticate and receive all
+// replies.
 func visitTimeout(server *transport.Redis, t MasterTimeout) time.Duration {
 	connecting := DialTimeout(server.Client())
 	if o := server.FixedAddress(); o != nil && dial.HasName(o.Network, o.Addr) {
-		connecting = o.DialTimeout // even the default of go-redis: a silent first IP address takes half of it
+		// Allow the full dial timeout even if it is the go-redis default, because an unresponsive
+		// first IP address consumes half of it.
+		connecting = o.DialTimeout
 	}
 	return max(defaultTimeout, connecting+cmp.Or(4*time.Duration(t), defaultTimeout))
 }
 
-// inspectionsTimeout is a little longer than the inspections of these masters need, unless go-redis
-// or the application's dialer ignores the context.
+// inspectionsTimeout returns slightly more time than inspecting servers can take, provided that
+// go-redis and the application's dialer honor the context.
 func inspectionsTimeout(servers []*transport.Redis, t MasterTimeout) (longest time.Duration) {
 	for _, server := range servers {
 		longest = max(longest, visitTimeout(server, t))
@@ -54,7 +61,7 @@ func inspectionsTimeout(servers []*transport.Redis, t MasterTimeout) (longest ti
 	return longest + 2*probeTimeout
 }
 
-// DialTimeout returns the dial timeout that the user has chosen for a client, or 0.
+// DialTimeout returns the client's explicitly configured dial timeout, or 0 if there is none.
 func DialTimeout(client redis.UniversalClient) time.Duration {
 	var timeout time.Duration
 	var attempts int

@@ -1,4 +1,4 @@
-// Package importer uses the types that most packages of a service use.
+// Package importer stands in for a typical package in a service by using the most common types.
 package importer
 
 import (
@@ -8,7 +8,7 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/fence"
 )
 
-// Use never runs. A test only compiles it.
+// Use is compiled by a test but never run.
 func Use(ctx context.Context, locks *redlock.Client, items fence.SQL, db fence.Queryer, opts ...redlock.Option) error {
 	defer locks.Close()
 	if _, err := locks.Check(ctx); err != nil {
