@@ -16,9 +16,9 @@ var (
 	number          = regexp.MustCompile(`\d+`)
 )
 
-// brief returns the text of a step for a story. guard names the function of package fence that has
-// sent the step, if one has. The reader has not written a guard's statement, and needs only its table
-// and its first arguments.
+// brief abbreviates a step's description for the trace. guard names the function in package fence
+// that sent the step, if any. Users do not write a guard's statements themselves, so only the table
+// and the first arguments of those are shown.
 func brief(what, guard string) string {
 	const mostText, mostArgs, mostGuardArgs = 160, 200, 60
 	if rest := leadingComments.ReplaceAllString(what, ""); rest != "" {
@@ -54,19 +54,21 @@ func briefGuard(statement string) string {
 	if table := lastTable.FindStringSubmatch(statement); table != nil {
 		return text + table[1]
 	}
-	if strings.HasPrefix(statement, "eval") { // the keys and values of a Redis script come last
+	if strings.HasPrefix(statement, "eval") { // a Redis script's keys and values come last
 		tail := string(runes[len(runes)-most:])
 		return text + tail[max(strings.Index(tail, " "), 0):]
 	}
 	return text
 }
 
-// shape returns what the requests of a loop have in common.
+// shape strips the arguments and numbers from a description, so that requests from different
+// iterations of a loop compare equal.
 func shape(what string) string {
 	return number.ReplaceAllString(arguments.ReplaceAllString(what, ""), "0")
 }
 
-// cutMiddle keeps about n characters of a text. Its end stays, because that names the rows of a statement.
+// cutMiddle shortens text to about n characters by eliding the middle. The end is kept because it
+// identifies the rows that a statement affects.
 func cutMiddle(text string, n int) string {
 	runes := []rune(oneLine(text))
 	if len(runes) <= n {

@@ -9,8 +9,8 @@ import (
 	"errors"
 )
 
-// The functions of this file call a driver as package sql does: by the method with a context if the
-// driver has it, and otherwise by the older method.
+// The functions in this file call a driver the way database/sql does: they use the context-aware
+// method if the driver implements it and fall back to the legacy method otherwise.
 
 func begin(ctx context.Context, c driver.Conn, opts driver.TxOptions) (driver.Tx, error) {
 	if c, ok := c.(driver.ConnBeginTx); ok {
@@ -47,7 +47,7 @@ func queriesDirectly(c driver.Conn) bool {
 	return false
 }
 
-// execute runs the prepared statement, or the text if prepared is nil.
+// execute runs the prepared statement, or runs text directly if prepared is nil.
 func execute(ctx context.Context, c driver.Conn, prepared driver.Stmt, text string, args []driver.NamedValue) (driver.Result, error) {
 	if s, ok := prepared.(driver.StmtExecContext); ok {
 		return s.ExecContext(ctx, args)
@@ -65,7 +65,7 @@ func execute(ctx context.Context, c driver.Conn, prepared driver.Stmt, text stri
 	return c.(driver.Execer).Exec(text, values)
 }
 
-// query is like execute for a statement that returns rows.
+// query is like execute but for statements that return rows.
 func query(ctx context.Context, c driver.Conn, prepared driver.Stmt, text string, args []driver.NamedValue) (driver.Rows, error) {
 	if s, ok := prepared.(driver.StmtQueryContext); ok {
 		return s.QueryContext(ctx, args)
@@ -83,6 +83,7 @@ func query(ctx context.Context, c driver.Conn, prepared driver.Stmt, text string
 	return c.(driver.Queryer).Query(text, values)
 }
 
+// positional converts args for the legacy methods, which do not support named arguments.
 func positional(args []driver.NamedValue) ([]driver.Value, error) {
 	values := make([]driver.Value, len(args))
 	for i, arg := range args {

@@ -7,23 +7,24 @@ import (
 	"strings"
 )
 
-// An effect is what a step does to the data, as far as its text tells. The text can mislead, because
-// a SELECT may call a function that writes, and an UPDATE may change nothing. So Explore uses it only
-// where it cannot compare the state before and after the step.
+// An effect is what a step does to the data, judging by its text. The text can be misleading: a
+// SELECT may call a function that writes, and an UPDATE may change nothing. Explore therefore
+// relies on it only when it cannot compare the state before and after the step.
 //
-// The effects are ordered from the strongest to the weakest.
+// Effects are ordered from strongest to weakest.
 type effect int
 
 const (
-	writes        effect = iota // or the text does not tell
-	commits                     // makes the earlier writes of a transaction visible
-	callsFunction               // a query with a function that may write
-	seemsToRead                 // a description such as "GET stock", or a setting of the connection
+	writes        effect = iota // a write, or unrecognized text
+	commits                     // makes a transaction's earlier writes visible
+	callsFunction               // a query that calls a function, which may write
+	seemsToRead                 // a description such as "GET stock", or a connection setting
 	onlyReads                   // a query that cannot write
 )
 
 var (
-	// A quoted text comes first, because it may contain what looks like a comment or a keyword.
+	// Quoted strings are matched first because they may contain what looks like a comment or
+	// keyword.
 	quoteOrComment = regexp.MustCompile(`(?s)'[^']*'|"[^"]*"|` + "`[^`]*`|" + comment)
 
 	queryWord   = regexp.MustCompile(`^(select|with|values|table|show)\b`)
@@ -35,7 +36,8 @@ var (
 		`begin|start\s+transaction|savepoint|rollback|pragma|lock\s+tables?|` +
 		`set\s+(local|session|transaction|constraints|names|role|time\s+zone|search_path|\w+_timeout))\b`)
 
-	// harmlessNames are the keywords and common functions that a parenthesis may follow in a plain query.
+	// harmlessNames lists the keywords and common functions that may precede a parenthesis in a
+	// read-only query.
 	harmlessNames = strings.Fields(`select from join on using where and or not in exists any all as by over
 		filter values union distinct lateral materialized case when then else
 		count sum min max avg coalesce nullif cast lower upper now`)
@@ -43,7 +45,7 @@ var (
 
 const comment = `--[^\n]*|#\s[^\n]*|/\*.*?\*/`
 
-// effectOf returns the strongest effect of the statements in a text.
+// effectOf returns the strongest effect of any statement in text.
 func effectOf(text string) effect {
 	text = quoteOrComment.ReplaceAllStringFunc(strings.ToLower(text), func(match string) string {
 		if strings.ContainsAny(match[:1], "'\"`") {
@@ -82,17 +84,17 @@ func effectOfStatement(statement string) effect {
 	return onlyReads
 }
 
-// takeAndWatch gives its turn to a step of a call that has found a lock taken, and notes whether the
-// step changes the state. Such a call may return nil without doing its work, but only if it changes
-// nothing. The caller holds mu.
+// takeAndWatch is like take but also records whether the step changes the state. It is used once a
+// call has found a lock held. Such a call may return nil without doing its work, but only if it
+// changes nothing. p.mu must be held.
 func (p *play) takeAndWatch(q *Process, s *step, f fate) {
 	q.sentWrite = q.sentWrite || s.acquisition == nil && s.effect == writes
-	if s.inTransaction { // the change shows with COMMIT
+	if s.inTransaction { // any change becomes visible at COMMIT
 		p.take(q, s, f)
 		return
 	}
 	before, knownBefore := p.stateAtRest()
-	if !slices.Contains(q.pending, s) { // its context has ended meanwhile
+	if !slices.Contains(q.pending, s) { // the step's context was done in the meantime
 		return
 	}
 	p.take(q, s, f)
@@ -104,7 +106,8 @@ func (p *play) takeAndWatch(q *Process, s *step, f fate) {
 	}
 }
 
-// stateAtRest returns the state, unless a request is still on its way or State does not answer.
+// stateAtRest returns the current state. known is false if a request is still in flight or State
+// fails to return a result.
 func (p *play) stateAtRest() (state any, known bool) {
 	if slices.ContainsFunc(p.processes, func(q *Process) bool { return q.running > 0 || q.stalled }) {
 		return nil, false

@@ -12,7 +12,7 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/redlocktest"
 )
 
-// t stands for the argument of a test, which an example does not have.
+// t stands in for the *testing.T that a real test would receive.
 var t exampleTest
 
 type exampleTest struct{ testing.TB }
@@ -23,7 +23,8 @@ func (exampleTest) Cleanup(func()) {}
 func (exampleTest) Logf(string, ...any)   { fmt.Println("the test passes") }
 func (exampleTest) Errorf(string, ...any) { fmt.Println("the test fails") }
 
-// The guard is on the write in both runs. Explore finds the lost update of the run that reads without it.
+// Both runs guard the write, but only the second also guards the read. Explore finds the lost
+// update in the first.
 func ExampleExplore() {
 	for _, guardRead := range []bool{false, true} {
 		var guard fence.Guard

@@ -9,8 +9,9 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/fence"
 )
 
-// Transport returns a transport for which each request is a step. A nil base is [http.DefaultTransport]. The step reads the whole body of
-// the request and of the response, so it cannot carry an endless stream. With the guard, use it as the Base of a [fence.Transport].
+// Transport wraps base so that each HTTP request is a step. If base is nil, [http.DefaultTransport]
+// is used. Request and response bodies are read in full, so unbounded streams are not supported. To
+// send fencing tokens, use the result as the Base of a [fence.Transport].
 func (p *Process) Transport(base http.RoundTripper) http.RoundTripper {
 	if base == nil {
 		base = http.DefaultTransport
@@ -24,7 +25,7 @@ type roundTripper struct {
 }
 
 func (t roundTripper) RoundTrip(req *http.Request) (*http.Response, error) {
-	sent := req.Clone(req.Context()) // the caller may change its own while a late request is on its way
+	sent := req.Clone(req.Context()) // the caller may modify req while a late request is in flight
 	//lint:ignore SA1019 The timeout of an http.Client closes this channel.
 	sent.Cancel = nil
 	s := &step{what: req.Method + " " + req.URL.RequestURI(), delay: delayRequest}
@@ -55,7 +56,7 @@ func (t roundTripper) RoundTrip(req *http.Request) (*http.Response, error) {
 	return resp, nil
 }
 
-// buffer reads and closes a body, and replaces it by a copy.
+// buffer reads and closes *body and replaces it with an in-memory copy.
 func buffer(body *io.ReadCloser) (contents []byte, err error) {
 	if *body != nil {
 		contents, err = io.ReadAll(*body)

@@ -9,10 +9,12 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport/memory"
 )
 
-// A steeredMaster replaces what a client leaves to chance by the choice that shows most.
+// A steeredMaster overrides the choices that a client leaves to chance with those most likely to
+// expose a bug.
 //
-// Each lock and each slot counts from the same token, as if all were requested in the same microsecond. So a guard that compares the tokens
-// of different locks lets two holders in. And both calls ask for the same slot first, so that one can take it over from the other.
+// Every lock and slot starts from the same token, as if all were requested in the same microsecond,
+// so a guard that compares tokens from different locks admits two holders. Both calls also request
+// the same slot first, so that one can take it over from the other.
 type steeredMaster struct {
 	*fake.Master
 	mu    *sync.Mutex

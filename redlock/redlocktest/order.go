@@ -9,15 +9,15 @@ import (
 	"time"
 )
 
-// The number of schedules grows with the square of the steps. So Explore plays the most promising
-// schedules of long or slow calls first,
-// and stops soon after it has found a broken one, or when its time is up.
+// The number of schedules is quadratic in the number of steps. For long or slow calls, Explore
+// therefore runs the most promising schedules first. It stops soon after finding a failure, or when
+// it runs out of time.
 const (
-	longCalls       = 24   // steps of both calls together
-	stepsAfterBreak = 5000 // that Explore spends on the search for a shorter story
+	longCalls       = 24   // combined step count above which the calls are considered long
+	stepsAfterBreak = 5000 // step budget for finding a shorter trace after a failure
 )
 
-// playAll plays the schedules until none is left or mustStop is true.
+// playAll runs schedules until none remain or mustStop reports true.
 func (e *explorer) playAll() error {
 	faults := e.faults()
 	if len(e.steps[0])+len(e.steps[1]) > longCalls || e.mayRunOutOfTime() {
@@ -26,7 +26,7 @@ func (e *explorer) playAll() error {
 				return err
 			}
 		}
-		// If the time runs out, the played schedules should be spread over the whole call.
+		// Shuffle so that coverage is spread over the whole call if time runs out.
 		rand.New(rand.NewPCG(0, 0)).Shuffle(len(faults), func(i, j int) { faults[i], faults[j] = faults[j], faults[i] })
 	}
 	for _, s := range faults {
@@ -37,14 +37,18 @@ func (e *explorer) playAll() error {
 	return nil
 }
 
-// mayRunOutOfTime reports whether the time may be too short even for all schedules of short calls.
+// mayRunOutOfTime reports whether there may be too little time to run every schedule, even for
+// short calls.
 func (e *explorer) mayRunOutOfTime() bool {
-	const rehearsals = 200 // take longer than those schedules, with room for a machine that gets slower
+	// This many rehearsals take longer than all schedules of short calls, with a margin in case the
+	// machine slows down.
+	const rehearsals = 200
 	return !e.stopAt.IsZero() && time.Until(e.stopAt) < rehearsals*e.rehearsalTime
 }
 
-// probes returns a few schedules for each fault. Most defects show if the other call runs to its end
-// before the step arrives. Most of the others show if it gets as far as the first call.
+// probes returns a few promising schedules for each fault. Most bugs appear when the other call
+// runs to completion before the step arrives, and most of the rest when it gets as far as the first
+// call did.
 func (e *explorer) probes(faults []schedule) []schedule {
 	faults = slices.Clone(faults)
 	slices.SortStableFunc(faults, func(a, b schedule) int { return cmp.Compare(e.stepOf(a).effect, e.stepOf(b).effect) })
@@ -68,13 +72,13 @@ func (e *explorer) probes(faults []schedule) []schedule {
 
 func (e *explorer) stepOf(s schedule) *step { return e.steps[s.first][s.step-1] }
 
-// mustStop reports whether Explore should play no further schedule.
+// mustStop reports whether Explore should stop running schedules.
 func (e *explorer) mustStop() bool {
 	timeIsUp := !e.stopAt.IsZero() && time.Now().After(e.stopAt) && e.playedFaults > 0
 	return timeIsUp || e.stepsSinceBreak > stepsAfterBreak
 }
 
-// coverage returns how many faults there are, and how many of them were played in at least one schedule.
+// coverage returns the number of faults injected in at least one schedule, and the total number.
 func (e *explorer) coverage() (met, all int) {
 	faults := map[schedule]bool{}
 	for s, p := range e.progress {
@@ -86,8 +90,8 @@ func (e *explorer) coverage() (met, all int) {
 	return len(faults), len(e.faults())
 }
 
-// stopTime returns when half of the test's remaining time will have passed, or zero if it has no
-// deadline. The other half is for the report and for the other tests.
+// stopTime returns the time halfway to the test's deadline, or the zero time if there is no
+// deadline. The other half is reserved for the report and for other tests.
 func stopTime(t testing.TB) time.Time {
 	deadline, ok := deadlineOf(t)
 	if !ok {
@@ -100,10 +104,11 @@ var programStart = time.Now()
 
 func deadlineOf(t testing.TB) (deadline time.Time, ok bool) {
 	if t, hasDeadline := t.(interface{ Deadline() (time.Time, bool) }); hasDeadline {
-		defer func() { _ = recover() }() // Deadline panics in a bubble of synctest, which has no real time
+		// Deadline panics inside a synctest bubble, where time is not real.
+		defer func() { _ = recover() }()
 		return t.Deadline()
 	}
-	if f := flag.Lookup("test.timeout"); f != nil { // a wrapper of testing.TB hides Deadline
+	if f := flag.Lookup("test.timeout"); f != nil { // t may be a wrapper that hides Deadline
 		timeout, _ := time.ParseDuration(f.Value.String())
 		return programStart.Add(timeout), timeout > 0
 	}

@@ -2,24 +2,24 @@ package redlocktest
 
 import "time"
 
-// A place is the time between one step of a call and its next.
+// A place identifies the interval between two consecutive steps of a call.
 type place struct {
 	role   int
-	source string // of the earlier step
+	source string // source location of the earlier step
 }
 
-// A wait is a situation in which a process is silent.
+// A wait describes the circumstances in which a process is making no visible progress.
 type wait struct {
 	place
-	running   bool // it waits for a reply
-	explained bool // another process or goroutine may have locked something
+	running   bool // the process is waiting for a reply
+	explained bool // another process or goroutine may be blocking it
 }
 
-// A pace has how long the calls need if nothing blocks them. It follows the load of the machine.
+// A pace tracks how long the calls take when nothing blocks them. It adapts to the machine's load.
 type pace struct {
-	longest map[place]time.Duration // of the recent times
-	mean    time.Duration           // of the recent times at all places
-	stalls  map[wait]bool           // that have happened
+	longest map[place]time.Duration // decaying maximum per place
+	mean    time.Duration           // moving average across all places
+	stalls  map[wait]bool           // waits that have stalled before
 }
 
 func newPace() pace { return pace{longest: map[place]time.Duration{}, stalls: map[wait]bool{}} }
@@ -29,7 +29,8 @@ func (p *pace) note(at place, took time.Duration) {
 	p.mean += (took - p.mean) / 16
 }
 
-// silence returns after how long a process counts as stalled. That takes longer the first time, and much longer without a reason.
+// silence returns how long a process may be inactive before it is considered stalled. The timeout
+// is longer the first time, and much longer if nothing explains the wait.
 func (p *pace) silence(w wait) time.Duration {
 	d := max(15*time.Millisecond, 2*p.longest[w.place], 4*p.mean)
 	switch {

@@ -15,7 +15,8 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// A play is one run of a schedule, or of a serial order. The goroutine of the test gives the steps their turns, see turns.go.
+// A play is a single run of a schedule or serial order. The test goroutine decides when each step
+// proceeds; see turns.go.
 type play struct {
 	*explorer
 	schedule schedule
@@ -23,11 +24,11 @@ type play struct {
 	outcome
 
 	progress
-	twoFaults bool // a lease had to end after the fault
+	twoFaults bool // a lease had to be expired on top of the scheduled fault
 
-	ctx     context.Context // ends with the play
+	ctx     context.Context // canceled when the run finishes
 	changed chan struct{}
-	token   redlock.Token // of the first grant of each lock
+	token   redlock.Token // token for the first grant of each lock
 
 	mu             sync.Mutex // also guards the processes
 	processes      []*Process
@@ -35,20 +36,20 @@ type play struct {
 	closers        []func() error
 	story          []*line
 	events         int
-	failure        error // ends the play and the exploration
+	failure        error // aborts both the run and the exploration
 	sawGoroutine   bool  // see explorer.concurrent
 	sawAfterReturn bool  // see explorer.outlives
 }
 
-// serialMode has the settings of a serial play.
+// serialMode configures a serial run.
 type serialMode struct {
-	thorough   bool        // wait for all goroutines of a call, even if none has taken a step so far
-	shuffle    *rand.Rand  // chooses among the pending steps of a call
-	watch      *stateWatch // is told about each request
-	firstSlots [2]int      // for which each call asks first
+	thorough   bool        // wait for all of a call's goroutines, even if none has taken a step yet
+	shuffle    *rand.Rand  // randomizes the order of a call's pending steps
+	watch      *stateWatch // notified of each request
+	firstSlots [2]int      // slot that each call requests first
 }
 
-// run resets the data, carries out a script, and stores the outcome. The script runs with mu locked.
+// run resets the data, calls script with p.mu held, and records the outcome.
 func (p *play) run(script func()) (err error) {
 	if err := p.Reset(); err != nil {
 		return fmt.Errorf("Scenario.Reset: %w", err)
@@ -79,6 +80,7 @@ func (p *play) run(script func()) (err error) {
 	return nil
 }
 
+// unlocked calls f with p.mu temporarily released.
 func (p *play) unlocked(f func()) {
 	p.mu.Unlock()
 	defer p.mu.Lock()
@@ -91,6 +93,8 @@ func (p *play) playSerial(roles ...int) {
 	}
 }
 
+// playFault runs the first call up to the scheduled step, injects the fault, lets the second call
+// take its steps, and then runs both to completion.
 func (p *play) playFault() {
 	s := p.schedule
 	first := p.start(s.first)
@@ -126,7 +130,8 @@ func (p *play) playFault() {
 	p.finish(append(network, first, second)...)
 }
 
-// wake lets a paused process notice the end of its leases. It must not do so earlier: package sql would roll back its transactions.
+// wake notifies a paused process that its leases have expired. The process must not find out while
+// still paused, or database/sql would roll back its transactions.
 func (p *play) wake(q *Process, lost []*grant) {
 	p.unlocked(func() {
 		for _, g := range lost {
@@ -135,7 +140,7 @@ func (p *play) wake(q *Process, lost []*grant) {
 	})
 }
 
-// removeKeys frees locks on the masters. Their holder does not notice.
+// removeKeys frees the locks on the masters without notifying their holder.
 func (p *play) removeKeys(grants []*grant) {
 	p.locks.mu.Lock()
 	defer p.locks.mu.Unlock()
@@ -147,7 +152,7 @@ func (p *play) removeKeys(grants []*grant) {
 	}
 }
 
-// start starts a call.
+// start starts call A (role 0) or B (role 1) in a new process.
 func (p *play) start(role int) *Process {
 	call := p.A
 	if role == 1 && p.B != nil {
@@ -163,7 +168,8 @@ func (p *play) start(role int) *Process {
 	return q
 }
 
-// sendLater starts a process without a client, which stands for the network. Its only step is the delayed request of another process.
+// sendLater starts a clientless process that represents the network. Its only step delivers another
+// process's delayed request.
 func (p *play) sendLater(ctx context.Context, from *Process, s *step, cleanUp func()) {
 	network := &Process{play: p, role: from.role}
 	arrival := &step{what: s.what, send: func(context.Context) (string, error) { return s.send(ctx) }}
@@ -176,6 +182,7 @@ func (p *play) sendLater(ctx context.Context, from *Process, s *step, cleanUp fu
 	})
 }
 
+// spawn runs call as q's main goroutine. A panic or runtime.Goexit in call fails the run.
 func (p *play) spawn(q *Process, call func() error) {
 	q.goroutines = map[int]bool{}
 	p.processes = append(p.processes, q)
@@ -200,7 +207,7 @@ func (p *play) spawn(q *Process, call func() error) {
 	}()
 }
 
-// end stores the results of processes, and frees the locks and the connections that they still have.
+// end records the processes' results and releases any locks and connections they still hold.
 func (p *play) end(processes ...*Process) {
 	var closing sync.WaitGroup
 	for _, q := range processes {

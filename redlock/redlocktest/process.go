@@ -12,20 +12,24 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/internal/testhook"
 )
 
-// A Process is one instance of a service, for one schedule of [Explore]. Its methods may be called from several goroutines.
+// A Process represents one instance of a service during one schedule of [Explore]. It is safe for
+// concurrent use.
 //
-// A step is a request that Explore can hold back. Each call of Client that asks for locks is a step. So is each request through
-// [Process.OpenDB], [Process.Transport], [Process.Step] and [Process.BeforeStep], whatever its context is. Explore cannot see other requests.
-// So build the code under test from these parts:
+// A step is a request that Explore can delay. Every lock acquisition through Client is a step, as
+// is every request made through [Process.OpenDB], [Process.Transport], [Process.Step] or
+// [Process.BeforeStep], regardless of its context. Other requests are invisible to Explore, so
+// construct the code under test as follows:
 //
 //   - For the lock, use p.Client. To set its options, pass them to Explore.
-//   - For database/sql and sqlc, use p.OpenDB(driver, dsn). SQLite works best with WAL and a busy timeout.
+//   - For database/sql and sqlc, use p.OpenDB(driver, dsn). SQLite works best with WAL and a busy
+//     timeout.
 //   - For sqlx, use sqlx.NewDb(p.OpenDB(driver, dsn), driver).
 //   - For GORM, use gorm.Open(postgres.New(postgres.Config{Conn: p.OpenDB("pgx", dsn)})).
 //   - For net/http, use p.Transport(nil), or &fence.Transport{Base: p.Transport(nil)}.
-//   - For go-redis, gRPC or a file, use a hook or a wrapper that sends each request inside p.Step.
-//   - For native pgx, use a tracer that calls p.BeforeStep before each query, batch and CopyFrom. A tracer that handles only queries misses
-//     the other two, so copy all methods of the tracer in internal/suites/sql/explore_clients_test.go.
+//   - For go-redis, gRPC or a file, use a hook or wrapper that sends each request inside p.Step.
+//   - For native pgx, use a tracer that calls p.BeforeStep before each query, batch and CopyFrom. A
+//     tracer that handles only queries misses the other two, so copy all methods of the tracer in
+//     internal/suites/sql/explore_clients_test.go.
 type Process struct {
 	Client *redlock.Client // for the code under test
 
@@ -34,71 +38,73 @@ type Process struct {
 	leases testhook.Leases
 
 	// Guarded by play.mu:
-	goroutines map[int]bool // the IDs of those that are known to work for the call
-	main       int          // the ID of the call's own goroutine
-	pending    []*step      // wait for their turn, the next one first
-	sorted     int          // how many of them are in their final order
-	running    int          // the requests that wait for a reply, including those that open a connection
+	goroutines map[int]bool // IDs of the goroutines known to belong to the call
+	main       int          // ID of the goroutine that runs the call
+	pending    []*step      // steps waiting for their turn, in order
+	sorted     int          // number of pending steps already in their final order
+	running    int          // requests in flight, including connection attempts
 	taken      []*step
 	grants     []*grant
-	missed     []string // the locks of the refusal
+	missed     []string // names of the locks that were refused
 	observed   []any
 	err        error
 	returned   bool
-	stalled    bool // it has been silent for so long that it seems to wait for the other process
-	ended      bool // it has returned, and has no step left
-	refused    bool // it has asked for a lock while the other process had it
-	sentWrite  bool // since then, it has taken a step whose text is that of a write
-	mustCount  bool // since then, it has changed the state or got that lock
-	opaque     bool // it has used a client whose transactions Explore cannot see
+	stalled    bool // inactive for so long that it appears to be blocked on the other process
+	ended      bool // returned and has no steps left
+	refused    bool // requested a lock while the other process held it
+	sentWrite  bool // took a step that looks like a write after being refused
+	mustCount  bool // changed the state or acquired the lock after being refused
+	opaque     bool // used a client whose transactions are invisible to Explore
 }
 
 type grant struct {
 	testhook.Grant
-	removed bool // from the masters
+	removed bool // the keys were deleted from the masters
 }
 
-// A delay says how a step can be late.
+// A delay specifies which part of a step the late fault can delay.
 type delay int
 
 const (
 	delayNothing delay = iota
-	delayReply         // it makes no difference when the request arrives: its transaction is rolled back
+	delayReply         // arrival time is irrelevant because the transaction is rolled back
 	delayRequest
 )
 
-// A fate is the answer to a step that waits for its turn.
+// A fate tells a pending step how to proceed.
 type fate int
 
 const (
 	fateSend fate = iota
 	fateLoseReply
 	fateDelay
-	fateGiveUp // for an acquisition whose lock is taken
-	fateOver   // the process has ended
+	fateGiveUp // abandon an acquisition because the lock is held
+	fateOver   // the process has finished
 )
 
+// A step is a request whose timing Explore controls; see [Process].
 type step struct {
 	what        string
-	source      string // the lines of the code under test
+	source      string // call site in the code under test
 	acquisition *testhook.Acquisition
-	guard       string // the function of package fence that has sent it, if any
-	delayed     *step  // the late step of another process that this one delivers, if any
+	guard       string // function in package fence that sent the request, if any
+	delayed     *step  // another process's late step that this step delivers, if any
 	effect      effect
 	delay       delay
 	send        func(context.Context) (result string, err error)
-	abandon     func() (cleanUp func()) // is called if the step is late; cleanUp runs after the request has arrived
+	abandon     func() (cleanUp func()) // called if the step is late; cleanUp runs once it arrives
 	fate        chan fate
 
-	inTransaction bool // no other connection sees its effect before COMMIT
-	openEnded     bool // Explore does not see its end, so it lasts until the next step
+	inTransaction bool // its effect is invisible to other connections until COMMIT
+	openEnded     bool // its completion is not observable, so it lasts until the next step
 
 	// Set when the step gets its turn:
 	line                  *line
 	holdsLock, afterGrant bool
 }
 
-// canMeet reports whether a fault can happen at this step. Steps before the first lock often set up the service, and never fail.
+// canMeet reports whether f can be injected at s. Steps before the first grant often initialize the
+// service, so they are never made to fail.
 func (s *step) canMeet(f fault) bool {
 	switch f {
 	case pause, unnoticed:
@@ -121,24 +127,26 @@ func (timeoutError) Is(target error) bool {
 
 var errOver = fmt.Errorf("redlocktest: the call has ended: %w", context.Canceled)
 
-// Step makes one request a step. Use it in a hook of go-redis, or around an operation on a file or a value in memory. what describes the
-// request in a story. send carries it out, with the context that it gets.
+// Step runs a single request as a step. Use it in a go-redis hook, or around an operation on a file
+// or an in-memory value. what describes the request in failure reports, and send performs it using
+// the context passed to it.
 //
-// Step returns the error of send. If ctx has ended, it returns that error and does not call send. If the step is late, Step returns a
-// timeout, and send may run after that, in another goroutine.
+// Step returns the error from send. If ctx is already done, it returns ctx.Err() without calling
+// send. If Explore makes the step late, Step returns a timeout error, and send may run afterward in
+// another goroutine.
 func (p *Process) Step(ctx context.Context, what string, send func(context.Context) error) error {
 	p.update(func() { p.opaque = true })
 	return p.request(ctx, &step{what: strings.Clone(what), effect: effectOf(what), delay: delayRequest, send: func(ctx context.Context) (string, error) { return "", send(ctx) }})
 }
 
-// BeforeStep is like [Process.Step] for a hook that runs before a request and cannot wrap it, such as a tracer of pgx. The caller must send
-// the request with the context that BeforeStep returns. Such a step is never late, so test that fault of pgx with [Process.OpenDB].
+// BeforeStep is like [Process.Step] but for hooks that run before a request and cannot wrap it,
+// such as a pgx tracer. The caller must send the request with the returned context. Such a step is
+// never late; to test that fault with pgx, use [Process.OpenDB].
 //
-// Explore cannot see the end of such a step, so it relies on what: if the state changes after a read,
-// such as a SELECT, it reports a request that the hook has missed.
+// Explore cannot tell when such a step completes, so it relies on the description: if the state
+// changes after a read such as a SELECT, Explore reports that the hook missed a request.
 //
-// No tracer of pgx sees the requests that a caller sends directly on a PgConn, so send those requests
-// inside [Process.Step].
+// Requests sent directly on a PgConn bypass all pgx tracers, so wrap them in [Process.Step].
 func (p *Process) BeforeStep(ctx context.Context, what string) context.Context {
 	if ctx.Err() != nil || ctx.Value(insideStep{p}) != nil {
 		return ctx
@@ -155,16 +163,18 @@ func (p *Process) BeforeStep(ctx context.Context, what string) context.Context {
 	return p.detach(ctx)
 }
 
-// Observe records a value that the call has shown to its caller, such as a number that it has drawn or a sum that it has read. If the
-// call returns nil, a serial order must give it the same values. Explore compares them as it compares states.
+// Observe records a value that the call exposed to its caller, such as a number it allocated or a
+// total it read. If the call returns nil, it must observe the same values as in some serial order.
+// Values are compared in the same way as states.
 func (p *Process) Observe(value any) {
 	p.update(func() { p.observed = append(p.observed, value) })
 }
 
-// insideStep is the key of a context for one request. A client may need further requests for it, for example to log in.
+// insideStep is a context key that marks a step in progress. Nested requests that a client makes on
+// the step's behalf, for example to authenticate, are not separate steps.
 type insideStep struct{ *Process }
 
-// request waits for the turn of a step, and sends it.
+// request waits for s's turn and then sends it.
 func (p *Process) request(ctx context.Context, s *step) error {
 	if err := ctx.Err(); err != nil {
 		return err
@@ -198,7 +208,7 @@ func (p *Process) request(ctx context.Context, s *step) error {
 	return err
 }
 
-// await waits for the turn of a step, or for the end of ctx. If the step gets its turn, it counts as running.
+// await blocks until s gets its turn or ctx is done. A step that gets its turn counts as running.
 func (p *Process) await(ctx context.Context, s *step) fate {
 	s.source, s.guard, s.fate = source(), callingGuard(), make(chan fate, 1)
 	id := goroutineID()
@@ -226,7 +236,7 @@ func (p *Process) await(ctx context.Context, s *step) fate {
 	return <-s.fate
 }
 
-// unqueue removes a step from the pending ones, and reports whether it was there. The caller holds play.mu.
+// unqueue removes s from p.pending and reports whether it was present. p.play.mu must be held.
 func (p *Process) unqueue(s *step) bool {
 	i := slices.Index(p.pending, s)
 	if i < 0 {
@@ -239,7 +249,7 @@ func (p *Process) unqueue(s *step) bool {
 	return true
 }
 
-// update changes the process, and wakes the goroutine of the test.
+// update calls change with p.play.mu held and wakes the test goroutine.
 func (p *Process) update(change func()) {
 	p.play.mu.Lock()
 	defer p.play.mu.Unlock()
@@ -252,28 +262,29 @@ func (p *Process) update(change func()) {
 	}
 }
 
-// busy marks work that is not a step but waits for a server, until the caller calls done.
+// busy marks the process as waiting for a server outside any step, until done is called.
 func (p *Process) busy() (done func()) {
 	p.update(func() { p.running++ })
 	return func() { p.update(func() { p.running-- }) }
 }
 
-// detach returns the context of a request that has left the process. Only the end of the schedule cancels it.
+// detach returns a context for a request that has already left the process. It is canceled only
+// when the schedule finishes.
 func (p *Process) detach(ctx context.Context) context.Context {
 	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	context.AfterFunc(p.play.ctx, cancel)
 	return ctx
 }
 
-// validGrants returns the locks that the process considers valid. The caller holds play.mu.
+// validGrants returns the locks that the process considers valid. p.play.mu must be held.
 func (p *Process) validGrants() []*grant {
 	return slices.DeleteFunc(slices.Clone(p.grants), func(g *grant) bool { return !g.Valid() })
 }
 
-// shownLocks is how many locks of one acquisition a story names, with their tokens.
+// shownLocks is the maximum number of lock names and tokens shown per acquisition in a trace.
 const shownLocks = 4
 
-// A controller makes the acquisitions of a process steps.
+// A controller turns a process's acquisitions into steps.
 type controller struct{ *Process }
 
 func (c controller) Acquiring(ctx context.Context, a testhook.Acquisition) (giveUp bool) {

@@ -1,19 +1,23 @@
-// Package redlocktest provides locks for tests, without Redis. It runs the real client on five masters in memory.
+// Package redlocktest provides locks for tests, without Redis. It runs the real client against five
+// in-memory masters.
 //
 //	locks := redlocktest.New(t)
 //	service := NewService(locks.Client)
-//	locks.Steal("lock:invoice:4711") // another process has this lock now
+//	locks.Steal("lock:invoice:4711") // another process now holds this lock
 //
-// Each method takes effect before it returns, so a test does not need to sleep. Leases also end by themselves: in real time, or in the
-// time of a [testing/synctest] bubble if New is called inside it. In a bubble, call synctest.Wait after Expire, to wait until the next
-// waiter has the lock. If you expect Extend to fail, call time.Sleep first: while the lease still has its full length, Extend succeeds
-// without asking the masters.
+// Every method takes effect before it returns, so tests need not sleep. Leases also expire on their
+// own, in real time or, if New is called inside a [testing/synctest] bubble, in the bubble's time.
+// In a bubble, call synctest.Wait after Expire to let the next waiter acquire the lock. If you
+// expect Extend to fail, call time.Sleep first: while the full lease remains, Extend succeeds
+// without contacting the masters.
 //
-// Those methods end the holder's context, so the code under test sends nothing more. They cannot show whether a resource refuses a request
-// that is already on its way. [Explore] does that: it finds a missing or misplaced guard in your own code.
+// Expire and Steal cancel the holder's context, so the code under test sends no further requests.
+// They cannot show whether a resource refuses a request that is already in flight. For that, use
+// [Explore], which finds missing or misplaced guards in your own code.
 //
-// The masters are not Redis servers. So Check returns an error that matches redlock.ErrInvalid, and strict mode is not supported.
-// [redlock.Client.Start] and the Redis guard of package fence need real servers too.
+// Because the masters are not Redis servers, Check returns an error matching redlock.ErrInvalid,
+// and strict mode is not supported. [redlock.Client.Start] and the Redis guard in package fence
+// also require real servers.
 package redlocktest
 
 import (
@@ -31,10 +35,11 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// Masters is the number of masters. Their indexes begin at 0.
+// Masters is the number of masters. They are indexed from 0.
 const Masters = 5
 
-// Locks is a client together with its masters. It is safe for concurrent use, even inside the function that Do runs.
+// Locks bundles a client with its masters. It is safe for concurrent use, even from within the
+// function passed to Do.
 type Locks struct {
 	*redlock.Client // for the code under test
 
@@ -43,12 +48,12 @@ type Locks struct {
 	masters [Masters]*fake.Master
 	clock   clock.Clock
 
-	mu      sync.Mutex // guards the masters too
+	mu      sync.Mutex // also guards the masters
 	clients []testhook.Leases
 }
 
-// New returns a client on new masters, and closes it when the test ends. An invalid option fails the test. With [redlock.WithClock], the
-// masters use that clock too.
+// New returns a client backed by fresh masters. The client is closed when the test finishes. An
+// invalid option fails the test. A clock set with [redlock.WithClock] also applies to the masters.
 func New(t testing.TB, opts ...redlock.Option) *Locks {
 	t.Helper()
 	l := &Locks{t: t, options: append([]redlock.Option{redlock.WithClock(clock.Runtime())}, opts...)}
@@ -59,7 +64,8 @@ func New(t testing.TB, opts ...redlock.Option) *Locks {
 	return l
 }
 
-// NewClient returns the client of another process, and closes it when the test ends. It has the options of [New], followed by opts.
+// NewClient returns a client that represents another process, configured with the options passed to
+// [New] followed by opts. It is closed when the test finishes.
 func (l *Locks) NewClient(opts ...redlock.Option) *redlock.Client {
 	l.t.Helper()
 	client := l.connect(func(m *fake.Master) transport.Master { return m }, opts...)
@@ -81,17 +87,19 @@ func (l *Locks) connect(wrap func(*fake.Master) transport.Master, opts ...redloc
 	if err != nil {
 		l.t.Fatalf("redlocktest: %v", err)
 	}
-	if l.clock == nil { // the masters use the clock of the first client
+	if l.clock == nil { // the masters use the first client's clock
 		l.clock = testhook.Clock(client)
 	}
 	testhook.SetTime(client, l.clock.Now().Wall)
 	return client
 }
 
-// Expire ends the lease of a lock, even if it is extended automatically. The holder's context ends with [redlock.ErrExpired], and the next
-// waiter gets the lock. With slots or readers, this applies to all holders. Expire does nothing to a free lock.
+// Expire forces the named lock's lease to expire, even if it is being extended automatically. The
+// holder's context is canceled with [redlock.ErrExpired], and the next waiter acquires the lock.
+// With slots or readers, all holders are affected. Expire has no effect on a free lock.
 //
-// If a holder's call to acquire has not returned yet, it may notice the loss only when it extends or releases the lock.
+// A holder whose acquisition has not yet returned may not notice the loss until it extends or
+// releases the lock.
 func (l *Locks) Expire(name string) {
 	name = strings.Clone(name)
 	l.endLease(name, redlock.ErrExpired, func() {
@@ -101,10 +109,12 @@ func (l *Locks) Expire(name string) {
 	})
 }
 
-// Steal gives a lock to another process, ahead of all waiters, and returns that process's token. The process keeps the lock until
-// [Locks.Expire]. If the lock had a holder, its context ends as with Expire, but with [redlock.ErrLost].
+// Steal gives the named lock to another process, ahead of all waiters, and returns that process's
+// token. The process holds the lock until [Locks.Expire] is called. Any previous holder's context
+// is canceled as by Expire, but with [redlock.ErrLost].
 //
-// The process is a writer, and takes all slots. To take one slot, or to read, use a client from [Locks.NewClient].
+// The process acts as a writer and takes every slot. To take a single slot or a read lock, use a
+// client from [Locks.NewClient].
 func (l *Locks) Steal(name string) (token redlock.Token) {
 	name = strings.Clone(name)
 	l.endLease(name, redlock.ErrLost, func() {
@@ -118,10 +128,11 @@ func (l *Locks) Steal(name string) (token redlock.Token) {
 	return token
 }
 
-// Held reports whether the lock has a holder, see [Locks.Holders].
+// Held reports whether the named lock has a holder; see [Locks.Holders].
 func (l *Locks) Held(name string) bool { return l.Holders(name) > 0 }
 
-// Holders returns for how many holders a majority of the masters keeps the lock, or one of its slots. Stopped masters count.
+// Holders returns the number of holders that have the named lock, or one of its slots, on a
+// majority of the masters. Stopped masters count toward the majority.
 func (l *Locks) Holders(name string) (n int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -137,7 +148,7 @@ func (l *Locks) Holders(name string) (n int) {
 	return n
 }
 
-// holdersWith returns for how many holders the masters keep a value. The caller holds mu.
+// holdersWith returns the number of holders that share the given lock value. l.mu must be held.
 func (l *Locks) holdersWith(name, value string) (n int) {
 	for _, leases := range l.clients {
 		n += leases.Count(name, value)
@@ -145,14 +156,16 @@ func (l *Locks) holdersWith(name, value string) (n int) {
 	return max(n, 1)
 }
 
-// Stop stops the masters with these indexes, or all if none is given. With three stopped masters, requests fail with
-// [redlock.ErrNoQuorum]. A lock stays valid until its lease ends.
+// Stop stops the masters with the given indexes, or all masters if none are given. Once three are
+// stopped, requests fail with [redlock.ErrNoQuorum]. A held lock remains valid until its lease
+// expires.
 func (l *Locks) Stop(masters ...int) {
 	l.t.Helper()
 	l.each(masters, (*fake.Master).Stop)
 }
 
-// Start starts the masters with these indexes again, or all if none is given. They have kept their data.
+// Start restarts the masters with the given indexes, or all masters if none are given. Their data
+// is preserved.
 func (l *Locks) Start(masters ...int) {
 	l.t.Helper()
 	l.each(masters, (*fake.Master).Start)
@@ -174,12 +187,13 @@ func (l *Locks) each(indexes []int, change func(*fake.Master)) {
 	}
 }
 
-// endLease ends the holder's lease before it changes the keys, so that the next holder does not overlap with it.
+// endLease invalidates the holder's lease before calling changeKeys, so that the next holder cannot
+// overlap with it.
 func (l *Locks) endLease(name string, kind error, changeKeys func()) {
 	l.mu.Lock()
 	for _, leases := range l.clients {
 		announce := leases.End(name, kind)
-		defer announce() // without the mutex, because a trace may use the locks
+		defer announce() // runs after unlocking, because a trace hook may call back into l
 	}
 	changeKeys()
 	l.mu.Unlock()

@@ -6,24 +6,25 @@ import (
 	"slices"
 )
 
-// On a busy machine, a timeout in the code under test can add a fault to any single play. So one
-// broken play does not fail the test. But the test passes only if replays clear every such play.
+// On a busy machine, a timeout in the code under test can add an unplanned fault to any run, so a
+// single failing run does not fail the test. However, the test passes only if replays clear every
+// such run.
 const (
-	replaysToClear = 3  // that meet the fault and have a right outcome
-	mostAttempts   = 12 // to play one schedule
+	replaysToClear = 3  // replays that must reach the fault and produce a correct outcome
+	mostAttempts   = 12 // maximum attempts to run one schedule
 )
 
-// isBroken reports whether a play of a schedule has a wrong outcome. A play that has missed its
-// fault has run only one call, so it is a serial order itself.
+// isBroken reports whether p produced an incorrect outcome. A run that never reached its fault
+// executed only one call, so it is trivially serial.
 func (e *explorer) isBroken(p *play) bool { return p.reached && e.verdict(p) != "" }
 
-// report describes the shortest broken schedule that its replays do not clear. It returns "" if
-// they clear all.
+// report describes the shortest failing schedule that is not cleared by replaying it. It returns ""
+// if all are cleared.
 func (e *explorer) report() (string, error) {
 	if len(e.broken) == 0 {
 		return "", nil
 	}
-	if err := e.learnSerialOrders(); err != nil { // the calls may have more outcomes than they have shown
+	if err := e.learnSerialOrders(); err != nil { // there may be valid outcomes not seen yet
 		return "", err
 	}
 	broken := slices.DeleteFunc(e.broken, func(p *play) bool { return !e.isBroken(p) })
@@ -48,19 +49,19 @@ func (e *explorer) report() (string, error) {
 	return "", nil
 }
 
-// recheck replays the schedule of a broken play. It returns "" if the replays clear the schedule,
-// and otherwise the story of a broken play.
+// recheck replays the schedule of a failing run. It returns "" if the replays clear the schedule,
+// and the trace of a failing run otherwise.
 func (e *explorer) recheck(first *play) (story string, err error) {
 	right := 0
 	for range mostAttempts {
-		e.reader.blocked = false // State may have been only slow
+		e.reader.blocked = false // State may just have been slow
 		p, err := e.playSchedule(first.schedule)
 		switch {
 		case err != nil:
 			return "", err
 		case e.isBroken(p) && !p.twoFaults:
 			return e.storyAndVerdict(p), nil
-		case e.isBroken(p), !p.reached, p.twoFaults && !first.twoFaults: // no evidence for either side
+		case e.isBroken(p), !p.reached, p.twoFaults && !first.twoFaults: // inconclusive
 		default:
 			right++
 			if right == replaysToClear {

@@ -11,10 +11,11 @@ import (
 	"strings"
 )
 
-// rows is a copy of the whole result of a query. Some drivers run a statement only while its rows are read, and that belongs to the step.
+// rows is an in-memory copy of a query's entire result. Some drivers execute a statement only as
+// its rows are read, and that work must happen within the step.
 type rows struct {
-	sets []*resultSet // the current one first
-	err  error        // follows the last row
+	sets []*resultSet // remaining result sets, starting with the current one
+	err  error        // returned after the last row
 }
 
 type resultSet struct {
@@ -23,7 +24,7 @@ type resultSet struct {
 	values  [][]driver.Value
 }
 
-// A column has what a driver tells about its type.
+// A column holds the type information that the driver reports for a result column.
 type column struct {
 	scanType                           reflect.Type
 	typeName                           string
@@ -32,12 +33,12 @@ type column struct {
 	hasLength, hasNullable, hasDecimal bool
 }
 
-// ownMethods are methods of the rows of lib/pq and go-sqlite3 that package sql never calls.
+// ownMethods lists methods on lib/pq and go-sqlite3 rows that database/sql never calls.
 var ownMethods = []string{"Result", "Tag", "DeclTypes"}
 
-// canCopy reports whether a copy has every method of a driver's rows. A further method may belong to
-// an interface of a later Go, such as driver.RowsColumnScanner. The caller then gets the driver's own
-// rows, and the story does without their values.
+// canCopy reports whether a copy would implement every method of the driver's rows. An unknown
+// method may belong to an interface from a later Go release, such as driver.RowsColumnScanner. In
+// that case the caller gets the driver's own rows, and the trace omits their values.
 func canCopy(from driver.Rows) bool {
 	for method := range reflect.TypeOf(from).Methods() {
 		if _, ok := reflect.TypeFor[*rows]().MethodByName(method.Name); !ok && !slices.Contains(ownMethods, method.Name) {
@@ -47,7 +48,7 @@ func canCopy(from driver.Rows) bool {
 	return true
 }
 
-// readRows reads and closes the rows of a driver.
+// readRows copies the driver's rows and closes them.
 func readRows(from driver.Rows) *rows {
 	r := new(rows)
 	for r.err == nil {
@@ -104,7 +105,8 @@ func readColumn(from driver.Rows, i int) column {
 
 func (r *rows) Columns() []string { return r.sets[0].names }
 
-// Close reports an error that the caller has not reached, because a statement can fail after its first row.
+// Close returns the query's error even if the caller did not read that far, because a statement can
+// fail after its first row.
 func (r *rows) Close() error { return r.err }
 
 func (r *rows) Next(dest []driver.Value) error {
@@ -148,7 +150,7 @@ func (r *rows) ColumnTypePrecisionScale(i int) (precision, scale int64, ok bool)
 	return c.precision, c.scale, c.hasDecimal
 }
 
-// String returns the first rows, for a story.
+// String formats the first few rows for the trace.
 func (r *rows) String() string {
 	const shown = 3
 	all := r.sets[0].values

@@ -10,7 +10,8 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-// A fault is what happens to one step of the first process. Of two stories of equal length, a report prefers the earlier fault.
+// A fault is a failure injected at one step of the first process. When two traces are equally long,
+// the report prefers the fault declared first.
 type fault int
 
 const (
@@ -22,12 +23,15 @@ const (
 
 func (f fault) String() string { return [...]string{"overlap", "pause", "late", "unnoticed"}[f] }
 
-// A schedule has a fault at one step of the first process. The second process takes some steps before that one arrives.
+// A schedule injects a fault at one step of the first process and lets the second process take a
+// number of steps before the affected step arrives.
 type schedule struct {
-	fault     fault
-	first     int // 0 for A, 1 for B
-	step      int // from 1
-	meanwhile int // 0 only for a late step: it arrives at once, and its reply is lost
+	fault fault
+	first int // 0 for A, 1 for B
+	step  int // 1-based index of the affected step
+	// meanwhile is the number of steps the second process takes. It is 0 only for a late step that
+	// arrives immediately but whose reply is lost.
+	meanwhile int
 }
 
 func (s schedule) String() string {
@@ -36,43 +40,43 @@ func (s schedule) String() string {
 
 var roleNames = [2]string{"A", "B"}
 
-// An explorer is one call of Explore. Only the goroutine of the test changes its fields.
+// An explorer holds the state of one call to Explore. Only the test goroutine modifies its fields.
 type explorer struct {
 	Scenario
-	locks  *Locks // the masters of all schedules
+	locks  *Locks // masters shared by all schedules
 	reader stateReader
 	stopAt time.Time // zero if the test has no deadline
 
-	// What the calls have shown so far:
-	steps         [2][]*step // of each call, if it runs alone
-	mostSteps     int        // of a call in a serial order
+	// Observations about the calls so far.
+	steps         [2][]*step // steps each call takes when run alone
+	mostSteps     int        // most steps taken by one call in any serial order
 	serial        []outcome
-	shuffles      uint64 // the seed of the next serial plays with goroutines in a random order
-	concurrent    bool   // a step has come from another goroutine than that of its call
-	outlives      bool   // a step has come after the end of its call
+	shuffles      uint64 // seed for the next serial runs with shuffled goroutine order
+	concurrent    bool   // a step came from a goroutine other than the call's own
+	outlives      bool   // a step came after its call returned
 	pace          pace
 	lastToken     redlock.Token
 	rehearsalTime time.Duration
 	lastSlot      int
-	blind         bool   // the state changes only outside the steps
-	unwrapped     string // describes a change that no step can have made
-	sharesLock    bool   // A and B have taken a lock of the same name
-	changesState  bool   // a schedule has left another state than Reset does
+	blind         bool   // the state changes only outside of steps
+	unwrapped     string // describes a change that no step could have made
+	sharesLock    bool   // A and B acquired a lock with the same name
+	changesState  bool   // some schedule left a state different from the initial one
 	stragglers    *stragglers
 
 	played, skipped int
 	playedFaults    int
 	broken          []*play
-	progress        map[schedule]progress // of each schedule that has been tried
+	progress        map[schedule]progress // for each schedule tried
 	stepsSinceBreak int
-	stopped         bool // before the last schedule
+	stopped         bool // exploration stopped before the last schedule
 	warnings        []string
 }
 
-// A progress tells how far the processes of a schedule have got before the step with the fault arrived.
+// A progress records how far a schedule's processes got before the affected step arrived.
 type progress struct {
-	reached     bool // the first process has met its fault
-	second      halt // why the second process has stopped
+	reached     bool // the first process reached its fault
+	second      halt // why the second process stopped
 	secondSteps int  // how many steps it had taken by then
 }
 
@@ -85,7 +89,7 @@ func newExplorer(s Scenario, locks *Locks, stopAt time.Time) *explorer {
 	}
 }
 
-// explore returns the report on a broken schedule, or "" if there is none.
+// explore returns a report of a failing schedule, or "" if there is none.
 func (e *explorer) explore() (report string, err error) {
 	began := time.Now()
 	if err := e.rehearse(); err != nil {
@@ -102,7 +106,7 @@ func (e *explorer) explore() (report string, err error) {
 		if err := e.playAll(); err != nil {
 			return "", err
 		}
-		// If no schedule breaks a second time, a search that has stopped for their sake must go on.
+		// If the search stopped because of failures that do not reproduce, it must resume.
 		again, e.stepsSinceBreak = e.stepsSinceBreak > stepsAfterBreak, 0
 		if report, err = e.report(); report != "" || err != nil {
 			return report, err
@@ -112,14 +116,14 @@ func (e *explorer) explore() (report string, err error) {
 	if err := e.requireCoverage(); err != nil {
 		return "", err
 	}
-	if !e.sharesLock && e.B != nil && e.Check == nil { // Check is written for one A and one B
+	if !e.sharesLock && e.B != nil && e.Check == nil { // Check expects one A and one B
 		return e.exploreEachAgainstItself()
 	}
 	return "", nil
 }
 
-// exploreEachAgainstItself is for calls that never compete for a lock, so that neither of them tests
-// the guard of the other.
+// exploreEachAgainstItself runs A against A and B against B. It is used when the calls never
+// compete for a lock, so neither exercises the other's guard.
 func (e *explorer) exploreEachAgainstItself() (report string, err error) {
 	for role, s := range []Scenario{{A: e.A}, {A: e.B}} {
 		s.Reset, s.State = e.Reset, e.State
@@ -145,7 +149,8 @@ func (e *explorer) exploreEachAgainstItself() (report string, err error) {
 	return "", nil
 }
 
-// requireCoverage returns an error if no schedule is broken, but a write was out of their reach.
+// requireCoverage is called when no schedule failed. It returns an error if the schedules left a
+// write untested.
 func (e *explorer) requireCoverage() error {
 	const straggled = "a goroutine sent a request long after its call had returned, and Explore refused it (%s). Let the call wait for it"
 	source, hasStraggler, untestedWrite := e.stragglers.worst()
@@ -172,7 +177,7 @@ func (e *explorer) requireCoverage() error {
 	return nil
 }
 
-// faults returns each fault at each step that can meet it.
+// faults returns every applicable combination of fault and step.
 func (e *explorer) faults() (all []schedule) {
 	for first, steps := range e.steps {
 		if first == 1 && e.B == nil {
@@ -189,6 +194,7 @@ func (e *explorer) faults() (all []schedule) {
 	return all
 }
 
+// replay runs the schedule named by Scenario.Replay and returns a report if it fails.
 func (e *explorer) replay() (report string, err error) {
 	for _, s := range e.faults() {
 		for s.meanwhile = range e.turnLimit() + 1 {
@@ -203,7 +209,8 @@ func (e *explorer) replay() (report string, err error) {
 	return "", nil
 }
 
-// playFault lets the second process get one step further each time, until it ends or has to wait for the first.
+// playFault runs s repeatedly, letting the second process take one more step each time, until that
+// process finishes or blocks on the first.
 func (e *explorer) playFault(s schedule) error {
 	if s.fault == late {
 		if _, err := e.playOnce(s); err != nil || e.stepOf(s).delay == delayReply {
@@ -216,7 +223,8 @@ func (e *explorer) playFault(s schedule) error {
 		if err != nil || !p.reached || p.second == ended {
 			return err
 		}
-		if p.second == lockedOut || p.second == stalled && p.secondSteps == stalledAt { // a single stall may be a slow step
+		// Require two stalls at the same step, since one may just mean that the step was slow.
+		if p.second == lockedOut || p.second == stalled && p.secondSteps == stalledAt {
 			e.skipped += max(len(e.steps[1-s.first])-s.meanwhile, 0)
 			return nil
 		}
@@ -228,10 +236,11 @@ func (e *explorer) playFault(s schedule) error {
 	return nil
 }
 
-// turnLimit bounds the steps that a process takes in one turn, because it may be polling for the other.
+// turnLimit returns the maximum number of steps per turn. A limit is needed because one process may
+// be polling for the other.
 func (e *explorer) turnLimit() int { return 2*e.mostSteps + 10 }
 
-// playOnce plays a schedule, unless it has been played or Explore must stop.
+// playOnce runs s unless it has already been run or Explore must stop.
 func (e *explorer) playOnce(s schedule) (progress, error) {
 	if known, ok := e.progress[s]; ok {
 		return known, nil
@@ -250,8 +259,8 @@ func (e *explorer) playOnce(s schedule) (progress, error) {
 	return p.progress, nil
 }
 
-// playAndJudge plays a schedule, several times if the first call takes other steps and so misses
-// its fault.
+// playAndJudge runs s and records the result. It retries if the first call takes different steps
+// and so misses the fault.
 func (e *explorer) playAndJudge(s schedule) (*play, error) {
 	p, err := e.playSchedule(s)
 	for attempt := 1; err == nil && !p.reached && attempt < mostAttempts; attempt++ {

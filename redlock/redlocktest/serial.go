@@ -10,29 +10,31 @@ import (
 	"strings"
 )
 
-// An outcome is what a play has left.
+// An outcome holds the call results and final state of a run.
 type outcome struct {
-	order   string // of a serial play
+	order   string // name of the serial order, if any
 	calls   [2]result
 	state   any
 	checked error // the result of Scenario.Check
 }
 
-// A result is what one call has shown to its caller.
+// A result is what one call exposed to its caller.
 type result struct {
 	ran      bool
 	err      error
 	observed []any
-	declined bool // another process had the lock, and the call has returned without a change
+	declined bool // another process held the lock, and the call returned without changing anything
 }
 
 func (r result) succeeded() bool { return r.ran && r.err == nil }
 
-// explains reports whether a serial outcome could be taken for another outcome.
+// explains reports whether other is indistinguishable from the serial outcome o.
 func (o outcome) explains(other outcome) bool {
 	return o.fitsResults(other) && reflect.DeepEqual(o.state, other.state)
 }
 
+// fitsResults reports whether every call that succeeded in other, except those that declined, also
+// succeeded in o and observed the same values.
 func (o outcome) fitsResults(other outcome) bool {
 	for role, r := range other.calls {
 		serial := o.calls[role]
@@ -58,7 +60,8 @@ var serialOrders = []struct {
 	roles []int
 }{{"neither call", nil}, {"A alone", []int{0}}, {"B alone", []int{1}}, {"A, then B", []int{0, 1}}, {"B, then A", []int{1, 0}}}
 
-// rehearse plays the calls without a fault. It finds their steps and the right outcomes, and refuses a test that could not fail.
+// rehearse runs the calls without faults to learn their steps and the valid outcomes. It returns an
+// error for a test that could never fail.
 func (e *explorer) rehearse() error {
 	plays, err := e.playSerialOrders(serialMode{thorough: true})
 	if err != nil {
@@ -129,7 +132,7 @@ func (e *explorer) requireLocksAndSteps(plays []*play) error {
 	return nil
 }
 
-// learnSerialOrders plays the serial orders until they show no new outcome.
+// learnSerialOrders repeats the serial orders until they produce no new outcomes.
 func (e *explorer) learnSerialOrders() error {
 	const passes, shuffledPasses, mostSlots = 8, 3, 6
 	for pass := 1; ; pass++ {
@@ -150,7 +153,8 @@ func (e *explorer) learnSerialOrders() error {
 		return nil
 	}
 	slots := min(e.lastSlot+1, mostSlots)
-	for pair := 1; pair < slots*slots; pair++ { // a call may get any slot, and each slot may have its own data
+	// A call may get any slot, and each slot may have its own data.
+	for pair := 1; pair < slots*slots; pair++ {
 		if _, err := e.playSerialOrders(serialMode{firstSlots: [2]int{pair / slots, pair % slots}}); err != nil {
 			return err
 		}
@@ -171,7 +175,7 @@ func (e *explorer) learnSerialOrders() error {
 	return nil
 }
 
-// playSerialOrders plays each serial order once, and stores the new outcomes.
+// playSerialOrders runs each serial order once and records any new outcomes.
 func (e *explorer) playSerialOrders(mode serialMode) (plays []*play, err error) {
 	for _, order := range serialOrders {
 		p := &play{explorer: e, serialMode: mode, outcome: outcome{order: order.name}}
@@ -192,7 +196,7 @@ func (e *explorer) playSerialOrders(mode serialMode) (plays []*play, err error) 
 	return plays, nil
 }
 
-// verdict returns why the outcome of a play is wrong, or "" if it is right.
+// verdict explains why p's outcome is incorrect, or returns "" if it is correct.
 func (e *explorer) verdict(p *play) string {
 	if e.Check != nil {
 		if p.checked != nil {

@@ -10,20 +10,20 @@ import (
 	"sync/atomic"
 )
 
-// OpenDB is like [sql.Open], but each statement, BEGIN and COMMIT is a step. An error of Open is returned by each use of the database.
-// Explore closes the database after the call. GORM and other packages that take a *[sql.DB] work with it.
+// OpenDB is like [sql.Open], but every statement, BEGIN and COMMIT is a step. If Open fails, every
+// use of the database returns its error. Explore closes the database after the call. The result
+// works with GORM and other packages that accept a *[sql.DB].
 //
-// Each process has its own connections, so SQLite needs a file.
+// Each process has its own connections, so a SQLite database must be backed by a file.
 //
-// [sql.Conn.Raw] passes the wrapper of the connection, because package sql knows no other. Code that
-// needs the driver's own type there must open its database itself, with a hook that calls
-// [Process.Step] or [Process.BeforeStep]. For pgx, that is stdlib.OpenDB with a tracer.
+// [sql.Conn.Raw] exposes Explore's connection wrapper, which is the only connection database/sql
+// knows about. Code that needs the driver's own type must open the database itself, with a hook
+// that calls [Process.Step] or [Process.BeforeStep]. For pgx, use stdlib.OpenDB with a tracer.
 //
-// A COPY of lib/pq is one step, however many rows it has.
+// A lib/pq COPY is a single step, regardless of the number of rows.
 //
-// With some drivers, such as pgx from Go 1.27 on, the test's output omits the values that a query has
-// returned. The reason is that the rows of these drivers have methods that Explore does not know, so
-// Explore cannot copy the rows.
+// With some drivers, such as pgx on Go 1.27 and later, the test output omits query results. These
+// drivers' rows have methods unknown to Explore, which prevents it from copying them.
 func (p *Process) OpenDB(driverName, dataSourceName string) *sql.DB {
 	c := &connector{process: p, name: strings.Clone(dataSourceName)}
 	plain, err := sql.Open(driverName, dataSourceName)
@@ -35,7 +35,8 @@ func (p *Process) OpenDB(driverName, dataSourceName string) *sql.DB {
 	if d, ok := c.driver.(driver.DriverContext); ok {
 		c.inner, c.err = d.OpenConnector(c.name)
 	}
-	if closer, ok := c.inner.(io.Closer); ok && c.err == nil { // a late request may outlast the database
+	// Close the connector separately, because a late request may outlive the database.
+	if closer, ok := c.inner.(io.Closer); ok && c.err == nil {
 		defer p.update(func() { p.play.closers = append(p.play.closers, closer.Close) })
 	}
 	db := sql.OpenDB(c)
@@ -82,20 +83,21 @@ func (c *connector) Connect(ctx context.Context) (driver.Conn, error) {
 	return wrapped.forPackageSQL(), nil
 }
 
-// A conn is a connection whose requests are steps. A timeout breaks it, as it does with real drivers.
+// A conn is a connection whose requests are steps. As with real drivers, a timeout makes it
+// unusable.
 type conn struct {
 	process       *Process
-	lent          atomic.Bool // to a late step, which closes it
+	lent          atomic.Bool // handed over to a late step, which will close it
 	inTransaction atomic.Bool
 
-	mu     sync.Mutex // is held during each call of the driver
+	mu     sync.Mutex // held during every driver call
 	inner  driver.Conn
 	tx     driver.Tx
-	stmts  []*statement // that are open
+	stmts  []*statement // open statements
 	closed bool
 }
 
-// use calls the driver, unless the connection is closed.
+// use calls f with exclusive access to the driver, unless the connection is closed.
 func (c *conn) use(f func() error) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -105,7 +107,8 @@ func (c *conn) use(f func() error) error {
 	return f()
 }
 
-// own is like use for the process itself, which cannot use a connection after a timeout.
+// own is like use but for calls made by the process itself, which cannot use the connection after a
+// timeout.
 func (c *conn) own(f func() error) error {
 	if c.lent.Load() {
 		return driver.ErrBadConn
@@ -114,7 +117,7 @@ func (c *conn) own(f func() error) error {
 	return c.use(f)
 }
 
-// request makes a call of the driver a step.
+// request runs the driver call send as step s.
 func (c *conn) request(ctx context.Context, s *step, send func(context.Context) (string, error)) error {
 	if c.lent.Load() {
 		return driver.ErrBadConn
@@ -137,7 +140,8 @@ func (c *conn) Close() error {
 	return nil
 }
 
-// close also ends the transaction and the statements, because SQLite keeps its locks as long as one of them exists.
+// close closes the connection. It first rolls back the transaction and closes the statements,
+// because SQLite holds its locks while any of them remain open.
 func (c *conn) close() {
 	c.use(func() error {
 		c.closed = true
@@ -200,7 +204,7 @@ func (c *conn) BeginTx(ctx context.Context, opts driver.TxOptions) (driver.Tx, e
 	return transaction{c}, nil
 }
 
-// endTransaction commits or rolls back the transaction, if there is one. The caller holds mu.
+// endTransaction commits or rolls back the current transaction, if any. c.mu must be held.
 func (c *conn) endTransaction(end func(driver.Tx) error) error {
 	tx := c.tx
 	c.tx = nil
@@ -211,7 +215,8 @@ func (c *conn) endTransaction(end func(driver.Tx) error) error {
 	return end(tx)
 }
 
-// rollBack ends an open COPY first, because the connection takes no statement during one. The caller holds mu.
+// rollBack rolls back the current transaction. It first closes any COPY in progress, during which
+// the connection accepts no statements. c.mu must be held.
 func (c *conn) rollBack() error {
 	for _, s := range c.stmts {
 		if s.copies {
@@ -228,7 +233,8 @@ func (t transaction) Commit() error {
 	return t.request(context.Background(), s, func(context.Context) (string, error) { return "", t.endTransaction(driver.Tx.Commit) })
 }
 
-// Rollback is not a step. It changes no data, and package sql also calls it in the background when a context ends.
+// Rollback is not a step: it changes no data, and database/sql also calls it in the background when
+// a context is done.
 func (t transaction) Rollback() error { return t.own(t.rollBack) }
 
 func (c *conn) Prepare(query string) (driver.Stmt, error) {
@@ -253,8 +259,9 @@ func (c *conn) PrepareContext(ctx context.Context, query string) (driver.Stmt, e
 	return s, nil
 }
 
-// forPackageSQL adds ExecContext and QueryContext only if the driver can do without a prepared
-// statement, because package sql converts the arguments differently if it finds these methods.
+// forPackageSQL returns c as a driver.Conn that implements ExecContext and QueryContext only if the
+// driver supports unprepared statements, because database/sql converts arguments differently when
+// those methods are present.
 func (c *conn) forPackageSQL() driver.Conn {
 	switch executes, queries := executesDirectly(c.inner), queriesDirectly(c.inner); {
 	case executes && queries:

@@ -15,7 +15,8 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-// source returns the lines of the code under test from which its caller was called, the innermost first.
+// source returns the file:line locations of the code under test on the current stack, innermost
+// first.
 func source() string {
 	const most = 3
 	pcs := make([]uintptr, 128)
@@ -27,7 +28,7 @@ func source() string {
 		at := fmt.Sprintf("%s:%d", path.Base(f.File), f.Line)
 		switch {
 		case strings.HasPrefix(f.Function, lockPackage+".(*Client).") && len(code)+len(tests) > 0:
-			more = false // the step of the acquisition has named the callers of Do
+			more = false // the acquisition step already lists the callers of Do
 		case strings.HasSuffix(f.File, "_test.go"):
 			tests = append(tests, at)
 		case !isLibrary(f):
@@ -41,10 +42,10 @@ func source() string {
 	return strings.Join(code[:min(len(code), most)], " < ")
 }
 
-// runsCallback matches the parts of package fence that pass on the requests of other code.
+// runsCallback matches the functions in package fence that forward other code's requests.
 var runsCallback = regexp.MustCompile(`^fence\.(Guards?\.|Handler|Require|Transport)`)
 
-// callingGuard returns the function of package fence in which its caller runs, such as
+// callingGuard returns the name of the package fence function on the current stack, such as
 // "fence.SQL.Set", or "" if there is none.
 func callingGuard() (name string) {
 	pcs := make([]uintptr, 128)
@@ -53,7 +54,7 @@ func callingGuard() (name string) {
 		var f runtime.Frame
 		f, more = frames.Next()
 		if strings.HasPrefix(f.Function, lockPackage+"/fence.Table.Transact") {
-			break // it calls the guard, but also the code under test
+			break // Transact calls the code under test as well as the guard
 		} else if strings.HasPrefix(f.Function, lockPackage+"/fence.") {
 			name = strings.TrimPrefix(f.Function, lockPackage+"/")
 		} else if name != "" && !isLibrary(f) {
@@ -68,7 +69,7 @@ func callingGuard() (name string) {
 
 var lockPackage = reflect.TypeFor[redlock.Client]().PkgPath()
 
-// standardFolder has the sources of the standard library. It is empty with -trimpath.
+// standardFolder returns the standard library's source directory, or "" if built with -trimpath.
 var standardFolder = sync.OnceValue(func() string {
 	pc := reflect.ValueOf(regexp.Compile).Pointer()
 	file, _ := runtime.FuncForPC(pc).FileLine(pc)
@@ -82,6 +83,8 @@ var mainModule = sync.OnceValue(func() string {
 	return ""
 })
 
+// isLibrary reports whether f belongs to the lock, a dependency or the standard library, rather
+// than to the code under test.
 func isLibrary(f runtime.Frame) bool {
 	for _, own := range []string{".", "/fence.", "/redlocktest."} {
 		if strings.HasPrefix(f.Function, lockPackage+own) {
@@ -98,7 +101,8 @@ func isLibrary(f runtime.Frame) bool {
 	return !strings.Contains(host, ".") && !strings.HasPrefix(f.File, mainModule()+"/")
 }
 
-// A goroutine is one entry of a stack dump. Only such a dump tells, however slow the machine is, whether a goroutine is about to take a step.
+// A goroutine is one entry in a stack dump. Only a dump can show, regardless of the machine's
+// speed, whether a goroutine is about to take a step.
 type goroutine struct {
 	id, parent int
 	status     string
@@ -135,7 +139,8 @@ func parseGoroutine(entry string) (g goroutine) {
 	return g
 }
 
-// anyActive reports whether a goroutine of a family can run, or sleeps if sleepers is set. It adds the descendants to the family.
+// anyActive reports whether any goroutine in family is runnable or, if sleepers is set, sleeping.
+// As a side effect, it adds their descendants to family.
 func anyActive(all []goroutine, family map[int]bool, sleepers bool) bool {
 	for grown := true; grown; {
 		grown = false

@@ -10,22 +10,23 @@ import (
 	"strings"
 )
 
+// A statement is a driver.Stmt whose executions are steps.
 type statement struct {
 	conn     *conn
 	query    string
-	prepared driver.Stmt // nil if the caller has not prepared the statement
-	copies   bool        // it is a COPY of lib/pq, which takes its rows through Exec
+	prepared driver.Stmt // nil if the caller did not prepare the statement
+	copies   bool        // a lib/pq COPY, which receives its rows through Exec
 }
 
 var copyFromClient = regexp.MustCompile(`(?is)^\s*copy\b.*\bfrom\s+stdin\b`)
 
-// A convertingStatement is a statement whose driver converts the arguments by column.
+// A convertingStatement is a statement whose driver converts arguments per column.
 type convertingStatement struct {
 	*statement
 	columnConverter
 }
 
-// columnConverter is the deprecated interface of that name in package driver. Package sql still uses it.
+// columnConverter mirrors the deprecated driver.ColumnConverter, which database/sql still uses.
 type columnConverter interface {
 	ColumnConverter(index int) driver.ValueConverter
 }
@@ -47,7 +48,7 @@ func (s *statement) CheckNamedValue(v *driver.NamedValue) error {
 	return s.conn.CheckNamedValue(v)
 }
 
-// Exec and Query complete driver.Stmt. Package sql calls the methods with a context.
+// Exec and Query exist only to satisfy driver.Stmt; database/sql calls the context variants.
 func (*statement) Exec([]driver.Value) (driver.Result, error) { return nil, errors.ErrUnsupported }
 func (*statement) Query([]driver.Value) (driver.Rows, error)  { return nil, errors.ErrUnsupported }
 
@@ -63,7 +64,7 @@ func (s *statement) ExecContext(ctx context.Context, args []driver.NamedValue) (
 		return "", nil
 	}
 	var err error
-	if s.copies && len(args) > 0 { // only the end of a COPY is a step, however many rows it has
+	if s.copies && len(args) > 0 { // only the final Exec of a COPY is a step, not each row
 		err = s.conn.own(func() error { _, err := send(ctx, s.prepared, args); return err })
 	} else {
 		err = s.request(ctx, new(step), args, send)
@@ -97,10 +98,11 @@ func (s *statement) QueryContext(ctx context.Context, args []driver.NamedValue) 
 	return result, nil
 }
 
-// request makes the statement the step st, even if the driver wants it prepared first.
+// request runs the statement as the single step st, even if the driver requires it to be prepared
+// first.
 func (s *statement) request(ctx context.Context, st *step, args []driver.NamedValue,
 	send func(context.Context, driver.Stmt, []driver.NamedValue) (string, error)) error {
-	args = slices.Clone(args) // the caller may change its own while a late request is on its way
+	args = slices.Clone(args) // the caller may modify args while a late request is in flight
 	var values []string
 	for i, arg := range args {
 		switch value := arg.Value.(type) {
@@ -128,7 +130,7 @@ func (s *statement) request(ctx context.Context, st *step, args []driver.NamedVa
 			return "", err
 		}
 		result, err = send(ctx, prepared, args)
-		if st.openEnded { // the rows need their statement
+		if st.openEnded { // the statement must stay open while the rows are read
 			s.conn.stmts = append(s.conn.stmts, &statement{prepared: prepared})
 		} else {
 			prepared.Close()

@@ -9,7 +9,7 @@ import (
 	"unicode/utf8"
 )
 
-// A line is one event of a story.
+// A line is one event in a run's trace, which is printed when the run fails.
 type line struct {
 	role                 int
 	text, result, source string
@@ -17,13 +17,13 @@ type line struct {
 	step                 *step // nil for a fault, a return or another event
 }
 
-// say adds a line to the story. The caller holds mu, as for sayReturn and sayWait.
+// say appends a line to the trace. p.mu must be held, as it must for sayReturn and sayWait.
 func (p *play) say(q *Process, text string) *line {
 	p.story = append(p.story, &line{role: q.role, text: text})
 	return p.story[len(p.story)-1]
 }
 
-// leaseLength is a detail of an error that would puzzle the reader, because Explore has replaced the TTL.
+// leaseLength matches an error detail that would be confusing, because Explore overrides the TTL.
 var leaseLength = regexp.MustCompile(`: it was not extended for [\dhms.]+`)
 
 func (p *play) sayReturn(q *Process) {
@@ -46,7 +46,7 @@ func (p *play) sayWait(q *Process) {
 
 const errorPrefix = "error: "
 
-// note adds the result of a step to its line.
+// note records a step's result in the trace.
 func (p *play) note(s *step, result string, err error) {
 	if err != nil {
 		result = errorPrefix + err.Error()
@@ -56,7 +56,7 @@ func (p *play) note(s *step, result string, err error) {
 	s.line.result = result
 }
 
-// tell returns the story. The lines of B are indented, and the tokens are numbered from the smallest.
+// tell formats the trace. B's lines are indented, and tokens are numbered in increasing order.
 func (p *play) tell() string {
 	const maxResult = 200
 	p.mu.Lock()
@@ -74,7 +74,7 @@ func (p *play) tell() string {
 	}
 	names := strings.NewReplacer(pairs...)
 	var story strings.Builder
-	left := 0 // lines that are left out since the last one
+	left := 0 // lines omitted since the last one shown
 	for i, shown := range p.shownLines() {
 		if !shown {
 			left++
@@ -112,9 +112,9 @@ func (l *line) briefText(tokens *strings.Replacer) string {
 	}
 }
 
-// shownLines reports for each line whether the story shows it. Of similar reads and of identical other
-// steps, a long story shows only the first and the last. It always shows the fault, the steps next to
-// it, and each different write, because any of them may be the one that collides.
+// shownLines reports which lines of the trace to print. A long trace shows only the first and last
+// in each set of similar reads or other identical steps. The fault, the steps adjacent to it, and
+// every distinct write are always shown, because any of them may be the source of the conflict.
 func (p *play) shownLines() []bool {
 	const shortStory = 40
 	shown := make([]bool, len(p.story))
@@ -137,12 +137,12 @@ func (p *play) shownLines() []bool {
 	return shown
 }
 
-// changesNoData reports whether a step is a read, or belongs to a guard that has its own table of tokens.
+// changesNoData reports whether s is a read or belongs to a guard with a separate token table.
 func (s *step) changesNoData() bool {
 	return s.effect >= seemsToRead || s.guard == "fence.Table.Guard" || s.guard == "fence.GuardPgx"
 }
 
-// shorten returns a text as one line of at most n characters and an ellipsis.
+// shorten collapses text to one line and truncates it to n characters plus an ellipsis.
 func shorten(text string, n int) string {
 	text = oneLine(text)
 	if utf8.RuneCountInString(text) <= n {
@@ -151,7 +151,7 @@ func shorten(text string, n int) string {
 	return string([]rune(text)[:n]) + "..."
 }
 
-// describe returns a value of a request or a reply for a story.
+// describe formats a request or reply value for the trace.
 func describe(value any) string {
 	const most = 80
 	switch v := value.(type) {
@@ -166,7 +166,7 @@ func describe(value any) string {
 	return shorten(fmt.Sprint(value), most)
 }
 
-// length returns the number of steps in the story.
+// length returns the number of steps in the trace.
 func (p *play) length() (steps int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

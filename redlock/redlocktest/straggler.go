@@ -6,12 +6,12 @@ import (
 	"sync"
 )
 
-// stragglers records the requests that goroutines send after the end of their process. Explore
-// refuses these requests, because the next play may have begun.
+// stragglers records requests that goroutines send after their process has finished. Explore
+// refuses these requests because the next run may already have started.
 type stragglers struct {
 	mu       sync.Mutex
-	refused  map[string]bool // by source: whether the request may lead to a write
-	admitted map[string]bool // the sources of all steps that have had a turn
+	refused  map[string]bool // per call site, whether the request may lead to a write
+	admitted map[string]bool // call sites of all steps that were allowed to run
 }
 
 func newStragglers() *stragglers {
@@ -31,8 +31,8 @@ func (r *stragglers) admit(s *step) {
 	r.admitted[s.source] = true
 }
 
-// worst returns the source of a refused request, if there is one. It prefers an untested write,
-// which is one that no play has admitted. Other writes may have been late only on a busy machine.
+// worst returns the call site of a refused request, if any. It prefers an untested write, meaning
+// one that no run admitted. Other writes may have been late only because the machine was busy.
 func (r *stragglers) worst() (source string, found, untestedWrite bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -8,28 +8,29 @@ import (
 	"time"
 )
 
-// One process moves at a time, and one step of it. Nothing tells Explore that a request waits for the other process, for example for a row
-// that its transaction has locked. So after some silence, the turn passes to the other process. If the request was only slow, the two
-// overlap, as they can in production. That may skip a schedule, but cannot break correct code.
+// Processes take turns, running one step at a time. Explore cannot tell when a request is blocked
+// on the other process, for example on a row locked by its transaction, so after a period of
+// inactivity the turn passes to the other process. If the request was merely slow, the two overlap,
+// as they can in production. This may skip a schedule but cannot make correct code fail.
 //
-// The caller of each function in this file holds play.mu.
+// All functions in this file require play.mu to be held.
 
 const (
-	stuckAfter = 2 * time.Minute // without any sign of any process
-	maxTurns   = 30              // in which a process reaches the limit of its steps
+	stuckAfter = 2 * time.Minute // maximum time without activity from any process
+	maxTurns   = 30              // maximum number of turns that reach the step limit
 )
 
-// A halt is the reason why a process does not take another step.
+// A halt is the reason a process stopped taking steps.
 type halt int
 
 const (
 	turnOver halt = iota
 	ended
-	lockedOut // its next step needs a lock that is taken
+	lockedOut // the next step needs a lock that is held
 	stalled
 )
 
-// runUpTo lets a process take the steps before the nth. It returns that step, or nil if the process has none.
+// runUpTo runs q until just before its nth step. It returns that step, or nil if there is none.
 func (p *play) runUpTo(q *Process, n int) *step {
 	for {
 		switch p.advance(q, n-1-len(q.taken)) {
@@ -46,7 +47,7 @@ func (p *play) runUpTo(q *Process, n int) *step {
 	}
 }
 
-// finish runs processes to their end. Each goes as far as it can before the next one has its turn.
+// finish runs processes to completion. Each runs as far as it can before the next gets a turn.
 func (p *play) finish(processes ...*Process) {
 	for turns, began := 0, time.Now(); p.failure == nil; {
 		events := p.events
@@ -58,7 +59,8 @@ func (p *play) finish(processes ...*Process) {
 			}
 			halts = append(halts, h)
 		}
-		mayPoll := slices.Contains(halts, stalled) && time.Since(began) < stuckAfter // for a process that is only slow
+		// One process may be polling for another that is merely slow.
+		mayPoll := slices.Contains(halts, stalled) && time.Since(began) < stuckAfter
 		if slices.Contains(halts, turnOver) && !mayPoll {
 			turns++
 		}
@@ -73,7 +75,7 @@ func (p *play) finish(processes ...*Process) {
 	}
 }
 
-// advance lets a process take up to n steps.
+// advance lets q take up to n steps and returns the reason it stopped.
 func (p *play) advance(q *Process, n int) halt {
 	for ; !q.ended && p.failure == nil; n-- {
 		p.settle(q)
@@ -98,7 +100,7 @@ func (p *play) advance(q *Process, n int) halt {
 	return ended
 }
 
-// next returns the step that a process takes next, or nil if it has none that can go.
+// next returns q's next step and its fate, or nil if no step can proceed.
 func (p *play) next(q *Process) (*step, fate) {
 	for _, s := range q.pending {
 		switch a := s.acquisition; {
@@ -113,11 +115,13 @@ func (p *play) next(q *Process) (*step, fate) {
 	return nil, fateSend
 }
 
-// mayRefuse reports whether a process that gives up on a lock learns that it is taken. That happens once, and not on top of a fault.
-// Otherwise its request takes until the lock is free.
+// mayRefuse reports whether q, which would give up on a held lock, should be told that the lock is
+// held. This happens only once, and never in combination with a fault. Otherwise the request blocks
+// until the lock is free.
 func (p *play) mayRefuse(q *Process) bool { return p.schedule.fault == overlap && !q.refused }
 
-// lockedOutBy reports whether holders keep an acquisition from one of its locks: those of other processes, and if own is set, those of q.
+// lockedOutBy reports whether the acquisition s is blocked on any of its locks by holders in other
+// processes or, if own is set, in q itself.
 func (p *play) lockedOutBy(q *Process, s *step, own bool) bool {
 	a := s.acquisition
 	holders := map[string]int{}
@@ -135,7 +139,7 @@ func (p *play) lockedOutBy(q *Process, s *step, own bool) bool {
 	return slices.ContainsFunc(a.Names, func(name string) bool { return holders[name] >= a.Slots })
 }
 
-// take gives a step its turn.
+// take adds s to the trace and lets it proceed with fate f.
 func (p *play) take(q *Process, s *step, f fate) {
 	q.unqueue(s)
 	p.stragglers.admit(s)
@@ -153,7 +157,7 @@ func (p *play) take(q *Process, s *step, f fate) {
 	s.fate <- f
 }
 
-// settle waits until a process is at its next steps, has returned, or has stalled.
+// settle waits until q reaches its next steps, returns or stalls.
 func (p *play) settle(q *Process) {
 	began := time.Now()
 	for awaited := false; !q.stalled && p.failure == nil; awaited = true {
@@ -166,7 +170,7 @@ func (p *play) settle(q *Process) {
 				break
 			}
 			began = time.Now()
-		} else if len(q.pending) == 0 && !p.hasRival(q) { // nothing else could move
+		} else if len(q.pending) == 0 && !p.hasRival(q) { // nothing else could make progress
 			if q.running == 0 && waited > p.pace.silence(w)+time.Second && p.noticeLoss(q) {
 				began = time.Now()
 			}
@@ -203,7 +207,8 @@ func (p *play) waitOf(q *Process) wait {
 	return w
 }
 
-// awaitGoroutines waits until the goroutines of a process cannot run. It returns false if the process has changed meanwhile.
+// awaitGoroutines waits until none of q's goroutines are runnable. It returns false if the process
+// changed in the meantime.
 func (p *play) awaitGoroutines(q *Process) bool {
 	if q.Client == nil {
 		return true
@@ -212,9 +217,10 @@ func (p *play) awaitGoroutines(q *Process) bool {
 	if !p.thorough && !p.concurrent {
 		return true
 	}
-	const limit = 500 * time.Millisecond // a goroutine may never rest
+	const limit = 500 * time.Millisecond // a goroutine might never block
 	events := p.events
-	sleepers := q.returned && len(q.pending) == 0 && (p.thorough || p.outlives) // they may still take a step
+	// Sleeping goroutines may still take a step after the call returns.
+	sleepers := q.returned && len(q.pending) == 0 && (p.thorough || p.outlives)
 	for began := time.Now(); time.Since(began) < limit+4*p.pace.mean && events == p.events; p.awaitEvent(200*time.Microsecond + time.Since(began)/4) {
 		var all []goroutine
 		p.unlocked(func() { all = goroutines() })
@@ -225,12 +231,14 @@ func (p *play) awaitGoroutines(q *Process) bool {
 	return events == p.events
 }
 
-// awaitProgress waits while none of these processes can take a step. It returns false if the play has failed.
+// awaitProgress blocks while none of the processes can take a step. It returns false if the run has
+// failed.
 func (p *play) awaitProgress(processes ...*Process) bool {
 	began, events := time.Now(), p.events
 	for events == p.events && p.failure == nil {
 		waited := time.Since(began)
-		if slices.ContainsFunc(processes, func(q *Process) bool { s, _ := p.next(q); return s != nil }) { // a release is not an event
+		// Poll, because releasing a lock does not generate an event.
+		if slices.ContainsFunc(processes, func(q *Process) bool { s, _ := p.next(q); return s != nil }) {
 			break
 		}
 		if waited > time.Second && slices.ContainsFunc(processes, p.noticeLoss) || p.breakDeadlock(waited) {
@@ -242,8 +250,8 @@ func (p *play) awaitProgress(processes ...*Process) bool {
 	return p.failure == nil
 }
 
-// noticeLoss ends the leases whose keys a process has lost, as their TTL would. A call may retry or wait until then. It reports whether
-// the process had such a lease.
+// noticeLoss expires the leases whose keys q has lost, as their TTL eventually would. A call may
+// keep retrying or waiting until that happens. It reports whether there were any such leases.
 func (p *play) noticeLoss(q *Process) bool {
 	lost := slices.DeleteFunc(q.validGrants(), func(g *grant) bool { return !g.removed })
 	if len(lost) == 0 || q.ended {
@@ -260,7 +268,8 @@ func (p *play) failIfStuck(waited time.Duration) {
 	}
 }
 
-// breakDeadlock ends the leases of a process for which another waits in vain, as their TTL would. It reports whether it has done so.
+// breakDeadlock expires the leases of a process that another would otherwise wait for indefinitely,
+// as their TTL eventually would. It reports whether it did so.
 func (p *play) breakDeadlock(waited time.Duration) bool {
 	keptOut := func(q *Process) bool {
 		return slices.ContainsFunc(q.pending, func(s *step) bool { return s.acquisition != nil && p.lockedOutBy(q, s, false) })

@@ -8,7 +8,8 @@ import (
 	"time"
 )
 
-// findUnwrapped runs each call alone, and notes if the state changes between two of its steps. No fault can reach such a change.
+// findUnwrapped runs each call alone and records any state change between its steps. Such changes
+// are out of reach of fault injection.
 func (e *explorer) findUnwrapped() error {
 	var outside, inside bool
 	for role, name := range roleNames {
@@ -37,19 +38,20 @@ func (e *explorer) findUnwrapped() error {
 	return nil
 }
 
-// A stateWatch compares the state after each step with the state before the next. A nil one does nothing.
+// A stateWatch compares the state after each step with the state before the next. A nil *stateWatch
+// does nothing.
 type stateWatch struct {
 	stateReader
-	concurrent bool // the call has goroutines, so an open-ended step may outlast the start of the next
+	concurrent bool // the call uses goroutines, so an open-ended step may overlap the next
 
 	mu        sync.Mutex
-	last      any    // the state before or after the latest step
-	known     bool   // State has returned last
-	current   *step  // last is from before this step, if there is one
+	last      any    // state before or after the latest step
+	known     bool   // last is valid
+	current   *step  // if non-nil, last was read just before this step
 	changed   string // where the first change outside a step was seen
-	certain   string // the same, of the changes that no step can have made
-	running   int    // the steps that may still be on their way, except an open-ended current one
-	idleSteps bool   // each step has been seen to change nothing
+	certain   string // like changed, but only for changes that no step could have made
+	running   int    // steps possibly in flight, excluding current if it is open-ended
+	idleSteps bool   // every step was observed to change nothing
 }
 
 func (w *stateWatch) beforeStep(s *step) {
@@ -85,8 +87,8 @@ func (w *stateWatch) afterCall() {
 	w.reads.Wait()
 }
 
-// compare reads the state, and compares it with the last one. next is the step that begins, if one
-// does. The caller holds mu.
+// compare reads the state and compares it with w.last. next is the step about to start, if any.
+// w.mu must be held.
 func (w *stateWatch) compare(next *step, where string) {
 	now, known := w.state()
 	switch s := w.current; {
@@ -110,14 +112,15 @@ func (w *stateWatch) noteCertain(where string) {
 	w.changed, w.certain = cmp.Or(w.changed, where), cmp.Or(w.certain, where)
 }
 
-// A stateReader reads the state while a call runs.
+// A stateReader reads the state while a call is running.
 type stateReader struct {
 	read    func() (any, error)
 	reads   sync.WaitGroup
-	blocked bool // State has had to wait for a call
+	blocked bool // State timed out waiting for a call
 }
 
-// state calls State in another goroutine, because it may need a mutex or a table that the call holds.
+// state calls Scenario.State in a separate goroutine, because it may block on a mutex or table that
+// the call has locked.
 func (w *stateReader) state() (state any, ok bool) {
 	if w.blocked {
 		return nil, false
