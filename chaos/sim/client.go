@@ -15,7 +15,7 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// client is a simulated client.
+// A client is a simulated lock client with its own host, clock and network links.
 type client struct {
 	workload.Client
 	world       *World
@@ -25,21 +25,24 @@ type client struct {
 	random      randomReader
 	monitor     *check.LeaseMonitor // nil if the scheme promises no validity
 	links       [chaos.MaxMasters]link
-	store       link               // to the resource
-	lateWrite   time.Duration      // its next write is delayed by this
-	steps       int                // so far
-	lastRequest *transport.Request // that counted as a step
-	inside      bool               // it has the lock by its own account
-	share       chaos.Share        // of its last grant
-	asking      bool               // it waits for the lock
-	wrote       bool               // it has sent a write
+	store       link               // link to the resource
+	lateWrite   time.Duration      // extra delay for the next write
+	steps       int                // steps taken so far
+	lastRequest *transport.Request // last request counted as a step
+	inside      bool               // considers itself the holder
+	share       chaos.Share        // share given by the latest grant
+	asking      bool               // is waiting for the lock
+	wrote       bool               // has sent a write
 	done        bool
-	isolated    bool // it reaches only the isolated masters
+	isolated    bool // can reach only isolated masters
 
-	absentUntil, staysUntil time.Duration // in a service: it does not ask for the lock, or does not release it, before
+	// In a [Service], the client does not request the lock before absentUntil and does not release
+	// it before staysUntil.
+	absentUntil, staysUntil time.Duration
 }
 
-// step counts a step of the client, and injects the faults that the plan has before it. Each request and each reply is a step.
+// step advances the client's step count and injects any faults planned for just before that step.
+// Each request and each reply is a step.
 func (c *client) step(what string) {
 	c.steps++
 	for i := range c.world.plan.Faults {
@@ -49,7 +52,7 @@ func (c *client) step(what string) {
 	}
 }
 
-// run acquires the lock, updates the resource and releases the lock, as often as the plan says.
+// run acquires the lock, updates the resource and releases the lock, once per round of the plan.
 func (c *client) run() {
 	w := c.world
 	if w.plan.judgesProgress() {
@@ -64,7 +67,7 @@ func (c *client) run() {
 		c.inside, c.share = true, chaos.ShareOf(hold)
 		w.record(chaos.Event{Actor: c.name, Kind: chaos.Acquired, Token: hold.Token(), Share: c.share})
 		c.checkLease()
-		c.Update(hold, w.plan.Workload) // the history has the result
+		c.Update(hold, w.plan.Workload) // the result is recorded in the history
 		c.inside = false
 		w.record(chaos.Event{Actor: c.name, Kind: chaos.Left})
 		hold.Release(context.Background())
@@ -72,7 +75,7 @@ func (c *client) run() {
 	c.done = true
 }
 
-// simulated is the host of a client, and its way to the resource. It implements [workload.Host] and [workload.Resource].
+// simulated adapts a client to [workload.Host] and [workload.Resource].
 type simulated struct{ *client }
 
 func (s simulated) Elapsed() time.Duration { return s.world.kernel.now }
@@ -81,11 +84,12 @@ func (s simulated) Random(d time.Duration) time.Duration {
 	return time.Duration(s.world.random.Uint64N(uint64(d)))
 }
 
-// Think works as long as the plan says. Then the client checks its lease, as many clients do.
+// Think works for the time given in the plan and then checks the lease, as many real clients do.
 func (s simulated) Think(hold chaos.Hold) error {
 	s.clock.Sleep(workContext(hold, s.world.plan.Work), s.world.plan.Work)
 	s.stepAndStall("check")
-	trusts := s.world.scheme.Renews && s.world.scheme.Validity == nil // such a watchdog tells its holder nothing
+	// A watchdog that promises no validity gives its holder nothing to check.
+	trusts := s.world.scheme.Renews && s.world.scheme.Validity == nil
 	if !trusts && hold.Remaining() <= 0 {
 		return redlock.ErrExpired
 	}
@@ -93,7 +97,8 @@ func (s simulated) Think(hold chaos.Hold) error {
 	return nil
 }
 
-// workContext returns the lock's context for work that may outlast the lease. The work ends with it, as under redlock's Do.
+// workContext returns the lock's context if the work may outlast the lease, so that the work stops
+// when that context is done, as it does under [redlock.Client.Do].
 func workContext(hold chaos.Hold, work time.Duration) context.Context {
 	if h, ok := hold.(interface{ Context() context.Context }); ok && hold.Remaining() < work {
 		return h.Context()
@@ -115,13 +120,15 @@ func (s simulated) Write(token redlock.Token, base chaos.Snapshot, value int) (n
 	return now, errors.Join(failed, err)
 }
 
-// stepAndStall counts a step that the running process takes. If that stops the host, the process continues when the host does.
+// stepAndStall counts a step of the running process. If a fault pauses the host at that step, it
+// blocks until the host resumes.
 func (c *client) stepAndStall(what string) {
 	c.step(what)
 	c.world.kernel.stall()
 }
 
-// checkLease records an event if the client considers a lease valid that has ended by its own clock.
+// checkLease is called when the client considers its lease valid. It records an event if the lease
+// has already expired by the client's own clock.
 func (c *client) checkLease() {
 	if c.monitor == nil {
 		return
@@ -131,7 +138,8 @@ func (c *client) checkLease() {
 	}
 }
 
-// newClient returns a client that follows the plan. A monitor checks its leases if the scheme promises a validity.
+// newClient returns a client that follows the plan. If the scheme promises a validity period, a
+// monitor checks the client's leases.
 func (w *World) newClient(number int) *client {
 	c := w.newHost(number)
 	c.Polls = !w.plan.Waits
@@ -144,7 +152,7 @@ func (w *World) newClient(number int) *client {
 	return c
 }
 
-// newHost returns a client without a scheme.
+// newHost returns a client that has not opened a scheme yet.
 func (w *World) newHost(number int) *client {
 	c := w.spareClient()
 	*c = client{world: w, name: strconv.Itoa(number), random: randomReader{w}}
@@ -157,7 +165,7 @@ func (w *World) newHost(number int) *client {
 	return c
 }
 
-// spareClient returns the memory of a client of an earlier run, if there is one.
+// spareClient recycles a client from an earlier run, or allocates one.
 func (w *World) spareClient() *client {
 	if n := len(w.spares); n > 0 {
 		c := w.spares[n-1]
@@ -167,7 +175,7 @@ func (w *World) spareClient() *client {
 	return new(client)
 }
 
-// masters returns the client's links to the masters of the scheme.
+// masters returns the client's links to the masters that the scheme uses.
 func (c *client) masters() []transport.Master {
 	masters := make([]transport.Master, c.world.scheme.Masters)
 	for i := range masters {
@@ -176,7 +184,7 @@ func (c *client) masters() []transport.Master {
 	return masters
 }
 
-// open opens the scheme for the client.
+// open completes env and creates the client's Locker from the scheme.
 func (c *client) open(env chaos.Env) (err error) {
 	env.Clock, env.Random, env.Client = &c.clock, c.random, c.name
 	c.TTL = env.TTL
@@ -192,7 +200,7 @@ func (c *client) open(env chaos.Env) (err error) {
 	return nil
 }
 
-// randomReader has the random bytes of the schemes. They depend only on the seed.
+// A randomReader supplies schemes with random bytes that depend only on the seed.
 type randomReader struct{ world *World }
 
 func (r randomReader) Read(p []byte) (int, error) {

@@ -7,21 +7,22 @@ import (
 	"github.com/quorumlock/quorumlock/clock"
 )
 
-// hostClock is the clock of a simulated client. Both its clocks may have a wrong rate, and its wall clock may also jump. It implements
-// clock.Clock.
+// A hostClock implements [clock.Clock] for a simulated client. Its wall clock and boot-time clock
+// can both run at the wrong rate, and the wall clock can also jump.
 type hostClock struct {
 	kernel *kernel
 	host   *host
-	rate   float64       // of both clocks; 1 is right
-	offset time.Duration // of the wall clock from the boot-time clock
-	since  time.Duration // the real time at which the rate was set
-	boot   time.Duration // the boot-time clock at that time
-	wall   struct {      // the last reading, because most readings come at the same time
-		since time.Duration // the epoch
+	rate   float64       // speed of both clocks; 1 is accurate
+	offset time.Duration // wall clock minus boot-time clock
+	since  time.Duration // simulation time at which rate was set
+	boot   time.Duration // boot-time reading at that moment
+	wall   struct {      // cached reading; most readings occur at the same instant
+		since time.Duration // time since epoch
 		shown time.Time
 	}
 }
 
+// elapsed reads the boot-time clock.
 func (c *hostClock) elapsed() time.Duration {
 	if c.rate == 1 {
 		return c.boot + (c.kernel.now - c.since)
@@ -29,7 +30,7 @@ func (c *hostClock) elapsed() time.Duration {
 	return c.boot + time.Duration(float64(c.kernel.now-c.since)*c.rate)
 }
 
-// setRate changes the rate of both clocks without a jump.
+// setRate changes the rate of both clocks without making them jump.
 func (c *hostClock) setRate(rate float64) {
 	c.boot, c.since, c.rate = c.elapsed(), c.kernel.now, rate
 }
@@ -43,7 +44,7 @@ func (c *hostClock) Now() clock.Reading {
 	return clock.Reading{Wall: c.wall.shown, Boot: boot}
 }
 
-// real returns how long a wait of d by this clock takes.
+// real converts a duration on this clock to simulation time.
 func (c *hostClock) real(d time.Duration) time.Duration {
 	if c.rate == 1 || d == clock.Forever {
 		return d

@@ -2,20 +2,22 @@ package sim
 
 import "time"
 
-// FsyncTime is how long an fsync takes. A power loss within that time still loses the writes.
+// FsyncTime is the duration of an fsync. If power fails before it completes, the writes are still
+// lost.
 const FsyncTime = 5 * time.Millisecond
 
-// A disk follows the fsyncs of a master with appendfsync everysec. Redis has no fixed beat: it starts an fsync after a write as soon as
-// the last one is an interval old. So a quiet master starts it at once, and only a busy one makes a write wait.
+// A disk models the fsyncs of a master running with appendfsync everysec. Redis does not fsync on a
+// fixed schedule: after a write, it starts an fsync as soon as the previous one is an interval old.
+// An idle master therefore syncs immediately, and writes wait only on a busy one.
 type disk struct {
 	interval time.Duration
-	fsyncs   []fsync // those that may not have ended, the oldest first; the last one may not have started
+	fsyncs   []fsync // possibly incomplete, oldest first; the last may not have started
 }
 
-// An fsync saves the writes from oldest until its start.
+// An fsync persists the writes made between oldest and start.
 type fsync struct{ oldest, start time.Duration }
 
-// write plans the fsync for a write.
+// write schedules an fsync to cover a write made at now.
 func (d *disk) write(now time.Duration) {
 	if d.interval == 0 {
 		return
@@ -34,7 +36,8 @@ func (d *disk) write(now time.Duration) {
 	d.fsyncs = append(d.fsyncs, fsync{now, start})
 }
 
-// unsyncedSince returns the time from which a power loss loses the writes. It is after now if all are saved.
+// unsyncedSince returns the time of the oldest write that a power loss would discard. If all writes
+// are durable, it returns a time after now.
 func (d *disk) unsyncedSince(now time.Duration) time.Duration {
 	for _, f := range d.fsyncs {
 		if now < f.start+FsyncTime {

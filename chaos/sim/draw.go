@@ -11,21 +11,22 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// Draw returns the random plan of a seed. If the cell has no workload, the plan has a random one.
+// Draw generates the random plan for seed. If the cell specifies no workload, one is chosen at
+// random.
 func (c Cell) Draw(seed uint64) Plan {
 	p := c.draw(rand.New(rand.NewPCG(seed, 1)))
 	p.Seed = seed
 	return p
 }
 
-// draw returns a random plan without a seed.
+// draw generates a random plan from d, leaving its Seed unset.
 func (c Cell) draw(d randSource) Plan {
 	p := Plan{
 		Scheme: c.Scheme.Name, Fault: c.Fault.Name, Guard: c.Guard, Workload: c.Workload, Waits: c.Scheme.Waits,
 		Clients: 2 + d.IntN(2), Rounds: 1 + d.IntN(2),
 	}
 	if c.Scheme.SeveralHolders {
-		p.Clients += 2 // more than a semaphore admits, or two writers and some readers
+		p.Clients += 2 // enough to oversubscribe a semaphore, or for two writers plus readers
 	}
 	if all := chaos.Workloads(); p.Workload == "" {
 		p.Workload = all[d.IntN(len(all))]
@@ -39,13 +40,13 @@ func (c Cell) draw(d randSource) Plan {
 	return p
 }
 
-// randSource has the random numbers for a plan.
+// A randSource supplies the random numbers used to generate a plan.
 type randSource interface {
-	IntN(n int) int // 0 to n-1
+	IntN(n int) int // returns a value in [0, n)
 	Perm(n int) []int
 }
 
-// planBuilder adds random faults to a plan.
+// A planBuilder adds random faults to a plan.
 type planBuilder struct {
 	randSource
 	masters, quorum int
@@ -54,14 +55,14 @@ type planBuilder struct {
 
 // add adds a fault before a random step of a random client.
 func (b *planBuilder) add(fault, node string, amount time.Duration) {
-	steps := 10 + 3*b.masters // of an acquire, a section and a release
+	steps := 10 + 3*b.masters // one acquisition, critical section and release
 	b.plan.Faults = append(b.plan.Faults, Injection{
 		Client: strconv.Itoa(1 + b.IntN(b.plan.Clients)), Step: 1 + b.IntN(steps), Fault: fault, Master: node, Amount: amount,
 	})
 }
 
-// setClientClocks makes each client's wall clock wrong by up to 2 s, which a master would accept as
-// the time. No lock may depend on that clock.
+// setClientClocks skews each client's wall clock by up to 2 s, little enough that a master would
+// accept it as the current time. No lock may depend on that clock.
 func (b *planBuilder) setClientClocks() {
 	for client := 1; client <= b.plan.Clients; client++ {
 		wrong := b.upTo(transport.Tolerance)
@@ -72,11 +73,11 @@ func (b *planBuilder) setClientClocks() {
 	}
 }
 
-// master returns a master that the scheme uses.
+// master returns the name of a random master used by the scheme.
 func (b *planBuilder) master() string { return string(rune('A' + b.IntN(b.masters))) }
 
-// sharedMaster returns one of the masters that the fewest clients are cut off from. The plan must
-// have only cuts so far.
+// sharedMaster returns a master from which the fewest clients are partitioned. The plan must not
+// yet contain any faults other than cuts.
 func (b *planBuilder) sharedMaster() string {
 	faults := make([]int, b.masters)
 	for _, f := range b.plan.Faults {
@@ -85,7 +86,7 @@ func (b *planBuilder) sharedMaster() string {
 	return string(rune('A' + slices.Index(faults, slices.Min(faults))))
 }
 
-// addOnAllMasters adds a fault of each master, all before the same step.
+// addOnAllMasters adds the fault to every master, all before the same step.
 func (b *planBuilder) addOnAllMasters(fault string, amount time.Duration) {
 	b.add(fault, "A", amount)
 	same := b.plan.Faults[len(b.plan.Faults)-1]
@@ -95,7 +96,8 @@ func (b *planBuilder) addOnAllMasters(fault string, amount time.Duration) {
 	}
 }
 
-// work returns how long a holder works. Without a fault the work fits into the lease, unless the lock renews it.
+// work picks how long a holder works. In the absence of faults the work fits within the lease,
+// unless the lock renews its leases.
 func (b *planBuilder) work(s chaos.Scheme) time.Duration {
 	switch n := b.IntN(8); {
 	case n < 2:
@@ -108,11 +110,13 @@ func (b *planBuilder) work(s chaos.Scheme) time.Duration {
 	return TTL/2 + b.upTo(TTL*2/5)
 }
 
-// longest is the longest delay or step of a clock that the search draws. It outlasts a token counter, which is kept for ten minutes.
+// longest is the largest delay or clock jump that the search generates. It exceeds the ten minutes
+// for which a token counter is retained.
 const longest = 15 * time.Minute
 
-// length returns the length of a fault, from a round trip to minutes. Most breaks need a fault that ends while the next holder works. So
-// many lengths are just above the lease, or above the timeout after which a client releases its lock.
+// length picks a fault duration, anywhere from a round trip to minutes. Most breaks require a fault
+// that clears while the next holder is working, so it is biased toward durations just above the
+// lease, or just above the timeout after which a client releases its lock.
 func (b *planBuilder) length() time.Duration {
 	switch b.IntN(8) {
 	case 0, 1, 2:
@@ -125,23 +129,23 @@ func (b *planBuilder) length() time.Duration {
 	return b.spread(longest)
 }
 
-// lag returns for how long a master has not saved or replicated its writes.
+// lag picks how far behind a master is in persisting or replicating its writes.
 func (b *planBuilder) lag() time.Duration {
 	switch b.IntN(4) {
 	case 0:
-		return b.upTo(4 * (latency + jitter)) // it can part two commands in a row
+		return b.upTo(4 * (latency + jitter)) // short enough to split two consecutive commands
 	case 1, 2:
 		return b.upTo(TTL)
 	}
 	return b.spread(longest)
 }
 
-// upTo returns whole milliseconds, at least one.
+// upTo returns a random whole number of milliseconds between 1 ms and most.
 func (b *planBuilder) upTo(most time.Duration) time.Duration {
 	return time.Duration(1+b.IntN(int(most.Milliseconds()))) * time.Millisecond
 }
 
-// spread is like upTo, but each order of magnitude is about as likely as any other.
+// spread is like upTo, but all orders of magnitude are about equally likely.
 func (b *planBuilder) spread(most time.Duration) time.Duration {
 	halvings := b.IntN(bits.Len64(uint64(most.Milliseconds())))
 	return b.upTo(most >> halvings)
@@ -154,7 +158,8 @@ func (b *planBuilder) separate() {
 	}
 }
 
-// separateAll cuts each client off from all masters but a quorum, so that two clients share only a few. Some faults break a lock only then.
+// separateAll partitions each client from all but a quorum of masters, so that any two clients have
+// few masters in common. Some faults break a lock only in that situation.
 func (b *planBuilder) separateAll() {
 	if b.masters == b.quorum {
 		return

@@ -7,7 +7,7 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// send sends the request.
+// send sets the deadline and transmits the request.
 func (x *exchange) send(timeout time.Duration) {
 	l := x.link
 	w := l.client.world
@@ -15,6 +15,7 @@ func (x *exchange) send(timeout time.Duration) {
 	x.sendAgain()
 }
 
+// sendAgain transmits the request without changing the deadline.
 func (x *exchange) sendAgain() {
 	l := x.link
 	k := l.client.world.kernel
@@ -35,13 +36,15 @@ func (x *exchange) sendAgain() {
 	}
 }
 
-// carry sends the request or the reply. An exchange has only one packet at a time.
+// carry schedules delivery of the request or reply after d. An exchange has at most one packet in
+// flight.
 func (x *exchange) carry(d time.Duration, to *host, at leg) {
 	x.packet = event{host: to, exchange: x, leg: at, owned: true}
 	x.link.client.world.kernel.send(d, &x.packet)
 }
 
-// giveUpInTime plans the client's timeout. It is called only if no reply can arrive before.
+// giveUpInTime schedules the client's timeout. It is called only if no reply can arrive before the
+// deadline.
 func (x *exchange) giveUpInTime() {
 	if x.givesUp || x.over {
 		return
@@ -51,7 +54,7 @@ func (x *exchange) giveUpInTime() {
 	k.plan(x.deadline-k.now, event{host: &x.link.client.host, exchange: x, leg: late})
 }
 
-// proceed is called when a packet arrives, or the client gives up.
+// proceed handles the arrival of a packet or the client's timeout.
 func (x *exchange) proceed(at leg) {
 	switch {
 	case at == arriving:
@@ -61,12 +64,12 @@ func (x *exchange) proceed(at leg) {
 	}
 }
 
-// arrive executes the request at the other end.
+// arrive executes the request at the remote end and sends the reply.
 func (x *exchange) arrive() {
 	x.arrived = true
 	l, next := x.link, returning
 	switch m := l.master; {
-	case m != nil && (m.down || m.boots != x.boots): // the connection has ended with the server
+	case m != nil && (m.down || m.boots != x.boots): // the connection died with the server
 		next = refused
 	case x.do != nil:
 		x.do()
@@ -101,7 +104,7 @@ func (x *exchange) arrive() {
 	}
 }
 
-// receive gives the client the reply, or an error.
+// receive delivers the reply, or an error, to the client.
 func (x *exchange) receive(at leg) {
 	c := x.link.client
 	if at != late && !x.counted && x.link.master != nil {
@@ -118,7 +121,7 @@ func (x *exchange) receive(at leg) {
 	case late:
 		x.err = errSilent
 	case broken:
-		if x.do != nil { // the client library repeats the command (go-redis #2985)
+		if x.do != nil { // the client library retries the command (go-redis #2985)
 			x.arrived = false
 			x.sendAgain()
 			return
@@ -133,7 +136,7 @@ func (x *exchange) receive(at leg) {
 	x.settle()
 }
 
-// settle returns the replies to the queue, and sends the next batch.
+// settle hands the replies to the queue and sends the next batch.
 func (x *exchange) settle() {
 	batch := x.batch
 	if !x.arrived {
@@ -153,7 +156,7 @@ func (x *exchange) settle() {
 	c.world.kernel.ran = true
 	x.queue.Settle()
 	if next, timeout := x.link.take(x.queue); next != nil {
-		// First the processes continue that have waited for this reply. The next step, and its faults, come after that.
+		// Let the processes waiting for this reply run before the next step and its faults.
 		c.world.kernel.after(0, &c.host, func() { next.begin(timeout) })
 	}
 }

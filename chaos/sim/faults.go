@@ -7,22 +7,23 @@ import (
 	"github.com/quorumlock/quorumlock/chaos"
 )
 
-// A Fault is a kind of fault that the search injects. To add one, define it in a file of its own and add it to Faults.
+// A Fault is a kind of failure that the search injects. To add one, define it in its own file and
+// list it in [Faults].
 type Fault struct {
 	Name  string
 	About string
 	Draw  func(*planBuilder) // adds injections to a random plan
-	Uses  []injection        // those that Draw adds
+	Uses  []injection        // the injections that Draw may add
 
-	OfMaster  bool // it affects a master, not a client or the network
-	Progress  bool // it is one of [ProgressFaults]
-	hasLeader bool // its clients call Lead, which readers cannot
+	OfMaster  bool // affects a master rather than a client or the network
+	Progress  bool // is one of [ProgressFaults]
+	hasLeader bool // clients call Lead, which readers cannot do
 }
 
-// AllFaults returns all faults.
+// AllFaults returns [Faults] followed by [ProgressFaults].
 func AllFaults() []Fault { return append(Faults(), ProgressFaults()...) }
 
-// Faults returns the faults under which the search judges safety.
+// Faults returns the faults under which the search checks safety.
 func Faults() []Fault {
 	return []Fault{
 		noFault,
@@ -48,16 +49,17 @@ func Faults() []Fault {
 
 var noFault = Fault{Name: "no-fault", About: "only the usual delays", Draw: func(*planBuilder) {}}
 
-// FaultByName returns a fault.
+// FaultByName returns the fault with the given name.
 func FaultByName(name string) (Fault, error) {
 	return chaos.ByName("fault", AllFaults(), name, func(f Fault) string { return f.Name })
 }
 
-// injection changes the simulation before a step of a client.
+// An injection defines a change made to the simulation just before a client's step. An [Injection]
+// in a plan refers to it by name.
 type injection struct {
 	name     string
 	kind     chaos.FaultKind
-	onMaster bool // it affects a master
+	onMaster bool // targets a master
 	amount   amount
 	apply    func(w *World, c *client, m *master, amount time.Duration) (story string)
 }
@@ -66,29 +68,30 @@ func (i injection) cutsForGood() bool   { return i.kind == chaos.FaultPartition 
 func (i injection) killsClient() bool   { return i.kind == chaos.FaultKill && !i.onMaster }
 func (i injection) mayUndoWrites() bool { return i.kind == chaos.FaultDataLoss && i.amount == length }
 
-// definition returns what the injection does, or the zero value if its name is unknown.
+// definition returns the injection named by i.Fault, or the zero value if the name is unknown.
 func (i Injection) definition() injection {
 	found, _ := injectionByName(i.Fault)
 	return found
 }
 
-// amount is the meaning of an injection's amount.
+// An amount specifies how [Injection.Amount] is interpreted.
 type amount int
 
 const (
 	noAmount amount = iota
-	length          // for how long
-	step            // how far, forward or back
+	length          // a duration
+	step            // a clock jump, forward or backward
 )
 
-// fits reports whether d is such an amount.
+// fits reports whether d is a valid value for this kind of amount.
 func (a amount) fits(d time.Duration) bool {
 	return a == step && d != 0 || a == length && d > 0 || a == noAmount && d == 0
 }
 
-// injections has all injections that a plan may have.
+// injections lists every injection that may appear in a plan.
 var injections = append(collect(AllFaults()), drops, kills, isolates)
 
+// collect returns the distinct injections used by faults.
 func collect(faults []Fault) (all []injection) {
 	for _, f := range faults {
 		for _, i := range f.Uses {
@@ -104,7 +107,8 @@ func injectionByName(name string) (injection, error) {
 	return chaos.ByName("injection", injections, name, func(i injection) string { return i.name })
 }
 
-// inject injects the fault of the plan that has this index. before names the next step of the client, and is empty at a moment.
+// inject applies the plan's fault at the given index. The before argument names the client's next
+// step; it is empty for a fault scheduled by time.
 func (w *World) inject(c *client, index int, before string) {
 	i := w.plan.Faults[index]
 	if w.trace != nil {
@@ -115,7 +119,7 @@ func (w *World) inject(c *client, index int, before string) {
 	}
 	kind, err := injectionByName(i.Fault)
 	if err != nil {
-		return // ParsePlan has checked the name
+		return // ParsePlan already validated the name
 	}
 	for _, other := range w.clients {
 		mayMeetLater := i.At > 0 && !other.done && !i.setsClientClock()
@@ -134,7 +138,7 @@ func (w *World) inject(c *client, index int, before string) {
 		e.Actor, e.Peers = c.name, i.Master
 	case kind.killsClient():
 		e.Kind = chaos.Died
-	case kind.kind == "": // it only shapes the load
+	case kind.kind == "": // not a fault; it only shapes the load
 		e.Kind = chaos.Said
 	}
 	if e.Kind == chaos.Began && w.plan.judgesProgress() {

@@ -7,7 +7,7 @@ import (
 	"github.com/quorumlock/quorumlock/chaos"
 )
 
-// Faults of clients.
+// This file defines the faults that affect clients.
 
 var clientPause = Fault{
 	Name: "client-pause", About: "one or two clients pause, for a moment or for minutes",
@@ -42,7 +42,8 @@ var clientClockBack = Fault{
 	Draw: func(b *planBuilder) {
 		b.add("client-clock", "", -2*b.length())
 		b.add("pause", "", b.length())
-		// Both affect the same client at the same step. Otherwise the wrong clock would have no effect.
+		// Apply both to the same client at the same step; otherwise the clock jump would have no
+		// effect.
 		last := len(b.plan.Faults) - 1
 		b.plan.Faults[last].Client = b.plan.Faults[last-1].Client
 		b.plan.Faults[last].Step = b.plan.Faults[last-1].Step
@@ -63,9 +64,9 @@ var clientSlowClock = Fault{
 	Draw: func(b *planBuilder) {
 		lag := b.spread(32 * TTL)
 		if b.IntN(2) == 0 {
-			lag = b.upTo(4 * TTL) // around the rate at which a watchdog comes too late
+			lag = b.upTo(4 * TTL) // near the rate at which a watchdog fires too late
 		}
-		takes := TTL + b.upTo(TTL) // for the slow client
+		takes := TTL + b.upTo(TTL) // how long the work takes on the slow client
 		b.plan.Work = min(TTL*3/4, takes*TTL/(TTL+lag)).Truncate(time.Millisecond)
 		b.add("slow", "", lag)
 	},
@@ -75,7 +76,8 @@ var clientDrift = Fault{
 	Name: "client-drift", About: "a client's clocks run slow by up to 1 %, and its work takes almost a lease",
 	Uses: []injection{slows},
 	Draw: func(b *planBuilder) {
-		b.plan.Work = TTL*19/20 - time.Duration(b.IntN(20))*time.Millisecond // and what is left is enough to write and release
+		// Leave enough of the lease to write and release.
+		b.plan.Work = TTL*19/20 - time.Duration(b.IntN(20))*time.Millisecond
 		b.add("slow", "", b.upTo(TTL/100))
 	},
 }

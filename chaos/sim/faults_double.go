@@ -2,8 +2,9 @@ package sim
 
 import "time"
 
-// lostMemoryAndClock is the double fault that breaks tokens. A wrong clock leaves a counter ahead of all
-// clocks. The next token is too small if the master loses that counter, and repeats if it loses a step.
+// lostMemoryAndClock is the double fault that breaks fencing tokens. An incorrect clock pushes a
+// counter ahead of all clocks. If the master then loses that counter, the next token is too small;
+// if it loses an increment, a token is repeated.
 var lostMemoryAndClock = Fault{
 	Name:  "lost-memory-and-clock",
 	About: "a master whose clock was ahead loses data, so that a token can repeat, or be smaller than an earlier one",
@@ -22,8 +23,9 @@ var lostMemoryAndClock = Fault{
 			b.plan.Faults = append(b.plan.Faults, restart)
 			return
 		}
-		wrongClock(3 * time.Second)             // the keys stay, and live that much longer
-		b.plan.Rounds, b.plan.Work = 2, TTL*3/4 // the loss must hit a later grant, whose holder is still at work
+		wrongClock(3 * time.Second) // the keys survive, and live that much longer
+		// The data loss must hit a later grant whose holder is still working.
+		b.plan.Rounds, b.plan.Work = 2, TTL*3/4
 		b.add("power-loss", master, b.spread(TTL/10))
 	},
 }

@@ -7,7 +7,7 @@ import (
 	"github.com/quorumlock/quorumlock/chaos"
 )
 
-// Faults of masters.
+// This file defines the faults that affect masters.
 
 var masterHang = Fault{
 	Name: "master-hang", About: "a master hangs, and resumes later",
@@ -83,7 +83,7 @@ var failover = Fault{
 	},
 }
 
-// forgetsLatest replaces the master by a replica that has been up for as long.
+// forgetsLatest replaces the master with a lagging replica that has the same uptime.
 var forgetsLatest = injection{"forget", chaos.FaultDataLoss, true, length, func(w *World, _ *client, m *master, d time.Duration) string {
 	m.disconnect()
 	m.store.Revert(w.kernel.now - d)
@@ -112,7 +112,7 @@ var masterClockBack = Fault{
 
 var stepsMasterClock = injection{"clock", chaos.FaultClock, true, step, func(w *World, _ *client, m *master, d time.Duration) string {
 	m.offset += d
-	w.obstruct(&m.host, -d) // after a step back, keys live that much longer
+	w.obstruct(&m.host, -d) // a backward jump makes keys live that much longer
 	return fmt.Sprintf("its wall clock steps by %v", d)
 }}
 

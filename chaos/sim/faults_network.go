@@ -7,7 +7,7 @@ import (
 	"github.com/quorumlock/quorumlock/chaos"
 )
 
-// Faults of the network.
+// This file defines the faults that affect the network.
 
 var lateWrite = Fault{
 	Name: "late-write", About: "a write is held up on its way to the resource",
@@ -25,7 +25,9 @@ var latePackets = Fault{
 	Uses: []injection{delaysRequest, delaysReply},
 	Draw: func(b *planBuilder) {
 		if b.IntN(4) == 0 {
-			b.addOnAllMasters("late-reply", b.upTo(TTL/2)) // within the timeouts, so the client gets a lock with little of its lease left
+			// Stay within the timeouts, so that the client gets a lock with little of its lease
+			// left.
+			b.addOnAllMasters("late-reply", b.upTo(TTL/2))
 			return
 		}
 		for range 1 + b.IntN(5) {
@@ -64,13 +66,14 @@ var losesReply = injection{"lose-reply", chaos.FaultPacket, true, noAmount, func
 	return "its next reply to " + c.name + " is lost"
 }}
 
-// cuts separates clients, for the faults of masters: see separate.
+// cuts permanently partitions a client from a master. The master faults use it; see
+// [planBuilder.separate].
 var cuts = injection{"cut", chaos.FaultPartition, true, noAmount, func(w *World, c *client, m *master, _ time.Duration) string {
 	w.link(c, m).cut = true
 	return "is cut off from"
 }}
 
-// drops is a cut that ends. The search does not draw it.
+// drops is a temporary partition. The search never generates it.
 var drops = injection{"drop", chaos.FaultPacket, true, length, func(w *World, c *client, m *master, d time.Duration) string {
 	l := w.link(c, m)
 	l.drops++

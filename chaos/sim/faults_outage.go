@@ -8,7 +8,8 @@ import (
 	"github.com/quorumlock/quorumlock/chaos"
 )
 
-// Faults that last, so that Sentinels may replace the master. The search does not draw them.
+// This file defines prolonged outages, during which Sentinels may replace the master. The search
+// never generates them.
 
 var kills = injection{"kill", chaos.FaultDataLoss, true, length, func(w *World, _ *client, m *master, d time.Duration) string {
 	m.upAt = max(m.upAt, w.kernel.at(d))
@@ -23,7 +24,8 @@ var kills = injection{"kill", chaos.FaultDataLoss, true, length, func(w *World, 
 	return fmt.Sprintf("is killed, and restarts empty after %v", d)
 }}
 
-// isolates splits the network. The master is on one side, with the injection's client and the clients before it.
+// isolates partitions the network. One side contains the master, the injection's client and all
+// lower-numbered clients.
 var isolates = injection{"isolate", chaos.FaultPartition, true, length, func(w *World, c *client, m *master, d time.Duration) string {
 	with := w.clients[:slices.Index(w.clients, c)+1]
 	if with[0].isolated {
@@ -38,7 +40,8 @@ var isolates = injection{"isolate", chaos.FaultPartition, true, length, func(w *
 	return fmt.Sprintf("is cut off for %v from all other servers, and from the clients after client %s", d, c.name)
 }}
 
-// isolate begins or ends a split of the network. At its end, the clients of a master that was replaced get the Sentinels' message.
+// isolate creates or heals a network partition. When it heals, the Sentinels redirect any clients
+// whose master was replaced in the meantime.
 func isolate(m *master, with []*client, isolated bool) {
 	m.isolated = isolated
 	for _, c := range with {

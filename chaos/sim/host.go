@@ -5,23 +5,24 @@ import (
 	"time"
 )
 
-// host is a machine or an operating system process. Its coroutines pause and crash together.
+// A host is a machine or an operating system process. Its coroutines pause and crash together.
 type host struct {
-	paused  int // the number of pauses that have not ended
+	paused  int // number of pauses in effect
 	crashed bool
 	stalled []wakeUp // processes that were running when the host paused
-	backlog []event  // events of the time in which the host was paused
+	backlog []event  // events that came due while the host was paused
 }
 
-// pause stops a host for a time. Its events wait meanwhile.
+// pause suspends h for d. Its events are deferred until it resumes.
 func (k *kernel) pause(h *host, d time.Duration) {
 	k.stop(h)
 	k.after(d, nil, func() { k.resumeHost(h) })
 }
 
+// stop suspends h until a matching call to resumeHost.
 func (k *kernel) stop(h *host) { h.paused++ }
 
-// resumeHost ends one pause.
+// resumeHost undoes one pause. The host resumes once no pauses remain.
 func (k *kernel) resumeHost(h *host) {
 	h.paused--
 	if h.paused > 0 {
@@ -29,7 +30,7 @@ func (k *kernel) resumeHost(h *host) {
 	}
 	stalled, backlog := h.stalled, h.backlog
 	h.stalled, h.backlog = nil, nil
-	for _, next := range stalled { // first, because they may hold a mutex
+	for _, next := range stalled { // wake these first, because they may hold a mutex
 		k.wakeSoon(next.process, next.wakes)
 	}
 	for _, e := range backlog {
@@ -37,7 +38,7 @@ func (k *kernel) resumeHost(h *host) {
 	}
 }
 
-// stall stops the running process if its host is paused. The process continues when the host does.
+// stall blocks the running process for as long as its host is paused.
 func (k *kernel) stall() {
 	p := k.running
 	if p == nil || p.host.paused == 0 && !p.host.crashed && !k.over {
@@ -47,7 +48,7 @@ func (k *kernel) stall() {
 	k.park(context.Background())
 }
 
-// crash ends a host forever. Its processes end as soon as none of them runs.
+// crash kills h permanently. Its processes are terminated as soon as none of them is running.
 func (k *kernel) crash(h *host) {
 	h.crashed = true
 	k.after(0, nil, func() {

@@ -6,20 +6,21 @@ import (
 	"github.com/quorumlock/quorumlock/clock"
 )
 
-// kernel is the event loop, and has the virtual time. Processes are coroutines. Each runs from one wait to the next inside an event, so
-// nothing is concurrent. Events run in the order of their times. Events of the same time run in the order in which they were planned.
+// A kernel runs the event loop and keeps virtual time. Processes are coroutines that run from one
+// wait to the next within a single event, so nothing is concurrent. Events run in time order, and
+// simultaneous events run in the order they were scheduled.
 type kernel struct {
 	now     time.Duration
 	planned uint64
-	horizon time.Duration // of the last planned packet or call
+	horizon time.Duration // time of the latest scheduled packet or call
 	queue   queue
-	spare   []*event   // for reuse
-	parked  []*process // in the order in which they started to wait
-	ready   []wakeUp   // processes that continue after the present event
-	idle    []*process // for reuse
+	spare   []*event   // free list of events
+	parked  []*process // blocked processes, in the order they blocked
+	ready   []wakeUp   // processes to resume after the current event
+	idle    []*process // free list of processes
 	running *process
-	events  int  // the number so far
-	ran     bool // a process has run in the present event
+	events  int  // number of events run so far
+	ran     bool // a process ran during the current event
 	over    bool
 }
 
@@ -34,7 +35,7 @@ func (k *kernel) reset() {
 	k.now, k.horizon, k.planned, k.events, k.ran, k.over = 0, 0, 0, 0, false, false
 }
 
-// close ends the coroutines that wait for reuse.
+// close stops the idle coroutines.
 func (k *kernel) close() {
 	for _, p := range k.idle {
 		p.stop()
@@ -42,8 +43,9 @@ func (k *kernel) close() {
 	k.idle = nil
 }
 
-// event is a call of do, the start of a process, the end of its wait, or a step of an exchange. Only do needs a closure, because the others
-// are frequent. An event of a host waits while the host is paused, and does not happen after the host has crashed.
+// An event calls do, starts a process, wakes a process or advances an exchange. The last three are
+// frequent, so they have their own fields to avoid allocating a closure. An event that belongs to a
+// host is deferred while the host is paused, and dropped if the host has crashed.
 type event struct {
 	host *host
 
@@ -53,16 +55,16 @@ type event struct {
 	wakes    int
 	exchange *exchange
 	leg      leg
-	owned    bool // by its exchange, which reuses it
+	owned    bool // belongs to an exchange, which reuses it
 }
 
-// after plans a call.
+// after schedules do to run after d on host h, which may be nil.
 func (k *kernel) after(d time.Duration, h *host, do func()) {
 	k.horizon = max(k.horizon, k.at(d))
 	k.plan(d, event{host: h, do: do})
 }
 
-// plan plans an event.
+// plan schedules a copy of e to run after d.
 func (k *kernel) plan(d time.Duration, e event) {
 	k.planned++
 	var place *event
@@ -76,14 +78,14 @@ func (k *kernel) plan(d time.Duration, e event) {
 	k.queue.push(item{k.at(d), k.planned, place})
 }
 
-// send plans a packet, whose event belongs to an exchange.
+// send schedules a packet to arrive after d. The event remains owned by its exchange.
 func (k *kernel) send(d time.Duration, packet *event) {
 	k.horizon = max(k.horizon, k.at(d))
 	k.planned++
 	k.queue.push(item{k.at(d), k.planned, packet})
 }
 
-// at returns the time at which d has passed.
+// at returns the time d from now, saturating at clock.Forever.
 func (k *kernel) at(d time.Duration) time.Duration {
 	if d > clock.Forever-k.now {
 		return clock.Forever
@@ -91,7 +93,7 @@ func (k *kernel) at(d time.Duration) time.Duration {
 	return k.now + max(d, 0)
 }
 
-// free keeps an event for reuse.
+// free returns e to the free list, unless an exchange owns it.
 func (k *kernel) free(e *event) {
 	if e.owned {
 		return
@@ -100,11 +102,12 @@ func (k *kernel) free(e *event) {
 	k.spare = append(k.spare, e)
 }
 
-// maxEvents bounds the cost of a run. Time in which nothing happens is free.
+// maxEvents bounds the cost of a run. Idle virtual time costs nothing.
 const maxEvents = 500_000
 
-// run runs events until done returns true, and then until all that was in flight has happened: packets, timed faults, and the ends of pauses.
-// It reports whether it got that far within the time limit and maxEvents. Then it ends all processes.
+// run processes events until done returns true, then drains whatever was still pending: packets,
+// timed faults and pauses. It reports whether it finished within limit and maxEvents. It terminates
+// all processes before returning.
 func (k *kernel) run(limit time.Duration, done func() bool) (complete bool) {
 	defer k.endAll()
 	for !done() {
@@ -112,13 +115,14 @@ func (k *kernel) run(limit time.Duration, done func() bool) (complete bool) {
 			return false
 		}
 	}
-	end := k.horizon // fixed, because a client may send requests in the background forever
+	end := k.horizon // snapshot it, because a client may send background requests forever
 	for k.advance(min(end, limit)) {
 	}
 	return end <= limit && k.events < maxEvents
 }
 
-// advance runs the next event. It returns false if there is none up to the limit.
+// advance runs the next event. It returns false if no event is due by limit or maxEvents has been
+// reached.
 func (k *kernel) advance(limit time.Duration) bool {
 	switch p := k.nextSleeper(); {
 	case k.events >= maxEvents:
@@ -140,13 +144,14 @@ func (k *kernel) advance(limit time.Duration) bool {
 		k.carryOut(&event{host: next.process.host, wake: next.process, wakes: next.wakes})
 	}
 	k.ready = k.ready[:0]
-	if k.ran { // otherwise no context has ended
+	if k.ran { // otherwise no context can have been canceled
 		k.ran = false
 		k.wakeEnded()
 	}
 	return true
 }
 
+// endAll marks the run as finished and terminates all processes.
 func (k *kernel) endAll() {
 	k.over = true
 	for len(k.parked) > 0 {
@@ -154,6 +159,7 @@ func (k *kernel) endAll() {
 	}
 }
 
+// carryOut runs e, unless its host is paused or has crashed.
 func (k *kernel) carryOut(e *event) {
 	if e.host != nil {
 		if e.host.crashed {

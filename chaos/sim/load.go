@@ -12,8 +12,10 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-// A Load is a stream of jobs for one lock of package redlock, and one fault. A client takes its jobs one after the other. Under the lock it
-// reads the resource, works until it is done or has lost the lock, and writes. The resource answers at once, so its guard changes no times.
+// A Load describes a stream of jobs competing for one redlock lock, plus a single fault. Each
+// client runs its jobs sequentially. While holding the lock, it reads the resource, works until it
+// finishes or loses the lock, and then writes. The resource responds instantly, so the choice of
+// guard does not affect timing.
 type Load struct {
 	Masters  int
 	Sentinel *chaos.Sentinel // may be nil
@@ -21,50 +23,55 @@ type Load struct {
 	Guard    chaos.Guard
 
 	Clients         int
-	Work, RoundTrip time.Duration // each packet takes half of a round trip, ± 10 %
-	Partitioned     bool          // the first half of the clients reaches only a quorum
-	Jobs            func() Job    // returns the next one
+	Work, RoundTrip time.Duration // a packet takes half a round trip, ±10%
+	Partitioned     bool          // the first half of the clients can reach only a quorum
+	Jobs            func() Job    // returns the next job
 	Call            Call
 
 	Fault LoadFault
 	At    Moment
-	Watch time.Duration // the longest time for which the run goes on after the fault, unless it waits for the writes of two holders
+	// Watch limits how long the run continues after the fault, unless it is waiting for two
+	// overlapping holders to write.
+	Watch time.Duration
 	Seed  uint64
 
-	MaxEvents int // ends the run, unless it is 0
+	MaxEvents int // stop after this many events; 0 means no limit
 }
 
-// A Call is how a client asks for the lock.
+// A Call selects the method that clients use to request the lock.
 type Call int
 
-// The calls.
+// The supported calls.
 const (
 	Waits Call = iota // Do
-	Skips             // TryAcquire; a client that is at work skips a job too
-	Leads             // Lead, which runs the job again after a loss
+	Skips             // TryAcquire; a busy client also skips the job
+	Leads             // Lead, which reruns the job after losing the lock
 )
 
-// A Job arrives at a client, which is counted from 0.
+// A Job is a unit of work that arrives at a client. Clients are numbered from 0.
 type Job struct {
-	At     time.Duration // clock.Forever if there are no more
+	At     time.Duration // arrival time, or clock.Forever if there are no more jobs
 	Client int
-	Task   int // unless it is 0: the same for copies of a job; a holder leaves at once if it finds a copy done
+	// Task, if nonzero, is shared by all copies of the same job. A holder that finds a copy already
+	// completed releases the lock immediately.
+	Task int
 }
 
-// LoadOutcome is what the observer and the resource saw.
+// A LoadOutcome reports what the observer and the resource saw while running a [Load].
 type LoadOutcome struct {
 	TwoHolders bool
-	DoubleRuns int // the jobs during which another client got the lock
+	DoubleRuns int // jobs during which another client acquired the lock
 	LostUpdate bool
 	Wait       time.Duration // see [Runner.WaitAfter]
-	Events     int           // of the event loop
+	Events     int           // events run by the event loop
 }
 
-// RunLoad plays a load. If the moment of its fault belongs to a turn, the run ends with that turn, and has at most one double run.
+// RunLoad runs a load. If the fault is timed relative to a turn (see [Anchor]), the run stops after
+// that turn and contains at most one double run.
 func (r *Runner) RunLoad(load Load) LoadOutcome { return r.newJobs(load).run() }
 
-// WaitAfter plays one job and the fault, which may come after that job. Then a client asks for the lock. The outcome has its wait, which is
-// at most Watch.
+// WaitAfter runs a single job and injects the fault, possibly after the job has finished. A client
+// then requests the lock. The outcome's Wait is how long that client waited, up to load.Watch.
 func (r *Runner) WaitAfter(load Load) LoadOutcome {
 	load.Jobs = func() Job { return Job{At: clock.Forever} }
 	j := r.newJobs(load)
@@ -72,7 +79,7 @@ func (r *Runner) WaitAfter(load Load) LoadOutcome {
 	return j.run()
 }
 
-// jobs is the state of a run of a load.
+// jobs holds the state of a running Load.
 type jobs struct {
 	Load
 	runner    *Runner
@@ -80,13 +87,13 @@ type jobs struct {
 	workers   []worker
 	timesWait bool
 
-	next    Job // the first that no client has got yet
+	next    Job // next job to be assigned to a client
 	planned bool
-	idle    int // clients without a job
+	idle    int // number of clients with no job
 	arrived int
 	holders check.Holders
-	turns   int          // that have ended
-	done    map[int]bool // by task
+	turns   int          // number of completed turns
+	done    map[int]bool // set of completed tasks
 
 	fault   faultState
 	faultAt time.Duration
@@ -94,11 +101,12 @@ type jobs struct {
 	outcome LoadOutcome
 }
 
+// A worker is a client that runs jobs.
 type worker struct {
 	*client
-	locks   *redlock.Client // nil before its first job
-	backlog []int           // the tasks, including that of the present job
-	doubled bool            // the present job counts as a double run
+	locks   *redlock.Client // nil until the first job
+	backlog []int           // pending tasks, including the current one
+	doubled bool            // the current job was counted as a double run
 }
 
 func (r *Runner) newJobs(load Load) *jobs {
@@ -130,7 +138,7 @@ func (j *jobs) run() LoadOutcome {
 	j.deliver()
 	for !j.over && k.advance(clock.Forever) {
 		j.outcome.Events += k.events
-		k.events = 0 // Watch bounds the run
+		k.events = 0 // the run is bounded by Watch instead
 		j.over = j.over || j.MaxEvents > 0 && j.outcome.Events >= j.MaxEvents
 	}
 	j.over = true
@@ -139,7 +147,8 @@ func (j *jobs) run() LoadOutcome {
 	return j.outcome
 }
 
-// deliver hands out the jobs that have arrived. While all clients are busy, jobs can wait here, which saves their events.
+// deliver assigns the jobs that have arrived. While all clients are busy it leaves jobs pending,
+// which avoids scheduling an event for each.
 func (j *jobs) deliver() {
 	k := j.world.kernel
 	if j.decided() {
@@ -159,7 +168,8 @@ func (j *jobs) deliver() {
 	}
 }
 
-// decided reports whether a run that is about one turn has had its double run. It then only waits for the writes.
+// decided reports whether a single-turn run has already seen its double run. From then on, the run
+// only waits for the holders' writes.
 func (j *jobs) decided() bool { return j.outcome.TwoHolders && j.At.From != RunStart }
 
 func (j *jobs) assign(c *worker, task int) {
@@ -172,7 +182,7 @@ func (j *jobs) assign(c *worker, task int) {
 	}
 }
 
-// serve does the jobs of a client until it has none.
+// serve runs c's jobs until its backlog is empty.
 func (j *jobs) serve(c *worker) {
 	if c.locks == nil {
 		options := append([]redlock.Option{redlock.WithClock(&c.clock), redlock.WithRandom(c.random), redlock.WithOwner(c.name)}, j.Options...)
@@ -193,14 +203,15 @@ func (j *jobs) serve(c *worker) {
 	j.deliver()
 }
 
-// call runs a job under the lock. It drops the errors, because the observer has seen how it went.
+// call runs job under the lock. Errors are ignored, because the observer sees the outcome.
 func (j *jobs) call(c *worker, job func(context.Context, *redlock.Lock) error) {
 	ctx := context.Background()
 	switch j.Call {
 	case Waits:
 		c.locks.Do(ctx, lockName, job)
 	case Leads:
-		c.locks.Lead(ctx, lockName, job, redlock.WithTrace(&redlock.Trace{Refused: func(string, error) {}})) // otherwise it logs
+		// The Refused callback keeps Lead from logging.
+		c.locks.Lead(ctx, lockName, job, redlock.WithTrace(&redlock.Trace{Refused: func(string, error) {}}))
 	case Skips:
 		if l, err := c.locks.TryAcquire(ctx, lockName); err == nil {
 			job(l.Context(), l)
@@ -223,7 +234,7 @@ func (j *jobs) work(ctx context.Context, c *worker, token redlock.Token) {
 	w.record(chaos.Event{Actor: c.name, Kind: chaos.Left})
 }
 
-// observe follows the history, which it does not keep.
+// observe updates the outcome from e and discards the history.
 func (j *jobs) observe(e chaos.Event) {
 	j.world.history = j.world.history[:0]
 	if j.over {
@@ -248,7 +259,8 @@ func (j *jobs) observe(e chaos.Event) {
 	}
 }
 
-// countDoubleRuns counts the holders that were at work before the latest one.
+// countDoubleRuns counts a double run for each holder that was already working when the newest one
+// acquired the lock.
 func (j *jobs) countDoubleRuns() {
 	for _, earlier := range j.holders[:len(j.holders)-1] {
 		if c := j.worker(earlier.Actor); !c.doubled {

@@ -6,47 +6,48 @@ import (
 	"github.com/quorumlock/quorumlock/chaos"
 )
 
-// A LoadFault is the fault of a [Load].
+// A LoadFault is the fault injected into a [Load].
 type LoadFault struct {
 	Kind   LoadFaultKind
-	Amount time.Duration // how long it lasts, or how far a clock steps
+	Amount time.Duration // duration of the fault, or size of the clock jump
 
-	// These make MasterDown a power loss. Set at most one.
-	Fsync time.Duration // the shortest time between two fsyncs of a master that has no other writes than those of this lock
-	Loses time.Duration // for a master that other writes keep busy: the time since its last fsync
+	// Fsync and Loses turn MasterDown into a power loss. Set at most one. Fsync models a master
+	// that receives only this lock's writes, and Loses a master kept busy by other writes.
+	Fsync time.Duration // minimum interval between fsyncs
+	Loses time.Duration // time since the last fsync
 }
 
-// LoadFaultKind says what happens to a random master, to all masters, or to the holder.
+// A LoadFaultKind specifies what happens to a random master, to all masters or to the holder.
 type LoadFaultKind int
 
-// A fault of the holder does nothing while there is none.
+// The kinds of fault. Those that target the holder have no effect if the lock is not held.
 const (
 	Undisturbed    LoadFaultKind = iota
-	MasterDown                   // it comes back with its data
-	MasterEmptied                // it comes back empty
-	MasterIsolated               // together with the first half of the clients
+	MasterDown                   // a master restarts with its data
+	MasterEmptied                // a master restarts empty
+	MasterIsolated               // a master is partitioned with the first half of the clients
 	MasterClock
 	HolderPaused
 	HolderDies
-	AllEmptied // MasterEmptied for each master, as soon as the one before it is back
+	AllEmptied // MasterEmptied for each master, as soon as the previous one is back
 	AllClocks
 )
 
-// A Moment is the time of a fault.
+// A Moment specifies when a fault is injected.
 type Moment struct {
 	From   Anchor
-	Turn   int // counted from 0
+	Turn   int // zero-based
 	Offset time.Duration
 }
 
-// An Anchor is the event from which a [Moment] counts. A turn starts when a job waits and the last holder has left, and ends when its own
-// holder leaves.
+// An Anchor is the event from which a [Moment] is measured. A turn starts once a job is waiting and
+// the previous holder has left, and lasts until its own holder leaves.
 type Anchor int
 
-// The anchors.
+// The supported anchors.
 const (
 	RunStart  Anchor = iota
-	TurnStart        // if the turn's grant comes first, the run ends without the fault
+	TurnStart        // if the turn's grant comes first, the run stops without the fault
 	Grant
 )
 
@@ -58,7 +59,7 @@ const (
 	injected
 )
 
-// planFault plans the fault if this is its anchor.
+// planFault schedules the fault if reached is its anchor.
 func (j *jobs) planFault(reached Anchor) {
 	inTurn := j.turns == j.At.Turn && j.arrived > j.At.Turn
 	switch {
@@ -74,7 +75,7 @@ func (j *jobs) inject() {
 	w, k, f := j.world, j.world.kernel, j.Fault
 	j.fault, j.faultAt = injected, k.now
 	k.after(j.Watch, nil, func() { j.over = j.over || !j.decided() })
-	asks := &j.workers[0] // it has connections already
+	asks := &j.workers[0] // this client is already connected
 	switch m, holder := w.masters[w.random.IntN(j.Masters)], j.holder(); {
 	case f.Kind == MasterDown:
 		m.kill()
@@ -108,7 +109,7 @@ func (j *jobs) inject() {
 	}
 }
 
-// restartFrom restarts the masters from the given one on, in turn.
+// restartFrom restarts the masters one at a time, beginning with master i.
 func (j *jobs) restartFrom(i int) {
 	if w := j.world; i < j.Masters {
 		kills.apply(w, nil, w.masters[i], j.Fault.Amount)
@@ -116,7 +117,7 @@ func (j *jobs) restartFrom(i int) {
 	}
 }
 
-// holder returns a client that is at work, or nil.
+// holder returns a client in the critical section, or nil if there is none.
 func (j *jobs) holder() *client {
 	if len(j.holders) == 0 {
 		return nil

@@ -6,29 +6,29 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport/memory"
 )
 
-// epoch is the time on the wall clocks at the start of a run.
+// epoch is the wall-clock time at the start of a run.
 var epoch = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 
 // A master is a simulated Redis master.
 type master struct {
 	name   string
 	kernel *kernel
-	host   host // paused if the master hangs
+	host   host // paused while the master hangs
 	offset time.Duration
-	down   bool          // killed and not restarted yet
-	upAt   time.Duration // the end of its reboots
-	boots  int           // the number of restarts; packets that were sent before the last one are lost
+	down   bool          // killed and not yet restarted
+	upAt   time.Duration // when all pending reboots complete
+	boots  int           // restart count; packets sent before the last restart are lost
 	store  memory.Store
 	disk   disk
 
 	subscriptions []*subscription
 
-	isolated    bool   // it reaches only the isolated clients
+	isolated    bool   // can reach only isolated clients
 	group       *group // nil without Sentinel
 	replication replication
 }
 
-// reset makes the master new and empty. Only some faults need the journal.
+// reset returns the master to its initial, empty state. Only some faults need a journal.
 func (m *master) reset(journal bool) {
 	m.host, m.offset, m.down, m.upAt, m.boots = host{backlog: m.host.backlog[:0]}, 0, false, 0, 0
 	m.subscriptions, m.store.Publish = m.subscriptions[:0], m.publish
@@ -41,6 +41,7 @@ func (m *master) reset(journal bool) {
 	}
 }
 
+// keepJournal starts recording writes, so that a fault can revert them.
 func (m *master) keepJournal() {
 	m.store.Journal(func() time.Duration {
 		m.disk.write(m.kernel.now)
@@ -48,13 +49,13 @@ func (m *master) keepJournal() {
 	})
 }
 
-// longAgo is when the masters of a new run have started.
+// longAgo is the start time of the masters in a new run.
 var longAgo = epoch.Add(-24 * time.Hour)
 
 // wall returns the time on the master's clock.
 func (m *master) wall() time.Time { return epoch.Add(m.kernel.now + m.offset) }
 
-// kill ends the master until start.
+// kill takes the master down until start is called.
 func (m *master) kill() {
 	m.down = true
 	m.disconnect()
@@ -67,14 +68,14 @@ func (m *master) start() {
 	m.restart()
 }
 
-// restart ends all connections to the master and resets its uptime.
+// restart closes all connections to the master and resets its uptime.
 func (m *master) restart() {
 	m.disconnect()
 	m.store.Started = m.wall()
 	m.awaitFullSync()
 }
 
-// disconnect ends all connections to the master.
+// disconnect closes all connections to the master.
 func (m *master) disconnect() {
 	m.boots++
 	for _, s := range m.subscriptions {

@@ -11,20 +11,21 @@ import (
 	"github.com/quorumlock/quorumlock/chaos"
 )
 
-// Cell is a combination of a scheme, a fault and a guard.
+// A Cell is one combination of scheme, fault and guard in the search matrix.
 type Cell struct {
 	Scheme   chaos.Scheme
 	Fault    Fault
 	Guard    chaos.Guard
-	Workload chaos.Workload // "" for any
+	Workload chaos.Workload // empty means any workload
 	Expected chaos.Outcome
 
-	// repeats means that the same plans must hold under a weaker guard, so a tenth of them is enough. That is never so for reads+writes,
-	// which also judges the tokens.
+	// repeats is set if the same plans must already hold under a weaker guard, in which case a
+	// tenth of them is enough. It is never set for reads+writes, which also checks tokens.
 	repeats bool
 }
 
-// Cells returns the combinations to search, with one workload, or with random workloads if it is empty.
+// Cells returns the combinations to search. They use the given workload, or random workloads if it
+// is empty.
 func Cells(schemes []chaos.Scheme, faults []Fault, guards []chaos.Guard, workload chaos.Workload) []Cell {
 	var cells []Cell
 	for _, f := range faults {
@@ -47,35 +48,42 @@ func Cells(schemes []chaos.Scheme, faults []Fault, guards []chaos.Guard, workloa
 	return cells
 }
 
-// secondary reports whether a brief search saves time in a cell. The schedules of a lock with several holders take longer. A larger quorum
-// matters only where a majority of five breaks.
+// secondary reports whether a brief search spends less time on c. This applies to locks with
+// several holders, whose schedules are slower, and to larger quorums, which matter only where a
+// majority of five breaks.
 func (c Cell) secondary() bool {
 	likeFive := c.Scheme.FixedQuorum > 0 && Expected("redlock", c.Fault.Name, c.Guard) == c.Expected
 	return c.Scheme.SeveralHolders || likeFive
 }
 
-// Budget bounds a search. A cell that must hold gets Schedules schedules, with three exceptions that
-// save time. The guards writes and cas get a tenth if the same plans must already hold under a weaker
-// guard. A cell of progress gets a fifth, because its schedules cost more. A brief search, which is
-// that of a complete make chaos, gives a tenth to the secondary cells, and a fiftieth to the cells of
-// progress. A cell that must break gets up to a hundred times as many, and stops soon after its break.
+// A Budget bounds a search. A cell that is expected to hold runs Schedules schedules, with three
+// exceptions that save time:
+//   - The writes and cas guards run a tenth as many if the same plans must already hold under a
+//     weaker guard.
+//   - Progress cells (see [ProgressFaults]) run a fifth as many, because their schedules cost more.
+//   - A brief search, as used by a complete make chaos, runs a tenth as many for secondary cells
+//     and a fiftieth for progress cells.
+//
+// A cell that is expected to break runs up to a hundred times as many, and stops soon after finding
+// a break.
 type Budget struct {
-	Schedules int    // for a cell that must hold
-	Simplify  int    // schedules to search for a break with fewer faults
-	Seed      uint64 // of the first schedule
-	Shard     int    // from 0 to Shards-1: the part of the schedules to search
+	Schedules int    // schedules per cell that is expected to hold
+	Simplify  int    // schedules spent looking for a break with fewer faults
+	Seed      uint64 // seed of the first schedule
+	Shard     int    // which share of the schedules to search, in [0, Shards)
 	Shards    int
-	Brief     bool // some cells get a tenth of the schedules: see secondary
+	Brief     bool // run a tenth of the schedules for some cells; see Cell.secondary
 }
 
-// Progress is the progress of a search.
+// Progress tracks how far a search has advanced.
 type Progress struct {
-	Work, Done atomic.Int64 // estimated time of all cells and of the finished ones, in any unit
+	Work, Done atomic.Int64 // estimated cost of all cells and of finished cells; unitless
 	Schedules  atomic.Int64
-	Fault      atomic.Pointer[string] // the current one
+	Fault      atomic.Pointer[string] // name of the fault being searched
 }
 
-// work estimates the time of a search. A cell that must hold takes all of its schedules, and each master takes time.
+// work estimates the cost of searching c. A cell that is expected to hold runs all its schedules,
+// and their cost grows with the number of masters.
 func (c Cell) work() int64 {
 	if c.Expected == chaos.Breaks || c.repeats {
 		return 1
@@ -83,7 +91,8 @@ func (c Cell) work() int64 {
 	return int64(2 + 2*c.Scheme.Masters)
 }
 
-// SearchAll searches the cells on all cores, and yields the findings in the order of the cells. When ctx ends, it omits the rest.
+// SearchAll searches cells on all cores and yields the findings in cell order. Once ctx is done,
+// the remaining cells are omitted.
 func SearchAll(ctx context.Context, cells []Cell, b Budget, progress *Progress) iter.Seq2[Cell, Finding] {
 	return func(yield func(Cell, Finding) bool) {
 		ctx, cancel := context.WithCancel(ctx)
@@ -115,7 +124,7 @@ func SearchAll(ctx context.Context, cells []Cell, b Budget, progress *Progress) 
 	}
 }
 
-// parallel calls run for 0 to n-1, on all cores. It returns when all calls have returned.
+// parallel calls run for each i in [0, n) using all cores, and waits for the calls to return.
 func parallel(n int, run func(i int)) {
 	var next atomic.Int64
 	var workers sync.WaitGroup
@@ -129,7 +138,8 @@ func parallel(n int, run func(i int)) {
 	workers.Wait()
 }
 
-// searchAll plays this shard's schedules of a cell until one does damage. If a break is expected, it searches for longer.
+// searchAll runs this shard's schedules for c until one corrupts the resource. It searches longer
+// if a break is expected.
 func (c Cell) searchAll(ctx context.Context, b Budget, progress *Progress) Finding {
 	progress.Fault.Store(&c.Fault.Name)
 	defer progress.Done.Add(c.work())
@@ -153,7 +163,7 @@ func (c Cell) searchAll(ctx context.Context, b Budget, progress *Progress) Findi
 		progress.Schedules.Add(int64(f.Runs))
 		sum.add(f)
 		if sum.severity > 0 {
-			left = min(left, 2*slice) // to find damage, too
+			left = min(left, 2*slice) // continue briefly to look for corruption too
 		}
 	}
 	if sum.Worst != nil {
@@ -162,7 +172,7 @@ func (c Cell) searchAll(ctx context.Context, b Budget, progress *Progress) Findi
 	return sum
 }
 
-// Outcome returns the outcome of the cell. One break is enough.
+// Outcome returns the cell's outcome. A single break is enough to make it [chaos.Breaks].
 func (f Finding) Outcome() chaos.Outcome {
 	switch {
 	case f.Worst != nil:
@@ -173,5 +183,5 @@ func (f Finding) Outcome() chaos.Outcome {
 	return chaos.Holds
 }
 
-// Replay returns the command that plays the plan again.
+// Replay returns the command that replays the plan.
 func (p Plan) Replay() string { return fmt.Sprintf("make replay PLAN='%v'", p) }

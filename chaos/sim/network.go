@@ -10,64 +10,64 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// The network delays each packet by latency, and by up to jitter more.
+// The network delays each packet by latency plus a random amount up to jitter.
 const (
 	latency = 500 * time.Microsecond
 	jitter  = time.Millisecond
 )
 
-// A link leads from a client to a master, or to the resource. It is the client's [transport.Master].
+// A link connects a client to a master or to the resource. It implements [transport.Master].
 //
-// After a timeout, the client abandons the connection and uses another one, as go-redis does. So a late request may arrive after newer
-// ones.
+// Like go-redis, the client abandons a connection after a timeout and uses another, so a delayed
+// request may arrive after newer ones.
 type link struct {
 	client *client
-	master *master // nil: the resource
+	master *master // nil for the link to the resource
 
-	distance     time.Duration // each packet takes this much longer
-	jitter       time.Duration // and up to this much more
-	stalledUntil time.Duration // no packet leaves before
+	distance     time.Duration // fixed extra delay per packet
+	jitter       time.Duration // maximum random extra delay per packet
+	stalledUntil time.Duration // packets are held until this time
 	cut          bool
-	drops        int           // cuts that will end
-	lateRequest  time.Duration // the next request is delayed by this
+	drops        int           // number of temporary partitions in effect
+	lateRequest  time.Duration // extra delay for the next request
 	lateReply    time.Duration
-	loseRequest  bool // the next request is lost
+	loseRequest  bool // drop the next request
 	loseReply    bool
-	breaks       bool // the connection breaks under the next reply
-	broke        int  // how often that has happened
+	breaks       bool // break the connection during the next reply
+	broke        int  // number of connections broken that way
 
 	auditor Auditor // may be nil
 }
 
-// An exchange is a batch of requests, or a call, and its reply.
+// An exchange is one round trip: a batch of requests or a function call, and its reply.
 type exchange struct {
 	link   *link
-	packet event // on its way
+	packet event // the packet in flight
 	queue  transport.Queue
 	batch  []transport.Call // belongs to the queue until settle
 
-	do     func() // instead of a batch
+	do     func() // if non-nil, run instead of a batch
 	caller *process
-	wakes  int // of the caller
+	wakes  int // identifies the caller's wait
 	err    error
 
-	boots    int           // of the master when the request was sent
-	deadline time.Duration // when the client gives up
-	givesUp  bool          // the timeout is planned
-	arrived  bool          // the request has reached the other end
-	counted  bool          // as a step of the client
-	over     bool          // the client has a reply, or has given up
+	boots    int           // master.boots when the request was sent
+	deadline time.Duration // when the client times out
+	givesUp  bool          // the timeout has been scheduled
+	arrived  bool          // the request reached the remote end
+	counted  bool          // the reply was counted as a client step
+	over     bool          // the client got a reply or gave up
 }
 
-// A leg is the progress of an exchange.
+// A leg is a stage of an exchange.
 type leg uint8
 
 const (
-	arriving  leg = iota // the request reaches the other end
+	arriving  leg = iota // the request reaches the remote end
 	returning            // the reply reaches the client
 	refused              // the client learns that there is no connection
-	broken               // the client learns that the connection broke under the reply
-	late                 // the client gives up
+	broken               // the client learns that the connection broke during the reply
+	late                 // the client times out
 )
 
 var (
@@ -76,7 +76,8 @@ var (
 	errBroken  = fmt.Errorf("read: %w", syscall.ECONNRESET)
 )
 
-// exchange returns a new exchange. Late packets may still belong to the old ones, so only the next run reuses them.
+// exchange returns a fresh exchange. Exchanges are not reused until the next run, because delayed
+// packets may still refer to them.
 func (l *link) exchange() *exchange {
 	w := l.client.world
 	if w.exchanged == len(w.exchanges) {
@@ -91,8 +92,9 @@ func (l *link) exchange() *exchange {
 // Name implements [transport.Master].
 func (l *link) Name() string { return l.master.name }
 
-// TimeAtStart makes the client begin like one from redlock.Connect, which knows the masters' time. But
-// if the plan sets the client's clock, it begins like one from redlock.New, which is the harder case.
+// TimeAtStart returns the master's time, so that the client starts out like one created by
+// redlock.Connect. If the plan skews the client's clock, it returns the zero time instead, and the
+// client starts out like one created by redlock.New, which is the harder case.
 func (l *link) TimeAtStart() time.Time {
 	for _, f := range l.client.world.plan.Faults {
 		if f.Client == l.client.name && f.setsClientClock() {
@@ -113,7 +115,7 @@ func (l *link) Serve(q transport.Queue) {
 	}
 }
 
-// take takes the next batch, if requests wait.
+// take returns an exchange for the next batch in q and its timeout, or nil if q is empty.
 func (l *link) take(q transport.Queue) (*exchange, time.Duration) {
 	batch, timeout := q.Take()
 	if batch == nil {
@@ -129,10 +131,10 @@ func (l *link) take(q transport.Queue) (*exchange, time.Duration) {
 	return x, timeout
 }
 
-// begin counts the step of sending a batch, and sends it.
+// begin counts the batch as a client step and sends it.
 func (x *exchange) begin(timeout time.Duration) {
 	c := x.link.client
-	if r := x.batch[0].Request; r != c.lastRequest { // one step for all masters
+	if r := x.batch[0].Request; r != c.lastRequest { // a request to all masters is one step
 		c.lastRequest = r
 		c.step(r.Op.String())
 		if c.stopped() {
@@ -143,7 +145,7 @@ func (x *exchange) begin(timeout time.Duration) {
 	x.send(timeout)
 }
 
-// call runs a function at the other end of the link, and waits for the reply.
+// call runs do at the remote end of the link and waits for the reply.
 func (l *link) call(ctx context.Context, do func()) error {
 	k := l.client.world.kernel
 	x := l.exchange()
@@ -160,7 +162,7 @@ func (l *link) call(ctx context.Context, do func()) error {
 	return x.err
 }
 
-// rawRedis sends Redis commands for one client. It implements [chaos.RawRedis].
+// rawRedis implements [chaos.RawRedis] for one client.
 type rawRedis struct{ *client }
 
 func (r rawRedis) Do(ctx context.Context, master int, command ...string) (text string, ok bool, err error) {
@@ -173,18 +175,18 @@ func (r rawRedis) Do(ctx context.Context, master int, command ...string) (text s
 	return text, ok, err
 }
 
-// requestTimeout is the usual timeout of client libraries.
+// requestTimeout is a typical client library timeout.
 const requestTimeout = 5 * time.Second
 
-// stopped reports whether the client's host does not run.
+// stopped reports whether the client's host is not running.
 func (c *client) stopped() bool { return c.host.paused > 0 || c.host.crashed || c.world.kernel.over }
 
-// later calls f when the client's host runs again.
+// later defers f until the client's host resumes.
 func (c *client) later(f func()) {
 	c.host.backlog = append(c.host.backlog, event{host: &c.host, do: f})
 }
 
-// delay returns how long the next packet takes.
+// delay returns the transit time of the next packet. It consumes the one-off delay *extra.
 func (l *link) delay(extra *time.Duration) time.Duration {
 	d := latency + l.distance + time.Duration(l.client.world.random.Uint64N(uint64(l.jitter))) + *extra
 	if *extra > 0 && l.master != nil {
@@ -194,13 +196,13 @@ func (l *link) delay(extra *time.Duration) time.Duration {
 	return d + max(l.stalledUntil-l.client.world.kernel.now, 0)
 }
 
-// blocked reports whether the link loses all packets.
+// blocked reports whether the link is dropping all packets.
 func (l *link) blocked() bool {
 	apart := l.master != nil && l.master.isolated != l.client.isolated
 	return l.cut || l.drops > 0 || apart
 }
 
-// loses reports whether the next packet is lost. It resets once, the fault for a single packet.
+// loses reports whether the next packet is lost. It consumes the single-packet fault *once.
 func (l *link) loses(once *bool) bool {
 	lost := l.blocked() || *once
 	*once = false

@@ -10,24 +10,26 @@ import (
 	"github.com/quorumlock/quorumlock/clock"
 )
 
-// No lock can be granted while its only master hangs. This file tells such a wait from a deadlock.
+// No lock can be granted while its only master is hung. This file distinguishes such unavoidable
+// waits from deadlocks.
 
-// maxWait is how long a client waits for the lock at a time.
+// maxWait bounds a single wait for the lock.
 const maxWait = chaos.MaxWait * TTL
 
-// An obstacle is a fault that may keep a client from getting even a correct lock.
+// An obstacle is a fault that may prevent a client from acquiring even a correct lock.
 type obstacle struct {
-	host *host // of a client or a master
+	host *host // the affected client or master
 	end  time.Duration
 }
 
-// obstruct notes an obstacle that lasts for d.
+// obstruct records an obstacle that affects h for d.
 func (w *World) obstruct(h *host, d time.Duration) {
 	w.obstacles = append(w.obstacles, obstacle{h, w.kernel.at(d)})
 }
 
-// acquire waits for the lock, and returns nil if the client never gets it. That is a deadlock only if nothing was in the way during the
-// second half of a wait. Otherwise the client asks again.
+// acquire waits for the lock and returns nil if the client never gets it. A timeout counts as a
+// deadlock only if nothing was in the way during the second half of the wait; otherwise the client
+// tries again.
 func (c *client) acquire() chaos.Hold {
 	w := c.world
 	c.asking = true
@@ -37,7 +39,7 @@ func (c *client) acquire() chaos.Hold {
 		hold, err := c.Acquire(maxWait)
 		since := w.kernel.now - maxWait/2
 		switch {
-		case c.host.crashed: // at a request for whose reply it does not wait
+		case c.host.crashed: // crashed on a request whose reply it does not wait for
 			return nil
 		case err == nil:
 			return hold
@@ -60,14 +62,15 @@ func (c *client) deny(why string) {
 	c.world.record(chaos.Event{Actor: c.name, Kind: chaos.Denied, Text: why})
 }
 
-// masterSet has a bit for each master.
+// A masterSet is a bit set of masters.
 type masterSet uint
 
 func (w *World) hasQuorumWithout(lost masterSet) bool {
 	return lost == 0 || w.scheme.Masters-bits.OnesCount(uint(lost)) >= w.scheme.Quorum()
 }
 
-// cutMasters returns the masters that the client cannot reach, or only in a round trip of half a lease or more.
+// cutMasters returns the masters that are unreachable from the client, or whose round trip takes at
+// least half a lease.
 func (c *client) cutMasters() (cut masterSet) {
 	for i := range c.world.scheme.Masters {
 		if l := &c.links[i]; l.cut || l.distance >= TTL/4 {
@@ -77,8 +80,9 @@ func (c *client) cutMasters() (cut masterSet) {
 	return cut
 }
 
-// obstructed reports whether faults that lasted beyond a time explain the client's wait. Faults of a minority of the masters do not. Nor
-// does the pause of another client, if the scheme promises that its leases end.
+// obstructed reports whether the client's wait is explained by faults still in effect after since.
+// Faults on a minority of masters are no excuse. Neither is another client's pause, if the scheme
+// promises that leases expire.
 func (c *client) obstructed(since time.Duration) bool {
 	w := c.world
 	affected := func(h *host) bool {
@@ -98,7 +102,8 @@ func (c *client) obstructed(since time.Duration) bool {
 	return !w.hasQuorumWithout(lost)
 }
 
-// awaitChange lets an obstructed client sleep until a fault begins or ends. So a fault of hours costs no more than one of a minute.
+// awaitChange puts an obstructed client to sleep until a fault starts or clears, so that a fault
+// lasting hours costs no more to simulate than one lasting a minute.
 func (c *client) awaitChange() {
 	w := c.world
 	now, next := w.kernel.now, clock.Forever
@@ -118,7 +123,7 @@ func (c *client) awaitChange() {
 	w.kernel.sleep(context.Background(), next-now, nil)
 }
 
-// inUse reports whether a running client has been in the critical section since a time.
+// inUse reports whether a running client was in the critical section at any point after since.
 func (w *World) inUse(since time.Duration) bool {
 	works := func(c *client) bool { return c.inside && !c.stopped() }
 	left := func(e chaos.Event) bool { return e.At > since && (e.Kind == chaos.Left || e.Kind == chaos.Died) }

@@ -2,15 +2,15 @@ package sim
 
 import "github.com/quorumlock/quorumlock/chaos"
 
-// Odds has the number of random schedules with a single fault in which a lock broke.
+// Odds records how many random single-fault schedules broke a lock.
 type Odds struct {
 	Scheme, Fault string
 	Broke         int
-	Reached       int // schedules in which a client held the lock or waited for it when the fault happened
+	Reached       int // schedules where the fault hit while the lock was held or awaited
 }
 
-// OddsOfOneFault plays n schedules with a single fault for each scheme and each fault of a master, without a guard. A search shows whether
-// a lock can break, and the odds show how rarely.
+// OddsOfOneFault runs n single-fault schedules, without a guard, for every combination of scheme
+// and master fault. A search shows whether a lock can break; the odds show how often it does.
 func OddsOfOneFault(schemes []chaos.Scheme, n int) []Odds {
 	var cells []Cell
 	for _, c := range Cells(schemes, Faults(), []chaos.Guard{chaos.NoGuard}, "") {

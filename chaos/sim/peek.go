@@ -6,26 +6,28 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// A Peeker is a master whose keys a check can read. That takes no time, and no fault affects it. The masters that the simulation gives to a
-// scheme are Peekers.
+// A Peeker is a master whose keys a checker can inspect. Peeking takes no time and is unaffected by
+// faults. Every master that the simulation passes to a scheme is a Peeker.
 type Peeker interface {
-	// Peek returns the value of a key, and the time until it expires. The value of a missing key is empty.
+	// Peek returns a key's value and remaining time to live. The value is empty if the key does not
+	// exist.
 	Peek(key string) (value string, life time.Duration)
 
 	// Wall returns the time on the master's clock.
 	Wall() time.Time
 
-	// Audit sets the auditor of this client's requests.
+	// Audit installs an auditor for this client's requests.
 	Audit(Auditor)
 }
 
-// An Auditor is called just before a master carries out a request. The function that it returns is called just after that.
+// An Auditor is called just before a master executes a request. The function it returns is called
+// with the reply immediately afterward.
 type Auditor func(*transport.Request) func(transport.Reply)
 
 // Audit implements [Peeker].
 func (l *link) Audit(a Auditor) { l.auditor = a }
 
-// run carries out a request on the master.
+// run executes r on the master.
 func (l *link) run(r *transport.Request, now time.Time) (reply transport.Reply) {
 	if l.master.refusesWrites() {
 		return transport.Reply{Err: errNoReplicas}

@@ -12,8 +12,9 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/scenarios/workload"
 )
 
-// Play plays a scenario in virtual time, for a scheme under a guard. It calls each, which may be nil, for every event. The error is that of
-// the step that failed; the run is then inconclusive. The same arguments give the same history.
+// Play runs a scenario in virtual time with the given scheme and guard. If each is non-nil, it is
+// called for every event. If a step fails, Play returns its error and the run is inconclusive. The
+// same arguments always produce the same history.
 func Play(scenario chaos.Scenario, scheme chaos.Scheme, guard chaos.Guard, each func(chaos.Event)) (chaos.History, check.Verdict, error) {
 	var r Runner
 	defer r.Close()
@@ -34,7 +35,7 @@ func (r *Runner) newBackend(scenario chaos.Scenario, scheme chaos.Scheme, guard 
 	return b
 }
 
-// play plays the scenario. Its steps go to a backend that is b, or wraps it.
+// play runs the scenario against steps, which is either b or a wrapper around it.
 func (b *backend) play(steps chaos.Backend, each func(chaos.Event)) (chaos.History, check.Verdict, error) {
 	scenario, scheme, guard := b.scenario, b.world.scheme, b.world.plan.Guard
 	record := chaos.NewRecorder(b.Now, each)
@@ -55,29 +56,29 @@ func (b *backend) play(steps chaos.Backend, each func(chaos.Event)) (chaos.Histo
 	return h, check.Judge(h, check.Criteria{Guard: guard, Reached: err == nil, Unfinished: unfinished}), err
 }
 
-// The bounds of a scenario, in virtual time.
+// Limits on a scenario, in virtual time.
 const (
 	maxStepTime     = time.Hour
 	maxScenarioTime = 24 * time.Hour
 )
 
-// backend plays a scenario in a world. It implements [chaos.Backend]. The scenario itself is a process of the observer, which waits for
-// the clients.
+// A backend implements [chaos.Backend] on top of a World. The scenario itself runs as a process on
+// the observer host and waits for the clients.
 type backend struct {
 	world    *World
 	scenario chaos.Scenario
 	observer host
-	waiting  *process // the observer, for notify
+	waiting  *process // the blocked observer, which notify wakes
 	wakes    int
-	paused   map[*master]time.Duration // when the replication of a master was paused
+	paused   map[*master]time.Duration // when each master's replication was paused
 	clients  []*scriptClient
 }
 
-// errNoEffect is the error of a fault that changed nothing.
+// errNoEffect indicates that a fault changed nothing.
 var errNoEffect = errors.New("the fault had no effect")
 
-// await lets the observer wait until a condition is true, and returns false if the timeout passes first. Whatever may change the condition
-// must call notify.
+// await blocks the observer until condition holds, and returns false if the timeout expires first.
+// Any code that may change the condition must call notify.
 func (b *backend) await(timeout time.Duration, condition func() bool) bool {
 	k := b.world.kernel
 	for end := k.now + timeout; !condition(); {
@@ -91,6 +92,7 @@ func (b *backend) await(timeout time.Duration, condition func() bool) bool {
 	return true
 }
 
+// notify makes a pending await recheck its condition.
 func (b *backend) notify() {
 	if b.waiting != nil {
 		b.world.kernel.wakeSoon(b.waiting, b.wakes)

@@ -8,30 +8,30 @@ import (
 	"github.com/quorumlock/quorumlock/clock"
 )
 
-// wakeUp ends a certain wait of a process. It does nothing if that wait has ended already.
+// A wakeUp wakes a process from one particular wait. It has no effect if that wait is already over.
 type wakeUp struct {
 	process *process
 	wakes   int
 }
 
-// process is a coroutine of a host.
+// A process is a coroutine running on a host.
 type process struct {
 	host    *host
 	job     func()
 	next    func() (struct{}, bool)
 	stop    func()
 	yield   func(struct{}) bool
-	ctx     context.Context // ends the wait early; nil afterwards
-	signal  *clock.Signal   // also ends the wait
-	until   item            // the end of its sleep; zero if there is none
-	wakes   int             // the number of waits so far, which identifies the present one
+	ctx     context.Context // interrupts the wait when done; nil afterward
+	signal  *clock.Signal   // interrupts the wait when set
+	until   item            // sleep deadline, or zero if none
+	wakes   int             // number of waits so far; identifies the current wait
 	parked  bool
-	ended   bool // the process must end instead of continuing
-	unwinds bool // by a panic, see exit
+	ended   bool // must exit instead of resuming
+	unwinds bool // is unwinding its stack by panicking; see exit
 }
 
-// nextSleeper returns the process whose sleep ends before the next event, or nil. Sleeps are not in the queue, because there are only a few
-// at a time, and most end early.
+// nextSleeper returns the process that is due to wake before the next event, or nil. Sleeps are
+// kept out of the event queue because there are only a few at a time and most are interrupted.
 func (k *kernel) nextSleeper() (first *process) {
 	var next *item
 	if len(k.queue) > 0 {
@@ -45,31 +45,31 @@ func (k *kernel) nextSleeper() (first *process) {
 	return first
 }
 
-// wakeEnded wakes the processes whose context has ended. Only a running process can end a context, so the loop calls wakeEnded after each
-// event in which one has run.
+// wakeEnded wakes the processes whose context is done. Only a running process can cancel a context,
+// so the loop calls wakeEnded after each event in which a process ran.
 func (k *kernel) wakeEnded() {
 	for _, p := range k.parked {
 		if p.ctx != nil && p.ctx.Err() != nil {
-			p.ctx = nil // once is enough
+			p.ctx = nil // wake it only once
 			k.wakeSoon(p, p.wakes)
 		}
 	}
 }
 
-// timer starts a process at its time, unless it is stopped before.
+// A timer starts a process when it fires, unless it is stopped first.
 type timer struct {
 	job  func()
-	over bool // it has started or was stopped
+	over bool // already fired or stopped
 }
 
-// stop reports whether it has prevented the start.
+// stop cancels the timer and reports whether that prevented it from firing.
 func (t *timer) stop() bool {
 	stopped := !t.over
 	t.over = true
 	return stopped
 }
 
-// spawn plans the start of a process of a host.
+// spawn schedules job to start after d as a new process on h.
 func (k *kernel) spawn(h *host, d time.Duration, job func()) *timer {
 	t := &timer{job: job}
 	k.plan(d, event{host: h, start: t})
@@ -86,8 +86,8 @@ func (k *kernel) start(h *host, t *timer) {
 	k.resume(p)
 }
 
-// process returns a coroutine that runs its job when it is resumed. The kernel reuses coroutines, because creating one takes longer than
-// most jobs.
+// process returns a coroutine that runs its job when resumed. Coroutines are reused because
+// creating one takes longer than most jobs.
 func (k *kernel) process() *process {
 	if n := len(k.idle); n > 0 {
 		p := k.idle[n-1]
@@ -100,7 +100,7 @@ func (k *kernel) process() *process {
 		for {
 			p.run()
 			p.host, p.job, p.ctx, p.signal = nil, nil, nil, nil
-			p.wakes++ // a late wake-up of the last job must not wake the next
+			p.wakes++ // a stale wake-up for this job must not wake the next one
 			k.idle = append(k.idle, p)
 			if !yield(struct{}{}) {
 				return
@@ -110,7 +110,7 @@ func (k *kernel) process() *process {
 	return p
 }
 
-// run runs the job until its end, or until exit.
+// run runs the job until it returns or calls exit.
 func (p *process) run() {
 	defer func() {
 		if p.unwinds {
@@ -121,7 +121,7 @@ func (p *process) run() {
 	p.job()
 }
 
-// resume runs a process until it waits again or ends.
+// resume runs p until it blocks again or finishes.
 func (k *kernel) resume(p *process) {
 	before := k.running
 	k.running, k.ran = p, true
@@ -129,7 +129,7 @@ func (k *kernel) resume(p *process) {
 	k.running = before
 }
 
-// wake ends a certain wait of a process. Only the event loop may call it.
+// wake resumes p if it is still in the wait identified by wakes. Only the event loop may call it.
 func (k *kernel) wake(p *process, wakes int) {
 	if p.parked && p.wakes == wakes {
 		k.unpark(p)
@@ -137,18 +137,18 @@ func (k *kernel) wake(p *process, wakes int) {
 	}
 }
 
-// wakeNow ends a wait after the present event.
+// wakeNow wakes p immediately after the current event.
 func (k *kernel) wakeNow(p *process, wakes int) { k.ready = append(k.ready, wakeUp{p, wakes}) }
 
-// wakeSoon plans the end of a wait at the present time.
+// wakeSoon wakes p at the current time, after the events already scheduled for that time.
 func (k *kernel) wakeSoon(p *process, wakes int) { k.wakeAfter(0, p, wakes) }
 
 func (k *kernel) wakeAfter(d time.Duration, p *process, wakes int) {
 	k.plan(d, event{host: p.host, wake: p, wakes: wakes})
 }
 
-// park lets the running process wait until it is woken or ctx ends. If its host has crashed or the run has ended, park ends the process
-// instead of returning.
+// park blocks the running process until it is woken or ctx is done. If the host has crashed or the
+// run is over, park terminates the process instead of returning.
 func (k *kernel) park(ctx context.Context) {
 	p := k.running
 	if k.over || p.host.crashed {
@@ -164,10 +164,10 @@ func (k *kernel) park(ctx context.Context) {
 	}
 }
 
-// exit ends the running process at once. Its deferred functions still run.
+// exit terminates the running process immediately. Its deferred functions still run.
 func (p *process) exit() {
 	p.unwinds = true
-	panic("sim: the process has ended") // run recovers
+	panic("sim: the process has ended") // recovered in run
 }
 
 func (k *kernel) unpark(p *process) {
@@ -181,7 +181,7 @@ func (k *kernel) unpark(p *process) {
 	}
 }
 
-// end ends a waiting process.
+// end terminates a parked process.
 func (k *kernel) end(p *process) {
 	k.unpark(p)
 	p.ended = true
@@ -189,7 +189,8 @@ func (k *kernel) end(p *process) {
 	p.ended = false
 }
 
-// sleep lets the running process wait for a time, or until ctx ends or the signal is set. The signal may be nil.
+// sleep blocks the running process until d elapses, ctx is done or signal is set. The signal may be
+// nil.
 func (k *kernel) sleep(ctx context.Context, d time.Duration, signal *clock.Signal) error {
 	if err := ctx.Err(); err != nil || d <= 0 {
 		return err
@@ -205,7 +206,7 @@ func (k *kernel) sleep(ctx context.Context, d time.Duration, signal *clock.Signa
 	return ctx.Err()
 }
 
-// set ends the wait for a signal.
+// set wakes the process waiting for signal, if any.
 func (k *kernel) set(signal *clock.Signal) {
 	for _, p := range k.parked {
 		if p.signal == signal {

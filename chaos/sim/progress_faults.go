@@ -8,7 +8,8 @@ import (
 	"github.com/quorumlock/quorumlock/chaos"
 )
 
-// ProgressFaults returns the faults under which the search judges progress. Each adds to a random [Service].
+// ProgressFaults returns the faults under which the search checks progress. Each is applied to a
+// random [Service].
 func ProgressFaults() []Fault {
 	return []Fault{
 		progressFault("distances", "clients compete from different distances", func(*planBuilder) {}),
@@ -34,21 +35,21 @@ func progressFault(name, about string, draw func(*planBuilder), uses ...injectio
 	}}
 }
 
-// between returns whole milliseconds from least to most.
+// between returns a random duration in [least, most], in whole milliseconds.
 func (b *planBuilder) between(least, most time.Duration) time.Duration {
 	return least + time.Duration(b.IntN(int((most-least).Milliseconds())+1))*time.Millisecond
 }
 
-// addAt adds a fault of a client at a moment.
+// addAt adds a client fault at a fixed time.
 func (b *planBuilder) addAt(at time.Duration, client int, what injection, amount time.Duration) {
 	b.plan.Faults = append(b.plan.Faults, Injection{Client: strconv.Itoa(client), At: at, Fault: what.name, Amount: amount})
 }
 
-// service draws the load. Some clients are far from the masters, and some come late.
+// service generates the load. Some clients are far from the masters, and some start late.
 func (b *planBuilder) service() {
 	p := b.plan
 	if b.IntN(2) == 0 {
-		p.Clients = 2 + b.IntN(p.Clients) // among a few, the same rival wins each time
+		p.Clients = 2 + b.IntN(p.Clients) // with few clients, the same competitor keeps winning
 	} else {
 		p.Clients += 1 + b.IntN(2*p.Clients)
 	}
@@ -56,7 +57,7 @@ func (b *planBuilder) service() {
 	p.Lease = time.Duration(1+b.IntN(3)) * time.Second
 	p.For = p.Lease + 5*time.Second
 	p.Rest = time.Duration(b.IntN(2)) * b.between(0, time.Second)
-	distant := b.IntN(5) // of four clients
+	distant := b.IntN(5) // distant clients out of every four
 	for client := 1; client <= p.Clients; client++ {
 		if b.IntN(4) < distant {
 			b.moveAway(client)
@@ -71,11 +72,12 @@ func (b *planBuilder) moveAway(client int) {
 	b.addAt(setupTime, client, movesAway, b.between(time.Millisecond, 20*time.Millisecond))
 }
 
-// stall stalls clients during their first round, or at any moment. Distant clients stall more often.
+// stall holds up some clients' packets, either during their first round or at a random time.
+// Distant clients stall more often.
 func (b *planBuilder) stall() {
 	for range 1 + b.IntN(3) {
 		d := b.between(50*time.Millisecond, 1500*time.Millisecond)
-		client := 1 + b.IntN(1+b.IntN(b.plan.Clients)) // often one of the few writers of a shared lock
+		client := 1 + b.IntN(1+b.IntN(b.plan.Clients)) // biased toward a shared lock's few writers
 		if b.IntN(2) == 0 {
 			b.moveAway(client)
 		}
@@ -88,10 +90,11 @@ func (b *planBuilder) stall() {
 	}
 }
 
-// survivors returns how many clients outlive the others. Mostly they are few, because each one may wake the rest.
+// survivors picks how many clients stay alive. It is biased toward small numbers, because any
+// survivor may wake the rest.
 func (b *planBuilder) survivors() int { return 1 + b.IntN(1+b.IntN(b.plan.Clients-1)) }
 
-// endSome ends some clients at the same moment, as the failure of a machine or a zone does.
+// endSome kills several clients simultaneously, as a machine or zone failure would.
 func (b *planBuilder) endSome(how injection) {
 	at := b.between(100*time.Millisecond, 2*time.Second)
 	for _, i := range b.Perm(b.plan.Clients)[b.survivors():] {
@@ -99,7 +102,8 @@ func (b *planBuilder) endSome(how injection) {
 	}
 }
 
-// endLeader gives client 1 the time to become a leader. Later it vanishes, with so many standbys.
+// endLeader gives client 1 time to become the leader, then makes it vanish along with the given
+// number of standbys.
 func (b *planBuilder) endLeader(standbys int) {
 	b.plan.Leads, b.plan.Work, b.plan.Rest = true, 0, 0
 	at := b.between(time.Second, 3*time.Second)
@@ -112,8 +116,9 @@ func (b *planBuilder) endLeader(standbys int) {
 	}
 }
 
-// rollingRestart reboots the masters as docs/operate/masters.md says: each is back for a lease before the next one goes. One client keeps the
-// lock until well after that, and the first clients may stay away, which are the writers of a shared lock.
+// rollingRestart reboots the masters as described in docs/operate/masters.md: each is back up for
+// one lease before the next goes down. One client holds the lock until well after the last reboot.
+// The first clients, which are the writers if the lock is shared, may be absent.
 func (b *planBuilder) rollingRestart() {
 	p := b.plan
 	at, down := b.between(time.Second, 2*time.Second), b.between(10*time.Millisecond, 2*p.Lease)
@@ -129,7 +134,8 @@ func (b *planBuilder) rollingRestart() {
 	}
 }
 
-// These three describe a client. They have no kind of fault, and excuse no delay.
+// The next three injections configure a client. They have no fault kind and do not excuse any
+// delay.
 
 var movesAway = injection{"far", "", false, length, func(_ *World, c *client, _ *master, d time.Duration) string {
 	for i := range c.links {

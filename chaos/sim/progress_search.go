@@ -8,7 +8,8 @@ import (
 	"github.com/quorumlock/quorumlock/chaos"
 )
 
-// progressCells returns the combinations of a fault of progress, which must all hold. No guard affects them.
+// progressCells returns the cells for a progress fault. All are expected to hold, and guards make
+// no difference to them.
 func progressCells(schemes []chaos.Scheme, f Fault, guards []chaos.Guard) (cells []Cell) {
 	searched := []string{"redlock", "redlock-slots"}
 	if !f.hasLeader {
@@ -22,7 +23,8 @@ func progressCells(schemes []chaos.Scheme, f Fault, guards []chaos.Guard) (cells
 	return cells
 }
 
-// progressSchedules returns how many schedules a cell of progress gets. Each costs as much as some ten of the others.
+// progressSchedules returns the number of schedules to run for a progress cell. Each costs about as
+// much as ten ordinary schedules.
 func (c Cell) progressSchedules(b Budget) int {
 	if b.Brief {
 		return (b.Schedules + 49) / 50
@@ -30,7 +32,7 @@ func (c Cell) progressSchedules(b Budget) int {
 	return (b.Schedules + 4) / 5
 }
 
-// searchProgress is Search for a fault of progress. It stops at the first break.
+// searchProgress implements Search for a progress fault. It stops at the first break.
 func (c Cell) searchProgress(first, stride uint64, n int) (f Finding) {
 	var r Runner
 	defer r.Close()
@@ -46,7 +48,8 @@ func (c Cell) searchProgress(first, stride uint64, n int) (f Finding) {
 	return f
 }
 
-// shrinkService removes time, clients and faults from a plan while it fails in the same way.
+// shrinkService shortens plan and removes clients and faults for as long as it still fails in the
+// same way.
 func (r *Runner) shrinkService(scheme chaos.Scheme, plan Plan, failure chaos.Kind) Plan {
 	adopt := func(p Plan) bool {
 		o := r.Run(scheme, p, nil)
@@ -74,7 +77,8 @@ func (p Plan) withoutFault(i int) Plan {
 	return p
 }
 
-// withoutClient removes a client and its faults, but no fault of a master. The later clients get smaller numbers.
+// withoutClient returns p without the given client and its faults, except those that target a
+// master. The remaining clients are renumbered.
 func (p Plan) withoutClient(client int) Plan {
 	faults := p.Faults
 	p.Clients, p.Faults = p.Clients-1, nil

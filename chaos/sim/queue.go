@@ -2,10 +2,11 @@ package sim
 
 import "time"
 
-// queue is a binary heap of the planned events. It contains values, so a comparison follows no pointer, and a push allocates nothing.
+// A queue is a binary heap of scheduled events. It stores items by value, so that comparisons
+// follow no pointers and a push does not allocate an item.
 type queue []item
 
-// item is a planned event. Events of the same time are ordered by when they were planned.
+// An item is a scheduled event. Simultaneous events are ordered by when they were scheduled.
 type item struct {
 	at    time.Duration
 	order uint64

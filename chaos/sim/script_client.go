@@ -10,29 +10,29 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/scenarios/workload"
 )
 
-// scriptClient is a client of a scenario. It implements [chaos.BackendClient]. Each step is a process of the client's host, for which the
-// observer waits.
+// A scriptClient implements [chaos.BackendClient] for a scenario. Each step runs as a process on
+// the client's host while the observer waits for it.
 type scriptClient struct {
 	*client
 	backend  *backend
-	at       chaos.Point                    // where the client stops
-	task     *task                          // the latest
-	workload *task                          // the one that runs beside the others
-	lease    *task                          // the acquire that has got the lock; nil if the client has no lock
-	sent     func() (chaos.Snapshot, error) // the write that the network holds
+	at       chaos.Point                    // breakpoint at which to pause
+	task     *task                          // most recent task
+	workload *task                          // task running in the background
+	lease    *task                          // task that acquired the lock; nil if not held
+	sent     func() (chaos.Snapshot, error) // write held up in the network
 }
 
-// task is a step that runs on the client's host.
+// A task is a scenario step running on the client's host.
 type task struct {
 	hold    chaos.Hold
-	loss    *chaos.Loss // of the hold; nil until the client notices it
+	loss    *chaos.Loss // loss of the lock; nil until the client notices it
 	grant   *chaos.Grant
 	writes  int
 	done    bool
-	stopped bool // at the point
+	stopped bool // paused at the breakpoint
 }
 
-// do starts a step, and waits until it has ended or stopped at a point.
+// do starts a step and waits until it finishes or pauses at the breakpoint.
 func (c *scriptClient) do(at chaos.Point, run func(*task)) (*task, error) {
 	if err := c.start(at, run); err != nil {
 		return nil, err
@@ -61,7 +61,7 @@ func (c *scriptClient) wait(t *task) error {
 	return nil
 }
 
-// pass stops the client if this is the point.
+// pass pauses the client if at is its breakpoint.
 func (c *scriptClient) pass(at chaos.Point) {
 	if c.at == at {
 		c.at, c.task.stopped = "", true
@@ -107,7 +107,7 @@ func (c *scriptClient) AwaitLoss(timeout time.Duration) (*chaos.Loss, error) {
 
 var errNoLock = errors.New("the client has no lock")
 
-// withLock runs a step of a client that has the lock.
+// withLock runs a step that requires the client to hold the lock.
 func (c *scriptClient) withLock(run func(chaos.Hold)) error {
 	if c.lease == nil {
 		return errNoLock
@@ -142,7 +142,8 @@ func (c *scriptClient) Extend(at chaos.Point) (*chaos.Grant, error) {
 	return c.task.grant, err
 }
 
-// Release ignores the scheme's error. The masters show whether a late release deletes another client's lock.
+// Release releases the lock, ignoring the scheme's error. The masters' state shows whether a late
+// release deleted another client's lock.
 func (c *scriptClient) Release(at chaos.Point) error {
 	if c.lease == nil {
 		return errNoLock
@@ -156,7 +157,7 @@ func (c *scriptClient) Release(at chaos.Point) error {
 	return err
 }
 
-// SendWrite leaves the write in the network. It arrives even if the client dies.
+// SendWrite leaves a write in flight until DeliverWrite. It arrives even if the client dies.
 func (c *scriptClient) SendWrite(base chaos.Snapshot, value int) (string, error) {
 	if c.lease == nil {
 		return "", errNoLock
@@ -176,7 +177,8 @@ func (c *scriptClient) DeliverWrite() (chaos.Snapshot, error) {
 	return write()
 }
 
-// mayStillWrite reports whether the network holds a write of the client, or the client is paused or in its workload.
+// mayStillWrite reports whether the client has a write in flight, is paused or is still running its
+// workload.
 func (c *scriptClient) mayStillWrite() bool {
 	works := c.workload != nil && !c.workload.done
 	return c.sent != nil || !c.host.crashed && (works || c.host.paused > 0)
@@ -202,7 +204,7 @@ func (c *scriptClient) WaitWorkload() (writes int, err error) {
 	return c.workload.writes, err
 }
 
-// scriptHost is the host of a client whose workload may stop before a write.
+// A scriptHost is a [workload.Host] that lets the workload pause just before a write.
 type scriptHost struct {
 	simulated
 	client *scriptClient

@@ -20,7 +20,7 @@ func (c *scriptClient) Stop() (string, error) {
 	return "", nil
 }
 
-// Continue waits for the end of a step that was stopped, but not for the end of a workload.
+// Continue resumes the client. It waits for a paused step to finish, but not for a workload.
 func (c *scriptClient) Continue() (*chaos.Grant, error) {
 	if c.host.paused == 0 {
 		return nil, fmt.Errorf("client %s is not stopped", c.name)
@@ -38,7 +38,8 @@ func (c *scriptClient) Continue() (*chaos.Grant, error) {
 	return t.grant, err
 }
 
-// Suspend stops the client, because the simulated clocks do not stop while a machine is suspended.
+// Suspend simply pauses the client for d, because the simulated clocks keep running while a machine
+// is suspended.
 func (c *scriptClient) Suspend(d time.Duration) (string, error) {
 	if _, err := c.Stop(); err != nil {
 		return "", err
@@ -48,7 +49,7 @@ func (c *scriptClient) Suspend(d time.Duration) (string, error) {
 	return "", nil
 }
 
-// onLinks changes the links between the client and some masters.
+// onLinks applies change to the client's link to each of the named masters.
 func (c *scriptClient) onLinks(masters []string, change func(*link)) (string, error) {
 	for _, name := range masters {
 		if _, err := c.backend.Master(name); err != nil {

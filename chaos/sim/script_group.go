@@ -8,7 +8,7 @@ import (
 	"github.com/quorumlock/quorumlock/chaos"
 )
 
-// scriptGroup is the Sentinel group of a scenario. It implements [chaos.BackendGroup].
+// A scriptGroup implements [chaos.BackendGroup] for a scenario's Sentinel group.
 type scriptGroup struct {
 	*group
 	backend *backend
@@ -53,7 +53,7 @@ func (g scriptGroup) AwaitReplicas() (string, error) {
 	return "they have 0 keys", nil
 }
 
-// poll waits until a condition is true, and returns false if the timeout passes first.
+// poll waits until condition holds, and returns false if the timeout expires first.
 func (g scriptGroup) poll(timeout time.Duration, condition func() bool) bool {
 	const interval = 10 * time.Millisecond
 	for end := g.backend.Now() + timeout; !condition() && g.backend.Now() < end; {

@@ -9,7 +9,7 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// scriptMaster is a master of a scenario. It implements [chaos.BackendMaster].
+// A scriptMaster implements [chaos.BackendMaster] for a scenario.
 type scriptMaster struct {
 	*master
 	backend *backend
@@ -67,14 +67,14 @@ func (m scriptMaster) PauseReplication() (string, error) {
 
 func (m scriptMaster) Failover() (string, error) {
 	return m.loseKeys(func() {
-		m.disconnect() // without a restart, because the replica has been up for as long
+		m.disconnect() // not a restart, because the replica has the same uptime
 		if since, paused := m.backend.paused[m.master]; paused {
 			m.store.Revert(since)
 		}
 	})
 }
 
-// loseKeys fails unless the fault deletes keys.
+// loseKeys calls inject and returns an error unless it deleted keys.
 func (m scriptMaster) loseKeys(inject func()) (string, error) {
 	before := m.store.Len()
 	inject()

@@ -7,21 +7,22 @@ import (
 	"github.com/quorumlock/quorumlock/chaos"
 )
 
-// Finding is the result of a search.
+// A Finding is the result of a search.
 type Finding struct {
 	Runs        int
 	Events      int
-	Reached     int // runs in which a client held the lock or waited for it when a fault happened
+	Reached     int // runs where a fault hit while the lock was held or awaited
 	Overlaps    int
 	Corruptions int
 	Refusals    int
 	Starved     int        // runs in which a client gave up
-	Worst       *Plan      // the worst break, with as few faults as the search has found; nil if nothing breaks
-	Stall       chaos.Kind // the failure of progress in Worst, if it has one
-	severity    int        // of Worst
+	Worst       *Plan      // worst break, with the fewest faults found; nil if none
+	Stall       chaos.Kind // progress failure in Worst, if any
+	severity    int        // severity of Worst
 }
 
-// Search plays the plans of n seeds: first, first+stride and so on. It stops at the first plan that does damage.
+// Search runs the plans for n seeds: first, first+stride and so on. It stops at the first plan that
+// corrupts the resource.
 func (c Cell) Search(first, stride uint64, n int) (f Finding) {
 	if c.Fault.Progress {
 		return c.searchProgress(first, stride, n)
@@ -39,7 +40,8 @@ func (c Cell) Search(first, stride uint64, n int) (f Finding) {
 	return f
 }
 
-// simplify searches the plans of n seeds for a break that is as severe and needs fewer independent faults.
+// simplify searches n seeds for a break that is at least as severe as f.Worst but needs fewer
+// independent faults.
 func (c Cell) simplify(f *Finding, first, stride uint64, n int) {
 	var r Runner
 	defer r.Close()
@@ -52,7 +54,8 @@ func (c Cell) simplify(f *Finding, first, stride uint64, n int) {
 	}
 }
 
-// damage is the severity of damage at the resource. A deadlock is less severe, and two holders that do no damage are the least.
+// damage is the highest severity: the resource was corrupted. A deadlock ranks below it, and
+// overlapping holders that corrupt nothing rank lowest.
 const damage = 3
 
 func (o Outcome) severity() int {
@@ -67,7 +70,7 @@ func (o Outcome) severity() int {
 	return 1
 }
 
-// finding returns the finding of one run.
+// finding summarizes a single run as a Finding.
 func (o Outcome) finding(plan Plan) Finding {
 	v := o.Verdict
 	f := Finding{Runs: 1, Events: o.Events, Overlaps: v.Overlaps, Corruptions: v.Corruptions, Refusals: v.Refusals, Starved: min(v.Deadlocks, 1)}
@@ -93,7 +96,8 @@ func (f *Finding) add(g Finding) {
 	}
 }
 
-// shrink removes faults, work, rounds and clients from a plan while the break stays as severe.
+// shrink removes faults, work, rounds and clients from plan for as long as the break stays at least
+// as severe.
 func (r *Runner) shrink(scheme chaos.Scheme, plan Plan, atLeast int) Plan {
 	for smaller := r.smaller(scheme, plan, atLeast); smaller != nil; smaller = r.smaller(scheme, plan, atLeast) {
 		plan = *smaller
@@ -101,7 +105,8 @@ func (r *Runner) shrink(scheme chaos.Scheme, plan Plan, atLeast int) Plan {
 	return plan
 }
 
-// smaller removes one thing from a plan. It returns nil if every such plan is less severe.
+// smaller returns plan with one element removed, or nil if every removal makes the break less
+// severe.
 func (r *Runner) smaller(scheme chaos.Scheme, plan Plan, atLeast int) *Plan {
 	for i := range plan.Faults {
 		p := plan.withoutFault(i)
@@ -137,8 +142,9 @@ func (r *Runner) smaller(scheme chaos.Scheme, plan Plan, atLeast int) *Plan {
 	return nil
 }
 
-// searchNeighbors searches for a plan that is as severe and has the same faults, at earlier steps or with other delays. When something is
-// removed from a plan, its other steps happen earlier.
+// searchNeighbors looks for an equally severe plan with the same faults, injected at earlier steps
+// or run with different delays. This is needed because removing part of a plan shifts the remaining
+// steps earlier.
 func (r *Runner) searchNeighbors(scheme chaos.Scheme, plan Plan, atLeast int) *Plan {
 	const seeds = 8
 	last := 0
@@ -165,8 +171,9 @@ func (r *Runner) searchNeighbors(scheme chaos.Scheme, plan Plan, atLeast int) *P
 	return nil
 }
 
-// NearbyBreak returns a plan that breaks the lock with the same faults, a few steps later or earlier. It returns nil if it finds none, or
-// if the plan itself breaks the lock, or if it has a fault without a step.
+// NearbyBreak returns a plan that breaks the lock by injecting the same faults a few steps earlier
+// or later. It returns nil if it finds none, if plan already breaks the lock, or if plan contains a
+// fault that is not tied to a step.
 func NearbyBreak(scheme chaos.Scheme, plan Plan) *Plan {
 	var r Runner
 	defer r.Close()
@@ -177,7 +184,7 @@ func NearbyBreak(scheme chaos.Scheme, plan Plan) *Plan {
 	plan.Faults = slices.Clone(plan.Faults)
 	for i, f := range plan.Faults {
 		if f.Step > 1 { // the first step is the same in every version
-			plan.Faults[i].Step = min(f.Step, 100) + usualMasters // the steps bound the search
+			plan.Faults[i].Step = min(f.Step, 100) + usualMasters // the cap bounds the search
 		}
 	}
 	return r.searchNeighbors(scheme, plan, 1)

@@ -9,45 +9,50 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport/memory"
 )
 
-// The times of a Sentinel group. A test of package live compares them with real Sentinels.
+// Timing of a Sentinel group. A test in package live compares these values with real Sentinels.
 const (
-	// MinElection and MaxElection bound what a failover takes beyond down-after-milliseconds. Sentinels ask once a second: the first PING
-	// without a reply is up to a second late, and the leader sees its promotion a second after it has sent it. The model has no split vote.
+	// MinElection and MaxElection bound how long a failover takes on top of
+	// down-after-milliseconds. Sentinels poll once a second, so the first unanswered PING is sent
+	// up to a second late, and the leader observes the promotion a second after requesting it.
+	// Split votes are not modeled.
 	MinElection = 1250 * time.Millisecond
 	MaxElection = 2500 * time.Millisecond
 
-	// replicationTick is how often a Redis server looks after its replication: a replica connects, and a master counts its replicas.
+	// replicationTick is the interval of Redis's replication housekeeping, in which replicas
+	// connect and masters count their replicas.
 	replicationTick = time.Second
 
-	// MinFullSync and MaxFullSync bound the time for which a restarted master has no replica. The replicas need a full copy, and since
-	// Redis 7 the master waits 5 s before it sends one (repl-diskless-sync-delay). A tick passes before that wait, and another after it.
-	// The real servers of the harness do without that wait, to save time.
+	// MinFullSync and MaxFullSync bound how long a restarted master is without replicas. The
+	// replicas need a full resynchronization, which since Redis 7 the master delays by 5 s
+	// (repl-diskless-sync-delay). One tick passes before that delay and another after it. The
+	// harness's real servers disable the delay to save time.
 	MinFullSync = 5 * time.Second
 	MaxFullSync = MinFullSync + 2*replicationTick
 )
 
-// A group makes master A a [chaos.Sentinel] group. Both replicas have the same lag, and no faults.
+// A group turns master A into a [chaos.Sentinel] group. Its two replicas have the same lag and
+// never fail.
 type group struct {
 	chaos.Sentinel
 	world  *World
-	first  *master // at the start of the run
-	outage *outage // nil while the Sentinels reach the master
+	first  *master // the original master
+	outage *outage // nil while the Sentinels can reach the master
 }
 
-// An outage is a time in which the Sentinels and the replicas do not reach the master.
+// An outage is a period during which the Sentinels and replicas cannot reach the master.
 type outage struct {
 	since   time.Duration
-	replica memory.Store // what the replicas had then
+	replica memory.Store // the replicas' data when the outage began
 }
 
-// replication has the latest time in which a master had no replica.
+// replication records the most recent period during which a master had no replicas.
 type replication struct {
 	lost, back  time.Duration
-	refusesFrom time.Duration // with min-replicas-to-write, the master refuses writes from here until back
-	copied      time.Duration // the end of the full copy after a restart
+	refusesFrom time.Duration // min-replicas-to-write refuses writes in [refusesFrom, back)
+	copied      time.Duration // when the full sync after a restart completes
 }
 
-// startGroup makes master A a Sentinel group, if there are settings.
+// startGroup turns master A into a Sentinel group if settings is non-nil.
 func (w *World) startGroup(settings *chaos.Sentinel) {
 	if settings != nil {
 		w.group = &group{Sentinel: *settings, world: w, first: w.masters[0]}
@@ -58,18 +63,19 @@ func (w *World) startGroup(settings *chaos.Sentinel) {
 
 func (g *group) master() *master { return g.world.masters[0] }
 
-// upTo returns a random time below d.
+// upTo returns a random duration in [0, d).
 func (g *group) upTo(d time.Duration) time.Duration {
 	return time.Duration(g.world.random.Uint64N(uint64(d)))
 }
 
-// watched reports whether the master is the one that Sentinels watch.
+// watched reports whether m is the master that the Sentinels currently monitor.
 func (m *master) watched() bool { return m.group != nil && m.group.master() == m }
 
-// reachable reports whether other servers get replies from the master.
+// reachable reports whether m responds to other servers.
 func (m *master) reachable() bool { return !m.down && !m.isolated && m.host.paused == 0 }
 
-// updateGroup must be called when a fault may have changed whether the master is reachable.
+// updateGroup starts or ends an outage as needed. It must be called whenever a fault may have
+// changed m's reachability.
 func (m *master) updateGroup() {
 	if !m.watched() {
 		return
@@ -82,7 +88,7 @@ func (m *master) updateGroup() {
 	}
 }
 
-// beginOutage stops the replication, and plans the failover.
+// beginOutage stops replication and schedules the failover.
 func (g *group) beginOutage() {
 	m, k := g.master(), g.world.kernel
 	o := &outage{since: k.now, replica: m.store.Clone()}
@@ -102,7 +108,8 @@ func (g *group) beginOutage() {
 	g.world.obstruct(&m.host, failover)
 }
 
-// endOutage lets the replicas follow the master again, with whatever data it has. After down-after-milliseconds that is too late.
+// endOutage resumes replication from the master, whatever data it now holds. It has no effect once
+// down-after-milliseconds has elapsed.
 func (g *group) endOutage() {
 	now := g.world.kernel.now
 	if now-g.outage.since <= g.Detection() {
@@ -112,7 +119,8 @@ func (g *group) endOutage() {
 	}
 }
 
-// awaitFullSync notes that a master has restarted, and has no replica yet. If the Sentinels have given it up, it never gets one.
+// awaitFullSync records that m has restarted and has no replicas yet. If the Sentinels have given
+// up on m, it never gets any.
 func (m *master) awaitFullSync() {
 	now := m.kernel.now
 	m.replication = replication{lost: now, back: clock.Forever, refusesFrom: now}
@@ -122,20 +130,22 @@ func (m *master) awaitFullSync() {
 	}
 }
 
-// promote replaces the master by a replica. The old master keeps its faults, and the clients that are isolated with it.
+// promote replaces the master with a replica. The old master keeps its faults and any clients
+// isolated with it.
 func (g *group) promote() {
 	w, old := g.world, g.master()
 	promoted := &master{name: old.name, kernel: w.kernel, group: g, store: g.outage.replica}
 	promoted.store.Started, promoted.store.Publish = longAgo, promoted.publish
 	w.masters[0], g.outage = promoted, nil
-	now := w.kernel.now // the other replica needs no full copy
+	now := w.kernel.now // the other replica does not need a full sync
 	promoted.replication = replication{lost: now, back: now + g.upTo(replicationTick), refusesFrom: now}
-	w.obstruct(&promoted.host, 0) // the clients have waited for it
+	w.obstruct(&promoted.host, 0) // clients had to wait for the promotion
 	g.switchClients()
 	w.record(chaos.Event{Actor: old.name, Kind: chaos.Began, Fault: chaos.FaultDataLoss, Text: "is replaced by a replica: " + g.String()})
 }
 
-// switchClients sends all clients that reach the Sentinels to the present master. They close their connections to the old one.
+// switchClients redirects every client that can reach the Sentinels to the current master, closing
+// its connections to the old one.
 func (g *group) switchClients() {
 	w := g.world
 	for _, c := range w.clients {
@@ -159,7 +169,8 @@ func (g *group) switchClients() {
 	}
 }
 
-// abort ends an exchange whose connection the client has closed. If its request is still on its way, no master executes it.
+// abort fails an exchange whose connection was closed by the client. A request still in flight is
+// never executed.
 func (x *exchange) abort() {
 	x.boots = -1
 	if !x.over {

@@ -9,7 +9,7 @@ import (
 	"github.com/quorumlock/quorumlock/chaos"
 )
 
-// What min-replicas-to-write and WAIT change.
+// This file models min-replicas-to-write and WAIT.
 
 var errNoReplicas error = serverError("NOREPLICAS Not enough good replicas to write.")
 
@@ -19,13 +19,14 @@ type serverError string
 func (e serverError) Error() string { return string(e) }
 func (serverError) RedisError()     {}
 
-// refusesWrites reports whether min-replicas-to-write stops the master. A lag alone does not: min-replicas-max-lag bounds the age of a
-// replica's last message, not of its data.
+// refusesWrites reports whether m rejects writes because of min-replicas-to-write. Replication lag
+// alone does not cause this: min-replicas-max-lag bounds the age of a replica's last message, not
+// the age of its data.
 func (m *master) refusesWrites() bool {
 	return m.group != nil && m.group.MaxLag > 0 && m.replication.refusesFrom <= m.kernel.now && m.kernel.now < m.replication.back
 }
 
-// do carries out a Redis command.
+// do executes a Redis command.
 func (m *master) do(command []string) (text string, ok bool, err error) {
 	if m.refusesWrites() && command[0] != "GET" {
 		return "", false, errNoReplicas
@@ -33,7 +34,8 @@ func (m *master) do(command []string) (text string, ok bool, err error) {
 	return m.store.Do(m.wall(), command...)
 }
 
-// replicatedAt returns when the replicas have a write of that time, unless another fault begins.
+// replicatedAt returns when a write made at the given time reaches the replicas, assuming no
+// further faults.
 func (m *master) replicatedAt(written time.Duration) time.Duration {
 	arrival := written + m.group.Lag
 	if arrival < m.replication.lost {
@@ -45,9 +47,9 @@ func (m *master) replicatedAt(written time.Duration) time.Duration {
 // connection implements [chaos.Connection].
 type connection struct {
 	link    *link
-	master  *master // at its first command
+	master  *master // master that received the first command
 	boots   int
-	written time.Duration // when the master executed its last command
+	written time.Duration // when the master executed the latest command
 }
 
 func (c *client) connect() chaos.Connection { return &connection{link: &c.links[0]} }
@@ -69,7 +71,8 @@ func (c *connection) Do(ctx context.Context, commands ...[]string) ([]string, er
 	})
 }
 
-// wait is WAIT 1. The time passes before the request instead of in the master, which is the same for the client.
+// wait implements WAIT 1. It blocks before sending the request rather than on the master, which
+// makes no difference to the client.
 func (c *connection) wait(ctx context.Context, milliseconds string) ([]string, error) {
 	timeout, err := strconv.Atoi(milliseconds)
 	if err != nil {
@@ -91,7 +94,7 @@ func (c *connection) wait(ctx context.Context, milliseconds string) ([]string, e
 	})
 }
 
-// call runs a function on the master, unless the connection has ended.
+// call runs do on the master, unless the connection is broken.
 func (c *connection) call(ctx context.Context, do func(*master) error) error {
 	var err error
 	failed := c.link.call(ctx, func() {

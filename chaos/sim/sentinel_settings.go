@@ -10,14 +10,15 @@ import (
 	"github.com/quorumlock/quorumlock/chaos"
 )
 
-// sentinelNames are the names in a plan of the settings that sentinelValues returns.
+// sentinelNames lists the names that a plan uses for the settings returned by sentinelValues, in
+// the same order.
 var sentinelNames = []string{"down-after", "lag", "wait", "max-lag"}
 
 func sentinelValues(s *chaos.Sentinel) []*time.Duration {
 	return []*time.Duration{&s.DownAfter, &s.Lag, &s.Wait, &s.MaxLag}
 }
 
-// sentinelWords returns the settings of a group, which may be nil, as words of a plan.
+// sentinelWords formats s, which may be nil, as words for [Plan.String].
 func sentinelWords(s *chaos.Sentinel) []string {
 	if s == nil {
 		return nil
@@ -35,7 +36,7 @@ func isSentinelSetting(name string) bool {
 	return name == "sentinel" || slices.Contains(sentinelNames, name)
 }
 
-// parseSentinel reads a word of sentinelWords. Each implies the word sentinel.
+// parseSentinel parses one word produced by sentinelWords. Any such word implies "sentinel".
 func (p *Plan) parseSentinel(word string) error {
 	p.Sentinel = cmp.Or(p.Sentinel, new(chaos.Sentinel))
 	if word == "sentinel" {

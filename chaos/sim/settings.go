@@ -11,7 +11,7 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-// Settings returns the words of the plan between its seed and its faults.
+// Settings returns the words that [Plan.String] places between the seed and the faults.
 func (p Plan) Settings() (words []string) {
 	add := func(set bool, word string) {
 		if set {
@@ -26,7 +26,7 @@ func (p Plan) Settings() (words []string) {
 	return append(words, sentinelWords(p.Sentinel)...)
 }
 
-// parseSetting reads a word of [Plan.Settings].
+// parseSetting parses one word produced by [Plan.Settings].
 func (p *Plan) parseSetting(word string) error {
 	name, value, _ := strings.Cut(word, "=")
 	d, _ := time.ParseDuration(value)
@@ -50,7 +50,7 @@ func (p *Plan) parseSetting(word string) error {
 	return nil
 }
 
-// checkSettings returns an error if the settings do not fit each other or the faults.
+// checkSettings returns an error if the settings conflict with each other or with the faults.
 func (p Plan) checkSettings() error {
 	if !p.judgesProgress() && (p.Service != Service{} || p.Clients > maxClients) {
 		return fmt.Errorf("leads, lease=, rest= and more than %d clients need for=", maxClients)
@@ -63,7 +63,7 @@ func (p Plan) checkSettings() error {
 	return nil
 }
 
-// Fits returns an error if a scheme cannot play the plan.
+// Fits returns an error if the plan cannot be run with scheme.
 func (p Plan) Fits(scheme chaos.Scheme) error {
 	scheme, err := scheme.On(cmp.Or(p.Masters, scheme.Masters))
 	if err != nil {
@@ -83,5 +83,6 @@ func (p Plan) Fits(scheme chaos.Scheme) error {
 	return nil
 }
 
-// usualMasters is how many masters any plan may name. So one plan can be played with a lock on five masters, and with a lock on one.
+// usualMasters is the number of masters that any plan may refer to, so that the same plan can be
+// run against both a five-master lock and a single-master lock.
 const usualMasters = 5

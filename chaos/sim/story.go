@@ -10,7 +10,8 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/check"
 )
 
-// Story returns the events that a reader needs. Several cuts of one client in a row become one event.
+// Story reduces h to the events of interest to a human reader. Consecutive partition events for the
+// same client are merged.
 func Story(h chaos.History) chaos.History {
 	var story chaos.History
 	for _, e := range h {
@@ -25,7 +26,7 @@ func Story(h chaos.History) chaos.History {
 	return story
 }
 
-// WriteStory plays a plan, and writes its events and its verdict for a reader.
+// WriteStory runs plan and writes a human-readable account of its events and verdict to w.
 func WriteStory(w io.Writer, scheme chaos.Scheme, plan Plan) error {
 	o := Run(scheme, plan, nil)
 	var b strings.Builder
@@ -41,7 +42,7 @@ func WriteStory(w io.Writer, scheme chaos.Scheme, plan Plan) error {
 	return err
 }
 
-// describeVerdict describes the verdict of a run.
+// describeVerdict summarizes a run's verdict in one line.
 func describeVerdict(o Outcome, plan Plan) string {
 	v := o.Verdict
 	words := append([]string{string(v.Outcome)}, v.Summary()...)
@@ -65,9 +66,10 @@ func (p Plan) describeService() string {
 	return fmt.Sprintf("%d clients take the lock again and again, for %v each time", p.Clients, p.Work)
 }
 
-// serviceStory shortens the history of a service. Between two faults, it keeps the first and the last turns, and counts the others.
+// serviceStory abridges a service's history. Between any two faults, it keeps the first and last
+// turns and summarizes the rest.
 func serviceStory(h chaos.History) (story chaos.History) {
-	const kept = 2 // events at each end
+	const kept = 2 // events kept at each end
 	notATurn := func(e chaos.Event) bool {
 		return e.Kind != chaos.Asked && e.Kind != chaos.Acquired && e.Kind != chaos.Left
 	}

@@ -6,24 +6,24 @@ import (
 	"time"
 )
 
-// The times of a subscription of [transport.Redis].
+// Subscription timing, mirroring [transport.Redis].
 const (
-	handshakeTrips    = 2 // before SUBSCRIBE: TCP and HELLO
+	handshakeTrips    = 2 // round trips before SUBSCRIBE: TCP and HELLO
 	minSubscribePause = 10 * time.Millisecond
 	maxSubscribePause = 2 * time.Second
 	pingInterval      = 12 * time.Second
 	pingTimeout       = 3 * time.Second
 )
 
-// A subscription is a connection on which a master sends messages to a client. The faults of its link treat SUBSCRIBE as a request, and
-// each message as a reply.
+// A subscription is a connection over which a master pushes messages to a client. Link faults treat
+// SUBSCRIBE as a request and each message as a reply.
 type subscription struct {
 	link    *link
 	ctx     context.Context
 	channel string
 	notify  func(message string)
-	pause   time.Duration // before it connects again
-	arrival time.Duration // of the last message, which the next one cannot overtake
+	pause   time.Duration // backoff before reconnecting
+	arrival time.Duration // when the last message arrives; the next cannot overtake it
 }
 
 // Subscribe implements [transport.Subscriber].
@@ -45,7 +45,7 @@ func (s *subscription) connect() {
 	l.master.kernel.after(handshake+l.delay(&l.lateRequest), &l.master.host, s.accept)
 }
 
-// accept runs on the master.
+// accept handles SUBSCRIBE on the master.
 func (s *subscription) accept() {
 	m := s.link.master
 	switch {
@@ -74,7 +74,8 @@ func (s *subscription) send(message string) bool {
 	return true
 }
 
-// disconnect closes the master's end. If the link is cut, only the client's next PING shows that.
+// disconnect closes the master's end of the connection. If the link is partitioned, the client does
+// not notice until its next PING.
 func (s *subscription) disconnect() {
 	if s.link.blocked() {
 		s.reconnectAfter(pingInterval + pingTimeout)
@@ -89,12 +90,14 @@ func (s *subscription) reconnectAfter(d time.Duration) {
 	s.pause = min(2*s.pause, maxSubscribePause)
 }
 
-// closed reports whether the master knows that the client's end is closed. It cannot learn that over a link that is cut.
+// closed reports whether the master knows that the client closed the connection. It cannot find out
+// while the link is partitioned.
 func (s *subscription) closed() bool {
 	return (s.ctx.Err() != nil || s.link.client.host.crashed) && !s.link.blocked()
 }
 
-// publish sends a message, and reports whether the channel has a subscriber. Like PUBLISH, it counts one that cannot receive the message.
+// publish sends message on channel and reports whether there was a subscriber. Like PUBLISH, it
+// counts subscribers that cannot receive the message.
 func (m *master) publish(channel, message string) (subscribed bool) {
 	m.subscriptions = slices.DeleteFunc(m.subscriptions, (*subscription).closed)
 	for _, s := range m.subscriptions {

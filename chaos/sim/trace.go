@@ -8,18 +8,19 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// A Trace has what a picture of one run needs beside the history. Tracing does not change the run.
+// A Trace records the details, beyond the history, that are needed to visualize a run. Tracing does
+// not affect the run.
 type Trace struct {
 	Keys     []*Key
-	Packets  []Packet              // the first maxPackets
-	Injected map[int]time.Duration // when each fault happened, by its index in the plan
+	Packets  []Packet              // limited to the first maxPackets
+	Injected map[int]time.Duration // time of each fault, keyed by its index in the plan
 
 	runner *Runner
-	owners map[string]string  // the client of each value
-	last   map[*master][]*Key // as readKeys has seen them
+	owners map[string]string  // maps each lock value to its client
+	last   map[*master][]*Key // keys last seen by readKeys
 }
 
-// A Key is the time in which a master had the lock's key for a client.
+// A Key records a period during which a master held the lock's key for a client.
 type Key struct {
 	Master, Client string
 	From, To       time.Duration
@@ -27,26 +28,26 @@ type Key struct {
 	value          string
 }
 
-// A Packet is a request of a client, or the reply.
+// A Packet is a client's request or the reply to it.
 type Packet struct {
-	Client, Master string // no master: the resource
+	Client, Master string // an empty Master means the resource
 	Reply          bool
-	Sent, Takes    time.Duration // a lost packet takes no time
+	Sent, Takes    time.Duration // Takes is 0 for a lost packet
 }
 
 const (
 	maxPackets  = 4000
-	tracedSlots = 3 // as many as a scheme has
+	tracedSlots = 3 // enough for any scheme
 )
 
-// Run is [Run] with a trace.
+// Run is like [Run] but records a trace in t.
 func (t *Trace) Run(scheme chaos.Scheme, plan Plan) Outcome {
 	t.reset()
 	defer t.runner.Close()
 	return t.runner.Run(scheme, plan, t.observe)
 }
 
-// Play is [Play] with a trace.
+// Play is like [Play] but records a trace in t.
 func (t *Trace) Play(scenario chaos.Scenario, scheme chaos.Scheme, guard chaos.Guard) (chaos.History, check.Verdict, error) {
 	t.reset()
 	defer t.runner.Close()
@@ -57,7 +58,7 @@ func (t *Trace) reset() {
 	*t = Trace{Injected: map[int]time.Duration{}, runner: &Runner{trace: t}, owners: map[string]string{}, last: map[*master][]*Key{}}
 }
 
-// observe reads the keys of all masters after a fault.
+// observe rereads every master's keys after a fault.
 func (t *Trace) observe(e chaos.Event) {
 	if e.Fault != "" {
 		for _, m := range t.runner.masters {
@@ -66,7 +67,8 @@ func (t *Trace) observe(e chaos.Event) {
 	}
 }
 
-// readKeys notes how the keys of a master have changed. A new value belongs to the sender of the last request.
+// readKeys records changes to m's keys. New values are attributed to sender, the client that made
+// the latest request.
 func (t *Trace) readKeys(m *master, sender string) {
 	now, before := m.kernel.now, map[string]*Key{}
 	for _, k := range t.last[m] {
@@ -93,9 +95,9 @@ func (t *Trace) readKeys(m *master, sender string) {
 	}
 }
 
-// holders returns the values in the keys of the lock, even expired ones.
+// holders returns the values stored in the lock's keys, including expired ones.
 func (m *master) holders() (all []transport.Reader) {
-	early := time.Unix(0, 0) // at the present time, Get would delete expired keys
+	early := time.Unix(0, 0) // given the current time, Get would delete expired keys
 	for slot := range tracedSlots {
 		value, life, ok := m.store.Get(transport.SlotKey(lockName, slot), early)
 		switch readers, shared := transport.ParseReaders(value); {
@@ -111,7 +113,7 @@ func (m *master) holders() (all []transport.Reader) {
 	return all
 }
 
-// trace notes a packet, if the run has a trace.
+// trace records a packet if the run is being traced.
 func (l *link) trace(reply bool, takes time.Duration) {
 	if w := l.client.world; w.trace != nil && len(w.trace.Packets) < maxPackets {
 		p := Packet{Client: l.client.name, Reply: reply, Sent: w.kernel.now, Takes: takes}
