@@ -1,43 +1,53 @@
-// Package mutants is plumbing of the chaos harness: it checks that the simulator finds bugs. A
-// search that finds nothing shows something only if it would have found a bug. So here are bugs,
-// each a small change to one function, and each must be caught.
+// Package mutants uses mutation testing to verify that the simulator finds bugs. It is an
+// implementation detail of the chaos harness.
 //
-// The project's own code has no switches for them. The -overlay flag of go build compiles changed texts in place of the
-// files, while nothing in the tree changes. One build has all mutants, each behind a switch. It is the program hunt, which
-// plays schedules until a property is violated. The test prints a table: which property caught each mutant, after how many
-// schedules, in which search.
+// A search that finds nothing is meaningful only if it would have found a bug. This package
+// therefore defines a set of bugs, each a small change to one function, and requires every one to
+// be caught.
+//
+// Production code contains no switches for the mutants. Instead, go build -overlay compiles mutated
+// sources in place of the real files, leaving the tree untouched. A single build of the hunt
+// command contains all mutants, each behind a run-time switch, and runs schedules until a property
+// is violated. The test prints a table showing which property caught each mutant, after how many
+// schedules, and in which search.
 //
 //	go test -v -tags long ./chaos/mutants
 //	go test -v -tags long ./chaos/mutants -run Hunt/^no-undo$   # only one mutant of all.txt
 //
-// What it shows: the properties in hunt, and the schedules that it draws, are strong enough for these bugs; and they find
-// nothing in the client as it is. The searches named tickets-*, slots-* and readers-* call Acquire with subscriptions.
+// A passing test shows that hunt's properties and schedules are strong enough to catch these bugs,
+// and that they find nothing in the unmodified client. The searches named tickets-*, slots-* and
+// readers-* call Acquire with subscriptions.
 //
-// What it does not show: that other bugs are caught. A bug that only costs a few round trips is not. The order of waiters
-// is required only without faults. A bug in a Lua script is seeded into redlock/transport/memory, the simulator's model of
-// a master, whose test compares it with the script on a real server. And where two checks guard the same thing, the loss
-// of one is not seen.
+// It does not show that other bugs would be caught. A bug that merely costs a few round trips goes
+// unnoticed, and the order of waiters is checked only in the absence of faults. Bugs in a Lua
+// script are seeded into redlock/transport/memory, the simulator's model of a master, which its own
+// test compares with the script on a real server. Finally, where two checks protect against the
+// same thing, removing one of them is not detected.
 //
 // # The judges of the search through the whole client
 //
-// judges.txt has a mutant for each judge of redlock/simtest. The search must find each by itself, and the test prints at which seed.
-// It takes minutes:
+// judges.txt lists a mutant for each checker, or judge, in redlock/simtest. The search must find
+// each one unaided, and the test prints the seed at which it did. This takes minutes:
 //
 //	go test -v -tags full -run EachJudge ./chaos/mutants
 //
 // # Writing a mutant
 //
-// A paragraph of all.txt has the name, the package, the property that catches the mutant, optionally a search, and a patch:
+// Each paragraph of all.txt gives a mutant's name, its package, the property that catches it, an
+// optional search, and a patch:
 //
 //	no-follow-up: a release that a master did not confirm is not repeated
 //	redlock, caught by tidiness in lost
 //	  case transport.OpRelease:
 //	- c.repeatRelease(missed, false)
 //
-// The lines with + replace the adjacent lines with -. Lines with a space are the code around them, and a line "..." skips code of the
-// same function. A part of a line is enough. The patch must fit exactly one place in the package.
+// Lines starting with "+" replace the adjacent lines starting with "-". Lines starting with a space
+// are context, and a "..." line skips code within the same function. Partial lines are allowed. The
+// patch must match exactly one place in the package.
 //
-// Files, layout and comments do not count. An unexported name stands for any unexported name, the same throughout the patch. So a + line
-// can use only those that another line has. Lines with & supply more of them, from one other function. A variable that the mutant
-// declares begins with a capital letter. Exported names stand for themselves.
+// Matching ignores file names, formatting and comments. An unexported name is a wildcard that
+// matches any unexported name, consistently throughout the patch, so a "+" line can use only names
+// that appear on another line. Lines starting with "&" bind additional names from one other
+// function. Variables declared by the mutant must begin with a capital letter. Exported names match
+// literally.
 package mutants

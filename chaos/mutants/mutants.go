@@ -9,11 +9,13 @@ import (
 // A Mutant is one seeded bug: a change to one function.
 type Mutant struct {
 	Name    string
-	About   string // one line: what is wrong with it
-	Package string // its folder, from the module's root
-	Patch   string // see the comment of this package
-	Caught  string // by which property of chaos/mutants/hunt, or by which judge
-	Search  string // in which of its searches, for a bug that is too rare to be found soon by all in turn
+	About   string // one-line description of the bug
+	Package string // package folder, relative to the module root
+	Patch   string // see the package documentation for the format
+	Caught  string // the chaos/mutants/hunt property, or the checker, that catches it
+	// Search names the hunt search to run, for a bug too rare to be found quickly by cycling
+	// through all of them.
+	Search string
 }
 
 var (
@@ -24,10 +26,11 @@ var (
 	forJudges string
 )
 
-// All returns the mutants of all.txt.
+// All returns the mutants listed in all.txt.
 func All() []Mutant { return parse(forHunt) }
 
-// ForJudges returns the mutants of judges.txt. Caught names a judge of redlock/simtest, and several judges may have the same mutant.
+// ForJudges returns the mutants listed in judges.txt. Their Caught field names a checker in
+// redlock/simtest. Several checkers may share a mutant.
 func ForJudges() []Mutant {
 	all := parse(forJudges)
 	known := slices.Concat(All(), all)

@@ -12,17 +12,19 @@ import (
 	"strconv"
 )
 
-// An Overlay has the texts that the compiler gets in place of source files, by path.
+// An Overlay maps source file paths to the contents to compile in their place.
 type Overlay map[string]string
 
-// Apply applies all of the mutants at once, so they must not overlap. root is the module's folder.
+// Apply returns an overlay for the module in root with all the given mutants applied at once. The
+// mutants must not overlap.
 func Apply(root string, all ...Mutant) (Overlay, error) {
 	edits, err := locate(root, all)
 	return overlayOf(edits), err
 }
 
-// ApplySwitched is like [Apply], but active.Mutant says which one of the mutants is switched on when the program runs. So one build serves
-// all of them. Each mutated body stands in an if statement before the original one.
+// ApplySwitched is like [Apply], but active.Mutant selects the enabled mutant at run time, so that
+// one build serves them all. Each mutated function body is inserted in an if statement ahead of the
+// original.
 func ApplySwitched(root string, all ...Mutant) (Overlay, error) {
 	edits, err := locate(root, all)
 	if err != nil {
@@ -35,7 +37,7 @@ func ApplySwitched(root string, all ...Mutant) (Overlay, error) {
 		if !e.hasResults {
 			body += "\nreturn"
 		}
-		// With the line directive, an error of the compiler names the mutant.
+		// The line directive makes compiler errors name the mutant.
 		text := fmt.Sprintf("\n//line %s:1\nif mutants.Mutant == %[1]q {%s}\n//line %s:%d\n", all[i].Name, body, filepath.Base(e.path), e.line(e.begin))
 		switches = append(switches, edit{e.function, e.begin, e.begin, text})
 		if !imports[e.path] {
@@ -46,7 +48,7 @@ func ApplySwitched(root string, all ...Mutant) (Overlay, error) {
 	return overlayOf(switches), nil
 }
 
-// locate returns the edit of each mutant. Its error names every mutant that does not apply.
+// locate returns the edit for each mutant. The error names every mutant that does not apply.
 func locate(root string, all []Mutant) (edits []edit, failed error) {
 	packages := map[string][]*function{}
 	for _, m := range all {
@@ -68,7 +70,8 @@ func locate(root string, all []Mutant) (edits []edit, failed error) {
 }
 
 func overlayOf(edits []edit) Overlay {
-	slices.SortStableFunc(edits, func(a, b edit) int { return b.from - a.from }) // so that no edit moves the next one
+	// Apply the edits back to front, so that none shifts the offsets of the next.
+	slices.SortStableFunc(edits, func(a, b edit) int { return b.from - a.from })
 	o := Overlay{}
 	for _, e := range edits {
 		if o[e.path] == "" {
@@ -79,12 +82,13 @@ func overlayOf(edits []edit) Overlay {
 	return o
 }
 
-// Build compiles a main package with the overlay. It writes only to dir, and returns the path of the program.
+// Build compiles the main package pkg with the overlay and returns the path of the executable. It
+// writes only to dir.
 func (o Overlay) Build(ctx context.Context, pkg, dir string) (program string, err error) {
 	return o.compile(ctx, dir, pkg, "build")
 }
 
-// BuildTest is like Build for the tests of a package.
+// BuildTest is like [Overlay.Build] but compiles the package's test binary.
 func (o Overlay) BuildTest(ctx context.Context, pkg, dir string) (program string, err error) {
 	return o.compile(ctx, dir, pkg, "test", "-c", "-vet", "off")
 }

@@ -10,25 +10,26 @@ import (
 
 // A patch is the parsed form of [Mutant.Patch].
 type patch struct {
-	lines     []line // that a function must have
-	elsewhere []line // of any function, for the names in them
+	lines     []line // lines that the target function must contain
+	elsewhere []line // lines from any function, used only to bind names
 	added     string
 }
 
+// A line is a line of a patch that must match existing code.
 type line struct {
 	words   []word
 	removed bool
-	skips   bool // other code may come before it
+	skips   bool // other code may precede this line
 }
 
-// An edit replaces a part of the file of a function.
+// An edit replaces the byte range [from, to) of a function's source file with text.
 type edit struct {
 	*function
 	from, to int
 	text     string
 }
 
-// body returns the body of the function after the edit.
+// body returns the function's body with the edit applied.
 func (e edit) body() string { return e.source[e.begin:e.from] + e.text + e.source[e.to:e.end] }
 
 func parsePatch(text string) (p patch) {
@@ -49,7 +50,7 @@ func parsePatch(text string) (p patch) {
 	return p
 }
 
-// find returns the only edit that the patch describes.
+// find returns the edit described by p, which must match exactly one place in functions.
 func (p patch) find(functions []*function) (edit, error) {
 	known := names{}
 	for _, l := range slices.Concat(p.lines, p.elsewhere) {
@@ -83,7 +84,7 @@ func (p patch) find(functions []*function) (edit, error) {
 	return edits[0], nil
 }
 
-// search calls found for each way in which the lines fit a function, or once if there are no lines.
+// search calls found for every match of lines within a function, or once if lines is empty.
 func search(lines []line, functions []*function, found func(edit, names)) {
 	for _, f := range functions {
 		match(lines, f.words, names{}, edit{function: f}, found)
@@ -93,7 +94,8 @@ func search(lines []line, functions []*function, found func(edit, names)) {
 	}
 }
 
-// match searches the rest of one function. n and e have what earlier lines have matched.
+// match matches lines against code, the remainder of one function. The bindings and the edit from
+// earlier lines are passed in n and e.
 func match(lines []line, code []word, n names, e edit, found func(edit, names)) {
 	if len(lines) == 0 {
 		found(e, n)
@@ -114,10 +116,11 @@ func match(lines []line, code []word, n names, e edit, found func(edit, names)) 
 	}
 }
 
-// names has the name in the code for each wildcard.
+// names maps each wildcard to the identifier it matched.
 type names map[string]string
 
-// bind reports whether the words fit the code, and returns n with the names of their wildcards.
+// bind reports whether words match code and, if so, returns a copy of n extended with their
+// wildcard bindings.
 func (n names) bind(words, code []word) (names, bool) {
 	if !slices.EqualFunc(words, code, func(w, c word) bool {
 		return w.text == c.text || w.wildcard != "" && c.wildcard != "" && (w.wildcard == w.text) == (c.wildcard == c.text)
@@ -135,7 +138,7 @@ func (n names) bind(words, code []word) (names, bool) {
 	return n, true
 }
 
-// rename replaces the wildcards of a text.
+// rename replaces each wildcard in text with the identifier bound to it.
 func (n names) rename(text string) string {
 	for _, w := range slices.Backward(scan(text, 0)) {
 		if w.wildcard != "" {

@@ -14,18 +14,18 @@ import (
 	"unicode"
 )
 
-// A function is a declaration in a source file. Its numbers are offsets in that file.
+// A function is a function declaration in a source file. Positions are byte offsets into that file.
 type function struct {
 	path, source string
-	clause       int // the end of the package clause
-	begin, end   int // of the text between its braces
+	clause       int // end of the package clause
+	begin, end   int // extent of the body, excluding the braces
 	hasResults   bool
 	words        []word
 }
 
 func (f *function) line(offset int) int { return 1 + strings.Count(f.source[:offset], "\n") }
 
-// readFunctions returns the functions of the package in dir, without its tests.
+// readFunctions returns the functions in the non-test files of the package in dir.
 func readFunctions(dir string) (all []*function, err error) {
 	pkg, err := build.ImportDir(dir, 0)
 	if err != nil {
@@ -54,14 +54,17 @@ func readFunctions(dir string) (all []*function, err error) {
 	return all, nil
 }
 
-// A word is a token of Go.
+// A word is a Go token.
 type word struct {
 	text     string
 	from, to int
-	wildcard string // for an unexported name: the name with what selects it, because r.start, c.start and start are three things
+	// wildcard is set for unexported names. It is the full selector expression, because r.start,
+	// c.start and start are three different things.
+	wildcard string
 }
 
-// scan returns the words of a text from an offset on. It skips what depends on the layout: comments, semicolons and trailing commas.
+// scan tokenizes text starting at offset. It omits tokens that depend on formatting: comments,
+// semicolons and trailing commas.
 func scan(text string, offset int) (words []word) {
 	var s scanner.Scanner
 	file := token.NewFileSet().AddFile("", -1, len(text)-offset)

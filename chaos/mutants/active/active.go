@@ -1,6 +1,7 @@
-// Package active is plumbing of the chaos harness: it says which mutant of chaos/mutants is
-// switched on. Only mutated sources import it.
+// Package active selects which mutant from chaos/mutants is enabled. It is an implementation detail
+// of the chaos harness, imported only by mutated sources.
 package active
 
-// Mutant is the name of the mutant that is switched on; empty for none. It is set once, before anything runs.
+// Mutant is the name of the enabled mutant, or empty for none. It is set once, before anything
+// runs.
 var Mutant string

@@ -7,8 +7,9 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// An audit holds one request on one master against the steps of the proofs, and against the rules for waiters. A broken step is far
-// more frequent than the two holders that it allows, since the other masters hide it.
+// An audit checks a single request on a single master against the individual steps of the
+// correctness proofs and the rules for waiters. A violated step is far more common than the
+// overlapping holders it can lead to, because the other masters mask it.
 type audit struct {
 	*transport.Request
 	trial         *trial
@@ -17,11 +18,12 @@ type audit struct {
 	before, after keys
 
 	slot     int
-	old, own entry // of the client in that slot, before and after
+	old, own entry // the client's entry in slot, before and after the request
 	had, has bool
 	done     bool
 }
 
+// auditor returns an Auditor that audits each of the client's requests to master.
 func (w *watch) auditor(master int) sim.Auditor {
 	return func(r *transport.Request) func(transport.Reply) {
 		before := w.peek(master, r.Name)
@@ -44,7 +46,7 @@ func (w *watch) auditor(master int) sim.Auditor {
 	}
 }
 
-// slotOf returns the slot that a reply is about.
+// slotOf returns the slot that reply refers to.
 func slotOf(r *transport.Request, reply transport.Reply) int {
 	if reply.Survey != nil && reply.Survey.Offered >= 0 {
 		return int(reply.Survey.Offered)
@@ -52,6 +54,7 @@ func slotOf(r *transport.Request, reply transport.Reply) int {
 	return int(r.Slot)
 }
 
+// forbid records a violation of property if happened is true.
 func (a *audit) forbid(happened bool, property, what string) {
 	if happened {
 		a.trial.violated(property, "%v on master %c %s: %q, from %v to %v", a.Op, 'A'+a.master, what, a.Value, a.before, a.after)
@@ -60,8 +63,10 @@ func (a *audit) forbid(happened bool, property, what string) {
 
 func (a *audit) is(ops ...transport.Op) bool { return slices.Contains(ops, a.Op) }
 
+// admits reports whether the request created the client's entry.
 func (a *audit) admits() bool { return a.has && !a.had }
 
+// checkEntries checks how the request changed the holders' entries and their leases.
 func (a *audit) checkEntries() {
 	for _, e := range a.before.entries {
 		foreign := e.value != a.Value && !transport.IsReservation(e.value)
@@ -83,6 +88,7 @@ func (a *audit) checkEntries() {
 	a.forbid(a.is(transport.OpRelease) && a.done != a.had, validity, "has the wrong answer")
 }
 
+// checkCounters checks that no counter decreased and that a granted token matches its counter.
 func (a *audit) checkCounters() {
 	for slot, counter := range a.after.counters {
 		a.forbid(counter < a.before.counters[slot], tokens, "lowers a counter")
@@ -102,7 +108,8 @@ func (a *audit) checkCounters() {
 	a.forbid(old && a.admits() && a.before.marked == 0, tokens, "begins with a stale token")
 }
 
-// checkMarks checks that a list of readers opens only if no grant can have a larger token on this master.
+// checkMarks checks that a reader list is opened only if no grant on this master can have a larger
+// token.
 func (a *audit) checkMarks() {
 	token, counter := a.after.marked, a.after.counters[0]
 	wasOpen := token == a.before.marked || token == a.before.counters[0]
@@ -112,6 +119,7 @@ func (a *audit) checkMarks() {
 	a.forbid(a.done && a.is(transport.OpSkip) && counter < a.Bound, tokens, "can still count a skipped token")
 }
 
+// checkAdmission checks that the master was right to grant or refuse an acquire request.
 func (a *audit) checkAdmission() {
 	if !a.is(transport.OpAcquire) {
 		return
@@ -133,23 +141,27 @@ func (a *audit) checkAdmission() {
 	a.forbid(a.AnySlot && a.Ticket == "" && len(a.after.tickets) > 0, fairness, "gives a slot to a newcomer while clients wait")
 }
 
+// checkHandover checks that a freed lock is reserved for a connected waiter.
 func (a *audit) checkHandover() {
 	t, waiting := a.trial, a.after.tickets
 	for slot := range t.search.kind.slots {
 		handsOver := a.Wake && (a.is(transport.OpLeave) || a.had && slot == a.slot)
 		a.forbid(handsOver && a.after.isFree(slot) && len(waiting) > 0, progress, "hands a free lock to no waiter")
-		if heir := a.after.heir(slot); heir != a.before.heir(slot) && !a.Shared { // the last reader also reserves for a silent writer
+		// Readers are exempt: the last one reserves the lock even for an unresponsive writer.
+		if heir := a.after.heir(slot); heir != a.before.heir(slot) && !a.Shared {
 			a.forbid(t.crashed != nil && t.crashed.isTicket(heir), progress, "reserves the lock for a client without a connection")
 		}
 	}
 }
 
+// checkList checks how the request changed the wait list.
 func (a *audit) checkList() {
 	before, after := a.before.tickets, a.after.tickets
 	a.forbid(!slices.IsSorted(after), fairness, "leaves the tickets out of order")
 	a.forbid(a.is(transport.OpLeave) && slices.Contains(after, a.Value), tidiness, "leaves the ticket")
 
-	// A master drops another client's ticket only when it calls the front of the list, or when a writer has not renewed its priority.
+	// A master may drop another client's ticket only when it notifies the front of the wait list,
+	// or when a writer has failed to renew its priority.
 	own := func(ticket string) bool { return ticket == a.Value || ticket == a.Ticket }
 	staysTaken := a.Slots == 0 && !a.before.isFree(0) && slices.Equal(a.before.entries, a.after.entries)
 	takesOverPriority := a.is(transport.OpWait) && a.after.writerFirst && !a.trial.search.calm

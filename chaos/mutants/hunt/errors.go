@@ -9,14 +9,16 @@ import (
 
 const brokenName = "a broken lock"
 
-// askForBroken has the client ask for a lock whose counters are no numbers, again and again beside its own work. The masters refuse
-// that with an error. Some of these requests share a batch with others.
+// askForBroken makes the client repeatedly request, in the background, a lock whose counters are
+// not numbers. The masters reject these requests with an error, and some of them share a batch with
+// the client's regular requests.
 func (w *watch) askForBroken() {
 	w.env.Clock.AfterFunc(0, func() {
 		for master := range masterCount {
 			w.env.Redis.Do(context.Background(), master, "SET", transport.CounterKey(brokenName), "no number")
 		}
-		for range 2 { // so many at a time, since a batch takes what has come during the one before
+		// Use two callers, because a batch collects the requests made during the previous batch.
+		for range 2 {
 			w.env.Clock.AfterFunc(0, func() {
 				for {
 					w.client.TryAcquire(context.Background(), brokenName)

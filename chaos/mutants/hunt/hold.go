@@ -9,17 +9,17 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-// hold is a lock that was granted, with somebody looking over its holder's shoulder.
+// A hold wraps a granted lock and checks everything that it reports to its holder.
 type hold struct {
 	*redlock.Lock
 	watch *watch
 	grant *grant
-	ctx   context.Context // must end with the lock
-	ended bool            // its holder was told that it has ended
+	ctx   context.Context // must be done once the lock is no longer valid
+	ended bool            // the lock has reported that it is no longer valid
 	call  *call           // nil in a search without waiters
 }
 
-// begin starts to watch a new lock.
+// begin starts monitoring a newly granted lock.
 func (h *hold) begin() *hold {
 	h.grant.returned = true
 	h.watch.trial.holds = append(h.watch.trial.holds, h)
@@ -30,7 +30,7 @@ func (h *hold) begin() *hold {
 
 func (h *hold) reads() bool { return h.call != nil && h.call.reader }
 
-// Share tells the workload which part of the lock the client has.
+// Share returns the part of the lock that the client holds, for use by the workload.
 func (h *hold) Share() chaos.Share {
 	if slots := h.watch.trial.search.kind.slots; slots > 1 {
 		return chaos.Share{Limit: int16(slots), Slot: int16(h.Slot())}
@@ -38,7 +38,7 @@ func (h *hold) Share() chaos.Share {
 	return chaos.Share{Reader: h.reads()}
 }
 
-// excludes reports whether two locks must not be valid at the same time.
+// excludes reports whether h and other must never be valid at the same time.
 func (h *hold) excludes(other *hold) bool {
 	together := h.reads() && other.reads() && h.Token() == other.Token()
 	return other.grant != h.grant && other.Name() == h.Name() && other.Slot() == h.Slot() && !together
@@ -46,7 +46,7 @@ func (h *hold) excludes(other *hold) bool {
 
 // Remaining implements chaos.Hold.
 func (h *hold) Remaining() time.Duration {
-	valid := h.ctx.Err() == nil // asked first: the lock would end its context
+	valid := h.ctx.Err() == nil // check first, because Remaining would cancel the context
 	remaining := h.Lock.Remaining()
 	if valid && remaining == 0 {
 		h.watch.trial.violated(validity, "the context of a lock that has ended is valid")
@@ -55,7 +55,8 @@ func (h *hold) Remaining() time.Duration {
 	return remaining
 }
 
-// told compares what the holder is told with what it may believe.
+// told checks the remaining validity reported to the holder against what the holder is entitled to
+// rely on.
 func (h *hold) told(remaining time.Duration) {
 	t, left := h.watch.trial, h.watch.left(h.grant)
 	if remaining == 0 {
@@ -90,7 +91,7 @@ func (h *hold) told(remaining time.Duration) {
 	}
 }
 
-// checkRemaining checks how long the holder of a grant considers its lock valid.
+// checkRemaining checks how much longer each holder of g considers its lock valid.
 func (w *watch) checkRemaining(g *grant) {
 	for _, h := range w.trial.holds {
 		if h.grant == g {
@@ -99,8 +100,8 @@ func (w *watch) checkRemaining(g *grant) {
 	}
 }
 
-// awaitEnd sees whether the lock's context ends with what was granted. It watches a derived one, which only the lock's
-// timer can end.
+// awaitEnd checks that the lock's context is canceled when the granted lease expires. It watches a
+// derived context, which only the lock's timer can cancel.
 func (h *hold) awaitEnd() {
 	derived, cancel := context.WithCancel(h.ctx)
 	after := h.watch.env.Clock.AfterFunc
@@ -110,7 +111,7 @@ func (h *hold) awaitEnd() {
 			h.awaitEnd()
 			return
 		}
-		// When a pause ends, all timers that are due run at the same moment. So look a moment later.
+		// After a pause, all overdue timers fire at the same instant, so check slightly later.
 		after(time.Millisecond, func() {
 			defer cancel()
 			if slices.Contains(h.watch.trial.holds, h) && derived.Err() == nil {

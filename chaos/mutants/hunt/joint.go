@@ -9,7 +9,8 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// jointSearches returns the searches in which the readers of a client have one owner, and so share their entries.
+// jointSearches returns the searches in which all of a client's readers use the same owner and
+// therefore share entries on the masters.
 func jointSearches() []search {
 	all := []search{
 		{name: "calm", draw: clients(3, 2), exclusive: true, waiterRules: waiterRules{calm: true, unused: reservation + 2*moment}},
@@ -25,7 +26,8 @@ func jointSearches() []search {
 	return all
 }
 
-// jointOptions gives a reader the owner of its client. Its own retention tells its requests from those of the other readers.
+// jointOptions gives a reader its client's shared owner, plus a unique retention that distinguishes
+// its requests from other readers'.
 func (c *waiter) jointOptions(of *call) []redlock.Option {
 	of.retention = time.Hour + time.Duration(c.calls)*time.Millisecond
 	return []redlock.Option{redlock.WithOwner(c.jointOwner()), redlock.WithFenceRetention(of.retention)}
@@ -33,7 +35,8 @@ func (c *waiter) jointOptions(of *call) []redlock.Option {
 
 func (w *watch) jointOwner() string { return "readers of " + w.env.Client }
 
-// jointGrantOf returns the last attempt of the reader that has sent a request, if it has that value.
+// jointGrantOf returns the latest attempt by the reader that sent r, or an empty grant if that
+// attempt used a different value.
 func (w *watch) jointGrantOf(r *transport.Request) *grant {
 	if g := w.lastAsked[r.Retention]; g != nil && g.Value == r.Value {
 		return g
@@ -41,7 +44,8 @@ func (w *watch) jointGrantOf(r *transport.Request) *grant {
 	return new(grant)
 }
 
-// useJointly is a further caller. Half of them come in one burst, and without faults some readers never release.
+// useJointly runs an additional caller. Half of these callers arrive in a single burst, and in
+// fault-free searches some readers never release the lock.
 func (c *waiter) useJointly(ctx context.Context, name string) {
 	if c.pick(2) == 0 {
 		c.env.Clock.Sleep(ctx, c.upTo(ttl/2))
@@ -61,11 +65,12 @@ func (c *waiter) useJointly(ctx context.Context, name string) {
 	h.Release(ctx)
 }
 
-// maxEntries is how many entries the holders of a client may have without a fault. A second one begins if a reader comes just when the
-// last holder leaves.
+// maxEntries is the number of entries that a client's holders may use in the absence of faults. A
+// second entry is created when a reader arrives just as the last holder leaves.
 const maxEntries = 2
 
-// checkEntries checks that a client has few entries, and soon none but those of its holders.
+// checkEntries checks that the client stays within maxEntries and that, after delay, only its
+// holders' entries remain.
 func (c *waiter) checkEntries(delay time.Duration) {
 	t, changed := c.trial, c.now()
 	if n := len(c.heldValues()); n > maxEntries && t.search.calm {
@@ -86,6 +91,7 @@ func (c *waiter) checkEntries(delay time.Duration) {
 	})
 }
 
+// heldValues returns the set of lock values held by the client's readers.
 func (w *watch) heldValues() map[string]bool {
 	values := map[string]bool{}
 	for _, h := range w.trial.holds {
@@ -96,7 +102,8 @@ func (w *watch) heldValues() map[string]bool {
 	return values
 }
 
-// checkJointRequest holds a new request against the other readers with its value, as the proof does.
+// checkJointRequest checks a new request against the other readers that share its value, following
+// the correctness proof.
 func (w *watch) checkJointRequest(r *transport.Request) {
 	t := w.trial
 	if r.Op == transport.OpConfirm && r.Shared && r.TTL < ttl {
@@ -108,14 +115,15 @@ func (w *watch) checkJointRequest(r *transport.Request) {
 		}
 	}
 	for _, g := range w.grants {
-		// After a pause, the request of an attempt that has expired may follow the release.
+		// After a pause, an expired attempt's request may be sent after the release.
 		if r.Op == transport.OpAcquire && g.Value == r.Value && slices.Contains(g.released[:], true) && t.search.calm {
 			t.violated(exclusion, "a reader asks with the released value %q", r.Value)
 		}
 	}
 }
 
-// checkJointToken checks that an entry has one token, and that no reader has asked to confirm a larger one.
+// checkJointToken checks that an entry has only one token and that no reader tried to confirm a
+// larger one.
 func (h *hold) checkJointToken() {
 	t := h.watch.trial
 	for _, other := range t.granted {

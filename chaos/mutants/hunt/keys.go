@@ -11,26 +11,27 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// An entry is a holder or a reservation, as one master has it.
+// An entry is a holder or a reservation as stored on one master.
 type entry struct {
 	slot  int
 	value string
 	life  time.Duration
-	token redlock.Token // of a reader
+	token redlock.Token // set only for readers
 }
 
-// keys are the keys of a lock on one master.
+// keys is a snapshot of a lock's keys on one master.
 type keys struct {
 	entries     []entry
 	counters    [maxSlots]redlock.Token
 	tickets     []string
-	writerFirst bool // no new reader may pass a waiting writer
+	writerFirst bool // new readers may not overtake a waiting writer
 
-	marked redlock.Token // the token of the readers, if an entry has a mark
+	marked redlock.Token // the readers' token, if any entry is marked
 }
 
 const maxSlots = 4
 
+// peek takes a snapshot of the named lock on master.
 func (w *watch) peek(master int, name string) (k keys) {
 	m := w.env.Masters[master].(sim.Peeker)
 	now := m.Wall().Truncate(time.Millisecond)
@@ -51,7 +52,8 @@ func (w *watch) peek(master int, name string) (k keys) {
 		}
 		k.writerFirst = k.writerFirst || readers.Gate.After(now)
 		if digits, _ := m.Peek(transport.CounterKey(key)); digits != "" {
-			k.counters[slot], _ = strconv.ParseInt(digits, 10, 64) // no search with these checks breaks a counter
+			// Searches that use these checks never corrupt a counter.
+			k.counters[slot], _ = strconv.ParseInt(digits, 10, 64)
 		}
 	}
 	list, _ := m.Peek(transport.WaitersKey(name))
@@ -72,7 +74,7 @@ func (k *keys) isFree(slot int) bool {
 	return !slices.ContainsFunc(k.entries, func(e entry) bool { return e.slot == slot })
 }
 
-// heir returns the ticket for which a slot is reserved, or "".
+// heir returns the ticket for which slot is reserved, or "" if there is none.
 func (k *keys) heir(slot int) string {
 	for _, e := range k.entries {
 		if ticket, ok := strings.CutPrefix(e.value, transport.ReservedPrefix); ok && e.slot == slot {
@@ -82,7 +84,7 @@ func (k *keys) heir(slot int) string {
 	return ""
 }
 
-// checkKeys checks that a quorum keeps a valid lock to its end.
+// checkKeys checks that a quorum of masters will keep the lock for its remaining validity.
 func (h *hold) checkKeys(remaining time.Duration) {
 	keepers := 0
 	for master := range masterCount {
@@ -96,7 +98,8 @@ func (h *hold) checkKeys(remaining time.Duration) {
 	}
 }
 
-// checkLeftovers checks soon that a call has left nothing on the masters but the lock that it holds.
+// checkLeftovers schedules a check that a finished call left nothing on the masters except the lock
+// it holds.
 func (c *waiter) checkLeftovers(ended *call) {
 	t := c.trial
 	if !t.search.calm && t.search.tidy != noKey {
@@ -112,7 +115,7 @@ func (c *waiter) checkLeftovers(ended *call) {
 	c.env.Clock.AfterFunc(delay, func() {
 		held := slices.IndexFunc(t.holds, func(h *hold) bool { return h.call == ended })
 		if held < 0 && c.now()-ended.released < delay {
-			return // its release may be under way, and looks again
+			return // the release may be in flight, and schedules its own check
 		}
 		idle := t.search.calm && t.search.callers == 0 && c.calls == calls && held < 0
 		for master := range masterCount {
@@ -130,7 +133,7 @@ func (c *waiter) checkLeftovers(ended *call) {
 	})
 }
 
-// isTicket reports whether a text has a ticket of this client.
+// isTicket reports whether text contains one of this client's tickets.
 func (w *watch) isTicket(text string) bool {
 	return w.channel != "" && strings.Contains(text, w.channel)
 }

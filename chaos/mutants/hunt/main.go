@@ -1,33 +1,37 @@
-// Command hunt plays random schedules of package redlock's client in the simulator and holds what happens against the
-// properties that the lock is to have. It stops at the first violation and prints one line: the property, how many
-// schedules it took, the search, the seed, the plan, and what was seen, separated by tabs. Exit status: 0 nothing was
-// found; 1 something was; 2 it was called wrongly. What happened in one schedule is told by
+// Command hunt runs the redlock client through random schedules in the simulator and checks the
+// lock's properties. At the first violation it stops and prints one tab-separated line: the
+// property, the number of schedules run, the search, the seed, the plan and a description. The exit
+// status is 0 if nothing was found, 1 for a violation and 2 for a usage error. To see what happened
+// in a single schedule, run
 //
 //	hunt -search NAME -seed SEED -schedules 1 -story
 //
-// The properties:
+// The properties are:
+//   - exclusion: No two clients are told that they hold the lock at the same time, unless they hold
+//     different slots or are readers with the same token. A quorum keeps the keys of a valid lock.
+//   - validity: No client is told that it holds the lock for longer, by its own clock, than a
+//     quorum granted minus the drift allowance. Nor is a lock reported valid past its automatic
+//     extension limit, after a majority replied that the key is gone, or once reported invalid.
+//   - endurance: An automatically extended lock lasts as long as its holder works, provided that a
+//     majority of masters responds and holds the key.
+//   - tokens: Any two grants have different fencing tokens, and if one grant ended before the
+//     other's attempt began, its token is smaller. Each slot has its own tokens, and readers may
+//     share one. Every token was counted by a quorum, and counters never decrease.
+//   - damage: The guarded resource loses no updates and accepts no stale writes.
+//   - refusals: The resource refuses only holders that have been superseded.
+//   - progress: No client waits forever, or for long while the lock is free. A crash delays others
+//     by at most the TTL, and slow masters delay no one once a quorum has granted the lock. Every
+//     race has a winner, and a wait stops when its caller asks.
+//   - fairness: No waiter is overtaken by a later client, except during that client's turn.
+//   - economy: A waiter queries the masters only when the holder or its lease has changed.
+//   - tidiness: No key outlives its release or the failed attempt that set it, and no ticket
+//     outlives its wait.
 //
-//	exclusion   no two clients are told at one time that they hold the lock, unless they have different slots, or are
-//	            readers with one token; a quorum keeps the keys of a valid lock
-//	validity    no client is told so for longer, by its own clock, than a quorum of masters has granted, less the
-//	            drift; nor beyond the limit of automatic extension; nor once a majority has answered that it has
-//	            not the key; nor again once it was told the contrary
-//	endurance   a lock that is extended automatically lasts as long as its holder works, while a majority of masters
-//	            answers, and it is one that has the key
-//	tokens      the fencing tokens of any two grants differ, and if one grant ended before the attempt that led to
-//	            the other began, its token is smaller; each slot has its own, and readers may share one; a quorum has
-//	            counted each token, and no counter falls
-//	damage      the guarded resource loses no update and accepts no stale write
-//	refusals    it refuses nobody but those who were superseded
-//	progress    no client waits forever, nor for long while the lock is free; after a crash, no longer than the TTL; nor
-//	            for slow masters once a quorum has granted; a race has a winner; a wait ends when its caller says so
-//	fairness    no waiter is passed by a later client, apart from that client's turn
-//	economy     a waiter asks the masters only when the holder or its lease has changed
-//	tidiness    no key outlives its release, or the failure of the attempt that set it; no ticket outlives its wait
+// In addition, audit.go checks individual requests against the steps on which these properties
+// rest.
 //
-// audit.go also holds single requests against the steps that these properties rest on.
-//
-// Which of them a search requires depends on its faults: masters that forget their keys break exclusion, as they must.
+// The properties that a search requires depend on its faults. For example, masters that lose their
+// keys inevitably break exclusion.
 package main
 
 import (
@@ -70,7 +74,7 @@ func run() int {
 		fmt.Fprintf(os.Stderr, "hunt: no property %q: there are %v\n", *property, properties)
 		return 2
 	}
-	debug.SetGCPercent(400) // what a schedule allocates is soon garbage
+	debug.SetGCPercent(400) // a schedule's allocations are short-lived
 	var runner sim.Runner
 	defer runner.Close()
 	played := 0

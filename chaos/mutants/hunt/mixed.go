@@ -10,9 +10,10 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// mixed is a client that uses every feature of a lock, in a random order: leases of different lengths, extension by hand
-// and automatic extension with a limit, re-entry, two locks at once, contexts that are canceled, and callbacks that block.
-// The network repeats some of its requests. All choices follow from the seed.
+// mixed is a client that exercises every lock feature in random order: varying lease lengths,
+// manual extension, bounded automatic extension, reentrancy, acquiring two locks at once, canceled
+// contexts and blocking callbacks. The network duplicates some of its requests. The seed determines
+// every choice.
 type mixed struct{ *watch }
 
 // Acquire implements chaos.Locker.
@@ -39,7 +40,7 @@ func (m mixed) Acquire(ctx context.Context, name string) (chaos.Hold, error) {
 	return m.accept(lock, earlier, lock.Context()), nil
 }
 
-// accept watches a new lock, and uses it beside its holder.
+// accept starts monitoring a new lock and using it concurrently with its holder.
 func (m mixed) accept(lock *redlock.Lock, earlier int, ctx context.Context) *hold {
 	h := m.watchHold(lock, m.lastGrant(lock.Name()), ctx)
 	m.trial.checkToken(h, earlier)
@@ -47,9 +48,9 @@ func (m mixed) accept(lock *redlock.Lock, earlier int, ctx context.Context) *hol
 	return h
 }
 
-const otherName = "another lock" // which is acquired first
+const otherName = "another lock" // acquired before the main lock
 
-// options returns the options of one acquisition.
+// options returns random options for one acquisition.
 func (m mixed) options() []redlock.Option {
 	length := ttl/2 + m.upTo(ttl/2)
 	opts := []redlock.Option{redlock.WithTTL(length), redlock.WithReentrant()}
@@ -66,7 +67,7 @@ func (m mixed) options() []redlock.Option {
 	return opts
 }
 
-// use extends a lock or enters it again from time to time, beside its holder, until it ends.
+// use occasionally extends or reenters the lock in the background, for as long as it is valid.
 func (m mixed) use(h *hold) {
 	m.env.Clock.AfterFunc(m.upTo(2*ttl), func() {
 		if !slices.Contains(m.trial.holds, h) || h.Err() != nil {
@@ -91,7 +92,7 @@ func (m mixed) releaseLater(h *hold) {
 	})
 }
 
-// maybeCanceled returns a context that ends soon, or one that ends with its parent.
+// maybeCanceled returns a child of parent that, one time in four, is canceled shortly afterward.
 func (m mixed) maybeCanceled(parent context.Context) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancel(parent)
 	if m.pick(4) == 0 {
@@ -100,39 +101,40 @@ func (m mixed) maybeCanceled(parent context.Context) (context.Context, context.C
 	return ctx, cancel
 }
 
-// lastGrant returns the last attempt to acquire the lock of that name.
+// lastGrant returns the latest attempt to acquire the named lock.
 func (w *watch) lastGrant(name string) *grant {
 	return w.lastAttempt(func(g *grant) bool { return g.name == name })
 }
 
-// maybeRepeat has the network deliver a request once more, some time later.
+// maybeRepeat sometimes makes the network deliver a delayed duplicate of request.
 func (w *watch) maybeRepeat(request *transport.Request, g *grant) {
 	if w.pick(4) != 0 {
 		return
 	}
 	if request.Op == transport.OpAcquire || request.Op == transport.OpRepair {
 		for master := range g.open {
-			g.open[master]++ // for good: from now on the key may come back at any time
+			g.open[master]++ // never decremented: the key may now reappear at any time
 		}
 	}
 	again := *request
 	w.env.Clock.AfterFunc(w.upTo(ttl), func() { w.direct.Send(&again, nobody{}) })
 }
 
-// pick returns a number from 0 to n-1.
+// pick returns a random number in [0, n).
 func (w *watch) pick(n int) int {
 	var b [2]byte
 	w.env.Random.Read(b[:])
 	return (int(b[0])<<8 | int(b[1])) % n
 }
 
-// upTo returns a time from a millisecond to the most, in whole milliseconds.
+// upTo returns a random whole number of milliseconds between 1 ms and most.
 func (w *watch) upTo(most time.Duration) time.Duration {
 	return time.Duration(1+w.pick(int(most/time.Millisecond))) * time.Millisecond
 }
 
-// mixedFaults has requests delayed or lost, and clients and masters stopped, a few times each. In half of the schedules each
-// client reaches only a majority of its own, so that two clients may share but one master.
+// mixedFaults injects a few delayed or lost packets, client pauses and master hangs. In half of the
+// schedules each client can reach only its own majority, so two clients may have just one master in
+// common.
 func mixedFaults(d *drawing) {
 	if d.IntN(2) == 0 {
 		split(d)
@@ -153,7 +155,8 @@ func mixedFaults(d *drawing) {
 	}
 }
 
-// mixedFaultsAndVanish also has masters lose their keys, but not their counters.
+// mixedFaultsAndVanish is like mixedFaults, but masters also lose their lock keys while keeping
+// their counters.
 func mixedFaultsAndVanish(d *drawing) {
 	mixedFaults(d)
 	for range 1 + d.IntN(4) {

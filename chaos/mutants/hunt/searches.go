@@ -10,30 +10,33 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/sim"
 )
 
-// A search is a kind of schedules, and what must be true of them beside what always must: validity, tokens, damage,
-// refusals, and that no client waits forever.
+// A search describes a family of schedules and the properties they must satisfy in addition to
+// those that always apply: validity, tokens, damage, refusals, and that no client waits forever.
 type search struct {
 	name  string
-	fault string // of the simulator
+	fault string // name of a sim.Fault, used if draw is nil
 	draw  func(*drawing)
 	guard chaos.Guard
 
-	work     time.Duration // how long clients work under the lock
-	lease    time.Duration // 0 = that of the simulator
-	extend   time.Duration // they extend it automatically, up to this limit
-	counting bool          // they propose no tokens, and the masters keep their counters forever
-	timeout  time.Duration // of a master; 0 = redlock's default for the TTL
-	rejoin   bool          // masters that have restarted do not count for a lease
-	repeats  int           // so many of a client's first requests to acquire are carried out twice by the shared master
-	mixed    bool          // clients use every feature of a lock; see mixed
+	work     time.Duration // how long clients work while holding the lock
+	lease    time.Duration // 0 means the simulator's default
+	extend   time.Duration // limit for automatic extension; 0 disables it
+	counting bool          // clients propose no tokens, and counters never expire
+	timeout  time.Duration // master timeout; 0 means redlock's default for the TTL
+	rejoin   bool          // restarted masters do not count for the length of a lease
+	repeats  int           // the shared master runs each client's first n acquires twice
+	mixed    bool          // clients use every lock feature; see mixed
 	revokes  bool          // an operator revokes each grant; see revokeSoon
-	errors   bool          // clients keep asking for another lock, whose counters are broken; see askForBroken
-	forget   time.Duration // after the first grant, clients ask for counters that are kept only for so long
+	errors   bool          // clients also request a corrupt lock; see askForBroken
+	forget   time.Duration // counter retention that clients request after the first grant
 
-	exclusive bool // exclusion holds: no fault makes masters forget
-	lasting   bool // endurance holds: no master is silent for long, which could be one of a bare majority that granted
-	tidy      tidying
-	idle      time.Duration // bound of progress; 0 = none
+	// exclusive requires exclusion, which holds when no fault makes masters lose data.
+	exclusive bool
+	// lasting requires endurance, which holds when no master is unresponsive for long. Such a
+	// master could be part of the bare majority that granted the lock.
+	lasting bool
+	tidy    tidying
+	idle    time.Duration // how long the lock may be wanted but free; 0 means no bound
 
 	waiterRules
 }
@@ -87,21 +90,22 @@ func searches() []search {
 	}, waiterSearches()...)
 }
 
-// plan makes the schedule of a seed.
+// plan returns the schedule for seed.
 func (s *search) plan(seed uint64) sim.Plan {
 	p := s.drawn(seed)
 	p.Work = cmp.Or(s.work, p.Work)
 	if s.extend > 0 && !s.hasWaiters() {
-		p.Rounds = 1 // one is long enough
+		p.Rounds = 1 // a single round is long enough
 	}
 	return p
 }
 
+// drawn generates the plan for seed from s.draw or s.fault.
 func (s *search) drawn(seed uint64) sim.Plan {
 	if s.draw == nil {
 		fault, err := sim.FaultByName(s.fault)
 		if err != nil {
-			panic(err) // a mistake in the table above
+			panic(err) // a bug in the table above
 		}
 		cell := sim.Cell{
 			Scheme: chaos.Scheme{Name: schemeName, Masters: masterCount}, Fault: fault, Guard: s.guard, Workload: chaos.Counter,
@@ -114,13 +118,13 @@ func (s *search) drawn(seed uint64) sim.Plan {
 	return d.plan
 }
 
-// drawing is a schedule in the making.
+// A drawing builds a random schedule.
 type drawing struct {
 	*rand.Rand
 	plan sim.Plan
 }
 
-// place is where a fault is injected: which client, and before which of its steps.
+// A place identifies the client and the step before which a fault is injected.
 type place struct {
 	client string
 	step   int
@@ -130,11 +134,12 @@ func (d *drawing) place() place {
 	return place{strconv.Itoa(1 + d.IntN(d.plan.Clients)), 1 + d.IntN(30)}
 }
 
-// upTo returns a time from a millisecond to the most, in whole milliseconds.
+// upTo returns a random whole number of milliseconds between 1 ms and most.
 func (d *drawing) upTo(most time.Duration) time.Duration {
 	return time.Duration(1+d.IntN(int(most/time.Millisecond))) * time.Millisecond
 }
 
+// inject adds a fault to the plan. A negative master means that the fault targets the client.
 func (d *drawing) inject(at place, fault string, master int, amount time.Duration) {
 	i := sim.Injection{Client: at.client, Step: at.step, Fault: fault, Amount: amount}
 	if master >= 0 {
@@ -149,7 +154,8 @@ func (d *drawing) injectEach(at place, fault string, masters []int, amount time.
 	}
 }
 
-// loseMajority keeps a client's questions from three masters: it loses them, once, or stops the masters for a time.
+// loseMajority keeps a client's requests from reaching three masters, either by dropping one
+// request to each or by hanging those masters temporarily.
 func loseMajority(d *drawing) {
 	at, hang := d.place(), d.IntN(2) == 0
 	for _, master := range d.Perm(masterCount)[:majority] {
@@ -161,7 +167,8 @@ func loseMajority(d *drawing) {
 	}
 }
 
-// loseMany loses many requests of a client that is alone. So the counters drift apart, and a confirmation may need a master that is ahead.
+// loseMany drops many requests from a lone client, so that the counters diverge and a confirmation
+// may need a master that is ahead.
 func loseMany(d *drawing) {
 	d.plan.Clients, d.plan.Rounds = 1, 12
 	for range 40 {
@@ -169,14 +176,15 @@ func loseMany(d *drawing) {
 	}
 }
 
-// split lets each client reach a majority of its own, so that two of them may share but one master.
+// split restricts each client to its own majority, so that two clients may have just one master in
+// common.
 func split(d *drawing) {
 	for client := 1; client <= d.plan.Clients; client++ {
 		d.injectEach(place{strconv.Itoa(client), 1}, "cut", d.Perm(masterCount)[majority:], 0)
 	}
 }
 
-// splitAndForget has one or two masters restart empty.
+// splitAndForget applies split and restarts one or two masters empty.
 func splitAndForget(d *drawing) {
 	split(d)
 	d.plan.Rounds = 3
@@ -185,7 +193,7 @@ func splitAndForget(d *drawing) {
 	}
 }
 
-// splitAndRestart has masters restart, with their data or empty.
+// splitAndRestart applies split and restarts masters with or without their data.
 func splitAndRestart(d *drawing) {
 	split(d)
 	for range 1 + d.IntN(3) {
@@ -193,7 +201,7 @@ func splitAndRestart(d *drawing) {
 	}
 }
 
-// splitAndLate has some of a client's requests arrive late.
+// splitAndLate applies split and delays some of one client's requests.
 func splitAndLate(d *drawing) {
 	split(d)
 	at := d.place()
@@ -202,7 +210,7 @@ func splitAndLate(d *drawing) {
 	}
 }
 
-// splitAndPause stops clients for longer than their lease.
+// splitAndPause applies split and pauses clients for longer than their lease.
 func splitAndPause(d *drawing) {
 	split(d)
 	for range 1 + d.IntN(3) {
@@ -210,8 +218,8 @@ func splitAndPause(d *drawing) {
 	}
 }
 
-// splitAndVanish has masters lose the lock's key, but not its counter, while a client stops for a moment, less than
-// its lease.
+// splitAndVanish applies split and evicts the lock's key, but not its counter, while a client
+// pauses for less than its lease.
 func splitAndVanish(d *drawing) {
 	split(d)
 	d.plan.Clients, d.plan.Rounds = 3, 3
@@ -222,11 +230,11 @@ func splitAndVanish(d *drawing) {
 	}
 }
 
-// shared is the one master on which two halves of the clients meet.
+// shared is the only master that both groups of clients can reach in meetAndVanish.
 const shared = masterCount / 2
 
-// meetAndVanish lets each client reach one of two majorities that share but one master, and has that one lose the
-// lock's key while a client stops for a moment.
+// meetAndVanish restricts each client to one of two majorities that overlap in a single master, and
+// evicts the lock's key from that master while a client pauses briefly.
 func meetAndVanish(d *drawing) {
 	d.plan.Clients, d.plan.Rounds = 3, 3
 	for client := 1; client <= d.plan.Clients; client++ {
@@ -243,7 +251,7 @@ func meetAndVanish(d *drawing) {
 	}
 }
 
-// idle has the lock unused for longer than the shortest retention.
+// idle leaves the lock unused for longer than the shortest retention.
 func idle(d *drawing) {
 	d.plan.Clients = 2
 	at := d.place()
@@ -251,33 +259,40 @@ func idle(d *drawing) {
 	d.inject(at, "pause", -1, 5*time.Second+d.upTo(2*ttl))
 }
 
-// vanishMany has most masters lose the lock.
+// vanishMany evicts the lock from a majority of masters.
 func vanishMany(d *drawing) {
 	at := d.place()
 	d.injectEach(at, "evict", d.Perm(masterCount)[:majority+d.IntN(masterCount-majority+1)], 0)
 }
 
-// vanishTwice has a minority of the masters lose the lock, and another minority later, when the first have been given
-// it back. The holder is alone: a rival that gets at a lost key before the repair is not in the wrong.
+// vanishTwice evicts the lock from a minority of masters and, once those are repaired, from another
+// minority. There is only one client, because a competitor could legitimately take an evicted key
+// before the repair.
 func vanishTwice(d *drawing) {
-	d.injectInMinorities("evict", 20) // an extension and its repair are 9 steps
+	d.injectInMinorities("evict", 20) // an extension and its repair take 9 steps
 }
 
-// vanishBeforeRelease has a minority of the masters lose the lock, and its holder release it when an extension is under way.
+// vanishBeforeRelease evicts the lock from a minority of masters and makes the holder release it
+// during an extension.
 func vanishBeforeRelease(d *drawing) {
-	d.plan.Clients = 3                               // the others are still at it when the keys are looked at
-	d.plan.Work = ttl/3 - d.upTo(8*time.Millisecond) // an extension comes after a third of the lease
+	// The other clients are still running when the keys are checked.
+	d.plan.Clients = 3
+	// The lock is extended a third of the way through the lease.
+	d.plan.Work = ttl/3 - d.upTo(8*time.Millisecond)
 	for _, master := range d.Perm(masterCount)[:masterCount/2] {
 		d.inject(place{"1", 7 + d.IntN(2)}, "evict", master, 0)
 	}
 }
 
-// forgetTwice has a minority restart empty, and another minority when the first count again.
+// forgetTwice restarts a minority of masters empty and, once those count again, another minority.
 func forgetTwice(d *drawing) {
-	d.injectInMinorities("amnesia", 150) // an extension is 6 steps and comes every 133 ms, and the first sit out for 2 s
+	// An extension takes 6 steps and occurs every 133 ms, and the first minority is excluded for 2
+	// s.
+	d.injectInMinorities("amnesia", 150)
 }
 
-// injectInMinorities has a fault hit two masters, and two others so many steps of the holder later. The holder is alone.
+// injectInMinorities injects fault into two masters, and into two others the given number of steps
+// later. The holder is the only client.
 func (d *drawing) injectInMinorities(fault string, later int) {
 	d.plan.Clients, d.plan.Rounds = 1, 1
 	at := place{"1", 10 + d.IntN(30)}

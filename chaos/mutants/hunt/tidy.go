@@ -6,21 +6,29 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/sim"
 )
 
-// tidying says when a key that is still there after its release, or after its attempt failed, is a violation.
+// A tidying specifies when a key that outlives its release or its failed attempt counts as a
+// violation.
 type tidying int
 
 const (
-	anyKey   tidying = iota // never: faults may have kept the release from the master, or the acquire until after it
-	noReturn                // if the master had confirmed the release, and nothing was under way that may set the key
-	noKey                   // always, once the release had time to be repeated
+	// anyKey permits leftover keys, because faults may have dropped the release or delayed the
+	// acquire until after it.
+	anyKey tidying = iota
+	// noReturn forbids the key if the master confirmed the release and no request that could set
+	// the key was in flight.
+	noReturn
+	// noKey always forbids the key, once there has been time to retry the release.
+	noKey
 )
 
 const (
-	tidyAfter  = sim.TTL / 2 // a release that was lost has been repeated by then, and the key has not expired yet
+	// tidyAfter is long enough for a lost release to be retried, but too short for the key to
+	// expire.
+	tidyAfter  = sim.TTL / 2
 	tidyChecks = 8
 )
 
-// checkLater checks, a number of times, what is left of a grant that was given up.
+// checkLater checks the given number of times for keys left behind by a released or failed grant.
 func (w *watch) checkLater(g *grant, times int) {
 	w.env.Clock.AfterFunc(tidyAfter, func() {
 		for master := range masterCount {
@@ -33,7 +41,8 @@ func (w *watch) checkLater(g *grant, times int) {
 }
 
 func (w *watch) checkMaster(master int, g *grant) {
-	released := g.released[master] // before the GET, whose reply may arrive after that of a later release
+	// Read this before the GET, whose reply may arrive after the reply to a later release.
+	released := g.released[master]
 	value, ok, err := w.env.Redis.Do(context.Background(), master, "GET", g.name)
 	switch {
 	case err != nil || !ok || value != g.Value:

@@ -7,13 +7,13 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// counted is the counter of a slot, as a master has reported it.
+// A counted is the value of a slot's counter as reported by a master.
 type counted struct {
 	slot  int
 	token redlock.Token
 }
 
-// noteCounter notes the counter in a reply that grants or confirms.
+// noteCounter records the counter from a successful acquire or confirm reply.
 func (w *watch) noteCounter(master int, g *grant, call *transport.Call) {
 	if call.Reply.Status != transport.Done || call.Op != transport.OpAcquire && call.Op != transport.OpConfirm {
 		return
@@ -24,7 +24,8 @@ func (w *watch) noteCounter(master int, g *grant, call *transport.Call) {
 	g.counted[counted{slotOf(call.Request, call.Reply), call.Reply.Token}] |= 1 << master
 }
 
-// checkToken checks the token of a new grant. earlier is how many grants were returned before the client asked.
+// checkToken checks the token of a new grant. The earlier argument is the number of grants that had
+// been returned when the client requested the lock.
 func (t *trial) checkToken(h *hold, earlier int) {
 	token := h.Token()
 	if token == 0 {

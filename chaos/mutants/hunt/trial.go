@@ -27,40 +27,43 @@ const (
 	tidiness  = "tidiness"
 )
 
-// The masters, and how many of them a grant needs; as numbers of its own, since a mutant may be wrong about them.
+// The number of masters and the number needed for a grant. They are hard-coded because a mutant may
+// compute them incorrectly.
 const (
 	masterCount = 5
 	majority    = 3
 )
 
-// A trial is one schedule: what its clients did so far, and the first violation.
+// A trial is one run of a schedule. It records what the clients have done and the first violation.
 type trial struct {
 	search  *search
-	only    string // the one property to look at; empty: all
-	tells   bool   // it prints each event and each reply
+	only    string // the only property to check; empty means all
+	tells   bool   // print every event and reply
 	found   *violation
-	holds   []*hold // granted, and not released yet
-	granted []*hold // in the order in which they were returned
+	holds   []*hold // locks granted and not yet released
+	granted []*hold // all locks, in the order they were returned
 
-	// Of a search with waiters:
+	// The remaining fields are used only in searches with waiters.
 	lock         string
-	calls        []*call // under way, the oldest first
+	calls        []*call // calls in progress, oldest first
 	clients      map[string]*watch
 	crashed      *watch
 	keptAt       time.Duration // when a holder last released the lock without a handover
-	blockedUntil time.Duration // by a client that has stopped
-	unusedSince  time.Duration // the lock has had room for its next waiter
+	blockedUntil time.Duration // a stopped client may block the lock until this time
+	unusedSince  time.Duration // when the lock became available to its next waiter
 }
 
 type violation struct{ property, what string }
 
+// violated records a violation of property, unless it is filtered out or one was already found.
 func (t *trial) violated(property, format string, args ...any) {
 	if t.found == nil && (t.only == "" || t.only == property) {
 		t.found = &violation{property, fmt.Sprintf(format, args...)}
 	}
 }
 
-// scheme is redlock's client with the settings of the search, and everything that goes in or out of it watched.
+// scheme returns a redlock client configured for the search, with all its inputs and outputs
+// monitored.
 func (t *trial) scheme() chaos.Scheme {
 	t.clients = map[string]*watch{}
 	return chaos.Scheme{Name: schemeName, Masters: masterCount, Open: func(env chaos.Env) (chaos.Locker, error) {
@@ -99,7 +102,7 @@ func (t *trial) scheme() chaos.Scheme {
 
 const schemeName = "redlock"
 
-// note gets each event of the simulation.
+// note handles each simulation event.
 func (t *trial) note(e chaos.Event) {
 	if t.tells {
 		fmt.Println(e)
@@ -113,7 +116,7 @@ func (t *trial) note(e chaos.Event) {
 	}
 }
 
-// judge looks at the history of the trial.
+// judge checks the history of the finished trial.
 func (t *trial) judge(o sim.Outcome) {
 	v := o.Verdict
 	if v.Corruptions > 0 {

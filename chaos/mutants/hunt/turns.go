@@ -8,20 +8,21 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// This file holds the calls of waiters against docs/design/how-it-works.md.
+// This file checks waiters' calls against the guarantees in docs/design/how-it-works.md.
 
 const (
-	// moment is the time of a few round trips. Calls that begin within it have no order.
+	// moment is the duration of a few round trips. Calls that start this close together are
+	// considered unordered.
 	moment = 25 * time.Millisecond
 
-	// The times that docs/design/how-it-works.md promises.
+	// The timing promised by docs/design/how-it-works.md.
 	turn         = 25 * time.Millisecond
 	reservation  = 100*time.Millisecond + moment
 	priorityLife = 2 * time.Second
 	quiet        = 4 * time.Second
 )
 
-// begin notes a new call.
+// begin records a new call.
 func (t *trial) begin(c *call) {
 	t.checkUse(c.began)
 	t.calls = append(t.calls, c)
@@ -54,7 +55,7 @@ func (t *trial) end(c *call, granted bool) {
 	}
 }
 
-// noteRound notes a new round of a client.
+// noteRound records that the client started a new round.
 func (w *watch) noteRound(r *transport.Request, g *grant) {
 	if w.polled = r.Op == transport.OpWait; w.polled {
 		_, w.channel, _ = strings.Cut(r.Value, "-")
@@ -69,7 +70,7 @@ func (w *watch) noteRound(r *transport.Request, g *grant) {
 	}
 }
 
-// advance notes that the client's other calls may have reached the front of its queue only now.
+// advance records that the client's other calls may only now have reached the front of its queue.
 func (c *waiter) advance() {
 	for _, other := range c.trial.calls {
 		if other.client == c {
@@ -78,7 +79,7 @@ func (c *waiter) advance() {
 	}
 }
 
-// hasRoomFor reports whether the holders admit a call.
+// hasRoomFor reports whether c could be granted the lock alongside the current holders.
 func (t *trial) hasRoomFor(c *call) bool {
 	holders := 0
 	for _, h := range t.holds {
@@ -89,7 +90,8 @@ func (t *trial) hasRoomFor(c *call) bool {
 	return holders < t.search.kind.slots
 }
 
-// checkUse checks that the lock has not had room for its next waiter for long. It must be called before each change of calls or holds.
+// checkUse checks that the lock has not been available to its next waiter for too long. It must be
+// called before every change to t.calls or t.holds.
 func (t *trial) checkUse(now time.Duration) {
 	var first *call
 	if i := slices.IndexFunc(t.calls, func(c *call) bool { return !c.client.stopped }); i >= 0 {
@@ -103,7 +105,7 @@ func (t *trial) checkUse(now time.Duration) {
 	}
 }
 
-// checkOrder checks a grant against a call that still waits.
+// checkOrder checks that granted did not unfairly overtake a call that is still waiting.
 func (t *trial) checkOrder(granted, waiting *call, now time.Duration) {
 	waiting.passes++
 	if waiting.passer != granted.client {
@@ -114,11 +116,12 @@ func (t *trial) checkOrder(granted, waiting *call, now time.Duration) {
 		t.violated(fairness, "%s got the lock before %s of the same client", granted.owner, waiting.owner)
 	}
 	inOrder := granted.began <= waiting.front+moment || granted.reader && waiting.reader
-	follows := granted.reader && granted.front > granted.began // it may have the ticket of the reader before it in its process
+	// A reader may inherit the ticket of the previous reader in its process.
+	follows := granted.reader && granted.front > granted.began
 	if !t.search.fair || inOrder || follows || waiting.tries || waiting.client.stopped || waiting.queued() {
 		return
 	}
-	// During a turn, the lock is not reserved between two holds. So a newcomer may get it too.
+	// During a turn, the lock is not reserved between holds, so a newcomer may also get it.
 	if now-t.keptAt < moment && now-waiting.passedSince < turn+moment {
 		return
 	}
@@ -129,14 +132,14 @@ func (t *trial) checkOrder(granted, waiting *call, now time.Duration) {
 	})
 }
 
-// queued reports whether a call may wait behind another caller of its client.
+// queued reports whether c may be waiting behind another caller on the same client.
 func (c *call) queued() bool {
 	t := c.client.trial
 	return slices.ContainsFunc(t.calls, func(other *call) bool { return other.client == c.client && other != c }) ||
 		slices.ContainsFunc(t.holds, func(h *hold) bool { return h.call.client == c.client })
 }
 
-// checkWinner checks that a call has lost its race to other clients.
+// checkWinner checks that when a call loses a race, another client won it.
 func (t *trial) checkWinner(loser *call) {
 	loser.client.env.Clock.AfterFunc(moment, func() {
 		if t.hasRoomFor(loser) && len(t.calls) == 0 && loser.client.now()-loser.began < t.search.work {
@@ -145,11 +148,11 @@ func (t *trial) checkWinner(loser *call) {
 	})
 }
 
-// noteStop notes that a client has crashed, or is paused for the rest of the others' waits.
+// noteStop records that a client has crashed, or is paused for as long as the others will wait.
 func (t *trial) noteStop(w *watch, now time.Duration) {
 	t.checkUse(now)
 	w.stopped, t.blockedUntil = true, max(t.blockedUntil, now)
-	if !w.polled { // it may have keys, or owe a handover
+	if !w.polled { // it may hold keys or owe a handover
 		t.blockedUntil = now + max(ttl, t.search.lease)
 	}
 }

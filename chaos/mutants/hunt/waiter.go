@@ -9,40 +9,40 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-// A kind is the lock that the waiters want.
+// A kind describes the type of lock that waiters request.
 type kind struct {
 	name    string
 	slots   int
-	readers int // of four calls
+	readers int // readers out of every four calls
 }
 
 func (k kind) exclusive() bool { return k.slots == 1 && k.readers == 0 }
 
-// waiter is a client that calls Acquire with subscriptions, for any kind of lock.
+// A waiter is a client that calls Acquire with subscriptions, for any kind of lock.
 type waiter struct {
 	*watch
 	calls   int
-	changed time.Duration // when the last call returned or released
+	changed time.Duration // when a call last returned or released its lock
 }
 
-// A call is one call of Acquire or TryAcquire.
+// A call is one invocation of Acquire or TryAcquire.
 type call struct {
 	client   *waiter
-	owner    string // which is part of its values
+	owner    string // embedded in the call's lock values
 	reader   bool
-	tries    bool          // it does not wait
-	began    time.Duration // the clocks of all waiters are right
-	front    time.Duration // when the earlier calls of its client were over
-	limit    time.Duration // of its wait
+	tries    bool          // uses TryAcquire, so does not wait
+	began    time.Duration // start time; all waiters' clocks are accurate
+	front    time.Duration // when the client's earlier calls finished
+	limit    time.Duration // maximum wait
 	released time.Duration
 	cancel   func()
 
-	retention time.Duration // marks its requests if its values have another owner, or 0
+	retention time.Duration // if nonzero, identifies the requests of a call with a shared owner
 
-	passer      *waiter       // the client that got the lock last
-	passedSince time.Duration // when that client began to get it
-	passes      int           // grants to others while it waited
-	requests    int           // rounds that ask for the lock or poll it
+	passer      *waiter       // client that most recently got the lock
+	passedSince time.Duration // when that client's streak of grants began
+	passes      int           // grants to others during the wait
+	requests    int           // rounds spent requesting or polling the lock
 }
 
 // Acquire implements chaos.Locker.
@@ -73,7 +73,7 @@ func (c *waiter) Acquire(ctx context.Context, name string) (chaos.Hold, error) {
 	return h, nil
 }
 
-// useOnce is a further caller in the client's process.
+// useOnce runs an additional caller in the client's process.
 func (c *waiter) useOnce(ctx context.Context, name string) {
 	if h, err := c.acquire(ctx, name); err == nil {
 		c.env.Clock.Sleep(ctx, c.upTo(c.trial.search.longest))
@@ -81,7 +81,7 @@ func (c *waiter) useOnce(ctx context.Context, name string) {
 	}
 }
 
-// newCall draws a call.
+// newCall generates a random call.
 func (c *waiter) newCall() *call {
 	s := c.trial.search
 	c.calls++
@@ -95,7 +95,7 @@ func (c *waiter) newCall() *call {
 	return next
 }
 
-// maxWait is longer than all holds of a schedule together.
+// maxWait exceeds the combined duration of all holds in a schedule.
 const maxWait = 100 * ttl
 
 func (c *waiter) acquire(ctx context.Context, name string) (*hold, error) {
@@ -134,14 +134,14 @@ func (c *waiter) acquire(ctx context.Context, name string) (*hold, error) {
 	return h.begin(), nil
 }
 
-// noteRelease is called before the release of a call's lock.
+// noteRelease is called just before a call's lock is released.
 func (c *waiter) noteRelease(of *call) {
 	of.released = c.now()
 	c.trial.checkUse(of.released)
 	c.advance()
 	c.checkLeftovers(of)
 	if t := c.trial; t.search.givesUp && len(t.calls) > 0 && c.pick(4) == 0 {
-		next := t.calls[0] // gives up just when the masters call it
+		next := t.calls[0] // make it give up just as the masters notify it
 		next.client.env.Clock.AfterFunc(c.upTo(2*time.Millisecond), func() {
 			next.limit = min(next.limit, c.now()-next.began)
 			next.cancel()
@@ -149,7 +149,7 @@ func (c *waiter) noteRelease(of *call) {
 	}
 }
 
-// lastGrantOf returns the last attempt of a call.
+// lastGrantOf returns c's latest attempt.
 func (w *watch) lastGrantOf(c *call) *grant {
 	if c.retention > 0 {
 		return w.lastAsked[c.retention]

@@ -7,21 +7,24 @@ import (
 	"github.com/quorumlock/quorumlock/chaos"
 )
 
-// waiterRules are the parts of a search whose clients are each a [waiter].
+// waiterRules holds the settings for a search in which every client is a [waiter].
 type waiterRules struct {
 	kind    kind
-	longest time.Duration // each holder works for a random time up to this
-	callers int           // each client has up to so many further callers
-	eager   bool          // a client asks again as soon as it has released the lock
+	longest time.Duration // upper bound on each holder's random work time
+	callers int           // maximum number of additional callers per client
+	eager   bool          // clients request the lock again right after releasing it
 	givesUp bool          // some callers wait only briefly, or not at all
 	races   bool          // all clients call TryAcquire at the same moment
-	joint   bool          // the readers of a client share their entries
-	echoes  bool          // the network repeats requests
+	joint   bool          // a client's readers share entries
+	echoes  bool          // the network duplicates requests
 
-	calm     bool          // there is no fault
-	fair     bool          // waiters get the lock in their order
-	unused   time.Duration // for how long the lock may have room for its next waiter; 0 = no bound
-	requests int           // how often a call may ask, apart from its polls of each new holder and lease; 0 = no bound
+	calm bool // no faults are injected
+	fair bool // waiters must get the lock in arrival order
+	// unused bounds how long the lock may stay available to its next waiter. Zero means no bound.
+	unused time.Duration
+	// requests bounds the requests per call, not counting polls for each new holder and lease. Zero
+	// means no bound.
+	requests int
 }
 
 // waiterSearches returns the searches for each kind of lock.
@@ -34,7 +37,7 @@ func waiterSearches() (all []search) {
 		for _, s := range searches {
 			s.name, s.kind, s.guard = k.name+"-"+s.name, k, chaos.GuardReadsWrites
 			if s.races && k.slots > 1 {
-				s.kind.slots = maxSlots // so each client must find one
+				s.kind.slots = maxSlots // enough that every client must get one
 			}
 			all = append(all, s)
 		}
@@ -43,12 +46,13 @@ func waiterSearches() (all []search) {
 		waiterRules: waiterRules{kind: kind{name: "readers", slots: 1, readers: 3}, longest: ttl / 2}})
 }
 
-// waiterSearchesOf returns the searches for one kind.
+// waiterSearchesOf returns the searches for one kind of lock.
 func waiterSearchesOf(k kind) []search {
 	const short, soon = ttl / 4, 2 * moment
 	afterStop := 2*reservation + soon
 	if k.readers > 0 {
-		afterStop += priorityLife + 500*time.Millisecond // the last reader reserves the lock for a writer that may be dead
+		// The last reader reserves the lock for a writer that may be dead.
+		afterStop += priorityLife + 500*time.Millisecond
 	}
 	return []search{
 		{name: "calm", draw: clients(5, 2), exclusive: true,
@@ -83,12 +87,12 @@ func waiterSearchesOf(k kind) []search {
 	}
 }
 
-// clients has up to so many clients, and no fault.
+// clients returns a generator of fault-free schedules with up to the given number of clients.
 func clients(most, rounds int) func(*drawing) {
 	return func(d *drawing) { d.plan.Clients, d.plan.Rounds = most-d.IntN(2), rounds }
 }
 
-// contended has the faults of another search, with more clients than slots.
+// contended returns a generator that injects the same faults as draw, with more clients than slots.
 func contended(draw func(*drawing)) func(*drawing) {
 	return func(d *drawing) {
 		d.plan.Clients = 3
@@ -97,7 +101,7 @@ func contended(draw func(*drawing)) func(*drawing) {
 	}
 }
 
-// minorityDown cuts all clients off from one or two masters.
+// minorityDown partitions all clients from one or two masters.
 func minorityDown(d *drawing) {
 	clients(4, 2)(d)
 	for _, master := range d.Perm(masterCount)[:1+d.IntN(2)] {
@@ -107,13 +111,13 @@ func minorityDown(d *drawing) {
 	}
 }
 
-// oneStops has a client stop with its connections open.
+// oneStops pauses one client, leaving its connections open.
 func oneStops(d *drawing) {
 	clients(5, 1)(d)
 	d.inject(d.place(), "pause", -1, quiet+ttl)
 }
 
-// manyStop has all clients but two stop during the first hold, with their connections open.
+// manyStop pauses all but two clients during the first hold, leaving their connections open.
 func manyStop(d *drawing) {
 	d.plan.Clients, d.plan.Rounds = 7, 1
 	for i, client := range d.Perm(d.plan.Clients)[2:] {
@@ -122,13 +126,14 @@ func manyStop(d *drawing) {
 	}
 }
 
-// oneCrashes has a client die, whether it waits or holds the lock.
+// oneCrashes kills one client, which may be a waiter or the holder.
 func oneCrashes(d *drawing) {
 	clients(4, 1)(d)
 	d.inject(d.place(), "crash", -1, 0)
 }
 
-// oneIsUnreachable loses all packets of one client for a while, so it may miss the masters' call.
+// oneIsUnreachable temporarily drops all of one client's packets, so that it may miss the masters'
+// notification.
 func oneIsUnreachable(d *drawing) {
 	clients(3, 1)(d)
 	at, length := d.place(), d.upTo(ttl)
@@ -137,14 +142,15 @@ func oneIsUnreachable(d *drawing) {
 	}
 }
 
-// loseSome loses a few requests, replies and messages.
+// loseSome drops a few requests, replies and messages.
 func loseSome(d *drawing) {
 	clients(4, 2)(d)
 	at, fault := d.place(), []string{"lose-request", "lose-reply"}[d.IntN(2)]
 	d.injectEach(at, fault, d.Perm(masterCount)[:1+d.IntN(masterCount)], 0)
 	if d.IntN(2) == 0 {
 		for i := range d.plan.Faults {
-			d.plan.Faults[i].Step, d.plan.Faults[i].BeforeWrite = 0, true // the release follows
+			// Inject before the write, so that the fault hits the release that follows.
+			d.plan.Faults[i].Step, d.plan.Faults[i].BeforeWrite = 0, true
 		}
 	}
 }
