@@ -10,57 +10,57 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/internal/vote"
 )
 
-// AcquireAll works through its sorted names from the first to the last. Suppose that it wants the
-// locks a to e, and that another client holds c:
+// AcquireAll processes its names in sorted order. Suppose it needs locks a through e while another
+// client holds c:
 //
-//	try a b c d e  The attempts share their round trips. All but c are granted.
-//	keep a b       These locks come before the first refusal.
-//	give back d e  The holder of c may want them next.
-//	wait for c     The call waits as Acquire does.
-//	try d e        The same begins again with the remaining names.
+//	try a b c d e  The attempts share round trips. All but c are granted.
+//	keep a b       These precede the first refusal.
+//	give back d e  The holder of c may need them next.
+//	wait for c     The call waits as Acquire would.
+//	try d e        The process repeats with the remaining names.
 //
-// So a call never waits for a name while it has a later one, and two calls cannot wait for each other.
+// A call never waits for one name while holding a later one, so two calls cannot deadlock.
 const (
-	// creditPerName limits the wasted attempts of AcquireAll, which are those whose lock the call
-	// does not keep. A call may waste this many attempts for each of its names, and earns as many
-	// again for each lock that it keeps. So the load grows with the number of names, and not with
-	// its square.
+	// creditPerName limits AcquireAll's wasted attempts, those that do not yield a lock it keeps. A
+	// call may waste this many attempts per name and earns as many again for each lock it keeps, so
+	// the load is linear in the number of names rather than quadratic.
 	creditPerName = 2
 
-	// giveBackTrips is how many round trips another caller of AcquireAll needs to give back the
-	// locks that it cannot keep.
+	// giveBackTrips is the number of round trips that another AcquireAll call needs to give back
+	// the locks it cannot keep.
 	giveBackTrips = 4
 )
 
-// errEarlierName cancels an attempt of AcquireAll after an earlier name was refused. The call would
-// have to give the later lock back anyway, before it waits for the earlier one.
+// errEarlierName cancels one of AcquireAll's attempts after an earlier name was refused. The later
+// lock would have to be given back anyway before waiting for the earlier one.
 var errEarlierName = errors.New("an earlier name of AcquireAll was refused")
 
-// A setAcquisition is one call of AcquireAll. It needs no mutex, because only one of the call's
+// A setAcquisition is a single call to AcquireAll. It needs no mutex because only one of its
 // coroutines runs at a time.
 type setAcquisition struct {
 	core     *core
 	settings *settings
 
-	// waiting is the context of all attempts and waits. It ends with the caller's context, and as
-	// soon as a kept lock ends.
+	// waiting is the context for all attempts and waits. It is done when the caller's context is,
+	// or as soon as a kept lock is no longer valid.
 	waiting *lease.Context
 
-	// kept has the locks of the first names, in their order. The call keeps them unless it fails.
+	// kept holds the locks for a prefix of the names, in order. They are released only if the call
+	// fails.
 	kept []*Lock
 
-	// granted has those of the kept locks that the masters have granted to this call. The others are
-	// further handles of locks that the caller already had ([WithReentrant]).
+	// granted is the subset of kept that the masters granted to this call. The rest are additional
+	// handles for locks that the caller already held (see [WithReentrant]).
 	granted []*Lock
 
-	// missing has the names after those of the kept locks.
+	// missing holds the remaining names.
 	missing []setMember
 
-	// credit is how many attempts the call may still waste, see creditPerName.
+	// credit is the number of attempts the call may still waste. See creditPerName.
 	credit int
 }
 
-// acquireSet acquires the locks with these sorted names, or none of them.
+// acquireSet acquires all of the named locks or none of them. The names must be sorted.
 func (c *Client) acquireSet(ctx context.Context, names []string, s *settings) (all *Locks, err error) {
 	parent := context.WithoutCancel(ctx)
 	set := &setAcquisition{core: c.core, settings: s, credit: creditPerName * len(names)}
@@ -84,14 +84,14 @@ func (c *Client) acquireSet(ctx context.Context, names []string, s *settings) (a
 	}
 	if s.minHold > 0 {
 		if err := placeHolds(ctx, set.granted); err != nil {
-			return nil, errors.Join(err, firstError(set.kept)) // a lease may have ended meanwhile
+			return nil, errors.Join(err, firstError(set.kept)) // a lease may no longer be valid
 		}
 	}
 	return newLocks(parent, set.kept), nil
 }
 
-// acquireMissing acquires the locks of the missing names, until all locks are in set.kept. It
-// returns an error if the call cannot get a lock, or if a lock in set.kept ends meanwhile.
+// acquireMissing acquires locks until all of them are in set.kept. It returns an error if a lock
+// cannot be acquired or a kept lock becomes invalid in the meantime.
 func (set *setAcquisition) acquireMissing(ctx context.Context, names []string) error {
 	for len(set.missing) > 0 {
 		err := set.advance()
@@ -99,7 +99,7 @@ func (set *setAcquisition) acquireMissing(ctx context.Context, names []string) e
 		switch {
 		case err != nil && (lost == nil || ctx.Err() != nil):
 			return err
-		case lost != nil: // the loss has also ended the wait, so it is the better reason
+		case lost != nil: // the loss interrupted the wait, so report it as the cause
 			name := names[min(len(set.kept), len(names)-1)]
 			return fmt.Errorf("redlock: acquire %q and others: lost while waiting: %w", name, lost)
 		}
@@ -107,8 +107,8 @@ func (set *setAcquisition) acquireMissing(ctx context.Context, names []string) e
 	return nil
 }
 
-// advance acquires the lock of at least the first missing name, or returns an error. It tries as
-// many names at once as set.credit allows. If one of them is refused, advance waits for that name.
+// advance acquires at least the first missing lock or returns an error. It tries as many names at
+// once as set.credit allows, and if one is refused, waits for it.
 func (set *setAcquisition) advance() error {
 	n := min(len(set.missing), set.credit)
 	if n > 1 && set.tryMany(set.missing[:n]) {
@@ -119,8 +119,8 @@ func (set *setAcquisition) advance() error {
 	return err
 }
 
-// tryMany tries the first missing names, and reports whether the call has kept all of their locks.
-// If not, it gives back the locks that come after the first refusal.
+// tryMany tries a prefix of set.missing and reports whether all of its locks were kept. If not, it
+// gives back the locks that follow the first refusal.
 func (set *setAcquisition) tryMany(members []setMember) bool {
 	before := len(set.kept)
 	tried := set.tryUntilRefused(members)
@@ -140,9 +140,8 @@ func (set *setAcquisition) tryMany(members []setMember) bool {
 	return false
 }
 
-// tryUntilRefused makes one attempt for each part, and lets the attempts overlap. Once a name is
-// refused, it starts no attempt for a later name, and cancels those that are open. It returns how
-// many parts it has tried.
+// tryUntilRefused makes overlapping attempts, one per member. Once a name is refused, it starts no
+// attempts for later names and cancels those in flight. It returns the number of members tried.
 func (set *setAcquisition) tryUntilRefused(members []setMember) (tried int) {
 	firstRefused := len(members)
 	limit := func(int) int { return set.core.overlapLimit(set.settings, set.settings.masterTimeout) }
@@ -165,8 +164,8 @@ func (set *setAcquisition) tryUntilRefused(members []setMember) (tried int) {
 	return tried
 }
 
-// keep moves the locks at the start of set.missing to set.kept. It stops at the first name that has
-// no lock yet.
+// keep moves locks from the front of set.missing to set.kept, stopping at the first name that has
+// not been acquired.
 func (set *setAcquisition) keep() {
 	for len(set.missing) > 0 && set.missing[0].lock != nil {
 		m := &set.missing[0]
@@ -182,8 +181,8 @@ func (set *setAcquisition) keep() {
 	}
 }
 
-// abandon ends a call that has failed. It releases all locks of the call, and reports err to the
-// traces of the missing names. After a panic, err is nil and the traces get no report.
+// abandon cleans up after a failed call. It releases all of the call's locks and reports err to the
+// trace for each missing name. After a panic, err is nil and nothing is reported.
 func (set *setAcquisition) abandon(ctx context.Context, err error) {
 	handles, granted := set.kept, set.granted
 	for _, m := range set.missing {
@@ -194,7 +193,7 @@ func (set *setAcquisition) abandon(ctx context.Context, err error) {
 			granted = append(granted, m.lock)
 		}
 	}
-	cancelHolds(granted) // the hold of an outer lock belongs to the work of its first caller
+	cancelHolds(granted) // a reentered lock's hold belongs to the outer caller
 	releaseAll(ctx, handles)
 	for _, m := range set.missing {
 		if m.traceDone != nil && err != nil {
@@ -203,47 +202,46 @@ func (set *setAcquisition) abandon(ctx context.Context, err error) {
 	}
 }
 
-// giveBack releases locks that the masters have granted, but that the caller never got. No work has
-// begun, so the locks keep no minimum hold.
+// giveBack releases locks that were granted but never returned to the caller. No work has started,
+// so their minimum hold does not apply.
 func giveBack(ctx context.Context, locks []*Lock) {
 	cancelHolds(locks)
 	releaseAll(ctx, locks)
 }
 
-// cancelHolds cancels the minimum hold of each lock, so that the next release frees the lock at
-// once.
+// cancelHolds cancels each lock's minimum hold, so that releasing it frees it immediately.
 func cancelHolds(locks []*Lock) {
 	for _, l := range locks {
 		l.CancelMinHold()
 	}
 }
 
-// A setMember is the acquisition of one name in a call of AcquireAll.
+// A setMember is the acquisition of one name within a call to AcquireAll.
 type setMember struct {
 	acquisition
 
-	// lock is nil until the call has the lock, and again after the call has given it back.
+	// lock is nil until the lock is acquired, and again after it is given back.
 	lock *Lock
 
-	// reentered is true if lock is a further handle of a lock that the caller already had.
+	// reentered is true if lock is an additional handle for a lock that the caller already held.
 	reentered bool
 
-	// refusal says why the last call of try has failed. It is nil if try has made no attempt, or if
-	// its attempt was canceled because of an earlier name.
+	// refusal is the error from the last call to try. It is nil if try made no attempt, or if the
+	// attempt was canceled because an earlier name was refused.
 	refusal error
 
-	// traced is true once the part has called [Trace].Acquiring, which it does only once.
+	// traced ensures that [Trace.Acquiring] is called only once per member.
 	traced bool
 
-	// traceDone is the function that Acquiring has returned, or nil. It gets the result for this name.
+	// traceDone is the function returned by Acquiring, if any. It receives this member's result.
 	traceDone func(Token, error)
 }
 
-// wasGranted reports whether the part has a lock that the masters have granted to this call.
+// wasGranted reports whether m holds a lock that the masters granted to this call.
 func (m *setMember) wasGranted() bool { return m.lock != nil && !m.reentered }
 
-// begin runs before each attempt or wait of a part. It restarts the time that [WithMaxWait] allows,
-// and returns an error if the context has ended or the client is closed.
+// begin is called before each attempt or wait. It restarts the [WithMaxWait] limit, and returns an
+// error if the context is done or the client is closed.
 func (m *setMember) begin() error {
 	m.start = m.settings.clock.Now()
 	if f := m.settings.trace.Acquiring; f != nil && !m.traced {
@@ -252,10 +250,10 @@ func (m *setMember) begin() error {
 	return m.interrupted()
 }
 
-// try makes one attempt for the part's lock. It makes none if another caller comes first, or if the
-// client is leaving the lock to other clients for a moment (gap.go).
+// try makes one attempt to acquire the lock, unless another caller is ahead or the client is
+// leaving a gap for other clients (see gap.go).
 //
-// try calls refused as soon as it knows that it will not get the lock, and may call refused twice.
+// It calls refused as soon as it knows that it will not get the lock, and may call it twice.
 func (m *setMember) try(ctx context.Context, refused func()) {
 	defer func() {
 		if m.lock == nil {
@@ -280,13 +278,13 @@ func (m *setMember) try(ctx context.Context, refused func()) {
 	m.askOnce(ctx, refused)
 }
 
-// askOnce makes a single attempt, and stores the lock or the error in the part. If the first round
-// gets no quorum, askOnce calls refused at once, so that AcquireAll starts no further attempts
-// while this one deletes its keys.
+// askOnce makes a single attempt and stores the lock or the error in m. If the first round fails to
+// win a quorum, it calls refused immediately, so that AcquireAll starts no more attempts during the
+// rollback.
 func (m *setMember) askOnce(ctx context.Context, refused func()) {
 	try, err := newAttempt(m.client, m.parent, m.name, "", m.settings)
 	if err != nil {
-		return // wait makes another attempt, and reports the error
+		return // wait will try again and report the error
 	}
 	defer func() {
 		if try.handle.Token() != 0 { // the lock was granted, even if trace.Granted panics
@@ -302,9 +300,8 @@ func (m *setMember) askOnce(ctx context.Context, refused func()) {
 	}
 }
 
-// settleQueue updates the lock's queue after the part has made its attempt from the front of that
-// queue. Without the lock, the part leaves the queue. With the lock, the queue treats the part like
-// any other holder.
+// settleQueue updates the lock's queue after m has made its attempt from the front. On failure m
+// leaves the queue; on success it is treated like any other holder.
 func (m *setMember) settleQueue(q *queue.Queue) {
 	if m.lock == nil {
 		m.client.queues.Leave(q)
@@ -313,15 +310,15 @@ func (m *setMember) settleQueue(q *queue.Queue) {
 	}
 }
 
-// wait acquires the part's lock as Acquire does.
+// wait acquires the lock as Acquire would.
 func (m *setMember) wait() (err error) {
 	if m.reentered {
 		return nil
 	}
 	if errors.Is(m.refusal, ErrHeld) {
-		// The holder may be another call of AcquireAll that is about to give this lock back. If the
-		// maximum wait is too short for that, the two calls could refuse each other. So first sleep
-		// for the time that the maximum wait lacks.
+		// The holder may be another AcquireAll call that is about to give this lock back. If the
+		// maximum wait is too short to cover that, both calls could fail, so sleep for the
+		// difference first.
 		m.client.core.sleep(m.ctx, giveBackTrips*m.client.core.roundTrip()-m.settings.maxWait)
 	}
 	if err = m.begin(); err == nil {

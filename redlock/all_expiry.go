@@ -5,25 +5,25 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/internal/lease"
 )
 
-// A caller may ask the context of a [Locks] for its error once per row, so that must not read
-// thousands of leases each time. The set therefore remembers when its first lease ends, and reads
-// all leases again only when that time has come or may have changed.
+// A caller may check the context of a [Locks] for every row it processes, so the check must not
+// scan thousands of leases. Instead, the set caches its earliest expiry and rescans the leases only
+// when that time arrives or may have changed.
 
-// An earliestEnd says when the first lease of a set ends, as of the last time that all leases were
-// read. An extension may have moved the true end to a later time since then.
+// An earliestEnd is the earliest expiry among a set's leases as of the last scan. Extensions may
+// have postponed the actual expiry since then.
 type earliestEnd struct {
-	// at has the earliest end on the boot-time clock, and the earliest end on the wall clock.
+	// at holds the earliest expiry on each clock, boot-time and wall.
 	at clock.Reading
 
-	// onBoot and onWall are the leases that end at these two times. They need not be the same lease.
+	// onBoot and onWall are the leases that expire at those two times. They may differ.
 	onBoot, onWall *lease.Lease
 
-	// shortenings is how often an end had moved to an earlier time before the leases were read. If
-	// the set's context has counted more since then, at may be too late.
+	// shortenings is the number of times an expiry had moved earlier before the scan. If the set's
+	// context has counted more since, at may be too late.
 	shortenings int64
 }
 
-// findEarliestEnd reads all leases, and stores and returns their earliest end.
+// findEarliestEnd scans all leases, then caches and returns the earliest expiry.
 func (ls *Locks) findEarliestEnd() *earliestEnd {
 	first, shortenings := &ls.locks[0].grant.lease, ls.ctx.Shortenings()
 	e := &earliestEnd{at: first.EndsAt(), onBoot: first, onWall: first, shortenings: shortenings}
@@ -40,8 +40,8 @@ func (ls *Locks) findEarliestEnd() *earliestEnd {
 	return e
 }
 
-// knownEnd returns a time before which no lease of the set ends. Usually that is the stored result
-// of findEarliestEnd. knownEnd reads the leases again only if one of them has been shortened since.
+// knownEnd returns a lower bound on the expiry of all leases in the set. It uses the cached result
+// of findEarliestEnd unless a lease has been shortened since.
 func (ls *Locks) knownEnd() *earliestEnd {
 	if e := ls.earliest.Load(); e.shortenings == ls.ctx.Shortenings() {
 		return e
@@ -49,17 +49,17 @@ func (ls *Locks) knownEnd() *earliestEnd {
 	return ls.findEarliestEnd()
 }
 
-// extended reports whether the lease that ends first has been extended since e was computed, so
-// that e may be out of date.
+// extended reports whether the earliest lease has been extended since e was computed, in which case
+// e may be stale.
 func (e *earliestEnd) extended() bool {
 	return e.onBoot.EndsAt().Boot != e.at.Boot || !e.onWall.EndsAt().Wall.Equal(e.at.Wall)
 }
 
-// endIfExpired ends the set's context if a lease has run out, even if the timer of that lease is
-// late. The context calls it before it reports its state.
+// endIfExpired cancels the set's context if a lease has expired, even if that lease's timer is
+// late. The context calls it before reporting its state.
 //
-// No lease runs out before the known end, and a lock that ends in another way cancels the context by
-// itself. So endIfExpired reads all leases only about once per TTL.
+// No lease expires before knownEnd, and a lock that is lost or released cancels the context itself,
+// so the leases are scanned only about once per TTL.
 func (ls *Locks) endIfExpired() error {
 	if ls.ctx.Ended() {
 		return nil

@@ -10,27 +10,27 @@ import (
 	"github.com/quorumlock/quorumlock/clock"
 )
 
-// The locks of a set share their round trips, although each lock runs the code for a single lock.
-// Each of these calls is a coroutine. It sends its request and yields (letOthersSend), so that the
-// next call can send too. When it is resumed, it waits for its replies, which have usually arrived
-// by then. The transport joins the requests into batches.
+// The locks in a set share round trips even though each runs the ordinary single-lock code. Each
+// call runs as a coroutine that sends its request and then yields (letOthersSend) so that the next
+// call can send too. When resumed, it waits for its replies, which have usually arrived by then.
+// The transport batches the requests.
 //
-// Only one coroutine runs at a time. So the requests leave in order, the callbacks of a trace need
-// no mutex, and a panic reaches the caller. In return, a coroutine must not wait for another caller,
-// which may be a coroutine that has yielded. A call that must pause or retry moves to a goroutine of
-// its own (runOrDetach).
+// Only one coroutine runs at a time, so requests are sent in order, trace callbacks need no mutex,
+// and panics propagate to the caller. The cost is that a coroutine must never wait for another
+// caller, which could be a suspended coroutine. A call that needs to sleep or retry moves to its
+// own goroutine (runOrDetach).
 
-// maxOverlap is the largest result of overlapLimit. So AcquireAll and the methods of [Locks]
-// usually run at most this many coroutines at a time.
+// maxOverlap caps overlapLimit. AcquireAll and the methods of [Locks] usually keep at most this
+// many coroutines in flight.
 const maxOverlap = 256
 
-// overlapCalls runs call as a coroutine for each i from 0 to n-1, and returns when all calls have
-// ended. It starts call i as soon as fewer than limit(i) calls are unfinished. Until then it
-// resumes the unfinished calls, in the order in which they have yielded.
+// overlapCalls runs call as a coroutine for each i in [0, n) and waits for all of them to return.
+// Call i starts as soon as fewer than limit(i) calls are in flight. Until then, the suspended calls
+// are resumed in the order they yielded.
 func overlapCalls(n int, limit func(i int) int, call func(i int, yield func())) {
 	var running []coroutine
 	defer func() {
-		for _, co := range running { // after a panic, the other calls run to their end
+		for _, co := range running { // after a panic, run the other calls to completion
 			defer co.finish()
 		}
 	}()
@@ -48,9 +48,9 @@ func overlapCalls(n int, limit func(i int) int, call func(i int, yield func())) 
 	}
 }
 
-// overlapLimit returns how many calls of a set of locks may wait for replies at the same time. That
-// is the number of requests that a master can answer in half of the timeout, but at most
-// maxOverlap. With more calls, requests could time out before they are sent.
+// overlapLimit returns how many of a set's calls may await replies at once: the number of requests
+// a master can answer in half the timeout, up to maxOverlap. With any more, requests could time out
+// before being sent.
 func (c *core) overlapLimit(s *settings, timeout time.Duration) int {
 	batches := 1
 	if trip := c.roundTrip(); trip > 0 {
@@ -59,17 +59,16 @@ func (c *core) overlapLimit(s *settings, timeout time.Duration) int {
 	return min(max(batches*s.kind.onMasters().PerBatch(), 1), maxOverlap)
 }
 
-// A coroutine is one call of overlapCalls.
+// A coroutine is one of the calls run by overlapCalls.
 type coroutine struct {
-	// resume runs the call until it yields or returns, and reports whether it has yielded.
+	// resume runs the call until it yields or returns, and reports whether it yielded.
 	resume func() (_ struct{}, yielded bool)
 
-	// finish runs the call to its end, and ignores its yields.
+	// finish runs the call to completion, ignoring yields.
 	finish func()
 }
 
-// newCoroutine returns the coroutine that runs call for the index i. The call begins at the first
-// resume.
+// newCoroutine returns a coroutine that runs call with index i, starting when first resumed.
 func newCoroutine(i int, call func(i int, yield func())) (co coroutine) {
 	co.resume, co.finish = iter.Pull(func(yield func(struct{}) bool) {
 		call(i, func() { yield(struct{}{}) })
@@ -77,34 +76,33 @@ func newCoroutine(i int, call func(i int, yield func())) (co coroutine) {
 	return co
 }
 
-// An overlapContext is the context of a call that runs as a coroutine. The code for a single lock
-// finds out from its context's type that it shares its round trips.
+// An overlapContext is the context of a call running as a coroutine. The single-lock code checks
+// for this type to detect that it is sharing round trips.
 type overlapContext struct {
 	context.Context
 
 	// yield lets the other calls run.
 	yield func()
 
-	// detach receives the function that runOrDetach hands over, so that callEach can run that
-	// function in a goroutine. It is nil for the attempts of AcquireAll, which never call
-	// runOrDetach.
+	// detach takes the function passed to runOrDetach, which callEach then runs in a goroutine. It
+	// is nil for AcquireAll's attempts, which never call runOrDetach.
 	detach func(rest func(context.Context) error)
 }
 
-// letOthersSend yields to the other calls if ctx is that of a coroutine, and otherwise does nothing.
-// Call it after sending a request, and before waiting for the replies.
+// letOthersSend yields to the other calls if ctx belongs to a coroutine, and does nothing
+// otherwise. Call it between sending a request and waiting for the replies.
 func letOthersSend(ctx context.Context) {
 	if call, ok := ctx.(*overlapContext); ok {
 		call.yield()
 	}
 }
 
-// runOrDetach runs rest, the part of a call such as Extend that may pause or retry. Its caller
-// must return the result of runOrDetach as its own.
+// runOrDetach runs rest, the part of an operation such as Extend that may sleep or retry. The
+// caller must return the result unchanged.
 //
-// Usually runOrDetach just calls rest. But in a coroutine of callEach, a pause would delay the
-// calls for all other locks. So there runOrDetach returns nil at once. callEach then runs rest in
-// a goroutine, and uses the result of rest in place of that nil.
+// Normally it just calls rest. In one of callEach's coroutines, however, sleeping would delay all
+// the other locks, so it returns nil immediately. callEach then runs rest in a goroutine and uses
+// that result instead.
 func runOrDetach(ctx context.Context, rest func(context.Context) error) error {
 	if call, ok := ctx.(*overlapContext); ok {
 		call.detach(rest)
@@ -113,9 +111,9 @@ func runOrDetach(ctx context.Context, rest func(context.Context) error) error {
 	return rest(ctx)
 }
 
-// callEach calls a method of each lock, such as Extend, so that the calls share their round trips.
-// It waits for all calls, and returns their errors joined. timeout returns how long the method waits
-// for a master.
+// callEach calls a method, such as Extend, on each lock so that the calls share round trips. It
+// waits for all of them and joins their errors. timeout returns how long the method waits for a
+// master.
 func callEach(ctx context.Context, locks []*Lock, method func(*Lock, context.Context) error, timeout func(*settings) time.Duration) error {
 	if ctx == nil {
 		return invalid("the context is nil")
@@ -133,12 +131,12 @@ func callEach(ctx context.Context, locks []*Lock, method func(*Lock, context.Con
 	}
 	overlapCalls(len(locks), calls.limit, calls.call)
 	for calls.detached.Load() > 0 {
-		calls.ended.Wait(context.Background(), clock.Forever) // each call ends with ctx
+		calls.ended.Wait(context.Background(), clock.Forever) // each call returns once ctx is done
 	}
 	return errors.Join(calls.errs...)
 }
 
-// A setCall is one run of callEach.
+// A setCall holds the state of one call to callEach.
 type setCall struct {
 	core *core
 
@@ -148,25 +146,24 @@ type setCall struct {
 	method  func(*Lock, context.Context) error
 	timeout func(*settings) time.Duration
 
-	// errs has the result of the call for each lock.
+	// errs holds the result for each lock.
 	errs []error
 
-	// stalled is true once a call has waited for the masters for a long time, and has not succeeded.
+	// stalled is set once a call has waited a long time for the masters without succeeding.
 	stalled bool
 
-	// detached counts the calls that go on in a goroutine of their own.
+	// detached counts the calls that are continuing in their own goroutines.
 	detached atomic.Int64
 
-	// ended is set whenever detached falls to 0.
+	// ended is signaled whenever detached drops to 0.
 	ended *clock.Signal
 }
 
 // limit returns how many calls may overlap when the call for locks[next] is about to start.
 //
-// Usually the limit is that of overlapLimit, which leaves room for the client's other requests. In
-// two cases, all calls start at once: if the masters stall, because each lock would otherwise wait
-// for the timeouts of the locks before it, and if the lease of the last lock could end before its
-// call starts.
+// This is usually overlapLimit, which leaves room for the client's other requests. All calls start
+// at once, however, if the masters are stalled, since each lock would otherwise wait for its
+// predecessors to time out, or if the last lock's lease could expire before its call starts.
 func (c *setCall) limit(next int) int {
 	last := c.locks[len(c.locks)-1].grant
 	usual := c.core.overlapLimit(last.claim.settings, c.timeout(last.claim.settings))
@@ -177,8 +174,8 @@ func (c *setCall) limit(next int) int {
 	return usual
 }
 
-// call runs the method for locks[i] as a coroutine. If the method hands the rest of its work to
-// runOrDetach, call starts a goroutine for that work.
+// call runs the method for locks[i] as a coroutine. If the method passes its remaining work to
+// runOrDetach, call starts a goroutine for it.
 func (c *setCall) call(i int, yield func()) {
 	start := c.core.clock.Now()
 	var rest func(context.Context) error

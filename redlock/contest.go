@@ -12,48 +12,48 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// A contest is a series of attempts of one caller, which ends when it is clear whether the caller can
-// have the lock now. Usually the first attempt makes that clear.
+// A contest is a series of attempts by one caller that lasts until it is clear whether the lock can
+// be acquired right now. One attempt is usually enough.
 //
-// Further attempts are needed if several clients ask for a free lock at the same time, and each gets
-// too few masters. A refusal shows the value of the rival that has the master, so the clients can
-// agree without talking to each other. The client with the smallest value *leads*: it keeps its
-// masters and asks again. The others *make way*: they delete their keys, pause, and start a new
-// attempt. [vote.NextMove] takes that decision.
+// More are needed when several clients request a free lock at once and none wins a quorum. A
+// refusal includes the value of the rival holding that master, so the clients can break the tie
+// without talking to each other. The client with the smallest value "leads": it keeps its keys and
+// asks again. The others "make way": they delete their keys, back off, and start a new attempt.
+// [vote.NextMove] makes this decision.
 //
-// A contest only makes sure that some client wins. Safety rests on the quorum alone.
+// Contests only ensure that some client wins. Safety depends on the quorum alone.
 type contest struct {
 	acquisition
 
-	// rounds counts the rounds in which the attempts of this contest have asked for the lock.
+	// rounds counts the acquire rounds across all attempts.
 	rounds int
 
 	// splits counts the attempts that failed because the masters did not agree on a token.
 	splits int
 
-	// rivals remembers the other clients in the contest. It is nil until a round has failed.
+	// rivals tracks the other clients in the contest. It is nil until a round fails.
 	rivals *rivals
 
-	// askedAgain is true once the contest has gone on although the lock looked taken, see
-	// rivalsMayGiveUp. A contest does that only once.
+	// askedAgain is set when the contest continues even though the lock appears to be held (see
+	// rivalsMayGiveUp). This happens at most once.
 	askedAgain bool
 }
 
-// A retry says whether and when a contest goes on after a failed attempt.
+// A retry describes whether and when a contest continues after a failed attempt.
 type retry struct {
-	// wanted is true if the caller makes another attempt.
+	// wanted is true if the caller should make another attempt.
 	wanted bool
 
-	// localCause is true if something inside this client made the attempt fail. Waiting in line behind
-	// other clients would not help then.
+	// localCause is true if the failure originated within this client, so that waiting in line
+	// behind other clients would not help.
 	localCause bool
 
-	// jitter is the upper bound of the random part of the pause before the next attempt.
+	// jitter is the maximum random delay added before the next attempt.
 	jitter time.Duration
 }
 
-// compete runs a contest, and returns the lock or the reason why the caller cannot have it now.
-// ticket is the caller's place among the waiting clients, or "" if it has none.
+// compete runs a contest and returns the lock, or the reason it cannot be acquired right now.
+// ticket is the caller's entry in the wait list, or "" if it has none.
 func (a *acquisition) compete(ticket string) (*Lock, error) {
 	c := contest{acquisition: *a}
 	var lastFailure error
@@ -79,15 +79,15 @@ func (a *acquisition) compete(ticket string) (*Lock, error) {
 		if err != nil {
 			return nil, err
 		}
-		// The leading client needs two round trips: one to see that our keys are gone, and one to win.
-		// If that client has stopped, the jitter keeps the others from colliding again.
+		// The leader needs two round trips: one to see that our keys are gone and one to win. If
+		// the leader has stopped, the jitter keeps the others from colliding again.
 		a.client.core.sleep(a.ctx, c.pause(1)+jitter)
 	}
 }
 
-// askWhileLeading sends the first round of an attempt, and further rounds for as long as the attempt
-// leads the contest. It reports whether the attempt stops to make way for a rival. Otherwise the
-// attempt has won, or another attempt would be useless.
+// askWhileLeading runs an attempt's first round, followed by more for as long as the attempt leads
+// the contest. It reports whether it stopped to make way for a rival. If not, either the attempt
+// won or retrying is pointless.
 func (c *contest) askWhileLeading(try *attempt) (makesWay bool) {
 	for asked := 1; ; asked++ {
 		c.rounds++
@@ -108,8 +108,8 @@ func (c *contest) askWhileLeading(try *attempt) (makesWay bool) {
 	}
 }
 
-// nextMove decides what an attempt does after its latest round, r. asked is the number of rounds that
-// the attempt has sent.
+// nextMove decides what an attempt does after its latest round, r. asked is the number of rounds it
+// has sent so far.
 func (c *contest) nextMove(r *round, asked int) vote.Move {
 	if decide(r, (*vote.Ballot).Won) { // the usual case needs no copy of the votes
 		return vote.Finish
@@ -139,12 +139,12 @@ func (c *contest) nextMove(r *round, asked int) vote.Move {
 	return move
 }
 
-// rivalsMayGiveUp reports whether the keys of a refused attempt may have made the competing clients
-// give up too. This client must then try again, or no client would get a lock that is free. b has
-// the votes of the attempt, and age is the time since its start.
+// rivalsMayGiveUp reports whether a refused attempt's keys may have caused its rivals to give up as
+// well. If so, this client must try again, or a free lock would go unclaimed. b holds the attempt's
+// votes, and age is the time since it started.
 func rivalsMayGiveUp(b *vote.Ballot, age time.Duration) bool {
-	// A rival gives up if our keys stay for two of its master timeouts. We do not know the rival's
-	// timeout, so we assume the shortest default.
+	// A rival gives up if our keys persist for two of its master timeouts. Its timeout is unknown,
+	// so assume the shortest default.
 	keptMastersTooLong := age > 2*minMasterTimeout && b.Yes() > 0
 	holder, masters := b.Holder()
 	switch {
@@ -156,18 +156,19 @@ func rivalsMayGiveUp(b *vote.Ballot, age time.Duration) bool {
 		// A refusal does not show how many masters the readers need, so they may need ours.
 		return b.Yes() > 0
 	default:
-		// The apparent holder may need a larger quorum than we do, as during a change of the masters.
+		// The apparent holder may need a larger quorum than we do, for example while masters are
+		// being added or removed.
 		lacksItsQuorum := masters < diagnosis.QuorumOf(holder)
 		return lacksItsQuorum && b.Yes()+b.Pending() > 0
 	}
 }
 
-// planRetry decides whether another attempt follows a failed one, and after what pause.
+// planRetry decides whether to retry a failed attempt, and after what delay.
 func (c *contest) planRetry(failed *attempt, madeWay bool) retry {
 	if failed.split {
 		c.splits++
 	}
-	// An unconfirmed attempt had a quorum for a moment, so its rivals may have taken it for a holder.
+	// An unconfirmed attempt briefly had a quorum, so rivals may have mistaken it for a holder.
 	rivalsMayHaveLeft := failed.unconfirmed && c.rounds < vote.MaxContestRounds
 	usual := retry{wanted: madeWay || rivalsMayHaveLeft, jitter: c.pause(c.rounds + 1)}
 	next := c.settings.kind.adjustRetry(*c, failed, usual)
@@ -177,15 +178,15 @@ func (c *contest) planRetry(failed *attempt, madeWay bool) retry {
 	return next
 }
 
-// canWaitInLine reports whether the caller may wait for its turn among the waiting clients. Such a
-// caller does not retry within the contest. On a busy lock, it could lose again and again, whereas
-// the line serves the clients in order.
+// canWaitInLine reports whether the caller can join the wait list. Such a caller does not retry
+// within the contest, because it could keep losing on a busy lock, whereas the wait list serves
+// clients in order.
 func (c *contest) canWaitInLine() bool { return c.queued && c.timeLeft() > 0 }
 
-// pause returns the length of a pause in a contest: one round trip, doubled n times.
+// pause returns a backoff delay of one round trip, doubled n times.
 //
-// The pause is at most 16 round trips, or a quarter of the master timeout if that is longer. The
-// time that [WithMaxWait] leaves the caller lowers this limit, but not below 4 round trips.
+// The delay is capped at 16 round trips or a quarter of the master timeout, whichever is longer.
+// The time remaining under [WithMaxWait] lowers the cap, but never below 4 round trips.
 func (c *contest) pause(n int) time.Duration {
 	trip := max(c.client.core.roundTrip(), 500*time.Microsecond)
 	bound := max(16*trip, c.settings.masterTimeout/4)
@@ -195,23 +196,22 @@ func (c *contest) pause(n int) time.Duration {
 	return min(trip<<min(n, 10), max(4*trip, bound))
 }
 
-// overdue reports whether the limit of [WithMaxWait] has passed, after which the contest gets fewer
-// rounds. With a limit of 0, overdue is always false, because such a caller gets one whole contest,
-// as with TryAcquire.
+// overdue reports whether the [WithMaxWait] limit has passed, after which the contest gets fewer
+// rounds. It is always false for a limit of 0, which allows one full contest, like TryAcquire.
 func (c *contest) overdue() bool { return c.settings.maxWait > 0 && c.timeLeft() <= 0 }
 
-// rivals remembers since when a contest has seen the key of each other client. A key that stays for
-// longer than makeWayTime belongs to a holder, or to a client that has stopped. The contest does not
-// wait for such a client to delete its keys.
+// rivals tracks when a contest first saw each competing client's key. A key that persists longer
+// than makeWayTime belongs to a holder or to a client that has stopped, so the contest does not
+// wait for it to be deleted.
 type rivals struct {
-	// makeWayTime is the time within which a working rival deletes its keys.
+	// makeWayTime is how long a healthy rival may take to delete its keys.
 	makeWayTime time.Duration
 
-	// asked and answered are the start and the end of the latest round.
+	// asked and answered are the start and end times of the latest round.
 	asked, answered clock.Reading
 
-	// firstSeen maps each rival's value to the time at which the contest first saw it. That time is
-	// the end of the round after which Stays was first called with the value.
+	// firstSeen maps each rival's value to when it was first seen: the end of the round that
+	// preceded the first call to Stays with that value.
 	firstSeen map[string]clock.Reading
 }
 
@@ -227,8 +227,8 @@ func (r *rivals) Stays(value string) bool {
 	return r.asked.Since(r.firstSeen[value]) > r.makeWayTime
 }
 
-// randomUpTo returns a random time from 0 to bound. It reads the source of [WithRandom], so that a
-// simulation can repeat a run.
+// randomUpTo returns a random duration in [0, bound]. It reads from the [WithRandom] source so that
+// simulations are reproducible.
 func randomUpTo(bound time.Duration, s *settings) (time.Duration, error) {
 	var b [8]byte
 	if _, err := io.ReadFull(s.random, b[:]); err != nil {

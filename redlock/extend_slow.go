@@ -9,24 +9,22 @@ import (
 	"github.com/quorumlock/quorumlock/clock"
 )
 
-// If the masters do not answer an extension in time, they may be slow, or the request may be lost.
-// The client cannot tell, so it provides for both. A slow round may take the rest of the lease, and
-// goes past the transport's queues. Beside it, further rounds repeat the request.
+// When an extension is not answered in time, either the masters are slow or the request was lost.
+// The client cannot tell which, so it handles both: a "slow round" bypasses the transport's queues
+// and may wait for the rest of the lease, while additional rounds retry the request.
 
-// maxSlowRound is the longest timeout of a slow round, which is an extension that may wait for the
-// rest of the lease. The limit exists because each silent master ties up a connection and a
-// goroutine until that timeout.
+// maxSlowRound caps the timeout of a slow round, because each unresponsive master ties up a
+// connection and a goroutine until the round times out.
 const maxSlowRound = time.Minute
 
-// interval returns how long the client waits before it repeats an unanswered extension. That is the
-// master timeout, but at most an eighth of the TTL, so that the lease allows several repetitions.
-// During a minimum hold the lease may be much longer than the TTL, and then an eighth of the
-// remaining lease is the limit.
+// interval returns how long to wait before retrying an unanswered extension. It is the master
+// timeout, capped at an eighth of the TTL so that several retries fit within the lease. During a
+// minimum hold, the lease may be much longer than the TTL, and the cap is then an eighth of the
+// remaining lease.
 //
-// If a go-redis client has fewer than four connections, the limit is a quarter instead of an
-// eighth. Such a pool has only one connection for slow rounds, and a slow round that is lost blocks
-// that connection until the lease ends. The longer wait lets an outage of a fifth of the TTL pass
-// before the slow round is sent.
+// If a go-redis client has fewer than four connections, the cap is a quarter instead. Such a pool
+// has only one connection for slow rounds, and a lost slow round blocks it until the lease expires.
+// The longer wait rides out an outage of a fifth of the TTL before the slow round is sent.
 func (e *extender) interval() time.Duration {
 	s := e.claim.settings
 	longest := max(s.ttl, e.lease.Left()) / 8
@@ -36,9 +34,9 @@ func (e *extender) interval() time.Duration {
 	return min(s.masterTimeout, max(longest, minMasterTimeout))
 }
 
-// waitsForSlowMasters reports whether [Lock.Extend] keeps waiting for the masters after the master
-// timeout. It does so by default, but not with [WithMasterTimeout], because a caller that has
-// chosen a timeout expects an answer by then.
+// waitsForSlowMasters reports whether [Lock.Extend] keeps waiting past the master timeout. It does
+// by default, but not with [WithMasterTimeout], because a caller that sets a timeout expects a
+// result by then.
 func (s *settings) waitsForSlowMasters() bool { return s.timeout == derived }
 
 // extendTimeout returns how long [Lock.Extend] may wait for the masters.
@@ -49,36 +47,34 @@ func (s *settings) extendTimeout() time.Duration {
 	return s.masterTimeout
 }
 
-// unanswered reports whether a round has failed because too few masters answered within its
-// timeout. err is the round's result. The transport's timers may run faster than the lock's clock,
-// so a timeout that is over except for the drift counts as over.
+// unanswered reports whether err, the round's result, is due to too few masters replying before the
+// timeout. The transport's timers may run faster than the lock's clock, so the comparison allows
+// for clock drift.
 func (r *extension) unanswered(err error) bool {
 	timeIsUp := r.TimedOut || r.core.since(r.start) >= r.settings.validity(r.Timeout)
 	return timeIsUp && errors.Is(err, ErrNoQuorum)
 }
 
-// An overdueExtension is an extension whose first round has had no answer within [extender.interval],
-// so that the client must now repeat the request.
+// An overdueExtension is an extension that must be retried because its first round was not answered
+// within [extender.interval].
 type overdueExtension struct {
 	*extender
 
-	// limit is the latest end of the new lease, counted from the start of the attempt.
+	// limit is the latest allowed expiry of the new lease, relative to the start of the attempt.
 	limit time.Duration
 
-	// keepWaiting is true if the caller goes on waiting after the first round has timed out.
+	// keepWaiting is true if the caller continues to wait after the first round times out.
 	keepWaiting bool
 
-	// first is the first round while it still waits for replies. It is nil if that round had
-	// already timed out.
+	// first is the first round if it is still awaiting replies, or nil if it has timed out.
 	first *extension
 
-	// timeout is the error of the first round if first is nil.
+	// timeout is the first round's error if first is nil.
 	timeout error
 }
 
-// retryUntilAnswered continues an extension that the masters have not answered in time. It sends one round
-// that may wait for the rest of the lease, and also repeats the request after each
-// [extender.interval]. It returns the outcome of the first round that the masters answer.
+// retryUntilAnswered continues an overdue extension. It sends a slow round and also retries the
+// request every [extender.interval]. It returns the outcome of the first round to be answered.
 func (o overdueExtension) retryUntilAnswered(ctx context.Context) error {
 	s := o.claim.settings
 	rounds := newOpenRounds(ctx, o.extender, o.keepWaiting)
@@ -107,8 +103,8 @@ func (o overdueExtension) retryUntilAnswered(ctx context.Context) error {
 	return o.lease.LastFailure(errClosed)
 }
 
-// sendSlowRound sends a round that may wait for the rest of the lease, and adds it to the open
-// rounds. It sends nothing and returns false if the lease cannot grow, or the client is closed.
+// sendSlowRound sends a round that may wait for the rest of the lease and adds it to rounds. It
+// returns false without sending if the lease cannot be extended or the client is closed.
 func (o overdueExtension) sendSlowRound(rounds *openRounds) bool {
 	r := o.prepare(o.limit)
 	if r == nil || r.core.closed() {
@@ -121,7 +117,7 @@ func (o overdueExtension) sendSlowRound(rounds *openRounds) bool {
 	return true
 }
 
-// runOrdinaryRound repeats the request, and waits for the replies for one master timeout.
+// runOrdinaryRound retries the request and waits up to one master timeout for the replies.
 func (o overdueExtension) runOrdinaryRound(rounds *openRounds) {
 	r := o.prepare(o.limit)
 	if r == nil {
@@ -136,43 +132,40 @@ func (o overdueExtension) runOrdinaryRound(rounds *openRounds) {
 	}
 }
 
-// openRounds tracks the rounds of one extension that wait for replies at the same time, and holds
-// the outcome for the caller.
+// openRounds tracks an extension's concurrent rounds and holds the outcome for the caller.
 type openRounds struct {
 	// extender applies the result of each round to the lease.
 	extender *extender
 
-	// keepWaiting is true if the caller goes on waiting after the first round has timed out.
+	// keepWaiting is true if the caller continues to wait after the first round times out.
 	keepWaiting bool
 
-	// open counts the rounds in the background that have no result yet.
+	// open counts the background rounds that have no result yet.
 	open atomic.Int32
 
-	// outcome points to the result of the round that has decided the extension. It is nil until
-	// then.
+	// outcome is the result of the round that decided the extension, or nil while it is undecided.
 	outcome atomic.Pointer[error]
 
-	// undecided is the context on which the caller waits. It ends when there is an outcome, or with
-	// the caller's own context.
+	// undecided is the context that the caller waits on. It is derived from the caller's context
+	// and is canceled once there is an outcome.
 	undecided context.Context
 
-	// wakeCaller ends undecided.
+	// wakeCaller cancels undecided.
 	wakeCaller context.CancelFunc
 
-	// needed is the context of the rounds in the background. It ends when one round has succeeded,
-	// so that no other round reports a failure.
+	// needed is the context for the background rounds. It is canceled when one round succeeds, so
+	// that the others do not report a failure.
 	needed context.Context
 
-	// dropRounds ends needed.
+	// dropRounds cancels needed.
 	dropRounds context.CancelFunc
 
-	// users counts the caller and the rounds in the background, which may outlive the caller. The
-	// last of them frees both contexts.
+	// users is a reference count for both contexts. It includes the caller and the background
+	// rounds, which may outlive the caller.
 	users atomic.Int32
 }
 
-// newOpenRounds returns an openRounds without any rounds. The caller must call leave when it stops
-// waiting.
+// newOpenRounds returns an empty openRounds. The caller must call leave when it stops waiting.
 func newOpenRounds(ctx context.Context, e *extender, keepWaiting bool) *openRounds {
 	rounds := &openRounds{extender: e, keepWaiting: keepWaiting}
 	rounds.undecided, rounds.wakeCaller = context.WithCancel(ctx)
@@ -181,7 +174,7 @@ func newOpenRounds(ctx context.Context, e *extender, keepWaiting bool) *openRoun
 	return rounds
 }
 
-// await waits for the replies to a round in the background, and then concludes the round.
+// await starts a goroutine that waits for r's replies and then concludes it.
 func (rounds *openRounds) await(r *extension) {
 	rounds.open.Add(1)
 	rounds.users.Add(1)
@@ -195,12 +188,12 @@ func (rounds *openRounds) await(r *extension) {
 	})
 }
 
-// conclude applies the votes of a round in the background to the lease, and usually makes its
-// result the outcome of the extension.
+// conclude applies a background round's votes to the lease. The result usually becomes the outcome
+// of the extension.
 //
-// If the round had no quorum, but other rounds are open and the caller has time, conclude leaves
-// the outcome to those rounds. One of them may still succeed: for example, a master with too many
-// clients refuses the new connection of a slow round, but still answers the first round.
+// If the round failed to reach a quorum while other rounds are open and the caller still has time,
+// the outcome is left to those rounds, since one may yet succeed. For example, a master at its
+// client limit rejects a slow round's new connection but still answers the first round.
 func (rounds *openRounds) conclude(r *extension) {
 	err := rounds.extender.conclude(r)
 	isLast := rounds.open.Add(-1) == 0
@@ -213,8 +206,8 @@ func (rounds *openRounds) conclude(r *extension) {
 	}
 }
 
-// decide sets the outcome of the extension unless another round has set it, and wakes the caller. A
-// success also ends the other rounds.
+// decide sets the extension's outcome, unless it is already set, and wakes the caller. On success,
+// it also abandons the other rounds.
 func (rounds *openRounds) decide(err error) {
 	rounds.outcome.CompareAndSwap(nil, &err)
 	rounds.wakeCaller()
@@ -223,8 +216,7 @@ func (rounds *openRounds) decide(err error) {
 	}
 }
 
-// leave records that the caller or a round is done with the contexts, and frees them after their
-// last user.
+// leave drops one reference to the contexts and cancels them if it was the last.
 func (rounds *openRounds) leave() {
 	if rounds.users.Add(-1) == 0 {
 		rounds.wakeCaller()

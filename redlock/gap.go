@@ -13,53 +13,53 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// A busy lock is never free, because each release reserves it for the next ticket. So a client
-// without a ticket would never get it. That is a client of another library, of version 0.1, or one
-// whose user may not use channels. For these clients, some releases leave a gap: the client keeps
-// its own callers back, and asks for the handover only when the gap ends.
+// A busy lock is never free, because each release reserves it for the next ticket. Clients without
+// a ticket would therefore starve: those that use another library or version 0.1, and those whose
+// Redis user has no access to channels. To give them a chance, some releases leave a gap, during
+// which the client holds back its own callers. It requests the handover when the gap is over.
 //
-//	gap    length  how often     for whom
-//	long   300 ms  every 750 ms  another library, for 5 minutes after a waiter has seen it hold the lock
+//	gap    length  frequency     left for
+//	long   300 ms  every 750 ms  another library, for 5 minutes after a waiter sees it hold the lock
 //	short    5 ms  every 100 ms  all other clients without a ticket
 //
-// A long gap leaves the lock free. A short gap usually keeps back only the callers of this client,
-// and the release still wakes the next waiter. legacy.go has the exception.
+// A long gap leaves the lock free. A short gap usually holds back only this client's callers, and
+// the release still wakes the next waiter; see legacy.go for the exception.
 //
-// A gap has three parts. Waiters note which kinds of holders they meet (noteHolder). A release
-// begins the gap (leaveGap). Callers stay back until the gap ends (awaitGap).
+// The mechanism has three parts: waiters record which kinds of holder they encounter (noteHolder),
+// a release starts the gap (leaveGap), and callers wait it out (awaitGap).
 //
-// Every gap ends with a handover, but any client may take the lock before that, and so pass the
-// waiters. A holder that may have passed the waiters hands the lock over with its release, so that
-// it cannot pass them again. Safety does not depend on gaps.
+// Every gap ends with a handover, but until then any client can take the lock ahead of the waiters.
+// A holder that may have done so hands the lock over on release, so that it cannot overtake them
+// twice. Safety does not depend on gaps.
 const (
-	// A long gap takes the last longGap of each longPeriod. The periods follow the masters' time, so
-	// that all clients pause together. longGap is longer than the pauses of redsync, which are up to
-	// 250 ms.
+	// A long gap occupies the last longGap of each longPeriod. Periods are aligned to the masters'
+	// time so that all clients pause together. longGap exceeds redsync's retry delay of up to 250
+	// ms.
 	longGap    = 300 * time.Millisecond
 	longPeriod = 750 * time.Millisecond
 
-	// A short gap lasts at least minShortGap. A busy lock has one in each shortPeriod.
+	// A short gap lasts at least minShortGap. A busy lock gets one per shortPeriod.
 	minShortGap = 5 * time.Millisecond
 	shortPeriod = 100 * time.Millisecond
 
-	// otherLibraryWindow is how long the client leaves long gaps after it has seen another library
-	// hold the lock.
+	// otherLibraryWindow is how long the client keeps leaving long gaps after seeing another
+	// library hold the lock.
 	otherLibraryWindow = 5 * time.Minute
 )
 
-// shortGap returns how long a lock must stay free so that a client without a ticket can receive the
-// message about the release, and take the lock.
+// shortGap returns how long a lock must stay free for a client without a ticket to receive the
+// release notification and take the lock.
 func (c *core) shortGap() time.Duration { return minShortGap + 2*c.roundTrip() }
 
-// sinceGap divides the masters' time into periods, each of which ends with a gap of the given
-// length. It returns the time since the last of these gaps ended. During a gap the result is
-// negative: -20 ms means that the gap lasts for another 20 ms.
+// sinceGap divides the masters' time into periods that each end with a gap of the given length, and
+// returns the time since the last gap ended. The result is negative during a gap: -20 ms means that
+// 20 ms remain.
 func (c *core) sinceGap(gap, period time.Duration, now clock.Reading) time.Duration {
 	sinceStart := (c.masters.Time(now) + gap.Microseconds()) % period.Microseconds()
 	return time.Duration(sinceStart)*time.Microsecond - gap
 }
 
-// noteRivals calls noteHolder for each holder that has refused the waiter's last attempt.
+// noteRivals calls noteHolder for each holder that blocked the waiter's last attempt.
 func (w *waiter) noteRivals() {
 	for _, master := range w.refusal.Masters() {
 		if held, ok := master.Err.(*heldError); ok {
@@ -68,12 +68,11 @@ func (w *waiter) noteRivals() {
 	}
 }
 
-// noteHolder checks whether the lock's holder is a client that cannot wait in line: one of version
-// 0.1, or of another library. If so, this client will leave the lock free at times, so that such a
-// client can get it again.
+// noteHolder records whether the lock's holder uses version 0.1 or another library, and so cannot
+// wait in line. If it does, this client starts leaving gaps so that it can get the lock again.
 //
-// value is the value of the holder's key, or "" if the waiter does not know it. With
-// [WithOtherLibraries], every holder counts as another library, unless it is of version 0.1.
+// value is the value of the holder's key, or "" if unknown. With [WithOtherLibraries], any holder
+// other than a version 0.1 client counts as another library.
 func (w *waiter) noteHolder(value string) {
 	records, now := &w.client.core.gaps, w.settings.clock.Now().Boot
 	switch {
@@ -84,14 +83,14 @@ func (w *waiter) noteHolder(value string) {
 	}
 }
 
-// isOtherLibraryValue reports whether a key has a value that this version never writes.
+// isOtherLibraryValue reports whether value is one that this version never writes to a key.
 func isOtherLibraryValue(value string) bool {
 	isOurs := keyspace.OwnerOf(value) != "" || value == transport.SharedHolder || transport.IsReservation(value)
 	return value != "" && !isOurs
 }
 
-// leaveGap runs before a release is sent, and checks whether a gap is due: a pause in which clients
-// without a ticket can get the lock. If so, leaveGap adjusts the release and begins the gap.
+// leaveGap is called before a release is sent. If a gap is due, it adjusts the release and starts
+// the gap.
 func (g *grant) leaveGap(release *round) {
 	now := release.start.Boot
 	record := release.core.gaps.find(release.Name, now)
@@ -100,7 +99,7 @@ func (g *grant) leaveGap(release *round) {
 		release.core.gaps.update(release.Name, now, func(r *gapRecord) { r.hadLock = true })
 	}
 	switch {
-	case release.Keep > 0: // the minimum hold keeps the lock taken, so a gap would be of no use
+	case release.Keep > 0: // a gap is useless while the minimum hold keeps the lock taken
 	case sharedWithOtherLibrary && g.heldDuringLongGap(release):
 		g.leaveLongGap(release)
 	case record.owesGapToOldVersion(release) || g.heldAtEndOfShortPeriod(release):
@@ -114,25 +113,25 @@ func (g *grant) heldDuringLongGap(release *round) bool {
 	return release.core.sinceGap(longGap, longPeriod, release.start) < held
 }
 
-// heldAtEndOfShortPeriod reports whether a shortPeriod has ended while this holder used the lock,
-// so that its release must leave a short gap. The holder's attempt and the handover before it count
-// as use too. Otherwise a period could end between two holders, and neither would leave the gap.
+// heldAtEndOfShortPeriod reports whether a shortPeriod ended during this holder's turn, in which
+// case its release must leave a short gap. The turn includes the attempt and the preceding
+// handover. Otherwise a period could end between two holders, and neither would leave the gap.
 func (g *grant) heldAtEndOfShortPeriod(release *round) bool {
 	used := release.start.Boot - g.claim.start.Boot + release.core.roundTrip()
 	return release.core.sinceGap(0, shortPeriod, release.start) < used
 }
 
-// leaveLongGap begins a long gap, in which the clients of another library can get the lock. Usually
-// the release then wakes no waiter, so that the lock stays free. But a holder that has not waited
-// in line may have passed the waiters, so its release hands the lock over to them at once.
+// leaveLongGap starts a long gap for clients of another library. The release normally wakes no
+// waiter, so the lock stays free. A holder that did not wait in line may have overtaken the
+// waiters, however, so its release hands the lock over immediately.
 func (g *grant) leaveLongGap(release *round) {
 	tenure := g.endTenure(release)
 	release.Wake = !tenure.waitedInLine
 	release.core.beginGap(release.Name, longGap, release.settings)
 }
 
-// leaveShortGap makes the release hand the lock over, and keeps the waiting callers of this client
-// back for a moment. If no other client has a ticket, the lock is free during that moment.
+// leaveShortGap makes the release hand the lock over and briefly holds back this client's queued
+// callers. The lock is free during that time unless another client has a ticket.
 func (g *grant) leaveShortGap(release *round, record gapRecord) {
 	tenure := g.endTenure(release)
 	release.Wake = true
@@ -147,30 +146,30 @@ func (g *grant) leaveShortGap(release *round, record gapRecord) {
 	release.core.beginGap(release.Name, length, release.settings)
 }
 
-// An endedTenure describes a tenure that has just ended because a gap is due. A tenure is the time
-// for which a client passes a lock among its own callers.
+// An endedTenure describes a tenure that was cut short for a gap. A tenure is the period during
+// which a client passes a lock among its own callers.
 type endedTenure struct {
-	// origin says how the first caller of the tenure has got the lock.
+	// origin is how the tenure's first caller acquired the lock.
 	origin queue.Origin
 
-	// waitedInLine is true if that caller or the last holder has waited with a ticket. Otherwise the
-	// client may have taken the lock during a gap, and passed the waiters.
+	// waitedInLine is true if the first or the last holder waited with a ticket. Otherwise the
+	// client may have taken the lock during a gap, ahead of the waiters.
 	waitedInLine bool
 
-	// callersWait is true if more callers of this client wait for the lock.
+	// callersWait is true if more of this client's callers are queued for the lock.
 	callersWait bool
 }
 
-// endTenure makes this release the last before the client stops passing the lock among its own
-// callers, even if that tenure has time left.
+// endTenure stops the client from passing the lock among its own callers after this release, even
+// if the tenure has time left.
 func (g *grant) endTenure(release *round) endedTenure {
 	origin, callersWait := g.queues.EndTenure(&g.lease, release.start.Boot)
 	waitedInLine := origin == queue.FromList || g.claim.ticket != ""
 	return endedTenure{origin: origin, waitedInLine: waitedInLine, callersWait: callersWait}
 }
 
-// beginGap keeps the client's callers away from a lock for a time, and then asks the masters to hand
-// the lock over. The new gap replaces an earlier gap of the same lock.
+// beginGap holds back the client's callers for the given time and then asks the masters to hand the
+// lock over. It supersedes any earlier gap for the same lock.
 func (c *core) beginGap(name string, length time.Duration, s *settings) {
 	now := c.clock.Now().Boot
 	end := now + length
@@ -181,7 +180,7 @@ func (c *core) beginGap(name string, length time.Duration, s *settings) {
 	})
 }
 
-// endGap asks for the handover that ends a gap, unless another gap has begun that ends later.
+// endGap requests the handover that closes a gap, unless a gap that ends later has superseded it.
 func (c *core) endGap(name string, end time.Duration, s *settings) {
 	now := c.clock.Now().Boot
 	if replaced := c.gaps.find(name, now).gapEnd > end; replaced {
@@ -195,9 +194,9 @@ func (c *core) endGap(name string, end time.Duration, s *settings) {
 	})
 }
 
-// gapLeft returns how long a caller must wait before it asks for a lock, because the client is
-// leaving a gap for other clients. owesHandover is true if the client has begun a gap, and has not
-// yet asked the masters for the handover that ends it. Readers and callers for a slot ignore gaps.
+// gapLeft returns how long a caller must wait for the current gap before requesting the lock.
+// owesHandover is true if the client started a gap and has yet to request the closing handover.
+// Gaps do not apply to readers or slots.
 func (c *core) gapLeft(name string, s *settings, now clock.Reading) (left time.Duration, owesHandover bool) {
 	record := c.gaps.find(name, now.Boot)
 	if !s.exclusive() {
@@ -211,9 +210,8 @@ func (c *core) gapLeft(name string, s *settings, now clock.Reading) (left time.D
 	return max(longGapLeft, ownGapLeft, 0), record.gapEnd != 0
 }
 
-// awaitGap keeps the waiter from asking for the lock while the client leaves a gap for other
-// clients. It returns when the gap has ended, when the masters hand the lock to the waiter, or when
-// the caller is running out of time.
+// awaitGap blocks while the client is leaving a gap. It returns when the gap is over, the masters
+// hand the lock to the waiter, or the caller is running out of time.
 func (w *waiter) awaitGap(now clock.Reading) {
 	core := w.client.core
 	gap, owesHandover := core.gapLeft(w.name, w.settings, now)
@@ -232,9 +230,9 @@ func (w *waiter) awaitGap(now clock.Reading) {
 	}
 }
 
-// prepareLongPause runs before a waiter sleeps through a long gap. It records the gap as the reason
-// for the wait, unless the waiter has a reason already. It also puts the waiter's ticket into the
-// masters' lists, so that clients that do not observe the gap cannot pass the waiter meanwhile.
+// prepareLongPause is called before a waiter sleeps through a long gap. It records the gap as the
+// reason for the wait, unless there already is one. It also adds the waiter's ticket to the wait
+// lists, so that clients that ignore the gap cannot overtake it.
 func (w *waiter) prepareLongPause(pause time.Duration) {
 	if w.reason == nil {
 		const format = "redlock: acquire %q: %w: or left free for a moment, for clients of another library"
@@ -246,9 +244,9 @@ func (w *waiter) prepareLongPause(pause time.Duration) {
 	}
 }
 
-// sleepThroughGap sleeps until stay has passed since start. It returns early if a quorum of the masters
-// has handed the lock to the waiter, or if the caller may not wait any longer. The masters'
-// messages may arrive at different times, so sleepThroughGap adds them up.
+// sleepThroughGap sleeps until pause has elapsed since start. It returns early if a quorum hands
+// the lock to the waiter or the caller cannot wait any longer. The masters' messages may arrive
+// separately, so it keeps a running count.
 func (w *waiter) sleepThroughGap(start clock.Reading, pause time.Duration) {
 	core := w.client.core
 	for calls := 0; !w.called && core.since(start) < pause && w.mayWait(); {
@@ -257,11 +255,10 @@ func (w *waiter) sleepThroughGap(start clock.Reading, pause time.Duration) {
 	}
 }
 
-// spareTime returns how long the caller can wait for the end of a gap, and still get a free lock
-// before the deadline of its context. It sets aside the time for the requests that follow the gap,
-// and returns half of the rest.
+// spareTime returns how long the caller can spend in a gap and still acquire a free lock before its
+// context's deadline: half of what remains after allowing for the requests that follow.
 func (w *waiter) spareTime() time.Duration {
-	const tripsAfterGap = 6 // a handover, a poll, and an attempt that may need a confirmation and a hold
+	const tripsAfterGap = 6 // a handover, a poll, an attempt, and perhaps a confirmation and a hold
 	deadline, ok := w.ctx.Deadline()
 	if !ok {
 		return clock.Forever
@@ -269,42 +266,41 @@ func (w *waiter) spareTime() time.Duration {
 	return max(time.Until(deadline)-tripsAfterGap*w.client.core.roundTrip(), 0) / 2
 }
 
-// A gapRecord is what a client remembers about the gaps of one lock, which are the pauses that it
-// leaves for clients without a ticket. Its times are on the boot-time clock. The zero value stands
-// for a lock about which the client knows nothing.
+// A gapRecord holds a client's gap state for one lock. Times are on the boot-time clock. The zero
+// value means that nothing is known about the lock.
 type gapRecord struct {
-	// otherLibraryUntil is the time until which the client expects another library to want the lock.
+	// otherLibraryUntil is when the client stops expecting another library to want the lock.
 	otherLibraryUntil time.Duration
 
-	// oldVersionUntil is the same for a client of version 0.1, see legacy.go.
+	// oldVersionUntil is the equivalent for version 0.1 clients. See legacy.go.
 	oldVersionUntil time.Duration
 
-	// hadLock is true once the client has released the lock while it expected another library. Only
-	// from then on do its callers stay back in every long gap.
+	// hadLock is set once the client has released the lock while expecting another library. Only
+	// then do its callers wait out every long gap.
 	hadLock bool
 
-	// gapEnd is the end of the gap that a release of this client has begun. It is 0 if there is no
-	// such gap, or if the client has asked for the handover that ends it.
+	// gapEnd is the end of the gap started by this client's release. It is 0 if there is none or
+	// the closing handover has been requested.
 	gapEnd time.Duration
 }
 
 func (r gapRecord) expectsOtherLibrary(now time.Duration) bool { return now < r.otherLibraryUntil }
 
-// neededUntil returns the time from which the client may drop the record. A record outlives its gap,
-// because the timer that ends the gap may be late.
+// neededUntil returns when the record can be discarded. A record outlives its gap because the gap's
+// timer may fire late.
 func (r gapRecord) neededUntil() time.Duration {
 	forLateTimer := min(r.gapEnd, longGap) // 0 if there is no gap
 	return max(r.otherLibraryUntil, r.oldVersionUntil, r.gapEnd+forLateTimer)
 }
 
-// maxGapRecords bounds the records of a client.
+// maxGapRecords limits the number of gap records per client.
 const maxGapRecords = 1024
 
-// gapRecords has a [gapRecord] for each lock that is in a gap, or for which the client expects a
+// gapRecords holds a [gapRecord] for each lock that is in a gap or is likely to be wanted by a
 // client without a ticket.
 type gapRecords struct {
-	// neededUntil is the time from which none of the records is needed. Usually it has passed, and
-	// find then needs no mutex.
+	// neededUntil is when the last record becomes obsolete. It is usually in the past, which lets
+	// find skip the mutex.
 	neededUntil atomic.Int64
 
 	// mu guards byName.
@@ -312,7 +308,7 @@ type gapRecords struct {
 	byName map[string]gapRecord
 }
 
-// find returns a copy of the record of a lock, or the zero value.
+// find returns a copy of the lock's record, or the zero value if there is none.
 func (all *gapRecords) find(name string, now time.Duration) gapRecord {
 	if int64(now) >= all.neededUntil.Load() {
 		return gapRecord{}
@@ -322,8 +318,8 @@ func (all *gapRecords) find(name string, now time.Duration) gapRecord {
 	return all.byName[name]
 }
 
-// update changes the record of a lock, and drops the record if it is no longer needed. If the lock
-// has no record yet and the map is full, the change is lost.
+// update applies change to the lock's record, deleting the record if it is no longer needed. If the
+// lock has no record and the map is full, the change is discarded.
 func (all *gapRecords) update(name string, now time.Duration, change func(*gapRecord)) {
 	all.mu.Lock()
 	defer all.mu.Unlock()
@@ -339,9 +335,8 @@ func (all *gapRecords) update(name string, now time.Duration, change func(*gapRe
 	}
 }
 
-// makeRoom reports whether the map can take one more record. If the map is full, makeRoom first
-// drops records, and keeps only those of locks that another library has held recently. The caller
-// holds mu.
+// makeRoom reports whether the map has room for another record. If it is full, makeRoom first
+// evicts all records except those for locks recently held by another library. all.mu must be held.
 func (all *gapRecords) makeRoom(now time.Duration) bool {
 	if all.byName == nil {
 		all.byName = map[string]gapRecord{}

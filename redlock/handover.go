@@ -8,32 +8,32 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// A release hands the lock over: each master reserves it for the first ticket in its list, and calls
-// that waiter. Usually the waiter has the lock one round trip later. All times of the handover serve
-// the other case, in which the waiter has vanished. For a waiter close to the masters, they are:
+// A release hands the lock over: each master reserves it for the first ticket in its wait list and
+// wakes that waiter, which usually holds the lock one round trip later. The durations below matter
+// only if the waiter has disappeared. For a waiter with a short round trip, the timeline is:
 //
 //	  0 ms  The release reserves the lock.
-//	100 ms  The waiter is overdue (minReservation). From now on, the next poll or check ends the
-//	        reservation. The key stays for transport.OverdueTime, so that the master can tell.
-//	350 ms  The client that has released the lock checks the handover (checkDelay), because a master
-//	        has no timers. The master calls all waiters, and keeps the lock free for 150 ms while
-//	        those that are still there come back. That is the roll call of scripts/waiting.lua.
-//	500 ms  The first waiter that came back gets the lock.
-//	700 ms  The last check (watchTime), for a distant waiter that was not overdue at the first.
+//	100 ms  The waiter is overdue (minReservation), so the next poll or check cancels the
+//	        reservation. The key remains for transport.OverdueTime so that the master can tell.
+//	350 ms  The releasing client checks the handover (checkDelay), because masters have no
+//	        timers. The master wakes all waiters and keeps the lock free for 150 ms while the
+//	        live ones respond. This is the roll call in scripts/waiting.lua.
+//	500 ms  The first of the waiters that responded gets the lock.
+//	700 ms  The last check (watchTime) covers a distant waiter that was not yet overdue.
 const (
-	// A waiter has minReservation and reservationTrips of its own round trips to take the lock. It asks
-	// for this time in its ticket. The trips are for the call, and for an attempt of up to three rounds.
+	// In its ticket, a waiter requests minReservation plus reservationTrips of its own round trips
+	// to take the lock. The round trips cover the wakeup and an attempt of up to three rounds.
 	minReservation   = 100 * time.Millisecond
 	reservationTrips = 4
 
-	// shortReservation is the lowest limit that a waiter puts on the reservation for another client
-	// (see reservationLimit). A client that is still running answers within its master timeout,
-	// which by default is at most this long. With this limit, the lock reaches the next waiter in
-	// less than a second if the first one has vanished.
+	// shortReservation is the tightest limit that a waiter places on another client's reservation
+	// (see reservationLimit). A live client responds within its master timeout, which by default is
+	// no longer than this. With this limit, the lock reaches the next waiter in under a second if
+	// the first has disappeared.
 	shortReservation = maxMasterTimeout
 
-	// checkDelay is the time from a handover to its first check, and between two checks. It is a little
-	// less than the time for which a reservation is overdue, so that one check falls into that time.
+	// checkDelay is the time before a handover's first check, and between checks. It is slightly
+	// shorter than the window in which a reservation is overdue, so that a check falls inside it.
 	checkDelay = transport.OverdueTime * 7 / 8
 
 	// watchTime is the time from a handover to its last check.
@@ -43,17 +43,16 @@ const (
 // reservation returns how long this client may need to take a lock that was handed over to it.
 func (c *core) reservation() time.Duration { return minReservation + reservationTrips*c.roundTrip() }
 
-// reservationLife returns the TTL of the key with which a master reserves a lock for this client.
-// The key outlives the reservation, so that the master can notice if the client has not come.
+// reservationLife returns the TTL of the key that reserves a lock for this client. The key outlives
+// the reservation so that the master can detect that it went unused.
 func (c *core) reservationLife() time.Duration { return c.reservation() + transport.OverdueTime }
 
 // reservationLimit returns how long the waiter lets the masters reserve the lock for another
-// client, which may have vanished. Usually the limit is the waiter's TTL, because the guarantee of
-// progress allows a delay of one TTL.
+// client, which may have disappeared. This is usually the waiter's TTL, because the progress
+// guarantee allows a delay of one TTL.
 //
-// If the waiter has just found the lock free and has asked for the handover itself, the limit is
-// only shortReservation. The lock may then have been free for a whole TTL already, while the waiter
-// slept.
+// If the waiter just found the lock free and requested the handover itself, the limit is only
+// shortReservation, because the lock may already have been free for a full TTL while it slept.
 func (w *waiter) reservationLimit() time.Duration {
 	justHandedOver := w.handedOverAt > 0 && w.waited()-w.handedOverAt < shortReservation+transport.OverdueTime
 	if justHandedOver {
@@ -62,20 +61,20 @@ func (w *waiter) reservationLimit() time.Duration {
 	return max(w.settings.ttl, shortReservation)
 }
 
-// handOver asks the masters to hand the lock over to the first waiter if the lock is free. It does not
-// wait for their replies.
+// handOver asks the masters to hand the lock, if it is free, to the first waiter. It does not wait
+// for replies.
 func (c *core) handOver(name string, s *settings) { c.leave(name, "", true, s) }
 
-// handovers has the locks that this client has just handed over to a waiter. The client checks a
-// little later that each handover has worked. No other client would notice a failure if the first
-// waiters in line have vanished, because the later ones are asleep.
+// handovers tracks the locks that this client recently handed over, so that it can verify that each
+// handover succeeded. If the first waiters in line have disappeared, no other client would notice,
+// because the waiters behind them are asleep.
 type handovers struct {
-	// mu guards byName, and each handover in it.
+	// mu guards byName and the handovers in it.
 	mu     checked.Mutex
 	byName map[string]*handover
 }
 
-// A handover has the checks that are planned for one lock.
+// A handover holds the checks scheduled for one lock.
 type handover struct {
 	// lastCheck is when the last check is due, on the boot-time clock.
 	lastCheck time.Duration
@@ -84,9 +83,8 @@ type handover struct {
 	timer timer.Timer
 }
 
-// watchHandover starts a timer that checks whether the next waiter has taken a lock that this
-// client has handed over. If the lock already has such a timer, watchHandover only prolongs its
-// checks.
+// watchHandover schedules checks that the next waiter took a lock that this client handed over. If
+// the lock is already being watched, it only postpones the last check.
 func (c *core) watchHandover(name string, s *settings) {
 	all := &c.handovers
 	all.mu.Lock()
@@ -105,9 +103,9 @@ func (c *core) watchHandover(name string, s *settings) {
 	all.byName[name] = &handover{lastCheck, c.clock.AfterFunc(checkDelay, func() { c.checkHandover(name, s) })}
 }
 
-// checkHandover makes the masters end the lock's reservation if its waiter has not come in time. A
-// master has no timers, so checkHandover sends it a request that has no other effect. It also plans
-// the next check.
+// checkHandover prompts the masters to cancel the lock's reservation if the waiter is overdue, and
+// schedules the next check. Masters have no timers, so it sends a request that is otherwise a
+// no-op.
 func (c *core) checkHandover(name string, s *settings) {
 	all := &c.handovers
 	all.mu.Lock()
@@ -125,11 +123,11 @@ func (c *core) checkHandover(name string, s *settings) {
 	c.leave(name, "", false, s)
 }
 
-// remove ends the checks of a lock. The caller holds mu.
+// remove stops tracking a lock. all.mu must be held.
 func (all *handovers) remove(name string) {
 	delete(all.byName, name)
 	if len(all.byName) == 0 {
-		all.byName = nil // a map does not shrink
+		all.byName = nil // maps never shrink
 	}
 }
 

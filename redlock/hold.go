@@ -8,41 +8,42 @@ import (
 	"time"
 )
 
-// A holdState says how far a claim has got with its minimum hold ([WithMinHold]).
+// A holdState tracks a claim's progress in placing its minimum hold (see [WithMinHold]).
 //
-// An attempt asks only for a lease, because its client may give up or die before it learns the
-// outcome. If the hold is longer than that lease, an extension places it, as the last step before the
-// caller gets the lock. So a job that never began does not block the next run for a whole hold.
+// An attempt requests only a lease, because its client may give up or crash before learning the
+// outcome. If the hold is longer than that lease, it is placed by an extension just before the lock
+// is returned to the caller. This way, a job that never started does not block the next run for a
+// full hold.
 //
 //	from          to          when
-//	holdWithheld  holdAsked   the masters have granted all locks of the call
+//	holdWithheld  holdAsked   the masters have granted all of the call's locks
 //	holdAsked     holdPlaced  a quorum has confirmed an extension that covers the hold
-//	any           holdIsTTL   the holder lets more than its TTL pass before a call of Extend
+//	any           holdIsTTL   the holder waits longer than its TTL before calling Extend
 //
-// A claim whose first lease covers the hold needs no such extension, and stays in holdWithheld. Only
-// a claim without [WithAutoExtend] moves to holdIsTTL, and only if its hold is longer than its TTL.
+// A claim whose first lease covers the hold needs no such extension and stays in holdWithheld. A
+// claim moves to holdIsTTL only without [WithAutoExtend], and only if its hold exceeds its TTL.
 type holdState int32
 
 const (
 	holdWithheld holdState = iota // no request asks for more than the first lease
 	holdAsked                     // each request asks for at least the rest of the hold
-	holdPlaced                    // requests do the same, and a quorum has confirmed one of them
+	holdPlaced                    // like holdAsked, and a quorum has confirmed one request
 	holdIsTTL                     // each extension asks for a lease as long as the whole hold
 )
 
-// An atomicHoldState is safe for concurrent use, because repairs and extensions run in the background.
+// An atomicHoldState is a holdState that background repairs and extensions can access concurrently.
 type atomicHoldState struct{ value atomic.Int32 }
 
 func (s *atomicHoldState) Load() holdState       { return holdState(s.value.Load()) }
 func (s *atomicHoldState) Store(state holdState) { s.value.Store(int32(state)) }
 
-// placesHold reports whether the minimum hold is longer than the first lease. The client must then
-// place the hold: it extends the keys to the end of the hold before the caller gets the lock.
+// placesHold reports whether the minimum hold is longer than the first lease. If so, the client
+// must place the hold by extending the keys to cover it before returning the lock.
 func (s *settings) placesHold() bool { return s.keyLife > s.firstLease }
 
-// withHold gets a lock by calling ask, and then has the masters confirm the lock's minimum hold, if
-// it has one. If they do not, withHold releases the lock. It then starts over, unless the caller
-// may not wait any longer, or only an operator can help.
+// withHold acquires a lock by calling ask and then has the masters confirm its minimum hold, if
+// any. If that fails, it releases the lock and starts over, unless the caller cannot wait any
+// longer or the failure requires an operator.
 func (a *acquisition) withHold(ask func(acquisition) (*Lock, error)) (*Lock, error) {
 	s := a.settings
 	for {
@@ -69,9 +70,9 @@ func (a *acquisition) withHold(ask func(acquisition) (*Lock, error)) (*Lock, err
 	}
 }
 
-// placeHolds extends the keys of newly granted locks to the end of their minimum hold, unless the
-// first lease already covers the hold. It returns an error if an extension fails or ctx has ended,
-// and the caller must then release the locks.
+// placeHolds extends the keys of newly granted locks to cover their minimum hold, unless the first
+// lease already does. It returns an error if an extension fails or ctx is done, in which case the
+// caller must release the locks.
 func placeHolds(ctx context.Context, locks []*Lock) (err error) {
 	if len(locks) == 0 {
 		return nil
@@ -85,11 +86,11 @@ func placeHolds(ctx context.Context, locks []*Lock) (err error) {
 	return err
 }
 
-// placeHold extends the keys of one lock to the end of its minimum hold.
+// placeHold extends the lock's keys to cover its minimum hold.
 func (l *Lock) placeHold(ctx context.Context) error {
 	e, s := &l.grant.extender, l.grant.claim.settings
 	if !s.autoExtend {
-		e.stop() // it has only kept the lease alive while AcquireAll waited for other locks
+		e.stop() // it only kept the lease alive while AcquireAll waited for other locks
 	}
 	e.claim.hold.Store(holdAsked)
 	if err := e.ask(ctx, s.extendLimit); err != nil {
@@ -99,9 +100,9 @@ func (l *Lock) placeHold(ctx context.Context) error {
 	return nil
 }
 
-// retryHold repeats the extension that places the minimum hold, for as long as the lease lasts.
-// It keeps trying because a request without an answer may have placed the hold all the same. If the
-// caller gave up then, the hold would block a job that has never run.
+// retryHold retries the extension that places the minimum hold for as long as the lease is valid.
+// An unanswered request may have placed the hold anyway, so giving up could leave the hold blocking
+// a job that never ran.
 func (e *extender) retryHold(ctx context.Context) error {
 	c, s := e.claim, e.claim.settings
 	for ctx.Err() == nil && !c.core.closed() {
@@ -121,14 +122,14 @@ func (e *extender) retryHold(ctx context.Context) error {
 	return errClosed
 }
 
-// noteExtend runs at each call of [Lock.Extend], and matters only if the minimum hold is longer
-// than the TTL. If the holder has let more than its TTL pass since the last call, all extensions
-// from now on ask for a lease as long as the hold (holdIsTTL).
+// noteExtend is called by [Lock.Extend] and matters only if the minimum hold exceeds the TTL. If
+// more than one TTL has passed since the previous call, all further extensions request a lease as
+// long as the hold (holdIsTTL).
 //
-// For example, with a TTL of 10 s and a hold of 5 minutes, the caller starts with a lease of 5
-// minutes. A holder that extends once a minute relies on such long leases, and would lose the lock
-// if they shrank to 10 s after the hold. A holder that extends every 3 s keeps leases of 10 s, so
-// that its crash does not block the lock for another 5 minutes.
+// For example, with a 10 s TTL and a 5-minute hold, the caller starts with a 5-minute lease. A
+// holder that extends once a minute relies on such long leases and would lose the lock if they
+// shrank to 10 s after the hold. A holder that extends every 3 s keeps 10 s leases, so that a crash
+// does not block the lock for another 5 minutes.
 func (e *extender) noteExtend() {
 	c, s := e.claim, e.claim.settings
 	holdLengthensLease := !s.autoExtend && s.keyLife > s.ttl
@@ -142,7 +143,7 @@ func (e *extender) noteExtend() {
 	}
 }
 
-// nextTTL returns the length of the lease for which the next extension asks.
+// nextTTL returns the lease duration that the next extension requests.
 func (s *settings) nextTTL(hold holdState) time.Duration {
 	switch {
 	case hold == holdIsTTL:
@@ -153,7 +154,7 @@ func (s *settings) nextTTL(hold holdState) time.Duration {
 	return s.ttl
 }
 
-// holdError turns the error of the extension that places a hold into the error of an acquisition.
+// holdError converts a failure to place the minimum hold into an acquisition error.
 func holdError(name string, err error) error {
 	if errors.Is(err, ErrLost) {
 		return fmt.Errorf("redlock: acquire %q: %w: %v", name, ErrHeld, err)
@@ -161,7 +162,7 @@ func holdError(name string, err error) error {
 	return fmt.Errorf("redlock: acquire %q: the minimum hold was not confirmed, and may stay if the release fails too: %w", name, err)
 }
 
-// awaitsOperator reports whether the masters will refuse the request until an operator changes them.
+// awaitsOperator reports whether the masters will keep refusing until an operator intervenes.
 func awaitsOperator(err error) bool {
 	q, ok := errors.AsType[*QuorumError](err)
 	return ok && q.needsOperator(false)

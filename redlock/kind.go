@@ -10,13 +10,13 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// A kind has the steps in which the kinds of lock differ. [ordinary] is the lock with one holder, and
-// is the one to read first. [slotted] and [reader] embed it, and replace some of its steps.
+// A kind implements the steps that differ between ordinary locks, slots and readers. Start with
+// [ordinary], the single-holder lock; [slotted] and [reader] embed it and override some steps.
 //
-// Some methods take a struct by value, because a pointer in a call of an interface's method would move
-// that struct to the heap.
+// Some methods take a struct by value because passing a pointer to an interface method would make
+// the struct escape to the heap.
 type kind interface {
-	// onMasters returns what each request tells the masters about the kind of lock.
+	// onMasters returns the description of the kind that is sent with every request.
 	onMasters() transport.Kind
 
 	callSteps
@@ -26,58 +26,57 @@ type kind interface {
 
 // callSteps are the steps of a call that may wait for the lock.
 type callSteps interface {
-	// wait gets the lock for the call. It decides whether the caller enters the client's queue first,
-	// or asks the masters first.
+	// wait acquires the lock. It decides whether the caller tries the masters before or after
+	// entering the client's queue.
 	wait(acquisition) (*Lock, error)
 
-	// granted updates the client's queue after the caller at its front has got the lock.
+	// granted updates the client's queue after the caller at the front acquires the lock.
 	granted(q *queue.Queue, g *grant, ticket string)
 }
 
-// attemptSteps are the steps of an [attempt], and of its [claim].
+// attemptSteps are the steps of an [attempt] and its [claim].
 type attemptSteps interface {
 	// ownValue returns the [valueOwner] of a new claim. For a reader, it also replaces the claim's
 	// value with the one that the client's readers share.
 	ownValue(*Client, *claim) valueOwner
 
-	// ask runs one round that asks the masters for the lock.
+	// ask runs one acquire round.
 	ask(context.Context, *attempt)
 
-	// nextMove decides how the contest goes on after a round of ask has not won the lock.
+	// nextMove decides how the contest proceeds after an acquire round fails to win the lock.
 	nextMove(vote.Ballot, vote.Standing) vote.Move
 
-	// chooseToken decides from the last round of ask whether the attempt has failed, has its token, or
-	// must first have a token confirmed.
+	// chooseToken evaluates the last acquire round and decides whether the attempt fails, accepts a
+	// token, or needs the token confirmed first.
 	chooseToken(*round) vote.Step
 
-	// adjustRetry gets the retry that an ordinary lock would make after a failed attempt, and returns
-	// the retry for this kind.
+	// adjustRetry adapts the retry that an ordinary lock would make after a failed attempt.
 	adjustRetry(contest, *attempt, retry) retry
 
-	// adjustRound adds what this kind needs to any round of a claim, before the round is sent.
+	// adjustRound sets the kind-specific fields of each of a claim's rounds before it is sent.
 	adjustRound(*round)
 
-	// roundEnded runs after the last reply to any round of a claim, and plans repairs or repeated
-	// releases. It must not block.
+	// roundEnded is called after the last reply to each of a claim's rounds. It schedules repairs
+	// and release retries, and must not block.
 	roundEnded(*round)
 }
 
 // waiterSteps are the steps of a [waiter].
 type waiterSteps interface {
-	// ticketText returns the waiter's ticket in the form in which the masters store it.
+	// ticketText returns the waiter's ticket as it is stored on the masters.
 	ticketText(*waiter) string
 
-	// adjustPoll adds what this kind needs to the round with which the waiter polls the lock.
+	// adjustPoll sets the kind-specific fields of a poll.
 	adjustPoll(*waiter, *round)
 
-	// refused runs each time that the waiter has competed for the lock in vain.
+	// refused is called each time the waiter loses a contest.
 	refused(*waiter)
 
-	// returnTicket removes the waiter's ticket from the masters' lists after it has got the lock.
+	// returnTicket removes the waiter's ticket from the wait lists after it acquires the lock.
 	returnTicket(*waiter)
 }
 
-// chooseKind returns the kind of lock that the options ask for.
+// chooseKind returns the kind of lock that the options select.
 func (s *settings) chooseKind() kind {
 	switch {
 	case s.shared:
@@ -91,9 +90,9 @@ func (s *settings) chooseKind() kind {
 // exclusive reports whether the lock has at most one holder.
 func (s *settings) exclusive() bool { return s.slots == 1 && !s.shared }
 
-// covers reports whether the holder of a lock with the settings s already has what a nested call
-// with the settings inner asks for. An exclusive lock covers every call. A slot covers only a call
-// with the same number of slots, and a reader's lock only another reader.
+// covers reports whether a lock held with settings s satisfies a nested call with settings inner.
+// An exclusive lock covers any call. A slot covers only calls with the same number of slots, and a
+// shared lock covers only other readers.
 func (s *settings) covers(inner *settings) bool {
 	return s.exclusive() || s.slots == inner.slots && s.shared == inner.shared
 }
@@ -111,8 +110,8 @@ func (s *settings) moreKeys(name string) (keys []string) {
 	return keys
 }
 
-// adviseKeys returns the part of an error message that tells an operator to which keys a Redis user
-// needs access for this lock.
+// adviseKeys returns the part of an error message that lists the keys a Redis user must be able to
+// access for this lock.
 func (s *settings) adviseKeys(name string) string {
 	counter, waiters := transport.CounterKey(name), transport.WaitersKey(name)
 	if !s.exclusive() {
@@ -122,8 +121,8 @@ func (s *settings) adviseKeys(name string) string {
 		name, counter, waiters, transport.KeyRules(name, counter, waiters))
 }
 
-// checkKind returns an error if the options for slots and readers contradict each other, or another
-// option.
+// checkKind returns an error if the slot and reader options are invalid or conflict with each other
+// or with another option.
 func (s *settings) checkKind() error {
 	switch {
 	case s.slots < 1 || s.slots > MaxSlots:
@@ -138,19 +137,19 @@ func (s *settings) checkKind() error {
 	return nil
 }
 
-// ordinary is the [kind] of a lock with one holder. The other kinds embed it, and replace what
-// differs.
+// ordinary is the [kind] of a single-holder lock. The other kinds embed it and override the steps
+// that differ.
 type ordinary struct{}
 
 func (ordinary) onMasters() transport.Kind { return transport.Kind{} }
 
-// wait waits behind the other callers of this client, and then for other clients.
+// wait queues behind the client's other callers and then waits for other clients.
 func (ordinary) wait(a acquisition) (*Lock, error) {
 	return a.waitAt(a.enterQueue(a.settings.maxWait, queue.Caller{Exclusive: true}))
 }
 
-// granted keeps the holder at the front of the queue, so that the client's other callers wait until
-// its lock ends.
+// granted keeps the holder at the front of the queue, so that the client's other callers wait for
+// as long as its lock is valid.
 func (ordinary) granted(q *queue.Queue, g *grant, ticket string) {
 	from := queue.FromQueue
 	if ticket != "" {
@@ -171,8 +170,7 @@ func (ordinary) adjustRetry(_ contest, _ *attempt, next retry) retry { return ne
 
 func (ordinary) adjustRound(*round) {}
 
-// roundEnded lets the claim follow up on the masters that have not agreed. Usually all masters have
-// agreed, and there is nothing to do.
+// roundEnded lets the claim follow up on masters that did not agree. Usually there are none.
 func (ordinary) roundEnded(r *round) {
 	if r.No() > 0 {
 		r.claim.roundEnded(r)
@@ -187,9 +185,9 @@ func (ordinary) adjustPoll(*waiter, *round) {}
 
 func (ordinary) refused(*waiter) {}
 
-// returnTicket removes the waiter's ticket from the masters' lists. It sends nothing if a quorum
-// has handed the lock to the waiter, because those masters have already removed the ticket. The
-// release will then remove the ticket from the other masters.
+// returnTicket removes the waiter's ticket from the wait lists. It sends nothing if a quorum handed
+// the lock to the waiter: those masters have already removed the ticket, and the release will
+// remove it from the rest.
 func (ordinary) returnTicket(w *waiter) {
 	if !w.called {
 		w.removeTicket(false)

@@ -22,21 +22,22 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// This file has strict mode, in which only a master with a marker votes.
+// This file implements strict mode, in which only masters with a marker may vote.
 
-// WithStrict gives a vote only to masters that have a marker, which is a key that `redlock init`
-// writes. A master that loses all its data also loses its marker, and so cannot let a second client
-// in. It counts again after an operator has run `redlock init`. All clients of the masters must use
-// this option.
+// WithStrict restricts voting to masters that have a marker, a key written by `redlock init`. A
+// master that loses all its data loses its marker too, so it cannot grant the lock to a second
+// client. It regains its vote when an operator runs `redlock init`. All clients of the masters must
+// use this option.
 //
-// The Redis user needs the right ~quorumlock:*, and for `redlock init --first` also ~*:fence +scan
-// +mget. After you restore a master from a backup, delete its marker before clients reach it, and run
-// `redlock init`. If a client has already seen the same marker on two masters, restart that client.
+// The Redis user needs the ACL permission ~quorumlock:*, plus ~*:fence +scan +mget for `redlock
+// init --first`. After restoring a master from a backup, delete its marker before clients can reach
+// it, then run `redlock init`. Restart any client that has already seen the same marker on two
+// masters.
 //
-// Strict mode does not support slots, readers or package redlocktest. Give `redlock revoke` an --owner
-// instead of a --token, because locks share their counters. `redlock list` needs --strict and the
-// right +getrange. If another program stores a SHA-1 hash with an expiry, `redlock list` may show that
-// key as a lock. `redlock status` cannot show how long a holder has had its lock.
+// Strict mode does not support slots, readers or package redlocktest. Because locks share counters,
+// pass --owner rather than --token to `redlock revoke`. `redlock list` requires --strict and the
+// +getrange permission, and may mistake another program's key for a lock if it holds a SHA-1 hash
+// and has an expiry. `redlock status` cannot show how long a lock has been held.
 //
 // Deprecated: Use [WithRejoinDelay], which needs no operator. It covers restarts, but not FLUSHALL.
 func WithStrict() Option {
@@ -48,34 +49,36 @@ func WithStrict() Option {
 // Deprecated: Use [WithRejoinDelay], which stores nothing.
 const MarkerKey = transport.MarkerKey
 
-// ErrUnmarked says that a master has no vote because it lacks a marker; see [WithStrict]. The call
-// fails with ErrNoQuorum if too few masters are left.
+// ErrUnmarked indicates that a master cannot vote because it lacks a marker; see [WithStrict]. The
+// call fails with [ErrNoQuorum] if too few masters remain.
 //
 // Deprecated: Use [WithRejoinDelay] and [RejoinError].
 var ErrUnmarked = transport.ErrUnmarked
 
-// Initialization has the settings of [Client.Initialize].
+// Initialization configures [Client.Initialize].
 //
 // Deprecated: Use [WithRejoinDelay], which needs no initialization.
 type Initialization struct {
-	// LongestTTL is the longest lease of any client of these masters. Initialize waits for this long.
+	// LongestTTL is the longest lease used by any client of these masters. Initialize waits this
+	// long.
 	LongestTTL time.Duration
 
-	// First allows an initialization although no majority of the masters has a marker, as with new
-	// masters. All masters must then answer. If all masters have lost earlier tokens, new tokens
-	// are larger than those only if the masters' clocks are right.
+	// First allows initialization even if fewer than a majority of the masters have a marker, as is
+	// the case with new masters. All masters must then reply. If every master has lost its earlier
+	// tokens, new tokens exceed them only if the masters' clocks are correct.
 	First bool
 
-	// Tell receives lines about the progress. It may be nil.
+	// Tell, if non-nil, is called with progress messages.
 	Tell func(line string)
 }
 
-// Initialize gives a marker to each master without one, see [WithStrict]. Later tokens are above
-// all earlier ones. It is for operators, who first find out why a master has lost its data. Make
-// the client with [New], because [Connect] needs a quorum of markers.
+// Initialize writes a marker to each master that lacks one (see [WithStrict]), such that subsequent
+// tokens exceed all earlier ones. It is intended for operators, who should first find out why the
+// master lost its data. Create the client with [New], because [Connect] requires a quorum of
+// markers.
 //
-// The error matches ErrInvalid, ctx's error, or ErrNoQuorum if a master is left without a marker.
-// The call can be repeated.
+// The error matches [ErrInvalid], ctx's error, or [ErrNoQuorum] if any master is left without a
+// marker. It is safe to call Initialize again.
 //
 // Deprecated: Use [WithRejoinDelay], which needs no initialization.
 func (c *Client) Initialize(ctx context.Context, how Initialization) error {
@@ -96,17 +99,17 @@ func (c *Client) Initialize(ctx context.Context, how Initialization) error {
 
 var errCopiedMarker = errors.New("has the marker of another master: it is the same server, or has a copy of its data")
 
-// markers remembers which master has shown each marker. If two masters show the same marker, either
-// may be a copy of the other, so neither counts from then on.
+// markers records which master reported each marker. If two masters report the same one, either
+// could be a copy of the other, so both lose their vote.
 type markers struct {
 	// mu guards shownBy.
 	mu checked.Mutex
 
-	// shownBy maps a marker to the index of its master, or to -1 once a second master has shown it.
+	// shownBy maps a marker to its master's index, or to -1 once a second master has reported it.
 	shownBy map[transport.Marker]int
 }
 
-// check returns an error if another master has shown the marker too.
+// check returns an error if another master has reported the same marker.
 func (m *markers) check(master int, marker transport.Marker) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -131,22 +134,22 @@ type markerReply struct {
 	// id identifies the master's marker, which may still be incomplete.
 	id string
 
-	// largest is the largest token that the master has counted.
+	// largest is the highest token that the master has recorded.
 	largest Token
 
-	// err is nil if the marker is complete, ErrUnmarked if it is not, or else the master's failure.
+	// err is nil for a complete marker, ErrUnmarked for an incomplete one, or the master's error.
 	err error
 }
 
-// initialize begins a marker on each master without one, waits for the longest TTL, and then
-// completes the markers. No lock gets a second holder, because every lease that a master has lost
-// ends during the wait. Tokens stay in order, because the new markers start from the largest token
-// of a majority of marked masters. That majority includes a master of each earlier quorum, and its
-// counters never expire.
+// initialize writes an incomplete marker to each master that lacks one, waits for the longest TTL,
+// and then completes the markers. Mutual exclusion is preserved because any lease that a master
+// lost expires during the wait. Token order is preserved because the new markers start from the
+// highest token on a majority of the masters, all marked. That majority intersects every earlier
+// quorum, and its counters never expire.
 func (c initializer) initialize(ctx context.Context, how Initialization) error {
 	n := len(c.servers)
 	begun := c.mark(ctx, func(int) []any { return []any{"begin", fmt.Sprintf("%x", rand.Text())} })
-	// Only the masters whose markers began before the wait get an ID here, and can be completed.
+	// Record the IDs now, so that only markers written before the wait can be completed.
 	ids := make([]string, n)
 	var names []string
 	for i, m := range begun {
@@ -197,7 +200,7 @@ func (c initializer) markTimeout() time.Duration {
 	return max(dial+max(c.settings.masterTimeout, time.Second), 2*time.Second)
 }
 
-// bounded returns a go-redis client whose commands end even if the master stalls.
+// bounded returns a go-redis client whose commands time out if the master stalls.
 func (c initializer) bounded(server *transport.Redis) redis.UniversalClient {
 	if single, ok := transport.Unwrap(server.Client()).(*redis.Client); ok {
 		return transport.WithTimeout(single, c.markTimeout())
@@ -205,8 +208,7 @@ func (c initializer) bounded(server *transport.Redis) redis.UniversalClient {
 	return server.Client()
 }
 
-// mark runs strict.lua on all masters, with the arguments that args returns for each, and returns
-// their replies.
+// mark runs strict.lua on every master, with arguments from args, and returns the replies.
 func (c initializer) mark(ctx context.Context, args func(master int) []any) []markerReply {
 	ctx, cancel := context.WithTimeout(ctx, c.markTimeout())
 	defer cancel()
@@ -236,9 +238,8 @@ func (c initializer) mark(ctx context.Context, args func(master int) []any) []ma
 	return all
 }
 
-// floor returns the largest token that the masters with a marker have counted, from which the new
-// markers start. It returns an error if too few masters have shown a marker, because another master
-// may then have a larger token.
+// floor returns the starting point for new markers: the highest token on any marked master. It
+// returns an error if too few masters reported a marker, because another could hold a higher token.
 func (c initializer) floor(ctx context.Context, all []markerReply, first bool) (floor Token, err error) {
 	need := quorum.Majority(len(all))
 	if first {
@@ -270,8 +271,8 @@ func (c initializer) requireMarkers(ctx context.Context, all []markerReply, need
 	return e
 }
 
-// largestCounter returns the largest of all counters on a master, including those that clients have
-// written outside strict mode.
+// largestCounter returns the highest counter on a master, including counters written outside strict
+// mode.
 func largestCounter(ctx context.Context, client redis.UniversalClient) (largest Token, err error) {
 	for scan := keyspace.CountersOfAnyType(client); ; {
 		var keys []string
@@ -290,7 +291,7 @@ func largestCounter(ctx context.Context, client redis.UniversalClient) (largest 
 	}
 }
 
-// An initializer writes the markers of a client's masters.
+// An initializer writes markers to a client's masters.
 type initializer struct {
 	*Client
 	servers []*transport.Redis

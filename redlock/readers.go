@@ -9,21 +9,20 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// A reader is a caller with [WithShared], and a writer is an ordinary caller. While readers hold a
-// lock, its key has a list of their entries, and one token for the whole list. So a writer finds the
-// key taken, and a new reader gets the token of the readers that are already there.
-// docs/design/proofs/readers.md has the protocol and its proof.
+// A reader is a caller that uses [WithShared]; a writer is an ordinary caller. While readers hold a
+// lock, its key contains a list of their entries and a single token. A writer therefore finds the
+// key taken, and a new reader receives the same token as the existing ones. See
+// docs/design/proofs/readers.md for the protocol and its proof.
 //
-// This file has the steps in which a reader differs from a writer when it asks for the lock. Three
-// more files each add one mechanism:
+// This file contains the steps in which acquiring as a reader differs from acquiring as a writer.
+// Three other files each add one mechanism:
 //
-//	readers_entry.go     The readers of one client share an entry, so that the list stays short.
-//	readers_priority.go  A reader that fails again and again waits like a writer.
+//	readers_entry.go     One client's readers share an entry, which keeps the list short.
+//	readers_priority.go  A reader that fails repeatedly waits like a writer.
 //	readers_skip.go      The holders reopen a master that no longer admits new readers.
 
-// maxSplits is how many attempts a reader makes in one contest while the masters admit it, but
-// disagree on its token. The limit is needed because the disagreement may last for as long as
-// another reader holds the lock.
+// maxSplits limits a reader's attempts per contest when the masters admit it but disagree on its
+// token. The disagreement can persist for as long as another reader holds the lock.
 const maxSplits = 8
 
 // reader is the [kind] of a lock with [WithShared].
@@ -31,22 +30,22 @@ type reader struct{ ordinary }
 
 func (reader) onMasters() transport.Kind { return transport.Kind{Shared: true} }
 
-// wait asks for the lock at once, because the other callers of this client may be readers too. The
-// caller enters the queue only after a refusal.
+// wait tries the masters immediately, because the client's other callers may be readers too. The
+// caller enters the queue only if it is refused.
 func (reader) wait(a acquisition) (*Lock, error) { return a.competeThenQueue("") }
 
 // competeThenQueue asks for the lock as a reader, and waits in the client's queue if it is refused.
 //
-// When a reader with a ticket gets the lock, it passes the ticket on to the readers directly behind
-// it in the queue. Each of them calls competeThenQueue again with that ticket, so that they all get
-// the lock together. A reader takes such a ticket only once: after another refusal, it waits until
-// it is at the front of the queue.
+// When a reader with a ticket acquires the lock, it passes the ticket to the readers directly
+// behind it in the queue. Each calls competeThenQueue again with that ticket, so they all acquire
+// the lock together. A reader accepts such a ticket only once; if refused again, it waits until it
+// reaches the front of the queue.
 func (a *acquisition) competeThenQueue(ticket string) (*Lock, error) {
 	hasTicket := ticket != ""
 	l, err := a.compete(ticket)
 	if err != nil && hasTicket {
-		// The rollback of a caller with a ticket wakes no client, and this caller may never poll the
-		// lock. So it asks for the handover here.
+		// Request the handover here, because a ticket holder's rollback wakes no other client and
+		// this caller may never poll the lock.
 		a.client.core.handOver(a.name, a.settings)
 	}
 	if a.isFinal(err) {
@@ -60,15 +59,15 @@ func (a *acquisition) competeThenQueue(ticket string) (*Lock, error) {
 	return a.waitInLineIfHeld(at)
 }
 
-// granted takes a reader that has the lock out of the queue, and passes its ticket on to the readers
-// directly behind it.
+// granted removes the reader from the queue and passes its ticket to the readers directly behind
+// it.
 func (reader) granted(q *queue.Queue, g *grant, ticket string) { g.queues.PassTicket(q, ticket) }
 
 // ask runs one round that asks the masters to admit the reader.
 //
-// The reader proposes the masters' time in whole seconds as its token. So two readers that start in
-// the same second propose the same token, and it does not matter which of them reaches a master
-// first. A reader with writer priority keeps other readers out, so it proposes the exact time.
+// The proposed token is the masters' time rounded down to a second, so readers that start within
+// the same second propose the same token regardless of which reaches a master first. A reader with
+// writer priority excludes other readers, so it proposes the exact time.
 func (reader) ask(ctx context.Context, a *attempt) {
 	r := a.nextRound()
 	a.readerRef().beginRound(r)
@@ -79,8 +78,8 @@ func (reader) ask(ctx context.Context, a *attempt) {
 	r.run(ctx, untilWonOrTaken)
 }
 
-// wholeSeconds rounds a proposed token, which is a time in microseconds, down to a whole second. It
-// never returns 0, because that would propose no token.
+// wholeSeconds rounds a proposed token, a time in microseconds, down to a whole second. It never
+// returns 0, which would mean no proposal.
 func wholeSeconds(proposal Token) Token { return max(proposal-proposal%time.Second.Microseconds(), 1) }
 
 func (reader) nextMove(b vote.Ballot, s vote.Standing) vote.Move { return vote.NextReaderMove(&b, s) }
@@ -93,13 +92,13 @@ func (reader) chooseToken(r *round) vote.Step {
 	return decide(r, func(b *vote.Ballot) vote.Step { return choice.ChooseToken(b, future) })
 }
 
-// adjustRetry gives a reader two more reasons for another attempt.
+// adjustRetry adds two reasons to retry.
 //
-// If the attempt has failed because of the entry that it shares with other readers of this client,
-// the reader tries again with a new entry.
+// If the attempt failed because of the entry it shares with the client's other readers, the reader
+// retries with a new entry.
 //
-// If the masters have disagreed on the token, the reader tries again after a pause that doubles
-// each time. The masters will agree only after all readers have left for a moment.
+// If the masters disagreed on the token, the reader retries with exponential backoff, since they
+// will not agree until there is a moment without any readers.
 func (reader) adjustRetry(c contest, failed *attempt, next retry) retry {
 	if failed.hinderedByEntry() {
 		failed.readerRef().retireEntry()
@@ -114,28 +113,28 @@ func (reader) adjustRetry(c contest, failed *attempt, next retry) retry {
 	return next
 }
 
-// adjustRound adds to a request what only a reader needs.
+// adjustRound sets the reader-specific fields of a request.
 func (reader) adjustRound(r *round) {
 	switch r.Op {
 	case transport.OpAcquire:
 		// A master must refuse readers during its rejoin delay. It may have lost its counter, and
-		// attempts that overlap would keep a low token alive until the master votes again.
+		// overlapping attempts would keep a low token alive until it votes again.
 		if r.Uptime {
 			r.MinUptime = vote.RejoinsIn(r.settings.rejoinDelay, 0)
 		}
 	case transport.OpConfirm:
-		// A confirmation must prolong the entry. A master may have missed this reader's acquire, and
-		// have the entry only from an earlier reader of this client.
+		// A confirmation must renew the entry, because a master may have missed this reader's
+		// acquire request and hold the entry only from one of the client's earlier readers.
 		r.TTL = r.settings.ttl
 	case transport.OpExtend, transport.OpRepair:
-		// The replies show which masters are closed to new readers, see readers_skip.go.
+		// The replies show which masters are closed to new readers. See readers_skip.go.
 		r.choice = vote.NewRenewal(r.Token, r.core.masters.Time(r.start))
 	}
 }
 
-// roundEnded plans repairs and repeated releases after a reader's round, as for an ordinary lock.
-// It also repairs the masters that have not confirmed the reader's token, and reopens those that no
-// longer admit new readers (readers_skip.go).
+// roundEnded schedules repairs and release retries as for an ordinary lock. It also repairs masters
+// that did not confirm the reader's token and reopens those that no longer admit new readers (see
+// readers_skip.go).
 func (k reader) roundEnded(r *round) {
 	k.ordinary.roundEnded(r)
 	switch r.Op {

@@ -9,67 +9,65 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/internal/vote"
 )
 
-// Each request of a reader makes a master rewrite the whole list of readers. To keep that list
-// short, the readers of one client that overlap in time share one entry. Each reader still has its
-// own lease, and sends its own requests with the value of the entry. So the masters cannot tell
-// these readers from a single reader that repeats its requests.
+// Every reader request makes a master rewrite the whole reader list. To keep the list short, a
+// client's concurrent readers share one entry. Each reader still has its own lease and sends its
+// own requests, using the entry's value, so to the masters they look like a single reader repeating
+// its requests.
 //
-// That is safe because of these rules. "The readers of one client" in docs/design/proofs/readers.md
-// has the proof.
+// The following invariants make this safe. For the proof, see "The readers of one client" in
+// docs/design/proofs/readers.md.
 //
 //	permit      All readers of an entry accept the same token, and none confirms a larger one.
-//	beginRound  A new reader does not bring back an entry that a master has lost.
+//	beginRound  A new reader does not recreate an entry that a master has lost.
 //	leave       Only the last reader to leave sends the release.
-//	postpone    No release is repeated while a reader still uses the entry.
+//	postpone    No release is retried while a reader is still using the entry.
 //	remove      No new reader joins an entry that has been released.
 
-// An entry is one element of the masters' lists of readers, as its client knows it. All fields but
+// An entry is the client's record of one element in the masters' reader lists. All fields except
 // key and value are guarded by entries.mu.
 type entry struct {
-	// key says which readers may share the entry.
+	// key determines which readers may share the entry.
 	key entryKey
 
-	// value is the text under which the masters list the entry. All readers of the entry send it in
-	// their requests.
+	// value identifies the entry on the masters. All of its readers send it in their requests.
 	value string
 
-	// token has the token that the readers of the entry have accepted, or have begun to confirm.
+	// token is the token that the entry's readers have accepted or started to confirm.
 	token vote.EntryToken
 
-	// refs counts the readers that use the entry, including those whose attempt is still open. Once
-	// it is 0, the entry is never used again.
+	// refs counts the readers using the entry, including those with an attempt in progress. Once it
+	// drops to 0, the entry is never reused.
 	refs int
 
-	// holders counts the readers that have been granted the lock, and have not left yet.
+	// holders counts the readers that were granted the lock and have not yet left.
 	holders int
 
 	// wasShared is true once the entry has had two readers at the same time.
 	wasShared bool
 
-	// unanswered has the masters that a request of a former reader may still reach. The last reader
-	// repeats the release on these masters.
+	// unanswered lists the masters that a former reader's request may still reach. The last reader
+	// to leave retries the release on them.
 	unanswered []int
 }
 
-// An entryKey has what readers must have in common to share an entry. That includes the TTL, because
-// the entry of a reader that has crashed must not outlive that reader's TTL.
+// An entryKey is what readers must have in common to share an entry. It includes the TTL because a
+// crashed reader's entry must not outlive that reader's TTL.
 type entryKey struct {
 	name, owner string
 	ttl         time.Duration
 }
 
-// entries has those entries of a client that new readers may join.
+// entries holds the client's entries that are open to new readers.
 type entries struct {
-	// mu guards current, and all that changes in an [entry] or a [readerRef] of this client.
+	// mu guards current and the mutable fields of the client's [entry] and [readerRef] values.
 	mu checked.Mutex
 
-	// current has the entry that the next reader with this key joins.
+	// current maps each key to the entry that the next reader will join.
 	current map[entryKey]*entry
 }
 
-// join adds a reader to the current entry for a key, and returns that entry. If there is none, join
-// creates one. The second argument then becomes the entry's value, so it must be a value that no
-// request has carried.
+// join adds a reader to the current entry for key and returns the entry. If there is none, it
+// creates one with the value unused, which must never have been sent in a request.
 func (s *entries) join(key entryKey, unused string) *entry {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -85,15 +83,14 @@ func (s *entries) join(key entryKey, unused string) *entry {
 	return e
 }
 
-// retire keeps new readers from joining an entry. Its present readers go on using it. The caller
-// holds mu.
+// retire closes an entry to new readers. Existing readers continue to use it. s.mu must be held.
 func (s *entries) retire(e *entry) {
 	if s.current[e.key] == e {
 		delete(s.current, e.key)
 	}
 }
 
-// noteUnanswered adds masters to e.unanswered, each only once. The caller holds entries.mu.
+// noteUnanswered adds masters to e.unanswered, skipping duplicates. entries.mu must be held.
 func (e *entry) noteUnanswered(masters []int) {
 	for _, master := range masters {
 		if !slices.Contains(e.unanswered, master) {
@@ -102,12 +99,12 @@ func (e *entry) noteUnanswered(masters []int) {
 	}
 }
 
-// A readerRef ties one reader to the [entry] that it shares with other readers of its client, and
-// is the [valueOwner] of the reader's claim. It lives from the start of the reader's attempt until
-// the rollback or the release, or until the reader's TTL passes without an extension. entries.mu
-// guards holds and the fields after it.
+// A readerRef is one reader's reference to a shared [entry], and is the [valueOwner] of the
+// reader's claim. It lives from the start of the attempt until the rollback or release, or until
+// the reader's TTL elapses without an extension. The fields from holds onward are guarded by
+// entries.mu.
 type readerRef struct {
-	// claim has the keys of this reader.
+	// claim manages this reader's keys.
 	claim *claim
 
 	// entries belongs to the reader's client.
@@ -116,36 +113,36 @@ type readerRef struct {
 	// entry is the entry that the reader has joined.
 	entry *entry
 
-	// holds is true once the reader has been granted the lock, and so counts among entry.holders.
+	// holds is set when the reader is granted the lock and counted in entry.holders.
 	holds bool
 
-	// left is true once the reader no longer counts among entry.refs and entry.holders.
+	// left is set once the reader is no longer counted in entry.refs or entry.holders.
 	left bool
 
-	// overruled is true if the masters have offered this reader a token that the entry does not permit.
+	// overruled is true if the masters offered this reader a token that the entry does not permit.
 	overruled bool
 
 	// expiry calls expire when the reader's TTL has passed.
 	expiry timer.Timer
 }
 
-// ownValue adds a new reader to the [entry] that the client's readers share, and replaces the value
-// of the reader's claim with that of the entry.
+// ownValue adds a new reader to the client's shared [entry] and replaces the claim's value with the
+// entry's.
 func (reader) ownValue(client *Client, c *claim) valueOwner {
 	e := client.entries.join(entryKey{c.name, c.settings.owner, c.settings.ttl}, c.value)
 	c.value = e.value
 	return &readerRef{claim: c, entries: &client.entries, entry: e}
 }
 
-// readerRef returns the tie of an attempt to its entry. The attempt must be that of a reader.
+// readerRef returns the attempt's reference to its entry. The attempt must belong to a reader.
 func (a *attempt) readerRef() *readerRef { return a.grant.claim.valueOwner.(*readerRef) }
 
-// beginRound runs before each round in which the reader asks for the lock. Before the first round,
-// it starts the timer that calls expire.
+// beginRound is called before each of the reader's acquire rounds. The first call starts the expiry
+// timer.
 //
-// If a reader of the entry has already been granted a token, beginRound restricts the round to the
-// masters that still have the entry. Otherwise the round could recreate an entry that the masters
-// have lost, and the entry's holders would never notice that they had lost the lock.
+// If one of the entry's readers has already been granted a token, the round is restricted to
+// masters that still hold the entry. Otherwise it could recreate an entry that the masters had
+// lost, and the existing holders would never notice that they had lost the lock.
 func (ref *readerRef) beginRound(r *round) {
 	ref.entries.mu.Lock()
 	defer ref.entries.mu.Unlock()
@@ -155,9 +152,8 @@ func (ref *readerRef) beginRound(r *round) {
 	}
 }
 
-// permit checks the step with which the reader wants to accept or confirm a token. If that token
-// conflicts with the token of the entry's other readers, permit returns a step that fails the
-// attempt. Otherwise it returns the given step.
+// permit returns step unchanged, or a failing step if its token conflicts with the token of the
+// entry's other readers.
 func (ref *readerRef) permit(step vote.Step) vote.Step {
 	ref.entries.mu.Lock()
 	defer ref.entries.mu.Unlock()
@@ -166,9 +162,9 @@ func (ref *readerRef) permit(step vote.Step) vote.Step {
 	return permitted
 }
 
-// mayStart reports whether a reader with a quorum and a token may start its lease. It may, unless
-// it has already left its entry. mayStart then counts the reader as a holder. It also makes this
-// entry the one that new readers join, because a quorum is known to have it.
+// mayStart reports whether a reader with a quorum and a token may start its lease, which it may
+// unless it has already left the entry. On success, the reader is counted as a holder, and its
+// entry becomes the one that new readers join, since a quorum is known to hold it.
 func (ref *readerRef) mayStart() bool {
 	ref.entries.mu.Lock()
 	defer ref.entries.mu.Unlock()
@@ -181,9 +177,9 @@ func (ref *readerRef) mayStart() bool {
 	return true
 }
 
-// hinderedByEntry reports whether the failed attempt of a reader might have succeeded with a new
-// entry. That is so in two cases: the masters offered a token that conflicts with the entry's
-// token, or the lock is free but too few masters still have the entry.
+// hinderedByEntry reports whether a reader's failed attempt might have succeeded with a new entry:
+// either the masters offered a token that conflicts with the entry's, or the lock is free but too
+// few masters still hold the entry.
 func (a *attempt) hinderedByEntry() bool {
 	ref := a.readerRef()
 	ref.entries.mu.Lock()
@@ -194,17 +190,16 @@ func (a *attempt) hinderedByEntry() bool {
 	return overruled || entryIsLost
 }
 
-// retireEntry keeps new readers from joining this reader's entry, because the masters have lost the
-// entry or have given it another token.
+// retireEntry closes this reader's entry to new readers after the masters have lost it or assigned
+// it a different token.
 func (ref *readerRef) retireEntry() {
 	ref.entries.mu.Lock()
 	defer ref.entries.mu.Unlock()
 	ref.entries.retire(ref.entry)
 }
 
-// leave takes the reader out of its entry, and reports whether the entry has no readers left. Only
-// then may the caller send a release. In that case, leave also starts the repeated releases that
-// former readers have postponed.
+// leave removes the reader from its entry and reports whether no readers remain. Only then may the
+// caller send a release, and leave also starts the release retries that former readers postponed.
 func (ref *readerRef) leave() bool {
 	ref.entries.mu.Lock()
 	ref.remove()
@@ -216,11 +211,11 @@ func (ref *readerRef) leave() bool {
 	return ended
 }
 
-// remove takes the reader out of the counts of its entry, unless it has already left. The caller
-// holds entries.mu.
+// remove decrements the entry's counts, unless the reader has already left. entries.mu must be
+// held.
 //
-// If the entry has no holder left, remove closes it to new readers. Otherwise a chain of
-// overlapping attempts that all fail could delay the entry's release forever.
+// An entry with no holders left is closed to new readers. Otherwise a chain of overlapping failed
+// attempts could delay its release forever.
 func (ref *readerRef) remove() {
 	if ref.left {
 		return
@@ -236,8 +231,8 @@ func (ref *readerRef) remove() {
 	}
 }
 
-// postpone reports whether a release must not be repeated yet, because readers still use the entry.
-// It then stores the masters, so that the last reader repeats the release on them.
+// postpone reports whether a release retry must wait because the entry is still in use. If so, it
+// records the masters so that the last reader retries the release on them.
 func (ref *readerRef) postpone(masters []int) bool {
 	ref.entries.mu.Lock()
 	defer ref.entries.mu.Unlock()
@@ -248,29 +243,29 @@ func (ref *readerRef) postpone(masters []int) bool {
 	return inUse
 }
 
-// rollBack sends the release of a failed attempt. It sends it to all masters, because a master that
-// has refused this reader may still have the entry.
+// rollBack sends a failed attempt's release to all masters, because even one that refused this
+// reader may still hold the entry.
 func (ref *readerRef) rollBack(r *round, acquired vote.Ballot) {
 	switch {
 	case ref.entryWasShared():
-		// A holder may have left the entry earlier without a request, so this release stands for its
-		// release too.
+		// A holder may have left the entry without sending a request, so this release doubles as
+		// that holder's.
 		r.wakeNext()
 	case ref.claim.ticket != "":
-		// The caller passes a free lock on after its next poll. A handover here would wake the
-		// caller itself, and all other waiting readers.
+		// If the lock is free, the caller hands it over after its next poll. A handover here would
+		// wake the caller itself along with every other waiting reader.
 		r.Wake, r.Announce = false, false
 	case slices.ContainsFunc(acquired.Votes, vote.Vote.HasKey):
-		// A waiter sees all readers as one holder, so attempts that all fail can look like a held
-		// lock. Each of them must wake the waiter, as a holder would.
+		// A waiter sees all readers as one holder, so a series of failed attempts can look like a
+		// held lock. Each must wake the waiter, as a holder would.
 		r.wakeNext()
 	}
 	r.send()
 }
 
-// wakeNext makes a release hand the lock over to the next waiter. It also plans the checks of that
-// handover ([core.watchHandover]) in any case, because its callers do not look in the replies for
-// whether there was a waiter.
+// wakeNext makes a release hand the lock over to the next waiter. It always calls
+// [core.watchHandover], because its callers do not check the replies to see whether there was a
+// waiter.
 func (r *round) wakeNext() {
 	r.Wake, r.Announce = true, true
 	r.core.watchHandover(r.Name, r.settings)
@@ -283,9 +278,9 @@ func (ref *readerRef) entryWasShared() bool {
 	return ref.entry.wasShared
 }
 
-// concludeLeave ends the release of a reader that sends no request, because other readers still use
-// its entry. It calls the trace and returns the result of the release. Without replies, only the
-// reader's lease can tell whether the reader still had the lock.
+// concludeLeave traces and returns the result of a release that sent no request because other
+// readers are still using the entry. With no replies to go on, only the lease shows whether the
+// reader still held the lock.
 func (g *grant) concludeLeave(lapsed bool) error {
 	err := g.lapseError(lapsed)
 	if f := g.claim.settings.trace.Released; f != nil {
@@ -294,9 +289,9 @@ func (g *grant) concludeLeave(lapsed bool) error {
 	return err
 }
 
-// expire runs when a reader's TTL has passed without a release. Unless the reader has extended its
-// lease, expire takes the reader out of its entry. If that was the last of several readers, expire
-// also sends a release, because the other readers may have prolonged the entry on the masters.
+// expire is called when a reader's TTL elapses without a release. It removes the reader from its
+// entry unless the lease was extended. If this was the last of several readers, it also sends a
+// release, because the others may have renewed the entry on the masters.
 func (ref *readerRef) expire() {
 	wasGranted := ref.removeUnlessGranted()
 	if wasGranted && ref.renewExpiry() {
@@ -311,9 +306,9 @@ func (ref *readerRef) expire() {
 	}
 }
 
-// removeUnlessGranted reports whether the reader has been granted the lock. If not, it removes the
-// reader from its entry, so that no lease can start later. That case is rare: an attempt lasts for
-// a whole TTL only if something, such as a callback that blocks or panics, has held it up.
+// removeUnlessGranted reports whether the reader was granted the lock. If not, it removes the
+// reader from its entry so that no lease can start later. This is rare: an attempt lasts a full TTL
+// only if it is held up, for example by a callback that blocks or panics.
 func (ref *readerRef) removeUnlessGranted() (wasGranted bool) {
 	ref.entries.mu.Lock()
 	defer ref.entries.mu.Unlock()
@@ -323,8 +318,8 @@ func (ref *readerRef) removeUnlessGranted() (wasGranted bool) {
 	return ref.holds
 }
 
-// renewExpiry reports whether the reader has extended its lease, and then sets the expiry timer
-// again. Otherwise it ends the lease, so that no late extension can revive it.
+// renewExpiry reports whether the reader's lease was extended, and if so rearms the expiry timer.
+// Otherwise it marks the lease expired so that a late extension cannot revive it.
 func (ref *readerRef) renewExpiry() (extended bool) {
 	life := ref.claim.lease.KeyLife()
 	if life <= 0 {

@@ -11,36 +11,34 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// A key that stays on a master after its release keeps other clients from that master until the key
-// expires. So the client repeats a release in the background in two cases:
+// A key left behind by a release blocks other clients on that master until it expires, so the
+// client retries a release in the background in two cases:
 //
-//   - The master has not answered the release. The repetitions end with the first answer.
-//   - The master has not answered a request that sets the key. That request may arrive after the
-//     release and set the key again, so the repetitions go on even after an answer, for as long as
-//     that request may be on its way (maxRequestAge).
+//   - The master did not reply to the release. Retries stop at the first reply.
+//   - The master did not reply to a request that sets the key. That request could arrive after the
+//     release and recreate the key, so retries continue even after a reply, for as long as the
+//     request may be in flight (maxRequestAge).
 //
-// In both cases, the repetitions end after twice the key's life at the latest, which is 20 s by
-// default. A repetition is harmless, because a release deletes only a key that has the released
-// value.
+// Either way, retries stop after at most twice the key's lifetime, or 20 s by default. Retrying is
+// harmless because a release deletes a key only if its value matches.
 
 const (
-	// maxReleasePause is the longest pause between two repetitions of a release.
+	// maxReleasePause is the longest delay between retries of a release.
 	maxReleasePause = time.Second
 
-	// maxMissedReleases bounds the releases that the client remembers for one master. The client
-	// drops further releases, and leaves their keys to expire.
+	// maxMissedReleases limits the releases tracked per master. Any more are dropped, and their
+	// keys are left to expire.
 	//
-	// The exception is a release that no quorum has answered, which the client always remembers.
-	// The number of such releases cannot exceed that of the locks in use, because the client gets
-	// no new locks without a quorum.
+	// Releases that have not reached a quorum are exempt. They cannot outnumber the locks in use,
+	// because the client acquires no new locks without a quorum.
 	maxMissedReleases = 1024
 
-	// maxRequestAge is how long a request may be on its way: the maximum segment lifetime of TCP.
+	// maxRequestAge is how long a request can be in flight: TCP's maximum segment lifetime.
 	maxRequestAge = 2 * time.Minute
 )
 
-// repeatRelease hands the claim's release to the retriers of these masters. late says that a request
-// that sets the key may still arrive there.
+// repeatRelease passes the claim's release to the retriers for the given masters. late indicates
+// that a request that sets the key may still reach them.
 func (c *claim) repeatRelease(masters []int, late bool) {
 	if len(masters) == 0 || c.valueOwner.postpone(masters) {
 		return
@@ -54,13 +52,13 @@ func (c *claim) repeatRelease(masters []int, late bool) {
 	}
 }
 
-// A shortfall counts how many more masters must answer a release until a quorum has answered it. The
-// retriers of all masters share that count.
+// A shortfall is the number of additional masters that must answer a release for it to reach a
+// quorum. It is shared by all masters' retriers.
 type shortfall struct{ masters atomic.Int32 }
 
-// noteShortfall records how many more masters must answer the release before a quorum has answered
-// it. Until then, the retriers keep the release even if their lists are full. noteShortfall ignores
-// the rollback of a failed attempt, because an outage causes any number of rollbacks.
+// noteShortfall records how many replies the release is short of a quorum. Until they arrive, the
+// retriers keep the release even if their lists are full. Rollbacks of failed attempts are ignored,
+// because an outage can cause an unbounded number of them.
 func (c *claim) noteShortfall(masters int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -71,64 +69,64 @@ func (c *claim) noteShortfall(masters int) {
 	}
 }
 
-// A missedRelease is the release of a key that one master may still have, or may still get.
+// A missedRelease is a pending release of a key that one master may still hold or may yet set.
 type missedRelease struct {
 	name, value string
 	kind        transport.Kind
 	settings    *settings
 
-	// holdEnd is the end of the minimum hold on the boot-time clock. Until then, a repetition asks the
+	// holdEnd is when the minimum hold ends, on the boot-time clock. Until then, retries ask the
 	// master to keep the key.
 	holdEnd time.Duration
 
-	// shortfall is nil, unless the lock was granted and too few masters have answered its release.
+	// shortfall is non-nil only if the lock was granted and too few masters answered its release.
 	shortfall *shortfall
 
-	// since is when the retrier got the release. The age of the release counts from here.
+	// since is when the retrier received the release. Its age is measured from this time.
 	since clock.Reading
 
-	// due is the age at which the next repetition is sent. The pause doubles after each answer, up
-	// to maxReleasePause.
+	// due is the age at which to send the next retry. The delay doubles after each reply, up to
+	// maxReleasePause.
 	due time.Duration
 
-	// late is true if a request that sets the key may still arrive, so that an answer to the release
-	// does not prove that the key stays away. releaseRetrier.mu guards it.
+	// late is true if a request that sets the key may still arrive, so that the key could reappear
+	// even after a successful release. It is guarded by releaseRetrier.mu.
 	late bool
 
-	// confirmed is true once the master has answered a repetition. releaseRetrier.mu guards it.
+	// confirmed is set once the master has answered a retry. It is guarded by releaseRetrier.mu.
 	confirmed bool
 }
 
-// blocking reports whether the released keys may still be on so many masters that no other client can
-// get the lock.
+// blocking reports whether the key may remain on enough masters to keep other clients from
+// acquiring the lock.
 func (m *missedRelease) blocking() bool { return m.shortfall != nil && m.shortfall.masters.Load() > 0 }
 
-// settled reports whether the client can stop repeating the release.
+// settled reports whether the client can stop retrying the release.
 func (m *missedRelease) settled(now clock.Reading) bool {
 	age := now.Since(m.since)
-	// A master that is back after one TTL may set the key only then, and keep it for a second TTL.
+	// A master that recovers after one TTL may set the key only then and keep it for another TTL.
 	keyHasExpired := age > 2*m.settings.keyLife
 	keyMayComeBack := m.late && age <= maxRequestAge
 	return keyHasExpired || m.confirmed && !keyMayComeBack
 }
 
-// A releaseRetrier repeats the missed releases of one master. It has a goroutine only while it has
-// such releases.
+// A releaseRetrier retries the releases that one master missed. It runs a goroutine only while
+// releases are pending.
 type releaseRetrier struct {
 	core   *core
 	master int
 
 	mu checked.Mutex
 
-	// waiting has the releases that are not settled, the oldest first.
+	// waiting holds the unsettled releases, oldest first.
 	waiting []*missedRelease
 
-	// byValue finds the same releases by the value of their key.
+	// byValue indexes waiting by the key's value.
 	byValue map[string]*missedRelease
 }
 
-// add remembers a release, and starts the goroutine if the release is the only one. It drops the
-// release if the client is closed, or if maxMissedReleases leaves no room.
+// add queues a release and starts the goroutine if necessary. The release is dropped if the client
+// is closed or there is no room for it (see maxMissedReleases).
 func (r *releaseRetrier) add(m missedRelease) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -149,8 +147,8 @@ func (r *releaseRetrier) add(m missedRelease) {
 	r.waiting, r.byValue[m.value] = append(r.waiting, &m), &m
 }
 
-// makeRoom reports whether the list has room for a new release. If the list is full, it first drops the
-// oldest release, provided that the master has confirmed it. The caller holds mu.
+// makeRoom reports whether there is room for another release. If the list is full, it first evicts
+// the oldest release, provided that the master has confirmed it. r.mu must be held.
 func (r *releaseRetrier) makeRoom() bool {
 	if len(r.waiting) >= maxMissedReleases && r.waiting[0].confirmed {
 		delete(r.byValue, r.waiting[0].value)
@@ -159,9 +157,9 @@ func (r *releaseRetrier) makeRoom() bool {
 	return len(r.waiting) < maxMissedReleases
 }
 
-// run repeats the releases until none needs repeating or the client is closed. Between two passes,
-// it pauses for as long as the newest release has been waiting. So the pauses double while no new
-// release arrives, up to maxReleasePause.
+// run retries releases until none remain or the client is closed. Between passes, it sleeps for as
+// long as the newest release has been waiting, so the delay doubles, up to maxReleasePause, while
+// no new releases arrive.
 func (r *releaseRetrier) run(pause time.Duration) {
 	for pass := 0; ; pass++ {
 		r.core.clock.Sleep(r.core.lifetime, min(pause, maxReleasePause))
@@ -176,9 +174,9 @@ func (r *releaseRetrier) run(pause time.Duration) {
 	}
 }
 
-// sendIfUp sends one of the releases as a probe, and the others only if the master answers. So a master
-// that is down gets one request per pass. Each pass takes another release as its probe, because the
-// master may fail for only one of them.
+// sendIfUp sends one release as a probe and the rest only if the master replies, so a master that
+// is down receives one request per pass. The probe rotates between passes in case a failure is
+// specific to one release.
 func (r *releaseRetrier) sendIfUp(batch []*missedRelease, pass int) {
 	if len(batch) == 0 {
 		return
@@ -189,9 +187,8 @@ func (r *releaseRetrier) sendIfUp(batch []*missedRelease, pass int) {
 	}
 }
 
-// unsettled returns the releases that must still be repeated. It drops the others from the list,
-// and also those beyond maxMissedReleases. If the result is empty, run must end, because add starts
-// a new goroutine for the next release.
+// unsettled prunes settled releases and those exceeding maxMissedReleases, and returns the rest. If
+// the result is empty, run must return, because the next call to add starts a new goroutine.
 func (r *releaseRetrier) unsettled() []*missedRelease {
 	now := r.core.clock.Now()
 	r.mu.Lock()
@@ -210,8 +207,7 @@ func (r *releaseRetrier) unsettled() []*missedRelease {
 	return slices.Clone(r.waiting)
 }
 
-// send sends releases to the master, waits for the replies, and reports whether the master has answered
-// any of them.
+// send sends releases to the master, waits for the replies, and reports whether any was answered.
 func (r *releaseRetrier) send(batch []*missedRelease) (answered bool) {
 	var timeout time.Duration
 	for _, m := range batch {
@@ -225,7 +221,7 @@ func (r *releaseRetrier) send(batch []*missedRelease) (answered bool) {
 		}, to)
 	}
 	for i, reply := range r.core.masters.Gather(context.Background(), 2*timeout, len(batch), sendOne) {
-		// A refusal that only an operator can end counts as an answer, because repeating is useless.
+		// An error that requires an operator counts as an answer, because retrying cannot help.
 		if reply.Err == nil || needsOperator(reply.Err) {
 			r.noteAnswer(batch[i], reply)
 			answered = true
@@ -234,9 +230,9 @@ func (r *releaseRetrier) send(batch []*missedRelease) (answered bool) {
 	return answered
 }
 
-// noteAnswer records that the master has answered a repeated release. It also schedules the next
-// repetition, in case a delayed request may still set the key. The first answer counts toward the
-// release's quorum, and is reported to the trace.
+// noteAnswer records the master's reply to a retried release and schedules the next retry, in case
+// a delayed request still sets the key. The first reply counts toward the release's quorum and is
+// reported to the trace.
 func (r *releaseRetrier) noteAnswer(m *missedRelease, reply transport.Reply) {
 	age := r.core.since(m.since)
 	m.due = age + min(age, maxReleasePause)

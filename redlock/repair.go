@@ -7,39 +7,40 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// A lock may be granted by only three of five masters, because a rival had the other two for a moment,
-// or because they were slow. If one of the three then failed, the holder could not extend its lease.
-// So the claim *repairs* the other masters in the background: it sets its key on each of them that is
-// free.
+// A lock may be granted by only three of five masters because the other two were slow or briefly
+// held by a rival. If one of the three then failed, the holder could not extend its lease. The
+// claim therefore "repairs" the other masters in the background by setting its key on each one that
+// is free.
 //
-//	after                                          the repair follows
-//	a grant that some masters have refused         after a round trip, when the rival has made way
-//	a grant that some masters have not answered    after a master timeout
-//	a repair that a master has refused             after twice the delay before, up to a master timeout
-//	an extension that has found the key missing    at once
+//	trigger                                   delay before the repair
+//	a grant that some masters refused         one round trip, for the rival to make way
+//	a grant that some masters did not answer  one master timeout
+//	a repair that a master refused            twice the previous delay, up to a master timeout
+//	an extension that found the key missing   none
 //
-// No lease depends on the replies to a repair, and a repair never replaces the key of another holder.
-// docs/design/proofs/exclusion.md says what repairs add to the proof.
+// No lease depends on the replies to a repair, and a repair never overwrites another holder's key.
+// See docs/design/proofs/exclusion.md for how repairs affect the proof.
 
-// maxRefusedRepairs bounds how often a claim repeats a repair that a rival's key has prevented. After
-// that, only extensions lead to repairs.
+// maxRefusedRepairs limits how many times a claim retries a repair that is blocked by a rival's
+// key. After that, only extensions trigger repairs.
 const maxRefusedRepairs = 12
 
-// A repairHistory is what a claim has learned about the masters that lack its key. claim.mu guards it.
+// A repairHistory is what a claim knows about the masters that lack its key. It is guarded by
+// claim.mu.
 type repairHistory struct {
-	// someRefused is true if one of these masters has answered the request for the lock, usually with
-	// the key of a rival. It is false if they have all failed or timed out.
+	// someRefused is true if any of these masters replied to the acquire request, usually with a
+	// rival's key. It is false if they all failed or timed out.
 	someRefused bool
 
-	// complete is true once every master has replied to the round that won the lock, or has timed out.
+	// complete is set once every master has replied to the winning round or timed out.
 	complete bool
 
-	// refusedRepairs counts the repairs that have met the key of a rival.
+	// refusedRepairs counts the repairs that were blocked by a rival's key.
 	refusedRepairs int
 }
 
-// setToken stores the final token of a grant, and so allows repairs. A repair raises a master's counter
-// to the token, and the proof of the tokens requires that none is sent before the token is final.
+// setToken stores the grant's final token, which enables repairs. A repair raises a master's
+// counter to the token, so the token proof requires that none be sent before the token is final.
 func (c *claim) setToken(token Token) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -47,9 +48,8 @@ func (c *claim) setToken(token Token) {
 	c.planRepair()
 }
 
-// noteEarlyRefusals plans a repair of the masters that have refused the lock, although a quorum has
-// granted it. It runs before all masters have replied, so that a silent master does not delay the
-// repair.
+// noteEarlyRefusals schedules a repair of masters that refused a lock granted by a quorum. It is
+// called before all replies are in, so that an unresponsive master does not delay the repair.
 func (c *claim) noteEarlyRefusals(masters []int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -60,12 +60,12 @@ func (c *claim) noteEarlyRefusals(masters []int) {
 	c.planRepair()
 }
 
-// withoutGrant reports whether a master has answered, but has not granted the request: it has the
-// key of another client, or lacks the claim's key or token.
+// withoutGrant reports whether a master replied but did not grant the request, because it holds
+// another client's key or lacks the claim's key or token.
 func withoutGrant(v vote.Vote) bool { return v.Refused() || v.Lacks() }
 
-// noteLacking runs at the end of a round. If the round has won the lock, it plans a repair of all
-// masters that have not granted it.
+// noteLacking is called when a round completes. If the round won the lock, it schedules a repair of
+// the masters that did not grant it.
 func (c *claim) noteLacking(r *round) {
 	if !r.Won() {
 		return
@@ -79,7 +79,7 @@ func (c *claim) noteLacking(r *round) {
 	c.planRepair()
 }
 
-// repairAgain plans another repair of the masters on which the last repair has met a rival's key.
+// repairAgain schedules another repair of the masters where a rival's key blocked the last one.
 func (c *claim) repairAgain(refused []int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -90,21 +90,21 @@ func (c *claim) repairAgain(refused []int) {
 	}
 }
 
-// repairAfterExtension repairs the masters on which an extension has found no key. It does nothing if
-// the extension ends the lease, because another client may have the lock by then.
+// repairAfterExtension repairs the masters where an extension found no key. It does nothing if the
+// result invalidates the lease, because another client may hold the lock by now.
 func (c *claim) repairAfterExtension(r *round) {
 	lacking := r.Masters(vote.Vote.Lacks)
 	switch outcome, endsLease := vote.Extension(&r.Ballot); {
 	case outcome == vote.Success:
-		// The life comes from the round, because the extender may not have prolonged the lease yet.
+		// Use the round's TTL, because the extender may not have updated the lease yet.
 		c.repair(lacking, r.TTL-c.core.since(r.start))
 	case !endsLease:
 		c.repair(lacking, c.lease.KeyLife())
 	}
 }
 
-// planRepair sets the timer of the next repair, if the lock is held and some master lacks its key.
-// The caller holds mu.
+// planRepair schedules the next repair if the lock is held and a master lacks its key. c.mu must be
+// held.
 func (c *claim) planRepair() {
 	if c.token == 0 || len(c.lacking) == 0 || c.released.Load() {
 		return
@@ -113,23 +113,23 @@ func (c *claim) planRepair() {
 	c.repairTimer = c.core.clock.AfterFunc(c.repairDelay(), c.repairUnlessClosed)
 }
 
-// repairDelay returns the time until the next repair, as the table at the top of this file shows it.
-// The caller holds mu.
+// repairDelay returns the delay before the next repair; see the table at the top of this file. c.mu
+// must be held.
 func (c *claim) repairDelay() time.Duration {
 	history := c.repairHistory
 	switch {
 	case !history.someRefused:
 		return c.settings.masterTimeout
 	case history.complete && history.refusedRepairs == 0 && !c.settings.exclusive():
-		// A master may have our key under another slot or token, which would mislead the next holders.
+		// A master may hold our key under another slot or token, which would mislead later holders.
 		return 0
 	}
 	trip := max(c.core.roundTrip(), time.Millisecond)
 	return min(trip<<history.refusedRepairs, c.settings.masterTimeout)
 }
 
-// repairUnlessClosed sends the planned repair when repairTimer fires. Close waits for a running
-// call of it, so that no repair is sent after Close has returned.
+// repairUnlessClosed is repairTimer's callback. Close waits for it to finish, so no repair is sent
+// after Close returns.
 func (c *claim) repairUnlessClosed() {
 	c.core.beginWork()
 	defer c.core.endWork()
@@ -138,7 +138,7 @@ func (c *claim) repairUnlessClosed() {
 	}
 }
 
-// repairLacking sends the planned repair now.
+// repairLacking sends the scheduled repair immediately.
 func (c *claim) repairLacking() {
 	c.mu.Lock()
 	masters := c.lacking
@@ -147,13 +147,12 @@ func (c *claim) repairLacking() {
 	c.repair(masters, c.lease.KeyLife())
 }
 
-// repair asks these masters to set the key for the given life, unless the lease has ended. It does not
-// wait for the replies.
+// repair asks the given masters to set the key with a TTL of life, provided that the lease is still
+// valid. It does not wait for replies.
 func (c *claim) repair(masters []int, life time.Duration) { c.repairBelow(0, masters, life) }
 
-// repairBelow works like repair, and also sends a bound, which is usually 0. Only [claim.reopen]
-// passes another bound. It tells the masters that no token between the readers' token and the bound
-// can ever be granted.
+// repairBelow is like repair but also sends a bound, which tells the masters that no token between
+// the readers' token and the bound can ever be granted. Only [claim.reopen] passes a nonzero bound.
 func (c *claim) repairBelow(bound Token, masters []int, life time.Duration) {
 	life = life.Truncate(time.Millisecond)
 	if len(masters) == 0 || life <= 0 || c.lease.Err() != nil {

@@ -9,35 +9,35 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// A lock with [WithSlots] is a row of ordinary locks, its slots, which share one list of waiting
-// clients. A caller usually asks the masters for any slot. The replies show on which slot a quorum
-// agrees, and from then on the attempt is that for an ordinary lock. docs/design/proofs/slots.md has
+// A lock with [WithSlots] is an array of ordinary locks, its slots, that share one wait list. A
+// caller usually asks the masters for any slot. The replies show which slot a quorum agrees on, and
+// from then on the attempt proceeds as for an ordinary lock. See docs/design/proofs/slots.md for
 // the rules.
 //
-// If callers must wait, only the one at the front of the client's queue waits on the masters. The
-// replies that grant its slot also show which other slots are free. The caller offers each of these
-// slots to one caller behind it, and those callers then ask at the same time, each for its own slot.
+// When callers have to wait, only the one at the front of the client's queue waits on the masters.
+// The replies that grant its slot also show which other slots are free. It offers each of those to
+// one of the callers behind it, which then request their slots concurrently.
 
-// MaxSlots is the largest number of slots that [WithSlots] accepts. There is a limit because a
-// request for any free slot names the keys of all slots.
+// MaxSlots is the largest number of slots that [WithSlots] accepts. The limit exists because a
+// request for any free slot must list every slot's keys.
 const MaxSlots = 256
 
-// Slot returns the slot of a lock with [WithSlots], from 0 to n-1. It returns 0 for other locks.
+// Slot returns the index, from 0 to n-1, of the slot held by a lock acquired with [WithSlots]. It
+// returns 0 for other locks.
 func (l *Lock) Slot() int { return int(l.grant.claim.kind.Slot) }
 
 // slotted is the [kind] of a lock with several slots.
 type slotted struct {
 	ordinary
 
-	// slots is the number of slots.
 	slots int16
 }
 
 func (k slotted) onMasters() transport.Kind { return transport.Kind{Slots: k.slots} }
 
-// ask runs one round that asks for the lock. The first round of an attempt asks for any slot, and
-// chooses one. Later rounds ask only for that slot. An attempt must never change its slot, because a
-// late request for one slot deletes the attempt's keys in all other slots.
+// ask runs one acquire round. An attempt's first round requests any slot and picks one; later
+// rounds request only that slot. An attempt must never switch slots, because a delayed request for
+// one slot deletes the attempt's keys in all the others.
 func (k slotted) ask(ctx context.Context, a *attempt) {
 	if a.round != nil {
 		k.ordinary.ask(ctx, a)
@@ -52,44 +52,44 @@ func (k slotted) ask(ctx context.Context, a *attempt) {
 	c.slotScan = r
 }
 
-// preferredSlot returns the slot at which the masters begin to search for a free one. It depends on
-// the random value of the attempt, so that rivals seldom ask for the same slot.
+// preferredSlot returns the slot where the masters start searching for a free one. It is derived
+// from the attempt's random value so that rivals rarely collide.
 func (k slotted) preferredSlot(value string) int16 {
 	return int16(crc32.ChecksumIEEE([]byte(value)) % uint32(k.slots))
 }
 
 func (slotted) nextMove(b vote.Ballot, s vote.Standing) vote.Move { return vote.NextSlotMove(&b, s) }
 
-// adjustPoll makes a poll ask whether the waiter can have any of the slots.
+// adjustPoll makes a poll check whether any slot is available to the waiter.
 func (slotted) adjustPoll(_ *waiter, r *round) { acceptAnySlot(r) }
 
-// adjustRound lets a release name only the chosen slot if all masters have granted that slot.
-// Otherwise the release names all slots, because a master may have granted another one.
+// adjustRound restricts a release to the chosen slot if every master granted that slot. Otherwise
+// the release covers all slots, because a master may have granted a different one.
 func (slotted) adjustRound(r *round) {
 	r.OnlySlot = r.Op == transport.OpRelease && decide(r.claim.slotScan, vote.Unanimous)
 }
 
-// returnTicket removes the ticket of a waiter that has got a slot. It also asks the masters to hand
-// over all slots that are free, or still reserved for that ticket. So the other waiting clients get
-// these slots before the next callers of this client ask for them.
+// returnTicket removes the ticket of a waiter that acquired a slot. It also asks the masters to
+// hand over any slots that are free or still reserved for that ticket, so that other waiting
+// clients get them before this client's next callers do.
 func (slotted) returnTicket(w *waiter) { w.removeTicket(true) }
 
-// acceptAnySlot makes a round ask for any slot. After the round, the result says which slot was chosen.
+// acceptAnySlot makes r request any slot. After the round, the result holds the chosen slot.
 func acceptAnySlot(r *round) *vote.SlotChoice {
 	choice := new(vote.SlotChoice)
 	r.AnySlot, r.choice = true, choice
 	return choice
 }
 
-// maxScannedSlots bounds the work that a burst of new callers gives the masters. A request for any
-// free slot makes a master read all slots of the lock. Once the client's unanswered requests cover
-// more slots than this, further callers enter the queue. There each is offered one free slot, and a
-// request for that slot costs far less.
+// maxScannedSlots limits the load that a burst of new callers puts on the masters. A request for
+// any free slot makes a master read all of the lock's slots. Once the client's outstanding requests
+// cover more slots than this, further callers enter the queue, where each is offered a specific
+// free slot, which is much cheaper to request.
 const maxScannedSlots = 4 * MaxSlots
 
-// wait acquires a slot for a caller that may wait. The caller first asks for any slot, unless other
-// callers come first. Then it waits in the client's queue, until it is offered a slot or reaches the
-// front.
+// wait acquires a slot for a caller that is willing to wait. Unless other callers are ahead, it
+// first asks for any slot. It then waits in the client's queue until it is offered a slot or
+// reaches the front.
 func (k slotted) wait(a acquisition) (*Lock, error) {
 	l, done, err := k.askAtOnce(a)
 	if done {
@@ -109,15 +109,16 @@ func (k slotted) wait(a acquisition) (*Lock, error) {
 	}
 }
 
-// askAtOnce lets a new caller ask for any slot before it enters the queue. done is true if l and
-// err are the result of the whole call.
+// askAtOnce lets a new caller ask for any slot before entering the queue. done reports whether l
+// and err are the call's final result.
 //
-// If the caller has time to wait, askAtOnce sends nothing in two cases: other callers of this
-// client come first, or too many are asking already (maxScannedSlots).
+// If the caller has time to wait, nothing is sent while the client's other callers are ahead or too
+// many requests are outstanding (see maxScannedSlots).
 func (k slotted) askAtOnce(a acquisition) (l *Lock, done bool, err error) {
 	inBurst := a.client.scannedSlots.Add(int64(k.slots)) > maxScannedSlots
 	defer a.client.scannedSlots.Add(-int64(k.slots))
-	canWait := a.timeLeft() > a.client.core.reservation() // the queue may need that long to reach a free slot
+	// The queue may take a full reservation to reach a free slot.
+	canWait := a.timeLeft() > a.client.core.reservation()
 	if canWait && a.client.queues.MustQueue(a.name, k.slots, inBurst) {
 		return nil, false, nil
 	}
@@ -125,9 +126,9 @@ func (k slotted) askAtOnce(a acquisition) (l *Lock, done bool, err error) {
 	return l, a.isFinal(err), err
 }
 
-// takeOffer asks the masters for the slot that the caller was offered in the queue. done is true if
-// l and err are the result of the whole call. If the caller is at the front of the queue, it stays
-// there unless the call is over.
+// takeOffer requests the slot that the caller was offered in the queue. done reports whether l and
+// err are the call's final result. A caller at the front of the queue stays there unless it is
+// done.
 func (k slotted) takeOffer(a acquisition, at queue.Place) (l *Lock, done bool, err error) {
 	done = true // even if a callback panics
 	defer func() {
@@ -141,20 +142,19 @@ func (k slotted) takeOffer(a acquisition, at queue.Place) (l *Lock, done bool, e
 	return l, a.isFinal(err), err
 }
 
-// granted takes a caller that has got a slot out of the queue. It offers the other free slots to the
-// next callers.
+// granted removes the caller from the queue and offers the remaining free slots to the callers
+// behind it.
 func (k slotted) granted(q *queue.Queue, g *grant, _ string) {
 	slotScan := g.claim.slotScan
 	free := decide(slotScan, slotScan.choice.(*vote.SlotChoice).OthersFree)
 	g.queues.OfferSlots(q, k.slots, free)
 }
 
-// offeredSlot is the [kind] of an attempt that asks for one slot, which its caller was offered in
-// the queue. The attempt competes for that slot as for an ordinary lock.
+// offeredSlot is the [kind] of an attempt on a specific slot that the caller was offered in the
+// queue. The attempt competes for it as for an ordinary lock.
 type offeredSlot struct {
 	slotted
 
-	// slot is the slot that was offered.
 	slot int16
 }
 

@@ -7,29 +7,28 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// A ticket is a waiter's place in the list of waiting clients that each master keeps for a lock. The
-// masters sort their lists by the tickets' times, so they all call the same waiter next.
+// A ticket is a waiter's entry in the wait list that each master keeps for a lock. The lists are
+// sorted by ticket time, so all masters wake the same waiter next.
 type ticket struct {
-	// text is what the masters store. It is "" until the waiter has drawn the ticket.
+	// text is the form stored on the masters. It is empty until the ticket is issued.
 	text string
 
-	// time is when the wait began, in microseconds of the masters' time.
+	// time is when the wait began, in microseconds on the masters' clock.
 	time int64
 
-	// channel is the channel on which the masters wake the waiter.
+	// channel is the Pub/Sub channel on which the masters wake the waiter.
 	channel string
 
-	// listed is true once the ticket's time is final: a quorum has answered a poll, or the waiter has
-	// moved the ticket behind a later one.
+	// listed is set once the ticket's time is final, either because a quorum answered a poll or
+	// because the waiter moved the ticket behind a later one.
 	listed bool
 }
 
 // issued reports whether the waiter has a ticket yet.
 func (t *ticket) issued() bool { return t.text != "" }
 
-// ensureTicket gives the waiter a ticket, unless it has one already or [waiter.needsTicket] says that
-// it needs none. It reports whether the waiter has a ticket now. The masters get a new ticket with
-// the next poll.
+// ensureTicket issues a ticket if the waiter lacks one and needs one (see [waiter.needsTicket]). It
+// reports whether the waiter now has a ticket. A new ticket reaches the masters with the next poll.
 func (w *waiter) ensureTicket() bool {
 	if w.ticket.issued() || !w.needsTicket() {
 		return w.ticket.issued()
@@ -43,25 +42,26 @@ func (w *waiter) ensureTicket() bool {
 	return true
 }
 
-// needsTicket reports whether a ticket is of use to the waiter. Usually it is, because the masters
-// use the ticket to wake the waiter. If they cannot send messages, a ticket helps only on a lock
-// with several holders, where it keeps new holders from passing the waiter.
+// needsTicket reports whether a ticket would help the waiter. It usually does, because the masters
+// use it to wake the waiter. If they cannot send messages, a ticket helps only on a lock with
+// several holders, where it keeps newcomers from overtaking the waiter.
 func (w *waiter) needsTicket() bool {
 	lockHasSeveralHolders := !w.settings.exclusive() || w.metReaders()
 	return w.client.subscriptions.Possible() || lockHasSeveralHolders
 }
 
-// removeTicket removes the ticket from the lists. With wake, the masters hand the lock over if it is free.
+// removeTicket removes the ticket from the wait lists. If wake is true and the lock is free, the
+// masters also hand it over.
 func (w *waiter) removeTicket(wake bool) {
 	w.client.core.leave(w.name, w.ticket.text, wake, w.settings)
 }
 
-// moveBehindLaterTickets keeps a new waiter from passing a client that has waited longer, but whose
-// estimate of the masters' time is ahead of this client's. It runs after each poll until the
+// moveBehindLaterTickets keeps a new waiter from overtaking a client that has waited longer but
+// whose estimate of the masters' time is ahead of ours. It is called after each poll until the
 // ticket's time is final.
 //
-// If the poll shows a ticket whose time is still in the future for this client, the waiter replaces
-// its own ticket with one just behind that ticket. The result says whether it has done so.
+// If the poll shows a ticket that appears to be from the future, the waiter replaces its own ticket
+// with one just behind it. The result reports whether this happened.
 func (w *waiter) moveBehindLaterTickets(poll *round) bool {
 	ballot, latest := poll.snapshot(), int64(0)
 	for _, v := range ballot.Votes {

@@ -11,85 +11,86 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// A waiterState says what a [waiter] is doing. A waiter begins as arriving, and returns from
-// competing, either with the lock or with the reason why it gives up.
+// A waiterState is a state of a [waiter]. A waiter starts in arriving and returns from competing,
+// with either the lock or the reason it gave up.
 //
 //	from        to          when
-//	arriving    competing   the lock may be free, which is the usual case
-//	arriving    joining     the waiter knows that other clients come first
-//	competing   joining     another client has the lock
-//	competing   backingOff  too few masters have answered, or they need an operator
+//	arriving    competing   the lock may be free (the usual case)
+//	arriving    joining     other clients are known to be ahead
+//	competing   joining     another client holds the lock
+//	competing   backingOff  too few masters replied, or they need an operator
 //	joining     inLine      the waiter has a ticket
-//	joining     backingOff  a ticket is of no use, because the masters cannot wake the waiter
-//	inLine      competing   the masters call the waiter, or a poll shows that the lock is free
-//	backingOff  competing   the backoff has passed
+//	joining     backingOff  a ticket is useless because the masters cannot wake the waiter
+//	inLine      competing   the masters wake the waiter, or a poll finds the lock free
+//	backingOff  competing   the backoff has elapsed
 //
-// A pause also ends if the caller's context ends, its maximum wait has passed, or the client is closed.
-// The waiter then moves on to competing, which makes the last attempt or returns the error.
+// Any sleep is cut short when the caller's context is done, its maximum wait elapses, or the client
+// is closed. The waiter then moves to competing, which makes a final attempt or returns the error.
 type waiterState uint8
 
 const (
-	arriving   waiterState = iota // it stays back if the lock has a gap, see gap.go
-	competing                     // it asks the masters for the lock
-	joining                       // it draws a ticket, unless it has one
-	inLine                        // it keeps its ticket in the masters' lists, and sleeps between polls
-	backingOff                    // it sleeps for a random time, because no message will wake it
+	arriving   waiterState = iota // waiting out a gap, if any (see gap.go)
+	competing                     // asking the masters for the lock
+	joining                       // getting a ticket, unless it has one
+	inLine                        // on the wait lists, sleeping between polls
+	backingOff                    // sleeping for a random time, as no message will wake it
 )
 
-// A waiter is the caller at the front of a lock's queue: the only one in that queue that talks to
-// the masters about this lock. [waiterState] shows its states, and handover.go shows how the lock
-// gets from a holder to the next waiter.
+// A waiter is the caller at the front of a lock's queue, and the only one in the queue that
+// contacts the masters. See [waiterState] for its states and handover.go for how the lock passes
+// from a holder to the next waiter.
 type waiter struct {
 	acquisition
 
-	// since is when the caller came to the front of the queue. All times below count from here.
+	// since is when the caller reached the front of the queue. The times below are relative to it.
 	since clock.Reading
 
 	// queue is the lock's queue. Its inbox receives the masters' messages about the lock.
 	queue *queue.Queue
 
-	// ticket is the waiter's place among the waiting clients. The waiter keeps it until it has the
-	// lock or gives up, so that no later client passes it twice.
+	// ticket is the waiter's entry in the wait list. It is kept until the waiter acquires the lock
+	// or gives up, so that no later client overtakes it twice.
 	ticket ticket
 
-	// called is true from the moment at which a quorum has reserved the lock for this waiter, until
-	// the next pause or failed attempt.
+	// called is set when a quorum reserves the lock for this waiter, and reset by the next pause or
+	// failed attempt.
 	called bool
 
-	// reason says why the caller does not have the lock yet. It is nil until the waiter knows of any.
+	// reason explains why the caller does not have the lock yet. It is nil until a reason is known.
 	reason error
 
-	// refusal has the masters' answers to the last failed attempt. It is nil before the first one.
+	// refusal holds the masters' replies to the last failed attempt, or nil if none has failed.
 	refusal *QuorumError
 
-	// retries counts the backoffs and the returns to the line. Each retry doubles the limit of the
-	// next backoff. The count starts again at 0 whenever the waiter can sleep behind a holder that
-	// will wake it, or some masters have reserved a slot for it.
+	// retries counts backoffs and returns to the wait list. Each one doubles the upper bound of the
+	// next backoff. It is reset whenever the waiter can sleep until a holder wakes it, or some
+	// masters reserve a slot for it.
 	retries int
 
-	// refusals counts the failed attempts, and starts again at 0 whenever the waiter can sleep behind a holder.
+	// refusals counts failed attempts. It is reset whenever the waiter can sleep until a holder
+	// wakes it.
 	refusals int
 
-	// lastHeldAt is the last time at which the waiter was waiting for another client. Since then, only
-	// failures of the masters have kept it from the lock.
+	// lastHeldAt is when the waiter was last blocked by another client. Since then, it has been
+	// blocked only by master failures.
 	lastHeldAt time.Duration
 
-	// handedOverAt is when the waiter last found the lock free, and asked the masters to hand it over
-	// to the first client in line. It is 0 if that has never happened.
+	// handedOverAt is when the waiter last found the lock free and asked the masters to hand it to
+	// the first client in line, or 0 if it never has.
 	handedOverAt time.Duration
 
-	// nextStuckCheck is the earliest time at which the waiter checks again whether the lock is stuck.
+	// nextStuckCheck is the earliest time to check again whether the lock is stuck.
 	nextStuckCheck time.Duration
 
-	// priority is used only by a reader that fails again and again, see readers_priority.go.
+	// priority is used only by a reader that fails repeatedly. See readers_priority.go.
 	priority writerPriority
 
-	// releases is used only beside clients of version 0.1, see legacy.go.
+	// releases is used only for compatibility with version 0.1. See legacy.go.
 	releases releaseSubscription
 }
 
-// run returns the lock, or the reason for the wait. taken says that the client already knows of
-// another client that has the lock or comes first.
+// run drives the state machine until the waiter acquires the lock or gives up. taken indicates that
+// another client is already known to hold the lock or to be ahead in line.
 func (w *waiter) run(taken bool) (l *Lock, err error) {
 	defer func() { w.leave(l != nil) }()
 	for state := arriving; l == nil && err == nil; {
@@ -109,8 +110,8 @@ func (w *waiter) run(taken bool) (l *Lock, err error) {
 	return l, err
 }
 
-// arrive returns the state in which a new waiter goes on. Usually that is competing. It is joining
-// if other clients are known to come first, because an attempt would then pass them or be in vain.
+// arrive returns a new waiter's next state, usually competing. If other clients are known to be
+// ahead, it returns joining, because an attempt would either overtake them or fail.
 func (w *waiter) arrive(taken bool) waiterState {
 	if waitedInQueue := w.reason != nil; waitedInQueue {
 		w.noteHolder("")
@@ -124,13 +125,13 @@ func (w *waiter) arrive(taken bool) waiterState {
 		w.setReason(fmt.Errorf("redlock: acquire %q: %w: it has waited longer", w.name, ErrHeld))
 	}
 	if w.settings.exclusive() && !w.client.subscriptions.Connected() {
-		w.client.core.sleep(w.ctx, minShortGap) // the next client needs this time to take the lock
+		w.client.core.sleep(w.ctx, minShortGap) // give the next client time to take the lock
 	}
 	return joining
 }
 
-// ask competes for the lock. It returns the lock, or the next state, or the error with which the
-// caller gives up.
+// ask competes for the lock. It returns the lock on success, an error if the caller must give up,
+// and otherwise the next state.
 func (w *waiter) ask() (*Lock, waiterState, error) {
 	l, failure := w.compete(w.ticket.text)
 	if failure == nil {
@@ -145,8 +146,8 @@ func (w *waiter) ask() (*Lock, waiterState, error) {
 	return nil, joining, nil
 }
 
-// blockedByMasters reports whether the last attempt has failed because of the masters, so that the
-// release of another client would not help.
+// blockedByMasters reports whether the last attempt failed because of the masters themselves, so
+// that waiting for another client's release would not help.
 func (w *waiter) blockedByMasters() bool {
 	if w.refusal == nil {
 		return false
@@ -155,10 +156,10 @@ func (w *waiter) blockedByMasters() bool {
 	return !anotherClientHolds || w.refusal.needsOperator(false)
 }
 
-// noteFailure stores why an attempt has failed. It returns an error if the caller must give up.
+// noteFailure records why an attempt failed. It returns an error if the caller must give up.
 func (w *waiter) noteFailure(err error) error {
 	if w.reason != nil {
-		w.reason = w.client.queues.Reason(w.queue, w.reason) // another caller may know better
+		w.reason = w.client.queues.Reason(w.queue, w.reason) // another caller may have a newer one
 	}
 	if w.endedByContext(err) {
 		return w.withReason(err, w.reason)
@@ -176,9 +177,9 @@ func (w *waiter) noteFailure(err error) error {
 	return nil
 }
 
-// mustGiveUp reports whether the waiter must give up, because waiting will not end the masters'
-// last refusal. Some errors of a master may pass by themselves. Such errors count as hopeless only
-// after they have lasted for the TTL, or for DefaultTTL if that is shorter.
+// mustGiveUp reports whether the last refusal is one that waiting cannot resolve. Errors that may
+// be transient count only after they have persisted for the TTL or DefaultTTL, whichever is
+// shorter.
 func (w *waiter) mustGiveUp() bool {
 	if w.settings.outlastsFaults {
 		return w.refusal.blockedBy(isPermanent)
@@ -187,11 +188,12 @@ func (w *waiter) mustGiveUp() bool {
 	return w.refusal.needsOperator(failuresLasted)
 }
 
-// retriesWithoutBackoff is how often a waiter goes straight back to the line after a failed attempt.
-// If it fails more often, the lock looks free but cannot be had, and attempts would only add load.
+// retriesWithoutBackoff is how many times a waiter returns straight to the wait list after a failed
+// attempt. More failures mean that the lock looks free but cannot be acquired, and immediate
+// retries would only add load.
 const retriesWithoutBackoff = 2
 
-// join returns inLine if the waiter has a ticket or can draw one, and otherwise backingOff.
+// join returns inLine if the waiter has or can get a ticket, and backingOff otherwise.
 func (w *waiter) join() (waiterState, error) {
 	if !w.ensureTicket() {
 		return backingOff, nil
@@ -200,14 +202,14 @@ func (w *waiter) join() (waiterState, error) {
 	if w.retries <= retriesWithoutBackoff {
 		return inLine, nil
 	}
-	// A master removes the ticket from its list when it calls the waiter. The poll puts the ticket
-	// back, so that later clients do not pass the waiter during the backoff.
+	// A master removes a ticket from its list when it wakes the waiter. Polling restores the
+	// ticket, so that later clients do not overtake the waiter during the backoff.
 	w.poll()
 	return inLine, w.backOff(0, w.shortBackoff())
 }
 
-// awaitTurn waits in line: it polls the lock, and sleeps between the polls. It returns when an
-// attempt has a chance to succeed, or when the caller may not wait any longer.
+// awaitTurn waits in line, alternately polling and sleeping. It returns when an attempt could
+// succeed or the caller cannot wait any longer.
 func (w *waiter) awaitTurn() error {
 	defer func() { w.lastHeldAt = w.waited() }()
 	began, wasFree := w.waited(), false
@@ -225,24 +227,24 @@ func (w *waiter) awaitTurn() error {
 		if w.priority.attemptIsDue(w.waited(), w.waited()-began) {
 			return nil
 		}
-		// A lock that was free still counts as free if it has since been reserved for a client that may
-		// never come. A slot may be reserved again and again for a client that knows fewer slots.
+		// A free lock still counts as free once it is reserved for a client that may never take it.
+		// A slot can be reserved repeatedly for a client that is configured with fewer slots.
 		reservationMayGoUnused := w.settings.slots > 1 || v.reservedWithoutRollCall()
 		wasFree = v.Free() || wasFree && reservationMayGoUnused
 	}
 	return nil
 }
 
-// A pollResult is what a waiter knows after a poll of the lock. The ballot is won if a quorum says that
-// the waiter's turn has come.
+// A pollResult is what a waiter learns from polling the lock. The ballot is won if a quorum reports
+// that it is the waiter's turn.
 type pollResult struct {
 	vote.Ballot
 	connected  bool // the masters can wake the waiter
-	connecting bool // the masters cannot wake it yet, but its subscriptions have only just begun
+	connecting bool // not connected yet, but the subscriptions were opened only recently
 }
 
-// worthAttempt reports whether the waiter should ask for the lock now. wasFree says that the lock was
-// already free at the poll before.
+// worthAttempt reports whether the waiter should try to acquire the lock now. wasFree indicates
+// that the previous poll also found it free.
 func (v *pollResult) worthAttempt(wasFree bool) bool {
 	if v.Won() || v.Unreachable() {
 		return true
@@ -251,7 +253,7 @@ func (v *pollResult) worthAttempt(wasFree bool) bool {
 	return v.Free() && noWakeupExpected
 }
 
-// poll puts the ticket into the lists that lack it, and returns what the masters say about the lock.
+// poll adds the ticket to any wait lists that lack it and returns the lock's state on the masters.
 func (w *waiter) poll() pollResult {
 	core := w.client.core
 	r := &round{Request: transport.WaitRequest(w.settings.kind.onMasters(), w.name, w.ticket.text)}
@@ -274,9 +276,9 @@ func (w *waiter) poll() pollResult {
 	return v
 }
 
-// untilKnownOrWoken returns the rule for how long a poll waits for replies. It works like
-// untilWonOrTaken, but once a quorum has answered, a message from a master ends the wait too.
-// Otherwise a waiter that waits for a slow master could miss its reservation at each handover.
+// untilKnownOrWoken returns the wait policy for a poll. It is like untilWonOrTaken, except that
+// once a quorum has replied, a message from a master also stops the wait. Otherwise a waiter held
+// up by a slow master could miss its reservation at every handover.
 func (w *waiter) untilKnownOrWoken() waitPolicy {
 	until := untilWonOrTaken
 	until.inbox = &w.queue.Inbox
@@ -287,24 +289,27 @@ func (w *waiter) untilKnownOrWoken() waitPolicy {
 }
 
 const (
-	// maxQuiet bounds how long a waiter sleeps behind a holder that will wake it, because the message
-	// may be lost, and an operator may delete the key. A longer backoff ([WithRetry]) replaces it.
+	// maxQuiet limits how long a waiter sleeps while expecting the holder to wake it, because the
+	// message may be lost or an operator may delete the key. A longer [WithRetry] backoff overrides
+	// it.
 	maxQuiet = 4 * time.Second
 
-	// A waiter also sleeps for at most its own TTL, because the clients that would wake it may vanish.
-	// minQuiet is the least such bound, so that a waiter with a short TTL does not poll all the time.
+	// The sleep is also limited to the waiter's own TTL, because the clients that would wake it may
+	// disappear. minQuiet is a floor on that limit, so that a short TTL does not cause constant
+	// polling.
 	minQuiet = 250 * time.Millisecond
 
-	// maxListPause bounds any pause of a waiter in line, because the masters' list expires a minute
-	// after its last use.
+	// maxListPause limits every sleep while in line, because the wait list expires a minute after
+	// its last use.
 	maxListPause = 50 * time.Second
 )
 
-// awaitChange sleeps after the poll v, until the state of the lock may have changed. If v shows a
-// free lock, awaitChange first asks the masters to hand the lock to the first client in line.
+// awaitChange sleeps until the lock's state may have changed since the poll v. If v found the lock
+// free, it first asks the masters to hand it to the first client in line.
 func (w *waiter) awaitChange(v *pollResult) error {
 	quiet := v.QuietFor(maxListPause)
-	hasHolder := v.Taken() || w.priority.awaitsReaders(v) // otherwise clients compete, or keys are left over
+	// If there is no holder, any keys are leftovers or belong to competing clients.
+	hasHolder := v.Taken() || w.priority.awaitsReaders(v)
 	messageWillCome := quiet > 0 && v.connected
 	switch {
 	case v.Free(): // an earlier client is first in line, and no release has woken it
@@ -324,10 +329,10 @@ func (w *waiter) awaitChange(v *pollResult) error {
 }
 
 const (
-	// operatorPause is added to the backoff while only an operator can help.
+	// operatorPause is added to the backoff while the failure requires an operator.
 	operatorPause = time.Second
 
-	// maxRejoinPause bounds what is added to the backoff while restarted masters do not count.
+	// maxRejoinPause limits the extra backoff while restarted masters are in their rejoin delay.
 	maxRejoinPause = time.Second
 )
 
@@ -344,12 +349,12 @@ func (w *waiter) awaitRetry() error {
 	return w.backOff(min(w.refusal.rejoinsIn(), maxRejoinPause), clock.Forever)
 }
 
-// shortBackoff returns the longest pause for a waiter that expects the state of the lock to change
-// soon. The result ignores [WithRetry], because that option is meant for masters that fail.
+// shortBackoff returns the maximum delay for a waiter that expects the lock's state to change soon.
+// It ignores [WithRetry], which is meant for master failures.
 func (w *waiter) shortBackoff() time.Duration { return DefaultRetryMin << min(w.retries, 9) }
 
-// backOff pauses for the time least plus a random time, and the whole pause is no longer than the
-// time most. The upper bound of the random time doubles with each retry ("full jitter").
+// backOff sleeps for min(least+jitter, most), where jitter is a random duration whose upper bound
+// doubles with each retry ("full jitter").
 func (w *waiter) backOff(least, most time.Duration) error {
 	s := w.settings
 	bound := s.retryMax
@@ -364,21 +369,22 @@ func (w *waiter) backOff(least, most time.Duration) error {
 	return err
 }
 
-// pause sleeps for d, or until a message arrives. If a gap has begun meanwhile, pause also waits for
-// the end of the gap.
+// pause sleeps for d or until a message arrives. If a gap has started in the meantime, it waits
+// that out too.
 func (w *waiter) pause(d time.Duration) {
 	w.checkIfStuck()
 	calls := w.queue.Inbox.Wait(w.ctx, min(d, w.timeLeft()))
 	w.called = calls >= w.client.settings.need
-	// Masters that reserve different slots do not call together. Their slots stay idle until the waiter
-	// returns, so its next backoff must be shorter than their reservations.
+	// Masters that reserve different slots do not wake the waiter together. Those slots sit idle
+	// until it returns, so its next backoff must be shorter than the reservations.
 	if partlyCalled := calls > 0 && !w.called; partlyCalled && w.settings.slots > 1 {
 		w.retries = 0
 	}
 	w.awaitGap(w.settings.clock.Now())
 }
 
-// checkIfStuck lets the client find out, from time to time, whether the holder will never let go.
+// checkIfStuck periodically has the client check whether the lock is stuck with a holder that will
+// never release it.
 func (w *waiter) checkIfStuck() {
 	waited := w.waited()
 	if isDue := waited >= max(w.nextStuckCheck, firstStuckCheck); isDue && errors.Is(w.reason, ErrHeld) {
@@ -387,10 +393,10 @@ func (w *waiter) checkIfStuck() {
 	}
 }
 
-// waited returns the time since the caller came to the front of the queue.
+// waited returns the time since the caller reached the front of the queue.
 func (w *waiter) waited() time.Duration { return w.client.core.since(w.since) }
 
-// leave ends the wait. A waiter that gives up passes its reservation on to the next client.
+// leave cleans up after the wait. A waiter that gives up passes its reservation to the next client.
 func (w *waiter) leave(granted bool) {
 	if !w.ticket.issued() {
 		return
