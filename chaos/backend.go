@@ -14,9 +14,11 @@ import (
 type Backend interface {
 	// Now returns the time since the start of the run, on the observer's clock.
 	Now() time.Duration
+	// Wait lets d elapse.
 	Wait(d time.Duration) error
 	// Client starts the client with the given number.
 	Client(number int) (BackendClient, error)
+	// Master returns the master with the given name, such as "A".
 	Master(name string) (BackendMaster, error)
 	// Leader returns the servers' leader, or the first master if the lock needs no leader.
 	Leader() (name string, err error)
@@ -29,7 +31,9 @@ type BackendMaster interface {
 	// Key returns the lock's state on this master.
 	Key() (Key, error)
 
+	// StepClock steps the master's wall clock by d.
 	StepClock(d time.Duration) (proof string, err error)
+	// Kill terminates the master as if by SIGKILL.
 	Kill() (proof string, err error)
 	// Start restarts a killed master with whatever data it persisted.
 	Start() (proof string, err error)
@@ -37,10 +41,13 @@ type BackendMaster interface {
 	PowerLoss() (proof string, err error)
 	// Hang makes the master unresponsive until Resume, when it answers all pending requests.
 	Hang() (proof string, err error)
+	// Resume undoes Hang.
 	Resume() (proof string, err error)
+	// SetCounter sets the lock's fencing counter.
 	SetCounter(redlock.Token) error
 	// Evict evicts the lock's key, and also its counter if the counter has an expiry.
 	Evict() (proof string, err error)
+	// PauseReplication partitions the master from its replica.
 	PauseReplication() (proof string, err error)
 	// Failover kills the master and promotes its replica.
 	Failover() (proof string, err error)
@@ -79,6 +86,7 @@ type BackendClient interface {
 	Write(base Snapshot, value int) (Snapshot, error)
 	// SendWrite sends a write that is held up in the network until DeliverWrite is called.
 	SendWrite(base Snapshot, value int) (proof string, err error)
+	// DeliverWrite delivers that write and returns its result.
 	DeliverWrite() (Snapshot, error)
 
 	// StartWorkload starts the given number of iterations of a workload, which finishes early if it
@@ -140,7 +148,7 @@ type Loss struct {
 type Point string
 
 const (
-	// FirstAnswer is after all masters have replied but before the client reads the replies.
+	// FirstAnswer is after a quorum has granted the lock but before the client acts on the replies.
 	FirstAnswer Point = "first-answer"
 	// BeforeConfirm is before the client confirms its token with the quorum that granted the lock.
 	BeforeConfirm Point = "before-confirm"

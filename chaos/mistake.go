@@ -8,7 +8,7 @@ import (
 // A Mistake describes a bug: behavior that no correct lock exhibits.
 type Mistake struct {
 	What string `json:"what"`
-	Mend string `json:"mend"` // the fix, phrased to follow "To mend it, "
+	Mend string `json:"mend"` // advice, phrased to follow "To fix it, "
 
 	// Liveness indicates that a client failed to get the lock or left a key behind. On a busy
 	// machine, timeouts can make a correct lock do the same.

@@ -87,7 +87,7 @@ const (
 	Unknown Outcome = ""
 )
 
-// Everywhere expects the same outcome under every guard.
+// Everywhere expects the same outcome under every guard in [Guards].
 func Everywhere(o Outcome) Expectation {
 	return Expectation{NoGuard: o, GuardWrites: o, GuardReadsWrites: o, GuardCAS: o}
 }

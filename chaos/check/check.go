@@ -4,13 +4,17 @@
 //
 // A run breaks if any of the following happens:
 //
-//   - A client overwrites a value that it has not read, repeats another client's write, or sends a
-//     duplicate email.
+//   - A client overwrites a value that it has not read, writes a value that was already written, or
+//     sends a duplicate email.
+//   - The resource accepts a write with a stale token, and has either no guard or one that relies
+//     on token order.
 //   - The resource has no guard, and more clients are in the critical section than the lock allows.
 //   - The lock's tokens repeat or decrease, and the guard relies on them.
-//   - A client waits fifty leases without getting the lock.
-//   - A dead client's lock stays held for longer than a lease.
+//   - A client waits fifty leases without getting the lock, or exceeds a bound set by [Progress].
+//   - A dead client's lock keeps other clients waiting for longer than the [Criteria] allow.
 //   - A client receives a grant that has already expired, or one that a correct lock must refuse.
+//   - A master is left with a key that belongs to no client.
+//   - The scenario detects a specific bug in the lock; see [chaos.Mistake].
 package check
 
 import (
@@ -49,7 +53,8 @@ type Criteria struct {
 	// Unfinished indicates that the run was cut short. Such a run can break, but it cannot hold.
 	Unfinished bool
 
-	// Lease is how long a dead client's lock may stay held. Zero means no limit.
+	// Lease is how long a dead client's lock may keep other clients waiting, measured as described
+	// for [LongestUnheld]. Zero means no limit.
 	Lease time.Duration
 }
 

@@ -13,9 +13,9 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// redlockNaive is Redlock as many libraries implement it. It contacts the masters sequentially,
-// each with a timeout, until a majority has granted the lock ("Distributed locks with Redis", "The
-// Redlock Algorithm"). It has these flaws:
+// redlockNaive is Redlock as many libraries implement it. It contacts all masters sequentially,
+// each with a timeout, and succeeds if a majority granted the lock ("Distributed locks with Redis",
+// "The Redlock Algorithm"). It has these flaws:
 //
 //   - It does not check the elapsed time after reaching a majority (steps 3 and 4), so its grants
 //     may already have expired (Kleppmann, "Breaking Redlock with bad timings", 2nd example;
