@@ -12,18 +12,18 @@ import (
 // it considers itself to be in its critical section, so the same script works for both correct and
 // broken locks.
 type Client struct {
-	script   *Script
-	name     string
-	backend  BackendClient
-	inside   bool
-	released bool          // lock released while still in the critical section
-	granted  bool          // whether the last attempt succeeded
-	token    redlock.Token // token from the last attempt
-	since    time.Duration // time of the last grant
-	until    time.Duration // lease expiry as granted; 0 if it never expires
-	found    Snapshot      // result of the last read or write
-	known    bool          // whether found is valid
-	refused  bool          // whether the last write was refused
+	script      *Script
+	name        string
+	backend     BackendClient
+	inside      bool
+	released    bool          // lock released while still in the critical section
+	granted     bool          // whether the last attempt succeeded
+	token       redlock.Token // token from the last attempt
+	since       time.Duration // time of the last grant
+	until       time.Duration // lease expiry as granted; 0 if it never expires
+	snapshot    Snapshot      // result of the last read or write
+	hasSnapshot bool          // snapshot is valid in this critical section
+	refused     bool          // whether the last write was refused
 
 	// contradiction is non-nil if the result of the last extension disagreed with the remaining
 	// time that the lock then reported.
@@ -57,7 +57,7 @@ func (c *Client) TryAcquireFor(timeout time.Duration) {
 func (c *Client) AcquireOrGiveUp() (granted bool) {
 	c.acquire(MaxWait*c.script.TTL, func(grant *Grant) error {
 		if granted = grant.Granted; !granted {
-			c.saw(Event{Kind: GaveUp})
+			c.record(Event{Kind: GaveUp})
 		}
 		return nil
 	})
@@ -66,12 +66,12 @@ func (c *Client) AcquireOrGiveUp() (granted bool) {
 
 func (c *Client) acquire(timeout time.Duration, then func(*Grant) error) {
 	c.script.do(func() error {
-		c.saw(Event{Kind: Asked})
+		c.record(Event{Kind: Asked})
 		grant, err := c.backend.Acquire(timeout, "")
 		if err != nil {
 			return err
 		}
-		c.sawResult(grant)
+		c.recordResult(grant)
 		// A grant that expired before it arrived shows neither that the lock was free nor that it
 		// was held.
 		if timeout > 0 && grant.Granted && !c.inside {
@@ -84,7 +84,7 @@ func (c *Client) acquire(timeout time.Duration, then func(*Grant) error) {
 // StopInAcquire starts a single attempt and pauses the client's process at the given point.
 func (c *Client) StopInAcquire(at Point) {
 	c.script.do(func() error {
-		c.saw(Event{Kind: Asked})
+		c.record(Event{Kind: Asked})
 		grant, err := c.backend.Acquire(0, at)
 		switch {
 		case err != nil:
@@ -92,7 +92,7 @@ func (c *Client) StopInAcquire(at Point) {
 		case grant != nil:
 			return fmt.Errorf("client %s did not reach the point %s of its acquire: %s", c.name, at, grant)
 		}
-		c.sawStop(fmt.Sprintf("is stopped (SIGSTOP) at the point %q of its acquire", at))
+		c.recordPause(fmt.Sprintf("is stopped (SIGSTOP) at the point %q of its acquire", at))
 		return nil
 	})
 }
@@ -120,7 +120,7 @@ func (c *Client) checkLease() (remaining time.Duration, err error) {
 		if remaining > 24*time.Hour {
 			text = "it has no end"
 		}
-		c.saw(Event{Kind: Checked, Text: text})
+		c.record(Event{Kind: Checked, Text: text})
 	}
 	return remaining, err
 }
@@ -128,15 +128,15 @@ func (c *Client) checkLease() (remaining time.Duration, err error) {
 // Read reads the resource.
 func (c *Client) Read() {
 	c.whileInside(func() (err error) {
-		c.found, err = c.backend.Read()
-		c.known = err == nil
+		c.snapshot, err = c.backend.Read()
+		c.hasSnapshot = err == nil
 		return unlessStale(err)
 	})
 }
 
 // Write writes the workload's next value, unless the resource refused the client's read.
 func (c *Client) Write() {
-	c.write(func(next int) (Snapshot, error) { return c.backend.Write(c.found, next) })
+	c.write(func(next int) (Snapshot, error) { return c.backend.Write(c.snapshot, next) })
 }
 
 // WriteIfHeld checks the client's lease and writes only if it is still valid. It reports whether
@@ -157,8 +157,8 @@ func (c *Client) WriteIfHeld() (held bool) {
 // with the value that the client would write next.
 func (c *Client) SendMail() {
 	c.whileInside(func() error {
-		if c.known {
-			c.saw(Event{Kind: Mailed, Value: c.next(), Text: fmt.Sprintf("sends MAIL %d, which no guard can refuse", c.next())})
+		if c.hasSnapshot {
+			c.record(Event{Kind: Mailed, Value: c.next(), Text: fmt.Sprintf("sends MAIL %d, which no guard can refuse", c.next())})
 		}
 		return nil
 	})
@@ -166,7 +166,7 @@ func (c *Client) SendMail() {
 
 // SendWrite sends a write that is held up in the network until [Client.DeliverWrite] is called.
 func (c *Client) SendWrite() {
-	c.fault(Began, FaultPacket, "the network holds its write", func(b BackendClient) (string, error) { return b.SendWrite(c.found, c.next()) })
+	c.fault(Began, FaultPacket, "the network holds its write", func(b BackendClient) (string, error) { return b.SendWrite(c.snapshot, c.next()) })
 }
 
 // DeliverWrite delivers the write sent by [Client.SendWrite].
@@ -177,13 +177,13 @@ func (c *Client) DeliverWrite() {
 
 func (c *Client) write(send func(next int) (Snapshot, error)) {
 	c.script.do(func() error {
-		if !c.inside || !c.known {
-			c.saw(Event{Kind: Said, Text: "has nothing to write"})
+		if !c.inside || !c.hasSnapshot {
+			c.record(Event{Kind: Said, Text: "has nothing to write"})
 			return nil
 		}
 		now, err := send(c.next())
 		if err == nil {
-			c.found = now
+			c.snapshot = now
 		}
 		c.refused = errors.Is(err, ErrStale)
 		return unlessStale(err)
@@ -197,7 +197,7 @@ func (c *Client) Refused() bool { return c.refused }
 func (c *Client) InLease() bool { return c.inside && (c.until == 0 || c.script.Now() < c.until) }
 
 func (c *Client) next() int {
-	next, _ := c.script.workload.Next(c.found.Value)
+	next, _ := c.script.workload.Next(c.snapshot.Value)
 	return next
 }
 
@@ -205,7 +205,7 @@ func (c *Client) next() int {
 func (c *Client) ReleaseEarly() {
 	c.script.do(func() error {
 		c.released = true
-		c.saw(Event{Kind: Said, Text: "releases the lock before its work is done"})
+		c.record(Event{Kind: Said, Text: "releases the lock before its work is done"})
 		return c.backend.Release("")
 	})
 }
@@ -220,11 +220,11 @@ func (c *Client) Leave() {
 func (c *Client) StopInLeave(at Point) {
 	c.script.do(func() error {
 		c.inside = false
-		c.saw(Event{Kind: Left})
+		c.record(Event{Kind: Left})
 		if err := c.backend.Release(at); err != nil {
 			return err
 		}
-		c.sawStop(fmt.Sprintf("is stopped (SIGSTOP) at the point %q of its release", at))
+		c.recordPause(fmt.Sprintf("is stopped (SIGSTOP) at the point %q of its release", at))
 		return nil
 	})
 }
@@ -245,7 +245,7 @@ func (c *Client) leaveWhenLost(timeout time.Duration, onTime bool) {
 		case err != nil:
 			return err
 		case loss == nil:
-			c.saw(Event{Kind: Said, Text: "still considers its lock valid"})
+			c.record(Event{Kind: Said, Text: "still considers its lock valid"})
 			return nil
 		case onTime && loss.Late > tolerance:
 			return fmt.Errorf("client %s noticed the end of its lease %v late", c.name, loss.Late.Round(time.Microsecond))
@@ -256,7 +256,7 @@ func (c *Client) leaveWhenLost(timeout time.Duration, onTime bool) {
 
 func (c *Client) leave(e Event) error {
 	c.inside = false
-	c.saw(e)
+	c.record(e)
 	if c.released {
 		c.released = false
 		return nil
@@ -274,7 +274,7 @@ func (c *Client) WaitForLeaseEnd() {
 		if err := c.script.backend.Wait(max(c.until-c.script.Now(), 0) + time.Millisecond); err != nil {
 			return err
 		}
-		c.saw(Event{Kind: Expired, Text: fmt.Sprintf("its lease has ended, at %.3f s", c.until.Seconds())})
+		c.record(Event{Kind: Expired, Text: fmt.Sprintf("its lease has ended, at %.3f s", c.until.Seconds())})
 		return nil
 	})
 }
@@ -286,9 +286,9 @@ func (c *Client) whileInside(step func() error) {
 	}
 }
 
-// sawResult records the result of an attempt and, if the lock was granted, moves the client into
+// recordResult records the result of an attempt and, if the lock was granted, moves the client into
 // its critical section.
-func (c *Client) sawResult(grant *Grant) {
+func (c *Client) recordResult(grant *Grant) {
 	s := c.script
 	c.granted, c.token = grant.Granted, grant.Token
 	expired := grant.Until != 0 && grant.Until <= grant.At
@@ -297,22 +297,22 @@ func (c *Client) sawResult(grant *Grant) {
 	callerChecks := s.rule || s.program && len(s.masters) == 1
 	switch {
 	case !grant.Granted:
-		c.saw(Event{At: grant.At, Kind: Denied, Text: grant.Why})
+		c.record(Event{At: grant.At, Kind: Denied, Text: grant.Why})
 	case expired && callerChecks:
-		c.saw(Event{At: grant.At, Kind: Denied, Text: "it gets a grant, but the lock reports that no time remains"})
+		c.record(Event{At: grant.At, Kind: Denied, Text: "it gets a grant, but the lock reports that no time remains"})
 	default:
-		c.inside, c.released, c.known, c.since, c.until = true, false, false, grant.At, grant.Until
-		c.saw(Event{At: grant.At, Kind: Acquired, Token: grant.Token, Until: grant.Until, Share: grant.Share})
+		c.inside, c.released, c.hasSnapshot, c.since, c.until = true, false, false, grant.At, grant.Until
+		c.record(Event{At: grant.At, Kind: Acquired, Token: grant.Token, Until: grant.Until, Share: grant.Share})
 		if s.rule {
-			s.leaveEndedLeases()
+			s.leaveExpiredLeases()
 			s.notePromise(grant.Until)
 		}
 	}
 }
 
-func (c *Client) saw(e Event) {
+func (c *Client) record(e Event) {
 	e.Actor = c.name
-	c.script.record.Record(e)
+	c.script.recorder.Record(e)
 }
 
 func (g *Grant) String() string {

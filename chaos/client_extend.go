@@ -59,7 +59,7 @@ func (c *Client) Extend() {
 			return fmt.Errorf("%w: %w", ErrNoExtend, err)
 		case grant.Granted:
 			c.until = grant.Until
-			c.saw(Event{Kind: Said, Text: "extends its lease in time"})
+			c.record(Event{Kind: Said, Text: "extends its lease in time"})
 			return nil
 		case !c.InLease():
 			return fmt.Errorf("the lease of client %s has ended too early", c.name)
@@ -68,7 +68,7 @@ func (c *Client) Extend() {
 		case s.TTL < longLease, mayHaveTimedOut:
 			return fmt.Errorf("client %s could not extend its lease: %s", c.name, grant.Why)
 		}
-		c.saw(Event{Kind: Said, Text: "does not extend its lease: " + grant.Why})
+		c.record(Event{Kind: Said, Text: "does not extend its lease: " + grant.Why})
 		s.BlameIf(true, refusesExtension)
 		return nil
 	})
@@ -101,10 +101,10 @@ func (c *Client) TryExtend() {
 			return err
 		case grant.Granted:
 			c.until = grant.Until
-			c.saw(Event{Kind: Said, Text: fmt.Sprintf("extends its lease until %.3f s", c.until.Seconds())})
+			c.record(Event{Kind: Said, Text: fmt.Sprintf("extends its lease until %.3f s", c.until.Seconds())})
 		default:
 			c.inside = false
-			c.saw(Event{At: grant.Began, Kind: Left, Text: "it cannot extend its lease: " + grant.Why})
+			c.record(Event{At: grant.Began, Kind: Left, Text: "it cannot extend its lease: " + grant.Why})
 		}
 		return nil
 	})
@@ -145,7 +145,7 @@ func (c *Client) Prolongs() (longer bool) {
 		case grant.Granted:
 			text, c.contradiction = "reports a successful extension, but its remaining time has not grown", &keepsEndAfterSuccess
 		}
-		c.saw(Event{Kind: Said, Text: text})
+		c.record(Event{Kind: Said, Text: text})
 		return err
 	})
 	return longer
@@ -172,11 +172,11 @@ func (c *Client) ExtendLate(meanwhile func()) {
 			return err
 		}
 		c.inside, renewed = false, asked+remaining > c.until+s.TTL/10
-		c.saw(Event{Kind: Left, Text: "it keeps the lock, and works on only after an extension"})
+		c.record(Event{Kind: Left, Text: "it keeps the lock, and works on only after an extension"})
 		if _, err := c.backend.Extend(BeforeExtend); err != nil {
 			return err
 		}
-		c.sawStop("is stopped (SIGSTOP) before its extension reaches a master")
+		c.recordPause("is stopped (SIGSTOP) before its extension reaches a master")
 		if asked >= c.until {
 			return fmt.Errorf("the lease of client %s has ended too early", c.name)
 		}
@@ -185,7 +185,7 @@ func (c *Client) ExtendLate(meanwhile func()) {
 	meanwhile()
 	s.do(func() error {
 		continued := s.Now()
-		c.saw(Event{Kind: Ended, Fault: FaultPause, Text: "continues (SIGCONT)"})
+		c.record(Event{Kind: Ended, Fault: FaultPause, Text: "continues (SIGCONT)"})
 		grant, err := c.backend.Continue()
 		if err == nil && !grant.Granted { // the reply may have timed out
 			grant, err = c.backend.Extend("")
@@ -196,13 +196,13 @@ func (c *Client) ExtendLate(meanwhile func()) {
 		case grant.At < continued:
 			return fmt.Errorf("client %s has extended its lease before it was stopped", c.name)
 		case grant.Granted:
-			c.saw(Event{At: grant.At, Kind: Said, Text: "EXTENDS a lock that it has lost"})
-			c.sawResult(grant)
-			c.known = true
+			c.record(Event{At: grant.At, Kind: Said, Text: "EXTENDS a lock that it has lost"})
+			c.recordResult(grant)
+			c.hasSnapshot = true
 		case grant.At >= asked+s.TTL && !renewed:
 			return fmt.Errorf("client %s continued so late that even an extended lease has ended", c.name)
 		default:
-			c.saw(Event{Kind: Said, Text: "cannot extend its lease, and abandons its work: " + grant.Why})
+			c.record(Event{Kind: Said, Text: "cannot extend its lease, and abandons its work: " + grant.Why})
 		}
 		return nil
 	})

@@ -12,16 +12,18 @@ func (c *Client) Stop() { c.fault(Began, FaultPause, "is stopped (SIGSTOP)", Bac
 // Continue resumes the client's process and completes the acquisition it was paused in, if any.
 func (c *Client) Continue() {
 	c.script.do(func() error {
-		c.saw(Event{Kind: Ended, Fault: FaultPause, Text: "continues (SIGCONT)"})
+		c.record(Event{Kind: Ended, Fault: FaultPause, Text: "continues (SIGCONT)"})
 		grant, err := c.backend.Continue()
 		if err == nil && grant != nil {
-			c.sawResult(grant)
+			c.recordResult(grant)
 		}
 		return err
 	})
 }
 
-func (c *Client) sawStop(text string) { c.saw(Event{Kind: Began, Fault: FaultPause, Text: text}) }
+func (c *Client) recordPause(text string) {
+	c.record(Event{Kind: Began, Fault: FaultPause, Text: text})
+}
 
 // Suspend suspends the client's machine for d.
 func (c *Client) Suspend(d time.Duration) {
@@ -38,7 +40,7 @@ func (c *Client) Die() {
 // Partition drops all packets between the client and the given masters.
 func (c *Client) Partition(masters ...string) {
 	if len(masters) > 0 {
-		c.script.silenced = true
+		c.script.hadSilentMaster = true
 		c.fault(Began, FaultPartition, "is cut off from "+strings.Join(masters, ", "), func(b BackendClient) (string, error) { return b.Partition(masters...) })
 	}
 }
@@ -79,7 +81,7 @@ func noProof(BackendClient) (string, error) { return "", nil }
 // acquires the lock, reads, writes and releases.
 func (c *Client) StartWorkload(times int) {
 	c.script.do(func() error {
-		c.saw(Event{Kind: Said, Text: fmt.Sprintf("starts its workload, with up to %d writes", times)})
+		c.record(Event{Kind: Said, Text: fmt.Sprintf("starts its workload, with up to %d writes", times)})
 		_, err := c.backend.StartWorkload(c.script.workload, times, "")
 		return err
 	})
@@ -97,7 +99,7 @@ func (c *Client) StartWorkloadAndStop(times int) {
 func (c *Client) WaitWorkload() (writes int) {
 	c.script.do(func() (err error) {
 		writes, err = c.backend.WaitWorkload()
-		c.saw(Event{Kind: Said, Text: fmt.Sprintf("has finished its workload, with %d writes", writes)})
+		c.record(Event{Kind: Said, Text: fmt.Sprintf("has finished its workload, with %d writes", writes)})
 		return err
 	})
 	return writes

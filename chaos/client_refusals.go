@@ -58,8 +58,8 @@ func (c *Client) expectRefusal(then func(*Grant) error) {
 		if !grant.Granted || holder == nil {
 			return then(grant)
 		}
-		c.saw(Event{Kind: DoubleGrant, Text: fmt.Sprintf("was granted the lock while client %s holds it", holder.name)})
-		c.script.over = true
+		c.record(Event{Kind: DoubleGrant, Text: fmt.Sprintf("was granted the lock while client %s holds it", holder.name)})
+		c.script.aborted = true
 		return nil
 	})
 }

@@ -75,17 +75,17 @@ func (c *Client) Interrupt(call Call, roundTrips int) (held bool) {
 		}
 		switch call {
 		case CallAcquire:
-			c.saw(Event{Kind: Asked})
+			c.record(Event{Kind: Asked})
 		case CallRelease:
 			c.inside = false
-			c.saw(Event{Kind: Left})
+			c.record(Event{Kind: Left})
 		}
 		var grant *Grant
 		held, grant, err = stepped.Interrupt(call, roundTrips)
 		if held {
-			c.saw(Event{Kind: Said, Text: fmt.Sprintf("round trip %d of its %s is still in the network", roundTrips+1, call)})
+			c.record(Event{Kind: Said, Text: fmt.Sprintf("round trip %d of its %s is still in the network", roundTrips+1, call)})
 		} else if err == nil && call == CallAcquire {
-			c.sawResult(grant)
+			c.recordResult(grant)
 		}
 		return err
 	})
@@ -95,10 +95,10 @@ func (c *Client) Interrupt(call Call, roundTrips int) (held bool) {
 // Resume completes a call that was held up by [Client.Interrupt].
 func (c *Client) Resume(call Call) {
 	c.script.do(func() error {
-		c.saw(Event{Kind: Said, Text: fmt.Sprintf("the rest of its %s arrives", call)})
+		c.record(Event{Kind: Said, Text: fmt.Sprintf("the rest of its %s arrives", call)})
 		grant, err := c.backend.Continue()
 		if err == nil && call == CallAcquire {
-			c.sawResult(grant)
+			c.recordResult(grant)
 		}
 		return err
 	})
@@ -113,10 +113,10 @@ func (c *Client) LeaveLate(delay time.Duration) {
 			return errRealOnly
 		}
 		c.inside = false
-		c.saw(Event{Kind: Left})
+		c.record(Event{Kind: Left})
 		delayed, err := stepped.ReleaseLate(delay)
 		if delayed {
-			c.saw(Event{Kind: Said, Text: fmt.Sprintf("its connection breaks, and its release will arrive after %v", delay)})
+			c.record(Event{Kind: Said, Text: fmt.Sprintf("its connection breaks, and its release will arrive after %v", delay)})
 		}
 		return err
 	})
@@ -222,7 +222,7 @@ func (s *Script) TryNewClient() *Client {
 func (c *Client) LeaveAfter(steps func()) {
 	c.whileInside(func() error {
 		c.inside = false
-		c.saw(Event{Kind: Left, Text: "it does not release the lock yet"})
+		c.record(Event{Kind: Left, Text: "it does not release the lock yet"})
 		return nil
 	})
 	steps()
@@ -234,7 +234,7 @@ func (c *Client) LeaveAfter(steps func()) {
 func (c *Client) PauseInAcquire(before func(), pause time.Duration) (paused bool) {
 	s := c.script
 	c.beginCall(func() error {
-		c.saw(Event{Kind: Asked})
+		c.record(Event{Kind: Asked})
 		return c.backend.StartAcquire()
 	})
 	before()
@@ -245,7 +245,7 @@ func (c *Client) PauseInAcquire(before func(), pause time.Duration) (paused bool
 	s.do(func() error {
 		grant, err := c.backend.AwaitAcquire()
 		if err == nil {
-			c.sawResult(grant)
+			c.recordResult(grant)
 			paused = grant.At > continued
 		}
 		return err
@@ -263,7 +263,7 @@ func (c *Client) PauseInExtend(before func(), pause time.Duration) (tooLate bool
 	s.Require(c.inside, "client "+c.name+" has no lock to extend")
 	c.LeaveAfter(func() {
 		c.beginCall(func() error {
-			c.saw(Event{Kind: Said, Text: "begins an extension"})
+			c.record(Event{Kind: Said, Text: "begins an extension"})
 			return extending.StartExtend()
 		})
 		before()
@@ -273,7 +273,7 @@ func (c *Client) PauseInExtend(before func(), pause time.Duration) (tooLate bool
 		s.do(func() error {
 			grant, err := extending.AwaitExtend()
 			if tooLate = err == nil && grant.TooLate; tooLate {
-				c.saw(Event{Kind: Said, Text: "reports a successful extension, but no time remains"})
+				c.record(Event{Kind: Said, Text: "reports a successful extension, but no time remains"})
 			}
 			return err
 		})

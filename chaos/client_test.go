@@ -77,8 +77,8 @@ func TestExtendBlamesOnlyAFailureThatNoTimeoutExplains(t *testing.T) {
 		c := s.Client(1)
 		c.Acquire()
 		c.Extend()
-		if inconclusive := s.Err() != nil; s.over != test.blames || inconclusive == test.blames {
-			t.Errorf("%s: blamed %v, and the error is %v", name, s.over, s.Err())
+		if inconclusive := s.Err() != nil; s.aborted != test.blames || inconclusive == test.blames {
+			t.Errorf("%s: blamed %v, and the error is %v", name, s.aborted, s.Err())
 		}
 	}
 }

@@ -8,7 +8,7 @@ func (s *Script) KeyOn(master string) Key { return s.key(master) }
 // Narrate records a phrase about the client for the story of a property.
 func (c *Client) Narrate(phrase string) {
 	if c.script.Running() {
-		c.saw(Event{Kind: Said, Text: phrase})
+		c.record(Event{Kind: Said, Text: phrase})
 	}
 }
 

@@ -72,7 +72,7 @@ func (g Guard) Judged(e Event) Event {
 // memory is an in-memory Store for the guards that package fence does not provide.
 type memory struct {
 	guard   Guard
-	present Snapshot
+	current Snapshot
 	mark    redlock.Token // token of the latest read
 }
 
@@ -82,19 +82,19 @@ func NewMemory(guard Guard, value int) Store {
 	if guard.UsesTokens() {
 		return NewFenced(guard, fence.NewValue(value))
 	}
-	return &memory{guard: guard, present: Snapshot{Value: value}}
+	return &memory{guard: guard, current: Snapshot{Value: value}}
 }
 
 func (m *memory) Read(token redlock.Token) (Snapshot, error) {
 	m.mark = token
-	return m.present, nil
+	return m.current, nil
 }
 
 func (m *memory) Write(token redlock.Token, base Snapshot, value int) error {
-	if m.guard == GuardMark && token != m.mark || m.guard == GuardCAS && base.Version != m.present.Version {
-		return StaleError(m.guard, token, base, m.mark, m.present.Version)
+	if m.guard == GuardMark && token != m.mark || m.guard == GuardCAS && base.Version != m.current.Version {
+		return StaleError(m.guard, token, base, m.mark, m.current.Version)
 	}
-	m.present = Snapshot{Value: value, Version: m.present.Version + 1}
+	m.current = Snapshot{Value: value, Version: m.current.Version + 1}
 	return nil
 }
 

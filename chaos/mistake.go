@@ -48,8 +48,8 @@ func (h History) Mistake() *Mistake {
 // BlameIf records m and stops the script if seen is true. The run then breaks.
 func (s *Script) BlameIf(seen bool, m Mistake) {
 	if seen && s.Running() {
-		s.record.Record(Event{Kind: Blamed, Mistake: &m, Text: "MISTAKE: " + m.What})
-		s.over = true
+		s.recorder.Record(Event{Kind: Blamed, Mistake: &m, Text: "MISTAKE: " + m.What})
+		s.aborted = true
 	}
 }
 
@@ -62,15 +62,15 @@ func (s *Script) Require(reached bool, otherwise string) {
 }
 
 // Running reports whether the next step will be executed.
-func (s *Script) Running() bool { return s.err == nil && !s.over }
+func (s *Script) Running() bool { return s.err == nil && !s.aborted }
 
 // Rounding is the tolerance for times that masters and lock programs report in whole milliseconds.
 const Rounding = 3 * time.Millisecond
 
-// leaveEndedLeases moves every client whose lease expired before the latest grant out of its
+// leaveExpiredLeases moves every client whose lease expired before the latest grant out of its
 // critical section. The script may learn of grants out of order, because an interrupted call can
 // succeed without its final requests.
-func (s *Script) leaveEndedLeases() {
+func (s *Script) leaveExpiredLeases() {
 	var latest time.Duration
 	for _, c := range s.clients {
 		latest = max(latest, c.since)
@@ -78,7 +78,7 @@ func (s *Script) leaveEndedLeases() {
 	for _, c := range s.clients {
 		if end := max(c.until-Rounding, c.since); c.inside && c.until > 0 && end < latest {
 			c.inside = false
-			c.saw(Event{At: end, Kind: Left, Text: "its lease has ended"})
+			c.record(Event{At: end, Kind: Left, Text: "its lease has ended"})
 		}
 	}
 }

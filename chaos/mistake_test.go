@@ -10,10 +10,10 @@ func TestRulesJudgeGrantsByTheirTimes(t *testing.T) {
 		s := NewScript(nil, NewRecorder(nil, nil), Scenario{Rule: true}, Scheme{}, NoGuard)
 		one, two := &Client{script: s}, &Client{script: s}
 		s.clients[1], s.clients[2] = one, two
-		two.sawResult(&Grant{Granted: true, At: 3 * time.Second, Until: 5 * time.Second})
-		one.sawResult(&Grant{Granted: true, At: time.Second, Until: until})
+		two.recordResult(&Grant{Granted: true, At: 3 * time.Second, Until: 5 * time.Second})
+		one.recordResult(&Grant{Granted: true, At: time.Second, Until: until})
 		if one.Inside() != overlaps || !two.Inside() {
-			t.Errorf("first lease until %v:\n%v", until, s.record.History())
+			t.Errorf("first lease until %v:\n%v", until, s.recorder.History())
 		}
 	}
 }

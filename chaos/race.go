@@ -23,7 +23,7 @@ func (c *Client) Inside() bool { return c.inside }
 func (s *Script) Race(tolerance time.Duration, clients ...*Client) {
 	for _, c := range clients {
 		s.do(func() error {
-			c.saw(Event{Kind: Asked})
+			c.record(Event{Kind: Asked})
 			return c.backend.StartAcquire()
 		})
 	}
@@ -34,7 +34,7 @@ func (s *Script) Race(tolerance time.Duration, clients ...*Client) {
 			if err != nil {
 				return err
 			}
-			c.sawResult(grant)
+			c.recordResult(grant)
 			began = append(began, grant.Began)
 			if apart := slices.Max(began) - slices.Min(began); apart > tolerance {
 				return fmt.Errorf("the attempts began %v apart", apart.Round(time.Millisecond))

@@ -18,18 +18,18 @@ type Script struct {
 	Guard  Guard
 	Scheme string // scheme name
 
-	workload Workload
-	masters  []string // masters used by the scheme
-	quorum   int
-	program  bool // the lock is an external program
-	rule     bool // see Scenario.Rule
-	backend  Backend
-	record   *Recorder
-	clients  map[int]*Client
-	err      error
-	over     bool // the lock misbehaved, so further steps would show nothing
-	silenced bool // a master has been hung or a client partitioned
-	extends  bool // the lock is a program that has extended a lease
+	workload        Workload
+	masters         []string // masters used by the scheme
+	quorum          int
+	program         bool // the lock is an external program
+	rule            bool // see Scenario.Rule
+	backend         Backend
+	recorder        *Recorder
+	clients         map[int]*Client
+	err             error
+	aborted         bool // the lock misbehaved, so further steps would show nothing
+	hadSilentMaster bool // a master has been hung or a client partitioned
+	extends         bool // the lock is a program that has extended a lease
 
 	// State for notePromise.
 	down         map[string]bool // masters that are dead or hung
@@ -41,7 +41,7 @@ type Script struct {
 func NewScript(backend Backend, record *Recorder, scenario Scenario, scheme Scheme, guard Guard) *Script {
 	s := &Script{
 		TTL: scenario.TTL, Guard: guard, Scheme: scheme.Base(), program: scheme.Program != "", rule: scenario.Rule,
-		quorum: scheme.Quorum(), workload: scenario.Load(), backend: backend, record: record, clients: map[int]*Client{},
+		quorum: scheme.Quorum(), workload: scenario.Load(), backend: backend, recorder: record, clients: map[int]*Client{},
 		extends: scheme.Extends, down: map[string]bool{},
 	}
 	for i := range scheme.Masters {
@@ -103,7 +103,7 @@ func (s *Script) Split(one, two *Client) (shared string) {
 // Note records a note for the reader.
 func (s *Script) Note(format string, args ...any) {
 	if s.Running() {
-		s.record.Record(Event{Kind: Said, Text: fmt.Sprintf(format, args...)})
+		s.recorder.Record(Event{Kind: Said, Text: fmt.Sprintf(format, args...)})
 	}
 }
 
@@ -119,7 +119,7 @@ func (s *Script) Wait(d time.Duration) {
 func (s *Script) WaitForWrite() {
 	s.do(func() error {
 		for range 4 * MaxWait {
-			if s.record.has(Wrote) {
+			if s.recorder.has(Wrote) {
 				return nil
 			}
 			if err := s.backend.Wait(s.TTL / 4); err != nil {
@@ -164,7 +164,7 @@ func (s *Script) PowerLoss(master string) {
 
 // Hang pauses a master until [Script.Resume] is called. Its connections stay open.
 func (s *Script) Hang(master string) {
-	s.silenced, s.down[master] = true, true
+	s.hadSilentMaster, s.down[master] = true, true
 	s.onMaster(master, Began, FaultPause, "hangs", BackendMaster.Hang)
 }
 
@@ -244,7 +244,7 @@ func (s *Script) Orphans(since time.Duration) {
 	for _, m := range s.masters {
 		if s.HasKey(m) {
 			found = true
-			s.record.Record(Event{Actor: m, Kind: Orphan, Text: "has the lock's key, which belongs to no client"})
+			s.recorder.Record(Event{Actor: m, Kind: Orphan, Text: "has the lock's key, which belongs to no client"})
 		}
 	}
 	if !found {
@@ -277,7 +277,7 @@ func (s *Script) fault(e Event, what string, act func() (proof string, err error
 		if proof != "" {
 			e.Text += ": " + proof
 		}
-		s.record.Record(e)
+		s.recorder.Record(e)
 		return nil
 	})
 }
@@ -299,7 +299,7 @@ func (s *Script) do(step func() error) {
 	if !s.Running() {
 		return
 	}
-	if s.err = step(); errors.Is(s.err, ErrNoReply) && s.silenced && len(s.masters) > 1 {
+	if s.err = step(); errors.Is(s.err, ErrNoReply) && s.hadSilentMaster && len(s.masters) > 1 {
 		s.err = nil
 		s.BlameIf(true, WaitsForSilentMaster)
 	}

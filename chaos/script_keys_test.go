@@ -50,7 +50,7 @@ func TestOrphansFindsAKeyOnEachMaster(t *testing.T) {
 		s := scriptWithKeys(keys)
 		s.Orphans(0)
 		got := ""
-		for _, e := range s.record.History() {
+		for _, e := range s.recorder.History() {
 			if e.Kind == Orphan {
 				got += e.Actor
 			}
@@ -65,7 +65,7 @@ func TestExpectNoQuorumBlamesAGrantOnAnyNumberOfMasters(t *testing.T) {
 	for _, keys := range []string{"N", "NN", "NNNNN"} {
 		s := scriptWithKeys(keys)
 		s.Client(1).ExpectNoQuorum()
-		if got := s.record.History().Mistake(); got == nil || *got != grantsWithoutMajority {
+		if got := s.recorder.History().Mistake(); got == nil || *got != grantsWithoutMajority {
 			t.Errorf("%s: got the mistake %v and the error %v", keys, got, s.Err())
 		}
 	}
@@ -76,7 +76,7 @@ func TestExpectNoQuorumBlamesABuiltInLockWhileAMajorityIsDown(t *testing.T) {
 	s := scriptWithKeys("NNNNN")
 	s.program, s.down = false, map[string]bool{"A": true, "B": true, "C": true}
 	s.Client(1).ExpectNoQuorum()
-	if got := s.record.History().Mistake(); got == nil || *got != grantsWithoutMajority || s.Err() != nil {
+	if got := s.recorder.History().Mistake(); got == nil || *got != grantsWithoutMajority || s.Err() != nil {
 		t.Errorf("got the mistake %v and the error %v", got, s.Err())
 	}
 }
@@ -92,7 +92,7 @@ func TestJudgePromisesBlamesALockThatAQuorumWouldGrantTooSoon(t *testing.T) {
 		s := scriptWithKeys(keys)
 		s.Client(1).Acquire()
 		s.JudgePromises()
-		mistake := s.record.History().Mistake()
+		mistake := s.recorder.History().Mistake()
 		if blamed := mistake != nil; blamed != want || blamed && *mistake != BreaksPromise || s.Err() != nil {
 			t.Errorf("%s: got the mistake %v and the error %v, want a broken promise: %t", keys, mistake, s.Err(), want)
 		}

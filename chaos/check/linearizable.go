@@ -40,25 +40,25 @@ type section struct{ found, left int }
 func sections(h chaos.History) []porcupine.Operation {
 	type open struct{ at, value int }
 	var done []porcupine.Operation
-	under := map[string]open{}
+	pending := map[string]open{}
 	end := func(actor string, at, left int) {
-		if o, ok := under[actor]; ok {
+		if o, ok := pending[actor]; ok {
 			done = append(done, porcupine.Operation{Input: section{o.value, left}, Call: int64(o.at), Return: int64(at)})
 		}
 	}
 	for i, e := range h {
 		switch e.Kind {
 		case chaos.Read:
-			if o, ok := under[e.Actor]; ok {
+			if o, ok := pending[e.Actor]; ok {
 				end(e.Actor, o.at, o.value)
 			}
-			under[e.Actor] = open{i, e.Value}
+			pending[e.Actor] = open{i, e.Value}
 		case chaos.Wrote:
 			end(e.Actor, i, e.Value)
-			under[e.Actor] = open{i, e.Value} // a writer knows the current value
+			pending[e.Actor] = open{i, e.Value} // a writer knows the current value
 		}
 	}
-	for actor, o := range under {
+	for actor, o := range pending {
 		end(actor, o.at, o.value)
 	}
 	return done

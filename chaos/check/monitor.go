@@ -34,15 +34,15 @@ type LeaseMonitor struct {
 	Validity time.Duration // how long a quorum's grant is valid, measured from before the request
 
 	last     LeaseBound
-	rounds   []monitored // rounds of the latest attempt
-	previous []string    // values of earlier attempts, which may still reach a slow master
+	rounds   []trackedRound // rounds of the latest attempt
+	previous []string       // values of earlier attempts, which may still reach a slow master
 }
 
 // maxPrevious is the number of earlier attempts that a monitor tracks. A master that lags further
 // behind does not reply in time.
 const maxPrevious = 16
 
-type monitored struct {
+type trackedRound struct {
 	request *transport.Request
 	Round
 }
@@ -63,7 +63,7 @@ func (m *LeaseMonitor) Sent(r *transport.Request) {
 		m.last, m.rounds = LeaseBound{Value: r.Value}, m.rounds[:0]
 	}
 	if m.round(r) == nil {
-		m.rounds = append(m.rounds, monitored{r, m.last.Ask(r.Op, m.Quorum, m.Clock, m.Validity)})
+		m.rounds = append(m.rounds, trackedRound{r, m.last.Ask(r.Op, m.Quorum, m.Clock, m.Validity)})
 	}
 }
 

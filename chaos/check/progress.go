@@ -36,7 +36,7 @@ type Progress struct {
 
 const (
 	maxPasses    = 5                     // times that a waiter may be overtaken
-	turn         = 25 * time.Millisecond // grants within this period count as one pass
+	tenure       = 25 * time.Millisecond // grants within this period count as one pass
 	priorityLife = 2 * time.Second       // how long a vanished writer blocks readers
 )
 
@@ -66,14 +66,14 @@ func (p Progress) UntilFailure(h chaos.History, end time.Duration) chaos.History
 // An observer tracks the holders, waiters and faults in a history.
 type observer struct {
 	Progress
-	now         time.Duration
-	holders     Holders
-	waiters     []*waiter
-	freed       map[int16]time.Duration // when a holder last left each slot
-	impaired    map[string]int          // active faults per client that has ever had one
-	down        map[string]int          // active faults per unresponsive master
-	leasesEnd   time.Duration           // when any keys left behind by faults expire
-	onlyReaders time.Duration           // when the lock became open to readers, if it is
+	now                time.Duration
+	holders            Holders
+	waiters            []*waiter
+	freed              map[int16]time.Duration // when a holder last left each slot
+	impaired           map[string]int          // active faults per client that has ever had one
+	down               map[string]int          // active faults per unresponsive master
+	staleKeysExpiry    time.Duration           // when any keys left behind by faults expire
+	openToReadersSince time.Duration           // when the lock became open to readers, if it is
 }
 
 type waiter struct {
@@ -86,7 +86,7 @@ type waiter struct {
 func (o *observer) observe(e chaos.Event) {
 	o.now = e.At
 	if !o.openToReaders() {
-		o.onlyReaders = e.At
+		o.openToReadersSince = e.At
 	}
 	switch e.Kind {
 	case chaos.Asked:
@@ -129,7 +129,7 @@ func (o *observer) countFault(actor string, change int) {
 		delete(o.down, actor)
 	}
 	if isClient || outage {
-		o.leasesEnd = o.now + o.TTL
+		o.staleKeysExpiry = o.now + o.TTL
 	}
 	for _, w := range o.waiters {
 		if w.Actor == actor || outage {
@@ -145,7 +145,7 @@ func (o *observer) countPasses(winner *waiter) {
 	for _, w := range o.waiters {
 		queued := o.impaired[w.Actor] == 0 && w.since+o.slack() < winner.At
 		bothRead := w.Reader && winner.Reader
-		if queued && !bothRead && o.now-w.lastPass >= turn {
+		if queued && !bothRead && o.now-w.lastPass >= tenure {
 			w.passes, w.lastPass = w.passes+1, o.now
 		}
 	}
@@ -178,7 +178,7 @@ func (o *observer) idleBound() (time.Duration, chaos.Kind) {
 // failureBefore returns the first progress failure that occurs if nothing else happens before next.
 func (o *observer) failureBefore(next time.Duration) (first chaos.Event, found bool) {
 	exceeds := func(w *waiter, since, bound time.Duration, kind chaos.Kind, format string) {
-		if at := max(since, w.since, o.leasesEnd) + bound; at < next {
+		if at := max(since, w.since, o.staleKeysExpiry) + bound; at < next {
 			next, first, found = at, w.failure(max(at, o.now), kind, fmt.Sprintf(format, bound)), true
 		}
 	}
@@ -191,7 +191,7 @@ func (o *observer) failureBefore(next time.Duration) (first chaos.Event, found b
 			return w.failure(o.now, chaos.PassedOver, fmt.Sprintf("at least %d later requests have got the lock", w.passes)), true
 		}
 		if w.Reader && o.openToReaders() {
-			exceeds(w, o.onlyReaders, max(o.TTL, priorityLife)+o.slack(), chaos.KeptOut, "for %v all masters have answered, and no writer has asked")
+			exceeds(w, o.openToReadersSince, max(o.TTL, priorityLife)+o.slack(), chaos.KeptOut, "for %v all masters have answered, and no writer has asked")
 		}
 		for slot := range max(w.Limit, 1) {
 			if !o.held(slot) {

@@ -19,7 +19,7 @@ var clockJumpAlone = chaos.Scenario{
 		one.Read()
 		s.StepClock("A", 2*s.TTL)
 		two.TryAcquireFor(s.TTL / 4)
-		workBeside(one, two)
+		workConcurrently(one, two)
 	},
 }
 
@@ -38,7 +38,7 @@ var clockJump = chaos.Scenario{
 		one.Read()
 		s.StepClock(shared, 2*s.TTL)
 		two.TryAcquireFor(s.TTL / 4)
-		workBeside(one, two)
+		workConcurrently(one, two)
 	},
 }
 
@@ -59,7 +59,7 @@ var serverClockJump = chaos.Scenario{
 			s.StepClock(server, 2*s.TTL)
 		}
 		two.TryAcquire()
-		workBeside(one, two)
+		workConcurrently(one, two)
 	},
 }
 
@@ -67,12 +67,12 @@ var serverClockJump = chaos.Scenario{
 // lock and writes, and then client 1 writes.
 func bothInside(one, two *chaos.Client) {
 	two.Acquire()
-	workBeside(one, two)
+	workConcurrently(one, two)
 }
 
-// workBeside has client 2 do its work, if it got the lock, while client 1 is still a holder. Client
-// 1 writes last.
-func workBeside(one, two *chaos.Client) {
+// workConcurrently has client 2 do its work, if it got the lock, while client 1 is still a holder.
+// Client 1 writes last.
+func workConcurrently(one, two *chaos.Client) {
 	two.Read()
 	one.Check()
 	two.Write()

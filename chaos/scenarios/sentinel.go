@@ -123,7 +123,7 @@ func killAfterGrant(ask func(*chaos.Client)) func(*chaos.Script) {
 		s.Kill("A")
 		s.AwaitFailover()
 		ask(two)
-		workBeside(one, two)
+		workConcurrently(one, two)
 	}
 }
 
@@ -138,7 +138,7 @@ func askBothMasters(steps ...func(*chaos.Script)) func(*chaos.Script) {
 		two.Acquire()
 		two.Read()
 		one.TryAcquire()
-		workBeside(two, one)
+		workConcurrently(two, one)
 	}
 }
 

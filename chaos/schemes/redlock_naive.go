@@ -67,7 +67,7 @@ func (c naiveClient) Acquire(ctx context.Context, name string) (chaos.Hold, erro
 		h.begin()
 		return h, nil
 	}
-	h.count(ctx, transport.OpRelease)
+	h.broadcast(ctx, transport.OpRelease)
 	if failed > n-need {
 		return nil, fmt.Errorf("acquire %q: %w: %d of %d failed, the last with: %w", name, redlock.ErrNoQuorum, failed, n, last)
 	}
@@ -98,7 +98,7 @@ func (h *naiveHold) Token() redlock.Token { return 0 }
 func (h *naiveHold) Remaining() time.Duration { return max(h.until.Sub(h.env.Clock.Now().Wall), 0) }
 
 func (h *naiveHold) Extend(ctx context.Context) error {
-	err := h.all(ctx, transport.OpExtend)
+	err := h.requireMajority(ctx, transport.OpExtend)
 	if err == nil {
 		h.begin()
 	}
@@ -107,20 +107,21 @@ func (h *naiveHold) Extend(ctx context.Context) error {
 
 func (h *naiveHold) Release(ctx context.Context) error {
 	h.env.Pass(chaos.BeforeDelete)
-	return h.all(ctx, transport.OpRelease)
+	return h.requireMajority(ctx, transport.OpRelease)
 }
 
-// all is like count but returns an error unless a majority of the masters performed op.
-func (h *naiveHold) all(ctx context.Context, op transport.Op) error {
+// requireMajority is like broadcast but returns an error unless a majority of the masters performed
+// op.
+func (h *naiveHold) requireMajority(ctx context.Context, op transport.Op) error {
 	n := len(h.env.Masters)
-	if done := h.count(ctx, op); done < quorum.Majority(n) {
+	if done := h.broadcast(ctx, op); done < quorum.Majority(n) {
 		return fmt.Errorf("%v %q: %w: only %d of %d masters had the lock", op, h.request.Name, redlock.ErrExpired, done, n)
 	}
 	return nil
 }
 
-// count sends op to the masters in h.granted and returns how many performed it.
-func (h *naiveHold) count(ctx context.Context, op transport.Op) (done int) {
+// broadcast sends op to the masters in h.granted and returns how many performed it.
+func (h *naiveHold) broadcast(ctx context.Context, op transport.Op) (done int) {
 	r := h.request
 	r.Op = op
 	for _, reply := range h.masters.Gather(ctx, r.Timeout, len(h.granted), func(i int, to transport.Receiver) {

@@ -223,7 +223,7 @@ func TestGetThenDelChecksTheOwner(t *testing.T) {
 }
 
 func TestReleaseByScriptKeepsAnotherClientsLock(t *testing.T) {
-	for _, scheme := range []chaos.Scheme{single, singleWatchdog, singleFailover, redlockNaive, redlockHere, redlockWatchdog} {
+	for _, scheme := range []chaos.Scheme{single, singleWatchdog, singleFailover, redlockNaive, redlockFive, redlockWatchdog} {
 		t.Run(scheme.Name, func(t *testing.T) {
 			s := newSetup(t, scheme)
 			if err := lateRelease(s); err == nil {

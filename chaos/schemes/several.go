@@ -20,16 +20,16 @@ const Limit = 3
 var redlockSlots = chaos.Scheme{
 	Name:    "redlock-slots",
 	About:   "redlock with WithSlots(3): a majority must grant the same slot",
-	Masters: 5, Validity: lessDrift, Waits: true, SeveralHolders: true,
+	Masters: 5, Validity: defaultValidity, Waits: true, SeveralHolders: true,
 	Open: func(env chaos.Env) (chaos.Locker, error) {
-		return openRedlock(env, chaos.Share{Limit: Limit}, redlock.WithSlots(Limit), redlock.WithMasterTimeout(farTimeout(env)))
+		return openRedlock(env, chaos.Share{Limit: Limit}, redlock.WithSlots(Limit), redlock.WithMasterTimeout(semaphoreTimeout(env)))
 	},
 }
 
 var redlockShared = chaos.Scheme{
 	Name:    "redlock-shared",
 	About:   "redlock, where clients 1 and 2 write, and the others read with WithShared",
-	Masters: 5, Validity: lessDrift, Waits: true, SeveralHolders: true,
+	Masters: 5, Validity: defaultValidity, Waits: true, SeveralHolders: true,
 	Open: func(env chaos.Env) (chaos.Locker, error) {
 		if env.Client == "1" || env.Client == "2" {
 			return openRedlock(env, chaos.Share{})
@@ -49,9 +49,9 @@ var majoritySemaphore = chaos.Scheme{
 	},
 }
 
-// farTimeout returns the master timeout for both semaphores. It is long enough for high-latency
-// masters to reply.
-func farTimeout(env chaos.Env) time.Duration { return env.TTL / 2 }
+// semaphoreTimeout returns the master timeout for both semaphores. It is long enough for
+// high-latency masters to reply.
+func semaphoreTimeout(env chaos.Env) time.Duration { return env.TTL / 2 }
 
 type semaphoreClient naiveClient
 
@@ -62,17 +62,17 @@ func (c semaphoreClient) Acquire(ctx context.Context, name string) (chaos.Hold, 
 	}
 	h := &naiveHold{env: c.env, masters: c.masters, request: transport.Request{
 		Kind: transport.Kind{Slots: Limit}, AnySlot: true,
-		Name: name, Value: value, Token: 1, TTL: c.env.TTL, Retention: c.env.TTL, Timeout: farTimeout(c.env),
+		Name: name, Value: value, Token: 1, TTL: c.env.TTL, Retention: c.env.TTL, Timeout: semaphoreTimeout(c.env),
 	}}
 	n := len(c.env.Masters)
 	for master := range n {
 		h.granted = append(h.granted, master) // each request goes to all masters
 	}
 	h.begin()
-	admitted := h.count(ctx, transport.OpAcquire)
+	admitted := h.broadcast(ctx, transport.OpAcquire)
 	h.request.AnySlot = false
 	if admitted < quorum.Majority(n) {
-		h.count(ctx, transport.OpRelease)
+		h.broadcast(ctx, transport.OpRelease)
 		return nil, fmt.Errorf("acquire %q: %w: %d of %d masters granted", name, redlock.ErrHeld, admitted, n)
 	}
 	return semaphoreHold{h}, nil

@@ -33,16 +33,16 @@ func (w watchdog) Acquire(ctx context.Context, name string) (chaos.Hold, error) 
 		return nil, err
 	}
 	h := &watchedHold{Hold: hold, env: w.env}
-	h.held, h.end = context.WithCancel(context.Background())
+	h.held, h.cancel = context.WithCancel(context.Background())
 	h.watch()
 	return h, nil
 }
 
 type watchedHold struct {
 	chaos.Hold
-	env  chaos.Env
-	held context.Context // canceled by Release
-	end  context.CancelFunc
+	env    chaos.Env
+	held   context.Context // canceled by Release
+	cancel context.CancelFunc
 
 	mu   sync.Mutex
 	stop func() bool // cancels the next tick
@@ -67,7 +67,7 @@ func (h *watchedHold) tick() {
 
 func (h *watchedHold) Release(ctx context.Context) error {
 	h.mu.Lock()
-	h.end()
+	h.cancel()
 	h.stop()
 	h.mu.Unlock()
 	return h.Hold.Release(ctx)

@@ -40,7 +40,7 @@ type lock struct {
 	enough             func(votes) bool // with inTurn, whether to skip the remaining masters
 	retries            int              // extra attempts per acquisition
 	drift              time.Duration    // subtracted from the lease
-	forgiven           time.Duration    // added to the current round's lease
+	extraLease         time.Duration    // added to the current round's lease
 	held               bool             // granted and not yet released
 	firstAnswer        bool             // stop at the first master that replies
 	inTurn             bool             // contact the masters sequentially
@@ -88,14 +88,14 @@ func (l *lock) extend() bool { return l.lease(l.renew, l.extended) }
 // lease runs s on the masters and starts a new lease if enough of them agree in time.
 func (l *lock) lease(s step, enough func(votes) bool) bool {
 	start := time.Now()
-	l.forgiven = 0
+	l.extraLease = 0
 	if !enough(l.askUntil(s, l.enough)) {
 		return false
 	}
 	if l.fromReply {
 		start = time.Now()
 	}
-	l.until = start.Add(l.ttl - l.drift + l.forgiven)
+	l.until = start.Add(l.ttl - l.drift + l.extraLease)
 	return l.unchecked || time.Now().Before(l.until)
 }
 

@@ -33,7 +33,7 @@ var variants = map[string]func(*lock){
 
 	// Each of these is correct on a single master, but the combination is not.
 	"unchecked":   func(l *lock) { l.unchecked = true },
-	"token-after": func(l *lock) { l.set = all(l.set, l.drawToken()) },
+	"token-after": func(l *lock) { l.set = all(l.set, l.incrementToken()) },
 
 	// The remaining variants are buggy.
 	"no-nx":           func(l *lock) { l.set = l.overwrite() },
@@ -85,16 +85,16 @@ var variants = map[string]func(*lock){
 
 	"adds-drift":       func(l *lock) { l.drift = -l.drift },
 	"free-timeouts":    func(l *lock) { l.set = l.notCountingTimeouts(l.set) },
-	"stops-at-refusal": func(l *lock) { l.granted = unrefused },
+	"stops-at-refusal": func(l *lock) { l.granted = majorityWithoutRefusal },
 
 	"cleans-after-error":   func(l *lock) { l.cleanUpIf(func(v votes) bool { return v.failed > 0 || majority(v) }) },
 	"cleans-only-minority": func(l *lock) { l.cleanUpIf(func(v votes) bool { return !majority(v) }) },
 	"cleans-blindly":       cleanBlindly,
 
-	"extension-without-drift":    func(l *lock) { l.extended = func(v votes) bool { l.forgiven = l.drift; return majority(v) } },
+	"extension-without-drift":    func(l *lock) { l.extended = func(v votes) bool { l.extraLease = l.drift; return majority(v) } },
 	"extension-free-timeouts":    func(l *lock) { l.renew = l.notCountingTimeouts(l.renew) },
 	"extension-unchecked":        func(l *lock) { l.extended = func(v votes) bool { l.unchecked = true; return majority(v) } },
-	"extension-stops-at-refusal": func(l *lock) { l.extended = unrefused },
+	"extension-stops-at-refusal": func(l *lock) { l.extended = majorityWithoutRefusal },
 	"extension-by-most-replies": func(l *lock) {
 		l.extended = func(v votes) bool { return majorityReplied(v) && v.yes > (v.all-v.failed)/2 }
 	},
@@ -126,7 +126,7 @@ var variants = map[string]func(*lock){
 	"breaker-skips-release":       func(l *lock) { l.remove = l.addBreaker(10 * time.Second).guard(l.remove) },
 	"breaker-never-closes":        func(l *lock) { l.addBreaker(24 * time.Hour) },
 
-	"token-before": func(l *lock) { l.set = all(l.drawToken(), l.set) },
+	"token-before": func(l *lock) { l.set = all(l.incrementToken(), l.set) },
 	"local-token":  func(l *lock) { l.granted = func(v votes) bool { l.token++; return majority(v) } },
 }
 
@@ -214,9 +214,9 @@ func masterTime(l *lock) {
 
 func (l *lock) counter() string { return l.key + ":counter" }
 
-// drawToken returns a step that increments a master's counter. The largest counter becomes the
+// incrementToken returns a step that increments a master's counter. The largest counter becomes the
 // token.
-func (l *lock) drawToken() step {
+func (l *lock) incrementToken() step {
 	var mu sync.Mutex
 	return func(m *redis.Client) error {
 		n, err := l.send(m, "INCR", l.counter()).Int64()
@@ -229,7 +229,7 @@ func (l *lock) drawToken() step {
 
 // storedTokens writes the token back to a majority before granting the lock.
 func storedTokens(l *lock) {
-	l.set = all(l.set, l.drawToken())
+	l.set = all(l.set, l.incrementToken())
 	l.granted = func(v votes) bool { return majority(v) && majority(l.ask(l.ifOwn("SET", l.counter(), l.token))) }
 }
 
@@ -333,7 +333,7 @@ func afterFirstReply(l *lock) {
 	}
 }
 
-func unrefused(v votes) bool { return majority(v) && v.yes+v.failed == v.all }
+func majorityWithoutRefusal(v votes) bool { return majority(v) && v.yes+v.failed == v.all }
 
 // notCountingTimeouts wraps s so that time spent waiting for an unresponsive master is not deducted
 // from the lease.
@@ -343,7 +343,7 @@ func (l *lock) notCountingTimeouts(s step) step {
 		start := time.Now()
 		err := s(m)
 		if os.IsTimeout(err) {
-			l.forgiven += time.Since(start)
+			l.extraLease += time.Since(start)
 		}
 		return err
 	}
@@ -408,7 +408,7 @@ func prolongsAnyway(l *lock) {
 // extensionKeepsEnd renews the keys but leaves the client's lease expiry unchanged.
 func extensionKeepsEnd(l *lock) {
 	l.extended = func(v votes) bool {
-		l.forgiven = time.Until(l.until) - (l.ttl - l.drift)
+		l.extraLease = time.Until(l.until) - (l.ttl - l.drift)
 		return majority(v)
 	}
 }

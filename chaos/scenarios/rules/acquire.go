@@ -47,7 +47,7 @@ func race(s *chaos.Script, prepare func(), mistake chaos.Mistake) {
 			two.TryAcquire()
 			heldFor := s.Now() - heldAt
 			one.Resume(chaos.CallAcquire)
-			s.BlameIf(both(one, two), mistake)
+			s.BlameIf(bothHold(one, two), mistake)
 			oneWon := one.Inside()
 			one.Leave()
 			two.Leave()
@@ -75,7 +75,7 @@ var crashInAcquire = chaos.Scenario{
 			}
 			dying.Die()
 			one.TryAcquireFor(5 * s.TTL)
-			s.BlameIf(!one.Inside(), expirySetApart)
+			s.BlameIf(!one.Inside(), expiryNotAtomic)
 			one.Leave()
 		}
 	},
@@ -88,7 +88,7 @@ var secondAcquire = chaos.Scenario{
 	TTL:    2 * lease,
 	Play: func(s *chaos.Script) {
 		one, two := s.Client(1), s.Client(2)
-		askBeside := func(holder *chaos.Client) {
+		tryWhileHeld := func(holder *chaos.Client) {
 			one.TryAcquire()
 			s.Require(holder.InLease(), endedEarly)
 			s.BlameIf(one.Granted(), remembersGrant)
@@ -96,13 +96,13 @@ var secondAcquire = chaos.Scenario{
 		}
 		warmUp(one)
 		two.Acquire()
-		askBeside(two)
+		tryWhileHeld(two)
 
 		one.Acquire()
 		one.Stop() // so that it cannot renew its keys
 		two.Acquire()
 		one.Continue()
-		askBeside(two)
+		tryWhileHeld(two)
 
 		// A lock may refuse its own holder. If it is reentrant, the lease must still expire before
 		// the keys do.

@@ -21,13 +21,13 @@ var takeTurns = chaos.Scenario{
 		s.Wait(s.TTL / 20)
 		hasKey := slices.ContainsFunc(s.Masters(), s.HasKey)
 		two.TryAcquire()
-		s.BlameIf(both(one, two) && !hasKey, shortLease)
-		s.BlameIf(both(one, two), grantsHeldLock)
+		s.BlameIf(bothHold(one, two) && !hasKey, shortLease)
+		s.BlameIf(bothHold(one, two), grantsHeldLock)
 		s.Require(one.InLease(), tooSlow)
 		two.TryAcquire()
-		s.BlameIf(both(one, two), refusalFreesLock)
+		s.BlameIf(bothHold(one, two), refusalFreesLock)
 		s.Require(one.InLease(), tooSlow)
-		s.BlameIf(twice(s, func() bool {
+		s.BlameIf(failsTwice(s, func() bool {
 			if !one.Inside() {
 				one.TryAcquireFor(2 * s.TTL)
 			}
@@ -55,16 +55,16 @@ var leaseEnd = chaos.Scenario{
 	Play: func(s *chaos.Script) {
 		one, two := s.Client(1), s.Client(2)
 		one.Acquire()
-		outwait(s, one, two, shortLease)
+		waitOutLease(s, one, two, shortLease)
 	},
 }
 
-// outwait pauses the holder and has next wait for the lock. It reports ifEarly if next gets the
-// lock during the holder's lease.
-func outwait(s *chaos.Script, holder, next *chaos.Client, ifEarly chaos.Mistake) {
+// waitOutLease pauses the holder and has next wait for the lock. It reports ifEarly if next gets
+// the lock during the holder's lease.
+func waitOutLease(s *chaos.Script, holder, next *chaos.Client, ifEarly chaos.Mistake) {
 	holder.Stop()
 	next.TryAcquireFor(3 * s.TTL)
-	s.BlameIf(both(holder, next), ifEarly)
+	s.BlameIf(bothHold(holder, next), ifEarly)
 	s.BlameIf(!next.Inside(), endlessLease)
 	next.Leave()
 }
@@ -79,7 +79,7 @@ var quorumSize = chaos.Scenario{
 		one := s.Client(1)
 		minority := len(s.Minority())
 		s.Kill(s.Masters()[:minority]...)
-		s.BlameIf(twice(s, func() bool {
+		s.BlameIf(failsTwice(s, func() bool {
 			one.TryAcquireFor(s.TTL)
 			return !one.Inside() && minority > 0
 		}), needsAllMasters)
@@ -107,7 +107,7 @@ var silentMaster = chaos.Scenario{
 		one := s.Client(1)
 		warmUp(one)
 		s.Hang("A")
-		s.BlameIf(twice(s, func() bool {
+		s.BlameIf(failsTwice(s, func() bool {
 			one.TryAcquire()
 			return !one.Inside()
 		}), chaos.WaitsForSilentMaster)

@@ -23,7 +23,7 @@ var cleanup = chaos.Scenario{
 			return leavesKey(s, c, "A")
 		}
 		warmUp(two)
-		s.BlameIf(twice(s, func() bool {
+		s.BlameIf(failsTwice(s, func() bool {
 			warmUp(one)
 			s.Wait(s.TTL / 8)
 			return leavesLostGrant(one)
@@ -31,8 +31,8 @@ var cleanup = chaos.Scenario{
 
 		minority := len(s.Minority())
 		s.Kill(s.Masters()[minority:]...)
-		s.BlameIf(twice(s, func() bool { return leavesKey(s, one, s.Masters()[:minority]...) }), leavesKeys)
-		s.BlameIf(twice(s, func() bool { return leavesLostGrant(two) }), skipsLostGrant)
+		s.BlameIf(failsTwice(s, func() bool { return leavesKey(s, one, s.Masters()[:minority]...) }), leavesKeys)
+		s.BlameIf(failsTwice(s, func() bool { return leavesLostGrant(two) }), skipsLostGrant)
 	},
 }
 
@@ -45,13 +45,13 @@ var cleanupAfterRefusal = chaos.Scenario{
 	Play: func(s *chaos.Script) {
 		one, two := s.Client(1), s.Client(2)
 		warmUp(one)
-		s.BlameIf(twice(s, func() (left bool) {
-			leaveKeys(s, two, len(s.Majority()), func(taken []string) { left = leavesKey(s, one, without(s.Masters(), taken)...) })
+		s.BlameIf(failsTwice(s, func() (left bool) {
+			withLeftoverKeys(s, two, len(s.Majority()), func(taken []string) { left = leavesKey(s, one, without(s.Masters(), taken)...) })
 			return left
 		}), leavesKeys)
 
 		// If a reply is lost, the client cannot know who owns the key on that master.
-		leaveKeys(s, two, len(s.Majority()), func(taken []string) {
+		withLeftoverKeys(s, two, len(s.Majority()), func(taken []string) {
 			one.LoseReply(taken[0])
 			keepsKeysOn(s, taken, deletesInCleanup, one.TryAcquire)
 			one.ExpectLostReply(taken[0])
@@ -69,7 +69,7 @@ var cleanupAfterLateGrant = chaos.Scenario{
 		one := s.Client(1)
 		warmUp(one)
 		one.Partition("A")
-		s.BlameIf(twice(s, func() bool {
+		s.BlameIf(failsTwice(s, func() bool {
 			one.PauseInAcquire(func() { s.Wait(s.TTL / 30) }, s.TTL*11/10)
 			if one.Granted() { // either a retry succeeded, or late-grant reports the bug
 				one.Leave()
@@ -93,7 +93,7 @@ var releaseAfterError = chaos.Scenario{
 		for _, down := range []int{0, 1, len(s.Minority())} {
 			s.Kill(up[:down]...)
 			up = up[down:]
-			s.BlameIf(twice(s, func() bool { return leavesKey(s, one, up...) }), releaseStopsEarly)
+			s.BlameIf(failsTwice(s, func() bool { return leavesKey(s, one, up...) }), releaseStopsEarly)
 		}
 	},
 }

@@ -124,7 +124,7 @@ var releaseAfterFailures = chaos.Scenario{
 	TTL:        3 * time.Second,
 	MinServers: 3,
 	Play: func(s *chaos.Script) {
-		s.BlameIf(twice(s, func() bool {
+		s.BlameIf(failsTwice(s, func() bool {
 			// Use a new client, since one that already skips the master would set no key there.
 			holder := s.NewClient()
 			warmUpExtension(holder)

@@ -126,7 +126,7 @@ func keepsLock(s *chaos.Script, holder, rival *chaos.Client, step func()) {
 	step()
 	s.Wait(s.TTL / 20)
 	rival.TryAcquire()
-	s.BlameIf(both(holder, rival), deletesOtherKey)
+	s.BlameIf(bothHold(holder, rival), deletesOtherKey)
 	s.Require(holder.InLease(), endedEarly)
 }
 
@@ -145,7 +145,7 @@ var extendedLease = chaos.Scenario{
 		one.SetDistance(s.TTL/30, s.Masters()...)
 		one.TryExtend()
 		s.BlameIf(one.Inside() && outlastsKeys(s, one), shortExtension)
-		outwait(s, one, two, shortExtension)
+		waitOutLease(s, one, two, shortExtension)
 	},
 }
 

@@ -25,7 +25,7 @@ var (
 		What: "a client granted itself the lock, because it had held the lock before",
 		Mend: "ask the masters in every acquire; a reentrant lock may skip that only until its lease expires, and must keep that end",
 	}
-	expirySetApart = chaos.Mistake{
+	expiryNotAtomic = chaos.Mistake{
 		What:     "the lock stayed taken after a client died in its acquire",
 		Mend:     oneSet,
 		Liveness: true,
@@ -199,7 +199,7 @@ var (
 		What: "a grant had no larger token than the grant before it",
 		Mend: "take the token from a counter on the masters, which neither a release nor the end of a lease resets",
 	}
-	tokenDrawnApart = chaos.Mistake{
+	tokenNotAtomic = chaos.Mistake{
 		What: "two clients got their tokens in another order than the lock",
 		Mend: "increment the counter in the same script that sets the key",
 	}

@@ -16,10 +16,10 @@ import (
 type minorityFault func(s *chaos.Script, holder *chaos.Client, masters []string) (end func())
 
 var (
-	heldBesideSilent   = heldBeside("silent", silence)
-	heldBesideDown     = durable(heldBeside("down", kill))
-	heldBesideFailing  = heldBeside("failing", failWrites)
-	heldBesideRefusing = heldBeside("refusing", refuse)
+	heldWithMinoritySilent   = heldWithMinority("silent", silence)
+	heldWithMinorityDown     = durable(heldWithMinority("down", kill))
+	heldWithMinorityFailing  = heldWithMinority("failing", failWrites)
+	heldWithMinorityRefusing = heldWithMinority("refusing", refuse)
 )
 
 // heldToTheEnd needs no minority, so it also applies to single-master locks.
@@ -32,11 +32,11 @@ var heldToTheEnd = chaos.Scenario{
 		one, two := s.Client(1), s.Client(2)
 		warmUp(one, two)
 		one.Acquire()
-		isRefusedUntil(s, one, two, s.Now()+s.TTL/3)
+		expectRefusalsUntil(s, one, two, s.Now()+s.TTL/3)
 		if s.Extends() {
 			one.Extend()
 		}
-		isRefusedUntil(s, one, two, one.Until())
+		expectRefusalsUntil(s, one, two, one.Until())
 		one.Leave()
 	},
 }
@@ -77,9 +77,9 @@ func refuse(s *chaos.Script, holder *chaos.Client, masters []string) (end func()
 	return func() {}
 }
 
-// heldBeside returns the rule for one kind of fault. The fault is injected first before an
+// heldWithMinority returns the rule for one kind of fault. The fault is injected first before an
 // acquisition, and then between an acquisition and an extension.
-func heldBeside(state string, begin minorityFault) chaos.Scenario {
+func heldWithMinority(state string, begin minorityFault) chaos.Scenario {
 	return chaos.Scenario{
 		Name:       "held-with-minority-" + state,
 		Source:     guarantees + ": mutual exclusion",
@@ -89,10 +89,10 @@ func heldBeside(state string, begin minorityFault) chaos.Scenario {
 		Play: func(s *chaos.Script) {
 			one, two := s.Client(1), s.Client(2)
 			warmUp(one, two)
-			one.BlameExtensionIf(twice(s, func() bool {
+			one.BlameExtensionIf(failsTwice(s, func() bool {
 				end := begin(s, one, s.Masters()[:len(s.Minority())])
 				one.Acquire()
-				isRefusedUntil(s, one, two, s.Now()+s.TTL/3)
+				expectRefusalsUntil(s, one, two, s.Now()+s.TTL/3)
 				return !extendsAndKeepsPromise(s, one, two, end)
 			}), extensionNeedsAll)
 			if !s.Extends() {
@@ -100,7 +100,7 @@ func heldBeside(state string, begin minorityFault) chaos.Scenario {
 			}
 
 			three := s.NewClient() // the first holder may still skip the masters that failed
-			three.BlameExtensionIf(twice(s, func() bool {
+			three.BlameExtensionIf(failsTwice(s, func() bool {
 				acquireAlone(s, three)
 				// Let background requests reach the remaining masters, and make a new lease
 				// distinguishable from this one.
@@ -132,7 +132,7 @@ func extendsAndKeepsPromise(s *chaos.Script, holder, rival *chaos.Client, endFau
 	}
 	endFault()
 	// Until is zero if the lock reports no expiry.
-	isRefusedUntil(s, holder, rival, cmp.Or(holder.Until(), s.Now()+s.TTL/3))
+	expectRefusalsUntil(s, holder, rival, cmp.Or(holder.Until(), s.Now()+s.TTL/3))
 	return true
 }
 
@@ -146,12 +146,12 @@ func prolongsInTwoTries(s *chaos.Script, holder *chaos.Client) bool {
 	return holder.Prolongs()
 }
 
-// isRefusedUntil has the rival keep trying until end, and blames the lock if an attempt succeeds
-// during the holder's lease.
-func isRefusedUntil(s *chaos.Script, holder, rival *chaos.Client, end time.Duration) {
+// expectRefusalsUntil has the rival keep trying until end, and blames the lock if an attempt
+// succeeds during the holder's lease.
+func expectRefusalsUntil(s *chaos.Script, holder, rival *chaos.Client, end time.Duration) {
 	for s.Running() && s.Now() < end {
 		rival.TryAcquire()
-		s.BlameIf(both(holder, rival), chaos.BreaksPromise)
+		s.BlameIf(bothHold(holder, rival), chaos.BreaksPromise)
 		rival.Leave()
 		s.Wait(min(s.TTL/20, max(end-s.Now(), 0)))
 	}

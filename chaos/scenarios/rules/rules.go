@@ -14,7 +14,7 @@ import (
 func All() []chaos.Scenario {
 	all := []chaos.Scenario{
 		takeTurns, leaseEnd, quorumSize, silentMaster,
-		heldToTheEnd, heldBesideSilent, heldBesideDown, heldBesideFailing, heldBesideRefusing,
+		heldToTheEnd, heldWithMinoritySilent, heldWithMinorityDown, heldWithMinorityFailing, heldWithMinorityRefusing,
 		acquireRace, takeoverRace, crashInAcquire, secondAcquire,
 		splitVotes, retriedVotes, minorityTaken, slowGrant, slowMajority, lateGrant, driftAllowance,
 		cleanup, cleanupAfterRefusal, cleanupAfterLateGrant, releaseAfterError, releaseRace, ownLateRelease,
@@ -70,12 +70,12 @@ func warmUp(clients ...*chaos.Client) {
 	}
 }
 
-// both reports whether two clients consider the lock valid at once.
-func both(one, two *chaos.Client) bool { return one.Inside() && two.Inside() }
+// bothHold reports whether two clients consider the lock valid at once.
+func bothHold(one, two *chaos.Client) bool { return one.Inside() && two.Inside() }
 
-// twice reports whether fails returns true on two tries, a lease apart. A single timeout can make
-// even a correct lock leave a key behind or abandon its lease.
-func twice(s *chaos.Script, fails func() bool) bool {
+// failsTwice reports whether fails returns true on two tries, a lease apart. A single timeout can
+// make even a correct lock leave a key behind or abandon its lease.
+func failsTwice(s *chaos.Script, fails func() bool) bool {
 	if !fails() {
 		return false
 	}

@@ -28,7 +28,7 @@ var tokenOrder = chaos.Scenario{
 			two.TryAcquire()
 			two.Leave()
 			one.Resume(chaos.CallAcquire)
-			s.BlameIf(one.InLease() && one.Token() <= two.Token(), tokenDrawnApart)
+			s.BlameIf(one.InLease() && one.Token() <= two.Token(), tokenNotAtomic)
 			one.Leave()
 		}
 	},
@@ -82,8 +82,8 @@ var lateToken = chaos.Scenario{
 			awaitExpiry(s)
 			two.TryAcquire()
 			one.Resume(chaos.CallAcquire)
-			s.BlameIf(two.InLease() && one.Token() >= two.Token(), tokenDrawnApart)
-			s.BlameIf(both(one, two), ignoresElapsedTime)
+			s.BlameIf(two.InLease() && one.Token() >= two.Token(), tokenNotAtomic)
+			s.BlameIf(bothHold(one, two), ignoresElapsedTime)
 			one.Leave()
 			two.Leave()
 		}

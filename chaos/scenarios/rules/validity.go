@@ -55,7 +55,7 @@ var slowMajority = chaos.Scenario{
 		// At either delay, a round trip fits within a short timeout.
 		for _, distance := range []time.Duration{s.TTL / 60, s.TTL / 36} {
 			one.SetDistance(distance, s.Masters()...)
-			leaveKeys(s, two, len(s.Minority()), func([]string) {
+			withLeftoverKeys(s, two, len(s.Minority()), func([]string) {
 				one.TryAcquire()
 				s.BlameIf(one.Inside() && outlastsKeys(s, one), ignoresElapsedTime)
 				one.Leave()
@@ -77,7 +77,7 @@ var lateGrant = chaos.Scenario{
 		one.TryAcquire()
 		s.BlameIf(one.Inside() && outlastsKeys(s, one), ignoresTimeouts)
 		one.Leave()
-		s.BlameIf(inMostPauses(func() bool {
+		s.BlameIf(failsInMostPauses(func() bool {
 			paused := one.PauseInAcquire(func() { s.Wait(s.TTL / 30) }, s.TTL*11/10)
 			late := paused && one.Granted() && !one.Inside()
 			one.Leave()
@@ -100,18 +100,18 @@ var extendPastLease = chaos.Scenario{
 		one.TryExtend()
 		s.BlameIf(one.Inside() && outlastsKeys(s, one), ignoresTimeouts)
 		one.Leave()
-		s.BlameIf(inMostPauses(func() bool {
+		s.BlameIf(failsInMostPauses(func() bool {
 			one.Acquire()
 			return one.PauseInExtend(func() { s.Wait(s.TTL / 30) }, s.TTL*11/10)
 		}), extendsTooLate)
 	},
 }
 
-// inMostPauses reports whether a lock fails at least three of five tries that pause it mid-call. A
-// single try can be wrong in either direction, especially on a busy machine. A correct lock looks
-// buggy if it is paused just after checking the time. A buggy lock looks correct if it is paused
-// before reading the masters' replies, because its call then times out.
-func inMostPauses(fails func() bool) bool {
+// failsInMostPauses reports whether a lock fails at least three of five tries that pause it
+// mid-call. A single try can be wrong in either direction, especially on a busy machine. A correct
+// lock looks buggy if it is paused just after checking the time. A buggy lock looks correct if it
+// is paused before reading the masters' replies, because its call then times out.
+func failsInMostPauses(fails func() bool) bool {
 	const most = 3
 	failed, passed := 0, 0
 	for failed < most && passed < most {

@@ -62,7 +62,7 @@ var retriedVotes = chaos.Scenario{
 	Play: func(s *chaos.Script) {
 		one, two, earlier := s.Client(1), s.Client(2), s.Client(3)
 		warmUp(one, two)
-		leaveKeys(s, earlier, len(s.Majority()), func([]string) {
+		withLeftoverKeys(s, earlier, len(s.Majority()), func([]string) {
 			one.TryAcquire()
 			s.BlameIf(one.Granted(), countsRefusals)
 		})
@@ -71,7 +71,7 @@ var retriedVotes = chaos.Scenario{
 		done, took := false, false
 		for n := 1; n <= 3*len(s.Masters()) && !done && s.Running(); n++ {
 			warmUp(one) // a grant resets any votes that a buggy lock has accumulated
-			leaveKeys(s, earlier, len(s.Majority()), func(taken []string) {
+			withLeftoverKeys(s, earlier, len(s.Majority()), func(taken []string) {
 				if done = !one.Interrupt(chaos.CallAcquire, n); done {
 					s.BlameIf(one.Granted(), countsRefusals)
 					return
@@ -103,7 +103,7 @@ var minorityTaken = chaos.Scenario{
 	Play: func(s *chaos.Script) {
 		one, earlier := s.Client(1), s.Client(2)
 		warmUp(one)
-		s.BlameIf(twice(s, func() (refused bool) {
+		s.BlameIf(failsTwice(s, func() (refused bool) {
 			withFirstKeys(s, earlier, len(s.Minority()), func([]string) {
 				earlier.Stop() // so that it cannot renew its keys
 				one.TryAcquire()
@@ -133,9 +133,9 @@ func without(masters, others []string) []string {
 	return slices.DeleteFunc(slices.Clone(masters), func(master string) bool { return slices.Contains(others, master) })
 }
 
-// leaveKeys has c acquire the lock and finish its work, then calls steps while count masters still
-// have its key. The other masters are free.
-func leaveKeys(s *chaos.Script, c *chaos.Client, count int, steps func(taken []string)) {
+// withLeftoverKeys has c acquire the lock and finish its work, then calls steps while count masters
+// still have its key. The other masters are free.
+func withLeftoverKeys(s *chaos.Script, c *chaos.Client, count int, steps func(taken []string)) {
 	masters := takeLock(s, c)
 	if !s.Running() {
 		return
@@ -212,7 +212,7 @@ var extendWithMinorityLost = chaos.Scenario{
 	Play: func(s *chaos.Script) {
 		one := s.Client(1)
 		warmUpExtension(one)
-		one.BlameExtensionIf(twice(s, func() bool {
+		one.BlameExtensionIf(failsTwice(s, func() bool {
 			masters := takeLock(s, one)
 			if !s.Running() {
 				return false
@@ -235,7 +235,7 @@ var extendWithMinorityDown = chaos.Scenario{
 		one := s.Client(1)
 		warmUpExtension(one)
 		s.Hang("A")
-		one.BlameExtensionIf(twice(s, func() bool {
+		one.BlameExtensionIf(failsTwice(s, func() bool {
 			one.Acquire()
 			s.Wait(s.TTL / 20) // so that an extension is detectable
 			defer one.Leave()
