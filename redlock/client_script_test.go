@@ -25,7 +25,7 @@ func TestErrorOfTheScriptNamesFileAndLine(t *testing.T) {
 		wrapped    bool
 	}{
 		{"batch.lua", "local texts = ", false},
-		{"grant.lua", "local marker, ", false},
+		{"grant.lua", "local counter, ", false},
 		{"run.lua", "for i, r in ", false},
 		{"run.lua", "for i, r in ", true},
 		{"identify.lua", "local role = ", true},

@@ -43,9 +43,9 @@ func TestScriptNeedsEachRuleForTokens(t *testing.T) {
 	for about, change := range map[string][2]string{
 		"a proposal may be far behind":                   {"proposal < now - TOLERANCE", "false"},
 		"it may be far behind if the lock has a counter": {"proposal < now - TOLERANCE", "counted == 0 and proposal < now - TOLERANCE"},
-		"a proposal may be far ahead":                    {"proposal > now + TOLERANCE or earliest and now < earliest", "false"},
-		"a counter that is ahead lives no longer":        {"math.ceil(ahead / 1000)", "0"},
-		"an acquire does not count":                      {"or counted + 1", "or counted"},
+		"a proposal may be far ahead":                    {"proposal > now + TOLERANCE or (earliest and now < earliest)", "false"},
+		"a counter that is ahead lives no longer":        {"math.ceil(ahead / MILLISECOND_US)", "0"},
+		"an acquire does not count":                      {"return counted + 1", "return counted"},
 	} {
 		t.Run(about, func(t *testing.T) {
 			violation, grants := searchTokens(t, strings.Replace(transport.Script, change[0], change[1], 1), 2000)

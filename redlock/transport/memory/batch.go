@@ -78,10 +78,10 @@ func (r *request) waits() bool { return r.Op == transport.OpWait || r.Op == tran
 // clients first ends a reservation that is overdue. For slots, slots.go does that.
 func (r *request) run() reply {
 	if r.Slots == 0 && r.waits() {
-		if refusal, found := r.fromTheFuture(); found {
+		if refusal, found := r.futureTicket(); found {
 			return refusal
 		}
-		r.skipAbsent()
+		r.dropOverdue()
 	}
 	switch {
 	case r.Op == transport.OpLook && r.Token > 0:
@@ -89,15 +89,15 @@ func (r *request) run() reply {
 	case r.Op == transport.OpLook:
 		return r.look(r.Value)
 	case r.Slots > 0:
-		return carryOut(r.Op, slots{r})
+		return execute(r.Op, slots{r})
 	case r.Op == transport.OpSkip:
 		return readers{r}.skip()
-	case r.Shared || r.waits() && readers{r}.hold():
-		return carryOut(r.Op, readers{r})
+	case r.Shared || r.waits() && readers{r}.isShared():
+		return execute(r.Op, readers{r})
 	case r.Strict && r.counterKey != "":
-		return r.strictly()
+		return r.runStrict()
 	}
-	return carryOut(r.Op, r)
+	return execute(r.Op, r)
 }
 
 // operations has the operations that an ordinary lock, slots and readers each implement in their own
@@ -113,8 +113,8 @@ type operations interface {
 	leave() reply
 }
 
-// carryOut calls the method of a kind of lock that belongs to op.
-func carryOut(op transport.Op, kind operations) reply {
+// execute calls the method of a kind of lock that belongs to op.
+func execute(op transport.Op, kind operations) reply {
 	return [...]func(operations) reply{
 		transport.OpAcquire: operations.acquire,
 		transport.OpConfirm: operations.confirm,

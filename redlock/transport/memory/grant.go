@@ -30,9 +30,9 @@ func (s *Store) Counter(lock string, now time.Time) (transport.Token, error) {
 // type, and ErrCounter if the key has other text.
 func tokenIn(e *entry) (transport.Token, error) {
 	switch {
-	case e == nil || e.kind == aList:
+	case e == nil || e.kind == listKind:
 		return 0, nil
-	case e.kind == aNumber && 0 <= e.number && e.number < MaxCounter:
+	case e.kind == numberKind && 0 <= e.number && e.number < MaxCounter:
 		return e.number, nil
 	}
 	n, err := strconv.ParseUint(e.String(), 10, 53)
@@ -48,7 +48,7 @@ func tokenIn(e *entry) (transport.Token, error) {
 func (r *request) counter() (transport.Token, error) {
 	e := r.read(r.counterKey)
 	if e == nil && !r.Strict {
-		return r.formerCounter(), nil
+		return r.initialCounter(), nil
 	}
 	counted, err := tokenIn(e)
 	return max(r.floor, counted), err
@@ -74,23 +74,23 @@ func (r *request) setCounter(counted transport.Token) reply {
 	if counted >= MaxCounter {
 		return reply{Err: ErrCounter}
 	}
-	stored := entry{key: r.counterKey, kind: aNumber, number: counted}
-	life, forever := r.counterLife(counted)
+	stored := entry{key: r.counterKey, kind: numberKind, number: counted}
+	ttl, forever := r.counterTTL(counted)
 	if !forever {
-		stored.expires = r.nowMs + life
+		stored.expires = r.nowMs + ttl
 	}
-	stored.zero = forever || needsLeadingZero(life)
+	stored.leadingZero = forever || needsLeadingZero(ttl)
 	return r.set(stored, reply{Token: counted})
 }
 
-// counterLife returns how many milliseconds the counter must live from now on. That is the
+// counterTTL returns how many milliseconds the counter must live from now on. That is the
 // request's retention, or the counter's remaining life if that is longer. Counters follow the time,
 // so for a counter that is ahead of the master's clock, the retention begins only when the clock
 // has caught up.
-func (r *request) counterLife(counted transport.Token) (life int64, forever bool) {
+func (r *request) counterTTL(counted transport.Token) (ttl int64, forever bool) {
 	var left int64
 	if r.read(r.counterKey) != nil {
-		left = r.left(r.counterKey)
+		left = r.remaining(r.counterKey)
 	}
 	retention := r.Retention.Milliseconds()
 	if left == noExpiry || retention == 0 {

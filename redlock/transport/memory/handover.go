@@ -9,8 +9,8 @@ import (
 // This file follows scripts/handover.lua. It shows how a lock passes to the next waiting client, and
 // how a client leaves the list.
 
-// without returns the list without a ticket, and whether that ticket was the first.
-func without(list []string, ticket string) (_ []string, wasFirst bool) {
+// removeTicket returns the list without a ticket, and whether that ticket was the first.
+func removeTicket(list []string, ticket string) (_ []string, wasFirst bool) {
 	place := slices.Index(list, ticket)
 	if place >= 0 {
 		list = slices.Delete(list, place, place+1)
@@ -27,7 +27,7 @@ func (r *request) publish(channel, message string) bool {
 // from that client on, or nil if no client is connected.
 func (r *request) notify(list []string, message string) []string {
 	for i, ticket := range list {
-		if r.publish(parse(ticket).channel, message) {
+		if r.publish(parseTicket(ticket).channel, message) {
 			return list[i:]
 		}
 	}
@@ -37,20 +37,20 @@ func (r *request) notify(list []string, message string) []string {
 // promote stores the list of waiting clients after another client has become the first in it. It
 // tells that client to poll the lock soon, because the client that has just left the list may never
 // take the lock.
-func (r *request) promote(list []string) { r.store(r.notify(list, r.Name+transport.NextSuffix)) }
+func (r *request) promote(list []string) { r.storeTickets(r.notify(list, r.Name+transport.NextSuffix)) }
 
-// cancel deletes a reservation for this client, and reports whether there was one.
-func (r *request) cancel() bool {
-	return r.ticket != "" && r.heir() == r.ticket && r.delete(r.key, transport.ReservedPrefix+r.ticket)
+// cancelReservation deletes a reservation for this client, and reports whether there was one.
+func (r *request) cancelReservation() bool {
+	return r.ticket != "" && r.reservedFor() == r.ticket && r.delete(r.key, transport.ReservedPrefix+r.ticket)
 }
 
-// callReaders wakes the waiting readers that come before the first waiting writer.
-func (r *request) callReaders() {
+// wakeReaders wakes the waiting readers that come before the first waiting writer.
+func (r *request) wakeReaders() {
 	for _, ticket := range r.tickets() {
 		if !transport.Reads(ticket) {
 			break
 		}
-		r.publish(parse(ticket).channel, r.Name)
+		r.publish(parseTicket(ticket).channel, r.Name)
 	}
 }
 
@@ -59,10 +59,10 @@ func (r *request) withdraw() {
 	if r.ticket == "" {
 		return
 	}
-	if list, wasFirst := without(r.tickets(), r.ticket); wasFirst {
+	if list, wasFirst := removeTicket(r.tickets(), r.ticket); wasFirst {
 		r.promote(list)
 	} else {
-		r.store(list)
+		r.storeTickets(list)
 	}
 }
 
@@ -70,18 +70,18 @@ func (r *request) withdraw() {
 // reserves is true, it also reserves the lock for that client. It reports whether any client was
 // waiting.
 func (r *request) handOver(reserves bool) (woken bool) {
-	list, _ := without(r.tickets(), r.ticket)
+	list, _ := removeTicket(r.tickets(), r.ticket)
 	if list = r.notify(list, r.Name); len(list) == 0 {
-		r.store(nil)
+		r.storeTickets(nil)
 		return false
 	}
 	r.promote(list[1:])
-	first := parse(list[0])
+	first := parseTicket(list[0])
 	if reserves && first.reservation > 0 {
 		r.reserve(list[0], first.reservation)
 	}
 	if reserves && first.reads {
-		r.callReaders()
+		r.wakeReaders()
 	}
 	return true
 }

@@ -25,7 +25,7 @@ func failed(answer reply) bool { return answer.Err != nil || answer.Status != tr
 
 // read returns the entry of a key, or nil if the key is missing or has data of another type.
 func (r *request) read(key string) *entry {
-	if e := r.keys.find(key, r.nowMs); e != nil && e.kind != aList {
+	if e := r.keys.find(key, r.nowMs); e != nil && e.kind != listKind {
 		return e
 	}
 	return nil
@@ -48,8 +48,8 @@ func (r *request) ours() bool { return r.value != "" && r.text(r.key) == r.value
 // noExpiry is what PTTL returns for a key that never expires.
 const noExpiry = -1
 
-// left returns in how many milliseconds a key expires, or noExpiry. The key must exist.
-func (r *request) left(key string) int64 {
+// remaining returns in how many milliseconds a key expires, or noExpiry. The key must exist.
+func (r *request) remaining(key string) int64 {
 	if expires := r.read(key).expires; expires != 0 {
 		return expires - r.nowMs
 	}
@@ -64,9 +64,9 @@ func (r *request) refusal(key string) reply {
 	switch {
 	case e == nil:
 		return gone
-	case e.kind == aList && e.expires > r.nowMs:
+	case e.kind == listKind && e.expires > r.nowMs:
 		return reply{Status: transport.Held, Holder: "data of another type"}
-	case e.kind == aList:
+	case e.kind == listKind:
 		return reply{Err: errWrongType}
 	}
 	holder, _, _ := strings.Cut(e.String(), "\n")
@@ -76,7 +76,7 @@ func (r *request) refusal(key string) reply {
 // set writes a key, and returns its argument done. If the key has data of another type, set leaves
 // the key alone and returns a refusal.
 func (r *request) set(e entry, done reply) reply {
-	if old := r.keys.find(e.key, r.nowMs); old != nil && old.kind == aList {
+	if old := r.keys.find(e.key, r.nowMs); old != nil && old.kind == listKind {
 		return r.refusal(e.key)
 	}
 	r.keys.put(e)
@@ -107,7 +107,7 @@ func (r *request) look(key string) reply {
 	if e.expires != 0 {
 		seen.Quiet = time.Duration(e.expires-r.nowMs) * time.Millisecond
 	}
-	if e.kind == aList {
+	if e.kind == listKind {
 		seen.Err = errWrongType
 	} else {
 		seen.Holder = e.String()

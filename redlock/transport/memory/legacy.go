@@ -23,7 +23,7 @@ func (r *request) announce() bool {
 
 // needsLeadingZero reports whether a counter that lives for so many milliseconds is stored with a
 // leading zero. Without the zero, a client of version 0.2 would shorten such a life.
-func needsLeadingZero(life int64) bool { return life > (24 * time.Hour).Milliseconds() }
+func needsLeadingZero(ttl int64) bool { return ttl > (24 * time.Hour).Milliseconds() }
 
 // marker reads the key that marks a master as initialized for strict mode. It returns the master's
 // id, and the floor below which none of its counters may be.
@@ -36,9 +36,9 @@ func (r *request) marker() (id string, floor transport.Token, ok bool) {
 	return id, floor, err == nil
 }
 
-// formerCounter returns the counter of a lock that has no counter key. That is 0, unless the master
+// initialCounter returns the counter of a lock that has no counter key. That is 0, unless the master
 // has been used in strict mode, where many locks share one counter.
-func (r *request) formerCounter() transport.Token {
+func (r *request) initialCounter() transport.Token {
 	_, floor, ok := r.marker()
 	if !ok {
 		return 0
@@ -47,14 +47,14 @@ func (r *request) formerCounter() transport.Token {
 	return max(floor, shared)
 }
 
-// strictly carries out a request in strict mode, in which only a master with a marker may vote.
-func (r *request) strictly() reply {
+// runStrict carries out a request in strict mode, in which only a master with a marker may vote.
+func (r *request) runStrict() reply {
 	id, floor, ok := r.marker()
 	if !ok {
 		return reply{Err: transport.ErrUnmarked}
 	}
 	r.floor = floor
-	answer := carryOut(r.Op, r)
+	answer := execute(r.Op, r)
 	answer.Marker = unique.Make(id)
 	return answer
 }
@@ -63,6 +63,6 @@ func (r *request) strictly() reply {
 // version 0.1. It removes the releasing client's ticket. It also tells the first waiter to poll the
 // lock soon, in case no handover follows.
 func (r *request) postpone() {
-	list, _ := without(r.tickets(), r.ticket)
+	list, _ := removeTicket(r.tickets(), r.ticket)
 	r.promote(list)
 }

@@ -62,29 +62,29 @@ func (r *request) confirm() reply {
 // lost returns the reply for a holder whose value is no longer in the key. A reservation is not a
 // lock, so a reserved key counts as gone.
 func (r *request) lost() reply {
-	if r.heir() != "" {
+	if r.reservedFor() != "" {
 		return gone
 	}
 	return r.refusal(r.key)
 }
 
-// tokenNote matches the text that noteToken writes.
-var tokenNote = regexp.MustCompile(`^\d+ `)
+// tokenRecord matches the text that recordToken writes.
+var tokenRecord = regexp.MustCompile(`^\d+ `)
 
-// noteToken stores the holder's token in a key of its own if the counter is above that token, so
+// recordToken stores the holder's token in a key of its own if the counter is above that token, so
 // that Status can still show it. The note lives as long as the lock's key. No operation reads the
 // note, so its write may fail.
-func (r *request) noteToken(counted transport.Token) {
+func (r *request) recordToken(counted transport.Token) {
 	if counted <= r.Token || r.Strict {
 		return
 	}
 	key := transport.TokenKey(r.key)
-	if otherData := r.read(key) != nil && !tokenNote.MatchString(r.text(key)); otherData {
+	if unrelatedData := r.read(key) != nil && !tokenRecord.MatchString(r.text(key)); unrelatedData {
 		return
 	}
-	life := max(r.left(r.key), r.TTL.Milliseconds())
+	ttl := max(r.remaining(r.key), r.TTL.Milliseconds())
 	note := strconv.FormatInt(r.Token, 10) + " " + r.value
-	r.set(entry{key: key, text: note, expires: expiry(r.nowMs, life)}, reply{})
+	r.set(entry{key: key, text: note, expires: expiry(r.nowMs, ttl)}, reply{})
 }
 
 // extend prolongs the client's key, and raises the counter to the client's token. It never shortens
@@ -102,7 +102,7 @@ func (r *request) extend() reply {
 	r.keys.put(longer)
 	done := r.setCounter(max(counted, r.Token))
 	if !failed(done) {
-		r.noteToken(counted)
+		r.recordToken(counted)
 	}
 	return done
 }
@@ -110,7 +110,7 @@ func (r *request) extend() reply {
 // repair sets the key of a lock that a quorum has granted, unless another client has the key. It
 // also raises the counter to the client's token. A reservation does not keep a repair out.
 func (r *request) repair() reply {
-	if taken := !r.free() && !r.ours() && r.heir() == ""; taken {
+	if taken := !r.free() && !r.ours() && r.reservedFor() == ""; taken {
 		return r.refusal(r.key)
 	}
 	counted, err := r.counter()
@@ -122,7 +122,7 @@ func (r *request) repair() reply {
 		done = r.set(r.leased(), done)
 	}
 	if !failed(done) {
-		r.noteToken(counted)
+		r.recordToken(counted)
 	}
 	return done
 }
@@ -136,21 +136,21 @@ func (r *request) keep() bool {
 	if !r.ours() {
 		return false
 	}
-	life := r.Keep.Milliseconds()
-	if left := r.left(r.key); left != noExpiry {
-		life = min(life, left)
+	ttl := r.Keep.Milliseconds()
+	if left := r.remaining(r.key); left != noExpiry {
+		ttl = min(ttl, left)
 	}
-	if life == 0 {
+	if ttl == 0 {
 		return r.delete(r.key, r.value)
 	}
-	r.keys.put(entry{key: r.key, text: r.value + transport.KeptSuffix, expires: r.nowMs + life})
+	r.keys.put(entry{key: r.key, text: r.value + transport.KeptSuffix, expires: r.nowMs + ttl})
 	return true
 }
 
 // release ends the client's lock, and passes the lock on. It also removes what is left of the
 // client's wait: its ticket, or a reservation for it.
 func (r *request) release() reply {
-	if wasReserved := r.cancel(); wasReserved {
+	if wasReserved := r.cancelReservation(); wasReserved {
 		r.passOn()
 		return gone
 	}

@@ -37,15 +37,15 @@ type entry struct {
 	key  string
 	kind kind
 
-	// text is the value of a key of the kind aText.
+	// text is the value of a key of the kind textKind.
 	text string
 
-	// number is the value of a key of the kind aNumber, or the length of aList.
+	// number is the value of a key of the kind numberKind, or the length of listKind.
 	number int64
 
 	// zero is true if the text of the number begins with a zero. That marks a counter that lives
 	// very long or forever, see setCounter.
-	zero bool
+	leadingZero bool
 
 	// expires is the last millisecond in which the key exists, in Unix time. It is 0 if the key
 	// never expires.
@@ -57,21 +57,21 @@ type entry struct {
 type kind uint8
 
 const (
-	aText kind = iota
-	aNumber
-	aList // a type that locks do not use, so their commands fail on it
+	textKind kind = iota
+	numberKind
+	listKind // a type that locks do not use, so their commands fail on it
 )
 
-// Serve implements [transport.Master.Serve] for a model of a master. It calls carryOut for each
+// Serve implements [transport.Master.Serve] for a model of a master. It calls execute for each
 // request in the queue, and returns when the queue is empty.
-func Serve(q transport.Queue, carryOut func(*transport.Request) transport.Reply) {
+func Serve(q transport.Queue, execute func(*transport.Request) transport.Reply) {
 	for {
 		batch, _ := q.Take()
 		if batch == nil {
 			return
 		}
 		for i := range batch {
-			batch[i].Reply = carryOut(batch[i].Request)
+			batch[i].Reply = execute(batch[i].Request)
 		}
 		q.Settle()
 	}
@@ -81,7 +81,7 @@ func Serve(q transport.Queue, carryOut func(*transport.Request) transport.Reply)
 // false if the key is missing or has data of another type.
 func (s *Store) Get(key string, now time.Time) (text string, life time.Duration, ok bool) {
 	e := s.find(key, now.UnixMilli())
-	if e == nil || e.kind == aList {
+	if e == nil || e.kind == listKind {
 		return "", 0, false
 	}
 	if e.expires != 0 {
@@ -125,12 +125,12 @@ func (s *Store) find(key string, now int64) *entry {
 func (s *Store) put(e entry) {
 	for i := range s.keys {
 		if s.keys[i].key == e.key {
-			s.undo.note(s.keys[i], true)
+			s.undo.record(s.keys[i], true)
 			s.keys[i] = e
 			return
 		}
 	}
-	s.undo.note(entry{key: e.key}, false)
+	s.undo.record(entry{key: e.key}, false)
 	s.keys = append(s.keys, e)
 }
 
@@ -138,7 +138,7 @@ func (s *Store) put(e entry) {
 func (s *Store) remove(key string) {
 	for i := range s.keys {
 		if s.keys[i].key == key {
-			s.undo.note(s.keys[i], true)
+			s.undo.record(s.keys[i], true)
 			s.delete(i)
 			return
 		}

@@ -57,7 +57,7 @@ func (s *Store) do(name, key string, args []string, now int64) (string, error) {
 	case "GET":
 		if e == nil {
 			return "", errNil
-		} else if e.kind == aList {
+		} else if e.kind == listKind {
 			return "", errWrongType
 		}
 		return e.String(), nil
@@ -74,10 +74,10 @@ func (s *Store) do(name, key string, args []string, now int64) (string, error) {
 	case "INCR":
 		return s.incr(key, e)
 	case "LPUSH":
-		if e != nil && e.kind != aList {
+		if e != nil && e.kind != listKind {
 			return "", errWrongType
 		}
-		list := entry{key: key, kind: aList}
+		list := entry{key: key, kind: listKind}
 		if e != nil {
 			list = *e
 		}
@@ -90,7 +90,7 @@ func (s *Store) do(name, key string, args []string, now int64) (string, error) {
 
 // set carries out SET with the options NX and PX. exists says whether the key exists.
 func (s *Store) set(key, value string, options []string, exists bool, now int64) (string, error) {
-	var life int64
+	var ttl int64
 	onlyNew := false
 	for i := 0; i < len(options); i++ {
 		switch strings.ToUpper(options[i]) {
@@ -107,7 +107,7 @@ func (s *Store) set(key, value string, options []string, exists bool, now int64)
 				if ms <= 0 {
 					return "", errors.New("ERR invalid expire time in 'set' command")
 				}
-				life = ms
+				ttl = ms
 				continue
 			}
 		}
@@ -116,7 +116,7 @@ func (s *Store) set(key, value string, options []string, exists bool, now int64)
 	if onlyNew && exists {
 		return "", errNil
 	}
-	s.put(entry{key: key, text: value, expires: expiry(now, life)})
+	s.put(entry{key: key, text: value, expires: expiry(now, ttl)})
 	return "OK", nil
 }
 
@@ -126,7 +126,7 @@ func (s *Store) incr(key string, e *entry) (string, error) {
 	if e != nil {
 		next = *e
 	}
-	if next.kind == aList {
+	if next.kind == listKind {
 		return "", errWrongType
 	}
 	n, err := integer(next.String())
@@ -136,14 +136,14 @@ func (s *Store) incr(key string, e *entry) (string, error) {
 	if n == math.MaxInt64 {
 		return "", errors.New("ERR increment or decrement would overflow")
 	}
-	next.kind, next.number, next.zero = aNumber, n+1, false
+	next.kind, next.number, next.leadingZero = numberKind, n+1, false
 	s.put(next)
 	return next.String(), nil
 }
 
 // pexpire carries out PEXPIRE. e is the key's entry, or nil if the key is missing.
-func (s *Store) pexpire(key, life string, e *entry, now int64) (string, error) {
-	ms, err := integer(life)
+func (s *Store) pexpire(key, ttl string, e *entry, now int64) (string, error) {
+	ms, err := integer(ttl)
 	switch {
 	case err != nil:
 		return "", err
@@ -160,9 +160,9 @@ func (s *Store) pexpire(key, life string, e *entry, now int64) (string, error) {
 // String returns the text that GET would return for the key.
 func (e *entry) String() string {
 	switch {
-	case e.kind != aNumber:
+	case e.kind != numberKind:
 		return e.text
-	case e.zero:
+	case e.leadingZero:
 		return "0" + strconv.FormatInt(e.number, 10)
 	}
 	return strconv.FormatInt(e.number, 10)

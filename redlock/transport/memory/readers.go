@@ -18,9 +18,9 @@ const (
 	// maxSkip is how far the bound of a skip may be ahead of the master's clock.
 	maxSkip = 2 * time.Second
 
-	// priorityLife is how long a waiting writer keeps new readers out, unless a writer renews that
+	// priorityTTL is how long a waiting writer keeps new readers out, unless a writer renews that
 	// priority.
-	priorityLife = 2 * time.Second
+	priorityTTL = 2 * time.Second
 
 	// These are the steps of a priority, by how much of its life is left.
 	priorityStale   = 1500 * time.Millisecond // a poll of one of the first writers renews it
@@ -28,11 +28,11 @@ const (
 	priorityWatched = 750 * time.Millisecond  // the later writers poll again
 	priorityOverdue = 400 * time.Millisecond  // the first writers count as gone
 
-	// lastTokenLife is how long the master remembers the token of a list that has ended.
-	lastTokenLife = time.Second
+	// lastTokenTTL is how long the master remembers the token of a list that has ended.
+	lastTokenTTL = time.Second
 
-	// silentReservation is how long a writer that receives no messages may need until its next attempt.
-	silentReservation = 500 * time.Millisecond
+	// pollingReservation is how long a writer that receives no messages may need until its next attempt.
+	pollingReservation = 500 * time.Millisecond
 )
 
 // readers wraps a request with the operations on a shared lock. The request comes from a reader, or
@@ -50,11 +50,11 @@ type readerList struct {
 	// marked is true if any entry has a mark, which keeps the list open.
 	marked bool
 
-	// ownEnd is when the client's entry expires. It is zero if the client has no entry.
-	ownEnd time.Time
+	// ownExpiry is when the client's entry expires. It is zero if the client has no entry.
+	ownExpiry time.Time
 }
 
-func (l *readerList) hasOwn() bool    { return !l.ownEnd.IsZero() }
+func (l *readerList) hasOwn() bool    { return !l.ownExpiry.IsZero() }
 func (l *readerList) hasOthers() bool { return len(l.Entries) > 0 }
 
 // admits reports whether a new reader with this token may join the list. The list must have the
@@ -80,8 +80,10 @@ func (r readers) time() time.Time { return time.UnixMilli(r.nowMs) }
 
 func (r readers) lastTokenKey() string { return transport.LastSharedKey(r.Name) }
 
-// hold reports whether readers hold the lock.
-func (r readers) hold() bool { return strings.HasPrefix(r.text(r.key), transport.SharedHolder+"\n") }
+// isShared reports whether readers hold the lock.
+func (r readers) isShared() bool {
+	return strings.HasPrefix(r.text(r.key), transport.SharedHolder+"\n")
+}
 
 // unexpired removes the entries that have expired, and returns the others.
 func (r readers) unexpired(entries []transport.Reader) []transport.Reader {
@@ -91,12 +93,12 @@ func (r readers) unexpired(entries []transport.Reader) []transport.Reader {
 // readList returns the list in the lock's key, without the entries that have expired.
 func (r readers) readList() (list readerList) {
 	if list.Readers, list.exists = transport.ParseReaders(r.text(r.key)); !list.exists {
-		return readerList{Readers: transport.Readers{Gate: r.time().Add(priorityLife)}}
+		return readerList{Readers: transport.Readers{Gate: r.time().Add(priorityTTL)}}
 	}
 	list.Entries = r.unexpired(list.Entries)
 	list.marked = slices.ContainsFunc(list.Entries, func(e transport.Reader) bool { return e.Marked })
 	if own := slices.IndexFunc(list.Entries, func(e transport.Reader) bool { return e.Value == r.value }); own >= 0 {
-		list.ownEnd = list.Entries[own].End
+		list.ownExpiry = list.Entries[own].End
 		list.Entries = slices.Delete(list.Entries, own, own+1)
 	}
 	return list
@@ -108,10 +110,10 @@ func (r readers) readList() (list readerList) {
 func (r readers) writeList(list readerList, done reply) reply {
 	if list.hasOwn() {
 		before := 0
-		for before < len(list.Entries) && list.Entries[before].End.After(list.ownEnd) {
+		for before < len(list.Entries) && list.Entries[before].End.After(list.ownExpiry) {
 			before++
 		}
-		list.Entries = slices.Insert(list.Entries, before, transport.Reader{Value: r.value, End: list.ownEnd, Marked: list.marked})
+		list.Entries = slices.Insert(list.Entries, before, transport.Reader{Value: r.value, End: list.ownExpiry, Marked: list.marked})
 	}
 	return r.set(entry{key: r.key, text: list.String(), expires: max(list.Entries[0].End.UnixMilli(), r.nowMs+1)}, done)
 }
@@ -127,7 +129,7 @@ func (r readers) allowWrites() {
 
 // removeEntry takes the client out of a list that has other readers.
 func (r readers) removeEntry(list readerList) reply {
-	list.ownEnd = time.Time{}
+	list.ownExpiry = time.Time{}
 	return r.writeList(list, reply{})
 }
 
@@ -140,18 +142,18 @@ func (r readers) asRevoked() readers {
 	return readers{&other}
 }
 
-// revocation reports whether the client's entry has been revoked.
-func (r readers) revocation(list readerList) bool {
+// isRevoked reports whether the client's entry has been revoked.
+func (r readers) isRevoked(list readerList) bool {
 	return !list.hasOwn() && slices.ContainsFunc(list.Entries, func(e transport.Reader) bool { return e.Value == revoked(r.value) })
 }
 
-// raised returns the counter that the master stores when a reader enters with a token that was
+// raisedCounter returns the counter that the master stores when a reader enters with a token that was
 // granted earlier. A counter that equals the token stays as it is. Any other counter rises to at
 // least the token and oldestProposal.
 //
 // The master may have had a larger counter that has since expired. If an old token became the
 // counter again, the list would wrongly admit new readers.
-func (r readers) raised(counted, token transport.Token) transport.Token {
+func (r readers) raisedCounter(counted, token transport.Token) transport.Token {
 	if counted == token {
 		return counted
 	}
@@ -173,8 +175,8 @@ func (r readers) enter(list readerList, token, counted transport.Token) reply {
 	list.setToken(token)
 	onlySkippedTokens := counted < r.SkipBound()
 	list.marked = list.admits(token, counted) || onlySkippedTokens
-	if end := r.time().Add(r.TTL); end.After(list.ownEnd) {
-		list.ownEnd = end
+	if end := r.time().Add(r.TTL); end.After(list.ownExpiry) {
+		list.ownExpiry = end
 	}
 	done := r.setCounter(counted)
 	if failed(done) {
@@ -197,16 +199,16 @@ func (r readers) writerBefore(ticket string) string {
 	return ""
 }
 
-// inTurn reports whether a new reader may enter. It may not if a writer has the key, or if the
+// mayEnter reports whether a new reader may enter. It may not if a writer has the key, or if the
 // reader would pass a waiting writer that has priority or a reservation.
-func (r readers) inTurn(list readerList) bool {
+func (r readers) mayEnter(list readerList) bool {
 	if list.exists {
 		return list.Gate.Before(r.time()) || r.writerBefore(r.ticket) == ""
 	}
 	if r.free() || r.mayTake() {
 		return true
 	}
-	return transport.Reads(r.heir()) && r.writerBefore(r.ticket) == ""
+	return transport.Reads(r.reservedFor()) && r.writerBefore(r.ticket) == ""
 }
 
 // takesPriority reports whether the client waits with the ticket of a writer. A reader does that to
@@ -234,13 +236,13 @@ func (r readers) acquire() reply {
 		return gone
 	}
 	list := r.readList()
-	if !r.inTurn(list) {
+	if !r.mayEnter(list) {
 		return r.refusal(r.key)
 	}
 	if r.Joins && !list.hasOwn() {
 		return gone
 	}
-	if r.revocation(list) {
+	if r.isRevoked(list) {
 		return gone
 	}
 	counted, err := r.counter()
@@ -248,7 +250,7 @@ func (r readers) acquire() reply {
 		return reply{Err: err}
 	}
 	if list.admits(list.Token, counted) {
-		return r.enter(list, list.Token, r.raised(counted, list.Token))
+		return r.enter(list, list.Token, r.raisedCounter(counted, list.Token))
 	}
 	if list.hasOwn() || list.hasOthers() {
 		return r.refusal(r.key)
@@ -278,7 +280,7 @@ func (r readers) confirm() reply {
 		return reply{Err: err}
 	}
 	if list.admits(r.Token, counted) {
-		return r.enter(list, r.Token, r.raised(counted, r.Token))
+		return r.enter(list, r.Token, r.raisedCounter(counted, r.Token))
 	}
 	if counted > r.Token {
 		return reply{Status: transport.Ahead, Token: counted}
@@ -292,13 +294,13 @@ func (r readers) renew(list readerList) reply {
 	if err != nil {
 		return reply{Err: err}
 	}
-	return r.enter(list, r.Token, r.raised(counted, r.Token))
+	return r.enter(list, r.Token, r.raisedCounter(counted, r.Token))
 }
 
 // extend prolongs the client's entry, if the list still has it.
 func (r readers) extend() reply {
 	list := r.readList()
-	if r.revocation(list) {
+	if r.isRevoked(list) {
 		return refusedAsRevoked(r.value)
 	}
 	if !list.hasOwn() {
@@ -312,10 +314,10 @@ func (r readers) extend() reply {
 // valid lock can have: a smaller token than the client's, or one that was skipped.
 func (r readers) repair() reply {
 	list := r.readList()
-	if r.revocation(list) {
+	if r.isRevoked(list) {
 		return refusedAsRevoked(r.value)
 	}
-	if hasWriter := !r.free() && !list.exists && r.heir() == ""; hasWriter {
+	if hasWriter := !r.free() && !list.exists && r.reservedFor() == ""; hasWriter {
 		return r.refusal(r.key)
 	}
 	if list.exists && list.Token < cmp.Or(r.SkipBound(), r.Token) {
@@ -337,13 +339,13 @@ func (r readers) skip() reply {
 	if err != nil {
 		return reply{Err: err}
 	}
-	needsCounter := slices.ContainsFunc(list.Entries, func(e transport.Reader) bool { return !e.Marked })
-	if !list.admits(r.Token, counted) || needsCounter || r.SkipBound() > r.now+maxSkip.Microseconds() {
+	hasUnmarked := slices.ContainsFunc(list.Entries, func(e transport.Reader) bool { return !e.Marked })
+	if !list.admits(r.Token, counted) || hasUnmarked || r.SkipBound() > r.now+maxSkip.Microseconds() {
 		return r.refusal(r.key)
 	}
 	list.marked = true
 	r.allowWrites()
-	return r.enter(list, r.Token, max(r.raised(counted, r.Token), r.SkipBound()))
+	return r.enter(list, r.Token, max(r.raisedCounter(counted, r.Token), r.SkipBound()))
 }
 
 // releaseLast deletes the list when its last reader leaves, remembers the list's token, and passes
@@ -353,9 +355,9 @@ func (r readers) releaseLast(list readerList) reply {
 	writer := r.writerBefore("")
 	r.keys.remove(r.key)
 	done := r.passOn()
-	r.set(entry{key: r.lastTokenKey(), kind: aNumber, number: list.Token, expires: r.nowMs + lastTokenLife.Milliseconds()}, done)
+	r.set(entry{key: r.lastTokenKey(), kind: numberKind, number: list.Token, expires: r.nowMs + lastTokenTTL.Milliseconds()}, done)
 	if r.wake && !list.Gate.Before(r.time()) && writer != r.ticket && transport.ReservationOf(writer) > 0 {
-		r.reserve(writer, silentReservation)
+		r.reserve(writer, pollingReservation)
 	}
 	return done
 }
@@ -366,7 +368,7 @@ func (r readers) release() reply {
 	switch {
 	case !list.exists:
 		return r.request.release()
-	case r.revocation(list):
+	case r.isRevoked(list):
 		r.asRevoked().release()
 		return refusedAsRevoked(r.value)
 	case !list.hasOwn():
@@ -383,7 +385,7 @@ func (r readers) revoke() reply {
 	switch list := r.readList(); {
 	case list.hasOwn():
 		return r.asRevoked().writeList(list, refusedAsRevoked(r.value))
-	case r.revocation(list):
+	case r.isRevoked(list):
 		return refusedAsRevoked(r.value)
 	}
 	return gone
@@ -414,9 +416,9 @@ func (r readers) keepPriority(list readerList) time.Duration {
 	case left > priorityStale:
 		return left - priorityDue
 	}
-	list.Gate = r.time().Add(priorityLife)
+	list.Gate = r.time().Add(priorityTTL)
 	r.writeList(list, reply{})
-	return priorityLife - priorityDue
+	return priorityTTL - priorityDue
 }
 
 // wait adds the client's ticket to the list of waiting clients. If the client is a writer, it gets
@@ -424,18 +426,18 @@ func (r readers) keepPriority(list readerList) time.Duration {
 // a reader to poll again when it ends.
 func (r readers) wait() reply {
 	list := r.readList()
-	passesWriter := r.free() && r.writerBefore(r.ticket) != ""
-	mayEnter := r.Shared && r.inTurn(list) && !passesWriter
-	maxQuiet := list.Gate.Sub(r.time()) + time.Millisecond
+	overtakesWriter := r.free() && r.writerBefore(r.ticket) != ""
+	admitted := r.Shared && r.mayEnter(list) && !overtakesWriter
+	maxDelay := list.Gate.Sub(r.time()) + time.Millisecond
 	if list.hasOthers() && r.takesPriority() {
-		maxQuiet = r.keepPriority(list)
+		maxDelay = r.keepPriority(list)
 	}
 	answer := r.request.wait()
-	if mayEnter {
+	if admitted {
 		return reply{}
 	}
-	if list.exists && maxQuiet > 0 {
-		answer.Quiet = max(0, min(answer.Quiet, maxQuiet))
+	if list.exists && maxDelay > 0 {
+		answer.Quiet = max(0, min(answer.Quiet, maxDelay))
 	}
 	return answer
 }
@@ -444,8 +446,8 @@ func (r readers) wait() reply {
 // readers that this client has kept out.
 func (r readers) leave() reply {
 	answer := r.request.leave()
-	if r.wake && r.hold() {
-		r.callReaders()
+	if r.wake && r.isShared() {
+		r.wakeReaders()
 	}
 	return answer
 }
@@ -461,5 +463,5 @@ func (r *request) dropWriters() {
 			r.notify([]string{ticket}, r.Name+transport.NextSuffix)
 		}
 	}
-	r.store(kept)
+	r.storeTickets(kept)
 }

@@ -32,26 +32,26 @@ const noSlot int16 = -1
 
 func (r slots) keyOf(slot int16) string { return transport.SlotKey(r.Name, int(slot)) }
 
-// on returns the same request for one slot, as if that slot were an ordinary lock.
-func (r slots) on(slot int16) *request {
-	one := *r.request
-	one.key = r.keyOf(slot)
-	one.counterKey = transport.CounterKey(one.key)
-	return &one
+// forSlot returns the same request for one slot, as if that slot were an ordinary lock.
+func (r slots) forSlot(slot int16) *request {
+	single := *r.request
+	single.key = r.keyOf(slot)
+	single.counterKey = transport.CounterKey(single.key)
+	return &single
 }
 
 // rank returns how well a slot suits the client.
 func (r slots) rank(slot int16) rank {
-	one := *r.request
-	one.key = r.keyOf(slot)
+	single := *r.request
+	single.key = r.keyOf(slot)
 	switch {
-	case one.free():
+	case single.free():
 		return free
-	case one.ours():
+	case single.ours():
 		return owned
-	case !one.mayTake():
+	case !single.mayTake():
 		return taken
-	case one.heir() == r.ticket:
+	case single.reservedFor() == r.ticket:
 		return reserved
 	}
 	return reservedForLater
@@ -64,9 +64,9 @@ func (r slots) survey() (best int16, holders []string) {
 	best, holders, bestRank := noSlot, make([]string, r.Slots), taken
 	for step := range r.Slots {
 		slot := (r.Slot + step) % r.Slots
-		if its := r.rank(slot); its < bestRank {
-			best, bestRank = slot, its
-		} else if its == taken {
+		if slotRank := r.rank(slot); slotRank < bestRank {
+			best, bestRank = slot, slotRank
+		} else if slotRank == taken {
 			holder, _, _ := strings.Cut(r.refusal(r.keyOf(slot)).Holder, "\t")
 			holders[slot] = cmp.Or(holder, "?")
 		}
@@ -85,7 +85,7 @@ func report(offered int16, holders []string, answer reply) reply {
 func (r slots) handOverFree() {
 	for slot := range r.Slots {
 		if r.read(r.Waiters()) != nil && r.rank(slot) == free {
-			r.on(slot).handOver(true)
+			r.forSlot(slot).handOver(true)
 		}
 	}
 }
@@ -116,7 +116,7 @@ func (r slots) acquireAny() reply {
 	if best == noSlot {
 		return report(best, holders, gone)
 	}
-	return report(best, holders, r.on(best).acquire())
+	return report(best, holders, r.forSlot(best).acquire())
 }
 
 func (r slots) acquire() reply {
@@ -124,24 +124,24 @@ func (r slots) acquire() reply {
 		return r.acquireAny()
 	}
 	r.dropOthers()
-	return r.on(r.Slot).acquire()
+	return r.forSlot(r.Slot).acquire()
 }
 
-func (r slots) confirm() reply { return r.on(r.Slot).confirm() }
+func (r slots) confirm() reply { return r.forSlot(r.Slot).confirm() }
 
-func (r slots) extend() reply { return r.on(r.Slot).extend() }
+func (r slots) extend() reply { return r.forSlot(r.Slot).extend() }
 
 func (r slots) repair() reply {
 	r.dropOthers()
-	return r.on(r.Slot).repair()
+	return r.forSlot(r.Slot).repair()
 }
 
 func (r slots) release() reply {
 	r.dropOthers()
-	return r.on(r.Slot).release()
+	return r.forSlot(r.Slot).release()
 }
 
-func (r slots) revoke() reply { return r.on(r.Slot).revoke() }
+func (r slots) revoke() reply { return r.forSlot(r.Slot).revoke() }
 
 // waitersAhead counts the clients that have waited longer than this one.
 func (r slots) waitersAhead() int {
@@ -149,16 +149,16 @@ func (r slots) waitersAhead() int {
 	return ahead
 }
 
-// outlook returns how many slots the client can have now, and which of the other slots may become
+// availability returns how many slots the client can have now, and which of the other slots may become
 // free first. isFirst says whether the client is the first in the list.
-func (r slots) outlook(isFirst bool) (open int, soonest int16) {
+func (r slots) availability(isFirst bool) (open int, soonest int16) {
 	soonest, shortest := r.Slot, int64(math.MaxInt64)
 	for slot := range r.Slots {
 		if r.rank(slot) < taken {
 			open++
 			continue
 		}
-		left := r.on(slot).nextLook(isFirst).Milliseconds()
+		left := r.forSlot(slot).nextPoll(isFirst).Milliseconds()
 		if left < shortest {
 			soonest, shortest = slot, left
 		}
@@ -166,10 +166,10 @@ func (r slots) outlook(isFirst bool) (open int, soonest int16) {
 	return open, soonest
 }
 
-// skipAllAbsent ends the reservation of each slot whose client has not come in time.
-func (r slots) skipAllAbsent() {
+// dropAllOverdue ends the reservation of each slot whose client has not come in time.
+func (r slots) dropAllOverdue() {
 	for slot := range r.Slots {
-		r.on(slot).skipAbsent()
+		r.forSlot(slot).dropOverdue()
 	}
 }
 
@@ -177,32 +177,32 @@ func (r slots) skipAllAbsent() {
 // client, or if one would be left after each earlier waiter has taken a slot.
 func (r slots) wait() reply {
 	for slot := range r.Slots {
-		if refusal, found := r.on(slot).fromTheFuture(); found {
+		if refusal, found := r.forSlot(slot).futureTicket(); found {
 			return report(noSlot, slices.Repeat([]string{refusal.Holder}, int(r.Slots)), refusal)
 		}
 	}
-	r.skipAllAbsent()
+	r.dropAllOverdue()
 	best, holders := r.survey()
 	if best != noSlot && r.rank(best) == reserved {
 		return report(best, holders, reply{})
 	}
 	ahead := r.waitersAhead()
-	open, soonest := r.outlook(ahead == 0)
+	open, soonest := r.availability(ahead == 0)
 	if ahead >= open {
 		best = noSlot
 	}
-	return report(best, holders, r.on(soonest).wait())
+	return report(best, holders, r.forSlot(soonest).wait())
 }
 
 // leave removes the client's ticket. If the request asks to wake a client, leave also hands over all
 // slots that are free or reserved for this client.
 func (r slots) leave() reply {
-	r.skipAllAbsent()
+	r.dropAllOverdue()
 	if !r.wake {
-		return r.on(r.Slot).leave()
+		return r.forSlot(r.Slot).leave()
 	}
 	r.dropOthers()
-	answer := r.on(r.Slot).leave()
+	answer := r.forSlot(r.Slot).leave()
 	r.handOverFree()
 	return answer
 }

@@ -13,8 +13,8 @@ import (
 // depend on this file, handover.go or waiting.go: they write the key of a lock only if it is free,
 // and delete only reservations.
 
-// listLife is how long a list of waiting clients lives after its last write.
-const listLife = time.Minute
+// listTTL is how long a list of waiting clients lives after its last write.
+const listTTL = time.Minute
 
 // A waiter is what a ticket says about its client.
 type waiter struct {
@@ -32,8 +32,8 @@ type waiter struct {
 	channel string
 }
 
-// parse reads a ticket that [transport.ReservingTicket] or [transport.ReadingTicket] has made.
-func parse(ticket string) waiter {
+// parseTicket reads a ticket that [transport.ReservingTicket] or [transport.ReadingTicket] has made.
+func parseTicket(ticket string) waiter {
 	_, channel, _ := strings.Cut(ticket, "-")
 	w := waiter{reads: transport.Reads(ticket), reservation: transport.ReservationOf(ticket), channel: channel}
 	if w.reservation > transport.OverdueTime {
@@ -53,12 +53,12 @@ func (r *request) tickets() []string {
 
 // listEntry returns the key of the list with these tickets, and with a new life.
 func (r *request) listEntry(list []string) entry {
-	return entry{key: r.Waiters(), text: strings.Join(list, " ") + " ", expires: r.nowMs + listLife.Milliseconds()}
+	return entry{key: r.Waiters(), text: strings.Join(list, " ") + " ", expires: r.nowMs + listTTL.Milliseconds()}
 }
 
-// store replaces the list of waiting clients. It writes nothing if the list is unchanged, and
+// storeTickets replaces the list of waiting clients. It writes nothing if the list is unchanged, and
 // deletes the key of an empty list.
-func (r *request) store(list []string) {
+func (r *request) storeTickets(list []string) {
 	switch {
 	case slices.Equal(list, r.tickets()):
 	case len(list) == 0:
@@ -68,8 +68,8 @@ func (r *request) store(list []string) {
 	}
 }
 
-// heir returns the ticket for which the lock is reserved, or "" if the lock is not reserved.
-func (r *request) heir() string {
+// reservedFor returns the ticket for which the lock is reserved, or "" if the lock is not reserved.
+func (r *request) reservedFor() string {
 	if ticket, ok := strings.CutPrefix(r.text(r.key), transport.ReservedPrefix); ok {
 		return ticket
 	}
@@ -78,13 +78,13 @@ func (r *request) heir() string {
 
 // reserve keeps the lock for the client with this ticket, if the lock is free. The client is overdue
 // after life.
-func (r *request) reserve(ticket string, life time.Duration) {
+func (r *request) reserve(ticket string, ttl time.Duration) {
 	if r.free() {
-		life += parse(ticket).overdueTime
-		r.set(entry{key: r.key, text: transport.ReservedPrefix + ticket, expires: r.nowMs + life.Milliseconds()}, reply{})
+		ttl += parseTicket(ticket).overdueTime
+		r.set(entry{key: r.key, text: transport.ReservedPrefix + ticket, expires: r.nowMs + ttl.Milliseconds()}, reply{})
 	}
 }
 
 // mayTake reports whether the lock is reserved for this client, or for a client that has not waited
 // as long.
-func (r *request) mayTake() bool { return r.ticket != "" && r.ticket <= r.heir() }
+func (r *request) mayTake() bool { return r.ticket != "" && r.ticket <= r.reservedFor() }

@@ -53,8 +53,8 @@ func (s *Store) Revert(since time.Duration) {
 	}
 }
 
-// note logs the state of a key before a change, if [Store.Journal] has switched the log on.
-func (u *undoLog) note(old entry, existed bool) {
+// record logs the state of a key before a change, if [Store.Journal] has switched the log on.
+func (u *undoLog) record(old entry, existed bool) {
 	if u.now != nil {
 		u.changes = append(u.changes, change{u.now(), old, existed})
 	}

@@ -1,87 +1,129 @@
--- How a lock passes to the next waiting client, and how a client leaves the list.
+-- Handing a lock over to the next waiter, and removing a client from the wait list.
 --
--- luacheck: read globals call values has ANNOUNCEMENT allowed failure delete parse tickets store heir reserve
+-- luacheck: read globals call values has DONE NEXT_SUFFIX allowed error_line delete announce
+-- luacheck: read globals parse_ticket tickets store_tickets reserved_for reserve
 
 local handover
-if has.release or has.leave or has.revoke or has.slots or has.readers and has.wait then
-  -- without returns the list without a ticket, and whether that ticket was the first.
-  local function without(list, ticket)
+if has.release or has.leave or has.revoke or has.slots or (has.readers and has.wait) then
+  -- remove_ticket returns the list without the ticket, and whether the ticket was first in line.
+  local function remove_ticket(list, ticket)
     local from = ticket and list:find(ticket .. ' ', 1, true)
     if not from then return list, false end
     return list:sub(1, from - 1) .. list:sub(from + #ticket + 1), from == 1
   end
 
-  -- subscribed reports whether a message has reached a client that has subscribed to this very channel. It takes the answer to PUBLISH,
-  -- which also counts the subscribers of patterns, such as a monitor. A similar channel that no client uses has only those.
-  local unmonitored -- the beginning of channels that have shown no monitor in this batch
-  local function subscribed(channel, receivers)
+  local unmonitored -- a channel prefix found to have no pattern subscribers during this batch
+
+  -- delivered reports whether a message reached a client subscribed to this exact channel.
+  -- receivers is the result of PUBLISH, which also counts pattern subscribers such as monitors. To
+  -- discount them, delivered publishes to a similar channel that no client uses.
+  local function delivered(channel, receivers)
     if type(receivers) ~= 'number' or receivers == 0 then return false end
     local prefix = channel:match('^.*:')
     if not prefix or prefix == unmonitored then return true end
-    local unused = prefix .. channel:sub(#prefix)
-    local monitors = allowed('PUBLISH', unused, '') and tonumber(call('PUBLISH', unused, '')) or 0
+    local probe, monitors = prefix .. channel:sub(#prefix), 0
+    if allowed('PUBLISH', probe, '') then
+      local result = call('PUBLISH', probe, '')
+      monitors = tonumber(result) or 0
+    end
     if monitors == 0 then unmonitored = prefix end
     return receivers > monitors
   end
 
-  -- notify sends a message to the first client that is still connected. It returns the list from that client on, its ticket, the parts of
-  -- that, and whether the message was sent. The user may lack the right to publish.
+  -- notify sends a message to the first waiter that is still connected. It returns the list from
+  -- that waiter on, the waiter's ticket both raw and parsed, and whether the message was delivered.
+  -- If PUBLISH fails, for example because the ACL denies it, the waiter is assumed to be connected.
   local function notify(list, message)
     local from, space = 1, list:find(' ', 1, true)
     while space do
       local ticket = list:sub(from, space - 1)
-      local waiter = parse(ticket)
-      local receivers = waiter.channel and call('PUBLISH', waiter.channel, message)
-      local sent = subscribed(waiter.channel, receivers)
-      if sent or failure(receivers) then return from == 1 and list or list:sub(from), ticket, waiter, sent end
+      local waiter = parse_ticket(ticket)
+      if waiter.channel then
+        local receivers = call('PUBLISH', waiter.channel, message)
+        local sent = delivered(waiter.channel, receivers)
+        if sent or error_line(receivers) then
+          if from > 1 then list = list:sub(from) end
+          return list, ticket, waiter, sent
+        end
+      end
       from, space = space + 1, list:find(' ', space + 1, true)
     end
     return ''
   end
 
-  -- promote stores a list that has a new first client. That client must look at the lock soon, because the one before it may never come.
-  local function promote(r, list) store(r, (notify(list, r.name .. ':fence'))) end
+  -- promote stores a list whose first waiter has changed. It tells that waiter to poll soon,
+  -- because its predecessor may never take the lock.
+  local function promote(r, list)
+    local remaining = notify(list, r.name .. NEXT_SUFFIX)
+    store_tickets(r, remaining)
+  end
 
-  -- cancel deletes the client's reservation, and reports whether it had one.
-  local function cancel(r) return r.ticket and heir(r.key) == r.ticket and not delete(r.key, values[r.key]) end
+  -- cancel_reservation deletes the client's reservation, if any, and reports whether it did.
+  local function cancel_reservation(r)
+    if not r.ticket or reserved_for(r.key) ~= r.ticket then return false end
+    local err = delete(r.key, values[r.key])
+    return not err
+  end
 
-  -- call_readers wakes the readers before the first writer.
-  local function call_readers(r)
+  -- wake_readers wakes the readers that are in line ahead of the first writer.
+  local function wake_readers(r)
     for ticket in tickets(r):gmatch('%S+') do
-      local waiter = parse(ticket)
+      local waiter = parse_ticket(ticket)
       if not waiter.reads then break end
       call('PUBLISH', waiter.channel, r.name)
     end
   end
 
-  -- withdraw removes the client's ticket.
+  -- withdraw removes the client's ticket from the wait list.
   local function withdraw(r)
-    local list, was_first = without(tickets(r), r.ticket)
-    if was_first then promote(r, list) else store(r, list) end
+    local list, was_first = remove_ticket(tickets(r), r.ticket)
+    if was_first then
+      promote(r, list)
+    else
+      store_tickets(r, list)
+    end
   end
 
-  -- hand_over removes the client's ticket. Then it wakes the first client and removes its ticket too. It reports whether there was one.
+  -- hand_over removes the client's ticket, then wakes the first waiter and removes its ticket too.
+  -- If reserves is true, it reserves the lock for that waiter. It reports whether there was one.
   local function hand_over(r, reserves)
-    local list, first, waiter, sent = notify(without(tickets(r), r.ticket), r.name)
-    promote(r, first and list:sub(#first + 2) or '')
-    if not first then return false end
-    if reserves and sent and waiter.reservation then reserve(r, first, waiter.reservation + waiter.overdue_time) end
-    if reserves and waiter.reads then call_readers(r) end
+    local others = remove_ticket(tickets(r), r.ticket)
+    local list, first, waiter, sent = notify(others, r.name)
+    if not first then
+      store_tickets(r, '')
+      return false
+    end
+    promote(r, list:sub(#first + 2)) -- skip the ticket and its trailing space
+    if reserves then
+      if sent and waiter.reservation then reserve(r, first, waiter.reservation + waiter.overdue_time) end
+      if waiter.reads then wake_readers(r) end
+    end
     return true
   end
 
-  -- pass_on follows the end of a lock or a reservation. It returns the line for a release.
+  -- pass_on runs after a lock is released or a reservation is canceled, and hands the lock over if
+  -- the request asks for it. It returns the reply line for a release.
   local function pass_on(r)
-    local channel = r.announce and r.waiters:match('.*:') .. 'free'
-    local receivers = channel and allowed('PUBLISH', channel, '') and call('PUBLISH', channel, ANNOUNCEMENT)
-    if r.yield and subscribed(channel, receivers) then -- the first client will look at the free lock, unless a handover comes before
-      promote(r, (without(tickets(r), r.ticket)))
-      return '2'
+    local WOKEN, YIELDED = '1', '2'
+    if r.announce then
+      local channel, receivers = announce(r.waiters)
+      if r.yield and delivered(channel, receivers) then
+        -- The first waiter will poll the free lock, unless a handover reaches it sooner.
+        local others = remove_ticket(tickets(r), r.ticket)
+        promote(r, others)
+        return YIELDED
+      end
     end
-    if values[r.waiters] and r.wake then return hand_over(r, not r.keep) and '1' or '0' end
-    if r.ticket then withdraw(r) end
-    return '0'
+    if values[r.waiters] and r.wake then
+      if hand_over(r, not r.keep) then return WOKEN end
+    elseif r.ticket then
+      withdraw(r)
+    end
+    return DONE
   end
 
-  handover = {notify = notify, cancel = cancel, call_readers = call_readers, withdraw = withdraw, hand_over = hand_over, pass_on = pass_on}
+  handover = {
+    notify = notify, cancel_reservation = cancel_reservation, wake_readers = wake_readers,
+    withdraw = withdraw, hand_over = hand_over, pass_on = pass_on,
+  }
 end

@@ -1,13 +1,21 @@
--- For clients that choose the connection of each call, the other files are the body of a function batch, and this file follows. Its reply has
--- a line with the run_id before the reply of the batch. On a replica the whole call fails, because only then does go-redis close the connection.
+-- Identifies the server, for clients that may use a different connection for each call. For them,
+-- script.go wraps the other files in a function named batch and appends this file, which prefixes
+-- the reply with a line containing the server's run_id.
+--
+-- On a replica the whole call fails, because go-redis would not close the connection otherwise.
 --
 -- luacheck: read globals batch
 
 local reply = batch()
 if type(reply) ~= 'string' then return reply end
+
 local role = redis.pcall('INFO', 'replication')
-local refusal = type(role) == 'string' and string.find(role, '\nrole:slave') and 'READONLY this server is a replica'
-  or string.match('\n' .. reply, '\nE[^\n]*(READONLY [^\n]*)')
-if refusal then return {err = refusal} end
+if type(role) == 'string' and string.find(role, '\nrole:slave') then
+  return {err = 'READONLY this server is a replica'}
+end
+local read_only = string.match('\n' .. reply, '\nE[^\n]*(READONLY [^\n]*)')
+if read_only then return {err = read_only} end
+
 local info = redis.pcall('INFO', 'server')
-return (type(info) == 'string' and string.match(info, '\nrun_id:(%S+)') or '') .. '\n' .. reply
+local run_id = type(info) == 'string' and string.match(info, '\nrun_id:(%S+)')
+return (run_id or '') .. '\n' .. reply

@@ -1,22 +1,42 @@
--- Most requests are plain: an acquire, also of a lock that is reserved for the client, an extension whose token is the counter, or a release
--- that has no client to wake. They need no decoding, and none of the later files. If the batch has no others, the script ends here.
+-- The fast path. Most requests are plain, meaning one of the following:
 --
--- luacheck: read globals keys args last_action common_lease common_retention footer now call values REVOKED ANNOUNCEMENT allowed delete acquire prolong
+--   - a release with no waiter to wake
+--   - an acquire, including that of a lock reserved for the client
+--   - an extension whose token equals the counter
+--
+-- Plain requests need neither decoding nor any of the later files, so the script returns here if
+-- the batch contains nothing else.
+--
+-- luacheck: read globals keys args last_action default_lease default_retention footer now values
+-- luacheck: read globals DONE REVOKED delete announce acquire extend_lease
 
-local lines = {''} -- of the reply
-local rest -- the place of the first request that is not plain
+local lines = {''} -- the reply, one line per request
+local resume_at -- index in args of the first request that is not plain
 do
-  local r = now and {key = '', counter = '', value = '', token = 0, token_digits = '', lease = common_lease, retention = common_retention}
+  local ASCII_NINE = 57 -- digits sort before letters
+
+  -- One table is reused for all requests that carry a token.
+  local r = now and {
+    key = '', counter = '', value = '', token = 0, token_digits = '',
+    lease = default_lease, retention = default_retention,
+  }
   for i = 1, last_action, 2 do
     local key, second_key, value, action = keys[i], keys[i + 1], args[i], args[i + 1]
-    local holder, announces, line = values[key], action == 'release wake announce'
-    if action == 'release' or (announces or action == 'release wake') and not values[second_key] then
-      if holder == value or holder ~= value .. REVOKED then line = delete(key, value) or '0' end
-      local channel = announces and line == '0' and second_key:match('.*:') .. 'free'
-      if channel and allowed('PUBLISH', channel, '') then call('PUBLISH', channel, ANNOUNCEMENT) end
+    local holder = values[key]
+    local announces = action == 'release wake announce'
+    local wakes = announces or action == 'release wake'
+    local line -- stays nil unless the request is plain
+
+    if action == 'release' or (wakes and not values[second_key]) then
+      local revoked = holder ~= value and holder == value .. REVOKED
+      if not revoked then
+        local err = delete(key, value)
+        if announces and not err then announce(second_key) end
+        line = err or DONE
+      end
     elseif r then
       r.key, r.counter, r.value = key, second_key, value
-      if action:byte() <= 57 then -- a digit
+      if action:byte() <= ASCII_NINE then -- a bare token
         r.token, r.token_digits = action + 0, action
         line = acquire(r)
       elseif holder == value then
@@ -24,8 +44,8 @@ do
         local digits = action:match('^extend (%d+)$')
         if digits and (counted == digits or counted == '0' .. digits) then
           r.token, r.token_digits = digits + 0, digits
-          local done, failed = prolong(r, r.token)
-          line = failed or done
+          local done, err = extend_lease(r, r.token)
+          line = err or done
         end
       elseif holder then
         local digits, ticket = action:match('^acquire (%d+) ticket=(.*)')
@@ -35,11 +55,15 @@ do
         end
       end
     end
+
     if not line then
-      rest = i
+      resume_at = i
       break
     end
     lines[(i + 1) / 2] = line
   end
 end
-if not rest then return (lines[2] and table.concat(lines, '\n') or lines[1]) .. footer end
+if not resume_at then
+  if not lines[2] then return lines[1] .. footer end
+  return table.concat(lines, '\n') .. footer
+end

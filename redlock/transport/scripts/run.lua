@@ -1,25 +1,35 @@
--- The end of the script: it gives each decoded request to the file for its kind of lock.
+-- The last part of the script: dispatches each decoded request by lock kind and returns the reply.
 --
 -- luacheck: globals lines
--- luacheck: read globals rest footer requests marker is_shared waiting lock slots readers
+-- luacheck: read globals resume_at footer requests HELD_BY run_strict is_shared
+-- luacheck: read globals waiting lock slots readers
 
+local plain_count = (resume_at - 1) / 2 -- requests that plain.lua has already answered
 for i, r in ipairs(requests) do
-  local op, line = r.op
+  local op = r.op
+  local line
   if r.slots then
     line = slots[op](r)
   elseif op == 'wait' or op == 'leave' then
-    local later = waiting.from_the_future(r, r.key)
-    if not later then waiting.skip_absent(r) end
-    line = later and 'H0 ' .. later or (readers and (r.reader or is_shared(r.key)) and readers or waiting)[op](r)
+    local future = waiting.future_ticket(r, r.key)
+    if future then
+      line = HELD_BY .. future
+    else
+      waiting.drop_overdue(r)
+      if readers and (r.reader or is_shared(r.key)) then
+        line = readers[op](r)
+      else
+        line = waiting[op](r)
+      end
+    end
   elseif r.reader then
     line = readers[op](r)
-  elseif r.strict then -- in the strict mode of version 0.1, only a master with a marker votes
-    local id, floor = marker(r.counter:match('^(.*)quorumlock:%x+:fence$') or '')
-    r.floor = id and floor + 0
-    line = id and 'M' .. id .. ' ' .. lock[op](r) or 'U'
+  elseif r.strict then
+    line = run_strict(r, lock[op])
   else
     line = lock[op](r)
   end
-  lines[(rest - 1) / 2 + i] = line
+  lines[plain_count + i] = line
 end
-return (lines[2] and table.concat(lines, '\n') or lines[1]) .. footer
+if not lines[2] then return lines[1] .. footer end
+return table.concat(lines, '\n') .. footer
