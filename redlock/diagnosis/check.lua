@@ -1,35 +1,38 @@
--- Tries every command required for locking and returns the refused ones with their errors:
--- {command, error, command, error, ...}. An ACL does not stop a script from starting; it fails the
--- script at the first command that the user may not run.
+-- Tries every command that locking needs, and returns the refused ones with their errors as
+-- {command, error, command, error, ...}. Each command has to be tried, because an ACL lets a script
+-- start and stops it only at the first forbidden command.
 --
--- KEYS[1]  a test key that belongs to no lock. The script deletes it, or lets it expire if DEL is
---          refused. If no key is given, only keyless commands are tried.
--- ARGV[1]  1 to try INFO as well
--- ARGV[2]  optional: the test key, passed in place of KEYS[1] for a user who may not access it.
---          The server checks the command before the key, so the error still reveals a renamed or
+-- KEYS[1]  A scratch key that belongs to no lock. The script deletes it, and it expires if DEL is
+--          refused. Without a key, only the commands that take no key are tried.
+-- ARGV[1]  '1' to try INFO as well.
+-- ARGV[2]  Optional: the scratch key, passed here instead of in KEYS if the user may not access it.
+--          The server checks the command before the key, so its error still reveals a renamed or
 --          denied command.
+local SCRATCH_TTL_MS = 1000
+
 local key, refusals = KEYS[1], {}
 if ARGV[2] and type(redis.pcall('GET', ARGV[2])) == 'table' then key = ARGV[2] end
 
-local function use(command, ...)
-  local answer = redis.pcall(command, ...)
-  local refusal = type(answer) == 'table' and answer.err
+-- try runs a command and records a refusal. With ARGV[2], errors about the key itself are ignored.
+local function try(command, ...)
+  local result = redis.pcall(command, ...)
+  local refusal = type(result) == 'table' and result.err
   if refusal and (key == KEYS[1] or refusal:find('Unknown') or refusal:find(' run ')) then
     table.insert(refusals, command)
     table.insert(refusals, refusal)
   end
 end
 
-use('TIME')
-if ARGV[1] == '1' then use('INFO', 'server') end
+try('TIME')
+if ARGV[1] == '1' then try('INFO', 'server') end
 if key then
-  -- SET must come first, as it does for a new lock: a master that is out of memory refuses SET
-  -- only if the script has not written anything yet.
-  use('SET', key, '', 'PX', 1000)
-  use('GET', key)
-  use('MGET', key)
-  use('PTTL', key)
-  use('PEXPIRE', key, 1000)
-  use('DEL', key)
+  -- SET must come first, as it does for a new lock: a master that is out of memory rejects SET only
+  -- if the script has not written anything yet.
+  try('SET', key, '', 'PX', SCRATCH_TTL_MS)
+  try('GET', key)
+  try('MGET', key)
+  try('PTTL', key)
+  try('PEXPIRE', key, SCRATCH_TTL_MS)
+  try('DEL', key)
 end
 return refusals

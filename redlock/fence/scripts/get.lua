@@ -1,8 +1,5 @@
--- get returns the value and records the token.
-local seen = mark()
-if not seen then return redis.error_reply(broken) end
-if tonumber(ARGV[1]) < seen then return {'stale', string.format('%.0f', seen)} end
+-- Records the token and returns the value. prelude.lua has already rejected a stale token.
 
--- Only the first reader of a token writes. The others need neither the disk nor free memory.
-if tonumber(ARGV[1]) > seen then redis.call('HSET', KEYS[1], 'mark', ARGV[1]) end
-return {'done', ARGV[1], redis.call('HGET', KEYS[1], 'value')}
+-- Only the first read with a given token writes, so later ones need neither disk nor free memory.
+if tonumber(token) > mark then redis.call('HSET', key, 'mark', token) end
+return {'done', token, redis.call('HGET', key, 'value')}

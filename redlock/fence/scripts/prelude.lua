@@ -1,20 +1,23 @@
--- This text is put in front of get.lua and set.lua.
+-- The token check, which is prepended to get.lua and set.lua.
 --
--- KEYS[1]  the guarded value: a hash with the fields value and mark (the largest token seen, decimal)
--- ARGV[1]  the token: decimal, above 0 and below 2^53
--- ARGV[2]  set: the new value
+-- KEYS[1]  the guarded hash, with the fields value and mark (the highest token seen, in decimal)
+-- ARGV[1]  the caller's token in decimal, greater than 0 and less than 2^53
+-- ARGV[2]  the new value (set.lua only)
 --
--- Value and mark are in one key, so that Redis expires, evicts, deletes, restores and replicates them together.
+-- The value and the mark share one key so that Redis always expires, evicts, deletes, restores and
+-- replicates them together.
 --
--- The reply is {'stale', mark} if the token is too small; the script has changed nothing then. Otherwise it is {'done', token}, and for
--- get also the value, or nil if there is none. Numbers are sent as text with all digits.
+-- If the token is stale, the script changes nothing and replies {'stale', mark}. Otherwise it
+-- replies {'done', token}, to which get.lua appends the value, or nil if there is none. Numbers are
+-- sent as strings to preserve every digit.
 
--- mark returns the largest token seen, 0 if there is none, or nil if the field is not a token.
-local function mark()
-  local text = redis.call('HGET', KEYS[1], 'mark') or '0'
-  local n = string.find(text, '^%d+$') and tonumber(text)
-  if n and n < 2 ^ 53 then return n end
-  return nil
+local TOKEN_LIMIT = 2 ^ 53 -- Lua numbers lose precision from here on
+
+local key, token = KEYS[1], ARGV[1]
+
+local stored = redis.call('HGET', key, 'mark') or '0'
+local mark = string.find(stored, '^%d+$') and tonumber(stored)
+if not mark or mark >= TOKEN_LIMIT then
+  return redis.error_reply('ERR the mark is not a whole number below 2^53')
 end
-
-local broken = 'ERR the mark is not a whole number below 2^53'
+if tonumber(token) < mark then return {'stale', string.format('%.0f', mark)} end

@@ -1,7 +1,4 @@
--- set writes the value and records the token.
-local seen = mark()
-if not seen then return redis.error_reply(broken) end
-if tonumber(ARGV[1]) < seen then return {'stale', string.format('%.0f', seen)} end
+-- Records the token and writes the value. prelude.lua has already rejected a stale token.
 
-redis.call('HSET', KEYS[1], 'mark', ARGV[1], 'value', ARGV[2])
-return {'done', ARGV[1]}
+redis.call('HSET', key, 'mark', token, 'value', ARGV[2])
+return {'done', token}

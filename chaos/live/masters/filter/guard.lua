@@ -1,10 +1,12 @@
--- Runs before each script, and gives it a `redis` that checks commands as filter.go does.
--- The last ARGV is the name of the run's lock. The script does not see it. scripts.go fills in the words after a dollar sign.
+-- Prepended to every script. It shadows `redis` with a wrapper that applies the same checks as
+-- filter.go. The last element of ARGV is the run's lock name, which is hidden from the script.
+-- scripts.go substitutes the placeholders that start with a dollar sign.
 local redis = (function(real, lock)
   local known = {}
   for _, key in ipairs(KEYS) do known[key] = true end
 
-  -- The filter does not see a key whose name the script has made. It reads such names from a list.
+  -- remember adds an undeclared key to a list that the filter reads, because the filter cannot
+  -- see key names that a script computes.
   local function remember(key)
     local list = lock .. '$UNDECLARED'
     local names = real.pcall('GET', list) or '\0'
@@ -20,7 +22,7 @@ local redis = (function(real, lock)
     return last and shapes:match('%a+', last)
   end
 
-  -- Returns what the script may not use, or nil.
+  -- forbidden describes the command, channel or key that the script may not use, or returns nil.
   local function forbidden(name, ...)
     local shape, args = shapeOf(tostring(name)), {...}
     if not shape then return 'command ' .. tostring(name) end
@@ -52,4 +54,4 @@ local redis = (function(real, lock)
     end,
   }, {__index = real})
 end)(redis, table.remove(ARGV))
-local server = redis; -- its other name in Valkey
+local server = redis; -- Valkey's alias for redis
