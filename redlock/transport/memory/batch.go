@@ -6,18 +6,17 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// This file follows scripts/batch.lua, decode.lua and run.lua. It reads a request, and hands it to
-// the operation for its kind of lock. The shortcuts of plain.lua change no result, so the model has
-// none.
+// This file mirrors scripts/batch.lua, decode.lua and run.lua: it decodes a request and dispatches
+// it by lock kind. The fast path in plain.lua does not affect results, so the model omits it.
 
 type reply = transport.Reply
 
-// A request is a [transport.Request] while a store carries it out. It has the fields that
-// scripts/batch.lua lists, and its methods are the script's functions for an ordinary lock.
+// A request is a [transport.Request] that a store is executing. Its fields correspond to those
+// listed in scripts/batch.lua, and its methods to the script's functions for an ordinary lock.
 type request struct {
 	*transport.Request
 
-	// keys is the store that carries the request out.
+	// keys is the store that the request runs against.
 	keys *Store
 
 	// now is the master's time in microseconds, and nowMs is the same time in milliseconds.
@@ -26,20 +25,20 @@ type request struct {
 	// key and counterKey are the keys of the lock, or of one of its slots.
 	key, counterKey string
 
-	// value is what the lock's key has while this client holds it. It is "" for wait and leave.
+	// value identifies the client as the holder of the lock key. It is empty for wait and leave.
 	value string
 
-	// ticket is the client's place among the waiting clients, or "".
+	// ticket is the client's place in line, or "" if it has none.
 	ticket string
 
-	// wake is true if the master must wake the first waiter when the lock ends or is free.
+	// wake tells the master to wake the first waiter if the lock is released or already free.
 	wake bool
 
-	// floor is the smallest counter that this master has in strict mode, and otherwise 0.
+	// floor is the lower bound of this master's counters in strict mode, and 0 otherwise.
 	floor transport.Token
 }
 
-// Run carries out one request as the script does, and returns the master's reply.
+// Run executes one request as the script would and returns the master's reply.
 func (s *Store) Run(r *transport.Request, now time.Time) transport.Reply {
 	decoded := s.decode(r, now)
 	answer := decoded.run()
@@ -52,14 +51,14 @@ func (s *Store) Run(r *transport.Request, now time.Time) transport.Reply {
 	return answer
 }
 
-// uptime returns how long the server has been running, as Redis reports it. That is up to one second
-// too long, because Redis subtracts two times in whole seconds.
+// uptime returns the server's uptime as Redis reports it. The result can be up to a second too
+// high, because Redis subtracts timestamps truncated to whole seconds.
 func (r *request) uptime() time.Duration {
 	return time.Duration(max(r.nowMs/1000-r.keys.Started.Unix(), 0)) * time.Second
 }
 
-// decode prepares a request for this store. A request to wait or to leave has its ticket in the
-// place of the value.
+// decode prepares a request for execution on s. Wait and leave requests carry their ticket in the
+// Value field.
 func (s *Store) decode(from *transport.Request, now time.Time) request {
 	r := request{Request: from, keys: s, now: now.UnixMicro(), nowMs: now.UnixMilli()}
 	r.key, r.value, r.ticket, r.wake = from.Name, from.Value, from.Ticket, from.Wake || from.Keep > 0
@@ -71,11 +70,11 @@ func (s *Store) decode(from *transport.Request, now time.Time) request {
 	return r
 }
 
-// waits reports whether the request is about the list of waiting clients.
+// waits reports whether the request operates on the wait list.
 func (r *request) waits() bool { return r.Op == transport.OpWait || r.Op == transport.OpLeave }
 
-// run hands the request to the operation for its kind of lock. A request about the list of waiting
-// clients first ends a reservation that is overdue. For slots, slots.go does that.
+// run dispatches the request by lock kind. Wait and leave requests first drop an overdue
+// reservation; for locks with slots, that happens in slots.go.
 func (r *request) run() reply {
 	if r.Slots == 0 && r.waits() {
 		if refusal, found := r.futureTicket(); found {
@@ -100,8 +99,7 @@ func (r *request) run() reply {
 	return execute(r.Op, r)
 }
 
-// operations has the operations that an ordinary lock, slots and readers each implement in their own
-// way.
+// operations is implemented once for each lock kind: ordinary locks, slots and readers.
 type operations interface {
 	acquire() reply
 	confirm() reply
@@ -113,7 +111,7 @@ type operations interface {
 	leave() reply
 }
 
-// execute calls the method of a kind of lock that belongs to op.
+// execute calls the method of kind that implements op.
 func execute(op transport.Op, kind operations) reply {
 	return [...]func(operations) reply{
 		transport.OpAcquire: operations.acquire,

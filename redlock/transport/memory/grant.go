@@ -7,14 +7,14 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// This file follows scripts/grant.lua. It has the counter of a lock, from which the tokens come. The
-// script's functions acquire and prolong are part of acquire and extend in lock.go.
+// This file mirrors scripts/grant.lua and maintains the counter that a lock's tokens come from. The
+// script's acquire and extend_lease functions are folded into acquire and extend in lock.go.
 
-// MaxCounter is the first number that a counter must not reach, because a Lua number loses digits
-// from there on.
+// MaxCounter is the exclusive upper bound of a counter. Lua numbers lose precision from this value
+// on.
 const MaxCounter = 1 << 53
 
-// ErrCounter is the error of a request if the key of the lock's counter has other text than a valid
+// ErrCounter is the error in a reply if the lock's counter key holds a string that is not a valid
 // counter, or if the counter would reach [MaxCounter].
 var ErrCounter error = serverError("ERR the fence counter is not a whole number below 2^53")
 
@@ -26,8 +26,8 @@ func (s *Store) Counter(lock string, now time.Time) (transport.Token, error) {
 	return tokenIn(s.find(transport.CounterKey(lock), now.UnixMilli()))
 }
 
-// tokenIn returns the number in a key. It returns 0 if the key is missing or has data of another
-// type, and ErrCounter if the key has other text.
+// tokenIn returns the number stored in e. It returns 0 if the key is missing or is not a string,
+// and ErrCounter if the string is not a valid counter.
 func tokenIn(e *entry) (transport.Token, error) {
 	switch {
 	case e == nil || e.kind == listKind:
@@ -42,9 +42,9 @@ func tokenIn(e *entry) (transport.Token, error) {
 	return transport.Token(n), nil
 }
 
-// counter returns the largest token that this master has counted for the lock. Usually that is the
-// number in the counter's key, or 0 without that key. A master that has been used in strict mode
-// may return a larger number, see legacy.go.
+// counter returns the highest token that this master has counted for the lock. This is normally the
+// value of the counter key, or 0 if the key is missing, but it can be higher on a master that has
+// been used in strict mode; see legacy.go.
 func (r *request) counter() (transport.Token, error) {
 	e := r.read(r.counterKey)
 	if e == nil && !r.Strict {
@@ -54,13 +54,13 @@ func (r *request) counter() (transport.Token, error) {
 	return max(r.floor, counted), err
 }
 
-// oldestProposal returns the smallest proposed token that the master accepts. All counters that have
-// expired are below it.
+// oldestProposal returns the lowest proposed token that the master accepts. It exceeds every
+// expired counter.
 func (r *request) oldestProposal() transport.Token { return r.now - tolerance }
 
-// nextCounter returns the counter after one more grant. Usually that is the token that the client
-// has proposed, but it is at least counted+1. If the proposal is far from the master's clock, the
-// master uses its own time instead. A proposal of 0 always gives counted+1.
+// nextCounter returns the counter after one more grant: normally the client's proposal, but at
+// least counted+1. A proposal that is too far from the master's clock is replaced by the master's
+// own time. A proposal of 0 always yields counted+1.
 func (r *request) nextCounter(counted, proposal transport.Token) transport.Token {
 	far := proposal < r.oldestProposal() || proposal > r.now+tolerance || r.now < r.EarliestTime()
 	if far && proposal > 0 {
@@ -69,7 +69,7 @@ func (r *request) nextCounter(counted, proposal transport.Token) transport.Token
 	return max(counted+1, proposal)
 }
 
-// setCounter writes the lock's counter, and returns the reply "done" with that counter, or a failure.
+// setCounter writes the lock's counter. On success, it returns a Done reply carrying the new value.
 func (r *request) setCounter(counted transport.Token) reply {
 	if counted >= MaxCounter {
 		return reply{Err: ErrCounter}
@@ -83,10 +83,9 @@ func (r *request) setCounter(counted transport.Token) reply {
 	return r.set(stored, reply{Token: counted})
 }
 
-// counterTTL returns how many milliseconds the counter must live from now on. That is the
-// request's retention, or the counter's remaining life if that is longer. Counters follow the time,
-// so for a counter that is ahead of the master's clock, the retention begins only when the clock
-// has caught up.
+// counterTTL returns the counter's new TTL in milliseconds: the request's retention or the current
+// TTL, whichever is longer. Counters track time, so if a counter is ahead of the master's clock,
+// its retention starts only once the clock has caught up.
 func (r *request) counterTTL(counted transport.Token) (ttl int64, forever bool) {
 	var left int64
 	if r.read(r.counterKey) != nil {

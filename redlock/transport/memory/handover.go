@@ -6,10 +6,10 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// This file follows scripts/handover.lua. It shows how a lock passes to the next waiting client, and
-// how a client leaves the list.
+// This file mirrors scripts/handover.lua: it hands a lock over to the next waiter and removes
+// clients from the wait list.
 
-// removeTicket returns the list without a ticket, and whether that ticket was the first.
+// removeTicket returns list without ticket, and whether the ticket was first in line.
 func removeTicket(list []string, ticket string) (_ []string, wasFirst bool) {
 	place := slices.Index(list, ticket)
 	if place >= 0 {
@@ -18,13 +18,13 @@ func removeTicket(list []string, ticket string) (_ []string, wasFirst bool) {
 	return list, place == 0
 }
 
-// publish sends a message, and reports whether a client has subscribed to the channel.
+// publish sends a message and reports whether the channel has a subscriber.
 func (r *request) publish(channel, message string) bool {
 	return r.keys.Publish != nil && r.keys.Publish(channel, message)
 }
 
-// notify sends a message to the first client of a list that is still connected. It returns the list
-// from that client on, or nil if no client is connected.
+// notify sends a message to the first waiter in list that is still connected. It returns the list
+// starting at that waiter, or nil if none is connected.
 func (r *request) notify(list []string, message string) []string {
 	for i, ticket := range list {
 		if r.publish(parseTicket(ticket).channel, message) {
@@ -34,17 +34,16 @@ func (r *request) notify(list []string, message string) []string {
 	return nil
 }
 
-// promote stores the list of waiting clients after another client has become the first in it. It
-// tells that client to poll the lock soon, because the client that has just left the list may never
-// take the lock.
+// promote stores a wait list whose first waiter has changed. It tells that waiter to poll soon,
+// because its predecessor may never take the lock.
 func (r *request) promote(list []string) { r.storeTickets(r.notify(list, r.Name+transport.NextSuffix)) }
 
-// cancelReservation deletes a reservation for this client, and reports whether there was one.
+// cancelReservation deletes the client's reservation and reports whether there was one.
 func (r *request) cancelReservation() bool {
 	return r.ticket != "" && r.reservedFor() == r.ticket && r.delete(r.key, transport.ReservedPrefix+r.ticket)
 }
 
-// wakeReaders wakes the waiting readers that come before the first waiting writer.
+// wakeReaders wakes the readers that are in line ahead of the first writer.
 func (r *request) wakeReaders() {
 	for _, ticket := range r.tickets() {
 		if !transport.Reads(ticket) {
@@ -54,7 +53,7 @@ func (r *request) wakeReaders() {
 	}
 }
 
-// withdraw removes this client's ticket from the list.
+// withdraw removes the client's ticket from the wait list.
 func (r *request) withdraw() {
 	if r.ticket == "" {
 		return
@@ -66,9 +65,9 @@ func (r *request) withdraw() {
 	}
 }
 
-// handOver wakes the first waiting client other than this one, and removes the tickets of both. If
-// reserves is true, it also reserves the lock for that client. It reports whether any client was
-// waiting.
+// handOver wakes the first waiter other than the requesting client and removes both of their
+// tickets. If reserves is true, it also reserves the lock for that waiter. It reports whether there
+// was a waiter to wake.
 func (r *request) handOver(reserves bool) (woken bool) {
 	list, _ := removeTicket(r.tickets(), r.ticket)
 	if list = r.notify(list, r.Name); len(list) == 0 {
@@ -86,8 +85,9 @@ func (r *request) handOver(reserves bool) (woken bool) {
 	return true
 }
 
-// passOn runs when a lock or a reservation has ended, and hands the lock over if the request asks
-// for that. It returns the reply to a release, which says whether a client was woken.
+// passOn runs after a lock is released or a reservation is canceled, and hands the lock over if the
+// request asks for it. It returns the reply to a release, which indicates whether a waiter was
+// woken.
 func (r *request) passOn() reply {
 	switch {
 	case r.announce():

@@ -8,10 +8,10 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// This file follows scripts/keys.lua. It has the functions with which the operations read and write
-// keys. It also answers the requests that only read, for which a real server needs no script.
+// This file mirrors scripts/keys.lua, the helpers for reading and writing keys. It also handles the
+// read-only requests, which a real server answers without the lock script.
 
-// A serverError is an error with which the server has answered. It implements redis.Error.
+// A serverError is an error reply from the server. It implements redis.Error.
 type serverError string
 
 func (e serverError) Error() string { return string(e) }
@@ -20,10 +20,10 @@ func (serverError) RedisError()     {}
 // gone is the reply for a key that does not exist.
 var gone = reply{Status: transport.Gone}
 
-// failed reports whether a reply is anything other than "done".
+// failed reports whether a reply carries an error or a status other than Done.
 func failed(answer reply) bool { return answer.Err != nil || answer.Status != transport.Done }
 
-// read returns the entry of a key, or nil if the key is missing or has data of another type.
+// read returns the entry for key, or nil if the key is missing or is not a string.
 func (r *request) read(key string) *entry {
 	if e := r.keys.find(key, r.nowMs); e != nil && e.kind != listKind {
 		return e
@@ -31,7 +31,7 @@ func (r *request) read(key string) *entry {
 	return nil
 }
 
-// text returns the text of a key, or "" if the key is missing or has data of another type.
+// text returns the value of key, or "" if the key is missing or is not a string.
 func (r *request) text(key string) string {
 	if e := r.read(key); e != nil {
 		return e.String()
@@ -39,16 +39,17 @@ func (r *request) text(key string) string {
 	return ""
 }
 
-// free reports whether the lock's key has no text, so that neither a holder nor a reservation has it.
+// free reports whether the lock key holds no string, meaning that the lock is neither held nor
+// reserved.
 func (r *request) free() bool { return r.read(r.key) == nil }
 
-// ours reports whether the lock's key has the value of the client that has sent the request.
+// ours reports whether the lock key holds the requesting client's value.
 func (r *request) ours() bool { return r.value != "" && r.text(r.key) == r.value }
 
 // noExpiry is what PTTL returns for a key that never expires.
 const noExpiry = -1
 
-// remaining returns in how many milliseconds a key expires, or noExpiry. The key must exist.
+// remaining returns the TTL of key in milliseconds, or noExpiry. The key must exist.
 func (r *request) remaining(key string) int64 {
 	if expires := r.read(key).expires; expires != 0 {
 		return expires - r.nowMs
@@ -56,9 +57,9 @@ func (r *request) remaining(key string) int64 {
 	return noExpiry
 }
 
-// refusal returns the reply for a key that does not have the client's value: "gone" if the key is
-// missing, and otherwise "held" with the first line of its text. Data of another type counts as a
-// holder if it expires, and as an error if it does not.
+// refusal returns the reply for a key that does not hold the client's value: Gone if the key is
+// missing, and otherwise Held with the first line of its value. A key of another type counts as
+// held if it has an expiry, and as an error if it does not.
 func (r *request) refusal(key string) reply {
 	e := r.keys.find(key, r.nowMs)
 	switch {
@@ -73,8 +74,8 @@ func (r *request) refusal(key string) reply {
 	return reply{Status: transport.Held, Holder: holder}
 }
 
-// set writes a key, and returns its argument done. If the key has data of another type, set leaves
-// the key alone and returns a refusal.
+// set stores e and returns done. If the key holds data of another type, set leaves it untouched and
+// returns a refusal instead.
 func (r *request) set(e entry, done reply) reply {
 	if old := r.keys.find(e.key, r.nowMs); old != nil && old.kind == listKind {
 		return r.refusal(e.key)
@@ -83,7 +84,7 @@ func (r *request) set(e entry, done reply) reply {
 	return done
 }
 
-// delete deletes a key if the key has this value, and reports whether it has deleted the key.
+// delete deletes key only if it holds value, and reports whether it did.
 func (r *request) delete(key, value string) bool {
 	if e := r.read(key); e == nil || e.String() != value {
 		return false
@@ -92,12 +93,12 @@ func (r *request) delete(key, value string) bool {
 	return true
 }
 
-// replace changes the text of a key, and keeps its expiry.
+// replace changes a key's value and preserves its expiry.
 func (r *request) replace(key, value string) {
 	r.keys.put(entry{key: key, text: value, expires: r.read(key).expires})
 }
 
-// look returns the text of a key and the rest of its life, as the reply to a [transport.LookRequest].
+// look answers a [transport.LookRequest] with the value and TTL of key.
 func (r *request) look(key string) reply {
 	seen := reply{Quiet: clock.Forever, Time: r.now}
 	e := r.keys.find(key, r.nowMs)
@@ -115,8 +116,8 @@ func (r *request) look(key string) reply {
 	return seen
 }
 
-// lastSlot returns the highest slot that has a key or a counter, as the reply to a
-// [transport.LastSlotRequest].
+// lastSlot answers a [transport.LastSlotRequest] with the highest slot that has a lock key or a
+// counter.
 func (r *request) lastSlot(slots int) reply {
 	for slot := slots - 1; slot > 0; slot-- {
 		if key := transport.SlotKey(r.Name, slot); r.read(key) != nil || r.read(transport.CounterKey(key)) != nil {

@@ -9,24 +9,24 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// Skip this file unless you care about clients of versions 0.1 and 0.2. It has what the script does
-// only for them: the release channel and the strict mode of version 0.1, and the form of a counter
-// that version 0.2 leaves alone.
+// This file models what the script does solely for compatibility with old clients: the release
+// channel and strict mode of version 0.1 (see scripts/legacy.lua), and the counter format that
+// version 0.2 leaves alone.
 
-// announce publishes a release on the lock's release channel, on which clients of version 0.1 wait.
-// It reports whether the master must now leave the lock free, because the request yields and the
+// announce publishes a release on the channel that version 0.1 clients wait on. It reports whether
+// the master must leave the lock free, which is the case if the request offers to yield and the
 // channel has a subscriber.
 func (r *request) announce() bool {
 	wanted := r.Wake && r.Keep == 0 && (r.Announce || r.Op == transport.OpLeave)
 	return wanted && r.publish(transport.ReleaseChannel(r.Name), transport.Announcement) && r.Yield
 }
 
-// needsLeadingZero reports whether a counter that lives for so many milliseconds is stored with a
-// leading zero. Without the zero, a client of version 0.2 would shorten such a life.
+// needsLeadingZero reports whether a counter with the given TTL in milliseconds must be stored with
+// a leading zero, which keeps version 0.2 clients from shortening the TTL.
 func needsLeadingZero(ttl int64) bool { return ttl > (24 * time.Hour).Milliseconds() }
 
 // marker reads the key that marks a master as initialized for strict mode. It returns the master's
-// id, and the floor below which none of its counters may be.
+// ID and the lower bound of its counters.
 func (r *request) marker() (id string, floor transport.Token, ok bool) {
 	id, digits, ok := strings.Cut(r.text(transport.MarkerKey), " ")
 	if !ok {
@@ -36,7 +36,7 @@ func (r *request) marker() (id string, floor transport.Token, ok bool) {
 	return id, floor, err == nil
 }
 
-// initialCounter returns the counter of a lock that has no counter key. That is 0, unless the master
+// initialCounter returns the counter of a lock that has no counter key. It is 0 unless the master
 // has been used in strict mode, where many locks share one counter.
 func (r *request) initialCounter() transport.Token {
 	_, floor, ok := r.marker()
@@ -47,7 +47,7 @@ func (r *request) initialCounter() transport.Token {
 	return max(floor, shared)
 }
 
-// runStrict carries out a request in strict mode, in which only a master with a marker may vote.
+// runStrict executes a request in strict mode, where only a master with a marker may vote.
 func (r *request) runStrict() reply {
 	id, floor, ok := r.marker()
 	if !ok {
@@ -59,9 +59,9 @@ func (r *request) runStrict() reply {
 	return answer
 }
 
-// postpone runs in place of the handover when a release leaves the lock free for a client of
-// version 0.1. It removes the releasing client's ticket. It also tells the first waiter to poll the
-// lock soon, in case no handover follows.
+// postpone replaces the handover when a release leaves the lock free for a version 0.1 client. It
+// removes the releasing client's ticket and tells the first waiter to poll soon, in case no
+// handover follows.
 func (r *request) postpone() {
 	list, _ := removeTicket(r.tickets(), r.ticket)
 	r.promote(list)

@@ -8,18 +8,20 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// This file follows scripts/lock.lua. It has the operations on an ordinary lock, in the same order
-// and under the same names. docs/design/proofs/tokens.md has them as a table, with the proof.
+// This file mirrors scripts/lock.lua and implements the operations on an ordinary lock, with the
+// same names and in the same order. docs/design/proofs/tokens.md summarizes them in a table and
+// gives the proof.
 //
-// Requests may arrive late, twice, or in another order. So all operations keep these rules:
+// Requests may be delayed, duplicated or reordered, so every operation follows these rules:
 //
-//   - No operation lowers a counter.
-//   - Only the release of a holder ends its key early, or the revocation of a holder that has finished.
-//   - An operation writes the counter before it sets the key, because a real server may stop the
-//     script in between. A counter that is too large does no harm.
+//   - A counter never decreases.
+//   - A holder's key is removed before it expires only by that holder's release, or by a revocation
+//     after the holder has finished.
+//   - The counter is written before the key, because a real server may abort the script between the
+//     two writes. A counter that is too high is harmless.
 
-// acquire sets the key and raises the counter, if the lock is free. A reserved lock counts as free
-// if it is reserved for this client, or for a client that has not waited as long.
+// acquire advances the counter and sets the key if the lock is free. A lock reserved for this
+// client or a later waiter counts as free.
 func (r *request) acquire() reply {
 	if taken := !r.free() && !r.ours() && !r.mayTake(); taken {
 		return r.refusal(r.key)
@@ -38,13 +40,13 @@ func (r *request) acquire() reply {
 	return r.set(r.leased(), done)
 }
 
-// leased returns the lock's key with the client's value, and with a lease that begins now.
+// leased returns an entry for the lock key with the client's value and a lease that starts now.
 func (r *request) leased() entry {
 	return entry{key: r.key, text: r.value, expires: expiry(r.nowMs, r.TTL.Milliseconds())}
 }
 
-// confirm sets the counter to the client's token, if the client still has the key. It refuses a
-// token below the counter, because another grant may have had the same token.
+// confirm sets the counter to the client's token, provided that the client still holds the key. It
+// refuses a token below the counter, because another grant may have used the same token.
 func (r *request) confirm() reply {
 	if !r.ours() {
 		return r.lost()
@@ -68,12 +70,12 @@ func (r *request) lost() reply {
 	return r.refusal(r.key)
 }
 
-// tokenRecord matches the text that recordToken writes.
+// tokenRecord matches the values that recordToken writes.
 var tokenRecord = regexp.MustCompile(`^\d+ `)
 
-// recordToken stores the holder's token in a key of its own if the counter is above that token, so
-// that Status can still show it. The note lives as long as the lock's key. No operation reads the
-// note, so its write may fail.
+// recordToken saves the holder's token in a separate key if the counter has moved past it, so that
+// Status can still report it. The record lives as long as the lock key. No operation depends on it,
+// so a failed write is ignored.
 func (r *request) recordToken(counted transport.Token) {
 	if counted <= r.Token || r.Strict {
 		return
@@ -87,8 +89,8 @@ func (r *request) recordToken(counted transport.Token) {
 	r.set(entry{key: key, text: note, expires: expiry(r.nowMs, ttl)}, reply{})
 }
 
-// extend prolongs the client's key, and raises the counter to the client's token. It never shortens
-// the life of the key, because it may arrive after a later extension.
+// extend renews the client's lease and raises the counter to at least its token. It never shortens
+// the key's TTL, because the request may arrive after a newer extension.
 func (r *request) extend() reply {
 	if !r.ours() {
 		return r.lost()
@@ -107,8 +109,8 @@ func (r *request) extend() reply {
 	return done
 }
 
-// repair sets the key of a lock that a quorum has granted, unless another client has the key. It
-// also raises the counter to the client's token. A reservation does not keep a repair out.
+// repair restores the key of a lock that a quorum granted, unless another client holds it, and
+// raises the counter to at least the client's token. A reservation does not block a repair.
 func (r *request) repair() reply {
 	if taken := !r.free() && !r.ours() && r.reservedFor() == ""; taken {
 		return r.refusal(r.key)
@@ -127,11 +129,11 @@ func (r *request) repair() reply {
 	return done
 }
 
-// keep ends the client's lock, but leaves the key in place for the rest of the minimum hold. It
-// never prolongs the key. It returns false if the key is not the client's.
+// keep releases the client's lock but leaves the key in place for the rest of the minimum hold. It
+// never increases the key's TTL. It returns false if the client does not hold the key.
 //
-// keep appends [transport.KeptSuffix] to the key's value, so that the holder's requests no longer
-// match it. So a late extension cannot prolong the key, and a late repair cannot take it back.
+// The value gains the suffix [transport.KeptSuffix] and no longer matches the holder's requests, so
+// a delayed extension cannot renew the key and a delayed repair cannot reclaim it.
 func (r *request) keep() bool {
 	if !r.ours() {
 		return false
@@ -147,8 +149,8 @@ func (r *request) keep() bool {
 	return true
 }
 
-// release ends the client's lock, and passes the lock on. It also removes what is left of the
-// client's wait: its ticket, or a reservation for it.
+// release releases the client's lock and passes it on. It also removes any ticket or reservation
+// left from the client's wait.
 func (r *request) release() reply {
 	if wasReserved := r.cancelReservation(); wasReserved {
 		r.passOn()
@@ -161,7 +163,7 @@ func (r *request) release() reply {
 	}
 	if wasRevoked := r.delete(r.key, revoked(r.value)); wasRevoked {
 		r.passOn()
-		return refusedAsRevoked(r.value) // so that the holder learns of its loss
+		return refusedAsRevoked(r.value) // tells the holder that it lost the lock
 	}
 	r.withdraw()
 	if repeated := r.Keep > 0 && r.text(r.key) == r.value+transport.KeptSuffix; repeated {
@@ -170,12 +172,12 @@ func (r *request) release() reply {
 	return r.refusal(r.key)
 }
 
-// revoke replaces the value of a holder's key, so that the holder cannot extend its lease. The key
-// stays, because the holder may work until the key expires. docs/design/proofs/exclusion.md has the
-// proof.
+// revoke changes the value of a holder's key so that the holder cannot extend its lease. The key
+// stays in place, because the holder may keep working until it expires. See
+// docs/design/proofs/exclusion.md for the proof.
 //
-// revoke deletes the key only if the holder has finished. Either the request says so, or the holder
-// has released the lock and the key remains only for its minimum hold.
+// The key is deleted only if the holder has finished: either the request states that it has, or the
+// lock was released and the key remains only for the minimum hold.
 func (r *request) revoke() reply {
 	holder := r.text(r.key)
 	kept := holder == r.value+transport.KeptSuffix
@@ -190,10 +192,10 @@ func (r *request) revoke() reply {
 	return refusedAsRevoked(r.value)
 }
 
-// revoked returns the value that replaces a holder's value when the holder is revoked.
+// revoked returns the revoked form of a holder's value.
 func revoked(value string) string { return value + transport.RevokedSuffix }
 
-// refusedAsRevoked returns the reply "held" that names the revoked form of a value as the holder.
+// refusedAsRevoked returns a Held reply whose holder is the revoked form of value.
 func refusedAsRevoked(value string) reply {
 	holder, _, _ := strings.Cut(revoked(value), "\n")
 	return reply{Status: transport.Held, Holder: holder}

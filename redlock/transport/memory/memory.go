@@ -1,11 +1,12 @@
-// Package memory is plumbing of package redlock: it models the keys of one Redis master, for
-// simulations and tests. It can carry out the requests of the script in package transport, and the
-// few Redis commands that simple locks use. It follows the script's files and functions, mostly
-// under the same names. Begin with batch.go, which hands each request to its operation, and with
-// lock.go.
+// Package memory models the keyspace of one Redis master for simulations and tests. It is an
+// implementation detail of package redlock.
 //
-// A test sends the same requests to the model and to a real server, and compares their replies,
-// messages, keys and lifetimes.
+// The model executes the same requests as the Lua script in package transport, plus the few Redis
+// commands that simple locks use. It mirrors the script's files and functions, mostly under the
+// same names. Start with batch.go, which dispatches requests, and lock.go.
+//
+// A conformance test sends the same requests to the model and to a real server, and compares their
+// replies, published messages, keys and TTLs.
 package memory
 
 import (
@@ -15,36 +16,37 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// A Store has the keys of one master. Its methods take the time on the master's wall clock, which
-// decides when keys expire. Only one goroutine at a time may call them. The zero value is empty.
+// A Store holds the keys of one master. Its methods take the master's wall-clock time, which
+// determines when keys expire. The zero value is an empty store. A Store is not safe for concurrent
+// use.
 type Store struct {
-	// Started is when the server started, by its wall clock.
+	// Started is the server's start time on its own wall clock.
 	Started time.Time
 
-	// Publish sends a message, and reports whether a client has subscribed to the channel. If
-	// Publish is nil, no client receives messages.
+	// Publish sends a message and reports whether the channel has a subscriber. If Publish is nil,
+	// messages are discarded.
 	Publish func(channel, message string) bool
 
-	// keys is not a map, because a search is faster for a few keys.
+	// keys is a slice because a linear search is faster than a map for so few keys.
 	keys []entry
 
-	// undo has the changes that [Store.Revert] can take back.
+	// undo records changes for [Store.Revert].
 	undo undoLog
 }
 
-// An entry is a key with its value.
+// An entry is a key and its value.
 type entry struct {
 	key  string
 	kind kind
 
-	// text is the value of a key of the kind textKind.
+	// text is the value of a textKind entry.
 	text string
 
-	// number is the value of a key of the kind numberKind, or the length of listKind.
+	// number is the value of a numberKind entry, or the length of a listKind entry.
 	number int64
 
-	// zero is true if the text of the number begins with a zero. That marks a counter that lives
-	// very long or forever, see setCounter.
+	// leadingZero is set if number is formatted with a leading zero, which marks a counter with a
+	// very long TTL or none at all; see setCounter.
 	leadingZero bool
 
 	// expires is the last millisecond in which the key exists, in Unix time. It is 0 if the key
@@ -52,18 +54,18 @@ type entry struct {
 	expires int64
 }
 
-// A kind says how an entry stores its value. To Redis, a number is text too, but the model saves the
-// conversion.
+// A kind specifies how an entry stores its value. Redis treats numbers as strings, but the model
+// keeps them as integers to avoid conversions.
 type kind uint8
 
 const (
 	textKind kind = iota
 	numberKind
-	listKind // a type that locks do not use, so their commands fail on it
+	listKind // not used by locks, whose commands fail on it
 )
 
-// Serve implements [transport.Master.Serve] for a model of a master. It calls execute for each
-// request in the queue, and returns when the queue is empty.
+// Serve implements [transport.Master.Serve] for a simulated master. It calls execute for each
+// request in q and returns when q is empty.
 func Serve(q transport.Queue, execute func(*transport.Request) transport.Reply) {
 	for {
 		batch, _ := q.Take()
@@ -77,8 +79,8 @@ func Serve(q transport.Queue, execute func(*transport.Request) transport.Reply) 
 	}
 }
 
-// Get returns the text of a key, and the time until the key expires, or 0 if it never does. ok is
-// false if the key is missing or has data of another type.
+// Get returns the value of key and its remaining lifetime, which is 0 if the key never expires. ok
+// is false if the key is missing or is not a string.
 func (s *Store) Get(key string, now time.Time) (text string, life time.Duration, ok bool) {
 	e := s.find(key, now.UnixMilli())
 	if e == nil || e.kind == listKind {
@@ -90,24 +92,25 @@ func (s *Store) Get(key string, now time.Time) (text string, life time.Duration,
 	return e.String(), life, true
 }
 
-// Len returns the number of keys. An expired key counts until a request or a command looks for it.
+// Len returns the number of keys, including expired keys that have not been accessed since they
+// expired.
 func (s *Store) Len() int { return len(s.keys) }
 
-// Clear deletes every key, and empties the log of [Store.Revert].
+// Clear deletes every key and discards the changes recorded for [Store.Revert].
 func (s *Store) Clear() {
 	clear(s.keys)
 	s.keys = s.keys[:0]
 	s.undo.changes = s.undo.changes[:0]
 }
 
-// Evict deletes every key that has an expiry. A server with a volatile eviction policy may do this
-// if its memory is full.
+// Evict deletes every key that has an expiry, as a server with a volatile eviction policy may do
+// when it runs out of memory.
 func (s *Store) Evict() {
 	s.keys = slices.DeleteFunc(s.keys, func(e entry) bool { return e.expires != 0 })
 }
 
-// find returns the entry of a key, or nil if the key is missing. It deletes a key that has expired.
-// The pointer is valid only until the next change of the store.
+// find returns the entry for key, or nil if there is none. An expired key is deleted on access. The
+// pointer is valid only until the store is next modified.
 func (s *Store) find(key string, now int64) *entry {
 	for i := range s.keys {
 		if e := &s.keys[i]; e.key == key {
@@ -121,7 +124,7 @@ func (s *Store) find(key string, now int64) *entry {
 	return nil
 }
 
-// put adds or replaces a key, and logs the change.
+// put adds or replaces a key and records the change in the undo log.
 func (s *Store) put(e entry) {
 	for i := range s.keys {
 		if s.keys[i].key == e.key {
@@ -134,7 +137,7 @@ func (s *Store) put(e entry) {
 	s.keys = append(s.keys, e)
 }
 
-// remove deletes a key if it exists, and logs the change.
+// remove deletes key, if it exists, and records the change in the undo log.
 func (s *Store) remove(key string) {
 	for i := range s.keys {
 		if s.keys[i].key == key {
@@ -145,7 +148,7 @@ func (s *Store) remove(key string) {
 	}
 }
 
-// delete deletes the entry at an index, and does not log that.
+// delete deletes the entry at index i, bypassing the undo log.
 func (s *Store) delete(i int) {
 	last := len(s.keys) - 1
 	s.keys[i] = s.keys[last]
@@ -153,8 +156,7 @@ func (s *Store) delete(i int) {
 	s.keys = s.keys[:last]
 }
 
-// expiry returns the value of entry.expires for a key that lives for so many milliseconds from now.
-// A life of 0 means that the key never expires.
+// expiry converts a TTL to a value for entry.expires. A TTL of 0 means that the key never expires.
 func expiry(now, milliseconds int64) int64 {
 	if milliseconds <= 0 {
 		return 0

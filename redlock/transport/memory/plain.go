@@ -9,12 +9,12 @@ import (
 	"time"
 )
 
-// This file has the plain Redis commands, which simple locks and tests send. It has nothing to do
-// with scripts/plain.lua.
+// This file implements the plain Redis commands that simple locks and tests send. It is unrelated
+// to scripts/plain.lua.
 
-// Do carries out one Redis command, and returns the reply as text. ok is false if Redis would reply
-// with nil or with an error. Do knows GET, SET with NX and PX, SETNX, DEL, INCR, PEXPIRE and LPUSH.
-// LPUSH is only for tests that need a key of another type.
+// Do executes one Redis command and returns its reply as a string. ok is false if Redis would reply
+// with nil or an error. The supported commands are GET, SET (with NX and PX), SETNX, DEL, INCR,
+// PEXPIRE and LPUSH. LPUSH exists only for tests that need a key of another type.
 func (s *Store) Do(now time.Time, command ...string) (text string, ok bool, err error) {
 	name, args := strings.ToUpper(command[0]), command[1:]
 	least, most := arity(name)
@@ -31,7 +31,8 @@ func (s *Store) Do(now time.Time, command ...string) (text string, ok bool, err 
 	return text, err == nil, err
 }
 
-// arity returns how many arguments a command takes. It returns 0 and 0 for an unknown command.
+// arity returns the minimum and maximum number of arguments for a command, or 0, 0 if the command
+// is unknown.
 func arity(command string) (least, most int) {
 	switch command {
 	case "GET", "DEL", "INCR":
@@ -49,8 +50,8 @@ var (
 	errWrongType = serverError("WRONGTYPE Operation against a key holding the wrong kind of value")
 )
 
-// do carries out a command whose number of arguments Do has checked. It returns errNil if Redis
-// would reply with nil.
+// do executes a command whose argument count has already been checked. It returns errNil for a nil
+// reply.
 func (s *Store) do(name, key string, args []string, now int64) (string, error) {
 	e := s.find(key, now)
 	switch name {
@@ -88,7 +89,7 @@ func (s *Store) do(name, key string, args []string, now int64) (string, error) {
 	return s.pexpire(key, args[0], e, now)
 }
 
-// set carries out SET with the options NX and PX. exists says whether the key exists.
+// set implements SET with the NX and PX options.
 func (s *Store) set(key, value string, options []string, exists bool, now int64) (string, error) {
 	var ttl int64
 	onlyNew := false
@@ -120,7 +121,7 @@ func (s *Store) set(key, value string, options []string, exists bool, now int64)
 	return "OK", nil
 }
 
-// incr carries out INCR. e is the key's entry, or nil if the key is missing.
+// incr implements INCR. e is the key's entry, or nil if the key is missing.
 func (s *Store) incr(key string, e *entry) (string, error) {
 	next := entry{key: key, text: "0"}
 	if e != nil {
@@ -141,7 +142,7 @@ func (s *Store) incr(key string, e *entry) (string, error) {
 	return next.String(), nil
 }
 
-// pexpire carries out PEXPIRE. e is the key's entry, or nil if the key is missing.
+// pexpire implements PEXPIRE. e is the key's entry, or nil if the key is missing.
 func (s *Store) pexpire(key, ttl string, e *entry, now int64) (string, error) {
 	ms, err := integer(ttl)
 	switch {
@@ -157,7 +158,7 @@ func (s *Store) pexpire(key, ttl string, e *entry, now int64) (string, error) {
 	return count(e != nil), nil
 }
 
-// String returns the text that GET would return for the key.
+// String returns the value as GET would.
 func (e *entry) String() string {
 	switch {
 	case e.kind != numberKind:
@@ -168,7 +169,7 @@ func (e *entry) String() string {
 	return strconv.FormatInt(e.number, 10)
 }
 
-// integer parses a number like Redis, which refuses forms such as +1 and 007.
+// integer parses a number as strictly as Redis does, rejecting forms such as +1 and 007.
 func integer(text string) (int64, error) {
 	n, err := strconv.ParseInt(text, 10, 64)
 	if err != nil || strconv.FormatInt(n, 10) != text {
@@ -177,8 +178,7 @@ func integer(text string) (int64, error) {
 	return n, nil
 }
 
-// count returns the number of keys that a command on one key has changed, as Redis replies it: "1"
-// or "0".
+// count returns the reply of a single-key command that reports how many keys it changed.
 func count(done bool) string {
 	if done {
 		return "1"

@@ -9,63 +9,64 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// This file follows scripts/readers.lua. While readers hold a lock, its key has a list with one
-// entry for each reader, and one token for the whole list. A list admits new readers only while it
-// is open: its token equals the master's counter, or an entry has a mark that says that the list was
-// open earlier. docs/design/proofs/readers.md has the operations as a table, with the proof.
+// This file mirrors scripts/readers.lua. While readers hold a lock, its key contains a list with
+// one entry per reader and a single shared token. The list admits new readers only while it is
+// open, meaning that its token equals the master's counter or that an entry is marked to show that
+// the list was open earlier. docs/design/proofs/readers.md summarizes the operations in a table and
+// gives the proof.
 
 const (
-	// maxSkip is how far the bound of a skip may be ahead of the master's clock.
+	// maxSkip is how far a skip's bound may be ahead of the master's clock.
 	maxSkip = 2 * time.Second
 
-	// priorityTTL is how long a waiting writer keeps new readers out, unless a writer renews that
-	// priority.
+	// priorityTTL is how long a waiting writer keeps new readers out unless the priority is
+	// renewed.
 	priorityTTL = 2 * time.Second
 
-	// These are the steps of a priority, by how much of its life is left.
-	priorityStale   = 1500 * time.Millisecond // a poll of one of the first writers renews it
-	priorityDue     = time.Second             // the first writers poll again
-	priorityWatched = 750 * time.Millisecond  // the later writers poll again
-	priorityOverdue = 400 * time.Millisecond  // the first writers count as gone
+	// Thresholds on the priority's remaining time. The leading writers are those in line ahead of
+	// every blocked reader.
+	priorityStale   = 1500 * time.Millisecond // a leading writer's poll renews it
+	priorityDue     = time.Second             // the leading writers poll
+	priorityWatched = 750 * time.Millisecond  // the other writers poll
+	priorityOverdue = 400 * time.Millisecond  // the leading writers are presumed gone
 
-	// lastTokenTTL is how long the master remembers the token of a list that has ended.
+	// lastTokenTTL is how long the master remembers a list's token after its last reader leaves.
 	lastTokenTTL = time.Second
 
-	// pollingReservation is how long a writer that receives no messages may need until its next attempt.
+	// pollingReservation is the time that a writer may need to retry if it receives no messages.
 	pollingReservation = 500 * time.Millisecond
 )
 
-// readers wraps a request with the operations on a shared lock. The request comes from a reader, or
-// from a writer that waits for readers.
+// readers implements the operations for a shared lock. The request comes from a reader or from a
+// writer that is waiting for readers.
 type readers struct{ *request }
 
-// A readerList is the list of a lock's readers, with the entry of the requesting client set apart.
+// A readerList is a lock's parsed reader list, with the requesting client's entry split out.
 type readerList struct {
-	// Readers has the token, the end of a writer's priority, and the entries of all other readers.
+	// Readers holds the token, the expiry of the writers' priority, and the other readers' entries.
 	transport.Readers
 
-	// exists is true if the lock's key has a list.
+	// exists is true if the lock key holds a list.
 	exists bool
 
-	// marked is true if any entry has a mark, which keeps the list open.
+	// marked is true if any entry is marked, which keeps the list open.
 	marked bool
 
-	// ownExpiry is when the client's entry expires. It is zero if the client has no entry.
+	// ownExpiry is when the client's entry expires, or zero if it has none.
 	ownExpiry time.Time
 }
 
 func (l *readerList) hasOwn() bool    { return !l.ownExpiry.IsZero() }
 func (l *readerList) hasOthers() bool { return len(l.Entries) > 0 }
 
-// admits reports whether a new reader with this token may join the list. The list must have the
-// same token. That token must also equal counted, the master's counter, unless a marked entry keeps
-// the list open.
+// admits reports whether a new reader with the given token may join. The token must match the
+// list's and, unless a marked entry keeps the list open, also equal counted, the master's counter.
 func (l *readerList) admits(token, counted transport.Token) bool {
 	return l.exists && l.Token == token && (l.marked || token == counted)
 }
 
-// setToken gives the list a token. A mark keeps the list open only for the token that it was set
-// for, so setToken removes all marks if the token changes.
+// setToken sets the list's token. If the token changes, it clears the marks, which applied only to
+// the old token.
 func (l *readerList) setToken(token transport.Token) {
 	if l.exists && l.Token == token {
 		return
@@ -85,12 +86,12 @@ func (r readers) isShared() bool {
 	return strings.HasPrefix(r.text(r.key), transport.SharedHolder+"\n")
 }
 
-// unexpired removes the entries that have expired, and returns the others.
+// unexpired filters out expired entries in place.
 func (r readers) unexpired(entries []transport.Reader) []transport.Reader {
 	return slices.DeleteFunc(entries, func(e transport.Reader) bool { return e.End.Before(r.time()) })
 }
 
-// readList returns the list in the lock's key, without the entries that have expired.
+// readList parses the list in the lock key, omitting expired entries.
 func (r readers) readList() (list readerList) {
 	if list.Readers, list.exists = transport.ParseReaders(r.text(r.key)); !list.exists {
 		return readerList{Readers: transport.Readers{Gate: r.time().Add(priorityTTL)}}
@@ -104,9 +105,8 @@ func (r readers) readList() (list readerList) {
 	return list
 }
 
-// writeList stores a list in the lock's key, and returns its argument done unless the write fails.
-// The list must have at least one entry. The entry that ends last comes first, and the key expires
-// with that entry.
+// writeList stores list in the lock key and returns done, unless the write fails. The list must not
+// be empty. Entries are ordered by expiry, latest first, and the key expires with the first entry.
 func (r readers) writeList(list readerList, done reply) reply {
 	if list.hasOwn() {
 		before := 0
@@ -118,24 +118,22 @@ func (r readers) writeList(list readerList, done reply) reply {
 	return r.set(entry{key: r.key, text: list.String(), expires: max(list.Entries[0].End.UnixMilli(), r.nowMs+1)}, done)
 }
 
-// allowWrites sets the key's expiry to one second after the end of its last entry. The script makes
-// this its first write, because a server whose memory is full would refuse a SET as the first
-// write. The next write of the list replaces that expiry, so the model shows it only if the request
-// fails before that write.
+// allowWrites sets the key to expire one second after its longest-lived entry. The script does this
+// first because a server that is out of memory rejects SET as a script's first write. Writing the
+// list overrides this expiry, so in the model it is visible only if the request fails before then.
 func (r readers) allowWrites() {
 	all, _ := transport.ParseReaders(r.text(r.key))
 	r.keys.put(entry{key: r.key, text: r.text(r.key), expires: all.Entries[0].End.Add(time.Second).UnixMilli()})
 }
 
-// removeEntry takes the client out of a list that has other readers.
+// removeEntry removes the client from a list that contains other readers.
 func (r readers) removeEntry(list readerList) reply {
 	list.ownExpiry = time.Time{}
 	return r.writeList(list, reply{})
 }
 
-// asRevoked returns a copy of the request with the client's value in its revoked form, so that the
-// copy acts on the client's revoked entry. To other clients, a revoked entry is just one more
-// reader.
+// asRevoked returns a copy of the request that acts on the revoked form of the client's entry. To
+// other clients, a revoked entry is just another reader.
 func (r readers) asRevoked() readers {
 	other := *r.request
 	other.value = revoked(r.value)
@@ -147,11 +145,11 @@ func (r readers) isRevoked(list readerList) bool {
 	return !list.hasOwn() && slices.ContainsFunc(list.Entries, func(e transport.Reader) bool { return e.Value == revoked(r.value) })
 }
 
-// raisedCounter returns the counter that the master stores when a reader enters with a token that was
-// granted earlier. A counter that equals the token stays as it is. Any other counter rises to at
-// least the token and oldestProposal.
+// raisedCounter returns the counter to store when a reader enters with a previously granted token.
+// A counter equal to the token is left unchanged. Any other is raised to at least the token and
+// oldestProposal.
 //
-// The master may have had a larger counter that has since expired. If an old token became the
+// The master may have had a higher counter that has since expired. If a stale token became the
 // counter again, the list would wrongly admit new readers.
 func (r readers) raisedCounter(counted, token transport.Token) transport.Token {
 	if counted == token {
@@ -160,11 +158,11 @@ func (r readers) raisedCounter(counted, token transport.Token) transport.Token {
 	return max(counted, token, r.oldestProposal())
 }
 
-// enter adds or prolongs the client's entry, gives the list the token, and stores counted as the
-// counter. It refuses if the list has other readers with another token.
+// enter adds or extends the client's entry, sets the list's token, and stores counted as the
+// counter. It refuses if other readers hold the lock with a different token.
 //
-// The reply has the largest token that this master may have granted. That is the list's token if
-// the list admits new readers, and otherwise the counter.
+// The reply carries the highest token that this master may have granted: the list's token if the
+// list is open, and the counter otherwise.
 func (r readers) enter(list readerList, token, counted transport.Token) reply {
 	if list.hasOthers() && list.Token != token {
 		if list.hasOwn() {
@@ -188,8 +186,8 @@ func (r readers) enter(list readerList, token, counted transport.Token) reply {
 	return r.writeList(list, done)
 }
 
-// writerBefore returns the ticket of the first writer that has waited longer than this ticket, or
-// "". Every waiting writer comes before the ticket "".
+// writerBefore returns the ticket of the first writer in line ahead of ticket, or "" if there is
+// none. If ticket is empty, every waiting writer counts as ahead.
 func (r readers) writerBefore(ticket string) string {
 	for _, other := range r.tickets() {
 		if !transport.Reads(other) && (ticket == "" || other < ticket) {
@@ -199,8 +197,8 @@ func (r readers) writerBefore(ticket string) string {
 	return ""
 }
 
-// mayEnter reports whether a new reader may enter. It may not if a writer has the key, or if the
-// reader would pass a waiting writer that has priority or a reservation.
+// mayEnter reports whether it is a new reader's turn. It is not if a writer holds the key, or if
+// the reader would overtake a waiting writer that has priority or a reservation.
 func (r readers) mayEnter(list readerList) bool {
 	if list.exists {
 		return list.Gate.Before(r.time()) || r.writerBefore(r.ticket) == ""
@@ -211,26 +209,27 @@ func (r readers) mayEnter(list readerList) bool {
 	return transport.Reads(r.reservedFor()) && r.writerBefore(r.ticket) == ""
 }
 
-// takesPriority reports whether the client waits with the ticket of a writer. A reader does that to
-// get a new token.
+// takesPriority reports whether the client has a writer's ticket. A reader takes such a ticket when
+// it needs a new token.
 func (r readers) takesPriority() bool { return r.ticket != "" && !transport.Reads(r.ticket) }
 
-// firstToken returns the token for a new list of readers. If the counter has not changed since the
-// last list, the new list reuses that list's token. So the masters agree on the token even if some
-// still have the old list. Otherwise the token is the next counter. That is also so if the last
-// token is old, because it may be too low after the loss of a counter.
+// firstToken returns the token for a new reader list. If the counter has not moved since the
+// previous list, that list's token is reused, so that the masters agree even if some still hold the
+// old list. Otherwise the counter advances. It also advances if the previous token is not recent,
+// because such a token might be too low after a counter was lost.
 func (r readers) firstToken(counted transport.Token) transport.Token {
 	last, _ := tokenIn(r.read(r.lastTokenKey()))
 	if last == counted && counted >= r.oldestProposal() && !r.takesPriority() {
 		return counted
 	}
-	if r.Token == transport.OwnTime && !r.takesPriority() { // rounded as the client would, if it knew the time
+	// Round down to the second, as the client would if it knew the time.
+	if r.Token == transport.OwnTime && !r.takesPriority() {
 		return r.nextCounter(counted, r.now-r.now%time.Second.Microseconds())
 	}
 	return r.nextCounter(counted, r.Token)
 }
 
-// acquire adds the client to an open list, or begins a list if the lock is free.
+// acquire adds the client to an open list, or starts a new list if the lock is free.
 func (r readers) acquire() reply {
 	if rejoining := r.uptime() < r.MinUptime; rejoining {
 		return gone
@@ -259,8 +258,8 @@ func (r readers) acquire() reply {
 	return r.enter(list, token, token)
 }
 
-// missing returns the reply for a reader whose entry is not in the lock's key. If other readers
-// have the key, the reply is "gone" and not "held", because they do not keep this reader out.
+// missing returns the reply for a reader that has no entry. If other readers hold the key, the
+// reply is Gone rather than Held, because they do not exclude this reader.
 func (r readers) missing(list readerList) reply {
 	if list.exists {
 		return gone
@@ -268,8 +267,8 @@ func (r readers) missing(list readerList) reply {
 	return r.refusal(r.key)
 }
 
-// confirm gives the list the client's token, if the client has an entry. It refuses a token below
-// the counter, unless the list is open with that token.
+// confirm sets the list's token to the client's, provided that the client has an entry. It refuses
+// a token below the counter, unless the list is already open with that token.
 func (r readers) confirm() reply {
 	list := r.readList()
 	if !list.hasOwn() {
@@ -288,7 +287,7 @@ func (r readers) confirm() reply {
 	return r.enter(list, r.Token, r.Token)
 }
 
-// renew adds or prolongs the entry of a reader that has been granted its token.
+// renew adds or extends the entry of a reader whose token has already been granted.
 func (r readers) renew(list readerList) reply {
 	counted, err := r.counter()
 	if err != nil {
@@ -297,7 +296,7 @@ func (r readers) renew(list readerList) reply {
 	return r.enter(list, r.Token, r.raisedCounter(counted, r.Token))
 }
 
-// extend prolongs the client's entry, if the list still has it.
+// extend renews the client's entry if it is still in the list.
 func (r readers) extend() reply {
 	list := r.readList()
 	if r.isRevoked(list) {
@@ -310,8 +309,8 @@ func (r readers) extend() reply {
 	return r.renew(list)
 }
 
-// repair adds the client's entry, unless a writer has the key. It takes over a list whose token no
-// valid lock can have: a smaller token than the client's, or one that was skipped.
+// repair restores the client's entry unless a writer holds the key. It takes over a list whose
+// token cannot belong to a valid lock, because it is lower than the client's or was skipped.
 func (r readers) repair() reply {
 	list := r.readList()
 	if r.isRevoked(list) {
@@ -326,10 +325,9 @@ func (r readers) repair() reply {
 	return r.renew(list)
 }
 
-// skip raises the counter to the request's bound, which promises that the master grants no token
-// between the client's token and that bound. Once the counter is above the list's token, only a
-// marked entry keeps the list open to new readers. So skip refuses if the entry of another reader
-// has no mark.
+// skip raises the counter to the request's bound, promising that the master will grant no token
+// between the client's token and that bound. Once the counter exceeds the list's token, only a
+// marked entry keeps the list open, so skip refuses if any other reader's entry is unmarked.
 func (r readers) skip() reply {
 	list := r.readList()
 	if !list.hasOwn() {
@@ -362,7 +360,7 @@ func (r readers) releaseLast(list readerList) reply {
 	return done
 }
 
-// release removes the client's entry, and ends the list if that was the last entry.
+// release removes the client's entry, and deletes the list if no other entry remains.
 func (r readers) release() reply {
 	list := r.readList()
 	switch {
@@ -379,8 +377,8 @@ func (r readers) release() reply {
 	return r.removeEntry(list)
 }
 
-// revoke replaces the value of a reader's entry, so that the reader cannot extend it. The end of the
-// entry and the token of the list stay.
+// revoke replaces the value in a reader's entry so that the reader cannot extend it. The entry's
+// expiry and the list's token are preserved.
 func (r readers) revoke() reply {
 	switch list := r.readList(); {
 	case list.hasOwn():
@@ -391,7 +389,7 @@ func (r readers) revoke() reply {
 	return gone
 }
 
-// behindBlockedReader reports whether a reader waits between an earlier writer and this client.
+// behindBlockedReader reports whether a reader is in line between an earlier writer and the client.
 func (r readers) behindBlockedReader() bool {
 	writer := r.writerBefore(r.ticket)
 	return writer != "" && slices.ContainsFunc(r.tickets(), func(other string) bool {
@@ -399,12 +397,12 @@ func (r readers) behindBlockedReader() bool {
 	})
 }
 
-// keepPriority runs when a writer polls, and returns the time until that writer must poll again. If
-// it is due, keepPriority renews the priority with which waiting writers keep new readers out.
+// keepPriority handles a writer's poll. It renews the writers' priority over new readers if
+// necessary, and returns the time until this writer must poll again.
 //
 // Only the writers ahead of the first waiting reader renew the priority, so that it stops blocking
-// that reader once they are gone. A writer behind that reader only watches the priority. If the
-// earlier writers fail to renew it, this writer drops their tickets and renews it itself.
+// that reader once they are gone. A writer behind that reader merely monitors it. If the earlier
+// writers fail to renew it, this writer drops their tickets and takes over.
 func (r readers) keepPriority(list readerList) time.Duration {
 	switch left, watches := list.Gate.Sub(r.time()), r.behindBlockedReader(); {
 	case watches && left > priorityWatched:
@@ -421,9 +419,8 @@ func (r readers) keepPriority(list readerList) time.Duration {
 	return priorityTTL - priorityDue
 }
 
-// wait adds the client's ticket to the list of waiting clients. If the client is a writer, it gets
-// priority over new readers. The reply tells a writer to poll again before that priority ends, and
-// a reader to poll again when it ends.
+// wait adds the client's ticket to the wait list and gives a writer priority over new readers. The
+// reply tells a writer to poll before the priority expires, and a reader to poll when it expires.
 func (r readers) wait() reply {
 	list := r.readList()
 	overtakesWriter := r.free() && r.writerBefore(r.ticket) != ""
@@ -442,8 +439,8 @@ func (r readers) wait() reply {
 	return answer
 }
 
-// leave removes the client's ticket. If the request asks to wake a client, leave also wakes the
-// readers that this client has kept out.
+// leave removes the client's ticket. If r.wake is set, it also wakes the readers that the client
+// was blocking.
 func (r readers) leave() reply {
 	answer := r.request.leave()
 	if r.wake && r.isShared() {
@@ -452,8 +449,8 @@ func (r readers) leave() reply {
 	return answer
 }
 
-// dropWriters removes the tickets of the writers before this client. The writers that are still
-// there get a message, and come back with their tickets.
+// dropWriters removes the writers ahead of the client from the wait list. Any that are still alive
+// are notified and rejoin with their original tickets.
 func (r *request) dropWriters() {
 	var kept []string
 	for _, ticket := range r.tickets() {

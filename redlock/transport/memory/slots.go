@@ -9,30 +9,30 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// This file follows scripts/slots.lua. Each slot is an ordinary lock, and all slots of a lock share
-// one list of waiting clients. So the functions here only choose the slot for an ordinary operation.
-// docs/design/proofs/slots.md has the rules.
+// This file mirrors scripts/slots.lua. Each slot is an ordinary lock and all slots share one wait
+// list, so the functions here only choose the slot that an ordinary operation runs on. See
+// docs/design/proofs/slots.md for the rules.
 
-// slots is a request for a lock with several slots.
+// slots implements the operations for a lock with several slots.
 type slots struct{ *request }
 
-// A rank says how well a slot suits a client. The lowest is the best.
+// A rank orders slots from a client's point of view. Lower is better.
 type rank int
 
 const (
-	owned            rank = iota // the client already has the slot
-	reserved                     // the slot is reserved for the client
-	free                         // the slot has no key
-	reservedForLater             // the slot is reserved for a client that has not waited as long
-	taken                        // the client cannot have the slot
+	owned            rank = iota // already held by the client
+	reserved                     // reserved for the client
+	free                         // neither held nor reserved
+	reservedForLater             // reserved for a later waiter
+	taken                        // unavailable to the client
 )
 
-// noSlot stands for the slot if the client can have none.
+// noSlot means that no slot is available to the client.
 const noSlot int16 = -1
 
 func (r slots) keyOf(slot int16) string { return transport.SlotKey(r.Name, int(slot)) }
 
-// forSlot returns the same request for one slot, as if that slot were an ordinary lock.
+// forSlot returns a copy of the request that treats one slot as an ordinary lock.
 func (r slots) forSlot(slot int16) *request {
 	single := *r.request
 	single.key = r.keyOf(slot)
@@ -40,7 +40,7 @@ func (r slots) forSlot(slot int16) *request {
 	return &single
 }
 
-// rank returns how well a slot suits the client.
+// rank returns the rank of slot for the requesting client.
 func (r slots) rank(slot int16) rank {
 	single := *r.request
 	single.key = r.keyOf(slot)
@@ -57,9 +57,8 @@ func (r slots) rank(slot int16) rank {
 	return reservedForLater
 }
 
-// survey returns the slot that suits the client best, or noSlot. It searches from the client's
-// preferred slot on, and takes the first of equally good slots. It also returns the holder of each
-// slot that the client cannot have.
+// survey returns the best available slot, or noSlot. The search starts at the client's preferred
+// slot, and ties go to the first slot found. It also returns the holder of each unavailable slot.
 func (r slots) survey() (best int16, holders []string) {
 	best, holders, bestRank := noSlot, make([]string, r.Slots), taken
 	for step := range r.Slots {
@@ -81,7 +80,7 @@ func report(offered int16, holders []string, answer reply) reply {
 	return answer
 }
 
-// handOverFree reserves each free slot for a waiting client, as long as clients wait.
+// handOverFree reserves each free slot for a waiter, until no waiters remain.
 func (r slots) handOverFree() {
 	for slot := range r.Slots {
 		if r.read(r.Waiters()) != nil && r.rank(slot) == free {
@@ -90,10 +89,10 @@ func (r slots) handOverFree() {
 	}
 }
 
-// dropOthers deletes the client's keys and reservations in all slots but the one that the request
-// names. That is safe because an attempt that has chosen a slot never changes to another one.
+// dropOthers deletes the client's keys and reservations in every slot but the requested one. This
+// is safe because an attempt never switches slots once it has chosen one.
 func (r slots) dropOthers() {
-	if r.OnlySlot { // the script does not get their keys
+	if r.OnlySlot { // the other slots' keys are not passed to the script
 		return
 	}
 	for slot := range r.Slots {
@@ -106,8 +105,8 @@ func (r slots) dropOthers() {
 	}
 }
 
-// acquireAny acquires the slot that suits the client best. If the client has no ticket, acquireAny
-// first hands the free slots to the waiting clients, so that the client cannot pass them.
+// acquireAny acquires the best available slot. If the client has no ticket, free slots are first
+// handed to the waiters so that it cannot overtake them.
 func (r slots) acquireAny() reply {
 	if r.ticket == "" {
 		r.handOverFree()
@@ -143,14 +142,14 @@ func (r slots) release() reply {
 
 func (r slots) revoke() reply { return r.forSlot(r.Slot).revoke() }
 
-// waitersAhead counts the clients that have waited longer than this one.
+// waitersAhead counts the waiters in line ahead of the client.
 func (r slots) waitersAhead() int {
 	ahead, _ := slices.BinarySearch(r.tickets(), r.ticket)
 	return ahead
 }
 
-// availability returns how many slots the client can have now, and which of the other slots may become
-// free first. isFirst says whether the client is the first in the list.
+// availability returns the number of slots open to the client, and which of the other slots may
+// become free first. isFirst indicates that the client is first in line.
 func (r slots) availability(isFirst bool) (open int, soonest int16) {
 	soonest, shortest := r.Slot, int64(math.MaxInt64)
 	for slot := range r.Slots {
@@ -166,15 +165,15 @@ func (r slots) availability(isFirst bool) (open int, soonest int16) {
 	return open, soonest
 }
 
-// dropAllOverdue ends the reservation of each slot whose client has not come in time.
+// dropAllOverdue deletes the overdue reservations in all slots.
 func (r slots) dropAllOverdue() {
 	for slot := range r.Slots {
 		r.forSlot(slot).dropOverdue()
 	}
 }
 
-// wait adds the client's ticket to the list. It offers the client a slot if one is reserved for the
-// client, or if one would be left after each earlier waiter has taken a slot.
+// wait adds the client's ticket to the wait list. It offers the client a slot if one is reserved
+// for it, or if there are more open slots than waiters ahead of it.
 func (r slots) wait() reply {
 	for slot := range r.Slots {
 		if refusal, found := r.forSlot(slot).futureTicket(); found {
@@ -194,8 +193,8 @@ func (r slots) wait() reply {
 	return report(best, holders, r.forSlot(soonest).wait())
 }
 
-// leave removes the client's ticket. If the request asks to wake a client, leave also hands over all
-// slots that are free or reserved for this client.
+// leave removes the client's ticket. If r.wake is set, it also hands over every slot that is free
+// or reserved for the client.
 func (r slots) leave() reply {
 	r.dropAllOverdue()
 	if !r.wake {

@@ -8,31 +8,31 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// This file follows scripts/tickets.lua. It has the list of waiting clients, and reservations. The
-// list has the tickets in their order, so that all masters choose the same client. Safety does not
-// depend on this file, handover.go or waiting.go: they write the key of a lock only if it is free,
-// and delete only reservations.
+// This file mirrors scripts/tickets.lua and implements the wait list and reservations. The list is
+// kept sorted so that all masters choose the same waiter. Safety does not depend on this file,
+// handover.go or waiting.go: they write a lock key only if it is free, and delete it only if it
+// holds a reservation.
 
-// listTTL is how long a list of waiting clients lives after its last write.
+// listTTL is how long a wait list outlives its last write.
 const listTTL = time.Minute
 
-// A waiter is what a ticket says about its client.
+// A waiter is a parsed ticket.
 type waiter struct {
-	// reads is true for the ticket of a reader.
+	// reads is true if the ticket is a reader's.
 	reads bool
 
-	// reservation is how long the client may need to take a lock that is handed over to it.
+	// reservation is how long the client may need to take the lock after a handover.
 	reservation time.Duration
 
-	// overdueTime is how long the key of a reservation stays after that time, so that the master can
-	// tell that the client has not come. It is 0 if the ticket asks for a very short reservation.
+	// overdueTime is how long the key outlives the reservation, which lets the master detect that
+	// the client never took the lock. It is 0 for very short reservations.
 	overdueTime time.Duration
 
-	// channel is the channel on which the master wakes the client.
+	// channel is where the master publishes to wake the client.
 	channel string
 }
 
-// parseTicket reads a ticket that [transport.ReservingTicket] or [transport.ReadingTicket] has made.
+// parseTicket parses a ticket created by [transport.ReservingTicket] or [transport.ReadingTicket].
 func parseTicket(ticket string) waiter {
 	_, channel, _ := strings.Cut(ticket, "-")
 	w := waiter{reads: transport.Reads(ticket), reservation: transport.ReservationOf(ticket), channel: channel}
@@ -42,7 +42,7 @@ func parseTicket(ticket string) waiter {
 	return w
 }
 
-// tickets returns the list of waiting clients. It returns nil if the key of the list has other data.
+// tickets returns the wait list, or nil if its key is missing or holds unrelated data.
 func (r *request) tickets() []string {
 	list := r.text(r.Waiters())
 	if digits, _, ok := strings.Cut(list, "-"); !ok || digits == "" || strings.Trim(digits, "0123456789") != "" {
@@ -51,13 +51,13 @@ func (r *request) tickets() []string {
 	return strings.Fields(list)
 }
 
-// listEntry returns the key of the list with these tickets, and with a new life.
+// listEntry returns an entry that stores list as the wait list, with a fresh TTL.
 func (r *request) listEntry(list []string) entry {
 	return entry{key: r.Waiters(), text: strings.Join(list, " ") + " ", expires: r.nowMs + listTTL.Milliseconds()}
 }
 
-// storeTickets replaces the list of waiting clients. It writes nothing if the list is unchanged, and
-// deletes the key of an empty list.
+// storeTickets replaces the wait list. It writes nothing if the list is unchanged, and deletes the
+// key if the list is empty.
 func (r *request) storeTickets(list []string) {
 	switch {
 	case slices.Equal(list, r.tickets()):
@@ -68,7 +68,7 @@ func (r *request) storeTickets(list []string) {
 	}
 }
 
-// reservedFor returns the ticket for which the lock is reserved, or "" if the lock is not reserved.
+// reservedFor returns the ticket that the lock is reserved for, or "" if it is not reserved.
 func (r *request) reservedFor() string {
 	if ticket, ok := strings.CutPrefix(r.text(r.key), transport.ReservedPrefix); ok {
 		return ticket
@@ -76,8 +76,8 @@ func (r *request) reservedFor() string {
 	return ""
 }
 
-// reserve keeps the lock for the client with this ticket, if the lock is free. The client is overdue
-// after life.
+// reserve sets the lock aside for ticket, provided that the lock is free. The reservation becomes
+// overdue after ttl.
 func (r *request) reserve(ticket string, ttl time.Duration) {
 	if r.free() {
 		ttl += parseTicket(ticket).overdueTime
@@ -85,6 +85,5 @@ func (r *request) reserve(ticket string, ttl time.Duration) {
 	}
 }
 
-// mayTake reports whether the lock is reserved for this client, or for a client that has not waited
-// as long.
+// mayTake reports whether the lock is reserved for this client or a later waiter.
 func (r *request) mayTake() bool { return r.ticket != "" && r.ticket <= r.reservedFor() }

@@ -5,36 +5,37 @@ import (
 	"time"
 )
 
-// An undoLog remembers each change of a store, so that the store can return to an earlier state.
-// That models a power loss, or the promotion of a replica that lags.
+// An undoLog records changes to a store so that they can be rolled back. A rollback models a power
+// loss or the promotion of a lagging replica.
 type undoLog struct {
-	// now returns the time of a change. If now is nil, the log keeps nothing.
+	// now timestamps each change. If it is nil, nothing is recorded.
 	now func() time.Duration
 
-	// changes has the oldest change first.
+	// changes is ordered from oldest to newest.
 	changes []change
 }
 
-// A change says when a key was changed, and what the key had before. If the key had not existed, old
-// has only its name.
+// A change records when a key was modified and its previous state. If the key did not exist, only
+// old.key is set.
 type change struct {
 	at      time.Duration
 	old     entry
 	existed bool
 }
 
-// Journal makes the store log its changes from now on, so that [Store.Revert] can undo them. now may
-// be any clock that never goes back.
+// Journal starts recording changes so that [Store.Revert] can undo them. now may be any monotonic
+// clock.
 func (s *Store) Journal(now func() time.Duration) { s.undo.now = now }
 
-// Clone returns a copy of the store, with its log.
+// Clone returns a copy of the store, including its recorded changes.
 func (s *Store) Clone() Store {
 	c := *s
 	c.keys, c.undo.changes = slices.Clone(s.keys), slices.Clone(s.undo.changes)
 	return c
 }
 
-// Revert undoes all changes from a time on. The time is on the clock that [Store.Journal] was given.
+// Revert undoes all changes made at or after since, as measured by the clock passed to
+// [Store.Journal].
 func (s *Store) Revert(since time.Duration) {
 	now := s.undo.now
 	s.undo.now = nil
@@ -53,7 +54,7 @@ func (s *Store) Revert(since time.Duration) {
 	}
 }
 
-// record logs the state of a key before a change, if [Store.Journal] has switched the log on.
+// record saves a key's state before a change, if [Store.Journal] has enabled the log.
 func (u *undoLog) record(old entry, existed bool) {
 	if u.now != nil {
 		u.changes = append(u.changes, change{u.now(), old, existed})

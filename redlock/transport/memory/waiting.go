@@ -7,25 +7,25 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// This file follows scripts/waiting.lua. It has the operations with which a client waits for a lock:
-// wait, which is a poll, and leave.
+// This file mirrors scripts/waiting.lua and implements the wait-list operations: wait, which joins
+// the list and polls the lock, and leave.
 
 const (
-	// listRenewal is how often a poll prolongs a list that has not changed. On a real server, each
-	// write goes to the disk.
+	// listRenewal is the interval at which polls renew the TTL of an unchanged wait list. Renewals
+	// are limited because on a real server every write goes to disk.
 	listRenewal = 5 * time.Second
 
-	// During a roll call, the lock is reserved for rollCallTicket, which comes before all real
-	// tickets. So no client can take the lock for rollCallTTL, while the waiters come back.
+	// During a roll call, the lock is reserved for rollCallTicket, which sorts before every real
+	// ticket. This blocks the lock for rollCallTTL while the waiters rejoin.
 	rollCallTicket = "0"
 	rollCallTTL    = 150 * time.Millisecond
 
-	// maxPollDelay bounds the time for which a reply lets a waiter sleep. The key of another library
-	// may have any life.
+	// maxPollDelay caps how long a reply lets a waiter sleep, because another library's key may
+	// have any TTL.
 	maxPollDelay = 1 << 40 * time.Millisecond
 )
 
-// insertTicket returns the list with a ticket in its place, and whether that ticket is the first.
+// insertTicket returns list with ticket inserted in order, and whether the ticket is first in line.
 func insertTicket(list []string, ticket string) (_ []string, isFirst bool) {
 	place, listed := slices.BinarySearch(list, ticket)
 	if !listed {
@@ -34,12 +34,12 @@ func insertTicket(list []string, ticket string) (_ []string, isFirst bool) {
 	return list, place == 0
 }
 
-// untilOverdue returns how much longer a waiter lets the lock stay reserved for another client.
+// untilOverdue returns the time until a waiter considers another client's reservation overdue.
 //
-// forOthers applies to every waiter but the first in the list, and follows from the limit in the
-// waiter's own request. forFirst applies to the first waiter, and also ends when the time that the
-// other client has asked for is over. mayBeOverdue is false if the key has no reservation, or one
-// that is too short to become overdue.
+// forOthers applies to every waiter but the first and is derived from the limit in the waiter's own
+// request. forFirst applies to the first waiter and is further capped by the duration that the
+// other client asked for. mayBeOverdue is false if the key is not reserved, or if the reservation
+// is too short ever to become overdue.
 func (r *request) untilOverdue() (forFirst, forOthers time.Duration, mayBeOverdue bool) {
 	w := parseTicket(r.reservedFor())
 	if w.overdueTime == 0 {
@@ -52,8 +52,8 @@ func (r *request) untilOverdue() (forFirst, forOthers time.Duration, mayBeOverdu
 	return min(asked, allowed), allowed, true
 }
 
-// rollCall finds out which waiters are still there. It wakes all of them, empties the list, and
-// keeps the lock free for a moment. The waiters that are still there come back with their tickets.
+// rollCall finds out which waiters are still alive. It wakes them all, clears the list and briefly
+// blocks the lock. The live waiters then rejoin with their original tickets.
 func (r *request) rollCall() {
 	for _, ticket := range r.tickets() {
 		r.publish(parseTicket(ticket).channel, "")
@@ -62,9 +62,9 @@ func (r *request) rollCall() {
 	r.reserve(rollCallTicket, rollCallTTL)
 }
 
-// dropOverdue ends a reservation whose client has not taken the lock in time. Other waiters may have
-// vanished together with that client. So dropOverdue then calls rollCall, unless this request shows
-// that the next waiter is still there.
+// dropOverdue deletes a reservation whose client failed to take the lock in time. Other waiters may
+// have disappeared along with that client, so a roll call follows unless this request proves that
+// the next waiter is alive.
 func (r *request) dropOverdue() {
 	left, _, _ := r.untilOverdue()
 	overdue := r.reservedFor() != r.ticket && left < 0
@@ -79,9 +79,9 @@ func (r *request) dropOverdue() {
 	}
 }
 
-// nextPoll returns the time after which this waiter must poll again: when the lock's key expires,
-// or when the reservation for another client is overdue. isFirst says whether the waiter is the
-// first in the list. The key must exist.
+// nextPoll returns the time until the lock key expires or another client's reservation becomes
+// overdue, at which point the waiter must poll again. isFirst indicates that the waiter is first in
+// line. The key must exist.
 func (r *request) nextPoll(isFirst bool) time.Duration {
 	left, forOthers, mayBeOverdue := r.untilOverdue()
 	if !mayBeOverdue {
@@ -92,12 +92,12 @@ func (r *request) nextPoll(isFirst bool) time.Duration {
 	return min(left+time.Millisecond, maxPollDelay)
 }
 
-// pollDelay returns how long this waiter may sleep before it must poll the lock again.
+// pollDelay returns how long the waiter may sleep before its next poll.
 func (r *request) pollDelay(isFirst bool) time.Duration { return max(r.nextPoll(isFirst), 0) }
 
-// futureTicket refuses a new ticket if the master has a ticket whose time is still in the future
-// for this client. The client must then draw a later ticket. Otherwise a client whose clock is
-// behind would pass the other waiter again and again.
+// futureTicket refuses a new ticket if the master holds one whose timestamp is ahead of the
+// client's time. The client must then take a later ticket; otherwise a client whose clock is behind
+// would keep overtaking the other waiter.
 func (r *request) futureTicket() (refusal reply, found bool) {
 	if r.Op != transport.OpWait || r.Token == 0 {
 		return reply{}, false
@@ -109,9 +109,9 @@ func (r *request) futureTicket() (refusal reply, found bool) {
 	return reply{Status: transport.Held, Holder: transport.ReservedPrefix + last}, transport.Since(last) > r.Token
 }
 
-// wait adds the client's ticket to the list. It answers "done" if the client can take the lock now
-// without passing another client. Otherwise the reply names the holder, and says how long the client
-// may sleep.
+// wait adds the client's ticket to the wait list. It replies Done if the client can take the lock
+// now without overtaking another waiter. Otherwise the reply identifies the holder and tells the
+// client how long it may sleep.
 func (r *request) wait() reply {
 	if r.reservedFor() == r.ticket {
 		return reply{}
@@ -136,8 +136,8 @@ func (r *request) wait() reply {
 	return refused
 }
 
-// leave removes the client's ticket. If the request asks to wake a client, leave also passes on a
-// lock that is free or reserved for this client.
+// leave removes the client's ticket. If r.wake is set, it also hands over a lock that is free or
+// reserved for the client.
 func (r *request) leave() reply {
 	if r.wake {
 		r.cancelReservation()
@@ -145,8 +145,8 @@ func (r *request) leave() reply {
 	if r.wake && r.free() {
 		return r.passOn()
 	}
-	// A client without a ticket may have taken the lock before this handover. Its release may send
-	// no message, so the first waiter must watch the lock.
+	// A client without a ticket may have taken the lock before this handover. Its release might not
+	// send a message, so the first waiter has to poll.
 	if tooLate := r.wake && r.ticket == "" && r.reservedFor() == ""; tooLate {
 		r.notify(r.tickets(), r.Name+transport.NextSuffix)
 	}
