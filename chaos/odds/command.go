@@ -8,10 +8,10 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/sim"
 )
 
-// sentinelURL is an example of the URL that names a Sentinel group as one master.
+// sentinelURL is an example URL that identifies a Sentinel group as a single master.
 const sentinelURL = "redis://s1:26379?master_name=mymaster&addr=s2:26379&addr=s3:26379"
 
-// aboutCommand returns the line for the redlock command that matches [Numbers.clientSettings].
+// aboutCommand returns the redlock command line equivalent to [Numbers.clientSettings].
 func (n Numbers) aboutCommand(r Row) Advice {
 	var notes []string
 	if n.failsOpen(r) {
@@ -36,16 +36,18 @@ func (n Numbers) aboutCommand(r Row) Advice {
 	return Advice{Case: "Or use the command", Take: sentences(notes...), Command: sentences(line)}
 }
 
-// commandTTL returns the lease, unless that is too short for the command, which cannot choose its master timeout.
+// commandTTL returns the value for --ttl. This is the lease, raised if it is too short for the
+// command, whose master timeout is not configurable.
 func (n Numbers) commandTTL() time.Duration {
-	const least, enough = time.Second, 10 * time.Second // the default timeout has its maximum at enough
+	// The default master timeout reaches its maximum at a TTL of 10 s.
+	const least, enough = time.Second, 10 * time.Second
 	if n.masterTimeout() > n.defaultTimeout() {
 		return max(n.Lease, least, min(20*n.masterTimeout(), enough))
 	}
 	return max(n.Lease, least)
 }
 
-// runFlags returns the flags of redlock run for the shape of the jobs.
+// runFlags returns the "redlock run" flags that suit the workload.
 func (n Numbers) runFlags(r Row, ttl time.Duration) (flags string) {
 	switch hold := n.minHold(r); {
 	case hold > 0:
@@ -61,18 +63,19 @@ func (n Numbers) runFlags(r Row, ttl time.Duration) (flags string) {
 	return flags
 }
 
-// startSpread is the least time that a minimum hold leaves, after the wait for a failover, for
-// machines that start late.
+// startSpread is the smallest margin for late-starting machines that a minimum hold leaves after
+// the failover wait.
 const startSpread = 10 * time.Second
 
-// failoverWait returns a wait that outlasts the longest failover, and leaves the client time to find
-// the new master and try again.
+// failoverWait returns a wait long enough for the slowest failover to complete and for the client
+// to discover the new master and retry.
 func (n Numbers) failoverWait() time.Duration {
 	return roundUp(n.DownAfter + sim.MaxElection + 5*time.Second)
 }
 
-// cronWait returns a wait that outlasts a short outage, and a failover if the minimum hold allows
-// that. It must end before the hold of the machine that ran the job, or the job would run again.
+// cronWait returns a wait that outlasts a short outage, and also a failover if the minimum hold
+// permits. The wait must time out while the machine that ran the job is still within its minimum
+// hold; otherwise the job would run again.
 func (n Numbers) cronWait(r Row) time.Duration {
 	hold := n.minHold(r)
 	if r.Sentinel {
@@ -81,7 +84,7 @@ func (n Numbers) cronWait(r Row) time.Duration {
 	return hold / 2
 }
 
-// exampleMasters returns the value of --masters as one word of a shell.
+// exampleMasters returns an example value for --masters as a single shell word.
 func exampleMasters(r Row) string {
 	if r.Sentinel {
 		return "'" + sentinelURL + "'"
@@ -93,7 +96,7 @@ func exampleMasters(r Row) string {
 	return strings.Join(addrs, ",")
 }
 
-// flagValue returns a duration as a flag takes it, rounded up to milliseconds.
+// flagValue formats d as a flag value, rounded up to a whole millisecond.
 func flagValue(d time.Duration) string {
 	for _, u := range []unit{{"h", time.Hour}, {"m", time.Minute}, {"s", time.Second}} {
 		if d%u.length == 0 {

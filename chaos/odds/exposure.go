@@ -7,21 +7,24 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-// Most formulas have one form. A fault causes an exposure: a time in which the lock is free although its holder is at work. The double runs are
+// Most formulas share the same form. A fault causes an exposure: a window during which the lock is
+// free even though its holder is still working. The expected number of double runs is
 //
-//	grants per second x ∫ (the chance that a rival asks during the exposure) d(the age of the job at the fault)
+//	grants per second x ∫ P(a rival requests the lock during the exposure) d(age)
 //
-// and the formulas differ in their exposures.
+// where age is the age of the job when the fault occurs. The formulas differ in their exposures.
 
-// A model has the numbers of one name, with times in seconds.
+// A model holds the parameters for a single lock name. Times are in seconds.
 type model struct {
 	Numbers
 	work, lease, trip float64
-	beat              float64 // from one extension to the next
+	beat              float64 // interval between extensions
 	valid             float64 // how long a holder considers a lease valid
 	grants            float64 // per second
-	rivals            float64 // the other clients that can get in
-	persists          float64 // how long a client that does not wait goes on asking, if it cannot tell whether the lock is taken
+	rivals            float64 // number of other clients able to acquire the lock
+	// persists is how long a non-waiting client keeps retrying when it cannot tell whether the lock
+	// is held.
+	persists float64
 }
 
 func (n Numbers) model() model {
@@ -40,42 +43,45 @@ func (n Numbers) model() model {
 	return m
 }
 
-// against returns the model in which only so many clients can get in.
+// against returns a copy of m in which only the given number of rivals can acquire the lock.
 func (m model) against(rivals int) model {
 	m.rivals = float64(rivals)
 	return m
 }
 
-// onSeveralMasters returns the model in which an attempt may find keys on some masters, and none on others.
+// onSeveralMasters returns a copy of m in which an attempt may find the key on some masters but not
+// on others.
 func (m model) onSeveralMasters() model {
 	m.persists = 4 * m.masterTimeout().Seconds()
 	return m
 }
 
-// busy returns the share of the time in which the lock is held.
+// busy returns the fraction of time that the lock is held.
 func (m model) busy() float64 { return min(1, m.grants*m.work) }
 
-// A moment is the state of a holder at the fault.
+// A moment is the holder's state when the fault occurs.
 type moment struct {
-	age   float64 // the time since its grant
-	phase float64 // the time since its grant or its last extension
+	age   float64 // time since the grant
+	phase float64 // time since the last extension, or since the grant if there was none
 }
 
-// An exposure is the time in which a rival gets the lock beside the holder. It counts from the fault.
+// An exposure is the window during which a rival would become a second holder. Times are relative
+// to the fault.
 type exposure struct {
 	from, to float64
-	wake     float64 // the time within which each waiter asks; 0 if nothing wakes the waiters
+	wake     float64 // every waiter retries within this time; 0 if nothing wakes the waiters
 }
 
-// doubleRunsOf returns the double runs of a fault that harms only the holder of that moment.
+// doubleRunsOf returns the expected number of double runs for a fault that affects only the current
+// holder.
 func (m model) doubleRunsOf(exposureAt func(moment) exposure) float64 {
 	return m.overJob(func(at moment) float64 { return m.rival(at, exposureAt(at)) })
 }
 
-// overJob returns the mean of a chance over all time, in which it is 0 without a holder.
+// overJob returns the average of chance over all time, treating it as 0 while the lock is free.
 func (m model) overJob(chance func(moment) float64) float64 {
 	sum := integral(min(m.work, m.beat), func(phase, _ float64) float64 { return chance(moment{phase, phase}) })
-	if beats := math.Ceil(m.work/m.beat) - 1; beats > 0 { // those after the first
+	if beats := math.Ceil(m.work/m.beat) - 1; beats > 0 { // extension intervals after the first
 		sum += beats * integral(m.beat, func(phase, which float64) float64 {
 			if age := m.beat*(1+math.Floor(which*beats)) + phase; age < m.work {
 				return chance(moment{age, phase})
@@ -86,8 +92,8 @@ func (m model) overJob(chance func(moment) float64) float64 {
 	return min(1, m.grants*sum)
 }
 
-// integral integrates f over x from 0 to end, and takes the mean over y from 0 to 1. Its steps get smaller towards 0, because some faults
-// harm only the first milliseconds.
+// integral integrates f over x in [0, end] while averaging over y in [0, 1]. The steps shrink
+// toward x = 0, because some faults matter only during the first few milliseconds.
 func integral(end float64, f func(x, y float64) float64) (sum float64) {
 	const parts, steps = 10, 64
 	for range parts {
@@ -102,13 +108,15 @@ func integral(end float64, f func(x, y float64) float64) (sum float64) {
 	return sum
 }
 
-// rival returns the chance that another client asks for the lock during an exposure.
+// rival returns the probability that another client requests the lock during e.
 func (m model) rival(at moment, e exposure) float64 {
 	if e.to <= e.from {
 		return 0
 	}
 
-	// Each client that arrives between two ages of the job asks during the exposure. Of those that began to wait before a third age, a share does.
+	// Measured in job age, every client that arrives in [from, to] requests the lock during the
+	// exposure. So does a fraction (looks) of the clients that were already waiting at an earlier
+	// age (before).
 	from, to := at.age+e.from, at.age+e.to
 	before, looks := from, 0.0
 	switch {
@@ -117,16 +125,16 @@ func (m model) rival(at moment, e exposure) float64 {
 	case e.wake > 0:
 		looks = min(1, (e.to-e.from)/e.wake)
 	default:
-		from -= 4 * m.trip // a new waiter looks a few times
+		from -= 4 * m.trip // a new waiter checks the lock a few times
 		before, looks = min(from, to-m.quiet()), min(1, (e.to-e.from)/m.quiet())
 	}
 
-	// Each client that got the same job as the holder asks once within the spread.
+	// Each client that received the same job as the holder makes one request within m.spread().
 	asked := func(age float64) float64 { return min(max(age/m.spread(), 0), 1) }
 	copyAsks := min(1, asked(before)*looks+asked(to)-asked(from))
 	switch {
 	case m.Shape == Cron && math.Floor(to*m.Rate) > math.Floor(max(0, from)*m.Rate):
-		return 1 // the next tick
+		return 1 // the exposure includes the next cron tick
 	case m.Shape != Random:
 		return 1 - math.Pow(1-copyAsks, m.rivals)
 	}
@@ -135,7 +143,7 @@ func (m model) rival(at moment, e exposure) float64 {
 	return 1 - math.Exp(-rate*(to-from)-waiters*looks)*(1-m.Duplicates*m.rivals/float64(m.Clients-1)*copyAsks)
 }
 
-// queueing returns the mean wait of a random job, by the Pollaczek-Khinchine formula.
+// queueing returns the mean waiting time of a random job, using the Pollaczek-Khinchine formula.
 func (m model) queueing() float64 {
 	if !m.queues() {
 		return 0
@@ -143,18 +151,21 @@ func (m model) queueing() float64 {
 	return m.load() * m.jobTime().Seconds() / (2 * (1 - m.load()))
 }
 
-// quiet returns the time between two looks of a waiter that gets no message. It also looks when the lease that it has seen ends.
+// quiet returns the polling interval of a waiter that receives no notification. A waiter also polls
+// when the lease it last saw is due to expire.
 func (m model) quiet() float64 { return min(4, m.lease-m.beat/2) }
 
-// spread returns the time within which all clients start a job that they get together.
+// spread returns the window within which all clients start a job that they receive together.
 func (m model) spread() float64 { return min(1, m.work/2) }
 
-// backoff returns the time within which a waiter asks again, if the master has been down for so long.
+// backoff returns the longest a waiter takes to retry after the master has been down for the given
+// time.
 func (m model) backoff(down float64) float64 {
 	return min(redlock.DefaultRetryMax.Seconds(), down+redlock.DefaultRetryMin.Seconds()) + 2*m.trip
 }
 
-// expiry returns when the holder's key ends, on a master that has lost the writes of the latest time.
+// expiry returns the time until the holder's key expires on a master that is missing its most
+// recent writes, going back lost seconds.
 func (m model) expiry(at moment, lost float64) float64 {
 	if lost >= at.age {
 		return 0
@@ -163,25 +174,29 @@ func (m model) expiry(at moment, lost float64) float64 {
 	return m.lease - at.phase - extensions*(m.beat+m.trip)
 }
 
-// nextExtension returns when the holder first extends after a master is back. If its key is gone, it stops then.
+// nextExtension returns the time until the holder's first extension after the master comes back.
+// The holder stops working at that point if its key is gone.
 func (m model) nextExtension(at moment, down float64) float64 {
 	next, retry := m.beat-at.phase, m.masterTimeout().Seconds()
 	return next + retry*math.Ceil(max(0, down-next)/retry)
 }
 
-// afterLoss returns the double runs if a quorum loses the writes of the latest time, and is down for some time.
+// afterLoss returns the expected number of double runs when a quorum loses its most recent writes,
+// going back lost seconds, and is unavailable for down seconds.
 func (m model) afterLoss(lost, down float64) float64 {
 	return m.afterLossWithWake(lost, down, m.backoff(down))
 }
 
+// afterLossWithWake is like afterLoss but takes the time within which the waiters retry.
 func (m model) afterLossWithWake(lost, down, wake float64) float64 {
 	return m.doubleRunsOf(func(at moment) exposure {
 		return exposure{max(down, m.expiry(at, lost)), min(m.work-at.age, m.valid-at.phase, m.nextExtension(at, down)), wake}
 	})
 }
 
-// chanceWithin returns the chance that a Poisson process has an event within some time.
+// chanceWithin returns the probability that a Poisson process with the given rate produces at least
+// one event within the given time.
 func chanceWithin(rate, time float64) float64 { return -math.Expm1(-rate * time) }
 
-// seconds converts a time. Its limit of decades leaves room for sums.
+// seconds converts s to a Duration, capped at a few decades to leave headroom for sums.
 func seconds(s float64) time.Duration { return time.Duration(min(s*float64(time.Second), 1<<60)) }

@@ -5,30 +5,40 @@ import (
 	"time"
 )
 
-// A Fault is something that goes wrong once, at a random moment.
+// A Fault is a failure that occurs once, at a random time.
 type Fault int
 
-// Those before Pause affect one master, chosen at random.
+// The modeled faults. Those listed before Pause affect a single master, chosen at random.
 const (
-	Restart        Fault = iota // it is killed, and comes back empty
-	PowerLoss                   // it comes back without the writes since its last fsync
-	Death                       // it is killed, and comes back with its data after the outage
-	Cut                         // only half of the clients reach it during the outage, and they reach nothing else
-	ClockJump                   // its clock jumps ahead
-	Partition                   // Restart, while half of the clients cannot reach as many masters as the lock can spare
-	Pause                       // a client stands still
-	RollingRestart              // Restart of all masters, each as soon as the one before it is back
-	AllClocksJump               // ClockJump of all masters at the same moment
+	// Restart kills the master, which comes back empty.
+	Restart Fault = iota
+	// PowerLoss brings the master back without the writes made since its last fsync.
+	PowerLoss
+	// Death kills the master, which comes back with its data after the outage.
+	Death
+	// Cut is a network partition that lasts for the outage. Only half of the clients can reach the
+	// master, and they can reach nothing else.
+	Cut
+	// ClockJump steps the master's clock forward.
+	ClockJump
+	// Partition is a Restart while half of the clients can reach only a bare quorum of masters.
+	Partition
+	// Pause suspends a client.
+	Pause
+	// RollingRestart is a Restart of every master, each as soon as the previous one is back.
+	RollingRestart
+	// AllClocksJump is a simultaneous ClockJump on every master.
+	AllClocksJump
 
 	faultCount
 )
 
-// A wording has the words for a fault.
+// A wording holds the phrases that describe a fault.
 type wording struct {
 	name   string
-	plural string // in the key of its frequency
+	plural string // used in the key of the fault's frequency field
 	event  string // completes "when ..."
-	per    string // what has that frequency
+	per    string // unit of the frequency; completes "per ..."
 }
 
 func (w wording) label() string { return strings.ReplaceAll(w.plural, "-", " ") }
@@ -45,9 +55,11 @@ var wordings = [faultCount]wording{
 	AllClocksJump:  {"all-clocks", "all-clock-jumps", "all masters' clocks jump", "year"},
 }
 
+// String returns the fault's short name, such as "restart".
 func (f Fault) String() string { return wordings[f].name }
 
-// targets returns how many masters or clients have the fault's frequency, each for itself.
+// targets returns the number of masters or clients to which the fault's frequency applies
+// individually.
 func (f Fault) targets(n Numbers, r Row) float64 {
 	switch f {
 	case Pause:
@@ -58,7 +70,7 @@ func (f Fault) targets(n Numbers, r Row) float64 {
 	return float64(r.Masters)
 }
 
-// downtime returns how long other servers get no reply from a master that has the fault.
+// downtime returns how long the fault makes a master unresponsive to other servers.
 func (f Fault) downtime(n Numbers) time.Duration {
 	switch f {
 	case Restart, PowerLoss, Partition, RollingRestart:

@@ -8,13 +8,13 @@ import (
 	"time"
 )
 
-// rounded returns a number with so many significant digits.
+// rounded rounds x to the given number of significant digits.
 func rounded(x float64, digits int) float64 {
 	x, _ = strconv.ParseFloat(strconv.FormatFloat(x, 'e', digits-1, 64), 64)
 	return x
 }
 
-// Count returns a number with two significant digits, and without a long row of zeros.
+// Count formats x to two significant digits, avoiding long runs of zeros.
 func Count(x float64) string {
 	x = rounded(x, 2)
 	switch {
@@ -28,7 +28,7 @@ func Count(x float64) string {
 	return strings.NewReplacer("e-0", "e-", "e+", "e").Replace(strconv.FormatFloat(x, 'e', -1, 64))
 }
 
-// Duration returns a time with three significant digits.
+// Duration formats d to three significant digits.
 func Duration(d time.Duration) string {
 	for _, u := range units {
 		// 90 s reads better than 1.5 min.
@@ -39,7 +39,7 @@ func Duration(d time.Duration) string {
 	return d.String()
 }
 
-// rateText returns a rate in the shortest unit that has a whole job.
+// rateText formats a rate using the shortest time unit that contains at least one job.
 func rateText(perSecond float64) string {
 	for _, u := range []unit{{"second", time.Second}, {"minute", time.Minute}, {"hour", time.Hour}} {
 		if jobs := rounded(perSecond*u.length.Seconds(), 3); jobs >= 1 {
@@ -49,10 +49,10 @@ func rateText(perSecond float64) string {
 	return plain(rounded(perSecond*day.Seconds(), 3)) + " per day"
 }
 
-// isVague reports whether too few runs had the event for the value to mean much.
+// isVague reports whether the event occurred in too few runs for e.Value to be meaningful.
 func (e Estimate) isVague() bool { return e.High > 5*e.Value }
 
-// text returns the value, or the upper bound of a vague one.
+// text formats the value multiplied by scale. If e is vague, it formats the upper bound instead.
 func (e Estimate) text(scale float64) string {
 	if e.isVague() {
 		step := math.Pow(10, math.Floor(math.Log10(e.High*scale))-1)
@@ -61,13 +61,14 @@ func (e Estimate) text(scale float64) string {
 	return Count(e.Value * scale)
 }
 
+// String formats the value, or the upper bound if too few events were observed.
 func (e Estimate) String() string { return e.text(1) }
 
 func (e Estimate) interval(scale float64) string {
 	return Count(e.Low*scale) + "–" + Count(e.High*scale)
 }
 
-// String returns a counted chance with its interval.
+// String formats a probability obtained by counting, along with its confidence interval.
 func (c Chance) String() string {
 	if c.isVague() {
 		return fmt.Sprintf("%s %% (%d of %d)", c.text(100), c.Events, c.Runs)
@@ -75,7 +76,8 @@ func (c Chance) String() string {
 	return fmt.Sprintf("%s %% (%s %%, %d of %d)", c.text(100), c.interval(100), c.Events, c.Runs)
 }
 
-// figure returns the result of a formula. A formula cannot promise 0, and the digits of a tiny result mean nothing.
+// figure formats the result of a formula. It marks zero as approximate, because a formula cannot
+// guarantee it, and omits the digits of tiny results, because they are meaningless.
 func figure(x float64) string {
 	switch {
 	case x == 0:
@@ -86,7 +88,8 @@ func figure(x float64) string {
 	return Count(x)
 }
 
-// text returns the double runs for so many faults and names.
+// text formats r.DoubleRuns scaled by times, the number of faults multiplied by the number of lock
+// names.
 func (r Risk) text(times float64) string {
 	switch x := times * r.DoubleRuns; {
 	case r.Basis == Guarantee:
@@ -98,9 +101,10 @@ func (r Risk) text(times float64) string {
 	}
 }
 
+// String formats the median wait to two significant digits.
 func (w Wait) String() string { return roughly(w.Median) }
 
-// roughly returns a time with two significant digits.
+// roughly formats d to two significant digits.
 func roughly(d time.Duration) string {
 	return Duration(seconds(rounded(d.Seconds(), 2)).Round(time.Microsecond))
 }

@@ -7,27 +7,29 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/sim"
 )
 
-// A Basis says what a figure rests on.
+// A Basis describes how a figure was derived.
 type Basis string
 
-// The bases. A figure that was counted has none.
+// The possible bases. A figure obtained by counting has an empty Basis.
 const (
-	Guarantee Basis = "guarantee" // the documentation of package redlock rules the event out
+	Guarantee Basis = "guarantee" // ruled out by the documented guarantees of package redlock
 	Formula   Basis = "formula"
-	Bound     Basis = "bound" // a formula that depends on exact timing, and may be far too high
+	Bound     Basis = "bound" // a formula that depends on exact timing and may be far too high
 )
 
-// Tolerance is the factor by which a result of the simulation or of real servers may exceed a formula.
+// Tolerance is the factor by which a result from the simulation or from real servers may exceed a
+// formula's prediction.
 const Tolerance = 3
 
-// A Risk is what one fault at a random moment does to one name.
+// A Risk is the effect on one lock name of a single fault that occurs at a random time.
 type Risk struct {
 	Basis      Basis
-	DoubleRuns float64 // the mean
-	Chance     float64 // of at least one
+	DoubleRuns float64 // expected number of double runs
+	Chance     float64 // probability of at least one double run
 }
 
-// Allows reports whether a count of double runs fits the risk. The count is per name and fault.
+// Allows reports whether an observed number of double runs, per lock name and fault, is consistent
+// with r.
 func (r Risk) Allows(counted Estimate) bool {
 	if r.Basis == Guarantee {
 		return counted.Value == 0
@@ -35,7 +37,8 @@ func (r Risk) Allows(counted Estimate) bool {
 	return counted.Low <= Tolerance*r.DoubleRuns
 }
 
-// negligible is what a formula's 0 stands for in a range, because only a guarantee rules an event out.
+// negligible is the upper bound used when a formula yields 0, because only a guarantee can rule an
+// event out.
 const negligible = 1e-9
 
 func (r Risk) twoHolders() Chance {
@@ -45,7 +48,7 @@ func (r Risk) twoHolders() Chance {
 	return Chance{Estimate: Estimate{Value: r.Chance, High: min(1, max(Tolerance*r.Chance, negligible))}, Basis: r.Basis}
 }
 
-// Risk returns the formula's result for a row and a fault.
+// Risk returns the risk that the formulas predict for fault f in setup r.
 func (n Numbers) Risk(r Row, f Fault) Risk {
 	risk := n.formula(r, f)
 	if risk.Basis == Formula && (f == ClockJump || f == AllClocksJump) && n.waitersMissClockJumps() {
@@ -54,13 +57,15 @@ func (n Numbers) Risk(r Row, f Fault) Risk {
 	return risk
 }
 
-// waitersMissClockJumps reports whether the formula for a clock jump can be far too high. The formula lets a waiter look at random moments.
-// With a short lease, the waiter looks only when the lease that it has seen would end. During long work, that is just after an extension,
-// so the waiter rarely finds the key that a clock jump has removed between two extensions.
+// waitersMissClockJumps reports whether the clock jump formula may greatly overestimate the risk.
+// The formula assumes that waiters poll at random times, but with a short lease a waiter polls only
+// when the lease it last saw is due to expire. During a long job that is just after an extension,
+// so the waiter rarely notices that a clock jump expired the key between two extensions.
 func (n Numbers) waitersMissClockJumps() bool {
 	return n.waits() && n.Lease <= 6*time.Second && n.hold() >= 10*n.Lease
 }
 
+// formula selects and evaluates the formula for r and f.
 func (n Numbers) formula(r Row, f Fault) Risk {
 	m := n.model()
 	once := func(basis Basis, x float64) Risk { return Risk{basis, x, x} }
@@ -81,7 +86,8 @@ func (n Numbers) formula(r Row, f Fault) Risk {
 	return once(Bound, min(m.onOneMaster(f), m.beforeRepair(f.downtime(n).Seconds())))
 }
 
-// keepsKeys reports whether any two quorums of independent masters share one that keeps its keys in spite of the fault.
+// keepsKeys reports whether any two quorums of independent masters share a master that retains its
+// keys despite f.
 func (n Numbers) keepsKeys(r Row, f Fault) bool {
 	switch f {
 	case Death, Cut, Pause:
@@ -92,7 +98,8 @@ func (n Numbers) keepsKeys(r Row, f Fault) bool {
 	return r.mayBeFaulty() > 0 || f == PowerLoss && n.Fsync == 0
 }
 
-// damage returns the chance of a lost update in spite of a guard. It needs two holders, and a master that has lost a counter.
+// damage returns the probability of a lost update despite a guard. This requires both two holders
+// and a master that lost its token counter.
 func (n Numbers) damage(r Row, f Fault) Chance {
 	risk := n.Risk(r, f)
 	if risk.Basis == Guarantee || f == Pause || f == ClockJump || f == AllClocksJump {
@@ -101,14 +108,16 @@ func (n Numbers) damage(r Row, f Fault) Chance {
 	return Chance{Estimate: Estimate{High: risk.twoHolders().High}, Basis: Bound}
 }
 
-// paused is for a client that stands still. It matters only if it is the holder. The waiters know when its lease ends.
+// paused returns the expected number of double runs when a client pauses. The pause matters only if
+// that client is the holder, and the waiters know when its lease expires.
 func (m model) paused() float64 {
 	return m.doubleRunsOf(func(at moment) exposure {
 		return exposure{m.lease - at.phase, m.Pause.Seconds() + m.trip, m.trip}
 	}) / float64(m.Clients)
 }
 
-// onOneMaster is for a fault that hits all copies of the key.
+// onOneMaster returns the expected number of double runs for a fault that affects every copy of the
+// key.
 func (m model) onOneMaster(f Fault) float64 {
 	switch f {
 	case Death, Cut:
@@ -119,7 +128,7 @@ func (m model) onOneMaster(f Fault) float64 {
 		return m.doubleRunsOf(func(at moment) exposure {
 			e := exposure{from: max(0, m.lease-at.phase-m.ClockStep.Seconds()), to: min(m.work-at.age, m.nextExtension(at, 0))}
 			if m.waits() && e.from < e.to {
-				e.from = 0 // a waiter that looks before the key ends sees when to come back
+				e.from = 0 // a waiter that polls before the key expires learns when to retry
 			}
 			return e
 		})
@@ -127,9 +136,12 @@ func (m model) onOneMaster(f Fault) float64 {
 	return m.afterLoss(math.Inf(1), m.Restart.Seconds())
 }
 
-// powerLoss is for a master that starts an fsync after a write as soon as the last fsync is old enough. So a grant waits for a part of the
-// interval on a busy master, and not at all on a quiet one, unless a release has just started an fsync. If an earlier holder's key comes
-// back, it keeps the rivals out.
+// powerLoss returns the expected number of double runs when a master loses power.
+//
+// After a write, the master starts an fsync as soon as the previous one is old enough. On a busy
+// master, a grant's fsync is therefore delayed by part of the fsync interval. On an idle master it
+// is not delayed at all, unless a release has just triggered an fsync. If an earlier holder's key
+// reappears, it keeps rivals out.
 func (m model) powerLoss() float64 {
 	if m.Fsync == 0 {
 		return 0
@@ -148,7 +160,8 @@ func (m model) powerLoss() float64 {
 	return busy*onBusy + (1-busy)*onQuiet
 }
 
-// diskIsBusy returns the chance that earlier writes delay the fsync of a write. It counts only the writes of these locks.
+// diskIsBusy returns the probability that earlier writes delay a write's fsync. Only writes for the
+// modeled locks are considered.
 func (m model) diskIsBusy() float64 {
 	if m.Shape == Cron && m.Names > 1 || m.beat < min(m.work, m.Fsync.Seconds()) {
 		return 1
@@ -156,15 +169,17 @@ func (m model) diskIsBusy() float64 {
 	return chanceWithin(float64(m.Names)*2*m.grants+float64(m.Names-1)*m.busy()/m.beat, m.Fsync.Seconds())
 }
 
-// rolling is for masters that restart empty one by one. A rival needs a quorum without the key. One of these may have been down at the
-// grant, so the job must span the restarts of the others. An extension in that span repairs the key.
+// rolling returns the expected number of double runs when the masters restart empty one by one. A
+// rival needs a quorum of masters that lack the key. One of them may have been down at the time of
+// the grant, so the job must span the restarts of the rest. An extension during that span repairs
+// the key.
 func (m model) rolling(r Row) float64 {
 	down := m.Restart.Seconds()
 	span, atRisk := float64(r.quorum()-1)*down, m.work
 	if !m.waits() && (m.Shape == Cron || m.Duplicates > 0) {
 		atRisk = m.spread()
 	}
-	quorums := float64(1 + r.mayBeDown()) // that are empty, one after the other
+	quorums := float64(1 + r.mayBeDown()) // number of quorums emptied in succession
 	x := m.onSeveralMasters().afterLossWithWake(math.Inf(1), span, m.backoff(0))
 	x *= min(quorums, 1+(quorums-1)*down/max(atRisk-span, down))
 	if r.mayBeDown() > 0 {
@@ -173,19 +188,22 @@ func (m model) rolling(r Row) float64 {
 	return min(1, x)
 }
 
-// cutOff returns the number of the clients on the smaller side of a cut or a partition, and their share.
+// cutOff returns the number and fraction of clients on the smaller side of a Cut or Partition.
 func (m model) cutOff() (clients int, share float64) {
 	return m.Clients / 2, float64(m.Clients/2) / float64(m.Clients)
 }
 
-// partitioned is for a holder that reaches only a quorum, of which one master restarts, and a rival that reaches all masters.
+// partitioned returns the expected number of double runs when the holder can reach only a bare
+// quorum, one master in that quorum restarts, and a rival can reach all masters.
 func (m model) partitioned(r Row) float64 {
 	clients, share := m.cutOff()
 	return share * float64(r.quorum()) / float64(r.Masters) * m.against(m.Clients-clients).onSeveralMasters().onOneMaster(Restart)
 }
 
-// beforeRepair is for one faulty master of three, five or seven. A holder has its key on all masters, unless a rival has asked for the
-// free lock within the same round trip. Then the holder repairs the rest within two round trips, and only a fault before that matters.
+// beforeRepair bounds the double runs caused by one faulty master out of three, five or seven. A
+// holder's key is on every master unless a rival requested the free lock within the same round
+// trip. In that case the holder repairs the remaining masters within two round trips, and only a
+// fault before the repair matters.
 func (m model) beforeRepair(down float64) float64 {
 	contested := m.rivals * m.trip / m.spread()
 	if m.Shape == Random {
@@ -194,7 +212,7 @@ func (m model) beforeRepair(down float64) float64 {
 	return m.grants * min(1, contested) * max(0, 2*m.trip-down)
 }
 
-// afterMasterDies returns the wait for a free lock.
+// afterMasterDies returns how long it takes to acquire a free lock after a master dies.
 func (n Numbers) afterMasterDies(r Row) Wait {
 	retry := n.model().backoff(n.Outage.Seconds())
 	switch {
@@ -206,7 +224,7 @@ func (n Numbers) afterMasterDies(r Row) Wait {
 	return Wait{Median: n.Outage, Longest: n.Outage + seconds(retry)}
 }
 
-// afterHolderDies returns the wait for the end of its lease.
+// afterHolderDies returns how long a client waits for a dead holder's lease to expire.
 func (n Numbers) afterHolderDies() Wait {
 	return Wait{Median: n.Lease - min(n.hold(), n.Lease/3)/2, Longest: n.Lease + seconds(n.model().backoff(n.Lease.Seconds())) + 2*n.RoundTrip}
 }

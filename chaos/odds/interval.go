@@ -2,16 +2,18 @@ package odds
 
 import "math"
 
-// A tally counts the runs of one stratum: a set of moments and arrivals, whose probability is its weight.
+// A tally counts the runs and events in one stratum, a set of fault times and job arrivals. The
+// weight is the stratum's probability.
 type tally struct {
 	weight       float64
 	events, runs int
 }
 
-// usualMiss is the probability that an interval misses the true value.
+// usualMiss is the default probability that a confidence interval misses the true value.
 const usualMiss = 0.05
 
-// sumOf adds up the strata. The probability that the interval may miss is shared among them, so it is valid for any counts.
+// sumOf returns the weighted sum of the strata. The miss probability is divided among them, so the
+// combined confidence interval is valid for any counts.
 func sumOf(miss float64, strata ...tally) (c Chance) {
 	for _, s := range strata {
 		low, high := exactInterval(s.events, s.runs, miss/float64(len(strata)))
@@ -22,7 +24,8 @@ func sumOf(miss float64, strata ...tally) (c Chance) {
 	return c
 }
 
-// Observed returns the chance of an event in runs that were not weighted, as on real servers.
+// Observed estimates the probability of an event from unweighted runs, such as runs on real
+// servers.
 func Observed(events, runs int) Chance {
 	if runs == 0 {
 		return Chance{}
@@ -30,19 +33,22 @@ func Observed(events, runs int) Chance {
 	return sumOf(usualMiss, tally{1, events, runs})
 }
 
-// Overlaps reports whether two intervals have a value in common.
+// Overlaps reports whether the intervals of e and other have a value in common.
 func (e Estimate) Overlaps(other Estimate) bool { return e.Low <= other.High && other.Low <= e.High }
 
+// plus returns e + times*other.
 func (e Estimate) plus(other Estimate, times float64) Estimate {
 	return Estimate{e.Value + times*other.Value, e.Low + times*other.Low, e.High + times*other.High}
 }
 
-// exactInterval returns the Clopper-Pearson interval, which misses the true share with a probability of at most miss.
+// exactInterval returns the Clopper-Pearson interval, which misses the true proportion with
+// probability at most miss.
 func exactInterval(events, runs int, miss float64) (low, high float64) {
 	return 1 - upperBound(runs-events, runs, miss/2), upperBound(events, runs, miss/2)
 }
 
-// upperBound returns the share at which so few events have this probability.
+// upperBound uses bisection to find the true proportion for which seeing at most the given number
+// of events has the given probability.
 func upperBound(events, runs int, probability float64) float64 {
 	low, high := float64(events)/float64(runs), 1.0
 	for high-low > 1e-9 {
@@ -55,7 +61,8 @@ func upperBound(events, runs int, probability float64) float64 {
 	return high
 }
 
-// atMost returns the probability of at most k events in n runs, for k/n <= p < 1. The terms then fall from k downwards.
+// atMost returns the probability of at most k events in n runs. It requires k/n <= p < 1, which
+// ensures that the terms shrink as k decreases.
 func atMost(k, n int, p float64) (sum float64) {
 	term := math.Exp(logFactorial(n) - logFactorial(k) - logFactorial(n-k) + float64(k)*math.Log(p) + float64(n-k)*math.Log1p(-p))
 	for ; k >= 0 && term > sum*1e-12; k-- {

@@ -11,35 +11,36 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-// Numbers has everything on which a figure rests. [Fields] describes each number. In JSON they are one string, their [Numbers.Address].
+// Numbers holds all inputs to the calculation. [Fields] describes each of them. In JSON, Numbers is
+// encoded as the single string returned by [Numbers.Address].
 type Numbers struct {
 	Data       Data
 	GoOn       GoOn
-	Cost       float64 // of one double run
+	Cost       float64 // per double run
 	ServerCost float64 // per year
 
 	Shape            Shape
 	Losers           Losers
 	Names            int
-	Duplicates       float64 // the share of the jobs that two clients get
+	Duplicates       float64 // fraction of jobs delivered to two clients
 	Lease, Work      time.Duration
-	Rate             float64 // jobs per second, of one name
+	Rate             float64 // jobs per second per lock name
 	Clients, Masters int
 	RoundTrip, Lag   time.Duration
 
 	Pause, ClockStep, Restart, Outage, DownAfter, Fsync time.Duration
 
 	Seed    uint64
-	PerYear [faultCount]float64 // for each master or client
+	PerYear [faultCount]float64 // fault frequencies, per master or client
 
 	hasCost      bool
 	hasFrequency [faultCount]bool
 }
 
-// A Group is a part of a form.
+// A Group is a section of the input form.
 type Group string
 
-// The groups of the fields.
+// The groups that a [Field] can belong to.
 const (
 	Questions Group = "questions"
 	Main      Group = "main"
@@ -47,7 +48,8 @@ const (
 	Yearly    Group = "yearly"
 )
 
-// A Field is one number: a flag, a variable of make, an input of a form, and a part of an address.
+// A Field describes one input. Each field is available as a flag, a make variable, a form input,
+// and a component of [Numbers.Address].
 type Field struct {
 	Key     string `json:"key"`
 	Label   string `json:"label"`
@@ -58,7 +60,7 @@ type Field struct {
 	value value
 }
 
-// Choices returns the words that a field takes, or nil if it takes a number.
+// Choices returns the keywords that f accepts, or nil if f is numeric.
 func (f Field) Choices() []Choice {
 	if w, ok := f.value.(word); ok {
 		return w.choices
@@ -66,7 +68,7 @@ func (f Field) Choices() []Choice {
 	return nil
 }
 
-// Fields returns all fields.
+// Fields returns a description of every input.
 func Fields() []Field { return new(Numbers).fields() }
 
 const (
@@ -74,6 +76,7 @@ const (
 	maxMasters = 7
 )
 
+// fields returns all fields, with their values bound to n.
 func (n *Numbers) fields() []Field {
 	const ms = time.Millisecond
 	all := []Field{
@@ -107,7 +110,7 @@ func (n *Numbers) fields() []Field {
 	return all
 }
 
-// A FieldError says why a number makes no sense.
+// A FieldError describes why an input is invalid.
 type FieldError struct{ Key, Problem string }
 
 func (e *FieldError) Error() string { return e.Key + ": " + e.Problem }
@@ -116,14 +119,15 @@ func refuse(key, format string, args ...any) error {
 	return &FieldError{key, fmt.Sprintf(format, args...)}
 }
 
-// Defaults returns the numbers of a run that gives none.
+// Defaults returns the inputs used when none are specified.
 func Defaults() Numbers {
 	n, _ := Parse(nil) // a test checks the error
 	return n
 }
 
-// Parse reads the numbers from their texts, by [Field.Key]. A missing or empty text means that of the preset under [PresetKey], or the
-// default. The error is a [*FieldError].
+// Parse parses and validates values, which is keyed by [Field.Key]. A missing or empty value falls
+// back to the preset named under [PresetKey], and then to the field's default. Any error is of type
+// [*FieldError].
 func Parse(values map[string]string) (Numbers, error) {
 	preset, err := presetValues(values[PresetKey])
 	if err != nil {
@@ -158,7 +162,7 @@ const (
 	maxRate          = 1e6
 )
 
-// check returns an error if the numbers do not fit each other.
+// check returns an error if the inputs are inconsistent with each other.
 func (n Numbers) check() error {
 	switch {
 	case n.Lease < minTripsPerLease*n.RoundTrip:
@@ -176,13 +180,13 @@ func (n Numbers) check() error {
 	return nil
 }
 
-// waits reports whether a client waits for a lock that is taken.
+// waits reports whether a client waits when the lock is held.
 func (n Numbers) waits() bool { return n.Losers == LosersWait || n.Shape == Leader }
 
 // queues reports whether jobs can pile up.
 func (n Numbers) queues() bool { return n.Losers == LosersWait && n.Shape != Leader }
 
-// hold returns how long a holder has the lock. A leader's term counts as a day.
+// hold returns how long a holder keeps the lock. A leader's term is taken to be a day.
 func (n Numbers) hold() time.Duration {
 	if n.Shape == Leader {
 		return max(day, 10*n.Lease)
@@ -190,16 +194,16 @@ func (n Numbers) hold() time.Duration {
 	return n.Work
 }
 
-// jobTime returns the time from one grant to the next while clients wait.
+// jobTime returns the time between consecutive grants while clients are waiting.
 func (n Numbers) jobTime() time.Duration { return n.hold() + 2*n.RoundTrip }
 
-// load returns the share of the time in which the lock is in use.
+// load returns the fraction of time that the lock is in use.
 func (n Numbers) load() float64 { return n.Rate * n.jobTime().Seconds() }
 
-// yearly reports whether the numbers say how often faults happen.
+// yearly reports whether any fault has a nonzero yearly frequency.
 func (n Numbers) yearly() bool { return n.PerYear != [faultCount]float64{} }
 
-// yearlyFaults returns the faults that happen at all.
+// yearlyFaults returns the faults with a nonzero yearly frequency.
 func (n Numbers) yearlyFaults() (all []Fault) {
 	for f := range faultCount {
 		if n.PerYear[f] > 0 {
@@ -209,20 +213,21 @@ func (n Numbers) yearlyFaults() (all []Fault) {
 	return all
 }
 
-// Options returns the options of the client. The rest are its defaults.
+// Options returns the client options that the model assumes. All other options keep their defaults.
 func (n Numbers) Options() []redlock.Option {
 	return []redlock.Option{redlock.WithTTL(n.Lease), redlock.WithAutoExtend(redlock.NoLimit), redlock.WithMasterTimeout(n.masterTimeout())}
 }
 
-// masterTimeout returns the default, unless the round trip needs more.
+// masterTimeout returns the default master timeout, raised if the round trip requires it.
 func (n Numbers) masterTimeout() time.Duration { return max(n.defaultTimeout(), 4*n.RoundTrip) }
 
-// defaultTimeout returns the default of [redlock.WithMasterTimeout] with several masters. With one, the default is at least as long.
+// defaultTimeout returns the default for [redlock.WithMasterTimeout] with multiple masters. With a
+// single master, the default is at least as long.
 func (n Numbers) defaultTimeout() time.Duration {
 	return max(min(n.Lease/20, 500*time.Millisecond), 5*time.Millisecond)
 }
 
-// Values returns the texts that [Parse] reads.
+// Values returns n in the form accepted by [Parse].
 func (n Numbers) Values() map[string]string {
 	values := map[string]string{}
 	for _, f := range n.fields() {
@@ -231,11 +236,13 @@ func (n Numbers) Values() map[string]string {
 	return values
 }
 
-// optional has the keys that an address leaves out if they have their default, because earlier releases refuse them.
+// optional lists the keys that Address omits when they have their default value, because earlier
+// releases reject them.
 var optional = []string{"shape", "losers", "names", "duplicates", "server-cost"}
 
-// Address returns the numbers as one word that a URL can carry unescaped. It includes the other defaults, so it keeps its meaning if they
-// change.
+// Address encodes n as comma-separated key=value pairs that can appear unescaped in a URL. Except
+// for a few optional keys, default values are included, so that the address keeps its meaning if
+// the defaults change.
 func (n Numbers) Address() string {
 	var pairs []string
 	for _, f := range n.fields() {
@@ -246,7 +253,7 @@ func (n Numbers) Address() string {
 	return strings.Join(pairs, ",")
 }
 
-// ParseAddress reads the text of [Numbers.Address], or a part of it.
+// ParseAddress parses a string in the format of [Numbers.Address]. Keys may be omitted.
 func ParseAddress(address string) (Numbers, error) {
 	values, err := splitAddress(address)
 	if err != nil {

@@ -1,9 +1,12 @@
-// Package odds advises a team which lock to take: one Redis, Sentinel, or Redlock. The advice follows from two answers, from the
-// guarantees of package redlock, and from formulas for the rest. [Simulate] checks the formulas against the real client in package sim.
-// The package does no I/O, so it also runs in a browser.
+// Package odds recommends a lock setup for a workload: a single Redis, Sentinel, or Redlock. The
+// advice is based on the answers to two questions (see [Data] and [GoOn]), on the guarantees of
+// package redlock, and on formulas where no guarantee applies. [Simulate] validates the formulas by
+// running the real client in package sim. The package performs no I/O, so it also runs in a
+// browser.
 //
-// A holder extends its lease automatically, and stops working when the lock's context ends. A double run is a job during which another
-// client gets the lock. docs/guide/odds.md describes the faults, and docs/design/measuring.md the formulas.
+// The model assumes that a holder extends its lease automatically and stops working when the lock's
+// context is done. A "double run" is a job during which another client acquires the lock. See
+// docs/guide/odds.md for the faults and docs/design/measuring.md for the formulas.
 package odds
 
 import (
@@ -13,92 +16,97 @@ import (
 	"github.com/quorumlock/quorumlock/quorum"
 )
 
-// Table has the figures for some numbers. It is what programs read. The texts and the advice use only the numbers, so a
-// stored table with counted figures gets them too.
+// A Table holds the machine-readable results for a set of [Numbers]. Its text and advice are
+// derived from Numbers alone, so they are also available for a stored table whose figures were
+// obtained by counting runs.
 type Table struct {
 	Numbers Numbers  `json:"numbers"`
-	Rows    []Row    `json:"rows"`             // the fewest servers first
-	Series  []Series `json:"series,omitempty"` // only with faults per year
+	Rows    []Row    `json:"rows"`             // sorted by increasing server count
+	Series  []Series `json:"series,omitempty"` // set only if fault frequencies were given
 }
 
-// A Row is one way to run the lock. All rows use the same client.
+// A Row describes one way to deploy the lock. All rows use the same client.
 type Row struct {
 	Name       string  `json:"name"`
 	Masters    int     `json:"masters"`
 	Sentinel   bool    `json:"sentinel,omitempty"`
 	Servers    int     `json:"servers"`
-	RoundTrips float64 `json:"round_trips"` // to acquire a free lock
+	RoundTrips float64 `json:"round_trips"` // needed to acquire a free lock
 	Cells      []Cell  `json:"cells"`
 
-	MasterDies Wait       `json:"master_dies"` // for a free lock
+	MasterDies Wait       `json:"master_dies"` // wait for a free lock after a master dies
 	HolderDies Wait       `json:"holder_dies"`
 	PerYear    *Incidents `json:"per_year,omitempty"`
 
-	maxLag time.Duration // Sentinel with min-replicas-to-write 1: its min-replicas-max-lag
-	rejoin bool          // the clients use redlock.WithRejoinDelay
+	maxLag time.Duration // min-replicas-max-lag, for Sentinel with min-replicas-to-write 1
+	rejoin bool          // whether clients use redlock.WithRejoinDelay
 }
 
-// A Cell has the figures of one fault at a random moment.
+// A Cell describes the effects of a single fault that occurs at a random time.
 type Cell struct {
 	Fault      string  `json:"fault"`
-	TwoHolders Chance  `json:"two_holders"` // of one name
-	Damage     Chance  `json:"damage"`      // a lost update, although the resource checks the token of each read and write
-	DoubleRuns float64 `json:"double_runs"` // the mean, over all names
+	TwoHolders Chance  `json:"two_holders"` // per lock name
+	Damage     Chance  `json:"damage"`      // lost update despite fencing every read and write
+	DoubleRuns float64 `json:"double_runs"` // expected total across all lock names
 }
 
-// An Estimate is a value and the range of the true one. A count has its 95 % interval. If the value is 0, only High says something.
+// An Estimate is an estimated value with bounds on the true value. For a value obtained by
+// counting, the bounds are the 95% confidence interval. If Value is 0, only High is meaningful.
 type Estimate struct {
 	Value float64 `json:"value"`
 	Low   float64 `json:"low"`
 	High  float64 `json:"high"`
 }
 
-// A Chance is a probability, and what it rests on. Simulated runs sample only the moments of risk, so Value is less than Events / Runs.
+// A Chance is a probability together with the evidence for it. Simulated runs sample only the
+// moments when the lock is at risk, so Value is less than Events / Runs.
 type Chance struct {
 	Estimate
 	Events int   `json:"events"`
 	Runs   int   `json:"runs"`
-	Basis  Basis `json:"basis,omitempty"` // "" for a count
+	Basis  Basis `json:"basis,omitempty"` // empty if obtained by counting
 }
 
-// A Wait is the time from a fault to the next grant, for a client that asks at that moment.
+// A Wait is the time from a fault until the next grant, for a client that requests the lock just as
+// the fault occurs.
 type Wait struct {
 	Median  time.Duration `json:"median_ns"`
 	Longest time.Duration `json:"longest_ns"`
 	Runs    int           `json:"runs"`
 }
 
-// Incidents are what all faults of a year cause.
+// Incidents holds the expected number of incidents caused by a year's faults.
 type Incidents struct {
-	Unguarded Estimate `json:"unguarded"` // two holders
-	Guarded   Estimate `json:"guarded"`   // a lost update in spite of the guard
+	Unguarded Estimate `json:"unguarded"` // two simultaneous holders
+	Guarded   Estimate `json:"guarded"`   // lost updates despite fencing token checks
 	Runs      int      `json:"runs"`
 }
 
-// A Series shows how a row changes with the lease.
+// A Series shows how a row's results vary with the lease.
 type Series struct {
 	Row    string  `json:"row"`
 	Points []Point `json:"points"`
 }
 
-// A Point has the figures of a row for one lease.
+// A Point holds a row's results for one lease duration.
 type Point struct {
 	Lease      time.Duration `json:"lease_ns"`
 	Incidents  Incidents     `json:"incidents"`
-	Bound      bool          `json:"bound,omitempty"` // most of the unguarded incidents come from upper bounds
+	Bound      bool          `json:"bound,omitempty"` // Incidents.Unguarded is mostly upper bounds
 	HolderDies Wait          `json:"holder_dies"`
 }
 
-// SentinelRow is the row of a master with two replicas. Each of the three servers also runs a Sentinel.
+// SentinelRow returns the row for a master with two replicas, where each of the three servers also
+// runs a Sentinel.
 func SentinelRow() Row { return Row{Name: "Sentinel", Masters: 1, Sentinel: true, Servers: 3} }
 
-// MastersRow is the row of 1 to 7 independent masters.
+// MastersRow returns the row for n independent masters, where n must be between 1 and 7.
 func MastersRow(n int) Row {
 	names := []string{"one Redis", "two masters", "three masters", "four masters", "five masters", "six masters", "seven masters"}
 	return Row{Name: names[n-1], Masters: n, Servers: n}
 }
 
-// rows returns the rows of the table, with the fewest servers first.
+// rows returns the table's rows, sorted by increasing server count.
 func (n Numbers) rows() []Row {
 	rows := []Row{SentinelRow()}
 	for masters := 1; masters <= maxMasters; masters++ {
@@ -112,13 +120,14 @@ func (n Numbers) rows() []Row {
 
 func (r Row) quorum() int { return quorum.Majority(r.Masters) }
 
-// mayBeDown returns how many masters the lock can spare.
+// mayBeDown returns how many masters can be down while locking stays available.
 func (r Row) mayBeDown() int { return r.Masters - r.quorum() }
 
-// mayBeFaulty returns how many masters may lose data or have a wrong clock, while the guarantees hold.
+// mayBeFaulty returns how many masters can lose data or have an incorrect clock without breaking
+// the guarantees.
 func (r Row) mayBeFaulty() int { return 2*r.quorum() - r.Masters - 1 }
 
-// Compute returns the table for numbers that [Parse] has returned.
+// Compute returns the table for n, which must have been returned by [Parse].
 func Compute(n Numbers) Table {
 	t := Table{Numbers: n}
 	for _, r := range n.rows() {
@@ -136,7 +145,7 @@ func Compute(n Numbers) Table {
 	return t
 }
 
-// incidents adds up the faults that have a frequency, over all names.
+// incidents sums the yearly incidents over all lock names and all faults with a nonzero frequency.
 func (n Numbers) incidents(r Row) (year Incidents) {
 	for _, f := range n.yearlyFaults() {
 		times := n.PerYear[f] * f.targets(n, r) * float64(n.Names)
@@ -146,7 +155,8 @@ func (n Numbers) incidents(r Row) (year Incidents) {
 	return year
 }
 
-// incidentsWithoutBounds returns the unguarded incidents of a year, without the faults for which only an upper bound is known.
+// incidentsWithoutBounds returns the number of unguarded incidents per year, excluding faults for
+// which only an upper bound is known.
 func (n Numbers) incidentsWithoutBounds(r Row) float64 {
 	known := n
 	for _, f := range n.yearlyFaults() {
@@ -157,10 +167,10 @@ func (n Numbers) incidentsWithoutBounds(r Row) float64 {
 	return known.incidents(r).Unguarded.Value
 }
 
-// mostlyBounds reports whether more than half of some incidents come from upper bounds.
+// mostlyBounds reports whether upper bounds account for more than half of an incident total.
 func mostlyBounds(all, withoutBounds float64) bool { return all > 2*withoutBounds }
 
-// series varies the lease. It leaves out the leases that do not fit the other numbers.
+// series evaluates r for a range of leases, skipping any that conflict with the other inputs.
 func (n Numbers) series(r Row) Series {
 	s, values := Series{Row: r.Name}, n.Values()
 	for _, lease := range []time.Duration{n.Lease / 10, n.Lease / 3, n.Lease, 3 * n.Lease, 10 * n.Lease} {

@@ -2,17 +2,19 @@ package odds
 
 import "strings"
 
-// The questions. They are also the cases of the advice that answers them. The advice never asks for the cost.
+// The questions, each of which is also the Case of the Advice that answers it. The user is never
+// prompted for the cost.
 const (
 	dataQuestion = "Would two holders damage data?"
 	goOnQuestion = "Must locking stay available while a server is down?"
 	costQuestion = "What does a double run cost?"
 )
 
-// Data says whether two holders would damage data, and what the resource can do about it. It is "" without an answer.
+// Data specifies whether two holders would corrupt data and what the resource can do to prevent it.
+// The empty string means that the question is unanswered.
 type Data string
 
-// The answers.
+// The possible values of [Data].
 const (
 	NoDamage    Data = "no"
 	OneDatabase Data = "database"
@@ -27,10 +29,11 @@ var dataChoices = []Choice{
 	{string(Unguarded), "yes, and the resource can check nothing"},
 }
 
-// GoOn says whether locking must go on while a server is down. It is "" without an answer.
+// GoOn specifies whether locking must stay available while a server is down. The empty string means
+// that the question is unanswered.
 type GoOn string
 
-// The answers.
+// The possible values of [GoOn].
 const (
 	MayStop       GoOn = "no"
 	AfterFailover GoOn = "failover"
@@ -45,14 +48,14 @@ var goOnChoices = []Choice{
 	{string(WithTwoDown), "yes, even while two are down"},
 }
 
-// A Shape says how the jobs of one name start.
+// A Shape is the arrival pattern of the jobs for one lock name.
 type Shape string
 
-// The shapes.
+// The possible values of [Shape].
 const (
-	Random Shape = "random" // as a Poisson process, each at a random client
-	Cron   Shape = "cron"   // at fixed times, at all clients together
-	Leader Shape = "leader" // one client keeps the lock, and all others wait
+	Random Shape = "random" // Poisson arrivals, each at a random client
+	Cron   Shape = "cron"   // at fixed times, on all clients at once
+	Leader Shape = "leader" // one client keeps the lock while the others wait
 )
 
 var shapeChoices = []Choice{
@@ -61,10 +64,11 @@ var shapeChoices = []Choice{
 	{string(Leader), "once, as a leader"},
 }
 
-// Losers says what a client does if another client has the lock.
+// Losers specifies what a client does when another client holds the lock.
 type Losers string
 
-// A loser that has waited leaves at once if it finds its job done.
+// The possible values of [Losers]. A client that waited releases the lock immediately if it finds
+// its job already done.
 const (
 	LosersWait Losers = "wait"
 	LosersSkip Losers = "skip"
@@ -72,7 +76,8 @@ const (
 
 var losersChoices = []Choice{{string(LosersWait), "wait for the lock"}, {string(LosersSkip), "skip the job"}}
 
-// Unanswered returns the fields of the questions that have no answer, unless the advice does not need them.
+// Unanswered returns the fields for the unanswered questions, or nil if the advice does not depend
+// on them.
 func (n Numbers) Unanswered() (open []Field) {
 	for _, f := range n.fields() {
 		if f.Group == Questions && f.value.String() == "" && n.Data != OneDatabase {
@@ -82,10 +87,10 @@ func (n Numbers) Unanswered() (open []Field) {
 	return open
 }
 
-// PresetKey is the key of a preset, among those of the fields.
+// PresetKey is the key that selects a preset. It is passed to [Parse] alongside the field keys.
 const PresetKey = "preset"
 
-// presets has the numbers of typical uses. They answer no question.
+// presets holds the inputs for typical workloads. A preset never answers the questions.
 var presets = []struct {
 	Choice
 	address string
@@ -97,7 +102,7 @@ var presets = []struct {
 	{Choice{"hot", "a hot counter"}, "work=3ms,rate=200/s,clients=50,lease=2s,round-trip=0.5ms"},
 }
 
-// Presets returns the words that [PresetKey] takes.
+// Presets returns the valid values for [PresetKey].
 func Presets() (all []Choice) {
 	for _, p := range presets {
 		all = append(all, p.Choice)
@@ -105,7 +110,7 @@ func Presets() (all []Choice) {
 	return all
 }
 
-// presetValues returns the texts of a preset, which may be "".
+// presetValues returns the field values of the named preset, or nil if name is empty.
 func presetValues(name string) (map[string]string, error) {
 	if name = strings.TrimSpace(name); name == "" {
 		return nil, nil

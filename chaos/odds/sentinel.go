@@ -7,22 +7,25 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/sim"
 )
 
-// These formulas count the double runs of one fault in a Sentinel group. exposure.go explains their
-// common form. TestRiskAgreesWithTheRealClientForEachShape compares them with the simulation for a
-// cut, a death and a restart, and fails if one is too low by more than [Tolerance].
+// The formulas in this file estimate the double runs caused by one fault in a Sentinel group. See
+// exposure.go for their common form. TestRiskAgreesWithTheRealClientForEachShape compares them with
+// the simulation for Cut, Death and Restart, and fails if a formula underestimates by more than a
+// factor of [Tolerance].
 
-// failover returns the mean time from the silence of a master to its replacement.
+// failover returns the mean time from when a master stops responding until it is replaced.
 func (n Numbers) failover() time.Duration { return n.DownAfter + (sim.MinElection+sim.MaxElection)/2 }
 
-// withSentinel has the formulas for a master that a replica may replace. No guarantee covers that.
-// A fault that ends before the Sentinels notice it acts as on one master. Otherwise the result is the
-// mean over a short, a middle and a long election, each of which ends in one of three ways:
+// withSentinel returns the risk for a master that can be replaced by a replica, a case that no
+// guarantee covers. A fault that clears before the Sentinels detect it has the same effect as on a
+// single master. Otherwise the result is averaged over a short, a medium and a long election, each
+// of which has one of three outcomes:
 //
-//   - The master is back, and accepts writes, before it is replaced.
-//   - The master is cut off but alive, so two masters grant.
+//   - The master comes back and accepts writes before it is replaced.
+//   - The master is partitioned but alive, so two masters grant the lock.
 //   - The master is gone, and its successor lacks the latest writes.
 //
-// In a cut, random jobs meet independently, so the chance of at least one double run is 1 - e^-x.
+// During a Cut, random jobs collide independently, so with x expected double runs the probability
+// of at least one is 1 - e^-x.
 func (m model) withSentinel(r Row, f Fault) Risk {
 	down := f.downtime(m.Numbers)
 	if down <= m.DownAfter {
@@ -48,16 +51,20 @@ func (m model) withSentinel(r Row, f Fault) Risk {
 	return Risk{Formula, x, min(1, x)}
 }
 
-// behind returns the age of the oldest write that a replica lacks: the lag, and the way there.
+// behind returns the age of the oldest write missing from a replica: the replication lag plus the
+// transit time.
 func (m model) behind() float64 { return m.Lag.Seconds() + m.trip }
 
-// backTooLate is for a master that returns during the election. The successor has none of its
-// writes since the fault. So the holder at the failover is exposed until its next extension fails: at
-// once if its grant is among these writes, and otherwise from the end of the lease that the successor
-// knows. Waiting jobs add to that, because they have piled up and start when the master returns. Their
-// term is the chance that there is such a job, times the chance that it lasts until the failover.
+// backTooLate returns the expected number of double runs when the master comes back during the
+// election. The successor lacks all writes made since the fault, so the client holding the lock at
+// the failover is exposed until its next extension fails. The exposure starts immediately if its
+// grant is among the lost writes, and otherwise when the lease known to the successor expires.
+//
+// Waiting jobs add to the risk, because they have piled up and start when the master comes back.
+// They contribute the probability that such a job exists times the probability that it lasts until
+// the failover.
 func (m model) backTooLate(down, failover float64) float64 {
-	x := m.doubleRunsOf(func(at moment) exposure { // counted from the failover
+	x := m.doubleRunsOf(func(at moment) exposure { // times are relative to the failover
 		e := exposure{0, min(m.work-at.age, m.beat), m.backoff(0)}
 		if at.age > failover+m.behind() {
 			e.from = max(0, m.lease-at.phase-failover)
@@ -71,35 +78,40 @@ func (m model) backTooLate(down, failover float64) float64 {
 	if m.Shape == Random {
 		jobs, lasts = jobs*max(jobs, m.Duplicates), lasts*(1+m.Rate*down)
 	}
-	if down > m.valid-m.beat { // the holder may have lost its lease, and a waiter takes over
+	if down > m.valid-m.beat { // the holder may have lost its lease, letting a waiter take over
 		x = max(x, m.afterLoss(math.Inf(1), 0))
 	}
 	return min(1, x+jobs*min(1, lasts))
 }
 
-// A split is a cut in which the old master keeps half of the clients, and the others get a new
-// master. Its times count from the cut.
+// A split models a network partition in which half of the clients stay with the old master and the
+// rest get a new one. Times are relative to the start of the partition.
 type split struct {
 	model
-	failover float64 // from here on, the new master grants
-	healed   float64 // from here on, all clients use the new master
-	refuses  float64 // from here on, the old master neither grants nor extends
+	failover float64 // when the new master starts granting
+	healed   float64 // when all clients have switched to the new master
+	refuses  float64 // when the old master stops granting and extending
 }
 
-// newSplit lets the old master work until the cut heals, or until min-replicas-max-lag stops it.
+// newSplit returns a split in which the old master accepts writes until the partition heals or
+// min-replicas-max-lag takes effect.
 func (m model) newSplit(r Row, failover float64) split {
 	healed := max(m.Outage.Seconds(), failover)
 	s := split{m, failover, healed, healed}
 	if r.maxLag > 0 {
-		s.refuses = min(s.healed, (r.maxLag + time.Second).Seconds()) // a master counts its replicas once a second
+		// A master counts its replicas once a second.
+		s.refuses = min(s.healed, (r.maxLag + time.Second).Seconds())
 	}
 	return s
 }
 
-// doubleRuns adds the job that runs when the cut begins, and the jobs that begin later. If the lock is
-// free at the cut, both sides grant from the failover on. If it is held, the release reaches only one
-// side, and the other is blocked until the key expires: a lease after the last extension, which is on
-// average half an interval old. Jobs that wait pile up meanwhile, and then meet on both sides.
+// doubleRuns sums the double runs for the job in progress when the partition begins and for the
+// jobs that start later.
+//
+// If the lock is free when the partition begins, both sides grant it once the failover completes.
+// If it is held, the release reaches only one side, and the other side is blocked until the key
+// expires. That happens one lease after the last extension, which on average is half an extension
+// interval old. Waiting jobs pile up on both sides in the meantime and then collide.
 func (s split) doubleRuns() float64 {
 	blocked := max(s.failover, s.lease-min(s.work, s.beat)/2)
 	x := s.holderAtCut() + (1-s.busy())*s.laterJobs(s.failover) + s.busy()*s.laterJobs(blocked)
@@ -110,18 +122,21 @@ func (s split) doubleRuns() float64 {
 	return x
 }
 
-// lastWork returns until when a holder on the old side can work, if its lease began at that time.
-// Its last extension is the last one before the master refuses. It stops when that lease ends, or
-// earlier if an extension reaches the new master after the cut has healed.
+// lastWork returns the latest time at which a holder on the old side can still be working, given
+// that its lease began at start. The holder keeps extending until the master refuses writes. It
+// stops when its final lease expires, or earlier if an extension reaches the new master after the
+// partition heals.
 func (s split) lastWork(start float64) float64 {
 	last := start + s.beat*math.Floor((s.refuses-start)/s.beat)
 	return min(last+s.valid, max(last+s.beat, s.healed+s.masterTimeout().Seconds()))
 }
 
-// holderAtCut returns the double runs of the job that has the lock when the cut begins. Each
-// side counts with its share of the clients. A holder on the old side is exposed from when its key has
-// expired on the new master until its work ends. A holder on the new side is exposed on the old
-// master, if its lease outlasts the failover. Otherwise it stops, and a waiter on each side takes over.
+// holderAtCut returns the expected number of double runs for the job that holds the lock when the
+// partition begins, weighting each side by its share of the clients.
+//
+// A holder on the old side is exposed from the time its key expires on the new master until it
+// stops working. A holder on the new side is exposed on the old master if its lease outlasts the
+// failover. Otherwise it stops, and a waiter on each side takes over.
 func (s split) holderAtCut() float64 {
 	clients, share := s.cutOff()
 	wake := s.backoff(s.failover)
@@ -130,10 +145,12 @@ func (s split) holderAtCut() float64 {
 	})
 	onNewSide := s.overJob(func(at moment) float64 {
 		expires := s.lease - at.phase
-		if s.failover < s.valid-at.phase { // the holder goes on with the new master, and its key on the old one expires
+		if s.failover < s.valid-at.phase {
+			// The holder continues on the new master while its key on the old one expires.
 			return s.against(clients).rival(at, exposure{expires, min(s.work-at.age, s.refuses), wake})
 		}
-		takenOver := s.Shape != Random && s.waits() && expires < s.refuses // by a waiter on each side
+		// A waiter on each side may take over.
+		takenOver := s.Shape != Random && s.waits() && expires < s.refuses
 		if takenOver && min(expires+s.work, s.lastWork(expires)) > s.failover {
 			return 1
 		}
@@ -142,18 +159,23 @@ func (s split) holderAtCut() float64 {
 	return share*onOldSide + (1-share)*onNewSide
 }
 
-// laterJobs returns the double runs among the jobs that begin during the cut, if the new master
-// grants from start on. A job that all clients get runs once on each side, so it counts whenever both
-// masters grant it. Random jobs meet by chance: a job on the new side overlaps each job on the old
-// side that begins less than one work time before or after it, hence 2*work. A duplicate of a random
-// job runs twice if its two clients are on different sides.
+// laterJobs returns the expected number of double runs among jobs that begin during the partition,
+// given that the new master begins granting at start.
+//
+// A job delivered to all clients runs once on each side, so it counts whenever both masters grant
+// the lock for it. Random jobs collide by chance: a job on the new side overlaps every job on the
+// old side that begins within one job duration before or after it, hence 2*work. A duplicated
+// random job runs twice if its two clients are on different sides.
 func (s split) laterJobs(start float64) float64 {
-	end := min(s.refuses+min(s.work, s.valid), s.healed+min(s.work, s.beat)/2) // of the work on the old side
+	// end is when work on the old side stops.
+	end := min(s.refuses+min(s.work, s.valid), s.healed+min(s.work, s.beat)/2)
 	if end <= start {
 		return 0
 	}
-	reaching := s.refuses - max(0, start-s.work) // the time in which the old master grants jobs that last until start
-	together := max(0, s.refuses-start)          // the time in which a job that both sides get runs twice
+	// reaching is the window in which the old master admits jobs that are still running at start.
+	reaching := s.refuses - max(0, start-s.work)
+	// together is the window in which a job delivered to both sides runs twice.
+	together := max(0, s.refuses-start)
 	if s.waits() {
 		together = reaching
 	}
@@ -166,11 +188,13 @@ func (s split) laterJobs(start float64) float64 {
 	if s.waits() {
 		newJobs = min(newRate*end, 1+(end-start)/s.jobTime().Seconds())
 	}
-	apart := 2 * share * (1 - share) * float64(s.Clients) / s.rivals // the chance that two clients are on different sides
+	// apart is the probability that two clients are on different sides.
+	apart := 2 * share * (1 - share) * float64(s.Clients) / s.rivals
 	return newJobs*min(1, oldRate*min(reaching, 2*s.work)) + s.grants*s.Duplicates*apart*together
 }
 
-// curedSentinel returns Sentinel with min-replicas-to-write, whose master stops as early as it can after a cut.
+// curedSentinel returns the Sentinel row with min-replicas-to-write configured so that a
+// partitioned master starts rejecting writes as early as possible.
 func curedSentinel() Row {
 	r := SentinelRow()
 	r.maxLag = 2 * time.Second // a replica reports once a second

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// serverSettings returns what keeps the servers from losing a lock.
+// serverSettings describes the settings that keep the servers from losing a lock.
 func (n Numbers) serverSettings(r Row) string {
 	const (
 		persistence = "appendonly yes (with CONFIG SET first, to keep their data), appendfsync always and maxmemory-policy noeviction, " +
@@ -16,7 +16,7 @@ func (n Numbers) serverSettings(r Row) string {
 	return sentences(persistence, n.againstCuts(r), clocks)
 }
 
-// roundUp rounds a time up to whole seconds, or to the larger unit in which it is printed.
+// roundUp rounds d up to a whole number of seconds, or of the larger unit used to print it.
 func roundUp(d time.Duration) time.Duration {
 	unit := time.Second
 	if d >= 3*time.Hour {
@@ -27,7 +27,8 @@ func roundUp(d time.Duration) time.Duration {
 	return (d + unit - 1).Truncate(unit)
 }
 
-// againstCuts returns the settings of Sentinel that stop a master which is cut off, or "" for another row.
+// againstCuts describes the Sentinel settings that make a partitioned master reject writes. It
+// returns "" if the row does not use Sentinel.
 func (n Numbers) againstCuts(cured Row) string {
 	if !cured.Sentinel {
 		return ""
@@ -35,10 +36,10 @@ func (n Numbers) againstCuts(cured Row) string {
 	return fmt.Sprintf("Run three Sentinels. With two replicas or more, set min-replicas-to-write 1 and min-replicas-max-lag %d.", cured.maxLag/time.Second)
 }
 
-// clientSettings returns the call for the shape of the jobs.
+// clientSettings describes the client call and options that suit the workload.
 func (n Numbers) clientSettings(r Row) string {
 	options := []string{option("WithTTL", n.Lease)}
-	if n.Shape != Leader && 3*n.Work > n.Lease { // the limit is for a job that hangs
+	if n.Shape != Leader && 3*n.Work > n.Lease { // the extension limit guards against a hung job
 		options = append(options, option("WithAutoExtend", 3*n.Work))
 	}
 	if hold := n.minHold(r); hold > 0 {
@@ -54,7 +55,8 @@ func (n Numbers) clientSettings(r Row) string {
 	return sentences(fmt.Sprintf("client.%s, %s).", call, strings.Join(options, ", ")), handling, n.repetition())
 }
 
-// minHold returns how long the lock must stay taken so that a late client does not repeat the job, or 0.
+// minHold returns how long the lock must remain held to keep a late client from repeating the job,
+// or 0 if no minimum hold applies.
 func (n Numbers) minHold(r Row) time.Duration {
 	if n.Shape != Cron || n.waits() {
 		return 0
@@ -63,10 +65,11 @@ func (n Numbers) minHold(r Row) time.Duration {
 	if r.Sentinel {
 		hold = max(hold, n.failoverWait()+startSpread)
 	}
-	return min(hold, seconds(0.5/n.Rate)) // the hold of a late client must end before the next period
+	return min(hold, seconds(0.5/n.Rate)) // a late client's hold must expire before the next period
 }
 
-// call returns a call up to its options, and what the caller must do.
+// call returns the text of the recommended call, up to but not including its options, and
+// instructions for the caller.
 func (n Numbers) call(r Row) (call, handling string) {
 	const (
 		stop     = "Stop the work when the lock's context is canceled."
@@ -75,7 +78,7 @@ func (n Numbers) call(r Row) (call, handling string) {
 		rejoin   = "If Lead returns an error, log it, wait a second and call Lead again, unless ctx is done or the error is redlock.ErrClosed."
 	)
 	acquireOrSkip := "TryAcquire(ctx, name"
-	if n.minHold(r) > 0 { // the hold allows a wait, which outlasts a short outage
+	if n.minHold(r) > 0 { // the minimum hold makes it possible to wait out a short outage
 		acquireOrSkip = "Acquire(ctx, name"
 	}
 	switch {
@@ -93,7 +96,7 @@ func (n Numbers) call(r Row) (call, handling string) {
 
 const checkIfDone = "Check under the lock whether the job is done already."
 
-// repetition warns if a job may run again after the release, or not at all.
+// repetition returns a warning if a job might run again after the release, or might not run at all.
 func (n Numbers) repetition() string {
 	switch {
 	case n.Shape == Cron && !n.waits():
@@ -104,7 +107,7 @@ func (n Numbers) repetition() string {
 	return ""
 }
 
-// option returns an option of package redlock as Go code.
+// option returns the Go expression for the named redlock option with argument d.
 func option(name string, d time.Duration) string {
 	for _, u := range []unit{{"Hour", time.Hour}, {"Minute", time.Minute}, {"Second", time.Second}} {
 		if d%u.length == 0 {

@@ -11,29 +11,30 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/sim"
 )
 
-// A Check sets a formula against the real client in the simulation.
+// A Check is the result of comparing a formula with simulated runs of the real client.
 type Check struct {
 	Row   Row
 	Fault Fault
 	Risk  Risk
 
-	TwoHolders Chance // of one name
-	DoubleRuns Chance // the mean, of one name; its events are the runs that had any
-	Agrees     bool   // the runs have not shown that the formula is too low, or that a guarantee fails
+	TwoHolders Chance // per lock name
+	DoubleRuns Chance // mean per lock name; Events counts the runs with at least one double run
+	Agrees     bool   // the runs revealed neither an underestimate nor a broken guarantee
 }
 
-// A size bounds the runs of a stratum by events of the simulation rather than by time, so that every machine plays the same runs.
+// A size limits the runs in a stratum. It counts simulation events rather than elapsed time, so
+// that every machine executes the same runs.
 type size struct{ runs, events int }
 
 var usualSize = size{runs: 2000, events: 120_000}
 
 const (
 	leastRuns   = 3
-	setupEvents = 20   // about what a new world costs
-	rareMiss    = 1e-4 // a check fails by chance with at most this probability
+	setupEvents = 20   // approximate cost of creating a simulated world, in events
+	rareMiss    = 1e-4 // maximum probability that a check fails by chance
 )
 
-// The limits of a simulation. They bound its time and its memory.
+// These limits bound a simulation's running time and memory use.
 const (
 	maxClients      = 200
 	maxLeasesPerJob = 3000
@@ -41,7 +42,8 @@ const (
 	maxEventsPerRun = 1_000_000
 )
 
-// Simulate checks each figure of the table, using all cores. If the numbers are too large for that, the error is a [*FieldError].
+// Simulate checks every figure in the table against the simulation, using all CPU cores. It returns
+// a [*FieldError] if the inputs are too large to simulate.
 func Simulate(ctx context.Context, n Numbers) ([]Check, error) {
 	var checks []Check
 	for f := range faultCount {
@@ -70,12 +72,12 @@ func Simulate(ctx context.Context, n Numbers) ([]Check, error) {
 	return checks, workers.Wait()
 }
 
-// SimulateCell checks one figure.
+// SimulateCell is like [Simulate] but checks only the figure for row r and fault f.
 func SimulateCell(ctx context.Context, n Numbers, r Row, f Fault) (Check, error) {
 	return n.simulate(ctx, r, f, usualSize)
 }
 
-// checkSize returns an error if the runs of a figure would be too large.
+// checkSize returns an error if the runs for r and f would be too large to simulate.
 func (n Numbers) checkSize(r Row, f Fault) error {
 	const tooLarge = "too large to simulate, although the formulas can answer: "
 	switch span := n.aftermath(r, f); {
@@ -122,10 +124,11 @@ func (n Numbers) simulate(ctx context.Context, r Row, f Fault, size size) (Check
 	return c, nil
 }
 
-// mix spreads the numbers of the runs over all bits, because generators with close seeds begin alike.
+// mix spreads a run number across all 64 bits, because generators with similar seeds start with
+// similar output.
 func mix(run int) uint64 { return uint64(run+1) * 0x9e3779b97f4a7c15 }
 
-// Compare returns checks as a grid.
+// Compare formats checks as a grid.
 func (n Numbers) Compare(checks []Check) Grid {
 	g := Grid{
 		Title: "Double runs per 100 faults, by the formulas and in the simulation",

@@ -13,19 +13,22 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-// A fault at a truly random moment nearly always meets a free lock, or a holder without a rival. So the runs sample only the moments and
-// arrivals that can give two holders, and each stratum has their probability as its weight.
+// A fault at a truly random time almost always hits a free lock or a holder with no rival. The
+// simulation therefore uses stratified sampling: it samples only the fault times and job arrivals
+// that can produce two holders, and weights each stratum by its probability.
 
-// A stratum is such a set of moments and arrivals.
+// A stratum is a set of fault times and job arrivals from which runs are sampled.
 type stratum struct {
 	weight float64
 	draw   func(*rand.Rand) sim.Load
 }
 
-// tripsToGrant bounds the round trips from the moment at which a job is next to its grant: a release, a message, an attempt, and a confirmation.
+// tripsToGrant is the maximum number of round trips between a job becoming next in line and its
+// grant: a release, a notification, an attempt and a confirmation.
 const tripsToGrant = 4
 
-// strata returns the strata of a figure. Those of jobs that several clients get together come on top of those of random jobs.
+// strata returns the strata for row and f. Strata for shared jobs, which several clients receive at
+// once, are in addition to those for random jobs.
 func (n Numbers) strata(row Row, f Fault) (all []stratum) {
 	random, together := n.Shape == Random, n.Shape != Random || n.Duplicates > 0
 	if span := n.aftermath(row, f); span > 0 {
@@ -52,7 +55,8 @@ func (n Numbers) strata(row Row, f Fault) (all []stratum) {
 	return all
 }
 
-// aftermath returns for how long a fault can harm jobs that begin after it. It is 0 if later leases rest on sound masters.
+// aftermath returns how long a fault can affect jobs that start after it. It returns 0 if later
+// leases depend only on healthy masters.
 func (n Numbers) aftermath(row Row, f Fault) time.Duration {
 	down, failover, roll := f.downtime(n), n.DownAfter+sim.MaxElection, time.Duration(row.Masters)*n.Restart
 	switch {
@@ -64,7 +68,8 @@ func (n Numbers) aftermath(row Row, f Fault) time.Duration {
 	return 0
 }
 
-// young returns the age up to which a job is at a special risk, or 0. Those moments get runs of their own.
+// young returns the age up to which a job is especially at risk, or 0 if there is none. That period
+// is sampled separately.
 func (n Numbers) young(row Row, f Fault) time.Duration {
 	switch {
 	case row.Sentinel && f.downtime(n) > n.DownAfter:
@@ -77,13 +82,14 @@ func (n Numbers) young(row Row, f Fault) time.Duration {
 	return 0
 }
 
-// newLoad returns a run without its jobs and its moment.
+// newLoad returns the configuration for a run, leaving the jobs and the fault time unset.
 func (n Numbers) newLoad(row Row, f Fault, r *rand.Rand) sim.Load {
 	l := sim.Load{
 		Masters: row.Masters, Options: n.Options(), Guard: chaos.GuardReadsWrites, Clients: n.Clients, Work: n.hold(), RoundTrip: n.RoundTrip,
 		Partitioned: f == Partition, Fault: n.newFault(f, r), Watch: n.Lease, MaxEvents: maxEventsPerRun, Seed: r.Uint64(),
 	}
-	switch f { // by the end of the watch, the holder has a new lease from sound masters, or none
+	// Watch until the holder has either a new lease from healthy masters or no lease at all.
+	switch f {
 	case RollingRestart:
 		l.Watch += time.Duration(row.Masters) * n.Restart
 	case Pause:
@@ -128,8 +134,11 @@ func (n Numbers) newFault(f Fault, r *rand.Rand) sim.LoadFault {
 	return sim.LoadFault{Kind: sim.MasterEmptied, Amount: n.Restart}
 }
 
-// duringJob has the moments between two times after the grant of a typical job, where negative times stand for the wait for that grant.
-// There is one such span for each grant, so the spans cover grants x length of all time. jobs returns the arrivals, and how many jobs come before that job.
+// duringJob returns the stratum of faults that occur in the interval [from, to] after a typical
+// job's grant. Negative offsets represent the wait for that grant. There is one such interval per
+// grant, so the fraction of time covered is the grant rate times the interval's length.
+//
+// The jobs function returns the arrivals and the number of jobs that precede the job in question.
 func (n Numbers) duringJob(row Row, f Fault, from, to time.Duration, jobs func(*rand.Rand) (func() sim.Job, int)) stratum {
 	share := n.model().grants * (to - from).Seconds()
 	if f == Pause {
@@ -139,14 +148,15 @@ func (n Numbers) duringJob(row Row, f Fault, from, to time.Duration, jobs func(*
 		l := n.newLoad(row, f, r)
 		if l.At = (sim.Moment{From: sim.Grant, Offset: between(r, from, to)}); l.At.Offset < 0 {
 			l.At = sim.Moment{From: sim.TurnStart, Offset: l.At.Offset - from}
-			l.Watch = min(l.Watch, 2*n.masterTimeout()+n.stay(f)) // a later grant rests on no reply from before the fault
+			// Later grants do not depend on any reply sent before the fault.
+			l.Watch = min(l.Watch, 2*n.masterTimeout()+n.stay(f))
 		}
 		l.Jobs, l.At.Turn = jobs(r)
 		return n.shortened(l)
 	}}
 }
 
-// stay returns the longest time from the moment at which a job is next to its end.
+// stay returns the maximum time from when a job becomes next in line until it finishes.
 func (n Numbers) stay(f Fault) time.Duration {
 	if f == Pause {
 		return tripsToGrant*n.RoundTrip + n.hold() + n.Pause
@@ -154,8 +164,10 @@ func (n Numbers) stay(f Fault) time.Duration {
 	return tripsToGrant*n.RoundTrip + n.hold()
 }
 
-// duringRandomJob has the moments of random jobs that have a rival. In an M/D/1 queue a job has to wait with the probability of the load, and such
-// runs take what arrives. Otherwise it is alone unless the next job arrives before it leaves.
+// duringRandomJob is like duringJob, restricted to random jobs that have a rival. In an M/D/1
+// queue, the probability that a job has to wait equals the load, and such runs place no condition
+// on later arrivals. A job that does not wait has a rival only if the next job arrives before it
+// finishes.
 func (n Numbers) duringRandomJob(row Row, f Fault, from, to time.Duration) stratum {
 	var waits float64
 	if n.queues() {
@@ -173,7 +185,7 @@ func (n Numbers) duringRandomJob(row Row, f Fault, from, to time.Duration) strat
 	return s
 }
 
-// duringSharedJob has the moments of jobs that several clients get.
+// duringSharedJob is like duringJob, restricted to jobs that several clients receive.
 func (n Numbers) duringSharedJob(row Row, f Fault, from, to time.Duration) stratum {
 	s := n.duringJob(row, f, from, to, func(r *rand.Rand) (func() sim.Job, int) { return n.ticks(r, 0), 0 })
 	if n.Shape == Random {
@@ -182,16 +194,18 @@ func (n Numbers) duringSharedJob(row Row, f Fault, from, to time.Duration) strat
 	return s
 }
 
-// around returns a run whose fault comes at a fixed time. It counts the double runs until the aftermath is over.
+// around returns a run whose fault occurs at a fixed time. The run counts double runs until the
+// fault's aftermath is over.
 func (n Numbers) around(row Row, f Fault, r *rand.Rand, at, span time.Duration) sim.Load {
 	l := n.newLoad(row, f, r)
 	l.At, l.Watch = sim.Moment{Offset: at}, span+min(n.hold(), n.Lease)
 	return l
 }
 
-// randomAround has the runs with at least two random jobs around the fault.
+// randomAround returns the stratum of runs in which at least two random jobs arrive around the time
+// of the fault.
 func (n Numbers) randomAround(row Row, f Fault, span time.Duration) stratum {
-	const settled = 20 // jobs, after which a queue has forgotten how it began
+	const settled = 20 // number of jobs after which a queue's initial state no longer matters
 	warmUp := time.Duration(float64(n.jobTime()) * min(1/math.Pow(1-min(n.load(), maxLoad), 2), settled))
 	if !n.queues() {
 		warmUp = min(warmUp, 3*n.jobTime())
@@ -200,7 +214,8 @@ func (n Numbers) randomAround(row Row, f Fault, span time.Duration) stratum {
 	some, mean := chanceWithin(n.Rate, all.Seconds()), n.Rate*all.Seconds()
 	return stratum{some - mean*math.Exp(-mean), func(r *rand.Rand) sim.Load {
 		first := arrivalWithin(r, n.Rate, all)
-		for r.Float64()*some > chanceWithin(n.Rate, (all-first).Seconds()) { // an early job is more likely to be the first of two
+		// Use rejection sampling, because an early job is more likely to be the first of two.
+		for r.Float64()*some > chanceWithin(n.Rate, (all-first).Seconds()) {
 			first = arrivalWithin(r, n.Rate, all)
 		}
 		l := n.around(row, f, r, warmUp, span)
@@ -209,9 +224,10 @@ func (n Numbers) randomAround(row Row, f Fault, span time.Duration) stratum {
 	}}
 }
 
-// togetherAround has the runs in which several clients get a job around the fault.
+// togetherAround returns the stratum of runs in which several clients receive the same job around
+// the time of the fault.
 func (n Numbers) togetherAround(row Row, f Fault, span time.Duration) stratum {
-	at, starts := n.jobTime(), n.jobTime()+span // the time of the fault, and the time in which the first job starts
+	at, starts := n.jobTime(), n.jobTime()+span // fault time; window in which the first job starts
 	weight := n.Rate * starts.Seconds()
 	switch {
 	case n.Shape == Random:
@@ -229,11 +245,11 @@ func (n Numbers) togetherAround(row Row, f Fault, span time.Duration) stratum {
 	}}
 }
 
-// waiterCycle is longer than a waiting client goes without a look at the lock.
+// waiterCycle is longer than a waiter's longest polling interval.
 const waiterCycle = 5 * time.Second
 
-// shortened leaves out most of a job that lasts many leases, where extensions and looks only repeat themselves. It keeps the order of all
-// arrivals, and the times around the fault.
+// shortened removes most of a job that spans many leases, since the extensions and polls merely
+// repeat. It preserves the order of all arrivals and the timing around the fault.
 func (n Numbers) shortened(l sim.Load) sim.Load {
 	kept := max(n.Lease, n.Fsync, n.Lag, waiterCycle)
 	if n.hold() <= 3*kept {
@@ -266,8 +282,9 @@ func (n Numbers) shortened(l sim.Load) sim.Load {
 	return l
 }
 
-// queue returns the arrivals of a job that has to wait, after those of the jobs before it. By the Pollaczek-Khinchine formula, its wait is
-// the sum of a geometric number of uniform shares of one job's time.
+// queue returns the arrival times of a job that has to wait (the last element) and of the jobs
+// ahead of it. By the Pollaczek-Khinchine formula, the wait is the sum of a geometrically
+// distributed number of terms, each uniform between 0 and jobTime.
 func (n Numbers) queue(r *rand.Rand) []time.Duration {
 	wait := between(r, 0, n.jobTime())
 	for r.Float64() < n.load() {
@@ -282,7 +299,8 @@ func (n Numbers) queue(r *rand.Rand) []time.Duration {
 	return times
 }
 
-// randomJobs returns some given arrivals, and then those of a Poisson process. Each goes to a random client.
+// randomJobs returns a generator that yields the given arrivals followed by Poisson arrivals. Each
+// job goes to a random client.
 func (n Numbers) randomJobs(r *rand.Rand, given ...time.Duration) func() sim.Job {
 	var last time.Duration
 	return func() sim.Job {
@@ -295,10 +313,11 @@ func (n Numbers) randomJobs(r *rand.Rand, given ...time.Duration) func() sim.Job
 	}
 }
 
-// Jobs returns the arrivals of random jobs from time 0 on, without any condition.
+// Jobs returns a generator of unconditioned random job arrivals, starting at time 0.
 func (n Numbers) Jobs(r *rand.Rand) func() sim.Job { return n.randomJobs(r) }
 
-// ticks returns the arrivals of a job that several clients get: two for a duplicate, and otherwise all. Only cron repeats it.
+// ticks returns a generator for the arrivals of a shared job. A duplicate goes to two clients, and
+// any other shared job goes to all of them. Only cron jobs repeat.
 func (n Numbers) ticks(r *rand.Rand, start time.Duration) func() sim.Job {
 	var copies []sim.Job
 	tick, spread := 0, seconds(min(n.model().spread(), 1/n.Rate))
@@ -322,7 +341,7 @@ func (n Numbers) ticks(r *rand.Rand, start time.Duration) func() sim.Job {
 	}
 }
 
-// arrivalWithin returns the time of the next arrival, given that there is one within d.
+// arrivalWithin samples the time of the next arrival, given that one occurs within d.
 func arrivalWithin(r *rand.Rand, rate float64, d time.Duration) time.Duration {
 	return seconds(-math.Log1p(-r.Float64()*chanceWithin(rate, d.Seconds())) / rate)
 }

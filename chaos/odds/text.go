@@ -7,20 +7,21 @@ import (
 	"text/tabwriter"
 )
 
-// A Grid is a table for readers. Its first line has the heads, and its first column the names of the lines.
+// A Grid is a human-readable table. The first line holds the column headings, and the first column
+// holds the line labels.
 type Grid struct {
 	Title string
 	Lines [][]string
 	Notes []string
 }
 
-// A column shows the worst figure of some rows.
+// A column shows the worst figure among its rows.
 type column struct {
 	head string
 	rows []Row
 }
 
-// columns returns so few that they fit a phone.
+// columns returns the columns of the summary grid, which are few enough to fit on a phone screen.
 func (n Numbers) columns() []column {
 	all := []column{{"one Redis", []Row{MastersRow(1)}}, {"Sentinel", []Row{SentinelRow()}}, {"3 or 5 masters", []Row{MastersRow(3), MastersRow(5)}}}
 	if !slices.Contains([]int{1, 3, 5}, n.Masters) {
@@ -29,7 +30,8 @@ func (n Numbers) columns() []column {
 	return all
 }
 
-// per100 returns the double runs of all names in 100 faults, for the worst of some rows and faults.
+// per100 formats the double runs per 100 faults across all lock names, for the worst combination of
+// the given rows and faults.
 func (n Numbers) per100(rows []Row, faults ...Fault) string {
 	worst := Risk{Basis: Guarantee}
 	for _, r := range rows {
@@ -42,7 +44,7 @@ func (n Numbers) per100(rows []Row, faults ...Fault) string {
 	return worst.text(100 * float64(n.Names))
 }
 
-// whileDown says what locking does while a server is down for good.
+// whileDown describes what happens to locking when a server is permanently down.
 func (n Numbers) whileDown(r Row) string {
 	switch {
 	case r.Sentinel:
@@ -53,7 +55,7 @@ func (n Numbers) whileDown(r Row) string {
 	return "stops"
 }
 
-// Grid returns the table that goes with the advice.
+// Grid returns the summary table that accompanies the advice.
 func (t Table) Grid() Grid {
 	n := t.Numbers
 	g := Grid{Title: "Double runs per 100 faults"}
@@ -83,7 +85,8 @@ func (t Table) Grid() Grid {
 	return g
 }
 
-// perYear returns the incidents of the worst row of a column. It marks them as a bound if most of them come from bounds.
+// perYear formats the yearly incidents for the worst row in c. The result is marked as an upper
+// bound if it comes mostly from upper bounds.
 func (n Numbers) perYear(c column) string {
 	var worst, withoutBounds float64
 	possible := false
@@ -110,7 +113,8 @@ func (n Numbers) notes() []string {
 	}
 }
 
-// aboutUnnoticedPause explains why a pause past the lease causes no double run here, although it loses an update in make chaos.
+// aboutUnnoticedPause explains why a pause that outlasts the lease causes no double run here, even
+// though it causes a lost update in "make chaos".
 func (n Numbers) aboutUnnoticedPause() string {
 	why := "The paused holder does lose its lease. Its row shows ≈0 only because no other client requests the lock during the pause"
 	if n.Shape == Cron && !n.waits() {
@@ -119,7 +123,7 @@ func (n Numbers) aboutUnnoticedPause() string {
 	return why + ". A retry or a manual start would get the lock."
 }
 
-// Details returns each fault and each row by itself.
+// Details returns a grid that lists every fault and every row separately.
 func (t Table) Details() Grid {
 	n := t.Numbers
 	g := Grid{Title: "Double runs per 100 faults, for each fault", Lines: [][]string{{"fault"}}}
@@ -135,7 +139,8 @@ func (t Table) Details() Grid {
 	return g
 }
 
-// Leases returns how the lease changes the incidents of a year. It has no lines without frequencies.
+// Leases returns a grid showing how the yearly incidents vary with the lease. The grid is empty if
+// no fault frequencies were given.
 func (t Table) Leases() Grid {
 	n := t.Numbers
 	if !n.yearly() {
@@ -157,7 +162,7 @@ func (t Table) Leases() Grid {
 	return g
 }
 
-// Settings names the numbers that the grid does not.
+// Settings describes the inputs that [Table.Grid] does not show.
 func (t Table) Settings() string {
 	n := t.Numbers
 	jobs, twice := fmt.Sprintf("Jobs take %s, and start at a rate of %s", Duration(n.Work), rateText(n.Rate)), ""
@@ -189,7 +194,7 @@ func (t Table) Settings() string {
 	return text
 }
 
-// String returns the title and the lines for a terminal.
+// String formats the title and lines for display in a terminal.
 func (g Grid) String() string {
 	var b strings.Builder
 	w := tabwriter.NewWriter(&b, 0, 0, 2, ' ', 0)

@@ -11,7 +11,8 @@ import (
 	"time"
 )
 
-// A value reads and writes one number. Its errors complete a sentence that begins with the text.
+// A value parses and formats one input. Errors from set are phrased to follow the offending text,
+// as in `"-1" is negative`.
 type value interface {
 	set(text string) error
 	String() string
@@ -22,10 +23,10 @@ type unit struct {
 	length time.Duration
 }
 
-// units has the longest first.
+// units lists the units used for formatting, longest first.
 var units = []unit{{"day", day}, {"h", time.Hour}, {"min", time.Minute}, {"s", time.Second}, {"ms", time.Millisecond}, {"us", time.Microsecond}}
 
-// spellings has the units of a time. Each may also be a plural.
+// spellings maps the accepted time unit names to their lengths. Plurals are accepted too.
 var spellings = map[string]time.Duration{
 	"ns": time.Nanosecond, "us": time.Microsecond, "µs": time.Microsecond, "μs": time.Microsecond,
 	"ms": time.Millisecond, "msec": time.Millisecond, "millisecond": time.Millisecond, "s": time.Second, "sec": time.Second, "second": time.Second,
@@ -39,7 +40,7 @@ var (
 	errTooRare  = errors.New("is less than one job a year, the minimum")
 )
 
-// number reads a finite number that is not negative.
+// number parses a finite, non-negative number.
 func number(text string) (float64, error) {
 	x, err := strconv.ParseFloat(strings.TrimSpace(text), 64)
 	switch {
@@ -50,13 +51,15 @@ func number(text string) (float64, error) {
 	case x < 0:
 		return 0, errNegative
 	}
-	return math.Abs(x), nil // -0 is 0
+	return math.Abs(x), nil // normalize -0 to 0
 }
 
-// timePart matches a number with its unit. A space may stand between the two, but not inside one.
+// timePart matches a number followed by a unit. Spaces are allowed between the two but not within
+// either.
 var timePart = regexp.MustCompile(`^\s*((?:\d+\.?\d*|\.\d+)(?:e[+-]?\d+)?)\s*(\pL+)`)
 
-// parseTime reads a time of one or more parts, such as 1m30s, 2 hours or 1h 30min.
+// parseTime parses a duration with one or more components, such as "1m30s", "2 hours" or "1h
+// 30min".
 func parseTime(text string) (time.Duration, error) {
 	text = strings.ToLower(strings.TrimSpace(text))
 	switch x, err := number(text); {
@@ -87,6 +90,7 @@ func parseTime(text string) (time.Duration, error) {
 	}
 }
 
+// A duration is a value for a length of time within inclusive bounds.
 type duration struct {
 	d           *time.Duration
 	least, most time.Duration
@@ -114,6 +118,7 @@ func (v duration) String() string {
 	return strings.Replace(v.d.String(), "µ", "u", 1)
 }
 
+// A rate is a value for a job rate, such as "6/min".
 type rate struct{ perSecond *float64 }
 
 func (v rate) set(text string) error {
@@ -142,7 +147,7 @@ func (v rate) set(text string) error {
 	return nil
 }
 
-// String returns a text that gives exactly this rate, with a whole number if there is one.
+// String returns text that parses back to exactly the same rate, using a whole number if possible.
 func (v rate) String() string {
 	for _, u := range []unit{{"s", time.Second}, {"min", time.Minute}, {"h", time.Hour}, {"day", day}, {"week", 7 * day}} {
 		if jobs := math.Round(*v.perSecond * u.length.Seconds()); jobs/u.length.Seconds() == *v.perSecond {
@@ -152,8 +157,10 @@ func (v rate) String() string {
 	return plain(*v.perSecond) + "/s"
 }
 
+// plain formats x without an exponent.
 func plain(x float64) string { return strconv.FormatFloat(x, 'f', -1, 64) }
 
+// A count is a value for an integer within inclusive bounds.
 type count struct {
 	n           *int
 	least, most int
@@ -186,6 +193,7 @@ func (v seed) set(text string) (err error) {
 
 func (v seed) String() string { return strconv.FormatUint(*v.n, 10) }
 
+// A frequency is a value for the number of faults per year.
 type frequency struct {
 	perYear *float64
 	given   *bool
@@ -210,7 +218,7 @@ func (v frequency) String() string {
 	return plain(*v.perYear)
 }
 
-// money has any currency.
+// money is a value for an amount in any currency.
 type money struct {
 	amount *float64
 	given  *bool // nil if the field has a default
@@ -234,6 +242,7 @@ func (v money) String() string {
 	return plain(*v.amount)
 }
 
+// A share is a value for a fraction between 0 and 1, which may be written as a percentage.
 type share struct{ x *float64 }
 
 func (v share) set(text string) (err error) {
@@ -249,9 +258,10 @@ func (v share) set(text string) (err error) {
 
 func (v share) String() string { return plain(*v.x) }
 
-// A Choice is one of the words that a field takes.
+// A Choice is a keyword that a field accepts, along with its description.
 type Choice struct{ Word, About string }
 
+// A word is a value restricted to a set of case-insensitive keywords.
 type word struct {
 	text    *string
 	choices []Choice
@@ -269,7 +279,7 @@ func (v word) set(text string) error {
 
 func (v word) String() string { return *v.text }
 
-// Describe lists choices for a message.
+// Describe formats choices as a list for use in a message.
 func Describe(choices []Choice) string {
 	var words []string
 	for _, c := range choices {

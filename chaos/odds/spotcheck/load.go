@@ -14,7 +14,7 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-// A load has the jobs of all names, and observes who is at work.
+// A load runs the jobs for all lock names and detects when two of them overlap.
 type load struct {
 	inside []atomic.Int32
 	broken []atomic.Bool
@@ -34,8 +34,8 @@ func startLoad(ctx context.Context, n odds.Numbers, clients []*redlock.Client) *
 	return l
 }
 
-// startLeaders lets each client lead each name for as long as it can. The names start apart, so that a fault meets each at another
-// moment between two extensions.
+// startLeaders has every client lead each lock name for as long as it can. Start times are
+// staggered so that a fault hits each name at a different point between extensions.
 func (l *load) startLeaders(ctx context.Context, n odds.Numbers, clients []*redlock.Client) {
 	for name := range n.Names {
 		delay := rand.N(n.Lease / 3)
@@ -49,7 +49,7 @@ func (l *load) startLeaders(ctx context.Context, n odds.Numbers, clients []*redl
 	}
 }
 
-// startJobs starts jobs at random times, each with a random name at a random client.
+// startJobs starts jobs at random times, each with a random lock name and client.
 func (l *load) startJobs(ctx context.Context, n odds.Numbers, clients []*redlock.Client) {
 	meanGap := float64(time.Second) / (n.Rate * float64(n.Names))
 	for next := time.Now(); await.Sleep(ctx, time.Until(next)) == nil; next = next.Add(time.Duration(rand.ExpFloat64() * meanGap)) {
@@ -57,6 +57,8 @@ func (l *load) startJobs(ctx context.Context, n odds.Numbers, clients []*redlock
 	}
 }
 
+// do runs one job under the lock and records whether it overlapped another. It ignores the client's
+// error, because only observed overlaps count.
 func (l *load) do(ctx context.Context, client *redlock.Client, name int, work time.Duration) {
 	client.Do(ctx, fmt.Sprint("lock-", name), func(ctx context.Context, _ *redlock.Lock) error {
 		if l.inside[name].Add(1) > 1 {
@@ -64,10 +66,10 @@ func (l *load) do(ctx context.Context, client *redlock.Client, name int, work ti
 		}
 		defer l.inside[name].Add(-1)
 		return await.Sleep(ctx, work)
-	}) // only the observer counts
+	})
 }
 
-// takeBroken returns the number of names that have had two holders since the last call.
+// takeBroken returns the number of lock names that have had two holders since the previous call.
 func (l *load) takeBroken() (broken int) {
 	for i := range l.broken {
 		if l.broken[i].Swap(false) {

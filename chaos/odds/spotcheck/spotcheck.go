@@ -1,8 +1,8 @@
-// Package spotcheck is plumbing of the chaos harness: it checks some formulas of package odds
-// against real servers.
+// Package spotcheck validates some of the formulas in package odds against real servers. It is an
+// implementation detail of the chaos harness.
 //
-// Many names use the same servers, each with jobs of its own. So one fault meets each name at a random moment, and gives as many runs as
-// there are names.
+// Many lock names share the same servers, each with its own jobs. A single fault therefore hits
+// each name at a random point and yields one run per name.
 package spotcheck
 
 import (
@@ -17,18 +17,19 @@ import (
 	"github.com/quorumlock/quorumlock/internal/await"
 )
 
-// Address has the numbers that all cases share. They make breaks frequent, and waits short. The round trip stands for loopback.
+// Address holds the inputs common to all cases, in the format of [odds.Numbers.Address]. They are
+// chosen to make violations frequent and waits short. The round trip approximates loopback.
 const Address = "clients=4,round-trip=1ms,lag=0,restart=100ms,outage=6s,down-after=2s"
 
-// A Case is a cell of the table, for some jobs.
+// A Case is one cell of the odds table for a particular workload.
 type Case struct {
-	Jobs   string // the rest of the address
+	Jobs   string // workload inputs, appended to Address
 	Row    odds.Row
 	Fault  odds.Fault
-	Faults int // one after the other, each on the next master
+	Faults int // number of faults to inject in sequence, each on the next master
 }
 
-// Cases returns the cells that the check measures.
+// Cases returns the cases to measure.
 func Cases() []Case {
 	const (
 		busy    = "names=200,lease=4s,work=1s,rate=30/min"
@@ -42,22 +43,25 @@ func Cases() []Case {
 		{busy, odds.MastersRow(5), odds.Partition, 10},
 		{busy, odds.MastersRow(6), odds.Partition, 6},
 		{busy, odds.MastersRow(3), odds.RollingRestart, 3},
-		{leaders, odds.MastersRow(1), odds.Restart, 1}, // afterwards, all leaders extend at the same moment
+		// Inject only one fault, because afterward all leaders extend at the same moment.
+		{leaders, odds.MastersRow(1), odds.Restart, 1},
 		{many, odds.MastersRow(1), odds.Restart, 5},
 	}
 }
 
-// Result has the chance of two holders for one name and one fault.
+// A Result holds the predicted and measured probability of two holders, per lock name and fault.
 type Result struct {
 	Formula odds.Risk
 	Real    odds.Chance
-	Restart time.Duration // the mean of the real restarts, which the formula takes; 0 if there were none
+	Restart time.Duration // mean measured restart time, used in the formula; 0 if no restarts
 }
 
-// mostTooHigh is the factor by which a formula may exceed real servers. So a fault that had no effect cannot confirm a formula.
+// mostTooHigh is the factor by which a prediction may exceed the measurement on real servers. It
+// prevents a fault that had no effect from confirming a formula.
 const mostTooHigh = 10
 
-// Agrees reports whether a guarantee has held, or a formula is close to the count.
+// Agrees reports whether the guarantee held or, for a formula, whether the prediction is close to
+// the measurement.
 func (r Result) Agrees() bool {
 	if r.Formula.Basis == odds.Guarantee {
 		return r.Real.Events == 0
@@ -66,13 +70,14 @@ func (r Result) Agrees() bool {
 	return r.Real.Low <= odds.Tolerance*r.Formula.Chance && !tooHigh
 }
 
-// fewestEvents is how many events a formula must expect. With fewer, a count shows nothing.
+// fewestEvents is the minimum number of events a formula must predict for a measurement to be
+// meaningful.
 const fewestEvents = 5
 
-// warmUp lets the queues of the locks forget that they began empty.
+// warmUp is the time allowed for the initially empty lock queues to reach a steady state.
 const warmUp = 5 * time.Second
 
-// Check measures a cell on new servers of the pool, and computes it.
+// Check measures c on fresh servers from pool and computes the corresponding prediction.
 func (c Case) Check(ctx context.Context, pool *masters.Pool) (Result, error) {
 	n, err := odds.ParseAddress(Address + "," + c.Jobs)
 	if err != nil {
@@ -82,7 +87,8 @@ func (c Case) Check(ctx context.Context, pool *masters.Pool) (Result, error) {
 	if err != nil {
 		return Result{}, fmt.Errorf("%s, %v: %w", c.Row.Name, c.Fault, err)
 	}
-	n.Restart = cmp.Or(r.Restart, n.Restart) // a busy machine takes longer, and the holder has less time left then
+	// Restarts take longer on a busy machine, which leaves the holder less time afterward.
+	n.Restart = cmp.Or(r.Restart, n.Restart)
 	r.Formula = n.Risk(c.Row, c.Fault)
 	if expected := r.Formula.Chance * float64(r.Real.Runs); r.Formula.Basis != odds.Guarantee && expected < fewestEvents {
 		return r, masters.Unsupported("the machine was so busy that most jobs ended during the restart")
