@@ -1,7 +1,7 @@
 //go:build unix
 
-// Command peers runs the locks of other libraries and systems. It compares their speed with that of quorumlock, and it lets the chaos
-// harness play its scenarios with them.
+// Command peers runs locks from other libraries and systems. It benchmarks them against quorumlock
+// and lets the chaos harness run its scenarios on them.
 package main
 
 import (
@@ -22,7 +22,7 @@ import (
 )
 
 func main() {
-	logging.Disable() // go-redis also returns what it logs as errors
+	logging.Disable() // the problems that go-redis logs are also returned as errors
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	root := &cobra.Command{

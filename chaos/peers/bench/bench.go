@@ -1,27 +1,29 @@
-// Package bench is plumbing of the chaos harness: it compares the speed of quorumlock with that of
-// redsync, redislock, rueidislock and etcd, on servers that it starts itself.
+// Package bench benchmarks quorumlock against redsync, redislock, rueidislock and etcd, on servers
+// that it starts itself. It is an implementation detail of the chaos harness.
 //
-// The command "make bench" measures all the figures of docs/results/speed.md. Afterward you can run each of its two
-// parts alone, or for longer:
+// Running "make bench" produces all the figures in docs/results/speed.md. Afterward, you can run
+// either of its two parts separately, or for longer:
 //
 //	out/peers bench --rounds 15 --interval 2s --redlock out/redlock
 //	out/peers contend --rounds 5 --processes 2,10,50
 //
-// The lock libraries that the benchmark compares are called contenders. The benchmark repeats each measurement in
-// several rounds, and in each round the contenders run one after the other. A reported rate is the median of the
-// rounds, and a percentile is computed from the samples of all rounds. A ratio is the median of the rounds' ratios, so
-// dividing two reported rates may give a slightly different number.
+// The lock libraries being compared are called contenders. Each measurement is repeated for several
+// rounds, and within a round the contenders take turns. Throughput is reported as the median across
+// rounds, while percentiles are computed from the samples of all rounds. A ratio is the median of
+// the per-round ratios, so dividing two reported throughputs may give a slightly different number.
 //
 // # Contenders
 //
-// Every contender has a lease of 10 s, and opens its connections before the measurement begins. The timeouts are so
-// long that no request reaches them. redsync keeps its default delays between attempts, and "fail fast" means that
-// redsync does not wait for the slowest masters. redislock retries every 100 ms. It and rueidislock run on one master,
-// so the benchmark compares them with quorumlock on one master. contenders.go has all settings.
+// Every contender uses a 10 s lease and opens its connections before the measurement begins.
+// Timeouts are long enough that no request hits them. redsync uses its default retry delays, and
+// its "fail fast" variant does not wait for the slowest masters. redislock retries every 100 ms.
+// Both redislock and rueidislock run on a single master, so they are compared with quorumlock on a
+// single master. See contenders.go for the complete settings.
 //
 // # Networks
 //
-// A relay process simulates the distance by delaying each reply and each new connection by one round trip.
+// A relay process simulates network latency by delaying each reply and each new connection by one
+// round trip.
 //
 //	network            round trips to the  to etcd's   from the leader to the
 //	                   five masters, ms    leader, ms  other members, ms
@@ -30,34 +32,36 @@
 //	20 ms away         20, 20, 20, 20, 20  20          no delay
 //	loopback           no relay            not measured
 //
-// The third master to answer completes the quorum. A contender that needs only one master uses the third master. etcd's
-// leader is the nearest member, which is the best case for etcd.
+// The third master to reply completes the quorum, and single-master contenders use that master.
+// etcd's leader is its nearest member, which is the best case for etcd.
 //
-// To give a figure in round trips, the benchmark divides the measured time by the delay of the third master.
+// A figure in round trips is the measured time divided by the third master's delay.
 //
-// The clients, the servers and the relay share the processors and the disk of one machine. This sharing favors
-// contenders that need fewer servers or fewer packets. The servers keep their data in TMPDIR, so fsync costs nothing if
-// that folder is in memory.
+// The clients, the servers and the relay share one machine's CPUs and disk, which favors contenders
+// that need fewer servers or fewer packets. The servers store their data in TMPDIR, so fsync is
+// free if that folder is in memory.
 //
 // # Loads
 //
-// "Round trips to acquire": Callers arrive at random times, and each takes a lock with a new name. A caller starts on
-// time even if earlier callers have not finished. Otherwise a slow contender would receive fewer calls, and so look
-// faster than it is.
+// "Round trips to acquire": Callers arrive at random times, and each acquires a lock with a new
+// name. A caller starts on schedule even if earlier callers have not finished. Otherwise a slow
+// contender would receive fewer calls and appear faster than it is.
 //
-// "Handover": One client releases a lock for which a second client waits. The figure is the median time from the start
-// of the release until the second client has the lock. Meanwhile, each client also takes 100 other locks per second.
+// "Handover": One client releases a lock that a second client is waiting for. The figure is the
+// median time from the start of the release until the second client holds the lock. Meanwhile, each
+// client also acquires 100 other locks per second.
 //
-// "Pairs per second": Each caller takes a lock with a new name, releases it, and starts again at once. All callers
-// share one client, except in the row with 32 clients, which stands for 32 processes. Those clients run in one program,
-// but share no connection.
+// "Pairs per second": Each caller acquires and releases locks in a tight loop, using a new name
+// each time. All callers share one client, except in the 32-client row, which models 32 processes.
+// Those clients run in a single program but share no connections.
 //
-// The benchmark runs echo under "redlock run", and measures the median time until the output appears. Each further row
-// shows how much time one more condition adds to the row above.
+// "redlock run": The benchmark runs echo under the command and measures the median time until its
+// output appears. Each subsequent row shows the time that one more condition adds to the row above.
 //
-// "One lock, many processes": The processes compete for one lock on five masters on loopback, for 2.5 s. Each process
-// asks again as soon as it has released the lock. The worst wait includes calls that were still waiting at the end.
-// "Fewest grants" is the count of the least successful process. The polls of waiters do not count as attempts.
+// "One lock, many processes": The processes compete for 2.5 s for one lock on five loopback
+// masters. Each process requests the lock again as soon as it releases it. The worst wait includes
+// calls still waiting when time runs out. "Fewest grants" is the number of grants to the least
+// successful process. Polls by waiters do not count as attempts.
 //
 // To profile the client, run:
 //
@@ -79,15 +83,16 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/peers/locks"
 )
 
-// Settings say how long a comparison measures, and which programs it starts.
+// Settings specifies how long a benchmark runs and which programs it starts.
 type Settings struct {
-	Rounds   int           // how often each contender runs
+	Rounds   int           // number of times each contender runs
 	Interval time.Duration // how long a contender runs in each round
-	Peers    string        // the path of the program peers
-	Redlock  string        // the path of the program redlock; if it is empty, its start is not measured
+	Peers    string        // path to the peers binary
+	Redlock  string        // path to the redlock binary; if empty, its startup is not measured
 }
 
-// Compare runs all contenders and prints Markdown to out. It reports its progress to progress.
+// Compare benchmarks all contenders, writing the results to out as Markdown and status messages to
+// progress.
 func Compare(ctx context.Context, s Settings, out, progress io.Writer) (err error) {
 	if s.Rounds < 1 || s.Interval <= 0 {
 		return errors.New("--rounds and --interval must be positive")
@@ -127,7 +132,8 @@ func Compare(ctx context.Context, s Settings, out, progress io.Writer) (err erro
 	return nil
 }
 
-// describe prints the versions, and what the relay and the disk of this machine add to a round trip.
+// describe prints the software versions and the latency that the relay and this machine's disk add
+// to a round trip.
 func (b *testbed) describe(ctx context.Context, out io.Writer) error {
 	versions, err := masters.ProcessForBenchmarks.Available(ctx)
 	if err != nil {

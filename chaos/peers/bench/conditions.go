@@ -6,7 +6,7 @@ import (
 	"github.com/quorumlock/quorumlock/internal/speed"
 )
 
-// A condition is a load on a network.
+// A condition is a combination of load and network under which the contenders are measured.
 type condition struct {
 	name    string
 	network network
@@ -14,7 +14,7 @@ type condition struct {
 	rows    func(condition, results) table
 }
 
-// sections are the tables that compare the contenders. The README has the first one.
+// sections defines the comparison tables. The first one appears in the README.
 var sections = []struct {
 	title      string
 	conditions []condition
@@ -33,7 +33,7 @@ var sections = []struct {
 	}},
 }
 
-// results has the samples of each contender that ran, in the order of the rounds.
+// results maps each contender that ran to its samples, ordered by round.
 type results map[*contender][]float64
 
 // row returns a row with a cell for each contender.
@@ -47,6 +47,7 @@ func (r results) row(name string, cell func(*contender) string) []string {
 	return append([]string{name}, cells...)
 }
 
+// percentileRows reports the median and 99th percentile latency, in round trips.
 func percentileRows(of condition, r results) table {
 	trip := of.network.quorumMS()
 	return table{r.row(of.name, func(c *contender) string {
@@ -54,10 +55,12 @@ func percentileRows(of condition, r results) table {
 	})}
 }
 
+// medianRows reports the median latency, in round trips.
 func medianRows(of condition, r results) table {
 	return table{r.row(of.name, func(c *contender) string { return fmt.Sprintf("%.1f", median(r[c])/of.network.quorumMS()) })}
 }
 
+// rateRows reports each contender's median throughput and how quorumlock compares with it.
 func rateRows(of condition, r results) table {
 	return table{
 		r.row(of.name, func(c *contender) string { return fmt.Sprintf("%.0f", median(r[c])) }),
@@ -70,7 +73,8 @@ func rateRows(of condition, r results) table {
 	}
 }
 
-// ratio divides within each round, and returns the median. So what slows down the machine for a whole round changes no ratio.
+// ratio returns the median of the per-round ratios, so that a machine slowdown lasting a whole
+// round does not affect the result.
 func ratio(dividends, divisors []float64) float64 {
 	var ratios []float64
 	for round, dividend := range dividends {

@@ -21,14 +21,14 @@ import (
 
 const (
 	ttl          = 10 * time.Second
-	replyTimeout = 5 * time.Second // so long that a busy machine does not fail the run
+	replyTimeout = 5 * time.Second // long enough that a busy machine does not fail the run
 )
 
-// A contender is a library with its settings.
+// A contender is a lock library in a particular configuration.
 type contender struct {
 	name    string
 	connect func(*closers, endpoints) (locker, error)
-	rival   *contender // the quorumlock that it is compared with
+	rival   *contender // quorumlock configuration to compare against
 }
 
 var (
@@ -49,10 +49,11 @@ var (
 	}
 )
 
-// A locker is one client. It waits for a lock until ctx ends.
+// A locker acquires locks through a single client. It blocks until the lock is acquired or ctx is
+// done.
 type locker func(ctx context.Context, name string) (release func() error, err error)
 
-// pair takes a lock with a new name each time.
+// pair returns a function that acquires and releases a lock, using a new name on each call.
 func (acquire locker) pair(ctx context.Context) speed.Pair {
 	return func(_ int, held func()) error {
 		release, err := acquire(ctx, newName())
@@ -66,7 +67,7 @@ func (acquire locker) pair(ctx context.Context) speed.Pair {
 
 var namesUsed atomic.Int64
 
-// newName returns the name of a free lock. All names have the same length.
+// newName returns an unused lock name. All names have the same length.
 func newName() string { return fmt.Sprintf("bench:%010d", namesUsed.Add(1)) }
 
 func (c *closers) client(addrs []string, opts ...redlock.Option) (*redlock.Client, error) {
@@ -124,7 +125,8 @@ func (c *closers) rueidislock(at endpoints) (locker, error) {
 
 func (c *closers) redislock(at endpoints) (locker, error) {
 	client := redislock.New(c.open(at.single())[0])
-	options := &redislock.Options{RetryStrategy: redislock.LinearBackoff(100 * time.Millisecond)} // by default it does not wait
+	// By default, redislock does not wait for a held lock.
+	options := &redislock.Options{RetryStrategy: redislock.LinearBackoff(100 * time.Millisecond)}
 	return func(ctx context.Context, name string) (func() error, error) {
 		lock, err := client.Obtain(ctx, name, ttl, options)
 		return func() error { return lock.Release(context.Background()) }, err
@@ -136,7 +138,7 @@ func (c *closers) etcdMutex(at endpoints) (locker, error) {
 	if err != nil {
 		return nil, err
 	}
-	// Without a deadline, the library waits forever for a cluster that has failed.
+	// Without a deadline, the library would wait forever on a failed cluster.
 	ctx, cancel := context.WithTimeout(context.Background(), startTimeout)
 	defer cancel()
 	lease, err := client.Grant(ctx, int64(ttl.Seconds()))

@@ -15,11 +15,12 @@ import (
 const etcdMembers = 3
 
 type etcdCluster struct {
-	forClients, forMembers []string           // where the members listen
-	admins                 []*clientv3.Client // one for each member
+	forClients, forMembers []string           // the members' listen addresses
+	admins                 []*clientv3.Client // one per member
 }
 
-// startEtcd starts members with etcd's default settings. They reach each other through the relay.
+// startEtcd starts an etcd cluster with default settings. Its members communicate through the
+// relay.
 func (b *testbed) startEtcd(ctx context.Context) error {
 	var addrs []string
 	for range 2 * etcdMembers {
@@ -51,7 +52,7 @@ func (b *testbed) startEtcd(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
 	for i, member := range members {
-		if _, err := member.receive(ctx); err != nil { // its first line says that it is ready
+		if _, err := member.receive(ctx); err != nil { // the first line of output signals readiness
 			return fmt.Errorf("start etcd: %w", err)
 		}
 		admin, err := b.openEtcd(e.forClients[i])

@@ -12,22 +12,29 @@ import (
 	"github.com/quorumlock/quorumlock/internal/speed"
 )
 
-// A load is what the clients of a contender do in one round. It returns at least one sample.
+// A load is the work that a contender's clients perform in one round. Its run function returns at
+// least one sample.
 type load struct {
 	clients      int
-	callers      int // for whom each client opens connections beforehand
-	warmUpRounds int // that do not count, because a client may open further connections only under this load
+	callers      int // number of callers that each client opens connections for in advance
+	warmUpRounds int // rounds to discard, since a client may open more connections under this load
 	run          func(ctx context.Context, clients []locker, interval time.Duration) (samples []float64, err error)
 }
 
 const (
-	arrivalIntervals = 2 // in a round, because a 99th percentile needs many samples
+	// arrivalIntervals is the number of intervals in a round of arrivals. A 99th percentile needs
+	// many samples.
+	arrivalIntervals = 2
 	arrivalHold      = 5 * time.Millisecond
-	mostCallers      = 64                     // at a time, or a slow machine would never catch up; the delay of further callers counts
-	waiterSetup      = 150 * time.Millisecond // for a waiter to find the lock held and to subscribe
+	// mostCallers limits concurrent callers; without it, a slow machine would never catch up. The
+	// delay imposed on further callers counts toward their latency.
+	mostCallers = 64
+	// waiterSetup is the time allowed for a waiter to find the lock held and subscribe.
+	waiterSetup = 150 * time.Millisecond
 )
 
-// nonstop lets the callers of each client repeat pairs. Its sample is the pairs per second of all.
+// nonstop returns a load in which the callers of n clients acquire and release locks in a tight
+// loop. Its only sample is the total number of acquire-release pairs per second.
 func nonstop(n, callersOfEach int) load {
 	return load{clients: n, callers: callersOfEach, run: func(ctx context.Context, clients []locker, interval time.Duration) ([]float64, error) {
 		callers := make(speed.Callers, n*callersOfEach)
@@ -37,7 +44,8 @@ func nonstop(n, callersOfEach int) load {
 	}}
 }
 
-// arrivals lets callers arrive by chance. Its samples are their times to acquire, in milliseconds.
+// arrivals returns a load in which callers arrive at random. Its samples are their acquisition
+// latencies in milliseconds.
 func arrivals(perSecond float64) load {
 	return load{clients: 1, callers: mostCallers, warmUpRounds: 1, run: func(ctx context.Context, clients []locker, interval time.Duration) ([]float64, error) {
 		return arrive(clients[0].pair(ctx), perSecond, 0, func(planned time.Duration) bool {
@@ -46,8 +54,9 @@ func arrivals(perSecond float64) load {
 	}}
 }
 
-// arrive starts callers as a Poisson process, until more returns false for the time of the next one. It does not wait for earlier
-// callers, and it counts from the planned arrival. Otherwise a slow contender would get less load, and hide its delays.
+// arrive starts callers as a Poisson process until more returns false for the next arrival time. It
+// does not wait for earlier callers, and it measures latency from the scheduled arrival. Otherwise
+// a slow contender would receive less load, which would hide its delays.
 func arrive(pair speed.Pair, perSecond float64, seed uint64, more func(planned time.Duration) bool) (waitsMS []float64, err error) {
 	timer, err := newTimer()
 	if err != nil {
@@ -75,7 +84,8 @@ func arrive(pair speed.Pair, perSecond float64, seed uint64, more func(planned t
 	return waitsMS, err
 }
 
-// handOvers passes locks from one client to another, while both also take other locks. Its samples are in milliseconds.
+// handOvers returns a load that passes locks from one client to another while both are also
+// acquiring other locks. Its samples are the handover times in milliseconds.
 func handOvers(othersPerSecond float64) load {
 	return load{clients: 2, callers: 16, run: func(ctx context.Context, clients []locker, interval time.Duration) (gapsMS []float64, err error) {
 		busy, stop := context.WithCancel(ctx)
@@ -96,7 +106,7 @@ func handOvers(othersPerSecond float64) load {
 	}}
 }
 
-// handOver returns the time from the holder's call of the release to the waiter's grant.
+// handOver measures the time from the holder's release call until the waiter acquires the lock.
 func handOver(ctx context.Context, holder, waiter locker) (time.Duration, error) {
 	name := newName()
 	release, err := holder(ctx, name)
@@ -113,7 +123,7 @@ func handOver(ctx context.Context, holder, waiter locker) (time.Duration, error)
 		granted = time.Now()
 		return release()
 	})
-	time.Sleep(waiterSetup + rand.N(waiterSetup/3)) // not in step with a waiter that polls
+	time.Sleep(waiterSetup + rand.N(waiterSetup/3)) // jitter avoids lockstep with a polling waiter
 	released := time.Now()
 	if err := errors.Join(release(), waiting.Wait()); err != nil {
 		return 0, err

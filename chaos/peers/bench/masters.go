@@ -12,7 +12,8 @@ import (
 	"github.com/quorumlock/quorumlock/internal/child"
 )
 
-// fleet is the redis-servers of a comparison. Each master has a client that no contender uses.
+// A fleet is a set of Redis servers used in a benchmark. Each master has its own client, which no
+// contender uses.
 type fleet []*masters.Master
 
 const fleetSize = 5
@@ -24,7 +25,8 @@ func (f fleet) addrs() (addrs []string) {
 	return addrs
 }
 
-// closers owns the servers, clients and folders that its methods create. It closes the last one first.
+// closers owns the servers, clients and folders created by its methods, and closes them in reverse
+// order.
 type closers []func() error
 
 func (c *closers) add(closer func() error) { *c = append(*c, closer) }
@@ -56,7 +58,8 @@ func (c *closers) startFleet(ctx context.Context, p masters.Persistence) (fleet,
 	return all, err
 }
 
-// open returns a client for each address. All contenders that use go-redis have the same options, with a connection for every caller.
+// open returns a client for each address. All contenders based on go-redis use these options, which
+// allow one connection per caller.
 func (c *closers) open(addrs []string) (clients []redis.UniversalClient) {
 	for _, addr := range addrs {
 		client := redis.NewClient(&redis.Options{Addr: addr, PoolSize: 200})

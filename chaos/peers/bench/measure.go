@@ -12,10 +12,12 @@ import (
 	"github.com/quorumlock/quorumlock/internal/speed"
 )
 
-// settleTime lets a contender finish its work in the background, so that it does not slow down the next one.
+// settleTime lets a contender finish its background work so that it does not slow down the next
+// one.
 const settleTime = 20 * time.Millisecond
 
-// measure lets the contenders run in turn, again and again, so that a change in the machine's speed affects all of them.
+// measure runs the contenders round-robin, so that changes in the machine's speed affect all of
+// them.
 func (b *testbed) measure(ctx context.Context, of condition) (_ results, err error) {
 	at, err := b.use(ctx, of.network)
 	if err != nil {
@@ -40,7 +42,7 @@ func (b *testbed) measure(ctx context.Context, of condition) (_ results, err err
 	r := results{}
 	for i, c := range slices.Repeat(running, of.load.warmUpRounds+b.Rounds) {
 		time.Sleep(settleTime)
-		runtime.GC() // or this contender would pay for the garbage of the last one
+		runtime.GC() // do not charge this contender for the previous one's garbage
 		limited, cancel := context.WithTimeout(ctx, arrivalIntervals*b.Interval+time.Minute)
 		samples, err := of.load.run(limited, clients[c], b.Interval)
 		cancel()
@@ -54,7 +56,7 @@ func (b *testbed) measure(ctx context.Context, of condition) (_ results, err err
 	return r, nil
 }
 
-// warmUp opens the connections that so many callers need, and loads the scripts.
+// warmUp opens the connections needed for n callers per client and loads the scripts.
 func warmUp(ctx context.Context, clients []locker, n int) error {
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
@@ -65,7 +67,8 @@ func warmUp(ctx context.Context, clients []locker, n int) error {
 	})
 }
 
-// medianTimes repeats the steps in their order, and returns the median time of each, in milliseconds. One more pass warms up.
+// medianTimes runs the steps in order for the given number of passes, after one warm-up pass. It
+// returns each step's median duration in milliseconds.
 func medianTimes(passes int, steps ...func() error) (medians []float64, err error) {
 	times := make([][]float64, len(steps))
 	for range 1 + passes {

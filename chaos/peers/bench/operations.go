@@ -13,7 +13,7 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-// manyNames measures AcquireAll, and the methods of its result.
+// manyNames measures AcquireAll, and Extend and Release on its result.
 func (b *testbed) manyNames(ctx context.Context) (table, error) {
 	at, err := b.use(ctx, remote)
 	if err != nil {
@@ -45,7 +45,7 @@ func (b *testbed) manyNames(ctx context.Context) (table, error) {
 	}}, nil
 }
 
-// commandStart measures how long redlock run takes to start its command.
+// commandStart measures how long "redlock run" takes to start its command.
 func (b *testbed) commandStart(ctx context.Context) (table, error) {
 	const name = "`redlock run` until the command starts"
 	if b.Redlock == "" {
@@ -56,7 +56,7 @@ func (b *testbed) commandStart(ctx context.Context) (table, error) {
 	if err := errors.Join(nearErr, farErr); err != nil {
 		return nil, err
 	}
-	silent := b.durable[len(b.durable)-1] // the quorum stays as far away as it was
+	silent := b.durable[len(b.durable)-1] // pausing this master leaves quorum latency unchanged
 	if _, err := silent.Pause(ctx); err != nil {
 		return nil, err
 	}
@@ -69,6 +69,7 @@ func (b *testbed) commandStart(ctx context.Context) (table, error) {
 	}, errors.Join(err, silent.Resume(ctx))
 }
 
+// medianStart returns the median time until echo, started by "redlock run", prints its output.
 func (b *testbed) medianStart(ctx context.Context, n network) (ms float64, err error) {
 	at, err := b.use(ctx, n)
 	if err != nil {
@@ -80,7 +81,8 @@ func (b *testbed) medianStart(ctx context.Context, n network) (ms float64, err e
 		var printed writeTime
 		var stderr strings.Builder
 		cmd := exec.CommandContext(ctx, b.Redlock, "run", "--masters", urls, "--key", newName(), "--", "echo")
-		cmd.Env = []string{"PATH=" + os.Getenv("PATH")} // the user's variables are for other masters
+		// Drop the user's environment variables, which are meant for other masters.
+		cmd.Env = []string{"PATH=" + os.Getenv("PATH")}
 		cmd.Stdout, cmd.Stderr = &printed, &stderr
 		start := time.Now()
 		if err := cmd.Run(); err != nil {
@@ -91,7 +93,7 @@ func (b *testbed) medianStart(ctx context.Context, n network) (ms float64, err e
 	return median(times), nil
 }
 
-// writeTime is a writer that keeps only the time of the last write.
+// writeTime is an io.Writer that records only the time of the last write.
 type writeTime struct{ time.Time }
 
 func (w *writeTime) Write(p []byte) (int, error) {
@@ -99,7 +101,7 @@ func (w *writeTime) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// slotExtension measures whether the traffic of an extension grows with the number of holders.
+// slotExtension measures whether an extension's network traffic grows with the number of holders.
 func (b *testbed) slotExtension(ctx context.Context) (table, error) {
 	const slots = 250
 	alone, aloneErr := b.extensionBytes(ctx, 1, redlock.WithExclusive())
@@ -110,6 +112,8 @@ func (b *testbed) slotExtension(ctx context.Context) (table, error) {
 	}}, errors.Join(aloneErr, err)
 }
 
+// extensionBytes returns the median number of bytes exchanged with a master to extend a lock that
+// has the given number of holders.
 func (b *testbed) extensionBytes(ctx context.Context, holders int, kind redlock.Option) (int64, error) {
 	counter, err := proxy.New(b.volatile[0].Addr())
 	if err != nil {

@@ -13,7 +13,8 @@ import (
 	"github.com/quorumlock/quorumlock/internal/await"
 )
 
-// CompareProcesses lets each number of processes compete for one lock, and prints a Markdown table.
+// CompareProcesses benchmarks processes competing for a single lock, once for each process count in
+// sizes, and writes a Markdown table to out.
 func CompareProcesses(ctx context.Context, s Settings, sizes []int, out io.Writer) (err error) {
 	if s.Rounds < 1 || s.Interval <= 0 || len(sizes) == 0 || slices.Min(sizes) < 1 {
 		return errors.New("--rounds, --interval and --processes must be positive")
@@ -48,16 +49,17 @@ func CompareProcesses(ctx context.Context, s Settings, sizes []int, out io.Write
 	return nil
 }
 
+// A contest holds the masters and worker processes used by CompareProcesses.
 type contest struct {
 	Settings
 	fleet   fleet
 	workers []*program[outcome]
 }
 
-// A score has a library's values of each round.
+// A score holds one library's measurements, with one element per round.
 type score struct{ grantsPerSecond, attemptsPerGrant, worstWaitMS, fewestGrants []float64 }
 
-// row measures the libraries in turn, and returns the medians.
+// row measures the two libraries alternately and returns a table row of the medians.
 func (c contest) row(ctx context.Context, processes int, hold time.Duration) ([]string, error) {
 	var ours, rival score
 	for _, s := range slices.Repeat([]*score{&ours, &rival}, c.Rounds) {
@@ -75,7 +77,7 @@ func (c contest) row(ctx context.Context, processes int, hold time.Duration) ([]
 	}, nil
 }
 
-// round starts a job in so many processes at the same moment, and adds the result to s.
+// round starts j simultaneously in the given number of processes and appends the results to s.
 func (c contest) round(ctx context.Context, processes int, j job, s *score) error {
 	master := c.fleet[0].Client()
 	if err := master.ConfigResetStat(ctx).Err(); err != nil {
@@ -95,12 +97,13 @@ func (c contest) round(ctx context.Context, processes int, j job, s *score) erro
 		total = outcome{total.Grants + o.Grants, total.Attempts + o.Attempts, max(total.WorstWait, o.WorstWait)}
 		fewest = min(fewest, o.Grants)
 	}
-	if j.Redsync { // it has no trace, but each attempt is one SET
+	if j.Redsync { // redsync has no tracing hooks, but each attempt sends one SET
 		stats, err := master.InfoMap(ctx, "commandstats").Result()
 		if err != nil {
 			return err
 		}
-		fmt.Sscanf(stats["Commandstats"]["cmdstat_set"], "calls=%d", &total.Attempts) // an unused command has no line
+		// The entry is missing if SET was never called.
+		fmt.Sscanf(stats["Commandstats"]["cmdstat_set"], "calls=%d", &total.Attempts)
 	}
 	s.grantsPerSecond = append(s.grantsPerSecond, float64(total.Grants)/c.Interval.Seconds())
 	s.attemptsPerGrant = append(s.attemptsPerGrant, float64(total.Attempts)/float64(total.Grants))

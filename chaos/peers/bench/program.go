@@ -14,6 +14,7 @@ type program[R any] struct {
 	stderr child.Tail
 }
 
+// startProgram starts a child process, which is killed when owner is closed.
 func startProgram[R any](owner *closers, path string, args ...string) (p *program[R], err error) {
 	p = new(program[R])
 	cmd := exec.Command(path, args...)
@@ -25,6 +26,7 @@ func startProgram[R any](owner *closers, path string, args ...string) (p *progra
 	return p, nil
 }
 
+// ask sends a request and waits for the reply.
 func (p *program[R]) ask(ctx context.Context, request any) (reply R, err error) {
 	if err := p.Requests.Encode(request); err != nil {
 		return reply, err
@@ -32,6 +34,7 @@ func (p *program[R]) ask(ctx context.Context, request any) (reply R, err error) 
 	return p.receive(ctx)
 }
 
+// receive waits for the next reply. It returns an error if the process exits or ctx is done first.
 func (p *program[R]) receive(ctx context.Context) (reply R, err error) {
 	select {
 	case reply = <-p.Replies:

@@ -10,7 +10,8 @@ import (
 	"time"
 )
 
-// relay is a process that runs Relay. In the process of the contenders, their goroutines would add to its delays.
+// A relay is a child process running [Relay]. If it shared a process with the contenders, their
+// goroutines would inflate its delays.
 type relay struct{ *program[string] }
 
 type linkRequest struct {
@@ -18,7 +19,7 @@ type linkRequest struct {
 	RoundTrip time.Duration
 }
 
-// link sets the round trip to a server, and returns the address that has this delay.
+// link sets the round-trip time to target and returns the address to dial to get that delay.
 func (r relay) link(ctx context.Context, target string, ms float64) (string, error) {
 	return r.ask(ctx, linkRequest{target, time.Duration(ms * float64(time.Millisecond))})
 }
@@ -33,8 +34,9 @@ func (r relay) links(ctx context.Context, targets []string, ms []float64) (addrs
 	return addrs, nil
 }
 
-// Relay is the network of Compare. It opens and changes links until its input ends. Unlike the proxy of the harness, it has no faults,
-// keeps delays to a fraction of a millisecond, and also delays the opening of a connection.
+// Relay simulates the network for [Compare]. It creates and updates links as requested until in
+// reaches EOF. Unlike the harness's proxy, it injects no faults, keeps delays accurate to a
+// fraction of a millisecond, and also delays connection setup.
 func Relay(in io.Reader, out io.Writer) error {
 	var listeners closers
 	defer listeners.close()
@@ -63,7 +65,8 @@ func Relay(in io.Reader, out io.Writer) error {
 	return nil
 }
 
-// A link delays the replies of one server by a whole round trip. That takes half as many timers as a delay in each direction.
+// A link delays one server's replies by a full round trip, which takes half as many timers as
+// delaying each direction.
 type link struct {
 	net.Listener
 	target    string
@@ -83,7 +86,8 @@ func (l *link) acceptAll() {
 	}
 }
 
-// serve relays one connection. After any failure it closes the connection, so that the client reports an error.
+// serve relays one connection. On any failure it closes the connection so that the client reports
+// an error.
 func (l *link) serve(client net.Conn) {
 	defer client.Close()
 	timer, err := newTimer()
@@ -91,7 +95,7 @@ func (l *link) serve(client net.Conn) {
 		return
 	}
 	defer timer.close()
-	if timer.sleepUntil(l.due()) != nil { // the handshake of TCP
+	if timer.sleepUntil(l.due()) != nil { // simulate the TCP handshake
 		return
 	}
 	server, err := net.Dial("tcp", l.target)
@@ -119,7 +123,7 @@ func (l *link) serve(client net.Conn) {
 	}
 }
 
-// readEach passes on the bytes of each read, until the connection ends.
+// readEach calls pass with the data from each read until conn is closed or fails.
 func readEach(conn net.Conn, pass func([]byte)) {
 	buffer := make([]byte, 16<<10)
 	for {

@@ -7,10 +7,11 @@ import (
 	"unicode/utf8"
 )
 
-// A table is a heading, then rows of the same length. The first column holds words, the others numbers.
+// A table is a header row followed by rows of the same length. The first column holds labels and
+// the rest hold numbers.
 type table [][]string
 
-// write prints a Markdown table whose columns are aligned, for readers in a terminal.
+// write prints t as a Markdown table, with the columns aligned for reading in a terminal.
 func (t table) write(w io.Writer, title string) {
 	fmt.Fprintf(w, "\n### %s\n\n", title)
 	widths := make([]int, len(t[0]))

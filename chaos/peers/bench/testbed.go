@@ -7,10 +7,11 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/live/masters"
 )
 
-// A network has the round trips to the servers, in milliseconds. The leader of etcd is as near as the first master, which is its best case.
+// A network specifies the round-trip times to the servers, in milliseconds. The etcd leader is as
+// close as the first master, which is the best case for etcd.
 type network struct {
-	masters [fleetSize]float64   // from the client, in rising order
-	members [etcdMembers]float64 // from the leader of etcd, which is the first
+	masters [fleetSize]float64   // from the client, in ascending order
+	members [etcdMembers]float64 // from the etcd leader, which is the first member
 	direct  bool                 // no relay, no persistence, and no etcd
 }
 
@@ -23,7 +24,7 @@ var (
 )
 
 const (
-	middle       = fleetSize / 2 // the master whose reply completes a quorum
+	middle       = fleetSize / 2 // index of the master whose reply completes a quorum
 	startTimeout = time.Minute
 )
 
@@ -35,10 +36,10 @@ type endpoints struct {
 	etcd    string
 }
 
-// single returns the master for a lock that uses only one. It is as far away as the quorum.
+// single returns the master to use for a single-master lock. Its latency equals the quorum's.
 func (e endpoints) single() []string { return e.masters[middle : middle+1] }
 
-// A testbed has the servers of a comparison, and the relay in front of them.
+// A testbed holds a benchmark's servers and the relay in front of them.
 type testbed struct {
 	Settings
 	closers
@@ -60,7 +61,7 @@ func (b *testbed) start(ctx context.Context) (err error) {
 	return b.startEtcd(ctx)
 }
 
-// use sets the delays of all links.
+// use applies n's delays to all links and returns the addresses that clients should dial.
 func (b *testbed) use(ctx context.Context, n network) (at endpoints, err error) {
 	if n.direct {
 		return endpoints{masters: b.volatile.addrs()}, nil
@@ -71,7 +72,8 @@ func (b *testbed) use(ctx context.Context, n network) (at endpoints, err error) 
 	if err := b.etcd.electFirst(ctx); err != nil {
 		return at, err
 	}
-	// A member sends its Raft messages as replies, on connections that the other members open. So its link delays all that it sends.
+	// A member sends its Raft messages as replies on connections opened by the other members, so
+	// its link delays everything it sends.
 	if _, err := b.relay.links(ctx, b.etcd.forMembers, n.members[:]); err != nil {
 		return at, err
 	}

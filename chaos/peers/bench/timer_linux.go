@@ -7,7 +7,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// A timer is a timer of the kernel. Those of Go are up to a millisecond late in an idle process, which is a whole round trip between zones.
+// A timer wraps a kernel timerfd. Go's own timers fire up to a millisecond late in an idle process,
+// which is as long as a full round trip between zones.
 type timer struct {
 	fd   int
 	file *os.File

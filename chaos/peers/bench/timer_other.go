@@ -4,7 +4,8 @@ package bench
 
 import "time"
 
-// A timer is as precise as those of Go. The time of PING in the output shows how precise that is.
+// A timer falls back to time.Sleep and shares its precision, which can be judged from the PING time
+// in the benchmark's output.
 type timer struct{}
 
 func newTimer() (timer, error) { return timer{}, nil }

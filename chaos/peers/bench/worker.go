@@ -11,7 +11,7 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// A job tells a process to take and release a lock from Start to End.
+// A job instructs a worker to acquire and release a lock repeatedly from Start until End.
 type job struct {
 	Lock       string
 	Redsync    bool
@@ -19,14 +19,15 @@ type job struct {
 	Start, End time.Time
 }
 
-// An outcome is what a process reports about a job.
+// An outcome is a worker's result for one job.
 type outcome struct {
 	Grants    int
-	Attempts  int64 // of quorumlock
+	Attempts  int64 // counted only for quorumlock
 	WorstWait time.Duration
 }
 
-// Work is one process of CompareProcesses. It prints an empty outcome when it has connected, and carries out jobs until its input ends.
+// Work runs one worker process for [CompareProcesses]. It writes an empty outcome once it is
+// connected, then executes jobs until in reaches EOF.
 func Work(ctx context.Context, addrs []string, in io.Reader, out io.Writer) error {
 	var opened closers
 	defer opened.close()

@@ -16,11 +16,13 @@ var etcdKind = Kind{
 	open: openEtcd,
 }
 
+// An etcdLock is a Lock backed by an etcd mutex. A client uses one session for all its locks, and
+// mutexes that share a session do not exclude each other.
 type etcdLock struct {
 	selfRenewing
 	Config
 	client  *clientv3.Client
-	session *concurrency.Session // one for all locks of a client: two mutexes of one session do not exclude each other
+	session *concurrency.Session
 	mutex   *concurrency.Mutex
 }
 
@@ -32,7 +34,7 @@ func openEtcd(_ context.Context, c Config) (Lock, error) {
 func (l *etcdLock) connect() (err error) {
 	l.client, err = clientv3.New(clientv3.Config{
 		Endpoints:            l.Servers,
-		DialKeepAliveTime:    10 * time.Second, // otherwise a request to a stopped member can wait forever
+		DialKeepAliveTime:    10 * time.Second, // or a request to a paused member could hang
 		DialKeepAliveTimeout: time.Second,
 	})
 	return err
@@ -54,7 +56,7 @@ func (l *etcdLock) Acquire(ctx context.Context) (int64, error) {
 	return l.mutex.Header().Revision, nil
 }
 
-// newSession begins a session, which renews its lease until the client ends.
+// newSession starts a session, which renews its lease until the client is closed.
 func (l *etcdLock) newSession(ctx context.Context) error {
 	lease, err := l.client.Grant(ctx, int64(math.Ceil(l.TTL.Seconds())))
 	if err != nil {
@@ -67,9 +69,12 @@ func (l *etcdLock) newSession(ctx context.Context) error {
 	return err
 }
 
-// abandon lets the session end after a failed request. The request may have been carried out, and would otherwise keep the lock taken.
-// It also connects again. The library sends requests to all connected members in turn, and notices only after 11 s that one has stopped. A new
-// connection to a stopped member does not get ready, so the library does not use it.
+// abandon lets the session expire after a failed request, because the request may have taken effect
+// and would otherwise leave the lock held.
+//
+// It also reconnects. The library sends requests round-robin to all connected members and takes 11
+// s to notice that one is paused. A new connection to a paused member never becomes ready, so the
+// library does not use it.
 func (l *etcdLock) abandon(err error) error {
 	l.client.Close()
 	l.session = nil

@@ -1,8 +1,8 @@
-// Package locks is plumbing of the chaos harness: it has the locks of other libraries and systems.
-// Each lock has a file of its own, which uses its library as the library's documentation
-// recommends.
+// Package locks adapts locks from other libraries and systems to a common interface. It is an
+// implementation detail of the chaos harness. Each lock lives in its own file and uses its library
+// the way the library's documentation recommends.
 //
-// To add a lock, implement Lock in a new file, and add the lock to All.
+// To add a lock, implement [Lock] in a new file and add it to [All].
 package locks
 
 import (
@@ -15,58 +15,62 @@ import (
 	"time"
 )
 
-// A Lock is one client of a lock. After a release or a loss, the client can acquire the lock again.
+// A Lock is one client's handle on a lock. It can be acquired again after it is released or lost.
 type Lock interface {
-	// Acquire makes one attempt. It returns the fencing token, or 0 if the lock has none. The error matches ErrHeld if another client
-	// has the lock.
+	// Acquire makes a single attempt to acquire the lock. It returns the fencing token, or 0 if the
+	// lock does not issue tokens. The error matches ErrHeld if another client holds the lock.
 	Acquire(ctx context.Context) (token int64, err error)
 
-	// Remaining returns how long the lock is valid, as the library tells its user: 0 if it is lost, and NoEnd if it has no lease. Some
-	// libraries renew the lease and report only its loss. Before a loss, Remaining then returns a whole lease.
+	// Remaining returns how much longer the lock is valid according to the library: 0 if it is
+	// lost, or NoEnd if it has no lease. Some libraries renew the lease automatically and report
+	// only its loss. For those, Remaining returns the full lease until the lock is lost.
 	Remaining(ctx context.Context) (time.Duration, error)
 
+	// Extend renews the lease. It does nothing if the lock needs no explicit renewal.
 	Extend(ctx context.Context) error
 
+	// Release releases the lock.
 	Release(ctx context.Context) error
 }
 
 // NoEnd is the remaining time of a lock without a lease.
 const NoEnd time.Duration = math.MaxInt64
 
-// selfRenewing is part of a lock whose library renews the lease.
+// selfRenewing provides a no-op Extend for locks whose library renews the lease automatically.
 type selfRenewing struct{}
 
 func (selfRenewing) Extend(context.Context) error { return nil }
 
+// Errors returned by the methods of [Lock].
 var (
 	ErrHeld = errors.New("another client has the lock")
 	ErrLost = errors.New("the lock is lost")
 )
 
-// Config says which lock a client wants.
+// A Config specifies the lock that a client opens.
 type Config struct {
 	Name    string
-	TTL     time.Duration // of the lease
-	Servers []string      // URLs of Redis masters, or host:port of other servers
+	TTL     time.Duration // lease duration
+	Servers []string      // Redis master URLs, or host:port for other systems
 }
 
-// A Kind is a lock that the harness can test.
+// A Kind describes a lock implementation that the harness can test.
 type Kind struct {
 	Name        string `json:"name"`
 	About       string `json:"about"`
-	Servers     string `json:"servers"` // the system that it needs
-	Count       int    `json:"count"`   // of servers
+	Servers     string `json:"servers"` // type of server required
+	Count       int    `json:"count"`   // number of servers
 	MinTTL      int64  `json:"min_ttl_ms"`
-	Token       bool   `json:"token"`       // whether it has fencing tokens
-	Version     string `json:"version"`     // of its servers, with their name; "" if they are Redis
-	Measured    string `json:"measured"`    // how its servers run for measurements; "" if they are Redis
-	Unavailable string `json:"unavailable"` // why this machine cannot run its servers
+	Token       bool   `json:"token"`       // whether the lock issues fencing tokens
+	Version     string `json:"version"`     // server name and version; "" for Redis
+	Measured    string `json:"measured"`    // server setup used for measurements; "" for Redis
+	Unavailable string `json:"unavailable"` // why the servers cannot run on this machine
 
 	open func(context.Context, Config) (Lock, error)
 }
 
-// Library returns the path of a Go module, or of a package in it, and the version of the module in this program. The path of a module may
-// lack the major version.
+// Library returns path followed by the version of its module that is linked into this program. The
+// path names either a module, with or without its major version suffix, or a package within one.
 func Library(path string) string {
 	if info, ok := debug.ReadBuildInfo(); ok {
 		for _, module := range info.Deps {
@@ -78,7 +82,7 @@ func Library(path string) string {
 	return path
 }
 
-// All returns all locks.
+// All returns every supported lock.
 func All() []Kind {
 	return []Kind{
 		redsyncKind,
@@ -92,7 +96,7 @@ func All() []Kind {
 	}
 }
 
-// ByName returns a lock.
+// ByName returns the lock with the given name.
 func ByName(name string) (Kind, error) {
 	for _, kind := range All() {
 		if kind.Name == name {

@@ -12,8 +12,8 @@ var postgresAdvisoryKind = Kind{
 	open: openPostgresAdvisory,
 }
 
-// postgresAdvisory is a lock that belongs to a connection of its own. A pool could give the connection to another caller, and PostgreSQL
-// grants the lock to that caller again.
+// postgresAdvisory is an advisory lock held on a dedicated connection. A pool could hand the
+// connection to another caller, and PostgreSQL would then grant the lock to that caller too.
 type postgresAdvisory struct {
 	selfRenewing
 	Config
@@ -26,7 +26,7 @@ func openPostgresAdvisory(_ context.Context, c Config) (Lock, error) {
 	if err != nil {
 		return nil, err
 	}
-	db.SetMaxIdleConns(0) // so Close ends a connection, and with it the lock
+	db.SetMaxIdleConns(0) // make Close actually disconnect, which releases the lock
 	return &postgresAdvisory{Config: c, db: db}, nil
 }
 
@@ -43,7 +43,8 @@ func (l *postgresAdvisory) Acquire(ctx context.Context) (_ int64, err error) {
 	return 0, err
 }
 
-// query asks the server about the lock. After an error it ends the connection, because the state of the lock is unknown.
+// query runs statement with the lock name as its argument. On error it closes the connection,
+// because the lock's state is then unknown.
 func (l *postgresAdvisory) query(ctx context.Context, result *bool, statement string) error {
 	if l.conn == nil {
 		return ErrLost
@@ -56,7 +57,7 @@ func (l *postgresAdvisory) query(ctx context.Context, result *bool, statement st
 	return err
 }
 
-// Remaining checks the connection: the lock lasts as long.
+// Remaining checks that the connection is alive, since the lock lasts as long as the connection.
 func (l *postgresAdvisory) Remaining(ctx context.Context) (time.Duration, error) {
 	var alive bool
 	if err := l.query(ctx, &alive, `SELECT $1 <> ''`); err != nil {

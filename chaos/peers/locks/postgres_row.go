@@ -14,7 +14,7 @@ var postgresRowKind = Kind{
 	open: openPostgresRow,
 }
 
-// postgresRow is a lock in a table. The server's clock measures the lease.
+// postgresRow is a lock stored as a table row. The lease is measured by the server's clock.
 type postgresRow struct {
 	Config
 	db     *sql.DB
@@ -27,7 +27,8 @@ func openPostgresRow(ctx context.Context, c Config) (Lock, error) {
 	if err != nil {
 		return nil, err
 	}
-	// Two clients that create the same table at once would fail. So the first statement lets one client after the other do it.
+	// Creating the same table concurrently would fail, so the first statement serializes the
+	// clients.
 	_, err = db.ExecContext(ctx, `
 		SELECT pg_advisory_xact_lock(0);
 		CREATE TABLE IF NOT EXISTS lease (lock text PRIMARY KEY, holder text NOT NULL, until timestamptz NOT NULL);
@@ -35,7 +36,8 @@ func openPostgresRow(ctx context.Context, c Config) (Lock, error) {
 	return &postgresRow{Config: c, db: db, holder: rand.Text()}, err
 }
 
-// Acquire draws the token in RETURNING, when the transaction has locked the row. So tokens have the order of the grants.
+// Acquire generates the token in the RETURNING clause, after the transaction has locked the row, so
+// that tokens are issued in grant order.
 func (l *postgresRow) Acquire(ctx context.Context) (token int64, err error) {
 	err = l.renew(ctx, &token, ErrHeld, `
 		INSERT INTO lease VALUES ($1, $2, clock_timestamp() + $3 * interval '1 ms')
@@ -53,7 +55,8 @@ func (l *postgresRow) Extend(ctx context.Context) error {
 		RETURNING 1`)
 }
 
-// renew runs a statement that begins a new lease and returns one value. If it changes no row, renew returns refused.
+// renew runs a statement that starts a new lease and scans its single result into value. It returns
+// refused if the statement affects no rows.
 func (l *postgresRow) renew(ctx context.Context, value any, refused error, statement string) error {
 	until := time.Now().Add(l.TTL)
 	err := l.db.QueryRowContext(ctx, statement, l.Name, l.holder, l.TTL.Milliseconds()).Scan(value)

@@ -6,8 +6,8 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// dial returns a client for each URL of a master, with the defaults of go-redis but one: a request ends with its context. The time limits of
-// redsync and of the harness depend on it.
+// dial returns a client for each master URL. The clients use the go-redis defaults, except that
+// requests honor their context, which the timeouts in redsync and the harness rely on.
 func dial(ctx context.Context, urls []string) (clients []redis.UniversalClient, err error) {
 	for _, url := range urls {
 		options, err := redis.ParseURL(url)
@@ -16,7 +16,9 @@ func dial(ctx context.Context, urls []string) (clients []redis.UniversalClient, 
 		}
 		options.ContextTimeoutEnabled = true
 		client := redis.NewClient(options)
-		client.Ping(ctx) // opens a connection, as a running service has one; a master that does not reply may do so later
+		// Open a connection, since a running service would already have one. Ignore errors, because
+		// an unresponsive master may reply later.
+		client.Ping(ctx)
 		clients = append(clients, client)
 	}
 	return clients, nil

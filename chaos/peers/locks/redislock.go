@@ -36,7 +36,7 @@ func (l *redislockLock) Acquire(ctx context.Context) (_ int64, err error) {
 	return 0, err
 }
 
-// Remaining asks the master, because the library keeps no time itself.
+// Remaining queries the master, because the library does not track the expiry itself.
 func (l *redislockLock) Remaining(ctx context.Context) (time.Duration, error) { return l.held.TTL(ctx) }
 
 func (l *redislockLock) Extend(ctx context.Context) error {

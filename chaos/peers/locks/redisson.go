@@ -8,9 +8,10 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// This is the algorithm of Redisson's RLock, in Go. The lock is a hash with one field, which counts how often its holder has acquired it.
-// While the client has the lock, a watchdog renews the lease. A release publishes a message for clients that wait; the harness has none,
-// because each of its requests makes one attempt.
+// This file implements the algorithm of Redisson's RLock in Go. The lock is a hash with a single
+// field that counts how many times the holder has acquired it. A watchdog renews the lease while
+// the lock is held. Releasing the lock publishes a message for waiters, although the harness has
+// none, because each of its requests makes a single attempt.
 
 var redissonKind = Kind{
 	Name: "redisson", About: "the algorithm of Redisson's RLock: a hash on one master, with a watchdog that renews the lease",
@@ -18,7 +19,8 @@ var redissonKind = Kind{
 	open: openRedisson,
 }
 
-// Each script has the lock as KEYS[1] and its holder as ARGV[1]. ARGV[2] is the lease in milliseconds, or the channel of the lock.
+// In each script, KEYS[1] is the lock and ARGV[1] is the holder. ARGV[2] is either the lease in
+// milliseconds or the lock's pub/sub channel.
 var (
 	redissonAcquire = redis.NewScript(`
 if redis.call('EXISTS', KEYS[1]) == 1 and redis.call('HEXISTS', KEYS[1], ARGV[1]) == 0 then return 0 end
@@ -77,7 +79,7 @@ func (l *redissonLock) Acquire(ctx context.Context) (int64, error) {
 	return 0, nil
 }
 
-// watchdog renews the lease after each third of it, until the lock is released or lost.
+// watchdog renews the lease every TTL/3 until the lock is released or lost.
 func (l *redissonLock) watchdog(ctx context.Context) {
 	tick := time.NewTicker(l.TTL / 3)
 	defer tick.Stop()
@@ -93,7 +95,7 @@ func (l *redissonLock) watchdog(ctx context.Context) {
 	}
 }
 
-// Remaining asks the master, as Redisson's isHeldByCurrentThread and remainTimeToLive do.
+// Remaining queries the master, like Redisson's isHeldByCurrentThread and remainTimeToLive.
 func (l *redissonLock) Remaining(ctx context.Context) (time.Duration, error) {
 	ms, err := l.run(ctx, redissonRemaining, nil)
 	return time.Duration(ms) * time.Millisecond, err

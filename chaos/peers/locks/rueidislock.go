@@ -19,7 +19,7 @@ type rueidislockLock struct {
 	selfRenewing
 	Config
 	locker  rueidislock.Locker
-	held    context.Context // ends when the library notices the loss
+	held    context.Context // canceled when the library detects that the lock is lost
 	release context.CancelFunc
 }
 
@@ -32,13 +32,14 @@ func openRueidislock(_ context.Context, c Config) (Lock, error) {
 		ClientOption:   options,
 		KeyValidity:    c.TTL,
 		KeyMajority:    1,
-		TryNextAfter:   c.TTL, // how long to wait for a reply; the default of 20 ms is too short for a busy machine
+		TryNextAfter:   c.TTL, // reply timeout; the 20 ms default is too short on a busy machine
 		NoLoopTracking: true,
 	})
 	return &rueidislockLock{Config: c, locker: locker}, err
 }
 
-// Acquire gives the library a context without an end, because the lock is released when that context ends.
+// Acquire passes a background context to the library, which would otherwise release the lock as
+// soon as the caller's context is done.
 func (l *rueidislockLock) Acquire(context.Context) (_ int64, err error) {
 	l.held, l.release, err = l.locker.TryWithContext(context.Background(), l.Name)
 	if errors.Is(err, rueidislock.ErrNotLocked) {

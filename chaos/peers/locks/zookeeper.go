@@ -11,8 +11,10 @@ import (
 	"github.com/go-zookeeper/zk"
 )
 
-// This is the lock recipe of the ZooKeeper documentation. Each client that wants the lock creates a node with a number. The client with the
-// lowest number has the lock, and each other client watches the node before its own. The nodes of a client end with its session.
+// This file implements the lock recipe from the ZooKeeper documentation. Each contending client
+// creates a sequentially numbered node. The client with the lowest number holds the lock, and every
+// other client watches the node preceding its own. A client's nodes are deleted when its session
+// expires or is closed.
 
 var zooKeeperKind = Kind{
 	Name: "zookeeper", About: "the lock recipe of ZooKeeper, with " + Library("github.com/go-zookeeper/zk"),
@@ -20,23 +22,24 @@ var zooKeeperKind = Kind{
 	open: openZooKeeper,
 }
 
-var acl = zk.WorldACL(zk.PermAll) // all clients may do everything
+var acl = zk.WorldACL(zk.PermAll) // grants all permissions to all clients
 
-// patience is how long an attempt waits for the client before it, which may only be about to give up.
+// patience is how long an attempt waits for the preceding client, which may be about to give up.
 const patience = 50 * time.Millisecond
 
 type zooKeeperLock struct {
 	selfRenewing
 	Config
-	folder string // has the nodes of all clients
-	node   string // of this client
+	folder string // parent of all clients' nodes
+	node   string // this client's node
 
 	conn      *zk.Conn // nil if the client has no session
-	session   int64    // that node belongs to
+	session   int64    // ID of the session that owns node
 	lastReply atomic.Pointer[time.Time]
 }
 
-// openZooKeeper tries again after an error, because the servers may be electing a new leader.
+// openZooKeeper creates the lock's parent node. It retries on error, because the servers may be
+// electing a new leader.
 func openZooKeeper(ctx context.Context, c Config) (Lock, error) {
 	l := &zooKeeperLock{Config: c, folder: "/" + url.PathEscape(c.Name)}
 	for {
@@ -62,8 +65,8 @@ func (l *zooKeeperLock) Acquire(ctx context.Context) (token int64, err error) {
 	return token, err
 }
 
-// run calls f, which sends requests. The library has no contexts. So if f takes too long or fails, run ends the session, and with it the
-// client's node.
+// run calls f, which sends requests. The library does not support contexts, so if f takes too long
+// or fails, run closes the session, which deletes the client's node.
 func (l *zooKeeperLock) run(ctx context.Context, f func() error) (err error) {
 	if l.conn == nil {
 		if err = l.connect(); err != nil {
@@ -89,20 +92,20 @@ func (l *zooKeeperLock) connect() (err error) {
 	return err
 }
 
-// abandon ends the session. If no server replies, the session ends by itself.
+// abandon closes the session. If no server replies, the session expires on its own.
 func (l *zooKeeperLock) abandon() {
-	go l.conn.Close() // waits for a reply
+	go l.conn.Close() // Close blocks waiting for a reply
 	l.conn = nil
 }
 
-// watchedConn is a connection to a server.
+// A watchedConn is a server connection that tracks when replies arrive.
 type watchedConn struct {
 	net.Conn
 	lock    *zooKeeperLock
 	replied bool
 }
 
-// Read notes the time of the last reply.
+// Read reads from the connection and records the time of the latest reply.
 func (c *watchedConn) Read(b []byte) (int, error) {
 	n, err := c.Conn.Read(b)
 	if now := time.Now(); n > 0 {
@@ -112,8 +115,8 @@ func (c *watchedConn) Read(b []byte) (int, error) {
 	return n, err
 }
 
-// SetReadDeadline bounds the wait for the first reply. The library would wait several leases for a stopped server, while other servers may reply
-// within the same lease.
+// SetReadDeadline caps the wait for the first reply. Otherwise the library would wait several
+// leases for a paused server, even though another server might reply within the current lease.
 func (c *watchedConn) SetReadDeadline(t time.Time) error {
 	if latest := time.Now().Add(min(c.lock.TTL/2, 2*time.Second)); !c.replied && t.After(latest) {
 		t = latest
@@ -121,7 +124,8 @@ func (c *watchedConn) SetReadDeadline(t time.Time) error {
 	return c.Conn.SetReadDeadline(t)
 }
 
-// attempt creates a node. If another client has the lock, attempt waits a moment for its release, and then deletes the node again.
+// attempt creates this client's node. If another client holds the lock, attempt waits briefly for a
+// release before giving up and deleting the node.
 func (l *zooKeeperLock) attempt() (token int64, err error) {
 	if l.node, err = l.conn.CreateProtectedEphemeralSequential(l.folder+"/", nil, acl); err != nil {
 		return 0, err
@@ -158,7 +162,7 @@ func (l *zooKeeperLock) attempt() (token int64, err error) {
 	}
 }
 
-// previous returns the node with the highest number below that of this client, or "" if there is none.
+// previous returns the node immediately preceding this client's, or "" if there is none.
 func (l *zooKeeperLock) previous() (previous string, err error) {
 	nodes, _, err := l.conn.Children(l.folder)
 	for _, node := range nodes {
@@ -169,21 +173,21 @@ func (l *zooKeeperLock) previous() (previous string, err error) {
 	return previous, err
 }
 
-// number returns the number that ZooKeeper has added to the name of a node.
+// number returns the sequence number that ZooKeeper appended to a node's name.
 func number(node string) string {
 	const digits = 10
 	return node[len(node)-digits:]
 }
 
-// Remaining returns how long the session lasts if no server receives another message from this client. The library sends one in each third
-// of a session.
+// Remaining returns how long the session would last if no server received another message from this
+// client. The library sends one every third of the session timeout.
 func (l *zooKeeperLock) Remaining(context.Context) (time.Duration, error) {
 	if l.conn == nil {
 		return 0, nil
 	}
 	remaining := time.Until(l.lastReply.Load().Add(l.TTL))
 	if remaining <= 0 || l.conn.SessionID() != l.session {
-		l.abandon() // the lock may still be taken, and this client no longer uses it
+		l.abandon() // the lock may still be held, but this client no longer uses it
 		return 0, nil
 	}
 	return remaining, nil

@@ -18,7 +18,8 @@ var etcd = Kind{
 	Name: "etcd",
 	Measured: "etcd ran with its defaults: fsync, and an election timeout of 1 s. The client keeps one session for all its locks. In the " +
 		"scenarios, where speed does not matter, etcd ran without fsync and with an election timeout of 200 ms.",
-	Version: func() (string, error) { return "etcd " + version.Version, nil }, // this program contains it
+	// etcd is linked into this program.
+	Version: func() (string, error) { return "etcd " + version.Version, nil },
 	Run:     runEtcd,
 	Time: func(context.Context, Config) (time.Time, error) {
 		return time.Time{}, errors.New("the harness changes clocks through the C library, and a Go program such as etcd does not use that library")
@@ -32,7 +33,7 @@ func runEtcd(ctx context.Context, c Config, report func(Event)) error {
 	config.EnableGRPCGateway = false
 	if !c.Defaults {
 		config.UnsafeNoFsync = true
-		// The shortest lease that etcd grants depends on the time for an election. With these values it is one second.
+		// etcd's minimum lease depends on the election timeout. These values make it one second.
 		config.TickMs, config.ElectionMs = 20, 200
 	}
 

@@ -23,8 +23,9 @@ var postgreSQL = Kind{
 	Time:    postgreSQLTime,
 }
 
-// runPostgreSQL starts a server, and relays the connections of clients to it. So if this process is stopped, clients get no replies. PostgreSQL
-// puts each of its processes into a process group of its own, so a signal to a group would not stop them all.
+// runPostgreSQL starts a server and relays client connections to it, so that clients get no replies
+// while this process is suspended. Signaling a process group would not suspend the whole server,
+// because PostgreSQL puts each of its processes in a separate group.
 func runPostgreSQL(ctx context.Context, c Config, report func(Event)) error {
 	listener, err := net.Listen("tcp", c.Client)
 	if err != nil {
@@ -53,7 +54,7 @@ func runPostgreSQL(ctx context.Context, c Config, report func(Event)) error {
 	}
 }
 
-// relay connects a client with the server's socket, until one of them ends the connection.
+// relay copies data between client and the server's socket until either side disconnects.
 func relay(client net.Conn, socket string) {
 	defer client.Close()
 	server, err := net.Dial("unix", socket)

@@ -14,30 +14,31 @@ import (
 	"github.com/quorumlock/quorumlock/internal/await"
 )
 
-// request is one line of the harness.
+// A request is one line of input from the harness.
 type request struct {
 	Do string `json:"do"`
 }
 
 type reply struct {
-	Time  int64  `json:"time_us,omitempty"` // the wall clock of the server, in microseconds since 1970
+	Time  int64  `json:"time_us,omitempty"` // server's wall clock, in Unix microseconds
 	Error string `json:"error,omitempty"`
 }
 
 const (
-	timeTimeout = 5 * time.Second  // for the reply to "time"
-	bindTimeout = 10 * time.Second // for the end of a killed server with the same addresses
+	timeTimeout = 5 * time.Second  // limit for handling a "time" request
+	bindTimeout = 10 * time.Second // limit for a killed server to free the same addresses
 )
 
-// Serve runs a server until it fails or ctx ends. It writes each event, and a reply to each request, as a line of JSON:
+// Serve runs a server until it fails or ctx is done. It writes each event, and the reply to each
+// request, as a line of JSON:
 //
-//	{"ready":true}                 the server replies to clients, so most servers of its cluster run
-//	{"leader":true}                the server leads its cluster; false if another server does
+//	{"ready":true}                 the server is serving clients, so a majority of its cluster is up
+//	{"leader":true}                the server is the cluster's leader; false if another server is
 //	{"do":"time"}                  a request
-//	{"time_us":1767225600000000}   its reply: the wall clock as the server reads it
-//	{"error":"text"}               or why the clock cannot be read or changed
+//	{"time_us":1767225600000000}   the reply: the wall clock as seen by the server
+//	{"error":"text"}               the reply if the clock cannot be read or changed
 func Serve(ctx context.Context, kind Kind, c Config, in io.Reader, out io.Writer) error {
-	var mu sync.Mutex // held while a line is written
+	var mu sync.Mutex // serializes writes to out
 	lines := json.NewEncoder(out)
 	write := func(line any) {
 		mu.Lock()
@@ -72,7 +73,7 @@ func carryOut(ctx context.Context, kind Kind, c Config, r request) reply {
 	return reply{Time: now.UnixMicro()}
 }
 
-// awaitFree waits until a server can listen on these addresses.
+// awaitFree waits until all of addrs are available to listen on.
 func awaitFree(ctx context.Context, addrs ...string) (err error) {
 	ctx, cancel := context.WithTimeout(ctx, bindTimeout)
 	defer cancel()

@@ -1,8 +1,10 @@
 //go:build unix
 
-// Package servers is plumbing of the chaos harness: it runs the servers of the locks that do not
-// use Redis. Each process runs one server. A signal that stops or kills the process does the same
-// to its server. A server that was killed and is started again in the same folder has its data.
+// Package servers runs the servers for locks that do not use Redis. It is an implementation detail
+// of the chaos harness.
+//
+// Each process runs one server, and a signal that suspends or kills the process has the same effect
+// on the server. A killed server keeps its data if it is restarted in the same folder.
 package servers
 
 import (
@@ -11,45 +13,51 @@ import (
 	"time"
 )
 
-// A Kind is a system whose servers this package runs.
+// A Kind describes a system whose servers this package can run.
 type Kind struct {
 	Name string
 
-	// Measured tells the reader of the measurements how the servers run with Config.Defaults, and what differs in the scenarios.
+	// Measured is a note to accompany measurements. It describes how the servers are configured
+	// with Config.Defaults and how the scenarios differ.
 	Measured string
 
-	// Version returns the name and version of the server, such as "etcd 3.6.5", or an error if this machine cannot run it.
+	// Version returns the server's name and version, such as "etcd 3.6.5", or an error if the
+	// server cannot run on this machine.
 	Version func() (string, error)
 
-	// Run runs a server until it fails or ctx ends. It reports when the server is ready, and whether the server leads its cluster.
+	// Run runs a server until it fails or ctx is done. It calls report to announce that the server
+	// is ready and whether it is the cluster's leader.
 	Run func(ctx context.Context, c Config, report func(Event)) error
 
 	// Time reads the wall clock of a running server.
 	Time func(ctx context.Context, c Config) (time.Time, error)
 }
 
-// Config says where a server runs.
+// A Config specifies where and how a server runs.
 type Config struct {
-	Dir    string   // an existing folder for its data, which the user postgres can enter
+	Dir    string   // existing data folder, accessible to the postgres user
 	Client string   // host:port for clients
-	Peers  []string // host:port of each server of the cluster, for the other servers
-	Index  int      // of this server in Peers
+	Peers  []string // host:port of each cluster member, for server-to-server traffic
+	Index  int      // this server's index in Peers
 
-	// Advertise has a relay for each of Peers, through which the members of etcd reach each other. It is optional.
+	// Advertise optionally lists a relay address for each entry in Peers. etcd members connect to
+	// each other through these relays.
 	Advertise []string
 
-	// Defaults keeps the system's own timeouts and its fsync, for measurements. Scenarios need shorter leases than these allow, and take
-	// the power from no server.
+	// Defaults keeps the system's default timeouts and fsync behavior, for measurements. Scenarios
+	// do not use it, because they need shorter leases than the defaults allow and never cut a
+	// server's power.
 	Defaults bool
 }
 
-// Event has one field: "ready" once the server replies to clients, or "leader".
+// An Event reports a server's state. It has a single key: "ready" once the server is serving
+// clients, or "leader".
 type Event map[string]bool
 
-// All returns all systems.
+// All returns every supported system.
 func All() []Kind { return []Kind{etcd, postgreSQL, zooKeeper} }
 
-// ByName returns a system.
+// ByName returns the system with the given name.
 func ByName(name string) (Kind, error) {
 	for _, kind := range All() {
 		if kind.Name == name {
@@ -59,9 +67,11 @@ func ByName(name string) (Kind, error) {
 	return Kind{}, fmt.Errorf("no server has the name %q", name)
 }
 
-// reportLeader reports whether a server leads its cluster, now and after each change. It returns when the server has ended or ctx ends.
+// reportLeader calls report with the server's leadership status, once immediately and again on
+// every change. It returns when the server exits or ctx is done.
 func reportLeader(ctx context.Context, ended <-chan struct{}, leads func() bool, report func(Event)) {
-	tick := time.NewTicker(100 * time.Millisecond) // each look costs CPU time, which clients on a small machine need
+	// Poll sparingly, because on a small machine the clients need the CPU time.
+	tick := time.NewTicker(100 * time.Millisecond)
 	defer tick.Stop()
 	leader := leads()
 	report(Event{"leader": leader})

@@ -31,7 +31,8 @@ var zooKeeper = Kind{
 	Time:    zooKeeperTime,
 }
 
-// Debian's package libzookeeper-java has ZooKeeper in zooKeeperJar, which names the files that it needs. It starts no service.
+// Debian's libzookeeper-java package installs ZooKeeper as zooKeeperJar, which lists its own
+// dependencies. The package does not start a service.
 const (
 	zooKeeperJar = "/usr/share/java/zookeeper.jar"
 	logJar       = "/usr/share/java/slf4j-simple.jar" // writes the log to standard error
@@ -68,20 +69,23 @@ func runZooKeeper(ctx context.Context, c Config, report func(Event)) error {
 		return err
 	}
 	args := []string{"-Dorg.slf4j.simpleLogger.defaultLogLevel=error", "-cp", zooKeeperJar + ":" + logJar}
-	args = append(args, "-Djdk.net.hosts.file=/etc/hosts") // ZooKeeper looks up this machine's name, and must not ask a name server
+	// ZooKeeper resolves this machine's hostname and must not query DNS to do so.
+	args = append(args, "-Djdk.net.hosts.file=/etc/hosts")
 	if !c.Defaults {
 		args = append(args,
-			"-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Xshare:auto", "-Xmx64m", // for a quick start in little memory
+			// Start quickly and use little memory.
+			"-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Xshare:auto", "-Xmx64m",
 			"-Dzookeeper.forceSync=no",
-			"-Dzookeeper.cnxTimeout=1000") // a stopped server must not delay an election
+			"-Dzookeeper.cnxTimeout=1000") // a paused server must not delay an election
 	}
 	cmd := exec.Command("java", append(args, "org.apache.zookeeper.server.quorum.QuorumPeerMain", file)...)
 	cmd.Stderr = os.Stderr
-	process, err := child.StartMember(cmd) // the server stops and ends with this process
+	// The server is suspended or terminated along with this process.
+	process, err := child.StartMember(cmd)
 	if err != nil {
 		return err
 	}
-	// A server has a state when it belongs to a cluster with a leader.
+	// A server reports a state once it has joined a cluster with a leader.
 	if err := await.Until(ctx, 20*time.Millisecond, func() bool { return process.Ended() || zooKeeperState(c.Client) != "" }); err != nil {
 		return err
 	}
@@ -93,7 +97,7 @@ func runZooKeeper(ctx context.Context, c Config, report func(Event)) error {
 	return process.Err()
 }
 
-// zooKeeperConfig returns the text of zoo.cfg.
+// zooKeeperConfig returns the contents of zoo.cfg.
 func zooKeeperConfig(c Config) (string, error) {
 	host, port, err := net.SplitHostPort(c.Client)
 	if err != nil {
@@ -103,7 +107,8 @@ func zooKeeperConfig(c Config) (string, error) {
 	if c.Defaults {
 		config.WriteString("tickTime=2000\ninitLimit=10\nsyncLimit=5\n") // as in zoo_sample.cfg
 	} else {
-		config.WriteString("tickTime=100\ninitLimit=100\nsyncLimit=10\nmaxSessionTimeout=3600000\n") // the shortest session lasts two ticks
+		// The minimum session timeout is two ticks.
+		config.WriteString("tickTime=100\ninitLimit=100\nsyncLimit=10\nmaxSessionTimeout=3600000\n")
 	}
 	fmt.Fprintf(&config, `dataDir=%s
 clientPort=%s
@@ -120,16 +125,17 @@ admin.enableServer=false
 		if err != nil {
 			return "", err
 		}
-		// Elections need a port of their own. The harness and outgoing connections use ports from 15000 on.
+		// Elections need a separate port. The harness and outgoing connections use ports 15000 and
+		// above.
 		election := 2000 + n%13000
 		fmt.Fprintf(&config, "server.%d=%s:%d:%d\n", i+1, host, n, election)
 	}
 	return config.String(), nil
 }
 
-// zooKeeperState returns "leader" or "follower", or "" if the server does not serve clients.
+// zooKeeperState returns "leader" or "follower", or "" if the server is not serving clients.
 func zooKeeperState(addr string) (state string) {
-	for line := range strings.Lines(zooKeeperCommand(addr, "mntr")) { // a name, a tab and a value
+	for line := range strings.Lines(zooKeeperCommand(addr, "mntr")) { // each line is "name\tvalue"
 		if value, ok := strings.CutPrefix(line, "zk_server_state\t"); ok {
 			state = strings.TrimSpace(value)
 		}
@@ -137,7 +143,8 @@ func zooKeeperState(addr string) (state string) {
 	return state
 }
 
-// zooKeeperTime begins a session, and returns its start by the server's clock. The time of a new node would be that of the leader's clock.
+// zooKeeperTime opens a session and returns its start time according to the server's clock. A new
+// node's timestamp would not work, because it comes from the leader's clock.
 func zooKeeperTime(ctx context.Context, c Config) (time.Time, error) {
 	conn, _, err := zk.Connect([]string{c.Client}, time.Minute, zk.WithLogInfo(false))
 	if err != nil {
@@ -158,7 +165,8 @@ func zooKeeperTime(ctx context.Context, c Config) (time.Time, error) {
 	return time.UnixMilli(ms), err
 }
 
-// zooKeeperCommand returns the server's reply to a command of four letters, or "".
+// zooKeeperCommand sends a four-letter command and returns the server's reply, or "" if there is
+// none.
 func zooKeeperCommand(addr, command string) string {
 	conn, err := net.DialTimeout("tcp", addr, time.Second)
 	if err != nil {
