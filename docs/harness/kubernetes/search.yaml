@@ -1,14 +1,15 @@
-# Searches the simulation in eight parts, and then joins their results. It needs a volume that all pods can write.
+# Runs a simulation search in eight shards and merges the results. Requires a volume that all pods
+# can write to.
 #
-# make images builds the container images quorumlock/chaos and quorumlock/redlock. Push quorumlock/chaos to your registry, and change
-# its name below.
+# Run make images to build the container images quorumlock/chaos and quorumlock/redlock. Push
+# quorumlock/chaos to your registry and update the image name below.
 #
 #     kubectl apply -f search.yaml
 #     kubectl logs --follow job/quorumlock-merge
 #
-# To search with more pods, change completions, parallelism, each /8, and the files of the second job.
+# To use more pods, update completions, parallelism, every /8, and the merge job's file list.
 #
-# With Slurm instead of Kubernetes, start the search like this:
+# To run the search on Slurm instead of Kubernetes:
 #
 #     sbatch --array=0-7 --wrap 'out/chaos search --shard $SLURM_ARRAY_TASK_ID/8 --out out/shard-$SLURM_ARRAY_TASK_ID.json'
 apiVersion: v1
@@ -32,10 +33,10 @@ spec:
   backoffLimitPerIndex: 3
   podFailurePolicy:
     rules:
-      - action: Ignore # Kubernetes has ended the pod, for example to empty its machine
+      - action: Ignore # Kubernetes terminated the pod, for example to drain its node
         onPodConditions:
           - type: DisruptionTarget
-      - action: FailIndex # a finding: the same search would find it again
+      - action: FailIndex # the search found a problem; a retry would only find it again
         onExitCodes:
           operator: In
           values: [1, 2]
@@ -61,7 +62,7 @@ spec:
             - name: results
               mountPath: /out
       securityContext:
-        fsGroup: 65532 # the user of the image
+        fsGroup: 65532 # the user that the image runs as
       volumes:
         - name: results
           persistentVolumeClaim:

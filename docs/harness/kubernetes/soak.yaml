@@ -1,7 +1,8 @@
-# Runs clients on your own five masters every night, and injects faults into the clients and their network.
+# Runs clients against your own five masters every night while injecting faults into the clients
+# and their network.
 #
-# make images builds the container images quorumlock/chaos and quorumlock/redlock. Push quorumlock/chaos to your registry, and change
-# its name below.
+# Run make images to build the container images quorumlock/chaos and quorumlock/redlock. Push
+# quorumlock/chaos to your registry and update the image name below.
 #
 #     kubectl create secret generic quorumlock-masters --from-literal=urls=redis://a,redis://b,redis://c,redis://d,redis://e
 #     kubectl apply -f soak.yaml
@@ -17,10 +18,10 @@ spec:
       backoffLimit: 2
       podFailurePolicy:
         rules:
-          - action: Ignore # Kubernetes has ended the pod, for example to empty its machine
+          - action: Ignore # Kubernetes terminated the pod, for example to drain its node
             onPodConditions:
               - type: DisruptionTarget
-          - action: FailJob # a finding, which an alert on failed jobs reports
+          - action: FailJob # the test found a problem; an alert on failed jobs will report it
             onExitCodes:
               operator: In
               values: [1, 2]
