@@ -186,7 +186,8 @@ func (n Numbers) waits() bool { return n.Losers == LosersWait || n.Shape == Lead
 // queues reports whether jobs can pile up.
 func (n Numbers) queues() bool { return n.Losers == LosersWait && n.Shape != Leader }
 
-// hold returns how long a holder keeps the lock. A leader's term is taken to be a day.
+// hold returns how long a holder keeps the lock. A leader's term is taken to be a day or ten
+// leases, whichever is longer.
 func (n Numbers) hold() time.Duration {
 	if n.Shape == Leader {
 		return max(day, 10*n.Lease)
