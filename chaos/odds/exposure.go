@@ -18,18 +18,18 @@ import (
 type model struct {
 	Numbers
 	work, lease, trip float64
-	beat              float64 // interval between extensions
+	extendEvery       float64 // interval between extensions
 	valid             float64 // how long a holder considers a lease valid
 	grants            float64 // per second
 	rivals            float64 // number of other clients able to acquire the lock
-	// persists is how long a non-waiting client keeps retrying when it cannot tell whether the lock
-	// is held.
-	persists float64
+	// retryWindow is how long a non-waiting client keeps retrying when it cannot tell whether the
+	// lock is held.
+	retryWindow float64
 }
 
 func (n Numbers) model() model {
 	m := model{Numbers: n, work: n.hold().Seconds(), lease: n.Lease.Seconds(), trip: n.RoundTrip.Seconds(), rivals: float64(n.Clients - 1)}
-	m.beat, m.valid = m.lease/3, m.lease*(1-redlock.DefaultDriftFactor)
+	m.extendEvery, m.valid = m.lease/3, m.lease*(1-redlock.DefaultDriftFactor)
 	switch {
 	case n.Shape == Leader:
 		m.grants = 1 / m.work
@@ -52,7 +52,7 @@ func (m model) against(rivals int) model {
 // onSeveralMasters returns a copy of m in which an attempt may find the key on some masters but not
 // on others.
 func (m model) onSeveralMasters() model {
-	m.persists = 4 * m.masterTimeout().Seconds()
+	m.retryWindow = 4 * m.masterTimeout().Seconds()
 	return m
 }
 
@@ -80,10 +80,11 @@ func (m model) doubleRunsOf(exposureAt func(moment) exposure) float64 {
 
 // overJob returns the average of chance over all time, treating it as 0 while the lock is free.
 func (m model) overJob(chance func(moment) float64) float64 {
-	sum := integral(min(m.work, m.beat), func(phase, _ float64) float64 { return chance(moment{phase, phase}) })
-	if beats := math.Ceil(m.work/m.beat) - 1; beats > 0 { // extension intervals after the first
-		sum += beats * integral(m.beat, func(phase, which float64) float64 {
-			if age := m.beat*(1+math.Floor(which*beats)) + phase; age < m.work {
+	sum := integral(min(m.work, m.extendEvery), func(phase, _ float64) float64 { return chance(moment{phase, phase}) })
+	// Add the extension intervals after the first.
+	if intervals := math.Ceil(m.work/m.extendEvery) - 1; intervals > 0 {
+		sum += intervals * integral(m.extendEvery, func(phase, which float64) float64 {
+			if age := m.extendEvery*(1+math.Floor(which*intervals)) + phase; age < m.work {
 				return chance(moment{age, phase})
 			}
 			return 0
@@ -115,23 +116,23 @@ func (m model) rival(at moment, e exposure) float64 {
 	}
 
 	// Measured in job age, every client that arrives in [from, to] requests the lock during the
-	// exposure. So does a fraction (looks) of the clients that were already waiting at an earlier
-	// age (before).
+	// exposure. So does a fraction (pollShare) of the clients that were already waiting at an
+	// earlier age (before).
 	from, to := at.age+e.from, at.age+e.to
-	before, looks := from, 0.0
+	before, pollShare := from, 0.0
 	switch {
 	case !m.waits():
-		from -= min(e.from, m.persists)
+		from -= min(e.from, m.retryWindow)
 	case e.wake > 0:
-		looks = min(1, (e.to-e.from)/e.wake)
+		pollShare = min(1, (e.to-e.from)/e.wake)
 	default:
 		from -= 4 * m.trip // a new waiter checks the lock a few times
-		before, looks = min(from, to-m.quiet()), min(1, (e.to-e.from)/m.quiet())
+		before, pollShare = min(from, to-m.pollInterval()), min(1, (e.to-e.from)/m.pollInterval())
 	}
 
 	// Each client that received the same job as the holder makes one request within m.spread().
 	asked := func(age float64) float64 { return min(max(age/m.spread(), 0), 1) }
-	copyAsks := min(1, asked(before)*looks+asked(to)-asked(from))
+	copyAsks := min(1, asked(before)*pollShare+asked(to)-asked(from))
 	switch {
 	case m.Shape == Cron && math.Floor(to*m.Rate) > math.Floor(max(0, from)*m.Rate):
 		return 1 // the exposure includes the next cron tick
@@ -140,7 +141,7 @@ func (m model) rival(at moment, e exposure) float64 {
 	}
 	rate := m.Rate * m.rivals / float64(m.Clients)
 	waiters := min(rate*max(0, m.queueing()+before), 2*m.rivals)
-	return 1 - math.Exp(-rate*(to-from)-waiters*looks)*(1-m.Duplicates*m.rivals/float64(m.Clients-1)*copyAsks)
+	return 1 - math.Exp(-rate*(to-from)-waiters*pollShare)*(1-m.Duplicates*m.rivals/float64(m.Clients-1)*copyAsks)
 }
 
 // queueing returns the mean waiting time of a random job, using the Pollaczek-Khinchine formula.
@@ -151,9 +152,9 @@ func (m model) queueing() float64 {
 	return m.load() * m.jobTime().Seconds() / (2 * (1 - m.load()))
 }
 
-// quiet returns the polling interval of a waiter that receives no notification. A waiter also polls
-// when the lease it last saw is due to expire.
-func (m model) quiet() float64 { return min(4, m.lease-m.beat/2) }
+// pollInterval returns the polling interval of a waiter that receives no notification. A waiter
+// also polls when the lease it last saw is due to expire.
+func (m model) pollInterval() float64 { return min(4, m.lease-m.extendEvery/2) }
 
 // spread returns the window within which all clients start a job that they receive together.
 func (m model) spread() float64 { return min(1, m.work/2) }
@@ -170,14 +171,14 @@ func (m model) expiry(at moment, lost float64) float64 {
 	if lost >= at.age {
 		return 0
 	}
-	extensions := max(0, 1+math.Floor((lost-at.phase)/m.beat))
-	return m.lease - at.phase - extensions*(m.beat+m.trip)
+	extensions := max(0, 1+math.Floor((lost-at.phase)/m.extendEvery))
+	return m.lease - at.phase - extensions*(m.extendEvery+m.trip)
 }
 
 // nextExtension returns the time until the holder's first extension after the master comes back.
 // The holder stops working at that point if its key is gone.
 func (m model) nextExtension(at moment, down float64) float64 {
-	next, retry := m.beat-at.phase, m.masterTimeout().Seconds()
+	next, retry := m.extendEvery-at.phase, m.masterTimeout().Seconds()
 	return next + retry*math.Ceil(max(0, down-next)/retry)
 }
 

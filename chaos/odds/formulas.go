@@ -151,7 +151,7 @@ func (m model) powerLoss() float64 {
 	}
 	interval, busy := m.Fsync.Seconds(), m.diskIsBusy()
 	onBusy, onQuiet := (loses(interval/6)+loses(interval/2)+loses(interval))/3, loses(0)
-	if m.queues() && m.Shape == Random && m.work <= m.beat {
+	if m.queues() && m.Shape == Random && m.work <= m.extendEvery {
 		onBusy *= 1 - m.load()
 	}
 	if m.queues() && m.Shape == Random && m.work > interval {
@@ -163,10 +163,10 @@ func (m model) powerLoss() float64 {
 // diskIsBusy returns the probability that earlier writes delay a write's fsync. Only writes for the
 // modeled locks are considered.
 func (m model) diskIsBusy() float64 {
-	if m.Shape == Cron && m.Names > 1 || m.beat < min(m.work, m.Fsync.Seconds()) {
+	if m.Shape == Cron && m.Names > 1 || m.extendEvery < min(m.work, m.Fsync.Seconds()) {
 		return 1
 	}
-	return chanceWithin(float64(m.Names)*2*m.grants+float64(m.Names-1)*m.busy()/m.beat, m.Fsync.Seconds())
+	return chanceWithin(float64(m.Names)*2*m.grants+float64(m.Names-1)*m.busy()/m.extendEvery, m.Fsync.Seconds())
 }
 
 // rolling returns the expected number of double runs when the masters restart empty one by one. A
@@ -183,7 +183,7 @@ func (m model) rolling(r Row) float64 {
 	x := m.onSeveralMasters().afterLossWithWake(math.Inf(1), span, m.backoff(0))
 	x *= min(quorums, 1+(quorums-1)*down/max(atRisk-span, down))
 	if r.mayBeDown() > 0 {
-		x *= min(1, quorums*max(0, 1-span/m.beat))
+		x *= min(1, quorums*max(0, 1-span/m.extendEvery))
 	}
 	return min(1, x)
 }

@@ -38,7 +38,7 @@ func checkEachFormula(t *testing.T, sets int, size size) {
 		n := randomNumbers(t, seed)
 		for _, c := range []Check{
 			{Row: one, Fault: Restart}, {Row: one, Fault: PowerLoss}, {Row: one, Fault: ClockJump}, {Row: one, Fault: Pause},
-			{Row: sentinel, Fault: Cut}, {Row: curedSentinel(), Fault: Cut}, {Row: sentinel, Fault: Death}, {Row: sentinel, Fault: Restart},
+			{Row: sentinel, Fault: Cut}, {Row: minReplicasSentinel(), Fault: Cut}, {Row: sentinel, Fault: Death}, {Row: sentinel, Fault: Restart},
 			{Row: three, Fault: Partition}, {Row: three, Fault: ClockJump}, {Row: three, Fault: AllClocksJump},
 			{Row: three, Fault: RollingRestart}, {Row: MastersRow(5), Fault: RollingRestart},
 		} {

@@ -237,9 +237,9 @@ func (n Numbers) Values() map[string]string {
 	return values
 }
 
-// optional lists the keys that Address omits when they have their default value, because earlier
-// releases reject them.
-var optional = []string{"shape", "losers", "names", "duplicates", "server-cost"}
+// optionalKeys lists the keys that Address omits when they have their default value, because
+// earlier releases reject them.
+var optionalKeys = []string{"shape", "losers", "names", "duplicates", "server-cost"}
 
 // Address encodes n as comma-separated key=value pairs that can appear unescaped in a URL. Except
 // for a few optional keys, default values are included, so that the address keeps its meaning if
@@ -247,7 +247,7 @@ var optional = []string{"shape", "losers", "names", "duplicates", "server-cost"}
 func (n Numbers) Address() string {
 	var pairs []string
 	for _, f := range n.fields() {
-		if text := f.value.String(); text != "" && (text != f.Default || !slices.Contains(optional, f.Key)) {
+		if text := f.value.String(); text != "" && (text != f.Default || !slices.Contains(optionalKeys, f.Key)) {
 			pairs = append(pairs, f.Key+"="+text)
 		}
 	}

@@ -37,11 +37,11 @@ func (m model) withSentinel(r Row, f Fault) Risk {
 	for _, election := range elections {
 		switch failover := (m.DownAfter + election).Seconds(); {
 		case down.Seconds() < failover && (r.maxLag == 0 || down < r.maxLag+time.Second):
-			x += m.backTooLate(down.Seconds(), failover)
+			x += m.backDuringElection(down.Seconds(), failover)
 		case f == Cut:
 			x += m.newSplit(r, failover).doubleRuns()
 		default:
-			x += m.afterLoss(m.behind(), failover)
+			x += m.afterLoss(m.unreplicatedWindow(), failover)
 		}
 	}
 	x /= float64(len(elections))
@@ -51,22 +51,22 @@ func (m model) withSentinel(r Row, f Fault) Risk {
 	return Risk{Formula, x, min(1, x)}
 }
 
-// behind returns the age of the oldest write missing from a replica: the replication lag plus the
-// transit time.
-func (m model) behind() float64 { return m.Lag.Seconds() + m.trip }
+// unreplicatedWindow returns the age of the oldest write missing from a replica: the replication
+// lag plus the transit time.
+func (m model) unreplicatedWindow() float64 { return m.Lag.Seconds() + m.trip }
 
-// backTooLate returns the expected number of double runs when the master comes back during the
-// election. The successor lacks all writes made since the fault, so the client holding the lock at
-// the failover is exposed until its next extension fails. The exposure starts immediately if its
+// backDuringElection returns the expected number of double runs when the master comes back during
+// the election. The successor lacks all writes made since the fault, so the client holding the lock
+// at the failover is exposed until its next extension fails. The exposure starts immediately if its
 // grant is among the lost writes, and otherwise when the lease known to the successor expires.
 //
 // Waiting jobs add to the risk, because they have piled up and start when the master comes back.
 // They contribute the probability that such a job exists times the probability that it lasts until
 // the failover.
-func (m model) backTooLate(down, failover float64) float64 {
+func (m model) backDuringElection(down, failover float64) float64 {
 	x := m.doubleRunsOf(func(at moment) exposure { // times are relative to the failover
-		e := exposure{0, min(m.work-at.age, m.beat), m.backoff(0)}
-		if at.age > failover+m.behind() {
+		e := exposure{0, min(m.work-at.age, m.extendEvery), m.backoff(0)}
+		if at.age > failover+m.unreplicatedWindow() {
 			e.from = max(0, m.lease-at.phase-failover)
 		}
 		return e
@@ -78,7 +78,8 @@ func (m model) backTooLate(down, failover float64) float64 {
 	if m.Shape == Random {
 		jobs, lasts = jobs*max(jobs, m.Duplicates), lasts*(1+m.Rate*down)
 	}
-	if down > m.valid-m.beat { // the holder may have lost its lease, letting a waiter take over
+	// If the holder may have lost its lease, a waiter can take over.
+	if down > m.valid-m.extendEvery {
 		x = max(x, m.afterLoss(math.Inf(1), 0))
 	}
 	return min(1, x+jobs*min(1, lasts))
@@ -113,7 +114,7 @@ func (m model) newSplit(r Row, failover float64) split {
 // expires. That happens one lease after the last extension, which on average is half an extension
 // interval old. Waiting jobs pile up on both sides in the meantime and then collide.
 func (s split) doubleRuns() float64 {
-	blocked := max(s.failover, s.lease-min(s.work, s.beat)/2)
+	blocked := max(s.failover, s.lease-min(s.work, s.extendEvery)/2)
 	x := s.holderAtCut() + (1-s.busy())*s.laterJobs(s.failover) + s.busy()*s.laterJobs(blocked)
 	if s.Shape == Random && s.waits() && s.failover < blocked && blocked < s.refuses {
 		_, share := s.cutOff()
@@ -127,8 +128,8 @@ func (s split) doubleRuns() float64 {
 // stops when its final lease expires, or earlier if an extension reaches the new master after the
 // partition heals.
 func (s split) lastWork(start float64) float64 {
-	last := start + s.beat*math.Floor((s.refuses-start)/s.beat)
-	return min(last+s.valid, max(last+s.beat, s.healed+s.masterTimeout().Seconds()))
+	last := start + s.extendEvery*math.Floor((s.refuses-start)/s.extendEvery)
+	return min(last+s.valid, max(last+s.extendEvery, s.healed+s.masterTimeout().Seconds()))
 }
 
 // holderAtCut returns the expected number of double runs for the job that holds the lock when the
@@ -141,7 +142,7 @@ func (s split) holderAtCut() float64 {
 	clients, share := s.cutOff()
 	wake := s.backoff(s.failover)
 	onOldSide := s.against(s.Clients - clients).doubleRunsOf(func(at moment) exposure {
-		return exposure{max(s.failover, s.expiry(at, s.behind())), min(s.work-at.age, s.lastWork(-at.phase)), wake}
+		return exposure{max(s.failover, s.expiry(at, s.unreplicatedWindow())), min(s.work-at.age, s.lastWork(-at.phase)), wake}
 	})
 	onNewSide := s.overJob(func(at moment) float64 {
 		expires := s.lease - at.phase
@@ -168,7 +169,7 @@ func (s split) holderAtCut() float64 {
 // random job runs twice if its two clients are on different sides.
 func (s split) laterJobs(start float64) float64 {
 	// end is when work on the old side stops.
-	end := min(s.refuses+min(s.work, s.valid), s.healed+min(s.work, s.beat)/2)
+	end := min(s.refuses+min(s.work, s.valid), s.healed+min(s.work, s.extendEvery)/2)
 	if end <= start {
 		return 0
 	}
@@ -193,9 +194,9 @@ func (s split) laterJobs(start float64) float64 {
 	return newJobs*min(1, oldRate*min(reaching, 2*s.work)) + s.grants*s.Duplicates*apart*together
 }
 
-// curedSentinel returns the Sentinel row with min-replicas-to-write configured so that a
+// minReplicasSentinel returns the Sentinel row with min-replicas-to-write configured so that a
 // partitioned master starts rejecting writes as early as possible.
-func curedSentinel() Row {
+func minReplicasSentinel() Row {
 	r := SentinelRow()
 	r.maxLag = 2 * time.Second // a replica reports once a second
 	return r

@@ -13,7 +13,7 @@ func (n Numbers) serverSettings(r Row) string {
 			"so that they lose no lock. Keep no cache there."
 		clocks = "Keep the clocks in sync, and let NTP step them only at boot (chrony: makestep 1 3, maxslewrate 1000)."
 	)
-	return sentences(persistence, n.againstCuts(r), clocks)
+	return sentences(persistence, n.partitionSettings(r), clocks)
 }
 
 // roundUp rounds d up to a whole number of seconds, or of the larger unit used to print it.
@@ -27,13 +27,13 @@ func roundUp(d time.Duration) time.Duration {
 	return (d + unit - 1).Truncate(unit)
 }
 
-// againstCuts describes the Sentinel settings that make a partitioned master reject writes. It
-// returns "" if the row does not use Sentinel.
-func (n Numbers) againstCuts(cured Row) string {
-	if !cured.Sentinel {
+// partitionSettings describes the Sentinel settings that make a partitioned master reject writes.
+// It returns "" if the row does not use Sentinel.
+func (n Numbers) partitionSettings(row Row) string {
+	if !row.Sentinel {
 		return ""
 	}
-	return fmt.Sprintf("Run three Sentinels. With two replicas or more, set min-replicas-to-write 1 and min-replicas-max-lag %d.", cured.maxLag/time.Second)
+	return fmt.Sprintf("Run three Sentinels. With two replicas or more, set min-replicas-to-write 1 and min-replicas-max-lag %d.", row.maxLag/time.Second)
 }
 
 // clientSettings describes the client call and options that suit the workload.

@@ -29,7 +29,7 @@ type size struct{ runs, events int }
 var usualSize = size{runs: 2000, events: 120_000}
 
 const (
-	leastRuns   = 3
+	minRuns     = 3
 	setupEvents = 20   // approximate cost of creating a simulated world, in events
 	rareMiss    = 1e-4 // maximum probability that a check fails by chance
 )
@@ -51,9 +51,9 @@ func Simulate(ctx context.Context, n Numbers) ([]Check, error) {
 			checks = append(checks, Check{Row: r, Fault: f})
 		}
 		if f == Cut {
-			cured := curedSentinel()
-			cured.Name += ", min-replicas"
-			checks = append(checks, Check{Row: cured, Fault: f})
+			row := minReplicasSentinel()
+			row.Name += ", min-replicas"
+			checks = append(checks, Check{Row: row, Fault: f})
 		}
 	}
 	for _, c := range checks {
@@ -102,7 +102,7 @@ func (n Numbers) simulate(ctx context.Context, r Row, f Fault, size size) (Check
 	damaged := false
 	for _, s := range n.strata(r, f) {
 		t, doubleRuns := tally{weight: s.weight}, 0
-		for events := 0; t.runs < leastRuns || t.runs < size.runs && events < size.events; t.runs++ {
+		for events := 0; t.runs < minRuns || t.runs < size.runs && events < size.events; t.runs++ {
 			if ctx.Err() != nil {
 				return Check{}, context.Cause(ctx)
 			}

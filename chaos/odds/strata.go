@@ -36,13 +36,13 @@ func (n Numbers) strata(row Row, f Fault) (all []stratum) {
 			all = append(all, n.randomAround(row, f, span))
 		}
 		if together {
-			all = append(all, n.togetherAround(row, f, span))
+			all = append(all, n.sharedAround(row, f, span))
 		}
 		return all
 	}
 	ages := []time.Duration{-tripsToGrant * n.RoundTrip, n.hold()}
-	if young := n.young(row, f); young > 0 && young < n.hold()/4 {
-		ages = slices.Insert(ages, 1, young)
+	if riskyAge := n.riskyAge(row, f); riskyAge > 0 && riskyAge < n.hold()/4 {
+		ages = slices.Insert(ages, 1, riskyAge)
 	}
 	for i, to := range ages[1:] {
 		if random {
@@ -68,9 +68,9 @@ func (n Numbers) aftermath(row Row, f Fault) time.Duration {
 	return 0
 }
 
-// young returns the age up to which a job is especially at risk, or 0 if there is none. That period
-// is sampled separately.
-func (n Numbers) young(row Row, f Fault) time.Duration {
+// riskyAge returns the age up to which a job is especially at risk, or 0 if there is none. That
+// period is sampled separately.
+func (n Numbers) riskyAge(row Row, f Fault) time.Duration {
 	switch {
 	case row.Sentinel && f.downtime(n) > n.DownAfter:
 		return n.Lag + n.RoundTrip
@@ -149,15 +149,15 @@ func (n Numbers) duringJob(row Row, f Fault, from, to time.Duration, jobs func(*
 		if l.At = (sim.Moment{From: sim.Grant, Offset: between(r, from, to)}); l.At.Offset < 0 {
 			l.At = sim.Moment{From: sim.TurnStart, Offset: l.At.Offset - from}
 			// Later grants do not depend on any reply sent before the fault.
-			l.Watch = min(l.Watch, 2*n.masterTimeout()+n.stay(f))
+			l.Watch = min(l.Watch, 2*n.masterTimeout()+n.maxTurnTime(f))
 		}
 		l.Jobs, l.At.Turn = jobs(r)
 		return n.shortened(l)
 	}}
 }
 
-// stay returns the maximum time from when a job becomes next in line until it finishes.
-func (n Numbers) stay(f Fault) time.Duration {
+// maxTurnTime returns the maximum time from when a job becomes next in line until it finishes.
+func (n Numbers) maxTurnTime(f Fault) time.Duration {
 	if f == Pause {
 		return tripsToGrant*n.RoundTrip + n.hold() + n.Pause
 	}
@@ -173,13 +173,13 @@ func (n Numbers) duringRandomJob(row Row, f Fault, from, to time.Duration) strat
 	if n.queues() {
 		waits = n.load()
 	}
-	hasRival := waits + (1-waits)*chanceWithin(n.Rate, n.stay(f).Seconds())
+	hasRival := waits + (1-waits)*chanceWithin(n.Rate, n.maxTurnTime(f).Seconds())
 	s := n.duringJob(row, f, from, to, func(r *rand.Rand) (func() sim.Job, int) {
 		if r.Float64()*hasRival < waits {
 			times := n.queue(r)
 			return n.randomJobs(r, times...), len(times) - 1
 		}
-		return n.randomJobs(r, 0, arrivalWithin(r, n.Rate, n.stay(f))), 0
+		return n.randomJobs(r, 0, arrivalWithin(r, n.Rate, n.maxTurnTime(f))), 0
 	})
 	s.weight *= hasRival
 	return s
@@ -187,7 +187,7 @@ func (n Numbers) duringRandomJob(row Row, f Fault, from, to time.Duration) strat
 
 // duringSharedJob is like duringJob, restricted to jobs that several clients receive.
 func (n Numbers) duringSharedJob(row Row, f Fault, from, to time.Duration) stratum {
-	s := n.duringJob(row, f, from, to, func(r *rand.Rand) (func() sim.Job, int) { return n.ticks(r, 0), 0 })
+	s := n.duringJob(row, f, from, to, func(r *rand.Rand) (func() sim.Job, int) { return n.sharedJobs(r, 0), 0 })
 	if n.Shape == Random {
 		s.weight *= n.Duplicates
 	}
@@ -224,9 +224,9 @@ func (n Numbers) randomAround(row Row, f Fault, span time.Duration) stratum {
 	}}
 }
 
-// togetherAround returns the stratum of runs in which several clients receive the same job around
+// sharedAround returns the stratum of runs in which several clients receive the same job around
 // the time of the fault.
-func (n Numbers) togetherAround(row Row, f Fault, span time.Duration) stratum {
+func (n Numbers) sharedAround(row Row, f Fault, span time.Duration) stratum {
 	at, starts := n.jobTime(), n.jobTime()+span // fault time; window in which the first job starts
 	weight := n.Rate * starts.Seconds()
 	switch {
@@ -240,7 +240,7 @@ func (n Numbers) togetherAround(row Row, f Fault, span time.Duration) stratum {
 	}
 	return stratum{weight, func(r *rand.Rand) sim.Load {
 		l := n.around(row, f, r, at, span)
-		l.Jobs = n.ticks(r, between(r, 0, starts))
+		l.Jobs = n.sharedJobs(r, between(r, 0, starts))
 		return l
 	}}
 }
@@ -316,9 +316,9 @@ func (n Numbers) randomJobs(r *rand.Rand, given ...time.Duration) func() sim.Job
 // Jobs returns a generator of unconditioned random job arrivals, starting at time 0.
 func (n Numbers) Jobs(r *rand.Rand) func() sim.Job { return n.randomJobs(r) }
 
-// ticks returns a generator for the arrivals of a shared job. A duplicate goes to two clients, and
-// any other shared job goes to all of them. Only cron jobs repeat.
-func (n Numbers) ticks(r *rand.Rand, start time.Duration) func() sim.Job {
+// sharedJobs returns a generator for the arrivals of a shared job. A duplicate goes to two clients,
+// and any other shared job goes to all of them. Only cron jobs repeat.
+func (n Numbers) sharedJobs(r *rand.Rand, start time.Duration) func() sim.Job {
 	var copies []sim.Job
 	tick, spread := 0, seconds(min(n.model().spread(), 1/n.Rate))
 	return func() (next sim.Job) {

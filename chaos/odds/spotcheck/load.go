@@ -16,15 +16,15 @@ import (
 
 // A load runs the jobs for all lock names and detects when two of them overlap.
 type load struct {
-	inside []atomic.Int32
-	broken []atomic.Bool
+	holders []atomic.Int32
+	broken  []atomic.Bool
 
 	cancel  context.CancelFunc
 	workers sync.WaitGroup
 }
 
 func startLoad(ctx context.Context, n odds.Numbers, clients []*redlock.Client) *load {
-	l := &load{inside: make([]atomic.Int32, n.Names), broken: make([]atomic.Bool, n.Names)}
+	l := &load{holders: make([]atomic.Int32, n.Names), broken: make([]atomic.Bool, n.Names)}
 	ctx, l.cancel = context.WithCancel(ctx)
 	if n.Shape == odds.Leader {
 		l.startLeaders(ctx, n, clients)
@@ -61,10 +61,10 @@ func (l *load) startJobs(ctx context.Context, n odds.Numbers, clients []*redlock
 // error, because only observed overlaps count.
 func (l *load) do(ctx context.Context, client *redlock.Client, name int, work time.Duration) {
 	client.Do(ctx, fmt.Sprint("lock-", name), func(ctx context.Context, _ *redlock.Lock) error {
-		if l.inside[name].Add(1) > 1 {
+		if l.holders[name].Add(1) > 1 {
 			l.broken[name].Store(true)
 		}
-		defer l.inside[name].Add(-1)
+		defer l.holders[name].Add(-1)
 		return await.Sleep(ctx, work)
 	})
 }

@@ -56,9 +56,9 @@ type Result struct {
 	Restart time.Duration // mean measured restart time, used in the formula; 0 if no restarts
 }
 
-// mostTooHigh is the factor by which a prediction may exceed the measurement on real servers. It
-// prevents a fault that had no effect from confirming a formula.
-const mostTooHigh = 10
+// maxOverestimate is the factor by which a prediction may exceed the measurement on real servers.
+// It prevents a fault that had no effect from confirming a formula.
+const maxOverestimate = 10
 
 // Agrees reports whether the guarantee held or, for a formula, whether the prediction is close to
 // the measurement.
@@ -66,13 +66,13 @@ func (r Result) Agrees() bool {
 	if r.Formula.Basis == odds.Guarantee {
 		return r.Real.Events == 0
 	}
-	tooHigh := r.Formula.Basis == odds.Formula && r.Formula.Chance > mostTooHigh*r.Real.Value
+	tooHigh := r.Formula.Basis == odds.Formula && r.Formula.Chance > maxOverestimate*r.Real.Value
 	return r.Real.Low <= odds.Tolerance*r.Formula.Chance && !tooHigh
 }
 
-// fewestEvents is the minimum number of events a formula must predict for a measurement to be
+// minEvents is the minimum number of events a formula must predict for a measurement to be
 // meaningful.
-const fewestEvents = 5
+const minEvents = 5
 
 // warmUp is the time allowed for the initially empty lock queues to reach a steady state.
 const warmUp = 5 * time.Second
@@ -90,7 +90,7 @@ func (c Case) Check(ctx context.Context, pool *masters.Pool) (Result, error) {
 	// Restarts take longer on a busy machine, which leaves the holder less time afterward.
 	n.Restart = cmp.Or(r.Restart, n.Restart)
 	r.Formula = n.Risk(c.Row, c.Fault)
-	if expected := r.Formula.Chance * float64(r.Real.Runs); r.Formula.Basis != odds.Guarantee && expected < fewestEvents {
+	if expected := r.Formula.Chance * float64(r.Real.Runs); r.Formula.Basis != odds.Guarantee && expected < minEvents {
 		return r, masters.Unsupported("the machine was so busy that most jobs ended during the restart")
 	}
 	return r, nil

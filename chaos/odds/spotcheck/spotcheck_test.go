@@ -34,7 +34,7 @@ func TestCasesExpectEnoughEventsOrNone(t *testing.T) {
 		n, err := odds.ParseAddress(Address + "," + c.Jobs)
 		testenv.NoError(t, err)
 		risk := n.Risk(c.Row, c.Fault)
-		if events := risk.Chance * float64(n.Names*c.Faults); risk.Basis != odds.Guarantee && events < 2*fewestEvents {
+		if events := risk.Chance * float64(n.Names*c.Faults); risk.Basis != odds.Guarantee && events < 2*minEvents {
 			t.Errorf("%s, %s, %v: %.1f events", c.Jobs, c.Row.Name, c.Fault, events)
 		}
 	}
