@@ -41,7 +41,7 @@ func TestNonstopGivesEachClientItsOwnCallers(t *testing.T) {
 			return func() error { return nil }, nil
 		})
 	}
-	_, err := nonstop(len(clients), 2).run(t.Context(), clients, 0)
+	_, err := tightLoop(len(clients), 2).run(t.Context(), clients, 0)
 	must(t, err)
 	for i := range calls {
 		if n := calls[i].Load(); n != 2 {

@@ -22,14 +22,14 @@ var sections = []struct {
 	{"Headline", []condition{
 		{"round trips to acquire, p50 / p99: 200 locks/s, quorum 30 ms away", regions, arrivals(200), percentileRows},
 		{"round trips of a handover between busy clients, 20 ms away", remote, handOvers(100), medianRows},
-		{"pairs/s: 128 callers, 1 to 2 ms away", zones, nonstop(1, 128), rateRows},
-		{"pairs/s: 32 clients with one caller each, 1 to 2 ms away", zones, nonstop(32, 1), rateRows},
-		{"pairs/s: four callers, 1 to 2 ms away", zones, nonstop(1, 4), rateRows},
-		{"pairs/s: one caller, 1 to 2 ms away", zones, nonstop(1, 1), rateRows},
+		{"pairs/s: 128 callers, 1 to 2 ms away", zones, tightLoop(1, 128), rateRows},
+		{"pairs/s: 32 clients with one caller each, 1 to 2 ms away", zones, tightLoop(32, 1), rateRows},
+		{"pairs/s: four callers, 1 to 2 ms away", zones, tightLoop(1, 4), rateRows},
+		{"pairs/s: one caller, 1 to 2 ms away", zones, tightLoop(1, 1), rateRows},
 	}},
 	{"Loopback without persistence", []condition{
-		{"pairs/s: 128 callers", loopback, nonstop(1, 128), rateRows},
-		{"pairs/s: one caller", loopback, nonstop(1, 1), rateRows},
+		{"pairs/s: 128 callers", loopback, tightLoop(1, 128), rateRows},
+		{"pairs/s: one caller", loopback, tightLoop(1, 1), rateRows},
 	}},
 }
 

@@ -26,16 +26,16 @@ const (
 	// many samples.
 	arrivalIntervals = 2
 	arrivalHold      = 5 * time.Millisecond
-	// mostCallers limits concurrent callers; without it, a slow machine would never catch up. The
+	// maxCallers limits concurrent callers; without it, a slow machine would never catch up. The
 	// delay imposed on further callers counts toward their latency.
-	mostCallers = 64
+	maxCallers = 64
 	// waiterSetup is the time allowed for a waiter to find the lock held and subscribe.
 	waiterSetup = 150 * time.Millisecond
 )
 
-// nonstop returns a load in which the callers of n clients acquire and release locks in a tight
+// tightLoop returns a load in which the callers of n clients acquire and release locks in a tight
 // loop. Its only sample is the total number of acquire-release pairs per second.
-func nonstop(n, callersOfEach int) load {
+func tightLoop(n, callersOfEach int) load {
 	return load{clients: n, callers: callersOfEach, run: func(ctx context.Context, clients []locker, interval time.Duration) ([]float64, error) {
 		callers := make(speed.Callers, n*callersOfEach)
 		took := callers.Run(speed.AtLeast(1, interval), func(caller int, held func()) error { return clients[caller%n].pair(ctx)(caller, held) })
@@ -47,7 +47,7 @@ func nonstop(n, callersOfEach int) load {
 // arrivals returns a load in which callers arrive at random. Its samples are their acquisition
 // latencies in milliseconds.
 func arrivals(perSecond float64) load {
-	return load{clients: 1, callers: mostCallers, warmUpRounds: 1, run: func(ctx context.Context, clients []locker, interval time.Duration) ([]float64, error) {
+	return load{clients: 1, callers: maxCallers, warmUpRounds: 1, run: func(ctx context.Context, clients []locker, interval time.Duration) ([]float64, error) {
 		return arrive(clients[0].pair(ctx), perSecond, 0, func(planned time.Duration) bool {
 			return planned < arrivalIntervals*interval && ctx.Err() == nil
 		})
@@ -65,7 +65,7 @@ func arrive(pair speed.Pair, perSecond float64, seed uint64, more func(planned t
 	defer timer.close()
 	var mu sync.Mutex
 	var callers errgroup.Group
-	callers.SetLimit(mostCallers)
+	callers.SetLimit(maxCallers)
 	gaps, start := rand.New(rand.NewPCG(seed, 0)), time.Now()
 	for planned := time.Duration(0); err == nil && more(planned); {
 		arrival := start.Add(planned)

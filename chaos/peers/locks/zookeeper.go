@@ -24,8 +24,9 @@ var zooKeeperKind = Kind{
 
 var acl = zk.WorldACL(zk.PermAll) // grants all permissions to all clients
 
-// patience is how long an attempt waits for the preceding client, which may be about to give up.
-const patience = 50 * time.Millisecond
+// zooKeeperWait is how long an attempt waits for the preceding client, which may be about to give
+// up.
+const zooKeeperWait = 50 * time.Millisecond
 
 type zooKeeperLock struct {
 	selfRenewing
@@ -53,7 +54,7 @@ func openZooKeeper(ctx context.Context, c Config) (Lock, error) {
 		if err == nil || ctx.Err() != nil {
 			return l, err
 		}
-		time.Sleep(patience)
+		time.Sleep(zooKeeperWait)
 	}
 }
 
@@ -131,7 +132,7 @@ func (l *zooKeeperLock) attempt() (token int64, err error) {
 		return 0, err
 	}
 	l.session = l.conn.SessionID()
-	giveUp := time.After(patience)
+	giveUp := time.After(zooKeeperWait)
 	for {
 		previous, err := l.previous()
 		if err != nil {
@@ -166,15 +167,15 @@ func (l *zooKeeperLock) attempt() (token int64, err error) {
 func (l *zooKeeperLock) previous() (previous string, err error) {
 	nodes, _, err := l.conn.Children(l.folder)
 	for _, node := range nodes {
-		if number(node) < number(l.node) && (previous == "" || number(node) > number(previous)) {
+		if sequenceNumber(node) < sequenceNumber(l.node) && (previous == "" || sequenceNumber(node) > sequenceNumber(previous)) {
 			previous = l.folder + "/" + node
 		}
 	}
 	return previous, err
 }
 
-// number returns the sequence number that ZooKeeper appended to a node's name.
-func number(node string) string {
+// sequenceNumber returns the sequence number that ZooKeeper appended to a node's name.
+func sequenceNumber(node string) string {
 	const digits = 10
 	return node[len(node)-digits:]
 }

@@ -54,13 +54,13 @@ func Serve(ctx context.Context, kind Kind, c Config, in io.Reader, out io.Writer
 	go func() {
 		requests := json.NewDecoder(in)
 		for r := (request{}); requests.Decode(&r) == nil; {
-			write(carryOut(ctx, kind, c, r))
+			write(handle(ctx, kind, c, r))
 		}
 	}()
 	return kind.Run(ctx, c, func(e Event) { write(e) })
 }
 
-func carryOut(ctx context.Context, kind Kind, c Config, r request) reply {
+func handle(ctx context.Context, kind Kind, c Config, r request) reply {
 	if r.Do != "time" {
 		return reply{Error: fmt.Sprintf("unknown request %q", r.Do)}
 	}
