@@ -76,12 +76,12 @@ func rootCommand() *cobra.Command {
 Exit status:
   0  all results are as expected
   1  a lock broke where it must hold, or held where it must break
-  2  a run was inconclusive: it did not reach the state that it tests
-  3  the harness failed, was interrupted, or got wrong arguments`,
+  2  a run was inconclusive: it did not reach the state it was meant to test
+  3  the harness failed, was interrupted, or was given invalid arguments`,
 		SilenceErrors: true,
 		SilenceUsage:  true,
 	}
-	usual := &cobra.Group{ID: "usual", Title: "Usual Commands:"}
+	usual := &cobra.Group{ID: "usual", Title: "Common Commands:"}
 	root.AddGroup(usual)
 	for _, cmd := range []*cobra.Command{runCommand(), oddsCommand(), playCommand(), replayCommand(), listCommand()} {
 		cmd.GroupID = usual.ID

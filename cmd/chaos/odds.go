@@ -25,7 +25,7 @@ type numberFlags struct{ *pflag.FlagSet }
 func addNumberFlags(cmd *cobra.Command) numberFlags {
 	flags := pflag.NewFlagSet("numbers", pflag.ContinueOnError)
 	flags.SortFlags = false // keep the order of odds.Fields: questions first, rare faults last
-	flags.String(odds.PresetKey, "", "for the advice: typical numbers, which other flags change: "+odds.Describe(odds.Presets()))
+	flags.String(odds.PresetKey, "", "for the advice: typical numbers, which other flags override: "+odds.Describe(odds.Presets()))
 	for _, f := range odds.Fields() {
 		help := f.Help
 		if choices := f.Choices(); choices != nil {
@@ -54,12 +54,14 @@ func oddsCommand() *cobra.Command {
 	var simulate bool
 	cmd := &cobra.Command{
 		Use:   "odds",
-		Short: "Say which lock to use, for your answers and numbers",
-		Long: `Print which lock to use, the settings that go with it, and a table of the double runs on one Redis, on Sentinel
-and with Redlock. Two questions lead to the advice: --data and --go-on. With --cost, it also weighs double runs
-against servers. The figures come from guarantees and formulas, so the command needs no server.
+		Short: "Recommend a lock for your requirements and workload",
+		Long: `Recommend a lock and its settings, and print a table of how often a job runs twice with one Redis,
+Sentinel and Redlock. The advice depends on your answers to two questions, --data and --go-on. With
+--cost, it also weighs double runs against the cost of servers. The figures come from guarantees and
+formulas, so no server is needed.
 
-With --simulate, a simulation also checks each figure against the real client. The exit status is 1 if a formula is too low.`,
+With --simulate, each figure is also checked against the real client in a simulation. The exit
+status is 1 if a formula underestimates the risk.`,
 		Example: `  chaos odds --preset cron --data no --go-on no
   chaos odds --lease 30s --work 2s --rate 6/min --names 500 --data yes --go-on yes
   chaos odds --preset leader --simulate
@@ -68,7 +70,7 @@ With --simulate, a simulation also checks each figure against the real client. T
 	}
 	cmd.Flags().SortFlags = false
 	flags := addNumberFlags(cmd)
-	cmd.Flags().DurationVar(&pauses, "pauses", 0, "also measure the pauses of an idle process for this long, and then of one that fills all CPUs")
+	cmd.Flags().DurationVar(&pauses, "pauses", 0, "also measure the pauses of an idle process for this long, and then of one that saturates all CPUs")
 	cmd.Flags().BoolVar(&simulate, "simulate", false, "also check each formula against the real client in a simulation, for your numbers")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		ctx, w := cmd.Context(), cmd.OutOrStdout()

@@ -30,9 +30,9 @@ func playCommand() *cobra.Command {
 	var open bool
 	cmd := &cobra.Command{
 		Use:   "play [PLAN]",
-		Short: "Write the playground, and open it in a browser",
-		Long: `Write play.html, and open it in a browser. On this page you drag faults into a simulated run, and see
-whether the lock holds. The command needs Go, which compiles the simulation for the browser.`,
+		Short: "Build the playground and open it in a browser",
+		Long: `Write play.html and open it in a browser. The page lets you drag faults into a simulated run and see
+whether the lock holds. Go must be installed, to compile the simulation for the browser.`,
 		Example: `  chaos play
   chaos play 'redlock/3 any no-guard counter 2x1x80ms 138 1@write:pause,600ms'`,
 		Args: cobra.MaximumNArgs(1),
@@ -61,7 +61,7 @@ whether the lock holds. The command needs Go, which compiles the simulation for 
 		},
 	}
 	cmd.Flags().StringVar(&out, "out", "out", "the folder for play.html")
-	cmd.Flags().BoolVar(&open, "open", true, "open the page, if there is a desktop")
+	cmd.Flags().BoolVar(&open, "open", true, "open the page if a desktop is available")
 	return cmd
 }
 

@@ -31,7 +31,7 @@ func replayCommand() *cobra.Command {
 		Use:   "replay [PLAN]",
 		Short: "Print the events of a simulated run",
 		Long: `Print the events of a simulated run. There are three ways to select the run:
-  - its plan, as chaos search prints it: SCHEME[/MASTERS] FAULT GUARD WORKLOAD CLIENTSxROUNDS[xWORK] SEED, then
+  - its plan, as printed by chaos search: SCHEME[/MASTERS] FAULT GUARD WORKLOAD CLIENTSxROUNDS[xWORK] SEED, then
     settings such as waits or for=5s (see ` + manual.URL("docs/harness/search.md") + `), and then
     the faults as CLIENT@WHEN:FAULT,MASTER,DURATION, where WHEN is a step, a time such as 120ms, or write
   - --from with --scheme, --fault and --guard: the run in a results file that breaks the lock

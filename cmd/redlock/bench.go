@@ -42,16 +42,22 @@ func benchCommand(env []string) *cobra.Command {
 	b := bench{masters: masterFlags{env: env}}
 	cmd := &cobra.Command{
 		Use:   "bench [flags]",
-		Short: "Measure how long the masters take for a lock",
-		Long: `Measure how long it takes to acquire and to release a lock. In the first part each client has a lock of its own. In the
-second part all clients share one lock, so the time to acquire includes the wait for the other clients.
-Each part ends after --duration, or after --count pairs of acquire and release.
+		Short: "Measure lock latency and throughput",
+		Long: `Measure how long it takes to acquire and release a lock. In the first phase, each client has its own
+lock. In the second, all clients share one lock, so the time to acquire it includes waiting for the
+others. Each phase stops after --duration or after --count acquire/release pairs.
 
-bench writes only keys that begin with redlock-bench: and a random text. It deletes them at the end. If that fails, they
-expire. It loads the masters as much as it can: think of their other clients.
+bench writes only keys that start with redlock-bench: and a random string. It deletes them when it
+finishes; if that fails, they expire. It puts as much load on the masters as it can, so consider the
+effect on their other clients.
 
-Exit status: 0; 64 wrong usage; 69 too few masters answered; 70 some pairs failed; 78 the masters must not be used
-together; 128 plus the number of the signal that ended it.`,
+Exit status:
+    0  success
+   64  usage error
+   69  too few masters replied
+   70  some pairs failed
+   78  the masters must not be used together
+  128+ terminated by a signal (128 plus the signal number)`,
 		Example: `  redlock bench
   redlock bench --clients 32 --duration 30s --count 1000000`,
 		Args: cobra.NoArgs,
@@ -71,10 +77,10 @@ together; 128 plus the number of the signal that ended it.`,
 		},
 	}
 	f := cmd.Flags()
-	f.IntVar(&b.clients, "clients", 8, "how many clients run at the same time, each with its own connections")
-	f.DurationVar(&b.duration, "duration", 5*time.Second, "the longest time for each part")
-	f.IntVar(&b.pairs, "count", 100_000, "the largest number of pairs in each part")
-	f.DurationVar(&b.ttl, "ttl", redlock.DefaultTTL, "the lease")
+	f.IntVar(&b.clients, "clients", 8, "number of concurrent clients, each with its own connections")
+	f.DurationVar(&b.duration, "duration", 5*time.Second, "maximum duration of each phase")
+	f.IntVar(&b.pairs, "count", 100_000, "maximum number of pairs in each phase")
+	f.DurationVar(&b.ttl, "ttl", redlock.DefaultTTL, "the lease duration")
 	b.masters.addTo(cmd)
 	return cmd
 }

@@ -30,10 +30,10 @@ type changeFlags struct {
 
 func (f *changeFlags) addTo(cmd *cobra.Command) {
 	flags := cmd.Flags()
-	flags.StringArrayVar(&f.urls, "to", nil, "print the steps from the present masters to these `URLS`; the flag may be repeated")
-	flags.StringVar(&f.file, "to-file", "", "the same for the masters in a `FILE`")
+	flags.StringArrayVar(&f.urls, "to", nil, "print the steps to migrate from the current masters to these `URLS`; may be repeated")
+	flags.StringVar(&f.file, "to-file", "", "like --to, but read the masters from `FILE`")
 	flags.IntVar(&f.quorum, "to-quorum", 0, "the quorum after the change (default a majority)")
-	flags.DurationVar(&f.minHold, "min-hold", 0, "for the steps: the longest minimum hold in use")
+	flags.DurationVar(&f.minHold, "min-hold", 0, "the longest minimum hold in use, for planning the steps")
 	cmd.MarkFlagsMutuallyExclusive("to", "to-file")
 }
 

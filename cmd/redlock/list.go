@@ -45,15 +45,21 @@ func listCommand(env []string) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "list [flags] [PREFIX]",
 		Short: "Show all locks, with their holders and waiting clients",
-		Long: `Show the locks that are not free, or only those whose names begin with PREFIX. The states are those of redlock status.
-This changes nothing, and shows neither other data nor the locks of other libraries. Each slot has its own line.
+		Long: `Show all locks that are not free, or only those whose names start with PREFIX. The states are the
+same as for redlock status, and each slot has its own line. list is read-only and does not show
+other data or other libraries' locks.
 
-list searches each master with SCAN, 1,000 keys at a time, and rests for half of the time. It reads the first 41 bytes of each string.
-The user needs the right +scan, and +getrange to see locks whose counter has expired.
-The last line says if --limit or --timeout has ended the search early, or if it has seen only one shard of a cluster.
+list runs SCAN on each master, 1,000 keys at a time, and spends half of its time sleeping. It reads
+the first 41 bytes of each string. The Redis user needs the +scan permission, and also +getrange to
+see locks whose counter has expired. The last line reports if --limit or --timeout cut the scan
+short, or if the scan covered only one shard of a cluster.
 
-Exit status: 0 if a quorum of masters answered; 69 if not; 64 for wrong usage; 70 if the output cannot be written;
-78 for a Sentinel without master_name.`,
+Exit status:
+    0  a quorum of masters replied
+   64  usage error
+   69  too few masters replied
+   70  the output cannot be written
+   78  a Sentinel was given without master_name`,
 		Example: `  redlock list
   redlock list --json order: | jq -r '.locks[].key'`,
 		Args: cobra.MaximumNArgs(1),
@@ -88,8 +94,8 @@ Exit status: 0 if a quorum of masters answered; 69 if not; 64 for wrong usage; 7
 		},
 	}
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON")
-	cmd.Flags().IntVar(&l.limit, "limit", 1000, "the largest number of locks to show")
-	cmd.Flags().DurationVar(&l.timeout, "timeout", time.Minute, "the longest time for the search")
+	cmd.Flags().IntVar(&l.limit, "limit", 1000, "maximum number of locks to show")
+	cmd.Flags().DurationVar(&l.timeout, "timeout", time.Minute, "time limit for the scan")
 	l.masters.addTo(cmd)
 	return cmd
 }

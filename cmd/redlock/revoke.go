@@ -33,31 +33,33 @@ func revokeCommand(env []string) *cobra.Command {
 	r := &revoker{masters: masterFlags{env: env}, wait: waitLimit(time.Minute)}
 	r.cobra = &cobra.Command{
 		Use:   "revoke [flags] KEY",
-		Short: "Make the holder of a lock let go, without allowing two holders",
-		Long: `Revoke the holder that has a lock now, and wait until it is gone. A later holder is not affected.
-Overlapping readers of one client with the same owner and TTL are one holder: all of them lose the lock, even one that
-has just joined.
+		Short: "Take a lock away from its holder, without allowing two holders",
+		Long: `Revoke a lock's current holder and wait until it is gone. Later holders are not affected.
+Overlapping readers in one client with the same owner and TTL count as one holder: they all lose the
+lock, even one that has just joined.
 
-The holder loses the lock at its next extension, and redlock run then ends its command. No other client gets the lock
-until the holder has released it, or until its lease would have ended. The minimum hold of a command that has finished
-ends at once. Never DEL the key instead: the holder would work on beside the next one.
+The holder loses the lock at its next extension, and redlock run then terminates its command. No
+other client gets the lock until the holder releases it or its lease would have expired. If the
+command has already finished, its minimum hold is lifted immediately. Never DEL the key instead: the
+holder would keep running alongside the next one.
 
-A holder that has died keeps the lock until its lease and its minimum hold have ended. If you know that its process and
-its job have ended, --dead-at-my-risk ends both at once. If you are wrong, two jobs run side by side. The flag does not
-shorten the lease of a reader.
+A dead holder keeps the lock until its lease and minimum hold expire. If you know that both its
+process and its job have exited, --dead-at-my-risk cancels the lease and the hold immediately. If
+you are wrong, two jobs run concurrently. The flag does not shorten a reader's lease.
 
-If the lock has several holders, choose with --owner, --token or --slot, or give --all. Give the --token from redlock status
-to be sure of the holder that you have seen there.
+If the lock has several holders, select among them with --owner, --token or --slot, or pass --all.
+To be sure of revoking the holder you saw in redlock status, pass its --token.
 
-Exit status: 0 if the holders are gone, or if none matches. Otherwise:
-   64  wrong usage, or several holders; nothing was changed
+Exit status: 0 if the holders are gone or none matches. Otherwise:
+   64  usage error, or several holders; nothing was changed
    65  the key belongs to another library or program; nothing was changed
-   69  too few masters answered; the holder may or may not lose the lock, so run revoke again;
+   69  too few masters replied; the holder may or may not lose the lock, so run revoke again;
        or the masters cannot tell whether a holder has the --token; nothing was changed
-   75  a revoked holder or a key still blocks the lock after --wait; with --finished, the holder has not finished
-   78  a Sentinel without master_name; nothing was changed`,
+   75  a revoked holder or a key still blocks the lock after --wait;
+       with --finished, the holder has not finished
+   78  a Sentinel was given without master_name; nothing was changed`,
 		Example: `  redlock revoke nightly-report
-  redlock revoke nightly-report --finished    # end a minimum hold, but never a running job
+  redlock revoke nightly-report --finished    # lift a minimum hold, but never stop a running job
   redlock revoke nightly-report --token 1796131690326815 --dead-at-my-risk    # its machine is off
   redlock revoke export --slot 2
   redlock revoke catalog --all --wait forever`,
@@ -68,10 +70,10 @@ Exit status: 0 if the holders are gone, or if none matches. Otherwise:
 	f.StringVar(&r.owner, "owner", "", "only holders with this `NAME`")
 	f.Int64Var(&r.token, "token", 0, "only holders with this fencing token")
 	f.IntVar(&r.slot, "slot", 0, "only the holders of slot `N`")
-	f.BoolVar(&r.all, "all", false, "revoke all holders that match, even if they are several")
-	f.BoolVar(&r.finished, "finished", false, "only holders that have finished, and have left a minimum hold")
-	f.BoolVar(&r.dead, "dead-at-my-risk", false, "end the lease and the minimum hold at once; if the holder still works, two jobs run side by side")
-	f.Var(&r.wait, "wait", "how long to wait until the holders are gone; 0 not to wait, or forever")
+	f.BoolVar(&r.all, "all", false, "revoke all matching holders, even if there are several")
+	f.BoolVar(&r.finished, "finished", false, "only holders that have finished and left a minimum hold")
+	f.BoolVar(&r.dead, "dead-at-my-risk", false, "cancel the lease and minimum hold now; if the holder is alive, two jobs run concurrently")
+	f.Var(&r.wait, "wait", "how long to wait until the holders are gone; 0 to return immediately, or forever")
 	r.masters.addTo(r.cobra)
 	return r.cobra
 }

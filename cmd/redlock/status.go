@@ -28,23 +28,26 @@ func statusCommand(env []string) *cobra.Command {
 		Use:     "status [flags] KEY",
 		Short:   "Show who holds a lock",
 		GroupID: usualGroup,
-		Long: `Ask each master who holds a lock, for how long, and what its counter of fencing tokens is. This changes nothing.
+		Long: `Show a lock's holder, remaining time and fencing token counter on each master. status is read-only.
 
 The lock is
-  held     if one client has it on a quorum of masters; the name of a client is host:pid by default
-  reserved if a quorum keeps it for the client that has waited longest, for a moment after a release
-  free     if it is free on a quorum: the next client that asks gets it
-  split    if neither is true: no client has the lock, and no client can get it until others release their
-           keys or the keys expire
-  unknown  if that depends on masters that fail, or if they have other data under the lock's key or its counter
+  held     if one client holds it on a quorum of masters; clients are named host:pid by default
+  reserved if a quorum is keeping it for the longest-waiting client, briefly after a release
+  free     if it is free on a quorum, so the next client to ask will get it
+  split    if none of these applies: no client holds the lock, and none can get it until other
+           clients release their keys or the keys expire
+  unknown  if the state depends on failing masters, or if the lock's key or counter holds other data
 
-A second table has the readers of a shared lock, or the slots up to the highest one that was used lately. One row
-stands for all readers of a client that have the same owner and TTL.
-The time of a grant is an estimate: it is the fencing token, read as a time. redlock revoke ends a lock that is stuck.
+A second table lists a shared lock's readers, or the slots up to the highest one used recently. A
+client's readers that have the same owner and TTL share one row. The time of a grant is an estimate,
+obtained by reading the fencing token as a timestamp. To clear a stuck lock, use redlock revoke.
 
-Exit status: 0 if the lock is held, reserved, free or split; 69 if it is unknown; 64 for wrong usage;
-70 if the output cannot be written; 78 for a Sentinel without master_name. For a lock with slots, only slot 0
-decides the status.`,
+Exit status (for a lock with slots, only slot 0 counts):
+    0  the lock is held, reserved, free or split
+   64  usage error
+   69  the state is unknown
+   70  the output cannot be written
+   78  a Sentinel was given without master_name`,
 		Example: `  redlock status nightly-report
   redlock status --json nightly-report | jq -r .state`,
 		RunE: func(cmd *cobra.Command, _ []string) error {

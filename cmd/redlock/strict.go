@@ -1,6 +1,6 @@
 package main
 
-//lint:file-ignore SA1019 This file is the command line of the deprecated strict mode.
+//lint:file-ignore SA1019 This file implements the deprecated strict mode.
 
 import (
 	"context"
@@ -34,17 +34,23 @@ func initCommand(env []string) *cobra.Command {
 	var how redlock.Initialization
 	cmd := &cobra.Command{
 		Use:   "init --longest-ttl DURATION [flags]",
-		Short: "Give the masters their markers for --strict (deprecated: use --rejoin-delay)",
+		Short: "Write the markers that --strict requires (deprecated: use --rejoin-delay)",
 		Long: `Deprecated: use --rejoin-delay, which needs no operator. It covers restarts, but not FLUSHALL.
 
-With --strict, a master counts only if it has a marker. A master that loses its data also loses its marker. init waits
-for the longest lease, and then writes the missing markers. Later tokens are above all earlier ones. You can repeat it.
+With --strict, a master counts only if it has a marker, and a master that loses its data also loses
+its marker. init waits out the longest lease and then writes the missing markers. Tokens issued
+afterward are larger than all earlier ones. It is safe to run init again.
 
-A majority of the masters must have a marker. Otherwise use --first: all masters must answer, and init reads all their
-counters. Tokens that all masters have lost are then exceeded only if the masters' clocks are right.
+A majority of the masters must already have a marker. Otherwise use --first, which requires every
+master to reply and reads all their counters. In that case, new tokens exceed any that all masters
+have lost only if the masters' clocks are correct.
 
-Exit status: 0 all masters have their marker; 69 some do not; 64 wrong usage; 78 a Sentinel without master_name;
-128 plus the number of a signal.`,
+Exit status:
+    0  every master has its marker
+   64  usage error
+   69  some masters have no marker
+   78  a Sentinel was given without master_name
+  128+ terminated by a signal (128 plus the signal number)`,
 		Example: `  redlock init --first --longest-ttl 30s   # for new masters
   redlock init --longest-ttl 30s           # after a master has lost its data`,
 		Hidden: true, // redlock init --help still works; error messages refer to it
@@ -76,8 +82,8 @@ Exit status: 0 all masters have their marker; 69 some do not; 64 wrong usage; 78
 			return err
 		},
 	}
-	cmd.Flags().DurationVar(&how.LongestTTL, "longest-ttl", 0, "the longest lease of any client of these masters")
-	cmd.Flags().BoolVar(&how.First, "first", false, "go on even if no majority of the masters has a marker")
+	cmd.Flags().DurationVar(&how.LongestTTL, "longest-ttl", 0, "the longest lease used by any client of these masters")
+	cmd.Flags().BoolVar(&how.First, "first", false, "proceed even if fewer than a majority of the masters have a marker")
 	cmd.MarkFlagRequired("longest-ttl")
 	masters.addTo(cmd)
 	return cmd

@@ -14,8 +14,8 @@ import (
 )
 
 const (
-	stuckAfterUsage = "report a lock that was granted this long ago, or expires this late;\n" +
-		"0 for only a lock without an expiry. The default is at least twice --ttl, --min-hold\nand --limit"
+	stuckAfterUsage = "report a lock as stuck if its age or remaining time exceeds this;\n" +
+		"0 reports only locks that never expire. The default is at least twice --ttl,\n--min-hold and --limit"
 
 	// settleTime is how long a client that has just won the lock may need to confirm its token.
 	settleTime = 500 * time.Millisecond
