@@ -44,11 +44,11 @@ func main() {
 }
 
 func run(args []string) int {
-	ending := []os.Signal{os.Interrupt, syscall.SIGTERM}
+	terminationSignals := []os.Signal{os.Interrupt, syscall.SIGTERM}
 	if !signal.Ignored(syscall.SIGHUP) { // respect nohup
-		ending = append(ending, syscall.SIGHUP)
+		terminationSignals = append(terminationSignals, syscall.SIGHUP)
 	}
-	ctx, stop := signal.NotifyContext(context.Background(), ending...)
+	ctx, stop := signal.NotifyContext(context.Background(), terminationSignals...)
 	defer stop()
 	ctx, out := watchOutput(ctx, os.Stdout)
 	root := rootCommand()
@@ -81,10 +81,10 @@ Exit status:
 		SilenceErrors: true,
 		SilenceUsage:  true,
 	}
-	usual := &cobra.Group{ID: "usual", Title: "Common Commands:"}
-	root.AddGroup(usual)
+	common := &cobra.Group{ID: "usual", Title: "Common Commands:"}
+	root.AddGroup(common)
 	for _, cmd := range []*cobra.Command{runCommand(), oddsCommand(), playCommand(), replayCommand(), listCommand()} {
-		cmd.GroupID = usual.ID
+		cmd.GroupID = common.ID
 		root.AddCommand(cmd)
 	}
 	root.AddCommand(spotcheckCommand(), soakCommand(), searchCommand(), mergeCommand(), reportCommand())
@@ -94,15 +94,15 @@ Exit status:
 // An output wraps the command's standard output. If the reader goes away, as in `make chaos |
 // head`, the run is canceled and gets to clean up instead of being killed by SIGPIPE.
 type output struct {
-	file *os.File
-	lost context.CancelCauseFunc
+	file   *os.File
+	cancel context.CancelCauseFunc
 }
 
 // watchOutput wraps file and returns a context that is canceled when a write to it fails.
 func watchOutput(ctx context.Context, file *os.File) (context.Context, output) {
 	signal.Ignore(syscall.SIGPIPE)
-	ctx, lost := context.WithCancelCause(ctx)
-	return ctx, output{file, lost}
+	ctx, cancel := context.WithCancelCause(ctx)
+	return ctx, output{file, cancel}
 }
 
 // Write writes p with its control characters replaced, since they may come from a lock program or a
@@ -114,7 +114,7 @@ func (o output) Write(p []byte) (int, error) {
 		text = progress.InPlace + text
 	}
 	if _, err := o.file.WriteString(text); err != nil {
-		o.lost(err)
+		o.cancel(err)
 		return 0, err
 	}
 	return len(p), nil

@@ -78,9 +78,9 @@ func TestRunReturnsStatusThreeForWrongArguments(t *testing.T) {
 
 func TestSearchKeepsOldResultsAfterWrongArguments(t *testing.T) {
 	out := filepath.Join(t.TempDir(), "search.json")
-	testenv.NoError(t, os.WriteFile(storiesBeside(out), []byte("found"), 0o644))
+	testenv.NoError(t, os.WriteFile(storiesPath(out), []byte("found"), 0o644))
 	run([]string{"search", "--shard", "2/2", "--out", out})
-	if kept, err := os.ReadFile(storiesBeside(out)); string(kept) != "found" {
+	if kept, err := os.ReadFile(storiesPath(out)); string(kept) != "found" {
 		t.Errorf("the stories are %q now, %v", kept, err)
 	}
 }
@@ -94,7 +94,7 @@ func TestSearchPrintsAReplayCommand(t *testing.T) {
 		"the story of single":  {cell("no-lock", chaos.Holds), cell("single", chaos.Breaks), cell("setnx", chaos.Breaks)},
 		"the story of redlock": {cell("single", chaos.Breaks), cell("redlock", chaos.Breaks)},
 	} {
-		if got := example(cells); got != want {
+		if got := replayExample(cells); got != want {
 			t.Errorf("want %q: %q", want, got)
 		}
 	}
@@ -146,7 +146,7 @@ func replay(t *testing.T, args ...string) string {
 func playPart(t *testing.T, flags runFlags) (string, report.Results) {
 	t.Helper()
 	var said strings.Builder
-	if err := play(testenv.Bounded(t), &said, flags); err != nil {
+	if err := runSuite(testenv.Bounded(t), &said, flags); err != nil {
 		t.Fatalf("%v\n%s", err, &said)
 	}
 	results, err := report.Load(filepath.Join(flags.out, partialFolder, "results.json"))
@@ -216,7 +216,7 @@ func TestInterruptedRunKeepsItsResults(t *testing.T) {
 		return said.Write(p)
 	})
 	out := t.TempDir()
-	err := play(ctx, w, runFlags{nodes: "embedded", out: out, Options: suite.Options{Scenario: "gc-pause", Scheme: "redlock", Resource: "memory"}})
+	err := runSuite(ctx, w, runFlags{nodes: "embedded", out: out, Options: suite.Options{Scenario: "gc-pause", Scheme: "redlock", Resource: "memory"}})
 	if !errors.Is(err, context.Canceled) || errors.As(err, new(status)) {
 		t.Errorf("the error is %v", err)
 	}
@@ -248,7 +248,7 @@ func TestRunNamesTheErrorOfALockProgram(t *testing.T) {
 		"sh -c 'read request; echo hello; sleep 60'": "hello",
 	} {
 		flags := runFlags{nodes: "embedded", out: t.TempDir(), Options: suite.Options{Scenario: "gc-pause", Resource: "memory", Locks: []string{"mine=" + command}}}
-		err := play(testenv.Bounded(t), io.Discard, flags)
+		err := runSuite(testenv.Bounded(t), io.Discard, flags)
 		if !errors.Is(err, external.ErrProgram) || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v", command, err)
 		}

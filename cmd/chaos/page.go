@@ -21,9 +21,9 @@ const (
 	resultsFile = "results.json"
 	pageFile    = "report.html"
 
-	// firstPageFile shows the table while the run is in progress, so that the previous report
+	// interimPageFile shows the table while the run is in progress, so that the previous report
 	// survives until the run finishes.
-	firstPageFile = "report-so-far.html"
+	interimPageFile = "report-so-far.html"
 
 	partialFolder    = "partial"    // results of an incomplete run
 	comparisonFolder = "comparison" // results of a comparison with all other locks
@@ -32,7 +32,7 @@ const (
 // saveResults writes a run's machine-readable files to folder.
 func saveResults(folder string, r report.Results, stories []report.Story) error {
 	path := filepath.Join(folder, resultsFile)
-	return errors.Join(r.Save(path), report.SaveStories(storiesBeside(path), stories))
+	return errors.Join(r.Save(path), report.SaveStories(storiesPath(path), stories))
 }
 
 // saveReport writes the HTML report to path, then compiles the playground, which takes a minute the
@@ -58,15 +58,15 @@ func saveReport(ctx context.Context, w io.Writer, path string, r report.Results,
 	return nil
 }
 
-// storiesBeside returns the path of the stories file that accompanies a results file.
-func storiesBeside(results string) string {
+// storiesPath returns the path of the stories file that accompanies a results file.
+func storiesPath(results string) string {
 	return strings.TrimSuffix(results, filepath.Ext(results)) + "-stories.json"
 }
 
 // storiesOf loads the stories that accompany a results file. A missing stories file is not an
 // error.
 func storiesOf(results string) ([]report.Story, error) {
-	stories, err := report.LoadStories(storiesBeside(results))
+	stories, err := report.LoadStories(storiesPath(results))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}

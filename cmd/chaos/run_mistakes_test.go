@@ -57,7 +57,7 @@ func playLock(t *testing.T, command, scenario string, want status, says string) 
 		testenv.RedisServer(t)
 	}
 	var out strings.Builder
-	err := play(t.Context(), &out, runFlags{nodes: nodes, out: t.TempDir(), Options: suite.Options{Scenario: scenario, Scheme: "mine", Guard: "no-guard", Resource: "memory", Jobs: 8, Locks: []string{"mine=" + command}}})
+	err := runSuite(t.Context(), &out, runFlags{nodes: nodes, out: t.TempDir(), Options: suite.Options{Scenario: scenario, Scheme: "mine", Guard: "no-guard", Resource: "memory", Jobs: 8, Locks: []string{"mine=" + command}}})
 	got, isStatus := errors.AsType[status](err)
 	if err != nil && !isStatus {
 		t.Fatalf("%v\n%s", err, &out)

@@ -24,7 +24,7 @@ func TestRunNamesTheNearestName(t *testing.T) {
 		"postgres": {Resource: "PostgreSQL"}, "embedded": {},
 	} {
 		flags := runFlags{nodes: "embeded", out: t.TempDir(), Options: options}
-		testenv.ErrorContains(t, play(t.Context(), io.Discard, flags), "did you mean "+want+"?")
+		testenv.ErrorContains(t, runSuite(t.Context(), io.Discard, flags), "did you mean "+want+"?")
 	}
 }
 

@@ -27,8 +27,8 @@ func TestRunShowsTheTableFirstAndKeepsItAfterAnInterrupt(t *testing.T) {
 	var said strings.Builder
 	var firstScreen, page string
 	w := writerFunc(func(p []byte) (int, error) {
-		if strings.Contains(string(p), firstPageFile) {
-			firstScreen, page = said.String(), readFile(t, filepath.Join(out, firstPageFile))
+		if strings.Contains(string(p), interimPageFile) {
+			firstScreen, page = said.String(), readFile(t, filepath.Join(out, interimPageFile))
 			for _, name := range earlier {
 				contains(t, readFile(t, filepath.Join(out, name)), "of an earlier run")
 			}
@@ -36,10 +36,10 @@ func TestRunShowsTheTableFirstAndKeepsItAfterAnInterrupt(t *testing.T) {
 		}
 		return said.Write(p)
 	})
-	err := play(ctx, w, runFlags{nodes: "embedded", out: out, Options: suite.Options{Schedules: 1, Jobs: 5}})
+	err := runSuite(ctx, w, runFlags{nodes: "embedded", out: out, Options: suite.Options{Schedules: 1, Jobs: 5}})
 	testenv.ErrorIs(t, err, context.Canceled)
 
-	_, err = os.Stat(filepath.Join(out, firstPageFile))
+	_, err = os.Stat(filepath.Join(out, interimPageFile))
 	testenv.ErrorIs(t, err, fs.ErrNotExist)
 	partialPage := filepath.Join(out, partialFolder, pageFile)
 	if !strings.HasSuffix(said.String(), partialPage+"\n") || readFile(t, partialPage) == "" {

@@ -50,31 +50,31 @@ func endWithVerdict(w io.Writer, lockFlags []string, results report.Results, err
 // verdictOn returns a sentence stating whether lock passed. A lock passes only if it held in every
 // run in which it was required to.
 func verdictOn(lock string, cells []report.Cell, stopped bool) string {
-	var held, mistakes, open, notPlayed []string
+	var held, broken, undecided, notRun []string
 	for _, c := range cells {
 		switch {
 		case c.Scheme != lock:
 		case c.Verdict == chaos.Breaks && !c.AsExpected():
-			mistakes = append(mistakes, c.Fault)
+			broken = append(broken, c.Fault)
 		case c.Busy || !c.AsExpected():
-			open = append(open, c.Fault)
+			undecided = append(undecided, c.Fault)
 		case c.Expected == chaos.Holds:
 			held = append(held, c.Fault)
 		case c.Verdict == chaos.Inconclusive && c.Guard == chaos.NoGuard:
-			notPlayed = append(notPlayed, c.Fault)
+			notRun = append(notRun, c.Fault)
 		}
 	}
 	switch {
-	case len(mistakes) > 0:
-		return fmt.Sprintf("FAILED: lock %s made a mistake in %s.", lock, nameOrCount(mistakes))
+	case len(broken) > 0:
+		return fmt.Sprintf("FAILED: lock %s made a mistake in %s.", lock, nameOrCount(broken))
 	case stopped:
 		return fmt.Sprintf("NO VERDICT: the run stopped before it had finished with lock %s.", lock)
-	case len(open) > 0:
-		return fmt.Sprintf("NO VERDICT: lock %s was inconclusive in %s.", lock, nameOrCount(open))
+	case len(undecided) > 0:
+		return fmt.Sprintf("NO VERDICT: lock %s was inconclusive in %s.", lock, nameOrCount(undecided))
 	case len(held) == 0:
 		return fmt.Sprintf("NO VERDICT: lock %s played no scenario that can show a mistake.", lock)
-	case len(notPlayed) > 0:
-		return fmt.Sprintf("PASSED: lock %s made no mistake in %s. It could not play %s.", lock, nameOrCount(held), nameOrCount(notPlayed))
+	case len(notRun) > 0:
+		return fmt.Sprintf("PASSED: lock %s made no mistake in %s. It could not play %s.", lock, nameOrCount(held), nameOrCount(notRun))
 	}
 	return fmt.Sprintf("PASSED: lock %s made no mistake in %s.", lock, nameOrCount(held))
 }

@@ -120,20 +120,20 @@ func (b *bench) run(cmd *cobra.Command) error {
 		b.deleteKeys(cleaner)
 	}()
 	failed := 0
-	for _, part := range []struct {
+	for _, phase := range []struct {
 		title string
 		name  func(client int) string
 	}{
 		{"a lock for each client", b.ownLock},
 		{"one lock for all", func(int) string { return b.sharedLock() }},
 	} {
-		done := explainIfSlow(cmd.ErrOrStderr(), fmt.Sprintf("measuring %s (--duration %v)", part.title, b.duration))
+		done := explainIfSlow(cmd.ErrOrStderr(), fmt.Sprintf("measuring %s (--duration %v)", phase.title, b.duration))
 		// Warm up: open the connections and load the script.
-		b.measure(ctx, clients, part.name, speed.AtLeast(1, 0))
+		b.measure(ctx, clients, phase.name, speed.AtLeast(1, 0))
 		var begun atomic.Int64
-		t := b.measure(ctx, clients, part.name, func(speed.Times) bool { return begun.Add(1) <= int64(b.pairs) })
+		t := b.measure(ctx, clients, phase.name, func(speed.Times) bool { return begun.Add(1) <= int64(b.pairs) })
 		done()
-		t.print(cmd.OutOrStdout(), fmt.Sprintf("%s (%d clients)", part.title, b.clients))
+		t.print(cmd.OutOrStdout(), fmt.Sprintf("%s (%d clients)", phase.title, b.clients))
 		failed += t.failed
 		switch {
 		case ctx.Err() != nil:
@@ -170,14 +170,14 @@ func (b *bench) measure(ctx context.Context, clients []*redlock.Client, name fun
 	callers := make(speed.Callers, len(clients))
 	t.total = callers.Run(func(own speed.Times) bool { return ctx.Err() == nil && more(own) }, func(i int, held func()) error {
 		l, err := clients[i].Acquire(ctx, name(i))
-		ended := err != nil && ctx.Err() != nil // the phase is over; not a failure
+		phaseOver := err != nil && ctx.Err() != nil // the phase is over; not a failure
 		if err == nil {
 			held()
 			err = l.Release(context.WithoutCancel(ctx))
 		}
 		mu.Lock()
 		defer mu.Unlock()
-		if err != nil && !ended {
+		if err != nil && !phaseOver {
 			t.failed, t.err = t.failed+1, err
 		} else if errors.Is(err, redlock.ErrNoQuorum) {
 			t.err = err // shown if no pair succeeded

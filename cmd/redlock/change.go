@@ -43,7 +43,7 @@ func (f *changeFlags) given(cmd *cobra.Command) bool {
 
 // readList returns the target masters and quorum. If only the quorum changes, the masters are the
 // current ones.
-func (f *changeFlags) readList(cmd *cobra.Command, present []string) (l masterList, err error) {
+func (f *changeFlags) readList(cmd *cobra.Command, current []string) (l masterList, err error) {
 	if cmd.Flags().Changed("to-file") {
 		err = l.addFile("--to-file", f.file)
 	}
@@ -54,7 +54,7 @@ func (f *changeFlags) readList(cmd *cobra.Command, present []string) (l masterLi
 		return l, err
 	}
 	if l.urls == nil {
-		l.urls = present
+		l.urls = current
 	}
 	if f.quorum != 0 && l.quorum != 0 && f.quorum != l.quorum {
 		return l, fmt.Errorf("--to-quorum is %d, but the new list has %s%d", f.quorum, quorumEntry, l.quorum)

@@ -61,8 +61,8 @@ func (c *changeReport) measure(ctx context.Context, all []listedMaster, known []
 		c.addNote("the lock %q has a minimum hold of about %v, and the waits cover that; --min-hold must cover the longest one of any client",
 			hold.key, hold.life.Round(time.Second))
 	}
-	if largest.lasting != "" {
-		c.addNote("the key of the lock %q never expires, so no wait covers it; see redlock status", largest.lasting)
+	if largest.nonExpiring != "" {
+		c.addNote("the key of the lock %q never expires, so no wait covers it; see redlock status", largest.nonExpiring)
 	}
 	if ahead := t.Counter - t.Fastest; ahead > transport.Tolerance {
 		c.addNote("the counter %q is %v ahead of all clocks, and the waits cover that", largest.key, ahead.Round(time.Second))
@@ -84,7 +84,7 @@ type extremes struct {
 	key         string        // the counter that is furthest ahead
 	lead        time.Duration // how far that counter is ahead of the local clock
 	lease, hold keyLife
-	lasting     string // a lock that never expires, if any
+	nonExpiring string // a lock that never expires, if any
 }
 
 type keyLife struct {
@@ -114,12 +114,12 @@ func (c *extremes) read(ctx context.Context, client *redis.Client, keys []string
 		if u.Kept {
 			longest = &c.hold
 			// Use the hold's full length, since the next hold will last just as long.
-			if whole := u.Left + u.Age; u.Counted && u.Age > 0 && whole <= redlock.MaxTTL {
-				life = whole
+			if total := u.Left + u.Age; u.Counted && u.Age > 0 && total <= redlock.MaxTTL {
+				life = total
 			}
 		}
 		if u.Left == clock.Forever {
-			c.lasting = u.Lock
+			c.nonExpiring = u.Lock
 		} else if life > longest.life {
 			*longest = keyLife{u.Lock, life}
 		}

@@ -20,7 +20,7 @@ import (
 // status.
 
 const (
-	twinLife     = 25 * time.Hour // long enough for a daily job; older counters are leftovers
+	maxTwinIdle  = 25 * time.Hour // long enough for a daily job; older counters are leftovers
 	maxTwinPages = 10             // SCAN pages per database
 )
 
@@ -79,7 +79,7 @@ func findTwin(ctx context.Context, c connections, health redlock.Health, counter
 				if u.Held {
 					t.idle = 0
 				}
-				if t.idle < twinLife && (found == nil || t.idle < found.idle) {
+				if t.idle < maxTwinIdle && (found == nil || t.idle < found.idle) {
 					found = t
 				}
 			}

@@ -51,8 +51,9 @@ func soleReplica(err error) error {
 	return nil
 }
 
-// restOfWait returns an option that limits the wait to what is left of --wait after checkMasters.
-func (r *runner) restOfWait() redlock.Option {
+// remainingWait returns an option that limits the wait to what is left of --wait after
+// checkMasters.
+func (r *runner) remainingWait() redlock.Option {
 	if r.wait == forever {
 		return redlock.WithMaxWait(redlock.NoLimit)
 	}

@@ -110,7 +110,7 @@ func addLockExamples(t *testing.T, reports map[string]printer) {
 		reports["status/"+name+".txt"] = status(name)
 	}
 	reports["status/held.json"] = status("held")
-	list := &lockList{Locks: lookAtAll(t.Context(), locks.Client, []string{"held", "readers"}), Masters: []masterScan{{Master: "master 1", Complete: true}}}
+	list := &lockList{Locks: readStatuses(t.Context(), locks.Client, []string{"held", "readers"}), Masters: []masterScan{{Master: "master 1", Complete: true}}}
 	list.summarize(10, 1)
 	reports["list/locks.txt"] = list
 

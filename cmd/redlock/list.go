@@ -18,8 +18,8 @@ import (
 )
 
 const (
-	maxListLimit = 100_000
-	locksAtOnce  = 256 // number of lock states a master must return within one timeout
+	maxListLimit    = 100_000
+	statusBatchSize = 256 // number of lock states a master must return within one timeout
 )
 
 // A lister holds the arguments of redlock list.
@@ -116,11 +116,11 @@ func (l *lister) list(ctx context.Context, locks *redlock.Client, c connections)
 		names = append(names, m.locks.Found...)
 	}
 	slices.SortFunc(names, keyspace.Compare)
-	for page := range slices.Chunk(slices.Compact(names), locksAtOnce) {
+	for page := range slices.Chunk(slices.Compact(names), statusBatchSize) {
 		if len(list.Locks) > l.limit {
 			break
 		}
-		for _, s := range lookAtAll(ctx, locks, page) {
+		for _, s := range readStatuses(ctx, locks, page) {
 			// A lock for which no master replied must not appear to be free.
 			unread := s.State == redlock.StateUnknown && !slices.ContainsFunc(s.Masters, masterLock.answered)
 			if s.isTakenLock() || unread && !l.masters.strict {
@@ -132,9 +132,9 @@ func (l *lister) list(ctx context.Context, locks *redlock.Client, c connections)
 	return list
 }
 
-// lookAtAll returns the status of the locks or slots with the given keys, skipping keys that are
+// readStatuses returns the status of the locks or slots with the given keys, skipping keys that are
 // not lock names. The requests run concurrently so that they share round trips.
-func lookAtAll(ctx context.Context, locks *redlock.Client, keys []string) (all []lockStatus) {
+func readStatuses(ctx context.Context, locks *redlock.Client, keys []string) (all []lockStatus) {
 	slots := map[string]int{} // number of slots by lock name
 	for _, key := range keys {
 		name, slot := keyspace.SlotOf(key)

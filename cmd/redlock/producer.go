@@ -50,7 +50,7 @@ func (p *producer) start() error {
 	}
 	defer input.Close()
 	p.cmd.Stdout = input
-	p.signals, p.unsubscribe = subscribe(slices.Concat(endSignals, job.UserSignals)...)
+	p.signals, p.unsubscribe = subscribe(slices.Concat(terminationSignals, job.UserSignals)...)
 	if p.cmd, err = job.StartCommand(p.cmd); err != nil {
 		p.unsubscribe()
 		output.Close()
@@ -81,7 +81,7 @@ func (p *producer) relaySignals(interrupt context.CancelCauseFunc) {
 		if !p.jobSignaled() {
 			p.cmd.Process.Signal(s)
 		}
-		if slices.Contains(endSignals, s) {
+		if slices.Contains(terminationSignals, s) {
 			interrupt(signalError(s.(syscall.Signal)))
 		}
 	}

@@ -115,7 +115,7 @@ func (r *revoker) run(key string) error {
 	r.announce(out, name, holders)
 	r.explainWait(holders)
 	for i, h := range holders {
-		holders[i].Finished = h.Finished || r.endsAtOnce(h)
+		holders[i].Finished = h.Finished || r.declaredDead(h)
 	}
 	switch err := locks.Revoke(ctx, holders, redlock.WithMaxWait(time.Duration(r.wait))); {
 	case ctx.Err() != nil:
@@ -190,18 +190,18 @@ func plainError(err error, advice string) error { return fmt.Errorf("%v\n  -> %s
 
 // choose returns the holders selected by the flags.
 func (r *revoker) choose(status redlock.Status) ([]redlock.Holder, error) {
-	named := slices.DeleteFunc(slices.Clone(status.Holders), func(h redlock.Holder) bool { return !r.names(h) })
-	holders := slices.DeleteFunc(slices.Clone(named), func(h redlock.Holder) bool { return r.finished && !h.Finished })
+	matching := slices.DeleteFunc(slices.Clone(status.Holders), func(h redlock.Holder) bool { return !r.matches(h) })
+	holders := slices.DeleteFunc(slices.Clone(matching), func(h redlock.Holder) bool { return r.finished && !h.Finished })
 	unknown := slices.IndexFunc(status.Slots, func(s redlock.SlotStatus) bool { return s.State == redlock.StateUnknown })
-	foreign := slices.IndexFunc(named, func(h redlock.Holder) bool { return !h.Revocable() })
-	unsure := slices.IndexFunc(status.Holders, r.mayName)
+	foreign := slices.IndexFunc(matching, func(h redlock.Holder) bool { return !h.Revocable() })
+	unsure := slices.IndexFunc(status.Holders, r.mayMatch)
 	orphan := r.orphan(status)
 	switch {
 	case foreign >= 0:
 		return nil, exitError{exitForeign, fmt.Errorf("the key of lock %q has %v, whose program would not notice a revocation\n"+
-			"  -> stop that program, and only then delete the key; or give your lock another name", status.Name, named[foreign])}
-	case len(holders) == 0 && len(named) > 0:
-		return nil, exitError{exitNotGranted, fmt.Errorf("lock %q: %v has not finished, or has died; nothing was changed", status.Name, named[0])}
+			"  -> stop that program, and only then delete the key; or give your lock another name", status.Name, matching[foreign])}
+	case len(holders) == 0 && len(matching) > 0:
+		return nil, exitError{exitNotGranted, fmt.Errorf("lock %q: %v has not finished, or has died; nothing was changed", status.Name, matching[0])}
 	case len(holders) == 0 && unsure >= 0:
 		instead := "give --owner instead of --token"
 		if r.owner != "" {
@@ -230,37 +230,39 @@ func (r *revoker) choose(status redlock.Status) ([]redlock.Holder, error) {
 // such as a reader list that never expires. It returns -1 if there is none.
 func (r *revoker) orphan(status redlock.Status) int {
 	for number, s := range status.Slots {
-		if len(s.Holders) == 0 && (s.State == redlock.StateHeld || s.Left == redlock.NoLimit) && r.names(redlock.Holder{Slot: number}) {
+		if len(s.Holders) == 0 && (s.State == redlock.StateHeld || s.Left == redlock.NoLimit) && r.matches(redlock.Holder{Slot: number}) {
 			return number
 		}
 	}
 	return -1
 }
 
-// mayName reports whether h matches the other flags and the masters cannot rule out that it matches
-// --token as well. In strict mode, the token is inferred from a counter that other locks also
-// advance.
-func (r *revoker) mayName(h redlock.Holder) bool {
+// mayMatch reports whether h matches the other flags and the masters cannot rule out that it
+// matches --token as well. In strict mode, the token is inferred from a counter that other locks
+// also advance.
+func (r *revoker) mayMatch(h redlock.Holder) bool {
 	unsure := h.Token == 0 || r.masters.strict && h.Token > r.token
 	h.Token = r.token
-	return r.token != 0 && h.Revocable() && unsure && r.names(h)
+	return r.token != 0 && h.Revocable() && unsure && r.matches(h)
 }
 
-// names reports whether h matches --owner, --token and --slot.
-func (r *revoker) names(h redlock.Holder) bool {
+// matches reports whether h matches --owner, --token and --slot.
+func (r *revoker) matches(h redlock.Holder) bool {
 	anySlot := !r.cobra.Flags().Changed("slot")
 	return (r.owner == "" || h.Owner == r.owner) && (r.token == 0 || h.Token == r.token) && (anySlot || h.Slot == r.slot)
 }
 
-// endsAtOnce reports whether h is removed on the operator's word (--dead-at-my-risk), without
+// declaredDead reports whether h is removed on the operator's word (--dead-at-my-risk), without
 // waiting for it to release the lock.
-func (r *revoker) endsAtOnce(h redlock.Holder) bool { return r.dead && h.Kind != redlock.HolderReader }
+func (r *revoker) declaredDead(h redlock.Holder) bool {
+	return r.dead && h.Kind != redlock.HolderReader
+}
 
 // announce prints each holder being revoked and how long the wait for it may take.
 func (r *revoker) announce(w io.Writer, name string, holders []redlock.Holder) {
 	for _, h := range holders {
 		fmt.Fprintf(w, "%s: revoking %v, token %s", asText(name), h, formatToken(h.Token))
-		if !h.Finished && !r.endsAtOnce(h) && leftMS(h.Left) != nil {
+		if !h.Finished && !r.declaredDead(h) && leftMS(h.Left) != nil {
 			fmt.Fprintf(w, "; it lets go with its release, or in %s", formatLeft(h.Left))
 		}
 		fmt.Fprintln(w)
@@ -270,7 +272,7 @@ func (r *revoker) announce(w io.Writer, name string, holders []redlock.Holder) {
 // explainWait prints the reason if revoke is about to wait.
 func (r *revoker) explainWait(holders []redlock.Holder) {
 	awaited := slices.DeleteFunc(slices.Clone(holders), func(h redlock.Holder) bool {
-		return h.Finished || r.endsAtOnce(h) || h.Left == redlock.NoLimit
+		return h.Finished || r.declaredDead(h) || h.Left == redlock.NoLimit
 	})
 	if r.wait == 0 || len(awaited) == 0 {
 		return

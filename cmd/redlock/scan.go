@@ -33,11 +33,11 @@ func (l *lister) scan(ctx context.Context, client redis.UniversalClient) masterS
 	for pages := keyspace.Strings(client); !s.Complete && len(s.locks.Found) <= l.limit; {
 		start := time.Now()
 		if err := s.readPage(ctx, client, pages); err != nil {
-			rights := "+scan +get"
+			permissions := "+scan +get"
 			if l.masters.strict {
-				rights += " +getrange"
+				permissions += " +getrange"
 			}
-			s.Error = describeAnswer(err, rights, answerTimeout(client))
+			s.Error = describeAnswer(err, permissions, answerTimeout(client))
 			break
 		}
 		if s.Complete = pages.Done(); !s.Complete && clock.System().Sleep(ctx, time.Since(start)) != nil {
@@ -82,16 +82,16 @@ func addressOf(client redis.UniversalClient) string { return client.(*redis.Clie
 
 // describeAnswer returns the message for a master that returned an error or did not reply. rights
 // lists the ACL permissions that the request requires.
-func describeAnswer(err error, rights string, timeout time.Duration) string {
+func describeAnswer(err error, permissions string, timeout time.Duration) string {
 	text := transport.Redact(err.Error())
 	if transport.DeniesSelect(err) {
-		rights = "+select"
+		permissions = "+select"
 	}
 	switch {
 	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, os.ErrDeadlineExceeded):
 		return fmt.Sprintf("no answer within %v", timeout)
 	case transport.CauseOf(err) == transport.CauseNoRights:
-		return fmt.Sprintf("this user needs ACL SETUSER <user> %s: %s", rights, text)
+		return fmt.Sprintf("this user needs ACL SETUSER <user> %s: %s", permissions, text)
 	}
 	return text
 }

@@ -8,8 +8,8 @@ import (
 	"syscall"
 )
 
-// endSignals lists the signals that terminate redlock or the command it is running.
-var endSignals = []os.Signal{syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP, syscall.SIGQUIT}
+// terminationSignals lists the signals that terminate redlock or the command it is running.
+var terminationSignals = []os.Signal{syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP, syscall.SIGQUIT}
 
 // subscribe returns a channel that receives the given signals, except those that were already
 // ignored when redlock started, for example under nohup.
@@ -33,7 +33,7 @@ func contextOf(received <-chan os.Signal) (ctx context.Context, stop func()) {
 		for {
 			select {
 			case s := <-received:
-				if slices.Contains(endSignals, s) {
+				if slices.Contains(terminationSignals, s) {
 					cancel(signalError(s.(syscall.Signal)))
 					return
 				}
@@ -48,7 +48,7 @@ func contextOf(received <-chan os.Signal) (ctx context.Context, stop func()) {
 // signalContext returns a context that is canceled by the first termination signal, with a
 // signalError as its cause.
 func signalContext() (ctx context.Context, stop func()) {
-	received, unsubscribe := subscribe(endSignals...)
+	received, unsubscribe := subscribe(terminationSignals...)
 	ctx, release := contextOf(received)
 	return ctx, func() { release(); unsubscribe() }
 }

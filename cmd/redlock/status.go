@@ -27,7 +27,7 @@ func statusCommand(env []string) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "status [flags] KEY",
 		Short:   "Show who holds a lock",
-		GroupID: usualGroup,
+		GroupID: commonGroup,
 		Long: `Show a lock's holder, remaining time and fencing token counter on each master. status is read-only.
 
 The lock is

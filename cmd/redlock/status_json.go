@@ -36,7 +36,7 @@ type masterLock struct {
 	Master  string        `json:"node"`
 	State   redlock.State `json:"state"`
 	Holder  string        `json:"holder,omitempty"` // owner name, or unknownHolder
-	LeftMS  *int64        `json:"left_ms"`          // null if free, non-expiring or unknown (see Error)
+	LeftMS  *int64        `json:"left_ms"`          // null if free or non-expiring, or see Error
 	Counter redlock.Token `json:"counter"`          // 0 if there is no counter
 	Error   string        `json:"error,omitempty"`
 

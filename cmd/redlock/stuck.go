@@ -59,21 +59,21 @@ func (r *runner) checkSkip(locks *redlock.Client, signals <-chan os.Signal) erro
 	ctx, stop := contextOf(signals)
 	defer stop()
 	err := locks.CheckStuck(ctx, r.key)
-	unsure := r.lacksFacts(ctx, locks, err)
+	unsure := r.isInconclusive(ctx, locks, err)
 	if unsure && clock.System().Sleep(ctx, settleTime) == nil {
 		err = locks.CheckStuck(ctx, r.key)
-		unsure = r.lacksFacts(ctx, locks, err)
+		unsure = r.isInconclusive(ctx, locks, err)
 	}
-	asked := r.cobra.Flags().Changed("stuck-after")
-	stuck, judged := errors.AsType[*redlock.StuckError](err)
+	explicit := r.cobra.Flags().Changed("stuck-after")
+	stuck, isStuckError := errors.AsType[*redlock.StuckError](err)
 	switch {
 	case err == nil:
 		return nil
 	case ctx.Err() != nil:
 		return context.Cause(ctx)
-	case judged && len(stuck.Undated) == 0:
+	case isStuckError && len(stuck.Undated) == 0:
 		advice := r.stuckAdvice()
-		if !asked {
+		if !explicit {
 			advice += "\n  -> if the key has an expiry and a job may take so long, raise --stuck-after"
 		}
 		return exitError{exitNotGranted, fmt.Errorf("lock %q is stuck, so the command was not started\n  %s%s",
@@ -82,24 +82,25 @@ func (r *runner) checkSkip(locks *redlock.Client, signals <-chan os.Signal) erro
 		return nil
 	}
 	reason := strings.TrimPrefix(err.Error(), "redlock: ")
-	if judged {
+	if isStuckError {
 		reason = strings.Join(stuck.Reasons, "\n  ")
 	}
 	doubt := fmt.Errorf("lock %q is held and may be stuck; the command was not started\n  %s%s", r.key, reason, r.stuckAdvice())
-	if asked {
+	if explicit {
 		return exitError{exitNotGranted, doubt}
 	}
 	r.print("warning: " + doubt.Error())
 	return nil
 }
 
-// lacksFacts reports whether err, a result of CheckStuck, is inconclusive because of a fault. The
-// masters never reveal the age of a lock that belongs to another library, uses strict mode, or has
-// a token that is not a timestamp. Those cases are not faults and must not disrupt routine skips.
-func (r *runner) lacksFacts(ctx context.Context, locks *redlock.Client, err error) bool {
-	stuck, judged := errors.AsType[*redlock.StuckError](err)
+// isInconclusive reports whether err, a result of CheckStuck, is inconclusive because of a fault.
+// The masters never reveal the age of a lock that belongs to another library, uses strict mode, or
+// has a token that is not a timestamp. Those cases are not faults and must not disrupt routine
+// skips.
+func (r *runner) isInconclusive(ctx context.Context, locks *redlock.Client, err error) bool {
+	stuck, isStuckError := errors.AsType[*redlock.StuckError](err)
 	lacksToken := func(h redlock.Holder) bool { return h.Revocable() && h.Token == 0 && !r.masters.strict }
-	if err == nil || judged && !slices.ContainsFunc(stuck.Undated, lacksToken) {
+	if err == nil || isStuckError && !slices.ContainsFunc(stuck.Undated, lacksToken) {
 		return false
 	}
 	// Per-master errors are recorded in the status.
@@ -111,7 +112,7 @@ func (r *runner) lacksFacts(ctx context.Context, locks *redlock.Client, err erro
 		if !h.Since.IsZero() {
 			return h.Finished || status.Time.Sub(h.Since) <= r.stuckBound()
 		}
-		return h.Finished || judged && slices.ContainsFunc(status.Slots[h.Slot].Masters, func(m redlock.MasterStatus) bool {
+		return h.Finished || isStuckError && slices.ContainsFunc(status.Slots[h.Slot].Masters, func(m redlock.MasterStatus) bool {
 			return m.State == redlock.StateHeld && m.Counter > 0
 		})
 	})

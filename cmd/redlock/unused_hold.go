@@ -23,8 +23,8 @@ type failedAttempts struct {
 	// effects maps each master to the effect of the attempt that got furthest on it. It is nil if
 	// no attempt has been recorded.
 	effects map[string]effect
-	// metRival reports whether the last attempt failed because of another client.
-	metRival bool
+	// contended reports whether the last attempt failed because of another client.
+	contended bool
 }
 
 // An effect describes what an attempt did on one master.
@@ -36,25 +36,25 @@ const (
 	setNoKey
 )
 
-// takesNoRequest reports whether a request that failed with err is known to have changed nothing.
-func takesNoRequest(err error) bool {
+// hadNoEffect reports whether a request that failed with err is known to have changed nothing.
+func hadNoEffect(err error) bool {
 	network, _ := errors.AsType[*net.OpError](err)
 	return transport.IsAnswer(err) || network != nil && network.Op == "dial"
 }
 
-// after returns a copy of a updated with one more attempt, which failed with err.
-func (a failedAttempts) after(err error) *failedAttempts {
+// withFailure returns a copy of a updated with one more attempt, which failed with err.
+func (a failedAttempts) withFailure(err error) *failedAttempts {
 	q, ok := errors.AsType[*redlock.QuorumError](err)
 	if !ok || q.Op != transport.OpAcquire.String() {
 		return &a
 	}
-	if a.metRival = errors.Is(q, redlock.ErrHeld); a.metRival && q.Won == 0 { // a quorum refused
+	if a.contended = errors.Is(q, redlock.ErrHeld); a.contended && q.Won == 0 { // a quorum refused
 		return &a
 	}
 	effects := map[string]effect{}
 	for _, m := range q.Masters() {
 		switch {
-		case m.Refused() || takesNoRequest(m.Err):
+		case m.Refused() || hadNoEffect(m.Err):
 			effects[m.Master()] = setNoKey
 		case m.Pending():
 			effects[m.Master()] = notAwaited
@@ -89,7 +89,7 @@ func (r *runner) dropUnusedHold(locks *redlock.Client, signals <-chan os.Signal)
 	for ctx.Err() == nil {
 		// Per-master errors are recorded in the status.
 		status, _ := locks.Status(ctx, r.key, redlock.WithSlots(r.kind.slots))
-		if len(status.Slots) > 0 && !slices.ContainsFunc(status.Slots, func(s redlock.SlotStatus) bool { return r.mayHaveLeft(s, status.Quorum) }) {
+		if len(status.Slots) > 0 && !slices.ContainsFunc(status.Slots, func(s redlock.SlotStatus) bool { return r.mayHaveLeftKeys(s, status.Quorum) }) {
 			return
 		}
 		clock.Runtime().Sleep(ctx, unusedHoldPause)
@@ -98,31 +98,31 @@ func (r *runner) dropUnusedHold(locks *redlock.Client, signals <-chan os.Signal)
 		token = 0
 	}
 	r.print(fmt.Sprintf("warning: the command was not started, but the masters may keep lock %q for up to %v\n"+
-		"  until then, other runs may wait or be skipped\n  -> %s", r.key, life, r.howToEnd(token)))
+		"  until then, other runs may wait or be skipped\n  -> %s", r.key, life, r.cleanupAdvice(token)))
 }
 
-// mayHaveLeft reports whether this process may have left keys in slot. After a grant, or a refusal
-// due to another client, it ignores a failing minority, because an ordinary run must stay silent
-// while a master is down.
-func (r *runner) mayHaveLeft(slot redlock.SlotStatus, quorum int) bool {
+// mayHaveLeftKeys reports whether this process may have left keys in slot. After a grant, or a
+// refusal due to another client, it ignores a failing minority, because an ordinary run must stay
+// silent while a master is down.
+func (r *runner) mayHaveLeftKeys(slot redlock.SlotStatus, quorum int) bool {
 	token, failed := r.lastToken.Load(), r.failures()
 	// A competing client may use the same --owner.
-	ownName := func(owner string) bool { return owner == r.ownerName() && !(failed.metRival && r.owner != "") }
+	ownName := func(owner string) bool { return owner == r.ownerName() && !(failed.contended && r.owner != "") }
 	failing, unsure := 0, false
 	for _, m := range slot.Masters {
 		effect := failed.effects[m.Master]
-		reached := token != 0 || effect == maySetKey || effect == notAwaited && !takesNoRequest(m.Err)
+		reached := token != 0 || effect == maySetKey || effect == notAwaited && !hadNoEffect(m.Err)
 		if m.State == redlock.StateUnknown {
 			failing, unsure = failing+1, unsure || reached
 		} else if token == 0 && reached && ownName(m.Holder) {
 			return true
 		}
 	}
-	if lackedQuorum := failed.effects != nil && !failed.metRival; unsure && (lackedQuorum || failing > len(slot.Masters)-quorum) {
+	if lackedQuorum := failed.effects != nil && !failed.contended; unsure && (lackedQuorum || failing > len(slot.Masters)-quorum) {
 		return true
 	}
 	return slices.ContainsFunc(slot.Holders, func(h redlock.Holder) bool {
-		if tokenTells := token != 0 && h.Token != 0 && !r.masters.strict && !r.kind.shared; tokenTells {
+		if tokenIdentifies := token != 0 && h.Token != 0 && !r.masters.strict && !r.kind.shared; tokenIdentifies {
 			return h.Token == token
 		}
 		return ownName(h.Owner)
@@ -134,9 +134,9 @@ func (r *runner) ownerName() string {
 	return cmp.Or(r.owner, fmt.Sprintf("%s:%d", host, os.Getpid()))
 }
 
-// howToEnd returns instructions for removing the keys of the grant with the given token, or all of
-// this process's keys if token is 0.
-func (r *runner) howToEnd(token redlock.Token) string {
+// cleanupAdvice returns instructions for removing the keys of the grant with the given token, or
+// all of this process's keys if token is 0.
+func (r *runner) cleanupAdvice(token redlock.Token) string {
 	const when = "when the masters answer again"
 	switch {
 	case r.kind.shared: // revocation cannot shorten a reader's lease

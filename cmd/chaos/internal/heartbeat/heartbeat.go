@@ -21,11 +21,11 @@ type Writer struct {
 	out   io.Writer
 	start time.Time
 
-	mu      sync.Mutex
-	timer   *time.Timer
-	task    string
-	asking  bool // the last write was a prompt, and the user is typing an answer
-	stopped bool
+	mu        sync.Mutex
+	timer     *time.Timer
+	task      string
+	prompting bool // the last write was a prompt, and the user is typing an answer
+	stopped   bool
 }
 
 // Start returns a Writer that writes to out. task describes what the command is currently doing,
@@ -42,7 +42,7 @@ func Start(out io.Writer, task string) *Writer {
 func (w *Writer) Begin(task string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.task, w.asking = task, false
+	w.task, w.prompting = task, false
 }
 
 // Write writes p to the underlying writer. Output that ends in a space is treated as a prompt and
@@ -51,7 +51,7 @@ func (w *Writer) Write(p []byte) (int, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if len(p) > 0 {
-		w.asking = strings.HasSuffix(string(p), " ")
+		w.prompting = strings.HasSuffix(string(p), " ")
 		w.timer.Reset(Silence)
 	}
 	return w.out.Write(p)
@@ -79,7 +79,7 @@ func (w *Writer) beat() {
 	if w.stopped {
 		return
 	}
-	if !w.asking {
+	if !w.prompting {
 		fmt.Fprintf(w.out, "still %s, %v after the start\n", w.task, time.Since(w.start).Round(time.Second))
 	}
 	w.timer.Reset(Silence)

@@ -52,7 +52,7 @@ func endChildren(t *testing.T) {
 		for _, p := range descendants() {
 			syscall.Kill(p.pid, syscall.SIGKILL)
 		}
-		return !collectChildren()
+		return !reapChildren()
 	})
 }
 
@@ -279,7 +279,7 @@ func TestSignalWarnsOfOneProcessOfAnotherUserInTheGroup(t *testing.T) {
 	probe = func(pid int, _ syscall.Signal) error { return map[int]error{worker: syscall.EPERM}[pid] }
 	for s, warns := range map[syscall.Signal]bool{syscall.SIGTERM: true, syscall.SIGKILL: true, syscall.SIGHUP: false} {
 		var reports bytes.Buffer
-		k := &keeper{reports: json.NewEncoder(&reports), terminal: &terminal{fd: -1}, pid: cmd.Process.Pid, ended: true}
+		k := &keeper{reports: json.NewEncoder(&reports), terminal: &terminal{fd: -1}, pid: cmd.Process.Pid, exited: true}
 		if k.signal(s); (reports.Len() > 0) != warns {
 			t.Errorf("%v: the keeper reports %q", s, &reports)
 		}

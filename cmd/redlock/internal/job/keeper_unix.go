@@ -55,7 +55,7 @@ type keeper struct {
 
 	result     Result
 	signals    int  // number of signals sent to the whole job
-	ended      bool // the command has exited; other processes may remain
+	exited     bool // the command has exited; other processes may remain
 	killedAt   time.Time
 	foreign    bool      // a termination signal could not be delivered to some process
 	reachedAt  time.Time // once foreign is set, when the keeper last saw a process it can signal
@@ -90,9 +90,9 @@ func keep(socket *os.File, path string, args []string) {
 	signal.Notify(changed, append(stopSignals, syscall.SIGCHLD)...)
 
 	k := &keeper{reports: json.NewEncoder(socket), terminal: openTerminal()}
-	attr := &syscall.SysProcAttr{Setpgid: true, Foreground: k.terminal.isInput()}
+	attr := &syscall.SysProcAttr{Setpgid: true, Foreground: k.terminal.neededAtStart()}
 	k.daemons = adoptOrphans(attr) && !first.LeaveDaemons
-	showSignals(0)
+	publishSignalCount(0)
 	var err error
 	inherited := &syscall.ProcAttr{Env: os.Environ(), Files: []uintptr{0, 1, 2}, Sys: attr}
 	k.pid, err = syscall.ForkExec(path, args, inherited)
@@ -136,19 +136,19 @@ func (k *keeper) watch(orders <-chan order, changed <-chan os.Signal) {
 	if k.terminal.fd >= 0 {
 		search = time.Tick(searchInterval)
 	}
-	for k.collect() {
+	for k.reap() {
 		due, poll := deadline.Done(), (<-chan time.Time)(nil)
 		if k.result.Killed {
 			due = nil
 			k.signal(syscall.SIGKILL) // on every pass, in case a process forked in the meantime
 		}
-		k.terminal.serve(k.pid)
-		if k.result.Killed || k.terminal.wanted || k.ended && !k.daemons {
+		k.terminal.lendIfWanted(k.pid)
+		if k.result.Killed || k.terminal.wanted || k.exited && !k.daemons {
 			poll = time.After(pollInterval)
 		} else if k.foreign && !k.unkillable {
 			poll = time.After(killTime / 4)
 		}
-		if k.ended && flushed == nil {
+		if k.exited && flushed == nil {
 			flushed = time.After(flushTime)
 		}
 		k.lookForUnkillable()
@@ -172,20 +172,20 @@ func (k *keeper) watch(orders <-chan order, changed <-chan os.Signal) {
 	}
 }
 
-// collect reaps exited children and handles stopped ones. It reports whether any of the job's
+// reap reaps exited children and handles stopped ones. It reports whether any of the job's
 // processes remain.
-func (k *keeper) collect() (running bool) {
+func (k *keeper) reap() (running bool) {
 	for {
 		var state syscall.WaitStatus
 		switch pid, err := syscall.Wait4(-1, &state, syscall.WNOHANG|syscall.WUNTRACED, nil); {
 		case pid <= 0 && k.daemons:
 			return err != syscall.ECHILD
 		case pid <= 0:
-			return !k.ended || syscall.Kill(-k.pid, 0) != syscall.ESRCH
+			return !k.exited || syscall.Kill(-k.pid, 0) != syscall.ESRCH
 		case !state.Exited() && !state.Signaled(): // on BSD, state.Stopped is false for SIGSTOP
 			k.terminal.stopped(k.pid, state.StopSignal())
-		case pid == k.pid && !k.ended:
-			k.ended, k.result.Status = true, state.ExitStatus()
+		case pid == k.pid && !k.exited:
+			k.exited, k.result.Status = true, state.ExitStatus()
 			if state.Signaled() {
 				k.result.Status = signalStatus + int(state.Signal())
 			}
@@ -197,7 +197,7 @@ func (k *keeper) collect() (running bool) {
 
 // reportLeftovers notifies the owner of any processes that outlived the command.
 func (k *keeper) reportLeftovers() {
-	if !k.collect() {
+	if !k.reap() {
 		return
 	}
 	r := report{Outlived: true}
@@ -213,11 +213,11 @@ func (k *keeper) reportLeftovers() {
 // process might survive the signal.
 func (k *keeper) signal(s syscall.Signal) {
 	reloads := s == syscall.SIGHUP || slices.Contains(UserSignals, os.Signal(s))
-	if reloads && !k.ended {
+	if reloads && !k.exited {
 		syscall.Kill(k.pid, s)
 		return
 	}
-	targets, inGroup := []int{}, !k.ended || !k.daemons
+	targets, inGroup := []int{}, !k.exited || !k.daemons
 	denied := k.survivesKill()
 	processes := descendants()
 	for _, p := range processes {
@@ -231,7 +231,7 @@ func (k *keeper) signal(s syscall.Signal) {
 		targets = append(targets, -k.pid)
 	}
 	k.signals++
-	showSignals(k.signals) // must precede the signal; see WatchSignals
+	publishSignalCount(k.signals) // must precede the signal; see WatchSignals
 	var refused []int
 	for _, target := range targets {
 		if kill(target, s) == syscall.EPERM {
@@ -256,7 +256,7 @@ func (k *keeper) keepsRefusing(target int) bool {
 	const attempts = 3
 	for range attempts {
 		time.Sleep(pollInterval)
-		k.collect()
+		k.reap()
 		if kill(target, 0) != syscall.EPERM {
 			return false
 		}

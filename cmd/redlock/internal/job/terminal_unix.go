@@ -27,17 +27,17 @@ func openTerminal() *terminal {
 	return &terminal{fd: fd, owner: owner}
 }
 
-// ownerHas reports whether fd refers to the terminal and the owner is in the foreground.
-func (t *terminal) ownerHas(fd int) bool {
+// ownerInForeground reports whether fd refers to the terminal and the owner is in the foreground.
+func (t *terminal) ownerInForeground(fd int) bool {
 	group, err := unix.IoctlGetInt(fd, unix.TIOCGPGRP)
 	return err == nil && group == t.owner
 }
 
-// isInput reports whether the command needs the terminal from the start. It returns false if the
-// output is a pipe, because a pager may need the terminal instead.
-func (t *terminal) isInput() bool {
+// neededAtStart reports whether the command needs the terminal from the start. It returns false if
+// the output is a pipe, because a pager may need the terminal instead.
+func (t *terminal) neededAtStart() bool {
 	output, err := os.Stdout.Stat()
-	return t.ownerHas(syscall.Stdin) && (err != nil || output.Mode()&os.ModeNamedPipe == 0)
+	return t.ownerInForeground(syscall.Stdin) && (err != nil || output.Mode()&os.ModeNamedPipe == 0)
 }
 
 // refuseStops prevents the terminal from stopping the owner. If a shell is waiting directly on the
@@ -69,16 +69,16 @@ func (t *terminal) stopped(group int, by syscall.Signal) {
 // findStopped finds and handles stopped processes in group that are not the keeper's children. The
 // keeper cannot tell which signal stopped them.
 func (t *terminal) findStopped(group int) {
-	if (t.lent || t.ownerHas(t.fd)) && slices.ContainsFunc(descendants(), func(p process) bool { return p.stopped && p.group == group }) {
+	if (t.lent || t.ownerInForeground(t.fd)) && slices.ContainsFunc(descendants(), func(p process) bool { return p.stopped && p.group == group }) {
 		t.wanted = !t.lent
 		t.stopped(group, 0)
 	}
 }
 
-// serve lends the terminal to group if the group is waiting for it and the owner is in the
+// lendIfWanted lends the terminal to group if the group is waiting for it and the owner is in the
 // foreground.
-func (t *terminal) serve(group int) {
-	if t.wanted && t.ownerHas(t.fd) {
+func (t *terminal) lendIfWanted(group int) {
+	if t.wanted && t.ownerInForeground(t.fd) {
 		t.wanted, t.lent = false, true
 		unix.IoctlSetPointerInt(t.fd, unix.TIOCSPGRP, group)
 		syscall.Kill(-group, syscall.SIGCONT)

@@ -12,4 +12,4 @@ func inheritJob() bool { return false }
 
 func descendants() []process { return nil }
 
-func showSignals(int) {}
+func publishSignalCount(int) {}

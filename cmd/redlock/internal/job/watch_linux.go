@@ -12,8 +12,8 @@ import (
 // spares the keeper.
 const keeperTitle = "keeper:"
 
-// showSignals publishes how many signals this keeper has sent to its job.
-func showSignals(count int) {
+// publishSignalCount publishes how many signals this keeper has sent to its job.
+func publishSignalCount(count int) {
 	os.WriteFile("/proc/self/comm", []byte(keeperTitle+strconv.Itoa(count)), 0)
 }
 
