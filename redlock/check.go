@@ -35,11 +35,11 @@ func (c *Client) CheckLocks(ctx context.Context, names ...string) (Health, error
 	}
 	health := diagnosis.Examine(ctx, redisServers(c), config)
 	for i, m := range health.Masters {
-		c.learnFrom(i, m)
+		c.recordHealth(i, m)
 	}
 	c.findOtherList(ctx, &health, names)
 	c.findBadKeys(ctx, &health, names)
-	return health, verdict(ctx, health, c.settings.need, 0)
+	return health, checkError(ctx, health, c.settings.need, 0)
 }
 
 // checkConfig validates the arguments of a check and returns the requirements for package diagnosis
@@ -80,9 +80,10 @@ func (s *settings) checkTimeout() diagnosis.MasterTimeout {
 	return diagnosis.MasterTimeout(s.masterTimeout)
 }
 
-// learnFrom records two results from checking a master: its time, so that the client's first token
-// needs no confirmation, and whether it may evict keys, which could later explain a lost lock.
-func (c *Client) learnFrom(master int, m MasterHealth) {
+// recordHealth records two results from checking a master: its time, so that the client's first
+// token needs no confirmation, and whether it may evict keys, which could later explain a lost
+// lock.
+func (c *Client) recordHealth(master int, m MasterHealth) {
 	if !m.Reachable {
 		return
 	}
@@ -111,9 +112,9 @@ func (r *round) addEviction(master int, refusal error) error {
 	return refusal
 }
 
-// verdict returns the error for a check, or nil if the masters are usable. The check fails if ctx
-// is done, more than spare masters are unfit, or fewer than need masters are available.
-func verdict(ctx context.Context, h Health, need, spare int) error {
+// checkError returns the error for a check, or nil if the masters are usable. The check fails if
+// ctx is done, more than spare masters are unfit, or fewer than need masters are available.
+func checkError(ctx context.Context, h Health, need, spare int) error {
 	if ctx.Err() != nil {
 		return fmt.Errorf("redlock: check: %w", ctx.Err())
 	}
@@ -208,7 +209,7 @@ func (c *Client) Start(ctx context.Context) error {
 		return errClosed
 	}
 	health := newAdmission(c, config).Start(ctx, redisServers(c), stragglerWait)
-	err = verdict(ctx, health, c.settings.need, len(c.servers)-c.settings.need)
+	err = checkError(ctx, health, c.settings.need, len(c.servers)-c.settings.need)
 	for master, m := range health.Masters {
 		if i := slices.IndexFunc(m.Findings, isUnfit); i >= 0 && !errors.Is(err, ErrUnfit) {
 			c.reportUnfit(master, m.Findings[i])
@@ -218,7 +219,7 @@ func (c *Client) Start(ctx context.Context) error {
 }
 
 func newAdmission(c *Client, config *diagnosis.Config) *diagnosis.Admission {
-	return &diagnosis.Admission{Config: config, Lifetime: c.core.lifetime, Admitted: c.learnFrom, Unfit: c.reportUnfit}
+	return &diagnosis.Admission{Config: config, Lifetime: c.core.lifetime, Admitted: c.recordHealth, Unfit: c.reportUnfit}
 }
 
 // watchMasters arranges for masters that turn out to be unfit to be reported to

@@ -59,7 +59,7 @@ func (a *acquisition) withHold(ask func(acquisition) (*Lock, error)) (*Lock, err
 			f(a.name, err)
 		}
 		callerWaits := a.queued && !a.isFinal(err)
-		retryIsUseless := awaitsOperator(err) && !s.outlastsFaults
+		retryIsUseless := awaitsOperator(err) && !s.waitsForOperator
 		if !callerWaits || retryIsUseless {
 			return nil, err
 		}

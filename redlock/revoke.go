@@ -116,10 +116,10 @@ const (
 	// revocation fails.
 	maxRevokeFailures = 3
 
-	// clearRounds is the number of consecutive rounds that must find the holder gone. One is not
-	// enough, because the masters reply at different times: during the round, the holder could
+	// goneRoundsNeeded is the number of consecutive rounds that must find the holder gone. One is
+	// not enough, because the masters reply at different times: during the round, the holder could
 	// restore its key on a master that has already replied.
-	clearRounds = 2
+	goneRoundsNeeded = 2
 )
 
 // A revocation revokes one holder. It resends its request until the holder is gone, so that it also
@@ -143,9 +143,9 @@ type revocation struct {
 	// round is the latest round.
 	round *round
 
-	// clear and failed count the most recent consecutive rounds that found the holder gone and that
-	// were not answered by a quorum, respectively.
-	clear, failed int
+	// goneRounds and failedRounds count the most recent consecutive rounds that found the holder
+	// gone and that were not answered by a quorum, respectively.
+	goneRounds, failedRounds int
 }
 
 // send starts the next round without waiting for replies.
@@ -176,21 +176,21 @@ func (r *revocation) await(ctx context.Context) (ended bool, err error) {
 		r.core.watchHandover(r.holder.lock, r.settings)
 	}
 	if b.Free() && !r.splits(ctx, &b) {
-		r.clear, r.failed = r.clear+1, 0
-		return r.clear == clearRounds, nil
+		r.goneRounds, r.failedRounds = r.goneRounds+1, 0
+		return r.goneRounds == goneRoundsNeeded, nil
 	}
-	r.clear, r.failed = 0, r.failed+1
+	r.goneRounds, r.failedRounds = 0, r.failedRounds+1
 	if b.Quorate() {
-		r.failed = 0
+		r.failedRounds = 0
 	}
 	overdue := r.timeLeft() <= 0
-	lastTry := r.failed == maxRevokeFailures || overdue
+	lastTry := r.failedRounds == maxRevokeFailures || overdue
 	switch {
 	case ctx.Err() != nil:
 		return false, nil
-	case r.failed > 0 && lastTry:
+	case r.failedRounds > 0 && lastTry:
 		return true, r.noQuorum()
-	case r.failed == 0 && r.holder.Left == NoLimit:
+	case r.failedRounds == 0 && r.holder.Left == NoLimit:
 		return true, r.stillHeld("its key has no expiry; only its release ends the lock, unless you give the key an expiry of the longest TTL")
 	case overdue:
 		return true, r.stillHeld("blocks the lock until it releases it, or until its lease ends")
@@ -218,7 +218,7 @@ func (r *revocation) splits(ctx context.Context, b *vote.Ballot) bool {
 }
 
 // blocked reports whether the latest round failed to find the holder gone.
-func (r *revocation) blocked() bool { return r.clear == 0 }
+func (r *revocation) blocked() bool { return r.goneRounds == 0 }
 
 // timeLeft returns how much longer [WithMaxWait] allows the revocation to wait.
 func (r *revocation) timeLeft() time.Duration { return r.settings.maxWait - r.core.since(r.start) }

@@ -336,7 +336,7 @@ func (s Status) slotErr(slot SlotStatus) error {
 }
 
 // A statusRead reads one lock's keys from all masters and builds each master's view of them. A
-// [count] then combines the views into a slot status.
+// [slotTally] then combines the views into a slot status.
 type statusRead struct {
 	// core provides access to the masters.
 	core *core
@@ -383,7 +383,7 @@ func (r *statusRead) status(ctx context.Context, findSlots bool) Status {
 		s.Waiters = max(s.Waiters, keyspace.CountTickets(list.Holder))
 	}
 	for slot := range slots {
-		c := count{Status: &s, tokensAreTimes: !r.settings.strict}
+		c := slotTally{Status: &s, tokensAreTimes: !r.settings.strict}
 		for master := range r.down {
 			c.views = append(c.views, r.masterView(master, slot, s.Time))
 		}
@@ -489,9 +489,9 @@ func (r *statusRead) time() time.Time {
 type masterView struct {
 	MasterStatus
 
-	// statement is the key by which views are grouped. It is identical for all masters that report
+	// groupKey is the key by which views are grouped. It is identical for all masters that report
 	// the same holder.
-	statement string
+	groupKey string
 
 	// holders lists the holders on this master, with the remaining times it reports.
 	holders []Holder
@@ -500,9 +500,9 @@ type masterView struct {
 	// recorded for the holder, or failing that, the counter.
 	token Token
 
-	// noted is set if the master recorded the holder's token under a separate key, in which case
-	// token is exact.
-	noted bool
+	// tokenExact is set if the master recorded the holder's token under a separate key, in which
+	// case token is exact.
+	tokenExact bool
 
 	// writerFirst is set if a waiting writer is blocking new readers on this master.
 	writerFirst bool
@@ -554,11 +554,11 @@ func (r *statusRead) masterView(master, slot int, now time.Time) masterView {
 		s.setReaders(holder, list, now)
 		s.writerFirst = list.Gate.After(now) && keyspace.HasWriter(r.replies[transport.WaitersKey(r.name)][master].Holder)
 	} else if transport.IsReservation(seen.Holder) {
-		s.State, s.statement = StateReserved, seen.Holder
+		s.State, s.groupKey = StateReserved, seen.Holder
 	} else {
 		s.setHolder(holder, seen.Holder)
 		if token := transport.NotedToken(r.replies[transport.TokenKey(key)][master].Holder, transport.Unsuffixed(seen.Holder)); token > 0 {
-			s.token, s.noted = token, true
+			s.token, s.tokenExact = token, true
 		}
 	}
 	return s
@@ -573,7 +573,7 @@ func (s *masterView) setHolder(h Holder, text string) {
 	} else {
 		s.token = s.Counter
 	}
-	s.Holder, s.statement, s.holders = cmp.Or(h.Owner, unknownOwner)+h.suffix(), "="+*h.value, []Holder{h}
+	s.Holder, s.groupKey, s.holders = cmp.Or(h.Owner, unknownOwner)+h.suffix(), "="+*h.value, []Holder{h}
 }
 
 // setReaders fills in the view for a key that holds a reader list, omitting entries that have
@@ -581,7 +581,7 @@ func (s *masterView) setHolder(h Holder, text string) {
 func (s *masterView) setReaders(h Holder, list transport.Readers, now time.Time) {
 	s.Holder, s.token = transport.SharedHolder, list.Token
 	// Group by token alone, because expiry times differ between masters.
-	s.statement = transport.Readers{Token: list.Token}.String()
+	s.groupKey = transport.Readers{Token: list.Token}.String()
 	for _, entry := range list.Entries {
 		reader := h
 		reader.setValue(HolderReader, entry.Value)

@@ -11,9 +11,9 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// A count combines the masters' views of one slot into a [SlotStatus]. It performs no I/O and does
-// not read the clock.
-type count struct {
+// A slotTally combines the masters' views of one slot into a [SlotStatus]. It performs no I/O and
+// does not read the clock.
+type slotTally struct {
 	// Status supplies the quorum, the masters' time and the number of waiters.
 	*Status
 
@@ -32,9 +32,9 @@ type count struct {
 }
 
 // slotStatus tallies the views and returns the slot's status.
-func (c *count) slotStatus() SlotStatus {
+func (c *slotTally) slotStatus() SlotStatus {
 	s := SlotStatus{Left: UnknownLeft}
-	byStatement := map[string][]masterView{}
+	groups := map[string][]masterView{}
 	for _, m := range c.views {
 		s.Masters = append(s.Masters, m.MasterStatus)
 		switch m.State {
@@ -43,22 +43,22 @@ func (c *count) slotStatus() SlotStatus {
 		case StateUnknown:
 			c.failed++
 		default:
-			byStatement[m.statement] = append(byStatement[m.statement], m)
+			groups[m.groupKey] = append(groups[m.groupKey], m)
 		}
 	}
 	var largest []masterView
-	for _, statement := range slices.Sorted(maps.Keys(byStatement)) {
-		c.agreements = append(c.agreements, byStatement[statement])
-		if c.lacks(byStatement[statement]) < c.lacks(largest) {
-			largest = byStatement[statement]
+	for _, key := range slices.Sorted(maps.Keys(groups)) {
+		c.agreements = append(c.agreements, groups[key])
+		if c.shortfall(groups[key]) < c.shortfall(largest) {
+			largest = groups[key]
 		}
 	}
 	switch {
-	case c.lacks(largest) <= 0:
+	case c.shortfall(largest) <= 0:
 		c.setAgreement(&s, largest)
 	case c.free >= c.Quorum:
 		s.State = StateFree
-	case c.lacks(largest) <= c.failed || c.free+c.failed >= c.Quorum:
+	case c.shortfall(largest) <= c.failed || c.free+c.failed >= c.Quorum:
 		s.State = StateUnknown
 	default:
 		s.State = StateSplit
@@ -74,7 +74,7 @@ func (c *count) slotStatus() SlotStatus {
 
 // quorumOf returns the quorum for the holder that the given masters report. This is the client's
 // own quorum, unless the holder's value indicates a smaller one.
-func (c *count) quorumOf(agreement []masterView) int {
+func (c *slotTally) quorumOf(agreement []masterView) int {
 	quorum := c.Quorum
 	for _, m := range agreement {
 		for _, h := range m.holders {
@@ -84,12 +84,14 @@ func (c *count) quorumOf(agreement []masterView) int {
 	return quorum
 }
 
-// lacks returns how many more masters a holder needs for its quorum, given the masters that report
-// it. The result is zero or negative if it already has a quorum.
-func (c *count) lacks(agreement []masterView) int { return c.quorumOf(agreement) - len(agreement) }
+// shortfall returns how many more masters a holder needs for its quorum, given the masters that
+// report it. The result is zero or negative if it already has a quorum.
+func (c *slotTally) shortfall(agreement []masterView) int {
+	return c.quorumOf(agreement) - len(agreement)
+}
 
 // setAgreement fills in s from a quorum of views that report the same holder.
-func (c *count) setAgreement(s *SlotStatus, masters []masterView) {
+func (c *slotTally) setAgreement(s *SlotStatus, masters []masterView) {
 	var left []time.Duration
 	admitting, quorum := 0, c.quorumOf(masters)
 	for _, m := range masters {
@@ -104,12 +106,12 @@ func (c *count) setAgreement(s *SlotStatus, masters []masterView) {
 
 // quorumLife returns how long a holder's keys will remain on a quorum of masters, given their
 // remaining TTLs. If they already fall short of a quorum, it returns the longest TTL.
-func quorumLife(lives []time.Duration, quorum int) time.Duration {
-	slices.Sort(lives)
-	if len(lives) < quorum {
-		return lives[len(lives)-1]
+func quorumLife(ttls []time.Duration, quorum int) time.Duration {
+	slices.Sort(ttls)
+	if len(ttls) < quorum {
+		return ttls[len(ttls)-1]
 	}
-	return lives[len(lives)-quorum]
+	return ttls[len(ttls)-quorum]
 }
 
 // tokenOf determines a holder's token from its masters' views, or returns 0 if it cannot. A single
@@ -118,7 +120,7 @@ func quorumLife(lives []time.Duration, quorum int) time.Duration {
 func tokenOf(masters []masterView, quorum int) (token Token) {
 	votes := map[Token]int{}
 	for _, m := range masters {
-		if m.noted {
+		if m.tokenExact {
 			return m.token
 		}
 		votes[m.token]++
@@ -142,13 +144,13 @@ func leastToken(masters []masterView) (least Token) {
 	return least
 }
 
-// A tally accumulates the masters' reports about one holder.
-type tally struct {
+// A holderTally accumulates the masters' reports about one holder.
+type holderTally struct {
 	// Holder is merged from all masters' reports.
 	Holder
 
-	// lives lists the remaining TTL of the holder's key on each of its masters.
-	lives []time.Duration
+	// ttls lists the remaining TTL of the holder's key on each of its masters.
+	ttls []time.Duration
 
 	// views lists the views of the masters that store the holder's key.
 	views []masterView
@@ -157,16 +159,16 @@ type tally struct {
 // holders merges the masters' views into the list of holders for a slot in the given state. It
 // includes holders that have a quorum, might have one, or are part of a split, and omits stray keys
 // that do not block any client.
-func (c *count) holders(state State) (all []Holder) {
-	tallies := map[string]*tally{}
+func (c *slotTally) holders(state State) (all []Holder) {
+	tallies := map[string]*holderTally{}
 	for _, m := range c.views {
 		counted := map[string]bool{} // a revoked version 0.3 reader can have two entries
 		for _, h := range m.holders {
 			id := string(h.Kind) + *h.value
-			t := cmp.Or(tallies[id], &tally{Holder: h})
+			t := cmp.Or(tallies[id], &holderTally{Holder: h})
 			tallies[id], t.Finished, t.Revoked = t, t.Finished || h.Finished, t.Revoked || h.Revoked
 			if !counted[id] {
-				counted[id], t.lives, t.views = true, append(t.lives, h.Left), append(t.views, m)
+				counted[id], t.ttls, t.views = true, append(t.ttls, h.Left), append(t.views, m)
 			}
 		}
 	}
@@ -178,7 +180,7 @@ func (c *count) holders(state State) (all []Holder) {
 	}
 	for _, id := range slices.Sorted(maps.Keys(tallies)) {
 		t := tallies[id]
-		t.Masters, t.Left, t.Token = len(t.lives), quorumLife(t.lives, t.quorum), tokenOf(t.views, t.quorum)
+		t.Masters, t.Left, t.Token = len(t.ttls), quorumLife(t.ttls, t.quorum), tokenOf(t.views, t.quorum)
 		t.Since = c.since(cmp.Or(t.Token, leastToken(t.views)))
 		mayHoldLock := state != StateFree && c.mayHaveQuorum(t)
 		if split || mayHoldLock {
@@ -191,20 +193,20 @@ func (c *count) holders(state State) (all []Holder) {
 
 // mayHaveQuorum reports whether a holder has a quorum, or would have one if every failed master
 // stored its key.
-func (c *count) mayHaveQuorum(t *tally) bool {
+func (c *slotTally) mayHaveQuorum(t *holderTally) bool {
 	// Masters with non-expiring data of the wrong type are already counted as failed.
 	if t.Kind == HolderOtherType && t.Left == NoLimit {
 		return c.failed >= c.Quorum
 	}
-	return len(t.lives)+c.failed >= t.quorum
+	return len(t.ttls)+c.failed >= t.quorum
 }
 
-func (c *count) quorumAnswered() bool { return len(c.views)-c.failed >= c.Quorum }
+func (c *slotTally) quorumAnswered() bool { return len(c.views)-c.failed >= c.Quorum }
 
 // since estimates when token was granted, relying on the fact that a token is usually the masters'
 // time in microseconds. It returns the zero time if the token is too small to be a timestamp, or is
 // more than [transport.Tolerance] ahead of the masters' clocks.
-func (c *count) since(token Token) time.Time {
+func (c *slotTally) since(token Token) time.Time {
 	const firstYear = 2020
 	switch granted := time.UnixMicro(token); {
 	case !c.tokensAreTimes || granted.Year() < firstYear || granted.Sub(c.Time) > transport.Tolerance:
@@ -218,7 +220,7 @@ func (c *count) since(token Token) time.Time {
 
 // summary describes a slot in one line. largest is the group of masters whose holder is closest to
 // a quorum.
-func (c *count) summary(s *SlotStatus, largest []masterView) (text string) {
+func (c *slotTally) summary(s *SlotStatus, largest []masterView) (text string) {
 	switch n := len(c.views); s.State {
 	case StateFree:
 		text = fmt.Sprintf("free on %d of %d masters (quorum %d)", c.free, n, c.Quorum)
@@ -265,7 +267,7 @@ func hasOtherData(m MasterStatus) bool {
 
 // details lists how many masters report each state, such as "held by web-3:4242 on 2, free on 1;
 // quorum 2 of 3".
-func (c *count) details() string {
+func (c *slotTally) details() string {
 	var counts []string
 	for _, masters := range c.agreements {
 		counts = append(counts, fmt.Sprintf("%s on %d", describeAgreement(masters[0].State, masters[0].Holder), len(masters)))

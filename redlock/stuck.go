@@ -63,10 +63,10 @@ func (c *Client) CheckStuck(ctx context.Context, name string, opts ...Option) er
 	}
 	bounds, known := s.stuckBounds(), status
 	known.Slots = slices.DeleteFunc(slices.Clone(status.Slots), status.lacksAnswers)
-	if bounds.judge(known, nil) == nil {
+	if bounds.evaluate(known, nil) == nil {
 		return nil
 	}
-	stuck := bounds.judge(status, nil)
+	stuck := bounds.evaluate(status, nil)
 	surelyStuck := stuck != nil && len(stuck.Undated) == 0
 	if i := slices.IndexFunc(status.Slots, status.lacksAnswers); i >= 0 && !surelyStuck {
 		return status.slotErr(status.Slots[i])
@@ -105,10 +105,10 @@ func (s *settings) stuckBounds() stuckBounds {
 	return stuckBounds{cmp.Or(s.stuckAfter.age, usual), cmp.Or(s.stuckAfter.left, usual)}
 }
 
-// judge returns an error explaining why a lock is or may be stuck, or nil if at least one slot is
-// not stuck. seenFor maps each holder's value to how long this client has observed that holder,
+// evaluate returns an error explaining why a lock is or may be stuck, or nil if at least one slot
+// is not stuck. seenFor maps each holder's value to how long this client has observed that holder,
 // which serves as its age when the masters do not report one.
-func (b stuckBounds) judge(status Status, seenFor map[string]time.Duration) *StuckError {
+func (b stuckBounds) evaluate(status Status, seenFor map[string]time.Duration) *StuckError {
 	stuck := &StuckError{Name: status.Name}
 	for _, slot := range status.Slots {
 		reason := b.lastsTooLong(slot, status.Quorum)
@@ -205,16 +205,16 @@ type refusedLock struct {
 }
 
 // noteRefusal is called with the result of an acquisition. If the acquisition failed because the
-// lock is held, it calls keptOut to check whether the lock is stuck.
+// lock is held, it calls noteBlocked to check whether the lock is stuck.
 func (a *acquisition) noteRefusal(err error) {
 	if errors.Is(err, ErrHeld) {
-		a.client.core.keptOut(a.name, a.settings, a.client.core.since(a.start))
+		a.client.core.noteBlocked(a.name, a.settings, a.client.core.since(a.start))
 	}
 }
 
-// keptOut records that a caller waited the given duration for a held lock. If a check is due, it
-// runs one in the background and reports the lock if it is stuck.
-func (c *core) keptOut(name string, s *settings, waited time.Duration) {
+// noteBlocked records that a caller waited the given duration for a held lock. If a check is due,
+// it runs one in the background and reports the lock if it is stuck.
+func (c *core) noteBlocked(name string, s *settings, waited time.Duration) {
 	if c.closed() {
 		return
 	}
@@ -224,7 +224,7 @@ func (c *core) keptOut(name string, s *settings, waited time.Duration) {
 	}
 	c.runInBackground(func() {
 		status := newStatusRead(c, s, name).status(c.lifetime, false)
-		stuck := s.stuckBounds().judge(status, c.stuck.seenFor(l, status, c.clock.Now().Boot))
+		stuck := s.stuckBounds().evaluate(status, c.stuck.seenFor(l, status, c.clock.Now().Boot))
 		// If a holder's age is unknown, leave it to a later check, which can measure it from now.
 		if stuck == nil || len(stuck.Undated) > 0 {
 			return

@@ -177,55 +177,55 @@ func JoinTraces(traces ...*Trace) *Trace {
 			continue
 		}
 		joined = &Trace{
-			Acquiring:      bothBegin(joined.Acquiring, t.Acquiring),
-			RoundStarted:   both2(joined.RoundStarted, t.RoundStarted),
-			MasterAnswered: both5(joined.MasterAnswered, t.MasterAnswered),
-			NodeAnswered:   both5(joined.NodeAnswered, t.NodeAnswered),
-			Granted:        both3(joined.Granted, t.Granted),
-			Refused:        both2(joined.Refused, t.Refused),
-			Extended:       both2(joined.Extended, t.Extended),
-			ExtendFailed:   both2(joined.ExtendFailed, t.ExtendFailed),
-			Lost:           both2(joined.Lost, t.Lost),
-			Released:       both3(joined.Released, t.Released),
-			CleanedUp:      both2(joined.CleanedUp, t.CleanedUp),
-			LeadFailed:     both2(joined.LeadFailed, t.LeadFailed),
-			OtherList:      both2(joined.OtherList, t.OtherList),
-			Stuck:          both2(joined.Stuck, t.Stuck),
-			MasterUnfit:    both2(joined.MasterUnfit, t.MasterUnfit),
+			Acquiring:      joinAcquiring(joined.Acquiring, t.Acquiring),
+			RoundStarted:   join2(joined.RoundStarted, t.RoundStarted),
+			MasterAnswered: join5(joined.MasterAnswered, t.MasterAnswered),
+			NodeAnswered:   join5(joined.NodeAnswered, t.NodeAnswered),
+			Granted:        join3(joined.Granted, t.Granted),
+			Refused:        join2(joined.Refused, t.Refused),
+			Extended:       join2(joined.Extended, t.Extended),
+			ExtendFailed:   join2(joined.ExtendFailed, t.ExtendFailed),
+			Lost:           join2(joined.Lost, t.Lost),
+			Released:       join3(joined.Released, t.Released),
+			CleanedUp:      join2(joined.CleanedUp, t.CleanedUp),
+			LeadFailed:     join2(joined.LeadFailed, t.LeadFailed),
+			OtherList:      join2(joined.OtherList, t.OtherList),
+			Stuck:          join2(joined.Stuck, t.Stuck),
+			MasterUnfit:    join2(joined.MasterUnfit, t.MasterUnfit),
 		}
 	}
 	return joined
 }
 
-// A beginning is a [Trace].Acquiring callback.
-type beginning = func(context.Context, string) func(Token, error)
+// An acquiringFunc is a [Trace].Acquiring callback.
+type acquiringFunc = func(context.Context, string) func(Token, error)
 
-// bothBegin returns a [Trace].Acquiring callback that calls f and g and combines the done functions
-// they return.
-func bothBegin(f, g beginning) beginning {
+// joinAcquiring returns a [Trace].Acquiring callback that calls f and g and combines the done
+// functions they return.
+func joinAcquiring(f, g acquiringFunc) acquiringFunc {
 	if f == nil || g == nil {
 		return either(f, g, f == nil)
 	}
-	return func(ctx context.Context, name string) func(Token, error) { return both2(f(ctx, name), g(ctx, name)) }
+	return func(ctx context.Context, name string) func(Token, error) { return join2(f(ctx, name), g(ctx, name)) }
 }
 
-// both2 returns a callback that calls f and then g. Either may be nil, and the result is nil if
-// both are. both3 and both5 do the same for more arguments.
-func both2[A, B any](f, g func(A, B)) func(A, B) {
+// join2 returns a callback that calls f and then g. Either may be nil, and the result is nil if
+// both are. join3 and join5 do the same for more arguments.
+func join2[A, B any](f, g func(A, B)) func(A, B) {
 	if f == nil || g == nil {
 		return either(f, g, f == nil)
 	}
 	return func(a A, b B) { f(a, b); g(a, b) }
 }
 
-func both3[A, B, C any](f, g func(A, B, C)) func(A, B, C) {
+func join3[A, B, C any](f, g func(A, B, C)) func(A, B, C) {
 	if f == nil || g == nil {
 		return either(f, g, f == nil)
 	}
 	return func(a A, b B, c C) { f(a, b, c); g(a, b, c) }
 }
 
-func both5[A, B, C, D, E any](f, g func(A, B, C, D, E)) func(A, B, C, D, E) {
+func join5[A, B, C, D, E any](f, g func(A, B, C, D, E)) func(A, B, C, D, E) {
 	if f == nil || g == nil {
 		return either(f, g, f == nil)
 	}

@@ -181,7 +181,7 @@ func (w *waiter) noteFailure(err error) error {
 // be transient count only after they have persisted for the TTL or DefaultTTL, whichever is
 // shorter.
 func (w *waiter) mustGiveUp() bool {
-	if w.settings.outlastsFaults {
+	if w.settings.waitsForOperator {
 		return w.refusal.blockedBy(isPermanent)
 	}
 	failuresLasted := w.waited()-w.lastHeldAt >= min(w.settings.ttl, DefaultTTL)
@@ -388,7 +388,7 @@ func (w *waiter) pause(d time.Duration) {
 func (w *waiter) checkIfStuck() {
 	waited := w.waited()
 	if isDue := waited >= max(w.nextStuckCheck, firstStuckCheck); isDue && errors.Is(w.reason, ErrHeld) {
-		w.client.core.keptOut(w.name, w.settings, waited)
+		w.client.core.noteBlocked(w.name, w.settings, waited)
 		w.nextStuckCheck = w.waited() + stuckCheckPause
 	}
 }
