@@ -10,14 +10,14 @@ import (
 )
 
 // The locks that the report compares. They differ only in the number of masters.
-const one, five = "redlock-one", "redlock"
+const oneMaster, fiveMasters = "redlock-one", "redlock"
 
 // noLock is the scheme in which clients use no lock.
 const noLock = "no-lock"
 
 // Compared returns the names of the two locks that the report compares: this project's client on
 // one master and on five.
-func Compared() []string { return []string{one, five} }
+func Compared() []string { return []string{oneMaster, fiveMasters} }
 
 // Advice is a recommendation for one case, and the figures that support it.
 type Advice = odds.Advice
@@ -36,29 +36,30 @@ func sentences(texts ...string) string {
 	return strings.Join(strings.Fields(strings.Join(texts, " ")), " ")
 }
 
-// when returns text if shown is true, and "" otherwise. It keeps statements that the run does not
+// textIf returns text if shown is true, and "" otherwise. It keeps statements that the run does not
 // support out of the report.
-func when(shown bool, text string) string {
+func textIf(shown bool, text string) string {
 	if shown {
 		return text
 	}
 	return ""
 }
 
-// withOthers returns the results that cover other systems: r.Comparison if it is set, or else r.
-func (r Results) withOthers() Results { return *cmp.Or(r.Comparison, &r) }
+// comparisonOrSelf returns the results that cover other systems: r.Comparison if it is set, or else
+// r.
+func (r Results) comparisonOrSelf() Results { return *cmp.Or(r.Comparison, &r) }
 
-// enumerate formats names as an English list: "a, b and c". There must be at least one name.
-func enumerate(names []string) string {
+// englishList formats names as an English list: "a, b and c". There must be at least one name.
+func englishList(names []string) string {
 	last := len(names) - 1
-	return when(last > 0, strings.Join(names[:last], ", ")+" and ") + names[last]
+	return textIf(last > 0, strings.Join(names[:last], ", ")+" and ") + names[last]
 }
 
 // A tally counts the conclusive cells and how many of them broke.
 type tally struct{ broke, reached int }
 
 func (t tally) String() string {
-	return cmp.Or(when(t.reached > 0, fmt.Sprintf("%d of %d", t.broke, t.reached)), "no result")
+	return cmp.Or(textIf(t.reached > 0, fmt.Sprintf("%d of %d", t.broke, t.reached)), "no result")
 }
 
 func (t *tally) add(c Cell) {

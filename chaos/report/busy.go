@@ -10,9 +10,9 @@ import (
 // quietStallMS is the longest stall, in milliseconds, expected on a machine with an idle CPU.
 const quietStallMS = 15
 
-// busy returns a warning that the machine was too slow, including how that affects the results. It
-// returns "" if the machine was fast enough.
-func (r Results) busy() (text string) {
+// busyWarning returns a warning that the machine was too slow, including how that affects the
+// results. It returns "" if the machine was fast enough.
+func (r Results) busyWarning() (text string) {
 	var stalls []float64
 	for _, m := range r.Measures {
 		stalls = append(stalls, m.StallMS)

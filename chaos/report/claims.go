@@ -50,7 +50,7 @@ const (
 	contradicted ruling = "contradicted"
 	unsettled    ruling = "not settled" // tested, but the evidence is not decisive
 	untried      ruling = "not tried"
-	unplayable   ruling = "advice that a run cannot test"
+	untestable   ruling = "advice that a run cannot test"
 )
 
 // A trial is a cell that serves as evidence for or against a claim.
@@ -61,7 +61,7 @@ type trial struct {
 	listed chaos.Outcome
 	side   side // side supported by the listed outcome; the opposite outcome supports the other
 
-	// Set by look.
+	// Set by resolveTrial.
 	Result  string
 	Outcome chaos.Outcome // Inconclusive if the cell shows nothing about safety
 	Link    string        // link to the cell; "" if it did not run
@@ -107,14 +107,14 @@ func (q question) Claims() []claim { return slices.Concat(q.Kleppmann, q.Antirez
 
 // tried reports whether the run produced complete evidence for at least one claim.
 func (q question) tried() bool {
-	return slices.ContainsFunc(q.Claims(), func(c claim) bool { return c.Ruling != untried && c.Ruling != unplayable })
+	return slices.ContainsFunc(q.Claims(), func(c claim) bool { return c.Ruling != untried && c.Ruling != untestable })
 }
 
 // judge sets c's ruling from the actual verdicts of its cells, regardless of what the harness
 // expected.
 func (r Results) judge(c *claim) {
 	if len(c.Trials) == 0 {
-		c.Ruling = unplayable
+		c.Ruling = untestable
 		if c.measured != nil {
 			c.measured(r, c)
 		}
@@ -124,11 +124,11 @@ func (r Results) judge(c *claim) {
 	missing, flipped, controlled := 0, 0, true
 	for i := range c.Trials {
 		t := &c.Trials[i]
-		r.look(t)
+		r.resolveTrial(t)
 		switch t.Outcome {
 		case chaos.Inconclusive:
 			missing++
-			if t.ofPeer() {
+			if t.testsPeer() {
 				c.Command = "make chaos PEERS=all"
 			}
 		case t.listed:
@@ -166,19 +166,20 @@ func weigh(sides map[side]int) ruling {
 	return unsettled
 }
 
-// ofPeer reports whether the trial tests a lock from another library or system.
-func (t trial) ofPeer() bool {
+// testsPeer reports whether the trial tests a lock from another library or system.
+func (t trial) testsPeer() bool {
 	_, err := schemes.ByName(t.at.scheme)
 	return err != nil
 }
 
-// look fills in t from its cell. Cells for other systems come from r.Comparison if it is set.
-func (r Results) look(t *trial) {
+// resolveTrial fills in t from its cell. Cells for other systems come from r.Comparison if it is
+// set.
+func (r Results) resolveTrial(t *trial) {
 	t.Outcome, t.Result = chaos.Inconclusive, string(untried)
 	target := map[string]string{Live: "chaos SCENARIO", Sim: "search FAULT"}[t.world]
 	t.Command = fmt.Sprintf("make %s=%s SCHEME=%s GUARD=%s", target, t.at.fault, t.at.scheme, t.at.guard)
 	file := ""
-	if t.ofPeer() {
+	if t.testsPeer() {
 		t.Command += " PEERS=" + t.at.scheme
 		if r.Comparison != nil {
 			r, file = *r.Comparison, "comparison/report.html"

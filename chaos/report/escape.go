@@ -44,7 +44,7 @@ func codeSpan(command string) string {
 	for strings.Contains(command, fence) {
 		fence += "`"
 	}
-	padding := when(len(fence) > 1, " ")
+	padding := textIf(len(fence) > 1, " ")
 	return fence + padding + escapePipes(oneLine(command)) + padding + fence
 }
 

@@ -10,7 +10,7 @@ func TestOutputsEscapeOutsideTexts(t *testing.T) {
 	const outside = "<img src=x> [a](b) **bold** `tick` http://x\n# title \x1b[2J\u009b\u202e"
 	plain, _ := fixtureOf(1, 1)
 	for _, r := range []Results{plain, comparison()} {
-		r = r.escaped(func(text string) string { return text + when(text != Live && text != Sim, outside) })
+		r = r.escaped(func(text string) string { return text + textIf(text != Live && text != Sim, outside) })
 		var page strings.Builder
 		must(t, pageTemplate.Execute(&page, newPage(r, nil)))
 		for _, output := range []struct {

@@ -3,19 +3,19 @@ package report
 import "github.com/quorumlock/quorumlock/chaos"
 
 // evidence describes findings that the overview table does not show.
-func (r Results) evidence() string { return sentences(r.usualLockDiffers(), r.mailedTwice()) }
+func (r Results) evidence() string { return sentences(r.plainLockFailures(), r.mailedTwice()) }
 
-// usualLockDiffers describes where a plain SET NX lock, the most common choice on a single Redis,
+// plainLockFailures describes where a plain SET NX lock, the most common choice on a single Redis,
 // did worse than the single-server lock in the overview table. Both use one server, so the number
 // of servers cannot explain the difference.
-func (r Results) usualLockDiffers() string {
+func (r Results) plainLockFailures() string {
 	worse := func(scenario string, guard chaos.Guard) bool {
-		return r.played(scenario, base, guard).damaged() && r.played(scenario, one, guard).held()
+		return r.liveCell(scenario, plainLock, guard).corrupted() && r.liveCell(scenario, oneMaster, guard).held()
 	}
 	causes := sentences(
-		when(worse("pause-in-acquire", chaos.NoGuard),
+		textIf(worse("pause-in-acquire", chaos.NoGuard),
 			"It lost an update after a pause while acquiring, because it does not check the elapsed time."),
-		when(worse("crash-no-persistence", chaos.GuardReadsWrites),
+		textIf(worse("crash-no-persistence", chaos.GuardReadsWrites),
 			"It lost an update despite fencing after an empty restart, because its tokens come from a counter (INCR) that restarts from zero."))
-	return when(causes != "", "A plain SET NX lock on one Redis did worse than this project's client on one server. "+causes)
+	return textIf(causes != "", "A plain SET NX lock on one Redis did worse than this project's client on one server. "+causes)
 }

@@ -97,13 +97,13 @@ func (r Results) findings() (f findings) {
 			continue
 		}
 		about := asSentence(scenario.About)
-		own, shared, systems, held := r.broken(g, scenario)
-		if len(own) > 0 {
-			mistakes = append(mistakes, findingItem{fault, about + " " + own.String() + r.mend(g, fault, own)})
+		buggy, shared, systems, held := r.broken(g, scenario)
+		if len(buggy) > 0 {
+			mistakes = append(mistakes, findingItem{fault, about + " " + buggy.String() + r.fixAdvice(g, fault, buggy)})
 		}
 		switch {
 		case len(shared) == 0:
-		case held || len(own) > 0:
+		case held || len(buggy) > 0:
 			some = append(some, findingItem{fault, about + " " + shared.String()})
 		case len(systems) < len(r.systems()):
 			on := strings.Join(systems, " and ")
@@ -129,27 +129,27 @@ func (r Results) findings() (f findings) {
 	return f
 }
 
-// broken returns the external locks that broke in s, grouped by symptom. The locks in own have a
+// broken returns the external locks that broke in s, grouped by symptom. The locks in buggy have a
 // bug; those in shared broke where a correct lock may break too. It also returns the systems that
 // ran the scenario and reports whether any lock held.
-func (r Results) broken(g grid, s chaos.Scenario) (own, shared groups, systems []string, held bool) {
+func (r Results) broken(g grid, s chaos.Scenario) (buggy, shared groups, systems []string, held bool) {
 	for _, scheme := range g.schemes {
 		c := g.cells[gridKey{s.Name, scheme, chaos.NoGuard}]
 		if !c.decided() || scheme == noLock {
 			continue
 		}
-		systems = appendNew(systems, r.system(scheme))
+		systems = appendUnique(systems, r.system(scheme))
 		l, external := r.external(scheme)
 		switch {
 		case c.Verdict == chaos.Holds:
 			held = true
 		case external && l.MustHold(s):
-			own.add(c.Symptom(), scheme)
+			buggy.add(c.Symptom(), scheme)
 		case external:
 			shared.add(c.Symptom(), scheme)
 		}
 	}
-	return own, shared, systems, held
+	return buggy, shared, systems, held
 }
 
 func (f *findings) add(text string, items []findingItem) {
@@ -161,7 +161,7 @@ func (f *findings) add(text string, items []findingItem) {
 // systems returns the names of all systems in the run.
 func (r Results) systems() (names []string) {
 	for _, scheme := range r.grid(Live).schemes {
-		names = appendNew(names, r.system(scheme))
+		names = appendUnique(names, r.system(scheme))
 	}
 	return names
 }
@@ -174,11 +174,11 @@ func (l Lock) MustHold(s chaos.Scenario) bool {
 	}
 	like := l.Like
 	if len(like) == 0 {
-		like = []string{five}
-	} else if slices.Contains(like, base) {
+		like = []string{fiveMasters}
+	} else if slices.Contains(like, plainLock) {
 		// The "single" scheme measures its lease from the reply, a flaw that a lock on one master
 		// can avoid. Compare with the correct single-master lock as well.
-		like = append([]string{one}, like...)
+		like = append([]string{oneMaster}, like...)
 	}
 	return slices.ContainsFunc(like, func(scheme string) bool { return s.Expect[scheme][chaos.NoGuard] == chaos.Holds })
 }
@@ -193,8 +193,8 @@ func asSentence(about string) string {
 	return sentenceCase(about) + "."
 }
 
-// printFindings returns the findings as lines for a terminal.
-func (r Results) printFindings() (lines []string) {
+// formatFindings returns the findings as lines for a terminal.
+func (r Results) formatFindings() (lines []string) {
 	f := r.findings()
 	if len(f.Locks) == 0 {
 		return nil

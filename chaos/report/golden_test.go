@@ -24,7 +24,7 @@ var examples = []example{
 	{"complete", "terminal.txt odds.txt results.md tables.md page.txt timeline.svg", func() (Results, []Story) {
 		r, stories := fixtureOf(3, 1)
 		r.Pauses = []Pauses{{Watched: time.Minute, Longest: 3 * ms}, {Watched: time.Minute, Longest: 250 * ms, Workers: 2}}
-		r.Cells = slices.DeleteFunc(r.Cells, func(c Cell) bool { return c.Scheme != base && c.Scheme != five })
+		r.Cells = slices.DeleteFunc(r.Cells, func(c Cell) bool { return c.Scheme != plainLock && c.Scheme != fiveMasters })
 		return r, stories
 	}},
 	{"answered", "terminal.txt results.md", answered},
@@ -49,22 +49,22 @@ var examples = []example{
 		return r, stories
 	}},
 	{"search", "terminal.txt results.md", cells(
-		Cell{World: Sim, Fault: "client-pause", Scheme: five, Guard: chaos.GuardWrites, Verdict: chaos.Holds, Expected: chaos.Holds},
+		Cell{World: Sim, Fault: "client-pause", Scheme: fiveMasters, Guard: chaos.GuardWrites, Verdict: chaos.Holds, Expected: chaos.Holds},
 	)},
 	{"matrix", "matrix.md", cells(
-		Cell{World: Sim, Fault: "client-pause", Scheme: five, Guard: chaos.NoGuard, Verdict: chaos.Breaks, Expected: chaos.Breaks},
-		Cell{World: Sim, Fault: "client-pause", Scheme: five, Guard: chaos.GuardReadsWrites, Verdict: chaos.Holds, Expected: chaos.Holds},
+		Cell{World: Sim, Fault: "client-pause", Scheme: fiveMasters, Guard: chaos.NoGuard, Verdict: chaos.Breaks, Expected: chaos.Breaks},
+		Cell{World: Sim, Fault: "client-pause", Scheme: fiveMasters, Guard: chaos.GuardReadsWrites, Verdict: chaos.Holds, Expected: chaos.Holds},
 		Cell{World: Sim, Fault: "client-pause", Scheme: "setnx", Guard: chaos.NoGuard, Verdict: chaos.Holds, Expected: chaos.Holds},
-		Cell{World: Sim, Fault: "master-hang", Scheme: base, Guard: chaos.NoGuard, Verdict: chaos.Holds, Expected: chaos.Breaks},
+		Cell{World: Sim, Fault: "master-hang", Scheme: plainLock, Guard: chaos.NoGuard, Verdict: chaos.Holds, Expected: chaos.Breaks},
 	)},
 	{"unexpected", "terminal.txt tables.md", cells(cell(chaos.Holds, chaos.Breaks))},
 	{"other-resource", "terminal.txt tables.md", cells(
-		Cell{World: Live, Fault: "gc-pause/redis", Resource: "redis", Scheme: five, Guard: chaos.NoGuard, Verdict: chaos.Breaks, Expected: chaos.Breaks},
-		Cell{World: Live, Fault: "a|b", Scheme: five, Guard: chaos.NoGuard, Verdict: chaos.Holds, Expected: chaos.Holds},
+		Cell{World: Live, Fault: "gc-pause/redis", Resource: "redis", Scheme: fiveMasters, Guard: chaos.NoGuard, Verdict: chaos.Breaks, Expected: chaos.Breaks},
+		Cell{World: Live, Fault: "a|b", Scheme: fiveMasters, Guard: chaos.NoGuard, Verdict: chaos.Holds, Expected: chaos.Holds},
 	)},
 	{"unguarded", "terminal.txt results.md tables.md", cells(
-		Cell{World: Live, Fault: "gc-pause", Scheme: base, Guard: chaos.GuardReadsWrites, Verdict: chaos.Breaks},
-		Cell{World: Live, Fault: "gc-pause", Scheme: base, Guard: chaos.GuardCAS, Verdict: chaos.Holds},
+		Cell{World: Live, Fault: "gc-pause", Scheme: plainLock, Guard: chaos.GuardReadsWrites, Verdict: chaos.Breaks},
+		Cell{World: Live, Fault: "gc-pause", Scheme: plainLock, Guard: chaos.GuardCAS, Verdict: chaos.Holds},
 		Cell{World: Live, Fault: "late-extend", Scheme: "blind-del", Guard: chaos.NoGuard, Verdict: chaos.Breaks, Overlaps: 1},
 		Cell{World: Live, Fault: "mail-twice", Scheme: "redlock-watchdog", Guard: chaos.GuardCAS, Verdict: chaos.Breaks},
 		Cell{World: Live, Fault: "setnx-crash", Scheme: "setnx", Guard: chaos.NoGuard, Verdict: chaos.Breaks, Others: "1 client never got the lock"},

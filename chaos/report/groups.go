@@ -14,18 +14,18 @@ type group struct {
 }
 
 func (g *groups) add(text, name string) {
-	i := slices.IndexFunc(*g, func(one group) bool { return one.Text == text })
+	i := slices.IndexFunc(*g, func(entry group) bool { return entry.Text == text })
 	if i < 0 {
 		i, *g = len(*g), append(*g, group{Text: text})
 	}
-	(*g)[i].Names = appendNew((*g)[i].Names, name)
+	(*g)[i].Names = appendUnique((*g)[i].Names, name)
 }
 
 // String returns a sentence such as "a, b: text; c: other text."
 func (g groups) String() string {
 	var parts []string
-	for _, one := range g {
-		parts = append(parts, strings.Join(one.Names, ", ")+": "+one.Text)
+	for _, entry := range g {
+		parts = append(parts, strings.Join(entry.Names, ", ")+": "+entry.Text)
 	}
 	return strings.Join(parts, "; ") + "."
 }

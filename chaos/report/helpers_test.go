@@ -156,18 +156,18 @@ func comparison() Results {
 	r, _ := fixtureOf(0, 0)
 	r.Cells, r.Table = nil, nil
 	r.Locks = []Lock{
-		{Name: "redsync", Like: []string{five}, System: "redis", Servers: 5},
+		{Name: "redsync", Like: []string{fiveMasters}, System: "redis", Servers: 5},
 		{Name: "redislock", Like: []string{"single"}, System: "redis", Servers: 1},
 		{Name: "rueidislock", Like: []string{"single"}, System: "redis", Servers: 1},
 		{Name: "redisson", Like: []string{"single"}, System: "redis", Servers: 1},
-		{Name: "etcd", Like: []string{five}, System: "etcd", Version: "etcd 3.7.4", Servers: 3},
-		{Name: "zookeeper", Like: []string{five}, System: "zookeeper", Servers: 3},
+		{Name: "etcd", Like: []string{fiveMasters}, System: "etcd", Version: "etcd 3.7.4", Servers: 3},
+		{Name: "zookeeper", Like: []string{fiveMasters}, System: "zookeeper", Servers: 3},
 		{Name: "postgres-row", Like: []string{"single"}, System: "postgres", Version: "PostgreSQL 15.18", Servers: 1},
 		{Name: "postgres-advisory", Like: []string{"single"}, System: "postgres", Version: "PostgreSQL 15.18", Servers: 1},
 	}
 	acquire := map[string]float64{"etcd": 2.3, "zookeeper": 3.5, "postgres-row": .5}
 	failover := map[string]float64{"etcd": 1204, "zookeeper": 1390, "redsync": 60}
-	schemes := []string{noLock, "single", one, five}
+	schemes := []string{noLock, "single", oneMaster, fiveMasters}
 	for _, l := range r.Locks {
 		schemes = append(schemes, l.Name)
 		m := Measures{Scheme: l.Name, AcquireP50MS: acquire[l.Name], FailoverMS: failover[l.Name],

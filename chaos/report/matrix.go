@@ -30,12 +30,12 @@ type gridKey struct {
 func (r Results) grid(world string) grid {
 	g := grid{world: world, cells: map[gridKey]Cell{}}
 	for _, c := range r.In(world).Cells {
-		g.faults = appendNew(g.faults, c.Fault)
+		g.faults = appendUnique(g.faults, c.Fault)
 		if c.Resource == "" {
-			g.inMemory = appendNew(g.inMemory, c.Fault)
+			g.inMemory = appendUnique(g.inMemory, c.Fault)
 		}
-		g.schemes = appendNew(g.schemes, c.Scheme)
-		g.guards = appendNew(g.guards, c.Guard)
+		g.schemes = appendUnique(g.schemes, c.Scheme)
+		g.guards = appendUnique(g.guards, c.Guard)
 		g.cells[gridKey{c.Fault, c.Scheme, c.Guard}] = c
 	}
 	order := chaos.AllGuards()
@@ -43,11 +43,11 @@ func (r Results) grid(world string) grid {
 	return g
 }
 
-func appendNew[T comparable](all []T, one T) []T {
-	if slices.Contains(all, one) {
+func appendUnique[T comparable](all []T, item T) []T {
+	if slices.Contains(all, item) {
 		return all
 	}
-	return append(all, one)
+	return append(all, item)
 }
 
 // at returns the cells for a fault and scheme, one per guard.
@@ -178,7 +178,7 @@ func (g grid) missing() (lines []string) {
 				}
 			}
 			for _, l := range locks {
-				names := enumerate(l.Names)
+				names := englishList(l.Names)
 				reasons.add(l.Text, names)
 				faults[[2]string{l.Text, names}] = append(faults[[2]string{l.Text, names}], fault)
 			}
@@ -186,7 +186,7 @@ func (g grid) missing() (lines []string) {
 		for _, reason := range reasons {
 			var where []string
 			for _, names := range reason.Names {
-				where = append(where, fmt.Sprintf("for %s in %s", names, enumerate(faults[[2]string{reason.Text, names}])))
+				where = append(where, fmt.Sprintf("for %s in %s", names, englishList(faults[[2]string{reason.Text, names}])))
 			}
 			lines = append(lines, fmt.Sprintf("%s %s: %s", sentenceCase(verdict), strings.Join(where, "; "), strings.Join(strings.Fields(reason.Text), " ")))
 		}
@@ -204,7 +204,7 @@ func (r Results) limits() []string {
 	if n := live.tested(); n > 0 {
 		played := fmt.Sprintf("The harness ran %s of scenario, lock and guard on %s masters (%s).", plural(n, "combination"), r.Meta.Nodes, r.Meta.Redis)
 		limits = append(limits, strings.TrimSpace(played+" "+r.fallbacks()))
-		if r.standIns() {
+		if r.usedMiniredis() {
 			limits = append(limits, "No real redis-server took part. The masters were miniredis instances inside the harness.")
 		}
 	}
@@ -226,7 +226,7 @@ func (r Results) limits() []string {
 func (r Results) schemes() (names []string) {
 	for _, world := range []string{Sim, Live, Progress} {
 		for _, scheme := range r.grid(world).schemes {
-			names = appendNew(names, scheme)
+			names = appendUnique(names, scheme)
 		}
 	}
 	return names

@@ -20,8 +20,8 @@ type (
 
 const unmeasured = figures.Unmeasured
 
-// mostDown is the largest number of masters that the harness stops.
-const mostDown = 3
+// maxDown is the largest number of masters that the harness stops.
+const maxDown = 3
 
 func (r Results) measuresOf(scheme string) Measures {
 	i := slices.IndexFunc(r.Measures, func(m Measures) bool { return m.Scheme == scheme })
@@ -34,13 +34,13 @@ func (r Results) measuresOf(scheme string) Measures {
 // availabilityTable returns a table of each scheme's successful attempts while masters were down.
 func (r Results) availabilityTable() [][]string {
 	head := []string{"lock"}
-	for n := range mostDown + 1 {
+	for n := range maxDown + 1 {
 		head = append(head, fmt.Sprintf("granted with %d down", n))
 	}
 	table := [][]string{append(head, "time without a lock")}
 	for _, m := range r.Measures {
 		row := []string{m.Scheme}
-		for n := range mostDown + 1 {
+		for n := range maxDown + 1 {
 			text := m.WithDown(n).String()
 			if len(m.Down) > 0 && n >= len(m.Down) {
 				text = "–" // the scheme does not have that many masters
@@ -79,13 +79,13 @@ func timeWithoutLock(m Measures) string {
 	return unmeasured
 }
 
-// base is the baseline scheme for comparisons, a plain SET NX lock on one Redis.
-const base = "single"
+// plainLock is the baseline scheme for comparisons, a plain SET NX lock on one Redis.
+const plainLock = "single"
 
 // costTable returns the cost of an acquisition for each scheme, in round trips and in time.
 func (r Results) costTable() [][]string {
 	head := []string{"lock", "round trips to acquire"}
-	for _, l := range r.measuresOf(base).Latency {
+	for _, l := range r.measuresOf(plainLock).Latency {
 		head = append(head, fmt.Sprintf("time at +%.0f ms", l.RoundTripMS))
 	}
 	throughput := len(r.Locks) == 0 // not measured for external locks
@@ -98,7 +98,7 @@ func (r Results) costTable() [][]string {
 		for _, l := range m.Latency {
 			row = append(row, l.AcquireMS.Text(2, " ms"))
 		}
-		for len(row) < 2+len(r.measuresOf(base).Latency) {
+		for len(row) < 2+len(r.measuresOf(plainLock).Latency) {
 			row = append(row, unmeasured)
 		}
 		if throughput {

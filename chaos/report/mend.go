@@ -7,8 +7,8 @@ import (
 )
 
 const (
-	mendMajority = "ask all masters at once, each with a timeout far below the lease, and grant the lock only if a majority did"
-	mendSet      = "set the key and its expiry in one command (SET key value NX PX ttl), and grant the lock only if that succeeded"
+	fixMajority = "ask all masters at once, each with a timeout far below the lease, and grant the lock only if a majority did"
+	fixSet      = "set the key and its expiry in one command (SET key value NX PX ttl), and grant the lock only if that succeeded"
 )
 
 // mends maps each scenario that a correct lock survives to the fix for the bug that it usually
@@ -22,22 +22,22 @@ var mends = map[string]string{
 	"delayed-restart":  "let the client end its lease by its own clock, even if no master replies",
 	"clock-back":       "give the key a relative expiry (PX), and let only the master decide when it has expired",
 
-	"setnx-crash":           mendSet,
-	"crash-aof":             mendSet,
-	"commit-before-release": mendSet,
+	"setnx-crash":           fixSet,
+	"crash-aof":             fixSet,
+	"commit-before-release": fixSet,
 
-	"server-down":          mendMajority,
-	"minority-down":        mendMajority,
-	"majority-down":        mendMajority,
-	"majority-hangs":       mendMajority,
-	"leader-killed":        mendMajority,
-	"leader-hangs":         mendMajority,
-	"partition-asymmetric": mendMajority,
+	"server-down":          fixMajority,
+	"minority-down":        fixMajority,
+	"majority-down":        fixMajority,
+	"majority-hangs":       fixMajority,
+	"leader-killed":        fixMajority,
+	"leader-hangs":         fixMajority,
+	"partition-asymmetric": fixMajority,
 }
 
-// mend returns a sentence explaining how to fix the locks that broke in a scenario. Advice is
+// fixAdvice returns a sentence explaining how to fix the locks that broke in a scenario. Advice is
 // available only for locks on Redis.
-func (r Results) mend(g grid, scenario string, broken groups) string {
+func (r Results) fixAdvice(g grid, scenario string, broken groups) string {
 	var advice []string
 	for _, group := range broken {
 		for _, lock := range group.Names {
@@ -46,9 +46,9 @@ func (r Results) mend(g grid, scenario string, broken groups) string {
 				how = named.Mend
 			}
 			if how != "" && r.system(lock) == systemNames[redis] {
-				advice = appendNew(advice, how)
+				advice = appendUnique(advice, how)
 			}
 		}
 	}
-	return when(len(advice) > 0, " To fix it, "+strings.Join(advice, "; ")+".")
+	return textIf(len(advice) > 0, " To fix it, "+strings.Join(advice, "; ")+".")
 }

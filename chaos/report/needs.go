@@ -116,7 +116,7 @@ func inWords(result string) string {
 	if i := slices.IndexFunc(terms, func(t term) bool { return t.text == text }); i >= 0 {
 		text = terms[i].words
 	}
-	return text + when(unexpected, notAsExpected)
+	return text + textIf(unexpected, notAsExpected)
 }
 
 // A legend explains the results of grid.needs.

@@ -70,7 +70,7 @@ func TerminalGrid(w io.Writer, g odds.Grid) error {
 	if len(g.Lines) == 0 {
 		return nil
 	}
-	text := "\n" + g.String() + when(len(g.Notes) > 0, "\n")
+	text := "\n" + g.String() + textIf(len(g.Notes) > 0, "\n")
 	for _, note := range g.Notes {
 		text += strings.Join(wrap(note, screenWidth), "\n") + "\n"
 	}
@@ -80,8 +80,8 @@ func TerminalGrid(w io.Writer, g odds.Grid) error {
 
 func isQuestion(a Advice) bool { return strings.HasSuffix(a.Case, "?") }
 
-// asMarkdown escapes asterisks so that Go code in the advice is not rendered as emphasis.
-var asMarkdown = strings.NewReplacer("*", `\*`)
+// asteriskEscaper escapes asterisks so that Go code in the advice is not rendered as emphasis.
+var asteriskEscaper = strings.NewReplacer("*", `\*`)
 
 // measuredPauses describes the longest pauses measured on this machine, for comparison with the
 // pause length that the odds table assumes. It returns "" if none were measured.

@@ -4,12 +4,12 @@ package report
 // the cells of the overview table. The page shows that table and its conclusions. It omits the
 // advice and the rulings on claims, which depend on the remaining runs.
 func SaveFirstHTML(path string, r Results, stories []Story) error {
-	const goesOn = "The run goes on, and has finished only this table so far. When it ends, open report.html in the same folder, " +
+	const inProgress = "The run goes on, and has finished only this table so far. When it ends, open report.html in the same folder, " +
 		"which has all runs and the playground. This page is deleted then."
 	partial := r
-	partial.Meta.Partial = goesOn
+	partial.Meta.Partial = inProgress
 	p := newPage(partial, stories)
-	p.GoesOn, p.Busy, p.Scope, p.Dispute = true, sentences(goesOn, p.Busy), nil, dispute{}
+	p.GoesOn, p.Busy, p.Scope, p.Dispute = true, sentences(inProgress, p.Busy), nil, dispute{}
 	p.Title, p.Overview, p.Answer = "Redlock or one Redis?", new(r.overview()), r.answer()
 	return p.save(path, "page", nil, nil)
 }

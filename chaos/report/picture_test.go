@@ -10,7 +10,7 @@ import (
 	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
-var pictured = Key{World: Live, Scheme: five, Fault: "gc-pause", Guard: chaos.NoGuard}
+var pictured = Key{World: Live, Scheme: fiveMasters, Fault: "gc-pause", Guard: chaos.NoGuard}
 
 func TestPictureIsWellFormed(t *testing.T) {
 	var svg bytes.Buffer

@@ -24,7 +24,7 @@ func (r Results) progressLines() (lines []string) {
 			}
 		}
 		for _, l := range locks {
-			results.add(l.Text, fault+when(len(l.Names) < len(g.schemes), " ("+strings.Join(l.Names, ", ")+")"))
+			results.add(l.Text, fault+textIf(len(l.Names) < len(g.schemes), " ("+strings.Join(l.Names, ", ")+")"))
 		}
 	}
 	for _, result := range results {
@@ -44,8 +44,8 @@ func (c Cell) progress() string {
 	return "No wait was too long"
 }
 
-// printProgress formats the progress results for a terminal.
-func (r Results) printProgress() (lines []string) {
+// formatProgress formats the progress results for a terminal.
+func (r Results) formatProgress() (lines []string) {
 	for _, line := range r.progressLines() {
 		lines = append(lines, hanging("  - ", line)...)
 	}

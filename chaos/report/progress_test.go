@@ -14,7 +14,7 @@ func TestOutputsShowProgressApartFromTheAdvice(t *testing.T) {
 	r, _ := fixtureOf(3, 3)
 	advice := r.advice()
 	r.Cells = append(r.Cells, Cell{
-		World: Progress, Fault: "network-stall", Scheme: five, Guard: chaos.NoGuard,
+		World: Progress, Fault: "network-stall", Scheme: fiveMasters, Guard: chaos.NoGuard,
 		Verdict: chaos.Breaks, Expected: chaos.Breaks, Others: "a client is passed over",
 	})
 	var b strings.Builder

@@ -43,10 +43,10 @@ func contains(t *testing.T, text string, parts ...string) {
 
 // The pointers to the properties, the page and the formulas, the cure for stand-ins, and the prompt take the other five of 30 lines.
 func TestTerminalSumsUpACompleteRunOnOneScreen(t *testing.T) {
-	for _, nodes := range []string{"", standInNodes} { // on a Mac, stand-ins play the scenarios with clocks
+	for _, nodes := range []string{"", embeddedKind} { // on a Mac, stand-ins play the scenarios with clocks
 		r := overviewRun()
 		for i, c := range r.Cells {
-			r.Cells[i].Nodes = when(strings.Contains(c.Fault, "clock"), nodes)
+			r.Cells[i].Nodes = textIf(strings.Contains(c.Fault, "clock"), nodes)
 		}
 		text := printed(t, r.Terminal)
 		lines := slices.Collect(strings.Lines(text))
@@ -149,7 +149,7 @@ func TestOutputsPrintNoFigureThatIsTooNoisy(t *testing.T) {
 	r, _ := fixtureOf(2, 0)
 	r.Disk = []DiskCost{{Masters: 1, Callers: 1, Memory: quiet, Fsync: noisy}, {Masters: 5, Callers: 1, Memory: noisy, Fsync: quiet}}
 	r.Measures = nil
-	for _, scheme := range []string{base, one, five} {
+	for _, scheme := range []string{plainLock, oneMaster, fiveMasters} {
 		r.Measures = append(r.Measures, Measures{Scheme: scheme, PairsPerS: noisy,
 			Latency: []Latency{{RoundTripMS: 0, AcquireMS: noisy}, {RoundTripMS: 10, AcquireMS: noisy}}})
 	}
@@ -173,7 +173,7 @@ func everything() Results {
 			r.Cells = append(r.Cells, c)
 		}
 		for _, f := range sim.AllFaults() {
-			c.Fault, c.World = f.Name, cmp.Or(when(f.Progress, Progress), Sim)
+			c.Fault, c.World = f.Name, cmp.Or(textIf(f.Progress, Progress), Sim)
 			r.Cells = append(r.Cells, c)
 		}
 	}

@@ -28,7 +28,7 @@ func (g grid) scenarioSummary() (lines []string) {
 		paragraphs.add(strings.Join(g.guardSentences(fault), "\n"), fault)
 	}
 	for _, p := range paragraphs {
-		lines = append(lines, hanging("  ", "In "+enumerate(p.Names)+":")...)
+		lines = append(lines, hanging("  ", "In "+englishList(p.Names)+":")...)
 		for sentence := range strings.Lines(p.Text) {
 			lines = append(lines, hanging("  - ", sentence)...)
 		}
@@ -61,11 +61,11 @@ func (g grid) guardSentences(fault string) (all []string) {
 			continue
 		}
 		for _, outcome := range outcomes {
-			clauses = append(clauses, enumerate(outcome.Names)+" "+outcome.Text)
+			clauses = append(clauses, englishList(outcome.Names)+" "+outcome.Text)
 		}
 		text := fmt.Sprintf("With %s, %s.", guardPhrases[guard], strings.Join(clauses, "; "))
 		if len(omitted) > 0 {
-			text += " Not tried with " + enumerate(omitted) + "."
+			text += " Not tried with " + englishList(omitted) + "."
 		}
 		all = append(all, text)
 	}
@@ -82,9 +82,9 @@ func (c Cell) predicate() string {
 	case c.impossible():
 		text = "could not run the scenario"
 	case c.broke():
-		text = "BROKE" + when(c.Corruptions > 0, " and corrupted the data")
+		text = "BROKE" + textIf(c.Corruptions > 0, " and corrupted the data")
 	case c.held():
-		text = "held" + when(c.Refusals > 0, ": the guard refused a client, and the data stayed correct")
+		text = "held" + textIf(c.Refusals > 0, ": the guard refused a client, and the data stayed correct")
 	}
-	return text + when(!c.AsExpected(), notAsExpected)
+	return text + textIf(!c.AsExpected(), notAsExpected)
 }

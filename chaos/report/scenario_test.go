@@ -13,10 +13,10 @@ func TestTerminalSaysWhatBrokeHeldAndWasNotTriedInOneScenario(t *testing.T) {
 		return Cell{World: Live, Fault: fault, Resource: resource, Scheme: scheme, Guard: guard, Verdict: verdict}
 	}
 	r := Results{Cells: []Cell{
-		run("", five, chaos.NoGuard, chaos.Breaks),
-		run("", five, chaos.GuardWrites, chaos.Holds),
+		run("", fiveMasters, chaos.NoGuard, chaos.Breaks),
+		run("", fiveMasters, chaos.GuardWrites, chaos.Holds),
 		run("", "redlock-six", chaos.NoGuard, chaos.Breaks),
-		run("file", five, chaos.GuardWrites, chaos.Inconclusive),
+		run("file", fiveMasters, chaos.GuardWrites, chaos.Inconclusive),
 	}}
 	want := sentences(`In gc-pause:
 		- With the lock alone, redlock and redlock-six BROKE.

@@ -19,7 +19,7 @@ func randomRun(seed uint64) (r Results) {
 		keep := all[random.IntN(len(all))]
 		return slices.DeleteFunc(all, func(name string) bool { return name != keep && random.Float64() > share })
 	}
-	locks, guards := some(noLock, "setnx", base, one, five, "redlock-slots", "mine"), some("no-guard", "writes", "reads+writes", "cas")
+	locks, guards := some(noLock, "setnx", plainLock, oneMaster, fiveMasters, "redlock-slots", "mine"), some("no-guard", "writes", "reads+writes", "cas")
 	verdicts := some("holds", "holds", "breaks", "breaks", "inconclusive")
 	faults := map[string][]string{
 		Live: some("gc-pause", "gc-pause/redis", "oversell", "setnx-crash", "fourth-holder", "late-writer"),
@@ -31,7 +31,7 @@ func randomRun(seed uint64) (r Results) {
 			for _, lock := range locks {
 				for _, guard := range guards {
 					c := Cell{World: world, Fault: fault, Resource: resource, Scheme: lock, Guard: chaos.Guard(guard), Runs: 1}
-					if c.Verdict = chaos.Outcome(verdicts[random.IntN(len(verdicts))]); c.broke() && lock != one && lock != "redlock-slots" { // these break without damage
+					if c.Verdict = chaos.Outcome(verdicts[random.IntN(len(verdicts))]); c.broke() && lock != oneMaster && lock != "redlock-slots" { // these break without damage
 						c.Corruptions, c.Repeated = 1, 1
 					}
 					if random.IntN(10) > 0 { // otherwise the run was interrupted before this cell
@@ -42,7 +42,7 @@ func randomRun(seed uint64) (r Results) {
 		}
 	}
 	if slices.Contains(locks, "mine") && random.IntN(2) == 0 {
-		r.Locks = []Lock{{Name: "mine", Like: []string{five}, Servers: 5}}
+		r.Locks = []Lock{{Name: "mine", Like: []string{fiveMasters}, Servers: 5}}
 	}
 	r.Meta.Partial = some("limited", "")[0] // the stored results of a search do not say that they are partial
 	return r

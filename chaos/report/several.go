@@ -24,8 +24,8 @@ func (r Results) withHolders(several bool) Results {
 	return r
 }
 
-// severalFindings returns an item for each multi-holder scenario with a conclusive result.
-func (r Results) severalFindings() (items []findingItem) {
+// multiHolderFindings returns an item for each multi-holder scenario with a conclusive result.
+func (r Results) multiHolderFindings() (items []findingItem) {
 	g := r.grid(Live)
 	add := func(scenario, intro string, describe func(Cell) string) {
 		var parts []string
@@ -56,31 +56,31 @@ func (r Results) severalFindings() (items []findingItem) {
 	return items
 }
 
-// severalLimits describes the simulated faults under which a multi-holder lock broke despite token
-// checks.
-func (r Results) severalLimits() (lines []string) {
+// multiHolderLimits describes the simulated faults under which a multi-holder lock broke despite
+// token checks.
+func (r Results) multiHolderLimits() (lines []string) {
 	var locks groups
-	damaged := map[string]int{}
+	corrupted := map[string]int{}
 	for _, c := range r.In(Sim).Cells {
 		if c.Guard == chaos.GuardReadsWrites && c.broke() && c.severalHolders() {
-			what := c.Scheme + " broke even with the token checked" + when(c.badToken(), ": "+badToken)
+			what := c.Scheme + " broke even with the token checked" + textIf(c.badToken(), ": "+badToken)
 			locks.add(what, c.Fault)
-			damaged[what] += c.Corruptions
+			corrupted[what] += c.Corruptions
 		}
 	}
 	for _, l := range locks {
 		lines = append(lines, fmt.Sprintf("In the simulation, %s. That happened under %s.", l.Text, strings.Join(l.Names, ", "))+
-			when(damaged[l.Text] == 0, " No write corrupted data in these runs."))
+			textIf(corrupted[l.Text] == 0, " No write corrupted data in these runs."))
 	}
 	return lines
 }
 
-// printSeveral formats the multi-holder findings for a terminal.
-func (r Results) printSeveral() (lines []string) {
-	for _, item := range r.severalFindings() {
+// formatMultiHolder formats the multi-holder findings for a terminal.
+func (r Results) formatMultiHolder() (lines []string) {
+	for _, item := range r.multiHolderFindings() {
 		lines = append(lines, hanging(fmt.Sprintf("  %-15s", item.Fault), item.Text)...)
 	}
-	for _, line := range r.severalLimits() {
+	for _, line := range r.multiHolderLimits() {
 		lines = append(lines, hanging("  ", line)...)
 	}
 	if len(lines) == 0 {
@@ -89,10 +89,10 @@ func (r Results) printSeveral() (lines []string) {
 	return slices.Concat([]string{strings.ToUpper(severalTitle)}, lines, []string{""})
 }
 
-// severalLines formats the multi-holder findings as Markdown.
-func (r Results) severalLines() (lines []string) {
-	for _, item := range r.severalFindings() {
+// multiHolderMarkdown formats the multi-holder findings as Markdown.
+func (r Results) multiHolderMarkdown() (lines []string) {
+	for _, item := range r.multiHolderFindings() {
 		lines = append(lines, fmt.Sprintf("`%s`: %s", item.Fault, item.Text))
 	}
-	return append(lines, r.severalLimits()...)
+	return append(lines, r.multiHolderLimits()...)
 }

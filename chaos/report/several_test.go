@@ -31,7 +31,7 @@ func TestOutputsBlameATokenOnlyIfThePlanShowsIt(t *testing.T) {
 	for plan, want := range map[string]bool{calm + " 4@1:amnesia,D": true, calm: false, "": false} {
 		c := Cell{World: Sim, Scheme: "redlock-shared", Guard: chaos.GuardReadsWrites, Verdict: chaos.Breaks, Overlaps: 1, Plan: plan}
 		_, result := c.safety()
-		for _, text := range []string{result, Results{Cells: []Cell{c}}.severalLimits()[0]} {
+		for _, text := range []string{result, Results{Cells: []Cell{c}}.multiHolderLimits()[0]} {
 			if strings.Contains(text, badToken) != want {
 				t.Errorf("%q: %s", plan, text)
 			}

@@ -82,7 +82,7 @@ func (r Results) opening() []Cell {
 	for _, l := range r.Locks {
 		preferred = append(preferred, l.Name)
 	}
-	preferred = append(preferred, five)
+	preferred = append(preferred, fiveMasters)
 	slices.SortStableFunc(cells, func(a, b Cell) int { return rank(preferred, a.Scheme) - rank(preferred, b.Scheme) })
 	first := cells[max(0, slices.IndexFunc(cells, Cell.broke))]
 	for _, alike := range []func(Cell) bool{
@@ -153,9 +153,9 @@ func withLeaseEnds(h chaos.History) chaos.History {
 func enters(e chaos.Event) bool { return e.Kind == chaos.Acquired }
 func leaves(e chaos.Event) bool { return e.Kind == chaos.Left || e.Kind == chaos.Died }
 
-// staySpans returns the intervals that clients spent in the critical section. An interval that
+// holdSpans returns the intervals that clients spent in the critical section. An interval that
 // outlasts its lease is split into two spans, "lease" and "past".
-func staySpans(events chaos.History) (spans []span) {
+func holdSpans(events chaos.History) (spans []span) {
 	for i, e := range events {
 		if !enters(e) {
 			continue

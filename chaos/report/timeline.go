@@ -96,10 +96,10 @@ func newTimeline(h chaos.History) timeline {
 		b.Rows = append(b.Rows, row)
 	}
 	for _, s := range faultSpans(events) {
-		b.Faults = appendNew(b.Faults, chaos.FaultKind(s.kind))
+		b.Faults = appendUnique(b.Faults, chaos.FaultKind(s.kind))
 		b.draw(s, func(c *timelineCell) *[]segment { return &c.Bands })
 	}
-	for _, s := range staySpans(events) {
+	for _, s := range holdSpans(events) {
 		b.Past = b.Past || s.kind == "past"
 		b.draw(s, func(c *timelineCell) *[]segment { return &c.Bars })
 	}
@@ -137,9 +137,9 @@ func (b *timelineBuilder) addColumns(h chaos.History) {
 		switch {
 		case e.Actor == "":
 		case isMaster(e.Actor):
-			masters = appendNew(masters, e.Actor)
+			masters = appendUnique(masters, e.Actor)
 		default:
-			clients = appendNew(clients, e.Actor)
+			clients = appendUnique(clients, e.Actor)
 		}
 	}
 	slices.SortFunc(clients, func(a, b string) int {

@@ -13,15 +13,15 @@ import (
 func (r Results) mailedTwice() string {
 	g := r.grid(Live)
 	mailed := slices.ContainsFunc(g.schemes, func(scheme string) bool { return beyondGuards(g.at("mail-twice", scheme)) })
-	return when(mailed, "A token protects only the resource that checks it: in one scenario, a paused holder still sent an email twice.")
+	return textIf(mailed, "A token protects only the resource that checks it: in one scenario, a paused holder still sent an email twice.")
 }
 
 // noGuardHelps describes the breaks, across all locks, that no check at the resource prevented.
 func (r Results) noGuardHelps() string {
 	played, searched := r.grid(Live).unguarded(), r.grid(Sim).unguarded()
 	return sentences(
-		when(played != "", "No check that was tried helped "+played+"."),
-		when(searched != "", "In the simulation, no check that was tried helped "+searched+"."))
+		textIf(played != "", "No check that was tried helped "+played+"."),
+		textIf(searched != "", "In the simulation, no check that was tried helped "+searched+"."))
 }
 
 // unguarded lists the locks for which no guard helped, each with the faults that broke it.
@@ -30,8 +30,8 @@ func (g grid) unguarded() string {
 	for _, scheme := range slices.Sorted(slices.Values(g.schemes)) {
 		faults := slices.DeleteFunc(slices.Clone(g.inMemory), func(fault string) bool { return !beyondGuards(g.at(fault, scheme)) })
 		slices.Sort(faults)
-		const mostNames = 3
-		if g.world == Sim && len(faults) > mostNames {
+		const maxNames = 3
+		if g.world == Sim && len(faults) > maxNames {
 			locks.add("under "+plural(len(faults), "fault"), scheme)
 		} else if len(faults) > 0 {
 			locks.add("in "+strings.Join(faults, ", "), scheme)

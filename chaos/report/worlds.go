@@ -82,7 +82,7 @@ func (g grid) row(fault string, stories map[Key]*Story, ids ids) rowView {
 			views = append(views, view)
 		}
 		result := weakestCheck(cells)
-		byResult[result] = append(byResult[result], views[mostTelling(cells)])
+		byResult[result] = append(byResult[result], views[mostInformative(cells)])
 		row.Cells = append(row.Cells, views...)
 	}
 	for _, t := range terms {
@@ -93,9 +93,9 @@ func (g grid) row(fault string, stories map[Key]*Story, ids ids) rowView {
 	return row
 }
 
-// mostTelling returns the index of the first unexpected cell or, failing that, the first cell that
-// broke. It returns 0 if there is neither.
-func mostTelling(cells []Cell) int {
+// mostInformative returns the index of the first unexpected cell or, failing that, the first cell
+// that broke. It returns 0 if there is neither.
+func mostInformative(cells []Cell) int {
 	if i := slices.IndexFunc(cells, func(c Cell) bool { return !c.AsExpected() }); i >= 0 {
 		return i
 	}
