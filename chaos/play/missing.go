@@ -29,28 +29,28 @@ func (r *Run) missingInPlan() (notes []string) {
 	return slices.Compact(notes)
 }
 
-// missingInScript returns a note for each kind of fault that the scenario injects with its usual
+// missingInScript returns a note for each kind of fault that the scenario injects with its intended
 // lock but that is absent from h.
 func missingInScript(scenario chaos.Scenario, scheme chaos.Scheme, h chaos.History) (notes []string) {
-	usual, err := schemes.ByName(usualLock(scenario))
-	if err != nil || usual.Name == scheme.Name {
+	intended, err := schemes.ByName(intendedLock(scenario))
+	if err != nil || intended.Name == scheme.Name {
 		return nil
 	}
-	full, _, _ := sim.Play(scenario, usual, chaos.NoGuard, nil)
+	full, _, _ := sim.Play(scenario, intended, chaos.NoGuard, nil)
 	for _, kind := range faultKinds(full) {
 		switch {
 		case slices.Contains(faultKinds(h), kind):
 		case kind == chaos.FaultPartition && scheme.Masters == 1:
 			notes = append(notes, "One server has no majority to split, so this run has no partition.")
 		default:
-			notes = append(notes, fmt.Sprintf("With this lock, the script has no fault of the kind %q, which it has with %s.", kind, usual.Name))
+			notes = append(notes, fmt.Sprintf("With this lock, the script has no fault of the kind %q, which it has with %s.", kind, intended.Name))
 		}
 	}
 	return notes
 }
 
-// usualLock returns a lock that the scenario was written for, or "" if it applies to any lock.
-func usualLock(scenario chaos.Scenario) string {
+// intendedLock returns a lock that the scenario was written for, or "" if it applies to any lock.
+func intendedLock(scenario chaos.Scenario) string {
 	if _, ok := scenario.Expect["redlock"]; ok {
 		return "redlock"
 	}

@@ -22,8 +22,8 @@ var files embed.FS
 
 var section = template.Must(template.ParseFS(files, "page/play.html", "page/numbers.html"))
 
-// apart partitions the network so that C is the only master that both clients can reach.
-const apart = " 1@1:cut,D 1@1:cut,E 2@1:cut,A 2@1:cut,B"
+// shareOnlyC partitions the network so that C is the only master that both clients can reach.
+const shareOnlyC = " 1@1:cut,D 1@1:cut,E 2@1:cut,A 2@1:cut,B"
 
 // examples lists the runs that the reader can start from. In each, the lock holds until the reader
 // follows the hint. The page opens with the first example.
@@ -32,9 +32,9 @@ var examples = []struct{ Name, Plan, Hint string }{
 		"Client 1 pauses right before its write. Pull the pause longer, past the end of its lease."},
 	{"a write is late", "redlock any no-guard counter 2x1x80ms 138 waits 1@write:late-write,180ms",
 		"The network delays the write of client 1. Pull the delay longer, past the end of its lease."},
-	{"a clock jumps", "redlock any no-guard counter 2x1x300ms 138 waits 1@40ms:clock,C,60ms" + apart,
+	{"a clock jumps", "redlock any no-guard counter 2x1x300ms 138 waits 1@40ms:clock,C,60ms" + shareOnlyC,
 		"The clients share only master C. Pull the step of its clock longer, so that the key expires early."},
-	{"a master restarts empty", "redlock any no-guard counter 2x1x300ms 138 waits 1@700ms:amnesia,C" + apart,
+	{"a master restarts empty", "redlock any no-guard counter 2x1x300ms 138 waits 1@700ms:amnesia,C" + shareOnlyC,
 		"The clients share only master C. Drag its restart to the left, to just after client 1 gets the lock."},
 	{"a sixth master", "redlock-six any no-guard counter 2x1x300ms 138 waits 1@40ms:amnesia,C 1@700ms:amnesia,D 1@1:cut,E 1@1:cut,F 2@1:cut,A 2@1:cut,B",
 		"The clients share masters C and D, so the empty restart of C does no harm. Drag the restart of D to the left, next to that of C."},

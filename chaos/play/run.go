@@ -40,7 +40,7 @@ type Event struct {
 func (r *Run) has(is func(Event) bool) bool { return slices.ContainsFunc(r.Events, is) }
 
 // describe fills in r's events and verdict. The callback repeats the run with a different guard.
-func (r *Run) describe(scheme chaos.Scheme, h chaos.History, v check.Verdict, with func(chaos.Guard) chaos.Outcome) {
+func (r *Run) describe(scheme chaos.Scheme, h chaos.History, v check.Verdict, rerunWith func(chaos.Guard) chaos.Outcome) {
 	var holders check.Holders
 	tokens := ShortTokensOf(h)
 	for _, e := range h {
@@ -53,16 +53,16 @@ func (r *Run) describe(scheme chaos.Scheme, h chaos.History, v check.Verdict, wi
 		event.Sentence = r.narrate(event, holders)
 		r.Events = append(r.Events, event)
 	}
-	r.Plan.Masters, r.Outcome, r.Verdict = scheme.Masters, v.Outcome, r.sentence(scheme, v)
+	r.Plan.Masters, r.Outcome, r.Verdict = scheme.Masters, v.Outcome, r.explainVerdict(scheme, v)
 	for _, g := range []chaos.Guard{chaos.GuardReadsWrites, chaos.GuardCAS} {
-		if v.Corruptions > 0 && r.Mend == "" && g != r.Plan.Guard && with(g) == chaos.Holds {
+		if v.Corruptions > 0 && r.Mend == "" && g != r.Plan.Guard && rerunWith(g) == chaos.Holds {
 			r.Mend = g
 		}
 	}
 }
 
-// sentence returns a one-sentence explanation of the verdict.
-func (r *Run) sentence(scheme chaos.Scheme, v check.Verdict) string {
+// explainVerdict returns a one-sentence explanation of the verdict.
+func (r *Run) explainVerdict(scheme chaos.Scheme, v check.Verdict) string {
 	first := func(is func(Event) bool) (e Event) {
 		if i := slices.IndexFunc(r.Events, is); i >= 0 {
 			e = r.Events[i]

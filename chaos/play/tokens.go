@@ -17,7 +17,7 @@ import (
 // on. The numbering preserves token order.
 type ShortTokens map[redlock.Token]float64
 
-const leastLongToken = 1_000_000
+const minLongToken = 1_000_000
 
 var longNumber = regexp.MustCompile(`\d{7,}`)
 
@@ -38,7 +38,7 @@ func ShortTokensOf(h chaos.History) ShortTokens {
 // Add assigns a number to token. Existing numbers may already have been printed and cannot change,
 // so an out-of-order token gets a fractional number.
 func (s ShortTokens) Add(token redlock.Token) {
-	if token < leastLongToken || s[token] > 0 {
+	if token < minLongToken || s[token] > 0 {
 		return
 	}
 	below := 0.0

@@ -47,7 +47,7 @@ function drawFaults(faults) {
     const text = e.children[0] ?? add(e, 'span'), grip = e.children[1] ?? add(e, 'i', {class: 'p-grip'});
     const label = labelOf(f) + (f.missed ? ' (did not happen)' : '');
     // The resize grip extends into the margin.
-    const [least, margin] = forFingers.matches && !plan.scenario ? [36, 34] : [26, 16];
+    const [least, margin] = touchLayout.matches && !plan.scenario ? [36, 34] : [26, 16];
     const left = Math.min(axis.x(f.at), axis.width - least - margin);
     const width = f.length ? clamp(axis.x(f.at + Math.abs(f.length)) - left, least, axis.width - left - margin) : least - 10;
     e.style.cssText = `left: ${left}px; top: ${f.top}px; width: ${width}px; height: ${faultRow() - 2}px; --fault: var(--${kindOf(f)[1]}, var(--other))`;
@@ -75,8 +75,8 @@ function fillForm() {
   $('fault').hidden = !plan.faults.includes(f);
   if ($('fault').hidden) return;
   $('kind').textContent = nameOf(f);
-  offer($('master'), letters(plan.masters), f.master);
-  offer($('client'), numbers(plan.clients), f.client);
+  setOptions($('master'), letters(plan.masters), f.master);
+  setOptions($('client'), numbers(plan.clients), f.client);
   $('at').value = Math.max(Math.round(f.at), 1);
   $('write').checked = f.step === 'write';
   $('length').value = f.length;

@@ -9,8 +9,8 @@ function openAround(e) {
   while (e = e.parentElement.closest('details')) e.open = true;
 }
 
-// complain shows an error below the affected fields. The previous advice is grayed out.
-function complain({Problem, Key}) {
+// showProblem shows an error below the affected fields. The previous advice is grayed out.
+function showProblem({Problem, Key}) {
   const field = $('form').elements[Key];
   Object.assign($('error'), {hidden: false, textContent: Problem.length > 400 ? `${Problem.slice(0, 200)} … ${Problem.slice(-200)}` : Problem});
   $('status').textContent = 'The advice is for the previous numbers.';
@@ -31,7 +31,7 @@ async function answer(reading, read) {
   $('error').hidden = true;
   for (const field of $('form').elements) field.ariaInvalid = null;
   read(form);
-  if (form.Problem) return complain(form);
+  if (form.Problem) return showProblem(form);
   $('status').textContent = '';
   const {open} = $('sheet').querySelector('details');
   $('sheet').innerHTML = form.Sheet;
@@ -75,7 +75,7 @@ for (const preset of $('form').querySelectorAll('button[value]')) {
 }
 $('copy').addEventListener('click', async () => {
   const form = await readFields().catch((error) => ({Problem: error.message}));
-  if (form.Problem) return complain(form);
+  if (form.Problem) return showProblem(form);
   remember(form);
   await copyAddress($('copy'));
 });

@@ -20,8 +20,8 @@ function add(parent, tag, attributes = {}, text = '') {
   return parent.appendChild(e);
 }
 
-// offer replaces the options of a select element.
-function offer(select, values, chosen) {
+// setOptions replaces the options of a select element.
+function setOptions(select, values, chosen) {
   select.replaceChildren(...[...new Set([...values, String(chosen)])].map((value) => new Option(value)));
   select.value = chosen;
 }

@@ -1,7 +1,7 @@
 // Draws a run as a timeline, with a lane for each master, each client and the resource.
 
-const forFingers = matchMedia('(pointer: coarse), (max-width: 700px)'); // as in play.css
-const faultRow = () => forFingers.matches && !plan.scenario ? 46 : 22;
+const touchLayout = matchMedia('(pointer: coarse), (max-width: 700px)'); // as in play.css
+const faultRow = () => touchLayout.matches && !plan.scenario ? 46 : 22;
 const rulerHeight = 24;
 let axis; // x(time), time(x), width and ticks
 let lanes; // maps a lane's name to its top, its height and the y coordinate of its line

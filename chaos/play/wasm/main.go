@@ -13,10 +13,10 @@ import (
 
 func main() {
 	debug.SetGCPercent(800) // each run produces a lot of short-lived garbage
-	offer("open", func(args []js.Value) (any, error) { return play.Open(args[0].String()) })
-	offer("search", func(args []js.Value) (any, error) { return play.Search(args[0].String(), args[1].Int(), args[2].Int()) })
-	offer("readAddress", func(args []js.Value) (any, error) { return play.ReadAddress(args[0].String()), nil })
-	offer("readFields", func(args []js.Value) (any, error) {
+	expose("open", func(args []js.Value) (any, error) { return play.Open(args[0].String()) })
+	expose("search", func(args []js.Value) (any, error) { return play.Search(args[0].String(), args[1].Int(), args[2].Int()) })
+	expose("readAddress", func(args []js.Value) (any, error) { return play.ReadAddress(args[0].String()), nil })
+	expose("readFields", func(args []js.Value) (any, error) {
 		var values map[string]string
 		err := json.Unmarshal([]byte(args[0].String()), &values)
 		return play.ReadFields(values), err
@@ -25,8 +25,8 @@ func main() {
 	select {}
 }
 
-// offer exposes f to JavaScript as a method of the worker's global engine object.
-func offer(name string, f func([]js.Value) (any, error)) {
+// expose makes f callable from JavaScript as a method of the worker's global engine object.
+func expose(name string, f func([]js.Value) (any, error)) {
 	js.Global().Get("engine").Set(name, js.FuncOf(func(_ js.Value, args []js.Value) any {
 		var data []byte
 		result, err := f(args)
