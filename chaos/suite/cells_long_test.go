@@ -26,10 +26,10 @@ func TestPlayAllLogsEveryPlayWithTheLogsOfTheMasters(t *testing.T) {
 		s.Client(1).Acquire()
 		s.Client(2).WaitForLeaseEnd() // it has no lease
 	}}
-	sel := selection{played: map[runKey]played{}}
-	cells, _, err := sel.playAll(testenv.Bounded(t), io.Discard, pool, []live.Run{{Scenario: scenario, Scheme: scheme, Guard: chaos.NoGuard}})
+	sel := selection{completed: map[runKey]runResult{}}
+	cells, _, err := sel.runAll(testenv.Bounded(t), io.Discard, pool, []live.Run{{Scenario: scenario, Scheme: scheme, Guard: chaos.NoGuard}})
 	testenv.NoError(t, err)
-	log := sel.played[runKey{scenario.Name, scheme.Name, chaos.NoGuard}].log
+	log := sel.completed[runKey{scenario.Name, scheme.Name, chaos.NoGuard}].log
 	for _, part := range []string{"longest stall", "requests the lock", "=> inconclusive", "The log of master A ends"} {
 		if n := strings.Count(log, part); n != cells[0].Runs || n < 2 {
 			t.Errorf("the log of %d plays has %q %d times:\n%s", cells[0].Runs, part, n, log)

@@ -32,7 +32,7 @@ func TestPlayWhereNeededPlaysOtherGuardsOnlyWhereALockBroke(t *testing.T) {
 			runs = append(runs, live.Run{Scenario: scenario, Scheme: scheme, Guard: guard})
 		}
 	}
-	cells, stories, err := selection{Options: Options{Jobs: 2}, played: map[runKey]played{}}.playWhereNeeded(testenv.Bounded(t), io.Discard, pool, runs)
+	cells, stories, err := selection{Options: Options{Jobs: 2}, completed: map[runKey]runResult{}}.runGuardsWhereNeeded(testenv.Bounded(t), io.Discard, pool, runs)
 	testenv.NoError(t, err)
 	var played []string
 	for _, c := range cells {

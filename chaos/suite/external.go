@@ -41,8 +41,8 @@ type externalLock struct {
 	measured string        // server setup for measurements; "" if the same as for scenarios
 }
 
-// named matches a --lock value of the form NAME=COMMAND.
-var named = regexp.MustCompile(`^([a-z][a-z0-9_.-]*)=(.+)$`)
+// namedLockPattern matches a --lock value of the form NAME=COMMAND.
+var namedLockPattern = regexp.MustCompile(`^([a-z][a-z0-9_.-]*)=(.+)$`)
 
 // parseLocks parses the --lock flag values, each of which is COMMAND or NAME=COMMAND.
 func parseLocks(flags []string) (locks []externalLock, err error) {
@@ -53,22 +53,22 @@ func parseLocks(flags []string) (locks []externalLock, err error) {
 		words := strings.Fields(command)
 		name := filepath.Base(words[len(words)-1])
 		name = strings.TrimSuffix(name, filepath.Ext(name))
-		if match := named.FindStringSubmatch(command); match != nil {
+		if match := namedLockPattern.FindStringSubmatch(command); match != nil {
 			name, command = match[1], match[2]
 		}
 		taken := func(s chaos.Scheme) bool { return s.Name == name }
 		if slices.ContainsFunc(schemes.All(), taken) || slices.ContainsFunc(locks, func(l externalLock) bool { return taken(l.Scheme) }) {
 			return nil, fmt.Errorf("there are two locks with the name %s: use --lock NAME=COMMAND", name)
 		}
-		scheme := chaos.Scheme{Name: name, About: "the program " + command, Program: command, Masters: mostMasters}
+		scheme := chaos.Scheme{Name: name, About: "the program " + command, Program: command, Masters: maxMasters}
 		option := cmdline.Setting("LOCK", name+"="+command)
 		locks = append(locks, externalLock{Scheme: scheme, like: append(onOneMaster, onFiveMasters...), option: option, own: true, tokens: true})
 	}
 	return locks, nil
 }
 
-// mostMasters is the maximum number of masters that a lock program can use.
-const mostMasters = 5
+// maxMasters is the maximum number of masters that a lock program can use.
+const maxMasters = 5
 
 // The built-in locks that external locks are compared with.
 var (
@@ -125,8 +125,8 @@ func (sel selection) useDefaults() error {
 	return nil
 }
 
-// probedMistakes maps each bug that probing can detect, before any scenario runs, to its fix.
-var probedMistakes = map[error]string{
+// probeFixes maps each bug that probing can detect, before any scenario runs, to its fix.
+var probeFixes = map[error]string{
 	live.ErrNeverGranted: "grant the lock if SET key value NX PX ttl_ms succeeded on a majority of the masters",
 	live.ErrOtherMasters: "let all clients use the same one master, or require grants from more than half of all masters",
 }
@@ -137,7 +137,7 @@ func (sel selection) probe(ctx context.Context, w io.Writer, pool *masters.Pool)
 		l := &sel.external[i]
 		var err error
 		if l.clusters == nil {
-			l.Masters = min(l.Masters, cmp.Or(sel.given, mostMasters))
+			l.Masters = min(l.Masters, cmp.Or(sel.given, maxMasters))
 		}
 		offered := l.Masters
 		probe := live.Probe
@@ -145,9 +145,9 @@ func (sel selection) probe(ctx context.Context, w io.Writer, pool *masters.Pool)
 			probe = live.ProbeUnknown
 		}
 		l.Scheme, l.tokens, err = probe(ctx, sel.runOf(pool, l.Scheme))
-		for mistake, mend := range probedMistakes {
+		for mistake, fix := range probeFixes {
 			if l.own && errors.Is(err, mistake) {
-				fmt.Fprintf(w, "Mistakes of a lock: %s: %v.\nTo fix it, %s.\n", l.Name, mistake, mend)
+				fmt.Fprintf(w, "Mistakes of a lock: %s: %v.\nTo fix it, %s.\n", l.Name, mistake, fix)
 				return nil, ErrMistake
 			}
 		}
@@ -158,13 +158,13 @@ func (sel selection) probe(ctx context.Context, w io.Writer, pool *masters.Pool)
 		if l.Masters > 1 {
 			l.like = onFiveMasters
 		}
-		fmt.Fprintln(w, l.probed(offered))
+		fmt.Fprintln(w, l.probeSummary(offered))
 	}
 	return sel.cells()
 }
 
-// probed describes the probe's findings, given the number of masters it offered to the lock.
-func (l *externalLock) probed(offered int) string {
+// probeSummary describes the probe's findings, given the number of masters it offered to the lock.
+func (l *externalLock) probeSummary(offered int) string {
 	uses := fmt.Sprintf("%d of %d masters", l.Masters, offered)
 	if l.clusters != nil {
 		uses = check.Summarize(check.Count{N: l.Masters, One: "server", Many: "servers"})[0] + " of " + l.clusters.Name
@@ -231,18 +231,18 @@ func (sel selection) expected(r live.Run, err error) chaos.Outcome {
 	return r.Scenario.Expect[r.Scheme.Name][r.Guard]
 }
 
-// playBasicsFirst runs the basic rule scenarios one at a time, followed by the remaining runs. A
+// runBasicsFirst runs the basic rule scenarios one at a time, followed by the remaining runs. A
 // lock that violates a basic rule is not tested further, because later scenarios would time out or
 // diagnose the wrong bug.
-func (sel selection) playBasicsFirst(ctx context.Context, w io.Writer, pool *masters.Pool, runs []live.Run) (cells []report.Cell, stories []report.Story, err error) {
+func (sel selection) runBasicsFirst(ctx context.Context, w io.Writer, pool *masters.Pool, runs []live.Run) (cells []report.Cell, stories []report.Story, err error) {
 	ofProgram := func(r live.Run) bool { return r.Scheme.Program != "" }
 	for len(runs) > 0 && runs[0].Scenario.Basic {
-		played, story, err := sel.playAll(ctx, w, pool, runs[:1])
-		cells, stories, runs = append(cells, played...), append(stories, story...), runs[1:]
+		results, story, err := sel.runAll(ctx, w, pool, runs[:1])
+		cells, stories, runs = append(cells, results...), append(stories, story...), runs[1:]
 		if err != nil {
 			return cells, stories, err
 		}
-		c := played[0]
+		c := results[0]
 		// A lock that only breaks its promise satisfied the rule, but its keys expire too early.
 		// Keep testing it, because a later rule identifies the cause.
 		onlyBreaksPromise := c.Mistake != nil && *c.Mistake == chaos.BreaksPromise
@@ -254,7 +254,7 @@ func (sel selection) playBasicsFirst(ctx context.Context, w io.Writer, pool *mas
 			}
 		}
 	}
-	more, moreStories, err := sel.playWhereNeeded(ctx, w, pool, runs)
+	more, moreStories, err := sel.runGuardsWhereNeeded(ctx, w, pool, runs)
 	return append(cells, more...), append(stories, moreStories...), err
 }
 

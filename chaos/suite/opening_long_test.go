@@ -64,7 +64,7 @@ The other locks and faults follow.
 	}
 
 	testenv.NoError(t, pool.Close()) // another play would fail
-	cells, _, err := s.sel.playAll(ctx, io.Discard, pool, s.openingRuns())
+	cells, _, err := s.sel.runAll(ctx, io.Discard, pool, s.openingRuns())
 	if err != nil || len(cells) != 2 || cells[0].Corruptions != 1 || cells[1].Refusals != 1 || cells[0].Replay == "" {
 		t.Errorf("the cells of the opening are %+v, %v", cells, err)
 	}
@@ -97,13 +97,13 @@ func TestPlayShowsTheTableFirstAndKeepsTheOrderOfTheCells(t *testing.T) {
 		t.Fatalf("it shows %+v, and keeps %+v", shown.Cells, record.Cells)
 	}
 
-	cells, _, err := s.sel.playAll(ctx, io.Discard, pool, s.runs)
+	cells, _, err := s.sel.runAll(ctx, io.Discard, pool, s.runs)
 	testenv.NoError(t, err)
 	if !slices.EqualFunc(cells, s.runs, func(c report.Cell, r live.Run) bool { return c.Scheme == r.Scheme.Name }) {
 		t.Errorf("the cells are %+v", cells)
 	}
 	for _, c := range shown.Cells {
-		if log := s.sel.played[runKey{c.Fault, c.Scheme, c.Guard}].log; log != record.Logs[c.Key()] {
+		if log := s.sel.completed[runKey{c.Fault, c.Scheme, c.Guard}].log; log != record.Logs[c.Key()] {
 			t.Errorf("%v was played again", c.Key())
 		}
 	}

@@ -21,7 +21,7 @@ func TestOnlyACompleteRunShowsTheTableFirst(t *testing.T) {
 		s, err := Choose(t.Context(), io.Discard, options)
 		testenv.NoError(t, err)
 		s.runs = nil
-		if err := s.playTable(t.Context(), io.Discard, Record{}); err != nil {
+		if err := s.runOverview(t.Context(), io.Discard, Record{}); err != nil {
 			t.Errorf("%+v: %v", options, err)
 		}
 	}

@@ -25,11 +25,11 @@ const (
 	inPostgres = "postgres"
 )
 
-const postgresCure = "install its server (the package postgresql), or give RESOURCE= the URL of a database"
+const postgresAdvice = "install its server (the package postgresql), or give RESOURCE= the URL of a database"
 
-// onReal lists the scenarios that a complete run repeats against a file, Redis and PostgreSQL,
-// because their outcome depends on the guard.
-var onReal = []string{"gc-pause", "gc-pause-before-write-of-2", "delayed-write"}
+// realStoreScenarios lists the scenarios that a complete run repeats against a file, Redis and
+// PostgreSQL, because their outcome depends on the guard.
+var realStoreScenarios = []string{"gc-pause", "gc-pause-before-write-of-2", "delayed-write"}
 
 // openStores tracks the stores opened for a run.
 type openStores struct {
@@ -40,7 +40,7 @@ type openStores struct {
 // open opens the store named by want. If want is empty, it opens every store, provided that some
 // run needs them, and only prints a warning if PostgreSQL is missing or fails to start.
 func (s *openStores) open(ctx context.Context, w io.Writer, want string, pool *masters.Pool, runs []live.Run) error {
-	if want == "" && !slices.ContainsFunc(runs, forReal) {
+	if want == "" && !slices.ContainsFunc(runs, runsOnRealStores) {
 		return nil
 	}
 	if want == "" || want == inFile {
@@ -59,7 +59,7 @@ func (s *openStores) open(ctx context.Context, w io.Writer, want string, pool *m
 		stores, err := openPostgres(ctx, want)
 		switch {
 		case want == "" && err != nil && ctx.Err() == nil:
-			fmt.Fprintf(w, "WARNING: no scenario runs on PostgreSQL. Reason: %s: %s\n", trial.Line(err), postgresCure)
+			fmt.Fprintf(w, "WARNING: no scenario runs on PostgreSQL. Reason: %s: %s\n", trial.Line(err), postgresAdvice)
 		case err != nil:
 			return err
 		default:
@@ -115,7 +115,7 @@ func (s *openStores) place(want string, runs []live.Run) []live.Run {
 		if want == "" {
 			placed = append(placed, r)
 		}
-		if want != "" || forReal(r) {
+		if want != "" || runsOnRealStores(r) {
 			for _, r.Stores = range s.all {
 				placed = append(placed, r)
 			}
@@ -124,8 +124,8 @@ func (s *openStores) place(want string, runs []live.Run) []live.Run {
 	return placed
 }
 
-func forReal(r live.Run) bool {
-	return r.Scheme.Name == "redlock" && slices.Contains(onReal, r.Scenario.Name)
+func runsOnRealStores(r live.Run) bool {
+	return r.Scheme.Name == "redlock" && slices.Contains(realStoreScenarios, r.Scenario.Name)
 }
 
 // parseResource parses a --resource value and returns a store name or a database URL.

@@ -24,7 +24,7 @@ type selection struct {
 
 	fallbacks fallbacks
 
-	played map[runKey]played // runs already completed by playAll
+	completed map[runKey]runResult // runs already completed by runAll
 }
 
 // printsEvents reports whether the run prints the events of each scenario.
@@ -59,7 +59,7 @@ func (sel selection) cells() (runs []live.Run, err error) {
 		for _, scheme := range locks {
 			scenario, _ := withResized(scenario, scheme)
 			for _, guard := range scenario.Guards(scheme.Name) {
-				needed := overview.Has(scenario.Name, scheme.Base(), guard) || !sel.leavesOut(scenario.Expect[scheme.Name], guard)
+				needed := overview.Has(scenario.Name, scheme.Base(), guard) || !sel.skipsGuard(scenario.Expect[scheme.Name], guard)
 				if needed && slices.Contains(guards, guard) {
 					r := sel.runOf(nil, scheme)
 					r.Scenario, r.Guard = scenario, guard
@@ -83,10 +83,10 @@ func (sel selection) cells() (runs []live.Run, err error) {
 	return runs, nil
 }
 
-// leavesOut reports whether guard can be skipped because the lock is expected to hold without it.
+// skipsGuard reports whether guard can be skipped because the lock is expected to hold without it.
 // This saves time when running all scenarios. The reads+writes guard is never skipped, because it
 // also verifies the tokens.
-func (sel selection) leavesOut(expected map[chaos.Guard]chaos.Outcome, guard chaos.Guard) bool {
+func (sel selection) skipsGuard(expected map[chaos.Guard]chaos.Outcome, guard chaos.Guard) bool {
 	wanted := sel.Scenario != "" || sel.Guard != ""
 	secondary := guard == chaos.GuardWrites || guard == chaos.GuardCAS
 	holdsAnyway := expected[chaos.NoGuard] == chaos.Holds && !slices.Contains(slices.Collect(maps.Values(expected)), chaos.Breaks)
@@ -102,7 +102,7 @@ func readingOrder(r live.Run) int {
 	switch {
 	case r.Guard == chaos.NoGuard && breaks(r.Scheme.Name) && !breaks("redlock"):
 		return -1 // the scenario targets this lock, so show it even before redlock
-	case r.Scheme.Base() != "redlock" || place(r) != resource.Memory:
+	case r.Scheme.Base() != "redlock" || storeOf(r) != resource.Memory:
 		return 2
 	case r.Guard == chaos.NoGuard:
 		return 0

@@ -7,8 +7,8 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/sim"
 )
 
-// soakedIn lists the faults injected by a soak test, using the simulation's names for them.
-var soakedIn = []string{
+// soakFaults lists the faults injected by a soak test, using the simulation's names for them.
+var soakFaults = []string{
 	"client-pause", "client-crash", "client-clock-back", "late-write", "late-packets", "lost-packets",
 	"master-hang", "master-restart", "master-amnesia", "master-clock-forward",
 }
@@ -16,7 +16,7 @@ var soakedIn = []string{
 // ExpectedOfSoak returns the expected outcome of a soak test: [chaos.Breaks] if any of its faults
 // breaks the scheme and guard in the simulation, and [chaos.Holds] otherwise.
 func ExpectedOfSoak(scheme string, guard chaos.Guard) chaos.Outcome {
-	for _, fault := range soakedIn {
+	for _, fault := range soakFaults {
 		if sim.Expected(scheme, fault, guard) == chaos.Breaks {
 			return chaos.Breaks
 		}
