@@ -14,24 +14,24 @@ func (r *Run) explain(scheme string) string {
 	case cause == "" || guard == chaos.NoGuard || !r.has(func(e Event) bool { return e.Clash }):
 		return cause
 	case holds && guard == chaos.GuardWrites:
-		return cause + " The database refuses the old token, but that is no guarantee: it must check reads too, in case client 1 writes first."
+		return cause + " The database refuses the stale token, but that is no guarantee: it must check reads too, in case client 1 writes first."
 	case holds && guard.UsesTokens():
-		return cause + " But the database has seen the larger token of client 2, so it refuses client 1."
+		return cause + " But the database has seen client 2's larger token, so it refuses client 1."
 	case holds:
-		return cause + " But the database refuses a write that is based on an old read. That check needs no token, so it works with any client."
+		return cause + " But the database refuses a write based on a stale read. That check needs no token, so it works with any client."
 	case r.Mend == chaos.GuardReadsWrites:
-		return cause + " The tokens of the writes are in order, so the database accepts both. It must check reads too."
+		return cause + " The writes' tokens are in order, so the database accepts both. It must check reads too."
 	}
-	return cause + " The wrong clock had pushed the counter ahead, so no clock can make up for its lost step. " +
+	return cause + " The wrong clock had pushed the counter ahead, so no clock can make up for the lost increment. " +
 		"Both clients get the same token, and the database accepts both."
 }
 
 const (
 	paused     = "The lease expires while client 1 is paused, and client 1 then writes as if it still held the lock."
 	wakesEarly = "The lease expires while client 1 is paused. Client 1 writes after client 2 has read, but before client 2 writes."
-	lateWrite  = "Client 1 sends its write in time, but the network delivers it after the lease."
+	lateWrite  = "Client 1 sends its write in time, but the network delivers it after the lease has expired."
 	noHelp     = " Five masters do not help."
-	checksTime = "The client checks the time after the replies, so it sees that its lease is over, and does not take the lock."
+	checksTime = "The client checks the time after the replies, so it sees that its lease has expired and does not take the lock."
 	clockOnOne = "The clock jumps past the lease, so the only key expires early, and client 2 gets the lock."
 	emptyOnOne = "The server restarts without the only key, so client 2 gets the lock while client 1 still has time left."
 	bare       = "Client 1 has only three of the five masters: here after a partition, but a race or an outage can do the same. "
@@ -46,7 +46,7 @@ var causes = map[string]struct{ onOne, onFive string }{
 	"gc-pause-before-write-of-2": {wakesEarly, wakesEarly + noHelp},
 	"delayed-write":              {lateWrite, lateWrite + noHelp},
 	"pause-in-acquire":           {checksTime + " A plain SET NX has no such check.", "Kleppmann expects two holders here. " + checksTime},
-	"clock-jump":                 {clockOnOne, bare + "The clock of master C jumps and its key expires early, so client 2 gets a majority too."},
+	"clock-jump":                 {clockOnOne, bare + "Master C's clock jumps and its key expires early, so client 2 gets a majority too."},
 	"clock-jump-alone":           {clockOnOne, fourOthers},
 	"crash-no-persistence":       {emptyOnOne, bare + "Master C restarts without the key, so client 2 gets a majority too."},
 	"crash-alone":                {emptyOnOne, fourOthers},

@@ -22,7 +22,7 @@ func (r *Run) missingInPlan() (notes []string) {
 		case f.Master >= string(rune('A'+r.Plan.Masters)):
 			notes = append(notes, fmt.Sprintf("This lock does not use master %s, so a fault there has no effect.", f.Master))
 		case !happened:
-			notes = append(notes, "A fault did not happen, because the run never reached its moment.")
+			notes = append(notes, "A fault did not happen, because the run never reached that point.")
 		}
 	}
 	slices.Sort(notes)
@@ -43,7 +43,7 @@ func missingInScript(scenario chaos.Scenario, scheme chaos.Scheme, h chaos.Histo
 		case kind == chaos.FaultPartition && scheme.Masters == 1:
 			notes = append(notes, "One server has no majority to split, so this run has no partition.")
 		default:
-			notes = append(notes, fmt.Sprintf("With this lock, the script has no fault of the kind %q, which it has with %s.", kind, intended.Name))
+			notes = append(notes, fmt.Sprintf("With this lock, the script skips the %q fault that it injects with %s.", kind, intended.Name))
 		}
 	}
 	return notes

@@ -29,15 +29,15 @@ const shareOnlyC = " 1@1:cut,D 1@1:cut,E 2@1:cut,A 2@1:cut,B"
 // follows the hint. The page opens with the first example.
 var examples = []struct{ Name, Plan, Hint string }{
 	{"a client pauses", "redlock any no-guard counter 2x1x80ms 138 waits 1@write:pause,180ms",
-		"Client 1 pauses right before its write. Pull the pause longer, past the end of its lease."},
+		"Client 1 pauses right before its write. Stretch the pause past the end of its lease."},
 	{"a write is late", "redlock any no-guard counter 2x1x80ms 138 waits 1@write:late-write,180ms",
-		"The network delays the write of client 1. Pull the delay longer, past the end of its lease."},
+		"The network delays client 1's write. Stretch the delay past the end of its lease."},
 	{"a clock jumps", "redlock any no-guard counter 2x1x300ms 138 waits 1@40ms:clock,C,60ms" + shareOnlyC,
-		"The clients share only master C. Pull the step of its clock longer, so that the key expires early."},
+		"The clients share only master C. Stretch its clock step so that the key expires early."},
 	{"a master restarts empty", "redlock any no-guard counter 2x1x300ms 138 waits 1@700ms:amnesia,C" + shareOnlyC,
 		"The clients share only master C. Drag its restart to the left, to just after client 1 gets the lock."},
 	{"a sixth master", "redlock-six any no-guard counter 2x1x300ms 138 waits 1@40ms:amnesia,C 1@700ms:amnesia,D 1@1:cut,E 1@1:cut,F 2@1:cut,A 2@1:cut,B",
-		"The clients share masters C and D, so the empty restart of C does no harm. Drag the restart of D to the left, next to that of C."},
+		"The clients share masters C and D, so C's empty restart does no harm. Drag D's restart to the left, next to C's."},
 }
 
 // Section renders the playground as an HTML fragment for a page that uses the report's style sheet.

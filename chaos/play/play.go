@@ -122,7 +122,7 @@ func openScenario(name, lock, guardName string) (*Run, error) {
 	})
 	switch {
 	case err != nil:
-		r.Verdict = fmt.Sprintf("The script did not reach its end: %v.", err)
+		r.Verdict = fmt.Sprintf("The script did not finish: %v.", err)
 	case scheme.Masters < scenario.MinServers && len(faultKinds(h)) == 0:
 		r.Outcome = chaos.Inconclusive
 		r.Verdict = fmt.Sprintf("No fault happened, because the script needs at least %d masters.", scenario.MinServers)

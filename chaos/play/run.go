@@ -78,7 +78,7 @@ func (r *Run) explainVerdict(scheme chaos.Scheme, v check.Verdict) string {
 	if v.Overlaps > 0 {
 		lock, bad, good = "Two clients held the lock at once", good, bad
 		if scheme.SeveralHolders {
-			lock = "The lock admitted a client that it must keep out"
+			lock = "The lock admitted a client that it should have kept out"
 		}
 	}
 	if scheme.Name == "no-lock" {
@@ -90,15 +90,15 @@ func (r *Run) explainVerdict(scheme chaos.Scheme, v check.Verdict) string {
 	}
 	switch {
 	case v.Outcome == chaos.Inconclusive && v.Unfinished:
-		return "The run was cut short while something was still in flight, so it shows nothing."
+		return "The run was cut short while something was still in flight, so it is inconclusive."
 	case v.Outcome == chaos.Inconclusive:
 		return "No fault happened while a client wanted the lock."
 	case v.MailedTwice > 0:
-		return lock + bad + "the same mail was sent twice, which no guard can refuse."
+		return lock + bad + "the same email was sent twice, which no guard can prevent."
 	case v.LostUpdates > 0:
 		return lock + bad + "client " + lost.Actor + " overwrote a value that it had not read: an update is lost."
 	case v.Corruptions > 0:
-		return lock + bad + "the database accepted a write of client " + stale.Actor + " with a stale token."
+		return lock + bad + "the database accepted a write from client " + stale.Actor + " with a stale token."
 	case v.TokenFaults > 0 && r.Plan.Guard.UsesTokens():
 		return "A later holder did not get a larger token, so the guard cannot tell the old holder from the new one."
 	case v.Outcome == chaos.Breaks && (v.Repeated > 0 || len(v.LockFailures()) > 0):

@@ -20,7 +20,7 @@ func (r *Run) narrate(e Event, inside check.Holders) string {
 	case e.Kind == chaos.Denied:
 		return statement(subject, clientError.ReplaceAllString(e.Text, "$1"))
 	case e.Kind == chaos.Expired:
-		return fmt.Sprintf("The lease of client %s runs out.", e.Actor)
+		return fmt.Sprintf("Client %s's lease expires.", e.Actor)
 	case e.Kind == chaos.Read:
 		return fmt.Sprintf("%s reads %d from the database.", subject, e.Value)
 	case e.Lost:
@@ -32,7 +32,7 @@ func (r *Run) narrate(e Event, inside check.Holders) string {
 	case e.Kind == chaos.Refused:
 		return r.narrateRefusal(e)
 	case e.Kind == chaos.Began && e.Fault == chaos.FaultPause && holdsLease(inside, e.Actor):
-		return subject + " is paused, as in a long GC pause. Its lease does not wait."
+		return subject + " is paused, as in a long GC pause. Its lease keeps running."
 	case e.Fault != "":
 		what, _, _ := strings.Cut(e.Text, ": ") // drop the evidence that the fault took effect
 		return statement(subject, plainWords.Replace(what)) + r.narrateLostKey(e, inside)
@@ -46,7 +46,7 @@ var clientError = regexp.MustCompile(`(?s)redlock: acquire "[^"]*": (.*?)(?:[,:]
 
 var plainWords = strings.NewReplacer(
 	"is stopped", "is paused", " (SIGSTOP)", "", " (SIGCONT)", "", " (SIGKILL)", "",
-	fmt.Sprintf("at the point %q of its acquire", chaos.FirstAnswer), "before it reads the answer to its request for the lock",
+	fmt.Sprintf("at the point %q of its acquire", chaos.FirstAnswer), "before it reads the reply to its lock request",
 )
 
 func holdsLease(inside check.Holders, client string) bool {
@@ -100,9 +100,9 @@ func (r *Run) narrateRefusal(e Event) string {
 	if e.Op == chaos.Read {
 		op = "read"
 	}
-	text := fmt.Sprintf("The database refuses the %s of client %s", op, e.Actor)
+	text := fmt.Sprintf("The database refuses the %s from client %s", op, e.Actor)
 	if r.Plan.Guard.UsesTokens() {
-		return fmt.Sprintf("%s, because it has seen a larger token than %d.", text, e.Token)
+		return fmt.Sprintf("%s, because it has seen a token larger than %d.", text, e.Token)
 	}
 	return text + "."
 }
@@ -116,7 +116,7 @@ func (r *Run) narrateLostKey(e Event, inside check.Holders) string {
 	}
 	for _, k := range r.Trace.Keys {
 		if k.Master == e.Actor && k.To == e.At && holdsLease(inside, k.Client) {
-			return fmt.Sprintf(" It no longer has the key of client %s.", k.Client)
+			return fmt.Sprintf(" It no longer has client %s's key.", k.Client)
 		}
 	}
 	return ""

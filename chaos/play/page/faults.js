@@ -4,9 +4,9 @@
 const kinds = {
   'pause': ['pause', 'pause'], 'hang': ['pause', 'pause'], 'crash': ['crash', 'kill'], 'restart': ['restarts with its data', 'kill'],
   'clock': ['clock', 'clock'], 'client-clock': ['clock', 'clock'], 'slow': ['slow clock', 'clock'],
-  'late-write': ['late write', 'packet'], 'late-request': ['late request of #', 'packet'], 'late-reply': ['late reply to #', 'packet'],
-  'drop': ['loses packets of #', 'partition'], 'cut': ['cut off from #', 'partition'],
-  'lose-request': ['loses a request of #', 'partition'], 'lose-reply': ['loses a reply to #', 'partition'],
+  'late-write': ['late write', 'packet'], 'late-request': ['late request from #', 'packet'], 'late-reply': ['late reply to #', 'packet'],
+  'drop': ['drops packets for #', 'partition'], 'cut': ['partitioned from #', 'partition'],
+  'lose-request': ['loses a request from #', 'partition'], 'lose-reply': ['loses a reply to #', 'partition'],
   'amnesia': ['restarts empty', 'memory'], 'power-loss': ['power loss', 'memory'], 'forget': ['failover', 'memory'], 'evict': ['evicts keys', 'memory'],
 };
 

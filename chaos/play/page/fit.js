@@ -28,7 +28,7 @@ function fitMasters() {
   }
   if (lostCuts.length) {
     const what = lostCuts.length === cuts.length ? 'The partition is left out' : 'The partition is smaller';
-    notes.add(`${what}, because it cut clients off from masters that are gone.`);
+    notes.add(`${what}, because it involved masters that were removed.`);
   }
   return [...notes];
 }

@@ -27,7 +27,7 @@ async function answer(reading, read) {
   const mine = ++version;
   const form = await reading.catch((error) => ({Problem: `The advice cannot be computed: ${error.message}.`}));
   if (mine !== version) return;
-  $('copy').textContent = 'Copy the address of these numbers';
+  $('copy').textContent = 'Copy a link to these numbers';
   $('error').hidden = true;
   for (const field of $('form').elements) field.ariaInvalid = null;
   read(form);

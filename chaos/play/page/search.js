@@ -40,7 +40,7 @@ async function endSearch(prefix) {
   const {best, reached, label} = search;
   stopSearch();
   if (best) await load(planAddress(best.Plan));
-  else $('search').textContent = 'Search on';
+  else $('search').textContent = 'Keep searching';
   $('among').value = label;
   $('found').textContent = prefix + (best ? `It broke with ${count(best.Faults, 'fault')}, the fewest found in ${count(reached, 'schedule')}.` :
     `${count(reached, 'random schedule')} held. That is not a proof.`);

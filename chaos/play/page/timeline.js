@@ -93,7 +93,7 @@ const majority = () => quorumOf(plan) > 1 ? 'majority' : 'key';
 function endLabels(stay) {
   const happens = stay.lease < stay.to;
   if (hitByMasterFault(stay)) return [`client ${stay.actor} ${happens ? 'loses' : 'would lose'} its ${majority()}`, `${majority()} lost`];
-  return [`the lease of client ${stay.actor} ${happens ? 'expires' : 'would expire'}`, 'lease expires'];
+  return [`client ${stay.actor}'s lease ${happens ? 'expires' : 'would expire'}`, 'lease expires'];
 }
 
 const shape = (tag, kind, attributes, text) => add($('picture'), tag, {class: kind, ...attributes}, text);
