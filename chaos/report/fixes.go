@@ -11,9 +11,9 @@ const (
 	fixSet      = "set the key and its expiry in one command (SET key value NX PX ttl), and grant the lock only if that succeeded"
 )
 
-// mends maps each scenario that a correct lock survives to the fix for the bug that it usually
+// fixes maps each scenario that a correct lock survives to the fix for the bug that it usually
 // exposes.
-var mends = map[string]string{
+var fixes = map[string]string{
 	"pause-in-acquire": "count the lease from before the request, not from the reply, and refuse a grant that arrives after its end",
 	"split-release":    "give each grant a random value, and let one script compare the key with it and delete the key",
 	"late-extend":      "give each grant a random value, let one script compare the key with it and call PEXPIRE, and report an error if they differ",
@@ -41,7 +41,7 @@ func (r Results) fixAdvice(g grid, scenario string, broken groups) string {
 	var advice []string
 	for _, group := range broken {
 		for _, lock := range group.Names {
-			how := mends[scenario]
+			how := fixes[scenario]
 			if named := g.cells[gridKey{scenario, lock, chaos.NoGuard}].Mistake; named != nil {
 				how = named.Mend
 			}
