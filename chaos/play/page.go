@@ -110,7 +110,8 @@ func read(names ...string) (text string) {
 }
 
 // SampleAddress returns the playground address of the first search schedule in which the named
-// fault affects a client. It returns "" if the fault is unknown.
+// fault affects a client. If none of the first 20 does, it settles for the next one. It returns ""
+// if the fault is unknown.
 func SampleAddress(scheme chaos.Scheme, faultName string, guard chaos.Guard) string {
 	fault, err := sim.FaultByName(faultName)
 	if err != nil {
