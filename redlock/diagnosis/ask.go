@@ -12,12 +12,12 @@ import (
 
 // replies holds one master's replies to the inspection commands.
 type replies struct {
-	clock  clockReading
-	info   *redis.StringCmd
-	config []*redis.MapStringStringCmd
-	rights []rightsTrial
-	keys   []*redis.Cmd // one per entry in Config.Keys
-	marker *redis.Cmd
+	clock       clockReading
+	info        *redis.StringCmd
+	config      []*redis.MapStringStringCmd
+	permissions []permissionCheck
+	keys        []*redis.Cmd // one per entry in Config.Keys
+	marker      *redis.Cmd
 
 	// scriptTime is the fallback for clock on servers that allow TIME only in scripts.
 	scriptTime *redis.Cmd
@@ -31,17 +31,17 @@ type clockReading struct {
 
 // Backoff bounds for retrying a server that rejected the connection.
 const (
-	minRoomPause = 25 * time.Millisecond
-	maxRoomPause = 800 * time.Millisecond
+	minConnectBackoff = 25 * time.Millisecond
+	maxConnectBackoff = 800 * time.Millisecond
 )
 
-// askWhenRoom is like ask but retries for about 1.5s while the server rejects the connection. When
+// askWithRetry is like ask but retries for about 1.5s while the server rejects the connection. When
 // many clients start at once, their probes can exhaust a small server's connection limit, but only
 // for a few round trips.
-func askWhenRoom(ctx context.Context, server *transport.Redis, client redis.UniversalClient, s *Config) *replies {
-	for pause := minRoomPause; ; pause *= 2 {
+func askWithRetry(ctx context.Context, server *transport.Redis, client redis.UniversalClient, s *Config) *replies {
+	for pause := minConnectBackoff; ; pause *= 2 {
 		r := ask(ctx, server, client, s)
-		if !transport.TurnedAway(r.clock.Err()) || pause > maxRoomPause {
+		if !transport.TurnedAway(r.clock.Err()) || pause > maxConnectBackoff {
 			return r
 		}
 		select {
@@ -69,10 +69,10 @@ func ask(ctx context.Context, server *transport.Redis, client redis.UniversalCli
 	r := &replies{
 		clock: clockReading{TimeCmd: pipe.Time(ctx), sent: time.Now()},
 		// Before Redis 7.0, INFO and CONFIG GET accept at most one argument.
-		info:   pipe.Info(ctx),
-		config: []*redis.MapStringStringCmd{pipe.ConfigGet(ctx, "maxmemory-policy"), pipe.ConfigGet(ctx, "*append*")},
-		rights: tryRights(ctx, pipe, s),
-		marker: askMarker(ctx, pipe, s),
+		info:        pipe.Info(ctx),
+		config:      []*redis.MapStringStringCmd{pipe.ConfigGet(ctx, "maxmemory-policy"), pipe.ConfigGet(ctx, "*append*")},
+		permissions: tryCommands(ctx, pipe, s),
+		marker:      askMarker(ctx, pipe, s),
 	}
 	if s.inGroup {
 		r.config = append(r.config, pipe.ConfigGet(ctx, "min-replicas-*"))
@@ -81,8 +81,8 @@ func ask(ctx context.Context, server *transport.Redis, client redis.UniversalCli
 	for _, key := range s.Keys {
 		r.keys = append(r.keys, pipe.Eval(ctx, "return 1", []string{s.prefix + key}))
 	}
-	r.scriptTime = pipe.Eval(ctx, "return redis.call('TIME')", []string{s.prefix + rightsKey})
-	noteScript := server.ProbeScript(ctx, pipe, s.prefix+rightsKey)
+	r.scriptTime = pipe.Eval(ctx, "return redis.call('TIME')", []string{s.prefix + testKey})
+	noteScript := server.ProbeScript(ctx, pipe, s.prefix+testKey)
 	cmds, err := pipe.Exec(ctx)
 	r.clock.received = time.Now()
 	if noHandshake := r.clock.Err() == nil && r.clock.Val().IsZero(); noHandshake {

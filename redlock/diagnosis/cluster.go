@@ -57,13 +57,13 @@ func otherShards(ctx context.Context, cluster *redis.ClusterClient, failed *redi
 // inspectShards returns the health of the first shard to reply. The shards need not own the test
 // key.
 func inspectShards(bound context.Context, server *transport.Redis, shards []*redis.Client, s Config) (m MasterHealth, answered bool) {
-	ctx, cancel := context.WithTimeout(bound, visitTimeout(server, s.Timeout))
+	ctx, cancel := context.WithTimeout(bound, serverTimeout(server, s.Timeout))
 	defer cancel()
 	s.keyless = true
 	for _, m := range quorum.Ask(ctx, len(shards), func(i int, answer func(MasterHealth)) {
 		go func() {
 			m := MasterHealth{Node: server.Name()}
-			m.Reachable = m.read(ask(ctx, server, limited(shards[i], s.Timeout), &s), &s) == nil
+			m.Reachable = m.read(ask(ctx, server, withReplyTimeout(shards[i], s.Timeout), &s), &s) == nil
 			answer(m)
 		}()
 	}) {

@@ -12,8 +12,8 @@ import (
 
 const (
 	// A follower polls once per TTL, clamped to these bounds.
-	minFollowPause = time.Second
-	maxFollowPause = 10 * time.Second
+	minFollowInterval = time.Second
+	maxFollowInterval = 10 * time.Second
 
 	// followIdle is how long a follower keeps running after the last request. It matches go-redis's
 	// default idle connection timeout.
@@ -48,7 +48,7 @@ func prepareFollowing(server *transport.Redis, timeout MasterTimeout) {
 // lookUp opens a new connection and tells the transport which server it reached, unless the probe
 // fails or reaches a replica.
 func lookUp(ctx context.Context, server *transport.Redis, timeout MasterTimeout) {
-	ctx, cancel := context.WithTimeout(ctx, visitTimeout(server, timeout))
+	ctx, cancel := context.WithTimeout(ctx, serverTimeout(server, timeout))
 	defer cancel()
 	o := server.FixedAddress()
 	p := newProbe(ctx, *o, o.Dialer, timeout)
@@ -73,7 +73,7 @@ func (f *follower) noteUse(lifetime context.Context) {
 
 func (f *follower) run(lifetime context.Context) {
 	defer f.running.Store(false)
-	pause := min(max(f.config.TTL, minFollowPause), maxFollowPause)
+	pause := min(max(f.config.TTL, minFollowInterval), maxFollowInterval)
 	for idle := time.Duration(0); idle <= followIdle; idle += pause {
 		select {
 		case <-time.After(pause):

@@ -12,12 +12,12 @@ import (
 
 const (
 	// Exponential backoff bounds for rereading a key.
-	minReadPause = 50 * time.Millisecond
-	maxReadPause = time.Second
+	minReadBackoff = 50 * time.Millisecond
+	maxReadBackoff = time.Second
 
-	// minProlongation is how far a key's expiry must move to count as an extension. It is well
+	// minExtension is how far a key's expiry must move to count as an extension. It is well
 	// above the measurement error of a read.
-	minProlongation = 100 * time.Millisecond
+	minExtension = 100 * time.Millisecond
 
 	// searchLimit is long enough to span the interval between extensions at the default TTL.
 	searchLimit = 4 * time.Second
@@ -57,7 +57,7 @@ func (l List) Search(ctx context.Context, h Health, quorum int, keys []string) *
 func (l *List) Watch(ctx context.Context, quorum int, keys []string, limit time.Duration) *Finding {
 	began := time.Now()
 	var strays map[string]*holding
-	for pause := minReadPause; len(keys) > 0; pause = min(2*pause, maxReadPause) {
+	for pause := minReadBackoff; len(keys) > 0; pause = min(2*pause, maxReadBackoff) {
 		v := l.read(ctx, keys)
 		earlier := strays
 		strays, keys = map[string]*holding{}, nil
@@ -65,7 +65,7 @@ func (l *List) Watch(ctx context.Context, quorum int, keys []string, limit time.
 			if l.Fits(quorum, h.value) {
 				continue
 			}
-			if f := l.judge(quorum, v, h, earlier[h.id()]); f != nil {
+			if f := l.checkHolding(quorum, v, h, earlier[h.id()]); f != nil {
 				return f
 			}
 			if h.isStray(v, quorum) {
@@ -87,16 +87,16 @@ func (l *List) Watch(ctx context.Context, quorum int, keys []string, limit time.
 	return nil
 }
 
-// judge returns a finding if h belongs to a client whose list does not fit. before is an earlier
-// observation of h as a stray, or nil.
-func (l *List) judge(quorum int, v view, h, before *holding) *Finding {
+// checkHolding returns a finding if h belongs to a client whose list does not fit. before is an
+// earlier observation of h as a stray, or nil.
+func (l *List) checkHolding(quorum int, v view, h, before *holding) *Finding {
 	other, stamped := stampOf(h.value)
 	switch {
 	case stamped && !l.fits(quorum, other, other.masters):
 		return l.otherList(quorum, h.key, h.value, "")
 	case stamped && !l.fits(quorum, other, other.masters-1) && l.lacksServerOf(other, v, h):
 		return l.otherList(quorum, h.key, h.value, ", some of which are not in this list")
-	case before != nil && h.isStray(v, quorum) && h.endsAfter(before):
+	case before != nil && h.isStray(v, quorum) && h.extendedSince(before):
 		return &Finding{FindingOtherList, fmt.Errorf("%s extends the lock %q, although a quorum of these masters does not have its key: "+
 			"it uses other masters or another quorum, or masters have lost data; %s", ownerOf(h.value), h.key, twoHolders)}
 	}
@@ -118,7 +118,7 @@ func ownerOf(value string) string { return cmp.Or(keyspace.OwnerOf(value), "anot
 // differ, and no master may have started since the grant.
 func (l *List) lacksServerOf(other stamp, v view, h *holding) bool {
 	canTell := other.runIDs != 0 && len(v.runIDs) == len(l.servers) && v.lastStart.Before(h.granted.Add(time.Second))
-	return canTell && len(h.ends) < other.masters &&
+	return canTell && len(h.expiries) < other.masters &&
 		!sumsTo(l.addresses, other.masters, other.addresses) && !sumsTo(v.runIDs, other.masters, other.runIDs)
 }
 
@@ -126,13 +126,13 @@ func (l *List) lacksServerOf(other stamp, v view, h *holding) bool {
 // holder whose list fits.
 func (h *holding) isStray(v view, quorum int) bool {
 	mayBeExtended := !keyspace.IsKept(h.value)
-	return mayBeExtended && v.answers[h.key]-len(h.ends) >= quorum
+	return mayBeExtended && v.answers[h.key]-len(h.expiries) >= quorum
 }
 
-// endsAfter reports whether h was extended on any master since before was read.
-func (h *holding) endsAfter(before *holding) bool {
-	for master, end := range h.ends {
-		if earlier := before.ends[master]; !earlier.IsZero() && end.Sub(earlier) > minProlongation {
+// extendedSince reports whether h was extended on any master since before was read.
+func (h *holding) extendedSince(before *holding) bool {
+	for master, end := range h.expiries {
+		if earlier := before.expiries[master]; !earlier.IsZero() && end.Sub(earlier) > minExtension {
 			return true
 		}
 	}

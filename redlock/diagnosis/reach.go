@@ -19,13 +19,13 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// findDisconnection adds a finding that explains why the client cannot connect to a master.
-func findDisconnection(ctx context.Context, m *MasterHealth, client redis.UniversalClient, err error, timeout MasterTimeout) {
+// findConnError adds a finding that explains why the client cannot connect to a master.
+func findConnError(ctx context.Context, m *MasterHealth, client redis.UniversalClient, err error, timeout MasterTimeout) {
 	findEmptyHost(m, client)
 	if findSentinel(ctx, m, client, err, timeout) {
 		return
 	}
-	switch code := disconnection(ctx, client, err, timeout); code {
+	switch code := classifyConnError(ctx, client, err, timeout); code {
 	case FindingExpectsTLS:
 		m.addFinding(code, "expects TLS, which this client does not use for it: its URL must begin with rediss://")
 	case FindingExpectsNoTLS:
@@ -42,8 +42,8 @@ func findDisconnection(ctx context.Context, m *MasterHealth, client redis.Univer
 	}
 }
 
-// disconnection classifies the connection error err.
-func disconnection(ctx context.Context, client redis.UniversalClient, err error, timeout MasterTimeout) FindingCode {
+// classifyConnError returns the finding code that best explains err.
+func classifyConnError(ctx context.Context, client redis.UniversalClient, err error, timeout MasterTimeout) FindingCode {
 	var dns *net.DNSError
 	var certificate *tls.CertificateVerificationError
 	var network *net.OpError

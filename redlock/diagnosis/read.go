@@ -24,7 +24,7 @@ type view struct {
 // A holding is one client's value for one key.
 type holding struct {
 	key, value string
-	ends       map[int]time.Time // expiry per master, by its clock; zero if PTTL is not permitted
+	expiries   map[int]time.Time // expiry per master, by its clock; zero if PTTL is not permitted
 	granted    time.Time         // grant time, derived from the token
 }
 
@@ -90,14 +90,14 @@ func (v *view) add(master int, uptime time.Duration, key string, fields []string
 	case shared:
 		for _, r := range readers.Entries {
 			if r.End.After(now) {
-				v.holding(key, r.Value, time.UnixMicro(readers.Token)).ends[master] = r.End
+				v.holding(key, r.Value, time.UnixMicro(readers.Token)).expiries[master] = r.End
 			}
 		}
 	case value == "" || transport.IsReservation(value):
 	case left < 0:
-		v.holding(key, value, counted).ends[master] = time.Time{}
+		v.holding(key, value, counted).expiries[master] = time.Time{}
 	default:
-		v.holding(key, value, counted).ends[master] = now.Add(time.Duration(left) * time.Millisecond)
+		v.holding(key, value, counted).expiries[master] = now.Add(time.Duration(left) * time.Millisecond)
 	}
 }
 
@@ -106,7 +106,7 @@ func (v *view) holding(key, value string, granted time.Time) *holding {
 	if i := slices.IndexFunc(v.holdings, func(h *holding) bool { return h.key == key && h.value == value }); i >= 0 {
 		return v.holdings[i]
 	}
-	h := &holding{key: key, value: value, ends: map[int]time.Time{}, granted: granted}
+	h := &holding{key: key, value: value, expiries: map[int]time.Time{}, granted: granted}
 	v.holdings = append(v.holdings, h)
 	return h
 }
@@ -163,7 +163,7 @@ func askEach[T any](ctx context.Context, l *List, ask func(context.Context, redi
 		}
 		client := l.servers[i].Client()
 		if single, ok := transport.Unwrap(client).(*redis.Client); ok {
-			client = limited(single, l.Timeout)
+			client = withReplyTimeout(single, l.Timeout)
 		}
 		go func() { answer(ask(ctx, client)) }()
 	}))

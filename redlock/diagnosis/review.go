@@ -43,7 +43,7 @@ func (a *Admission) witness(master int, answer transport.Answer) {
 	if answer.Suspect {
 		r.suspect.Store(new(answer.Name))
 	}
-	if r.isOtherRun(answer.Server) || answer.Suspect {
+	if r.runIDChanged(answer.Server) || answer.Suspect {
 		r.due.Store(true)
 	}
 	if r.due.Load() && !r.running.Swap(true) {
@@ -51,9 +51,9 @@ func (a *Admission) witness(master int, answer transport.Answer) {
 	}
 }
 
-// isOtherRun records server's run_id and reports whether it differs from the previous one, which
+// runIDChanged records server's run_id and reports whether it differs from the previous one, which
 // indicates a different server or a restart.
-func (r *review) isOtherRun(server transport.Server) bool {
+func (r *review) runIDChanged(server transport.Server) bool {
 	before := r.runID.Load()
 	if server == (transport.Server{}) || before != nil && *before == server.Value() {
 		return false
@@ -68,11 +68,11 @@ func (a *Admission) runReview(master int) {
 	c.review.due.Store(false)
 	refused := c.review.suspect.Swap(nil)
 	c.review.lock = cmp.Or(refused, c.review.lock)
-	if news := a.endReview(master, a.inspectFor(c.server, c.review.lock), refused != nil); news != nil {
-		a.Unfit(master, *news)
+	if toReport := a.endReview(master, a.inspectFor(c.server, c.review.lock), refused != nil); toReport != nil {
+		a.Unfit(master, *toReport)
 	}
 	select {
-	case <-time.After(unfitPause):
+	case <-time.After(reinspectInterval):
 	case <-a.Lifetime.Done():
 	}
 }
@@ -84,7 +84,7 @@ func (a *Admission) inspectFor(server *transport.Redis, refused *string) (m Mast
 	if !ok || refused == nil {
 		return inspect(a.Lifetime, server, a.Config, false)
 	}
-	ctx, cancel := context.WithTimeout(a.Lifetime, visitTimeout(server, a.Config.Timeout))
+	ctx, cancel := context.WithTimeout(a.Lifetime, serverTimeout(server, a.Config.Timeout))
 	defer cancel()
 	if shard, err := cluster.MasterForKey(ctx, *refused); err == nil {
 		m, _ = inspectShards(ctx, server, []*redis.Client{shard}, *a.Config)
@@ -93,7 +93,7 @@ func (a *Admission) inspectFor(server *transport.Redis, refused *string) (m Mast
 }
 
 // endReview records the result of a review and returns the finding to report, if any.
-func (a *Admission) endReview(master int, m MasterHealth, refused bool) (news *Finding) {
+func (a *Admission) endReview(master int, m MasterHealth, refused bool) (toReport *Finding) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	c := &a.candidates[master]
@@ -103,7 +103,7 @@ func (a *Admission) endReview(master int, m MasterHealth, refused bool) (news *F
 	if m.Reachable {
 		c.health = m
 	}
-	finding := a.judge(master, m.clone())
+	finding := a.refusalReason(master, m.clone())
 	if finding == nil && m.Reachable {
 		c.reported = false
 		return nil
@@ -117,13 +117,13 @@ func (a *Admission) endReview(master int, m MasterHealth, refused bool) (news *F
 	if hidden := finding.Code == FindingSeveralServers || finding.Code == FindingOldVersion; hidden && a.started {
 		// Requests cannot detect these problems, so only revoking admission removes the vote.
 		c.admitted.Store(false)
-		c.ended, c.refusal = time.Now(), finding
+		c.inspectedAt, c.refusal = time.Now(), finding
 	}
 	if !c.reported {
-		news = finding
+		toReport = finding
 	}
 	c.reported = true
-	return news
+	return toReport
 }
 
 // refusesRequests reports whether a master with this finding would refuse lock requests.

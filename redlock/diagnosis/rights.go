@@ -17,26 +17,27 @@ var checkLua string
 
 var checkScript = redis.NewScript(checkLua)
 
-// rightsKey is the test key that Check runs commands against. It cannot collide with a lock's key.
-const rightsKey = "quorumlock:check" + transport.CounterSuffix
+// testKey is the key that Check runs commands against. It cannot collide with a lock's key.
+const testKey = "quorumlock:check" + transport.CounterSuffix
 
 const replicaText = "is a replica, which loses locks that its master has not copied yet"
 
-// A rightsTrial holds the replies to checkScript, which tries every command required for locking.
-type rightsTrial struct {
+// A permissionCheck holds the replies to checkScript, which tries every command required for
+// locking.
+type permissionCheck struct {
 	command             string // command used to run the script
 	withKey, withoutKey *redis.Cmd
 }
 
-// tryRights queues checkScript on pipe, using both EVAL and EVALSHA.
-func tryRights(ctx context.Context, pipe redis.Pipeliner, s *Config) []rightsTrial {
-	keys, usesInfo := []string{s.prefix + rightsKey}, s.Rejoining != nil
+// tryCommands queues checkScript on pipe, using both EVAL and EVALSHA.
+func tryCommands(ctx context.Context, pipe redis.Pipeliner, s *Config) []permissionCheck {
+	keys, usesInfo := []string{s.prefix + testKey}, s.Rejoining != nil
 	if s.keyless {
 		keys = nil
 	}
-	return []rightsTrial{
-		{"EVAL", checkScript.Eval(ctx, pipe, keys, usesInfo), checkScript.Eval(ctx, pipe, nil, usesInfo, rightsKey)},
-		{"EVALSHA", checkScript.EvalSha(ctx, pipe, keys, usesInfo), checkScript.EvalSha(ctx, pipe, nil, usesInfo, rightsKey)},
+	return []permissionCheck{
+		{"EVAL", checkScript.Eval(ctx, pipe, keys, usesInfo), checkScript.Eval(ctx, pipe, nil, usesInfo, testKey)},
+		{"EVALSHA", checkScript.EvalSha(ctx, pipe, keys, usesInfo), checkScript.EvalSha(ctx, pipe, nil, usesInfo, testKey)},
 	}
 }
 
@@ -65,25 +66,25 @@ func withPrefix(ctx context.Context, s Config, server *transport.Redis, m *Maste
 // prefixOf returns a function that discovers the prefix that a client's hooks add to keys.
 func prefixOf(hooked redis.UniversalClient) func(context.Context) string {
 	return func(ctx context.Context) string {
-		cmd := hooked.Eval(ctx, "return KEYS[1]", []string{rightsKey})
+		cmd := hooked.Eval(ctx, "return KEYS[1]", []string{testKey})
 		key, err := cmd.Text()
 		if err != nil {
 			key = keyOf(cmd)
 		}
-		if prefix, ok := strings.CutSuffix(key, rightsKey); ok {
+		if prefix, ok := strings.CutSuffix(key, testKey); ok {
 			return prefix
 		}
 		return ""
 	}
 }
 
-// readRights adds findings for missing ACL permissions. It returns an error if the script failed to
-// run for any other reason.
-func (m *MasterHealth) readRights(r *replies, s *Config) error {
+// readPermissions adds findings for missing ACL permissions. It returns an error if the script
+// failed to run for any other reason.
+func (m *MasterHealth) readPermissions(r *replies, s *Config) error {
 	var missing, useful, refusals []string
 	var reason error
 	tried := false
-	for _, run := range r.rights {
+	for _, run := range r.permissions {
 		answer, err := run.withKey.StringSlice()
 		if transport.CauseOf(err) == transport.CauseNoRights { // the command or the key was denied
 			if answer, err = run.withoutKey.StringSlice(); err == nil {

@@ -32,17 +32,17 @@ func (t MasterTimeout) answer() time.Duration { return cmp.Or(2*time.Duration(t)
 // master takes longer than probeTimeout.
 func (t MasterTimeout) probe() time.Duration { return max(time.Duration(t), probeTimeout) }
 
-// limited returns a copy of client that waits t.answer() for each reply and does not retry after a
-// timeout.
-func limited(client *redis.Client, t MasterTimeout) *redis.Client {
+// withReplyTimeout returns a copy of client that waits t.answer() for each reply and does not retry
+// after a timeout.
+func withReplyTimeout(client *redis.Client, t MasterTimeout) *redis.Client {
 	client = transport.WithTimeout(client, t.answer())
 	client.Options().MaxRetries = 0 // the copy has its own options
 	return client
 }
 
-// visitTimeout returns the time allowed to connect to a master, authenticate and receive all
+// serverTimeout returns the time allowed to connect to a master, authenticate and receive all
 // replies.
-func visitTimeout(server *transport.Redis, t MasterTimeout) time.Duration {
+func serverTimeout(server *transport.Redis, t MasterTimeout) time.Duration {
 	connecting := DialTimeout(server.Client())
 	if o := server.FixedAddress(); o != nil && dial.HasName(o.Network, o.Addr) {
 		// Allow the full dial timeout even if it is the go-redis default, because an unresponsive
@@ -56,7 +56,7 @@ func visitTimeout(server *transport.Redis, t MasterTimeout) time.Duration {
 // go-redis and the application's dialer honor the context.
 func inspectionsTimeout(servers []*transport.Redis, t MasterTimeout) (longest time.Duration) {
 	for _, server := range servers {
-		longest = max(longest, visitTimeout(server, t))
+		longest = max(longest, serverTimeout(server, t))
 	}
 	return longest + 2*probeTimeout
 }
@@ -71,7 +71,7 @@ func DialTimeout(client redis.UniversalClient) time.Duration {
 	case *redis.ClusterClient:
 		timeout, attempts = c.Options().DialTimeout, c.Options().DialerRetries
 	}
-	if defaultOfGoRedis := timeout == 5*time.Second && attempts != 1; defaultOfGoRedis {
+	if isGoRedisDefault := timeout == 5*time.Second && attempts != 1; isGoRedisDefault {
 		return 0
 	}
 	return max(timeout, 0)
