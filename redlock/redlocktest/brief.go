@@ -20,7 +20,7 @@ var (
 // that sent the step, if any. Users do not write a guard's statements themselves, so only the table
 // and the first arguments of those are shown.
 func brief(what, guard string) string {
-	const mostText, mostArgs, mostGuardArgs = 160, 200, 60
+	const maxText, maxArgs, maxGuardArgs = 160, 200, 60
 	if rest := leadingComments.ReplaceAllString(what, ""); rest != "" {
 		what = rest
 	}
@@ -28,26 +28,26 @@ func brief(what, guard string) string {
 	what = oneLine(strings.TrimSuffix(what, args))
 	switch {
 	case guard != "":
-		return oneLine(fmt.Sprintf("%s (%s) %s", briefGuard(what), guard, cutMiddle(args, mostGuardArgs)))
-	case len(what) <= mostText:
-		return oneLine(what + " " + cutMiddle(args, mostArgs))
+		return oneLine(fmt.Sprintf("%s (%s) %s", briefGuard(what), guard, cutMiddle(args, maxGuardArgs)))
+	case len(what) <= maxText:
+		return oneLine(what + " " + cutMiddle(args, maxArgs))
 	}
 	statements := slices.CompactFunc(strings.Split(what, "; "), func(a, b string) bool { return shape(a) == shape(b) })
 	for i, statement := range statements {
-		if len(statement) > mostText {
-			statements[i] = cutMiddle(columnList.ReplaceAllString(statement, "$1 ... $2"), mostText)
+		if len(statement) > maxText {
+			statements[i] = cutMiddle(columnList.ReplaceAllString(statement, "$1 ... $2"), maxText)
 		}
 	}
 	if all := strings.Count(what, "; ") + 1; all > len(statements) {
 		statements = append(statements, fmt.Sprintf("... (%d statements)", all))
 	}
-	return oneLine(strings.Join(statements, "; ") + " " + cutMiddle(args, mostArgs))
+	return oneLine(strings.Join(statements, "; ") + " " + cutMiddle(args, maxArgs))
 }
 
 func briefGuard(statement string) string {
-	const most = 50
+	const limit = 50
 	runes := []rune(statement)
-	if len(runes) <= most {
+	if len(runes) <= limit {
 		return statement
 	}
 	text := verbAndTable.FindString(statement) + " ..."
@@ -55,7 +55,7 @@ func briefGuard(statement string) string {
 		return text + table[1]
 	}
 	if strings.HasPrefix(statement, "eval") { // a Redis script's keys and values come last
-		tail := string(runes[len(runes)-most:])
+		tail := string(runes[len(runes)-limit:])
 		return text + tail[max(strings.Index(tail, " "), 0):]
 	}
 	return text

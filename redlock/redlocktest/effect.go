@@ -86,32 +86,32 @@ func effectOfStatement(statement string) effect {
 
 // takeAndWatch is like take but also records whether the step changes the state. It is used once a
 // call has found a lock held. Such a call may return nil without doing its work, but only if it
-// changes nothing. p.mu must be held.
-func (p *play) takeAndWatch(q *Process, s *step, f fate) {
-	q.sentWrite = q.sentWrite || s.acquisition == nil && s.effect == writes
+// changes nothing. r.mu must be held.
+func (r *run) takeAndWatch(p *Process, s *step, f fate) {
+	p.sentWrite = p.sentWrite || s.acquisition == nil && s.effect == writes
 	if s.inTransaction { // any change becomes visible at COMMIT
-		p.take(q, s, f)
+		r.take(p, s, f)
 		return
 	}
-	before, knownBefore := p.stateAtRest()
-	if !slices.Contains(q.pending, s) { // the step's context was done in the meantime
+	before, knownBefore := r.stateAtRest()
+	if !slices.Contains(p.pending, s) { // the step's context was done in the meantime
 		return
 	}
-	p.take(q, s, f)
-	p.settle(q)
-	if after, known := p.stateAtRest(); known && knownBefore {
-		q.mustCount = q.mustCount || !reflect.DeepEqual(before, after)
+	r.take(p, s, f)
+	r.settle(p)
+	if after, known := r.stateAtRest(); known && knownBefore {
+		p.mustTakeEffect = p.mustTakeEffect || !reflect.DeepEqual(before, after)
 	} else {
-		q.mustCount = q.mustCount || q.sentWrite && s.acquisition == nil && s.effect <= commits
+		p.mustTakeEffect = p.mustTakeEffect || p.sentWrite && s.acquisition == nil && s.effect <= commits
 	}
 }
 
 // stateAtRest returns the current state. known is false if a request is still in flight or State
 // fails to return a result.
-func (p *play) stateAtRest() (state any, known bool) {
-	if slices.ContainsFunc(p.processes, func(q *Process) bool { return q.running > 0 || q.stalled }) {
+func (r *run) stateAtRest() (state any, known bool) {
+	if slices.ContainsFunc(r.processes, func(p *Process) bool { return p.running > 0 || p.stalled }) {
 		return nil, false
 	}
-	p.unlocked(func() { state, known = p.reader.state() })
+	r.unlocked(func() { state, known = r.reader.state() })
 	return state, known
 }

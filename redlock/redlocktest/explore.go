@@ -88,7 +88,7 @@ func Explore(t testing.TB, s Scenario, opts ...redlock.Option) {
 	}
 	opts = append(opts[:len(opts):len(opts)], redlock.WithClock(clock.Runtime()))
 	e := newExplorer(s, New(t, opts...), stopTime(t))
-	story, err := e.explore()
+	trace, err := e.explore()
 	for _, warning := range e.warnings {
 		t.Logf("redlocktest: warning: %s", warning)
 	}
@@ -97,8 +97,8 @@ func Explore(t testing.TB, s Scenario, opts ...redlock.Option) {
 		t.Fatalf("redlocktest: %v\n\n%s", err, rawRemedy)
 	case err != nil:
 		t.Fatalf("redlocktest: %v", err)
-	case story != "":
-		t.Errorf("redlocktest: %s", story)
+	case trace != "":
+		t.Errorf("redlocktest: %s", trace)
 	default:
 		t.Logf("redlocktest: no schedule is broken: %s", e.counts())
 	}

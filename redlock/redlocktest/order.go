@@ -17,12 +17,12 @@ const (
 	stepsAfterBreak = 5000 // step budget for finding a shorter trace after a failure
 )
 
-// playAll runs schedules until none remain or mustStop reports true.
-func (e *explorer) playAll() error {
+// runAll runs schedules until none remain or mustStop reports true.
+func (e *explorer) runAll() error {
 	faults := e.faults()
 	if len(e.steps[0])+len(e.steps[1]) > longCalls || e.mayRunOutOfTime() {
 		for _, s := range e.probes(faults) {
-			if _, err := e.playOnce(s); err != nil {
+			if _, err := e.runOnce(s); err != nil {
 				return err
 			}
 		}
@@ -30,7 +30,7 @@ func (e *explorer) playAll() error {
 		rand.New(rand.NewPCG(0, 0)).Shuffle(len(faults), func(i, j int) { faults[i], faults[j] = faults[j], faults[i] })
 	}
 	for _, s := range faults {
-		if err := e.playFault(s); err != nil {
+		if err := e.runFault(s); err != nil {
 			return err
 		}
 	}
@@ -40,10 +40,10 @@ func (e *explorer) playAll() error {
 // mayRunOutOfTime reports whether there may be too little time to run every schedule, even for
 // short calls.
 func (e *explorer) mayRunOutOfTime() bool {
-	// This many rehearsals take longer than all schedules of short calls, with a margin in case the
-	// machine slows down.
-	const rehearsals = 200
-	return !e.stopAt.IsZero() && time.Until(e.stopAt) < rehearsals*e.rehearsalTime
+	// This many baseline runs take longer than all schedules of short calls, with a margin in case
+	// the machine slows down.
+	const baselines = 200
+	return !e.stopAt.IsZero() && time.Until(e.stopAt) < baselines*e.baselineTime
 }
 
 // probes returns a few promising schedules for each fault. Most bugs appear when the other call
@@ -60,10 +60,10 @@ func (e *explorer) probes(faults []schedule) []schedule {
 				continue
 			}
 		}
-		s.meanwhile = len(e.steps[1-s.first])
+		s.otherSteps = len(e.steps[1-s.first])
 		whole = append(whole, s)
-		if s.step > 1 && s.step <= s.meanwhile {
-			s.meanwhile = s.step - 1
+		if s.step > 1 && s.step <= s.otherSteps {
+			s.otherSteps = s.step - 1
 			abreast = append(abreast, s)
 		}
 	}
@@ -74,7 +74,7 @@ func (e *explorer) stepOf(s schedule) *step { return e.steps[s.first][s.step-1] 
 
 // mustStop reports whether Explore should stop running schedules.
 func (e *explorer) mustStop() bool {
-	timeIsUp := !e.stopAt.IsZero() && time.Now().After(e.stopAt) && e.playedFaults > 0
+	timeIsUp := !e.stopAt.IsZero() && time.Now().After(e.stopAt) && e.injectedFaults > 0
 	return timeIsUp || e.stepsSinceBreak > stepsAfterBreak
 }
 
@@ -82,7 +82,7 @@ func (e *explorer) mustStop() bool {
 func (e *explorer) coverage() (met, all int) {
 	faults := map[schedule]bool{}
 	for s, p := range e.progress {
-		s.meanwhile = 0
+		s.otherSteps = 0
 		if p.reached {
 			faults[s] = true
 		}

@@ -29,9 +29,9 @@ func (p *pace) note(at place, took time.Duration) {
 	p.mean += (took - p.mean) / 16
 }
 
-// silence returns how long a process may be inactive before it is considered stalled. The timeout
-// is longer the first time, and much longer if nothing explains the wait.
-func (p *pace) silence(w wait) time.Duration {
+// stallTimeout returns how long a process may be inactive before it is considered stalled. The
+// timeout is longer the first time, and much longer if nothing explains the wait.
+func (p *pace) stallTimeout(w wait) time.Duration {
 	d := max(15*time.Millisecond, 2*p.longest[w.place], 4*p.mean)
 	switch {
 	case p.stalls[w]:

@@ -33,28 +33,28 @@ import (
 type Process struct {
 	Client *redlock.Client // for the code under test
 
-	play   *play
+	run    *run
 	role   int
 	leases testhook.Leases
 
-	// Guarded by play.mu:
-	goroutines map[int]bool // IDs of the goroutines known to belong to the call
-	main       int          // ID of the goroutine that runs the call
-	pending    []*step      // steps waiting for their turn, in order
-	sorted     int          // number of pending steps already in their final order
-	running    int          // requests in flight, including connection attempts
-	taken      []*step
-	grants     []*grant
-	missed     []string // names of the locks that were refused
-	observed   []any
-	err        error
-	returned   bool
-	stalled    bool // inactive for so long that it appears to be blocked on the other process
-	ended      bool // returned and has no steps left
-	refused    bool // requested a lock while the other process held it
-	sentWrite  bool // took a step that looks like a write after being refused
-	mustCount  bool // changed the state or acquired the lock after being refused
-	opaque     bool // used a client whose transactions are invisible to Explore
+	// Guarded by run.mu:
+	goroutines     map[int]bool // IDs of the goroutines known to belong to the call
+	main           int          // ID of the goroutine that runs the call
+	pending        []*step      // steps waiting for their turn, in order
+	sorted         int          // number of pending steps already in their final order
+	running        int          // requests in flight, including connection attempts
+	taken          []*step
+	grants         []*grant
+	missed         []string // names of the locks that were refused
+	observed       []any
+	err            error
+	returned       bool
+	stalled        bool // inactive for so long that it appears to be blocked on the other process
+	ended          bool // returned and has no steps left
+	refused        bool // requested a lock while the other process held it
+	sentWrite      bool // took a step that looks like a write after being refused
+	mustTakeEffect bool // changed the state or acquired the lock after being refused
+	opaque         bool // used a client whose transactions are invisible to Explore
 }
 
 type grant struct {
@@ -103,9 +103,9 @@ type step struct {
 	holdsLock, afterGrant bool
 }
 
-// canMeet reports whether f can be injected at s. Steps before the first grant often initialize the
-// service, so they are never made to fail.
-func (s *step) canMeet(f fault) bool {
+// allowsFault reports whether f can be injected at s. Steps before the first grant often initialize
+// the service, so they are never made to fail.
+func (s *step) allowsFault(f fault) bool {
 	switch f {
 	case pause, unnoticed:
 		return s.holdsLock
@@ -158,7 +158,7 @@ func (p *Process) BeforeStep(ctx context.Context, what string) context.Context {
 		cancel()
 		return ctx
 	}
-	p.play.watch.beforeStep(s)
+	p.run.watch.beforeStep(s)
 	p.update(func() { p.running-- })
 	return p.detach(ctx)
 }
@@ -194,14 +194,14 @@ func (p *Process) request(ctx context.Context, s *step) error {
 		cleanUp = s.abandon()
 	}
 	if f == fateDelay {
-		p.play.sendLater(ctx, p, s, cleanUp)
+		p.run.sendLater(ctx, p, s, cleanUp)
 		return timeoutError{}
 	}
-	p.play.watch.beforeStep(s)
+	p.run.watch.beforeStep(s)
 	result, err := s.send(ctx)
 	cleanUp()
-	p.play.watch.afterStep(s)
-	p.play.note(s, result, err)
+	p.run.watch.afterStep(s)
+	p.run.note(s, result, err)
 	if f == fateLoseReply {
 		return timeoutError{}
 	}
@@ -214,14 +214,14 @@ func (p *Process) await(ctx context.Context, s *step) fate {
 	id := goroutineID()
 	p.update(func() {
 		if p.ended {
-			p.play.stragglers.refuse(s)
+			p.run.stragglers.refuse(s)
 			s.fate <- fateOver
 			return
 		}
 		p.pending = append(p.pending, s)
 		p.goroutines[id] = true
-		p.play.sawGoroutine = p.play.sawGoroutine || id != p.main
-		p.play.sawAfterReturn = p.play.sawAfterReturn || p.returned
+		p.run.sawGoroutine = p.run.sawGoroutine || id != p.main
+		p.run.sawAfterReturn = p.run.sawAfterReturn || p.returned
 	})
 	select {
 	case f := <-s.fate:
@@ -236,7 +236,7 @@ func (p *Process) await(ctx context.Context, s *step) fate {
 	return <-s.fate
 }
 
-// unqueue removes s from p.pending and reports whether it was present. p.play.mu must be held.
+// unqueue removes s from p.pending and reports whether it was present. p.run.mu must be held.
 func (p *Process) unqueue(s *step) bool {
 	i := slices.Index(p.pending, s)
 	if i < 0 {
@@ -249,15 +249,15 @@ func (p *Process) unqueue(s *step) bool {
 	return true
 }
 
-// update calls change with p.play.mu held and wakes the test goroutine.
+// update calls change with p.run.mu held and wakes the test goroutine.
 func (p *Process) update(change func()) {
-	p.play.mu.Lock()
-	defer p.play.mu.Unlock()
+	p.run.mu.Lock()
+	defer p.run.mu.Unlock()
 	change()
 	p.stalled = false
-	p.play.events++
+	p.run.events++
 	select {
-	case p.play.changed <- struct{}{}:
+	case p.run.changed <- struct{}{}:
 	default:
 	}
 }
@@ -272,11 +272,11 @@ func (p *Process) busy() (done func()) {
 // when the schedule finishes.
 func (p *Process) detach(ctx context.Context) context.Context {
 	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
-	context.AfterFunc(p.play.ctx, cancel)
+	context.AfterFunc(p.run.ctx, cancel)
 	return ctx
 }
 
-// validGrants returns the locks that the process considers valid. p.play.mu must be held.
+// validGrants returns the locks that the process considers valid. p.run.mu must be held.
 func (p *Process) validGrants() []*grant {
 	return slices.DeleteFunc(slices.Clone(p.grants), func(g *grant) bool { return !g.Valid() })
 }
@@ -317,7 +317,7 @@ func (c controller) Acquiring(ctx context.Context, a testhook.Acquisition) (give
 func (c controller) Granted(g testhook.Grant) {
 	c.update(func() {
 		c.grants = append(c.grants, &grant{Grant: g})
-		c.mustCount = c.mustCount || slices.Contains(c.missed, g.Name)
+		c.mustTakeEffect = c.mustTakeEffect || slices.Contains(c.missed, g.Name)
 		for _, s := range slices.Backward(c.taken) {
 			if s.acquisition != nil && slices.Contains(s.acquisition.Names, g.Name) {
 				if slices.Index(s.acquisition.Names, g.Name) < shownLocks {

@@ -11,12 +11,12 @@ import (
 // such run.
 const (
 	replaysToClear = 3  // replays that must reach the fault and produce a correct outcome
-	mostAttempts   = 12 // maximum attempts to run one schedule
+	maxAttempts    = 12 // maximum attempts to run one schedule
 )
 
-// isBroken reports whether p produced an incorrect outcome. A run that never reached its fault
+// isBroken reports whether r produced an incorrect outcome. A run that never reached its fault
 // executed only one call, so it is trivially serial.
-func (e *explorer) isBroken(p *play) bool { return p.reached && e.verdict(p) != "" }
+func (e *explorer) isBroken(r *run) bool { return r.reached && e.verdict(r) != "" }
 
 // report describes the shortest failing schedule that is not cleared by replaying it. It returns ""
 // if all are cleared.
@@ -27,41 +27,41 @@ func (e *explorer) report() (string, error) {
 	if err := e.learnSerialOrders(); err != nil { // there may be valid outcomes not seen yet
 		return "", err
 	}
-	broken := slices.DeleteFunc(e.broken, func(p *play) bool { return !e.isBroken(p) })
+	broken := slices.DeleteFunc(e.broken, func(r *run) bool { return !e.isBroken(r) })
 	e.broken = nil
-	slices.SortStableFunc(broken, func(a, b *play) int {
+	slices.SortStableFunc(broken, func(a, b *run) int {
 		return cmp.Or(cmp.Compare(a.length(), b.length()), cmp.Compare(a.schedule.fault, b.schedule.fault))
 	})
 	for cleared, first := range broken {
-		story, err := e.recheck(first)
+		trace, err := e.recheck(first)
 		if err != nil {
 			return "", err
 		}
-		if story != "" {
+		if trace != "" {
 			return fmt.Sprintf("broken schedules: %d (%s). The shortest:\n\n%s\nTo play this schedule again, set Replay: %q in the Scenario.",
-				len(broken)-cleared, e.counts(), story, first.schedule), nil
+				len(broken)-cleared, e.counts(), trace, first.schedule), nil
 		}
 	}
 	if len(broken) > 0 {
 		e.warn("%d schedules were broken once, but not when played again, %d times each. The shortest is %v:\n\n%s",
-			len(broken), replaysToClear, broken[0].schedule, e.storyAndVerdict(broken[0]))
+			len(broken), replaysToClear, broken[0].schedule, e.traceAndVerdict(broken[0]))
 	}
 	return "", nil
 }
 
 // recheck replays the schedule of a failing run. It returns "" if the replays clear the schedule,
 // and the trace of a failing run otherwise.
-func (e *explorer) recheck(first *play) (story string, err error) {
+func (e *explorer) recheck(first *run) (trace string, err error) {
 	right := 0
-	for range mostAttempts {
+	for range maxAttempts {
 		e.reader.blocked = false // State may just have been slow
-		p, err := e.playSchedule(first.schedule)
+		r, err := e.runSchedule(first.schedule)
 		switch {
 		case err != nil:
 			return "", err
-		case e.isBroken(p) && !p.twoFaults:
-			return e.storyAndVerdict(p), nil
-		case e.isBroken(p), !p.reached, p.twoFaults && !first.twoFaults: // inconclusive
+		case e.isBroken(r) && !r.twoFaults:
+			return e.traceAndVerdict(r), nil
+		case e.isBroken(r), !r.reached, r.twoFaults && !first.twoFaults: // inconclusive
 		default:
 			right++
 			if right == replaysToClear {
@@ -73,7 +73,7 @@ func (e *explorer) recheck(first *play) (story string, err error) {
 	if first.twoFaults {
 		advice = "the calls wait for each other until a lease ends. Guard the work that follows, or avoid the wait, for example with AcquireAll."
 	}
-	return fmt.Sprintf("%s\n%d replays have not cleared this schedule, because %s", e.storyAndVerdict(first), mostAttempts, advice), nil
+	return fmt.Sprintf("%s\n%d replays have not cleared this schedule, because %s", e.traceAndVerdict(first), maxAttempts, advice), nil
 }
 
-func (e *explorer) storyAndVerdict(p *play) string { return p.tell() + "\n" + e.verdict(p) }
+func (e *explorer) traceAndVerdict(r *run) string { return r.formatTrace() + "\n" + e.verdict(r) }

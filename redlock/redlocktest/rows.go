@@ -33,15 +33,15 @@ type column struct {
 	hasLength, hasNullable, hasDecimal bool
 }
 
-// ownMethods lists methods on lib/pq and go-sqlite3 rows that database/sql never calls.
-var ownMethods = []string{"Result", "Tag", "DeclTypes"}
+// ignoredMethods lists methods on lib/pq and go-sqlite3 rows that database/sql never calls.
+var ignoredMethods = []string{"Result", "Tag", "DeclTypes"}
 
 // canCopy reports whether a copy would implement every method of the driver's rows. An unknown
 // method may belong to an interface from a later Go release, such as driver.RowsColumnScanner. In
 // that case the caller gets the driver's own rows, and the trace omits their values.
 func canCopy(from driver.Rows) bool {
 	for method := range reflect.TypeOf(from).Methods() {
-		if _, ok := reflect.TypeFor[*rows]().MethodByName(method.Name); !ok && !slices.Contains(ownMethods, method.Name) {
+		if _, ok := reflect.TypeFor[*rows]().MethodByName(method.Name); !ok && !slices.Contains(ignoredMethods, method.Name) {
 			return false
 		}
 	}

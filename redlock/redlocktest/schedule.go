@@ -29,13 +29,13 @@ type schedule struct {
 	fault fault
 	first int // 0 for A, 1 for B
 	step  int // 1-based index of the affected step
-	// meanwhile is the number of steps the second process takes. It is 0 only for a late step that
+	// otherSteps is the number of steps the second process takes. It is 0 only for a late step that
 	// arrives immediately but whose reply is lost.
-	meanwhile int
+	otherSteps int
 }
 
 func (s schedule) String() string {
-	return fmt.Sprintf("%v-%s%d-%s%d", s.fault, roleNames[s.first], s.step, roleNames[1-s.first], s.meanwhile)
+	return fmt.Sprintf("%v-%s%d-%s%d", s.fault, roleNames[s.first], s.step, roleNames[1-s.first], s.otherSteps)
 }
 
 var roleNames = [2]string{"A", "B"}
@@ -49,24 +49,24 @@ type explorer struct {
 
 	// Observations about the calls so far.
 	steps         [2][]*step // steps each call takes when run alone
-	mostSteps     int        // most steps taken by one call in any serial order
+	maxSteps      int        // most steps taken by one call in any serial order
 	serial        []outcome
 	shuffles      uint64 // seed for the next serial runs with shuffled goroutine order
 	concurrent    bool   // a step came from a goroutine other than the call's own
 	outlives      bool   // a step came after its call returned
 	pace          pace
 	lastToken     redlock.Token
-	rehearsalTime time.Duration
+	baselineTime  time.Duration
 	lastSlot      int
-	blind         bool   // the state changes only outside of steps
+	onlyUnwrapped bool   // the state changes only outside of steps
 	unwrapped     string // describes a change that no step could have made
 	sharesLock    bool   // A and B acquired a lock with the same name
 	changesState  bool   // some schedule left a state different from the initial one
 	stragglers    *stragglers
 
-	played, skipped int
-	playedFaults    int
-	broken          []*play
+	ran, skipped    int
+	injectedFaults  int
+	broken          []*run
 	progress        map[schedule]progress // for each schedule tried
 	stepsSinceBreak int
 	stopped         bool // exploration stopped before the last schedule
@@ -92,10 +92,10 @@ func newExplorer(s Scenario, locks *Locks, stopAt time.Time) *explorer {
 // explore returns a report of a failing schedule, or "" if there is none.
 func (e *explorer) explore() (report string, err error) {
 	began := time.Now()
-	if err := e.rehearse(); err != nil {
+	if err := e.runBaseline(); err != nil {
 		return "", fmt.Errorf("%w: %w", errNothingTested, err)
 	}
-	e.rehearsalTime = time.Since(began)
+	e.baselineTime = time.Since(began)
 	if e.Replay != "" {
 		if report, err := e.replay(); report != "" || err != nil {
 			return report, err
@@ -103,7 +103,7 @@ func (e *explorer) explore() (report string, err error) {
 		e.warn("the schedule %q is not broken, so Explore has played all others too. Remove Scenario.Replay.", e.Replay)
 	}
 	for again := true; again; {
-		if err := e.playAll(); err != nil {
+		if err := e.runAll(); err != nil {
 			return "", err
 		}
 		// If the search stopped because of failures that do not reproduce, it must resume.
@@ -141,7 +141,7 @@ func (e *explorer) exploreEachAgainstItself() (report string, err error) {
 		case report != "":
 			return intro + report, nil
 		}
-		e.played, e.skipped, e.stopped = e.played+twins.played, e.skipped+twins.skipped, e.stopped || twins.stopped
+		e.ran, e.skipped, e.stopped = e.ran+twins.ran, e.skipped+twins.skipped, e.stopped || twins.stopped
 		for _, warning := range twins.warnings {
 			e.warn("with %s against itself, %s", roleNames[role], warning)
 		}
@@ -155,9 +155,9 @@ func (e *explorer) requireCoverage() error {
 	const straggled = "a goroutine sent a request long after its call had returned, and Explore refused it (%s). Let the call wait for it"
 	source, hasStraggler, untestedWrite := e.stragglers.worst()
 	switch {
-	case e.blind:
+	case e.onlyUnwrapped:
 		return fmt.Errorf("%w: no step changes the state, so the writes are not wrapped: %s", errNothingTested, wrapRemedy)
-	case e.playedFaults == 0:
+	case e.injectedFaults == 0:
 		return fmt.Errorf("%w: no schedule has reached its fault, because the calls take other steps each time. %s", errNothingTested, repeatRemedy)
 	case !e.changesState && !e.stopped:
 		return fmt.Errorf("%w: the calls have changed the state at first, but in no schedule. %s", errNothingTested, repeatRemedy)
@@ -185,7 +185,7 @@ func (e *explorer) faults() (all []schedule) {
 		}
 		for i, s := range steps {
 			for f := overlap; f <= unnoticed; f++ {
-				if s.canMeet(f) && (f != overlap || i > 0) {
+				if s.allowsFault(f) && (f != overlap || i > 0) {
 					all = append(all, schedule{fault: f, first: first, step: i + 1})
 				}
 			}
@@ -197,9 +197,9 @@ func (e *explorer) faults() (all []schedule) {
 // replay runs the schedule named by Scenario.Replay and returns a report if it fails.
 func (e *explorer) replay() (report string, err error) {
 	for _, s := range e.faults() {
-		for s.meanwhile = range e.turnLimit() + 1 {
+		for s.otherSteps = range e.turnLimit() + 1 {
 			if s.String() == e.Replay {
-				if _, err := e.playAndJudge(s); err != nil {
+				if _, err := e.runAndCheck(s); err != nil {
 					return "", err
 				}
 				return e.report()
@@ -209,23 +209,23 @@ func (e *explorer) replay() (report string, err error) {
 	return "", nil
 }
 
-// playFault runs s repeatedly, letting the second process take one more step each time, until that
+// runFault runs s repeatedly, letting the second process take one more step each time, until that
 // process finishes or blocks on the first.
-func (e *explorer) playFault(s schedule) error {
+func (e *explorer) runFault(s schedule) error {
 	if s.fault == late {
-		if _, err := e.playOnce(s); err != nil || e.stepOf(s).delay == delayReply {
+		if _, err := e.runOnce(s); err != nil || e.stepOf(s).delay == delayReply {
 			return err
 		}
 	}
 	stalledAt := -1
-	for s.meanwhile = 1; s.meanwhile <= e.turnLimit(); s.meanwhile++ {
-		p, err := e.playOnce(s)
+	for s.otherSteps = 1; s.otherSteps <= e.turnLimit(); s.otherSteps++ {
+		p, err := e.runOnce(s)
 		if err != nil || !p.reached || p.second == ended {
 			return err
 		}
 		// Require two stalls at the same step, since one may just mean that the step was slow.
 		if p.second == lockedOut || p.second == stalled && p.secondSteps == stalledAt {
-			e.skipped += max(len(e.steps[1-s.first])-s.meanwhile, 0)
+			e.skipped += max(len(e.steps[1-s.first])-s.otherSteps, 0)
 			return nil
 		}
 		stalledAt = -1
@@ -238,62 +238,62 @@ func (e *explorer) playFault(s schedule) error {
 
 // turnLimit returns the maximum number of steps per turn. A limit is needed because one process may
 // be polling for the other.
-func (e *explorer) turnLimit() int { return 2*e.mostSteps + 10 }
+func (e *explorer) turnLimit() int { return 2*e.maxSteps + 10 }
 
-// playOnce runs s unless it has already been run or Explore must stop.
-func (e *explorer) playOnce(s schedule) (progress, error) {
+// runOnce runs s unless it has already been run or Explore must stop.
+func (e *explorer) runOnce(s schedule) (progress, error) {
 	if known, ok := e.progress[s]; ok {
 		return known, nil
 	}
 	if e.stopped = e.stopped || e.mustStop(); e.stopped {
 		return progress{}, nil
 	}
-	p, err := e.playAndJudge(s)
+	r, err := e.runAndCheck(s)
 	if err != nil {
 		return progress{}, err
 	}
 	if len(e.broken) > 0 {
-		e.stepsSinceBreak += p.length()
+		e.stepsSinceBreak += r.length()
 	}
-	e.progress[s] = p.progress
-	return p.progress, nil
+	e.progress[s] = r.progress
+	return r.progress, nil
 }
 
-// playAndJudge runs s and records the result. It retries if the first call takes different steps
+// runAndCheck runs s and records the result. It retries if the first call takes different steps
 // and so misses the fault.
-func (e *explorer) playAndJudge(s schedule) (*play, error) {
-	p, err := e.playSchedule(s)
-	for attempt := 1; err == nil && !p.reached && attempt < mostAttempts; attempt++ {
-		p, err = e.playSchedule(s)
+func (e *explorer) runAndCheck(s schedule) (*run, error) {
+	r, err := e.runSchedule(s)
+	for attempt := 1; err == nil && !r.reached && attempt < maxAttempts; attempt++ {
+		r, err = e.runSchedule(s)
 	}
 	switch {
 	case err != nil:
 		return nil, err
-	case !p.reached || p.twoFaults:
+	case !r.reached || r.twoFaults:
 		e.skipped++
 	default:
-		e.played++
+		e.ran++
 		if s.fault != overlap {
-			e.playedFaults++
+			e.injectedFaults++
 		}
 	}
-	e.changesState = e.changesState || !reflect.DeepEqual(p.state, e.serial[0].state)
-	if e.isBroken(p) {
-		e.broken = append(e.broken, p)
+	e.changesState = e.changesState || !reflect.DeepEqual(r.state, e.serial[0].state)
+	if e.isBroken(r) {
+		e.broken = append(e.broken, r)
 	}
-	return p, nil
+	return r, nil
 }
 
-func (e *explorer) playSchedule(s schedule) (*play, error) {
-	p := &play{explorer: e, schedule: s}
-	if err := p.run(p.playFault); err != nil {
+func (e *explorer) runSchedule(s schedule) (*run, error) {
+	r := &run{explorer: e, schedule: s}
+	if err := r.execute(r.runFault); err != nil {
 		return nil, fmt.Errorf("schedule %v: %w", s, err)
 	}
-	return p, nil
+	return r, nil
 }
 
 func (e *explorer) counts() string {
-	text := fmt.Sprintf("%d played, %d skipped", e.played, e.skipped)
+	text := fmt.Sprintf("%d played, %d skipped", e.ran, e.skipped)
 	if e.skipped > 0 {
 		text += " because a call had to wait or took other steps"
 	}

@@ -26,7 +26,7 @@ type result struct {
 	declined bool // another process held the lock, and the call returned without changing anything
 }
 
-func (r result) succeeded() bool { return r.ran && r.err == nil }
+func (call result) succeeded() bool { return call.ran && call.err == nil }
 
 // explains reports whether other is indistinguishable from the serial outcome o.
 func (o outcome) explains(other outcome) bool {
@@ -36,9 +36,9 @@ func (o outcome) explains(other outcome) bool {
 // fitsResults reports whether every call that succeeded in other, except those that declined, also
 // succeeded in o and observed the same values.
 func (o outcome) fitsResults(other outcome) bool {
-	for role, r := range other.calls {
+	for role, call := range other.calls {
 		serial := o.calls[role]
-		if r.succeeded() && !r.declined && !(serial.succeeded() && reflect.DeepEqual(serial.observed, r.observed)) {
+		if call.succeeded() && !call.declined && !(serial.succeeded() && reflect.DeepEqual(serial.observed, call.observed)) {
 			return false
 		}
 	}
@@ -47,9 +47,9 @@ func (o outcome) fitsResults(other outcome) bool {
 
 func (o outcome) String() string {
 	text := fmt.Sprintf("%+v", o.state)
-	for role, r := range o.calls {
-		if r.succeeded() && r.observed != nil {
-			text += fmt.Sprintf(", %s observes %+v", roleNames[role], r.observed)
+	for role, call := range o.calls {
+		if call.succeeded() && call.observed != nil {
+			text += fmt.Sprintf(", %s observes %+v", roleNames[role], call.observed)
 		}
 	}
 	return text
@@ -60,10 +60,10 @@ var serialOrders = []struct {
 	roles []int
 }{{"neither call", nil}, {"A alone", []int{0}}, {"B alone", []int{1}}, {"A, then B", []int{0, 1}}, {"B, then A", []int{1, 0}}}
 
-// rehearse runs the calls without faults to learn their steps and the valid outcomes. It returns an
-// error for a test that could never fail.
-func (e *explorer) rehearse() error {
-	plays, err := e.playSerialOrders(serialMode{thorough: true})
+// runBaseline runs the calls without faults to learn their steps and the valid outcomes. It returns
+// an error for a test that could never fail.
+func (e *explorer) runBaseline() error {
+	runs, err := e.runSerialOrders(serialMode{thorough: true})
 	if err != nil {
 		return err
 	}
@@ -72,19 +72,19 @@ func (e *explorer) rehearse() error {
 	}
 	for role, name := range roleNames {
 		if !slices.ContainsFunc(e.serial, func(o outcome) bool { return o.calls[role].succeeded() }) {
-			alone := plays[1+role]
-			return fmt.Errorf("%s fails without a fault: %w\n\n%s", name, alone.calls[role].err, alone.tell())
+			alone := runs[1+role]
+			return fmt.Errorf("%s fails without a fault: %w\n\n%s", name, alone.calls[role].err, alone.formatTrace())
 		}
 	}
-	if err := e.requireLocksAndSteps(plays); err != nil {
+	if err := e.requireLocksAndSteps(runs); err != nil {
 		return err
 	}
 	if !slices.ContainsFunc(e.serial, func(o outcome) bool { return !reflect.DeepEqual(o.state, e.serial[0].state) }) {
 		return fmt.Errorf("the calls change nothing: State returns %+v before and after them", e.serial[0].state)
 	}
-	for _, p := range plays[3:] {
-		if p.checked != nil {
-			return fmt.Errorf("without a fault, Check fails after %s: %w", p.order, p.checked)
+	for _, r := range runs[3:] {
+		if r.checked != nil {
+			return fmt.Errorf("without a fault, Check fails after %s: %w", r.order, r.checked)
 		}
 	}
 	return e.findUnwrapped()
@@ -95,18 +95,18 @@ const (
 	repeatRemedy = "Let Reset restore all data, and let State leave out tokens, times and generated IDs"
 )
 
-func (e *explorer) requireLocksAndSteps(plays []*play) error {
+func (e *explorer) requireLocksAndSteps(runs []*run) error {
 	var locks, requests [2]bool
 	names := [2]map[string]bool{{}, {}}
-	var protected, meet bool
-	for _, p := range plays {
-		for _, q := range p.processes {
-			locks[q.role] = locks[q.role] || len(q.grants) > 0
-			for _, g := range q.grants {
-				names[q.role][g.Name], meet = true, meet || names[1-q.role][g.Name]
+	var protected, shared bool
+	for _, r := range runs {
+		for _, p := range r.processes {
+			locks[p.role] = locks[p.role] || len(p.grants) > 0
+			for _, g := range p.grants {
+				names[p.role][g.Name], shared = true, shared || names[1-p.role][g.Name]
 			}
-			for _, s := range q.taken {
-				requests[q.role] = requests[q.role] || s.acquisition == nil
+			for _, s := range p.taken {
+				requests[p.role] = requests[p.role] || s.acquisition == nil
 				protected = protected || s.acquisition == nil && s.afterGrant
 			}
 		}
@@ -122,8 +122,8 @@ func (e *explorer) requireLocksAndSteps(plays []*play) error {
 			e.warn("%s took no lock from Process.Client.", name)
 		}
 	}
-	e.sharesLock = meet
-	if locks[0] && locks[1] && !meet {
+	e.sharesLock = shared
+	if locks[0] && locks[1] && !shared {
 		e.warn("A and B never take the same lock. If they do not work on the same data either, a missing guard cannot show between them.")
 	}
 	if !protected {
@@ -134,10 +134,10 @@ func (e *explorer) requireLocksAndSteps(plays []*play) error {
 
 // learnSerialOrders repeats the serial orders until they produce no new outcomes.
 func (e *explorer) learnSerialOrders() error {
-	const passes, shuffledPasses, mostSlots = 8, 3, 6
+	const passes, shuffledPasses, maxSlots = 8, 3, 6
 	for pass := 1; ; pass++ {
 		known := len(e.serial)
-		if _, err := e.playSerialOrders(serialMode{}); err != nil {
+		if _, err := e.runSerialOrders(serialMode{}); err != nil {
 			return err
 		}
 		if len(e.serial) == known || e.Check != nil {
@@ -152,10 +152,10 @@ func (e *explorer) learnSerialOrders() error {
 	if e.Check != nil {
 		return nil
 	}
-	slots := min(e.lastSlot+1, mostSlots)
+	slots := min(e.lastSlot+1, maxSlots)
 	// A call may get any slot, and each slot may have its own data.
 	for pair := 1; pair < slots*slots; pair++ {
-		if _, err := e.playSerialOrders(serialMode{firstSlots: [2]int{pair / slots, pair % slots}}); err != nil {
+		if _, err := e.runSerialOrders(serialMode{firstSlots: [2]int{pair / slots, pair % slots}}); err != nil {
 			return err
 		}
 	}
@@ -164,7 +164,7 @@ func (e *explorer) learnSerialOrders() error {
 	}
 	known := len(e.serial)
 	for range shuffledPasses {
-		if _, err := e.playSerialOrders(serialMode{shuffle: rand.New(rand.NewPCG(e.shuffles, 0))}); err != nil {
+		if _, err := e.runSerialOrders(serialMode{shuffle: rand.New(rand.NewPCG(e.shuffles, 0))}); err != nil {
 			return err
 		}
 		e.shuffles++
@@ -175,46 +175,46 @@ func (e *explorer) learnSerialOrders() error {
 	return nil
 }
 
-// playSerialOrders runs each serial order once and records any new outcomes.
-func (e *explorer) playSerialOrders(mode serialMode) (plays []*play, err error) {
+// runSerialOrders runs each serial order once and records any new outcomes.
+func (e *explorer) runSerialOrders(mode serialMode) (runs []*run, err error) {
 	for _, order := range serialOrders {
-		p := &play{explorer: e, serialMode: mode, outcome: outcome{order: order.name}}
-		if err := p.run(func() { p.playSerial(order.roles...) }); err != nil {
+		r := &run{explorer: e, serialMode: mode, outcome: outcome{order: order.name}}
+		if err := r.execute(func() { r.runSerial(order.roles...) }); err != nil {
 			return nil, err
 		}
-		plays = append(plays, p)
-		for _, q := range p.processes {
-			e.mostSteps = max(e.mostSteps, len(q.taken))
-			if len(order.roles) == 1 && p.shuffle == nil && (q.err == nil || e.steps[q.role] == nil) {
-				e.steps[q.role] = q.taken
+		runs = append(runs, r)
+		for _, p := range r.processes {
+			e.maxSteps = max(e.maxSteps, len(p.taken))
+			if len(order.roles) == 1 && r.shuffle == nil && (p.err == nil || e.steps[p.role] == nil) {
+				e.steps[p.role] = p.taken
 			}
 		}
-		if !slices.ContainsFunc(e.serial, func(o outcome) bool { return o.order == p.order && o.explains(p.outcome) }) {
-			e.serial = append(e.serial, p.outcome)
+		if !slices.ContainsFunc(e.serial, func(o outcome) bool { return o.order == r.order && o.explains(r.outcome) }) {
+			e.serial = append(e.serial, r.outcome)
 		}
 	}
-	return plays, nil
+	return runs, nil
 }
 
-// verdict explains why p's outcome is incorrect, or returns "" if it is correct.
-func (e *explorer) verdict(p *play) string {
+// verdict explains why r's outcome is incorrect, or returns "" if it is correct.
+func (e *explorer) verdict(r *run) string {
 	if e.Check != nil {
-		if p.checked != nil {
-			return fmt.Sprintf("Check fails: %v", p.checked)
+		if r.checked != nil {
+			return fmt.Sprintf("Check fails: %v", r.checked)
 		}
 		return ""
 	}
-	if slices.ContainsFunc(e.serial, func(o outcome) bool { return o.explains(p.outcome) }) {
+	if slices.ContainsFunc(e.serial, func(o outcome) bool { return o.explains(r.outcome) }) {
 		return ""
 	}
 	var text strings.Builder
-	fmt.Fprintf(&text, "The state is %v. No serial order explains that:", p.outcome)
+	fmt.Fprintf(&text, "The state is %v. No serial order explains that:", r.outcome)
 	for _, o := range e.serial {
 		var notes []string
-		for role, r := range o.calls {
+		for role, call := range o.calls {
 			switch {
-			case r.succeeded() || !p.calls[role].succeeded() || p.calls[role].declined:
-			case r.ran:
+			case call.succeeded() || !r.calls[role].succeeded() || r.calls[role].declined:
+			case call.ran:
 				notes = append(notes, fmt.Sprintf(", but %s fails", roleNames[role]))
 			default:
 				notes = append(notes, fmt.Sprintf(", but %s has returned nil", roleNames[role]))
@@ -222,7 +222,7 @@ func (e *explorer) verdict(p *play) string {
 		}
 		fmt.Fprintf(&text, "\n  %-13s %v%s", o.order+":", o, cmp.Or(notes...))
 	}
-	if p.calls[0].err != nil || p.calls[1].err != nil {
+	if r.calls[0].err != nil || r.calls[1].err != nil {
 		text.WriteString("\nA call that has failed may count or not, but must not be half done. If yours may, set Scenario.Check.")
 	}
 	if e.serialStatesVary() {

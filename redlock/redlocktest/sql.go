@@ -37,10 +37,10 @@ func (p *Process) OpenDB(driverName, dataSourceName string) *sql.DB {
 	}
 	// Close the connector separately, because a late request may outlive the database.
 	if closer, ok := c.inner.(io.Closer); ok && c.err == nil {
-		defer p.update(func() { p.play.closers = append(p.play.closers, closer.Close) })
+		defer p.update(func() { p.run.closers = append(p.run.closers, closer.Close) })
 	}
 	db := sql.OpenDB(c)
-	p.update(func() { p.play.closers = append(p.play.closers, db.Close) })
+	p.update(func() { p.run.closers = append(p.run.closers, db.Close) })
 	return db
 }
 
@@ -75,7 +75,7 @@ func (c *connector) Connect(ctx context.Context) (driver.Conn, error) {
 		return nil, err
 	}
 	wrapped, ok := &conn{process: p, inner: inner}, false
-	p.update(func() { p.play.conns, ok = append(p.play.conns, wrapped), !p.ended })
+	p.update(func() { p.run.conns, ok = append(p.run.conns, wrapped), !p.ended })
 	if !ok {
 		wrapped.Close()
 		return nil, errOver
@@ -107,9 +107,9 @@ func (c *conn) use(f func() error) error {
 	return f()
 }
 
-// own is like use but for calls made by the process itself, which cannot use the connection after a
-// timeout.
-func (c *conn) own(f func() error) error {
+// useIfOwned is like use but for calls made by the process itself, which cannot use the connection
+// after a timeout.
+func (c *conn) useIfOwned(f func() error) error {
 	if c.lent.Load() {
 		return driver.ErrBadConn
 	}
@@ -154,7 +154,7 @@ func (c *conn) close() {
 }
 
 func (c *conn) IsValid() bool {
-	return c.own(func() error {
+	return c.useIfOwned(func() error {
 		if v, ok := c.inner.(driver.Validator); ok && !v.IsValid() {
 			return driver.ErrBadConn
 		}
@@ -163,7 +163,7 @@ func (c *conn) IsValid() bool {
 }
 
 func (c *conn) ResetSession(ctx context.Context) error {
-	return c.own(func() error {
+	return c.useIfOwned(func() error {
 		if r, ok := c.inner.(driver.SessionResetter); ok {
 			return r.ResetSession(c.process.detach(ctx))
 		}
@@ -172,7 +172,7 @@ func (c *conn) ResetSession(ctx context.Context) error {
 }
 
 func (c *conn) Ping(ctx context.Context) error {
-	return c.own(func() error {
+	return c.useIfOwned(func() error {
 		if p, ok := c.inner.(driver.Pinger); ok {
 			return p.Ping(c.process.detach(ctx))
 		}
@@ -235,7 +235,7 @@ func (t transaction) Commit() error {
 
 // Rollback is not a step: it changes no data, and database/sql also calls it in the background when
 // a context is done.
-func (t transaction) Rollback() error { return t.own(t.rollBack) }
+func (t transaction) Rollback() error { return t.useIfOwned(t.rollBack) }
 
 func (c *conn) Prepare(query string) (driver.Stmt, error) {
 	return c.PrepareContext(context.Background(), query)
@@ -244,7 +244,7 @@ func (c *conn) Prepare(query string) (driver.Stmt, error) {
 func (c *conn) PrepareContext(ctx context.Context, query string) (driver.Stmt, error) {
 	s := &statement{conn: c, query: strings.Clone(query)}
 	s.copies = c.inTransaction.Load() && copyFromClient.MatchString(leadingComments.ReplaceAllString(query, ""))
-	err := c.own(func() (err error) {
+	err := c.useIfOwned(func() (err error) {
 		if s.prepared, err = prepare(c.process.detach(ctx), c.inner, s.query); err == nil {
 			c.stmts = append(c.stmts, s)
 		}

@@ -35,7 +35,7 @@ func (s *statement) NumInput() int { return s.prepared.NumInput() }
 
 func (s *statement) Close() error {
 	c := s.conn
-	return c.own(func() error {
+	return c.useIfOwned(func() error {
 		c.stmts = slices.DeleteFunc(c.stmts, func(open *statement) bool { return open == s })
 		return s.prepared.Close()
 	})
@@ -65,7 +65,7 @@ func (s *statement) ExecContext(ctx context.Context, args []driver.NamedValue) (
 	}
 	var err error
 	if s.copies && len(args) > 0 { // only the final Exec of a COPY is a step, not each row
-		err = s.conn.own(func() error { _, err := send(ctx, s.prepared, args); return err })
+		err = s.conn.useIfOwned(func() error { _, err := send(ctx, s.prepared, args); return err })
 	} else {
 		err = s.request(ctx, new(step), args, send)
 	}

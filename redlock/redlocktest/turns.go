@@ -13,7 +13,7 @@ import (
 // inactivity the turn passes to the other process. If the request was merely slow, the two overlap,
 // as they can in production. This may skip a schedule but cannot make correct code fail.
 //
-// All functions in this file require play.mu to be held.
+// All functions in this file require run.mu to be held.
 
 const (
 	stuckAfter = 2 * time.Minute // maximum time without activity from any process
@@ -30,32 +30,32 @@ const (
 	stalled
 )
 
-// runUpTo runs q until just before its nth step. It returns that step, or nil if there is none.
-func (p *play) runUpTo(q *Process, n int) *step {
+// runUpTo runs p until just before its nth step. It returns that step, or nil if there is none.
+func (r *run) runUpTo(p *Process, n int) *step {
 	for {
-		switch p.advance(q, n-1-len(q.taken)) {
+		switch r.advance(p, n-1-len(p.taken)) {
 		case ended:
 			return nil
 		case turnOver:
-			s, _ := p.next(q)
-			s.holdsLock, s.afterGrant = len(q.validGrants()) > 0, len(q.grants) > 0
+			s, _ := r.next(p)
+			s.holdsLock, s.afterGrant = len(p.validGrants()) > 0, len(p.grants) > 0
 			return s
 		}
-		if !p.awaitProgress(q) {
+		if !r.awaitProgress(p) {
 			return nil
 		}
 	}
 }
 
 // finish runs processes to completion. Each runs as far as it can before the next gets a turn.
-func (p *play) finish(processes ...*Process) {
-	for turns, began := 0, time.Now(); p.failure == nil; {
-		events := p.events
+func (r *run) finish(processes ...*Process) {
+	for turns, began := 0, time.Now(); r.failure == nil; {
+		events := r.events
 		var halts []halt
-		for _, q := range processes {
-			h := p.advance(q, p.turnLimit())
-			if h == turnOver && !p.noticeLoss(q) {
-				h = p.advance(q, 100)
+		for _, p := range processes {
+			h := r.advance(p, r.turnLimit())
+			if h == turnOver && !r.noticeLoss(p) {
+				h = r.advance(p, 100)
 			}
 			halts = append(halts, h)
 		}
@@ -65,34 +65,34 @@ func (p *play) finish(processes ...*Process) {
 			turns++
 		}
 		switch {
-		case !slices.ContainsFunc(processes, func(q *Process) bool { return !q.ended }):
+		case !slices.ContainsFunc(processes, func(p *Process) bool { return !p.ended }):
 			return
 		case turns > maxTurns:
-			p.failure = errors.New("a call takes steps without end")
-		case events == p.events:
-			p.awaitProgress(processes...)
+			r.failure = errors.New("a call takes steps without end")
+		case events == r.events:
+			r.awaitProgress(processes...)
 		}
 	}
 }
 
-// advance lets q take up to n steps and returns the reason it stopped.
-func (p *play) advance(q *Process, n int) halt {
-	for ; !q.ended && p.failure == nil; n-- {
-		p.settle(q)
-		s, f := p.next(q)
+// advance lets p take up to n steps and returns the reason it stopped.
+func (r *run) advance(p *Process, n int) halt {
+	for ; !p.ended && r.failure == nil; n-- {
+		r.settle(p)
+		s, f := r.next(p)
 		switch {
-		case p.failure != nil:
+		case r.failure != nil:
 		case s != nil && n <= 0:
 			return turnOver
-		case s != nil && (q.refused || f == fateGiveUp) && !q.mustCount && p.Check == nil:
-			p.takeAndWatch(q, s, f)
+		case s != nil && (p.refused || f == fateGiveUp) && !p.mustTakeEffect && r.Check == nil:
+			r.takeAndWatch(p, s, f)
 		case s != nil:
-			p.take(q, s, f)
-		case len(q.pending) > 0:
+			r.take(p, s, f)
+		case len(p.pending) > 0:
 			return lockedOut
-		case q.returned && q.running == 0:
-			p.sayReturn(q)
-			p.end(q)
+		case p.returned && p.running == 0:
+			r.recordReturn(p)
+			r.end(p)
 		default:
 			return stalled
 		}
@@ -100,35 +100,35 @@ func (p *play) advance(q *Process, n int) halt {
 	return ended
 }
 
-// next returns q's next step and its fate, or nil if no step can proceed.
-func (p *play) next(q *Process) (*step, fate) {
-	for _, s := range q.pending {
+// next returns p's next step and its fate, or nil if no step can proceed.
+func (r *run) next(p *Process) (*step, fate) {
+	for _, s := range p.pending {
 		switch a := s.acquisition; {
 		case a == nil:
 			return s, fateSend
-		case p.lockedOutBy(q, s, false) && a.GivesUp && p.mayRefuse(q):
+		case r.lockedOutBy(p, s, false) && a.GivesUp && r.mayRefuse(p):
 			return s, fateGiveUp
-		case !p.lockedOutBy(q, s, !a.GivesUp):
+		case !r.lockedOutBy(p, s, !a.GivesUp):
 			return s, fateSend
 		}
 	}
 	return nil, fateSend
 }
 
-// mayRefuse reports whether q, which would give up on a held lock, should be told that the lock is
+// mayRefuse reports whether p, which would give up on a held lock, should be told that the lock is
 // held. This happens only once, and never in combination with a fault. Otherwise the request blocks
 // until the lock is free.
-func (p *play) mayRefuse(q *Process) bool { return p.schedule.fault == overlap && !q.refused }
+func (r *run) mayRefuse(p *Process) bool { return r.schedule.fault == overlap && !p.refused }
 
 // lockedOutBy reports whether the acquisition s is blocked on any of its locks by holders in other
-// processes or, if own is set, in q itself.
-func (p *play) lockedOutBy(q *Process, s *step, own bool) bool {
+// processes or, if own is set, in p itself.
+func (r *run) lockedOutBy(p *Process, s *step, own bool) bool {
 	a := s.acquisition
 	holders := map[string]int{}
-	for _, o := range p.processes {
+	for _, o := range r.processes {
 		for _, g := range o.validGrants() {
 			switch {
-			case o == q && !own, o != q && g.removed, g.Shared && a.Shared:
+			case o == p && !own, o != p && g.removed, g.Shared && a.Shared:
 			case g.Shared || a.Shared:
 				holders[g.Name] += a.Slots
 			default:
@@ -140,165 +140,165 @@ func (p *play) lockedOutBy(q *Process, s *step, own bool) bool {
 }
 
 // take adds s to the trace and lets it proceed with fate f.
-func (p *play) take(q *Process, s *step, f fate) {
-	q.unqueue(s)
-	p.stragglers.admit(s)
-	s.holdsLock, s.afterGrant = len(q.validGrants()) > 0, len(q.grants) > 0
-	s.line = p.say(q, s.what)
+func (r *run) take(p *Process, s *step, f fate) {
+	p.unqueue(s)
+	r.stragglers.admit(s)
+	s.holdsLock, s.afterGrant = len(p.validGrants()) > 0, len(p.grants) > 0
+	s.line = r.record(p, s.what)
 	s.line.step = s
-	if q.Client != nil {
+	if p.Client != nil {
 		s.line.source = s.source
 	}
 	if f == fateGiveUp {
 		s.line.result = "the lock is taken"
 	}
-	q.taken, q.running, q.stalled = append(q.taken, s), q.running+1, false
-	p.events++
+	p.taken, p.running, p.stalled = append(p.taken, s), p.running+1, false
+	r.events++
 	s.fate <- f
 }
 
-// settle waits until q reaches its next steps, returns or stalls.
-func (p *play) settle(q *Process) {
+// settle waits until p reaches its next steps, returns or stalls.
+func (r *run) settle(p *Process) {
 	began := time.Now()
-	for awaited := false; !q.stalled && p.failure == nil; awaited = true {
-		w, waited := p.waitOf(q), time.Since(began)
-		if q.running == 0 && (len(q.pending) > 0 || q.returned) {
+	for awaited := false; !p.stalled && r.failure == nil; awaited = true {
+		w, waited := r.waitOf(p), time.Since(began)
+		if p.running == 0 && (len(p.pending) > 0 || p.returned) {
 			if awaited {
-				p.pace.note(w.place, waited)
+				r.pace.note(w.place, waited)
 			}
-			if p.awaitGoroutines(q) {
+			if r.awaitGoroutines(p) {
 				break
 			}
 			began = time.Now()
-		} else if len(q.pending) == 0 && !p.hasRival(q) { // nothing else could make progress
-			if q.running == 0 && waited > p.pace.silence(w)+time.Second && p.noticeLoss(q) {
+		} else if len(p.pending) == 0 && !r.hasLivePeer(p) { // nothing else could make progress
+			if p.running == 0 && waited > r.pace.stallTimeout(w)+time.Second && r.noticeLoss(p) {
 				began = time.Now()
 			}
-			p.failIfStuck(waited)
-			p.awaitEvent(time.Second / 4)
-		} else if left := p.pace.silence(w) - waited; left > 0 {
-			p.awaitEvent(left)
+			r.failIfStuck(waited)
+			r.awaitEvent(time.Second / 4)
+		} else if left := r.pace.stallTimeout(w) - waited; left > 0 {
+			r.awaitEvent(left)
 		} else {
-			q.stalled, p.pace.stalls[w] = true, true
-			p.sayWait(q)
+			p.stalled, r.pace.stalls[w] = true, true
+			r.recordWait(p)
 		}
 	}
-	fresh := q.pending[q.sorted:] // goroutines arrive in any order
+	fresh := p.pending[p.sorted:] // goroutines arrive in any order
 	slices.SortStableFunc(fresh, func(a, b *step) int { return cmp.Or(cmp.Compare(a.source, b.source), cmp.Compare(a.what, b.what)) })
-	q.sorted = len(q.pending)
-	if p.shuffle != nil {
-		p.shuffle.Shuffle(len(q.pending), func(i, j int) { q.pending[i], q.pending[j] = q.pending[j], q.pending[i] })
+	p.sorted = len(p.pending)
+	if r.shuffle != nil {
+		r.shuffle.Shuffle(len(p.pending), func(i, j int) { p.pending[i], p.pending[j] = p.pending[j], p.pending[i] })
 	}
 }
 
-func (p *play) hasRival(q *Process) bool {
-	return slices.ContainsFunc(p.processes, func(o *Process) bool { return o != q && !o.ended })
+func (r *run) hasLivePeer(p *Process) bool {
+	return slices.ContainsFunc(r.processes, func(o *Process) bool { return o != p && !o.ended })
 }
 
-func (p *play) waitOf(q *Process) wait {
-	w := wait{place: place{role: q.role}, running: q.running > 0}
-	if len(q.taken) > 0 {
-		last := q.taken[len(q.taken)-1]
+func (r *run) waitOf(p *Process) wait {
+	w := wait{place: place{role: p.role}, running: p.running > 0}
+	if len(p.taken) > 0 {
+		last := p.taken[len(p.taken)-1]
 		w.source, w.running = last.source, w.running || last.openEnded
 	}
-	canBlock := func(o *Process) bool { return !o.ended && (o != q || len(q.pending) > 0) }
-	w.explained = slices.ContainsFunc(p.processes, func(o *Process) bool { return o.opaque && canBlock(o) }) ||
-		slices.ContainsFunc(p.conns, func(c *conn) bool { return c.inTransaction.Load() && (c.lent.Load() || canBlock(c.process)) })
+	canBlock := func(o *Process) bool { return !o.ended && (o != p || len(p.pending) > 0) }
+	w.explained = slices.ContainsFunc(r.processes, func(o *Process) bool { return o.opaque && canBlock(o) }) ||
+		slices.ContainsFunc(r.conns, func(c *conn) bool { return c.inTransaction.Load() && (c.lent.Load() || canBlock(c.process)) })
 	return w
 }
 
-// awaitGoroutines waits until none of q's goroutines are runnable. It returns false if the process
+// awaitGoroutines waits until none of p's goroutines are runnable. It returns false if the process
 // changed in the meantime.
-func (p *play) awaitGoroutines(q *Process) bool {
-	if q.Client == nil {
+func (r *run) awaitGoroutines(p *Process) bool {
+	if p.Client == nil {
 		return true
 	}
-	p.concurrent, p.outlives = p.concurrent || p.sawGoroutine, p.outlives || p.sawAfterReturn
-	if !p.thorough && !p.concurrent {
+	r.concurrent, r.outlives = r.concurrent || r.sawGoroutine, r.outlives || r.sawAfterReturn
+	if !r.thorough && !r.concurrent {
 		return true
 	}
 	const limit = 500 * time.Millisecond // a goroutine might never block
-	events := p.events
+	events := r.events
 	// Sleeping goroutines may still take a step after the call returns.
-	sleepers := q.returned && len(q.pending) == 0 && (p.thorough || p.outlives)
-	for began := time.Now(); time.Since(began) < limit+4*p.pace.mean && events == p.events; p.awaitEvent(200*time.Microsecond + time.Since(began)/4) {
+	sleepers := p.returned && len(p.pending) == 0 && (r.thorough || r.outlives)
+	for began := time.Now(); time.Since(began) < limit+4*r.pace.mean && events == r.events; r.awaitEvent(200*time.Microsecond + time.Since(began)/4) {
 		var all []goroutine
-		p.unlocked(func() { all = goroutines() })
-		if !anyActive(all, q.goroutines, sleepers) {
+		r.unlocked(func() { all = goroutines() })
+		if !anyActive(all, p.goroutines, sleepers) {
 			break
 		}
 	}
-	return events == p.events
+	return events == r.events
 }
 
 // awaitProgress blocks while none of the processes can take a step. It returns false if the run has
 // failed.
-func (p *play) awaitProgress(processes ...*Process) bool {
-	began, events := time.Now(), p.events
-	for events == p.events && p.failure == nil {
+func (r *run) awaitProgress(processes ...*Process) bool {
+	began, events := time.Now(), r.events
+	for events == r.events && r.failure == nil {
 		waited := time.Since(began)
 		// Poll, because releasing a lock does not generate an event.
-		if slices.ContainsFunc(processes, func(q *Process) bool { s, _ := p.next(q); return s != nil }) {
+		if slices.ContainsFunc(processes, func(p *Process) bool { s, _ := r.next(p); return s != nil }) {
 			break
 		}
-		if waited > time.Second && slices.ContainsFunc(processes, p.noticeLoss) || p.breakDeadlock(waited) {
+		if waited > time.Second && slices.ContainsFunc(processes, r.noticeLoss) || r.breakDeadlock(waited) {
 			break
 		}
-		p.failIfStuck(waited)
-		p.awaitEvent(time.Millisecond + waited/8)
+		r.failIfStuck(waited)
+		r.awaitEvent(time.Millisecond + waited/8)
 	}
-	return p.failure == nil
+	return r.failure == nil
 }
 
-// noticeLoss expires the leases whose keys q has lost, as their TTL eventually would. A call may
+// noticeLoss expires the leases whose keys p has lost, as their TTL eventually would. A call may
 // keep retrying or waiting until that happens. It reports whether there were any such leases.
-func (p *play) noticeLoss(q *Process) bool {
-	lost := slices.DeleteFunc(q.validGrants(), func(g *grant) bool { return !g.removed })
-	if len(lost) == 0 || q.ended {
+func (r *run) noticeLoss(p *Process) bool {
+	lost := slices.DeleteFunc(p.validGrants(), func(g *grant) bool { return !g.removed })
+	if len(lost) == 0 || p.ended {
 		return false
 	}
-	p.say(q, "reaches the end of its lease")
-	p.wake(q, lost)
+	r.record(p, "reaches the end of its lease")
+	r.wake(p, lost)
 	return true
 }
 
-func (p *play) failIfStuck(waited time.Duration) {
-	if waited > stuckAfter && p.failure == nil {
-		p.failure = fmt.Errorf("no call has moved for %v", stuckAfter)
+func (r *run) failIfStuck(waited time.Duration) {
+	if waited > stuckAfter && r.failure == nil {
+		r.failure = fmt.Errorf("no call has moved for %v", stuckAfter)
 	}
 }
 
 // breakDeadlock expires the leases of a process that another would otherwise wait for indefinitely,
 // as their TTL eventually would. It reports whether it did so.
-func (p *play) breakDeadlock(waited time.Duration) bool {
-	keptOut := func(q *Process) bool {
-		return slices.ContainsFunc(q.pending, func(s *step) bool { return s.acquisition != nil && p.lockedOutBy(q, s, false) })
+func (r *run) breakDeadlock(waited time.Duration) bool {
+	keptOut := func(p *Process) bool {
+		return slices.ContainsFunc(p.pending, func(s *step) bool { return s.acquisition != nil && r.lockedOutBy(p, s, false) })
 	}
-	for _, holder := range p.processes {
+	for _, holder := range r.processes {
 		lost := slices.DeleteFunc(holder.validGrants(), func(g *grant) bool { return g.removed })
-		if len(lost) == 0 || !slices.ContainsFunc(p.processes, func(q *Process) bool { return q != holder && keptOut(q) }) {
+		if len(lost) == 0 || !slices.ContainsFunc(r.processes, func(p *Process) bool { return p != holder && keptOut(p) }) {
 			continue
 		}
 		certain := keptOut(holder)
-		if !certain && waited < p.pace.silence(p.waitOf(holder))+time.Second {
+		if !certain && waited < r.pace.stallTimeout(r.waitOf(holder))+time.Second {
 			continue
 		}
 		if certain {
-			p.warn("each call can wait for a lock that the other has, until a lease ends. AcquireAll avoids that.")
+			r.warn("each call can wait for a lock that the other has, until a lease ends. AcquireAll avoids that.")
 		}
-		p.twoFaults = p.twoFaults || !certain || p.schedule.fault != overlap
-		p.say(holder, "and the other call wait for each other, until this lease ends")
-		p.removeKeys(lost)
-		p.wake(holder, lost)
+		r.twoFaults = r.twoFaults || !certain || r.schedule.fault != overlap
+		r.record(holder, "and the other call wait for each other, until this lease ends")
+		r.removeKeys(lost)
+		r.wake(holder, lost)
 		return true
 	}
 	return false
 }
 
-func (p *play) awaitEvent(timeout time.Duration) {
-	p.unlocked(func() {
+func (r *run) awaitEvent(timeout time.Duration) {
+	r.unlocked(func() {
 		select {
-		case <-p.changed:
+		case <-r.changed:
 		case <-time.After(timeout):
 		}
 	})

@@ -17,11 +17,11 @@ func (e *explorer) findUnwrapped() error {
 			break
 		}
 		w := &stateWatch{stateReader: stateReader{read: e.State}, concurrent: e.concurrent, idleSteps: true}
-		p := &play{explorer: e, serialMode: serialMode{watch: w}}
-		err := p.run(func() {
-			p.unlocked(func() { w.last, w.known = w.state() })
-			p.playSerial(role)
-			p.unlocked(w.afterCall)
+		r := &run{explorer: e, serialMode: serialMode{watch: w}}
+		err := r.execute(func() {
+			r.unlocked(func() { w.last, w.known = w.state() })
+			r.runSerial(role)
+			r.unlocked(w.afterCall)
 		})
 		if err != nil {
 			return err
@@ -34,7 +34,7 @@ func (e *explorer) findUnwrapped() error {
 		}
 		outside, inside = outside || w.changed != "", inside || !w.idleSteps
 	}
-	e.blind = outside && !inside
+	e.onlyUnwrapped = outside && !inside
 	return nil
 }
 

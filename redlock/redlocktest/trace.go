@@ -17,53 +17,55 @@ type line struct {
 	step                 *step // nil for a fault, a return or another event
 }
 
-// say appends a line to the trace. p.mu must be held, as it must for sayReturn and sayWait.
-func (p *play) say(q *Process, text string) *line {
-	p.story = append(p.story, &line{role: q.role, text: text})
-	return p.story[len(p.story)-1]
+// record appends a line to the trace. r.mu must be held, as it must for recordReturn and
+// recordWait.
+func (r *run) record(p *Process, text string) *line {
+	r.trace = append(r.trace, &line{role: p.role, text: text})
+	return r.trace[len(r.trace)-1]
 }
 
 // leaseLength matches an error detail that would be confusing, because Explore overrides the TTL.
 var leaseLength = regexp.MustCompile(`: it was not extended for [\dhms.]+`)
 
-func (p *play) sayReturn(q *Process) {
+func (r *run) recordReturn(p *Process) {
 	switch {
-	case q.Client == nil:
-	case q.err != nil:
-		p.say(q, "returns an error: "+leaseLength.ReplaceAllString(q.err.Error(), ""))
-	case q.observed != nil:
-		p.say(q, fmt.Sprintf("returns nil, and has observed %+v", q.observed))
+	case p.Client == nil:
+	case p.err != nil:
+		r.record(p, "returns an error: "+leaseLength.ReplaceAllString(p.err.Error(), ""))
+	case p.observed != nil:
+		r.record(p, fmt.Sprintf("returns nil, and has observed %+v", p.observed))
 	default:
-		p.say(q, "returns nil")
+		r.record(p, "returns nil")
 	}
 }
 
-func (p *play) sayWait(q *Process) {
-	if len(q.taken) > 0 {
-		q.taken[len(q.taken)-1].line.waits = true
+func (r *run) recordWait(p *Process) {
+	if len(p.taken) > 0 {
+		p.taken[len(p.taken)-1].line.waits = true
 	}
 }
 
 const errorPrefix = "error: "
 
 // note records a step's result in the trace.
-func (p *play) note(s *step, result string, err error) {
+func (r *run) note(s *step, result string, err error) {
 	if err != nil {
 		result = errorPrefix + err.Error()
 	}
-	p.mu.Lock()
-	defer p.mu.Unlock()
+	r.mu.Lock()
+	defer r.mu.Unlock()
 	s.line.result = result
 }
 
-// tell formats the trace. B's lines are indented, and tokens are numbered in increasing order.
-func (p *play) tell() string {
+// formatTrace returns the trace as text. B's lines are indented, and tokens are numbered in
+// increasing order.
+func (r *run) formatTrace() string {
 	const maxResult = 200
-	p.mu.Lock()
-	defer p.mu.Unlock()
+	r.mu.Lock()
+	defer r.mu.Unlock()
 	var tokens []int64
-	for _, q := range p.processes {
-		for _, g := range q.grants {
+	for _, p := range r.processes {
+		for _, g := range p.grants {
 			tokens = append(tokens, g.Token)
 		}
 	}
@@ -73,31 +75,31 @@ func (p *play) tell() string {
 		pairs = append(pairs, strconv.FormatInt(token, 10), fmt.Sprint("token", i+1))
 	}
 	names := strings.NewReplacer(pairs...)
-	var story strings.Builder
+	var trace strings.Builder
 	left := 0 // lines omitted since the last one shown
-	for i, shown := range p.shownLines() {
+	for i, shown := range r.shownLines() {
 		if !shown {
 			left++
 			continue
 		}
 		if left > 0 {
-			fmt.Fprintf(&story, "  ... steps that only read, guard or repeat: %d\n", left)
+			fmt.Fprintf(&trace, "  ... steps that only read, guard or repeat: %d\n", left)
 		}
 		left = 0
-		l := p.story[i]
-		fmt.Fprintf(&story, "%*s %s", 1+4*l.role, roleNames[l.role], l.briefText(names))
+		l := r.trace[i]
+		fmt.Fprintf(&trace, "%*s %s", 1+4*l.role, roleNames[l.role], l.briefText(names))
 		if l.waits {
-			story.WriteString(" -> has to wait")
+			trace.WriteString(" -> has to wait")
 		}
 		if l.result != "" {
-			story.WriteString(" -> " + shorten(names.Replace(l.result), maxResult))
+			trace.WriteString(" -> " + shorten(names.Replace(l.result), maxResult))
 		}
 		if l.source != "" {
-			story.WriteString("   (" + l.source + ")")
+			trace.WriteString("   (" + l.source + ")")
 		}
-		story.WriteString("\n")
+		trace.WriteString("\n")
 	}
-	return story.String()
+	return trace.String()
 }
 
 func (l *line) briefText(tokens *strings.Replacer) string {
@@ -115,21 +117,21 @@ func (l *line) briefText(tokens *strings.Replacer) string {
 // shownLines reports which lines of the trace to print. A long trace shows only the first and last
 // in each set of similar reads or other identical steps. The fault, the steps adjacent to it, and
 // every distinct write are always shown, because any of them may be the source of the conflict.
-func (p *play) shownLines() []bool {
-	const shortStory = 40
-	shown := make([]bool, len(p.story))
+func (r *run) shownLines() []bool {
+	const shortTrace = 40
+	shown := make([]bool, len(r.trace))
 	isEvent := func(i int) bool {
-		return i < 0 || i == len(p.story) || p.story[i].step == nil || p.story[i].step.delayed != nil
+		return i < 0 || i == len(r.trace) || r.trace[i].step == nil || r.trace[i].step.delayed != nil
 	}
 	last := map[line]int{}
-	for i, l := range p.story {
+	for i, l := range r.trace {
 		kind := line{role: l.role, text: l.text, result: l.result, waits: l.waits}
 		if l.step != nil && l.step.changesNoData() && !strings.HasPrefix(l.result, errorPrefix) {
 			kind.text, kind.result = shape(l.text), ""
 		}
 		_, repeated := last[kind]
 		last[kind] = i
-		shown[i] = len(p.story) <= shortStory || !repeated || isEvent(i-1) || isEvent(i) || isEvent(i+1)
+		shown[i] = len(r.trace) <= shortTrace || !repeated || isEvent(i-1) || isEvent(i) || isEvent(i+1)
 	}
 	for _, i := range last {
 		shown[i] = true
@@ -153,7 +155,7 @@ func shorten(text string, n int) string {
 
 // describe formats a request or reply value for the trace.
 func describe(value any) string {
-	const most = 80
+	const limit = 80
 	switch v := value.(type) {
 	case nil:
 		return "NULL"
@@ -161,17 +163,17 @@ func describe(value any) string {
 		if !utf8.Valid(v) {
 			return fmt.Sprintf("(%d bytes)", len(v))
 		}
-		return shorten(string(v), most)
+		return shorten(string(v), limit)
 	}
-	return shorten(fmt.Sprint(value), most)
+	return shorten(fmt.Sprint(value), limit)
 }
 
 // length returns the number of steps in the trace.
-func (p *play) length() (steps int) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	for _, q := range p.processes {
-		steps += len(q.taken)
+func (r *run) length() (steps int) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, p := range r.processes {
+		steps += len(p.taken)
 	}
 	return steps
 }
