@@ -69,7 +69,8 @@ func (w *waiter) noteRivals() {
 }
 
 // noteHolder records whether the lock's holder uses version 0.1 or another library, and so cannot
-// wait in line. If it does, this client starts leaving gaps so that it can get the lock again.
+// wait in line. If so, this client starts leaving gaps in which the other client can reacquire the
+// lock.
 //
 // value is the value of the holder's key, or "" if unknown. With [WithOtherLibraries], any holder
 // other than a version 0.1 client counts as another library.

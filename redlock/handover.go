@@ -19,7 +19,7 @@ import (
 //	        timers. The master wakes all waiters and keeps the lock free for 150 ms while the
 //	        live ones respond. This is the roll call in scripts/waiting.lua.
 //	500 ms  The first of the waiters that responded gets the lock.
-//	700 ms  The last check (watchTime) covers a distant waiter that was not yet overdue.
+//	700 ms  The last check (watchTime) covers a distant waiter not yet overdue at 350 ms.
 const (
 	// In its ticket, a waiter requests minReservation plus reservationTrips of its own round trips
 	// to take the lock. The round trips cover the wakeup and an attempt of up to three rounds.
@@ -52,7 +52,8 @@ func (c *core) reservationLife() time.Duration { return c.reservation() + transp
 // guarantee allows a delay of one TTL.
 //
 // If the waiter just found the lock free and requested the handover itself, the limit is only
-// shortReservation, because the lock may already have been free for a full TTL while it slept.
+// shortReservation, because the lock may already have been free for a full TTL while the waiter
+// slept.
 func (w *waiter) reservationLimit() time.Duration {
 	justHandedOver := w.handedOverAt > 0 && w.waited()-w.handedOverAt < shortReservation+transport.OverdueTime
 	if justHandedOver {

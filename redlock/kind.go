@@ -69,7 +69,7 @@ type waiterSteps interface {
 	// adjustPoll sets the kind-specific fields of a poll.
 	adjustPoll(*waiter, *round)
 
-	// refused is called each time the waiter loses a contest.
+	// refused is called after each of the waiter's failed contests.
 	refused(*waiter)
 
 	// returnTicket removes the waiter's ticket from the wait lists after it acquires the lock.

@@ -144,8 +144,8 @@ type markerReply struct {
 // initialize writes an incomplete marker to each master that lacks one, waits for the longest TTL,
 // and then completes the markers. Mutual exclusion is preserved because any lease that a master
 // lost expires during the wait. Token order is preserved because the new markers start from the
-// highest token on a majority of the masters, all marked. That majority intersects every earlier
-// quorum, and its counters never expire.
+// highest token on the marked masters, which must form a majority. That majority intersects every
+// earlier quorum, and its counters never expire.
 func (c initializer) initialize(ctx context.Context, how Initialization) error {
 	n := len(c.servers)
 	begun := c.mark(ctx, func(int) []any { return []any{"begin", fmt.Sprintf("%x", rand.Text())} })

@@ -22,7 +22,8 @@ import (
 //	readers_skip.go      The holders reopen a master that no longer admits new readers.
 
 // maxSplits limits a reader's attempts per contest when the masters admit it but disagree on its
-// token. The disagreement can persist for as long as another reader holds the lock.
+// token. A limit is needed because the disagreement can persist for as long as another reader holds
+// the lock.
 const maxSplits = 8
 
 // reader is the [kind] of a lock with [WithShared].
@@ -66,8 +67,8 @@ func (reader) granted(q *queue.Queue, g *grant, ticket string) { g.queues.PassTi
 // ask runs one round that asks the masters to admit the reader.
 //
 // The proposed token is the masters' time rounded down to a second, so readers that start within
-// the same second propose the same token regardless of which reaches a master first. A reader with
-// writer priority excludes other readers, so it proposes the exact time.
+// the same second propose the same token, and it does not matter which of them reaches a master
+// first. A reader with writer priority excludes other readers, so it proposes the exact time.
 func (reader) ask(ctx context.Context, a *attempt) {
 	r := a.nextRound()
 	a.readerRef().beginRound(r)

@@ -67,7 +67,7 @@ type entries struct {
 }
 
 // join adds a reader to the current entry for key and returns the entry. If there is none, it
-// creates one with the value unused, which must never have been sent in a request.
+// creates one whose value is the second argument, which must never have been sent in a request.
 func (s *entries) join(key entryKey, unused string) *entry {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -199,7 +199,8 @@ func (ref *readerRef) retireEntry() {
 }
 
 // leave removes the reader from its entry and reports whether no readers remain. Only then may the
-// caller send a release, and leave also starts the release retries that former readers postponed.
+// caller send a release. In that case, leave also starts the release retries that former readers
+// postponed.
 func (ref *readerRef) leave() bool {
 	ref.entries.mu.Lock()
 	ref.remove()

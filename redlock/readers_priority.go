@@ -40,8 +40,8 @@ type writerPriority struct {
 // writer does. A reader that has not waited has an empty ticket and no priority.
 func hasWriterPriority(ticket string) bool { return ticket != "" && !transport.Reads(ticket) }
 
-// refused is called each time a waiting reader loses a contest. It takes or drops writer priority
-// when due by replacing the waiter's ticket.
+// refused is called after each of a waiting reader's failed contests. It takes or drops writer
+// priority when due by replacing the waiter's ticket.
 func (k reader) refused(w *waiter) {
 	if !w.ticket.issued() {
 		return
@@ -92,8 +92,8 @@ func (p *writerPriority) attemptIsDue(waited, inLine time.Duration) bool {
 func (p *writerPriority) waitsLikeWriter() bool { return p.active || p.lockedOut }
 
 // awaitsReaders reports whether this waiter is locked out by readers that, according to the poll v,
-// are still there. The waiter then treats them as the lock's holder, even if they hold less than a
-// quorum.
+// are still there. The waiter then treats them as the lock's holder, even if they were found on
+// fewer than a quorum of masters.
 func (p *writerPriority) awaitsReaders(v *pollResult) bool {
 	holder, _ := v.Holder()
 	return p.lockedOut && holder == transport.SharedHolder

@@ -54,8 +54,8 @@ func (w *waiter) setReason(reason error) {
 	w.client.queues.Report(w.name, w.since.Boot, reason)
 }
 
-// withReason returns the error to report for a failure, err. That is err itself, unless the context
-// cut the attempt short before the masters gave a reason. The earlier reason, if any, is used then.
+// withReason returns err unchanged, unless the context cut the attempt short before the masters
+// gave a reason. In that case, it falls back on the earlier reason, if there is one.
 func (a *acquisition) withReason(err, earlier error) error {
 	if earlier == nil || !a.endedByContext(err) || isConclusive(err) {
 		return err

@@ -29,7 +29,7 @@ const (
 	// maxMissedReleases limits the releases tracked per master. Any more are dropped, and their
 	// keys are left to expire.
 	//
-	// Releases that have not reached a quorum are exempt. They cannot outnumber the locks in use,
+	// Releases that a quorum has yet to answer are exempt. They cannot outnumber the locks in use,
 	// because the client acquires no new locks without a quorum.
 	maxMissedReleases = 1024
 

@@ -143,8 +143,8 @@ type revocation struct {
 	// round is the latest round.
 	round *round
 
-	// goneRounds and failedRounds count the most recent consecutive rounds that found the holder
-	// gone and that were not answered by a quorum, respectively.
+	// goneRounds is the current streak of rounds that found the holder gone, and failedRounds is
+	// the current streak of rounds that no quorum answered.
 	goneRounds, failedRounds int
 }
 

@@ -99,7 +99,7 @@ type Trace struct {
 //
 //	debug  requests and each master's reply, extensions, attempts that found the lock held
 //	info   grants, releases
-//	warn   failed attempts, extensions and releases, keys deleted late, a former leader's error
+//	warn   failures to acquire, extend or release; keys deleted late; a former leader's error
 //	error  lost or stuck locks, unfit masters, clients that use different masters
 //
 // Every record about a lock includes the name attribute. The other attributes are op, node (the

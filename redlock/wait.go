@@ -227,8 +227,9 @@ func (w *waiter) awaitTurn() error {
 		if w.priority.attemptIsDue(w.waited(), w.waited()-began) {
 			return nil
 		}
-		// A free lock still counts as free once it is reserved for a client that may never take it.
-		// A slot can be reserved repeatedly for a client that is configured with fewer slots.
+		// A lock that was free still counts as free if it has since been reserved for a client that
+		// may never take it. A slot can be reserved repeatedly for a client that is configured with
+		// fewer slots.
 		reservationMayGoUnused := w.settings.slots > 1 || v.reservedWithoutRollCall()
 		wasFree = v.Free() || wasFree && reservationMayGoUnused
 	}
