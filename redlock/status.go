@@ -53,7 +53,7 @@ func (c *Client) Status(ctx context.Context, name string, opts ...Option) (Statu
 // givenOptions applies opts to zeroed settings, for calls that accept only certain options. The
 // allowed function must zero the settings that the call accepts. Anything still set must have come
 // from an unsupported option, in which case givenOptions returns an ErrInvalid error with refusal
-// as its message.
+// as its message. An option that sets a zero value, such as WithMinHold(0), goes undetected.
 func givenOptions(opts []Option, refusal string, allowed func(*settings)) (given settings, err error) {
 	for _, opt := range opts {
 		if opt.set != nil {

@@ -22,7 +22,8 @@ type Op = transport.Op
 type Trace struct {
 	// Acquiring is called at the start of an acquisition, after the arguments have been validated.
 	// If it returns a non-nil function, that function receives the token or the error when the
-	// acquiring call returns.
+	// acquiring call returns. Acquiring is not called for a nested call that reenters its lock (see
+	// [WithReentrant]) or is refused because it would wait for itself.
 	//
 	// AcquireAll calls Acquiring once for each name it requests. If it has to wait for an earlier
 	// name, it may acquire and release the lock before calling done.
