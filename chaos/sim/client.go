@@ -55,7 +55,7 @@ func (c *client) step(what string) {
 // run acquires the lock, updates the resource and releases the lock, once per round of the plan.
 func (c *client) run() {
 	w := c.world
-	if w.plan.judgesProgress() {
+	if w.plan.checksProgress() {
 		c.serve()
 		return
 	}
@@ -89,8 +89,8 @@ func (s simulated) Think(hold chaos.Hold) error {
 	s.clock.Sleep(workContext(hold, s.world.plan.Work), s.world.plan.Work)
 	s.stepAndStall("check")
 	// A watchdog that promises no validity gives its holder nothing to check.
-	trusts := s.world.scheme.Renews && s.world.scheme.Validity == nil
-	if !trusts && hold.Remaining() <= 0 {
+	skipsCheck := s.world.scheme.Renews && s.world.scheme.Validity == nil
+	if !skipsCheck && hold.Remaining() <= 0 {
 		return redlock.ErrExpired
 	}
 	s.checkLease()
@@ -143,7 +143,7 @@ func (c *client) checkLease() {
 func (w *World) newClient(number int) *client {
 	c := w.newHost(number)
 	c.Polls = !w.plan.Waits
-	if w.scheme.Validity != nil && !w.plan.judgesProgress() {
+	if w.scheme.Validity != nil && !w.plan.checksProgress() {
 		c.monitor = &check.LeaseMonitor{Quorum: w.scheme.Quorum(), Clock: &c.clock, Validity: w.scheme.Validity(TTL)}
 	}
 	if err := c.open(chaos.Env{Masters: c.masters(), Redis: rawRedis{c}, TTL: w.plan.lease()}); err != nil {

@@ -151,16 +151,16 @@ func (b *planBuilder) spread(most time.Duration) time.Duration {
 	return b.upTo(most >> halvings)
 }
 
-// separate calls separateAll in half of the plans.
-func (b *planBuilder) separate() {
+// maybePartition calls partitionClients in half of the plans.
+func (b *planBuilder) maybePartition() {
 	if b.IntN(2) == 0 {
-		b.separateAll()
+		b.partitionClients()
 	}
 }
 
-// separateAll partitions each client from all but a quorum of masters, so that any two clients have
-// few masters in common. Some faults break a lock only in that situation.
-func (b *planBuilder) separateAll() {
+// partitionClients partitions each client from all but a quorum of masters, so that any two clients
+// have few masters in common. Some faults break a lock only in that situation.
+func (b *planBuilder) partitionClients() {
 	if b.masters == b.quorum {
 		return
 	}

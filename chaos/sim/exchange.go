@@ -12,11 +12,11 @@ func (x *exchange) send(timeout time.Duration) {
 	l := x.link
 	w := l.client.world
 	x.deadline = w.kernel.now + l.client.clock.real(timeout)
-	x.sendAgain()
+	x.transmit()
 }
 
-// sendAgain transmits the request without changing the deadline.
-func (x *exchange) sendAgain() {
+// transmit sends or resends the request without changing the deadline.
+func (x *exchange) transmit() {
 	l := x.link
 	k := l.client.world.kernel
 	var to *host
@@ -25,33 +25,33 @@ func (x *exchange) sendAgain() {
 	}
 	if l.loses(&l.loseRequest) {
 		l.trace(false, 0)
-		x.giveUpInTime()
+		x.scheduleTimeout()
 		return
 	}
 	d := l.delay(&l.lateRequest)
 	l.trace(false, d)
-	x.carry(d, to, arriving)
+	x.sendPacket(d, to, arriving)
 	if k.now+d > x.deadline {
-		x.giveUpInTime()
+		x.scheduleTimeout()
 	}
 }
 
-// carry schedules delivery of the request or reply after d. An exchange has at most one packet in
-// flight.
-func (x *exchange) carry(d time.Duration, to *host, at leg) {
+// sendPacket schedules delivery of the request or reply after d. An exchange has at most one packet
+// in flight.
+func (x *exchange) sendPacket(d time.Duration, to *host, at leg) {
 	x.packet = event{host: to, exchange: x, leg: at, owned: true}
 	x.link.client.world.kernel.send(d, &x.packet)
 }
 
-// giveUpInTime schedules the client's timeout. It is called only if no reply can arrive before the
-// deadline.
-func (x *exchange) giveUpInTime() {
-	if x.givesUp || x.over {
+// scheduleTimeout schedules the client's timeout. It is called only if no reply can arrive before
+// the deadline.
+func (x *exchange) scheduleTimeout() {
+	if x.timeoutSet || x.over {
 		return
 	}
-	x.givesUp = true
+	x.timeoutSet = true
 	k := x.link.client.world.kernel
-	k.plan(x.deadline-k.now, event{host: &x.link.client.host, exchange: x, leg: late})
+	k.schedule(x.deadline-k.now, event{host: &x.link.client.host, exchange: x, leg: late})
 }
 
 // proceed handles the arrival of a packet or the client's timeout.
@@ -91,16 +91,16 @@ func (x *exchange) arrive() {
 	}
 	if l.loses(&l.loseReply) {
 		l.trace(true, 0)
-		x.giveUpInTime()
+		x.scheduleTimeout()
 		return
 	}
 	k := l.client.world.kernel
 	d := l.delay(&l.lateReply)
 	l.trace(true, d)
 	if k.now+d > x.deadline {
-		x.giveUpInTime()
+		x.scheduleTimeout()
 	} else {
-		x.carry(d, &l.client.host, next)
+		x.sendPacket(d, &l.client.host, next)
 	}
 }
 
@@ -123,14 +123,14 @@ func (x *exchange) receive(at leg) {
 	case broken:
 		if x.do != nil { // the client library retries the command (go-redis #2985)
 			x.arrived = false
-			x.sendAgain()
+			x.transmit()
 			return
 		}
 		x.err = errBroken
 	}
 	x.over = true
 	if x.do != nil {
-		c.world.kernel.wakeNow(x.caller, x.wakes)
+		c.world.kernel.wakeNow(x.caller, x.waitID)
 		return
 	}
 	x.settle()

@@ -64,7 +64,9 @@ type injection struct {
 	apply    func(w *World, c *client, m *master, amount time.Duration) (story string)
 }
 
-func (i injection) cutsForGood() bool   { return i.kind == chaos.FaultPartition && i.amount == noAmount }
+func (i injection) isPermanentCut() bool {
+	return i.kind == chaos.FaultPartition && i.amount == noAmount
+}
 func (i injection) killsClient() bool   { return i.kind == chaos.FaultKill && !i.onMaster }
 func (i injection) mayUndoWrites() bool { return i.kind == chaos.FaultDataLoss && i.amount == length }
 
@@ -134,14 +136,14 @@ func (w *World) inject(c *client, index int, before string) {
 		w.obstruct(&m.host, 0) // even a lost packet costs a timeout
 	}
 	switch {
-	case kind.cutsForGood():
+	case kind.isPermanentCut():
 		e.Actor, e.Peers = c.name, i.Master
 	case kind.killsClient():
 		e.Kind = chaos.Died
 	case kind.kind == "": // not a fault; it only shapes the load
 		e.Kind = chaos.Said
 	}
-	if e.Kind == chaos.Began && w.plan.judgesProgress() {
+	if e.Kind == chaos.Began && w.plan.checksProgress() {
 		w.recordEnd(e, i.Amount)
 	}
 	w.record(e)

@@ -8,9 +8,9 @@ import "time"
 var lostMemoryAndClock = Fault{
 	Name:  "lost-memory-and-clock",
 	About: "a master whose clock was ahead loses data, so that a token can repeat, or be smaller than an earlier one",
-	Uses:  []injection{cuts, stepsMasterClock, forgetsAll, losesPower},
+	Uses:  []injection{cuts, stepsMasterClock, restartsEmpty, losesPower},
 	Draw: func(b *planBuilder) {
-		b.separateAll()
+		b.partitionClients()
 		master := b.sharedMaster()
 		wrongClock := func(ahead time.Duration) (correction Injection) {
 			b.plan.Faults = append(b.plan.Faults, Injection{Client: "1", Step: 1, Fault: "clock", Master: master, Amount: ahead})

@@ -31,7 +31,7 @@ var masterRestart = Fault{
 	OfMaster: true,
 	Uses:     []injection{cuts, restarts},
 	Draw: func(b *planBuilder) {
-		b.separate()
+		b.maybePartition()
 		b.add("restart", b.master(), 0)
 	},
 }
@@ -44,14 +44,14 @@ var restarts = injection{"restart", chaos.FaultRestart, true, noAmount, func(_ *
 var masterAmnesia = Fault{
 	Name: "master-amnesia", About: "a master is killed and comes back empty",
 	OfMaster: true,
-	Uses:     []injection{cuts, forgetsAll},
+	Uses:     []injection{cuts, restartsEmpty},
 	Draw: func(b *planBuilder) {
-		b.separate()
+		b.maybePartition()
 		b.add("amnesia", b.master(), 0)
 	},
 }
 
-var forgetsAll = injection{"amnesia", chaos.FaultDataLoss, true, noAmount, func(_ *World, _ *client, m *master, _ time.Duration) string {
+var restartsEmpty = injection{"amnesia", chaos.FaultDataLoss, true, noAmount, func(_ *World, _ *client, m *master, _ time.Duration) string {
 	m.restart()
 	m.store.Clear()
 	return "restarts empty"
@@ -62,7 +62,7 @@ var masterPowerLoss = Fault{
 	OfMaster: true,
 	Uses:     []injection{cuts, losesPower},
 	Draw: func(b *planBuilder) {
-		b.separate()
+		b.maybePartition()
 		b.add("power-loss", b.master(), b.lag())
 	},
 }
@@ -76,15 +76,15 @@ var losesPower = injection{"power-loss", chaos.FaultDataLoss, true, length, func
 var failover = Fault{
 	Name: "failover", About: "a master fails over to a replica that lags",
 	OfMaster: true,
-	Uses:     []injection{cuts, forgetsLatest},
+	Uses:     []injection{cuts, failsOver},
 	Draw: func(b *planBuilder) {
-		b.separate()
+		b.maybePartition()
 		b.add("forget", b.master(), b.lag())
 	},
 }
 
-// forgetsLatest replaces the master with a lagging replica that has the same uptime.
-var forgetsLatest = injection{"forget", chaos.FaultDataLoss, true, length, func(w *World, _ *client, m *master, d time.Duration) string {
+// failsOver replaces the master with a lagging replica that has the same uptime.
+var failsOver = injection{"forget", chaos.FaultDataLoss, true, length, func(w *World, _ *client, m *master, d time.Duration) string {
 	m.disconnect()
 	m.store.Revert(w.kernel.now - d)
 	return fmt.Sprintf("fails over to its replica, without the writes of the last %v", d)
@@ -95,7 +95,7 @@ var masterClockForward = Fault{
 	OfMaster: true,
 	Uses:     []injection{cuts, stepsMasterClock},
 	Draw: func(b *planBuilder) {
-		b.separate()
+		b.maybePartition()
 		b.add("clock", b.master(), b.length())
 	},
 }
@@ -105,7 +105,7 @@ var masterClockBack = Fault{
 	OfMaster: true,
 	Uses:     []injection{cuts, stepsMasterClock},
 	Draw: func(b *planBuilder) {
-		b.separate()
+		b.maybePartition()
 		b.add("clock", b.master(), -b.length())
 	},
 }

@@ -67,7 +67,7 @@ var losesReply = injection{"lose-reply", chaos.FaultPacket, true, noAmount, func
 }}
 
 // cuts permanently partitions a client from a master. The master faults use it; see
-// [planBuilder.separate].
+// [planBuilder.maybePartition].
 var cuts = injection{"cut", chaos.FaultPartition, true, noAmount, func(w *World, c *client, m *master, _ time.Duration) string {
 	w.link(c, m).cut = true
 	return "is cut off from"

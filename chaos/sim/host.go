@@ -31,10 +31,10 @@ func (k *kernel) resumeHost(h *host) {
 	stalled, backlog := h.stalled, h.backlog
 	h.stalled, h.backlog = nil, nil
 	for _, next := range stalled { // wake these first, because they may hold a mutex
-		k.wakeSoon(next.process, next.wakes)
+		k.wakeSoon(next.process, next.waitID)
 	}
 	for _, e := range backlog {
-		k.plan(0, e)
+		k.schedule(0, e)
 	}
 }
 
@@ -44,7 +44,7 @@ func (k *kernel) stall() {
 	if p == nil || p.host.paused == 0 && !p.host.crashed && !k.over {
 		return
 	}
-	p.host.stalled = append(p.host.stalled, wakeUp{p, p.wakes})
+	p.host.stalled = append(p.host.stalled, wakeUp{p, p.waitID})
 	k.park(context.Background())
 }
 
@@ -54,7 +54,7 @@ func (k *kernel) crash(h *host) {
 	k.after(0, nil, func() {
 		for i := 0; i < len(k.parked); {
 			if p := k.parked[i]; p.host == h {
-				k.end(p)
+				k.terminate(p)
 				i = 0
 			} else {
 				i++

@@ -10,18 +10,18 @@ import (
 // wait to the next within a single event, so nothing is concurrent. Events run in time order, and
 // simultaneous events run in the order they were scheduled.
 type kernel struct {
-	now     time.Duration
-	planned uint64
-	horizon time.Duration // time of the latest scheduled packet or call
-	queue   queue
-	spare   []*event   // free list of events
-	parked  []*process // blocked processes, in the order they blocked
-	ready   []wakeUp   // processes to resume after the current event
-	idle    []*process // free list of processes
-	running *process
-	events  int  // number of events run so far
-	ran     bool // a process ran during the current event
-	over    bool
+	now       time.Duration
+	scheduled uint64
+	horizon   time.Duration // time of the latest scheduled packet or call
+	queue     queue
+	spare     []*event   // free list of events
+	parked    []*process // blocked processes, in the order they blocked
+	ready     []wakeUp   // processes to resume after the current event
+	idle      []*process // free list of processes
+	running   *process
+	events    int  // number of events run so far
+	ran       bool // a process ran during the current event
+	over      bool
 }
 
 // reset prepares the kernel for another run.
@@ -32,7 +32,7 @@ func (k *kernel) reset() {
 	clear(k.queue)
 	k.ready = k.ready[:0]
 	k.queue = k.queue[:0]
-	k.now, k.horizon, k.planned, k.events, k.ran, k.over = 0, 0, 0, 0, false, false
+	k.now, k.horizon, k.scheduled, k.events, k.ran, k.over = 0, 0, 0, 0, false, false
 }
 
 // close stops the idle coroutines.
@@ -52,7 +52,7 @@ type event struct {
 	do       func()
 	start    *timer
 	wake     *process
-	wakes    int
+	waitID   int
 	exchange *exchange
 	leg      leg
 	owned    bool // belongs to an exchange, which reuses it
@@ -61,12 +61,12 @@ type event struct {
 // after schedules do to run after d on host h, which may be nil.
 func (k *kernel) after(d time.Duration, h *host, do func()) {
 	k.horizon = max(k.horizon, k.at(d))
-	k.plan(d, event{host: h, do: do})
+	k.schedule(d, event{host: h, do: do})
 }
 
-// plan schedules a copy of e to run after d.
-func (k *kernel) plan(d time.Duration, e event) {
-	k.planned++
+// schedule queues a copy of e to run after d.
+func (k *kernel) schedule(d time.Duration, e event) {
+	k.scheduled++
 	var place *event
 	if n := len(k.spare); n > 0 {
 		place, k.spare = k.spare[n-1], k.spare[:n-1]
@@ -75,14 +75,14 @@ func (k *kernel) plan(d time.Duration, e event) {
 	}
 	*place = e
 	place.owned = false
-	k.queue.push(item{k.at(d), k.planned, place})
+	k.queue.push(item{k.at(d), k.scheduled, place})
 }
 
 // send schedules a packet to arrive after d. The event remains owned by its exchange.
 func (k *kernel) send(d time.Duration, packet *event) {
 	k.horizon = max(k.horizon, k.at(d))
-	k.planned++
-	k.queue.push(item{k.at(d), k.planned, packet})
+	k.scheduled++
+	k.queue.push(item{k.at(d), k.scheduled, packet})
 }
 
 // at returns the time d from now, saturating at clock.Forever.
@@ -109,7 +109,7 @@ const maxEvents = 500_000
 // timed faults and pauses. It reports whether it finished within limit and maxEvents. It terminates
 // all processes before returning.
 func (k *kernel) run(limit time.Duration, done func() bool) (complete bool) {
-	defer k.endAll()
+	defer k.terminateAll()
 	for !done() {
 		if !k.advance(limit) {
 			return false
@@ -130,37 +130,37 @@ func (k *kernel) advance(limit time.Duration) bool {
 	case p != nil && p.until.at <= limit:
 		k.now = p.until.at
 		p.until = item{}
-		k.carryOut(&event{host: p.host, wake: p, wakes: p.wakes})
+		k.dispatch(&event{host: p.host, wake: p, waitID: p.waitID})
 	case len(k.queue) > 0 && k.queue[0].at <= limit:
 		next := k.queue.pop()
 		k.now = next.at
-		k.carryOut(next.event)
+		k.dispatch(next.event)
 		k.free(next.event)
 	default:
 		return false
 	}
 	for i := 0; i < len(k.ready); i++ {
 		next := k.ready[i]
-		k.carryOut(&event{host: next.process.host, wake: next.process, wakes: next.wakes})
+		k.dispatch(&event{host: next.process.host, wake: next.process, waitID: next.waitID})
 	}
 	k.ready = k.ready[:0]
 	if k.ran { // otherwise no context can have been canceled
 		k.ran = false
-		k.wakeEnded()
+		k.wakeCanceled()
 	}
 	return true
 }
 
-// endAll marks the run as finished and terminates all processes.
-func (k *kernel) endAll() {
+// terminateAll marks the run as finished and terminates all processes.
+func (k *kernel) terminateAll() {
 	k.over = true
 	for len(k.parked) > 0 {
-		k.end(k.parked[0])
+		k.terminate(k.parked[0])
 	}
 }
 
-// carryOut runs e, unless its host is paused or has crashed.
-func (k *kernel) carryOut(e *event) {
+// dispatch runs e, unless its host is paused or has crashed.
+func (k *kernel) dispatch(e *event) {
 	if e.host != nil {
 		if e.host.crashed {
 			return
@@ -168,7 +168,7 @@ func (k *kernel) carryOut(e *event) {
 		if e.host.paused > 0 {
 			e.host.backlog = append(e.host.backlog, *e)
 			if e.exchange != nil && e.leg == arriving {
-				e.exchange.giveUpInTime()
+				e.exchange.scheduleTimeout()
 			}
 			return
 		}
@@ -180,7 +180,7 @@ func (k *kernel) carryOut(e *event) {
 	case e.start != nil:
 		k.start(e.host, e.start)
 	case e.wake != nil:
-		k.wake(e.wake, e.wakes)
+		k.wake(e.wake, e.waitID)
 	default:
 		e.exchange.proceed(e.leg)
 	}

@@ -75,17 +75,17 @@ func (r *Runner) RunLoad(load Load) LoadOutcome { return r.newJobs(load).run() }
 func (r *Runner) WaitAfter(load Load) LoadOutcome {
 	load.Jobs = func() Job { return Job{At: clock.Forever} }
 	j := r.newJobs(load)
-	j.next, j.timesWait, j.outcome.Wait = Job{}, true, load.Watch
+	j.next, j.measuresWait, j.outcome.Wait = Job{}, true, load.Watch
 	return j.run()
 }
 
 // jobs holds the state of a running Load.
 type jobs struct {
 	Load
-	runner    *Runner
-	world     *World
-	workers   []worker
-	timesWait bool
+	runner       *Runner
+	world        *World
+	workers      []worker
+	measuresWait bool
 
 	next    Job // next job to be assigned to a client
 	planned bool
@@ -134,7 +134,7 @@ func (r *Runner) newJobs(load Load) *jobs {
 
 func (j *jobs) run() LoadOutcome {
 	w, k := j.world, j.world.kernel
-	j.planFault(RunStart)
+	j.scheduleFault(RunStart)
 	j.deliver()
 	for !j.over && k.advance(clock.Forever) {
 		j.outcome.Events += k.events
@@ -142,7 +142,7 @@ func (j *jobs) run() LoadOutcome {
 		j.over = j.over || j.MaxEvents > 0 && j.outcome.Events >= j.MaxEvents
 	}
 	j.over = true
-	k.endAll()
+	k.terminateAll()
 	j.runner.exchanges, j.runner.history, j.runner.clients = w.exchanges, w.history, append(w.spares, w.clients...)
 	return j.outcome
 }
@@ -174,7 +174,7 @@ func (j *jobs) decided() bool { return j.outcome.TwoHolders && j.At.From != RunS
 
 func (j *jobs) assign(c *worker, task int) {
 	j.arrived++
-	j.planFault(TurnStart)
+	j.scheduleFault(TurnStart)
 	c.backlog = append(c.backlog, task)
 	if len(c.backlog) == 1 {
 		j.idle--
@@ -246,16 +246,16 @@ func (j *jobs) observe(e chaos.Event) {
 	}
 	o.LostUpdate = o.LostUpdate || e.Lost
 	switch {
-	case e.Kind == chaos.Acquired && j.timesWait && j.fault == injected:
+	case e.Kind == chaos.Acquired && j.measuresWait && j.fault == injected:
 		o.Wait, j.over = e.At-j.faultAt, true
 	case e.Kind == chaos.Acquired:
-		j.planFault(Grant)
+		j.scheduleFault(Grant)
 	case e.Kind == chaos.Left && j.decided():
 		j.over = len(j.holders) == 0
 	case e.Kind == chaos.Left:
 		j.turns++
-		j.over = j.At.From != RunStart && j.turns > j.At.Turn && !j.timesWait
-		j.planFault(TurnStart)
+		j.over = j.At.From != RunStart && j.turns > j.At.Turn && !j.measuresWait
+		j.scheduleFault(TurnStart)
 	}
 }
 

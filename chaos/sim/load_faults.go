@@ -59,8 +59,8 @@ const (
 	injected
 )
 
-// planFault schedules the fault if reached is its anchor.
-func (j *jobs) planFault(reached Anchor) {
+// scheduleFault schedules the fault if reached is its anchor.
+func (j *jobs) scheduleFault(reached Anchor) {
 	inTurn := j.turns == j.At.Turn && j.arrived > j.At.Turn
 	switch {
 	case j.fault == notDue && reached == j.At.From && (inTurn || reached == RunStart):
@@ -75,7 +75,7 @@ func (j *jobs) inject() {
 	w, k, f := j.world, j.world.kernel, j.Fault
 	j.fault, j.faultAt = injected, k.now
 	k.after(j.Watch, nil, func() { j.over = j.over || !j.decided() })
-	asks := &j.workers[0] // this client is already connected
+	requester := &j.workers[0] // this client is already connected
 	switch m, holder := w.masters[w.random.IntN(j.Masters)], j.holder(); {
 	case f.Kind == MasterDown:
 		m.kill()
@@ -102,10 +102,10 @@ func (j *jobs) inject() {
 	case f.Kind == HolderDies && holder != nil:
 		k.crash(&holder.host)
 		w.record(chaos.Event{Actor: holder.name, Kind: chaos.Died})
-		asks = &j.workers[1]
+		requester = &j.workers[1]
 	}
-	if j.timesWait {
-		j.assign(asks, 0)
+	if j.measuresWait {
+		j.assign(requester, 0)
 	}
 }
 

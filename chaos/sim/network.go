@@ -48,15 +48,15 @@ type exchange struct {
 
 	do     func() // if non-nil, run instead of a batch
 	caller *process
-	wakes  int // identifies the caller's wait
+	waitID int // identifies the caller's wait
 	err    error
 
-	boots    int           // master.boots when the request was sent
-	deadline time.Duration // when the client times out
-	givesUp  bool          // the timeout has been scheduled
-	arrived  bool          // the request reached the remote end
-	counted  bool          // the reply was counted as a client step
-	over     bool          // the client got a reply or gave up
+	boots      int           // master.boots when the request was sent
+	deadline   time.Duration // when the client times out
+	timeoutSet bool          // the timeout has been scheduled
+	arrived    bool          // the request reached the remote end
+	counted    bool          // the reply was counted as a client step
+	over       bool          // the client got a reply or gave up
 }
 
 // A leg is a stage of an exchange.
@@ -80,11 +80,11 @@ var (
 // packets may still refer to them.
 func (l *link) exchange() *exchange {
 	w := l.client.world
-	if w.exchanged == len(w.exchanges) {
+	if w.exchangesUsed == len(w.exchanges) {
 		w.exchanges = append(w.exchanges, new(exchange))
 	}
-	x := w.exchanges[w.exchanged]
-	w.exchanged++
+	x := w.exchanges[w.exchangesUsed]
+	w.exchangesUsed++
 	*x = exchange{link: l}
 	return x
 }
@@ -156,7 +156,7 @@ func (l *link) call(ctx context.Context, do func()) error {
 			x.over = true
 			return err
 		}
-		x.wakes = x.caller.wakes
+		x.waitID = x.caller.waitID
 		k.park(ctx)
 	}
 	return x.err

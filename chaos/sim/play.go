@@ -69,7 +69,7 @@ type backend struct {
 	scenario chaos.Scenario
 	observer host
 	waiting  *process // the blocked observer, which notify wakes
-	wakes    int
+	waitID   int
 	paused   map[*master]time.Duration // when each master's replication was paused
 	clients  []*scriptClient
 }
@@ -85,8 +85,8 @@ func (b *backend) await(timeout time.Duration, condition func() bool) bool {
 		if k.now >= end {
 			return false
 		}
-		b.waiting, b.wakes = k.running, k.running.wakes
-		k.wakeAfter(end-k.now, b.waiting, b.wakes)
+		b.waiting, b.waitID = k.running, k.running.waitID
+		k.wakeAfter(end-k.now, b.waiting, b.waitID)
 		k.park(context.Background())
 	}
 	return true
@@ -95,7 +95,7 @@ func (b *backend) await(timeout time.Duration, condition func() bool) bool {
 // notify makes a pending await recheck its condition.
 func (b *backend) notify() {
 	if b.waiting != nil {
-		b.world.kernel.wakeSoon(b.waiting, b.wakes)
+		b.world.kernel.wakeSoon(b.waiting, b.waitID)
 		b.waiting = nil
 	}
 }

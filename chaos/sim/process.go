@@ -11,23 +11,23 @@ import (
 // A wakeUp wakes a process from one particular wait. It has no effect if that wait is already over.
 type wakeUp struct {
 	process *process
-	wakes   int
+	waitID  int
 }
 
 // A process is a coroutine running on a host.
 type process struct {
-	host    *host
-	job     func()
-	next    func() (struct{}, bool)
-	stop    func()
-	yield   func(struct{}) bool
-	ctx     context.Context // interrupts the wait when done; nil afterward
-	signal  *clock.Signal   // interrupts the wait when set
-	until   item            // sleep deadline, or zero if none
-	wakes   int             // number of waits so far; identifies the current wait
-	parked  bool
-	ended   bool // must exit instead of resuming
-	unwinds bool // is unwinding its stack by panicking; see exit
+	host      *host
+	job       func()
+	next      func() (struct{}, bool)
+	stop      func()
+	yield     func(struct{}) bool
+	ctx       context.Context // interrupts the wait when done; nil afterward
+	signal    *clock.Signal   // interrupts the wait when set
+	until     item            // sleep deadline, or zero if none
+	waitID    int             // number of waits so far; identifies the current wait
+	parked    bool
+	ended     bool // must exit instead of resuming
+	unwinding bool // is unwinding its stack by panicking; see exit
 }
 
 // nextSleeper returns the process that is due to wake before the next event, or nil. Sleeps are
@@ -45,13 +45,13 @@ func (k *kernel) nextSleeper() (first *process) {
 	return first
 }
 
-// wakeEnded wakes the processes whose context is done. Only a running process can cancel a context,
-// so the loop calls wakeEnded after each event in which a process ran.
-func (k *kernel) wakeEnded() {
+// wakeCanceled wakes the processes whose context is done. Only a running process can cancel a
+// context, so the loop calls wakeCanceled after each event in which a process ran.
+func (k *kernel) wakeCanceled() {
 	for _, p := range k.parked {
 		if p.ctx != nil && p.ctx.Err() != nil {
 			p.ctx = nil // wake it only once
-			k.wakeSoon(p, p.wakes)
+			k.wakeSoon(p, p.waitID)
 		}
 	}
 }
@@ -72,7 +72,7 @@ func (t *timer) stop() bool {
 // spawn schedules job to start after d as a new process on h.
 func (k *kernel) spawn(h *host, d time.Duration, job func()) *timer {
 	t := &timer{job: job}
-	k.plan(d, event{host: h, start: t})
+	k.schedule(d, event{host: h, start: t})
 	return t
 }
 
@@ -100,7 +100,7 @@ func (k *kernel) process() *process {
 		for {
 			p.run()
 			p.host, p.job, p.ctx, p.signal = nil, nil, nil, nil
-			p.wakes++ // a stale wake-up for this job must not wake the next one
+			p.waitID++ // a stale wake-up for this job must not wake the next one
 			k.idle = append(k.idle, p)
 			if !yield(struct{}{}) {
 				return
@@ -113,9 +113,9 @@ func (k *kernel) process() *process {
 // run runs the job until it returns or calls exit.
 func (p *process) run() {
 	defer func() {
-		if p.unwinds {
+		if p.unwinding {
 			recover()
-			p.unwinds = false
+			p.unwinding = false
 		}
 	}()
 	p.job()
@@ -129,22 +129,22 @@ func (k *kernel) resume(p *process) {
 	k.running = before
 }
 
-// wake resumes p if it is still in the wait identified by wakes. Only the event loop may call it.
-func (k *kernel) wake(p *process, wakes int) {
-	if p.parked && p.wakes == wakes {
+// wake resumes p if it is still in the wait identified by waitID. Only the event loop may call it.
+func (k *kernel) wake(p *process, waitID int) {
+	if p.parked && p.waitID == waitID {
 		k.unpark(p)
 		k.resume(p)
 	}
 }
 
 // wakeNow wakes p immediately after the current event.
-func (k *kernel) wakeNow(p *process, wakes int) { k.ready = append(k.ready, wakeUp{p, wakes}) }
+func (k *kernel) wakeNow(p *process, waitID int) { k.ready = append(k.ready, wakeUp{p, waitID}) }
 
 // wakeSoon wakes p at the current time, after the events already scheduled for that time.
-func (k *kernel) wakeSoon(p *process, wakes int) { k.wakeAfter(0, p, wakes) }
+func (k *kernel) wakeSoon(p *process, waitID int) { k.wakeAfter(0, p, waitID) }
 
-func (k *kernel) wakeAfter(d time.Duration, p *process, wakes int) {
-	k.plan(d, event{host: p.host, wake: p, wakes: wakes})
+func (k *kernel) wakeAfter(d time.Duration, p *process, waitID int) {
+	k.schedule(d, event{host: p.host, wake: p, waitID: waitID})
 }
 
 // park blocks the running process until it is woken or ctx is done. If the host has crashed or the
@@ -166,13 +166,13 @@ func (k *kernel) park(ctx context.Context) {
 
 // exit terminates the running process immediately. Its deferred functions still run.
 func (p *process) exit() {
-	p.unwinds = true
+	p.unwinding = true
 	panic("sim: the process has ended") // recovered in run
 }
 
 func (k *kernel) unpark(p *process) {
 	p.parked, p.until = false, item{}
-	p.wakes++
+	p.waitID++
 	for i, other := range k.parked {
 		if other == p {
 			k.parked = append(k.parked[:i], k.parked[i+1:]...)
@@ -181,8 +181,8 @@ func (k *kernel) unpark(p *process) {
 	}
 }
 
-// end terminates a parked process.
-func (k *kernel) end(p *process) {
+// terminate makes a parked process exit.
+func (k *kernel) terminate(p *process) {
 	k.unpark(p)
 	p.ended = true
 	k.resume(p)
@@ -197,8 +197,8 @@ func (k *kernel) sleep(ctx context.Context, d time.Duration, signal *clock.Signa
 	}
 	p := k.running
 	if d != clock.Forever {
-		k.planned++
-		p.until = item{at: k.at(d), order: k.planned}
+		k.scheduled++
+		p.until = item{at: k.at(d), order: k.scheduled}
 	}
 	p.signal = signal
 	k.park(ctx)
@@ -211,7 +211,7 @@ func (k *kernel) set(signal *clock.Signal) {
 	for _, p := range k.parked {
 		if p.signal == signal {
 			p.signal = nil
-			k.wakeNow(p, p.wakes)
+			k.wakeNow(p, p.waitID)
 			return
 		}
 	}

@@ -14,8 +14,8 @@ func ProgressFaults() []Fault {
 	return []Fault{
 		progressFault("distances", "clients compete from different distances", func(*planBuilder) {}),
 		progressFault("network-stall", "the network of some clients holds all packets for a moment", (*planBuilder).stall, stalls),
-		progressFault("clients-die", "some clients die together, and their connections close", func(b *planBuilder) { b.endSome(crashes) }, crashes),
-		progressFault("clients-vanish", "some clients vanish together, and their connections stay open", func(b *planBuilder) { b.endSome(vanishes) }, vanishes),
+		progressFault("clients-die", "some clients die together, and their connections close", func(b *planBuilder) { b.killSome(crashes) }, crashes),
+		progressFault("clients-vanish", "some clients vanish together, and their connections stay open", func(b *planBuilder) { b.killSome(vanishes) }, vanishes),
 		progressFault("rolling-restart", "one master after the other reboots, while a client keeps the lock", (*planBuilder).rollingRestart, reboots, stays),
 		leaderFault("leader-vanishes", "a leader vanishes", func(*planBuilder) int { return 0 }),
 		leaderFault("standbys-vanish", "a leader vanishes together with some standbys", func(b *planBuilder) int { return b.plan.Clients - 1 - b.survivors() }),
@@ -23,7 +23,7 @@ func ProgressFaults() []Fault {
 }
 
 func leaderFault(name, about string, standbys func(*planBuilder) int) Fault {
-	f := progressFault(name, about, func(b *planBuilder) { b.endLeader(standbys(b)) }, vanishes)
+	f := progressFault(name, about, func(b *planBuilder) { b.killLeader(standbys(b)) }, vanishes)
 	f.hasLeader = true
 	return f
 }
@@ -94,17 +94,17 @@ func (b *planBuilder) stall() {
 // survivor may wake the rest.
 func (b *planBuilder) survivors() int { return 1 + b.IntN(1+b.IntN(b.plan.Clients-1)) }
 
-// endSome kills several clients simultaneously, as a machine or zone failure would.
-func (b *planBuilder) endSome(how injection) {
+// killSome kills several clients simultaneously, as a machine or zone failure would.
+func (b *planBuilder) killSome(how injection) {
 	at := b.between(100*time.Millisecond, 2*time.Second)
 	for _, i := range b.Perm(b.plan.Clients)[b.survivors():] {
 		b.addAt(at, i+1, how, 0)
 	}
 }
 
-// endLeader gives client 1 time to become the leader, then makes it vanish along with the given
+// killLeader gives client 1 time to become the leader, then makes it vanish along with the given
 // number of standbys.
-func (b *planBuilder) endLeader(standbys int) {
+func (b *planBuilder) killLeader(standbys int) {
 	b.plan.Leads, b.plan.Work, b.plan.Rest = true, 0, 0
 	at := b.between(time.Second, 3*time.Second)
 	b.addAt(at, 1, vanishes, 0)

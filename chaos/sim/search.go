@@ -177,7 +177,7 @@ func (r *Runner) searchNeighbors(scheme chaos.Scheme, plan Plan, atLeast int) *P
 func NearbyBreak(scheme chaos.Scheme, plan Plan) *Plan {
 	var r Runner
 	defer r.Close()
-	timed := plan.judgesProgress() || slices.ContainsFunc(plan.Faults, func(i Injection) bool { return i.Step == 0 })
+	timed := plan.checksProgress() || slices.ContainsFunc(plan.Faults, func(i Injection) bool { return i.Step == 0 })
 	if timed || r.Run(scheme, plan, nil).severity() > 0 {
 		return nil
 	}

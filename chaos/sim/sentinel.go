@@ -155,7 +155,7 @@ func (g *group) switchClients() {
 			continue
 		}
 		l.master = g.master()
-		for _, x := range w.exchanges[:w.exchanged] {
+		for _, x := range w.exchanges[:w.exchangesUsed] {
 			if x.link == l {
 				x.abort()
 			}
@@ -175,6 +175,6 @@ func (x *exchange) abort() {
 	x.boots = -1
 	if !x.over {
 		c := x.link.client
-		c.world.kernel.plan(0, event{host: &c.host, exchange: x, leg: refused})
+		c.world.kernel.schedule(0, event{host: &c.host, exchange: x, leg: refused})
 	}
 }

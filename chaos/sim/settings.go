@@ -52,11 +52,11 @@ func (p *Plan) parseSetting(word string) error {
 
 // checkSettings returns an error if the settings conflict with each other or with the faults.
 func (p Plan) checkSettings() error {
-	if !p.judgesProgress() && (p.Service != Service{} || p.Clients > maxClients) {
+	if !p.checksProgress() && (p.Service != Service{} || p.Clients > maxClients) {
 		return fmt.Errorf("leads, lease=, rest= and more than %d clients need for=", maxClients)
 	}
 	for _, f := range p.Faults {
-		if p.judgesProgress() && !hasProgressBounds(f.Fault) {
+		if p.checksProgress() && !hasProgressBounds(f.Fault) {
 			return fmt.Errorf("a plan with for= judges progress, which has no bounds under the fault %s", f.Fault)
 		}
 	}
@@ -69,7 +69,7 @@ func (p Plan) Fits(scheme chaos.Scheme) error {
 	if err != nil {
 		return err
 	}
-	if p.judgesProgress() && !scheme.Waits {
+	if p.checksProgress() && !scheme.Waits {
 		return errors.New("the lock " + scheme.Name + " has no way to wait, so the simulation cannot judge its progress")
 	}
 	for _, f := range p.Faults {

@@ -30,7 +30,7 @@ func Story(h chaos.History) chaos.History {
 func WriteStory(w io.Writer, scheme chaos.Scheme, plan Plan) error {
 	o := Run(scheme, plan, nil)
 	var b strings.Builder
-	if plan.judgesProgress() {
+	if plan.checksProgress() {
 		fmt.Fprintf(&b, "lock %s, fault %s, lease %v: %s\n", plan.Scheme, plan.Fault, plan.lease(), plan.describeService())
 		b.WriteString(serviceStory(o.History).String())
 	} else {

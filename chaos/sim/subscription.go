@@ -22,13 +22,13 @@ type subscription struct {
 	ctx     context.Context
 	channel string
 	notify  func(message string)
-	pause   time.Duration // backoff before reconnecting
+	backoff time.Duration // delay before reconnecting
 	arrival time.Duration // when the last message arrives; the next cannot overtake it
 }
 
 // Subscribe implements [transport.Subscriber].
 func (l *link) Subscribe(ctx context.Context, channel string, notify func(string)) {
-	s := &subscription{link: l, ctx: ctx, channel: channel, notify: notify, pause: minSubscribePause}
+	s := &subscription{link: l, ctx: ctx, channel: channel, notify: notify, backoff: minSubscribePause}
 	l.master.kernel.after(0, &l.client.host, s.connect)
 }
 
@@ -52,7 +52,7 @@ func (s *subscription) accept() {
 	case m.down:
 		s.disconnect()
 	case s.send(""):
-		s.pause = minSubscribePause
+		s.backoff = minSubscribePause
 		m.subscriptions = append(m.subscriptions, s)
 	default:
 		s.reconnectAfter(pingTimeout)
@@ -86,8 +86,8 @@ func (s *subscription) disconnect() {
 
 func (s *subscription) reconnectAfter(d time.Duration) {
 	c := s.link.client
-	c.world.kernel.after(d+s.pause/2+c.Host.Random(s.pause/2), &c.host, s.connect)
-	s.pause = min(2*s.pause, maxSubscribePause)
+	c.world.kernel.after(d+s.backoff/2+c.Host.Random(s.backoff/2), &c.host, s.connect)
+	s.backoff = min(2*s.backoff, maxSubscribePause)
 }
 
 // closed reports whether the master knows that the client closed the connection. It cannot find out

@@ -35,7 +35,7 @@ func TestFaultsAffectSubscriptions(t *testing.T) {
 		{crashes, false, "+|"},
 		{vanishes, true, "+|"},
 		{restarts, false, "++|b"},
-		{forgetsLatest, false, "++|b"},
+		{failsOver, false, "++|b"},
 		{reboots, false, "+|+b"},
 	} {
 		subscribed, received := false, ""
