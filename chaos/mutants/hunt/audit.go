@@ -17,10 +17,10 @@ type audit struct {
 	reply         transport.Reply
 	before, after keys
 
-	slot     int
-	old, own entry // the client's entry in slot, before and after the request
-	had, has bool
-	done     bool
+	slot                  int
+	old, own              entry // the client's entry in slot, before and after the request
+	heldBefore, heldAfter bool
+	done                  bool
 }
 
 // auditor returns an Auditor that audits each of the client's requests to master.
@@ -34,8 +34,8 @@ func (w *watch) auditor(master int) sim.Auditor {
 				a.forbid(true, exclusion, "uses a slot that the lock does not have")
 				return
 			}
-			a.old, a.had = a.before.find(a.slot, r.Value)
-			a.own, a.has = a.after.find(a.slot, r.Value)
+			a.old, a.heldBefore = a.before.find(a.slot, r.Value)
+			a.own, a.heldAfter = a.after.find(a.slot, r.Value)
 			a.checkEntries()
 			a.checkCounters()
 			a.checkMarks()
@@ -64,7 +64,7 @@ func (a *audit) forbid(happened bool, property, what string) {
 func (a *audit) is(ops ...transport.Op) bool { return slices.Contains(ops, a.Op) }
 
 // admits reports whether the request created the client's entry.
-func (a *audit) admits() bool { return a.has && !a.had }
+func (a *audit) admits() bool { return a.heldAfter && !a.heldBefore }
 
 // checkEntries checks how the request changed the holders' entries and their leases.
 func (a *audit) checkEntries() {
@@ -79,13 +79,13 @@ func (a *audit) checkEntries() {
 	creates := a.is(transport.OpAcquire, transport.OpRepair)
 	holds := creates || a.is(transport.OpConfirm, transport.OpExtend)
 	renews := a.admits() || a.done && (a.is(transport.OpExtend) || a.Shared && holds)
-	a.forbid(a.done && holds && !a.has, exclusion, "is done without the key")
-	a.forbid(a.has && a.own.life < a.old.life || renews && a.own.life < a.TTL, exclusion, "shortens the lease")
+	a.forbid(a.done && holds && !a.heldAfter, exclusion, "is done without the key")
+	a.forbid(a.heldAfter && a.own.life < a.old.life || renews && a.own.life < a.TTL, exclusion, "shortens the lease")
 	a.forbid(a.own.life > max(a.old.life, a.TTL), progress, "keeps the key beyond the lease")
 	a.forbid(a.admits() && a.Joins, validity, "restores the lost entry of another reader")
 	a.forbid(a.admits() && !creates, tidiness, "creates the key")
-	a.forbid(a.is(transport.OpRelease) && a.has, tidiness, "leaves the key")
-	a.forbid(a.is(transport.OpRelease) && a.done != a.had, validity, "has the wrong answer")
+	a.forbid(a.is(transport.OpRelease) && a.heldAfter, tidiness, "leaves the key")
+	a.forbid(a.is(transport.OpRelease) && a.done != a.heldBefore, validity, "has the wrong answer")
 }
 
 // checkCounters checks that no counter decreased and that a granted token matches its counter.
@@ -100,7 +100,7 @@ func (a *audit) checkCounters() {
 	if a.is(transport.OpConfirm) {
 		token = a.Token
 	}
-	a.forbid(!a.has, tokens, "gives a token to a client without the key")
+	a.forbid(!a.heldAfter, tokens, "gives a token to a client without the key")
 	current := token == counter || a.Shared && token == a.before.marked
 	a.forbid(!current || a.Shared && a.own.token != token, tokens, "gives a token that is not the counter")
 	a.forbid(a.admits() && !a.Shared && counter == a.before.counters[a.slot], tokens, "does not count")
@@ -130,13 +130,13 @@ func (a *audit) checkAdmission() {
 	}
 	if joins := a.Shared && a.done; !a.admits() && !joins {
 		offered := a.reply.Survey != nil && a.reply.Survey.Offered >= 0
-		a.forbid(!a.has && !a.Joins && (offered || a.after.isFree(a.slot)), progress, "refuses a lock that is free or offered")
+		a.forbid(!a.heldAfter && !a.Joins && (offered || a.after.isFree(a.slot)), progress, "refuses a lock that is free or offered")
 		return
 	}
 	passes := func(ticket string) bool {
 		return ticket != "" && (a.Ticket == "" || ticket < a.Ticket) && !(a.Shared && transport.Reads(ticket))
 	}
-	a.forbid(passes(a.before.heir(a.slot)), fairness, "takes the reservation of an earlier waiter")
+	a.forbid(passes(a.before.reservedFor(a.slot)), fairness, "takes the reservation of an earlier waiter")
 	a.forbid(a.before.writerFirst && slices.ContainsFunc(a.before.tickets, passes), fairness, "passes a waiting writer")
 	a.forbid(a.AnySlot && a.Ticket == "" && len(a.after.tickets) > 0, fairness, "gives a slot to a newcomer while clients wait")
 }
@@ -145,11 +145,11 @@ func (a *audit) checkAdmission() {
 func (a *audit) checkHandover() {
 	t, waiting := a.trial, a.after.tickets
 	for slot := range t.search.kind.slots {
-		handsOver := a.Wake && (a.is(transport.OpLeave) || a.had && slot == a.slot)
+		handsOver := a.Wake && (a.is(transport.OpLeave) || a.heldBefore && slot == a.slot)
 		a.forbid(handsOver && a.after.isFree(slot) && len(waiting) > 0, progress, "hands a free lock to no waiter")
 		// Readers are exempt: the last one reserves the lock even for an unresponsive writer.
-		if heir := a.after.heir(slot); heir != a.before.heir(slot) && !a.Shared {
-			a.forbid(t.crashed != nil && t.crashed.isTicket(heir), progress, "reserves the lock for a client without a connection")
+		if reservedFor := a.after.reservedFor(slot); reservedFor != a.before.reservedFor(slot) && !a.Shared {
+			a.forbid(t.crashed != nil && t.crashed.isTicket(reservedFor), progress, "reserves the lock for a client without a connection")
 		}
 	}
 }
@@ -164,7 +164,7 @@ func (a *audit) checkList() {
 	// or when a writer has failed to renew its priority.
 	own := func(ticket string) bool { return ticket == a.Value || ticket == a.Ticket }
 	staysTaken := a.Slots == 0 && !a.before.isFree(0) && slices.Equal(a.before.entries, a.after.entries)
-	takesOverPriority := a.is(transport.OpWait) && a.after.writerFirst && !a.trial.search.calm
+	takesOverPriority := a.is(transport.OpWait) && a.after.writerFirst && !a.trial.search.faultFree
 	for _, ticket := range before {
 		if silentWriter := !transport.Reads(ticket) && ticket < a.Value; silentWriter && takesOverPriority {
 			continue

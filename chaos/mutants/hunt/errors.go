@@ -9,10 +9,10 @@ import (
 
 const brokenName = "a broken lock"
 
-// askForBroken makes the client repeatedly request, in the background, a lock whose counters are
-// not numbers. The masters reject these requests with an error, and some of them share a batch with
-// the client's regular requests.
-func (w *watch) askForBroken() {
+// requestBrokenLock makes the client repeatedly request, in the background, a lock whose counters
+// are not numbers. The masters reject these requests with an error, and some of them share a batch
+// with the client's regular requests.
+func (w *watch) requestBrokenLock() {
 	w.env.Clock.AfterFunc(0, func() {
 		for master := range masterCount {
 			w.env.Redis.Do(context.Background(), master, "SET", transport.CounterKey(brokenName), "no number")

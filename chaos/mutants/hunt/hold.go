@@ -23,8 +23,8 @@ type hold struct {
 func (h *hold) begin() *hold {
 	h.grant.returned = true
 	h.watch.trial.holds = append(h.watch.trial.holds, h)
-	h.told(h.Lock.Remaining())
-	h.awaitEnd()
+	h.checkValidity(h.Lock.Remaining())
+	h.checkExpiry()
 	return h
 }
 
@@ -51,13 +51,13 @@ func (h *hold) Remaining() time.Duration {
 	if valid && remaining == 0 {
 		h.watch.trial.violated(validity, "the context of a lock that has ended is valid")
 	}
-	h.told(remaining)
+	h.checkValidity(remaining)
 	return remaining
 }
 
-// told checks the remaining validity reported to the holder against what the holder is entitled to
-// rely on.
-func (h *hold) told(remaining time.Duration) {
+// checkValidity checks the remaining validity reported to the holder against what the holder is
+// entitled to rely on.
+func (h *hold) checkValidity(remaining time.Duration) {
 	t, left := h.watch.trial, h.watch.left(h.grant)
 	if remaining == 0 {
 		h.ended = true
@@ -95,20 +95,20 @@ func (h *hold) told(remaining time.Duration) {
 func (w *watch) checkRemaining(g *grant) {
 	for _, h := range w.trial.holds {
 		if h.grant == g {
-			h.told(h.Lock.Remaining())
+			h.checkValidity(h.Lock.Remaining())
 		}
 	}
 }
 
-// awaitEnd checks that the lock's context is canceled when the granted lease expires. It watches a
-// derived context, which only the lock's timer can cancel.
-func (h *hold) awaitEnd() {
+// checkExpiry checks that the lock's context is canceled when the granted lease expires. It watches
+// a derived context, which only the lock's timer can cancel.
+func (h *hold) checkExpiry() {
 	derived, cancel := context.WithCancel(h.ctx)
 	after := h.watch.env.Clock.AfterFunc
 	after(h.watch.left(h.grant), func() {
 		if h.watch.left(h.grant) > 0 {
 			cancel()
-			h.awaitEnd()
+			h.checkExpiry()
 			return
 		}
 		// After a pause, all overdue timers fire at the same instant, so check slightly later.
@@ -129,7 +129,7 @@ func (h *hold) Release(ctx context.Context) error {
 	}
 	t.holds = slices.DeleteFunc(t.holds, func(other *hold) bool { return other == h })
 	err := h.Lock.Release(ctx)
-	if err != nil && t.search.calm {
+	if err != nil && t.search.faultFree {
 		t.violated(endurance, "a release without a fault: %v", err)
 	}
 	switch t.search.tidy {

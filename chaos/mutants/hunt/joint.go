@@ -13,11 +13,11 @@ import (
 // therefore share entries on the masters.
 func jointSearches() []search {
 	all := []search{
-		{name: "calm", draw: clients(3, 2), exclusive: true, waiterRules: waiterRules{calm: true, unused: reservation + 2*moment}},
+		{name: "calm", draw: clients(3, 2), exclusive: true, waiterRules: waiterRules{faultFree: true, unused: reservation + 2*moment}},
 		{name: "lost", draw: loseSome, exclusive: true, tidy: noKey},
 		{name: "late", draw: contended(mixedFaults), extend: 20 * ttl, counting: true, exclusive: true,
-			waiterRules: waiterRules{givesUp: true, echoes: true}},
-		{name: "vanish", draw: contended(mixedFaultsAndVanish), extend: 20 * ttl, counting: true, waiterRules: waiterRules{echoes: true}},
+			waiterRules: waiterRules{givesUp: true, duplicates: true}},
+		{name: "vanish", draw: contended(mixedFaultsAndEvict), extend: 20 * ttl, counting: true, waiterRules: waiterRules{duplicates: true}},
 	}
 	for i := range all {
 		s := &all[i]
@@ -54,7 +54,7 @@ func (c *waiter) useJointly(ctx context.Context, name string) {
 	if err != nil {
 		return
 	}
-	if t := c.trial; t.search.calm && h.reads() && c.pick(4) == 0 {
+	if t := c.trial; t.search.faultFree && h.reads() && c.pick(4) == 0 {
 		c.env.Clock.Sleep(ctx, ttl)
 		c.noteRelease(h.call)
 		t.holds = slices.DeleteFunc(t.holds, func(other *hold) bool { return other == h })
@@ -73,7 +73,7 @@ const maxEntries = 2
 // holders' entries remain.
 func (c *waiter) checkEntries(delay time.Duration) {
 	t, changed := c.trial, c.now()
-	if n := len(c.heldValues()); n > maxEntries && t.search.calm {
+	if n := len(c.heldValues()); n > maxEntries && t.search.faultFree {
 		t.violated(economy, "the %s have %d entries", c.jointOwner(), n)
 	}
 	c.changed = changed
@@ -116,7 +116,7 @@ func (w *watch) checkJointRequest(r *transport.Request) {
 	}
 	for _, g := range w.grants {
 		// After a pause, an expired attempt's request may be sent after the release.
-		if r.Op == transport.OpAcquire && g.Value == r.Value && slices.Contains(g.released[:], true) && t.search.calm {
+		if r.Op == transport.OpAcquire && g.Value == r.Value && slices.Contains(g.released[:], true) && t.search.faultFree {
 			t.violated(exclusion, "a reader asks with the released value %q", r.Value)
 		}
 	}

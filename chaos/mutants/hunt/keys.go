@@ -74,8 +74,8 @@ func (k *keys) isFree(slot int) bool {
 	return !slices.ContainsFunc(k.entries, func(e entry) bool { return e.slot == slot })
 }
 
-// heir returns the ticket for which slot is reserved, or "" if there is none.
-func (k *keys) heir(slot int) string {
+// reservedFor returns the ticket for which slot is reserved, or "" if there is none.
+func (k *keys) reservedFor(slot int) string {
 	for _, e := range k.entries {
 		if ticket, ok := strings.CutPrefix(e.value, transport.ReservedPrefix); ok && e.slot == slot {
 			return ticket
@@ -102,11 +102,11 @@ func (h *hold) checkKeys(remaining time.Duration) {
 // it holds.
 func (c *waiter) checkLeftovers(ended *call) {
 	t := c.trial
-	if !t.search.calm && t.search.tidy != noKey {
+	if !t.search.faultFree && t.search.tidy != noKey {
 		return
 	}
 	delay, calls := tidyAfter, c.calls
-	if t.search.calm {
+	if t.search.faultFree {
 		delay = moment
 	}
 	if t.search.joint {
@@ -117,11 +117,11 @@ func (c *waiter) checkLeftovers(ended *call) {
 		if held < 0 && c.now()-ended.released < delay {
 			return // the release may be in flight, and schedules its own check
 		}
-		idle := t.search.calm && t.search.callers == 0 && c.calls == calls && held < 0
+		idle := t.search.faultFree && t.search.callers == 0 && c.calls == calls && held < 0
 		for master := range masterCount {
 			k := c.peek(master, t.lock)
 			for _, e := range k.entries {
-				holds := held >= 0 && (t.holds[held].Slot() == e.slot || !t.search.calm)
+				holds := held >= 0 && (t.holds[held].Slot() == e.slot || !t.search.faultFree)
 				if redlock.OwnerOf(e.value) == ended.owner && !holds || idle && c.isTicket(e.value) {
 					t.violated(tidiness, "master %c keeps %q in slot %d after %s", 'A'+master, e.value, e.slot, ended.owner)
 				}

@@ -51,12 +51,12 @@ func main() {
 }
 
 func run() int {
-	schedules := flag.Int("schedules", 1000, "how many schedules to play of each search; a quarter of that with waiters, whose schedules are longer")
-	first := flag.Uint64("seed", 0, "the seed of the first")
-	only := flag.String("search", "", "only this search, or those that match a pattern such as slots-*")
-	property := flag.String("property", "", "only violations of this property")
-	flag.StringVar(&active.Mutant, "mutant", "", "switch this mutant on, in a build that has it")
-	tell := flag.Bool("story", false, "tell what happened, step by step")
+	schedules := flag.Int("schedules", 1000, "number of schedules to run per search; searches with waiters are slower and run a quarter as many")
+	first := flag.Uint64("seed", 0, "seed of the first schedule")
+	only := flag.String("search", "", "run only this search, or those matching a pattern such as slots-*")
+	property := flag.String("property", "", "report only violations of this property")
+	flag.StringVar(&active.Mutant, "mutant", "", "enable this mutant, if the build contains it")
+	verbose := flag.Bool("story", false, "print every event and reply")
 	flag.Parse()
 
 	all := searches()
@@ -83,10 +83,10 @@ func run() int {
 			if s.hasWaiters() && 4*(seed-*first) >= uint64(*schedules) {
 				continue
 			}
-			r := trial{search: &s, only: *property, tells: *tell}
+			r := trial{search: &s, only: *property, verbose: *verbose}
 			plan := s.plan(seed)
 			o := runner.Run(r.scheme(), plan, r.note)
-			r.judge(o)
+			r.checkHistory(o)
 			played++
 			if r.found == nil {
 				continue

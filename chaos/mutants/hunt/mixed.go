@@ -117,7 +117,7 @@ func (w *watch) maybeRepeat(request *transport.Request, g *grant) {
 		}
 	}
 	again := *request
-	w.env.Clock.AfterFunc(w.upTo(ttl), func() { w.direct.Send(&again, nobody{}) })
+	w.env.Clock.AfterFunc(w.upTo(ttl), func() { w.direct.Send(&again, discard{}) })
 }
 
 // pick returns a random number in [0, n).
@@ -135,7 +135,7 @@ func (w *watch) upTo(most time.Duration) time.Duration {
 // mixedFaults injects a few delayed or lost packets, client pauses and master hangs. In half of the
 // schedules each client can reach only its own majority, so two clients may have just one master in
 // common.
-func mixedFaults(d *drawing) {
+func mixedFaults(d *planBuilder) {
 	if d.IntN(2) == 0 {
 		split(d)
 	}
@@ -155,9 +155,9 @@ func mixedFaults(d *drawing) {
 	}
 }
 
-// mixedFaultsAndVanish is like mixedFaults, but masters also lose their lock keys while keeping
+// mixedFaultsAndEvict is like mixedFaults, but masters also lose their lock keys while keeping
 // their counters.
-func mixedFaultsAndVanish(d *drawing) {
+func mixedFaultsAndEvict(d *planBuilder) {
 	mixedFaults(d)
 	for range 1 + d.IntN(4) {
 		at := d.place()

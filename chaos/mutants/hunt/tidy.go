@@ -6,14 +6,14 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/sim"
 )
 
-// A tidying specifies when a key that outlives its release or its failed attempt counts as a
+// A cleanupRule specifies when a key that outlives its release or its failed attempt counts as a
 // violation.
-type tidying int
+type cleanupRule int
 
 const (
 	// anyKey permits leftover keys, because faults may have dropped the release or delayed the
 	// acquire until after it.
-	anyKey tidying = iota
+	anyKey cleanupRule = iota
 	// noReturn forbids the key if the master confirmed the release and no request that could set
 	// the key was in flight.
 	noReturn

@@ -7,8 +7,8 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// A counted is the value of a slot's counter as reported by a master.
-type counted struct {
+// A slotCounter is the value of a slot's counter as reported by a master.
+type slotCounter struct {
 	slot  int
 	token redlock.Token
 }
@@ -18,10 +18,10 @@ func (w *watch) noteCounter(master int, g *grant, call *transport.Call) {
 	if call.Reply.Status != transport.Done || call.Op != transport.OpAcquire && call.Op != transport.OpConfirm {
 		return
 	}
-	if g.counted == nil {
-		g.counted = map[counted]uint{}
+	if g.counters == nil {
+		g.counters = map[slotCounter]uint{}
 	}
-	g.counted[counted{slotOf(call.Request, call.Reply), call.Reply.Token}] |= 1 << master
+	g.counters[slotCounter{slotOf(call.Request, call.Reply), call.Reply.Token}] |= 1 << master
 }
 
 // checkToken checks the token of a new grant. The earlier argument is the number of grants that had
@@ -40,7 +40,7 @@ func (t *trial) checkToken(h *hold, earlier int) {
 			t.violated(tokens, "token %d was granted after %d had been", token, other.Token())
 		}
 	}
-	if masters := bits.OnesCount(h.grant.counted[counted{h.Slot(), token}]); masters < majority {
+	if masters := bits.OnesCount(h.grant.counters[slotCounter{h.Slot(), token}]); masters < majority {
 		t.violated(tokens, "only %d masters have counted token %d in slot %d", masters, token, h.Slot())
 	}
 	t.granted = append(t.granted, h)

@@ -38,7 +38,7 @@ const (
 type trial struct {
 	search  *search
 	only    string // the only property to check; empty means all
-	tells   bool   // print every event and reply
+	verbose bool   // print every event and reply
 	found   *violation
 	holds   []*hold // locks granted and not yet released
 	granted []*hold // all locks, in the order they were returned
@@ -87,7 +87,7 @@ func (t *trial) scheme() chaos.Scheme {
 		var err error
 		w.client, err = redlock.NewOver(w.masters(), opts...)
 		if t.search.errors {
-			w.askForBroken()
+			w.requestBrokenLock()
 		}
 		if t.search.hasWaiters() {
 			t.clients[env.Client] = w
@@ -104,7 +104,7 @@ const schemeName = "redlock"
 
 // note handles each simulation event.
 func (t *trial) note(e chaos.Event) {
-	if t.tells {
+	if t.verbose {
 		fmt.Println(e)
 	}
 	stops := e.Kind == chaos.Died || e.Kind == chaos.Began && e.Fault == chaos.FaultPause
@@ -116,8 +116,8 @@ func (t *trial) note(e chaos.Event) {
 	}
 }
 
-// judge checks the history of the finished trial.
-func (t *trial) judge(o sim.Outcome) {
+// checkHistory checks the history of the finished trial.
+func (t *trial) checkHistory(o sim.Outcome) {
 	v := o.Verdict
 	if v.Corruptions > 0 {
 		t.violated(damage, "%d updates lost, %d stale writes accepted", v.LostUpdates, v.StaleWrites)

@@ -40,7 +40,7 @@ func (t *trial) end(c *call, granted bool) {
 			t.checkOrder(c, other, now)
 		}
 	}
-	if !t.search.calm {
+	if !t.search.faultFree {
 		return
 	}
 	switch waited := now - c.began; {

@@ -9,17 +9,17 @@ import (
 
 // waiterRules holds the settings for a search in which every client is a [waiter].
 type waiterRules struct {
-	kind    kind
-	longest time.Duration // upper bound on each holder's random work time
-	callers int           // maximum number of additional callers per client
-	eager   bool          // clients request the lock again right after releasing it
-	givesUp bool          // some callers wait only briefly, or not at all
-	races   bool          // all clients call TryAcquire at the same moment
-	joint   bool          // a client's readers share entries
-	echoes  bool          // the network duplicates requests
+	kind       kind
+	longest    time.Duration // upper bound on each holder's random work time
+	callers    int           // maximum number of additional callers per client
+	eager      bool          // clients request the lock again right after releasing it
+	givesUp    bool          // some callers wait only briefly, or not at all
+	races      bool          // all clients call TryAcquire at the same moment
+	joint      bool          // a client's readers share entries
+	duplicates bool          // the network duplicates requests
 
-	calm bool // no faults are injected
-	fair bool // waiters must get the lock in arrival order
+	faultFree bool // no faults are injected
+	fair      bool // waiters must get the lock in arrival order
 	// unused bounds how long the lock may stay available to its next waiter. Zero means no bound.
 	unused time.Duration
 	// requests bounds the requests per call, not counting polls for each new holder and lease. Zero
@@ -42,7 +42,7 @@ func waiterSearches() (all []search) {
 			all = append(all, s)
 		}
 	}
-	return append(all, search{name: "readers-rejoin", draw: contended(splitAndForget), guard: chaos.NoGuard, rejoin: true, exclusive: true,
+	return append(all, search{name: "readers-rejoin", draw: contended(splitAndWipe), guard: chaos.NoGuard, rejoin: true, exclusive: true,
 		waiterRules: waiterRules{kind: kind{name: "readers", slots: 1, readers: 3}, longest: ttl / 2}})
 }
 
@@ -56,17 +56,17 @@ func waiterSearchesOf(k kind) []search {
 	}
 	return []search{
 		{name: "calm", draw: clients(5, 2), exclusive: true,
-			waiterRules: waiterRules{longest: short, calm: true, fair: true, unused: soon, requests: 8}},
+			waiterRules: waiterRules{longest: short, faultFree: true, fair: true, unused: soon, requests: 8}},
 		{name: "eager", draw: clients(3, 12), exclusive: true,
-			waiterRules: waiterRules{eager: true, calm: true, fair: true, unused: soon}},
+			waiterRules: waiterRules{eager: true, faultFree: true, fair: true, unused: soon}},
 		{name: "callers", draw: clients(3, 2), exclusive: true,
-			waiterRules: waiterRules{longest: short, callers: 3, calm: true, fair: true, unused: soon}},
+			waiterRules: waiterRules{longest: short, callers: 3, faultFree: true, fair: true, unused: soon}},
 		{name: "giving-up", draw: clients(5, 2), exclusive: true,
-			waiterRules: waiterRules{longest: short, givesUp: true, calm: true, fair: true, unused: soon}},
+			waiterRules: waiterRules{longest: short, givesUp: true, faultFree: true, fair: true, unused: soon}},
 		{name: "race", draw: clients(4, 1), work: ttl / 2, exclusive: true,
-			waiterRules: waiterRules{races: true, calm: true}},
+			waiterRules: waiterRules{races: true, faultFree: true}},
 		{name: "long", draw: clients(4, 2), extend: 20 * ttl, exclusive: true, lasting: true,
-			waiterRules: waiterRules{longest: 7 * ttl, calm: true, fair: true, unused: soon, requests: 8}},
+			waiterRules: waiterRules{longest: 7 * ttl, faultFree: true, fair: true, unused: soon, requests: 8}},
 		{name: "minority-down", draw: minorityDown, exclusive: true,
 			waiterRules: waiterRules{longest: short, unused: ttl}},
 		{name: "stop", draw: oneStops, exclusive: true,
@@ -80,21 +80,21 @@ func waiterSearchesOf(k kind) []search {
 		{name: "unreachable", draw: oneIsUnreachable, lease: 5 * quiet, timeout: ttl / 8, exclusive: true,
 			waiterRules: waiterRules{longest: short, unused: 3 * quiet}},
 		{name: "late", draw: contended(mixedFaults), extend: 20 * ttl, counting: true, exclusive: true,
-			waiterRules: waiterRules{longest: ttl, givesUp: true, echoes: true}},
-		{name: "vanish", draw: contended(splitAndVanish), extend: 20 * ttl, counting: true,
-			waiterRules: waiterRules{longest: ttl / 2, givesUp: true, echoes: true}},
-		{name: "repair", draw: vanishTwice, work: 4 * ttl, extend: 20 * ttl, lasting: true},
+			waiterRules: waiterRules{longest: ttl, givesUp: true, duplicates: true}},
+		{name: "vanish", draw: contended(splitAndEvict), extend: 20 * ttl, counting: true,
+			waiterRules: waiterRules{longest: ttl / 2, givesUp: true, duplicates: true}},
+		{name: "repair", draw: evictTwice, work: 4 * ttl, extend: 20 * ttl, lasting: true},
 	}
 }
 
 // clients returns a generator of fault-free schedules with up to the given number of clients.
-func clients(most, rounds int) func(*drawing) {
-	return func(d *drawing) { d.plan.Clients, d.plan.Rounds = most-d.IntN(2), rounds }
+func clients(most, rounds int) func(*planBuilder) {
+	return func(d *planBuilder) { d.plan.Clients, d.plan.Rounds = most-d.IntN(2), rounds }
 }
 
 // contended returns a generator that injects the same faults as draw, with more clients than slots.
-func contended(draw func(*drawing)) func(*drawing) {
-	return func(d *drawing) {
+func contended(draw func(*planBuilder)) func(*planBuilder) {
+	return func(d *planBuilder) {
 		d.plan.Clients = 3
 		draw(d)
 		d.plan.Rounds, d.plan.Work = 2, 0
@@ -102,7 +102,7 @@ func contended(draw func(*drawing)) func(*drawing) {
 }
 
 // minorityDown partitions all clients from one or two masters.
-func minorityDown(d *drawing) {
+func minorityDown(d *planBuilder) {
 	clients(4, 2)(d)
 	for _, master := range d.Perm(masterCount)[:1+d.IntN(2)] {
 		for client := range d.plan.Clients {
@@ -112,13 +112,13 @@ func minorityDown(d *drawing) {
 }
 
 // oneStops pauses one client, leaving its connections open.
-func oneStops(d *drawing) {
+func oneStops(d *planBuilder) {
 	clients(5, 1)(d)
 	d.inject(d.place(), "pause", -1, quiet+ttl)
 }
 
 // manyStop pauses all but two clients during the first hold, leaving their connections open.
-func manyStop(d *drawing) {
+func manyStop(d *planBuilder) {
 	d.plan.Clients, d.plan.Rounds = 7, 1
 	for i, client := range d.Perm(d.plan.Clients)[2:] {
 		d.inject(place{client: strconv.Itoa(1 + client)}, "pause", -1, 2*quiet)
@@ -127,14 +127,14 @@ func manyStop(d *drawing) {
 }
 
 // oneCrashes kills one client, which may be a waiter or the holder.
-func oneCrashes(d *drawing) {
+func oneCrashes(d *planBuilder) {
 	clients(4, 1)(d)
 	d.inject(d.place(), "crash", -1, 0)
 }
 
 // oneIsUnreachable temporarily drops all of one client's packets, so that it may miss the masters'
 // notification.
-func oneIsUnreachable(d *drawing) {
+func oneIsUnreachable(d *planBuilder) {
 	clients(3, 1)(d)
 	at, length := d.place(), d.upTo(ttl)
 	for master := range masterCount {
@@ -143,7 +143,7 @@ func oneIsUnreachable(d *drawing) {
 }
 
 // loseSome drops a few requests, replies and messages.
-func loseSome(d *drawing) {
+func loseSome(d *planBuilder) {
 	clients(4, 2)(d)
 	at, fault := d.place(), []string{"lose-request", "lose-reply"}[d.IntN(2)]
 	d.injectEach(at, fault, d.Perm(masterCount)[:1+d.IntN(masterCount)], 0)
