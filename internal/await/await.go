@@ -1,4 +1,4 @@
-// Package await waits for conditions, and for work that runs in parallel.
+// Package await provides helpers that wait for conditions and for concurrent work.
 package await
 
 import (
@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// Sleep waits for d. If ctx ends first, Sleep returns the cause.
+// Sleep waits for d. If ctx is done first, it returns the context's cause.
 func Sleep(ctx context.Context, d time.Duration) error {
 	select {
 	case <-time.After(d):
@@ -18,7 +18,8 @@ func Sleep(ctx context.Context, d time.Duration) error {
 	}
 }
 
-// Until calls done now and after each interval, until it returns true. If ctx ends first, Until returns the cause.
+// Until calls done immediately and then once per interval until it returns true. If ctx is done
+// first, Until returns the context's cause.
 func Until(ctx context.Context, interval time.Duration, done func() bool) error {
 	tick := time.NewTicker(interval)
 	defer tick.Stop()
@@ -32,7 +33,7 @@ func Until(ctx context.Context, interval time.Duration, done func() bool) error 
 	return nil
 }
 
-// Each calls f for all items in parallel, and joins the errors.
+// Each calls f concurrently for every item and returns the joined errors.
 func Each[T any](items []T, f func(T) error) error {
 	errs := make([]error, len(items))
 	var running sync.WaitGroup
@@ -43,7 +44,8 @@ func Each[T any](items []T, f func(T) error) error {
 	return errors.Join(errs...)
 }
 
-// All calls f with the numbers below n, in parallel. The first error cancels the other calls, and All returns it.
+// All calls f concurrently for each i in [0, n) and waits for the calls to return. The first error
+// cancels the other calls and is returned.
 func All(ctx context.Context, n int, f func(ctx context.Context, i int) error) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
