@@ -1,7 +1,9 @@
-// Package change plans the way from one list of masters to another, for clients that go on taking locks.
+// Package change plans a migration from one list of masters to another while clients continue to
+// acquire locks.
 //
-// Clients of two neighboring steps run side by side, so all their quorums must share a master. Clients of steps that are further apart share
-// none, so a wait must separate them. docs/design/proofs/changes.md has the proof.
+// Clients from two consecutive steps run side by side, so every pair of their quorums must share a
+// master. Steps that are further apart have no such overlap and must be separated by a wait. See
+// docs/design/proofs/changes.md for the proof.
 package change
 
 import (
@@ -11,23 +13,24 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// A Setup is what all clients of one step use.
+// A Setup is the configuration used by all clients in one step of a migration.
 type Setup struct {
-	Masters []string // each once; a server has the same name in all setups
+	Masters []string // no duplicates; a server has the same name in every setup
 	Quorum  int
 }
 
-// Spare returns how many masters may be down.
+// Spare returns the number of masters that can be down without losing the quorum.
 func (s Setup) Spare() int { return len(s.Masters) - s.Quorum }
 
-// Overlap returns how many masters a quorum of a and a quorum of b share at least. The setups fit together if that is above 0.
+// Overlap returns the minimum number of masters shared by a quorum of a and a quorum of b. The
+// setups are compatible if the result is positive.
 func Overlap(a, b Setup) int {
 	shared := len(a.Masters) + len(b.Masters) - len(union(a, b))
 	return max(shared-a.Spare()-b.Spare(), 0)
 }
 
-// Plan returns the setups to deploy, of which the last is to. Each step survives as many masters that are down, and as many faulty ones, as
-// the weaker of from and to.
+// Plan returns the sequence of setups to deploy, ending with to. Each step tolerates as many
+// unavailable masters, and as many faulty ones, as the weaker of from and to.
 func Plan(from, to Setup) []Setup {
 	needed := min(Overlap(from, from), Overlap(to, to))
 	if Overlap(from, to) >= needed {
@@ -48,15 +51,18 @@ func union(a, b Setup) []string {
 	return all
 }
 
-// Times has what the wait after a step depends on. Clocks and counters are offsets from one clock, and cover the old and the new masters.
+// Times holds the values that determine how long to wait after a step. Clocks and counters are
+// given as offsets from a single reference clock and cover both the old and the new masters.
 type Times struct {
-	Lease, MinHold   time.Duration // the longest of any client
-	Slowest, Fastest time.Duration // of the masters' clocks
-	Counter          time.Duration // the largest counter, as a time; at most Fastest if none is ahead
+	Lease, MinHold   time.Duration // longest used by any client
+	Slowest, Fastest time.Duration // slowest and fastest master clocks
+	Counter          time.Duration // largest counter, as a time; at most Fastest if none is ahead
 }
 
-// Wait returns how long a step must last after the last client of the step before has ended. By then, the locks of that client have ended,
-// and every master has counted above its tokens for one lease. For so long, a reader that has died keeps a lower token alive.
+// Wait returns how long a step must remain in place after the last client from the previous step
+// exits. By then that client's locks have expired, and every master has been issuing tokens higher
+// than the client's for a full lease, which is how long a crashed reader can keep a lower token in
+// use.
 func (t Times) Wait() time.Duration {
 	lead := max(t.Fastest+transport.Tolerance, t.Counter) - (t.Slowest - transport.Tolerance)
 	return (max(t.MinHold, lead+1+t.Lease) + time.Second - 1).Truncate(time.Second)
