@@ -1,6 +1,7 @@
 //go:build unix
 
-// Package child starts processes that never outlive their parent, and removes the folders of parents that were killed.
+// Package child starts processes that never outlive their parent. It also removes the temporary
+// folders left behind by parents that were killed.
 package child
 
 import (
@@ -16,19 +17,21 @@ import (
 	"github.com/quorumlock/quorumlock/internal/await"
 )
 
-// Process is a child process. Start gives it a process group of its own, so that Ctrl-C reaches only the parent, which ends its
-// children in its own order. On Linux the kernel kills the child when the parent ends, even if the parent is killed.
+// A Process is a child process. [Start] puts it in its own process group so that Ctrl-C reaches
+// only the parent, which can then shut down its children in the order it chooses. On Linux, the
+// kernel kills the child when the parent exits or is killed.
 type Process struct {
 	cmd  *exec.Cmd
-	done chan struct{} // closed when the process has ended and was waited for
-	err  error         // the result of waiting for it; valid when done is closed
+	done chan struct{} // closed once the process has exited and been reaped
+	err  error         // result of cmd.Wait; valid once done is closed
 }
 
-// Start starts cmd. It keeps the attributes of cmd.SysProcAttr and adds its own.
+// Start starts cmd in a new process group. It adds to cmd.SysProcAttr rather than replacing it.
 func Start(cmd *exec.Cmd) (*Process, error) { return start(cmd, true) }
 
-// StartMember starts cmd in the process group of this process, so that a signal to the group reaches both. The methods that send
-// signals do not work, because the group is not the child's.
+// StartMember starts cmd in the caller's process group, so that a signal sent to the group reaches
+// both processes. The methods that send signals do not work on the returned Process, because the
+// child is not a group leader.
 func StartMember(cmd *exec.Cmd) (*Process, error) { return start(cmd, false) }
 
 func start(cmd *exec.Cmd, ownGroup bool) (*Process, error) {
@@ -38,8 +41,9 @@ func start(cmd *exec.Cmd, ownGroup bool) (*Process, error) {
 	p := &Process{cmd: cmd, done: make(chan struct{})}
 	started := make(chan error)
 	go func() {
-		// The kernel kills the child when the thread that started it ends, even if the parent lives on (golang/go #27505).
-		// So this goroutine keeps its thread until the child has ended.
+		// The kernel kills the child when the thread that started it exits, even if the parent
+		// process is still running (golang/go #27505), so hold on to this thread until the child
+		// exits.
 		runtime.LockOSThread()
 		defer runtime.UnlockOSThread()
 		err := cmd.Start()
@@ -58,16 +62,16 @@ func start(cmd *exec.Cmd, ownGroup bool) (*Process, error) {
 // PID returns the process ID.
 func (p *Process) PID() int { return p.cmd.Process.Pid }
 
-// Done returns a channel that is closed when the process has ended.
+// Done returns a channel that is closed when the process exits.
 func (p *Process) Done() <-chan struct{} { return p.done }
 
-// Err returns how the process ended. Call it when Done is closed.
+// Err returns the result of [exec.Cmd.Wait]. It must not be called until Done is closed.
 func (p *Process) Err() error { return p.err }
 
-// State returns the exit state of the process. Call it when Done is closed.
+// State returns the process's exit state. It must not be called until Done is closed.
 func (p *Process) State() *os.ProcessState { return p.cmd.ProcessState }
 
-// Ended reports whether the process has ended.
+// Ended reports whether the process has exited.
 func (p *Process) Ended() bool {
 	select {
 	case <-p.done:
@@ -77,7 +81,7 @@ func (p *Process) Ended() bool {
 	}
 }
 
-// Signal sends a signal to the process and to the processes that it has started.
+// Signal sends sig to the child's process group, which includes the processes it started.
 func (p *Process) Signal(sig syscall.Signal) error {
 	if p.Ended() {
 		return fmt.Errorf("process %d has ended: %v", p.PID(), p.err)
@@ -88,12 +92,14 @@ func (p *Process) Signal(sig syscall.Signal) error {
 	return nil
 }
 
-// signalTimeout bounds the wait for the effect of SIGKILL and SIGSTOP. Only the kernel can delay them.
+// signalTimeout limits how long to wait for SIGKILL or SIGSTOP to take effect. Only the kernel can
+// delay these signals.
 const signalTimeout = 10 * time.Second
 
-// Kill sends SIGKILL and returns when the process has ended. It returns nil if the process had ended before.
+// Kill sends SIGKILL and waits for the process to exit. It returns nil if the process has already
+// exited.
 func (p *Process) Kill(ctx context.Context) error {
-	// The signal fails for a process that is just ending: with ESRCH, or with EPERM on macOS.
+	// Signaling a process that is already exiting fails with ESRCH, or with EPERM on macOS.
 	failure := p.Signal(syscall.SIGKILL)
 	if p.Ended() {
 		return nil
@@ -108,7 +114,7 @@ func (p *Process) Kill(ctx context.Context) error {
 	}
 }
 
-// Stop sends SIGSTOP and returns when the kernel has stopped the process, which happens a moment later.
+// Stop sends SIGSTOP and waits for the kernel to suspend the process, which takes a moment.
 func (p *Process) Stop(ctx context.Context) error {
 	if err := p.Signal(syscall.SIGSTOP); err != nil {
 		return err
@@ -118,7 +124,7 @@ func (p *Process) Stop(ctx context.Context) error {
 	if err := await.Until(ctx, time.Millisecond, func() bool { return isStopped(p.PID()) || p.Ended() }); err != nil {
 		return fmt.Errorf("process %d still runs after SIGSTOP: %w", p.PID(), err)
 	}
-	return p.Signal(0) // fails if it has ended
+	return p.Signal(0) // fails if the process exited instead
 }
 
 // Continue sends SIGCONT to a stopped process.

@@ -7,17 +7,18 @@ import (
 	"syscall"
 )
 
-// dieWithParent makes the kernel kill the child when its parent ends.
+// dieWithParent arranges for the kernel to kill the child when its parent exits.
 func dieWithParent(attr *syscall.SysProcAttr) { attr.Pdeathsig = syscall.SIGKILL }
 
 // isStopped reports whether SIGSTOP has taken effect on a process.
 func isStopped(pid int) bool { return state(pid) == 'T' }
 
-// isZombie reports whether a process has ended, but still has its ID because its parent has not waited for it.
+// isZombie reports whether a process has exited but has not yet been reaped by its parent.
 func isZombie(pid int) bool { return state(pid) == 'Z' }
 
-// state returns the kernel's letter for the state of a process, or 0 if there is no such process. The letter follows the
-// command's name, which is in parentheses and may contain any character (proc(5)).
+// state returns the one-letter state of a process, or 0 if there is no such process. In the stat
+// file, the state follows the command name, which is parenthesized and may contain any character.
+// See proc(5).
 func state(pid int) byte {
 	stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
 	if _, after, ok := bytes.Cut(stat[bytes.LastIndexByte(stat, ')')+1:], []byte(" ")); err == nil && ok && len(after) > 0 {

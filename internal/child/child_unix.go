@@ -4,10 +4,10 @@ package child
 
 import "syscall"
 
-// dieWithParent does nothing: only Linux can kill a child when its parent ends.
+// dieWithParent is a no-op, because only Linux can kill a child when its parent exits.
 func dieWithParent(*syscall.SysProcAttr) {}
 
-// isStopped relies on the signal: there is no /proc to look at.
+// isStopped assumes that SIGSTOP has taken effect, since there is no /proc to consult.
 func isStopped(int) bool { return true }
 
 func isZombie(int) bool { return false }

@@ -8,14 +8,16 @@ import (
 	"os/exec"
 )
 
-// Dialog is a child process that reads requests and prints replies of type R, both as lines of JSON.
+// A Dialog is a child process that reads requests from standard input and writes replies of type R
+// to standard output, both as newline-delimited JSON.
 type Dialog[R any] struct {
 	*Process
 	Requests *json.Encoder
 	Replies  chan R
 }
 
-// StartDialog starts cmd. isReply sees each line as it arrives, and returns false for one that does not reply to a request.
+// StartDialog starts cmd. It calls isReply for each line of output as it arrives. Lines for which
+// isReply returns false are not sent on Replies.
 func StartDialog[R any](cmd *exec.Cmd, isReply func(R) bool) (*Dialog[R], error) {
 	stdin, err1 := cmd.StdinPipe()
 	stdout, err2 := cmd.StdoutPipe()

@@ -12,10 +12,11 @@ import (
 	"syscall"
 )
 
-// A parent that is killed cannot clean up. So folders and containers carry the name of the process that owns them, and a
-// later process removes them.
+// A parent that is killed cannot clean up after itself, so folders and containers are labeled with
+// the process that owns them, and a later process removes the abandoned ones.
 
-// Owner returns a name for this process that no other running process has, on this machine or another.
+// Owner returns a name for the current process that is unique among running processes, even across
+// machines.
 func Owner() string { return ownerOf(os.Getpid()) }
 
 func ownerOf(pid int) string {
@@ -26,26 +27,30 @@ func ownerOf(pid int) string {
 	return fmt.Sprintf("%s/%d", host, pid)
 }
 
-// HasEnded reports whether an owner was a process of this machine that has ended.
+// HasEnded reports whether owner, a name returned by [Owner], identifies a process that ran on this
+// machine and has exited.
 func HasEnded(owner string) bool {
 	pid, err := strconv.Atoi(owner[strings.LastIndexByte(owner, '/')+1:])
 	return err == nil && owner == ownerOf(pid) && PIDHasEnded(pid)
 }
 
-// PIDHasEnded reports whether no process with this ID runs. A process that has ended keeps its ID until its parent has waited for it.
+// PIDHasEnded reports whether no running process has the given ID. A zombie, which keeps its ID
+// until its parent reaps it, does not count as running.
 func PIDHasEnded(pid int) bool {
 	return errors.Is(syscall.Kill(pid, 0), syscall.ESRCH) || isZombie(pid)
 }
 
 const (
 	dirPrefix = "quorumlock-"
-	ownerFile = "owner" // in each such folder, with the name of its owner
+	ownerFile = "owner" // file in each temporary folder that identifies its owner
 )
 
-// TempDir creates a temporary folder that this process owns. The caller removes it.
+// TempDir creates a temporary folder owned by the current process. The caller is responsible for
+// removing it.
 func TempDir() (string, error) { return TempDirIn("") }
 
-// TempDirIn is TempDir in the user's home folder or, if parent is "", in the usual place.
+// TempDirIn is like [TempDir] but creates the folder in parent, which must be either the user's
+// home folder or "" for the default location.
 func TempDirIn(parent string) (string, error) {
 	dir, err := os.MkdirTemp(parent, dirPrefix)
 	if err == nil {
@@ -57,11 +62,12 @@ func TempDirIn(parent string) (string, error) {
 	return dir, nil
 }
 
-// RemoveAbandonedDirs removes the folders that TempDir and TempDirIn created for processes that have ended.
+// RemoveAbandonedDirs removes folders created by [TempDir] or [TempDirIn] whose owners have exited.
 func RemoveAbandonedDirs() error {
 	files, err := filepath.Glob(filepath.Join(os.TempDir(), dirPrefix+"*", ownerFile))
 	if home, noHome := os.UserHomeDir(); noHome == nil {
-		inHome, _ := filepath.Glob(filepath.Join(home, dirPrefix+"*", ownerFile)) // the name of a home need not be a valid pattern
+		// Ignore the error, because the home path may not be a valid pattern.
+		inHome, _ := filepath.Glob(filepath.Join(home, dirPrefix+"*", ownerFile))
 		files = append(files, inHome...)
 	}
 	for _, file := range files {

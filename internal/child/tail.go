@@ -6,12 +6,13 @@ import (
 	"sync"
 )
 
-// Tail keeps the end of what a process writes, for errors about the process.
+// A Tail is an io.Writer that retains a process's most recent output for use in error messages.
 type Tail struct {
 	mu   sync.Mutex
 	text []byte
 }
 
+// Write appends b, discarding all but the last 16 KiB of output. It never fails.
 func (t *Tail) Write(b []byte) (int, error) {
 	const most = 16 << 10
 	t.mu.Lock()
@@ -21,7 +22,8 @@ func (t *Tail) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-// String returns the last lines. If a Go program has panicked, it returns the reason, which is above the stack.
+// String returns the last few lines of output. If a Go program panicked, it returns the panic
+// message instead, since the last lines would show only the stack trace.
 func (t *Tail) String() string {
 	const most = 5
 	t.mu.Lock()

@@ -6,12 +6,12 @@ import (
 	"time"
 )
 
-// Version runs a command that prints the version of an optional program, and returns its output.
-// It gives up after 20 s, so that a program that hangs counts as one that does not work.
+// Version runs a command that prints an optional program's version and returns its output. It times
+// out after 20 seconds, so a program that hangs is treated as broken.
 func Version(program string, args ...string) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, program, args...)
-	cmd.WaitDelay = time.Second // the child of a wrapper that hangs keeps the output open
+	cmd.WaitDelay = time.Second // a hung wrapper's child may hold the output pipe open
 	return cmd.Output()
 }
