@@ -1,8 +1,8 @@
-// Package dial connects to a master whose host name may have several IP addresses.
+// Package dial connects to masters whose host names may resolve to several IP addresses.
 //
-// A net.Dialer tries the addresses of one family in turn, and gives each at least 2 s. With the
-// short dial timeout of a lock, it never gets past a silent address. A [Dialer] lets its attempts
-// overlap instead, as RFC 8305 describes.
+// A [net.Dialer] tries the addresses in one family sequentially and allows each at least 2 seconds.
+// With the short dial timeout that a lock needs, it never gets past an unresponsive address. A
+// [Dialer] overlaps its attempts instead, as described in RFC 8305.
 package dial
 
 import (
@@ -15,25 +15,27 @@ import (
 	"time"
 )
 
-// DefaultTimeout is the time to connect if the user has chosen none.
+// DefaultTimeout is the dial timeout used when none is configured.
 const DefaultTimeout = time.Second
 
-// maxHeadStart is how long an attempt runs alone before the next address is tried as well.
+// maxHeadStart is the longest an attempt runs before the next address is tried in parallel.
 const maxHeadStart = 250 * time.Millisecond
 
-// A Func opens a connection. It has the signature of a dialer in the options of go-redis.
+// A Func opens a connection. Its signature matches the Dialer option in go-redis.
 type Func = func(ctx context.Context, network, addr string) (net.Conn, error)
 
-// A Dialer opens connections to the first address of a name that answers.
+// A Dialer connects to whichever of a host's addresses responds first.
 type Dialer struct {
-	Timeout time.Duration // for the look-up, TCP and TLS together; no limit unless it is positive
+	// Timeout limits the total time for the DNS lookup and the TCP and TLS handshakes. If it is
+	// zero or negative, there is no limit.
+	Timeout time.Duration
 
-	// TLS returns the configuration for a new connection, which must have a ServerName. The
-	// connection has no TLS if the function or its result is nil.
+	// TLS returns the configuration for a new connection, with ServerName set. If TLS is nil or
+	// returns nil, the connection is not encrypted.
 	TLS func() *tls.Config
 }
 
-// Dial is a [Func].
+// Dial connects to addr on the named network. It can be used as a [Func].
 func (d Dialer) Dial(ctx context.Context, network, addr string) (net.Conn, error) {
 	if d.Timeout > 0 {
 		var cancel context.CancelFunc
@@ -51,7 +53,8 @@ func (d Dialer) Dial(ctx context.Context, network, addr string) (net.Conn, error
 	return Encrypt(ctx, conn, config)
 }
 
-// Encrypt adds TLS to a connection. It closes the connection if the handshake fails.
+// Encrypt performs a TLS client handshake on conn and returns the encrypted connection. It closes
+// conn if the handshake fails.
 func Encrypt(ctx context.Context, conn net.Conn, config *tls.Config) (net.Conn, error) {
 	encrypted := tls.Client(conn, config)
 	if err := encrypted.HandshakeContext(ctx); err != nil {
@@ -62,7 +65,7 @@ func Encrypt(ctx context.Context, conn net.Conn, config *tls.Config) (net.Conn, 
 }
 
 func connect(ctx context.Context, network, addr string) (net.Conn, error) {
-	// The dialer of go-redis has the same settings.
+	// Match the settings of the default go-redis dialer.
 	keepAlive := net.KeepAliveConfig{Enable: true, Idle: 30 * time.Second, Interval: 5 * time.Second, Count: 3}
 	plain := &net.Dialer{KeepAliveConfig: keepAlive}
 	if !HasName(network, addr) {
@@ -75,15 +78,15 @@ func connect(ctx context.Context, network, addr string) (net.Conn, error) {
 	return First(ctx, plain.DialContext, network, addrs...)
 }
 
-// HasName reports whether an address has a host name, and not an IP address or a path.
+// HasName reports whether addr contains a host name rather than an IP address or a socket path.
 func HasName(network, addr string) bool {
 	host, _, err := net.SplitHostPort(addr)
 	_, notIP := netip.ParseAddr(host)
 	return strings.HasPrefix(network, "tcp") && err == nil && host != "" && notIP != nil
 }
 
-// LookUp returns the IP addresses of a host name, each with the port. It returns at least one, or
-// an error.
+// LookUp resolves the host name in addr and returns its addresses in ip:port form. If the error is
+// nil, there is at least one address.
 func LookUp(ctx context.Context, network, addr string) (addrs []string, err error) {
 	host, port, err := net.SplitHostPort(addr)
 	if err != nil {
@@ -104,14 +107,14 @@ func LookUp(ctx context.Context, network, addr string) (addrs []string, err erro
 	return addrs, nil
 }
 
-// First returns the first connection that succeeds, and closes the others. It begins with the
-// first address, and adds the next one whenever an attempt has failed or has had its head start.
-// It returns when ctx ends, even if connect ignores ctx.
+// First dials addrs in order, returns the first connection to succeed, and closes any others. It
+// starts the next attempt whenever one fails or uses up its head start. First returns as soon as
+// ctx is done, even if connect ignores ctx.
 func First(ctx context.Context, connect Func, network string, addrs ...string) (net.Conn, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	headStart := maxHeadStart
-	if deadline, ok := ctx.Deadline(); ok { // the last address must get its turn
+	if deadline, ok := ctx.Deadline(); ok { // leave time to try the last address
 		headStart = min(headStart, time.Until(deadline)/time.Duration(len(addrs)))
 	}
 	type result struct {
@@ -150,8 +153,8 @@ func First(ctx context.Context, connect Func, network string, addrs ...string) (
 	return nil, firstErr
 }
 
-// HandOver returns a dialer that returns an open connection, and then no other. Call discard in the
-// end, in case nothing has taken the connection.
+// HandOver returns a dial function that returns conn on the first call and fails thereafter. The
+// caller must eventually call discard, which closes conn if it was never used.
 func HandOver(conn net.Conn) (connect Func, discard func()) {
 	open := make(chan net.Conn, 1)
 	open <- conn

@@ -5,8 +5,8 @@ import (
 	"syscall"
 )
 
-// winsock has the codes that a socket returns on Windows. There, the constants of package syscall
-// are invented values that match no real error. No other system has codes this large.
+// winsock maps syscall constants to the codes that sockets return on Windows, where the constants
+// are made-up values that match no real error. No other system uses codes this large.
 var winsock = map[syscall.Errno]syscall.Errno{
 	syscall.EAFNOSUPPORT:  10047,
 	syscall.EADDRINUSE:    10048,
@@ -15,7 +15,8 @@ var winsock = map[syscall.Errno]syscall.Errno{
 	syscall.ECONNREFUSED:  10061,
 }
 
-// IsErrno reports whether the error of a socket has one of these causes, even on Windows.
+// IsErrno reports whether the socket error err matches any of causes. Unlike [errors.Is], it also
+// works on Windows.
 func IsErrno(err error, causes ...syscall.Errno) bool {
 	for _, cause := range causes {
 		if errors.Is(err, cause) || errors.Is(err, winsock[cause]) {

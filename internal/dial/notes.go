@@ -6,33 +6,34 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// EmptyHostWarning completes a sentence that begins with the name of a master.
+// EmptyHostWarning is the warning for a URL with no host. It is meant to follow the master's name.
 const EmptyHostWarning = "its URL has an empty host, perhaps from a variable that is not set; " +
 	"an empty host means localhost, so each machine may lock on a Redis of its own"
 
-// A URLError says what is wrong with the URL of a master.
+// A URLError describes a problem with a master's URL.
 type URLError string
 
 func (e URLError) Error() string { return string(e) }
 
-// Notes say what the options of a go-redis client would not show. They are in NodeAddress, which
-// go-redis needs only for maintenance notifications, and those are off.
+// These notes record facts that cannot otherwise be recovered from a go-redis client's options.
+// They are appended to NodeAddress, which go-redis uses only for maintenance notifications, a
+// feature we disable.
 const (
-	emptyHostNote = "(empty host)" // go-redis turns it into localhost
+	emptyHostNote = "(empty host)" // go-redis replaces an empty host with localhost
 	ownDialerNote = "(own dialer)"
 )
 
-// NoteEmptyHost notes in the options that their URL lacks a host.
+// NoteEmptyHost records that o was parsed from a URL with no host.
 func NoteEmptyHost(o *redis.Options) { o.NodeAddress += emptyHostNote }
 
-// HasEmptyHost reports whether the options have the note of [NoteEmptyHost].
+// HasEmptyHost reports whether o was marked by [NoteEmptyHost].
 func HasEmptyHost(o *redis.Options) bool { return strings.Contains(o.NodeAddress, emptyHostNote) }
 
-// Apply makes d the dialer of the options.
+// Apply configures o to dial with d.
 func (d Dialer) Apply(o *redis.Options) {
 	o.Dialer = d.Dial
 	o.NodeAddress += ownDialerNote
 }
 
-// HasDialer reports whether the options come from [Dialer.Apply].
+// HasDialer reports whether o was configured by [Dialer.Apply].
 func HasDialer(o *redis.Options) bool { return strings.Contains(o.NodeAddress, ownDialerNote) }
