@@ -1,8 +1,9 @@
 // Package failover connects to the master of a Sentinel group.
 //
-// A [Group] is a dialer for an ordinary go-redis client. The failover client of go-redis does not
-// suit a lock with short timeouts: it stays with one Sentinel even if that hangs or is cut off with
-// the former master, and it expects the name of the first Sentinel in every certificate.
+// A [Group] acts as the dialer for an ordinary go-redis client. The go-redis failover client is
+// unsuitable for a lock with short timeouts: it sticks to one Sentinel even if that Sentinel hangs
+// or is partitioned along with the former master, and it expects every certificate to match the
+// first Sentinel's host name.
 package failover
 
 import (
@@ -22,44 +23,46 @@ import (
 	"github.com/quorumlock/quorumlock/internal/dial"
 )
 
-// A Group is a master that Sentinels watch. It asks the Sentinels only while it has a connection to
-// the master or opens one, so it ends with the go-redis client that uses it.
+// A Group is a master monitored by Sentinels. It polls the Sentinels only while a connection to the
+// master is open or being dialed, so closing the go-redis client that uses it also stops the
+// polling.
 type Group struct {
 	MasterName string
 	Sentinels  []string // sorted, so that their order in a URL does not matter
-	EmptyHost  bool     // the URL lacks the host of a Sentinel
+	EmptyHost  bool     // whether the URL omits a Sentinel's host
 
-	// The login of the Sentinels, as the URL has it.
+	// Username and Password are the Sentinel credentials from the URL.
 	Username, Password string
 
-	// Login returns the present login for a Sentinel that needs one. If it is nil, that is the
-	// login of the URL.
+	// Login returns the current credentials for a Sentinel that requires authentication. If Login
+	// is nil, Username and Password are used.
 	Login func() (username, password string)
 
-	// Dialer has the timeout and the TLS configuration for the Sentinels and the master. The group
-	// chooses the ServerName.
+	// Dialer supplies the timeout and TLS configuration for both the Sentinels and the master. The
+	// Group sets ServerName itself.
 	Dialer dial.Dialer
 
 	mu    sync.Mutex
-	users int    // open connections, and calls of Dial
-	watch *watch // nil without users
+	users int    // number of open connections plus calls in progress
+	watch *watch // nil if users is 0
 }
 
-// groupMark is in the name of every group, and in no address.
+// groupMark appears in every group's name but never in an address.
 const groupMark = " (Sentinel "
 
-// String returns the name of the master in messages. A failover does not change it. It has the
-// address of one Sentinel, because many groups are named mymaster.
+// String returns the name used for the master in messages, which is stable across failovers. It
+// includes one Sentinel's address because many groups are named mymaster.
 func (g *Group) String() string { return g.MasterName + groupMark + g.Sentinels[0] + ")" }
 
-// Apply makes the options of a go-redis client lead to the group's master.
+// Apply configures o to connect to the group's master.
 func (g *Group) Apply(o *redis.Options) { o.Addr, o.Dialer = g.String(), g.Dial }
 
-// IsGroup reports whether options come from [Group.Apply]. go-redis marks its own failover client by the address too.
+// IsGroup reports whether o was configured by [Group.Apply]. It looks for a marker in the address,
+// which is also how go-redis identifies its own failover client.
 func IsGroup(o *redis.Options) bool { return strings.Contains(o.Addr, groupMark) }
 
-// Dial is a [dial.Func] that ignores the given address. It connects to the master that the Sentinels
-// name, and closes that connection as soon as they name another master.
+// Dial is a [dial.Func] that connects to the master reported by the Sentinels rather than to the
+// given address. The connection is closed as soon as they report a different master.
 func (g *Group) Dial(ctx context.Context, _, given string) (net.Conn, error) {
 	if answer, isQuestion := questions.Load(given); isQuestion {
 		answer.(func(*Group))(g)
@@ -91,13 +94,13 @@ func (g *Group) Dial(ctx context.Context, _, given string) (net.Conn, error) {
 	return conn, nil
 }
 
-// DialServer is a [dial.Func] that connects to one Sentinel or replica of the group.
+// DialServer is a [dial.Func] that connects to a specific Sentinel or replica in the group.
 func (g *Group) DialServer(ctx context.Context, _, addr string) (net.Conn, error) {
 	return g.connect(ctx, addr, func(tcp *net.TCPConn) net.Conn { return tcp })
 }
 
-// A masterConn keeps the methods of a TCP connection, with which go-redis finds out that an idle
-// connection was closed.
+// A masterConn is a connection with a custom Close method. It embeds *net.TCPConn because go-redis
+// needs that type's methods to detect that an idle connection has been closed.
 type masterConn struct {
 	*net.TCPConn
 	close func() error
@@ -105,7 +108,7 @@ type masterConn struct {
 
 func (c *masterConn) Close() error { return c.close() }
 
-// timeout bounds a call of Dial, and each question to a Sentinel.
+// timeout returns the time limit for a call to Dial and for each Sentinel query.
 func (g *Group) timeout() time.Duration {
 	if g.Dialer.Timeout > 0 {
 		return g.Dialer.Timeout
@@ -113,7 +116,8 @@ func (g *Group) timeout() time.Duration {
 	return dial.DefaultTimeout
 }
 
-// use returns the watch, which runs until each call of use has its call of release.
+// use returns the group's watch, starting it if necessary. The watch runs until every call to use
+// has been matched by a call to release.
 func (g *Group) use() *watch {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -134,10 +138,11 @@ func (g *Group) release() {
 	}
 }
 
-// connect opens a connection to one server of the group. wrap gets that connection below TLS.
+// connect dials one of the group's servers. It applies wrap to the TCP connection before adding
+// TLS.
 //
-// The certificate must be for the server's own host, or for that of a Sentinel in the URL, because
-// by default Sentinels know their master only by its IP address.
+// The certificate must be valid for either the server's own host or the host of a Sentinel in the
+// URL. The latter is allowed because, by default, Sentinels know their master only by IP address.
 func (g *Group) connect(ctx context.Context, addr string, wrap func(*net.TCPConn) net.Conn) (net.Conn, error) {
 	conn, err := g.connectAs(ctx, addr, hostOf(addr), wrap)
 	if mismatch, ok := errors.AsType[x509.HostnameError](err); ok {
@@ -149,6 +154,7 @@ func (g *Group) connect(ctx context.Context, addr string, wrap func(*net.TCPConn
 	return conn, err
 }
 
+// connectAs is like connect but verifies the certificate against serverName only.
 func (g *Group) connectAs(ctx context.Context, addr, serverName string, wrap func(*net.TCPConn) net.Conn) (net.Conn, error) {
 	conn, err := dial.Dialer{}.Dial(ctx, "tcp", addr)
 	if err != nil {

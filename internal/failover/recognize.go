@@ -10,15 +10,16 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// Recognize returns an error with the URL to write if a client has the plain address of a Sentinel.
-// refusal is the error of one of its commands. Recognize asks the server only if that did not know
-// the command, and returns nil for any other server.
+// Recognize checks whether client was pointed directly at a Sentinel and, if so, returns an error
+// suggesting the URL to use instead. It returns nil for any other kind of server. The refusal
+// argument is the error from one of the client's commands; Recognize contacts the server only if it
+// is an "unknown command" error.
 func Recognize(ctx context.Context, client *redis.Client, refusal error) *Error {
 	if !isUnknownCommand(refusal) {
 		return nil
 	}
 	o := client.Options()
-	conn, err := o.Dialer(ctx, o.Network, o.Addr) // the client itself may fail at SELECT
+	conn, err := o.Dialer(ctx, o.Network, o.Addr) // bypass the client, whose SELECT may fail
 	if err != nil {
 		return nil
 	}
@@ -29,7 +30,8 @@ func Recognize(ctx context.Context, client *redis.Client, refusal error) *Error 
 	server, discard := clientOn(conn, username, password)
 	defer discard()
 	defer context.AfterFunc(ctx, discard)()
-	// A server that demands a login still says which commands it does not know.
+	// A server reports unknown commands even before authentication, so NOAUTH means that it
+	// recognizes SENTINEL.
 	hello, _ := server.Do(ctx, "hello").Slice()
 	needsLogin := redis.HasErrorPrefix(server.Do(ctx, "sentinel", "masters").Err(), "NOAUTH")
 	if !needsLogin && !slices.Contains(hello, any("sentinel")) {
@@ -49,7 +51,7 @@ func Recognize(ctx context.Context, client *redis.Client, refusal error) *Error 
 	return &Error{Mistake: true, text: text}
 }
 
-// urlFor returns the URL of a group, without a login. It is quoted for a shell.
+// urlFor returns the shell-quoted URL of the named group, without credentials.
 func urlFor(o *redis.Options, name string, otherSentinels []string) string {
 	u := url.URL{Scheme: "redis", Host: o.Addr, RawQuery: "master_name=" + url.QueryEscape(name)}
 	for _, addr := range otherSentinels {

@@ -15,21 +15,22 @@ import (
 	"github.com/quorumlock/quorumlock/internal/dial"
 )
 
-// A sentinel is the connection of a watch to one Sentinel.
+// A sentinel is a watch's connection to a single Sentinel.
 type sentinel struct {
 	group        *Group
 	addr         string
-	client       *redis.Client // nil without a connection
+	client       *redis.Client // nil when disconnected
 	discard      func()        // closes the connection
 	demandsLogin bool
 }
 
-// A mistakeError is the answer of a server that is not a Sentinel of the group.
+// A mistakeError indicates that the server is not one of the group's Sentinels.
 type mistakeError string
 
 func (e mistakeError) Error() string { return string(e) }
 
-// ask asks for the address of the master.
+// ask queries the Sentinel for the master's address. If the Sentinel turns out to require
+// authentication, ask retries with credentials.
 func (s *sentinel) ask(ctx context.Context) answer {
 	ctx, cancel := context.WithTimeout(ctx, s.group.timeout())
 	defer cancel()
@@ -56,7 +57,8 @@ func (s *sentinel) masterAddr(ctx context.Context) (string, error) {
 		}
 	}
 	client := s.client
-	defer context.AfterFunc(ctx, func() { client.Close() })() // a read ends only at the deadline otherwise
+	// Close the client on cancellation, or a pending read would block until its deadline.
+	defer context.AfterFunc(ctx, func() { client.Close() })()
 	addr, err := client.Do(ctx, "sentinel", "get-master-addr-by-name", s.group.MasterName).StringSlice()
 	switch {
 	case errors.Is(err, redis.Nil):
@@ -80,7 +82,8 @@ func (s *sentinel) masterAddr(ctx context.Context) (string, error) {
 	return net.JoinHostPort(addr[0], addr[1]), nil
 }
 
-// connect dials before go-redis does, which would log each attempt to reach a Sentinel that is down.
+// connect dials the Sentinel directly rather than through go-redis, which would log every attempt
+// to reach a Sentinel that is down.
 func (s *sentinel) connect(ctx context.Context) error {
 	g := s.group
 	conn, err := g.DialServer(ctx, "tcp", s.addr)
@@ -102,7 +105,7 @@ func (s *sentinel) disconnect() {
 	}
 }
 
-// clientOn returns a client that uses only this connection, and a function that closes both.
+// clientOn returns a client that uses only conn, along with a function that closes both.
 func clientOn(conn net.Conn, username, password string) (_ *redis.Client, discard func()) {
 	const bufferSize = 4096
 	connect, closeUnused := dial.HandOver(conn)
@@ -118,8 +121,8 @@ func clientOn(conn net.Conn, username, password string) (_ *redis.Client, discar
 	}
 }
 
-// listed returns a text for each server in the answer to a subcommand of SENTINEL, in sorted order.
-// It returns nil if the Sentinel refuses the subcommand.
+// listed runs a SENTINEL subcommand, applies text to each server in the reply, and returns the
+// sorted results. It returns nil if the Sentinel rejects the subcommand.
 func listed(ctx context.Context, client *redis.Client, text func(map[string]string) string, subcommand ...any) (all []string) {
 	cmd := redis.NewMapStringStringSliceCmd(ctx, append([]any{"sentinel"}, subcommand...)...)
 	client.Process(ctx, cmd)

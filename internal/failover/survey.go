@@ -12,36 +12,37 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// A View is what one Sentinel of a URL says about its group.
+// A View is the state of a group as reported by one of the Sentinels in its URL.
 type View struct {
-	Sentinel string // its address in the URL
-	Master   string // the address that it names
-	Err      error  // why it names none
+	Sentinel string // the Sentinel's address, as given in the URL
+	Master   string // the master address it reported
+	Err      error  // the reason it did not report a master
 
-	// The other fields are zero if the Sentinel does not show them to this user.
+	// The remaining fields are zero if the Sentinel does not let this user read them.
 	Quorum     int
 	ID         string
 	MasterID   string
 	MasterDown bool
 	Peers      []Peer
-	Working    int      // the replicas that are up, and follow the master
-	Candidates int      // those that it could promote
-	Announced  []string // the addresses of the candidates that it shows
+	Working    int      // number of replicas that are up and replicating from the master
+	Candidates int      // number of working replicas eligible for promotion
+	Announced  []string // addresses of the candidates that the Sentinel lists
 }
 
-// A Peer is another Sentinel that a Sentinel knows.
+// A Peer is another Sentinel known to the one being queried.
 type Peer struct {
 	Addr, ID string
 	Down     bool
 }
 
-// questions has a func(*Group) for each address with which GroupBehind is calling a dialer.
-// [Group.Dial] passes its group to that function. The options of a go-redis client have no other place for the group,
-// and a user's wrapper around the dialer may replace the context and the error, but passes the address on.
+// questions maps each placeholder address that GroupBehind is currently dialing to a func(*Group).
+// When [Group.Dial] is given such an address, it passes its group to that function. The address is
+// the only reliable channel: go-redis options have nowhere else to store the group, and a user's
+// wrapper around the dialer may replace the context and the error.
 var questions sync.Map
 
-// GroupBehind returns the group to which a client connects. It returns nil if the options have no group,
-// or if their dialer no longer calls that of the group.
+// GroupBehind returns the group that a client with options o connects to. It returns nil if o was
+// not configured with a group or if o.Dialer no longer calls the group's dialer.
 func GroupBehind(ctx context.Context, o *redis.Options) *Group {
 	if !IsGroup(o) {
 		return nil
@@ -52,7 +53,7 @@ func GroupBehind(ctx context.Context, o *redis.Options) *Group {
 	defer cancel()
 	questions.Store(question, func(g *Group) {
 		answer.Store(g)
-		cancel() // a wrapper may repeat a failed dial until its context ends
+		cancel() // a wrapper may retry a failed dial until its context is done
 	})
 	defer questions.Delete(question)
 	if conn, err := o.Dialer(ctx, o.Network, question); err == nil {
@@ -61,7 +62,8 @@ func GroupBehind(ctx context.Context, o *redis.Options) *Group {
 	return answer.Load()
 }
 
-// Survey asks all Sentinels at the same time. It returns their views, and the master that Dial uses, or "".
+// Survey queries all Sentinels concurrently. It returns the address of the master that Dial would
+// use, or "" if there is none, along with each Sentinel's view.
 func (g *Group) Survey(ctx context.Context) (master string, views []View) {
 	w := g.use()
 	defer g.release()
@@ -72,11 +74,12 @@ func (g *Group) Survey(ctx context.Context) (master string, views []View) {
 	}
 	choosing, cancel := context.WithTimeout(ctx, g.timeout())
 	defer cancel()
-	master, _, _ = w.master(choosing) // the views have the reasons for an error
+	master, _, _ = w.master(choosing) // the views explain any failure
 	asking.Wait()
 	return master, views
 }
 
+// view queries the Sentinel for its view of the group and then disconnects.
 func (s *sentinel) view(ctx context.Context) View {
 	defer s.disconnect()
 	named := s.ask(ctx)
@@ -94,21 +97,22 @@ func (s *sentinel) view(ctx context.Context) View {
 	id := redis.NewStringCmd(ctx, "sentinel", "myid")
 	pipe := client.Pipeline()
 	pipe.BatchProcess(ctx, master, peers, replicas, id)
-	pipe.Exec(ctx) // each command has its own error
+	pipe.Exec(ctx) // errors are checked per command
 	if errors.Join(master.Err(), peers.Err(), replicas.Err()) == nil {
 		v.read(id.Val(), master.Val(), peers.Val(), replicas.Val())
 	}
 	return v
 }
 
-// read sets the fields from the replies to SENTINEL MYID, MASTER, SENTINELS and REPLICAS.
+// read populates v from the replies to SENTINEL MYID, MASTER, SENTINELS and REPLICAS.
 func (v *View) read(id string, master map[string]string, peers, replicas []map[string]string) {
 	v.ID, v.MasterID, v.MasterDown = id, master["runid"], isDown(master)
 	v.Quorum, _ = strconv.Atoi(master["quorum"])
 	for _, peer := range peers {
 		v.Peers = append(v.Peers, Peer{address(peer), peer["runid"], isDown(peer)})
 	}
-	v.Candidates, _ = strconv.Atoi(master["num-slaves"]) // the list lacks those with replica-announced no
+	// Start from the total, because the list omits replicas with "replica-announced no".
+	v.Candidates, _ = strconv.Atoi(master["num-slaves"])
 	v.Working = v.Candidates
 	for _, replica := range replicas {
 		switch {
@@ -123,7 +127,8 @@ func (v *View) read(id string, master map[string]string, peers, replicas []map[s
 	}
 }
 
-// isDown also accepts the flag disconnected, because s_down appears only after down-after-milliseconds.
+// isDown reports whether a Sentinel has flagged server as down or disconnected. The latter counts
+// because s_down is not set until down-after-milliseconds has elapsed.
 func isDown(server map[string]string) bool {
 	return strings.Contains(server["flags"], "s_down") || strings.Contains(server["flags"], "disconnected")
 }

@@ -14,25 +14,26 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// Parameters are those that go-redis accepts only in a URL with master_name.
+// Parameters lists the query parameters that go-redis accepts only in a URL with master_name.
 var Parameters = strings.Fields(`master_name addr username password sentinel_auth_empty_password
 	replica_only route_by_latency route_by_latency_tolerance route_randomly use_disconnected_replicas
 	disableIdentity identitySuffix unstable_resp3`)
 
-// Logins says where a URL with master_name has its two logins.
+// Logins explains where the two sets of credentials belong in a URL with master_name.
 const Logins = "the Sentinels' login goes before the @, and the master's into the parameters username and password"
 
-// Messages show the name of the master and the addresses. These patterns keep out a password that
-// follows a wrong separator, and a variable that no shell has expanded.
+// The master name and the addresses appear in messages. These patterns reject values that contain a
+// password after a mistyped separator, or an unexpanded shell variable.
 var (
 	validName = regexp.MustCompile(`^[^\s\pC?=,;$"'<>]+$`)
 	validAddr = regexp.MustCompile(`^([\pL\d_.-]*|\[[[:xdigit:]:.]+(%\w+)?\]):(\d+)$`)
 )
 
-// Split returns the group of a URL in the form of [redis.ParseFailoverURL], and a plain URL with the
-// login, the database and the options for its master. Without master_name, it returns nil and u.
+// Split splits a URL in the format of [redis.ParseFailoverURL] into a group and a plain URL holding
+// the master's credentials, database and options. If u has no master_name, Split returns a nil
+// group and u itself.
 //
-// Errors complete a sentence that begins with "the URL", and quote no value.
+// Error messages are worded to follow "the URL" and never quote a value.
 func Split(u *url.URL) (*Group, *url.URL, error) {
 	query := u.Query()
 	if !query.Has("master_name") {
@@ -57,7 +58,7 @@ func Split(u *url.URL) (*Group, *url.URL, error) {
 		if !slices.Contains(Parameters, name) {
 			continue
 		}
-		parameters[i] = "" // the others keep their numbers, by which errors name them
+		parameters[i] = "" // leave a gap, because errors identify parameters by position
 		value, err := url.QueryUnescape(value)
 		switch {
 		case err != nil:
@@ -85,7 +86,7 @@ func Split(u *url.URL) (*Group, *url.URL, error) {
 	return g, &plain, nil
 }
 
-// GroupOf returns the group of a valid URL, or nil if the URL has no master_name.
+// GroupOf returns the group described by a valid URL, or nil if the URL has no master_name.
 func GroupOf(text string) *Group {
 	u, err := url.Parse(text)
 	if err != nil {
@@ -95,14 +96,14 @@ func GroupOf(text string) *Group {
 	return g
 }
 
-// add adds a Sentinel. An empty host is localhost, as everywhere in go-redis.
+// add adds a Sentinel to the group. As in go-redis, an empty host means localhost.
 func (g *Group) add(host, port string) {
 	g.Sentinels = append(g.Sentinels, net.JoinHostPort(cmp.Or(strings.ToLower(host), "localhost"), port))
 	slices.Sort(g.Sentinels)
 	g.Sentinels = slices.Compact(g.Sentinels)
 }
 
-// addListed adds the Sentinel of a parameter addr, unless that is empty.
+// addListed adds the Sentinel given by an addr parameter. An empty value only sets g.EmptyHost.
 func (g *Group) addListed(addr string) error {
 	if addr == "" {
 		g.EmptyHost = true
@@ -117,7 +118,8 @@ func (g *Group) addListed(addr string) error {
 	return nil
 }
 
-// checkOption refuses an option that leads to replicas. The other options do not matter to a lock.
+// checkOption rejects options that are malformed or that route commands to replicas. The remaining
+// options are irrelevant to a lock.
 func checkOption(name, parameter string) error {
 	o, err := redis.ParseFailoverURL("redis://?" + parameter)
 	if err != nil {
@@ -133,7 +135,7 @@ func invalidValue(name string) error {
 	return fmt.Errorf("has an invalid value for the parameter %s", name)
 }
 
-// WithoutPassword returns the parameters of a URL without the master's password.
+// WithoutPassword returns rawQuery with the master's password removed.
 func WithoutPassword(rawQuery string) string {
 	isPassword := func(parameter string) bool { return strings.HasPrefix(parameter, "password=") }
 	return strings.Join(slices.DeleteFunc(strings.Split(rawQuery, "&"), isPassword), "&")
