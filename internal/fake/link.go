@@ -8,26 +8,31 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// A Link leads from a client to a master, and may delay or lose what it carries. It has no subscriptions, so waiters poll.
+// A Link connects a client to a master and may delay or drop traffic. It does not support
+// subscriptions, so waiters poll.
 type Link struct {
 	Master *Master
 
-	// Run gets each request that arrives. It may record the request, fail it, or pass it on to the master.
+	// Run is called for each request that arrives. It may record the request, fail it, or forward
+	// it to the master.
 	Run func(*transport.Request) transport.Reply
 
-	// Route decides what happens to a batch for which the client waits until timeout. If it is nil, batches take no time.
+	// Route returns the delays for a batch, given the client's timeout for that batch. If Route is
+	// nil, batches are delivered instantly.
 	Route func(timeout time.Duration) Trip
-	Clock clock.Clock // measures the trips
+	Clock clock.Clock // times the delays
 }
 
-// A Trip is the way of one batch. A packet that takes clock.Forever is lost.
+// A Trip specifies a batch's delay in each direction. A delay of [clock.Forever] drops the packet.
 type Trip struct {
 	There, Back time.Duration
 }
 
+// Name returns the master's name.
 func (l *Link) Name() string { return l.Master.Name() }
 
-// Serve replies in the caller's goroutine as long as trips take no time.
+// Serve delivers the requests in q. As long as there are no delays, it replies on the calling
+// goroutine.
 func (l *Link) Serve(q transport.Queue) {
 	batch, timeout := q.Take()
 	if batch == nil {
@@ -62,6 +67,7 @@ func (l *Link) arrive(batch []transport.Call) {
 	}
 }
 
+// after calls f once d has elapsed: synchronously if d is 0, and never if d is clock.Forever.
 func (l *Link) after(d time.Duration, f func()) {
 	switch d {
 	case 0:
