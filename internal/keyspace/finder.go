@@ -11,19 +11,21 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// A Finder picks the keys of locks from the pages of [Strings].
+// A Finder identifies lock keys in the pages of a [Strings] scan.
 type Finder struct {
-	Prefix string // of the names of the locks
-	Strict bool   // the clients use strict mode
+	Prefix string // prefix of the lock names to find
+	Strict bool   // whether the clients use strict mode
 
+	// The remaining fields are set by Read.
 	Found          []string
-	Denied         bool // this user may not read some keys
-	ByCounters     bool // this user may not run GETRANGE
-	SharedCounters bool // the master has counters of strict mode, although Strict is false
+	Denied         bool // the user is not permitted to read some keys
+	ByCounters     bool // the user is not permitted to run GETRANGE
+	SharedCounters bool // the master has strict-mode counters even though Strict is false
 }
 
-// Read adds the locks of one page. It reads the first bytes of every string, because a key without an expiry outlives its counter. A user
-// who may not do that finds locks by their counters.
+// Read adds the locks in page to f.Found. It inspects the first few bytes of every string, because
+// a lock key with no expiry outlives its counter. If the user is not permitted to do that, Read
+// falls back to finding locks by their counters.
 func (f *Finder) Read(ctx context.Context, client redis.Cmdable, page []string) error {
 	f.SharedCounters = f.SharedCounters || !f.Strict && slices.ContainsFunc(page, IsSharedCounter)
 	var counted, others []string
@@ -49,12 +51,13 @@ func (f *Finder) Read(ctx context.Context, client redis.Cmdable, page []string) 
 	return f.add(ctx, client, counted, IsRandomPart)
 }
 
-// deniesRange reports whether a master has refused GETRANGE itself.
+// deniesRange reports whether err means that the master rejected the GETRANGE command itself, as
+// opposed to a particular key.
 func deniesRange(err error) bool {
 	return transport.CauseOf(err) == transport.CauseNoRights || redis.HasErrorPrefix(err, "unknown command")
 }
 
-// add adds the keys that have the prefix, and whose value matches.
+// add appends to f.Found the keys that start with f.Prefix and whose values satisfy matches.
 func (f *Finder) add(ctx context.Context, client redis.Cmdable, keys []string, matches func(string) bool) error {
 	pipe, values := client.Pipeline(), map[string]*redis.StringCmd{}
 	for _, key := range keys {
@@ -73,7 +76,8 @@ func (f *Finder) add(ctx context.Context, client redis.Cmdable, keys []string, m
 		switch err := value.Err(); {
 		case errors.Is(err, redis.Nil), transport.CauseOf(err) == transport.CauseWrongType:
 		case transport.DeniesKey(err):
-			f.Denied = f.Denied || !strings.HasPrefix(name, "{") // with braces, it is mostly a further key, or the second guess of CountedBy
+			// A name in braces is usually an auxiliary key or the second candidate from CountedBy.
+			f.Denied = f.Denied || !strings.HasPrefix(name, "{")
 		case err != nil:
 			return err
 		case matches(value.Val()):

@@ -1,5 +1,5 @@
-// Package keyspace reads what clients store on a master: it finds keys, and tells what a key, a value or a list of tickets means. Package
-// transport writes these formats.
+// Package keyspace reads the data that clients store on a master. It scans for keys and decodes key
+// names, values and wait lists. The formats are those written by package transport.
 package keyspace
 
 import (
@@ -12,18 +12,20 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// maxSlots is redlock.MaxSlots.
+// maxSlots mirrors redlock.MaxSlots.
 const maxSlots = 256
 
 var sharedCounter = regexp.MustCompile(`^quorumlock:[0-9a-f]{3}:fence$`)
 
-// IsCounter reports whether a key is named like a counter. No lock can have such a name.
+// IsCounter reports whether key has the form of a counter key. Such a key is never a valid lock
+// name.
 func IsCounter(key string) bool { return strings.HasSuffix(key, transport.CounterSuffix) }
 
-// IsSharedCounter reports whether a key is a result of [transport.SharedCounterKey].
+// IsSharedCounter reports whether key has the form returned by [transport.SharedCounterKey].
 func IsSharedCounter(key string) bool { return sharedCounter.MatchString(key) }
 
-// CountedBy reverses [transport.CounterKey]. The locks a and {a} have the same counter, so it may return two names.
+// CountedBy is the inverse of [transport.CounterKey]. It may return two names, because the locks
+// "a" and "{a}" share a counter.
 func CountedBy(counter string) (names []string) {
 	tagged := strings.TrimSuffix(counter, transport.CounterSuffix)
 	for _, name := range []string{tagged, strings.TrimSuffix(strings.TrimPrefix(tagged, "{"), "}")} {
@@ -34,7 +36,8 @@ func CountedBy(counter string) (names []string) {
 	return names
 }
 
-// SlotOf reverses [transport.SlotKey]. The locks a and {a} have the same slots, and SlotOf returns a.
+// SlotOf is the inverse of [transport.SlotKey]. The locks "a" and "{a}" share their slot keys, for
+// which SlotOf returns "a".
 func SlotOf(key string) (name string, slot int) {
 	const infix = ":slot:"
 	if i := strings.LastIndex(key, infix); i >= 0 {
@@ -48,7 +51,7 @@ func SlotOf(key string) (name string, slot int) {
 	return key, 0
 }
 
-// Compare orders keys by their lock, and then by their slot.
+// Compare orders keys by lock name and then by slot.
 func Compare(a, b string) int {
 	nameA, slotA := SlotOf(a)
 	nameB, slotB := SlotOf(b)

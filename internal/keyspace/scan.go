@@ -11,7 +11,8 @@ import (
 // pageSize is the number of keys that a master examines in one round trip.
 const pageSize = 1000
 
-// A Scan goes through the keys of one database, page by page. As with SCAN, a page may be empty, and a key may appear twice.
+// A Scan iterates over the keys in a database one page at a time. As with SCAN, a page may be empty
+// and a key may appear more than once.
 type Scan struct {
 	client           redis.Cmdable
 	pattern, keyType string
@@ -19,17 +20,17 @@ type Scan struct {
 	done             bool
 }
 
-// Strings returns a scan of all keys that have a string.
+// Strings returns a scan of all keys of type string.
 func Strings(client redis.Cmdable) *Scan {
 	return &Scan{client: client, pattern: "*", keyType: "string"}
 }
 
-// Counters returns a scan of the strings that are named like counters.
+// Counters returns a scan of the string keys that satisfy [IsCounter].
 func Counters(client redis.Cmdable) *Scan {
 	return &Scan{client: client, pattern: "*" + transport.CounterSuffix, keyType: "string"}
 }
 
-// CountersOfAnyType is [Counters] without the option TYPE of SCAN.
+// CountersOfAnyType is like [Counters] but does not pass the TYPE option to SCAN.
 func CountersOfAnyType(client redis.Cmdable) *Scan {
 	return &Scan{client: client, pattern: "*" + transport.CounterSuffix}
 }
@@ -37,7 +38,7 @@ func CountersOfAnyType(client redis.Cmdable) *Scan {
 // Done reports whether Next has returned the last page.
 func (s *Scan) Done() bool { return s.done }
 
-// Next returns the next page. After an error, the scan stays where it was.
+// Next returns the next page. If it returns an error, the scan does not advance.
 func (s *Scan) Next(ctx context.Context) ([]string, error) {
 	keys, cursor, err := s.client.ScanType(ctx, s.cursor, s.pattern, pageSize, s.keyType).Result()
 	if err != nil {

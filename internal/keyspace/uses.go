@@ -12,22 +12,23 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// maxTTL is redlock.MaxTTL.
+// maxTTL mirrors redlock.MaxTTL.
 const maxTTL = 365 * 24 * time.Hour
 
-// A Use is what one database has of a lock.
+// A Use describes the state of a lock in one database.
 type Use struct {
-	Lock, Counter string        // the keys
-	Counted       bool          // the counter has a token
-	Age           time.Duration // of that token, on the clock of this machine
-	Held          bool          // the lock has a key
-	Kept          bool          // for a minimum hold
-	Left          time.Duration // of the key's life, or 0 if that is not known
+	Lock, Counter string        // key names
+	Counted       bool          // the counter holds a token
+	Age           time.Duration // age of that token according to the local clock
+	Held          bool          // the lock key exists
+	Kept          bool          // the key is being kept for a minimum hold
+	Left          time.Duration // the key's remaining TTL, or 0 if unknown
 }
 
-// ReadUses reads the locks that have these counters. It skips the keys that have other data, or that belong to another user.
+// ReadUses returns the state of the locks associated with counters. It ignores keys that hold
+// unrelated data or belong to another user.
 func ReadUses(ctx context.Context, client *redis.Client, counters []string) (uses []Use, err error) {
-	const lasting = -1 // a reply of PTTL
+	const lasting = -1 // PTTL reply for a key that never expires
 	type replies struct {
 		counter, value *redis.StringCmd
 		left           *redis.Cmd
@@ -59,7 +60,8 @@ func ReadUses(ctx context.Context, client *redis.Client, counters []string) (use
 	return uses, nil
 }
 
-// CommonCounters returns the counters that two databases have, among the first pages of theirs.
+// CommonCounters returns the counters present in both databases. It scans at most maxPages pages of
+// theirs.
 func CommonCounters(ctx context.Context, ours, theirs *redis.Client, maxPages int) (common []string, err error) {
 	for scan, page := Counters(theirs), 0; !scan.Done() && page < maxPages; page++ {
 		keys, err := scan.Next(ctx)

@@ -9,7 +9,8 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// OwnerOf returns the part of a value after the random one, or "" if the value has another form.
+// OwnerOf returns the owner that follows the random part of a lock value, or "" if value is not in
+// that format.
 func OwnerOf(value string) string {
 	random, owner, _ := strings.Cut(value, " ")
 	if !IsRandomPart(random) || !ValidOwner(transport.Unsuffixed(owner)) {
@@ -18,31 +19,34 @@ func OwnerOf(value string) string {
 	return owner
 }
 
-// IsRandomPart reports whether a text is the first part of a value. The values of version 0.1 have only that part, so they look like any
-// SHA-1. Only a counter shows that such a key is a lock.
+// IsRandomPart reports whether text has the form of the random prefix of a lock value. Values
+// written by version 0.1 consist of that prefix alone and are indistinguishable from a SHA-1 hash,
+// so only a matching counter identifies such a key as a lock.
 func IsRandomPart(text string) bool {
 	return len(text) == 40 && strings.Trim(text, "0123456789abcdef") == ""
 }
 
-// IsKept reports whether a value is that of a holder that has finished, and whose key stays for its minimum hold.
+// IsKept reports whether value belongs to a holder that has finished but whose key is being kept
+// for its minimum hold.
 func IsKept(value string) bool { return strings.HasSuffix(value, transport.KeptSuffix) }
 
-// IsRevoked reports whether a value is that of a revoked holder.
+// IsRevoked reports whether value belongs to a revoked holder.
 func IsRevoked(value string) bool { return strings.HasSuffix(value, transport.RevokedSuffix) }
 
-// MaxOwnerLen bounds the name of an owner, in bytes.
+// MaxOwnerLen is the maximum length of an owner name, in bytes.
 const MaxOwnerLen = 128
 
-// ValidOwner reports whether a name can be part of a value.
+// ValidOwner reports whether name can be stored as the owner in a lock value.
 func ValidOwner(name string) bool {
 	return name != "" && len(name) <= MaxOwnerLen && utf8.ValidString(name) &&
 		!strings.ContainsFunc(name, func(r rune) bool { return !unicode.IsPrint(r) })
 }
 
-// startLen is how many bytes of a value startsAsLock needs.
+// startLen is the number of leading bytes that startsAsLock needs.
 const startLen = 41
 
 var lockStart = regexp.MustCompile(`^([0-9a-f]{40}( |$)|` + transport.ReservedPrefix + `\d{16}|` + transport.SharedHolder + `\n\d+ )`)
 
-// startsAsLock reports whether a text starts as the values do that clients and masters give to the key of a lock.
+// startsAsLock reports whether text begins like a value that a client or master stores in a lock
+// key.
 func startsAsLock(text string) bool { return lockStart.MatchString(text) }
