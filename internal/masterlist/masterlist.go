@@ -1,7 +1,8 @@
-// Package masterlist reads lists of masters as people write them, and returns their URLs.
+// Package masterlist parses hand-written lists of masters into URLs.
 //
-// It never skips a text that may be a master, because clients with different masters do not exclude each other. Errors name a position and a
-// cause. They do not quote the text, because any part of it may belong to a password.
+// It never skips text that might be a master, because clients with different sets of masters do not
+// exclude each other. Errors give a position and a cause but never quote the input, any part of
+// which could belong to a password.
 package masterlist
 
 import (
@@ -11,7 +12,8 @@ import (
 	"unicode"
 )
 
-// ParseValue parses the value of a variable or flag. Every comma separates masters.
+// ParseValue parses the value of an environment variable or flag, treating every comma as a
+// separator.
 func ParseValue(value string) ([]string, error) {
 	var entries []string
 	for _, line := range lines(value) {
@@ -26,10 +28,11 @@ func ParseValue(value string) ([]string, error) {
 	return urls, err
 }
 
-// ParseLine parses one line. A comma separates only if a master follows it, so a password may contain one.
+// ParseLine parses a single line. A comma is a separator only when followed by a master, so
+// passwords may contain commas.
 func ParseLine(line string) ([]string, error) { return toURLs(split(strings.Join(lines(line), " "))) }
 
-// ParseFile parses each line of a text like ParseLine.
+// ParseFile parses each line of text as [ParseLine] does.
 func ParseFile(text string) (urls []string, err error) {
 	for i, line := range lines(text) {
 		more, err := toURLs(split(line))
@@ -45,18 +48,20 @@ const quotes = "\"'`“”„‘’"
 
 var (
 	lineEnd = regexp.MustCompile(`\r*\n|\r`)
-	// A # in a word with an @ may be part of a password.
+	// comment matches a comment. It ignores a # that precedes an @ in the same word, since that may
+	// be part of a password.
 	comment = regexp.MustCompile(`^(#|// ).*|[\s,;"](#[^\s@]*|//)(\s.*)?$`)
-	// The mark of a YAML document, or the start of a line of a YAML list or an environment file.
+	// prefix matches a YAML document marker, a YAML list bullet, or the start of an assignment in
+	// an environment file.
 	prefix = regexp.MustCompile(`^(---$|\.\.\.$|[-*]\s+|(export\s+)?REDLOCK_(MASTERS|NODES)=)`)
-	// The [ of an array, but not that of an IPv6 address.
+	// arrayStart matches a [ that opens an array rather than an IPv6 address.
 	arrayStart      = regexp.MustCompile(`^\[([^:]*$|[\s` + quotes + `]|\w+://|[\w.-]+:\d+[,\s\]])`)
 	commaInPassword = regexp.MustCompile(`://[^/@]*,[^/@]*@`)
 	restOfPassword  = regexp.MustCompile(`^[^/\s]*@`)
 	word            = regexp.MustCompile(`[^\s,;]+`)
 )
 
-// lines returns the lines of a text, without comments and without the syntax of lists.
+// lines splits text into lines, stripping comments and list syntax.
 func lines(text string) []string {
 	all := lineEnd.Split(strings.Map(visible, text), -1)
 	for i, line := range all {
@@ -73,7 +78,8 @@ func lines(text string) []string {
 	return all
 }
 
-// visible replaces the invisible characters that come with text from a web page or a document.
+// visible is a [strings.Map] function that cleans up text pasted from a web page or document. It
+// drops invisible formatting characters and normalizes spaces.
 func visible(r rune) rune {
 	switch {
 	case unicode.Is(unicode.Cf, r):
@@ -84,7 +90,8 @@ func visible(r rune) rune {
 	return r
 }
 
-// split cuts a line before each word that begins a master. Other words may be part of a password or of the path of a socket.
+// split splits line before each word that starts a new master. Other words stay in the current
+// entry, because they may be part of a password or a socket path.
 func split(line string) (entries []string) {
 	add := func(entry string) {
 		if entry = strings.Trim(entry, quotes+",; \t"); entry != "" {
@@ -94,7 +101,7 @@ func split(line string) (entries []string) {
 	start := 0
 	for _, at := range word.FindAllStringIndex(line, -1) {
 		if before := strings.TrimSpace(line[:at[0]]); strings.HasSuffix(before, "://") || strings.HasSuffix(before, "@") {
-			continue // a URL without its host would mean localhost
+			continue // splitting off the host would make the URL mean localhost
 		}
 		w := strings.Trim(line[at[0]:at[1]], quotes)
 		if strings.Contains(w, "://") || address.MatchString(w) && !restOfPassword.MatchString(line[at[0]:]) {

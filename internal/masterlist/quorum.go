@@ -13,13 +13,14 @@ const (
 )
 
 var (
-	// quorum:5 without a space is a host with its port.
+	// A colon must be followed by a space, because quorum:5 is a host and port.
 	quorumEntry = regexp.MustCompile(quorumName + `(?:\s*=\s*|:?\s+)[` + quotes + `]?0*([1-9]\d{0,3})($|` + separator + `)`)
 	quorumStart = regexp.MustCompile(quorumName + `(?:=|:?\s|:?$)`)
 )
 
-// CutQuorum removes entries such as quorum=3 from a list. They may have every form that the entry of a master may have. It returns the rest
-// of the list with the same line numbers, and the quorum, or 0 if the list names none.
+// CutQuorum removes entries such as quorum=3 from a list of masters. These entries may use any list
+// syntax that is valid for a master. It returns the rest of the list, with line numbers preserved,
+// and the quorum, or 0 if the list does not specify one.
 func CutQuorum(text string) (rest string, quorum int, err error) {
 	all := lineEnd.Split(strings.Map(visible, text), -1)
 	for i, line := range lines(text) {
@@ -28,7 +29,7 @@ func CutQuorum(text string) (rest string, quorum int, err error) {
 			if quorum != 0 && n != quorum {
 				return "", 0, fmt.Errorf("line %d: the list has a second quorum", i+1)
 			}
-			line = line[:at[3]] + " " + line[at[6]:] // keeps the separators
+			line = line[:at[3]] + " " + line[at[6]:] // keep the separators
 			all[i], quorum = line, n
 		}
 		if findOutsidePassword(quorumStart, line) != nil {
@@ -38,7 +39,8 @@ func CutQuorum(text string) (rest string, quorum int, err error) {
 	return strings.Join(all, "\n"), quorum, nil
 }
 
-// findOutsidePassword returns the positions of the first match that is not part of the password of a URL, or nil.
+// findOutsidePassword returns the submatch indexes of the first match that is not inside a URL's
+// password, or nil if there is none.
 func findOutsidePassword(pattern *regexp.Regexp, line string) []int {
 	for _, at := range pattern.FindAllStringSubmatchIndex(line, -1) {
 		if !restOfPassword.MatchString(line[at[3]:]) {

@@ -15,10 +15,12 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-// address matches what is clearly a master without redis://: a host with a port, or an IP address. A name alone may be a title.
+// address matches text that is clearly a master even without redis://, namely a host:port pair or
+// an IP address. A bare name does not match, because it could be a heading.
 var address = regexp.MustCompile(`^([\w.-]+:\d+|\d+(\.\d+){3}(:\w+)?|\[[[:xdigit:].]*:[[:xdigit:]:.]+\](:\w+)?)([/?][^@]*)?$`)
 
-// endsInPassword matches a URL for Sentinel whose last parameter is the master's password. No @ marks the end of that password.
+// endsInPassword matches a Sentinel URL whose last parameter is the master's password. In that
+// position there is no @ to mark where the password stops.
 var endsInPassword = regexp.MustCompile(`[?&]password=[^&]*$`)
 
 func toURLs(entries []string) (urls []string, err error) {
@@ -38,6 +40,7 @@ func toURLs(entries []string) (urls []string, err error) {
 	return urls, nil
 }
 
+// toURL validates entry and returns it as a URL, adding redis:// to a bare address.
 func toURL(entry string) (string, error) {
 	switch {
 	case address.MatchString(entry):
@@ -56,13 +59,14 @@ func toURL(entry string) (string, error) {
 
 var setting = regexp.MustCompile(`^(?:REDLOCK_)?([A-Za-z]+)\s*=`)
 
-// misspelledQuorum reports whether an entry is near to quorum=N. The advice to make it a comment would drop the quorum.
+// misspelledQuorum reports whether entry looks like a typo for quorum=N. Such an entry needs its
+// own error, because following the usual advice to comment it out would drop the quorum.
 func misspelledQuorum(entry string) bool {
 	name := setting.FindStringSubmatch(entry)
 	return name != nil && !strings.EqualFold(name[1], "quorum") && spelling.Hint(name[1], []string{"quorum"}) != ""
 }
 
-// The words that a hint can name. They do not decide which URLs are valid.
+// These are the words that hint can suggest. They play no part in validating URLs.
 var (
 	schemes    = []string{"redis", "rediss", "unix"}
 	parameters = append(strings.Fields(`db protocol client_name skip_verify dial_timeout read_timeout write_timeout
@@ -71,7 +75,8 @@ var (
 		conn_max_idle_time conn_max_lifetime conn_max_lifetime_jitter idle_timeout max_conn_age`), failover.Parameters...)
 )
 
-// hint names the word that is nearest to an unknown scheme or parameter. It returns "" if there is none.
+// hint suggests the closest match for an unknown scheme or parameter in a URL. It returns "" if it
+// has no suggestion.
 func hint(text string) string {
 	u, err := url.Parse(text)
 	if err != nil {
