@@ -1,6 +1,6 @@
 //go:build unix
 
-// Package nodes opens the masters that the variable NODES of make, or the flag --nodes, asks for.
+// Package nodes opens the masters selected by the --nodes flag or the NODES make variable.
 package nodes
 
 import (
@@ -22,18 +22,19 @@ import (
 	"github.com/quorumlock/quorumlock/internal/trial"
 )
 
-// Masters is the pool of masters for a run, and the folder in which they work.
+// Masters is the pool of masters for a run, together with their working folder.
 type Masters struct {
 	*masters.Pool
 	Kind   masters.Kind
-	Next   []masters.Kind // the next best kinds; none if the user has named the masters
-	Advice string         // how to get real masters instead of these stand-ins, or ""
+	Next   []masters.Kind // fallback kinds, best first; empty if the user chose the masters
+	Advice string         // how to get real masters instead of miniredis, or ""
 
 	dir string
 }
 
-// Open chooses masters for the value of a --nodes flag, and prints what they are. A person must agree before a run writes
-// to masters that somebody else runs.
+// Open selects masters according to want, the value of a --nodes flag, and describes them on w.
+// Unless yes is set, it asks the user for confirmation before a run may write to externally managed
+// masters.
 func Open(ctx context.Context, w io.Writer, want string, candidates []masters.Kind, yes bool, in io.Reader) (*Masters, error) {
 	choice, err := chooseKind(ctx, want, candidates)
 	if err != nil {
@@ -72,7 +73,8 @@ func Open(ctx context.Context, w io.Writer, want string, candidates []masters.Ki
 	return m, nil
 }
 
-// chooseKind returns the kind for the value of a --nodes flag. For auto it tries the candidates in order.
+// chooseKind returns the kind of master selected by a --nodes value. For "auto", it tries the
+// candidates in order.
 func chooseKind(ctx context.Context, want string, candidates []masters.Kind) (trial.Choice, error) {
 	if IsAuto(want) {
 		return trial.First(ctx, candidates)
@@ -80,7 +82,9 @@ func chooseKind(ctx context.Context, want string, candidates []masters.Kind) (tr
 	kind, about, err := kinds.Choose(ctx, want)
 	choice := trial.Choice{Kind: kind, About: about}
 	if kind == docker.Kind {
-		choice, _ = trial.Kind(ctx, kind) // only to find a folder that the engine shares; the run shows the whole error
+		// The trial is only needed to find a folder that Docker can mount. If it fails, the run
+		// itself will report the full error.
+		choice, _ = trial.Kind(ctx, kind)
 	}
 	return choice, err
 }
@@ -88,9 +92,9 @@ func chooseKind(ctx context.Context, want string, candidates []masters.Kind) (tr
 // IsAuto reports whether the value of a --nodes flag leaves the choice to the harness.
 func IsAuto(nodes string) bool { return nodes == "" || spelling.Fold(nodes) == "auto" }
 
-// PreferProcesses returns the candidates of auto for the scenarios. They start and kill masters some
-// hundred times, and a container takes twenty times as long to start as a process. So processes come
-// first, unless the user has named an image.
+// PreferProcesses returns the kinds that "auto" tries when running scenarios. Scenarios start and
+// kill masters hundreds of times, and a container takes twenty times as long to start as a process,
+// so processes come first unless the user specified an image.
 func PreferProcesses() []masters.Kind {
 	if os.Getenv("REDLOCK_REDIS_IMAGE") != "" {
 		return kinds.All()
@@ -98,15 +102,15 @@ func PreferProcesses() []masters.Kind {
 	return []masters.Kind{masters.Process, docker.Kind, embedded.Kind}
 }
 
-// Close ends the masters, and removes their folder.
+// Close shuts down the masters and removes their folder.
 func (m *Masters) Close() error { return errors.Join(m.Pool.Close(), os.RemoveAll(m.dir)) }
 
-// agree asks a person, and returns an error unless the answer is yes.
+// agree prints warning, prompts the user, and returns an error unless the answer is yes.
 func agree(ctx context.Context, w io.Writer, in io.Reader, warning string) error {
 	fmt.Fprintf(w, "%s\nContinue? [y/N] ", warning)
 	answers := make(chan string, 1)
 	go func() {
-		answer, _ := bufio.NewReader(in).ReadString('\n') // no answer is no
+		answer, _ := bufio.NewReader(in).ReadString('\n') // no answer counts as "no"
 		answers <- answer
 	}()
 	select {
