@@ -25,23 +25,25 @@ import (
 )
 
 const (
-	owner      = "quorumlock" // of the database
-	systemUser = "postgres"   // runs the server if this process is root, because PostgreSQL refuses to run as root
+	owner      = "quorumlock" // database owner
+	systemUser = "postgres"   // used in place of root, since PostgreSQL refuses to run as root
 
-	port = 5432 // only a part of the socket's name
+	port = 5432 // used only in the socket name
 
 	startTimeout = time.Minute
 	stopTimeout  = 10 * time.Second
 )
 
-// Server is a PostgreSQL server that listens only on a socket in its own folder. It ends with its parent process.
+// A Server is a PostgreSQL server that listens only on a Unix socket in a private folder. It does
+// not outlive its parent process.
 type Server struct {
 	process *child.Process
-	dir     string // for the socket
+	dir     string // folder containing the socket
 	fsync   bool
 }
 
-// Programs returns the folder with PostgreSQL's programs, or an error if this machine cannot run them.
+// Programs returns the folder containing the PostgreSQL binaries, or an error if they cannot be run
+// on this machine.
 func Programs() (dir string, err error) {
 	if os.Getuid() == 0 {
 		if _, err := user.Lookup(systemUser); err != nil {
@@ -56,8 +58,9 @@ func Programs() (dir string, err error) {
 	return "", errors.New("no PostgreSQL: no folder on PATH or under /usr/lib/postgresql has both initdb and postgres")
 }
 
-// serverFolder returns the real folder of the initdb in dir, if the server is there too. A package of
-// client programs, such as Homebrew's libpq, has only initdb.
+// serverFolder resolves symbolic links in dir/initdb and returns the target's folder. It reports
+// whether that folder also contains the server, since client-only packages such as Homebrew's libpq
+// ship initdb without it.
 func serverFolder(dir string) (_ string, ok bool) {
 	initdb, err := filepath.EvalSymlinks(filepath.Join(dir, "initdb"))
 	if err != nil || !filepath.IsAbs(initdb) {
@@ -68,7 +71,7 @@ func serverFolder(dir string) (_ string, ok bool) {
 	return dir, err == nil
 }
 
-// debianFolders returns the folders that Debian has for each version's programs, the newest first.
+// debianFolders returns Debian's per-version binary folders, newest first.
 func debianFolders() []string {
 	found, _ := filepath.Glob("/usr/lib/postgresql/*/bin") // the pattern is valid
 	version := func(dir string) int {
@@ -79,7 +82,8 @@ func debianFolders() []string {
 	return found
 }
 
-// Version returns the name and version of PostgreSQL, or an error if this machine cannot run it.
+// Version returns a string such as "PostgreSQL 15.18", or an error if PostgreSQL cannot be run on
+// this machine.
 func Version() (string, error) {
 	dir, err := Programs()
 	if err != nil {
@@ -96,14 +100,15 @@ func Version() (string, error) {
 	return "PostgreSQL " + words[2], nil
 }
 
-// Start starts a server with an empty database, and returns when it accepts connections.
+// Start starts a server with an empty, temporary database and waits until it accepts connections.
 func Start(ctx context.Context) (*Server, error) { return Open(ctx, "") }
 
-// Open starts a server with the database in a folder, and returns when it accepts connections. It creates the folder unless it exists.
-// The system user must be able to enter the folder above it.
-// If data is "", the database ends with the server, which then does not wait for the disk.
+// Open starts a server that stores its database in the folder data, creating it if necessary, and
+// waits until the server accepts connections. The system user that runs the server must be able to
+// enter the parent folder. If data is "", the database is discarded along with the server, and
+// fsync is disabled.
 func Open(ctx context.Context, data string) (*Server, error) {
-	dir, err := child.TempDir() // its path is short, as the path of a socket must be
+	dir, err := child.TempDir() // short enough for a socket path
 	if err != nil {
 		return nil, err
 	}
@@ -131,7 +136,8 @@ func (s *Server) start(ctx context.Context, data string) error {
 		}
 		return s.run(ctx, programs, data, attr)
 	}
-	// The processes of a killed server end within a moment. PostgreSQL refuses to start before that.
+	// A killed server's processes take a moment to exit, and PostgreSQL refuses to start until they
+	// have, so retry.
 	for giveUp := time.Now().Add(stopTimeout); ; time.Sleep(50 * time.Millisecond) {
 		if err := removeLockFile(data); err != nil {
 			return err
@@ -144,8 +150,8 @@ func (s *Server) start(ctx context.Context, data string) error {
 	}
 }
 
-// removeLockFile removes the lock file of a server that has ended. PostgreSQL does that itself, but not before the parent of the server has
-// waited for it, which never happens in some containers.
+// removeLockFile removes the lock file left by a server that has exited. PostgreSQL would do so
+// itself, but only once the old server has been reaped, which never happens in some containers.
 func removeLockFile(data string) error {
 	file := filepath.Join(data, "postmaster.pid")
 	text, err := os.ReadFile(file)
@@ -161,7 +167,8 @@ func removeLockFile(data string) error {
 	return os.Remove(file)
 }
 
-// createDatabase creates a folder with an empty database. If it is interrupted, the folder does not exist.
+// createDatabase initializes an empty database in the folder data. It renames the folder into place
+// last, so an interruption never leaves a partial database there.
 func createDatabase(ctx context.Context, programs, data string) error {
 	part := data + ".part"
 	if err := errors.Join(os.RemoveAll(part), os.Mkdir(part, 0o700)); err != nil {
@@ -176,8 +183,8 @@ func createDatabase(ctx context.Context, programs, data string) error {
 	var out child.Tail
 	initdb.Dir, initdb.SysProcAttr = part, attr
 	initdb.Stdout, initdb.Stderr = &out, &out
-	initdb.WaitDelay = time.Second            // a server that hangs keeps the output open
-	process, err := child.StartMember(initdb) // a signal to the group must also reach the servers that initdb runs
+	initdb.WaitDelay = time.Second            // a hung server holds the output pipe open
+	process, err := child.StartMember(initdb) // group signals must also reach initdb's servers
 	if err == nil {
 		<-process.Done()
 		err = process.Err()
@@ -188,7 +195,8 @@ func createDatabase(ctx context.Context, programs, data string) error {
 	return os.Rename(part, data)
 }
 
-// systemUserAttr lets a process run as the system user, and own the folder, if this process is root.
+// systemUserAttr returns the attributes for a PostgreSQL process. If the current user is root, the
+// attributes select systemUser, who is also made the owner of dir.
 func systemUserAttr(dir string) (*syscall.SysProcAttr, error) {
 	attr := new(syscall.SysProcAttr)
 	if os.Getuid() != 0 {
@@ -204,18 +212,19 @@ func systemUserAttr(dir string) (*syscall.SysProcAttr, error) {
 	return attr, errors.Join(err1, err2, os.Chown(dir, int(uid), int(gid)))
 }
 
-// URL returns what database/sql needs to connect, with the driver "postgres".
+// URL returns the data source name to use with the "postgres" driver for database/sql.
 func (s *Server) URL() string {
 	return fmt.Sprintf("host=%s user=%s port=%d dbname=postgres sslmode=disable", s.dir, owner, port)
 }
 
-// Config returns the settings of URL. Unlike a URL, they do not yield to variables such as PGSERVICE,
-// which would lead to one of the user's databases.
+// Config returns the same settings as URL. Unlike a URL, they cannot be overridden by environment
+// variables such as PGSERVICE, which would redirect the connection to one of the user's own
+// databases.
 func (s *Server) Config() pq.Config {
 	return pq.Config{Host: s.dir, Port: port, User: owner, Database: "postgres", SSLMode: pq.SSLModeDisable}
 }
 
-// run starts the server's process and waits until it replies.
+// run starts the server process and waits until it responds to a ping.
 func (s *Server) run(ctx context.Context, programs, data string, attr *syscall.SysProcAttr) error {
 	connector, err := pq.NewConnectorConfig(s.Config())
 	if err != nil {
@@ -228,12 +237,12 @@ func (s *Server) run(ctx context.Context, programs, data string, attr *syscall.S
 	cmd.Dir, cmd.SysProcAttr = s.dir, attr
 	var log child.Tail
 	cmd.Stdout, cmd.Stderr = &log, &log
-	cmd.WaitDelay = time.Second // its children may keep the log open
+	cmd.WaitDelay = time.Second // the server's children may hold the log pipe open
 	if s.process, err = child.Start(cmd); err != nil {
 		return err
 	}
 	late := await.Until(ctx, 10*time.Millisecond, func() bool {
-		err = db.PingContext(ctx) // it accepts connections before it replies
+		err = db.PingContext(ctx) // the server accepts connections before it can answer queries
 		return err == nil || s.process.Ended()
 	})
 	switch {
@@ -245,10 +254,10 @@ func (s *Server) run(ctx context.Context, programs, data string, attr *syscall.S
 	return nil
 }
 
-// Close ends the server. It removes the data of a server that Start has started.
+// Close shuts down the server. If the server was created by [Start], Close also removes its data.
 func (s *Server) Close() error {
 	if s.process != nil && !s.process.Ended() {
-		syscall.Kill(s.process.PID(), syscall.SIGQUIT) // an immediate shutdown
+		syscall.Kill(s.process.PID(), syscall.SIGQUIT) // immediate shutdown
 		select {
 		case <-s.process.Done():
 		case <-time.After(stopTimeout):
