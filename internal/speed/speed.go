@@ -1,4 +1,5 @@
-// Package speed times callers that take and release locks. It serves redlock bench, peers bench and chaos run.
+// Package speed measures how long concurrent callers take to acquire and release locks. It is used
+// by redlock bench, peers bench and chaos run.
 package speed
 
 import (
@@ -8,20 +9,22 @@ import (
 	"time"
 )
 
-// A Pair takes a lock for a caller, calls held, and releases the lock.
+// A Pair is one acquire-release cycle: it acquires a lock for caller, calls held, and releases the
+// lock.
 type Pair func(caller int, held func()) error
 
-// Times has the times of the pairs that succeeded, in order.
+// Times records the latencies of successful pairs, in the order they ran.
 type Times struct {
 	Acquire, Release []time.Duration
-	Err              error // of a pair that failed
+	Err              error // error from a failed pair, if any
 }
 
-// Callers has the times of each caller in the last run.
+// Callers holds each caller's results from the most recent run.
 type Callers []Times
 
-// Run lets all callers repeat a pair at the same time, each while more returns true for its times. It returns how long that took.
-// It reuses the memory of the last run, so that it adds little to the allocations of the pairs.
+// Run runs all callers concurrently and returns the elapsed time. Each caller repeats pair for as
+// long as more returns true for its results so far. Run reuses the previous run's buffers, so it
+// adds little to the allocations being measured.
 func (cs Callers) Run(more func(Times) bool, pair Pair) time.Duration {
 	start := time.Now()
 	var running sync.WaitGroup
@@ -45,13 +48,15 @@ func (cs Callers) Run(more func(Times) bool, pair Pair) time.Duration {
 	return time.Since(start)
 }
 
-// AtLeast lets each caller make so many pairs, and go on for d from now. A caller stops at its first error.
+// AtLeast returns a condition for [Callers.Run] that keeps each caller running until it has
+// completed the given number of pairs and d has elapsed since the call to AtLeast. A caller stops
+// at its first error.
 func AtLeast(pairs int, d time.Duration) func(Times) bool {
 	end := time.Now().Add(d)
 	return func(t Times) bool { return t.Err == nil && (len(t.Acquire) < pairs || time.Until(end) > 0) }
 }
 
-// Sum returns the times of all callers.
+// Sum returns the combined results of all callers.
 func (cs Callers) Sum() (sum Times) {
 	for _, t := range cs {
 		sum = Times{append(sum.Acquire, t.Acquire...), append(sum.Release, t.Release...), cmp.Or(sum.Err, t.Err)}
@@ -59,7 +64,8 @@ func (cs Callers) Sum() (sum Times) {
 	return sum
 }
 
-// Percentile returns the smallest of the values that this percentage of them does not exceed. There must be a value.
+// Percentile returns the given percentile of values by the nearest-rank method. The slice must not
+// be empty.
 func Percentile[T cmp.Ordered](values []T, percent int) T {
 	return slices.Sorted(slices.Values(values))[(len(values)*percent+99)/100-1]
 }
