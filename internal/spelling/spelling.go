@@ -1,14 +1,15 @@
-// Package spelling matches the names that people type with the names that a program knows.
+// Package spelling matches user input against known names and suggests corrections for typos.
 package spelling
 
 import "strings"
 
 var separators = strings.NewReplacer("-", "", "_", "", " ", "")
 
-// Fold returns a name in lower case, without hyphens, underscores and spaces.
+// Fold returns name in lower case with hyphens, underscores and spaces removed.
 func Fold(name string) string { return separators.Replace(strings.ToLower(strings.TrimSpace(name))) }
 
-// Hint returns " (did you mean NAME?)" with the name that is nearest to typed, or "" if no name is near.
+// Hint returns " (did you mean NAME?)", where NAME is the closest match for typed among names. It
+// returns "" if none is close enough.
 func Hint(typed string, names []string) string {
 	typed = Fold(typed)
 	nearest, least := "", 0
@@ -26,7 +27,8 @@ func Hint(typed string, names []string) string {
 	return " (did you mean " + nearest + "?)"
 }
 
-// distance counts the insertions, deletions, replacements and swaps of neighbors that turn a into b.
+// distance returns the edit distance between a and b, counting insertions, deletions, substitutions
+// and adjacent transpositions.
 func distance(a, b string) int {
 	older, old, row := make([]int, len(b)+1), make([]int, len(b)+1), make([]int, len(b)+1)
 	for i := range len(a) + 1 {
