@@ -1,12 +1,13 @@
-// Package api tests with apidiff that every package that can be imported, in any module of
-// the project, still has the API of the last release:
+// Package api uses apidiff to check that every importable package in the project's modules remains
+// compatible with the latest release. Run it with:
 //
 //	go -C internal/suites/api test
 //
-// The last release is the last folder in internal/suites/compat/testdata, and git has its source. Each
-// release has passed this test, so it includes the API of the releases before it.
+// The latest release is identified by the last folder in internal/suites/compat/testdata, and its
+// source is read from git. Every release has passed this test, so the latest API includes all
+// earlier ones.
 //
-// The test reads declarations and compiles none of them, so it takes seconds. It sees the files
-// that this operating system builds without build tags. The package is a module of its own, so
-// that importers do not inherit the requirements of apidiff.
+// The test reads declarations without compiling them, so it takes only seconds. It covers the files
+// that are built for the current operating system with no build tags. The package is a separate
+// module so that importers do not inherit apidiff's dependencies.
 package api

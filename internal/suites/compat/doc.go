@@ -1,18 +1,24 @@
-// Package compat tests that programs, commands and data of earlier releases work with this version.
-// The module internal/suites/api tests the exported names and their types.
+// Package compat checks that programs, commands and data from earlier releases still work with this
+// version. Exported names and their types are checked by the internal/suites/api module.
 //
-// Each release has a folder in testdata. To add a release, add a folder with these files. Never edit them to make a test pass.
+// Each release has a folder in testdata. To add a release, create a folder containing the files
+// below. Never edit them to make a test pass.
 //
-//	commit       where the mixed fleet gets the release's client, and internal/suites/api its API
-//	program.go   a program that uses what the release documented
-//	sql.go       the same with a database; only some releases have one
-//	commands.sh  the same for the commands and their exit statuses; $SENTINEL knows the first master as main
-//	flags.txt    each command with all its flags
-//	targets.txt  the targets of make
-//	keys.txt     keys in the release's format, which the program and the commands find on the masters; the counters are far
-//	             ahead of every clock, so that a token cannot exceed them by chance; a word may have Go's escapes
-//	files/       guarded files with their folders, which the program and the commands find in their working folder
-//	tables/      the table of a fence.Table with its rows, for each database in which it differs from the release before;
-//	             internal/suites/sql loads them
-//	*.json       files that the release's harness wrote; of a long list, enough elements to have each field
+//	commit       the release's commit, from which the mixed-fleet tests build its client and
+//	             internal/suites/api reads its API
+//	program.go   a program that uses the features the release documented
+//	sql.go       like program.go, but with a database; only some releases have one
+//	commands.sh  like program.go, but for the commands and their exit statuses; $SENTINEL
+//	             monitors the first master under the name "main"
+//	flags.txt    every command and all of its flags
+//	targets.txt  the make targets
+//	keys.txt     keys in the release's format, loaded into the masters for the program and the
+//	             commands; counters are far ahead of any clock so that no token exceeds them by
+//	             chance; words may contain Go escape sequences
+//	files/       guarded files and their folders, placed in the working folder of the program
+//	             and the commands
+//	tables/      the schema and rows of a fence.Table, for each database where they differ from
+//	             the previous release; loaded by internal/suites/sql
+//	*.json       files written by the release's harness, with long lists trimmed to enough
+//	             elements to cover every field
 package compat

@@ -1,3 +1,4 @@
-// Package install tests what a new user does first: the program of the README, go get and go install. The installations take minutes and
-// need git, so they have the build tag install. `make test-install` runs them.
+// Package install tests a new user's first steps: the README's example program, go get and go
+// install. The installation tests take minutes and require git, so they are behind the "install"
+// build tag. Run them with "make test-install".
 package install

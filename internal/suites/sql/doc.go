@@ -1,3 +1,4 @@
-// Package sql tests the SQL guards of package fence on PostgreSQL, MariaDB and SQLite. It is a module of its own, so that users of the
-// root module do not get the drivers. make test-outside runs it.
+// Package sql tests package fence's SQL guards against PostgreSQL, MariaDB and SQLite. Run it with
+// "make test-outside". It is a separate module so that users of the root module do not depend on
+// the drivers.
 package sql

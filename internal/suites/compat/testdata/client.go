@@ -1,5 +1,5 @@
-// This program is one client of a mixed fleet. It compiles with every release. For each command on its input, it prints the token of its
-// lock or an error.
+// This program is one client in a fleet of mixed releases, and it compiles against every release.
+// It reads commands from standard input and prints the lock's token or an error after each one.
 package main
 
 import (

@@ -6,7 +6,7 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-// This file adds slots and readers to client.go, in the releases that have them.
+// This file extends client.go with slots and readers, for releases that support them.
 func init() {
 	for name, option := range map[string]redlock.Option{"two-slots": redlock.WithSlots(2), "shared": redlock.WithShared()} {
 		flag.BoolFunc(name, "the kind of the lock", func(string) error {

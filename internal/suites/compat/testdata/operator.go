@@ -10,7 +10,8 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/fence"
 )
 
-// This file adds revocation, a second reader and a guarded file to client.go, in the releases that have them.
+// This file extends client.go with revocation, a second reader and a guarded file, for releases
+// that support them.
 func init() {
 	commands["revoke"] = func() error {
 		status, err := client.Status(ctx, "job")
@@ -19,7 +20,8 @@ func init() {
 		}
 		return client.Revoke(ctx, status.Holders, redlock.WithMaxWait(0))
 	}
-	commands["replace"] = func() error { // the second reader joins the entry of the first, which then leaves
+	// A second reader joins the first reader's entry, and then the first reader releases.
+	commands["replace"] = func() error {
 		first := lock
 		return errors.Join(commands["try"](), first.Release(ctx))
 	}

@@ -6,7 +6,7 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-// This file adds strict mode to client.go, in the releases that have it.
+// This file extends client.go with strict mode, for releases that support it.
 func init() {
 	flag.BoolFunc("strict", "use strict mode", func(string) error {
 		options = append(options, redlock.WithStrict())

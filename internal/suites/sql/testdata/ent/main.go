@@ -1,4 +1,5 @@
-// This program guards a transaction of ent. TestTableGuardsEnt generates package ent for it, and runs it.
+// This program guards an ent transaction. TestTableGuardsEnt generates package ent and then runs
+// the program.
 package main
 
 import (

@@ -1,4 +1,4 @@
-// Package schema describes the shop's items to the generator of ent.
+// Package schema defines the shop's items for the ent code generator.
 package schema
 
 import (
@@ -6,7 +6,7 @@ import (
 	"entgo.io/ent/schema/field"
 )
 
-// An Item has no column for a token.
+// An Item is a product in the shop. It needs no token column.
 type Item struct{ ent.Schema }
 
 // Fields implements ent.Interface.
