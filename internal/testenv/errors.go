@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// NoError ends the test if err is not nil.
+// NoError fails the test immediately if err is not nil.
 func NoError(t testing.TB, err error) {
 	t.Helper()
 	if err != nil {
@@ -14,7 +14,7 @@ func NoError(t testing.TB, err error) {
 	}
 }
 
-// ErrorIs ends the test unless err matches all targets.
+// ErrorIs fails the test immediately unless err matches every target.
 func ErrorIs(t testing.TB, err error, targets ...error) {
 	t.Helper()
 	for _, target := range targets {
@@ -24,7 +24,7 @@ func ErrorIs(t testing.TB, err error, targets ...error) {
 	}
 }
 
-// ErrorContains ends the test unless the text of err contains a text.
+// ErrorContains fails the test immediately unless err's message contains text.
 func ErrorContains(t testing.TB, err error, text string) {
 	t.Helper()
 	if err == nil || !strings.Contains(err.Error(), text) {

@@ -7,21 +7,25 @@ import (
 	"testing"
 )
 
-// LeavesNoGoroutine checks, after the test and its other clean-up functions, that no more goroutines run than now.
+// LeavesNoGoroutine checks for goroutine leaks. It fails the test if, after the test and its other
+// cleanup functions finish, more goroutines are running than at the time of the call.
 func LeavesNoGoroutine(t testing.TB) {
 	t.Helper()
 	before := runtime.NumGoroutine()
 	t.Cleanup(func() { NoMoreGoroutines(t, before) })
 }
 
-// NoMoreGoroutines waits until at most so many goroutines run. One counts until a moment after it has said that it is done.
-// After a failure it does not wait: what has failed may have left some.
+// NoMoreGoroutines waits for the number of goroutines to drop to the given limit and fails the test
+// if it does not. Waiting is necessary because a goroutine is still counted briefly after it
+// signals completion. The check is skipped if the test has already failed, since the failure may
+// have leaked goroutines.
 func NoMoreGoroutines(t testing.TB, than int) {
 	t.Helper()
 	awaitAtMost(t, than, runtime.NumGoroutine)
 }
 
-// ClientGoroutines counts the goroutines without those of embedded masters and proxies, which have several for each connection.
+// ClientGoroutines returns the number of goroutines, excluding those of embedded masters and
+// proxies, which run several per connection.
 func ClientGoroutines() (n int) {
 	for stack := range strings.SplitSeq(stacks(), "\n\n") {
 		if !strings.Contains(stack, "/alicebob/miniredis/") && !strings.Contains(stack, "/chaos/live/proxy.") {
@@ -31,7 +35,7 @@ func ClientGoroutines() (n int) {
 	return n
 }
 
-// NoMoreClientGoroutines is NoMoreGoroutines for the count of ClientGoroutines.
+// NoMoreClientGoroutines is like [NoMoreGoroutines] but counts with [ClientGoroutines].
 func NoMoreClientGoroutines(t testing.TB, than int) {
 	t.Helper()
 	awaitAtMost(t, than, ClientGoroutines)
@@ -44,7 +48,7 @@ func awaitAtMost(t testing.TB, want int, count func() int) {
 	}
 }
 
-// stacks returns the stacks of all goroutines, with an empty line between them.
+// stacks returns the stack traces of all goroutines, separated by blank lines.
 func stacks() string {
 	var all strings.Builder
 	pprof.Lookup("goroutine").WriteTo(&all, 2)

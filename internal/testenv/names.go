@@ -16,11 +16,11 @@ import (
 var errNoNameServer = errors.New("tests do not ask a name server")
 
 var (
-	hostNames    sync.Map // the []netip.Addr for the first label of each name
+	hostNames    sync.Map // maps a name's first label to its []netip.Addr
 	lastHostName atomic.Int64
 )
 
-// HostName returns a new host name that has these IP addresses, but only within this process.
+// HostName returns a new host name that resolves to ips within the current process only.
 func HostName(ips ...string) string {
 	var addrs []netip.Addr
 	for _, ip := range ips {
@@ -31,11 +31,11 @@ func HostName(ips ...string) string {
 	return label + ".test."
 }
 
-// DialNameServer is the Dial of a net.Resolver that knows only the names from [HostName]. It opens
-// no socket.
+// DialNameServer is a Dial function for a [net.Resolver] that resolves only the names returned by
+// [HostName]. It does not open a socket.
 func DialNameServer(context.Context, string, string) (net.Conn, error) { return new(nameServer), nil }
 
-// A nameServer answers a query in the format of DNS over TCP (RFC 1035).
+// A nameServer is an in-memory connection that answers DNS queries in TCP framing (RFC 1035).
 type nameServer struct {
 	net.Conn
 	reply bytes.Buffer
@@ -44,7 +44,7 @@ type nameServer struct {
 func (s *nameServer) Write(message []byte) (int, error) {
 	const lengthSize, headerSize, typeA, typeAAAA = 2, 12, 1, 28
 	id, question := message[lengthSize:][:2], message[lengthSize+headerSize:]
-	question = question[:bytes.IndexByte(question, 0)+5] // the name, its end, the type and the class
+	question = question[:bytes.IndexByte(question, 0)+5] // name, terminator, type and class
 	addrs, known := hostNames.Load(string(question[1:][:question[0]]))
 	if !known {
 		return 0, errNoNameServer
@@ -54,12 +54,12 @@ func (s *nameServer) Write(message []byte) (int, error) {
 	var records []byte
 	for _, addr := range addrs.([]netip.Addr) {
 		if addr.Is4() && kind == typeA || addr.Is6() && kind == typeAAAA {
-			// A pointer to the name in the question, the type, the class, no lifetime, and the size.
+			// Record header: pointer to the question's name, type, class, zero TTL and data length.
 			records = append(records, 0xc0, headerSize, 0, kind, 0, 1, 0, 0, 0, 0, 0, byte(addr.BitLen()/8))
 			records, count = append(records, addr.AsSlice()...), count+1
 		}
 	}
-	header := []byte{id[0], id[1], 0x81, 0x80, 0, 1, 0, count, 0, 0, 0, 0} // a reply without an error
+	header := []byte{id[0], id[1], 0x81, 0x80, 0, 1, 0, count, 0, 0, 0, 0} // successful response
 	reply := bytes.Join([][]byte{header, question, records}, nil)
 	s.reply.Write(append(binary.BigEndian.AppendUint16(nil, uint16(len(reply))), reply...))
 	return len(message), nil

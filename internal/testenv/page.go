@@ -8,10 +8,10 @@ import (
 	"testing"
 )
 
-// A Page is a Markdown or Go file, or a section of one, from which a test takes code. A search that
-// finds nothing ends the test, and reports what it looked for and where.
+// A Page is a Markdown or Go file, or a section of one, from which a test extracts code. A search
+// with no results fails the test immediately, reporting what it looked for and where.
 //
-// Search for headings and for the code itself, so that rewording a sentence breaks no test.
+// Search for headings or for the code itself, so that rewording the prose does not break tests.
 type Page struct {
 	Text string
 
@@ -37,7 +37,7 @@ func NewPage(t testing.TB, name, text string) Page {
 // headingOrBlock also matches fenced code, so that a comment there is not mistaken for a heading.
 var headingOrBlock = regexp.MustCompile("(?m)^(?:// )?(#+) (.*)|(?s:```.*?```)")
 
-// Section returns the text below a heading of a page or a doc comment, including its subsections.
+// Section returns the text under the given Markdown or doc comment heading, including subsections.
 func (p Page) Section(title string) Page {
 	p.t.Helper()
 	start, end, level := -1, len(p.Text), 0
@@ -59,14 +59,14 @@ func (p Page) Section(title string) Page {
 	return NewPage(p.t, fmt.Sprintf("section %q of %s", title, p.name), p.Text[start:end])
 }
 
-// Code returns the first inline code that starts with prefix, without any line breaks.
+// Code returns the first inline code span that starts with prefix, joined into a single line.
 func (p Page) Code(prefix string) string {
 	p.t.Helper()
 	p.Text = strings.Join(strings.Fields(p.Text), " ")
 	return p.Find("`(" + regexp.QuoteMeta(prefix) + "[^`]*)`")
 }
 
-// Blocks returns the fenced code blocks in a language. There is at least one.
+// Blocks returns the fenced code blocks in the given language. It fails the test if there are none.
 func (p Page) Blocks(language string) []string {
 	p.t.Helper()
 	return p.FindAll("(?s)```" + language + `\n(.*?)` + "```")
@@ -78,8 +78,8 @@ func (p Page) Find(pattern string) string {
 	return p.FindAll(pattern)[0]
 }
 
-// FindAll returns the matches of a regular expression, or of its last group if it has groups.
-// There is at least one.
+// FindAll returns all matches of the regular expression pattern, or of its last capturing group if
+// it has any. It fails the test if there are no matches.
 func (p Page) FindAll(pattern string) []string {
 	p.t.Helper()
 	var found []string

@@ -17,19 +17,21 @@ import (
 	"time"
 )
 
-// RedisServer returns the result of FindRedisServer, or skips the test.
+// RedisServer returns the path found by [FindRedisServer]. If there is no working server, it skips
+// the test, or fails it if [ServerVar] is set.
 func RedisServer(t testing.TB) string {
 	t.Helper()
 	path, err := FindRedisServer()
 	if err != nil && os.Getenv(ServerVar) != "" {
-		t.Fatalf("%s: %v", ServerVar, err) // a test on stand-ins would vouch for a server that never ran
+		// Passing on miniredis alone would vouch for a server that never ran.
+		t.Fatalf("%s: %v", ServerVar, err)
 	}
 	skipOnError(t, err)
 	return path
 }
 
-// FindRedisServer returns the path of a server that starts: the program in ServerVar, or else
-// redis-server or valkey-server.
+// FindRedisServer returns the path of a working server: the program named by [ServerVar] if that is
+// set, and otherwise redis-server or valkey-server.
 func FindRedisServer() (string, error) {
 	if name := os.Getenv(ServerVar); name != "" {
 		return find(tryServer, name)
@@ -37,7 +39,8 @@ func FindRedisServer() (string, error) {
 	return find(tryServer, "redis-server", "valkey-server")
 }
 
-// Compiler returns the path of a C compiler that builds libraries for LD_PRELOAD, or skips the test.
+// Compiler returns the path of a C compiler that can build LD_PRELOAD libraries. It skips the test
+// if there is none.
 func Compiler(t testing.TB) string {
 	t.Helper()
 	if runtime.GOOS != "linux" {
@@ -48,16 +51,17 @@ func Compiler(t testing.TB) string {
 	return path
 }
 
-// Browser returns the path of a Chromium, or skips the test.
+// Browser returns the path of Chromium or Chrome. It skips the test if neither is available.
 func Browser(t testing.TB) string {
 	t.Helper()
 	return Program(t, "chromium", "chromium-browser", "google-chrome")
 }
 
-// Python returns a python3 that has a module, or skips the test.
+// Python returns a Python 3 interpreter that can import module. It skips the test if there is none.
 func Python(t testing.TB, module string) string {
 	t.Helper()
-	for _, name := range []string{"python3", "/usr/bin/python3"} { // Debian's packages belong to the second
+	// Debian packages install their modules for /usr/bin/python3.
+	for _, name := range []string{"python3", "/usr/bin/python3"} {
 		if exec.Command(name, "-c", "import "+module).Run() == nil {
 			return name
 		}
@@ -66,8 +70,8 @@ func Python(t testing.TB, module string) string {
 	return ""
 }
 
-// Program returns the path of the first of these programs that is on PATH and succeeds with
-// --version, or skips the test.
+// Program returns the path of the first named program that is on PATH and runs successfully with
+// --version. It skips the test if there is none.
 func Program(t testing.TB, names ...string) string {
 	t.Helper()
 	path, err := find(tryVersion, names...)
@@ -82,12 +86,12 @@ func skipOnError(t testing.TB, err error) {
 	}
 }
 
-// A trial returns an error if a program does not work. It may write into dir.
+// A trial checks that the program at path works. It may use dir as scratch space.
 type trial func(ctx context.Context, path, dir string) error
 
-var trials sync.Map // a func() error for each path, so that a program is tried only once
+var trials sync.Map // maps each path to a func() error, so that a program is tried only once
 
-// find returns the path of the first of these programs that passes a trial.
+// find returns the path of the first named program that passes try.
 func find(try trial, names ...string) (string, error) {
 	var failure error
 	for _, name := range names {
@@ -129,9 +133,9 @@ func tryCompiler(ctx context.Context, path, dir string) error {
 	return succeeds(cmd)
 }
 
-// succeeds runs a command. Its error has the first line of the output.
+// succeeds runs cmd. If cmd fails, the error includes the first line of its output.
 func succeeds(cmd *exec.Cmd) error {
-	cmd.WaitDelay = 10 * time.Second // a process that it has started may keep the output open
+	cmd.WaitDelay = 10 * time.Second // a child process may hold the output pipe open
 	out, err := cmd.CombinedOutput()
 	if err != nil {
 		line, _, _ := strings.Cut(string(out), "\n")
@@ -142,7 +146,7 @@ func succeeds(cmd *exec.Cmd) error {
 
 var oldServer = regexp.MustCompile(`redis version=([0-5]|6\.[01])\.`)
 
-// tryServer starts a server, and reads its log until the server is ready.
+// tryServer starts a server and reads its log until it is ready. It rejects versions before 6.2.
 func tryServer(ctx context.Context, path, dir string) error {
 	cmd := exec.CommandContext(ctx, path, "--port", "0", "--unixsocket", "socket", "--save", "")
 	log, err := cmd.StdoutPipe()

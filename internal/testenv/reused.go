@@ -2,7 +2,8 @@ package testenv
 
 import "unsafe"
 
-// Reused calls f with a text whose bytes it overwrites afterward, as Fiber does with the strings of a request.
+// Reused calls f with a copy of text and then overwrites the copy's bytes, mimicking the way Fiber
+// reuses request strings.
 func Reused(text string, f func(text string)) {
 	buffer := []byte(text)
 	f(unsafe.String(unsafe.SliceData(buffer), len(buffer)))

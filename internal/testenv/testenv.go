@@ -1,7 +1,9 @@
-// Package testenv tells tests what their machine has, and keeps them on that machine.
+// Package testenv detects what is available on the test machine and keeps tests from reaching other
+// hosts.
 //
-// The whole suite passes with Go alone: a test that needs more asks here, and is skipped if it is missing. If only a part of a test needs
-// a program, that part is a subtest.
+// The entire suite passes with only Go installed. A test that needs anything else requests it
+// through this package and is skipped if it is missing. If only part of a test needs a program,
+// make that part a subtest.
 package testenv
 
 import (
@@ -14,21 +16,25 @@ import (
 
 // These environment variables control the tests.
 const (
-	RequireVar = "QUORUMLOCK_REQUIRE"   // 1 turns every skip into a failure
-	ServerVar  = "REDLOCK_REDIS_SERVER" // a Redis or Valkey program to use in place of the one on PATH
-	skipsVar   = "QUORUMLOCK_SKIPS"     // a file that gets the reason of each skip, which go test prints only with -v
+	// RequireVar, if set to 1, turns every skip into a failure.
+	RequireVar = "QUORUMLOCK_REQUIRE"
+	// ServerVar names a Redis or Valkey binary to use instead of the one on PATH.
+	ServerVar = "REDLOCK_REDIS_SERVER"
+	// skipsVar names a file that collects skip reasons, which go test prints only with -v.
+	skipsVar = "QUORUMLOCK_SKIPS"
 )
 
-// Modules skips the test if building these packages in a folder would need a download.
+// Modules skips the test if building packages in dir would require a download.
 func Modules(t testing.TB, dir string, packages ...string) {
 	t.Helper()
 	out, _ := exec.Command("go", append([]string{"-C", dir, "list", "-deps"}, packages...)...).CombinedOutput()
-	if strings.Contains(string(out), "GOPROXY=off") { // the build reports other errors
+	if strings.Contains(string(out), "GOPROXY=off") { // leave other errors for the build to report
 		Missing(t, "the module cache lacks dependencies, which make test-all downloads")
 	}
 }
 
-// Missing skips a test that has nothing to run on, or fails it if RequireVar is set. go test does not reuse the package's result.
+// Missing skips a test because a prerequisite is missing, or fails it if [RequireVar] is set to 1.
+// It also prevents go test from reusing the package's result.
 func Missing(t testing.TB, reason string) {
 	t.Helper()
 	if os.Getenv(RequireVar) == "1" {
@@ -45,13 +51,14 @@ func Missing(t testing.TB, reason string) {
 	t.Skipf("NOT TESTED: %s", reason)
 }
 
-var packageDir, _ = os.Getwd() // before a test changes it
+var packageDir, _ = os.Getwd() // captured before any test can change it
 
-// preventCaching makes the test binary an input of the test. go test deletes the binary after the run, so the inputs never match again.
-// The cache ignores a path that does not begin inside the module, which is also why it does not notice a newly installed program.
+// preventCaching registers the test binary as an input to the test. Because go test deletes the
+// binary after the run, the cached inputs never match again. The cache ignores paths that do not
+// start inside the module, which is also why it would not notice a newly installed program.
 func preventCaching(t testing.TB) {
 	binary, err := os.Executable()
 	NoError(t, err)
-	const maxDepth = 64 // the parent of the root is the root
+	const maxDepth = 64 // extra ".." elements stop at the root
 	os.Stat(packageDir + strings.Repeat("/..", maxDepth) + binary)
 }

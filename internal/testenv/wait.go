@@ -9,8 +9,9 @@ import (
 	"time"
 )
 
-// Bounded returns a context for the waits of one test, which ends after two minutes. If the test then
-// fails, it prints where it has waited, and no further test starts, because each might hang as long.
+// Bounded returns a context that limits how long a test waits, normally to two minutes. If the test
+// reaches the limit and fails, it logs where it was blocked, and no further tests are started,
+// because each might hang for just as long.
 func Bounded(t testing.TB) context.Context {
 	t.Helper()
 	return boundedBy(t, hangLimit(t))
@@ -30,14 +31,16 @@ func boundedBy(t testing.TB, limit time.Duration) context.Context {
 	return ctx
 }
 
-// stacksOfTests returns the stacks of the goroutines that are in a test file, except tests that await their turn.
+// stacksOfTests returns the stack traces of goroutines running code in a test file, excluding tests
+// blocked in t.Parallel.
 func stacksOfTests() string {
 	return strings.Join(slices.DeleteFunc(strings.Split(stacks(), "\n\n"), func(stack string) bool {
 		return !strings.Contains(stack, "_test.go") || strings.Contains(stack, "testing.(*T).Parallel")
 	}), "\n\n")
 }
 
-// Eventually waits until ok returns true.
+// Eventually waits until ok returns true. If that takes too long, it fails the test, using what to
+// describe the condition.
 func Eventually(t testing.TB, what string, ok func() bool) {
 	t.Helper()
 	if !poll(ok) {
@@ -45,8 +48,9 @@ func Eventually(t testing.TB, what string, ok func() bool) {
 	}
 }
 
-// poll calls ok until it returns true, and gives up after 45 seconds. A slow attempt counts as 100 ms, so the
-// condition has 450 attempts however busy the machine is. The pauses grow, so that a long wait leaves the processors to others.
+// poll calls ok until it returns true, giving up after 45 seconds. No attempt counts for more than
+// 100 ms, so ok gets at least 450 attempts however busy the machine is. The delay between attempts
+// grows so that a long wait does not hog the CPU.
 func poll(ok func() bool) bool {
 	for waited := time.Duration(0); waited < 45*time.Second; {
 		start := time.Now()
@@ -61,12 +65,13 @@ func poll(ok func() bool) bool {
 
 var started = time.Now()
 
-// hangLimit grows with a long -timeout, as the race detector and the full searches have. It reads the
-// flag, because t.Deadline panics inside synctest.Test.
+// hangLimit returns the timeout for Bounded. It scales up with a long -timeout, such as those used
+// for the race detector and the full searches. It reads the flag directly because t.Deadline panics
+// inside synctest.Test.
 func hangLimit(t testing.TB) time.Duration {
 	timeout := flag.Lookup("test.timeout").Value.(flag.Getter).Get().(time.Duration)
 	_, isTest := t.(*testing.T)
-	inVirtualTime := time.Now().Before(started) // synctest begins in the year 2000
+	inVirtualTime := time.Now().Before(started) // the synctest clock starts in the year 2000
 	if !isTest || timeout == 0 || inVirtualTime {
 		return time.Hour
 	}

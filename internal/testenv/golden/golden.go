@@ -1,4 +1,5 @@
-// Package golden compares reports with files in testdata/golden, so that a reviewer sees how a change reads.
+// Package golden compares reports against the files in testdata/golden, so that reviewers can see
+// how a change affects the output.
 package golden
 
 import (
@@ -20,8 +21,9 @@ var update = flag.Bool("update", false, "rewrite the golden files in testdata")
 // Updating reports whether the tests were started with -update.
 func Updating() bool { return *update }
 
-// Match compares all reports of a package with their files. The keys have the form example/report. With -update, Match writes the files
-// instead, and deletes those without a report.
+// Match compares a package's complete set of reports against its golden files. The map keys have
+// the form "example/report". With -update, Match rewrites the files instead and deletes any that
+// have no corresponding report.
 func Match(t *testing.T, reports map[string]string) {
 	t.Helper()
 	stale, err := filepath.Glob("testdata/golden/*/*")
@@ -43,7 +45,8 @@ func Match(t *testing.T, reports map[string]string) {
 	}
 }
 
-// matchFile reports the first line in which a text differs from a file.
+// matchFile reports the first line at which text differs from the file at path. With -update, it
+// rewrites the file instead.
 func matchFile(t *testing.T, path, text string) {
 	t.Helper()
 	if *update {

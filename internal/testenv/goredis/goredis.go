@@ -1,4 +1,4 @@
-// Package goredis has the kinds of go-redis clients that tests give to a lock.
+// Package goredis constructs the various kinds of go-redis client that the lock is tested with.
 package goredis
 
 import (
@@ -8,7 +8,8 @@ import (
 	"github.com/redis/go-redis/v9/auth"
 )
 
-// Kinds has a client of one server for each way in which the transport uses a client.
+// Kinds holds a constructor for each kind of client that the transport handles differently. Every
+// client connects to a single server.
 var Kinds = map[string]func(redis.Options) redis.UniversalClient{
 	"plain":               func(o redis.Options) redis.UniversalClient { return redis.NewClient(&o) },
 	"wrapped":             func(o redis.Options) redis.UniversalClient { return wrapper{redis.NewClient(&o)} },
@@ -18,14 +19,15 @@ var Kinds = map[string]func(redis.Options) redis.UniversalClient{
 		return redis.NewClient(&o)
 	},
 	"cluster": func(o redis.Options) redis.UniversalClient {
-		return redis.NewClusterClient(&redis.ClusterOptions{Dialer: o.Dialer, OnConnect: o.OnConnect, PoolSize: 10, // the default is 5 for each CPU
+		// Set PoolSize explicitly, because the default is 5 per CPU.
+		return redis.NewClusterClient(&redis.ClusterOptions{Dialer: o.Dialer, OnConnect: o.OnConnect, PoolSize: 10,
 			ClusterSlots: func(context.Context) ([]redis.ClusterSlot, error) {
 				return []redis.ClusterSlot{{End: 16383, Nodes: []redis.ClusterNode{{Addr: o.Addr}}}}, nil
 			}})
 	},
 }
 
-// Pipelining returns a client whose commands return before their replies.
+// Pipelining returns an asynchronous client, whose commands return before their replies arrive.
 func Pipelining(inner redis.UniversalClient) redis.UniversalClient {
 	client, err := inner.AsyncAutoPipeline()
 	if err != nil {
@@ -34,7 +36,7 @@ func Pipelining(inner redis.UniversalClient) redis.UniversalClient {
 	return client
 }
 
-// A wrapper is a client of a type that the transport does not know.
+// A wrapper hides a client's concrete type from the transport.
 type wrapper struct{ redis.UniversalClient }
 
 type streamedLogin struct{}

@@ -1,4 +1,4 @@
-// Package testnet has small servers on the loopback interface, for tests.
+// Package testnet provides small loopback servers for tests.
 package testnet
 
 import (
@@ -23,8 +23,8 @@ import (
 	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
-// Serve starts a server that calls handle for each connection. The server and its
-// connections end with the test, even if a failed test has left a client open.
+// Serve starts a server that calls handle for each connection. The server and its connections are
+// closed when the test finishes, even if a failed test leaves a client open.
 func Serve(t testing.TB, handle func(conn net.Conn)) (addr string) {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -33,7 +33,7 @@ func Serve(t testing.TB, handle func(conn net.Conn)) (addr string) {
 	return l.Addr().String()
 }
 
-// ServeOn is Serve with a given listener.
+// ServeOn is like [Serve] but accepts connections from l.
 func ServeOn(t testing.TB, l net.Listener, handle func(conn net.Conn)) {
 	var running sync.WaitGroup
 	ended, end := context.WithCancel(context.Background())
@@ -53,8 +53,8 @@ func ServeOn(t testing.TB, l net.Listener, handle func(conn net.Conn)) {
 	})
 }
 
-// UnusedAddr returns an address at which no server listens. A connection holds the port until the test ends, so the system does not give it
-// to the server of another test.
+// UnusedAddr returns an address on which nothing is listening. An open connection reserves the port
+// until the test finishes, so the system cannot assign it to another test's server.
 func UnusedAddr(t testing.TB) string {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -69,8 +69,8 @@ func UnusedAddr(t testing.TB) string {
 	return l.Addr().String()
 }
 
-// NeedLoopback skips the test unless this machine has a loopback address. macOS has only 127.0.0.1
-// and ::1, and a connection to 127.0.0.2 is not refused there, but gets no reply.
+// NeedLoopback skips the test unless the loopback address ip is available. By default, macOS has
+// only 127.0.0.1 and ::1, and connections to 127.0.0.2 hang rather than being refused.
 func NeedLoopback(t testing.TB, ip string) {
 	t.Helper()
 	l, err := net.Listen("tcp", net.JoinHostPort(ip, "0"))
@@ -80,8 +80,8 @@ func NeedLoopback(t testing.TB, ip string) {
 	l.Close()
 }
 
-// SocketPath returns a path for a Unix socket, in a folder that ends with the test. A path below
-// t.TempDir contains the test's name, and can exceed the 103 bytes that macOS allows.
+// SocketPath returns a Unix socket path in a folder that is removed when the test finishes. It
+// avoids t.TempDir, whose paths include the test name and can exceed the 103-byte limit on macOS.
 func SocketPath(t testing.TB) string {
 	t.Helper()
 	dir, err := os.MkdirTemp("", "socket")
@@ -90,19 +90,19 @@ func SocketPath(t testing.TB) string {
 	return filepath.Join(dir, "socket")
 }
 
-// ReplyAlways handles a connection of a server that gives the same reply to every command.
+// ReplyAlways returns a connection handler that sends the same reply to every command.
 func ReplyAlways(reply string) func(net.Conn) {
 	return func(conn net.Conn) {
 		for in := bufio.NewScanner(conn); in.Scan(); {
-			if strings.HasPrefix(in.Text(), "*") { // a command begins
+			if strings.HasPrefix(in.Text(), "*") { // start of a command
 				io.WriteString(conn, reply)
 			}
 		}
 	}
 }
 
-// RepeatCommands handles a connection of a server that knows no command, and repeats each with its arguments in the error. Old servers
-// and some proxies do that.
+// RepeatCommands is a connection handler that rejects every command as unknown and echoes the
+// command and its arguments in the error, as old servers and some proxies do.
 func RepeatCommands(conn net.Conn) {
 	for in := bufio.NewScanner(conn); in.Scan(); {
 		var n int
@@ -121,7 +121,7 @@ func RepeatCommands(conn net.Conn) {
 	}
 }
 
-// RelayTo handles a connection by passing it on to a master.
+// RelayTo returns a connection handler that forwards traffic to the master at addr.
 func RelayTo(addr string) func(net.Conn) {
 	return func(client net.Conn) {
 		master, err := net.Dial("tcp", addr)
@@ -136,7 +136,8 @@ func RelayTo(addr string) func(net.Conn) {
 	}
 }
 
-// Certificate writes a self-signed certificate for 127.0.0.1, and its key.
+// Certificate writes a self-signed certificate for 127.0.0.1 and its private key to temporary files
+// and returns their paths.
 func Certificate(t *testing.T) (cert, key string) {
 	t.Helper()
 	private, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)

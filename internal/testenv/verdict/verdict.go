@@ -1,4 +1,4 @@
-// Package verdict runs a function that may fail a test, and returns what it has reported.
+// Package verdict runs a function that may fail a test and captures what it reports.
 package verdict
 
 import (
@@ -7,10 +7,11 @@ import (
 	"testing"
 )
 
-// A Report has the messages of a function, by the method that it has called.
+// A Report holds the messages that a function passed to Errorf, Fatalf and Logf, respectively.
 type Report struct{ Errors, Fatal, Log string }
 
-// Of runs f with a test that only records Errorf, Fatalf and Logf.
+// Of runs f with a [testing.TB] that records calls to Errorf, Fatalf and Logf instead of forwarding
+// them to t.
 func Of(t testing.TB, f func(t testing.TB)) Report {
 	r := &recorder{TB: t}
 	done := make(chan struct{})
