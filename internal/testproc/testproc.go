@@ -1,6 +1,7 @@
 //go:build unix
 
-// Package testproc runs a part of a test in a process of its own, which the test can pause at a known point.
+// Package testproc runs part of a test in a separate process, which the test can pause at named
+// checkpoints.
 package testproc
 
 import (
@@ -15,16 +16,17 @@ import (
 	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
-// configVar has the configuration of a process that Start has started, as JSON.
+// configVar is the environment variable in which Start passes the JSON-encoded configuration.
 const configVar = "QUORUMLOCK_TEST_PROCESS"
 
-// Finished is the last point of each process.
+// Finished is the final checkpoint of every process.
 const Finished = "finished"
 
-// A report is a line that a process prints.
+// A report is the line that a process prints when it reaches a checkpoint.
 type report struct{ Point, Error string }
 
-// Main calls run and exits, if Start has started this process. Otherwise it returns. Call it in TestMain.
+// Main should be called from TestMain. In a process launched by [Start], it calls run and then
+// exits. Otherwise it returns immediately.
 func Main[C any](run func(config C) error) {
 	text, isChild := os.LookupEnv(configVar)
 	if !isChild {
@@ -43,18 +45,19 @@ func Main[C any](run func(config C) error) {
 	os.Exit(0)
 }
 
-// Reach tells the test that this process is at a point, and waits for [Process.Resume].
+// Reach notifies the test that this process has reached a checkpoint, then blocks until the test
+// calls [Process.Resume].
 func Reach(point string) { wait(report{Point: point}) }
 
 var requests = json.NewDecoder(os.Stdin)
 
 func wait(r report) {
 	if json.NewEncoder(os.Stdout).Encode(r) != nil || requests.Decode(new(any)) != nil {
-		os.Exit(1) // the test has ended
+		os.Exit(1) // the test has finished
 	}
 }
 
-// A Process is the test binary, running the function of [Main].
+// A Process is a copy of the test binary that runs the function passed to [Main].
 type Process struct {
 	t      *testing.T
 	ctx    context.Context
@@ -62,7 +65,8 @@ type Process struct {
 	stderr child.Tail
 }
 
-// Start starts a process that ends with the test.
+// Start starts a process with the given configuration. The process is killed when the test
+// finishes.
 func Start(t *testing.T, config any) *Process {
 	t.Helper()
 	text, err := json.Marshal(config)
@@ -78,8 +82,8 @@ func Start(t *testing.T, config any) *Process {
 	return p
 }
 
-// Await waits until the process reaches its next point, and ends the test if that is another point. At
-// [Finished], it returns the text of the process's error, or "".
+// Await waits for the process to reach its next checkpoint and fails the test immediately if it is
+// not the expected one. At [Finished], it returns the process's error message, or "" on success.
 func (p *Process) Await(point string) (failure string) {
 	p.t.Helper()
 	select {
@@ -95,21 +99,21 @@ func (p *Process) Await(point string) (failure string) {
 	return ""
 }
 
-// Pause stops the process with SIGSTOP, and returns when the kernel has stopped it.
+// Pause sends SIGSTOP and waits for the kernel to suspend the process.
 func (p *Process) Pause() {
 	p.t.Helper()
 	testenv.NoError(p.t, p.dialog.Stop(p.ctx))
 }
 
-// Resume lets the process leave its point. A paused process gets that request before SIGCONT, so that its
-// work competes with its timers, as after a real pause.
+// Resume lets the process continue past its checkpoint. The request is sent before SIGCONT so that
+// a paused process's work races with its timers, as it would after a real pause.
 func (p *Process) Resume() {
 	p.t.Helper()
 	testenv.NoError(p.t, p.dialog.Requests.Encode(true))
 	testenv.NoError(p.t, p.dialog.Continue(p.ctx))
 }
 
-// Kill ends the process with SIGKILL.
+// Kill terminates the process with SIGKILL.
 func (p *Process) Kill() {
 	p.t.Helper()
 	testenv.NoError(p.t, p.dialog.Kill(context.Background()))
