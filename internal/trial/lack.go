@@ -12,24 +12,26 @@ import (
 	"github.com/quorumlock/quorumlock/internal/cure"
 )
 
-// A Lack says why real masters cannot do something on this machine, and what the user can do about it.
+// A Lack explains why real masters lack a capability on this machine and what the user can do about
+// it.
 type Lack struct {
 	Cause  string // a short phrase
-	Advice string // one line for a screen of 80 columns, with a command if one helps
+	Advice string // fits on one 80-column line; includes a command if one would help
 
-	OfMachine bool // this machine cannot build the library that changes a clock
-	isCure    bool // the advice removes this cause, and does not work around it
+	OfMachine bool // this machine cannot build the clock-shifting library
+	isCure    bool // Advice fixes the cause rather than working around it
 }
 
 func (l *Lack) Error() string { return l.Cause + ". " + l.Advice }
 
-// lackOf explains an error. Unless the error knows its own cause and cure, the advice is to install a server. If the machine
-// has one, the advice is to repeat the run with these settings, so that it shows the whole error.
+// lackOf builds a Lack from err. A [cure.Error] supplies its own cause and possibly a fix. Without
+// a fix, the advice is to install a server or, if one is already installed, to rerun with the given
+// settings to see the full error.
 func lackOf(cause string, err error, settings ...string) *Lack {
 	const run, mostRunes = "To use only real Redis, run: ", 110
 	known, ok := errors.AsType[*cure.Error](err)
 	if ok {
-		cause = known.Error() // in full, because Docker's errors end with their reason
+		cause = known.Error() // not truncated, because Docker puts the reason last
 	} else if runes := []rune(words(cause)); len(runes) > mostRunes {
 		cause = string(runes[:mostRunes]) + "..."
 	}
@@ -47,7 +49,7 @@ func lackOf(cause string, err error, settings ...string) *Lack {
 	return l
 }
 
-// lackIn explains why the masters of a pool cannot play a scenario. It returns nil if err is nil.
+// lackIn explains why the masters in pool cannot run scenario. It returns nil if err is nil.
 func lackIn(pool *masters.Pool, scenario, what string, err error) *Lack {
 	if err == nil {
 		return nil
@@ -60,8 +62,8 @@ func lackIn(pool *masters.Pool, scenario, what string, err error) *Lack {
 	return l
 }
 
-// rootCause returns the innermost error without the steps that led to it. Of an error that quotes a log it returns the last
-// line, which usually says why.
+// rootCause returns the message of the innermost error, without the context wrapped around it. If
+// an error quotes a log, rootCause returns the last line, which usually gives the reason.
 func rootCause(err error) string {
 	for {
 		if joined, ok := err.(interface{ Unwrap() []error }); ok {
@@ -79,8 +81,8 @@ func rootCause(err error) string {
 	}
 }
 
-// Line returns an error as one line. Of an error that quotes a log it keeps the first line, which
-// says what failed, and the last line, which usually says why.
+// Line formats err as a single line. If err quotes a log, Line keeps only the first line, which
+// describes what failed, and the last, which usually gives the reason.
 func Line(err error) string {
 	lines := strings.Split(strings.TrimSpace(masters.Reason(err)), "\n")
 	if len(lines) > 2 {
@@ -89,5 +91,5 @@ func Line(err error) string {
 	return words(strings.Join(lines, " "))
 }
 
-// words returns a text with single spaces in place of its line breaks and indentation.
+// words collapses each run of white space in text into a single space.
 func words(text string) string { return strings.Join(strings.Fields(text), " ") }

@@ -1,5 +1,5 @@
-// Package trial finds out what masters can do on this machine, by doing it once. A program that is
-// installed, or an engine that replies, may still be unable to run a server.
+// Package trial determines what masters can do on this machine by trying each operation once. An
+// installed binary or a responsive container engine may still be unable to run a server.
 package trial
 
 import (
@@ -16,21 +16,21 @@ import (
 	"github.com/quorumlock/quorumlock/internal/child"
 )
 
-// timeout bounds the trial of one master, which takes a tenth of a second as a process, and a few
-// seconds as a container.
+// timeout limits the trial of one master, which normally takes a tenth of a second for a process
+// and a few seconds for a container.
 const timeout = 30 * time.Second
 
 var errTimeout = fmt.Errorf("no reply within %v", timeout)
 
-// A Choice is a kind of masters, and what its trial has found.
+// A Choice is a kind of master together with the results of its trial.
 type Choice struct {
 	Kind    masters.Kind
-	About   string // what the masters run on
-	Parent  string // the folder in which their temporary folder must be; "" for the usual one
-	Skipped *Lack  // why no earlier kind works; nil if this kind is the first
+	About   string // description of what the masters run on
+	Parent  string // where to create their temporary folder; "" for the default location
+	Skipped *Lack  // why the preferred kinds failed; nil if this kind was tried first
 }
 
-// String returns what the masters run on, and why the earlier kinds do not work.
+// String describes what the masters run on and why any preferred kinds were skipped.
 func (c Choice) String() string {
 	if c.Skipped == nil {
 		return c.About
@@ -38,7 +38,7 @@ func (c Choice) String() string {
 	return c.About + ". Reason: " + c.Skipped.Cause
 }
 
-// First returns the first of the kinds that passes [Kind].
+// First tries each kind in order with [Kind] and returns the first one that works.
 func First(ctx context.Context, kinds []masters.Kind) (Choice, error) {
 	var skipped *Lack
 	for _, kind := range kinds {
@@ -61,10 +61,10 @@ func First(ctx context.Context, kinds []masters.Kind) (Choice, error) {
 	return Choice{}, masters.Unsupported("%w", skipped)
 }
 
-// Kind starts a master of a kind, and does with it what most scenarios do. Even if that fails, the
-// choice has the best folder.
+// Kind starts a master of the given kind and exercises the operations that most scenarios need.
+// Even on failure, the returned Choice holds the best parent folder found.
 func Kind(ctx context.Context, kind masters.Kind) (Choice, *Lack) {
-	const whole = "NODES=process" // the advice names it only if the machine has a server
+	const whole = "NODES=process" // suggested only if a server is installed
 	about, err := kind.Available(ctx)
 	choice := Choice{Kind: kind, About: about}
 	if err != nil {
@@ -73,7 +73,8 @@ func Kind(ctx context.Context, kind masters.Kind) (Choice, *Lack) {
 	failed, err := tryIn(ctx, kind, "")
 	if _, inContainers := kind.(masters.Containers); inContainers {
 		about = "Docker"
-		// Colima, Docker Desktop for Linux and Docker's snap mount only the home folder, and the snap nothing hidden in it.
+		// Colima, Docker Desktop for Linux and the Docker snap can mount only the home folder. The
+		// snap also excludes hidden files within it.
 		if home, _ := os.UserHomeDir(); home != "" && errors.Is(err, masters.ErrUnsupported) {
 			if reached, homeErr := tryIn(ctx, kind, home); reached != starting {
 				choice.Parent, failed, err = home, reached, homeErr
@@ -86,13 +87,13 @@ func Kind(ctx context.Context, kind masters.Kind) (Choice, *Lack) {
 	return choice, nil
 }
 
-// A step is what a trial does to a master, as a verb.
+// A step is a stage of a trial, phrased as a verb to fit "cannot ... a master".
 type step string
 
 const starting step = "start"
 
-// tryIn starts a master that writes to a folder in parent, runs a script on it, and then pauses and
-// restarts it. It returns the step that has failed.
+// tryIn starts a master with its data folder under parent, runs a script on it, and then pauses and
+// restarts it. On error, it also returns the step that failed.
 func tryIn(ctx context.Context, kind masters.Kind, parent string) (_ step, err error) {
 	dir, err := child.TempDirIn(parent)
 	if err != nil {
@@ -123,7 +124,7 @@ func tryIn(ctx context.Context, kind masters.Kind, parent string) (_ step, err e
 
 const clockScenario = "clock-jump"
 
-// Clock steps the clock of one of the pool's masters.
+// Clock checks that the clock of a master in pool can be stepped. It returns nil on success.
 func Clock(ctx context.Context, pool *masters.Pool) *Lack {
 	return lackIn(pool, clockScenario, "a master's clock does not move", onMaster(ctx, pool, func(m *masters.Master) error {
 		_, err := m.StepClock(ctx, time.Hour)
@@ -131,7 +132,7 @@ func Clock(ctx context.Context, pool *masters.Pool) *Lack {
 	}))
 }
 
-// Replica gives one of the pool's masters a replica.
+// Replica checks that a master in pool can be given a replica. It returns nil on success.
 func Replica(ctx context.Context, pool *masters.Pool) *Lack {
 	return lackIn(pool, "failover", "a replica does not start", onMaster(ctx, pool, func(m *masters.Master) error {
 		_, err := m.StartReplica(ctx)
@@ -139,8 +140,8 @@ func Replica(ctx context.Context, pool *masters.Pool) *Lack {
 	}))
 }
 
-// onMaster calls try with a master of the pool, which undoes whatever try has done to the master.
-// It sets no timeout, because the master may have to wait for the starts of other containers.
+// onMaster calls try with a master borrowed from pool, which undoes any changes afterward. It sets
+// no timeout, because the master may have to wait for other containers to start.
 func onMaster(ctx context.Context, pool *masters.Pool, try func(*masters.Master) error) error {
 	all, err := pool.Take(ctx, 1, masters.NoPersistence)
 	if err != nil {
@@ -149,7 +150,8 @@ func onMaster(ctx context.Context, pool *masters.Pool, try func(*masters.Master)
 	return errors.Join(try(all[0]), pool.Return(all))
 }
 
-// Sentinel starts a master of the pool's kind with its replicas and Sentinels.
+// Sentinel checks that a master of the pool's kind can be started with replicas and Sentinels. It
+// returns nil on success.
 func Sentinel(ctx context.Context, pool *masters.Pool) *Lack {
 	group, err := sentinel.Start(ctx, pool, chaos.Sentinel{})
 	if err == nil {
@@ -158,8 +160,8 @@ func Sentinel(ctx context.Context, pool *masters.Pool) *Lack {
 	return lackIn(pool, "sentinel-failover", "a Sentinel group does not start", err)
 }
 
-// withoutCauses returns the text of an error without its causes. A network error would look like a
-// failure of a run that goes on.
+// withoutCauses returns err's message with the wrapped errors trimmed off. Printing a network error
+// would suggest that the run had failed when it is in fact continuing.
 func withoutCauses(err error) string {
 	text := err.Error()
 	for cause := errors.Unwrap(err); cause != nil; cause = errors.Unwrap(cause) {
