@@ -1,5 +1,6 @@
-# What a tag publishes: the command redlock, its checksums, and its image. .github/workflows/release.yml runs this file.
-# To try it, run: goreleaser release --snapshot --clean
+# Defines the artifacts published for a tag: the redlock binaries, their checksums and a container
+# image. Used by .github/workflows/release.yml.
+# To test it locally, run: goreleaser release --snapshot --clean
 version: 2
 project_name: redlock
 dist: out/dist
@@ -9,12 +10,14 @@ builds:
     env: [CGO_ENABLED=0]
     goos: [linux, darwin, windows]
     goarch: [amd64, arm64]
-    flags: [-trimpath, -buildvcs=true] # redlock --version prints the tag that the go command records
+    # With -buildvcs, the go command records the tag that redlock --version prints.
+    flags: [-trimpath, -buildvcs=true]
     ldflags: [-s -w]
     mod_timestamp: "{{ .CommitTimestamp }}"
 
 archives:
-  - name_template: "redlock_{{ .Os }}_{{ .Arch }}" # without the version, so that releases/latest/download/NAME always works
+  # Omit the version so that releases/latest/download/NAME is a stable URL.
+  - name_template: "redlock_{{ .Os }}_{{ .Arch }}"
     files: [LICENSE]
     format_overrides:
       - goos: windows

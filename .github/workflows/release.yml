@@ -2,7 +2,8 @@ name: release
 
 on:
   push:
-    tags: ["v*"] # not the tags of the nested modules, which begin with their folder
+    # This excludes nested module tags, which are prefixed with their folder.
+    tags: ["v*"]
 
 permissions:
   contents: write
@@ -15,7 +16,8 @@ jobs:
       - uses: actions/checkout@v5
         with: {fetch-depth: 0}
       - uses: actions/setup-go@v6
-        with: {go-version: stable, check-latest: true} # the programs get the latest fixes of the standard library
+        # Build the binaries with the latest standard library fixes.
+        with: {go-version: stable, check-latest: true}
       - uses: docker/setup-buildx-action@v3
       - uses: docker/login-action@v3
         with:
