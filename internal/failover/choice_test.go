@@ -32,9 +32,9 @@ func noteAll(w *watch, answers string) {
 		switch c {
 		case '.':
 		case '-':
-			w.note(i, answer{err: errSilent})
+			w.record(i, answer{err: errNoAnswer})
 		default:
-			w.note(i, answer{addr: string(c)})
+			w.record(i, answer{addr: string(c)})
 		}
 	}
 }
@@ -156,7 +156,7 @@ func TestAskGivesAVoteOnlyForAFreshAndCompleteAnswer(t *testing.T) {
 		if wrong == "" { // the Sentinel hangs
 			g.Dialer.Timeout = time.Millisecond
 		}
-		if got := s.ask(t.Context()); got.err == nil || got.addr != "" || errors.Is(got.err, errSilent) != (wrong == "") {
+		if got := s.ask(t.Context()); got.err == nil || got.addr != "" || errors.Is(got.err, errNoAnswer) != (wrong == "") {
 			t.Errorf("%q: %+v", wrong, got)
 		}
 		g.Dialer.Timeout = time.Hour

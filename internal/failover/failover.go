@@ -64,7 +64,7 @@ func IsGroup(o *redis.Options) bool { return strings.Contains(o.Addr, groupMark)
 // Dial is a [dial.Func] that connects to the master reported by the Sentinels rather than to the
 // given address. The connection is closed as soon as they report a different master.
 func (g *Group) Dial(ctx context.Context, _, given string) (net.Conn, error) {
-	if answer, isQuestion := questions.Load(given); isQuestion {
+	if answer, isProbe := probes.Load(given); isProbe {
 		answer.(func(*Group))(g)
 		return nil, errors.ErrUnsupported
 	}

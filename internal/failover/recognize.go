@@ -38,8 +38,8 @@ func Recognize(ctx context.Context, client *redis.Client, refusal error) *Error 
 		return nil
 	}
 	var urls []string
-	for _, name := range listed(ctx, server, masterName, "masters") {
-		urls = append(urls, urlFor(o, name, listed(ctx, server, address, "sentinels", name)))
+	for _, name := range listServers(ctx, server, masterName, "masters") {
+		urls = append(urls, urlFor(o, name, listServers(ctx, server, address, "sentinels", name)))
 	}
 	if urls == nil {
 		urls = []string{urlFor(o, "NAME", nil)}

@@ -17,17 +17,17 @@ import (
 
 // A sentinel is a watch's connection to a single Sentinel.
 type sentinel struct {
-	group        *Group
-	addr         string
-	client       *redis.Client // nil when disconnected
-	discard      func()        // closes the connection
-	demandsLogin bool
+	group     *Group
+	addr      string
+	client    *redis.Client // nil when disconnected
+	discard   func()        // closes the connection
+	needsAuth bool
 }
 
-// A mistakeError indicates that the server is not one of the group's Sentinels.
-type mistakeError string
+// A configError indicates that the server is not one of the group's Sentinels.
+type configError string
 
-func (e mistakeError) Error() string { return string(e) }
+func (e configError) Error() string { return string(e) }
 
 // ask queries the Sentinel for the master's address. If the Sentinel turns out to require
 // authentication, ask retries with credentials.
@@ -35,9 +35,9 @@ func (s *sentinel) ask(ctx context.Context) answer {
 	ctx, cancel := context.WithTimeout(ctx, s.group.timeout())
 	defer cancel()
 	addr, err := s.masterAddr(ctx)
-	if redis.HasErrorPrefix(err, "NOAUTH") && !s.demandsLogin {
+	if redis.HasErrorPrefix(err, "NOAUTH") && !s.needsAuth {
 		s.disconnect()
-		s.demandsLogin = true
+		s.needsAuth = true
 		addr, err = s.masterAddr(ctx)
 	}
 	if err == nil {
@@ -45,7 +45,7 @@ func (s *sentinel) ask(ctx context.Context) answer {
 	}
 	s.disconnect()
 	if ctx.Err() != nil || errors.Is(err, os.ErrDeadlineExceeded) {
-		err = errSilent
+		err = errNoAnswer
 	}
 	return answer{err: err}
 }
@@ -62,12 +62,12 @@ func (s *sentinel) masterAddr(ctx context.Context) (string, error) {
 	addr, err := client.Do(ctx, "sentinel", "get-master-addr-by-name", s.group.MasterName).StringSlice()
 	switch {
 	case errors.Is(err, redis.Nil):
-		if names := listed(ctx, client, masterName, "masters"); names != nil {
-			return "", mistakeError("it does not know this master_name, only " + strings.Join(names, " and "))
+		if names := listServers(ctx, client, masterName, "masters"); names != nil {
+			return "", configError("it does not know this master_name, only " + strings.Join(names, " and "))
 		}
-		return "", mistakeError("it does not know this master_name")
+		return "", configError("it does not know this master_name")
 	case isUnknownCommand(err):
-		return "", mistakeError("it is not a Sentinel, but a URL with master_name must have the addresses of Sentinels")
+		return "", configError("it is not a Sentinel, but a URL with master_name must have the addresses of Sentinels")
 	case redis.HasErrorPrefix(err, "NOAUTH"):
 		return "", fmt.Errorf("this Sentinel asks for a password, and the client has none for it (%w)", err)
 	case redis.HasErrorPrefix(err, "WRONGPASS"):
@@ -91,7 +91,7 @@ func (s *sentinel) connect(ctx context.Context) error {
 		return err
 	}
 	username, password := g.Username, g.Password
-	if g.Login != nil && (s.demandsLogin || username != "" || password != "") {
+	if g.Login != nil && (s.needsAuth || username != "" || password != "") {
 		username, password = g.Login()
 	}
 	s.client, s.discard = clientOn(conn, username, password)
@@ -121,9 +121,9 @@ func clientOn(conn net.Conn, username, password string) (_ *redis.Client, discar
 	}
 }
 
-// listed runs a SENTINEL subcommand, applies text to each server in the reply, and returns the
+// listServers runs a SENTINEL subcommand, applies text to each server in the reply, and returns the
 // sorted results. It returns nil if the Sentinel rejects the subcommand.
-func listed(ctx context.Context, client *redis.Client, text func(map[string]string) string, subcommand ...any) (all []string) {
+func listServers(ctx context.Context, client *redis.Client, text func(map[string]string) string, subcommand ...any) (all []string) {
 	cmd := redis.NewMapStringStringSliceCmd(ctx, append([]any{"sentinel"}, subcommand...)...)
 	client.Process(ctx, cmd)
 	for _, server := range cmd.Val() {
@@ -138,6 +138,6 @@ func address(server map[string]string) string    { return net.JoinHostPort(serve
 
 func isUnknownCommand(err error) bool { return redis.HasErrorPrefix(err, "unknown command") }
 
-func refusesLogin(err error) bool {
+func isAuthError(err error) bool {
 	return redis.HasErrorPrefix(err, "NOAUTH") || redis.HasErrorPrefix(err, "WRONGPASS")
 }

@@ -35,11 +35,11 @@ type Peer struct {
 	Down     bool
 }
 
-// questions maps each placeholder address that GroupBehind is currently dialing to a func(*Group).
+// probes maps each placeholder address that GroupBehind is currently dialing to a func(*Group).
 // When [Group.Dial] is given such an address, it passes its group to that function. The address is
 // the only reliable channel: go-redis options have nowhere else to store the group, and a user's
 // wrapper around the dialer may replace the context and the error.
-var questions sync.Map
+var probes sync.Map
 
 // GroupBehind returns the group that a client with options o connects to. It returns nil if o was
 // not configured with a group or if o.Dialer no longer calls the group's dialer.
@@ -48,15 +48,15 @@ func GroupBehind(ctx context.Context, o *redis.Options) *Group {
 		return nil
 	}
 	var answer atomic.Pointer[Group]
-	question := o.Addr + " " + rand.Text()
+	probeAddr := o.Addr + " " + rand.Text()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	questions.Store(question, func(g *Group) {
+	probes.Store(probeAddr, func(g *Group) {
 		answer.Store(g)
 		cancel() // a wrapper may retry a failed dial until its context is done
 	})
-	defer questions.Delete(question)
-	if conn, err := o.Dialer(ctx, o.Network, question); err == nil {
+	defer probes.Delete(probeAddr)
+	if conn, err := o.Dialer(ctx, o.Network, probeAddr); err == nil {
 		conn.Close()
 	}
 	return answer.Load()

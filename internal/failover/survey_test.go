@@ -38,7 +38,7 @@ func TestSurveyEndsAlthoughASentinelHangs(t *testing.T) {
 	testenv.LeavesNoGoroutine(t)
 	g := patientGroup(silent(t))
 	g.Dialer.Timeout = 50 * time.Millisecond
-	if master, views := g.Survey(t.Context()); master != "" || len(views) != 1 || views[0].Err != errSilent {
+	if master, views := g.Survey(t.Context()); master != "" || len(views) != 1 || views[0].Err != errNoAnswer {
 		t.Errorf("got %q, %+v", master, views)
 	}
 	if g := GroupBehind(t.Context(), &redis.Options{Dialer: new(net.Dialer).DialContext}); g != nil {

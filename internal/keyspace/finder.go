@@ -37,16 +37,16 @@ func (f *Finder) Read(ctx context.Context, client redis.Cmdable, page []string) 
 		}
 	}
 	if f.Strict {
-		return f.add(ctx, client, others, startsAsLock)
+		return f.add(ctx, client, others, looksLikeLock)
 	}
 	if !f.ByCounters {
-		err := f.add(ctx, client, others, func(start string) bool { return startsAsLock(start) && !IsRandomPart(start) })
+		err := f.add(ctx, client, others, func(start string) bool { return looksLikeLock(start) && !IsRandomPart(start) })
 		if f.ByCounters = deniesRange(err); err != nil && !f.ByCounters {
 			return err
 		}
 	}
 	if f.ByCounters {
-		return f.add(ctx, client, counted, startsAsLock)
+		return f.add(ctx, client, counted, looksLikeLock)
 	}
 	return f.add(ctx, client, counted, IsRandomPart)
 }

@@ -28,7 +28,7 @@ type Use struct {
 // ReadUses returns the state of the locks associated with counters. It ignores keys that hold
 // unrelated data or belong to another user.
 func ReadUses(ctx context.Context, client *redis.Client, counters []string) (uses []Use, err error) {
-	const lasting = -1 // PTTL reply for a key that never expires
+	const noExpiry = -1 // PTTL reply for a key that never expires
 	type replies struct {
 		counter, value *redis.StringCmd
 		left           *redis.Cmd
@@ -51,7 +51,7 @@ func ReadUses(ctx context.Context, client *redis.Client, counters []string) (use
 		token, err := strconv.ParseUint(r.counter.Val(), 10, 53)
 		u.Counted, u.Age = err == nil, now.Sub(time.UnixMicro(int64(token)))
 		u.Held, u.Kept = r.value.Err() == nil, IsKept(r.value.Val())
-		if left, _ := r.left.Int64(); u.Held && left == lasting {
+		if left, _ := r.left.Int64(); u.Held && left == noExpiry {
 			u.Left = clock.Forever
 		} else if u.Held {
 			u.Left = time.Duration(min(max(left, 0), maxTTL.Milliseconds())) * time.Millisecond

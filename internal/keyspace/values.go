@@ -42,11 +42,11 @@ func ValidOwner(name string) bool {
 		!strings.ContainsFunc(name, func(r rune) bool { return !unicode.IsPrint(r) })
 }
 
-// startLen is the number of leading bytes that startsAsLock needs.
+// startLen is the number of leading bytes that looksLikeLock needs.
 const startLen = 41
 
 var lockStart = regexp.MustCompile(`^([0-9a-f]{40}( |$)|` + transport.ReservedPrefix + `\d{16}|` + transport.SharedHolder + `\n\d+ )`)
 
-// startsAsLock reports whether text begins like a value that a client or master stores in a lock
+// looksLikeLock reports whether text begins like a value that a client or master stores in a lock
 // key.
-func startsAsLock(text string) bool { return lockStart.MatchString(text) }
+func looksLikeLock(text string) bool { return lockStart.MatchString(text) }

@@ -23,7 +23,7 @@ func TestOwnerOfAndStartsAsLockReadEachKindOfValue(t *testing.T) {
 		{random + "0 web", "", false},
 		{"shared", "", false},
 	} {
-		if owner, lock := OwnerOf(c.value), startsAsLock(c.value[:min(startLen, len(c.value))]); owner != c.owner || lock != c.lock {
+		if owner, lock := OwnerOf(c.value), looksLikeLock(c.value[:min(startLen, len(c.value))]); owner != c.owner || lock != c.lock {
 			t.Errorf("%q: owner %q, lock %v", c.value, owner, lock)
 		}
 	}

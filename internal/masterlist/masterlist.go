@@ -63,7 +63,7 @@ var (
 
 // lines splits text into lines, stripping comments and list syntax.
 func lines(text string) []string {
-	all := lineEnd.Split(strings.Map(visible, text), -1)
+	all := lineEnd.Split(strings.Map(normalizeRune, text), -1)
 	for i, line := range all {
 		line = comment.ReplaceAllString(strings.TrimSpace(line), "")
 		line = prefix.ReplaceAllString(strings.TrimSpace(line), "")
@@ -78,9 +78,9 @@ func lines(text string) []string {
 	return all
 }
 
-// visible is a [strings.Map] function that cleans up text pasted from a web page or document. It
-// drops invisible formatting characters and normalizes spaces.
-func visible(r rune) rune {
+// normalizeRune is a [strings.Map] function that cleans up text pasted from a web page or document.
+// It drops invisible formatting characters and turns Unicode spaces into ASCII spaces.
+func normalizeRune(r rune) rune {
 	switch {
 	case unicode.Is(unicode.Cf, r):
 		return -1

@@ -22,7 +22,7 @@ var (
 // syntax that is valid for a master. It returns the rest of the list, with line numbers preserved,
 // and the quorum, or 0 if the list does not specify one.
 func CutQuorum(text string) (rest string, quorum int, err error) {
-	all := lineEnd.Split(strings.Map(visible, text), -1)
+	all := lineEnd.Split(strings.Map(normalizeRune, text), -1)
 	for i, line := range lines(text) {
 		for at := findOutsidePassword(quorumEntry, line); at != nil; at = findOutsidePassword(quorumEntry, line) {
 			n, _ := strconv.Atoi(line[at[4]:at[5]])

@@ -66,7 +66,7 @@ func Open(ctx context.Context, w io.Writer, want string, candidates []masters.Ki
 		m.Next = candidates[slices.Index(candidates, kind)+1:]
 	}
 	if warning := m.Warning(); warning != "" && !yes {
-		if err := agree(ctx, w, in, warning); err != nil {
+		if err := confirm(ctx, w, in, warning); err != nil {
 			return nil, errors.Join(err, m.Close())
 		}
 	}
@@ -105,8 +105,8 @@ func PreferProcesses() []masters.Kind {
 // Close shuts down the masters and removes their folder.
 func (m *Masters) Close() error { return errors.Join(m.Pool.Close(), os.RemoveAll(m.dir)) }
 
-// agree prints warning, prompts the user, and returns an error unless the answer is yes.
-func agree(ctx context.Context, w io.Writer, in io.Reader, warning string) error {
+// confirm prints warning, prompts the user, and returns an error unless the answer is yes.
+func confirm(ctx context.Context, w io.Writer, in io.Reader, warning string) error {
 	fmt.Fprintf(w, "%s\nContinue? [y/N] ", warning)
 	answers := make(chan string, 1)
 	go func() {

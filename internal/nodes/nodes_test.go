@@ -24,7 +24,7 @@ func TestPreferProcessesUnlessAnImageIsNamed(t *testing.T) {
 func TestAgreeNeedsAYes(t *testing.T) {
 	for answer, want := range map[string]bool{"y\n": true, "Yes\n": true, "n\n": false, "\n": false, "": false, "maybe\n": false} {
 		var said bytes.Buffer
-		err := agree(t.Context(), &said, strings.NewReader(answer), "Keys will be written.")
+		err := confirm(t.Context(), &said, strings.NewReader(answer), "Keys will be written.")
 		if got := err == nil; got != want {
 			t.Errorf("%q: %v", answer, err)
 		}
@@ -36,7 +36,7 @@ func TestAgreeNeedsAYes(t *testing.T) {
 	interrupt()
 	unanswered, _ := io.Pipe()
 	defer unanswered.Close()
-	if err := agree(ctx, io.Discard, unanswered, ""); !errors.Is(err, context.Canceled) {
+	if err := confirm(ctx, io.Discard, unanswered, ""); !errors.Is(err, context.Canceled) {
 		t.Errorf("interrupted: %v", err)
 	}
 }

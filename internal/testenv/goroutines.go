@@ -19,9 +19,9 @@ func LeavesNoGoroutine(t testing.TB) {
 // if it does not. Waiting is necessary because a goroutine is still counted briefly after it
 // signals completion. The check is skipped if the test has already failed, since the failure may
 // have leaked goroutines.
-func NoMoreGoroutines(t testing.TB, than int) {
+func NoMoreGoroutines(t testing.TB, limit int) {
 	t.Helper()
-	awaitAtMost(t, than, runtime.NumGoroutine)
+	awaitAtMost(t, limit, runtime.NumGoroutine)
 }
 
 // ClientGoroutines returns the number of goroutines, excluding those of embedded masters and
@@ -36,9 +36,9 @@ func ClientGoroutines() (n int) {
 }
 
 // NoMoreClientGoroutines is like [NoMoreGoroutines] but counts with [ClientGoroutines].
-func NoMoreClientGoroutines(t testing.TB, than int) {
+func NoMoreClientGoroutines(t testing.TB, limit int) {
 	t.Helper()
-	awaitAtMost(t, than, ClientGoroutines)
+	awaitAtMost(t, limit, ClientGoroutines)
 }
 
 func awaitAtMost(t testing.TB, want int, count func() int) {

@@ -124,17 +124,17 @@ func (try trial) run(path string) error {
 }
 
 func tryVersion(ctx context.Context, path, _ string) error {
-	return succeeds(exec.CommandContext(ctx, path, "--version"))
+	return runCommand(exec.CommandContext(ctx, path, "--version"))
 }
 
 func tryCompiler(ctx context.Context, path, dir string) error {
 	cmd := exec.CommandContext(ctx, path, "-shared", "-fPIC", "-o", filepath.Join(dir, "trial.so"), "-x", "c", "-")
 	cmd.Stdin = strings.NewReader("#include <time.h>\ntime_t now(void) { return time(0); }\n")
-	return succeeds(cmd)
+	return runCommand(cmd)
 }
 
-// succeeds runs cmd. If cmd fails, the error includes the first line of its output.
-func succeeds(cmd *exec.Cmd) error {
+// runCommand runs cmd. If cmd fails, the error includes the first line of its output.
+func runCommand(cmd *exec.Cmd) error {
 	cmd.WaitDelay = 10 * time.Second // a child process may hold the output pipe open
 	out, err := cmd.CombinedOutput()
 	if err != nil {

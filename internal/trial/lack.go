@@ -18,8 +18,8 @@ type Lack struct {
 	Cause  string // a short phrase
 	Advice string // fits on one 80-column line; includes a command if one would help
 
-	OfMachine bool // this machine cannot build the clock-shifting library
-	isCure    bool // Advice fixes the cause rather than working around it
+	OfMachine  bool // this machine cannot build the clock-shifting library
+	fixesCause bool // Advice fixes the cause rather than working around it
 }
 
 func (l *Lack) Error() string { return l.Cause + ". " + l.Advice }
@@ -28,16 +28,16 @@ func (l *Lack) Error() string { return l.Cause + ". " + l.Advice }
 // a fix, the advice is to install a server or, if one is already installed, to rerun with the given
 // settings to see the full error.
 func lackOf(cause string, err error, settings ...string) *Lack {
-	const run, mostRunes = "To use only real Redis, run: ", 110
+	const run, maxRunes = "To use only real Redis, run: ", 110
 	known, ok := errors.AsType[*cure.Error](err)
 	if ok {
 		cause = known.Error() // not truncated, because Docker puts the reason last
-	} else if runes := []rune(words(cause)); len(runes) > mostRunes {
-		cause = string(runes[:mostRunes]) + "..."
+	} else if runes := []rune(collapseSpace(cause)); len(runes) > maxRunes {
+		cause = string(runes[:maxRunes]) + "..."
 	}
-	l := &Lack{Cause: words(cause), isCure: ok && known.Command != ""}
+	l := &Lack{Cause: collapseSpace(cause), fixesCause: ok && known.Command != ""}
 	switch install := cure.Install(cure.Redis); {
-	case l.isCure:
+	case l.fixesCause:
 		l.Advice = run + known.Command
 	case cure.Find("redis-server", "valkey-server", os.Getenv("REDLOCK_REDIS_SERVER")) != "":
 		l.Advice = "To see the whole error, run: " + cmdline.Suggest("run", settings...)
@@ -74,7 +74,7 @@ func rootCause(err error) string {
 		if inner == nil {
 			return text
 		}
-		if !strings.HasSuffix(words(text), words(inner.Error())) {
+		if !strings.HasSuffix(collapseSpace(text), collapseSpace(inner.Error())) {
 			return text[strings.LastIndexByte(text, '\n')+1:]
 		}
 		err = inner
@@ -88,8 +88,8 @@ func Line(err error) string {
 	if len(lines) > 2 {
 		lines = []string{lines[0], "...", lines[len(lines)-1]}
 	}
-	return words(strings.Join(lines, " "))
+	return collapseSpace(strings.Join(lines, " "))
 }
 
-// words collapses each run of white space in text into a single space.
-func words(text string) string { return strings.Join(strings.Fields(text), " ") }
+// collapseSpace replaces each run of white space in text with a single space.
+func collapseSpace(text string) string { return strings.Join(strings.Fields(text), " ") }

@@ -53,8 +53,8 @@ func First(ctx context.Context, kinds []masters.Kind) (Choice, error) {
 			skipped = lack
 		default:
 			skipped.Cause += "; " + lack.Cause
-			if lack.isCure && !skipped.isCure {
-				skipped.Advice, skipped.isCure = lack.Advice, true
+			if lack.fixesCause && !skipped.fixesCause {
+				skipped.Advice, skipped.fixesCause = lack.Advice, true
 			}
 		}
 	}
@@ -64,11 +64,11 @@ func First(ctx context.Context, kinds []masters.Kind) (Choice, error) {
 // Kind starts a master of the given kind and exercises the operations that most scenarios need.
 // Even on failure, the returned Choice holds the best parent folder found.
 func Kind(ctx context.Context, kind masters.Kind) (Choice, *Lack) {
-	const whole = "NODES=process" // suggested only if a server is installed
+	const rerunSetting = "NODES=process" // suggested only if a server is installed
 	about, err := kind.Available(ctx)
 	choice := Choice{Kind: kind, About: about}
 	if err != nil {
-		return choice, lackOf(withoutCauses(err), err, whole)
+		return choice, lackOf(withoutCauses(err), err, rerunSetting)
 	}
 	failed, err := tryIn(ctx, kind, "")
 	if _, inContainers := kind.(masters.Containers); inContainers {
@@ -82,7 +82,7 @@ func Kind(ctx context.Context, kind masters.Kind) (Choice, *Lack) {
 		}
 	}
 	if err != nil {
-		return choice, lackOf(fmt.Sprintf("%s cannot %s a master: %s", about, failed, rootCause(err)), err, whole)
+		return choice, lackOf(fmt.Sprintf("%s cannot %s a master: %s", about, failed, rootCause(err)), err, rerunSetting)
 	}
 	return choice, nil
 }
