@@ -1,7 +1,7 @@
 -- The fast path. Most requests are plain, meaning one of the following:
 --
 --   - a release with no waiter to wake
---   - an acquire, including that of a lock reserved for the client
+--   - an acquire, even if the lock is reserved for the client
 --   - an extension whose token equals the counter
 --
 -- Plain requests need neither decoding nor any of the later files, so the script returns here if
