@@ -138,7 +138,8 @@ type skewedTimer struct {
 // now reads the skewed clock. s.mu must be held.
 func (s *Skewed) now() Reading { return s.mapping.at(s.base.Now()) }
 
-// left returns the time until t is due on either clock, allowing for a frozen wall clock.
+// left returns the time until t is due on either clock. A frozen wall clock counts only if it has
+// already reached the due time.
 func (s *Skewed) left(t *skewedTimer) time.Duration {
 	now := s.now()
 	left := t.d - now.Since(t.start)

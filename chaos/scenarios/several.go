@@ -30,8 +30,8 @@ var fourthHolder = chaos.Scenario{
 		}
 		least := 3
 		if s.Scheme == "majority-semaphore" {
-			// Without a fourth holder, a busy machine let high-latency requests overtake
-			// low-latency ones, and the run is inconclusive.
+			// If there is no fourth holder, the run is inconclusive: the machine was so busy that
+			// high-latency requests overtook low-latency ones.
 			least++
 		}
 		s.ExpectHolders(least)

@@ -40,8 +40,8 @@ func (osDisk) List(path string) ([]string, error) {
 	return folder.Readdirnames(0)
 }
 
-// resolve resolves all symbolic links in the path of a regular file, so that every path to the file
-// leads to the same record. The file need not exist.
+// resolve returns the path of a regular file with all symbolic links evaluated, so that every path
+// to the file leads to the same record. The file need not exist.
 func resolve(path string) (string, error) {
 	const maxLinks = 40
 	next := path

@@ -37,9 +37,10 @@ const (
 	tagOthers
 )
 
-// copyACL copies the ACL of the file named like to file, or removes file's ACL if there is none to
-// copy. from and to describe the source and the destination. If their owners or groups differ, the
-// source's owner or group is given a named entry. copyACL reports whether the source has an ACL.
+// copyACL gives file the same ACL as the source file, whose path is like, or no ACL if the source
+// has none. from and to describe the source and the destination. If their owners or groups differ,
+// the source's owner or group is given a named entry. copyACL reports whether the source has an
+// ACL.
 func copyACL(file *os.File, like string, from, to *syscall.Stat_t) (copied bool, err error) {
 	data := make([]byte, math.MaxUint16)
 	size, err := syscall.Getxattr(like, aclAttribute, data)

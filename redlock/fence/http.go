@@ -68,9 +68,9 @@ func onlyReads(req *http.Request) bool {
 }
 
 // Require returns a handler that calls next for requests that carry a token and answers the rest
-// with [Error]. next should retrieve the token with [TokenFrom] and pass it to its store, which
-// must check it. To pass it to a [Table], use [WithLock]. If the store returns [ErrStale], next
-// should pass that error to [Error].
+// with [Error]. next must retrieve the token with [TokenFrom] and pass it to its store, which must
+// check it. To pass it to a [Table], use [WithLock]. If the store returns [ErrStale], next should
+// pass that error to [Error].
 //
 // Every response is sent with Cache-Control: no-store, regardless of what next sets or deletes,
 // because the guard would never see the token of a read served from a cache.

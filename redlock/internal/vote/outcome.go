@@ -11,8 +11,8 @@ const (
 	Success
 )
 
-// Refusal returns the reason an acquire or confirmation failed. If less than a quorum answered, the
-// reason is always NoQuorum, because that is too few to tell whether the lock is held.
+// Refusal returns the reason an acquire or confirmation failed. Unless a quorum answered, the
+// reason is always NoQuorum, because there are too few replies to tell whether the lock is held.
 func Refusal(b *Ballot) Outcome {
 	switch {
 	case !b.Quorate():

@@ -14,7 +14,7 @@ const (
 	SkipAge = 2 * time.Second
 
 	// maxSkipLead is how far past the masters' time a [Skip] may go to catch up with a closed
-	// master whose clock is fast. A master that is further ahead stays closed.
+	// master whose clock is ahead. A master that is further ahead stays closed.
 	maxSkipLead = time.Second
 
 	// skipSlack is how far a [Skip] may lag behind a closed master's clock. The master keeps the

@@ -1,4 +1,5 @@
-// Package migration tests docs/guide/migrating.md on a real server. go test ./docs compares the page with before and after.
+// Package migration tests the examples in docs/guide/migrating.md against a real server. The tests
+// in ./docs check that the page matches the "before" and "after" code here.
 package migration
 
 import (
