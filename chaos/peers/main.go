@@ -27,7 +27,7 @@ func main() {
 	defer stop()
 	root := &cobra.Command{
 		Use:           "peers",
-		Short:         "Run the locks of other libraries and systems, to compare them with quorumlock",
+		Short:         "Run locks from other libraries and systems to compare them with quorumlock",
 		SilenceErrors: true,
 		SilenceUsage:  true,
 	}
@@ -42,7 +42,7 @@ func benchCommand() *cobra.Command {
 	var s bench.Settings
 	cmd := &cobra.Command{
 		Use:   "bench",
-		Short: "Compare the speed of quorumlock with that of redsync, redislock, rueidislock and etcd",
+		Short: "Benchmark quorumlock against redsync, redislock, rueidislock and etcd",
 		Args:  cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) (err error) {
 			if s.Peers, err = os.Executable(); err != nil {
@@ -51,9 +51,9 @@ func benchCommand() *cobra.Command {
 			return bench.Compare(cmd.Context(), s, cmd.OutOrStdout(), cmd.ErrOrStderr())
 		},
 	}
-	cmd.Flags().IntVar(&s.Rounds, "rounds", 3, "how often each contender runs; the tables show medians")
+	cmd.Flags().IntVar(&s.Rounds, "rounds", 3, "how many times each contender runs; the tables show medians")
 	cmd.Flags().DurationVar(&s.Interval, "interval", 500*time.Millisecond, "how long a contender runs in each round")
-	cmd.Flags().StringVar(&s.Redlock, "redlock", "", "the path of the program redlock, to measure its start")
+	cmd.Flags().StringVar(&s.Redlock, "redlock", "", "path to the redlock binary, to measure its startup time")
 	return cmd
 }
 
@@ -62,7 +62,7 @@ func contendCommand() *cobra.Command {
 	var sizes []int
 	cmd := &cobra.Command{
 		Use:   "contend",
-		Short: "Compare quorumlock with redsync when many processes want one lock",
+		Short: "Compare quorumlock with redsync when many processes compete for one lock",
 		Args:  cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) (err error) {
 			if s.Peers, err = os.Executable(); err != nil {
@@ -71,9 +71,9 @@ func contendCommand() *cobra.Command {
 			return bench.CompareProcesses(cmd.Context(), s, sizes, cmd.OutOrStdout())
 		},
 	}
-	cmd.Flags().IntVar(&s.Rounds, "rounds", 3, "how often each library runs")
+	cmd.Flags().IntVar(&s.Rounds, "rounds", 3, "how many times each library runs")
 	cmd.Flags().DurationVar(&s.Interval, "interval", 2500*time.Millisecond, "how long a library runs in each round")
-	cmd.Flags().IntSliceVar(&sizes, "processes", []int{2, 10, 50}, "the numbers of processes")
+	cmd.Flags().IntSliceVar(&sizes, "processes", []int{2, 10, 50}, "the process counts to measure")
 	return cmd
 }
 
@@ -100,7 +100,7 @@ func relayCommand() *cobra.Command {
 func listCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "list",
-		Short: "List the locks, one JSON object on each line",
+		Short: "List the locks, one JSON object per line",
 		Args:  cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			lines := json.NewEncoder(cmd.OutOrStdout())
@@ -123,7 +123,7 @@ func listCommand() *cobra.Command {
 func lockCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "lock NAME",
-		Short: "Carry out the harness's requests for a lock, in JSON lines",
+		Short: "Handle the harness's requests for a lock, as JSON lines",
 		Args:  cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			kind, err := locks.ByName(args[0])
@@ -139,7 +139,7 @@ func serveCommand() *cobra.Command {
 	var c servers.Config
 	cmd := &cobra.Command{
 		Use:     "serve NAME",
-		Short:   "Run one server of a lock that does not use Redis, and report its state in JSON lines",
+		Short:   "Run one server for a non-Redis lock and report its state as JSON lines",
 		Example: "  peers serve etcd --index 0 --dir DIR --client 127.0.0.1:20000 --peers 127.0.0.1:20001,127.0.0.1:20002,127.0.0.1:20003",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -153,9 +153,9 @@ func serveCommand() *cobra.Command {
 	f := cmd.Flags()
 	f.StringVar(&c.Dir, "dir", "", "an existing folder for the data")
 	f.StringVar(&c.Client, "client", "", "the address for clients")
-	f.StringSliceVar(&c.Peers, "peers", nil, "the addresses of all servers of the cluster, for each other")
+	f.StringSliceVar(&c.Peers, "peers", nil, "the server-to-server addresses of all cluster members")
 	f.StringSliceVar(&c.Advertise, "advertise", nil, "for etcd: the addresses of relays in front of --peers")
-	f.BoolVar(&c.Defaults, "defaults", false, "keep the system's own timeouts and its fsync")
-	f.IntVar(&c.Index, "index", 0, "the position of this server in --peers, from 0")
+	f.BoolVar(&c.Defaults, "defaults", false, "keep the system's default timeouts and fsync behavior")
+	f.IntVar(&c.Index, "index", 0, "this server's zero-based index in --peers")
 	return cmd
 }
