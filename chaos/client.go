@@ -15,7 +15,7 @@ type Client struct {
 	script      *Script
 	name        string
 	backend     BackendClient
-	inside      bool
+	inside      bool          // in its critical section
 	released    bool          // lock released while still in the critical section
 	granted     bool          // whether the last attempt succeeded
 	token       redlock.Token // token from the last attempt
@@ -64,6 +64,7 @@ func (c *Client) AcquireOrGiveUp() (granted bool) {
 	return granted
 }
 
+// acquire runs a step that requests the lock, records the result and calls then with it.
 func (c *Client) acquire(timeout time.Duration, then func(*Grant) error) {
 	c.script.do(func() error {
 		c.record(Event{Kind: Asked})
@@ -175,6 +176,8 @@ func (c *Client) DeliverWrite() {
 	c.write(func(int) (Snapshot, error) { return c.backend.DeliverWrite() })
 }
 
+// write runs a step that writes the next value using send. A refusal by the guard does not fail the
+// step.
 func (c *Client) write(send func(next int) (Snapshot, error)) {
 	c.script.do(func() error {
 		if !c.inside || !c.hasSnapshot {

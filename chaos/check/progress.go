@@ -83,6 +83,7 @@ type waiter struct {
 	lastPass    time.Duration
 }
 
+// observe updates the waiters, holders and fault counts to reflect e.
 func (o *observer) observe(e chaos.Event) {
 	o.now = e.At
 	if !o.openToReaders() {

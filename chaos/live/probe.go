@@ -35,6 +35,8 @@ func ProbeUnknown(ctx context.Context, r Run) (scheme chaos.Scheme, tokens bool,
 	return probe(ctx, r)
 }
 
+// probe exercises an external lock to discover its capabilities. It returns r.Scheme updated with
+// the findings, and reports whether the lock issues tokens.
 func probe(ctx context.Context, r Run) (scheme chaos.Scheme, tokens bool, err error) {
 	scheme = r.Scheme
 	err = measureUntilReached(ctx, r, agent.Config{}, func(b *backend, c *agent.Client) error {

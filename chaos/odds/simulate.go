@@ -92,6 +92,8 @@ func (n Numbers) checkSize(r Row, f Fault) error {
 	return nil
 }
 
+// simulate estimates the risk that fault f poses to the lock in row r, using stratified sampling,
+// and compares the estimate with the formula.
 func (n Numbers) simulate(ctx context.Context, r Row, f Fault, size size) (Check, error) {
 	if err := n.checkSize(r, f); err != nil {
 		return Check{}, err

@@ -111,6 +111,7 @@ func (n Numbers) newLoad(row Row, f Fault, r *rand.Rand) sim.Load {
 	return l
 }
 
+// newFault translates f into a simulated fault whose magnitude is taken from n.
 func (n Numbers) newFault(f Fault, r *rand.Rand) sim.LoadFault {
 	switch f {
 	case PowerLoss:

@@ -121,6 +121,7 @@ func (v duration) String() string {
 // A rate is a value for a job rate, such as "6/min".
 type rate struct{ perSecond *float64 }
 
+// set parses a rate such as "10/s", "6 per min" or "1/5min". It rejects rates below one per year.
 func (v rate) set(text string) error {
 	jobs, per, ok := strings.Cut(strings.Replace(text, " per ", "/", 1), "/")
 	x, err := number(jobs)

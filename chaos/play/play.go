@@ -70,6 +70,7 @@ func Parse(text string) (chaos.Scheme, sim.Plan, error) {
 	return scheme, plan, err
 }
 
+// openPlan parses a plan and runs it in the simulation.
 func openPlan(text string) (*Run, error) {
 	scheme, plan, err := Parse(text)
 	if err != nil {
@@ -100,6 +101,8 @@ func openPlan(text string) (*Run, error) {
 	return r, err
 }
 
+// openScenario runs the named scenario in the simulation. A script that fails to finish is reported
+// in the run's verdict rather than as an error.
 func openScenario(name, lock, guardName string) (*Run, error) {
 	scheme, err := schemes.ByName(lock)
 	if err != nil {

@@ -45,6 +45,7 @@ type timelineRow struct {
 
 type badge struct{ Class, Text string }
 
+// A timelineCell holds what is drawn in one column of a timeline row.
 type timelineCell struct {
 	Bands []segment // faults
 	Bars  []segment // time spent in the critical section
@@ -71,6 +72,7 @@ type timelineBuilder struct {
 	index map[string]int // maps a column key to its index in Columns
 }
 
+// newTimeline lays out h with one row per event and one column per participant.
 func newTimeline(h chaos.History) timeline {
 	b := timelineBuilder{index: map[string]int{}}
 	b.addColumns(h)
@@ -131,6 +133,8 @@ func (b *timelineBuilder) draw(s span, segments func(*timelineCell) *[]segment) 
 	}
 }
 
+// addColumns adds a column for each client and master in h, followed by one for all masters and one
+// for the resource.
 func (b *timelineBuilder) addColumns(h chaos.History) {
 	var clients, masters []string
 	for _, e := range h {

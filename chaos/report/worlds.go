@@ -32,6 +32,7 @@ type resultView struct {
 	Locks       []cellView
 }
 
+// A cellView is the template data for a [Cell].
 type cellView struct {
 	Cell
 	ID       string
@@ -63,6 +64,7 @@ func (r Results) worlds(stories map[Key]*Story, ids ids) (all []worldView) {
 	return all
 }
 
+// row returns the template data for one fault, with the schemes grouped by result.
 func (g grid) row(fault string, stories map[Key]*Story, ids ids) rowView {
 	row := rowView{ID: ids.make(g.world, fault), Fault: fault}
 	row.About, row.Source = g.describe(fault)
@@ -105,6 +107,7 @@ func mostInformative(cells []Cell) int {
 // GuardAbout returns the description of the cell's guard.
 func (v cellView) GuardAbout() string { return guardAbout[v.Guard] }
 
+// newCellView returns the template data for c. If s is nil, the view has no timeline.
 func newCellView(c Cell, s *Story) cellView {
 	expected := "as expected"
 	switch {

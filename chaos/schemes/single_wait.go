@@ -20,6 +20,8 @@ func (h *singleHold) acquireAndWait(ctx context.Context) error {
 	return err
 }
 
+// setAndWait sets the key, increments the token counter, and then uses WAIT on the same connection
+// to confirm that a replica received both writes.
 func (h *singleHold) setAndWait(ctx context.Context) error {
 	r, conn := h.request, h.env.Connect()
 	defer conn.Close()

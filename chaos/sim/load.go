@@ -109,6 +109,7 @@ type worker struct {
 	doubled bool            // the current job was counted as a double run
 }
 
+// newJobs sets up the simulated masters, clients and network for load.
 func (r *Runner) newJobs(load Load) *jobs {
 	plan := Plan{Seed: load.Seed, Guard: load.Guard, Sentinel: load.Sentinel}
 	j := &jobs{Load: load, runner: r, idle: load.Clients, next: load.Jobs(), done: map[int]bool{}}

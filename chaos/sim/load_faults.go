@@ -71,6 +71,8 @@ func (j *jobs) scheduleFault(reached Anchor) {
 	}
 }
 
+// inject applies the load's fault now. A fault that targets the holder has no effect if there is
+// none.
 func (j *jobs) inject() {
 	w, k, f := j.world, j.world.kernel, j.Fault
 	j.fault, j.faultAt = injected, k.now

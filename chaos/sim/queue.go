@@ -32,6 +32,7 @@ func (q *queue) push(x item) {
 	*q = h
 }
 
+// pop removes and returns the earliest item. The queue must not be empty.
 func (q *queue) pop() item {
 	h := *q
 	top, last := h[0], h[len(h)-1]

@@ -101,6 +101,8 @@ func (l *lock) lease(s step, enough func(votes) bool) bool {
 
 func (l *lock) ask(s step) votes { return l.askUntil(s, func(votes) bool { return false }) }
 
+// askUntil runs s on the masters and counts their votes. Once enough returns true, it contacts no
+// further masters, but still waits for outstanding replies.
 func (l *lock) askUntil(s step, enough func(votes) bool) votes {
 	var agreed, failed atomic.Uint32
 	count := func() votes {

@@ -40,6 +40,8 @@ func RunIfAsked() {
 	os.Exit(0)
 }
 
+// serve answers the harness's requests until standard input is closed. The lock uses the given
+// number of masters and has the named variants applied.
 func serve(masters int, names []string) error {
 	in, out := json.NewDecoder(os.Stdin), json.NewEncoder(os.Stdout)
 	var open external.Open

@@ -70,6 +70,7 @@ func (e existing) Prepare(context.Context, string, Persistence) (StartFunc, erro
 	return e.connect, nil
 }
 
+// connect starts a filter in front of the named master and connects through it.
 func (e existing) connect(ctx context.Context, name string) (*Master, error) {
 	i := int(name[0] - 'A')
 	if i >= len(e.urls) {

@@ -42,8 +42,8 @@ type Server struct {
 	Dir      string // the server's private folder
 	Clock    ClockFile
 	Process  ServerProcess // most recent process; started by the caller
-	Paused   bool
-	HadFault bool
+	Paused   bool          // set by Pause; cleared by Resume and Kill
+	HadFault bool          // ever killed or paused, or had its clock stepped
 
 	name, addr string
 	clockErr   error

@@ -47,6 +47,8 @@ func (p *Proxy) acceptAll() {
 	}
 }
 
+// accept creates a link for conn and relays it in the background. A connection accepted during a
+// partition hangs without reaching the server.
 func (p *Proxy) accept(conn *net.TCPConn) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -49,6 +49,7 @@ func OpenPostgres(ctx context.Context, url string) (Stores, error) {
 	return openPostgres(ctx, config, nil)
 }
 
+// openPostgres connects to the database and creates a table for this run's stores.
 func openPostgres(ctx context.Context, config pq.Config, server *postgres.Server) (_ *postgresStores, err error) {
 	// READ COMMITTED is enough for the WHERE clause. The database may default to a stricter
 	// isolation level, under which one of two concurrent UPDATEs would fail.
@@ -162,6 +163,8 @@ func (s postgresStore) Write(token redlock.Token, base chaos.Snapshot, value int
 	return err
 }
 
+// run executes a guarded statement without retrying it. A statement that returns no row was refused
+// by the guard, which run reports with [chaos.StaleError].
 func (s postgresStore) run(statement string, token redlock.Token, base chaos.Snapshot, args ...any) (found chaos.Snapshot, err error) {
 	ctx, cancel := context.WithTimeout(context.Background(), operationTimeout)
 	defer cancel()

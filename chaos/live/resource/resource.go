@@ -96,6 +96,7 @@ func (c Client) Write(token redlock.Token, base chaos.Snapshot, value int) (chao
 	return c.send("/write", operation{Client: c.Name, Token: token, Base: base, Value: value})
 }
 
+// send posts op to the resource. If the guard refuses it, the error matches [chaos.ErrStale].
 func (c Client) send(path string, op operation) (found chaos.Snapshot, err error) {
 	body, err := json.Marshal(op)
 	if err != nil {

@@ -22,6 +22,7 @@ const (
 	probe       = "quorumlock-probe" // used as a channel and as a key that never exists
 )
 
+// start launches the master, its replicas and the Sentinels, and waits until they are connected.
 func (g *Group) start(ctx context.Context, pool *masters.Pool) (err error) {
 	if g.Master, err = pool.StartDisposable(ctx, masters.Name(0)); err != nil {
 		return err

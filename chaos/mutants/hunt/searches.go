@@ -45,6 +45,7 @@ func (s *search) hasWaiters() bool { return s.kind.slots > 0 }
 
 const ttl = sim.TTL
 
+// searches returns every search, including those with waiters.
 func searches() []search {
 	return append([]search{
 		{name: "calm", fault: "no-fault", guard: chaos.NoGuard, work: ttl / 4, exclusive: true, tidy: noKey, idle: ttl / 4},
@@ -286,8 +287,7 @@ func evictBeforeRelease(d *planBuilder) {
 
 // wipeTwice restarts a minority of masters empty and, once those count again, another minority.
 func wipeTwice(d *planBuilder) {
-	// An extension takes 6 steps and occurs every 133 ms, and the first minority is excluded for 2
-	// s.
+	// An extension takes 6 steps and occurs every 133 ms. The first minority is excluded for 2 s.
 	d.injectInMinorities("amnesia", 150)
 }
 

@@ -98,6 +98,8 @@ func (c *waiter) newCall() *call {
 // maxWait exceeds the combined duration of all holds in a schedule.
 const maxWait = 100 * ttl
 
+// acquire makes one call to Acquire or TryAcquire, records it in the trial and checks the result.
+// The wait is limited either by WithMaxWait or by canceling the context.
 func (c *waiter) acquire(ctx context.Context, name string) (*hold, error) {
 	t, call := c.trial, c.newCall()
 	opts := []redlock.Option{redlock.WithOwner(call.owner), redlock.WithSlots(t.search.kind.slots)}

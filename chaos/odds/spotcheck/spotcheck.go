@@ -96,6 +96,8 @@ func (c Case) Check(ctx context.Context, pool *masters.Pool) (Result, error) {
 	return r, nil
 }
 
+// measure injects the case's fault repeatedly into real servers under load, and counts the locks
+// that had two holders.
 func (c Case) measure(ctx context.Context, pool *masters.Pool, n odds.Numbers) (_ Result, err error) {
 	bed := &testbed{numbers: n}
 	defer func() { err = errors.Join(err, bed.close()) }()

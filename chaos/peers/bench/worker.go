@@ -71,6 +71,7 @@ func Work(ctx context.Context, addrs []string, in io.Reader, out io.Writer) erro
 	return nil
 }
 
+// run repeatedly acquires, holds and releases the lock from j.Start until j.End.
 func (j job) run(ctx context.Context, acquire locker) (o outcome, err error) {
 	ctx, cancel := context.WithDeadline(ctx, j.End)
 	defer cancel()

@@ -26,6 +26,7 @@ var etcd = Kind{
 	},
 }
 
+// runEtcd runs an etcd member in this process, reporting its readiness and leadership.
 func runEtcd(ctx context.Context, c Config, report func(Event)) error {
 	config := embed.NewConfig()
 	config.Name, config.Dir = memberName(c.Index), c.Dir

@@ -56,6 +56,7 @@ func zooKeeperVersion() (string, error) {
 	return "ZooKeeper " + words[3], nil
 }
 
+// runZooKeeper runs a ZooKeeper server as a child process, reporting its readiness and leadership.
 func runZooKeeper(ctx context.Context, c Config, report func(Event)) error {
 	config, err := zooKeeperConfig(c)
 	if err != nil {

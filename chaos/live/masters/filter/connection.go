@@ -27,6 +27,8 @@ func (c *connection) apply(command []string) []string {
 	return passed
 }
 
+// check returns the command to forward to the master, with any script replaced by its guarded
+// version. It returns an error if the filter refuses the command.
 func (c *connection) check(command []string) ([]string, error) {
 	name, args := nameOf(command), command[1:]
 	switch name {
