@@ -1,4 +1,5 @@
-# The image of a release. GoReleaser supplies the program. The base adds the certificates for rediss://, and a user who is not root.
+# The release image. GoReleaser supplies the binary. The base image provides the CA certificates for
+# rediss:// and a non-root user.
 FROM gcr.io/distroless/static:nonroot
 ARG TARGETPLATFORM
 COPY $TARGETPLATFORM/redlock /redlock

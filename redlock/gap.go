@@ -33,8 +33,8 @@ import (
 // twice. Safety does not depend on gaps.
 const (
 	// A long gap occupies the last longGap of each longPeriod. Periods are aligned to the masters'
-	// time so that all clients pause together. longGap exceeds redsync's retry delay of up to 250
-	// ms.
+	// time so that all clients pause together. longGap exceeds the 250 ms that redsync may wait
+	// between retries.
 	longGap    = 300 * time.Millisecond
 	longPeriod = 750 * time.Millisecond
 

@@ -17,8 +17,8 @@ type slotTally struct {
 	// Status supplies the quorum, the masters' time and the number of waiters.
 	*Status
 
-	// tokensAreTimes is set if a token can be interpreted as the time of its grant, which is the
-	// case except in strict mode.
+	// tokensAreTimes is true if a token can be interpreted as the time of its grant. It is false
+	// only in strict mode.
 	tokensAreTimes bool
 
 	// views holds one view per master.

@@ -43,6 +43,7 @@ func main() {
 	os.Exit(run(os.Args[1:]))
 }
 
+// run executes the command line and returns the exit status.
 func run(args []string) int {
 	terminationSignals := []os.Signal{os.Interrupt, syscall.SIGTERM}
 	if !signal.Ignored(syscall.SIGHUP) { // respect nohup

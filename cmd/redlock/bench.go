@@ -85,6 +85,8 @@ Exit status:
 	return cmd
 }
 
+// run implements redlock bench. It measures uncontended locks, then a single contended lock, and
+// finally deletes its keys.
 func (b *bench) run(cmd *cobra.Command) error {
 	cleaner, err := b.masters.connectUnchecked(cmd)
 	if err != nil {
@@ -188,6 +190,7 @@ func (b *bench) measure(ctx context.Context, clients []*redlock.Client, name fun
 	return t
 }
 
+// print writes the throughput and latency percentiles to w.
 func (t *times) print(w io.Writer, title string) {
 	pairs := len(t.Acquire)
 	fmt.Fprintf(w, "%s: %d pairs in %v, %.0f per second", title, pairs, t.total.Round(time.Millisecond), float64(pairs)/t.total.Seconds())

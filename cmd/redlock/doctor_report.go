@@ -166,6 +166,7 @@ func (m *masterReport) worst() redlock.Severity {
 	return ""
 }
 
+// print writes the report to w as text or JSON.
 func (r *report) print(w io.Writer, asJSON bool) error {
 	if asJSON {
 		return printJSON(w, r)

@@ -218,6 +218,7 @@ func (list *lockList) summarize(limit, quorum int) {
 	}
 }
 
+// print writes the list to w as text or JSON.
 func (list *lockList) print(w io.Writer, asJSON bool) error {
 	if asJSON {
 		return printJSON(w, list)

@@ -43,6 +43,8 @@ func (p *producer) Read(data []byte) (int, error) {
 	return n, err
 }
 
+// start starts the command with its standard output piped to p.output, and begins relaying signals
+// to it. The command's result is sent on p.ended.
 func (p *producer) start() error {
 	output, input, err := os.Pipe()
 	if err != nil {

@@ -78,6 +78,8 @@ Exit status: 0 if the holders are gone or none matches. Otherwise:
 	return r.cobra
 }
 
+// run implements redlock revoke. It revokes the selected holders and waits up to --wait for them to
+// be gone.
 func (r *revoker) run(key string) error {
 	name, slot := keyspace.SlotOf(key)
 	switch given := r.cobra.Flags().Changed; {

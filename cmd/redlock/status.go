@@ -142,6 +142,7 @@ func readStatus(ctx context.Context, locks *redlock.Client, name string, slot in
 	return status, err
 }
 
+// print writes the status to w as text or JSON.
 func (s *lockStatus) print(w io.Writer, asJSON bool) error {
 	if asJSON {
 		return printJSON(w, s)

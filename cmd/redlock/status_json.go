@@ -60,6 +60,7 @@ type holder struct {
 
 const unknownHolder = "unknown"
 
+// newSlotStatus converts the given slot of status to the command's output format.
 func newSlotStatus(status redlock.Status, number int) lockStatus {
 	slot := status.Slots[number]
 	s := lockStatus{

@@ -96,6 +96,7 @@ Give each step to all clients, one after the other. A client must get its master
 The URLs have no passwords: add yours, or use --password-file.
 `
 
+// print writes the operator's instructions for each step, followed by any warnings and obstacles.
 func (c *changeReport) print(w io.Writer) {
 	if len(c.Steps) > 0 {
 		fmt.Fprint(w, stepRules)

@@ -34,6 +34,7 @@ func Start(cmd *exec.Cmd) (*Process, error) { return start(cmd, true) }
 // child is not a group leader.
 func StartMember(cmd *exec.Cmd) (*Process, error) { return start(cmd, false) }
 
+// start starts cmd, in a new process group if ownGroup is true, and reaps it in the background.
 func start(cmd *exec.Cmd, ownGroup bool) (*Process, error) {
 	cmd.SysProcAttr = cmp.Or(cmd.SysProcAttr, new(syscall.SysProcAttr))
 	cmd.SysProcAttr.Setpgid = ownGroup

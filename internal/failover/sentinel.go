@@ -50,6 +50,7 @@ func (s *sentinel) ask(ctx context.Context) answer {
 	return answer{err: err}
 }
 
+// masterAddr asks the Sentinel for the current master's host:port, connecting first if necessary.
 func (s *sentinel) masterAddr(ctx context.Context) (string, error) {
 	if s.client == nil {
 		if err := s.connect(ctx); err != nil {

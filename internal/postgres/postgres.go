@@ -119,6 +119,8 @@ func Open(ctx context.Context, data string) (*Server, error) {
 	return s, nil
 }
 
+// start starts PostgreSQL on the given data folder, creating the database if the folder does not
+// exist.
 func (s *Server) start(ctx context.Context, data string) error {
 	programs, err := Programs()
 	if err != nil {

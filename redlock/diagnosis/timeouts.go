@@ -61,7 +61,8 @@ func inspectionsTimeout(servers []*transport.Redis, t MasterTimeout) (longest ti
 	return longest + 2*probeTimeout
 }
 
-// DialTimeout returns the client's explicitly configured dial timeout, or 0 if there is none.
+// DialTimeout returns the client's explicitly configured dial timeout, or 0 if there is none. A
+// timeout of 5 s is assumed to be the go-redis default unless DialerRetries is 1.
 func DialTimeout(client redis.UniversalClient) time.Duration {
 	var timeout time.Duration
 	var attempts int

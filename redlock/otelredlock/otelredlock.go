@@ -83,6 +83,7 @@ type Option func(*instruments)
 // separate time series. f must be safe for concurrent use.
 func WithClass(f func(name string) string) Option { return func(i *instruments) { i.class = f } }
 
+// instruments holds the OpenTelemetry tracer and metric instruments.
 type instruments struct {
 	class  func(name string) string
 	groups sync.Map // set of groups whose counters have been initialized

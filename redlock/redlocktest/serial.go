@@ -95,6 +95,9 @@ const (
 	repeatRemedy = "Let Reset restore all data, and let State leave out tokens, times and generated IDs"
 )
 
+// requireLocksAndSteps returns an error if the runs leave nothing to explore: neither call took a
+// lock, one of them took no step, or no step followed a grant. It also sets e.sharesLock, and warns
+// if the calls have no lock in common.
 func (e *explorer) requireLocksAndSteps(runs []*run) error {
 	var locks, requests [2]bool
 	names := [2]map[string]bool{{}, {}}

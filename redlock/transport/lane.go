@@ -28,9 +28,9 @@ type lane struct {
 	flight batchInFlight
 }
 
-// A pooled is a Master that serves one lane of a multi-lane queue. The lanes all reach the same
-// server, each over its own connection from a shared pool. Their masters must implement pooled
-// unless the queue is for slow requests.
+// pooled is implemented by a Master that serves one lane of a multi-lane queue. The lanes all reach
+// the same server, each over its own connection from a shared pool. Their masters must implement
+// pooled unless the queue is for slow requests.
 type pooled interface {
 	Master
 

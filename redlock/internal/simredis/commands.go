@@ -115,6 +115,7 @@ func (s *Server) get(key string) any {
 	return nil
 }
 
+// set implements SET with the options NX, XX, KEEPTTL, PX and PXAT.
 func (s *Server) set(key, value string, options []string) any {
 	old, exists := s.find(key)
 	e, refused := entry{value: value}, false

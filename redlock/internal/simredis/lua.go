@@ -37,6 +37,8 @@ type interpreter struct {
 	server *Server // server running the current script
 }
 
+// newInterpreter returns a Lua interpreter that provides redis.call, redis.pcall and a
+// redis.acl_check_cmd that permits everything.
 func newInterpreter() *interpreter {
 	in := &interpreter{LState: lua.NewState(lua.Options{RegistryMaxSize: 1 << 16})}
 	in.SetGlobal("redis", in.SetFuncs(in.NewTable(), map[string]lua.LGFunction{
@@ -141,6 +143,7 @@ func (in *interpreter) toLua(reply any) lua.LValue {
 	return lua.LFalse
 }
 
+// fromLua converts a script's result to a reply, following Redis's conversion rules.
 func fromLua(value lua.LValue) any {
 	switch v := value.(type) {
 	case lua.LNumber:

@@ -38,6 +38,7 @@ func parseLength(data []byte) (length int, rest []byte, ok bool) {
 	return length, rest, ok
 }
 
+// appendReply appends the RESP2 or RESP3 encoding of value to b.
 func appendReply(b []byte, value any, resp3 bool) []byte {
 	list := func(kind byte, length int, items []any) []byte {
 		if !resp3 {

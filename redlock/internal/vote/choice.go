@@ -17,8 +17,11 @@ type Choice interface {
 // for ordinary locks.
 type NoChoice struct{}
 
+// Count implements [Choice].
 func (NoChoice) Count(b *Ballot, r Reply) { b.count(&r, r.vote()) }
-func (NoChoice) Settle()                  {}
+
+// Settle implements [Choice]. It does nothing.
+func (NoChoice) Settle() {}
 
 // A replyLog stores replies so that a [Choice] can recount them whenever a new reply may have
 // changed the selected slot or token.

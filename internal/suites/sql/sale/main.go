@@ -1,4 +1,4 @@
-// Sale is the first program of docs/guide/go.md. It records one sale in a guarded transaction.
+// Sale is the first program in docs/guide/go.md. It records one sale in a guarded transaction.
 package main
 
 import (
