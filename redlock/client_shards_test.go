@@ -125,19 +125,3 @@ func TestStartSucceedsWhileTheSlotMapMarksAShardAsFailed(t *testing.T) {
 		cycle(t, client, name)
 	}
 }
-
-func TestMasterUnfitReportsTheShardOfAPrefixedKey(t *testing.T) {
-	c := startServers(t, 2)
-	masters := c.twoShards(c.masters[0].Addr)
-	masters[0].AddHook(&renameHook{rename: toSecondShard})
-	reports := make(chan error, 100)
-	trace := &redlock.Trace{MasterUnfit: func(_ int, err error) { reports <- err }}
-	client := newClient(t, masters, redlock.WithTrace(trace))
-	c.run("ACL SETUSER default -@scripting", 1)
-	defer c.run("ACL SETUSER default +@all", 1)
-
-	mustFail(t, client, onFirstShard, redlock.ErrNoQuorum)
-	eventually(t, "the master is reported", func() bool { return len(reports) > 0 })
-	report := <-reports
-	mustFind(t, report, report, redlock.FindingMissingRights)
-}

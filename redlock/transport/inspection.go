@@ -21,7 +21,7 @@ type Witness func(Answer)
 // An Answer tells a [Witness] what a batch revealed about its master.
 type Answer struct {
 	// Name is the name of a lock in the batch; if Suspect is true, one that received the suspicious
-	// error. On a cluster it includes any prefix added by hooks, so that it identifies the shard.
+	// error.
 	Name string
 
 	// Server is the server that answered, or the zero value if the go-redis client may use several.
@@ -80,9 +80,6 @@ func (r *Redis) notifyWitness(batch []Call) {
 		if err := batch[i].Reply.Err; err != nil && suggestsUnfit(err) {
 			answer.Name, answer.Suspect = batch[i].Name, true
 		}
-	}
-	if r.cluster != nil {
-		answer.Name = r.keyOf(answer.Name)
 	}
 	(*witness)(answer)
 }
