@@ -7,6 +7,7 @@ import (
 	"crypto/rand"
 	"crypto/x509"
 	"encoding/pem"
+	"errors"
 	"fmt"
 	"math/big"
 	"os"
@@ -167,4 +168,26 @@ func TestLockAdmitsNoSecondHolder(t *testing.T) {
 	ctx, locks := testenv.Bounded(t), redlocktest.New(t, redlock.WithTTL(time.Hour), redlock.WithSlots(2))
 	must(t, certmagiclock.New(nil, locks.Client).Lock(ctx, "k"))
 	testenv.ErrorIs(t, certmagiclock.New(nil, locks.NewClient(), redlock.WithMaxWait(0)).Lock(ctx, "k"), redlock.ErrHeld)
+}
+
+// CertMagic skips its work if TryLock returns false without an error.
+func TestTryLockReportsAnOutageToEveryCaller(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		locks := redlocktest.New(t)
+		slow := redlock.WithTrace(&redlock.Trace{ // so that the other callers queue up
+			RoundStarted: func(redlock.Op, string) { time.Sleep(time.Millisecond) },
+		})
+		storage := certmagiclock.New(&certmagic.FileStorage{Path: t.TempDir()}, locks.NewClient(slow))
+		locks.Stop()
+		var callers sync.WaitGroup
+		for range 3 {
+			callers.Go(func() {
+				_, err := storage.(certmagic.TryLocker).TryLock(t.Context(), "name")
+				if !errors.Is(err, redlock.ErrNoQuorum) {
+					t.Errorf("got %v, want ErrNoQuorum", err)
+				}
+			})
+		}
+		callers.Wait()
+	})
 }

@@ -199,3 +199,18 @@ func TestWaitDoesNotReportAnOutageThatALocalHolderOutlasted(t *testing.T) {
 		s.wantReason(redlock.ErrHeld)(boundedWait{kind: writer}.call(s.ctx, c))
 	})
 }
+
+func TestWaitReportsTheOutageInWhichALocalHolderReleased(t *testing.T) {
+	onFive(t, 1, func(s *situation) {
+		c := s.nearClient()
+		l := s.acquire(c, writer)
+		go c.Acquire(s.ctx, "lock")
+		c.breakLinks(cut, 0, 1, 2)
+		_, err := c.TryAcquire(s.ctx, "lock")
+		s.wantReason(redlock.ErrNoQuorum)(err)
+
+		go l.Release(s.ctx)
+		time.Sleep(ms) // the next caller's attempt is in flight
+		s.wantReason(redlock.ErrNoQuorum)(boundedWait{kind: writer}.call(s.ctx, c))
+	})
+}

@@ -134,13 +134,6 @@ func (l *Lease) Err() error {
 	return l.End(ErrExpired)
 }
 
-// Released reports whether Err would match ErrReleased. Unlike Err, it does not allocate.
-func (l *Lease) Released() bool {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return errors.Is(l.ended, ErrReleased)
-}
-
 // Prolong extends the lease to ttl after start, unless it already lasts longer. If the lease is no
 // longer valid or the new expiry is already in the past, Prolong leaves it unchanged and returns
 // false.

@@ -424,13 +424,12 @@ func (q *Queue) nextContinuesTenure() bool {
 // sent. If the lease belongs to the front caller, the next caller moves up. Otherwise the front
 // caller is woken, since the lock may now be free.
 func (s *Set) Ended(l *lease.Lease) {
-	released := l.Released()
 	s.mu.Lock()
 	q := s.byName[l.Name]
 	atFront := q != nil && q.lease == l
 	if atFront {
-		if released { // the holder outlasted any outage that was reported meanwhile
-			q.outcome.err = nil
+		if q.outcome.isOutage() { // it may be long over, since no caller retried behind the holder
+			q.outcome = outcome{asOf: s.clock.Now().Boot}
 		}
 		s.advance(q)
 	}

@@ -61,16 +61,16 @@ func (q *Queue) setOutcome(asOf time.Duration, err error) {
 	q.outcome = outcome{known: true, err: err, asOf: asOf}
 }
 
-// awaitOutcome blocks a caller that is about to give up until the queue's first request has a
-// result, because a held lock and an outage look alike until then. The caller waits no longer than
-// an attempt of its own could have taken.
+// awaitOutcome blocks a caller that is about to give up until the queue's outcome is known, because
+// a held lock and an outage look alike until then. The caller waits no longer than a last attempt
+// of its own could have taken.
 func (s *Set) awaitOutcome(ctx context.Context, q *Queue, c *caller) {
 	s.mu.Lock()
 	givesUp := !c.atFront && c.Pass == Pass{}
 	c.awaitsOutcome = givesUp && !q.outcome.known
 	s.mu.Unlock()
 	if c.awaitsOutcome && !s.closed() {
-		c.signal.Wait(ctx, c.AttemptTimeout-s.clock.Now().Since(c.Since))
+		c.signal.Wait(ctx, c.AttemptTimeout)
 	}
 }
 
