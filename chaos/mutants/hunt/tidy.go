@@ -8,16 +8,17 @@ import (
 
 // A cleanupRule specifies when a key that outlives its release or its failed attempt counts as a
 // violation.
+//
+//   - anyKey permits leftover keys, because faults may have dropped the release or delayed the
+//     acquire until after it.
+//   - noReturn forbids the key if the master confirmed the release and no request that could set
+//     the key was in flight.
+//   - noKey always forbids the key, once there has been time to retry the release.
 type cleanupRule int
 
 const (
-	// anyKey permits leftover keys, because faults may have dropped the release or delayed the
-	// acquire until after it.
 	anyKey cleanupRule = iota
-	// noReturn forbids the key if the master confirmed the release and no request that could set
-	// the key was in flight.
 	noReturn
-	// noKey always forbids the key, once there has been time to retry the release.
 	noKey
 )
 
