@@ -58,9 +58,9 @@ func TestRunDoesNotBlameACorrectLock(t *testing.T) {
 		{3, "breaker", "masters-return", "holds, as expected"},
 		{3, "breaker", "release-after-failures", "holds, as expected"},
 		{5, "retries in-turn", "partition-asymmetric", "turn off the lock's retries"},
-		{3, "no-extend", "extend-past-lease", "not possible"},
-		{3, "master-time", "retried-votes", "not possible"},
-		{1, "no-extend", "extend-race", "not possible"},
+		{3, "no-extend", "extend-past-lease", "mine could not run the scenario"},
+		{3, "master-time", "retried-votes", "mine could not run the scenario"},
+		{1, "no-extend", "extend-race", "mine could not run the scenario"},
 	})
 }
 
