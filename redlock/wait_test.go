@@ -164,6 +164,7 @@ func TestAcquireLetsTheNextWaiterTryWhenALeaseEnds(t *testing.T) {
 			next := queued(bounded(t), t, client, "lock")
 			lose(m, l)
 			mustBe(t, l.Err(), want)
+			synctest.Wait() // the next waiter sees the rival, if there is one
 			m.put("lock", "", 0, 1, 2, 3, 4)
 			// It first makes way for other processes.
 			m.passUntil(t, "the next waiter gets the lock", time.Millisecond, func() bool { return len(next) > 0 })
@@ -171,6 +172,8 @@ func TestAcquireLetsTheNextWaiterTryWhenALeaseEnds(t *testing.T) {
 			l.Release(bounded(t)) // late: it lets no waiter try
 			mustEqual(t, "waiters", client.Queued("lock"), 1)
 			drop(t, granted(t, next))
+			// After seeing a rival from another library, the client leaves a gap for it.
+			m.passUntil(t, "the last waiter gets the lock", time.Millisecond, func() bool { return len(after) > 0 })
 			drop(t, granted(t, after))
 		}
 	})
