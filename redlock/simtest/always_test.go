@@ -234,7 +234,11 @@ func (r *run) judgeLife(master int, key, value string, life time.Duration) {
 			r.granting[value] = append(r.granting[value], master)
 		}
 		granted := len(r.granting[value]) >= c.process.quorum()
-		r.check(holdFollowsGrant, granted || life <= r.longestLife(master, c.ttl), c.names[0], "master %d keeps %q of %v for %v, without a quorum", master, key, c, life)
+		lease := c.ttl
+		if c.extendLimit() == 0 {
+			lease = c.firstLease() // may exceed the TTL; see redlock.WithMinHold
+		}
+		r.check(holdFollowsGrant, granted || life <= r.longestLife(master, lease), c.names[0], "master %d keeps %q of %v for %v, without a quorum", master, key, c, life)
 	}
 }
 
