@@ -159,7 +159,8 @@ func (c *Client) WriteIfHeld() (held bool) {
 func (c *Client) SendMail() {
 	c.whileInside(func() error {
 		if c.hasSnapshot {
-			c.record(Event{Kind: Mailed, Value: c.next(), Text: fmt.Sprintf("sends MAIL %d, which no guard can refuse", c.next())})
+			text := fmt.Sprintf("sends MAIL %d, which no guard can refuse", c.next())
+			c.record(Event{Kind: Mailed, Value: c.next(), Text: text})
 		}
 		return nil
 	})
@@ -167,7 +168,9 @@ func (c *Client) SendMail() {
 
 // SendWrite sends a write that is held up in the network until [Client.DeliverWrite] is called.
 func (c *Client) SendWrite() {
-	c.fault(Began, FaultPacket, "the network holds its write", func(b BackendClient) (string, error) { return b.SendWrite(c.snapshot, c.next()) })
+	c.fault(Began, FaultPacket, "the network holds its write", func(b BackendClient) (string, error) {
+		return b.SendWrite(c.snapshot, c.next())
+	})
 }
 
 // DeliverWrite delivers the write sent by [Client.SendWrite].
@@ -251,7 +254,8 @@ func (c *Client) leaveWhenLost(timeout time.Duration, onTime bool) {
 			c.record(Event{Kind: Said, Text: "still considers its lock valid"})
 			return nil
 		case onTime && loss.Late > tolerance:
-			return fmt.Errorf("client %s noticed the end of its lease %v late", c.name, loss.Late.Round(time.Microsecond))
+			return fmt.Errorf("client %s noticed the end of its lease %v late",
+				c.name, loss.Late.Round(time.Microsecond))
 		}
 		return c.leave(Event{At: loss.At, Kind: Left, Text: loss.Why})
 	})
@@ -304,7 +308,10 @@ func (c *Client) recordResult(grant *Grant) {
 	case expired && callerChecks:
 		c.record(Event{At: grant.At, Kind: Denied, Text: "it gets a grant, but the lock reports that no time remains"})
 	default:
-		c.inside, c.released, c.hasSnapshot, c.since, c.until = true, false, false, grant.At, grant.Until
+		c.inside = true
+		c.released = false
+		c.hasSnapshot = false
+		c.since, c.until = grant.At, grant.Until
 		c.record(Event{At: grant.At, Kind: Acquired, Token: grant.Token, Until: grant.Until, Share: grant.Share})
 		if s.rule {
 			s.leaveExpiredLeases()

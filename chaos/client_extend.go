@@ -131,7 +131,8 @@ func (c *Client) Prolongs() (longer bool) {
 		if c.until != 0 {
 			asked := s.Now()
 			left, err = c.backend.Check()
-			if longer = left > 0 && asked+left > oldEnd+Rounding; longer {
+			longer = left > 0 && asked+left > oldEnd+Rounding
+			if longer {
 				c.until = asked + left
 			}
 		}
@@ -141,9 +142,11 @@ func (c *Client) Prolongs() (longer bool) {
 		case longer && grant.Granted:
 			text = "extends its lease"
 		case longer:
-			text, c.contradiction = "reports that its extension has failed ("+grant.Why+"), but its remaining time has grown", &prolongsAfterFailure
+			text = "reports that its extension has failed (" + grant.Why + "), but its remaining time has grown"
+			c.contradiction = &prolongsAfterFailure
 		case grant.Granted:
-			text, c.contradiction = "reports a successful extension, but its remaining time has not grown", &keepsEndAfterSuccess
+			text = "reports a successful extension, but its remaining time has not grown"
+			c.contradiction = &keepsEndAfterSuccess
 		}
 		c.record(Event{Kind: Said, Text: text})
 		return err
@@ -171,7 +174,8 @@ func (c *Client) ExtendLate(meanwhile func()) {
 		if err != nil {
 			return err
 		}
-		c.inside, renewed = false, asked+remaining > c.until+s.TTL/10
+		c.inside = false
+		renewed = asked+remaining > c.until+s.TTL/10
 		c.record(Event{Kind: Left, Text: "it keeps the lock, and works on only after an extension"})
 		if _, err := c.backend.Extend(BeforeExtend); err != nil {
 			return err

@@ -28,7 +28,10 @@ func (c *Client) recordPause(text string) {
 // Suspend suspends the client's machine for d.
 func (c *Client) Suspend(d time.Duration) {
 	c.fault(Began, FaultPause, "its machine is suspended", noProof)
-	c.fault(Ended, FaultPause, fmt.Sprintf("its machine wakes up after %v", d), func(b BackendClient) (string, error) { return b.Suspend(d) })
+	what := fmt.Sprintf("its machine wakes up after %v", d)
+	c.fault(Ended, FaultPause, what, func(b BackendClient) (string, error) {
+		return b.Suspend(d)
+	})
 }
 
 // Die kills the client's process.
@@ -41,38 +44,56 @@ func (c *Client) Die() {
 func (c *Client) Partition(masters ...string) {
 	if len(masters) > 0 {
 		c.script.hadSilentMaster = true
-		c.fault(Began, FaultPartition, "is cut off from "+strings.Join(masters, ", "), func(b BackendClient) (string, error) { return b.Partition(masters...) })
+		what := "is cut off from " + strings.Join(masters, ", ")
+		c.fault(Began, FaultPartition, what, func(b BackendClient) (string, error) {
+			return b.Partition(masters...)
+		})
 	}
 }
 
 // Heal undoes [Client.Partition] for the given masters.
 func (c *Client) Heal(masters ...string) {
-	c.fault(Ended, FaultPartition, "reaches "+strings.Join(masters, ", ")+" again", func(b BackendClient) (string, error) { return b.Heal(masters...) })
+	what := "reaches " + strings.Join(masters, ", ") + " again"
+	c.fault(Ended, FaultPartition, what, func(b BackendClient) (string, error) {
+		return b.Heal(masters...)
+	})
 }
 
 // LoseReply drops the reply to the client's next request to master and breaks the connection.
 func (c *Client) LoseReply(master string) {
-	c.fault(Began, FaultPacket, "will lose the next reply of "+master, func(b BackendClient) (string, error) { return b.LoseReply(master) })
+	c.fault(Began, FaultPacket, "will lose the next reply of "+master, func(b BackendClient) (string, error) {
+		return b.LoseReply(master)
+	})
 }
 
 // ExpectLostReply fails unless [Client.LoseReply] actually dropped a reply.
 func (c *Client) ExpectLostReply(master string) {
-	c.fault(Ended, FaultPacket, "has lost a reply of "+master, func(b BackendClient) (string, error) { return b.LostReply(master) })
+	c.fault(Ended, FaultPacket, "has lost a reply of "+master, func(b BackendClient) (string, error) {
+		return b.LostReply(master)
+	})
 }
 
 // StepClock steps the client's wall clock.
 func (c *Client) StepClock(d time.Duration) {
-	c.fault(Began, FaultClock, fmt.Sprintf("its wall clock is stepped by %v", d), func(b BackendClient) (string, error) { return b.StepClock(d) })
+	what := fmt.Sprintf("its wall clock is stepped by %v", d)
+	c.fault(Began, FaultClock, what, func(b BackendClient) (string, error) {
+		return b.StepClock(d)
+	})
 }
 
 // SetClockRate sets the rate of the client's wall and monotonic clocks. At 0.8, they run 20% slow.
 func (c *Client) SetClockRate(rate float64) {
-	c.fault(Began, FaultClock, fmt.Sprintf("its clocks run at %v of their speed", rate), func(b BackendClient) (string, error) { return b.SetClockRate(rate) })
+	what := fmt.Sprintf("its clocks run at %v of their speed", rate)
+	c.fault(Began, FaultClock, what, func(b BackendClient) (string, error) {
+		return b.SetClockRate(rate)
+	})
 }
 
 // fault injects or clears a client fault.
 func (c *Client) fault(kind Kind, fault FaultKind, what string, act func(BackendClient) (proof string, err error)) {
-	c.script.fault(Event{Actor: c.name, Kind: kind, Fault: fault}, what, func() (string, error) { return act(c.backend) })
+	c.script.fault(Event{Actor: c.name, Kind: kind, Fault: fault}, what, func() (string, error) {
+		return act(c.backend)
+	})
 }
 
 func noProof(BackendClient) (string, error) { return "", nil }
@@ -90,7 +111,8 @@ func (c *Client) StartWorkload(times int) {
 // StartWorkloadAndStop is like [Client.StartWorkload] but pauses the client's process before its
 // first write.
 func (c *Client) StartWorkloadAndStop(times int) {
-	c.fault(Began, FaultPause, "starts its workload, and is stopped (SIGSTOP) before its first write", func(b BackendClient) (string, error) {
+	what := "starts its workload, and is stopped (SIGSTOP) before its first write"
+	c.fault(Began, FaultPause, what, func(b BackendClient) (string, error) {
 		return b.StartWorkload(c.script.workload, times, BeforeWrite)
 	})
 }

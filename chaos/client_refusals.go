@@ -58,7 +58,8 @@ func (c *Client) expectRefusal(then func(*Grant) error) {
 		if !grant.Granted || holder == nil {
 			return then(grant)
 		}
-		c.record(Event{Kind: DoubleGrant, Text: fmt.Sprintf("was granted the lock while client %s holds it", holder.name)})
+		text := fmt.Sprintf("was granted the lock while client %s holds it", holder.name)
+		c.record(Event{Kind: DoubleGrant, Text: text})
 		c.script.aborted = true
 		return nil
 	})

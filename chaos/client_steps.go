@@ -83,7 +83,8 @@ func (c *Client) Interrupt(call Call, roundTrips int) (held bool) {
 		var grant *Grant
 		held, grant, err = stepped.Interrupt(call, roundTrips)
 		if held {
-			c.record(Event{Kind: Said, Text: fmt.Sprintf("round trip %d of its %s is still in the network", roundTrips+1, call)})
+			text := fmt.Sprintf("round trip %d of its %s is still in the network", roundTrips+1, call)
+			c.record(Event{Kind: Said, Text: text})
 		} else if err == nil && call == CallAcquire {
 			c.recordResult(grant)
 		}
@@ -116,7 +117,8 @@ func (c *Client) LeaveLate(delay time.Duration) {
 		c.record(Event{Kind: Left})
 		delayed, err := stepped.ReleaseLate(delay)
 		if delayed {
-			c.record(Event{Kind: Said, Text: fmt.Sprintf("its connection breaks, and its release will arrive after %v", delay)})
+			text := fmt.Sprintf("its connection breaks, and its release will arrive after %v", delay)
+			c.record(Event{Kind: Said, Text: text})
 		}
 		return err
 	})
@@ -291,7 +293,8 @@ func (c *Client) beginCall(start func() error) {
 		s.do(start)
 		return
 	}
-	before, end := observed.BytesSent(), s.Now()+s.TTL
+	before := observed.BytesSent()
+	end := s.Now() + s.TTL
 	s.do(start)
 	for s.Running() && observed.BytesSent() == before && s.Now() < end {
 		s.Wait(time.Millisecond)

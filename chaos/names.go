@@ -62,5 +62,6 @@ func ByName[T any](what string, all []T, name string, nameOf func(T) string) (T,
 	if next, ok := successors[what+" "+want]; ok {
 		return zero, fmt.Errorf("%s %q: the harness does not play strict mode, which is deprecated; use %s", what, name, next)
 	}
-	return zero, fmt.Errorf("unknown %s %q%s: want %s", what, name, spelling.Hint(name, names), strings.Join(names, ", "))
+	hint := spelling.Hint(name, names)
+	return zero, fmt.Errorf("unknown %s %q%s: want %s", what, name, hint, strings.Join(names, ", "))
 }

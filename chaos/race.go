@@ -10,7 +10,8 @@ import (
 // SetDistance adds a latency of d to every packet between the client and the given masters. The
 // latency does not count as a fault.
 func (c *Client) SetDistance(d time.Duration, masters ...string) {
-	c.fault(Said, "", fmt.Sprintf("is %v away from %s", d, strings.Join(masters, ", ")), func(b BackendClient) (string, error) {
+	what := fmt.Sprintf("is %v away from %s", d, strings.Join(masters, ", "))
+	c.fault(Said, "", what, func(b BackendClient) (string, error) {
 		return b.Delay(d, masters...)
 	})
 }

@@ -40,9 +40,18 @@ type Script struct {
 // NewScript returns a Script for a single run.
 func NewScript(backend Backend, record *Recorder, scenario Scenario, scheme Scheme, guard Guard) *Script {
 	s := &Script{
-		TTL: scenario.TTL, Guard: guard, Scheme: scheme.Base(), program: scheme.Program != "", rule: scenario.Rule,
-		quorum: scheme.Quorum(), workload: scenario.Load(), backend: backend, recorder: record, clients: map[int]*Client{},
-		extends: scheme.Extends, down: map[string]bool{},
+		TTL:      scenario.TTL,
+		Guard:    guard,
+		Scheme:   scheme.Base(),
+		program:  scheme.Program != "",
+		rule:     scenario.Rule,
+		quorum:   scheme.Quorum(),
+		workload: scenario.Load(),
+		backend:  backend,
+		recorder: record,
+		clients:  map[int]*Client{},
+		extends:  scheme.Extends,
+		down:     map[string]bool{},
 	}
 	for i := range scheme.Masters {
 		s.masters = append(s.masters, string(rune('A'+i)))
@@ -132,7 +141,10 @@ func (s *Script) WaitForWrite() {
 
 // StepClock steps a master's wall clock by d.
 func (s *Script) StepClock(master string, d time.Duration) {
-	s.onMaster(master, Began, FaultClock, fmt.Sprintf("its clock is stepped by %+v", d), func(m BackendMaster) (string, error) { return m.StepClock(d) })
+	what := fmt.Sprintf("its clock is stepped by %+v", d)
+	s.onMaster(master, Began, FaultClock, what, func(m BackendMaster) (string, error) {
+		return m.StepClock(d)
+	})
 }
 
 // Kill kills the given masters with SIGKILL.
@@ -164,7 +176,8 @@ func (s *Script) PowerLoss(master string) {
 
 // Hang pauses a master until [Script.Resume] is called. Its connections stay open.
 func (s *Script) Hang(master string) {
-	s.hadSilentMaster, s.down[master] = true, true
+	s.hadSilentMaster = true
+	s.down[master] = true
 	s.onMaster(master, Began, FaultPause, "hangs", BackendMaster.Hang)
 }
 
@@ -195,7 +208,8 @@ func (s *Script) Failover(master string) {
 // reached only those masters while their clocks were ahead.
 func (s *Script) SetCounter(n redlock.Token, masters ...string) {
 	for _, name := range masters {
-		s.onMaster(name, Began, FaultClock, "its counter is ahead of the others", func(m BackendMaster) (string, error) {
+		what := "its counter is ahead of the others"
+		s.onMaster(name, Began, FaultClock, what, func(m BackendMaster) (string, error) {
 			if err := m.SetCounter(n); err != nil {
 				return "", err
 			}

@@ -23,7 +23,8 @@ func (s *Script) Isolate(with ...*Client) {
 	var names []string
 	var clients []BackendClient
 	for _, c := range with {
-		names, clients = append(names, c.name), append(clients, c.backend)
+		names = append(names, c.name)
+		clients = append(clients, c.backend)
 	}
 	what := "is cut off from its replicas, the Sentinels, and all clients but " + strings.Join(names, ", ")
 	s.onGroup(Began, FaultPartition, what, func(g BackendGroup) (string, error) { return g.Isolate(clients) })

@@ -45,7 +45,8 @@ func (s Sentinel) Check() error {
 	case min(s.DownAfter, s.Lag, s.Wait, s.MaxLag) < 0:
 		return fmt.Errorf("a setting of Sentinel is negative: %v", s)
 	case s.DownAfter%time.Millisecond != 0 || s.Wait%time.Millisecond != 0:
-		return fmt.Errorf("down-after (%v) and the timeout of WAIT (%v) must be whole milliseconds", s.DownAfter, s.Wait)
+		return fmt.Errorf("down-after (%v) and the timeout of WAIT (%v) must be whole milliseconds",
+			s.DownAfter, s.Wait)
 	case s.MaxLag%time.Second != 0:
 		return fmt.Errorf("min-replicas-max-lag (%v) must be whole seconds", s.MaxLag)
 	}
