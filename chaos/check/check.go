@@ -79,12 +79,21 @@ func Judge(h chaos.History, c Criteria) Verdict {
 	}
 	v.TokenFaults = tokenFaults(h)
 	if c.Lease > 0 {
-		eachUnheld(h, func(d time.Duration, death bool) { v.Lingering += btoi(death && d > c.Lease) })
+		eachUnheld(h, func(d time.Duration, death bool) {
+			v.Lingering += btoi(death && d > c.Lease)
+		})
 	}
 	switch {
 	case !c.Reached:
 		v.Outcome = chaos.Inconclusive
-	case v.Corruptions > 0, v.Repeated > 0, v.MailedTwice > 0, v.Deadlocks > 0, v.Lingering > 0, v.Overdue > 0, v.Orphans > 0, v.DoubleGrants > 0,
+	case v.Corruptions > 0,
+		v.Repeated > 0,
+		v.MailedTwice > 0,
+		v.Deadlocks > 0,
+		v.Lingering > 0,
+		v.Overdue > 0,
+		v.Orphans > 0,
+		v.DoubleGrants > 0,
 		v.Mistakes > 0,
 		v.Stall != "",
 		c.Guard == chaos.NoGuard && v.Overlaps > 0,

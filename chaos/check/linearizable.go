@@ -43,7 +43,11 @@ func sections(h chaos.History) []porcupine.Operation {
 	pending := map[string]open{}
 	end := func(actor string, at, left int) {
 		if o, ok := pending[actor]; ok {
-			done = append(done, porcupine.Operation{Input: section{o.value, left}, Call: int64(o.at), Return: int64(at)})
+			done = append(done, porcupine.Operation{
+				Input:  section{o.value, left},
+				Call:   int64(o.at),
+				Return: int64(at),
+			})
 		}
 	}
 	for i, e := range h {

@@ -60,7 +60,8 @@ func (m *LeaseMonitor) Sent(r *transport.Request) {
 			return
 		}
 		m.previous = append(m.previous[max(len(m.previous)-maxPrevious, 0):], m.last.Value)
-		m.last, m.rounds = LeaseBound{Value: r.Value}, m.rounds[:0]
+		m.last = LeaseBound{Value: r.Value}
+		m.rounds = m.rounds[:0]
 	}
 	if m.round(r) == nil {
 		m.rounds = append(m.rounds, trackedRound{r, m.last.Ask(r.Op, m.Quorum, m.Clock, m.Validity)})

@@ -47,7 +47,12 @@ func (p Progress) slack() time.Duration { return max(time.Second, 20*p.RoundTrip
 // event. If there is none, it returns the events before end. Each Asked event must carry the share
 // that the client requests.
 func (p Progress) UntilFailure(h chaos.History, end time.Duration) chaos.History {
-	o := observer{Progress: p, freed: map[int16]time.Duration{}, impaired: map[string]int{}, down: map[string]int{}}
+	o := observer{
+		Progress: p,
+		freed:    map[int16]time.Duration{},
+		impaired: map[string]int{},
+		down:     map[string]int{},
+	}
 	for i := 0; ; i++ {
 		next := end
 		if i < len(h) {
@@ -120,7 +125,8 @@ func (o *observer) removeWaiter(client string) (removed *waiter) {
 // countFault records that a fault was injected (+1) or cleared (-1). Faults on a minority of the
 // masters do not excuse any delay.
 func (o *observer) countFault(actor string, change int) {
-	isClient, outage := actor < "A", !o.hasQuorum()
+	isClient := actor < "A"
+	outage := !o.hasQuorum()
 	if isClient {
 		o.impaired[actor] += change
 	} else {
@@ -147,7 +153,8 @@ func (o *observer) countPasses(winner *waiter) {
 		queued := o.impaired[w.Actor] == 0 && w.since+o.slack() < winner.At
 		bothRead := w.Reader && winner.Reader
 		if queued && !bothRead && o.now-w.lastPass >= tenure {
-			w.passes, w.lastPass = w.passes+1, o.now
+			w.passes++
+			w.lastPass = o.now
 		}
 	}
 }
@@ -161,7 +168,9 @@ func (o *observer) openToReaders() bool {
 
 // held reports whether a slot has a holder that can extend its lease.
 func (o *observer) held(slot int16) bool {
-	return slices.ContainsFunc(o.holders, func(e chaos.Event) bool { return e.Slot == slot && o.impaired[e.Actor] == 0 })
+	return slices.ContainsFunc(o.holders, func(e chaos.Event) bool {
+		return e.Slot == slot && o.impaired[e.Actor] == 0
+	})
 }
 
 // idleBound returns how long the lock may stay free while a client waits, and the kind of failure
@@ -180,7 +189,9 @@ func (o *observer) idleBound() (time.Duration, chaos.Kind) {
 func (o *observer) failureBefore(next time.Duration) (first chaos.Event, found bool) {
 	exceeds := func(w *waiter, since, bound time.Duration, kind chaos.Kind, format string) {
 		if at := max(since, w.since, o.staleKeysExpiry) + bound; at < next {
-			next, first, found = at, w.failure(max(at, o.now), kind, fmt.Sprintf(format, bound)), true
+			next = at
+			first = w.failure(max(at, o.now), kind, fmt.Sprintf(format, bound))
+			found = true
 		}
 	}
 	idleBound, idle := o.idleBound()
@@ -189,10 +200,13 @@ func (o *observer) failureBefore(next time.Duration) (first chaos.Event, found b
 			continue
 		}
 		if w.passes > maxPasses {
-			return w.failure(o.now, chaos.PassedOver, fmt.Sprintf("at least %d later requests have got the lock", w.passes)), true
+			why := fmt.Sprintf("at least %d later requests have got the lock", w.passes)
+			return w.failure(o.now, chaos.PassedOver, why), true
 		}
 		if w.Reader && o.openToReaders() {
-			exceeds(w, o.openToReadersSince, max(o.TTL, priorityLife)+o.slack(), chaos.KeptOut, "for %v all masters have answered, and no writer has asked")
+			bound := max(o.TTL, priorityLife) + o.slack()
+			exceeds(w, o.openToReadersSince, bound, chaos.KeptOut,
+				"for %v all masters have answered, and no writer has asked")
 		}
 		for slot := range max(w.Limit, 1) {
 			if !o.held(slot) {
@@ -204,5 +218,6 @@ func (o *observer) failureBefore(next time.Duration) (first chaos.Event, found b
 }
 
 func (w *waiter) failure(at time.Duration, kind chaos.Kind, why string) chaos.Event {
-	return chaos.Event{At: at, Actor: w.Actor, Kind: kind, Text: fmt.Sprintf("it asked at %.3fs, and %s", w.At.Seconds(), why)}
+	text := fmt.Sprintf("it asked at %.3fs, and %s", w.At.Seconds(), why)
+	return chaos.Event{At: at, Actor: w.Actor, Kind: kind, Text: text}
 }
