@@ -52,12 +52,14 @@ func (c naiveClient) Acquire(ctx context.Context, name string) (chaos.Hold, erro
 		Retention: c.env.TTL,     // for the script's counter, which this scheme ignores
 	}}
 	n := len(c.env.Masters)
-	failed, last := 0, error(nil)
+	failed := 0
+	var last error
 	for master := range n {
 		ok, err := h.set(ctx, master)
 		switch {
 		case err != nil:
-			failed, last = failed+1, err
+			failed++
+			last = err
 		case ok:
 			h.granted = append(h.granted, master)
 		}
@@ -69,7 +71,8 @@ func (c naiveClient) Acquire(ctx context.Context, name string) (chaos.Hold, erro
 	}
 	h.broadcast(ctx, transport.OpRelease)
 	if failed > n-need {
-		return nil, fmt.Errorf("acquire %q: %w: %d of %d failed, the last with: %w", name, redlock.ErrNoQuorum, failed, n, last)
+		return nil, fmt.Errorf("acquire %q: %w: %d of %d failed, the last with: %w",
+			name, redlock.ErrNoQuorum, failed, n, last)
 	}
 	return nil, fmt.Errorf("acquire %q: %w: %d of %d masters granted", name, redlock.ErrHeld, len(h.granted), n)
 }
@@ -115,7 +118,8 @@ func (h *naiveHold) Release(ctx context.Context) error {
 func (h *naiveHold) requireMajority(ctx context.Context, op transport.Op) error {
 	n := len(h.env.Masters)
 	if done := h.broadcast(ctx, op); done < quorum.Majority(n) {
-		return fmt.Errorf("%v %q: %w: only %d of %d masters had the lock", op, h.request.Name, redlock.ErrExpired, done, n)
+		return fmt.Errorf("%v %q: %w: only %d of %d masters had the lock",
+			op, h.request.Name, redlock.ErrExpired, done, n)
 	}
 	return nil
 }

@@ -18,18 +18,25 @@ import (
 const Limit = 3
 
 var redlockSlots = chaos.Scheme{
-	Name:    "redlock-slots",
-	About:   "redlock with WithSlots(3): a majority must grant the same slot",
-	Masters: 5, Validity: defaultValidity, Waits: true, SeveralHolders: true,
+	Name:           "redlock-slots",
+	About:          "redlock with WithSlots(3): a majority must grant the same slot",
+	Masters:        5,
+	Validity:       defaultValidity,
+	Waits:          true,
+	SeveralHolders: true,
 	Open: func(env chaos.Env) (chaos.Locker, error) {
-		return openRedlock(env, chaos.Share{Limit: Limit}, redlock.WithSlots(Limit), redlock.WithMasterTimeout(semaphoreTimeout(env)))
+		return openRedlock(env, chaos.Share{Limit: Limit},
+			redlock.WithSlots(Limit), redlock.WithMasterTimeout(semaphoreTimeout(env)))
 	},
 }
 
 var redlockShared = chaos.Scheme{
-	Name:    "redlock-shared",
-	About:   "redlock, where clients 1 and 2 write, and the others read with WithShared",
-	Masters: 5, Validity: defaultValidity, Waits: true, SeveralHolders: true,
+	Name:           "redlock-shared",
+	About:          "redlock, where clients 1 and 2 write, and the others read with WithShared",
+	Masters:        5,
+	Validity:       defaultValidity,
+	Waits:          true,
+	SeveralHolders: true,
 	Open: func(env chaos.Env) (chaos.Locker, error) {
 		if env.Client == "1" || env.Client == "2" {
 			return openRedlock(env, chaos.Share{})
@@ -41,9 +48,10 @@ var redlockShared = chaos.Scheme{
 // majoritySemaphore sends the same first request as redlock-slots, but counts every master that
 // granted a slot, even if the slots differ.
 var majoritySemaphore = chaos.Scheme{
-	Name:    "majority-semaphore",
-	About:   "the semaphore by majority: each of five masters admits 3 clients, and a majority decides",
-	Masters: 5, SeveralHolders: true,
+	Name:           "majority-semaphore",
+	About:          "the semaphore by majority: each of five masters admits 3 clients, and a majority decides",
+	Masters:        5,
+	SeveralHolders: true,
 	Open: func(env chaos.Env) (chaos.Locker, error) {
 		return semaphoreClient{env, transport.NewMasters(env.Masters, env.Clock)}, nil
 	},

@@ -23,7 +23,8 @@ func (h *singleHold) acquireAndWait(ctx context.Context) error {
 // setAndWait sets the key, increments the token counter, and then uses WAIT on the same connection
 // to confirm that a replica received both writes.
 func (h *singleHold) setAndWait(ctx context.Context) error {
-	r, conn := h.request, h.env.Connect()
+	r := h.request
+	conn := h.env.Connect()
 	defer conn.Close()
 	set := []string{"SET", r.Name, r.Value, "NX", "PX", strconv.FormatInt(r.TTL.Milliseconds(), 10)}
 	replies, err := conn.Do(ctx, set, []string{"INCR", transport.CounterKey(r.Name)})
