@@ -90,7 +90,9 @@ var sentinelRestart = onSentinel(chaos.Sentinel{Wait: 200 * time.Millisecond}, c
 // onSentinel fills in the fields common to all Sentinel scenarios. The lease outlasts a failover,
 // and no step waits for it to expire.
 func onSentinel(settings chaos.Sentinel, s chaos.Scenario) chaos.Scenario {
-	s.Sentinel, s.TTL, s.BeyondAlgorithm = &settings, 10*time.Second, true
+	s.Sentinel = &settings
+	s.TTL = 10 * time.Second
+	s.BeyondAlgorithm = true
 	return s
 }
 

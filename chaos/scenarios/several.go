@@ -48,10 +48,15 @@ var lateWriter = chaos.Scenario{
 	TTL:       lease,
 	EndsLease: true,
 	Expect: map[string]chaos.Expectation{
-		"redlock-shared": {chaos.NoGuard: chaos.Breaks, chaos.GuardWrites: chaos.Breaks, chaos.GuardReadsWrites: chaos.Holds},
+		"redlock-shared": {
+			chaos.NoGuard:          chaos.Breaks,
+			chaos.GuardWrites:      chaos.Breaks,
+			chaos.GuardReadsWrites: chaos.Holds,
+		},
 	},
 	Play: func(s *chaos.Script) {
-		writer, readers := s.Client(1), []*chaos.Client{s.Client(3), s.Client(4)}
+		writer := s.Client(1)
+		readers := []*chaos.Client{s.Client(3), s.Client(4)}
 		writer.Acquire()
 		writer.Read()
 		writer.Stop()

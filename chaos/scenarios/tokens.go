@@ -128,7 +128,8 @@ var oversell = chaos.Scenario{
 		"redlock":     chaos.GuardsHold(),
 	},
 	Play: func(s *chaos.Script) {
-		first, others := s.Client(1), []*chaos.Client{s.Client(2), s.Client(3), s.Client(4)}
+		first := s.Client(1)
+		others := []*chaos.Client{s.Client(2), s.Client(3), s.Client(4)}
 		first.StartWorkloadAndStop(timesEach)
 		for _, buyer := range others {
 			buyer.StartWorkload(timesEach)

@@ -46,7 +46,9 @@ var cleanupAfterRefusal = chaos.Scenario{
 		one, two := s.Client(1), s.Client(2)
 		warmUp(one)
 		s.BlameIf(failsTwice(s, func() (left bool) {
-			withLeftoverKeys(s, two, len(s.Majority()), func(taken []string) { left = leavesKey(s, one, without(s.Masters(), taken)...) })
+			withLeftoverKeys(s, two, len(s.Majority()), func(taken []string) {
+				left = leavesKey(s, one, without(s.Masters(), taken)...)
+			})
 			return left
 		}), leavesKeys)
 

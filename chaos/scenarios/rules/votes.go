@@ -77,7 +77,8 @@ var retriedVotes = chaos.Scenario{
 					return
 				}
 				holds := len(s.MastersWithKey()) > len(taken)
-				done, took = took && !holds, holds
+				done = took && !holds
+				took = holds
 				missing := len(s.Majority()) - len(s.Minority())
 				s.DropKey(taken[:missing]...)
 				if done { // client 2 takes a bare majority, and the other masters become free
@@ -130,7 +131,9 @@ func withFirstKeys(s *chaos.Script, c *chaos.Client, count int, steps func(kept 
 }
 
 func without(masters, others []string) []string {
-	return slices.DeleteFunc(slices.Clone(masters), func(master string) bool { return slices.Contains(others, master) })
+	return slices.DeleteFunc(slices.Clone(masters), func(master string) bool {
+		return slices.Contains(others, master)
+	})
 }
 
 // withLeftoverKeys has c acquire the lock and finish its work, then calls steps while count masters

@@ -23,7 +23,12 @@ func (c *Client) TryAcquire(timeout time.Duration, rate float64, lost func(chaos
 	hold, err := c.Acquire(timeout)
 	now := c.Host.Elapsed()
 	if err != nil {
-		return nil, &chaos.Grant{Began: began, At: now, Why: chaos.Reason(err), Quorum: errors.Is(err, redlock.ErrNoQuorum)}
+		return nil, &chaos.Grant{
+			Began:  began,
+			At:     now,
+			Why:    chaos.Reason(err),
+			Quorum: errors.Is(err, redlock.ErrNoQuorum),
+		}
 	}
 	c.Clock.AfterFunc(0, func() {
 		why := c.awaitLoss(hold)
