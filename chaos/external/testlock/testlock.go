@@ -54,7 +54,8 @@ func serve(masters int, names []string) error {
 		if err != nil {
 			return err
 		}
-		options.MaxRetries, options.ReadTimeout = -1, l.ttl/8
+		options.MaxRetries = -1
+		options.ReadTimeout = l.ttl / 8
 		if masters == 1 {
 			options.ReadTimeout = 10 * time.Second // there is no other master to fall back on
 		}

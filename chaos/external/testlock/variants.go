@@ -91,9 +91,19 @@ var variants = map[string]func(*lock){
 	"cleans-only-minority": func(l *lock) { l.cleanUpIf(func(v votes) bool { return !majority(v) }) },
 	"cleans-blindly":       cleanBlindly,
 
-	"extension-without-drift":    func(l *lock) { l.extended = func(v votes) bool { l.extraLease = l.drift; return majority(v) } },
-	"extension-free-timeouts":    func(l *lock) { l.renew = l.notCountingTimeouts(l.renew) },
-	"extension-unchecked":        func(l *lock) { l.extended = func(v votes) bool { l.unchecked = true; return majority(v) } },
+	"extension-without-drift": func(l *lock) {
+		l.extended = func(v votes) bool {
+			l.extraLease = l.drift
+			return majority(v)
+		}
+	},
+	"extension-free-timeouts": func(l *lock) { l.renew = l.notCountingTimeouts(l.renew) },
+	"extension-unchecked": func(l *lock) {
+		l.extended = func(v votes) bool {
+			l.unchecked = true
+			return majority(v)
+		}
+	},
 	"extension-stops-at-refusal": func(l *lock) { l.extended = majorityWithoutRefusal },
 	"extension-by-most-replies": func(l *lock) {
 		l.extended = func(v votes) bool { return majorityReplied(v) && v.yes > (v.all-v.failed)/2 }
@@ -111,13 +121,15 @@ var variants = map[string]func(*lock){
 	"extension-cleans-after-error":   func(l *lock) { l.extended = l.cleaningUp(0, failures) },
 	"extension-cleans-after-refusal": func(l *lock) { l.extended = l.cleaningUp(0, refusals) },
 	"extension-cleans-later":         func(l *lock) { l.extended = l.cleaningUp(l.ttl/2, failures) },
-	"extension-always-cleans":        func(l *lock) { l.extended = l.cleaningUp(l.ttl/5, func(v votes) int { return v.all }) },
-	"grant-cleans-later":             func(l *lock) { l.granted = l.cleaningUp(l.ttl/5, failures) },
-	"grant-cleans-after-refusal":     func(l *lock) { l.granted = l.cleaningUp(l.ttl/5, refusals) },
-	"prolongs-anyway":                prolongsAnyway,
-	"extension-keeps-end":            extensionKeepsEnd,
-	"extends-once":                   extendsOnce,
-	"extends-only-long-leases":       extendsOnlyLongLeases,
+	"extension-always-cleans": func(l *lock) {
+		l.extended = l.cleaningUp(l.ttl/5, func(v votes) int { return v.all })
+	},
+	"grant-cleans-later":         func(l *lock) { l.granted = l.cleaningUp(l.ttl/5, failures) },
+	"grant-cleans-after-refusal": func(l *lock) { l.granted = l.cleaningUp(l.ttl/5, refusals) },
+	"prolongs-anyway":            prolongsAnyway,
+	"extension-keeps-end":        extensionKeepsEnd,
+	"extends-once":               extendsOnce,
+	"extends-only-long-leases":   extendsOnlyLongLeases,
 
 	"breaker-shrinks-quorum":      func(l *lock) { l.granted = l.addBreaker(time.Second).majorityOfTrusted },
 	"breaker-shrinks-after-grant": func(l *lock) { l.granted = l.addBreaker(time.Second).majorityThenShrink },
@@ -127,7 +139,12 @@ var variants = map[string]func(*lock){
 	"breaker-never-closes":        func(l *lock) { l.addBreaker(24 * time.Hour) },
 
 	"token-before": func(l *lock) { l.set = all(l.incrementToken(), l.set) },
-	"local-token":  func(l *lock) { l.granted = func(v votes) bool { l.token++; return majority(v) } },
+	"local-token": func(l *lock) {
+		l.granted = func(v votes) bool {
+			l.token++
+			return majority(v)
+		}
+	},
 }
 
 func (l *lock) overwrite() step { return l.command("SET", value{}, "PX", l.ms()) }
@@ -164,7 +181,10 @@ func leavesAKey(l *lock) {
 	first := true
 	l.granted = func(v votes) bool { return majority(v) && !first }
 	l.cleanUp = func() {
-		l.ask(all(func(m *redis.Client) error { return refuseUnless(!first || m != l.masters[len(l.masters)/2]) }, l.remove))
+		unlessSkipped := func(m *redis.Client) error {
+			return refuseUnless(!first || m != l.masters[len(l.masters)/2])
+		}
+		l.ask(all(unlessSkipped, l.remove))
 		first = false
 	}
 }
@@ -230,7 +250,9 @@ func (l *lock) incrementToken() step {
 // storedTokens writes the token back to a majority before granting the lock.
 func storedTokens(l *lock) {
 	l.set = all(l.set, l.incrementToken())
-	l.granted = func(v votes) bool { return majority(v) && majority(l.ask(l.ifOwn("SET", l.counter(), l.token))) }
+	l.granted = func(v votes) bool {
+		return majority(v) && majority(l.ask(l.ifOwn("SET", l.counter(), l.token)))
+	}
 }
 
 // releaseKnownGrants releases the lock only on masters whose grant was received.
@@ -278,7 +300,9 @@ func restoresKeys(l *lock) {
 
 // quorumAtStart counts only the masters that respond at startup.
 func quorumAtStart(l *lock) {
-	l.masters = slices.DeleteFunc(l.masters, func(m *redis.Client) bool { return l.send(m, "PING").Err() != nil })
+	l.masters = slices.DeleteFunc(l.masters, func(m *redis.Client) bool {
+		return l.send(m, "PING").Err() != nil
+	})
 }
 
 func majorityReplied(v votes) bool { return v.yes > 0 && v.all-v.failed > v.all/2 }
