@@ -79,14 +79,21 @@ func (r Run) checkProgramLimits(result, earlier Result) error {
 
 // isFinal reports whether err is a failure that retrying with more time cannot fix.
 func isFinal(err error) bool {
-	return errors.Is(err, masters.ErrUnsupported) || errors.Is(err, external.ErrProgram) || errors.Is(err, agent.ErrPanic)
+	return errors.Is(err, masters.ErrUnsupported) ||
+		errors.Is(err, external.ErrProgram) ||
+		errors.Is(err, agent.ErrPanic)
 }
 
 // doubled returns a copy of r with the lease and all timeouts doubled.
 func (r Run) doubled() Run {
 	r.Scenario.TTL *= 2
 	if g := r.Scenario.Sentinel; g != nil {
-		r.Scenario.Sentinel = &chaos.Sentinel{DownAfter: 2 * g.DownAfter, Lag: 2 * g.Lag, Wait: 2 * g.Wait, MaxLag: 2 * g.MaxLag}
+		r.Scenario.Sentinel = &chaos.Sentinel{
+			DownAfter: 2 * g.DownAfter,
+			Lag:       2 * g.Lag,
+			Wait:      2 * g.Wait,
+			MaxLag:    2 * g.MaxLag,
+		}
 	}
 	r.doublings++
 	return r
@@ -101,7 +108,8 @@ func (r Run) discountIfStalled(result Result) Result {
 		harmless = agent.ShortTimeout(r.Scenario.TTL)
 	}
 	if !expected && result.Stall > harmless && !r.provesViolation(result) {
-		v.Outcome, result.Err = chaos.Inconclusive, stalled(result.Stall, result.Err)
+		v.Outcome = chaos.Inconclusive
+		result.Err = stalled(result.Stall, result.Err)
 	}
 	return result
 }
@@ -156,7 +164,8 @@ func longestStall(f func()) time.Duration {
 			case <-time.After(interval):
 			}
 			now := time.Now()
-			longest, last = max(longest, now.Sub(last)-interval), now
+			longest = max(longest, now.Sub(last)-interval)
+			last = now
 		}
 		result <- longest
 	}()

@@ -40,7 +40,8 @@ func (g *group) others() (all []agent.Server) {
 // startClient starts a client that discovers the master through the Sentinels.
 func (g *group) startClient(config agent.Config, resource string) (*agent.Client, error) {
 	addresses := g.servers.Addresses()
-	config.Sentinel, config.Wait = &addresses, g.servers.Settings.Wait
+	config.Sentinel = &addresses
+	config.Wait = g.servers.Settings.Wait
 	return agent.Start(g.backend.ctx, config, append(g.others(), g.servers.Master), resource)
 }
 
@@ -74,14 +75,16 @@ func (g *group) AwaitFailover() (proof string, err error) {
 	}
 	b.masters[0].Master = promoted
 	keys, err := promoted.Client().DBSize(b.ctx).Result()
-	return fmt.Sprintf("all Sentinels name %s after %.1f s, with %v; it has %d keys", promoted.Name(), took.Seconds(), g.servers.Settings, keys), err
+	return fmt.Sprintf("all Sentinels name %s after %.1f s, with %v; it has %d keys",
+		promoted.Name(), took.Seconds(), g.servers.Settings, keys), err
 }
 
 // checkDetection returns an error if a failover finished so quickly that it must have begun before
 // the fault, which can happen after the machine stalls.
 func (g *group) checkDetection(took time.Duration) error {
 	if took < g.servers.Settings.Detection() {
-		return masters.NoEffect("the master was replaced after %v, with %v", took.Round(time.Millisecond), g.servers.Settings)
+		return masters.NoEffect("the master was replaced after %v, with %v",
+			took.Round(time.Millisecond), g.servers.Settings)
 	}
 	return nil
 }

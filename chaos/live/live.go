@@ -83,7 +83,9 @@ func Play(ctx context.Context, r Run) (result Result, err error) {
 	result.Verdict = check.Judge(result.History, check.Criteria{Guard: r.Guard, Reached: result.Err == nil})
 	if result.Err != nil && !isFinal(result.Err) && r.provesViolation(result) {
 		record.Record(chaos.Event{Kind: chaos.Said, Text: "a step failed after the violation: " + result.Err.Error()})
-		result.History, result.Verdict.Outcome, result.Err = record.History(), chaos.Breaks, nil
+		result.History = record.History()
+		result.Verdict.Outcome = chaos.Breaks
+		result.Err = nil
 	}
 	if result.Verdict.Outcome != cmp.Or(r.Scenario.Expect[r.Scheme.Name][r.Guard], chaos.Holds) {
 		result.Logs = b.logs()
@@ -108,7 +110,8 @@ func (r Run) checkApplicable() error {
 	case r.Scenario.EndsLease && r.Scheme.NoLease:
 		return masters.Unsupported("the lock has no lease, so no other client gets it while its holder is paused")
 	case r.Scheme.Masters < r.Scenario.MinServers:
-		return masters.Unsupported("the lock has only %d of the %d servers that the scenario needs", r.Scheme.Masters, r.Scenario.MinServers)
+		return masters.Unsupported("the lock has only %d of the %d servers that the scenario needs",
+			r.Scheme.Masters, r.Scenario.MinServers)
 	case r.Scenario.Sentinel != nil:
 		if err := r.Scenario.Sentinel.Fits(r.Scheme); err != nil {
 			return masters.Unsupported("%w", err)

@@ -141,7 +141,8 @@ func (m *master) evictionWarning() (string, error) {
 	for _, m := range b.masters {
 		clients = append(clients, m.Client())
 	}
-	locks, err := redlock.New(clients, redlock.WithTTL(b.run.Scenario.TTL), redlock.WithMasterTimeout(b.run.Scenario.TTL/2))
+	ttl := b.run.Scenario.TTL
+	locks, err := redlock.New(clients, redlock.WithTTL(ttl), redlock.WithMasterTimeout(ttl/2))
 	if err != nil {
 		return "", err
 	}

@@ -35,7 +35,9 @@ func MeasureLatency(ctx context.Context, r Run, m *figures.Measures) error {
 		}{{0, 100}, {time.Millisecond, 50}, {10 * time.Millisecond, 15}} {
 			c.DelayAll(with.roundTrip / 2)
 			var took []time.Duration
-			stall := longestStall(func() { took, _, err = c.Benchmark(with.times, 1, time.Duration(with.times)*c.TTL) })
+			stall := longestStall(func() {
+				took, _, err = c.Benchmark(with.times, 1, time.Duration(with.times)*c.TTL)
+			})
 			m.StallMS = max(m.StallMS, milliseconds(stall))
 			if err != nil {
 				return err
@@ -47,9 +49,14 @@ func MeasureLatency(ctx context.Context, r Run, m *figures.Measures) error {
 			for part := range slices.Chunk(took, with.times/5) {
 				medians = append(medians, milliseconds(speed.Percentile(part, 50)))
 			}
-			m.Latency = append(m.Latency, figures.Latency{RoundTripMS: milliseconds(with.roundTrip), AcquireMS: figures.SampleOf(medians)})
+			m.Latency = append(m.Latency, figures.Latency{
+				RoundTripMS: milliseconds(with.roundTrip),
+				AcquireMS:   figures.SampleOf(medians),
+			})
 			if with.roundTrip == 0 {
-				m.AcquireN, m.AcquireP50MS, m.AcquireP99MS = len(took), milliseconds(speed.Percentile(took, 50)), milliseconds(speed.Percentile(took, 99))
+				m.AcquireN = len(took)
+				m.AcquireP50MS = milliseconds(speed.Percentile(took, 50))
+				m.AcquireP99MS = milliseconds(speed.Percentile(took, 99))
 			}
 		}
 		return nil
@@ -183,14 +190,20 @@ func MeasureFailover(ctx context.Context, r Run, m *figures.Measures) error {
 		case !grant.Granted:
 			return fmt.Errorf("no grant after a failover: %s", grant.Why)
 		}
-		m.FailoverMS, m.NoDetection = milliseconds(grant.At-start), replicated
+		m.FailoverMS = milliseconds(grant.At - start)
+		m.NoDetection = replicated
 		return nil
 	})
 }
 
 // measure runs a measurement with one client.
 func measure(ctx context.Context, r Run, config agent.Config, run func(*backend, *agent.Client) error) error {
-	r.Scenario = chaos.Scenario{Name: "measure", TTL: measuredLease, Durable: r.Scenario.Durable, Sentinel: r.Scenario.Sentinel}
+	r.Scenario = chaos.Scenario{
+		Name:     "measure",
+		TTL:      measuredLease,
+		Durable:  r.Scenario.Durable,
+		Sentinel: r.Scenario.Sentinel,
+	}
 	return measureUntilReached(ctx, r, config, run)
 }
 

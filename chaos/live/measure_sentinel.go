@@ -34,7 +34,9 @@ func MeasureSentinel(ctx context.Context, r Run, settings chaos.Sentinel) (f fig
 			f.Missed++
 			return fmt.Errorf("no grant within %v after down-after-milliseconds: %s", sentinel.MaxElection, grant.Why)
 		}
-		f.MS, f.DownAfterMS, f.Redis = milliseconds(grant.At-g.lostAt), detection.Milliseconds(), info.Item("Server", "redis_version")
+		f.MS = milliseconds(grant.At - g.lostAt)
+		f.DownAfterMS = detection.Milliseconds()
+		f.Redis = info.Item("Server", "redis_version")
 		return g.checkDetection(grant.At - g.lostAt)
 	})
 	return f, err

@@ -31,12 +31,17 @@ func MeasurePauses(ctx context.Context, d time.Duration) (all []figures.Pauses) 
 // watchPauses sleeps in short ticks for d and counts any oversleep as a pause.
 func watchPauses(ctx context.Context, d time.Duration, sleep func(time.Duration)) figures.Pauses {
 	const tick = time.Millisecond
-	p := figures.Pauses{Leases: []figures.Outlasted{{Lease: 100 * time.Millisecond}, {Lease: time.Second}, {Lease: redlock.DefaultTTL}}}
+	p := figures.Pauses{Leases: []figures.Outlasted{
+		{Lease: 100 * time.Millisecond},
+		{Lease: time.Second},
+		{Lease: redlock.DefaultTTL},
+	}}
 	for start := time.Now(); p.Watched < d && ctx.Err() == nil; {
 		sleep(tick)
 		now := time.Since(start)
 		pause := now - p.Watched - tick
-		p.Watched, p.Longest = now, max(p.Longest, pause)
+		p.Watched = now
+		p.Longest = max(p.Longest, pause)
 		for i, l := range p.Leases {
 			if pause > l.Lease {
 				p.Leases[i].Pauses++

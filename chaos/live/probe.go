@@ -50,7 +50,8 @@ func probe(ctx context.Context, r Run) (scheme chaos.Scheme, tokens bool, err er
 		case !grant.Granted:
 			return fmt.Errorf("%w: acquire: it did not get a free lock: %s", external.ErrProgram, grant.Why)
 		}
-		tokens, scheme.NoLease = grant.Token != 0, grant.Until == 0
+		tokens = grant.Token != 0
+		scheme.NoLease = grant.Until == 0
 		if b.cluster != nil {
 			return c.Release("")
 		}
@@ -118,7 +119,9 @@ func (b *backend) withFallbacks(holder *agent.Client, first []string) (all []str
 	ask := func(c *agent.Client) (grantedByOthers bool) {
 		before := c.Sent()
 		grant, err := c.Acquire(0, "")
-		others := slices.DeleteFunc(contactedSince(c, before), func(name string) bool { return slices.Contains(first, name) })
+		others := slices.DeleteFunc(contactedSince(c, before), func(name string) bool {
+			return slices.Contains(first, name)
+		})
 		all = slices.Compact(slices.Sorted(slices.Values(append(all, others...))))
 		if err != nil || !grant.Granted {
 			return false

@@ -14,7 +14,8 @@ func (r Run) provesViolation(result Result) bool {
 	if r.Scenario.Expect[r.Scheme.Name][r.Guard] == chaos.Breaks {
 		return false // the retry must also break the lock, so it hides nothing
 	}
-	v, early := result.Verdict, beforeMasterOrClockFault(result.History)
+	v := result.Verdict
+	early := beforeMasterOrClockFault(result.History)
 	toleratesPauses := r.Guard == chaos.GuardReadsWrites || r.Guard == chaos.GuardCAS
 	needsExclusion := r.Guard == chaos.NoGuard && v.Overlaps > 0 || v.DoubleGrants > 0
 	switch {
