@@ -43,7 +43,8 @@ func (p *process) setClockRate(rate float64) reply {
 	machineBefore, ownBefore := p.readClocks()
 	time.Sleep(measured)
 	machineAfter, ownAfter := p.readClocks()
-	machine, own := machineAfter-machineBefore, ownAfter-ownBefore
+	machine := machineAfter - machineBefore
+	own := ownAfter - ownBefore
 	if seen := own.Seconds() / machine.Seconds(); seen < rate-tolerance || seen > rate+tolerance {
 		return failed(masters.NoEffect("in %v its clock went on by %v", machine, own))
 	}

@@ -20,7 +20,11 @@ var ErrBusy = errors.New("the machine was too busy")
 // of the lease ttl.
 func ShortTimeout(ttl time.Duration) time.Duration { return ttl / 16 }
 
-var actionOf = map[chaos.Call]action{chaos.CallAcquire: doAcquire, chaos.CallExtend: doExtend, chaos.CallRelease: doRelease}
+var actionOf = map[chaos.Call]action{
+	chaos.CallAcquire: doAcquire,
+	chaos.CallExtend:  doExtend,
+	chaos.CallRelease: doRelease,
+}
 
 // Interrupt implements [chaos.SteppedClient]. Requests held in the network at the same time count
 // as a single round trip.
@@ -117,7 +121,8 @@ func (c *Client) awaitRequests(links []*proxy.Proxy, r request, parallel bool) (
 		case len(waiting) == 0:
 			lastIdle = time.Now()
 		case waited > ShortTimeout(c.TTL):
-			return nil, nil, fmt.Errorf("%w: a request of client %s waited for up to %v", ErrBusy, c.Name, waited.Round(time.Millisecond))
+			return nil, nil, fmt.Errorf("%w: a request of client %s waited for up to %v",
+				ErrBusy, c.Name, waited.Round(time.Millisecond))
 		case !parallel || waited >= moment || len(waiting) == len(links):
 			return waiting, nil, nil
 		}
