@@ -50,15 +50,18 @@ func (c *Cluster) start(ctx context.Context, system System, folder *masters.Fold
 		if err != nil {
 			return err
 		}
-		addrs, c.ports = append(addrs, addr), append(c.ports, reservation)
+		addrs = append(addrs, addr)
+		c.ports = append(c.ports, reservation)
 	}
-	clients, peers := addrs[:system.Servers], strings.Join(addrs[system.Servers:], ",")
+	clients := addrs[:system.Servers]
+	peers := strings.Join(addrs[system.Servers:], ",")
 	for i, addr := range clients {
 		server, err := folder.NewServer(masters.Name(i), addr)
 		if err != nil {
 			return err
 		}
-		s := &Server{Server: server, system: system, args: []string{"--index", strconv.Itoa(i), "--client", addr, "--peers", peers}}
+		args := []string{"--index", strconv.Itoa(i), "--client", addr, "--peers", peers}
+		s := &Server{Server: server, system: system, args: args}
 		if folder.ClockLibrary != "" {
 			s.env = s.Clock.Env(folder.ClockLibrary)
 		}
@@ -68,7 +71,9 @@ func (c *Cluster) start(ctx context.Context, system System, folder *masters.Fold
 			return err
 		}
 	}
-	return await.All(ctx, len(c.Servers), func(ctx context.Context, i int) error { return c.Servers[i].start(ctx) })
+	return await.All(ctx, len(c.Servers), func(ctx context.Context, i int) error {
+		return c.Servers[i].start(ctx)
+	})
 }
 
 // Leader waits until the cluster has a leader and returns it.

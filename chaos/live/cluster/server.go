@@ -44,9 +44,11 @@ func (s *Server) URL(addr string) string { return addr }
 
 // start starts the process and waits until the server is answering clients.
 func (s *Server) start(ctx context.Context) (err error) {
-	cmd := exec.Command("sh", append([]string{"-c", "exec " + s.system.Command + ` --dir "$0" "$@"`, s.Dir}, s.args...)...)
+	script := "exec " + s.system.Command + ` --dir "$0" "$@"`
+	cmd := exec.Command("sh", append([]string{"-c", script, s.Dir}, s.args...)...)
 	p := new(process)
-	cmd.Env, cmd.Stderr = append(os.Environ(), s.env...), &p.stderr
+	cmd.Env = append(os.Environ(), s.env...)
+	cmd.Stderr = &p.stderr
 	cmd.WaitDelay = time.Second // a grandchild may keep standard error open
 	p.Dialog, err = child.StartDialog(cmd, func(e event) bool {
 		if e.Leader != nil {
@@ -121,7 +123,8 @@ func (s *Server) StepClock(ctx context.Context, d time.Duration) (proof string, 
 	}
 	moved := after.Sub(before) - time.Since(read)
 	if (moved - d).Abs() > d.Abs()/2 {
-		return "", masters.NoEffect("the clock of %s %s should move by %v and moved by %v", s.system.Name, s.Name(), d, moved)
+		return "", masters.NoEffect("the clock of %s %s should move by %v and moved by %v",
+			s.system.Name, s.Name(), d, moved)
 	}
 	const layout = "15:04:05.000"
 	return fmt.Sprintf("the server read %s and then %s", before.Format(layout), after.Format(layout)), nil
