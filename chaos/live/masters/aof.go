@@ -61,7 +61,8 @@ func (a *aof) sync() error {
 		return err
 	}
 	a.mu.Lock()
-	a.path, a.sizes = f.Name(), []aofSize{{time.Now(), stat.Size()}}
+	a.path = f.Name()
+	a.sizes = []aofSize{{time.Now(), stat.Size()}}
 	a.mu.Unlock()
 	return f.Sync()
 }

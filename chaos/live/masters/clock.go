@@ -17,7 +17,8 @@ type ClockStep struct {
 
 func (s ClockStep) String() string {
 	const layout = "15:04:05.000"
-	return fmt.Sprintf("TIME %s -> %s (moved %+.3f s)", s.Before.Format(layout), s.After.Format(layout), s.Moved.Seconds())
+	return fmt.Sprintf("TIME %s -> %s (moved %+.3f s)",
+		s.Before.Format(layout), s.After.Format(layout), s.Moved.Seconds())
 }
 
 // A reading is a sample of a master's wall clock, along with the local times at which the request
@@ -71,7 +72,8 @@ const clockTolerance = 10 * time.Millisecond
 // fails, it steps the clock back.
 func proveStep(ctx context.Context, client *redis.Client, d time.Duration, step func(time.Duration) error) (ClockStep, error) {
 	if d.Abs() < 2*clockTolerance {
-		return ClockStep{}, Unsupported("a step of %v is too small to be proved, the minimum is %v", d, 2*clockTolerance)
+		return ClockStep{}, Unsupported("a step of %v is too small to be proved, the minimum is %v",
+			d, 2*clockTolerance)
 	}
 	before, err := readClock(ctx, client)
 	if err != nil {
@@ -102,7 +104,8 @@ func checkStep(before, after reading, d time.Duration) (ClockStep, error) {
 	case (s.Moved - d).Abs() > inexact:
 		return s, NoEffect("the clock should move by %v and moved by %v", d, s.Moved)
 	case d.Abs() <= inexact: // a clock that did not move would pass too
-		return s, NoEffect("a step of %v cannot be seen, because TIME took %v and %v", d, before.roundTrip(), after.roundTrip())
+		return s, NoEffect("a step of %v cannot be seen, because TIME took %v and %v",
+			d, before.roundTrip(), after.roundTrip())
 	}
 	return s, nil
 }

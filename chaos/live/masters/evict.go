@@ -64,7 +64,8 @@ func (s *redisServer) Evict(ctx context.Context, policy string, keys []string) (
 	case took >= ttl:
 		return "", NoEffect("it took %v, and a key may have expired by then", took)
 	}
-	return fmt.Sprintf("maxmemory-policy %s: evicted_keys %d -> %d, gone: %s", policy, before, after, strings.Join(keys, " and ")), nil
+	return fmt.Sprintf("maxmemory-policy %s: evicted_keys %d -> %d, gone: %s",
+		policy, before, after, strings.Join(keys, " and ")), nil
 }
 
 // shortestTTL returns the shortest TTL among keys, all of which must exist.

@@ -100,7 +100,14 @@ func (e existing) connect(ctx context.Context, name string) (*Master, error) {
 	if err := client.Ping(ctx).Err(); err != nil {
 		return nil, errors.Join(fmt.Errorf("master %s: %w", name, err), client.Close(), f.Close())
 	}
-	return &Master{name: name, url: *u, client: client, backend: externalBackend{client: client, filter: f}, external: true, up: true}, nil
+	return &Master{
+		name:     name,
+		url:      *u,
+		client:   client,
+		backend:  externalBackend{client: client, filter: f},
+		external: true,
+		up:       true,
+	}, nil
 }
 
 // externalBackend is the Backend of an externally managed master. The embedded Backend is nil,

@@ -119,7 +119,8 @@ func (p *Pool) TakeAged(ctx context.Context, minUptime time.Duration, each ...Pe
 		if err != nil {
 			return err
 		}
-		all[i], err = p.stock.Take(slot{Name(i), each[i]}, minUptime > 0, func() (*Master, error) { return start(ctx, Name(i)) })
+		startNew := func() (*Master, error) { return start(ctx, Name(i)) }
+		all[i], err = p.stock.Take(slot{Name(i), each[i]}, minUptime > 0, startNew)
 		if err == nil && minUptime > 0 {
 			err = all[i].awaitUptime(ctx, minUptime)
 		}

@@ -79,7 +79,8 @@ func (r *Replica) awaitSync(ctx context.Context) error {
 			return nil
 		}
 		if late := await.Sleep(ctx, 2*time.Millisecond); late != nil {
-			return fmt.Errorf("the replica of master %s lacks data: %w: link %s, %d bytes behind, %v", r.source.name, late, link, behind, err)
+			return fmt.Errorf("the replica of master %s lacks data: %w: link %s, %d bytes behind, %v",
+				r.source.name, late, link, behind, err)
 		}
 	}
 }
@@ -112,7 +113,8 @@ func (r *Replica) Cut(ctx context.Context) (proof string, err error) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
-	if _, err := r.link.Await(ctx, func(s proxy.Stats) bool { return s.Replies.Swallowed > lost }); err != nil {
+	lostMore := func(s proxy.Stats) bool { return s.Replies.Swallowed > lost }
+	if _, err := r.link.Await(ctx, lostMore); err != nil {
 		return "", NoEffect("the replica of master %s has lost nothing: %w", r.source.name, err)
 	}
 	behind, err := r.bytesBehind(ctx)

@@ -100,7 +100,14 @@ func (s *Sentinel) Start(ctx context.Context, config string) (err error) {
 	}
 	host, port, _ := net.SplitHostPort(s.addr)
 	args := []string{file, "--sentinel", "--port", port, "--bind", host, "--dir", s.Dir}
-	launch := Launch{Master: s.name, Addr: s.addr, Args: args, Root: s.root, Dir: s.Dir, Log: filepath.Join(s.Dir, "sentinel.log")}
+	launch := Launch{
+		Master: s.name,
+		Addr:   s.addr,
+		Args:   args,
+		Root:   s.root,
+		Dir:    s.Dir,
+		Log:    filepath.Join(s.Dir, "sentinel.log"),
+	}
 	if s.Process, err = s.runner.Run(ctx, launch); err != nil {
 		return err
 	}
