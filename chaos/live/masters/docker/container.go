@@ -209,7 +209,12 @@ func (e *engine) remove(ctx context.Context, container string) error {
 	for ; ; leave = removals.enter(ctx) {
 		time.AfterFunc(maxSlotHold, leave)
 		attempt, cancel := context.WithTimeout(ctx, attemptTimeout)
-		err := e.slow.RemoveContainer(docker.RemoveContainerOptions{ID: container, Force: true, RemoveVolumes: true, Context: attempt})
+		err := e.slow.RemoveContainer(docker.RemoveContainerOptions{
+			ID:            container,
+			Force:         true,
+			RemoveVolumes: true,
+			Context:       attempt,
+		})
 		timedOut := attempt.Err() != nil
 		cancel()
 		leave()
