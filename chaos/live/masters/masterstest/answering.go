@@ -43,5 +43,10 @@ func Answering(t testing.TB, replies map[string]string) (addr string) {
 // nothing.
 func WithInfo(t testing.TB, lines string) (addr string) {
 	t.Helper()
-	return Answering(t, map[string]string{"EVAL": "", "EVALSHA": "", "CONFIG": "", "INFO": "# Server\r\n" + lines + "\r\nrole:master\r\n"})
+	return Answering(t, map[string]string{
+		"EVAL":    "",
+		"EVALSHA": "",
+		"CONFIG":  "",
+		"INFO":    "# Server\r\n" + lines + "\r\nrole:master\r\n",
+	})
 }

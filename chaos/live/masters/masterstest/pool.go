@@ -43,7 +43,8 @@ func runWithPools(m *testing.M) (status int, err error) {
 	if serverErr() != nil {
 		best = embedded.Kind
 	}
-	processes, inProcess := masters.NewPool(masters.Process, dir), masters.NewPool(embedded.Kind, dir)
+	processes := masters.NewPool(masters.Process, dir)
+	inProcess := masters.NewPool(embedded.Kind, dir)
 	pools = map[masters.Kind]*masters.Pool{masters.Process: processes, embedded.Kind: inProcess}
 	status = m.Run()
 	return status, errors.Join(processes.Close(), inProcess.Close(), os.RemoveAll(dir))
@@ -139,8 +140,11 @@ func reusable(m *masters.Master, settingsBefore string) bool {
 // m has been a replica or has had one.
 func settings(ctx context.Context, m *masters.Master) (string, error) {
 	c := m.Client()
-	config, users, info := c.ConfigGet(ctx, "*"), c.ACLList(ctx), c.InfoMap(ctx, "replication")
-	return fmt.Sprint(config.Val(), users.Val(), info.Item("Replication", "master_replid")), errors.Join(config.Err(), users.Err(), info.Err())
+	config := c.ConfigGet(ctx, "*")
+	users := c.ACLList(ctx)
+	info := c.InfoMap(ctx, "replication")
+	snapshot := fmt.Sprint(config.Val(), users.Val(), info.Item("Replication", "master_replid"))
+	return snapshot, errors.Join(config.Err(), users.Err(), info.Err())
 }
 
 // hasOtherClients reports whether a client has outlived its test. Such a client would reconnect and
