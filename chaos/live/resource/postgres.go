@@ -63,7 +63,8 @@ func openPostgres(ctx context.Context, config pq.Config, server *postgres.Server
 	}
 	s := &postgresStores{db: sql.OpenDB(connector), server: server}
 	// Pick a table name unique to this run.
-	err = s.db.QueryRowContext(ctx, `SELECT 'quorumlock_chaos_' || replace(gen_random_uuid()::text, '-', '')`).Scan(&s.table)
+	const nameQuery = `SELECT 'quorumlock_chaos_' || replace(gen_random_uuid()::text, '-', '')`
+	err = s.db.QueryRowContext(ctx, nameQuery).Scan(&s.table)
 	if err == nil {
 		_, err = s.db.ExecContext(ctx, `CREATE TABLE `+s.table+` (
 			id      bigint GENERATED ALWAYS AS IDENTITY PRIMARY KEY,
@@ -179,7 +180,8 @@ func (s postgresStore) run(statement string, token redlock.Token, base chaos.Sna
 	if errors.Is(err, sql.ErrNoRows) {
 		// Report the row's current state, which may have changed since the guard refused.
 		var mark int64
-		err = conn.QueryRowContext(ctx, `SELECT mark, version FROM `+s.stores.table+` WHERE id = $1`, s.id).Scan(&mark, &found.Version)
+		query := `SELECT mark, version FROM ` + s.stores.table + ` WHERE id = $1`
+		err = conn.QueryRowContext(ctx, query, s.id).Scan(&mark, &found.Version)
 		if err == nil {
 			return chaos.Snapshot{}, chaos.StaleError(s.guard, token, base, mark, found.Version)
 		}

@@ -22,7 +22,8 @@ var (
 	//go:embed scripts/write.lua
 	writeLua string
 
-	readScript, writeScript = redis.NewScript(readLua), redis.NewScript(writeLua)
+	readScript  = redis.NewScript(readLua)
+	writeScript = redis.NewScript(writeLua)
 )
 
 // redisStores keeps each store in a hash, guarded by a script, on a Redis server that holds no
