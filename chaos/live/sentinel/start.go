@@ -54,7 +54,8 @@ func (g *Group) start(ctx context.Context, pool *masters.Pool) (err error) {
 	// Set the short detection time last. Otherwise the Sentinels could fail over while the master
 	// is still starting up.
 	return await.Each(g.Sentinels, func(s *masters.Sentinel) error {
-		return s.Client().Do(ctx, "SENTINEL", "SET", masterName, "down-after-milliseconds", g.Settings.Detection().Milliseconds()).Err()
+		downAfterMS := g.Settings.Detection().Milliseconds()
+		return s.Client().Do(ctx, "SENTINEL", "SET", masterName, "down-after-milliseconds", downAfterMS).Err()
 	})
 }
 
@@ -76,9 +77,13 @@ func (g *Group) configure(ctx context.Context, m *masters.Master) error {
 	// would wait for up to a second.
 	settings := [][2]string{{"repl-diskless-sync", "no"}}
 	if lag := g.Settings.MaxLag; lag > 0 {
-		settings = append(settings, [2]string{"min-replicas-to-write", "1"}, [2]string{"min-replicas-max-lag", fmt.Sprint(int(lag.Seconds()))})
+		settings = append(settings,
+			[2]string{"min-replicas-to-write", "1"},
+			[2]string{"min-replicas-max-lag", fmt.Sprint(int(lag.Seconds()))})
 	}
-	return await.Each(settings, func(s [2]string) error { return m.Client().ConfigSet(ctx, s[0], s[1]).Err() })
+	return await.Each(settings, func(s [2]string) error {
+		return m.Client().ConfigSet(ctx, s[0], s[1]).Err()
+	})
 }
 
 func (g *Group) startReplica(ctx context.Context, pool *masters.Pool, name string) error {
