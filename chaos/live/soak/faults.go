@@ -34,7 +34,8 @@ type kind struct {
 // second of writes, because total data loss is worse.
 func kinds() []kind {
 	return []kind{
-		clientStopped, holderStopped, clientKilled, clientClockStepped, writeHeld, partition, oneWayCut, packetsDelayed, replyLost,
+		clientStopped, holderStopped, clientKilled, clientClockStepped,
+		writeHeld, partition, oneWayCut, packetsDelayed, replyLost,
 		masterPaused, masterRestarted, masterRestartedEmpty, masterClockStepped,
 	}
 }
@@ -56,7 +57,9 @@ func continueClient(r *runner, f Fault) error {
 }
 
 var clientStopped = kind{
-	name: "client stopped", fault: chaos.FaultPause, weight: 3,
+	name:   "client stopped",
+	fault:  chaos.FaultPause,
+	weight: 3,
 	plan:   func(p planner, f *Fault) { f.For = p.between(p.ttl/5, 4*p.ttl) },
 	inject: func(r *runner, f Fault) (string, error) { return r.client(f).Stop() },
 	undo:   continueClient,
@@ -65,7 +68,10 @@ var clientStopped = kind{
 // holderStopped suspends a client for longer than its lease at the most dangerous point: after its
 // last check of the lock.
 var holderStopped = kind{
-	name: "holder stopped past its lease", fault: chaos.FaultPause, weight: 4, outlivesLease: true,
+	name:          "holder stopped past its lease",
+	fault:         chaos.FaultPause,
+	weight:        4,
+	outlivesLease: true,
 	plan: func(p planner, f *Fault) {
 		f.For = p.between(p.ttl*6/5, 4*p.ttl)
 		f.Point = chaos.BeforeWrite
@@ -78,8 +84,10 @@ var holderStopped = kind{
 }
 
 var clientKilled = kind{
-	name: "client killed", fault: chaos.FaultKill, weight: 2,
-	plan: func(p planner, f *Fault) { f.For = p.between(0, p.ttl) },
+	name:   "client killed",
+	fault:  chaos.FaultKill,
+	weight: 2,
+	plan:   func(p planner, f *Fault) { f.For = p.between(0, p.ttl) },
 	inject: func(r *runner, f Fault) (string, error) {
 		// If the client has given up, record that now, while it can still report it.
 		if err := r.restartWorkload(f.Client); err != nil {
@@ -96,7 +104,11 @@ var clientKilled = kind{
 }
 
 var clientClockStepped = kind{
-	name: "client clock shifted", fault: chaos.FaultClock, weight: 3, in: clockPhase, undoAlways: true,
+	name:       "client clock shifted",
+	fault:      chaos.FaultClock,
+	weight:     3,
+	in:         clockPhase,
+	undoAlways: true,
 	plan: func(p planner, f *Fault) {
 		f.For = p.between(p.ttl, 6*p.ttl)
 		f.Amount = p.forwardOrBack(p.between(p.ttl/2, 2*p.ttl))
@@ -109,9 +121,13 @@ var clientClockStepped = kind{
 }
 
 var writeHeld = kind{
-	name: "write held up", fault: chaos.FaultPacket, weight: 3, undoAlways: true, outlivesLease: true,
-	plan:   func(p planner, f *Fault) { f.For = p.between(p.ttl*6/5, 4*p.ttl) },
-	inject: func(r *runner, f Fault) (string, error) { return r.client(f).HoldWrite() },
+	name:          "write held up",
+	fault:         chaos.FaultPacket,
+	weight:        3,
+	undoAlways:    true,
+	outlivesLease: true,
+	plan:          func(p planner, f *Fault) { f.For = p.between(p.ttl*6/5, 4*p.ttl) },
+	inject:        func(r *runner, f Fault) (string, error) { return r.client(f).HoldWrite() },
 	undo: func(r *runner, f Fault) error {
 		err := r.client(f).ReleaseWrite()
 		// Count the write, since an interrupted soak ignores errors but still reaches a verdict.
@@ -123,68 +139,118 @@ var writeHeld = kind{
 }
 
 var partition = kind{
-	name: "client cut off", fault: chaos.FaultPartition, weight: 2, undoAlways: true,
-	plan:   func(p planner, f *Fault) { f.Masters, f.For = p.someMasters(len(p.all)), p.between(p.ttl/5, 4*p.ttl) },
+	name:       "client cut off",
+	fault:      chaos.FaultPartition,
+	weight:     2,
+	undoAlways: true,
+	plan: func(p planner, f *Fault) {
+		f.Masters = p.someMasters(len(p.all))
+		f.For = p.between(p.ttl/5, 4*p.ttl)
+	},
 	inject: func(r *runner, f Fault) (string, error) { return r.client(f).Partition(f.Masters...) },
-	undo:   func(r *runner, f Fault) error { r.client(f).Heal(f.Masters...); return nil },
+	undo: func(r *runner, f Fault) error {
+		r.client(f).Heal(f.Masters...)
+		return nil
+	},
 }
 
 var oneWayCut = kind{
-	name: "client cut off one way", fault: chaos.FaultPartition, weight: 2, undoAlways: true,
+	name:       "client cut off one way",
+	fault:      chaos.FaultPartition,
+	weight:     2,
+	undoAlways: true,
 	plan: func(p planner, f *Fault) {
-		f.Masters, f.For = p.someMasters(len(p.all)/2+1), p.between(p.ttl/5, 4*p.ttl)
+		f.Masters = p.someMasters(len(p.all)/2 + 1)
+		f.For = p.between(p.ttl/5, 4*p.ttl)
 		f.Direction = proxy.Direction(p.IntN(2))
 	},
 	inject: func(r *runner, f Fault) (string, error) { return r.client(f).Drop(f.Direction, f.Masters...) },
-	undo:   func(r *runner, f Fault) error { r.client(f).EndDrop(f.Direction, f.Masters...); return nil },
+	undo: func(r *runner, f Fault) error {
+		r.client(f).EndDrop(f.Direction, f.Masters...)
+		return nil
+	},
 }
 
 var packetsDelayed = kind{
-	name: "packets delayed", fault: chaos.FaultPacket, weight: 2, undoAlways: true,
+	name:       "packets delayed",
+	fault:      chaos.FaultPacket,
+	weight:     2,
+	undoAlways: true,
 	plan: func(p planner, f *Fault) {
-		f.Masters, f.For = p.someMasters(len(p.all)), p.between(p.ttl, 6*p.ttl)
+		f.Masters = p.someMasters(len(p.all))
+		f.For = p.between(p.ttl, 6*p.ttl)
 		f.Amount = p.between(p.ttl/50, maxDelay(p.ttl)) // in each direction
 	},
 	inject: func(r *runner, f Fault) (string, error) { return r.client(f).Delay(f.Amount, f.Masters...) },
-	undo:   func(r *runner, f Fault) error { r.client(f).Delay(0, f.Masters...); return nil },
+	undo: func(r *runner, f Fault) error {
+		r.client(f).Delay(0, f.Masters...)
+		return nil
+	},
 }
 
 // maxDelay returns the maximum one-way packet delay.
 func maxDelay(ttl time.Duration) time.Duration { return ttl / 4 }
 
 var replyLost = kind{
-	name: "reply lost", fault: chaos.FaultPacket, weight: 2,
+	name:   "reply lost",
+	fault:  chaos.FaultPacket,
+	weight: 2,
 	plan:   func(p planner, f *Fault) { f.Masters = p.someMasters(1) },
 	inject: func(r *runner, f Fault) (string, error) { return r.client(f).LoseNextReply(f.Masters[0]) },
 }
 
 var masterPaused = kind{
-	name: "master hangs", fault: chaos.FaultPause, targetsMaster: true, weight: 2,
-	plan:   func(p planner, f *Fault) { f.Masters, f.For = p.someMasters(1), p.between(p.ttl/5, 4*p.ttl) },
+	name:          "master hangs",
+	fault:         chaos.FaultPause,
+	targetsMaster: true,
+	weight:        2,
+	plan: func(p planner, f *Fault) {
+		f.Masters = p.someMasters(1)
+		f.For = p.between(p.ttl/5, 4*p.ttl)
+	},
 	inject: func(r *runner, f Fault) (string, error) { return r.master(f).Pause(r.ctx) },
 	undo:   func(r *runner, f Fault) error { return r.master(f).Resume(r.ctx) },
 }
 
 var masterRestarted = kind{
-	name: "master restarted with its data", fault: chaos.FaultRestart, targetsMaster: true, weight: 2,
-	plan:   func(p planner, f *Fault) { f.Masters, f.For = p.oneOf(p.durable), p.between(0, 2*p.ttl) },
+	name:          "master restarted with its data",
+	fault:         chaos.FaultRestart,
+	targetsMaster: true,
+	weight:        2,
+	plan: func(p planner, f *Fault) {
+		f.Masters = p.oneOf(p.durable)
+		f.For = p.between(0, 2*p.ttl)
+	},
 	inject: func(r *runner, f Fault) (string, error) { return r.restartMaster(f, true) },
 }
 
 // masterRestartedEmpty wipes one master at a time. Tokens would survive even total data loss,
 // provided that every clock is ahead of the largest token.
 var masterRestartedEmpty = kind{
-	name: "master restarted empty", fault: chaos.FaultDataLoss, targetsMaster: true, in: dataLossPhase, weight: 3, needsVolatile: true,
-	plan:   func(p planner, f *Fault) { f.Masters, f.For = p.oneOf(p.volatile), p.between(0, 2*p.ttl) },
+	name:          "master restarted empty",
+	fault:         chaos.FaultDataLoss,
+	targetsMaster: true,
+	in:            dataLossPhase,
+	weight:        3,
+	needsVolatile: true,
+	plan: func(p planner, f *Fault) {
+		f.Masters = p.oneOf(p.volatile)
+		f.For = p.between(0, 2*p.ttl)
+	},
 	inject: func(r *runner, f Fault) (string, error) { return r.restartMaster(f, false) },
 }
 
 // masterClockStepped makes locks expire early. The step is too small to expire token counters,
 // which live for ten minutes.
 var masterClockStepped = kind{
-	name: "master clock stepped forward", fault: chaos.FaultClock, targetsMaster: true, in: clockPhase, weight: 2,
+	name:          "master clock stepped forward",
+	fault:         chaos.FaultClock,
+	targetsMaster: true,
+	in:            clockPhase,
+	weight:        2,
 	plan: func(p planner, f *Fault) {
-		f.Masters, f.For = p.someMasters(1), p.between(p.ttl/5, 4*p.ttl)
+		f.Masters = p.someMasters(1)
+		f.For = p.between(p.ttl/5, 4*p.ttl)
 		f.Amount = p.between(p.ttl/2, 3*p.ttl)
 	},
 	inject: func(r *runner, f Fault) (string, error) {

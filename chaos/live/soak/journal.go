@@ -65,7 +65,9 @@ func (j *journal) counts() Counts {
 	defer j.mu.Unlock()
 	c := j.totals
 	c.Took = j.now()
-	c.Faults, c.Ineffective, c.Excluded = maps.Clone(c.Faults), maps.Clone(c.Ineffective), maps.Clone(c.Excluded)
+	c.Faults = maps.Clone(c.Faults)
+	c.Ineffective = maps.Clone(c.Ineffective)
+	c.Excluded = maps.Clone(c.Excluded)
 	return c
 }
 
