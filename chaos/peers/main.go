@@ -31,7 +31,15 @@ func main() {
 		SilenceErrors: true,
 		SilenceUsage:  true,
 	}
-	root.AddCommand(benchCommand(), contendCommand(), workerCommand(), relayCommand(), listCommand(), lockCommand(), serveCommand())
+	root.AddCommand(
+		benchCommand(),
+		contendCommand(),
+		workerCommand(),
+		relayCommand(),
+		listCommand(),
+		lockCommand(),
+		serveCommand(),
+	)
 	if err := root.ExecuteContext(ctx); err != nil {
 		fmt.Fprintln(os.Stderr, "peers:", err)
 		os.Exit(1)
