@@ -153,7 +153,9 @@ func (b *testbed) describe(ctx context.Context, out io.Writer) error {
 	if err != nil {
 		return err
 	}
-	fmt.Fprintf(out, "%d rounds of %v on %d CPUs, with %s, %s, etcd %s.\n", b.Rounds, b.Interval, runtime.NumCPU(), runtime.Version(), versions, version.Version)
-	fmt.Fprintf(out, "Over a link of %.1f ms, PING took %.2f ms, and SET with fsync %.2f ms.\n", zones.quorumMS(), took[0], took[1])
+	fmt.Fprintf(out, "%d rounds of %v on %d CPUs, with %s, %s, etcd %s.\n",
+		b.Rounds, b.Interval, runtime.NumCPU(), runtime.Version(), versions, version.Version)
+	fmt.Fprintf(out, "Over a link of %.1f ms, PING took %.2f ms, and SET with fsync %.2f ms.\n",
+		zones.quorumMS(), took[0], took[1])
 	return nil
 }

@@ -57,7 +57,9 @@ func percentileRows(of condition, r results) table {
 
 // medianRows reports the median latency, in round trips.
 func medianRows(of condition, r results) table {
-	return table{r.row(of.name, func(c *contender) string { return fmt.Sprintf("%.1f", median(r[c])/of.network.quorumMS()) })}
+	return table{r.row(of.name, func(c *contender) string {
+		return fmt.Sprintf("%.1f", median(r[c])/of.network.quorumMS())
+	})}
 }
 
 // rateRows reports each contender's median throughput and how quorumlock compares with it.

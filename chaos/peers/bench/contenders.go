@@ -32,13 +32,21 @@ type contender struct {
 }
 
 var (
-	onFive = &contender{"quorumlock", func(c *closers, at endpoints) (locker, error) { return c.quorumlock(at.masters) }, nil}
-	onOne  = &contender{"quorumlock, one master", func(c *closers, at endpoints) (locker, error) { return c.quorumlock(at.single()) }, nil}
-	onEtcd = &contender{"etcd", (*closers).etcdMutex, onFive}
+	onFive = &contender{
+		name:    "quorumlock",
+		connect: func(c *closers, at endpoints) (locker, error) { return c.quorumlock(at.masters) },
+	}
+	onOne = &contender{
+		name:    "quorumlock, one master",
+		connect: func(c *closers, at endpoints) (locker, error) { return c.quorumlock(at.single()) },
+	}
+	onEtcd = &contender{name: "etcd", connect: (*closers).etcdMutex, rival: onFive}
 
 	contenders = []*contender{
 		onFive,
-		{"redsync", func(c *closers, at endpoints) (locker, error) { return c.redsync(at.masters), nil }, onFive},
+		{"redsync", func(c *closers, at endpoints) (locker, error) {
+			return c.redsync(at.masters), nil
+		}, onFive},
 		{"redsync, fail fast", func(c *closers, at endpoints) (locker, error) {
 			return c.redsync(at.masters, redsync.WithFailFast(true)), nil
 		}, onFive},
@@ -93,7 +101,10 @@ func (c *closers) redsync(addrs []string, opts ...redsync.Option) locker {
 		pools = append(pools, goredis.NewPool(master))
 	}
 	client := redsync.New(pools...)
-	opts = append(opts, redsync.WithExpiry(ttl), redsync.WithTries(math.MaxInt), redsync.WithTimeoutFactor(replyTimeout.Seconds()/ttl.Seconds()))
+	opts = append(opts,
+		redsync.WithExpiry(ttl),
+		redsync.WithTries(math.MaxInt),
+		redsync.WithTimeoutFactor(replyTimeout.Seconds()/ttl.Seconds()))
 	return func(ctx context.Context, name string) (func() error, error) {
 		mutex := client.NewMutex(name, opts...)
 		return func() error {

@@ -43,8 +43,12 @@ func (b *testbed) startEtcd(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		members[i], err = startProgram[struct{}](&b.closers, b.Peers, "serve", "etcd", "--defaults", "--dir", dir, "--index", strconv.Itoa(i),
-			"--client", e.forClients[i], "--peers", strings.Join(e.forMembers, ","), "--advertise", strings.Join(relayed, ","))
+		members[i], err = startProgram[struct{}](&b.closers, b.Peers, "serve", "etcd", "--defaults",
+			"--dir", dir,
+			"--index", strconv.Itoa(i),
+			"--client", e.forClients[i],
+			"--peers", strings.Join(e.forMembers, ","),
+			"--advertise", strings.Join(relayed, ","))
 		if err != nil {
 			return err
 		}

@@ -36,22 +36,26 @@ const (
 // tightLoop returns a load in which the callers of n clients acquire and release locks in a tight
 // loop. Its only sample is the total number of acquire-release pairs per second.
 func tightLoop(n, callersOfEach int) load {
-	return load{clients: n, callers: callersOfEach, run: func(ctx context.Context, clients []locker, interval time.Duration) ([]float64, error) {
+	run := func(ctx context.Context, clients []locker, interval time.Duration) ([]float64, error) {
 		callers := make(speed.Callers, n*callersOfEach)
-		took := callers.Run(speed.AtLeast(1, interval), func(caller int, held func()) error { return clients[caller%n].pair(ctx)(caller, held) })
+		took := callers.Run(speed.AtLeast(1, interval), func(caller int, held func()) error {
+			return clients[caller%n].pair(ctx)(caller, held)
+		})
 		sum := callers.Sum()
 		return []float64{float64(len(sum.Acquire)) / took.Seconds()}, sum.Err
-	}}
+	}
+	return load{clients: n, callers: callersOfEach, run: run}
 }
 
 // arrivals returns a load in which callers arrive at random. Its samples are their acquisition
 // latencies in milliseconds.
 func arrivals(perSecond float64) load {
-	return load{clients: 1, callers: maxCallers, warmUpRounds: 1, run: func(ctx context.Context, clients []locker, interval time.Duration) ([]float64, error) {
+	run := func(ctx context.Context, clients []locker, interval time.Duration) ([]float64, error) {
 		return arrive(clients[0].pair(ctx), perSecond, 0, func(planned time.Duration) bool {
 			return planned < arrivalIntervals*interval && ctx.Err() == nil
 		})
-	}}
+	}
+	return load{clients: 1, callers: maxCallers, warmUpRounds: 1, run: run}
 }
 
 // arrive starts callers as a Poisson process until more returns false for the next arrival time. It
@@ -66,7 +70,8 @@ func arrive(pair speed.Pair, perSecond float64, seed uint64, more func(planned t
 	var mu sync.Mutex
 	var callers errgroup.Group
 	callers.SetLimit(maxCallers)
-	gaps, start := rand.New(rand.NewPCG(seed, 0)), time.Now()
+	gaps := rand.New(rand.NewPCG(seed, 0))
+	start := time.Now()
 	for planned := time.Duration(0); err == nil && more(planned); {
 		arrival := start.Add(planned)
 		err = timer.sleepUntil(arrival)
@@ -87,12 +92,13 @@ func arrive(pair speed.Pair, perSecond float64, seed uint64, more func(planned t
 // handOvers returns a load that passes locks from one client to another while both are also
 // acquiring other locks. Its samples are the handover times in milliseconds.
 func handOvers(othersPerSecond float64) load {
-	return load{clients: 2, callers: 16, run: func(ctx context.Context, clients []locker, interval time.Duration) (gapsMS []float64, err error) {
+	run := func(ctx context.Context, clients []locker, interval time.Duration) (gapsMS []float64, err error) {
 		busy, stop := context.WithCancel(ctx)
 		var others errgroup.Group
 		for i, client := range clients {
 			others.Go(func() error {
-				_, err := arrive(client.pair(ctx), othersPerSecond, uint64(i), func(time.Duration) bool { return busy.Err() == nil })
+				more := func(time.Duration) bool { return busy.Err() == nil }
+				_, err := arrive(client.pair(ctx), othersPerSecond, uint64(i), more)
 				return err
 			})
 		}
@@ -103,7 +109,8 @@ func handOvers(othersPerSecond float64) load {
 		}
 		stop()
 		return gapsMS, errors.Join(err, others.Wait())
-	}}
+	}
+	return load{clients: 2, callers: 16, run: run}
 }
 
 // handOver measures the time from the holder's release call until the waiter acquires the lock.

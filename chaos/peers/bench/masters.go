@@ -51,7 +51,12 @@ func (c *closers) startFleet(ctx context.Context, p masters.Persistence) (fleet,
 	if err != nil {
 		return nil, err
 	}
-	all, err := masters.Start(ctx, masters.Config{Kind: masters.ProcessForBenchmarks, N: fleetSize, Persistence: p, Dir: dir})
+	all, err := masters.Start(ctx, masters.Config{
+		Kind:        masters.ProcessForBenchmarks,
+		N:           fleetSize,
+		Persistence: p,
+		Dir:         dir,
+	})
 	for _, m := range all {
 		c.add(m.Close)
 	}

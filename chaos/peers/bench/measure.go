@@ -23,7 +23,9 @@ func (b *testbed) measure(ctx context.Context, of condition) (_ results, err err
 	if err != nil {
 		return nil, err
 	}
-	running := slices.DeleteFunc(slices.Clone(contenders), func(c *contender) bool { return c == onEtcd && at.etcd == "" })
+	running := slices.DeleteFunc(slices.Clone(contenders), func(c *contender) bool {
+		return c == onEtcd && at.etcd == ""
+	})
 	var opened closers
 	defer func() { err = errors.Join(err, opened.close()) }()
 	clients := map[*contender][]locker{}

@@ -27,7 +27,8 @@ func (t timer) sleepUntil(due time.Time) error {
 	if left <= 0 {
 		return nil
 	}
-	if err := unix.TimerfdSettime(t.fd, 0, &unix.ItimerSpec{Value: unix.NsecToTimespec(left.Nanoseconds())}, nil); err != nil {
+	spec := &unix.ItimerSpec{Value: unix.NsecToTimespec(left.Nanoseconds())}
+	if err := unix.TimerfdSettime(t.fd, 0, spec, nil); err != nil {
 		return os.NewSyscallError("timerfd_settime", err)
 	}
 	var expirations [8]byte
