@@ -11,9 +11,13 @@ import (
 )
 
 var etcdKind = Kind{
-	Name: "etcd", About: "a mutex in an etcd cluster, by " + Library("go.etcd.io/etcd/client/v3/concurrency"),
-	Servers: "etcd", Count: 3, MinTTL: 1000, Token: true,
-	open: openEtcd,
+	Name:    "etcd",
+	About:   "a mutex in an etcd cluster, by " + Library("go.etcd.io/etcd/client/v3/concurrency"),
+	Servers: "etcd",
+	Count:   3,
+	MinTTL:  1000,
+	Token:   true,
+	open:    openEtcd,
 }
 
 // An etcdLock is a Lock backed by an etcd mutex. A client uses one session for all its locks, and

@@ -7,9 +7,12 @@ import (
 )
 
 var postgresAdvisoryKind = Kind{
-	Name: "postgres-advisory", About: "an advisory lock of PostgreSQL, which lasts as long as its connection",
-	Servers: "postgres", Count: 1, MinTTL: 1,
-	open: openPostgresAdvisory,
+	Name:    "postgres-advisory",
+	About:   "an advisory lock of PostgreSQL, which lasts as long as its connection",
+	Servers: "postgres",
+	Count:   1,
+	MinTTL:  1,
+	open:    openPostgresAdvisory,
 }
 
 // postgresAdvisory is an advisory lock held on a dedicated connection. A pool could hand the

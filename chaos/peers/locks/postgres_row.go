@@ -9,9 +9,13 @@ import (
 )
 
 var postgresRowKind = Kind{
-	Name: "postgres-row", About: "a row in PostgreSQL with the holder and the end of its lease",
-	Servers: "postgres", Count: 1, MinTTL: 1, Token: true,
-	open: openPostgresRow,
+	Name:    "postgres-row",
+	About:   "a row in PostgreSQL with the holder and the end of its lease",
+	Servers: "postgres",
+	Count:   1,
+	MinTTL:  1,
+	Token:   true,
+	open:    openPostgresRow,
 }
 
 // postgresRow is a lock stored as a table row. The lease is measured by the server's clock.

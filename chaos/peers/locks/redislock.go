@@ -9,9 +9,12 @@ import (
 )
 
 var redislockKind = Kind{
-	Name: "redislock", About: "a key on one master, by " + Library("github.com/bsm/redislock"),
-	Servers: "redis", Count: 1, MinTTL: 1,
-	open: openRedislock,
+	Name:    "redislock",
+	About:   "a key on one master, by " + Library("github.com/bsm/redislock"),
+	Servers: "redis",
+	Count:   1,
+	MinTTL:  1,
+	open:    openRedislock,
 }
 
 type redislockLock struct {

@@ -14,9 +14,12 @@ import (
 // none, because each of its requests makes a single attempt.
 
 var redissonKind = Kind{
-	Name: "redisson", About: "the algorithm of Redisson's RLock: a hash on one master, with a watchdog that renews the lease",
-	Servers: "redis", Count: 1, MinTTL: 100,
-	open: openRedisson,
+	Name:    "redisson",
+	About:   "the algorithm of Redisson's RLock: a hash on one master, with a watchdog that renews the lease",
+	Servers: "redis",
+	Count:   1,
+	MinTTL:  100,
+	open:    openRedisson,
 }
 
 // In each script, KEYS[1] is the lock and ARGV[1] is the holder. ARGV[2] is either the lease in

@@ -12,9 +12,12 @@ import (
 )
 
 var redsyncKind = Kind{
-	Name: "redsync", About: "Redlock on five masters, by " + Library("github.com/go-redsync/redsync"),
-	Servers: "redis", Count: 5, MinTTL: 100,
-	open: openRedsync,
+	Name:    "redsync",
+	About:   "Redlock on five masters, by " + Library("github.com/go-redsync/redsync"),
+	Servers: "redis",
+	Count:   5,
+	MinTTL:  100,
+	open:    openRedsync,
 }
 
 type redsyncLock struct{ mutex *redsync.Mutex }

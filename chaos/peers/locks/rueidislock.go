@@ -10,9 +10,12 @@ import (
 )
 
 var rueidislockKind = Kind{
-	Name: "rueidislock", About: "a key on one master that the client renews, by " + Library("github.com/redis/rueidis/rueidislock"),
-	Servers: "redis", Count: 1, MinTTL: 100,
-	open: openRueidislock,
+	Name:    "rueidislock",
+	About:   "a key on one master that the client renews, by " + Library("github.com/redis/rueidis/rueidislock"),
+	Servers: "redis",
+	Count:   1,
+	MinTTL:  100,
+	open:    openRueidislock,
 }
 
 type rueidislockLock struct {

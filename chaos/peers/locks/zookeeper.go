@@ -17,9 +17,13 @@ import (
 // expires or is closed.
 
 var zooKeeperKind = Kind{
-	Name: "zookeeper", About: "the lock recipe of ZooKeeper, with " + Library("github.com/go-zookeeper/zk"),
-	Servers: "zookeeper", Count: 3, MinTTL: 1000, Token: true,
-	open: openZooKeeper,
+	Name:    "zookeeper",
+	About:   "the lock recipe of ZooKeeper, with " + Library("github.com/go-zookeeper/zk"),
+	Servers: "zookeeper",
+	Count:   3,
+	MinTTL:  1000,
+	Token:   true,
+	open:    openZooKeeper,
 }
 
 var acl = zk.WorldACL(zk.PermAll) // grants all permissions to all clients
@@ -167,7 +171,8 @@ func (l *zooKeeperLock) attempt() (token int64, err error) {
 func (l *zooKeeperLock) previous() (previous string, err error) {
 	nodes, _, err := l.conn.Children(l.folder)
 	for _, node := range nodes {
-		if sequenceNumber(node) < sequenceNumber(l.node) && (previous == "" || sequenceNumber(node) > sequenceNumber(previous)) {
+		number := sequenceNumber(node)
+		if number < sequenceNumber(l.node) && (previous == "" || number > sequenceNumber(previous)) {
 			previous = l.folder + "/" + node
 		}
 	}
