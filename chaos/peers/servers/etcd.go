@@ -50,8 +50,10 @@ func runEtcd(ctx context.Context, c Config, report func(Event)) error {
 		members = append(members, memberName(i)+"=http://"+peer)
 	}
 	config.InitialCluster = strings.Join(members, ",")
-	config.ListenPeerUrls, config.AdvertisePeerUrls = httpURLs(c.Peers[c.Index]), httpURLs(advertised[c.Index])
-	config.ListenClientUrls, config.AdvertiseClientUrls = httpURLs(c.Client), httpURLs(c.Client)
+	config.ListenPeerUrls = httpURLs(c.Peers[c.Index])
+	config.AdvertisePeerUrls = httpURLs(advertised[c.Index])
+	config.ListenClientUrls = httpURLs(c.Client)
+	config.AdvertiseClientUrls = httpURLs(c.Client)
 
 	member, err := embed.StartEtcd(config)
 	if err != nil {
@@ -65,7 +67,8 @@ func runEtcd(ctx context.Context, c Config, report func(Event)) error {
 		return nil
 	}
 	report(Event{"ready": true})
-	reportLeader(ctx, member.Server.StopNotify(), func() bool { return member.Server.Leader() == member.Server.MemberID() }, report)
+	isLeader := func() bool { return member.Server.Leader() == member.Server.MemberID() }
+	reportLeader(ctx, member.Server.StopNotify(), isLeader, report)
 	return nil
 }
 

@@ -87,7 +87,8 @@ func runZooKeeper(ctx context.Context, c Config, report func(Event)) error {
 		return err
 	}
 	// A server reports a state once it has joined a cluster with a leader.
-	if err := await.Until(ctx, 20*time.Millisecond, func() bool { return process.Ended() || zooKeeperState(c.Client) != "" }); err != nil {
+	endedOrJoined := func() bool { return process.Ended() || zooKeeperState(c.Client) != "" }
+	if err := await.Until(ctx, 20*time.Millisecond, endedOrJoined); err != nil {
 		return err
 	}
 	if process.Ended() {
