@@ -144,7 +144,8 @@ func First(ctx context.Context, connect Func, network string, addrs ...string) (
 			if r.err == nil {
 				return r.conn, nil
 			}
-			failed, firstErr = failed+1, cmp.Or(firstErr, r.err)
+			failed++
+			firstErr = cmp.Or(firstErr, r.err)
 		case <-next:
 		case <-ctx.Done():
 			return nil, &net.OpError{Op: "dial", Net: network, Err: ctx.Err()}
