@@ -89,7 +89,8 @@ func (g *Group) Dial(ctx context.Context, _, given string) (net.Conn, error) {
 		}}
 	})
 	if err != nil {
-		return nil, &Error{text: fmt.Sprintf("the Sentinels name the master %s, but the client cannot connect to it: %v", addr, err), cause: err}
+		text := fmt.Sprintf("the Sentinels name the master %s, but the client cannot connect to it: %v", addr, err)
+		return nil, &Error{text: text, cause: err}
 	}
 	return conn, nil
 }
@@ -146,7 +147,9 @@ func (g *Group) release() {
 func (g *Group) connect(ctx context.Context, addr string, wrap func(*net.TCPConn) net.Conn) (net.Conn, error) {
 	conn, err := g.connectAs(ctx, addr, hostOf(addr), wrap)
 	if mismatch, ok := errors.AsType[x509.HostnameError](err); ok {
-		isCertified := func(sentinel string) bool { return mismatch.Certificate.VerifyHostname(hostOf(sentinel)) == nil }
+		isCertified := func(sentinel string) bool {
+			return mismatch.Certificate.VerifyHostname(hostOf(sentinel)) == nil
+		}
 		if i := slices.IndexFunc(g.Sentinels, isCertified); i >= 0 {
 			return g.connectAs(ctx, addr, hostOf(g.Sentinels[i]), wrap)
 		}

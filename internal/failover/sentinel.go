@@ -111,10 +111,25 @@ func clientOn(conn net.Conn, username, password string) (_ *redis.Client, discar
 	const bufferSize = 4096
 	connect, closeUnused := dial.HandOver(conn)
 	client := redis.NewClient(&redis.Options{
-		Dialer: connect, Username: username, Password: password, Protocol: 2,
-		DialerRetries: 1, MaxRetries: -1, ReadTimeout: -1, WriteTimeout: -1, ContextTimeoutEnabled: true,
-		PoolSize: 1, PipelinePoolSize: -1, ConnMaxIdleTime: -1, ReadBufferSize: bufferSize, WriteBufferSize: bufferSize,
-		DisableIdentity: true, MaintNotificationsConfig: &maintnotifications.Config{Mode: maintnotifications.ModeDisabled},
+		Dialer:   connect,
+		Username: username,
+		Password: password,
+		Protocol: 2,
+
+		DialerRetries:         1,
+		MaxRetries:            -1,
+		ReadTimeout:           -1,
+		WriteTimeout:          -1,
+		ContextTimeoutEnabled: true,
+
+		PoolSize:         1,
+		PipelinePoolSize: -1,
+		ConnMaxIdleTime:  -1,
+		ReadBufferSize:   bufferSize,
+		WriteBufferSize:  bufferSize,
+
+		DisableIdentity:          true,
+		MaintNotificationsConfig: &maintnotifications.Config{Mode: maintnotifications.ModeDisabled},
 	})
 	return client, func() {
 		client.Close()

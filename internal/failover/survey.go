@@ -106,7 +106,9 @@ func (s *sentinel) view(ctx context.Context) View {
 
 // read populates v from the replies to SENTINEL MYID, MASTER, SENTINELS and REPLICAS.
 func (v *View) read(id string, master map[string]string, peers, replicas []map[string]string) {
-	v.ID, v.MasterID, v.MasterDown = id, master["runid"], isDown(master)
+	v.ID = id
+	v.MasterID = master["runid"]
+	v.MasterDown = isDown(master)
 	v.Quorum, _ = strconv.Atoi(master["quorum"])
 	for _, peer := range peers {
 		v.Peers = append(v.Peers, Peer{address(peer), peer["runid"], isDown(peer)})

@@ -82,7 +82,8 @@ func Split(u *url.URL) (*Group, *url.URL, error) {
 		return nil, nil, invalidValue("master_name")
 	}
 	plain := *u
-	plain.User, plain.RawQuery = url.UserPassword(username, password), strings.Join(parameters, "&")
+	plain.User = url.UserPassword(username, password)
+	plain.RawQuery = strings.Join(parameters, "&")
 	return g, &plain, nil
 }
 
