@@ -40,8 +40,11 @@ func (f *Finder) Read(ctx context.Context, client redis.Cmdable, page []string) 
 		return f.add(ctx, client, others, looksLikeLock)
 	}
 	if !f.ByCounters {
-		err := f.add(ctx, client, others, func(start string) bool { return looksLikeLock(start) && !IsRandomPart(start) })
-		if f.ByCounters = deniesRange(err); err != nil && !f.ByCounters {
+		err := f.add(ctx, client, others, func(start string) bool {
+			return looksLikeLock(start) && !IsRandomPart(start)
+		})
+		f.ByCounters = deniesRange(err)
+		if err != nil && !f.ByCounters {
 			return err
 		}
 	}
@@ -59,7 +62,8 @@ func deniesRange(err error) bool {
 
 // add appends to f.Found the keys that start with f.Prefix and whose values satisfy matches.
 func (f *Finder) add(ctx context.Context, client redis.Cmdable, keys []string, matches func(string) bool) error {
-	pipe, values := client.Pipeline(), map[string]*redis.StringCmd{}
+	pipe := client.Pipeline()
+	values := map[string]*redis.StringCmd{}
 	for _, key := range keys {
 		switch lock, _ := SlotOf(key); {
 		case !strings.HasPrefix(lock, f.Prefix) && !strings.HasPrefix(key, f.Prefix):

@@ -49,8 +49,10 @@ func ReadUses(ctx context.Context, client *redis.Client, counters []string) (use
 	for i, r := range all {
 		u := &uses[i]
 		token, err := strconv.ParseUint(r.counter.Val(), 10, 53)
-		u.Counted, u.Age = err == nil, now.Sub(time.UnixMicro(int64(token)))
-		u.Held, u.Kept = r.value.Err() == nil, IsKept(r.value.Val())
+		u.Counted = err == nil
+		u.Age = now.Sub(time.UnixMicro(int64(token)))
+		u.Held = r.value.Err() == nil
+		u.Kept = IsKept(r.value.Val())
 		if left, _ := r.left.Int64(); u.Held && left == noExpiry {
 			u.Left = clock.Forever
 		} else if u.Held {
