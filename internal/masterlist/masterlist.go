@@ -100,7 +100,8 @@ func split(line string) (entries []string) {
 	}
 	start := 0
 	for _, at := range word.FindAllStringIndex(line, -1) {
-		if before := strings.TrimSpace(line[:at[0]]); strings.HasSuffix(before, "://") || strings.HasSuffix(before, "@") {
+		before := strings.TrimSpace(line[:at[0]])
+		if strings.HasSuffix(before, "://") || strings.HasSuffix(before, "@") {
 			continue // splitting off the host would make the URL mean localhost
 		}
 		w := strings.Trim(line[at[0]:at[1]], quotes)
