@@ -39,7 +39,8 @@ func (cs Callers) Run(more func(Times) bool, pair Pair) time.Duration {
 					t.Err = err
 					continue
 				}
-				t.Acquire, t.Release = append(t.Acquire, acquired.Sub(asked)), append(t.Release, time.Since(acquired))
+				t.Acquire = append(t.Acquire, acquired.Sub(asked))
+				t.Release = append(t.Release, time.Since(acquired))
 			}
 			cs[i] = t
 		})
