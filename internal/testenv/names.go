@@ -43,7 +43,8 @@ type nameServer struct {
 
 func (s *nameServer) Write(message []byte) (int, error) {
 	const lengthSize, headerSize, typeA, typeAAAA = 2, 12, 1, 28
-	id, question := message[lengthSize:][:2], message[lengthSize+headerSize:]
+	id := message[lengthSize:][:2]
+	question := message[lengthSize+headerSize:]
 	question = question[:bytes.IndexByte(question, 0)+5] // name, terminator, type and class
 	addrs, known := hostNames.Load(string(question[1:][:question[0]]))
 	if !known {
@@ -56,7 +57,8 @@ func (s *nameServer) Write(message []byte) (int, error) {
 		if addr.Is4() && kind == typeA || addr.Is6() && kind == typeAAAA {
 			// Record header: pointer to the question's name, type, class, zero TTL and data length.
 			records = append(records, 0xc0, headerSize, 0, kind, 0, 1, 0, 0, 0, 0, 0, byte(addr.BitLen()/8))
-			records, count = append(records, addr.AsSlice()...), count+1
+			records = append(records, addr.AsSlice()...)
+			count++
 		}
 	}
 	header := []byte{id[0], id[1], 0x81, 0x80, 0, 1, 0, count, 0, 0, 0, 0} // successful response

@@ -45,7 +45,8 @@ func (p Page) Section(title string) Page {
 		if isBlock := match[2] < 0; isBlock {
 			continue
 		}
-		depth, heading := match[3]-match[2], p.Text[match[4]:match[5]]
+		depth := match[3] - match[2]
+		heading := p.Text[match[4]:match[5]]
 		if start < 0 && heading == title {
 			start, level = match[1], depth
 		} else if depth <= level {
