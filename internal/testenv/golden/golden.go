@@ -60,7 +60,8 @@ func matchFile(t *testing.T, path, text string) {
 	}
 	testenv.NoError(t, err)
 	const end = "(the end)"
-	got, want := append(strings.SplitAfter(text, "\n"), end), append(strings.SplitAfter(string(golden), "\n"), end)
+	got := append(strings.SplitAfter(text, "\n"), end)
+	want := append(strings.SplitAfter(string(golden), "\n"), end)
 	for i := range min(len(got), len(want)) {
 		if got[i] != want[i] {
 			t.Errorf("%s:%d:\nthe file has   %q\nthe report has %q", path, i+1, want[i], got[i])
