@@ -117,7 +117,8 @@ func RepeatCommands(conn net.Conn) {
 			}
 			words = append(words, in.Text())
 		}
-		fmt.Fprintf(conn, "-ERR unknown command `%s`, with args beginning with: `%s`\r\n", words[0], strings.Join(words[1:], "`, `"))
+		fmt.Fprintf(conn, "-ERR unknown command `%s`, with args beginning with: `%s`\r\n",
+			words[0], strings.Join(words[1:], "`, `"))
 	}
 }
 
