@@ -75,7 +75,8 @@ func Start(t *testing.T, config any) *Process {
 	testenv.NoError(t, err)
 	p := &Process{t: t, ctx: testenv.Bounded(t)}
 	cmd := exec.Command(self)
-	cmd.Env, cmd.Stderr = append(os.Environ(), fmt.Sprintf("%s=%s", configVar, text)), &p.stderr
+	cmd.Env = append(os.Environ(), fmt.Sprintf("%s=%s", configVar, text))
+	cmd.Stderr = &p.stderr
 	p.dialog, err = child.StartDialog(cmd, func(report) bool { return true })
 	testenv.NoError(t, err)
 	t.Cleanup(p.Kill)
