@@ -70,7 +70,8 @@ func rootCause(err error) string {
 			err = joined.Unwrap()[0]
 			continue
 		}
-		text, inner := strings.TrimSpace(err.Error()), errors.Unwrap(err)
+		text := strings.TrimSpace(err.Error())
+		inner := errors.Unwrap(err)
 		if inner == nil {
 			return text
 		}

@@ -82,7 +82,8 @@ func Kind(ctx context.Context, kind masters.Kind) (Choice, *Lack) {
 		}
 	}
 	if err != nil {
-		return choice, lackOf(fmt.Sprintf("%s cannot %s a master: %s", about, failed, rootCause(err)), err, rerunSetting)
+		problem := fmt.Sprintf("%s cannot %s a master: %s", about, failed, rootCause(err))
+		return choice, lackOf(problem, err, rerunSetting)
 	}
 	return choice, nil
 }
@@ -126,18 +127,20 @@ const clockScenario = "clock-jump"
 
 // Clock checks that the clock of a master in pool can be stepped. It returns nil on success.
 func Clock(ctx context.Context, pool *masters.Pool) *Lack {
-	return lackIn(pool, clockScenario, "a master's clock does not move", onMaster(ctx, pool, func(m *masters.Master) error {
+	err := onMaster(ctx, pool, func(m *masters.Master) error {
 		_, err := m.StepClock(ctx, time.Hour)
 		return err
-	}))
+	})
+	return lackIn(pool, clockScenario, "a master's clock does not move", err)
 }
 
 // Replica checks that a master in pool can be given a replica. It returns nil on success.
 func Replica(ctx context.Context, pool *masters.Pool) *Lack {
-	return lackIn(pool, "failover", "a replica does not start", onMaster(ctx, pool, func(m *masters.Master) error {
+	err := onMaster(ctx, pool, func(m *masters.Master) error {
 		_, err := m.StartReplica(ctx)
 		return err
-	}))
+	})
+	return lackIn(pool, "failover", "a replica does not start", err)
 }
 
 // onMaster calls try with a master borrowed from pool, which undoes any changes afterward. It sets
