@@ -18,7 +18,8 @@ func (r Results) busyWarning() (text string) {
 		stalls = append(stalls, m.StallMS)
 	}
 	// A single stall does not move a median, so stalls matter only if most measurements saw one.
-	if figures.SampleOf(stalls).Median > quietStallMS || slices.ContainsFunc(r.Measures, func(m Measures) bool { return m.Busy }) {
+	stalled := figures.SampleOf(stalls).Median > quietStallMS
+	if stalled || slices.ContainsFunc(r.Measures, func(m Measures) bool { return m.Busy }) {
 		text = " The measured times and round trips are distorted or missing, so do not compare locks by them."
 	}
 	lost := 0
@@ -30,11 +31,13 @@ func (r Results) busyWarning() (text string) {
 	}
 	switch {
 	case lost > 0:
-		text = fmt.Sprintf(" That left %d of %d combinations without a result (?), which says nothing about their locks.", lost, r.tested()) + text
+		text = fmt.Sprintf(" That left %d of %d combinations without a result (?), which says nothing about their locks.",
+			lost, r.tested()) + text
 	case text == "":
 		return ""
 	default:
 		text = " The verdicts are valid." + text
 	}
-	return fmt.Sprintf("The machine was too busy: it stalled the harness for up to %.0f ms.%s", slices.Max(stalls), text)
+	return fmt.Sprintf("The machine was too busy: it stalled the harness for up to %.0f ms.%s",
+		slices.Max(stalls), text)
 }

@@ -90,15 +90,20 @@ func (r Results) settle(q *question) {
 	case q.Answer == "":
 		c := q.Antirez[0]
 		right := map[ruling]string{supported: "antirez", partly: "antirez, in part", contradicted: "not antirez"}
-		q.Right, q.Answer, q.Command = cmp.Or(right[c.Ruling], string(c.Ruling)), speedAnswers[c.Ruling], c.Command
+		q.Right = cmp.Or(right[c.Ruling], string(c.Ruling))
+		q.Answer = speedAnswers[c.Ruling]
+		q.Command = c.Command
 	case other >= 0 && !q.tried():
-		q.Right, q.Answer, q.Command = string(untried), "The runs for this question are missing.", claims[other].Command
+		q.Right = string(untried)
+		q.Answer = "The runs for this question are missing."
+		q.Command = claims[other].Command
 	case other >= 0:
 		var rulings []string
 		for _, c := range claims {
 			rulings = append(rulings, fmt.Sprintf("%s: %s.", c.ID, c.Ruling))
 		}
-		q.Right, q.Answer = "see each claim", strings.Join(rulings, " ")
+		q.Right = "see each claim"
+		q.Answer = strings.Join(rulings, " ")
 	}
 }
 
@@ -107,7 +112,9 @@ func (q question) Claims() []claim { return slices.Concat(q.Kleppmann, q.Antirez
 
 // tried reports whether the run produced complete evidence for at least one claim.
 func (q question) tried() bool {
-	return slices.ContainsFunc(q.Claims(), func(c claim) bool { return c.Ruling != untried && c.Ruling != untestable })
+	return slices.ContainsFunc(q.Claims(), func(c claim) bool {
+		return c.Ruling != untried && c.Ruling != untestable
+	})
 }
 
 // judge sets c's ruling from the actual verdicts of its cells, regardless of what the harness
@@ -121,7 +128,8 @@ func (r Results) judge(c *claim) {
 		return
 	}
 	sides := map[side]int{}
-	missing, flipped, controlled := 0, 0, true
+	missing, flipped := 0, 0
+	controlled := true
 	for i := range c.Trials {
 		t := &c.Trials[i]
 		r.resolveTrial(t)
@@ -139,15 +147,18 @@ func (r Results) judge(c *claim) {
 			controlled = controlled && t.side != control
 		}
 	}
-	if c.asListed = missing+flipped == 0; !c.asListed {
+	c.asListed = missing+flipped == 0
+	if !c.asListed {
 		c.Finding = fmt.Sprintf("Runs for the claim: %d. Runs against it: %d.", sides[inFavor], sides[against])
 	}
 	switch {
 	case missing > 0:
-		c.Ruling, c.Command = untried, cmp.Or(c.Command, "make chaos")
+		c.Ruling = untried
+		c.Command = cmp.Or(c.Command, "make chaos")
 		c.Finding = fmt.Sprintf("Runs that are missing or inconclusive: %d of %d.", missing, len(c.Trials))
 	case !controlled:
-		c.Ruling, c.Finding = unsettled, "A run for comparison ended in an unexpected way, so the other runs decide nothing."
+		c.Ruling = unsettled
+		c.Finding = "A run for comparison ended in an unexpected way, so the other runs decide nothing."
 	default:
 		c.Ruling = weigh(sides)
 	}
@@ -182,10 +193,13 @@ func (r Results) resolveTrial(t *trial) {
 	if t.testsPeer() {
 		t.Command += " PEERS=" + t.at.scheme
 		if r.Comparison != nil {
-			r, file = *r.Comparison, "comparison/report.html"
+			r = *r.Comparison
+			file = "comparison/report.html"
 		}
 	}
-	i := slices.IndexFunc(r.Cells, func(c Cell) bool { return c.World == t.world && gridKey{c.Fault, c.Scheme, c.Guard} == t.at })
+	i := slices.IndexFunc(r.Cells, func(c Cell) bool {
+		return c.World == t.world && gridKey{c.Fault, c.Scheme, c.Guard} == t.at
+	})
 	if i < 0 {
 		return
 	}

@@ -35,16 +35,27 @@ type source struct{ Author, Title, URL, Gist string }
 // dispute evaluates Kleppmann's and antirez's claims against r. If the results are incomplete, it
 // omits the questions that were not tested.
 func (r Results) dispute() dispute {
-	d := dispute{Questions: questions(), Complete: r.Meta.Partial == "" && len(r.Locks) == 0 && len(r.In(Live).Cells) > 0}
+	d := dispute{
+		Questions: questions(),
+		Complete:  r.Meta.Partial == "" && len(r.Locks) == 0 && len(r.In(Live).Cells) > 0,
+	}
 	for i := range d.Questions {
 		r.settle(&d.Questions[i])
 	}
 	d.Questions = slices.DeleteFunc(d.Questions, func(q question) bool { return !d.Complete && !q.tried() })
 	d.Texts = []source{
-		{"Martin Kleppmann", "How to do distributed locking", "https://martin.kleppmann.com/2016/02/08/how-to-do-distributed-locking.html",
-			"Redlock is too costly for a lock that only avoids duplicate work, and too unsafe for a lock that protects data."},
-		{"antirez (Salvatore Sanfilippo), the author of Redis and Redlock", "Is Redlock safe?", "https://antirez.com/news/101",
-			"With reasonable clocks, Redlock is as safe as any lock that expires."},
+		{
+			Author: "Martin Kleppmann",
+			Title:  "How to do distributed locking",
+			URL:    "https://martin.kleppmann.com/2016/02/08/how-to-do-distributed-locking.html",
+			Gist:   "Redlock is too costly for a lock that only avoids duplicate work, and too unsafe for a lock that protects data.",
+		},
+		{
+			Author: "antirez (Salvatore Sanfilippo), the author of Redis and Redlock",
+			Title:  "Is Redlock safe?",
+			URL:    "https://antirez.com/news/101",
+			Gist:   "With reasonable clocks, Redlock is as safe as any lock that expires.",
+		},
 	}
 	d.Terms = [][2]string{ // claims.md omits the first three, which are in the glossary
 		{"Redlock", "A client asks five independent instances of Redis, the masters. The client holds the lock if three of them grant it."},
@@ -55,7 +66,8 @@ func (r Results) dispute() dispute {
 		{"Consensus", "Servers agree on one order of all changes, whatever their clocks do. ZooKeeper and etcd work this way."},
 	}
 	const day = "2006-01-02"
-	d.Basis = fmt.Sprintf("The claims are in this project's words. The results come from the run of %s (commit %s) on %s. ", r.Meta.Started.Format(day), r.Meta.Commit, r.Meta.Redis)
+	d.Basis = fmt.Sprintf("The claims are in this project's words. The results come from the run of %s (commit %s) on %s. ",
+		r.Meta.Started.Format(day), r.Meta.Commit, r.Meta.Redis)
 	if fallbacks := r.fallbacks(); fallbacks != "" {
 		d.Basis += fallbacks + " "
 	}
@@ -75,5 +87,6 @@ func (q question) Anchor() string {
 // and antirez. The answers and the evidence appear only in report.html.
 func (r Results) Claims(w io.Writer) error {
 	r = r.escaped(escapeMarkdown)
-	return plain.Must(plain.New("claims").Funcs(plain.FuncMap{"code": codeSpan}).Parse(claimsMarkdown)).Execute(w, r.dispute())
+	tmpl := plain.Must(plain.New("claims").Funcs(plain.FuncMap{"code": codeSpan}).Parse(claimsMarkdown))
+	return tmpl.Execute(w, r.dispute())
 }

@@ -28,7 +28,12 @@ type Lock struct {
 
 const redis = "redis"
 
-var systemNames = map[string]string{redis: "Redis", "etcd": "etcd", "postgres": "PostgreSQL", "zookeeper": "ZooKeeper"}
+var systemNames = map[string]string{
+	redis:       "Redis",
+	"etcd":      "etcd",
+	"postgres":  "PostgreSQL",
+	"zookeeper": "ZooKeeper",
+}
 
 // external looks up an external lock by name.
 func (r Results) external(scheme string) (l Lock, ok bool) {
@@ -99,7 +104,8 @@ func (r Results) findings() (f findings) {
 		about := asSentence(scenario.About)
 		buggy, shared, systems, held := r.broken(g, scenario)
 		if len(buggy) > 0 {
-			mistakes = append(mistakes, findingItem{fault, about + " " + buggy.String() + r.fixAdvice(g, fault, buggy)})
+			text := about + " " + buggy.String() + r.fixAdvice(g, fault, buggy)
+			mistakes = append(mistakes, findingItem{fault, text})
 		}
 		switch {
 		case len(shared) == 0:
@@ -180,7 +186,9 @@ func (l Lock) MustHold(s chaos.Scenario) bool {
 		// can avoid. Compare with the correct single-master lock as well.
 		like = append([]string{oneMaster}, like...)
 	}
-	return slices.ContainsFunc(like, func(scheme string) bool { return s.Expect[scheme][chaos.NoGuard] == chaos.Holds })
+	return slices.ContainsFunc(like, func(scheme string) bool {
+		return s.Expect[scheme][chaos.NoGuard] == chaos.Holds
+	})
 }
 
 func sentenceCase(text string) string { return strings.ToUpper(text[:1]) + text[1:] }

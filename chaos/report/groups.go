@@ -16,7 +16,8 @@ type group struct {
 func (g *groups) add(text, name string) {
 	i := slices.IndexFunc(*g, func(entry group) bool { return entry.Text == text })
 	if i < 0 {
-		i, *g = len(*g), append(*g, group{Text: text})
+		i = len(*g)
+		*g = append(*g, group{Text: text})
 	}
 	(*g)[i].Names = appendUnique((*g)[i].Names, name)
 }

@@ -39,7 +39,9 @@ func (r Results) grid(world string) grid {
 		g.cells[gridKey{c.Fault, c.Scheme, c.Guard}] = c
 	}
 	order := chaos.AllGuards()
-	slices.SortStableFunc(g.guards, func(a, b chaos.Guard) int { return slices.Index(order, a) - slices.Index(order, b) })
+	slices.SortStableFunc(g.guards, func(a, b chaos.Guard) int {
+		return slices.Index(order, a) - slices.Index(order, b)
+	})
 	return g
 }
 
@@ -173,22 +175,26 @@ func (g grid) missing() (lines []string) {
 			var locks groups
 			for _, scheme := range g.schemes {
 				cells := g.at(fault, scheme)
-				if i := slices.IndexFunc(cells, func(c Cell) bool { return c.Outcome() == verdict && c.Why != "" }); i >= 0 {
+				explains := func(c Cell) bool { return c.Outcome() == verdict && c.Why != "" }
+				if i := slices.IndexFunc(cells, explains); i >= 0 {
 					locks.add(cells[i].Why, scheme)
 				}
 			}
 			for _, l := range locks {
 				names := englishList(l.Names)
 				reasons.add(l.Text, names)
-				faults[[2]string{l.Text, names}] = append(faults[[2]string{l.Text, names}], fault)
+				key := [2]string{l.Text, names}
+				faults[key] = append(faults[key], fault)
 			}
 		}
 		for _, reason := range reasons {
 			var where []string
 			for _, names := range reason.Names {
-				where = append(where, fmt.Sprintf("for %s in %s", names, englishList(faults[[2]string{reason.Text, names}])))
+				key := [2]string{reason.Text, names}
+				where = append(where, fmt.Sprintf("for %s in %s", names, englishList(faults[key])))
 			}
-			lines = append(lines, fmt.Sprintf("%s %s: %s", sentenceCase(verdict), strings.Join(where, "; "), strings.Join(strings.Fields(reason.Text), " ")))
+			why := strings.Join(strings.Fields(reason.Text), " ")
+			lines = append(lines, fmt.Sprintf("%s %s: %s", sentenceCase(verdict), strings.Join(where, "; "), why))
 		}
 	}
 	return lines
@@ -202,7 +208,8 @@ func (r Results) limits() []string {
 		fmt.Sprintf("The run used one machine with %d CPUs, for %.0f s.", r.Meta.CPUs, r.Meta.DurationS),
 	}
 	if n := live.tested(); n > 0 {
-		played := fmt.Sprintf("The harness ran %s of scenario, lock and guard on %s masters (%s).", plural(n, "combination"), r.Meta.Nodes, r.Meta.Redis)
+		played := fmt.Sprintf("The harness ran %s of scenario, lock and guard on %s masters (%s).",
+			plural(n, "combination"), r.Meta.Nodes, r.Meta.Redis)
 		limits = append(limits, strings.TrimSpace(played+" "+r.fallbacks()))
 		if r.usedMiniredis() {
 			limits = append(limits, "No real redis-server took part. The masters were miniredis instances inside the harness.")
@@ -213,11 +220,13 @@ func (r Results) limits() []string {
 		for _, c := range sim.Cells {
 			schedules += c.Runs
 		}
-		limits = append(limits, fmt.Sprintf("The harness searched %s in %d random schedules. There the masters are a model, which tests compare with real masters.",
+		limits = append(limits, fmt.Sprintf(
+			"The harness searched %s in %d random schedules. There the masters are a model, which tests compare with real masters.",
 			plural(n, "combination"), schedules))
 	}
 	if n := r.count(chaos.Inconclusive); n > 0 {
-		limits = append(limits, fmt.Sprintf("%d combinations are inconclusive: they did not reach the state that they test.", n))
+		limits = append(limits,
+			fmt.Sprintf("%d combinations are inconclusive: they did not reach the state that they test.", n))
 	}
 	return limits
 }

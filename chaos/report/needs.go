@@ -70,8 +70,11 @@ func (g grid) worst(scheme string) (broke tally, check string) {
 		}
 	}
 	for _, t := range []struct{ text, meaning string }{
-		{breaksGuarded, "no tried check helped"}, {mixed, "mixed results"}, {breaksAlone, "checks " + notTried},
-		{holdsGuarded, "the lock alone " + notTried}, {undecided, "inconclusive"},
+		{breaksGuarded, "no tried check helped"},
+		{mixed, "mixed results"},
+		{breaksAlone, "checks " + notTried},
+		{holdsGuarded, "the lock alone " + notTried},
+		{undecided, "inconclusive"},
 	} {
 		if names := faults[t.text]; len(names) > 3 {
 			parts = append(parts, t.meaning+" in "+plural(len(names), "scenario"))
@@ -156,5 +159,6 @@ func (l legend) items() (lines []string) {
 
 // markdownWithLegend formats a table of grid.needs results, preceded by its legend.
 func markdownWithLegend(table [][]string) string {
-	return legendTitle + "\n\n" + bullets(legendOf(slices.Concat(table[1:]...)).items()) + "\n" + markdown(table)
+	used := legendOf(slices.Concat(table[1:]...))
+	return legendTitle + "\n\n" + bullets(used.items()) + "\n" + markdown(table)
 }

@@ -31,12 +31,14 @@ func (r Results) TerminalOdds(w io.Writer) (err error) {
 	}
 	for _, a := range advice[1:] {
 		if isQuestion(a) {
-			above = slices.Concat(above, []string{"", a.Case}, indented("  ", sentences(a.Take, a.Why), screenWidth))
+			answer := indented("  ", sentences(a.Take, a.Why), screenWidth)
+			above = slices.Concat(above, []string{"", a.Case}, answer)
 		} else {
 			last = slices.Concat(last, []string{""}, wrap(a.Case+": "+a.Take, screenWidth), commandLines(a.Command))
 		}
 	}
-	_, lastErr := fmt.Fprintln(w, strings.Join(slices.Concat(above, openQuestions(r.Table.Numbers), last), "\n"))
+	lines := slices.Concat(above, openQuestions(r.Table.Numbers), last)
+	_, lastErr := fmt.Fprintln(w, strings.Join(lines, "\n"))
 	return errors.Join(err, lastErr)
 }
 
@@ -56,7 +58,8 @@ func commandLines(command string) (lines []string) {
 func openQuestions(n odds.Numbers) (lines []string) {
 	for _, f := range n.Unanswered() {
 		for _, c := range f.Choices() {
-			lines = append(lines, fmt.Sprintf("  %-16s%s", strings.ToUpper(strings.ReplaceAll(f.Key, "-", "_"))+"="+c.Word, c.About))
+			variable := strings.ToUpper(strings.ReplaceAll(f.Key, "-", "_"))
+			lines = append(lines, fmt.Sprintf("  %-16s%s", variable+"="+c.Word, c.About))
 		}
 	}
 	if lines == nil {
@@ -90,6 +93,7 @@ func (r Results) measuredPauses() string {
 		return ""
 	}
 	idle, busy := r.Pauses[0], r.Pauses[1]
+	watched := idle.Watched.Round(100 * time.Millisecond)
 	return fmt.Sprintf("The longest pause on this machine was %s in an idle process and %s in a busy one, each watched for %s.",
-		odds.Duration(idle.Longest), odds.Duration(busy.Longest), odds.Duration(idle.Watched.Round(100*time.Millisecond)))
+		odds.Duration(idle.Longest), odds.Duration(busy.Longest), odds.Duration(watched))
 }

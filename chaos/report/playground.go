@@ -18,7 +18,8 @@ import (
 // computes advice from the reader's own numbers.
 func SavePlayground(path string, engine *play.Engine) error {
 	p := page{
-		Title: "Can you break a distributed lock?", CSS: template.CSS(pageCSS),
+		Title:       "Can you break a distributed lock?",
+		CSS:         template.CSS(pageCSS),
 		Description: sentences(overviewAbout, "Watch them in your browser, or add your own faults."),
 	}
 	return p.save(path, "playground", engine, nil)
@@ -51,7 +52,8 @@ func (p *page) pack() (err error) {
 		if c.World != Live && c.Story != nil {
 			var html strings.Builder
 			err = errors.Join(err, pageTemplate.ExecuteTemplate(&html, "timeline", c))
-			timelines[c.ID], c.Timeline = html.String(), timeline{}
+			timelines[c.ID] = html.String()
+			c.Timeline = timeline{}
 		}
 	}
 	var b bytes.Buffer

@@ -24,7 +24,8 @@ func (r Results) progressLines() (lines []string) {
 			}
 		}
 		for _, l := range locks {
-			results.add(l.Text, fault+textIf(len(l.Names) < len(g.schemes), " ("+strings.Join(l.Names, ", ")+")"))
+			only := textIf(len(l.Names) < len(g.schemes), " ("+strings.Join(l.Names, ", ")+")")
+			results.add(l.Text, fault+only)
 		}
 	}
 	for _, result := range results {

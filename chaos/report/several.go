@@ -40,7 +40,8 @@ func (r Results) multiHolderFindings() (items []findingItem) {
 			items = append(items, findingItem{scenario, intro + " " + sentences(parts...)})
 		}
 	}
-	add("fourth-holder", fmt.Sprintf("Five clients asked at once for a lock for %d holders, without a fault.", schemes.Limit), func(c Cell) string {
+	intro := fmt.Sprintf("Five clients asked at once for a lock for %d holders, without a fault.", schemes.Limit)
+	add("fourth-holder", intro, func(c Cell) string {
 		return fmt.Sprintf("With %s, %d held it at once.", c.Scheme, c.Holders)
 	})
 	add("late-writer", "A paused writer wrote after its lease, while two readers held the lock.", func(c Cell) string {
@@ -69,8 +70,8 @@ func (r Results) multiHolderLimits() (lines []string) {
 		}
 	}
 	for _, l := range locks {
-		lines = append(lines, fmt.Sprintf("In the simulation, %s. That happened under %s.", l.Text, strings.Join(l.Names, ", "))+
-			textIf(corrupted[l.Text] == 0, " No write corrupted data in these runs."))
+		line := fmt.Sprintf("In the simulation, %s. That happened under %s.", l.Text, strings.Join(l.Names, ", "))
+		lines = append(lines, line+textIf(corrupted[l.Text] == 0, " No write corrupted data in these runs."))
 	}
 	return lines
 }

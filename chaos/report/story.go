@@ -51,7 +51,11 @@ func SaveStories(path string, stories []Story) error {
 	}
 	var all []described
 	for _, s := range stories {
-		d := described{Story: s, Title: fmt.Sprintf("%s, %s, %s", s.Fault, s.Scheme, s.Guard.Label()), Injected: s.Faults()}
+		d := described{
+			Story:    s,
+			Title:    fmt.Sprintf("%s, %s, %s", s.Fault, s.Scheme, s.Guard.Label()),
+			Injected: s.Faults(),
+		}
 		for _, e := range s.Events {
 			d.Steps = append(d.Steps, fmt.Sprintf("%.3f s: %s", e.At.Seconds(), sentence(e)))
 		}
@@ -83,13 +87,18 @@ func (r Results) opening() []Cell {
 		preferred = append(preferred, l.Name)
 	}
 	preferred = append(preferred, fiveMasters)
-	slices.SortStableFunc(cells, func(a, b Cell) int { return rank(preferred, a.Scheme) - rank(preferred, b.Scheme) })
+	slices.SortStableFunc(cells, func(a, b Cell) int {
+		return rank(preferred, a.Scheme) - rank(preferred, b.Scheme)
+	})
 	first := cells[max(0, slices.IndexFunc(cells, Cell.broke))]
 	for _, alike := range []func(Cell) bool{
 		func(c Cell) bool { return c.Guard == first.Guard },
 		func(c Cell) bool { return c.Scheme == first.Scheme },
 	} {
-		if i := slices.IndexFunc(cells, func(c Cell) bool { return c.held() && c.Fault == first.Fault && alike(c) }); i >= 0 && first.broke() {
+		i := slices.IndexFunc(cells, func(c Cell) bool {
+			return c.held() && c.Fault == first.Fault && alike(c)
+		})
+		if i >= 0 && first.broke() {
 			return []Cell{first, cells[i]}
 		}
 	}
@@ -136,7 +145,12 @@ func withLeaseEnds(h chaos.History) chaos.History {
 		}
 		for _, later := range h[i+1:] {
 			if later.At > e.Until {
-				events = append(events, chaos.Event{At: e.Until, Actor: e.Actor, Kind: leaseOver, Text: "its lease expires"})
+				events = append(events, chaos.Event{
+					At:    e.Until,
+					Actor: e.Actor,
+					Kind:  leaseOver,
+					Text:  "its lease expires",
+				})
 				outstayed[e.Actor] = true
 				break
 			}
@@ -145,7 +159,9 @@ func withLeaseEnds(h chaos.History) chaos.History {
 			}
 		}
 	}
-	events = slices.DeleteFunc(events, func(e chaos.Event) bool { return e.Kind == chaos.Expired && outstayed[e.Actor] })
+	events = slices.DeleteFunc(events, func(e chaos.Event) bool {
+		return e.Kind == chaos.Expired && outstayed[e.Actor]
+	})
 	slices.SortStableFunc(events, func(a, b chaos.Event) int { return cmp.Compare(a.At, b.At) })
 	return events
 }
@@ -183,7 +199,10 @@ func holdSpans(events chaos.History) (spans []span) {
 // bands maps each kind of fault that has a duration to a short label. All other faults are
 // instantaneous.
 var bands = map[chaos.FaultKind]string{
-	chaos.FaultPause: "pause", chaos.FaultKill: "kill", chaos.FaultPartition: "cut", chaos.FaultClock: "clock",
+	chaos.FaultPause:     "pause",
+	chaos.FaultKill:      "kill",
+	chaos.FaultPartition: "cut",
+	chaos.FaultClock:     "clock",
 }
 
 // faultSpans returns a span for each fault. A lasting fault with no recorded end extends to the end
@@ -194,9 +213,17 @@ func faultSpans(events chaos.History) (spans []span) {
 			continue
 		}
 		label, lasts := bands[e.Fault]
-		s := span{actor: e.Actor, kind: string(cmp.Or(e.Fault, "other")), text: cmp.Or(label, string(e.Fault)), from: i, to: i}
+		s := span{
+			actor: e.Actor,
+			kind:  string(cmp.Or(e.Fault, "other")),
+			text:  cmp.Or(label, string(e.Fault)),
+			from:  i,
+			to:    i,
+		}
 		end := func(is func(chaos.Event) bool) int {
-			return slices.IndexFunc(events[i+1:], func(later chaos.Event) bool { return later.Actor == e.Actor && is(later) })
+			return slices.IndexFunc(events[i+1:], func(later chaos.Event) bool {
+				return later.Actor == e.Actor && is(later)
+			})
 		}
 		n := end(func(later chaos.Event) bool { return later.Kind == chaos.Ended && later.Fault == e.Fault })
 		if n < 0 && e.Fault == chaos.FaultPause {

@@ -80,7 +80,12 @@ func newTimeline(h chaos.History) timeline {
 	events := withLeaseEnds(h)
 	var inside check.Holders
 	for i, e := range events {
-		row := timelineRow{Time: fmt.Sprintf("%.3f", e.At.Seconds()), Text: b.Tokens.Shorten(sentence(e)), Kind: style(e.Kind), Cells: make([]timelineCell, len(b.Columns))}
+		row := timelineRow{
+			Time:  fmt.Sprintf("%.3f", e.At.Seconds()),
+			Text:  b.Tokens.Shorten(sentence(e)),
+			Kind:  style(e.Kind),
+			Cells: make([]timelineCell, len(b.Columns)),
+		}
 		if e.Actor == "" {
 			row.Kind = "note"
 		}
@@ -214,7 +219,8 @@ func style(k chaos.Kind) string {
 	switch k {
 	case chaos.GaveUp:
 		return string(chaos.Denied)
-	case chaos.Asked, chaos.Acquired, chaos.Denied, chaos.Checked, chaos.Left, chaos.Died, chaos.Read, chaos.Wrote, chaos.Refused,
+	case chaos.Asked, chaos.Acquired, chaos.Denied, chaos.Checked, chaos.Left, chaos.Died,
+		chaos.Read, chaos.Wrote, chaos.Refused,
 		chaos.Began, chaos.Ended, leaseOver:
 		return string(k)
 	}
@@ -240,17 +246,22 @@ func omitMiddle(rows []timelineRow) []timelineRow {
 	if len(rows) <= maxRows {
 		return rows
 	}
+	faultKinds := []string{string(chaos.Began), string(chaos.Ended), string(chaos.Died)}
 	var short []timelineRow
 	omitted := 0
 	for i, row := range rows {
-		important := len(row.Badges) > 0 || slices.Contains([]string{string(chaos.Began), string(chaos.Ended), string(chaos.Died)}, row.Kind)
-		if i >= maxRows/2 && i < len(rows)-maxRows/4 && (!important || len(short) >= maxRows) {
+		important := len(row.Badges) > 0 || slices.Contains(faultKinds, row.Kind)
+		inMiddle := i >= maxRows/2 && i < len(rows)-maxRows/4
+		if inMiddle && (!important || len(short) >= maxRows) {
 			omitted++
 			continue
 		}
 		if omitted > 0 {
-			short = append(short, timelineRow{Text: fmt.Sprintf("… %d events omitted. The command above prints all events.", omitted),
-				Kind: "cut", Cells: make([]timelineCell, len(row.Cells))})
+			short = append(short, timelineRow{
+				Text:  fmt.Sprintf("… %d events omitted. The command above prints all events.", omitted),
+				Kind:  "cut",
+				Cells: make([]timelineCell, len(row.Cells)),
+			})
 			omitted = 0
 		}
 		short = append(short, row)

@@ -12,7 +12,9 @@ import (
 // "" if the run did not show it.
 func (r Results) mailedTwice() string {
 	g := r.grid(Live)
-	mailed := slices.ContainsFunc(g.schemes, func(scheme string) bool { return beyondGuards(g.at("mail-twice", scheme)) })
+	mailed := slices.ContainsFunc(g.schemes, func(scheme string) bool {
+		return beyondGuards(g.at("mail-twice", scheme))
+	})
 	return textIf(mailed, "A token protects only the resource that checks it: in one scenario, a paused holder still sent an email twice.")
 }
 
@@ -28,7 +30,9 @@ func (r Results) noGuardHelps() string {
 func (g grid) unguarded() string {
 	var locks groups // grouped by their faults
 	for _, scheme := range slices.Sorted(slices.Values(g.schemes)) {
-		faults := slices.DeleteFunc(slices.Clone(g.inMemory), func(fault string) bool { return !beyondGuards(g.at(fault, scheme)) })
+		faults := slices.DeleteFunc(slices.Clone(g.inMemory), func(fault string) bool {
+			return !beyondGuards(g.at(fault, scheme))
+		})
 		slices.Sort(faults)
 		const maxNames = 3
 		if g.world == Sim && len(faults) > maxNames {

@@ -50,7 +50,9 @@ func (r Results) worlds(stories map[Key]*Story, ids ids) (all []worldView) {
 		if len(g.cells) == 0 {
 			return
 		}
-		slices.SortStableFunc(g.schemes, func(a, b string) int { return rank(mainLocks, a) - rank(mainLocks, b) })
+		slices.SortStableFunc(g.schemes, func(a, b string) int {
+			return rank(mainLocks, a) - rank(mainLocks, b)
+		})
 		v := worldView{ID: id, Title: title, About: about, Missing: g.missing()}
 		for _, fault := range g.faults {
 			v.Rows = append(v.Rows, g.row(fault, stories, ids))
@@ -112,7 +114,8 @@ func newCellView(c Cell, s *Story) cellView {
 	expected := "as expected"
 	switch {
 	case c.impossible():
-		expected, s = c.Why, nil
+		expected = c.Why
+		s = nil
 	case c.Busy:
 		expected = "no result"
 	case !c.AsExpected():
@@ -134,7 +137,10 @@ func newCellView(c Cell, s *Story) cellView {
 	// The cell's counts cover all schedules, but its story shows only one, so recount.
 	if c.World == Sim {
 		found := check.Judge(events, check.Criteria{Guard: c.Guard})
-		c.Overlaps, c.Corruptions, c.Refusals, c.Others = found.Overlaps, found.Corruptions, found.Refusals, strings.Join(found.LockFailures(), ", ")
+		c.Overlaps = found.Overlaps
+		c.Corruptions = found.Corruptions
+		c.Refusals = found.Refusals
+		c.Others = strings.Join(found.LockFailures(), ", ")
 		v.Summary = c.summary()
 	}
 	return v
