@@ -14,7 +14,8 @@ func Valid(n, need int) error {
 	case n < 1:
 		return fmt.Errorf("a quorum of %d needs voters, and there are %d", need, n)
 	case need < least:
-		return fmt.Errorf("a quorum of %d out of %d is too small: two of them may have no voter in common; the least is %d", need, n, least)
+		return fmt.Errorf("a quorum of %d out of %d is too small: two of them may have no voter in common; the least is %d",
+			need, n, least)
 	case need > n:
 		return fmt.Errorf("a quorum of %d out of %d can never be reached; the most is %d", need, n, n)
 	}
